@@ -45,8 +45,8 @@ frames: ## whether the working tree writes, byte for byte, the frames of the com
 mutants: ## put small bugs into the core, one at a time: do its tests notice? 10 minutes
 	$(GO) run ./tools/mutants
 
-demo: build ## a broker, 100 subscribers, two gateways; no root, 15 s
-	./bin/sheaf demo
+demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
+	@$(GO) run ./tools/demo
 
 # The services that Debian starts with some of the packages are in nobody's way:
 # the tests start brokers of their own in namespaces of their own.

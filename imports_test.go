@@ -140,3 +140,17 @@ func TestCoreIsPure(t *testing.T) {
 		}
 	}
 }
+
+// A gateway is trusted with all that passes it: the brokers and clients that the demo and the
+// tests bring along are no part of it.
+func TestGatewayHasNoBroker(t *testing.T) {
+	pubsub := []string{
+		"sheaf/tools/pubsub", "github.com/mochi-mqtt/", "github.com/eclipse/", "github.com/nats-io/", "github.com/redis/",
+		"github.com/alicebob/", "github.com/rabbitmq/", "github.com/go-stomp/", "github.com/gorilla/",
+	}
+	for _, dep := range goList(t, "-deps", "./tools/sheaf", "./tools/passt") {
+		if fits(dep, pubsub) {
+			t.Errorf("%s is linked into the gateway", dep)
+		}
+	}
+}

@@ -1,4 +1,4 @@
-// Package demo shows the main job on one machine, without root: a broker, its
+// Demo shows the main job on one machine, without root: a broker, its
 // subscribers and publishers, and between them two gateways joined over QUIC on
 // loopback, each with an end in userspace.
 //
@@ -8,8 +8,9 @@
 //	                 gateway: expander, stack -> broker
 //
 // Every message that a subscriber gets is checked: each of what was published
-// arrives once, in order, with the bytes that were sent.
-package demo
+// arrives once, in order, with the bytes that were sent; else it exits with 1. Ctrl-C ends
+// it early. It is a program of its own so that no broker is linked into a gateway.
+package main
 
 import (
 	"context"

@@ -1,7 +1,8 @@
-package demo
+package main
 
 import (
 	"context"
+	"os"
 	"testing"
 	"time"
 )
@@ -32,5 +33,25 @@ func TestDemoEndsEarly(t *testing.T) {
 	f, err := Run(ctx, Config{Subscribers: 3, Publishers: 2, Interval: 50 * time.Millisecond, For: time.Hour})
 	if err != nil {
 		t.Errorf("%v: %+v", err, f)
+	}
+}
+
+// It ends with the reader of its output, and takes its folder away.
+func TestReaderGoes(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Close()
+	defer w.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := show(ctx, Config{Subscribers: 3, Publishers: 1, Interval: time.Second, For: time.Hour}, w); err != nil || ctx.Err() != nil {
+		t.Errorf("it ends with %v, %v", err, ctx.Err())
+	}
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		t.Errorf("it leaves %v behind", left)
 	}
 }

@@ -132,8 +132,6 @@ func TestReaderGoes(t *testing.T) {
 	}{
 		"replay":         {files, killed},
 		"status --watch": {[]string{"status", "--watch", "--control", p.control}, killed},
-		// It has a folder of its own, and takes it away.
-		"demo": {[]string{"demo", "--subscribers", "3", "--publishers", "1"}, func(s *os.ProcessState) bool { return s.ExitCode() == exitOK }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := command(test.args...)
