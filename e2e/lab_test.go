@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 // A lab is the network of one test. The package documentation draws it.
 type lab struct {
 	t     *testing.T
+	id    int64  // among those of this process
 	dir   string // for sockets, whose paths must be short, and all else
 	wan   *node
 	nodes []*node
@@ -41,6 +43,9 @@ type site struct {
 }
 
 const namespaces = "sheaf-e2e-"
+
+// labs counts those that were made.
+var labs atomic.Int64
 
 // requirements are the programs that the tests run.
 var requirements = []string{"ip", "tc", "ethtool", "mosquitto", "mosquitto_pub", "mosquitto_sub", "tcpdump", "ping", "traceroute", "iperf3", "nft"}
@@ -83,7 +88,7 @@ func newLab(t *testing.T, sites int) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lab{t: t, dir: dir}
+	l := &lab{t: t, id: labs.Add(1), dir: dir}
 	removeStale(t)
 	t.Cleanup(l.remove)
 	l.wan = l.node("wan")
@@ -181,7 +186,7 @@ func halves(p netip.Prefix) [2]netip.Prefix {
 
 func (l *lab) node(name string) *node {
 	l.t.Helper()
-	n := &node{lab: l, name: name, ns: fmt.Sprintf("%s%d-%s", namespaces, os.Getpid(), name)}
+	n := &node{lab: l, name: name, ns: fmt.Sprintf("%s%d-%d-%s", namespaces, os.Getpid(), l.id, name)}
 	l.command("ip", "netns", "add", n.ns)
 	l.nodes = append(l.nodes, n)
 	n.ip("link set lo up")

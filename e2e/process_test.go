@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"log"
@@ -231,6 +232,7 @@ func role[A, R any](f func(A) (R, error)) func([]byte) (any, error) {
 func TestMain(m *testing.M) {
 	name := os.Getenv(roleEnv)
 	if name == "" {
+		_ = flag.Set("test.parallel", sideBySideMost) // unless the command line says otherwise
 		code := m.Run()
 		removeProgram()
 		removeImages()

@@ -22,6 +22,7 @@ func (l *lab) besides() []reachingWay {
 // A link that was away for half a minute is in use about as soon as it is without a tunnel: a
 // new client gets its first answer.
 func TestLinkReturns(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto("listener 1883 172.16.2.2")
 	l.tunnel(tunnelOptions{offload: true})
