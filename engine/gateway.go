@@ -55,6 +55,7 @@ type Gateway struct {
 	registry    *parsers.Registry
 	fingerprint tunnel.Fingerprint
 	tunnel      *tunnel.Tunnel
+	network     tunnel.Network // of the tunnel; nil is the host's
 	port        Port
 	device      *netstack.TUN   // the port, where it is a device
 	stack       *netstack.Stack // the port, in userspace
@@ -97,12 +98,19 @@ type peer struct {
 
 // New returns a Gateway that is set up but does not run yet: it holds the
 // device, the addresses and routes, and the sockets. Close gives all of it back.
-func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
+func New(cfg *Config, log *slog.Logger) (*Gateway, error) { return NewOn(cfg, log, nil, nil) }
+
+// NewOn is [New] with a port in place of the one that cfg describes, and a network in
+// place of the host's; nil is as for New. The gateway owns the port and closes it.
+func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
 	g := &Gateway{
 		cfg: cfg, log: log, peers: make(map[string]*peer), since: time.Now(),
 		replies: newReplies(), undelivered: rate.Sometimes{First: 1, Interval: 10 * time.Second},
 	}
 	_, _ = rand.Read(g.instance[:]) // never fails
+	if g.port, g.network = port, network; port != nil {
+		g.closers = append(g.closers, port.Close)
+	}
 	if err := g.setUp(); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}

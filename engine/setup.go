@@ -101,7 +101,7 @@ func (g *Gateway) openServers() (err error) {
 
 // openTunnel listens for peers, and is ready to call them.
 func (g *Gateway) openTunnel(key tunnel.Key) (err error) {
-	tc := tunnel.Config{Key: key, Listen: g.cfg.Listen, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
+	tc := tunnel.Config{Key: key, Listen: g.cfg.Listen, Network: g.network, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
 	if tc.Carriers, err = g.cfg.carriers(); err != nil {
 		return err
 	}
@@ -125,6 +125,9 @@ func (g *Gateway) openTunnel(key tunnel.Key) (err error) {
 // openPort opens the device or the userspace stack, or, where it is alone, the router of
 // guests.
 func (g *Gateway) openPort() (err error) {
+	if g.port != nil { // it was given
+		return nil
+	}
 	c := g.cfg
 	if c.TUN != nil {
 		g.device, err = netstack.OpenTUN(netstack.TUNConfig{

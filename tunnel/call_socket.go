@@ -21,7 +21,6 @@ const (
 // and ends what goes out in vain.
 type callSocket struct {
 	*socket
-	batch       *ipv4.PacketConn
 	answered    func() // until the call is made
 	heard       atomic.Bool
 	established atomic.Bool
@@ -36,7 +35,7 @@ func newCallSocket(s *socket, answered func(), sparing bool) *callSocket {
 	if sparing {
 		repeat = sparingTime
 	}
-	return &callSocket{socket: s, batch: ipv4.NewPacketConn(s.UDPConn), answered: answered, repeat: repeat}
+	return &callSocket{socket: s, answered: answered, repeat: repeat}
 }
 
 // establish says that the call is made.
@@ -47,7 +46,7 @@ func (c *callSocket) establish() {
 
 // ReadBatch is what quic-go reads with, of either IP version.
 func (c *callSocket) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
-	n, err := c.batch.ReadBatch(ms, flags)
+	n, err := c.socket.ReadBatch(ms, flags)
 	if n > 0 && !c.established.Load() {
 		c.heard.Store(true)
 		c.answered()

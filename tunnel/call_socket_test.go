@@ -24,7 +24,7 @@ func TestCallSocket(t *testing.T) {
 		}
 		defer near.Close()
 		var answers atomic.Int32
-		c := newCallSocket(newSocket(near, false), func() { answers.Add(1) }, sparing)
+		c := newCallSocket(newSocket(newHostUDP(near), false), func() { answers.Add(1) }, sparing)
 		send := func(b byte) {
 			t.Helper()
 			if n, _, err := c.WriteMsgUDP([]byte{b}, nil, far.LocalAddr().(*net.UDPAddr)); n != 1 || err != nil {

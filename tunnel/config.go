@@ -26,6 +26,8 @@ type Config struct {
 	Peers  []PeerConfig
 	Logger *slog.Logger // slog.Default()
 
+	Network Network // the host's
+
 	DialTimeout    time.Duration // for one attempt, all carriers and calls; 10 s
 	FallbackDelay  time.Duration // before the next carrier is tried beside the one before; 3 s
 	RetryPreferred time.Duration // between attempts at a preferred carrier, at most; 5 min
@@ -68,6 +70,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if err := c.checkPeers(); err != nil {
 		return c, err
+	}
+	if c.Network == nil {
+		c.Network = hostNetwork{}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()

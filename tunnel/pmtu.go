@@ -41,7 +41,7 @@ func (k *quicConn) raised() bool { return k.packet() > minPacket }
 // path takes less than what the connection sends. Who forges what a router would say
 // can cause one new connection, as the next one begins with that.
 func (k *quicConn) narrowed() bool {
-	mtu := pathMTU(k.RemoteAddr())
+	mtu := k.network.PathMTU(k.RemoteAddr())
 	size := k.packet() + 20 + 8
 	if isIPv6(k.RemoteAddr()) {
 		size += 20

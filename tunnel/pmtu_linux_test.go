@@ -18,11 +18,16 @@ func TestSegments(t *testing.T) {
 			say(t, a, b, "x")
 			say(t, b, a, "x")
 			for _, l := range []*Lane{a, b} {
-				info := l.stream.(*tcpStream).info()
-				if info == nil {
-					t.Fatal("the kernel does not tell")
+				raw, err := l.stream.(*tcpStream).tcp.(hostTCP).SyscallConn()
+				if err != nil {
+					t.Fatal(err)
 				}
-				if mss := int(info.Snd_mss); mss > maxSegment || mss < maxSegment-20 { // with options or without
+				var mss int
+				raw.Control(func(fd uintptr) { mss, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })
+				if err != nil {
+					t.Fatal(err)
+				}
+				if mss > maxSegment || mss < maxSegment-20 { // with options or without
 					t.Errorf("segments of %d bytes, not %d", mss, maxSegment)
 				}
 			}

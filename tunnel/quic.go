@@ -106,13 +106,14 @@ type quicConn struct {
 	since     time.Time   // when it was taken for the way to the peer
 	doubted   bool        // silent, where there should be an answer; under the peer's mu
 	pulse     *pulse      // nil at an end that cannot call
+	network   Network     // that it runs over
 	mtu       int         // of the path when the connection began, as the host knew it
 	suspected atomic.Bool // a suspect waits for an answer
 	release   func()      // what to do when the connection is over
 }
 
 func (p *Peer) newQUICConn(conn *quic.Conn, dialed bool) *quicConn {
-	k := &quicConn{Conn: conn, dialed: dialed, mtu: pathMTU(conn.RemoteAddr())}
+	k := &quicConn{Conn: conn, dialed: dialed, network: p.t.cfg.Network, mtu: p.t.cfg.Network.PathMTU(conn.RemoteAddr())}
 	if p.cfg.Endpoint != "" {
 		k.pulse = newPulse(conn)
 	}
@@ -259,7 +260,7 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	if addr.Addr().Is6() {
 		network = "udp6"
 	}
-	udp, err := net.ListenUDP(network, nil)
+	udp, err := p.t.cfg.Network.ListenUDP(network, ":0")
 	if err != nil {
 		return nil, err
 	}

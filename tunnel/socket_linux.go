@@ -20,11 +20,11 @@ import (
 // packet lost. To quic-go it is the end of the connection; but a host whose address
 // changes is without a route for a moment, which the connection outlives.
 type socket struct {
-	*net.UDPConn
+	UDPConn
 	established atomic.Bool // a call that cannot be made is to fail at once, and say why
 }
 
-func newSocket(udp *net.UDPConn, established bool) *socket {
+func newSocket(udp UDPConn, established bool) *socket {
 	s := &socket{UDPConn: udp}
 	s.established.Store(established)
 	return s

@@ -32,7 +32,7 @@ func TestSocketWithoutRoute(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newSocket(udp, false)
+	s := newSocket(newHostUDP(udp), false)
 	send := func() error {
 		_, _, err := s.WriteMsgUDP([]byte("x"), nil, &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 4747})
 		return err

@@ -1,12 +1,10 @@
 package tunnel
 
 import (
-	"context"
 	"net"
 	"syscall"
 	"time"
 
-	"github.com/quic-go/quic-go"
 	"golang.org/x/sys/unix"
 )
 
@@ -23,12 +21,14 @@ func limitUnsent(conn *net.TCPConn, n int) {
 }
 
 // limitSegment has a socket that is about to call agree with the other end on segments
-// of at most maxSegment bytes, both ways. Where it fails, segments are as large as the
+// of at most mss bytes, both ways. Where it fails, segments are as large as the
 // devices take.
-func limitSegment(_, _ string, raw syscall.RawConn) error {
-	return raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegment)
-	})
+func limitSegment(mss int) func(_, _ string, raw syscall.RawConn) error {
+	return func(_, _ string, raw syscall.RawConn) error {
+		return raw.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, mss)
+		})
+	}
 }
 
 // pathMTU returns the largest IP packet to an address that the host knows to pass:
@@ -56,59 +56,20 @@ func pathMTU(to net.Addr) (mtu int) {
 	return mtu
 }
 
-// info asks the kernel about the connection; nil where it does not say.
-func (s *tcpStream) info() (info *unix.TCPInfo) {
-	raw, err := s.tcp.SyscallConn()
+// Info asks the kernel about the connection.
+func (c hostTCP) Info() (info TCPInfo, ok bool) {
+	const tcpClose = 7 // TCP_CLOSE in the kernel's tcp_states.h
+	raw, err := c.SyscallConn()
 	if err != nil {
-		return nil
+		return info, false
 	}
 	raw.Control(func(fd uintptr) {
 		if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			info = i
+			info, ok = TCPInfo{
+				Sent: uint64(i.Segs_out), Received: uint64(i.Segs_in),
+				RTT: time.Duration(i.Rtt) * time.Microsecond, Closed: i.State == tcpClose,
+			}, true
 		}
 	})
-	return info
-}
-
-// A tcpProbed is a stream as a pulse sees it.
-type tcpProbed struct{ *tcpStream }
-
-func (s *tcpStream) probed() probed { return tcpProbed{s} }
-
-// Context ends with the stream.
-func (p tcpProbed) Context() context.Context { return p.over }
-
-// ConnectionStats returns the kernel's counts of segments and its smoothed
-// round-trip time; nothing else.
-func (p tcpProbed) ConnectionStats() (stats quic.ConnectionStats) {
-	if info := p.info(); info != nil {
-		stats.PacketsSent, stats.PacketsReceived = uint64(info.Segs_out), uint64(info.Segs_in)
-		stats.SmoothedRTT = time.Duration(info.Rtt) * time.Microsecond
-	}
-	return stats
-}
-
-// SendDatagram has the kernel ask the other end for a sign of life: at once, and
-// until the pulse has judged the answer.
-func (p tcpProbed) SendDatagram([]byte) error {
-	now := keepTCP
-	now.Idle = now.Interval
-	time.AfterFunc(loseAfter, func() { p.tcp.SetKeepAliveConfig(keepTCP) })
-	return p.tcp.SetKeepAliveConfig(now)
-}
-
-// rtt returns the kernel's smoothed round-trip time, or 0.
-func (s *tcpStream) rtt() time.Duration {
-	if info := s.info(); info != nil {
-		return time.Duration(info.Rtt) * time.Microsecond
-	}
-	return 0
-}
-
-// wasReset reports whether the connection is gone altogether, rather than closed
-// by the other end in its direction only.
-func (s *tcpStream) wasReset() bool {
-	const tcpClose = 7 // TCP_CLOSE in the kernel's tcp_states.h
-	info := s.info()
-	return info != nil && info.State == tcpClose
+	return info, ok
 }

@@ -102,11 +102,11 @@ func (t *Tunnel) acceptTCP() {
 
 // serveTCP finds out who calls and for what, and offers the lane to that peer.
 // The caller closes the connection if there is an error.
-func (t *Tunnel) serveTCP(conn *net.TCPConn) error {
+func (t *Tunnel) serveTCP(conn TCPConn) error {
 	stop := context.AfterFunc(t.ctx, func() { resetTCP(conn) })
 	defer stop()
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	tuneTCP(conn)
+	conn.SetKeepAliveConfig(keepTCP)
 
 	carrier, rw, noted := TLS, net.Conn(conn), false
 	note := func(from net.Addr, err error) {
@@ -198,20 +198,19 @@ func (t *Tunnel) answer(w io.Writer, c Carrier, why Reason, refuse bool) error {
 // then it means nothing to the other one, which ends it after a while.
 type tcpCall struct {
 	carrier Carrier
-	conn    *net.TCPConn
+	conn    TCPConn
 	rw      net.Conn // conn, or TLS over it
 }
 
 // dialTCP calls the endpoint. A TLS peer has proved its key when it returns, and
 // may still refuse this end's.
 func (p *Peer) dialTCP(ctx context.Context, c call) (*tcpCall, error) {
-	raw, err := (&net.Dialer{Control: limitSegment}).DialContext(ctx, "tcp", p.cfg.Endpoint)
+	conn, err := p.t.cfg.Network.DialTCP(ctx, p.cfg.Endpoint, maxSegment)
 	if err != nil {
 		return nil, err
 	}
 	c.answered()
-	conn := raw.(*net.TCPConn)
-	tuneTCP(conn)
+	conn.SetKeepAliveConfig(keepTCP)
 	if c.carrier != TLS {
 		return &tcpCall{c.carrier, conn, conn}, nil
 	}
@@ -308,19 +307,12 @@ func (l *Lane) heed(v verdict) {
 	}
 }
 
-// keepTCP is when a connection without a packet is asked for a sign of life.
+// keepTCP is when a connection without a packet is asked for a sign of life: a dead
+// network is noticed within 20 s where nothing is sent.
 var keepTCP = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: time.Second, Count: 3}
 
-// tuneTCP makes a connection send at once, notice a dead network within 20 s where
-// nothing is sent, and keep little that is not sent yet.
-func tuneTCP(conn *net.TCPConn) {
-	conn.SetNoDelay(true)
-	conn.SetKeepAliveConfig(keepTCP)
-	limitUnsent(conn, maxUnsent)
-}
-
 // resetTCP closes a connection in a way that the other end sees at once.
-func resetTCP(conn *net.TCPConn) {
+func resetTCP(conn TCPConn) {
 	conn.SetLinger(0)
 	conn.Close()
 }

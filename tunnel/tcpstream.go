@@ -31,7 +31,7 @@ type tcpStream struct {
 	ctx  context.Context // ends with the tunnel
 	over context.Context // ends with the stream
 	end  context.CancelFunc
-	tcp  *net.TCPConn
+	tcp  TCPConn
 	rw   net.Conn // tcp, or TLS over it
 
 	reading sync.Mutex
@@ -45,7 +45,7 @@ type tcpStream struct {
 	work     chan struct{} // wakes pump; capacity 1
 }
 
-func newTCPStream(ctx context.Context, tcp *net.TCPConn, rw net.Conn) *tcpStream {
+func newTCPStream(ctx context.Context, tcp TCPConn, rw net.Conn) *tcpStream {
 	over, end := context.WithCancel(context.Background())
 	return &tcpStream{ctx: ctx, over: over, end: end, tcp: tcp, rw: rw, changed: make(chan struct{}), work: make(chan struct{}, 1)}
 }

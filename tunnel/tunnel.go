@@ -26,10 +26,10 @@ type Tunnel struct {
 	peers    []*Peer
 	refused  refused
 
-	udp       *net.UDPConn // or nil
+	udp       UDPConn // or nil
 	transport *quic.Transport
 	quicLn    *quic.Listener
-	tcpLn     *net.TCPListener // or nil
+	tcpLn     TCPListener // or nil
 	halfTCP   halfOpen
 	halfQUIC  atomic.Int32
 
@@ -111,16 +111,16 @@ func (t *Tunnel) listen() error {
 func (t *Tunnel) bind() error {
 	addr := t.cfg.Listen
 	if t.allows(TLS) || t.allows(Plain) {
-		ln, err := net.Listen("tcp", addr)
+		ln, err := t.cfg.Network.ListenTCP(addr)
 		if err != nil {
 			return err
 		}
-		t.tcpLn = ln.(*net.TCPListener)
+		t.tcpLn = ln
 		host, _, _ := net.SplitHostPort(addr)
 		addr = net.JoinHostPort(host, fmt.Sprint(t.tcpLn.Addr().(*net.TCPAddr).Port))
 	}
 	if t.allows(QUIC) {
-		udp, err := net.ListenPacket("udp", addr)
+		udp, err := t.cfg.Network.ListenUDP("udp", addr)
 		if err != nil {
 			if t.tcpLn != nil {
 				t.tcpLn.Close()
@@ -128,7 +128,7 @@ func (t *Tunnel) bind() error {
 			}
 			return err
 		}
-		t.udp = udp.(*net.UDPConn)
+		t.udp = udp
 	}
 	return nil
 }
