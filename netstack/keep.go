@@ -41,7 +41,7 @@ type Repair struct {
 // namespace is not made again: Read fails with ErrGone.
 func (t *TUN) Keep(report func(Repair)) {
 	changed := make(chan struct{}, 1)
-	go t.listen(changed)
+	go notice(t.events, changed, t.concerns)
 	var pace pace
 	var last error
 	timer := time.NewTimer(0) // somebody may have been there before
@@ -108,17 +108,17 @@ func (p *pace) mended(now time.Time) {
 // keepGroups are the netlink groups whose messages tell of damage.
 var keepGroups = []uint{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE}
 
-// listen puts a token into changed when the kernel tells of something that may be
-// damage, and closes it after Close. What the kernel could not tell for want of room
-// (ENOBUFS) may be, too.
-func (t *TUN) listen(changed chan<- struct{}) {
+// notice puts a token into changed when the kernel tells of something that concerns the
+// caller, which is anything where that is nil, and closes it with the socket. What the kernel
+// could not tell for want of room (ENOBUFS) may have, too.
+func notice(events *nl.NetlinkSocket, changed chan<- struct{}, concerns func(syscall.NetlinkMessage) bool) {
 	defer close(changed)
 	for {
-		messages, _, err := t.events.Receive()
+		messages, _, err := events.Receive()
 		if err != nil && !errors.Is(err, unix.ENOBUFS) && !errors.Is(err, unix.EINTR) {
 			return
 		}
-		if err == nil && !slices.ContainsFunc(messages, t.concerns) {
+		if err == nil && concerns != nil && !slices.ContainsFunc(messages, concerns) {
 			continue
 		}
 		select {

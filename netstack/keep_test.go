@@ -191,7 +191,7 @@ func TestKeepLosesNothing(t *testing.T) {
 	openTestTUN(t, TUNConfig{Name: "other", Addresses: prefixes("10.5.0.1/24")})
 	d := openTestTUN(t, TUNConfig{Addresses: prefixes("10.99.0.1/24")})
 	changed := make(chan struct{}, 1)
-	go d.listen(changed)
+	go notice(d.events, changed, d.concerns)
 	for drained := false; !drained; {
 		select {
 		case <-changed:
@@ -217,7 +217,7 @@ func TestKeepLosesNothing(t *testing.T) {
 		ipCommandFast(t, i)
 	}
 	changed = make(chan struct{}, 1)
-	go d.listen(changed)
+	go notice(d.events, changed, d.concerns)
 	select {
 	case _, ok := <-changed:
 		if !ok {
