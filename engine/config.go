@@ -30,6 +30,7 @@ type Config struct {
 	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 25ms
 	Stall      Duration   `toml:"stall"`      // without progress for so long an epoch ends; default 2s
 	Queue      Queue      `toml:"queue"`      // before the encoder
+	Rate       Rate       `toml:"rate"`       // of each peer
 	Similarity []string   `toml:"similarity"` // event, name, length, content; default all
 	Compress   any        `toml:"compress"`   // zstd level 1 to 22, or "off"; default 3
 	Protocols  []string   `toml:"protocols"`  // NAME@PORT, beyond the well-known ports
@@ -57,6 +58,8 @@ type Peer struct {
 	Fingerprint string   `toml:"fingerprint"`
 	Endpoint    string   `toml:"endpoint"` // host:port; empty: the peer calls
 	Allowed     Prefixes `toml:"allowed"`  // what lies behind it: routed to it, and all it may send from
+	Reach       []string `toml:"reach"`    // what it may send to: local, gateway, peers, prefixes, ADDR:PORT; default local
+	Rate        Rate     `toml:"rate"`     // where it differs from [rate]
 }
 
 // A Forward is a [[forward]] table: a local listener whose connections go

@@ -17,7 +17,7 @@ import (
 // which key, and what is expected of it.
 
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkOwn, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkOwn, c.Rate.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -101,7 +101,10 @@ func (p *Peer) check() error {
 			return fmt.Errorf("allowed %v has bits past its length: did you mean %v?", a.Prefix, a.Masked())
 		}
 	}
-	return nil
+	if _, err := parseReach(p.Reach); err != nil {
+		return err
+	}
+	return p.Rate.check()
 }
 
 // checkEnds checks where packets come from and go to at this end.

@@ -160,6 +160,9 @@ func (c *Client) do(ctx context.Context, method, path string, in, out any) error
 		if errors.Is(err, os.ErrPermission) {
 			return fmt.Errorf("%w %s: only the user that runs the gateway may use it: %w", ErrControl, c.path, os.ErrPermission)
 		}
+		if os.IsTimeout(err) {
+			return fmt.Errorf("%w %s: a gateway is there, and does not answer in time; is it stopped?", ErrControl, c.path)
+		}
 		return fmt.Errorf("%w at %s (%v)", ErrNotRunning, c.path, errors.Unwrap(err))
 	}
 	defer resp.Body.Close()

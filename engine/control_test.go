@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"sheaf/tunnel"
 )
 
 // lone starts a gateway whose peers never call, with a control socket.
@@ -166,8 +168,8 @@ func TestPrefixes(t *testing.T) {
 		}
 	}
 	a := g.peers["a"]
-	g.deliver(a, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
-	if got := a.refused.Load(); got != 2 {
+	g.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
+	if got := a.refused.source.Load(); got != 2 {
 		t.Errorf("%d packets refused", got)
 	}
 }

@@ -7,7 +7,10 @@ import (
 	"os"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
@@ -28,6 +31,9 @@ type epoch struct {
 	stream stream
 	woken  chan struct{} // capacity 1: the writer is to look at its deadlines again
 
+	counted  atomic.Pointer[laneTotals] // a copy for those who cannot wait for mu; nil before the first
+	counting singleflight.Group         // of the next
+
 	mu         sync.Mutex // of all below
 	lane       *aggregate.Lane
 	got        Received
@@ -44,15 +50,18 @@ type epoch struct {
 // it is woken for them.
 const maxIdle = time.Hour
 
-// read rebuilds what the peer sends until the stream ends.
-func (e *epoch) read() error {
+// read rebuilds what the peer sends until the stream ends, or ctx.
+func (e *epoch) read(ctx context.Context) error {
 	var held []byte // the beginning of a frame
 	buf := make([]byte, 1<<16)
 	for {
 		n, err := e.stream.Read(buf)
 		held = append(held, buf[:n]...)
 		rest := held
-		for {
+		for len(rest) > 0 {
+			if err := e.awaitTurn(ctx); err != nil {
+				return err
+			}
 			used, frameErr := e.expand(rest)
 			if errors.Is(frameErr, wire.ErrShort) {
 				break
@@ -72,12 +81,22 @@ func (e *epoch) read() error {
 	}
 }
 
+// awaitTurn waits until the peer is within its share of the processor again, and returns
+// why ctx has ended, if it has. The stream is not read meanwhile, which holds the peer up.
+func (e *epoch) awaitTurn(ctx context.Context) error {
+	l := e.runner
+	if wait := l.meter.rest(l.clock(), l.class); wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}
+
 // expand takes the frame at the start of b, hands its packets out and returns its
 // length.
 func (e *epoch) expand(b []byte) (int, error) {
-	if len(b) == 0 {
-		return 0, wire.ErrShort
-	}
 	packets, n, err := e.rebuild(b)
 	if err == nil && len(packets) > 0 {
 		e.runner.accept(packets)
@@ -100,7 +119,10 @@ func (e *epoch) rebuild(b []byte) (packets [][]byte, n int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.recover(&err)
+	began := e.runner.clock()
 	packets, n, err = e.lane.Expander.Expand(b)
+	now := e.runner.clock()
+	e.runner.meter.worked(began, now)
 	if err != nil {
 		return packets, n, err
 	}
@@ -110,7 +132,6 @@ func (e *epoch) rebuild(b []byte) (packets [][]byte, n int, err error) {
 	for _, p := range packets {
 		e.got.Bytes += uint64(len(p))
 	}
-	now := e.runner.clock()
 	if len(packets) > 0 && e.unreported == 0 {
 		e.unreported = now
 		e.wake()
@@ -300,8 +321,7 @@ func (e *epoch) addTotals() {
 	l := e.runner
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.totals.sent.Accumulate(e.lane.Merger.Stats())
-	l.totals.got.add(e.got)
+	l.totals.add(e.lane.Merger.Stats(), e.got)
 	l.streams.keep(e.lane.Expander.Streams)
 	l.now = nil
 }

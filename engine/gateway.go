@@ -15,9 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gaissmai/bart"
-	"golang.org/x/time/rate"
-
+	"sheaf/engine/logs"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
 	"sheaf/parsers"
@@ -63,6 +61,7 @@ type Gateway struct {
 	aside       *aside          // where they are beside the device; nil without
 	guests      *guests         // virtual machines, alone or beside the port; nil without
 	vsock       *vsock.Host     // sockets of guests without a NIC; nil without a stack
+	host        *netstack.Host  // whose addresses packets can come to; or nil
 	router      *router
 	secrets     *secrets // of TLS connections; nil without [[tls]]
 	peers       map[string]*peer
@@ -71,6 +70,7 @@ type Gateway struct {
 	control     net.Listener
 	metrics     *http.Server   // nil without
 	scrape      net.Listener   // of metrics
+	lanes       sync.WaitGroup // that run
 	closers     []func() error // undone in reverse
 
 	in         sync.Mutex // of route
@@ -82,8 +82,6 @@ type Gateway struct {
 	reply      []byte        // one of them, kept for the next
 	filled     []*laneRunner // lanes that packets of this read go to; route's
 	crossing   [][]byte      // packets of this read that go to another port; route's
-
-	undelivered rate.Sometimes // bounds what the log says of packets that the port refuses
 }
 
 // A peer is another gateway.
@@ -92,21 +90,26 @@ type peer struct {
 	tunnel   *tunnel.Peer
 	lanes    [tunnel.NumClasses]*laneRunner
 	mismatch mismatch // of the two ends, if any
-	allowed  atomic.Pointer[bart.Lite]
-	refused  atomic.Uint64
+	reach    atomic.Pointer[reach]
+	asked    asked
+	meter    meter
+	refused  refusals
 }
 
 // New returns a Gateway that is set up but does not run yet: it holds the
-// device, the addresses and routes, and the sockets. Close gives all of it back.
+// device, the addresses and routes, and the sockets. Close gives all of it back. What it
+// logs is limited by a [logs.Limiter].
 func New(cfg *Config, log *slog.Logger) (*Gateway, error) { return NewOn(cfg, log, nil, nil) }
 
 // NewOn is [New] with a port in place of the one that cfg describes, and a network in
 // place of the host's; nil is as for New. The gateway owns the port and closes it.
 func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
+	limiter := logs.NewLimiter(log.Handler())
 	g := &Gateway{
-		cfg: cfg, log: log, peers: make(map[string]*peer), since: time.Now(),
-		replies: newReplies(), undelivered: rate.Sometimes{First: 1, Interval: 10 * time.Second},
+		cfg: cfg, log: slog.New(limiter), peers: make(map[string]*peer), since: time.Now(),
+		replies: newReplies(),
 	}
+	g.closers = append(g.closers, func() error { limiter.Flush(); return nil })
 	_, _ = rand.Read(g.instance[:]) // never fails
 	if g.port, g.network = port, network; port != nil {
 		g.closers = append(g.closers, port.Close)
@@ -124,7 +127,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	for _, p := range g.peers {
 		for _, l := range p.lanes {
-			all.Go(func() { l.run(ctx) })
+			g.lanes.Go(func() { l.run(ctx) })
 		}
 	}
 	if g.control != nil {
@@ -138,6 +141,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 	if g.device != nil {
 		all.Go(func() { g.device.Keep(g.repaired) })
+	}
+	if g.host != nil {
+		all.Go(func() { g.host.Watch(g.survey) })
 	}
 	for _, f := range g.fronts {
 		all.Go(func() { f.credentials.Watch(ctx) })
@@ -167,11 +173,32 @@ func (g *Gateway) Run(ctx context.Context) error {
 	if g.scrape != nil {
 		_ = g.scrape.Close()
 	}
+	if g.host != nil {
+		_ = g.host.Close()
+	}
 	all.Wait()
+	g.awaitLanes()
 	if stopped && closed(err) {
 		return nil
 	}
 	return err
+}
+
+// lastFrame is how long a gateway that ends waits for lanes in the middle of a frame. They
+// have nowhere to hand it out, and end behind it.
+const lastFrame = 500 * time.Millisecond
+
+// awaitLanes waits for the lanes to end, for lastFrame at most.
+func (g *Gateway) awaitLanes() {
+	ended := make(chan struct{})
+	go func() {
+		g.lanes.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(lastFrame):
+	}
 }
 
 // closePorts ends where packets come from. Connections that end in this process are reset,

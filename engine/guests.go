@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -106,7 +105,7 @@ func (n *guests) crosses(from ingress, h *ip.Header, peer bool) bool {
 	case n.device:
 		return true
 	}
-	return slices.ContainsFunc(n.standIns, func(p netip.Prefix) bool { return p.Contains(dst) })
+	return contains(n.standIns, dst)
 }
 
 // take hands the packets that are for guests to them, and returns the others, in order and

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // Packets go from guests to this host, and back, with host = true only; never to or from a
@@ -75,7 +76,7 @@ func TestGuestsBesideAPort(t *testing.T) {
 	g.guests = testGuests(t, &VM{Address: Prefixes{{netip.MustParsePrefix("10.1.0.1/24")}}})
 	g.guests.beside = true
 	about := netstack.AppendUnreachable(nil, datagram("192.0.2.1", "10.2.0.9"), netstack.NoHost, netip.MustParseAddr("10.1.0.11"))
-	g.deliver(g.peers["broker"], [][]byte{
+	g.deliver(g.peers["broker"], tunnel.ClassMessages, [][]byte{
 		datagram("10.2.0.1", "192.0.2.1"), datagram("10.2.0.2", "10.1.0.11"), datagram("10.2.0.3", "10.1.0.12"),
 		datagram("10.2.0.4", "192.0.2.2"), datagram("10.1.0.11", "192.0.2.3"), about,
 	})
@@ -84,8 +85,8 @@ func TestGuestsBesideAPort(t *testing.T) {
 		got = append(got, netip.AddrFrom4([4]byte(p[12:16])).String())
 	}
 	// the router answers about guests that are not there, and is not read here
-	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers["broker"].refused.Load() != 2 || g.guests.spoofed.Load() != 2 {
-		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers["broker"].refused.Load(), g.guests.spoofed.Load())
+	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers["broker"].refused.source.Load() != 2 || g.guests.spoofed.Load() != 2 {
+		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers["broker"].refused.source.Load(), g.guests.spoofed.Load())
 	}
 	if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix("10.1.0.64/26"), Peer: "broker"}); err == nil || !strings.Contains(err.Error(), "lies in the guests' network 10.1.0.0/24 of [vm]") {
 		t.Error(err)

@@ -52,6 +52,7 @@ type laneRunner struct {
 	queue     *queue
 	blackHole *blackHole  // of the peer, of all its lanes
 	mismatch  *mismatch   // likewise
+	meter     *meter      // likewise
 	tls       *seal.Table // of the connections that are opened, nil for none
 
 	// Each of one goroutine.
@@ -67,21 +68,6 @@ type laneRunner struct {
 	mu       sync.Mutex
 	totals   laneTotals // of the epochs that ended
 	now      *epoch     // nil between epochs
-}
-
-// laneTotals are the counters of epochs together. The messages of each event are among
-// them: [aggregate.Stats] bounds how many events there are, over all epochs too.
-type laneTotals struct {
-	sent aggregate.Stats
-	got  Received
-}
-
-// Received count what a lane rebuilt.
-type Received struct {
-	Packets     uint64
-	Bytes       uint64 // of the packets
-	Frames      uint64
-	BytesFrames uint64 // of the frames, without what the carrier adds
 }
 
 // run takes the lane from epoch to epoch until ctx ends. Packets that wait when one
@@ -150,13 +136,12 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	}
 	defer e.addTotals()
 
-	read := make(chan error, 1)
-	go func() { read <- e.read() }()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(ctx, func() { s.Reset(context.Cause(ctx)) })
 	defer stop()
-	write := make(chan error, 1)
+	read, write := make(chan error, 1), make(chan error, 1)
+	go func() { read <- e.read(ctx) }()
 	go func() { write <- e.write(ctx) }()
 	select {
 	case err = <-read:
@@ -168,27 +153,4 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	}
 	e.noteEnd(err)
 	return err
-}
-
-func (r *Received) add(o Received) {
-	r.Packets += o.Packets
-	r.Bytes += o.Bytes
-	r.Frames += o.Frames
-	r.BytesFrames += o.BytesFrames
-}
-
-// snapshot returns the counters of all epochs. The Stats are a copy.
-func (l *laneRunner) snapshot() (sent aggregate.Stats, got Received) {
-	l.mu.Lock()
-	e := l.now
-	sent.Accumulate(&l.totals.sent)
-	got = l.totals.got
-	l.mu.Unlock()
-	if e != nil {
-		e.mu.Lock()
-		sent.Accumulate(e.lane.Merger.Stats())
-		got.add(e.got)
-		e.mu.Unlock()
-	}
-	return sent, got
 }

@@ -21,7 +21,8 @@ var (
 	metricPackets  = metric("packets_total", "IP packets, by direction (sent, received).", "peer", "direction")
 	metricBytes    = metric("bytes_total", "Bytes by direction and layer: ip before merging, frames after, wire with about what the carrier adds.", "peer", "direction", "layer")
 	metricFrames   = metric("frames_total", "Frames, by direction.", "peer", "direction")
-	metricRefused  = metric("refused_packets_total", "Packets from addresses that the peer may not send from.", "peer")
+	metricRefused  = metric("refused_packets_total", "Packets that the peer may not send, by reason: source, reach, rate.", "peer", "reason")
+	metricThrottle = metric("throttled_seconds_total", "How long frames waited because the peer was past its share of the processor.", "peer")
 	metricEpochs   = metric("epochs_total", "Epochs begun.", "peer", "lane")
 	metricDropped  = metric("dropped_packets_total", "Packets dropped because they waited too long.", "peer", "lane")
 	metricVerbatim = metric("verbatim_packets_total", "Packets carried as they are.", "peer", "lane")
@@ -101,7 +102,10 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(metricFaults, prometheus.GaugeValue, float64(len(s.Faults)))
 	for _, p := range s.Peers {
 		state(metricUp, p.Up, p.Name)
-		count(metricRefused, float64(p.Refused), p.Name)
+		count(metricRefused, float64(p.Refusals.Source), p.Name, "source")
+		count(metricRefused, float64(p.Refusals.Reach), p.Name, "reach")
+		count(metricRefused, float64(p.Refusals.Rate), p.Name, "rate")
+		count(metricThrottle, p.Throttled.Seconds(), p.Name)
 		for direction, t := range map[string]Traffic{"sent": p.Sent, "received": p.Received} {
 			count(metricPackets, float64(t.Packets), p.Name, direction)
 			count(metricFrames, float64(t.Frames), p.Name, direction)

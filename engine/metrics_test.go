@@ -5,13 +5,15 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"sheaf/tunnel"
 )
 
 // What the userspace stack counts is in the status and in the metrics.
 func TestStackIsShown(t *testing.T) {
 	s, socket := lone(t)
 	p := datagram("10.1.0.1", "10.9.0.1")
-	s.g.deliver(s.g.peers["a"], [][]byte{p, p})
+	s.g.deliver(s.g.peers["a"], tunnel.ClassMessages, [][]byte{p, p})
 	st, err := NewClient(socket).Status(t.Context())
 	if err != nil || st.Stack == nil || st.Stack.Stray != 2 || st.Stack.Terminal.Active != 0 {
 		t.Fatalf("status %+v, %v", st.Stack, err)

@@ -87,6 +87,9 @@ func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *laneRu
 		g.refuse(now, &h)
 		return nil
 	}
+	if h.Proto == ip.UDP && g.router.holder(h.Src()).place == gateway {
+		p.asked.note(now, &h)
+	}
 	return l
 }
 
@@ -118,22 +121,4 @@ func (g *Gateway) handOut(packets [][]byte) error {
 		return err
 	}
 	return errors.Join(err, g.port.Write(packets))
-}
-
-// deliver hands out packets that a peer sent, if it may send them.
-func (g *Gateway) deliver(p *peer, packets [][]byte) {
-	var h ip.Header
-	allowed := p.allowed.Load()
-	keep := packets[:0]
-	for _, b := range packets {
-		_ = h.Parse(b)
-		if h.Version == 0 || !allowed.Contains(h.Src()) && !g.router.reports(p, b) || g.guests.spoofs(&h) {
-			p.refused.Add(1)
-			continue
-		}
-		keep = append(keep, b)
-	}
-	if err := g.handOut(keep); err != nil && !closed(err) {
-		g.undelivered.Do(func() { g.log.Warn("packets not delivered", "peer", p.name, "packets", len(keep), "err", err) })
-	}
 }

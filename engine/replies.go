@@ -52,17 +52,3 @@ func (r *replies) hash(h *ip.Header) uint64 {
 	key[36] = h.Proto
 	return maphash.Bytes(r.seed, key[:])
 }
-
-// A bucket holds tokens; it is the time at which it will be full again.
-type bucket time.Duration
-
-// take takes a token, if one is there. The bucket holds burst of them and gets one
-// each so often.
-func (b *bucket) take(now, every time.Duration, burst int) bool {
-	full := max(time.Duration(*b), now)
-	if full-now > every*time.Duration(burst-1) {
-		return false
-	}
-	*b = bucket(full + every)
-	return true
-}

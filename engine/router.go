@@ -12,17 +12,19 @@ import (
 	"sheaf/tunnel"
 )
 
-// A router says which peer a packet goes to, by the longest prefix, and whether
-// a peer may send it. Its table is replaced as a whole, so that packets never
-// wait for a change.
+// A router says which peer a packet goes to, by the longest prefix, and whose an
+// address is. Its tables are replaced as a whole, so that packets never wait for a change.
 type router struct {
-	table   atomic.Pointer[bart.Table[*peer]]
-	brokers map[uint16]bool // ports that are a broker's; read only
+	table    atomic.Pointer[bart.Table[holder]] // what lies behind peers
+	near     atomic.Pointer[bart.Table[holder]] // what is at this end; see survey
+	forwards bool                               // the port is a device, so packets go wherever the host routes them; read only
+	brokers  map[uint16]bool                    // ports that are a broker's; read only
 }
 
 func newRouter(reg *parsers.Registry) *router {
 	r := &router{brokers: make(map[uint16]bool)}
-	r.table.Store(&bart.Table[*peer]{})
+	r.table.Store(&bart.Table[holder]{})
+	r.near.Store(&bart.Table[holder]{})
 	for _, p := range reg.ServerPorts() {
 		r.brokers[p] = true
 	}
@@ -31,8 +33,8 @@ func newRouter(reg *parsers.Registry) *router {
 
 // to returns the peer behind which an address lies.
 func (r *router) to(dst netip.Addr) *peer {
-	p, _ := r.table.Load().Lookup(dst)
-	return p
+	h, _ := r.table.Load().Lookup(dst)
+	return h.peer
 }
 
 // reports tells whether a packet from the peer is an ICMP error about one that was
@@ -41,7 +43,7 @@ func (r *router) to(dst netip.Addr) *peer {
 // they are the peer's to send: a packet to what lies behind it, from what does not.
 func (r *router) reports(p *peer, packet []byte) bool {
 	src, dst, ok := netstack.Quoted(packet)
-	return ok && r.to(dst) == p && r.to(src) != p
+	return ok && r.holder(dst).peer == p && r.holder(src).peer != p
 }
 
 // class returns the lane for a packet with the header h. It depends on nothing but

@@ -3,11 +3,11 @@ package engine
 import (
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
-
-	"github.com/gaissmai/bart"
+	"time"
 
 	"sheaf/netstack"
 	"sheaf/parsers/builtin"
@@ -44,10 +44,12 @@ func datagram(src, dst string) []byte {
 func hub(t *testing.T, behind map[string]string) (*Gateway, *sink) {
 	t.Helper()
 	out := &sink{}
-	g := &Gateway{port: out, router: newRouter(builtin.Registry()), peers: map[string]*peer{}}
+	g := &Gateway{cfg: &Config{}, log: slog.New(slog.DiscardHandler), since: time.Now(), port: out, router: newRouter(builtin.Registry()), peers: map[string]*peer{}}
 	for name, list := range behind {
 		p := &peer{name: name}
-		p.allowed.Store(&bart.Lite{})
+		if err := p.bound(&Peer{Reach: []string{"local", "peers"}}, Rate{}); err != nil {
+			t.Fatal(err)
+		}
 		g.peers[name] = p
 		for prefix := range strings.FieldsSeq(list) {
 			if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix(prefix), Peer: name}); err != nil {
@@ -80,7 +82,8 @@ func TestDeliver(t *testing.T) {
 		{"from its prefix", datagram("10.2.0.10", "10.1.0.7"), true},
 		{"malformed behind its addresses", set(datagram("fd02::10", "fd01::7"), 6, 60), true},
 		{"from elsewhere", datagram("172.16.2.2", "10.1.0.7"), false},
-		{"from the longer prefix of another", datagram("10.2.0.200", "10.1.0.7"), true}, // allowed is as it is written
+		{"from the longer prefix of another", datagram("10.2.0.200", "10.1.0.7"), false},
+		{"from the last address before that", datagram("10.2.0.127", "10.1.0.7"), true},
 		{"an error from its prefix about anything", about("10.1.0.7", "10.7.0.1", "10.2.0.10"), true},
 		{"of a router", about("10.1.0.7", "10.2.0.10", "172.16.2.2"), true},
 		{"of a router, IPv6", about("fd01::7", "fd02::10", "fd16::2"), true},
@@ -96,10 +99,10 @@ func TestDeliver(t *testing.T) {
 	} {
 		p := g.peers["broker"]
 		out.packets = nil
-		p.refused.Store(0)
-		g.deliver(p, [][]byte{tt.packet})
-		if ok := len(out.packets) == 1; ok != tt.ok || p.refused.Load() != map[bool]uint64{true: 0, false: 1}[ok] {
-			t.Errorf("%s: delivered %v, %d refused", tt.name, ok, p.refused.Load())
+		p.refused.source.Store(0)
+		g.deliver(p, tunnel.ClassMessages, [][]byte{tt.packet})
+		if ok := len(out.packets) == 1; ok != tt.ok || p.refused.source.Load() != map[bool]uint64{true: 0, false: 1}[ok] {
+			t.Errorf("%s: delivered %v, %d refused", tt.name, ok, p.refused.source.Load())
 		}
 		if tt.ok && len(out.packets) == 1 && fmt.Sprint(out.packets[0]) != fmt.Sprint(tt.packet) {
 			t.Errorf("%s: changed", tt.name)

@@ -31,18 +31,17 @@ func (g *Gateway) AddRoute(r Route) error {
 	}
 	table := g.router.table.Load()
 	if other, ok := table.Get(r.Prefix); ok {
-		if other == p {
+		if other.peer == p {
 			return g.restore()
 		}
-		return fmt.Errorf("%v already lies behind peer %q", r.Prefix, other.name)
+		return fmt.Errorf("%v already lies behind peer %q", r.Prefix, other.peer.name)
 	}
 	if g.device != nil {
 		if err := g.device.AddRoute(r.Prefix); err != nil {
 			return err
 		}
 	}
-	g.router.table.Store(table.InsertPersist(r.Prefix, p))
-	p.allowed.Store(p.allowed.Load().InsertPersist(r.Prefix))
+	g.router.table.Store(table.InsertPersist(r.Prefix, holder{remote, r.Prefix.Bits(), p}))
 	return nil
 }
 
@@ -51,8 +50,8 @@ func (g *Gateway) DelRoute(r Route) error {
 	g.routes.Lock()
 	defer g.routes.Unlock()
 	table := g.router.table.Load()
-	p, ok := table.Get(r.Prefix)
-	if !ok || r.Peer != "" && r.Peer != p.name {
+	h, ok := table.Get(r.Prefix)
+	if !ok || r.Peer != "" && r.Peer != h.peer.name {
 		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
 	}
 	if g.device != nil {
@@ -61,15 +60,14 @@ func (g *Gateway) DelRoute(r Route) error {
 		}
 	}
 	g.router.table.Store(table.DeletePersist(r.Prefix))
-	p.allowed.Store(p.allowed.Load().DeletePersist(r.Prefix))
 	return nil
 }
 
 // Routes returns the routes in the order of their prefixes.
 func (g *Gateway) Routes() []Route {
 	routes := []Route{}
-	for prefix, p := range g.router.table.Load().AllSorted() {
-		routes = append(routes, Route{Prefix: prefix, Peer: p.name})
+	for prefix, h := range g.router.table.Load().AllSorted() {
+		routes = append(routes, Route{Prefix: prefix, Peer: h.peer.name})
 	}
 	return routes
 }

@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/gaissmai/bart"
-
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/netstack"
@@ -65,6 +63,9 @@ func (g *Gateway) setUp() (err error) {
 		return err
 	}
 	g.router = newRouter(g.registry)
+	if err := g.openHost(); err != nil {
+		return err
+	}
 	if g.secrets != nil {
 		for server := range g.secrets.served {
 			g.router.brokers[server.Port()] = true // what is opened are messages
@@ -236,7 +237,9 @@ func (g *Gateway) addPeer(pc *Peer) error {
 		return err
 	}
 	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name)}
-	p.allowed.Store(&bart.Lite{})
+	if err := p.bound(pc, g.cfg.Rate); err != nil {
+		return err
+	}
 	hole := &blackHole{}
 	for i := range p.lanes {
 		p.lanes[i] = g.newLane(p, tunnel.Class(i), cfg, hole)
@@ -250,6 +253,17 @@ func (g *Gateway) addPeer(pc *Peer) error {
 	return nil
 }
 
+// bound holds a peer to the reach and the rate of its [[peer]]; all is the rate of all peers.
+func (p *peer) bound(pc *Peer, all Rate) error {
+	r, err := parseReach(pc.Reach)
+	if err != nil {
+		return err
+	}
+	p.reach.Store(r)
+	p.meter.set(pc.Rate.or(all).or(defaultRate))
+	return nil
+}
+
 // newLane returns the runner of a peer's lane; hole is shared by all of the peer's.
 func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hole *blackHole) *laneRunner {
 	limit := g.cfg.Queue.Bytes
@@ -258,7 +272,8 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 	}
 	l := &laneRunner{
 		peer: p.name, class: class, lane: cfg, mismatch: &p.mismatch,
-		accept:    func(packets [][]byte) { g.deliver(p, packets) },
+		accept:    func(packets [][]byte) { g.deliver(p, class, packets) },
+		meter:     &p.meter,
 		stall:     g.cfg.Stall.or(defaultStall),
 		clock:     func() time.Duration { return time.Since(g.since) },
 		queue:     newQueue(limit, g.cfg.Queue.Time.or(defaultQueueTime)),
@@ -270,7 +285,7 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 		l.opened = g.stack.Retry
 	}
 	if c := g.secrets.config(); c != nil {
-		c.Trusted = func(from netip.Addr) bool { return p.allowed.Load().Contains(from) }
+		c.Trusted = func(from netip.Addr) bool { return g.router.holder(from).peer == p }
 		l.tls = seal.NewTable(*c, maxConnections)
 		l.self.Seals = true
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,7 +79,9 @@ type PeerStatus struct {
 	Error       string        `json:"error,omitempty"` // why it is not up, or was not connected before
 	Cause       Cause         `json:"cause,omitempty"` // the kind of that, while it is not up
 	Allowed     []string      `json:"allowed"`
-	Refused     uint64        `json:"refused"` // packets from addresses that the peer may not send from
+	Refused     uint64        `json:"refused"`      // packets that the peer may not send
+	Refusals    Refusals      `json:"refusals"`     // the same, by why
+	Throttled   time.Duration `json:"throttled_ns"` // how long its frames waited, being past its share of the processor
 	Lanes       []LaneStatus  `json:"lanes"`
 	Sent        Traffic       `json:"sent"`
 	Received    Traffic       `json:"received"`
@@ -163,7 +166,7 @@ type EventStatus struct {
 // kind of message.
 const maxStatusEvents = 100
 
-// Status returns what there is to tell now.
+// Status returns what there is to tell now, however long a frame takes: see patience.
 func (g *Gateway) Status() Status {
 	s := Status{
 		Fingerprint: g.fingerprint.String(), Since: g.since, Uptime: time.Since(g.since),
@@ -185,17 +188,21 @@ func (g *Gateway) Status() Status {
 	for _, f := range g.fronts {
 		s.TLSServers = append(s.TLSServers, f.status())
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
 	for _, p := range g.sortedPeers() {
-		s.Peers = append(s.Peers, g.peerStatus(p))
+		s.Peers = append(s.Peers, g.peerStatus(p, ctx.Done()))
 	}
 	return s
 }
 
-func (g *Gateway) peerStatus(p *peer) PeerStatus {
+func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 	t := p.tunnel.Status()
 	s := PeerStatus{
-		Name: p.name, Fingerprint: t.Fingerprint.String(), Endpoint: t.Endpoint, Dialed: t.Dialed, Attempts: t.Attempts, Connected: t.Connected, Refused: p.refused.Load(), Since: t.Since,
+		Name: p.name, Fingerprint: t.Fingerprint.String(), Endpoint: t.Endpoint, Dialed: t.Dialed, Attempts: t.Attempts, Connected: t.Connected, Since: t.Since,
+		Refusals: p.refused.load(), Throttled: p.meter.throttled(),
 	}
+	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
 	err := t.LastError
 	if mismatch := p.mismatch.why(); mismatch != nil && t.Attempts == 0 {
 		err = mismatch
@@ -222,7 +229,7 @@ func (g *Gateway) peerStatus(p *peer) PeerStatus {
 	}
 	for _, l := range p.lanes {
 		overhead := uint64(l.overhead.Load())
-		sent, got := l.snapshot()
+		sent, got := l.snapshot(late)
 		s.Sent.add(Traffic{sent.Packets, sent.BytesIn, sent.Frames, sent.BytesFrames, sent.BytesFrames + sent.Frames*overhead})
 		s.Received.add(Traffic{got.Packets, got.Bytes, got.Frames, got.BytesFrames, got.BytesFrames + got.Frames*overhead})
 		s.Lanes = append(s.Lanes, g.laneStatus(l, &sent))

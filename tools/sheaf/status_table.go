@@ -109,8 +109,20 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
 		}
 		fmt.Fprintf(w, "  %s: %s\n", what, oneLine(reason(p.Name, p.Error)))
 	}
-	if p.Refused > 0 {
-		fmt.Fprintf(w, "  %s from it refused: sent from addresses that are not behind it\n", count(p.Refused, "packet"))
+	for _, r := range []struct {
+		n   uint64
+		why string
+	}{
+		{p.Refusals.Source, "sent from addresses that are not behind it"},
+		{p.Refusals.Reach, "sent to addresses outside its reach"},
+		{p.Refusals.Rate, "more than its rate"},
+	} {
+		if r.n > 0 {
+			fmt.Fprintf(w, "  %s from it refused: %s\n", count(r.n, "packet"), r.why)
+		}
+	}
+	if p.Throttled > 0 {
+		fmt.Fprintf(w, "  its frames waited for %.1f s in all: more than its share of the processor\n", p.Throttled.Seconds())
 	}
 	writeTraffic(w, p, rates)
 	writeLanes(w, p)

@@ -43,7 +43,7 @@ func sampleStatus(seconds uint64) *engine.Status {
 			{
 				Name: "plant-7", Up: true, Carrier: "quic", Remote: "198.51.100.7:4747", RTT: 41_240 * time.Microsecond,
 				Since: since.Add(90 * time.Second), Error: "dial quic: no answer\ndial tls: refused",
-				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1,
+				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1, Refusals: engine.Refusals{Source: 1},
 				Sent:     engine.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n},
 				Received: engine.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n},
 				Lanes: []engine.LaneStatus{

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/logs"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -114,7 +115,9 @@ func up(ctx context.Context, path string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	log, err := newLogger(stderr, cfg.Log)
+	lines := logs.NewWriter(stderr)
+	defer lines.Close()
+	log, err := newLogger(lines, cfg.Log)
 	if err != nil {
 		return err
 	}

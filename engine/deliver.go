@@ -1,0 +1,69 @@
+package engine
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+// Refusals count the packets of a peer that were not handed out, by why.
+type Refusals struct {
+	Source uint64 `json:"source"` // from an address that does not lie behind it
+	Reach  uint64 `json:"reach"`  // to one outside its reach
+	Rate   uint64 `json:"rate"`   // more than its rate
+}
+
+// refusals are Refusals that are being counted.
+type refusals struct{ source, reach, rate atomic.Uint64 }
+
+func (r *refusals) load() Refusals { return Refusals{r.source.Load(), r.reach.Load(), r.rate.Load()} }
+
+// turn is how many packets a peer hands out before another one may: the 8,192 of a full
+// frame keep a device busy for some 30 ms. It is what a device takes in one batch.
+const turn = 128
+
+// deliver hands out what a peer sent on a lane, borrowed for the call, as far as it is
+// within its rate, from what lies behind it, and to what it may reach.
+func (g *Gateway) deliver(p *peer, class tunnel.Class, packets [][]byte) {
+	now := time.Since(g.since)
+	n := p.meter.admit(now, class, packets)
+	if over := len(packets) - n; over > 0 {
+		p.refused.rate.Add(uint64(over))
+		g.log.Warn("packets refused: more than the peer's rate", "peer", p.name, "lane", class, "packets", over)
+	}
+	for some := range slices.Chunk(g.filter(now, p, packets[:n]), turn) {
+		if err := g.handOut(some); err != nil && !closed(err) {
+			g.log.Warn("packets not delivered", "peer", p.name, "packets", len(some), "err", err)
+		}
+	}
+}
+
+// filter returns the packets whose addresses are a peer's to use, in order and in the memory
+// of packets. It counts the others, and logs the first of them.
+func (g *Gateway) filter(now time.Duration, p *peer, packets [][]byte) [][]byte {
+	var h ip.Header
+	keep := packets[:0]
+	for i, b := range packets {
+		_ = h.Parse(b) // whatever follows the addresses is carried
+		var why string
+		switch {
+		case h.Version == 0, g.guests.spoofs(&h), g.router.holder(h.Src()).peer != p && !g.router.reports(p, b):
+			p.refused.source.Add(1)
+			why = "packet refused: from outside the peer's allowed"
+		case !g.reaches(now, p, &h):
+			p.refused.reach.Add(1)
+			why = "packet refused: to outside the peer's reach"
+		default:
+			keep = append(keep, b)
+			continue
+		}
+		if len(keep) == i {
+			_, port := h.Ports()
+			g.log.Warn(why, "peer", p.name, "from", h.Src(), "to", h.Dst(), "port", port)
+		}
+	}
+	return keep
+}

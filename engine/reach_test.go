@@ -1,0 +1,195 @@
+package engine
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/netstack"
+	"sheaf/parsers"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+func prefixList(list string) (all []netip.Prefix) {
+	for s := range strings.FieldsSeq(list) {
+		all = append(all, netip.MustParsePrefix(s))
+	}
+	return all
+}
+
+// aHost has a private LAN and a public one, and a route to a cloud's metadata.
+var aHost = netstack.HostNetworks{
+	Own:    prefixList("127.0.0.0/8 10.2.0.1/32 10.2.0.255/32 10.99.0.2/32 192.0.2.2/32 fd02::1/128"),
+	Routed: prefixList("10.2.0.0/24 198.51.100.0/24 169.254.169.254/32 fe80::/64"),
+}
+
+// onHost returns a gateway with a device on aHost, and its peer "plant" with a reach, which
+// is the default where it is empty.
+func onHost(t *testing.T, reach string) (*Gateway, *peer) {
+	t.Helper()
+	g, _ := hub(t, map[string]string{"plant": "10.1.0.0/16 10.99.0.0/24 fd01::/64", "other": "10.3.0.0/16"})
+	g.router.forwards = true
+	g.survey(aHost)
+	p := g.peers["plant"]
+	if err := p.bound(&Peer{Reach: append([]string(nil), strings.Fields(reach)...)}, Rate{}); err != nil {
+		t.Fatal(err)
+	}
+	return g, p
+}
+
+func passes(g *Gateway, now time.Duration, p *peer, packet []byte) bool {
+	return len(g.filter(now, p, [][]byte{packet})) == 1
+}
+
+func TestReach(t *testing.T) {
+	const near = "10.2.0.10 172.16.0.1 198.51.100.7 fd02::10"
+	const own = "10.2.0.1 10.2.0.255 10.99.0.2 192.0.2.2 127.0.0.1 fd02::1"
+	const all = near + " " + own + " 10.3.0.7 10.3.1.7 203.0.113.1 169.254.169.254 224.0.0.1 255.255.255.255 0.0.0.0 fe80::1 ff02::1 2001:db8::1 ::ffff:10.2.0.1"
+	for reach, want := range map[string]string{
+		"":               near,
+		"local gateway":  near + " " + own,
+		"peers":          "10.3.0.7 10.3.1.7",
+		"10.0.0.0/8":     "10.2.0.10",
+		"10.2.0.0/15":    "10.2.0.10",
+		"10.3.0.0/16":    "10.3.0.7 10.3.1.7",
+		"10.3.1.0/24":    "10.3.1.7",
+		"10.2.0.0/31":    "",
+		"10.2.0.1":       "10.2.0.1",
+		"192.0.0.0/4":    "198.51.100.7 203.0.113.1",
+		"10.99.0.2:1883": "10.99.0.2",
+		"[fd02::1]:1883": "fd02::1",
+		"10.99.0.2:1884": "",
+	} {
+		g, p := onHost(t, reach)
+		var got []string
+		for dst := range strings.FieldsSeq(all) {
+			src := "10.1.0.7"
+			if strings.Contains(dst, ":") {
+				src = "fd01::7"
+			}
+			if passes(g, 0, p, datagram(src, dst)) {
+				got = append(got, dst)
+			}
+		}
+		refused := Refusals{Reach: uint64(len(strings.Fields(all)) - len(got))}
+		if strings.Join(got, " ") != want || p.refused.load() != refused {
+			t.Errorf("reach %q has %v, want %s; refused %+v", reach, got, want, p.refused.load())
+		}
+	}
+}
+
+// A peer's prefix around the gateway's own address does not make that the peer's.
+func TestOwnAddressIsNoPeers(t *testing.T) {
+	g, p := onHost(t, "")
+	if !passes(g, 0, p, datagram("10.99.0.1", "10.2.0.10")) || passes(g, 0, p, datagram("10.99.0.2", "10.2.0.10")) {
+		t.Errorf("refused: %+v", p.refused.load())
+	}
+}
+
+// [terminate] would connect to the host's own address inside its prefix.
+func TestReachWithoutADevice(t *testing.T) {
+	g, p := onHost(t, "")
+	g.router.forwards = false
+	g.cfg.Terminate = &Terminate{Prefixes: Prefixes{{netip.MustParsePrefix("10.2.0.0/24")}, {netip.MustParsePrefix("192.0.2.2/32")}}}
+	g.cfg.Address = Prefixes{{netip.MustParsePrefix("10.99.0.2/24")}}
+	g.survey(aHost)
+	for dst, want := range map[string]bool{"10.2.0.10": true, "10.2.0.1": false, "192.0.2.2": true, "10.99.0.2": true, "10.3.0.7": false} {
+		if passes(g, 0, p, datagram("10.1.0.7", dst)) != want {
+			t.Errorf("%s: reached is not %v", dst, want)
+		}
+	}
+}
+
+// Programs on the gateway's host can be clients, and nothing can be begun with them.
+func TestHostGetsAnswersOnly(t *testing.T) {
+	g, p := onHost(t, "")
+	of := func(proto byte) []byte {
+		return set(append(datagram("10.1.0.7", "10.99.0.2"), make([]byte, 12)...), 9, proto)
+	}
+	tcp := func(flags byte) []byte { return set(of(ip.TCP), 20+flagsAt, flags) }
+	about := func(dst string) []byte {
+		return netstack.AppendUnreachable(nil, datagram("10.99.0.2", dst), netstack.NoHost, netip.MustParseAddr("10.1.0.1"))
+	}
+	icmp6 := func(kind byte) []byte { return set(set(datagram("fd01::7", "fd02::1"), 6, ip.ICMPv6), 40, kind) }
+	for _, tt := range []struct {
+		name   string
+		packet []byte
+		ok     bool
+	}{
+		{"SYN", tcp(byte(parsers.FlagSYN)), false},
+		{"SYN and FIN", tcp(byte(parsers.FlagSYN | parsers.FlagFIN)), false},
+		{"SYN and ACK", tcp(byte(parsers.FlagSYN | parsers.FlagACK)), true},
+		{"RST", tcp(byte(parsers.FlagRST)), true},
+		{"a first fragment that ends before the flags", set(tcp(0xFF), 6, 0x20)[:20+flagsAt], false},
+		{"a later fragment", set(tcp(0), 7, 3), true},
+		{"a ping", set(of(ip.ICMP), 20, echo4), true},
+		{"a ping's answer, IPv6", icmp6(echoReply6), true},
+		{"a redirect", set(of(ip.ICMP), 20, 5), false},
+		{"a router advertisement", icmp6(134), false},
+		{"an error about what went to the peer", about("10.1.0.7"), true},
+		{"an error about what went to another", about("10.3.0.7"), false},
+		{"IP in IP", set(of(4), 20+flagsAt, 0xFF), false},
+		{"nothing behind the header", of(ip.ICMP)[:20], false},
+	} {
+		if passes(g, 0, p, tt.packet) != tt.ok {
+			t.Errorf("%s: passes is not %v", tt.name, tt.ok)
+		}
+	}
+}
+
+func TestHostGetsAnswersToDatagrams(t *testing.T) {
+	g, p := onHost(t, "")
+	p.lanes[tunnel.ClassBulk] = &laneRunner{stall: time.Hour}
+	between := func(src, dst string, from, to int) []byte {
+		b := datagram(src, dst)
+		binary.BigEndian.PutUint32(b[20:], uint32(from)<<16|uint32(to))
+		return b
+	}
+	const first = 30000
+	ask := func(now time.Duration, port int) { g.laneOf(now, fromHost, between("10.99.0.2", "10.1.0.7", port, 53)) }
+	want := func(now time.Duration, port int, ok bool) {
+		t.Helper()
+		if passes(g, now, p, between("10.1.0.7", "10.99.0.2", 53, port)) != ok {
+			t.Errorf("at %v an answer to port %d: passes is not %v", now, port, ok)
+		}
+	}
+	want(0, first, false)
+	for i := range 2*maxAsked - 1 {
+		ask(0, first+i)
+	}
+	want(0, first, true)
+	want(0, first-1, false)
+	ask(0, first-1)
+	want(0, first, false)
+	want(0, first+maxAsked, true)
+	ask(askedTime-1, first) // meets again what it forgot
+	want(2*askedTime-1, first, true)
+	want(3*askedTime-1, first, false)
+}
+
+func TestWrongBounds(t *testing.T) {
+	texts, _ := userspaceTexts(t, echoServer(t), "quic")
+	for line, want := range map[string]string{
+		`reach = ["lan"]`:              `reach: "lan" is none of`,
+		`reach = ["10.2.0.1/24"]`:      "did you mean 10.2.0.0/24",
+		`reach = ["10.2.0.1:0"]`:       "is none of",
+		`rate = { packets = -1 }`:      "1 or more",
+		`rate = { processor = 0.009 }`: "0.01 or more",
+		`rate = { processor = nan }`:   "0.01 or more",
+		`[rate]` + "\nburst = \"0\"":   "lets nothing pass",
+	} {
+		if _, err := ParseConfig([]byte(strings.Replace(texts[1], "[terminate]", line+"\n[terminate]", 1))); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", line, err, want)
+		}
+	}
+	cfg, err := ParseConfig([]byte(strings.Replace(texts[1], "[terminate]", "reach = []\nrate = { processor = 1 }\n[terminate]", 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r, _ := parseReach(cfg.Peers[0].Reach); r.places[local] {
+		t.Error("an empty reach is taken for the default")
+	}
+}
