@@ -24,7 +24,7 @@ type Hello struct {
 }
 
 // Version is the highest version of SPEC.md that this implementation speaks.
-const Version = 3
+const Version = 4
 
 // Limits bound what one direction of a lane may ask of its receiver. Both ends
 // use the smaller of the two values for each, since what one end forgets the other
