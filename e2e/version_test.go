@@ -33,7 +33,7 @@ func beStrange(a stranger) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := tunnel.New(tunnel.Config{Key: key, Listen: a.Listen, Peers: []tunnel.PeerConfig{{Name: "peer", Fingerprint: peer, Endpoint: a.Endpoint}}})
+	t, err := tunnel.New(tunnel.Config{Key: key, Listen: a.Listen, Peers: []tunnel.PeerConfig{{Name: "peer", Fingerprints: []tunnel.Fingerprint{peer}, Endpoint: a.Endpoint}}})
 	if err != nil {
 		return nil, err
 	}

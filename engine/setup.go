@@ -114,7 +114,7 @@ func (g *Gateway) openTunnel(key tunnel.Key) (err error) {
 		if f == g.fingerprint {
 			return fmt.Errorf("[[peer]] %q: the fingerprint is this gateway's own; it needs the peer's", p.Name)
 		}
-		tc.Peers = append(tc.Peers, tunnel.PeerConfig{Name: p.Name, Fingerprint: f, Endpoint: p.Endpoint})
+		tc.Peers = append(tc.Peers, tunnel.PeerConfig{Name: p.Name, Fingerprints: []tunnel.Fingerprint{f}, Endpoint: p.Endpoint})
 	}
 	if g.tunnel, err = tunnel.New(tc); err != nil {
 		return err

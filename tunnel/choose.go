@@ -20,33 +20,32 @@ const crossing = 5 * time.Second
 
 // yields reports whether a connection that began at since, dialed by this end or
 // not, makes way for a new one.
-func (p *Peer) yields(dialed bool, since time.Time, newDialed bool) bool {
+func (k keys) yields(dialed bool, since time.Time, newDialed bool) bool {
 	if dialed == newDialed || time.Since(since) > crossing {
 		return true
 	}
-	return newDialed == p.keepsOwn()
+	return newDialed == k.keepsOwn()
 }
 
 // keepsOwn reports whether of two connections dialed at the same moment the one
 // from this end is kept: that of the smaller fingerprint.
-func (p *Peer) keepsOwn() bool {
-	own := p.t.Fingerprint()
-	return string(own[:]) < string(p.cfg.Fingerprint[:])
-}
+func (k keys) keepsOwn() bool { return string(k.own[:]) < string(k.peer[:]) }
 
 // refusesFrom says why no connection may be taken that this end dialed or the
 // other one, if so. mu is held.
-func (p *Peer) refusesFrom(dialed bool, lanes []*Lane) error {
+func (p *Peer) refusesFrom(k keys, dialed bool, lanes []*Lane) error {
 	switch {
 	case p.closed:
 		return ReasonShutdown
-	case !dialed && p.opening && p.keepsOwn():
+	case !p.trusts(k):
+		return ReasonKey
+	case !dialed && p.opening && k.keepsOwn():
 		return ReasonDuplicate // the other end gets to see the lane, and yields
-	case p.conn != nil && !p.yields(p.conn.dialed, p.conn.since, dialed):
+	case p.conn != nil && !k.yields(p.conn.dialed, p.conn.since, dialed):
 		return ReasonDuplicate
 	}
 	for _, l := range lanes {
-		if l != nil && l.conn == nil && !p.yields(l.dialed, l.since, dialed) {
+		if l != nil && l.conn == nil && !k.yields(l.dialed, l.since, dialed) {
 			return ReasonDuplicate
 		}
 	}
@@ -64,29 +63,40 @@ func (p *Peer) outdated(h header) bool {
 	return false
 }
 
-// maxWaiting is how many connections of a peer may wait for their first lane: as
-// many as it makes calls at a time.
+// maxWaiting is how many connections of a peer may wait for their first lane, over
+// each carrier: as many as it makes calls at a time.
 const maxWaiting = maxCalls
 
 // expect remembers a connection that the peer dialed, until a lane comes or it ends.
-func (p *Peer) expect(k *quicConn) error {
+func (p *Peer) expect(c candidate) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return ReasonShutdown
 	}
-	if len(p.waiting) == maxWaiting {
-		oldest := p.waiting[0]
-		p.waiting = slices.Delete(p.waiting, 0, 1)
+	if !p.trusts(c.keys()) {
+		return ReasonKey
+	}
+	alike := slices.DeleteFunc(slices.Clone(p.waiting), func(o candidate) bool { return o.carrier != c.carrier })
+	if len(alike) == maxWaiting {
+		oldest := alike[0]
+		p.waitsNoMore(oldest)
 		p.t.spawn(func() { oldest.close(ReasonSuperseded) })
 	}
-	p.waiting = append(p.waiting, k)
+	p.waiting = append(p.waiting, c)
 	return nil
 }
 
-// waitsNoMore takes k off the list of expect. mu is held.
-func (p *Peer) waitsNoMore(k *quicConn) {
-	p.waiting = slices.DeleteFunc(p.waiting, func(o *quicConn) bool { return o == k })
+// expectNoMore undoes expect.
+func (p *Peer) expectNoMore(c candidate) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waitsNoMore(c)
+}
+
+// waitsNoMore takes c off the list of expect. mu is held.
+func (p *Peer) waitsNoMore(c candidate) {
+	p.waiting = slices.DeleteFunc(p.waiting, func(o candidate) bool { return o == c })
 }
 
 // adopt makes k the connection to the peer, or says why not. h is the header of the
@@ -99,7 +109,7 @@ func (p *Peer) adopt(k *quicConn, h *header) error {
 		return nil
 	}
 	lanes := append(p.lanes[:], p.offered[:]...)
-	err := p.refusesFrom(k.dialed, lanes)
+	err := p.refusesFrom(k.keys, k.dialed, lanes)
 	if err == nil && h != nil && p.outdated(*h) {
 		err = ReasonSuperseded
 	}
@@ -107,7 +117,7 @@ func (p *Peer) adopt(k *quicConn, h *header) error {
 		p.mu.Unlock()
 		return err
 	}
-	p.waitsNoMore(k)
+	p.waitsNoMore(k.candidate())
 	victims := p.takeAll()
 	k.since = time.Now()
 	p.conn, p.settled, p.retryAt = k, 0, time.Time{}
@@ -119,7 +129,7 @@ func (p *Peer) adopt(k *quicConn, h *header) error {
 	} else if p.cancelDial != nil {
 		p.cancelDial()
 	}
-	p.note(QUIC, k.RemoteAddr(), k.dialed)
+	p.note(QUIC, k.keys, k.RemoteAddr(), k.dialed)
 	p.mu.Unlock()
 	endAll(victims, ReasonMoved)
 	if old != nil {
@@ -171,7 +181,7 @@ func (p *Peer) offer(l *Lane, h header) error {
 		}
 	}
 	if l.conn == nil {
-		p.note(l.carrier, l.remote, l.dialed)
+		p.note(l.carrier, l.keys, l.remote, l.dialed)
 	}
 	p.broadcast()
 	p.mu.Unlock()
@@ -205,5 +215,5 @@ func (p *Peer) refuses(l *Lane, h header) error {
 		}
 		return nil
 	}
-	return p.refusesFrom(l.dialed, []*Lane{p.lanes[h.class], p.offered[h.class]})
+	return p.refusesFrom(l.keys, l.dialed, []*Lane{p.lanes[h.class], p.offered[h.class]})
 }

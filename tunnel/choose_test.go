@@ -31,10 +31,10 @@ func TestChosenCallLasts(t *testing.T) {
 				}
 				calls[c.name] = got
 			}
-			eventually(t, "the other end has heard of both of QUIC", func() bool {
+			eventually(t, "the other end has heard of all", func() bool {
 				p.toA.mu.Lock()
 				defer p.toA.mu.Unlock()
-				return len(p.toA.waiting) == 2
+				return len(p.toA.waiting) == 3
 			})
 			if p.toA.Status().Connected {
 				t.Error("connected before there was a lane")
@@ -138,9 +138,9 @@ func TestBothDialOverUnlikeCarriers(t *testing.T) {
 			portA, portB := freePort(t), freePort(t)
 			for range 5 {
 				a := newTunnel(t, Config{Key: small, Carriers: order[smaller], Listen: portA,
-					Peers: []PeerConfig{{Name: "b", Fingerprint: large.Fingerprint(), Endpoint: portB}}})
+					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
 				b := newTunnel(t, Config{Key: large, Carriers: order[QUIC+TLS-smaller], Listen: portB,
-					Peers: []PeerConfig{{Name: "a", Fingerprint: small.Fingerprint(), Endpoint: portA}}})
+					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{small.Fingerprint()}, Endpoint: portA}}})
 				var wg sync.WaitGroup
 				for class := range NumClasses {
 					wg.Go(func() { settle(t, a.Peer("b"), b.Peer("a"), class) })
@@ -166,8 +166,8 @@ func TestCrossingCarriers(t *testing.T) {
 			small, large = large, small
 		}
 		portA, portB := freePort(t), freePort(t)
-		a := newTunnel(t, Config{Key: small, Listen: portA, Peers: []PeerConfig{{Name: "b", Fingerprint: large.Fingerprint(), Endpoint: portB}}})
-		b := newTunnel(t, Config{Key: large, Listen: portB, Peers: []PeerConfig{{Name: "a", Fingerprint: small.Fingerprint(), Endpoint: portA}}})
+		a := newTunnel(t, Config{Key: small, Listen: portA, Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
+		b := newTunnel(t, Config{Key: large, Listen: portB, Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{small.Fingerprint()}, Endpoint: portA}}})
 		toB, toA := a.Peer("b"), b.Peer("a")
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
@@ -199,7 +199,7 @@ func TestCrossingCarriers(t *testing.T) {
 		})
 		toA.mu.Lock()
 		toA.opening = false // as at the end of connect
-		k := toA.waiting[len(toA.waiting)-1]
+		k := toA.waiting[len(toA.waiting)-1].conn
 		toA.mu.Unlock()
 		if err = toA.adopt(k, &header{class: ClassBulk, instance: a.instance, epoch: 1 << 40}); !errors.Is(err, ReasonDuplicate) {
 			t.Errorf("b leaves for a's choice, and a has left for b's: %v", err)
@@ -210,17 +210,17 @@ func TestCrossingCarriers(t *testing.T) {
 // While a lane is asked for over TCP the other end may have it already.
 func TestCrossingWhileOpening(t *testing.T) {
 	small, large := orderedKeys(t)
-	for _, keys := range [][2]Key{{small, large}, {large, small}} {
+	for _, ends := range [][2]Key{{small, large}, {large, small}} {
 		p := newPair(t, []Carrier{QUIC}, func(a, b *Config) {
-			a.Key, b.Key = keys[0], keys[1]
-			b.Peers[0].Fingerprint = keys[0].Fingerprint()
-			a.Peers = []PeerConfig{{Name: "b", Fingerprint: keys[1].Fingerprint(), Endpoint: "127.0.0.1:9"}}
+			a.Key, b.Key = ends[0], ends[1]
+			b.Peers[0].Fingerprints[0] = ends[0].Fingerprint()
+			a.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{ends[1].Fingerprint()}, Endpoint: "127.0.0.1:9"}}
 		})
 		p.toB.mu.Lock()
 		p.toB.opening = true
-		err := p.toB.refusesFrom(false, nil)
+		err := p.toB.refusesFrom(keys{ends[0].Fingerprint(), ends[1].Fingerprint()}, false, nil)
 		p.toB.mu.Unlock()
-		if keeps := keys[0].Fingerprint() == small.Fingerprint(); keeps != errors.Is(err, ReasonDuplicate) {
+		if keeps := ends[0].Fingerprint() == small.Fingerprint(); keeps != errors.Is(err, ReasonDuplicate) {
 			t.Errorf("the smaller %v: %v", keeps, err)
 		}
 	}
@@ -235,7 +235,7 @@ func TestUDPBlockedMidSession(t *testing.T) {
 			r := newRelay(t, p.b.Addr())
 			r.carryTCP(t, p.cfgB.Listen)
 			cfg := p.cfgA
-			cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: r.front.LocalAddr().String()}}
+			cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
 			a := newTunnel(t, cfg).Peer("b")
 			la, lb := openBoth(t, a, p.toA, ClassMessages)
 			if la.Carrier() != QUIC {

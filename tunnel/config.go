@@ -39,16 +39,25 @@ type Config struct {
 
 // PeerConfig is one other gateway.
 type PeerConfig struct {
-	Name        string      // unique, not empty
-	Fingerprint Fingerprint // unique
-	Endpoint    string      // host:port, resolved at every attempt; "": only waits to be called
+	Name         string        // unique, not empty
+	Fingerprints []Fingerprint // one, or two while its key is rotated; each unique
+	Endpoint     string        // host:port, resolved at every attempt; "": only waits to be called
+}
+
+// maxFingerprints of a peer: that of its key, and of the next.
+const maxFingerprints = 2
+
+func (c PeerConfig) clone() *PeerConfig {
+	c.Fingerprints = slices.Clone(c.Fingerprints)
+	return &c
+}
+
+func (c PeerConfig) equal(o *PeerConfig) bool {
+	return c.Name == o.Name && c.Endpoint == o.Endpoint && slices.Equal(c.Fingerprints, o.Fingerprints)
 }
 
 // withDefaults returns c with defaults filled in, or what is wrong with it.
 func (c Config) withDefaults() (Config, error) {
-	if !c.Key.usable() {
-		return c, fmt.Errorf("%w: no key", ErrConfig)
-	}
 	if len(c.Carriers) == 0 {
 		c.Carriers = DefaultCarriers
 	}
@@ -67,9 +76,6 @@ func (c Config) withDefaults() (Config, error) {
 		if err := checkAddress(c.Listen, true); err != nil {
 			return c, fmt.Errorf("listen: %w", err)
 		}
-	}
-	if err := c.checkPeers(); err != nil {
-		return c, err
 	}
 	if c.Network == nil {
 		c.Network = hostNetwork{}
@@ -102,21 +108,24 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
+// checkPeers checks what can be reloaded: the key and the peers.
 func (c Config) checkPeers() error {
+	if !c.Key.usable() {
+		return fmt.Errorf("%w: no key", ErrConfig)
+	}
 	names, prints := map[string]bool{}, map[Fingerprint]string{}
 	for _, p := range c.Peers {
-		other, taken := prints[p.Fingerprint]
 		switch {
 		case p.Name == "":
 			return fmt.Errorf("%w: a peer has no name", ErrConfig)
 		case names[p.Name]:
 			return fmt.Errorf("%w: two peers are named %q", ErrConfig, p.Name)
-		case p.Fingerprint == Fingerprint{}:
+		case len(p.Fingerprints) == 0 || slices.Contains(p.Fingerprints, Fingerprint{}):
 			return fmt.Errorf("%w: peer %q has no fingerprint", ErrConfig, p.Name)
-		case p.Fingerprint == c.Key.Fingerprint():
+		case len(p.Fingerprints) > maxFingerprints:
+			return fmt.Errorf("%w: peer %q has more than %d fingerprints", ErrConfig, p.Name, maxFingerprints)
+		case slices.Contains(p.Fingerprints, c.Key.Fingerprint()):
 			return fmt.Errorf("%w: peer %q has this gateway's own fingerprint; each gateway needs a key of its own", ErrConfig, p.Name)
-		case taken:
-			return fmt.Errorf("%w: peers %q and %q have the same fingerprint", ErrConfig, other, p.Name)
 		case p.Endpoint == "" && c.Listen == "":
 			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can call", ErrConfig, p.Name)
 		}
@@ -125,7 +134,13 @@ func (c Config) checkPeers() error {
 				return fmt.Errorf("endpoint of peer %q: %w", p.Name, err)
 			}
 		}
-		names[p.Name], prints[p.Fingerprint] = true, p.Name
+		for _, f := range p.Fingerprints {
+			if other, taken := prints[f]; taken && other != p.Name {
+				return fmt.Errorf("%w: peers %q and %q have the same fingerprint", ErrConfig, other, p.Name)
+			}
+			prints[f] = p.Name
+		}
+		names[p.Name] = true
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 func TestConfigErrors(t *testing.T) {
 	k, f, g := newKey(t), newKey(t).Fingerprint(), newKey(t).Fingerprint()
-	peer := PeerConfig{Name: "p", Fingerprint: f, Endpoint: "127.0.0.1:4747"}
+	peer := PeerConfig{Name: "p", Fingerprints: []Fingerprint{f}, Endpoint: "127.0.0.1:4747"}
 	for _, test := range []struct {
 		cfg  Config
 		want error
@@ -25,15 +25,15 @@ func TestConfigErrors(t *testing.T) {
 		{Config{Key: k, Listen: "127.0.0.1:http"}, ErrAddress, "http"},
 		{Config{Key: k, Listen: "127.0.0.1:99999"}, ErrAddress, "99999"},
 		{Config{Key: k, Listen: "192.0.2.1:4747"}, ErrAddress, "no such address"},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "", Fingerprint: f}}}, ErrConfig, "no name"},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "", Fingerprints: []Fingerprint{f}}}}, ErrConfig, "no name"},
 		{Config{Key: k, Peers: []PeerConfig{{Name: "p"}}}, ErrConfig, "no fingerprint"},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprint: k.Fingerprint()}}}, ErrConfig, "own"},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprint: f}}}, ErrConfig, "neither can call"},
-		{Config{Key: k, Peers: []PeerConfig{peer, {Name: "p", Fingerprint: g, Endpoint: peer.Endpoint}}}, ErrConfig, `two peers are named "p"`},
-		{Config{Key: k, Peers: []PeerConfig{peer, {Name: "q", Fingerprint: f, Endpoint: peer.Endpoint}}}, ErrConfig, "same fingerprint"},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprint: f, Endpoint: "gw"}}}, ErrAddress, `"p"`},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprint: f, Endpoint: ":4747"}}}, ErrAddress, "no host"},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprint: f, Endpoint: "gw:0"}}}, ErrAddress, "port"},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{k.Fingerprint()}}}}, ErrConfig, "own"},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}}}}, ErrConfig, "neither can call"},
+		{Config{Key: k, Peers: []PeerConfig{peer, {Name: "p", Fingerprints: []Fingerprint{g}, Endpoint: peer.Endpoint}}}, ErrConfig, `two peers are named "p"`},
+		{Config{Key: k, Peers: []PeerConfig{peer, {Name: "q", Fingerprints: []Fingerprint{f}, Endpoint: peer.Endpoint}}}, ErrConfig, "same fingerprint"},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}, Endpoint: "gw"}}}, ErrAddress, `"p"`},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}, Endpoint: ":4747"}}}, ErrAddress, "no host"},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}, Endpoint: "gw:0"}}}, ErrAddress, "port"},
 	} {
 		tun, err := New(test.cfg)
 		if !errors.Is(err, test.want) || !strings.Contains(err.Error(), test.says) {

@@ -104,13 +104,13 @@ func TestWrongKeyIsRefused(t *testing.T) {
 				other := newKey(t).Fingerprint()
 				p := newPair(t, []Carrier{c}, func(a, b *Config) {
 					if end == "dialing" {
-						b.Peers[0].Fingerprint = other
+						b.Peers[0].Fingerprints[0] = other
 					}
 				})
 				toB := p.toB
 				if end == "listening" {
 					cfg := p.cfgA
-					cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: other, Endpoint: p.cfgB.Listen}}
+					cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{other}, Endpoint: p.cfgB.Listen}}
 					toB = newTunnel(t, cfg).Peer("b")
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
@@ -147,7 +147,7 @@ func TestPlainChecksClaims(t *testing.T) {
 		"other gateway":  {p.ka, newKey(t).Fingerprint()},
 	} {
 		tun := newTunnel(t, Config{Key: peer.key, Carriers: []Carrier{Plain},
-			Peers: []PeerConfig{{Name: "b", Fingerprint: peer.want, Endpoint: p.cfgB.Listen}}})
+			Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{peer.want}, Endpoint: p.cfgB.Listen}}})
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		if _, err := tun.Peer("b").Lane(ctx, ClassBulk); !errors.Is(err, ErrRefused) && !errors.Is(err, ErrWrongKey) {
 			t.Errorf("%s: %v", name, err)
@@ -198,9 +198,9 @@ func TestBothDialConverges(t *testing.T) {
 			portA, portB := freePort(t), freePort(t)
 			for range 3 {
 				a := newTunnel(t, Config{Key: small, Carriers: c, Listen: portA,
-					Peers: []PeerConfig{{Name: "b", Fingerprint: large.Fingerprint(), Endpoint: portB}}})
+					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
 				b := newTunnel(t, Config{Key: large, Carriers: c, Listen: portB,
-					Peers: []PeerConfig{{Name: "a", Fingerprint: small.Fingerprint(), Endpoint: portA}}})
+					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{small.Fingerprint()}, Endpoint: portA}}})
 				var wg sync.WaitGroup
 				for class := range NumClasses {
 					wg.Go(func() {
@@ -280,7 +280,7 @@ func TestMoveToPreferredCarrier(t *testing.T) {
 	r.dropAll.Store(true)
 	r.carryTCP(t, p.cfgB.Listen)
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
 	cfg.FallbackDelay, cfg.RetryPreferred, cfg.DialTimeout = 100*time.Millisecond, 300*time.Millisecond, 500*time.Millisecond
 	a := newTunnel(t, cfg).Peer("b")
 	la, lb := openBoth(t, a, p.toA, ClassMessages)
@@ -300,7 +300,7 @@ func TestAddressChangeKeepsTheLane(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
 	a, b := openBoth(t, newTunnel(t, cfg).Peer("b"), p.toA, ClassMessages)
 	say(t, a, b, "before")
 	for i := range 3 {
@@ -322,7 +322,7 @@ func TestEndpointIsResolvedAnew(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
 	tun := newTunnel(t, cfg)
 	a, b := openBoth(t, tun.Peer("b"), p.toA, ClassMessages)
 	say(t, a, b, "before")
@@ -342,19 +342,19 @@ func TestManyPeers(t *testing.T) {
 	var keys []Key
 	for i := range 20 {
 		keys = append(keys, newKey(t))
-		hub.Peers = append(hub.Peers, PeerConfig{Name: fmt.Sprint(i), Fingerprint: keys[i].Fingerprint()})
+		hub.Peers = append(hub.Peers, PeerConfig{Name: fmt.Sprint(i), Fingerprints: []Fingerprint{keys[i].Fingerprint()}})
 	}
 	h := newTunnel(t, hub)
 	var wg sync.WaitGroup
 	for i, k := range keys {
 		wg.Go(func() {
-			tun := newTunnel(t, Config{Key: k, Carriers: hub.Carriers, Logger: hub.Logger, Peers: []PeerConfig{{Name: "hub", Fingerprint: h.Fingerprint(), Endpoint: h.Addr().String()}}})
+			tun := newTunnel(t, Config{Key: k, Carriers: hub.Carriers, Logger: hub.Logger, Peers: []PeerConfig{{Name: "hub", Fingerprints: []Fingerprint{h.Fingerprint()}, Endpoint: h.Addr().String()}}})
 			a, b := openBoth(t, tun.Peer("hub"), h.Peer(fmt.Sprint(i)), ClassMessages)
 			say(t, a, b, fmt.Sprint("I am ", i))
 		})
 	}
 	wg.Wait()
-	if got := len(h.peers); got != 20 {
+	if got := len(h.roster.Load().peers); got != 20 {
 		t.Errorf("%d peers", got)
 	}
 	eventually(t, "no handshake left half open", func() bool { return h.halfQUIC.Load() == 0 })

@@ -29,7 +29,7 @@ func TestOverhead(t *testing.T) {
 			p := newPair(t, []Carrier{QUIC}, nil)
 			r := newSlowRelay(t, p.b.Addr(), test.delay)
 			cfg := p.cfgA
-			cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: r.front.LocalAddr().String()}}
+			cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
 			a, b := openBoth(t, newTunnel(t, cfg).Peer("b"), p.toA, ClassMessages)
 			body := make([]byte, frame)
 			round := func() {

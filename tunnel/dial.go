@@ -27,10 +27,11 @@ func (p *Peer) dialLoop() {
 	t := p.t
 	pause := backoff{min: t.cfg.BackoffMin, max: t.cfg.BackoffMax}
 	again := backoff{min: t.cfg.BackoffMin, max: min(callEvery, t.cfg.BackoffMax)}
-	for t.ctx.Err() == nil {
+	for p.ctx.Err() == nil {
 		p.mu.Lock()
 		what, wait := p.need(time.Now())
 		changed, lastConn := p.changed, p.lastConn
+		cfg, reconfigured := p.cfg.Load(), p.reconfigured
 		if what != nil && what.quic {
 			p.lastConn = time.Time{}
 		}
@@ -43,21 +44,21 @@ func (p *Peer) dialLoop() {
 			select {
 			case <-changed:
 			case <-timer:
-			case <-t.ctx.Done():
+			case <-p.ctx.Done():
 			}
 			continue
 		}
 		if what.quic && !lastConn.IsZero() {
 			if time.Since(lastConn) < connGood {
-				again.wait(t.ctx, nil)
+				again.wait(p.ctx, reconfigured)
 				continue // look again: the need may be over
 			}
 			again.reset()
 		}
 		err := p.connect(what)
 		switch {
-		case t.ctx.Err() != nil:
-		case err == nil:
+		case p.ctx.Err() != nil:
+		case err == nil, cfg != p.cfg.Load():
 			pause.reset()
 		case what.upgrade:
 			p.mu.Lock()
@@ -70,7 +71,7 @@ func (p *Peer) dialLoop() {
 			reached := p.worked != 0
 			p.mu.Unlock()
 			if !reached || isRefusal(err) {
-				pause.wait(t.ctx, nil)
+				pause.wait(p.ctx, reconfigured)
 			}
 		}
 	}
@@ -89,7 +90,7 @@ type need struct {
 func (p *Peer) need(now time.Time) (*need, time.Duration) {
 	all := p.t.cfg.Carriers
 	switch {
-	case p.closed || p.conn != nil && !p.conn.doubted:
+	case p.closed || p.endpoint() == "" || p.conn != nil && !p.conn.doubted:
 		return nil, 0
 	case p.conn != nil: // silent: call anew beside it, before it is given up
 		return &need{carriers: all, quic: true}, 0
@@ -171,7 +172,7 @@ func (p *Peer) retryLater(now time.Time) {
 
 // connect calls the endpoint over the carriers and uses the first that succeeds.
 func (p *Peer) connect(n *need) error {
-	ctx, cancel := context.WithTimeout(p.t.ctx, p.t.cfg.DialTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, p.t.cfg.DialTimeout)
 	defer cancel()
 	p.mu.Lock()
 	p.cancelDial = cancel
@@ -193,7 +194,7 @@ func (p *Peer) connect(n *need) error {
 		}
 		err = fmt.Errorf("%v: %w", c.carrier, err)
 	}
-	return &PeerError{p.cfg.Name, "dial " + p.cfg.Endpoint, err}
+	return &PeerError{p.name, "dial " + p.endpoint(), err}
 }
 
 // take makes a finished call the way to the peer. A TCP carrier brings a lane of the
@@ -259,7 +260,7 @@ const maxAddresses = 4
 
 // resolve returns the addresses of the endpoint, asked for anew each time.
 func (p *Peer) resolve(ctx context.Context) ([]netip.AddrPort, error) {
-	host, port, err := net.SplitHostPort(p.cfg.Endpoint)
+	host, port, err := net.SplitHostPort(p.endpoint())
 	if err != nil {
 		return nil, err
 	}

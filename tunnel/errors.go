@@ -68,6 +68,7 @@ const (
 	ReasonMalformed                // for the engine: a frame could not be parsed
 	ReasonLimit                    // for the engine: a limit was exceeded
 	ReasonPath                     // the path has become too narrow for the connection's packets
+	ReasonKey                      // the key of one of the two ends does not count any more
 )
 
 var reasons = [...]string{
@@ -75,6 +76,7 @@ var reasons = [...]string{
 	"moved to a preferred carrier", "both ends dialed", "protocol violated",
 	"no common version", "nothing heard any more", "the other end restarted", "stalled",
 	"digest mismatch", "malformed frame", "limit exceeded", "the path takes no large packets any more",
+	"a key was replaced or withdrawn",
 }
 
 // String returns a few words for people.

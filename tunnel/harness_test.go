@@ -79,14 +79,14 @@ func newPair(t testing.TB, carriers []Carrier, change func(a, b *Config)) *pair 
 	p := &pair{ka: newKey(t), kb: newKey(t)}
 	p.cfgA = Config{Key: p.ka, Carriers: carriers}
 	p.cfgB = Config{Key: p.kb, Carriers: carriers, Listen: "127.0.0.1:0",
-		Peers: []PeerConfig{{Name: "a", Fingerprint: p.ka.Fingerprint()}}}
+		Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{p.ka.Fingerprint()}}}}
 	if change != nil {
 		change(&p.cfgA, &p.cfgB)
 	}
 	p.b = newTunnel(t, p.cfgB)
 	p.cfgB.Listen = p.b.Addr().String()
 	if p.cfgA.Peers == nil {
-		p.cfgA.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: p.cfgB.Listen}}
+		p.cfgA.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: p.cfgB.Listen}}
 	}
 	p.a = newTunnel(t, p.cfgA)
 	p.toB, p.toA = p.a.Peer("b"), p.b.Peer("a")

@@ -10,6 +10,7 @@ import (
 	"math/big"
 	"net"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -64,19 +65,35 @@ func fingerprintIn(cs tls.ConnectionState) (Fingerprint, error) {
 	return fingerprintOf(public), nil
 }
 
-// dialTLS is the configuration for calling the peer with the given fingerprint.
-func (t *Tunnel) dialTLS(want Fingerprint) *tls.Config {
-	return tlsConfig(t.cert, func(cs tls.ConnectionState) error {
-		got, err := fingerprintIn(cs)
-		if err != nil {
+// dialTLS is the configuration for calling the peer, and the keys of the connection
+// once its handshake is done.
+func (p *Peer) dialTLS() (*tls.Config, *keys) {
+	r := p.t.roster.Load()
+	k := &keys{own: r.own}
+	return tlsConfig(r.cert, func(cs tls.ConnectionState) (err error) {
+		if k.peer, err = fingerprintIn(cs); err != nil {
 			return err
 		}
-		if got != want {
-			return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %v", ErrWrongKey, got, want)
-		}
-		return nil
-	})
+		return p.checkKey(k.peer)
+	}), k
 }
+
+// checkKey returns an error that matches ErrWrongKey unless the gateway that has
+// answered a call is the peer.
+func (p *Peer) checkKey(got Fingerprint) error {
+	var want []string
+	for _, f := range p.cfg.Load().Fingerprints {
+		if f == got {
+			return nil
+		}
+		want = append(want, f.String())
+	}
+	return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %s", ErrWrongKey, got, strings.Join(want, " or "))
+}
+
+// rosterKey is under what the context of a call that comes in has the roster whose
+// certificate answers it.
+type rosterKey struct{}
 
 // listenTLS is the configuration for being called by any configured peer. Who is
 // turned away in the handshake is given to note.
@@ -84,7 +101,7 @@ func (t *Tunnel) listenTLS(note func(from net.Addr, err error)) *tls.Config {
 	verify := func(from net.Addr) func(tls.ConnectionState) error {
 		return func(cs tls.ConnectionState) error {
 			got, err := fingerprintIn(cs)
-			if err == nil && t.known[got] == nil {
+			if err == nil && t.roster.Load().known[got] == nil {
 				err = fmt.Errorf("%w: fingerprint %v", ErrUnknownPeer, got)
 			}
 			if err != nil {
@@ -93,13 +110,13 @@ func (t *Tunnel) listenTLS(note func(from net.Addr, err error)) *tls.Config {
 			return err
 		}
 	}
-	conf := tlsConfig(t.cert, verify(nil))
+	conf := &tls.Config{MinVersion: tls.VersionTLS13}
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		from := hello.Conn.RemoteAddr()
 		if !slices.Contains(hello.SupportedProtos, alpn) { // the handshake answers with an alert
 			note(from, fmt.Errorf("%w: %w: it offers %q, not %q; if it is one of yours, upgrade the older of the two", ErrProtocol, ReasonVersion, hello.SupportedProtos, alpn))
 		}
-		return tlsConfig(t.cert, verify(from)), nil
+		return tlsConfig(hello.Context().Value(rosterKey{}).(*roster).cert, verify(from)), nil
 	}
 	return conf
 }

@@ -36,6 +36,7 @@ type Lane struct {
 	conn    *quicConn // the QUIC connection, or nil
 	pulse   *pulse    // of the connection, where this end can call; or nil
 	stream  stream
+	keys    keys
 	class   Class
 	carrier Carrier
 	epoch   uint64 // grows from lane to lane of the gateway that dialed it; the same at both ends
@@ -225,7 +226,7 @@ func (l *Lane) failed(op string, err error) error {
 }
 
 func (l *Lane) peerError(op string, err error) error {
-	return &PeerError{l.peer.cfg.Name, op + " " + l.class.String() + " lane", err}
+	return &PeerError{l.peer.name, op + " " + l.class.String() + " lane", err}
 }
 
 func isIPv6(a net.Addr) bool {

@@ -205,10 +205,10 @@ func TestLaneClose(t *testing.T) {
 func TestResetUnblocksWithoutNetwork(t *testing.T) {
 	ka, kb := newKey(t), newKey(t)
 	b := newTunnel(t, Config{Key: kb, Listen: "127.0.0.1:0", Carriers: []Carrier{QUIC},
-		Peers: []PeerConfig{{Name: "a", Fingerprint: ka.Fingerprint()}}})
+		Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{ka.Fingerprint()}}}})
 	r := newRelay(t, b.Addr())
 	a := newTunnel(t, Config{Key: ka, Carriers: []Carrier{QUIC},
-		Peers: []PeerConfig{{Name: "b", Fingerprint: kb.Fingerprint(), Endpoint: r.front.LocalAddr().String()}}})
+		Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}})
 	la, lb := openBoth(t, a.Peer("b"), b.Peer("a"), ClassMessages)
 	say(t, la, lb, "x")
 	r.dropAll.Store(true)

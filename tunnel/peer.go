@@ -7,20 +7,27 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // A Peer is another gateway, as this one knows it.
 type Peer struct {
-	t   *Tunnel
-	cfg PeerConfig
+	t      *Tunnel
+	name   string
+	cfg    atomic.Pointer[PeerConfig] // replaced under mu
+	ctx    context.Context            // ends when the peer is closed
+	cancel context.CancelFunc
 
 	mu      sync.Mutex
 	closed  bool
 	changed chan struct{} // closed and replaced whenever anything below changes
 
+	reconfigured chan struct{} // closed and replaced with cfg
+	shown        Fingerprint   // the one of cfg that the peer has shown last, or the first
+
 	conn    *quicConn         // the QUIC connection in use, or nil
-	waiting []*quicConn       // that the peer dialed, and opened no lane on yet
+	waiting []candidate       // that the peer dialed, and opened no lane on yet
 	offered [NumClasses]*Lane // opened, by whichever end, and not yet taken by Lane
 	lanes   [NumClasses]*Lane // taken by Lane, and not yet over
 	wanted  [NumClasses]int   // callers of Lane that wait
@@ -45,8 +52,8 @@ type Peer struct {
 
 // PeerStatus is what is known of a peer at one moment. Nothing in it changes afterwards.
 type PeerStatus struct {
-	Fingerprint Fingerprint
-	Endpoint    string // as configured
+	Fingerprint Fingerprint // the one in use or, unless connected, the first
+	Endpoint    string      // as configured
 	Connected   bool
 	Since       time.Time // of the present state; zero if there was never another
 	Carrier     Carrier   // 0 unless connected
@@ -58,19 +65,28 @@ type PeerStatus struct {
 }
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
-	return &Peer{t: t, cfg: cfg, changed: make(chan struct{})}
+	p := &Peer{t: t, name: cfg.Name, shown: cfg.Fingerprints[0], changed: make(chan struct{}), reconfigured: make(chan struct{})}
+	p.cfg.Store(cfg.clone())
+	p.ctx, p.cancel = context.WithCancel(t.ctx)
+	return p
 }
 
+// endpoint returns where the peer is called, or "".
+func (p *Peer) endpoint() string { return p.cfg.Load().Endpoint }
+
 // Name returns the configured name.
-func (p *Peer) Name() string { return p.cfg.Name }
+func (p *Peer) Name() string { return p.name }
 
 // Status returns what is known of the peer now.
 func (p *Peer) Status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := PeerStatus{
-		Fingerprint: p.cfg.Fingerprint, Endpoint: p.cfg.Endpoint,
+		Fingerprint: p.cfg.Load().Fingerprints[0], Endpoint: p.endpoint(),
 		Connected: p.connected, Since: p.since, Attempts: p.attempts, LastError: p.lastErr,
+	}
+	if p.connected {
+		s.Fingerprint = p.shown
 	}
 	if p.conn != nil {
 		s.Carrier, s.Remote, s.Dialed = QUIC, p.conn.RemoteAddr(), p.conn.dialed
@@ -92,7 +108,7 @@ func (p *Peer) Status() PeerStatus {
 func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 	op := "open " + class.String() + " lane"
 	if class >= NumClasses {
-		return nil, &PeerError{p.cfg.Name, op, ErrConfig}
+		return nil, &PeerError{p.name, op, ErrConfig}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,7 +123,7 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 	defer func() { p.wanted[class]-- }()
 	for {
 		if p.closed {
-			return nil, &PeerError{p.cfg.Name, op, ErrClosed}
+			return nil, &PeerError{p.name, op, ErrClosed}
 		}
 		if l := p.offered[class]; l != nil {
 			p.offered[class], p.lanes[class] = nil, l
@@ -140,7 +156,7 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 			if p.lastErr != nil {
 				err = fmt.Errorf("%w; last failure: %w", err, p.lastErr)
 			}
-			return nil, &PeerError{p.cfg.Name, op, err}
+			return nil, &PeerError{p.name, op, err}
 		}
 	}
 }
@@ -188,7 +204,7 @@ func (p *Peer) forget(l *Lane) {
 func (p *Peer) dropConn(k *quicConn, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waitsNoMore(k)
+	p.waitsNoMore(k.candidate())
 	if p.conn == k {
 		p.drop(k, err)
 	}
@@ -247,14 +263,14 @@ func (p *Peer) anyLane() *Lane {
 }
 
 // note records that the peer is connected.
-func (p *Peer) note(c Carrier, remote net.Addr, dialed bool) {
+func (p *Peer) note(c Carrier, k keys, remote net.Addr, dialed bool) {
 	if !p.connected || c == QUIC {
-		p.log("peer connected", "peer", p.cfg.Name, "carrier", c.String(), "remote", remote.String(), "dialed", dialed)
+		p.log("peer connected", "peer", p.name, "carrier", c.String(), "remote", remote.String(), "dialed", dialed)
 	}
 	if !p.connected {
 		p.connected, p.since = true, time.Now()
 	}
-	p.attempts, p.worked = 0, c
+	p.attempts, p.worked, p.shown = 0, c, k.peer
 	p.broadcast()
 }
 
@@ -264,8 +280,8 @@ func (p *Peer) lost(err error) {
 		return
 	}
 	p.connected, p.since = false, time.Now()
-	p.lastErr = &PeerError{p.cfg.Name, "stay connected", err}
-	p.log("peer disconnected", "peer", p.cfg.Name, "err", err)
+	p.lastErr = &PeerError{p.name, "stay connected", err}
+	p.log("peer disconnected", "peer", p.name, "err", err)
 }
 
 // log logs what happened to a connection. mu is held. Between ends that do not
@@ -301,7 +317,7 @@ func (p *Peer) failed(err error) {
 	}
 	p.attempts++
 	p.lastErr = err
-	level("cannot reach peer", "peer", p.cfg.Name, "err", err, "attempts", p.attempts)
+	level("cannot reach peer", "peer", p.name, "err", err, "attempts", p.attempts)
 }
 
 // broadcast wakes everyone who waits for a change. mu is held.
@@ -311,22 +327,23 @@ func (p *Peer) broadcast() {
 }
 
 // close ends everything with the peer and lets nothing new begin.
-func (p *Peer) close() {
+func (p *Peer) close(why Reason) {
+	p.cancel()
 	p.mu.Lock()
 	p.closed = true
 	victims, conns := p.takeAll(), p.waiting
 	if p.conn != nil {
-		conns = append(conns, p.conn)
+		conns = append(conns, p.conn.candidate())
 	}
 	p.conn, p.waiting, p.connected = nil, nil, false
 	p.broadcast()
 	p.mu.Unlock()
 	for _, l := range victims {
 		if l != nil {
-			l.end(ReasonShutdown, ErrClosed)
+			l.end(why, ErrClosed)
 		}
 	}
 	for _, k := range conns {
-		k.close(ReasonShutdown)
+		k.close(why)
 	}
 }

@@ -81,7 +81,7 @@ func TestBulkDoesNotDelayMessages(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	n := newNarrow(t, p.b.Addr(), 250_000, 20)
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprint: p.kb.Fingerprint(), Endpoint: n.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: n.front.LocalAddr().String()}}
 	toB := newTunnel(t, cfg).Peer("b")
 	m, mb := openBoth(t, toB, p.toA, ClassMessages)
 	bulk, bb := openBoth(t, toB, p.toA, ClassBulk)

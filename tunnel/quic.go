@@ -65,7 +65,7 @@ func (t *Tunnel) listenQUIC() error {
 			if t.halfQUIC.Load() >= halfOpenMax {
 				return nil, errors.New("too many handshakes in progress")
 			}
-			return t.countHalfOpen(ctx), nil
+			return t.countHalfOpen(context.WithValue(ctx, rosterKey{}, t.roster.Load())), nil
 		},
 	}
 	conf := t.quicConfig()
@@ -102,6 +102,7 @@ func (t *Tunnel) countHalfOpen(ctx context.Context) context.Context {
 // A quicConn is a QUIC connection to a peer.
 type quicConn struct {
 	*quic.Conn
+	keys      keys
 	dialed    bool        // by this end
 	since     time.Time   // when it was taken for the way to the peer
 	doubted   bool        // silent, where there should be an answer; under the peer's mu
@@ -112,9 +113,9 @@ type quicConn struct {
 	release   func()      // what to do when the connection is over
 }
 
-func (p *Peer) newQUICConn(conn *quic.Conn, dialed bool) *quicConn {
-	k := &quicConn{Conn: conn, dialed: dialed, network: p.t.cfg.Network, mtu: p.t.cfg.Network.PathMTU(conn.RemoteAddr())}
-	if p.cfg.Endpoint != "" {
+func (p *Peer) newQUICConn(conn *quic.Conn, shown keys, dialed bool) *quicConn {
+	k := &quicConn{Conn: conn, keys: shown, dialed: dialed, network: p.t.cfg.Network, mtu: p.t.cfg.Network.PathMTU(conn.RemoteAddr())}
+	if p.endpoint() != "" {
 		k.pulse = newPulse(conn)
 	}
 	return k
@@ -127,13 +128,13 @@ func (p *Peer) newQUICConn(conn *quic.Conn, dialed bool) *quicConn {
 // is opened: a peer may have dialed several, and that is how it tells which.
 func (t *Tunnel) serveQUIC(conn *quic.Conn) {
 	print, err := fingerprintIn(conn.ConnectionState().TLS)
-	p := t.known[print]
-	if err != nil || p == nil { // the handshake has made sure of both
-		conn.CloseWithError(quic.ApplicationErrorCode(ReasonUnknown), "")
+	p := t.roster.Load().known[print]
+	if err != nil || p == nil { // withdrawn since the handshake
+		conn.CloseWithError(quic.ApplicationErrorCode(ReasonKey), "")
 		return
 	}
-	k := p.newQUICConn(conn, false)
-	if err := p.expect(k); err != nil {
+	k := p.newQUICConn(conn, keys{conn.Context().Value(rosterKey{}).(*roster).own, print}, false)
+	if err := p.expect(k.candidate()); err != nil {
 		k.close(reasonOf(err))
 		return
 	}
@@ -150,7 +151,7 @@ func (t *Tunnel) serveQUIC(conn *quic.Conn) {
 		}
 	}
 	if reset := resetOf(err); reset.Remote && reset.Reason == ReasonVersion {
-		t.refused.note(conn.RemoteAddr(), fmt.Errorf("%w: peer %q, which does not open lanes of version %d; upgrade the older of the two", reset, p.cfg.Name, laneVersion))
+		t.refused.note(conn.RemoteAddr(), fmt.Errorf("%w: peer %q, which does not open lanes of version %d; upgrade the older of the two", reset, p.name, laneVersion))
 	}
 }
 
@@ -201,7 +202,7 @@ func (k *quicConn) lane(p *Peer, s *quicStream, h header) *Lane {
 		urgency = 5
 	}
 	s.SetPriority(urgency, false)
-	return &Lane{peer: p, conn: k, pulse: k.pulse, stream: s, class: h.class, carrier: QUIC, epoch: h.epoch, dialed: k.dialed, since: time.Now()}
+	return &Lane{peer: p, conn: k, keys: k.keys, pulse: k.pulse, stream: s, class: h.class, carrier: QUIC, epoch: h.epoch, dialed: k.dialed, since: time.Now()}
 }
 
 // watch follows the connection until it is over or given up.
@@ -274,12 +275,13 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	conf := p.t.quicConfig()
 	conf.MaxIncomingUniStreams = 1
 	conf.KeepAlivePeriod = p.t.cfg.KeepAlive // from this end only: NATs are on the dialing side
-	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), p.t.dialTLS(p.cfg.Fingerprint), conf)
+	tlsConf, shown := p.dialTLS()
+	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), tlsConf, conf)
 	if err != nil {
 		release()
 		return nil, err
 	}
-	k := p.newQUICConn(conn, true)
+	k := p.newQUICConn(conn, *shown, true)
 	k.release = release
 	if err := readWelcome(ctx, conn); err != nil {
 		why := reasonOf(err)

@@ -37,6 +37,15 @@ type candidate struct {
 	err     error
 }
 
+func (k *quicConn) candidate() candidate { return candidate{carrier: QUIC, conn: k} }
+
+func (c *candidate) keys() keys {
+	if c.conn != nil {
+		return c.conn.keys
+	}
+	return c.tcp.keys
+}
+
 func (c *candidate) close(why Reason) {
 	switch {
 	case c.conn != nil:
@@ -197,7 +206,7 @@ func isSilence(err error) bool {
 // from what passes.
 func isRefusal(err error) bool {
 	switch reasonOf(err) {
-	case ReasonShutdown, ReasonLost:
+	case ReasonShutdown, ReasonLost, ReasonKey:
 		return false
 	}
 	return errors.Is(err, ErrRefused) || errors.Is(err, ErrWrongKey) || errors.Is(err, ErrProtocol)

@@ -113,6 +113,7 @@ func (t *Tunnel) serveTCP(conn TCPConn) error {
 		t.refused.note(from, err)
 		noted = true
 	}
+	r := t.roster.Load()
 	var claimed Fingerprint
 	var err error
 	if t.allows(Plain) {
@@ -121,15 +122,21 @@ func (t *Tunnel) serveTCP(conn TCPConn) error {
 	} else {
 		tc := tls.Server(conn, t.listenTLS(note))
 		rw = tc
-		if err = tc.HandshakeContext(t.ctx); err == nil {
+		if err = tc.HandshakeContext(context.WithValue(t.ctx, rosterKey{}, r)); err == nil {
 			claimed, err = fingerprintIn(tc.ConnectionState())
 		}
+	}
+	p := t.roster.Load().known[claimed]
+	c := tcpCall{carrier, conn, rw, keys{r.own, claimed}}
+	if err == nil && p != nil {
+		waits := candidate{carrier: carrier, tcp: &c}
+		err = p.expect(waits)
+		defer p.expectNoMore(waits)
 	}
 	var h header
 	if err == nil {
 		h, err = readHeader(rw)
 	}
-	p := t.known[claimed]
 	if err == nil && p == nil {
 		err = fmt.Errorf("%w: fingerprint %v", ErrUnknownPeer, claimed)
 	}
@@ -144,7 +151,7 @@ func (t *Tunnel) serveTCP(conn TCPConn) error {
 		}
 		return err
 	}
-	l := newTCPLane(p, tcpCall{carrier, conn, rw}, h, false)
+	l := newTCPLane(p, c, h, false)
 	if err := p.admits(l, h); err != nil {
 		t.answer(rw, carrier, reasonOf(err), true)
 		return rw.Close()
@@ -200,35 +207,38 @@ type tcpCall struct {
 	carrier Carrier
 	conn    TCPConn
 	rw      net.Conn // conn, or TLS over it
+	keys    keys     // of carrier plain: as claimed
 }
 
 // dialTCP calls the endpoint. A TLS peer has proved its key when it returns, and
 // may still refuse this end's.
 func (p *Peer) dialTCP(ctx context.Context, c call) (*tcpCall, error) {
-	conn, err := p.t.cfg.Network.DialTCP(ctx, p.cfg.Endpoint, maxSegment)
+	conn, err := p.t.cfg.Network.DialTCP(ctx, p.endpoint(), maxSegment)
 	if err != nil {
 		return nil, err
 	}
 	c.answered()
 	conn.SetKeepAliveConfig(keepTCP)
 	if c.carrier != TLS {
-		return &tcpCall{c.carrier, conn, conn}, nil
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return &tcpCall{c.carrier, conn, conn, keys{p.t.Fingerprint(), p.shown}}, nil
 	}
-	conf := p.t.dialTLS(p.cfg.Fingerprint)
+	conf, shown := p.dialTLS()
 	conf.ServerName = "" // nothing about this network is said in the clear
 	tc := tls.Client(conn, conf)
 	if err := tc.HandshakeContext(ctx); err != nil {
 		resetTCP(conn)
 		return nil, err
 	}
-	return &tcpCall{TLS, conn, tc}, nil
+	return &tcpCall{TLS, conn, tc, *shown}, nil
 }
 
 // open asks for a lane.
 func (c *tcpCall) open(ctx context.Context, p *Peer, h header) (*Lane, error) {
 	stop := context.AfterFunc(ctx, func() { resetTCP(c.conn) })
 	defer stop()
-	err := p.openTCP(c.rw, c.carrier, h)
+	err := p.openTCP(c, h)
 	if err == nil && !stop() {
 		err = context.Cause(ctx)
 	}
@@ -245,28 +255,33 @@ func (c *tcpCall) open(ctx context.Context, p *Peer, h header) (*Lane, error) {
 }
 
 // openTCP writes the header and reads the answer.
-func (p *Peer) openTCP(rw io.ReadWriter, c Carrier, h header) error {
+func (p *Peer) openTCP(c *tcpCall, h header) error {
 	var b []byte
-	if c == Plain {
-		own := p.t.Fingerprint()
+	if c.carrier == Plain {
 		b = append(b, plainMagic...)
-		b = append(b, own[:]...)
-		b = append(b, p.cfg.Fingerprint[:]...)
+		b = append(b, c.keys.own[:]...)
+		b = append(b, c.keys.peer[:]...)
 	}
-	if _, err := rw.Write(appendHeader(b, h)); err != nil {
+	if _, err := c.rw.Write(appendHeader(b, h)); err != nil {
 		return err
 	}
-	if c == Plain {
+	if c.carrier == Plain {
 		var got Fingerprint
-		if _, err := io.ReadFull(rw, got[:]); err != nil {
+		if _, err := io.ReadFull(c.rw, got[:]); err != nil {
 			return fmt.Errorf("read the answer: %w", err)
 		}
-		if got != p.cfg.Fingerprint {
-			return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %v", ErrWrongKey, got, p.cfg.Fingerprint)
+		if err := p.checkKey(got); err != nil {
+			return err
+		}
+		if got != c.keys.peer { // it has the other of its two keys: the next call asks for that
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.shown = got
+			return ReasonKey
 		}
 	}
 	var answer [answerLen]byte
-	if _, err := io.ReadFull(rw, answer[:]); err != nil {
+	if _, err := io.ReadFull(c.rw, answer[:]); err != nil {
 		return fmt.Errorf("read the answer: %w", err)
 	}
 	switch {
@@ -282,10 +297,10 @@ func (p *Peer) openTCP(rw io.ReadWriter, c Carrier, h header) error {
 func newTCPLane(p *Peer, c tcpCall, h header, dialed bool) *Lane {
 	s := newTCPStream(p.t.ctx, c.conn, c.rw)
 	l := &Lane{
-		peer: p, stream: s, class: h.class, carrier: c.carrier,
+		peer: p, keys: c.keys, stream: s, class: h.class, carrier: c.carrier,
 		epoch: h.epoch, dialed: dialed, since: time.Now(), remote: c.conn.RemoteAddr(),
 	}
-	if conn := s.probed(); conn != nil && p.cfg.Endpoint != "" {
+	if conn := s.probed(); conn != nil && p.endpoint() != "" {
 		l.pulse = newPulse(conn)
 	}
 	return l

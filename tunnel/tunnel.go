@@ -3,7 +3,6 @@ package tunnel
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,12 +18,11 @@ import (
 
 // A Tunnel is this gateway's end of the lanes to all of its peers.
 type Tunnel struct {
-	cfg      Config
-	cert     tls.Certificate
-	instance [8]byte // tells this run of the gateway from those before
-	known    map[Fingerprint]*Peer
-	peers    []*Peer
-	refused  refused
+	cfg       Config  // its Key and Peers are those of the start: see roster
+	instance  [8]byte // tells this run of the gateway from those before
+	roster    atomic.Pointer[roster]
+	reloading sync.Mutex // held while the roster is replaced
+	refused   refused
 
 	udp       UDPConn // or nil
 	transport *quic.Transport
@@ -50,16 +48,13 @@ func New(cfg Config) (*Tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tunnel{cfg: cfg, known: map[Fingerprint]*Peer{}, refused: refused{log: cfg.Logger}}
-	if t.cert, err = certificate(cfg.Key); err != nil {
-		return nil, err
-	}
+	t := &Tunnel{cfg: cfg, refused: refused{log: cfg.Logger}}
 	rand.Read(t.instance[:]) // never fails
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	for _, pc := range cfg.Peers {
-		p := newPeer(t, pc)
-		t.peers = append(t.peers, p)
-		t.known[pc.Fingerprint] = p
+	t.roster.Store(&roster{})
+	if err := t.Reload(cfg.Key, cfg.Peers); err != nil {
+		t.Close()
+		return nil, err
 	}
 	if cfg.Listen != "" {
 		if err := t.listen(); err != nil {
@@ -69,11 +64,6 @@ func New(cfg Config) (*Tunnel, error) {
 	}
 	if slices.Contains(cfg.Carriers, Plain) {
 		cfg.Logger.Warn("carrier plain is in use: nothing is encrypted and peers are not authenticated; use it only inside another VPN")
-	}
-	for _, p := range t.peers {
-		if p.cfg.Endpoint != "" {
-			t.wg.Go(p.dialLoop)
-		}
 	}
 	return t, nil
 }
@@ -159,27 +149,22 @@ func (t *Tunnel) Addr() net.Addr {
 }
 
 // Fingerprint returns what this gateway is known by.
-func (t *Tunnel) Fingerprint() Fingerprint { return t.cfg.Key.Fingerprint() }
+func (t *Tunnel) Fingerprint() Fingerprint { return t.roster.Load().own }
 
 // Refused returns how many calls of strangers and of things that are not
 // gateways were turned away.
 func (t *Tunnel) Refused() uint64 { return t.refused.count() }
 
 // Peer returns the peer of that name, or nil.
-func (t *Tunnel) Peer(name string) *Peer {
-	for _, p := range t.peers {
-		if p.cfg.Name == name {
-			return p
-		}
-	}
-	return nil
-}
+func (t *Tunnel) Peer(name string) *Peer { return t.roster.Load().peers[name] }
 
 // Close ends all lanes and connections, tells the peers, closes the sockets and
 // waits for every goroutine. Blocked calls return errors that match [ErrClosed].
 // It may be called twice.
 func (t *Tunnel) Close() error {
 	t.closed.Do(func() {
+		t.reloading.Lock()
+		defer t.reloading.Unlock()
 		t.spawning.Lock()
 		t.closing = true
 		t.spawning.Unlock()
@@ -188,8 +173,8 @@ func (t *Tunnel) Close() error {
 			t.tcpLn.Close()
 		}
 		var g sync.WaitGroup
-		for _, p := range t.peers {
-			g.Go(p.close)
+		for _, p := range t.roster.Load().peers {
+			g.Go(func() { p.close(ReasonShutdown) })
 		}
 		g.Wait()
 		if t.quicLn != nil {

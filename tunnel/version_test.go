@@ -139,7 +139,7 @@ func TestCallsAnotherVersion(t *testing.T) {
 				key, ends, log := newKey(t), make(chan error, 100), &logged{}
 				a := newTunnel(t, Config{
 					Key: newKey(t), Carriers: []Carrier{c}, Logger: slog.New(slog.NewTextHandler(log, nil)),
-					Peers: []PeerConfig{{Name: "b", Fingerprint: key.Fingerprint(), Endpoint: listenStrangely(t, c, stranger(t, key, tt.alpn), tt.version, ends)}},
+					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{key.Fingerprint()}, Endpoint: listenStrangely(t, c, stranger(t, key, tt.alpn), tt.version, ends)}},
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				defer cancel()
@@ -229,7 +229,7 @@ func TestCalledByAnotherVersion(t *testing.T) {
 				key, log := newKey(t), &logged{}
 				b := newTunnel(t, Config{
 					Key: newKey(t), Carriers: []Carrier{c}, Listen: "127.0.0.1:0", Logger: slog.New(slog.NewTextHandler(log, nil)),
-					Peers: []PeerConfig{{Name: "a", Fingerprint: key.Fingerprint()}},
+					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{key.Fingerprint()}}},
 				})
 				for calls := range uint64(3) {
 					err := callStrangely(t, c, stranger(t, key, tt.alpn), other, b.Addr().String())

@@ -175,7 +175,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 		}
 		f, err := tunnel.ParseFingerprint(p.Fingerprint)
 		if d.resolve(ctx, p) && err == nil {
-			wanted = append(wanted, tunnel.PeerConfig{Name: p.Name, Fingerprint: f, Endpoint: p.Endpoint})
+			wanted = append(wanted, tunnel.PeerConfig{Name: p.Name, Fingerprints: []tunnel.Fingerprint{f}, Endpoint: p.Endpoint})
 		}
 	}
 	switch {

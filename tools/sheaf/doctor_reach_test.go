@@ -126,7 +126,7 @@ func anotherVersion(t *testing.T, p *pair, hello wire.Hello) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tun, err := tunnel.New(tunnel.Config{Key: key, Listen: p.listen, Peers: []tunnel.PeerConfig{{Name: "clients", Fingerprint: caller}}})
+	tun, err := tunnel.New(tunnel.Config{Key: key, Listen: p.listen, Peers: []tunnel.PeerConfig{{Name: "clients", Fingerprints: []tunnel.Fingerprint{caller}}}})
 	if err != nil {
 		t.Fatal(err)
 	}

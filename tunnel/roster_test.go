@@ -1,0 +1,162 @@
+package tunnel
+
+import (
+	"context"
+	"errors"
+	"os"
+	"testing"
+	"time"
+)
+
+// reload gives a tunnel a key and one peer, which may have any of some keys.
+func reload(t *testing.T, tun *Tunnel, own Key, name, endpoint string, of ...Key) {
+	t.Helper()
+	cfg := PeerConfig{Name: name, Endpoint: endpoint}
+	for _, k := range of {
+		cfg.Fingerprints = append(cfg.Fingerprints, k.Fingerprint())
+	}
+	if err := tun.Reload(own, []PeerConfig{cfg}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantEnded expects a lane to be over already.
+func wantEnded(t *testing.T, l *Lane, why error) {
+	t.Helper()
+	if _, err := l.Write([]byte("x")); !errors.Is(err, why) {
+		t.Errorf("write: %v, want %v", err, why)
+	}
+}
+
+// wantFailure lets a peer be called until that has failed in a certain way.
+func wantFailure(t *testing.T, p *Peer, why error) {
+	t.Helper()
+	eventually(t, why.Error(), func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		_, err := p.Lane(ctx, ClassMessages)
+		return errors.Is(err, why)
+	})
+}
+
+// The peer lists both keys, the owner switches, the peer drops the old one: only the
+// switch costs an epoch.
+func TestKeyRotation(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, c []Carrier) {
+		p := newPair(t, c, nil)
+		ka, kb, at := newKey(t), newKey(t), p.cfgB.Listen
+		a, b := p.lanes(t, ClassMessages)
+		reload(t, p.a, p.ka, "b", at, p.kb, kb)
+		reload(t, p.b, p.kb, "a", "", p.ka, ka)
+		say(t, a, b, "both are listed")
+
+		reload(t, p.a, ka, "b", at, p.kb, kb)
+		wantEnded(t, a, ReasonKey)
+		_, b = talk(t, p.toB, p.toA, ClassMessages)
+		reload(t, p.b, kb, "a", "", p.ka, ka)
+		wantEnded(t, b, ReasonKey)
+		a, b = talk(t, p.toB, p.toA, ClassMessages)
+		if p.toA.Status().Fingerprint != ka.Fingerprint() || p.toB.Status().Fingerprint != kb.Fingerprint() {
+			t.Errorf("%+v; %+v", p.toA.Status(), p.toB.Status())
+		}
+
+		reload(t, p.a, ka, "b", at, kb)
+		reload(t, p.b, kb, "a", "", ka)
+		wantFailure(t, newTunnel(t, Config{Key: p.ka, Carriers: c, Peers: []PeerConfig{*p.toB.cfg.Load()}}).Peer("b"), ErrRefused)
+		say(t, b, a, "the old ones are gone")
+	})
+}
+
+func TestWithdrawnKeyEndsAtOnce(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, c []Carrier) {
+		p := newPair(t, c, nil)
+		a, b := p.lanes(t, ClassMessages)
+		reload(t, p.b, p.kb, "a", "", newKey(t))
+		wantEnded(t, b, ReasonKey)
+		wantReset(t, a, patience)
+		wantFailure(t, p.toB, ErrRefused)
+		if s := p.toA.Status(); s.Connected {
+			t.Errorf("%+v", s)
+		}
+
+		p = newPair(t, c, nil)
+		a, b = p.lanes(t, ClassMessages)
+		reload(t, p.a, p.ka, "b", p.cfgB.Listen, newKey(t))
+		wantEnded(t, a, ReasonKey)
+		wantReset(t, b, patience)
+		wantFailure(t, p.toB, ErrWrongKey)
+	})
+}
+
+// A call that has proved a key and has no lane yet is worth nothing after the key's
+// withdrawal, at either end.
+func TestWithdrawnKeyEndsCalls(t *testing.T) {
+	for _, carrier := range DefaultCarriers {
+		p := newPair(t, nil, nil)
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		c, d := p.toB.call(ctx, callOver(carrier), false), p.toB.call(ctx, callOver(carrier), false)
+		if c.err != nil || d.err != nil {
+			t.Fatal(c.err, d.err)
+		}
+		defer d.close(ReasonClosed)
+		reload(t, p.a, p.ka, "b", p.cfgB.Listen, newKey(t))
+		if err := p.toB.take(ctx, &c, ClassMessages); !errors.Is(err, ReasonKey) {
+			t.Errorf("%v: taken: %v", carrier, err)
+		}
+		reload(t, p.b, p.kb, "a", "", newKey(t))
+		if carrier == QUIC {
+			eventually(t, "the end of the call", func() bool { return d.conn.Context().Err() != nil })
+			continue
+		}
+		d.tcp.rw.SetReadDeadline(time.Now().Add(handshakeTimeout / 2))
+		if _, err := d.tcp.rw.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Error("the call over TLS stays")
+		}
+	}
+}
+
+func TestPeersComeAndGo(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, c []Carrier) {
+		p := newPair(t, c, nil)
+		_, b := p.lanes(t, ClassMessages)
+		reload(t, p.b, p.kb, "renamed", "", p.ka)
+		wantEnded(t, b, ErrClosed)
+		if _, err := p.toA.Lane(t.Context(), ClassBulk); !errors.Is(err, ErrClosed) || p.b.Peer("a") != nil {
+			t.Errorf("a peer that was removed: %v", err)
+		}
+		talk(t, p.toB, p.b.Peer("renamed"), ClassMessages)
+		p.b.Close()
+		if err := p.b.Reload(p.kb, nil); !errors.Is(err, ErrClosed) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+// An endpoint appears, is mended while the pause after a refusal lasts, and goes.
+func TestEndpointChanges(t *testing.T) {
+	p := newPair(t, nil, func(a, b *Config) {
+		a.Listen, a.BackoffMin = "127.0.0.1:0", time.Hour
+		a.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{b.Key.Fingerprint()}}}
+	})
+	reload(t, p.a, p.ka, "b", newPair(t, nil, nil).cfgB.Listen, p.kb)
+	wantFailure(t, p.toB, ErrWrongKey)
+	reload(t, p.a, p.ka, "b", p.cfgB.Listen, p.kb)
+	a, b := p.lanes(t, ClassMessages)
+	reload(t, p.a, p.ka, "b", "", p.kb)
+	say(t, a, b, "the connection stays")
+}
+
+func TestReloadIsAllOrNothing(t *testing.T) {
+	p := newPair(t, nil, nil)
+	a, b := p.lanes(t, ClassMessages)
+	key := newKey(t)
+	f, g, h := newKey(t).Fingerprint(), newKey(t).Fingerprint(), newKey(t).Fingerprint()
+	for _, bad := range [][]Fingerprint{nil, {g, {}}, {g, f}, {g, key.Fingerprint()}, {g, h, p.ka.Fingerprint()}} {
+		err := p.b.Reload(key, []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{f}}, {Name: "c", Fingerprints: bad}})
+		if !errors.Is(err, ErrConfig) || p.b.Peer("c") != nil || p.b.Fingerprint() != p.kb.Fingerprint() {
+			t.Errorf("%v: %v", bad, err)
+		}
+	}
+	say(t, a, b, "as before")
+}
