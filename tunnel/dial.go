@@ -224,10 +224,11 @@ func (p *Peer) openFirst(ctx context.Context, c *tcpCall, class Class) error {
 	h := header{class: class, instance: p.t.instance, epoch: p.epoch}
 	p.mu.Unlock()
 	l, err := c.open(ctx, p, h)
-	if err == nil {
-		err = p.offer(l, h)
-	}
 	if err != nil {
+		return err
+	}
+	if err := p.offer(l, h); err != nil {
+		l.stream.abort(reasonOf(err))
 		return err
 	}
 	p.mu.Lock()
