@@ -11,6 +11,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
@@ -33,6 +34,8 @@ type Config struct {
 	Rate       Rate       `toml:"rate"`       // of each peer
 	Similarity []string   `toml:"similarity"` // event, name, length, content; default all
 	Compress   any        `toml:"compress"`   // zstd level 1 to 22, or "off"; default 3
+	Isolate    []string   `toml:"isolate"`    // prefixes, or "flows", whose payloads are not compared with others; default none
+	Pad        int        `toml:"pad"`        // frames are a multiple of so many bytes, a power of two; default none
 	Protocols  []string   `toml:"protocols"`  // NAME@PORT, beyond the well-known ports
 	TUN        *TUN       `toml:"tun"`        // the device; without it [[forward]], [terminate] and [vm] are the ends
 	Address    Prefixes   `toml:"address"`    // without [tun]: what [[forward]] connects from
@@ -207,21 +210,20 @@ func (c *Config) registry() (*parsers.Registry, error) {
 func (c *Config) lane(reg *parsers.Registry) (aggregate.Config, error) {
 	a := aggregate.Config{
 		Window: c.Window.lane(), Quiet: c.Quiet.lane(), AckWait: c.AckWait.lane(),
-		Registry: reg,
+		Registry: reg, Pad: c.Pad,
 	}
 	var err error
 	if a.Compression, err = compression(c.Compress); err != nil {
 		return a, err
 	}
-	for _, s := range c.Similarity {
-		bit, ok := map[string]aggregate.Similarity{
-			"event": aggregate.ByEvent, "name": aggregate.ByName, "length": aggregate.ByLength,
-			"content": aggregate.ByContent, "none": aggregate.ByNothing,
-		}[s]
-		if !ok {
-			return a, fmt.Errorf("similarity: %q is none of event, name, length, content, none", s)
-		}
-		a.Similarity |= bit
+	if a.Similarity, err = aggregate.ParseSimilarity(c.Similarity); err != nil {
+		return a, fmt.Errorf("similarity: %w", err)
+	}
+	if a.Isolation, err = aggregate.ParseIsolation(c.Isolate); err != nil {
+		return a, fmt.Errorf("isolate: %w", err)
+	}
+	if err := wire.CheckPad(c.Pad); err != nil {
+		return a, fmt.Errorf("pad: %w", err)
 	}
 	return a, nil
 }

@@ -108,13 +108,16 @@ var (
 
 // epoch runs one epoch over s and returns why it ended, always an error.
 func (l *laneRunner) epoch(ctx context.Context, s stream) error {
-	theirs, limits, err := handshake(s, l.self)
+	own := l.self
+	own.Privacy = l.lane.Privacy()
+	theirs, limits, err := handshake(s, own)
 	if err != nil {
 		return err
 	}
 	l.reset(l.streams.begin(theirs))
 	cfg := l.lane
 	cfg.Limits = limits
+	cfg.Grant(theirs.Privacy)
 	if theirs.Seals {
 		cfg.TLS = l.tls
 	}

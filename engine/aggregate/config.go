@@ -1,6 +1,9 @@
 package aggregate
 
 import (
+	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"sheaf/engine/aggregate/codec"
@@ -38,8 +41,13 @@ type Config struct {
 	MaxIdle time.Duration
 	// Similarity says what makes messages comparable. Default all of it.
 	Similarity Similarity
-	// Compression is the zstd level for literals, 1 to 22. Default 3.
+	// Compression is the zstd level for literals, 1 to 22. Default 3. Where it is off,
+	// bytes that are like nothing before go as they are, under no model either.
 	Compression int
+	// Isolation says whose payloads are never compared. Default nobody's.
+	Isolation Isolation
+	// Pad makes frames a multiple of so many bytes long (wire.CheckPad). Default none.
+	Pad int
 	// Limits are those negotiated for the lane. Default wire.DefaultLimits.
 	Limits wire.Limits
 	// Registry names the protocols. Required by a Merger.
@@ -61,6 +69,35 @@ const (
 	ByNothing = codec.ByNothing
 	ByAll     = codec.ByAll
 )
+
+// ParseSimilarity parses a list of event, name, length and content, or the one word none.
+// A nil list is the default; an empty one has no criterion, and is none.
+func ParseSimilarity(list []string) (Similarity, error) {
+	if list != nil && len(list) == 0 {
+		return ByNothing, nil
+	}
+	criteria := map[string]Similarity{
+		"event": ByEvent, "name": ByName, "length": ByLength, "content": ByContent, "none": ByNothing,
+	}
+	var s Similarity
+	for _, word := range list {
+		c, ok := criteria[strings.TrimSpace(word)]
+		if !ok {
+			return 0, fmt.Errorf("%q: expected a list of event, name, length and content, or none", word)
+		}
+		s |= c
+	}
+	if s&ByNothing != 0 && s != ByNothing {
+		return 0, errors.New("none goes with nothing else")
+	}
+	return s, nil
+}
+
+// private tells whether templates need models of their own: the shared one compresses,
+// and compares the content of each message with that of all.
+func (c *Config) private() bool {
+	return c.Isolation.on() || c.Compression < 0 || c.Similarity&(ByContent|ByNothing) != ByContent
+}
 
 func (c Config) withDefaults() Config {
 	for _, d := range [...]struct {

@@ -8,6 +8,7 @@
 //	mask.go       with its masks taken off,
 //	trust.go      unless its spans or its header would not come out the same;
 //	flows.go      whose it is,
+//	isolation.go  with whom it may be compared,
 //	match.go      which group it may join,
 //	schedule.go   how long it may wait there, and bounds.go how much fits
 //	literals.go   what no model makes shorter is compressed

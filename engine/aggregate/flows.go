@@ -20,6 +20,7 @@ type flow struct {
 	frame   uint64      // in which it was last pending, 0 for none
 	group   groupNumber // its last group in that frame
 	acks    flowAcks
+	domain  codec.Domain // of its last segment
 }
 
 // flows are those that the Merger knows. It has as many contexts at the peer as the

@@ -136,6 +136,7 @@ func FuzzMergeExpand(f *testing.F) {
 		play(t, Config{Limits: wire.DefaultLimits}, true, data)
 		play(t, Config{Window: -1, Limits: small(2)}, false, data)
 		play(t, Config{Limits: small(3 + len(data)%6)}, true, data)
+		play(t, Config{Limits: roomy(2 + len(data)%7), Isolation: isolations[1+len(data)%2], Pad: 16}, true, data)
 	})
 }
 
@@ -201,6 +202,8 @@ func TestAnythingComesThrough(t *testing.T) {
 			AckWait:     time.Duration(rapid.IntRange(-1, 100).Draw(rt, "ackwait")) * time.Millisecond,
 			Similarity:  Similarity(rapid.IntRange(0, 31).Draw(rt, "similarity")),
 			Compression: rapid.IntRange(-1, 22).Draw(rt, "compression"),
+			Isolation:   rapid.SampledFrom(isolations).Draw(rt, "isolation"),
+			Pad:         rapid.SampledFrom([]int{0, 0, 2, 64, wire.MaxPad}).Draw(rt, "pad"),
 			Limits: wire.Limits{
 				Flows: uint32(rapid.IntRange(1, 40).Draw(rt, "flows")), Templates: uint32(rapid.IntRange(1, 20).Draw(rt, "templates")),
 				Bodies: uint32(rapid.IntRange(0, 5000).Draw(rt, "bodies")), Packets: uint32(rapid.IntRange(1, 50).Draw(rt, "packets")),
@@ -209,6 +212,7 @@ func TestAnythingComesThrough(t *testing.T) {
 		}
 		if rapid.Bool().Draw(rt, "small tables") {
 			cfg.Limits = small(rapid.IntRange(2, 8).Draw(rt, "places"))
+			cfg.Limits.Bodies *= rapid.SampledFrom([]uint32{1, 20}).Draw(rt, "room for private models")
 		}
 		play(rt, cfg, rapid.Bool().Draw(rt, "late"), rapid.SliceOfN(rapid.Byte(), 0, 400).Draw(rt, "script"))
 	})

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/wire"
 )
 
 // A Lane is one gateway's end of a lane: the Merger for what it sends and the
@@ -27,8 +28,11 @@ func NewLane(cfg Config) (*Lane, error) {
 	if err := cfg.Limits.Check(); err != nil {
 		return nil, errors.Join(ErrConfig, err)
 	}
+	if err := wire.CheckPad(cfg.Pad); err != nil {
+		return nil, errors.Join(ErrConfig, err)
+	}
 	l := &Lane{}
-	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits}
+	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits, Private: cfg.private()}
 	if cfg.TLS != nil {
 		coding.Sealer = sealing{cfg.TLS}
 	}

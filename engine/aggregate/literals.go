@@ -21,8 +21,9 @@ type compressor struct {
 // 0.04 % more.
 const worthwhile = 64
 
-// compress returns literals as they are sent, borrowed until the next call.
-func (c *compressor) compress(literals []byte) ([]byte, wire.Coding) {
+// compress returns the literals of some groups as they are sent, borrowed until the next
+// call. A zstd frame ends where the domain changes, so that none refers to another's bytes.
+func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wire.Coding) {
 	if c.level < 0 || len(literals) < worthwhile {
 		return literals, 0
 	}
@@ -35,7 +36,19 @@ func (c *compressor) compress(literals []byte) ([]byte, wire.Coding) {
 			panic(err) // the options are constants
 		}
 	}
-	c.buf = c.zstd.EncodeAll(literals, c.buf[:0])
+	c.buf = c.buf[:0]
+	from, to, domain := 0, 0, codec.Domain(0)
+	for i := range groups {
+		g := &groups[i]
+		if g.Cost.Literals == 0 {
+			continue
+		}
+		if g.Domain != domain && to > from {
+			c.buf, from = c.zstd.EncodeAll(literals[from:to], c.buf), to
+		}
+		to, domain = to+g.Cost.Literals, g.Domain
+	}
+	c.buf = c.zstd.EncodeAll(literals[from:], c.buf)
 	if len(c.buf) >= len(literals) {
 		return literals, 0
 	}

@@ -23,7 +23,7 @@ func TestLiteralsAreCompressedWhereThereAreEnough(t *testing.T) {
 	} {
 		c := compressor{level: tt.level}
 		in := bytes.Repeat([]byte("a"), tt.n)
-		out, coding := c.compress(in)
+		out, coding := c.compress(in, nil)
 		if coding != tt.coding {
 			t.Errorf("%d bytes, level %d: coding %d, expected %d", tt.n, tt.level, coding, tt.coding)
 		}
@@ -42,7 +42,7 @@ func TestLiteralsAreNotMadeLonger(t *testing.T) {
 			in := append(bytes.Clone(noise[:length]), noise[:n]...)
 			all := zstdOf(t, in)
 			c := compressor{level: 3}
-			out, coding := c.compress(in)
+			out, coding := c.compress(in, nil)
 			want, by := in, wire.Coding(0)
 			switch {
 			case len(all) > len(in):
@@ -82,7 +82,7 @@ func TestLiteralsComeThrough(t *testing.T) {
 	c, d := compressor{level: 3}, decompressor{}
 	for _, n := range []int{0, 1, 63, 64, 1000, 64, 1 << 18} {
 		in := bytes.Repeat([]byte("literal "), (n+7)/8)[:n]
-		out, coding := c.compress(in)
+		out, coding := c.compress(in, nil)
 		got, err := d.decompress(wire.Frame{Literals: out, Coding: coding})
 		if err != nil || !bytes.Equal(got, in) {
 			t.Errorf("%d bytes: %d come out, %v", n, len(got), err)

@@ -14,15 +14,22 @@ import (
 // they are made of.
 type pending struct {
 	groups  []pendingGroup
-	list    []codec.Group          // what is written of them, by the same index
-	first   map[uint64]groupNumber // the newest group of a key; see pendingGroup.next
-	barrier groupNumber            // the last group that nothing may overtake
-	fresh   int                    // flows that are not announced yet
-	store   []byte                 // the bodies of all groups, which they borrow
-	events  []byte                 // their events, likewise
-	bytes   int                    // of the packets
-	beside  int                    // that may be sent beside the bodies: headers, what fills holes
+	list    []codec.Group            // what is written of them, by the same index
+	first   map[groupKey]groupNumber // the newest group of a key; see pendingGroup.next
+	barrier groupNumber              // the last group that nothing may overtake
+	fresh   int                      // flows that are not announced yet
+	store   []byte                   // the bodies of all groups, which they borrow
+	events  []byte                   // their events, likewise
+	bytes   int                      // of the packets
+	beside  int                      // that may be sent beside the bodies: headers, what fills holes
 	digest  wire.Digest
+}
+
+// A groupKey is what groups are found by: a hash of what their segments have in common,
+// within a domain.
+type groupKey struct {
+	domain codec.Domain
+	hash   uint64
 }
 
 // A groupNumber counts the groups of a frame, from 1. Its zero value is none.
@@ -39,7 +46,7 @@ type pendingGroup struct {
 
 // init makes p empty for the first frame.
 func (p *pending) init() {
-	*p = pending{first: make(map[uint64]groupNumber)}
+	*p = pending{first: make(map[groupKey]groupNumber)}
 }
 
 // reset makes p empty for the next frame, and keeps its arrays.
@@ -49,7 +56,7 @@ func (p *pending) reset() {
 		store: p.store[:0], events: p.events[:0],
 	}
 	if len(p.first) > 1<<10 {
-		p.first = make(map[uint64]groupNumber) // clearing takes the time of the largest it ever was
+		p.first = make(map[groupKey]groupNumber) // clearing takes the time of the largest it ever was
 	}
 	clear(p.first)
 }
@@ -63,16 +70,17 @@ type shape struct {
 	kind    codec.Kind
 	flags   uint8
 	opened  bool
-	secrets []byte // the segment stays alone with them
+	domain  codec.Domain // counts only where there is payload
+	secrets []byte       // the segment stays alone with them
 }
 
 // group finds the group that the segment may join, or makes one. It appends the
 // values of the segment's holes to it.
 func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 	p := &m.pending
-	key := uint64(shape.kind)<<8 | uint64(shape.flags)
+	key := groupKey{hash: uint64(shape.kind)<<8 | uint64(shape.flags)}
 	if shape.opened {
-		key |= 1 << 16
+		key.hash |= 1 << 16
 	}
 	if len(m.spans) > 0 {
 		first := &m.spans[0]
@@ -80,7 +88,8 @@ func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 		if first.Protocol == parsers.Opaque || first.Encrypted {
 			v = xxhash.Sum64(payload)
 		}
-		key ^= v * 0x9e3779b97f4a7c15
+		key.hash ^= v * 0x9e3779b97f4a7c15
+		key.domain = shape.domain
 	}
 	start := len(p.store)
 	m.storeBodies(payload)
@@ -103,6 +112,7 @@ func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 	}
 	at := p.room(shape.kind, shape.flags)
 	at.Opened, at.Secrets = shape.opened, shape.secrets
+	at.Domain = key.domain
 	n := groupNumber(len(p.list))
 	p.groups = append(p.groups, pendingGroup{next: p.first[key], wait: groupWait{payload: len(m.spans) > 0}})
 	if shape.secrets == nil {

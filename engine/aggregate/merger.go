@@ -30,6 +30,7 @@ type Merger struct {
 	schedule schedule
 	stats    Stats
 	account  account
+	domains  codec.Domain // the last that newDomain gave out
 
 	seg     parsers.Segment
 	spans   []parsers.Span
@@ -131,7 +132,7 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 		p.fresh++
 	}
 	payload, opened := m.scan(f)
-	s := shape{kind: k, flags: flags, opened: opened}
+	s := shape{kind: k, flags: flags, opened: opened, domain: m.domain(f, flags)}
 	if opened {
 		mb.Sealed = len(seg.Payload())
 	}
@@ -186,6 +187,7 @@ func (m *Merger) verbatim(now time.Duration, packet []byte) {
 	start := len(p.store)
 	p.store = append(p.store, packet...)
 	g := p.room(codec.Verbatim, 0)
+	g.Domain = m.newDomain()
 	g.Spans = append(g.Spans, codec.Span{
 		Body:   p.store[start:len(p.store):len(p.store)],
 		Advice: codec.Advice{Key: verbatimKey ^ uint64(len(packet))},
@@ -237,8 +239,10 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 		clear(p.list[i].Secrets) // told once
 	}
 	m.control, m.bodies = r.Control, r.Literals
-	literals, coding := m.literals.compress(r.Literals)
+	literals, coding := m.literals.compress(r.Literals, p.list)
 	dst = wire.AppendFrame(dst, wire.Frame{Digest: p.digest, Control: r.Control, Literals: literals, Coding: coding})
+	size := len(dst) - start
+	dst = wire.Pad(dst, start, m.cfg.Pad)
 
 	if m.cfg.TLS != nil {
 		m.cfg.TLS.Written(m.encoder.Written())
@@ -247,6 +251,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	s := &m.stats
 	s.Frames++
 	s.BytesFrames += uint64(len(dst) - start)
+	s.Out[PartPadding] += float64(len(dst) - start - size)
 	s.Contexts += uint64(p.fresh)
 	for _, c := range m.reuse {
 		if c != (codec.CID{}) {
@@ -256,7 +261,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	waited, longest := m.schedule.waits(now)
 	s.Waited += waited
 	s.Longest = max(s.Longest, longest)
-	m.account.frame(p.list, r.Head, len(dst)-start-len(r.Control), len(literals))
+	m.account.frame(p.list, r.Head, size-len(r.Control), len(literals))
 	m.schedule.flushed(now)
 	m.flows.frame++
 	p.reset()

@@ -119,7 +119,8 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if rest := len(b) - at; rest > 0 && at > 0 {
 		m.spans = append(m.spans, parsers.OpaqueSpan(rest))
 	}
-	if !ok && len(m.spans) > 0 && !r.conn.Out.Again {
+	// The names of hellos and tickets are those of the whole lane, not of a domain.
+	if !ok && len(m.spans) > 0 && !r.conn.Out.Again && !m.cfg.Isolation.on() {
 		return m.hello(r, b)
 	}
 	return b, ok

@@ -148,7 +148,7 @@ func TestLanesOpenTLS(t *testing.T) {
 // lanesOpenTLS returns how many records were opened.
 func lanesOpenTLS(t tester, choose sealtest.Choose) uint64 {
 	t.Helper()
-	cfg := Config{}
+	cfg := Config{Isolation: isolations[max(0, choose(6)-3)]}
 	if choose(2) == 1 {
 		cfg.Limits = small(2 + choose(7))
 	}

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"net/netip"
 	"time"
 
 	"sheaf/engine/aggregate/codec"
@@ -118,7 +119,7 @@ func (p *pair) deliver(d int) {
 	if n != len(frame) {
 		p.t.Fatalf("frame of %d bytes, %d taken", len(frame), n)
 	}
-	most := frameOverhead
+	most := frameOverhead + p.ends[d].Merger.cfg.Pad
 	for _, b := range packets {
 		most += len(b) + packetOverhead
 	}
@@ -226,6 +227,20 @@ func (p *pair) compare(d int, models bool) {
 // for as many packets: with less for their bytes it would be full with the first.
 func small(n int) wire.Limits {
 	return wire.Limits{Flows: uint32(n), Templates: uint32(n), Bodies: uint32(60 * n), Packets: uint32(n), Bytes: 2 * wire.MaxPacket}
+}
+
+// roomy is small with room for the models of most templates, where these are private.
+func roomy(n int) wire.Limits {
+	l := small(n)
+	l.Bodies = uint32(1450 * n)
+	return l
+}
+
+// isolations are none, by prefixes that part the first clients, and of each flow.
+var isolations = []Isolation{
+	{},
+	{Prefixes: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/29"), netip.MustParsePrefix("10.1.0.2/31")}},
+	{Flows: true},
 }
 
 // newReader returns the reading end of a lane that holds to smaller limits than two

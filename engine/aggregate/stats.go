@@ -38,11 +38,12 @@ const (
 	PartTopics               // what comes before the bodies of messages: kinds, lengths, topics
 	PartBodies               // the bodies
 	PartVerbatim             // packets carried as they are
+	PartPadding              // what fills frames up to Config.Pad
 	NumParts
 )
 
 func (p Part) String() string {
-	return [...]string{"frames", "headers", "acknowledgements", "topics", "bodies", "verbatim"}[p]
+	return [...]string{"frames", "headers", "acknowledgements", "topics", "bodies", "verbatim", "padding"}[p]
 }
 
 // Stats count what a Merger did. In are bytes of IP packets, Out are bytes on

@@ -64,10 +64,16 @@ func AppendFrame(dst []byte, f Frame) []byte {
 	return append(dst, f.Literals...)
 }
 
-// ParseFrame parses the frame at the start of b and returns its length n. The
-// frame's slices are parts of b. The error is ErrShort where b holds only the
+// ParseFrame parses the frame at the start of b and returns its length n, with the
+// padding before it. The frame's slices are parts of b. The error is ErrShort where b holds only the
 // beginning of a frame, and wraps ErrFrame where it cannot become one.
 func ParseFrame(b []byte) (f Frame, n int, err error) {
+	pad := 0
+	for ; len(b) > 0 && b[0] == 0; b = b[1:] {
+		if pad++; pad == MaxPad {
+			return Frame{}, 0, fmt.Errorf("%w: %d bytes of padding", ErrFrame, pad)
+		}
+	}
 	v, k := binary.Uvarint(b)
 	switch {
 	case k == 0 && len(b) < binary.MaxVarintLen64:
@@ -86,7 +92,7 @@ func ParseFrame(b []byte) (f Frame, n int, err error) {
 	body = body[digestLen:]
 	if v&1 == 0 {
 		f.Control = body
-		return f, n, nil
+		return f, pad + n, nil
 	}
 	size, k := binary.Uvarint(body)
 	// a byte for the coding and one of literals follow the control field at least
@@ -99,7 +105,7 @@ func ParseFrame(b []byte) (f Frame, n int, err error) {
 	}
 	body = body[k+1:]
 	f.Control, f.Literals = body[:size], body[size:]
-	return f, n, nil
+	return f, pad + n, nil
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

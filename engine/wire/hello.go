@@ -21,6 +21,8 @@ type Hello struct {
 	// Seals is there from version 3 on: TLS records may come opened (SPEC.md section
 	// 10). They do where both ends say so.
 	Seals bool
+
+	Privacy Privacy // from version 4 on
 }
 
 // Version is the highest version of SPEC.md that this implementation speaks.
@@ -62,8 +64,7 @@ const (
 	HelloLen  = HelloLen1 + 8 + 1
 )
 
-// The bits of a Hello's flags. Those that are not known are for later versions to use,
-// and are not looked at.
+// The bits of a Hello's flags. The others are its Privacy.
 const (
 	helloEnds  = 1
 	helloSeals = 2
@@ -102,7 +103,7 @@ func AppendHello(dst []byte, h Hello) []byte {
 		return dst
 	}
 	dst = append(dst, h.Instance[:]...)
-	return append(dst, byte(b2i(h.Ends))*helloEnds|byte(b2i(h.Seals))*helloSeals)
+	return append(dst, byte(b2i(h.Ends))*helloEnds|byte(b2i(h.Seals))*helloSeals|h.Privacy.flags())
 }
 
 // Versions returns the versions that the end speaks which says h.
@@ -135,6 +136,9 @@ func ParseHello(b []byte) (h Hello, n int, err error) {
 	copy(h.Instance[:], b[HelloLen1:])
 	h.Ends = b[HelloLen-1]&helloEnds != 0
 	h.Seals = b[HelloLen-1]&helloSeals != 0 && h.Max >= 3
+	if h.Max >= 4 {
+		h.Privacy = privacyOf(b[HelloLen-1])
+	}
 	return h, HelloLen, nil
 }
 

@@ -29,7 +29,8 @@ func TestFrameVectors(t *testing.T) {
 			}
 			f.Coding = Coding(n)
 		}
-		b := AppendFrame(nil, f)
+		step, _ := strconv.Atoi(v.Get("pad"))
+		b := Pad(AppendFrame(nil, f), 0, step)
 		got, n, err := ParseFrame(append(bytes.Clone(b), "more"...))
 		if err != nil || n != len(b) {
 			t.Fatalf("%d bytes of %d, %v", n, len(b), err)
@@ -59,6 +60,7 @@ func TestHelloVectors(t *testing.T) {
 		copy(h.Instance[:], v.Bytes(t, "instance"))
 		h.Ends = v.Get("ends") == "true"
 		h.Seals = v.Get("seals") == "true"
+		_, _ = fmt.Sscan(v.Get("privacy"), &h.Privacy.Isolate, &h.Privacy.Flows, &h.Privacy.Pad) // none without a line
 		b := AppendHello(nil, h)
 		if got, n, err := ParseHello(b); err != nil || n != len(b) || got != h {
 			t.Errorf("%+v became %+v, %d bytes, %v", h, got, n, err)

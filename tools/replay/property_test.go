@@ -47,6 +47,7 @@ func TestMishaps(t *testing.T) {
 			Window: wait("window"), Quiet: wait("quiet"), AckWait: wait("ack wait"),
 			Similarity:  rapid.SampledFrom([]aggregate.Similarity{0, aggregate.ByEvent, aggregate.ByContent, aggregate.ByNothing}).Draw(t, "similarity"),
 			Compression: rapid.SampledFrom([]int{-1, 1, 3}).Draw(t, "compression"),
+			Isolation:   aggregate.Isolation{Flows: rapid.Bool().Draw(t, "isolated")},
 			Registry:    builtin.Registry(),
 		}}
 		rate := rapid.SampledFrom([]int{0, 3, 20}).Draw(t, "mishaps in a hundred")

@@ -88,6 +88,7 @@ func Parts() []string {
 	parts := []string{
 		aggregate.PartHeaders.String(), aggregate.PartAcks.String(), aggregate.PartTopics.String(),
 		aggregate.PartBodies.String(), aggregate.PartVerbatim.String(), aggregate.PartFrames.String(),
+		aggregate.PartPadding.String(),
 	}
 	return append(parts, PartCarrier)
 }

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tools/replay"
@@ -39,6 +39,8 @@ type replayOptions struct {
 	protocols              []string
 	similarity             []string
 	compress               string
+	isolate                []string
+	pad                    int
 	keyLogs                []string
 	guests                 []string
 }
@@ -113,6 +115,8 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 	f.StringArrayVar(&o.guests, "guests", nil, "name the guests of this gateway's configuration `FILE`, or of what \"sheaf port list --json\" printed; can be given again")
 	f.StringSliceVar(&o.similarity, "similarity", nil, "what makes messages comparable: `LIST` of event, name, length, content; or none (default: all)")
 	f.StringVar(&o.compress, "compress", "3", "zstd `LEVEL` for what is left, 1 to 22; or off")
+	f.StringSliceVar(&o.isolate, "isolate", nil, "whose messages are not compared with those of others: `LIST` of prefixes; or flows")
+	f.IntVar(&o.pad, "pad", 0, "pad frames to a multiple of `BYTES`, a power of two up to 1024")
 	return cmd
 }
 
@@ -139,7 +143,7 @@ func (o *replayOptions) config() (replay.Config, error) {
 
 // lane checks the options of a lane.
 func (o *replayOptions) lane() (aggregate.Config, error) {
-	cfg := aggregate.Config{Registry: builtin.Registry()}
+	cfg := aggregate.Config{Registry: builtin.Registry(), Pad: o.pad}
 	for _, d := range [...]struct {
 		flag  string
 		value time.Duration
@@ -164,8 +168,14 @@ func (o *replayOptions) lane() (aggregate.Config, error) {
 		}
 	}
 	var err error
-	if cfg.Similarity, err = parseSimilarity(o.similarity); err != nil {
-		return cfg, err
+	if cfg.Similarity, err = aggregate.ParseSimilarity(o.similarity); err != nil {
+		return cfg, fmt.Errorf("--similarity: %w", err)
+	}
+	if cfg.Isolation, err = aggregate.ParseIsolation(o.isolate); err != nil {
+		return cfg, fmt.Errorf("--isolate: %w", err)
+	}
+	if err := wire.CheckPad(o.pad); err != nil {
+		return cfg, fmt.Errorf("--pad: %w", err)
 	}
 	cfg.Compression, err = parseLevel(o.compress)
 	return cfg, err
@@ -177,26 +187,6 @@ func orOff(d time.Duration) time.Duration {
 		return -1
 	}
 	return d
-}
-
-func parseSimilarity(list []string) (aggregate.Similarity, error) {
-	criteria := map[string]aggregate.Similarity{
-		"event": aggregate.ByEvent, "name": aggregate.ByName,
-		"length": aggregate.ByLength, "content": aggregate.ByContent,
-		"none": aggregate.ByNothing,
-	}
-	var s aggregate.Similarity
-	for _, word := range list {
-		c, ok := criteria[strings.TrimSpace(word)]
-		if !ok {
-			return 0, fmt.Errorf("--similarity %q: expected a list of event, name, length and content, or none", word)
-		}
-		s |= c
-	}
-	if s&aggregate.ByNothing != 0 && s != aggregate.ByNothing {
-		return 0, errors.New("--similarity: none goes with nothing else")
-	}
-	return s, nil
 }
 
 func parseLevel(s string) (int, error) {

@@ -36,6 +36,9 @@ type codec struct {
 	took      int        // bytes that the last edit took
 	topic     float64    // writing: bits that the part of it before the message body took
 	plan      model.Plan // writing
+
+	wantPrivate bool // writing: the direction is to be private
+	wholeTexts  bool // writing: a text takes nothing of the one before
 }
 
 // A head is what a frame begins with.
@@ -97,7 +100,7 @@ func (x *codec) codeMore(more bool) bool { return x.coder.Bool(&x.models.more, m
 func (x *codec) codeShape(g *Group) error {
 	md := &x.models
 	x.group++
-	g.Kind = Kind(x.coder.Symbol(md.kinds[x.lastKind][:], uint32(g.Kind)))
+	g.Kind = x.codeKind(g.Kind)
 	if g.Kind > IP6 {
 		return invalid("unknown kind of group")
 	}

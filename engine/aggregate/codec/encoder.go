@@ -13,6 +13,7 @@ type Config struct {
 	Similarity Similarity  // what makes messages comparable
 	Limits     wire.Limits // those negotiated for the lane
 	Sealer     Sealer      // of the Decoder; nil where neither end opens records
+	Private    bool        // of the Encoder: templates share no model of payload
 }
 
 // A Sealer makes TLS records of opened payloads, at a reading end. Its errors match
@@ -38,10 +39,11 @@ func New(cfg Config) (*Encoder, *Decoder) {
 	past := &history{}
 	e := &Encoder{
 		past: past, similarity: cfg.Similarity,
-		shapes: make(map[string]*layout), byKey: make(map[uint64]templateNumber),
-		alike: make(map[uint64]templateNumber), unpaired: make(map[parsers.FlowKey]peerCID),
+		shapes: make(map[string]*layout), byKey: make(map[domainKey]templateNumber),
+		alike: make(map[domainKey]templateNumber), unpaired: make(map[parsers.FlowKey]peerCID),
 	}
 	e.init(cfg.Limits)
+	e.wantPrivate, e.wholeTexts = cfg.Private, cfg.Similarity&ByNothing != 0
 	d := &Decoder{past: past}
 	d.init(cfg.Limits)
 	e.seals, d.seals, d.sealer = cfg.Sealer != nil, cfg.Sealer != nil, cfg.Sealer
@@ -74,11 +76,12 @@ type Encoder struct {
 	pairs    []pair                      // found since the last frame
 
 	// Templates and bodies.
-	notes  []templateNotes           // by template
-	byKey  map[uint64]templateNumber // what spans of a key belong to
-	alike  map[uint64]templateNumber // the newest by name, by length, by both
-	heads  [256]uint64               // keys of random bytes, seen lately
-	effort int                       // literal bytes of the frame given to the Text model
+	notes  []templateNotes              // by template
+	byKey  map[domainKey]templateNumber // what spans of a key belong to
+	alike  map[domainKey]templateNumber // the newest by name, by length, by both
+	heads  [256]uint64                  // keys of random bytes, seen lately
+	effort int                          // literal bytes of the frame given to the Text model
+	serial uint64                       // the last that a Flow was given
 }
 
 // A Flow is what the Encoder keeps of one direction of a conversation beyond what both
@@ -88,6 +91,7 @@ type Flow struct {
 	Key    parsers.FlowKey
 	cid    CID     // none until it is announced
 	layout *layout // of its last segment, which may still be pending
+	serial uint64  // what its template is found by where content is no criterion; 0 before
 	futile uint8   // its bodies in a row that were longer as edits, and then left out
 }
 
@@ -191,6 +195,9 @@ func (e *Encoder) encodeGroup(g *Group) {
 // encodeSpans goes the way of Decoder.decodeSpans. A span may be like the one before it
 // in the same segment, so each is learned before the next is chosen.
 func (e *Encoder) encodeSpans(g *Group) {
+	if e.private {
+		e.effort = 0 // there is no Text model to spare, and other groups are to have no say
+	}
 	begin := e.coder.Cost()
 	p, err := e.codeSpanCount(g)
 	must(err)

@@ -16,6 +16,8 @@ type Group struct {
 	Values  []uint64 // what fills the holes, member by member: numbers, or see Encoder.Text
 	Cost    Cost     // writing: set by Encode
 
+	Domain Domain // writing: of all members, where there is payload
+
 	// Opened says that the payload is what is in TLS records: the far end's Sealer
 	// makes the members' own records of it. Of TCP segments with payload only.
 	Opened bool
@@ -51,6 +53,7 @@ type Span struct {
 	Advice
 
 	key      uint64 // writing: of its template
+	domain   Domain // writing: of its group
 	template templateNumber
 	known    bool           // the template was there before
 	base     templateNumber // of a new template: whose newest body its first is compared with

@@ -196,7 +196,7 @@ func TestNotesOfTemplates(t *testing.T) {
 	if len(j.byKey) != 3 || len(j.alike) > 9 || len(j.notes) != 3 {
 		t.Errorf("after 50 more: %d keys, %d of what is alike, notes of %d templates", len(j.byKey), len(j.alike), len(j.notes))
 	}
-	if got := j.templateLike(0); !got.none() {
+	if got := j.templateLike(0, 0); !got.none() {
 		t.Errorf("nothing is alike, and found as %v", got)
 	}
 }
@@ -208,10 +208,12 @@ func TestMatchContentOff(t *testing.T) {
 	one := j.give(j.group(0, 1), Span{}, "hello")
 	j.isNew("another flow", j.ask(j.group(1, 1), Span{}, "hello"))
 	j.is("the same flow", j.ask(j.group(0, 1), Span{}, "what"), Unasked, one, false)
-	// a flow that has no CID yet is compared with others of its kind
+	// a flow that has no CID yet is not taken for another such
 	j.flows[2].cid, j.flows[3].cid = CID{}, CID{}
-	two := j.give(j.group(2, 1), Span{}, "hello")
-	j.is("no number yet", j.ask(j.group(3, 1), Span{}, "what"), Unasked, two, false)
+	j.give(j.group(2, 1), Span{}, "hello")
+	j.isNew("no number yet", j.ask(j.group(3, 1), Span{}, "what"))
+	j.flows[0] = Flow{cid: j.flows[0].cid}
+	j.isNew("another's number", j.ask(j.group(0, 1), Span{}, "what"))
 }
 
 // Packets that are carried as they are have a template for each key that they are given.

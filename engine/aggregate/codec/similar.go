@@ -44,8 +44,9 @@ func (by Similarity) hit() Hit {
 
 // templateNotes are what the Encoder knows of a template.
 type templateNotes struct {
-	key   uint64
-	alike [3]uint64
+	domain Domain
+	key    uint64
+	alike  [3]uint64
 }
 
 // Which bodies are alike is judged before anything of them is coded. A span belongs to
@@ -64,7 +65,7 @@ func (e *Encoder) Expected(g *Group) int {
 	if s.Protocol == parsers.Opaque || s.Encrypted {
 		return 0
 	}
-	n := e.templateOf(e.key(s))
+	n := e.templateOf(g.Domain, e.key(s))
 	if n.none() {
 		return 0
 	}
@@ -72,10 +73,14 @@ func (e *Encoder) Expected(g *Group) int {
 }
 
 // templateOf returns the template that spans of a key belong to.
-func (e *Encoder) templateOf(key uint64) templateNumber { return e.inUse(e.byKey[key]) }
+func (e *Encoder) templateOf(d Domain, key uint64) templateNumber {
+	return e.inUse(e.byKey[domainKey{d, key}])
+}
 
 // templateLike returns the newest template of a key of alike.
-func (e *Encoder) templateLike(key uint64) templateNumber { return e.inUse(e.alike[key]) }
+func (e *Encoder) templateLike(d Domain, key uint64) templateNumber {
+	return e.inUse(e.alike[domainKey{d, key}])
+}
 
 // inUse returns the number of a template, none where it gave way and nothing has taken
 // its place. What does so drops the keys under which the one before was found.
@@ -97,19 +102,19 @@ func (e *Encoder) noteTemplate(s *Span) {
 		e.notes = append(e.notes, templateNotes{})
 	}
 	t := &e.notes[n.place()]
-	if e.byKey[t.key] == n {
-		delete(e.byKey, t.key)
+	if k := (domainKey{t.domain, t.key}); e.byKey[k] == n {
+		delete(e.byKey, k)
 	}
 	for _, k := range t.alike {
-		if e.alike[k] == n {
+		if k := (domainKey{t.domain, k}); e.alike[k] == n {
 			delete(e.alike, k)
 		}
 	}
-	*t = templateNotes{key: s.key, alike: e.alikeKeys(s)}
-	e.byKey[s.key] = n
+	*t = templateNotes{domain: s.domain, key: s.key, alike: e.alikeKeys(s)}
+	e.byKey[domainKey{s.domain, s.key}] = n
 	for _, k := range t.alike {
 		if k != 0 {
-			e.alike[k] = n
+			e.alike[domainKey{s.domain, k}] = n
 		}
 	}
 }
@@ -144,22 +149,23 @@ func (s *Span) nameKey() uint64 {
 // new one: that of the same name and length, or of the same name, or of the same length.
 func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 	s.known, s.template, s.base, s.Hit = false, templateNumber{}, templateNumber{}, NoHit
+	s.domain = g.Domain
 	if s.Encrypted { // one template for all of a kind: what it remembers is good for copies only
 		s.key = mix(8, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
-		s.template = e.templateOf(s.key)
+		s.template = e.templateOf(s.domain, s.key)
 		s.known = !s.template.none()
 		return
 	}
 	s.noise = model.Noise(s.Body[min(s.Split, len(s.Body)):])
 	if s.Protocol != parsers.Opaque && e.similarity&(ByEvent|ByName|ByLength) != 0 {
 		s.key = e.key(s)
-		if s.template = e.templateOf(s.key); !s.template.none() {
+		if s.template = e.templateOf(s.domain, s.key); !s.template.none() {
 			s.known, s.Hit = true, e.similarity.hit()
 			return
 		}
 	} else {
 		e.matchContent(g, s)
-		if s.template = e.templateOf(s.key); !s.template.none() {
+		if s.template = e.templateOf(s.domain, s.key); !s.template.none() {
 			s.known = true
 			if s.Hit == NoHit {
 				s.Hit = Unasked
@@ -172,7 +178,7 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 		}
 	}
 	for k, key := range e.alikeKeys(s) {
-		if n := e.templateLike(key); !n.none() {
+		if n := e.templateLike(s.domain, key); !n.none() {
 			s.base, s.Hit = n, HitNameLength+Hit(k)
 			return
 		}
@@ -218,7 +224,11 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		own = uint64(f.cid.place())
 	}
 	if e.similarity&ByContent == 0 {
-		s.key = mix(6, own, 0)
+		if f.serial == 0 { // its CID may have been another flow's
+			e.serial++
+			f.serial = e.serial
+		}
+		s.key = mix(6, f.serial, 0)
 		return
 	}
 	head := uint64(0)
@@ -231,7 +241,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		e.matchNoise(s, own)
 		return
 	}
-	shared := e.templateOf(s.key)
+	shared := e.templateOf(s.domain, s.key)
 	if shared.none() {
 		return
 	}
@@ -243,7 +253,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		return
 	}
 	key := mix(6, own, uint64(s.Body[0])<<8|uint64(bits.Len(uint(len(s.Body)))))
-	mine := e.templateOf(key)
+	mine := e.templateOf(s.domain, key)
 	if mine.none() {
 		s.key = key
 		if near >= len(s.Body)/4 {
@@ -263,7 +273,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 // their own, share one of that beginning's, whose key the span has.
 func (e *Encoder) matchNoise(s *Span, flow uint64) {
 	own := mix(9, flow, 0)
-	mine, common := e.templateOf(own), e.templateOf(s.key)
+	mine, common := e.templateOf(s.domain, own), e.templateOf(s.domain, s.key)
 	if !common.none() {
 		if t := e.templates.at(common); similar(t.body(0), s.Body) || t.find(s.Body) >= 0 {
 			s.Hit = HitContent
@@ -271,7 +281,7 @@ func (e *Encoder) matchNoise(s *Span, flow uint64) {
 		}
 	}
 	seen := !common.none()
-	if !seen {
+	if !seen && s.domain == 0 { // which head pushes out which would tell of another domain
 		at := &e.heads[s.key%uint64(len(e.heads))]
 		seen, *at = *at == s.key, s.key
 	}

@@ -96,7 +96,7 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 // known, and notes that it followed what came before.
 func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 	if !s.known {
-		clock := x.clock
+		clock, own := x.clock, x.newPrivate(s.base)
 		x.scratch = x.scratch[:0]
 		if !s.base.none() {
 			t := x.templates.at(s.base)
@@ -105,6 +105,11 @@ func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 		}
 		s.template = x.templates.take(int(x.limits.Templates))
 		x.templates.at(s.template).clock = clock
+		if own != nil {
+			x.templates.at(s.template).private = own
+			x.templates.bytes += privateBytes
+			x.templates.trim(s.template, int(x.limits.Bodies))
+		}
 	}
 	x.templates.touch(s.template)
 	if p.before != nil {
@@ -163,7 +168,7 @@ func (x *codec) codeEdit(s *Span, limit int) error {
 		Elapsed: int64(int32(x.clock - x.templates.at(s.template).clock)),
 	}
 	before := x.coder.Len() + len(x.coder.Literals)
-	b, err := x.models.body.Code(&x.coder, x.body[:0], &e)
+	b, err := x.edit(x.templates.at(s.template).private, x.body[:0], &e)
 	if err != nil {
 		return invalid(err.Error())
 	}

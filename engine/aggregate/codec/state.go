@@ -57,6 +57,7 @@ type state struct {
 	layouts   layouts
 	views     views // the other direction, as far as this one refers to it
 	models    models
+	private   bool // each template has models of its own (private.go)
 
 	newestText   [parsers.NumCounters][]byte // the newest text of any flow, by counter
 	newestOpaque []byte                      // the newest of any flow's runs of opaque header bytes

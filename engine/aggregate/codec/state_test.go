@@ -99,7 +99,7 @@ func TestStateIsPlain(t *testing.T) {
 			t.Errorf("%s is a %v", way, of)
 		case reflect.Pointer:
 			switch of.Elem() {
-			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[oddities](), reflect.TypeFor[[4][]byte]():
+			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[oddities](), reflect.TypeFor[private](), reflect.TypeFor[[4][]byte]():
 			default:
 				t.Errorf("%s points to %v", way, of.Elem())
 			}

@@ -38,6 +38,8 @@ type template struct {
 	older  templateNumber // neighbours in order of use
 	newer  templateNumber
 	used   bool
+
+	private *private // nil unless the direction is
 }
 
 // A setMember is a flow that gets a template's messages.
@@ -136,6 +138,9 @@ func (t *templates) drop(n templateNumber) {
 	for k := range e.bodies {
 		t.bytes -= len(e.bodies[k])
 	}
+	if e.private != nil {
+		t.bytes -= privateBytes
+	}
 	t.unlink(n)
 	*e = template{set: e.set[:0], holes: e.holes[:0]}
 	t.free = append(t.free, n)
@@ -151,6 +156,11 @@ func (t *templates) remember(n templateNumber, body []byte, clock uint32, max in
 	old := e.bodies[e.newest]
 	t.bytes += len(body) - len(old)
 	e.bodies[e.newest] = append(old[:0], body...)
+	t.trim(n, max)
+}
+
+// trim drops the templates used longest ago, but not n, until all have max bytes at most.
+func (t *templates) trim(n templateNumber, max int) {
 	for t.bytes > max && t.oldest != n {
 		t.drop(t.oldest)
 	}

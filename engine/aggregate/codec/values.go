@@ -10,6 +10,11 @@ import (
 // codeValues codes what fills the holes: each flow has counters, and texts that
 // are the same again.
 func (x *codec) codeValues(g *Group) error {
+	if x.private && g.Flags&parsers.FlagSYN != 0 {
+		for i := range g.Members {
+			g.Members[i].context.forgetValues()
+		}
+	}
 	if g.holes == 0 {
 		return nil
 	}
@@ -25,13 +30,14 @@ func (x *codec) codeValues(g *Group) error {
 	}
 	k := 0
 	for s := range g.Spans {
+		p := x.privateOf(&g.Spans[s])
 		for _, h := range g.Spans[s].Holes {
 			if h.kind == parsers.HoleText {
-				if err := x.codeTexts(g, h, k); err != nil {
+				if err := x.codeTexts(g, p, h, k); err != nil {
 					return err
 				}
 			} else {
-				x.codeNumbers(g, h, k)
+				x.codeNumbers(g, p, h, k)
 			}
 			k++
 		}
@@ -42,7 +48,7 @@ func (x *codec) codeValues(g *Group) error {
 // codeNumbers codes the numbers that fill the k-th hole of each member: the
 // flow's counter, moved on by the hole's step. MQTT packet identifiers 7 and 8
 // predict 9 where the step is 1.
-func (x *codec) codeNumbers(g *Group, h Hole, k int) {
+func (x *codec) codeNumbers(g *Group, p *private, h Hole, k int) {
 	predict := func(f *context) uint64 { return h.wrap(f.counters[h.counter] + uint64(h.step)) }
 	res := x.column(len(g.Members))
 	for i := range x.written(g) {
@@ -51,7 +57,7 @@ func (x *codec) codeNumbers(g *Group, h Hole, k int) {
 			res[i] = int64(h.wrap(uint64(res[i]))) // a new key is random: no sign to be paid for
 		}
 	}
-	x.models.values[h.counter].Code(&x.coder, res)
+	x.codeHoleColumn(p, h, res)
 	for i := range g.Members {
 		f := g.Members[i].context
 		v := h.wrap(predict(f) + uint64(res[i]))
@@ -61,8 +67,8 @@ func (x *codec) codeNumbers(g *Group, h Hole, k int) {
 }
 
 // codeTexts codes the texts that fill the k-th hole of each member: the flow's
-// last, or else as an edit of the newest of any flow.
-func (x *codec) codeTexts(g *Group, h Hole, k int) error {
+// last, or else as an edit of the newest of any flow, or of p where there is one.
+func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 	res := x.column(len(g.Members))
 	for i := range x.written(g) {
 		f := g.Members[i].context
@@ -70,7 +76,7 @@ func (x *codec) codeTexts(g *Group, h Hole, k int) error {
 			res[i] = 1
 		}
 	}
-	x.models.values[h.counter].Code(&x.coder, res)
+	x.codeHoleColumn(p, h, res)
 	for i := range g.Members {
 		f := g.Members[i].context
 		if f.texts == nil {
@@ -78,7 +84,7 @@ func (x *codec) codeTexts(g *Group, h Hole, k int) error {
 		}
 		v := &g.Values[i*g.holes+k]
 		if res[i] != 0 {
-			if err := x.codeText(&f.texts[h.counter], *v, h.counter); err != nil {
+			if err := x.codeText(p, &f.texts[h.counter], *v, h.counter); err != nil {
 				return err
 			}
 		}
@@ -95,15 +101,22 @@ func (x *codec) codeTexts(g *Group, h Hole, k int) error {
 
 // codeText codes a text that is not the flow's last one, which it becomes. v stands
 // for the text to be written.
-func (x *codec) codeText(own *[]byte, v uint64, counter uint8) error {
+func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error {
 	newest := &x.newestText[counter]
 	e := model.Edit{Base: *newest, Limit: parsers.MaxHoleText}
+	if p != nil {
+		e.Base = p.texts[counter][:p.lengths[counter]]
+	}
 	if !x.coder.Reading() {
 		e.Body = text(v, x.texts)
 		e.Plan = &x.plan
-		x.plan.Make(e.Base, e.Body, len(e.Body))
+		if x.wholeTexts {
+			x.plan.Replace(e.Base, e.Body)
+		} else {
+			x.plan.Make(e.Base, e.Body, len(e.Body))
+		}
 	}
-	b, err := x.models.body.Code(&x.coder, x.scratch[:0], &e)
+	b, err := x.edit(p, x.scratch[:0], &e)
 	if err != nil {
 		return invalid(err.Error())
 	}
@@ -112,7 +125,11 @@ func (x *codec) codeText(own *[]byte, v uint64, counter uint8) error {
 		x.scratch, t = b, b
 	}
 	*own = append((*own)[:0], t...)
-	*newest = append((*newest)[:0], t...)
+	if p != nil {
+		p.lengths[counter] = uint8(copy(p.texts[counter][:], t))
+	} else {
+		*newest = append((*newest)[:0], t...)
+	}
 	return nil
 }
 

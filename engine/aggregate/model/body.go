@@ -71,7 +71,14 @@ func advance(n number, elapsed int64) int64 {
 // dst; a writing Coder returns dst as it was, and needs a Plan. Plain bytes go to the
 // Coder's Literals, or come from there. The error is ErrBody, for a malformed frame.
 func (m *Body) Code(c *Coder, dst []byte, e *Edit) ([]byte, error) {
-	x := edition{Edit: *e, m: m, c: c, out: dst, start: len(dst)}
+	x := edition{Edit: *e, m: m, fields: m.text.fields[:], tail: &m.tail, c: c}
+	return x.code(dst, e)
+}
+
+// code is Body.Code, under the models that x has.
+func (x *edition) code(dst []byte, e *Edit) ([]byte, error) {
+	c := x.c
+	x.out, x.start = dst, len(dst)
 	if !c.reading {
 		x.ops = e.Plan.edits(e.Base, e.Body)
 		x.out, x.start = e.Body[:0], 0
@@ -118,14 +125,16 @@ func (m *Body) Code(c *Coder, dst []byte, e *Edit) ([]byte, error) {
 
 // An edition is one body while it is being coded.
 type edition struct {
-	Edit  // a copy: where the edit itself was kept, each of them would be on the heap
-	m     *Body
-	c     *Coder
-	out   []byte // what there is of the body: reading, behind dst; writing, in Body
-	start int    // where it begins in out
-	at    int    // how much of the base is behind
-	ops   []edit // writing: those to come
-	ctx   bodyContext
+	Edit         // a copy: where the edit itself was kept, each of them would be on the heap
+	m      *Body // for literal bytes; nil where they have no model
+	fields table
+	tail   *Bit
+	c      *Coder
+	out    []byte // what there is of the body: reading, behind dst; writing, in Body
+	start  int    // where it begins in out
+	at     int    // how much of the base is behind
+	ops    []edit // writing: those to come
+	ctx    bodyContext
 }
 
 // next codes the next edit, without its literal bytes, and returns the token of the
@@ -137,7 +146,7 @@ func (x *edition) next() (op edit, t token) {
 	}
 	t.at = x.at
 	if x.at == len(x.Base) {
-		if !x.c.Bool(&x.m.tail, op.kind == editEnd) {
+		if !x.c.Bool(x.tail, op.kind == editEnd) {
 			op.kind = editInsert
 		} else {
 			op.kind = editEnd
@@ -147,10 +156,10 @@ func (x *edition) next() (op edit, t token) {
 	t.kind, t.n = nextToken(x.Base, x.at)
 	x.ctx.at = x.at
 	h := x.ctx.hash(t.kind)
-	if x.c.Bool(x.m.text.at(h), op.kind == editSame) {
+	if x.c.Bool(x.fields.at(h), op.kind == editSame) {
 		op.kind = editSame
 	} else {
-		op.kind = x.m.codeKind(x.c, h+uint32(x.ctx.last), op.kind)
+		op.kind = x.fields.codeKind(x.c, h+uint32(x.ctx.last), op.kind)
 	}
 	x.ctx.last = op.kind
 	return op, t
@@ -170,7 +179,7 @@ func (x *edition) number(t token) bool {
 	h := x.ctx.hash(t.kind) + 0x1000193
 	before := len(x.out)
 	if x.c.reading {
-		now := expect + x.m.difference(x.c, h, 0)
+		now := expect + x.fields.difference(x.c, h, 0)
 		if now < 0 {
 			return false
 		}
@@ -181,7 +190,7 @@ func (x *edition) number(t token) bool {
 	} else {
 		_, n := nextToken(x.Body, before)
 		x.out = x.Body[:before+n]
-		x.m.difference(x.c, h, parseNumber(x.out[before:]).value-expect)
+		x.fields.difference(x.c, h, parseNumber(x.out[before:]).value-expect)
 	}
 	x.ctx.pass(t.kind, x.out[before:])
 	return true
@@ -190,7 +199,7 @@ func (x *edition) number(t token) bool {
 // literal codes bytes that come before the base's token or in its place.
 func (x *edition) literal(op edit, t token) bool {
 	h := x.ctx.hash(t.kind) + uint32(op.kind)<<8
-	n := int(x.m.text.Uint(x.c, h, uint64(op.n)))
+	n := int(x.fields.number(x.c, h, uint64(op.n)))
 	// an empty insertion would never end
 	if x.c.reading && n < 0 || !x.room(n) || x.c.reading && n == 0 && op.kind == editInsert {
 		return false
@@ -200,7 +209,7 @@ func (x *edition) literal(op edit, t token) bool {
 	if !x.c.reading {
 		lit = x.Body[before : before+n]
 	}
-	if n >= leastNoise && x.m.isPlain(x.c, lit) {
+	if n >= leastNoise && (x.m == nil || x.m.isPlain(x.c, lit)) {
 		var ok bool
 		if lit, ok = x.c.Literal(lit, n); !ok {
 			return false
@@ -208,6 +217,8 @@ func (x *edition) literal(op edit, t token) bool {
 		if x.c.reading {
 			x.out = append(x.out, lit...)
 		}
+	} else if x.m == nil {
+		x.bits(lit, n)
 	} else {
 		x.text(h, lit, n)
 	}
@@ -216,6 +227,17 @@ func (x *edition) literal(op edit, t token) bool {
 	}
 	x.ctx.passAll(x.out[before:])
 	return true
+}
+
+// bits codes n literal bytes, lit where they are known, without a model.
+func (x *edition) bits(lit []byte, n int) {
+	for k := range n {
+		if x.c.reading {
+			x.out = append(x.out, byte(x.c.Bits(0, 8)))
+		} else {
+			x.c.Bits(uint64(lit[k]), 8)
+		}
+	}
 }
 
 // text codes n literal bytes, lit where they are known, under the Text model.
@@ -253,23 +275,23 @@ func (m *Body) isPlain(c *Coder, lit []byte) bool {
 }
 
 // codeKind codes one of the five kinds other than editSame under ctx.
-func (m *Body) codeKind(c *Coder, ctx uint32, kind editKind) editKind {
+func (t table) codeKind(c *Coder, ctx uint32, kind editKind) editKind {
 	ctx *= 0x2c1b3c6d
 	v := int(kind) - 1
 	node := uint32(1)
 	for i := 2; i >= 0; i-- {
-		node = node<<1 | uint32(c.Bit(m.text.at(ctx+node), v>>i&1))
+		node = node<<1 | uint32(c.Bit(t.at(ctx+node), v>>i&1))
 	}
 	return min(editKind(node-8)+1, editEnd) // three bits may say more than the five
 }
 
 // difference codes a signed number under ctx.
-func (m *Body) difference(c *Coder, ctx uint32, v int64) int64 {
-	mag := m.text.Uint(c, ctx, magnitude(v))
+func (t table) difference(c *Coder, ctx uint32, v int64) int64 {
+	mag := t.number(c, ctx, magnitude(v))
 	if mag == 0 {
 		return 0
 	}
-	if c.Bool(m.text.at(ctx^0x7feb352d+uint32(min(mag, 15))), v < 0) {
+	if c.Bool(t.at(ctx^0x7feb352d+uint32(min(mag, 15))), v < 0) {
 		return -int64(mag)
 	}
 	return int64(mag)

@@ -30,8 +30,8 @@ func TestBodyErrors(t *testing.T) {
 	kind := func(m *Body, c *Coder, of tokenKind, kind editKind) (h uint32) {
 		var x bodyContext
 		h = x.hash(of)
-		if !c.Bool(m.text.at(h), kind == editSame) {
-			m.codeKind(c, h, kind)
+		if !c.Bool(table(m.text.fields[:]).at(h), kind == editSame) {
+			table(m.text.fields[:]).codeKind(c, h, kind)
 		}
 		return h
 	}
@@ -47,13 +47,13 @@ func TestBodyErrors(t *testing.T) {
 		bad   bool
 	}{
 		{"a number becomes 0", "5", func(m *Body, c *Coder) {
-			m.difference(c, kind(m, c, tokenNumber, editNumber)+0x1000193, -5)
+			table(m.text.fields[:]).difference(c, kind(m, c, tokenNumber, editNumber)+0x1000193, -5)
 		}, false},
 		{"a number below 0", "5", func(m *Body, c *Coder) {
-			m.difference(c, kind(m, c, tokenNumber, editNumber)+0x1000193, -6)
+			table(m.text.fields[:]).difference(c, kind(m, c, tokenNumber, editNumber)+0x1000193, -6)
 		}, true},
 		{"a number longer than the limit", "5", func(m *Body, c *Coder) {
-			m.difference(c, kind(m, c, tokenNumber, editNumber)+0x1000193, 99_999_999)
+			table(m.text.fields[:]).difference(c, kind(m, c, tokenNumber, editNumber)+0x1000193, 99_999_999)
 		}, true},
 		{"a number in place of a word", "a", func(m *Body, c *Coder) { kind(m, c, tokenWord, editNumber) }, true},
 		{"the same, longer than the limit", "12345678", func(m *Body, c *Coder) { kind(m, c, tokenNumber, editSame) }, true},

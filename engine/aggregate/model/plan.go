@@ -45,8 +45,7 @@ func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 	p.made, p.base, p.body = false, len(base), len(body)
 	p.ops = p.ops[:0]
 	if random(base, body) {
-		p.ops = append(p.ops, edit{editInsert, len(body)}, edit{editEnd, 0})
-		p.made = true
+		p.Replace(base, body)
 		return 0
 	}
 	p.old = tokens(p.old[:0], base)
@@ -70,6 +69,12 @@ func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 	}
 	p.made = s.literals <= limit
 	return s.literals
+}
+
+// Replace makes the plan that takes nothing of base, for a body that is not empty.
+func (p *Plan) Replace(base, body []byte) {
+	p.made, p.base, p.body = true, len(base), len(body)
+	p.ops = append(p.ops[:0], edit{editInsert, len(body)}, edit{editEnd, 0})
 }
 
 // Made tells whether the plan has the edits for the base and the body that Make

@@ -22,7 +22,9 @@ import (
 //	byte SET C C C V         Text.Byte under three contexts
 //	number C V               Text.Uint under a context
 //	body MS "old" "new"      Body.Code, MS milliseconds after the base
+//	private ...              a body or a column under the Private
 type op struct {
+	private    bool
 	verb       string
 	model      uint64 // M, N, SET
 	v          uint64
@@ -42,6 +44,7 @@ type taught struct {
 	members [3]Members
 	text    Text
 	body    Body
+	private Private
 }
 
 func (m *taught) reset() *taught {
@@ -69,7 +72,11 @@ func (o op) run(c *Coder, m *taught, limit int) (op, error) {
 	case "int":
 		o.v = uint64(m.ints[o.model].Int(c, int64(o.v)))
 	case "column":
-		m.columns[o.model].Code(c, o.list)
+		if o.private {
+			m.private.Column(c, int(o.model), o.list)
+		} else {
+			m.columns[o.model].Code(c, o.list)
+		}
 	case "members":
 		m.members[o.model].Code(c, o.present)
 	case "byte":
@@ -83,7 +90,11 @@ func (o op) run(c *Coder, m *taught, limit int) (op, error) {
 			e.Body, e.Plan = o.body, new(Plan)
 			e.Plan.Make(o.base, o.body, len(o.body))
 		}
-		out, err = m.body.Code(c, nil, &e)
+		code := m.body.Code
+		if o.private {
+			code = m.private.Code
+		}
+		out, err = code(c, nil, &e)
 		if c.Reading() {
 			o.body = out
 		}
@@ -103,6 +114,9 @@ func (o op) blank() op {
 
 func (o op) String() string {
 	var b strings.Builder
+	if o.private {
+		b.WriteString("private ")
+	}
 	b.WriteString(o.verb)
 	switch o.verb {
 	case "int":
@@ -131,6 +145,7 @@ func (o op) String() string {
 
 func parseOp(line string) (o op, err error) {
 	fail := func(err error) (op, error) { return op{}, fmt.Errorf("%q: %w", line, err) }
+	line, o.private = strings.CutPrefix(line, "private ")
 	verb, rest, _ := strings.Cut(line, " ")
 	o.verb = verb
 	if verb == "body" {
@@ -261,7 +276,7 @@ func anyNumber(t *rapid.T, label string) uint64 {
 }
 
 var genOp = rapid.Custom(func(t *rapid.T) op {
-	o := op{verb: rapid.SampledFrom([]string{
+	o := op{private: rapid.Bool().Draw(t, "private"), verb: rapid.SampledFrom([]string{
 		"bit", "bit", "bits", "index", "symbol", "uint", "int", "column", "members", "byte", "number", "body",
 	}).Draw(t, "verb")}
 	switch o.verb {

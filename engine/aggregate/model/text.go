@@ -36,14 +36,21 @@ const (
 	textWeightLimit = 1 << 20 // sixteen times as sure as one input
 )
 
-// at returns the Bit that a context other than a byte's has. Contexts may share one;
-// both ends find the same.
-func (t *Text) at(ctx uint32) *Bit { return &t.fields[ctx*0x9e3779b1>>16] }
+// A table has the Bits of contexts other than those of bytes.
+type table []Bit
+
+// at returns the Bit of a context. Contexts may share one; both ends find the same.
+func (t table) at(ctx uint32) *Bit { return &t[uint64(ctx*0x9e3779b1)*uint64(len(t))>>32] }
 
 // Uint codes an unsigned number whose model belongs to ctx, like Int.Uint, but
 // with four learned bits below the leading one: it is used for lengths and for how far
 // numbers moved, where one place of a body has its own few values.
 func (t *Text) Uint(c *Coder, ctx uint32, v uint64) uint64 {
+	return table(t.fields[:]).number(c, ctx, v)
+}
+
+// number is Text.Uint.
+func (t table) number(c *Coder, ctx uint32, v uint64) uint64 {
 	ctx *= 0x2545f491
 	n := 0
 	for n < 64 && c.Bool(t.at(ctx+uint32(n)), v>>n != 0) {

@@ -1,0 +1,260 @@
+package aggregate
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/wire"
+	"sheaf/parsers/builtin"
+)
+
+var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak into the manual")
+
+// The clients 10.1.1.1 and 10.1.1.33.
+const victim, attacker = 256 + 1, 256 + 33
+
+// tenants have 16 addresses each, of those that the clients of testdata have too.
+var tenants = func() (iso Isolation) {
+	for n := range byte(16) {
+		iso.Prefixes = append(iso.Prefixes, netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, 1, 16 * n}), 28))
+	}
+	return iso
+}()
+
+// A hideout is a place for a secret of 16 hexadecimal digits.
+type hideout struct {
+	name string
+	// packet makes that of a segment with a secret, or a guess. filler is the same for both.
+	packet  func(s *segment, secret, filler string) []byte
+	ownFlow bool // the guess travels in the victim's flow
+}
+
+// toPort returns the packet of a segment with a payload, to a server's port.
+func toPort(s *segment, port int, payload []byte) []byte {
+	s.Payload = payload
+	b := s.Packet()
+	b[22], b[23] = byte(port>>8), byte(port)
+	codectest.FixSum(b)
+	s.Seq += uint32(len(payload))
+	return b
+}
+
+func inBody(s *segment, secret, _ string) []byte {
+	return toPort(s, 1883, codectest.Publish("door/open", `{"token":"`+secret+`"}`, 0))
+}
+
+var hideouts = []hideout{
+	{name: "body", packet: inBody},
+	{name: "long body", packet: func(s *segment, secret, filler string) []byte {
+		return toPort(s, 1883, codectest.Publish("log", filler+secret, 0))
+	}},
+	{name: "topic", packet: func(s *segment, secret, _ string) []byte {
+		return toPort(s, 1883, codectest.Publish("keys/"+secret, "on", 0))
+	}},
+	{name: "NATS reply subject", packet: func(s *segment, secret, _ string) []byte {
+		return toPort(s, 4222, []byte("PUB time _INBOX."+secret+" 3\r\nnow\r\n"))
+	}},
+	{name: "opaque bytes", packet: func(s *segment, secret, _ string) []byte {
+		return toPort(s, 7000, []byte("\x01\x00\x00\x10key="+secret))
+	}},
+	{name: "body, guess in its flow", packet: inBody, ownFlow: true},
+}
+
+// An attack guesses at a secret.
+type attack struct {
+	hideout
+	whole bool // all of it; else its ninth character, where eight are known
+	later bool // in a frame behind the secret's; else in the same
+}
+
+func attacksOn(places []hideout) (all []attack) {
+	for _, h := range places {
+		all = append(all, attack{h, true, false}, attack{h, true, true}, attack{h, false, false}, attack{h, false, true})
+	}
+	return all
+}
+
+const hexDigits = "0123456789abcdef"
+
+func randomHex(r *rand.Rand, n int) string {
+	b := make([]byte, n)
+	for i := range b {
+		b[i] = hexDigits[r.IntN(16)]
+	}
+	return string(b)
+}
+
+// draw returns a guess, a secret for which it is right, and one for which it is wrong.
+func (a *attack) draw(r *rand.Rand) (guess, right, wrong string) {
+	guess = randomHex(r, 16)
+	if a.whole {
+		return guess, guess, randomHex(r, 16)
+	}
+	rest, other := randomHex(r, 7), hexDigits[(strings.IndexByte(hexDigits, guess[8])+1+r.IntN(15))%16]
+	return guess, guess[:9] + rest, guess[:8] + string(other) + rest
+}
+
+// try makes the n-th attack on a lane and on its twin, of which one has the secret that is
+// guessed. It returns how many bytes shorter the frame with the guess is there.
+func (a *attack) try(t tester, twins [2]*Merger, n int, r *rand.Rand) int {
+	guess, right, wrong := a.draw(r)
+	filler, now := randomHex(r, 530), time.Duration(n)*time.Second
+	beside := []byte(randomHex(r, 1+r.IntN(64))) // so that frames end anywhere in a step of padding
+	seq, first := r.Uint32(), r.IntN(2)
+	var size [2]int
+	for i, secret := range []string{right, wrong} {
+		m := twins[first^i]
+		s := segment{Client: victim, Port: n, Flags: 0x18, Seq: seq}
+		add(t, m, now, a.packet(&s, secret, filler))
+		if a.later {
+			m.Flush(nil, now, FlushEnd)
+		}
+		if !a.ownFlow {
+			s = segment{Client: attacker, Port: n, Flags: 0x18, Seq: seq}
+		}
+		add(t, m, now, a.packet(&s, guess, filler))
+		if m.cfg.Pad != 0 {
+			add(t, m, now, toPort(&segment{Client: 99, Port: n, Flags: 0x18}, 9, beside))
+		}
+		size[i] = len(m.Flush(nil, now, FlushEnd))
+	}
+	return size[1] - size[0]
+}
+
+// A tally counts the lanes in which a right guess made a shorter frame than a wrong one, and
+// those in which it made a longer one.
+type tally struct{ shorter, longer int }
+
+// leaks tells whether the two differ by more than chance makes them: three standard
+// deviations in the sign test.
+func (c tally) leaks() bool {
+	return math.Abs(float64(c.shorter-c.longer)) > 3*math.Sqrt(float64(c.shorter+c.longer))
+}
+
+// measureLeak makes each of some attacks on each of so many lanes, with a new secret each time.
+func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
+	cfg.Registry, cfg.Limits = builtin.Registry(), wire.DefaultLimits
+	cfg.Limits.Templates = 128 // enough, and sooner made
+	tallies := make([]tally, len(attacks))
+	r := rand.New(rand.NewPCG(1, 2))
+	var twins [2]*Merger
+	for range lanes {
+		for i, old := range twins {
+			l, err := NewLane(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if twins[i] = &l.Merger; old != nil {
+				l.Merger.literals = old.literals // takes long to make
+			}
+		}
+		for n := range attacks {
+			d := attacks[n].try(t, twins, n, r)
+			tallies[n].shorter += b2i(d > 0)
+			tallies[n].longer += b2i(d < 0)
+		}
+	}
+	return tallies
+}
+
+// leakSettings are the columns of the manual's table, each with the attacks that it
+// promises to stop.
+var leakSettings = []struct {
+	name  string
+	cfg   Config
+	stops func(attack) bool
+}{
+	{"default", Config{}, nil},
+	{"pad 64", Config{Pad: 64}, nil},
+	{"off", Config{Compression: -1}, nil},
+	{"none", Config{Similarity: ByNothing}, func(a attack) bool { return a.later && !a.whole }},
+	{"off, event", Config{Compression: -1, Similarity: ByEvent}, func(a attack) bool {
+		return !a.whole && (a.name == "topic" || a.name == "opaque bytes")
+	}},
+	{"off, none", Config{Compression: -1, Similarity: ByNothing}, func(a attack) bool {
+		return !a.whole || a.later && !a.ownFlow
+	}},
+	{"prefixes", Config{Isolation: tenants}, func(a attack) bool { return !a.ownFlow }},
+	{"flows", Config{Isolation: Isolation{Flows: true}}, func(a attack) bool { return !a.ownFlow }},
+}
+
+// TestLeak measures what the sizes of frames tell under each setting, and what the setting
+// costs. Each stops what it promises to, every secret leaks without any, and the manual
+// prints what is measured.
+func TestLeak(t *testing.T) {
+	if testing.Short() {
+		t.Skip("short: it makes 6,400 lanes")
+	}
+	t.Parallel()
+	const lanes = 400
+	attacks := attacksOn(hideouts)
+	rows := []string{"| secret | guess |", "|---|---|"}
+	for n := 0; n < len(attacks); n += 2 {
+		rows = append(rows, fmt.Sprintf("| %s | %s |", attacks[n].name, []string{"character", "whole"}[b2i(attacks[n].whole)]))
+	}
+	for i, s := range leakSettings {
+		rows[0] += " " + s.name + " |"
+		rows[1] += "---:|"
+		for n, c := range measureLeak(t, s.cfg, attacks, lanes) {
+			a, cell := attacks[n], "-"
+			if i == 0 && (a.whole || a.later) && !c.leaks() || s.stops != nil && s.stops(a) && c.leaks() {
+				t.Errorf("%s: %s, whole %v, later %v: %+v", s.name, a.name, a.whole, a.later, c)
+			}
+			if c.leaks() {
+				cell = fmt.Sprint(100 * max(c.shorter-c.longer, c.longer-c.shorter) / lanes)
+			}
+			rows[2+n/2] += " " + cell + []string{" /", " |"}[n%2]
+		}
+	}
+	for _, name := range []string{"fanout-100", "telemetry-40", "mixed-20"} {
+		rows = append(rows, costRow(t, name))
+	}
+	inManual(t, strings.Join(rows, "\n")+"\n")
+}
+
+// costRow returns the bytes of frames that a capture takes under each setting.
+func costRow(t *testing.T, name string) string {
+	all, in := codectest.Load(t, "../../testdata/"+name+".pcap.gz", math.MaxInt), 0
+	for _, c := range all {
+		in += len(c.Data)
+	}
+	row := fmt.Sprintf("| **kB of frames**: %s | for %d |", name, in/1000)
+	for _, s := range leakSettings {
+		p := newPair(t, s.cfg)
+		p.late = true // what the ends remember is compared once
+		for _, c := range all {
+			p.run(c.Way, c.At, c.Data)
+			p.deliver(0)
+			p.deliver(1)
+		}
+		p.settle(all[len(all)-1].At)
+		row += fmt.Sprintf(" %.1f |", float64(p.bytes[0]+p.bytes[1])/1000)
+	}
+	return row
+}
+
+// inManual checks that the manual has the table.
+func inManual(t *testing.T, table string) {
+	const path, begin = "../../docs/manual.md", "<!-- go test ./engine/aggregate -run TestLeak -update-leaks -->\n"
+	page, err := os.ReadFile(path)
+	before, rest, found := strings.Cut(string(page), begin)
+	printed, after, _ := strings.Cut(rest, "\n\n")
+	switch {
+	case err != nil || !found:
+		t.Fatalf("no table in the manual: %v\n%s", err, table)
+	case *rewriteLeaks:
+		if err := os.WriteFile(path, []byte(before+begin+table+"\n"+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	case printed+"\n" != table:
+		t.Errorf("the manual has\n%s\nmeasured is (-update-leaks writes it)\n%s", printed, table)
+	}
+}
