@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
@@ -57,12 +58,12 @@ type TUN struct {
 
 // A Peer is a [[peer]] table: another gateway.
 type Peer struct {
-	Name        string   `toml:"name"`
-	Fingerprint string   `toml:"fingerprint"`
-	Endpoint    string   `toml:"endpoint"` // host:port; empty: the peer calls
-	Allowed     Prefixes `toml:"allowed"`  // what lies behind it: routed to it, and all it may send from
-	Reach       []string `toml:"reach"`    // what it may send to: local, gateway, peers, prefixes, ADDR:PORT; default local
-	Rate        Rate     `toml:"rate"`     // where it differs from [rate]
+	Name        string       `toml:"name"`
+	Fingerprint Fingerprints `toml:"fingerprint"` // of its key; two while it changes keys
+	Endpoint    string       `toml:"endpoint"`    // host:port; empty: the peer calls
+	Allowed     Prefixes     `toml:"allowed"`     // what lies behind it: routed to it, and all it may send from
+	Reach       []string     `toml:"reach"`       // what it may send to: local, gateway, peers, prefixes, ADDR:PORT; default local
+	Rate        Rate         `toml:"rate"`        // where it differs from [rate]
 }
 
 // A Forward is a [[forward]] table: a local listener whose connections go
@@ -189,6 +190,21 @@ func (c *Config) carriers() ([]tunnel.Carrier, error) {
 		out = append(out, v)
 	}
 	return out, nil
+}
+
+// tunnelPeers returns the peers as the tunnel of a gateway with this key wants them.
+func (c *Config) tunnelPeers(own tunnel.Key) (all []tunnel.PeerConfig, err error) {
+	for _, p := range c.Peers {
+		prints, err := p.Fingerprint.Parse()
+		if err != nil {
+			return nil, fmt.Errorf("[[peer]] %q: %w", p.Name, err)
+		}
+		if slices.Contains(prints, own.Fingerprint()) {
+			return nil, fmt.Errorf("[[peer]] %q: the fingerprint is this gateway's own; it needs the peer's", p.Name)
+		}
+		all = append(all, tunnel.PeerConfig{Name: p.Name, Fingerprints: prints, Endpoint: p.Endpoint})
+	}
+	return all, nil
 }
 
 // registry returns the protocols with the configured bindings.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"sheaf/netstack/vsock"
-	"sheaf/tunnel"
 )
 
 // What is right about a configuration beyond its keys and their types. Every error says
@@ -88,8 +87,8 @@ func (p *Peer) check() error {
 	if len(p.Allowed) == 0 {
 		return errors.New("allowed is missing: the prefixes that lie behind it")
 	}
-	if _, err := tunnel.ParseFingerprint(p.Fingerprint); err != nil {
-		return fmt.Errorf("fingerprint: %w", err)
+	if _, err := p.Fingerprint.Parse(); err != nil {
+		return err
 	}
 	if p.Endpoint != "" {
 		if host, port, err := net.SplitHostPort(p.Endpoint); err != nil || host == "" || port == "" {

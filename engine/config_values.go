@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"sheaf/tunnel"
 )
 
 // A Duration is written like 5ms; 0 means none at all.
@@ -62,18 +65,52 @@ func (p *Prefix) UnmarshalText(b []byte) (err error) {
 type Prefixes []Prefix
 
 // UnmarshalTOML takes a string or an array of strings.
-func (p *Prefixes) UnmarshalTOML(b []byte) error {
+func (p *Prefixes) UnmarshalTOML(b []byte) (err error) {
+	*p, err = oneOrMore[Prefix](b)
+	return err
+}
+
+// Fingerprints are those of a peer as they are written: one, or a list of the one that it
+// has and its next.
+type Fingerprints []string
+
+// UnmarshalTOML takes a string or an array of strings.
+func (f *Fingerprints) UnmarshalTOML(b []byte) (err error) {
+	if *f, err = oneOrMore[string](b); err != nil {
+		return fmt.Errorf("fingerprint = %s: expected a text in quotes, or a list of two", b)
+	}
+	return nil
+}
+
+// Parse returns the fingerprints, or why they are not one or two different ones.
+func (f Fingerprints) Parse() (all []tunnel.Fingerprint, err error) {
+	if len(f) == 0 || len(f) > 2 {
+		return nil, fmt.Errorf(`fingerprint: there are %d: expected what "sheaf keygen" printed there, or two while it changes keys`, len(f))
+	}
+	for _, text := range f {
+		one, err := tunnel.ParseFingerprint(text)
+		if err != nil {
+			return nil, fmt.Errorf("fingerprint: %w", err)
+		}
+		if slices.Contains(all, one) {
+			return nil, errors.New(`fingerprint: the two are the same: expected what "sheaf keygen --next" printed there as the second`)
+		}
+		all = append(all, one)
+	}
+	return all, nil
+}
+
+// oneOrMore parses a value of TOML that is a T or an array of them.
+func oneOrMore[T any](b []byte) ([]T, error) {
 	doc := append([]byte("v = "), b...)
 	if b = bytes.TrimSpace(b); len(b) > 0 && b[0] == '[' {
-		var list struct{ V []Prefix }
+		var list struct{ V []T }
 		err := toml.Unmarshal(doc, &list)
-		*p = list.V
-		return plain(err)
+		return list.V, plain(err)
 	}
-	var one struct{ V Prefix }
+	var one struct{ V T }
 	err := toml.Unmarshal(doc, &one)
-	*p = Prefixes{one.V}
-	return plain(err)
+	return []T{one.V}, plain(err)
 }
 
 // plain takes the place out of an error about a part of a file: it is not the

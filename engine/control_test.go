@@ -98,7 +98,7 @@ func TestControl(t *testing.T) {
 		t.Error("a route that is not there was removed")
 	}
 	st, err := c.Status(ctx)
-	if err != nil || len(st.Peers) != 2 || st.Peers[0].Up || st.Fingerprint != s.g.fingerprint.String() {
+	if err != nil || len(st.Peers) != 2 || st.Peers[0].Up || st.Fingerprint != s.g.key.Fingerprint().String() {
 		t.Errorf("status %+v, %v", st, err)
 	}
 
@@ -171,22 +171,5 @@ func TestPrefixes(t *testing.T) {
 	g.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
 	if got := a.refused.source.Load(); got != 2 {
 		t.Errorf("%d packets refused", got)
-	}
-}
-
-func TestReload(t *testing.T) {
-	s, _ := lone(t)
-	cfg := *s.g.cfg
-	cfg.Peers = append([]Peer(nil), cfg.Peers...)
-	cfg.Peers[0].Allowed = Prefixes{{netip.MustParsePrefix("10.8.0.0/16")}}
-	if err := s.g.Reload(&cfg); err != nil {
-		t.Fatal(err)
-	}
-	if got := listed(s.g.Routes()); got != "[{10.1.7.0/24 b} {10.8.0.0/16 a} {fd00::/16 b}]" {
-		t.Errorf("routes %s", got)
-	}
-	cfg.Peers[0].Name = "c"
-	if err := s.g.Reload(&cfg); !errors.Is(err, ErrConfig) {
-		t.Errorf("another peer: %v", err)
 	}
 }

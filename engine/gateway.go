@@ -48,30 +48,35 @@ type Port interface {
 
 // A Gateway joins a port to the peers' lanes.
 type Gateway struct {
-	cfg         *Config
-	log         *slog.Logger
-	registry    *parsers.Registry
-	fingerprint tunnel.Fingerprint
-	tunnel      *tunnel.Tunnel
-	network     tunnel.Network // of the tunnel; nil is the host's
-	port        Port
-	device      *netstack.TUN   // the port, where it is a device
-	stack       *netstack.Stack // the port, in userspace
-	fronts      []*front        // TLS servers that the gateway is itself
-	aside       *aside          // where they are beside the device; nil without
-	guests      *guests         // virtual machines, alone or beside the port; nil without
-	vsock       *vsock.Host     // sockets of guests without a NIC; nil without a stack
-	host        *netstack.Host  // whose addresses packets can come to; or nil
-	router      *router
-	secrets     *secrets // of TLS connections; nil without [[tls]]
-	peers       map[string]*peer
-	since       time.Time
-	instance    [8]byte // random, of this run
-	control     net.Listener
-	metrics     *http.Server   // nil without
-	scrape      net.Listener   // of metrics
-	lanes       sync.WaitGroup // that run
-	closers     []func() error // undone in reverse
+	cfg      *Config // that it began with
+	log      *slog.Logger
+	registry *parsers.Registry
+	tunnel   *tunnel.Tunnel
+	network  tunnel.Network // of the tunnel; nil is the host's
+	port     Port
+	device   *netstack.TUN   // the port, where it is a device
+	stack    *netstack.Stack // the port, in userspace
+	fronts   []*front        // TLS servers that the gateway is itself
+	aside    *aside          // where they are beside the device; nil without
+	guests   *guests         // virtual machines, alone or beside the port; nil without
+	vsock    *vsock.Host     // sockets of guests without a NIC; nil without a stack
+	host     *netstack.Host  // whose addresses packets can come to; or nil
+	router   *router
+	secrets  *secrets // of TLS connections; nil without [[tls]]
+	since    time.Time
+	instance [8]byte // random, of this run
+	control  net.Listener
+	metrics  *http.Server   // nil without
+	scrape   net.Listener   // of metrics
+	closers  []func() error // undone in reverse
+
+	reloading sync.Mutex // of Reload, and of key
+	key       tunnel.Key
+
+	roster  sync.Mutex // of peers and running
+	peers   map[string]*peer
+	running context.Context // Run's; nil before and after
+	lanes   sync.WaitGroup  // that run
 
 	in         sync.Mutex // of route
 	out        sync.Mutex // of port.Write
@@ -82,18 +87,6 @@ type Gateway struct {
 	reply      []byte        // one of them, kept for the next
 	filled     []*laneRunner // lanes that packets of this read go to; route's
 	crossing   [][]byte      // packets of this read that go to another port; route's
-}
-
-// A peer is another gateway.
-type peer struct {
-	name     string
-	tunnel   *tunnel.Peer
-	lanes    [tunnel.NumClasses]*laneRunner
-	mismatch mismatch // of the two ends, if any
-	reach    atomic.Pointer[reach]
-	asked    asked
-	meter    meter
-	refused  refusals
 }
 
 // New returns a Gateway that is set up but does not run yet: it holds the
@@ -125,11 +118,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup
-	for _, p := range g.peers {
-		for _, l := range p.lanes {
-			g.lanes.Go(func() { l.run(ctx) })
-		}
-	}
+	g.runLanes(ctx)
 	if g.control != nil {
 		server := &http.Server{Handler: g.controlHandler(), ReadHeaderTimeout: 10 * time.Second}
 		all.Go(func() { _ = server.Serve(g.control) })
@@ -184,23 +173,6 @@ func (g *Gateway) Run(ctx context.Context) error {
 	return err
 }
 
-// lastFrame is how long a gateway that ends waits for lanes in the middle of a frame. They
-// have nowhere to hand it out, and end behind it.
-const lastFrame = 500 * time.Millisecond
-
-// awaitLanes waits for the lanes to end, for lastFrame at most.
-func (g *Gateway) awaitLanes() {
-	ended := make(chan struct{})
-	go func() {
-		g.lanes.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-	case <-time.After(lastFrame):
-	}
-}
-
 // closePorts ends where packets come from. Connections that end in this process are reset,
 // which somebody has to pump.
 func (g *Gateway) closePorts() {
@@ -227,23 +199,6 @@ func (g *Gateway) Close() error {
 		}
 	}
 	g.closers = nil
-	return all
-}
-
-func (g *Gateway) peerNames() []string {
-	var names []string
-	for _, p := range g.sortedPeers() {
-		names = append(names, p.name)
-	}
-	return names
-}
-
-func (g *Gateway) sortedPeers() []*peer {
-	var all []*peer
-	for _, p := range g.peers {
-		all = append(all, p)
-	}
-	slices.SortFunc(all, func(a, b *peer) int { return strings.Compare(a.name, b.name) })
 	return all
 }
 

@@ -20,7 +20,7 @@ func (g *Gateway) fallback() uint32 {
 	if g.cfg.TUN.Fallback == fallbackRoute {
 		return 0
 	}
-	return fallbackMetric(g.fingerprint)
+	return fallbackMetric(g.key.Fingerprint())
 }
 
 // dropStale removes the fallback routes that an earlier run left behind and that are
@@ -33,7 +33,7 @@ func (g *Gateway) dropStale() error {
 	if g.fallback() != 0 {
 		keep = g.device.Routes()
 	}
-	_, err := netstack.DropFallbacks(fallbackMetric(g.fingerprint), keep)
+	_, err := netstack.DropFallbacks(fallbackMetric(g.key.Fingerprint()), keep)
 	return err
 }
 

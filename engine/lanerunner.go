@@ -75,6 +75,9 @@ type laneRunner struct {
 func (l *laneRunner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		s, err := l.open(ctx)
+		if errors.Is(err, tunnel.ErrClosed) {
+			<-ctx.Done() // the peer is being removed
+		}
 		if err != nil {
 			continue // the tunnel paces its attempts
 		}

@@ -226,7 +226,7 @@ func TestPortsReload(t *testing.T) {
 	}
 	without := *cfg
 	without.VM = nil
-	if err := h.g.Reload(&without); err == nil || !strings.Contains(err.Error(), "[vm] is new, or gone") {
+	if err := h.g.Reload(&without); err == nil || !strings.Contains(err.Error(), "restart the gateway to change vm") {
 		t.Error(err)
 	}
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -18,30 +17,39 @@ type Route struct {
 func (g *Gateway) AddRoute(r Route) error {
 	g.routes.Lock()
 	defer g.routes.Unlock()
-	p := g.peers[r.Peer]
-	switch {
-	case p == nil:
-		return fmt.Errorf("no peer %q; there are %s", r.Peer, strings.Join(g.peerNames(), ", "))
-	case !r.Prefix.IsValid() || r.Prefix != r.Prefix.Masked():
+	if !r.Prefix.IsValid() || r.Prefix != r.Prefix.Masked() {
 		return fmt.Errorf("%v is no prefix like 10.2.0.0/24", r.Prefix)
-	case g.guests != nil:
-		if err := g.guests.vm.outside(r.Prefix); err != nil {
+	}
+	var names []string
+	for _, p := range g.sortedPeers() {
+		if names = append(names, p.name); p.name != r.Peer {
+			continue
+		}
+		switch h, ok := g.router.table.Load().Get(r.Prefix); {
+		case !ok:
+			return g.putRoute(r.Prefix, p)
+		case h.peer != p:
+			return fmt.Errorf("%v already lies behind peer %q", r.Prefix, h.peer.name)
+		}
+		return g.restore()
+	}
+	return fmt.Errorf("no peer %q; there are %s", r.Peer, strings.Join(names, ", "))
+}
+
+// putRoute routes a prefix to a peer, whoever had it. routes is held.
+func (g *Gateway) putRoute(prefix netip.Prefix, p *peer) error {
+	if g.guests != nil {
+		if err := g.guests.vm.outside(prefix); err != nil {
 			return err
 		}
 	}
 	table := g.router.table.Load()
-	if other, ok := table.Get(r.Prefix); ok {
-		if other.peer == p {
-			return g.restore()
-		}
-		return fmt.Errorf("%v already lies behind peer %q", r.Prefix, other.peer.name)
-	}
-	if g.device != nil {
-		if err := g.device.AddRoute(r.Prefix); err != nil {
+	if _, had := table.Get(prefix); !had && g.device != nil {
+		if err := g.device.AddRoute(prefix); err != nil {
 			return err
 		}
 	}
-	g.router.table.Store(table.InsertPersist(r.Prefix, holder{remote, r.Prefix.Bits(), p}))
+	g.router.table.Store(table.InsertPersist(prefix, holder{remote, prefix.Bits(), p}))
 	return nil
 }
 
@@ -49,17 +57,20 @@ func (g *Gateway) AddRoute(r Route) error {
 func (g *Gateway) DelRoute(r Route) error {
 	g.routes.Lock()
 	defer g.routes.Unlock()
-	table := g.router.table.Load()
-	h, ok := table.Get(r.Prefix)
-	if !ok || r.Peer != "" && r.Peer != h.peer.name {
+	if h, ok := g.router.table.Load().Get(r.Prefix); !ok || r.Peer != "" && r.Peer != h.peer.name {
 		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
 	}
+	return g.dropRoute(r.Prefix)
+}
+
+// dropRoute ends a route that there is. routes is held.
+func (g *Gateway) dropRoute(prefix netip.Prefix) error {
 	if g.device != nil {
-		if err := g.device.DelRoute(r.Prefix); err != nil {
+		if err := g.device.DelRoute(prefix); err != nil {
 			return err
 		}
 	}
-	g.router.table.Store(table.DeletePersist(r.Prefix))
+	g.router.table.Store(g.router.table.Load().DeletePersist(prefix))
 	return nil
 }
 
@@ -70,41 +81,4 @@ func (g *Gateway) Routes() []Route {
 		routes = append(routes, Route{Prefix: prefix, Peer: h.peer.name})
 	}
 	return routes
-}
-
-// Reload makes the routes and guests' ports those of another configuration, without
-// touching a lane, or a port that stays. Nothing else can change while a gateway runs:
-// where the configurations differ in their peers, or one has guests and the other has not,
-// nothing is done and the error says so.
-func (g *Gateway) Reload(cfg *Config) error {
-	want := make(map[netip.Prefix]string)
-	for _, p := range cfg.Peers {
-		if g.peers[p.Name] == nil {
-			return fmt.Errorf("%w: [[peer]] %q is new: restart the gateway to add or remove peers", ErrConfig, p.Name)
-		}
-		for _, a := range p.Allowed {
-			want[a.Prefix] = p.Name
-		}
-	}
-	if len(cfg.Peers) != len(g.peers) {
-		return fmt.Errorf("%w: a [[peer]] is gone: restart the gateway to add or remove peers", ErrConfig)
-	}
-	if (cfg.VM == nil) != (g.guests == nil) {
-		return fmt.Errorf("%w: [vm] is new, or gone: restart the gateway to add or remove it", ErrConfig)
-	}
-	var all error
-	if g.guests != nil {
-		all = g.guests.ports.reload(cfg.VM.Ports)
-	}
-	for _, r := range g.Routes() {
-		if want[r.Prefix] != r.Peer {
-			all = errors.Join(all, g.DelRoute(r))
-		} else {
-			delete(want, r.Prefix)
-		}
-	}
-	for prefix, name := range want {
-		all = errors.Join(all, g.AddRoute(Route{Prefix: prefix, Peer: name}))
-	}
-	return all
 }

@@ -41,11 +41,9 @@ func (g *Gateway) setUp() (err error) {
 	if g.registry, err = g.cfg.registry(); err != nil {
 		return err
 	}
-	key, err := tunnel.LoadKey(g.cfg.Key)
-	if err != nil {
+	if g.key, err = tunnel.LoadKey(g.cfg.Key); err != nil {
 		return err
 	}
-	g.fingerprint = key.Fingerprint()
 	if err := g.openServers(); err != nil {
 		return err
 	}
@@ -56,7 +54,7 @@ func (g *Gateway) setUp() (err error) {
 	if g.fronts, err = openFronts(g.cfg.TLS, g.secrets.writer, g.log); err != nil {
 		return err
 	}
-	if err := g.openTunnel(key); err != nil {
+	if err := g.openTunnel(); err != nil {
 		return err
 	}
 	if err := g.openPort(); err != nil {
@@ -71,10 +69,8 @@ func (g *Gateway) setUp() (err error) {
 			g.router.brokers[server.Port()] = true // what is opened are messages
 		}
 	}
-	for i := range g.cfg.Peers {
-		if err := g.addPeer(&g.cfg.Peers[i]); err != nil {
-			return err
-		}
+	if err := g.setPeers(g.cfg); err != nil {
+		return err
 	}
 	return g.dropStale()
 }
@@ -101,20 +97,13 @@ func (g *Gateway) openServers() (err error) {
 }
 
 // openTunnel listens for peers, and is ready to call them.
-func (g *Gateway) openTunnel(key tunnel.Key) (err error) {
-	tc := tunnel.Config{Key: key, Listen: g.cfg.Listen, Network: g.network, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
+func (g *Gateway) openTunnel() (err error) {
+	tc := tunnel.Config{Key: g.key, Listen: g.cfg.Listen, Network: g.network, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
 	if tc.Carriers, err = g.cfg.carriers(); err != nil {
 		return err
 	}
-	for _, p := range g.cfg.Peers {
-		f, err := tunnel.ParseFingerprint(p.Fingerprint)
-		if err != nil {
-			return err
-		}
-		if f == g.fingerprint {
-			return fmt.Errorf("[[peer]] %q: the fingerprint is this gateway's own; it needs the peer's", p.Name)
-		}
-		tc.Peers = append(tc.Peers, tunnel.PeerConfig{Name: p.Name, Fingerprints: []tunnel.Fingerprint{f}, Endpoint: p.Endpoint})
+	if tc.Peers, err = g.cfg.tunnelPeers(g.key); err != nil {
+		return err
 	}
 	if g.tunnel, err = tunnel.New(tc); err != nil {
 		return err
@@ -228,40 +217,6 @@ func (g *Gateway) noteForward(f Forward, err error) {
 		return
 	}
 	g.log.Info("server answers", "from", f.From, "to", f.To)
-}
-
-// addPeer makes the lanes of a [[peer]], and its routes.
-func (g *Gateway) addPeer(pc *Peer) error {
-	cfg, err := g.cfg.lane(g.registry)
-	if err != nil {
-		return err
-	}
-	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name)}
-	if err := p.bound(pc, g.cfg.Rate); err != nil {
-		return err
-	}
-	hole := &blackHole{}
-	for i := range p.lanes {
-		p.lanes[i] = g.newLane(p, tunnel.Class(i), cfg, hole)
-	}
-	g.peers[p.name] = p
-	for _, a := range pc.Allowed {
-		if err := g.AddRoute(Route{Prefix: a.Prefix, Peer: p.name}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// bound holds a peer to the reach and the rate of its [[peer]]; all is the rate of all peers.
-func (p *peer) bound(pc *Peer, all Rate) error {
-	r, err := parseReach(pc.Reach)
-	if err != nil {
-		return err
-	}
-	p.reach.Store(r)
-	p.meter.set(pc.Rate.or(all).or(defaultRate))
-	return nil
 }
 
 // newLane returns the runner of a peer's lane; hole is shared by all of the peer's.

@@ -169,7 +169,7 @@ const maxStatusEvents = 100
 // Status returns what there is to tell now, however long a frame takes: see patience.
 func (g *Gateway) Status() Status {
 	s := Status{
-		Fingerprint: g.fingerprint.String(), Since: g.since, Uptime: time.Since(g.since),
+		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.since, Uptime: time.Since(g.since),
 		Unroutable: g.unroutable.Load(), Losses: g.deviceLosses(), Strangers: g.tunnel.Refused(),
 		Secrets: g.secrets.status(), Guests: g.guests.status(),
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -67,6 +68,25 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		}
 	}
 	return dropped, nil
+}
+
+// SetFallback gives the fallback routes another metric, as TUNConfig.Fallback. The
+// device's own routes are there meanwhile.
+func (t *TUN) SetFallback(metric uint32) (all error) {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return fmt.Errorf("TUN device %s: %w", t.name, os.ErrClosed)
+	}
+	for p := range t.routes {
+		all = errors.Join(all, t.dropFallback(p))
+	}
+	t.fallback = metric
+	for p := range t.routes {
+		_, err := t.putFallback(p)
+		all = errors.Join(all, err)
+	}
+	return all
 }
 
 // putFallback adds the fallback route of p, and tells whether it was not there yet.

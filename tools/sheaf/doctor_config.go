@@ -113,22 +113,21 @@ func (d *doctor) checkKey() {
 		d.warn("key", "chmod go-w "+folder, "others may write to %s and put another key in its place", folder)
 	}
 	if d.isRunning() && d.running.Fingerprint != key.Fingerprint().String() {
-		d.warn("key", "restart the gateway", "the gateway that is running has another one, %s", d.running.Fingerprint)
+		d.warn("key", "have the gateway read it: systemctl reload sheaf, or SIGHUP", "the gateway that is running has another one, %s", d.running.Fingerprint)
 	}
 	seen := map[tunnel.Fingerprint]string{key.Fingerprint(): ""}
 	for _, p := range d.cfg.Peers {
-		f, err := tunnel.ParseFingerprint(p.Fingerprint)
-		if err != nil {
-			continue // the configuration was refused
+		prints, _ := p.Fingerprint.Parse() // none where the configuration was refused
+		for _, f := range prints {
+			other, there := seen[f]
+			switch {
+			case there && other == "":
+				d.fail("key", "each gateway has a key of its own: write what \"sheaf keygen\" printed at the other end", "[[peer]] %q: the fingerprint is this gateway's own", p.Name)
+			case there:
+				d.fail("key", "each gateway has a key of its own: write what \"sheaf keygen\" printed there", "[[peer]] %q and %q have the same fingerprint", other, p.Name)
+			}
+			seen[f] = p.Name
 		}
-		other, there := seen[f]
-		switch {
-		case there && other == "":
-			d.fail("key", "each gateway has a key of its own: write what \"sheaf keygen\" printed at the other end", "[[peer]] %q: the fingerprint is this gateway's own", p.Name)
-		case there:
-			d.fail("key", "each gateway has a key of its own: write what \"sheaf keygen\" printed there", "[[peer]] %q and %q have the same fingerprint", other, p.Name)
-		}
-		seen[f] = p.Name
 	}
 }
 

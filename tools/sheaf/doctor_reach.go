@@ -173,9 +173,9 @@ func (d *doctor) checkPeers(ctx context.Context) {
 			d.ok("peer", "%s calls this gateway, which cannot be tried from here", p.Name)
 			continue
 		}
-		f, err := tunnel.ParseFingerprint(p.Fingerprint)
+		prints, err := p.Fingerprint.Parse()
 		if d.resolve(ctx, p) && err == nil {
-			wanted = append(wanted, tunnel.PeerConfig{Name: p.Name, Fingerprints: []tunnel.Fingerprint{f}, Endpoint: p.Endpoint})
+			wanted = append(wanted, tunnel.PeerConfig{Name: p.Name, Fingerprints: prints, Endpoint: p.Endpoint})
 		}
 	}
 	switch {

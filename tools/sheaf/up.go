@@ -43,9 +43,9 @@ not leave in the clear: "sheaf down" removes those, and fallback = "route" in th
 configuration does without. A peer that cannot be reached is called
 again and again, and the log says why it could not be.
 
-SIGHUP reads the routes of the configuration anew, and the guests' ports, without
-touching a lane or a port that stays. It
-does not matter whether anybody reads the log.
+SIGHUP reads the key and the configuration anew: peers with their fingerprints,
+routes, reach and rate, and the guests' ports. What stays is not touched, and the
+log names what takes a restart. It does not matter whether anybody reads the log.
 
 Exit codes: 0, it was interrupted, or the configuration is in order; 2, it could
 not be brought up, or had to end.`,
@@ -141,10 +141,13 @@ func up(ctx context.Context, path string, stdout, stderr io.Writer) error {
 				if err == nil {
 					err = g.Reload(again)
 				}
-				if err != nil {
-					log.Error("reload", "err", err)
-				} else {
-					log.Info("reloaded", "routes", len(g.Routes()))
+				switch {
+				case errors.Is(err, engine.ErrInPart):
+					log.Warn("the configuration's peers are in force, but not all of it", "err", err)
+				case err != nil:
+					log.Error("reload failed: peers, keys and routes are as they were", "err", err)
+				default:
+					log.Info("reloaded", "peers", len(again.Peers), "routes", len(g.Routes()))
 				}
 			}
 		}
