@@ -38,7 +38,7 @@ const (
 	// nothing gets through never seems to hold.
 	steady = 10 * time.Second
 	// flaps is how many epochs in a row that do not last make a lane that does not
-	// hold. One may be a peer that restarts, two a peer that is restarted twice.
+	// hold. Only those with one run of the peer count.
 	flaps = 3
 )
 
@@ -51,6 +51,14 @@ func (h *health) begin(now time.Duration) {
 	h.began, h.fails = now, 0
 	h.mu.Unlock()
 	h.down.Store(running)
+}
+
+// restarted notes that the peer is another run than before: that the epochs with the
+// last one ended says nothing about the lane.
+func (h *health) restarted() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.short = 0
 }
 
 // end notes why an epoch ended, or did not begin, and returns how many in a row

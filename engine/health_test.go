@@ -55,6 +55,29 @@ func TestHealth(t *testing.T) {
 	}
 }
 
+// However often the peer is restarted, the lane is up as soon as it is back.
+func TestRestartsAreNoFlaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wires [][2]*wireEnd
+		for range 2 * flaps {
+			wires = append(wires, wirePair(0, 1<<16))
+		}
+		b := newBenchWith(t, func(i int, l *laneRunner) {
+			if i == 1 {
+				l.opened = func() { l.self.Instance[0]++ }
+			}
+		}, wires...)
+		defer b.stop()
+		for k, w := range wires {
+			time.Sleep(time.Second)
+			if l := b.ends[0]; l.health.fault(l.clock()) != nil || l.epochs.Load() != uint64(k+1) {
+				t.Errorf("run %d: epoch %d, fault %v", k, l.epochs.Load(), l.health.fault(l.clock()))
+			}
+			w[1].Reset(tunnel.ReasonRestarted)
+		}
+	})
+}
+
 // A lane that stalls again and again is told of once, and is not up although an
 // epoch begins each time.
 func TestLaneThatDoesNotHold(t *testing.T) {

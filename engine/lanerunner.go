@@ -117,6 +117,9 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	if err != nil {
 		return err
 	}
+	if theirs.Instance != l.streams.instance {
+		l.health.restarted()
+	}
 	l.reset(l.streams.begin(theirs))
 	cfg := l.lane
 	cfg.Limits = limits

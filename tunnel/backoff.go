@@ -24,7 +24,12 @@ func (b *backoff) reset() { b.last = 0 }
 
 // wait waits for the next attempt, or until ctx ends or early is closed.
 func (b *backoff) wait(ctx context.Context, early <-chan struct{}) {
-	timer := time.NewTimer(b.next())
+	sleep(ctx, b.next(), early)
+}
+
+// sleep waits for d, or until ctx ends or early is closed.
+func sleep(ctx context.Context, d time.Duration, early <-chan struct{}) {
+	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -34,37 +39,48 @@ func (b *backoff) wait(ctx context.Context, early <-chan struct{}) {
 }
 
 // Lanes that end at once must not follow one another as fast as the network can
-// carry their openings, and lanes on which the ends do not understand each other need
-// not follow soon: they will until one of the two is another program. Chosen, not
-// measured: a lane each 2 s is as many as stalls can end; one each 30 s costs about as
-// much as the signs of life of an idle connection.
+// carry their openings, whichever end opens them, and lanes on which the ends do not
+// understand each other need not follow soon: they will until one of the two is another
+// program. Chosen, not measured: no gateway is restarted, and no lane stalls, twice a
+// second for long; a lane each 30 s costs about as much as the signs of life of an idle
+// connection.
 const (
-	paceGood = 5 * time.Second // a lane that lived this long starts anew
-	paceMin  = 50 * time.Millisecond
-	paceMax  = 2 * time.Second
+	paceBurst = 8                      // lanes of a class that may follow at once
+	paceEvery = 500 * time.Millisecond // and from then on
+
+	// The same for the connections that a peer dials, and for the streams on one: several
+	// times what its lanes and its calls over all carriers come to.
+	callBurst = 4 * maxCalls
+	callPace  = 100 * time.Millisecond
 
 	declineMin = time.Second
 	declineMax = 30 * time.Second
 )
 
-// pacer spaces the lanes of one class. The first two follow at once.
+// pacer spaces the lanes of one class, as a token bucket.
 type pacer struct {
-	last     time.Time
-	delay    time.Duration
+	last     time.Time     // when the last lane started
+	full     time.Time     // when the bucket is
 	declined bool          // the last lane was
 	pause    time.Duration // after it, if so
 }
 
-// ready returns when the next lane may start.
-func (p *pacer) ready() time.Time { return p.last.Add(max(p.delay, p.pause)) }
+// allowed returns when the next lane may be taken from the other end.
+func (p *pacer) allowed() time.Time { return p.full.Add(-(paceBurst - 1) * paceEvery) }
+
+// ready returns when this end may open the next lane.
+func (p *pacer) ready() time.Time { return later(p.allowed(), p.last.Add(p.pause)) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
 
 // started notes that a lane starts.
 func (p *pacer) started(now time.Time) {
-	if p.last.IsZero() || now.Sub(p.last) >= paceGood {
-		p.delay = 0
-	} else {
-		p.delay = min(max(2*p.delay, paceMin), paceMax)
-	}
+	p.full = later(p.full, now).Add(paceEvery)
 	if !p.declined {
 		p.pause = 0
 	}

@@ -35,18 +35,60 @@ func TestBackoff(t *testing.T) {
 func TestPacer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pacer
-		var waits []time.Duration
-		for range 10 { // lanes that end at once
-			time.Sleep(time.Until(p.ready()))
-			p.started(time.Now())
-			waits = append(waits, p.delay)
+		take := func(n int, life time.Duration) (waited time.Duration) {
+			for range n {
+				d := max(time.Until(p.ready()), 0)
+				time.Sleep(d)
+				waited += d
+				p.started(time.Now())
+				time.Sleep(life)
+			}
+			return waited
 		}
-		if waits[0] != 0 || waits[1] != paceMin || waits[2] != 2*paceMin || waits[9] != paceMax {
-			t.Errorf("%v", waits)
+		if d := take(100, paceEvery) + take(1, time.Hour) + take(paceBurst, 0); d != 0 {
+			t.Errorf("lanes that last, and a burst, waited for %v", d)
 		}
-		time.Sleep(paceGood)
-		if p.started(time.Now()); p.delay != 0 {
-			t.Errorf("after a lane that lasted: %v", p.delay)
+		if d := take(10, 0); d != 10*paceEvery {
+			t.Errorf("10 more waited for %v", d)
+		}
+	})
+}
+
+// A peer that does not pace itself is paced by the end that listens.
+func TestListenerPacesEpochs(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, c []Carrier) {
+		t.Parallel()
+		p := newPair(t, c, nil)
+		begin := time.Now()
+		for range paceBurst + 2 {
+			p.toB.mu.Lock()
+			p.toB.pace = [NumClasses]pacer{}
+			p.toB.mu.Unlock()
+			p.lanes(t, ClassMessages)
+		}
+		if took := time.Since(begin); took < 2*paceEvery {
+			t.Errorf("%d epochs in %v", paceBurst+2, took)
+		}
+	})
+}
+
+func TestListenerPacesConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newKey(t).Fingerprint()
+		tun := newTunnel(t, Config{Key: newKey(t), Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{f}, Endpoint: "127.0.0.1:9"}}})
+		p, c := tun.Peer("a"), candidate{carrier: TLS, tcp: &tcpCall{keys: keys{tun.Fingerprint(), f}}}
+		for _, want := range []int{callBurst, 10} {
+			taken := 0
+			for range 2 * callBurst {
+				if p.expect(c) == nil {
+					taken++
+				}
+				p.expectNoMore(c)
+			}
+			if taken != want {
+				t.Errorf("%d taken, want %d", taken, want)
+			}
+			time.Sleep(10 * callPace)
 		}
 	})
 }
@@ -76,11 +118,11 @@ func TestPacerDeclines(t *testing.T) {
 		}
 		p.decline()
 		wait()
-		if got := wait(); got > paceMax { // the one before was taken
+		if got := wait(); got > declineMin { // the one before was taken
 			t.Errorf("after agreement: %v", got)
 		}
 		p.decline()
-		if got := wait(); got > declineMin+paceMax {
+		if got := wait(); got != declineMin {
 			t.Errorf("anew: %v", got)
 		}
 	})

@@ -77,6 +77,9 @@ func (p *Peer) expect(c candidate) error {
 	if !p.trusts(c.keys()) {
 		return ReasonKey
 	}
+	if !p.calls.Allow() {
+		return ReasonLimit
+	}
 	alike := slices.DeleteFunc(slices.Clone(p.waiting), func(o candidate) bool { return o.carrier != c.carrier })
 	if len(alike) == maxWaiting {
 		oldest := alike[0]

@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// connGood is how long a connection must have lasted for the next one to be
-// dialed at once. It keeps two gateways that were given the same key, each of
-// which takes the other's place, from doing so at the speed of the network.
+// connGood is how long a connection must have lasted for those before it to be
+// forgotten. The beginnings of shorter ones are spaced, by up to callEvery. It keeps two
+// gateways that were given the same key, each of which takes the other's place, from
+// doing so at the speed of the network.
 const connGood = 5 * time.Second
 
 // retryFirst is how long after a less preferred carrier was taken the first choice
@@ -50,7 +51,7 @@ func (p *Peer) dialLoop() {
 		}
 		if what.quic && !lastConn.IsZero() {
 			if time.Since(lastConn) < connGood {
-				again.wait(p.ctx, reconfigured)
+				sleep(p.ctx, again.next()-time.Since(lastConn), reconfigured)
 				continue // look again: the need may be over
 			}
 			again.reset()

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // A Peer is another gateway, as this one knows it.
@@ -33,6 +35,7 @@ type Peer struct {
 	wanted  [NumClasses]int   // callers of Lane that wait
 	seen    [NumClasses]header
 	pace    [NumClasses]pacer
+	calls   *rate.Limiter // of the connections that it dials
 	epoch   uint64
 
 	worked     Carrier            // the last one that did, or 0
@@ -66,6 +69,7 @@ type PeerStatus struct {
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p := &Peer{t: t, name: cfg.Name, shown: cfg.Fingerprints[0], changed: make(chan struct{}), reconfigured: make(chan struct{})}
+	p.calls = rate.NewLimiter(rate.Every(callPace), callBurst)
 	p.cfg.Store(cfg.clone())
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	return p
@@ -101,7 +105,8 @@ func (p *Peer) Status() PeerStatus {
 // Lane returns a lane of the class whose epoch is new at both ends. It blocks
 // until there is one: it lets the endpoint be called, with backoff, or waits to
 // be called. The lane of the class before it is reset, if it is still open, so
-// only one goroutine should ask for each class.
+// only one goroutine should ask for each class. Whichever end opens them, 8 lanes
+// of a class follow at once and then two a second.
 //
 // The error matches that of ctx, with the last failure to connect, or
 // [ErrClosed].
@@ -125,14 +130,17 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 		if p.closed {
 			return nil, &PeerError{p.name, op, ErrClosed}
 		}
-		if l := p.offered[class]; l != nil {
-			p.offered[class], p.lanes[class] = nil, l
-			p.pace[class].started(time.Now())
-			p.broadcast()
-			return l, nil
-		}
 		var pause <-chan time.Time
-		if p.conn != nil && p.conn.dialed {
+		if l := p.offered[class]; l != nil {
+			wait := time.Until(p.pace[class].allowed())
+			if wait <= 0 {
+				p.offered[class], p.lanes[class] = nil, l
+				p.pace[class].started(time.Now())
+				p.broadcast()
+				return l, nil
+			}
+			pause = time.After(wait)
+		} else if p.conn != nil && p.conn.dialed {
 			wait := time.Until(p.pace[class].ready())
 			if wait <= 0 {
 				if l := p.openOn(ctx, p.conn, class); l != nil {
@@ -152,7 +160,7 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 		case <-ctx.Done():
 		}
 		p.mu.Lock()
-		if err := ctx.Err(); err != nil && p.offered[class] == nil {
+		if err := ctx.Err(); err != nil {
 			if p.lastErr != nil {
 				err = fmt.Errorf("%w; last failure: %w", err, p.lastErr)
 			}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -144,7 +145,9 @@ func (t *Tunnel) serveQUIC(conn *quic.Conn) {
 		_, err = welcome.Write([]byte{laneVersion})
 		welcome.Close()
 	}
+	streams := rate.NewLimiter(rate.Every(callPace), callBurst)
 	for err == nil {
+		sleep(conn.Context(), streams.Reserve().Delay(), nil)
 		var s *quic.Stream
 		if s, err = conn.AcceptStream(t.ctx); err == nil {
 			t.wg.Go(func() { k.serveStream(p, s) })
