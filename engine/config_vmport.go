@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -219,7 +218,7 @@ const maxPortFile = 1 << 16
 // LoadPort reads a file of [vm]'s directory, as a gateway does. Relative paths in it are
 // relative to its folder.
 func LoadPort(path string) (p VMPort, err error) {
-	f, err := os.Open(path)
+	f, err := openConfig(path)
 	if err != nil {
 		return p, err
 	}

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"sheaf/netstack/link"
 )
 
 // DefaultControl is the path of the control socket where the configuration
@@ -28,27 +30,16 @@ var ErrControl = errors.New("control socket")
 // listenControl opens the control socket. A socket left behind by a gateway
 // that is gone is removed; one that answers is not.
 func listenControl(path string) (net.Listener, error) {
-	if c, err := net.DialTimeout("unix", path, time.Second); err == nil {
-		c.Close()
+	l, err := link.Listen(path) // of mode 0600 from its first moment, whatever the umask
+	switch {
+	case errors.Is(err, link.ErrInUse):
 		return nil, fmt.Errorf("%w %s: another gateway is running; stop it, or set control to another path", ErrControl, path)
-	}
-	if info, err := os.Lstat(path); err == nil {
-		if info.Mode()&os.ModeSocket == 0 {
-			return nil, fmt.Errorf("%w %s: there is something else at that path", ErrControl, path)
-		}
-		if err := os.Remove(path); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrControl, err)
-		}
-	}
-	l, err := net.Listen("unix", path)
-	if err != nil {
+	case errors.Is(err, link.ErrOccupied):
+		return nil, fmt.Errorf("%w %s: there is something else at that path", ErrControl, path)
+	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrControl, err)
 	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		l.Close()
-		return nil, fmt.Errorf("%w: %w", ErrControl, err)
-	}
-	return l, nil
+	return ownListener{l}, nil
 }
 
 func (g *Gateway) controlHandler() http.Handler {
@@ -106,7 +97,15 @@ func NewClient(path string) *Client {
 		Timeout: 10 * time.Second,
 		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
-			return d.DialContext(ctx, "unix", path)
+			c, err := d.DialContext(ctx, "unix", path)
+			if err != nil {
+				return nil, err
+			}
+			if err := checkControl(c.(*net.UnixConn), path); err != nil {
+				c.Close()
+				return nil, err
+			}
+			return c, nil
 		}},
 	}}
 }
@@ -157,6 +156,9 @@ func (c *Client) do(ctx context.Context, method, path string, in, out any) error
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
+		if errors.Is(err, ErrControl) {
+			return errors.Unwrap(err)
+		}
 		if errors.Is(err, os.ErrPermission) {
 			return fmt.Errorf("%w %s: only the user that runs the gateway may use it: %w", ErrControl, c.path, os.ErrPermission)
 		}

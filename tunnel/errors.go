@@ -32,6 +32,9 @@ var (
 	ErrLoadKey = errors.New("tunnel: load key")
 	// ErrKey tells that a file holds no usable private key.
 	ErrKey = errors.New("tunnel: not an Ed25519 private key")
+	// ErrOwner tells that a key file belongs to another user.
+	ErrOwner = errors.New("tunnel: key file of another user")
+
 	// ErrPermissions tells that a key file can be read by others.
 	ErrPermissions = errors.New("tunnel: key file readable by others")
 	// ErrFingerprint tells that a text is not a fingerprint.

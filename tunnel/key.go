@@ -32,7 +32,8 @@ const maxKeyFile = 16 << 10
 
 // LoadKey reads a key from a file in PEM with a PKCS #8 block, as [Key.Save] and
 // "openssl genpkey -algorithm ed25519" write it. The error matches
-// [ErrPermissions] where the file's mode gives others access, [ErrKey] where it
+// [ErrPermissions] where the file's mode gives others access, [ErrOwner] where it is
+// neither the user's nor root's nor his who called sudo, [ErrKey] where it
 // holds something else, and [ErrLoadKey] where the system does not let it be read.
 func LoadKey(path string) (Key, error) {
 	f, err := os.Open(path)
@@ -49,6 +50,9 @@ func LoadKey(path string) (Key, error) {
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" {
 		return Key{}, fmt.Errorf("%w: %s has mode %04o; run: chmod 600 %s", ErrPermissions, path, mode, path)
+	}
+	if err := checkOwner(path, info); err != nil {
+		return Key{}, err
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxKeyFile+1))
 	if err != nil {

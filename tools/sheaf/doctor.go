@@ -73,6 +73,7 @@ func (d *doctor) run(ctx context.Context) error {
 		d.checkNetwork()
 	}
 	if d.cfg != nil {
+		d.checkNeeds()
 		d.checkBuffers()
 		d.checkListen()
 		d.checkTLS()

@@ -68,6 +68,10 @@ func (d *doctor) checkControl(ctx context.Context) {
 		d.unknown = true
 		d.warn("control", "try sudo", "%v", err)
 		return
+	case errors.Is(err, engine.ErrControl):
+		d.unknown = true
+		d.fail("control", "", "%v", err) // which says what to do
+		return
 	case !errors.Is(err, engine.ErrNotRunning):
 		d.unknown = true
 		d.fail("control", "stop what answers there, or set control to another path", "%s is not answered by a gateway of this version: %v", path, err)
@@ -98,6 +102,9 @@ func (d *doctor) checkKey() {
 		return
 	case errors.Is(err, tunnel.ErrPermissions):
 		d.fail("key", "chmod 600 "+path+"; who could read it may have a copy, so a new key is better", "%s can be read by others than its owner", path)
+		return
+	case errors.Is(err, tunnel.ErrOwner):
+		d.fail("key", "", "%v", err) // which says what to do
 		return
 	case errors.Is(err, fs.ErrPermission):
 		d.fail("key", "run as its owner, or as root", "%s cannot be read by this user", path)

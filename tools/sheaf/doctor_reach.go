@@ -45,7 +45,7 @@ func (d *doctor) checkBuffers() {
 	if !d.hasQUIC() {
 		return
 	}
-	if d.host.capable(unix.CAP_NET_ADMIN) {
+	if d.cfg.TUN != nil && d.host.capable(unix.CAP_NET_ADMIN) { // without a device it is given up
 		d.ok("UDP buffers", "CAP_NET_ADMIN gets them past the limits")
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pelletier/go-toml/v2/unstable"
+	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
 )
@@ -210,20 +211,42 @@ func allowedAt(value *unstable.Node) (a allowed, ok bool) {
 	return a, true
 }
 
-// replaceFile writes a file as a whole or not at all.
+// replaceFile gives a file another content. Its owner, group, mode and access control list
+// stay, and so does a symbolic link that leads to it.
 func replaceFile(path string, b []byte) error {
-	info, err := os.Stat(path)
+	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err
 	}
+	var s unix.Stat_t
+	if err := unix.Stat(path, &s); err != nil {
+		return &os.PathError{Op: "stat", Path: path, Err: err}
+	}
+	return writeWhole(path, b, func(f *os.File) error {
+		if err := f.Chown(int(s.Uid), int(s.Gid)); err != nil {
+			return fmt.Errorf("%s would lose its owner: %w", path, err)
+		}
+		const name = "system.posix_acl_access"
+		acl := make([]byte, 1<<16) // the most that an attribute has, xattr(7)
+		if n, err := unix.Getxattr(path, name, acl); err == nil {
+			if err := unix.Fsetxattr(int(f.Fd()), name, acl[:n], 0); err != nil {
+				return fmt.Errorf("%s would lose its access control list: %w", path, err)
+			}
+		}
+		return f.Chmod(os.FileMode(s.Mode).Perm())
+	})
+}
+
+// writeWhole writes a file as a whole or not at all, since a gateway may look at any moment;
+// permit gives it its permissions before it has its name.
+func writeWhole(path string, b []byte, permit func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".sheaf-*")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name())
 	_, err = f.Write(b)
-	err = errors.Join(err, f.Chmod(info.Mode().Perm()), f.Sync(), f.Close())
-	if err != nil {
+	if err = errors.Join(err, permit(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(f.Name(), path)

@@ -141,17 +141,7 @@ func savePortFile(path string, p *engine.VMPort) error {
 	if err != nil {
 		return err
 	}
-	// The gateway may look at any moment: a file that ends otherwise is none of its.
-	f, err := os.CreateTemp(filepath.Dir(path), ".sheaf-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return writeWhole(path, []byte(text), func(f *os.File) error { return f.Chmod(0o644) })
 }
 
 // withoutPort returns a configuration's text without the lines of the i-th [[vm.port]], and

@@ -63,7 +63,7 @@ not be brought up, or had to end.`,
 			signal.Ignore(syscall.SIGPIPE) // whoever reads the log may go; the gateway stays
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			return up(ctx, path, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return up(ctx, path, confine, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	configFlag(cmd, &path)
@@ -109,8 +109,9 @@ func refuseOnly(path string, stdout io.Writer) error {
 	return err
 }
 
-// up runs the gateway of a configuration file until ctx ends.
-func up(ctx context.Context, path string, stdout, stderr io.Writer) error {
+// up runs the gateway of a configuration file until ctx ends. ready is called once it is
+// set up, before it carries a packet.
+func up(ctx context.Context, path string, ready func(*engine.Config, string, *slog.Logger) error, stdout, stderr io.Writer) error {
 	cfg, err := loadConfig(path)
 	if err != nil {
 		return err
@@ -126,6 +127,9 @@ func up(ctx context.Context, path string, stdout, stderr io.Writer) error {
 		return upTrouble(err, cfg)
 	}
 	defer func() { _ = g.Close() }()
+	if err := ready(cfg, path, log); err != nil {
+		return err
+	}
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)

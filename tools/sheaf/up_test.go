@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -85,7 +86,8 @@ func started(t *testing.T, config string) (stop func(), stdout, stderr *record) 
 	ctx, cancel := context.WithCancel(t.Context())
 	stdout, stderr = &record{}, &record{}
 	done := make(chan error, 1)
-	go func() { done <- up(ctx, config, stdout, stderr) }()
+	unconfined := func(*engine.Config, string, *slog.Logger) error { return nil } // the process is that of all tests
+	go func() { done <- up(ctx, config, unconfined, stdout, stderr) }()
 	var once sync.Once
 	stop = func() {
 		once.Do(func() {
