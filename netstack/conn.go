@@ -37,8 +37,9 @@ func (notYet) Temporary() bool { return true }
 // and tells a reset from other errors, sends one, and holds no buffer while it
 // waits.
 type stackEnd struct {
-	ep    tcpip.Endpoint
-	queue *waiter.Queue
+	ep      tcpip.Endpoint
+	queue   *waiter.Queue
+	account *account
 
 	readEntry, writeEntry waiter.Entry
 	readable, writable    chan struct{} // capacity 1
@@ -51,8 +52,8 @@ type stackEnd struct {
 	closed  bool
 }
 
-func newStackEnd(ep tcpip.Endpoint, queue *waiter.Queue) *stackEnd {
-	e := &stackEnd{ep: ep, queue: queue, broken: make(chan struct{})}
+func newStackEnd(ep tcpip.Endpoint, queue *waiter.Queue, a *account) *stackEnd {
+	e := &stackEnd{ep: ep, queue: queue, account: a, broken: make(chan struct{})}
 	e.readEntry, e.readable = waiter.NewChannelEntry(waiter.ReadableEvents)
 	e.writeEntry, e.writable = waiter.NewChannelEntry(waiter.WritableEvents)
 	queue.EventRegister(&e.readEntry)
@@ -65,12 +66,18 @@ func newStackEnd(ep tcpip.Endpoint, queue *waiter.Queue) *stackEnd {
 
 // dialStack connects through the stack. An invalid source lets the stack choose.
 func (s *Stack) dialStack(ctx context.Context, source netip.Addr, to netip.AddrPort) (*stackEnd, error) {
+	a := s.memory.open(connectionCost)
+	if a == nil {
+		return nil, errFull
+	}
 	queue := new(waiter.Queue)
 	ep, terr := s.stack.NewEndpoint(tcp.ProtocolNumber, networkProtocol(to.Addr()), queue)
 	if terr != nil {
+		a.close()
 		return nil, stackError(terr)
 	}
-	e := newStackEnd(ep, queue)
+	e := newStackEnd(ep, queue, a)
+	ep.SocketOptions().SetReceiveBufferSize(min(firstBuffer, s.memory.receiveBuffer()), false)
 	if source.IsValid() {
 		terr = ep.Bind(fullAddress(netip.AddrPortFrom(source, 0)))
 	}
@@ -78,6 +85,8 @@ func (s *Stack) dialStack(ctx context.Context, source netip.Addr, to netip.AddrP
 		terr = ep.Connect(fullAddress(to))
 	}
 	if _, started := terr.(*tcpip.ErrConnectStarted); started {
+		local, _ := ep.GetLocalAddress() // of TCP it does not fail
+		a.watch(flow{addrPort(local.Addr, local.Port), to})
 		select {
 		case <-e.writable:
 			terr = ep.LastError()
@@ -91,17 +100,18 @@ func (s *Stack) dialStack(ctx context.Context, source netip.Addr, to netip.AddrP
 		e.close()
 		return nil, stackError(terr)
 	}
+	a.attach(ep)
 	return e, nil
 }
 
-func (e *stackEnd) receive() (*chunk, int, error) {
+func (e *stackEnd) receive(memory *budget) (*chunk, int, error) {
 	for {
-		c := chunks.Get().(*chunk)
-		n, err := e.read(c[:])
+		c := memory.chunk()
+		n, err := e.read(c.bytes)
 		if err == nil {
 			return c, n, nil
 		}
-		chunks.Put(c)
+		memory.put(c)
 		if err == errNotYet {
 			err = e.await()
 		}
@@ -119,6 +129,7 @@ func (e *stackEnd) read(b []byte) (int, error) {
 	switch err.(type) {
 	case nil:
 		e.ep.ModerateRecvBuf(res.Count)
+		e.account.consumed()
 		return res.Count, nil
 	case *tcpip.ErrWouldBlock:
 		return 0, errNotYet
@@ -139,22 +150,21 @@ func (e *stackEnd) await() error {
 }
 
 func (e *stackEnd) send(b []byte) error {
-	for len(b) > 0 {
-		e.reader.Reset(b)
-		n, err := e.ep.Write(&e.reader, tcpip.WriteOptions{})
-		b = b[n:]
-		switch err.(type) {
-		case nil:
-			continue
-		case *tcpip.ErrWouldBlock:
-		default:
-			return stackError(err)
-		}
+	for !e.account.writable() {
 		select {
 		case <-e.writable:
 		case <-e.broken:
 			return os.ErrClosed
 		}
+	}
+	e.reader.Reset(b)
+	n, err := e.ep.Write(&e.reader, tcpip.WriteOptions{})
+	e.reader.Reset(nil) // or a connection that waits would keep its last chunk alive
+	if err != nil {
+		return stackError(err)
+	}
+	if n > 0 {
+		e.account.wrote(n)
 	}
 	return nil
 }
@@ -184,6 +194,7 @@ func (e *stackEnd) close() {
 	e.queue.EventUnregister(&e.readEntry)
 	e.queue.EventUnregister(&e.writeEntry)
 	e.ep.Close()
+	e.account.close()
 }
 
 // stackError gives a gVisor error the name that it has on the host.
@@ -212,6 +223,7 @@ type socketEnd struct {
 	net.Conn
 	raw     syscall.RawConn
 	poll    func(fd uintptr) bool // reads into got, once there is something
+	memory  *budget               // where got is from
 	got     *chunk
 	n       int
 	err     error
@@ -237,19 +249,20 @@ func readUrgentInLine(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_OOBINLINE, 1)
 }
 
-func (e *socketEnd) receive() (*chunk, int, error) {
+func (e *socketEnd) receive(memory *budget) (*chunk, int, error) {
 	if e.raw == nil {
 		if w, ok := e.Conn.(interface{ WaitRead() }); ok {
 			w.WaitRead()
 		}
-		c := chunks.Get().(*chunk)
-		n, err := e.Conn.Read(c[:])
+		c := memory.chunk()
+		n, err := e.Conn.Read(c.bytes)
 		if n == 0 && err != nil {
-			chunks.Put(c)
+			memory.put(c)
 			return nil, 0, err
 		}
 		return c, n, nil // an error will be there the next time
 	}
+	e.memory = memory
 	if err := e.raw.Read(e.poll); err != nil {
 		return nil, 0, err
 	}
@@ -261,20 +274,20 @@ func (e *socketEnd) receive() (*chunk, int, error) {
 	case e.err == nil:
 		e.err = io.EOF
 	}
-	chunks.Put(c)
+	memory.put(c)
 	return nil, 0, e.err
 }
 
 // tryRead reports whether there is something, or never will be.
 func (e *socketEnd) tryRead(fd uintptr) bool {
-	e.got = chunks.Get().(*chunk)
+	e.got = e.memory.chunk()
 	for {
-		e.n, e.err = unix.Read(int(fd), e.got[:])
+		e.n, e.err = unix.Read(int(fd), e.got.bytes)
 		switch e.err {
 		case unix.EINTR:
 			continue
 		case unix.EAGAIN:
-			chunks.Put(e.got)
+			e.memory.put(e.got)
 			e.got = nil
 			return false
 		}

@@ -27,7 +27,7 @@ func (s *Stack) serveUDP(r *udp.ForwarderRequest) bool {
 		return false
 	}
 	t.mu.Lock()
-	full := t.sessions >= t.cfg.Limits.Sessions
+	full := t.sessions >= t.cfg.Limits.Sessions || !s.memory.admit(sessionCost)
 	if !full {
 		t.sessions++
 	}
@@ -68,6 +68,7 @@ func (t *Terminator) endSession() {
 	t.mu.Lock()
 	t.sessions--
 	t.mu.Unlock()
+	t.stack.memory.release(sessionCost)
 	t.stack.terminals.done()
 }
 

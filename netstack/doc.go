@@ -42,7 +42,8 @@
 // any address inside its prefixes and carries them to a server with ordinary
 // sockets. Both keep end of file, reset and backpressure as they were. This is
 // how a gateway works without root. A [TLSFront] is the TLS server of an address on
-// the way to a plain one.
+// the way to a plain one. All connections share StackConfig.Memory: budget.go has the rule,
+// account.go what one of them is charged.
 //
 // # Limits
 //

@@ -106,7 +106,7 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 		return nil, fmt.Errorf("forward %s: %w", cfg.From, err)
 	}
 	f := &Forwarder{cfg: cfg, stack: s, door: d, slots: make(chan struct{}, cfg.Connections), again: make(chan struct{}, 1)}
-	f.group.ends = &s.forwards
+	f.group.ends, f.group.memory = &s.forwards, s.memory
 	ctx, f.cancel = context.WithCancel(ctx)
 	if err := s.adopt(f); err != nil {
 		f.cancel()
@@ -252,6 +252,11 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, round int) {
 		return
 	}
 	far, err := f.dial(ctx, source)
+	if errors.Is(err, errFull) { // nor is this
+		f.stack.forwards.refused.Add(1)
+		socket.abort()
+		return
+	}
 	if err != nil {
 		if errors.Is(err, unix.ECONNREFUSED) {
 			f.stack.forwards.refused.Add(1)

@@ -7,21 +7,13 @@ import (
 	"sync/atomic"
 )
 
-// chunkSize is how many bytes go from one end of a connection to the other at a
-// time. Only a connection that has some holds a chunk; one that waits holds none.
-const chunkSize = 32 << 10
-
-type chunk [chunkSize]byte
-
-var chunks = sync.Pool{New: func() any { return new(chunk) }}
-
 // An end is one of the two connections that are spliced together: to the stack or
 // to a socket of the host.
 type end interface {
-	// receive waits for bytes and returns them in a chunk from the pool, which is
+	// receive waits for bytes and returns them in a chunk of the budget, which is
 	// the caller's. The error is io.EOF if the other side sends no more, and
 	// anything else if the connection broke.
-	receive() (*chunk, int, error)
+	receive(*budget) (*chunk, int, error)
 
 	// send writes b, waiting as long as it takes. b is borrowed.
 	send(b []byte) error
@@ -40,21 +32,21 @@ type end interface {
 
 // splice carries bytes between a and b until both have sent their end of file, or
 // one of them broke: then the other one is reset. It closes both.
-func splice(a, b end) {
+func splice(a, b end, memory *budget) {
 	var back sync.WaitGroup
-	back.Go(func() { carry(a, b) })
-	carry(b, a)
+	back.Go(func() { carry(a, b, memory) })
+	carry(b, a, memory)
 	back.Wait()
 	a.close()
 	b.close()
 }
 
-func carry(dst, src end) {
+func carry(dst, src end, memory *budget) {
 	for {
-		c, n, err := src.receive()
+		c, n, err := src.receive(memory)
 		if err == nil {
-			err = dst.send(c[:n])
-			chunks.Put(c)
+			err = dst.send(c.bytes[:n])
+			memory.put(c)
 		} else if errors.Is(err, io.EOF) {
 			if dst.closeWrite() == nil {
 				return
@@ -117,7 +109,8 @@ func (e *ends) wait() {
 // A group is the connections of one Forwarder or Terminator, so that they can be
 // reset together.
 type group struct {
-	ends *ends
+	ends   *ends
+	memory *budget
 
 	mu      sync.Mutex
 	closed  bool
@@ -149,7 +142,7 @@ func (g *group) splice(a, b end) {
 	}
 	g.ends.opened.Add(1)
 	g.ends.active.Add(1)
-	splice(a, b)
+	splice(a, b, g.memory)
 	g.ends.active.Add(-1)
 	g.mu.Lock()
 	delete(g.pairs, p)

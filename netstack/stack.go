@@ -42,25 +42,29 @@ type StackConfig struct {
 	MTU       int            // bytes, 1280 to 65535; 0 is DefaultMTU
 	Queue     int            // packets emitted but not yet read before writers wait; 0 is 512
 	Buffer    int            // bytes that a connection holds in each direction at most; 0 is 1 MiB
+	Memory    int64          // bytes that all connections hold together; 0 is DefaultMemory
 }
 
 // StackStats counts since NewStack.
 type StackStats struct {
-	Stray    uint64   `json:"stray"`     // packets to Write that are not for this stack, or too many ICMP errors
-	Dropped  uint64   `json:"dropped"`   // answers to stray packets for which Queue had no room, and what a closing stack held back
-	Forward  EndStats `json:"forward"`   // of the Forwarders
-	Terminal EndStats `json:"terminate"` // of the Terminators
+	Stray    uint64      `json:"stray"`     // packets to Write that are not for this stack, or too many ICMP errors
+	Dropped  uint64      `json:"dropped"`   // answers to stray packets for which Queue had no room, segments past a share, and what a closing stack held back
+	Forward  EndStats    `json:"forward"`   // of the Forwarders
+	Terminal EndStats    `json:"terminate"` // of the Terminators
+	Memory   MemoryStats `json:"memory"`
 }
 
 // A Stack is a TCP/IP stack of the gateway's own. Its methods may be called at
 // the same time, except that one goroutine at a time reads.
 type Stack struct {
 	buffer   int
+	memory   *budget
 	own      atomic.Pointer[map[netip.Addr]bool] // replaced as a whole, under mu
 	first    [2]netip.Addr                       // the first address of StackConfig: IPv4, IPv6
 	endpoint *endpoint
 	stack    *stack.Stack
 	syns     *tcp.Forwarder
+	narrow   *tcp.Forwarder // with the least window, while shares are small: one that is offered cannot be taken back
 
 	forwards  ends
 	terminals ends
@@ -91,6 +95,9 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 	if cfg.Buffer <= 0 {
 		cfg.Buffer = defaultBuffer
 	}
+	if cfg.Memory <= 0 {
+		cfg.Memory = DefaultMemory
+	}
 	s := &Stack{
 		buffer:   max(cfg.Buffer, minBuffer),
 		endpoint: newEndpoint(cfg.MTU, cfg.Queue),
@@ -102,9 +109,11 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 			TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol, udp.NewProtocol, icmp.NewProtocol4, icmp.NewProtocol6},
 		}),
 	}
+	s.memory = &budget{limit: cfg.Memory, maxShare: 2 * int64(s.buffer), mtu: int64(cfg.MTU), accounts: make(map[flow]*account)}
 	s.own.Store(&map[netip.Addr]bool{})
 	s.terminators.Store(&[]*Terminator{})
 	s.syns = tcp.NewForwarder(s.stack, min(firstBuffer, s.buffer), maxInFlight, s.serveTCP)
+	s.narrow = tcp.NewForwarder(s.stack, minReceive, maxInFlight, s.serveTCP)
 	s.stack.SetTransportProtocolHandler(tcp.ProtocolNumber, s.strayTCP)
 	if err := s.setUp(cfg.Addresses); err != nil {
 		s.Close()
@@ -194,6 +203,10 @@ func (s *Stack) Input(packets [][]byte) {
 		var h ip.Header
 		if h.Parse(p) != nil || !s.accepts(&h) {
 			s.stray.Add(1)
+			continue
+		}
+		if !s.memory.takes(&h) {
+			s.endpoint.dropped.Add(1)
 			continue
 		}
 		pb := newPacket(p)
@@ -293,6 +306,7 @@ func (s *Stack) Stats() StackStats {
 		Dropped:  s.endpoint.dropped.Load(),
 		Forward:  s.forwards.stats(),
 		Terminal: s.terminals.stats(),
+		Memory:   s.memory.stats(),
 	}
 }
 

@@ -252,20 +252,3 @@ func TestReadAfterClose(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-// Packets from the tunnel are not trusted.
-func FuzzStack(f *testing.F) {
-	f.Add(testSegment{dst: gateway4, src: client4, flags: header.TCPFlagSyn}.bytes())
-	f.Add(icmpPacket(client4, gateway4, 8, make([]byte, 20)))
-	f.Add(icmpPacket(client4, gateway4, 3, make([]byte, 40)))
-	f.Add(icmpPacket(client6, gateway6, 2, make([]byte, 60)))
-	f.Add(testSegment{src: client6, dst: gateway6, flags: header.TCPFlagSyn}.bytes())
-	s, err := NewStack(StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24), netip.PrefixFrom(gateway6, 64)}})
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Cleanup(func() { s.Close() })
-	f.Fuzz(func(t *testing.T, packet []byte) {
-		s.Input([][]byte{packet})
-	})
-}

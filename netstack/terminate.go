@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -64,11 +65,11 @@ type TerminateConfig struct {
 
 // Limits bound what a Terminator holds. The zero value of each is its default.
 type Limits struct {
-	Pending     int           // clients who wait for a server or the end of a TLS handshake; 1024, further SYNs are dropped
+	Pending     int           // clients who wait for a server or the end of a handshake; 1024, three quarters of one address, further SYNs are dropped
 	Connections int           // 16384, further clients are refused
 	Sessions    int           // UDP, 128 KiB each; 1024, further datagrams are dropped
 	DialTimeout time.Duration // how long a server may take to answer; 10 s
-	Handshake   time.Duration // how long a TLS handshake may take; 30 s
+	Handshake   time.Duration // how long the handshake of TCP may take, and then that of TLS; 30 s
 	Idle        time.Duration // until a UDP session without datagrams ends; 60 s
 }
 
@@ -80,8 +81,9 @@ type Terminator struct {
 	cancel context.CancelFunc
 	group  group
 
-	mu       sync.Mutex // guards pending and sessions
+	mu       sync.Mutex // guards pending, from and sessions
 	pending  map[stack.TransportEndpointID][]byte
+	from     map[tcpip.Address]int // how many of pending a client has
 	sessions int
 }
 
@@ -97,8 +99,8 @@ func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
 	if err := s.checkTerminate(&cfg); err != nil {
 		return nil, err
 	}
-	t := &Terminator{cfg: cfg, stack: s, pending: make(map[stack.TransportEndpointID][]byte)}
-	t.group.ends = &s.terminals
+	t := &Terminator{cfg: cfg, stack: s, pending: make(map[stack.TransportEndpointID][]byte), from: make(map[tcpip.Address]int)}
+	t.group.ends, t.group.memory = &s.terminals, s.memory
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if err := s.adopt(t); err != nil {
 		t.cancel()
@@ -201,15 +203,21 @@ func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bo
 	quote := append(slices.Clone(p.NetworkHeader().Slice()), segment...)
 	t.mu.Lock()
 	_, waits := t.pending[id]
-	full := len(t.pending) >= t.cfg.Limits.Pending
+	most := t.cfg.Limits.Pending
+	full := len(t.pending) >= most || t.from[id.RemoteAddress] >= most-most/4
 	if !waits && !full {
 		t.pending[id] = quote
+		t.from[id.RemoteAddress]++
 	}
 	t.mu.Unlock()
 	if waits || full {
 		return true // the client asks again
 	}
-	if s.syns.HandlePacket(id, p) {
+	syns := s.syns
+	if s.memory.receiveBuffer() < int64(min(firstBuffer, s.buffer)) {
+		syns = s.narrow
+	}
+	if syns.HandlePacket(id, p) {
 		return true
 	}
 	t.forget(id)
@@ -220,6 +228,9 @@ func (t *Terminator) forget(id stack.TransportEndpointID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.pending, id)
+	if t.from[id.RemoteAddress]--; t.from[id.RemoteAddress] <= 0 {
+		delete(t.from, id.RemoteAddress)
+	}
 }
 
 // serveTCP serves a client from its SYN on, in a goroutine of its own.
@@ -234,8 +245,20 @@ func (s *Stack) serveTCP(r *tcp.ForwarderRequest) {
 	defer s.terminals.done()
 	client := addrPort(id.RemoteAddress, id.RemotePort)
 	front := t.cfg.TLS[server]
+	cost := int64(connectionCost)
+	if front != nil {
+		cost += tlsCost
+	}
+	a := s.memory.open(cost)
+	if a == nil {
+		s.terminals.refused.Add(1)
+		r.Complete(true)
+		t.forget(id)
+		return
+	}
 	socket, err := t.dial(client, server, front)
 	if err != nil {
+		a.close()
 		refused := errors.Is(err, unix.ECONNREFUSED)
 		if refused {
 			s.terminals.refused.Add(1)
@@ -247,21 +270,41 @@ func (s *Stack) serveTCP(r *tcp.ForwarderRequest) {
 		t.forget(id)
 		return
 	}
-	queue := new(waiter.Queue)
-	ep, terr := r.CreateEndpoint(queue)
-	r.Complete(false)
-	if terr == nil && front != nil {
-		t.serveTLS(front, newStackEnd(ep, queue), socket, endpoints{client, server}, func() { t.forget(id) })
+	a.watch(flow{server, client})
+	near := t.accept(r, a)
+	if near != nil && front != nil {
+		t.serveTLS(front, near, socket, endpoints{client, server}, func() { t.forget(id) })
 		return
 	}
 	t.forget(id)
-	if terr != nil {
+	if near == nil {
 		s.terminals.failed.Add(1)
 		socket.abort()
 		socket.close()
 		return
 	}
-	t.group.splice(newStackEnd(ep, queue), socket)
+	t.group.splice(near, socket)
+}
+
+// accept answers a SYN and waits for the client. If that does not answer in time, it closes
+// the account and returns nil.
+func (t *Terminator) accept(r *tcp.ForwarderRequest, a *account) *stackEnd {
+	id := r.ID()
+	deadline := time.AfterFunc(t.cfg.Limits.Handshake, func() { // gVisor's own is two minutes
+		if ep := t.stack.stack.FindTransportEndpoint(networkProtocol(a.flow.local.Addr()), tcp.ProtocolNumber, id, nicID); ep != nil {
+			ep.Abort()
+		}
+	})
+	queue := new(waiter.Queue)
+	ep, err := r.CreateEndpoint(queue)
+	deadline.Stop()
+	r.Complete(false)
+	if err != nil {
+		a.close()
+		return nil
+	}
+	a.attach(ep)
+	return newStackEnd(ep, queue, a)
 }
 
 // dial connects with the server that the client asks for, or the plain one behind front

@@ -129,14 +129,14 @@ type tlsEnd struct {
 	conn *tls.Conn
 }
 
-func (e *tlsEnd) receive() (*chunk, int, error) {
+func (e *tlsEnd) receive(memory *budget) (*chunk, int, error) {
 	for {
-		c := chunks.Get().(*chunk)
-		n, err := e.conn.Read(c[:])
+		c := memory.chunk()
+		n, err := e.conn.Read(c.bytes)
 		if n > 0 {
 			return c, n, nil // an error will be there the next time
 		}
-		chunks.Put(c)
+		memory.put(c)
 		if errors.Is(err, errNotYet) {
 			err = e.await()
 		}

@@ -119,14 +119,13 @@ func TestForwardListen(t *testing.T) {
 		c.Close()
 	}
 	names <- "stranger"
-	c := dial(t, f.Addr().String())
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {
+	if err := firstError(f.Addr().String()); !errors.Is(err, unix.ECONNRESET) {
 		t.Errorf("from an address that is not the stack's: %v, want a reset", err)
 	}
 	<-conns
 	target.Store(&dead)
 	names <- "meter"
-	dial(t, f.Addr().String())
+	firstError(f.Addr().String())
 	next(t, changed, unix.ECONNREFUSED)
 	if c, err := net.Dial("tcp", f.Addr().String()); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("while the server does not answer: %v, %v; want to be refused", c, err)
@@ -232,7 +231,7 @@ func TestTerminateVia(t *testing.T) {
 	}
 	e.send([]byte("hello"))
 	e.closeWrite()
-	if c, n, err := e.receive(); err != nil || string(c[:n]) != "hello" {
+	if c, n, err := e.receive(clients.memory); err != nil || string(c.bytes[:n]) != "hello" {
 		t.Errorf("%v", err)
 	}
 	e.close()
@@ -245,4 +244,15 @@ func TestTerminateVia(t *testing.T) {
 	failed := brokers.Stats().Terminal.Failed
 	brokers.Input([][]byte{datagram("hello")})
 	waitFor(t, "a datagram to have no way there", func() bool { return brokers.Stats().Terminal.Failed > failed })
+}
+
+// firstError connects and reads: a reset may come before the client knows that it is connected.
+func firstError(addr string) error {
+	c, err := net.Dial("tcp", addr)
+	if err == nil {
+		defer c.Close()
+		c.SetDeadline(time.Now().Add(20 * time.Second))
+		_, err = c.Read(make([]byte, 1))
+	}
+	return err
 }

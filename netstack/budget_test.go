@@ -1,0 +1,224 @@
+package netstack
+
+import (
+	"bytes"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// inUse returns the bytes of Go's heap and stacks that are alive.
+func inUse() int64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // pools go with the second
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc + m.StackInuse)
+}
+
+// talker returns a server that reads nothing, and writes messages for as long as it can.
+func talker(length int) func(net.Conn) {
+	message := make([]byte, length)
+	return func(c net.Conn) {
+		for err := error(nil); err == nil; {
+			_, err = c.Write(message)
+		}
+	}
+}
+
+func silent(net.Conn) {}
+
+// Connections that stall in both directions come until one is refused. What they really take
+// is no more than what is counted, and all of it comes back.
+func TestMemoryOfStalledConnections(t *testing.T) {
+	const limit = 16 << 20
+	for name, tt := range map[string]struct {
+		length int
+		gap    uint32 // before what the client sends
+		window uint16
+	}{
+		"short messages": {length: 20}, "just past a power of two": {length: 1025}, "long messages": {length: 30000},
+		"behind a gap": {length: 1025, gap: 1}, "never acknowledged": {length: 1025, window: 65535},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, limit, TerminateConfig{}, talker(tt.length))
+				before, first, n := inUse(), r.Stats().Memory.Share, 0
+				for ; n < 1000 && r.connect(r.client(client4, n)); n++ {
+					for i := range uint32(40) {
+						r.send(r.client(client4, n).segment(testSegment{
+							flags: header.TCPFlagAck, seq: tt.gap * (1 + i*500), ack: -uint32(r.client(client4, n).got), window: tt.window, payload: make([]byte, tt.length),
+						}))
+					}
+				}
+				took, s := inUse()-before, r.Stats()
+				t.Logf("%d connections take %d bytes; %+v", n, took, s.Memory)
+				if n < limit/2/connectionCost*9/10 || s.Terminal.Refused != 1 || s.Terminal.Active != int64(n) {
+					t.Errorf("%d connections: %+v", n, s.Terminal)
+				}
+				if took > limit && !raceEnabled || s.Memory.Held > limit+limit/100 || s.Memory.Share != minShare || first != limit/32 {
+					t.Errorf("past the limit, or the share did not fall from %d", first)
+				}
+				r.terminator.Close()
+				if m := r.Stats().Memory; m.Held != 0 || len(r.memory.accounts) > 0 {
+					t.Errorf("without connections: %+v", m)
+				}
+			})
+		})
+	}
+}
+
+// Readers that stall leave the spare memory to one that reads.
+func TestBulkBesideStalledReaders(t *testing.T) {
+	var flight [2]int
+	for i, stalled := range []int{0, 500} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, DefaultMemory/8, TerminateConfig{}, talker(chunkSize))
+			for n := range stalled + 1 {
+				r.connect(r.client(client4, n))
+			}
+			c := r.client(client4, stalled)
+			for range 12 { // round trips
+				c.got = 0
+				r.send(c.segment(testSegment{flags: header.TCPFlagAck, window: 256 << 10 >> 4}))
+			}
+			flight[i] = c.got
+		})
+	}
+	if flight[0] < 200<<10 || flight[1] < flight[0]*9/10 {
+		t.Errorf("%d bytes a round trip alone, %d beside them", flight[0], flight[1])
+	}
+}
+
+// A share that shrinks below what waits behind a gap still lets the gap be filled.
+func TestGapIsFilledAtTheLeastShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, 0, TerminateConfig{}, func(c net.Conn) { io.Copy(io.Discard, c) })
+		c := r.client(client4, 0)
+		r.connect(c)
+		for i := 20; i >= 0; i-- {
+			if i == 0 {
+				r.memory.admit(DefaultMemory - r.Stats().Memory.Held)
+			}
+			r.send(c.segment(testSegment{flags: header.TCPFlagAck, seq: uint32(i * 1000), payload: make([]byte, 1000)}))
+		}
+		if c.seq != 1+21000 {
+			t.Errorf("acknowledged up to %d", c.seq)
+		}
+	})
+}
+
+// What a closed connection has still to deliver counts until it is, and all arrives.
+func TestClosedConnectionCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const length = 100_000
+		r := newRig(t, 0, TerminateConfig{}, func(c net.Conn) { c.Write(make([]byte, length)); c.Close() })
+		c := r.client(client4, 0)
+		r.connect(c)
+		r.send(c.segment(testSegment{flags: header.TCPFlagAck | header.TCPFlagFin}))
+		if s := r.Stats(); s.Terminal.Active != 0 || s.Memory.Held < length {
+			t.Errorf("closed: %+v", s)
+		}
+		for range 10 {
+			r.send(c.segment(testSegment{flags: header.TCPFlagAck, window: 65535}))
+		}
+		r.sleep(2 * time.Minute)
+		if m := r.Stats().Memory; m.Held != 0 || c.got != length {
+			t.Errorf("%d bytes delivered: %+v", c.got, m)
+		}
+	})
+}
+
+// With memory for a few connections and no more, those carry every byte; one more is reset.
+func TestFullMemory(t *testing.T) {
+	for _, places := range []int{2, 8} {
+		t.Run(fmt.Sprint(places), func(t *testing.T) {
+			clients, brokers := backToBack(t, StackConfig{Memory: int64(places)*connectionCost + 3*closedCost})
+			addr, _ := join(t, clients, brokers, serve(t, echo), TerminateConfig{})
+			var conns []*net.TCPConn
+			for range places {
+				conns = append(conns, dial(t, addr))
+			}
+			waitFor(t, "all to be open", func() bool { return clients.Stats().Forward.Active == int64(places) })
+			if err := firstError(addr); clients.Stats().Forward.Refused != 1 {
+				t.Errorf("one more: %v", err)
+			}
+			var all sync.WaitGroup
+			for _, c := range conns {
+				sent, got := make([]byte, 200_000), make([]byte, 200_000)
+				rand.Read(sent)
+				all.Go(func() { c.Write(sent) })
+				all.Go(func() {
+					if n, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, sent) {
+						t.Errorf("%d bytes came back, or others: %v", n, err)
+					}
+				})
+			}
+			all.Wait()
+		})
+	}
+}
+
+// Clients that never answer the SYN-ACK take Pending places, those of one address not all,
+// and for Handshake only.
+func TestHalfOpenLimits(t *testing.T) {
+	for _, places := range []int{2, 4, 8, defaultPending} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, 0, TerminateConfig{Limits: Limits{Pending: places % defaultPending}}, func(c net.Conn) { io.Copy(c, c) })
+			old, late := r.client(client6, 0), r.client(client6, 1)
+			r.connect(old)
+			flood := func(from netip.Addr) (answered int) {
+				for port := range places + 1 {
+					if r.syn(r.client(from, port)) {
+						answered++
+					}
+				}
+				return answered
+			}
+			if one, other := flood(client4), flood(client4.Next()); one != places-places/4 || one+other != places {
+				t.Errorf("of %d places one address has %d, another %d", places, one, other)
+			}
+			if r.send(old.segment(testSegment{flags: header.TCPFlagAck, window: 100, payload: []byte("hello")})); old.got != 5 {
+				t.Error("a connection that is there does not go on")
+			}
+			r.sleep(longestHandshake - time.Millisecond)
+			if r.syn(late) || late.reset {
+				t.Errorf("%d places: a SYN past them is answered", places)
+			}
+			r.sleep(time.Millisecond)
+			r.send()
+			if !r.connect(late) || r.Stats().Terminal.Failed != uint64(places) || len(r.terminator.from) > 0 || r.memory.admitted.Load() != 2*connectionCost {
+				t.Errorf("%d places, after the deadline: %+v", places, r.Stats())
+			}
+		})
+	}
+}
+
+func TestConnectionsAndSessionsAreLimited(t *testing.T) {
+	for name, tt := range map[string]struct {
+		memory int64
+		limits Limits
+	}{"number": {limits: Limits{Connections: 2, Sessions: 2}}, "memory": {memory: 2 * (sessionCost + connectionCost)}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, tt.memory, TerminateConfig{Limits: tt.limits}, silent)
+			for port := range 3 {
+				r.send(r.client(client4, port).datagram(nil))
+			}
+			for port := range 3 {
+				r.connect(r.client(client4, port))
+			}
+			if s := r.Stats().Terminal; s != (EndStats{Active: 2, Opened: 4, Refused: 1}) || !r.client(client4, 2).reset {
+				t.Errorf("by %s: %+v", name, s)
+			}
+		})
+	}
+}

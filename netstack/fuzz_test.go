@@ -1,0 +1,176 @@
+package netstack
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/binary"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/parsers/ip"
+)
+
+// A script is steps, each of 8 bytes and a body: what, which client, TCP's flags, how far its
+// two numbers are from those that are due, window, words of options, length of the body.
+const (
+	stepSegment  = iota
+	stepLong     // a segment with its payload many times
+	stepDatagram // of the client
+	stepError    // of ICMP, about what was sent to the client
+	stepPacket   // the body, with its lengths and checksums made right
+	stepRaw      // the body
+	stepWait
+	numSteps
+)
+
+func step(what, client byte, flags header.TCPFlags, body string) []byte {
+	return append([]byte{what, client, byte(flags), 0, 0, 16, 0, byte(len(body))}, body...)
+}
+
+// mended makes lengths and checksums of a packet right, as far as it is one.
+func mended(p []byte) []byte {
+	switch v4 := header.IPv4(p); {
+	case len(p) >= ip.MinIPv6 && p[0]>>4 == 6:
+		header.IPv6(p).SetPayloadLength(uint16(len(p) - ip.MinIPv6))
+	case len(p) >= ip.MinIPv4 && int(v4.HeaderLength()) <= len(p):
+		v4.SetTotalLength(uint16(len(p)))
+		v4.SetChecksum(0)
+		v4.SetChecksum(^v4.CalculateChecksum())
+	}
+	var h ip.Header
+	if h.Parse(p) != nil || h.Fragment.Part() {
+		return p
+	}
+	b, at := h.Payload(), map[uint8]int{ip.TCP: 16, ip.UDP: 6, ip.ICMP: 2, ip.ICMPv6: 2}[h.Proto]
+	if at == 0 || len(b) < at+2 {
+		return p
+	}
+	sum := header.PseudoHeaderChecksum(tcpip.TransportProtocolNumber(h.Proto), tcpip.AddrFromSlice(h.Src().AsSlice()), tcpip.AddrFromSlice(h.Dst().AsSlice()), uint16(len(b)))
+	switch h.Proto {
+	case ip.ICMP:
+		sum = 0
+	case ip.UDP:
+		header.UDP(b).SetLength(uint16(len(b)))
+	}
+	clear(b[at : at+2])
+	binary.BigEndian.PutUint16(b[at:], ^checksum.Checksum(b, sum))
+	return p
+}
+
+// datagram returns one of the client, which ends in body.
+func (c *rawClient) datagram(body []byte) []byte {
+	p := c.segment(testSegment{payload: body}) // the ports are where UDP has them
+	p[[...]int{9, 6}[familyIndex(c.from.Addr())]] = ip.UDP
+	return mended(p)
+}
+
+// play runs a script against a new stack with few places, and holds its bounds. It returns the
+// counters, and the bytes that clients got over TCP.
+func play(t *testing.T, script []byte) (stats StackStats, got int) {
+	synctest.Test(t, func(t *testing.T) {
+		const memory, pending = 400 << 10, 2
+		secure := netip.AddrPortFrom(server4, 8883)
+		r := newRig(t, memory, TerminateConfig{
+			Limits: Limits{Pending: pending, Connections: 3, Sessions: 2},
+			TLS:    map[netip.AddrPort]*TLSFront{secure: NewTLSFront(TLSFrontConfig{Config: func() *tls.Config { return new(tls.Config) }})},
+		}, func(c net.Conn) { io.CopyBuffer(c, c, make([]byte, 2048)) })
+		r.client(client4, 3).to = secure
+		for steps := 0; len(script) >= 8 && steps < 64; steps++ {
+			end := min(len(script), 8+int(script[7]))
+			r.step(script[:8], slices.Clone(script[8:end]))
+			script = script[end:]
+			if stats = r.Stats(); stats.Memory.Held > memory*9/8 || len(r.terminator.pending) > pending {
+				t.Fatalf("%d pending, %+v", len(r.terminator.pending), stats)
+			}
+		}
+		for _, c := range r.clients {
+			got += c.got
+		}
+		r.Close()
+		time.Sleep(2 * reviewClosedEvery)
+		if m := r.Stats().Memory; m.Held != 0 {
+			t.Errorf("closed: %+v", m)
+		}
+	})
+	return stats, got
+}
+
+// step takes one of a script.
+func (r *rig) step(head, body []byte) {
+	c := r.client([...]netip.Addr{client4, client6}[head[1]&1], int(head[1]>>1&3))
+	switch what := head[0] % numSteps; what {
+	case stepSegment, stepLong:
+		options, times := 4*min(int(head[6])%11, len(body)/4), 1+31*int(what)
+		r.send(c.segment(testSegment{
+			flags: header.TCPFlags(head[2]), seq: uint32(int(int8(head[3])) * times), ack: uint32(int8(head[4])), window: uint16(head[5]) * uint16(head[5]),
+			options: body[:options], payload: bytes.Repeat(body[options:], times),
+		}))
+	case stepDatagram:
+		r.send(c.datagram(body))
+	case stepError:
+		back := rawClient{from: c.to, to: c.from, seq: c.ack}
+		about := back.segment(testSegment{})
+		p := icmpPacket(c.from.Addr(), c.to.Addr(), head[2], append([]byte{0, 0, head[4], head[5]}, about...))
+		p[len(p)-len(about)-7] = head[3] // the code
+		r.send(mended(p))
+	case stepPacket:
+		r.send(mended(body))
+	case stepRaw:
+		r.send(body)
+	case stepWait:
+		r.sleep(time.Duration(head[2]) * time.Duration(head[2]) * time.Millisecond)
+		r.send()
+	}
+}
+
+// conversation is the script of a client that connects, says hello and goes.
+func conversation(client byte) []byte {
+	const ack = header.TCPFlagAck
+	return slices.Concat(
+		[]byte{stepSegment, client, byte(header.TCPFlagSyn), 0, 0, 16, 2, 8, 2, 4, 5, 0, 4, 2, 1, 1}, // MSS, SACK
+		step(stepSegment, client, ack, ""), step(stepSegment, client, ack, "hello"), step(stepWait, 0, 40, ""),
+		step(stepSegment, client, ack|header.TCPFlagFin, ""))
+}
+
+// Packets from the tunnel are not trusted.
+func FuzzStack(f *testing.F) {
+	f.Add(conversation(0))
+	f.Add(append(conversation(1), step(stepError, 1, 2, "")...))
+	f.Add(append(conversation(2), stepError, 2, 3, 4, 2, 0, 0, 0))
+	f.Add(conversation(6))
+	f.Add(step(stepDatagram, 1, 0, "hello"))
+	f.Add(step(stepPacket, 0, 0, string(icmpPacket(client4, gateway4, 8, make([]byte, 20)))))
+	f.Add(step(stepPacket, 0, 0, string(testSegment{src: client6, dst: gateway6, flags: header.TCPFlagSyn}.bytes())))
+	f.Add(step(stepPacket, 0, 0, string(testSegment{more: true, noDF: true, payload: make([]byte, 4)}.bytes())))
+	f.Fuzz(func(t *testing.T, script []byte) { play(t, script) })
+}
+
+// The target gets to servers and back, and so do most of a seed's neighbours.
+func TestFuzzStackReaches(t *testing.T) {
+	for client := range byte(2) {
+		if s, got := play(t, append(conversation(client), step(stepDatagram, client, 0, "")...)); s.Terminal.Opened != 2 || got != len("hello") {
+			t.Errorf("client %d got %d bytes back: %+v", client, got, s)
+		}
+	}
+	reached, all := 0, 8*len(conversation(0))
+	for bit := range all {
+		script := conversation(0)
+		script[bit/8] ^= 1 << (bit % 8)
+		if _, got := play(t, script); got > 0 {
+			reached++
+		}
+	}
+	t.Logf("%d of %d scripts with one bit changed get bytes back from the server", reached, all)
+	if reached < all/2 {
+		t.Fail()
+	}
+}
