@@ -7,7 +7,7 @@ PACKAGES  := ./...
 BEFORE    ?= HEAD
 PRELOAD   ?= bin/libsheafkeylog.so
 
-.PHONY: help build passt preload test race lint fuzz bench frames mutants demo e2e captures recorded
+.PHONY: help build passt preload test race lint vuln notices fuzz bench frames mutants demo e2e captures recorded
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -32,6 +32,12 @@ lint: ## gofmt, go vet, staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet $(PACKAGES)
 	$(GO) tool staticcheck $(PACKAGES)
+
+vuln: ## govulncheck of what is installed; says so where its database cannot be had
+	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/passt
+
+notices: ## write THIRD_PARTY_NOTICES anew, from what is linked
+	$(GO) test . -count=1 -run TestThirdPartyNotices -notices
 
 fuzz: ## run every fuzz target for FUZZTIME each
 	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
