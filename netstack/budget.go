@@ -18,7 +18,7 @@ const DefaultMemory = 512 << 20
 const (
 	// minShare is the least share.
 	minShare = 8 << 10
-	// minReceive is the least receive buffer: with less, gVisor drops what its window asked for.
+	// minReceive is the least receive buffer: its window has room for two whole segments.
 	minReceive = 8 << 10
 	// The floors are what the directions hold then, with the write or segment that passes it.
 	floorOut = minShare + 6<<10
