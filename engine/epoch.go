@@ -52,7 +52,8 @@ const maxIdle = time.Hour
 
 // read rebuilds what the peer sends until the stream ends, or ctx.
 func (e *epoch) read(ctx context.Context) error {
-	var held []byte // the beginning of a frame
+	var held []byte         // the beginning of a frame
+	var since time.Duration // when that came
 	buf := make([]byte, 1<<16)
 	for {
 		n, err := e.stream.Read(buf)
@@ -73,6 +74,11 @@ func (e *epoch) read(ctx context.Context) error {
 				return fmt.Errorf("%w: %w: %w", ErrPeer, frameReason(frameErr), frameErr)
 			}
 			rest = rest[used:]
+		}
+		if now := e.runner.clock(); len(rest) <= n {
+			since = now
+		} else if n > 0 && now-since > e.runner.stall/4 {
+			e.restartWait() // word of this end's frames is behind one that comes slowly
 		}
 		held = held[:copy(held, rest)]
 		if err != nil {
@@ -206,7 +212,7 @@ func (e *epoch) write(ctx context.Context) error {
 }
 
 // restartWait starts the wait for progress anew: the process stood still, and may not
-// have read what has come.
+// have read what has come; or the link is slow, and a frame is on its way.
 func (e *epoch) restartWait() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -280,8 +286,11 @@ func (e *epoch) next() (time.Duration, error) {
 	}
 	if e.pending != 0 {
 		left := e.pending + e.runner.stall - now
-		if left <= 0 {
-			return 0, fmt.Errorf("%w for %v", ErrStall, e.runner.stall)
+		if left <= 0 { // only then, since the round trip may take a system call
+			stall := e.stall()
+			if left = e.pending + stall - now; left <= 0 {
+				return 0, fmt.Errorf("%w for %v", ErrStall, stall)
+			}
 		}
 		again, err := e.askHost(now)
 		if err != nil {
@@ -292,15 +301,30 @@ func (e *epoch) next() (time.Duration, error) {
 	return max(wait, 0), nil
 }
 
-// send writes a frame, for as long as a stall at most. After a quarter of it the host
-// is asked whether the path has become too narrow.
+// stallTrips is the least number of round trips in a stall: a packet that is lost twice
+// is repaired after more than three (RFC 9002 section 6.2), and so may be the answer.
+const stallTrips = 8
+
+// stall returns for how long nothing may get through.
+func (e *epoch) stall() time.Duration {
+	return max(e.runner.stall, stallTrips*e.stream.RTT().Round(time.Millisecond))
+}
+
+// send writes a frame, unless the carrier takes nothing of it for a stall. Each quarter of
+// one the host is asked whether the path has become too narrow.
 func (e *epoch) send(frame []byte) error {
-	ask := e.runner.stall / 4
-	for _, wait := range []time.Duration{ask, e.runner.stall - ask} {
-		if err := e.stream.SetWriteDeadline(time.Now().Add(wait)); err != nil {
+	quarter := e.runner.stall / 4
+	var idle time.Duration
+	for first := true; ; first = false {
+		if err := e.stream.SetWriteDeadline(time.Now().Add(quarter)); err != nil {
 			return fmt.Errorf("write: %w", err)
 		}
 		n, err := e.stream.Write(frame)
+		frame, idle = frame[n:], idle+quarter
+		if n > 0 && !first { // room that was not there before: the other end acknowledges
+			idle = 0
+			e.restartWait()
+		}
 		switch {
 		case err == nil:
 			return nil
@@ -308,10 +332,10 @@ func (e *epoch) send(frame []byte) error {
 			return fmt.Errorf("write: %w", err)
 		case e.stream.Narrowed():
 			return fmt.Errorf("write: %w", ErrPath)
+		case idle >= e.stall():
+			return fmt.Errorf("write: %w for %v", ErrStall, idle)
 		}
-		frame = frame[n:]
 	}
-	return fmt.Errorf("write: %w for %v", ErrStall, e.runner.stall)
 }
 
 // addTotals adds the epoch's counts to the lane's.

@@ -22,6 +22,8 @@ type stream interface {
 	io.ReadWriter
 	SetReadDeadline(time.Time) error
 	SetWriteDeadline(time.Time) error
+	// RTT returns the smoothed round-trip time, or 0.
+	RTT() time.Duration
 	// Narrowed reports whether the host knows that the path takes less than what
 	// carries the stream.
 	Narrowed() bool

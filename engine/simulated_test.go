@@ -29,6 +29,7 @@ type wireEnd struct {
 	narrow   *atomic.Bool
 	suspect  *atomic.Int64 // how often either end said so
 	declined atomic.Bool
+	rtt      time.Duration // that it tells of
 }
 
 type halfWire struct {
@@ -156,6 +157,8 @@ func (w *wireEnd) SetWriteDeadline(t time.Time) error {
 	w.out.mu.Unlock()
 	return nil
 }
+
+func (w *wireEnd) RTT() time.Duration { return w.rtt }
 
 func (w *wireEnd) Narrowed() bool { return w.narrow.Load() }
 

@@ -158,6 +158,14 @@ func (l *Lane) Decline(reason error) error {
 // Carrier returns what the lane runs over.
 func (l *Lane) Carrier() Carrier { return l.carrier }
 
+// RTT returns the carrier's smoothed round-trip time, or 0 where the system does not tell.
+func (l *Lane) RTT() time.Duration {
+	if l.conn != nil {
+		return l.conn.ConnectionStats().SmoothedRTT
+	}
+	return l.stream.(*tcpStream).rtt()
+}
+
 // RemoteAddr returns the other end's address, which for QUIC may change.
 func (l *Lane) RemoteAddr() net.Addr {
 	if l.conn != nil {
