@@ -31,6 +31,7 @@ type Config struct {
 	Quiet      Duration   `toml:"quiet"`      // what ends a burst; default 1ms
 	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 25ms
 	Stall      Duration   `toml:"stall"`      // without progress for so long an epoch ends; default 2s
+	Repeat     Duration   `toml:"repeat"`     // after which small packets of QUIC are sent again, against loss; default 0, never
 	Queue      Queue      `toml:"queue"`      // before the encoder
 	Rate       Rate       `toml:"rate"`       // of each peer
 	Similarity []string   `toml:"similarity"` // event, name, length, content; default all

@@ -28,6 +28,10 @@ type Config struct {
 
 	Network Network // the host's
 
+	// Repeat is the time after which QUIC's packets of up to 600 bytes are sent a second
+	// time, against loss; 0: they are not.
+	Repeat time.Duration
+
 	DialTimeout    time.Duration // for one attempt, all carriers and calls; 10 s
 	FallbackDelay  time.Duration // before the next carrier is tried beside the one before; 3 s
 	RetryPreferred time.Duration // between attempts at a preferred carrier, at most; 5 min

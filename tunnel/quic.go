@@ -59,7 +59,7 @@ func (t *Tunnel) listenQUIC() error {
 	// restart from the answer to their next packet (RFC 9000 section 10.3).
 	resetKey := quic.StatelessResetKey(t.cfg.Key.derive("stateless reset"))
 	t.transport = &quic.Transport{
-		Conn:                newSocket(t.udp, true),
+		Conn:                newSocket(repeating(t.udp, t.cfg.Repeat), true),
 		StatelessResetKey:   &resetKey,
 		VerifySourceAddress: func(net.Addr) bool { return t.halfQUIC.Load() >= halfOpenProve },
 		ConnContext: func(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
@@ -268,7 +268,7 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	if err != nil {
 		return nil, err
 	}
-	through := newSocket(udp, false)
+	through := newSocket(repeating(udp, p.t.cfg.Repeat), false)
 	calling := newCallSocket(through, answered, sparing)
 	tr := &quic.Transport{Conn: calling, ConnectionIDGenerator: newShortIDs()}
 	release := sync.OnceFunc(func() {
