@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"sheaf/engine/aggregate/seal"
@@ -227,6 +228,7 @@ func (g *Gateway) listenMetrics(address string) (*http.Server, net.Listener, err
 		return nil, nil, fmt.Errorf("metrics: %w", err)
 	}
 	reg := prometheus.NewRegistry()
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if err := reg.Register(collector{g}); err != nil {
 		l.Close()
 		return nil, nil, fmt.Errorf("metrics: %w", err)
