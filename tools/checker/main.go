@@ -1,0 +1,132 @@
+// Checker sends numbered messages through a broker, by way of the tunnel and past it at the
+// same time, and says what was lost, duplicated, corrupted or disordered on each way.
+//
+//	go run ./tools/checker -protocol mqtt1 -broker 10.2.0.10 -plain 192.0.2.2:1883 -for 1m
+//
+// Meanwhile pull a cable, or kill a gateway. It ends with 0 if the first way did nothing that
+// the protocol forbids and broke no more connections than the plain one (none, without one),
+// with 1 if it did, and with 2 if it could not run. An interrupt ends the sending early. A
+// password is taken from CHECKER_PASSWORD. Package [check] says how it judges.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sheaf/tools/checker/check"
+	"sheaf/tools/pubsub"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	context.AfterFunc(ctx, stop) // a second interrupt ends the program
+	switch err := run(ctx, os.Args[1:], os.Stdout); {
+	case errors.Is(err, errFaults):
+		os.Exit(1)
+	case err != nil:
+		fmt.Fprintln(os.Stderr, "checker:", err)
+		os.Exit(2)
+	}
+}
+
+var errFaults = errors.New("faults were found")
+
+// options are the command line's.
+type options struct {
+	check.Config
+	broker, plain           string
+	publishers, subscribers uint
+	length, settle          time.Duration
+}
+
+func parse(args []string) (o options, err error) {
+	f := flag.NewFlagSet("checker", flag.ExitOnError)
+	f.StringVar(&o.Protocol, "protocol", "mqtt1", "one of "+strings.Join(slices.Sorted(maps.Keys(check.Protocols)), ", "))
+	f.StringVar(&o.broker, "broker", "", "`ADDRESS[:PORT]` of the broker through the tunnel")
+	f.StringVar(&o.plain, "plain", "", "`ADDRESS[:PORT]` of the broker past the tunnel, to compare with")
+	f.StringVar(&o.User, "user", "", "`name` at the broker; the password is in CHECKER_PASSWORD")
+	f.UintVar(&o.publishers, "publishers", 1, "on each way")
+	f.UintVar(&o.subscribers, "subscribers", 10, "on each way")
+	f.IntVar(&o.Padding, "padding", 0, "random `bytes` in each message, beside about 100 of JSON")
+	f.DurationVar(&o.Every, "every", 100*time.Millisecond, "between a publisher's messages")
+	f.DurationVar(&o.length, "for", 10*time.Second, "how long messages are sent")
+	f.DurationVar(&o.settle, "settle", 30*time.Second, "how long the last ones are waited for")
+	_ = f.Parse(args) // ends the program
+	o.Password = os.Getenv("CHECKER_PASSWORD")
+	if o.broker == "" || f.NArg() > 0 {
+		return o, errors.New("expected -broker ADDRESS[:PORT] and other flags, see -help")
+	}
+	return o, nil
+}
+
+// start begins a run at an address.
+func (o options) start(address string) (*check.Run, error) {
+	at, err := netip.ParseAddrPort(address)
+	if err != nil {
+		host, err := netip.ParseAddr(address)
+		if err != nil {
+			return nil, errors.New("expected an IP address, with or without a port")
+		}
+		at = netip.AddrPortFrom(host, check.Protocols[o.Protocol].Port)
+	}
+	one := []pubsub.Caller{{Broker: at, Dial: new(net.Dialer).DialContext}}
+	return check.Start(o.Config, check.Way{Publishers: slices.Repeat(one, int(o.publishers)), Subscribers: slices.Repeat(one, int(o.subscribers))})
+}
+
+func run(ctx context.Context, args []string, out io.Writer) error {
+	o, err := parse(args)
+	if err != nil {
+		return err
+	}
+	ways := []string{o.broker}
+	if o.plain != "" {
+		ways = append(ways, o.plain)
+	}
+	runs := make([]*check.Run, len(ways))
+	for i, address := range ways {
+		if runs[i], err = o.start(address); err != nil {
+			return fmt.Errorf("%s: %w", address, err)
+		}
+		defer func() {
+			if err := runs[i].Close(); err != nil {
+				fmt.Fprintln(out, err)
+			}
+		}()
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(o.length):
+	}
+	reports := [2]*check.Report{1: {}}
+	var all sync.WaitGroup
+	for i, r := range runs {
+		all.Go(func() { reports[i] = r.Finish(o.settle) })
+	}
+	all.Wait()
+	for i, address := range ways {
+		fmt.Fprintf(out, "%s: %v\n", address, reports[i])
+		for _, s := range reports[i].Subscribers {
+			if s.Counts != (check.Counts{Received: s.Received}) {
+				fmt.Fprintf(out, "  %s: %v\n", s.Name, s.Counts)
+			}
+		}
+	}
+	if faults := reports[0].Beyond(reports[1], check.Protocols[o.Protocol].Guarantee); len(faults) > 0 {
+		fmt.Fprintf(out, "FAULTS\n  %s\n", strings.Join(faults, "\n  "))
+		return errFaults
+	}
+	fmt.Fprintln(out, "ok")
+	return nil
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
+)
+
+func TestRun(t *testing.T) {
+	good, lying := miniredis.RunT(t), miniredis.RunT(t)
+	lying.Server().SetPreHook(func(c *server.Peer, command string, args ...string) bool {
+		if command != "XADD" || !strings.Contains(args[len(args)-1], `"seq":0,`) {
+			return false
+		}
+		c.WriteBulk("1-1") // acknowledged, and not kept
+		return true
+	})
+	for _, c := range []struct {
+		broker, plain string
+		want          error
+	}{{good.Addr(), lying.Addr(), nil}, {lying.Addr(), good.Addr(), errFaults}, {lying.Addr(), "", errFaults}} {
+		var out strings.Builder
+		err := run(t.Context(), append(strings.Fields("-protocol redis -subscribers 2 -every 10ms -for 1s -broker"), c.broker, "-plain", c.plain), &out)
+		if !errors.Is(err, c.want) || !strings.Contains(out.String(), " 2 lost") || !strings.Contains(out.String(), " 1 lost") {
+			t.Errorf("%+v: %v\n%s", c, err, &out)
+		}
+	}
+	if left := good.Keys(); len(left) > 0 {
+		t.Errorf("left at the broker: %q", left)
+	}
+}
+
+func TestMistakes(t *testing.T) {
+	for args, want := range map[string]string{
+		"":                                   "expected -broker",
+		"-broker there":                      "expected an IP address",
+		"-broker 127.0.0.1 -protocol pigeon": `no protocol "pigeon"`,
+		"-broker 127.0.0.1 -subscribers 0":   "a run needs",
+		"-broker 127.0.0.1:1":                "refused",
+	} {
+		if err := run(t.Context(), strings.Fields(args), t.Output()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
