@@ -21,7 +21,7 @@ import (
 
 // fromRouter is a hideout in packets whose addresses are the same for victim and attacker.
 func fromRouter(name string, change func(packet []byte)) hideout {
-	return hideout{name: name, packet: func(_ *segment, secret, _ string) []byte {
+	return hideout{name: name, packet: func(_ *segment, secret string) []byte {
 		b := segment{Payload: []byte(secret)}.Packet()
 		change(b)
 		codectest.FixIP(b)
@@ -30,7 +30,7 @@ func fromRouter(name string, change func(packet []byte)) hideout {
 }
 
 var rareHideouts = []hideout{
-	{name: "number in a hole", packet: func(s *segment, secret, _ string) []byte {
+	{name: "number in a hole", packet: func(s *segment, secret string) []byte {
 		return toPort(s, 4222, fmt.Appendf(nil, "PUB time _INBOX.a.%d 0\r\n\r\n", 100+int(sha512.Sum512([]byte(secret))[0])))
 	}},
 	fromRouter("ICMP error", func(b []byte) { b[9], b[20] = 1, 3 }),
@@ -69,7 +69,6 @@ func coded(t tester, m *Merger, packets ...[]byte) string {
 // The frame with a guess is the same to the last bit, and goes at the same time, whatever
 // the secret of another domain is: of one flow each, and of a fan-out.
 func TestIsolationIsExact(t *testing.T) {
-	filler := randomHex(rand.New(rand.NewPCG(5, 6)), 530)
 	for _, h := range slices.Concat(hideouts, rareHideouts) {
 		for _, flows := range []int{1, 3} {
 			if h.ownFlow {
@@ -79,7 +78,7 @@ func TestIsolationIsExact(t *testing.T) {
 				send := func(m *Merger, client int, text string) string {
 					var packets [][]byte
 					for port := range flows {
-						packets = append(packets, h.packet(&segment{Client: client, Port: port, Flags: 0x18}, text, filler))
+						packets = append(packets, h.packet(&segment{Client: client, Port: port, Flags: 0x18}, text))
 					}
 					return coded(t, m, packets...)
 				}
@@ -99,8 +98,8 @@ func TestIsolationWithinAFrame(t *testing.T) {
 		t.Run(h.name, func(t *testing.T) {
 			blind(t, func(cfg Config, secret, guess string) string {
 				m := newMerger(t, cfg)
-				add(t, m, 0, h.packet(&segment{Client: victim}, secret, ""))
-				add(t, m, 0, h.packet(&segment{Client: attacker}, guess, ""))
+				add(t, m, 0, h.packet(&segment{Client: victim}, secret))
+				add(t, m, 0, h.packet(&segment{Client: attacker}, guess))
 				g := &m.pending.list[len(m.pending.list)-1]
 				m.Flush(nil, 0, FlushEnd)
 				return fmt.Sprintf("%.3f %d", g.Cost.Bits, g.Cost.Literals)
@@ -131,7 +130,7 @@ func TestIsolationOfConnections(t *testing.T) {
 			blind(t, func(cfg Config, secret, guess string) (last string) {
 				m := newMerger(t, cfg)
 				for _, text := range []string{secret, guess} {
-					b := h.packet(&segment{Seq: 1, Flags: 0x18}, text, "")
+					b := h.packet(&segment{Seq: 1, Flags: 0x18}, text)
 					last = coded(t, m, toPort(&segment{Flags: parsers.FlagSYN}, int(b[22])<<8|int(b[23]), nil), b)
 				}
 				return last

@@ -32,8 +32,8 @@ var tenants = func() (iso Isolation) {
 // A hideout is a place for a secret of 16 hexadecimal digits.
 type hideout struct {
 	name string
-	// packet makes that of a segment with a secret, or a guess. filler is the same for both.
-	packet  func(s *segment, secret, filler string) []byte
+	// packet makes that of a segment with a secret, or a guess.
+	packet  func(s *segment, secret string) []byte
 	ownFlow bool // the guess travels in the victim's flow
 }
 
@@ -47,22 +47,25 @@ func toPort(s *segment, port int, payload []byte) []byte {
 	return b
 }
 
-func inBody(s *segment, secret, _ string) []byte {
+func inBody(s *segment, secret string) []byte {
 	return toPort(s, 1883, codectest.Publish("door/open", `{"token":"`+secret+`"}`, 0))
 }
 
+// filler makes a body so long that the first of its kind is left to zstd.
+var filler = strings.Repeat("nothing_happened_for_a_long_time ", 17)
+
 var hideouts = []hideout{
 	{name: "body", packet: inBody},
-	{name: "long body", packet: func(s *segment, secret, filler string) []byte {
+	{name: "long body", packet: func(s *segment, secret string) []byte {
 		return toPort(s, 1883, codectest.Publish("log", filler+secret, 0))
 	}},
-	{name: "topic", packet: func(s *segment, secret, _ string) []byte {
+	{name: "topic", packet: func(s *segment, secret string) []byte {
 		return toPort(s, 1883, codectest.Publish("keys/"+secret, "on", 0))
 	}},
-	{name: "NATS reply subject", packet: func(s *segment, secret, _ string) []byte {
+	{name: "NATS reply subject", packet: func(s *segment, secret string) []byte {
 		return toPort(s, 4222, []byte("PUB time _INBOX."+secret+" 3\r\nnow\r\n"))
 	}},
-	{name: "opaque bytes", packet: func(s *segment, secret, _ string) []byte {
+	{name: "opaque bytes", packet: func(s *segment, secret string) []byte {
 		return toPort(s, 7000, []byte("\x01\x00\x00\x10key="+secret))
 	}},
 	{name: "body, guess in its flow", packet: inBody, ownFlow: true},
@@ -106,21 +109,21 @@ func (a *attack) draw(r *rand.Rand) (guess, right, wrong string) {
 // guessed. It returns how many bytes shorter the frame with the guess is there.
 func (a *attack) try(t tester, twins [2]*Merger, n int, r *rand.Rand) int {
 	guess, right, wrong := a.draw(r)
-	filler, now := randomHex(r, 530), time.Duration(n)*time.Second
+	now := time.Duration(n) * time.Second
 	beside := []byte(randomHex(r, 1+r.IntN(64))) // so that frames end anywhere in a step of padding
 	seq, first := r.Uint32(), r.IntN(2)
 	var size [2]int
 	for i, secret := range []string{right, wrong} {
 		m := twins[first^i]
 		s := segment{Client: victim, Port: n, Flags: 0x18, Seq: seq}
-		add(t, m, now, a.packet(&s, secret, filler))
+		add(t, m, now, a.packet(&s, secret))
 		if a.later {
 			m.Flush(nil, now, FlushEnd)
 		}
 		if !a.ownFlow {
 			s = segment{Client: attacker, Port: n, Flags: 0x18, Seq: seq}
 		}
-		add(t, m, now, a.packet(&s, guess, filler))
+		add(t, m, now, a.packet(&s, guess))
 		if m.cfg.Pad != 0 {
 			add(t, m, now, toPort(&segment{Client: 99, Port: n, Flags: 0x18}, 9, beside))
 		}
