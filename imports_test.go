@@ -29,6 +29,7 @@ var layers = map[string][]string{
 	"sheaf/engine/aggregate":                 {"sheaf/engine/aggregate/codec", "sheaf/engine/aggregate/model", "sheaf/engine/aggregate/seal", "sheaf/parsers/tls", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip"},
 	"sheaf/engine/aggregate/codec":           {"sheaf/engine/aggregate/model", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip"},
 	"sheaf/engine/aggregate/codec/codectest": {"sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap"},
+	"sheaf/engine/aggregate/forge":           {"sheaf/engine/aggregate/", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap"},
 	"sheaf/engine/aggregate/model":           {"std"},
 	"sheaf/tools/":                           {"sheaf/"},
 	"sheaf/examples/":                        {"sheaf/parsers", "sheaf/parsers/ip"},
@@ -51,7 +52,7 @@ var layers = map[string][]string{
 }
 
 // testOnly are the packages that only tests import.
-var testOnly = []string{"sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
+var testOnly = []string{"sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
 
 // measures are the packages that measure with what else only tests import: a guest.
 var measures = []string{"sheaf/tools/bench"}

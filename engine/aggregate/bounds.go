@@ -3,7 +3,9 @@ package aggregate
 import (
 	"fmt"
 
+	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/wire"
+	"sheaf/parsers"
 )
 
 // ErrLength tells that bytes cannot be one IP packet: there are none, or more than
@@ -27,5 +29,17 @@ const (
 func (m *Merger) fills() bool {
 	p, l, packets := &m.pending, &m.cfg.Limits, m.schedule.packets
 	return packets >= int(l.Packets) || packets >= int(l.Flows) || p.bytes > int(l.Bytes)-wire.MaxPacket ||
-		len(p.store) >= maxStore || len(p.store)+p.beside >= maxContent
+		len(p.store) >= maxStore || len(p.store)+p.beside >= maxContent || p.work >= codec.FullWork
+}
+
+// fold makes one opaque span of those that a segment has too many.
+func fold(spans []parsers.Span) []parsers.Span {
+	if len(spans) <= codec.MaxSpans {
+		return spans
+	}
+	rest := 0
+	for i := codec.MaxSpans - 1; i < len(spans); i++ {
+		rest += spans[i].Len
+	}
+	return append(spans[:codec.MaxSpans-1], parsers.OpaqueSpan(rest))
 }

@@ -61,17 +61,28 @@ func (x *Expander) Expand(b []byte) (packets [][]byte, n int, err error) {
 }
 
 func (x *Expander) expand(f wire.Frame) error {
+	r, err := x.rebuild(f)
+	if err != nil {
+		return err
+	}
+	return x.accept(r, f.Digest)
+}
+
+// rebuild makes the packets of a frame.
+func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
 	literals, err := x.literals.decompress(f)
 	if err != nil {
-		return err
+		return codec.Rebuilt{}, err
 	}
-	r, err := x.decoder.Decode(f.Control, literals)
-	if err != nil {
-		return err
+	return x.decoder.Decode(f.Control, literals)
+}
+
+// accept hands out packets that have the digest of their frame, and learns from them.
+func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
+	if r.Digest != digest {
+		return fmt.Errorf("%w: %08x, expected %08x", ErrDigest, r.Digest, digest)
 	}
-	if r.Digest != f.Digest {
-		return fmt.Errorf("%w: %08x, expected %08x", ErrDigest, r.Digest, f.Digest)
-	}
+	clear(x.packets) // or they would keep an array that has been outgrown
 	x.packets = x.packets[:0]
 	start := 0
 	for _, end := range r.Ends {

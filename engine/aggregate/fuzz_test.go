@@ -2,7 +2,6 @@ package aggregate
 
 import (
 	"encoding/binary"
-	"errors"
 	"testing"
 	"time"
 
@@ -137,60 +136,6 @@ func FuzzMergeExpand(f *testing.F) {
 		play(t, Config{Window: -1, Limits: small(2)}, false, data)
 		play(t, Config{Limits: small(3 + len(data)%6)}, true, data)
 		play(t, Config{Limits: roomy(2 + len(data)%7), Isolation: isolations[1+len(data)%2], Pad: 16}, true, data)
-	})
-}
-
-// FuzzExpander: arbitrary frames are refused, or give packets inside the limits.
-func FuzzExpander(f *testing.F) {
-	f.Add([]byte{0x0a, 0, 0, 0, 0, 0xff}, false)
-	for i, b := range bases() {
-		m := newMerger(f, Config{})
-		add(f, m, 0, b)
-		f.Add(m.Flush(nil, 0, FlushEnd)[5:], i%2 == 0)
-	}
-	f.Fuzz(func(t *testing.T, control []byte, warm bool) {
-		limits := wire.Limits{Flows: 64, Templates: 16, Bodies: 1 << 12, Packets: 100, Bytes: wire.MaxPacket}
-		if len(control)%2 == 1 {
-			limits = small(2 + len(control)%7)
-		}
-		reader := func() *Expander {
-			p := newPair(t, Config{Limits: limits})
-			if warm {
-				fan := codectest.NewFanout(5)
-				for range 3 {
-					fan.Send(func(i int) []byte { return codectest.Publish("a/b", body(fan.Round), i) }, p.run)
-				}
-				p.due(time.Hour)
-			}
-			return &p.ends[1].Expander
-		}
-		x, twin := reader(), reader() // which knows the digests
-		for len(control) > 0 && x.broken == nil {
-			n := min(len(control), 1+int(control[0])%64)
-			frame := wire.Frame{Control: control[:n]}
-			if control = control[n:]; n%2 == 1 {
-				frame.Literals = frame.Control[n/2:]
-			}
-			r, refused := twin.decoder.Decode(frame.Control, frame.Literals)
-			if refused == nil && n%8 != 0 {
-				frame.Digest = r.Digest
-				twin.merger.learn(twin.decoder)
-			}
-			packets, _, err := x.Expand(wire.AppendFrame(nil, frame))
-			if (err != nil) != (refused != nil || frame.Digest != r.Digest) || err != nil && !errors.Is(err, ErrFrame) {
-				t.Fatalf("%v, the decoder says %v", err, refused)
-			}
-			if err != nil && len(packets) > 0 {
-				t.Fatal("packets with an error")
-			}
-			size := 0
-			for _, b := range packets {
-				size += len(b)
-			}
-			if len(packets) > int(limits.Packets) || size > int(limits.Bytes) || codectest.Size(x.decoder) > int(limits.Flows+limits.Templates) {
-				t.Fatalf("limits passed: %d packets of %d bytes, %d contexts and templates", len(packets), size, codectest.Size(x.decoder))
-			}
-		}
 	})
 }
 

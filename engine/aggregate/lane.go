@@ -39,6 +39,7 @@ func NewLane(cfg Config) (*Lane, error) {
 	enc, dec := codec.New(coding)
 	l.Merger.init(cfg, enc)
 	if cfg.TLS != nil {
+		cfg.TLS.Bound(MostSealed(cfg.Limits))
 		cfg.TLS.Begin(&l.Merger.stats.TLS)
 	}
 	l.Expander.decoder = dec

@@ -31,7 +31,7 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 		var err error
 		c.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1),
 			zstd.WithEncoderLevel(zstd.EncoderLevelFromZstd(c.level)),
-			zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))
+			zstd.WithWindowSize(wire.MaxFrame/2), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))
 		if err != nil {
 			panic(err) // the options are constants
 		}
@@ -61,6 +61,10 @@ type decompressor struct {
 	buf  []byte
 }
 
+// literalsRoom is for the longest literals and a block more, in bytes. It is taken at once:
+// the zstd decoder would copy all that it has for each of thousands of tiny frames.
+const literalsRoom = wire.MaxFrame + 160<<10
+
 // decompress returns the literals of a frame, borrowed until the next call. The error
 // matches codec.ErrFrame.
 func (d *decompressor) decompress(f wire.Frame) ([]byte, error) {
@@ -69,6 +73,7 @@ func (d *decompressor) decompress(f wire.Frame) ([]byte, error) {
 	}
 	var err error
 	if d.zstd == nil {
+		d.buf = make([]byte, 0, literalsRoom)
 		d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1),
 			zstd.WithDecoderMaxMemory(wire.MaxFrame), zstd.WithDecoderMaxWindow(wire.MaxFrame))
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 // It returns the payload as they describe it, with its masks taken off: bytes that
 // are masked with another key each time have nothing in common.
 func (m *Merger) unmask(payload []byte) []byte {
+	m.spans = fold(m.spans)
 	plain := payload
 	if masked(m.spans) {
 		m.plain = appendPlain(m.plain[:0], m.spans, payload)

@@ -22,6 +22,8 @@ type pending struct {
 	events  []byte                   // their events, likewise
 	bytes   int                      // of the packets
 	beside  int                      // that may be sent beside the bodies: headers, what fills holes
+	work    int                      // that they can take at most (codec.MostWork)
+	kept    int                      // bytes of the arrays of groups in list behind its end
 	digest  wire.Digest
 }
 
@@ -51,9 +53,10 @@ func (p *pending) init() {
 
 // reset makes p empty for the next frame, and keeps its arrays.
 func (p *pending) reset() {
+	p.keep()
 	*p = pending{
 		groups: p.groups[:0], list: p.list[:0], first: p.first,
-		store: p.store[:0], events: p.events[:0],
+		store: p.store[:0], events: p.events[:0], kept: p.kept,
 	}
 	if len(p.first) > 1<<10 {
 		p.first = make(map[groupKey]groupNumber) // clearing takes the time of the largest it ever was
@@ -138,6 +141,7 @@ func (p *pending) room(k codec.Kind, flags uint8) *codec.Group {
 		p.list = append(p.list, codec.Group{})
 	}
 	g := &p.list[n]
+	p.kept -= arrays(g)
 	*g = codec.Group{Kind: k, Flags: flags, Members: g.Members[:0], Spans: g.Spans[:0], Values: g.Values[:0]}
 	return g
 }
@@ -160,9 +164,9 @@ func (m *Merger) storeBodies(payload []byte) {
 }
 
 // matches tells whether the segment whose spans are m.spans and whose stored
-// bodies are b has the payload of g.
+// bodies are b has the payload of g, and g has room for its values.
 func (m *Merger) matches(g *codec.Group, b []byte) bool {
-	if len(g.Spans) != len(m.spans) {
+	if len(g.Spans) != len(m.spans) || len(g.Values)+g.Holes() > codec.MaxValues {
 		return false
 	}
 	for i := range m.spans {

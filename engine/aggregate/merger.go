@@ -143,6 +143,7 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	}
 	f.group = m.group(f, s, m.unmask(payload))
 	g := &p.list[f.group.index()]
+	p.work += codec.MostWork(len(packet)-len(seg.Payload())+len(s.secrets), m.spans, len(g.Members) == 0)
 	g.Members = append(g.Members, *mb)
 	m.await(now, f)
 	return f
@@ -186,6 +187,7 @@ func (m *Merger) verbatim(now time.Duration, packet []byte) {
 	p := &m.pending
 	start := len(p.store)
 	p.store = append(p.store, packet...)
+	p.work += codec.MostWork(0, nil, true)
 	g := p.room(codec.Verbatim, 0)
 	g.Domain = m.newDomain()
 	g.Spans = append(g.Spans, codec.Span{

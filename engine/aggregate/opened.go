@@ -26,6 +26,9 @@ func (s sealing) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, 
 }
 
 func notSealed(err error) error {
+	if errors.Is(err, seal.ErrMemory) {
+		return fmt.Errorf("%w: %w", ErrLimit, err)
+	}
 	if errors.Is(err, seal.ErrOpened) {
 		return fmt.Errorf("%w: %w", ErrFrame, err)
 	}

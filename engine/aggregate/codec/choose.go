@@ -247,7 +247,7 @@ const maxEffort = 4 << 10
 // plan for the edit.
 func (e *Encoder) chooseLiteral(g *Group, s *Span) bool {
 	body, base := s.Body, e.base(s)
-	if e.similarity&ByNothing != 0 || s.Encrypted {
+	if e.similarity&ByNothing != 0 || s.Encrypted || e.spent() {
 		return true
 	}
 	// an edit would save the little that is before the noise, and take longer

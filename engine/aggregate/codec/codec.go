@@ -31,6 +31,8 @@ type codec struct {
 	holes     []Hole        // reading: of the group
 	body      []byte        // reading: the body that was coded last
 	scratch   []byte
+	length    int        // reading: of the control field, in bytes
+	forgotten int        // contexts that gave way, of which items may still keep some
 	seals     bool       // payloads may be opened ones, and secrets be told
 	sealer    Sealer     // reading; nil where it does not seal
 	took      int        // bytes that the last edit took
@@ -157,7 +159,7 @@ func (x *codec) fits() error {
 	if x.coder.Overrun() > maxOverrun {
 		return invalid("control field too short")
 	}
-	return nil
+	return x.affords()
 }
 
 func b2i(b bool) int {

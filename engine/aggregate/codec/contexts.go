@@ -14,7 +14,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 	switch {
 	case reuse:
 		mb.cid = cidAt(x.coder.Index(mb.cid.place(), uint32(len(x.contexts))))
-		if mb.cid.place() >= uint32(len(x.contexts)) {
+		if mb.cid.place() >= uint32(len(x.contexts)) || x.marked(mb.cid) {
 			return invalid("context number")
 		}
 	case len(x.contexts) >= int(x.limits.Flows):
@@ -58,6 +58,7 @@ func (x *codec) enterContext(c CID, f *context) {
 			x.sealer.Forget(&old.key)
 		}
 		x.forget(c)
+		x.forgotten++
 		x.contexts[c.place()] = f
 		x.marks[c.place()] = 0
 		return

@@ -31,12 +31,16 @@ type Rebuilt struct {
 func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 	c := &d.coder
 	c.Read(control)
-	c.Literals = literals
+	c.Literals, d.length = literals, len(control)
 	d.items, d.out = d.items[:0], Rebuilt{Packets: d.out.Packets[:0], Ends: d.out.Ends[:0]}
 	if err := d.decode(); err != nil {
 		return Rebuilt{}, err
 	}
-	if !c.Complete() || len(c.Literals) != 0 {
+	least := leastControl(c.Work, len(d.out.Packets))
+	if len(control) < least || c.Work > MaxWork {
+		return Rebuilt{}, errWork
+	}
+	if !c.Complete() && (len(control) != least || !c.Padded()) || len(c.Literals) != 0 {
 		return Rebuilt{}, invalid("length")
 	}
 	return d.out, nil
@@ -54,6 +58,8 @@ func (d *Decoder) decode() error {
 	}
 	for d.codeMore(false) {
 		g := &d.read
+		clear(g.Members) // or they would keep what has been forgotten
+		clear(g.Spans)
 		*g = Group{Members: g.Members[:0], Spans: g.Spans[:0], Values: g.Values[:0]}
 		d.texts, d.sacks, d.holes = d.texts[:0], d.sacks[:0], d.holes[:0]
 		if err := d.decodeGroup(g); err != nil {
@@ -169,7 +175,9 @@ func (d *Decoder) build(g *Group) error {
 	for i := range g.Members {
 		mb := &g.Members[i]
 		if i == 0 || g.holes > 0 {
-			filled = d.fill(g, i)
+			if filled = d.fill(g, i); len(filled) > maxFilled {
+				return invalid("packet too long")
+			}
 		}
 		if i == 0 || g.holes > 0 || g.Opened {
 			var err error

@@ -154,7 +154,7 @@ func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 		e.past.add(e.items)
 	}
 	e.texts, e.sacks = e.texts[:0], e.sacks[:0]
-	r.Control, r.Literals = c.Finish(), c.Literals
+	r.Control, r.Literals = e.pay(c.Finish(), len(control), f.Groups), c.Literals
 	return r
 }
 

@@ -44,14 +44,16 @@ func bounded(t tester, d *Decoder) {
 	check("layouts", len(d.layouts.table), min(maxLayouts, int(l.Templates)))
 	check("templates", len(d.templates.table), int(l.Templates))
 	check("templates to be used again", len(d.templates.free), int(l.Templates))
-	check("bytes of bodies", d.templates.bytes, int(l.Bodies)+maxBody)
+	check("bytes of bodies", d.templates.bytes, int(l.Bodies)+templateDepth*maxBody)
+	check("bytes of extras", d.extras, maxExtras(l)+packets*(1<<10+layoutBytes))
 	all := 0
 	for i := range d.templates.table {
 		e := &d.templates.table[i]
 		check("flows in a set", len(e.set), d.setLimit())
+		all += Held(e.set)
 		check("holes", len(e.holes), parsers.MaxHoles)
 		for _, b := range e.bodies {
-			all += len(b)
+			all += cap(b)
 			check("bytes of a body", len(b), maxBody)
 		}
 	}
@@ -69,9 +71,9 @@ func bounded(t tester, d *Decoder) {
 			}
 		}
 	}
-	check("members", len(d.read.Members), 2*packets)
-	check("spans", len(d.read.Spans), maxSpans)
-	check("values", len(d.read.Values), int(l.Bytes))
+	check("members", len(d.read.Members), packets)
+	check("spans", len(d.read.Spans), MaxSpans)
+	check("values", len(d.read.Values), MaxValues)
 	check("bytes of texts", len(d.texts), int(l.Bytes)+parsers.MaxHoleText)
 	check("bytes of spans", len(d.payload), wire.MaxPacket)
 	check("packets", len(d.out.Ends), packets+1)

@@ -136,7 +136,7 @@ func TestHostileMembers(t *testing.T) {
 func TestHostileSpans(t *testing.T) {
 	holdAgainst(t, []demand{
 		{"no spans", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(0) }},
-		{"more spans than bytes", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(maxSpans + 1) }},
+		{"more spans than bytes", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(MaxSpans + 1) }},
 		{"fewer spans than none", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(math.MinInt64) }},
 		{"no template", "template unknown", func(f *forger) {
 			f.shape(Verbatim, 0, 1)
@@ -325,16 +325,27 @@ func TestHostileMembersPastTheEnd(t *testing.T) {
 	f.codeHead(&f.head)
 	f.from(f.shape(TCP4, 2, 0), sourceNone)
 	f.models.count[0].Uint(&f.coder, 8192)
-	for range 20 {
-		f.coder.Bits(math.MaxUint64, 64)
+	for i := range 50 {
+		*f.group.member(i) = Member{Flow: &Flow{Key: keyOf(i)}, fresh: true}
+		_ = f.codeMember(f.group, i)
 	}
-	// What is read past the end is ones as well, as long as one likes: new flows that are
-	// called 7, and are the other direction of view 7.
-	_, err := f.d.Decode(bytes.TrimRight(f.coder.Finish(), "\x00"), nil)
+	control := f.coder.Finish()
+	_, err := f.d.Decode(control[:len(control)/2], nil)
 	f.refused(t, "members past the end", err, "control field too short")
-	if n := len(f.d.read.Members); n < 4 || n > 100 {
+	if n := len(f.d.read.Members); n < 4 || n > 30 {
 		t.Errorf("%d members were read", n)
 	}
+}
+
+// A member's context is not given to another member.
+func TestHostileReuseInAGroup(t *testing.T) {
+	holdAgainst(t, []demand{{"the CID of a member", "context number", func(f *forger) {
+		f.from(f.shape(TCP4, 2, 0), sourceNone)
+		f.models.count[0].Uint(&f.coder, 2)
+		f.member(0, 3)
+		f.fresh(true)
+		f.coder.Index(3, flowsKnown)
+	}}})
 }
 
 // A control field that is cut is refused, or that of another frame, which has another

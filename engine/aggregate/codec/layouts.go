@@ -126,6 +126,9 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 		if err != nil {
 			return err
 		}
+		if len(t.table) == t.max {
+			x.extras += layoutBytes // contexts may keep the one that gives way
+		}
 		mb.layout = t.enter(shape, x.group)
 		shape.number = mb.layout.number
 	} else if mb.layout = t.at(layoutAt(x.coder.Index(hint.place(), uint32(len(t.table))))); mb.layout == nil {
@@ -133,7 +136,7 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 	}
 	t.last = mb.layout
 	*guess = mb.layout.number
-	return nil
+	return x.affords()
 }
 
 // codeNewLayout codes the bytes of a layout against those of the last one. l is the

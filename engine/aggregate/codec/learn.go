@@ -41,6 +41,7 @@ func (x *codec) learn(g *Group) {
 		}
 	}
 	x.learnSet(g)
+	x.shed()
 }
 
 // learnTCP brings a TCP flow's context up to date with a segment of n bytes of
@@ -60,7 +61,7 @@ func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 	}
 	x.learnWindow(f, mb.window, g.Flags)
 	if mb.layout.sack != 0 {
-		f.oddity().sack = *mb.sack
+		x.oddity(f).sack = *mb.sack
 	} else if f.odd != nil {
 		f.odd.sack = sack{}
 	}
@@ -99,10 +100,10 @@ func (s *state) learnWindow(f *context, window uint16, flags uint8) {
 
 // learnSet notes who got the newest message of the group's template.
 func (x *codec) learnSet(g *Group) {
-	if len(g.Members) < setMinimum {
+	if len(g.Members) < setMinimum || len(g.Spans) > 0 && !x.templates.holds(g.Spans[0].template) {
 		return
 	}
-	set := x.set(g)
+	set, grown := x.set(g), 0
 	keep := (*set)[:0]
 	for _, e := range *set {
 		switch {
@@ -121,8 +122,12 @@ func (x *codec) learnSet(g *Group) {
 	limit := x.setLimit()
 	for i := range g.Members {
 		if c := g.Members[i].cid; x.marked(c) && len(keep) < limit {
-			keep = append(keep, setMember{cid: c})
+			keep = append(grow(keep, len(keep)+1, &grown), setMember{cid: c})
 		}
 	}
 	*set = keep
+	if len(g.Spans) > 0 {
+		x.templates.bytes += grown
+		x.templates.trim(x.templates.newest, int(x.limits.Bodies))
+	}
 }

@@ -35,7 +35,7 @@ func (x *codec) codeMembers(g *Group) error {
 	switch {
 	case extra < 0 || listed+extra == 0:
 		return invalid("number of members")
-	case extra > int(x.limits.Packets):
+	case extra > int(x.limits.Packets)-listed:
 		return pastLimit("members of a group")
 	}
 	for i := listed; i < listed+extra; i++ {

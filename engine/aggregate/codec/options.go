@@ -146,10 +146,10 @@ func (x *codec) codeOpaque(g *Group) error {
 			if b == nil {
 				return invalid("options unknown")
 			}
-			o := f.oddity()
-			o.opaque = append(o.opaque[:0], b...)
+			o := x.oddity(f)
+			o.opaque = append(grow(o.opaque[:0], n, &x.extras), b...)
 		} else {
-			x.codeOpaqueBits(f.oddity(), mb.opaque, n)
+			x.codeOpaqueBits(x.oddity(f), mb.opaque, n)
 		}
 		mb.opaque, last = f.odd.opaque, f
 	}
@@ -159,7 +159,7 @@ func (x *codec) codeOpaque(g *Group) error {
 
 // codeOpaqueBits codes n bytes as they are. b are those to be written.
 func (x *codec) codeOpaqueBits(o *oddities, b []byte, n int) {
-	o.opaque = o.opaque[:0]
+	o.opaque = grow(o.opaque[:0], n, &x.extras)
 	for k := range n {
 		v := uint64(0)
 		if k < len(b) {

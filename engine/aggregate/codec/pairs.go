@@ -23,6 +23,9 @@ func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 		more := true
 		for i := range d.items {
 			it := &d.items[i]
+			if it.fresh {
+				e.forgetUnpaired(thePeers(it.cid))
+			}
 			e.apply(it)
 			if it.fresh && more {
 				more = yield(NewFlow{it.context.key, thePeers(it.cid)})
@@ -37,28 +40,26 @@ func (e *Encoder) Pair(f *Flow, n NewFlow) {
 	if !e.views.table[n.peer.place()].own.none() {
 		return // the peer knows it
 	}
-	if c := e.context(f.cid); c != nil && c.reverse.none() {
+	if c := e.context(f.cid); c != nil && c.reverse.none() && len(e.pairs) < maxPairs {
 		e.pairs = append(e.pairs, pair{f.cid, n.peer})
 		return
 	}
 	e.Unpaired(n)
 }
 
-// Unpaired notes a new flow of the peer's whose other direction is not known. Flows
-// that are long gone are sorted out when there are too many.
+// Unpaired notes a new flow of the peer's whose other direction is not known.
 func (e *Encoder) Unpaired(n NewFlow) {
 	if !e.views.table[n.peer.place()].own.none() {
 		return
 	}
-	if len(e.unpaired) > 2*len(e.views.table)+64 {
-		clear(e.unpaired)
-		for i := range e.views.table {
-			if v := &e.views.table[i]; v.valid && v.own.none() {
-				e.unpaired[v.key] = peerCIDAt(uint32(i))
-			}
-		}
-	}
 	e.unpaired[n.Key] = n.peer
+}
+
+// forgetUnpaired forgets a flow of the peer's that gives its CID to another.
+func (e *Encoder) forgetUnpaired(p peerCID) {
+	if v := e.viewAt(p); v != nil && e.unpaired[v.key] == p {
+		delete(e.unpaired, v.key)
+	}
 }
 
 // reverse returns the peer's flow that is the other direction of a new one here.

@@ -102,30 +102,17 @@ func TestPairOfANewFlow(t *testing.T) {
 	}
 }
 
-// Flows without their other direction are kept up to twice as many as there are views, and
-// 64; then those that are gone are sorted out.
+// Flows without their other direction are kept until their CID is another's.
 func TestUnpairedAreBounded(t *testing.T) {
-	e := newMeeting(0, 4)
-	e.views.table[1].own = cidAt(9)
-	e.views.table[2].valid = false
-	const most = 2*4 + 64
-	for i := range most + 1 {
-		e.Unpaired(NewFlow{Key: keyOf(1000 + i), peer: peerCIDAt(0)})
+	e, d := newMeeting(0, 0), &Decoder{}
+	for i := range 100 {
+		d.items = append(d.items, item{context: &context{key: keyOf(i)}, cid: cidAt(uint32(i % 2)), fresh: true})
 	}
-	if got := len(e.unpaired); got != most+1 {
-		t.Errorf("%d are kept, expected %d", got, most+1)
+	for n := range e.Learned(d) {
+		e.Unpaired(n)
 	}
-	e.Unpaired(NewFlow{Key: keyOf(9999), peer: peerCIDAt(0)})
-	want := map[parsers.FlowKey]peerCID{
-		keyOf(9999): peerCIDAt(0), keyOf(0).Reverse(): peerCIDAt(0), keyOf(3).Reverse(): peerCIDAt(3),
-	}
-	if len(e.unpaired) != len(want) {
-		t.Errorf("%d are left, expected %d", len(e.unpaired), len(want))
-	}
-	for key, peer := range want {
-		if e.unpaired[key] != peer {
-			t.Errorf("%v is %v, expected %v", key, e.unpaired[key], peer)
-		}
+	if len(e.unpaired) != 2 || e.unpaired[keyOf(98)] != peerCIDAt(0) || e.unpaired[keyOf(99)] != peerCIDAt(1) {
+		t.Errorf("%v are left", e.unpaired)
 	}
 }
 

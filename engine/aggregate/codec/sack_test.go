@@ -58,7 +58,7 @@ func sacked(t tester, blocks ...block) (*state, *Member) {
 	p := newTwins(t, 1)
 	p.see(0, view{count: 3, edges: [4]edge{{120, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 	f := p.w.contexts[0]
-	f.oddity().sack = sack{n: 3, blocks: [maxBlocks]block{{100, 110}, {80, 90}, {60, 70}}}
+	new(state).oddity(f).sack = sack{n: 3, blocks: [maxBlocks]block{{100, 110}, {80, 90}, {60, 70}}}
 	mb := &Member{context: f, Fields: Fields{ack: 50, sack: &sack{n: len(blocks)}}}
 	copy(mb.sack.blocks[:], blocks)
 	return &p.w.state, mb
@@ -174,7 +174,7 @@ func TestCodeSacks(t *testing.T) {
 		p.see(0, view{count: 3, edges: [4]edge{{110, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 		p.both(func(s *state) {
 			s.contexts[0].layout = f.layout
-			s.contexts[0].oddity().sack = sack{n: 2, blocks: [maxBlocks]block{{100, 110}, {80, 90}}}
+			s.oddity(s.contexts[0]).sack = sack{n: 2, blocks: [maxBlocks]block{{100, 110}, {80, 90}}}
 		})
 		share := func(g *Group) { g.Members[0].ack = 50 }
 		fill := func(g *Group) {

@@ -8,9 +8,6 @@ import (
 	"sheaf/parsers"
 )
 
-// maxSpans bounds the spans of a segment: each has a byte at least.
-const maxSpans = wire.MaxPacket
-
 // A payloadCoding is where the codec is in the payload of a group.
 type payloadCoding struct {
 	number int             // of spans
@@ -27,7 +24,7 @@ func (x *codec) codeSpanCount(g *Group) (p payloadCoding, err error) {
 	} else {
 		p.number = int(md.spans.Uint(&x.coder, uint64(p.number)))
 	}
-	if p.number < 1 || p.number > maxSpans {
+	if p.number < 1 || p.number > MaxSpans {
 		return p, invalid("number of spans")
 	}
 	p.left = wire.MaxPacket
@@ -101,6 +98,7 @@ func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 		if !s.base.none() {
 			t := x.templates.at(s.base)
 			x.scratch = append(x.scratch, t.body(0)...) // the base may have to give way
+			x.coder.Work += len(x.scratch) / copiedPerWork
 			clock = t.clock
 		}
 		s.template = x.templates.take(int(x.limits.Templates))

@@ -356,7 +356,7 @@ func TestSpanCount(t *testing.T) {
 	if got := count(1, false); got != 1 {
 		t.Errorf("one span of several segments costs %d bits at first", got)
 	}
-	for _, n := range []int{2, 300, maxSpans} {
+	for _, n := range []int{2, 300, MaxSpans} {
 		count(n, true)
 	}
 }

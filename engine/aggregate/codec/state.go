@@ -42,6 +42,7 @@ func pastLimit(what string) error { return fmt.Errorf("%w: %s", ErrLimit, what) 
 //	bodies     They go with their template. Their bytes are counted alike; the template
 //	           that is being written is not dropped for them.
 //	sets       CIDs, each once; those without a context are dropped at the next lesson.
+//	           Their bytes count with those of bodies.
 //	views      Of a peer's CID. An item with a new flow clears it and undoes its pair;
 //	           unpaired, own and reverse are looked at before they are used.
 //	expected   CIDs, each once: a flow that ends or has a segment is taken off.
@@ -52,6 +53,7 @@ func pastLimit(what string) error { return fmt.Errorf("%w: %s", ErrLimit, what) 
 type state struct {
 	limits    wire.Limits
 	contexts  []*context // by CID; nil where there is none
+	extras    int        // bytes of what some of them have beside (memory.go)
 	templates templates
 	ackSet    []setMember // the flows that get segments without payload: acknowledgements
 	layouts   layouts
@@ -118,10 +120,11 @@ type oddities struct {
 	opaque []byte // of the runs of its last segment that had any
 }
 
-// oddity returns the context's oddities, for a flow that has some from now on.
-func (f *context) oddity() *oddities {
+// oddity returns a context's oddities, for a flow that has some from now on.
+func (s *state) oddity(f *context) *oddities {
 	if f.odd == nil {
 		f.odd = new(oddities)
+		s.extras += odditiesBytes
 	}
 	return f.odd
 }
@@ -140,6 +143,8 @@ func (s *state) forget(c CID) {
 		if v := s.view(f); v != nil && v.own == c {
 			v.own = CID{}
 		}
+		s.strip(f) // items may keep it
+		f.layout = nil
 	}
 	s.views.expected.remove(c)
 	s.contexts[c.place()] = nil

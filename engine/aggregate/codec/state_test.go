@@ -33,7 +33,7 @@ func TestDriftIsSeen(t *testing.T) {
 		"contexts[3].hasTSval":         func(s *state) { s.contexts[3].hasTSval = false },
 		"contexts[3].counters[2]":      func(s *state) { s.contexts[3].counters[2]++ },
 		"contexts[3].texts":            func(s *state) { s.contexts[3].texts = new([4][]byte) },
-		"contexts[3].odd":              func(s *state) { s.contexts[3].oddity() },
+		"contexts[3].odd":              func(s *state) { s.oddity(s.contexts[3]) },
 		"contexts[0].layout.number":    func(s *state) { s.contexts[0].layout.number.plus++ },
 		"contexts[3].layout is":        func(s *state) { e := *s.contexts[3].layout; s.contexts[3].layout = &e },
 		"contexts[4] is nil":           func(s *state) { s.contexts[4] = nil },

@@ -67,7 +67,7 @@ func (t *template) find(body []byte) int {
 // in bytes; what was used longest ago gives way.
 type templates struct {
 	table          []template // its capacity is never passed: pointers into it stay right
-	bytes          int        // of all bodies
+	bytes          int        // held for all bodies and sets
 	oldest, newest templateNumber
 	free           []templateNumber
 }
@@ -136,13 +136,14 @@ func (t *templates) touch(n templateNumber) {
 func (t *templates) drop(n templateNumber) {
 	e := t.at(n)
 	for k := range e.bodies {
-		t.bytes -= len(e.bodies[k])
+		t.bytes -= cap(e.bodies[k])
 	}
+	t.bytes -= Held(e.set)
 	if e.private != nil {
 		t.bytes -= privateBytes
 	}
 	t.unlink(n)
-	*e = template{set: e.set[:0], holes: e.holes[:0]}
+	*e = template{holes: e.holes[:0]}
 	t.free = append(t.free, n)
 }
 
@@ -153,9 +154,7 @@ func (t *templates) remember(n templateNumber, body []byte, clock uint32, max in
 	e.newest = (e.newest + 1) % templateDepth
 	e.count = min(e.count+1, templateDepth)
 	e.clock = clock
-	old := e.bodies[e.newest]
-	t.bytes += len(body) - len(old)
-	e.bodies[e.newest] = append(old[:0], body...)
+	e.bodies[e.newest] = append(grow(e.bodies[e.newest][:0], len(body), &t.bytes), body...)
 	t.trim(n, max)
 }
 

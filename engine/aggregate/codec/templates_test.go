@@ -48,7 +48,7 @@ func TestTemplateRemembersNewestFirst(t *testing.T) {
 			t.Errorf("body %d is %d", k, got)
 		}
 	}
-	if s.bytes != 2*templateDepth {
+	if s.bytes != 16*templateDepth {
 		t.Errorf("%d bytes of bodies", s.bytes)
 	}
 	if e.clock != 50 {
@@ -76,7 +76,7 @@ func TestTemplateFindsTheNewest(t *testing.T) {
 			t.Errorf("%q is body %d, expected %d", body, got, want)
 		}
 	}
-	s.remember(n, []byte("d"), 0, 100)
+	s.remember(n, []byte("d"), 0, 480)
 	if got := find("a"); got != 2 {
 		t.Errorf("after one more, a is body %d", got)
 	}
@@ -129,18 +129,18 @@ func TestTemplatesGiveWayByNumber(t *testing.T) {
 // first and as few as will do, but never the one that is written.
 func TestTemplatesGiveWayByBytes(t *testing.T) {
 	var s templates
-	s.put("aaa", 9, 10)
-	s.put("bbb", 9, 10)
-	n := s.put("cccc", 9, 10)
-	if got := s.used(t); got != "aaabbbcccc" || s.bytes != 10 {
-		t.Errorf("at 10 bytes there are %q, %d bytes", got, s.bytes)
+	s.put("aaa", 9, 48)
+	s.put("bbb", 9, 48)
+	n := s.put("cccc", 9, 48)
+	if got := s.used(t); got != "aaabbbcccc" || s.bytes != 48 {
+		t.Errorf("at 48 bytes there are %q, %d bytes", got, s.bytes)
 	}
 	s.remember(n, []byte("d"), 0, 10)
-	if got := s.used(t); got != "bbbd" || s.bytes != 8 {
-		t.Errorf("past 10 bytes there are %q, %d bytes", got, s.bytes)
+	if got := s.used(t); got != "bbbd" || s.bytes != 48 {
+		t.Errorf("past 48 bytes there are %q, %d bytes", got, s.bytes)
 	}
-	s.remember(n, make([]byte, 30), 0, 10)
-	if s.bytes != 35 || s.oldest != n || s.newest != n {
+	s.remember(n, make([]byte, 30), 0, 48)
+	if s.bytes != 64 || s.oldest != n || s.newest != n {
 		t.Errorf("a body past the limit: %d bytes, oldest %v, newest %v", s.bytes, s.oldest, s.newest)
 	}
 	if len(s.free) != 2 {
@@ -159,9 +159,10 @@ func TestDroppedTemplatesAreForgotten(t *testing.T) {
 		holes: []Hole{{at: 1}}, set: []setMember{{cid: cidAt(3)}}, next: a, follow: c, clock: 7,
 		older: s.at(b).older, newer: s.at(b).newer, used: true,
 	}
+	s.bytes += Held(s.at(b).set)
 	s.drop(b)
 	s.drop(a)
-	if s.bytes != 1 || s.used(t) != "c" {
+	if s.bytes != 16 || s.used(t) != "c" {
 		t.Errorf("%d bytes are left of %q", s.bytes, s.used(t))
 	}
 	for _, n := range []templateNumber{a, b} {
@@ -187,18 +188,20 @@ func TestDroppedTemplatesAreForgotten(t *testing.T) {
 // Whatever is taken, used and remembered, the table is what a list in order of use
 // would be.
 func TestTemplatesAreAList(t *testing.T) {
-	const places, bytes = 4, 40
+	const places, bytes = 4, 160
 	rapid.Check(t, func(rt *rapid.T) {
 		var s templates
 		type entry struct {
 			n      templateNumber
 			bodies []string
+			held   [templateDepth]int // by the longest that each place has had
+			turn   int
 		}
 		var list []*entry // oldest first
 		total := func() (n int) {
 			for _, e := range list {
-				for _, b := range e.bodies {
-					n += len(b)
+				for _, b := range e.held {
+					n += b
 				}
 			}
 			return n
@@ -216,7 +219,9 @@ func TestTemplatesAreAList(t *testing.T) {
 				s.touch(e.n)
 			}
 			e := list[len(list)-1]
-			body := strings.Repeat("b", rapid.IntRange(0, 15).Draw(rt, "length"))
+			body := strings.Repeat("b", rapid.IntRange(1, 40).Draw(rt, "length"))
+			e.turn = (e.turn + 1) % templateDepth
+			e.held[e.turn] = max(e.held[e.turn], room(len(body)))
 			e.bodies = append(e.bodies, body)
 			e.bodies = e.bodies[max(0, len(e.bodies)-templateDepth):]
 			s.remember(e.n, []byte(body), 0, bytes)

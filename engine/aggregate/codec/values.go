@@ -2,6 +2,7 @@ package codec
 
 import (
 	"bytes"
+	"slices"
 
 	"sheaf/engine/aggregate/model"
 	"sheaf/parsers"
@@ -19,14 +20,12 @@ func (x *codec) codeValues(g *Group) error {
 		return nil
 	}
 	n := len(g.Members) * g.holes
-	if n > int(x.limits.Bytes) {
+	if n > MaxValues {
 		return invalid("too many holes")
 	}
+	x.coder.Work += n
 	if x.coder.Reading() {
-		if cap(g.Values) < n {
-			g.Values = make([]uint64, n, 2*n)
-		}
-		g.Values = g.Values[:n]
+		g.Values = slices.Grow(g.Values[:0], n)[:n]
 	}
 	k := 0
 	for s := range g.Spans {
@@ -81,6 +80,7 @@ func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 		f := g.Members[i].context
 		if f.texts == nil {
 			f.texts = new([parsers.NumCounters][]byte)
+			x.extras += textsBytes
 		}
 		v := &g.Values[i*g.holes+k]
 		if res[i] != 0 {
@@ -110,7 +110,7 @@ func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error
 	if !x.coder.Reading() {
 		e.Body = text(v, x.texts)
 		e.Plan = &x.plan
-		if x.wholeTexts {
+		if x.wholeTexts || x.spent() {
 			x.plan.Replace(e.Base, e.Body)
 		} else {
 			x.plan.Make(e.Base, e.Body, len(e.Body))
@@ -124,13 +124,13 @@ func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error
 	if x.coder.Reading() {
 		x.scratch, t = b, b
 	}
-	*own = append((*own)[:0], t...)
+	*own = append(grow((*own)[:0], len(t), &x.extras), t...)
 	if p != nil {
 		p.lengths[counter] = uint8(copy(p.texts[counter][:], t))
 	} else {
 		*newest = append((*newest)[:0], t...)
 	}
-	return nil
+	return x.affords()
 }
 
 // addText keeps a text, of the frame that is written or of the group that is read,

@@ -3,6 +3,7 @@ package codec
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,18 +91,17 @@ func TestCodeValues(t *testing.T) {
 	}
 }
 
-// There are no more values than a frame may have bytes.
+// A group has no more values than MaxValues.
 func TestCodeValuesIsBounded(t *testing.T) {
-	for most, want := range map[uint32]bool{6: false, 5: true} {
-		p := newTwins(t, 3)
-		p.r.limits.Bytes = most
-		h := withHoles(Hole{kind: parsers.HoleBig, width: 1}, Hole{kind: parsers.HoleBig, width: 1})
-		err := p.refused(func(g *Group) { g.Values = make([]uint64, 6) }, func(x *codec, g *Group) error {
+	for n, want := range map[int]bool{MaxValues: false, MaxValues + 1: true} {
+		p := newTwins(t, 1)
+		h := withHoles(slices.Repeat([]Hole{{kind: parsers.HoleBig, width: 1}}, n)...)
+		err := p.refused(func(g *Group) { g.Values = make([]uint64, n) }, func(x *codec, g *Group) error {
 			h(g)
 			return x.codeValues(g)
 		})
 		if errors.Is(err, ErrFrame) != want {
-			t.Errorf("6 values, %d bytes at most: %v", most, err)
+			t.Errorf("%d values: %v", n, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"math"
 	"math/bits"
 )
@@ -24,6 +25,9 @@ type Coder struct {
 	// which Literal appends, or what is left of a reader's, borrowed. Write and Read leave
 	// none; whoever has some sets them then.
 	Literals []byte
+	// Work is how many decisions were coded since Write or Read, and what the caller adds
+	// for other work.
+	Work int
 
 	reading bool
 	lo, hi  uint64 // the current interval, both ends inclusive: all that could still follow
@@ -94,6 +98,12 @@ func (c *Coder) Complete() bool {
 	return c.x == v && len(c.buf)+8-c.over == n
 }
 
+// Padded is Complete for an input that may have zeros behind what Finish would end it with.
+func (c *Coder) Padded() bool {
+	v, n := c.tail()
+	return c.x == v && len(c.buf)+8-c.over >= n && len(bytes.TrimLeft(c.buf, "\x00")) == 0
+}
+
 // Cost returns what has been written so far, in bits, to a fraction of one, for a
 // writer's statistics. The difference of two calls is the cost of what was written
 // between them. It is the only place here that uses floating point; nothing written
@@ -110,6 +120,7 @@ func (c *Coder) Len() int { return len(c.buf) - c.kept }
 // the ends have come close without sharing their first byte, fewer than 2^22 values
 // apart, a 1 keeps only one value: it is dearer than it should be, and still right.
 func (c *Coder) split(p uint32, v int) int {
+	c.Work++
 	mid := c.lo + (c.hi-c.lo)>>probBits*uint64(p)
 	if c.reading {
 		v = 0

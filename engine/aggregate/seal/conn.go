@@ -24,6 +24,11 @@ type Conn struct {
 	over       bool // nothing more comes of the other
 	ended      bool // closed at any time: what the peer says it keeps, it may forget at any moment
 
+	weight  weight // as the table has counted it
+	own     bool   // it is held for a flow that is or was sent, and not for the peer
+	crowded bool   // there was no room when it last asked for some
+	removed bool   // from the table
+
 	random, serverRandom       [RandomLen]byte
 	hasRandom, hasServerRandom bool
 	suite                      Suite // 0 until it is known
@@ -101,7 +106,7 @@ const (
 // ask looks whether the source has secrets of the connection.
 func (c *Conn) ask() {
 	source := c.table.cfg.Secrets
-	if c.complete || source == nil || !c.hasRandom || !c.suite.Known() || !c.opens() {
+	if c.complete || source == nil || !c.hasRandom || !c.suite.Known() || !c.opens() || !c.roomForKeys() {
 		return
 	}
 	if c.asked++; c.asked > eagerAsks && c.asked%lazyAsks != 0 {
@@ -186,6 +191,8 @@ func (c *Conn) carried(records uint64) {
 	switch {
 	case c.suite != 0 && !c.suite.Known():
 		why = CarriedSuite
+	case c.crowded:
+		why = CarriedMemory
 	case c.Out.keys.spared(&c.Out):
 		why = CarriedShort
 	case c.Out.keys.any():

@@ -42,12 +42,13 @@ func TestKeysGivenUpAreOverwritten(t *testing.T) {
 	gone("the one before that", traffic, true)
 	gone("the generation before", second, false)
 
-	s := &Sealer{told: []told{{made(6), stageTraffic}}, room: o.room}
-	s.keys = s.told[0].keys
+	s := &Sealer{told: []told{{made(6).Suite(), made(6).Material(), stageTraffic}}, room: o.room}
+	s.take(&reader{b: []byte{0}})
+	taken := s.keys
 	s.update(&reader{})
 	middle := s.keys
 	s.update(&reader{})
-	gone("what the peer told", s.told[0].keys, false)
+	gone("a sealer's first generation", taken, true)
 	gone("a sealer's generation before", middle, true)
 	gone("a sealer's, in use", s.keys, false)
 }

@@ -106,17 +106,19 @@ func (s *Sealer) mark(payload []byte) bool {
 func (o *Opener) answer(w *writer, record []byte) bool {
 	c := o.conn
 	message, session, ok := helloIn(record, typeServerHello)
-	if client := c.In.client; !ok || c.fromClient || client == nil || !c.TLS13() {
+	if !ok || c.fromClient || c.In.client == nil {
 		return false
 	}
-	name := nameOf(c.In.client)
+	client := c.In.client
+	c.In.client = nil // it is answered once
+	name := nameOf(client)
 	_, known := o.room.texts.received[name]
 	_, _, retry, _ := tls.ServerHello(record)
-	if own, _ := sessionOf(c.In.client); !known || retry || !bytes.Equal(own, session) {
+	if own, _ := sessionOf(client); !c.TLS13() || !known || retry || !bytes.Equal(own, session) {
 		return false
 	}
 	o.opened, o.rest = true, 0
-	o.messages.begin(c.suite, c.In.client, message)
+	o.messages.begin(c.suite, client, message)
 	w.item(itemServer)
 	w.b = append(w.b, name[:]...)
 	o.room.record = appendSession(o.room.record[:0], record, nil)

@@ -54,6 +54,7 @@ type Opener struct {
 	far     far
 	opened  bool // something of the segment at hand was
 	worth   bool // what is left of a handshake's flight is long enough to open it
+	changes int  // of keys, in the segment at hand
 	secrets entries
 
 	messages transcript // of the server's direction, as the far end has it
@@ -129,7 +130,7 @@ func (o *Opener) unkey() {
 // sequence number of its first byte.
 func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []byte) ([]byte, []Piece, bool) {
 	w := writer{b: dst, last: len(dst), pieces: pieces}
-	o.opened, o.Again = false, false
+	o.opened, o.Again, o.changes = false, false, 0
 	if o.conn.closed {
 		return dst, pieces, false
 	}
@@ -155,7 +156,7 @@ func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []by
 		o.next = end
 		o.advance(&w, seq, payload)
 	}
-	if o.opened {
+	if o.conn.weigh(); o.opened {
 		return w.b, w.pieces, true
 	}
 	o.messages.stop() // the far end has none of what began with this segment
@@ -268,7 +269,7 @@ func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 	case w.deaf:
 	case o.rest <= len(p):
 		return o.record(w, seq, p, had)
-	case o.keys.sure(o) && o.tellable() && o.keys.current.fits(o.head, had, p):
+	case o.keys.sure(o) && o.tellable() && o.keys.current.fits(o.head, had, p) && o.conn.roomForPart():
 		return o.beginPart(w, p, had)
 	}
 	o.gather = !w.deaf && o.keys.any()

@@ -19,10 +19,11 @@ type position struct {
 	inside bool   // it is passing: part has it
 }
 
-// told are keys that the peer told.
+// told are keys that the peer told; they are derived when they are taken.
 type told struct {
-	keys  *Keys
-	stage stage
+	suite    Suite
+	material []byte // owned
+	stage    stage
 }
 
 // A Sealer makes the records of one direction of a connection anew, from its opened
@@ -49,7 +50,7 @@ func (s *Sealer) Clear() {
 // unkey forgets the keys and what is kept of a record.
 func (s *Sealer) unkey() {
 	for i := range s.told {
-		s.told[i].keys.Clear()
+		clear(s.told[i].material)
 	}
 	s.keys.Clear()
 	p := s.part.inner[:cap(s.part.inner)]
@@ -62,7 +63,7 @@ func (s *Sealer) unkey() {
 func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 	r := reader{b: opened}
 	from := len(dst)
-	marked := false
+	marked, changes := false, 0
 	var before position
 	for len(r.b) > 0 {
 		m := r.byte()
@@ -87,8 +88,10 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		case kind == itemMore:
 			dst = s.more(dst, &r, m)
 		case kind == itemStage && m == itemStage:
+			changes++
 			s.take(&r)
 		case kind == itemUpdate && m == itemUpdate:
+			changes++
 			s.update(&r)
 		case m == itemNamed, m == itemDone:
 			dst = s.text(dst, &r)
@@ -99,14 +102,14 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		default:
 			r.bad = true
 		}
-		if r.bad || len(dst)-from > maxPayload {
+		if r.bad || len(dst)-from > maxPayload || changes > maxChanges {
 			return nil, ErrOpened
 		}
 	}
 	if s.once {
 		s.position, s.once = before, false
 	}
-	if marked && !s.mark(dst[from:]) {
+	if marked && !s.mark(dst[from:]) || len(opened) > 2*(len(dst)-from)+maxIdleItems {
 		return nil, ErrOpened
 	}
 	return dst, nil
@@ -139,6 +142,10 @@ func (s *Sealer) learn(kind byte, content []byte) {
 // longer (RFC 791 section 3.1), and padding is two bytes that stand for 16 kB.
 const maxPayload = 1<<16 - 1
 
+// maxIdleItems bounds by how many bytes an opened payload is longer than twice the sealed one:
+// items that seal to nothing take time that no packet accounts for.
+const maxIdleItems = 64
+
 // seek reads the number of the record that comes next.
 func (s *Sealer) seek(r *reader) {
 	s.number = r.uvarint()
@@ -154,7 +161,10 @@ func (s *Sealer) take(r *reader) {
 		r.bad = true
 		return
 	}
-	s.keys, s.stage = s.told[i].keys, s.told[i].stage
+	keys, err := NewKeys(s.told[i].suite, s.told[i].material)
+	r.check(err == nil)
+	s.keys.Clear()
+	s.keys, s.stage = keys, s.told[i].stage
 	s.number, s.offset, s.inside = 0, 0, false
 }
 
@@ -169,9 +179,7 @@ func (s *Sealer) update(r *reader) {
 		r.bad = true
 		return
 	}
-	if !slices.ContainsFunc(s.told, func(t told) bool { return t.keys == s.keys }) {
-		s.keys.Clear() // of an update before, which nobody comes back to
-	}
+	s.keys.Clear()
 	s.keys, s.number = next, 0
 }
 
@@ -261,6 +269,10 @@ func (s *Sealer) begin(dst []byte, r *reader, m byte) []byte {
 		return dst
 	}
 	s.part.begin(recordHead(kind), nonce, n)
+	if old := s.part.inner; cap(old) < n {
+		clear(old[:cap(old)])
+		s.part.inner = slices.Grow([]byte(nil), n)
+	}
 	s.messages.stop()
 	s.inside = true
 	from := len(dst)

@@ -10,11 +10,12 @@ const (
 	CarriedMismatch                // the secrets do not fit, or its number was not found
 	CarriedUnnamed                 // its server is not named
 	CarriedShort                   // it ends a handshake whose secret would take more than it saves
+	CarriedMemory                  // the peer's budget has no room for its keys, or for it
 	NumCarried
 )
 
 func (c Carried) String() string {
-	return [...]string{"no secrets", "cipher suite", "secrets do not fit", "server not named", "short handshake"}[c]
+	return [...]string{"no secrets", "cipher suite", "secrets do not fit", "server not named", "short handshake", "no memory"}[c]
 }
 
 // Stats count what was opened, of the direction that is sent.

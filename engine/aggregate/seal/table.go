@@ -27,11 +27,15 @@ type Table struct {
 	refused bool
 	resets  []sentReset // whose frames the peer has not acknowledged, in their order
 	stats   *Stats
+
+	bound  int    // of what is held for the peer, in bytes (memory.go)
+	weight weight // of all
+	swept  bool   // connections of earlier epochs have given way
 }
 
 // NewTable returns a table of at most limit connections, and of those that the peer opens.
 func NewTable(cfg Config, limit int) *Table {
-	return &Table{cfg: cfg, limit: limit, conns: make(map[parsers.FlowKey]*Conn), stats: &Stats{}}
+	return &Table{cfg: cfg, limit: limit, bound: noBound, conns: make(map[parsers.FlowKey]*Conn), stats: &Stats{}}
 }
 
 // Begin begins an epoch, in which the peer knows nothing. What is opened is counted in
@@ -39,9 +43,10 @@ func NewTable(cfg Config, limit int) *Table {
 func (t *Table) Begin(stats *Stats) {
 	t.stats = stats
 	t.room.texts = texts{}
-	t.resets = nil
+	t.resets, t.swept = nil, false
 	for _, c := range t.all {
 		c.renew()
+		c.weigh()
 	}
 }
 
@@ -69,6 +74,8 @@ func (t *Table) Flow(now time.Duration, key *parsers.FlowKey) *Conn {
 	c := t.get(key, fromClient)
 	if c != nil {
 		c.sending, c.used = true, now
+		c.own = c.own || len(t.all) <= t.limit
+		c.weigh()
 	}
 	return c
 }
@@ -131,11 +138,16 @@ func (t *Table) expire() {
 func (t *Table) release(c *Conn) {
 	switch {
 	case c.sending || c.receiving:
-	case c.said[stageHandshake].material != nil || c.said[stageTraffic].material != nil:
+	case c.hasSaid():
 		c.clear()
 	default:
 		t.remove(c)
 	}
+	c.weigh()
+}
+
+func (c *Conn) hasSaid() bool {
+	return c.said[stageHandshake].material != nil || c.said[stageTraffic].material != nil
 }
 
 // clear forgets all secrets but what was said.
@@ -149,6 +161,8 @@ func (c *Conn) clear() {
 func (t *Table) remove(c *Conn) {
 	c.clear()
 	c.unsay()
+	c.weighs(weight{})
+	c.removed = true
 	t.room.clear()
 	delete(t.conns, c.key)
 	last := t.all[len(t.all)-1]
@@ -161,7 +175,7 @@ func (t *Table) remove(c *Conn) {
 func (t *Table) received(key *parsers.FlowKey) *Conn { return t.conns[key.Reverse()] }
 
 // Tell takes in what the peer says of a connection's secrets, with a segment of a flow.
-// The error matches ErrOpened.
+// The error matches ErrOpened or ErrMemory.
 func (t *Table) Tell(key *parsers.FlowKey, secrets []byte) error {
 	if len(secrets) == 0 {
 		return nil
@@ -175,22 +189,26 @@ func (t *Table) Tell(key *parsers.FlowKey, secrets []byte) error {
 		c = t.add(&own, secrets[0]&tellClient == 0)
 	}
 	c.receiving = true
-	r, suite := reader{b: secrets}, Suite(0)
+	r, suite, entries := reader{b: secrets}, Suite(0), 0
 	for len(r.b) > 0 && !r.bad {
+		if r.b[0] != tellExpected {
+			entries++
+		}
 		c.take(&r, &suite)
+		r.check(entries <= maxEntries)
 	}
-	if r.bad {
+	if c.weigh(); r.bad {
 		return fmt.Errorf("%w: secrets", ErrOpened)
 	}
-	return nil
+	return t.within()
 }
 
 // Seal appends the payload that a flow's segment had to dst, of the opened one. The error
-// matches ErrOpened.
+// matches ErrOpened or ErrMemory.
 func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, error) {
 	c := t.received(key)
 	if len(opened) > 0 && opened[0] == itemClient {
-		if own := key.Reverse(); c == nil && t.allows(&own, false) {
+		if own := key.Reverse(); c == nil && t.spares() && t.allows(&own, false) {
 			c = t.get(&own, false)
 		}
 		if c != nil {
@@ -201,7 +219,14 @@ func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, e
 		s := Sealer{room: &t.room} // a hello may be all that there is
 		return s.Seal(dst, opened)
 	}
-	return c.In.Seal(dst, opened)
+	dst, err := c.In.Seal(dst, opened)
+	if !t.spares() {
+		c.In.shrink()
+	}
+	if c.weigh(); err != nil {
+		return nil, err
+	}
+	return dst, t.within()
 }
 
 // Written says that what was opened since the last frame is in the frame of a number.
@@ -232,7 +257,7 @@ func (t *Table) Acknowledged(n uint64) {
 func (t *Table) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 	own := key.Reverse()
 	c := t.conns[own]
-	if c == nil && hello(payload) {
+	if c == nil && hello(payload) && t.spares() {
 		if fromClient := t.allows(&own, true); fromClient || t.allows(&own, false) {
 			c = t.get(&own, fromClient)
 		}
@@ -279,6 +304,7 @@ func (t *Table) Knows(key *parsers.FlowKey) bool {
 func (c *Conn) Begin(seq uint32) {
 	c.closed = false
 	c.Out.restart(seqnum.Value(seq).Add(1))
+	c.weigh()
 }
 
 // End ends the direction that is sent: nothing more of it is opened.
@@ -314,6 +340,7 @@ func (c *Conn) wipe() {
 		c.forget()
 		c.unsay()
 	}
+	c.weigh()
 }
 
 // A sentReset is a connection that was reset here, and the number of the frame that tells

@@ -42,6 +42,7 @@ type texts struct {
 
 	sent    map[textName]*text
 	queue   []sentText // of sent, the oldest first
+	bytes   int        // of sent
 	pending int        // at the end of queue, of no frame yet
 	acked   int        // at the beginning of queue, that the peer has
 }
@@ -93,6 +94,7 @@ func (t *texts) send(b []byte) textName {
 	}
 	if t.sent[name] == nil {
 		t.sent[name] = &text{bytes: append([]byte(nil), b...)}
+		t.bytes += cap(t.sent[name].bytes)
 	}
 	t.sent[name].times++
 	t.queue = append(t.queue, sentText{name: name})
@@ -138,6 +140,7 @@ func (t *texts) forget(n int) {
 		if k := t.sent[old.name]; k.times > 1 {
 			k.times-- // it was sent again
 		} else {
+			t.bytes -= cap(k.bytes)
 			delete(t.sent, old.name)
 		}
 	}

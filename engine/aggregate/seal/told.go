@@ -29,6 +29,10 @@ const (
 	// maxTold is how many keys of a direction can be told one behind the other: one
 	// for each stage, and one more where KeyUpdates were not seen.
 	maxTold = 4
+	// maxEntries is how many come with a segment, names aside, and maxChanges how often keys
+	// change in one: it takes 4 us to derive them, and a byte to ask for it.
+	maxEntries = maxTold + int(stages)
+	maxChanges = 4
 )
 
 // known is material of one stage that the far end may have to be told.
@@ -149,17 +153,12 @@ func (c *Conn) take(r *reader, last *Suite) {
 	} else {
 		r.check(flags&tellSuite == 0)
 	}
-	if r.check(flags&^byte(tellFlags) == 0); r.bad {
-		return
-	}
-	keys, err := NewKeys(suite, material)
-	if err != nil {
-		r.bad = true
+	if r.check(flags&^byte(tellFlags) == 0 && suite.Known()); r.bad {
 		return
 	}
 	c.suite = suite
 	if flags&tellReverse != 0 {
-		if c.opens() && c.trusted() {
+		if keys, err := NewKeys(suite, material); err == nil && c.opens() && c.trusted() {
 			keys.heard = flags&tellAgain != 0 && !c.ended
 			c.Out.keys.learn(s, keys, near, true)
 		}
@@ -169,6 +168,6 @@ func (c *Conn) take(r *reader, last *Suite) {
 	if flags&tellFirst != 0 {
 		c.In.unkey()
 	}
-	c.In.told = append(c.In.told, told{keys, s})
+	c.In.told = append(c.In.told, told{suite, slices.Clone(material), s})
 	r.check(len(c.In.told) <= maxTold)
 }

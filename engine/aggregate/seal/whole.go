@@ -49,6 +49,7 @@ func (o *Opener) prepare(w *writer, number uint64, head int) {
 			f.number, f.offset, f.inside = 0, 0, false
 		}
 		f.keys = k
+		o.changes++
 	}
 	if f.number != number || f.head != head || f.inside {
 		w.item(itemNumber)
@@ -61,7 +62,7 @@ func (o *Opener) prepare(w *writer, number uint64, head int) {
 // connections in one segment there is no room for all of theirs.
 func (o *Opener) tellable() bool {
 	k, f := &o.keys, &o.far
-	return f.keys == k.current || f.keys == k.before && k.before != nil || f.next < maxTold
+	return f.keys == k.current || o.changes < maxChanges && (f.keys == k.before && k.before != nil || f.next < maxTold)
 }
 
 // write writes a whole record, without the last bytes of its content that the Sealer knows.

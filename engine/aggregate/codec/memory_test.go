@@ -1,0 +1,79 @@
+package codec
+
+import (
+	"slices"
+	"testing"
+
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/wire"
+)
+
+// What room says is what the allocator gives, and not much more than was asked for.
+func TestRoom(t *testing.T) {
+	for n, want := range map[int]int{1: 16, 16: 16, 17: 24, 25: 32, 33: 48, 1025: 1536, maxBody: maxBody} {
+		if got := room(n); got != want {
+			t.Errorf("room for %d is %d, expected %d", n, got, want)
+		}
+	}
+	for n := 16; n <= 8*setLimit; n = room(n + 1) {
+		if got := cap(slices.Grow([]byte(nil), n)); got != n {
+			t.Errorf("%d bytes are allocated for %d", got, n)
+		}
+	}
+}
+
+// Sets are bounded together, with the bodies.
+func TestSetsGiveWay(t *testing.T) {
+	const each = 16 + 768 // a body, and 90 members
+	for bodies, want := range map[uint32]int{3 * each: 3, 3*each - 1: 2} {
+		limits := wire.DefaultLimits
+		limits.Bodies = bodies
+		x, fan := newExchange(t, Config{Limits: limits}), codectest.NewFanout(90)
+		for _, topic := range "abcdeabc" {
+			fan.Send(func(int) []byte { return codectest.Publish(string(topic), "x", 0) }, x.run)
+		}
+		x.settle()
+		if bounded(t, x.decoder(1)); x.decoder(1).templates.bytes != want*each {
+			t.Errorf("%d bytes within %d, expected %d templates", x.decoder(1).templates.bytes, bodies, want)
+		}
+	}
+}
+
+// Extras stay up to their bound. Past it both ends forget them, and go on.
+func TestExtrasAreShed(t *testing.T) {
+	x := newExchange(t, Config{Limits: small(2)})
+	d := x.decoder(0)
+	send := func(ttl int) {
+		b := codectest.Segment{Client: min(ttl%8, 1), Flags: 0x10}.With(254, 4, 7, 7)
+		b[8] = byte(1 + ttl)
+		codectest.FixIP(b)
+		x.send(0, b)
+		bounded(t, d)
+	}
+	for ttl := range 40 {
+		send(ttl)
+	}
+	for past := range 2 {
+		send(39)
+		d.extras = maxExtras(&d.limits) + past
+		x.encoder(0).extras = d.extras
+		if send(39); (d.contexts[1].odd == nil) != (past == 1) {
+			t.Errorf("%d past the bound: %v", past, d.contexts[1].odd)
+		}
+	}
+	if d.contexts[0].layout != nil || d.contexts[1].layout == nil {
+		t.Error("a layout goes that has its place, or one stays that has none")
+	}
+	send(32)
+}
+
+// A peer cannot pile up pairs while nothing is written.
+func TestPairsAreBounded(t *testing.T) {
+	e := newMeeting(1, 1)
+	for range maxPairs + 1 {
+		e.Pair(&Flow{cid: cidAt(0)}, newFlowOf(0))
+	}
+	if len(e.pairs) != maxPairs {
+		t.Errorf("%d pairs wait", len(e.pairs))
+	}
+}

@@ -1,0 +1,181 @@
+package aggregate
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"testing"
+
+	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/aggregate/forge"
+	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/aggregate/seal/sealtest"
+	"sheaf/engine/wire"
+)
+
+// gatewayLimits are about those of a gateway's lane.
+var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 4 << 20, Packets: 1 << 12, Bytes: 2 << 20}
+
+// heap returns the bytes of all that is reachable.
+func heap() int {
+	runtime.GC()
+	runtime.GC() // pools take two
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc)
+}
+
+// wantCounted holds what a lane says that it holds to what the heap loses with it.
+func wantCounted(t *testing.T, lane **Lane) {
+	t.Helper()
+	m, with := (*lane).Memory(), heap()
+	*lane = nil
+	counted, held := m.Received+m.Sent, with-heap()
+	t.Logf("%d kB are held, counted as %d received and %d sent", held>>10, m.Received>>10, m.Sent>>10)
+	if held > counted+128<<10 || counted > held*3/2+1<<20 {
+		t.Error("the count is wrong")
+	}
+}
+
+// Whatever a peer sends, a lane holds no more than it counts, and that is within what its
+// limits stand for.
+func TestMemoryIsCountedAsHeld(t *testing.T) {
+	flows := int(gatewayLimits.Flows)
+	for _, tt := range []struct {
+		name   string
+		attack func(*forge.Peer)
+		seals  bool
+		want   error
+	}{
+		{name: "bodies", attack: func(p *forge.Peer) { p.Bodies(512) }},
+		{name: "sets", attack: func(p *forge.Peer) { p.Sets(160) }},
+		{name: "contexts", attack: func(p *forge.Peer) { p.Contexts(0, 6*flows, false) }},
+		{name: "extras", attack: func(p *forge.Peer) { p.Contexts(0, flows+2000, true) }},
+		{name: "buffers", attack: (*forge.Peer).Buffers},
+		{name: "all", attack: (*forge.Peer).Memory},
+		{"keys", func(p *forge.Peer) { p.Records(flows/2, 2) }, true, ErrLimit},
+		{"records", func(p *forge.Peer) { p.Records(1000, 16000) }, true, ErrLimit},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			cfg, most := Config{Limits: gatewayLimits}, MostReceived(gatewayLimits)
+			var sealer codec.Sealer
+			if tt.seals {
+				cfg.TLS, sealer = seal.NewTable(seal.Config{Served: sealtest.Served}, flows), seal.NewTable(seal.Config{}, 0)
+				most += MostSealed(gatewayLimits)
+			}
+			peer := forge.Attacker(gatewayLimits, sealer)
+			tt.attack(peer)
+			cfg.Registry = fuzzRegistry
+			lane, err := NewLane(cfg)
+			for i := 0; i < len(peer.Frames) && err == nil; i++ {
+				_, _, err = lane.Expander.Expand(peer.Frames[i])
+				if held := lane.Memory().Received; held > most {
+					t.Fatalf("%d bytes held, %d at most", held, most)
+				}
+			}
+			if !errors.Is(err, tt.want) {
+				t.Fatalf("%v, expected %v", err, tt.want)
+			}
+			wantCounted(t, &lane)
+			runtime.KeepAlive(peer) // a lane borrows the last frame
+		})
+	}
+}
+
+// Ten thousand connections have room under a gateway's limits, and cost what they do without.
+func TestTenThousandConnections(t *testing.T) {
+	var bytes [2]int
+	for i, limits := range []wire.Limits{wire.DefaultLimits, gatewayLimits} {
+		p, fan := newPair(t, Config{Limits: limits}), codectest.NewFanout(10_000)
+		for round := range 5 {
+			if round == 3 {
+				p.bytes = [2]int{}
+			}
+			fan.Send(func(int) []byte { return codectest.Publish("a/b", fmt.Sprint("round ", round), 1+round) }, p.run)
+		}
+		bytes[i] = p.bytes[0] + p.bytes[1]
+		if n := p.ends[1].Merger.Stats().Evicted; n > 0 {
+			t.Errorf("%d flows gave way", n)
+		}
+		wantCounted(t, &p.ends[1])
+		runtime.KeepAlive(p)
+	}
+	if t.Logf("40,000 packets take %d bytes, and %d under the widest limits", bytes[1], bytes[0]); bytes[1] > bytes[0]*5/4+1000 {
+		t.Error("too many")
+	}
+}
+
+// A large group in each place of a frame in turn leaves no large array in each.
+func TestGroupsGiveUpTheirArrays(t *testing.T) {
+	lane := newPair(t, Config{}).ends[0]
+	m := &lane.Merger
+	for place := range 80 {
+		for i := range place {
+			add(t, m, 0, []byte{byte(i)})
+		}
+		for i := range 1000 {
+			add(t, m, 0, segment{Client: i, Flags: 0x10}.Packet())
+		}
+		if m.Flush(nil, 0, FlushEnd); m.pending.kept > maxKept+1<<18 {
+			t.Fatalf("%d bytes are kept", m.pending.kept)
+		}
+	}
+	wantCounted(t, &lane)
+}
+
+// More TLS connections than there is room for, each in the middle of a long record, end no
+// epoch: some are carried as they are. Those that end make room for others.
+func TestTLSPastItsBoundIsCarried(t *testing.T) {
+	limits := gatewayLimits
+	limits.Flows = 1 << 11
+	l := newTLSLane(t, Config{Limits: limits}, 1<<11)
+	const room, clients = 256, 400
+	for round := range 2 {
+		var rest [clients][]sealtest.Segment
+		for i := range rest {
+			c := sealtest.New(seal.Suites()[0], byte(i), func(int) int { return 0 })
+			l.logs[sealtest.Server].Add(c.Random, c.Secrets, 0)
+			c.Handshake()
+			c.Update(sealtest.Client)
+			c.Update(sealtest.Server)
+			c.Data(sealtest.Client, []byte("hello"))
+			l.pass(round*clients+i, c.Segments(true, false))
+			c.Data(sealtest.Server, make([]byte, 16000))
+			rest[i] = c.Segments(false, true)
+			s := &rest[i][0]
+			l.pass(round*clients+i, []sealtest.Segment{{Side: s.Side, Flags: s.Flags, Seq: s.Seq, Payload: s.Payload[:100]}})
+			s.Seq, s.Payload = s.Seq+100, s.Payload[100:]
+		}
+		held, _ := l.tables[sealtest.Client].Held()
+		t.Logf("%d bytes of %d", held, MostSealed(limits))
+		for i := range rest {
+			l.pass(round*clients+i, rest[i])
+		}
+		if s := l.ends[sealtest.Server].Merger.Stats().TLS; int(s.Connections) != (1+round)*room || s.Carried[seal.CarriedMemory] < clients-room {
+			t.Errorf("round %d: %+v", round, s)
+		}
+	}
+}
+
+// The connections of earlier epochs give way to those of a peer that has forgotten them.
+func TestTLSOfEarlierEpochsGivesWay(t *testing.T) {
+	cfg := Config{Limits: gatewayLimits, Registry: fuzzRegistry, TLS: seal.NewTable(seal.Config{}, 0)}
+	cfg.Limits.Flows = 1 << 11
+	for epoch := range uint16(12) {
+		peer := forge.Attacker(cfg.Limits, seal.NewTable(seal.Config{}, 0))
+		peer.Port += epoch
+		peer.Records(256, 2)
+		lane, err := NewLane(cfg)
+		for i := 0; i < len(peer.Frames) && err == nil; i++ {
+			_, _, err = lane.Expander.Expand(peer.Frames[i])
+		}
+		if held, _ := cfg.TLS.Held(); err != nil || held > MostSealed(cfg.Limits) {
+			t.Fatalf("epoch %d: %d bytes, %v", epoch, held, err)
+		}
+	}
+	cfg.TLS.Clear()
+	if received, sent := cfg.TLS.Held(); received+sent != 0 {
+		t.Errorf("%d and %d bytes are left", received, sent)
+	}
+}
