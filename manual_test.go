@@ -11,10 +11,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"sheaf/engine"
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
+	"sheaf/tunnel"
 )
 
 // read returns a file of the repository.
@@ -142,8 +144,8 @@ func TestManualWords(t *testing.T) {
 
 // TestManualLimits holds the table of limits to those that gateways propose.
 func TestManualLimits(t *testing.T) {
-	limits := rows(t, read(t, "docs", "manual.md"), "**How much**, for each peer and lane, in each direction\n\n| | |")
-	l := wire.DefaultLimits
+	limits := rows(t, read(t, "docs", "manual.md"), "**How much**, for each peer and direction, on the lane of messages with the default [memory](#memory)\n\n| | |")
+	l := engine.Limits(0, tunnel.ClassMessages)
 	for name, want := range map[string]string{
 		"flows remembered at once":             thousands(l.Flows) + ";",
 		"kinds of messages remembered at once": thousands(l.Templates),

@@ -212,6 +212,7 @@ var roles = map[string]func(args []byte) (result any, err error){
 	"inject":    role(inject),
 	"reach":     role(reach),
 	"stranger":  role(beStrange),
+	"hostile":   role(beHostile),
 	"storm":     role(storm),
 	"sink":      role(countDatagrams),
 	"name":      role(name),

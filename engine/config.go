@@ -34,6 +34,7 @@ type Config struct {
 	Repeat     Duration   `toml:"repeat"`     // after which small packets of QUIC are sent again, against loss; default 0, never
 	Queue      Queue      `toml:"queue"`      // before the encoder
 	Rate       Rate       `toml:"rate"`       // of each peer
+	Memory     Memory     `toml:"memory"`     // of each peer, and of the process
 	Similarity []string   `toml:"similarity"` // event, name, length, content; default all
 	Compress   any        `toml:"compress"`   // zstd level 1 to 22, or "off"; default 3
 	Isolate    []string   `toml:"isolate"`    // prefixes, or "flows", whose payloads are not compared with others; default none
@@ -65,6 +66,7 @@ type Peer struct {
 	Allowed     Prefixes     `toml:"allowed"`     // what lies behind it: routed to it, and all it may send from
 	Reach       []string     `toml:"reach"`       // what it may send to: local, gateway, peers, prefixes, ADDR:PORT; default local
 	Rate        Rate         `toml:"rate"`        // where it differs from [rate]
+	Memory      int64        `toml:"memory"`      // its budget in bytes, where that differs from [memory]
 }
 
 // A Forward is a [[forward]] table: a local listener whose connections go

@@ -16,7 +16,7 @@ import (
 // which key, and what is expected of it.
 
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkOwn, c.Rate.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkOwn, c.Rate.check, c.Memory.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (p *Peer) check() error {
 	if _, err := parseReach(p.Reach); err != nil {
 		return err
 	}
-	return p.Rate.check()
+	return errors.Join(p.Rate.check(), checkMemory("memory", p.Memory))
 }
 
 // checkEnds checks where packets come from and go to at this end.

@@ -33,9 +33,11 @@ type epoch struct {
 
 	counted  atomic.Pointer[laneTotals] // a copy for those who cannot wait for mu; nil before the first
 	counting singleflight.Group         // of the next
+	buffered atomic.Int64               // bytes of read's buffers
 
 	mu         sync.Mutex // of all below
 	lane       *aggregate.Lane
+	weight     aggregate.Memory // as the budget knows it
 	got        Received
 	unreported time.Duration // when the oldest frame came that the peer was not told of
 	last       uint64        // number of the last frame with packets
@@ -58,6 +60,7 @@ func (e *epoch) read(ctx context.Context) error {
 	for {
 		n, err := e.stream.Read(buf)
 		held = append(held, buf[:n]...)
+		e.buffered.Store(int64(cap(held) + cap(buf)))
 		rest := held
 		for len(rest) > 0 {
 			if err := e.awaitTurn(ctx); err != nil {
@@ -129,6 +132,7 @@ func (e *epoch) rebuild(b []byte) (packets [][]byte, n int, err error) {
 	packets, n, err = e.lane.Expander.Expand(b)
 	now := e.runner.clock()
 	e.runner.meter.worked(began, now)
+	e.weigh()
 	if err != nil {
 		return packets, n, err
 	}
@@ -253,6 +257,7 @@ func (e *epoch) merge(dst []byte, batch []packet) (_ []byte, err error) {
 	if len(dst) > 0 {
 		e.unreported, e.wrote = 0, now
 	}
+	e.weigh()
 	return dst, nil
 }
 

@@ -63,6 +63,7 @@ type Gateway struct {
 	host     *netstack.Host  // whose addresses packets can come to; or nil
 	router   *router
 	secrets  *secrets // of TLS connections; nil without [[tls]]
+	ledger   ledger   // of what peers hold
 	since    time.Time
 	instance [8]byte // random, of this run
 	control  net.Listener
@@ -103,6 +104,7 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 		replies: newReplies(),
 	}
 	g.closers = append(g.closers, func() error { limiter.Flush(); return nil })
+	g.SetMemoryLimit(cfg.Memory.Process)
 	_, _ = rand.Read(g.instance[:]) // never fails
 	if g.port, g.network = port, network; port != nil {
 		g.closers = append(g.closers, port.Close)

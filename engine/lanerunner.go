@@ -50,11 +50,12 @@ type laneRunner struct {
 	stall     time.Duration        // without progress for so long an epoch ends
 	clock     func() time.Duration // since the gateway began
 	log       *slog.Logger
-	self      wire.Hello // what this end says
+	self      wire.Hello // what this end says; without limits, those of the budget
 	queue     *queue
 	blackHole *blackHole  // of the peer, of all its lanes
 	mismatch  *mismatch   // likewise
 	meter     *meter      // likewise
+	budget    *budget     // likewise
 	tls       *seal.Table // of the connections that are opened, nil for none
 
 	// Each of one goroutine.
@@ -84,6 +85,7 @@ func (l *laneRunner) run(ctx context.Context) {
 			continue // the tunnel paces its attempts
 		}
 		err = l.epoch(ctx, s)
+		l.release(err)
 		if isMismatch(err) {
 			_ = s.Decline(err)
 		} else {
@@ -115,6 +117,7 @@ var (
 func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	own := l.self
 	own.Privacy = l.lane.Privacy()
+	own.Limits = l.propose()
 	theirs, limits, err := handshake(s, own)
 	if err != nil {
 		return err
@@ -151,6 +154,7 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	defer cancel(nil)
 	stop := context.AfterFunc(ctx, func() { s.Reset(context.Cause(ctx)) })
 	defer stop()
+	l.budget.begin(l.class, cancel)
 	read, write := make(chan error, 1), make(chan error, 1)
 	go func() { read <- e.read(ctx) }()
 	go func() { write <- e.write(ctx) }()
@@ -161,6 +165,9 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	case err = <-write:
 		cancel(err)
 		<-read
+	}
+	if why := context.Cause(ctx); errors.Is(why, ErrMemory) {
+		err = why
 	}
 	e.noteEnd(err)
 	return err

@@ -24,6 +24,10 @@ var (
 	metricFrames   = metric("frames_total", "Frames, by direction.", "peer", "direction")
 	metricRefused  = metric("refused_packets_total", "Packets that the peer may not send, by reason: source, reach, rate.", "peer", "reason")
 	metricThrottle = metric("throttled_seconds_total", "How long frames waited because the peer was past its share of the processor.", "peer")
+	metricMemory   = metric("memory_bytes", "What is held for the peer, by direction (sent, received).", "peer", "direction")
+	metricBudget   = metric("memory_budget_bytes", "What may be held of what is received from the peer.", "peer")
+	metricShed     = metric("memory_ended_epochs_total", "Epochs ended because of the peer's budget or the limit of the process.", "peer")
+	metricLimit    = metric("memory_limit_bytes", "The soft limit of the process; 0 for none.")
 	metricEpochs   = metric("epochs_total", "Epochs begun.", "peer", "lane")
 	metricDropped  = metric("dropped_packets_total", "Packets dropped because they waited too long.", "peer", "lane")
 	metricVerbatim = metric("verbatim_packets_total", "Packets carried as they are.", "peer", "lane")
@@ -83,6 +87,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	s := c.g.Status()
+	c.memory(out, &s)
 	count(metricStray, float64(s.Unroutable))
 	for reason, n := range s.Losses.Reasons() {
 		count(metricLosses, float64(n), reason)
@@ -236,4 +241,18 @@ func (g *Gateway) listenMetrics(address string) (*http.Server, net.Listener, err
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
 	return &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, l, nil
+}
+
+// memory tells what is held for peers.
+func (collector) memory(out chan<- prometheus.Metric, s *Status) {
+	gauge := func(d *prometheus.Desc, bytes int64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(bytes), labels...)
+	}
+	gauge(metricLimit, s.Memory.Limit)
+	for _, p := range s.Peers {
+		gauge(metricMemory, p.Memory.Received, p.Name, "received")
+		gauge(metricMemory, p.Memory.Sent, p.Name, "sent")
+		gauge(metricBudget, p.Memory.Budget, p.Name)
+		out <- prometheus.MustNewConstMetric(metricShed, prometheus.CounterValue, float64(p.Memory.Ended), p.Name)
+	}
 }

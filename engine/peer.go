@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -20,6 +21,7 @@ type peer struct {
 	reach    atomic.Pointer[reach]
 	asked    asked
 	meter    meter
+	budget   budget
 	refused  refusals
 	stop     context.CancelFunc // ends its lanes; nil before they run
 }
@@ -37,18 +39,21 @@ func (p *peer) bound(pc *Peer, all Rate) error {
 
 // putPeer returns the peer of a [[peer]], with the bounds that it has now. One that is new
 // gets lanes, which run if the gateway does.
-func (g *Gateway) putPeer(pc *Peer, all Rate) (*peer, error) {
+func (g *Gateway) putPeer(pc *Peer, all *Config) (*peer, error) {
 	g.roster.Lock()
 	defer g.roster.Unlock()
+	memory := cmp.Or(pc.Memory, all.Memory.Peer)
 	if p := g.peers[pc.Name]; p != nil {
-		return p, p.bound(pc, all)
+		p.budget.set(memory)
+		return p, p.bound(pc, all.Rate)
 	}
 	cfg, err := g.cfg.lane(g.registry)
 	if err != nil {
 		return nil, err
 	}
-	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name)}
-	if err := p.bound(pc, all); err != nil {
+	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name), budget: budget{ledger: &g.ledger}}
+	p.budget.set(memory)
+	if err := p.bound(pc, all.Rate); err != nil {
 		return nil, err
 	}
 	hole := &blackHole{}

@@ -53,7 +53,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 // does not take.
 func needRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
-		c.Key, c.Peers, c.Rate = "", nil, Rate{}
+		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
 		if c.VM != nil {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil
@@ -95,7 +95,7 @@ func (g *Gateway) setPeers(cfg *Config) (all error) {
 	}
 	want := make(map[netip.Prefix]bool)
 	for i := range cfg.Peers {
-		p, err := g.putPeer(&cfg.Peers[i], cfg.Rate)
+		p, err := g.putPeer(&cfg.Peers[i], cfg)
 		if err != nil {
 			return errors.Join(all, err)
 		}

@@ -16,10 +16,9 @@ import (
 // does not call itself that end: connections of guests outlive its run, and one word
 // stands for all of them.
 
-// maxStreams bounds the connections that a lane remembers beyond an epoch, at about 60
-// bytes each; further ones find out by what they send. Chosen, not measured: six times
-// as many connections as e2e holds open.
-const maxStreams = 1 << 16
+// streamBytes is what a connection takes that a lane remembers beyond an epoch, in a map that
+// has just grown.
+const streamBytes = 112
 
 // resetBatch is how many resets are handed out together, which bounds their buffer at
 // 4 kB. Chosen, not measured.
@@ -30,7 +29,11 @@ type streams struct {
 	instance [8]byte                    // of the peer's run; zero before the first handshake
 	ends     bool                       // the peer ends connections itself
 	next     map[parsers.FlowKey]uint32 // what the peer sent last, by flow
+	limit    int                        // of those; further ones find out by what they send
 }
+
+// held returns how many bytes they take.
+func (s *streams) held() int { return len(s.next) * streamBytes }
 
 // begin notes a peer's hello. If the peer began anew it returns the flows that
 // ended with its last run, with the sequence numbers that their hosts expect next.
@@ -51,7 +54,7 @@ func (s *streams) keep(list func(func(parsers.FlowKey, uint32))) {
 	old := s.next
 	s.next = make(map[parsers.FlowKey]uint32)
 	add := func(key parsers.FlowKey, next uint32) {
-		if len(s.next) < maxStreams {
+		if len(s.next) < s.limit {
 			s.next[key] = next
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"sheaf/parsers"
 )
 
+const maxStreams = 100
+
 func flowOf(n int) parsers.FlowKey {
 	return parsers.FlowKey{Src: [16]byte{10, 2, 0, 10}, Dst: [16]byte{10, 1, byte(n >> 16), 1}, SrcPort: 1883, DstPort: uint16(n), Proto: 6, Version: 4}
 }
@@ -50,7 +52,7 @@ func TestStreams(t *testing.T) {
 		{"one more", []epoch{{first, 0, lists(0, maxStreams+1, 7)}, {second, maxStreams, lists(1, 0, 0)}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			var s streams
+			s := streams{limit: maxStreams}
 			for i, e := range tt.epochs {
 				if got := len(s.begin(e.hello)); got != e.over {
 					t.Errorf("epoch %d: %d flows over, want %d", i, got, e.over)
@@ -64,7 +66,7 @@ func TestStreams(t *testing.T) {
 // Past the bound the flows of the newest epoch are the ones that stay, and a flow's
 // number is that of its newest epoch.
 func TestStreamsKeepTheNewest(t *testing.T) {
-	var s streams
+	s := streams{limit: maxStreams}
 	s.begin(wire.Hello{Instance: [8]byte{1}, Ends: true})
 	s.keep(lists(0, maxStreams, 7))
 	s.keep(lists(maxStreams-1, 10, 8))

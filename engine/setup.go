@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/wire"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -25,9 +26,6 @@ const (
 	// trip); 4 MiB are 67 Mbit/s for as long.
 	defaultQueueBytes = 4 << 20
 	defaultQueueTime  = 500 * time.Millisecond
-	// maxConnections is how many TLS connections of a lane are opened: one for each
-	// context that there can be, by default. A connection takes about 4 kB.
-	maxConnections = 1 << 17
 	// An attempt to reach a peer, and the pause after many in vain: less than the
 	// tunnel's own, since hosts wait whose connections a gateway carries.
 	dialTimeout = 5 * time.Second
@@ -229,6 +227,7 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 	l := &laneRunner{
 		peer: p.name, class: class, lane: cfg, mismatch: &p.mismatch,
 		accept:    func(packets [][]byte) { g.deliver(p, class, packets) },
+		budget:    &p.budget,
 		meter:     &p.meter,
 		stall:     g.cfg.Stall.or(defaultStall),
 		clock:     func() time.Duration { return time.Since(g.since) },
@@ -237,12 +236,13 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 		log:       g.log,
 		self:      ownHello(g.instance, g.stack != nil && g.guests == nil),
 	}
+	l.self.Limits = wire.Limits{} // by the budget
 	if g.stack != nil {
 		l.opened = g.stack.Retry
 	}
-	if c := g.secrets.config(); c != nil {
+	if c := g.secrets.config(); c != nil && class == tunnel.ClassMessages { // the lane of all servers that are named
 		c.Trusted = func(from netip.Addr) bool { return g.router.holder(from).peer == p }
-		l.tls = seal.NewTable(*c, maxConnections)
+		l.tls = seal.NewTable(*c, 0) // see propose
 		l.self.Seals = true
 	}
 	l.open = func(ctx context.Context) (stream, error) {

@@ -29,6 +29,8 @@ type Status struct {
 	Losses      DeviceLosses  `json:"device_losses"`
 	Joined      uint64        `json:"device_joined"` // packets that the kernel took inside super-segments
 
+	Memory MemoryStatus `json:"memory"`
+
 	Stack *netstack.StackStats `json:"stack,omitempty"` // of the userspace stack, where there is no device
 
 	Secrets *SecretsStatus `json:"secrets,omitempty"` // of TLS connections, where there is a [[tls]]
@@ -82,6 +84,7 @@ type PeerStatus struct {
 	Refused     uint64        `json:"refused"`      // packets that the peer may not send
 	Refusals    Refusals      `json:"refusals"`     // the same, by why
 	Throttled   time.Duration `json:"throttled_ns"` // how long its frames waited, being past its share of the processor
+	Memory      PeerMemory    `json:"memory"`
 	Lanes       []LaneStatus  `json:"lanes"`
 	Sent        Traffic       `json:"sent"`
 	Received    Traffic       `json:"received"`
@@ -171,7 +174,7 @@ func (g *Gateway) Status() Status {
 	s := Status{
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.since, Uptime: time.Since(g.since),
 		Unroutable: g.unroutable.Load(), Losses: g.deviceLosses(), Strangers: g.tunnel.Refused(),
-		Secrets: g.secrets.status(), Guests: g.guests.status(),
+		Secrets: g.secrets.status(), Guests: g.guests.status(), Memory: g.Memory(),
 	}
 	if g.device != nil {
 		s.Device, s.Joined = g.device.Name(), g.device.Stats().Joined
@@ -200,7 +203,7 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 	t := p.tunnel.Status()
 	s := PeerStatus{
 		Name: p.name, Fingerprint: t.Fingerprint.String(), Endpoint: t.Endpoint, Dialed: t.Dialed, Attempts: t.Attempts, Connected: t.Connected, Since: t.Since,
-		Refusals: p.refused.load(), Throttled: p.meter.throttled(),
+		Refusals: p.refused.load(), Throttled: p.meter.throttled(), Memory: g.ledger.status(&p.budget),
 	}
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
 	err := t.LastError

@@ -143,7 +143,7 @@ func (s *Stats) event(sp *codec.Span) *EventStats {
 	if e := s.parts[sp.Key]; e != nil && sp.At > 0 {
 		return e
 	}
-	e := s.of(EventKey{Protocol: sp.Protocol, Name: sp.Name, Event: string(sp.Event)})
+	e := s.of(EventKey{Protocol: sp.Protocol, Name: sp.Name, Event: string(sp.Event[:min(len(sp.Event), parsers.MaxKeyEvent)])})
 	if sp.Key != 0 && len(s.parts) < maxEvents {
 		if s.parts == nil {
 			s.parts = make(map[uint64]*EventStats)

@@ -15,7 +15,7 @@ import (
 )
 
 // gatewayLimits are about those of a gateway's lane.
-var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 4 << 20, Packets: 1 << 12, Bytes: 2 << 20}
+var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 4 << 20, Packets: 1 << 11, Bytes: 2 << 20}
 
 // heap returns the bytes of all that is reachable.
 func heap() int {
@@ -49,7 +49,7 @@ func TestMemoryIsCountedAsHeld(t *testing.T) {
 		want   error
 	}{
 		{name: "bodies", attack: func(p *forge.Peer) { p.Bodies(512) }},
-		{name: "sets", attack: func(p *forge.Peer) { p.Sets(160) }},
+		{name: "sets", attack: func(p *forge.Peer) { p.Sets(300) }},
 		{name: "contexts", attack: func(p *forge.Peer) { p.Contexts(0, 6*flows, false) }},
 		{name: "extras", attack: func(p *forge.Peer) { p.Contexts(0, flows+2000, true) }},
 		{name: "buffers", attack: (*forge.Peer).Buffers},

@@ -34,7 +34,7 @@ const Version = 4
 type Limits struct {
 	Flows     uint32 // contexts held at once, 1 to MaxFlows; a TCP connection is one in each direction
 	Templates uint32 // templates held at once, 1 to MaxTemplates; one for each event, such as a topic
-	Bodies    uint32 // bytes of the templates' bodies together, 0 to MaxBodies
+	Bodies    uint32 // bytes held for the templates' bodies and sets, 0 to MaxBodies
 	Packets   uint32 // packets in a frame, 1 to MaxPackets
 	Bytes     uint32 // bytes of the packets of one frame, MaxPacket to MaxBytes
 }
@@ -51,7 +51,8 @@ const (
 )
 
 // DefaultLimits serve a gateway with up to a hundred thousand connections and four
-// thousand topics in use at a time, of 2 kB for all the bodies remembered of each.
+// thousand topics in use at a time, of 2 kB for all the bodies remembered of each. They
+// are for lanes without a budget of memory: a gateway proposes what fits its own.
 var DefaultLimits = Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20}
 
 // magic opens a Hello, so that a stranger's bytes are told from a gateway's.

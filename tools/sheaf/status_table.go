@@ -124,6 +124,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
 	if p.Throttled > 0 {
 		fmt.Fprintf(w, "  its frames waited for %.1f s in all: more than its share of the processor\n", p.Throttled.Seconds())
 	}
+	writeMemory(w, &p.Memory)
 	writeTraffic(w, p, rates)
 	writeLanes(w, p)
 	sent := sumLanes(p)

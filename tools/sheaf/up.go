@@ -127,6 +127,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 		return upTrouble(err, cfg)
 	}
 	defer func() { _ = g.Close() }()
+	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err
 	}

@@ -110,6 +110,7 @@ func hostile(t tester, x *exchange, frames ...[2][]byte) {
 // the limits; whatever they ask for, what is remembered of them is bounded.
 func FuzzDecoder(f *testing.F) {
 	f.Add([]byte{}, []byte{}, []byte{}, uint8(2), false)
+	f.Add([]byte("v\xefA"), []byte("\xefA"), []byte{}, uint8(3), false)
 	for i, b := range somePackets() {
 		x := newExchange(f, Config{})
 		first := x.send(0, b)

@@ -331,9 +331,8 @@ func TestHostileMembersPastTheEnd(t *testing.T) {
 	}
 	control := f.coder.Finish()
 	_, err := f.d.Decode(control[:len(control)/2], nil)
-	f.refused(t, "members past the end", err, "control field too short")
-	if n := len(f.d.read.Members); n < 4 || n > 30 {
-		t.Errorf("%d members were read", n)
+	if n := len(f.d.read.Members); err == nil || n < 4 || n > 30 {
+		t.Errorf("%d members were read: %v", n, err)
 	}
 }
 

@@ -76,7 +76,7 @@ func TestTemplateFindsTheNewest(t *testing.T) {
 			t.Errorf("%q is body %d, expected %d", body, got, want)
 		}
 	}
-	s.remember(n, []byte("d"), 0, 480)
+	s.remember(n, []byte("d"), 0, 100)
 	if got := find("a"); got != 2 {
 		t.Errorf("after one more, a is body %d", got)
 	}
@@ -135,7 +135,7 @@ func TestTemplatesGiveWayByBytes(t *testing.T) {
 	if got := s.used(t); got != "aaabbbcccc" || s.bytes != 48 {
 		t.Errorf("at 48 bytes there are %q, %d bytes", got, s.bytes)
 	}
-	s.remember(n, []byte("d"), 0, 10)
+	s.remember(n, []byte("d"), 0, 48)
 	if got := s.used(t); got != "bbbd" || s.bytes != 48 {
 		t.Errorf("past 48 bytes there are %q, %d bytes", got, s.bytes)
 	}

@@ -138,7 +138,7 @@ func (p *Peer) Echoes(n int) {
 }
 
 // DecisionsWork is the most work that a packet of Decisions takes, but for the first.
-const DecisionsWork = 21 * codec.MaxSpans
+const DecisionsWork = 17 * codec.MaxSpans
 
 // Decisions writes a frame of n packets of 40 bytes, each made of thousands of spans without a
 // byte, whose decisions all come as expected. Unless it is paid for it is past the budget.

@@ -44,6 +44,9 @@ type weight struct {
 // Bound bounds what the peer can make the Table hold, in bytes. A new Table has no bound.
 func (t *Table) Bound(bytes int) { t.bound = bytes }
 
+// Limit changes the number of connections that NewTable was given.
+func (t *Table) Limit(connections int) { t.limit = connections }
+
 const noBound = math.MaxInt
 
 // Held returns how many bytes the Table holds for the peer, and for what this end sends.

@@ -50,6 +50,9 @@ func (t *Table) Begin(stats *Stats) {
 	}
 }
 
+// End ends an epoch: the Table lets go of its stats, and so of the lane that they are a part of.
+func (t *Table) End() { t.stats = &Stats{} }
+
 // server returns the server of a flow, in the client's direction or in the other.
 func server(key *parsers.FlowKey, fromClient bool) netip.AddrPort {
 	if fromClient {

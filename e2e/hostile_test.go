@@ -1,0 +1,225 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/forge"
+	"sheaf/engine/aggregate/seal"
+	format "sheaf/engine/wire"
+	"sheaf/tunnel"
+)
+
+// An attack is what a hostile peer writes on both lanes, in epoch after epoch.
+type attack struct {
+	name  string
+	write func(p *forge.Peer, l format.Limits)
+	seals bool
+	hold  time.Duration // of an epoch, behind its last frame
+	// struck tells by the gateway's status that the attack has done all it can.
+	struck func(p *engine.PeerStatus) bool
+}
+
+func holds(mib int64, epochs uint64) func(*engine.PeerStatus) bool {
+	return func(p *engine.PeerStatus) bool { return p.Memory.Received >= mib<<20 && p.Lanes[0].Epochs >= epochs }
+}
+
+func endedFor(why string) func(*engine.PeerStatus) bool {
+	return func(p *engine.PeerStatus) bool {
+		return p.Lanes[0].Epochs > 2 && strings.Contains(p.Lanes[0].Ended, why)
+	}
+}
+
+var attacks = []attack{
+	{name: "bodies", struck: holds(10, 2), hold: time.Second, write: func(p *forge.Peer, l format.Limits) { p.Bodies(int(l.Templates) / 2) }},
+	{name: "every table", struck: holds(24, 2), hold: 2 * time.Second, write: func(p *forge.Peer, _ format.Limits) { p.Memory() }},
+	{name: "every table and echoes", struck: holds(24, 2), hold: 2 * time.Second, write: func(p *forge.Peer, l format.Limits) {
+		p.Memory()
+		p.Echoes(int(l.Templates))
+	}},
+	{name: "TLS records", struck: endedFor("past their bound"), seals: true, write: func(p *forge.Peer, _ format.Limits) { p.Records(2000, 16000) }},
+	{name: "decisions", struck: endedFor("work of a frame"), write: func(p *forge.Peer, _ format.Limits) { p.Decisions(200, false) }},
+	{
+		name: "decisions paid for", struck: func(p *engine.PeerStatus) bool { return p.Received.Frames > 2 && p.Throttled > 0 },
+		write: func(p *forge.Peer, _ format.Limits) { p.Decisions(codec.MaxWork/forge.DecisionsWork, true) },
+	},
+	{
+		name: "packets and sets", struck: func(p *engine.PeerStatus) bool { return p.Received.Packets > 409_500 },
+		write: func(p *forge.Peer, _ format.Limits) { p.Sets(400) },
+	},
+	{name: "epochs", struck: endedFor("malformed"), write: func(*forge.Peer, format.Limits) {}},
+}
+
+// A hostile is a peer that has a valid key.
+type hostile struct {
+	Key, Peer, Endpoint string // a path; a fingerprint; host:port
+	Attack              int
+}
+
+func beHostile(a hostile) (any, error) {
+	key, err := tunnel.LoadKey(a.Key)
+	if err != nil {
+		return nil, err
+	}
+	peer, err := tunnel.ParseFingerprint(a.Peer)
+	if err != nil {
+		return nil, err
+	}
+	var all sync.WaitGroup
+	var epochs [tunnel.NumClasses][]byte
+	for class := range tunnel.NumClasses {
+		all.Go(func() { epochs[class] = attacks[a.Attack].epoch(class) })
+	}
+	all.Wait()
+	t, err := tunnel.New(tunnel.Config{
+		Key: key, BackoffMin: time.Millisecond, BackoffMax: time.Millisecond,
+		Peers: []tunnel.PeerConfig{{Name: "peer", Fingerprints: []tunnel.Fingerprint{peer}, Endpoint: a.Endpoint}},
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer t.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for class := range tunnel.NumClasses {
+		go func() {
+			for ctx.Err() == nil {
+				if l, err := t.Peer("peer").Lane(ctx, class); err == nil {
+					go func() {
+						_, _ = l.Write(epochs[class])
+						time.Sleep(attacks[a.Attack].hold)
+						_, _ = l.Write([]byte{2, 0}) // a frame too short for its digest
+					}()
+					_, err = io.Copy(io.Discard, l)
+					l.Reset(err)
+				}
+			}
+		}()
+	}
+	sayReady()
+	untilTold()
+	return nil, nil
+}
+
+// epoch returns the bytes of one, on a lane.
+func (a *attack) epoch(class tunnel.Class) []byte {
+	h := format.Hello{Min: format.Version, Max: format.Version, Limits: engine.Limits(0, class), Ends: true, Seals: a.seals}
+	var sealer codec.Sealer
+	if a.seals {
+		sealer = seal.NewTable(seal.Config{}, 0)
+	}
+	p := forge.Attacker(h.Limits, sealer)
+	if class == tunnel.ClassBulk {
+		p.Port = 9 // so that the host's resets come back on this lane
+	}
+	a.write(p, h.Limits)
+	return append(format.AppendHello(nil, h), slices.Concat(p.Frames...)...)
+}
+
+// roundTrips returns the times of twenty pings, in milliseconds; a second for each that is lost.
+func (n *node) roundTrips(to string) []float64 {
+	out, _ := n.try("ping", "-n", "-c", "20", "-i", "0.02", "-W", "1", to)
+	times := slices.Repeat([]float64{1000}, 20)
+	for i, m := range regexp.MustCompile(`time=([0-9.]+)`).FindAllStringSubmatch(out, len(times)) {
+		times[i], _ = strconv.ParseFloat(m[1], 64)
+	}
+	return times
+}
+
+// mostResident returns the most memory that the process has had, in MiB.
+func (p *process) mostResident() float64 {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	_, line, _ := strings.Cut(string(b), "VmHWM:")
+	var kb float64
+	if _, err := fmt.Sscan(line, &kb); err != nil {
+		p.t.Fatalf("%s: no VmHWM: %v", p.name, err)
+	}
+	return kb / 1024
+}
+
+// A peer with a valid key that sends the worst frames there are, within the rules or past them,
+// costs a gateway little and its other peer next to nothing. All limits are the defaults; the
+// stall is long, which spares the hostile peer acknowledging what it is sent.
+func TestHostilePeer(t *testing.T) {
+	l := newLab(t, 3)
+	gateways := l.configure(tunnelOptions{
+		offload: true, top: "stall = \"60s\"\nmetrics = \"127.0.0.1:9747\"",
+		tables: map[*site]string{l.broker(): "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"},
+	})
+	for i, a := range attacks {
+		t.Run(a.name, func(t *testing.T) {
+			defer func(outer *testing.T) { l.t = outer }(l.t)
+			l.t = t
+			l.withstand(i, gateways[1], gateways[2])
+		})
+	}
+}
+
+// withstand runs a gateway and an honest peer, and then an attack from the clients' site.
+func (l *lab) withstand(attack int, g, honest *gateway) {
+	t, from := l.t, l.clients().gw
+	pings := func() []float64 { return honest.site.lan.roundTrips(l.broker().host4.String()) }
+	middle := func(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
+	onLAN := func() float64 {
+		n, _ := strconv.ParseFloat(strings.TrimSpace(g.site.gw.run("cat", "/sys/class/net/lan0/statistics/tx_packets")), 64)
+		return n
+	}
+	g.start()
+	honest.start()
+	l.waitUp(honest)
+	calm, memory, packets, lines := middle(pings()), g.mostResident(), onLAN(), strings.Count(g.log.String(), "\n")
+
+	from.help("hostile", hostile{filepath.Join(l.dir, from.name+".key"), g.fingerprint, g.site.wan4.String() + ":4747", attack})
+	began := time.Now()
+	var times []float64
+	var slowest time.Duration
+	var s engine.Status
+	for struck := false; !struck || time.Since(began) < seconds(10, 2); {
+		times = append(times, pings()...)
+		asked := time.Now()
+		s = g.mustStatus()
+		metrics := g.site.gw.run("bash", "-c", `exec 3<>/dev/tcp/127.0.0.1/9747; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3`)
+		slowest = max(slowest, time.Since(asked))
+		if !strings.Contains(metrics, "sheaf_memory_bytes") {
+			t.Fatalf("no metrics, but %s", metrics)
+		}
+		if struck = struck || attacks[attack].struck(&s.Peers[0]); !struck && time.Since(began) > 40*time.Second {
+			t.Fatalf("the attack came to nothing: %+v", s.Peers[0])
+		}
+	}
+	memory, packets, lines = g.mostResident()-memory, onLAN()-packets, strings.Count(g.log.String(), "\n")-lines
+	took := time.Since(began).Seconds()
+	wantNothingLost(t, honest)
+	asked := time.Now()
+	g.terminate()
+
+	report := fmt.Sprintf("%.1f s, %d epochs, %d MiB counted", took, s.Peers[0].Lanes[0].Epochs, s.Memory.Peak>>20)
+	for _, m := range []struct {
+		what      string
+		got, most float64
+	}{
+		{"s for SIGTERM", time.Since(asked).Seconds(), 2},
+		{"MiB more", memory, 64},
+		{"ms more for a ping", middle(times) - calm, 5},
+		{"s for status and metrics", slowest.Seconds(), 1},
+		{"packets on the LAN", packets, 100_000 * (took + 0.6)}, // the burst, and a start before the clock's
+		{"lines of log", float64(lines), 60},
+	} {
+		if report += fmt.Sprintf("; %.2f %s", m.got, m.what); m.got > m.most {
+			t.Errorf("%.2f %s, %.0f at most", m.got, m.what, m.most)
+		}
+	}
+	t.Log(report)
+}

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"strings"
+	"sync"
+
+	"sheaf/engine"
+)
+
+// limitMemory gives gateway and garbage collector one soft limit, and paces the collector,
+// until undo is called. The limit is that of the configuration, or GOMEMLIMIT, or nine tenths of
+// what the process can have.
+func limitMemory(g *engine.Gateway) (undo func()) {
+	before := debug.SetMemoryLimit(-1)
+	limit := cmp.Or(g.Memory().Limit, before)
+	if limit == math.MaxInt64 {
+		limit = availableMemory(os.DirFS("/")) / 10 * 9
+	}
+	g.SetMemoryLimit(limit)
+	debug.SetMemoryLimit(cmp.Or(limit, before))
+	p := &pacer{}
+	if os.Getenv("GOGC") == "" {
+		p.gateway = g
+		p.collected()
+	}
+	return func() {
+		p.stop()
+		debug.SetMemoryLimit(before)
+	}
+}
+
+// availableMemory returns the least of the host's memory and the limits of the process's control
+// group and those above it (cgroups(7), both versions), in bytes; 0 where none is known.
+func availableMemory(root fs.FS) (least int64) {
+	read := func(name, format string, unit int64) {
+		var n int64
+		b, _ := fs.ReadFile(root, name) // what is not there, or says max, is no limit
+		if _, err := fmt.Sscanf(string(b), format, &n); err == nil && (least == 0 || n*unit < least) {
+			least = n * unit
+		}
+	}
+	read("proc/meminfo", "MemTotal: %d kB", 1<<10)
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
+	for line := range strings.Lines(string(groups)) {
+		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
+		controller, dir, _ := strings.Cut(rest, ":")
+		file, ok := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
+		for ; ok; dir, ok = path.Dir(dir), dir != path.Dir(dir) {
+			read(path.Join("sys/fs/cgroup", controller, dir, file), "%d", 1)
+		}
+	}
+	return least
+}
+
+// A pacer keeps the garbage collector from doubling what peers hold. Go lets garbage grow to
+// as much as is alive, so a budget of 64 MiB would stand for 128.
+type pacer struct {
+	mu      sync.Mutex
+	gateway *engine.Gateway // nil where it does not pace
+}
+
+// collected sets the goal of the next collection, and has itself called after that.
+func (p *pacer) collected() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gateway == nil {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(gcPercent(int64(live[0].Value.Uint64()), p.gateway.Memory().Peak))
+	runtime.AddCleanup(new(*pacer), (*pacer).collected, p)
+}
+
+func (p *pacer) stop() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gateway != nil {
+		p.gateway = nil
+		debug.SetGCPercent(100)
+	}
+}
+
+// gcPercent returns GOGC for a heap of so many live bytes, where peers have held so many at
+// most. Twice that is taken for theirs, with the carriers' buffers and an epoch that has just
+// ended: it leaves room for an eighth of garbage, and the rest for as much as it is.
+func gcPercent(live, peers int64) int {
+	const leastGarbage = 8 << 20
+	garbage := max(live-min(2*peers, live)*7/8, leastGarbage)
+	return int(min(100*garbage/max(live, 1), 100))
+}
+
+// writeMemory writes what is held for a peer.
+func writeMemory(w io.Writer, m *engine.PeerMemory) {
+	if m.Received > 0 {
+		fmt.Fprintf(w, "  memory: %s of %s for what it sends, %s for what it is sent\n", size(float64(m.Received)), size(float64(m.Budget)), size(float64(m.Sent)))
+	}
+	if m.Ended > 0 {
+		fmt.Fprintf(w, "  %s ended for want of memory\n", count(m.Ended, "epoch"))
+	}
+}
