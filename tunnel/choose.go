@@ -124,6 +124,9 @@ func (p *Peer) adopt(k *quicConn, h *header) error {
 	victims := p.takeAll()
 	k.since = time.Now()
 	p.conn, p.settled, p.retryAt = k, 0, time.Time{}
+	if p.t.cfg.Carriers[0] != QUIC {
+		p.retryLater(k.since)
+	}
 	for class := range p.pace {
 		p.pace[class].hurry()
 	}

@@ -91,12 +91,13 @@ type need struct {
 func (p *Peer) need(now time.Time) (*need, time.Duration) {
 	all := p.t.cfg.Carriers
 	switch {
-	case p.closed || p.endpoint() == "" || p.conn != nil && !p.conn.doubted:
+	case p.closed || p.endpoint() == "":
 		return nil, 0
+	case p.conn != nil && !p.conn.doubted:
+		return p.upgrade(now, QUIC, p.conn.dialed)
 	case p.conn != nil: // silent: call anew beside it, before it is given up
 		return &need{carriers: all, quic: true}, 0
 	}
-	before := all[:max(0, slices.Index(all, p.settled))] // preferred to the settled one
 	settled := p.settled != 0 && now.Before(p.retryAt)
 	var wait time.Duration
 	for class := range NumClasses {
@@ -116,16 +117,24 @@ func (p *Peer) need(now time.Time) (*need, time.Duration) {
 		}
 		return n, 0
 	}
-	// Everyone is served. If by less than the first choice, try that again.
-	if l := p.anyLane(); l != nil && l.dialed && len(before) > 0 && p.settled != 0 {
-		if !settled {
-			return &need{carriers: before, quic: slices.Contains(before, QUIC), upgrade: true}, 0
-		}
-		if d := p.retryAt.Sub(now); wait == 0 || d < wait {
-			wait = d
-		}
+	if l := p.anyLane(); l != nil && wait == 0 { // everyone is served
+		return p.upgrade(now, l.carrier, l.dialed)
 	}
 	return nil, wait
+}
+
+// upgrade is need where a carrier serves: the end that dialed it tries those again that
+// it prefers. mu is held.
+func (p *Peer) upgrade(now time.Time, serves Carrier, dialed bool) (*need, time.Duration) {
+	all := p.t.cfg.Carriers
+	before := all[:max(0, slices.Index(all, serves))]
+	switch {
+	case !dialed || len(before) == 0:
+		return nil, 0
+	case now.Before(p.retryAt):
+		return nil, p.retryAt.Sub(now)
+	}
+	return &need{carriers: before, quic: slices.Contains(before, QUIC), upgrade: true}, 0
 }
 
 // fallback returns how long a preferred carrier is called alone: less, the longer
@@ -135,6 +144,8 @@ func (p *Peer) fallback(now time.Time) time.Duration {
 	d := p.t.cfg.FallbackDelay
 	switch {
 	case p.connected || p.settled != 0: // over a carrier that stays in the race
+		return 0
+	case p.attempts > 0: // what is left of an attempt may be too short for a long path
 		return 0
 	case p.worked != 0:
 		d -= now.Sub(p.since)
@@ -173,7 +184,7 @@ func (p *Peer) retryLater(now time.Time) {
 
 // connect calls the endpoint over the carriers and uses the first that succeeds.
 func (p *Peer) connect(n *need) error {
-	ctx, cancel := context.WithTimeout(p.ctx, p.t.cfg.DialTimeout)
+	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
 	p.mu.Lock()
 	p.cancelDial = cancel
@@ -182,13 +193,18 @@ func (p *Peer) connect(n *need) error {
 		carriers: n.carriers, fallback: p.fallback(time.Now()), worked: p.worked, pause: p.spacing(n),
 		call: func(ctx context.Context, c call) candidate { return p.call(ctx, c, sparing) },
 	}
+	if p.worked == 0 && p.attempts > 0 {
+		r.worked = n.carriers[0] // it has no head start any more
+	}
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
 		p.cancelDial, p.opening = nil, false
 		p.mu.Unlock()
 	}()
-	c, err := r.run(ctx)
+	calling, stop := context.WithTimeout(ctx, p.t.cfg.DialTimeout)
+	defer stop()
+	c, err := r.run(calling)
 	if err == nil {
 		if err = p.take(ctx, &c, n.class); err == nil {
 			return nil
@@ -213,8 +229,11 @@ func (p *Peer) take(ctx context.Context, c *candidate, class Class) (err error) 
 	return nil
 }
 
-// openFirst opens a lane over a TCP carrier.
+// openFirst opens a lane over a TCP carrier, in a time of its own: a call that was made
+// late in an attempt is as good as any.
 func (p *Peer) openFirst(ctx context.Context, c *tcpCall, class Class) error {
+	ctx, cancel := context.WithTimeout(ctx, p.t.cfg.DialTimeout)
+	defer cancel()
 	p.mu.Lock()
 	if err := ctx.Err(); err != nil {
 		p.mu.Unlock()

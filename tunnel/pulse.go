@@ -110,7 +110,10 @@ func (u *pulse) feel(tell func(verdict)) {
 		if u.expecting.Load() && !u.await(tell) {
 			return
 		}
-		before = u.conn.ConnectionStats()
+		// On a long path the carrier repeats itself too seldom for one look to tell.
+		if stats = u.conn.ConnectionStats(); stats.PacketsReceived != before.PacketsReceived {
+			before = stats
+		}
 	}
 }
 

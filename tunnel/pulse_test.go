@@ -185,6 +185,20 @@ func TestPulseOfLongPath(t *testing.T) {
 	})
 }
 
+// A sign of life that goes unanswered is noticed, however seldom it is repeated.
+func TestPulseOfSlowRepetitions(t *testing.T) {
+	feel(t, 600*time.Millisecond, func(p *patient) {
+		p.way.set(true, false)
+		for range 3 {
+			p.quiet(t, pulseIdle+time.Second)
+			p.way.mu.Lock()
+			p.way.send()
+			p.way.mu.Unlock()
+		}
+		p.wants(t, doubted, 2*pulseIdle)
+	})
+}
+
 // A peer that takes no more is not one that is silent.
 func TestPulseOfBlockedLane(t *testing.T) {
 	feel(t, 20*time.Millisecond, func(p *patient) {
