@@ -93,17 +93,25 @@ type Gateway struct {
 // New returns a Gateway that is set up but does not run yet: it holds the
 // device, the addresses and routes, and the sockets. Close gives all of it back. What it
 // logs is limited by a [logs.Limiter].
-func New(cfg *Config, log *slog.Logger) (*Gateway, error) { return NewOn(cfg, log, nil, nil) }
+func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
+	limiter := logs.NewLimiter(log.Handler())
+	g, err := NewOn(cfg, slog.New(limiter), nil, nil)
+	if err != nil {
+		limiter.Flush()
+		return nil, err
+	}
+	g.closers = slices.Insert(g.closers, 0, func() error { limiter.Flush(); return nil })
+	return g, nil
+}
 
 // NewOn is [New] with a port in place of the one that cfg describes, and a network in
-// place of the host's; nil is as for New. The gateway owns the port and closes it.
+// place of the host's; nil is as for New. The gateway owns the port and closes it. Its log
+// is not limited.
 func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
-	limiter := logs.NewLimiter(log.Handler())
 	g := &Gateway{
-		cfg: cfg, log: slog.New(limiter), peers: make(map[string]*peer), since: time.Now(),
+		cfg: cfg, log: log, peers: make(map[string]*peer), since: time.Now(),
 		replies: newReplies(),
 	}
-	g.closers = append(g.closers, func() error { limiter.Flush(); return nil })
 	g.SetMemoryLimit(cfg.Memory.Process)
 	_, _ = rand.Read(g.instance[:]) // never fails
 	if g.port, g.network = port, network; port != nil {

@@ -5,6 +5,8 @@ import (
 	"hash/maphash"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
 	"sheaf/parsers/ip"
 )
 
@@ -35,8 +37,19 @@ func newReplies() *replies { return &replies{seed: maphash.MakeSeed()} }
 // allow tells whether a packet with the header h may be answered at a time, and counts
 // the answer.
 func (r *replies) allow(now time.Duration, h *ip.Header) bool {
+	if isSynAck(h) {
+		return false
+	}
 	flow := &r.flows[r.hash(h)%replyFlows]
 	return flow.take(now, replyEvery, replyBurst) && r.all.take(now, allReplyEvery, allReplyBurst)
+}
+
+// isSynAck reports whether a packet accepts a TCP connection. A server that gets an error
+// for it forgets the connection (RFC 5461 section 4), which the client may have by an
+// earlier copy: its next segment would be answered with a reset.
+func isSynAck(h *ip.Header) bool {
+	segment := header.TCP(h.Payload())
+	return h.Proto == ip.TCP && len(segment) >= header.TCPMinimumSize && segment.Flags().Contains(header.TCPFlagSyn|header.TCPFlagAck)
 }
 
 // hash returns a number for a packet's flow: addresses, protocol, and ports where
