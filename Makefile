@@ -7,7 +7,7 @@ PACKAGES  := ./...
 BEFORE    ?= HEAD
 PRELOAD   ?= bin/libsheafkeylog.so
 
-.PHONY: help build passt preload test race lint vuln notices fuzz bench frames mutants demo e2e captures recorded
+.PHONY: help build passt preload test race lint vuln notices fuzz bench frames mutants simulate demo e2e captures recorded
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -50,6 +50,9 @@ frames: ## whether the working tree writes, byte for byte, the frames of the com
 
 mutants: ## put small bugs into the core, one at a time: do its tests notice? 10 minutes
 	$(GO) run ./tools/mutants
+
+simulate: ## gateways under seeded faults in virtual time, until Ctrl-C; or SEEDS of them from SEED on
+	cd tools/simulate && SEED=$(SEED) SEEDS=$(or $(SEEDS),0) TRACE=$(TRACE) $(GO) test -v -run '^TestSeeds$$' -timeout 0
 
 demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 	@$(GO) run ./tools/demo

@@ -1,0 +1,157 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// A fault is a kind of fault at a time.
+type fault struct {
+	*kind
+	at, length time.Duration
+	site       int     // that it befalls, if not both
+	strength   float64 // above 0, at most 1
+}
+
+func (f fault) String() string {
+	return fmt.Sprintf("%s (site %d, strength %.2f) at %v for %v", f.name, f.site, f.strength, f.at, f.length)
+}
+
+// A kind is a kind of fault.
+type kind struct {
+	name    string
+	mild    bool   // no reason for an epoch to end
+	lossy   bool   // each packet may be lost
+	cuts    bool   // nothing need move while it lasts
+	blocks  string // the carrier that does not pass
+	process bool   // it befalls gateways; one such at a time
+
+	packet func(*fault, *transit) (struck bool) // what it does to each packet; or
+	begin  func(*fault, *site) (end func())     // what it does once; end may be nil
+}
+
+// narrowest is the smallest path MTU, that of IPv6.
+const narrowest = 1280
+
+var kinds = []*kind{
+	{name: "loss", lossy: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(0.05)) }},
+	{name: "bursts", lossy: true, packet: func(f *fault, t *transit) bool {
+		const every = 2718 * time.Millisecond // in step with nothing
+		return t.drop((t.from.site.w.now()-f.at)%every < f.scale(300*time.Millisecond))
+	}},
+	{name: "heavy-loss", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(0.5)) }},
+	{name: "reordering", mild: true, packet: func(f *fault, t *transit) bool {
+		struck := f.chance(0.25)
+		if struck {
+			t.delay += rand.N(50 * time.Millisecond)
+		}
+		return struck
+	}},
+	{name: "duplication", mild: true, packet: func(f *fault, t *transit) bool {
+		struck := f.chance(0.25)
+		if struck {
+			t.copies++
+		}
+		return struck
+	}},
+	{name: "jitter", mild: true, packet: func(f *fault, t *transit) bool {
+		now := t.from.site.w.now()
+		t.from.jammed = max(t.from.jammed+1, now+rand.N(f.scale(100*time.Millisecond)))
+		t.delay += t.from.jammed - now
+		return true
+	}},
+	{name: "corruption", lossy: true, packet: func(f *fault, t *transit) bool { return f.chance(0.05) && t.flip() }},
+	{name: "corruption-past-checksum", cuts: true, packet: func(f *fault, t *transit) bool { return f.chance(0.05) && t.swap() }},
+	{name: "blackout", cuts: true, packet: func(_ *fault, t *transit) bool { return t.drop(true) }},
+	{name: "blackout-one-way", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(t.from.site.number == f.site) }},
+	{name: "address-change", begin: func(_ *fault, s *site) func() {
+		caller := s.w.sites[0].uplink
+		caller.outer = caller.outer.Next()
+		return nil
+	}},
+	{name: "path-mtu", packet: func(f *fault, t *transit) bool {
+		if t.size > f.mtu() {
+			t.from.knownMTU = f.mtu() // a router says so
+		}
+		return t.drop(t.size > f.mtu())
+	}},
+	{name: "path-mtu-silent", packet: func(f *fault, t *transit) bool { return t.drop(t.size > f.mtu()) }},
+	{name: "udp-blocked", blocks: "quic", packet: func(_ *fault, t *transit) bool { return t.drop(!t.tcp) }},
+	{name: "tcp-blocked", blocks: "tls", packet: func(_ *fault, t *transit) bool { return t.drop(t.tcp) }},
+	{name: "kill", cuts: true, process: true, begin: func(_ *fault, s *site) func() {
+		s.stop(true)
+		return s.start
+	}},
+	{name: "kill-both", cuts: true, process: true, begin: func(_ *fault, s *site) func() {
+		s.stop(true)
+		s.other().stop(true)
+		return func() {
+			s.start()
+			s.other().start()
+		}
+	}},
+	{name: "restart", cuts: true, process: true, begin: func(_ *fault, s *site) func() {
+		s.stop(false)
+		return s.start
+	}},
+	{name: "sigstop", cuts: true, process: true, begin: func(_ *fault, s *site) func() {
+		sched.stop(s.pid(), true)
+		return func() { sched.stop(s.pid(), false) }
+	}},
+	{name: "slow-reader", mild: true, begin: func(f *fault, s *site) func() {
+		s.w.unread = f.at + f.length
+		return nil
+	}},
+	{name: "clock-jump", mild: true, begin: func(f *fault, s *site) func() {
+		by := int64(f.scale(20 * 365 * 24 * time.Hour))
+		sched.jump(s.pid(), by)
+		sched.jump(s.other().pid(), -by)
+		return func() {
+			sched.jump(s.pid(), -by)
+			sched.jump(s.other().pid(), by)
+		}
+	}},
+}
+
+func (f *fault) chance(most float64) bool { return rand.Float64() < most*f.strength }
+func (f *fault) scale(most time.Duration) time.Duration {
+	return time.Duration(float64(most) * f.strength)
+}
+func (f *fault) mtu() int { return narrowest + int(120*(1-f.strength)) }
+
+func (t *transit) drop(lost bool) bool {
+	if lost {
+		t.copies = 0
+	}
+	return lost
+}
+
+// flip turns a bit. TCP's checksum tells; UDP has none here.
+func (t *transit) flip() bool {
+	b := t.Data
+	if t.tcp {
+		b = header.IPv4(b).Payload()
+	}
+	b[rand.N(len(b))] ^= 1 << rand.N(8)
+	return true
+}
+
+// swap exchanges two bytes of the payload in a way that no checksum tells (RFC 1071).
+func (t *transit) swap() bool {
+	b := t.Data
+	if t.tcp {
+		segment := header.TCP(header.IPv4(b).Payload())
+		b = segment[min(int(segment.DataOffset()), len(segment)):]
+	}
+	if len(b) < 3 {
+		return false
+	}
+	i := rand.N(len(b) - 2)
+	b[i], b[i+2] = b[i+2], b[i]
+	return true
+}

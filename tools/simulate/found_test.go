@@ -1,0 +1,49 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// What seeds have found stays mended. The cases are plans, since what a seed leads to
+// changes with the code.
+func TestFound(t *testing.T) {
+	strike := func(p *plan, kind string, site int, at, length time.Duration) {
+		p.faults = append(p.faults, fault{kindNamed(kind), at, length, site, 1})
+	}
+	s := newSimulator(t)
+	for name, change := range map[string]func(*plan){
+		// The gateway answered a SYN-ACK with ICMP, and the broker forgot a client that was connected.
+		"half-open": func(p *plan) {
+			p.sessions[1].begin = 10 * sec
+			strike(p, "blackout-one-way", 0, 10*sec+30*ms, 20*sec)
+		},
+		// The second carrier had 2 s of each attempt for its three round trips.
+		"long-path-without-udp": func(p *plan) {
+			p.rtt, p.wait = 800*ms, 20*sec
+			strike(p, "udp-blocked", 0, 0, 60*sec)
+		},
+		// With one lane dialed by each end, neither tried QUIC again.
+		"both-fall-back": func(p *plan) {
+			p.bothCall = true
+			strike(p, "udp-blocked", 0, 10*sec, 20*sec)
+		},
+		// Nobody left QUIC for a carrier that is preferred to it.
+		"back-from-quic": func(p *plan) {
+			p.carriers = []string{"tls", "quic"}
+			strike(p, "tcp-blocked", 0, 10*sec, 20*sec)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range number(t, "SEEDS", 4) {
+				p := steady(seed, "quic", "tls")
+				p.wait = 10 * sec
+				change(p)
+				s.check(t, p, fmt.Sprintf("SEEDS=%d TRACE=1 go test ./tools/simulate -run '%s$'", seed+1, t.Name()))
+			}
+		})
+	}
+}

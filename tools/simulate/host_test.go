@@ -1,0 +1,239 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+
+	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/link/channel"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/waiter"
+
+	"sheaf/tunnel"
+)
+
+// A host is gVisor's TCP on one link: the machines of a site, or a gateway's kernel.
+type host struct {
+	stack *stack.Stack
+	link  *channel.Endpoint
+	send  func(packet []byte) // owns it, and does not block
+}
+
+// linkMTU is that of every link, and socketBuffer what a socket holds each way.
+const linkMTU, socketBuffer = 1500, 32 << 10
+
+// must is for what only a mistake in the simulator makes fail.
+func must(err any) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func newHost(send func([]byte), addrs ...netip.Addr) *host {
+	h := &host{send: send, link: channel.New(1, linkMTU, ""), stack: stack.New(stack.Options{
+		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol, ipv6.NewProtocol},
+		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
+		SecureRNG:          rand.Reader,
+	})}
+	for _, option := range []tcpip.SettableTransportProtocolOption{
+		new(tcpip.TCPSACKEnabled(true)),
+		&tcpip.TCPReceiveBufferSizeRangeOption{Min: socketBuffer, Default: socketBuffer, Max: socketBuffer},
+		&tcpip.TCPSendBufferSizeRangeOption{Min: socketBuffer, Default: socketBuffer, Max: socketBuffer},
+	} {
+		must(h.stack.SetTransportProtocolOption(tcp.ProtocolNumber, option))
+	}
+	h.link.AddNotify(h)
+	must(h.stack.CreateNIC(1, h.link))
+	for _, a := range addrs {
+		address := tcpip.ProtocolAddress{Protocol: protocolOf(a), AddressWithPrefix: addressOf(a).WithPrefix()}
+		must(h.stack.AddProtocolAddress(1, address, stack.AddressProperties{}))
+	}
+	h.stack.SetRouteTable([]tcpip.Route{{Destination: header.IPv4EmptySubnet, NIC: 1}, {Destination: header.IPv6EmptySubnet, NIC: 1}})
+	return h
+}
+
+func addressOf(a netip.Addr) tcpip.Address { return tcpip.AddrFromSlice(a.AsSlice()) }
+
+func protocolOf(a netip.Addr) tcpip.NetworkProtocolNumber {
+	if a.Is4() {
+		return ipv4.ProtocolNumber
+	}
+	return ipv6.ProtocolNumber
+}
+
+// WriteNotify implements [channel.Notification].
+func (h *host) WriteNotify() {
+	p := h.link.Read()
+	defer p.DecRef()
+	b := p.ToBuffer()
+	defer b.Release()
+	h.send(b.Flatten())
+}
+
+// receive takes a packet, borrowed for the call, from the link.
+func (h *host) receive(packet []byte) {
+	p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(packet)})
+	defer p.DecRef()
+	if header.IPVersion(packet) == 4 {
+		h.link.InjectInbound(ipv4.ProtocolNumber, p)
+	} else {
+		h.link.InjectInbound(ipv6.ProtocolNumber, p)
+	}
+}
+
+func (h *host) socket(a netip.Addr) (tcpip.Endpoint, *waiter.Queue) {
+	queue := new(waiter.Queue)
+	ep, err := h.stack.NewEndpoint(tcp.ProtocolNumber, protocolOf(a), queue)
+	must(err)
+	return ep, queue
+}
+
+// dial connects; an mss of 0 is the link's.
+func (h *host) dial(ctx context.Context, to netip.AddrPort, mss int) (tunnel.TCPConn, error) {
+	ep, queue := h.socket(to.Addr())
+	if mss != 0 {
+		must(ep.SetSockOptInt(tcpip.MaxSegOption, mss))
+	}
+	entry, ready := waiter.NewChannelEntry(waiter.WritableEvents)
+	queue.EventRegister(&entry)
+	defer queue.EventUnregister(&entry)
+	err := ep.Connect(tcpip.FullAddress{Addr: addressOf(to.Addr()), Port: to.Port()})
+	if _, ok := err.(*tcpip.ErrConnectStarted); ok {
+		select {
+		case <-ctx.Done():
+			ep.Close()
+			return nil, ctx.Err()
+		case <-ready:
+			err = ep.LastError()
+		}
+	}
+	if err != nil {
+		ep.Close()
+		return nil, errno(err.String())
+	}
+	return &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, remote: net.TCPAddrFromAddrPort(to)}, nil
+}
+
+// errno returns the error that Linux has for one of gVisor's, which gonet tells as a text.
+func errno(text string) error {
+	switch text {
+	case "i/o timeout":
+		return os.ErrDeadlineExceeded
+	case new(tcpip.ErrConnectionRefused).String():
+		return syscall.ECONNREFUSED
+	case new(tcpip.ErrConnectionReset).String():
+		return syscall.ECONNRESET
+	case new(tcpip.ErrClosedForSend).String():
+		return syscall.EPIPE
+	case new(tcpip.ErrTimeout).String():
+		return syscall.ETIMEDOUT
+	}
+	return errors.New(text)
+}
+
+// A tcpListener is a [tunnel.TCPListener].
+type tcpListener struct {
+	*gonet.TCPListener
+	ep       tcpip.Endpoint
+	queue    *waiter.Queue
+	accepted func(io.Closer)
+}
+
+// listen listens on a port of all addresses.
+func (h *host) listen(port uint16, mss int, accepted func(io.Closer)) *tcpListener {
+	ep, queue := h.socket(netip.IPv6Unspecified())
+	if mss != 0 {
+		must(ep.SetSockOptInt(tcpip.MaxSegOption, mss))
+	}
+	ep.SocketOptions().SetReuseAddress(true)
+	must(ep.Bind(tcpip.FullAddress{Port: port}))
+	must(ep.Listen(128))
+	return &tcpListener{gonet.NewTCPListener(h.stack, queue, ep), ep, queue, accepted}
+}
+
+func (l *tcpListener) AcceptTCP() (tunnel.TCPConn, error) {
+	entry, ready := waiter.NewChannelEntry(waiter.ReadableEvents)
+	l.queue.EventRegister(&entry)
+	defer l.queue.EventUnregister(&entry)
+	for {
+		var from tcpip.FullAddress
+		switch ep, queue, err := l.ep.Accept(&from); err.(type) {
+		case nil:
+			c := &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, remote: &net.TCPAddr{IP: from.Addr.AsSlice(), Port: int(from.Port)}}
+			l.accepted(c)
+			return c, nil
+		case *tcpip.ErrWouldBlock:
+			<-ready
+		default:
+			return nil, net.ErrClosed
+		}
+	}
+}
+
+// A tcpConn is a [tunnel.TCPConn].
+type tcpConn struct {
+	*gonet.TCPConn
+	ep     tcpip.Endpoint
+	remote net.Addr
+	closed bool
+}
+
+func (c *tcpConn) Read(b []byte) (int, error)  { return c.result(c.TCPConn.Read(b)) }
+func (c *tcpConn) Write(b []byte) (int, error) { return c.result(c.TCPConn.Write(b)) }
+func (c *tcpConn) RemoteAddr() net.Addr        { return c.remote }
+
+// result makes errors those of package net.
+func (c *tcpConn) result(n int, err error) (int, error) {
+	if err != nil && c.closed {
+		return n, net.ErrClosed
+	}
+	if e, ok := err.(*net.OpError); ok {
+		e.Err = errno(e.Err.Error())
+	}
+	return n, err
+}
+
+func (c *tcpConn) Close() error {
+	c.closed = true
+	return c.TCPConn.Close()
+}
+
+func (c *tcpConn) SetLinger(seconds int) error {
+	c.ep.SocketOptions().SetLinger(tcpip.LingerOption{Enabled: seconds == 0})
+	return nil
+}
+
+func (c *tcpConn) SetKeepAliveConfig(k net.KeepAliveConfig) error {
+	if c.closed {
+		return net.ErrClosed
+	}
+	must(c.ep.SetSockOpt(new(tcpip.KeepaliveIdleOption(k.Idle))))
+	must(c.ep.SetSockOpt(new(tcpip.KeepaliveIntervalOption(k.Interval))))
+	must(c.ep.SetSockOptInt(tcpip.KeepaliveCountOption, k.Count))
+	c.ep.SocketOptions().SetKeepAlive(k.Enable)
+	return nil
+}
+
+func (c *tcpConn) Info() (tunnel.TCPInfo, bool) {
+	var info tcpip.TCPInfoOption
+	must(c.ep.GetSockOpt(&info))
+	stats, state := c.ep.Stats().(*tcp.Stats), tcp.EndpointState(info.State)
+	return tunnel.TCPInfo{
+		Sent: stats.SegmentsSent.Value(), Received: stats.SegmentsReceived.Value(),
+		RTT: info.RTT, Closed: state == tcp.StateClose || state == tcp.StateError,
+	}, !c.closed
+}

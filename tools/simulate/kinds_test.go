@@ -1,0 +1,105 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"sheaf/tunnel"
+)
+
+// steady returns a plan without faults: 50 ms round trip, 10 Mbit/s, and for 40 s fan-out,
+// telemetry and bulk.
+func steady(seed uint64, carriers ...string) *plan {
+	p := &plan{seed: seed, rtt: 50 * ms, bandwidth: 10e6, carriers: carriers, broker: 1, wait: sec, sessions: []session{
+		{topic: 1, down: true, every: 2 * sec, noise: 8000},
+		{topic: 2, down: true, every: sec},
+		{topic: 2, down: true, every: sec},
+		{topic: 2, down: true, every: sec, v6: true},
+		{topic: 3, every: 700 * ms},
+		{topic: 4, class: tunnel.ClassBulk, every: 3 * sec, noise: 4000},
+	}}
+	for i := range p.sessions {
+		s := &p.sessions[i]
+		s.begin, s.messages = 2*sec, int(40*sec/s.every)
+	}
+	return p
+}
+
+func kindNamed(name string) *kind {
+	return kinds[slices.IndexFunc(kinds, func(k *kind) bool { return k.name == name })]
+}
+
+// A bound is what is promised of a kind of fault alone, at its full strength, beyond what
+// is of every mix.
+type bound struct {
+	wait   time.Duration // that a lane stands still: from the fault's end if it cuts, else at any time
+	epochs uint64        // of a lane in a gateway's last run; 1 is that nobody notices
+}
+
+// bounds are those over QUIC and over TLS.
+var bounds = map[string][2]bound{
+	"loss":                     {{sec, 1}, {3 * sec, 2}},
+	"bursts":                   {{sec, 1}, {4 * sec, 4}},
+	"heavy-loss":               {{8 * sec, 10}, {8 * sec, 10}},
+	"reordering":               {{250 * ms, 1}, {500 * ms, 1}},
+	"duplication":              {{100 * ms, 1}, {100 * ms, 1}},
+	"jitter":                   {{500 * ms, 1}, {sec, 1}},
+	"corruption":               {{sec, 1}, {3 * sec, 2}},
+	"corruption-past-checksum": {{sec, 1}, {8 * sec, 25}},
+	"blackout":                 {{2 * sec, 3}, {2 * sec, 3}},
+	"blackout-one-way":         {{2 * sec, 3}, {2 * sec, 3}},
+	"address-change":           {{1500 * ms, 1}, {2 * sec, 2}},
+	"path-mtu":                 {{2 * sec, 2}, {100 * ms, 1}},
+	"path-mtu-silent":          {{4 * sec, 3}, {100 * ms, 1}},
+	"udp-blocked":              {{4 * sec, 3}, {100 * ms, 1}},
+	"tcp-blocked":              {{100 * ms, 1}, {5 * sec, 3}},
+	"kill":                     {{2 * sec, 2}, {2 * sec, 2}},
+	"kill-both":                {{sec, 2}, {sec, 2}},
+	"restart":                  {{2 * sec, 2}, {2 * sec, 2}},
+	"sigstop":                  {{2 * sec, 4}, {2 * sec, 4}},
+	"slow-reader":              {{100 * ms, 1}, {100 * ms, 1}},
+	"clock-jump":               {{100 * ms, 1}, {100 * ms, 1}},
+}
+
+// Each kind of fault alone keeps within its bounds: over either carrier, at either site,
+// for 20 s and, if it cuts, for 1 s and 5 s too. SEEDS is how often.
+func TestFault(t *testing.T) {
+	s := newSimulator(t)
+	for _, k := range kinds {
+		t.Run(k.name, func(t *testing.T) {
+			seeds := number(t, "SEEDS", 1)
+			lengths := []time.Duration{20 * sec}
+			if k.cuts {
+				lengths = append(lengths, sec, 5*sec)
+			}
+			struck := 0
+			for i, carriers := range [][]string{{"quic", "tls"}, {"tls", "quic"}} {
+				bound := bounds[k.name][i]
+				var worst outcome
+				for seed := range 2 * seeds * uint64(len(lengths)) {
+					p := steady(seed, carriers...)
+					p.wait, p.unnoticed = bound.wait, bound.epochs == 1
+					at := 10*sec + time.Duration(seed)*137*ms%(3*sec)
+					p.faults = []fault{{kind: k, at: at, length: lengths[int(seed/2)%len(lengths)], site: int(seed % 2), strength: 1}}
+					o := s.check(t, p, fmt.Sprintf("SEEDS=%d TRACE=1 go test ./tools/simulate -run '%s$'", seeds, t.Name()))
+					worst.waited, worst.latest, worst.epochs = max(worst.waited, o.waited), max(worst.latest, o.latest), max(worst.epochs, o.epochs)
+					struck += o.struck
+				}
+				t.Logf("%s: standstill %v, latest message %v, %d epochs", carriers[0], worst.waited.Round(ms), worst.latest.Round(ms), worst.epochs)
+				if worst.epochs > bound.epochs {
+					t.Errorf("more than %d epochs", bound.epochs)
+				}
+				if k.mild && worst.latest > 2*bound.wait {
+					t.Errorf("a message took more than %v", 2*bound.wait)
+				}
+			}
+			if struck == 0 {
+				t.Error("the fault befell nothing")
+			}
+		})
+	}
+}

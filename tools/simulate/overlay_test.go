@@ -1,0 +1,163 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// A scheduler is what testdata/seeded.go adds to the runtime.
+type scheduler struct {
+	seed  func(uint64)
+	enter func(process int)
+	jump  func(process int, nanoseconds int64)
+	stop  func(process int, stopped bool)
+}
+
+// sched is nil in a program with the ordinary runtime.
+var sched *scheduler
+
+// A patch replaces the one place in a file of the standard library that reads old. In
+// new, @ stands for old.
+type patch struct{ file, old, new string }
+
+var patches = []patch{
+	// Goroutines take turns, and belong to processes.
+	{"runtime/proc.go", "gp.bubble.changegstatus(gp, oldval, newval)", "seededStatus(gp, newval); @"},
+	{"runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "@ if seededPut(gp) { return }"},
+	{"runtime/proc.go", "// Poll network.\n", "if gp := seededGet(); gp != nil { return gp, false, false } @"},
+	{"runtime/proc.go", "newg.bubble = callergp.bubble", "@; newg.process = callergp.process"},
+	{"runtime/runtime2.go", "valgrindStackID uintptr\n}", "valgrindStackID uintptr; process int\n}"},
+	{"runtime/synctest.go", "bubble.now = synctestBaseTime", "@; seeded.turn.set(gp)"},
+	// Time passes while they wait for a mutex, or as gVisor's do, which calls it a select.
+	{"runtime/runtime2.go", "var isIdleInSynctest = [len(waitReasonStrings)]bool{", "@ waitReasonSelect: true, " +
+		"waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"},
+	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "@ if b := getg().bubble; b != nil { return b.now }"},
+	// The seed decides among the cases of a select, timers of one moment, and math/rand.
+	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededRand() % uint64(norder+1)"},
+	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(seededRand())"},
+	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededRand"},
+	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededRand"},
+	// And the order of maps. They draw no numbers: some are made only once in a program.
+	{"runtime/rand.go", "func rand() uint64 {", "@ if getg().bubble != nil { return seeded.seed }"},
+	{"runtime/alg.go", "uintptr(bootstrapRand())", "uintptr(seededNext())"},
+	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = seededNext()"},
+	// There is a monotonic clock beside the wall clock, as outside of a bubble.
+	{"runtime/time.go", "return sec, nsec, 0", "wall := bubble.now + seeded.processes[getg().process].wall; return wall / 1e9, int32(wall % 1e9), bubble.now"},
+}
+
+// writeOverlay writes into dir what `go build -overlay` needs to build the sources under
+// src with patches, and returns the argument for it.
+func writeOverlay(dir, src string, patches []patch) (string, error) {
+	replace := map[string]string{filepath.Join(src, "runtime/seeded.go"): "testdata/seeded.go"}
+	for _, p := range patches {
+		original, patched := filepath.Join(src, p.file), filepath.Join(dir, strings.ReplaceAll(p.file, "/", "_"))
+		text, err := os.ReadFile(cmp.Or(replace[original], original))
+		if err != nil {
+			return "", err
+		}
+		if n := strings.Count(string(text), p.old); n != 1 {
+			return "", fmt.Errorf("%s has %q %d times, not once: use the Go of go.mod (GOTOOLCHAIN), or fit the patches in overlay_test.go to this one", p.file, p.old, n)
+		}
+		text = []byte(strings.Replace(string(text), p.old, strings.ReplaceAll(p.new, "@", p.old), 1))
+		if err := os.WriteFile(patched, text, 0o600); err != nil {
+			return "", err
+		}
+		replace[original] = patched
+	}
+	list, _ := json.Marshal(map[string]any{"Replace": replace}) // of strings
+	name := filepath.Join(dir, "overlay.json")
+	return name, os.WriteFile(name, list, 0o600)
+}
+
+// buildSeeded builds these tests with the seeded runtime, in dir, and returns the program.
+func buildSeeded(dir string) (string, error) {
+	out, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return "", err
+	}
+	// By another name: a toolchain may lie in the module cache, which takes no overlay.
+	root := filepath.Join(dir, "go")
+	if err := os.Symlink(strings.TrimSpace(string(out)), root); err != nil {
+		return "", err
+	}
+	overlay, err := writeOverlay(dir, filepath.Join(root, "src"), patches)
+	if err != nil {
+		return "", err
+	}
+	program := filepath.Join(dir, "simulate.test")
+	build := exec.Command(filepath.Join(root, "bin/go"), "test", "-c", "-vet=off", "-tags=seeded", "-overlay", overlay, "-o", program)
+	build.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local", "CGO_ENABLED=0")
+	build.Stderr = os.Stderr
+	return program, build.Run()
+}
+
+// replayFile is the variable that names a file with the command to replay what is being
+// simulated, for the case that it crashes.
+const replayFile = "SIMULATE_REPLAY"
+
+// runSeeded runs these tests, with the same arguments, on the seeded runtime.
+func runSeeded() error {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
+	dir, err := os.MkdirTemp("", "simulate")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	program, err := buildSeeded(dir)
+	if err != nil {
+		return fmt.Errorf("build with the seeded runtime: %w", err)
+	}
+	replay := filepath.Join(dir, "replay")
+	cmd := exec.Command(program, os.Args[1:]...)
+	cmd.Env = append(os.Environ(), replayFile+"="+replay, "GOGC=400")
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go func() {
+		for s := range signals {
+			_ = cmd.Process.Signal(s)
+		}
+	}()
+	err = cmd.Wait()
+	if command, _ := os.ReadFile(replay); err != nil && len(command) > 0 {
+		return fmt.Errorf("%w; replay: %s", err, command)
+	}
+	return err
+}
+
+func TestMain(m *testing.M) {
+	if sched != nil {
+		runtime.GOMAXPROCS(1)
+		os.Exit(m.Run())
+	}
+	if err := runSeeded(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// A patch that does not fit is an error, and not a simulator that replays less exactly.
+func TestPatchFitsOnce(t *testing.T) {
+	src := t.TempDir()
+	if err := os.WriteFile(filepath.Join(src, "a.go"), []byte("one two two"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for old, fits := range map[string]bool{"zero": false, "one": true, "two": false} {
+		if _, err := writeOverlay(t.TempDir(), src, []patch{{"a.go", old, "@!"}}); (err == nil) != fits {
+			t.Errorf("%s: %v", old, err)
+		}
+	}
+}

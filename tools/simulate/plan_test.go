@@ -1,0 +1,104 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"sheaf/tunnel"
+)
+
+// A plan is what is simulated.
+type plan struct {
+	seed      uint64 // of all that is left to chance
+	rtt       time.Duration
+	bandwidth int // bits a second
+	carriers  []string
+	bothCall  bool
+	broker    int       // its site
+	sessions  []session // the first is the slow reader's
+	faults    []fault
+
+	wait      time.Duration // how long a lane may stand still that nothing cuts
+	idle      time.Duration // and how much longer towards a gateway that alone can call
+	unnoticed bool          // no epoch may end, nor a packet be dropped or refused
+
+	bug func(s *site, packet []byte) // a planted one: hands out in the gateway's place
+}
+
+const (
+	ms  = time.Millisecond
+	sec = time.Second
+	// shortest is how long every simulation lasts at least.
+	shortest = 60 * sec
+	// connected is by when gateways have found each other, if nothing is in the way.
+	connected = 5 * sec
+)
+
+func (p *plan) String() string {
+	s := fmt.Sprintf("seed %d: %v, both call: %v, round trip %v, %d kbit/s, broker at site %d, %d sessions",
+		p.seed, p.carriers, p.bothCall, p.rtt, p.bandwidth/1000, p.broker, len(p.sessions))
+	for _, f := range p.faults {
+		s += "\n\t" + f.String()
+	}
+	return s
+}
+
+func oneOf[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
+
+func between(r *rand.Rand, least, most time.Duration) time.Duration {
+	return (least + time.Duration(r.Int64N(int64(most-least)))).Round(ms)
+}
+
+// mixed returns the plan of a seed: three to six kinds of fault, which may overlap.
+func mixed(seed uint64) *plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	both := []string{"quic", "tls"}
+	p := &plan{
+		seed: seed, rtt: oneOf(r, 2*ms, 20*ms, 50*ms, 50*ms, 150*ms, 600*ms), bandwidth: oneOf[int](r, 1e6, 10e6, 100e6),
+		carriers: oneOf(r, both, both, both, []string{"tls", "quic"}, both[:1], both[1:]), bothCall: r.IntN(4) == 0, broker: r.IntN(2),
+	}
+	p.wait = 8*sec + 20*p.rtt
+	p.idle = 22 * sec // with nothing to send, it finds out by its sign of life
+	choice, first := slices.Clone(kinds), time.Duration(0)
+	if p.unnoticed = r.IntN(10) == 0 && p.rtt <= 50*ms; p.unnoticed {
+		choice = slices.DeleteFunc(choice, func(k *kind) bool { return !k.mild })
+		p.wait, p.idle, p.bothCall, first = 2*sec, 0, false, connected
+	}
+	r.Shuffle(len(choice), func(i, j int) { choice[i], choice[j] = choice[j], choice[i] })
+	var last fault
+	for _, k := range choice[:min(3+r.IntN(4), len(choice))] {
+		// Half of them strike while the gateways deal with the one before, or with its end.
+		soon := last.at + oneOf(r, 0, last.length) + between(r, 0, oneOf(r, 5*p.rtt, 4*sec))
+		last = fault{
+			kind: k, at: oneOf(r, soon%(45*sec), between(r, 0, 45*sec)), length: between(r, 100*ms, oneOf(r, 3*sec, 10*sec, 40*sec)),
+			site: r.IntN(2), strength: 1 - 0.8*r.Float64(),
+		}
+		if !k.cuts {
+			last.length += 10 * sec // so that it meets some packets
+		}
+		p.faults = append(p.faults, last)
+	}
+	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.lossy }) {
+		p.wait *= 2 // an attempt to connect may fail by chance
+	}
+
+	add := func(n int, s session) {
+		s.begin = between(r, first, oneOf(r, 6*sec, 6*sec, 40*sec))
+		s.topic, s.messages = len(p.sessions), int((shortest-s.begin)/s.every)+1
+		for range n {
+			s.v6 = r.IntN(4) == 0
+			p.sessions = append(p.sessions, s)
+		}
+	}
+	add(1, session{class: tunnel.ClassBulk, down: r.IntN(2) == 0, every: between(r, 10*sec, 20*sec), noise: r.IntN(20_000)})
+	add(2+r.IntN(5), session{down: true, every: between(r, sec, 5*sec)})                // fan-out
+	add(2, session{down: true, every: between(r, 10*sec, 20*sec), noise: r.IntN(4000)}) // of several segments
+	for range r.IntN(3) {
+		add(1, session{every: between(r, sec, 8*sec)}) // telemetry
+	}
+	return p
+}

@@ -1,0 +1,179 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/quic-go/quic-go/testutils/simnet"
+	"golang.org/x/net/ipv4"
+	"golang.org/x/sys/unix"
+
+	"sheaf/engine"
+	"sheaf/tunnel"
+)
+
+// A process is one run of a gateway. To the gateway it is the [engine.Port], the
+// [tunnel.Network] and the [slog.Handler].
+type process struct {
+	site    *site
+	gateway *engine.Gateway
+	cancel  context.CancelFunc
+	exited  chan struct{}
+	device  chan []byte // packets for it to read
+	closed  bool        // the device is
+	sockets []io.Closer
+	killed  bool // nothing that it does has an effect
+}
+
+// deviceQueue is how many packets wait in a TUN device.
+const deviceQueue = 500
+
+func (p *process) BatchSize() int { return 4 }
+
+func (p *process) Read(bufs [][]byte, sizes []int) (n int, err error) {
+	for ; n == 0 || n < len(bufs) && len(p.device) > 0; n++ {
+		packet, ok := <-p.device
+		if !ok {
+			return n, os.ErrClosed
+		}
+		sizes[n] = copy(bufs[n], packet)
+	}
+	return n, nil
+}
+
+func (p *process) Write(packets [][]byte) error {
+	if p.closed {
+		return os.ErrClosed
+	}
+	for _, packet := range packets {
+		if bug := p.site.w.plan.bug; bug != nil {
+			bug(p.site, slices.Clone(packet))
+		} else {
+			p.site.fromGateway(packet)
+		}
+	}
+	return nil
+}
+
+func (p *process) Close() error {
+	if !p.closed {
+		p.closed = true
+		close(p.device)
+	}
+	return nil
+}
+
+// kill does what the kernel does for a process that dies: it closes its descriptors.
+func (p *process) kill() {
+	p.killed = true
+	p.Close()
+	for _, s := range p.sockets {
+		s.Close()
+	}
+}
+
+func (p *process) own(socket io.Closer) {
+	if p.sockets = append(p.sockets, socket); p.killed {
+		socket.Close()
+	}
+}
+
+func (p *process) ListenUDP(_, address string) (tunnel.UDPConn, error) {
+	u, port := p.site.uplink, gatewayPort
+	if address == ":0" {
+		port = 32768 + len(u.sockets)
+	}
+	c := udpConn{simnet.NewSimConn(&net.UDPAddr{IP: u.inner.AsSlice(), Port: port}, u)}
+	p.own(c)
+	return c, nil
+}
+
+func (p *process) ListenTCP(string) (tunnel.TCPListener, error) {
+	// Linux holds both ways to the segment size of the end that dials, gVisor only one.
+	l := p.site.uplink.kernel.listen(gatewayPort, narrowest-40, p.own)
+	p.own(l)
+	return l, nil
+}
+
+func (p *process) DialTCP(ctx context.Context, address string, mss int) (tunnel.TCPConn, error) {
+	c, err := p.site.uplink.kernel.dial(ctx, netip.MustParseAddrPort(address), mss)
+	if err == nil {
+		p.own(c)
+	}
+	return c, err
+}
+
+func (p *process) PathMTU(net.Addr) int { return p.site.uplink.knownMTU }
+
+func (p *process) Enabled(context.Context, slog.Level) bool { return !p.killed }
+func (p *process) WithAttrs([]slog.Attr) slog.Handler       { return p }
+func (p *process) WithGroup(string) slog.Handler            { return p }
+
+// Handle judges a line of the log: no network is a reason for gateways to blame each
+// other, or themselves.
+func (p *process) Handle(_ context.Context, r slog.Record) error {
+	line := p.site.name + ": " + r.Message
+	for a := range r.Attrs {
+		line += " " + a.String()
+	}
+	p.site.w.note("%s", line)
+	for _, err := range []error{
+		engine.ErrPeer, engine.ErrOwn, tunnel.ReasonCorrupt, tunnel.ReasonMalformed, tunnel.ReasonLimit, tunnel.ReasonVersion,
+	} {
+		if strings.Contains(line, err.Error()) {
+			p.site.w.find(blame, "%s", line)
+		}
+	}
+	return nil
+}
+
+// A udpConn is a [tunnel.UDPConn] over a [simnet.SimConn]. It takes every option, so that
+// quic-go does with it what it does on Linux: path MTU discovery, and segmentation offload.
+type udpConn struct{ net.PacketConn }
+
+type anyOption struct{ syscall.RawConn }
+
+func (anyOption) Control(func(uintptr)) error { return nil }
+
+func (udpConn) SyscallConn() (syscall.RawConn, error) { return anyOption{}, nil }
+func (udpConn) SetReadBuffer(int) error               { return nil }
+func (udpConn) SetWriteBuffer(int) error              { return nil }
+
+func (udpConn) ReadMsgUDP(_, _ []byte) (n, oobn, flags int, from *net.UDPAddr, err error) {
+	return 0, 0, 0, nil, errors.ErrUnsupported // quic-go reads batches
+}
+
+func (c udpConn) ReadBatch(ms []ipv4.Message, _ int) (_ int, err error) {
+	if ms[0].N, ms[0].Addr, err = c.ReadFrom(ms[0].Buffers[0]); err != nil {
+		return 0, err
+	}
+	return 1, nil
+}
+
+func (c udpConn) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
+	options, err := unix.ParseSocketControlMessage(oob)
+	must(err)
+	size := len(b)
+	for _, o := range options {
+		if o.Header.Level == unix.IPPROTO_UDP && o.Header.Type == unix.UDP_SEGMENT {
+			size = int(binary.NativeEndian.Uint16(o.Data))
+		}
+	}
+	for datagram := range slices.Chunk(b, size) {
+		if _, err := c.WriteTo(datagram, to); err != nil {
+			return 0, 0, err
+		}
+	}
+	return len(b), len(oob), nil
+}

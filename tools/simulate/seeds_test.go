@@ -1,0 +1,56 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// fixedSeeds is how many seeds `go test` runs, from 1 on.
+const fixedSeeds = 100
+
+func number(t *testing.T, variable string, otherwise uint64) uint64 {
+	text := os.Getenv(variable)
+	if text == "" {
+		return otherwise
+	}
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", variable, err)
+	}
+	return n
+}
+
+// No mix of faults breaks a promise, in SEEDS seeds from SEED on. SEEDS=0 is until told to
+// stop, and from any seed unless one is given.
+func TestSeeds(t *testing.T) {
+	count, first := number(t, "SEEDS", fixedSeeds), uint64(1)
+	if count == 0 {
+		first = uint64(rand.Uint32())
+	}
+	first = number(t, "SEED", first)
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	s := newSimulator(t)
+	var all outcome
+	for n, failed, last := uint64(1), 0, false; !last; n++ {
+		seed := first + n - 1
+		o := s.check(t, mixed(seed), fmt.Sprintf("make simulate SEED=%d SEEDS=1 TRACE=1", seed))
+		failed += min(len(o.findings), 1)
+		all.elapsed += o.elapsed
+		all.packets += o.packets
+		all.waited = max(all.waited, o.waited)
+		all.hash ^= o.hash
+		if last = n == count || ctx.Err() != nil; last || n%500 == 0 {
+			t.Logf("seeds %d to %d: %d with findings; %v simulated, %d packets, longest standstill %v, trace %016x",
+				first, seed, failed, all.elapsed.Round(time.Second), all.packets, all.waited.Round(ms), all.hash)
+		}
+	}
+}

@@ -1,0 +1,164 @@
+//go:build linux
+
+package simulate
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/eclipse/paho.mqtt.golang/packets"
+
+	"sheaf/tunnel"
+)
+
+// A session is one TCP connection of MQTT, over which messages go one way with QoS 1.
+// Nobody connects again or sends again: what TCP does not bring is lost.
+type session struct {
+	class    tunnel.Class
+	v6       bool
+	down     bool          // the broker publishes, not the client
+	topic    int           // sessions of one topic have the same messages
+	begin    time.Duration // when the client connects
+	every    time.Duration // between messages
+	messages int
+	noise    int // bytes of each message that cannot be compressed
+
+	received, acknowledged int
+	ended                  int // of its two ends
+}
+
+// message returns the i-th PUBLISH and its PUBACK.
+func (s *session) message(i int) (publish, ack []byte) {
+	random := rand.New(rand.NewPCG(uint64(s.topic), uint64(i)))
+	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
+	p.Qos, p.MessageID, p.TopicName = 1, uint16(1+i), fmt.Sprintf("plant/%d/state", s.topic)
+	p.Payload = fmt.Appendf(nil, `{"seq":%d,"temperature":%.1f,"state":"running"}`, i, 20+random.NormFloat64())
+	for range s.noise {
+		p.Payload = append(p.Payload, byte(random.Uint32()))
+	}
+	a := packets.NewControlPacket(packets.Puback).(*packets.PubackPacket)
+	a.MessageID = p.MessageID
+	return encode(p), encode(a)
+}
+
+func encode(p packets.ControlPacket) []byte {
+	var b bytes.Buffer
+	must(p.Write(&b))
+	return b.Bytes()
+}
+
+var connack = encode(packets.NewControlPacket(packets.Connack))
+
+// client is the client's end of the session of that number.
+func (w *world) client(number int) {
+	s := &w.sessions[number]
+	hosts, broker := w.sites[1-w.plan.broker].hosts, netip.AddrPortFrom(hostAddr(w.plan.broker, s.v6), ports[s.class])
+	for at := s.begin; w.sleepUntil(at); at = w.now() + time.Second {
+		c, err := hosts.dial(w.ctx, broker, 0)
+		if err != nil {
+			continue // a gateway without its peer refuses
+		}
+		defer c.Close()
+		p := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
+		p.ProtocolName, p.ProtocolVersion, p.ClientIdentifier = "MQTT", 4, strconv.Itoa(number)
+		if w.write(c, encode(p)) && w.expect(c, connack) {
+			w.talk(c, s, !s.down)
+		}
+		return
+	}
+}
+
+// serve is the broker's end of all sessions of a port.
+func (w *world) serve(l *tcpListener) {
+	for {
+		c, err := l.AcceptTCP()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer c.Close()
+			p, err := packets.ReadPacket(c)
+			if err != nil {
+				return // the client tells, if it took itself for connected
+			}
+			number, err := strconv.Atoi(p.(*packets.ConnectPacket).ClientIdentifier)
+			must(err)
+			if s := &w.sessions[number]; w.write(c, connack) {
+				w.talk(c, s, s.down)
+			}
+		}()
+	}
+}
+
+// talk is one end of a session, from CONNACK to the other end's FIN.
+func (w *world) talk(c tunnel.TCPConn, s *session, publishes bool) {
+	if publishes {
+		go w.publish(c, s)
+	}
+	for i := range s.messages {
+		publish, ack := s.message(i)
+		if publishes {
+			if !w.expect(c, ack) {
+				return
+			}
+			s.acknowledged++
+			continue
+		}
+		slow := s == &w.sessions[0]
+		if slow {
+			w.sleepUntil(w.unread)
+		}
+		if !w.expect(c, publish) {
+			return
+		}
+		if !slow {
+			w.latest = max(w.latest, w.now()-s.due(i))
+		}
+		s.received++
+		w.write(c, ack)
+	}
+	c.CloseWrite()
+	if n, err := c.Read(make([]byte, 1)); err != io.EOF {
+		w.find(broken, "%d bytes and %v in place of the end", n, err)
+	}
+	s.ended++
+}
+
+// due returns when the i-th message is published.
+func (s *session) due(i int) time.Duration { return s.begin + time.Duration(i+1)*s.every }
+
+func (w *world) publish(c net.Conn, s *session) {
+	for i := range s.messages {
+		if publish, _ := s.message(i); !w.sleepUntil(s.due(i)) || !w.write(c, publish) {
+			return
+		}
+	}
+}
+
+func (w *world) write(c net.Conn, b []byte) bool {
+	_, err := c.Write(b)
+	if err != nil && w.ctx.Err() == nil {
+		w.find(broken, "%v", err)
+	}
+	return err == nil
+}
+
+func (w *world) expect(c net.Conn, want []byte) bool {
+	got := make([]byte, len(want))
+	switch _, err := io.ReadFull(c, got); {
+	case w.ctx.Err() != nil:
+	case err != nil:
+		w.find(broken, "%v", err)
+	case !bytes.Equal(got, want):
+		w.find(wrongMessage, "%.80q in place of %.80q", got, want)
+	default:
+		return true
+	}
+	return false
+}
