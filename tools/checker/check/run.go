@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"sheaf/tools/pubsub"
 )
 
@@ -57,24 +59,35 @@ func Start(c Config, w Way) (*Run, error) {
 	// One subscriber goes ahead and makes the stream, if there is to be one: nats-server 2.9
 	// crashes when asked for one that it is still making.
 	for _, group := range [][]*client{r.subscribers[:1], slices.Concat(r.subscribers[1:], r.publishers)} {
-		first := make(chan error, len(group))
-		for _, c := range group {
-			subscriber, work := true, listen
-			if slices.Contains(r.publishers, c) {
-				subscriber, work = false, c.send
-			}
-			r.clients.Go(func() { c.persist(ctx, subscriber, first, work) })
-			time.Sleep(2 * time.Millisecond) // a broker's backlog may be short
-		}
-		for range group {
-			if err := <-first; err != nil {
-				_ = r.Close()
-				return nil, fmt.Errorf("%s: connect: %w", c.Protocol, err)
-			}
+		if err := r.launch(ctx, group); err != nil {
+			_ = r.Close()
+			return nil, fmt.Errorf("%s: connect: %w", c.Protocol, err)
 		}
 	}
 	r.sending.Store(true)
 	return r, nil
+}
+
+// atOnce is how many clients connect at a time. Two runs stay within mosquitto's backlog of
+// 100, past which Linux may reset a connection whose SYN came twice.
+const atOnce = 40
+
+// launch sets clients to work, and returns when all are connected or one cannot.
+func (r *Run) launch(ctx context.Context, clients []*client) error {
+	var all errgroup.Group
+	all.SetLimit(atOnce)
+	for _, c := range clients {
+		subscriber, work := true, listen
+		if slices.Contains(r.publishers, c) {
+			subscriber, work = false, c.send
+		}
+		all.Go(func() error {
+			first := make(chan error)
+			r.clients.Go(func() { c.persist(ctx, subscriber, first, work) })
+			return <-first
+		})
+	}
+	return all.Wait()
 }
 
 func (r *Run) newClients(kind string, callers []pubsub.Caller) (all []*client) {
