@@ -5,9 +5,11 @@ FUZZTIME  ?= 30s
 CAPTURES  ?= ../shared/captures
 PACKAGES  := ./...
 BEFORE    ?= HEAD
+SOAK      ?= 20m
+LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables
 PRELOAD   ?= bin/libsheafkeylog.so
 
-.PHONY: help build passt preload test race lint vuln notices fuzz bench frames mutants simulate demo e2e captures recorded
+.PHONY: help build passt preload test race lint vuln notices fuzz bench frames mutants simulate demo e2e soak captures recorded
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -60,9 +62,13 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 # The services that Debian starts with some of the packages are in nobody's way:
 # the tests start brokers of their own in namespaces of their own.
 e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 23 minutes
-	apt-get update -q && apt-get install -qy mosquitto mosquitto-clients nats-server redis-server rabbitmq-server iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables gcc libc6-dev make
+	apt-get update -q && apt-get install -qy $(LAB) nats-server redis-server rabbitmq-server gcc libc6-dev make
 	apt-get install -qy --no-install-recommends qemu-system-x86
 	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 35m
+
+soak: ## gateways live for SOAK, 20 minutes: is what they hold flat? root, installs from Debian
+	apt-get update -q && apt-get install -qy $(LAB)
+	E2E=1 E2E_SOAK=$(SOAK) $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 0 -run '^TestSoak$$'
 
 captures: ## make the simulated captures in testdata/ anew
 	$(GO) run ./tools/mkcapture -dir testdata

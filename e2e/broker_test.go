@@ -59,7 +59,8 @@ func (l *lab) program(path, debian string) {
 func (s *site) listening(ports ...int) {
 	l := s.lan.lab
 	l.t.Helper()
-	eventually(l.t, 60*time.Second, func() string {
+	eventually(l.t, 2*time.Minute, func() string {
+		time.Sleep(200 * time.Millisecond) // a look takes the processor from the one that starts
 		for _, port := range ports {
 			if s.lan.run("ss", "-Hltn", fmt.Sprintf("sport = :%d", port)) == "" {
 				return fmt.Sprintf("nothing listens on port %d", port)
@@ -67,26 +68,6 @@ func (s *site) listening(ports ...int) {
 		}
 		return ""
 	})
-}
-
-// A quantiles value tells of a set of durations.
-type quantiles struct {
-	N                  int
-	P50, P90, P99, Max time.Duration
-}
-
-func newQuantiles(d []time.Duration) quantiles {
-	if len(d) == 0 {
-		return quantiles{}
-	}
-	slices.Sort(d)
-	at := func(q float64) time.Duration { return d[min(int(q*float64(len(d))), len(d)-1)] }
-	return quantiles{len(d), at(0.50), at(0.90), at(0.99), d[len(d)-1]}
-}
-
-func (q quantiles) String() string {
-	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-	return fmt.Sprintf("p50 %.2f ms, p90 %.2f ms, p99 %.2f ms, max %.2f ms", ms(q.P50), ms(q.P90), ms(q.P99), ms(q.Max))
 }
 
 // addressAfter returns the address that is n after a.

@@ -68,9 +68,6 @@ func (l *lab) try(f trial, over string) *measurement {
 	m := l.fanOut(f.fanout)
 	m.report(t, fmt.Sprintf("%v: %s", f, over))
 	m.wantComplete(t, f.subscribers)
-	if m.Bodies != m.bodies || m.Differ > 0 {
-		t.Errorf("%v: %s: what came is not what was sent: digest %x, sent %x; %d subscribers differ from the first", f, over, m.Bodies, m.bodies, m.Differ)
-	}
 	return m
 }
 

@@ -26,6 +26,11 @@
 // test binary run anew with a role (TestMain). What they measure they write to
 // their output as JSON. All clocks are one machine's.
 //
+// What arrived is judged by sheaf/tools/checker/check. In tests of mishaps its clients
+// run in the test's own process, with sockets of the namespaces, and as many go past the tunnel
+// over the same WAN at the same time. Tests that mostly wait run side by side, each in its own
+// lab, after all others.
+//
 // The brokers are Debian's: mosquitto, nats-server, redis-server and RabbitMQ, each
 // started by its test in the namespace of its LAN, with configuration and files of
 // its own. The system's services, if there are any, are neither used nor touched.

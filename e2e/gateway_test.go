@@ -61,7 +61,8 @@ type gateway struct {
 	config      string // path
 	control     string // path
 	fingerprint string
-	nobody      bool // it runs without root, and owns its files
+	nobody      bool     // it runs without root, and owns its files
+	env         []string // more of its environment, NAME=VALUE
 	*process
 }
 
@@ -161,7 +162,9 @@ func (g *gateway) start() {
 	if g.nobody {
 		up = append(asNobody, up...)
 	}
-	g.process = launch(t, "sheaf on "+g.site.gw.name, g.site.gw.command(up[0], up[1:]...))
+	cmd := g.site.gw.command(up[0], up[1:]...)
+	cmd.Env = append(os.Environ(), g.env...)
+	g.process = launch(t, "sheaf on "+g.site.gw.name, cmd)
 }
 
 // nobody is the user, and the group, that Debian has for what owns nothing.

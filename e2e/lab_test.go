@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -22,6 +23,8 @@ type lab struct {
 	wan   *node
 	nodes []*node
 	sites []*site
+
+	bypass sync.Once // of besides
 }
 
 // A node is a machine: a network namespace.

@@ -3,8 +3,11 @@ package e2e
 import (
 	"cmp"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
+
+	"sheaf/tools/checker/check"
 )
 
 // A fanout is one topic with many subscribers.
@@ -24,9 +27,7 @@ type fanout struct {
 
 // A measurement is what a fan-out took.
 type measurement struct {
-	deliveries
-	sent     int
-	bodies   uint64        // digest of those that were sent
+	*check.Report
 	up, down count         // at the clients' gateway
 	held     time.Duration // longest that the machine did not let a ready process run
 }
@@ -68,16 +69,14 @@ func (l *lab) fanOutWith(f fanout, meanwhile func()) *measurement {
 	})
 	time.Sleep(f.length / 3)
 	meanwhile()
-	var p published
+	var p check.Log
 	pub.wait(&p)
 	time.Sleep(max(f.settle, 500*time.Millisecond))
 	if h := held.longest(); h > steady {
 		time.Sleep(3 * h) // connections that lost their lane wait for their timers
 	}
 	sent1, got1 := l.clients().wanCount()
-	m := &measurement{sent: p.Sent, bodies: p.Bodies, up: sent1.sub(sent0), down: got1.sub(got0), held: held.stop()}
-	subs.finish(&m.deliveries)
-	return m
+	return &measurement{up: sent1.sub(sent0), down: got1.sub(got0), held: held.stop(), Report: subs.deliveries(p)}
 }
 
 // plainly measures a fan-out that goes around the tunnel.
@@ -107,12 +106,20 @@ func wantWithin(t *testing.T, what string, got, limit time.Duration, of *measure
 }
 
 // wantComplete fails the test unless every message came to every subscriber
-// once and in order, over connections that never broke.
+// once, in order and as it was sent, over connections that never broke.
 func (m *measurement) wantComplete(t *testing.T, subscribers int) {
 	t.Helper()
-	if m.sent == 0 || m.Received != m.sent*subscribers || m.Least != m.sent || m.Twice > 0 || m.Gaps > 0 || m.LostConns > 0 {
-		t.Errorf("%d messages to %d subscribers: %d deliveries (the least %d), %d twice or out of order, %d left out, %d connections lost",
-			m.sent, subscribers, m.Received, m.Least, m.Twice, m.Gaps, m.LostConns)
+	if len(m.Subscribers) != subscribers {
+		t.Errorf("%d subscribers, not %d", len(m.Subscribers), subscribers)
+	}
+	wantFaultless(t, m.Report)
+}
+
+// wantFaultless fails the test if a connection broke, or the checker found anything else.
+func wantFaultless(t *testing.T, r *check.Report) {
+	t.Helper()
+	if faults := r.Beyond(&check.Report{}, check.ExactlyOnce); len(faults) > 0 {
+		t.Errorf("%v\n%s", r, tail(strings.Join(faults, "\n"), 5))
 	}
 }
 
@@ -120,7 +127,7 @@ func (m *measurement) wantComplete(t *testing.T, subscribers int) {
 func (m *measurement) report(t *testing.T, what string) {
 	t.Helper()
 	t.Logf("%s: %d messages, %d deliveries; WAN up %d packets %d bytes, down %d packets %d bytes: %.2f bytes per delivery; %v; to the last: %v",
-		what, m.sent, m.Received, m.up.packets, m.up.bytes, m.down.packets, m.down.bytes, m.perMessage(), m.Latency, m.Last)
+		what, m.Sent, m.Received, m.up.packets, m.up.bytes, m.down.packets, m.down.bytes, m.perMessage(), m.Latency, m.Last)
 }
 
 // window is how long a segment may wait, the default.

@@ -77,11 +77,26 @@ func (a *attempt) atMost(what string, got, limit float64) {
 	}
 }
 
+// atLeast judges a ratio.
+func (a *attempt) atLeast(what string, got, limit float64) {
+	a.t.Helper()
+	a.t.Logf("%s: %.3f, of %.3f at least", what, got, limit)
+	if got < limit {
+		a.over = append(a.over, fmt.Sprintf("%s: %.3f, less than %.3f", what, got, limit))
+	}
+}
+
 // judge has a measurement taken until one is within its limits, up to five times.
 // If none is, the test fails; or is skipped, if the machine stood still in every
 // one of them, so that nothing can be said. What is to happen afterwards in any
 // case has to be deferred.
 func judge(t *testing.T, measure func(*attempt)) {
+	t.Helper()
+	judgeUpTo(t, attempts, measure)
+}
+
+// judgeUpTo is judge for a measurement that is too long to be taken five times.
+func judgeUpTo(t *testing.T, attempts int, measure func(*attempt)) {
 	t.Helper()
 	var judged string // the last that could be
 	for i := range attempts {

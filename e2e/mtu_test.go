@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"sheaf/tools/checker/check"
 )
 
 // narrow is the MTU that a path falls to, of 1500.
@@ -19,6 +21,7 @@ const narrow = 1300
 //     answer for that long try again after as long, at worst.
 //   - Over TCP segments are small from the beginning, and nothing happens.
 func TestPathMTUFalls(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		carrier string
@@ -35,6 +38,7 @@ func TestPathMTUFalls(t *testing.T) {
 		{"tls, no ICMP", "tls", tunnelOptions{}, true, (*lab).narrowPath, 2 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			sideBySide(t)
 			l := newLab(t, 2)
 			l.broker().mosquitto()
 			l.router(c.silent)
@@ -45,7 +49,6 @@ func TestPathMTUFalls(t *testing.T) {
 			large.report(t, "large messages")
 			small.wantComplete(t, smallSubscribers)
 			large.wantComplete(t, largeSubscribers)
-			t.Logf("later than 1 s: %.1f %% of the small messages", 100*float64(small.Late)/float64(max(small.Received, 1)))
 			for _, g := range gateways {
 				for _, lane := range g.mustStatus().Peers[0].Lanes {
 					t.Logf("%s: %s: %d epochs, %d dropped, %s", g.site.gw.name, lane.Class, lane.Epochs, lane.Dropped, lane.Ended)
@@ -70,12 +73,11 @@ func (l *lab) besideLarge(fall func()) (small, large *measurement) {
 	pub := l.broker().lan.help("publish", publisher{
 		Broker: l.brokerAddress(), From: addressAfter(l.broker().host4, 2), Topic: topic, Rate: 4, For: length, Trace: trace,
 	})
-	small = l.fanOutWith(fanout{subscribers: smallSubscribers, rate: 20, length: length - time.Second, settle: 3 * time.Second}, fall)
+	small = l.fanOutWith(fanout{subscribers: smallSubscribers, rate: 20, length: length - time.Second, settle: 15 * time.Second}, fall)
 	large = &measurement{held: small.held}
-	var p published
+	var p check.Log
 	pub.wait(&p)
-	large.sent, large.bodies = p.Sent, p.Bodies
-	subs.finish(&large.deliveries)
+	large.Report = subs.deliveries(p)
 	return small, large
 }
 

@@ -5,13 +5,13 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"hash/fnv"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"sync"
 	"time"
 
+	"sheaf/tools/checker/check"
 	"sheaf/tools/pubsub"
 )
 
@@ -29,12 +29,11 @@ type publisher struct {
 	TLS      *credentials
 }
 
-// published is its result, and that of the report role.
+// published is the result of the report role.
 type published struct {
 	Sent    int
-	Bodies  uint64    // digest of all bodies in order, of the publish role
-	Failed  int       // not acknowledged, of the report role
-	Latency quantiles // to the acknowledgement, of the report role
+	Failed  int             // not acknowledged
+	Latency check.Quantiles // to the acknowledgement
 }
 
 // A sensor walks at random.
@@ -65,18 +64,17 @@ func randomText(n int) string {
 	return base64.RawStdEncoding.EncodeToString(b)[:n]
 }
 
-func publish(a publisher) (*published, error) {
-	p := &published{}
+func publish(a publisher) (*check.Log, error) {
+	p := &check.Log{}
 	s := &sensor{device: "plant-7/line-3/press-12", value: 180, trace: a.Trace}
-	digest := fnv.New64a()
 	bodies := func(yield func([]byte) bool) {
 		sayReady()
 		tick := time.NewTicker(time.Second / time.Duration(a.Rate))
 		defer tick.Stop()
-		for end := time.Now().Add(a.For); time.Now().Before(end); p.Sent++ {
+		for end := time.Now().Add(a.For); time.Now().Before(end); {
 			<-tick.C
 			body := s.next()
-			digest.Write(body)
+			p.Events = append(p.Events, check.NewEvent(body))
 			if !yield(body) {
 				return
 			}
@@ -91,7 +89,6 @@ func publish(a publisher) (*published, error) {
 	if err := protocolOf(a.Protocol).Publish(c, a.Topic, bodies); err != nil {
 		return nil, err
 	}
-	p.Bodies = digest.Sum64()
 	return p, nil
 }
 
@@ -157,6 +154,6 @@ func reportTelemetry(a reporters) (*published, error) {
 		})
 	}
 	all.Wait()
-	p.Latency = newQuantiles(took)
+	p.Latency = check.NewQuantiles(took)
 	return p, nil
 }

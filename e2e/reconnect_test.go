@@ -2,21 +2,20 @@ package e2e
 
 import (
 	"fmt"
-	"net/netip"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// besides lets the two sites talk from their cables' addresses past the tunnel, and
-// returns the ways to the broker through it and past it.
+// besides lets plainHost talk to the broker's site past the tunnel, and returns the ways to
+// the broker through it and past it.
 func (l *lab) besides() []reachingWay {
-	l.clients().gw.ip(fmt.Sprintf("route add 172.16.2.0/30 via %s", l.broker().wan4))
-	l.broker().gw.ip(fmt.Sprintf("route add 172.16.1.0/30 via %s", l.clients().wan4))
-	return []reachingWay{
-		{l.brokerAddress(), l.clients().host4},
-		{netip.MustParseAddrPort("172.16.2.2:1883"), netip.MustParseAddr("172.16.1.2")},
-	}
+	l.bypass.Do(func() {
+		l.clients().gw.ip(fmt.Sprintf("route add default via %s table 100", l.broker().wan4), fmt.Sprintf("rule add from %s table 100", plainHost))
+		l.broker().gw.ip(fmt.Sprintf("route add %s via %s", plainHost, l.clients().wan4))
+	})
+	return []reachingWay{{l.brokerAddress(), l.clients().host4}, {l.brokerAddress(), plainHost}}
 }
 
 // A link that was away for half a minute is in use about as soon as it is without a tunnel: a
@@ -24,16 +23,13 @@ func (l *lab) besides() []reachingWay {
 func TestLinkReturns(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 2)
-	l.broker().mosquitto("listener 1883 172.16.2.2")
+	l.broker().mosquitto()
 	l.tunnel(tunnelOptions{offload: true})
 	ways := l.besides()
 	inTime(t, func(within func(string, time.Duration, time.Duration)) {
 		h := l.clients().lan.help("reach", reaching{ways, 200 * time.Millisecond})
 		time.Sleep(time.Second)
-		port := l.clients().port
-		l.wan.ip("link set " + port + " nomaster")
-		time.Sleep(32 * time.Second) // as calls of 5 s with ever longer pauses would pause
-		l.wan.ip("link set " + port + " master br0")
+		l.blackout(32 * time.Second) // as calls of 5 s with ever longer pauses would pause
 		back := time.Now()
 		time.Sleep(8 * time.Second)
 		var r reached
@@ -66,11 +62,13 @@ func (s *site) dropUDP(yes bool) {
 // UDP is blocked in the middle, and after a while is not any more. TLS takes over,
 // also where only the broker's side has something to send, and QUIC is back soon.
 func TestUDPBlocked(t *testing.T) {
+	t.Parallel()
 	for _, from := range []string{"broker", "clients"} {
 		t.Run("the "+from+"' side sends", func(t *testing.T) {
+			sideBySide(t)
 			l := newLab(t, 2)
 			l.broker().mosquitto()
-			gateways := l.tunnel(tunnelOptions{offload: true})
+			gateways := l.configure(tunnelOptions{offload: true})
 			carried := func(carrier string, limit time.Duration) time.Duration {
 				begin := time.Now()
 				eventually(t, limit, func() string {
@@ -87,8 +85,13 @@ func TestUDPBlocked(t *testing.T) {
 				return time.Since(begin)
 			}
 			inTime(t, func(within func(string, time.Duration, time.Duration)) {
+				for _, g := range slices.Backward(gateways) { // anew, since QUIC is tried ever later
+					g.start()
+					defer g.kill()
+				}
+				l.waitUp(gateways...)
 				carried("quic", 60*time.Second)
-				f := fanout{subscribers: 20, rate: 5, length: 12 * time.Second, settle: 5 * time.Second, far: from == "clients"}
+				f := fanout{subscribers: 20, rate: 5, length: 12 * time.Second, settle: 15 * time.Second, far: from == "clients"}
 				var tls, quic time.Duration
 				m := l.fanOutWith(f, func() {
 					for _, s := range l.sites {

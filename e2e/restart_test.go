@@ -7,40 +7,6 @@ import (
 	"time"
 )
 
-// A gateway that is killed and comes back: the connections through it live on,
-// and every message arrives, once and in order.
-func TestRestart(t *testing.T) {
-	for _, which := range []string{"broker", "clients"} {
-		t.Run(which, func(t *testing.T) {
-			l := newLab(t, 2)
-			l.broker().mosquitto()
-			gateways := l.tunnel(tunnelOptions{offload: true})
-			g := gateways[1]
-			if which == "clients" {
-				g = gateways[0]
-			}
-			var down time.Duration
-			f := fanout{subscribers: 100, rate: 20, length: 6 * time.Second, settle: 5 * time.Second}
-			m := l.fanOutWith(f, func() {
-				begin := time.Now()
-				g.kill()
-				if out, err := g.site.gw.try("ip", "link", "show", "sheaf0"); err == nil {
-					t.Errorf("kill -9 left the device behind: %s", out)
-				}
-				g.start()
-				l.waitUp(gateways...)
-				down = time.Since(begin)
-			})
-			m.report(t, "with a restart")
-			t.Logf("lanes up again after %v", down)
-			m.wantComplete(t, f.subscribers)
-			// A host's retransmission timer doubles while nothing answers; twice the
-			// time without lanes is what the last one may add.
-			wantWithin(t, "the latest message", m.Latency.Max, 3*down+2*time.Second, m)
-		})
-	}
-}
-
 // What a gateway made on its host is gone when it is, but for the routes that refuse
 // its packets from then on; these go with sheaf down.
 func TestNothingLeftBehind(t *testing.T) {

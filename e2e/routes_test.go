@@ -76,8 +76,10 @@ func TestDeviceIsKept(t *testing.T) {
 
 // While no gateway runs its packets do not leave in the clear, unless they may.
 func TestFallback(t *testing.T) {
+	t.Parallel()
 	for _, fallback := range []string{"refuse", "route"} {
 		t.Run(fallback, func(t *testing.T) {
+			sideBySide(t)
 			l := newLab(t, 2)
 			a, b := l.clients(), l.broker()
 			// The host's way to everywhere else, where what leaves is counted.

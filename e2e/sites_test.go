@@ -3,6 +3,8 @@ package e2e
 import (
 	"testing"
 	"time"
+
+	"sheaf/tools/checker/check"
 )
 
 // Three sites of clients at one broker's gateway.
@@ -39,14 +41,13 @@ func (l *lab) fanOutTo(sites []*site, each int) float64 {
 		Broker: l.brokerAddress(), From: addressAfter(last.host4, each), Topic: "plant/line-3/state", Rate: 20, For: 5 * time.Second,
 	})
 	sent0, got0 := l.broker().wanCount()
-	var p published
+	var p check.Log
 	pub.wait(&p)
 	time.Sleep(500 * time.Millisecond)
 	sent1, got1 := l.broker().wanCount()
 	delivered := 0
 	for i, h := range subs {
-		m := &measurement{sent: p.Sent}
-		h.finish(&m.deliveries)
+		m := &measurement{Report: h.deliveries(p)}
 		t.Logf("site %d: %v", sites[i].number, m.Latency)
 		m.wantComplete(t, each)
 		delivered += m.Received

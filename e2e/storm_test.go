@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"sheaf/tools/checker/check"
 )
 
 // storming is what the storm role does: so many MQTT clients on each way, which
@@ -100,15 +102,12 @@ func stormSession(c net.Conn, id string, up func()) bool {
 // their next attempt.
 func TestReconnectStorm(t *testing.T) {
 	l := newLab(t, 2)
-	l.broker().mosquitto("listener 1883 172.16.2.2")
+	l.broker().mosquitto()
 	l.tunnel(tunnelOptions{offload: true})
 	a := storming{Ways: l.besides(), Clients: 1000}
 	inTime(t, func(within func(string, time.Duration, time.Duration)) {
 		h := l.clients().lan.help("storm", a)
-		port := l.clients().port
-		l.wan.ip("link set " + port + " nomaster")
-		time.Sleep(30 * time.Second)
-		l.wan.ip("link set " + port + " master br0")
+		l.blackout(30 * time.Second)
 		back := time.Now()
 		time.Sleep(12 * time.Second)
 		var s stormed
@@ -122,7 +121,7 @@ func TestReconnectStorm(t *testing.T) {
 				}
 				took = append(took, at.Sub(back))
 			}
-			q := newQuantiles(took)
+			q := check.NewQuantiles(took)
 			last[way] = q.Max
 			t.Logf("%s: back after %v", []string{"sheaf", "plain"}[way], q)
 		}

@@ -172,6 +172,7 @@ func TestTLSFrontBesidePlain(t *testing.T) {
 // A gateway that is the TLS server ends its connections with itself; clients that come
 // back are served by the next run.
 func TestTLSFrontRestart(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	p := l.newPKI()
 	p.client("plc-7")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/tools/checker/check"
 	"sheaf/tools/pubsub"
 )
 
@@ -26,7 +27,7 @@ type resuming struct {
 // resumed is its result.
 type resumed struct {
 	Resumed int // connections that were
-	Took    quantiles
+	Took    check.Quantiles
 }
 
 // A visitor is one client, and the ticket that it has.
@@ -90,7 +91,7 @@ func resumeMany(a resuming) (*resumed, error) {
 			return nil, err
 		}
 	}
-	r.Resumed, r.Took = int(again.Load()), newQuantiles(took)
+	r.Resumed, r.Took = int(again.Load()), check.NewQuantiles(took)
 	return r, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/tools/checker/check"
 	"sheaf/tools/pubsub"
 )
 
@@ -19,7 +20,7 @@ type connects struct {
 }
 
 // timeConnects returns how long it took from the SYN to the CONNACK.
-func timeConnects(a connects) (*quantiles, error) {
+func timeConnects(a connects) (*check.Quantiles, error) {
 	var took []time.Duration
 	sayReady()
 	for i := range a.Count {
@@ -32,7 +33,7 @@ func timeConnects(a connects) (*quantiles, error) {
 		c.Disconnect(0)
 		time.Sleep(20 * time.Millisecond)
 	}
-	q := newQuantiles(took)
+	q := check.NewQuantiles(took)
 	return &q, nil
 }
 
@@ -42,7 +43,7 @@ func TestPingsAndConnects(t *testing.T) {
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	l.tunnel(tunnelOptions{offload: true})
-	measure := func() (ping time.Duration, connect quantiles) {
+	measure := func() (ping time.Duration, connect check.Quantiles) {
 		out := l.clients().lan.run("ping", "-q", "-c", "50", "-i", "0.02", l.broker().host4.String())
 		_, figures, _ := strings.Cut(out, "mdev = ")
 		var least, mean float64

@@ -9,23 +9,6 @@ import (
 	"time"
 )
 
-// A link of 20 ms each way that loses one frame in a hundred: all arrives.
-func TestLossAndDelay(t *testing.T) {
-	l := newLab(t, 2)
-	l.broker().mosquitto()
-	defer l.relay(wire{Delay: 20 * time.Millisecond, Loss: 0.01})()
-	f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second, settle: 3 * time.Second}
-	l.plainly(f)
-	gateways := l.tunnel(tunnelOptions{offload: true})
-	for qos := range byte(2) {
-		f.qos, f.length = qos, seconds(6, 5)
-		m := l.fanOut(f)
-		m.report(t, map[byte]string{0: "QoS 0", 1: "QoS 1"}[qos])
-		m.wantComplete(t, f.subscribers)
-	}
-	wantNothingLost(t, gateways...)
-}
-
 // A link of 20 ms each way. A broker that waits for acknowledgements before it
 // sends a small segment (Nagle; mosquitto's default) sends a message every 50 ms
 // in time only if the acknowledgements are not held back; one that is late makes
@@ -54,39 +37,6 @@ func TestDelay(t *testing.T) {
 				a.atMost("fan-out to 100", m.perMessage(), slack*claimed(t, c.claim))
 				a.within("added at p50", m.Latency.P50-plain.Latency.P50, c.limit)
 			})
-		})
-	}
-}
-
-// A link that is cut for a while: the epochs end, and all arrives once it is back.
-func TestCut(t *testing.T) {
-	for _, cut := range []time.Duration{time.Second, 4 * time.Second} {
-		t.Run(cut.String(), func(t *testing.T) {
-			l := newLab(t, 2)
-			l.broker().mosquitto()
-			gateways := l.tunnel(tunnelOptions{offload: true})
-			f := fanout{subscribers: 100, rate: 20, length: cut + 4*time.Second, settle: 2*cut + 2*time.Second}
-			var back time.Duration
-			m := l.fanOutWith(f, func() {
-				port := l.clients().port
-				l.wan.ip("link set " + port + " nomaster")
-				time.Sleep(cut)
-				l.wan.ip("link set " + port + " master br0")
-				begin := time.Now()
-				l.waitUp(gateways...)
-				back = time.Since(begin)
-			})
-			m.report(t, "cut for "+cut.String())
-			m.wantComplete(t, f.subscribers)
-			t.Logf("lanes up %v after the link was", back.Round(time.Millisecond))
-			for _, g := range gateways {
-				for _, lane := range g.mustStatus().Peers[0].Lanes {
-					t.Logf("%s: %s: %d epochs, %d dropped, %s", g.site.gw.name, lane.Class, lane.Epochs, lane.Dropped, lane.Ended)
-				}
-			}
-			// Hosts send again when their timers say so, at worst as long after the
-			// cut as it was long.
-			wantWithin(t, "the latest message", m.Latency.Max, 2*cut+3*time.Second, m)
 		})
 	}
 }
@@ -121,6 +71,7 @@ func (l *lab) shape(rate int, backlog time.Duration) {
 
 // Where UDP does not pass, the tunnel runs over TCP.
 func TestNoUDP(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	defer l.relay(wire{NoUDP: true})()
@@ -132,10 +83,10 @@ func TestNoUDP(t *testing.T) {
 			t.Errorf("%s: the carrier is %q", g.name, p.Carrier)
 		}
 	}
-	f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second}
-	m := l.fanOut(f)
-	m.report(t, "TLS over TCP")
-	m.wantComplete(t, f.subscribers)
+	c := l.check(traffic{protocol: "mqtt0", subscribers: 20})
+	defer c.close()
+	time.Sleep(4 * time.Second)
+	c.finish()
 	wantNothingLost(t, gateways...)
 }
 
@@ -161,12 +112,13 @@ func TestAddressChange(t *testing.T) {
 // A broker's gateway that moves to another address: the others find it by its
 // name, as soon as that stands for the new one.
 func TestBrokerAddressChange(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	caller := l.clients().gw
 	caller.hosts("192.0.2.2 broker.example")
 	gateways := l.tunnel(tunnelOptions{offload: true, endpoint: "broker.example:4747"})
-	f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second, settle: 8 * time.Second}
+	f := fanout{subscribers: 20, rate: 10, length: 4 * time.Second, settle: 20 * time.Second}
 	var back time.Duration
 	m := l.fanOutWith(f, func() {
 		l.broker().gw.ip("addr add 192.0.2.102/24 dev wan0", "addr del 192.0.2.2/24 dev wan0")

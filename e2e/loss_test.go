@@ -1,0 +1,146 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// countWays has the first two gateways count the IP bytes that come from the WAN, and returns
+// a function that reads and clears the counts: of the tunnel, and of what goes past it.
+func (l *lab) countWays() func() (sheaf, plain float64) {
+	for _, s := range l.sites[:2] {
+		s.gw.run("nft", fmt.Sprintf(`add table ip ways; add counter ip ways sheaf; add counter ip ways plain;
+			add chain ip ways in { type filter hook prerouting priority 0; };
+			add rule ip ways in iifname "wan0" ip daddr %s counter name sheaf;
+			add rule ip ways in iifname "wan0" ip daddr != %[1]s counter name plain`, s.wan4))
+	}
+	read := func(name string) (sum float64) {
+		for _, s := range l.sites[:2] {
+			n, _ := strconv.ParseFloat(regexp.MustCompile(`bytes (\d+)`).FindStringSubmatch(s.gw.run("nft", "reset counter ip ways "+name))[1], 64)
+			sum += n
+		}
+		return sum
+	}
+	return func() (float64, float64) { return read("sheaf"), read("plain") }
+}
+
+// A lossyLab has a broker at the end of a long link that loses frames at random.
+type lossyLab struct {
+	*lab
+	count func() (sheaf, plain float64)
+}
+
+func newLossyLab(t *testing.T, trip time.Duration, loss float64, config string) lossyLab {
+	l := newLab(t, 2)
+	l.broker().mosquitto()
+	t.Cleanup(l.relay(wire{Delay: trip / 2, Loss: loss}))
+	l.tunnel(tunnelOptions{offload: true, top: config})
+	return lossyLab{l, l.countWays()}
+}
+
+// measure checks messages of QoS 1 to 100 subscribers on each way. It returns the p99 of
+// their latency, and the part of plain's bytes that the tunnel saves.
+func (l lossyLab) measure(every, length time.Duration) (sheaf, plain time.Duration, saved float64) {
+	c := l.check(traffic{protocol: "mqtt1", subscribers: 100, every: every, oneWay: true})
+	defer c.close()
+	time.Sleep(2 * time.Second) // the lane learns its flows
+	l.count()
+	time.Sleep(length)
+	through, past := l.count()
+	s, p := c.finish()
+	sheaf, plain, saved = s.Latency.P99, p.Latency.P99, 1-through/past
+	l.t.Logf("p99 is %.2f of plain's; %.1f %% of the bytes saved, %.1f times fewer", ms(sheaf)/ms(plain), 100*saved, past/through)
+	return sheaf, plain, saved
+}
+
+// On a link that loses 1 or 5 % all arrives, the p99 of latency is 0.7 of plain's at most,
+// and nine tenths of the savings remain that there are without loss, and without repeat.
+func TestLoss(t *testing.T) {
+	for _, c := range []struct {
+		trip, every time.Duration
+		config      string
+	}{
+		{50 * time.Millisecond, 100 * time.Millisecond, ""},
+		{600 * time.Millisecond, 200 * time.Millisecond, `repeat = "5ms"`}, // as the manual advises
+	} {
+		t.Run(c.trip.String(), func(t *testing.T) {
+			_, _, lossFree := newLossyLab(t, c.trip, 0, "").measure(c.every, 5*time.Second)
+			for _, percent := range []float64{1, 5} {
+				t.Run(fmt.Sprint(percent, "%"), func(t *testing.T) {
+					l := newLossyLab(t, c.trip, percent/100, c.config)
+					judge(t, func(a *attempt) {
+						sheaf, plain, saved := l.measure(c.every, 15*time.Second)
+						a.within("p99", sheaf, plain*7/10)
+						a.atLeast("part of the bytes that is saved", saved, 0.9*lossFree)
+					})
+				})
+			}
+		})
+	}
+}
+
+// transfer sends bytes that nothing compresses from the broker's host to a client,
+// and tells the bits a second after TCP's slow start.
+func (l *lab) transfer() <-chan float64 {
+	const slowStart, length = 15 * time.Second, 30 * time.Second
+	t := l.t
+	var server net.Listener
+	if err := l.broker().lan.inside(func() (err error) {
+		server, err = net.Listen("tcp", netip.AddrPortFrom(l.broker().host4, 0).String())
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { server.Close() })
+	go func() {
+		if conn, err := server.Accept(); err == nil {
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(2 * (slowStart + length)))
+			_, _ = io.Copy(conn, rand.Reader)
+		}
+	}()
+	conn, err := l.clients().lan.dial(l.clients().host4)(t.Context(), "tcp", server.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	rate := make(chan float64, 1)
+	go func() {
+		defer conn.Close()
+		var n int64
+		for _, d := range []time.Duration{slowStart, length} {
+			_ = conn.SetDeadline(time.Now().Add(d))
+			if n, err = io.Copy(io.Discard, conn); !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("the transfer ended: %v", err)
+			}
+		}
+		rate <- 8 * float64(n) / length.Seconds()
+	}()
+	return rate
+}
+
+// Over 5 Mbit/s with a round trip of 600 ms that loses only what its queue does not hold,
+// bulk is nine tenths as fast as plain at least. Each has a link of its own.
+func TestBulkOnLongLink(t *testing.T) {
+	require(t)
+	judge(t, func(a *attempt) {
+		through, past := newLab(t, 2), newLab(t, 2)
+		link := wire{Delay: 300 * time.Millisecond, Rate: 5_000_000, Backlog: 600 * time.Millisecond}
+		defer through.relay(link)()
+		defer past.relay(link)()
+		through.tunnel(tunnelOptions{offload: true})
+		past.plainRoutes(true)
+		s, p := through.transfer(), past.transfer()
+		sheaf, plain := <-s, <-p
+		t.Logf("%.2f Mbit/s, plain %.2f", sheaf/1e6, plain/1e6)
+		a.atLeast("bulk, of plain's", sheaf/plain, 0.9)
+	})
+}

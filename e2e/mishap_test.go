@@ -1,0 +1,307 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"sheaf/tools/checker/check"
+)
+
+// The tests here have the checker's clients at work, through the tunnel and past it, while
+// something goes wrong. In each: no more connections break than plain's, nothing is lost,
+// duplicated, corrupted or disordered, and all move again in time.
+
+// acknowledged is the traffic of most.
+var acknowledged = traffic{protocol: "mqtt1"}
+
+// A mishapLab has mosquitto, and gateways that are up.
+type mishapLab struct {
+	*lab
+	gateways []*gateway
+}
+
+func newMishapLab(t *testing.T, sites int) mishapLab {
+	l := newLab(t, sites)
+	l.broker().mosquitto()
+	return mishapLab{l, l.tunnel(tunnelOptions{offload: true})}
+}
+
+// undergo has traffic go through a mishap, which is over when it returns, and tells how
+// long after that all had moved again. A third site, if there is one, must notice nothing.
+func (l mishapLab) undergo(a *attempt, mishap func(), all ...traffic) (sheaf, plain time.Duration) {
+	l.t.Helper()
+	c := l.check(all...)
+	defer c.close()
+	if len(l.sites) > 2 {
+		defer l.bystander(a, l.gateways[2])()
+	}
+	time.Sleep(2 * time.Second) // no connection that has only begun
+	mishap()
+	sheaf, plain = c.moved(time.Now())
+	l.t.Logf("all moved again after %v, plain after %v", sheaf.Round(time.Millisecond), plain.Round(time.Millisecond))
+	c.finish()
+	return sheaf, plain
+}
+
+// bystander starts traffic at a gateway's site. The function returned ends it, and wants
+// it whole, no message later than a second, and the lanes in their first epoch.
+func (l *lab) bystander(a *attempt, g *gateway) (end func()) {
+	run, err := traffic{protocol: "mqtt1", subscribers: 2}.start(g.site, g.site.host)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return func() {
+		defer run.Close()
+		r := run.Finish(time.Minute)
+		wantFaultless(l.t, r)
+		wantNothingLost(l.t, g)
+		a.within("the latest message of another site", r.Latency.Max, time.Second)
+	}
+}
+
+// blackout cuts the clients' site off the WAN for a time.
+func (l *lab) blackout(length time.Duration) {
+	l.wan.ip("link set " + l.clients().port + " nomaster")
+	time.Sleep(length)
+	l.wan.ip("link set " + l.clients().port + " master br0")
+}
+
+// deafen has a site's gateway get no IP packet from the WAN for a time.
+func (s *site) deafen(length time.Duration) {
+	s.gw.run("nft", `add table inet deaf; add chain inet deaf in { type filter hook prerouting priority -300; };
+		add rule inet deaf in iifname "wan0" drop`)
+	time.Sleep(length)
+	s.gw.run("nft", "delete table inet deaf")
+}
+
+// restart ends gateways by a signal, and starts them after a pause.
+func restart(by syscall.Signal, pause time.Duration, gateways ...*gateway) {
+	for _, g := range gateways {
+		g.end(by)
+	}
+	time.Sleep(pause)
+	for _, g := range gateways {
+		g.start()
+	}
+}
+
+// freeze stops the process for a time.
+func (p *process) freeze(length time.Duration) {
+	_ = p.cmd.Process.Signal(syscall.SIGSTOP)
+	time.Sleep(length)
+	_ = p.cmd.Process.Signal(syscall.SIGCONT)
+}
+
+// After a blackout all move again a second later than plain at most.
+func TestBlackout(t *testing.T) {
+	t.Parallel()
+	for _, seconds := range []time.Duration{1, 5, 30, 120} {
+		t.Run(fmt.Sprintf("%ds", seconds), func(t *testing.T) {
+			tries := attempts
+			if seconds < 120 {
+				sideBySide(t)
+			} else {
+				t.Parallel() // at once, since the others end before it
+				tries = 2
+			}
+			l := newMishapLab(t, 3)
+			judgeUpTo(t, tries, func(a *attempt) {
+				sheaf, plain := l.undergo(a, func() { l.blackout(seconds * time.Second) }, acknowledged)
+				a.within("moved again", sheaf, plain+time.Second)
+			})
+		})
+	}
+}
+
+// The same where for 5 s packets pass one way only.
+func TestOneWayBlackout(t *testing.T) {
+	atEitherSite(t, func(l mishapLab, g *gateway, a *attempt) {
+		sheaf, plain := l.undergo(a, func() { g.site.deafen(5 * time.Second) }, acknowledged)
+		a.within("moved again", sheaf, plain+time.Second)
+	})
+}
+
+// atEitherSite judges a mishap of the clients' gateway, with a third site that is not to
+// notice, and one of the broker's.
+func atEitherSite(t *testing.T, measure func(mishapLab, *gateway, *attempt)) {
+	t.Parallel()
+	for i, name := range []string{"clients", "broker"} {
+		t.Run(name, func(t *testing.T) {
+			sideBySide(t)
+			l := newMishapLab(t, 3-i)
+			judge(t, func(a *attempt) { measure(l, l.gateways[i], a) })
+		})
+	}
+}
+
+// A gateway is away for downtime, and all move again within recovery of its start: hosts
+// that get no answer send again after 0.2, 0.6, 1.4 and 3 s.
+const downtime, recovery = 500 * time.Millisecond, 3 * time.Second
+
+// A gateway is killed and comes back.
+func TestRestart(t *testing.T) { testRestart(t, syscall.SIGKILL) }
+
+// A gateway is ended in order and comes back.
+func TestCleanRestartInTraffic(t *testing.T) { testRestart(t, syscall.SIGTERM) }
+
+func testRestart(t *testing.T, by syscall.Signal) {
+	atEitherSite(t, func(l mishapLab, g *gateway, a *attempt) {
+		took, _ := l.undergo(a, func() { restart(by, downtime, g) }, acknowledged)
+		a.within("moved again", took, recovery)
+	})
+}
+
+// Both gateways are killed at once and come back.
+func TestKillBoth(t *testing.T) {
+	sideBySide(t)
+	l := newMishapLab(t, 2)
+	judge(t, func(a *attempt) {
+		took, _ := l.undergo(a, func() { restart(syscall.SIGKILL, downtime, l.gateways...) }, acknowledged)
+		a.within("moved again", took, recovery)
+	})
+}
+
+// A gateway stands still for 5 s, by SIGSTOP, so that its peer gives it up.
+func TestStopped(t *testing.T) {
+	atEitherSite(t, func(l mishapLab, g *gateway, a *attempt) {
+		took, _ := l.undergo(a, func() { g.freeze(5 * time.Second) }, acknowledged)
+		a.within("moved again", took, 5*time.Second) // hosts' timers have doubled meanwhile
+	})
+}
+
+// The gateways are killed in turn, each as soon as all have moved again.
+func TestHundredKills(t *testing.T) {
+	t.Parallel() // at once, since most others end before it
+	l := newMishapLab(t, 2)
+	c := l.check(acknowledged)
+	defer c.close()
+	var took []time.Duration
+	for i := range 100 {
+		restart(syscall.SIGKILL, 50*time.Millisecond, l.gateways[i%2])
+		sheaf, _ := c.moved(time.Now())
+		took = append(took, sheaf)
+		time.Sleep(100 * time.Millisecond) // hosts measure a round trip, which sets their timers back
+	}
+	sheaf, _ := c.finish()
+	wantFaultless(t, sheaf)
+	q := check.NewQuantiles(took)
+	t.Logf("moved again after %v", q)
+	if q.P50 > recovery {
+		t.Errorf("the median is more than %v", recovery)
+	}
+}
+
+// The broker saves its sessions, ends and comes back. Connections break as plain's do, the
+// clients are back a second later than plain's at most, and the lanes notice nothing.
+func TestBrokerRestart(t *testing.T) {
+	sideBySide(t)
+	l := mishapLab{lab: newLab(t, 2)}
+	start := func() *process {
+		return l.broker().mosquittoWith(nil, "persistence true", "persistence_location "+l.dir+"/")
+	}
+	broker := start()
+	l.gateways = l.tunnel(tunnelOptions{offload: true})
+	defer wantNothingLost(t, l.gateways...)
+	judge(t, func(a *attempt) {
+		sheaf, plain := l.undergo(a, func() {
+			broker.end(syscall.SIGTERM)
+			time.Sleep(time.Second)
+			broker = start()
+		}, acknowledged)
+		a.within("moved again", sheaf, plain+time.Second)
+	})
+}
+
+// A gatedConn is not read while its gate is locked.
+type gatedConn struct {
+	net.Conn
+	gate *sync.RWMutex
+}
+
+func (c gatedConn) Read(b []byte) (int, error) {
+	c.gate.RLock()
+	conn := c.Conn
+	c.gate.RUnlock()
+	return conn.Read(b)
+}
+
+// A subscriber does not read until its window is closed, and for 5 s more. The others on
+// its lane do not wait for it, and it gets all afterwards.
+func TestSlowReader(t *testing.T) {
+	sideBySide(t)
+	l := newMishapLab(t, 2)
+	defer wantNothingLost(t, l.gateways...)
+	judge(t, func(a *attempt) {
+		var gate sync.RWMutex
+		c := l.check(traffic{protocol: "mqtt1", subscribers: 3, padding: 16_000, oneWay: true, first: func(c net.Conn) net.Conn {
+			_ = c.(*net.TCPConn).SetReadBuffer(64 << 10) // less than the 20 messages that mosquitto has in flight
+			return gatedConn{c, &gate}
+		}})
+		defer c.close()
+		func() {
+			gate.Lock()
+			defer gate.Unlock()
+			eventually(t, 30*time.Second, func() string {
+				time.Sleep(time.Second)
+				out := l.broker().lan.run("ss", "-Htno", "dst", l.clients().host4.String())
+				return missingUnless(strings.Contains(out, "persist"), "the window is not closed: "+out)
+			})
+			time.Sleep(5 * time.Second)
+		}()
+		sheaf, plain := c.moved(time.Now())
+		a.within("moved again", sheaf, plain+time.Second)
+		c.finish()
+		others := c.sheaf[0].History()
+		others.Subscribers = others.Subscribers[1:]
+		a.within("the latest message of the others", others.Report().Latency.Max, time.Second)
+	})
+}
+
+// Every protocol of the checker, each with its broker, goes through one mishap after another,
+// on a link that loses 2 %. At last a subscriber of each hangs up, and resumes its session.
+func TestEveryProtocol(t *testing.T) {
+	sideBySide(t)
+	l := newLab(t, 2)
+	l.broker().mosquitto()
+	l.broker().nats()
+	l.broker().redis()
+	l.broker().rabbitmq("heartbeat = 0")
+	defer l.relay(wire{Delay: 10 * time.Millisecond, Loss: 0.02})()
+	gateways := l.tunnel(tunnelOptions{offload: true})
+	connected, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	var all []traffic
+	for _, name := range slices.Sorted(maps.Keys(check.Protocols)) {
+		all = append(all, traffic{protocol: name, subscribers: 3, every: 500 * time.Millisecond, first: func(c net.Conn) net.Conn {
+			if connected.Err() == nil {
+				context.AfterFunc(connected, func() { c.Close() })
+			}
+			return c
+		}})
+	}
+	c := l.check(all...)
+	defer c.close()
+	for _, mishap := range []func(){
+		func() { restart(syscall.SIGKILL, downtime, gateways[0]) },
+		func() { l.clients().deafen(4 * time.Second) },
+		func() { restart(syscall.SIGTERM, downtime, gateways[1]) },
+		func() { gateways[1].freeze(4 * time.Second) },
+		func() { restart(syscall.SIGKILL, downtime, gateways...) },
+		hangUp,
+	} {
+		mishap()
+		sheaf, plain := c.moved(time.Now())
+		t.Logf("all moved again after %v, plain after %v", sheaf.Round(time.Millisecond), plain.Round(time.Millisecond))
+		time.Sleep(2 * time.Second)
+	}
+	c.moved(time.Now())
+	c.finish()
+}

@@ -1,0 +1,219 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/net/ipv4"
+
+	"sheaf/engine"
+)
+
+// A long life, of two minutes or of E2E_SOAK. Round after round clients come and go, new
+// flows evict others from full tables, routes are changed, files are reloaded, and a third
+// gateway is killed. Clients that stay miss nothing, the lanes between the first two
+// gateways stay in their first epoch, and what these hold is flat.
+func TestSoak(t *testing.T) {
+	t.Parallel() // at once, since most others end before it
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("E2E_SOAK"), "2m"))
+	if err != nil || length < time.Minute {
+		t.Fatal("E2E_SOAK: expected a duration of 1m or more")
+	}
+	l := mishapLab{lab: newLab(t, 3)}
+	l.broker().mosquitto()
+	l.gateways = l.configure(tunnelOptions{offload: true, top: fmt.Sprintf("metrics = %q\nmemory.peer = %d", soakMetrics, 24<<20)}) // the smallest tables
+	for _, g := range l.gateways {
+		g.env = []string{"GOGC=10"} // so that the heap is what is held, and little garbage
+		g.start()
+	}
+	l.waitUp(l.gateways...)
+	lasting, killed := l.gateways[:2], l.gateways[2]
+	evicted := func() uint64 {
+		return min(lasting[0].mustStatus().Peers[0].Lanes[0].Evicted, lasting[1].mustStatus().Peers[0].Lanes[0].Evicted)
+	}
+	newFlows := l.flowMaker()
+	eventually(t, 2*time.Minute, func() string {
+		newFlows(500)
+		return missingUnless(evicted() > 0, "the tables of flows are not full")
+	})
+	before := evicted()
+
+	staying := l.check(acknowledged)
+	defer staying.close()
+	third, err := acknowledged.start(killed.site, killed.site.host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer third.Close()
+	held := [2]gauges{{}, {}}
+	rounds := 0
+	for end := time.Now().Add(length); time.Now().Before(end) || rounds < 12; rounds++ {
+		next := time.After(4 * time.Second)
+		passing, err := traffic{protocol: fmt.Sprint("mqtt", rounds%3)}.start(l.clients(), func(i int) netip.Addr { return l.clients().host(rounds%1000*10 + i) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		newFlows(500)
+		for i, g := range lasting {
+			g.changeRoutes(lasting[1-i].site, rounds)
+		}
+		restart(syscall.SIGKILL, 0, killed)
+		l.moved(time.Now(), third, passing)
+		wantFaultless(t, passing.Finish(time.Minute))
+		_ = passing.Close() // what is left at the broker goes with the lab
+		<-next
+		for i, g := range lasting {
+			held[i].sample(g)
+		}
+	}
+	staying.finish()
+	wantFaultless(t, third.Finish(time.Minute))
+	n := evicted() - before
+	if t.Logf("%d rounds, %d flows evicted", rounds, n); n < uint64(100*rounds) {
+		t.Error("too few evictions")
+	}
+	for i, g := range lasting {
+		for _, lane := range g.mustStatus().Peers[0].Lanes {
+			if lane.Epochs != 1 {
+				t.Errorf("%s: lane %s: %d epochs (%s)", g.name, lane.Class, lane.Epochs, lane.Ended)
+			}
+		}
+		for _, f := range flat {
+			early, late, grew := f.growth(held[i][f.metric])
+			if t.Logf("%s: %s: %.0f, then %.0f", g.name, f.metric, early, late); grew {
+				t.Errorf("%s: %s is not flat: %.0f", g.name, f.metric, held[i][f.metric])
+			}
+		}
+	}
+}
+
+// flowMaker returns a function that makes n flows each way on the lane of messages, as
+// cheaply as can be: a datagram to MQTT's port, and its echo.
+func (l *lab) flowMaker() func(n int) {
+	listen := func(n *node, at *net.UDPAddr) (conn *net.UDPConn) {
+		if err := n.inside(func() (err error) {
+			conn, err = net.ListenUDP("udp4", at)
+			return err
+		}); err != nil {
+			l.t.Fatal(err)
+		}
+		return conn
+	}
+	to := net.UDPAddrFromAddrPort(l.brokerAddress())
+	echo := listen(l.broker().lan, to)
+	l.t.Cleanup(func() { echo.Close() })
+	go func() {
+		for b := make([]byte, 16); ; {
+			n, from, err := echo.ReadFromUDPAddrPort(b)
+			if err != nil {
+				return
+			}
+			_, _ = echo.WriteToUDPAddrPort(b[:n], from)
+		}
+	}()
+	return func(n int) {
+		conn := ipv4.NewPacketConn(listen(l.clients().lan, nil))
+		defer time.AfterFunc(5*time.Second, func() { conn.Close() }) // behind the echoes
+		for i := range n {
+			if _, err := conn.WriteTo([]byte("new"), &ipv4.ControlMessage{Src: l.clients().host(i).AsSlice()}, to); err != nil {
+				l.t.Fatal(err)
+			}
+			if i%100 == 0 {
+				time.Sleep(20 * time.Millisecond) // the echo's socket holds few
+			}
+		}
+	}
+}
+
+// changeRoutes gives the gateway another subnet behind a peer by its control socket, and
+// takes it away again; then the same by its file and SIGHUP.
+func (g *gateway) changeRoutes(peer *site, round int) {
+	t := g.t
+	subnet := netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/24", 100+peer.number, round%256))
+	control, route := engine.NewClient(g.control), engine.Route{Prefix: subnet, Peer: peer.gw.name}
+	text, err := os.ReadFile(g.config)
+	if err := cmp.Or(err, control.AddRoute(t.Context(), route), control.DelRoute(t.Context(), route)); err != nil {
+		t.Fatal(err)
+	}
+	more := strings.Replace(string(text), fmt.Sprintf("allowed = [%q", peer.net4), fmt.Sprintf("allowed = [%q, %q", subnet, peer.net4), 1)
+	for i, text := range []string{more, string(text)} {
+		if err := cmp.Or(os.WriteFile(g.config, []byte(text), 0o600), g.cmd.Process.Signal(syscall.SIGHUP)); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, 20*time.Second, func() string {
+			out := g.site.gw.run("ip", "route", "show", subnet.String())
+			return missingUnless((out != "") == (i == 0), "not reloaded: "+out)
+		})
+	}
+}
+
+// soakMetrics is where each gateway has its metrics.
+var soakMetrics = netip.MustParseAddrPort("127.0.0.1:9474")
+
+// A flatness is how much a metric may grow: by a part of itself, and by so much more.
+type flatness struct {
+	metric     string
+	part, more float64
+}
+
+var flat = []flatness{
+	{"go_memstats_heap_alloc_bytes", 0.1, 1 << 20},
+	{"process_resident_memory_bytes", 0.2, 4 << 20},
+	{"go_goroutines", 0, 3},
+	{"process_open_fds", 0, 2},
+}
+
+// growth compares the second quarter of some samples with the last, by their medians. In the
+// first, buffers grow to their size.
+func (f flatness) growth(samples []float64) (early, late float64, grew bool) {
+	quarter := len(samples) / 4
+	median := func(s []float64) float64 { return slices.Sorted(slices.Values(s))[len(s)/2] }
+	early, late = median(samples[quarter:2*quarter]), median(samples[len(samples)-quarter:])
+	return early, late, late > early*(1+f.part)+f.more
+}
+
+// One goroutine that is left behind in each round shows in the shortest soak.
+func TestFlatness(t *testing.T) {
+	for want, samples := range map[bool][]float64{
+		true:  {30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41},
+		false: {10, 20, 30, 30, 30, 20, 30, 30, 30, 33, 90, 33},
+	} {
+		if _, _, grew := flat[2].growth(samples); grew != want {
+			t.Errorf("%v grew: %v", samples, grew)
+		}
+	}
+}
+
+// gauges are samples of the metrics that are to be flat, by name.
+type gauges map[string][]float64
+
+// sample adds what a gateway says now.
+func (s gauges) sample(g *gateway) {
+	client := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{
+		DialContext: g.site.gw.dial(soakMetrics.Addr()), DisableKeepAlives: true, DisableCompression: true,
+	}}
+	answer, err := client.Get(fmt.Sprintf("http://%s/metrics", soakMetrics))
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	text, _ := io.ReadAll(answer.Body) // what is missing is told below
+	for _, f := range flat {
+		var v float64
+		_, rest, _ := strings.Cut(string(text), "\n"+f.metric+" ")
+		if _, err := fmt.Sscan(rest, &v); err != nil {
+			g.t.Fatalf("%s: %s: %v", g.name, f.metric, err)
+		}
+		s[f.metric] = append(s[f.metric], v)
+	}
+}
