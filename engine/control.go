@@ -95,7 +95,8 @@ var ErrNotRunning = errors.New("no gateway is running")
 func NewClient(path string) *Client {
 	return &Client{path: path, http: http.Client{
 		Timeout: 10 * time.Second,
-		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		// A Client is never closed, so it keeps no connection.
+		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
 			c, err := d.DialContext(ctx, "unix", path)
 			if err != nil {
