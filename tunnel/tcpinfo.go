@@ -8,32 +8,40 @@ import (
 )
 
 // A tcpProbed is a stream as a pulse sees it.
-type tcpProbed struct{ *tcpStream }
+type tcpProbed struct {
+	*tcpStream
+	relax *time.Timer // ends the last question; nil before the first
+}
 
 // probed is nil where what came is not counted.
 func (s *tcpStream) probed() probed {
 	if _, ok := s.tcp.Info(); !ok {
 		return nil
 	}
-	return tcpProbed{s}
+	return &tcpProbed{tcpStream: s}
 }
 
 // Context ends with the stream.
-func (p tcpProbed) Context() context.Context { return p.over }
+func (p *tcpProbed) Context() context.Context { return p.over }
 
 // ConnectionStats returns the kernel's counts of segments and its smoothed
 // round-trip time; nothing else.
-func (p tcpProbed) ConnectionStats() quic.ConnectionStats {
+func (p *tcpProbed) ConnectionStats() quic.ConnectionStats {
 	info, _ := p.tcp.Info()
 	return quic.ConnectionStats{PacketsSent: info.Sent, PacketsReceived: info.Received, SmoothedRTT: info.RTT}
 }
 
 // SendDatagram has the kernel ask the other end for a sign of life: at once, and
 // until the pulse has judged the answer.
-func (p tcpProbed) SendDatagram([]byte) error {
+func (p *tcpProbed) SendDatagram([]byte) error {
 	now := keepTCP
 	now.Idle = now.Interval
-	time.AfterFunc(loseAfter, func() { p.tcp.SetKeepAliveConfig(keepTCP) })
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.relax != nil {
+		p.relax.Stop() // or it would end this one before its time
+	}
+	p.relax = time.AfterFunc(loseAfter, func() { p.tcp.SetKeepAliveConfig(keepTCP) })
 	return p.tcp.SetKeepAliveConfig(now)
 }
 
