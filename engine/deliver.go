@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,27 @@ func (r *refusals) load() Refusals { return Refusals{r.source.Load(), r.reach.Lo
 // frame keep a device busy for some 30 ms. It is what a device takes in one batch.
 const turn = 128
 
+// sharedTurn takes its place for a second after two peers have handed out packets. One that a
+// host answers takes 20 us: behind full turns of a flood, another peer's ping took 7 ms longer.
+const sharedTurn = 16
+
+// turns note who hands out packets.
+type turns struct {
+	last  atomic.Pointer[peer]
+	until atomic.Int64 // they are shared, by the gateway's clock
+}
+
+// length returns that of a peer's turns now.
+func (t *turns) length(now time.Duration, p *peer) int {
+	if last := t.last.Swap(p); last != p && last != nil {
+		t.until.Store(int64(now + time.Second))
+	}
+	if int64(now) < t.until.Load() {
+		return sharedTurn
+	}
+	return turn
+}
+
 // deliver hands out what a peer sent on a lane, borrowed for the call, as far as it is
 // within its rate, from what lies behind it, and to what it may reach.
 func (g *Gateway) deliver(p *peer, class tunnel.Class, packets [][]byte) {
@@ -34,9 +56,13 @@ func (g *Gateway) deliver(p *peer, class tunnel.Class, packets [][]byte) {
 		p.refused.rate.Add(uint64(over))
 		g.log.Warn("packets refused: more than the peer's rate", "peer", p.name, "lane", class, "packets", over)
 	}
-	for some := range slices.Chunk(g.filter(now, p, packets[:n]), turn) {
+	length := g.turns.length(now, p)
+	for some := range slices.Chunk(g.filter(now, p, packets[:n]), length) {
 		if err := g.handOut(some); err != nil && !closed(err) {
 			g.log.Warn("packets not delivered", "peer", p.name, "packets", len(some), "err", err)
+		}
+		if len(some) == sharedTurn {
+			runtime.Gosched() // or this goroutine has the port again before one that waits has woken
 		}
 	}
 }

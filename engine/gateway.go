@@ -82,6 +82,7 @@ type Gateway struct {
 	in         sync.Mutex // of route
 	out        sync.Mutex // of port.Write
 	routes     sync.Mutex // of changes to the router's table
+	turns      turns      // of peers at the port
 	unroutable atomic.Uint64
 	malformed  atomic.Uint64 // what the port read that is no IP packet
 	replies    *replies      // of ICMP errors; route's
