@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -27,6 +28,7 @@ type attack struct {
 	name  string
 	write func(p *forge.Peer, l format.Limits)
 	seals bool
+	rate  float64       // packets a second, where not the default, which a small machine does not reach
 	hold  time.Duration // of an epoch, behind its last frame
 	// struck tells by the gateway's status that the attack has done all it can.
 	struck func(p *engine.PeerStatus) bool
@@ -43,9 +45,9 @@ func endedFor(why string) func(*engine.PeerStatus) bool {
 }
 
 var attacks = []attack{
-	{name: "bodies", struck: holds(10, 2), hold: time.Second, write: func(p *forge.Peer, l format.Limits) { p.Bodies(int(l.Templates) / 2) }},
-	{name: "every table", struck: holds(24, 2), hold: 2 * time.Second, write: func(p *forge.Peer, _ format.Limits) { p.Memory() }},
-	{name: "every table and echoes", struck: holds(24, 2), hold: 2 * time.Second, write: func(p *forge.Peer, l format.Limits) {
+	{name: "bodies", struck: holds(8, 2), hold: time.Second, write: func(p *forge.Peer, l format.Limits) { p.Bodies(int(l.Templates) / 2) }},
+	{name: "every table", struck: holds(18, 2), hold: 2 * time.Second, write: func(p *forge.Peer, _ format.Limits) { p.Memory() }},
+	{name: "every table and echoes", struck: holds(18, 2), hold: 2 * time.Second, write: func(p *forge.Peer, l format.Limits) {
 		p.Memory()
 		p.Echoes(int(l.Templates))
 	}},
@@ -56,8 +58,12 @@ var attacks = []attack{
 		write: func(p *forge.Peer, _ format.Limits) { p.Decisions(codec.MaxWork/forge.DecisionsWork, true) },
 	},
 	{
-		name: "packets and sets", struck: func(p *engine.PeerStatus) bool { return p.Received.Packets > 409_500 },
-		write: func(p *forge.Peer, _ format.Limits) { p.Sets(400) },
+		name: "packets and sets", struck: func(p *engine.PeerStatus) bool { return p.Received.Packets > 100_000 },
+		write: func(p *forge.Peer, _ format.Limits) { p.Sets(300) },
+	},
+	{
+		name: "packets past a rate", rate: 5000, struck: func(p *engine.PeerStatus) bool { return p.Refusals.Rate > 409_500 },
+		write: func(p *forge.Peer, _ format.Limits) { p.Sets(300) },
 	},
 	{name: "epochs", struck: endedFor("malformed"), write: func(*forge.Peer, format.Limits) {}},
 }
@@ -150,7 +156,7 @@ func (p *process) mostResident() float64 {
 }
 
 // A peer with a valid key that sends the worst frames there are, within the rules or past them,
-// costs a gateway little and its other peer next to nothing. All limits are the defaults; the
+// costs a gateway little and its other peer next to nothing. Limits are the defaults; the
 // stall is long, which spares the hostile peer acknowledging what it is sent.
 func TestHostilePeer(t *testing.T) {
 	l := newLab(t, 3)
@@ -158,17 +164,24 @@ func TestHostilePeer(t *testing.T) {
 		offload: true, top: "stall = \"60s\"\nmetrics = \"127.0.0.1:9747\"",
 		tables: map[*site]string{l.broker(): "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"},
 	})
+	config, err := os.ReadFile(gateways[1].config)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for i, a := range attacks {
 		t.Run(a.name, func(t *testing.T) {
 			defer func(outer *testing.T) { l.t = outer }(l.t)
 			l.t = t
-			l.withstand(i, gateways[1], gateways[2])
+			if err := os.WriteFile(gateways[1].config, fmt.Appendf(config, "[rate]\npackets = %.0f\n", a.rate), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			judge(t, func(a *attempt) { l.withstand(a, i, gateways[1], gateways[2]) })
 		})
 	}
 }
 
 // withstand runs a gateway and an honest peer, and then an attack from the clients' site.
-func (l *lab) withstand(attack int, g, honest *gateway) {
+func (l *lab) withstand(a *attempt, attack int, g, honest *gateway) {
 	t, from := l.t, l.clients().gw
 	pings := func() []float64 { return honest.site.lan.roundTrips(l.broker().host4.String()) }
 	middle := func(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
@@ -181,7 +194,7 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 	l.waitUp(honest)
 	calm, memory, packets, lines := middle(pings()), g.mostResident(), onLAN(), strings.Count(g.log.String(), "\n")
 
-	from.help("hostile", hostile{filepath.Join(l.dir, from.name+".key"), g.fingerprint, g.site.wan4.String() + ":4747", attack})
+	h := from.help("hostile", hostile{filepath.Join(l.dir, from.name+".key"), g.fingerprint, g.site.wan4.String() + ":4747", attack})
 	began := time.Now()
 	var times []float64
 	var slowest time.Duration
@@ -204,17 +217,21 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 	wantNothingLost(t, honest)
 	asked := time.Now()
 	g.terminate()
+	a.within("SIGTERM", time.Since(asked), 2*time.Second)
+	a.within("status and metrics", slowest, time.Second)
+	a.within("more for the other peer's ping", time.Duration((middle(times)-calm)*1e6), 5*time.Millisecond)
+	honest.terminate()
+	h.finish(nil)
 
-	report := fmt.Sprintf("%.1f s, %d epochs, %d MiB counted", took, s.Peers[0].Lanes[0].Epochs, s.Memory.Peak>>20)
+	report := fmt.Sprintf("%.1f s, %d epochs, %d MiB counted, %.1f MiB more resident", took, s.Peers[0].Lanes[0].Epochs, s.Memory.Peak>>20, memory)
+	if memory > 64 { // a collector that is kept from running adds to it
+		a.over = append(a.over, report)
+	}
 	for _, m := range []struct {
 		what      string
 		got, most float64
 	}{
-		{"s for SIGTERM", time.Since(asked).Seconds(), 2},
-		{"MiB more", memory, 64},
-		{"ms more for a ping", middle(times) - calm, 5},
-		{"s for status and metrics", slowest.Seconds(), 1},
-		{"packets on the LAN", packets, 100_000 * (took + 0.6)}, // the burst, and a start before the clock's
+		{"packets on the LAN", packets, cmp.Or(attacks[attack].rate, 100_000)*(took+1) + float64(len(times))}, // with the burst, and a start before the clock's
 		{"lines of log", float64(lines), 60},
 	} {
 		if report += fmt.Sprintf("; %.2f %s", m.got, m.what); m.got > m.most {

@@ -39,8 +39,8 @@ func checkMemory(key string, bytes int64) error {
 
 // budgetLimits are the limits of the lanes under the default budget.
 var budgetLimits = [tunnel.NumClasses]wire.Limits{
-	tunnel.ClassMessages: {Flows: 1 << 14, Templates: 1 << 12, Bodies: 4 << 20, Packets: 1 << 11, Bytes: 2 << 20},
-	tunnel.ClassBulk:     {Flows: 1 << 12, Templates: 1 << 10, Bodies: 1 << 20, Packets: 1 << 10, Bytes: 1 << 20},
+	tunnel.ClassMessages: {Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20},
+	tunnel.ClassBulk:     {Flows: 1 << 11, Templates: 1 << 10, Bodies: 1 << 20, Packets: 1 << 10, Bytes: 1 << 19},
 }
 
 // Limits returns what a gateway proposes for a lane of a peer with a budget of so many bytes, 0

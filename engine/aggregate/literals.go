@@ -31,7 +31,7 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 		var err error
 		c.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1),
 			zstd.WithEncoderLevel(zstd.EncoderLevelFromZstd(c.level)),
-			zstd.WithWindowSize(wire.MaxFrame/2), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))
+			zstd.WithWindowSize(maxStore), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))
 		if err != nil {
 			panic(err) // the options are constants
 		}

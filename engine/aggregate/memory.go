@@ -17,7 +17,7 @@ type Memory struct {
 // What is not read off an array, in bytes. TestMemoryIsCountedAsHeld holds them to the heap.
 const (
 	zstdReaderBytes = 512 << 10
-	zstdWriterBytes = 3 << 20
+	zstdWriterBytes = 2 << 20
 	flowBytes       = 448 // with its entries in flows, and a scanner
 	eventBytes      = 256
 )

@@ -15,7 +15,7 @@ import (
 )
 
 // gatewayLimits are about those of a gateway's lane.
-var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 4 << 20, Packets: 1 << 11, Bytes: 2 << 20}
+var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20}
 
 // heap returns the bytes of all that is reachable.
 func heap() int {

@@ -95,8 +95,8 @@ func (p *pacer) stop() {
 // most. Twice that is taken for theirs, with the carriers' buffers and an epoch that has just
 // ended: it leaves room for an eighth of garbage, and the rest for as much as it is.
 func gcPercent(live, peers int64) int {
-	const leastGarbage = 8 << 20
-	garbage := max(live-min(2*peers, live)*7/8, leastGarbage)
+	const small = 48 << 20 // a heap may grow to this as it would by default: collecting takes time
+	garbage := max(live-min(2*peers, live)*7/8, small-live)
 	return int(min(100*garbage/max(live, 1), 100))
 }
 
