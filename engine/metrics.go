@@ -49,6 +49,10 @@ var (
 	metricKeyLog   = metric("tls_key_log_up", "Whether a key log is there and can be read.", "path")
 	metricStray    = metric("unroutable_packets_total", "Packets for which there is no peer.")
 
+	metricHalfOpen = metric("half_open_calls", "Calls that came in and have not proved a key yet.", "carrier")
+	metricCalls    = metric("calls_total", "Calls that came in, by what became of them: accepted, refused, evicted, busy, unfinished.", "carrier", "outcome")
+	metricRetries  = metric("call_retries_total", "Packets whose sender was asked to prove its address first.", "carrier")
+
 	metricTLSOpen   = metric("tls_server_connections", "Connections that are open with a TLS server that the gateway is itself.", "server")
 	metricTLS       = metric("tls_server_handshakes_total", "Handshakes of a TLS server that the gateway is itself, by what became of them: full, resumed, or why they failed.", "server", "outcome")
 	metricTLSUntil  = metric("tls_server_certificate_expiry_timestamp_seconds", "When the certificate of a TLS server that the gateway is itself expires.", "server")
@@ -93,6 +97,13 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		count(metricLosses, float64(n), reason)
 	}
 	count(metricJoined, float64(s.Joined))
+	for carrier, n := range s.Calls {
+		out <- prometheus.MustNewConstMetric(metricHalfOpen, prometheus.GaugeValue, float64(n.HalfOpen), carrier)
+		count(metricRetries, float64(n.Retries), carrier)
+		for outcome, n := range map[string]uint64{"accepted": n.Accepted, "refused": n.Refused, "evicted": n.Evicted, "busy": n.Busy, "unfinished": n.Unfinished} {
+			count(metricCalls, float64(n), carrier, outcome)
+		}
+	}
 	if s.Stack != nil {
 		c.stack(count, out, s.Stack)
 	}

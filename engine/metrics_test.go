@@ -2,12 +2,40 @@ package engine
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
 
 	"sheaf/tunnel"
 )
+
+// Calls that are half open and that were refused are in the metrics.
+func TestCallsAreShown(t *testing.T) {
+	s, _ := lone(t)
+	for _, say := range []string{"", "GET / HTTP/1.1\r\n\r\n"} {
+		conn, err := net.Dial("tcp", s.g.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if say != "" {
+			_, _ = io.WriteString(conn, say)
+			_, _ = io.ReadAll(conn)
+		}
+	}
+	resp, err := http.Get("http://" + s.g.scrape.Addr().String() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	for _, want := range []string{`sheaf_half_open_calls{carrier="tls"} 1`, `sheaf_calls_total{carrier="tls",outcome="refused"} 1`, `sheaf_call_retries_total{carrier="quic"} 0`} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("no %s in the metrics (%v):\n%s", want, err, text)
+		}
+	}
+}
 
 // What the userspace stack counts is in the status and in the metrics.
 func TestStackIsShown(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // A Status is what a gateway tells about itself. Byte counts are of IP packets
@@ -29,7 +30,8 @@ type Status struct {
 	Losses      DeviceLosses  `json:"device_losses"`
 	Joined      uint64        `json:"device_joined"` // packets that the kernel took inside super-segments
 
-	Memory MemoryStatus `json:"memory"`
+	Memory MemoryStatus                `json:"memory"`
+	Calls  map[string]tunnel.CallStats `json:"calls,omitempty"` // that came in, by carrier
 
 	Stack *netstack.StackStats `json:"stack,omitempty"` // of the userspace stack, where there is no device
 
@@ -173,8 +175,8 @@ const maxStatusEvents = 100
 func (g *Gateway) Status() Status {
 	s := Status{
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.since, Uptime: time.Since(g.since),
-		Unroutable: g.unroutable.Load(), Losses: g.deviceLosses(), Strangers: g.tunnel.Refused(),
 		Secrets: g.secrets.status(), Guests: g.guests.status(), Memory: g.Memory(),
+		Unroutable: g.unroutable.Load(), Losses: g.deviceLosses(), Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 	}
 	if g.device != nil {
 		s.Device, s.Joined = g.device.Name(), g.device.Stats().Joined

@@ -170,7 +170,7 @@ func TestStrangersDoNoHarm(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	a, b := p.lanes(t, ClassMessages)
 	var silent []net.Conn
-	for range maxHalfPerAddr + 10 { // connect and say nothing
+	for range defaultHalfOpen.perSource + 10 { // connect and say nothing
 		c, err := net.Dial("tcp", p.cfgB.Listen)
 		if err != nil {
 			t.Fatal(err)
@@ -188,7 +188,7 @@ func TestStrangersDoNoHarm(t *testing.T) {
 	}
 	silent[0].Write([]byte("GET / HTTP/1.1\r\n\r\n"))
 	say(t, a, b, "still here")
-	eventually(t, "refusals counted", func() bool { return p.b.Refused() >= 10 })
+	eventually(t, "those that gave way are counted", func() bool { return p.b.Calls()["tls"].Evicted >= 9 })
 }
 
 func TestBothDialConverges(t *testing.T) {
@@ -357,5 +357,5 @@ func TestManyPeers(t *testing.T) {
 	if got := len(h.roster.Load().peers); got != 20 {
 		t.Errorf("%d peers", got)
 	}
-	eventually(t, "no handshake left half open", func() bool { return h.halfQUIC.Load() == 0 })
+	eventually(t, "no handshake left half open", func() bool { return h.halfQUIC.snapshot().HalfOpen == 0 })
 }

@@ -56,6 +56,7 @@ func (p *Peer) dialLoop() {
 			}
 			again.reset()
 		}
+		begin := time.Now()
 		err := p.connect(what)
 		switch {
 		case p.ctx.Err() != nil:
@@ -73,6 +74,8 @@ func (p *Peer) dialLoop() {
 			p.mu.Unlock()
 			if !reached || isRefusal(err) {
 				pause.wait(p.ctx, reconfigured)
+			} else { // a call that was answered and then broken off has taken no time
+				sleep(p.ctx, t.cfg.BackoffMin-time.Since(begin), reconfigured)
 			}
 		}
 	}
@@ -295,6 +298,7 @@ func (p *Peer) resolve(ctx context.Context) ([]netip.AddrPort, error) {
 	}
 	var addrs []netip.AddrPort
 	for _, ip := range ips[:min(len(ips), maxAddresses)] {
+		p.configuredAt.add(ip)
 		addrs = append(addrs, netip.AddrPortFrom(ip.Unmap(), uint16(n)))
 	}
 	return addrs, nil

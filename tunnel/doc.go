@@ -27,7 +27,7 @@
 //
 // QUIC and TLS authenticate both ends by the SHA-256 of their Ed25519 public
 // keys. There is no mode that skips it, no certificate authority, no 0-RTT and
-// no resumption.
+// no resumption. [Tunnel.Reload] changes keys and peers while the tunnel runs.
 //
 // # What happens when
 //
@@ -55,8 +55,13 @@
 //     does: about one packet for QUIC, 32 KiB for TCP on Linux.
 //   - Received and unread bytes are bounded by the flow-control windows: 4 MiB
 //     per lane and 6 MiB per QUIC connection; the kernel's buffers for TCP.
-//   - Handshakes in progress: 256 for QUIC (from 32 on, source addresses must be
-//     proven first), 128 for TCP and 16 of one address.
+//   - Handshakes in progress, for each carrier: 128 of strangers, 16 of them of one
+//     /32 or /64, and as many from where peers are. Those with a peer's token have
+//     places of their own. A random one gives way to a newcomer; see [CallStats].
+//   - Epochs: 8 of a lane at once, then 2 a second. Connections that a peer dials: 48
+//     at once, then 10 a second.
+//   - Stateless resets go by the key that [New] was given: after the first restart
+//     with another one, peers notice the restart by silence.
 //   - Calls in progress: 12 over each carrier; 12 connections of a peer on which
 //     there is no lane yet.
 //   - Paths must take IP packets of 1,228 bytes, 1,248 over IPv6. QUIC sends larger

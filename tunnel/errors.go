@@ -177,6 +177,9 @@ func dialError(err error, own Fingerprint) error {
 			return noALPN()
 		}
 	}
+	if e, ok := errors.AsType[*quic.TransportError](err); ok && e.Remote && e.ErrorCode == quic.ConnectionRefused {
+		return fmt.Errorf("%w there: %w", errBusy, err)
+	}
 	switch tcpAlert(err) {
 	case alertBadCertificate:
 		return refused()

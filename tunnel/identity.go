@@ -5,11 +5,8 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
 	"math/big"
-	"net"
-	"slices"
 	"strings"
 	"time"
 )
@@ -19,11 +16,10 @@ const alpn = "sheaf/1"
 
 // certificate makes the self-signed certificate that carries the public key
 // into the handshake. Nothing in it but the key is ever looked at: it is small,
-// and valid at any time, since gateways' clocks may be wrong.
+// has no name, and is valid at any time, since gateways' clocks may be wrong.
 func certificate(k Key) (tls.Certificate, error) {
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
-		Subject:      pkix.Name{CommonName: "sheaf"},
 		NotBefore:    time.Unix(0, 0),
 		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280 section 4.1.2.5: no end
 	}
@@ -70,12 +66,14 @@ func fingerprintIn(cs tls.ConnectionState) (Fingerprint, error) {
 func (p *Peer) dialTLS() (*tls.Config, *keys) {
 	r := p.t.roster.Load()
 	k := &keys{own: r.own}
-	return tlsConfig(r.cert, func(cs tls.ConnectionState) (err error) {
+	conf := tlsConfig(r.cert, func(cs tls.ConnectionState) (err error) {
 		if k.peer, err = fingerprintIn(cs); err != nil {
 			return err
 		}
 		return p.checkKey(k.peer)
-	}), k
+	})
+	conf.NextProtos = append(conf.NextProtos, newToken(r.own))
+	return conf, k
 }
 
 // checkKey returns an error that matches ErrWrongKey unless the gateway that has
@@ -89,34 +87,4 @@ func (p *Peer) checkKey(got Fingerprint) error {
 		want = append(want, f.String())
 	}
 	return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %s", ErrWrongKey, got, strings.Join(want, " or "))
-}
-
-// rosterKey is under what the context of a call that comes in has the roster whose
-// certificate answers it.
-type rosterKey struct{}
-
-// listenTLS is the configuration for being called by any configured peer. Who is
-// turned away in the handshake is given to note.
-func (t *Tunnel) listenTLS(note func(from net.Addr, err error)) *tls.Config {
-	verify := func(from net.Addr) func(tls.ConnectionState) error {
-		return func(cs tls.ConnectionState) error {
-			got, err := fingerprintIn(cs)
-			if err == nil && t.roster.Load().known[got] == nil {
-				err = fmt.Errorf("%w: fingerprint %v", ErrUnknownPeer, got)
-			}
-			if err != nil {
-				note(from, err)
-			}
-			return err
-		}
-	}
-	conf := &tls.Config{MinVersion: tls.VersionTLS13}
-	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		from := hello.Conn.RemoteAddr()
-		if !slices.Contains(hello.SupportedProtos, alpn) { // the handshake answers with an alert
-			note(from, fmt.Errorf("%w: %w: it offers %q, not %q; if it is one of yours, upgrade the older of the two", ErrProtocol, ReasonVersion, hello.SupportedProtos, alpn))
-		}
-		return tlsConfig(hello.Context().Value(rosterKey{}).(*roster).cert, verify(from)), nil
-	}
-	return conf
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quic-go/quic-go"
 	"golang.org/x/time/rate"
 )
 
@@ -20,6 +21,9 @@ type Peer struct {
 	cfg    atomic.Pointer[PeerConfig] // replaced under mu
 	ctx    context.Context            // ends when the peer is closed
 	cancel context.CancelFunc
+
+	authenticatedAt, configuredAt networks
+	addressTokens                 quic.TokenStore // from the peer, which spare a call the Retry
 
 	mu      sync.Mutex
 	closed  bool
@@ -69,6 +73,7 @@ type PeerStatus struct {
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p := &Peer{t: t, name: cfg.Name, shown: cfg.Fingerprints[0], changed: make(chan struct{}), reconfigured: make(chan struct{})}
+	p.addressTokens = quic.NewLRUTokenStore(maxAddresses, 1)
 	p.calls = rate.NewLimiter(rate.Every(callPace), callBurst)
 	p.cfg.Store(cfg.clone())
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
@@ -278,6 +283,7 @@ func (p *Peer) note(c Carrier, k keys, remote net.Addr, dialed bool) {
 	if !p.connected {
 		p.connected, p.since = true, time.Now()
 	}
+	p.authenticatedAt.add(hostOf(remote))
 	p.attempts, p.worked, p.shown = 0, c, k.peer
 	p.broadcast()
 }

@@ -17,14 +17,6 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds what a stranger can hold open. Chosen, not measured: eight
-	// round trips by satellite (600 ms).
-	handshakeTimeout = 5 * time.Second
-	// halfOpenProve is the number of QUIC handshakes in progress from which on
-	// callers must first prove their address (RFC 9000 section 8.1.2), and
-	// halfOpenMax the one from which on they are refused. Chosen, not measured: peers
-	// are few, so more than some dozens at a time are strangers.
-	halfOpenProve, halfOpenMax = 32, 256
 	// maxStreams that a peer may have open at a time: a lane of each class, and
 	// some that are being reset.
 	maxStreams = 8 * int64(NumClasses)
@@ -51,53 +43,6 @@ func (t *Tunnel) quicConfig() *quic.Config {
 		MaxIncomingStreams:             -1,
 		MaxIncomingUniStreams:          -1,
 	}
-}
-
-// listenQUIC starts the listening side.
-func (t *Tunnel) listenQUIC() error {
-	// The key for stateless resets outlives a restart, so that peers learn of the
-	// restart from the answer to their next packet (RFC 9000 section 10.3).
-	resetKey := quic.StatelessResetKey(t.cfg.Key.derive("stateless reset"))
-	t.transport = &quic.Transport{
-		Conn:                newSocket(repeating(t.udp, t.cfg.Repeat), true),
-		StatelessResetKey:   &resetKey,
-		VerifySourceAddress: func(net.Addr) bool { return t.halfQUIC.Load() >= halfOpenProve },
-		ConnContext: func(ctx context.Context, _ *quic.ClientInfo) (context.Context, error) {
-			if t.halfQUIC.Load() >= halfOpenMax {
-				return nil, errors.New("too many handshakes in progress")
-			}
-			return t.countHalfOpen(context.WithValue(ctx, rosterKey{}, t.roster.Load())), nil
-		},
-	}
-	conf := t.quicConfig()
-	conf.MaxIncomingStreams = maxStreams
-	ln, err := t.transport.Listen(t.listenTLS(t.refused.note), conf)
-	if err != nil {
-		return err
-	}
-	t.quicLn = ln
-	t.wg.Go(func() {
-		for {
-			conn, err := ln.Accept(t.ctx)
-			if err != nil {
-				return
-			}
-			conn.Context().Value(halfOpenKey{}).(func())()
-			t.wg.Go(func() { t.serveQUIC(conn) })
-		}
-	})
-	return nil
-}
-
-type halfOpenKey struct{}
-
-// countHalfOpen counts a handshake until it is done, one way or the other. The
-// context returned has the function that says so.
-func (t *Tunnel) countHalfOpen(ctx context.Context) context.Context {
-	t.halfQUIC.Add(1)
-	done := sync.OnceFunc(func() { t.halfQUIC.Add(-1) })
-	context.AfterFunc(ctx, done)
-	return context.WithValue(ctx, halfOpenKey{}, done)
 }
 
 // A quicConn is a QUIC connection to a peer.
@@ -127,14 +72,14 @@ func (p *Peer) newQUICConn(conn *quic.Conn, shown keys, dialed bool) *quicConn {
 // key was accepted: the handshake of TLS 1.3 ends before the dialing end can
 // know. The connection is taken for the way to the peer when the first lane on it
 // is opened: a peer may have dialed several, and that is how it tells which.
-func (t *Tunnel) serveQUIC(conn *quic.Conn) {
+func (t *Tunnel) serveQUIC(conn *quic.Conn, own Fingerprint) {
 	print, err := fingerprintIn(conn.ConnectionState().TLS)
 	p := t.roster.Load().known[print]
 	if err != nil || p == nil { // withdrawn since the handshake
 		conn.CloseWithError(quic.ApplicationErrorCode(ReasonKey), "")
 		return
 	}
-	k := p.newQUICConn(conn, keys{conn.Context().Value(rosterKey{}).(*roster).own, print}, false)
+	k := p.newQUICConn(conn, keys{own, print}, false)
 	if err := p.expect(k.candidate()); err != nil {
 		k.close(reasonOf(err))
 		return
@@ -277,6 +222,7 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	})
 	conf := p.t.quicConfig()
 	conf.MaxIncomingUniStreams = 1
+	conf.TokenStore = p.addressTokens
 	conf.KeepAlivePeriod = p.t.cfg.KeepAlive // from this end only: NATs are on the dialing side
 	tlsConf, shown := p.dialTLS()
 	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), tlsConf, conf)

@@ -56,7 +56,7 @@ func (c *candidate) close(why Reason) {
 }
 
 // A race calls over several carriers, the first one at once, each next one
-// fallback later or when all before it were refused (as RFC 8305 does it with
+// fallback later or when all before it were refused or are busy (as RFC 8305 does it with
 // addresses), and finds the one to be used.
 type race struct {
 	carriers []Carrier
@@ -81,6 +81,7 @@ func (r *race) run(ctx context.Context) (won candidate, err error) {
 	defer cancel()
 	ready, ended := make(chan candidate), make(chan struct{}, len(r.carriers))
 	errs := make([]error, len(r.carriers)) // of those that have ended
+	busy := make(chan struct{}, 1)
 	started, running := 0, 0
 	var fallback <-chan time.Time
 	start := func() {
@@ -88,7 +89,7 @@ func (r *race) run(ctx context.Context) (won candidate, err error) {
 		started++
 		running++
 		calls.Go(func() {
-			if err := r.keepCalling(ctx, r.carriers[i], ready); err != nil {
+			if err := r.keepCalling(ctx, r.carriers[i], ready, busy); err != nil {
 				errs[i] = fmt.Errorf("%v: %w", r.carriers[i], err)
 			}
 			ended <- struct{}{}
@@ -105,6 +106,10 @@ func (r *race) run(ctx context.Context) (won candidate, err error) {
 		select {
 		case <-fallback:
 			start()
+		case <-busy:
+			if fallback != nil {
+				start()
+			}
 		case c := <-ready:
 			if hold == nil && running > 1 && r.waitsFor(c.carrier) {
 				held, hold = c, time.After(holdTime)
@@ -137,8 +142,9 @@ func (r *race) waitsFor(c Carrier) bool {
 
 // keepCalling starts one call after the other, each beside those that hang. It
 // returns nil when one has succeeded and was passed on, and otherwise the last
-// error, once the other end has refused or ctx is over.
-func (r *race) keepCalling(ctx context.Context, c Carrier, ready chan<- candidate) (last error) {
+// error, once the other end has refused or ctx is over. It tells busy when the other
+// end has no room.
+func (r *race) keepCalling(ctx context.Context, c Carrier, ready chan<- candidate, busy chan<- struct{}) (last error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	others, cancel := context.WithCancel(ctx)
@@ -173,6 +179,11 @@ func (r *race) keepCalling(ctx context.Context, c Carrier, ready chan<- candidat
 				return nil
 			case isRefusal(done.err):
 				return done.err
+			case errors.Is(done.err, errBusy):
+				select {
+				case busy <- struct{}{}:
+				default:
+				}
 			}
 			last = done.err
 		case <-ctx.Done():

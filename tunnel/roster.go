@@ -54,8 +54,12 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	}
 	t.roster.Store(r)
 	for _, cfg := range peers {
-		if p := r.peers[cfg.Name]; old.peers[cfg.Name] == p && (r.own != old.own || !cfg.equal(p.cfg.Load())) {
+		p := r.peers[cfg.Name]
+		if old.peers[cfg.Name] == p && (r.own != old.own || !cfg.equal(p.cfg.Load())) {
 			p.reconfigure(cfg)
+		}
+		if cfg.Endpoint != "" && t.cfg.Listen != "" {
+			t.spawn(p.locate)
 		}
 	}
 	for name, p := range old.peers {

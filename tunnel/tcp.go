@@ -2,14 +2,13 @@ package tunnel
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
-	"sync"
 	"time"
 )
 
@@ -19,18 +18,11 @@ import (
 //	plain  magic, its fingerprint, the fingerprint it wants, header
 //
 // and the other one answers with the version and a Reason of one byte each; 0
-// accepts the lane.
+// accepts the lane. Who does not know the magic gets no answer.
 const (
 	plainMagic = "sheaf/1p"
 	plainLen   = len(plainMagic) + 32 + 32
 	answerLen  = 2
-)
-
-// Handshakes in progress, in all and from one address. Chosen, not measured: a peer
-// makes maxCalls at a time at most.
-const (
-	maxHalfTCP     = 128
-	maxHalfPerAddr = 16
 )
 
 // maxSegment is the largest TCP segment of a lane, without its headers: packets are
@@ -41,122 +33,41 @@ const (
 // bulk transfer.
 const maxSegment = minPacket + 8 - 20
 
-// halfOpen counts handshakes that have not shown yet who is calling.
-type halfOpen struct {
-	mu  sync.Mutex
-	all int
-	by  map[netip.Addr]int
-}
-
-func (h *halfOpen) enter(a netip.Addr) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.all >= maxHalfTCP || h.by[a] >= maxHalfPerAddr {
-		return false
-	}
-	if h.by == nil {
-		h.by = map[netip.Addr]int{}
-	}
-	h.all++
-	h.by[a]++
-	return true
-}
-
-func (h *halfOpen) leave(a netip.Addr) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.all--
-	if h.by[a]--; h.by[a] == 0 {
-		delete(h.by, a)
-	}
-}
-
-// acceptTCP is the listening side.
-func (t *Tunnel) acceptTCP() {
-	pause := backoff{min: 5 * time.Millisecond, max: time.Second}
-	for {
-		conn, err := t.tcpLn.AcceptTCP()
-		if err != nil {
-			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
-				return
-			}
-			t.cfg.Logger.Error("accept", "err", err) // out of files, most likely
-			pause.wait(t.ctx, nil)
-			continue
-		}
-		pause.reset()
-		from := conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr()
-		if !t.halfTCP.enter(from) {
-			t.refused.note(conn.RemoteAddr(), errors.New("too many handshakes in progress"))
-			conn.Close()
-			continue
-		}
-		t.wg.Go(func() {
-			defer t.halfTCP.leave(from)
-			if err := t.serveTCP(conn); err != nil {
-				resetTCP(conn)
-			}
-		})
-	}
-}
-
 // serveTCP finds out who calls and for what, and offers the lane to that peer.
 // The caller closes the connection if there is an error.
-func (t *Tunnel) serveTCP(conn TCPConn) error {
+func (t *Tunnel) serveTCP(conn TCPConn, who *caller) error {
 	stop := context.AfterFunc(t.ctx, func() { resetTCP(conn) })
 	defer stop()
-	conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	conn.SetKeepAliveConfig(keepTCP)
-
-	carrier, rw, noted := TLS, net.Conn(conn), false
-	note := func(from net.Addr, err error) {
-		t.refused.note(from, err)
-		noted = true
-	}
-	r := t.roster.Load()
-	var claimed Fingerprint
-	var err error
-	if t.allows(Plain) {
-		carrier = Plain
-		claimed, err = t.readPlain(conn)
-	} else {
-		tc := tls.Server(conn, t.listenTLS(note))
-		rw = tc
-		if err = tc.HandshakeContext(context.WithValue(t.ctx, rosterKey{}, r)); err == nil {
-			claimed, err = fingerprintIn(tc.ConnectionState())
-		}
-	}
-	p := t.roster.Load().known[claimed]
-	c := tcpCall{carrier, conn, rw, keys{r.own, claimed}}
-	if err == nil && p != nil {
-		waits := candidate{carrier: carrier, tcp: &c}
-		err = p.expect(waits)
-		defer p.expectNoMore(waits)
-	}
-	var h header
-	if err == nil {
-		h, err = readHeader(rw)
-	}
-	if err == nil && p == nil {
-		err = fmt.Errorf("%w: fingerprint %v", ErrUnknownPeer, claimed)
-	}
-	if err != nil {
-		// A peer that made several calls gives up those that it does not choose.
-		if !noted && (p == nil || errors.Is(err, ErrProtocol)) {
-			note(conn.RemoteAddr(), err)
-		}
-		if errors.Is(err, ErrProtocol) || errors.Is(err, ErrUnknownPeer) {
-			t.answer(rw, carrier, reasonOf(err), true)
-			return rw.Close()
-		}
+	p, c, err := t.greetTCP(conn, who)
+	switch {
+	case c.carrier == Plain && errors.Is(err, ErrUnknownPeer):
+		_, _ = readHeader(conn) // left unread, it would make a reset of the answer
+		return c.decline(err)
+	case errors.Is(err, ErrProtocol), errors.Is(err, ErrUnknownPeer):
+		return conn.Close() // behind the alert, if there is one
+	case err != nil:
 		return err
 	}
-	l := newTCPLane(p, c, h, false)
-	if err := p.admits(l, h); err != nil {
-		t.answer(rw, carrier, reasonOf(err), true)
-		return rw.Close()
+	conn.SetDeadline(time.Now().Add(handshakeTimeout))
+	conn.SetKeepAliveConfig(keepTCP)
+	waits := candidate{carrier: c.carrier, tcp: c}
+	if err := p.expect(waits); err != nil {
+		return err
 	}
-	if err := t.answer(rw, carrier, 0, false); err != nil {
+	h, err := readHeader(c.rw)
+	p.expectNoMore(waits)
+	if errors.Is(err, ErrProtocol) {
+		t.refused.note(conn.RemoteAddr(), err)
+		return c.decline(err)
+	}
+	if err != nil {
+		return err // a peer that made several calls gives up those that it does not choose
+	}
+	l := newTCPLane(p, *c, h, false)
+	if err := p.admits(l, h); err != nil {
+		return c.decline(err)
+	}
+	if err := c.answer(0); err != nil {
 		return err
 	}
 	conn.SetDeadline(time.Time{})
@@ -171,12 +82,11 @@ func (t *Tunnel) serveTCP(conn TCPConn) error {
 }
 
 // readPlain reads who a plain caller claims to be.
-func (t *Tunnel) readPlain(r io.Reader) (claimed Fingerprint, err error) {
+func readPlain(r io.Reader, own Fingerprint) (claimed Fingerprint, err error) {
 	var b [plainLen]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return claimed, err
 	}
-	own := t.Fingerprint()
 	n := copy(claimed[:], b[len(plainMagic):]) + len(plainMagic)
 	switch {
 	case string(b[:len(plainMagic)]) != plainMagic:
@@ -187,18 +97,19 @@ func (t *Tunnel) readPlain(r io.Reader) (claimed Fingerprint, err error) {
 	return claimed, nil
 }
 
-// answer accepts or refuses a lane.
-func (t *Tunnel) answer(w io.Writer, c Carrier, why Reason, refuse bool) error {
+// answer accepts a lane, with 0, or says why not.
+func (c *tcpCall) answer(why Reason) error {
 	var b []byte
-	if c == Plain {
-		own := t.Fingerprint()
-		b = append(b, own[:]...)
+	if c.carrier == Plain {
+		b = append(b, c.keys.own[:]...)
 	}
-	if refuse && why == 0 {
-		why = ReasonProtocol
-	}
-	_, err := w.Write(append(b, laneVersion, byte(why)))
+	_, err := c.rw.Write(append(b, laneVersion, byte(why)))
 	return err
+}
+
+// decline refuses a lane, and closes the connection.
+func (c *tcpCall) decline(why error) error {
+	return errors.Join(c.answer(cmp.Or(reasonOf(why), ReasonProtocol)), c.rw.Close())
 }
 
 // A tcpCall is a connection on which this end has not asked for a lane yet. Until

@@ -26,10 +26,10 @@ type Tunnel struct {
 
 	udp       UDPConn // or nil
 	transport *quic.Transport
-	quicLn    *quic.Listener
+	quicLn    *quic.EarlyListener
 	tcpLn     TCPListener // or nil
-	halfTCP   halfOpen
-	halfQUIC  atomic.Int32
+	halfTCP   *halfOpen
+	halfQUIC  *halfOpen
 
 	ctx    context.Context // ends with the tunnel
 	cancel context.CancelFunc
@@ -49,6 +49,7 @@ func New(cfg Config) (*Tunnel, error) {
 		return nil, err
 	}
 	t := &Tunnel{cfg: cfg, refused: refused{log: cfg.Logger}}
+	t.halfTCP, t.halfQUIC = newHalfOpen(defaultHalfOpen), newHalfOpen(defaultHalfOpen)
 	rand.Read(t.instance[:]) // never fails
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.roster.Store(&roster{})
