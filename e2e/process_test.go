@@ -217,6 +217,8 @@ var roles = map[string]func(args []byte) (result any, err error){
 	"sink":      role(countDatagrams),
 	"name":      role(name),
 
+	"besiege":       role(besiege),
+	"call-first":    role(callFirst),
 	"time-connects": role(timeConnects),
 }
 
