@@ -27,21 +27,20 @@ type siege struct {
 	Garbled bool // its packets of QUIC cannot be decrypted
 }
 
-// siegeRate is how many handshakes of QUIC a siege begins in a second.
+// siegeRate is how many handshakes of QUIC a siege without Idle begins in a second.
 const siegeRate = 400
 
-// besieged is its result.
-type besieged struct{ Connects, Handshakes int64 }
-
-func besiege(s siege) (besieged, error) {
+// besiege returns how many calls it has made in a second.
+func besiege(s siege) (float64, error) {
+	begin := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	var connects, handshakes atomic.Int64
+	var calls atomic.Int64
 	for i := range s.Idle {
 		time.AfterFunc(time.Duration(i)*time.Millisecond, func() {
 			for again := time.Tick(time.Duration(s.Idle) * time.Millisecond); ctx.Err() == nil; <-again {
+				calls.Add(1)
 				if c, err := dialerFrom(addressAfter(s.First, i%s.Sources)).Dial("tcp", s.To.String()); err == nil {
-					connects.Add(1)
 					_, _ = c.Read(make([]byte, 1))
 					c.Close()
 				}
@@ -49,10 +48,10 @@ func besiege(s siege) (besieged, error) {
 		})
 	}
 	go func() {
-		for i, begin := 0, time.Now(); ctx.Err() == nil; i++ {
+		for i := 0; s.Idle == 0 && ctx.Err() == nil; i++ {
 			time.Sleep(time.Until(begin.Add(time.Duration(i) * time.Second / siegeRate)))
 			if udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: addressAfter(s.First, i%s.Sources).AsSlice()}); err == nil {
-				handshakes.Add(1)
+				calls.Add(1)
 				go deaf{udp, &s}.shake()
 			}
 		}
@@ -60,7 +59,7 @@ func besiege(s siege) (besieged, error) {
 	time.Sleep(time.Second) // every place is taken
 	sayReady()
 	untilTold()
-	return besieged{connects.Load(), handshakes.Load()}, nil
+	return float64(calls.Load()) / time.Since(begin).Seconds(), nil
 }
 
 // A deaf socket hears nothing but a Retry, so that its handshake is never finished.

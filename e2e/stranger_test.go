@@ -12,15 +12,16 @@ import (
 	"sheaf/tunnel"
 )
 
-// A stranger holds idle TCP connections and begins 400 handshakes of QUIC a second. 60
-// peers over each carrier, 50 ms away, get through at their first call ever: from
+// A stranger holds idle TCP connections, or begins 400 handshakes of QUIC a second. 60
+// peers over that carrier, 50 ms away, get through at their first call ever: from
 // addresses that the gateway has not seen, or from the stranger's.
 func TestStrangers(t *testing.T) {
 	const tries = 60
 	l := newLab(t, 2)
 	near, far := l.broker(), l.clients()
-	keys, tables := l.morePeers(2 * tries)
-	g := l.configure(tunnelOptions{tables: map[*site]string{near: tables}})[1]
+	keys, tables := l.morePeers(tries)
+	noDevice := fmt.Sprintf("[terminate]\nprefixes = [%q]\n", near.net4) // the LANs are outside here
+	g := l.configure(tunnelOptions{ports: map[*site]string{near: noDevice}, tables: map[*site]string{near: tables}})[1]
 	l.plainRoutes(true)
 	defer l.relay(wire{Delay: 25 * time.Millisecond})()
 	to4, to6 := netip.AddrPortFrom(near.wan4, 4747), netip.AddrPortFrom(near.wan6, 4747)
@@ -28,23 +29,31 @@ func TestStrangers(t *testing.T) {
 		name string
 		at   *site
 		siege
-		tcp, quic int // half open at most
+		most int // half open
 	}{
-		{"one address", near, siege{To: to4, First: near.host4, Sources: 1, Idle: 136}, 16, 32 + 64},
-		{"one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200, Idle: 136}, 16, 32 + 64},
-		{"many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Idle: 2000}, 128, 32 + 512},
-		{"many addresses, garbled", near, siege{To: to4, First: near.host4, Sources: 200, Idle: 136, Garbled: true}, 128, 32 + 512},
-		{"the peers' addresses, spoofed", far, siege{To: to4, First: far.host4, Sources: 2 * tries, Spoofed: true}, 0, 32},
-		{"the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Idle: 136}, 2 * 16, 32 + 2*64},
-		{"the peers' NAT, garbled", far, siege{To: to4, First: far.host4, Sources: 1, Idle: 136, Garbled: true}, 2 * 16, 32 + 2*64},
+		{"TCP, one address", near, siege{To: to4, First: near.host4, Sources: 1, Idle: 136}, 16},
+		{"TCP, one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200, Idle: 136}, 16},
+		{"TCP, many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Idle: 1000}, 128},
+		{"TCP, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Idle: 136}, 2 * 16},
+		{"QUIC, one address", near, siege{To: to4, First: near.host4, Sources: 1}, 32 + 64},
+		{"QUIC, one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200}, 32 + 64},
+		{"QUIC, many addresses", near, siege{To: to4, First: near.host4, Sources: 200}, 32 + 512},
+		{"QUIC, the peers' addresses spoofed", far, siege{To: to4, First: far.host4, Sources: tries, Spoofed: true}, 32},
+		{"QUIC, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1}, 32 + 2*64},
+		{"garbled, many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Garbled: true}, 32 + 512},
+		{"garbled, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Garbled: true}, 32 + 2*64},
 	} {
+		carrier := tunnel.QUIC
+		if c.Idle > 0 {
+			carrier = tunnel.TLS
+		}
 		calls := firstCalls{Endpoint: to4.String(), Fingerprint: g.fingerprint}
 		for i, key := range keys {
-			call := firstCall{key, addressAfter(far.host4, i), []tunnel.Carrier{tunnel.DefaultCarriers[i%2]}}
+			call := firstCall{key, addressAfter(far.host4, i), []tunnel.Carrier{carrier}}
 			if c.at == far {
 				call.From = addressAfter(c.First, i%c.Sources)
 			}
-			if c.Garbled && i%2 == 0 { // what the manual promises then needs both
+			if c.Garbled { // what the manual promises then needs both
 				call.Carriers = tunnel.DefaultCarriers
 			}
 			calls.Calls = append(calls.Calls, call)
@@ -61,14 +70,8 @@ func TestStrangers(t *testing.T) {
 				stranger := c.at.lan.help("besiege", c.siege)
 				var took []time.Duration
 				far.lan.help("call-first", calls).wait(&took)
-				for k, carrier := range tunnel.DefaultCarriers {
-					var over []time.Duration
-					for pair := range slices.Chunk(took, 2) {
-						over = append(over, pair[k])
-					}
-					slices.Sort(over)
-					a.within(fmt.Sprintf("%v, median %.0f ms, slowest of %d", carrier, ms(over[tries/2]), tries), over[tries-1], 2*time.Second)
-				}
+				slices.Sort(took)
+				a.within(fmt.Sprintf("median %.0f ms, slowest of %d", ms(took[tries/2]), tries), took[tries-1], 2*time.Second)
 				begin := time.Now()
 				s := g.mustStatus()
 				a.within("status", time.Since(begin), time.Second)
@@ -76,16 +79,16 @@ func TestStrangers(t *testing.T) {
 				begin = time.Now()
 				g.terminate()
 				a.within("SIGTERM", time.Since(begin), 2*time.Second)
-				var did besieged
-				stranger.finish(&did)
-				t.Logf("%+v: %d MiB more, %d lines, %+v", did, grown, lines, s.Calls)
+				var rate float64
+				stranger.finish(&rate)
+				n := s.Calls[carrier.String()]
+				t.Logf("%.0f calls a second: %d MiB more, %d lines, %+v", rate, grown, lines, n)
 				if grown > 64 || lines > 3 {
 					t.Errorf("%d MiB more, %d lines in the log", grown, lines)
 				}
 				const peers = 8 // calls that they have given up, and the gateway not yet
-				tcp, quic := s.Calls["tls"], s.Calls["quic"]
-				if tcp.HalfOpen > c.tcp+peers || quic.HalfOpen > c.quic+peers || quic.Retries < siegeRate || c.Idle > 0 && tcp.Evicted == 0 {
-					a.over = append(a.over, fmt.Sprintf("not at the limits: %+v", s.Calls))
+				if n.HalfOpen > c.most+peers || n.Retries+n.Evicted < siegeRate {
+					a.over = append(a.over, fmt.Sprintf("not at the limits: %+v", n))
 				}
 			})
 		})

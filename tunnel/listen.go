@@ -163,14 +163,19 @@ func (t *Tunnel) acceptTCP() {
 		}
 		pause.reset()
 		c := t.newCaller(conn.RemoteAddr(), true)
-		c.end = func() { resetTCP(conn) }
+		c.end = func() { conn.SetDeadline(time.Unix(1, 0)) } // Close would wait for the reader
 		conn.SetDeadline(time.Now().Add(t.halfTCP.timeout(c)))
 		_ = t.halfTCP.enter(c) // calls that can be ended make no overhang
+		// Where the processor is short, later calls are not to take the place of one whose
+		// token has come and was not looked at.
+		running := make(chan struct{})
 		t.wg.Go(func() {
+			close(running)
 			if err := t.serveTCP(conn, c); err != nil {
 				resetTCP(conn)
 			}
 		})
+		<-running
 	}
 }
 

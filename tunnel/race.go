@@ -179,6 +179,8 @@ func (r *race) keepCalling(ctx context.Context, c Carrier, ready chan<- candidat
 				return nil
 			case isRefusal(done.err):
 				return done.err
+			case isReset(done.err): // it may have given way to another
+				next.Reset(r.pause.max / 4)
 			case errors.Is(done.err, errBusy):
 				select {
 				case busy <- struct{}{}:
