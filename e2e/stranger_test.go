@@ -37,10 +37,10 @@ func TestStrangers(t *testing.T) {
 		{"TCP, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Idle: 136}, 2 * 16},
 		{"QUIC, one address", near, siege{To: to4, First: near.host4, Sources: 1}, 32 + 64},
 		{"QUIC, one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200}, 32 + 64},
-		{"QUIC, many addresses", near, siege{To: to4, First: near.host4, Sources: 200}, 32 + 512},
+		{"QUIC, many addresses", near, siege{To: to4, First: near.host4, Sources: 200}, 32 + 256},
 		{"QUIC, the peers' addresses spoofed", far, siege{To: to4, First: far.host4, Sources: tries, Spoofed: true}, 32},
 		{"QUIC, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1}, 32 + 2*64},
-		{"garbled, many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Garbled: true}, 32 + 512},
+		{"garbled, many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Garbled: true}, 32 + 256},
 		{"garbled, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Garbled: true}, 32 + 2*64},
 	} {
 		carrier := tunnel.QUIC

@@ -44,10 +44,11 @@ const (
 	// crowdedTimeout, which has room for the one that it takes.
 	handshakeTimeout = 5 * time.Second
 	crowdedTimeout   = time.Second
-	// overhang is by what factor calls may be more than places. quic-go lets nobody end a
-	// connection whose ClientHello is not complete: one that has lost its place stays
-	// until its deadline. At this bound, and only there, the newcomer is refused.
-	overhang = 4
+	// overhang is by what factor a share's calls may be more than its places, and
+	// sourceOverhang a source's. quic-go lets nobody end a connection whose ClientHello is
+	// not complete: one that has lost its place stays until its deadline. At these bounds,
+	// and only there, the newcomer gets no place.
+	overhang, sourceOverhang = 2, 4
 )
 
 // errBusy is why a call is turned away for which there is no room or no time.
@@ -148,7 +149,7 @@ func (h *halfOpen) timeout(c *caller) time.Duration {
 func (h *halfOpen) enter(c *caller) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if all, near := h.rivals(c); len(all) >= overhang*h.places(c) || len(near) >= overhang*h.limits.perSource {
+	if all, near := h.rivals(c); len(all) >= overhang*h.places(c) || len(near) >= sourceOverhang*h.limits.perSource {
 		h.stats.Busy++
 		return errBusy
 	}

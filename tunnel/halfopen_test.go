@@ -68,7 +68,7 @@ func TestHalfOpenBounds(t *testing.T) {
 						placed++
 						by[c.source]++
 					}
-					if placed > h.limits.places || by[c.source] > 2 || len(calls) > overhang*h.limits.places || c.evicted && c.end != nil {
+					if placed > h.limits.places || by[c.source] > 2 || len(calls) > overhang*h.limits.places && c.share < token || c.evicted && c.end != nil {
 						t.Fatalf("%d of %d have places: %v", placed, len(calls), by)
 					}
 				}
@@ -81,12 +81,12 @@ func TestHalfOpenBounds(t *testing.T) {
 }
 
 func TestHalfOpenOverhang(t *testing.T) {
-	for step, places := range []int{defaultHalfOpen.perSource, defaultHalfOpen.places} {
+	for step, most := range []int{sourceOverhang * defaultHalfOpen.perSource, overhang * defaultHalfOpen.places} {
 		h := newHalfOpen(defaultHalfOpen)
-		for i := range overhang*places + 1 {
+		for i := range most + 1 {
 			c := callerFrom(strange, i*step)
 			c.end = nil
-			if err := h.enter(c); (err != nil) != (i == overhang*places) {
+			if err := h.enter(c); (err != nil) != (i == most) {
 				t.Fatalf("call %d: %v", i, err)
 			}
 		}

@@ -108,7 +108,7 @@ func TestTokenKeepsItsPlace(t *testing.T) {
 func TestBusyCarrierIsNotWaitedFor(t *testing.T) {
 	p := newPair(t, nil, func(a, _ *Config) { a.FallbackDelay = time.Hour })
 	for _, proven := range []bool{false, true} {
-		for range overhang * defaultHalfOpen.perSource {
+		for range sourceOverhang * defaultHalfOpen.perSource {
 			p.b.halfQUIC.enter(p.b.newCaller(p.b.Addr(), proven))
 		}
 	}
