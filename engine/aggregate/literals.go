@@ -30,7 +30,7 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 	if c.zstd == nil {
 		var err error
 		c.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1),
-			zstd.WithEncoderLevel(zstd.EncoderLevelFromZstd(c.level)),
+			zstd.WithEncoderLevel(min(zstd.EncoderLevelFromZstd(c.level), zstd.SpeedBestCompression)), // "ultra" would stall a lane
 			zstd.WithWindowSize(maxStore), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))
 		if err != nil {
 			panic(err) // the options are constants

@@ -11,8 +11,8 @@ import (
 //   - "plain": as they are, without a tunnel;
 //   - "header-compression": see headerModel;
 //   - "zstd-3", "zstd-19": one zstd stream a direction, flushed at every frame.
-//     The levels are those of klauspost/compress nearest to the reference's: its
-//     default, and its best.
+//     The levels are klauspost/compress's "default" and "best". Its "ultra" is nearer to
+//     the reference's 19: up to 27 % fewer bytes of the recorded captures, in minutes.
 //
 // All but the first go in carrier packets as frames do, at the same moments.
 type Rival struct {
@@ -127,7 +127,7 @@ func newZstdStream(level int) (*zstdStream, error) {
 	z := &zstdStream{level: level}
 	var err error
 	z.enc, err = zstd.NewWriter(&z.out,
-		zstd.WithEncoderLevel(zstd.EncoderLevelFromZstd(level)),
+		zstd.WithEncoderLevel(min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)),
 		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
 	if err != nil {
 		return nil, fmt.Errorf("starting a zstd stream of level %d: %w", level, err)
