@@ -22,12 +22,13 @@ type aside struct {
 	servers map[netip.AddrPort]*netstack.TLSFront
 }
 
-// openAside makes the stack; mtu is the device's, 0 for the default.
-func openAside(servers map[netip.AddrPort]*netstack.TLSFront, mtu int) (*aside, error) {
+// openAside makes the stack; mtu is the device's, memory that of its connections in bytes, each 0
+// for the default.
+func openAside(servers map[netip.AddrPort]*netstack.TLSFront, mtu int, memory int64) (*aside, error) {
 	if mtu > 0 {
 		mtu = max(mtu, minStackMTU)
 	}
-	s, err := netstack.NewStack(netstack.StackConfig{MTU: mtu})
+	s, err := netstack.NewStack(netstack.StackConfig{MTU: mtu, Memory: memory})
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,8 @@ import (
 type Memory struct {
 	Peer    int64 `toml:"peer"`    // what each peer may make the gateway hold; default 64 MiB
 	Process int64 `toml:"process"` // soft limit of the process; default: see Gateway.SetMemoryLimit
+
+	Connections int64 `toml:"connections"` // of [terminate], [[forward]] and TLS servers together; default 512 MiB
 }
 
 const (
@@ -27,7 +29,7 @@ const (
 )
 
 func (m Memory) check() error {
-	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process))
+	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process), checkMemory("memory: connections", m.Connections))
 }
 
 func checkMemory(key string, bytes int64) error {

@@ -130,7 +130,7 @@ func TestEpochEndsForMemory(t *testing.T) {
 }
 
 func TestMemoryIsChecked(t *testing.T) {
-	for m, ok := range map[Memory]bool{{}: true, {minBudget, minBudget}: true, {Peer: minBudget - 1}: false, {Process: -1}: false} {
+	for m, ok := range map[Memory]bool{{}: true, {minBudget, minBudget, minBudget}: true, {Peer: minBudget - 1}: false, {Process: -1}: false, {Connections: minBudget - 1}: false} {
 		if err := m.check(); (err == nil) != ok {
 			t.Errorf("%+v: %v", m, err)
 		}

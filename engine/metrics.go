@@ -42,6 +42,7 @@ var (
 	metricStack    = metric("stack_lost_packets_total", "What the userspace stack did not take (stray) or could not send (dropped), by reason.", "reason")
 	metricOpen     = metric("connections", "Connections that are open, by end of the userspace stack (forward, terminate).", "end")
 	metricOpened   = metric("connections_total", "Connections by end of the userspace stack and what became of them: opened, refused, failed.", "end", "outcome")
+	metricEndBytes = metric("connections_memory_bytes", "Memory of the userspace stack's connections: limit, held, and the share of one direction.", "what")
 	metricSealed   = metric("tls_connections_total", "TLS connections of which records were sent: opened, or with a cipher suite that cannot be.", "peer", "lane", "outcome")
 	metricRecords  = metric("tls_records_total", "Protected TLS records sent, by what became of them: opened, or why not.", "peer", "lane", "outcome")
 	metricContent  = metric("tls_opened_bytes_total", "Bytes of content in the TLS records that were opened.", "peer", "lane")
@@ -186,6 +187,9 @@ func (collector) secrets(count func(d *prometheus.Desc, v float64, labels ...str
 func (collector) stack(count func(d *prometheus.Desc, v float64, labels ...string), out chan<- prometheus.Metric, s *netstack.StackStats) {
 	count(metricStack, float64(s.Stray), "stray")
 	count(metricStack, float64(s.Dropped), "dropped")
+	for what, n := range map[string]int64{"limit": s.Memory.Limit, "held": s.Memory.Held, "share": s.Memory.Share} {
+		out <- prometheus.MustNewConstMetric(metricEndBytes, prometheus.GaugeValue, float64(n), what)
+	}
 	for end, e := range map[string]netstack.EndStats{"forward": s.Forward, "terminate": s.Terminal} {
 		out <- prometheus.MustNewConstMetric(metricOpen, prometheus.GaugeValue, float64(e.Active), end)
 		count(metricOpened, float64(e.Opened), end, "opened")

@@ -55,7 +55,7 @@ func TestStackIsShown(t *testing.T) {
 	for _, want := range []string{
 		`sheaf_stack_lost_packets_total{reason="stray"} 2`, `sheaf_stack_lost_packets_total{reason="dropped"} 0`,
 		`sheaf_connections{end="terminate"} 0`, `sheaf_connections{end="forward"} 0`, `sheaf_connections_total{end="terminate",outcome="refused"} 0`,
-		`sheaf_device_joined_packets_total 0`,
+		`sheaf_device_joined_packets_total 0`, `sheaf_connections_memory_bytes{what="limit"} 5.36870912e+08`,
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %s in the metrics (%v):\n%s", want, err, text)

@@ -134,7 +134,7 @@ func (g *Gateway) openPort() (err error) {
 		return g.openGuests()
 	}
 	g.openVsock()
-	if g.stack, err = netstack.NewStack(netstack.StackConfig{Addresses: c.Address.list()}); err != nil {
+	if g.stack, err = netstack.NewStack(netstack.StackConfig{Addresses: c.Address.list(), Memory: c.Memory.Connections}); err != nil {
 		return err
 	}
 	g.port = g.stack
@@ -158,7 +158,7 @@ func (g *Gateway) openAside() (err error) {
 	if len(g.fronts) == 0 {
 		return nil
 	}
-	if g.aside, err = openAside(fronts(g.fronts), g.cfg.TUN.MTU); err != nil {
+	if g.aside, err = openAside(fronts(g.fronts), g.cfg.TUN.MTU, g.cfg.Memory.Connections); err != nil {
 		return fmt.Errorf("[[tls]]: %w", err)
 	}
 	g.closers = append(g.closers, g.aside.Close)

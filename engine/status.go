@@ -33,7 +33,7 @@ type Status struct {
 	Memory MemoryStatus                `json:"memory"`
 	Calls  map[string]tunnel.CallStats `json:"calls,omitempty"` // that came in, by carrier
 
-	Stack *netstack.StackStats `json:"stack,omitempty"` // of the userspace stack, where there is no device
+	Stack *netstack.StackStats `json:"stack,omitempty"` // of the userspace stack, in place of the device or beside it
 
 	Secrets *SecretsStatus `json:"secrets,omitempty"` // of TLS connections, where there is a [[tls]]
 
@@ -185,6 +185,9 @@ func (g *Gateway) Status() Status {
 	}
 	if g.stack != nil {
 		stats := g.stack.Stats()
+		s.Stack = &stats
+	} else if g.aside != nil {
+		stats := g.aside.Stats()
 		s.Stack = &stats
 	}
 	if a := g.Addr(); a != nil {

@@ -66,6 +66,9 @@ func writeStack(w io.Writer, s *netstack.StackStats) {
 			fmt.Fprintf(w, "  connections of [%s]: %d open, %d opened, %d refused, %d failed\n", end.name, end.Active, end.Opened, end.Refused, end.Failed)
 		}
 	}
+	if m := s.Memory; m.Held > 0 {
+		fmt.Fprintf(w, "  connections hold %s of %s; each may buffer %s a direction\n", size(float64(m.Held)), size(float64(m.Limit)), size(float64(m.Share)))
+	}
 	if s.Stray+s.Dropped > 0 {
 		fmt.Fprintf(w, "  lost at the stack: %d stray, %d dropped\n", s.Stray, s.Dropped)
 	}
