@@ -1,0 +1,232 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The tests here are those of mishap_test.go for what a gateway's own site does to it.
+
+// limit sets a soft limit of the running process, until undo.
+func (g *gateway) limit(resource int, to uint64) (undo func()) {
+	l, pid := g.site.gw.lab, g.cmd.Process.Pid
+	var old unix.Rlimit
+	l.orFatal(unix.Prlimit(pid, resource, nil, &old))
+	l.orFatal(unix.Prlimit(pid, resource, &unix.Rlimit{Cur: to, Max: old.Max}, nil))
+	return func() { l.orFatal(unix.Prlimit(pid, resource, &old, nil)) }
+}
+
+// unmoved has traffic go on during a mishap, of which it is to notice nothing.
+func (l mishapLab) unmoved(a *attempt, mishap func()) {
+	c := l.check(acknowledged)
+	defer c.close()
+	if len(l.sites) > 2 {
+		defer l.bystander(a, l.gateways[2])()
+	}
+	mishap()
+	c.moved(time.Now())
+	sheaf, plain := c.finish()
+	wantFaultless(l.t, sheaf)
+	a.within("the latest message", sheaf.Latency.Max, plain.Latency.Max+time.Second)
+}
+
+// The disk with a gateway's log and configuration is full. No message notices; --save says so
+// and leaves the file as it was; log and --save work again when there is room.
+func TestFullDisk(t *testing.T) {
+	sideBySide(t)
+	l := newMishapLab(t, 2)
+	g := l.gateways[0]
+	g.terminate()
+	// The disk is mounted for the gateway alone, and goes with it.
+	disk := filepath.Join(l.dir, "disk")
+	g.process = launch(t, g.name, g.site.gw.command("sh", "-ec",
+		`mkdir "$0"; mount -t tmpfs -o size=256k disk "$0"; cd "$0"; cp -p ../gw1.toml ../gw1.key .; exec "$1" up -c gw1.toml >>log 2>&1`, disk, sheaf(t)))
+	l.waitUp(l.gateways...)
+	pid := fmt.Sprint(g.cmd.Process.Pid)
+	there := filepath.Join("/proc", pid, "root", disk)
+	read := func(name string) string {
+		b, err := os.ReadFile(filepath.Join(there, name))
+		l.orFatal(err)
+		return string(b)
+	}
+	save := func(subnet string) ([]byte, error) {
+		return exec.Command("nsenter", "-m", "-t", pid, sheaf(t), "route", "add", subnet, "gw2", "--control", g.control, "--save", disk+"/gw1.toml").CombinedOutput()
+	}
+	before := read("gw1.toml")
+	judge(t, func(a *attempt) {
+		l.unmoved(a, func() {
+			if os.WriteFile(there+"/log", make([]byte, 1<<20), 0) == nil {
+				t.Fatal("the disk is not full")
+			}
+			if out, err := save("10.7.0.0/24"); err == nil || !bytes.Contains(out, []byte("was not saved")) || !bytes.Contains(out, []byte("no space left")) {
+				t.Errorf("--save: %v: %s", err, out)
+			}
+			if files, _ := os.ReadDir(there); read("gw1.toml") != before || len(files) != 3 {
+				t.Errorf("--save leaves %v, and\n%s", files, read("gw1.toml"))
+			}
+			l.orFatal(g.cmd.Process.Signal(syscall.SIGHUP)) // which it logs
+			time.Sleep(3 * time.Second)
+			wantNothingLost(t, g)
+		})
+	})
+	l.orFatal(os.Truncate(there+"/log", 0), g.cmd.Process.Signal(syscall.SIGHUP))
+	eventually(t, 20*time.Second, func() string {
+		return missingUnless(strings.Contains(read("log"), "reloaded"), "the log does not go on")
+	})
+	if out, err := save("10.8.0.0/24"); err != nil || !strings.Contains(read("gw1.toml"), "10.8.0.0/24") {
+		t.Errorf("--save with room: %v: %s", err, out)
+	}
+}
+
+// The broker's gateway can open nothing for 3 s. Connections that are there do not notice, nor
+// do new ones through a device; [terminate] turns those away. Then all is as before.
+func TestNoDescriptors(t *testing.T) {
+	t.Parallel()
+	for _, end := range []string{"device", "terminate"} {
+		t.Run(end, func(t *testing.T) {
+			sideBySide(t)
+			l := mishapLab{lab: newLab(t, 2)}
+			l.broker().mosquitto()
+			o := map[string]tunnelOptions{"terminate": l.terminating()}[end]
+			o.top = `carrier = ["tls"]` // whose lanes take descriptors
+			l.gateways = l.tunnel(o)
+			g := l.gateways[1]
+			publish := func() error {
+				_, err := l.clients().lan.try("timeout", "20", "mosquitto_pub", "-h", l.broker().host4.String(), "-q", "1", "-t", "a", "-m", "b")
+				return err
+			}
+			judge(t, func(a *attempt) {
+				l.unmoved(a, func() {
+					undo := g.limit(unix.RLIMIT_NOFILE, 0)
+					// All that wants one: its listeners, a reload, a look at the host's network.
+					control, err := net.Dial("unix", g.control)
+					l.orFatal(err)
+					defer control.Close()
+					peer, err := l.clients().gw.dial(l.clients().wan4)(t.Context(), "tcp", g.site.wan4.String()+":4747")
+					l.orFatal(err, g.cmd.Process.Signal(syscall.SIGHUP))
+					defer peer.Close()
+					g.site.gw.ip("addr add 172.17.0.1/30 dev lan0", "addr del 172.17.0.1/30 dev lan0")
+					if err := publish(); (err == nil) != (end == "device") {
+						t.Errorf("a new connection: %v", err)
+					}
+					used := g.processor()
+					time.Sleep(3 * time.Second)
+					a.within("the processor's time", g.processor()-used, time.Second)
+					undo()
+					back := time.Now()
+					l.orFatal(publish())
+					wantNothingLost(t, l.gateways...)
+					a.within("a new connection and status", time.Since(back), recovery)
+				})
+			})
+			if !strings.Contains(g.log.String(), "too many open files") {
+				t.Error("the log does not tell")
+			}
+			restart(syscall.SIGTERM, 0, l.gateways[0]) // peers are still let in
+			l.waitUp(l.gateways...)
+		})
+	}
+}
+
+// A gateway gets no more memory, dies of it, and is started again as a service manager does.
+func TestNoMemory(t *testing.T) {
+	sideBySide(t)
+	l := newMishapLab(t, 3)
+	g := l.gateways[0]
+	judge(t, func(a *attempt) {
+		took, _ := l.undergo(a, func() {
+			g.limit(unix.RLIMIT_AS, 0)
+			for i := 0; i < 3000 && g.running(); i++ { // it takes memory for each who asks
+				if c, err := net.Dial("unix", g.control); err == nil {
+					defer c.Close()
+					c.SetDeadline(time.Now().Add(time.Second))
+					c.Write(bytes.Repeat([]byte("GET"), 50_000))
+				}
+				time.Sleep(5 * time.Millisecond)
+			}
+			if said := g.log.String(); g.running() || !strings.Contains(said, "memory") && !strings.Contains(said, "pthread_create") {
+				t.Fatal("it did not die of that")
+			}
+			restart(syscall.SIGKILL, downtime, g)
+		}, acknowledged)
+		a.within("moved again", took, recovery)
+	})
+}
+
+// spew has the clients' LAN send n packets to the broker's, 4,000 a second at most. Each is
+// of a new flow: a message with a new topic, a SYN, garbage, or a message from an address of
+// the third site.
+func (l *lab) spew(n int, to netip.Addr) {
+	var fd int
+	l.orFatal(l.clients().lan.inside(func() (err error) {
+		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
+		return err
+	}))
+	defer unix.Close(fd)
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for i := range n {
+		if i%40 == 0 {
+			<-tick.C
+		}
+		p := make([]byte, 160)
+		for at := 0; at < len(p); at += 8 {
+			binary.BigEndian.PutUint64(p[at:], rand.Uint64())
+		}
+		copy(p, []byte{0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, unix.IPPROTO_TCP, 0, 0, 10, 1, p[14] | 0x80}) // the kernel completes it
+		copy(p[16:], to.AsSlice())
+		if i%8 == 0 {
+			p[9] = []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_ICMP, p[20]}[p[21]%4]
+		} else {
+			binary.BigEndian.PutUint16(p[22:], 1883)
+			p[32], p[33] = 5<<4, 0x18 // ACK, PSH
+			copy(p[40:], fmt.Sprintf("\x30\x76\x00\x10%016x", rand.Uint64()))
+		}
+		switch i % 8 {
+		case 1:
+			p, p[33] = p[:40], 0x02
+		case 2:
+			p[13] = 3
+		}
+		_ = unix.Sendto(fd, p, 0, &unix.SockaddrInet4{Addr: to.As4()}) // what arrives is counted
+	}
+}
+
+// A host floods its gateway. Memory stays within a peer's budget at both ends, no packet from
+// another site's address gets through, and the messages of its neighbours and of others go on.
+func TestHostileHost(t *testing.T) {
+	const packets = 50_000 // several times the flows that are remembered
+	l := newMishapLab(t, 3)
+	to := l.broker().host(60)
+	l.broker().lan.run("nft", fmt.Sprintf(`add table ip seen; add chain ip seen in { type filter hook prerouting priority -300; };
+		add counter ip seen spoofed; add rule ip seen in ip daddr %s ip saddr %s counter name spoofed; add rule ip seen in ip daddr %[1]s drop`, to, l.sites[2].net4))
+	l.clients().gw.sysctl("net.ipv4.conf.lan0.rp_filter=0")
+	before := []int{l.gateways[0].memory(), l.gateways[1].memory()}
+	judge(t, func(a *attempt) { l.unmoved(a, func() { l.spew(packets, to) }) })
+	for i, g := range l.gateways[:2] {
+		p, grown := g.mustStatus().Peers[0], (g.memory()-before[i])/1e6
+		t.Logf("%s: %d MB more, %d packets sent, %d refused, %v of a processor", g.name, grown, p.Sent.Packets, p.Refused, g.processor())
+		if grown > 67 {
+			t.Errorf("%s: more than 64 MiB", g.name)
+		}
+		if i == 0 && p.Sent.Packets < packets/4 || i == 1 && p.Refused == 0 {
+			t.Errorf("%s: the flood did not get there", g.name)
+		}
+	}
+	if out := l.broker().lan.run("nft", "list counter ip seen spoofed"); !strings.Contains(out, "packets 0 ") {
+		t.Errorf("from addresses of another site: %s", out)
+	}
+}
