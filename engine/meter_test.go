@@ -99,3 +99,13 @@ func TestFramesWaitForTheirShare(t *testing.T) {
 		}
 	})
 }
+
+// A peer that has the port to itself has long turns.
+func TestTurnsAreShortWhileShared(t *testing.T) {
+	var at turns
+	a, b := &peer{}, &peer{}
+	got := [...]int{at.length(0, a), at.length(1, a), at.length(2, b), at.length(time.Second+1, b), at.length(time.Second+2, b)}
+	if got != [...]int{turn, turn, sharedTurn, sharedTurn, turn} {
+		t.Error(got)
+	}
+}

@@ -3,6 +3,7 @@ package aggregate
 import (
 	"errors"
 	"math/rand/v2"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -15,6 +16,9 @@ import (
 )
 
 var fuzzRegistry = builtin.Registry()
+
+// fuzzGCPercent halves the time of a script, whose 2.6 MB of models would each be a collection.
+const fuzzGCPercent = 800
 
 // expandScript has a lane with tables of 2 to 8 places read the frames of a script, with
 // whatever digest they need, and answer some. It returns how many frames with packets were
@@ -78,6 +82,7 @@ func randomScript(n int) []byte {
 // FuzzExpander: frames that keep the rules are taken, however odd; all others are refused, or
 // stay inside the limits of packets, work and memory.
 func FuzzExpander(f *testing.F) {
+	defer debug.SetGCPercent(debug.SetGCPercent(fuzzGCPercent))
 	for n := range 40 {
 		f.Add(randomScript(n))
 	}
@@ -87,6 +92,7 @@ func FuzzExpander(f *testing.F) {
 // Even inputs that no fuzzer has chosen get past frames with packets, and to many of the
 // checks behind them.
 func TestFuzzExpanderReaches(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(fuzzGCPercent))
 	const inputs = 1000
 	one, three, reasons := 0, 0, map[string]int{}
 	for n := range inputs {
