@@ -9,6 +9,9 @@ import (
 	"net/netip"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+
 	"sheaf/engine"
 	"sheaf/netstack"
 )
@@ -38,6 +41,10 @@ func hostAddr(site int, v6 bool) netip.Addr {
 func newSite(w *world, number int) *site {
 	s := &site{w: w, number: number, name: []string{"caller", "listener"}[number], ledger: newLedger()}
 	s.hosts = newHost(s.toGateway, hostAddr(number, false), hostAddr(number, true))
+	// gVisor takes a handshake that an outage held up for a round trip, and would then repair
+	// a segment a minute. As Linux, hosts give up after 15 minutes.
+	must(s.hosts.stack.SetTransportProtocolOption(tcp.ProtocolNumber, new(tcpip.TCPMaxRTOOption(10*sec))))
+	must(s.hosts.stack.SetTransportProtocolOption(tcp.ProtocolNumber, new(tcpip.TCPMaxRetriesOption(90))))
 	s.uplink = newUplink(s)
 	return s
 }

@@ -184,9 +184,9 @@ func (w *world) watch(most time.Duration, done func() bool) {
 	}
 }
 
-// patience is how long after the last fault all has to be well: hosts back off for up to
-// two minutes, and gateways try their preferred carrier about as seldom by then.
-const patience = 5 * time.Minute
+// patience is how long after the last fault all has to be well: gateways try their
+// preferred carrier at least every 5 minutes.
+const patience = 10 * time.Minute
 
 func (w *world) run() {
 	ctx, cancel := context.WithCancel(context.Background())
