@@ -28,7 +28,7 @@ test: lint ## run the linters and all tests, and say which were skipped and why
 	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest $(PACKAGES)
 
 race: ## the packages that have goroutines, under the race detector; 3 minutes
-	$(GO) run ./tools/gotest -race ./engine ./engine/keylog ./netstack ./netstack/firsthop ./netstack/link ./netstack/vhostuser ./netstack/vsock ./tunnel ./tools/demo
+	$(GO) run ./tools/gotest -race ./engine ./engine/keylog ./engine/logs ./netstack ./netstack/firsthop ./netstack/link ./netstack/vhostuser ./netstack/vsock ./tunnel ./tools/checker/... ./tools/demo
 
 lint: ## gofmt, go vet, staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
@@ -64,7 +64,7 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 23 minutes
 	apt-get update -q && apt-get install -qy $(LAB) nats-server redis-server rabbitmq-server gcc libc6-dev make
 	apt-get install -qy --no-install-recommends qemu-system-x86
-	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 35m
+	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m
 
 soak: ## gateways live for SOAK, 20 minutes: is what they hold flat? root, installs from Debian
 	apt-get update -q && apt-get install -qy $(LAB)

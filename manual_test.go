@@ -197,7 +197,7 @@ func TestManualLinks(t *testing.T) {
 	}
 	notInAnchor := regexp.MustCompile(`[^a-z0-9 -]`)
 	code := regexp.MustCompile("(?s)```.*?```\n")
-	for _, path := range append(pages, "README.md") {
+	for _, path := range append(pages, "README.md", "SECURITY.md") {
 		for _, m := range regexp.MustCompile(`\]\(([^)#]*)(#[^)]*)?\)`).FindAllStringSubmatch(code.ReplaceAllString(read(t, path), ""), -1) {
 			target := path
 			if m[1] != "" {

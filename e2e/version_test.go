@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine"
 	format "sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -112,4 +113,27 @@ func TestVersions(t *testing.T) {
 			}
 		})
 	}
+}
+
+// One end is a version behind for a while, as when two are upgraded one after the other:
+// connections wait, and go on when the versions agree again.
+func TestVersionsInTraffic(t *testing.T) {
+	sideBySide(t)
+	l := newMishapLab(t, 3)
+	old, hub := l.gateways[0], l.gateways[1]
+	judge(t, func(a *attempt) {
+		took, _ := l.undergo(a, func() {
+			old.terminate()
+			h := old.site.gw.help("stranger", stranger{
+				Key: filepath.Join(l.dir, old.site.gw.name+".key"), Peer: hub.fingerprint,
+				Endpoint: hub.site.wan4.String() + ":4747", Version: format.Version - 1,
+			})
+			eventually(t, 20*time.Second, func() string {
+				return missingUnless(hub.mustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")
+			})
+			h.finish(nil)
+			old.start()
+		}, acknowledged)
+		a.within("moved again", took, recovery)
+	})
 }
