@@ -9,7 +9,7 @@ SOAK      ?= 20m
 LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables
 PRELOAD   ?= bin/libsheafkeylog.so
 
-.PHONY: help build passt preload test race lint vuln notices fuzz bench frames mutants simulate demo e2e soak captures recorded
+.PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench frames mutants simulate demo e2e soak captures recorded
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -43,6 +43,12 @@ notices: ## write THIRD_PARTY_NOTICES anew, from what is linked
 
 fuzz: ## run every fuzz target for FUZZTIME each
 	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
+
+# An execution of the expander's or the stack's target is a whole exchange, of milliseconds.
+fuzz-long: ## 10 million executions over expander, stack, wire and the twelve scanners; 20 minutes
+	@FUZZTIME=100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(Expander|Stack)$$'
+	@FUZZTIME=2100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(ParseFrame|ICMP|Splittable)$$'
+	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
 
 bench: ## README's table of sizes, and speed, in one run
 	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES))
