@@ -38,7 +38,7 @@
 // Virtual machines are real ones, in QEMU: the kernel of Debian's linux-image-cloud-amd64,
 // downloaded and not installed, and an initramfs that the test writes, whose only program is
 // sheaf/e2e/guest. A test tells it over a serial port what to do, as sheaf/e2e/order
-// describes. KVM is used where it is usable; otherwise QEMU emulates, and a guest takes
+// describes. KVM is used where E2E_KVM is 1; otherwise QEMU emulates, and a guest takes
 // 3 s to boot, and some hundred microseconds for what a host does in ten. A guest has a NIC at
 // a port of each kind, and uses one at a time, so that it need be booted only once.
 //

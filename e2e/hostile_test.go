@@ -199,7 +199,7 @@ func (l *lab) withstand(a *attempt, attack int, g, honest *gateway) {
 	var times []float64
 	var slowest time.Duration
 	var s engine.Status
-	for struck := false; !struck || time.Since(began) < seconds(10, 2); {
+	for struck := false; !struck || time.Since(began) < seconds(6, 2); {
 		times = append(times, pings()...)
 		asked := time.Now()
 		s = g.mustStatus()

@@ -119,15 +119,14 @@ func (n *node) powerOn(m machine) *guest {
 	return g
 }
 
-// arguments are the emulator's. KVM is used where it is usable. The guest's memory is
+// arguments are the emulator's. KVM is used where E2E_KVM is 1. The guest's memory is
 // shared, as vhost-user needs; 64 MB are too few for the kernel. Without the instruction
 // RDRAND it has no random numbers for a minute. The first serial port is the kernel's, the
 // second takes orders. Under load the kernel finds its timer not to work unless it is told
 // not to look.
 func (m machine) arguments(i image, console string) []string {
 	accel, cpu, memory, initramfs := "tcg,tb-size=32", "qemu64,+rdrand", "96M", i.initramfs
-	if f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0); err == nil {
-		f.Close()
+	if os.Getenv("E2E_KVM") == "1" { // inside a virtual machine /dev/kvm may open, and then fail to run a kernel
 		accel, cpu = "kvm", "host"
 	}
 	if m.broker {
