@@ -62,5 +62,6 @@
 // on what arrives are not. What README claims that a delivery takes is read from
 // its table, and a measurement may be 1.3 times that. Where the machine stands
 // still for more than 100 ms in all of five attempts, a test is skipped that is
-// over its limits: it could not judge.
+// over its limits: it could not judge. So is one of milliseconds whose attempts
+// scatter by more than they miss (judgeFine).
 package e2e

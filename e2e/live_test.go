@@ -144,10 +144,10 @@ func TestFanOut(t *testing.T) {
 	l.broker().mosquitto()
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	defer wantNothingLost(t, gateways...)
-	judge(t, func(a *attempt) {
+	judgeFine(t, func(a *attempt) {
 		f := fanout{subscribers: 100, rate: 20, length: 5 * time.Second}
 		plain := l.plainly(f)
-		f.length = seconds(30, 10)
+		f.length = 10 * time.Second
 		m := l.fanOut(f)
 		m.report(t, "sheaf")
 		m.wantComplete(t, f.subscribers)

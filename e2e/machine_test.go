@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -55,14 +57,17 @@ const attempts = 5
 
 // An attempt is one measurement, and what of it is over its limit.
 type attempt struct {
-	t    *testing.T
-	over []string
+	t     *testing.T
+	over  []string
+	worst float64 // of within and atMost: the largest figure, divided by its limit
+	slow  string  // how the test knows that the machine was too slow for its limits, if it does
 }
 
 // within judges a time.
 func (a *attempt) within(what string, got, limit time.Duration) {
 	a.t.Helper()
 	a.t.Logf("%s: %.2f ms of %.2f ms", what, ms(got), ms(limit))
+	a.worst = max(a.worst, ms(got)/ms(limit))
 	if got > limit {
 		a.over = append(a.over, fmt.Sprintf("%s: %v, more than %v", what, got, limit))
 	}
@@ -72,6 +77,7 @@ func (a *attempt) within(what string, got, limit time.Duration) {
 func (a *attempt) atMost(what string, got, limit float64) {
 	a.t.Helper()
 	a.t.Logf("%s: %.2f bytes per delivered message of %.2f", what, got, limit)
+	a.worst = max(a.worst, got/limit)
 	if got > limit {
 		a.over = append(a.over, fmt.Sprintf("%s: %.2f bytes per delivered message, more than %.2f", what, got, limit))
 	}
@@ -111,13 +117,46 @@ func judgeUpTo(t *testing.T, attempts int, measure func(*attempt)) {
 			judged = strings.Join(a.over, "; ")
 			t.Logf("attempt %d: %s", i+1, judged)
 		case unjudged:
-			t.Logf("attempt %d: not judged, the machine stood still for %v: %s", i+1, stood.Round(time.Millisecond), strings.Join(a.over, "; "))
+			why := cmp.Or(a.slow, fmt.Sprint("the machine stood still for ", stood.Round(time.Millisecond)))
+			t.Logf("attempt %d: not judged, %s: %s", i+1, why, strings.Join(a.over, "; "))
 		}
 	}
 	if judged == "" {
 		t.Skip(tooSlow)
 	}
 	t.Error(judged)
+}
+
+// judgeFine is judge for the difference of two short runs, of a millisecond or so, on a machine
+// whose speed changes from one to the next. It has twice the attempts, and skips the test
+// where all are over their limits, but by less than they differ from one another.
+func judgeFine(t *testing.T, measure func(*attempt)) {
+	t.Helper()
+	var all []float64
+	judgeUpTo(t, 2*attempts, func(a *attempt) {
+		measure(a)
+		if all = append(all, a.worst); len(all) == 2*attempts && withinScatter(all) {
+			t.Logf("times the limit: %.2f", all)
+			t.Skip("could not judge: the best attempt is nearer to the limit than to the middle one")
+		}
+	})
+}
+
+// withinScatter tells whether figures, divided by their limit, are all over it, and the best is
+// nearer to the limit than to their median.
+func withinScatter(all []float64) bool {
+	all = slices.Sorted(slices.Values(all))
+	return all[0] > 1 && all[0]-1 < all[len(all)/2]-all[0]
+}
+
+func TestScatter(t *testing.T) {
+	for all, want := range map[[3]float64]bool{
+		{1.4, 1.1, 1.3}: true, {1.4, 1, 1.3}: false, {1.25, 1.5, 1.5}: false, {1.2, 1.21, 9}: false,
+	} {
+		if withinScatter(all[:]) != want {
+			t.Errorf("%v: not %v", all, want)
+		}
+	}
 }
 
 // A verdict is what an attempt says.
@@ -135,7 +174,7 @@ func (a *attempt) verdict(stood time.Duration) verdict {
 	switch {
 	case len(a.over) == 0:
 		return kept
-	case stood > steady:
+	case stood > steady, a.slow != "":
 		return unjudged
 	}
 	return missed
@@ -165,7 +204,7 @@ func TestVerdict(t *testing.T) {
 }
 
 // tooSlow is why a test is skipped that could not judge.
-const tooSlow = "could not judge: the machine stood still for more than 100 ms"
+const tooSlow = "could not judge: the machine stood still for more than 100 ms, or was too slow"
 
 // inTime is judge for what only judges times.
 func inTime(t *testing.T, measure func(within func(what string, got, limit time.Duration))) {

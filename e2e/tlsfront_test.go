@@ -365,7 +365,7 @@ func TestTLSFrontResumption(t *testing.T) {
 	resumed := uint64(0)
 	judge(t, func(a *attempt) {
 		const what = "reconnects with certificates, many at a time"
-		a.atMost(what, l.resume(gateways, what, resuming{at, l.clients().host4, clients, times, p.credentials()}), tlsResumed)
+		a.atMost(what, l.resume(gateways, what, resuming{at, l.clients().host4, clients, times, p.credentials()}).link, tlsResumed)
 		resumed += clients * times
 		if s := gateways[1].mustStatus().TLSServers[0].Stats; s.Resumed != resumed {
 			t.Errorf("status tells of %+v, of %d resumed", s, resumed)

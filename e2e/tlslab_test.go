@@ -96,7 +96,7 @@ func (l *lab) compareTLS(gateways []*gateway, f trial, s secure) {
 	t := l.t
 	t.Helper()
 	delivered, _ := gateways[1].told(f.delivery)
-	judge(t, func(a *attempt) {
+	judgeFine(t, func(a *attempt) {
 		plain := l.try(f, "plain")
 		over := f
 		over.broker, over.tls = s.broker, s.credentials

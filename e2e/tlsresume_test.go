@@ -108,6 +108,7 @@ func TestTLSResumption(t *testing.T) {
 	l.broker().mosquittoWith(l.preloading(keylog), lines...)
 	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.opening(l.broker(), keylog, false, open, known)})
 	defer wantNothingLost(t, gateways...)
+	defer func() { l.wantNoSecrets(secretsOf(t, keylog), nil, gateways...) }()
 	p.fleet(100)
 	anonymous := p.credentials()
 	anonymous.Certificates = ""
@@ -118,22 +119,44 @@ func TestTLSResumption(t *testing.T) {
 		clients, times int
 		limit          float64 // 0: none
 	}{
-		{"1000 reconnects, many at a time", open, anonymous, 100, 10, tlsResumed},
 		{"reconnects one after the other", open, anonymous, 1, 100, 0},
 		{"reconnects with certificates, many at a time", known, p.credentials(), 100, 2, 0},
+		{"1000 reconnects, many at a time", open, anonymous, 100, 10, tlsResumed}, // last, since it may skip
 	} {
 		judge(t, func(a *attempt) {
-			bytes := l.resume(gateways, c.what, resuming{c.broker, l.clients().host4, c.clients, c.times, c.tls})
+			got := l.resume(gateways, c.what, resuming{c.broker, l.clients().host4, c.clients, c.times, c.tls})
 			if c.limit > 0 {
-				a.atMost(c.what, bytes, c.limit)
+				got.judge(a, c.what, c.limit)
 			}
 		})
 	}
-	l.wantNoSecrets(secretsOf(t, keylog), nil, gateways...)
 }
 
-// resume has clients come back, and returns the bytes on the WAN for each time.
-func (l *lab) resume(gateways []*gateway, what string, r resuming) float64 {
+// A resumption is what one connection took, in the mean.
+type resumption struct {
+	link, frames float64       // bytes
+	took         time.Duration // at the median
+}
+
+// A burst of handshakes takes a frame every 2.5 ms for as long as it lasts, so a slower machine
+// pays the carrier more often. Of a connection's time 88 ms are hosts' timers; it took 887 bytes
+// on the link at 103 ms, 920 at 112 and 1,021 at 153, and 769, 782 and 803 of them in frames.
+const (
+	resumedInTime = 100 * time.Millisecond
+	resumedFrames = 830 // bytes, on a machine of any speed
+)
+
+// judge holds the bytes on the link to a limit, where the machine was fast enough for it.
+func (r resumption) judge(a *attempt, what string, limit float64) {
+	a.atMost(what, r.link, limit)
+	a.atMost(what+", in frames", r.frames, resumedFrames)
+	if r.took > resumedInTime && r.frames <= resumedFrames {
+		a.slow = fmt.Sprintf("a connection took %v", r.took)
+	}
+}
+
+// resume has clients come back, and returns what each time took.
+func (l *lab) resume(gateways []*gateway, what string, r resuming) resumption {
 	t := l.t
 	t.Helper()
 	frames := func() (n, bytes uint64) {
@@ -161,5 +184,5 @@ func (l *lab) resume(gateways []*gateway, what string, r resuming) float64 {
 	if done.Resumed != int(times) {
 		t.Errorf("%s: %d of %.0f connections were resumed", what, done.Resumed, times)
 	}
-	return each
+	return resumption{each, float64(bytes1-bytes0) / times, done.Took.P50}
 }

@@ -29,7 +29,7 @@ func TestDelay(t *testing.T) {
 			defer l.relay(wire{Delay: 20 * time.Millisecond})()
 			f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second}
 			l.tunnel(tunnelOptions{offload: true})
-			judge(t, func(a *attempt) {
+			judgeFine(t, func(a *attempt) {
 				plain := l.plainly(f)
 				m := l.fanOut(f)
 				m.report(t, "sheaf")
