@@ -51,6 +51,9 @@ func bounded(t tester, d *Decoder) {
 		e := &d.templates.table[i]
 		check("flows in a set", len(e.set), d.setLimit())
 		all += Held(e.set)
+		if e.private != nil {
+			all += privateBytes
+		}
 		check("holes", len(e.holes), parsers.MaxHoles)
 		for _, b := range e.bodies {
 			all += cap(b)
