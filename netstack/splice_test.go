@@ -49,7 +49,8 @@ func echo(c *net.TCPConn) { io.Copy(c, c) }
 func join(t *testing.T, clients, brokers *Stack, server netip.AddrPort, cfg TerminateConfig) (addr4, addr6 string) {
 	t.Helper()
 	var target atomic.Pointer[netip.AddrPort]
-	first := serve(t, func(*net.TCPConn) {})
+	// It reads: a PROXY header left unread is a reset, after which a Forwarder asks once more.
+	first := serve(t, func(c *net.TCPConn) { io.Copy(io.Discard, c) })
 	target.Store(&first)
 	cfg.Prefixes = []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")}
 	cfg.Map = func(netip.AddrPort) netip.AddrPort { return *target.Load() }

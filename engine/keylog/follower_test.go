@@ -524,7 +524,7 @@ func TestEmptyLosesNothing(t *testing.T) {
 		}
 		l.f.Look()
 	}
-	l.f.Look()
+	l.f.catchUp() // more may be left than one look reads
 	if n := l.s.Stats(); n.Lines != writers*each || n.Kept != writers*each || n.Bad != 0 {
 		t.Errorf("of %d lines %+v", writers*each, n)
 	}

@@ -86,9 +86,13 @@ func measureGuests(o options) ([]Guest, error) {
 	for i := range all {
 		for d := range 2 {
 			all[i].Time[d] = spread(times[i][d])
-			if all[i].Allocs[d], err = all[i].pass(ways[i], d, batches, mallocs()); err != nil {
-				return nil, err
+			var allocs [3]float64 // the least counts: those of the whole process are among them
+			for k := range allocs {
+				if allocs[k], err = all[i].pass(ways[i], d, batches, mallocs()); err != nil {
+					return nil, err
+				}
 			}
+			all[i].Allocs[d] = spread(allocs[:]).Min
 		}
 	}
 	return all, nil
