@@ -75,11 +75,7 @@ type hostile struct {
 }
 
 func beHostile(a hostile) (any, error) {
-	key, err := tunnel.LoadKey(a.Key)
-	if err != nil {
-		return nil, err
-	}
-	peer, err := tunnel.ParseFingerprint(a.Peer)
+	key, peers, err := impersonate(a.Key, a.Peer, a.Endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +87,7 @@ func beHostile(a hostile) (any, error) {
 	all.Wait()
 	t, err := tunnel.New(tunnel.Config{
 		Key: key, BackoffMin: time.Millisecond, BackoffMax: time.Millisecond,
-		Peers: []tunnel.PeerConfig{{Name: "peer", Fingerprints: []tunnel.Fingerprint{peer}, Endpoint: a.Endpoint}},
+		Peers: peers,
 	})
 	if err != nil {
 		return nil, err

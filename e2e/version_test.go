@@ -23,18 +23,25 @@ type stranger struct {
 	Version   uint8
 }
 
+// impersonate returns what a tunnel needs to stand in for a gateway: the key at a path, and its
+// one peer, whose name is "peer".
+func impersonate(path, fingerprint, endpoint string) (tunnel.Key, []tunnel.PeerConfig, error) {
+	key, err := tunnel.LoadKey(path)
+	if err != nil {
+		return key, nil, err
+	}
+	prints, err := engine.Fingerprints{fingerprint}.Parse()
+	return key, []tunnel.PeerConfig{{Name: "peer", Fingerprints: prints, Endpoint: endpoint}}, err
+}
+
 // beStrange says its Hello on every lane, and declines it, as a gateway of that version
 // does.
 func beStrange(a stranger) (any, error) {
-	key, err := tunnel.LoadKey(a.Key)
+	key, peers, err := impersonate(a.Key, a.Peer, a.Endpoint)
 	if err != nil {
 		return nil, err
 	}
-	peer, err := tunnel.ParseFingerprint(a.Peer)
-	if err != nil {
-		return nil, err
-	}
-	t, err := tunnel.New(tunnel.Config{Key: key, Listen: a.Listen, Peers: []tunnel.PeerConfig{{Name: "peer", Fingerprints: []tunnel.Fingerprint{peer}, Endpoint: a.Endpoint}}})
+	t, err := tunnel.New(tunnel.Config{Key: key, Listen: a.Listen, Peers: peers})
 	if err != nil {
 		return nil, err
 	}

@@ -22,8 +22,8 @@ type refusals struct{ source, reach, rate atomic.Uint64 }
 
 func (r *refusals) load() Refusals { return Refusals{r.source.Load(), r.reach.Load(), r.rate.Load()} }
 
-// turn is how many packets a peer hands out before another one may: the 8,192 of a full
-// frame keep a device busy for some 30 ms. It is what a device takes in one batch.
+// turn is how many packets a peer hands out before another one may: the thousands of a full
+// frame keep a device busy for many milliseconds. It is what a device takes in one batch.
 const turn = 128
 
 // sharedTurn takes its place for a second after two peers have handed out packets. One that a
