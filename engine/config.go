@@ -30,6 +30,7 @@ type Config struct {
 	Window     Duration   `toml:"window"`     // how long a segment may wait for others like it; default 5ms
 	Quiet      Duration   `toml:"quiet"`      // what ends a burst; default 1ms
 	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 25ms
+	PingWait   Duration   `toml:"ping_wait"`  // how long a protocol's keepalive may wait; default 100ms
 	Stall      Duration   `toml:"stall"`      // without progress for so long an epoch ends; default 2s
 	Repeat     Duration   `toml:"repeat"`     // after which small packets of QUIC are sent again, against loss; default 0, never
 	Queue      Queue      `toml:"queue"`      // before the encoder
@@ -233,7 +234,7 @@ func (c *Config) registry() (*parsers.Registry, error) {
 // lane returns how lanes merge.
 func (c *Config) lane(reg *parsers.Registry) (aggregate.Config, error) {
 	a := aggregate.Config{
-		Window: c.Window.lane(), Quiet: c.Quiet.lane(), AckWait: c.AckWait.lane(),
+		Window: c.Window.lane(), Quiet: c.Quiet.lane(), AckWait: c.AckWait.lane(), PingWait: c.PingWait.lane(),
 		Registry: reg, Pad: c.Pad,
 	}
 	var err error

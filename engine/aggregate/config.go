@@ -31,6 +31,12 @@ type Config struct {
 	// delayed acknowledgement of hosts. With 10 ms there are 4.5 % more bytes, with
 	// 40 ms 1.8 % less.
 	AckWait time.Duration
+	// PingWait is how long a protocol's keepalive may wait for company: a twentieth of the
+	// time for which its flow was silent at most, and never more than 3 s. Default 100 ms.
+	PingWait time.Duration
+	// Metered says that bytes count for more than time: a message waits for its Window
+	// also where no company came for those before it.
+	Metered bool
 	// UrgentInterval is the least time between two frames that are written because
 	// a segment must not wait: the first of a burst of connects goes at once, the
 	// others share frames. As the burst goes on it doubles, up to half of
@@ -107,6 +113,7 @@ func (c Config) withDefaults() Config {
 		{&c.Window, 5 * time.Millisecond},
 		{&c.Quiet, time.Millisecond},
 		{&c.AckWait, 25 * time.Millisecond},
+		{&c.PingWait, 100 * time.Millisecond},
 		{&c.UrgentInterval, time.Millisecond},
 		{&c.MaxIdle, 30 * time.Minute},
 	} {

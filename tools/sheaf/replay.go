@@ -34,6 +34,7 @@ type replayOptions struct {
 	out                    string
 	events                 int
 	window, quiet, ackWait time.Duration
+	pingWait               time.Duration
 	overhead               int
 	broker                 string
 	protocols              []string
@@ -108,6 +109,7 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 	f.DurationVar(&o.window, "window", 5*time.Millisecond, "how long a message may wait for others like it; 0: not at all")
 	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "a burst ends when nothing came for so long; 0: at once")
 	f.DurationVar(&o.ackWait, "ack-wait", 25*time.Millisecond, "how long an acknowledgement may wait to ride along; 0: not at all")
+	f.DurationVar(&o.pingWait, "ping-wait", 100*time.Millisecond, "how long a protocol's keepalive may wait for company; 0: not at all")
 	f.IntVar(&o.overhead, "carrier-overhead", carrierOverhead, "`BYTES` that a carrier packet costs beyond its payload, headers included")
 	f.StringVar(&o.broker, "broker", "", "which end is the broker, `ADDR[:PORT]` (default: by protocol and port)")
 	f.StringArrayVar(&o.protocols, "protocol", nil, "a port's protocol, `NAME@PORT`, such as mqtt@1884; opaque@PORT leaves its messages alone; can be given again")
@@ -152,6 +154,7 @@ func (o *replayOptions) lane() (aggregate.Config, error) {
 		{"window", o.window, &cfg.Window},
 		{"quiet", o.quiet, &cfg.Quiet},
 		{"ack-wait", o.ackWait, &cfg.AckWait},
+		{"ping-wait", o.pingWait, &cfg.PingWait},
 	} {
 		if d.value < 0 || d.value > maxWait {
 			return cfg, fmt.Errorf("--%s %v: expected 0 to %v", d.flag, d.value, maxWait)
