@@ -32,6 +32,7 @@ type Config struct {
 	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 25ms
 	PingWait   Duration   `toml:"ping_wait"`  // how long a protocol's keepalive may wait; default 100ms
 	Stall      Duration   `toml:"stall"`      // without progress for so long an epoch ends; default 2s
+	Keepalive  Duration   `toml:"keepalive"`  // of an idle connection, until more is known of the path; default 25s
 	Repeat     Duration   `toml:"repeat"`     // after which small packets of QUIC are sent again, against loss; default 0, never
 	Queue      Queue      `toml:"queue"`      // before the encoder
 	Rate       Rate       `toml:"rate"`       // of each peer

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"sheaf/netstack/vsock"
 )
@@ -43,6 +44,9 @@ func (c *Config) checkOwn() error {
 		if _, _, err := net.SplitHostPort(at.address); err != nil {
 			return fmt.Errorf("%s = %q: expected HOST:PORT or :PORT", at.key, at.address)
 		}
+	}
+	if c.Keepalive.Set && c.Keepalive.Duration < time.Second {
+		return fmt.Errorf("keepalive = %q: expected 1s to 1h", c.Keepalive.Duration)
 	}
 	var level slog.Level
 	if c.Log != "" && level.UnmarshalText([]byte(c.Log)) != nil {

@@ -37,9 +37,12 @@ type Config struct {
 	RetryPreferred time.Duration // between attempts at a preferred carrier, at most; 5 min
 	BackoffMin     time.Duration // between the first calls of an attempt, and after the first that failed; 250 ms
 	BackoffMax     time.Duration // after many that failed, where the peer was never connected or refuses; 30 s
-	KeepAlive      time.Duration // a sign of life on an idle connection, so that NATs keep it; 15 s
+	KeepAlive      time.Duration // a sign of life on an idle connection, so that NATs keep it; DefaultKeepAlive
 	IdleTimeout    time.Duration // a connection without any is dead; 30 s, at least twice KeepAlive
 }
+
+// DefaultKeepAlive is below the 30 s after which many NATs forget a flow of UDP.
+const DefaultKeepAlive = 25 * time.Second
 
 // PeerConfig is one other gateway.
 type PeerConfig struct {
@@ -97,7 +100,7 @@ func (c Config) withDefaults() (Config, error) {
 		{"RetryPreferred", &c.RetryPreferred, 5 * time.Minute},
 		{"BackoffMin", &c.BackoffMin, 250 * time.Millisecond},
 		{"BackoffMax", &c.BackoffMax, 30 * time.Second},
-		{"KeepAlive", &c.KeepAlive, 15 * time.Second},
+		{"KeepAlive", &c.KeepAlive, DefaultKeepAlive},
 		{"IdleTimeout", &c.IdleTimeout, 30 * time.Second},
 	} {
 		if *d.value < 0 {
