@@ -27,6 +27,7 @@ type Config struct {
 	Metrics    string     `toml:"metrics"`    // host:port for Prometheus; empty: none
 	Log        string     `toml:"log"`        // debug, info, warn or error; default info
 	Carrier    []string   `toml:"carrier"`    // in order of preference: quic, tls, plain; default quic, tls
+	Profile    Profile    `toml:"profile"`    // default, or metered: other defaults of window, ack_wait, ping_wait, keepalive
 	Window     Duration   `toml:"window"`     // how long a segment may wait for others like it; default 5ms
 	Quiet      Duration   `toml:"quiet"`      // what ends a burst; default 1ms
 	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 25ms
@@ -234,9 +235,10 @@ func (c *Config) registry() (*parsers.Registry, error) {
 
 // lane returns how lanes merge.
 func (c *Config) lane(reg *parsers.Registry) (aggregate.Config, error) {
+	t := c.Times()
 	a := aggregate.Config{
-		Window: c.Window.lane(), Quiet: c.Quiet.lane(), AckWait: c.AckWait.lane(), PingWait: c.PingWait.lane(),
-		Registry: reg, Pad: c.Pad,
+		Window: orOff(t.Window), Quiet: c.Quiet.lane(), AckWait: orOff(t.AckWait), PingWait: orOff(t.PingWait),
+		Registry: reg, Pad: c.Pad, Metered: c.Profile == ProfileMetered,
 	}
 	var err error
 	if a.Compression, err = compression(c.Compress); err != nil {

@@ -17,7 +17,7 @@ import (
 // which key, and what is expected of it.
 
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkOwn, c.Rate.check, c.Memory.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkOwn, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ func TestParseConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if lane.Window != 2*time.Millisecond || lane.Quiet != -1 || lane.AckWait != 0 || lane.Compression != -1 ||
+	if lane.Window != 2*time.Millisecond || lane.Quiet != -1 || lane.AckWait != aggregate.Defaults().AckWait || lane.Compression != -1 ||
 		lane.Similarity != aggregate.ByEvent|aggregate.ByContent {
 		t.Errorf("lane %+v", lane)
 	}

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -46,11 +47,14 @@ func (d Duration) or(def time.Duration) time.Duration {
 
 // lane returns the duration as an aggregate.Config wants it: negative for none.
 func (d Duration) lane() time.Duration {
-	if d.Set && d.Duration == 0 {
-		return -1
+	if d.Set {
+		return orOff(d.Duration)
 	}
 	return d.Duration
 }
+
+// orOff turns "not at all" into what it is where 0 is the default.
+func orOff(d time.Duration) time.Duration { return cmp.Or(d, -1) }
 
 // A Prefix is written like 10.2.0.0/24; an address is a prefix of its own.
 type Prefix struct{ netip.Prefix }

@@ -105,6 +105,9 @@ func (c *Config) private() bool {
 	return c.Isolation.on() || c.Compression < 0 || c.Similarity&(ByContent|ByNothing) != ByContent
 }
 
+// Defaults returns what the zero Config means.
+func Defaults() Config { return Config{}.withDefaults() }
+
 func (c Config) withDefaults() Config {
 	for _, d := range [...]struct {
 		field *time.Duration

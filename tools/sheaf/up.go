@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,7 +92,7 @@ func checkOnly(path string, stdout, stderr io.Writer) error {
 		}
 		what += ", " + count(uint64(len(ports)), "guest")
 	}
-	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n", path, what)
+	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n  profile %s: %v\n", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times())
 	return err
 }
 
