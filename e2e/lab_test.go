@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/vishvananda/netlink"
 )
 
 // A lab is the network of one test. The package documentation draws it.
@@ -309,17 +311,22 @@ const ethernet = 14
 // wanCount returns what the site's gateway sent to and got from the WAN.
 func (s *site) wanCount() (sent, got count) {
 	s.gw.lab.t.Helper()
-	read := func(name string) uint64 {
-		v, err := strconv.ParseUint(strings.TrimSpace(s.gw.run("cat", "/sys/class/net/wan0/statistics/"+name)), 10, 64)
-		if err != nil {
-			s.gw.lab.t.Fatal(err)
-		}
-		return v
+	c := s.wanDevice().Statistics
+	return count{c.TxPackets, c.TxBytes - ethernet*c.TxPackets}, count{c.RxPackets, c.RxBytes - ethernet*c.RxPackets}
+}
+
+// wanDevice returns what the kernel says of the gateway's WAN interface at this moment.
+func (s *site) wanDevice() *netlink.LinkAttrs {
+	s.gw.lab.t.Helper()
+	var link netlink.Link
+	err := s.gw.inside(func() (err error) {
+		link, err = netlink.LinkByName("wan0")
+		return err
+	})
+	if err != nil {
+		s.gw.lab.t.Fatal(err)
 	}
-	sent, got = count{read("tx_packets"), read("tx_bytes")}, count{read("rx_packets"), read("rx_bytes")}
-	sent.bytes -= ethernet * sent.packets
-	got.bytes -= ethernet * got.packets
-	return sent, got
+	return link.Attrs()
 }
 
 // eventually waits until f returns "", which otherwise says what is missing.

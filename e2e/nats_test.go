@@ -6,12 +6,13 @@ import (
 	"sheaf/tools/pubsub"
 )
 
-// nats starts nats-server, with JetStream.
-func (s *site) nats() {
+// nats starts nats-server, with JetStream and more arguments.
+func (s *site) nats(args ...string) {
 	l := s.lan.lab
 	l.t.Helper()
 	l.program("nats-server", "nats-server")
-	launch(l.t, "nats-server", s.lan.command("nats-server", "-a", s.host4.String(), "-p", "4222", "-js", "-sd", l.dir+"/jetstream"))
+	args = append(args, "-a", s.host4.String(), "-p", "4222", "-js", "-sd", l.dir+"/jetstream")
+	launch(l.t, "nats-server", s.lan.command("nats-server", args...))
 	s.listening(4222)
 }
 

@@ -202,6 +202,7 @@ var roles = map[string]func(args []byte) (result any, err error){
 	"subscribe": role(subscribe),
 	"publish":   role(publish),
 	"report":    role(reportTelemetry),
+	"play":      role(play),
 	"fetch":     role(fetch),
 	"resume":    role(resumeMany),
 	"relay":     role(relay),

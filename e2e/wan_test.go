@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -145,9 +146,11 @@ func TestBulk(t *testing.T) {
 	l.plainRoutes(true)
 	l.bulkBeside("plain")
 	l.plainRoutes(false)
-	end := l.wireguard()
+	ends := l.wireguard()
 	wireguard := l.bulkBeside("wireguard-go")
-	end()
+	for _, p := range ends {
+		p.end(syscall.SIGTERM)
+	}
 	l.tunnel(tunnelOptions{offload: true})
 	inTime(t, func(within func(string, time.Duration, time.Duration)) {
 		b := l.bulkBeside("sheaf")

@@ -8,22 +8,27 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
+	"sync"
 	"testing"
 	"time"
 )
 
-// wireguard joins the first two sites by wireguard-go, what the tunnel is
-// compared with, until the function it returns is called. The program is built
-// from the module whose package tun the tunnel uses.
-func (l *lab) wireguard() (end func()) {
+// wireguardProgram builds wireguard-go, from the module whose package tun the tunnel uses,
+// and returns its path in Go's cache.
+var wireguardProgram = sync.OnceValues(func() (string, error) {
+	out, err := exec.Command("go", "tool", "-n", "wireguard").Output()
+	return strings.TrimSpace(string(out)), err
+})
+
+// wireguard joins the first two sites by wireguard-go, what the tunnel is compared with, until
+// its processes end. The clients' end has the keepalive that wg(8) advises behind NAT, 25 s.
+func (l *lab) wireguard() []*process {
 	t := l.t
 	t.Helper()
-	program := filepath.Join(l.dir, "wireguard-go")
-	if out, err := exec.Command("go", "build", "-o", program, "golang.zx2c4.com/wireguard").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	program, err := wireguardProgram()
+	if err != nil {
+		t.Fatalf("go tool wireguard: %v", err)
 	}
 	sites := []*site{l.clients(), l.broker()}
 	var keys [2]*ecdh.PrivateKey
@@ -34,11 +39,12 @@ func (l *lab) wireguard() (end func()) {
 		}
 	}
 	var processes []*process
+	var controls []string
 	for i, s := range sites {
-		device := fmt.Sprintf("wg-%d-%d", os.Getpid()%100000, i)
+		device := fmt.Sprintf("wg%d-%d-%d", os.Getpid()%100000, l.id, i)
 		control := "/var/run/wireguard/" + device + ".sock"
 		p := launch(t, "wireguard-go on "+s.gw.name, s.gw.command(program, "-f", device))
-		processes = append(processes, p)
+		processes, controls = append(processes, p), append(controls, control)
 		t.Cleanup(func() { os.Remove(control) })
 		eventually(t, 5*time.Second, func() string {
 			_, err := os.Stat(control)
@@ -52,11 +58,8 @@ func (l *lab) wireguard() (end func()) {
 			keys[i].Bytes(), keys[1-i].PublicKey().Bytes(), o.wan4, o.net4, o.net6))
 		s.gw.ip("link set "+device+" up", fmt.Sprintf("route add %s dev %s", o.net4, device), fmt.Sprintf("route add %s dev %s", o.net6, device))
 	}
-	return func() {
-		for _, p := range processes {
-			p.end(syscall.SIGTERM)
-		}
-	}
+	wireguardSet(t, controls[0], fmt.Sprintf("public_key=%x\npersistent_keepalive_interval=25\n", keys[1].PublicKey().Bytes()))
+	return processes
 }
 
 // wireguardSet gives a device its configuration, as

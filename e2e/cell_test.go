@@ -1,0 +1,200 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// A cell is a workload carried by a rival, in a lab of its own.
+type cell struct {
+	Workload string `json:"workload"`
+	Rival    string `json:"way"`
+
+	length   time.Duration // the workload's where it says nothing
+	delay    time.Duration // of the WAN, each way
+	config   string        // more lines for the top of sheaf's
+	captures string        // a folder for those of both LANs and the WAN, or none
+}
+
+func (c cell) String() string {
+	if c.delay > 0 {
+		return fmt.Sprintf("%s,%s,%v", c.Workload, c.Rival, 2*c.delay)
+	}
+	return c.Workload + "," + c.Rival
+}
+
+// A cost is what a cell took, from when all clients were connected. Bytes are IP's, at the WAN
+// interface of the clients' gateway; up is towards the broker.
+type cost struct {
+	cell
+	Seconds     float64 `json:"seconds"`
+	Delivered   int     `json:"delivered"` // messages, answers to pings, or kB of bulk
+	BytesUp     uint64  `json:"bytes_up"`
+	BytesDown   uint64  `json:"bytes_down"`
+	PacketsUp   uint64  `json:"packets_up"`
+	PacketsDown uint64  `json:"packets_down"`
+	Each        float64 `json:"bytes_per_delivery,omitempty"` // both ways
+	P50         float64 `json:"p50_ms,omitempty"`             // from publisher to subscriber, or from ping to answer
+	P99         float64 `json:"p99_ms,omitempty"`
+	Processor   float64 `json:"processor_seconds"` // of the rival's processes together
+	Memory      int     `json:"resident_bytes"`    // of those, at the end
+
+	until []uint64 // bytes both ways until each full second, from 0 on
+}
+
+func (c *cost) bytes() float64 { return float64(c.BytesUp + c.BytesDown) }
+
+func (c *cost) String() string {
+	return fmt.Sprintf("%v: %d delivered in %.0f s; up %d packets %d bytes, down %d packets %d bytes: %.2f bytes each; p50 %.2f ms, p99 %.2f ms; %.2f processor seconds",
+		c.cell, c.Delivered, c.Seconds, c.PacketsUp, c.BytesUp, c.PacketsDown, c.BytesDown, c.Each, c.P50, c.P99, c.Processor)
+}
+
+// measure runs the cell as a subtest, which fails unless every message came to its subscribers
+// once, in order and as it was sent. The cost is nil then.
+func (c cell) measure(t *testing.T) (m *cost) {
+	if !t.Run(c.String(), func(t *testing.T) { m = c.run(t) }) {
+		return nil
+	}
+	return m
+}
+
+// measureTogether measures cells at the same time.
+func measureTogether(t *testing.T, cells []cell) []*cost {
+	costs := make([]*cost, len(cells))
+	var all sync.WaitGroup
+	for i, c := range cells {
+		all.Go(func() { costs[i] = c.measure(t) })
+	}
+	all.Wait()
+	return costs
+}
+
+// building is held while a cell's lab is made: dozens at once would starve all else.
+var building sync.Mutex
+
+// build makes the cell's lab, with its broker.
+func (c cell) build(t *testing.T) *lab {
+	building.Lock()
+	defer building.Unlock()
+	l := newLab(t, 2)
+	l.hush()
+	if c.delay > 0 {
+		l.relay(wire{Delay: c.delay})
+	}
+	switch workloadNamed(c.Workload).protocol {
+	case "mqtt":
+		l.broker().mosquitto()
+	case "nats":
+		l.broker().nats("-c", l.writeLines("hub.conf", "leafnodes { port: 7422 }"))
+	case "redis":
+		l.broker().redis()
+	case "amqp":
+		l.broker().rabbitmq()
+	}
+	return l
+}
+
+// hush ends what the WAN's Ethernet says by itself, ARP and router solicitations: its interfaces
+// would count that, and it is as much as an idle tunnel says.
+func (l *lab) hush() {
+	l.t.Helper()
+	l.wan.sysctl("net.ipv6.conf.all.disable_ipv6=1")
+	for i, s := range l.sites {
+		o := l.sites[1-i]
+		s.gw.ip(fmt.Sprintf("neigh replace %s dev wan0 nud permanent lladdr %s", o.wan4, o.wanDevice().HardwareAddr))
+	}
+}
+
+func (c cell) run(t *testing.T) *cost {
+	w, r := workloadNamed(c.Workload), rivalNamed(c.Rival)
+	c.length = cmp.Or(c.length, w.length)
+	l := c.build(t)
+	processes := r.join(l, c)
+	if c.captures != "" {
+		defer c.keep(l.clients().captureOn("lan0", 1600), l.broker().captureOn("lan0", 1600), l.clients().captureOn("wan0", 1600))
+	}
+	a := playing{Workload: w.name, For: c.length, First: l.clients().host4, Server: l.broker().host4, Broker: l.broker().host4, BrokerNS: l.broker().lan.ns}
+	if r.only != "" {
+		a.Server = nearBroker
+	}
+	clients := l.clients().lan.help("play", a)
+	// How long the last messages and acknowledgements may take, of connecting and of the workload.
+	settle := time.Second + 4*c.delay
+	if w.sparse() {
+		settle += 3 * time.Second
+	}
+	time.Sleep(settle)
+
+	m := &cost{cell: c, Seconds: c.length.Seconds()}
+	processor := func() (sum time.Duration) {
+		for _, p := range processes {
+			sum += p.processor()
+		}
+		return sum
+	}
+	before := processor()
+	sent0, got0 := l.clients().wanCount()
+	read := func() uint64 {
+		sent, got := l.clients().wanCount()
+		up, down := sent.sub(sent0), got.sub(got0)
+		m.BytesUp, m.PacketsUp, m.BytesDown, m.PacketsDown = up.bytes, up.packets, down.bytes, down.packets
+		return up.bytes + down.bytes
+	}
+	start := time.Now()
+	fmt.Fprintln(clients.stdin)
+	if w.bulk {
+		m.Delivered = l.download(c.length) / 1000
+	}
+	for at := time.Duration(0); at <= c.length; at += time.Second {
+		sleepUntil(start.Add(at))
+		m.until = append(m.until, read())
+	}
+	time.Sleep(settle)
+	read()
+	m.Processor = (processor() - before).Seconds()
+	for _, p := range processes {
+		m.Memory += p.memory()
+	}
+
+	var p played
+	clients.finish(&p)
+	if len(p.Faults) > 0 {
+		t.Error(tail(strings.Join(p.Faults, "\n"), 5))
+	}
+	m.P50, m.P99 = ms(p.Latency.P50), ms(p.Latency.P99)
+	if m.Delivered += p.Latency.N; m.Delivered > 0 {
+		m.Each = m.bytes() / float64(m.Delivered)
+	}
+	t.Log(m)
+	return m
+}
+
+// keep ends captures and puts them into the cell's folder.
+func (c cell) keep(captures ...*capture) {
+	for _, f := range captures {
+		if err := os.WriteFile(filepath.Join(c.captures, c.String()+","+filepath.Base(f.path)), f.bytes(), 0o644); err != nil {
+			f.t.Error(err)
+		}
+	}
+}
+
+// download has the clients' site fetch random bytes for a time, and returns how many came.
+func (l *lab) download(length time.Duration) int {
+	l.t.Helper()
+	var report struct {
+		End struct {
+			Received struct{ Bytes int } `json:"sum_received"`
+		}
+	}
+	if err := json.Unmarshal(l.iperf(l.clients(), l.broker(), "-R", "-t", fmt.Sprint(length.Seconds())), &report); err != nil {
+		l.t.Fatalf("iperf3: %v", err)
+	}
+	return report.End.Received.Bytes
+}

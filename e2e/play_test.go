@@ -1,0 +1,258 @@
+package e2e
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/eclipse/paho.mqtt.golang/packets"
+
+	"sheaf/tools/checker/check"
+	"sheaf/tools/pubsub"
+)
+
+// playing is what the play role does: it is all clients of a workload, at both sites. It is
+// ready when they are connected, begins at a line of input, and ends when told.
+type playing struct {
+	Workload string
+	For      time.Duration
+	First    netip.Addr // of client 0
+	Server   netip.Addr // that the clients' site calls: the broker, or what stands in for it
+	Broker   netip.Addr
+	BrokerNS string
+}
+
+// played is its result. The answer to a ping counts as a delivery.
+type played struct {
+	Latency check.Quantiles // of all deliveries
+	Faults  []string
+}
+
+// pingEvery is the keepalive of MQTT clients.
+const pingEvery = time.Minute
+
+// A player is the state of the play role.
+type player struct {
+	playing
+	workload
+	mu     sync.Mutex
+	due    map[subscription][]check.Event // sent and not yet delivered, oldest first
+	took   []time.Duration
+	faults []string
+}
+
+// A subscription is a client's to a topic.
+type subscription struct {
+	client int
+	topic  string
+}
+
+// A sendFunc has a client publish. It owns the body.
+type sendFunc func(topic string, body []byte)
+
+func play(a playing) (*played, error) {
+	p := &player{playing: a, workload: workloadNamed(a.Workload), due: map[subscription][]check.Event{}}
+	feeds, connect := p.allFeeds(), p.connectDriver
+	switch {
+	case p.idle > 0:
+		feeds, connect = pingFeeds(p.idle), p.connectIdle
+	case p.protocol == "mqtt":
+		connect = p.connectMQTT
+	}
+	topics := map[int][]string{} // that each client subscribes to
+	for _, f := range feeds {
+		if topics[f.from] == nil {
+			topics[f.from] = []string{}
+		}
+		for _, to := range f.to {
+			topics[to] = append(topics[to], f.topic)
+		}
+	}
+	clients := slices.Sorted(maps.Keys(topics))
+	senders := make([]sendFunc, len(clients))
+	err := inParallel(len(clients), func(i int) (err error) {
+		senders[i], err = connect(clients[i], topics[clients[i]])
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	cues := cuesOf(feeds, a.For)
+	sayReady()
+	if _, err := fmt.Scanln(); err != nil {
+		return nil, err
+	}
+	start := time.Now()
+	for _, c := range cues {
+		sleepUntil(start.Add(c.at))
+		body := c.body(c.seq, time.Now())
+		p.sent(c.feed, body)
+		senders[slices.Index(clients, c.from)](c.topic, body)
+	}
+	untilTold()
+	return p.result(), nil
+}
+
+// A cue is when a message of a feed is sent.
+type cue struct {
+	*feed
+	seq int
+	at  time.Duration
+}
+
+// cuesOf returns the messages of a length of time in their order.
+func cuesOf(feeds []feed, length time.Duration) (all []cue) {
+	for i, f := range feeds {
+		for seq, at := 0, f.phase; at < length; seq, at = seq+1, at+f.every {
+			all = append(all, cue{&feeds[i], seq, at})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b cue) int { return cmp.Compare(a.at, b.at) })
+	return all
+}
+
+// sent notes who is to get a body. The checker cannot judge here: it knows a message by its
+// body, and those of some workloads are all the same.
+func (p *player) sent(f *feed, body []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	e := check.NewEvent(body)
+	for _, to := range f.to {
+		s := subscription{to, f.topic}
+		p.due[s] = append(p.due[s], e)
+	}
+}
+
+// got notes a delivery, which has to be the oldest that is due.
+func (p *player) got(s subscription, body []byte) {
+	e := check.NewEvent(body)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	due := p.due[s]
+	if len(due) == 0 || due[0].Hash != e.Hash {
+		p.faults = append(p.faults, fmt.Sprintf("%+v: not the message that is due: %.40q", s, body))
+		return
+	}
+	p.took, p.due[s] = append(p.took, time.Duration(e.At-due[0].At)), due[1:]
+}
+
+func (p *player) result() *played {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for s, due := range p.due {
+		if len(due) > 0 {
+			p.faults = append(p.faults, fmt.Sprintf("%+v: %d did not come", s, len(due)))
+		}
+	}
+	return &played{check.NewQuantiles(p.took), p.faults}
+}
+
+// caller returns a client by its number.
+func (p *player) caller(client int) pubsub.Caller {
+	port := protocolOf(p.protocol).Port
+	c := pubsub.Caller{Name: fmt.Sprintf("client-%04d", client), QoS: p.qos, Lost: func(err error) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.faults = append(p.faults, fmt.Sprintf("client %d: %v", client, err))
+	}}
+	if client < 0 {
+		c.Broker, c.Dial = netip.AddrPortFrom(p.Broker, port), (&node{ns: p.BrokerNS}).dial(p.Broker)
+		return c
+	}
+	dialer := dialerFrom(addressAfter(p.First, client))
+	dialer.KeepAlive = -1 // as sockets are, unless Go makes them
+	c.Broker, c.Dial = netip.AddrPortFrom(p.Server, port), dialer.DialContext
+	return c
+}
+
+// connectMQTT connects a client that has many topics and may both send and get.
+func (p *player) connectMQTT(client int, topics []string) (sendFunc, error) {
+	c := p.caller(client)
+	conn, err := pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+c.Broker.String(), c.Dial, c.Name).
+		SetKeepAlive(pingEvery).
+		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.Lost(err) }).
+		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { p.got(subscription{client, m.Topic()}, m.Payload()) }))
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range topics {
+		if t := conn.Subscribe(topic, c.QoS, nil); !t.WaitTimeout(30*time.Second) || t.Error() != nil {
+			return nil, errors.Join(fmt.Errorf("%s: no SUBACK", c.Name), t.Error())
+		}
+	}
+	return func(topic string, body []byte) { conn.Publish(topic, c.QoS, false, body) }, nil
+}
+
+// connectDriver connects a client of a workload that has one feed, in any protocol.
+func (p *player) connectDriver(client int, topics []string) (sendFunc, error) {
+	c, driver, topic := p.caller(client), protocolOf(p.protocol), p.allFeeds()[0].topic
+	if len(topics) > 0 {
+		return nil, driver.Subscribe(c, topic, func(body []byte) { p.got(subscription{client, topic}, body) })
+	}
+	bodies, outcome := make(chan []byte), make(chan error, 2)
+	go func() {
+		outcome <- driver.Publish(c, topic, func(yield func([]byte) bool) {
+			outcome <- nil // connected
+			for yield(<-bodies) {
+			}
+		})
+		for range bodies { // which then count as lost
+		}
+	}()
+	return func(_ string, body []byte) { bodies <- body }, <-outcome
+}
+
+// pingFeeds are those of idle clients, at random phases as if each had connected at another time.
+func pingFeeds(clients int) (all []feed) {
+	r := seeded()
+	for i := range clients {
+		all = append(all, feed{"", i, []int{i}, phaseIn(r, pingEvery), pingEvery, func(int, time.Time) []byte { return nil }})
+	}
+	return all
+}
+
+// connectIdle connects an MQTT client that pings when it is to send. A library's clients that
+// connect together would ping together, which is the easiest case for merging.
+func (p *player) connectIdle(client int, _ []string) (sendFunc, error) {
+	c := p.caller(client)
+	conn, err := c.Connect()
+	if err != nil {
+		return nil, err
+	}
+	hello := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
+	hello.ProtocolName, hello.ProtocolVersion, hello.CleanSession = "MQTT", 4, true
+	hello.ClientIdentifier, hello.Keepalive = c.Name, uint16(pingEvery.Seconds())
+	if err := errors.Join(hello.Write(conn), readMQTT[*packets.ConnackPacket](conn)); err != nil {
+		return nil, err
+	}
+	go func() {
+		for {
+			if err := readMQTT[*packets.PingrespPacket](conn); err != nil {
+				c.Lost(err)
+				return
+			}
+			p.got(subscription{client: client}, nil)
+		}
+	}()
+	return func(string, []byte) {
+		if err := packets.NewControlPacket(packets.Pingreq).Write(conn); err != nil {
+			c.Lost(err)
+		}
+	}, nil
+}
+
+// readMQTT reads a packet, which has to be a P.
+func readMQTT[P packets.ControlPacket](conn net.Conn) error {
+	packet, err := packets.ReadPacket(conn)
+	if _, ok := packet.(P); err == nil && !ok {
+		return fmt.Errorf("unexpected %v", packet)
+	}
+	return err
+}

@@ -1,0 +1,136 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"encoding/pem"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A rival is a way to join the clients' site to the broker's. sheaf is among them.
+type rival struct {
+	name string
+	// only is the protocol of one that is a second broker, on the clients' gateway. Those
+	// run without TLS, which is in their favour.
+	only string
+	// join is called once the broker runs, and returns the processes that it takes.
+	join func(*lab, cell) []*process
+}
+
+var rivals = []rival{
+	{name: "plain", join: func(l *lab, _ cell) []*process { l.plainRoutes(true); return nil }},
+	{name: "wireguard-go", join: func(l *lab, _ cell) []*process { return l.wireguard() }},
+	{name: "openvpn", join: (*lab).openvpn},
+	{name: "bridge", only: "mqtt", join: (*lab).mosquittoBridge},
+	{name: "leaf-node", only: "nats", join: (*lab).leafNode},
+	{name: "sheaf", join: sheafWith("")},
+	{name: "metered", join: sheafWith(`profile = "metered"`)},
+}
+
+// rivalNamed returns one of rivals, and panics if there is none.
+func rivalNamed(name string) rival {
+	return rivals[slices.IndexFunc(rivals, func(r rival) bool { return r.name == name })]
+}
+
+// nearBroker is where the clients find a second broker.
+var nearBroker = netip.MustParseAddr("172.16.1.1")
+
+// sheafWith joins by gateways that have a line in their configuration.
+func sheafWith(line string) func(*lab, cell) []*process {
+	return func(l *lab, c cell) []*process {
+		gateways := l.tunnel(tunnelOptions{offload: true, top: line + "\n" + c.config})
+		l.t.Cleanup(func() {
+			reportGateways(l.t, gateways...)
+			if !workloadNamed(c.Workload).bulk { // which finds its rate by loss
+				wantNothingLost(l.t, gateways...)
+			}
+		})
+		return []*process{gateways[0].process, gateways[1].process}
+	}
+}
+
+// writeLines writes a file into the lab's folder and returns its path.
+func (l *lab) writeLines(name string, lines ...string) string {
+	l.t.Helper()
+	path := filepath.Join(l.dir, name)
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		l.t.Fatal(err)
+	}
+	return path
+}
+
+// waitSaid waits until the process has written a text.
+func (p *process) waitSaid(text string) {
+	p.t.Helper()
+	eventually(p.t, 30*time.Second, func() string {
+		return missingUnless(strings.Contains(p.log.String(), text), p.name+" has not said "+text)
+	})
+}
+
+// openvpn joins by OpenVPN, in user space: UDP, AES-GCM, no compression, as its manual advises,
+// and a keepalive of 25 s like the others.
+func (l *lab) openvpn(cell) (both []*process) {
+	l.t.Helper()
+	l.program("openvpn", "openvpn")
+	key := filepath.Join(l.dir, "openvpn.key") // one for both ends
+	certificate := l.command("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=gateway", "-keyout", key)
+	block, _ := pem.Decode([]byte(certificate))
+	if block == nil {
+		l.t.Fatalf("openssl: %s", certificate)
+	}
+	common := fmt.Sprintf("--dev tun --disable-dco --fast-io --data-ciphers AES-128-GCM --ping 25 --key %s --cert %s --peer-fingerprint %s",
+		key, l.writeLines("openvpn.pem", certificate), strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(block.Bytes)), " ", ":"))
+	for i, side := range []string{"--tls-server --dh none", "--tls-client --remote " + l.broker().wan4.String()} {
+		s, o := l.sites[1-i], l.sites[i]
+		args := fmt.Sprintf("%s %s --ifconfig %s %s", common, side, s.own4, o.own4)
+		p := launch(l.t, "openvpn on "+s.gw.name, s.gw.command("openvpn", strings.Fields(args)...))
+		p.waitSaid("link remote")
+		s.gw.ip(fmt.Sprintf("route add %s dev tun0", o.net4))
+		both = append(both, p)
+	}
+	for _, p := range both {
+		p.waitSaid("Initialization Sequence Completed")
+	}
+	return both
+}
+
+// mosquittoBridge joins by a second mosquitto, which passes each topic in the one direction
+// that it is needed in, with the workload's QoS.
+func (l *lab) mosquittoBridge(c cell) []*process {
+	l.t.Helper()
+	l.plainRoutes(true)
+	w := workloadNamed(c.Workload)
+	lines := []string{
+		"listener 1883 " + nearBroker.String(), "allow_anonymous true", "user root", "max_queued_messages 0",
+		"connection site", "address " + l.brokerAddress().String(), "cleansession true", "notifications false",
+	}
+	for _, f := range w.allFeeds() {
+		direction := "out"
+		if f.from == producer {
+			direction = "in"
+		}
+		lines = append(lines, fmt.Sprintf("topic %s %s %d", f.topic, direction, w.qos))
+	}
+	config := l.writeLines("bridge.conf", append(lines, "topic joined in 0")...)
+	l.broker().lan.run("mosquitto_pub", "-h", l.broker().host4.String(), "-t", "joined", "-m", "yes", "-r")
+	p := launch(l.t, "bridge", l.clients().gw.command("sh", "-c", "ulimit -n $(ulimit -Hn); exec mosquitto -c "+config))
+	p.waitSaid(" running")
+	l.clients().lan.run("mosquitto_sub", "-h", nearBroker.String(), "-t", "joined", "-C", "1", "-W", "30")
+	return []*process{p}
+}
+
+// leafNode joins by a second nats-server.
+func (l *lab) leafNode(cell) []*process {
+	l.t.Helper()
+	l.plainRoutes(true)
+	config := l.writeLines("leaf.conf", fmt.Sprintf(`leafnodes { remotes = [{url: "nats://%s:7422"}] }`, l.broker().host4))
+	p := launch(l.t, "leaf node", l.clients().gw.command("nats-server", "-a", nearBroker.String(), "-c", config))
+	p.waitSaid("Server is ready")
+	p.waitSaid("Leafnode connection created")
+	return []*process{p}
+}
