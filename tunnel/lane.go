@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,6 +44,9 @@ type Lane struct {
 	dialed  bool   // by this end
 	since   time.Time
 	remote  net.Addr
+
+	thinOnce sync.Once
+	thin     *Datagrams
 
 	ended atomic.Pointer[laneEnd]
 }

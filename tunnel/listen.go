@@ -88,8 +88,9 @@ func (t *Tunnel) listenQUIC() error {
 	// next packet (RFC 9000 section 10.3), and are spared a Retry (section 8.1.3).
 	resetKey := quic.StatelessResetKey(t.cfg.Key.derive("stateless reset"))
 	tokenKey := quic.TokenGeneratorKey(t.cfg.Key.derive("address validation"))
+	t.sorter = newSorter(repeating(t.udp, t.cfg.Repeat))
 	t.transport = &quic.Transport{
-		Conn:                newSocket(repeating(t.udp, t.cfg.Repeat), true),
+		Conn:                newSocket(t.sorter, true),
 		StatelessResetKey:   &resetKey,
 		TokenGeneratorKey:   &tokenKey,
 		VerifySourceAddress: func(net.Addr) bool { return t.halfQUIC.retry() },

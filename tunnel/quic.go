@@ -56,7 +56,9 @@ type quicConn struct {
 	network   Network     // that it runs over
 	mtu       int         // of the path when the connection began, as the host knew it
 	suspected atomic.Bool // a suspect waits for an answer
-	release   func()      // what to do when the connection is over
+	sorter    *sorter     // its socket
+	datagrams datagramCounts
+	release   func() // what to do when the connection is over
 }
 
 func (p *Peer) newQUICConn(conn *quic.Conn, shown keys, dialed bool) *quicConn {
@@ -80,6 +82,7 @@ func (t *Tunnel) serveQUIC(conn *quic.Conn, own Fingerprint) {
 		return
 	}
 	k := p.newQUICConn(conn, keys{own, print}, false)
+	k.sorter = t.sorter
 	if err := p.expect(k.candidate()); err != nil {
 		k.close(reasonOf(err))
 		return
@@ -213,7 +216,8 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	if err != nil {
 		return nil, err
 	}
-	through := newSocket(repeating(udp, p.t.cfg.Repeat), false)
+	sorter := newSorter(repeating(udp, p.t.cfg.Repeat))
+	through := newSocket(sorter, false)
 	calling := newCallSocket(through, answered, sparing)
 	tr := &quic.Transport{Conn: calling, ConnectionIDGenerator: newShortIDs()}
 	release := sync.OnceFunc(func() {
@@ -231,7 +235,7 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 		return nil, err
 	}
 	k := p.newQUICConn(conn, *shown, true)
-	k.release = release
+	k.sorter, k.release = sorter, release
 	if err := readWelcome(ctx, conn); err != nil {
 		why := reasonOf(err)
 		if why == ReasonUnknown {

@@ -25,6 +25,7 @@ type Tunnel struct {
 	refused   refused
 
 	udp       UDPConn // or nil
+	sorter    *sorter
 	transport *quic.Transport
 	quicLn    *quic.EarlyListener
 	tcpLn     TCPListener // or nil
