@@ -21,6 +21,7 @@ var layers = map[string][]string{
 	"sheaf/parsers/parsertest":               {"sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
 	"sheaf/engine/wire":                      {"std"},
 	"sheaf/engine/wire/wiretest":             {"std"},
+	"sheaf/engine/thin":                      {"sheaf/engine/wire"},
 	"sheaf/engine/logs":                      {},
 	"sheaf/engine/credentials":               {"std"},
 	"sheaf/engine/keylog":                    {"sheaf/engine/aggregate/seal", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
@@ -48,7 +49,7 @@ var layers = map[string][]string{
 	"sheaf/e2e":                              {},
 	"sheaf/e2e/guest":                        {"sheaf/e2e/order"},
 	"sheaf/e2e/order":                        {"std"},
-	"sheaf/engine":                           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
+	"sheaf/engine":                           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/thin", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
 }
 
 // testOnly are the packages that only tests import.
@@ -59,7 +60,7 @@ var measures = []string{"sheaf/tools/bench"}
 
 // core are the packages that know no goroutine, clock, log or I/O, but for those
 // that only tests import.
-var core = []string{"sheaf/parsers", "sheaf/parsers/", "sheaf/engine/wire", "sheaf/engine/aggregate", "sheaf/engine/aggregate/"}
+var core = []string{"sheaf/parsers", "sheaf/parsers/", "sheaf/engine/wire", "sheaf/engine/thin", "sheaf/engine/aggregate", "sheaf/engine/aggregate/"}
 
 // forbidden are what the core may not import itself.
 var forbidden = []string{"net", "os", "log", "log/slog", "sync", "runtime", "context", "io/fs", "os/signal", "syscall"}

@@ -78,7 +78,7 @@ func TestVersions(t *testing.T) {
 		strange int // which of the two
 		version uint8
 		mend    string
-	}{{1, format.Version + 1, "upgrade sheaf here"}, {0, format.Version - 1, "upgrade sheaf there"}} {
+	}{{1, format.Version + 1, "upgrade sheaf here"}, {0, format.MinVersion - 1, "upgrade sheaf there"}} {
 		t.Run(fmt.Sprintf("version %d at gateway %d", test.version, 1+test.strange), func(t *testing.T) {
 			l := newLab(t, 2)
 			gateways := l.configure(tunnelOptions{offload: true})
@@ -91,7 +91,7 @@ func TestVersions(t *testing.T) {
 			}
 			h := other.site.gw.help("stranger", s)
 			g.start()
-			versions := fmt.Sprintf("versions %d to %[1]d here, %[2]d to %[2]d there", format.Version, test.version)
+			versions := fmt.Sprintf("versions %d to %d here, %d to %[3]d there", format.MinVersion, format.Version, test.version)
 			eventually(t, 10*time.Second, func() string {
 				st, err := g.status()
 				if err != nil {
@@ -133,7 +133,7 @@ func TestVersionsInTraffic(t *testing.T) {
 			old.terminate()
 			h := old.site.gw.help("stranger", stranger{
 				Key: filepath.Join(l.dir, old.site.gw.name+".key"), Peer: hub.fingerprint,
-				Endpoint: hub.site.wan4.String() + ":4747", Version: format.Version - 1,
+				Endpoint: hub.site.wan4.String() + ":4747", Version: format.MinVersion - 1,
 			})
 			eventually(t, 20*time.Second, func() string {
 				return missingUnless(hub.mustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")

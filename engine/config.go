@@ -35,6 +35,7 @@ type Config struct {
 	Stall      Duration   `toml:"stall"`      // without progress for so long an epoch ends; default 2s
 	Keepalive  Duration   `toml:"keepalive"`  // of an idle connection, until more is known of the path; default 25s
 	Repeat     Duration   `toml:"repeat"`     // after which small packets of QUIC are sent again, against loss; default 0, never
+	Datagrams  *bool      `toml:"datagrams"`  // send sparse frames in thin datagrams, beside QUIC; default true
 	Queue      Queue      `toml:"queue"`      // before the encoder
 	Rate       Rate       `toml:"rate"`       // of each peer
 	Memory     Memory     `toml:"memory"`     // of each peer, and of the process

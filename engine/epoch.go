@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,13 +12,15 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"sheaf/engine/aggregate"
-	"sheaf/engine/wire"
+	"sheaf/engine/thin"
+	"sheaf/tunnel"
 )
 
 // An epoch is the life of a lane's shared memory, from a stream's handshake to its
-// end. Two goroutines run it, read and write, which a lock lets share the memory:
+// end. Up to three goroutines run it, which a lock lets share the memory:
 //
 //	read    frames -> Expander -> accept; what the peer says it has -> pending
+//	receive the same for thin datagrams, by turns with read
 //	write   queue -> Merger -> frames, when they are due; stalls
 //
 // Every frame says how many of the other end's frames its writer has rebuilt. An end
@@ -27,9 +28,11 @@ import (
 // epoch; one that has nothing to send reports before the other end would (reportAt).
 // Times are the gateway's clock, 0 is none.
 type epoch struct {
-	runner *laneRunner
-	stream stream
-	woken  chan struct{} // capacity 1: the writer is to look at its deadlines again
+	runner    *laneRunner
+	stream    stream
+	datagrams datagrams     // nil where there are none
+	expanding chan struct{} // capacity 1: full while read or receive has packets of the Expander
+	woken     chan struct{} // capacity 1: the writer is to look at its deadlines again
 
 	counted  atomic.Pointer[laneTotals] // a copy for those who cannot wait for mu; nil before the first
 	counting singleflight.Group         // of the next
@@ -37,10 +40,13 @@ type epoch struct {
 
 	mu         sync.Mutex // of all below
 	lane       *aggregate.Lane
+	thin       *thin.End        // nil where datagrams is
+	frame      []byte           // scratch
+	alarm      time.Duration    // when the writer wakes by itself
 	weight     aggregate.Memory // as the budget knows it
 	got        Received
-	unreported time.Duration // when the oldest frame came that the peer was not told of
-	last       uint64        // number of the last frame with packets
+	unreported time.Duration // when the oldest frame came on the stream that the peer was not told of
+	last       uint64        // number of the last frame with packets that the peer will tell of
 	done       uint64        // how many frames the peer says it has rebuilt
 	pending    time.Duration // since when done has not grown, while it is short of last
 	asked      time.Duration // the pending for which the host was asked about the path
@@ -51,119 +57,6 @@ type epoch struct {
 // maxIdle is how long a writer sleeps that waits for nothing but packets: any time, as
 // it is woken for them.
 const maxIdle = time.Hour
-
-// read rebuilds what the peer sends until the stream ends, or ctx.
-func (e *epoch) read(ctx context.Context) error {
-	var held []byte         // the beginning of a frame
-	var since time.Duration // when that came
-	buf := make([]byte, 1<<16)
-	for {
-		n, err := e.stream.Read(buf)
-		held = append(held, buf[:n]...)
-		e.buffered.Store(int64(cap(held) + cap(buf)))
-		rest := held
-		for len(rest) > 0 {
-			if err := e.awaitTurn(ctx); err != nil {
-				return err
-			}
-			used, frameErr := e.expand(rest)
-			if errors.Is(frameErr, wire.ErrShort) {
-				break
-			}
-			if errors.Is(frameErr, ErrOwn) {
-				return frameErr
-			}
-			if frameErr != nil {
-				return fmt.Errorf("%w: %w: %w", ErrPeer, frameReason(frameErr), frameErr)
-			}
-			rest = rest[used:]
-		}
-		if now := e.runner.clock(); len(rest) <= n {
-			since = now
-		} else if n > 0 && now-since > e.runner.stall/4 {
-			e.restartWait() // word of this end's frames is behind one that comes slowly
-		}
-		held = held[:copy(held, rest)]
-		if err != nil {
-			return fmt.Errorf("read: %w", err)
-		}
-	}
-}
-
-// awaitTurn waits until the peer is within its share of the processor again, and returns
-// why ctx has ended, if it has. The stream is not read meanwhile, which holds the peer up.
-func (e *epoch) awaitTurn(ctx context.Context) error {
-	l := e.runner
-	if wait := l.meter.rest(l.clock(), l.class); wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
-	}
-	return context.Cause(ctx)
-}
-
-// expand takes the frame at the start of b, hands its packets out and returns its
-// length.
-func (e *epoch) expand(b []byte) (int, error) {
-	packets, n, err := e.rebuild(b)
-	if err == nil && len(packets) > 0 {
-		e.runner.accept(packets)
-	}
-	return n, err
-}
-
-// recover turns a panic of the codec into an error: what a peer sends must not end the
-// gateway, whatever is wrong with this program.
-func (e *epoch) recover(err *error) {
-	if r := recover(); r != nil {
-		e.runner.log.Debug("panic", "value", r, "stack", string(debug.Stack()))
-		*err = fmt.Errorf("%w: %v", ErrOwn, r)
-	}
-}
-
-// rebuild expands the frame at the start of b and accounts for it. The packets are
-// borrowed until the next one.
-func (e *epoch) rebuild(b []byte) (packets [][]byte, n int, err error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	defer e.recover(&err)
-	began := e.runner.clock()
-	packets, n, err = e.lane.Expander.Expand(b)
-	now := e.runner.clock()
-	e.runner.meter.worked(began, now)
-	e.weigh()
-	if err != nil {
-		return packets, n, err
-	}
-	e.got.Frames++
-	e.got.BytesFrames += uint64(n)
-	e.got.Packets += uint64(len(packets))
-	for _, p := range packets {
-		e.got.Bytes += uint64(len(p))
-	}
-	if len(packets) > 0 && e.unreported == 0 {
-		e.unreported = now
-		e.wake()
-	}
-	e.progress(now, e.lane.Merger.Stats().Frames-e.lane.Outstanding())
-	return packets, n, nil
-}
-
-// progress notes how many frames the peer has rebuilt, as it says now. mu is held.
-func (e *epoch) progress(now time.Duration, done uint64) {
-	if e.full != 0 && done >= e.full {
-		e.full = 0
-		e.runner.blackHole.fits(now)
-	}
-	switch {
-	case done >= e.last:
-		e.pending = 0
-	case done > e.done:
-		e.pending = now
-	}
-	e.done = done
-}
 
 // wake has the writer look at its deadlines again.
 func (e *epoch) wake() {
@@ -181,17 +74,22 @@ func (e *epoch) write(ctx context.Context) error {
 	l := e.runner
 	timer := time.NewTimer(maxIdle)
 	defer timer.Stop()
-	var frame []byte
+	var out thin.Output
 	var batch []packet
 	for {
 		batch = l.queue.take(batch)
-		var err error
-		if frame, err = e.merge(frame[:0], batch); err != nil {
+		out.Datagrams, out.Stream = out.Datagrams[:0], out.Stream[:0]
+		if err := e.merge(&out, batch); err != nil {
 			return err
 		}
 		l.queue.recycle(batch)
-		if len(frame) > 0 {
-			if err := e.send(frame); err != nil {
+		for _, d := range out.Datagrams {
+			if err := e.datagrams.Send(tunnel.Datagram(d)); err != nil {
+				return fmt.Errorf("%w: %w", ErrOwn, err)
+			}
+		}
+		if len(out.Stream) > 0 {
+			if err := e.send(out.Stream); err != nil {
 				return err
 			}
 			continue
@@ -226,39 +124,59 @@ func (e *epoch) restartWait() {
 }
 
 // merge adds packets to the lane and appends the frames that are due, or a report.
-func (e *epoch) merge(dst []byte, batch []packet) (_ []byte, err error) {
+func (e *epoch) merge(out *thin.Output, batch []packet) (err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.recover(&err)
 	m := &e.lane.Merger
 	now := e.runner.clock()
+	if e.thin != nil {
+		e.thin.Repair(out, now)
+	}
 	for _, p := range batch {
 		// Packets that waited while the writer was blocked share a frame.
 		if at, why, ok := m.Deadline(); ok && why == aggregate.FlushFull && at <= now {
-			dst = m.Flush(dst, now, why)
+			e.flush(out, now, why)
 		}
 		_ = m.Add(p.at, p.data) // counted by the Merger
 	}
 	if at, why, ok := m.Deadline(); ok && at <= now {
-		dst = m.Flush(dst, now, why)
+		e.flush(out, now, why)
 	}
-	if len(dst) > 0 {
-		e.last = m.Stats().Frames
-		if e.pending == 0 {
-			e.pending = now
-		}
-		if e.full == 0 && len(dst) >= fillsPacket {
-			e.full = e.last
-		}
-	}
-	if at, ok := e.reportAt(); ok && len(dst) == 0 && at <= now {
-		dst = m.Report(dst, now)
-	}
-	if len(dst) > 0 {
-		e.unreported, e.wrote = 0, now
+	if at, ok := e.reportAt(); ok && at <= now {
+		e.flush(out, now, aggregate.FlushAck)
 	}
 	e.weigh()
-	return dst, nil
+	return nil
+}
+
+// flush adds a frame with all that waits to out, or a report where nothing does. mu is held.
+func (e *epoch) flush(out *thin.Output, now time.Duration, why aggregate.Reason) {
+	m := &e.lane.Merger
+	awaited := m.Pending() > 0
+	frame := func(dst []byte) []byte {
+		if m.Pending() == 0 {
+			return m.Report(dst, now)
+		}
+		return m.Flush(dst, now, why)
+	}
+	if e.thin == nil {
+		out.Stream = frame(out.Stream)
+	} else {
+		e.frame = frame(e.frame[:0])
+		awaited = e.thin.Write(out, now, e.frame, m.Asks()) && awaited
+	}
+	e.unreported, e.wrote = 0, now
+	if !awaited {
+		return
+	}
+	e.last = m.Stats().Frames
+	if e.pending == 0 {
+		e.pending = now
+	}
+	if e.full == 0 && len(out.Stream) >= fillsPacket {
+		e.full = e.last
+	}
 }
 
 // reportAt returns when a frame is due that holds no packet: the peer is to be told of
@@ -269,11 +187,14 @@ func (e *epoch) merge(dst []byte, batch []packet) (_ []byte, err error) {
 func (e *epoch) reportAt() (at time.Duration, ok bool) {
 	switch {
 	case e.unreported != 0:
-		return e.unreported + e.runner.stall/4, true
+		at, ok = e.unreported+e.runner.stall/4, true
 	case e.pending != 0:
-		return e.wrote + e.runner.stall/2, true
+		at, ok = e.wrote+e.runner.stall/2, true
 	}
-	return 0, false
+	if answer, asked := e.answerAt(); asked && (!ok || answer < at) {
+		return answer, true
+	}
+	return at, ok
 }
 
 // next returns how long the writer may sleep, or why the epoch is over: ErrStall or
@@ -303,7 +224,8 @@ func (e *epoch) next() (time.Duration, error) {
 		}
 		wait = min(wait, left, again)
 	}
-	return max(wait, 0), nil
+	e.alarm = e.thinAt(now + wait)
+	return max(e.alarm-now, 0), nil
 }
 
 // stallTrips is the least number of round trips in a stall: a packet that is lost twice

@@ -31,7 +31,7 @@ func Handshake(l *tunnel.Lane) error {
 // ownHello is what this program says in the run that instance stands for; ends is
 // whether connections end with the run ([wire.Hello]).
 func ownHello(instance [8]byte, ends bool) wire.Hello {
-	return wire.Hello{Min: wire.Version, Max: wire.Version, Limits: wire.DefaultLimits, Instance: instance, Ends: ends}
+	return wire.Hello{Min: wire.MinVersion, Max: wire.Version, Limits: wire.DefaultLimits, Instance: instance, Ends: ends}
 }
 
 // handshake exchanges Hellos and returns the peer's, and the limits agreed on. An

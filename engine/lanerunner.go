@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/thin"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -41,22 +42,23 @@ type stream interface {
 type laneRunner struct {
 	// Set before it runs, and only read then.
 
-	peer      string
-	class     tunnel.Class
-	open      func(context.Context) (stream, error) // the stream of the next epoch; blocks until there is one
-	accept    func([][]byte)                        // takes rebuilt packets, borrowed for the call
-	opened    func()                                // told that an epoch has begun; may be nil
-	lane      aggregate.Config
-	stall     time.Duration        // without progress for so long an epoch ends
-	clock     func() time.Duration // since the gateway began
-	log       *slog.Logger
-	self      wire.Hello // what this end says; without limits, those of the budget
-	queue     *queue
-	blackHole *blackHole  // of the peer, of all its lanes
-	mismatch  *mismatch   // likewise
-	meter     *meter      // likewise
-	budget    *budget     // likewise
-	tls       *seal.Table // of the connections that are opened, nil for none
+	peer       string
+	class      tunnel.Class
+	open       func(context.Context) (stream, error) // the stream of the next epoch; blocks until there is one
+	accept     func([][]byte)                        // takes rebuilt packets, borrowed for the call
+	opened     func()                                // told that an epoch has begun; may be nil
+	lane       aggregate.Config
+	stall      time.Duration        // without progress for so long an epoch ends
+	clock      func() time.Duration // since the gateway began
+	log        *slog.Logger
+	self       wire.Hello // what this end says; without limits, those of the budget
+	streamOnly bool       // it sends no thin datagrams
+	queue      *queue
+	blackHole  *blackHole  // of the peer, of all its lanes
+	mismatch   *mismatch   // likewise
+	meter      *meter      // likewise
+	budget     *budget     // likewise
+	tls        *seal.Table // of the connections that are opened, nil for none
 
 	// Each of one goroutine.
 
@@ -118,6 +120,7 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	own := l.self
 	own.Privacy = l.lane.Privacy()
 	own.Limits = l.propose()
+	datagrams := datagramsOf(s) // before the Hello, behind which the peer may send some
 	theirs, limits, err := handshake(s, own)
 	if err != nil {
 		return err
@@ -136,7 +139,12 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	if err != nil {
 		return err
 	}
-	e := &epoch{runner: l, stream: s, lane: lane, woken: make(chan struct{}, 1)}
+	e := &epoch{runner: l, stream: s, lane: lane, woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1)}
+	loops := []func(context.Context) error{e.read, e.write}
+	if datagrams != nil && min(own.Max, theirs.Max) >= wire.ThinVersion {
+		e.datagrams, e.thin = datagrams, thin.New(thin.Config{RTT: s.RTT, Padded: cfg.Pad != 0, Off: l.streamOnly})
+		loops = append(loops, e.receive)
+	}
 	l.mu.Lock()
 	l.now = e
 	l.mu.Unlock()
@@ -155,16 +163,14 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	stop := context.AfterFunc(ctx, func() { s.Reset(context.Cause(ctx)) })
 	defer stop()
 	l.budget.begin(l.class, cancel)
-	read, write := make(chan error, 1), make(chan error, 1)
-	go func() { read <- e.read(ctx) }()
-	go func() { write <- e.write(ctx) }()
-	select {
-	case err = <-read:
-		cancel(err)
-		<-write
-	case err = <-write:
-		cancel(err)
-		<-read
+	ended := make(chan error, len(loops))
+	for _, loop := range loops {
+		go func() { ended <- loop(ctx) }()
+	}
+	err = <-ended
+	cancel(err)
+	for range loops[1:] {
+		<-ended
 	}
 	if why := context.Cause(ctx); errors.Is(why, ErrMemory) {
 		err = why

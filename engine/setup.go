@@ -227,15 +227,16 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 	}
 	l := &laneRunner{
 		peer: p.name, class: class, lane: cfg, mismatch: &p.mismatch,
-		accept:    func(packets [][]byte) { g.deliver(p, class, packets) },
-		budget:    &p.budget,
-		meter:     &p.meter,
-		stall:     g.cfg.Stall.or(defaultStall),
-		clock:     func() time.Duration { return time.Since(g.since) },
-		queue:     newQueue(limit, g.cfg.Queue.Time.or(defaultQueueTime)),
-		blackHole: hole,
-		log:       g.log,
-		self:      ownHello(g.instance, g.stack != nil && g.guests == nil),
+		accept:     func(packets [][]byte) { g.deliver(p, class, packets) },
+		budget:     &p.budget,
+		meter:      &p.meter,
+		stall:      g.cfg.Stall.or(defaultStall),
+		clock:      func() time.Duration { return time.Since(g.since) },
+		queue:      newQueue(limit, g.cfg.Queue.Time.or(defaultQueueTime)),
+		blackHole:  hole,
+		streamOnly: g.cfg.Datagrams != nil && !*g.cfg.Datagrams,
+		log:        g.log,
+		self:       ownHello(g.instance, g.stack != nil && g.guests == nil),
 	}
 	l.self.Limits = wire.Limits{} // by the budget
 	if g.stack != nil {

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
@@ -30,6 +31,7 @@ type Merger struct {
 	schedule schedule
 	stats    Stats
 	account  account
+	asks     bool         // the last frame does
 	domains  codec.Domain // the last that newDomain gave out
 
 	seg     parsers.Segment
@@ -228,6 +230,10 @@ func (m *Merger) Report(dst []byte, now time.Duration) []byte {
 	return m.appendFrame(dst, now)
 }
 
+// Asks reports whether the frame last written has to be acknowledged soon. One that holds
+// only what acknowledges need not: if it is lost, the hosts repeat what it answers.
+func (m *Merger) Asks() bool { return m.asks }
+
 // Unreported returns how many frames of the peer were rebuilt that no frame has
 // told the peer of.
 func (m *Merger) Unreported() uint64 { return m.encoder.Unreported() }
@@ -264,6 +270,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	s.Waited += waited
 	s.Longest = max(s.Longest, longest)
 	m.account.frame(p.list, r.Head, size-len(r.Control), len(literals))
+	m.asks = m.schedule.urgent || slices.ContainsFunc(p.list, func(g codec.Group) bool { return len(g.Spans) > 0 || !g.Kind.TCP() })
 	m.schedule.flushed(now)
 	m.flows.frame++
 	p.reset()

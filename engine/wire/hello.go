@@ -25,8 +25,13 @@ type Hello struct {
 	Privacy Privacy // from version 4 on
 }
 
-// Version is the highest version of SPEC.md that this implementation speaks.
-const Version = 4
+// The versions of SPEC.md that this implementation speaks, and the first that has thin
+// datagrams (section 11).
+const (
+	MinVersion  = 4
+	Version     = 5
+	ThinVersion = 5
+)
 
 // Limits bound what one direction of a lane may ask of its receiver. Both ends
 // use the smaller of the two values for each, since what one end forgets the other

@@ -155,11 +155,11 @@ func TestDoctorVersions(t *testing.T) {
 	for name, test := range map[string]struct {
 		version uint8
 		mend    string
-	}{"newer": {wire.Version + 1, "mend: upgrade sheaf here"}, "older": {wire.Version - 1, "mend: upgrade sheaf there"}} {
+	}{"newer": {wire.Version + 1, "mend: upgrade sheaf here"}, "older": {wire.MinVersion - 1, "mend: upgrade sheaf there"}} {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t, "127.0.0.1:1")
 			anotherVersion(t, p, wire.Hello{Min: test.version, Max: test.version, Limits: wire.DefaultLimits})
-			versions := fmt.Sprintf("versions %d to %[1]d here, %[2]d to %[2]d there", wire.Version, test.version)
+			versions := fmt.Sprintf("versions %d to %d here, %d to %[3]d there", wire.MinVersion, wire.Version, test.version)
 			doctorOn(t, p.clients, exitFailing, "FAIL peer broker answers over quic from "+p.listen+", but: ", versions, test.mend)
 			_, _, stderr := started(t, p.clients)
 			eventually(t, "a reason", func() bool {
