@@ -143,7 +143,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 		all.Go(func() { g.device.Keep(g.repaired) })
 	}
 	if g.host != nil {
-		all.Go(func() { g.host.Watch(g.survey) })
+		all.Go(func() { g.host.Watch(g.hostChanged) })
 	}
 	for _, f := range g.fronts {
 		all.Go(func() { f.credentials.Watch(ctx) })

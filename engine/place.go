@@ -111,8 +111,7 @@ func (c *Config) named() (all []netip.Prefix) {
 func (g *Gateway) openHost() (err error) {
 	var networks netstack.HostNetworks
 	g.router.forwards = g.device != nil
-	wide := func(p Prefix) bool { return !p.IsSingleIP() }
-	if t := g.cfg.Terminate; g.device != nil || t != nil && slices.ContainsFunc(t.Prefixes, wide) {
+	if g.surveysHost() {
 		if g.host, err = netstack.OpenHost(g.device); err != nil {
 			return err
 		}
@@ -120,7 +119,26 @@ func (g *Gateway) openHost() (err error) {
 		if networks, err = g.host.Networks(); err != nil {
 			return err
 		}
+	} else if g.network == nil {
+		// Only for the tunnel, whose keepalive has to do where netlink is forbidden.
+		if g.host, err = netstack.OpenHost(nil); err == nil {
+			g.closers = append(g.closers, g.host.Close)
+		}
 	}
 	g.survey(networks)
 	return nil
+}
+
+// surveysHost reports whether packets can come to addresses that only the host knows of.
+func (g *Gateway) surveysHost() bool {
+	t, wide := g.cfg.Terminate, func(p Prefix) bool { return !p.IsSingleIP() }
+	return g.device != nil || t != nil && slices.ContainsFunc(t.Prefixes, wide)
+}
+
+// hostChanged follows a change of the host's addresses or routes.
+func (g *Gateway) hostChanged(networks netstack.HostNetworks) {
+	if g.surveysHost() {
+		g.survey(networks)
+	}
+	g.tunnel.NetworkChanged()
 }

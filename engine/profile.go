@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/tunnel"
 )
 
 // A Profile gives the keys that trade time for bytes their defaults, together.
@@ -26,25 +27,25 @@ func (p Profile) Check() error {
 
 // Times are the values of the keys that a profile sets; 0 is not at all.
 type Times struct {
-	Window, AckWait, PingWait time.Duration
+	Window, AckWait, PingWait, Keepalive time.Duration
 }
 
 // times returns the profile's own.
 func (p Profile) times() Times {
 	if p == ProfileMetered {
-		return Times{Window: 20 * time.Millisecond, AckWait: 100 * time.Millisecond, PingWait: time.Second}
+		return Times{Window: 20 * time.Millisecond, AckWait: 100 * time.Millisecond, PingWait: time.Second, Keepalive: 55 * time.Second}
 	}
 	lane := aggregate.Defaults()
-	return Times{Window: lane.Window, AckWait: lane.AckWait, PingWait: lane.PingWait}
+	return Times{Window: lane.Window, AckWait: lane.AckWait, PingWait: lane.PingWait, Keepalive: tunnel.DefaultKeepAlive}
 }
 
 // Times returns those in force: what is written, or else the profile's.
 func (c *Config) Times() Times {
 	t := c.Profile.times()
-	return Times{Window: c.Window.or(t.Window), AckWait: c.AckWait.or(t.AckWait), PingWait: c.PingWait.or(t.PingWait)}
+	return Times{Window: c.Window.or(t.Window), AckWait: c.AckWait.or(t.AckWait), PingWait: c.PingWait.or(t.PingWait), Keepalive: c.Keepalive.or(t.Keepalive)}
 }
 
 // String lists the times by their keys.
 func (t Times) String() string {
-	return fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", t.Window, t.AckWait, t.PingWait)
+	return fmt.Sprintf("window %v, ack_wait %v, ping_wait %v, keepalive %v", t.Window, t.AckWait, t.PingWait, t.Keepalive)
 }

@@ -97,7 +97,7 @@ func (g *Gateway) openServers() (err error) {
 // openTunnel listens for peers, and is ready to call them.
 func (g *Gateway) openTunnel() (err error) {
 	tc := tunnel.Config{Key: g.key, Listen: g.cfg.Listen, Network: g.network, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
-	tc.KeepAlive = g.cfg.Keepalive.Duration
+	tc.KeepAlive = g.cfg.Times().Keepalive
 	tc.Repeat = g.cfg.Repeat.Duration
 	if tc.Carriers, err = g.cfg.carriers(); err != nil {
 		return err

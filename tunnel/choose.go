@@ -145,12 +145,12 @@ func (p *Peer) adopt(k *quicConn, h *header) error {
 }
 
 // heed does what the pulse of k says: a connection that is doubted is called anew
-// beside, and a lost one is given up.
-func (p *Peer) heed(k *quicConn, v verdict) {
+// beside, and a lost one is given up. It reports whether k was in use.
+func (p *Peer) heed(k *quicConn, v verdict) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.conn != k {
-		return
+		return false
 	}
 	k.doubted = v == doubted
 	switch {
@@ -160,6 +160,7 @@ func (p *Peer) heed(k *quicConn, v verdict) {
 		p.cancelDial()
 	}
 	p.broadcast()
+	return true
 }
 
 // offer makes l the next lane of its class, or says why not. A lane of a TCP

@@ -37,12 +37,12 @@ type Config struct {
 	RetryPreferred time.Duration // between attempts at a preferred carrier, at most; 5 min
 	BackoffMin     time.Duration // between the first calls of an attempt, and after the first that failed; 250 ms
 	BackoffMax     time.Duration // after many that failed, where the peer was never connected or refuses; 30 s
-	KeepAlive      time.Duration // a sign of life on an idle connection, so that NATs keep it; DefaultKeepAlive
-	IdleTimeout    time.Duration // a connection without any is dead; 30 s, at least twice KeepAlive
-}
 
-// DefaultKeepAlive is below the 30 s after which many NATs forget a flow of UDP.
-const DefaultKeepAlive = 25 * time.Second
+	// KeepAlive is after how long without a packet one is sent, so that NATs keep the way
+	// open; DefaultKeepAlive, an hour at most. Over QUIC the interval is then learnt, from a
+	// quarter of it to eight times.
+	KeepAlive time.Duration
+}
 
 // PeerConfig is one other gateway.
 type PeerConfig struct {
@@ -101,7 +101,6 @@ func (c Config) withDefaults() (Config, error) {
 		{"BackoffMin", &c.BackoffMin, 250 * time.Millisecond},
 		{"BackoffMax", &c.BackoffMax, 30 * time.Second},
 		{"KeepAlive", &c.KeepAlive, DefaultKeepAlive},
-		{"IdleTimeout", &c.IdleTimeout, 30 * time.Second},
 	} {
 		if *d.value < 0 {
 			return c, fmt.Errorf("%w: %s is negative", ErrConfig, d.name)
@@ -110,7 +109,7 @@ func (c Config) withDefaults() (Config, error) {
 			*d.value = d.def
 		}
 	}
-	c.IdleTimeout = max(c.IdleTimeout, 2*c.KeepAlive)
+	c.KeepAlive = min(c.KeepAlive, time.Hour)
 	c.BackoffMax = max(c.BackoffMax, c.BackoffMin)
 	return c, nil
 }

@@ -80,8 +80,8 @@ func TestListenTakesBothPorts(t *testing.T) {
 }
 
 func TestConfigDefaults(t *testing.T) {
-	c, err := Config{Key: newKey(t), KeepAlive: time.Minute}.withDefaults()
-	if err != nil || c.BackoffMin != 250*time.Millisecond || c.BackoffMax != 30*time.Second || c.IdleTimeout != 2*time.Minute || len(c.Carriers) != 2 {
+	c, err := Config{Key: newKey(t), KeepAlive: time.Hour + 1}.withDefaults()
+	if err != nil || c.BackoffMin != 250*time.Millisecond || c.BackoffMax != 30*time.Second || c.KeepAlive != time.Hour || len(c.Carriers) != 2 {
 		t.Errorf("%+v, %v", c, err)
 	}
 }

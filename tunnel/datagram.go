@@ -141,9 +141,7 @@ func (d *Datagrams) take(packet []byte) bool {
 	}
 	d.plain, d.seen[number%DatagramWindow] = plain, number
 	d.lane.conn.datagrams.opened.Add(1)
-	if d.lane.pulse != nil {
-		d.lane.pulse.reads()
-	}
+	d.lane.pulse.reads()
 	select {
 	case d.received <- Datagram{number, packet[0], bytes.Clone(plain)}:
 	default:

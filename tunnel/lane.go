@@ -35,7 +35,7 @@ type stream interface {
 type Lane struct {
 	peer    *Peer
 	conn    *quicConn // the QUIC connection, or nil
-	pulse   *pulse    // of the connection, where this end can call; or nil
+	pulse   *pulse    // of the connection; over TCP nil unless this end can call
 	stream  stream
 	keys    keys
 	class   Class
@@ -139,7 +139,7 @@ func (l *Lane) close(why Reason) error {
 // sends tells a QUIC connection's pulse that something has to be acknowledged. Over
 // TCP, where it would cost a system call, the engine's stall finds out.
 func (l *Lane) sends() {
-	if l.conn != nil && l.pulse != nil {
+	if l.conn != nil {
 		l.pulse.sends()
 	}
 }

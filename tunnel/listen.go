@@ -88,7 +88,10 @@ func (t *Tunnel) listenQUIC() error {
 	// next packet (RFC 9000 section 10.3), and are spared a Retry (section 8.1.3).
 	resetKey := quic.StatelessResetKey(t.cfg.Key.derive("stateless reset"))
 	tokenKey := quic.TokenGeneratorKey(t.cfg.Key.derive("address validation"))
-	t.sorter = newSorter(repeating(t.udp, t.cfg.Repeat))
+	t.responder = newResponder(t, t.udp)
+	t.wg.Go(t.responder.serve)
+	t.sorter = newSorter(repeating(t.responder, t.cfg.Repeat))
+	t.sorter.responder = t.responder
 	t.transport = &quic.Transport{
 		Conn:                newSocket(t.sorter, true),
 		StatelessResetKey:   &resetKey,

@@ -3,6 +3,7 @@ package tunnel
 import (
 	"context"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -19,6 +20,8 @@ type Network interface {
 	DialTCP(ctx context.Context, address string, mss int) (TCPConn, error)
 	// PathMTU returns the largest IP packet that is known to reach an address, or 0.
 	PathMTU(to net.Addr) int
+	// Source returns the address that packets to another one leave with; zero without a route.
+	Source(to net.Addr) netip.Addr
 }
 
 // A UDPConn is a socket as quic-go reads and writes it.
@@ -77,6 +80,15 @@ func (hostNetwork) DialTCP(ctx context.Context, address string, mss int) (TCPCon
 }
 
 func (hostNetwork) PathMTU(to net.Addr) int { return pathMTU(to) }
+
+func (hostNetwork) Source(to net.Addr) netip.Addr {
+	conn, err := net.Dial("udp", to.String()) // sends nothing
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer conn.Close()
+	return hostOf(conn.LocalAddr())
+}
 
 type hostUDP struct {
 	*net.UDPConn

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,8 @@ type Peer struct {
 
 	authenticatedAt, configuredAt networks
 	addressTokens                 quic.TokenStore // from the peer, which spare a call the Retry
+	blindCalls                    *rate.Limiter   // sparing ones that do not knock
+	keepAlive                     atomic.Int64    // the interval as learnt, in nanoseconds
 
 	mu      sync.Mutex
 	closed  bool
@@ -43,6 +46,7 @@ type Peer struct {
 	epoch   uint64
 
 	worked     Carrier            // the last one that did, or 0
+	source     netip.Addr         // of packets to the peer, where this end dialed
 	rtt        time.Duration      // of the last QUIC connection
 	settled    Carrier            // the TCP carrier that worked when a preferred one did not, or 0
 	retryAt    time.Time          // when a preferred one is tried again
@@ -75,6 +79,8 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p := &Peer{t: t, name: cfg.Name, shown: cfg.Fingerprints[0], changed: make(chan struct{}), reconfigured: make(chan struct{})}
 	p.addressTokens = quic.NewLRUTokenStore(maxAddresses, 1)
 	p.calls = rate.NewLimiter(rate.Every(callPace), callBurst)
+	p.blindCalls = rate.NewLimiter(rate.Every(t.cfg.KeepAlive), 1)
+	p.keepAlive.Store(int64(t.cfg.KeepAlive))
 	p.cfg.Store(cfg.clone())
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
 	return p
@@ -282,6 +288,9 @@ func (p *Peer) note(c Carrier, k keys, remote net.Addr, dialed bool) {
 	}
 	if !p.connected {
 		p.connected, p.since = true, time.Now()
+	}
+	if dialed {
+		p.source = p.t.cfg.Network.Source(remote)
 	}
 	p.authenticatedAt.add(hostOf(remote))
 	p.attempts, p.worked, p.shown = 0, c, k.peer

@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -47,6 +48,26 @@ func (k *quicConn) narrowed() bool {
 		size += 20
 	}
 	return mtu != 0 && mtu < k.mtu && mtu < size && k.raised()
+}
+
+// settleMTU has both ends finish their search for the path's size while the path is new.
+// quic-go sends a probe, five round trips after the last, only when something wakes it: on
+// an idle connection 2.8 kB would come on top of each question, for many minutes.
+func (k *quicConn) settleMTU(ctx context.Context) {
+	const most, ackDelay = 24, 25 * time.Millisecond
+	var before quic.ConnectionStats
+	for round, quiet := 0, 0; round < most; round++ {
+		sleep(ctx, 7*k.ConnectionStats().SmoothedRTT+2*ackDelay, nil)
+		now := k.ConnectionStats()
+		if quiet++; now.BytesSent-before.BytesSent > minPacket || now.BytesReceived-before.BytesReceived > minPacket {
+			quiet = 0
+		}
+		if quiet == 3 || ctx.Err() != nil { // a probe that is lost is not seen from the other end
+			return
+		}
+		before = now
+		_ = k.SendDatagram(nil)
+	}
 }
 
 // suspectTime is how long a suspect connection may take to answer: three round trips by

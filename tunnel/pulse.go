@@ -33,7 +33,7 @@ type probed interface {
 	Context() context.Context
 }
 
-// A pulse tells the end that can call anew whether the other one is still heard.
+// A pulse tells whether the other end is still heard.
 //
 // QUIC by itself finds out at its idle timeout. Here a packet that has to be
 // acknowledged and is not makes a connection doubted after a second, long before
@@ -41,9 +41,12 @@ type probed interface {
 // the other one, which cannot call, may be writing in vain. So silence means
 // something where more was due: the end that can call notes in what rhythm data
 // comes, and asks once when it stops. Where nothing regular comes, and on an idle
-// link, nothing is asked and nothing is spent.
+// link, it asks only when nothing at all was heard for the time of liveness.
 type pulse struct {
 	conn      probed
+	liveness  time.Duration // 0: never; set before feel
+	passive   bool          // this end cannot call, so that a rhythm is nothing to it; set before feel
+	heard     time.Time     // when feel last saw that anything had come
 	wake      chan struct{} // capacity 1
 	expecting atomic.Bool   // an answer, to what was sent when mark was stored
 	mark      atomic.Uint64 // packets received by then
@@ -57,10 +60,7 @@ func newPulse(p probed) *pulse { return &pulse{conn: p, wake: make(chan struct{}
 func (u *pulse) sends() {
 	u.mark.Store(u.conn.ConnectionStats().PacketsReceived)
 	if !u.expecting.Swap(true) {
-		select {
-		case u.wake <- struct{}{}:
-		default:
-		}
+		notify(u.wake)
 	}
 }
 
@@ -83,12 +83,11 @@ const (
 // feel tells what becomes of the connection, each change once, until it is over or
 // lost.
 func (u *pulse) feel(tell func(verdict)) {
-	var asked time.Time // when the rhythm was last checked
 	before := u.conn.ConnectionStats()
+	u.heard = time.Now()
 	for {
 		wait := pulseIdle
-		due := u.due()
-		if due.After(asked) {
+		if due := u.due(); !due.IsZero() {
 			wait = min(wait, time.Until(due))
 		}
 		timer := time.NewTimer(wait)
@@ -100,11 +99,11 @@ func (u *pulse) feel(tell func(verdict)) {
 			return
 		}
 		timer.Stop()
-		now, due := time.Now(), u.due()
 		stats := u.conn.ConnectionStats()
-		unanswered := stats.PacketsReceived == before.PacketsReceived && stats.PacketsSent >= before.PacketsSent+3
-		if overdue := due.After(asked) && !due.After(now); overdue || unanswered {
-			asked = now
+		if stats.PacketsReceived != before.PacketsReceived {
+			before, u.heard = stats, time.Now()
+		}
+		if unanswered := stats.PacketsSent >= before.PacketsSent+3; u.overdue() || unanswered {
 			u.ask()
 		}
 		if u.expecting.Load() && !u.await(tell) {
@@ -112,16 +111,37 @@ func (u *pulse) feel(tell func(verdict)) {
 		}
 		// On a long path the carrier repeats itself too seldom for one look to tell.
 		if stats = u.conn.ConnectionStats(); stats.PacketsReceived != before.PacketsReceived {
-			before = stats
+			before, u.heard = stats, time.Now()
 		}
 	}
 }
 
-// due returns when the rhythm says that more should have come.
-func (u *pulse) due() time.Time {
+// due returns when to ask if nothing comes until then, or zero.
+func (u *pulse) due() (due time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.rhythm.due()
+	u.heard = later(u.heard, u.rhythm.last)
+	if !u.passive {
+		due = u.rhythm.due()
+	}
+	if limit := u.heard.Add(u.liveness); u.liveness > 0 && (due.IsZero() || limit.Before(due)) {
+		return limit
+	}
+	return due
+}
+
+// overdue reports whether it is time to ask, and takes it that the caller does.
+func (u *pulse) overdue() bool {
+	now := time.Now()
+	if due := u.due(); due.IsZero() || due.After(now) {
+		return false
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.rhythm.due().IsZero() {
+		u.rhythm.asked = now
+	}
+	return true
 }
 
 // question makes a packet that is long enough for an end that has forgotten the
@@ -153,6 +173,7 @@ func (u *pulse) await(tell func(verdict)) bool {
 		stats := u.conn.ConnectionStats()
 		if stats.PacketsReceived != heard {
 			heard, silent, asked = stats.PacketsReceived, 0, false
+			u.heard = time.Now()
 			if said != alive {
 				said = alive
 				tell(said)
@@ -186,23 +207,29 @@ const (
 	// rhythmMin is the shortest silence that is out of rhythm. What comes within
 	// rhythmBurst comes at once.
 	rhythmMin, rhythmBurst = time.Second, 250 * time.Millisecond
-	// rhythmMax is the longest gap that is told from longer ones: by then the
-	// carrier has given a sign of life.
-	rhythmMax = 15 * time.Second
+	// A rhythm is rhythmGaps gaps in a row of less than rhythmMax. What comes more seldom
+	// is left to the keepalive.
+	rhythmGaps, rhythmMax = 3, 15 * time.Second
+	// rhythmRest is the least time between two questions, with which they cost about as
+	// much as an idle connection.
+	rhythmRest = time.Minute
 )
 
 // A rhythm is how often something comes, as TCP estimates round trips (RFC 6298
 // section 2): the mean gap, and how far gaps are from it.
 type rhythm struct {
-	last      time.Time
-	mean, dev time.Duration // 0 before the first gap
+	last, asked time.Time
+	gaps        int           // in a row, up to rhythmGaps
+	mean, dev   time.Duration // 0 before the first gap
 }
 
 // heard notes that something came.
 func (r *rhythm) heard(now time.Time) {
-	gap := min(now.Sub(r.last), rhythmMax)
+	gap := now.Sub(r.last)
 	switch {
-	case r.last.IsZero():
+	case gap >= rhythmMax:
+		*r = rhythm{last: now, asked: r.asked}
+		return
 	case gap < rhythmBurst:
 		return
 	case r.mean == 0:
@@ -211,13 +238,13 @@ func (r *rhythm) heard(now time.Time) {
 		r.dev += ((gap - r.mean).Abs() - r.dev) / 4
 		r.mean += (gap - r.mean) / 8
 	}
-	r.last = now
+	r.last, r.gaps = now, min(r.gaps+1, rhythmGaps)
 }
 
-// due returns when more should have come, or zero before there is a rhythm.
+// due returns when to ask for what should have come; zero without a rhythm, or if that was done.
 func (r *rhythm) due() time.Time {
-	if r.mean == 0 {
+	if r.gaps < rhythmGaps || r.asked.After(r.last) {
 		return time.Time{}
 	}
-	return r.last.Add(max(rhythmMin, r.mean+4*r.dev))
+	return later(r.last.Add(max(rhythmMin, r.mean+4*r.dev)), r.asked.Add(rhythmRest))
 }

@@ -31,7 +31,7 @@ func (t *Tunnel) quicConfig() *quic.Config {
 	return &quic.Config{
 		Versions:             []quic.Version{quic.Version1},
 		HandshakeIdleTimeout: handshakeTimeout,
-		MaxIdleTimeout:       t.cfg.IdleTimeout,
+		MaxIdleTimeout:       idleTimeout,
 		// Path MTU discovery raises it within a few round trips, and never lowers it
 		// again: see quicConn.narrowed.
 		InitialPacketSize:              minPacket,
@@ -49,23 +49,32 @@ func (t *Tunnel) quicConfig() *quic.Config {
 type quicConn struct {
 	*quic.Conn
 	keys      keys
-	dialed    bool        // by this end
-	since     time.Time   // when it was taken for the way to the peer
-	doubted   bool        // silent, where there should be an answer; under the peer's mu
-	pulse     *pulse      // nil at an end that cannot call
+	dialed    bool      // by this end
+	since     time.Time // when it was taken for the way to the peer
+	doubted   bool      // silent, where there should be an answer; under the peer's mu
+	pulse     *pulse
 	network   Network     // that it runs over
 	mtu       int         // of the path when the connection began, as the host knew it
 	suspected atomic.Bool // a suspect waits for an answer
 	sorter    *sorter     // its socket
 	datagrams datagramCounts
 	release   func() // what to do when the connection is over
+
+	keeper     *keeper // nil unless dialed
+	probeToken probeToken
+	echo       atomic.Pointer[time.Timer] // of the peer's last probe
 }
 
 func (p *Peer) newQUICConn(conn *quic.Conn, shown keys, dialed bool) *quicConn {
 	k := &quicConn{Conn: conn, keys: shown, dialed: dialed, network: p.t.cfg.Network, mtu: p.t.cfg.Network.PathMTU(conn.RemoteAddr())}
-	if p.endpoint() != "" {
-		k.pulse = newPulse(conn)
+	k.pulse = newPulse(conn)
+	k.pulse.liveness, k.pulse.passive = p.t.cfg.liveness(), p.endpoint() == ""
+	if !dialed {
+		k.pulse.liveness += p.t.cfg.KeepAlive + pulseIdle // the other end asks first
 	}
+	state := conn.ConnectionState().TLS
+	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(k.probeToken)) // TLS 1.3 always can
+	copy(k.probeToken[:], token)
 	return k
 }
 
@@ -158,15 +167,21 @@ func (k *quicConn) lane(p *Peer, s *quicStream, h header) *Lane {
 
 // watch follows the connection until it is over or given up.
 func (k *quicConn) watch(p *Peer) {
-	if k.pulse != nil {
-		k.pulse.feel(func(v verdict) {
-			p.heed(k, v)
-			if v == lost {
-				k.close(ReasonLost)
-			}
-		})
+	if k.dialed {
+		p.t.spawn(k.keeper.run)
 	}
+	k.pulse.feel(func(v verdict) {
+		inUse := p.heed(k, v)
+		if v != lost {
+			return
+		}
+		k.close(ReasonLost)
+		if inUse && !k.dialed {
+			p.t.spawn(func() { p.t.responder.recall(p, k) })
+		}
+	})
 	<-k.Context().Done()
+	k.setEcho(nil)
 	p.dropConn(k, context.Cause(k.Context()))
 	if k.release != nil {
 		k.release()
@@ -208,15 +223,17 @@ func (p *Peer) dialQUIC(ctx context.Context, c call, sparing bool) (*quicConn, e
 // what a NAT may remember of an old one, and one connection per socket needs only
 // the shortest of connection IDs.
 func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(), sparing bool) (*quicConn, error) {
-	network := "udp4"
-	if addr.Addr().Is6() {
-		network = "udp6"
-	}
-	udp, err := p.t.cfg.Network.ListenUDP(network, ":0")
+	to := net.UDPAddrFromAddrPort(addr)
+	udp, err := p.t.cfg.Network.ListenUDP(udpNetwork(to), ":0")
 	if err != nil {
 		return nil, err
 	}
-	sorter := newSorter(repeating(udp, p.t.cfg.Repeat))
+	if sparing && !p.knock(ctx, udp, to) {
+		udp.Close()
+		return nil, errNoAnswer
+	}
+	signals := newSignalSocket(repeating(udp, p.t.cfg.Repeat), to)
+	sorter := newSorter(signals)
 	through := newSocket(sorter, false)
 	calling := newCallSocket(through, answered, sparing)
 	tr := &quic.Transport{Conn: calling, ConnectionIDGenerator: newShortIDs()}
@@ -227,15 +244,15 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	conf := p.t.quicConfig()
 	conf.MaxIncomingUniStreams = 1
 	conf.TokenStore = p.addressTokens
-	conf.KeepAlivePeriod = p.t.cfg.KeepAlive // from this end only: NATs are on the dialing side
+	conf.KeepAlivePeriod = idleTimeout
 	tlsConf, shown := p.dialTLS()
-	conn, err := tr.Dial(ctx, net.UDPAddrFromAddrPort(addr), tlsConf, conf)
+	conn, err := tr.Dial(ctx, to, tlsConf, conf)
 	if err != nil {
 		release()
 		return nil, err
 	}
 	k := p.newQUICConn(conn, *shown, true)
-	k.sorter, k.release = sorter, release
+	k.sorter, k.release, k.keeper = sorter, release, newKeeper(p, k, signals)
 	if err := readWelcome(ctx, conn); err != nil {
 		why := reasonOf(err)
 		if why == ReasonUnknown {

@@ -22,6 +22,7 @@ const sortPace = 10 * time.Millisecond
 // likes.
 type sorter struct {
 	UDPConn
+	responder *responder // nudges who sends from the address of no lane; or nil
 
 	mu      sync.Mutex
 	lanes   map[*quicConn]*Datagrams // the newest of each connection
@@ -76,7 +77,9 @@ func (s *sorter) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 		thin := 0
 		for i := range n {
 			if packet := ms[i].Buffers[0][:ms[i].N]; len(packet) > 0 && packet[0] <= maxFlags {
-				s.sort(packet, addrPortOf(ms[i].Addr))
+				if !s.sort(packet, addrPortOf(ms[i].Addr)) && s.responder != nil {
+					s.responder.take(&ms[i], nil)
+				}
 				thin++
 			}
 		}
@@ -87,8 +90,8 @@ func (s *sorter) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 }
 
 // sort gives a packet to the lane at its address. Nothing tells when a connection moves,
-// so a packet that nobody takes is a reason to look.
-func (s *sorter) sort(packet []byte, from netip.AddrPort) {
+// so a packet that nobody takes is a reason to look. It reports whether there is a lane.
+func (s *sorter) sort(packet []byte, from netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.at[from]
@@ -103,4 +106,5 @@ func (s *sorter) sort(packet []byte, from netip.AddrPort) {
 		d.lane.conn.datagrams.packetsReceived.Add(1)
 		d.lane.conn.datagrams.bytesReceived.Add(uint64(len(packet)))
 	}
+	return d != nil
 }

@@ -49,7 +49,7 @@ func (t *Tunnel) serveTCP(conn TCPConn, who *caller) error {
 		return err
 	}
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	conn.SetKeepAliveConfig(keepTCP)
+	conn.SetKeepAliveConfig(t.cfg.keepTCP())
 	waits := candidate{carrier: c.carrier, tcp: c}
 	if err := p.expect(waits); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (p *Peer) dialTCP(ctx context.Context, c call) (*tcpCall, error) {
 		return nil, err
 	}
 	c.answered()
-	conn.SetKeepAliveConfig(keepTCP)
+	conn.SetKeepAliveConfig(p.t.cfg.keepTCP())
 	if c.carrier != TLS {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -211,7 +211,7 @@ func newTCPLane(p *Peer, c tcpCall, h header, dialed bool) *Lane {
 		peer: p, keys: c.keys, stream: s, class: h.class, carrier: c.carrier,
 		epoch: h.epoch, dialed: dialed, since: time.Now(), remote: c.conn.RemoteAddr(),
 	}
-	if conn := s.probed(); conn != nil && p.endpoint() != "" {
+	if conn := s.probed(p.t.cfg.keepTCP()); conn != nil && p.endpoint() != "" {
 		l.pulse = newPulse(conn)
 	}
 	return l
@@ -233,9 +233,11 @@ func (l *Lane) heed(v verdict) {
 	}
 }
 
-// keepTCP is when a connection without a packet is asked for a sign of life: a dead
-// network is noticed within 20 s where nothing is sent.
-var keepTCP = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: time.Second, Count: 3}
+// keepTCP returns when a connection without a packet is asked for a sign of life: where
+// nothing is sent a dead network is noticed 3 s after that.
+func (c *Config) keepTCP() net.KeepAliveConfig {
+	return net.KeepAliveConfig{Enable: true, Idle: c.KeepAlive, Interval: time.Second, Count: 3}
+}
 
 // resetTCP closes a connection in a way that the other end sees at once.
 func resetTCP(conn TCPConn) {

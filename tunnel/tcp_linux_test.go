@@ -19,7 +19,7 @@ func TestTCPIsAsked(t *testing.T) {
 		time.Sleep(1200 * time.Millisecond) // the last acknowledgements
 		before := a.pulse.conn.ConnectionStats().PacketsReceived
 		a.pulse.ask()
-		for end := time.Now().Add(keepTCP.Idle / 2); a.pulse.conn.ConnectionStats().PacketsReceived == before; time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add((&Config{KeepAlive: DefaultKeepAlive}).keepTCP().Idle / 2); a.pulse.conn.ConnectionStats().PacketsReceived == before; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%v: no answer", c)
 			}

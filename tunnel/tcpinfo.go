@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -10,15 +11,16 @@ import (
 // A tcpProbed is a stream as a pulse sees it.
 type tcpProbed struct {
 	*tcpStream
-	relax *time.Timer // ends the last question; nil before the first
+	keep  net.KeepAliveConfig // while nothing is asked
+	relax *time.Timer         // ends the last question; nil before the first
 }
 
 // probed is nil where what came is not counted.
-func (s *tcpStream) probed() probed {
+func (s *tcpStream) probed(keep net.KeepAliveConfig) probed {
 	if _, ok := s.tcp.Info(); !ok {
 		return nil
 	}
-	return &tcpProbed{tcpStream: s}
+	return &tcpProbed{tcpStream: s, keep: keep}
 }
 
 // Context ends with the stream.
@@ -34,14 +36,14 @@ func (p *tcpProbed) ConnectionStats() quic.ConnectionStats {
 // SendDatagram has the kernel ask the other end for a sign of life: at once, and
 // until the pulse has judged the answer.
 func (p *tcpProbed) SendDatagram([]byte) error {
-	now := keepTCP
+	now := p.keep
 	now.Idle = now.Interval
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.relax != nil {
 		p.relax.Stop() // or it would end this one before its time
 	}
-	p.relax = time.AfterFunc(loseAfter, func() { p.tcp.SetKeepAliveConfig(keepTCP) })
+	p.relax = time.AfterFunc(loseAfter, func() { p.tcp.SetKeepAliveConfig(p.keep) })
 	return p.tcp.SetKeepAliveConfig(now)
 }
 

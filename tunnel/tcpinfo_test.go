@@ -23,16 +23,16 @@ func (c *keptConn) SetKeepAliveConfig(k net.KeepAliveConfig) error {
 func TestTCPIsAskedTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := &keptConn{}
-		p := &tcpProbed{tcpStream: &tcpStream{tcp: conn}}
+		p := &tcpProbed{tcpStream: &tcpStream{tcp: conn}, keep: (&Config{KeepAlive: DefaultKeepAlive}).keepTCP()}
 		for range 2 {
 			p.SendDatagram(nil)
 			time.Sleep(loseAfter - time.Millisecond)
-			if idle := time.Duration(conn.idle.Load()); idle != keepTCP.Interval {
+			if idle := time.Duration(conn.idle.Load()); idle != p.keep.Interval {
 				t.Errorf("asks after %v", idle)
 			}
 		}
 		time.Sleep(time.Second)
-		if idle := time.Duration(conn.idle.Load()); idle != keepTCP.Idle {
+		if idle := time.Duration(conn.idle.Load()); idle != p.keep.Idle {
 			t.Errorf("goes on asking, after %v", idle)
 		}
 	})

@@ -26,6 +26,7 @@ type Tunnel struct {
 
 	udp       UDPConn // or nil
 	sorter    *sorter
+	responder *responder
 	transport *quic.Transport
 	quicLn    *quic.EarlyListener
 	tcpLn     TCPListener // or nil

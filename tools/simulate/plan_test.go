@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine"
 	"sheaf/tunnel"
 )
 
@@ -21,6 +22,9 @@ type plan struct {
 	broker    int       // its site
 	sessions  []session // the first is the slow reader's
 	faults    []fault
+	profile   engine.Profile
+	nat       nat          // before the caller
+	script    func(*world) // runs beside sessions and faults, or nil
 
 	wait      time.Duration // how long a lane may stand still that nothing cuts
 	idle      time.Duration // and how much longer towards a gateway that alone can call

@@ -114,7 +114,8 @@ func (p *process) DialTCP(ctx context.Context, address string, mss int) (tunnel.
 	return c, err
 }
 
-func (p *process) PathMTU(net.Addr) int { return p.site.uplink.knownMTU }
+func (p *process) PathMTU(net.Addr) int       { return p.site.uplink.knownMTU }
+func (p *process) Source(net.Addr) netip.Addr { return p.site.uplink.inner }
 
 func (p *process) Enabled(context.Context, slog.Level) bool { return !p.killed }
 func (p *process) WithAttrs([]slog.Attr) slog.Handler       { return p }

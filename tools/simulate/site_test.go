@@ -58,7 +58,7 @@ func (s *site) pid() int { return 1 + s.number }
 func (s *site) config() *engine.Config {
 	plan, other := s.w.plan, s.other()
 	own := (s.number + int(plan.seed%2)) % 2 // either may have the smaller fingerprint
-	c := &engine.Config{Key: s.w.keys[own].path, Control: "off", Carrier: plan.carriers}
+	c := &engine.Config{Key: s.w.keys[own].path, Control: "off", Carrier: plan.carriers, Profile: plan.profile}
 	peer := engine.Peer{Name: other.name, Fingerprint: engine.Fingerprints{s.w.keys[1-own].fingerprint}}
 	for _, v6 := range []bool{false, true} {
 		peer.Allowed = append(peer.Allowed, engine.Prefix{Prefix: netip.PrefixFrom(hostAddr(other.number, v6), 16).Masked()})

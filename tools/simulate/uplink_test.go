@@ -18,6 +18,8 @@ import (
 type uplink struct {
 	site         *site
 	inner, outer netip.Addr // before and behind the NAT
+	nat          nat
+	quicPort     int // that its last packet of QUIC went to
 	kernel       *host
 	sockets      map[int]simnet.PacketReceiver // of UDP, by port
 	knownMTU     int                           // what the kernel knows of the path
@@ -28,6 +30,9 @@ type uplink struct {
 func newUplink(s *site) *uplink {
 	addr := gatewayAddr(s.number)
 	u := &uplink{site: s, inner: addr, outer: addr, sockets: map[int]simnet.PacketReceiver{}, knownMTU: linkMTU}
+	if s.number == 0 {
+		u.nat = s.w.plan.nat
+	}
 	u.kernel = newHost(u.sendTCP, addr)
 	u.link = &simnet.SimulatedLink{
 		DownlinkSettings: simnet.LinkSettings{MTU: linkMTU, Bandwidth: s.w.plan.bandwidth},
@@ -55,7 +60,12 @@ func (u *uplink) AddNode(addr net.Addr, socket simnet.PacketReceiver) {
 
 // SendPacket implements [simnet.Router].
 func (u *uplink) SendPacket(p simnet.Packet) error {
-	p.From = &net.UDPAddr{IP: u.outer.AsSlice(), Port: p.From.(*net.UDPAddr).Port}
+	p.From = &net.UDPAddr{IP: u.outer.AsSlice(), Port: u.nat.out(u.site.w.now(), p.From.(*net.UDPAddr).Port)}
+	if len(p.Data) == 1 {
+		u.site.w.keepalives++
+	} else if p.Data[0]&0x40 != 0 {
+		u.quicPort = p.To.(*net.UDPAddr).Port
+	}
 	u.send(&transit{Packet: p, size: header.IPv4MinimumSize + header.UDPMinimumSize + len(p.Data)})
 	return nil
 }
@@ -76,6 +86,7 @@ func (u *uplink) send(t *transit) {
 			w.struck++
 		}
 	}
+	w.bytes += t.size
 	w.trace(t.Data)
 	if verbose > 1 {
 		w.note("%s: %s to %v, %d bytes, %d times, %v late", u.site.name, t.To.Network(), t.To, t.size, t.copies, t.delay)
@@ -94,7 +105,7 @@ func (u *uplink) send(t *transit) {
 func (u *uplink) RecvPacket(p simnet.Packet) {
 	switch to := p.To.(type) {
 	case *net.UDPAddr:
-		if socket := u.sockets[to.Port]; socket != nil && to.IP.Equal(u.outer.AsSlice()) {
+		if socket := u.sockets[u.nat.in(u.site.w.now(), to.Port)]; socket != nil && to.IP.Equal(u.outer.AsSlice()) {
 			socket.RecvPacket(p)
 		}
 	case *net.TCPAddr:

@@ -45,15 +45,17 @@ const (
 
 // An outcome is what became of a plan.
 type outcome struct {
-	findings map[promise]string // the first of each
-	hash     uint64             // of all packets and their times
-	elapsed  time.Duration
-	packets  int           // that hosts sent
-	struck   int           // packets, and other things, that faults befell
-	waited   time.Duration // the longest that a lane stood still while nothing cut it
-	latest   time.Duration // the longest that a message took, but for the slow reader's
-	epochs   uint64        // the most of a lane, of the gateways that ran last
-	refused  int           // packets answered with ICMP
+	findings   map[promise]string // the first of each
+	hash       uint64             // of all packets and their times
+	elapsed    time.Duration
+	packets    int           // that hosts sent
+	bytes      int           // of the IP packets that gateways sent
+	keepalives int           // packets of one byte that they sent
+	struck     int           // packets, and other things, that faults befell
+	waited     time.Duration // the longest that a lane stood still while nothing cut it
+	latest     time.Duration // the longest that a message took, but for the slow reader's
+	epochs     uint64        // the most of a lane, of the gateways that ran last
+	refused    int           // packets answered with ICMP
 }
 
 // A world is a plan being simulated. Its goroutines take turns, so it needs no lock.
@@ -204,6 +206,9 @@ func (w *world) run() {
 	for _, f := range w.plan.faults {
 		w.pending++
 		go w.inflict(&f)
+	}
+	if w.plan.script != nil {
+		w.plan.script(w)
 	}
 	w.watch(time.Hour, func() bool { return w.pending == 0 && w.now() >= shortest })
 	w.watch(patience, func() bool { return !slices.ContainsFunc(w.sessions, func(s session) bool { return s.ended < 2 }) })

@@ -1,0 +1,231 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/tunnel"
+)
+
+const (
+	minute = time.Minute
+	// liveness is after how long an idle gateway asks its peer, by default.
+	liveness = 8 * tunnel.DefaultKeepAlive
+	// oneWay is what a packet takes at most when nothing is in its way.
+	oneWay = 100 * ms
+)
+
+// idle simulates gateways without sessions, the caller behind a NAT, from when they are
+// connected until script returns.
+func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) outcome {
+	t.Helper()
+	p := steady(1, "quic", "tls")
+	p.sessions, p.wait, p.profile, p.nat = nil, time.Hour, profile, n
+	p.script = func(w *world) {
+		time.Sleep(connected)
+		script(w)
+	}
+	return newSimulator(t).check(t, p, fmt.Sprintf("TRACE=2 go test ./tools/simulate -run '%s$'", t.Name()))
+}
+
+// aDay lets time pass, and returns the megabytes a day that crossed meanwhile.
+func (w *world) aDay(d time.Duration) float64 {
+	before := w.bytes
+	time.Sleep(d)
+	return float64(w.bytes-before) / 1e6 * 24 / d.Hours()
+}
+
+// crossing has a site send a packet, and another each second, and returns when one came out.
+func (w *world) crossing(site int) time.Duration {
+	s, begin := w.sites[site], w.now()
+	for took := time.Duration(0); took < patience; took += 50 * ms {
+		if took > 0 && len(s.ledger.lanes[tunnel.ClassMessages]) == 0 {
+			break
+		}
+		if took%sec == 0 {
+			s.toGateway(probe(s, int(tunnel.ClassMessages)))
+		}
+		time.Sleep(50 * ms)
+	}
+	return w.now() - begin
+}
+
+// strike begins a fault now.
+func (w *world) strike(kind string, site int, length time.Duration) {
+	w.pending++
+	go w.inflict(&fault{kindNamed(kind), w.now(), length, site, 1})
+	time.Sleep(ms)
+}
+
+// cutOff lets time pass, and returns for how much of it the NAT had no way to the caller.
+func (w *world) cutOff(d time.Duration) (sum time.Duration) {
+	for end := w.now() + d; w.now() < end; time.Sleep(sec) {
+		if n := &w.sites[0].uplink.nat; n.timeout > 0 && n.in(w.now(), w.sites[1].uplink.quicPort) == 0 {
+			sum += sec
+		}
+	}
+	return sum
+}
+
+// What an idle pair costs, in its first ten minutes and when it has learnt; and that learning
+// never leaves the caller without a way to it.
+func TestIdleCost(t *testing.T) {
+	for _, c := range []struct {
+		profile      engine.Profile
+		timeout      time.Duration
+		first, later float64 // MB a day
+	}{
+		{"default", 0, 0.25, 0.08},
+		{"default", 30 * sec, 0.25, 0.17},
+		{"default", 60 * sec, 0.25, 0.12},
+		{"default", 120 * sec, 0.25, 0.1},
+		{"default", 300 * sec, 0.25, 0.08},
+		{"metered", 0, 0.1, 0.035},
+		{"metered", 60 * sec, 0.1, 0.08},
+		{"metered", 120 * sec, 0.1, 0.06},
+		{"metered", 300 * sec, 0.1, 0.045},
+	} {
+		t.Run(fmt.Sprint(c.profile, "-", c.timeout), func(t *testing.T) {
+			o := idle(t, c.profile, nat{timeout: c.timeout}, func(w *world) {
+				port := w.sites[1].uplink.quicPort
+				first := w.aDay(10 * minute)
+				time.Sleep(time.Hour)
+				keepalives := w.keepalives
+				later := w.aDay(2 * time.Hour)
+				t.Logf("%.3f MB a day at first, %.3f later", first, later)
+				if first > c.first || later > c.later {
+					t.Errorf("more than %v and %v", c.first, c.later)
+				}
+				if c.timeout == 0 && w.keepalives != keepalives {
+					t.Errorf("%d keepalives on a path without state", w.keepalives-keepalives)
+				}
+				if took := w.crossing(1); took > oneWay || w.sites[1].uplink.quicPort != port {
+					t.Errorf("the NAT forgot the connection; a packet to the caller took %v", took)
+				}
+			})
+			if o.epochs != 1 {
+				t.Errorf("%d epochs", o.epochs)
+			}
+		})
+	}
+}
+
+// The interval comes down where a NAT allows less than it did, or than is configured, also
+// where no new port tells of it.
+func TestNATThatForgetsSooner(t *testing.T) {
+	for _, c := range []struct {
+		profile       engine.Profile
+		before, after time.Duration
+	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 30 * sec, 30 * sec}} {
+		for samePort, within := range map[bool]time.Duration{false: liveness + 5*sec, true: 25 * minute} {
+			t.Run(fmt.Sprint(c.profile, "-", c.before, "-", samePort), func(t *testing.T) {
+				idle(t, c.profile, nat{timeout: c.before, samePort: samePort}, func(w *world) {
+					if c.before != c.after {
+						time.Sleep(10 * minute)
+						w.sites[0].uplink.nat.timeout = c.after
+					}
+					first := w.cutOff(within)
+					later := w.cutOff(time.Hour)
+					cost := w.aDay(time.Hour)
+					t.Logf("cut off for %v, later for %v; then %.3f MB a day", first, later, cost)
+					if first == 0 || later > 0 || cost > 0.25 {
+						t.Fail()
+					}
+				})
+			})
+		}
+	}
+}
+
+// After a fault that an idle pair has not noticed, with the longest interval, packets cross again.
+func TestFaultWhileIdle(t *testing.T) {
+	for _, c := range []struct {
+		kind         string
+		length       time.Duration
+		from         int
+		during, most time.Duration // packets are sent from so long after its beginning, and take at most
+	}{
+		{"address-change", 0, 0, sec, 1500 * ms},
+		{"address-change", 0, 1, sec, liveness + 3*sec},
+		{"kill", sec, 0, 2 * sec, 3 * sec},
+		{"kill", sec, 1, 2 * sec, liveness + 3*sec},
+		{"restart", sec, 1, 0, 4 * sec},
+		{"blackout", minute, 0, 0, minute + 3*sec},
+		{"blackout", minute, 1, 0, minute + 3*sec},
+		{"udp-blocked", 5 * minute, 0, 0, 5 * sec},
+		{"udp-blocked", 5 * minute, 1, 0, liveness + 5*sec},
+	} {
+		t.Run(fmt.Sprint(c.kind, "-from-", c.from), func(t *testing.T) {
+			idle(t, "", nat{}, func(w *world) {
+				time.Sleep(10 * minute)
+				w.crossing(0)
+				time.Sleep(sec)
+				w.strike(c.kind, 1, c.length)
+				time.Sleep(c.during)
+				took := w.crossing(c.from)
+				if t.Log(took); took > c.most {
+					t.Errorf("more than %v", c.most)
+				}
+			})
+		})
+	}
+}
+
+// Either end takes a peer that vanished for down: within stall of a packet, else by its question.
+func TestVanishedPeer(t *testing.T) {
+	for site := range 2 {
+		for traffic, within := range map[bool]time.Duration{true: 2*sec + 250*ms, false: liveness + 40*sec} {
+			t.Run(fmt.Sprint(site, "-", traffic), func(t *testing.T) {
+				idle(t, "", nat{}, func(w *world) {
+					time.Sleep(10 * minute)
+					w.strike("blackout", 0, within+sec)
+					s, begin := w.sites[site], w.now()
+					if traffic {
+						s.toGateway(probe(s, int(tunnel.ClassMessages)))
+					}
+					w.watch(within, func() bool {
+						status := s.status()
+						return !status.Up || status.Lanes[tunnel.ClassMessages].Ended != ""
+					})
+					if t.Log(w.now() - begin); w.now()-begin >= within {
+						t.Errorf("not noticed within %v", within)
+					}
+					time.Sleep(within)
+					w.crossing(site)
+				})
+			})
+		}
+	}
+}
+
+// Calls to a peer that is away for long cost little, and find it at once when it is back.
+func TestPeerThatIsAway(t *testing.T) {
+	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
+		w.strike("blackout", 0, 3*minute)
+		w.sites[0].toGateway(probe(w.sites[0], int(tunnel.ClassMessages)))
+		time.Sleep(minute)
+		rate := w.aDay(2*minute) * 1e6 / (24 * 3600)
+		took := w.crossing(0)
+		if t.Logf("%.0f bytes a second, back after %v", rate, took); rate > 400 || took > 2*sec+oneWay {
+			t.Fail()
+		}
+	})
+}
+
+// Traffic makes keepalives needless, and where it is sparse few questions come on top.
+func TestKeepaliveBesideTraffic(t *testing.T) {
+	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
+		for range 100 {
+			w.crossing(0)
+			time.Sleep(rand.N(20 * sec))
+		}
+		if w.keepalives > 0 {
+			t.Errorf("%d keepalives", w.keepalives)
+		}
+	})
+}
