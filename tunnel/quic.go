@@ -169,6 +169,8 @@ func (k *quicConn) lane(p *Peer, s *quicStream, h header) *Lane {
 func (k *quicConn) watch(p *Peer) {
 	if k.dialed {
 		p.t.spawn(k.keeper.run)
+	} else {
+		p.t.spawn(func() { p.t.responder.follow(k) })
 	}
 	k.pulse.feel(func(v verdict) {
 		inUse := p.heed(k, v)

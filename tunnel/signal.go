@@ -19,7 +19,8 @@ const (
 	// signalKeepalive is one byte from the end that dialed, as IPsec's is (RFC 3948 section
 	// 2.3). From the address of a connection it gets no answer.
 	signalKeepalive = 0x20 + iota
-	// signalNudge is one byte from the end that listens: it has no connection with that address.
+	// signalNudge is one byte from the end that listens: it has no connection with that
+	// address, or had none a moment ago.
 	signalNudge
 	// signalProbe asks for a signalEcho, which is the same but for this byte: see probe.
 	signalProbe
@@ -200,8 +201,23 @@ func (r *responder) recall(p *Peer, k *quicConn) {
 		if s := p.Status(); s.Connected || !s.Since.Equal(since) || p.ctx.Err() != nil {
 			return
 		}
-		r.send([]byte{signalNudge}, k.LocalAddr(), k.RemoteAddr().(*net.UDPAddr))
+		r.nudge(k)
 	}
+}
+
+// follow nudges a peer whenever QUIC has moved its connection, until that is over: behind a
+// NAT it cannot see that what it has learnt of the path holds no more.
+func (r *responder) follow(k *quicConn) {
+	for at := k.RemoteAddr(); k.Context().Err() == nil; sleep(k.Context(), pulseIdle, nil) {
+		if now := k.RemoteAddr(); !sameUDP(now, at) {
+			at = now
+			r.nudge(k)
+		}
+	}
+}
+
+func (r *responder) nudge(k *quicConn) {
+	r.send([]byte{signalNudge}, k.LocalAddr(), k.RemoteAddr().(*net.UDPAddr))
 }
 
 // send sends from the address that was called, of the several that a host may have.

@@ -15,7 +15,8 @@
 // and long messages on the lane for bulk. A gateway is an engine.Gateway with the default
 // configuration. Its QUIC runs over quic-go's testutils/simnet, its TLS over gVisor's TCP on
 // the same link. A seed chooses the link, the carriers, who calls, the traffic of 60 s, and
-// three to six kinds of fault (fault_test.go).
+// three to six kinds of fault (fault_test.go). idle_test.go has pairs with nothing to carry,
+// for hours, behind NATs that forget.
 //
 // # What is a finding
 //
@@ -23,7 +24,7 @@
 //     its flow.
 //   - A connection breaks, or a message or its acknowledgement is wrong or missing in the end.
 //   - A lane stands still for too long while there is a way: in a mix 8 s and 20 round trips,
-//     twice that in one with loss, and 22 s more towards a gateway that alone can call and may
+//     twice that in one with loss, and 30 s more towards a gateway that alone can call and may
 //     be idle. kinds_test.go has the bounds for each fault alone.
 //   - A gateway blames its peer or itself: digest, malformed frame, limit, version, panic.
 //   - Under mild faults alone an epoch ends, or a packet is dropped or refused.

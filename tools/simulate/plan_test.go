@@ -66,7 +66,7 @@ func mixed(seed uint64) *plan {
 		carriers: oneOf(r, both, both, both, []string{"tls", "quic"}, both[:1], both[1:]), bothCall: r.IntN(4) == 0, broker: r.IntN(2),
 	}
 	p.wait = 8*sec + 20*p.rtt
-	p.idle = 22 * sec // with nothing to send, it finds out by its sign of life
+	p.idle = 30 * sec // with nothing to send, it finds out by its keepalive
 	choice, first := slices.Clone(kinds), time.Duration(0)
 	if p.unnoticed = r.IntN(10) == 0 && p.rtt <= 50*ms; p.unnoticed {
 		choice = slices.DeleteFunc(choice, func(k *kind) bool { return !k.mild })
