@@ -7,9 +7,11 @@ PACKAGES  := ./...
 BEFORE    ?= HEAD
 SOAK      ?= 20m
 LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables
+OTHERS    := nats-server redis-server rabbitmq-server openvpn openssl
+LIVE      ?= -readme ../README.md
 PRELOAD   ?= bin/libsheafkeylog.so
 
-.PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench frames mutants simulate demo e2e soak captures recorded
+.PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
@@ -68,9 +70,14 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 # The services that Debian starts with some of the packages are in nobody's way:
 # the tests start brokers of their own in namespaces of their own.
 e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 27 minutes
-	apt-get update -q && apt-get install -qy $(LAB) nats-server redis-server rabbitmq-server gcc libc6-dev make
+	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make
 	apt-get install -qy --no-install-recommends qemu-system-x86
 	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m
+
+bench-live: ## sheaf beside plain, wireguard-go, openvpn, a bridge and a leaf node; root, installs from Debian, 22 minutes
+	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS)
+	@mkdir -p bin
+	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -workloads '.*' -json ../bin/bench-live.json $(LIVE)
 
 soak: ## gateways live for SOAK, 20 minutes: is what they hold flat? root, installs from Debian
 	apt-get update -q && apt-get install -qy $(LAB)

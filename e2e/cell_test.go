@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -51,6 +52,9 @@ type cost struct {
 
 func (c *cost) bytes() float64 { return float64(c.BytesUp + c.BytesDown) }
 
+// aDay returns the megabytes that a day of the same would take.
+func (c *cost) aDay() float64 { return c.bytes() / c.Seconds * 86400 / 1e6 }
+
 func (c *cost) String() string {
 	return fmt.Sprintf("%v: %d delivered in %.0f s; up %d packets %d bytes, down %d packets %d bytes: %.2f bytes each; p50 %.2f ms, p99 %.2f ms; %.2f processor seconds",
 		c.cell, c.Delivered, c.Seconds, c.PacketsUp, c.BytesUp, c.PacketsDown, c.BytesDown, c.Each, c.P50, c.P99, c.Processor)
@@ -65,7 +69,7 @@ func (c cell) measure(t *testing.T) (m *cost) {
 	return m
 }
 
-// measureTogether measures cells at the same time.
+// measureTogether measures cells at the same time, and leaves out those that fail.
 func measureTogether(t *testing.T, cells []cell) []*cost {
 	costs := make([]*cost, len(cells))
 	var all sync.WaitGroup
@@ -73,7 +77,7 @@ func measureTogether(t *testing.T, cells []cell) []*cost {
 		all.Go(func() { costs[i] = c.measure(t) })
 	}
 	all.Wait()
-	return costs
+	return slices.DeleteFunc(costs, func(m *cost) bool { return m == nil })
 }
 
 // building is held while a cell's lab is made: dozens at once would starve all else.
@@ -125,9 +129,9 @@ func (c cell) run(t *testing.T) *cost {
 		a.Server = nearBroker
 	}
 	clients := l.clients().lan.help("play", a)
-	// How long the last messages and acknowledgements may take, of connecting and of the workload.
-	settle := time.Second + 4*c.delay
-	if w.sparse() {
+	// How long the last acknowledgements may take, of connecting and of the workload.
+	settle := 500*time.Millisecond + 4*c.delay
+	if w.sparse() || c.Rival == "metered" {
 		settle += 3 * time.Second
 	}
 	time.Sleep(settle)
@@ -147,16 +151,20 @@ func (c cell) run(t *testing.T) *cost {
 		m.BytesUp, m.PacketsUp, m.BytesDown, m.PacketsDown = up.bytes, up.packets, down.bytes, down.packets
 		return up.bytes + down.bytes
 	}
+	m.until = []uint64{0}
 	start := time.Now()
 	fmt.Fprintln(clients.stdin)
 	if w.bulk {
 		m.Delivered = l.download(c.length) / 1000
 	}
-	for at := time.Duration(0); at <= c.length; at += time.Second {
+	for at := time.Second; at <= c.length; at += time.Second {
 		sleepUntil(start.Add(at))
 		m.until = append(m.until, read())
 	}
-	time.Sleep(settle)
+	clients.waitReady()
+	if w.protocol != "" {
+		time.Sleep(settle)
+	}
 	read()
 	m.Processor = (processor() - before).Seconds()
 	for _, p := range processes {

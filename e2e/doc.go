@@ -48,12 +48,28 @@
 //
 // The tests need root, and the Debian packages mosquitto, mosquitto-clients,
 // nats-server, redis-server, rabbitmq-server, iproute2, ethtool, tcpdump,
-// iputils-ping, traceroute, iperf3, nftables and qemu-system-x86: make e2e installs them.
+// iputils-ping, traceroute, iperf3, nftables, openvpn, openssl and qemu-system-x86:
+// make e2e installs them.
 // What guests boot is fetched from Debian's archive by the tests.
 // They are skipped unless E2E is 1 in the environment, or quick for shorter
 // measurements; then it is a failure if something is missing. E2E_SHEAF names a
 // program to test instead of the one that is built, E2E_QEMU an emulator instead of
 // qemu-system-x86_64.
+//
+// # Side by side
+//
+// make bench-live has each workload (workload_test.go) carried by each rival (rival_test.go), every
+// pair in a new lab with a new broker. It prints one table, says of each bar (bar_test.go) whether
+// it holds, writes bin/bench-live.json, and README's quote. With flags (bench_test.go) it
+// measures a part and leaves README alone:
+//
+//	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
+//
+// Counting begins when all clients are connected, so handshakes are left out, and what sheaf
+// has to learn is not. Processor time and memory are those of the rival's own processes at both
+// ends together: plain forwarding has none, a bridge or a leaf node one. Brokers have their
+// defaults, mosquitto's Nagle algorithm included. TestBusyBars and TestSparseBars hold the bars
+// on traffic and latency in make e2e.
 //
 // # Limits
 //

@@ -161,25 +161,6 @@ func TestFanOut(t *testing.T) {
 	reportGateways(t, gateways...)
 }
 
-// What an acknowledged reading of one of 200 devices takes on the link.
-func TestTelemetry(t *testing.T) {
-	l := newLab(t, 2)
-	l.broker().mosquitto()
-	a := reporters{Broker: l.brokerAddress(), First: l.clients().host4, Count: 200, Every: 2 * time.Second, For: seconds(6, 4)}
-	l.plainRoutes(true)
-	plain := l.telemetry("plain", a)
-	l.plainRoutes(false)
-	gateways := l.tunnel(tunnelOptions{offload: true})
-	defer wantNothingLost(t, gateways...)
-	a.For = seconds(20, 10)
-	judge(t, func(try *attempt) {
-		b := l.telemetry("sheaf", a)
-		t.Logf("%.1f times fewer bytes", plain/b)
-		try.atMost("telemetry", b, slack*claimed(t, "mosquitto, telemetry of 200 devices, QoS 1"))
-	})
-	reportGateways(t, gateways...)
-}
-
 // telemetry has devices report, and returns the WAN's IP bytes for each of their
 // messages.
 func (l *lab) telemetry(what string, a reporters) (bytes float64) {

@@ -19,7 +19,8 @@ import (
 )
 
 // playing is what the play role does: it is all clients of a workload, at both sites. It is
-// ready when they are connected, begins at a line of input, and ends when told.
+// ready when they are connected, begins at a line of input, is ready again when all is delivered
+// or 30 s late, and ends when told.
 type playing struct {
 	Workload string
 	For      time.Duration
@@ -96,8 +97,14 @@ func play(a playing) (*played, error) {
 		p.sent(c.feed, body)
 		senders[slices.Index(clients, c.from)](c.topic, body)
 	}
+	for end := time.Now().Add(30 * time.Second); p.missing() != nil && time.Now().Before(end); {
+		time.Sleep(50 * time.Millisecond)
+	}
+	sayReady()
 	untilTold()
-	return p.result(), nil
+	missing := p.missing()
+	p.mu.Lock() // for good: what comes later does not count
+	return &played{check.NewQuantiles(p.took), append(p.faults, missing...)}, nil
 }
 
 // A cue is when a message of a feed is sent.
@@ -143,15 +150,16 @@ func (p *player) got(s subscription, body []byte) {
 	p.took, p.due[s] = append(p.took, time.Duration(e.At-due[0].At)), due[1:]
 }
 
-func (p *player) result() *played {
+// missing tells what is still due, a line for each subscription.
+func (p *player) missing() (lines []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for s, due := range p.due {
 		if len(due) > 0 {
-			p.faults = append(p.faults, fmt.Sprintf("%+v: %d did not come", s, len(due)))
+			lines = append(lines, fmt.Sprintf("%+v: %d did not come", s, len(due)))
 		}
 	}
-	return &played{check.NewQuantiles(p.took), p.faults}
+	return lines
 }
 
 // caller returns a client by its number.

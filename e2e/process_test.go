@@ -160,15 +160,21 @@ func (n *node) help(role string, args any) *helper {
 			}
 		}
 	}()
+	h.waitReady()
+	return h
+}
+
+// waitReady waits until the helper says that it is ready.
+func (h *helper) waitReady() {
+	h.t.Helper()
 	select {
 	case s := <-h.lines:
 		if s != ready {
-			t.Fatalf("%s ended before it was ready", h.name)
+			h.t.Fatalf("%s ended before it was ready", h.name)
 		}
 	case <-time.After(60 * time.Second):
-		t.Fatalf("%s is not ready after 60 s", h.name)
+		h.t.Fatalf("%s is not ready after 60 s", h.name)
 	}
-	return h
 }
 
 // finish tells the helper to come to an end, and waits for its result.

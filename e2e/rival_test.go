@@ -32,6 +32,9 @@ var rivals = []rival{
 	{name: "metered", join: sheafWith(`profile = "metered"`)},
 }
 
+// carries tells whether the rival is of use for a workload.
+func (r rival) carries(w workload) bool { return r.only == "" || r.only == w.protocol }
+
 // rivalNamed returns one of rivals, and panics if there is none.
 func rivalNamed(name string) rival {
 	return rivals[slices.IndexFunc(rivals, func(r rival) bool { return r.name == name })]

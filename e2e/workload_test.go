@@ -22,16 +22,17 @@ type workload struct {
 
 // workloads are all, in the order in which they are measured and printed.
 var workloads = []workload{
-	{name: "fan-out-1", protocol: "mqtt", length: 15 * time.Second, feeds: alarms("plant/4/alarms", 1)},
+	{name: "fan-out-1", protocol: "mqtt", length: 5 * time.Second, feeds: alarms("plant/4/alarms", 1)},
 	{name: "fan-out-10", protocol: "mqtt", length: 15 * time.Second, feeds: alarms("plant/4/alarms", 10)},
 	{name: "fan-out-100", protocol: "mqtt", length: 15 * time.Second, feeds: alarms("plant/4/alarms", 100)},
-	{name: "fan-out-500", protocol: "mqtt", length: 10 * time.Second, feeds: alarms("plant/4/alarms", 500)},
-	{name: "nats-100", protocol: "nats", length: 15 * time.Second, feeds: alarms("plant.4.alarms", 100)},
-	{name: "redis-100", protocol: "redis", length: 15 * time.Second, feeds: alarms("plant.4.alarms", 100)},
-	{name: "amqp-100", protocol: "amqp", length: 15 * time.Second, feeds: alarms("plant.4.alarms", 100)},
-	{name: "mixed", protocol: "mqtt", length: 15 * time.Second, feeds: mixedTopics},
+	{name: "fan-out-500", protocol: "mqtt", length: 5 * time.Second, feeds: alarms("plant/4/alarms", 500)},
+	{name: "nats-100", protocol: "nats", length: 5 * time.Second, feeds: alarms("plant.4.alarms", 100)},
+	{name: "redis-100", protocol: "redis", length: 5 * time.Second, feeds: alarms("plant.4.alarms", 100)},
+	{name: "amqp-100", protocol: "amqp", length: 5 * time.Second, feeds: alarms("plant.4.alarms", 100)},
+	{name: "mixed", protocol: "mqtt", length: 5 * time.Second, feeds: mixedTopics},
 	{name: "control-200", protocol: "mqtt", length: 20 * time.Second, feeds: commandsAndStatus},
 	{name: "telemetry-200", protocol: "mqtt", length: 20 * time.Second, qos: 1, feeds: readings(200, 2*time.Second)},
+	{name: "bulk", length: 5 * time.Second, bulk: true},
 	{name: "telemetry-20", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(20, 10*time.Second)},
 	{name: "telemetry-10", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(10, 5*time.Second)},
 	{name: "idle-1000", protocol: "mqtt", length: sparseLength, idle: 1000},
@@ -39,7 +40,6 @@ var workloads = []workload{
 	{name: "idle-10", protocol: "mqtt", length: sparseLength, idle: 10},
 	{name: "idle-1", protocol: "mqtt", length: sparseLength, idle: 1},
 	{name: "nothing", length: sparseLength},
-	{name: "bulk", length: 5 * time.Second, bulk: true},
 }
 
 // sparseLength is that of the workloads which leave the machine nearly idle.

@@ -1,0 +1,210 @@
+package e2e
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+)
+
+// A bar is the most that a figure of sheaf's may be under a workload.
+type bar struct {
+	workload, rival string
+	figure
+	most float64
+}
+
+// A figure is a number made of a cost, and of another rival's where it names one.
+type figure struct {
+	what    string
+	against string
+	of      func(m, other *cost) float64 // NaN if the measurement is too short for it
+}
+
+var (
+	bytesEach     = figure{"bytes a delivery", "", func(m, _ *cost) float64 { return m.Each }}
+	medianLatency = figure{"ms at the median", "", func(m, _ *cost) float64 { return m.P50 }}
+	megabytesADay = figure{"MB a day", "", func(m, _ *cost) float64 { return m.aDay() }}
+	ofPlain       = figure{"of plain's bytes", "plain", func(m, plain *cost) float64 { return m.bytes() / plain.bytes() }}
+	anyMinute     = figure{"of plain's bytes and the keepalive, in the worst minute", "plain", worstMinute}
+	ofWireguard   = figure{"of wireguard-go's processor time", "wireguard-go", func(m, wg *cost) float64 { return m.Processor / wg.Processor }}
+)
+
+// bars are all that make bench-live judges.
+var bars = func() []bar {
+	all := []bar{
+		{"fan-out-10", "sheaf", bytesEach, 13},
+		{"fan-out-100", "sheaf", bytesEach, 1.4},
+		{"fan-out-100", "sheaf", ofWireguard, 0.5},
+		{"control-200", "sheaf", bytesEach, 18},
+		{"telemetry-200", "sheaf", bytesEach, 60},
+		{"telemetry-200", "sheaf", medianLatency, 2.5},
+		{"telemetry-10", "sheaf", ofPlain, 0.75},
+		{"idle-1000", "sheaf", ofPlain, 0.4},
+		{"idle-100", "sheaf", ofPlain, 1},
+		{"idle-100", "metered", ofPlain, 0.45},
+		{"nothing", "sheaf", megabytesADay, 0.25},
+		{"nothing", "metered", megabytesADay, 0.1},
+	}
+	for _, w := range workloads {
+		if w.sparse() && w.protocol != "" {
+			all = append(all, bar{w.name, "sheaf", anyMinute, 1}, bar{w.name, "metered", anyMinute, 1})
+		}
+	}
+	return all
+}()
+
+// keepaliveAMinute is in bytes: two silences of 25 s fit between a client's pings, and each
+// takes a packet of 60 bytes each way.
+const keepaliveAMinute = 2 * 2 * 60
+
+// worstMinute returns the most that 60 seconds in a row took, as a part of what plain
+// forwarding and the keepalive take. Plain's begin a second earlier: what is sent just before a
+// minute may wait into it.
+func worstMinute(m, plain *cost) float64 {
+	var parts []float64
+	for end := 60; end < len(m.until); end++ {
+		allowed := plain.until[end] - plain.until[max(end-61, 0)] + keepaliveAMinute
+		parts = append(parts, float64(m.until[end]-m.until[end-60])/float64(allowed))
+	}
+	if parts == nil {
+		return math.NaN()
+	}
+	return slices.Max(parts)
+}
+
+// A ruling is a bar, and what was measured.
+type ruling struct {
+	Of    string  `json:"of"`
+	What  string  `json:"what"`
+	Got   float64 `json:"got"`
+	Most  float64 `json:"at_most"`
+	Holds bool    `json:"holds"`
+}
+
+func (r ruling) String() string {
+	return fmt.Sprintf("%s: %.3f %s, at most %v", r.Of, r.Got, r.What, r.Most)
+}
+
+// rulings judges each bar for which there are costs. Over a WAN with delay that is only
+// what is promised of any path.
+func rulings(costs []*cost) (all []ruling) {
+	for _, b := range bars {
+		other := costOf(costs, b.workload, b.against)
+		for _, m := range costs {
+			if m.Workload != b.workload || m.Rival != b.rival || b.against != "" && other == nil || m.delay > 0 && b.what != anyMinute.what {
+				continue
+			}
+			if got := b.of(m, other); !math.IsNaN(got) && !math.IsInf(got, 0) {
+				all = append(all, ruling{m.cell.String(), b.what, got, b.most, got <= b.most})
+			}
+		}
+	}
+	return all
+}
+
+// costOf returns the first cost of a workload and a rival, or nil.
+func costOf(costs []*cost, workload, rival string) *cost {
+	for _, m := range costs {
+		if m.Workload == workload && m.Rival == rival {
+			return m
+		}
+	}
+	return nil
+}
+
+// underBars measures cells at the same time, and judges the bars that are set for them.
+func (a *attempt) underBars(cells ...cell) []*cost {
+	a.t.Helper()
+	costs := measureTogether(a.t, cells)
+	if len(costs) < len(cells) {
+		a.t.Fatal("not all was measured")
+	}
+	for _, r := range rulings(costs) {
+		a.t.Log(r)
+		a.worst = max(a.worst, r.Got/r.Most)
+		if !r.Holds {
+			a.over = append(a.over, r.String())
+		}
+	}
+	return costs
+}
+
+// The bars of the workloads that need the machine for themselves. One that is slow stretches
+// a burst over more frames, and every wait; plain forwarding tells whether it is.
+func TestBusyBars(t *testing.T) {
+	require(t)
+	for _, name := range []string{"fan-out-10", "fan-out-100", "control-200", "telemetry-200"} {
+		t.Run(name, func(t *testing.T) {
+			judgeUpTo(t, 3, func(a *attempt) {
+				m := a.underBars(cell{Workload: name, Rival: "sheaf"})[0]
+				if name == "telemetry-200" {
+					a.atMost(name, m.Each, slack*claimed(t, "mosquitto, telemetry of 200 devices, QoS 1"))
+				}
+				if len(a.over) == 0 || a.worst > slack {
+					return
+				}
+				plain := a.underBars(cell{Workload: "fan-out-100", Rival: "plain", length: 2 * time.Second})[0]
+				if plain.P50 > ms(usual) {
+					a.slow = fmt.Sprintf("a plain fan-out takes %.1f ms", plain.P50)
+				}
+			})
+		})
+	}
+}
+
+// The bars of the sparse workloads, over two of the clients' keepalives; and that no minute is
+// dearer than plain forwarding, over a satellite's path too, where plain takes no less.
+func TestSparseBars(t *testing.T) {
+	require(t)
+	t.Parallel() // without waiting for a turn: it is as long as all that run side by side
+	var cells []cell
+	add := func(rival string, delay time.Duration, names ...string) {
+		for _, name := range names {
+			cells = append(cells, cell{Workload: name, Rival: rival, length: 2 * pingEvery, delay: delay})
+		}
+	}
+	names := []string{"idle-1", "idle-10", "idle-100", "telemetry-20", "telemetry-10", "idle-1000"}
+	add("sheaf", 300*time.Millisecond, names[:4]...)
+	add("sheaf", 0, names...)
+	add("metered", 0, "idle-100")
+	add("plain", 0, names...)
+	judgeUpTo(t, 1, func(a *attempt) {
+		for _, r := range rulings(a.underBars(cells...)) {
+			if r.What == ofPlain.what && r.Got > slack*r.Most { // more than a standstill explains
+				t.Error(r)
+			}
+		}
+	})
+}
+
+func TestRulings(t *testing.T) {
+	// A ping in seconds 10 and 70, and more bytes in one second.
+	pings := func(rival string, seconds, at int, more uint64) *cost {
+		m := &cost{cell: cell{Workload: "idle-1", Rival: rival}, until: []uint64{0}}
+		for s := range seconds {
+			m.until = append(m.until, m.until[s]+map[int]uint64{10: 160, 70: 160}[s]+map[int]uint64{at: more}[s])
+		}
+		return m
+	}
+	plain := pings("plain", 120, 0, 0)
+	for _, at := range []int{0, 65, 119} {
+		for more, want := range map[uint64]bool{keepaliveAMinute: true, keepaliveAMinute + 1: false} {
+			if r := rulings([]*cost{plain, pings("sheaf", 120, at, more)}); len(r) != 1 || r[0].Holds != want {
+				t.Errorf("%d bytes more in second %d: %v", more, at, r)
+			}
+		}
+	}
+	if r := rulings([]*cost{plain, pings("sheaf", 59, 0, 0)}); r != nil {
+		t.Errorf("of less than a minute: %v", r)
+	}
+	if r := rulings([]*cost{pings("sheaf", 120, 0, 0)}); r != nil {
+		t.Errorf("without plain: %v", r)
+	}
+	for _, b := range bars {
+		if !rivalNamed(b.rival).carries(workloadNamed(b.workload)) {
+			t.Errorf("never measured: %+v", b)
+		}
+	}
+}
