@@ -24,7 +24,7 @@ func TestGuarantees(t *testing.T) {
 	mishaps := []string{
 		"loss", "bursts of loss", "reordering", "duplication", "jitter", "corruption", "blackout, one way", "blackout, both ways",
 		"address change", "path MTU", "carrier blocked and back", "kill -9 of either gateway", "kill -9 of both", "SIGSTOP",
-		"clean restart", "broker restart", "slow reader", "full disk", "no memory", "no descriptors", "clock jump",
+		"clean restart", "broker restart", "thin datagrams lost, late, twice, or blocked", "slow reader", "full disk", "no memory", "no descriptors", "clock jump",
 		"version N with N-1", "stranger", "hostile peer", "hostile host",
 	}
 	if diff := cmp.Diff(slices.Sorted(slices.Values(mishaps)), slices.Sorted(maps.Keys(table))); diff != "" {

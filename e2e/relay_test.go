@@ -20,11 +20,16 @@ type wire struct {
 	Loss    float64       // of frames
 	Rate    int           // bits a second of IP packets, each way; 0 for any
 	Backlog time.Duration // at Rate, past which frames are dropped
+	Late    float64       // of frames: they come up to maxLate after their turn
+	Twice   float64       // of frames: a copy does
 	NoUDP   bool
+	NoThin  bool // thin datagrams do not pass
 }
 
+const maxLate = 100 * time.Millisecond
+
 // wireCounts is its result.
-type wireCounts struct{ Carried, Lost, Full, Filtered int64 }
+type wireCounts struct{ Carried, Lost, Full, Filtered, Thin int64 }
 
 // A frame waits for its turn.
 type frame struct {
@@ -48,6 +53,12 @@ func relay(w wire) (*wireCounts, error) {
 		go func() {
 			for f := range queue {
 				sleepUntil(f.due)
+				if luck := rand.Float64(); luck < w.Late+w.Twice {
+					time.AfterFunc(rand.N(maxLate), func() { _, _ = unix.Write(way[1], f.data) })
+					if luck < w.Late {
+						continue
+					}
+				}
 				if _, err := unix.Write(way[1], f.data); err == nil {
 					atomic.AddInt64(&c.Carried, 1)
 				}
@@ -79,8 +90,11 @@ func (w *wire) read(fd int, queue chan<- frame, c *wireCounts) {
 			return
 		}
 		now := time.Now()
+		if isThin(buf[:n]) {
+			atomic.AddInt64(&c.Thin, 1)
+		}
 		switch {
-		case w.NoUDP && isUDP(buf[:n]):
+		case w.NoUDP && isUDP(buf[:n]), w.NoThin && isThin(buf[:n]):
 			atomic.AddInt64(&c.Filtered, 1)
 			continue
 		case w.Loss > 0 && rand.Float64() < w.Loss:
@@ -111,6 +125,9 @@ func isUDP(b []byte) bool {
 	return false
 }
 
+// isThin tells a thin datagram over IPv4 by its first byte (SPEC.md 11.1).
+func isThin(b []byte) bool { return isUDP(b) && b[ethernet] == 0x45 && len(b) > 42 && b[42] < 0x20 }
+
 // openPort opens a device for whole frames, received ones only.
 func openPort(name string) (int, error) {
 	const all = unix.ETH_P_ALL<<8 | unix.ETH_P_ALL>>8 // in network order
@@ -136,16 +153,24 @@ func openPort(name string) (int, error) {
 // function returned puts the bridge back.
 func (l *lab) relay(w wire) (remove func()) {
 	l.t.Helper()
+	end := l.countingRelay(w)
+	return func() { end() }
+}
+
+// countingRelay is relay with a function that also tells what the wire has seen.
+func (l *lab) countingRelay(w wire) (remove func() wireCounts) {
+	l.t.Helper()
 	w.A, w.B = l.sites[0].port, l.sites[1].port
 	h := l.wan.help("relay", w)
 	l.wan.ip("link set "+w.A+" nomaster", "link set "+w.B+" nomaster")
 	var once sync.Once
-	return func() {
+	var c wireCounts
+	return func() wireCounts {
 		once.Do(func() {
-			var c wireCounts
 			l.wan.ip("link set "+w.A+" master br0", "link set "+w.B+" master br0")
 			h.finish(&c)
 			l.t.Logf("relay: %+v", c)
 		})
+		return c
 	}
 }

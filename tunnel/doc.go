@@ -17,7 +17,8 @@
 // # Carriers
 //
 //   - QUIC: one connection per peer, one bidirectional stream per lane, opened
-//     by the end that dialed. Messages go before bulk in every packet.
+//     by the end that dialed. Messages go before bulk in every packet, and have
+//     [Datagrams] beside their stream.
 //   - TLS 1.3 over TCP: one connection per lane, for networks that drop UDP.
 //     It is tried when QUIC has not connected within [Config.FallbackDelay].
 //     While it is in use QUIC is tried again after 10 s, then ever later up to

@@ -83,6 +83,14 @@ var kinds = []*kind{
 	{name: "path-mtu-silent", packet: func(f *fault, t *transit) bool { return t.drop(t.size > f.mtu()) }},
 	{name: "udp-blocked", blocks: "quic", packet: func(_ *fault, t *transit) bool { return t.drop(!t.tcp) }},
 	{name: "tcp-blocked", blocks: "tls", packet: func(_ *fault, t *transit) bool { return t.drop(t.tcp) }},
+	{name: "datagrams-blocked", mild: true, packet: func(_ *fault, t *transit) bool { return t.drop(t.thin()) }},
+	{name: "datagrams-mangled", mild: true, packet: func(f *fault, t *transit) bool {
+		struck := t.thin() && f.chance(0.3)
+		if struck { // lost, late, or late and twice
+			t.copies, t.delay = rand.N(3), t.delay+rand.N(500*time.Millisecond)
+		}
+		return struck
+	}},
 	{name: "kill", cuts: true, process: true, begin: func(_ *fault, s *site) func() {
 		s.stop(true)
 		return s.start
@@ -123,6 +131,9 @@ func (f *fault) scale(most time.Duration) time.Duration {
 	return time.Duration(float64(most) * f.strength)
 }
 func (f *fault) mtu() int { return narrowest + int(120*(1-f.strength)) }
+
+// thin tells a thin datagram by its first byte (SPEC.md 11.1).
+func (t *transit) thin() bool { return !t.tcp && t.Data[0] < 0x20 }
 
 func (t *transit) drop(lost bool) bool {
 	if lost {

@@ -57,6 +57,8 @@ var bounds = map[string][2]bound{
 	"path-mtu-silent":          {{4 * sec, 3}, {100 * ms, 1}},
 	"udp-blocked":              {{4 * sec, 3}, {100 * ms, 1}},
 	"tcp-blocked":              {{100 * ms, 1}, {5 * sec, 3}},
+	"datagrams-blocked":        {{sec, 1}, {100 * ms, 1}},
+	"datagrams-mangled":        {{sec, 1}, {100 * ms, 1}},
 	"kill":                     {{2 * sec, 2}, {2 * sec, 2}},
 	"kill-both":                {{sec, 2}, {sec, 2}},
 	"restart":                  {{2 * sec, 2}, {2 * sec, 2}},
