@@ -50,6 +50,8 @@
 // A connection that answers, but has lost its larger packets because the path takes
 // only smaller ones now, is given up when the engine says so: [Lane.Suspect].
 //
+// [Peer.Usage] and [Tunnel.Total] tell what all of it costs on the link, in IP bytes.
+//
 // # Limits
 //
 //   - Unsent bytes are bounded, so that [Lane.Write] blocks when the network

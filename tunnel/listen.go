@@ -110,6 +110,7 @@ func (t *Tunnel) listenQUIC() error {
 	conf := t.quicConfig()
 	conf.GetConfigForClient = func(from *quic.ClientInfo) (*quic.Config, error) {
 		conf := t.quicConfig()
+		conf.Tracer = t.accounts.tracer(from.RemoteAddr)
 		conf.MaxIncomingStreams = maxStreams
 		conf.HandshakeIdleTimeout = t.halfQUIC.timeout(t.newCaller(from.RemoteAddr, from.AddrVerified))
 		return conf, nil
@@ -155,7 +156,7 @@ func (t *Tunnel) greetQUIC(conn *quic.Conn) {
 func (t *Tunnel) acceptTCP() {
 	pause := backoff{min: 5 * time.Millisecond, max: 250 * time.Millisecond}
 	for {
-		conn, err := t.tcpLn.AcceptTCP()
+		accepted, err := t.tcpLn.AcceptTCP()
 		if err != nil {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
@@ -166,6 +167,7 @@ func (t *Tunnel) acceptTCP() {
 			continue
 		}
 		pause.reset()
+		conn := t.accounts.countTCP(accepted, false)
 		c := t.newCaller(conn.RemoteAddr(), true)
 		c.end = func() { conn.SetDeadline(time.Unix(1, 0)) } // Close would wait for the reader
 		conn.SetDeadline(time.Now().Add(t.halfTCP.timeout(c)))
@@ -184,7 +186,7 @@ func (t *Tunnel) acceptTCP() {
 }
 
 // greetTCP finds out which peer calls. The call is returned with an error too.
-func (t *Tunnel) greetTCP(conn TCPConn, who *caller) (p *Peer, c *tcpCall, err error) {
+func (t *Tunnel) greetTCP(conn *countedTCP, who *caller) (p *Peer, c *tcpCall, err error) {
 	c = &tcpCall{Plain, conn, conn, keys{own: who.roster.own}}
 	if t.allows(Plain) {
 		c.keys.peer, err = readPlain(conn, c.keys.own)
@@ -204,6 +206,7 @@ func (t *Tunnel) greetTCP(conn TCPConn, who *caller) (p *Peer, c *tcpCall, err e
 	if err != nil {
 		return nil, c, t.refuse(t.halfTCP, who, conn.RemoteAddr(), err)
 	}
+	p.chargeTCP(conn)
 	if !t.halfTCP.leave(who, nil) {
 		return nil, c, errBusy
 	}

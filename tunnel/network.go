@@ -54,6 +54,12 @@ type TCPInfo struct {
 	Sent, Received uint64        // segments
 	RTT            time.Duration // smoothed
 	Closed         bool          // altogether, not only in the other end's direction
+
+	DataSent, DataReceived   uint64 // segments with payload
+	BytesSent, BytesReceived uint64 // of payload: sent however often, received once
+	Resent, BytesResent      uint64 // segments that were sent again, and their payload
+	Disordered               uint64 // segments that came behind a gap
+	Timestamps               bool   // segments have that option
 }
 
 // hostNetwork is the operating system's.
@@ -76,7 +82,7 @@ func (hostNetwork) ListenTCP(address string) (TCPListener, error) {
 }
 
 func (hostNetwork) DialTCP(ctx context.Context, address string, mss int) (TCPConn, error) {
-	return newHostTCP((&net.Dialer{Control: limitSegment(mss)}).DialContext(ctx, "tcp", address))
+	return newHostTCP(dialHost(ctx, address, mss))
 }
 
 func (hostNetwork) PathMTU(to net.Addr) int { return pathMTU(to) }

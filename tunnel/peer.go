@@ -22,6 +22,7 @@ type Peer struct {
 	cfg    atomic.Pointer[PeerConfig] // replaced under mu
 	ctx    context.Context            // ends when the peer is closed
 	cancel context.CancelFunc
+	usage  Usage // under the mu of the tunnel's accounts
 
 	authenticatedAt, configuredAt networks
 	addressTokens                 quic.TokenStore // from the peer, which spare a call the Retry

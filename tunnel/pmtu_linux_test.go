@@ -18,7 +18,7 @@ func TestSegments(t *testing.T) {
 			say(t, a, b, "x")
 			say(t, b, a, "x")
 			for _, l := range []*Lane{a, b} {
-				raw, err := l.stream.(*tcpStream).tcp.(hostTCP).SyscallConn()
+				raw, err := l.stream.(*tcpStream).tcp.(*countedTCP).TCPConn.(hostTCP).SyscallConn()
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -66,6 +66,7 @@ type quicConn struct {
 }
 
 func (p *Peer) newQUICConn(conn *quic.Conn, shown keys, dialed bool) *quicConn {
+	p.chargeQUIC(conn, dialed)
 	k := &quicConn{Conn: conn, keys: shown, dialed: dialed, network: p.t.cfg.Network, mtu: p.t.cfg.Network.PathMTU(conn.RemoteAddr())}
 	k.pulse = newPulse(conn)
 	k.pulse.liveness, k.pulse.passive = p.t.cfg.liveness(), p.endpoint() == ""
@@ -226,7 +227,7 @@ func (p *Peer) dialQUIC(ctx context.Context, c call, sparing bool) (*quicConn, e
 // the shortest of connection IDs.
 func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(), sparing bool) (*quicConn, error) {
 	to := net.UDPAddrFromAddrPort(addr)
-	udp, err := p.t.cfg.Network.ListenUDP(udpNetwork(to), ":0")
+	udp, err := p.listenUDP(to)
 	if err != nil {
 		return nil, err
 	}
@@ -244,6 +245,7 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 		udp.Close()
 	})
 	conf := p.t.quicConfig()
+	conf.Tracer = p.t.accounts.tracer(to)
 	conf.MaxIncomingUniStreams = 1
 	conf.TokenStore = p.addressTokens
 	conf.KeepAlivePeriod = idleTimeout

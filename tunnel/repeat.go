@@ -50,7 +50,7 @@ func (r *repeater) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, e
 	packet, control := bytes.Clone(b), bytes.Clone(oob)
 	time.AfterFunc(r.after, func() {
 		defer r.waiting.Add(-1)
-		_, _, _ = r.UDPConn.WriteMsgUDP(packet, control, addr) // a copy may be lost
+		writeCopy(r.UDPConn, packet, control, addr)
 	})
 	return n, oobn, nil
 }

@@ -58,18 +58,29 @@ func pathMTU(to net.Addr) (mtu int) {
 
 // Info asks the kernel about the connection.
 func (c hostTCP) Info() (info TCPInfo, ok bool) {
-	const tcpClose = 7 // TCP_CLOSE in the kernel's tcp_states.h
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return info, false
 	}
-	raw.Control(func(fd uintptr) {
-		if i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			info, ok = TCPInfo{
-				Sent: uint64(i.Segs_out), Received: uint64(i.Segs_in),
-				RTT: time.Duration(i.Rtt) * time.Microsecond, Closed: i.State == tcpClose,
-			}, true
-		}
-	})
+	raw.Control(func(fd uintptr) { info, ok = tcpInfo(int(fd)) })
 	return info, ok
+}
+
+func tcpInfo(fd int) (TCPInfo, bool) {
+	const (
+		tcpClose   = 7 // TCP_CLOSE in the kernel's tcp_states.h
+		timestamps = 1 // TCPI_OPT_TIMESTAMPS in its tcp.h
+	)
+	i, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return TCPInfo{}, false
+	}
+	return TCPInfo{
+		Sent: uint64(i.Segs_out), Received: uint64(i.Segs_in),
+		RTT: time.Duration(i.Rtt) * time.Microsecond, Closed: i.State == tcpClose,
+		DataSent: uint64(i.Data_segs_out), DataReceived: uint64(i.Data_segs_in),
+		BytesSent: i.Bytes_sent, BytesReceived: i.Bytes_received,
+		Resent: uint64(i.Total_retrans), BytesResent: i.Bytes_retrans,
+		Disordered: uint64(i.Rcv_ooopack), Timestamps: i.Options&timestamps != 0,
+	}, true
 }

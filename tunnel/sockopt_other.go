@@ -3,15 +3,20 @@
 package tunnel
 
 import (
+	"context"
 	"net"
-	"syscall"
 )
 
 // limitUnsent does nothing: the kernel's send buffer is what bounds unsent bytes.
 func limitUnsent(*net.TCPConn, int) {}
 
-// limitSegment does nothing: segments are as large as the devices at both ends take.
-func limitSegment(int) func(_, _ string, _ syscall.RawConn) error { return nil }
+// dialHost makes a connection whose segments are as large as the devices at both ends take.
+func dialHost(ctx context.Context, address string, _ int) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+// segmentSize is 0: a write is one packet.
+func segmentSize([]byte) int { return 0 }
 
 // pathMTU is not known.
 func pathMTU(net.Addr) int { return 0 }

@@ -35,7 +35,7 @@ const maxSegment = minPacket + 8 - 20
 
 // serveTCP finds out who calls and for what, and offers the lane to that peer.
 // The caller closes the connection if there is an error.
-func (t *Tunnel) serveTCP(conn TCPConn, who *caller) error {
+func (t *Tunnel) serveTCP(conn *countedTCP, who *caller) error {
 	stop := context.AfterFunc(t.ctx, func() { resetTCP(conn) })
 	defer stop()
 	p, c, err := t.greetTCP(conn, who)
@@ -116,7 +116,7 @@ func (c *tcpCall) decline(why error) error {
 // then it means nothing to the other one, which ends it after a while.
 type tcpCall struct {
 	carrier Carrier
-	conn    TCPConn
+	conn    *countedTCP
 	rw      net.Conn // conn, or TLS over it
 	keys    keys     // of carrier plain: as claimed
 }
@@ -124,7 +124,7 @@ type tcpCall struct {
 // dialTCP calls the endpoint. A TLS peer has proved its key when it returns, and
 // may still refuse this end's.
 func (p *Peer) dialTCP(ctx context.Context, c call) (*tcpCall, error) {
-	conn, err := p.t.cfg.Network.DialTCP(ctx, p.endpoint(), maxSegment)
+	conn, err := p.connectTCP(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -206,6 +206,7 @@ func (p *Peer) openTCP(c *tcpCall, h header) error {
 
 // newTCPLane dresses a connection as a lane that this end asked for, or the peer.
 func newTCPLane(p *Peer, c tcpCall, h header, dialed bool) *Lane {
+	c.conn.carry()
 	s := newTCPStream(p.t.ctx, c.conn, c.rw)
 	l := &Lane{
 		peer: p, keys: c.keys, stream: s, class: h.class, carrier: c.carrier,

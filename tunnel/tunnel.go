@@ -23,6 +23,7 @@ type Tunnel struct {
 	roster    atomic.Pointer[roster]
 	reloading sync.Mutex // held while the roster is replaced
 	refused   refused
+	accounts  *accounts
 
 	udp       UDPConn // or nil
 	sorter    *sorter
@@ -50,7 +51,7 @@ func New(cfg Config) (*Tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tunnel{cfg: cfg, refused: refused{log: cfg.Logger}}
+	t := &Tunnel{cfg: cfg, refused: refused{log: cfg.Logger}, accounts: newAccounts()}
 	t.halfTCP, t.halfQUIC = newHalfOpen(defaultHalfOpen), newHalfOpen(defaultHalfOpen)
 	rand.Read(t.instance[:]) // never fails
 	t.ctx, t.cancel = context.WithCancel(context.Background())
@@ -121,7 +122,7 @@ func (t *Tunnel) bind() error {
 			}
 			return err
 		}
-		t.udp = udp
+		t.udp = &countedUDP{UDPConn: udp, accounts: t.accounts}
 	}
 	return nil
 }
