@@ -12,6 +12,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/bill"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
@@ -51,6 +52,10 @@ type Config struct {
 	Terminate  *Terminate `toml:"terminate"`
 	TLS        []TLS      `toml:"tls"`
 	VM         *VM        `toml:"vm"` // virtual machines on this host; alone, or beside [tun] or the others
+
+	Price     bill.Price  `toml:"price"`      // of the link, such as "4 EUR/GB"; default none
+	Budget    bill.Budget `toml:"budget"`     // such as "500 MB/month"; default none
+	MonthFile string      `toml:"month_file"` // path at which the month's bytes are kept; with either of those default /var/lib/sheaf/month
 }
 
 // TUN is the [tun] table.
@@ -146,7 +151,7 @@ func LoadConfig(path string) (*Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	paths := []*string{&c.Key, &c.Control}
+	paths := []*string{&c.Key, &c.Control, &c.MonthFile}
 	for i := range c.TLS {
 		paths = append(paths, c.TLS[i].paths()...)
 	}

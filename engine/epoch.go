@@ -45,6 +45,7 @@ type epoch struct {
 	alarm      time.Duration    // when the writer wakes by itself
 	weight     aggregate.Memory // as the budget knows it
 	got        Received
+	carried    carried
 	unreported time.Duration // when the oldest frame came on the stream that the peer was not told of
 	last       uint64        // number of the last frame with packets that the peer will tell of
 	done       uint64        // how many frames the peer says it has rebuilt
@@ -153,7 +154,8 @@ func (e *epoch) merge(out *thin.Output, batch []packet) (err error) {
 // flush adds a frame with all that waits to out, or a report where nothing does. mu is held.
 func (e *epoch) flush(out *thin.Output, now time.Duration, why aggregate.Reason) {
 	m := &e.lane.Merger
-	awaited := m.Pending() > 0
+	packets, before, datagrams := m.Pending() > 0, m.Stats().BytesFrames, len(out.Datagrams)
+	awaited := packets
 	frame := func(dst []byte) []byte {
 		if m.Pending() == 0 {
 			return m.Report(dst, now)
@@ -166,6 +168,7 @@ func (e *epoch) flush(out *thin.Output, now time.Duration, why aggregate.Reason)
 		e.frame = frame(e.frame[:0])
 		awaited = e.thin.Write(out, now, e.frame, m.Asks()) && awaited
 	}
+	e.countFrame(tunnel.Sent, int(m.Stats().BytesFrames-before), packets, len(out.Datagrams) > datagrams)
 	e.unreported, e.wrote = 0, now
 	if !awaited {
 		return
@@ -272,7 +275,7 @@ func (e *epoch) addTotals() {
 	l := e.runner
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.totals.add(e.lane.Merger.Stats(), e.got)
+	l.totals.add(e.lane.Merger.Stats(), e.got, e.allCarried())
 	l.streams.keep(e.lane.Expander.Streams)
 	l.now = nil
 }

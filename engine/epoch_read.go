@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
+	"sheaf/tunnel"
 )
 
 // read rebuilds what the peer sends until the stream ends, or ctx.
@@ -110,6 +111,7 @@ func (e *epoch) rebuild(b []byte, streamed bool) (packets [][]byte, n int, err e
 	if err != nil {
 		return packets, n, err
 	}
+	e.countFrame(tunnel.Received, n, len(packets) > 0, !streamed)
 	e.got.Frames++
 	e.got.BytesFrames += uint64(n)
 	e.got.Packets += uint64(len(packets))

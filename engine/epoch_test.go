@@ -88,7 +88,7 @@ func TestImpossibleLengths(t *testing.T) {
 		if got := fmt.Sprint(b.received(1)); got != "[before after]" {
 			t.Errorf("arrived: %s", got)
 		}
-		if sent, _ := b.ends[0].snapshot(nil); sent.Refused != 2 || sent.Packets != 2 {
+		if sent, _, _ := b.ends[0].snapshot(nil); sent.Refused != 2 || sent.Packets != 2 {
 			t.Errorf("%d packets sent, %d refused", sent.Packets, sent.Refused)
 		}
 		if got := b.ends[0].epochs.Load(); got != 1 {
@@ -136,7 +136,7 @@ func TestTotalsKeepMessages(t *testing.T) {
 		e := &epoch{runner: l, lane: lane, got: Received{Packets: 7}}
 		e.addTotals()
 	}
-	sent, got := l.snapshot(nil)
+	sent, got, _ := l.snapshot(nil)
 	if e := sent.Messages[aggregate.EventKey{Event: "plant/4"}]; sent.Packets != 6 || got.Packets != 14 || e == nil || e.Messages != 10 {
 		t.Errorf("sent %+v, received %+v", sent, got)
 	}

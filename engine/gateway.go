@@ -64,6 +64,7 @@ type Gateway struct {
 	router   *router
 	secrets  *secrets // of TLS connections; nil without [[tls]]
 	ledger   ledger   // of what peers hold
+	month    month    // what the link costs
 	since    time.Time
 	instance [8]byte // random, of this run
 	control  net.Listener
@@ -130,6 +131,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	defer cancel()
 	var all sync.WaitGroup
 	g.runLanes(ctx)
+	all.Go(func() { g.month.keep(ctx) })
 	if g.control != nil {
 		server := &http.Server{Handler: g.controlHandler(), ReadHeaderTimeout: 10 * time.Second}
 		all.Go(func() { _ = server.Serve(g.control) })

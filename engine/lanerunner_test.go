@@ -30,7 +30,7 @@ func TestLaneCarriesBothWays(t *testing.T) {
 				}
 			}
 		}
-		sent, got := b.ends[0].snapshot(nil)
+		sent, got, _ := b.ends[0].snapshot(nil)
 		if sent.Packets != 200 || got.Packets != 200 || sent.Frames >= 200 {
 			t.Errorf("%d packets in %d frames sent, %d received", sent.Packets, sent.Frames, got.Packets)
 		}
@@ -53,7 +53,7 @@ func TestOneWayIsNoStall(t *testing.T) {
 		if got := b.ends[0].epochs.Load(); got != 1 {
 			t.Errorf("%d epochs", got)
 		}
-		if sent, _ := b.ends[1].snapshot(nil); sent.Frames < 20 || sent.Frames > 60 {
+		if sent, _, _ := b.ends[1].snapshot(nil); sent.Frames < 20 || sent.Frames > 60 {
 			t.Errorf("%d reports in 20 s", sent.Frames)
 		}
 	})
@@ -140,7 +140,7 @@ func TestSilenceIsAnswered(t *testing.T) {
 		defer b.stop()
 		b.send(0, "before")
 		time.Sleep(5 * time.Second)
-		sent, _ := b.ends[0].snapshot(nil)
+		sent, _, _ := b.ends[0].snapshot(nil)
 		if sent.Frames != 1 {
 			t.Fatalf("%d frames in quiet times", sent.Frames)
 		}
@@ -153,7 +153,7 @@ func TestSilenceIsAnswered(t *testing.T) {
 		half.mu.Lock()
 		half.cut = false
 		half.mu.Unlock()
-		if sent, _ = b.ends[0].snapshot(nil); sent.Frames != 3 {
+		if sent, _, _ = b.ends[0].snapshot(nil); sent.Frames != 3 {
 			t.Errorf("%d frames; after that with the packet one without", sent.Frames-1)
 		}
 		b.send(1, "found you")
@@ -185,7 +185,7 @@ func TestBackpressure(t *testing.T) {
 		if len(got)+int(dropped) != 1000 || len(got) < 900 {
 			t.Errorf("%d arrived, %d dropped of 1000", len(got), dropped)
 		}
-		if sent, _ := b.ends[0].snapshot(nil); sent.Frames > 12 {
+		if sent, _, _ := b.ends[0].snapshot(nil); sent.Frames > 12 {
 			t.Errorf("%d frames", sent.Frames)
 		}
 	})

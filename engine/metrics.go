@@ -20,7 +20,7 @@ var (
 	metricUp       = metric("peer_up", "Whether the peer is connected and all its lanes are up.", "peer")
 	metricLane     = metric("lane_up", "Whether an epoch runs on the lane, and is not one of many that do not last.", "peer", "lane")
 	metricPackets  = metric("packets_total", "IP packets, by direction (sent, received).", "peer", "direction")
-	metricBytes    = metric("bytes_total", "Bytes by direction and layer: ip before merging, frames after, wire with about what the carrier adds.", "peer", "direction", "layer")
+	metricBytes    = metric("bytes_total", "Bytes by direction and layer: ip before merging, frames after, wire all IP bytes on the link.", "peer", "direction", "layer")
 	metricFrames   = metric("frames_total", "Frames, by direction.", "peer", "direction")
 	metricRefused  = metric("refused_packets_total", "Packets that the peer may not send, by reason: source, reach, rate.", "peer", "reason")
 	metricThrottle = metric("throttled_seconds_total", "How long frames waited because the peer was past its share of the processor.", "peer")
@@ -74,7 +74,10 @@ func metric(name, help string, labels ...string) *prometheus.Desc {
 }
 
 // A collector gives a gateway's Status as metrics.
-type collector struct{ g *Gateway }
+type collector struct {
+	g    *Gateway
+	link *linkCollector
+}
 
 // Describe sends nothing: the metrics depend on the peers.
 func (collector) Describe(chan<- *prometheus.Desc) {}
@@ -93,6 +96,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	s := c.g.Status()
 	c.memory(out, &s)
+	c.link.collect(out, &s)
 	count(metricStray, float64(s.Unroutable))
 	for reason, n := range s.Losses.Reasons() {
 		count(metricLosses, float64(n), reason)
@@ -249,7 +253,7 @@ func (g *Gateway) listenMetrics(address string) (*http.Server, net.Listener, err
 	}
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	if err := reg.Register(collector{g}); err != nil {
+	if err := reg.Register(collector{g, new(linkCollector)}); err != nil {
 		l.Close()
 		return nil, nil, fmt.Errorf("metrics: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/engine/bill"
 	"sheaf/tunnel"
 )
 
@@ -15,7 +16,7 @@ import (
 // it, but for what the error names.
 var ErrInPart = errors.New("taken in part")
 
-// Reload makes the gateway's key, its peers with all that is said of them, the rate, and
+// Reload makes the gateway's key, its peers with all that is said of them, rate, tariff and
 // the guests' ports those of another configuration. It touches no lane of a peer whose key
 // is still listed, unless the gateway's own is another one, and no port that stays.
 //
@@ -36,7 +37,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err := g.tunnel.Reload(key, peers); err != nil {
 		return err
 	}
-	left = errors.Join(left, g.setPeers(cfg), g.setKey(key))
+	left = errors.Join(left, g.setPeers(cfg), g.setKey(key), g.month.configure(cfg))
 	if g.guests != nil && cfg.VM != nil {
 		left = errors.Join(left, g.guests.ports.reload(cfg.VM.Ports))
 	}
@@ -54,6 +55,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 func needRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
 		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
+		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		if c.VM != nil {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil

@@ -55,6 +55,11 @@ func (g *Gateway) setUp() (err error) {
 	if err := g.openTunnel(); err != nil {
 		return err
 	}
+	g.month = month{log: g.log, total: g.tunnel.Total}
+	g.closers = append(g.closers, g.month.close)
+	if err := g.month.configure(g.cfg); err != nil {
+		return err
+	}
 	if err := g.openPort(); err != nil {
 		return err
 	}

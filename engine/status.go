@@ -30,6 +30,9 @@ type Status struct {
 	Losses      DeviceLosses  `json:"device_losses"`
 	Joined      uint64        `json:"device_joined"` // packets that the kernel took inside super-segments
 
+	Link  LinkTotal    `json:"link"`
+	Month *MonthStatus `json:"month,omitempty"` // where there is a price, a budget or a month_file
+
 	Memory MemoryStatus                `json:"memory"`
 	Calls  map[string]tunnel.CallStats `json:"calls,omitempty"` // that came in, by carrier
 
@@ -90,6 +93,8 @@ type PeerStatus struct {
 	Lanes       []LaneStatus  `json:"lanes"`
 	Sent        Traffic       `json:"sent"`
 	Received    Traffic       `json:"received"`
+
+	Datagrams DatagramStatus `json:"datagrams"`
 }
 
 // Traffic is what went one way.
@@ -98,7 +103,10 @@ type Traffic struct {
 	Bytes       uint64 `json:"bytes"` // of IP packets
 	Frames      uint64 `json:"frames"`
 	BytesFrames uint64 `json:"bytes_frames"`
-	BytesWire   uint64 `json:"bytes_wire"` // with about what the carrier adds
+
+	CarrierPackets uint64    `json:"carrier_packets"` // IP packets on the link
+	BytesWire      uint64    `json:"bytes_wire"`      // of those
+	Link           LinkBytes `json:"link"`            // the same, by what they were for
 }
 
 // A LaneStatus tells of one lane.
@@ -196,6 +204,8 @@ func (g *Gateway) Status() Status {
 	for _, f := range g.fronts {
 		s.TLSServers = append(s.TLSServers, f.status())
 	}
+	s.Month = g.month.status()
+	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for _, p := range g.sortedPeers() {
@@ -235,13 +245,18 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 			s.Allowed = append(s.Allowed, a.Prefix.String())
 		}
 	}
+	var all carried
 	for _, l := range p.lanes {
-		overhead := uint64(l.overhead.Load())
-		sent, got := l.snapshot(late)
-		s.Sent.add(Traffic{sent.Packets, sent.BytesIn, sent.Frames, sent.BytesFrames, sent.BytesFrames + sent.Frames*overhead})
-		s.Received.add(Traffic{got.Packets, got.Bytes, got.Frames, got.BytesFrames, got.BytesFrames + got.Frames*overhead})
+		sent, got, c := l.snapshot(late)
+		all.add(c)
+		s.Sent.add(Traffic{Packets: sent.Packets, Bytes: sent.BytesIn, Frames: sent.Frames, BytesFrames: sent.BytesFrames})
+		s.Received.add(Traffic{Packets: got.Packets, Bytes: got.Bytes, Frames: got.Frames, BytesFrames: got.BytesFrames})
 		s.Lanes = append(s.Lanes, g.laneStatus(l, &sent))
 	}
+	usage := p.tunnel.Usage()
+	s.Sent.setLink(usage[tunnel.Sent], all.ways[tunnel.Sent])
+	s.Received.setLink(usage[tunnel.Received], all.ways[tunnel.Received])
+	s.Datagrams = all.datagrams
 	return s
 }
 
@@ -260,7 +275,6 @@ func (t *Traffic) add(o Traffic) {
 	t.Bytes += o.Bytes
 	t.Frames += o.Frames
 	t.BytesFrames += o.BytesFrames
-	t.BytesWire += o.BytesWire
 }
 
 func (g *Gateway) laneStatus(l *laneRunner, sent *aggregate.Stats) LaneStatus {

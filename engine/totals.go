@@ -9,11 +9,13 @@ import (
 // laneTotals are the counters of epochs together. The messages of each event are among
 // them: [aggregate.Stats] bounds how many events there are, over all epochs too.
 type laneTotals struct {
-	sent aggregate.Stats
-	got  Received
+	sent    aggregate.Stats
+	got     Received
+	carried carried
 }
 
-func (t *laneTotals) add(sent *aggregate.Stats, got Received) {
+func (t *laneTotals) add(sent *aggregate.Stats, got Received, c carried) {
+	t.carried.add(c)
 	t.sent.Accumulate(sent)
 	t.got.Packets += got.Packets
 	t.got.Bytes += got.Bytes
@@ -35,19 +37,19 @@ const patience = 100 * time.Millisecond
 
 // snapshot returns a copy of the counters of all epochs. Where the one that runs is still in
 // the middle of a frame when late is closed, its part is as it was last counted.
-func (l *laneRunner) snapshot(late <-chan struct{}) (aggregate.Stats, Received) {
+func (l *laneRunner) snapshot(late <-chan struct{}) (aggregate.Stats, Received, carried) {
 	var all laneTotals
 	l.mu.Lock()
 	e := l.now
-	all.add(&l.totals.sent, l.totals.got)
+	all.add(&l.totals.sent, l.totals.got, l.totals.carried)
 	l.mu.Unlock()
 	if e != nil {
 		e.recount(late)
 		if t := e.counted.Load(); t != nil {
-			all.add(&t.sent, t.got)
+			all.add(&t.sent, t.got, t.carried)
 		}
 	}
-	return all.sent, all.got
+	return all.sent, all.got, all.carried
 }
 
 // recount has counted brought up to date, now or behind the frame at hand, and waits for
@@ -56,7 +58,7 @@ func (e *epoch) recount(late <-chan struct{}) {
 	count := func() {
 		defer e.mu.Unlock()
 		var t laneTotals
-		t.add(e.lane.Merger.Stats(), e.got)
+		t.add(e.lane.Merger.Stats(), e.got, e.allCarried())
 		e.counted.Store(&t)
 	}
 	if e.mu.TryLock() {

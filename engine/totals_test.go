@@ -29,7 +29,7 @@ func TestNobodyWaitsForAFrame(t *testing.T) {
 	}()
 	select {
 	case got := <-told:
-		if got != before || got.Packets == 0 {
+		if got.Packets < before.Packets || got.Link.Frames < before.Link.Frames || got.BytesWire < before.BytesWire || got.Packets == 0 {
 			t.Errorf("received %+v, and before %+v", got, before)
 		}
 	case <-time.After(time.Minute):

@@ -181,17 +181,22 @@ func (l *Lane) RemoteAddr() net.Addr {
 // Overhead returns about what a carrier packet costs in bytes on top of the
 // lane's bytes in it, IP header and acknowledgements that ride along included.
 func (l *Lane) Overhead() int {
-	n := overheadQUIC
-	switch l.carrier {
-	case TLS:
-		n = overheadTLS
-	case Plain:
-		n = overheadPlain
-	}
+	n := l.carrier.Overhead()
 	if isIPv6(l.RemoteAddr()) {
 		n += 20
 	}
 	return n
+}
+
+// Overhead is [Lane.Overhead] over IPv4.
+func (c Carrier) Overhead() int {
+	switch c {
+	case TLS:
+		return overheadTLS
+	case Plain:
+		return overheadPlain
+	}
+	return overheadQUIC
 }
 
 // What a packet with one small frame costs over IPv4, in bytes. QUIC as measured

@@ -32,7 +32,7 @@ type streamExtent struct{ end, missing int64 }
 // tracer returns a quic.Config's Tracer for connections with an address.
 func (a *accounts) tracer(remote net.Addr) func(context.Context, bool, quic.ConnectionID) qlogwriter.Trace {
 	return func(context.Context, bool, quic.ConnectionID) qlogwriter.Trace {
-		return &quicTrace{accounts: a, usage: new(Usage), remote: unmapped(remote.(*net.UDPAddr))}
+		return &quicTrace{accounts: a, usage: new(Usage), remote: addrPortOf(remote)}
 	}
 }
 
@@ -58,7 +58,7 @@ func (t *quicTrace) follow() {
 	if a.callers[t.remote] == t {
 		delete(a.callers, t.remote)
 	}
-	t.remote = unmapped(t.caller.RemoteAddr().(*net.UDPAddr))
+	t.remote = addrPortOf(t.caller.RemoteAddr())
 	a.claim(t.usage, t.remote)
 	if !t.closed {
 		a.callers[t.remote] = t

@@ -2,7 +2,6 @@ package tunnel
 
 import (
 	"net"
-	"net/netip"
 
 	"golang.org/x/net/ipv4"
 )
@@ -62,15 +61,9 @@ func (c *countedUDP) charge(d Direction, remote *net.UDPAddr, v Volume) {
 	defer c.accounts.mu.Unlock()
 	u := c.usage
 	if u == nil {
-		u = c.accounts.of(unmapped(remote))
+		u = c.accounts.of(addrPortOf(remote))
 	}
 	c.accounts.charge(u, d, v)
-}
-
-// unmapped returns an address in the one form that it has on sockets of either IP version.
-func unmapped(a *net.UDPAddr) netip.AddrPort {
-	p := a.AddrPort()
-	return netip.AddrPortFrom(p.Addr().Unmap(), p.Port())
 }
 
 // udpVolume returns what a payload with its control messages is on the link.

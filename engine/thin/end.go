@@ -33,13 +33,13 @@ type End struct {
 	stats Stats
 }
 
-// Stats count what an End has sent.
+// Stats count what became of datagrams.
 type Stats struct {
 	Datagrams     uint64 // frames that went in one
-	BytesStripped uint64 // of their lengths, which were left out
 	Repeated      uint64 // of those frames, how many went again on the stream
 	BytesRepeated uint64 // of these
 	Losses        uint64 // how often that was for a datagram not answered, or overtaken
+	BytesTwice    uint64 // of the peer's frames that came in a datagram and on the stream
 }
 
 // Output is what is to be sent, the datagrams first. The caller empties it.

@@ -55,6 +55,7 @@ func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 	}
 	if _, n, err = wire.ParseFrame(b); err == nil {
 		e.position++
+		e.stats.BytesTwice += uint64(n)
 		e.owed.by(now + Hold) // once more, perhaps: the peer has not heard of it
 		e.owed.surely = true
 	}

@@ -58,7 +58,6 @@ func (e *End) Write(out *Output, now time.Duration, frame []byte, asks bool) (aw
 	e.flight = append(e.flight, sent{d, now})
 	e.inFlight += d.size()
 	e.stats.Datagrams++
-	e.stats.BytesStripped += uint64(len(frame) - len(d.Payload))
 	out.Datagrams = append(out.Datagrams, d)
 	return asks
 }

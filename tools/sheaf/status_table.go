@@ -22,6 +22,7 @@ func writeStatus(w io.Writer, s, before *engine.Status, events int) {
 		fmt.Fprintf(w, ", on device %s", printable(s.Device))
 	}
 	fmt.Fprintf(w, "\n  fingerprint %s\n", printable(s.Fingerprint))
+	writeMonth(w, s)
 	if s.Unroutable > 0 {
 		fmt.Fprintf(w, "  %s came for addresses behind no peer\n", count(s.Unroutable, "packet"))
 	}
@@ -129,6 +130,10 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
 	}
 	writeMemory(w, &p.Memory)
 	writeTraffic(w, p, rates)
+	writeLink(w, [2]string{"sent", "received"}, [2]engine.LinkBytes{p.Sent.Link, p.Received.Link}, p.Sent.BytesWire+p.Received.BytesWire)
+	if d := p.Datagrams; d.Sent > 0 {
+		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s again on the stream; losses: %s\n", number(d.Sent), number(d.Repeated), number(d.Losses))
+	}
 	writeLanes(w, p)
 	sent := sumLanes(p)
 	if sent.parts() > 0 {
@@ -196,10 +201,10 @@ func sum(a, b engine.Traffic) engine.Traffic {
 	}
 }
 
-// saved writes how many bytes did not have to cross the link.
+// saved writes how many bytes did not have to cross the link, below zero where more did.
 func saved(t *engine.Traffic) string {
-	if t.Bytes <= t.BytesWire {
-		return "-"
+	if t.Bytes < t.BytesWire {
+		return "-" + size(float64(t.BytesWire-t.Bytes))
 	}
 	return size(float64(t.Bytes - t.BytesWire))
 }

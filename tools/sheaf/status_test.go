@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"sheaf/engine"
+	"sheaf/engine/bill"
 	"sheaf/netstack"
 )
 
@@ -38,14 +39,22 @@ func sampleStatus(seconds uint64) *engine.Status {
 				{Path: "/tmp/keys\x07", Fault: "others may read it\nchmod 600"},
 			},
 		},
+		Link: engine.LinkTotal{Sent: 145*n + 2456, Received: 65*n + 1200},
+		Month: &engine.MonthStatus{
+			Tariff: bill.Tariff{Currency: "EUR", PerGB: 4, Budget: 500e6}, Fault: "not saved: no space left on device",
+			MonthCost: engine.MonthCost{Name: "2026-03", Cost: bill.Cost{Bytes: 61e6}}, Previous: engine.MonthCost{Name: "2026-02", Cost: bill.Cost{Bytes: 510e6}},
+		},
 		Faults: []string{"the device is down", "route 10.2.0.0/24 is missing"},
 		Peers: []engine.PeerStatus{
 			{
 				Name: "plant-7", Up: true, Carrier: "quic", Remote: "198.51.100.7:4747", RTT: 41_240 * time.Microsecond,
 				Since: since.Add(90 * time.Second), Error: "dial quic: no answer\ndial tls: refused",
 				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1, Refusals: engine.Refusals{Source: 1},
-				Sent:     engine.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n},
-				Received: engine.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n},
+				Sent: engine.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n,
+					Link: engine.LinkBytes{Frames: 100 * n, Headers: 30 * n, Handshakes: n, Keepalives: 2 * n, Acknowledgements: 8 * n, Retransmissions: 4 * n}},
+				Received: engine.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n,
+					Link: engine.LinkBytes{Frames: 20 * n, Headers: 45 * n}},
+				Datagrams: engine.DatagramStatus{Sent: 7000, Repeated: 5, Losses: 2},
 				Lanes: []engine.LaneStatus{
 					{
 						Class: "messages", Up: true, Epochs: 2, Ended: "no progress for 2s", Dropped: 1200, Verbatim: 7, Contexts: 40,
@@ -82,7 +91,8 @@ func sampleStatus(seconds uint64) *engine.Status {
 					},
 				},
 			},
-			{Name: "vessel\x07", Error: "never called", Lanes: []engine.LaneStatus{{Class: "messages"}, {Class: "bulk"}}},
+			{Name: "vessel\x07", Error: "never called", Sent: engine.Traffic{BytesWire: 2456, Link: engine.LinkBytes{Handshakes: 2456}},
+				Lanes: []engine.LaneStatus{{Class: "messages"}, {Class: "bulk"}}},
 		},
 	}
 }

@@ -45,8 +45,9 @@ configuration does without. A peer that cannot be reached is called
 again and again, and the log says why it could not be.
 
 SIGHUP reads the key and the configuration anew: peers with their fingerprints,
-routes, reach and rate, and the guests' ports. What stays is not touched, and the
-log names what takes a restart. It does not matter whether anybody reads the log.
+routes, reach and rate, price and budget, and the guests' ports. What stays is not
+touched, and the log names what takes a restart. It does not matter whether anybody
+reads the log.
 
 Exit codes: 0, it was interrupted, or the configuration is in order; 2, it could
 not be brought up, or had to end.`,
@@ -92,7 +93,7 @@ func checkOnly(path string, stdout, stderr io.Writer) error {
 		}
 		what += ", " + count(uint64(len(ports)), "guest")
 	}
-	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n  profile %s: %v\n", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times())
+	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n  profile %s: %v\n%s", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), describeTariff(cfg))
 	return err
 }
 

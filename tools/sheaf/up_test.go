@@ -327,6 +327,13 @@ func TestUpCheck(t *testing.T) {
 	if got.code != exitOK || !strings.Contains(got.stdout, "is in order: 1 peer") || got.stderr != "" {
 		t.Errorf("%+v", got)
 	}
+	got = sheaf(t, nil, "up", "--check", "-c", edited(t, p.clients, "control =", "profile = 'metered'\nwindow = '7ms'\nprice = '2 EUR/500 MB'\nbudget = '1 GB/month'\ncontrol ="))
+	for _, want := range []string{"profile metered: window 7ms, ack_wait ", ", ping_wait 1s, keepalive ", "price 4.00 EUR/GB, budget 1.0 GB/month, month_file " + engine.DefaultMonthFile} {
+		if !strings.Contains(got.stdout, want) {
+			t.Errorf("no %q in %+v", want, got)
+		}
+	}
+	refused(t, p, edited(t, p.clients, "control =", "month_file = '.'\ncontrol ="), "month_file: ", "is a directory")
 	refused(t, p, edited(t, p.clients, "control =", "contrl ="), "unknown key")
 	got = sheaf(t, nil, "up", "--check", "-c", edited(t, p.clients, "control =", "log = \"x\"\ncontrol ="))
 	if got.code != exitUnusable || !strings.Contains(got.stderr, `log = "x"`) {

@@ -1,0 +1,91 @@
+package bill
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+)
+
+// A book is written when the month has grown by a saveShare-th, or after saveEvery if it has
+// changed at all. That is what a kill can lose, for about 4,000 writes of a block a month
+// whatever the traffic.
+const (
+	saveShare = 100
+	saveEvery = 15 * time.Minute
+)
+
+// A Book counts bytes by the month, and keeps them in a file. One goroutine at a time may
+// call Save or Close; Count never waits for those.
+type Book struct {
+	file    *os.File
+	saved   record
+	savedAt time.Time
+
+	mu     sync.Mutex
+	record record
+	total  uint64    // of the last Count
+	at     time.Time // likewise
+}
+
+// Open returns the book that is kept at path, or a new one. Where the file is damaged it is
+// put aside, with ".damaged" behind its name: there is a new book then, and an error that
+// matches [ErrDamaged].
+func Open(path string, now time.Time) (*Book, error) {
+	f, err := openFile(path)
+	if err != nil {
+		return nil, err
+	}
+	r, damage := load(f)
+	if damage != nil {
+		f.Close()
+		if !errors.Is(damage, ErrDamaged) {
+			return nil, damage
+		}
+		if err := os.Rename(path, path+".damaged"); err != nil {
+			return nil, fmt.Errorf("%v, and cannot be put aside: %w", damage, err)
+		}
+		if f, err = openFile(path); err != nil {
+			return nil, err
+		}
+	}
+	b := &Book{file: f, saved: r, savedAt: now, record: r, at: now}
+	b.Count(now, 0)
+	return b, damage
+}
+
+// Count takes a running total of bytes, which was 0 when the process began, and returns the
+// month so far and the last one before it. While the clock is set back the month stays.
+func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	total = max(total, b.total) // of two callers either may come first
+	b.record.turn(MonthOf(now), max(now.Sub(b.at), 0))
+	b.record.Current.Bytes += total - b.total
+	b.total, b.at = total, now
+	return b.record.Current, b.record.Previous
+}
+
+// Save writes what was counted, if that is due. After an error it still is.
+func (b *Book) Save() error { return b.save(false) }
+
+// Close writes what was counted, and closes the file.
+func (b *Book) Close() error { return errors.Join(b.save(true), b.file.Close()) }
+
+func (b *Book) save(last bool) error {
+	b.mu.Lock()
+	r, now := b.record, b.at
+	b.mu.Unlock()
+	r.Serial = b.saved.Serial
+	is, was := r.Current, b.saved.Current
+	due := last || is.Name != was.Name || is.Bytes-was.Bytes > is.Bytes/saveShare || now.Sub(b.savedAt) >= saveEvery
+	for due && r != b.saved || r.Serial < 2 { // a new file gets both of its blocks
+		r.Serial++
+		if err := store(b.file, r); err != nil {
+			return err
+		}
+		b.saved, b.savedAt = r, now
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package bill
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+)
+
+var may = time.Date(2030, 5, 1, 0, 0, 0, 0, time.UTC)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newBook returns one that has saved 1,000 bytes.
+func newBook(t *testing.T) (*Book, string) {
+	path := filepath.Join(t.TempDir(), "new", "month")
+	b, err := Open(path, may)
+	must(t, err)
+	t.Cleanup(func() { b.Close() })
+	b.Count(may, 1000)
+	must(t, b.Save())
+	return b, path
+}
+
+// wantKept holds what a kill would leave.
+func wantKept(t *testing.T, path string, want uint64) {
+	t.Helper()
+	if m, err := Read(path, may); err != nil || m.Bytes != want {
+		t.Errorf("%v, %v; want %d bytes", m, err, want)
+	}
+}
+
+func TestWhenItIsWritten(t *testing.T) {
+	b, path := newBook(t)
+	for _, c := range []struct {
+		after               time.Duration
+		total, kept, writes uint64
+	}{
+		{0, 1010, 1000, 2}, {0, 1011, 1011, 3},
+		{saveEvery - 1, 1012, 1011, 3}, {saveEvery, 1012, 1012, 4},
+		{9 * saveEvery, 1012, 1012, 4}, {9 * saveEvery, 5, 1012, 4},
+		{31 * 24 * time.Hour, 1012, 0, 5},
+	} {
+		b.Count(may.Add(c.after), c.total)
+		must(t, b.Save())
+		if wantKept(t, path, c.kept); b.saved.Serial != c.writes {
+			t.Errorf("%+v: %d writes", c, b.saved.Serial)
+		}
+	}
+}
+
+func TestRestart(t *testing.T) {
+	b, path := newBook(t)
+	if _, err := Open(path, may); err == nil {
+		t.Error("two have the file")
+	}
+	b.Count(may, 1001)
+	must(t, b.Close())
+	b, err := Open(path, may)
+	must(t, err)
+	defer b.Close()
+	june := may.AddDate(0, 1, 0).In(time.FixedZone("west", -3600))
+	b.Count(june.Add(-1), 5)
+	if is, was := b.Count(june, 12); is != (Month{"2030-06", 7}) || was != (Month{"2030-05", 1006}) {
+		t.Error(is, was)
+	}
+}
+
+func TestClock(t *testing.T) {
+	for name, c := range map[string]struct {
+		months  []string // a byte in each, half of believeAfter apart
+		is, was Month
+	}{
+		"year's turn":        {[]string{"2030-12", "2030-12", "2031-01"}, Month{"2031-01", 1}, Month{"2030-12", 2}},
+		"back for a while":   {[]string{"2030-04", "2030-05", "2030-04", "2030-05", "2030-04"}, Month{"2030-05", 4}, Month{"2030-04", 1}},
+		"was ahead":          {[]string{"2030-05", "2099-01", "2030-05", "2030-05"}, Month{"2030-05", 4}, Month{}},
+		"ahead over a turn":  {[]string{"2030-04", "2099-01", "2030-05", "2030-05"}, Month{"2030-05", 3}, Month{"2030-04", 1}},
+		"unset at the start": {[]string{"1970-01", "2030-05"}, Month{"2030-05", 2}, Month{}},
+		"unset for long":     {[]string{"2030-05", "1970-01", "1970-01", "1970-01"}, Month{"2030-05", 4}, Month{}},
+	} {
+		var r record
+		for _, m := range c.months {
+			r.turn(m, believeAfter/2)
+			r.Current.Bytes++
+		}
+		if r.Current != c.is || r.Previous != c.was {
+			t.Errorf("%s: %+v", name, r)
+		}
+	}
+}
+
+func TestWriteCutShort(t *testing.T) {
+	b, path := newBook(t)
+	next := formatSlot(record{Serial: 3, Current: Month{"2030-05", 2345}})
+	for n := range 100 {
+		_, err := b.file.WriteAt(next[:n], slotSize)
+		must(t, err)
+		if m, err := Read(path, may); err != nil || m.Bytes != 1000 && m.Bytes != 2345 {
+			t.Fatalf("after %d bytes: %v, %v", n, m, err)
+		}
+	}
+	wantKept(t, path, 2345)
+}
+
+func TestDamaged(t *testing.T) {
+	for _, content := range [][]byte{[]byte("something else\n"), make([]byte, 3*slotSize)} {
+		path := filepath.Join(t.TempDir(), "month")
+		must(t, os.WriteFile(path, content, 0o600))
+		b, err := Open(path, may)
+		if aside, _ := os.ReadFile(path + ".damaged"); !errors.Is(err, ErrDamaged) || !slices.Equal(aside, content) {
+			t.Fatalf("%v; %d bytes were put aside", err, len(aside))
+		}
+		b.Count(may, 7)
+		must(t, b.Close())
+		wantKept(t, path, 7)
+	}
+}
+
+func TestNoFile(t *testing.T) {
+	link, pipe := filepath.Join(t.TempDir(), "link"), filepath.Join(t.TempDir(), "pipe")
+	must(t, errors.Join(os.Symlink("elsewhere", link), syscall.Mkfifo(pipe, 0o600)))
+	for _, path := range []string{link, pipe, t.TempDir()} {
+		if b, _ := Open(path, may); b != nil {
+			t.Errorf("%s is taken", path)
+		}
+	}
+}
+
+func TestFullDisk(t *testing.T) {
+	b, path := newBook(t)
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Skipf("needs /dev/full: %v", err)
+	}
+	defer full.Close()
+	disk := b.file
+	b.file = full
+	b.Count(may, 2000)
+	if err := b.Save(); !errors.Is(err, syscall.ENOSPC) {
+		t.Error(err)
+	}
+	wantKept(t, path, 1000)
+	b.file = disk
+	must(t, b.Save())
+	wantKept(t, path, 2000)
+}

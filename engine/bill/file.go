@@ -1,0 +1,94 @@
+package bill
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// A book's file is two lines of slotSize bytes, written by turns and in place:
+//
+//	CRC-32 of the record in 8 hexadecimal digits, a space, the record as JSON, spaces, \n
+//
+// A write that is cut short spoils one, and the other counts. Unlike a rename this takes no
+// room on the disk and no right to the folder, once the file is open.
+const slotSize = 4096 // a block of most file systems, so that the two share none
+
+// ErrDamaged tells that a file has no record that is whole.
+var ErrDamaged = errors.New("damaged")
+
+func formatSlot(r record) []byte {
+	text, _ := json.Marshal(r) // numbers and strings
+	return fmt.Appendf(nil, "%08x %-*s\n", crc32.ChecksumIEEE(text), slotSize-10, text)
+}
+
+func parseSlot(b []byte) (r record, ok bool) {
+	sum, text, _ := bytes.Cut(bytes.TrimSpace(b), []byte(" "))
+	ok = string(sum) == fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) && json.Unmarshal(text, &r) == nil
+	return r, ok
+}
+
+// load returns the later record of a file, or the zero one of an empty file.
+func load(f *os.File) (latest record, err error) {
+	b := make([]byte, 2*slotSize)
+	n, err := f.ReadAt(b, 0)
+	if err != nil && err != io.EOF {
+		return latest, err
+	}
+	for _, slot := range [][]byte{b[:min(n, slotSize)], b[slotSize:max(n, slotSize)]} {
+		if r, ok := parseSlot(slot); ok && r.Serial > latest.Serial {
+			latest = r
+		}
+	}
+	if n > 0 && latest.Serial == 0 {
+		return latest, fmt.Errorf("%s: %w", f.Name(), ErrDamaged)
+	}
+	return latest, nil
+}
+
+// store writes a record over the one before the last, and waits for the disk.
+func store(f *os.File, r record) error {
+	if _, err := f.WriteAt(formatSlot(r), int64(r.Serial%2)*slotSize); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// openFile opens a book's file for this process alone, and makes it and its folder if need be.
+func openFile(path string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		f.Close()
+		return nil, fmt.Errorf("%s is no regular file", path)
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		f.Close()
+		return nil, fmt.Errorf("%s is in use by another gateway", path)
+	}
+	return f, nil
+}
+
+// Read returns the month so far, as a book last wrote it to its file.
+func Read(path string, now time.Time) (Month, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return Month{}, err
+	}
+	defer f.Close()
+	r, err := load(f)
+	r.turn(MonthOf(now), 0)
+	return r.Current, err
+}

@@ -1,0 +1,50 @@
+package bill
+
+import "time"
+
+// A Month is the bytes of one so far.
+type Month struct {
+	Name  string `json:"month"` // such as 2026-12, which sorts as time does
+	Bytes uint64 `json:"bytes"`
+}
+
+const (
+	// firstMonth is the earliest that a clock can show which was ever set.
+	firstMonth = "2026-01"
+	// believeAfter is for how long a clock has to show an earlier month until it is taken to be
+	// right, and to have been wrong before. Hosts without a battery start in the past.
+	believeAfter = 24 * time.Hour
+)
+
+// MonthOf returns the name of the month that a time is in.
+func MonthOf(t time.Time) string { return t.UTC().Format("2006-01") }
+
+// A record is what a Book keeps. Whatever the clock does, every byte is in one of its months
+// until that is two months ago.
+type record struct {
+	Serial   uint64        `json:"serial"` // of the write
+	Current  Month         `json:"current"`
+	Previous Month         `json:"previous,omitzero"`
+	Behind   time.Duration `json:"behind_ns,omitempty"` // for how long the clock has shown a month before Current
+}
+
+// turn takes the record to the month that the clock shows, so long after the last look.
+func (r *record) turn(month string, passed time.Duration) {
+	switch {
+	case r.Current.Name < firstMonth:
+		r.Current.Name = month
+	case month > r.Current.Name:
+		r.Previous, r.Current = r.Current, Month{Name: month}
+	case month < firstMonth:
+		return
+	case month < r.Current.Name:
+		if r.Behind += passed; r.Behind < believeAfter {
+			return
+		}
+		if r.Current.Name = month; r.Previous.Name >= month {
+			r.Current.Bytes += r.Previous.Bytes
+			r.Previous = Month{}
+		}
+	}
+	r.Behind = 0
+}

@@ -1,0 +1,43 @@
+package bill
+
+import (
+	"encoding"
+	"strings"
+	"testing"
+)
+
+func TestTariff(t *testing.T) {
+	for text, want := range map[string]Price{
+		"4 EUR/GB": {"EUR", 4}, "0.5$/MB": {"$", 500}, "10 € / 500 MB": {"€", 20}, "0 zł/kB": {"zł", 0}, "1024 JPY/KiB": {"JPY", 1e9},
+	} {
+		var p Price
+		if err := p.UnmarshalText([]byte(text)); err != nil || p != want {
+			t.Errorf("%s: %v, %v", text, p, err)
+		}
+	}
+	for text, want := range map[string]uint64{"500 MB/month": 500e6, "1.5GiB / month": 3 << 29, "1 B/month": 1, "1000 TB/month": maxBytes} {
+		var b Budget
+		if err := b.UnmarshalText([]byte(text)); err != nil || b.Bytes != want {
+			t.Errorf("%s: %v, %v", text, b, err)
+		}
+	}
+	if got := NewTariff(Price{"EUR", 4}, Budget{}).Of(500e6); got != (Cost{500e6, 2}) {
+		t.Error(got)
+	}
+}
+
+func TestNoTariff(t *testing.T) {
+	refused := func(v encoding.TextUnmarshaler, want string, texts ...string) {
+		for _, text := range texts {
+			if err := v.UnmarshalText([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%q: %v, want %q", text, err, want)
+			}
+		}
+	}
+	refused(new(Price), "no price like", "", "4", "4/GB", "4 EUR", "-4 EUR/GB", "4,5 EUR/GB", "NaN EUR/GB", "1e999 EUR/GB", "4 \x1b/GB", "4 \xff/GB")
+	refused(new(Price), "is none of B, kB", "4 EUR/Gb", "4 EUR/month")
+	refused(new(Price), "not between", "4 EUR/0 GB")
+	refused(new(Budget), "no budget like", "", "500", "500 MB", "500 MB/day", "-1 MB/month")
+	refused(new(Budget), "is none of B, kB", "20 EUR/month")
+	refused(new(Budget), "not between", "0 MB/month", "0.9 B/month", "1000.001 TB/month")
+}

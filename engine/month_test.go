@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/tunnel"
+)
+
+// The month comes with a reload, has all of the link, is shown, and goes on after a restart.
+func TestMonth(t *testing.T) {
+	texts, address := userspaceTexts(t, echoServer(t), "quic")
+	text := "metrics = '127.0.0.1:0'\n" + texts[0]
+	broker, clients := start(t, texts[1]), start(t, text)
+	waitUp(t, clients, broker)
+	echo(t, dial(t, address))
+	before := clients.g.Status()
+	if before.Month != nil {
+		t.Errorf("nobody asked for %+v", before.Month)
+	}
+	reload := func(text string) error {
+		cfg, err := ParseConfig([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return clients.g.Reload(cfg)
+	}
+	text = fmt.Sprintf("price = '2 EUR/B'\nbudget = '1 MB/month'\nmonth_file = '%s/one'\n", t.TempDir()) + text
+	if err := reload(text); err != nil {
+		t.Fatal(err)
+	}
+	if m := clients.g.Status().Month; m.Bytes < before.Link.Sent+before.Link.Received || m.Money != 2*float64(m.Bytes) || m.Money == 0 {
+		t.Errorf("%+v of %+v", m, before.Link)
+	}
+	if err := reload(strings.NewReplacer("/one", "/two", "EUR/", "USD/").Replace(text)); !errors.Is(err, ErrInPart) {
+		t.Errorf("another file: %v", err)
+	}
+	resp, err := http.Get("http://" + clients.g.scrape.Addr().String() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	metrics, _ := io.ReadAll(resp.Body)
+	for _, want := range []string{
+		"sheaf_month_bytes ", `sheaf_month_cost{currency="USD"} `, "sheaf_month_budget_bytes ", `sheaf_link_bytes_total{direction="sent"} `,
+		`sheaf_carrier_bytes_total{direction="sent",kind="handshakes",peer="broker"} `, `sheaf_datagrams_total{outcome="sent",peer="broker"} `,
+	} {
+		if _, value, ok := strings.Cut(string(metrics), "\n"+want); !ok || value[0] == '0' {
+			t.Errorf("%s%.10s", want, value)
+		}
+	}
+	clients.stop()
+	sent, received := clients.g.tunnel.Total()
+	startWith(t, text, slog.New(slog.DiscardHandler), func(g *Gateway) {
+		if m := g.Status().Month; m.Bytes+m.Previous.Bytes != sent+received {
+			t.Errorf("%+v after %d bytes", m, sent+received)
+		}
+	})
+}
+
+func TestBudgetIsToldOnce(t *testing.T) {
+	var log strings.Builder
+	var bytes uint64
+	m := month{log: slog.New(slog.NewTextHandler(&log, nil)), total: func() (uint64, uint64) { return bytes, 0 }}
+	cfg := Config{MonthFile: filepath.Join(t.TempDir(), "month")}
+	cfg.Budget.Bytes = 1000
+	if err := m.configure(&cfg); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range [][2]int{{799, 0}, {800, 1}, {999, 1}, {1000, 2}, {2000, 2}} {
+		bytes = uint64(c[0])
+		if m.look(); strings.Count(log.String(), "budget runs out") != c[1] {
+			t.Errorf("at %d bytes:\n%s", bytes, &log)
+		}
+	}
+	m.book.Load().Close() // as a disk that fails
+	bytes = 3000
+	m.look()
+	m.look()
+	if s := m.status(); s.Bytes != 3000 || s.Fault == "" || strings.Count(log.String(), "not saved") != 1 {
+		t.Errorf("%+v\n%s", s, &log)
+	}
+}
+
+func TestTariffErrors(t *testing.T) {
+	for line, want := range map[string]string{
+		`price = "4 EUR"`: "no price like", `price = 4`: "no price like", `budget = 500`: "no budget like", `budget = "5 Mb/month"`: `"Mb" is none of`,
+	} {
+		if _, err := ParseConfig([]byte(line + "\n" + good(t))); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestLinkBytes(t *testing.T) {
+	v := tunnel.Volume{Bytes: 100, Kinds: [...]uint64{1, 2, 3, 4}}
+	for lanes, want := range map[laneBytes]LinkBytes{
+		{frames: 30, reports: 10, repeated: 20}: {30, 30, 1, 2, 13, 24},
+		{frames: 91}:                            {90, 0, 1, 2, 3, 4}, // one never left
+	} {
+		var got Traffic
+		if got.setLink(v, lanes); got.Link != want {
+			t.Errorf("%+v: %+v", lanes, got.Link)
+		}
+	}
+}
