@@ -110,10 +110,7 @@ func (d *Datagrams) Send(g Datagram) error {
 		return fmt.Errorf("%w: %w", ErrDatagram, err)
 	}
 	k := d.lane.conn
-	if _, _, err := k.sorter.WriteMsgUDP(d.packet, d.source, k.RemoteAddr().(*net.UDPAddr)); err == nil {
-		k.datagrams.packetsSent.Add(1)
-		k.datagrams.bytesSent.Add(uint64(len(d.packet)))
-	}
+	_, _, _ = k.sorter.WriteMsgUDP(d.packet, d.source, k.RemoteAddr().(*net.UDPAddr))
 	return nil
 }
 
@@ -132,6 +129,7 @@ func (d *Datagrams) take(packet []byte) bool {
 	expected := d.expected.Load()
 	number := expected + uint64(packet[1]-byte(expected))
 	if number-expected >= DatagramWindow || d.seen[number%DatagramWindow] == number {
+		traceOf(d.lane.conn.Conn).duplicate(len(packet))
 		return false
 	}
 	plain, err := d.opening.open(d.plain[:0], packet, number)
@@ -140,20 +138,12 @@ func (d *Datagrams) take(packet []byte) bool {
 		return false
 	}
 	d.plain, d.seen[number%DatagramWindow] = plain, number
-	d.lane.conn.datagrams.opened.Add(1)
 	d.lane.pulse.reads()
 	select {
 	case d.received <- Datagram{number, packet[0], bytes.Clone(plain)}:
 	default:
 	}
 	return true
-}
-
-// datagramCounts count the thin datagrams of a connection, and their bytes without IP and UDP.
-type datagramCounts struct {
-	packetsSent, bytesSent         atomic.Uint64
-	packetsReceived, bytesReceived atomic.Uint64 // from its address, whoever made them
-	opened                         atomic.Uint64 // of those, the ones that show that the peer is there
 }
 
 // datagramKeys are the keys of one direction of one lane.

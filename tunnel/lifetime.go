@@ -52,7 +52,7 @@ func (e *keeper) learn(ctx context.Context) {
 // round is one of learn. It reports false where probes do not pass at all.
 func (e *keeper) round(ctx context.Context, step time.Duration) bool {
 	to := e.socket.to
-	udp, err := e.cfg.Network.ListenUDP(udpNetwork(to), ":0")
+	udp, err := e.peer.listenUDP(to)
 	if err != nil {
 		return false
 	}

@@ -57,8 +57,7 @@ type quicConn struct {
 	mtu       int         // of the path when the connection began, as the host knew it
 	suspected atomic.Bool // a suspect waits for an answer
 	sorter    *sorter     // its socket
-	datagrams datagramCounts
-	release   func() // what to do when the connection is over
+	release   func()      // what to do when the connection is over
 
 	keeper     *keeper // nil unless dialed
 	probeToken probeToken

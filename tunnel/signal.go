@@ -167,7 +167,11 @@ func (r *responder) answer(s signal) {
 			r.send([]byte{signalNudge}, s.to, s.from)
 		}
 	} else if k := r.find(func(k *quicConn) bool { return k.probeToken == s.probe.token }); k != nil {
-		k.setEcho(time.AfterFunc(s.probe.delay, func() { r.send(s.probe.append(nil, signalEcho), s.to, s.from) }))
+		traceOf(k.Conn).claim(s.from)
+		k.setEcho(time.AfterFunc(s.probe.delay, func() {
+			r.send(s.probe.append(nil, signalEcho), s.to, s.from)
+			traceOf(k.Conn).claim(s.from)
+		}))
 	}
 }
 

@@ -102,9 +102,5 @@ func (s *sorter) sort(packet []byte, from netip.AddrPort) bool {
 			d.take(packet)
 		}
 	}
-	if d != nil {
-		d.lane.conn.datagrams.packetsReceived.Add(1)
-		d.lane.conn.datagrams.bytesReceived.Add(uint64(len(packet)))
-	}
 	return d != nil
 }

@@ -36,9 +36,11 @@ func (a *accounts) tracer(remote net.Addr) func(context.Context, bool, quic.Conn
 	}
 }
 
+func traceOf(conn *quic.Conn) *quicTrace { return conn.QlogTrace().(*quicTrace) }
+
 // chargeQUIC makes what a connection has cost, and will, the peer's.
 func (p *Peer) chargeQUIC(conn *quic.Conn, dialed bool) {
-	t := conn.QlogTrace().(*quicTrace)
+	t := traceOf(conn)
 	t.accounts.mu.Lock()
 	defer t.accounts.mu.Unlock()
 	p.usage.add(t.usage)
@@ -63,6 +65,20 @@ func (t *quicTrace) follow() {
 	if !t.closed {
 		a.callers[t.remote] = t
 	}
+}
+
+// claim makes the peer's what another address than the connection's has cost so far.
+func (t *quicTrace) claim(remote net.Addr) {
+	t.accounts.mu.Lock()
+	defer t.accounts.mu.Unlock()
+	t.accounts.claim(t.usage, addrPortOf(remote))
+}
+
+// duplicate notes a thin datagram of size bytes whose frame has come before.
+func (t *quicTrace) duplicate(size int) {
+	t.accounts.mu.Lock()
+	defer t.accounts.mu.Unlock()
+	t.whole(Received, Retransmissions, size)
 }
 
 // AddProducer implements qlogwriter.Trace.

@@ -77,6 +77,8 @@ func udpVolume(b, oob []byte, remote *net.UDPAddr) Volume {
 	case len(b) == 0:
 	case b[0]&longHeader != 0:
 		return v.as(Handshakes)
+	case b[0] >= signalKeepalive && b[0] <= signalEcho:
+		return v.as(Keepalives)
 	}
 	return v
 }

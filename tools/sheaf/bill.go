@@ -76,16 +76,19 @@ func writeMonth(w io.Writer, s *engine.Status) {
 	}
 }
 
-// writeLink writes what the bytes on the link were for, in two directions with these names.
-func writeLink(w io.Writer, names [2]string, ways [2]engine.LinkBytes, total uint64) {
-	t := newTable("on the link", "\t"+names[0], "\t"+names[1], "\tof all")
-	back := maps.Collect(ways[1].All)
-	for kind, n := range ways[0].All {
+// writeLink writes what the bytes on the link were for.
+func writeLink(w io.Writer, p *engine.PeerStatus) {
+	t := newTable("on the link", "\tsent", "\treceived", "\tof all")
+	back, total := maps.Collect(p.Received.Link.All), p.Sent.BytesWire+p.Received.BytesWire
+	for kind, n := range p.Sent.Link.All {
 		if both := n + back[kind]; both > 0 {
 			t.add(kind, size(float64(n)), size(float64(back[kind])), fmt.Sprintf("%.0f%%", 100*float64(both)/float64(max(total, 1))))
 		}
 	}
 	if len(t.rows) > 0 {
 		t.write(w)
+	}
+	if d := p.Datagrams; d.Sent > 0 {
+		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s again on the stream; losses: %s\n", number(d.Sent), number(d.Repeated), number(d.Losses))
 	}
 }

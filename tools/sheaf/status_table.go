@@ -130,10 +130,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
 	}
 	writeMemory(w, &p.Memory)
 	writeTraffic(w, p, rates)
-	writeLink(w, [2]string{"sent", "received"}, [2]engine.LinkBytes{p.Sent.Link, p.Received.Link}, p.Sent.BytesWire+p.Received.BytesWire)
-	if d := p.Datagrams; d.Sent > 0 {
-		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s again on the stream; losses: %s\n", number(d.Sent), number(d.Repeated), number(d.Losses))
-	}
+	writeLink(w, p)
 	writeLanes(w, p)
 	sent := sumLanes(p)
 	if sent.parts() > 0 {
