@@ -163,7 +163,7 @@ func TestBigTCP(t *testing.T) {
 	}
 	<-server.done
 	for i, g := range gateways {
-		if s := g.mustStatus(); s.Losses.Malformed+s.Losses.Unsplit+s.Losses.Truncated > 0 || s.Peers[0].Lanes[0].Epochs+s.Peers[0].Lanes[1].Epochs != 2 {
+		if s := g.mustStatus(); s.Losses.Malformed+s.Losses.Unsplit > 0 || s.Peers[0].Lanes[0].Epochs+s.Peers[0].Lanes[1].Epochs != 2 {
 			t.Errorf("gateway %d: %+v, lanes %+v", i, s.Losses, s.Peers[0].Lanes)
 		}
 	}

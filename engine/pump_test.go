@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 	"time"
 
@@ -87,5 +88,19 @@ func TestRouteDoesNotAllocate(t *testing.T) {
 		l.queue.recycle(batch)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+// A read takes a lane's lock and wakes its writer once, however many packets it has.
+func TestReadWakesOnce(t *testing.T) {
+	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
+	l := &laneRunner{stall: time.Second, queue: newQueue(1<<20, time.Hour)}
+	l.queue.ready = make(chan struct{}, turn) // keeps a token of each put
+	for i := range g.peers["broker"].lanes {
+		g.peers["broker"].lanes[i] = l
+	}
+	g.route(0, fromHost, slices.Repeat([][]byte{syn(1)}, turn)...)
+	if wakes, packets := len(l.queue.ready), len(l.queue.take(nil)); wakes != 1 || packets != turn {
+		t.Errorf("%d wakes for %d packets", wakes, packets)
 	}
 }

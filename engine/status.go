@@ -51,7 +51,6 @@ type Status struct {
 type DeviceLosses struct {
 	Malformed uint64 `json:"malformed"` // packets read that are no IP packets
 	Unsplit   uint64 `json:"unsplit"`   // reads that were no packets, nor a super-segment to make some of
-	Truncated uint64 `json:"truncated"` // super-segments of more packets than a read holds: the rest is lost
 	Untaken   uint64 `json:"untaken"`   // packets written that the kernel did not take
 }
 
@@ -60,14 +59,14 @@ func (g *Gateway) deviceLosses() DeviceLosses {
 	l := DeviceLosses{Malformed: g.malformed.Load()}
 	if g.device != nil {
 		t := g.device.Stats()
-		l.Unsplit, l.Truncated, l.Untaken = t.Unsplit, t.Truncated, t.Refused
+		l.Unsplit, l.Untaken = t.Unsplit, t.Refused
 	}
 	return l
 }
 
 // Reasons returns the counts by the names of their metrics.
 func (l DeviceLosses) Reasons() map[string]uint64 {
-	return map[string]uint64{"malformed": l.Malformed, "unsplit": l.Unsplit, "truncated": l.Truncated, "untaken": l.Untaken}
+	return map[string]uint64{"malformed": l.Malformed, "unsplit": l.Unsplit, "untaken": l.Untaken}
 }
 
 // A PeerStatus tells of one peer.

@@ -32,7 +32,8 @@
 // are. It joins some of them into a super-segment first, but only those that the
 // kernel, cutting that apart again, will turn back into the same bytes: see
 // splittable in coalesce.go. Without Offload each packet is one system call and
-// nobody touches its bytes.
+// nobody touches its bytes. Either way a Read returns all that waits, and package
+// governor keeps a burst from waking the reader for each packet.
 //
 // # Stack
 //
@@ -47,10 +48,7 @@
 //
 // # Limits
 //
-// Linux only. The wireguard package writes a UDP checksum that computes to zero
-// as 0x0000, not as 0xFFFF (RFC 768), when it finishes one for the kernel: with
-// Offload, one UDP datagram in 65536 that this host itself sends goes out with no
-// checksum, which IPv6 receivers drop. A persistent TUN device made beforehand is
+// Linux only. A persistent TUN device made beforehand is
 // not taken over. Forward listens on tcp: and unix: by itself, on anything else by
 // ForwardConfig.Listen. Terminate does not answer pings for the addresses that it stands
 // in for.

@@ -258,10 +258,10 @@ func bulk(t *testing.T, offload bool, mss int) {
 	if err != nil || !bytes.Equal(back, data) {
 		t.Errorf("%d bytes of %d came back, %v", len(back), len(data), err)
 	}
-	if stats := d.Stats(); stats.Truncated != 0 || stats.Unsplit != 0 || stats.Refused != 0 {
+	if stats := d.Stats(); stats.Unsplit != 0 || stats.Refused != 0 {
 		t.Errorf("%+v", stats)
 	}
-	if most := seen.most.Load(); offload != (most > 1) {
+	if most := seen.most.Load(); offload && most < 2 {
 		t.Errorf("%d packets in a read at most", most)
 	}
 }

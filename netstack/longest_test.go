@@ -39,18 +39,9 @@ func TestTUNLongest(t *testing.T) {
 		if err := unix.Sendto(raw, long, 0, to); err != nil {
 			t.Fatal(err)
 		}
-		bufs, sizes := buffers(d)
-		for {
-			n, err := d.Read(bufs, sizes)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if n == 1 && sizes[0] > 1000 {
-				break // before it IPv6 may have announced itself
-			}
-		}
-		if !bytes.Equal(bufs[0][:sizes[0]], long) {
-			t.Errorf("read %d bytes, or others", sizes[0])
+		// Before it IPv6 may have announced itself.
+		if got := readPackets(t, d, 1, func(p []byte) bool { return len(p) > 1000 })[0]; !bytes.Equal(got, long) {
+			t.Errorf("read %d bytes, or others", len(got))
 		}
 		if err := d.Write([][]byte{long}); err != nil || d.Stats().Refused != 0 {
 			t.Errorf("written: %v", err)

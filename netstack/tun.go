@@ -23,6 +23,7 @@ const (
 	minMTU6       = 1280      // bytes, RFC 8200 section 5
 	vnetHeader    = 10        // bytes, struct virtio_net_hdr
 	queueLength   = 4096      // packets
+	tunBatch      = 128       // packets of a Read, and of a super-segment that Write makes
 	addrGenNone   = 1         // IN6_ADDR_GEN_MODE_NONE
 	maxNameLength = unix.IFNAMSIZ - 1
 )
@@ -39,10 +40,9 @@ type TUNConfig struct {
 
 // TUNStats counts since OpenTUN.
 type TUNStats struct {
-	Joined    uint64 // packets that Write gave to the kernel inside a super-segment
-	Refused   uint64 // packets that the kernel did not take: malformed, or the device is down
-	Unsplit   uint64 // reads that were dropped because Read could not make packets of them
-	Truncated uint64 // super-segments of which only the first BatchSize packets were kept
+	Joined  uint64 // packets that Write gave to the kernel inside a super-segment
+	Refused uint64 // packets that the kernel did not take: malformed, or the device is down
+	Unsplit uint64 // reads that were dropped because Read could not make packets of them
 }
 
 // A TUN is a layer 3 network device. Its methods may be called at the same time.
@@ -50,7 +50,6 @@ type TUN struct {
 	name      string
 	mtu       int
 	offload   bool
-	batch     int
 	addresses []netip.Prefix
 	fallback  uint32
 	device    tun.Device
@@ -63,11 +62,15 @@ type TUN struct {
 	routes  map[netip.Prefix]bool
 	closed  bool
 
-	writing sync.Mutex // guards staged and run
-	staged  [][]byte   // packets to be written, behind room for the virtio header
-	run     [][]byte   // the elements of staged in use, as device.Write may rearrange them
+	reading sync.Mutex // guards reader
+	reader  *tunReader
 
-	joined, refused, unsplit, truncated atomic.Uint64
+	writing sync.Mutex // guards writer, staged and run
+	writer  *tunWriter
+	staged  [][]byte // packets to be written, behind room for the virtio header
+	run     [][]byte // the elements of staged in use, as device.Write may rearrange them
+
+	joined, refused atomic.Uint64
 }
 
 // OpenTUN makes the device, sets it up and gives it its addresses. The error
@@ -149,7 +152,11 @@ func (t *TUN) open(cfg *TUNConfig) error {
 	if t.device, t.name, err = tun.CreateUnmonitoredTUNFromFD(fd); err != nil {
 		return fmt.Errorf("TUN device %s: %w", cfg.Name, err)
 	}
-	t.batch = t.device.BatchSize()
+	conn, err := t.device.File().SyscallConn()
+	if err != nil {
+		return fmt.Errorf("TUN device %s: %w", t.name, err)
+	}
+	t.reader, t.writer = newTUNReader(conn, t.offload), newTUNWriter(conn, t.offload)
 	if t.link, err = t.handle.LinkByName(t.name); err != nil {
 		return fmt.Errorf("TUN device %s: %w", t.name, err)
 	}
@@ -159,11 +166,6 @@ func (t *TUN) open(cfg *TUNConfig) error {
 	// The default of 500 overflows when a bulk transfer begins, and messages are
 	// among what the kernel then drops. Past the device the classes queue apart.
 	_ = t.handle.LinkSetTxQLen(t.link, queueLength)
-	if t.offload {
-		// The kernel cuts up for itself what Read could not return at once. Kernels
-		// too old for it lose the rest of such super-segments: TUNStats.Truncated.
-		_ = t.handle.LinkSetGSOMaxSegs(t.link, t.batch)
-	}
 	// No link-local address: it would only send router solicitations through the
 	// tunnel. A host without IPv6 refuses, and has none anyway.
 	_ = t.handle.LinkSetIP6AddrGenMode(t.link, addrGenNone)
@@ -224,37 +226,27 @@ func errNameInUse(name string) error {
 // Name returns the device's name, with the number that it was given.
 func (t *TUN) Name() string { return t.name }
 
-// BatchSize implements engine.Port. It is 1 without offloads.
-func (t *TUN) BatchSize() int { return t.batch }
+// BatchSize implements engine.Port.
+func (t *TUN) BatchSize() int { return tunBatch }
 
 // Stats returns the counters so far.
 func (t *TUN) Stats() TUNStats {
 	return TUNStats{
-		Joined:    t.joined.Load(),
-		Refused:   t.refused.Load(),
-		Unsplit:   t.unsplit.Load(),
-		Truncated: t.truncated.Load(),
+		Joined:  t.joined.Load(),
+		Refused: t.refused.Load(),
+		Unsplit: t.reader.unsplit.Load(),
 	}
 }
 
-// Read implements engine.Port. It does not allocate.
+// Read implements engine.Port: it returns all that waits, up to a batch. It does not allocate.
 func (t *TUN) Read(bufs [][]byte, sizes []int) (int, error) {
-	for {
-		n, err := t.device.Read(bufs, sizes, 0)
-		switch {
-		case err == nil && n > 0:
-			return n, nil
-		case err == nil: // a super-segment without payload
-		case errors.Is(err, tun.ErrTooManySegments):
-			// All of bufs are filled; n says one less.
-			t.truncated.Add(1)
-			return len(bufs), nil
-		case errors.Is(err, os.ErrClosed) || isSystemError(err):
-			return 0, t.ended(err)
-		default: // what the kernel said and what it gave do not go together
-			t.unsplit.Add(1)
-		}
+	t.reading.Lock()
+	defer t.reading.Unlock()
+	n, err := t.reader.read(bufs, sizes)
+	if err != nil {
+		return 0, t.ended(err)
 	}
+	return n, nil
 }
 
 // ended says why the device is of no more use. wireguard calls it closed as well
@@ -266,13 +258,6 @@ func (t *TUN) ended(err error) error {
 	return fmt.Errorf("TUN device %s: %w (%v): start anew to make another", t.name, ErrGone, err)
 }
 
-// isSystemError tells the device's own errors from wireguard's about what came
-// out of it.
-func isSystemError(err error) bool {
-	var path *os.PathError
-	return errors.As(err, &path)
-}
-
 // Write implements engine.Port. It does not allocate but for errors.
 func (t *TUN) Write(packets [][]byte) error {
 	t.writing.Lock()
@@ -280,16 +265,18 @@ func (t *TUN) Write(packets [][]byte) error {
 	var first error
 	for at := 0; at < len(packets); {
 		n := 1
-		var err error
 		if t.offload {
-			n = splittable(packets[at:min(len(packets), at+t.batch)])
-			err = t.writeStaged(packets[at : at+n])
+			n = splittable(packets[at:min(len(packets), at+tunBatch)])
+		}
+		var err error
+		if n > 1 {
+			err = t.writeJoined(packets[at : at+n])
 		} else {
-			_, err = t.device.Write(packets[at:at+1], 0)
+			err = t.writer.write(packets[at])
 		}
 		switch {
 		case err == nil:
-		case errors.Is(err, os.ErrClosed):
+		case t.closing.Load(), errors.Is(err, os.ErrClosed), errors.Is(err, unix.EBADFD):
 			return t.ended(err)
 		default:
 			t.refused.Add(uint64(n))
@@ -302,16 +289,9 @@ func (t *TUN) Write(packets [][]byte) error {
 	return first
 }
 
-// writeStaged writes packets that the kernel will not change: one, or several
-// that are splittable. They are copied to where there is room for the virtio
-// header before them, and behind the first one room for the rest.
-func (t *TUN) writeStaged(packets [][]byte) error {
-	if len(packets[0]) == 0 {
-		return unix.EINVAL
-	}
-	if len(packets[0]) > MaxPacket {
-		return unix.EMSGSIZE
-	}
+// writeJoined writes packets that are splittable. They are copied to where there is room
+// for the virtio header before them, and behind the first one room for the rest.
+func (t *TUN) writeJoined(packets [][]byte) error {
 	t.run = t.run[:0]
 	for i, p := range packets {
 		if i == len(t.staged) {
@@ -327,9 +307,7 @@ func (t *TUN) writeStaged(packets [][]byte) error {
 		copy(t.staged[i][vnetHeader:], p)
 		t.run = append(t.run, t.staged[i][:vnetHeader+len(p)])
 	}
-	if len(packets) > 1 {
-		t.joined.Add(uint64(len(packets)))
-	}
+	t.joined.Add(uint64(len(packets)))
 	_, err := t.device.Write(t.run, vnetHeader)
 	return err
 }

@@ -101,7 +101,7 @@ func TestOpenTUN(t *testing.T) {
 		t.Errorf("the kernel's routes: %s", got)
 	}
 	second := openTestTUN(t, TUNConfig{})
-	if second.Name() != "sheaf1" || second.BatchSize() != 1 || second.mtu != DefaultMTU {
+	if second.Name() != "sheaf1" || second.BatchSize() != tunBatch || second.mtu != DefaultMTU {
 		t.Errorf("second device: %s, batches of %d, MTU %d", second.Name(), second.BatchSize(), second.mtu)
 	}
 	for _, d := range []*TUN{d, second} {

@@ -70,7 +70,7 @@ func (hostNetwork) ListenUDP(network, address string) (UDPConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newHostUDP(conn.(*net.UDPConn)), nil
+	return governed(newHostUDP(conn.(*net.UDPConn)))
 }
 
 func (hostNetwork) ListenTCP(address string) (TCPListener, error) {

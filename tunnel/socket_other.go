@@ -9,3 +9,6 @@ type socket struct{ UDPConn }
 func newSocket(udp UDPConn, _ bool) *socket { return &socket{udp} }
 
 func (*socket) establish() {}
+
+// governed returns the socket as it is: the governor is for Linux.
+func governed(udp hostUDP) (UDPConn, error) { return udp, nil }

@@ -27,7 +27,7 @@ func writeStatus(w io.Writer, s, before *engine.Status, events int) {
 		fmt.Fprintf(w, "  %s came for addresses behind no peer\n", count(s.Unroutable, "packet"))
 	}
 	if l := s.Losses; l != (engine.DeviceLosses{}) {
-		fmt.Fprintf(w, "  lost at the device: %d malformed, %d unsplit, %d truncated, %d untaken\n", l.Malformed, l.Unsplit, l.Truncated, l.Untaken)
+		fmt.Fprintf(w, "  lost at the device: %d malformed, %d unsplit, %d untaken\n", l.Malformed, l.Unsplit, l.Untaken)
 	}
 	if s.Joined > 0 {
 		fmt.Fprintf(w, "  %s taken by the kernel several at a time\n", count(s.Joined, "packet"))

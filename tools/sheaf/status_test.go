@@ -27,7 +27,7 @@ func sampleStatus(seconds uint64) *engine.Status {
 		Since:       since,
 		Uptime:      time.Duration(seconds) * time.Second,
 		Unroutable:  3,
-		Losses:      engine.DeviceLosses{Malformed: 1, Unsplit: 2, Truncated: 3, Untaken: 4},
+		Losses:      engine.DeviceLosses{Malformed: 1, Unsplit: 2, Untaken: 4},
 		Joined:      5,
 		Stack: &netstack.StackStats{
 			Stray: 6, Dropped: 7, Forward: netstack.EndStats{Active: 1, Opened: 2, Refused: 3, Failed: 4}, Terminal: netstack.EndStats{Failed: 1},

@@ -17,6 +17,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/logs"
 	"sheaf/netstack"
+	"sheaf/netstack/governor"
 	"sheaf/tunnel"
 )
 
@@ -132,6 +133,10 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err
+	}
+	// Guests' rings and a stack's sockets make calls of their own, which the governor does not see.
+	if cfg.TUN != nil && cfg.VM == nil && os.Getenv("GOMAXPROCS") == "" {
+		defer governor.Start()()
 	}
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
