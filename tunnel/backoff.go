@@ -42,8 +42,7 @@ func sleep(ctx context.Context, d time.Duration, early <-chan struct{}) {
 // carry their openings, whichever end opens them, and lanes on which the ends do not
 // understand each other need not follow soon: they will until one of the two is another
 // program. Chosen, not measured: no gateway is restarted, and no lane stalls, twice a
-// second for long; a lane each 30 s costs about as much as the signs of life of an idle
-// connection.
+// second for long; a lane each 30 s costs a few small packets.
 const (
 	paceBurst = 8                      // lanes of a class that may follow at once
 	paceEvery = 500 * time.Millisecond // and from then on

@@ -47,6 +47,11 @@
 // So that the answer is also missed where only the other end has something to say,
 // it asks when data came in a rhythm and does not come any more.
 //
+// On an idle QUIC connection the end that dialed sends a byte after [Config.KeepAlive],
+// and learns how much longer its NAT allows. Either end asks when it has heard nothing
+// for eight or nine times as long. The end that listens nudges a caller whose packets
+// come from the address of no connection; see also [Tunnel.NetworkChanged].
+//
 // A connection that answers, but has lost its larger packets because the path takes
 // only smaller ones now, is given up when the engine says so: [Lane.Suspect].
 //
@@ -72,6 +77,7 @@
 //   - TCP carriers cannot say why a lane was reset or declined: the other end sees
 //     [ReasonUnknown], or the end of what was written.
 //   - A lane of a TCP carrier whose network is gone is noticed by TCP's own
-//     keepalive within 20 s, and sooner, on Linux, where data came in a rhythm; the
+//     keepalive, 3 s after [Config.KeepAlive], and sooner,
+//     on Linux, where data came in a rhythm; the
 //     engine's stall detection is faster.
 package tunnel

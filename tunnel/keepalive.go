@@ -87,6 +87,7 @@ func (e *keeper) run() {
 // answer to one: then the NAT may have forgotten the flow.
 func (e *keeper) keep(ctx context.Context) (expired bool) {
 	var last time.Time
+	warm := time.After(warmTime)
 	for {
 		interval := e.interval()
 		wait := interval - e.socket.silence()
@@ -100,6 +101,8 @@ func (e *keeper) keep(ctx context.Context) (expired bool) {
 		}
 		select {
 		case <-time.After(wait):
+		case <-warm:
+			e.socket.keepalive()
 		case <-e.learnt:
 		case <-e.socket.nudged:
 			return time.Since(last) < answerTime

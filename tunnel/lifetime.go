@@ -13,9 +13,9 @@ import (
 // tell: a firewall has state without changing any.
 
 const (
-	// warmTime is the age at which a flow that was answered is tried. Linux gives one of up
-	// to 2 s the short timeout of a lookup.
-	warmTime = 2 * time.Second
+	// warmTime is the age at which a new flow is given one more packet. Linux takes one that
+	// ends within 2 s for a lookup, and forgets it after 30 s in place of 120.
+	warmTime = 2500 * time.Millisecond
 	// answerTime is how late the answer to a signal may be: three round trips by satellite.
 	answerTime = 2 * time.Second
 	// finestStep is the smallest fraction by which the interval grows, as its denominator.

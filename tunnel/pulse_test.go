@@ -285,3 +285,27 @@ func TestPulseOfIdleLink(t *testing.T) {
 		p.wants(t, doubted, pulseIdle+2*doubtAfter)
 	})
 }
+
+// Sparse traffic costs no question, and none costs more than one in rhythmRest.
+func TestPulseOfSparseTraffic(t *testing.T) {
+	const s = time.Second
+	for _, c := range []struct {
+		gaps []time.Duration
+		most int // in an hour
+	}{
+		{[]time.Duration{60 * s}, 0},
+		{[]time.Duration{58 * s, s, s}, 0},
+		{[]time.Duration{rhythmMax, rhythmMax, rhythmMax, 60 * s}, 0},
+		{[]time.Duration{16 * s, s, s, s}, int(time.Hour / rhythmRest)},
+	} {
+		feel(t, 20*time.Millisecond, func(p *patient) {
+			for i, begin := 0, time.Now(); time.Since(begin) < time.Hour; i++ {
+				time.Sleep(c.gaps[i%len(c.gaps)])
+				p.reads()
+			}
+			if n := p.way.asked(); n > c.most || n < c.most/2 {
+				t.Errorf("gaps of %v: asked %d times", c.gaps, n)
+			}
+		})
+	}
+}

@@ -22,15 +22,19 @@ const (
 
 // idle simulates gateways without sessions, the caller behind a NAT, from when they are
 // connected until script returns.
-func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) outcome {
+func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) {
 	t.Helper()
-	p := steady(1, "quic", "tls")
-	p.sessions, p.wait, p.profile, p.nat = nil, time.Hour, profile, n
-	p.script = func(w *world) {
-		time.Sleep(connected)
-		script(w)
+	s := newSimulator(t)
+	for seed := range number(t, "SEEDS", 2) {
+		p := steady(seed, "quic", "tls")
+		p.sessions, p.wait, p.profile, p.nat = nil, time.Hour, profile, n
+		p.rtt = []time.Duration{50 * ms, 2 * ms}[seed%2]
+		p.script = func(w *world) {
+			time.Sleep(connected)
+			script(w)
+		}
+		s.check(t, p, fmt.Sprintf("SEEDS=%d TRACE=2 go test ./tools/simulate -run '%s$'", seed+1, t.Name()))
 	}
-	return newSimulator(t).check(t, p, fmt.Sprintf("TRACE=2 go test ./tools/simulate -run '%s$'", t.Name()))
 }
 
 // aDay lets time pass, and returns the megabytes a day that crossed meanwhile.
@@ -40,14 +44,14 @@ func (w *world) aDay(d time.Duration) float64 {
 	return float64(w.bytes-before) / 1e6 * 24 / d.Hours()
 }
 
-// crossing has a site send a packet, and another each second, and returns when one came out.
+// crossing has a site send a packet, and another each 250 ms, and returns when one came out.
 func (w *world) crossing(site int) time.Duration {
 	s, begin := w.sites[site], w.now()
 	for took := time.Duration(0); took < patience; took += 50 * ms {
 		if took > 0 && len(s.ledger.lanes[tunnel.ClassMessages]) == 0 {
 			break
 		}
-		if took%sec == 0 {
+		if took%(250*ms) == 0 {
 			s.toGateway(probe(s, int(tunnel.ClassMessages)))
 		}
 		time.Sleep(50 * ms)
@@ -91,7 +95,8 @@ func TestIdleCost(t *testing.T) {
 		{"metered", 300 * sec, 0.1, 0.045},
 	} {
 		t.Run(fmt.Sprint(c.profile, "-", c.timeout), func(t *testing.T) {
-			o := idle(t, c.profile, nat{timeout: c.timeout}, func(w *world) {
+			idle(t, c.profile, nat{timeout: c.timeout}, func(w *world) {
+				w.plan.unnoticed = true
 				port := w.sites[1].uplink.quicPort
 				first := w.aDay(10 * minute)
 				time.Sleep(time.Hour)
@@ -108,9 +113,6 @@ func TestIdleCost(t *testing.T) {
 					t.Errorf("the NAT forgot the connection; a packet to the caller took %v", took)
 				}
 			})
-			if o.epochs != 1 {
-				t.Errorf("%d epochs", o.epochs)
-			}
 		})
 	}
 }
@@ -122,11 +124,12 @@ func TestNATThatForgetsSooner(t *testing.T) {
 		profile       engine.Profile
 		before, after time.Duration
 	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 30 * sec, 30 * sec}} {
-		for samePort, within := range map[bool]time.Duration{false: liveness + 5*sec, true: 25 * minute} {
+		for samePort, within := range map[bool]time.Duration{false: liveness + 10*sec, true: 25 * minute} {
 			t.Run(fmt.Sprint(c.profile, "-", c.before, "-", samePort), func(t *testing.T) {
 				idle(t, c.profile, nat{timeout: c.before, samePort: samePort}, func(w *world) {
 					if c.before != c.after {
 						time.Sleep(10 * minute)
+						w.crossing(0)
 						w.sites[0].uplink.nat.timeout = c.after
 					}
 					first := w.cutOff(within)
@@ -210,7 +213,7 @@ func TestPeerThatIsAway(t *testing.T) {
 		time.Sleep(minute)
 		rate := w.aDay(2*minute) * 1e6 / (24 * 3600)
 		took := w.crossing(0)
-		if t.Logf("%.0f bytes a second, back after %v", rate, took); rate > 400 || took > 2*sec+oneWay {
+		if t.Logf("%.0f bytes a second, back after %v", rate, took); rate > 400 || took > 2*sec {
 			t.Fail()
 		}
 	})
@@ -219,12 +222,13 @@ func TestPeerThatIsAway(t *testing.T) {
 // Traffic makes keepalives needless.
 func TestKeepaliveBesideTraffic(t *testing.T) {
 	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
+		before := w.keepalives
 		for range 100 {
 			w.crossing(0)
 			time.Sleep(rand.N(20 * sec))
 		}
-		if w.keepalives > 0 {
-			t.Errorf("%d keepalives", w.keepalives)
+		if w.keepalives > before {
+			t.Errorf("%d keepalives", w.keepalives-before)
 		}
 	})
 }

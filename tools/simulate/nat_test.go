@@ -5,7 +5,8 @@ package simulate
 import "time"
 
 // A nat forgets flows of UDP in which nothing goes out (RFC 4787 section 4.3). At its zero
-// value it has no state, and passes all as it is.
+// value it has no state, and passes all as it is. As Linux, it keeps a flow that lasted for
+// less than 2 s for 30 s at most.
 type nat struct {
 	timeout  time.Duration
 	samePort bool // a flow keeps its port, as through a firewall or Linux; else each has a new one
@@ -14,7 +15,11 @@ type nat struct {
 
 type binding struct {
 	inner, outer int           // ports
-	last         time.Duration // when a packet went out
+	first, last  time.Duration // when a packet went out
+}
+
+func (n *nat) keeps(now time.Duration, b *binding) bool {
+	return now-b.last < n.timeout && (now-b.last < 30*sec || b.last-b.first > 2*sec)
 }
 
 // out returns the port that a packet leaves with.
@@ -23,12 +28,12 @@ func (n *nat) out(now time.Duration, port int) int {
 		return port
 	}
 	for _, b := range n.flows {
-		if b.inner == port && now-b.last < n.timeout {
+		if b.inner == port && n.keeps(now, b) {
 			b.last = now
 			return b.outer
 		}
 	}
-	b := &binding{port, port, now}
+	b := &binding{port, port, now, now}
 	if !n.samePort {
 		b.outer = 1024 + len(n.flows)
 	}
@@ -42,7 +47,7 @@ func (n *nat) in(now time.Duration, port int) int {
 		return port
 	}
 	for _, b := range n.flows {
-		if b.outer == port && now-b.last < n.timeout {
+		if b.outer == port && n.keeps(now, b) {
 			return b.inner
 		}
 	}

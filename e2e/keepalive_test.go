@@ -1,0 +1,109 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+)
+
+// nat has Linux give the flows of UDP that the site's gateway begins random ports, and forget
+// them after so long: short for those that are new or unanswered, long for the others.
+func (s *site) nat(short, long time.Duration) {
+	s.gw.lab.t.Helper()
+	s.gw.run("nft", `add table ip nat
+		add chain ip nat out { type nat hook postrouting priority 100; }
+		add rule ip nat out oifname wan0 meta l4proto udp masquerade to :10000-29999 fully-random`)
+	s.gw.sysctl(fmt.Sprintf("net.netfilter.nf_conntrack_udp_timeout=%d", short/time.Second),
+		fmt.Sprintf("net.netfilter.nf_conntrack_udp_timeout_stream=%d", long/time.Second))
+}
+
+// Two gateways with nothing connected cost 0.25 MB a day, 0.1 metered, from their first ten
+// minutes, and the caller stays within reach. Keepalive, the NAT's timeouts and the ten minutes
+// are a fifth as long here, unless there is -length 10m.
+func TestNothingConnected(t *testing.T) {
+	sideBySide(t)
+	length := cmp.Or(*benchLength, 2*time.Minute)
+	faster := max(10*time.Minute/length, 1)
+	// Beside other tests timers are late, and QUIC may repeat a question. TestIdleCost of
+	// tools/simulate allows for neither.
+	late, repeated := time.Duration(0), 0.0
+	if faster > 1 {
+		late, repeated = 3*time.Second, 0.05
+	}
+	pairs := []*struct {
+		profile  engine.Profile
+		nat      time.Duration
+		most     float64
+		lab      *lab
+		gateways []*gateway
+		remote   string
+		began    time.Time
+		before   uint64
+	}{
+		{profile: "default", most: 0.25},
+		{profile: "default", most: 0.25, nat: 30 * time.Second},
+		{profile: "metered", most: 0.1},
+		{profile: "metered", most: 0.1, nat: 120 * time.Second},
+	}
+	bytes := func(l *lab) uint64 {
+		sent, got := l.clients().wanCount()
+		return sent.bytes + got.bytes
+	}
+	for _, p := range pairs {
+		p.lab = newLab(t, 2)
+		for _, s := range p.lab.sites {
+			s.gw.sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
+		}
+		if p.lab.hush(); p.nat > 0 {
+			p.lab.clients().nat(30*time.Second/faster+late, p.nat/faster+late)
+		}
+		keepalive := (&engine.Config{Profile: p.profile}).Times().Keepalive / faster
+		p.gateways = p.lab.tunnel(tunnelOptions{top: fmt.Sprintf("profile = %q\nkeepalive = %q", p.profile, keepalive)})
+	}
+	time.Sleep(5 * time.Second) // for the search for the path's MTU
+	for _, p := range pairs {
+		p.began, p.before, p.remote = time.Now(), bytes(p.lab), p.gateways[1].mustStatus().Peers[0].Remote
+	}
+	for _, p := range pairs {
+		time.Sleep(length - time.Since(p.began))
+		n := bytes(p.lab) - p.before
+		day := float64(n) / 1e6 * 24 / (length * faster).Hours()
+		if t.Logf("%s, NAT of %v: %d bytes, %.3f MB a day", p.profile, p.nat, n, day); day > p.most+repeated {
+			t.Errorf("more than %v", p.most)
+		}
+		p.lab.broker().lan.run("ping", "-c1", "-W5", p.lab.clients().host4.String())
+		if remote := p.gateways[1].mustStatus().Peers[0].Remote; remote != p.remote {
+			t.Errorf("the NAT forgot %s, which is %s now", p.remote, remote)
+		}
+		wantNothingLost(t, p.gateways...)
+	}
+}
+
+// A caller that has nothing to send tells of its new address by itself, with a device or without.
+func TestSilentCallerMoves(t *testing.T) {
+	sideBySide(t)
+	for _, c := range []struct{ carrier, ports string }{
+		{"quic", ""},
+		{"quic", "address = \"10.99.0.1/32\"\n[[forward]]\nfrom = \"tcp:127.0.0.1:1883\"\nto = \"10.2.0.10:1883\"\n"},
+		{"tls", ""},
+	} {
+		l := newLab(t, 2)
+		o := tunnelOptions{top: fmt.Sprintf("carrier = [%q]\nkeepalive = \"10m\"", c.carrier)}
+		if c.ports != "" {
+			o.ports = map[*site]string{l.clients(): c.ports}
+		}
+		gateways := l.tunnel(o)
+		time.Sleep(3 * time.Second)
+		l.clients().gw.ip("addr del 192.0.2.1/24 dev wan0", "addr add 192.0.2.101/24 dev wan0")
+		begin := time.Now()
+		eventually(t, 10*time.Second, func() string {
+			p := gateways[1].mustStatus().Peers[0]
+			return missingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.101:"), c.carrier+": the peer is at "+p.Remote)
+		})
+		t.Logf("%s: known after %v", c.carrier, time.Since(begin).Round(10*time.Millisecond))
+	}
+}
