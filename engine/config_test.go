@@ -29,7 +29,7 @@ allowed = ["10.1.0.0/16", "10.5.0.1"]
 }
 
 func TestParseConfig(t *testing.T) {
-	c, err := ParseConfig([]byte("window = \"2ms\"\nquiet = \"0\"\ncompress = \"off\"\nsimilarity = [\"event\", \"content\"]\n" + good(t)))
+	c, err := ParseConfig([]byte("keepalive = \"1s\"\nwindow = \"2ms\"\nquiet = \"0\"\ncompress = \"off\"\nsimilarity = [\"event\", \"content\"]\n" + good(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,6 +74,7 @@ func TestConfigMistakes(t *testing.T) {
 		{"log", "[tun]", "log = \"loud\"\n[tun]", "expected debug, info, warn or error"},
 		{"metrics", "[tun]", "metrics = \"9090\"\n[tun]", "metrics = \"9090\": expected HOST:PORT"},
 		{"duration", "[tun]", "window = \"5 parsecs\"\n[tun]", `"5 parsecs" is no duration`},
+		{"keepalive", "[tun]", "keepalive = \"999ms\"\n[tun]", "expected 1s to 1h"},
 		{"negative", "[tun]", "window = \"-1s\"\n[tun]", "not between 0 and 1h"},
 		{"compress", "[tun]", "compress = 23\n[tun]", `expected "off" or a zstd level`},
 		{"similarity", "[tun]", "similarity = [\"colour\"]\n[tun]", `"colour": expected a list of event`},
