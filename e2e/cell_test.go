@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -105,13 +107,14 @@ func (c cell) build(t *testing.T) *lab {
 	return l
 }
 
-// hush ends what the WAN's Ethernet says by itself, ARP and router solicitations: its interfaces
+// hush ends what the WAN's Ethernet says by itself, ARP, and all of IPv6: its interfaces
 // would count that, and it is as much as an idle tunnel says.
 func (l *lab) hush() {
 	l.t.Helper()
 	l.wan.sysctl("net.ipv6.conf.all.disable_ipv6=1")
 	for i, s := range l.sites {
 		o := l.sites[1-i]
+		s.gw.run("nft", "table ip6 hush { chain out { type filter hook output priority 0; oifname wan0 drop; }; }")
 		s.gw.ip(fmt.Sprintf("neigh replace %s dev wan0 nud permanent lladdr %s", o.wan4, o.wanDevice().HardwareAddr))
 	}
 }
@@ -156,6 +159,7 @@ func (c cell) run(t *testing.T) *cost {
 	fmt.Fprintln(clients.stdin)
 	if w.bulk {
 		m.Delivered = l.download(c.length) / 1000
+		m.Seconds = time.Since(start).Seconds()
 	}
 	for at := time.Second; at <= c.length; at += time.Second {
 		sleepUntil(start.Add(at))
@@ -193,16 +197,39 @@ func (c cell) keep(captures ...*capture) {
 	}
 }
 
-// download has the clients' site fetch random bytes for a time, and returns how many came.
+// download sends random bytes to the clients' site for a time, and returns how many, once all
+// have come. iperf3 would repeat one block, which sheaf notices.
 func (l *lab) download(length time.Duration) int {
-	l.t.Helper()
-	var report struct {
-		End struct {
-			Received struct{ Bytes int } `json:"sum_received"`
+	t := l.t
+	t.Helper()
+	var server net.Listener
+	err := l.broker().lan.inside(func() (err error) {
+		server, err = net.Listen("tcp", l.broker().host4.String()+":0")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	sent := make(chan int64, 1)
+	go func() {
+		defer close(sent)
+		if conn, err := server.Accept(); err == nil {
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(length))
+			n, _ := io.Copy(conn, rand.NewChaCha8([32]byte{})) // until the deadline
+			sent <- n
 		}
+	}()
+	conn, err := l.clients().lan.dial(l.clients().host4)(t.Context(), "tcp", server.Addr().String())
+	if err != nil {
+		t.Fatal(err)
 	}
-	if err := json.Unmarshal(l.iperf(l.clients(), l.broker(), "-R", "-t", fmt.Sprint(length.Seconds())), &report); err != nil {
-		l.t.Fatalf("iperf3: %v", err)
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(length + time.Minute))
+	n, err := io.Copy(io.Discard, conn)
+	if err != nil || n != <-sent {
+		t.Fatalf("the download broke off after %d bytes: %v", n, err)
 	}
-	return report.End.Received.Bytes
+	return int(n)
 }

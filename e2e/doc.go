@@ -65,8 +65,9 @@
 //
 //	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
 //
-// Counting begins when all clients are connected, so handshakes are left out, and what sheaf
-// has to learn is not. Processor time and memory are those of the rival's own processes at both
+// Counting begins when all clients are connected, so handshakes and QUIC's search for the
+// path's MTU are left out, and what sheaf has to learn of the traffic is not.
+// Processor time and memory are those of the rival's own processes at both
 // ends together: plain forwarding has none, a bridge or a leaf node one. Brokers have their
 // defaults, mosquitto's Nagle algorithm included. TestBusyBars and TestSparseBars hold the bars
 // on traffic and latency in make e2e.
