@@ -154,10 +154,10 @@ func (e *epoch) merge(out *thin.Output, batch []packet) (err error) {
 // flush adds a frame with all that waits to out, or a report where nothing does. mu is held.
 func (e *epoch) flush(out *thin.Output, now time.Duration, why aggregate.Reason) {
 	m := &e.lane.Merger
-	packets, before, datagrams := m.Pending() > 0, m.Stats().BytesFrames, len(out.Datagrams)
-	awaited := packets
+	packets, before, datagrams := m.Pending(), m.Stats().BytesFrames, len(out.Datagrams)
+	awaited := packets > 0
 	frame := func(dst []byte) []byte {
-		if m.Pending() == 0 {
+		if packets == 0 {
 			return m.Report(dst, now)
 		}
 		return m.Flush(dst, now, why)
@@ -166,9 +166,9 @@ func (e *epoch) flush(out *thin.Output, now time.Duration, why aggregate.Reason)
 		out.Stream = frame(out.Stream)
 	} else {
 		e.frame = frame(e.frame[:0])
-		awaited = e.thin.Write(out, now, e.frame, m.Asks()) && awaited
+		awaited = e.thin.Write(out, now, e.frame, packets, m.Asks())
 	}
-	e.countFrame(tunnel.Sent, int(m.Stats().BytesFrames-before), packets, len(out.Datagrams) > datagrams)
+	e.countFrame(tunnel.Sent, int(m.Stats().BytesFrames-before), packets > 0, len(out.Datagrams) > datagrams)
 	e.unreported, e.wrote = 0, now
 	if !awaited {
 		return

@@ -71,11 +71,12 @@ func (e *End) Repair(out *Output, now time.Duration) {
 	if unanswered || e.lackedAt() <= now {
 		e.stats.Losses++
 		e.gate.lost(now)
+		e.waryUntil = now + wary
 		e.repeat(out)
 	}
 	overtaken := e.overtakenAt() <= now
 	if overtaken {
-		e.missed = e.rebuilt + 1
+		e.missed, e.waryUntil = e.rebuilt+1, now+wary
 	}
 	if overtaken || unanswered { // it may be the answer that was lost
 		out.Stream = appendMark(out.Stream, markLack, e.rebuilt+1)

@@ -104,13 +104,28 @@ func TestBounds(t *testing.T) {
 func TestBusyLaneStaysOnTheStream(t *testing.T) {
 	l := newLink(t, 50*ms, Config{})
 	for i := range 100 {
-		if l.a.write(500, true) && i > 15 {
+		if l.a.write(10+i%2*980, true) && i > 15 {
 			t.Fatalf("frame %d, at twice the rate, is a datagram", i)
 		}
 		l.run(20 * ms)
 	}
 	if l.run(150 * ms); !l.a.write(500, true) {
 		t.Error("no datagram once the lane is quiet")
+	}
+}
+
+func TestCrowdsShunALossyPath(t *testing.T) {
+	l := newLink(t, 10*ms, Config{})
+	l.a.fate = lose(1)
+	l.a.write(10, true)
+	l.run(wary - time.Second)
+	for _, s := range []*side{l.a, l.b} {
+		if few, many := s.write(report+crowd-1, true), s.write(report+crowd, true); !few || many {
+			t.Errorf("in datagrams: few %v, many %v", few, many)
+		}
+	}
+	if l.run(2 * time.Second); !l.a.write(report+crowd, true) || !l.b.write(report+crowd, true) {
+		t.Error("still wary")
 	}
 }
 
@@ -175,11 +190,11 @@ func TestWorkedExample(t *testing.T) {
 	e := newLink(t, ms, Config{}).a.End
 	frame := wire.AppendFrame(nil, wire.Frame{Digest: 0x44332211, Control: []byte{0xaa}})
 	var out Output
-	e.Write(&out, 0, frame, false)
+	e.Write(&out, 0, frame, 1, false)
 	e.Receive(0, out.Datagrams[0])
 	e.Next()
 	e.Rebuilt(0, true, 1)
-	e.Write(&out, 0, frame, true)
+	e.Write(&out, 0, frame, 1, true)
 	e.Repair(&out, time.Second)
 	if d := out.Datagrams[1]; d.Number != 2 || d.Flags != 1 || hex.EncodeToString(d.Payload) != "11223344aa" {
 		t.Errorf("datagram %x", d)

@@ -68,7 +68,7 @@ func lose(numbers ...uint64) func(Datagram) []time.Duration {
 
 func loseAll(Datagram) []time.Duration { return nil }
 
-// report is the size of the payload of a frame without packets.
+// report is the size of the payload of a frame without packets. Each byte more is a packet.
 const report = 8
 
 // write writes a frame whose datagram has a payload of size bytes, and tells whether it went
@@ -85,7 +85,7 @@ func (s *side) write(size int, asks bool) bool {
 	}
 	s.frames, s.reportAt = append(s.frames, frame), never
 	var out Output
-	if s.Write(&out, s.link.now, frame, asks) && size > report {
+	if s.Write(&out, s.link.now, frame, size-report, asks) {
 		s.awaited = uint64(len(s.frames))
 	}
 	s.send(out)

@@ -49,7 +49,7 @@ func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 	e.thin = false
 	switch {
 	case b[0] == markSkip || b[0] == markLack:
-		return e.mark(b)
+		return e.mark(now, b)
 	case e.position == e.rebuilt:
 		return 0, nil
 	}
@@ -63,7 +63,7 @@ func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 }
 
 // mark heeds the mark that b begins with, and returns its length.
-func (e *End) mark(b []byte) (int, error) {
+func (e *End) mark(now time.Duration, b []byte) (int, error) {
 	v, n, err := parseMark(b)
 	switch {
 	case err != nil:
@@ -76,6 +76,7 @@ func (e *End) mark(b []byte) (int, error) {
 		return 0, fmt.Errorf("%w: frame %d is said to be lacking, of %d", wire.ErrFrame, v, e.written)
 	default:
 		e.acknowledge(v - 1)
+		e.waryUntil = now + wary
 		if v <= e.written {
 			e.lacked = v
 		}
