@@ -31,7 +31,7 @@ type Config struct {
 	Profile    Profile    `toml:"profile"`    // default, or metered: other defaults of window, ack_wait, ping_wait, keepalive
 	Window     Duration   `toml:"window"`     // how long a segment may wait for others like it; default 5ms
 	Quiet      Duration   `toml:"quiet"`      // what ends a burst; default 1ms
-	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 25ms
+	AckWait    Duration   `toml:"ack_wait"`   // how long what only acknowledges may wait; default 100ms
 	PingWait   Duration   `toml:"ping_wait"`  // how long a protocol's keepalive may wait; default 100ms
 	Stall      Duration   `toml:"stall"`      // without progress for so long an epoch ends; default 2s
 	Keepalive  Duration   `toml:"keepalive"`  // of an idle connection, until more is known of the path; default 25s

@@ -63,7 +63,10 @@ const (
 type Class uint8
 
 const (
-	ClassData   Class = iota // waits for the window
-	ClassAck                 // only acknowledges: may wait longer, to ride with data
-	ClassUrgent              // must not wait: pings, connects
+	ClassData      Class = iota // waits for the window
+	ClassAck                    // only acknowledges: may wait longer, to ride with data
+	ClassUrgent                 // must not wait: connects, errors
+	ClassPing                   // a keepalive: waits longest, where its flow has been silent
+	ClassPong                   // the answer to one: waits for the answers to those that came with it
+	ClassHeartbeat              // a ping that is never a flush: close behind other messages it waits like ClassAck
 )

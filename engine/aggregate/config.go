@@ -21,21 +21,21 @@ type Config struct {
 	// 2 ms, 3.7 with the default, 4.4 and 5.9. These and the numbers below are
 	// without the encrypted and the bulk capture, in which little is alike.
 	Window time.Duration
-	// Quiet ends the wait of a burst in which nothing came for so long, and that
-	// of a segment like no other where the last ones waited for a window in vain.
+	// Quiet ends the wait of a burst in which nothing came for so long.
 	// Default 1 ms. Without it all copies of a burst go one by one, in 3.6 times the
 	// bytes; 2.5 ms saves 1 % of them.
 	Quiet time.Duration
 	// AckWait is how long a segment that only acknowledges may wait to ride
-	// with others, unless its flow is busy. Default 25 ms, which is below the
-	// delayed acknowledgement of hosts. With 10 ms there are 4.5 % more bytes, with
-	// 40 ms 1.8 % less.
+	// with others, where its flow keeps a steady interval of ten times as much. That of
+	// another flow waits a quarter of it, unless the flow is busy. Default 100 ms, which
+	// with a host's own delay is below the least retransmission timeout, 200 ms.
 	AckWait time.Duration
 	// PingWait is how long a protocol's keepalive may wait for company: a twentieth of the
-	// time for which its flow was silent at most, and never more than 3 s. Default 100 ms.
+	// time for which its flow was silent at most, and never more than 3 s; more than 100 ms only
+	// where another is expected. What acknowledges it waits half as long again. Default 100 ms.
 	PingWait time.Duration
 	// Metered says that bytes count for more than time: a message waits for its Window
-	// also where no company came for those before it.
+	// also where no company came for those before it, and any interval counts as steady.
 	Metered bool
 	// UrgentInterval is the least time between two frames that are written because
 	// a segment must not wait: the first of a burst of connects goes at once, the
@@ -115,7 +115,7 @@ func (c Config) withDefaults() Config {
 	}{
 		{&c.Window, 5 * time.Millisecond},
 		{&c.Quiet, time.Millisecond},
-		{&c.AckWait, 25 * time.Millisecond},
+		{&c.AckWait, 100 * time.Millisecond},
 		{&c.PingWait, 100 * time.Millisecond},
 		{&c.UrgentInterval, time.Millisecond},
 		{&c.MaxIdle, 30 * time.Minute},

@@ -22,7 +22,7 @@ func TestLaneNeedsARegistryAndLimits(t *testing.T) {
 // What a Config leaves out has its default, and what is below zero is turned off.
 func TestDefaultsOfAConfig(t *testing.T) {
 	c := Config{}.withDefaults()
-	if c.Window != 5*time.Millisecond || c.Quiet != time.Millisecond || c.AckWait != 25*time.Millisecond ||
+	if c.Window != 5*time.Millisecond || c.Quiet != time.Millisecond || c.AckWait != 100*time.Millisecond || c.PingWait != 100*time.Millisecond ||
 		c.UrgentInterval != time.Millisecond || c.MaxIdle != 30*time.Minute ||
 		c.Similarity != ByAll || c.Compression != 3 || c.Limits != wire.DefaultLimits {
 		t.Errorf("%+v", c)

@@ -1,7 +1,7 @@
 package aggregate
 
 import (
-	"slices"
+	"math/bits"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
@@ -31,7 +31,6 @@ type Merger struct {
 	schedule schedule
 	stats    Stats
 	account  account
-	asks     bool         // the last frame does
 	domains  codec.Domain // the last that newDomain gave out
 
 	seg     parsers.Segment
@@ -58,9 +57,7 @@ func (m *Merger) init(cfg Config, enc *codec.Encoder) {
 		limit: int(cfg.Limits.Flows), maxIdle: cfg.MaxIdle,
 	}
 	m.pending.init()
-	m.schedule.times = times{
-		window: cfg.Window, quiet: cfg.Quiet, ackWait: cfg.AckWait, urgentInterval: cfg.UrgentInterval,
-	}
+	m.schedule = newSchedule(cfg)
 	m.account = account{stats: &m.stats, byEvent: cfg.Similarity&ByEvent != 0}
 }
 
@@ -159,28 +156,46 @@ func (m *Merger) await(now time.Duration, f *flow) {
 		icmp:    g.Kind == codec.IP4 && f.Key.Proto == ip.ICMP || g.Kind == codec.IP6 && f.Key.Proto == ip.ICMPv6,
 		tcp:     g.Kind.TCP(),
 		ack:     seqnum.Value(m.seg.Ack),
+		old:     g.Kind.TCP() && f.repeats(&m.seg),
 		payload: len(g.Spans) > 0,
 		message: mostUrgent(g.Spans),
 	}
-	class := m.schedule.classify(now, t, &f.acks)
-	if wait.members == 0 && class != parsers.ClassUrgent {
+	p := m.schedule.classify(now, t, &f.pace)
+	if wait.members == 0 && p.class != parsers.ClassUrgent {
 		wait.expected = m.encoder.Expected(g)
 	}
-	m.schedule.add(now, class, wait)
+	m.schedule.add(now, p, wait)
+	if p.class == parsers.ClassData && t.payload {
+		m.schedule.foresee(&f.habits, m.kind(&m.spans[0]))
+	}
 }
 
-// mostUrgent returns the class of the span that may wait least.
-func mostUrgent(spans []codec.Span) parsers.Class {
-	class := parsers.ClassAck
-	for i := range spans {
-		switch spans[i].Class {
-		case parsers.ClassUrgent:
-			return parsers.ClassUrgent
-		case parsers.ClassData:
-			class = parsers.ClassData
-		}
+// kind returns what tells a flow's habits apart. Where events are not to be compared, the
+// time of a frame does not depend on them either.
+func (m *Merger) kind(s *parsers.Span) uint32 {
+	if m.cfg.Similarity&(ByEvent|ByNothing) == ByEvent {
+		return uint32(s.Key)
 	}
-	return class
+	return uint32(s.Name)
+}
+
+// mostUrgent returns the class of the span that may wait least. A ping or its answer among
+// messages of another class is a flush, and urgent.
+func mostUrgent(spans []codec.Span) parsers.Class {
+	var classes uint
+	for i := range spans {
+		classes |= 1 << spans[i].Class
+	}
+	const awaited = 1<<parsers.ClassUrgent | 1<<parsers.ClassPing | 1<<parsers.ClassPong
+	switch {
+	case bits.OnesCount(classes) == 1:
+		return spans[0].Class
+	case classes&awaited != 0:
+		return parsers.ClassUrgent
+	case classes&(1<<parsers.ClassData) != 0:
+		return parsers.ClassData
+	}
+	return parsers.ClassAck
 }
 
 // verbatim makes the packet a group of its own.
@@ -198,7 +213,7 @@ func (m *Merger) verbatim(now time.Duration, packet []byte) {
 	})
 	p.groups = append(p.groups, pendingGroup{})
 	p.barrier = groupNumber(len(p.list)) // whose flow it is nobody knows, so its place is among all
-	m.schedule.add(now, parsers.ClassData, &p.groups[len(p.groups)-1].wait)
+	m.schedule.add(now, patience{class: parsers.ClassData, asks: true}, &p.groups[len(p.groups)-1].wait)
 }
 
 // verbatimKey is what packets that are carried as they are have in common: those of one
@@ -231,8 +246,9 @@ func (m *Merger) Report(dst []byte, now time.Duration) []byte {
 }
 
 // Asks reports whether the frame last written has to be acknowledged soon. One that holds
-// only what acknowledges need not: if it is lost, the hosts repeat what it answers.
-func (m *Merger) Asks() bool { return m.asks }
+// only acknowledgements and answers to pings need not: if it is lost, the hosts repeat what
+// it answers.
+func (m *Merger) Asks() bool { return m.schedule.asked }
 
 // Unreported returns how many frames of the peer were rebuilt that no frame has
 // told the peer of.
@@ -270,7 +286,6 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	s.Waited += waited
 	s.Longest = max(s.Longest, longest)
 	m.account.frame(p.list, r.Head, size-len(r.Control), len(literals))
-	m.asks = m.schedule.urgent || slices.ContainsFunc(p.list, func(g codec.Group) bool { return len(g.Spans) > 0 || !g.Kind.TCP() })
 	m.schedule.flushed(now)
 	m.flows.frame++
 	p.reset()
@@ -279,12 +294,16 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 
 // learn takes in what a frame of the peer changed that has just been decoded.
 func (m *Merger) learn(d *codec.Decoder) {
+	owing := m.encoder.Owing()
 	for n := range m.encoder.Learned(d) {
 		if f := m.flows.byKey[n.Key.Reverse()]; f != nil {
 			m.encoder.Pair(&f.Flow, n)
 		} else {
 			m.encoder.Unpaired(n)
 		}
+	}
+	if more := m.encoder.Owing() - owing; more > 0 {
+		m.schedule.called = more
 	}
 }
 

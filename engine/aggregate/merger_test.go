@@ -109,7 +109,7 @@ func TestTimesAreThoseOfTheConfig(t *testing.T) {
 		{Config{Window: -1}, [][]byte{data(1, "a").Packet()}, 0, FlushWindow},
 		{Config{Quiet: 3 * ms}, [][]byte{data(1, "a").Packet(), data(2, "a").Packet()}, 3 * ms, FlushQuiet},
 		{Config{Quiet: -1}, [][]byte{data(1, "a").Packet(), data(2, "a").Packet()}, 0, FlushQuiet},
-		{Config{AckWait: 9 * ms}, [][]byte{ack(1, 5).Packet()}, 9 * ms, FlushAck},
+		{Config{AckWait: 36 * ms}, [][]byte{ack(1, 5).Packet()}, 9 * ms, FlushAck},
 		{Config{AckWait: -1}, [][]byte{ack(1, 5).Packet()}, 0, FlushAck},
 		{Config{UrgentInterval: 7 * ms}, [][]byte{syn}, 7 * ms, FlushUrgent},
 		{Config{UrgentInterval: -1}, [][]byte{syn}, 0, FlushUrgent},

@@ -3,8 +3,6 @@ package aggregate
 import (
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
-
 	"sheaf/parsers"
 )
 
@@ -12,8 +10,9 @@ import (
 // segment it knows how long that may wait, and of its group how many members there
 // are and how many are expected. It knows no packet and no byte:
 //
-//	classify   a segment is urgent, is data, or only acknowledges
+//	classify   how a segment may wait (patience.go)
 //	add        it has come, and is a member of a group
+//	foresee    it is a message: will another follow in time? (company.go)
 //	fill       the frame takes no more
 //	deadline   when the frame is due, and why; asked after each add
 //	flushed    the frame has gone
@@ -28,19 +27,23 @@ import (
 //     complete when as many segments are there. The frame goes when all groups of
 //     data that others could still join are complete; where there is none, when a
 //     known set has acknowledged.
-//   - At once, for what must not wait: SYN, FIN, RST, ICMP, pings, connects. In a burst
+//   - At once, when nobody comes along: all data are singletons, segments like no
+//     other, and no message is expected behind the last of them before the window
+//     ends. Not on a metered or busy lane, and no sooner than quiet behind the last frame
+//     of data, so that a burst that nobody expected does not go one by one. The first
+//     message of its kind in a flow waits for quiet.
+//   - At once, for what must not wait: SYN, FIN, RST, ICMP, connects. In a burst
 //     of them only the first goes at once. The others share frames, which are an
 //     interval apart: 1 ms at first, then 2, at most half a window.
 //   - A window (5 ms) after the first data.
 //   - When nothing has come for a time (quiet, 1 ms), where more is not expected: at
 //     the end of a burst of copies whose set is not known; after twice that, where
-//     half of each known set is there and the rest is late; and behind a singleton, a
-//     segment like no other, where eight before it waited for a window in vain. A
-//     frame that goes for an urgent segment by the end of the window is not sent
-//     sooner for quiet.
-//   - ackWait (25 ms) after the first acknowledgement, so that it rides with data:
-//     hosts delay them by 40 ms and more themselves. Where a flow is busy its
-//     acknowledgements are data, since its sender waits for them.
+//     half of each known set is there and the rest is late. A frame that goes for an
+//     urgent segment by the end of the window is not sent sooner for quiet.
+//   - At the limit of an acknowledgement or a keepalive (patience.go), which wait to
+//     ride with others.
+//   - For answers to keepalives, which have their company already, as soon as there are
+//     as many as the peer's last frame called for; else after a window.
 //
 // All of these are limits, not delays. On a fan-out that is known the frame waits
 // for the spread of the copies: 2.3 ms at the median with 100 subscribers of
@@ -69,16 +72,33 @@ type schedule struct {
 	// What outlives a frame.
 	nextUrgent time.Duration // before it no frame goes for urgency
 	interval   time.Duration // how long that was from the last one
-	idle       int           // frames in a row that held one singleton and nothing else
-	idleAt     time.Duration // when the singleton of the last such frame came
+	nextAlone  time.Duration // before it none goes for want of company
+	called     int           // flows that the peer's last frame with payload brought some; set by the Merger
+	asked      bool          // the last frame held a segment that asks
+	messages   company
+	keepalives company
+}
+
+// newSchedule returns that of a Config with its defaults. Until it has seen otherwise it
+// expects company for messages, and none for keepalives.
+func newSchedule(c Config) schedule {
+	return schedule{
+		times: times{
+			window: c.Window, quiet: c.Quiet, ackWait: c.AckWait, pingWait: c.PingWait,
+			urgentInterval: c.UrgentInterval, metered: c.Metered,
+		},
+		keepalives: company{mean: longGap * c.PingWait},
+	}
 }
 
 // times are those of the Config, none negative.
 type times struct {
 	window         time.Duration // from the first data
 	quiet          time.Duration // from the last segment
-	ackWait        time.Duration // from the first acknowledgement
+	ackWait        time.Duration // from an acknowledgement, the most
+	pingWait       time.Duration // from a keepalive, the most
 	urgentInterval time.Duration // between frames for urgency, the least
+	metered        bool          // messages wait whether or not company is expected
 }
 
 // arrivals are what came since the last frame.
@@ -88,20 +108,35 @@ type arrivals struct {
 	waited       time.Duration // of all of them together, until the last came
 	full         bool
 
-	urgent, data, acks           bool          // there are segments of the class
-	urgentAt, firstData, ackedAt time.Duration // when the first of each came
+	asks  bool     // one of them does
+	alone deadline // where no message is expected behind the last one within the window
+
+	urgent, data        bool          // there are segments of the class
+	urgentAt, firstData time.Duration // when the first of each came
+	acks, pings         deadline      // the earliest of their limits
+	pongs               int
 
 	allAcked, halfAcked bool // a known set has acknowledged, or half of it
 
-	// singletons counts groups of data with one member and no known set. Others share
-	// the carrier's packet with them, no more, so nothing waits for them. A group
-	// whose second member is data is taken off, also where its first was not, and so
-	// had not been counted.
-	singletons int
-	gathering  int // groups of data that others may still join: with a known set, or with two members
-	complete   int // of these, those with all members of the known set
-	half       int // of these, those with half of them or more
-	bursts     int // of these, those of which no set is known
+	// A group of data with one member and no known set is a singleton. Others share the
+	// carrier's packet with it, no more, so nothing waits for it.
+	gathering int // groups of data that others may still join: with a known set, or with two members
+	complete  int // of these, those with all members of the known set
+	half      int // of these, those with half of them or more
+	bursts    int // of these, those of which no set is known
+}
+
+// A deadline is the earliest of some times. Its zero value has none.
+type deadline struct {
+	at  time.Duration
+	set bool
+}
+
+// by moves the deadline forward to a time, unless it is before it.
+func (d *deadline) by(at time.Duration) {
+	if !d.set || at < d.at {
+		*d = deadline{at, true}
+	}
 }
 
 // A groupWait is what a schedule has to know of a group; the Merger keeps it with
@@ -119,24 +154,6 @@ func (g *groupWait) known() bool      { return g.expected >= leastSet }
 func (g *groupWait) isComplete() bool { return g.known() && g.members >= g.expected }
 func (g *groupWait) isHalf() bool     { return g.known() && g.members >= g.expected/2 }
 
-// flowAcks tell whether a flow is busy, by what it acknowledged. The Merger keeps
-// them with the flow.
-type flowAcks struct {
-	inFrame   uint16        // acknowledgements since the last frame; set to 0 by the Merger
-	last      seqnum.Value  // what the last one without payload acknowledged; 0 for none
-	messageAt time.Duration // when the last message came that only acknowledges; 0 for none
-}
-
-// traits are what the class of a segment depends on.
-type traits struct {
-	control bool          // it has SYN, FIN or RST
-	icmp    bool          // it is of ICMP or ICMPv6
-	tcp     bool          // it is of TCP: without payload it only acknowledges
-	ack     seqnum.Value  // what it acknowledges, where it is of TCP
-	payload bool          // it has some
-	message parsers.Class // that of its payload: of the message that may wait least
-}
-
 // Where other values were measured, it was on the captures of testdata but for the
 // encrypted and the bulk one, with the carrier's 45 bytes a frame; they tell what a
 // wait saves, not what a host does while it waits.
@@ -144,21 +161,6 @@ const (
 	// leastSet is how many flows a known set has at least. Smaller groups are not
 	// learned (codec.setMinimum), so that a smaller set is what is left of one that ended.
 	leastSet = 3
-	// busyAcks is with how many acknowledgements since the last frame a flow is busy:
-	// this one and the next ones are data. With 2 the capture of 200 publishers
-	// with QoS 1 takes 19 % more bytes; 3 and 8 change 0.1 % in all.
-	busyAcks = 4
-	// fullAck is for how many bytes an acknowledgement is at least, where a receiver
-	// acknowledges every second full-sized segment (RFC 9293 section 3.8.6.3). A
-	// path carries segments of 1200 bytes and more. Without this a sender that fills
-	// its window was measured to wait 25 ms in each round of its slow start. On the
-	// captures neither half of it nor twice as much changes more than 0.1 %.
-	fullAck = 2 * 1200
-	// thinAcks is how many times ackWait is between two acknowledging messages of a
-	// flow that is not busy: 100 ms. A publisher with one message under way at a
-	// time waits for each of them, and so would be held up for an ackWait each. With
-	// 1 a fan-out to 100 with QoS 1 takes 9 % more bytes; 16 changes nothing.
-	thinAcks = 4
 	// halfQuiet is how many times quiet ends the wait for the rest of a known set
 	// of which half is there. Measured at a round trip of 40 ms, where one host
 	// delays its acknowledgement and the broker has Nagle on, so that it holds its
@@ -167,60 +169,17 @@ const (
 	// a host come as late. With 1 the captures take 1.2 % more bytes, with 4 0.7 %
 	// less, and one's mean wait (mixed-20) is 2.3 ms for 1.4; without it 9 ms.
 	halfQuiet = 2
-	// idleAfter is how many singletons in a row have to have waited in vain for the
-	// next one to wait for quiet only. Measured with a publisher at the far side:
-	// each message waited for a window on its way up, and its answer held the
-	// notifications for another on their way down, 12 ms together. With 3 the
-	// capture of commands to 50 units (control-50) takes 6 % more bytes; 32 changes
-	// nothing in any.
-	idleAfter = 8
+	// busyMessages is with how many messages in a window, in the mean, a lane is busy:
+	// somebody will come, if not the same as last time. Chosen, not measured.
+	busyMessages = 2
 	// burstShare is the part of a window that frames for urgency are apart at most, so
 	// that the mean wait in a burst of connects is a quarter of a window. With 4 the
 	// capture in which 500 clients connect takes 43 % more bytes, with 1 22 % less.
 	burstShare = 2
 )
 
-// classify returns how a segment may wait, and notes in f, its flow's, what it
-// acknowledges.
-func (s *schedule) classify(now time.Duration, t traits, f *flowAcks) parsers.Class {
-	switch {
-	case t.control, t.icmp:
-		return parsers.ClassUrgent
-	case t.payload && t.message == parsers.ClassAck:
-		return f.message(now, thinAcks*s.ackWait)
-	case t.payload:
-		return t.message
-	case t.tcp:
-		return f.bare(t.ack)
-	}
-	return parsers.ClassData
-}
-
-// bare returns the class of an acknowledgement without payload. A flow that
-// acknowledges often, or whole segments, is filling its window: its sender waits
-// for these.
-func (f *flowAcks) bare(ack seqnum.Value) parsers.Class {
-	full := f.last != 0 && f.last.Add(fullAck).LessThanEq(ack)
-	f.last = ack
-	if f.inFrame++; full || f.inFrame >= busyAcks {
-		return parsers.ClassData
-	}
-	return parsers.ClassAck
-}
-
-// message returns the class of a message that only acknowledges, of which a flow
-// that is not busy has one in thin at most.
-func (f *flowAcks) message(now, thin time.Duration) parsers.Class {
-	often := f.messageAt != 0 && now-f.messageAt < thin
-	f.messageAt = now
-	if f.inFrame++; often || f.inFrame >= busyAcks {
-		return parsers.ClassData
-	}
-	return parsers.ClassAck
-}
-
 // add notes that a segment has come and is of group g.
-func (s *schedule) add(now time.Duration, class parsers.Class, g *groupWait) {
+func (s *schedule) add(now time.Duration, p patience, g *groupWait) {
 	if s.packets == 0 {
 		s.oldest, s.last = now, now
 	}
@@ -228,15 +187,19 @@ func (s *schedule) add(now time.Duration, class parsers.Class, g *groupWait) {
 	s.last = now
 	s.packets++
 	g.members++
-	switch class {
+	s.asks = s.asks || p.asks
+	switch p.class {
 	case parsers.ClassUrgent:
 		if !s.urgent {
 			s.urgent, s.urgentAt = true, now
 		}
+	case parsers.ClassPing:
+		s.pings.by(now + p.limit)
+	case parsers.ClassPong:
+		s.pings.by(now + min(s.window, s.pingWait))
+		s.pongs++
 	case parsers.ClassAck:
-		if !s.acks {
-			s.acks, s.ackedAt = true, now
-		}
+		s.acks.by(now + p.limit)
 		s.allAcked = s.allAcked || g.isComplete()
 		s.halfAcked = s.halfAcked || g.isHalf()
 	default:
@@ -244,23 +207,31 @@ func (s *schedule) add(now time.Duration, class parsers.Class, g *groupWait) {
 			s.data, s.firstData = true, now
 		}
 		if g.payload {
-			s.gather(now, g)
+			s.gather(g)
 		}
 	}
 }
 
-// gather notes that g, whose segments have payload, has one more that is data.
-func (s *schedule) gather(now time.Duration, g *groupWait) {
-	if now-s.idleAt < s.window {
-		s.idle = 0 // had the last singleton waited for a window, the two would share a frame
+// foresee notes that the segment last added is a message of a kind, in the flow that has h.
+func (s *schedule) foresee(h *habits, kind uint32) {
+	gap, learned := s.messages.expect(s.last, s.window, h[:], kind)
+	busy := busyMessages*s.messages.mean < s.window
+	switch {
+	case s.metered, busy, s.last+gap <= s.firstData+s.window:
+		s.alone = deadline{}
+	case learned:
+		s.alone = deadline{max(s.last, s.nextAlone), true}
+	default: // it may be the first copy of a new fan-out
+		s.alone = deadline{s.last + s.quiet, true}
 	}
+}
+
+// gather notes that g, whose segments have payload, has one more that is data.
+func (s *schedule) gather(g *groupWait) {
 	switch {
 	case g.members == 1 && g.known():
 		s.gathering++
-	case g.members == 1:
-		s.singletons++
 	case g.members == 2 && !g.known():
-		s.singletons--
 		s.gathering++
 		if g.expected == 0 {
 			s.bursts++
@@ -287,7 +258,8 @@ func (s *schedule) deadline() (at time.Duration, why Reason, ok bool) {
 		return 0, 0, false
 	case s.full:
 		return s.last, FlushFull, true
-	case s.gathering > 0 && s.complete == s.gathering, s.gathering == 0 && s.allAcked:
+	case s.gathering > 0 && s.complete == s.gathering, s.gathering == 0 && s.allAcked,
+		!s.data && s.pongs > 0 && s.pongs >= s.called:
 		return s.last, FlushComplete, true
 	}
 	at = 1<<63 - 1
@@ -301,17 +273,21 @@ func (s *schedule) deadline() (at time.Duration, why Reason, ok bool) {
 	}
 	if s.data && s.firstData+s.window < at {
 		by(s.firstData+s.window, FlushWindow)
-		burst := s.bursts > 0 && s.bursts == s.gathering
-		inVain := s.singletons == 1 && s.packets == 1 && s.idle >= idleAfter
-		if burst || inVain {
+		if s.alone.set && s.gathering == 0 {
+			by(s.alone.at, FlushAlone)
+		}
+		if s.bursts > 0 && s.bursts == s.gathering {
 			by(s.last+s.quiet, FlushQuiet)
 		}
 		if s.half > 0 && s.half == s.gathering {
 			by(s.last+halfQuiet*s.quiet, FlushQuiet)
 		}
 	}
-	if s.acks {
-		by(s.ackedAt+s.ackWait, FlushAck)
+	if s.pings.set {
+		by(s.pings.at, FlushPing)
+	}
+	if s.acks.set {
+		by(s.acks.at, FlushAck)
 		if s.halfAcked && s.gathering == 0 {
 			by(s.last+halfQuiet*s.quiet, FlushQuiet)
 		}
@@ -330,14 +306,10 @@ func (s *schedule) waits(now time.Duration) (all, longest time.Duration) {
 
 // flushed notes that the frame went, and begins the next.
 func (s *schedule) flushed(now time.Duration) {
-	switch {
-	case s.singletons == 0: // nothing that waiting was to pay for
-	case s.packets == 1:
-		s.idle++
-		s.idleAt = s.firstData
-	default:
-		s.idle = 0
+	if s.data {
+		s.nextAlone = now + s.quiet
 	}
+	s.asked = s.asks
 	if s.urgent {
 		s.spread(now)
 	}

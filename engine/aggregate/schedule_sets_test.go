@@ -1,9 +1,6 @@
 package aggregate
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
 func TestDataWaitsAWindow(t *testing.T) {
 	s := defaults(t)
@@ -28,7 +25,6 @@ func TestDataThatNothingIsLikeWaitsAWindow(t *testing.T) {
 		s.goes(now+5*ms, FlushWindow)
 		now += 100 * ms
 	}
-	s.singletons(1, now, 5*ms, FlushWindow)
 }
 
 func TestAckRidesWithData(t *testing.T) {
@@ -141,17 +137,6 @@ func TestSmallSetIsNotWaitedFor(t *testing.T) {
 			s.data(10*ms, g)
 			s.due(15*ms, FlushWindow)
 		}
-		now := 100 * ms
-		s = defaults(t)
-		for i := range 10 { // one of it is a singleton
-			now += 100 * ms
-			s.data(now, set(expected))
-			if i < 8 {
-				s.goes(now+5*ms, FlushWindow)
-			} else {
-				s.goes(now+ms, FlushQuiet)
-			}
-		}
 		s = defaults(t)
 		g = &groupWait{expected: expected}
 		for range 3 {
@@ -232,88 +217,6 @@ func TestAcknowledgementsOfASetWaitForData(t *testing.T) {
 	}
 }
 
-// singletons has n singletons go, each 100 ms after the one before.
-func (s timed) singletons(n int, now time.Duration, wait time.Duration, why Reason) time.Duration {
-	s.t.Helper()
-	for range n {
-		now += 100 * ms
-		s.data(now, one())
-		s.goes(now+wait, why)
-	}
-	return now
-}
-
-func TestSingletonsStopWaitingAfterEight(t *testing.T) {
-	s := defaults(t)
-	now := s.singletons(8, 0, 5*ms, FlushWindow)
-	now = s.singletons(20, now, ms, FlushQuiet)
-	// a second message in the frame, whatever it is, is waited with
-	for _, beside := range []func(at time.Duration){
-		func(at time.Duration) { s.data(at, one()) },
-		func(at time.Duration) { s.ack(at, &groupWait{}) },
-		func(at time.Duration) { s.data(at, &groupWait{}) },
-	} {
-		now += 100 * ms
-		s.data(now, one())
-		beside(now)
-		s.due(now+5*ms, FlushWindow)
-		s.arrivals = arrivals{} // as though it had not been
-	}
-	// nor is one of a known set a singleton
-	now += 100 * ms
-	s.data(now, set(10))
-	s.goes(now+5*ms, FlushWindow)
-}
-
-func TestSingletonWithinAWindowOfTheLastEndsIdle(t *testing.T) {
-	for _, tt := range []struct {
-		after, wait time.Duration
-		why         Reason
-	}{
-		{5*ms - 1, 5 * ms, FlushWindow},
-		{5 * ms, ms, FlushQuiet},
-	} {
-		s := defaults(t)
-		now := s.singletons(8, 0, 5*ms, FlushWindow)
-		now = s.singletons(1, now, ms, FlushQuiet)
-		s.data(now+tt.after, one())
-		s.goes(now+tt.after+tt.wait, tt.why)
-		if tt.why == FlushWindow { // it is the first of eight
-			now = s.singletons(7, now+tt.after, 5*ms, FlushWindow)
-			s.singletons(1, now, ms, FlushQuiet)
-		}
-	}
-}
-
-func TestSingletonWithOthersEndsIdle(t *testing.T) {
-	for name, beside := range map[string]func(s timed, at time.Duration){
-		"a singleton":        func(s timed, at time.Duration) { s.data(at, one()) },
-		"an acknowledgement": func(s timed, at time.Duration) { s.ack(at, &groupWait{}) },
-		"an urgent segment":  func(s timed, at time.Duration) { s.urgent(at) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := defaults(t)
-			now := s.singletons(8, 0, 5*ms, FlushWindow) + 100*ms
-			s.data(now, one())
-			beside(s, now)
-			s.flushed(now + 5*ms)
-			now = s.singletons(8, now, 5*ms, FlushWindow)
-			s.singletons(1, now, ms, FlushQuiet)
-		})
-	}
-}
-
-func TestFramesWithoutSingletonsLeaveIdle(t *testing.T) {
-	s := defaults(t)
-	now := s.singletons(8, 0, 5*ms, FlushWindow) + 100*ms
-	s.ack(now, &groupWait{})
-	s.goes(now+25*ms, FlushAck)
-	s.copies(3, now+30*ms, set(3))
-	s.goes(now+30*ms, FlushComplete)
-	s.flushed(now + 40*ms) // without packets
-	s.singletons(1, now, ms, FlushQuiet)
-}
-
 func TestSingletonGoesWithACompleteSet(t *testing.T) {
 	s := defaults(t)
 	message := set(3)
@@ -322,19 +225,6 @@ func TestSingletonGoesWithACompleteSet(t *testing.T) {
 	s.due(12*ms, FlushQuiet)
 	s.data(11*ms, message)
 	s.due(11*ms, FlushComplete)
-}
-
-// The count of singletons takes off a group that began with an acknowledgement, though
-// it was not counted: the frame then counts as one without singletons.
-func TestGroupThatBeganWithoutDataIsTakenOffSingletons(t *testing.T) {
-	s := defaults(t)
-	now := s.singletons(8, 0, 5*ms, FlushWindow) + 100*ms
-	g := one()
-	s.ack(now, g)
-	s.data(now, g)
-	s.data(now, one())
-	s.goes(now+ms, FlushQuiet)
-	s.singletons(1, now, ms, FlushQuiet)
 }
 
 func TestZeroTimesWaitForNothing(t *testing.T) {

@@ -19,8 +19,12 @@ type timed struct {
 
 // defaults is a schedule with the times of a Config that says nothing.
 func defaults(t *testing.T) timed {
-	c := Config{}.withDefaults()
-	return timed{&schedule{times: times{c.Window, c.Quiet, c.AckWait, c.UrgentInterval}}, t}
+	return configured(t, Config{})
+}
+
+func configured(t *testing.T, c Config) timed {
+	s := newSchedule(c.withDefaults())
+	return timed{&s, t}
 }
 
 // one is a group of a message that is not known.
@@ -29,9 +33,13 @@ func one() *groupWait { return &groupWait{payload: true} }
 // set is a group of a message whose last one went to n flows.
 func set(n int) *groupWait { return &groupWait{payload: true, expected: n} }
 
-func (s timed) data(at time.Duration, g *groupWait) { s.add(at, parsers.ClassData, g) }
-func (s timed) ack(at time.Duration, g *groupWait)  { s.add(at, parsers.ClassAck, g) }
-func (s timed) urgent(at time.Duration)             { s.add(at, parsers.ClassUrgent, &groupWait{}) }
+func (s timed) data(at time.Duration, g *groupWait) { s.add(at, patience{class: parsers.ClassData}, g) }
+func (s timed) ack(at time.Duration, g *groupWait) {
+	s.add(at, patience{class: parsers.ClassAck, limit: s.ackWait / thinShare}, g)
+}
+func (s timed) urgent(at time.Duration) {
+	s.add(at, patience{class: parsers.ClassUrgent}, &groupWait{})
+}
 func (s timed) copies(n int, at time.Duration, g *groupWait) {
 	for range n {
 		s.data(at, g)
@@ -54,9 +62,9 @@ func (s timed) goes(at time.Duration, why Reason) {
 }
 
 // class checks how a segment may wait.
-func (s timed) class(at time.Duration, t traits, f *flowAcks, want parsers.Class) {
+func (s timed) class(at time.Duration, t traits, f *pace, want parsers.Class) {
 	s.t.Helper()
-	if got := s.classify(at, t, f); got != want {
+	if got := s.classify(at, t, f).class; got != want {
 		s.t.Errorf("%+v at %v has class %d, expected %d", t, at, got, want)
 	}
 }
@@ -96,31 +104,31 @@ func TestTimeline(t *testing.T) {
 
 func TestControlSegmentIsUrgent(t *testing.T) {
 	s := defaults(t)
-	s.class(0, traits{tcp: true, control: true}, &flowAcks{}, parsers.ClassUrgent)
-	s.class(0, traits{tcp: true, control: true, payload: true, message: parsers.ClassData}, &flowAcks{}, parsers.ClassUrgent)
+	s.class(0, traits{tcp: true, control: true}, &pace{}, parsers.ClassUrgent)
+	s.class(0, traits{tcp: true, control: true, payload: true, message: parsers.ClassData}, &pace{}, parsers.ClassUrgent)
 }
 
 func TestICMPIsUrgent(t *testing.T) {
 	s := defaults(t)
-	s.class(0, traits{icmp: true, message: parsers.ClassAck}, &flowAcks{}, parsers.ClassUrgent)
-	s.class(0, traits{icmp: true, payload: true, message: parsers.ClassData}, &flowAcks{}, parsers.ClassUrgent)
+	s.class(0, traits{icmp: true, message: parsers.ClassAck}, &pace{}, parsers.ClassUrgent)
+	s.class(0, traits{icmp: true, payload: true, message: parsers.ClassData}, &pace{}, parsers.ClassUrgent)
 }
 
 func TestMessageSaysHowItMayWait(t *testing.T) {
 	s := defaults(t)
 	for _, c := range []parsers.Class{parsers.ClassUrgent, parsers.ClassData, parsers.ClassAck} {
-		s.class(0, traits{tcp: true, payload: true, message: c}, &flowAcks{}, c)
-		s.class(0, traits{payload: true, message: c}, &flowAcks{}, c)
+		s.class(0, traits{tcp: true, payload: true, message: c}, &pace{}, c)
+		s.class(0, traits{payload: true, message: c}, &pace{}, c)
 	}
 }
 
 func TestDatagramWithoutPayloadIsData(t *testing.T) {
-	defaults(t).class(0, traits{message: parsers.ClassAck}, &flowAcks{}, parsers.ClassData)
+	defaults(t).class(0, traits{message: parsers.ClassAck}, &pace{}, parsers.ClassData)
 }
 
 func TestThinAckWaits(t *testing.T) {
 	s := defaults(t)
-	f := &flowAcks{}
+	f := &pace{}
 	for i := range 5 { // each is for a message, and the only one in its frame
 		f.inFrame = 0
 		s.class(time.Duration(i)*ms, traits{tcp: true, message: parsers.ClassAck, ack: seqnum.Value(1 + 100*i)}, f, parsers.ClassAck)
@@ -134,7 +142,7 @@ func TestThinAckWaits(t *testing.T) {
 func TestBusyFlowsAcksAreData(t *testing.T) {
 	s := defaults(t)
 	bare := traits{tcp: true, message: parsers.ClassAck, ack: 1}
-	f := &flowAcks{}
+	f := &pace{}
 	for range 2 { // frames
 		f.inFrame = 0
 		for i := range 6 {
@@ -147,10 +155,10 @@ func TestBusyFlowsAcksAreData(t *testing.T) {
 	}
 	// messages that acknowledge count with them
 	puback := traits{tcp: true, payload: true, message: parsers.ClassAck}
-	f = &flowAcks{inFrame: 2}
+	f = &pace{inFrame: 2}
 	s.class(ms, puback, f, parsers.ClassAck)
 	s.class(ms, bare, f, parsers.ClassData)
-	f = &flowAcks{inFrame: 3}
+	f = &pace{inFrame: 3}
 	s.class(ms, puback, f, parsers.ClassData)
 }
 
@@ -168,7 +176,7 @@ func TestFullSizedAckIsData(t *testing.T) {
 		{1<<32 - 1000, 1400, parsers.ClassData},
 		{1<<32 - 1000, 1399, parsers.ClassAck},
 	} {
-		f := &flowAcks{last: tt.last}
+		f := &pace{last: tt.last}
 		s.class(0, traits{tcp: true, ack: tt.ack}, f, tt.want)
 		if f.last != tt.ack {
 			t.Errorf("%d was acknowledged last, %d is remembered", tt.ack, f.last)
@@ -179,7 +187,7 @@ func TestFullSizedAckIsData(t *testing.T) {
 func TestFrequentAckMessagesAreData(t *testing.T) {
 	s := defaults(t)
 	puback := traits{tcp: true, payload: true, message: parsers.ClassAck}
-	f := &flowAcks{}
+	f := &pace{}
 	const thin = 100 * ms
 	now := ms
 	for _, tt := range []struct {

@@ -16,16 +16,18 @@ type Reason uint8
 const (
 	FlushWindow   Reason = iota // the oldest segment had waited for Window
 	FlushQuiet                  // nothing more came for Quiet
-	FlushAck                    // the oldest acknowledgement had waited for AckWait
+	FlushAck                    // an acknowledgement had waited as long as it may
 	FlushUrgent                 // a segment must not wait
 	FlushComplete               // all members of the known sets had come
 	FlushFull                   // the frame could take no more
+	FlushAlone                  // no company was expected for a message
+	FlushPing                   // a keepalive, or what follows one, had waited as long as it may
 	FlushEnd                    // the caller asked
 	numReasons
 )
 
 func (r Reason) String() string {
-	return [...]string{"window", "quiet", "ack", "urgent", "complete", "full", "end"}[r]
+	return [...]string{"window", "quiet", "ack", "urgent", "complete", "full", "alone", "ping", "end"}[r]
 }
 
 // A Part is a part of the traffic that costs are told apart by.

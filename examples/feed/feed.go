@@ -34,7 +34,7 @@ const (
 var names = [...]string{Hello: "HELLO", Subscribe: "SUBSCRIBE", News: "NEWS", Ack: "ACK", Ping: "PING"}
 
 // classes say how long a kind may wait to be merged.
-var classes = [...]parsers.Class{Hello: parsers.ClassUrgent, Ack: parsers.ClassAck, Ping: parsers.ClassUrgent}
+var classes = [...]parsers.Class{Hello: parsers.ClassUrgent, Ack: parsers.ClassAck, Ping: parsers.ClassPing}
 
 // Protocol describes Feed to a Registry.
 func Protocol() parsers.Protocol {

@@ -114,7 +114,7 @@ func (n Name) HasContent() bool {
 // classes is how messages may wait, by name.
 var classes = func() (list [numNames]parsers.Class) {
 	list[ProtocolHeader] = parsers.ClassUrgent
-	list[Heartbeat] = parsers.ClassUrgent
+	list[Heartbeat] = parsers.ClassHeartbeat
 	for n := ConnectionStart; n <= ChannelOpenOK; n++ {
 		list[n] = parsers.ClassUrgent
 	}

@@ -51,7 +51,9 @@ func TestClasses(t *testing.T) {
 		switch name := Name(sp.Name); {
 		case name == BasicAck || name == BasicNack || name == BasicReject:
 			want = parsers.ClassAck
-		case name == Heartbeat || name == ProtocolHeader || name == ChannelOpen || name == ChannelOpenOK || strings.HasPrefix(name.String(), "connection."):
+		case name == Heartbeat:
+			want = parsers.ClassHeartbeat
+		case name == ProtocolHeader || name == ChannelOpen || name == ChannelOpenOK || strings.HasPrefix(name.String(), "connection."):
 			want = parsers.ClassUrgent
 		}
 		if sp.Class != want {

@@ -36,7 +36,7 @@ var performatives = [numNames]struct {
 	fields []string
 }{
 	ProtocolHeader: {"protocol-header", parsers.ClassUrgent, nil},
-	Empty:          {"empty", parsers.ClassUrgent, nil},
+	Empty:          {"empty", parsers.ClassHeartbeat, nil},
 	Performative:   {"performative", parsers.ClassData, nil},
 	Open: {"open", parsers.ClassUrgent, []string{"container-id", "hostname", "max-frame-size", "channel-max", "idle-time-out",
 		"outgoing-locales", "incoming-locales", "offered-capabilities", "desired-capabilities", "properties"}},

@@ -43,6 +43,8 @@ func TestClasses(t *testing.T) {
 		sp := NewScanner(testID).Scan(nil, tt.bytes)[0]
 		want := parsers.ClassUrgent
 		switch Name(sp.Name) {
+		case Empty:
+			want = parsers.ClassHeartbeat
 		case Flow, Disposition:
 			want = parsers.ClassAck
 		case Transfer, Attach, Detach, Performative:

@@ -89,7 +89,7 @@ func (n Name) class() parsers.Class {
 	case Ack, Rst:
 		return parsers.ClassAck
 	case Ping:
-		return parsers.ClassUrgent
+		return parsers.ClassPing
 	}
 	return parsers.ClassData
 }

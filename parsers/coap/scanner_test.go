@@ -51,7 +51,7 @@ func TestClasses(t *testing.T) {
 		case "ACK", "RST":
 			want = parsers.ClassAck
 		case "ping":
-			want = parsers.ClassUrgent
+			want = parsers.ClassPing
 		}
 		if sp := NewScanner(testID).Scan(nil, tt.bytes)[0]; sp.Class != want {
 			t.Errorf("%s: class %d, want %d", tt.name, sp.Class, want)

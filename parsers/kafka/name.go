@@ -74,7 +74,9 @@ const (
 
 func (n Name) class() parsers.Class {
 	switch n {
-	case joinGroup, heartbeat, leaveGroup, syncGroup, saslHandshake, apiVersions, saslAuthenticate, groupHeartbeat:
+	case heartbeat, groupHeartbeat:
+		return parsers.ClassPing
+	case joinGroup, leaveGroup, syncGroup, saslHandshake, apiVersions, saslAuthenticate:
 		return parsers.ClassUrgent
 	}
 	return parsers.ClassData

@@ -24,7 +24,10 @@ func TestScanMessages(t *testing.T) {
 			t.Errorf("%s: span %+v of %v", tt.name, sp, m)
 		}
 		want := parsers.ClassData
-		if tt.name == "ApiVersions" || tt.name == "Heartbeat" || tt.name == "no client ID" {
+		switch tt.name {
+		case "Heartbeat":
+			want = parsers.ClassPing
+		case "ApiVersions", "no client ID":
 			want = parsers.ClassUrgent
 		}
 		if sp.Class != want {

@@ -62,8 +62,8 @@ var traits = [16]struct {
 	SUBACK:      {counter: counterSubscribe},
 	UNSUBSCRIBE: {counter: counterSubscribe},
 	UNSUBACK:    {counter: counterSubscribe},
-	PINGREQ:     {class: parsers.ClassUrgent},
-	PINGRESP:    {class: parsers.ClassUrgent},
+	PINGREQ:     {class: parsers.ClassPing},
+	PINGRESP:    {class: parsers.ClassPong},
 	DISCONNECT:  {class: parsers.ClassUrgent},
 	AUTH:        {class: parsers.ClassUrgent},
 }

@@ -44,7 +44,11 @@ func TestClasses(t *testing.T) {
 	for _, tt := range messages {
 		want := parsers.ClassData
 		switch Name(tt.bytes[0] >> 4) {
-		case CONNECT, CONNACK, PINGREQ, PINGRESP, DISCONNECT, AUTH:
+		case PINGREQ:
+			want = parsers.ClassPing
+		case PINGRESP:
+			want = parsers.ClassPong
+		case CONNECT, CONNACK, DISCONNECT, AUTH:
 			want = parsers.ClassUrgent
 		case PUBACK, PUBREC, PUBREL, PUBCOMP:
 			want = parsers.ClassAck

@@ -29,6 +29,10 @@ func TestScan(t *testing.T) {
 		switch m.Name {
 		case PUBLISH, REGISTER, REGACK, SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK, WILLMSGRESP:
 			want = parsers.ClassData
+		case PINGREQ:
+			want = parsers.ClassPing
+		case PINGRESP:
+			want = parsers.ClassPong
 		case PUBACK, PUBREC, PUBREL, PUBCOMP:
 			want = parsers.ClassAck
 		}

@@ -21,10 +21,9 @@
 //     and alike but for it. Subscriptions whose subjects begin with the same token of
 //     several are compared with one another.
 //
-// A server's PING and the client's PONG keep a connection alive and wait like
-// acknowledgements; a client's PING is a flush that somebody waits for, and so is
-// urgent, with the PONG that answers it. Who sends in a flow is known from the
-// first operation that only one side has; until then both are urgent.
+// PING and PONG are keepalives. A client's PING close behind its messages is a flush that
+// somebody waits for: the engine tells so by the time. A server's never is; a flow is a
+// server's from its first INFO or MSG on.
 //
 // Fields of the flow are the sid of a MSG, the consumer, consumer sequence and
 // pending count of a JetStream acknowledgement, in a PUB as well as in the reply

@@ -37,38 +37,11 @@ func (n Name) String() string {
 var classes = [16]parsers.Class{
 	INFO:    parsers.ClassUrgent,
 	CONNECT: parsers.ClassUrgent,
-	PING:    parsers.ClassUrgent,
-	PONG:    parsers.ClassUrgent,
+	PING:    parsers.ClassPing,
+	PONG:    parsers.ClassPong,
 	OK:      parsers.ClassAck,
 	ERR:     parsers.ClassUrgent,
 }
-
-// A side says which end of a connection sends in a flow.
-type side uint8
-
-const (
-	unknown side = iota
-	client
-	server
-	neither
-)
-
-// sides says who sends messages of a kind; unknown where both do.
-var sides = [16]side{
-	INFO: server, MSG: server, HMSG: server, OK: server, ERR: server,
-	CONNECT: client, PUB: client, HPUB: client, SUB: client, UNSUB: client,
-}
-
-// keepAlive says from whom a kind is part of a server's looking after its
-// clients, for which nobody waits: its PING, and the PONG that answers it. The
-// other way round they are a client's Flush, which somebody does wait for.
-var keepAlive = func() (k [16]side) {
-	for i := range k {
-		k[i] = neither
-	}
-	k[PING], k[PONG] = server, client
-	return k
-}()
 
 // The counters that numbers follow. The two of sids are told apart by the
 // subject: a flow that has several subscriptions mostly gets along with them.

@@ -18,7 +18,7 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 // A framer tells a parsers.Cutter of NATS.
 type framer struct {
 	parsers.ByValue
-	side    side // which end of the connection sends
+	server  bool // sends in the flow, as far as is known
 	payload bool // the message ends with a payload, and so with CR LF
 }
 
@@ -38,11 +38,9 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	whole.Len = f.size
 	whole.Body = f.body
 	fr.payload = f.size > f.line
-	if side := sides[f.name]; side != unknown {
-		fr.side = side
-	}
-	if fr.side == keepAlive[f.name] {
-		whole.Class = parsers.ClassAck
+	fr.server = fr.server || f.name == INFO || f.name == MSG || f.name == HMSG
+	if fr.server && f.name == PING {
+		whole.Class = parsers.ClassHeartbeat
 	}
 	event := f.fields(b, whole)
 	like := event

@@ -14,7 +14,11 @@ func TestClasses(t *testing.T) {
 	for _, tt := range messages {
 		want := parsers.ClassData
 		switch word, _, _ := strings.Cut(strings.ToUpper(strings.Trim(tt.text, "\r\n ")), " "); {
-		case strings.Contains("INFO CONNECT PING PONG -ERR", word):
+		case word == "PING":
+			want = parsers.ClassPing
+		case word == "PONG":
+			want = parsers.ClassPong
+		case strings.Contains("INFO CONNECT -ERR", word):
 			want = parsers.ClassUrgent
 		case word == "+OK", strings.HasPrefix(tt.text, "PUB $JS.ACK."):
 			want = parsers.ClassAck
@@ -23,23 +27,13 @@ func TestClasses(t *testing.T) {
 			t.Errorf("%s: class %d, want %d", tt.name, got, want)
 		}
 	}
-	// A server's PING keeps a connection alive, and so does the answer; a client's
-	// is waited for.
-	for _, tt := range []struct {
-		first, text string
-		want        parsers.Class
-	}{
-		{info, "PING\r\n", parsers.ClassAck},
-		{info, "PONG\r\n", parsers.ClassUrgent},
-		{connect, "PING\r\n", parsers.ClassUrgent},
-		{connect, "PONG\r\n", parsers.ClassAck},
-		{"MSG a 1 0\r\n\r\n", "PING\r\n", parsers.ClassAck},
-		{"SUB a 1\r\n", "PONG\r\n", parsers.ClassAck},
+	for first, want := range map[string]parsers.Class{
+		info: parsers.ClassHeartbeat, "MSG a 1 0\r\n\r\n": parsers.ClassHeartbeat, connect: parsers.ClassPing,
 	} {
 		s := NewScanner(testID)
-		scanAll(t, s, tt.first)
-		if got := one(s, tt.text); got != tt.want {
-			t.Errorf("%q after %q: class %d, want %d", tt.text, tt.first, got, tt.want)
+		scanAll(t, s, first)
+		if got := one(s, "PING\r\n"); got != want {
+			t.Errorf("PING after %q: class %d, want %d", first, got, want)
 		}
 	}
 }

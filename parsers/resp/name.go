@@ -80,8 +80,8 @@ func (n Name) ofConnection() bool { return n >= PING && n <= RESET }
 
 // classes say how messages of a kind may wait.
 var classes = [64]parsers.Class{
-	PING: parsers.ClassUrgent, HELLO: parsers.ClassUrgent, AUTH: parsers.ClassUrgent, QUIT: parsers.ClassUrgent,
-	RESET: parsers.ClassUrgent, Empty: parsers.ClassUrgent, Pong: parsers.ClassUrgent,
+	PING: parsers.ClassPing, HELLO: parsers.ClassUrgent, AUTH: parsers.ClassUrgent, QUIT: parsers.ClassUrgent,
+	RESET: parsers.ClassUrgent, Empty: parsers.ClassUrgent, Pong: parsers.ClassPong,
 	Failed:  parsers.ClassUrgent,
 	XACK:    parsers.ClassAck,
 	OK:      parsers.ClassAck,

@@ -17,16 +17,16 @@ func TestClasses(t *testing.T) {
 		arrayOf("XACK", "a", "g", "1-0"):   parsers.ClassAck,
 		":100\r\n":                         parsers.ClassAck,
 		"+OK\r\n":                          parsers.ClassAck,
-		"+PONG\r\n":                        parsers.ClassUrgent,
-		arrayOf("pong", ""):                parsers.ClassUrgent,
-		"PING\r\n":                         parsers.ClassUrgent,
-		arrayOf("ping"):                    parsers.ClassUrgent,
+		"+PONG\r\n":                        parsers.ClassPong,
+		arrayOf("pong", ""):                parsers.ClassPong,
+		"PING\r\n":                         parsers.ClassPing,
+		arrayOf("ping"):                    parsers.ClassPing,
 		arrayOf("HELLO", "3"):              parsers.ClassUrgent,
 		arrayOf("AUTH", "x"):               parsers.ClassUrgent,
 		"-LOADING\r\n":                     parsers.ClassUrgent,
 		"$5\r\nhello\r\n":                  parsers.ClassData,
 		"%1\r\n+server\r\n$5\r\nredis\r\n": parsers.ClassData,
-		"*2\r\n$4\r\npong\r\n$1\r\nx\r\n":  parsers.ClassUrgent,
+		"*2\r\n$4\r\npong\r\n$1\r\nx\r\n":  parsers.ClassPong,
 	} {
 		if got := scanAll(t, NewScanner(testID), text)[0].Class; got != want {
 			t.Errorf("%q: class %d, want %d", text, got, want)

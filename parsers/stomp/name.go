@@ -45,7 +45,7 @@ var classes = [32]parsers.Class{
 	CONNECTED:  parsers.ClassUrgent,
 	DISCONNECT: parsers.ClassUrgent,
 	ERROR:      parsers.ClassUrgent,
-	HeartBeat:  parsers.ClassUrgent,
+	HeartBeat:  parsers.ClassHeartbeat,
 	ACK:        parsers.ClassAck,
 	NACK:       parsers.ClassAck,
 	RECEIPT:    parsers.ClassAck,

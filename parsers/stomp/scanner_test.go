@@ -22,7 +22,7 @@ func TestClasses(t *testing.T) {
 			t.Errorf("%s: class %d, want %d", tt.name, got, want)
 		}
 	}
-	if sp := scanAll(t, NewScanner(testID), "\n")[0]; sp.Class != parsers.ClassUrgent || Name(sp.Name) != HeartBeat {
+	if sp := scanAll(t, NewScanner(testID), "\n")[0]; sp.Class != parsers.ClassHeartbeat || Name(sp.Name) != HeartBeat {
 		t.Errorf("heart-beat: %+v", sp)
 	}
 }

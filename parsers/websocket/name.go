@@ -28,8 +28,13 @@ func (n Name) String() string {
 }
 
 func (n Name) class() parsers.Class {
-	if n == Text || n == Binary || n == Continuation {
+	switch n {
+	case Text, Binary, Continuation:
 		return parsers.ClassData
+	case Ping:
+		return parsers.ClassPing
+	case Pong:
+		return parsers.ClassPong
 	}
 	return parsers.ClassUrgent
 }

@@ -91,8 +91,8 @@ func TestClassesAndKeys(t *testing.T) {
 	}{
 		"PUBLISH": {frame(0x82, publish("a", 0, "x")), parsers.ClassData},
 		"PUBACK":  {frame(0x82, []byte("\x40\x02\x00\x05")), parsers.ClassAck},
-		"PINGREQ": {frame(0x82, []byte("\xc0\x00")), parsers.ClassUrgent},
-		"PING":    {frame(0x89, nil), parsers.ClassUrgent},
+		"PINGREQ": {frame(0x82, []byte("\xc0\x00")), parsers.ClassPing},
+		"PING":    {frame(0x89, nil), parsers.ClassPing},
 		"TEXT":    {frame(0x81, []byte("x")), parsers.ClassData},
 	} {
 		if got := scan(tt.data).Class; got != tt.want {

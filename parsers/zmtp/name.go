@@ -73,6 +73,10 @@ func (n Name) class() parsers.Class {
 	switch n {
 	case Message, Command, Subscribe, Cancel, Join, Leave, Encrypted:
 		return parsers.ClassData
+	case Ping:
+		return parsers.ClassPing
+	case Pong:
+		return parsers.ClassPong
 	}
 	return parsers.ClassUrgent
 }

@@ -29,6 +29,10 @@ func TestScanMessages(t *testing.T) {
 		}
 		want := parsers.ClassUrgent
 		switch u.Name {
+		case Ping:
+			want = parsers.ClassPing
+		case Pong:
+			want = parsers.ClassPong
 		case Message, Command, Subscribe, Cancel, Join, Encrypted:
 			want = parsers.ClassData
 		}

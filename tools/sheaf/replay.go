@@ -108,7 +108,7 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 	f.IntVar(&o.events, "events", 20, "rows of events in the table")
 	f.DurationVar(&o.window, "window", 5*time.Millisecond, "how long a message may wait for others like it; 0: not at all")
 	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "a burst ends when nothing came for so long; 0: at once")
-	f.DurationVar(&o.ackWait, "ack-wait", 25*time.Millisecond, "how long an acknowledgement may wait to ride along; 0: not at all")
+	f.DurationVar(&o.ackWait, "ack-wait", 100*time.Millisecond, "how long an acknowledgement may wait to ride along; 0: not at all")
 	f.DurationVar(&o.pingWait, "ping-wait", 100*time.Millisecond, "how long a protocol's keepalive may wait for company; 0: not at all")
 	f.IntVar(&o.overhead, "carrier-overhead", carrierOverhead, "`BYTES` that a carrier packet costs beyond its payload, headers included")
 	f.StringVar(&o.broker, "broker", "", "which end is the broker, `ADDR[:PORT]` (default: by protocol and port)")

@@ -123,6 +123,9 @@ func (e *Encoder) Contexts() int { return len(e.contexts) }
 // the peer of.
 func (e *Encoder) Unreported() uint64 { return e.rebuilt - e.acked }
 
+// Owing returns how many TCP flows have had payload from the peer since their own last frame.
+func (e *Encoder) Owing() int { return e.views.expected.count }
+
 // Encode appends a control field to control, and the literals beside it to literals.
 // Its flows are known to the peer from then on, and its groups say what they cost.
 func (e *Encoder) Encode(f Frame, control, literals []byte) Result {

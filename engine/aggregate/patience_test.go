@@ -1,0 +1,123 @@
+package aggregate
+
+import (
+	"testing"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
+	"sheaf/parsers"
+)
+
+// Each case is the segments of one flow behind its SYN, on a lane with many pings.
+func TestPatience(t *testing.T) {
+	const second, minute = time.Second, time.Minute
+	of := func(c parsers.Class) traits { return traits{tcp: true, payload: true, message: c} }
+	bare := func(ack seqnum.Value) traits { return traits{tcp: true, ack: ack} }
+	old := func(t traits) traits { t.old = true; return t }
+	ping, pong, beat := of(parsers.ClassPing), of(parsers.ClassPong), of(parsers.ClassHeartbeat)
+	message, puback := of(parsers.ClassData), of(parsers.ClassAck)
+
+	waits := func(d time.Duration) patience { return patience{parsers.ClassPing, d, true} }
+	trails := func(d time.Duration) patience { return patience{parsers.ClassPing, d, false} }
+	rides := func(d time.Duration) patience { return patience{parsers.ClassAck, d, false} }
+	urgent, data := patience{parsers.ClassUrgent, 0, true}, patience{parsers.ClassData, 0, true}
+	answer, thin := patience{class: parsers.ClassPong}, rides(25*ms)
+
+	type steps []struct {
+		after time.Duration
+		is    traits
+		want  patience
+	}
+	for name, tt := range map[string]struct {
+		Config
+		steps
+	}{
+		"a client": {Config{PingWait: second}, steps{
+			{minute, ping, waits(second)}, {200 * ms, old(ping), waits(second)},
+			{second, bare(2), trails(1500 * ms)}, {second, bare(2), trails(1500 * ms)},
+			{0, bare(4), thin}, // of a message
+		}},
+		"its broker": {Config{}, steps{
+			{minute, pong, answer}, {0, bare(0), trails(150 * ms)}, {0, old(pong), trails(150 * ms)},
+			{12*second - 1, bare(0), trails(150 * ms)}, {1, bare(0), thin},
+		}},
+		"the longest answer": {Config{}, steps{{minute, ping, waits(100 * ms)}, {0, bare(64), trails(150 * ms)}}},
+		"more than that":     {Config{}, steps{{minute, ping, waits(100 * ms)}, {0, bare(65), thin}}},
+		"a message between":  {Config{}, steps{{minute, ping, waits(100 * ms)}, {0, message, data}, {0, bare(2), thin}}},
+		"a twentieth":        {Config{}, steps{{second, ping, waits(50 * ms)}, {0, bare(2), trails(50 * ms)}}},
+		"three seconds":      {Config{PingWait: time.Hour}, steps{{time.Hour, ping, waits(3 * second)}, {0, bare(2), trails(3 * second)}}},
+		"turned off":         {Config{PingWait: -1}, steps{{minute, ping, urgent}, {0, bare(2), thin}, {minute, pong, urgent}}},
+		"a flush": {Config{}, steps{
+			{minute, message, data}, {100*ms - 1, ping, urgent}, {100 * ms, ping, waits(5 * ms)}, {ms, pong, urgent},
+		}},
+		"heartbeats":      {Config{}, steps{{minute, beat, waits(100 * ms)}, {0, message, data}, {0, beat, waits(25 * ms)}}},
+		"TCP's keepalive": {Config{}, steps{{minute, old(bare(1)), trails(100 * ms)}, {second, old(bare(1)), trails(50 * ms)}}},
+		"a steady interval": {Config{}, steps{
+			{0, bare(1), thin}, {450 * ms, bare(2), thin}, {500 * ms, bare(3), rides(50 * ms)},
+			{450*ms - 1, bare(4), thin}, {500 * ms, bare(5), thin},
+		}},
+		"two for each message": {Config{}, steps{
+			{0, puback, thin}, {minute, puback, thin}, {minute, bare(1), rides(100 * ms)}, {ms, puback, rides(100 * ms)},
+			{minute, puback, rides(100 * ms)}, {ms, puback, data},
+		}},
+		"any interval, metered": {Config{Metered: true}, steps{{0, bare(1), thin}, {minute, bare(2), rides(100 * ms)}, {50 * ms, bare(3), thin}}},
+	} {
+		s, f, now := configured(t, tt.Config), &pace{}, second
+		s.classify(now, traits{tcp: true, control: true}, f)
+		for i, step := range tt.steps {
+			now += step.after
+			f.inFrame, s.keepalives = 0, company{}
+			if got := s.classify(now, step.is, f); got != step.want {
+				t.Errorf("%s, segment %d: %+v, expected %+v", name, i, got, step.want)
+			}
+		}
+	}
+}
+
+func TestLonePingDoesNotWaitUntilItIsRepeated(t *testing.T) {
+	for gap, want := range map[time.Duration]time.Duration{1500 * ms: time.Second, 1500*ms + 1: 100 * ms} {
+		s := configured(t, Config{PingWait: time.Second})
+		ping := traits{tcp: true, payload: true, message: parsers.ClassPing}
+		f := &pace{payloadAt: 1}
+		first := s.classify(time.Minute, ping, f)
+		s.classify(time.Minute+gap, ping, &pace{payloadAt: 1})
+		if next := s.classify(2*time.Minute, ping, f); first.limit != 100*ms || next.limit != want {
+			t.Errorf("%v before another's, pings wait %v and then %v", gap, first.limit, next.limit)
+		}
+	}
+}
+
+// Two clients ping in one frame, and the host of one repeats its ping meanwhile.
+func TestPingsAndAnswersShareFrames(t *testing.T) {
+	p := newPair(t, Config{})
+	send := func(d int, now time.Duration, client int, seq, ack uint32, payload ...byte) {
+		p.add(d, now, segment{Client: client, Down: d == 1, Flags: 0x10, Seq: seq, Ack: ack, Payload: payload}.Packet())
+	}
+	asks := func(d int, now time.Duration, want bool) {
+		t.Helper()
+		if p.flush(d, now); p.ends[d].Merger.Asks() != want {
+			t.Errorf("the frame asks: %v", !want)
+		}
+	}
+	for d, kind := range []byte{0xc0, 0xd0} {
+		send(d, ms, 1, 1, 1, kind, 0)
+		send(d, ms, 2, 1, 1, kind, 0)
+		asks(d, ms, true)
+	}
+	up, down := timed{&p.ends[0].Merger.schedule, t}, timed{&p.ends[1].Merger.schedule, t}
+	const now = time.Minute
+	send(0, now, 1, 3, 3, 0xc0, 0)
+	send(0, now+50*ms, 2, 3, 3, 0xc0, 0)
+	send(0, now+60*ms, 1, 3, 3, 0xc0, 0)
+	up.due(now+100*ms, FlushPing)
+	asks(0, now+100*ms, true)
+	send(1, now+101*ms, 1, 3, 5, 0xd0, 0)
+	down.due(now+106*ms, FlushPing)
+	send(1, now+102*ms, 2, 3, 5, 0xd0, 0)
+	down.due(now+102*ms, FlushComplete)
+	asks(1, now+102*ms, false)
+	send(0, now+103*ms, 1, 5, 5)
+	up.due(now+253*ms, FlushPing)
+	asks(0, now+253*ms, false)
+}
