@@ -55,9 +55,9 @@ var bars = func() []bar {
 	return all
 }()
 
-// keepaliveAMinute is in bytes: two silences of 25 s fit between a client's pings, and each
-// takes a packet of 60 bytes each way.
-const keepaliveAMinute = 2 * 2 * 60
+// keepaliveAMinute is the bytes that the keepalive takes in its dearest minute, while it learns
+// its interval: three signals of 29 bytes, and three probes with their echoes, of 35 each.
+const keepaliveAMinute = 3*29 + 3*2*35
 
 // worstMinute returns the most that 60 seconds in a row took, as a part of what plain
 // forwarding and the keepalive take. Plain's begin a second earlier: what is sent just before a
