@@ -105,5 +105,10 @@ func TestSilentCallerMoves(t *testing.T) {
 			return missingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.101:"), c.carrier+": the peer is at "+p.Remote)
 		})
 		t.Logf("%s: known after %v", c.carrier, time.Since(begin).Round(10*time.Millisecond))
+		if c.ports != "" { // and the end that was called knows when it cannot be reached any more
+			time.Sleep(7 * time.Second)
+			l.broker().gw.ip("addr del 192.0.2.2/24 dev wan0", "addr add 192.0.2.102/24 dev wan0")
+			eventually(t, 15*time.Second, func() string { return missingUnless(!gateways[1].mustStatus().Peers[0].Up, "still up") })
+		}
 	}
 }

@@ -176,11 +176,14 @@ func (p *Peer) spacing(n *need) backoff {
 // answered: there is another one every second, and a peer may be away for days.
 const sparingAfter = 2
 
-// knock reports whether a sparing call is worth its first packets, 2.5 kB: where a keepalive
+// knock fails unless a sparing call is worth its first packets, 2.5 kB: where a keepalive
 // brings the nudge of a gateway that listens, and once in Config.KeepAlive anyway, for a peer
 // or a path that drops signals.
-func (p *Peer) knock(ctx context.Context, udp UDPConn, to *net.UDPAddr) bool {
-	return p.blindCalls.Allow() || exchange(ctx, udp, to, []byte{signalKeepalive}, []byte{signalNudge}, answerTime)
+func (p *Peer) knock(ctx context.Context, udp UDPConn, to *net.UDPAddr) error {
+	if p.blindCalls.Allow() {
+		return nil
+	}
+	return exchange(ctx, udp, to, []byte{signalKeepalive}, []byte{signalNudge}, answerTime)
 }
 
 // retryLater puts off the next attempt at a preferred carrier: each time for twice

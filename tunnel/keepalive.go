@@ -112,10 +112,9 @@ func (e *keeper) keep(ctx context.Context) (expired bool) {
 	}
 }
 
-// NetworkChanged tells that the host's addresses or routes may have changed. Connections that
-// this end dialed, and whose packets now have another source address, are asked for a sign
-// of life: over QUIC that tells the peer of the address, over TCP it leads to a new call.
-// Otherwise nothing is sent.
+// NetworkChanged tells that the host's addresses or routes may have changed. Peers to which
+// packets now have another source address are asked for a sign of life: that moves a QUIC
+// connection which this end dialed, and ends any other that is dead. Otherwise nothing is sent.
 func (t *Tunnel) NetworkChanged() {
 	for _, p := range t.roster.Load().peers {
 		p.networkChanged()
@@ -124,7 +123,7 @@ func (t *Tunnel) NetworkChanged() {
 
 func (p *Peer) networkChanged() {
 	s := p.Status()
-	if !s.Dialed {
+	if s.Remote == nil {
 		return
 	}
 	source := p.t.cfg.Network.Source(s.Remote)
@@ -138,6 +137,8 @@ func (p *Peer) networkChanged() {
 	}
 	if p.conn != nil && p.conn.dialed {
 		notify(p.conn.keeper.socket.nudged)
+	} else if p.conn != nil {
+		p.conn.pulse.sends() // it asks when nothing comes
 	}
 	for _, l := range p.lanes {
 		if l != nil && l.conn == nil && l.pulse != nil {

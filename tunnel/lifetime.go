@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"time"
@@ -60,7 +61,7 @@ func (e *keeper) round(ctx context.Context, step time.Duration) bool {
 	lasts := func(silence time.Duration) bool {
 		// With a margin for timers and delays.
 		p := probe{e.conn.probeToken, silence + silence/16}
-		return exchange(ctx, udp, to, p.append(nil, signalProbe), p.append(nil, signalEcho), p.delay+answerTime)
+		return exchange(ctx, udp, to, p.append(nil, signalProbe), p.append(nil, signalEcho), p.delay+answerTime) == nil
 	}
 	if !lasts(warmTime) {
 		return false
@@ -81,17 +82,17 @@ func (e *keeper) round(ctx context.Context, step time.Duration) bool {
 	return true
 }
 
-// exchange sends a signal from a socket that nobody else reads, and reports whether the
-// answer came in time. Where ctx ends meanwhile the socket is closed.
-func exchange(ctx context.Context, udp UDPConn, to *net.UDPAddr, signal, answer []byte, within time.Duration) bool {
+// exchange sends a signal from a socket that nobody else reads, and fails unless the
+// answer comes in time. Where ctx ends meanwhile the socket is closed.
+func exchange(ctx context.Context, udp UDPConn, to *net.UDPAddr, signal, answer []byte, within time.Duration) error {
 	defer context.AfterFunc(ctx, func() { udp.Close() })()
 	udp.SetReadDeadline(time.Now().Add(within))
 	defer udp.SetReadDeadline(time.Time{})
 	_, _, err := udp.WriteMsgUDP(signal, nil, to)
 	for m := ([]ipv4.Message{{Buffers: [][]byte{make([]byte, len(answer)+1)}}}); err == nil; {
 		if _, err = udp.ReadBatch(m, 0); err == nil && isFrom(&m[0], to, answer) {
-			return true
+			return nil
 		}
 	}
-	return false
+	return cmp.Or(ctx.Err(), err)
 }

@@ -47,7 +47,7 @@ type Peer struct {
 	epoch   uint64
 
 	worked     Carrier            // the last one that did, or 0
-	source     netip.Addr         // of packets to the peer, where this end dialed
+	source     netip.Addr         // of packets to the peer
 	rtt        time.Duration      // of the last QUIC connection
 	settled    Carrier            // the TCP carrier that worked when a preferred one did not, or 0
 	retryAt    time.Time          // when a preferred one is tried again
@@ -290,9 +290,7 @@ func (p *Peer) note(c Carrier, k keys, remote net.Addr, dialed bool) {
 	if !p.connected {
 		p.connected, p.since = true, time.Now()
 	}
-	if dialed {
-		p.source = p.t.cfg.Network.Source(remote)
-	}
+	p.source = p.t.cfg.Network.Source(remote)
 	p.authenticatedAt.add(hostOf(remote))
 	p.attempts, p.worked, p.shown = 0, c, k.peer
 	p.broadcast()

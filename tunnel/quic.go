@@ -230,9 +230,11 @@ func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(
 	if err != nil {
 		return nil, err
 	}
-	if sparing && !p.knock(ctx, udp, to) {
-		udp.Close()
-		return nil, errNoAnswer
+	if sparing {
+		if err := p.knock(ctx, udp, to); err != nil {
+			udp.Close()
+			return nil, err
+		}
 	}
 	signals := newSignalSocket(repeating(udp, p.t.cfg.Repeat), to)
 	sorter := newSorter(signals)

@@ -108,8 +108,8 @@ func TestKnockThatNobodyAnswers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	for _, want := range []bool{true, false} {
-		if p.toB.knock(ctx, udp, udp.LocalAddr().(*net.UDPAddr)) != want {
-			t.Errorf("worth a call: %v", !want)
+		if err := p.toB.knock(ctx, udp, udp.LocalAddr().(*net.UDPAddr)); (err == nil) != want || !want && !isSilence(err) {
+			t.Errorf("worth a call: %v, but %v", want, err)
 		}
 	}
 }

@@ -25,7 +25,8 @@
 //   - A connection breaks, or a message or its acknowledgement is wrong or missing in the end.
 //   - A lane stands still for too long while there is a way: in a mix 8 s and 20 round trips,
 //     twice that in one with loss, and 30 s more towards a gateway that alone can call and may
-//     be idle. kinds_test.go has the bounds for each fault alone.
+//     be idle (240 s where its keepalive cannot tell).
+//     kinds_test.go has the bounds for each fault alone.
 //   - A gateway blames its peer or itself: digest, malformed frame, limit, version, panic.
 //   - Under mild faults alone an epoch ends, or a packet is dropped or refused.
 //   - After the faults a gateway is not up, over its preferred carrier.

@@ -90,6 +90,10 @@ func mixed(seed uint64) *plan {
 		p.wait *= 2 // an attempt to connect may fail by chance
 	}
 
+	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.blocks == "quic" || p.bothCall && f.name == "address-change" }) {
+		p.idle = liveness + 40*sec // no keepalive tells: it is lost, or the end that moved sends none
+	}
+
 	add := func(n int, s session) {
 		s.begin = between(r, first, oneOf(r, 6*sec, 6*sec, 40*sec))
 		s.topic, s.messages = len(p.sessions), int((shortest-s.begin)/s.every)+1
