@@ -26,7 +26,7 @@ var (
 	bytesEach     = figure{"bytes a delivery", "", func(m, _ *cost) float64 { return m.Each }}
 	medianLatency = figure{"ms at the median", "", func(m, _ *cost) float64 { return m.P50 }}
 	megabytesADay = figure{"MB a day", "", func(m, _ *cost) float64 { return m.aDay() }}
-	ofPlain       = figure{"of plain's bytes", "plain", func(m, plain *cost) float64 { return m.bytes() / plain.bytes() }}
+	ofPlain       = figure{"of plain's bytes", "plain", func(m, plain *cost) float64 { return m.inFull() / plain.inFull() }}
 	anyMinute     = figure{"of plain's bytes and the keepalive, in the worst minute", "plain", worstMinute}
 	ofWireguard   = figure{"of wireguard-go's processor time", "wireguard-go", func(m, wg *cost) float64 { return m.Processor / wg.Processor }}
 )
@@ -54,6 +54,17 @@ var bars = func() []bar {
 	}
 	return all
 }()
+
+// inFull returns the bytes of a sparse workload's full length, for which its bars are set. A
+// measurement of fewer minutes is continued as its last one was: the first, in which
+// sheaf learns, would otherwise weigh more than it does.
+func (c *cost) inFull() float64 {
+	end := len(c.until) - 1
+	if end < 60 {
+		return c.bytes()
+	}
+	return c.bytes() + float64(c.until[end]-c.until[end-60])*max(sparseLength.Seconds()-float64(end), 0)/60
+}
 
 // keepaliveAMinute is the bytes that the keepalive takes in its dearest minute, while it learns
 // its interval: three signals of 29 bytes, and three probes with their echoes, of 35 each.
@@ -170,7 +181,7 @@ func TestSparseBars(t *testing.T) {
 	add("sheaf", 0, names...)
 	add("metered", 0, "idle-100")
 	add("plain", 0, names...)
-	judgeUpTo(t, 1, func(a *attempt) {
+	judgeUpTo(t, 2, func(a *attempt) {
 		for _, r := range rulings(a.underBars(cells...)) {
 			if r.What == ofPlain.what && r.Got > slack*r.Most { // more than a standstill explains
 				t.Error(r)
@@ -186,7 +197,13 @@ func TestRulings(t *testing.T) {
 		for s := range seconds {
 			m.until = append(m.until, m.until[s]+map[int]uint64{10: 160, 70: 160}[s]+map[int]uint64{at: more}[s])
 		}
+		m.BytesUp = m.until[seconds]
 		return m
+	}
+	for seconds, want := range map[int]float64{59: 167, 120: 1607, 600: 327, 660: 327} {
+		if got := pings("sheaf", seconds, 0, 7).inFull(); got != want {
+			t.Errorf("%d s in full: %v bytes, not %v", seconds, got, want)
+		}
 	}
 	plain := pings("plain", 120, 0, 0)
 	for _, at := range []int{0, 65, 119} {
