@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +12,12 @@ func TestProfile(t *testing.T) {
 	usual, metered := ProfileDefault.times(), ProfileMetered.times()
 	if metered.Window <= usual.Window || metered.AckWait <= usual.AckWait || metered.PingWait != time.Second {
 		t.Errorf("metered: %v; default: %v", metered, usual)
+	}
+	manual, _ := os.ReadFile("../docs/manual.md")
+	for p, v := range map[Profile]Times{ProfileDefault: usual, ProfileMetered: metered} {
+		if row := fmt.Sprintf("| `%s` | %v | %v | %v | %v |", p, v.Window, v.AckWait, v.PingWait, v.Keepalive); !strings.Contains(string(manual), row) {
+			t.Errorf("the manual has no row %s", row)
+		}
 	}
 	for lines, want := range map[string][3]time.Duration{
 		"":                                     {usual.Window, usual.AckWait, usual.PingWait},

@@ -32,6 +32,9 @@ const (
 	backoffMax  = 5 * time.Second
 )
 
+// StallTime returns stall, or its default.
+func (c *Config) StallTime() time.Duration { return c.Stall.or(defaultStall) }
+
 // setUp takes hold of what the gateway needs, in this order: what can fail for a
 // mistake in the configuration first, then the host's network, whose changes others
 // would notice.
@@ -235,7 +238,7 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 		accept:     func(packets [][]byte) { g.deliver(p, class, packets) },
 		budget:     &p.budget,
 		meter:      &p.meter,
-		stall:      g.cfg.Stall.or(defaultStall),
+		stall:      g.cfg.StallTime(),
 		clock:      func() time.Duration { return time.Since(g.since) },
 		queue:      newQueue(limit, g.cfg.Queue.Time.or(defaultQueueTime)),
 		blackHole:  hole,

@@ -206,6 +206,7 @@ func (r *responder) recall(p *Peer, k *quicConn) {
 			return
 		}
 		r.nudge(k)
+		traceOf(k.Conn).claim(k.RemoteAddr())
 	}
 }
 

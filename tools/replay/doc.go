@@ -13,9 +13,9 @@
 // The core has no clock, so the same capture and the same Config give the same
 // frames, byte for byte, every time. Only the times spent differ.
 //
-// A frame costs its bytes and, for every CarrierPayload of them begun, the
-// overhead of a carrier packet: a lane sends each frame at once, and shares no
-// carrier packet between two.
+// A frame goes at once, and shares no carrier packet with another. Whether that is a
+// thin datagram, package thin decides as it does live; the carrier's acknowledgements and
+// keepalives are modelled: see Link.
 //
 // With Config.Secrets the records of TLS connections are opened whose ClientHello comes
 // by after their secrets are known. The gateway beside the broker has the secrets and
@@ -27,8 +27,9 @@
 // # Limits
 //
 //   - Frames arrive at once, in order: the link has no delay and loses nothing,
-//     as the lanes make sure of. The hosts do not react to the time that a
-//     packet waited; the capture says what they sent, and when.
+//     as the lanes make sure of. In sparse conversations an answer waits for its
+//     question, and what hosts would send again meanwhile is estimated. Else they do
+//     not react to the time that a packet waited: the capture says what they sent, and when.
 //   - Every flow goes through one lane; gateways may give classes of traffic
 //     lanes of their own.
 //   - The order of packets of different flows is not compared.

@@ -81,7 +81,7 @@ func (r *Replay) rows() []Row {
 	var rows []Row
 	reg := r.registry()
 	for d := range r.ways {
-		w := &r.ways[d]
+		w := r.Way(Direction(d))
 		factor := float64(w.BytesWire) / float64(max(w.BytesFrames, 1))
 		for key, s := range r.Stats(Direction(d)).Messages {
 			rows = append(rows, Row{

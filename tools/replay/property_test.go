@@ -50,6 +50,7 @@ func TestMishaps(t *testing.T) {
 			Isolation:   aggregate.Isolation{Flows: rapid.Bool().Draw(t, "isolated")},
 			Registry:    builtin.Registry(),
 		}}
+		cfg.Link = rapid.SampledFrom([]*Link{nil, usualLink()}).Draw(t, "link")
 		rate := rapid.SampledFrom([]int{0, 3, 20}).Draw(t, "mishaps in a hundred")
 		sent := disturb(t, packets, rate)
 		r, err := New(cfg)
@@ -120,7 +121,9 @@ func bytesOf(packets []capturedPacket) [][]byte {
 // TestCarriersCarry holds what CarrierPayload means.
 func TestCarriersCarry(t *testing.T) {
 	for n, want := range map[int]int{0: 0, 1: 1, 1350: 1, 1351: 2, 2700: 2, 2701: 3} {
-		if got := carriers(n); got != want {
+		c := newCarrier(&Config{})
+		c.stream(Up, 0, n)
+		if got := int(c.ways[Up].CarrierPackets); got != want {
 			t.Errorf("a frame of %d bytes takes %d carrier packets, want %d", n, got, want)
 		}
 	}

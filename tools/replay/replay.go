@@ -1,9 +1,8 @@
 package replay
 
 import (
-	"errors"
+	"encoding/binary"
 	"fmt"
-	"io"
 	"net/netip"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
-	"sheaf/pcap"
 )
 
 // Config says how to replay.
@@ -20,7 +18,9 @@ type Config struct {
 	// Secrets, where not nil, are those of TLS connections, which are opened as far as
 	// they are known when their packets come. Config.Lane.TLS is not used.
 	Secrets seal.Source
-	// Overhead is what a carrier packet costs beyond its payload, in bytes.
+	// Link is what carries frames. Where it is nil a frame costs its bytes and, for each
+	// CarrierPayload of them begun, Overhead more; nothing else is sent, and no answer is held.
+	Link     *Link
 	Overhead int
 	// Broker, where valid, is which end of a conversation is the broker's.
 	Broker Endpoint
@@ -36,12 +36,6 @@ type Config struct {
 	Progress func()
 }
 
-// CarrierPayload is how many bytes of a frame a carrier packet takes.
-const CarrierPayload = 1350
-
-// carriers returns how many carrier packets a frame of n bytes takes.
-func carriers(n int) int { return (n + CarrierPayload - 1) / CarrierPayload }
-
 // A Direction is one of the two ways through the lane.
 type Direction int
 
@@ -54,15 +48,14 @@ func (d Direction) String() string { return [...]string{"up", "down"}[d] }
 
 // Counts are what went through a lane in one direction or in both.
 type Counts struct {
-	Packets        uint64 `json:"packets"`
-	Rebuilt        uint64 `json:"rebuilt"`
-	Identical      uint64 `json:"identical"`
-	Mismatched     uint64 `json:"mismatched"` // different, missing, or never sent
-	BytesIn        uint64 `json:"bytes_in"`   // of IP packets
-	Frames         uint64 `json:"frames"`
-	BytesFrames    uint64 `json:"bytes_frames"`
-	CarrierPackets uint64 `json:"carrier_packets"`
-	BytesWire      uint64 `json:"bytes_wire"` // frames and carrier overhead
+	Packets     uint64 `json:"packets"`
+	Rebuilt     uint64 `json:"rebuilt"`
+	Identical   uint64 `json:"identical"`
+	Mismatched  uint64 `json:"mismatched"` // different, missing, or never sent
+	BytesIn     uint64 `json:"bytes_in"`   // of IP packets
+	Frames      uint64 `json:"frames"`
+	BytesFrames uint64 `json:"bytes_frames"`
+	Carried
 }
 
 func (c *Counts) add(o *Counts) {
@@ -73,8 +66,7 @@ func (c *Counts) add(o *Counts) {
 	c.BytesIn += o.BytesIn
 	c.Frames += o.Frames
 	c.BytesFrames += o.BytesFrames
-	c.CarrierPackets += o.CarrierPackets
-	c.BytesWire += o.BytesWire
+	c.Carried.add(&o.Carried)
 }
 
 // A FaultError tells that a frame could not be taken apart, which ends a lane's
@@ -101,6 +93,9 @@ type Replay struct {
 	seg    parsers.Segment
 	parse  parsers.Decoder
 	ways   [2]way
+	link   *link
+	rivals []*rival
+	ready  []*exchange // whose held packets are to be looked at
 	sides  *sides
 	now    time.Duration // of the last frame
 	last   time.Duration // of the last packet
@@ -108,6 +103,7 @@ type Replay struct {
 	number int           // of the last packet in its capture
 	skips  map[string]uint64
 	copies copies
+	resent resent
 	fault  error
 	// Encode and Decode are the time spent in mergers and in expanders.
 	Encode, Decode time.Duration
@@ -117,10 +113,9 @@ type Replay struct {
 
 // A way is one direction of a Replay.
 type way struct {
-	Counts
+	Counts // without Carried, which the link has
 	frame  []byte
 	ledger ledger
-	rivals []rival
 }
 
 // New returns a Replay at the start of a lane's life. The gateways agree on a
@@ -137,7 +132,7 @@ func New(cfg Config) (*Replay, error) {
 	if _, cfg.Lane.Limits, err = wire.Negotiate(hello, peer); err != nil {
 		return nil, fmt.Errorf("starting a lane: %w", err)
 	}
-	r := &Replay{cfg: cfg, skips: make(map[string]uint64)}
+	r := &Replay{cfg: cfg, link: newLink(&cfg), skips: make(map[string]uint64)}
 	r.sides = newSides(cfg.Lane.Registry, cfg.Broker)
 	r.sides.guests = newGuests(cfg.Names)
 	for i := range r.ends {
@@ -149,10 +144,10 @@ func New(cfg Config) (*Replay, error) {
 		if r.ends[i], err = aggregate.NewLane(lane); err != nil {
 			return nil, fmt.Errorf("starting a lane: %w", err)
 		}
-		if cfg.Compare {
-			if r.ways[i].rivals, err = newRivals(); err != nil {
-				return nil, err
-			}
+	}
+	if cfg.Compare {
+		if r.rivals, err = newRivals(&cfg); err != nil {
+			return nil, err
 		}
 	}
 	return r, nil
@@ -173,7 +168,19 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	w := &r.ways[f.dir]
 	w.Packets++
 	w.BytesIn += uint64(len(packet))
-	w.ledger.send(f, r.number, packet)
+	if c := (captured{f, r.number, packet}); !r.hold(at, c) {
+		if err := r.merge(at, c); err != nil {
+			return err
+		}
+	}
+	return r.advance(at, true)
+}
+
+// merge gives a packet to its gateway.
+func (r *Replay) merge(at time.Duration, c captured) error {
+	f, packet := c.flow, c.packet
+	r.ask(at, c)
+	r.ways[f.dir].ledger.send(f, c.number, packet)
 	if err := r.foresee(f.dir, packet); err != nil {
 		return err
 	}
@@ -181,12 +188,12 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	err := r.ends[f.dir].Merger.Add(at, packet)
 	r.Encode += time.Since(start)
 	if err != nil {
-		return fmt.Errorf("packet %d: %w", r.number, err)
+		return fmt.Errorf("packet %d: %w", c.number, err)
 	}
 	if !f.of.recognised {
 		f.of.recognised = r.ends[f.dir].Merger.Protocol(&f.key) != parsers.Opaque
 	}
-	return r.advance(at, true)
+	return nil
 }
 
 // foresee has the two ends know of a TLS handshake what they would. A capture is of one
@@ -206,15 +213,28 @@ func (r *Replay) foresee(dir Direction, packet []byte) error {
 }
 
 // Finish sends what still waits.
-func (r *Replay) Finish() error { return r.advance(1<<62, true) }
+func (r *Replay) Finish() error {
+	err := r.advance(1<<62, true)
+	r.link.advance(r.now + r.link.ackDelay)
+	for _, v := range r.rivals {
+		v.link.advance(r.now + v.link.ackDelay)
+	}
+	return err
+}
 
 // advance moves the clock, flushing what is due on the way: before at, or at it
 // too. What is due first goes first.
 func (r *Replay) advance(at time.Duration, inclusive bool) error {
 	for r.fault == nil {
+		if r.fault = r.release(); r.fault != nil {
+			break
+		}
 		next, dir, why := at, -1, aggregate.FlushEnd
 		for d := range r.ends {
 			due, reason, ok := r.ends[d].Merger.Deadline()
+			if report := r.link.dueAt(Direction(d)); report != never && (!ok || report < due) {
+				due, reason, ok = report, aggregate.FlushAck, true
+			}
 			if ok && (due < next || inclusive && due <= next && dir < 0) {
 				next, dir, why = due, d, reason
 			}
@@ -230,20 +250,28 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 	return r.fault
 }
 
-// flush sends a frame and checks what becomes of it.
+// flush sends a frame, without packets where none wait, and checks what becomes of it.
 func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 	w := &r.ways[dir]
 	start := time.Now()
-	w.frame = r.ends[dir].Merger.Flush(w.frame[:0], r.now, why)
+	m := &r.ends[dir].Merger
+	if m.Pending() > 0 {
+		w.frame = m.Flush(w.frame[:0], r.now, why)
+	} else {
+		w.frame = m.Report(w.frame[:0], r.now)
+	}
 	middle := time.Now()
 	packets, n, err := r.ends[1-dir].Expander.Expand(w.frame)
 	r.Decode += time.Since(middle)
 	r.Encode += middle.Sub(start)
-	onLink := len(w.frame) + carriers(len(w.frame))*r.cfg.Overhead
+	f := cargo{size: len(w.frame), packets: len(w.ledger.entries), asks: m.Asks()}
+	if r.cfg.Lane.Pad == 0 {
+		_, f.length = binary.Uvarint(w.frame)
+	}
+	f.size += r.resend(r.crossed(dir))
+	onLink := r.link.send(dir, r.now, f)
 	w.Frames++
 	w.BytesFrames += uint64(len(w.frame))
-	w.CarrierPackets += uint64(carriers(len(w.frame)))
-	w.BytesWire += uint64(onLink)
 	r.sides.guests.count(&w.ledger, len(w.frame), onLink)
 	if err == nil && n != len(w.frame) {
 		err = fmt.Errorf("%d of its %d bytes were left over", len(w.frame)-n, len(w.frame))
@@ -254,8 +282,8 @@ func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 		}
 		return &FaultError{Direction: dir, Frame: w.Frames, Err: err}
 	}
-	for _, v := range w.rivals {
-		if err := v.frame(&w.ledger); err != nil {
+	for _, v := range r.rivals {
+		if err := v.frame(dir, r.now, &w.ledger, f.asks); err != nil {
 			return err
 		}
 	}
@@ -307,72 +335,20 @@ func (r *Replay) note(format string, args ...any) {
 }
 
 // Way returns what was counted in a direction.
-func (r *Replay) Way(d Direction) Counts { return r.ways[d].Counts }
+func (r *Replay) Way(d Direction) Counts {
+	c := r.ways[d].Counts
+	c.Carried = r.link.ways[d]
+	return c
+}
 
 // Stats returns what the merger of a direction counted, valid until the next call.
 func (r *Replay) Stats(d Direction) *aggregate.Stats { return r.ends[d].Merger.Stats() }
 
 // Total returns what was counted in both directions.
 func (r *Replay) Total() Counts {
-	c := r.ways[Up].Counts
-	c.add(&r.ways[Down].Counts)
+	c := r.Way(Up)
+	c.add(new(r.Way(Down)))
 	return c
-}
-
-// progressEvery is after how many records Progress is called.
-const progressEvery = 4096
-
-// Run replays a capture to its end. Of a damaged capture it replays what is
-// before the damage and returns the *pcap.FileError. A *FaultError says that the
-// lane broke down. Of the records read, those skipped held no packet to replay.
-func (r *Replay) Run(in *pcap.Reader) (records, skipped uint64, err error) {
-	var clock pcap.Clock
-	for {
-		p, err := in.Next()
-		if errors.Is(err, io.EOF) && !errors.As(err, new(*pcap.FileError)) {
-			return records, skipped, r.Finish()
-		}
-		if err != nil {
-			return records, skipped, errors.Join(r.Finish(), err)
-		}
-		records++
-		at, why := r.admit(&clock, &p)
-		if why != "" {
-			skipped++
-			r.skips[why]++
-			r.number++
-			continue
-		}
-		if r.first.IsZero() {
-			r.first = p.Time
-		}
-		if err := r.Add(at, p.Data); err != nil {
-			return records, skipped, err
-		}
-		if r.cfg.Progress != nil && records%progressEvery == 0 {
-			r.cfg.Progress()
-		}
-	}
-}
-
-// maxReasons bounds the reasons, of which there may be one for each link type.
-const maxReasons = 32
-
-// admit returns when a record is replayed, or else why it is not.
-func (r *Replay) admit(clock *pcap.Clock, p *pcap.Packet) (at time.Duration, why string) {
-	if p.Skip == pcap.SkipNone {
-		if at = clock.At(p.Time); r.copies.seen(at, p) {
-			why = copied
-		}
-		return at, why
-	}
-	if p.Skip == pcap.SkipUnsupportedLink && p.Note != "" {
-		why = "unsupported " + p.Note
-		if _, known := r.skips[why]; known || len(r.skips) < maxReasons {
-			return 0, why
-		}
-	}
-	return 0, p.Skip.String()
 }
 
 // registry returns the table of protocols in use.

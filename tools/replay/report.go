@@ -37,9 +37,11 @@ type Report struct {
 	EncodeNs     float64                    `json:"encode_ns_per_packet"`
 	DecodeNs     float64                    `json:"decode_ns_per_packet"`
 	Compare      []Rival                    `json:"compare,omitempty"`
-	Copies       uint64                     `json:"copies"`    // of Skipped, packets that were seen at another interface before
-	Twice        uint64                     `json:"twice"`     // packets replayed that may be such copies, which the capture does not tell
-	Truncated    uint64                     `json:"truncated"` // of Skipped, packets of which fewer bytes were captured than they have
+	Bill         *Bill                      `json:"bill,omitempty"` // see Price
+	Resent       uint64                     `json:"resent"`         // segments that hosts would send again for waiting, estimated; in BytesWire
+	Copies       uint64                     `json:"copies"`         // of Skipped, packets that were seen at another interface before
+	Twice        uint64                     `json:"twice"`          // packets replayed that may be such copies, which the capture does not tell
+	Truncated    uint64                     `json:"truncated"`      // of Skipped, packets of which fewer bytes were captured than they have
 
 	Rows      []Row     `json:"-"` // what Protocols sums up, most bytes first
 	OddPorts  []OddPort `json:"-"` // most bytes first
@@ -134,6 +136,7 @@ func (r *Replay) Report(file string, err error) *Report {
 	}
 	p.Truncated = r.skips[pcap.SkipTruncated.String()]
 	p.Copies = r.skips[copied]
+	p.Resent = r.resent.charged
 	p.Twice = r.copies.twice
 	p.Packets += p.Skipped
 	p.blame(err)
@@ -141,7 +144,7 @@ func (r *Replay) Report(file string, err error) *Report {
 		r.direction(Direction(d), p, out)
 	}
 	if r.cfg.Compare {
-		p.Compare = r.rivals()
+		p.Compare = r.compared()
 	}
 	p.Rows = r.rows()
 	p.Protocols = protocols(p.Rows)
@@ -194,7 +197,7 @@ func (p *Report) blame(err error) {
 // direction fills out and adds to p what both directions have in common.
 func (r *Replay) direction(d Direction, p *Report, out *DirectionReport) {
 	s := r.Stats(d)
-	out.Counts = r.ways[d].Counts
+	out.Counts = r.Way(d)
 	for _, why := range aggregate.Reasons() {
 		n := s.Flush(why)
 		out.FlushReasons[why.String()] = n

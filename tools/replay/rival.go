@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -14,7 +15,8 @@ import (
 //     The levels are klauspost/compress's "default" and "best". Its "ultra" is nearer to
 //     the reference's 19: up to 27 % fewer bytes of the recorded captures, in minutes.
 //
-// All but the first go in carrier packets as frames do, at the same moments.
+// All but the first go at the same moments over the same kind of link, in thin datagrams
+// too, and pay nothing for the digest and the acknowledgement that a frame has.
 type Rival struct {
 	Name           string `json:"name"`
 	Bytes          uint64 `json:"bytes"` // without the carrier's
@@ -24,95 +26,79 @@ type Rival struct {
 	BytesDown      uint64 `json:"bytes_wire_down"`
 }
 
-// A rival carries the packets of one direction.
-type rival interface {
-	name() string
-	frame(l *ledger) error // the packets of a frame, borrowed
-	cost() (bytes, carrierPackets uint64)
+// A rival is another coder at both ends of a link of its own.
+type rival struct {
+	name   string
+	coders [2]coder // by Direction
+	link   *link
+	bytes  uint64
 }
 
-func newRivals() ([]rival, error) {
-	rivals := []rival{&plain{}, &headers{model: newHeaderModel()}}
+// A coder tells how many bytes it makes of the packets of a frame, which are borrowed.
+type coder interface {
+	size(l *ledger) (int, error)
+}
+
+func newRivals(cfg *Config) ([]*rival, error) {
+	rivals := []*rival{{name: "header-compression", coders: [2]coder{headers{newHeaderModel()}, headers{newHeaderModel()}}, link: newLink(cfg)}}
 	for _, level := range []int{3, 19} {
-		z, err := newZstdStream(level)
-		if err != nil {
-			return nil, err
+		v := &rival{name: fmt.Sprintf("zstd-%d", level), link: newLink(cfg)}
+		for d := range v.coders {
+			var err error
+			if v.coders[d], err = newZstdStream(level); err != nil {
+				return nil, err
+			}
 		}
-		rivals = append(rivals, z)
+		rivals = append(rivals, v)
 	}
 	return rivals, nil
 }
 
-// rivals returns what the rivals of both directions cost.
-func (r *Replay) rivals() []Rival {
-	var out []Rival
-	for i, v := range r.ways[Up].rivals {
-		w := Rival{Name: v.name()}
-		for d := range r.ways {
-			n, packets := r.ways[d].rivals[i].cost()
-			wire := n + packets*uint64(r.cfg.Overhead)
-			w.Bytes += n
-			w.CarrierPackets += packets
-			w.BytesWire += wire
-			if Direction(d) == Up {
-				w.BytesUp = wire
-			} else {
-				w.BytesDown = wire
-			}
-		}
-		out = append(out, w)
+// frame sends the packets of one. For a frame without any it only answers datagrams that ask.
+func (v *rival) frame(d Direction, now time.Duration, l *ledger, asks bool) (err error) {
+	f := cargo{packets: len(l.entries), asks: asks}
+	if f.packets > 0 {
+		f.size, err = v.coders[d].size(l)
+	}
+	if f.packets > 0 || v.link.answerAt(d) != never {
+		v.bytes += uint64(f.size)
+		v.link.send(d, now, f)
+	}
+	return err
+}
+
+// compared returns what the rivals cost, behind no tunnel at all.
+func (r *Replay) compared() []Rival {
+	up, down := r.ways[Up].BytesIn, r.ways[Down].BytesIn
+	out := []Rival{{Name: "plain", Bytes: up + down, BytesWire: up + down, BytesUp: up, BytesDown: down}}
+	for _, v := range r.rivals {
+		up, down := v.link.ways[Up], v.link.ways[Down]
+		out = append(out, Rival{
+			Name: v.name, Bytes: v.bytes, CarrierPackets: up.CarrierPackets + down.CarrierPackets,
+			BytesWire: up.BytesWire + down.BytesWire, BytesUp: up.BytesWire, BytesDown: down.BytesWire,
+		})
 	}
 	return out
 }
 
-// sum is what a rival costs.
-type sum struct{ bytes, packets uint64 }
-
-func (s *sum) add(n int) {
-	s.bytes += uint64(n)
-	s.packets += uint64(carriers(n))
-}
-
-func (s *sum) cost() (bytes, carrierPackets uint64) { return s.bytes, s.packets }
-
-// plain is no tunnel at all.
-type plain struct{ bytes uint64 }
-
-func (*plain) name() string { return "plain" }
-
-func (p *plain) frame(l *ledger) error {
-	p.bytes += uint64(len(l.bytes))
-	return nil
-}
-
-func (p *plain) cost() (bytes, carrierPackets uint64) { return p.bytes, 0 }
-
 // headers is header compression alone. Each packet of a frame has its length
 // before it.
-type headers struct {
-	sum
-	model *headerModel
-}
+type headers struct{ model *headerModel }
 
-func (*headers) name() string { return "header-compression" }
-
-func (h *headers) frame(l *ledger) error {
+func (h headers) size(l *ledger) (int, error) {
 	n := 0
 	for i := range l.entries {
 		c := h.model.cost(l.packet(&l.entries[i]))
 		n += c + varint(uint32(c))
 	}
-	h.add(n)
-	return nil
+	return n, nil
 }
 
 // A zstdStream compresses the packets one after the other; their own length
 // fields tell where one ends.
 type zstdStream struct {
-	sum
-	level int
-	enc   *zstd.Encoder
-	out   counter
+	enc *zstd.Encoder
+	out counter
 }
 
 type counter int
@@ -124,7 +110,7 @@ func (c *counter) Write(p []byte) (int, error) {
 }
 
 func newZstdStream(level int) (*zstdStream, error) {
-	z := &zstdStream{level: level}
+	z := &zstdStream{}
 	var err error
 	z.enc, err = zstd.NewWriter(&z.out,
 		zstd.WithEncoderLevel(min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)),
@@ -135,16 +121,13 @@ func newZstdStream(level int) (*zstdStream, error) {
 	return z, nil
 }
 
-func (z *zstdStream) name() string { return fmt.Sprintf("zstd-%d", z.level) }
-
-func (z *zstdStream) frame(l *ledger) error {
+func (z *zstdStream) size(l *ledger) (int, error) {
 	before := z.out
 	if _, err := z.enc.Write(l.bytes); err != nil {
-		return fmt.Errorf("compressing with zstd: %w", err)
+		return 0, fmt.Errorf("compressing with zstd: %w", err)
 	}
 	if err := z.enc.Flush(); err != nil {
-		return fmt.Errorf("compressing with zstd: %w", err)
+		return 0, fmt.Errorf("compressing with zstd: %w", err)
 	}
-	z.add(int(z.out - before))
-	return nil
+	return int(z.out - before), nil
 }

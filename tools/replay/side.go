@@ -71,6 +71,7 @@ type conversation struct {
 	bytes      uint64 // of IP packets, until they were counted as of the service
 	recognised bool   // a protocol was, in one of the flows
 	guests     []int  // which of the guests are its ends
+	exchange   exchange
 }
 
 // A flow is what is remembered of one.

@@ -8,17 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/engine"
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tools/replay"
 )
-
-// carrierOverhead is what a carrier packet costs beyond its payload, in bytes,
-// where nothing else is said: a frame on a stream of quic-go, over IPv4, was
-// measured to take 58 to 62 bytes over its own, UDP and IP headers included.
-const carrierOverhead = 60
 
 // The most that the options take.
 const (
@@ -29,13 +25,13 @@ const (
 
 // replayOptions are the options of `sheaf replay`, as given.
 type replayOptions struct {
+	linkOptions
 	json                   bool
 	compare                bool
 	out                    string
 	events                 int
 	window, quiet, ackWait time.Duration
 	pingWait               time.Duration
-	overhead               int
 	broker                 string
 	protocols              []string
 	similarity             []string
@@ -58,9 +54,9 @@ crossed the link. It needs no root and opens no socket.
 A FILE is a pcap or pcapng capture, plain, gzipped or zstd; - is standard input. Each
 file gets gateways of its own, which know nothing at its start.
 
-A frame goes at once and takes one carrier packet for each 1350 bytes begun. "On
-the link" is frames and what carrier packets cost beyond them, --carrier-overhead;
-its default is what QUIC over IPv4 was measured to cost, 58 to 62 bytes. "A
+"On the link" is IP bytes between gateways that are connected: frames in thin
+datagrams or on the stream, the carrier's acknowledgements and its keepalives. With
+--price or --budget it is told as money too, and as a month of the same. "A
 message" divides by the messages about an event, or with content where no event can
 be told: not by acknowledgements, pings and the like, though their bytes count.
 
@@ -82,6 +78,7 @@ Exit codes: 0, every packet that could be read came out identical, also from a
 damaged capture; 1, one did not; 2, the command line or a file could not be used.`,
 		Example: `  sheaf replay monday.pcap.gz
   sheaf replay --window 20ms --ack-wait 100ms --compare monday.pcap
+  sheaf replay --profile metered --price "4 EUR/GB" --budget "500 MB/month" monday.pcap
   tcpdump -i eth1 -w - tcp port 1884 | sheaf replay --protocol mqtt@1884 -
   sheaf replay --keylog /run/keys/broker monday.pcap
   sheaf replay --json *.pcap | jq '.bytes_in / .bytes_wire'`,
@@ -92,6 +89,9 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.inherit(cmd.Flags().Changed); err != nil {
+				return usage(cmd, err)
+			}
 			r, err := newReplayRun(&o, args)
 			if err != nil {
 				return usage(cmd, err)
@@ -110,7 +110,7 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "a burst ends when nothing came for so long; 0: at once")
 	f.DurationVar(&o.ackWait, "ack-wait", 100*time.Millisecond, "how long an acknowledgement may wait to ride along; 0: not at all")
 	f.DurationVar(&o.pingWait, "ping-wait", 100*time.Millisecond, "how long a protocol's keepalive may wait for company; 0: not at all")
-	f.IntVar(&o.overhead, "carrier-overhead", carrierOverhead, "`BYTES` that a carrier packet costs beyond its payload, headers included")
+	o.addFlags(cmd)
 	f.StringVar(&o.broker, "broker", "", "which end is the broker, `ADDR[:PORT]` (default: by protocol and port)")
 	f.StringArrayVar(&o.protocols, "protocol", nil, "a port's protocol, `NAME@PORT`, such as mqtt@1884; opaque@PORT leaves its messages alone; can be given again")
 	f.StringArrayVar(&o.keyLogs, "keylog", nil, "a `FILE` with secrets of the captures' TLS connections, in NSS's format; can be given again")
@@ -129,8 +129,8 @@ func (o *replayOptions) config() (replay.Config, error) {
 	if cfg.Lane, err = o.lane(); err != nil {
 		return cfg, err
 	}
-	if o.overhead < 0 || o.overhead > maxOverhead {
-		return cfg, fmt.Errorf("--carrier-overhead %d: expected 0 to %d bytes", o.overhead, maxOverhead)
+	if cfg.Link, err = o.link(); err != nil {
+		return cfg, err
 	}
 	if o.events < 0 {
 		return cfg, fmt.Errorf("--events %d: expected 0 or more rows", o.events)
@@ -145,7 +145,7 @@ func (o *replayOptions) config() (replay.Config, error) {
 
 // lane checks the options of a lane.
 func (o *replayOptions) lane() (aggregate.Config, error) {
-	cfg := aggregate.Config{Registry: builtin.Registry(), Pad: o.pad}
+	cfg := aggregate.Config{Registry: builtin.Registry(), Pad: o.pad, Metered: o.gateway.Profile == engine.ProfileMetered}
 	for _, d := range [...]struct {
 		flag  string
 		value time.Duration

@@ -19,6 +19,7 @@ func writeReport(w io.Writer, p *replay.Report, events int) {
 		return
 	}
 	writeDirections(w, p)
+	writeBill(w, p.Bill)
 	writeWhere(w, p)
 	up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
 	writeTLS(w, down.Suites, tlsRow{"up", up}, tlsRow{"down", down}) // both ends see all hellos
@@ -29,6 +30,12 @@ func writeReport(w io.Writer, p *replay.Report, events int) {
 		writeRivals(w, p)
 	}
 	fmt.Fprintln(w)
+	if p.BytesAcks+p.BytesKeepalives > 0 {
+		fmt.Fprintf(w, "  the gateways' own: %s of acknowledgements, %s of keepalives\n", size(float64(p.BytesAcks)), size(float64(p.BytesKeepalives)))
+	}
+	if p.Resent > 0 {
+		fmt.Fprintf(w, "  hosts would send about %s again for waiting, which count as overhead\n", count(p.Resent, "segment"))
+	}
 	fmt.Fprintln(w, "  frames sent because of:", counts(p.FlushReasons))
 	fmt.Fprintln(w, "  compared with one of the same:", counts(p.Similarity))
 	if replayed := p.Packets - p.Skipped; replayed < timedPackets {

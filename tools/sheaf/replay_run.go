@@ -63,6 +63,7 @@ func (r *replayRun) run(files []string) error {
 	for i, name := range files {
 		report := r.replay(name)
 		r.warn(report)
+		r.price(report)
 		total.add(report)
 		switch {
 		case r.opts.json:

@@ -80,7 +80,7 @@ func TestTestdata(t *testing.T) {
 
 // TestJSON holds the form of what other programs read.
 func TestJSON(t *testing.T) {
-	objects, got := replayJSON(t, "--compare", captured("mixed-20.pcap.gz"), captured("missing.pcap"))
+	objects, got := replayJSON(t, "--compare", "--carrier-overhead", "60", captured("mixed-20.pcap.gz"), captured("missing.pcap"))
 	if got.code != exitUnusable || len(objects) != 2 {
 		t.Fatalf("exit code %d, %d objects", got.code, len(objects))
 	}

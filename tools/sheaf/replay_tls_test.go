@@ -49,7 +49,7 @@ func opened(o object) float64 {
 func TestTLS(t *testing.T) {
 	for _, tt := range secured {
 		for _, window := range []string{"0", "5ms", "1s"} {
-			objects, got := replayJSON(t, "--window", window, securedFile(tt.name))
+			objects, got := replayJSON(t, "--carrier-overhead", "60", "--window", window, securedFile(tt.name))
 			if got.code != exitOK || got.stderr != "" {
 				t.Fatalf("%s, window %s: %+v", tt.name, window, got)
 			}
@@ -273,7 +273,7 @@ func TestSharedTLS(t *testing.T) {
 		{"mqtt-mtls13-telemetry-100-qos1", 100, certificates, 99_679},
 		{"nats-tls13-fanout-50", 50, full, 33_214},
 	} {
-		objects, got := replayJSON(t, filepath.Join(folder, tt.name+".pcapng.gz"))
+		objects, got := replayJSON(t, "--carrier-overhead", "60", filepath.Join(folder, tt.name+".pcapng.gz"))
 		if got.code != exitOK {
 			t.Fatalf("%s: %+v", tt.name, got)
 		}

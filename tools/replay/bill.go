@@ -1,0 +1,24 @@
+package replay
+
+import "sheaf/engine/bill"
+
+// A Bill is what a capture would cost under a tariff.
+type Bill struct {
+	Tariff bill.Tariff `json:"tariff"`
+	Link   bill.Cost   `json:"link"`
+	Plain  bill.Cost   `json:"plain"`
+	// Month and MonthPlain are 30 days of the same; zero where the capture is shorter than a second.
+	Month      bill.Cost `json:"month,omitzero"`
+	MonthPlain bill.Cost `json:"month_plain,omitzero"`
+	// SoFar is what a live gateway has counted in this month, where the caller knows of one.
+	SoFar *bill.Cost `json:"month_so_far,omitempty"`
+}
+
+// Price gives the report its Bill.
+func (p *Report) Price(t bill.Tariff) {
+	p.Bill = &Bill{Tariff: t, Link: t.Of(p.BytesWire), Plain: t.Of(p.BytesIn)}
+	if p.Seconds >= 1 {
+		month := func(bytes uint64) bill.Cost { return t.Of(uint64(float64(bytes) * 30 * 86400 / p.Seconds)) }
+		p.Bill.Month, p.Bill.MonthPlain = month(p.BytesWire), month(p.BytesIn)
+	}
+}

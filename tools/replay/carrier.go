@@ -1,0 +1,156 @@
+package replay
+
+import (
+	"time"
+
+	"sheaf/engine/thin"
+	"sheaf/tunnel"
+)
+
+// CarrierPayload is how many bytes of a frame a carrier packet takes, but over TCP.
+const CarrierPayload = 1350
+
+// Bytes of packets over IPv4, and times, as measured between live gateways: e2e's TestCounters
+// holds the two together.
+const (
+	quicAck, quicAckDelay = 54, 25 * time.Millisecond
+	tcpAck, tcpAckDelay   = 52, 40 * time.Millisecond
+	tcpPayload            = 1196
+	quicKeepalive         = 29
+	// quicQuestion asks for a sign of life, after livenessKeepalives times the keepalive without one.
+	quicQuestion, livenessKeepalives = 76, 8
+	maxRepeated                      = 28 + 600
+)
+
+// Carried is what crossed the link.
+type Carried struct {
+	CarrierPackets  uint64 `json:"carrier_packets"`
+	BytesWire       uint64 `json:"bytes_wire"`             // of those, from the IP header on
+	BytesAcks       uint64 `json:"bytes_acknowledgements"` // of BytesWire: the carrier's own, and frames without packets
+	BytesKeepalives uint64 `json:"bytes_keepalives"`       // of BytesWire
+}
+
+func (c *Carried) add(o *Carried) {
+	c.CarrierPackets += o.CarrierPackets
+	c.BytesWire += o.BytesWire
+	c.BytesAcks += o.BytesAcks
+	c.BytesKeepalives += o.BytesKeepalives
+}
+
+// A carrier counts the packets that a Link would take: those with frames, acknowledgements of
+// the stream that find none to ride in (RFC 9000 section 13.2.2, RFC 9293 section 3.8.6.3), and
+// keepalives. Without a Link there are only the first.
+type carrier struct {
+	Link
+	payload, overhead int // of a packet of the stream
+	ack               int // a bare one
+	ackDelay          time.Duration
+	tcp               bool
+
+	ways   [2]Carried
+	ackAt  [2]time.Duration // when an acknowledgement is due in a direction, or never
+	sentAt [2]time.Duration // of the last packet
+	bulkAt time.Duration    // of the last keepalive of the other lane, over TCP
+	acker  [2]acker
+}
+
+// An acker is what Linux's TCP goes by: after a pause it acknowledges some segments at once,
+// unless it has lately answered with data in time to spare that (tcp(7), TCP_QUICKACK).
+type acker struct {
+	cameAt  time.Duration // the last data
+	quick   int           // so many more at once
+	answers bool
+}
+
+// came notes a segment, and reports whether it is acknowledged at once.
+func (a *acker) came(now time.Duration) bool {
+	const pause, quickAcks = 200 * time.Millisecond, 16
+	if a.quick--; now-a.cameAt > pause {
+		a.quick = quickAcks
+	}
+	a.cameAt = now
+	return a.quick > 0 && !a.answers
+}
+
+func newCarrier(cfg *Config) carrier {
+	c := carrier{payload: CarrierPayload, overhead: cfg.Overhead, ackAt: [2]time.Duration{never, never}}
+	if cfg.Link == nil {
+		return c
+	}
+	c.Link, c.overhead = *cfg.Link, cfg.Link.Carrier.Overhead()
+	c.ack, c.ackDelay = quicAck, quicAckDelay
+	if c.tcp = c.Carrier != tunnel.QUIC; c.tcp {
+		c.ack, c.ackDelay, c.payload, c.Repeat = tcpAck, tcpAckDelay, tcpPayload, false
+	}
+	return c
+}
+
+// count counts n packets, each of size bytes over IPv4, and returns what they cost.
+func (c *carrier) count(d Direction, n, size int) uint64 {
+	if c.Repeat && size <= maxRepeated {
+		n *= 2
+	}
+	if c.IPv6 {
+		size += 20
+	}
+	c.ways[d].CarrierPackets += uint64(n)
+	c.ways[d].BytesWire += uint64(n * size)
+	return uint64(n * size)
+}
+
+// datagram counts a thin one, and returns what it costs.
+func (c *carrier) datagram(d Direction, now time.Duration, payload int) int {
+	c.sentAt[d] = now
+	return int(c.count(d, 1, thin.Overhead+payload))
+}
+
+// stream counts a write to the stream, and returns what its own packets cost.
+func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
+	c.sentAt[d], c.ackAt[d] = now, never
+	if a := &c.acker[d]; now-a.cameAt < c.ackDelay {
+		a.answers = true
+	}
+	for ; n > 0; n -= c.payload {
+		bytes += int(c.count(d, 1, c.overhead+min(n, c.payload)))
+		if c.tcp && c.acker[1-d].came(now) || c.ackAt[1-d] != never {
+			c.acknowledge(1-d, now) // each second packet at once
+		} else if c.ack > 0 {
+			c.ackAt[1-d] = now + c.ackDelay
+		}
+	}
+	return bytes
+}
+
+func (c *carrier) acknowledge(d Direction, at time.Duration) {
+	c.ways[d].BytesAcks += c.count(d, 1, c.ack)
+	c.sentAt[d], c.ackAt[d] = max(c.sentAt[d], at), never
+}
+
+// advance counts what the carrier sends by itself until now.
+func (c *carrier) advance(now time.Duration) {
+	for d, at := range c.ackAt {
+		if at <= now {
+			c.acknowledge(Direction(d), at)
+			c.acker[d].answers = false
+		}
+	}
+	if c.Keepalive <= 0 {
+		return
+	}
+	periods := func(since *time.Duration, every time.Duration) int {
+		n := max(now-*since, 0) / every
+		*since += n * every
+		return int(n)
+	}
+	keep := func(d Direction, n, size int) { c.ways[d].BytesKeepalives += c.count(d, n, size) }
+	if c.tcp { // each lane is a connection
+		n := periods(&c.sentAt[Down], c.Keepalive) + periods(&c.bulkAt, c.Keepalive)
+		keep(Up, n, c.ack)
+		keep(Down, n, c.ack)
+		return
+	}
+	questions := periods(&c.sentAt[Down], livenessKeepalives*c.Keepalive)
+	keep(Up, periods(&c.sentAt[Up], c.Keepalive), quicKeepalive)
+	keep(Up, questions, quicQuestion)
+	keep(Down, questions, c.ack)
+}

@@ -1,0 +1,109 @@
+package replay
+
+import (
+	"bytes"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/parsers/ip"
+)
+
+// In a capture an answer stands a moment behind its question. Behind gateways it comes only when
+// the question has crossed, so a ping, its answer and the acknowledgement of that are three frames
+// however long each may wait. Where traffic is sparse that is most of its cost.
+//
+// An exchange is the first maxExchange packets of a conversation after a pause of minPause. In it,
+// a packet is held while payload of the other direction waits for its frame. In busy
+// conversations what answers what cannot be told, and nothing is held.
+type exchange struct {
+	last    time.Duration // of the last packet
+	packets int
+	held    []captured
+
+	// By Direction:
+	asking  [2]bool          // payload waits
+	since   [2]time.Duration // when the first packet came that waits
+	senders [2]tcpSender
+}
+
+const maxExchange, minPause = 8, 250 * time.Millisecond
+
+// A captured is a packet of the capture.
+type captured struct {
+	flow   *flow
+	number int
+	packet []byte // borrowed, or where it is held owned
+}
+
+func (x *exchange) holds(d Direction) bool { return x.packets <= maxExchange && x.asking[1-d] }
+
+// hold reports whether it keeps a packet for later.
+func (r *Replay) hold(at time.Duration, c captured) bool {
+	x := &c.flow.of.exchange
+	if at-x.last >= minPause && len(x.held) == 0 {
+		x.packets = 0
+	}
+	x.last = at
+	x.packets++
+	if len(x.held) == 0 && !x.holds(c.flow.dir) {
+		return false
+	}
+	c.packet = bytes.Clone(c.packet)
+	x.held = append(x.held, c)
+	r.ready = append(r.ready, x) // it may have become too long
+	return true
+}
+
+// ask notes that a packet is about to wait for its frame.
+func (r *Replay) ask(at time.Duration, c captured) {
+	x, d := &c.flow.of.exchange, c.flow.dir
+	if c.flow.first == 0 {
+		x.since[d] = at
+	}
+	if r.cfg.Link == nil || x.packets > maxExchange || r.parse.Decode(c.packet, &r.seg) != nil || len(r.seg.Payload()) == 0 {
+		return
+	}
+	if r.seg.Key.Proto == ip.TCP && r.seg.Seq == x.senders[d].seq {
+		r.resent.captured++
+	}
+	x.asking[d], x.senders[d].seq = true, r.seg.Seq
+}
+
+// crossed notes that the packets in a direction's ledger have, and returns how many copies hosts
+// would have sent while they waited for these, and whether it is one acknowledgement that could
+// not wait long.
+func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
+	for i, e := range r.ways[d].ledger.entries {
+		x := &e.flow.of.exchange
+		waited := r.now - x.since[d]
+		lone = i == 0 && !x.asking[d] && waited < minTimeout
+		copies += x.senders[1-d].answered(waited)
+		if x.asking[d] && e.flow.key.Proto == ip.TCP {
+			x.senders[d].awaits, x.senders[d].waited = true, waited
+		}
+		if x.asking[d] = false; len(x.held) > 0 {
+			r.ready = append(r.ready, x)
+		}
+	}
+	return copies, lone
+}
+
+// release gives the gateways what need not be held any longer.
+func (r *Replay) release() (err error) {
+	for len(r.ready) > 0 && err == nil {
+		x := r.ready[0]
+		if len(x.held) == 0 || x.holds(x.held[0].flow.dir) {
+			r.ready = r.ready[1:]
+			continue
+		}
+		c := x.held[0]
+		r.now = max(r.now, r.last)
+		if _, why, ok := r.ends[c.flow.dir].Merger.Deadline(); ok && why == aggregate.FlushFull {
+			err = r.flush(c.flow.dir, why)
+			continue
+		}
+		x.held[0], x.held = captured{}, x.held[1:]
+		err = r.merge(r.now, c)
+	}
+	return err
+}

@@ -1,0 +1,65 @@
+package replay
+
+import (
+	"errors"
+	"io"
+	"time"
+
+	"sheaf/pcap"
+)
+
+// progressEvery is after how many records Progress is called.
+const progressEvery = 4096
+
+// Run replays a capture to its end. Of a damaged capture it replays what is
+// before the damage and returns the *pcap.FileError. A *FaultError says that the
+// lane broke down. Of the records read, those skipped held no packet to replay.
+func (r *Replay) Run(in *pcap.Reader) (records, skipped uint64, err error) {
+	var clock pcap.Clock
+	for {
+		p, err := in.Next()
+		if errors.Is(err, io.EOF) && !errors.As(err, new(*pcap.FileError)) {
+			return records, skipped, r.Finish()
+		}
+		if err != nil {
+			return records, skipped, errors.Join(r.Finish(), err)
+		}
+		records++
+		at, why := r.admit(&clock, &p)
+		if why != "" {
+			skipped++
+			r.skips[why]++
+			r.number++
+			continue
+		}
+		if r.first.IsZero() {
+			r.first = p.Time
+		}
+		if err := r.Add(at, p.Data); err != nil {
+			return records, skipped, err
+		}
+		if r.cfg.Progress != nil && records%progressEvery == 0 {
+			r.cfg.Progress()
+		}
+	}
+}
+
+// maxReasons bounds the reasons, of which there may be one for each link type.
+const maxReasons = 32
+
+// admit returns when a record is replayed, or else why it is not.
+func (r *Replay) admit(clock *pcap.Clock, p *pcap.Packet) (at time.Duration, why string) {
+	if p.Skip == pcap.SkipNone {
+		if at = clock.At(p.Time); r.copies.seen(at, p) {
+			why = copied
+		}
+		return at, why
+	}
+	if p.Skip == pcap.SkipUnsupportedLink && p.Note != "" {
+		why = "unsupported " + p.Note
+		if _, known := r.skips[why]; known || len(r.skips) < maxReasons {
+			return 0, why
+		}
+	}
+	return 0, p.Skip.String()
+}
