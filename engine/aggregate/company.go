@@ -17,9 +17,9 @@ type company struct {
 
 // A habit is the gap that followed a flow's last message of a kind.
 type habit struct {
-	kind  uint32
-	known bool
-	gap   time.Duration
+	kind   uint16 // a hash: two that are taken for one cost a frame or a window
+	known  bool
+	micros uint32 // the gap, up to an hour
 }
 
 // habits are those of a flow's messages. The Merger keeps them with the flow.
@@ -36,10 +36,11 @@ const (
 // how soon the next one is expected. For a new kind that is not learned but guessed: by the
 // flow's last message, or else by the mean. h are the flow's habits, the newest first: one
 // more takes the place of the oldest. They are borrowed until the next call.
-func (c *company) expect(now, wait time.Duration, h []habit, kind uint32) (gap time.Duration, learned bool) {
+func (c *company) expect(now, wait time.Duration, h []habit, kind uint16) (gap time.Duration, learned bool) {
 	if c.last != nil {
-		c.last.gap, c.last.known = now-c.lastAt, true
-		c.mean += (min(c.last.gap, longGap*wait) - c.mean) / meanOf
+		last := min(now-c.lastAt, time.Hour)
+		c.last.micros, c.last.known = uint32(last.Microseconds()), true
+		c.mean += (min(last, longGap*wait) - c.mean) / meanOf
 	}
 	like, at := h[0], len(h)-1
 	if i := slices.IndexFunc(h, func(h habit) bool { return h.known && h.kind == kind }); i >= 0 {
@@ -49,7 +50,7 @@ func (c *company) expect(now, wait time.Duration, h []habit, kind uint32) (gap t
 	h[0] = habit{kind: kind}
 	c.last, c.lastAt = &h[0], now
 	if like.known {
-		return like.gap, learned
+		return time.Duration(like.micros) * time.Microsecond, learned
 	}
 	return c.mean, false
 }

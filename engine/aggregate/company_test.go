@@ -9,7 +9,7 @@ import (
 )
 
 // message adds a singleton of a kind, in the flow that has h.
-func (s timed) message(at time.Duration, h *habits, kind uint32) {
+func (s timed) message(at time.Duration, h *habits, kind uint16) {
 	s.data(at, one())
 	s.foresee(h, kind)
 }
@@ -28,7 +28,7 @@ func (s timed) learn(phases ...time.Duration) (now time.Duration, flows []habits
 
 func TestMessageWaitsOnlyForCompanyWithinTheWindow(t *testing.T) {
 	s := defaults(t)
-	now, f := s.learn(0, 3*ms, 5*ms, 7*ms, 12*ms+1)
+	now, f := s.learn(0, 3*ms, 5*ms, 7*ms, 12*ms+us)
 	s.message(now, &f[0], 0)
 	s.due(now+5*ms, FlushWindow)
 	s.message(now+3*ms, &f[1], 0) // the next comes as the window ends

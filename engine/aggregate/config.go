@@ -32,7 +32,7 @@ type Config struct {
 	AckWait time.Duration
 	// PingWait is how long a protocol's keepalive may wait for company: a twentieth of the
 	// time for which its flow was silent at most, and never more than 3 s; more than 100 ms only
-	// where another is expected. What acknowledges it waits half as long again. Default 100 ms.
+	// where another is expected. What acknowledges it waits up to twice as long. Default 100 ms.
 	PingWait time.Duration
 	// Metered says that bytes count for more than time: a message waits for its Window
 	// also where no company came for those before it, and any interval counts as steady.

@@ -18,7 +18,7 @@ type Memory struct {
 const (
 	zstdReaderBytes = 512 << 10
 	zstdWriterBytes = 2 << 20
-	flowBytes       = 576 // with its entries in flows, and a scanner
+	flowBytes       = 544 // with its entries in flows, and a scanner
 	eventBytes      = 256
 )
 

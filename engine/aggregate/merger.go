@@ -172,11 +172,11 @@ func (m *Merger) await(now time.Duration, f *flow) {
 
 // kind returns what tells a flow's habits apart. Where events are not to be compared, the
 // time of a frame does not depend on them either.
-func (m *Merger) kind(s *parsers.Span) uint32 {
+func (m *Merger) kind(s *parsers.Span) uint16 {
 	if m.cfg.Similarity&(ByEvent|ByNothing) == ByEvent {
-		return uint32(s.Key)
+		return uint16(s.Key)
 	}
-	return uint32(s.Name)
+	return uint16(s.Name)
 }
 
 // mostUrgent returns the class of the span that may wait least. A ping or its answer among

@@ -82,8 +82,8 @@ const (
 	slackShare = 20
 	maxSlack   = 3 * time.Second
 	// trailSlacks is for how many slacks behind a keepalive a segment can trail it: the ping,
-	// its answer's acknowledgement, a copy and its D-SACK wait one after the other.
-	trailSlacks = 4
+	// its answer's acknowledgement and a copy of the answer wait one after the other.
+	trailSlacks = 6
 	// unnoticed is a pingWait for which no host sends a copy: its trail, and the 40 ms by
 	// which a host delays an acknowledgement, are less than Linux's least retransmission
 	// timeout, 200 ms.
@@ -132,7 +132,7 @@ func (s *schedule) keepalive(now time.Duration, t traits, f *pace) patience {
 		f.lone = false
 		if ping && f.slack > 0 {
 			gap, _ := s.keepalives.expect(now, s.pingWait, f.ping[:], 0)
-			f.lone = gap > trail(s.pingWait)
+			f.lone = gap > trail(s.pingWaitOf(f))
 		}
 	}
 	switch {
@@ -141,7 +141,7 @@ func (s *schedule) keepalive(now time.Duration, t traits, f *pace) patience {
 	case f.slack == 0:
 		return patience{class: parsers.ClassUrgent, asks: true}
 	case ping:
-		return patience{class: parsers.ClassPing, limit: min(s.pingWaitOf(f), f.slack), asks: true}
+		return patience{class: parsers.ClassPing, limit: s.pingWaitOf(f), asks: true}
 	case t.old:
 		return s.trailing(f)
 	}
@@ -153,9 +153,9 @@ func (s *schedule) keepalive(now time.Duration, t traits, f *pace) patience {
 // takes five frames for three.
 func (s *schedule) pingWaitOf(f *pace) time.Duration {
 	if f.lone {
-		return min(s.pingWait, unnoticed)
+		return min(s.pingWait, f.slack, unnoticed)
 	}
-	return s.pingWait
+	return min(s.pingWait, f.slack)
 }
 
 // slack returns how late a keepalive may be whose flow has been silent since a time. It
@@ -171,12 +171,15 @@ func (s *schedule) slack(now, since time.Duration) time.Duration {
 
 // trailing returns the patience of what follows a keepalive and is awaited by nobody.
 func (s *schedule) trailing(f *pace) patience {
-	return patience{class: parsers.ClassPing, limit: min(trail(s.pingWaitOf(f)), f.slack)}
+	return patience{class: parsers.ClassPing, limit: trail(s.pingWaitOf(f))}
 }
 
 // trail returns how long that waits: it comes just when a frame of pings has gone, and is
-// to go with the next such frame without cutting its wait short.
-func trail(pingWait time.Duration) time.Duration { return pingWait + pingWait/2 }
+// to go with the next such frame without cutting its wait short. That is twice as long,
+// less what keeps the default unnoticed: 150 ms for 100, 1.95 s for 1.
+func trail(pingWait time.Duration) time.Duration {
+	return min(2*pingWait-min(pingWait, unnoticed)/2, maxSlack)
+}
 
 // bare returns the patience of a TCP segment without payload.
 func (s *schedule) bare(now time.Duration, t traits, f *pace) patience {

@@ -35,17 +35,17 @@ func TestPatience(t *testing.T) {
 	}{
 		"a client": {Config{PingWait: second}, steps{
 			{minute, ping, waits(second)}, {200 * ms, old(ping), waits(second)},
-			{second, bare(2), trails(1500 * ms)}, {second, bare(2), trails(1500 * ms)},
+			{second, bare(2), trails(1950 * ms)}, {second, bare(2), trails(1950 * ms)},
 			{0, bare(4), thin}, // of a message
 		}},
 		"its broker": {Config{}, steps{
 			{minute, pong, answer}, {0, bare(0), trails(150 * ms)}, {0, old(pong), trails(150 * ms)},
-			{12*second - 1, bare(0), trails(150 * ms)}, {1, bare(0), thin},
+			{18*second - 1, bare(0), trails(150 * ms)}, {1, bare(0), thin},
 		}},
 		"the longest answer": {Config{}, steps{{minute, ping, waits(100 * ms)}, {0, bare(64), trails(150 * ms)}}},
 		"more than that":     {Config{}, steps{{minute, ping, waits(100 * ms)}, {0, bare(65), thin}}},
 		"a message between":  {Config{}, steps{{minute, ping, waits(100 * ms)}, {0, message, data}, {0, bare(2), thin}}},
-		"a twentieth":        {Config{}, steps{{second, ping, waits(50 * ms)}, {0, bare(2), trails(50 * ms)}}},
+		"a twentieth":        {Config{}, steps{{second, ping, waits(50 * ms)}, {0, bare(2), trails(75 * ms)}}},
 		"three seconds":      {Config{PingWait: time.Hour}, steps{{time.Hour, ping, waits(3 * second)}, {0, bare(2), trails(3 * second)}}},
 		"turned off":         {Config{PingWait: -1}, steps{{minute, ping, urgent}, {0, bare(2), thin}, {minute, pong, urgent}}},
 		"a flush": {Config{}, steps{
@@ -76,7 +76,7 @@ func TestPatience(t *testing.T) {
 }
 
 func TestLonePingDoesNotWaitUntilItIsRepeated(t *testing.T) {
-	for gap, want := range map[time.Duration]time.Duration{1500 * ms: time.Second, 1500*ms + 1: 100 * ms} {
+	for gap, want := range map[time.Duration]time.Duration{1950 * ms: time.Second, 1950*ms + us: 100 * ms} {
 		s := configured(t, Config{PingWait: time.Second})
 		ping := traits{tcp: true, payload: true, message: parsers.ClassPing}
 		f := &pace{payloadAt: 1}

@@ -87,7 +87,7 @@ func newSchedule(c Config) schedule {
 			window: c.Window, quiet: c.Quiet, ackWait: c.AckWait, pingWait: c.PingWait,
 			urgentInterval: c.UrgentInterval, metered: c.Metered,
 		},
-		keepalives: company{mean: longGap * c.PingWait},
+		keepalives: company{mean: 2 * c.PingWait},
 	}
 }
 
@@ -213,7 +213,7 @@ func (s *schedule) add(now time.Duration, p patience, g *groupWait) {
 }
 
 // foresee notes that the segment last added is a message of a kind, in the flow that has h.
-func (s *schedule) foresee(h *habits, kind uint32) {
+func (s *schedule) foresee(h *habits, kind uint16) {
 	gap, learned := s.messages.expect(s.last, s.window, h[:], kind)
 	busy := busyMessages*s.messages.mean < s.window
 	switch {
