@@ -33,7 +33,7 @@ type Times struct {
 // times returns the profile's own.
 func (p Profile) times() Times {
 	if p == ProfileMetered {
-		return Times{Window: 20 * time.Millisecond, AckWait: 125 * time.Millisecond, PingWait: time.Second, Keepalive: 55 * time.Second}
+		return Times{Window: 20 * time.Millisecond, AckWait: 110 * time.Millisecond, PingWait: time.Second, Keepalive: 55 * time.Second}
 	}
 	lane := aggregate.Defaults()
 	return Times{Window: lane.Window, AckWait: lane.AckWait, PingWait: lane.PingWait, Keepalive: tunnel.DefaultKeepAlive}

@@ -69,4 +69,5 @@ const (
 	ClassPing                   // a keepalive: waits longest, where its flow has been silent
 	ClassPong                   // the answer to one: waits for the answers to those that came with it
 	ClassHeartbeat              // a ping that is never a flush: close behind other messages it waits like ClassAck
+	ClassEcho                   // the answer to that, for which nobody waits either
 )

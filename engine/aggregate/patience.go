@@ -17,15 +17,16 @@ import (
 //	an acknowledgement of a busy flow      data                                with payload
 //	  of a thin one                        ack     25 ms                       no
 //	  of one that keeps a steady interval  ack     a tenth of that, to 100 ms  no
+//	    if it is a message, like PUBACK    ack     the same, to 50 ms          no
 //	a keepalive, and its copies            ping    100 ms                      with payload
-//	its answer                             pong                                no
+//	its answer                             pong    5 ms; of a heartbeat, 25    no
 //	what trails them: acknowledgements,
 //	  D-SACKs, copies of the answer        ping    150 ms                      no
 //	a ping or answer close behind payload  urgent                              yes
 //	a heartbeat there                      ping    25 ms                       yes
 type patience struct {
 	class parsers.Class
-	limit time.Duration // of ClassAck and ClassPing; the others' times are the schedule's
+	limit time.Duration // but for data and what is urgent, whose times are the schedule's
 	asks  bool          // see Merger.Asks
 }
 
@@ -109,7 +110,7 @@ func (s *schedule) classify(now time.Duration, t traits, f *pace) patience {
 // message returns the patience of a segment with payload.
 func (s *schedule) message(now time.Duration, t traits, f *pace) patience {
 	switch t.message {
-	case parsers.ClassPing, parsers.ClassPong, parsers.ClassHeartbeat:
+	case parsers.ClassPing, parsers.ClassPong, parsers.ClassHeartbeat, parsers.ClassEcho:
 		return s.keepalive(now, t, f)
 	}
 	f.payloadAt, f.slack = now, 0
@@ -120,13 +121,14 @@ func (s *schedule) message(now time.Duration, t traits, f *pace) patience {
 	often := f.messageAt != 0 && now-f.messageAt < s.ackWait
 	f.messageAt = now
 	p := s.acknowledgement(now, often, f)
+	p.limit = min(p.limit, s.ackWait/2) // its own acknowledgement waits too, within one timeout
 	p.asks = p.class == parsers.ClassData
 	return p
 }
 
 // keepalive returns the patience of a ping, of its answer, or of a copy of either.
 func (s *schedule) keepalive(now time.Duration, t traits, f *pace) patience {
-	ping := t.message != parsers.ClassPong
+	ping := t.message == parsers.ClassPing || t.message == parsers.ClassHeartbeat
 	if !t.old {
 		f.payloadAt, f.slack, f.acked, f.pinged = now, s.slack(now, f.payloadAt), t.ack, ping
 		f.lone = false
@@ -135,9 +137,12 @@ func (s *schedule) keepalive(now time.Duration, t traits, f *pace) patience {
 			f.lone = gap > trail(s.pingWaitOf(f))
 		}
 	}
+	ride := min(s.pingWait, s.ackWait/thinShare)
 	switch {
+	case t.message == parsers.ClassEcho && !t.old:
+		return patience{class: parsers.ClassPong, limit: ride}
 	case f.slack == 0 && t.message == parsers.ClassHeartbeat:
-		return patience{class: parsers.ClassPing, limit: min(s.pingWait, s.ackWait/thinShare), asks: true}
+		return patience{class: parsers.ClassPing, limit: ride, asks: true}
 	case f.slack == 0:
 		return patience{class: parsers.ClassUrgent, asks: true}
 	case ping:
@@ -145,7 +150,7 @@ func (s *schedule) keepalive(now time.Duration, t traits, f *pace) patience {
 	case t.old:
 		return s.trailing(f)
 	}
-	return patience{class: parsers.ClassPong}
+	return patience{class: parsers.ClassPong, limit: min(s.pingWait, s.window)}
 }
 
 // pingWaitOf returns the pingWait of a flow's last keepalive. One that is long enough for

@@ -22,7 +22,7 @@ func TestPatience(t *testing.T) {
 	trails := func(d time.Duration) patience { return patience{parsers.ClassPing, d, false} }
 	rides := func(d time.Duration) patience { return patience{parsers.ClassAck, d, false} }
 	urgent, data := patience{parsers.ClassUrgent, 0, true}, patience{parsers.ClassData, 0, true}
-	answer, thin := patience{class: parsers.ClassPong}, rides(25*ms)
+	answer, thin := patience{parsers.ClassPong, 5 * ms, false}, rides(25*ms)
 
 	type steps []struct {
 		after time.Duration
@@ -52,14 +52,15 @@ func TestPatience(t *testing.T) {
 			{minute, message, data}, {100*ms - 1, ping, urgent}, {100 * ms, ping, waits(5 * ms)}, {ms, pong, urgent},
 		}},
 		"heartbeats":      {Config{}, steps{{minute, beat, waits(100 * ms)}, {0, message, data}, {0, beat, waits(25 * ms)}}},
+		"their answer":    {Config{}, steps{{0, of(parsers.ClassEcho), patience{parsers.ClassPong, 25 * ms, false}}}},
 		"TCP's keepalive": {Config{}, steps{{minute, old(bare(1)), trails(100 * ms)}, {second, old(bare(1)), trails(50 * ms)}}},
 		"a steady interval": {Config{}, steps{
 			{0, bare(1), thin}, {450 * ms, bare(2), thin}, {500 * ms, bare(3), rides(50 * ms)},
 			{450*ms - 1, bare(4), thin}, {500 * ms, bare(5), thin},
 		}},
 		"two for each message": {Config{}, steps{
-			{0, puback, thin}, {minute, puback, thin}, {minute, bare(1), rides(100 * ms)}, {ms, puback, rides(100 * ms)},
-			{minute, puback, rides(100 * ms)}, {ms, puback, data},
+			{0, puback, thin}, {minute, puback, thin}, {minute, bare(1), rides(100 * ms)}, {ms, puback, rides(50 * ms)},
+			{minute, puback, rides(50 * ms)}, {ms, puback, data},
 		}},
 		"any interval, metered": {Config{Metered: true}, steps{{0, bare(1), thin}, {minute, bare(2), rides(100 * ms)}, {50 * ms, bare(3), thin}}},
 	} {

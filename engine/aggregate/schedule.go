@@ -43,7 +43,7 @@ import (
 //   - At the limit of an acknowledgement or a keepalive (patience.go), which wait to
 //     ride with others.
 //   - For answers to keepalives, which have their company already, as soon as there are
-//     as many as the peer's last frame called for; else after a window.
+//     as many as the peer's last frame called for; else at their limit.
 //
 // All of these are limits, not delays. On a fan-out that is known the frame waits
 // for the spread of the copies: 2.3 ms at the median with 100 subscribers of
@@ -196,7 +196,7 @@ func (s *schedule) add(now time.Duration, p patience, g *groupWait) {
 	case parsers.ClassPing:
 		s.pings.by(now + p.limit)
 	case parsers.ClassPong:
-		s.pings.by(now + min(s.window, s.pingWait))
+		s.pings.by(now + p.limit)
 		s.pongs++
 	case parsers.ClassAck:
 		s.acks.by(now + p.limit)

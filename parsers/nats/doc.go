@@ -22,8 +22,8 @@
 //     several are compared with one another.
 //
 // PING and PONG are keepalives. A client's PING close behind its messages is a flush that
-// somebody waits for: the engine tells so by the time. A server's never is; a flow is a
-// server's from its first INFO or MSG on.
+// somebody waits for: the engine tells so by the time. A server's never is. Who sends in
+// a flow is known from the first operation that only one side has.
 //
 // Fields of the flow are the sid of a MSG, the consumer, consumer sequence and
 // pending count of a JetStream acknowledgement, in a PUB as well as in the reply

@@ -18,8 +18,8 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 // A framer tells a parsers.Cutter of NATS.
 type framer struct {
 	parsers.ByValue
-	server  bool // sends in the flow, as far as is known
-	payload bool // the message ends with a payload, and so with CR LF
+	server, client bool // who sends in the flow, as far as is known
+	payload        bool // the message ends with a payload, and so with CR LF
 }
 
 // Front implements parsers.Framer.
@@ -39,8 +39,12 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	whole.Body = f.body
 	fr.payload = f.size > f.line
 	fr.server = fr.server || f.name == INFO || f.name == MSG || f.name == HMSG
-	if fr.server && f.name == PING {
+	fr.client = fr.client || f.name == CONNECT || f.name == SUB || f.name == PUB || f.name == HPUB
+	switch {
+	case fr.server && f.name == PING:
 		whole.Class = parsers.ClassHeartbeat
+	case fr.client && f.name == PONG:
+		whole.Class = parsers.ClassEcho
 	}
 	event := f.fields(b, whole)
 	like := event

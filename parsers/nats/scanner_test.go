@@ -27,13 +27,12 @@ func TestClasses(t *testing.T) {
 			t.Errorf("%s: class %d, want %d", tt.name, got, want)
 		}
 	}
-	for first, want := range map[string]parsers.Class{
-		info: parsers.ClassHeartbeat, "MSG a 1 0\r\n\r\n": parsers.ClassHeartbeat, connect: parsers.ClassPing,
-	} {
+	server, client := [2]parsers.Class{parsers.ClassHeartbeat, parsers.ClassPong}, [2]parsers.Class{parsers.ClassPing, parsers.ClassEcho}
+	for first, want := range map[string][2]parsers.Class{info: server, "MSG a 1 0\r\n\r\n": server, connect: client, "SUB a 1\r\n": client} {
 		s := NewScanner(testID)
 		scanAll(t, s, first)
-		if got := one(s, "PING\r\n"); got != want {
-			t.Errorf("PING after %q: class %d, want %d", first, got, want)
+		if got := [2]parsers.Class{one(s, "PING\r\n"), one(s, "PONG\r\n")}; got != want {
+			t.Errorf("PING and PONG after %q: classes %d, want %d", first, got, want)
 		}
 	}
 }
