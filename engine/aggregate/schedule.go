@@ -318,12 +318,12 @@ func (s *schedule) flushed(now time.Duration) {
 
 // spread works out when the next frame may go for urgency, after one at now. The
 // first urgent segment after a pause goes at once. Where those of this frame had
-// to wait, a burst is going on, a hundred clients that connect, say: then twice as
-// many share the next frame, until frames are half a window apart, since each costs
-// the carrier more than most connects do.
+// to wait, or missed that by less than a window, a burst is going on, a hundred clients
+// that connect, say: then twice as many share the next frame, until frames are half a
+// window apart, since each costs the carrier more than most connects do.
 func (s *schedule) spread(now time.Duration) {
 	next := s.urgentInterval
-	if s.urgentAt < s.nextUrgent {
+	if s.urgentAt < s.nextUrgent+s.window {
 		next = max(next, min(2*s.interval, s.window/burstShare))
 	}
 	s.interval = next

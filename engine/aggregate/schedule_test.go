@@ -297,7 +297,7 @@ func TestIntervalDoublesUpToHalfAWindow(t *testing.T) {
 
 func TestPauseEndsABurstOfUrgentFrames(t *testing.T) {
 	for _, tt := range []struct{ pause, next time.Duration }{
-		{2500*us - 1, 2500 * us}, {2500 * us, ms}, // it would have waited, or not
+		{7500*us - 1, 2500 * us}, {7500 * us, ms}, // the interval and a window
 	} {
 		s := defaults(t)
 		now := 10 * ms
@@ -307,7 +307,7 @@ func TestPauseEndsABurstOfUrgentFrames(t *testing.T) {
 			s.goes(now, FlushUrgent)
 		}
 		s.urgent(now + tt.pause)
-		now += 2500 * us
+		now += tt.pause
 		s.goes(now, FlushUrgent)
 		s.urgent(now + us)
 		s.due(now+tt.next, FlushUrgent)
