@@ -9,13 +9,14 @@ import (
 // Two gateways take half of the processor time of two wireguard-go at most, for a fan-out to 100.
 // Both run at once, since a shared machine's speed changes from one second to the next.
 func TestProcessorTime(t *testing.T) {
+	require(t)
 	const bar, length = 0.5, 5 * time.Second
 	judgeFine(t, func(a *attempt) {
 		costs := measureTogether(t, []cell{
 			{Workload: "fan-out-100", Rival: "sheaf", length: length},
 			{Workload: "fan-out-100", Rival: "wireguard-go", length: length},
 		})
-		if costs[0] == nil || costs[1] == nil {
+		if len(costs) < 2 {
 			t.Skip("not measured: see the subtests")
 		}
 		ours, theirs := costs[0].Processor, costs[1].Processor
