@@ -93,10 +93,10 @@ func (p *pacer) stop() {
 
 // gcPercent returns GOGC for a heap of so many live bytes, where peers have held so many at
 // most. Twice that is taken for theirs, with the carriers' buffers and an epoch that has just
-// ended: it leaves room for an eighth of garbage, and the rest for as much as it is.
+// ended: it leaves room for a sixteenth of garbage, and the rest for as much as it is.
 func gcPercent(live, peers int64) int {
 	const small = 48 << 20 // a heap may grow to this as it would by default: collecting takes time
-	garbage := max(live-min(2*peers, live)*7/8, small-live)
+	garbage := max(live-min(2*peers, live)*15/16, small-live)
 	return int(min(100*garbage/max(live, 1), 100))
 }
 

@@ -25,7 +25,7 @@ func TestAvailableMemory(t *testing.T) {
 }
 
 func TestGCPercent(t *testing.T) {
-	for _, tt := range [][3]int64{{0, 0, 100}, {24, 20, 100}, {40, 35, 20}, {800, 700, 12}, {800, 8, 98}} {
+	for _, tt := range [][3]int64{{0, 0, 100}, {24, 20, 100}, {40, 35, 20}, {800, 700, 6}, {800, 8, 98}} {
 		if got := gcPercent(tt[0]<<20, tt[1]<<20); int64(got) != tt[2] {
 			t.Errorf("%d MiB, %d of peers: %d, expected %d", tt[0], tt[1], got, tt[2])
 		}
