@@ -154,6 +154,8 @@ type callingFrom struct {
 
 func (callingFrom) PathMTU(net.Addr) int { return 0 }
 
+func (n callingFrom) Source(net.Addr) netip.Addr { return n.addr }
+
 func (n callingFrom) ListenUDP(network, _ string) (tunnel.UDPConn, error) {
 	c, err := net.ListenUDP(network, &net.UDPAddr{IP: n.addr.AsSlice()})
 	return callingUDP{c}, err
