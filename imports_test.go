@@ -25,6 +25,8 @@ var layers = map[string][]string{
 	"sheaf/engine/bill":                      {"std"},
 	"sheaf/engine/version":                   {"std"},
 	"sheaf/engine/logs":                      {},
+	"sheaf/engine/page":                      {"std", "sheaf/engine/page/uplot"},
+	"sheaf/engine/page/uplot":                {"std"},
 	"sheaf/engine/credentials":               {"std"},
 	"sheaf/engine/keylog":                    {"sheaf/engine/aggregate/seal", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
 	"sheaf/engine/aggregate/seal":            {"sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
@@ -52,7 +54,7 @@ var layers = map[string][]string{
 	"sheaf/e2e":                              {},
 	"sheaf/e2e/guest":                        {"sheaf/e2e/order"},
 	"sheaf/e2e/order":                        {"std"},
-	"sheaf/engine":                           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/thin", "sheaf/engine/version", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
+	"sheaf/engine":                           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/thin", "sheaf/engine/version", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
 }
 
 // testOnly are the packages that only tests import.

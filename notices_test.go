@@ -38,6 +38,7 @@ func notices(t *testing.T) map[string]string {
 	for _, name := range []string{"/LICENSE", "/PATENTS"} {
 		texts["Go and its standard library"+name] = texts["golang.org/x/sys"+name]
 	}
+	texts["uPlot 1.6.32/LICENSE"] = read(t, "engine/page/uplot/LICENSE")
 	return texts
 }
 
