@@ -2,14 +2,12 @@ package engine
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
-	"golang.org/x/sys/unix"
+	"sheaf/netstack/system"
 )
 
 // Who may get at a gateway's files and its control socket, and what the gateway itself has
@@ -25,9 +23,10 @@ func openConfig(path string) (*os.File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil {
-		mode, gid := info.Mode().Perm(), int(info.Sys().(*syscall.Stat_t).Gid)
+		mode := info.Mode().Perm()
+		_, gid, owned := system.Owner(info)
 		own := gid == os.Getegid() || os.Geteuid() == 0 && strconv.Itoa(gid) == os.Getenv("SUDO_GID")
-		if mode&0o002 != 0 || mode&0o020 != 0 && !own {
+		if owned && (mode&0o002 != 0 || mode&0o020 != 0 && !own) {
 			err = fmt.Errorf("others may write to %s, mode %04o; run: chmod go-w %s", path, mode, path)
 		}
 	}
@@ -36,60 +35,6 @@ func openConfig(path string) (*os.File, error) {
 		return nil, err
 	}
 	return f, nil
-}
-
-// userAt returns the user at the other end of a unix socket (SO_PEERCRED, unix(7)).
-func userAt(c *net.UnixConn) (int, error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var who *unix.Ucred
-	if e := raw.Control(func(fd uintptr) { who, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); e != nil {
-		return 0, e
-	}
-	if err != nil {
-		return 0, err
-	}
-	return int(who.Uid), nil
-}
-
-// An ownListener lets in its own user and root, whatever becomes of the mode of its file.
-type ownListener struct{ *net.UnixListener }
-
-// Accept hangs up on all others.
-func (l ownListener) Accept() (net.Conn, error) {
-	for {
-		c, err := l.AcceptUnix()
-		if err != nil {
-			return nil, err
-		}
-		if uid, err := userAt(c); err == nil && (uid == 0 || uid == os.Geteuid()) {
-			return c, nil
-		}
-		c.Close()
-	}
-}
-
-// checkControl tells whether to believe who answers at c, the socket at path: only its owner
-// may connect, and it is the owner who listens. Somebody who took the path first cannot then
-// be reached by any other user but root.
-func checkControl(c *net.UnixConn, path string) error {
-	uid, err := userAt(c)
-	if err != nil {
-		return err
-	}
-	var s unix.Stat_t
-	if err := unix.Stat(path, &s); err != nil {
-		return err
-	}
-	switch me := os.Geteuid(); {
-	case s.Mode&0o022 != 0:
-		return fmt.Errorf("%w %s: others may use it, mode %04o; run: chmod 600 %s", ErrControl, path, s.Mode&0o777, path)
-	case uid != int(s.Uid), me != 0 && uid != me:
-		return fmt.Errorf("%w %s: it belongs to user %d, and user %d answers; run as the gateway's user, or restart the gateway", ErrControl, path, s.Uid, uid)
-	}
-	return nil
 }
 
 // A Need is a file or a folder that a gateway opens after its start, when it has given up
@@ -103,7 +48,7 @@ type Need struct {
 
 // Needs returns those of a configuration that was read from path.
 func (c *Config) Needs(path string) (all []Need) {
-	const create = unix.W_OK | unix.X_OK
+	const create = system.Write | system.Search
 	add := func(what string, access uint32, paths ...string) {
 		for _, p := range paths {
 			if p != "" {
@@ -111,12 +56,12 @@ func (c *Config) Needs(path string) (all []Need) {
 			}
 		}
 	}
-	add("a reload", unix.R_OK, path, c.Key)
+	add("a reload", system.Read, path, c.Key)
 	for _, t := range c.TLS {
-		add("renewing a TLS server's files", unix.R_OK, t.Certificate, t.PrivateKey, t.ClientCA, t.CRL)
-		access := uint32(unix.R_OK)
+		add("renewing a TLS server's files", system.Read, t.Certificate, t.PrivateKey, t.ClientCA, t.CRL)
+		access := uint32(system.Read)
 		if t.Empty {
-			access |= unix.W_OK
+			access |= system.Write
 		}
 		add("following the key log", access, t.KeyLog)
 	}
@@ -133,16 +78,16 @@ func (c *Config) Needs(path string) (all []Need) {
 	if c.Terminate != nil {
 		_, sockets, _ := c.Terminate.servers() // checked
 		for _, a := range sockets {
-			add("calling a guest's server", unix.W_OK, a.Path)
+			add("calling a guest's server", system.Write, a.Path)
 		}
 	}
 	if c.VM != nil {
-		add("following the directory of ports", unix.R_OK|unix.X_OK, c.VM.Directory)
+		add("following the directory of ports", system.Read|system.Search, c.VM.Directory)
 	}
 	ports, _ := InspectPorts(c)
 	for _, p := range ports {
 		if p.Dial {
-			add("calling the hypervisor of "+p.Name, unix.W_OK, p.Path())
+			add("calling the hypervisor of "+p.Name, system.Write, p.Path())
 		} else {
 			add("changing the port "+p.Name, create, filepath.Dir(p.Path()))
 		}

@@ -13,11 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/credentials"
 	"sheaf/netstack"
+	"sheaf/netstack/system"
 )
 
 // complainEvery bounds what the log says of failed handshakes of one server: one client
@@ -142,7 +142,7 @@ func failure(err error) string {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return ""
-	case errors.Is(err, unix.ETIMEDOUT):
+	case errors.Is(err, system.ETIMEDOUT):
 		return "timeout"
 	case errors.Is(err, credentials.ErrRevoked):
 		return "revoked"
@@ -154,7 +154,7 @@ func failure(err error) string {
 		return "no TLS"
 	case errors.As(err, &remote) && remote.Op == "remote error": // an alert
 		return "client refused"
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, unix.ECONNRESET), errors.Is(err, unix.EPIPE):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, system.ECONNRESET), errors.Is(err, system.EPIPE):
 		return failedClosed
 	}
 	for _, f := range failures {

@@ -39,6 +39,9 @@ func (g *Gateway) openGuests() error {
 	if v == nil {
 		return nil
 	}
+	if err := canHaveGuests(); err != nil {
+		return err
+	}
 	router, err := firsthop.New(firsthop.Config{
 		Addresses: v.Address.list(), MTU: v.MTU, DNS: v.DNS, Between: v.Between, Log: g.log,
 	})

@@ -7,11 +7,11 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/netstack/system"
 	"sheaf/tunnel"
 )
 
@@ -177,9 +177,9 @@ func CauseOf(err error) Cause {
 		{tunnel.ReasonLimit, CauseLimit},
 		{wire.ErrHello, CauseProtocol},
 		{ErrNoHello, CauseVersion},
-		{syscall.ECONNREFUSED, CauseClosed},
-		{syscall.ENETUNREACH, CauseRoute},
-		{syscall.EHOSTUNREACH, CauseRoute},
+		{system.ECONNREFUSED, CauseClosed},
+		{system.ENETUNREACH, CauseRoute},
+		{system.EHOSTUNREACH, CauseRoute},
 	} {
 		if errors.Is(err, kind.err) {
 			return kind.cause

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"golang.org/x/sys/unix"
+	"sheaf/netstack/system"
 )
 
 // A PortFault is what is wrong with a guest's port, or with the directory of ports, before
@@ -93,7 +93,7 @@ func (p *VMPort) inspectSocket() *PortFault {
 	case !info.IsDir():
 		return &PortFault{Port: p.Name, Err: fmt.Errorf("%s is not a folder", folder), Mend: "correct at"}
 	}
-	if err := unix.Access(folder, unix.W_OK|unix.X_OK); err != nil {
+	if err := system.Access(folder, system.Write|system.Search); err != nil {
 		return &PortFault{Port: p.Name, Err: fmt.Errorf("its socket cannot be made in %s: %w", folder, err), Mend: "let the gateway's user write there, or correct at"}
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"sheaf/netstack"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
-	"sheaf/netstack/vhostuser"
 	"sheaf/netstack/vsock"
 )
 
@@ -62,18 +61,4 @@ func (o *opener) open(p *VMPort) (end, error) {
 		return nil, err
 	}
 	return &nic{p.Name, o.router, l}, nil
-}
-
-// link opens the link of a port with a NIC.
-func (o *opener) link(p *VMPort) (link.Link, error) {
-	switch p.Kind() {
-	case KindVhostUser:
-		return vhostuser.OpenNIC(vhostuser.NICConfig{Path: p.Path(), Dial: p.Dial, MAC: p.HardwareAddr(), MTU: o.mtu, Log: o.log})
-	case KindStream:
-		return link.OpenStream(link.Config{Path: p.Path(), Dial: p.Dial})
-	case KindDgram:
-		return link.OpenDgram(link.Config{Path: p.Path()})
-	default: // the other kinds were refused before
-		return link.OpenPasst(link.Config{Path: p.Path()})
-	}
 }

@@ -12,10 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
+
+	"sheaf/netstack/system"
 )
 
 // keepalive is how long a connection of the stack is silent before it asks
@@ -201,17 +202,17 @@ func (e *stackEnd) close() {
 func stackError(err tcpip.Error) error {
 	switch err.(type) {
 	case *tcpip.ErrConnectionRefused:
-		return unix.ECONNREFUSED
+		return system.ECONNREFUSED
 	case *tcpip.ErrConnectionReset, *tcpip.ErrConnectionAborted, *tcpip.ErrAborted:
-		return unix.ECONNRESET
+		return system.ECONNRESET
 	case *tcpip.ErrTimeout:
-		return unix.ETIMEDOUT
+		return system.ETIMEDOUT
 	case *tcpip.ErrHostUnreachable:
-		return unix.EHOSTUNREACH
+		return system.EHOSTUNREACH
 	case *tcpip.ErrNetworkUnreachable:
-		return unix.ENETUNREACH
+		return system.ENETUNREACH
 	case *tcpip.ErrNoPortAvailable:
-		return unix.EADDRNOTAVAIL
+		return system.EADDRNOTAVAIL
 	}
 	return fmt.Errorf("stack: %s", err)
 }
@@ -228,25 +229,6 @@ type socketEnd struct {
 	n       int
 	err     error
 	aborted sync.Once
-}
-
-func newSocketEnd(c net.Conn) *socketEnd {
-	e := &socketEnd{Conn: c}
-	if c, ok := c.(syscall.Conn); ok {
-		e.raw, _ = c.SyscallConn()
-	}
-	if e.raw != nil {
-		_ = e.raw.Control(readUrgentInLine)
-	}
-	e.poll = e.tryRead
-	return e
-}
-
-// readUrgentInLine keeps a byte that was sent as urgent (RFC 9293 section 3.8.5)
-// among the others, where the kernel would set the last one apart and drop those
-// before it. The urgency is not carried on, as RFC 6093 allows for.
-func readUrgentInLine(fd uintptr) {
-	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_OOBINLINE, 1)
 }
 
 func (e *socketEnd) receive(memory *budget) (*chunk, int, error) {
@@ -276,23 +258,6 @@ func (e *socketEnd) receive(memory *budget) (*chunk, int, error) {
 	}
 	memory.put(c)
 	return nil, 0, e.err
-}
-
-// tryRead reports whether there is something, or never will be.
-func (e *socketEnd) tryRead(fd uintptr) bool {
-	e.got = e.memory.chunk()
-	for {
-		e.n, e.err = unix.Read(int(fd), e.got.bytes)
-		switch e.err {
-		case unix.EINTR:
-			continue
-		case unix.EAGAIN:
-			e.memory.put(e.got)
-			e.got = nil
-			return false
-		}
-		return true
-	}
 }
 
 func (e *socketEnd) send(b []byte) error {

@@ -9,10 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 	"gvisor.dev/gvisor/pkg/waiter"
+
+	"sheaf/netstack/system"
 )
 
 const idleSession = 60 * time.Second
@@ -98,7 +99,7 @@ func (t *Terminator) exchange(near, far net.Conn, before []byte) {
 			case err == nil:
 				last.Store(int64(time.Since(start)))
 				dst.Write(c[:len(before)+n]) // what is lost is lost, as datagrams are
-			case errors.Is(err, unix.ECONNREFUSED): // an earlier one was; the server may come back
+			case errors.Is(err, system.ECONNREFUSED): // an earlier one was; the server may come back
 			case isTimeout(err) && !idle(): // the other direction was busy
 			default:
 				ended.Store(true)

@@ -10,18 +10,14 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sys/unix"
+	"sheaf/netstack/system"
 )
-
-// backlog is how many connections the host completes ahead of accept; the kernel
-// takes net.core.somaxconn where that is less.
-const backlog = 4096
 
 // errShut is what accept wraps once its round is over.
 var errShut = errors.New("not listening")
 
 // A door is a listener that can be shut and opened again. While it is shut the
-// host refuses whoever comes. One for tcp: keeps its port meanwhile, since its
+// host refuses whoever comes. On Linux one for tcp: keeps its port meanwhile, since its
 // socket stays bound and only stops listening; one for unix: has no file then, and any
 // other is closed. Each time that it is open is a round, so that whoever shuts it for what he saw
 // in one does not shut the next.
@@ -60,17 +56,11 @@ func newDoorBy(listen func(context.Context) (net.Listener, error), l net.Listene
 func (d *door) open(ctx context.Context) (round int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch l := d.listener.(type) {
-	case *net.TCPListener:
-		err = onSocket(l, func(fd int) error { return unix.Listen(fd, backlog) })
-	default:
-		if l, err = d.listen(ctx); err == nil {
-			d.listener = l
-		}
-	}
+	l, err := d.resume(ctx)
 	if err != nil {
 		return 0, err
 	}
+	d.listener = l
 	d.why = nil
 	d.round++
 	return d.round, nil
@@ -99,12 +89,7 @@ func (d *door) shut(round int, why error) {
 		return
 	}
 	d.why = why
-	switch l := d.listener.(type) {
-	case *net.TCPListener:
-		_ = onSocket(l, func(fd int) error { return unix.Shutdown(fd, unix.SHUT_RD) })
-	default:
-		l.Close()
-	}
+	d.pause()
 }
 
 // close gives the port or the file back.
@@ -123,19 +108,6 @@ func (d *door) addr() net.Addr {
 	return d.listener.Addr()
 }
 
-// onSocket calls f with the descriptor of l.
-func onSocket(l *net.TCPListener, f func(fd int) error) error {
-	raw, err := l.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var inner error
-	if err := raw.Control(func(fd uintptr) { inner = f(int(fd)) }); err != nil {
-		return err
-	}
-	return inner
-}
-
 // listen opens the listener that from names.
 func listen(ctx context.Context, from string) (net.Listener, error) {
 	network, address, ok := strings.Cut(from, ":")
@@ -143,7 +115,7 @@ func listen(ctx context.Context, from string) (net.Listener, error) {
 	switch {
 	case ok && network == "tcp":
 		l, err := config.Listen(ctx, "tcp", address)
-		if errors.Is(err, unix.EADDRINUSE) {
+		if errors.Is(err, system.EADDRINUSE) {
 			err = fmt.Errorf("%w (%w): choose another port, or stop the program that listens there", ErrInUse, err)
 		}
 		return l, err
@@ -174,7 +146,7 @@ func removeStale(path string) error {
 		c.Close()
 		return fmt.Errorf("%s: %w: stop the program that listens there, or choose another path", path, ErrInUse)
 	}
-	if !errors.Is(err, unix.ECONNREFUSED) {
+	if !errors.Is(err, system.ECONNREFUSED) {
 		return fmt.Errorf("%s: %w (%w)", path, ErrInUse, err)
 	}
 	return os.Remove(path)

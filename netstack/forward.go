@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"sheaf/netstack/system"
 )
 
 const (
@@ -198,7 +198,7 @@ func (f *Forwarder) changed(err error) {
 
 // dial connects with the server.
 func (f *Forwarder) dial(ctx context.Context, source netip.Addr) (*stackEnd, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.DialTimeout, unix.ETIMEDOUT)
+	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.DialTimeout, system.ETIMEDOUT)
 	defer cancel()
 	return f.stack.dialStack(ctx, source, f.cfg.To)
 }
@@ -258,7 +258,7 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, round int) {
 		return
 	}
 	if err != nil {
-		if errors.Is(err, unix.ECONNREFUSED) {
+		if errors.Is(err, system.ECONNREFUSED) {
 			f.stack.forwards.refused.Add(1)
 		} else {
 			f.stack.forwards.failed.Add(1)

@@ -1,3 +1,5 @@
+//go:build linux
+
 package netstack
 
 import (
@@ -21,12 +23,6 @@ type Host struct {
 
 	mu     sync.Mutex
 	handle *netlink.Handle // nil after Close
-}
-
-// HostNetworks are what a Host knows at one moment. The slices are the caller's.
-type HostNetworks struct {
-	Own    []netip.Prefix // what the machine itself receives: its addresses, and broadcasts on its links
-	Routed []netip.Prefix // what its main table has a route to, default routes aside
 }
 
 // defaultBits is the length below which a route counts as a default route: VPNs write

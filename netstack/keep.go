@@ -1,3 +1,5 @@
+//go:build linux
+
 package netstack
 
 import (
@@ -13,22 +15,6 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
-
-// A Fault is something about the device that is not as it was made: it is down,
-// or lacks an address or a route, or another route has its packets.
-type Fault struct {
-	Route netip.Prefix // the route of AddRoute that it is about; invalid for the device and its addresses
-	What  string
-
-	mend func() error // nil where that is not up to the device
-}
-
-// A Repair tells what Keep did.
-type Repair struct {
-	Mended []Fault       // what it put back
-	Err    error         // why not all; wraps ErrGone where the device is no more
-	Pause  time.Duration // how long it leaves what is broken next; it grows with every repair
-}
 
 // Keep puts back what others take from the device: it sets it up when it is down,
 // and adds the addresses and routes that are missing, until Close. Service managers

@@ -11,13 +11,14 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 	"gvisor.dev/gvisor/pkg/waiter"
+
+	"sheaf/netstack/system"
 )
 
 const (
@@ -259,7 +260,7 @@ func (s *Stack) serveTCP(r *tcp.ForwarderRequest) {
 	socket, err := t.dial(client, server, front)
 	if err != nil {
 		a.close()
-		refused := errors.Is(err, unix.ECONNREFUSED)
+		refused := errors.Is(err, system.ECONNREFUSED)
 		if refused {
 			s.terminals.refused.Add(1)
 		} else {
@@ -311,7 +312,7 @@ func (t *Terminator) accept(r *tcp.ForwarderRequest, a *account) *stackEnd {
 // where that is not nil.
 func (t *Terminator) dial(client, server netip.AddrPort, front *TLSFront) (*socketEnd, error) {
 	if t.stack.terminals.active.Load() >= int64(t.cfg.Limits.Connections) {
-		return nil, unix.ECONNREFUSED
+		return nil, system.ECONNREFUSED
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()
@@ -344,7 +345,7 @@ func (t *Terminator) connect(ctx context.Context, network string, at netip.AddrP
 	case network == "tcp":
 		return via(ctx)
 	}
-	return nil, unix.ECONNREFUSED
+	return nil, system.ECONNREFUSED
 }
 
 // sendUnreachable tells a client that its server does not answer: from the

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"sheaf/netstack/system"
 )
 
 // TLSFrontConfig says what a TLSFront is in front of.
@@ -86,7 +86,7 @@ func (t *Terminator) serveTLS(f *TLSFront, near *stackEnd, socket *socketEnd, en
 
 // shake does the handshake, and tells the server of it where it should know.
 func (t *Terminator) shake(f *TLSFront, near *stackEnd, socket *socketEnd, ends endpoints) (*tlsEnd, error) {
-	ctx, cancel := context.WithTimeoutCause(t.ctx, t.cfg.Limits.Handshake, unix.ETIMEDOUT)
+	ctx, cancel := context.WithTimeoutCause(t.ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
 	defer cancel()
 	cfg := f.cfg.Config()
 	raw := &stackConn{end: near, endpoints: ends, waits: true}

@@ -1,3 +1,5 @@
+//go:build linux
+
 package netstack
 
 import (
@@ -20,30 +22,12 @@ const (
 	tunDriver     = "/dev/net/tun"
 	tunName       = "sheaf%d" // the kernel puts the first free number
 	minMTU        = 576       // bytes; below it even DNS answers need fragments
-	minMTU6       = 1280      // bytes, RFC 8200 section 5
 	vnetHeader    = 10        // bytes, struct virtio_net_hdr
 	queueLength   = 4096      // packets
 	tunBatch      = 128       // packets of a Read, and of a super-segment that Write makes
 	addrGenNone   = 1         // IN6_ADDR_GEN_MODE_NONE
 	maxNameLength = unix.IFNAMSIZ - 1
 )
-
-// TUNConfig says what device to make. The zero value is a device sheaf0 (or the
-// first free number) without an address.
-type TUNConfig struct {
-	Name      string         // at most 15 bytes; "" is sheafN
-	Addresses []netip.Prefix // the device's own, with the length of their subnet
-	MTU       int            // bytes, 576 (1280 with an IPv6 address) to 65535; 0 is DefaultMTU
-	Fallback  uint32         // metric of routes that refuse what AddRoute's are for while those are not there, Close or no Close; 0: none
-	Offload   bool           // exchange super-segments with the kernel; see the package documentation
-}
-
-// TUNStats counts since OpenTUN.
-type TUNStats struct {
-	Joined  uint64 // packets that Write gave to the kernel inside a super-segment
-	Refused uint64 // packets that the kernel did not take: malformed, or the device is down
-	Unsplit uint64 // reads that were dropped because Read could not make packets of them
-}
 
 // A TUN is a layer 3 network device. Its methods may be called at the same time.
 type TUN struct {

@@ -8,8 +8,9 @@ import (
 	"net"
 	"os"
 	"sync"
-	"syscall"
 	"time"
+
+	"sheaf/netstack/system"
 )
 
 // maxUnsent is how many bytes are taken from a writer before the kernel has them,
@@ -61,7 +62,7 @@ func (s *tcpStream) Read(p []byte) (int, error) {
 	}
 	n, err := s.rw.Read(p)
 	if err == io.EOF && s.wasReset() {
-		err = syscall.ECONNRESET
+		err = system.ECONNRESET
 	}
 	return n, err
 }
@@ -229,5 +230,5 @@ func (s *tcpStream) abort(Reason) {
 
 // isReset tells whether err says that the other end has given up the connection.
 func isReset(err error) bool {
-	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
+	return errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
 }

@@ -11,9 +11,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/quic-go/quic-go"
+
+	"sheaf/netstack/system"
 )
 
 // A Tunnel is this gateway's end of the lanes to all of its peers.
@@ -86,7 +87,7 @@ func (t *Tunnel) listen() error {
 			break
 		}
 		_, port, _ := net.SplitHostPort(t.cfg.Listen)
-		if port != "0" || attempt == bindAttempts || !errors.Is(err, syscall.EADDRINUSE) {
+		if port != "0" || attempt == bindAttempts || !errors.Is(err, system.EADDRINUSE) {
 			return listenError(t.cfg.Listen, err)
 		}
 	}
@@ -129,9 +130,9 @@ func (t *Tunnel) bind() error {
 
 func listenError(addr string, err error) error {
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case errors.Is(err, system.EADDRINUSE):
 		return fmt.Errorf("%w: %s: another program, perhaps another sheaf, listens there: %w", ErrInUse, addr, err)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case errors.Is(err, system.EADDRNOTAVAIL):
 		return fmt.Errorf("%w %s: this machine has no such address: %w", ErrAddress, addr, err)
 	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {

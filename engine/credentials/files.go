@@ -4,9 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"syscall"
+	"runtime"
 	"time"
 )
 
@@ -39,14 +38,6 @@ type identity struct {
 	written       time.Time
 }
 
-func identify(info fs.FileInfo) identity {
-	id := identity{size: info.Size(), written: info.ModTime()}
-	if s, ok := info.Sys().(*syscall.Stat_t); ok {
-		id.device, id.inode = uint64(s.Dev), s.Ino
-	}
-	return id
-}
-
 // changed tells whether any file is not the one that was read.
 func (c *Credentials) changed() bool {
 	for i, path := range c.paths() {
@@ -77,7 +68,7 @@ func readFile(path string, private bool) ([]byte, identity, error) {
 	if !info.Mode().IsRegular() {
 		return nil, identity{}, fmt.Errorf("%s is not a regular file", path)
 	}
-	if mode := info.Mode().Perm(); private && mode&0o077 != 0 {
+	if mode := info.Mode().Perm(); private && runtime.GOOS != "windows" && mode&0o077 != 0 {
 		return nil, identity{}, fmt.Errorf("%w: %s has mode %04o; run: chmod 600 %s", ErrPermissions, path, mode, path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))

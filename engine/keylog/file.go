@@ -1,3 +1,5 @@
+//go:build linux
+
 package keylog
 
 import (
@@ -84,7 +86,7 @@ func (t *file) examine(path string) error {
 	if err := unix.Fstatfs(fd, &where); err != nil {
 		return &os.PathError{Op: "fstatfs", Path: path, Err: err}
 	}
-	t.onDisk = where.Type != unix.TMPFS_MAGIC && where.Type != unix.RAMFS_MAGIC
+	t.onDisk = uint32(where.Type) != unix.TMPFS_MAGIC && uint32(where.Type) != unix.RAMFS_MAGIC
 	return nil
 }
 
@@ -160,7 +162,7 @@ func (t *file) empty() {
 	}
 	// A block is free once a hole covers all of it: the one that the last hole ended in
 	// is taken in again.
-	begin := t.punched - t.punched%t.stat.Blksize
+	begin := t.punched - t.punched%int64(t.stat.Blksize)
 	err := unix.Fallocate(int(t.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, begin, end-begin)
 	if err != nil {
 		t.full = fmt.Errorf("%s is not emptied: %w; empty needs a file system with holes: tmpfs, ext4, XFS, Btrfs", t.f.Name(), err)

@@ -6,9 +6,8 @@ import (
 	"net/netip"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"sheaf/netstack"
+	"sheaf/netstack/system"
 	"sheaf/parsers/ip"
 )
 
@@ -85,7 +84,7 @@ func (r *relay) dialTCP(ctx context.Context, _ string, _ netip.AddrPort) (net.Co
 	select {
 	case r.slots <- struct{}{}:
 	default:
-		return nil, unix.ECONNREFUSED
+		return nil, system.ECONNREFUSED
 	}
 	var dialer net.Dialer
 	var failed error

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"sheaf/netstack/system"
 )
 
 const (
@@ -147,7 +147,7 @@ func (s *Stream) connect() (*net.UnixConn, error) {
 	s.pause(time.Until(s.dialed.Add(redial)))
 	s.dialed = time.Now()
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: s.config.Path, Net: "unix"})
-	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ECONNREFUSED) {
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, system.ECONNREFUSED) {
 		s.down(err.Error()) // more than nobody there
 	}
 	return c, err

@@ -2,6 +2,7 @@ package vhostuser
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -53,6 +54,9 @@ func (m *memory) mapRegion(r regionInfo, fd int) ([]byte, error) {
 	}
 	start := r.offset &^ (block - 1)
 	length := (r.offset + r.size - start + block - 1) &^ (block - 1)
+	if length > math.MaxInt {
+		return nil, fmt.Errorf("%d bytes are more than a process of 32 bits can map", length)
+	}
 	data, err := unix.Mmap(fd, int64(start), int(length), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("mmap: %w", err)
@@ -73,7 +77,7 @@ func blockOf(fd int, r regionInfo) (uint64, error) {
 	if err := unix.Fstatfs(fd, &fs); err != nil {
 		return 0, fmt.Errorf("fstatfs: %w", err)
 	}
-	if t := int64(fs.Type); t != unix.TMPFS_MAGIC && t != unix.HUGETLBFS_MAGIC {
+	if t := uint32(fs.Type); t != unix.TMPFS_MAGIC && t != unix.HUGETLBFS_MAGIC {
 		return 0, fmt.Errorf("its file is of a file system of type %#x, neither tmpfs nor hugetlbfs: share the guest's memory by memfd", t)
 	}
 	var st unix.Stat_t

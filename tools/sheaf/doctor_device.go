@@ -7,15 +7,15 @@ import (
 	"net/netip"
 	"os"
 	"strings"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"sheaf/netstack"
+	"sheaf/netstack/system"
 )
 
 // accessible tells whether this process may make files in a folder.
 func accessible(folder string) error {
-	return unix.Access(folder, unix.W_OK|unix.X_OK)
+	return system.Access(folder, system.Write|system.Search)
 }
 
 const tunDriver = "/dev/net/tun"
@@ -27,7 +27,7 @@ func (d *doctor) checkDriver() {
 	case err == nil:
 		f.Close()
 		d.ok("driver", "%s can be opened", tunDriver)
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENODEV), errors.Is(err, syscall.ENXIO):
 		d.fail("driver", "modprobe tun; in a container, pass the device in: docker run --device /dev/net/tun --cap-add NET_ADMIN",
 			"there is no %s", tunDriver)
 	case errors.Is(err, fs.ErrPermission):
@@ -40,7 +40,7 @@ func (d *doctor) checkDriver() {
 // checkCapability looks whether this process may set up devices and routes.
 func (d *doctor) checkCapability() {
 	switch {
-	case d.host.capable(unix.CAP_NET_ADMIN):
+	case d.host.capable(capNetAdmin):
 		d.ok("capability", "CAP_NET_ADMIN is there")
 	case d.isRunning():
 		d.ok("capability", "the gateway that is running has what it needs")

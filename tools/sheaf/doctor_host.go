@@ -1,18 +1,12 @@
 package main
 
 import (
-	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
-
-	"sheaf/netstack"
 )
 
 // A host is what doctor looks at beyond the configuration. Tests give it a file
@@ -109,57 +103,4 @@ func (n *network) uplink() *device {
 		}
 	}
 	return nil
-}
-
-// readNetwork asks the kernel by netlink. It only reads.
-func readNetwork() (*network, error) {
-	links, err := netlink.LinkList()
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-		return nil, err
-	}
-	n := &network{}
-	names := map[int]string{}
-	for _, l := range links {
-		a := l.Attrs()
-		names[a.Index] = a.Name
-		n.devices = append(n.devices, device{a.Name, a.MTU, a.RawFlags&unix.IFF_UP != 0, a.RawFlags&unix.IFF_LOOPBACK != 0})
-	}
-	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-		return nil, err
-	}
-	for _, a := range addresses {
-		if ip, ok := netip.AddrFromSlice(a.IP); ok {
-			ones, _ := a.Mask.Size()
-			n.addresses = append(n.addresses, located{prefix: netip.PrefixFrom(ip.Unmap(), ones), device: names[a.LinkIndex]})
-		}
-	}
-	for family, all := range map[int]netip.Prefix{
-		netlink.FAMILY_V4: netip.PrefixFrom(netip.IPv4Unspecified(), 0),
-		netlink.FAMILY_V6: netip.PrefixFrom(netip.IPv6Unspecified(), 0),
-	} {
-		routes, err := netlink.RouteList(nil, family)
-		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
-			return nil, err
-		}
-		for i := range routes {
-			r := &routes[i]
-			prefix := all
-			if r.Dst != nil {
-				ip, ok := netip.AddrFromSlice(r.Dst.IP)
-				if all.Addr().Is4() {
-					ip = ip.Unmap()
-				}
-				if ones, _ := r.Dst.Mask.Size(); ok && ip.BitLen() == all.Addr().BitLen() {
-					prefix = netip.PrefixFrom(ip, ones)
-				} else {
-					continue
-				}
-			}
-			n.routes = append(n.routes, located{
-				prefix: prefix, device: names[r.LinkIndex], spare: netstack.IsSpare(r), ours: netstack.IsFallback(r),
-			})
-		}
-	}
-	return n, nil
 }

@@ -12,12 +12,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"sheaf/engine"
+	"sheaf/netstack/system"
 	"sheaf/tunnel"
 )
 
@@ -45,7 +43,7 @@ func (d *doctor) checkBuffers() {
 	if !d.hasQUIC() {
 		return
 	}
-	if d.cfg.TUN != nil && d.host.capable(unix.CAP_NET_ADMIN) { // without a device it is given up
+	if d.cfg.TUN != nil && d.host.capable(capNetAdmin) { // without a device it is given up
 		d.ok("UDP buffers", "CAP_NET_ADMIN gets them past the limits")
 		return
 	}
@@ -98,9 +96,9 @@ func (d *doctor) free(key, address string, tcp, udp bool) bool {
 	switch {
 	case err == nil:
 		return true
-	case errors.Is(err, syscall.EADDRINUSE):
+	case errors.Is(err, system.EADDRINUSE):
 		d.fail(key, fmt.Sprintf("see who with: ss -lptun 'sport = :%s'; stop it, or set %s to another port", port, key), "another program, perhaps another sheaf, listens on %s", address)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case errors.Is(err, system.EADDRNOTAVAIL):
 		d.fail(key, fmt.Sprintf("set %s to :%s, which is every address of this host, or to one of \"ip address\"", key, port), "%s: this host has no such address", address)
 	case errors.Is(err, fs.ErrPermission):
 		d.fail(key, fmt.Sprintf("run as root, or set %s to a port from 1024 on", key), "%s may not be listened on by this user", address)

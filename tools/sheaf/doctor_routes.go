@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-
-	"golang.org/x/sys/unix"
 )
 
 // has tells whether the host has a route for a prefix that is as like says.
@@ -99,7 +97,7 @@ func (d *doctor) checkFallback() {
 	case d.own() != "":
 		d.warn("fallback", "see in the gateway's log why it does not put them back; or restart it",
 			"of the %s behind peers %d would go where other routes lead while no gateway runs", subnets, all-have)
-	case d.isRunning() || d.host.capable(unix.CAP_NET_ADMIN):
+	case d.isRunning() || d.host.capable(capNetAdmin):
 		d.ok("fallback", "packets to the %s behind peers will be refused while no gateway runs, from the first sheaf up on", subnets)
 	}
 }

@@ -7,10 +7,9 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"sheaf/engine"
 	"sheaf/engine/keylog"
+	"sheaf/netstack/system"
 )
 
 // checkTLS makes the checks that are about the [[tls]] tables.
@@ -82,9 +81,12 @@ func (d *doctor) checkKeyLog(t *engine.TLS) {
 
 // ownerOf returns the user that a file belongs to.
 func ownerOf(path string) (uint32, error) {
-	var s unix.Stat_t
-	err := unix.Stat(path, &s)
-	return s.Uid, err
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, err
+	}
+	uid, _, _ := system.Owner(info)
+	return uint32(uid), nil
 }
 
 // runningKeyLog returns what the gateway that is running tells of a key log, nil if

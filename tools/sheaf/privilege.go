@@ -4,15 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
-	"kernel.org/pub/linux/libs/security/libcap/psx"
+	"syscall"
 
 	"sheaf/engine"
+	"sheaf/netstack/system"
 	"sheaf/netstack/vsock"
 )
+
+// capNetAdmin is CAP_NET_ADMIN of capabilities(7).
+const capNetAdmin = 12
 
 // confine gives up, for good, all that a gateway which is set up does not need, and tells
 // what it cannot open any more: in the log, or as the error where it cannot do without.
@@ -20,7 +20,7 @@ func confine(cfg *engine.Config, path string, log *slog.Logger) error {
 	needs := cfg.Needs(path)
 	var keep uint32
 	if cfg.TUN != nil {
-		keep = 1 << unix.CAP_NET_ADMIN // routes change, and are put back
+		keep = 1 << capNetAdmin // routes change, and are put back
 	}
 	if err := dropCapabilities(keep); err != nil {
 		return fmt.Errorf("giving up privileges: %w", err)
@@ -39,62 +39,14 @@ func confine(cfg *engine.Config, path string, log *slog.Logger) error {
 	return nil
 }
 
-// dropCapabilities leaves the process those of its capabilities that are in the mask keep, and
-// no way to others (capabilities(7)). Each thread has its own: psx makes a system call on all
-// of them, which Go does not where cgo is linked.
-func dropCapabilities(keep uint32) error {
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var sets [2]unix.CapUserData
-	if err := unix.Capget(&header, &sets[0]); err != nil {
-		return err
-	}
-	if _, _, e := psx.Syscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0); e != 0 {
-		return fmt.Errorf("no_new_privs: %w", e)
-	}
-	// Without CAP_SETPCAP the bounding set stays, and no_new_privs keeps it out of reach.
-	if sets[0].Effective&(1<<unix.CAP_SETPCAP) != 0 {
-		for c := range uintptr(64) {
-			if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0); has != 1 || keep>>c&1 != 0 {
-				continue
-			}
-			if _, _, e := psx.Syscall6(unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, c, 0, 0, 0, 0); e != 0 {
-				return fmt.Errorf("bounding set: %w", e)
-			}
-		}
-	}
-	keep &= sets[0].Permitted
-	sets = [2]unix.CapUserData{{Effective: keep, Permitted: keep}} // none inheritable, and so none ambient
-	if _, _, e := psx.Syscall3(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&sets[0])), 0); e != 0 {
-		return fmt.Errorf("capset: %w", e)
-	}
-	return nil
-}
-
 // denied returns the needs that the calling thread has no permission for.
 func denied(needs []engine.Need) (out []engine.Need) {
 	for _, n := range needs {
-		if errors.Is(unix.Access(n.Path, n.Access), unix.EACCES) {
+		if errors.Is(system.Access(n.Path, n.Access), syscall.EACCES) {
 			out = append(out, n)
 		}
 	}
 	return out
-}
-
-// deniedWithoutPrivilege is denied on a thread without capabilities, which ends after it.
-func deniedWithoutPrivilege(needs []engine.Need) []engine.Need {
-	found := make(chan []engine.Need)
-	go func() {
-		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() { // the first never ends, and /proc/self goes by it
-			defer runtime.UnlockOSThread()
-			found <- deniedWithoutPrivilege(needs)
-			return
-		}
-		var none [2]unix.CapUserData
-		_ = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]) // anybody may have less
-		found <- denied(needs)
-	}()
-	return <-found
 }
 
 // lack says what comes of a need that is denied, and mendLack what to do about it.

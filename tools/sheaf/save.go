@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/pelletier/go-toml/v2/unstable"
-	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
+	"sheaf/netstack/system"
 )
 
 // What --save of "sheaf route" does to a configuration file. A route is added to
@@ -218,22 +218,20 @@ func replaceFile(path string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	var s unix.Stat_t
-	if err := unix.Stat(path, &s); err != nil {
-		return &os.PathError{Op: "stat", Path: path, Err: err}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
 	}
 	return writeWhole(path, b, func(f *os.File) error {
-		if err := f.Chown(int(s.Uid), int(s.Gid)); err != nil {
-			return fmt.Errorf("%s would lose its owner: %w", path, err)
-		}
-		const name = "system.posix_acl_access"
-		acl := make([]byte, 1<<16) // the most that an attribute has, xattr(7)
-		if n, err := unix.Getxattr(path, name, acl); err == nil {
-			if err := unix.Fsetxattr(int(f.Fd()), name, acl[:n], 0); err != nil {
-				return fmt.Errorf("%s would lose its access control list: %w", path, err)
+		if uid, gid, ok := system.Owner(info); ok {
+			if err := f.Chown(uid, gid); err != nil {
+				return fmt.Errorf("%s would lose its owner: %w", path, err)
 			}
 		}
-		return f.Chmod(os.FileMode(s.Mode).Perm())
+		if err := copyACL(f, path); err != nil {
+			return fmt.Errorf("%s would lose its access control list: %w", path, err)
+		}
+		return f.Chmod(info.Mode().Perm())
 	})
 }
 

@@ -1,0 +1,27 @@
+//go:build unix
+
+package bill
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// openAlone opens or makes a regular file, unless another process has it open by openAlone.
+func openAlone(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		f.Close()
+		return nil, fmt.Errorf("%s is no regular file", path)
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
+		f.Close()
+		return nil, fmt.Errorf("%s is in use by another gateway", path)
+	}
+	return f, nil
+}

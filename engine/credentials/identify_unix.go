@@ -1,0 +1,16 @@
+//go:build unix
+
+package credentials
+
+import (
+	"io/fs"
+	"syscall"
+)
+
+func identify(info fs.FileInfo) identity {
+	id := identity{size: info.Size(), written: info.ModTime()}
+	if s, ok := info.Sys().(*syscall.Stat_t); ok {
+		id.device, id.inode = uint64(s.Dev), s.Ino
+	}
+	return id
+}

@@ -1,0 +1,28 @@
+//go:build !linux
+
+package keylog
+
+import "fmt"
+
+// A Follower reads nothing on this system, and its status says so.
+type Follower struct{ cfg FileConfig }
+
+func newFollower(_ *Store, c FileConfig) *Follower {
+	if c.Changed != nil {
+		c.Changed(Inspect(c))
+	}
+	return &Follower{c}
+}
+
+// Inspect tells that a file is not followed.
+func Inspect(c FileConfig) FileStatus {
+	return FileStatus{Path: c.Path, Fault: fmt.Errorf("%w: following %s takes Linux; let the gateway be the TLS server", ErrRefused, c.Path)}
+}
+
+// Look does nothing.
+func (*Follower) Look() {}
+
+// Status is what Inspect tells.
+func (f *Follower) Status() FileStatus { return Inspect(f.cfg) }
+
+func (*Follower) close() {}

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package governor
+
+// Start leaves the runtime as it is.
+func Start() (stop func()) { return func() {} }

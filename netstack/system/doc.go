@@ -1,0 +1,13 @@
+// Package system gives one name to what Unix and Windows each have their own for: the errors
+// of sockets, and who may get at a file.
+//
+// Limitations: Windows has access control lists in place of owner and mode, and they are not
+// looked at.
+package system
+
+// What [Access] asks for, as in access(2).
+const (
+	Search = 1 << iota
+	Write
+	Read
+)

@@ -1,0 +1,14 @@
+//go:build darwin || freebsd
+
+package system
+
+import "golang.org/x/sys/unix"
+
+// PeerUser returns the user at the other end of a unix socket (LOCAL_PEERCRED, unix(4)).
+func PeerUser(fd uintptr) (int, error) {
+	who, err := unix.GetsockoptXucred(int(fd), unix.SOL_LOCAL, unix.LOCAL_PEERCRED)
+	if err != nil {
+		return 0, err
+	}
+	return int(who.Uid), nil
+}

@@ -1,0 +1,12 @@
+package system
+
+import "golang.org/x/sys/unix"
+
+// PeerUser returns the user at the other end of a unix socket (SO_PEERCRED, unix(7)).
+func PeerUser(fd uintptr) (int, error) {
+	who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil {
+		return 0, err
+	}
+	return int(who.Uid), nil
+}

@@ -1,0 +1,37 @@
+//go:build !linux
+
+package vsock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+)
+
+var errSystem = fmt.Errorf("vsock takes Linux: %w", errors.ErrUnsupported)
+
+// A Host has no guests on this system.
+type Host struct{}
+
+// NewHost returns a Host whose errors wrap [errors.ErrUnsupported].
+func NewHost(*slog.Logger) *Host { return new(Host) }
+
+// Plug fails.
+func (*Host) Plug(string, PortConfig) error { return errSystem }
+
+// Unplug fails.
+func (*Host) Unplug(string) error { return errSystem }
+
+// Port does nothing.
+func (*Host) Port(string) (PortStatus, bool) { return PortStatus{}, false }
+
+// Listen fails.
+func (*Host) Listen(context.Context, Addr) (net.Listener, error) { return nil, errSystem }
+
+// Dial fails.
+func (*Host) Dial(context.Context, Addr) (net.Conn, error) { return nil, errSystem }
+
+// Close does nothing.
+func (*Host) Close() error { return nil }
