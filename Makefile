@@ -8,16 +8,29 @@ BEFORE    ?= HEAD
 SOAK      ?= 20m
 LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables
 OTHERS    := nats-server redis-server rabbitmq-server openvpn openssl
+PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2
+TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
+STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
 LIVE      ?= -readme ../README.md
 PRELOAD   ?= bin/libsheafkeylog.so
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 
 help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 12
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
 
-build: ## build bin/sheaf
-	$(GO) build -trimpath -o bin/sheaf ./tools/sheaf
+build: ## build bin/sheaf, linked statically
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
+
+.PHONY: packages test-packages
+packages: ## .deb, .rpm and .tar.xz for each of TARGETS, in bin/packages; docs/install.md
+	GO=$(GO) packaging/build.sh bin/packages $(TARGETS)
+
+# apt-get update does not wait for another one, whatever it is told.
+test-packages: ## install and run the packages, foreign ones under qemu-user; root, installs from Debian
+	for try in $$(seq 20); do apt-get update -q && break; sleep 5; done
+	apt-get -o DPkg::Lock::Timeout=-1 install -qy --no-install-recommends $(PACKAGING)
+	E2E=1 $(GO) run ./tools/gotest ./packaging -count=1 -v -timeout 0
 
 passt: ## build bin/passt, which QEMU's -netdev passt starts in passt's place; docs/vm.md
 	$(GO) build -trimpath -o bin/passt ./tools/passt

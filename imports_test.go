@@ -12,6 +12,7 @@ import (
 // standard library either.
 var layers = map[string][]string{
 	"sheaf":                                  {},
+	"sheaf/packaging":                        {},
 	"sheaf/pcap":                             {},
 	"sheaf/pcap/pcaptest":                    {},
 	"sheaf/parsers/ip":                       {"std"},

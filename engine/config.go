@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ import (
 type Config struct {
 	Key        string     `toml:"key"`        // path of the private key, from `sheaf keygen`
 	Listen     string     `toml:"listen"`     // host:port for peers that call; empty: none can
-	Control    string     `toml:"control"`    // path of the control socket; default /run/sheaf.sock
+	Control    string     `toml:"control"`    // path of the control socket; default /run/sheaf/control
 	Metrics    string     `toml:"metrics"`    // host:port for Prometheus; empty: none
 	Log        string     `toml:"log"`        // debug, info, warn or error; default info
 	Carrier    []string   `toml:"carrier"`    // in order of preference: quic, tls, plain; default quic, tls
@@ -56,6 +57,9 @@ type Config struct {
 	Price     bill.Price  `toml:"price"`      // of the link, such as "4 EUR/GB"; default none
 	Budget    bill.Budget `toml:"budget"`     // such as "500 MB/month"; default none
 	MonthFile string      `toml:"month_file"` // path at which the month's bytes are kept; with either of those default /var/lib/sheaf/month
+
+	// KeyOriginal is the file that key names, where Key is a service manager's copy of it; else nil.
+	KeyOriginal os.FileInfo `toml:"-"`
 }
 
 // TUN is the [tun] table.
@@ -160,6 +164,7 @@ func LoadConfig(path string) (*Config, error) {
 			*p = filepath.Join(filepath.Dir(path), *p)
 		}
 	}
+	c.useCredential(filepath.Dir(path))
 	if c.VM != nil {
 		c.VM.resolve(filepath.Dir(path))
 	}

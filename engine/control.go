@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"time"
 
 	"sheaf/netstack/link"
@@ -18,7 +19,7 @@ import (
 
 // DefaultControl is the path of the control socket where the configuration
 // names none.
-const DefaultControl = "/run/sheaf.sock"
+const DefaultControl = "/run/sheaf/control"
 
 // ErrControl tells that the control socket cannot be opened.
 var ErrControl = errors.New("control socket")
@@ -30,6 +31,9 @@ var ErrControl = errors.New("control socket")
 // listenControl opens the control socket. A socket left behind by a gateway
 // that is gone is removed; one that answers is not.
 func listenControl(path string) (net.Listener, error) {
+	if path == DefaultControl {
+		_ = os.Mkdir(filepath.Dir(path), 0o755) // as systemd does for a gateway without root; Listen tells what is wrong
+	}
 	l, err := link.Listen(path) // of mode 0600 from its first moment, whatever the umask
 	switch {
 	case errors.Is(err, link.ErrInUse):

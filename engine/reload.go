@@ -37,7 +37,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err := g.tunnel.Reload(key, peers); err != nil {
 		return err
 	}
-	left = errors.Join(left, g.setPeers(cfg), g.setKey(key), g.month.configure(cfg))
+	left = errors.Join(left, checkCredential(g.cfg, cfg), g.setPeers(cfg), g.setKey(key), g.month.configure(cfg))
 	if g.guests != nil && cfg.VM != nil {
 		left = errors.Join(left, g.guests.ports.reload(cfg.VM.Ports))
 	}
@@ -54,6 +54,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 // does not take.
 func needRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
+		c.KeyOriginal = nil
 		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		if c.VM != nil {

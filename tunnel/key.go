@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 )
 
@@ -30,6 +31,11 @@ func GenerateKey() (Key, error) {
 // maxKeyFile is the largest key file read, in bytes; a real one has 119.
 const maxKeyFile = 16 << 10
 
+// CredentialsDirectory returns the folder in which a service manager hands secrets to this
+// process alone (systemd.exec(5)), or "". A key in it may have mode 0440: that is how
+// systemd's access control list shows, and what Kubernetes makes of a Secret with fsGroup.
+func CredentialsDirectory() string { return os.Getenv("CREDENTIALS_DIRECTORY") }
+
 // LoadKey reads a key from a file in PEM with a PKCS #8 block, as [Key.Save] and
 // "openssl genpkey -algorithm ed25519" write it. The error matches
 // [ErrPermissions] where the file's mode gives others access, [ErrOwner] where it is
@@ -48,7 +54,11 @@ func LoadKey(path string) (Key, error) {
 	if !info.Mode().IsRegular() {
 		return Key{}, fmt.Errorf("%w: %s is not a regular file", ErrKey, path)
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" {
+	forbidden := fs.FileMode(0o077)
+	if filepath.Dir(path) == CredentialsDirectory() {
+		forbidden = 0o037
+	}
+	if mode := info.Mode().Perm(); mode&forbidden != 0 && runtime.GOOS != "windows" {
 		return Key{}, fmt.Errorf("%w: %s has mode %04o; run: chmod 600 %s", ErrPermissions, path, mode, path)
 	}
 	if err := checkOwner(path, info); err != nil {

@@ -120,7 +120,7 @@ func (d *doctor) checkKey() {
 		d.warn("key", "chmod go-w "+folder, "others may write to %s and put another key in its place", folder)
 	}
 	if d.isRunning() && d.running.Fingerprint != key.Fingerprint().String() {
-		d.warn("key", "have the gateway read it: systemctl reload sheaf, or SIGHUP", "the gateway that is running has another one, %s", d.running.Fingerprint)
+		d.warn("key", "have the gateway read it: systemctl restart sheaf, or without systemd SIGHUP", "the gateway that is running has another one, %s", d.running.Fingerprint)
 	}
 	seen := map[tunnel.Fingerprint]string{key.Fingerprint(): ""}
 	for _, p := range d.cfg.Peers {

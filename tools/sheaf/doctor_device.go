@@ -45,7 +45,7 @@ func (d *doctor) checkCapability() {
 	case d.isRunning():
 		d.ok("capability", "the gateway that is running has what it needs")
 	default:
-		d.fail("capability", "run as root, or with that capability, as examples/sheaf.service does",
+		d.fail("capability", "run as root, or with that capability, as sheaf.service does",
 			"this process lacks CAP_NET_ADMIN, without which there is no device and no route")
 	}
 }

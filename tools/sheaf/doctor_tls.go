@@ -63,7 +63,7 @@ func (d *doctor) checkKeyLog(t *engine.TLS) {
 		return
 	}
 	if owner, err := ownerOf(t.KeyLog); err == nil && !d.isRunning() && os.Geteuid() == 0 && owner != 0 {
-		d.warn("key log", "chown root "+t.KeyLog, "%s is another user's, and root cannot read it as examples/sheaf.service runs a gateway", t.KeyLog)
+		d.warn("key log", "nothing, if the gateway is to run as that user, as sheaf.service does as sheaf; else: chown root "+t.KeyLog, "%s is another user's, and a gateway that runs as root cannot read it", t.KeyLog)
 	}
 	if file.OnDisk {
 		d.warn("key log", "put it on a tmpfs, for example into a folder of its own under /run", "%s is on a disk, where secrets outlive their deletion", t.KeyLog)

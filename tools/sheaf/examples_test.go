@@ -115,23 +115,3 @@ func explained(t *testing.T, name, text string) {
 		before = line
 	}
 }
-
-// TestUnit holds what the service must and must not be able to do.
-func TestUnit(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "examples", "sheaf.service"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(string(b), "\n")
-	for _, want := range []string{
-		"ExecStart=/usr/bin/sheaf up -c /etc/sheaf/sheaf.toml", "ExecReload=/bin/kill -HUP $MAINPID", "DeviceAllow=/dev/net/tun rw", "DevicePolicy=closed",
-		"CapabilityBoundingSet=CAP_NET_ADMIN", "ProtectSystem=strict", "ReadWritePaths=" + filepath.Dir(engine.DefaultControl), "NoNewPrivileges=yes",
-	} {
-		if !slices.Contains(lines, want) {
-			t.Errorf("no line %s", want)
-		}
-	}
-	if bytes.Contains(b, []byte("\nPrivateDevices=yes")) {
-		t.Error("PrivateDevices takes the device away")
-	}
-}

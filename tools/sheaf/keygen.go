@@ -101,7 +101,7 @@ A reload is SIGHUP, or: systemctl reload sheaf
 
     fingerprint = ["%[3]v", "%[4]v"]
 
-2. Here, move the next key into place, and reload:
+2. Here, move the next key into place, and reload (under systemd: restart):
 
     mv %[1]s.next %[1]s
 

@@ -9,6 +9,7 @@
 //	sheaf doctor                   what keeps a gateway from working; how to mend it
 //	sheaf keygen FILE              make a gateway's key
 //	sheaf replay capture.pcap      what it would save on this traffic
+//	sheaf version                  which build this is
 //
 // Each subcommand is a file of its own, named after it. All of them report
 // errors on standard error, one a line, and exit with 2 where the command line
@@ -75,6 +76,7 @@ the original packets out again at the other end, byte for byte.`,
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usage(cmd, err) })
 	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), newReplay())
+	root.AddCommand(newVersion(), newMan())
 	return root
 }
 

@@ -164,6 +164,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 			}
 		}
 	}()
+	go supervised(ctx, g.Probe, log)
 	return errors.Join(g.Run(ctx), g.Close())
 }
 

@@ -1,0 +1,30 @@
+package engine
+
+import (
+	"sync"
+	"testing"
+	"time"
+)
+
+func TestProbeWaitsWherePacketsWould(t *testing.T) {
+	clients, broker, address := userspace(t, echoServer(t), "quic")
+	waitUp(t, clients, broker)
+	echo(t, dial(t, address))
+	g := broker.g
+	l := g.peers["clients"].lanes[0]
+	l.mu.Lock()
+	e := l.now
+	l.mu.Unlock()
+	for name, stuck := range map[string]sync.Locker{"in": &g.in, "out": &g.out, "queue": &l.queue.mu, "frame": &e.mu} {
+		stuck.Lock()
+		answered := make(chan struct{})
+		go func() { g.Probe(); close(answered) }()
+		select {
+		case <-answered:
+			t.Errorf("a gateway answers that is stuck: %s", name)
+		case <-time.After(20 * time.Millisecond): // a slow machine can only miss a fault
+		}
+		stuck.Unlock()
+		<-answered
+	}
+}

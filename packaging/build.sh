@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# build.sh FOLDER TARGET... makes a .deb, an .rpm and a .tar.xz in FOLDER for each target, and
+# leaves what they hold in FOLDER/TARGET. Targets are amd64, arm64, armv7 and mipsle, each
+# also with -slim behind it. It needs Go, GNU tar, gzip and xz, and no root.
+set -euo pipefail
+umask 022
+mkdir -p "${1:?usage: build.sh FOLDER TARGET...}"
+out=$(realpath "$1")
+shift
+cd "$(dirname "$0")/.."
+source=$PWD go=${GO:-go}
+export CGO_ENABLED=0 NAME OTHER ARCH VERSION SOURCE_DATE_EPOCH
+: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+
+# The packager, and a sheaf that runs here and writes man pages and completions.
+tools=$out/.tools
+GOBIN=$tools "$go" install -trimpath -ldflags '-s -w' github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+"$go" build -trimpath -ldflags '-s -w' -o "$tools/sheaf" ./tools/sheaf
+VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
+
+# What a router has no room for.
+documents() {
+	local share=$1
+	mkdir -p "$share"/{man/man8,bash-completion/completions,zsh/{vendor-completions,site-functions},fish/vendor_completions.d}
+	"$tools/sheaf" man "$share/man/man8"
+	gzip -9n "$share"/man/man8/*
+	"$tools/sheaf" completion bash >"$share/bash-completion/completions/sheaf"
+	"$tools/sheaf" completion fish >"$share/fish/vendor_completions.d/sheaf.fish"
+	# Debian's zsh looks in the first, the others' in the second.
+	"$tools/sheaf" completion zsh | tee "$share/zsh/vendor-completions/_sheaf" >"$share/zsh/site-functions/_sheaf"
+	install -Dm644 -t "$share/doc/sheaf" README.md SECURITY.md
+	install -Dm644 -t "$share/doc/sheaf/docs" docs/*.md
+	install -Dm644 -t "$share/doc/sheaf/examples" examples/*.toml
+}
+
+for target; do
+	cpu=${target%-slim}
+	case $cpu in
+	amd64 | arm64) ARCH=$cpu for=(GOARCH="$cpu") ;;
+	armv7) ARCH=arm7 for=(GOARCH=arm GOARM=7) ;;
+	mipsle) ARCH=mipsle for=(GOARCH=mipsle GOMIPS=softfloat) ;;
+	*) echo "$0: $target: expected amd64, arm64, armv7 or mipsle, with or without -slim" >&2 && exit 2 ;;
+	esac
+	root=$out/$target
+	rm -rf "$root"
+	mkdir -p "$root"/{run,var/lib}/sheaf # for the container
+	if [ "$cpu" = "$target" ]; then
+		NAME=sheaf OTHER=sheaf-slim tags= compression=gzip
+		documents "$root/usr/share"
+	else
+		NAME=sheaf-slim OTHER=sheaf tags=slim compression=xz
+	fi
+	env GOOS=linux "${for[@]}" "$go" build -trimpath -tags "$tags" -o "$root/usr/bin/sheaf" \
+		-ldflags "-s -w -X sheaf/engine/version.commit=$(packaging/commit.sh)" ./tools/sheaf
+	install -Dm644 -t "$root/usr/lib/systemd/system" packaging/systemd/*.service
+	install -Dm644 packaging/systemd/sysusers.conf "$root/usr/lib/sysusers.d/sheaf.conf"
+	install -Dm644 -t "$root/usr/share/doc/sheaf" LICENSE THIRD_PARTY_NOTICES
+
+	file=$out/${NAME}_${VERSION}_$cpu
+	tar -C "$root" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -cJf "$file.tar.xz" usr
+	# nfpm takes some values from the environment, but not these.
+	sed "s|@source@|$source|; s|@compression@|$compression|" packaging/nfpm.yaml >"$tools/nfpm.yaml"
+	for format in deb rpm; do
+		(cd "$root" && "$tools/nfpm" package -f "$tools/nfpm.yaml" -p $format -t "$file.$format")
+	done
+done
+cd "$out" && sha256sum ./*.deb ./*.rpm ./*.tar.xz >SHA256SUMS

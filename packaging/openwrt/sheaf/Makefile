@@ -1,0 +1,49 @@
+# sheaf for OpenWrt; docs/install.md. It packs the slim program that `make packages` has
+# built, which is static: the SDK's own Go may be too old for it.
+
+include $(TOPDIR)/rules.mk
+
+PKG_NAME:=sheaf
+PKG_VERSION:=0.1.0
+PKG_RELEASE:=1
+PKG_LICENSE:=Apache-2.0
+
+SHEAF_PACKAGES?=$(realpath $(CURDIR))/../../../bin/packages
+SHEAF_CPU_x86_64:=amd64
+SHEAF_CPU_aarch64:=arm64
+SHEAF_CPU_arm:=armv7
+SHEAF_CPU_mipsel:=mipsle
+
+include $(INCLUDE_DIR)/package.mk
+
+define Package/sheaf
+  SECTION:=net
+  CATEGORY:=Network
+  SUBMENU:=VPN
+  TITLE:=Merges alike pub-sub packets across a WAN link
+  DEPENDS:=@(x86_64||aarch64||mipsel||(arm_v7&&HAS_FPU)) +kmod-tun
+endef
+
+define Package/sheaf/description
+  Two gateways bind alike packets of MQTT, NATS, AMQP and others together at one
+  end of a link, and hand the original packets out at the other, byte for byte.
+endef
+
+define Package/sheaf/conffiles
+/etc/config/sheaf
+/etc/sheaf/
+endef
+
+define Build/Compile
+	xz -dc $(SHEAF_PACKAGES)/sheaf-slim_$(PKG_VERSION)_$(SHEAF_CPU_$(ARCH)).tar.xz | tar -C $(PKG_BUILD_DIR) -x
+endef
+
+define Package/sheaf/install
+	$(INSTALL_DIR) $(1)/usr/bin $(1)/usr/share/doc/sheaf $(1)/etc/init.d $(1)/etc/config $(1)/etc/sheaf
+	$(INSTALL_BIN) $(PKG_BUILD_DIR)/usr/bin/sheaf $(1)/usr/bin/
+	$(INSTALL_DATA) $(PKG_BUILD_DIR)/usr/share/doc/sheaf/* $(1)/usr/share/doc/sheaf/
+	$(INSTALL_BIN) ./files/sheaf.init $(1)/etc/init.d/sheaf
+	$(INSTALL_CONF) ./files/sheaf.config $(1)/etc/config/sheaf
+endef
+
+$(eval $(call BuildPackage,sheaf))

@@ -1,0 +1,5 @@
+define BuildPackage
+all:
+$(Build/Compile)
+$(call Package/$(1)/install,$(ROOT))
+endef

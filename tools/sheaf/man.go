@@ -1,0 +1,93 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"sheaf/engine/version"
+)
+
+// newMan returns the subcommand with which packages get their man pages. Cobra's own
+// generator would take the help for Markdown, and link a parser of that into the gateway.
+func newMan() *cobra.Command {
+	return &cobra.Command{
+		Use:    "man FOLDER",
+		Short:  "Write a man page for each command",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
+		RunE:   func(cmd *cobra.Command, args []string) error { return writeManPages(args[0], cmd.Root()) },
+	}
+}
+
+// writeManPages writes the pages of a command and of all below it, in man(7).
+func writeManPages(folder string, cmd *cobra.Command) error {
+	var options, commands strings.Builder
+	option := func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
+		value, text := pflag.UnquoteUsage(f)
+		name := "--" + f.Name
+		if f.Shorthand != "" {
+			name = "-" + f.Shorthand + ", " + name
+		}
+		switch f.DefValue {
+		case "", "0", "0s", "false", "[]":
+		default:
+			text += " (default " + f.DefValue + ")"
+		}
+		fmt.Fprintf(&options, ".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", roff(name), roff(value), roff(text))
+	}
+	cmd.LocalFlags().VisitAll(option)
+	cmd.InheritedFlags().VisitAll(option)
+	for _, sub := range cmd.Commands() {
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		fmt.Fprintf(&commands, ".TP\n.BR %s (8)\n%s\n", roff(manName(sub)), roff(sub.Short))
+		if err := writeManPages(folder, sub); err != nil {
+			return err
+		}
+	}
+	also := ".I /usr/share/doc/sheaf/docs/manual.md"
+	if cmd.HasParent() {
+		also = ".BR " + roff(manName(cmd.Parent())) + " (8),\n" + also
+	}
+	page := fmt.Sprintf(".TH %s 8 \"\" \"sheaf %s\"\n.nh\n.ad l\n", strings.ToUpper(manName(cmd)), version.Number)
+	for _, section := range [][2]string{
+		{"NAME", roff(manName(cmd) + " - " + cmd.Short)},
+		{"SYNOPSIS", roff(cmd.UseLine())},
+		{"DESCRIPTION", roff(cmp.Or(cmd.Long, cmd.Short))},
+		{"COMMANDS", commands.String()},
+		{"OPTIONS", options.String()},
+		{"EXAMPLES", roff(cmd.Example)},
+		{"SEE ALSO", also},
+	} {
+		if text := strings.TrimRight(section[1], "\n"); text != "" {
+			page += ".SH " + section[0] + "\n" + text + "\n"
+		}
+	}
+	return os.WriteFile(filepath.Join(folder, manName(cmd)+".8"), []byte(page), 0o644)
+}
+
+func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
+
+// roff returns text such that it is shown, and can be pasted, as it is. Indented lines are not filled.
+func roff(text string) string {
+	lines := strings.Split(strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\t", "  ").Replace(text), "\n")
+	for i, line := range lines {
+		switch {
+		case strings.HasPrefix(line, "."):
+			lines[i] = `\&` + line
+		case strings.HasPrefix(line, " "):
+			lines[i] = ".nf\n" + line + "\n.fi"
+		}
+	}
+	return strings.Join(lines, "\n")
+}

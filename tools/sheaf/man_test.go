@@ -1,0 +1,34 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
+	folder := t.TempDir()
+	if code := run([]string{"man", folder}, nil, io.Discard, t.Output()); code != exitOK {
+		t.Fatalf("exit code %d", code)
+	}
+	for left := []*cobra.Command{newRoot()}; len(left) > 0; left = append(left[1:], left[0].Commands()...) {
+		cmd := left[0]
+		page, err := os.ReadFile(filepath.Join(folder, manName(cmd)+".8"))
+		if (err != nil) != cmd.Hidden {
+			t.Errorf("%s: %v", cmd.CommandPath(), err)
+		}
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden && !strings.Contains(string(page), roff("--"+f.Name)+`\fR`) {
+				t.Errorf("%s lacks --%s", cmd.CommandPath(), f.Name)
+			}
+		})
+	}
+	if got, want := roff(".so x\n'a\\\n  -c"), "\\&.so x\n\\(aqa\\e\n.nf\n  \\-c\n.fi"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
