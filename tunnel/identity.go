@@ -41,6 +41,7 @@ func tlsConfig(cert tls.Certificate, verify func(tls.ConnectionState) error) *tl
 		ClientAuth:             tls.RequireAnyClientCert,
 		InsecureSkipVerify:     true,
 		VerifyConnection:       verify,
+		KeyLogWriter:           keyLog(),
 		SessionTicketsDisabled: true, // every connection proves both keys; saves a packet too
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +57,7 @@ type Peer struct {
 	opening    bool               // a lane is being asked for, over a TCP carrier
 
 	attempts  int
+	outage    outage // of those
 	lastErr   error
 	lastConn  time.Time // when the last connection began that this end dialed
 	since     time.Time
@@ -112,6 +114,18 @@ func (p *Peer) Status() PeerStatus {
 		s.RTT = l.stream.(*tcpStream).rtt()
 	}
 	return s
+}
+
+// LatestRTT returns the round-trip time of the link: over QUIC that of the last packet which was
+// acknowledged (RFC 9002 section 5.1), over TCP the kernel's smoothed one. It is 0 if not known.
+func (p *Peer) LatestRTT() time.Duration {
+	p.mu.Lock()
+	k := p.conn
+	p.mu.Unlock()
+	if k != nil {
+		return k.ConnectionStats().LatestRTT
+	}
+	return p.Status().RTT
 }
 
 // Lane returns a lane of the class whose epoch is new at both ends. It blocks
@@ -285,7 +299,7 @@ func (p *Peer) anyLane() *Lane {
 // note records that the peer is connected.
 func (p *Peer) note(c Carrier, k keys, remote net.Addr, dialed bool) {
 	if !p.connected || c == QUIC {
-		p.log("peer connected", "peer", p.name, "carrier", c.String(), "remote", remote.String(), "dialed", dialed)
+		p.log("peer connected", "peer", p.name, "carrier", c.String(), "remote", remote.String(), "dialed", dialed, "failed_attempts", p.attempts)
 	}
 	if !p.connected {
 		p.connected, p.since = true, time.Now()
@@ -326,20 +340,21 @@ func (p *Peer) declined(class Class) {
 	p.pace[class].decline()
 }
 
-// failed records a call that failed, and logs the first of each kind.
+// failed records a call that failed, and logs what is new about it.
 func (p *Peer) failed(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.connected || errors.Is(err, ReasonDuplicate) {
 		return // the other end called meanwhile
 	}
-	level := p.t.cfg.Logger.Warn
-	if p.attempts > 0 && p.lastErr != nil && p.lastErr.Error() == err.Error() {
-		level = p.t.cfg.Logger.Debug
+	if p.attempts == 0 {
+		p.outage = outage{}
 	}
 	p.attempts++
 	p.lastErr = err
-	level("cannot reach peer", "peer", p.name, "err", err, "attempts", p.attempts)
+	if causes := p.outage.news(p.attempts, err); causes != nil {
+		p.t.cfg.Logger.Warn("cannot reach peer", "peer", p.name, "endpoint", p.endpoint(), "err", strings.Join(causes, "; "), "attempts", p.attempts)
+	}
 }
 
 // broadcast wakes everyone who waits for a change. mu is held.
