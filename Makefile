@@ -85,6 +85,7 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 27 minutes
 	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make
 	apt-get install -qy --no-install-recommends qemu-system-x86
+	DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends tshark prometheus
 	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m
 
 bench-live: ## sheaf beside plain, wireguard-go, openvpn, a bridge and a leaf node; root, installs from Debian, 22 minutes

@@ -28,6 +28,7 @@ type Config struct {
 	Control    string     `toml:"control"`    // path of the control socket; default /run/sheaf/control
 	Metrics    string     `toml:"metrics"`    // host:port for Prometheus; empty: none
 	Log        string     `toml:"log"`        // debug, info, warn or error; default info
+	LogFormat  string     `toml:"log_format"` // text or json; default text
 	Carrier    []string   `toml:"carrier"`    // in order of preference: quic, tls, plain; default quic, tls
 	Profile    Profile    `toml:"profile"`    // default, or metered: other defaults of window, ack_wait, ping_wait, keepalive
 	Window     Duration   `toml:"window"`     // how long a segment may wait for others like it; default 5ms

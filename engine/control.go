@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"time"
@@ -26,7 +27,8 @@ var ErrControl = errors.New("control socket")
 
 // The control socket speaks HTTP, to its owner only: GET /status gives a Status,
 // GET /routes the Routes; PUT and DELETE /routes take a Route; GET /ports gives the guests'
-// ports, PUT /ports takes a VMPort and DELETE /ports one of which only the name counts.
+// ports, PUT /ports takes a VMPort and DELETE /ports one of which only the name counts;
+// POST /ping?peer=NAME gives a Ping.
 
 // listenControl opens the control socket. A socket left behind by a gateway
 // that is gone is removed; one that answers is not.
@@ -66,6 +68,14 @@ func (g *Gateway) controlHandler() http.Handler {
 	})
 	mux.HandleFunc("PUT /ports", change(g.AddPort))
 	mux.HandleFunc("DELETE /ports", change(func(p VMPort) error { return g.DelPort(p.Name) }))
+	mux.HandleFunc("POST /ping", func(w http.ResponseWriter, r *http.Request) {
+		ping, err := g.Ping(r.Context(), r.URL.Query().Get("peer"))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		answer(w, ping)
+	})
 	return mux
 }
 
@@ -118,6 +128,11 @@ func NewClient(path string) *Client {
 // Status asks for the gateway's status.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, c.do(ctx, http.MethodGet, "/status", nil, &s)
+}
+
+// Ping has the round trips to a peer measured, as [Gateway.Ping] does.
+func (c *Client) Ping(ctx context.Context, peer string) (p Ping, err error) {
+	return p, c.do(ctx, http.MethodPost, "/ping?peer="+url.QueryEscape(peer), nil, &p)
 }
 
 // Routes asks for the gateway's routes.

@@ -41,6 +41,7 @@ type epoch struct {
 	mu         sync.Mutex // of all below
 	lane       *aggregate.Lane
 	thin       *thin.End        // nil where datagrams is
+	echoes     *echoes          // nil where the peer knows none; set before the epoch runs
 	frame      []byte           // scratch
 	alarm      time.Duration    // when the writer wakes by itself
 	weight     aggregate.Memory // as the budget knows it
@@ -131,6 +132,7 @@ func (e *epoch) merge(out *thin.Output, batch []packet) (err error) {
 	defer e.recover(&err)
 	m := &e.lane.Merger
 	now := e.runner.clock()
+	out.Stream = e.appendEchoes(out.Stream, now, len(batch) > 0)
 	if e.thin != nil {
 		e.thin.Repair(out, now)
 	}

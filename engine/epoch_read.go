@@ -98,8 +98,11 @@ func (e *epoch) rebuild(b []byte, streamed bool) (packets [][]byte, n int, err e
 	defer e.mu.Unlock()
 	defer e.recover(&err)
 	began := e.runner.clock()
-	if streamed && e.thin != nil {
-		if n, err = e.thin.Skip(began, b); n > 0 || err != nil {
+	if streamed {
+		if n, err = e.takeEcho(began, b); n == 0 && err == nil && e.thin != nil {
+			n, err = e.thin.Skip(began, b)
+		}
+		if n > 0 || err != nil {
 			e.runner.meter.worked(began, e.runner.clock())
 			return nil, n, err
 		}

@@ -60,6 +60,8 @@ type laneRunner struct {
 	budget     *budget     // likewise
 	tls        *seal.Table // of the connections that are opened, nil for none
 
+	introduction introduction
+
 	// Each of one goroutine.
 
 	streams streams  // run's
@@ -70,6 +72,7 @@ type laneRunner struct {
 	health   health
 	overhead atomic.Int64 // about how many bytes a carrier packet adds to a frame
 	epochs   atomic.Uint64
+	reply    atomic.Pointer[reply]
 	mu       sync.Mutex
 	totals   laneTotals // of the epochs that ended
 	now      *epoch     // nil between epochs
@@ -145,6 +148,10 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 		e.datagrams, e.thin = datagrams, thin.New(thin.Config{RTT: s.RTT, Padded: cfg.Pad != 0, Off: l.streamOnly})
 		loops = append(loops, e.receive)
 	}
+	if min(own.Max, theirs.Max) >= wire.EchoVersion {
+		e.echoes = &echoes{owed: l.introduction.unasked, changed: make(chan struct{})}
+	}
+	l.reply.Store(nil)
 	l.mu.Lock()
 	l.now = e
 	l.mu.Unlock()

@@ -12,6 +12,8 @@ var (
 	metricCarried     = metric("carrier_packets_total", "IP packets on the link.", "peer", "direction")
 	metricDatagrams   = metric("datagrams_total", "Frames sent in thin datagrams, and of those repeated on the stream.", "peer", "outcome")
 	metricThinLosses  = metric("datagram_losses_total", "How often a thin datagram was not answered, or overtaken.", "peer")
+	metricRoundTrip   = metric("link_rtt_seconds", "The carrier's smoothed round-trip time, while the peer is connected.", "peer", "carrier")
+	metricPeerClock   = metric("peer_clock_offset_seconds", "The peer's clock less this gateway's.", "peer")
 	metricMonth       = metric("month_bytes", "IP bytes of all carriers in this month, both ways, over restarts.")
 	metricMonthBudget = metric("month_budget_bytes", "The budget of a month.")
 	metricMonthCost   = metric("month_cost", "Money for this month so far.", "currency")
@@ -38,6 +40,12 @@ func (c *linkCollector) collect(out chan<- prometheus.Metric, s *Status) {
 	before := c.told
 	c.told = map[[3]string]uint64{}
 	for _, p := range s.Peers {
+		if p.Connected {
+			out <- prometheus.MustNewConstMetric(metricRoundTrip, prometheus.GaugeValue, p.RTT.Seconds(), p.Name, p.Carrier)
+		}
+		if p.About != nil {
+			out <- prometheus.MustNewConstMetric(metricPeerClock, prometheus.GaugeValue, p.About.ClockOffset.Seconds(), p.Name)
+		}
 		count(metricDatagrams, p.Datagrams.Sent, p.Name, "sent")
 		count(metricDatagrams, p.Datagrams.Repeated, p.Name, "repeated")
 		count(metricThinLosses, p.Datagrams.Losses, p.Name)

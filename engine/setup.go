@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/version"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -246,6 +247,7 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 		log:        g.log,
 		self:       ownHello(g.instance, g.stack != nil && g.guests == nil),
 	}
+	l.introduction = introduction{program: version.Get().Short(), mtu: g.cfg.mtu(), wall: time.Now, unasked: class == tunnel.ClassMessages}
 	l.self.Limits = wire.Limits{} // by the budget
 	if g.stack != nil {
 		l.opened = g.stack.Retry

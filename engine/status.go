@@ -94,6 +94,8 @@ type PeerStatus struct {
 	Received    Traffic       `json:"received"`
 
 	Datagrams DatagramStatus `json:"datagrams"`
+
+	About *About `json:"about,omitempty"` // nil until the peer has told, which one of wire version 4 never does
 }
 
 // Traffic is what went one way.
@@ -256,6 +258,7 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 	s.Sent.setLink(usage[tunnel.Sent], all.ways[tunnel.Sent])
 	s.Received.setLink(usage[tunnel.Received], all.ways[tunnel.Received])
 	s.Datagrams = all.datagrams
+	s.About = p.lanes[tunnel.ClassMessages].about()
 	return s
 }
 

@@ -115,7 +115,7 @@ func TestStoppedReader(t *testing.T) {
 	for _, past := range []int{0, 1, 500} {
 		synctest.Test(t, func(t *testing.T) {
 			d := &disk{turns: make(chan struct{})}
-			w := NewWriter(d)
+			w := NewWriter(d, Text)
 			fmt.Fprintln(w, "a line")
 			synctest.Wait()
 			for range maxWaiting + past {
@@ -132,7 +132,7 @@ func TestStoppedReader(t *testing.T) {
 func TestFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &disk{full: true}
-		w := NewWriter(d)
+		w := NewWriter(d, Text)
 		for i := range 5 {
 			d.full = i < 3
 			fmt.Fprintln(w, "a line")

@@ -20,14 +20,15 @@ const (
 // is no room, and those that the other one fails to write, are lost; when it takes lines
 // again, one says how many.
 type Writer struct {
+	format        Format
 	waiting       chan []byte
 	lost          atomic.Int64
 	closing, done chan struct{}
 }
 
-// NewWriter returns a Writer to w, with a goroutine that Close ends.
-func NewWriter(to io.Writer) *Writer {
-	w := &Writer{waiting: make(chan []byte, maxWaiting), closing: make(chan struct{}), done: make(chan struct{})}
+// NewWriter returns a Writer of lines in a format, with a goroutine that Close ends.
+func NewWriter(to io.Writer, format Format) *Writer {
+	w := &Writer{format: format, waiting: make(chan []byte, maxWaiting), closing: make(chan struct{}), done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		for {
@@ -52,7 +53,7 @@ func (w *Writer) write(to io.Writer, line []byte) {
 	}
 	if n := w.lost.Load(); n > 0 && len(w.waiting) == 0 {
 		var b bytes.Buffer
-		slog.New(slog.NewTextHandler(&b, nil)).Warn("the log took no lines for a while", LeftOut, n)
+		slog.New(w.format.Handler(&b, slog.LevelWarn)).Warn("the log took no lines for a while", LeftOut, n)
 		if _, err := b.WriteTo(to); err == nil {
 			w.lost.Add(-n)
 		}

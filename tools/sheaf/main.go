@@ -4,6 +4,7 @@
 //	sheaf up                       bring a gateway up
 //	sheaf down                     remove the routes that a gateway leaves behind
 //	sheaf status                   peers, lanes and savings of a running gateway
+//	sheaf ping PEER                round trips of the link and of each lane
 //	sheaf route list|add|del       pub-sub subnets of a running gateway
 //	sheaf port list|add|del        virtual machines of a running gateway
 //	sheaf doctor                   what keeps a gateway from working; how to mend it
@@ -76,7 +77,7 @@ the original packets out again at the other end, byte for byte.`,
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usage(cmd, err) })
 	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), newReplay())
-	root.AddCommand(newVersion(), newMan())
+	root.AddCommand(newPing(), newVersion(), newMan())
 	return root
 }
 

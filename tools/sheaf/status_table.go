@@ -128,6 +128,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
 	if p.Throttled > 0 {
 		fmt.Fprintf(w, "  its frames waited for %.1f s in all: more than its share of the processor\n", p.Throttled.Seconds())
 	}
+	writeAbout(w, p.About)
 	writeMemory(w, &p.Memory)
 	writeTraffic(w, p, rates)
 	writeLink(w, p)

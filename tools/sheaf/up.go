@@ -119,11 +119,14 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	if err != nil {
 		return err
 	}
-	lines := logs.NewWriter(stderr)
+	lines := logs.NewWriter(stderr, logs.Format(cfg.LogFormat))
 	defer lines.Close()
-	log, err := newLogger(lines, cfg.Log)
+	log, err := newLogger(lines, cfg)
 	if err != nil {
 		return err
+	}
+	if stderr == os.Stderr { // where libraries write too: in the same format, and limited
+		slog.SetDefault(slog.New(logs.NewLimiter(log.Handler())))
 	}
 	g, err := engine.New(cfg, log)
 	if err != nil {
@@ -179,7 +182,7 @@ func loadConfig(path string) (*engine.Config, error) {
 	case err != nil:
 		return nil, err
 	}
-	if _, err := newLogger(io.Discard, cfg.Log); err != nil {
+	if _, err := newLogger(io.Discard, cfg); err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", path, engine.ErrConfig, err)
 	}
 	return cfg, nil
@@ -209,13 +212,17 @@ func upTrouble(err error, cfg *engine.Config) error {
 	return err
 }
 
-// newLogger returns a logger for a level's name.
-func newLogger(w io.Writer, level string) (*slog.Logger, error) {
+// newLogger returns a logger with a configuration's level and format.
+func newLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, error) {
 	var l slog.Level
-	if level != "" {
+	if level := cfg.Log; level != "" {
 		if err := l.UnmarshalText([]byte(level)); err != nil {
 			return nil, fmt.Errorf("log = %q: expected debug, info, warn or error", level)
 		}
 	}
-	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: l})), nil
+	format := cmp.Or(logs.Format(cfg.LogFormat), logs.Text)
+	if format != logs.Text && format != logs.JSON {
+		return nil, fmt.Errorf("log_format = %q: expected text or json", format)
+	}
+	return slog.New(format.Handler(w, l)), nil
 }

@@ -1,0 +1,72 @@
+package wire
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+)
+
+// An Echo stands between the frames of a stream: a request for an answer, or the reply, in
+// which an end tells about itself (SPEC.md section 13). Nothing that is remembered depends on it.
+type Echo struct {
+	Reply bool
+	ID    uint32 // of a request, from 1; in a reply that of the last request read, or 0
+
+	// In a reply only.
+
+	Clock   int64  // milliseconds since 1970, UTC
+	MTU     uint16 // of the packets that its hosts hand it, in bytes
+	Program string // its version, printable ASCII; bytes beyond MaxProgram are left out
+}
+
+const (
+	// EchoVersion is the first version that has echoes.
+	EchoVersion = 5
+	// MaxProgram is the most bytes of an Echo's Program.
+	MaxProgram = 64
+
+	markRequest, markReply = 3, 4 // no frame is that short
+	requestLen, replyLen   = 1 + 4, 1 + 4 + 8 + 2 + 1
+)
+
+// AppendEcho appends e to dst.
+func AppendEcho(dst []byte, e Echo) []byte {
+	if !e.Reply {
+		return binary.BigEndian.AppendUint32(append(dst, markRequest), e.ID)
+	}
+	dst = binary.BigEndian.AppendUint32(append(dst, markReply), e.ID)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(e.Clock))
+	dst = binary.BigEndian.AppendUint16(dst, e.MTU)
+	n := min(len(e.Program), MaxProgram)
+	return append(append(dst, byte(n)), e.Program[:n]...)
+}
+
+// ParseEcho parses the Echo at the start of b, which is borrowed for the call, and returns its
+// length n: 0 where b begins with something else. What is not printable in its Program becomes
+// "?". The error is ErrShort, or matches ErrFrame.
+func ParseEcho(b []byte) (e Echo, n int, err error) {
+	switch {
+	case len(b) == 0 || b[0] != markRequest && b[0] != markReply:
+		return Echo{}, 0, nil
+	case b[0] == markRequest && len(b) >= requestLen:
+		return Echo{ID: binary.BigEndian.Uint32(b[1:])}, requestLen, nil
+	case len(b) < replyLen:
+		return Echo{}, 0, ErrShort
+	case b[replyLen-1] > MaxProgram:
+		return Echo{}, 0, fmt.Errorf("%w: a program's version of %d bytes", ErrFrame, b[replyLen-1])
+	}
+	if n = replyLen + int(b[replyLen-1]); len(b) < n {
+		return Echo{}, 0, ErrShort
+	}
+	return Echo{
+		Reply: true, ID: binary.BigEndian.Uint32(b[1:]), Clock: int64(binary.BigEndian.Uint64(b[5:])),
+		MTU: binary.BigEndian.Uint16(b[13:]), Program: strings.Map(printable, string(b[replyLen:n])),
+	}, n, nil
+}
+
+func printable(r rune) rune {
+	if r < ' ' || r > '~' {
+		return '?'
+	}
+	return r
+}

@@ -1,0 +1,99 @@
+# Alerts for Prometheus, whose job for the gateways is named "sheaf"; docs/watching.md.
+groups:
+  - name: sheaf
+    rules:
+      - alert: SheafGatewayDown
+        expr: up{job="sheaf"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The gateway does not answer Prometheus. See its log."
+
+      - alert: SheafPeerDown
+        expr: sheaf_peer_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.peer }} is down. Run sheaf doctor."
+
+      - alert: SheafDeviceBroken
+        expr: sheaf_device_faults > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The device lacks an address or a route, or is down. See sheaf status."
+
+      - alert: SheafLaneFlapping
+        expr: increase(sheaf_epochs_total[15m]) > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A lane to {{ $labels.peer }} begins anew again and again. sheaf status says why."
+
+      - alert: SheafMessagesDropped
+        expr: rate(sheaf_dropped_packets_total{lane="messages"}[5m]) > 0 and ignoring (lane) sheaf_peer_up == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Packets to {{ $labels.peer }} wait too long and are dropped. Run sheaf ping."
+
+      - alert: SheafPacketsRefused
+        expr: rate(sheaf_refused_packets_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} sends what it may not. See its allowed, reach and rate."
+
+      - alert: SheafMemoryShort
+        expr: increase(sheaf_memory_ended_epochs_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A lane to {{ $labels.peer }} was ended for want of memory. See [memory]."
+
+      - alert: SheafNothingSaved
+        expr: >-
+          sum without (direction, layer) (rate(sheaf_bytes_total{layer="wire"}[1h]))
+          > (sum without (direction, layer) (rate(sheaf_bytes_total{layer="ip"}[1h])) > 1000)
+        for: 60m
+        labels: {severity: info}
+        annotations:
+          summary: "The link to {{ $labels.peer }} costs more than its packets would. sheaf status says where the bytes go."
+
+      - alert: SheafBudgetNearlyUsed
+        expr: sheaf_month_bytes / sheaf_month_budget_bytes >= 0.8 < 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Four fifths of this month's budget are used."
+
+      - alert: SheafBudgetUsed
+        expr: sheaf_month_bytes / sheaf_month_budget_bytes >= 1
+        labels: {severity: critical}
+        annotations:
+          summary: "This month's budget is used up."
+
+      - alert: SheafMonthNotKept
+        expr: sheaf_month_faults > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The month's bytes cannot be saved, or the clock was set back. See sheaf status."
+
+      - alert: SheafClocksDiffer
+        expr: abs(sheaf_peer_clock_offset_seconds) > 60
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "The clock of {{ $labels.peer }} differs by more than a minute."
+
+      - alert: SheafKeyLogUnreadable
+        expr: sheaf_tls_key_log_up == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A key log cannot be read, so TLS is carried as it is. Run sheaf doctor."
+
+      - alert: SheafCertificateExpires
+        expr: sheaf_tls_server_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate has less than 14 days left. Renew it."

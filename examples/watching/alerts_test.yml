@@ -1,0 +1,164 @@
+# For promtool test rules: each alert fires for the instance "bad", and not for "good".
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{instance="bad",job="sheaf"}', values: '0x9'}
+      - {series: 'up{instance="good",job="sheaf"}', values: '1 0 0 1x6'}
+    alert_rule_test:
+      - alertname: SheafGatewayDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, job: sheaf}
+            exp_annotations: {summary: "The gateway does not answer Prometheus. See its log."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_peer_up{instance="bad",peer="p"}', values: '0x9'}
+      - {series: 'sheaf_peer_up{instance="good",peer="p"}', values: '1 1 0 0 1x5'}
+    alert_rule_test:
+      - alertname: SheafPeerDown
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, peer: p}
+            exp_annotations: {summary: "p is down. Run sheaf doctor."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_device_faults{instance="bad"}', values: '1x9'}
+      - {series: 'sheaf_device_faults{instance="good"}', values: '0x9'}
+    alert_rule_test:
+      - alertname: SheafDeviceBroken
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations: {summary: "The device lacks an address or a route, or is down. See sheaf status."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_epochs_total{instance="bad",peer="p",lane="bulk"}', values: '0+1x30'}
+      - {series: 'sheaf_epochs_total{instance="good",peer="p",lane="bulk"}', values: '1x15 9x14'}
+    alert_rule_test:
+      - alertname: SheafLaneFlapping
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, peer: p, lane: bulk}
+            exp_annotations: {summary: "A lane to p begins anew again and again. sheaf status says why."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_dropped_packets_total{instance="bad",peer="p",lane="messages"}', values: '0+1x20'}
+      - {series: 'sheaf_dropped_packets_total{instance="good",peer="p",lane="messages"}', values: '0+1x20'}
+      - {series: 'sheaf_peer_up{instance="bad",peer="p"}', values: '1x20'}
+      - {series: 'sheaf_peer_up{instance="good",peer="p"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: SheafMessagesDropped
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, peer: p, lane: messages}
+            exp_annotations: {summary: "Packets to p wait too long and are dropped. Run sheaf ping."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_refused_packets_total{instance="bad",peer="p",reason="reach"}', values: '0+1x20'}
+      - {series: 'sheaf_refused_packets_total{instance="good",peer="p",reason="reach"}', values: '0x10 500x9'}
+    alert_rule_test:
+      - alertname: SheafPacketsRefused
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, peer: p, reason: reach}
+            exp_annotations: {summary: "p sends what it may not. See its allowed, reach and rate."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_memory_ended_epochs_total{instance="bad",peer="p"}', values: '0 0 1 1'}
+      - {series: 'sheaf_memory_ended_epochs_total{instance="good",peer="p"}', values: '1x3'}
+    alert_rule_test:
+      - alertname: SheafMemoryShort
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, peer: p}
+            exp_annotations: {summary: "A lane to p was ended for want of memory. See [memory]."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_bytes_total{instance="bad",peer="p",direction="sent",layer="wire"}', values: '0+130000x130'}
+      - {series: 'sheaf_bytes_total{instance="good",peer="p",direction="sent",layer="wire"}', values: '0+110000x130'}
+      - {series: 'sheaf_bytes_total{instance="bad",peer="p",direction="sent",layer="ip"}', values: '0+120000x130'}
+      - {series: 'sheaf_bytes_total{instance="good",peer="p",direction="sent",layer="ip"}', values: '0+120000x130'}
+    alert_rule_test:
+      - alertname: SheafNothingSaved
+        eval_time: 130m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: info, peer: p}
+            exp_annotations: {summary: "The link to p costs more than its packets would. sheaf status says where the bytes go."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_month_bytes{instance="bad"}', values: '80'}
+      - {series: 'sheaf_month_bytes{instance="good"}', values: '79'}
+      - {series: 'sheaf_month_budget_bytes{instance="bad"}', values: '100'}
+      - {series: 'sheaf_month_budget_bytes{instance="good"}', values: '100'}
+    alert_rule_test:
+      - alertname: SheafBudgetNearlyUsed
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "Four fifths of this month's budget are used."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_month_bytes{instance="bad"}', values: '100'}
+      - {series: 'sheaf_month_bytes{instance="good"}', values: '99'}
+      - {series: 'sheaf_month_budget_bytes{instance="bad"}', values: '100'}
+      - {series: 'sheaf_month_budget_bytes{instance="good"}', values: '100'}
+    alert_rule_test:
+      - alertname: SheafBudgetUsed
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations: {summary: "This month's budget is used up."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_month_faults{instance="bad"}', values: '1x20'}
+      - {series: 'sheaf_month_faults{instance="good"}', values: '0x20'}
+    alert_rule_test:
+      - alertname: SheafMonthNotKept
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The month's bytes cannot be saved, or the clock was set back. See sheaf status."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_peer_clock_offset_seconds{instance="bad",peer="p"}', values: '-61x20'}
+      - {series: 'sheaf_peer_clock_offset_seconds{instance="good",peer="p"}', values: '60x20'}
+    alert_rule_test:
+      - alertname: SheafClocksDiffer
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: info, peer: p}
+            exp_annotations: {summary: "The clock of p differs by more than a minute."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_tls_key_log_up{instance="bad",path="k"}', values: '0x20'}
+      - {series: 'sheaf_tls_key_log_up{instance="good",path="k"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: SheafKeyLogUnreadable
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, path: k}
+            exp_annotations: {summary: "A key log cannot be read, so TLS is carried as it is. Run sheaf doctor."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_tls_server_certificate_expiry_timestamp_seconds{instance="bad",server="s"}', values: '1209599'}
+      - {series: 'sheaf_tls_server_certificate_expiry_timestamp_seconds{instance="good",server="s"}', values: '1209600'}
+    alert_rule_test:
+      - alertname: SheafCertificateExpires
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, server: s}
+            exp_annotations: {summary: "A certificate has less than 14 days left. Renew it."}

@@ -1,0 +1,237 @@
+-- A Wireshark dissector for what two sheaf gateways say to each other, wire versions 4 and 5.
+-- docs/watching.md says how to use it; the sections named here are those of engine/wire/SPEC.md.
+--
+--   TCP  plain ---------------------------> lane: opening, hello, then frames, marks and echoes
+--        TLS, decrypted by Wireshark -----> lane
+--   UDP  QUIC, decrypted by Wireshark ----> lane, one for each stream
+--        thin datagrams and signals: their heads
+
+local sheaf = Proto("sheaf", "sheaf")
+local decrypted = Proto("sheaf_lane", "sheaf inside QUIC or TLS")
+
+local PORT, ALPN = 4747, "sheaf/1"
+local PLAIN, HELLO = "sheaf/1p", "sheaf\0"
+local MAX_FRAME, MAX_PROGRAM = 1048576, 64
+local SIGNALS = { [0x20] = "Keepalive", [0x21] = "Nudge", [0x22] = "Probe", [0x23] = "Probe's echo" }
+
+local f = {}
+local function field(kind, name, ...) f[name] = ProtoField[kind]("sheaf." .. name, ...) end
+field("bytes", "plain.from", "Fingerprint of the sender")
+field("bytes", "plain.to", "Fingerprint wanted")
+field("uint8", "lane.version", "Version of lane headers")
+field("uint8", "lane.class", "Class", base.DEC, { [0] = "messages", [1] = "bulk" })
+field("bytes", "lane.instance", "Instance")
+field("uint64", "lane.epoch", "Epoch")
+field("uint8", "lane.refusal", "Reason of a refusal, or 0")
+field("uint8", "hello.min", "Lowest version")
+field("uint8", "hello.max", "Highest version")
+field("uint32", "hello.flows", "Flows held at once")
+field("uint32", "hello.templates", "Templates held at once")
+field("uint32", "hello.bodies", "Bytes held by templates")
+field("uint32", "hello.packets", "Packets in a frame")
+field("uint32", "hello.bytes", "Bytes of a frame's packets")
+field("bytes", "hello.instance", "Instance")
+field("bool", "hello.ends", "Connections end in the gateway", 8, nil, 0x01)
+field("bool", "hello.seals", "TLS records may come opened", 8, nil, 0x02)
+field("bool", "hello.isolates", "Isolates", 8, nil, 0x04)
+field("bool", "hello.each_flow", "Isolates each flow", 8, nil, 0x08)
+field("uint8", "hello.pad", "Pads to 2 to the power of", base.DEC, nil, 0xf0)
+field("uint32", "frame.length", "Length")
+field("uint32", "frame.digest", "Digest", base.HEX)
+field("uint32", "frame.size", "Length of the control field")
+field("uint8", "frame.coding", "zstd level of the literals, or 0")
+field("bytes", "frame.control", "Control field")
+field("bytes", "frame.literals", "Literals")
+field("uint64", "mark.skip", "Frames that came in datagrams")
+field("uint64", "mark.lack", "First frame that is lacking")
+field("uint32", "echo.request", "Request")
+field("uint32", "echo.reply", "In reply to")
+field("int64", "echo.clock", "Clock, in ms since 1970")
+field("uint16", "echo.mtu", "MTU")
+field("string", "echo.program", "Program")
+field("bool", "thin.asks", "Asks for a frame back", 8, nil, 0x01)
+field("bool", "thin.literals", "Has literals", 8, nil, 0x02)
+field("bool", "thin.whole", "Has length and padding", 8, nil, 0x04)
+field("uint8", "thin.counter", "Number of the frame, modulo 256")
+field("bytes", "thin.sealed", "Sealed frame")
+field("bytes", "thin.tag", "Tag")
+field("uint8", "signal.type", "Signal", base.HEX, SIGNALS)
+field("bytes", "signal.token", "Token")
+field("uint16", "signal.delay", "Delay, in half seconds")
+sheaf.fields = f
+
+local malformed = ProtoExpert.new("sheaf.malformed", "No gateway writes this", expert.group.MALFORMED, expert.severity.ERROR)
+sheaf.experts = { malformed }
+
+local tcp_stream = Field.new("tcp.stream")
+local quic_connection, quic_stream = Field.new("quic.connection.number"), Field.new("quic.stream.stream_id")
+local tls, quic = Dissector.get("tls"), Dissector.get("quic")
+
+local carriers -- of TCP connections: "plain" or "tls"
+local openings -- of the directions of lanes: the packet that completed each, and its bytes
+local from_caller -- whether the packet at hand goes to the port that is listened on
+
+function sheaf.init() carriers, openings = {}, {} end
+
+-- innermost returns the value that a field had last in this packet.
+local function innermost(extractor)
+	local all = { extractor() }
+	return tostring(all[#all].value)
+end
+
+local function begins(b, text) return b:len() >= #text and b:range(0, #text):bytes():raw() == text end
+
+-- varint returns the number at an offset and its length, or nil where it is not all there.
+local function varint(b, at)
+	local v = 0
+	for i = 0, math.min(b:len() - at, 10) - 1 do
+		local byte = b:range(at + i, 1):uint()
+		v = v + byte % 128 * 128 ^ i
+		if byte < 128 then return math.floor(v), i + 1 end
+	end
+end
+
+-- A unit is a name and its parts, one behind the other. A part is a length and the fields that
+-- lie there, with their value where it is not the bytes in network order.
+
+local HEADER = { "Lane header", { 1, "lane.version" }, { 1, "lane.class" }, { 8, "lane.instance" }, { 8, "lane.epoch" } }
+local ANSWER = { "Answer", { 1, "lane.version" }, { 1, "lane.refusal" } }
+local WELCOME = { "Welcome", { 1, "lane.version" } }
+local PLAIN_HEADER = { HEADER[1], { #PLAIN }, { 32, "plain.from" }, { 32, "plain.to" }, table.unpack(HEADER, 2) }
+local PLAIN_ANSWER = { ANSWER[1], { 32, "plain.from" }, table.unpack(ANSWER, 2) }
+local HELLO_UNIT = { -- section 7
+	"Hello", { #HELLO }, { 1, "hello.min" }, { 1, "hello.max" },
+	{ 4, "hello.flows" }, { 4, "hello.templates" }, { 4, "hello.bodies" }, { 4, "hello.packets" }, { 4, "hello.bytes" },
+	{ 8, "hello.instance" }, { 1, "hello.pad", "hello.each_flow", "hello.isolates", "hello.seals", "hello.ends" },
+}
+
+local function garbage(b) return { "Malformed", { b:len() }, malformed = true } end
+
+local function length_of(unit)
+	local n = 0
+	for i = 2, #unit do n = n + unit[i][1] end
+	return n
+end
+
+local function show(unit, b, pinfo, tree)
+	local item, at = tree:add(sheaf, b, "sheaf " .. unit[1]), 0
+	for i = 2, #unit do
+		local part = unit[i]
+		for j = 2, part[1] > 0 and #part or 0 do
+			item:add(f[part[j]], b:range(at, part[1]), table.unpack({ part.value }))
+		end
+		at = at + part[1]
+	end
+	if unit.malformed then item:add_proto_expert_info(malformed) end
+	pinfo.cols.protocol = "sheaf"
+	pinfo.cols.info:append(" [" .. unit[1] .. "]")
+end
+
+-- frame returns the one that b begins with, whose first k bytes say v (section 2).
+local function frame(b, v, k)
+	local n = math.floor(v / 2)
+	if n < 4 or n > MAX_FRAME then return garbage(b) end
+	if b:len() < k + n then return b:len() >= #HELLO and { "Frame", { k + n } } or nil end -- it may yet be a hello
+	local length, digest = { k, "frame.length", value = n }, { 4, "frame.digest", value = b:range(k, 4):le_uint() }
+	if v % 2 == 0 then return { "Frame", length, digest, { n - 4, "frame.control" } } end
+	local size, s = varint(b, k + 4)
+	if not size or 5 + s + size >= n then return garbage(b) end
+	return {
+		"Frame", length, digest, { s, "frame.size", value = size }, { 1, "frame.coding" },
+		{ size, "frame.control" }, { n - 5 - s - size, "frame.literals" },
+	}
+end
+
+-- next_unit returns the one that b begins with, or nil where its length is not known yet.
+local function next_unit(b)
+	local first = b:range(0, 1):uint()
+	if begins(b, HELLO) then
+		return HELLO_UNIT
+	elseif first == 0 then
+		local n = 1
+		while n < b:len() and b:range(n, 1):uint() == 0 do n = n + 1 end
+		return { "Padding", { n } }
+	elseif first == 3 then -- section 13
+		return { "Echo request", { 1 }, { 4, "echo.request" } }
+	elseif first == 4 then
+		if b:len() < 16 then return nil end
+		local n = b:range(15, 1):uint()
+		if n > MAX_PROGRAM then return garbage(b) end
+		return { "Echo reply", { 1 }, { 4, "echo.reply" }, { 8, "echo.clock" }, { 2, "echo.mtu" }, { 1 }, { n, "echo.program" } }
+	end
+	local mark = ({ "mark.skip", "mark.lack" })[first] -- section 11.2
+	local v, k = varint(b, mark and 1 or 0)
+	if not v then return b:len() > 10 and garbage(b) or nil end
+	return mark and { "Mark", { 1 }, { k, mark, value = UInt64(v % 2 ^ 32, math.floor(v / 2 ^ 32)) } } or frame(b, v, k)
+end
+
+-- lane dissects the next bytes of one direction, which begins with an opening or, without one,
+-- with its hello. Wireshark puts units together that lie in several packets, and may come back
+-- to any packet later.
+local function lane(id, opening, tvb, pinfo, tree)
+	local direction, at = id .. tostring(from_caller), 0
+	while at < tvb:len() do
+		local b, seen = tvb(at), openings[direction]
+		local opens = opening and (not seen or pinfo.number < seen.packet or at == 0 and pinfo.number == seen.packet and begins(b, seen.bytes))
+		local unit = opens and opening or next_unit(b)
+		local n = unit and length_of(unit)
+		if not n or n > b:len() then
+			pinfo.desegment_offset, pinfo.desegment_len = at, n and n - b:len() or DESEGMENT_ONE_MORE_SEGMENT
+			break
+		end
+		if opens then openings[direction] = { packet = pinfo.number, bytes = tvb:raw(at, n) } end
+		show(unit, tvb(at, n), pinfo, tree)
+		at = at + n
+	end
+	return tvb:len()
+end
+
+local function over_tcp(tvb, pinfo, tree)
+	local id = innermost(tcp_stream)
+	if from_caller and not carriers[id] then
+		carriers[id] = begins(tvb(), PLAIN) and "plain" or begins(tvb(), "\22\3") and "tls"
+	end
+	if carriers[id] == "plain" then
+		return lane(id, from_caller and PLAIN_HEADER or PLAIN_ANSWER, tvb, pinfo, tree)
+	elseif carriers[id] == "tls" then
+		if pinfo.can_desegment > 0 then pinfo.can_desegment = 2 end -- each dissector on the way takes one
+		return tls:call(tvb, pinfo, tree)
+	end
+	show({ "Lane whose beginning was not captured" }, tvb(), pinfo, tree)
+end
+
+local function over_udp(tvb, pinfo, tree)
+	local first, n, unit = tvb(0, 1):uint(), tvb:len(), garbage(tvb)
+	if first >= 0x40 then
+		return quic:call(tvb, pinfo, tree)
+	elseif first < 0x20 and n >= 18 then -- section 11.1
+		unit = { "Thin datagram", { 1, "thin.whole", "thin.literals", "thin.asks" }, { 1, "thin.counter" }, { n - 18, "thin.sealed" }, { 16, "thin.tag" } }
+	elseif SIGNALS[first] and first < 0x22 and n == 1 then -- section 12
+		unit = { SIGNALS[first], { 1, "signal.type" } }
+	elseif SIGNALS[first] and first >= 0x22 and n == 7 then
+		unit = { SIGNALS[first], { 1, "signal.type" }, { 4, "signal.token" }, { 2, "signal.delay" } }
+	end
+	show(unit, tvb(), pinfo, tree)
+end
+
+local function is_tcp(pinfo) return pinfo.port_type == 2 end
+
+function sheaf.dissector(tvb, pinfo, tree)
+	if tvb:len() == 0 or pinfo.in_error_pkt then return 0 end
+	from_caller = pinfo.dst_port == pinfo.match_uint
+	return (is_tcp(pinfo) and over_tcp or over_udp)(tvb, pinfo, tree) or tvb:len()
+end
+
+function decrypted.dissector(tvb, pinfo, tree)
+	if is_tcp(pinfo) then
+		return lane(innermost(tcp_stream), from_caller and HEADER or ANSWER, tvb, pinfo, tree)
+	end
+	local stream = innermost(quic_stream)
+	local opening = from_caller and HEADER or tonumber(stream) % 4 == 3 and WELCOME -- RFC 9000 section 2.1
+	return lane(innermost(quic_connection) .. "/" .. stream, opening, tvb, pinfo, tree)
+end
+
+DissectorTable.get("tcp.port"):add(PORT, sheaf)
+DissectorTable.get("udp.port"):add(PORT, sheaf)
+DissectorTable.get("tls.alpn"):add(ALPN, decrypted)
+DissectorTable.get("quic.proto"):add(ALPN, decrypted)

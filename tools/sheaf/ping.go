@@ -1,0 +1,166 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+)
+
+// pingOptions are the options of the subcommand.
+type pingOptions struct {
+	control  string
+	count    int
+	interval time.Duration
+	json     bool
+}
+
+// newPing returns the subcommand that measures the round trips to a peer.
+func newPing() *cobra.Command {
+	var o pingOptions
+	cmd := &cobra.Command{
+		Use:   "ping PEER",
+		Short: "Measure the round trip to a peer, of the link and of each lane",
+		Long: `ping has the running gateway ask a peer for an answer on each lane. A lane's round
+trip goes behind the frames that wait, and through both programs. The link's is that
+of the carrier's acknowledgements. If all are long, it is the network; if a lane's is
+much longer than the link's, it is a backlog, a lost packet, or a busy gateway.
+
+Exit codes: 0, each lane answered, once at least; 1, one never did; 2, there is no
+such peer, or no gateway.`,
+		Example: `  sudo sheaf ping datacentre
+  sudo sheaf ping datacentre --count 100 --interval 200ms`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) != 1:
+				return usage(cmd, fmt.Errorf("expected the name of one peer, not %d", len(args)))
+			case o.count < 1:
+				return usage(cmd, fmt.Errorf("--count %d: expected 1 or more", o.count))
+			case o.interval <= 0:
+				return usage(cmd, fmt.Errorf("--interval %v: expected more than 0", o.interval))
+			}
+			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			return o.ping(ctx, args[0], cmd.OutOrStdout())
+		},
+	}
+	f := cmd.Flags()
+	f.SortFlags = false
+	f.IntVarP(&o.count, "count", "c", 4, "ask `N` times")
+	f.DurationVarP(&o.interval, "interval", "i", time.Second, "from one time to the next")
+	f.BoolVar(&o.json, "json", false, "print a JSON object for each time, on a line")
+	f.StringVar(&o.control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
+	return cmd
+}
+
+// ping asks as often as wanted, or until ctx ends, and sums up.
+func (o *pingOptions) ping(ctx context.Context, peer string, w io.Writer) error {
+	client, tick := engine.NewClient(o.control), time.Tick(o.interval)
+	trips := roundTrips{of: map[string][]time.Duration{}}
+	for {
+		p, err := client.Ping(ctx, peer)
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil {
+			return asked(err, o.control)
+		}
+		if line := trips.add(&p); o.json {
+			err = json.NewEncoder(w).Encode(p)
+		} else {
+			_, err = fmt.Fprintf(w, "%s: %s\n", printable(peer), line)
+		}
+		if err != nil {
+			return fmt.Errorf("writing on standard output: %w", err)
+		}
+		if trips.asked == o.count {
+			break
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+		}
+	}
+	if !o.json {
+		trips.write(w)
+	}
+	if trips.asked == 0 || slices.ContainsFunc(trips.last.Lanes, func(l engine.LanePing) bool { return trips.of[l.Class] == nil }) {
+		return status(exitFailing)
+	}
+	return nil
+}
+
+// roundTrips are those measured so far.
+type roundTrips struct {
+	asked int
+	link  []time.Duration
+	of    map[string][]time.Duration // lanes, by class
+	last  engine.Ping
+}
+
+// add takes those of a ping, and returns them as a line.
+func (r *roundTrips) add(p *engine.Ping) string {
+	r.asked, r.last = r.asked+1, *p
+	var parts []string
+	if p.Carrier == "" {
+		parts = append(parts, `not connected ("sheaf doctor" says why)`)
+	} else if p.Link > 0 {
+		r.link = append(r.link, p.Link)
+		parts = append(parts, fmt.Sprintf("link (%s) %s", p.Carrier, milliseconds(p.Link)))
+	}
+	for _, l := range p.Lanes {
+		if l.Error != "" {
+			parts = append(parts, l.Class+" lane: "+l.Error)
+			continue
+		}
+		r.of[l.Class] = append(r.of[l.Class], l.RTT)
+		parts = append(parts, l.Class+" lane "+milliseconds(l.RTT))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// write sums them up.
+func (r *roundTrips) write(w io.Writer) {
+	t := newTable("", "\tmeasured", "\tleast", "\tmedian", "\tmost")
+	row := func(name string, times []time.Duration) {
+		n := len(times)
+		measured := fmt.Sprintf("%d of %d", n, r.asked)
+		if n == 0 {
+			t.add(name, measured, "-", "-", "-")
+			return
+		}
+		slices.Sort(times)
+		t.add(name, measured, milliseconds(times[0]), milliseconds((times[(n-1)/2]+times[n/2])/2), milliseconds(times[n-1]))
+	}
+	row("link", r.link)
+	for _, l := range r.last.Lanes {
+		row(l.Class+" lane", r.of[l.Class])
+	}
+	t.write(w)
+	writeAbout(w, r.last.About)
+}
+
+// writeAbout writes what a peer has told of itself, if anything.
+func writeAbout(w io.Writer, a *engine.About) {
+	if a == nil {
+		return
+	}
+	clock := "agrees to a second"
+	switch by := a.ClockOffset.Abs(); {
+	case a.ClockOffset > time.Second:
+		clock = "is " + lasting(by) + " ahead"
+	case a.ClockOffset < -time.Second:
+		clock = "is " + lasting(by) + " behind"
+	}
+	fmt.Fprintf(w, "  it runs sheaf %s with an MTU of %d; its clock %s\n", printable(a.Program), a.MTU, clock)
+}
