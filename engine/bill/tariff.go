@@ -21,9 +21,10 @@ var units = map[string]float64{
 
 const number = `\d{1,12}(?:\.\d{1,12})?`
 
-var (
-	priceForm  = regexp.MustCompile(`^(` + number + `) *([\p{L}\p{Sc}]{1,8}) */ *(` + number + `)? *(\pL+)$`)
-	budgetForm = regexp.MustCompile(`^(` + number + `) *(\pL+) */ *month$`)
+// The forms are compiled where they are used, once in a run: they hold megabytes of Unicode's letters.
+const (
+	priceForm  = `^(` + number + `) *([\p{L}\p{Sc}]{1,8}) */ *(` + number + `)? *(\pL+)$`
+	budgetForm = `^(` + number + `) *(\pL+) */ *month$`
 )
 
 // maxBytes is the most that a price or a budget names: a float64 still has each of them.
@@ -52,7 +53,7 @@ type Price struct {
 
 // UnmarshalText parses a price.
 func (p *Price) UnmarshalText(b []byte) error {
-	m := priceForm.FindStringSubmatch(string(b))
+	m := regexp.MustCompile(priceForm).FindStringSubmatch(string(b))
 	if m == nil {
 		return fmt.Errorf(`%q is no price like "4 EUR/GB" or "0.5 USD/100 kB"`, b)
 	}
@@ -70,7 +71,7 @@ type Budget struct{ Bytes uint64 }
 
 // UnmarshalText parses a budget.
 func (u *Budget) UnmarshalText(b []byte) error {
-	m := budgetForm.FindStringSubmatch(string(b))
+	m := regexp.MustCompile(budgetForm).FindStringSubmatch(string(b))
 	if m == nil {
 		return fmt.Errorf(`%q is no budget like "500 MB/month" or "1.5 GB/month"`, b)
 	}
