@@ -1,16 +1,12 @@
 package engine
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-
-	"github.com/pelletier/go-toml/v2"
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/bill"
@@ -86,8 +82,9 @@ type Peer struct {
 // A Forward is a [[forward]] table: a local listener whose connections go
 // through the tunnel, without a device and without root.
 type Forward struct {
-	From string `toml:"from"` // tcp:HOST:PORT, unix:PATH, or of guests vsock:PORT or vsock:/PATH:PORT
-	To   string `toml:"to"`   // ADDR:PORT behind the peer
+	From  string `toml:"from"`  // tcp:HOST:PORT, unix:PATH, or of guests vsock:PORT or vsock:/PATH:PORT
+	To    string `toml:"to"`    // ADDR:PORT behind the peer
+	Proxy bool   `toml:"proxy"` // PROXY protocol v2 tells the server who connected to from
 }
 
 // Terminate is the [terminate] table: connections out of the tunnel to these
@@ -156,6 +153,9 @@ func LoadConfig(path string) (*Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if _, port, ok := hostPort(c.Listen); ok && port == 0 {
+		return nil, Locate(path, fmt.Errorf(`listen = %q: no peer could know the port: expected one from 1 to 65535, as in ":4747"`, c.Listen))
+	}
 	paths := []*string{&c.Key, &c.Control, &c.MonthFile}
 	for i := range c.TLS {
 		paths = append(paths, c.TLS[i].paths()...)
@@ -172,34 +172,19 @@ func LoadConfig(path string) (*Config, error) {
 	return c, nil
 }
 
-// ParseConfig parses and checks a configuration. An unknown key is an error
-// with its line.
+// ParseConfig parses and checks a configuration. An error is an [ErrConfig] that names the line,
+// the key and what is expected. Unlike [LoadConfig] it lets listen have port 0, for a program
+// that asks the gateway which it got.
 func ParseConfig(b []byte) (*Config, error) {
 	var c Config
-	dec := toml.NewDecoder(bytes.NewReader(b)).DisallowUnknownFields().EnableUnmarshalerInterface()
-	if err := dec.Decode(&c); err != nil {
-		return nil, fmt.Errorf("%w: %s", ErrConfig, explain(err))
-	}
-	if err := c.check(); err != nil {
+	o, err := decode(b, &c)
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
+	if err := c.check(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrConfig, o.locate(err))
+	}
 	return &c, nil
-}
-
-// explain makes one line of a TOML error, with the line it is about.
-func explain(err error) string {
-	var strict *toml.StrictMissingError
-	if errors.As(err, &strict) && len(strict.Errors) > 0 {
-		e := strict.Errors[0]
-		line, _ := e.Position()
-		return fmt.Sprintf("line %d: unknown key %q", line, strings.Join(e.Key(), "."))
-	}
-	var decode *toml.DecodeError
-	if errors.As(err, &decode) {
-		line, column := decode.Position()
-		return fmt.Sprintf("line %d, column %d: %v", line, column, strings.TrimPrefix(decode.Error(), "toml: "))
-	}
-	return err.Error()
 }
 
 // carriers returns the carriers in order of preference.
@@ -207,8 +192,13 @@ func (c *Config) carriers() ([]tunnel.Carrier, error) {
 	var out []tunnel.Carrier
 	for _, name := range c.Carrier {
 		v, err := tunnel.ParseCarrier(name)
-		if err != nil {
-			return nil, fmt.Errorf("carrier: %w", err)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("carrier: %q is none of quic, tls, plain", name)
+		case slices.Contains(out, v):
+			return nil, fmt.Errorf("carrier: %q is there twice: write it once", name)
+		case v == tunnel.Plain && len(c.Carrier) > 1:
+			return nil, errors.New(`carrier: "plain" beside others would let anybody take a peer's place: remove it, or inside another VPN write ["plain"] alone`)
 		}
 		out = append(out, v)
 	}
@@ -217,13 +207,20 @@ func (c *Config) carriers() ([]tunnel.Carrier, error) {
 
 // tunnelPeers returns the peers as the tunnel of a gateway with this key wants them.
 func (c *Config) tunnelPeers(own tunnel.Key) (all []tunnel.PeerConfig, err error) {
+	owners := map[tunnel.Fingerprint]string{}
 	for _, p := range c.Peers {
 		prints, err := p.Fingerprint.Parse()
 		if err != nil {
 			return nil, fmt.Errorf("[[peer]] %q: %w", p.Name, err)
 		}
 		if slices.Contains(prints, own.Fingerprint()) {
-			return nil, fmt.Errorf("[[peer]] %q: the fingerprint is this gateway's own; it needs the peer's", p.Name)
+			return nil, fmt.Errorf(`[[peer]] %q: fingerprint is this gateway's own: expected what "sheaf keygen" printed at the peer`, p.Name)
+		}
+		for _, f := range prints {
+			if other, taken := owners[f]; taken {
+				return nil, fmt.Errorf(`[[peer]] %q: fingerprint is also that of %q: give each gateway a key of its own with "sheaf keygen"`, p.Name, other)
+			}
+			owners[f] = p.Name
 		}
 		all = append(all, tunnel.PeerConfig{Name: p.Name, Fingerprints: prints, Endpoint: p.Endpoint})
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // What client_auth can be: clients without a certificate are refused, or not.
@@ -51,6 +52,18 @@ func (t *TLS) checkFront() error {
 	return nil
 }
 
+// blamed returns the key of the file that an error of [InspectTLSServer] names. One path may be
+// the beginning of another, so the longest counts.
+func (t *TLS) blamed(err error) string {
+	key, longest := "certificate", 0
+	for _, f := range [][2]string{{"certificate", t.Certificate}, {"private_key", t.PrivateKey}, {"client_ca", t.ClientCA}, {"crl", t.CRL}} {
+		if len(f[1]) > longest && strings.Contains(err.Error(), f[1]) {
+			key, longest = f[0], len(f[1])
+		}
+	}
+	return key
+}
+
 // plain returns the address of the plain server.
 func (t *TLS) plain() (netip.AddrPort, error) {
 	a, err := netip.ParseAddrPort(t.To)
@@ -68,14 +81,14 @@ func (c *Config) checkFrontPlace(servers []netip.AddrPort) error {
 	}
 	for _, s := range servers {
 		if c.Terminate == nil || !slices.ContainsFunc(c.Terminate.Prefixes, func(p Prefix) bool { return p.Contains(s.Addr()) }) {
-			return fmt.Errorf("server %v is in no prefix of [terminate], where without [tun] connections end", s)
+			return fmt.Errorf("server %v is in no prefix of [terminate], where without [tun] connections end: add it there", s)
 		}
 		mapped, _, err := c.Terminate.servers()
 		if err != nil {
 			return err
 		}
 		if _, twice := mapped[s]; twice {
-			return fmt.Errorf("server %v is in the map of [terminate] as well: to already says where its connections go", s)
+			return fmt.Errorf("server %v is in the map of [terminate] as well: to already says where its connections go; remove it there", s)
 		}
 	}
 	return nil

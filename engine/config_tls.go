@@ -16,13 +16,9 @@ func (c *Config) checkTLS() error {
 	if len(c.TLS) == 0 {
 		return nil
 	}
-	carriers, err := c.carriers()
-	if err != nil {
-		return err
-	}
-	if slices.Contains(carriers, tunnel.Plain) {
+	if slices.ContainsFunc(c.Carrier, func(name string) bool { v, err := tunnel.ParseCarrier(name); return err == nil && v == tunnel.Plain }) {
 		// Who listens on the link would have the secrets, and who calls might be anybody.
-		return errors.New(`[[tls]] excludes carrier "plain": secrets of connections go over an encrypted carrier only`)
+		return errors.New(`[[tls]] excludes carrier "plain": secrets of connections go over an encrypted carrier only; remove one of the two`)
 	}
 	named := map[netip.AddrPort]bool{}
 	logs := map[string]bool{}
@@ -34,7 +30,7 @@ func (c *Config) checkTLS() error {
 		servers, _ := t.servers() // checked
 		for _, s := range servers {
 			if named[s] {
-				return fmt.Errorf("[[tls]] %d: server %v is there twice", i+1, s)
+				return fmt.Errorf("[[tls]] %d: server %v is there twice: write it once", i+1, s)
 			}
 			named[s] = true
 		}

@@ -29,7 +29,7 @@ func (d *Duration) UnmarshalText(b []byte) error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("%q is no duration like 5ms or 2s", b)
+		return fmt.Errorf(`%q is no duration: expected a number with its unit, in quotes, like "5ms" or "2s"`, b)
 	case v < 0 || v > time.Hour:
 		return fmt.Errorf("%q is not between 0 and 1h", b)
 	}
@@ -81,7 +81,7 @@ type Fingerprints []string
 // UnmarshalTOML takes a string or an array of strings.
 func (f *Fingerprints) UnmarshalTOML(b []byte) (err error) {
 	if *f, err = oneOrMore[string](b); err != nil {
-		return fmt.Errorf("fingerprint = %s: expected a text in quotes, or a list of two", b)
+		return errors.New("expected a text in quotes, or a list of two")
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (f Fingerprints) Parse() (all []tunnel.Fingerprint, err error) {
 	for _, text := range f {
 		one, err := tunnel.ParseFingerprint(text)
 		if err != nil {
-			return nil, fmt.Errorf("fingerprint: %w", err)
+			return nil, fmt.Errorf(`fingerprint: %w; copy what "sheaf keygen" printed at the peer`, err)
 		}
 		if slices.Contains(all, one) {
 			return nil, errors.New(`fingerprint: the two are the same: expected what "sheaf keygen --next" printed there as the second`)

@@ -127,7 +127,7 @@ func (c *Config) checkVM() error {
 	for i := range v.Ports {
 		p := &v.Ports[i]
 		if p.Name == "" {
-			return fmt.Errorf("[[vm.port]] %d: name is missing", i+1)
+			return fmt.Errorf("[[vm.port]] %d: name is missing: any, for status and the log to call the guest by", i+1)
 		}
 		if err := taken.add(p); err != nil {
 			return fmt.Errorf("[[vm.port]] %q: %w", p.Name, err)
@@ -163,7 +163,7 @@ func (c *Config) checkGuestsNetworks() error {
 	if c.Terminate != nil {
 		for _, p := range c.Terminate.Prefixes {
 			if err := v.outside(p.Prefix); err != nil {
-				return fmt.Errorf("[terminate]: prefix %w", err)
+				return fmt.Errorf("[terminate]: prefixes: %w", err)
 			}
 		}
 	}
@@ -241,7 +241,7 @@ func (v *VM) guests(a netip.Addr) bool {
 func (v *VM) outside(p netip.Prefix) error {
 	for _, n := range v.networks() {
 		if n.Overlaps(p) && p.Bits() >= n.Bits() {
-			return fmt.Errorf("%v lies in the guests' network %v of [vm], which is here", p, n)
+			return fmt.Errorf("%v lies in the guests' network %v of [vm], which is here: choose one outside", p, n)
 		}
 	}
 	return nil

@@ -145,7 +145,7 @@ func TestVMAlone(t *testing.T) {
 		{"[[peer]]", "[terminate]\nprefixes = [\"10.8.0.0/24\"]\nmap = { \"10.8.0.1:1883\" = \"vsock:meter-5:1883\" }\n[[peer]]", ""},
 		{"[[peer]]", "[terminate]\nprefixes = [\"10.8.0.0/24\"]\nmap = { \"10.8.0.1:1883\" = \"vsock:1883\" }\n[[peer]]", `"vsock:1883": expected a guest, as in vsock:GUEST:PORT`},
 		{"\"10.99.0.1\"", "\"10.7.0.9\"", "address 10.7.0.9 lies in the guests' network of [vm]"},
-		{"[[peer]]", "[terminate]\nprefixes = [\"10.7.0.0/25\"]\n[[peer]]", "[terminate]: prefix 10.7.0.0/25 lies in the guests' network 10.7.0.0/24 of [vm]"},
+		{"[[peer]]", "[terminate]\nprefixes = [\"10.7.0.0/25\"]\n[[peer]]", "[terminate]: prefixes: 10.7.0.0/25 lies in the guests' network 10.7.0.0/24 of [vm]"},
 		{"[[peer]]", "[terminate]\nprefixes = [\"10.0.0.0/8\"]\n[[peer]]", ""},
 		{"cid = 3\n", "", "cid = 0: a vhost-user-vsock port needs the guest's, from 3 to 4294967294"},
 		{"cid = 3\n", "cid = 2\n", "cid = 2: a vhost-user-vsock port needs"},

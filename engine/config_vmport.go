@@ -34,7 +34,7 @@ func (r *Resolvers) UnmarshalTOML(b []byte) error {
 			a, err = netip.AddrPortFrom(addr, portDNS), nil
 		}
 		if err != nil || a.Port() == 0 || a.Addr().IsUnspecified() {
-			return fmt.Errorf("dns: %q is no resolver like 192.0.2.53 or 192.0.2.53:5353", s)
+			return fmt.Errorf("%q is no resolver like 192.0.2.53 or 192.0.2.53:5353", s)
 		}
 		*r = append(*r, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
 	}
@@ -77,13 +77,13 @@ func (t *takenPorts) add(p *VMPort) error {
 	path, mac := filepath.Clean(p.Path()), p.HardwareAddr().String()
 	switch {
 	case t.names[p.Name]:
-		return errors.New("is there twice")
+		return errors.New("is there twice: give each port its own name")
 	case t.paths[path] != "":
-		return fmt.Errorf("at = %q: the socket is already that of port %q", p.At, t.paths[path])
+		return fmt.Errorf("at = %q: the socket is already that of port %q: choose another", p.At, t.paths[path])
 	case mac != "" && t.macs[mac] != "":
-		return fmt.Errorf("mac = %q is already that of port %q", p.MAC, t.macs[mac])
+		return fmt.Errorf("mac = %q is already that of port %q: choose another", p.MAC, t.macs[mac])
 	case p.CID != 0 && t.cids[p.CID] != "":
-		return fmt.Errorf("cid = %d is already that of port %q", p.CID, t.cids[p.CID])
+		return fmt.Errorf("cid = %d is already that of port %q: choose another", p.CID, t.cids[p.CID])
 	}
 	for _, a := range p.Addresses() {
 		if err := t.free(a); err != nil {
@@ -120,11 +120,11 @@ func (t *takenPorts) free(a netip.Addr) error {
 		switch {
 		case !network.Contains(a):
 		case t.own[a]:
-			return fmt.Errorf("address %v is the gateway's own, of [vm]", a)
+			return fmt.Errorf("address %v is the gateway's own, of [vm]: choose another", a)
 		case edge(network.Prefix, a):
-			return fmt.Errorf("address %v is that of the network or of all in it, and of no host", a)
+			return fmt.Errorf("address %v is that of the network or of all in it, and of no host: choose another", a)
 		case t.addresses[a] != "":
-			return fmt.Errorf("address %v is already that of port %q", a, t.addresses[a])
+			return fmt.Errorf("address %v is already that of port %q: choose another", a, t.addresses[a])
 		default:
 			return nil
 		}
@@ -155,19 +155,19 @@ func (p *VMPort) check() error {
 	case path == "":
 		return fmt.Errorf(`at = %q: the path of the socket is missing, for example "%s:/run/sheaf/meter-1.sock"`, p.At, kind)
 	case len(path) > MaxSocketPath:
-		return fmt.Errorf("at = %q: the path has %d bytes, and that of a socket has room for %d", p.At, len(path), MaxSocketPath)
+		return fmt.Errorf("at = %q: the path has %d bytes, and that of a socket has room for %d: choose a shorter one", p.At, len(path), MaxSocketPath)
 	case p.Dial && (kind == KindDgram || kind == KindPasst):
-		return fmt.Errorf("dial is for %s, %s and %s: of %s the gateway makes the socket", KindVhostUser, KindStream, KindVsock, kind)
+		return fmt.Errorf("dial is for %s, %s and %s: of %s the gateway makes the socket; remove it", KindVhostUser, KindStream, KindVsock, kind)
 	}
 	if kind == KindVsock {
 		switch {
 		case p.MAC != "":
-			return fmt.Errorf("mac is for a NIC, and %s has none", KindVsock)
+			return fmt.Errorf("mac is for a NIC, and %s has none: remove it", KindVsock)
 		case p.CID < minCID || p.CID > maxCID:
 			return fmt.Errorf("cid = %d: a %s port needs the guest's, from %d to %d", p.CID, KindVsock, minCID, uint32(maxCID))
 		}
 	} else if p.CID != 0 {
-		return fmt.Errorf("cid is for %s, and this is %s", KindVsock, kind)
+		return fmt.Errorf("cid is for %s, and this is %s: remove it", KindVsock, kind)
 	}
 	if p.MAC != "" {
 		if mac, err := net.ParseMAC(p.MAC); err != nil || len(mac) != 6 || mac[0]&1 != 0 || bytes.Equal(mac, make([]byte, 6)) {
@@ -230,15 +230,18 @@ func LoadPort(path string) (p VMPort, err error) {
 	case len(b) > maxPortFile:
 		return p, fmt.Errorf("%s has more than %d bytes: expected the keys of a port", path, maxPortFile)
 	}
-	dec := toml.NewDecoder(bytes.NewReader(b)).DisallowUnknownFields().EnableUnmarshalerInterface()
-	if err := dec.Decode(&p); err != nil {
-		return p, fmt.Errorf("%s: %s", path, explain(err))
+	o, err := decode(b, &p)
+	if err != nil {
+		return p, fmt.Errorf("%s: %w", path, err)
 	}
 	name := strings.TrimSuffix(filepath.Base(path), portSuffix)
 	if p.Name != "" && p.Name != name {
-		return p, fmt.Errorf("%s: name = %q: leave it away, or call the file %s", path, p.Name, p.Name+portSuffix)
+		return p, fmt.Errorf("%s: %w", path, o.locate(fmt.Errorf("name = %q: leave it away, or call the file %s", p.Name, p.Name+portSuffix)))
 	}
 	p.Name = name
 	p.resolve(filepath.Dir(path))
+	if err := p.check(); err != nil {
+		return p, fmt.Errorf("%s: %w", path, o.locate(err))
+	}
 	return p, nil
 }

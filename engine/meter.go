@@ -33,8 +33,10 @@ const minProcessor = 0.01
 
 func (r Rate) check() error {
 	switch {
-	case r.Packets < 0 || r.Bytes < 0:
-		return fmt.Errorf("rate: packets = %d, bytes = %d: expected how many a second, 1 or more", r.Packets, r.Bytes)
+	case r.Packets < 0:
+		return fmt.Errorf("rate: packets = %d: expected how many a second, 1 or more", r.Packets)
+	case r.Bytes < 0:
+		return fmt.Errorf("rate: bytes = %d: expected how many a second, 1 or more", r.Bytes)
 	case r.Processor != 0 && !(r.Processor >= minProcessor):
 		return fmt.Errorf("rate: processor = %v: expected a number of cores, %v or more", r.Processor, minProcessor)
 	case r.Burst.Set && r.Burst.Duration == 0:

@@ -309,7 +309,7 @@ func TestInspectPorts(t *testing.T) {
 	if !slices.Equal(names, []string{"m1", "m2", "m4", "m5"}) {
 		t.Errorf("ports %q", names)
 	}
-	for i, want := range []string{"m3.toml: at is missing", `port "m2": the folder of its socket`, `port "m5": at ` + h.socket("m5") + " is something else than a socket; remove it"} {
+	for i, want := range []string{"m3.toml: line 1: at is missing", `port "m2": the folder of its socket`, `port "m5": at ` + h.socket("m5") + " is something else than a socket; remove it"} {
 		if i >= len(texts) || !strings.Contains(texts[i], want) {
 			t.Errorf("faults %q, expected %q", texts, want)
 		}

@@ -27,7 +27,11 @@ func (g *Gateway) AddRoute(r Route) error {
 		}
 		switch h, ok := g.router.table.Load().Get(r.Prefix); {
 		case !ok:
-			return g.putRoute(r.Prefix, p)
+			if err := g.putRoute(r.Prefix, p); err != nil {
+				return err
+			}
+			g.log.Info("route added", "prefix", r.Prefix, "peer", p.name)
+			return nil
 		case h.peer != p:
 			return fmt.Errorf("%v already lies behind peer %q", r.Prefix, h.peer.name)
 		}
@@ -57,10 +61,15 @@ func (g *Gateway) putRoute(prefix netip.Prefix, p *peer) error {
 func (g *Gateway) DelRoute(r Route) error {
 	g.routes.Lock()
 	defer g.routes.Unlock()
-	if h, ok := g.router.table.Load().Get(r.Prefix); !ok || r.Peer != "" && r.Peer != h.peer.name {
+	h, ok := g.router.table.Load().Get(r.Prefix)
+	if !ok || r.Peer != "" && r.Peer != h.peer.name {
 		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
 	}
-	return g.dropRoute(r.Prefix)
+	if err := g.dropRoute(r.Prefix); err != nil {
+		return err
+	}
+	g.log.Info("route removed", "prefix", r.Prefix, "peer", h.peer.name)
+	return nil
 }
 
 // dropRoute ends a route that there is. routes is held.

@@ -206,7 +206,7 @@ func (g *Gateway) forward(f Forward) error {
 	if err != nil {
 		return fmt.Errorf("[[forward]]: to = %q: expected ADDR:PORT", f.To)
 	}
-	cfg := netstack.ForwardConfig{From: f.From, To: to, Changed: func(err error) { g.noteForward(f, err) }}
+	cfg := netstack.ForwardConfig{From: f.From, To: to, ProxyProtocol: f.Proxy, Changed: func(err error) { g.noteForward(f, err) }}
 	switch from, ok, err := f.vsockFrom(); {
 	case err != nil:
 		return fmt.Errorf("[[forward]]: %w", err)

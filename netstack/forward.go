@@ -46,6 +46,11 @@ type ForwardConfig struct {
 	// for which it is neither is reset.
 	SourceOf func(remote net.Addr) netip.Addr
 
+	// ProxyProtocol puts a PROXY protocol version 2 header before the bytes of each
+	// connection: the client's address and port, and To. A client that did not come by TCP
+	// is told as what it connects from, with port 0. The server must expect it.
+	ProxyProtocol bool
+
 	// DialTimeout is how long To may take to answer; 0 is 30 s.
 	DialTimeout time.Duration
 
@@ -267,7 +272,23 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, round int) {
 		socket.abort()
 		return
 	}
+	if f.cfg.ProxyProtocol && far.send(f.proxyHeader(c.RemoteAddr(), source)) != nil { // a new connection has room for it
+		far.abort() // which splice passes on
+	}
 	f.group.splice(socket, far)
+}
+
+// proxyHeader returns what tells the server of a client.
+func (f *Forwarder) proxyHeader(remote net.Addr, source netip.Addr) []byte {
+	client, to := netip.AddrPortFrom(source, 0), f.cfg.To
+	if tcp, ok := remote.(*net.TCPAddr); ok {
+		client = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), tcp.AddrPort().Port())
+	}
+	if client.Addr().Is4() != to.Addr().Is4() { // a header has one family: IPv4 is mapped (RFC 4291 section 2.5.5.2)
+		client = netip.AddrPortFrom(netip.AddrFrom16(client.Addr().As16()), client.Port())
+		to = netip.AddrPortFrom(netip.AddrFrom16(to.Addr().As16()), to.Port())
+	}
+	return appendProxyHeader(nil, proxyTCP4, proxyTCP6, client, to)
 }
 
 // Close stops listening, resets the connections and waits for them. The resets

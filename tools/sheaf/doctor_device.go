@@ -235,7 +235,6 @@ func (d *doctor) checkReversePath() {
 // The least MTUs, in bytes.
 const (
 	quicMTU = 1280 // of the path: a QUIC packet of 1200 with UDP and either IP (RFC 9000 section 14), with some room
-	ipv6MTU = 1280 // of a device with IPv6 (RFC 8200 section 5)
 )
 
 // checkMTU compares the tunnel's MTU with that of the host's devices.
@@ -243,12 +242,6 @@ func (d *doctor) checkMTU() {
 	mtu := d.cfg.TUN.MTU
 	if mtu == 0 {
 		mtu = netstack.DefaultMTU
-	}
-	for _, a := range d.cfg.TUN.Address {
-		if a.Addr().Is6() && mtu < ipv6MTU {
-			d.fail("MTU", fmt.Sprintf("set mtu of [tun] to %d or more", ipv6MTU), "the tunnel's %d is less than IPv6 allows", mtu)
-			return
-		}
 	}
 	up := d.net.uplink()
 	if up == nil {

@@ -107,6 +107,7 @@ func (p *patient) examine(t *testing.T, running *engine.Status) (string, *doctor
 }
 
 func TestDoctorHost(t *testing.T) {
+	free := freePort(t)
 	busy, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -233,7 +234,7 @@ func TestDoctorHost(t *testing.T) {
 			p.set(t, "/proc/sys/net/ipv4/conf/default/rp_filter", "1")
 			p.set(t, "/proc/sys/net/ipv4/conf/all/rp_filter", "2")
 		}, nil, "ok rp_filter", ""},
-		{"MTU for IPv6", replace("[tun]", "[tun]\nmtu = 1000"), nil, "FAIL MTU", "1280"},
+		{"MTU for IPv6", replace("[tun]", "[tun]\nmtu = 1000"), nil, "FAIL configuration", ""},
 		{"large MTU", replace("[tun]", "[tun]\nmtu = 9000"), nil, "warn MTU the tunnel's 9000 is more", "set mtu of [tun] to 1500"},
 		{"small MTU", replace("[tun]", "[tun]\nmtu = 1400"), nil, "warn MTU the tunnel's 1400 is less than the 1500 of eth0", "leave mtu"},
 		{"narrow path", func(_ *testing.T, p *patient) { p.net.devices[1].mtu = 1200 }, nil, "warn MTU device eth0 of the default route carries 1200 bytes", "tls"},
@@ -246,7 +247,7 @@ func TestDoctorHost(t *testing.T) {
 			p.set(t, "/proc/sys/net/core/rmem_max", "212992\n")
 		}, running, "warn UDP buffers net.core.rmem_max is 213.0 kB", "sysctl -w net.core.rmem_max=7340032"},
 		{"port", replace("[tun]", "listen = \""+busy.LocalAddr().String()+"\"\n[tun]"), nil, "FAIL listen another program", "ss -lptun"},
-		{"port free", replace("[tun]", "listen = \"127.0.0.1:0\"\n[tun]"), nil, "ok listen 127.0.0.1:0 is free", ""},
+		{"port free", replace("[tun]", "listen = \""+free+"\"\n[tun]"), nil, "ok listen " + free + " is free", ""},
 		{"listen elsewhere", replace("[tun]", "listen = \"192.0.2.77:4747\"\n[tun]"), nil, "FAIL listen 192.0.2.77:4747: this host has no such address", "ip address"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -29,7 +29,7 @@ func guestsConfig(t *testing.T) string {
 	}
 	newKey(t, filepath.Join(dir, "key"))
 	writeText(t, path, fmt.Sprintf(`key = "key"
-listen = "127.0.0.1:0"
+listen = %q
 control = "c"
 [vm] # guests
 address = ["10.1.0.1/24"]
@@ -46,7 +46,7 @@ address = "10.1.0.11"
 name = "a"
 fingerprint = %q
 allowed = ["10.2.0.0/24"]
-`, newKey(t, filepath.Join(dir, "other"))))
+`, freePort(t), newKey(t, filepath.Join(dir, "other"))))
 	return path
 }
 
@@ -215,7 +215,7 @@ func TestCheckPorts(t *testing.T) {
 	writeText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:../s/"+strings.Repeat("m", 108)+"\"\n")
 	check(0, "that of a socket has room for 107")
 	writeText(t, config, strings.Replace(readText(t, config), "s/m1", "none/m1", 1))
-	check(2, `port "m1": the folder of its socket, `)
+	check(2, `line 11: [[vm.port]] "m1": at: the folder of its socket, `)
 }
 
 // guestsStatus is a status with ports in each state.

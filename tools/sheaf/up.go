@@ -70,7 +70,7 @@ not be brought up, or had to end.`,
 		},
 	}
 	configFlag(cmd, &path)
-	cmd.Flags().BoolVar(&check, "check", false, "only read the configuration and say whether it is in order")
+	cmd.Flags().BoolVar(&check, "check", false, "only read the configuration, its key and certificates, and say whether they are in order")
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "only refuse packets to what lies behind peers, as while no gateway runs; for boot")
 	cmd.MarkFlagsMutuallyExclusive("check", "refuse")
 	return cmd
@@ -79,7 +79,7 @@ not be brought up, or had to end.`,
 // checkOnly reads the configuration, and the files of guests' ports that it names. What is
 // wrong with one of those is told, and keeps no gateway from starting.
 func checkOnly(path string, stdout, stderr io.Writer) error {
-	cfg, err := loadConfig(path)
+	cfg, err := inspectConfig(path)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func checkOnly(path string, stdout, stderr io.Writer) error {
 		ports, faults := engine.InspectPorts(cfg)
 		for _, f := range faults {
 			if !f.Tolerated {
-				return f
+				return engine.Locate(path, fmt.Errorf("[[vm.port]] %q: at: %w; %s", f.Port, f.Err, f.Mend))
 			}
 			complain(stderr, f)
 		}
@@ -115,7 +115,7 @@ func refuseOnly(path string, stdout io.Writer) error {
 // up runs the gateway of a configuration file until ctx ends. ready is called once it is
 // set up, before it carries a packet.
 func up(ctx context.Context, path string, ready func(*engine.Config, string, *slog.Logger) error, stdout, stderr io.Writer) error {
-	cfg, err := loadConfig(path)
+	cfg, err := inspectConfig(path)
 	if err != nil {
 		return err
 	}
@@ -169,6 +169,18 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	}()
 	go supervised(ctx, g.Probe, log)
 	return errors.Join(g.Run(ctx), g.Close())
+}
+
+// inspectConfig is loadConfig that also tries the key and the certificates.
+func inspectConfig(path string) (*engine.Config, error) {
+	cfg, err := loadConfig(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := cfg.Inspect(); err != nil {
+		return nil, engine.Locate(path, upTrouble(err, cfg))
+	}
+	return cfg, nil
 }
 
 // loadConfig reads a configuration. The error says what to do about it.

@@ -251,7 +251,7 @@ func TestUpRefuses(t *testing.T) {
 		{"control is a file", "", []string{p.control, file("file")}, []string{file("file"), "something else at that path"}},
 		{"control without folder", "", []string{p.control, file("none/c.sock")}, []string{"none/c.sock", "set control to a path in a folder that exists"}},
 		{"MTU of 5", "", device("address = [\"10.99.0.1/24\"]\nmtu = 5\n"), []string{"mtu = 5", "576"}},
-		{"MTU for IPv6", "", device("address = [\"fd99::1/64\"]\nmtu = 1000\n"), []string{"MTU 1000", "1280"}},
+		{"MTU for IPv6", "", device("address = [\"fd99::1/64\"]\nmtu = 1000\n"), []string{"mtu = 1000", "1280"}},
 		{"long name", "", device("address = [\"10.99.0.1/24\"]\nname = \"abcdefghijklmnop\"\n"), []string{"abcdefghijklmnop", "at most 15"}},
 		{"busy name", "", device("address = [\"10.99.0.1/24\"]\nname = \"lo\"\n"), []string{"device lo", "choose another name"}},
 	} {
