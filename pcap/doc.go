@@ -20,6 +20,8 @@
 // are not judged. Only what is not part of it goes: the link layer, Ethernet
 // padding, a frame check sequence.
 //
+// On Linux, [Listen] gives the same records of a network interface, as packets pass it.
+//
 // # Formats
 //
 //   - pcap, both byte orders, microseconds and nanoseconds, and the modified
