@@ -17,8 +17,16 @@ type Bill struct {
 // Price gives the report its Bill.
 func (p *Report) Price(t bill.Tariff) {
 	p.Bill = &Bill{Tariff: t, Link: t.Of(p.BytesWire), Plain: t.Of(p.BytesIn)}
-	if p.Seconds >= 1 {
-		month := func(bytes uint64) bill.Cost { return t.Of(uint64(float64(bytes) * 30 * 86400 / p.Seconds)) }
-		p.Bill.Month, p.Bill.MonthPlain = month(p.BytesWire), month(p.BytesIn)
+	link, _ := p.Monthly(float64(p.BytesWire))
+	plain, _ := p.Monthly(float64(p.BytesIn))
+	p.Bill.Month, p.Bill.MonthPlain = t.Of(link), t.Of(plain)
+}
+
+// Monthly returns what bytes of the capture come to in 30 days of the same. It is 0 and false
+// where the capture is shorter than a second.
+func (p *Report) Monthly(bytes float64) (uint64, bool) {
+	if p.Seconds < 1 {
+		return 0, false
 	}
+	return uint64(bytes * 30 * 86400 / p.Seconds), true
 }

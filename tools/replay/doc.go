@@ -22,7 +22,8 @@
 // tells the other, within frames, as live gateways do.
 //
 // With Config.Compare the same packets also go, at the same moments, through
-// what one might use instead; see Rival.
+// what one might use instead; see Rival. With Config.Survey they go through gateways
+// with other windows too, and are counted by device and over time; see Survey.
 //
 // # Limits
 //

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -28,6 +29,11 @@ type Config struct {
 	Names map[netip.Addr]string
 	// Compare asks for Rivals in the Report.
 	Compare bool
+	// Survey asks for one in the Report, at eight or nine times the time and the memory.
+	Survey bool
+	// MaxFlows bounds the flows whose direction is remembered; 1,048,576 where it is 0. At
+	// it, what waits is sent and all are forgotten.
+	MaxFlows int
 	// Rebuilt, where not nil, gets every rebuilt packet, borrowed for the call,
 	// and when it left the gateway by the clock of the capture; zero where the
 	// capture has no times.
@@ -95,10 +101,12 @@ type Replay struct {
 	ways   [2]way
 	link   *link
 	rivals []*rival
+	survey *survey     // nil where none is asked for
 	ready  []*exchange // whose held packets are to be looked at
 	sides  *sides
 	now    time.Duration // of the last frame
 	last   time.Duration // of the last packet
+	end    time.Duration // when listening ended; 0 for a file
 	first  time.Time     // when the capture began; zero if it does not say
 	number int           // of the last packet in its capture
 	skips  map[string]uint64
@@ -150,6 +158,11 @@ func New(cfg Config) (*Replay, error) {
 			return nil, err
 		}
 	}
+	if cfg.Survey {
+		if r.survey, err = newSurvey(cfg); err != nil {
+			return nil, err
+		}
+	}
 	return r, nil
 }
 
@@ -159,8 +172,16 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	if err := r.advance(at, false); err != nil {
 		return err
 	}
-	if r.sides.full() && r.ways[Up].ledger.empty() && r.ways[Down].ledger.empty() {
+	if len(r.sides.flows) >= cmp.Or(r.cfg.MaxFlows, maxFlows) {
+		if err := r.drain(at); err != nil {
+			return err
+		}
 		r.sides.forget()
+	}
+	if r.survey != nil {
+		if err := r.survey.add(at, r.number, packet); err != nil {
+			return err
+		}
 	}
 	r.last = at
 	r.number++
@@ -215,9 +236,26 @@ func (r *Replay) foresee(dir Direction, packet []byte) error {
 // Finish sends what still waits.
 func (r *Replay) Finish() error {
 	err := r.advance(1<<62, true)
+	r.now = max(r.now, r.end)
 	r.link.advance(r.now + r.link.ackDelay)
 	for _, v := range r.rivals {
 		v.link.advance(r.now + v.link.ackDelay)
+	}
+	if r.survey != nil && err == nil {
+		err = r.survey.finish(r)
+	}
+	return err
+}
+
+// drain sends all that waits or is held, whether it is due or not.
+func (r *Replay) drain(at time.Duration) (err error) {
+	r.now = max(r.now, at)
+	for d := Up; err == nil && !(r.ways[Up].ledger.empty() && r.ways[Down].ledger.empty()); d = 1 - d {
+		if !r.ways[d].ledger.empty() {
+			if err = r.flush(d, aggregate.FlushEnd); err == nil {
+				err = r.release()
+			}
+		}
 	}
 	return err
 }
@@ -273,6 +311,10 @@ func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 	w.Frames++
 	w.BytesFrames += uint64(len(w.frame))
 	r.sides.guests.count(&w.ledger, len(w.frame), onLink)
+	if r.survey != nil {
+		r.survey.devices.count(&w.ledger, onLink)
+		r.survey.timeline.carry(r.now, r.Total().Carried)
+	}
 	if err == nil && n != len(w.frame) {
 		err = fmt.Errorf("%d of its %d bytes were left over", len(w.frame)-n, len(w.frame))
 	}

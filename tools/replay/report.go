@@ -19,7 +19,7 @@ type Report struct {
 	Damage     string  `json:"damage,omitempty"`     // where the capture ends early: all before it was replayed
 	Fault      string  `json:"fault,omitempty"`      // why the lane broke down
 	Difference string  `json:"difference,omitempty"` // the first packet that came out different
-	Seconds    float64 `json:"seconds"`              // from the first packet to the last
+	Seconds    float64 `json:"seconds"`              // from the first packet to the last, or of listening
 	// Counts are those of both directions. Its Packets are all records of the
 	// capture, of which Skipped hold no packet to replay.
 	Counts
@@ -38,6 +38,8 @@ type Report struct {
 	DecodeNs     float64                    `json:"decode_ns_per_packet"`
 	Compare      []Rival                    `json:"compare,omitempty"`
 	Bill         *Bill                      `json:"bill,omitempty"` // see Price
+	Survey       *Survey                    `json:"survey,omitempty"`
+	Live         *pcap.LiveStats            `json:"live,omitempty"` // of an interface, for whoever listened to fill in
 	Resent       uint64                     `json:"resent"`         // segments that hosts would send again for waiting, estimated; in BytesWire
 	Copies       uint64                     `json:"copies"`         // of Skipped, packets that were seen at another interface before
 	Twice        uint64                     `json:"twice"`          // packets replayed that may be such copies, which the capture does not tell
@@ -125,7 +127,7 @@ func (r *Replay) Report(file string, err error) *Report {
 	p.EncodeNs = perPacket(r.Encode, p.Packets)
 	p.DecodeNs = perPacket(r.Decode, p.Packets)
 	p.Difference = r.Worst
-	p.Seconds = round(r.last.Seconds(), 6)
+	p.Seconds = round(max(r.last, r.end).Seconds(), 6)
 	p.NoBroker = r.cfg.Broker.Addr.IsValid() && !r.sides.met
 	p.OddPorts = r.sides.oddPorts()
 	p.Guests = r.sides.guests.report()
@@ -149,6 +151,9 @@ func (r *Replay) Report(file string, err error) *Report {
 	p.Rows = r.rows()
 	p.Protocols = protocols(p.Rows)
 	p.countMessages()
+	if r.survey != nil {
+		r.survey.report(r, p)
+	}
 	return p
 }
 

@@ -11,20 +11,37 @@ import (
 // progressEvery is after how many records Progress is called.
 const progressEvery = 4096
 
+// A Source is a capture: a *pcap.Reader, or a *pcap.Live. One that has the latter's method Span
+// lasts as long as that says, with the silence at both ends; others from packet to packet.
+type Source interface {
+	Next() (pcap.Packet, error)
+}
+
 // Run replays a capture to its end. Of a damaged capture it replays what is
 // before the damage and returns the *pcap.FileError. A *FaultError says that the
 // lane broke down. Of the records read, those skipped held no packet to replay.
-func (r *Replay) Run(in *pcap.Reader) (records, skipped uint64, err error) {
+func (r *Replay) Run(in Source) (records, skipped uint64, err error) {
 	var clock pcap.Clock
+	live, _ := in.(interface{ Span() (from, to time.Time) })
+	if live != nil {
+		r.first, _ = live.Span()
+		clock.At(r.first)
+	}
 	for {
 		p, err := in.Next()
+		if err != nil && live != nil {
+			_, to := live.Span()
+			r.end = clock.At(to)
+		}
 		if errors.Is(err, io.EOF) && !errors.As(err, new(*pcap.FileError)) {
 			return records, skipped, r.Finish()
 		}
 		if err != nil {
 			return records, skipped, errors.Join(r.Finish(), err)
 		}
-		records++
+		if records++; r.cfg.Progress != nil && records%progressEvery == 0 {
+			r.cfg.Progress()
+		}
 		at, why := r.admit(&clock, &p)
 		if why != "" {
 			skipped++
@@ -37,9 +54,6 @@ func (r *Replay) Run(in *pcap.Reader) (records, skipped uint64, err error) {
 		}
 		if err := r.Add(at, p.Data); err != nil {
 			return records, skipped, err
-		}
-		if r.cfg.Progress != nil && records%progressEvery == 0 {
-			r.cfg.Progress()
 		}
 	}
 }

@@ -82,8 +82,7 @@ type flow struct {
 	of          *conversation
 }
 
-// maxFlows bounds the flows remembered. When it is reached all are forgotten,
-// as soon as no packet waits.
+// maxFlows is the default of Config.MaxFlows.
 const maxFlows = 1 << 20
 
 func newSides(reg *parsers.Registry, broker Endpoint) *sides {
@@ -94,8 +93,6 @@ func newSides(reg *parsers.Registry, broker Endpoint) *sides {
 	s.forget()
 	return s
 }
-
-func (s *sides) full() bool { return len(s.flows) >= maxFlows }
 
 func (s *sides) forget() {
 	s.settle()

@@ -87,7 +87,7 @@ func TestSides(t *testing.T) {
 					}
 				}
 			}
-			if s.forget(); len(s.flows) != 0 || s.full() {
+			if s.forget(); len(s.flows) != 0 {
 				t.Error("flows were not forgotten")
 			}
 		})
