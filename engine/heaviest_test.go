@@ -35,3 +35,22 @@ func TestHeaviest(t *testing.T) {
 		t.Errorf("%d messages too few, %d rows of the rest", sum, rest)
 	}
 }
+
+// An event that is light in bytes is listed where it leads otherwise.
+func TestHeaviestByEachWeight(t *testing.T) {
+	events := []EventStatus{
+		{Event: "dear", Messages: 1, BytesIn: 900, BytesOut: 900},
+		{Event: "saving", Messages: 1, BytesIn: 800, BytesOut: 1},
+		{Event: "chatty", Messages: 9, BytesIn: 700, BytesOut: 400},
+	}
+	for i := range 1 << 14 {
+		events = append(events, EventStatus{Event: fmt.Sprint(i), Messages: 2, BytesIn: 1000, BytesOut: 500})
+	}
+	var got []string
+	for _, e := range heaviest(events)[maxStatusEvents:] {
+		got = append(got, fmt.Sprint(e.Event, e.Messages))
+	}
+	if want := fmt.Sprintf("[%d dear1 saving1 chatty9]", 2*(1<<14-maxStatusEvents)); fmt.Sprint(got) != want {
+		t.Errorf("%v, want %s", got, want)
+	}
+}

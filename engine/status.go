@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -176,8 +175,8 @@ type EventStatus struct {
 	BytesOut  float64 `json:"bytes_out"`
 }
 
-// maxStatusEvents bounds the events that a LaneStatus lists, beside one row for each
-// kind of message.
+// maxStatusEvents bounds the events that a LaneStatus lists for each of the weights, beside
+// one row for each kind of message.
 const maxStatusEvents = 100
 
 // Status returns what there is to tell now, however long a frame takes: see patience.
@@ -317,41 +316,6 @@ func (g *Gateway) laneStatus(l *laneRunner, sent *aggregate.Stats) LaneStatus {
 	s.Events = heaviest(s.Events)
 	s.TLS = tlsStatus(&sent.TLS)
 	return s
-}
-
-// heaviest returns the events with most bytes, and for each kind one row of the rest
-// where there are more.
-func heaviest(events []EventStatus) []EventStatus {
-	slices.SortFunc(events, func(a, b EventStatus) int {
-		return cmp.Or(cmp.Compare(b.BytesIn, a.BytesIn), cmp.Compare(a.Event, b.Event), cmp.Compare(a.Message, b.Message))
-	})
-	var out []EventStatus
-	rest := make(map[MessageKind]int) // where in out it is
-	listed := 0
-	for _, e := range events {
-		switch {
-		case e.Rest:
-		case e.Event == "": // there are no more of these than kinds
-			out = append(out, e)
-			continue
-		case listed < maxStatusEvents:
-			listed++
-			out = append(out, e)
-			continue
-		}
-		kind := MessageKind{e.Protocol, e.Message}
-		at, ok := rest[kind]
-		if !ok {
-			at = len(out)
-			rest[kind] = at
-			out = append(out, EventStatus{Protocol: e.Protocol, Encrypted: e.Encrypted, Message: e.Message, Rest: true})
-		}
-		sum := &out[at]
-		sum.Messages += e.Messages
-		sum.BytesIn += e.BytesIn
-		sum.BytesOut += e.BytesOut
-	}
-	return out
 }
 
 // eventText returns an event as text: one that is not UTF-8 is quoted.

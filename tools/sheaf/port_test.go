@@ -240,7 +240,7 @@ func guestsStatus() *engine.Status {
 func TestStatusOfGuests(t *testing.T) {
 	var b bytes.Buffer
 	s := guestsStatus()
-	writeGuests(&b, s, s.Since.Add(s.Uptime))
+	writeGuests(&b, s, s.Since.Add(s.Uptime), viewOf(0))
 	want := `  1 packet refused: from elsewhere, with an address of a guest
   guests' ports not in order: m5.toml: line 1\x07
 
@@ -256,8 +256,8 @@ func TestStatusOfGuests(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
 	}
 	b.Reset()
-	writeGuests(&b, &engine.Status{Guests: &engine.GuestsStatus{Networks: s.Guests.Networks}}, s.Since)
-	writeGuests(&b, &engine.Status{}, s.Since)
+	writeGuests(&b, &engine.Status{Guests: &engine.GuestsStatus{Networks: s.Guests.Networks}}, s.Since, viewOf(0))
+	writeGuests(&b, &engine.Status{}, s.Since, viewOf(0))
 	if b.String() != "  no guest's port in 10.1.0.0/24\n" {
 		t.Errorf("got %q", b.String())
 	}

@@ -28,6 +28,7 @@ type replayOptions struct {
 	linkOptions
 	json                   bool
 	compare                bool
+	html, live             string
 	out                    string
 	events                 int
 	window, quiet, ackWait time.Duration
@@ -45,14 +46,21 @@ type replayOptions struct {
 func newReplay() *cobra.Command {
 	var o replayOptions
 	cmd := &cobra.Command{
-		Use:   "replay FILE...",
+		Use:   "replay {FILE... | --live IFACE}",
 		Short: "Run captures through two gateways in memory: what it would save",
 		Long: `Replay runs captures through two gateways in memory, compares every packet that
 comes out with the one that went in, byte for byte, and shows what would have
-crossed the link. It needs no root and opens no socket.
+crossed the link. Of files, it needs no root and opens no socket.
 
 A FILE is a pcap or pcapng capture, plain, gzipped or zstd; - is standard input. Each
 file gets gateways of its own, which know nothing at its start.
+
+--live listens to an interface in place of files, until ^C. It carries and sends
+nothing, and needs Linux and CAP_NET_RAW.
+
+--html also writes one page that needs no network: before and after by direction,
+protocol, event and device, bytes and waits with windows from 0 to 100 ms, where the
+rest goes, a timeline. Each window is a replay, so it takes eight times as long.
 
 "On the link" is IP bytes between gateways that are connected: frames in thin
 datagrams or on the stream, the carrier's acknowledgements and its keepalives. With
@@ -79,11 +87,19 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 		Example: `  sheaf replay monday.pcap.gz
   sheaf replay --window 20ms --ack-wait 100ms --compare monday.pcap
   sheaf replay --profile metered --price "4 EUR/GB" --budget "500 MB/month" monday.pcap
+  sheaf replay --html report.html --price "4 EUR/GB" monday.pcap
+  sheaf replay --live eth1 --html report.html
   tcpdump -i eth1 -w - tcp port 1884 | sheaf replay --protocol mqtt@1884 -
   sheaf replay --keylog /run/keys/broker monday.pcap
   sheaf replay --json *.pcap | jq '.bytes_in / .bytes_wire'`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
+			switch {
+			case o.live != "" && len(args) > 0:
+				return usage(cmd, errors.New("--live listens in place of captures: expected no FILE beside it"))
+			case o.live != "" || len(args) > 0:
+			case o.html != "":
+				return usage(cmd, errors.New("no capture given: --html names the page to write, as in --html report.html monday.pcap"))
+			default:
 				return usage(cmd, errors.New("no capture given: expected FILE..., or - for standard input"))
 			}
 			return nil
@@ -97,15 +113,20 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 				return usage(cmd, err)
 			}
 			r.stdin, r.stdout, r.stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+			if o.live != "" {
+				args = []string{o.live}
+			}
 			return r.run(args)
 		},
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print one JSON object a file, each on a line")
+	f.StringVar(&o.html, "html", "", "also write the report to `FILE` as a page with charts")
+	f.StringVar(&o.live, "live", "", "listen to the interface `IFACE`, or to any, until interrupted")
 	f.BoolVar(&o.compare, "compare", false, "compare with header compression and zstd streams; takes longer")
 	f.StringVar(&o.out, "out", "", "write the rebuilt packets to `FILE` as pcap, at the times they left; gzipped if it ends in .gz")
-	f.IntVar(&o.events, "events", 20, "rows of events in the table")
+	f.IntVar(&o.events, "events", 20, "rows of events, of guests and of devices in their tables")
 	f.DurationVar(&o.window, "window", 5*time.Millisecond, "how long a message may wait for others like it; 0: not at all")
 	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "a burst ends when nothing came for so long; 0: at once")
 	f.DurationVar(&o.ackWait, "ack-wait", 100*time.Millisecond, "how long an acknowledgement may wait to ride along; 0: not at all")
@@ -124,7 +145,7 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 
 // config checks the options and makes them a configuration.
 func (o *replayOptions) config() (replay.Config, error) {
-	cfg := replay.Config{Overhead: o.overhead, Compare: o.compare}
+	cfg := replay.Config{Overhead: o.overhead, Compare: o.compare, Survey: o.html != ""}
 	var err error
 	if cfg.Lane, err = o.lane(); err != nil {
 		return cfg, err

@@ -67,7 +67,7 @@ func writeVerdict(w io.Writer, p *replay.Report) {
 	if p.Skipped > 0 {
 		fmt.Fprintf(w, "  %s skipped: %s\n", number(p.Skipped), reasons(p.SkipReasons))
 	}
-	for _, line := range []string{p.Error, p.Damage, p.Fault, p.Difference} {
+	for _, line := range []string{p.Error, p.Damage, p.Fault, p.Difference, dropped(p)} {
 		if line != "" {
 			fmt.Fprintf(w, "  %s\n", line)
 		}
@@ -223,6 +223,9 @@ const twiceShare = 0.02
 func writeCaptureHints(w io.Writer, p *replay.Report) {
 	if p.Truncated > 0 {
 		fmt.Fprintf(w, "\n  hint: of %s fewer bytes were captured than they have; tcpdump -s 0 captures\n  them whole.\n", count(p.Truncated, "packet"))
+	}
+	if p.Live != nil && p.Live.Joined > 0 {
+		fmt.Fprintf(w, "\n  hint: %s longer than the MTU counted as one each, and would be several on a\n  link; ethtool -K %s gro off gso off tso off shows those.\n", count(p.Live.Joined, "packet"), printable(p.File))
 	}
 	if p.Copies > 0 {
 		fmt.Fprintf(w, "\n  %s came again at another interface, as with tcpdump -i any beside containers,\n  and counted once.\n", count(p.Copies, "packet"))

@@ -43,6 +43,16 @@ func newReplayRun(o *replayOptions, files []string) (*replayRun, error) {
 		return nil, errors.New("--out -: expected the name of a file, since the report goes to standard output")
 	case o.out != "" && len(files) > 1:
 		return nil, fmt.Errorf("--out takes the packets of one capture, not of %d", len(files))
+	case o.out != "" && o.live != "":
+		return nil, errors.New("--out takes the packets of a capture, not those of --live")
+	case o.html == stdinName || o.html != "" && o.html == o.out:
+		return nil, fmt.Errorf("--html %s: expected the name of a file of its own", printable(o.html))
+	case o.html != "" && len(files) > 1:
+		return nil, fmt.Errorf("--html tells of one capture, not of %d; mergecap joins them", len(files))
+	case o.html != "":
+		if err := checkHTML(o.html); err != nil {
+			return nil, fmt.Errorf("--html %s: %w", printable(o.html), err)
+		}
 	}
 	secrets, err := readKeyLogs(o.keyLogs)
 	if err != nil {
@@ -65,6 +75,12 @@ func (r *replayRun) run(files []string) error {
 		r.warn(report)
 		r.price(report)
 		total.add(report)
+		if report.Survey != nil { // first: ^C may have ended who reads standard output
+			if err := r.writeHTML(report); err != nil {
+				complain(r.stderr, fmt.Errorf("--html: %w", err))
+				total.unusable++
+			}
+		}
 		switch {
 		case r.opts.json:
 			line, err := json.Marshal(report)
@@ -94,7 +110,7 @@ func (r *replayRun) run(files []string) error {
 // warn says on standard error what a user has to know of a report.
 func (r *replayRun) warn(p *replay.Report) {
 	say := func(format string, args ...any) {
-		complain(r.stderr, fmt.Errorf(printable(p.File)+": "+format, args...))
+		complain(r.stderr, fmt.Errorf("%s: %s", printable(p.File), fmt.Sprintf(format, args...)))
 	}
 	if p.Error != "" {
 		say("%s", p.Error)
@@ -108,14 +124,21 @@ func (r *replayRun) warn(p *replay.Report) {
 	if p.Difference != "" {
 		say("%s", p.Difference)
 	}
+	if line := dropped(p); line != "" {
+		say("%s", line)
+	}
 	if p.NoBroker && p.Packets > p.Skipped {
 		say("no packet is from or to the broker %v; check --broker", r.cfg.Broker)
 	}
 }
 
-// replay replays a file. What went wrong is in the report.
+// replay replays a file or an interface. What went wrong is in the report.
 func (r *replayRun) replay(name string) *replay.Report {
-	report, err := r.try(name)
+	try := r.try
+	if r.opts.live != "" {
+		try = r.listen
+	}
+	report, err := try(name)
 	if report == nil {
 		report = replay.NewReport(name)
 	}

@@ -26,14 +26,14 @@ const watchInterval = time.Second
 type statusOptions struct {
 	control     string
 	json, watch bool
-	events      int
+	statusView
 }
 
 // newStatus returns the subcommand that shows what a running gateway does.
 func newStatus() *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
-		Use:   "status",
+		Use:   "status [PEER...]",
 		Short: "Show peers, lanes and savings of a running gateway",
 		Long: `status asks a running gateway how it does: which peers are up and over what, what
 its lanes did, what went in and what crossed the link each way, where the bytes
@@ -41,14 +41,19 @@ went, by protocol and by event, and why frames were sent when they were.
 
 Bytes "in" are those of the IP packets, "on the link" those of frames with about
 what the carrier adds. Where bytes went, messages and reasons are told of what
-this gateway sent; ask the other one about the way back.`,
+this gateway sent; ask the other one about the way back.
+
+More than three peers are summed up, with what is wrong with any; name a PEER for
+all about it. Tables have --top rows in the order of --sort, and the rest in one.`,
 		Example: `  sheaf status
   sheaf status --watch
+  sheaf status --top 25 --sort link
   sheaf status --json | jq '.peers[] | {name, up, rtt_ns}'`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.events < 0 {
-				return usage(cmd, fmt.Errorf("--events %d: expected 0 or more rows", o.events))
+		RunE: func(cmd *cobra.Command, peers []string) error {
+			o.peers = peers
+			unless(cmd.Flags().Changed("events"), &o.events, o.top)
+			if err := o.check(); err != nil {
+				return usage(cmd, err)
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
@@ -59,7 +64,9 @@ this gateway sent; ask the other one about the way back.`,
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print a JSON object; with --watch one a second, each on a line")
 	f.BoolVar(&o.watch, "watch", false, "show it anew every second, with what moved since, until interrupted")
-	f.IntVar(&o.events, "events", 10, "rows of events in the table of a peer")
+	f.IntVar(&o.top, "top", 10, "at most `N` rows of peers, guests, events and devices")
+	f.StringVar(&o.sort, "sort", "in", "order tables by `KEY`: "+orList(sortKeys))
+	f.IntVar(&o.events, "events", 0, "at most `N` rows of events (default: as --top)")
 	f.StringVar(&o.control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
 	return cmd
 }
@@ -73,6 +80,9 @@ func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer)
 		s, err := client.Status(ctx)
 		switch {
 		case err == nil:
+			if err := o.missing(&s); err != nil {
+				return err
+			}
 			if before != nil && !before.Since.Equal(s.Since) {
 				before = nil
 			}
@@ -103,6 +113,7 @@ func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer)
 func (o *statusOptions) show(to *screen, s, before *engine.Status) error {
 	var b bytes.Buffer
 	if o.json {
+		s.Peers = o.chosen(s)
 		enc := json.NewEncoder(&b)
 		if !o.watch {
 			enc.SetIndent("", "  ")
@@ -113,7 +124,7 @@ func (o *statusOptions) show(to *screen, s, before *engine.Status) error {
 		_, err := to.w.Write(b.Bytes())
 		return err
 	}
-	writeStatus(&b, s, before, o.events)
+	writeStatus(&b, s, before, &o.statusView)
 	if !o.watch {
 		_, err := to.w.Write(b.Bytes())
 		return err

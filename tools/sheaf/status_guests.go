@@ -13,7 +13,7 @@ import (
 
 // writeGuests writes about virtual machines: a row for each port, and what went no further
 // at it.
-func writeGuests(w io.Writer, s *engine.Status, now time.Time) {
+func writeGuests(w io.Writer, s *engine.Status, now time.Time, v *statusView) {
 	g := s.Guests
 	if g == nil {
 		return
@@ -33,16 +33,21 @@ func writeGuests(w io.Writer, s *engine.Status, now time.Time) {
 		return
 	}
 	t := newTable("guest", "", "for", "addresses", "MAC", "\tfrom it", "\tto it", "\tlost", "at")
-	for i := range g.Ports {
-		p := &g.Ports[i]
+	ports := ranked(g.Ports, v.sort, func(p *engine.PortStatus) portion {
+		from, to := portPackets(p)
+		return portion{name: p.Name, count: from + to}
+	})
+	for i := range ports {
+		if i == v.top {
+			t.add(others(uint64(len(ports)-i), false))
+			break
+		}
+		p := &ports[i]
 		since := "ever"
 		if !p.Link.Since.IsZero() {
 			since = lasting(now.Sub(p.Link.Since))
 		}
-		from, to := p.Counters.Passed, p.Counters.Sent
-		if p.Kind == engine.KindVsock {
-			from, to = p.Link.Received, p.Link.Sent
-		}
+		from, to := portPackets(p)
 		lost := uint64(0)
 		for why, n := range p.Losses() {
 			if !usual(why) {
@@ -52,9 +57,19 @@ func writeGuests(w io.Writer, s *engine.Status, now time.Time) {
 		t.add(printable(p.Name), portState(p), since, orDash(addresses(p.Addresses)), orDash(p.MAC), number(from), number(to), number(lost), printable(p.At))
 	}
 	t.write(w)
-	for i := range g.Ports {
-		writeGuestFaults(w, &g.Ports[i])
+	var faults strings.Builder
+	for i := range ports {
+		writeGuestFaults(&faults, &ports[i])
 	}
+	v.writeLines(w, faults.String())
+}
+
+// portPackets returns how many came from a guest, and went to it.
+func portPackets(p *engine.PortStatus) (from, to uint64) {
+	if p.Kind == engine.KindVsock {
+		return p.Link.Received, p.Link.Sent
+	}
+	return p.Counters.Passed, p.Counters.Sent
 }
 
 // usual tells whether a loss is one of each guest that is well.

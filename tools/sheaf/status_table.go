@@ -13,10 +13,10 @@ import (
 	"sheaf/netstack"
 )
 
-// writeStatus writes what a gateway tells about itself for a person to read, with
-// at most so many rows of events for a peer. Where before is not nil it is an
+// writeStatus writes what a gateway tells about itself for a person to read, as much
+// of it as the view has. Where before is not nil it is an
 // earlier status of the same run, and what moved since is shown as rates.
-func writeStatus(w io.Writer, s, before *engine.Status, events int) {
+func writeStatus(w io.Writer, s, before *engine.Status, v *statusView) {
 	fmt.Fprintf(w, "sheaf is up for %s, since %s", lasting(s.Uptime), s.Since.Format(time.DateTime))
 	if s.Device != "" {
 		fmt.Fprintf(w, ", on device %s", printable(s.Device))
@@ -43,17 +43,29 @@ func writeStatus(w io.Writer, s, before *engine.Status, events int) {
 		fmt.Fprintf(w, "  broken on this host: %s\n", printable(f))
 	}
 	now := s.Since.Add(s.Uptime)
-	writeGuests(w, s, now)
-	writePeers(w, s, now)
-	for i := range s.Peers {
-		p := &s.Peers[i]
+	writeGuests(w, s, now, v)
+	peers := ranked(v.chosen(s), v.sort, func(p *engine.PeerStatus) portion {
+		both := sum(p.Sent, p.Received)
+		return portion{name: p.Name, count: both.Packets, in: both.Bytes, link: float64(both.BytesWire)}
+	})
+	writePeers(w, peers, now, max(v.top, len(v.peers)))
+	if len(v.peers) == 0 && len(peers) > fewPeers {
+		var rates *interval
+		if before != nil {
+			rates = &interval{together(before.Peers), s.Uptime - before.Uptime}
+		}
+		writeTogether(w, peers, rates, v)
+		return
+	}
+	for i := range peers {
+		p := &peers[i]
 		var rates *interval
 		if before != nil {
 			if j := slices.IndexFunc(before.Peers, func(o engine.PeerStatus) bool { return o.Name == p.Name }); j >= 0 {
 				rates = &interval{&before.Peers[j], s.Uptime - before.Uptime}
 			}
 		}
-		writePeer(w, p, rates, events)
+		writePeer(w, p, rates, v)
 	}
 }
 
@@ -75,11 +87,19 @@ func writeStack(w io.Writer, s *netstack.StackStats) {
 	}
 }
 
-// writePeers writes a row for each peer.
-func writePeers(w io.Writer, s *engine.Status, now time.Time) {
+// writePeers writes a row for each of the first limit peers, and the rest in one.
+func writePeers(w io.Writer, peers []engine.PeerStatus, now time.Time, limit int) {
 	t := newTable("peer", "", "for", "over", "with", "\tround trip", "\tin", "\ton the link", "\tsaved", "\t")
-	for i := range s.Peers {
-		p := &s.Peers[i]
+	row := func(p *engine.PeerStatus, cells ...string) {
+		both := sum(p.Sent, p.Received)
+		t.add(append(cells, size(float64(both.Bytes)), size(float64(both.BytesWire)), saved(&both), ratio(float64(both.Bytes), float64(both.BytesWire)))...)
+	}
+	for i := range peers {
+		if i == limit {
+			row(together(peers[i:]), others(uint64(len(peers)-i), false), "", "", "", "", "")
+			break
+		}
+		p := &peers[i]
 		state, since, rtt := "down", "ever", "-"
 		switch {
 		case p.Up:
@@ -93,16 +113,14 @@ func writePeers(w io.Writer, s *engine.Status, now time.Time) {
 		if p.RTT > 0 {
 			rtt = milliseconds(p.RTT)
 		}
-		both := sum(p.Sent, p.Received)
-		t.add(printable(p.Name), state, since, cmp.Or(printable(p.Carrier), "-"), cmp.Or(printable(p.Remote), "-"), rtt,
-			size(float64(both.Bytes)), size(float64(both.BytesWire)), saved(&both), ratio(float64(both.Bytes), float64(both.BytesWire)))
+		row(p, printable(p.Name), state, since, cmp.Or(printable(p.Carrier), "-"), cmp.Or(printable(p.Remote), "-"), rtt)
 	}
 	t.write(w)
 }
 
 // writePeer writes all about one peer.
-func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
-	fmt.Fprintf(w, "\n%s: behind it %s\n", printable(p.Name), cmp.Or(printable(strings.Join(p.Allowed, ", ")), "nothing"))
+func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, v *statusView) {
+	fmt.Fprintf(w, "\n%s: behind it %s\n", printable(p.Name), cmp.Or(v.list(p.Allowed), "nothing"))
 	if p.Error != "" {
 		what := "is down because of"
 		switch {
@@ -138,8 +156,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, events int) {
 		writeParts(w, p, sent)
 	}
 	opened := writeLanesTLS(w, p)
-	writeSums(w, "by kind", sumEvents(p.Lanes, func(e *engine.EventStatus) { e.Event, e.Rest = "", false }), len(sent.events), false)
-	writeSums(w, "by event", slices.DeleteFunc(sumEvents(p.Lanes, nil), func(e engine.EventStatus) bool { return e.Event == "" && !e.Rest }), events, true)
+	writeMessages(w, p, v)
 	if p.Sent.Frames > 0 {
 		fmt.Fprintln(w)
 		fmt.Fprintln(w, "  frames sent because of:", counts(sent.flushes))
@@ -280,118 +297,6 @@ func writeParts(w io.Writer, p *engine.PeerStatus, s *laneSums) {
 		row("carrier overhead", 0, float64(p.Sent.BytesWire-p.Sent.BytesFrames))
 	}
 	t.write(w)
-}
-
-// sumEvents adds up the messages of all lanes that are the same after simplify,
-// most bytes first, and behind all of them what is not told apart. simplify may be
-// nil.
-func sumEvents(lanes []engine.LaneStatus, simplify func(*engine.EventStatus)) []engine.EventStatus {
-	type kind struct {
-		protocol, message, event string
-		rest                     bool
-	}
-	at := map[kind]int{}
-	var all []engine.EventStatus
-	for i := range lanes {
-		for _, e := range lanes[i].Events {
-			if simplify != nil {
-				simplify(&e)
-			}
-			key := kind{e.Protocol, e.Message, e.Event, e.Rest}
-			j, ok := at[key]
-			if !ok {
-				at[key] = len(all)
-				all = append(all, e)
-				continue
-			}
-			addEvent(&all[j], &e)
-		}
-	}
-	slices.SortStableFunc(all, func(a, b engine.EventStatus) int {
-		if a.Rest != b.Rest {
-			return map[bool]int{false: -1, true: 1}[a.Rest]
-		}
-		return cmp.Or(cmp.Compare(b.BytesIn, a.BytesIn), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Message, b.Message), cmp.Compare(a.Event, b.Event))
-	})
-	return all
-}
-
-func addEvent(sum, e *engine.EventStatus) {
-	sum.Messages += e.Messages
-	sum.BytesIn += e.BytesIn
-	sum.BytesOut += e.BytesOut
-}
-
-// writeSums writes at most limit rows of sums, and the rest in one.
-func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, events bool) {
-	if len(all) == 0 {
-		return
-	}
-	heading := []string{title, "message"}
-	if events {
-		heading = append(heading, "event")
-	}
-	t := newTable(append(heading, "\tmessages", "\tin", "\tin frames", "\ta message", "\t")...)
-	row := func(e *engine.EventStatus, cells ...string) {
-		t.add(append(cells, number(e.Messages), size(float64(e.BytesIn)), size(e.BytesOut),
-			each(e.BytesOut, e.Messages), ratio(float64(e.BytesIn), e.BytesOut))...)
-	}
-	apart := len(all)
-	for apart > 0 && all[apart-1].Rest {
-		apart--
-	}
-	shown := min(limit, apart)
-	for i := range all[:shown] {
-		cells := []string{marked(printable(all[i].Protocol), hides(all[i].Encrypted, all[i].Message)), cmp.Or(printable(all[i].Message), "-")}
-		if events {
-			cells = append(cells, shorten(printable(all[i].Event), maxEventWidth))
-		}
-		row(&all[i], cells...)
-	}
-	if rest := all[shown:]; len(rest) > 0 {
-		var sum engine.EventStatus
-		for i := range rest {
-			addEvent(&sum, &rest[i])
-		}
-		cells := make([]string, len(heading))
-		cells[len(cells)-1] = others(uint64(apart-shown), apart < len(all))
-		row(&sum, cells...)
-	}
-	t.write(w)
-}
-
-// others names the row of what is not listed: so many events, and perhaps those that
-// nobody counted apart.
-func others(events uint64, rest bool) string {
-	if rest {
-		return "(all others)"
-	}
-	return fmt.Sprintf("(%s more)", number(events))
-}
-
-// encryptedOf sums up what was sent under encryption.
-func encryptedOf(events []engine.EventStatus) (e encrypted) {
-	for i := range events {
-		e.add(events[i].Protocol, hides(events[i].Encrypted, events[i].Message), events[i].BytesIn)
-	}
-	return e
-}
-
-// writeOpaque writes a hint where much of what was sent is of no known protocol.
-func writeOpaque(w io.Writer, events []engine.EventStatus) {
-	var opaque, all uint64
-	for i := range events {
-		all += events[i].BytesIn
-		if events[i].Protocol == "opaque" {
-			opaque += events[i].BytesIn
-		}
-	}
-	if opaque < opaqueBytes || float64(opaque) < opaqueShare*float64(all) {
-		return
-	}
-	fmt.Fprintf(w, "\n  hint: %.0f%% of what was sent is of no known protocol: it is compared by length and\n", 100*float64(opaque)/float64(all))
-	fmt.Fprintln(w, "  content only. If it is one of docs/protocols.md, name its port under protocols =")
-	fmt.Fprintln(w, "  [\"NAME@PORT\"].")
 }
 
 // oneLine makes a printable line of an error, which may have several.

@@ -100,10 +100,10 @@ func sampleStatus(seconds uint64) *engine.Status {
 // TestGoldenStatus holds how a status looks, once and while it is watched.
 func TestGoldenStatus(t *testing.T) {
 	var out bytes.Buffer
-	writeStatus(&out, sampleStatus(7320), nil, 2)
+	writeStatus(&out, sampleStatus(7320), nil, viewOf(2))
 	golden(t, "status.golden", out.String())
 	out.Reset()
-	writeStatus(&out, sampleStatus(7322), sampleStatus(7320), 0)
+	writeStatus(&out, sampleStatus(7322), sampleStatus(7320), viewOf(0))
 	golden(t, "status-watch.golden", out.String())
 }
 
@@ -120,7 +120,7 @@ func TestStatusOfStates(t *testing.T) {
 	} {
 		test.peer.Lanes = lanes
 		var out bytes.Buffer
-		writeStatus(&out, &engine.Status{Peers: []engine.PeerStatus{test.peer}}, nil, 0)
+		writeStatus(&out, &engine.Status{Peers: []engine.PeerStatus{test.peer}}, nil, viewOf(0))
 		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, test.row) || !strings.Contains(text, test.line) {
 			t.Errorf("%q and %q are not both in\n%s", test.row, test.line, &out)
 		}
@@ -137,7 +137,7 @@ func TestOddStatus(t *testing.T) {
 		"at once":  {sampleStatus(60), sampleStatus(60)},
 	} {
 		var out bytes.Buffer
-		writeStatus(&out, test.now, test.before, 10)
+		writeStatus(&out, test.now, test.before, viewOf(10))
 		if s := out.String(); strings.ContainsAny(s, "\x1b\x07") || strings.Contains(s, "NaN") || strings.Contains(s, "Inf") {
 			t.Errorf("%s:\n%s", name, s)
 		}
@@ -269,7 +269,7 @@ func TestStatusWatch(t *testing.T) {
 	var out, errs record
 	done := make(chan error, 1)
 	go func() {
-		done <- showStatus(ctx, &statusOptions{control: p.control, watch: true, events: 5}, &out, &errs)
+		done <- showStatus(ctx, &statusOptions{control: p.control, watch: true, statusView: *viewOf(5)}, &out, &errs)
 	}()
 	reports := func() int { return strings.Count(out.String(), "sheaf is up for") }
 	eventually(t, "rates", func() bool { return strings.Contains(out.String(), "now: packets") })
