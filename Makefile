@@ -13,6 +13,7 @@ TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
 LIVE      ?= -readme ../README.md
 PRELOAD   ?= bin/libsheafkeylog.so
+BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 
@@ -84,9 +85,14 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 # the tests start brokers of their own in namespaces of their own.
 e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 27 minutes
 	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make
-	apt-get install -qy --no-install-recommends qemu-system-x86
 	DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends tshark prometheus
+	apt-get install -qy --no-install-recommends qemu-system-x86 $(BROWSER_PACKAGES)
 	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m
+
+.PHONY: page
+page: ## of those, the page in Chromium; SHOTS=folder keeps screenshots
+	apt-get update -q && apt-get install -qy --no-install-recommends $(LAB) $(BROWSER_PACKAGES)
+	E2E=1 E2E_SHOTS=$(abspath $(SHOTS)) $(GO) test ./e2e -count=1 -v -run '^TestPageInBrowser$$'
 
 bench-live: ## sheaf beside plain, wireguard-go, openvpn, a bridge and a leaf node; root, installs from Debian, 22 minutes
 	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS)

@@ -55,6 +55,9 @@ type Config struct {
 	Budget    bill.Budget `toml:"budget"`     // such as "500 MB/month"; default none
 	MonthFile string      `toml:"month_file"` // path at which the month's bytes are kept; with either of those default /var/lib/sheaf/month
 
+	HTTP          string `toml:"http"`            // host:port of the page, on loopback without a host; empty: none
+	HTTPTokenFile string `toml:"http_token_file"` // path of the secret that it asks for; needed but on loopback
+
 	// KeyOriginal is the file that key names, where Key is a service manager's copy of it; else nil.
 	KeyOriginal os.FileInfo `toml:"-"`
 }
@@ -156,7 +159,7 @@ func LoadConfig(path string) (*Config, error) {
 	if _, port, ok := hostPort(c.Listen); ok && port == 0 {
 		return nil, Locate(path, fmt.Errorf(`listen = %q: no peer could know the port: expected one from 1 to 65535, as in ":4747"`, c.Listen))
 	}
-	paths := []*string{&c.Key, &c.Control, &c.MonthFile}
+	paths := []*string{&c.Key, &c.Control, &c.MonthFile, &c.HTTPTokenFile}
 	for i := range c.TLS {
 		paths = append(paths, c.TLS[i].paths()...)
 	}

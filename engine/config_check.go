@@ -19,7 +19,7 @@ import (
 // with its table and key, by which [outline.locate] finds the line, and says what is expected.
 
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkOwn, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkOwn, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkEnds, c.checkTUN, c.checkVM, c.checkTLS} {
 		if err := check(); err != nil {
 			return err
 		}

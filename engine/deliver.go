@@ -84,6 +84,7 @@ func (g *Gateway) filter(now time.Duration, p *peer, packets [][]byte) [][]byte 
 			why = "packet refused: to outside the peer's reach"
 		default:
 			keep = append(keep, b)
+			p.devices.count(clientOf(&h, h.Dst()), len(b))
 			continue
 		}
 		if len(keep) == i {

@@ -47,6 +47,7 @@ type epoch struct {
 	weight     aggregate.Memory // as the budget knows it
 	got        Received
 	carried    carried
+	arrivals   arrivals
 	unreported time.Duration // when the oldest frame came on the stream that the peer was not told of
 	last       uint64        // number of the last frame with packets that the peer will tell of
 	done       uint64        // how many frames the peer says it has rebuilt
@@ -136,13 +137,17 @@ func (e *epoch) merge(out *thin.Output, batch []packet) (err error) {
 	if e.thin != nil {
 		e.thin.Repair(out, now)
 	}
+	before := m.Stats().BytesIn
 	for _, p := range batch {
 		// Packets that waited while the writer was blocked share a frame.
 		if at, why, ok := m.Deadline(); ok && why == aggregate.FlushFull && at <= now {
 			e.flush(out, now, why)
 		}
-		_ = m.Add(p.at, p.data) // counted by the Merger
+		if m.Add(p.at, p.data) == nil { // or else counted by the Merger
+			e.arrivals.add(p.at)
+		}
 	}
+	e.runner.plain.Add(m.Stats().BytesIn - before)
 	if at, why, ok := m.Deadline(); ok && at <= now {
 		e.flush(out, now, why)
 	}
@@ -171,6 +176,7 @@ func (e *epoch) flush(out *thin.Output, now time.Duration, why aggregate.Reason)
 		awaited = e.thin.Write(out, now, e.frame, packets, m.Asks())
 	}
 	e.countFrame(tunnel.Sent, int(m.Stats().BytesFrames-before), packets > 0, len(out.Datagrams) > datagrams)
+	e.arrivals.leave(now, &e.runner.waits)
 	e.unreported, e.wrote = 0, now
 	if !awaited {
 		return

@@ -118,9 +118,12 @@ func (e *epoch) rebuild(b []byte, streamed bool) (packets [][]byte, n int, err e
 	e.got.Frames++
 	e.got.BytesFrames += uint64(n)
 	e.got.Packets += uint64(len(packets))
+	before := e.got.Bytes
 	for _, p := range packets {
 		e.got.Bytes += uint64(len(p))
 	}
+	e.runner.plain.Add(e.got.Bytes - before)
+	e.runner.heard.Store(int64(now))
 	if streamed && len(packets) > 0 && e.unreported == 0 {
 		e.unreported = now
 		e.wake()

@@ -65,11 +65,14 @@ type Gateway struct {
 	secrets  *secrets // of TLS connections; nil without [[tls]]
 	ledger   ledger   // of what peers hold
 	month    month    // what the link costs
+	savings  savings  // and what it does not
 	since    time.Time
 	instance [8]byte // random, of this run
 	control  net.Listener
 	metrics  *http.Server   // nil without
 	scrape   net.Listener   // of metrics
+	page     *http.Server   // nil without
+	viewers  net.Listener   // of page
 	closers  []func() error // undone in reverse
 
 	reloading sync.Mutex // of Reload, and of key
@@ -79,6 +82,8 @@ type Gateway struct {
 	peers   map[string]*peer
 	running context.Context // Run's; nil before and after
 	lanes   sync.WaitGroup  // that run
+
+	formerPlain uint64 // bytes of packets of peers that were removed; under roster
 
 	in         sync.Mutex // of route
 	out        sync.Mutex // of port.Write
@@ -131,7 +136,11 @@ func (g *Gateway) Run(ctx context.Context) error {
 	defer cancel()
 	var all sync.WaitGroup
 	g.runLanes(ctx)
-	all.Go(func() { g.month.keep(ctx) })
+	all.Go(func() { g.keepCounts(ctx) })
+	if g.page != nil {
+		go func() { _ = g.page.Serve(g.viewers) }()
+		defer g.page.Close()
+	}
 	if g.control != nil {
 		server := &http.Server{Handler: g.controlHandler(), ReadHeaderTimeout: 10 * time.Second}
 		all.Go(func() { _ = server.Serve(g.control) })

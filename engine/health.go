@@ -27,7 +27,18 @@ type health struct {
 	short int           // epochs in a row that did not last
 	fails int           // attempts in a row at the next one that failed
 	ended error         // why the last epoch or attempt ended
+	ends  []EpochEnd    // the last maxEnds, newest first; replaced, never changed
 }
+
+// An EpochEnd tells when an epoch ended, and why.
+type EpochEnd struct {
+	At     time.Time     `json:"at"`
+	Lasted time.Duration `json:"lasted_ns"`
+	Why    string        `json:"why"` // 300 characters at most
+}
+
+// maxEnds is how many of them a lane remembers.
+const maxEnds = 8
 
 // running is in place of the time since when no epoch runs.
 const running = -1
@@ -75,6 +86,8 @@ func (h *health) end(now time.Duration, why error) (again int) {
 		h.short = 0
 	}
 	h.short++
+	end := EpochEnd{time.Now(), now - h.began, fmt.Sprintf("%.300v", why)}
+	h.ends = append([]EpochEnd{end}, h.ends[:min(len(h.ends), maxEnds-1)]...)
 	h.down.Store(int64(now))
 	return h.short
 }
@@ -111,6 +124,13 @@ func (h *health) last() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ended
+}
+
+// history returns how the last epochs ended, to be read only.
+func (h *health) history() []EpochEnd {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.ends
 }
 
 // tell logs why an epoch ended, or did not begin: what does not go away by itself

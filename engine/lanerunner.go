@@ -73,6 +73,9 @@ type laneRunner struct {
 	overhead atomic.Int64 // about how many bytes a carrier packet adds to a frame
 	epochs   atomic.Uint64
 	reply    atomic.Pointer[reply]
+	plain    atomic.Uint64 // bytes of IP packets, both ways
+	heard    atomic.Int64  // when the last frame came, by clock
+	waits    waits
 	mu       sync.Mutex
 	totals   laneTotals // of the epochs that ended
 	now      *epoch     // nil between epochs

@@ -259,7 +259,7 @@ func (g *Gateway) listenMetrics(address string) (*http.Server, net.Listener, err
 		l.Close()
 		return nil, nil, fmt.Errorf("metrics: %w", err)
 	}
-	mux := http.NewServeMux()
+	mux := g.probes()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(reg, promhttp.HandlerOpts{}))
 	return &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, l, nil
 }

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -100,18 +99,7 @@ func (m *month) status() *MonthStatus {
 	return s
 }
 
-// keep saves the month and heeds the budget until ctx ends.
-func (m *month) keep(ctx context.Context) {
-	for tick := time.Tick(monthEvery); ; {
-		m.look()
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
+// look saves the month if that is due, and heeds the budget.
 func (m *month) look() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

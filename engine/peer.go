@@ -23,6 +23,8 @@ type peer struct {
 	meter    meter
 	budget   budget
 	refused  refusals
+	devices  devices
+	hearing  hearing
 	stop     context.CancelFunc // ends its lanes; nil before they run
 }
 
@@ -73,6 +75,7 @@ func (g *Gateway) removePeer(p *peer) {
 	g.roster.Lock()
 	defer g.roster.Unlock()
 	delete(g.peers, p.name)
+	g.formerPlain += p.plain()
 	if p.stop != nil {
 		p.stop()
 	}

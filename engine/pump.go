@@ -90,6 +90,7 @@ func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *laneRu
 	if h.Proto == ip.UDP && g.router.holder(h.Src()).place == gateway {
 		p.asked.note(now, &h)
 	}
+	p.devices.count(clientOf(&h, h.Src()), len(packet))
 	return l
 }
 

@@ -60,7 +60,7 @@ func (g *Gateway) setUp() (err error) {
 		return err
 	}
 	g.month = month{log: g.log, total: g.tunnel.Total}
-	g.closers = append(g.closers, g.month.close)
+	g.closers = append(g.closers, func() error { g.saved(); return g.month.close() })
 	if err := g.month.configure(g.cfg); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (g *Gateway) setUp() (err error) {
 	return g.dropStale()
 }
 
-// openServers opens the control socket and the address for metrics.
+// openServers opens the control socket and the addresses for metrics and page.
 func (g *Gateway) openServers() (err error) {
 	control := g.cfg.Control
 	if control == "" {
@@ -100,7 +100,7 @@ func (g *Gateway) openServers() (err error) {
 		}
 		g.closers = append(g.closers, g.scrape.Close)
 	}
-	return nil
+	return g.openPage()
 }
 
 // openTunnel listens for peers, and is ready to call them.

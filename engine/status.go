@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/bill"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -31,6 +32,7 @@ type Status struct {
 
 	Link  LinkTotal    `json:"link"`
 	Month *MonthStatus `json:"month,omitempty"` // where there is a price, a budget or a month_file
+	Saved bill.Savings `json:"saved,omitzero"`  // over restarts where there is a Month
 
 	Memory MemoryStatus                `json:"memory"`
 	Calls  map[string]tunnel.CallStats `json:"calls,omitempty"` // that came in, by carrier
@@ -94,7 +96,18 @@ type PeerStatus struct {
 
 	Datagrams DatagramStatus `json:"datagrams"`
 
-	About *About `json:"about,omitempty"` // nil until the peer has told, which one of wire version 4 never does
+	About        *About         `json:"about,omitempty"`         // nil until the peer has told, which one of wire version 4 never does
+	Heard        time.Time      `json:"heard,omitzero"`          // when anything last came; on an idle link up to 5 s early
+	NotPreferred string         `json:"not_preferred,omitempty"` // why Carrier is not the first choice
+	Unsaved      Unsaved        `json:"unsaved"`
+	Devices      []DeviceStatus `json:"devices,omitempty"` // most bytes first
+}
+
+// Unsaved are the bytes sent to which merging could do nothing, before they are compressed.
+type Unsaved struct {
+	Encrypted uint64 `json:"encrypted"` // payload
+	Verbatim  uint64 `json:"verbatim"`  // whole packets
+	Unlike    uint64 `json:"unlike"`    // other payload that was like none before it
 }
 
 // Traffic is what went one way.
@@ -116,6 +129,7 @@ type LaneStatus struct {
 	Fault        string                `json:"fault,omitempty"` // why it is not up
 	Epochs       uint64                `json:"epochs"`
 	Ended        string                `json:"ended,omitempty"` // why the last epoch ended
+	Ends         []EpochEnd            `json:"ends,omitempty"`  // of the last 8, newest first
 	Dropped      uint64                `json:"dropped"`         // packets that waited too long
 	DroppedBytes uint64                `json:"dropped_bytes"`
 	Evicted      uint64                `json:"evicted"` // contexts that gave way
@@ -123,6 +137,8 @@ type LaneStatus struct {
 	Packets      uint64                `json:"packets"`         // sent
 	Waited       time.Duration         `json:"waited_ns"`       // of those together, until a frame took them
 	Longest      time.Duration         `json:"longest_wait_ns"` // of one of them
+	P50          time.Duration         `json:"wait_p50_ns"`     // of their waits, within a sixteenth
+	P99          time.Duration         `json:"wait_p99_ns"`
 	Contexts     uint64                `json:"contexts"`
 	Flushes      map[string]uint64     `json:"flush_reasons"`
 	Hits         map[string]uint64     `json:"similarity_hits"`
@@ -204,7 +220,7 @@ func (g *Gateway) Status() Status {
 	for _, f := range g.fronts {
 		s.TLSServers = append(s.TLSServers, f.status())
 	}
-	s.Month = g.month.status()
+	s.Saved, s.Month = g.saved(), g.month.status()
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -249,6 +265,9 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 	for _, l := range p.lanes {
 		sent, got, c := l.snapshot(late)
 		all.add(c)
+		s.Unsaved.Encrypted += sent.Encrypted
+		s.Unsaved.Verbatim += sent.In[aggregate.PartVerbatim]
+		s.Unsaved.Unlike += sent.Unlike
 		s.Sent.add(Traffic{Packets: sent.Packets, Bytes: sent.BytesIn, Frames: sent.Frames, BytesFrames: sent.BytesFrames})
 		s.Received.add(Traffic{Packets: got.Packets, Bytes: got.Bytes, Frames: got.Frames, BytesFrames: got.BytesFrames})
 		s.Lanes = append(s.Lanes, g.laneStatus(l, &sent))
@@ -258,6 +277,7 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 	s.Received.setLink(usage[tunnel.Received], all.ways[tunnel.Received])
 	s.Datagrams = all.datagrams
 	s.About = p.lanes[tunnel.ClassMessages].about()
+	s.Heard, s.NotPreferred, s.Devices = g.heard(p, t, usage), t.NotPreferred, p.devices.status()
 	return s
 }
 
@@ -282,6 +302,7 @@ func (g *Gateway) laneStatus(l *laneRunner, sent *aggregate.Stats) LaneStatus {
 	s := LaneStatus{
 		Class: l.class.String(), Epochs: l.epochs.Load(),
 		Packets: sent.Packets, Waited: sent.Waited, Longest: sent.Longest,
+		P50: min(l.waits.percentile(50), sent.Longest), P99: min(l.waits.percentile(99), sent.Longest), Ends: l.health.history(),
 		Verbatim: sent.Verbatim, Contexts: sent.Contexts, Evicted: sent.Evicted,
 		Messages: map[MessageKind]uint64{},
 		Flushes:  map[string]uint64{}, Hits: map[string]uint64{}, Where: map[string]WhereTotal{},

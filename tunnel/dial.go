@@ -140,6 +140,20 @@ func (p *Peer) upgrade(now time.Time, serves Carrier, dialed bool) (*need, time.
 	return &need{carriers: before, quic: slices.Contains(before, QUIC), upgrade: true}, 0
 }
 
+// notPreferred says why a carrier serves that is not the first choice, or "". mu is held.
+func (p *Peer) notPreferred(serves Carrier, dialed bool) string {
+	switch first := p.t.cfg.Carriers[0]; {
+	case serves == 0 || serves == first:
+		return ""
+	case !dialed:
+		return fmt.Sprintf("the peer called over %v, not %v; its status says why", serves, first)
+	case p.passedOver != nil:
+		return p.passedOver.Error()
+	default:
+		return fmt.Sprintf("%v: answered later than %v", first, serves)
+	}
+}
+
 // fallback returns how long a preferred carrier is called alone: less, the longer
 // the peer has been away, since the first to hear of its return may be any. mu is
 // held.
@@ -218,6 +232,11 @@ func (p *Peer) connect(n *need) error {
 	calling, stop := context.WithTimeout(ctx, p.t.cfg.DialTimeout)
 	defer stop()
 	c, err := r.run(calling)
+	if n.carriers[0] == p.t.cfg.Carriers[0] {
+		p.mu.Lock()
+		p.passedOver = r.first
+		p.mu.Unlock()
+	}
 	if err == nil {
 		if err = p.take(ctx, &c, n.class); err == nil {
 			return nil

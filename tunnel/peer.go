@@ -51,6 +51,7 @@ type Peer struct {
 	source     netip.Addr         // of packets to the peer
 	rtt        time.Duration      // of the last QUIC connection
 	settled    Carrier            // the TCP carrier that worked when a preferred one did not, or 0
+	passedOver error              // why the first choice last failed, or nil
 	retryAt    time.Time          // when a preferred one is tried again
 	retryIn    time.Duration      // how long after the last attempt retryAt is
 	cancelDial context.CancelFunc // of the attempt in progress, or nil
@@ -76,6 +77,8 @@ type PeerStatus struct {
 	RTT         time.Duration
 	Attempts    int   // calls that failed since it was last connected
 	LastError   error // of the last failed call or lost connection, also when connected again
+
+	NotPreferred string // why Carrier is not the first of Config.Carriers
 }
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
@@ -113,6 +116,7 @@ func (p *Peer) Status() PeerStatus {
 		s.Carrier, s.Remote, s.Dialed = l.carrier, l.remote, l.dialed
 		s.RTT = l.stream.(*tcpStream).rtt()
 	}
+	s.NotPreferred = p.notPreferred(s.Carrier, s.Dialed)
 	return s
 }
 

@@ -64,6 +64,8 @@ type race struct {
 	worked   Carrier // the last that did; the others give it holdTime. Or 0
 	pause    backoff // between the starts of calls over one carrier
 	call     func(context.Context, call) candidate
+
+	first error // after run: why the first carrier failed, or nil
 }
 
 // A call is one of a race.
@@ -75,12 +77,13 @@ type call struct {
 
 // run calls until one call succeeds, all carriers were refused, or ctx ends.
 func (r *race) run(ctx context.Context) (won candidate, err error) {
+	errs := make([]error, len(r.carriers)) // of those that have ended
+	defer func() { r.first = errs[0] }()
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ready, ended := make(chan candidate), make(chan struct{}, len(r.carriers))
-	errs := make([]error, len(r.carriers)) // of those that have ended
 	busy := make(chan struct{}, 1)
 	started, running := 0, 0
 	var fallback <-chan time.Time

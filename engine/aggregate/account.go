@@ -89,6 +89,7 @@ func (a *account) group(g *codec.Group) {
 		s.In[PartTopics] += uint64(before)
 		s.In[PartBodies] += uint64(payload - before)
 	}
+	s.unsaved(g)
 	rest := g.Cost.Literals
 	for i := range g.Spans {
 		sp := &g.Spans[i]
@@ -102,6 +103,25 @@ func (a *account) group(g *codec.Group) {
 		rest -= sp.Literals
 	}
 	a.share(PartHeaders, nil, rest) // what fills the holes
+}
+
+// unsaved counts the bodies of a group that no comparison made much shorter.
+func (s *Stats) unsaved(g *codec.Group) {
+	length := 0
+	for i := range g.Spans {
+		length += len(g.Spans[i].Body)
+	}
+	futile := g.Cost.Bodies/8 > 0.75*float64(length)
+	for i := range g.Spans {
+		switch sp := &g.Spans[i]; {
+		case sp.Encrypted:
+			s.Encrypted += uint64(len(sp.Body))
+		case sp.Hit == codec.NoHit || futile:
+			s.Unlike += uint64(len(sp.Body))
+		default:
+			s.Unlike += uint64(sp.Literals)
+		}
+	}
 }
 
 // hits counts by which criteria the spans of a group found what they were compared with.

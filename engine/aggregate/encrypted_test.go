@@ -124,3 +124,30 @@ func BenchmarkEncrypted(b *testing.B) {
 		})
 	}
 }
+
+func TestUnsaved(t *testing.T) {
+	random := rand.NewChaCha8([32]byte{})
+	for name, c := range map[string]struct {
+		head              string
+		length, changing  int
+		encrypted, unlike uint64 // of 50 messages
+	}{
+		"ciphertext":  {"\x17\x03\x03\x00\x5f", 100, 95, 50, 0},
+		"alike":       {"\x30\x62\x00\x01t", 100, 2, 0, 1},
+		"short noise": {"\x30\x62\x00\x01t", 100, 95, 0, 50},
+		"long noise":  {"\x30\xe5\x07\x00\x01t", 1000, 994, 0, 50},
+	} {
+		p := newPair(t, Config{Registry: builtin.Registry()})
+		s := segment{Port: 40000, Down: true, Flags: 0x18, Payload: make([]byte, c.length)}
+		copy(s.Payload, c.head)
+		for i := range 50 {
+			random.Read(s.Payload[c.length-c.changing:])
+			p.run(0, time.Duration(i)*time.Second, s.Packet())
+			s.Seq += uint32(c.length)
+		}
+		p.due(time.Hour)
+		if got, n := p.ends[0].Merger.Stats(), uint64(c.length); got.Encrypted != c.encrypted*n || got.Unlike != c.unlike*n {
+			t.Errorf("%s: %d bytes encrypted, %d unlike", name, got.Encrypted, got.Unlike)
+		}
+	}
+}

@@ -66,6 +66,8 @@ type Stats struct {
 	Longest     time.Duration // of one of them
 	Hits        [NumHits]uint64
 	NoHits      uint64 // spans that found nothing to be compared with
+	Encrypted   uint64 // bytes of bodies that are, once for a group
+	Unlike      uint64 // likewise of others that found nothing, went as literals, or cost over three quarters
 	Messages    map[EventKey]*EventStats
 	TLS         seal.Stats // of the records that were opened, and those that were not
 
@@ -83,6 +85,8 @@ func (s *Stats) Accumulate(o *Stats) {
 	s.Contexts += o.Contexts
 	s.Evicted += o.Evicted
 	s.NoHits += o.NoHits
+	s.Encrypted += o.Encrypted
+	s.Unlike += o.Unlike
 	s.TLS.Add(&o.TLS)
 	s.Waited += o.Waited
 	s.Longest = max(s.Longest, o.Longest)

@@ -26,6 +26,7 @@ type record struct {
 	Current  Month         `json:"current"`
 	Previous Month         `json:"previous,omitzero"`
 	Behind   time.Duration `json:"behind_ns,omitempty"` // for how long the clock has shown a month before Current
+	Savings  Savings       `json:"savings,omitzero"`
 }
 
 // turn takes the record to the month that the clock shows, so long after the last look.

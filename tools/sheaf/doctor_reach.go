@@ -72,6 +72,9 @@ func (d *doctor) checkListen() {
 			d.ok("listen", "%s is free", at)
 		}
 	}
+	if at := d.cfg.PageAddress(); at != "" && d.free("http", at, true, false) {
+		d.ok("http", "%s is free", at)
+	}
 	if at := d.cfg.Metrics; at != "" && d.free("metrics", at, true, false) {
 		d.ok("metrics", "%s is free", at)
 	}

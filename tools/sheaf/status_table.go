@@ -23,6 +23,7 @@ func writeStatus(w io.Writer, s, before *engine.Status, v *statusView) {
 	}
 	fmt.Fprintf(w, "\n  fingerprint %s\n", printable(s.Fingerprint))
 	writeMonth(w, s)
+	writeSaved(w, s)
 	if s.Unroutable > 0 {
 		fmt.Fprintf(w, "  %s came for addresses behind no peer\n", count(s.Unroutable, "packet"))
 	}
@@ -147,6 +148,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, v *statusView
 		fmt.Fprintf(w, "  its frames waited for %.1f s in all: more than its share of the processor\n", p.Throttled.Seconds())
 	}
 	writeAbout(w, p.About)
+	writeGlance(w, p)
 	writeMemory(w, &p.Memory)
 	writeTraffic(w, p, rates)
 	writeLink(w, p)

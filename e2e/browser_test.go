@@ -1,0 +1,121 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A browser is a session of Chromium on a node, driven by W3C WebDriver.
+type browser struct {
+	t      *testing.T
+	client *http.Client
+	url    string // of the session
+}
+
+type jsonObject = map[string]any
+
+// WebDriver's codes of keys.
+const keyTab, keyEnter, keyDown = "\ue004", "\ue007", "\ue015"
+
+// browser starts one in a namespace of processes, all of which end with the test.
+func (n *node) browser() *browser {
+	t := n.lab.t
+	n.lab.program("/usr/bin/chromedriver", "chromium-driver")
+	cmd := n.command("unshare", "--pid", "--kill-child", "--mount-proc", "chromedriver", "--port=9515")
+	cmd.Env = append(os.Environ(), "HOME="+n.lab.dir, "TMPDIR="+n.lab.dir)
+	driver := launch(t, "chromedriver", cmd)
+	eventually(t, time.Minute, func() string {
+		if !strings.Contains(driver.log.String(), "started successfully") {
+			return "chromedriver does not listen"
+		}
+		return ""
+	})
+	transport := &http.Transport{DialContext: n.dial(netip.MustParseAddr("127.0.0.1"))}
+	t.Cleanup(transport.CloseIdleConnections)
+	b := &browser{t, &http.Client{Transport: transport, Timeout: 3 * time.Minute}, "http://127.0.0.1:9515/session"}
+	var session struct{ SessionID string }
+	b.do("", jsonObject{"capabilities": jsonObject{"alwaysMatch": jsonObject{
+		"goog:chromeOptions": jsonObject{"args": []string{"--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server"}},
+		"goog:loggingPrefs":  jsonObject{"browser": "SEVERE"},
+	}}}, &session)
+	b.url += "/" + session.SessionID
+	return b
+}
+
+// do sends a command, and puts its value into result unless that is nil.
+func (b *browser) do(path string, args jsonObject, result any) {
+	b.t.Helper()
+	body, _ := json.Marshal(args)
+	resp, err := b.client.Post(b.url+path, "application/json", bytes.NewReader(body))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var answer struct{ Value json.RawMessage }
+	if err = json.NewDecoder(resp.Body).Decode(&answer); err == nil && result != nil {
+		err = json.Unmarshal(answer.Value, result)
+	}
+	if err != nil || resp.StatusCode != http.StatusOK {
+		b.t.Fatalf("%s %s: %v: %.500s", path, body, err, answer.Value)
+	}
+}
+
+// devtools is do for a command of the DevTools protocol.
+func (b *browser) devtools(command string, args jsonObject, result any) {
+	b.t.Helper()
+	b.do("/goog/cdp/execute", jsonObject{"cmd": command, "params": args}, result)
+}
+
+// eval is do for an expression in JavaScript.
+func (b *browser) eval(expression string, result any) {
+	b.t.Helper()
+	b.do("/execute/sync", jsonObject{"script": "return " + expression, "args": []any{}}, result)
+}
+
+// press types keys, wherever the focus is.
+func (b *browser) press(keys string) {
+	b.t.Helper()
+	var actions []jsonObject
+	for _, k := range keys {
+		actions = append(actions, jsonObject{"type": "keyDown", "value": string(k)}, jsonObject{"type": "keyUp", "value": string(k)})
+	}
+	b.do("/actions", jsonObject{"actions": []jsonObject{{"type": "key", "id": "keys", "actions": actions}}}, nil)
+}
+
+// lacks tells which of the texts is not to be seen behind the one before, or returns "".
+func (b *browser) lacks(texts ...string) string {
+	b.t.Helper()
+	var all string
+	b.eval(`document.body.innerText.replace(/\s+/g, " ")`, &all)
+	rest, ok := all, false
+	for _, text := range texts {
+		if _, rest, ok = strings.Cut(rest, text); !ok {
+			return text + "\nis not in its place in\n" + all
+		}
+	}
+	return ""
+}
+
+// shows waits until nothing lacks.
+func (b *browser) shows(texts ...string) {
+	b.t.Helper()
+	eventually(b.t, time.Minute, func() string { return b.lacks(texts...) })
+}
+
+// shoot keeps a picture of the page, if E2E_SHOTS names a folder.
+func (b *browser) shoot(name string) {
+	if dir := os.Getenv("E2E_SHOTS"); dir != "" {
+		var shot struct{ Data []byte }
+		b.devtools("Page.captureScreenshot", jsonObject{"captureBeyondViewport": true}, &shot)
+		if err := os.WriteFile(filepath.Join(dir, name+".png"), shot.Data, 0o644); err != nil {
+			b.t.Error(err)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	pageURL      = "http://127.0.0.1:9477/"
+	pageToken    = "0123456789abcdef"
+	hostileTopic = "<img src=//192.0.2.9/x onerror=alert(1)>"
+)
+
+// The browser is on the broker's gateway. Of its peers gw1 cannot use UDP, and gw3 never comes.
+func TestPageInBrowser(t *testing.T) {
+	sideBySide(t)
+	l := newLab(t, 3)
+	all := l.configure(tunnelOptions{offload: true, top: `stall = "20s"`})
+	clients, broker := all[0], all[1]
+	for g, top := range map[*gateway]string{
+		broker:  "http = ':9477'\nmetrics = '127.0.0.1:9474'\nprice = '0.4 EUR/MB'\nbudget = '1 MB/month'\nmonth_file = 'month'\n",
+		clients: "http = '0.0.0.0:9477'\nhttp_token_file = 'token'\n",
+	} {
+		text, err := os.ReadFile(g.config)
+		l.orFatal(err, os.WriteFile(g.config, append([]byte(top), text...), 0o600))
+	}
+	l.orFatal(os.WriteFile(filepath.Join(l.dir, "token"), []byte(pageToken), 0o600))
+	l.broker().gw.run("nft", "table inet wall { chain in { type filter hook input priority 0; udp dport 4747 drop; }; }")
+	l.broker().mosquitto()
+	broker.start()
+	clients.start()
+	b := l.broker().gw.browser()
+	l.waitUp(clients)
+	for _, url := range []string{pageURL + "healthz", "http://127.0.0.1:9474/healthz", "http://127.0.0.1:9474/readyz"} {
+		resp, err := b.client.Get(url)
+		if l.orFatal(err); resp.Body.Close() != nil || resp.StatusCode != 200 {
+			t.Errorf("%s: %s", url, resp.Status)
+		}
+	}
+
+	pageLoads(b)
+	b.press(keyTab + keyDown)
+	b.shows("gw1 is up 1 of 2 peers up", "Carrier tls", "Since", "s ago", "Round trip", " ms", "the peer called over tls, not quic")
+	subs := l.clients().lan.help("subscribe", subscribers{Protocol: "mqtt", Broker: l.brokerAddress(), First: l.clients().host4, Count: 6, Topic: "#"})
+	for _, topic := range []string{"plant/7/temperature", hostileTopic} {
+		l.broker().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.broker().host4, Topic: topic, Rate: 100, For: time.Second}).wait(nil)
+	}
+	subs.finish(nil)
+	b.shows(hostileTopic, "Top devices", l.clients().host4.String())
+	eventually(t, time.Minute, func() string {
+		time.Sleep(500 * time.Millisecond)
+		return b.lacks(pageNumbers(broker)...)
+	})
+	pageLooks(b)
+	pageIsRead(b)
+	var faults []any // what the policy refuses is among them
+	var elsewhere []string
+	b.do("/se/log", jsonObject{"type": "browser"}, &faults)
+	b.eval(`performance.getEntriesByType("resource").map(r => r.name).filter(url => !url.startsWith(origin + "/status?"))`, &elsewhere)
+	if len(faults)+len(elsewhere) > 0 {
+		t.Errorf("in the console: %v; requested: %v", faults, elsewhere)
+	}
+
+	b.press(keyTab + keyEnter)
+	b.shows("Resume", "Paused.")
+	b.press(keyEnter)
+	broker.terminate()
+	b.shows("The gateway does not answer. These numbers are of", hostileTopic)
+	broker.start()
+	b.shows("Pause Link gw1 is up", "None yet")
+
+	b.do("/url", jsonObject{"url": fmt.Sprintf("http://%v:9477/", l.clients().wan4)}, nil)
+	b.shows("asks for the token")
+	b.press("x" + keyEnter)
+	b.shows("That is not the token.")
+	b.press(pageToken + keyEnter)
+	b.shows("gw2 is up", "Not over the preferred carrier: quic: no answer")
+	b.press(keyTab + keyEnter)
+	b.shows("Why epochs ended", clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why, "messages lane")
+	b.shoot("epochs")
+}
+
+// pageLoads opens the page, and holds bytes and time until it has its numbers.
+func pageLoads(b *browser) {
+	var load struct{ Bytes, Milliseconds float64 }
+	busy := false
+	for range 3 {
+		b.do("/url", jsonObject{"url": pageURL}, nil)
+		b.shows("gw3 is down", "Last heard never", "It has not called yet.")
+		b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
+		if b.t.Logf("%+.0f", load); load.Milliseconds < 1000 {
+			break
+		}
+		busy = busy || idleDuring(b.t, time.Second) < 0.7
+	}
+	if load.Bytes == 0 || load.Bytes > 300e3 {
+		b.t.Errorf("%.0f bytes", load.Bytes)
+	}
+	b.t.Run("in a second", func(t *testing.T) {
+		switch {
+		case load.Milliseconds < 1000:
+		case busy:
+			t.Skipf("%.0f ms, while the processors were less than 70 %% idle", load.Milliseconds)
+		default:
+			t.Errorf("%.0f ms", load.Milliseconds)
+		}
+	})
+}
+
+// pageNumbers returns what "sheaf status" writes of the first peer, as the page has to show it.
+func pageNumbers(g *gateway) (want []string) {
+	text := strings.Join(strings.Fields(g.site.gw.run(sheaf(g.t), "status", "--control", g.control)), " ")
+	copies := func(pattern string, templates ...string) { // # is a number and its unit
+		re := regexp.MustCompile(strings.ReplaceAll(pattern, "#", `([\d.]+ \w+)`))
+		at := re.FindStringSubmatchIndex(text)
+		if at == nil {
+			g.t.Fatalf("no %q in %s", pattern, text)
+		}
+		for _, template := range templates {
+			want = append(want, string(re.ExpandString(nil, template, text, at)))
+		}
+	}
+	s := g.mustStatus()
+	p := s.Peers[0]
+	want = append(want, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
+	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
+		copies(`saved today: #, #; this month: #, #`, "Today $1 $2", "This month $3 $4")
+	}
+	copies(`so far: #, #, (\d+% of the budget of #)`, "Spent this month $1 $2 $3")
+	copies(`# encrypted, # verbatim, # unlike`, "Encrypted $1", "Verbatim $2", "Unlike $3")
+	copies(`PUBLISH (plant/7/temperature) (\S+) # #`, "$1 mqtt PUBLISH $2 $3 $4")
+	for _, d := range p.Devices {
+		if d.Packets < 1000 && d.Bytes >= 1000 {
+			want = append(want, fmt.Sprintf("%v %d %.1f kB", d.Address, d.Packets, float64(d.Bytes)/1000))
+		}
+	}
+	copies(`messages lane: p50 #, p99 #`, fmt.Sprintf("messages $1 $2 %d %d", p.Lanes[0].Dropped, p.Lanes[0].Epochs))
+	want = append(want, "Routes "+strings.Join(p.Allowed, " "))
+	if p.About == nil {
+		return []string{"what the peer has not told yet"}
+	}
+	return append(want, "Version "+p.About.Program, "Clock", fmt.Sprint("MTU ", p.About.MTU))
+}
+
+// pageLooks holds that nothing sticks out, and all text has a contrast of 4.5 (WCAG 2.2, 1.4.10 and 1.4.3).
+func pageLooks(b *browser) {
+	for _, width := range []int{320, 1200} {
+		b.devtools("Emulation.setDeviceMetricsOverride", jsonObject{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+		for _, scheme := range []string{"light", "dark"} {
+			b.devtools("Emulation.setEmulatedMedia", jsonObject{"features": []jsonObject{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
+			var got struct {
+				Width            int
+				Ground, Contrast float64
+			}
+			b.eval(`(() => {
+				const luminance = colour => colour.match(/\d+/g).slice(0, 3).reduce((sum, c, i) => sum + [.2126, .7152, .0722][i] * ((c / 255 + .055) / 1.055) ** 2.4, .05);
+				const ground = (e, c = getComputedStyle(e).backgroundColor) => c.startsWith("rgba") ? ground(e.parentElement) : luminance(c);
+				const ratios = [...document.querySelectorAll("body *")].filter(e => e.offsetWidth && e.innerText).map(e => luminance(getComputedStyle(e).color) / ground(e));
+				return {width: document.documentElement.scrollWidth, ground: ground(document.body), contrast: Math.min(...ratios.map(r => Math.max(r, 1 / r)))};
+			})()`, &got)
+			if got.Width > width || got.Contrast < 4.5 || (got.Ground < 0.5) != (scheme == "dark") {
+				b.t.Errorf("%s, %d wide: %+v", scheme, width, got)
+			}
+			b.shoot(fmt.Sprint(scheme, width))
+		}
+	}
+}
+
+// pageIsRead holds what a screen reader is given.
+func pageIsRead(b *browser) {
+	var tree struct {
+		Nodes []struct{ Role, Name struct{ Value string } }
+	}
+	b.devtools("Accessibility.getFullAXTree", jsonObject{}, &tree)
+	has := map[string]bool{}
+	for _, n := range tree.Nodes {
+		has[n.Role.Value+":"+strings.TrimSpace(n.Name.Value)] = true
+	}
+	for _, want := range []string{
+		"RootWebArea:sheaf: gw1 is up", "main:", "status:", "alert:", "combobox:Peer", "button:Pause", "region:Link", "heading:Saved",
+		"term:Last heard", "progressbar:Budget used", "table:Top events", "columnheader:Wait p99", "rowheader:messages",
+	} {
+		if !has[want] {
+			b.t.Errorf("the accessibility tree has no %q", want)
+		}
+	}
+	for _, role := range []string{"image", "table", "button", "heading", "columnheader"} {
+		if has[role+":"] {
+			b.t.Errorf("there is a %s without a name", role)
+		}
+	}
+}

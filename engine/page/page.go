@@ -1,0 +1,85 @@
+// Package page serves a gateway's status to a browser.
+//
+// The page is one document with its script and style, which holds nothing of the gateway. It asks
+// for /status every two seconds, and that is what is guarded: by a bearer token (RFC 6750) or,
+// without one, by the Host header, so that no web site can read it by giving its own name a
+// loopback address (DNS rebinding).
+//
+// Topics and errors are strangers' text. The script only ever makes text nodes of them, and the
+// Content-Security-Policy lets it do nothing else, nor load anything.
+//
+// Limits: it changes nothing, and speaks no TLS.
+package page
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	_ "embed"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+
+	"sheaf/engine/page/uplot"
+)
+
+var (
+	//go:embed page.html
+	html string
+	//go:embed page.css
+	css string
+	//go:embed page.js
+	js string
+)
+
+// Handler serves the page at / and, as JSON at /status?peer=NAME, what status returns. Without a
+// token it is for a listener on loopback only.
+func Handler(token string, status func(peer string) any) http.Handler {
+	style, script := uplot.CSS+css, "/* uPlot: "+uplot.License+"*/"+uplot.JS+js
+	document := strings.NewReplacer("/* style */", style, "/* script */", script).Replace(html)
+	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+		"require-trusted-types-for 'script'; style-src " + hash(style) + "; script-src " + hash(script)
+	want := []byte(hash("Bearer " + token)) // digests have one length, which a comparison's time would tell
+
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		_, _ = io.WriteString(w, document)
+	})
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
+		if token != "" && subtle.ConstantTimeCompare([]byte(hash(r.Header.Get("Authorization"))), want) != 1 {
+			w.Header().Set("WWW-Authenticate", `Bearer realm="sheaf"`)
+			http.Error(w, "expected the token of http_token_file", http.StatusUnauthorized)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(status(r.URL.Query().Get("peer")))
+	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", policy)
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Cache-Control", "no-store")
+		if token == "" && !Loopback((&url.URL{Host: r.Host}).Hostname()) {
+			http.Error(w, "open this page as localhost or 127.0.0.1; any other name needs http_token_file", http.StatusForbidden)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// hash returns the hash-source of a text (CSP level 3, section 2.3.1).
+func hash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+}
+
+// Loopback reports whether a host is this one, whatever the DNS says.
+func Loopback(host string) bool {
+	a, _ := netip.ParseAddr(host)
+	return a.IsLoopback() || strings.EqualFold(host, "localhost")
+}

@@ -1,0 +1,34 @@
+package page
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestWhoMayRead(t *testing.T) {
+	for _, c := range []struct {
+		token, url, authorization string
+		code                      int
+	}{
+		{"", "127.0.0.1:9477/status", "", 200},
+		{"", "[::1]:9477/status", "", 200},
+		{"", "localhost/status", "", 200},
+		{"", "rebound.example:9477/status", "", 403},
+		{"", "127.0.0.1.example/status", "", 403},
+		{"", "0.0.0.0:9477/status", "", 403},
+		{"secret", "gateway/", "", 200},
+		{"secret", "gateway/status", "Bearer secret", 200},
+		{"secret", "gateway/status", "Bearer secre", 401},
+		{"secret", "gateway/status", "Bearer ", 401},
+		{"secret", "127.0.0.1/status", "", 401},
+	} {
+		r, w := httptest.NewRequest("GET", "http://"+c.url, nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", c.authorization)
+		asked := false
+		Handler(c.token, func(string) any { asked = true; return nil }).ServeHTTP(w, r)
+		if w.Code != c.code || asked && w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Security-Policy"), "default-src 'none'") {
+			t.Errorf("%+v: %d %v", c, w.Code, w.Header())
+		}
+	}
+}
