@@ -68,7 +68,8 @@ type TUN struct {
 	Address  Prefixes `toml:"address"`  // of the gateway inside the tunnel, one or more
 	MTU      int      `toml:"mtu"`      // default 1500
 	Offload  *bool    `toml:"offload"`  // let the kernel hand over large segments; default true
-	Fallback string   `toml:"fallback"` // refuse or route: packets to allowed while no gateway runs; default refuse
+	Fallback string   `toml:"fallback"` // refuse, route or plain: packets to allowed that the tunnel cannot carry; default refuse
+	Metric   int64    `toml:"metric"`   // of the routes to allowed; default: the kernel's, with plain the best
 }
 
 // A Peer is a [[peer]] table: another gateway.
@@ -131,10 +132,11 @@ type Queue struct {
 var ErrConfig = errors.New("configuration")
 
 // What fallback can be: packets to allowed are refused while no gateway runs, or go
-// where other routes lead.
+// where other routes lead, or do so while their peer is down as well.
 const (
 	fallbackRefuse = "refuse"
 	fallbackRoute  = "route"
+	fallbackPlain  = "plain"
 )
 
 // noControl is what control is set to for no control socket.

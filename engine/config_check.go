@@ -246,8 +246,10 @@ func (c *Config) checkTUN() error {
 		return errors.New("[tun]: address is missing, for example 10.99.0.1/24")
 	case t.MTU != 0 && (t.MTU < minMTU || t.MTU > maxMTU):
 		return fmt.Errorf("[tun]: mtu = %d is not between %d and %d", t.MTU, minMTU, maxMTU)
-	case t.Fallback != "" && t.Fallback != fallbackRefuse && t.Fallback != fallbackRoute:
-		return fmt.Errorf("[tun]: fallback = %q: expected %s or %s", t.Fallback, fallbackRefuse, fallbackRoute)
+	case t.Fallback != "" && t.Fallback != fallbackRefuse && t.Fallback != fallbackRoute && t.Fallback != fallbackPlain:
+		return fmt.Errorf("[tun]: fallback = %q: expected %s or %s, or %s", t.Fallback, fallbackRefuse, fallbackRoute, fallbackPlain)
+	case t.Metric < 0 || t.Metric > maxMetric:
+		return fmt.Errorf("[tun]: metric = %d is not between 0 and %d", t.Metric, maxMetric)
 	}
 	return nil
 }

@@ -74,20 +74,22 @@ func (g *Gateway) filter(now time.Duration, p *peer, packets [][]byte) [][]byte 
 	keep := packets[:0]
 	for i, b := range packets {
 		_ = h.Parse(b) // whatever follows the addresses is carried
-		var why string
+		var why, key string
 		switch {
 		case h.Version == 0, g.guests.spoofs(&h), g.router.holder(h.Src()).peer != p && !g.router.reports(p, b):
 			p.refused.source.Add(1)
-			why = "packet refused: from outside the peer's allowed"
+			why, key = "packet refused: from outside the peer's allowed", "allowed"
 		case !g.reaches(now, p, &h):
 			p.refused.reach.Add(1)
-			why = "packet refused: to outside the peer's reach"
+			why, key = "packet refused: to outside the peer's reach", "reach"
 		default:
+			p.symptoms.see(now, tunnel.Received, &h)
 			keep = append(keep, b)
 			p.devices.count(clientOf(&h, h.Dst()), len(b))
 			continue
 		}
 		if len(keep) == i {
+			p.symptoms.refuse(now, RefusedPacket{key, h.Src(), h.Dst()})
 			_, port := h.Ports()
 			g.log.Warn(why, "peer", p.name, "from", h.Src(), "to", h.Dst(), "port", port)
 		}

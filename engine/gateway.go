@@ -152,6 +152,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 	if g.device != nil {
 		all.Go(func() { g.device.Keep(g.repaired) })
+		if g.cfg.TUN.Plain() {
+			all.Go(func() { g.followPeers(ctx) })
+		}
 	}
 	if g.host != nil {
 		all.Go(func() { g.host.Watch(g.hostChanged) })

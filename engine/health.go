@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -176,6 +177,8 @@ const (
 	CauseLimit    Cause = "limit"       // one asks the other for more than it may
 	CauseClosed   Cause = "closed"      // no gateway listens there
 	CauseRoute    Cause = "route"       // there is no way to the host
+	CauseName     Cause = "name"        // the endpoint's name cannot be looked up
+	CauseReplaced Cause = "replaced"    // the peer took another call with this gateway's key
 )
 
 // CauseOf returns the kind of an error of the tunnel's or of [Handshake].
@@ -185,6 +188,12 @@ func CauseOf(err error) Cause {
 			return CauseOlder
 		}
 		return CauseNewer
+	}
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return CauseName
+	}
+	if e, ok := errors.AsType[*tunnel.ResetError](err); ok && e.Remote && e.Reason == tunnel.ReasonSuperseded {
+		return CauseReplaced
 	}
 	for _, kind := range []struct {
 		err   error

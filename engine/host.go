@@ -15,9 +15,15 @@ func fallbackMetric(f tunnel.Fingerprint) uint32 {
 	return 0x7F<<24 | uint32(f[0])<<16 | uint32(f[1])<<8 | uint32(f[2])
 }
 
+// maxMetric is the worst metric that wins over fallback routes.
+const maxMetric = 0x7F<<24 - 1
+
+// refuses tells whether there are fallback routes.
+func (t *TUN) refuses() bool { return t.Fallback != fallbackRoute && !t.Plain() }
+
 // fallback returns the metric of the device's fallback routes, 0 for none.
 func (g *Gateway) fallback() uint32 {
-	if g.cfg.TUN.Fallback == fallbackRoute {
+	if !g.cfg.TUN.refuses() {
 		return 0
 	}
 	return fallbackMetric(g.key.Fingerprint())
@@ -39,9 +45,9 @@ func (g *Gateway) dropStale() error {
 
 // Refuse adds the fallback routes of a gateway with this configuration before it
 // runs, so that nothing leaves in the clear between the host's boot and its start, and
-// returns their prefixes: none where there is no device, or fallback is "route".
+// returns their prefixes: none where there is no device, or fallback is not "refuse".
 func Refuse(cfg *Config) ([]netip.Prefix, error) {
-	if cfg.TUN == nil || cfg.TUN.Fallback == fallbackRoute {
+	if cfg.TUN == nil || !cfg.TUN.refuses() {
 		return nil, nil
 	}
 	key, err := tunnel.LoadKey(cfg.Key)

@@ -47,6 +47,7 @@ type laneRunner struct {
 	open       func(context.Context) (stream, error) // the stream of the next epoch; blocks until there is one
 	accept     func([][]byte)                        // takes rebuilt packets, borrowed for the call
 	opened     func()                                // told that an epoch has begun; may be nil
+	greeted    func(instance [8]byte)                // told which run of the peer said hello; may be nil
 	lane       aggregate.Config
 	stall      time.Duration        // without progress for so long an epoch ends
 	clock      func() time.Duration // since the gateway began
@@ -130,6 +131,9 @@ func (l *laneRunner) epoch(ctx context.Context, s stream) error {
 	theirs, limits, err := handshake(s, own)
 	if err != nil {
 		return err
+	}
+	if l.greeted != nil {
+		l.greeted(theirs.Instance)
 	}
 	if theirs.Instance != l.streams.instance {
 		l.health.restarted()

@@ -25,6 +25,8 @@ type peer struct {
 	refused  refusals
 	devices  devices
 	hearing  hearing
+	symptoms symptoms
+	failover failover
 	stop     context.CancelFunc // ends its lanes; nil before they run
 }
 

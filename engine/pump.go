@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/wire"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
+	"sheaf/tunnel"
 )
 
 // The way of packets through the gateway: pump, route and put on the way to a peer,
@@ -91,6 +92,7 @@ func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *laneRu
 		p.asked.note(now, &h)
 	}
 	p.devices.count(clientOf(&h, h.Src()), len(packet))
+	p.symptoms.see(now, tunnel.Sent, &h)
 	return l
 }
 

@@ -132,6 +132,7 @@ func (g *Gateway) openPort() (err error) {
 		g.device, err = netstack.OpenTUN(netstack.TUNConfig{
 			Name: c.TUN.Name, Addresses: c.TUN.Address.list(), MTU: c.TUN.MTU,
 			Offload: c.TUN.Offload == nil || *c.TUN.Offload, Fallback: g.fallback(),
+			Metric: uint32(c.TUN.Metric), Standby: c.TUN.Plain(),
 		})
 		if err != nil {
 			return err
@@ -248,6 +249,9 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 		self:       ownHello(g.instance, g.stack != nil && g.guests == nil),
 	}
 	l.introduction = introduction{program: version.Get().Short(), mtu: g.cfg.mtu(), wall: time.Now, unasked: class == tunnel.ClassMessages}
+	if class == tunnel.ClassMessages {
+		l.greeted = func(instance [8]byte) { g.noteRun(p, instance) }
+	}
 	l.self.Limits = wire.Limits{} // by the budget
 	if g.stack != nil {
 		l.opened = g.stack.Retry

@@ -37,6 +37,8 @@ type Status struct {
 	Memory MemoryStatus                `json:"memory"`
 	Calls  map[string]tunnel.CallStats `json:"calls,omitempty"` // that came in, by carrier
 
+	RefusedCall tunnel.RefusedCall `json:"refused_call,omitzero"` // the last of a gateway whose key is not listed, if that is Recent
+
 	Stack *netstack.StackStats `json:"stack,omitempty"` // of the userspace stack, in place of the device or beside it
 
 	Secrets *SecretsStatus `json:"secrets,omitempty"` // of TLS connections, where there is a [[tls]]
@@ -93,6 +95,9 @@ type PeerStatus struct {
 	Lanes       []LaneStatus  `json:"lanes"`
 	Sent        Traffic       `json:"sent"`
 	Received    Traffic       `json:"received"`
+
+	Plain    bool     `json:"plain,omitempty"` // its routes are withdrawn, and the host's own carry
+	Symptoms Symptoms `json:"symptoms,omitzero"`
 
 	Datagrams DatagramStatus `json:"datagrams"`
 
@@ -221,6 +226,9 @@ func (g *Gateway) Status() Status {
 		s.TLSServers = append(s.TLSServers, f.status())
 	}
 	s.Saved, s.Month = g.saved(), g.month.status()
+	if c := g.tunnel.LastUnknown(); time.Since(c.At) < Recent {
+		s.RefusedCall = c
+	}
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -237,6 +245,8 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 		Refusals: p.refused.load(), Throttled: p.meter.throttled(), Memory: g.ledger.status(&p.budget),
 	}
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
+	s.Plain = g.cfg.TUN.Plain() && !p.failover.tunnelled.Load()
+	s.Symptoms = p.symptoms.status(time.Since(g.since))
 	err := t.LastError
 	if mismatch := p.mismatch.why(); mismatch != nil && t.Attempts == 0 {
 		err = mismatch

@@ -16,6 +16,8 @@ type TUNConfig struct {
 	Addresses []netip.Prefix // the device's own, with the length of their subnet
 	MTU       int            // bytes, 576 (1280 with an IPv6 address) to 65535; 0 is DefaultMTU
 	Fallback  uint32         // metric of routes that refuse what AddRoute's are for while those are not there, Close or no Close; 0: none
+	Metric    uint32         // of AddRoute's routes; 0 is the kernel's default, with Standby the best
+	Standby   bool           // the host's own routes stand by: AddRoute's go before them, and only while Select says so
 	Offload   bool           // exchange super-segments with the kernel; see the package documentation
 }
 
@@ -46,4 +48,27 @@ type Repair struct {
 type HostNetworks struct {
 	Own    []netip.Prefix // what the machine itself receives: its addresses, and broadcasts on its links
 	Routed []netip.Prefix // what its main table has a route to, default routes aside
+}
+
+// prioUser6 is the metric of an IPv6 route where none is given (IP6_RT_PRIO_USER); of
+// an IPv4 route it is 0.
+const prioUser6 = 1024
+
+// priority returns the metric of a device's route for p, by those fields of its TUNConfig.
+func priority(p netip.Prefix, metric uint32, standby bool) int {
+	switch {
+	case metric != 0 || p.Addr().Is4():
+		return int(metric)
+	case standby:
+		return 1 // IPv6 has no 0
+	}
+	return prioUser6
+}
+
+// GivesWay tells whether the host's route for p, of the metric other, gives way to that of
+// a device with TUNConfig.Standby and this TUNConfig.Metric. Only in IPv4 can a route be
+// put before another of the same metric.
+func GivesWay(p netip.Prefix, other int, metric uint32) bool {
+	own := priority(p, metric, true)
+	return other > own || other == own && p.Addr().Is4()
 }

@@ -27,12 +27,17 @@ type OverlapError struct {
 	Prefix netip.Prefix // the route that was asked for
 	Other  netip.Prefix // the route that is there
 	Device string       // where the other one leads, or "" if to no one device
+	Onward bool         // the other one leads to another network, and could stand by
+	Metric int          // of the other one
 }
 
 func (e *OverlapError) Error() string {
 	by := "another route"
 	if e.Device != "" {
 		by = "device " + e.Device
+	}
+	if e.Prefix == e.Other && e.Onward {
+		return fmt.Sprintf(`route %s: %s has it already; remove one of the two, or let it carry in the clear while the peer is down: fallback = "plain" in [tun], with no metric or one that is better than its %d`, e.Prefix, by, e.Metric)
 	}
 	if e.Prefix == e.Other {
 		return fmt.Sprintf("route %s: %s has it already; remove one of the two", e.Prefix, by)

@@ -247,7 +247,7 @@ func (t *TUN) inspectRoutes(of int, subnets []*netlink.Route) (faults []Fault, e
 		if family(p.Addr()) != of {
 			continue
 		}
-		placed := !missing(p, "route", t.route(p))
+		placed := t.routes[p] && !missing(p, "route", t.route(p))
 		if t.fallback != 0 {
 			missing(p, "fallback route", fallbackRoute(p, t.fallback))
 		}

@@ -129,9 +129,9 @@ func TestKeepLeaves(t *testing.T) {
 		got = append(got, fmt.Sprintf("%v: %s", f.Route, f.What))
 	}
 	want := []string{
-		"10.2.0.0/24: " + (&OverlapError{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("10.2.0.128/25"), "other"}).Error(),
+		"10.2.0.0/24: " + (&OverlapError{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("10.2.0.128/25"), "other", true, 0}).Error(),
 		"10.3.0.0/24: route 10.3.0.0/24 is missing",
-		"10.3.0.0/24: " + (&OverlapError{netip.MustParsePrefix("10.3.0.0/24"), netip.MustParsePrefix("10.3.0.0/24"), "other"}).Error(),
+		"10.3.0.0/24: " + (&OverlapError{netip.MustParsePrefix("10.3.0.0/24"), netip.MustParsePrefix("10.3.0.0/24"), "other", true, 0}).Error(),
 	}
 	if fmt.Sprint(got) != fmt.Sprint(want) || err != nil {
 		t.Errorf("faults %q, %v\nwant   %q", got, err, want)
@@ -268,5 +268,51 @@ func TestPace(t *testing.T) {
 	}
 	if got := p.delay(now.Add(keepQuiet + 1)); got != settle || p.pause != 0 {
 		t.Errorf("after more than a minute: %v, %v", got, p.pause)
+	}
+}
+
+// A route of the host's for the same prefix stands by if it gives way, and only then.
+func TestStandby(t *testing.T) {
+	for _, c := range []struct {
+		prefix, old string
+		metric      uint32
+		ok          bool
+	}{
+		{"10.2.0.0/24", "", 0, true},
+		{"10.2.0.0/24", "metric 7", 7, true},
+		{"10.2.0.0/24", "metric 7", 8, false},
+		{"10.2.0.0/24", "metric 7 proto kernel", 0, false},
+		{"fd02::/64", "", 0, true},
+		{"fd02::/64", "metric 7", 6, true},
+		{"fd02::/64", "metric 7", 7, false},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			enterNamespace(t)
+			openTestTUN(t, TUNConfig{Name: "other"})
+			ipCommand(t, "route add "+c.prefix+" dev other "+c.old)
+			d := openTestTUN(t, TUNConfig{Standby: true, Metric: c.metric})
+			p := netip.MustParsePrefix(c.prefix)
+			if err := d.AddRoute(p); (err == nil) != c.ok {
+				t.Fatal(err)
+			} else if err != nil {
+				return
+			}
+			carries := func(want string, err error) {
+				t.Helper()
+				_, restored := d.Restore()
+				faults, _ := d.Faults()
+				routes, got := d.handle.RouteGet(p.Addr().Next().AsSlice())
+				if err := errors.Join(err, restored, got); err != nil || len(faults) > 0 || d.deviceName(routes[0].LinkIndex) != want {
+					t.Fatalf("not by %s: %v, faults %v, %v", want, routes, faults, err)
+				}
+			}
+			carries("other", nil)
+			carries(d.Name(), d.Select(netip.Prefix.IsValid))
+			ipCommand(t, "route del "+c.prefix+" dev "+d.Name())
+			carries(d.Name(), nil)
+			carries("other", d.Select(func(netip.Prefix) bool { return false }))
+			carries("other", d.DelRoute(p))
+			carries("other", d.Select(netip.Prefix.IsValid))
+		})
 	}
 }

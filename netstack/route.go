@@ -17,6 +17,8 @@ import (
 // AddRoute sends packets for p into the device. A wider route of another device
 // is no obstacle, since the longer prefix wins; the same prefix, or one inside p,
 // is an *OverlapError that names it. Beside it comes the route of TUNConfig.Fallback.
+// With TUNConfig.Standby one of the same prefix that [GivesWay] is no obstacle either,
+// and the route waits for [TUN.Select].
 func (t *TUN) AddRoute(p netip.Prefix) error {
 	if !p.IsValid() || p.Addr().Is4In6() || p != p.Masked() {
 		return fmt.Errorf("route %s: %w: give a prefix without host bits, like %s", p, ErrAddress, p.Masked())
@@ -28,6 +30,10 @@ func (t *TUN) AddRoute(p netip.Prefix) error {
 	}
 	if err := t.checkOverlap(p); err != nil {
 		return err
+	}
+	if t.standby {
+		t.routes[p] = false
+		return nil
 	}
 	added, err := t.putFallback(p) // first: there is no moment without either
 	if err == nil {
@@ -48,15 +54,48 @@ func (t *TUN) AddRoute(p netip.Prefix) error {
 func (t *TUN) DelRoute(p netip.Prefix) error {
 	t.routing.Lock()
 	defer t.routing.Unlock()
-	if !t.routes[p] {
+	if _, ok := t.routes[p]; !ok {
 		return fmt.Errorf("route %s: device %s: %w", p, t.name, ErrNoRoute)
 	}
+	if err := t.withdraw(p); err != nil {
+		return err
+	}
+	delete(t.routes, p)
+	return t.dropFallback(p)
+}
+
+// Select leaves in the kernel's table those routes of AddRoute that are wanted, and
+// withdraws the others, whose packets then go where the host's own routes lead. It calls
+// the kernel only for what changes. What fails is tried again by the next call.
+func (t *TUN) Select(wanted func(netip.Prefix) bool) (all error) {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	for p, placed := range t.routes {
+		var err error
+		switch {
+		case placed == wanted(p):
+			continue
+		case placed:
+			err = t.withdraw(p)
+		default:
+			err = t.putRoute(t.route(p))
+		}
+		if err != nil && !errors.Is(err, unix.EEXIST) {
+			all = errors.Join(all, err)
+			continue
+		}
+		t.routes[p] = !placed
+	}
+	return all
+}
+
+// withdraw takes the device's route for p from the kernel's table.
+func (t *TUN) withdraw(p netip.Prefix) error {
 	// ESRCH: somebody else removed it, which is as good.
 	if err := t.handle.RouteDel(t.route(p)); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("route %s: device %s: removing it: %w", p, t.name, err)
 	}
-	delete(t.routes, p)
-	return t.dropFallback(p)
+	return nil
 }
 
 // Routes returns what AddRoute added and DelRoute did not remove, in order. The
@@ -78,7 +117,11 @@ func (t *TUN) sortedRoutes() []netip.Prefix {
 
 // putRoute adds a route to the kernel's table.
 func (t *TUN) putRoute(r *netlink.Route) error {
-	err := t.handle.RouteAdd(r)
+	add := t.handle.RouteAdd
+	if t.standby {
+		add = t.handle.RouteAddEcmp // NLM_F_CREATE alone, which is "ip route prepend"
+	}
+	err := add(r)
 	switch {
 	case errors.Is(err, unix.EPERM):
 		return errNotPermitted(fmt.Sprintf("route %s", r.Dst), err)
@@ -95,6 +138,7 @@ func (t *TUN) route(p netip.Prefix) *netlink.Route {
 		Type:      unix.RTN_UNICAST,
 		Scope:     netlink.SCOPE_LINK,
 		Protocol:  unix.RTPROT_STATIC,
+		Priority:  priority(p, t.metric, t.standby),
 	}
 }
 
@@ -103,7 +147,7 @@ func (t *TUN) subnet(a netip.Prefix) *netlink.Route {
 	r := t.route(a.Masked())
 	r.Protocol = unix.RTPROT_KERNEL
 	if a.Addr().Is4() {
-		r.Src = a.Addr().AsSlice()
+		r.Src, r.Priority = a.Addr().AsSlice(), 0
 	} else {
 		r.Priority = 256 // IP6_RT_PRIO_ADDRCONF
 	}
@@ -126,6 +170,7 @@ func (t *TUN) checkOverlap(p netip.Prefix) error {
 // if that is not placed yet, take turns with it. The default route is meant to give
 // way to others and counts only when p is one itself.
 func (t *TUN) overlap(routes []netlink.Route, p netip.Prefix, placed bool) *OverlapError {
+	behind := !placed // the device's route: the kernel lists those of a prefix in the order in which they count
 	for i := range routes {
 		r := &routes[i]
 		other, ok := destination(r, p.Addr())
@@ -134,10 +179,12 @@ func (t *TUN) overlap(routes []netlink.Route, p netip.Prefix, placed bool) *Over
 		case !ok || p.Bits() == 0 && other.Bits() != 0:
 		case other.Addr().IsLinkLocalUnicast() || other.Addr().IsMulticast(): // IPv6 has both on every device
 		case own && (other != p || placed):
-		case IsFallback(r) || IsSpare(r) && other == p: // for when there is no other
-		case other == p && placed && r.Priority > priority(p):
+			behind = behind || other == p
+		case IsFallback(r) || IsSpare(r) && other == p && r.Priority > int(t.metric): // for when there is no other
+		case other == p && placed && r.Priority > priority(p, t.metric, t.standby):
+		case other == p && t.standby && t.link != nil && behind && IsOnward(r) && GivesWay(p, r.Priority, t.metric):
 		case other.Bits() >= p.Bits() && p.Contains(other.Addr()):
-			return &OverlapError{Prefix: p, Other: other, Device: t.deviceName(r.LinkIndex)}
+			return &OverlapError{Prefix: p, Other: other, Device: t.deviceName(r.LinkIndex), Onward: t.link != nil && !own && IsOnward(r), Metric: r.Priority}
 		}
 	}
 	return nil
@@ -153,16 +200,10 @@ func IsSpare(r *netlink.Route) bool {
 	return (r.Type == unix.RTN_UNREACHABLE || r.Type == unix.RTN_BLACKHOLE || r.Type == unix.RTN_PROHIBIT) && r.Priority > worst
 }
 
-// prioUser6 is the metric of an IPv6 route where none is given (IP6_RT_PRIO_USER); of
-// an IPv4 route it is 0.
-const prioUser6 = 1024
-
-// priority returns the metric that a route for p gets where none is given.
-func priority(p netip.Prefix) int {
-	if p.Addr().Is4() {
-		return 0
-	}
-	return prioUser6
+// IsOnward tells whether a route leads to another network, and is not the kernel's
+// own to a subnet that the host is in.
+func IsOnward(r *netlink.Route) bool {
+	return r.Type == unix.RTN_UNICAST && r.Protocol != unix.RTPROT_KERNEL
 }
 
 // checkAddresses looks for devices that have one of the addresses, or the subnet

@@ -36,14 +36,16 @@ type TUN struct {
 	offload   bool
 	addresses []netip.Prefix
 	fallback  uint32
+	metric    uint32
+	standby   bool
 	device    tun.Device
 	link      netlink.Link
 	handle    *netlink.Handle   // of the network namespace of OpenTUN
 	events    *nl.NetlinkSocket // there, too; read by Keep
 
 	closing atomic.Bool
-	routing sync.Mutex // guards routes and the use of handle for them
-	routes  map[netip.Prefix]bool
+	routing sync.Mutex            // guards routes and the use of handle for them
+	routes  map[netip.Prefix]bool // of AddRoute; false while Select has it withdrawn
 	closed  bool
 
 	reading sync.Mutex // guards reader
@@ -81,6 +83,8 @@ func OpenTUN(cfg TUNConfig) (*TUN, error) {
 		offload:   cfg.Offload,
 		addresses: slices.Clone(cfg.Addresses),
 		fallback:  cfg.Fallback,
+		metric:    cfg.Metric,
+		standby:   cfg.Standby,
 		handle:    handle,
 		events:    events,
 		routes:    make(map[netip.Prefix]bool),

@@ -22,6 +22,7 @@ type linuxDevice interface {
 	Write(packets [][]byte) error
 	AddRoute(netip.Prefix) error
 	DelRoute(netip.Prefix) error
+	Select(wanted func(netip.Prefix) bool) error
 	Routes() []netip.Prefix
 	SetFallback(metric uint32) error
 	Keep(report func(Repair))

@@ -47,7 +47,7 @@ func (t *Tunnel) peerOf(f Fingerprint) (*Peer, error) {
 	if p := t.roster.Load().known[f]; p != nil {
 		return p, nil
 	}
-	return nil, fmt.Errorf("%w: fingerprint %v", ErrUnknownPeer, f)
+	return nil, unknownKey(f)
 }
 
 // listenTLS is the configuration for being called by any peer.

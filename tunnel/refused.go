@@ -1,6 +1,8 @@
 package tunnel
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -27,6 +29,31 @@ type refused struct {
 	last   time.Time
 	what   string        // it said
 	every  time.Duration // from it to the next of the same
+
+	unknown RefusedCall // the last
+}
+
+// A RefusedCall is one of a gateway whose key is not listed. The key is what the caller
+// showed: it has not proven that it is its own.
+type RefusedCall struct {
+	At          time.Time `json:"at"`
+	From        string    `json:"from"` // the host's address
+	Fingerprint string    `json:"fingerprint"`
+}
+
+// unknownKey is why such a call is refused. It matches [ErrUnknownPeer].
+type unknownKey Fingerprint
+
+func (k unknownKey) Error() string {
+	return fmt.Sprintf("%v: fingerprint %v", ErrUnknownPeer, Fingerprint(k))
+}
+func (unknownKey) Unwrap() error { return ErrUnknownPeer }
+
+// LastUnknown returns the last call that was refused for its key, or zero.
+func (t *Tunnel) LastUnknown() RefusedCall {
+	t.refused.mu.Lock()
+	defer t.refused.mu.Unlock()
+	return t.refused.unknown
 }
 
 func (r *refused) note(from net.Addr, err error) {
@@ -38,6 +65,9 @@ func (r *refused) note(from net.Addr, err error) {
 	what := host + " " + err.Error()
 	r.mu.Lock()
 	r.total++
+	if k, ok := errors.AsType[unknownKey](err); ok {
+		r.unknown = RefusedCall{time.Now(), host, Fingerprint(k).String()}
+	}
 	wait, next := refusedEvery, refusedEvery
 	if what == r.what {
 		wait, next = r.every, min(2*r.every, refusedMost)

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -18,6 +20,7 @@ import (
 // working.
 func newDoctor() *cobra.Command {
 	var path string
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check devices, forwarding, routes, keys and peers; how to mend",
@@ -34,11 +37,12 @@ is one; 2, the command line could not be used.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			d := &doctor{host: thisHost(), path: path, out: cmd.OutOrStdout()}
+			d := &doctor{host: thisHost(), path: path, all: all, out: cmd.OutOrStdout()}
 			return d.run(ctx)
 		},
 	}
 	configFlag(cmd, &path)
+	cmd.Flags().BoolVar(&all, "all", false, "list every finding, however many are alike")
 	return cmd
 }
 
@@ -47,6 +51,7 @@ is one; 2, the command line could not be used.`,
 type doctor struct {
 	host *host
 	path string // of the configuration
+	all  bool   // no finding is left out
 	out  io.Writer
 
 	cfg     *engine.Config // nil if it cannot be used
@@ -55,6 +60,7 @@ type doctor struct {
 	running *engine.Status // of the gateway that is running; nil if none, or not known
 	unknown bool           // whether one is running cannot be told
 
+	kinds              []findingKind // in the order of their first findings
 	warnings, failures uint64
 	err                error // the first in writing to out
 }
@@ -71,6 +77,7 @@ func (d *doctor) run(ctx context.Context) error {
 	}
 	if d.cfg != nil && d.cfg.TUN != nil {
 		d.checkNetwork()
+		d.checkFirewall(ctx)
 	}
 	if d.cfg != nil {
 		d.checkNeeds()
@@ -81,7 +88,9 @@ func (d *doctor) run(ctx context.Context) error {
 		d.checkTLSServers(ctx)
 		d.checkGuests()
 		d.checkPeers(ctx)
+		d.checkSymptoms()
 	}
+	d.tellLeftOut()
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted: %w", ctx.Err())
 	}
@@ -108,6 +117,39 @@ func (d *doctor) printf(format string, args ...any) {
 	}
 }
 
+// maxAlike is how many findings of a kind are written.
+const maxAlike = 5
+
+// A findingKind counts the findings that differ only in names and numbers.
+type findingKind struct {
+	key                    string
+	severity, about, first string
+	n                      int
+}
+
+// tell writes a finding, unless enough of its kind were.
+func (d *doctor) tell(severity, about, mend, format string, args ...any) {
+	what := fmt.Sprintf(format, args...)
+	words := slices.DeleteFunc(strings.Fields(mend), func(w string) bool { return strings.ContainsAny(w, "0123456789") })
+	key := fmt.Sprint(severity, about, format, words)
+	at := slices.IndexFunc(d.kinds, func(k findingKind) bool { return k.key == key })
+	if at < 0 {
+		at, d.kinds = len(d.kinds), append(d.kinds, findingKind{key, severity, about, what, 0})
+	}
+	if d.kinds[at].n++; d.all || d.kinds[at].n <= maxAlike {
+		d.finding(severity, about, what, mend)
+	}
+}
+
+// tellLeftOut counts what tell did not write.
+func (d *doctor) tellLeftOut() {
+	for _, k := range d.kinds {
+		if k.n > maxAlike && !d.all {
+			d.finding(k.severity, k.about, fmt.Sprintf("and %d more, which --all lists, like: %s", k.n-maxAlike, k.first), "")
+		}
+	}
+}
+
 // finding writes a line, and the mend under it.
 func (d *doctor) finding(severity, about, what, mend string) {
 	d.printf("%-4s  %-13s  %s\n", severity, about, oneLine(what))
@@ -118,19 +160,19 @@ func (d *doctor) finding(severity, about, what, mend string) {
 
 // ok tells of what is right.
 func (d *doctor) ok(about, format string, args ...any) {
-	d.finding("ok", about, fmt.Sprintf(format, args...), "")
+	d.tell("ok", about, "", format, args...)
 }
 
 // warn tells of what may be right for some.
 func (d *doctor) warn(about, mend, format string, args ...any) {
 	d.warnings++
-	d.finding("warn", about, fmt.Sprintf(format, args...), mend)
+	d.tell("warn", about, mend, format, args...)
 }
 
 // fail tells of what keeps the gateway from working.
 func (d *doctor) fail(about, mend, format string, args ...any) {
 	d.failures++
-	d.finding("FAIL", about, fmt.Sprintf(format, args...), mend)
+	d.tell("FAIL", about, mend, format, args...)
 }
 
 // isRunning tells whether a gateway with this configuration is running, as far

@@ -139,11 +139,12 @@ func (d *doctor) overlap(p netip.Prefix) error {
 		other := r.prefix
 		switch {
 		case r.device != "" && r.device == d.own():
-		case r.ours || r.spare && other == p:
+		case r.ours || r.spare && other == p && r.metric > int(d.cfg.TUN.Metric):
+		case other == p && r.onward && d.cfg.TUN.Plain() && netstack.GivesWay(p, r.metric, uint32(d.cfg.TUN.Metric)):
 		case other.Addr().Is4() != p.Addr().Is4() || p.Bits() == 0 && other.Bits() != 0:
 		case other.Addr().IsLinkLocalUnicast() || other.Addr().IsMulticast():
 		case other.Bits() >= p.Bits() && p.Contains(other.Addr()):
-			return &netstack.OverlapError{Prefix: p, Other: other, Device: r.device}
+			return &netstack.OverlapError{Prefix: p, Other: other, Device: r.device, Onward: r.onward, Metric: r.metric}
 		}
 	}
 	return nil
@@ -217,6 +218,14 @@ func (d *doctor) checkReversePath() {
 	}
 	// The kernel takes the greater of the two (ip-sysctl.rst); 2 is loose.
 	a, b := d.host.sysctlNumber(all), d.host.sysctlNumber(device)
+	for _, r := range d.oldRoutes() {
+		name := "net.ipv4.conf." + strings.ReplaceAll(r.device, ".", "/") + ".rp_filter"
+		if r.prefix.Addr().Is4() && max(a, d.host.sysctlNumber(name)) == strict {
+			d.fail("rp_filter", "sysctl -w "+all+"=2, which is loose and wins over what devices have",
+				"it is strict on %s: when the other end falls back first, what it sends by the old route is dropped here", r.device)
+			return
+		}
+	}
 	switch max(a, b) {
 	case strict:
 		where := all

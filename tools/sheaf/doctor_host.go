@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,9 +16,10 @@ type host struct {
 	root    string // before the paths of /dev and /proc
 	network func() (*network, error)
 	now     func() time.Time
+	output  func(ctx context.Context, command string) (string, error) // of a program with its arguments
 }
 
-func thisHost() *host { return &host{network: readNetwork, now: time.Now} }
+func thisHost() *host { return &host{network: readNetwork, now: time.Now, output: commandOutput} }
 
 // file returns where a file of the system is.
 func (h *host) file(path string) string { return filepath.Join("/", h.root, path) }
@@ -83,6 +85,8 @@ type located struct {
 	device string // "" if of no one device
 	spare  bool   // a route that leads nowhere and gives way to another one for the same prefix
 	ours   bool   // a spare one that a gateway made
+	onward bool   // a route to another network than the host is in
+	metric int    // of a route
 }
 
 // device returns a device by its name, or nil.

@@ -57,6 +57,7 @@ func readNetwork() (*network, error) {
 			}
 			n.routes = append(n.routes, located{
 				prefix: prefix, device: names[r.LinkIndex], spare: netstack.IsSpare(r), ours: netstack.IsFallback(r),
+				onward: netstack.IsOnward(r), metric: r.Priority,
 			})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -163,19 +164,22 @@ const reachTime = 6 * time.Second
 
 // checkPeers looks how the peers are, or calls them.
 func (d *doctor) checkPeers(ctx context.Context) {
+	looking, cancel := context.WithTimeout(ctx, reachTime)
+	defer cancel()
+	lookups := d.lookUp(looking)
 	if d.isRunning() {
-		d.askPeers()
+		d.askPeers(lookups)
 		return
 	}
 	var wanted []tunnel.PeerConfig
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
-		if p.Endpoint == "" {
+		if lookups[i] == nil {
 			d.ok("peer", "%s calls this gateway, which cannot be tried from here", p.Name)
 			continue
 		}
 		prints, err := p.Fingerprint.Parse()
-		if d.resolve(ctx, p) && err == nil {
+		if d.resolve(p, lookups[i]) && err == nil {
 			wanted = append(wanted, tunnel.PeerConfig{Name: p.Name, Fingerprints: prints, Endpoint: p.Endpoint})
 		}
 	}
@@ -191,17 +195,20 @@ func (d *doctor) checkPeers(ctx context.Context) {
 }
 
 // askPeers tells what the running gateway says of its peers.
-func (d *doctor) askPeers() {
+func (d *doctor) askPeers(lookups []lookup) {
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		at := slices.IndexFunc(d.running.Peers, func(s engine.PeerStatus) bool { return s.Name == p.Name })
 		if at < 0 {
-			d.warn("peer", "restart the gateway", "%s is not among the peers of the gateway that is running", p.Name)
+			d.warn("peer", "have the gateway read the configuration: systemctl reload sheaf, or SIGHUP", "%s is not among the peers of the gateway that is running", p.Name)
 			continue
 		}
 		switch s := &d.running.Peers[at]; {
+		case len(s.Symptoms.Clones) > 0:
+			d.fail("peer", mendClone, "%s has a cloned key: gateways at %s take each other's place", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Up:
 			d.ok("peer", "%s is up over %s with %s, round trip %s", p.Name, s.Carrier, s.Remote, milliseconds(s.RTT))
+		case lookups[i] != nil && !d.resolve(p, lookups[i]): // which has said why
 		case s.Connected:
 			d.fail("peer", d.unreached(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, oneLine(reason(p.Name, s.Error)))
 		case p.Endpoint == "" && s.Cause == "":
@@ -216,18 +223,28 @@ func (d *doctor) askPeers() {
 	}
 }
 
-// resolve looks up a peer's endpoint, and whether the way to it leads through
-// the tunnel itself.
-func (d *doctor) resolve(ctx context.Context, p *engine.Peer) bool {
-	host, _, err := net.SplitHostPort(p.Endpoint)
-	if err != nil {
-		return false // the configuration was refused
+// A lookup waits for the addresses of an endpoint.
+type lookup func() ([]netip.Addr, error)
+
+// lookUp begins to look up the endpoints of all peers at once, and returns the lookups
+// in their order; nil for a peer without.
+func (d *doctor) lookUp(ctx context.Context) []lookup {
+	all := make([]lookup, len(d.cfg.Peers))
+	for i := range all {
+		if host, _, err := net.SplitHostPort(d.cfg.Peers[i].Endpoint); err == nil {
+			all[i] = sync.OnceValues(func() ([]netip.Addr, error) { return net.DefaultResolver.LookupNetIP(ctx, "ip", host) })
+			go all[i]()
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, reachTime)
-	defer cancel()
-	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	return all
+}
+
+// resolve tells whether a peer's endpoint has addresses, and the way to them does not lead
+// through the tunnel itself.
+func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
+	addresses, err := found()
 	if err != nil {
-		d.fail("peer", "correct endpoint, or see that /etc/resolv.conf names a server that answers", "%s: %v", p.Name, err)
+		d.fail("peer", d.unreached(p.Endpoint, engine.CauseName), "%s: %v", p.Name, err)
 		return false
 	}
 	if d.cfg.TUN == nil {
@@ -237,7 +254,7 @@ func (d *doctor) resolve(ctx context.Context, p *engine.Peer) bool {
 		for i := range d.cfg.Peers {
 			for _, allowed := range d.cfg.Peers[i].Allowed {
 				if allowed.Contains(a.Unmap()) {
-					d.fail("peer", "leave that address out of allowed", "%s: its endpoint %s is inside allowed %v: the tunnel would lead into itself", p.Name, a, allowed.Prefix)
+					d.fail("peer", "leave that address out of allowed", "%s: its endpoint %s is inside allowed %v: the tunnel would lead into itself", p.Name, a.Unmap(), allowed.Prefix)
 					return false
 				}
 			}
@@ -309,6 +326,9 @@ func reason(peer, err string) string {
 	return strings.ReplaceAll(err, fmt.Sprintf("tunnel: peer %q: ", peer), "")
 }
 
+// mendClone is for gateways that share a key.
+const mendClone = `give each a key of its own with "sheaf keygen", and a [[peer]] of its own; if one is not yours, unlist the fingerprint`
+
 // causeLane is for a peer that answers and has no known cause to be not up.
 const causeLane engine.Cause = "lane"
 
@@ -346,6 +366,10 @@ func (d *doctor) unreached(endpoint string, why engine.Cause) string {
 		return fmt.Sprintf("start the gateway there, with listen = \":%s\"", port)
 	case engine.CauseRoute:
 		return "see with \"ip route get\" how this host reaches that address"
+	case engine.CauseName:
+		return "correct endpoint, or see that /etc/resolv.conf names a server that answers"
+	case engine.CauseReplaced:
+		return "if that goes on, another gateway has a clone of this one's key: " + mendClone
 	case causeLane:
 		return "see the logs of both gateways; a path that loses all large packets is seen with ping -M do -s 1400"
 	}

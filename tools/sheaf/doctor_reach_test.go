@@ -176,3 +176,41 @@ func TestDoctorVersions(t *testing.T) {
 		})
 	}
 }
+
+// Of 100 peers the one whose trouble is its own is not lost among the others.
+func TestDoctorManyPeers(t *testing.T) {
+	cfg, running := &engine.Config{}, &engine.Status{}
+	for i := range 100 {
+		s := engine.PeerStatus{Name: fmt.Sprint("site", i), Up: i < 88}
+		switch {
+		case i == 99:
+			s.Cause = engine.CauseKey
+		case i >= 99-maxAlike:
+			s.Cause = engine.CauseRoute
+		}
+		cfg.Peers = append(cfg.Peers, engine.Peer{Name: s.Name, Endpoint: fmt.Sprint("127.0.0.1:", 4000+i)})
+		running.Peers = append(running.Peers, s)
+	}
+	for all, lines := range map[bool]int{false: 29, true: 112} {
+		var out bytes.Buffer
+		d := &doctor{cfg: cfg, running: running, all: all, out: &out}
+		d.checkPeers(t.Context())
+		d.tellLeftOut()
+		text := out.String()
+		counted := strings.Contains(text, "and 83 more") && strings.Contains(text, "and 1 more")
+		if strings.Count(text, "\n") != lines || d.failures != 12 || !strings.Contains(text, "site99 is down") || counted == all {
+			t.Errorf("%d failures\n%s", d.failures, text)
+		}
+	}
+}
+
+// The worst metric wins over the routes that refuse.
+func TestDoctorMetric(t *testing.T) {
+	for metric, ok := range map[string]bool{"-1": false, "0": true, "2130706431": true, "2130706432": false} {
+		p := newPatient(t)
+		p.config = strings.Replace(p.config, "[tun]", "[tun]\nmetric = "+metric, 1)
+		if out, d := p.examine(t, nil); (d.cfg != nil) != ok {
+			t.Errorf("metric = %s:\n%s", metric, out)
+		}
+	}
+}

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
+
+	"sheaf/engine"
 )
 
 // has tells whether the host has a route for a prefix that is as like says.
@@ -40,8 +44,10 @@ func (d *doctor) checkPlaced() {
 			if err != nil {
 				continue // not of a gateway of this version
 			}
-			n++
-			if !d.net.has(prefix, func(r located) bool { return r.device == d.own() }) {
+			if !p.Plain {
+				n++
+			}
+			if !p.Plain && !d.net.has(prefix, func(r located) bool { return r.device == d.own() }) {
 				d.fail("routes", mend, "%v, behind %s, has no route to device %s", prefix, printable(p.Name), d.own())
 			}
 			if err := d.overlap(prefix); err != nil && !d.configured(prefix) { // checkRoutes has the others
@@ -90,6 +96,8 @@ func (d *doctor) checkFallback() {
 	case len(stale) > 0:
 		d.warn("fallback", "if no other gateway on this host has it: sheaf up or sheaf down, with the key that it was made with; or: "+fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]),
 			"packets to %v are refused for a gateway, and it is behind no peer", stale[0])
+	case d.cfg.TUN.Plain():
+		d.checkOldRoutes()
 	case d.cfg.TUN.Fallback == "route":
 		d.ok("fallback", "while no gateway runs, packets to the %s behind peers go where other routes lead", subnets)
 	case have == all:
@@ -99,6 +107,48 @@ func (d *doctor) checkFallback() {
 			"of the %s behind peers %d would go where other routes lead while no gateway runs", subnets, all-have)
 	case d.isRunning() || d.host.capable(capNetAdmin):
 		d.ok("fallback", "packets to the %s behind peers will be refused while no gateway runs, from the first sheaf up on", subnets)
+	}
+}
+
+// oldRoutes yields, where fallback is "plain", each subnet behind a peer with the route that
+// carries it while the peer is down, or zero. Addresses inside the tunnel are left out.
+func (d *doctor) oldRoutes() iter.Seq2[netip.Prefix, located] {
+	return func(yield func(netip.Prefix, located) bool) {
+		for i := range d.cfg.Peers {
+			for _, a := range d.cfg.Peers[i].Allowed {
+				inside := func(t engine.Prefix) bool { return covers(t.Prefix, a.Prefix) }
+				if d.cfg.TUN.Plain() && !slices.ContainsFunc(d.cfg.TUN.Address, inside) && !yield(a.Prefix, d.oldRoute(a.Prefix)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// oldRoute returns the route that counts for p without the gateway's own, or zero.
+func (d *doctor) oldRoute(p netip.Prefix) (best located) {
+	for _, r := range d.net.routes {
+		own := r.ours || r.device != "" && r.device == d.own()
+		if !own && covers(r.prefix, p) && cmp.Or(r.prefix.Bits()-best.prefix.Bits(), best.metric-r.metric) > 0 {
+			best = r
+		}
+	}
+	return best
+}
+
+// covers tells whether all of inner is in outer.
+func covers(outer, inner netip.Prefix) bool {
+	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+}
+
+// checkOldRoutes looks whether there is something to fall back on.
+func (d *doctor) checkOldRoutes() {
+	for p, r := range d.oldRoutes() {
+		if r.onward {
+			d.ok("fallback", "while its peer is down, %v goes in the clear by the route %v of %s", p, r.prefix, cmp.Or(r.device, "several devices"))
+		} else {
+			d.warn("fallback", fmt.Sprintf("ip route append %v via the router on the WAN, or leave fallback away", p), `fallback = "plain", but no other route leads to %v`, p)
+		}
 	}
 }
 

@@ -174,7 +174,7 @@ func TestDoctorHost(t *testing.T) {
 		}, nil, "FAIL key", "make another"},
 		{"open folder", func(_ *testing.T, p *patient) { _ = os.Chmod(p.dir, 0o777) }, nil, "warn key others may write to", "chmod go-w"},
 		{"own fingerprint", func(t *testing.T, p *patient) { p.config = strings.Replace(p.config, `key"`, `other"`, 1) }, nil, "FAIL key [[peer]] \"datacentre\": the fingerprint is this gateway's own", "at the other end"},
-		{"other key runs", func(*testing.T, *patient) {}, running, "warn key the gateway that is running has another one", "reload"},
+		{"other key runs", func(*testing.T, *patient) {}, running, "warn key the gateway that is running has another one", "SIGHUP"},
 		{"clock", func(_ *testing.T, p *patient) { p.host.now = func() time.Time { return time.Unix(0, 0) } }, nil, "warn clock it says 1970-01-01", "set-ntp"},
 		{"no driver", remove(tunDriver), nil, "FAIL driver", "modprobe tun"},
 		{"no capability", set("/proc/self/status", "CapEff:\t0000000000000000\n"), nil, "FAIL capability", "run as root"},
@@ -187,7 +187,7 @@ func TestDoctorHost(t *testing.T) {
 		{"own route", route("10.2.0.0/24", "sheaf7"), running, "ok routes", ""},
 		{"wider route", route("10.0.0.0/8", "eth1"), nil, "ok routes", ""},
 		{"spare route", func(_ *testing.T, p *patient) {
-			p.net.routes = append(p.net.routes, located{prefix: netip.MustParsePrefix("10.2.0.0/24"), spare: true})
+			p.net.routes = append(p.net.routes, located{prefix: netip.MustParsePrefix("10.2.0.0/24"), spare: true, metric: 100})
 		}, nil, "ok routes nothing on this host overlaps", ""},
 		{"spare route inside", func(_ *testing.T, p *patient) {
 			p.net.routes = append(p.net.routes, located{prefix: netip.MustParsePrefix("10.2.0.128/25"), spare: true})

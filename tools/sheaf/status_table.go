@@ -122,6 +122,12 @@ func writePeers(w io.Writer, peers []engine.PeerStatus, now time.Time, limit int
 // writePeer writes all about one peer.
 func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, v *statusView) {
 	fmt.Fprintf(w, "\n%s: behind it %s\n", printable(p.Name), cmp.Or(v.list(p.Allowed), "nothing"))
+	if p.Plain {
+		fmt.Fprintln(w, "  its packets go by the host's other routes, in the clear")
+	}
+	if at := p.Symptoms.Clones; len(at) > 0 {
+		fmt.Fprintf(w, "  its key is cloned: in use at %s\n", printable(strings.Join(at, " and ")))
+	}
 	if p.Error != "" {
 		what := "is down because of"
 		switch {

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,22 +63,28 @@ func newKey(t *testing.T, path string) string {
 	return strings.TrimSpace(got.stdout)
 }
 
-// given are the addresses that freePort has returned: the kernel may choose one again.
-var given sync.Map
+// given counts the ports that freePort has tried.
+var given atomic.Int32
 
-// freePort returns an address that nothing listens on, each another one.
+// freePort returns an address on loopback that is free for TCP and UDP. The port is below those that
+// the kernel gives to whoever asks for any, so it stays free while a test does not listen.
 func freePort(t *testing.T) string {
 	t.Helper()
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+	const first, ports = 20000, 10000
+	for range ports {
+		address := fmt.Sprintf("127.0.0.1:%d", first+(os.Getpid()%ports*307+int(given.Add(1)))%ports)
+		l, err := net.Listen("tcp", address)
 		if err != nil {
-			t.Fatal(err)
+			continue
 		}
 		l.Close()
-		if _, had := given.LoadOrStore(l.Addr().String(), true); !had {
-			return l.Addr().String()
+		if c, err := net.ListenPacket("udp", address); err == nil {
+			c.Close()
+			return address
 		}
 	}
+	t.Fatal("no port is free")
+	return ""
 }
 
 // started runs `sheaf up` for the length of a test, or until stop.

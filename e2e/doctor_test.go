@@ -1,0 +1,218 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// diagnosed waits until doctor has a line that begins like a pattern, in which one space
+// stands for many, and under it a mend with another pattern. It returns what matched that.
+func (g *gateway) diagnosed(line, mend string) (matched string) {
+	t := g.site.gw.lab.t
+	t.Helper()
+	pattern := "(?m)^" + strings.ReplaceAll(line, " ", " +")
+	if mend != "" {
+		pattern += ".*\n +mend: .*?"
+	}
+	want := regexp.MustCompile(pattern + "(" + mend + ")")
+	eventually(t, time.Minute, func() string {
+		out, err := g.site.gw.try(sheaf(t), "doctor", "-c", g.config)
+		m := want.FindStringSubmatch(out)
+		if m == nil {
+			time.Sleep(300 * time.Millisecond) // a look takes the processor
+			return "doctor does not say " + want.String() + "\n" + out
+		}
+		if (err != nil) != strings.Contains(out, "FAIL") || mend != "" && strings.Contains(out, "all is well") {
+			t.Errorf("doctor: %v\n%s", err, out)
+		}
+		t.Log(m[0])
+		matched = m[1]
+		return ""
+	})
+	return matched
+}
+
+// A clinic is a right set-up whose gateways do not run yet: a calls b.
+type clinic struct {
+	*lab
+	a, b *gateway
+}
+
+// start starts both gateways, and waits until they can be asked.
+func (c clinic) start() {
+	for _, g := range []*gateway{c.b, c.a} {
+		g.start()
+		eventually(c.t, time.Minute, func() string {
+			_, err := g.status()
+			return missingUnless(err == nil, g.name+" does not answer")
+		})
+	}
+}
+
+// up waits for their lanes as well.
+func (c clinic) up() {
+	c.start()
+	c.waitUp(c.a, c.b)
+}
+
+// try has a client ping the broker in vain.
+func (c clinic) try() { c.a.site.lan.ping(false, "-W", "0.2", c.b.site.host4.String()) }
+
+// well holds that traffic passes, and that doctor has nothing to say at either end.
+func (c clinic) well() {
+	c.waitUp(c.a, c.b)
+	c.connection(c.a.site.host4, c.b.site.host4)
+	c.a.diagnosed("all is well", "")
+	c.b.diagnosed("all is well", "")
+}
+
+// follow runs a mend as doctor wrote it, after which all is well.
+func (c clinic) follow(n *node, command string) {
+	n.run("sh", "-c", command)
+	if c.a.process == nil {
+		c.start()
+	}
+	c.well()
+}
+
+// stranger returns the fingerprint of a key that nobody uses.
+func (c clinic) stranger() string {
+	out := c.command("sh", "-c", `"$0" keygen "$1" 2>/dev/null`, sheaf(c.t), filepath.Join(c.dir, "stranger.key"))
+	return strings.TrimSpace(out)
+}
+
+// wrongSetUps each make a mistake, and hold what doctor says of it.
+var wrongSetUps = []struct {
+	name string
+	run  func(clinic)
+}{
+	{"wrong fingerprint", func(c clinic) {
+		c.a.rewrite(c.b.fingerprint, c.stranger())
+		c.start()
+		c.a.diagnosed("FAIL peer gw2 is down.*wrong key", "write as fingerprint of this")
+	}},
+	{"unknown key", func(c clinic) {
+		other := c.stranger()
+		c.a.rewrite("[tun]", "carrier = [\"quic\"]\n[tun]") // which is refused after its handshake
+		c.b.rewrite(c.a.fingerprint, other)
+		c.start()
+		c.a.diagnosed("FAIL peer gw2 is down", "in the configuration there.*"+c.a.fingerprint)
+		c.b.diagnosed("warn calls .* refused; 192.0.2.1 called with the unknown key "+c.a.fingerprint, "write it as fingerprint")
+		c.b.edit(other, c.a.fingerprint)
+		c.well()
+	}},
+	{"failed name", func(c clinic) {
+		c.a.rewrite("192.0.2.2", "nowhere.invalid")
+		c.start()
+		c.a.diagnosed("FAIL peer gw2.*lookup nowhere.invalid", "correct endpoint")
+	}},
+	{"cloned key", func(c clinic) {
+		c.up()
+		clone := &gateway{site: &site{gw: c.wan}, config: filepath.Join(c.dir, "clone.toml")}
+		c.wan.ip("addr add 192.0.2.77/24 dev br0")
+		c.command("cp", c.a.config, clone.config)
+		clone.rewrite("gw1.sock", "clone.sock")
+		clone.start()
+		c.b.diagnosed("FAIL peer gw1 has a cloned key: gateways at 192.0.2.1:.* and 192.0.2.77:", "a key of its own")
+		c.a.diagnosed("FAIL peer gw2", "a clone of this one's key")
+		if n := strings.Count(c.b.log.String(), `msg="cloned key`); n != 1 {
+			c.t.Errorf("the log tells of it %d times", n)
+		}
+	}},
+	{"wrong port", func(c clinic) {
+		c.a.rewrite(":4747", ":4748")
+		c.start()
+		c.a.diagnosed("FAIL peer gw2 is down.*refused", `listen = ":4748"`)
+	}},
+	{"port blocked", func(c clinic) {
+		c.b.site.gw.run("nft", blockTunnel)
+		c.start()
+		c.a.diagnosed("FAIL peer gw2 is down.*no answer", "let UDP and TCP port 4747 through")
+		c.b.diagnosed("warn peer gw1 has not called", "reaches this one on :4747")
+	}},
+	{"no route to the peer", func(c clinic) {
+		c.a.rewrite("192.0.2.2", "198.51.100.2")
+		c.start()
+		c.a.diagnosed("FAIL peer gw2 is down.*unreachable", "ip route get")
+	}},
+	{"endpoint behind the peer", func(c clinic) {
+		c.a.site.gw.hosts("10.2.0.1 broker.example")
+		c.a.rewrite("192.0.2.2", "broker.example")
+		c.start()
+		c.a.diagnosed("FAIL peer gw2.*lead into itself", "out of allowed")
+	}},
+	{"forward policy of drop", func(c clinic) {
+		c.b.site.gw.run("nft", "table inet filter { chain forward { type filter hook forward priority 0; policy drop; ct state established accept; }; }")
+		c.up()
+		c.try()
+		c.follow(c.b.site.gw, c.b.diagnosed("FAIL firewall chain forward of inet filter drops", "nft [^;]*"))
+	}},
+	{"no way back at the broker", func(c clinic) {
+		c.b.site.lan.ip("route del default")
+		c.up()
+		launch(c.t, "a client", c.a.site.lan.command("mosquitto_pub", "-h", "10.2.0.10", "-t", "x", "-n"))
+		c.a.diagnosed("warn way back 10.2.0.10, behind gw2, has not answered", "needs a route to 10.1.0.10")
+		c.follow(c.b.site.lan, c.b.diagnosed("warn way back 10.2.0.10 has not answered", "ip route add 10.1.0.0/16 [^;]*"))
+	}},
+	{"no forwarding", func(c clinic) {
+		c.a.site.gw.sysctl("net.ipv4.ip_forward=0")
+		c.up()
+		c.follow(c.a.site.gw, c.a.diagnosed("warn forwarding net.ipv4.ip_forward is 0", "sysctl [^,]*"))
+	}},
+	{"clients outside allowed", func(c clinic) {
+		c.b.rewrite("10.1.0.0/16", "10.1.1.0/24")
+		c.up()
+		c.try()
+		c.b.diagnosed("warn packets gw1 sent from 10.1.0.10", "10.1.0.10 to allowed")
+	}},
+	{"broker outside reach", func(c clinic) {
+		c.b.rewrite("allowed =", "reach = [\"10.2.0.11/32\"]\nallowed =")
+		c.up()
+		c.try()
+		c.b.diagnosed("warn packets gw1 sent to 10.2.0.10", "add 10.2.0.10 to reach")
+	}},
+	{"old route", func(c clinic) {
+		c.a.site.gw.ip("route add 10.2.0.0/24 via 192.0.2.2")
+		c.a.rewrite(`endpoint = "192.0.2.2:4747"`, "") // nobody to wait for
+		c.a.rewrite("[tun]", "listen = \":4747\"\n[tun]")
+		c.a.diagnosed(`FAIL routes .*device wan0 has it already.*fallback = "plain"`, "ip route")
+	}},
+	{"nothing to fall back on", func(c clinic) {
+		c.a.rewrite("[tun]", "[tun]\nfallback = \"plain\"")
+		c.up()
+		c.a.diagnosed("warn fallback .*no other route leads to 10.2.0.0/24", "ip route append 10.2.0.0/24")
+	}},
+	{"key open to others", func(c clinic) {
+		if err := os.Chmod(filepath.Join(c.dir, "gw2.key"), 0o644); err != nil {
+			c.t.Fatal(err)
+		}
+		c.follow(c.b.site.gw, c.b.diagnosed("FAIL key .*read by others", "chmod [^;]*"))
+	}},
+}
+
+// doctor finds each of sixteen wrong set-ups and names the mend, and says that all is well
+// of the right one.
+func TestDoctor(t *testing.T) {
+	sideBySide(t)
+	examine := func(name string, run func(clinic)) {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, 2)
+			for _, s := range l.sites {
+				s.gw.sysctl("net.ipv4.conf.default.rp_filter=0") // a namespace begins with the machine's
+			}
+			gateways := l.configure(tunnelOptions{offload: true})
+			run(clinic{l, gateways[0], gateways[1]})
+		})
+	}
+	examine("right", func(c clinic) {
+		c.start()
+		c.well()
+	})
+	for _, s := range wrongSetUps {
+		examine(s.name, s.run)
+	}
+}
