@@ -63,21 +63,16 @@ sheaf.fields = f
 local malformed = ProtoExpert.new("sheaf.malformed", "No gateway writes this", expert.group.MALFORMED, expert.severity.ERROR)
 sheaf.experts = { malformed }
 
-local tcp_stream = Field.new("tcp.stream")
 local quic_connection, quic_stream = Field.new("quic.connection.number"), Field.new("quic.stream.stream_id")
+local quic_has_offset, quic_offset = Field.new("quic.stream.off"), Field.new("quic.stream.offset")
 local tls, quic = Dissector.get("tls"), Dissector.get("quic")
 
 local carriers -- of TCP connections: "plain" or "tls"
-local openings -- of the directions of lanes: the packet that completed each, and its bytes
+local answered -- of plain connections: the packet in which the listener first spoke
+local streams -- of QUIC, each direction by itself: see over_quic
 local from_caller -- whether the packet at hand goes to the port that is listened on
 
-function sheaf.init() carriers, openings = {}, {} end
-
--- innermost returns the value that a field had last in this packet.
-local function innermost(extractor)
-	local all = { extractor() }
-	return tostring(all[#all].value)
-end
+function sheaf.init() carriers, answered, streams = {}, {}, {} end
 
 local function begins(b, text) return b:len() >= #text and b:range(0, #text):bytes():raw() == text end
 
@@ -165,34 +160,34 @@ local function next_unit(b)
 	return mark and { "Mark", { 1 }, { k, mark, value = UInt64(v % 2 ^ 32, math.floor(v / 2 ^ 32)) } } or frame(b, v, k)
 end
 
--- lane dissects the next bytes of one direction, which begins with an opening or, without one,
--- with its hello. Wireshark puts units together that lie in several packets, and may come back
--- to any packet later.
-local function lane(id, opening, tvb, pinfo, tree)
-	local direction, at = id .. tostring(from_caller), 0
+-- units shows the whole ones in a lane's bytes, of which the first is opening, if there is one.
+-- It returns their length, and how many bytes the next one lacks where that is known.
+local function units(opening, tvb, pinfo, tree)
+	local at = 0
 	while at < tvb:len() do
-		local b, seen = tvb(at), openings[direction]
-		local opens = opening and (not seen or pinfo.number < seen.packet or at == 0 and pinfo.number == seen.packet and begins(b, seen.bytes))
-		local unit = opens and opening or next_unit(b)
+		local unit = at == 0 and opening or next_unit(tvb(at))
 		local n = unit and length_of(unit)
-		if not n or n > b:len() then
-			pinfo.desegment_offset, pinfo.desegment_len = at, n and n - b:len() or DESEGMENT_ONE_MORE_SEGMENT
-			break
-		end
-		if opens then openings[direction] = { packet = pinfo.number, bytes = tvb:raw(at, n) } end
+		if not n or at + n > tvb:len() then return at, n and at + n - tvb:len() end
 		show(unit, tvb(at, n), pinfo, tree)
 		at = at + n
 	end
-	return tvb:len()
+	return at
+end
+
+-- lane is units over TCP, where Wireshark brings the rest again with what follows it.
+local function lane(opening, tvb, pinfo, tree)
+	local n, lacking = units(opening, tvb, pinfo, tree)
+	if n < tvb:len() then pinfo.desegment_offset, pinfo.desegment_len = n, lacking or DESEGMENT_ONE_MORE_SEGMENT end
 end
 
 local function over_tcp(tvb, pinfo, tree)
-	local id = innermost(tcp_stream)
+	local id = string.format("%s %d", tostring(from_caller and pinfo.src or pinfo.dst), from_caller and pinfo.src_port or pinfo.dst_port)
 	if from_caller and not carriers[id] then
 		carriers[id] = begins(tvb(), PLAIN) and "plain" or begins(tvb(), "\22\3") and "tls"
 	end
 	if carriers[id] == "plain" then
-		return lane(id, from_caller and PLAIN_HEADER or PLAIN_ANSWER, tvb, pinfo, tree)
+		if not from_caller then answered[id] = answered[id] or pinfo.number end
+		return lane(begins(tvb(), PLAIN) and PLAIN_HEADER or answered[id] == pinfo.number and PLAIN_ANSWER, tvb, pinfo, tree)
 	elseif carriers[id] == "tls" then
 		if pinfo.can_desegment > 0 then pinfo.can_desegment = 2 end -- each dissector on the way takes one
 		return tls:call(tvb, pinfo, tree)
@@ -222,13 +217,56 @@ function sheaf.dissector(tvb, pinfo, tree)
 	return (is_tcp(pinfo) and over_tcp or over_udp)(tvb, pinfo, tree) or tvb:len()
 end
 
-function decrypted.dissector(tvb, pinfo, tree)
-	if is_tcp(pinfo) then
-		return lane(innermost(tcp_stream), from_caller and HEADER or ANSWER, tvb, pinfo, tree)
+-- latest returns the value that a field had last in this packet, or nil.
+local function latest(extractor)
+	local all = { extractor() }
+	return all[1] and all[#all].value
+end
+
+-- receive adds a piece to a stream, and moves all that is in order now to what it holds.
+local function receive(s, offset, bytes)
+	local i = #s.early + 1
+	while i > 1 and s.early[i - 1].offset > offset do i = i - 1 end
+	table.insert(s.early, i, { offset = offset, bytes = bytes })
+	while s.early[1] and s.early[1].offset <= s.shown + #s.held do
+		local piece = table.remove(s.early, 1)
+		s.held = s.held .. piece.bytes:sub(s.shown + #s.held - piece.offset + 1)
 	end
-	local stream = innermost(quic_stream)
-	local opening = from_caller and HEADER or tonumber(stream) % 4 == 3 and WELCOME -- RFC 9000 section 2.1
-	return lane(innermost(quic_connection) .. "/" .. stream, opening, tvb, pinfo, tree)
+end
+
+-- over_quic dissects a STREAM frame. Wireshark 4.0 does not put those together, so it is done here;
+-- what each one completed is kept, as Wireshark comes back to packets in any order.
+local function over_quic(tvb, pinfo, tree)
+	local id = latest(quic_stream)
+	if not id then return end -- a pass without fields, which another follows
+	local key = table.concat({ latest(quic_connection), tostring(id), tostring(from_caller) }, " ")
+	streams[key] = streams[key] or { shown = 0, held = "", wanted = 1, early = {}, completed = {} }
+	local s, offset = streams[key], latest(quic_has_offset) and latest(quic_offset):tonumber() or 0
+	local function dissect(at, bytes)
+		local opening = at == 0 and (from_caller and HEADER or id:tonumber() % 4 == 3 and WELCOME) -- RFC 9000 section 2.1
+		return units(opening, ByteArray.new(bytes, true):tvb("sheaf lane"), pinfo, tree)
+	end
+	local place = pinfo.number .. " " .. offset
+	local done = s.completed[place]
+	if done then return done.bytes ~= "" and dissect(done.at, done.bytes) end
+	receive(s, offset, tvb:bytes():raw())
+	done = { at = s.shown, bytes = "" }
+	s.completed[place] = done
+	if #s.held >= s.wanted then
+		local n, lacking = dissect(s.shown, s.held)
+		done.bytes, s.held, s.shown = s.held:sub(1, n), s.held:sub(n + 1), s.shown + n
+		s.wanted = #s.held + (lacking or 1)
+	end
+end
+
+function decrypted.dissector(tvb, pinfo, tree)
+	if tvb:len() == 0 then return 0 end
+	if is_tcp(pinfo) then -- which has no marks, so that only an opening begins with 01
+		lane(begins(tvb(), "\1") and (from_caller and HEADER or ANSWER), tvb, pinfo, tree)
+	else
+		over_quic(tvb, pinfo, tree)
+	end
+	return tvb:len()
 end
 
 DissectorTable.get("tcp.port"):add(PORT, sheaf)

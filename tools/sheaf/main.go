@@ -8,6 +8,7 @@
 //	sheaf route list|add|del       pub-sub subnets of a running gateway
 //	sheaf port list|add|del        virtual machines of a running gateway
 //	sheaf doctor                   what keeps a gateway from working; how to mend it
+//	sheaf bugreport                what a report of a fault needs, without secrets
 //	sheaf keygen FILE              make a gateway's key
 //	sheaf replay capture.pcap      what it would save on this traffic
 //	sheaf version                  which build this is
@@ -77,7 +78,7 @@ the original packets out again at the other end, byte for byte.`,
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usage(cmd, err) })
 	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), newReplay())
-	root.AddCommand(newPing(), newVersion(), newMan())
+	root.AddCommand(newPing(), newBugreport(), newVersion(), newMan())
 	return root
 }
 

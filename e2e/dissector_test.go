@@ -1,0 +1,190 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/gopacket"
+	"github.com/google/gopacket/layers"
+	"github.com/google/gopacket/pcapgo"
+
+	format "sheaf/engine/wire"
+)
+
+// dissect returns the values that tshark finds of the dissector's fields in a capture.
+func dissect(t *testing.T, path string, fields []string, options ...string) map[string][]string {
+	t.Helper()
+	args := append([]string{"-n", "-X", "lua_script:" + watching("sheaf.lua"), "-r", path, "-T", "fields", "-e", "_ws.lua.error"}, options...)
+	for _, f := range fields {
+		args = append(args, "-e", "sheaf."+f)
+	}
+	var stderr bytes.Buffer
+	cmd := exec.Command("tshark", args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("tshark, of Debian's package of that name: %v\n%s", err, &stderr)
+	}
+	found := map[string][]string{}
+	for line := range strings.Lines(string(out)) {
+		columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		if columns[0] != "" {
+			t.Fatalf("the dissector has failed: %s", line)
+		}
+		for i, values := range columns[1:] {
+			if values != "" {
+				found[fields[i]] = append(found[fields[i]], strings.Split(values, ",")...)
+			}
+		}
+	}
+	return found
+}
+
+// Every kind of unit, in segments of many sizes, in Wireshark's first pass and in a later one.
+func TestDissectorFields(t *testing.T) {
+	sideBySide(t)
+	var file bytes.Buffer
+	w := pcapgo.NewWriter(&file)
+	_ = w.WriteFileHeader(65535, layers.LinkTypeRaw) // a buffer takes all
+	send := func(protocol layers.IPProtocol, transport gopacket.SerializableLayer, payload []byte) {
+		b := gopacket.NewSerializeBuffer()
+		ip := &layers.IPv4{Version: 4, TTL: 64, Protocol: protocol, SrcIP: net.IP{192, 0, 2, 1}, DstIP: net.IP{192, 0, 2, 2}}
+		if err := gopacket.SerializeLayers(b, gopacket.SerializeOptions{FixLengths: true}, ip, transport, gopacket.Payload(payload)); err != nil {
+			t.Fatal(err)
+		}
+		_ = w.WritePacket(gopacket.CaptureInfo{CaptureLength: len(b.Bytes()), Length: len(b.Bytes())}, b.Bytes())
+	}
+	lane := append(make([]byte, 64), "\x01\x01instance\x00\x00\x00\x00\x00\x00\x00\x09"...)
+	lane = format.AppendHello(lane, format.Hello{Min: 4, Max: 5, Limits: format.Limits{Flows: 11, Bytes: 15}, Privacy: format.Privacy{Pad: 64}})
+	lane = format.AppendEcho(lane, format.Echo{Reply: true, ID: 6, Clock: 1e12, MTU: 1400, Program: "1.0"})
+	lane = format.AppendFrame(append(lane, 1, 0xac, 2, 0, 0, 0), format.Frame{Digest: 0xf1020304, Control: make([]byte, 200), Literals: []byte{0xab}, Coding: 3})
+	lane = format.AppendEcho(format.AppendFrame(append(lane, 2, 5), format.Frame{}), format.Echo{ID: 7})
+	sizes := []int{1, 2, 3, 7, 50, 100, 1000}
+	for _, size := range sizes {
+		tcp := layers.TCP{SrcPort: layers.TCPPort(50000 + size), DstPort: 4747, ACK: true, Window: 9999}
+		for _, segment := range slices.AppendSeq([][]byte{[]byte("sheaf/1p")}, slices.Chunk(lane, size)) {
+			send(layers.IPProtocolTCP, &tcp, segment)
+			tcp.Seq += uint32(len(segment))
+		}
+		for _, d := range []string{"\x20", "\x21", "\x22abcd\x00\x08", "\x23abcd\x00\x08", "\x01\x2a\xcd0123456789abcdef", "\x01short"} {
+			send(layers.IPProtocolUDP, &layers.UDP{SrcPort: 50000, DstPort: 4747}, []byte(d))
+		}
+	}
+	path := filepath.Join(t.TempDir(), "units.pcap")
+	if err := os.WriteFile(path, file.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]string{
+		"lane.class": "1", "lane.epoch": "9", "hello.min": "4", "hello.max": "5", "hello.flows": "11", "hello.bytes": "15", "hello.pad": "6",
+		"echo.reply": "6", "echo.clock": "1000000000000", "echo.mtu": "1400", "echo.program": "1.0", "echo.request": "7",
+		"frame.length": "208 4", "frame.digest": "0xf1020304 0x00000000", "frame.size": "200", "frame.coding": "3", "frame.literals": "ab",
+		"mark.skip": "300", "mark.lack": "5", "signal.type": "0x20 0x21 0x22 0x23", "signal.delay": "8 8", "thin.counter": "42", "thin.sealed": "cd",
+	}
+	fields := []string{"malformed"}
+	for f := range want {
+		fields = append(fields, f)
+	}
+	for _, passes := range [][]string{nil, {"-2"}} {
+		got := dissect(t, path, fields, passes...)
+		for f, values := range want {
+			if !slices.Equal(got[f], slices.Repeat(strings.Fields(values), len(sizes))) {
+				t.Errorf("%v %s: %v, want %s for each size", passes, f, got[f], values)
+			}
+		}
+		if n := len(got["malformed"]); n != len(sizes) {
+			t.Errorf("%v: %d malformed, want the short datagrams", passes, n)
+		}
+	}
+}
+
+// What gateways say over each carrier. Both have SSLKEYLOGFILE set, and one is a debug build.
+func TestDissectorLive(t *testing.T) {
+	sideBySide(t)
+	debug := filepath.Join(t.TempDir(), "sheaf")
+	if out, err := exec.Command("go", "build", "-tags", "debug", "-ldflags", "-w", "-o", debug, "sheaf/tools/sheaf").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	t.Run("plain", func(t *testing.T) { dissectLive(t, "plain", sheaf(t), debug) })
+	t.Run("quic", func(t *testing.T) { dissectLive(t, "quic", sheaf(t), debug) })
+	t.Run("tls", func(t *testing.T) { dissectLive(t, "tls", debug, sheaf(t)) })
+}
+
+// dissectLive runs two programs, the caller first, and holds the dissector to their counters.
+func dissectLive(t *testing.T, carrier string, programs ...string) {
+	l := newLab(t, 2)
+	gateways := l.configure(tunnelOptions{mtu: 9000, top: fmt.Sprintf("carrier = [%q]\nstall = \"60s\"", carrier)})
+	g, path, keys, ignored := gateways[0], filepath.Join(l.dir, "wan.pcap"), filepath.Join(l.dir, "keys"), filepath.Join(l.dir, "ignored")
+	dump := launch(t, "tcpdump", g.site.gw.command("tcpdump", "-i", "wan0", "-w", path, "-U", "-s", "2000", "-B", "16384", "--immediate-mode", "-Z", "root", "port 4747"))
+	eventually(t, time.Minute, func() string { return missingUnless(strings.Contains(dump.log.String(), "listening on"), "no tcpdump") })
+	for i, g := range slices.Backward(gateways) {
+		cmd := g.site.gw.command(programs[i], "up", "-c", g.config)
+		cmd.Env = append(os.Environ(), "SSLKEYLOGFILE="+map[bool]string{true: ignored, false: keys}[programs[i] == sheaf(t)])
+		g.process = launch(t, "sheaf on "+g.site.gw.name, cmd)
+		eventually(t, time.Minute, func() string { _, err := g.status(); return missingUnless(err == nil, "no gateway") })
+	}
+	l.waitUp(gateways...)
+	send := func(to string, payload []byte) {
+		if err := g.site.gw.inside(func() error {
+			c, err := net.Dial("udp", to)
+			if err == nil {
+				defer c.Close()
+				_, err = c.Write(payload)
+			}
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	noise := make([]byte, 5000) // a frame of several packets
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	send(l.broker().own4.String()+":9", noise)
+	eventually(t, time.Minute, func() string {
+		_, _ = g.site.gw.try("bash", "-c", ": </dev/tcp/10.2.0.10/1883") // refused, on the lane for messages
+		p := g.mustStatus().Peers[0]
+		return missingUnless(p.Sent.BytesFrames > 5000 && (carrier != "quic" || p.Datagrams.Sent > 0), "not all was sent")
+	})
+	before := g.mustStatus().Peers[0]
+	if out, err := g.sheaf("ping", before.Name, "-c1", "--control", g.control); err != nil || !strings.Contains(out, "MTU of 9000") {
+		t.Fatalf("ping: %v\n%s", err, out)
+	}
+	const last = "\x22last\x00\x00" // a probe
+	send(l.broker().wan4.String()+":4747", []byte(last))
+	eventually(t, time.Minute, func() string {
+		b, _ := os.ReadFile(path)
+		return missingUnless(bytes.Contains(b, []byte(last)), "tcpdump is behind")
+	})
+	(&capture{dump, path}).bytes()
+	after, theirs := g.mustStatus().Peers[0], gateways[1].mustStatus().Peers[0]
+	if _, err := os.Stat(ignored); err == nil {
+		t.Error("an ordinary build has heeded SSLKEYLOGFILE")
+	}
+	if info, err := os.Stat(keys); carrier != "plain" && (err != nil || info.Mode().Perm() != 0o600) {
+		t.Fatalf("the key log: %v, %v", info, err)
+	}
+
+	got := dissect(t, path, []string{"lane.class", "hello.max", "echo.request", "echo.mtu", "frame.length", "thin.counter", "malformed"},
+		"-o", "tls.keylog_file:"+keys, "-o", "tcp.reassemble_out_of_order:TRUE")
+	frames := uint64(len(got["frame.length"]) + len(got["thin.counter"]))
+	long := slices.ContainsFunc(got["frame.length"], func(s string) bool { n, _ := strconv.Atoi(s); return n > len(noise) })
+	least, most := before.Sent.Frames+before.Received.Frames, after.Sent.Frames+theirs.Sent.Frames+after.Datagrams.Repeated+theirs.Datagrams.Repeated
+	report := fmt.Sprintf("%d frames of %d to %d; %v", frames, least, most, got)
+	switch again := after.Sent.Link.Retransmissions + theirs.Sent.Link.Retransmissions; {
+	case len(got["lane.class"]) == 2 && len(got["hello.max"]) == 4 && len(got["echo.request"]) == 2 && slices.Contains(got["echo.mtu"], "9000") &&
+		long && frames >= least && frames <= most && got["malformed"] == nil:
+		t.Log(report)
+	case got["hello.max"] != nil && (again > 0 || after.Lanes[0].Epochs+after.Lanes[1].Epochs > 2):
+		t.Skipf("the counts cannot be judged, as %d bytes were sent twice, or a lane began anew: %s", again, report)
+	default:
+		t.Error(report)
+	}
+}

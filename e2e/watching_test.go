@@ -1,0 +1,101 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// watching returns the path of a file that docs/watching.md tells of.
+func watching(name string) string { return filepath.Join("..", "examples", "watching", name) }
+
+func watchingText(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+func promtool(t *testing.T, args ...string) {
+	t.Helper()
+	if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
+		t.Errorf("promtool %v, of Debian's package prometheus: %v\n%s", args, err, out)
+	}
+}
+
+// Each alert has a test and a row in the page, and its metrics are in the manual's table, which
+// is held to the program.
+func TestAlertsAreKnown(t *testing.T) {
+	for path, names := range map[string]string{watching("alerts_test.yml"): `Sheaf\w+`, "../docs/watching.md": `Sheaf\w+`, "../docs/manual.md": `sheaf_\w+`} {
+		text := watchingText(t, path)
+		for _, name := range regexp.MustCompile(names).FindAllString(watchingText(t, watching("alerts.yml")), -1) {
+			if !regexp.MustCompile(name + `\b`).MatchString(text) {
+				t.Errorf("%s is not in %s", name, path)
+			}
+		}
+	}
+}
+
+func TestAlerts(t *testing.T) {
+	sideBySide(t)
+	promtool(t, "check", "rules", "--lint-fatal", watching("alerts.yml"))
+	promtool(t, "test", "rules", watching("alerts_test.yml"))
+}
+
+// Each query of the dashboard finds something among the series of a running gateway, with the
+// labels that its legend names.
+func TestDashboard(t *testing.T) {
+	sideBySide(t)
+	l := newLab(t, 2)
+	l.broker().mosquitto()
+	gateways := l.configure(tunnelOptions{})
+	g := gateways[0]
+	const top = "metrics = \"127.0.0.1:9747\"\nprice = \"4 EUR/GB\"\nbudget = \"1 GB/month\"\nmonth_file = \"month\"\n"
+	if err := os.WriteFile(g.config, []byte(top+watchingText(t, g.config)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	gateways[1].start()
+	g.start()
+	l.waitUp(gateways...)
+	g.site.lan.run("mosquitto_pub", "-h", l.broker().host4.String(), "-t", "a", "-m", "b", "-q", "1")
+	var metrics string
+	eventually(t, seconds(30, 30), func() string {
+		metrics = g.site.gw.run("bash", "-c", `exec 3<>/dev/tcp/127.0.0.1/9747; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3`)
+		return missingUnless(strings.Contains(metrics, "PUBLISH") && strings.Contains(metrics, "sheaf_peer_clock_offset_seconds{"), metrics)
+	})
+
+	test := []byte("tests:\n- interval: 1m\n  input_series:\n")
+	for _, m := range regexp.MustCompile(`(?m)^(\w+)(?:\{(.*)\})? \S+$`).FindAllStringSubmatch(metrics, -1) {
+		test = fmt.Appendf(test, "  - {series: %q, values: 1+1x5}\n", m[1]+`{instance="g",`+m[2]+"}")
+	}
+	var dashboard struct {
+		Panels []struct {
+			Targets []struct{ Expr, LegendFormat string }
+		}
+	}
+	variables := strings.NewReplacer("$gateway", "g", "$peer", ".+", "$__rate_interval", "5m", "$__range", "5m")
+	if err := json.Unmarshal([]byte(variables.Replace(watchingText(t, watching("dashboard.json")))), &dashboard); err != nil || dashboard.Panels == nil {
+		t.Fatalf("no panels: %v", err)
+	}
+	test = append(test, "  promql_expr_test:\n"...)
+	for _, p := range dashboard.Panels {
+		for _, q := range p.Targets {
+			for _, label := range regexp.MustCompile(`\{\{(\w+)\}\}`).FindAllStringSubmatch(q.LegendFormat, -1) {
+				q.Expr = fmt.Sprintf("(%s) unless on (%s) vector(1)", q.Expr, label[1]) // those that have it
+			}
+			test = fmt.Appendf(test, "  - {expr: %q, eval_time: 5m, exp_samples: [{labels: '{}', value: 1}]}\n", "group("+q.Expr+")")
+		}
+	}
+	path := filepath.Join(l.dir, "dashboard_test.yml")
+	if err := os.WriteFile(path, test, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	promtool(t, "test", "rules", path)
+}

@@ -1,0 +1,168 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pelletier/go-toml/v2"
+	"github.com/spf13/cobra"
+
+	"sheaf/engine/version"
+)
+
+// newBugreport returns the subcommand that gathers what somebody else needs to find a fault.
+func newBugreport() *cobra.Command {
+	var path string
+	cmd := &cobra.Command{
+		Use:   "bugreport",
+		Short: "Print what a report of a fault needs, without secrets",
+		Long: `bugreport prints one text: version and system, the configuration, what doctor finds,
+the status of the running gateway, and the end of its log where systemd or OpenWrt
+has that. It sends it nowhere.
+
+Not in it: private keys, key logs, the page's token, the environment, comments of the
+configuration, payloads, the names of events. In it: addresses, names of hosts and
+peers, paths, and fingerprints, which are public.`,
+		Example: `  sudo sheaf bugreport > report.txt`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r := bugreport{path: path}
+			r.gather(cmd.Context())
+			_, err := io.WriteString(cmd.OutOrStdout(), r.redacted())
+			return err
+		},
+	}
+	configFlag(cmd, &path)
+	return cmd
+}
+
+// A bugreport gathers only what is not meant to hold a secret. Since a secret may have been
+// pasted where its path belongs, and errors quote what is wrong, all is redacted besides.
+type bugreport struct {
+	path    string // of the configuration
+	text    bytes.Buffer
+	secrets []string // known, or possible
+}
+
+const (
+	withheld      = "(withheld)"
+	reportedLines = 200 // of the log
+	minSecret     = 12  // bytes: a shorter word is neither a token nor a key
+)
+
+var (
+	// secretPaths are the keys of a configuration that name a file with secrets.
+	secretPaths = []string{"key", "private_key", "keylog", "http_token_file"}
+	// secretShapes are a PEM block; a line of one, or a secret of a key log; and an error that
+	// quotes what http_token_file is, or once was.
+	secretShapes = regexp.MustCompile(`(?s:-----BEGIN .*?-----END [A-Z ]*-----)|[A-Za-z0-9+/]{64,}|\bhttp_token_file = \\?".*`)
+	eventNames   = regexp.MustCompile(`("event": )".+"`)
+)
+
+func (r *bugreport) section(title, text string) {
+	fmt.Fprintf(&r.text, "## %s\n\n%s\n\n", title, strings.TrimSpace(text))
+}
+
+// gather writes all sections. What cannot be had says why in its place.
+func (r *bugreport) gather(ctx context.Context) {
+	r.section("version", version.Get().String())
+	r.section("system", fmt.Sprintf("%s, %s, user %d\n%s", time.Now().UTC().Format(time.RFC3339),
+		count(uint64(runtime.NumCPU()), "processor"), os.Geteuid(), lastLinesOf(ctx, "uname", "-srvm")))
+	config, err := r.configuration()
+	if err != nil {
+		r.section("configuration", err.Error())
+		return
+	}
+	r.section("configuration", config)
+
+	var findings strings.Builder
+	d := &doctor{host: thisHost(), path: r.path, out: &findings}
+	_ = d.run(ctx) // its findings say it
+	r.section("doctor", findings.String())
+	if d.running != nil {
+		b, _ := json.MarshalIndent(d.running, "", " ") // as which it came
+		r.section("status", eventNames.ReplaceAllString(string(b), `$1"`+withheld+`"`))
+	}
+	r.section("log", cmp.Or(
+		lastLinesOf(ctx, "journalctl", "--unit=sheaf", "--quiet", "--output=cat", fmt.Sprint("--lines=", reportedLines)),
+		lastLinesOf(ctx, "logread", "-e", "sheaf"),
+		"neither journalctl nor logread has any"))
+}
+
+// configuration returns it without comments and secrets. Of a file that is no configuration
+// nobody knows what is secret, so the error quotes nothing of it.
+func (r *bugreport) configuration() (string, error) {
+	b, err := os.ReadFile(r.path)
+	if err != nil {
+		return "", fmt.Errorf("%w; run as root, or name another with -c FILE", err)
+	}
+	var tables map[string]any
+	if _, err := loadConfig(r.path); err != nil || toml.Unmarshal(b, &tables) != nil {
+		return "", fmt.Errorf("%s is not in order, and so is left out with all that may quote it; \"sheaf up --check\" says why", r.path)
+	}
+	b, err = toml.Marshal(r.withhold("", tables))
+	return string(b), err
+}
+
+// withhold returns a key's value without what stands for the path of a secret, and is no file's.
+func (r *bugreport) withhold(key string, value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		for key := range v {
+			v[key] = r.withhold(strings.ToLower(key), v[key])
+		}
+	case []any:
+		for i := range v {
+			v[i] = r.withhold(key, v[i])
+		}
+	case string:
+		if !slices.Contains(secretPaths, key) {
+			break
+		}
+		path := v
+		if !filepath.IsAbs(v) {
+			path = filepath.Join(filepath.Dir(r.path), v)
+		}
+		if _, err := os.Stat(path); err != nil {
+			r.secrets = append(r.secrets, v, filepath.Clean(v))
+			return withheld
+		}
+		if key == "http_token_file" { // which has no shape to be known by
+			token, _ := os.ReadFile(path)
+			r.secrets = append(r.secrets, string(token))
+		}
+	}
+	return value
+}
+
+// redacted returns the text.
+func (r *bugreport) redacted() string {
+	text := secretShapes.ReplaceAllString(r.text.String(), withheld)
+	for word := range strings.FieldsSeq(strings.Join(r.secrets, " ")) {
+		if len(word) >= minSecret {
+			text = strings.ReplaceAll(text, word, withheld)
+		}
+	}
+	return text
+}
+
+// lastLinesOf returns the end of what a program prints within 10 s; "" if there is none.
+func lastLinesOf(ctx context.Context, name string, args ...string) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	out, _ := exec.CommandContext(ctx, name, args...).Output()
+	lines := slices.Collect(strings.Lines(string(out)))
+	return strings.Join(lines[max(len(lines)-reportedLines, 0):], "")
+}
