@@ -212,24 +212,6 @@ func comparisonsOf(p *replay.Report, limit int) []comparison {
 	return all
 }
 
-// leading returns the first limit portions that have a name, and the others in one.
-func leading(all []portion, limit int) (out []portion) {
-	var rest portion
-	more, untold := uint64(0), false
-	for _, s := range all {
-		if s.name != "" && len(out) < limit {
-			out = append(out, s)
-			continue
-		}
-		more, untold = more+1, untold || s.name == ""
-		rest.add(s)
-	}
-	if rest.name = others(more, untold); more > 0 {
-		out = append(out, rest)
-	}
-	return out
-}
-
 // restOf returns what the bytes that are left on the link are for, most first.
 func restOf(p *replay.Report) comparison {
 	details := map[string]string{

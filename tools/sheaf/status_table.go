@@ -165,6 +165,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, rates *interval, v *statusView
 	}
 	opened := writeLanesTLS(w, p)
 	writeMessages(w, p, v)
+	writeDevices(w, p.Devices, v)
 	if p.Sent.Frames > 0 {
 		fmt.Fprintln(w)
 		fmt.Fprintln(w, "  frames sent because of:", counts(sent.flushes))

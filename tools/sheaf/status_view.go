@@ -46,6 +46,24 @@ type portion struct {
 
 func (s *portion) add(o portion) { s.count, s.in, s.link = s.count+o.count, s.in+o.in, s.link+o.link }
 
+// leading returns the first limit portions that have a name, and the others in one.
+func leading(all []portion, limit int) (out []portion) {
+	var rest portion
+	more, untold := uint64(0), false
+	for _, s := range all {
+		if s.name != "" && len(out) < limit {
+			out = append(out, s)
+			continue
+		}
+		more, untold = more+1, untold || s.name == ""
+		rest.add(s)
+	}
+	if rest.name = others(more, untold); more > 0 {
+		out = append(out, rest)
+	}
+	return out
+}
+
 // ranked returns a copy of rows in the order of one of sortKeys: most first, and where that does not
 // tell them apart by bytes in, by count, and as they were.
 func ranked[T any](rows []T, key string, of func(*T) portion) []T {
@@ -141,16 +159,18 @@ func writeTogether(w io.Writer, peers []engine.PeerStatus, rates *interval, v *s
 		writeParts(w, all, sent)
 	}
 	writeMessages(w, all, v)
+	writeDevices(w, all.Devices, v)
 	writeEncrypted(w, encryptedOf(sent.events))
 	writeOpaque(w, sent.events)
 }
 
-// together returns the traffic and the lanes of peers as those of one.
+// together returns the traffic, the lanes and the devices of peers as those of one.
 func together(peers []engine.PeerStatus) *engine.PeerStatus {
 	var all engine.PeerStatus
 	for i := range peers {
 		p := &peers[i]
-		all.Sent, all.Received, all.Lanes = sum(all.Sent, p.Sent), sum(all.Received, p.Received), append(all.Lanes, p.Lanes...)
+		all.Sent, all.Received = sum(all.Sent, p.Sent), sum(all.Received, p.Received)
+		all.Lanes, all.Devices = append(all.Lanes, p.Lanes...), append(all.Devices, p.Devices...)
 	}
 	return &all
 }

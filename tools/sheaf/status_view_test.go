@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ func mqttPublish(topic string) string {
 }
 
 // crowded is the status of a gateway with 1,000 guests and so many peers. Each fifth is down, and
-// each has 1,000 routes and has sent 16,384 events.
+// each has 1,000 routes and clients, and has sent 16,384 events.
 func crowded(peers int) *engine.Status {
 	s := &engine.Status{Guests: &engine.GuestsStatus{Ports: make([]engine.PortStatus, 1000)}}
 	for i := range s.Guests.Ports {
@@ -41,12 +42,14 @@ func crowded(peers int) *engine.Status {
 			{Protocol: "mqtt", Message: "PUBLISH", Rest: true, Messages: 16_284, BytesIn: 290_000},
 			{Protocol: "tls", Message: "application_data", Encrypted: true, Messages: 1, BytesIn: 100_000},
 		}
+		devices := []engine.DeviceStatus{{Packets: 900, Bytes: 5050}}
 		for j := range 100 {
+			devices = append(devices, engine.DeviceStatus{Address: netip.AddrFrom4([4]byte{10, 1, 0, byte(j)}), Packets: 1, Bytes: uint64(j)})
 			events = append(events, engine.EventStatus{Protocol: "mqtt", Message: "PUBLISH", Event: fmt.Sprint("t/", i, "/", j), Messages: 1, BytesIn: 100, BytesOut: float64(j)})
 		}
 		s.Peers = append(s.Peers, engine.PeerStatus{
 			Name: fmt.Sprint("site", i), Up: i%5 > 0, Error: "no answer", Allowed: strings.Fields(strings.Repeat("::/0 ", 1000)),
-			Sent: engine.Traffic{Bytes: 1000 * i, BytesWire: 100 - i}, Lanes: []engine.LaneStatus{{Events: events, Dropped: i}},
+			Sent: engine.Traffic{Bytes: 1000 * i, BytesWire: 100 - i}, Lanes: []engine.LaneStatus{{Events: events, Dropped: i}}, Devices: devices,
 		})
 	}
 	return s
@@ -59,10 +62,11 @@ func TestCrowdedStatus(t *testing.T) {
 		wants        []string
 	}{
 		{100, 110, viewOf(10), []string{"saved site99 up", "(90 more) 4.0 MB", "all 100 peers, of which 80 up", "site95 is not up: no answer",
-			"(10 such lines more", "site99, packets: dropped 99", "mqtt PUBLISH 1,638,400", "for 25% of the traffic", "at vm999", "(990 more)"}},
+			"(10 such lines more", "site99, packets: dropped 99", "mqtt PUBLISH 1,638,400", "for 25% of the traffic", "at vm999", "(990 more)",
+			"of all 10.1.0.99 100 9.9 kB 1.0%", "(all others) 99,000"}},
 		{100, 50, &statusView{top: 1, events: 1, sort: "link"}, []string{"saved site0 down", "(99 more)", "t/0/99"}},
-		{100, 90, &statusView{top: 10, sort: "name", peers: []string{"site7"}}, []string{"site7: behind it", "::/0, (990 more)", "mqtt PUBLISH 16,384", "at vm0"}},
-		{fewPeers, 200, viewOf(10), []string{"site2: behind it"}},
+		{100, 90, &statusView{top: 10, sort: "name", peers: []string{"site7"}}, []string{"site7: behind it", "::/0, (990 more)", "mqtt PUBLISH 16,384", "at vm0", "of all 10.1.0.0 1"}},
+		{fewPeers, 220, viewOf(10), []string{"site2: behind it"}},
 		{fewPeers + 1, 90, viewOf(10), []string{"all 4 peers"}},
 	} {
 		var out strings.Builder
