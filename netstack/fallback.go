@@ -47,7 +47,8 @@ func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 // DropFallbacks removes the fallback routes of a metric from the network namespace of
 // the calling thread, but for those of the prefixes to keep, and returns their
 // prefixes: what gateways left behind that are no more, or have other prefixes now.
-// It needs CAP_NET_ADMIN where there is one.
+// Of the prefixes to keep it removes those of other metrics, which a gateway left under
+// an earlier key. It needs CAP_NET_ADMIN where there is one.
 func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, err error) {
 	kept := make(map[netip.Prefix]bool)
 	for _, p := range keep {
@@ -60,10 +61,10 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		}
 		for i := range routes {
 			p, ok := destination(&routes[i], any)
-			if !ok || !IsFallback(&routes[i]) || routes[i].Priority != int(metric) || kept[p] {
+			if !ok || !IsFallback(&routes[i]) || (routes[i].Priority == int(metric)) == kept[p] {
 				continue
 			}
-			if err := netlink.RouteDel(fallbackRoute(p, metric)); err != nil && !errors.Is(err, unix.ESRCH) {
+			if err := netlink.RouteDel(fallbackRoute(p, uint32(routes[i].Priority))); err != nil && !errors.Is(err, unix.ESRCH) {
 				return dropped, fmt.Errorf("fallback route %s: removing it: %w", p, err)
 			}
 			dropped = append(dropped, p)

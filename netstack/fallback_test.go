@@ -103,6 +103,12 @@ func TestFallback(t *testing.T) {
 	if dropped, err := DropFallbacks(metric, d.Routes()); fmt.Sprint(dropped) != "[10.3.0.0/24]" || err != nil {
 		t.Errorf("dropped %v, %v", dropped, err)
 	}
+	if err := PutFallbacks(others, prefixes("10.2.0.0/24")); err != nil {
+		t.Fatal(err)
+	}
+	if dropped, err := DropFallbacks(metric, d.Routes()); fmt.Sprint(dropped) != "[10.2.0.0/24]" || err != nil {
+		t.Errorf("of an earlier key: dropped %v, %v", dropped, err)
+	}
 	ipCommand(t, "route flush type unreachable proto 115 10.2.0.0/24", "route del unreachable 10.2.0.128/25")
 	faults, err := d.Faults()
 	if len(faults) != 1 || faults[0].What != "fallback route 10.2.0.0/24 is missing" || err != nil {
