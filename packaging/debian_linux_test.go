@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -138,12 +137,12 @@ func boot(t *testing.T, root string) shell {
 		t.Skipf("this machine lets root make no cgroup: %v", err)
 	}
 	t.Cleanup(func() { await(t, "find", group, "-depth", "-type", "d", "-delete") })
-	background(t, "sh", "-ec", `echo $$ >"$0/cgroup.procs"; exec unshare --cgroup --mount sh -ec "$1" "$2"`, group, `
+	background(t, "sh", "-ec", `echo $$ >"$0/cgroup.procs"; exec unshare --cgroup --pid --kill-child --mount-proc sh -ec "$1" "$2"`, group, `
 		mount -t tmpfs none /run
 		mount -t tmpfs none /sys/fs/cgroup
 		mount -t cgroup2 none /sys/fs/cgroup
 		exec systemd-nspawn -q -D "$0" --register=no --keep-unit --link-journal=no --private-network \
-			--console=passive --kill-signal=SIGKILL --boot systemd.unit=basic.target`, root)
+			--console=passive --boot systemd.unit=basic.target`, root)
 	procs := group + "/payload/init.scope/cgroup.procs"
 	await(t, "grep", "-q", ".", procs)
 	var init string
@@ -167,7 +166,7 @@ func background(t *testing.T, command ...string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
 	return fmt.Sprint(cmd.Process.Pid)

@@ -7,7 +7,7 @@ metadata:
 data:
   sheaf.toml: |
     key = "key"
-    metrics = ":9478"
+    metrics = ":9474"
     listen = ":4747"
 
     [[peer]]
@@ -47,12 +47,12 @@ spec:
           ports:
             - {name: quic, containerPort: 4747, protocol: UDP}
             - {name: tls, containerPort: 4747, protocol: TCP}
-            - {name: metrics, containerPort: 9478}
+            - {name: metrics, containerPort: 9474}
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
-          # Not /readyz: that waits for a peer, whose call gets only to a pod that is ready.
+          # A gateway that only listens is ready before a peer has called.
           readinessProbe:
-            httpGet: {path: /healthz, port: metrics}
+            httpGet: {path: /readyz, port: metrics}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 1Gi}

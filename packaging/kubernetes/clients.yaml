@@ -7,7 +7,7 @@ metadata:
 data:
   sheaf.toml: |
     key = "key"
-    metrics = ":9478"
+    metrics = ":9474"
     address = ["10.99.0.1"]
 
     [[peer]]
@@ -48,7 +48,7 @@ spec:
             - {name: CREDENTIALS_DIRECTORY, value: /run/credentials}
           ports:
             - {name: mqtt, containerPort: 1883}
-            - {name: metrics, containerPort: 9478}
+            - {name: metrics, containerPort: 9474}
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
           # Clients are sent here while the peer is up.
