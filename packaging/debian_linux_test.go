@@ -76,7 +76,7 @@ func testService(t *testing.T, root string) {
 	m := boot(t, root)
 	defer func() {
 		if t.Failed() {
-			t.Log(m.run(t, "journalctl -n 100"))
+			t.Log(m.run(t, "journalctl | grep -vE '0x|\\.go:' | tail -n 100")) // without stacks
 		}
 	}()
 	next := m.run(t, "sheaf keygen /etc/sheaf/key.next")
