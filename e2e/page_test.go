@@ -33,8 +33,8 @@ func TestPageInBrowser(t *testing.T) {
 	l.broker().gw.run("nft", "table inet wall { chain in { type filter hook input priority 0; udp dport 4747 drop; }; }")
 	l.broker().mosquitto()
 	broker.start()
-	clients.start()
 	b := l.broker().gw.browser()
+	clients.start()
 	l.waitUp(clients)
 	for _, url := range []string{pageURL + "healthz", "http://127.0.0.1:9474/healthz", "http://127.0.0.1:9474/readyz"} {
 		resp, err := b.client.Get(url)
@@ -44,7 +44,7 @@ func TestPageInBrowser(t *testing.T) {
 	}
 
 	pageLoads(b)
-	b.press(keyTab + keyDown)
+	b.press(keyTab + keyDown) // to the next peer
 	b.shows("gw1 is up 1 of 2 peers up", "Carrier tls", "Since", "s ago", "Round trip", " ms", "the peer called over tls, not quic")
 	subs := l.clients().lan.help("subscribe", subscribers{Protocol: "mqtt", Broker: l.brokerAddress(), First: l.clients().host4, Count: 6, Topic: "#"})
 	for _, topic := range []string{"plant/7/temperature", hostileTopic} {
@@ -81,7 +81,7 @@ func TestPageInBrowser(t *testing.T) {
 	b.press(pageToken + keyEnter)
 	b.shows("gw2 is up", "Not over the preferred carrier: quic: no answer")
 	b.press(keyTab + keyEnter)
-	b.shows("Why epochs ended", clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why, "messages lane")
+	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
 }
 
@@ -93,7 +93,7 @@ func pageLoads(b *browser) {
 		b.do("/url", jsonObject{"url": pageURL}, nil)
 		b.shows("gw3 is down", "Last heard never", "It has not called yet.")
 		b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
-		if b.t.Logf("%+.0f", load); load.Milliseconds < 1000 {
+		if b.t.Logf("%.0f bytes, %.0f ms", load.Bytes, load.Milliseconds); load.Milliseconds < 1000 {
 			break
 		}
 		busy = busy || idleDuring(b.t, time.Second) < 0.7
@@ -161,7 +161,8 @@ func pageLooks(b *browser) {
 				const luminance = colour => colour.match(/\d+/g).slice(0, 3).reduce((sum, c, i) => sum + [.2126, .7152, .0722][i] * ((c / 255 + .055) / 1.055) ** 2.4, .05);
 				const ground = (e, c = getComputedStyle(e).backgroundColor) => c.startsWith("rgba") ? ground(e.parentElement) : luminance(c);
 				const ratios = [...document.querySelectorAll("body *")].filter(e => e.offsetWidth && e.innerText).map(e => luminance(getComputedStyle(e).color) / ground(e));
-				return {width: document.documentElement.scrollWidth, ground: ground(document.body), contrast: Math.min(...ratios.map(r => Math.max(r, 1 / r)))};
+				const out = Math.max(...[...document.querySelectorAll("section")].map(e => e.scrollWidth - e.clientWidth));
+				return {width: document.documentElement.scrollWidth + out, ground: ground(document.body), contrast: Math.min(...ratios.map(r => Math.max(r, 1 / r)))};
 			})()`, &got)
 			if got.Width > width || got.Contrast < 4.5 || (got.Ground < 0.5) != (scheme == "dark") {
 				b.t.Errorf("%s, %d wide: %+v", scheme, width, got)

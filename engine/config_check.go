@@ -34,7 +34,7 @@ func (c *Config) check() error {
 	return err
 }
 
-// Inspect reads the key and the certificates that a configuration names, as a gateway does that
+// Inspect reads the key, token and certificates that a configuration names, as a gateway does that
 // starts, and changes nothing. [Locate] gives an error its line.
 func (c *Config) Inspect() error {
 	key, err := tunnel.LoadKey(c.Key)
@@ -50,6 +50,9 @@ func (c *Config) Inspect() error {
 				return fmt.Errorf("[[tls]] %d: %s: %w; mend that file, or name another", i+1, t.blamed(err), err)
 			}
 		}
+	}
+	if _, err := c.PageToken(); err != nil {
+		return err
 	}
 	_, err = c.tunnelPeers(key)
 	return err

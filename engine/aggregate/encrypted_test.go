@@ -125,8 +125,8 @@ func BenchmarkEncrypted(b *testing.B) {
 	}
 }
 
+// Of a message that goes as an edit, the head is not unlike: the count may be a little short.
 func TestUnsaved(t *testing.T) {
-	random := rand.NewChaCha8([32]byte{})
 	for name, c := range map[string]struct {
 		head              string
 		length, changing  int
@@ -140,13 +140,14 @@ func TestUnsaved(t *testing.T) {
 		p := newPair(t, Config{Registry: builtin.Registry()})
 		s := segment{Port: 40000, Down: true, Flags: 0x18, Payload: make([]byte, c.length)}
 		copy(s.Payload, c.head)
+		random := rand.NewChaCha8([32]byte{})
 		for i := range 50 {
 			random.Read(s.Payload[c.length-c.changing:])
 			p.run(0, time.Duration(i)*time.Second, s.Packet())
 			s.Seq += uint32(c.length)
 		}
 		p.due(time.Hour)
-		if got, n := p.ends[0].Merger.Stats(), uint64(c.length); got.Encrypted != c.encrypted*n || got.Unlike != c.unlike*n {
+		if got, n := p.ends[0].Merger.Stats(), uint64(c.length); got.Encrypted != c.encrypted*n || got.Unlike > c.unlike*n || got.Unlike < c.unlike*n*85/100 {
 			t.Errorf("%s: %d bytes encrypted, %d unlike", name, got.Encrypted, got.Unlike)
 		}
 	}

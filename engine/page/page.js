@@ -147,7 +147,7 @@ const line = name => ({ stroke: colour(name), fill: colour(name, "22"), width: 2
 const rates = [[], [], []];
 const chart = new uPlot({
   width: 300, height: 160, legend: { show: false }, cursor: { show: false },
-  scales: { x: { range: (_, from, to) => [from, Math.max(to, from + 30)] }, y: { range: (_, __, top) => [0, Math.max(1.1 * top, 100)] } },
+  scales: { x: { range: (_, from, to) => [from, Math.max(rates[0].at(-1) ?? to, from + 30)] }, y: { range: (_, __, top) => [0, Math.max(1.1 * top, 100)] } },
   axes: [
     { ...axis, grid: { show: false }, size: 26, space: 90, values: "{HH}:{mm}:{ss}" },
     { ...axis, size: 80, values: (_, ticks) => ticks.map(n => size(n) + "/s") },
