@@ -24,7 +24,6 @@ const (
 	minMTU        = 576       // bytes; below it even DNS answers need fragments
 	vnetHeader    = 10        // bytes, struct virtio_net_hdr
 	queueLength   = 4096      // packets
-	tunBatch      = 128       // packets of a Read, and of a super-segment that Write makes
 	addrGenNone   = 1         // IN6_ADDR_GEN_MODE_NONE
 	maxNameLength = unix.IFNAMSIZ - 1
 )

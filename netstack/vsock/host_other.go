@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux || slim
 
 package vsock
 
@@ -10,9 +10,9 @@ import (
 	"net"
 )
 
-var errSystem = fmt.Errorf("vsock takes Linux: %w", errors.ErrUnsupported)
+var errSystem = fmt.Errorf("vsock takes Linux, and is not in the slim build: %w", errors.ErrUnsupported)
 
-// A Host has no guests on this system.
+// A Host has no guests in this build.
 type Host struct{}
 
 // NewHost returns a Host whose errors wrap [errors.ErrUnsupported].

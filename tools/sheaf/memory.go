@@ -97,7 +97,7 @@ func (p *pacer) stop() {
 func gcPercent(live, peers int64) int {
 	const small = 48 << 20 // a heap may grow to this as it would by default: collecting takes time
 	garbage := max(live-min(2*peers, live)*15/16, small-live)
-	return int(min(100*garbage/max(live, 1), 100))
+	return int(min(100*garbage/max(live, 1), mostGarbage))
 }
 
 // writeMemory writes what is held for a peer.

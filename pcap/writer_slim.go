@@ -1,0 +1,20 @@
+//go:build slim
+
+package pcap
+
+import (
+	"errors"
+	"io"
+	"time"
+)
+
+var errSlim = errors.New("the slim build writes no captures; use the whole program")
+
+// A Writer cannot be had in the slim build.
+type Writer struct{}
+
+// NewWriter fails.
+func NewWriter(io.Writer) (*Writer, error) { return nil, errSlim }
+
+// Write fails.
+func (*Writer) Write(time.Time, []byte) error { return errSlim }
