@@ -118,7 +118,7 @@ func readPlain(b []byte, at, limit int, v *value) fault {
 	}
 	at += prefix
 	*v = value{code: code, off: at, len: n, end: at + n}
-	if v.end > limit {
+	if n > limit-at { // the sum may be past an int of 32 bits
 		return faultTooLong
 	}
 	if code>>4 != 0xc && code>>4 != 0xd {

@@ -68,7 +68,7 @@ func (m *Message) partitions(r *reader) {
 	compact := m.Version >= produceCompact
 	for range r.count(compact) {
 		r.u32() // partition
-		n := int(r.u32n(compact))
+		n := bounded(r.u32n(compact))
 		if !r.skip(n) {
 			return
 		}

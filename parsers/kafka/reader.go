@@ -89,13 +89,16 @@ func (r *reader) count(compact bool) int {
 	if r.bad == ok && int64(n) > int64(r.size-r.at) {
 		r.bad = faultCount
 	}
-	return int(n)
+	return bounded(n)
 }
+
+// bounded returns a size as an int, which may have 32 bits. One that no message has stays so.
+func bounded(n uint32) int { return int(min(n, 2*maxMessage)) }
 
 // length reads the length of a string that may be missing, and is 0 then.
 func (r *reader) length(compact bool) int {
 	if compact {
-		return int(max(r.uvarint(), 1)) - 1
+		return bounded(max(r.uvarint(), 1) - 1)
 	}
 	n := r.u16()
 	if n == 0xffff {

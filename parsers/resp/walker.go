@@ -208,7 +208,7 @@ func element(p []byte) (h head, n int, bad fault) {
 	v := 0
 	from := at
 	for ; at < len(p) && p[at]-'0' <= 9; at++ {
-		if v = v*10 + int(p[at]-'0'); v > maxBulk {
+		if v = min(v, maxBulk/10+1)*10 + int(p[at]-'0'); v > maxBulk { // within an int of 32 bits
 			return head{}, 0, faultLength
 		}
 		if at-from > 10 {

@@ -1,0 +1,19 @@
+package kafka
+
+import "testing"
+
+// Where an int has 32 bits, these lengths must not become negative.
+func TestLengthsPast31Bits(t *testing.T) {
+	for _, b := range []string{"\x80\x80\x80\x80\x08", "\x81\x80\x80\x80\x08", "\xff\xff\xff\xff\x0f"} {
+		r := reader{b: []byte(b), size: 100}
+		if _, bad := r.string(r.length(true)); bad != faultText {
+			t.Errorf("a string of %x: %v", b, bad)
+		}
+		r = reader{b: []byte("\x02\x00\x00\x00\x00" + b), size: 100}
+		var m Message
+		m.Version = produceCompact
+		if m.partitions(&r); r.bad != faultTooShort {
+			t.Errorf("a partition of %x: %v", b, r.bad)
+		}
+	}
+}
