@@ -1,3 +1,5 @@
+//go:build !slim
+
 package netstack
 
 import (
@@ -9,10 +11,6 @@ import (
 
 	"sheaf/parsers/ip"
 )
-
-// DefaultMemory is the memory of a stack's connections together where the configuration
-// names none, in bytes.
-const DefaultMemory = 512 << 20
 
 // What is counted, in bytes; TestMemoryOfStalledConnections holds it to what Go says.
 const (
@@ -38,13 +36,6 @@ const (
 
 // errFull tells that the stack has no memory for another connection.
 var errFull = errors.New("stack: no memory for another connection")
-
-// MemoryStats tells of the memory of a stack's connections, in bytes.
-type MemoryStats struct {
-	Limit int64 `json:"limit"`
-	Held  int64 `json:"held"`  // with what is set aside for each, so that it can always move
-	Share int64 `json:"share"` // up to which a direction of a connection takes more now
-}
 
 // A budget is the memory of a stack's connections. Each is admitted with what it needs to
 // move at all, or refused. Beyond that, buffers count as they are filled, each up to a share

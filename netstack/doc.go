@@ -48,7 +48,7 @@
 //
 // # Limits
 //
-// Linux only. A persistent TUN device made beforehand is
+// TUN is for Linux only, and the slim build has no Stack. A persistent TUN device made beforehand is
 // not taken over. Forward listens on tcp: and unix: by itself, on anything else by
 // ForwardConfig.Listen. Terminate does not answer pings for the addresses that it stands
 // in for.

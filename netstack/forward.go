@@ -1,3 +1,5 @@
+//go:build !slim
+
 package netstack
 
 import (
@@ -20,49 +22,6 @@ const (
 	firstProbe         = 250 * time.Millisecond
 	lastProbe          = 5 * time.Second
 )
-
-// ForwardConfig says where to listen and what with to connect those who come.
-type ForwardConfig struct {
-	// From is where ordinary programs connect to: tcp:ADDRESS:PORT, with the
-	// address in brackets if IPv6, or unix:PATH. A socket file that nobody listens
-	// on is replaced.
-	From string
-
-	// Listen, if not nil, opens the listener in place of From, which then only names it in
-	// errors. It is called to find out whether it can, and each time that To answers
-	// again; the listener is closed each time that To does not, and is then to refuse who
-	// comes and reset who waits to be accepted.
-	Listen func(context.Context) (net.Listener, error)
-
-	// To is whom they are connected with, through the stack and the tunnel.
-	To netip.AddrPort
-
-	// Source is what they connect from, an address of the stack; the stack's first
-	// one of To's family if it is not valid.
-	Source netip.Addr
-
-	// SourceOf, if not nil, says what one connection connects from, by who made it: an
-	// address of the stack of To's family, or Source if it is not valid. A connection
-	// for which it is neither is reset.
-	SourceOf func(remote net.Addr) netip.Addr
-
-	// ProxyProtocol puts a PROXY protocol version 2 header before the bytes of each
-	// connection: the client's address and port, and To. A client that did not come by TCP
-	// is told as what it connects from, with port 0. The server must expect it.
-	ProxyProtocol bool
-
-	// DialTimeout is how long To may take to answer; 0 is 30 s.
-	DialTimeout time.Duration
-
-	// Connections is how many there are at most, 0 is 16384. Further ones wait in
-	// the listener's backlog.
-	Connections int
-
-	// Changed, if not nil, is called with nil when To answers and the listener
-	// opens, and with the reason when it closes because To does not. One call ends
-	// before the next begins.
-	Changed func(error)
-}
 
 // A Forwarder is a listener of the host whose connections go on through the stack.
 //

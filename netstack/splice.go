@@ -1,3 +1,5 @@
+//go:build !slim
+
 package netstack
 
 import (
@@ -58,14 +60,6 @@ func carry(dst, src end, memory *budget) {
 			return
 		}
 	}
-}
-
-// EndStats counts connections, and flows of UDP, since the stack was made.
-type EndStats struct {
-	Active  int64  `json:"active"`  // open now
-	Opened  uint64 `json:"opened"`  // connected on both sides
-	Refused uint64 `json:"refused"` // the server refused, or the stack's own limit did
-	Failed  uint64 `json:"failed"`  // no answer, no route, or the client gave up
 }
 
 // ends are the connections of a Stack's Forwarders, or of its Terminators.

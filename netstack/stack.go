@@ -1,3 +1,5 @@
+//go:build !slim
+
 package netstack
 
 import (
@@ -34,25 +36,6 @@ const (
 	abortInterval = 10 * time.Millisecond
 	minBuffer     = 1 << 12 // bytes
 )
-
-// StackConfig says what a stack is. The zero value is one that has no address
-// and can only Terminate.
-type StackConfig struct {
-	Addresses []netip.Prefix // its own; it answers for the addresses, not for their subnets
-	MTU       int            // bytes, 1280 to 65535; 0 is DefaultMTU
-	Queue     int            // packets emitted but not yet read before writers wait; 0 is 512
-	Buffer    int            // bytes that a connection holds in each direction at most; 0 is 1 MiB
-	Memory    int64          // bytes that all connections hold together; 0 is DefaultMemory
-}
-
-// StackStats counts since NewStack.
-type StackStats struct {
-	Stray    uint64      `json:"stray"`     // packets to Write that are not for this stack, or too many ICMP errors
-	Dropped  uint64      `json:"dropped"`   // answers to stray packets for which Queue had no room, segments past a share, and what a closing stack held back
-	Forward  EndStats    `json:"forward"`   // of the Forwarders
-	Terminal EndStats    `json:"terminate"` // of the Terminators
-	Memory   MemoryStats `json:"memory"`
-}
 
 // A Stack is a TCP/IP stack of the gateway's own. Its methods may be called at
 // the same time, except that one goroutine at a time reads.

@@ -1,3 +1,5 @@
+//go:build !slim
+
 package netstack
 
 import (
@@ -30,49 +32,6 @@ const (
 	defaultSessions  = 1024
 	maxInFlight      = 1 << 30 // in gVisor's forwarder; Pending is what counts
 )
-
-// TerminateConfig says for which addresses a stack stands in, and how it reaches
-// who really has them.
-type TerminateConfig struct {
-	// Prefixes are the addresses. They must not overlap those of another
-	// Terminator of the stack.
-	Prefixes []netip.Prefix
-
-	// Map says where the server for an address is, if not there. The result is
-	// given to Dial.
-	Map func(netip.AddrPort) netip.AddrPort
-
-	// Dial connects with a server; nil is an ordinary socket. The network is tcp
-	// or udp. An error that wraps ECONNREFUSED refuses the client, any other is an
-	// unreachable host. Half-closing needs a CloseWrite method.
-	Dial func(ctx context.Context, network string, server netip.AddrPort) (net.Conn, error)
-
-	// Via are the servers that no address of the host leads to, by what Map makes of
-	// theirs: each is connected with by its function, whose errors are taken as those of
-	// Dial. There is no UDP with them.
-	Via map[netip.AddrPort]func(ctx context.Context) (net.Conn, error)
-
-	// ProxyProtocol puts a PROXY protocol version 2 header, with the client's
-	// address and the one that it wanted, before the bytes of each connection. The
-	// server must expect it. Connections of TLS have their own header, or none.
-	ProxyProtocol bool
-
-	// TLS are the addresses inside Prefixes where the stack is itself the TLS server, in
-	// front of a plain one. Map is not asked for them.
-	TLS map[netip.AddrPort]*TLSFront
-
-	Limits Limits
-}
-
-// Limits bound what a Terminator holds. The zero value of each is its default.
-type Limits struct {
-	Pending     int           // clients who wait for a server or the end of a handshake; 1024, three quarters of one address, further SYNs are dropped
-	Connections int           // 16384, further clients are refused
-	Sessions    int           // UDP, 128 KiB each; 1024, further datagrams are dropped
-	DialTimeout time.Duration // how long a server may take to answer; 10 s
-	Handshake   time.Duration // how long the handshake of TCP may take, and then that of TLS; 30 s
-	Idle        time.Duration // until a UDP session without datagrams ends; 60 s
-}
 
 // A Terminator takes the connections for its prefixes that come out of the tunnel.
 type Terminator struct {

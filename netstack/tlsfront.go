@@ -1,3 +1,5 @@
+//go:build !slim
+
 package netstack
 
 import (
@@ -12,33 +14,6 @@ import (
 
 	"sheaf/netstack/system"
 )
-
-// TLSFrontConfig says what a TLSFront is in front of.
-type TLSFrontConfig struct {
-	// Config returns what serves the next connection. It is called for each, and not
-	// modified. Where Proxy is set, its first certificate has its Leaf.
-	Config func() *tls.Config
-
-	// To is where the plain server is. It is given to TerminateConfig.Dial.
-	To netip.AddrPort
-
-	// Proxy puts a PROXY protocol version 2 header before the bytes of each connection,
-	// with the client's address, the one that it wanted, and what TLS says of the
-	// client. The server must expect it.
-	Proxy bool
-
-	// Failed, if not nil, is called with each handshake that failed, and why. It may be
-	// called by several goroutines at once.
-	Failed func(client netip.AddrPort, err error)
-}
-
-// TLSFrontStats counts since NewTLSFront.
-type TLSFrontStats struct {
-	Active  int64  `json:"active"`  // connections that are open now
-	Opened  uint64 `json:"opened"`  // handshakes that were finished
-	Resumed uint64 `json:"resumed"` // of those, the ones that went on with an earlier session
-	Failed  uint64 `json:"failed"`  // the others
-}
 
 // A TLSFront is the TLS server of one address, in front of a plain server: what a
 // Terminator does there beyond carrying bytes. It may be that of several addresses.

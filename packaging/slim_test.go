@@ -39,20 +39,23 @@ func TestSlimRefuses(t *testing.T) {
 	a, dir := built(t, "mipsle-slim"), t.TempDir()
 	native := built(t, runtime.GOARCH).binary
 	run(t, native, "keygen", dir+"/key")
-	rest := fmt.Sprintf("[[peer]]\nname = 'peer'\nfingerprint = %q\nendpoint = '127.0.0.1:1'\nallowed = ['10.2.0.0/24']\n"+
-		"[terminate]\nprefixes = ['10.1.0.1/32']\n", run(t, native, "keygen", dir+"/other"))
-	refuses := func(args ...string) {
+	rest := fmt.Sprintf("[[peer]]\nname = 'peer'\nfingerprint = %q\nendpoint = '127.0.0.1:1'\nallowed = ['10.2.0.0/24']\n",
+		run(t, native, "keygen", dir+"/other"))
+	refuses := func(word string, args ...string) {
 		out, err := exec.Command("timeout", slices.Concat([]string{"10m"}, a.emulator, []string{a.binary}, args)...).CombinedOutput()
-		if err == nil || !bytes.Contains(out, []byte("slim")) {
+		if err == nil || !bytes.Contains(out, []byte("slim")) || !bytes.Contains(out, []byte(word)) {
 			t.Errorf("%v: %v: %s", args, err, out)
 		}
 	}
-	for _, line := range []string{"metrics = '127.0.0.1:9476'", "http = '127.0.0.1:9477'", "[vm]\naddress = ['10.3.0.1/24']"} {
+	const end = "\n[terminate]\nprefixes = ['10.1.0.1/32']"
+	for word, line := range map[string]string{
+		"metrics": "metrics = '127.0.0.1:9476'" + end, "http": "http = '127.0.0.1:9477'" + end, "[terminate]": end, "[vm]": "[vm]\naddress = ['10.3.0.1/24']",
+	} {
 		write(t, dir+"/sheaf.toml", fmt.Sprintf("key = 'key'\ncontrol = '%s/sock'\n%s\n%s", dir, line, rest))
-		refuses("up", "-c", dir+"/sheaf.toml")
+		refuses(word, "up", "-c", dir+"/sheaf.toml")
 	}
 	for _, flag := range []string{"--html", "--out"} {
-		refuses("replay", flag, dir+"/out"+flag, "../testdata/fanout-10-ipv6.pcap.gz")
+		refuses("sheaf: ", "replay", flag, dir+"/out"+flag, "../testdata/fanout-10-ipv6.pcap.gz")
 	}
 }
 

@@ -1,0 +1,42 @@
+//go:build slim
+
+package netstack
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+)
+
+// A Stack cannot be had in the slim build.
+type Stack struct{ wholeStack }
+
+// wholeStack is what callers ask of a Stack where there is one.
+type wholeStack interface {
+	BatchSize() int
+	Read(bufs [][]byte, sizes []int) (int, error)
+	Write(packets [][]byte) error
+	Input(packets [][]byte)
+	AddAddress(netip.Addr) error
+	RemoveAddress(netip.Addr) error
+	Forward(context.Context, ForwardConfig) (io.Closer, error)
+	Terminate(TerminateConfig) (io.Closer, error)
+	Retry()
+	Stats() StackStats
+	Close() error
+}
+
+// NewStack fails.
+func NewStack(StackConfig) (*Stack, error) {
+	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the whole program")
+}
+
+// A TLSFront has no Stack to serve in.
+type TLSFront struct{}
+
+// NewTLSFront returns one.
+func NewTLSFront(TLSFrontConfig) *TLSFront { return new(TLSFront) }
+
+// Stats returns zeros.
+func (*TLSFront) Stats() TLSFrontStats { return TLSFrontStats{} }
