@@ -67,11 +67,11 @@ func fetch(version, id int, client, topic string, session, epoch int) []byte {
 	tail := make([]byte, 20)
 	switch {
 	case version >= fetchCompact && topic == "":
-		return request(1, version, id, client, []byte{0}, u32(1<<32-1), u32(500), u32(1), u32(50<<20), []byte{0}, u32(session), u32(epoch), []byte{1, 1, 1, 0})
+		return request(1, version, id, client, []byte{0}, u32(-1), u32(500), u32(1), u32(50<<20), []byte{0}, u32(session), u32(epoch), []byte{1, 1, 1, 0})
 	case version >= fetchCompact:
-		return request(1, version, id, client, []byte{0}, u32(1<<32-1), u32(500), u32(1), u32(50<<20), []byte{0}, u32(session), u32(epoch), []byte{2}, compactStr(topic), []byte{2}, tail)
+		return request(1, version, id, client, []byte{0}, u32(-1), u32(500), u32(1), u32(50<<20), []byte{0}, u32(session), u32(epoch), []byte{2}, compactStr(topic), []byte{2}, tail)
 	case version >= 7:
-		return request(1, version, id, client, u32(1<<32-1), u32(500), u32(1), u32(50<<20), []byte{1}, u32(session), u32(epoch), u32(1), str(topic), u32(1), tail)
+		return request(1, version, id, client, u32(-1), u32(500), u32(1), u32(50<<20), []byte{1}, u32(session), u32(epoch), u32(1), str(topic), u32(1), tail)
 	}
-	return request(1, version, id, client, u32(1<<32-1), u32(500), u32(1), u32(1), str(topic), u32(1), tail)
+	return request(1, version, id, client, u32(-1), u32(500), u32(1), u32(1), str(topic), u32(1), tail)
 }

@@ -66,7 +66,7 @@ func TestMalformed(t *testing.T) {
 	}{
 		{"too large", []byte{0x11}, faultSize},
 		{"too small", u32(3), faultSize},
-		{"negative", msg(u32(1<<31), u16(0)), faultCorrelation},
+		{"negative", msg(u32(-1<<31), u16(0)), faultCorrelation},
 		{"batch past its partition", produce(3, 5, "c", "t", batch(0, "records")[:62]), faultBatch},
 		{"batch of nothing", produce(3, 5, "c", "t", []byte("short")), faultBatch},
 		{"batch of version 3", produce(3, 5, "c", "t", oldMessage(3, "v")), faultBatch},
