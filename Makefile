@@ -84,7 +84,7 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 # The services that Debian starts with some of the packages are in nobody's way:
 # the tests start brokers of their own in namespaces of their own.
 e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 27 minutes
-	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make
+	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make sudo curl
 	DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends tshark prometheus
 	apt-get install -qy --no-install-recommends qemu-system-x86 $(BROWSER_PACKAGES)
 	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m

@@ -41,6 +41,9 @@ func (c *Config) Inspect() error {
 	if err != nil {
 		return fmt.Errorf("key: %w", err)
 	}
+	if _, err := c.PageToken(); err != nil {
+		return err
+	}
 	if len(c.Control) > MaxSocketPath {
 		return fmt.Errorf("control = %q: expected a path of at most %d bytes", c.Control, MaxSocketPath)
 	}
