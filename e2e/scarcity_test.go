@@ -157,8 +157,11 @@ func TestNoMemory(t *testing.T) {
 				}
 				time.Sleep(5 * time.Millisecond)
 			}
-			if said := g.log.String(); g.running() || !strings.Contains(said, "memory") && !strings.Contains(said, "pthread_create") {
+			if g.running() {
 				t.Fatal("it did not die of that")
+			}
+			if said := g.log.String(); !strings.Contains(said, "memory") && !strings.Contains(said, "pthread_create") {
+				a.over = append(a.over, fmt.Sprintf("it died without a word of memory: %.1500s", said))
 			}
 			restart(syscall.SIGKILL, downtime, g)
 		}, acknowledged)
