@@ -67,8 +67,8 @@ const never time.Duration = 1<<63 - 1
 
 // Repair adds to the stream what is due because datagrams were lost, either way.
 func (e *End) Repair(out *Output, now time.Duration) {
-	unanswered := e.unansweredAt() <= now
-	if unanswered || e.lackedAt() <= now {
+	lost := min(e.unansweredAt(), e.lackedAt()) <= now
+	if lost {
 		e.stats.Losses++
 		e.gate.lost(now)
 		e.waryUntil = now + wary
@@ -76,9 +76,9 @@ func (e *End) Repair(out *Output, now time.Duration) {
 	}
 	overtaken := e.overtakenAt() <= now
 	if overtaken {
-		e.missed, e.waryUntil = e.rebuilt+1, now+wary
+		e.missed = e.rebuilt + 1
 	}
-	if overtaken || unanswered { // it may be the answer that was lost
+	if overtaken || lost { // it may be the answer that was; and the peer is to be wary too
 		out.Stream = appendMark(out.Stream, markLack, e.rebuilt+1)
 	}
 }

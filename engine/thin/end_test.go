@@ -115,17 +115,29 @@ func TestBusyLaneStaysOnTheStream(t *testing.T) {
 }
 
 func TestCrowdsShunALossyPath(t *testing.T) {
-	l := newLink(t, 10*ms, Config{})
-	l.a.fate = lose(1)
-	l.a.write(10, true)
-	l.run(wary - time.Second)
-	for _, s := range []*side{l.a, l.b} {
-		if few, many := s.write(report+crowd-1, true), s.write(report+crowd, true); !few || many {
-			t.Errorf("in datagrams: few %v, many %v", few, many)
+	for name, test := range map[string]struct {
+		sizes []int // the first is lost, if it is a datagram
+		wary  bool
+	}{
+		"unanswered":         {[]int{10}, true},
+		"overtaken":          {[]int{10, 10}, true},
+		"the stream is late": {[]int{MaxPayload + 1, 10}, false},
+	} {
+		l := newLink(t, 10*ms, Config{})
+		l.a.fate, l.a.lag = lose(1), func() time.Duration { return 100 * ms }
+		for _, size := range test.sizes {
+			l.a.write(size, true)
+			l.run(50 * ms)
 		}
-	}
-	if l.run(2 * time.Second); !l.a.write(report+crowd, true) || !l.b.write(report+crowd, true) {
-		t.Error("still wary")
+		l.run(wary - time.Second)
+		for _, s := range []*side{l.a, l.b} {
+			if few, many := s.write(report+crowd-1, true), s.write(report+crowd, true); !few || many == test.wary {
+				t.Errorf("%s: in datagrams: few %v, many %v", name, few, many)
+			}
+		}
+		if l.run(2 * time.Second); !l.a.write(report+crowd, true) || !l.b.write(report+crowd, true) {
+			t.Errorf("%s: still wary", name)
+		}
 	}
 }
 

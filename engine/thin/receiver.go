@@ -76,7 +76,9 @@ func (e *End) mark(now time.Duration, b []byte) (int, error) {
 		return 0, fmt.Errorf("%w: frame %d is said to be lacking, of %d", wire.ErrFrame, v, e.written)
 	default:
 		e.acknowledge(v - 1)
-		e.waryUntil = now + wary
+		if v > e.streamed { // else the stream is late, and no datagram lost
+			e.waryUntil = now + wary
+		}
 		if v <= e.written {
 			e.lacked = v
 		}
