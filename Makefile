@@ -16,6 +16,7 @@ PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
+.PHONY: packages packagers test-packages lab page
 
 help: ## this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
@@ -23,14 +24,13 @@ help: ## this list
 build: ## build bin/sheaf, linked statically
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
 
-.PHONY: packages test-packages
 packages: ## .deb, .rpm and .tar.xz for each of TARGETS, in bin/packages; docs/install.md
 	GO=$(GO) packaging/build.sh bin/packages $(TARGETS)
 
-# apt-get update does not wait for another one, whatever it is told.
-test-packages: ## install and run the packages, foreign ones under qemu-user; root, installs from Debian
-	for try in $$(seq 20); do apt-get update -q && break; sleep 5; done
-	apt-get -o DPkg::Lock::Timeout=-1 install -qy --no-install-recommends $(PACKAGING)
+packagers:
+	apt-get update -q && apt-get install -qy --no-install-recommends $(PACKAGING)
+
+test-packages: packagers ## install and run the packages, foreign ones under qemu-user; root, installs from Debian
 	E2E=1 $(GO) run ./tools/gotest ./packaging -count=1 -v -timeout 0
 
 passt: ## build bin/passt, which QEMU's -netdev passt starts in passt's place; docs/vm.md
@@ -44,7 +44,7 @@ test: lint ## run the linters and all tests, and say which were skipped and why
 	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest $(PACKAGES)
 
 race: ## the packages that have goroutines, under the race detector; 3 minutes
-	$(GO) run ./tools/gotest -race ./engine ./engine/keylog ./engine/logs ./netstack ./netstack/firsthop ./netstack/link ./netstack/vhostuser ./netstack/vsock ./tunnel ./tools/checker/... ./tools/demo
+	$(GO) run ./tools/gotest -race ./engine ./engine/keylog ./engine/logs ./netstack ./netstack/governor ./netstack/firsthop ./netstack/link ./netstack/vhostuser ./netstack/vsock ./tunnel ./tools/checker/... ./tools/demo
 
 lint: ## gofmt, go vet, staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
@@ -83,13 +83,14 @@ demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 
 # The services that Debian starts with some of the packages are in nobody's way:
 # the tests start brokers of their own in namespaces of their own.
-e2e: ## real clients and real brokers in network namespaces; root, installs from Debian, 27 minutes
+lab:
 	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make sudo curl
 	DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends tshark prometheus
 	apt-get install -qy --no-install-recommends qemu-system-x86 $(BROWSER_PACKAGES)
-	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m
 
-.PHONY: page
+e2e: lab ## real clients and real brokers in network namespaces; root, installs from Debian, 30 minutes
+	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m $(E2EFLAGS)
+
 page: ## of those, the page in Chromium; SHOTS=folder keeps screenshots
 	apt-get update -q && apt-get install -qy --no-install-recommends $(LAB) $(BROWSER_PACKAGES)
 	E2E=1 E2E_SHOTS=$(abspath $(SHOTS)) $(GO) test ./e2e -count=1 -v -run '^TestPageInBrowser$$'
