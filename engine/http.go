@@ -75,6 +75,9 @@ func (g *Gateway) openPage() error {
 	if g.cfg.HTTP == "" || err != nil {
 		return err
 	}
+	if slim {
+		return fmt.Errorf("http = %q: the slim build has no page; remove the key, or install the whole program", g.cfg.HTTP)
+	}
 	l, err := net.Listen("tcp", g.cfg.PageAddress())
 	if err != nil {
 		return fmt.Errorf("http = %q: %w; set it to a free port at an address of this host", g.cfg.HTTP, err)

@@ -277,3 +277,6 @@ func (collector) memory(out chan<- prometheus.Metric, s *Status) {
 		out <- prometheus.MustNewConstMetric(metricShed, prometheus.CounterValue, float64(p.Memory.Ended), p.Name)
 	}
 }
+
+// slim is whether this is the slim build; the linker drops what it guards.
+const slim = false

@@ -49,7 +49,7 @@ func TestSlimRefuses(t *testing.T) {
 	}
 	const end = "\n[terminate]\nprefixes = ['10.1.0.1/32']"
 	for word, line := range map[string]string{
-		"metrics": "metrics = '127.0.0.1:9476'" + end, "[terminate]": end, "[vm]": "[vm]\naddress = ['10.3.0.1/24']",
+		"metrics": "metrics = '127.0.0.1:9476'" + end, "http": "http = '127.0.0.1:9477'" + end, "[terminate]": end, "[vm]": "[vm]\naddress = ['10.3.0.1/24']",
 	} {
 		write(t, dir+"/sheaf.toml", fmt.Sprintf("key = 'key'\ncontrol = '%s/sock'\n%s\n%s", dir, line, rest))
 		refuses(word, "up", "-c", dir+"/sheaf.toml")

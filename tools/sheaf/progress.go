@@ -32,6 +32,9 @@ func newProgress(out io.Writer, name string, size int64) *progress {
 
 // at shows that so many bytes were read.
 func (p *progress) at(offset int64) {
+	if slim {
+		return
+	}
 	switch {
 	case p == nil || p.bar == nil && time.Since(p.begun) < progressAfter:
 		return
@@ -49,6 +52,9 @@ func (p *progress) at(offset int64) {
 
 // end takes the bar away.
 func (p *progress) end() {
+	if slim {
+		return
+	}
 	if p != nil && p.bar != nil {
 		p.bar.Clear()
 	}
