@@ -9,6 +9,8 @@ import (
 )
 
 // canHaveGuests returns why this build can have no [vm].
-func canHaveGuests() error { return errors.New("[vm]: guests take Linux, and are not in the slim build; remove the table") }
+func canHaveGuests() error {
+	return errors.New("[vm]: guests take Linux, and are not in the slim build; remove the table")
+}
 
 func (*opener) link(*VMPort) (link.Link, error) { return nil, canHaveGuests() }
