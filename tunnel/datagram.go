@@ -87,7 +87,7 @@ func (l *Lane) Datagrams() *Datagrams {
 
 // sourceOf returns the control message that has a packet sent from an address, if it is one.
 func sourceOf(local net.Addr) []byte {
-	switch host := hostOf(local).Unmap(); {
+	switch host := hostOf(local); {
 	case !host.IsValid() || host.IsUnspecified():
 		return nil
 	case host.Is4():

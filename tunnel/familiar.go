@@ -23,13 +23,18 @@ func networkOf(a netip.Addr) netip.Prefix {
 	return network
 }
 
-// hostOf returns the IP address of a socket's.
-func hostOf(a net.Addr) netip.Addr {
+// addrPortOf returns a socket's address, of UDP or TCP, with IPv4 as such and not mapped into
+// IPv6; zero for any other.
+func addrPortOf(a net.Addr) netip.AddrPort {
 	if a, ok := a.(interface{ AddrPort() netip.AddrPort }); ok {
-		return a.AddrPort().Addr()
+		addr := a.AddrPort()
+		return netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
 	}
-	return netip.Addr{}
+	return netip.AddrPort{}
 }
+
+// hostOf returns its IP address.
+func hostOf(a net.Addr) netip.Addr { return addrPortOf(a).Addr() }
 
 // networks are the last few in which a peer was found. The zero value is none.
 type networks struct {

@@ -2,7 +2,6 @@ package tunnel
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -61,12 +60,6 @@ func (s *sorter) index() {
 		}
 	}
 	s.indexed = time.Now()
-}
-
-func addrPortOf(a net.Addr) netip.AddrPort {
-	udp, _ := a.(*net.UDPAddr)
-	addr := udp.AddrPort()
-	return netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
 }
 
 // ReadBatch returns when there is something for quic-go, which drops the thin datagrams
