@@ -41,6 +41,7 @@ var layers = map[string][]string{
 	"sheaf/examples/":                        {"sheaf/parsers", "sheaf/parsers/ip"},
 	"sheaf/tools/mkcapture":                  {"sheaf/tools/mkcapture/", "sheaf/tools/pubsub", "sheaf/pcap"},
 	"sheaf/netstack/system":                  {},
+	"sheaf/netstack/boundedfile":             {"std"},
 	"sheaf/netstack/governor":                {},
 	"sheaf/netstack":                         {"sheaf/netstack/system", "sheaf/netstack/governor", "sheaf/parsers/ip"},
 	"sheaf/netstack/certtest":                {"std"},
@@ -59,6 +60,9 @@ var layers = map[string][]string{
 	"sheaf/engine":                           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/thin", "sheaf/engine/version", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
 }
 
+// everywhere lists the leaf packages that any layer may use.
+var everywhere = []string{"sheaf/netstack/boundedfile"}
+
 // testOnly are the packages that only tests import.
 var testOnly = []string{"sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
 
@@ -70,7 +74,7 @@ var measures = []string{"sheaf/tools/bench"}
 var core = []string{"sheaf/parsers", "sheaf/parsers/", "sheaf/engine/wire", "sheaf/engine/thin", "sheaf/engine/aggregate", "sheaf/engine/aggregate/"}
 
 // forbidden are what the core may not import itself.
-var forbidden = []string{"net", "os", "log", "log/slog", "sync", "runtime", "context", "io/fs", "os/signal", "syscall"}
+var forbidden = []string{"net", "os", "log", "log/slog", "sync", "runtime", "context", "io/fs", "os/signal", "syscall", "sheaf/netstack/boundedfile"}
 
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
@@ -115,7 +119,7 @@ func TestImportsPointDown(t *testing.T) {
 		for _, dep := range goList(t, "-deps", path) {
 			own := dep == "sheaf" || strings.HasPrefix(dep, "sheaf/")
 			switch {
-			case dep == path:
+			case dep == path, fits(dep, everywhere):
 			case own && !fits(dep, allowed):
 				t.Errorf("%s depends on %s, which is not below it", path, dep)
 			case !own && fits("std", allowed) && strings.Contains(strings.SplitN(dep, "/", 2)[0], "."):
