@@ -57,7 +57,8 @@ var layers = map[string][]string{
 	"sheaf/e2e":                              {},
 	"sheaf/e2e/guest":                        {"sheaf/e2e/order"},
 	"sheaf/e2e/order":                        {"std"},
-	"sheaf/engine":                           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/thin", "sheaf/engine/version", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
+	"sheaf/engine/internal/config":           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/wire", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers", "sheaf/parsers/"},
+	"sheaf/engine":                           {"sheaf/engine/internal/", "sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/thin", "sheaf/engine/version", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
 }
 
 // everywhere lists the leaf packages that any layer may use.

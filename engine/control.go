@@ -18,10 +18,6 @@ import (
 	"sheaf/netstack/link"
 )
 
-// DefaultControl is the path of the control socket where the configuration
-// names none.
-const DefaultControl = "/run/sheaf/control"
-
 // ErrControl tells that the control socket cannot be opened.
 var ErrControl = errors.New("control socket")
 

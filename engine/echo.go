@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
-	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
@@ -58,17 +56,6 @@ type introduction struct {
 	mtu     int
 	wall    func() time.Time // the clock that can be set
 	unasked bool             // it does so on this lane without a request
-}
-
-// mtu returns that of the gateway's device, else of its guests or its stack.
-func (c *Config) mtu() int {
-	switch {
-	case c.TUN != nil:
-		return cmp.Or(c.TUN.MTU, netstack.DefaultMTU)
-	case c.VM != nil:
-		return cmp.Or(c.VM.MTU, netstack.DefaultMTU)
-	}
-	return netstack.DefaultMTU
 }
 
 // A reply is the peer's last, and when it was written by the gateway's clock.

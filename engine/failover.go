@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// Plain tells whether the host's other routes carry while a peer is down. t may be nil.
-func (t *TUN) Plain() bool { return t != nil && t.Fallback == fallbackPlain }
-
 // failoverBeat is how often peers are looked at. It is the least time after which Linux
 // sends a segment again (TCP_RTO_MIN), so that hosts would gain little by less.
 const failoverBeat = 200 * time.Millisecond

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/credentials"
+	"sheaf/engine/internal/config"
 	"sheaf/netstack"
 	"sheaf/netstack/system"
 )
@@ -47,13 +48,13 @@ func openFronts(tables []TLS, keyLog func() io.Writer, log *slog.Logger) (all []
 			continue
 		}
 		f := &front{log: log, failed: make(map[string]uint64), complain: rate.Sometimes{First: 1, Interval: complainEvery}}
-		if f.servers, err = t.servers(); err != nil {
+		if f.servers, err = config.TLSServers(t); err != nil {
 			return nil, err
 		}
-		if f.plain, err = t.plain(); err != nil {
+		if f.plain, err = config.TLSBackend(t); err != nil {
 			return nil, err
 		}
-		cfg := t.credentials()
+		cfg := config.TLSCredentials(t)
 		cfg.KeyLog, cfg.Changed = keyLog(), f.noteChange
 		if f.credentials, err = credentials.Open(cfg); err != nil {
 			return nil, fmt.Errorf("[[tls]] %d: %w", i+1, err)
@@ -64,25 +65,6 @@ func openFronts(tables []TLS, keyLog func() io.Writer, log *slog.Logger) (all []
 		all = append(all, f)
 	}
 	return all, nil
-}
-
-// credentials returns where a table's files are.
-func (t *TLS) credentials() credentials.Config {
-	return credentials.Config{
-		Certificate: t.Certificate, PrivateKey: t.PrivateKey,
-		ClientCA: t.ClientCA, CRL: t.CRL, Optional: t.ClientAuth == authRequest, ALPN: t.ALPN,
-	}
-}
-
-// InspectTLSServer reads the files that a [[tls]] table with a certificate names, as a
-// gateway does that starts, and returns when the certificate expires. The error is about
-// one of them, and says which.
-func InspectTLSServer(t *TLS) (until time.Time, err error) {
-	c, err := credentials.Open(t.credentials())
-	if err != nil {
-		return time.Time{}, err
-	}
-	return c.Until(), nil
 }
 
 // fronts returns the TLS servers by their addresses.

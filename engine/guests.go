@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 	"sync/atomic"
 
+	"sheaf/engine/internal/config"
 	"sheaf/netstack/firsthop"
 	"sheaf/parsers/ip"
 )
@@ -43,7 +43,7 @@ func (g *Gateway) openGuests() error {
 		return err
 	}
 	router, err := firsthop.New(firsthop.Config{
-		Addresses: v.Address.list(), MTU: v.MTU, DNS: v.DNS, Between: v.Between, Log: g.log,
+		Addresses: config.List(v.Address), MTU: v.MTU, DNS: v.DNS, Between: v.Between, Log: g.log,
 	})
 	if err != nil {
 		return fmt.Errorf("[vm]: %w", err)
@@ -54,16 +54,16 @@ func (g *Gateway) openGuests() error {
 		ports: newPorts(g.cfg, opener{mtu: v.MTU, router: router, vsock: g.vsock, stack: g.stack, log: g.log}),
 	}
 	if g.stack != nil {
-		g.guests.standIns = g.cfg.Address.list()
+		g.guests.standIns = config.List(g.cfg.Address)
 		if t := g.cfg.Terminate; t != nil {
-			g.guests.standIns = append(g.guests.standIns, t.Prefixes.list()...)
+			g.guests.standIns = append(g.guests.standIns, config.List(t.Prefixes)...)
 		}
 	}
 	if g.port == nil {
 		g.port = router
 	}
 	if g.device != nil && v.Host {
-		for _, p := range v.networks() {
+		for _, p := range config.GuestNetworks(v) {
 			if err := g.device.AddRoute(p); err != nil {
 				return fmt.Errorf("[vm]: %w", err)
 			}
@@ -79,7 +79,7 @@ func (g *Gateway) openGuests() error {
 
 // has tells whether an address is behind the router. Guests without a NIC have theirs in the
 // userspace stack.
-func (n *guests) has(a netip.Addr) bool { return n.vm.guests(a) && !n.ports.inStack(a) }
+func (n *guests) has(a netip.Addr) bool { return config.IsGuestAddr(n.vm, a) && !n.ports.inStack(a) }
 
 // spoofs tells whether a packet that did not come from a guest says that it does, and
 // counts it.
@@ -103,7 +103,7 @@ func (n *guests) crosses(from ingress, h *ip.Header, peer bool) bool {
 		return n.has(dst)
 	case peer:
 		return false
-	case n.vm.guests(dst):
+	case config.IsGuestAddr(n.vm, dst):
 		return n.ports.inStack(dst)
 	case n.device:
 		return true
@@ -143,5 +143,5 @@ func (n *guests) describe() string {
 	if have := len(n.ports.status()); have != 1 {
 		what = fmt.Sprintf("%d guests' ports", have)
 	}
-	return what + " in " + strings.ReplaceAll(joined(n.vm.networks()), " or ", " and ")
+	return what + " in " + config.JoinPrefixes(config.GuestNetworks(n.vm), " and ")
 }

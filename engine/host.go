@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"sheaf/engine/internal/config"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -15,15 +16,9 @@ func fallbackMetric(f tunnel.Fingerprint) uint32 {
 	return 0x7F<<24 | uint32(f[0])<<16 | uint32(f[1])<<8 | uint32(f[2])
 }
 
-// maxMetric is the worst metric that wins over fallback routes.
-const maxMetric = 0x7F<<24 - 1
-
-// refuses tells whether there are fallback routes.
-func (t *TUN) refuses() bool { return t.Fallback != fallbackRoute && !t.Plain() }
-
 // fallback returns the metric of the device's fallback routes, 0 for none.
 func (g *Gateway) fallback() uint32 {
-	if !g.cfg.TUN.refuses() {
+	if !config.Refuses(g.cfg.TUN) {
 		return 0
 	}
 	return fallbackMetric(g.key.Fingerprint())
@@ -47,7 +42,7 @@ func (g *Gateway) dropStale() error {
 // runs, so that nothing leaves in the clear between the host's boot and its start, and
 // returns their prefixes: none where there is no device, or fallback is not "refuse".
 func Refuse(cfg *Config) ([]netip.Prefix, error) {
-	if cfg.TUN == nil || !cfg.TUN.refuses() {
+	if cfg.TUN == nil || !config.Refuses(cfg.TUN) {
 		return nil, nil
 	}
 	key, err := tunnel.LoadKey(cfg.Key)
@@ -56,7 +51,7 @@ func Refuse(cfg *Config) ([]netip.Prefix, error) {
 	}
 	var all []netip.Prefix
 	for i := range cfg.Peers {
-		all = append(all, cfg.Peers[i].Allowed.list()...)
+		all = append(all, config.List(cfg.Peers[i].Allowed)...)
 	}
 	return all, netstack.PutFallbacks(fallbackMetric(key.Fingerprint()), all)
 }

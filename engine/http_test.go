@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,30 +11,6 @@ import (
 
 	"sheaf/parsers"
 )
-
-func TestPageAccess(t *testing.T) {
-	for address, ok := range map[string]bool{":1": true, "localhost:1": true, "[::1]:1": true, "0.0.0.0:1": false, "[::]:1": false, "[]:1": false, "gateway:1": false, "1": false} {
-		if _, err := ParseConfig(fmt.Appendf(nil, "http = %q\n%s", address, good(t))); (err == nil) != ok {
-			t.Errorf("%s without a token: %v", address, err)
-		}
-	}
-	least := strings.Repeat("x", minToken)
-	for _, c := range []struct {
-		text string
-		mode os.FileMode
-		ok   bool
-	}{{least + "\n", 0o640, true}, {least[1:] + "\n", 0o600, false}, {"", 0o600, false}, {least + "\nx", 0o600, false}, {least, 0o604, false}} {
-		cfg := Config{HTTP: "0.0.0.0:1", HTTPTokenFile: filepath.Join(t.TempDir(), "token")}
-		if _, err := cfg.PageToken(); err == nil || cfg.checkHTTP() != nil {
-			t.Errorf("without the file: %v, %v", err, cfg.checkHTTP())
-		}
-		os.WriteFile(cfg.HTTPTokenFile, []byte(c.text), 0o600)
-		os.Chmod(cfg.HTTPTokenFile, c.mode)
-		if token, err := cfg.PageToken(); (err == nil) != c.ok || (token == least) != c.ok {
-			t.Errorf("%+v: %q, %v", c, token, err)
-		}
-	}
-}
 
 func TestProbes(t *testing.T) {
 	texts, address := userspaceTexts(t, echoServer(t), "quic")

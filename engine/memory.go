@@ -12,32 +12,12 @@ import (
 	"sheaf/tunnel"
 )
 
-// Memory is the [memory] table, in bytes.
-type Memory struct {
-	Peer    int64 `toml:"peer"`    // what each peer may make the gateway hold; default 64 MiB
-	Process int64 `toml:"process"` // soft limit of the process; default: see Gateway.SetMemoryLimit
-
-	Connections int64 `toml:"connections"` // of [terminate], [[forward]] and TLS servers together; default 512 MiB
-}
-
 const (
 	defaultBudget = 64 << 20
 	// fixedBudget is the part of a budget that no limit makes smaller: models, and buffers for
 	// the longest frame and packet, of both lanes.
 	fixedBudget = 16 << 20
-	minBudget   = 24 << 20
 )
-
-func (m Memory) check() error {
-	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process), checkMemory("memory: connections", m.Connections))
-}
-
-func checkMemory(key string, bytes int64) error {
-	if bytes != 0 && bytes < minBudget {
-		return fmt.Errorf("%s = %d: expected bytes, %d (%d MiB) or more", key, bytes, minBudget, minBudget>>20)
-	}
-	return nil
-}
 
 // budgetLimits are the limits of the lanes under the default budget.
 var budgetLimits = [tunnel.NumClasses]wire.Limits{

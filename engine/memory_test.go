@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/internal/config"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -17,7 +18,7 @@ import (
 // limits are of, whichever that is: so no peer that keeps them has an epoch ended for it.
 func TestLimitsFitTheBudget(t *testing.T) {
 	budgets := []int64{defaultBudget, math.MaxInt64}
-	for b := int64(minBudget); b < 1<<34; b += b / 16 {
+	for b := int64(config.MinMemory); b < 1<<34; b += b / 16 {
 		budgets = append(budgets, b)
 	}
 	for _, budget := range budgets {
@@ -127,12 +128,4 @@ func TestEpochEndsForMemory(t *testing.T) {
 			t.Error("the lane does not go on")
 		}
 	})
-}
-
-func TestMemoryIsChecked(t *testing.T) {
-	for m, ok := range map[Memory]bool{{}: true, {minBudget, minBudget, minBudget}: true, {Peer: minBudget - 1}: false, {Process: -1}: false, {Connections: minBudget - 1}: false} {
-		if err := m.check(); (err == nil) != ok {
-			t.Errorf("%+v: %v", m, err)
-		}
-	}
 }

@@ -1,49 +1,11 @@
 package engine
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"sheaf/tunnel"
 )
-
-// Rate is the [rate] table, or the rate of one [[peer]]: how much a peer may send. A frame
-// of 20 bytes can stand for thousands of packets, so the link's own rate bounds nothing.
-type Rate struct {
-	Packets   int64    `toml:"packets"`   // a second; more are dropped; default 100,000
-	Bytes     int64    `toml:"bytes"`     // of IP packets a second, likewise; default 125,000,000, which is 1 Gbit/s
-	Processor float64  `toml:"processor"` // cores for rebuilding its frames; then they wait; default 0.5
-	Burst     Duration `toml:"burst"`     // so long a time's worth of each may come at once; default 500ms
-}
-
-// defaultRate is chosen above what one peer was measured to carry, 400 Mbit/s in 35,000
-// packets a second, and so that a message to 50,000 subscribers passes at once.
-var defaultRate = Rate{Packets: 100_000, Bytes: 125_000_000, Processor: 0.5, Burst: Duration{500 * time.Millisecond, true}}
-
-// or returns the rate with what is not written taken from another.
-func (r Rate) or(def Rate) Rate {
-	return Rate{cmp.Or(r.Packets, def.Packets), cmp.Or(r.Bytes, def.Bytes), cmp.Or(r.Processor, def.Processor), cmp.Or(r.Burst, def.Burst)}
-}
-
-// minProcessor is the least share of a core that a peer can be given.
-const minProcessor = 0.01
-
-func (r Rate) check() error {
-	switch {
-	case r.Packets < 0:
-		return fmt.Errorf("rate: packets = %d: expected how many a second, 1 or more", r.Packets)
-	case r.Bytes < 0:
-		return fmt.Errorf("rate: bytes = %d: expected how many a second, 1 or more", r.Bytes)
-	case r.Processor != 0 && !(r.Processor >= minProcessor):
-		return fmt.Errorf("rate: processor = %v: expected a number of cores, %v or more", r.Processor, minProcessor)
-	case r.Burst.Set && r.Burst.Duration == 0:
-		return errors.New("rate: burst = 0 lets nothing pass: expected a time like 500ms")
-	}
-	return nil
-}
 
 // A meter holds a peer to its Rate, over both lanes and all their epochs, with a token
 // bucket for each quantity. Bulk may empty only half of a bucket, so that a file transfer

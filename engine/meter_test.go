@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/engine/internal/config"
 	"sheaf/tunnel"
 )
 
@@ -44,7 +45,7 @@ func TestRate(t *testing.T) {
 }
 
 func TestPacketLongerThanABurstPasses(t *testing.T) {
-	m := meter{rate: Rate{Bytes: 1000}.or(defaultRate)}
+	m := meter{rate: config.PeerRate(&Config{}, &Peer{Rate: Rate{Bytes: 1000}})}
 	long := slices.Repeat([][]byte{make([]byte, 1500)}, 2)
 	for _, tt := range []struct {
 		at   time.Duration
@@ -57,7 +58,7 @@ func TestPacketLongerThanABurstPasses(t *testing.T) {
 }
 
 func TestShareOfTheProcessor(t *testing.T) {
-	m := meter{rate: Rate{Processor: 0.25}.or(defaultRate)}
+	m := meter{rate: config.PeerRate(&Config{}, &Peer{Rate: Rate{Processor: 0.25}})}
 	var now time.Duration
 	const frame, frames = 20 * time.Millisecond, 1000
 	for range frames {
@@ -79,7 +80,7 @@ func TestFramesWaitForTheirShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, func(i int, l *laneRunner) {
 			if i == 1 { // each look at the clock takes 10 ms, which is a second's share
-				l.meter.set(Rate{Processor: minProcessor}.or(defaultRate))
+				l.meter.set(config.PeerRate(&Config{}, &Peer{Rate: Rate{Processor: config.MinProcessor}}))
 				clock := l.clock
 				var looks atomic.Int64
 				l.clock = func() time.Duration { return clock() + time.Duration(looks.Add(1))*10*time.Millisecond }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,22 +11,8 @@ import (
 	"sheaf/engine/bill"
 )
 
-// DefaultMonthFile is where the month's bytes are kept, unless the configuration says.
-const DefaultMonthFile = "/var/lib/sheaf/month"
-
 // monthEvery is how often the month is counted, and saved if that is due.
 const monthEvery = 5 * time.Second
-
-// Tariff returns price and budget.
-func (c *Config) Tariff() bill.Tariff { return bill.NewTariff(c.Price, c.Budget) }
-
-// MonthPath returns where the month's bytes are kept, or "" where nothing asks for them.
-func (c *Config) MonthPath() string {
-	if c.Tariff().IsZero() {
-		return c.MonthFile
-	}
-	return cmp.Or(c.MonthFile, DefaultMonthFile)
-}
 
 // A MonthStatus tells what all carriers have cost, both ways, over restarts.
 type MonthStatus struct {

@@ -88,16 +88,6 @@ func TestBudgetIsToldOnce(t *testing.T) {
 	}
 }
 
-func TestTariffErrors(t *testing.T) {
-	for line, want := range map[string]string{
-		`price = "4 EUR"`: "no price like", `price = 4`: "no price like", `budget = 500`: "no budget like", `budget = "5 Mb/month"`: `"Mb" is none of`,
-	} {
-		if _, err := ParseConfig([]byte(line + "\n" + good(t))); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", line, err)
-		}
-	}
-}
-
 func TestLinkBytes(t *testing.T) {
 	v := tunnel.Volume{Bytes: 100, Kinds: [...]uint64{1, 2, 3, 4}}
 	for lanes, want := range map[laneBytes]LinkBytes{

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/config"
 	"sheaf/tunnel"
 )
 
@@ -37,7 +38,7 @@ func (p *peer) bound(pc *Peer, all Rate) error {
 		return err
 	}
 	p.reach.Store(r)
-	p.meter.set(pc.Rate.or(all).or(defaultRate))
+	p.meter.set(config.PeerRate(&Config{Rate: all}, pc))
 	return nil
 }
 
@@ -51,7 +52,7 @@ func (g *Gateway) putPeer(pc *Peer, all *Config) (*peer, error) {
 		p.budget.set(memory)
 		return p, p.bound(pc, all.Rate)
 	}
-	cfg, err := g.cfg.lane(g.registry)
+	cfg, err := config.Lane(g.cfg, g.registry)
 	if err != nil {
 		return nil, err
 	}

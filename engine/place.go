@@ -6,6 +6,7 @@ import (
 
 	"github.com/gaissmai/bart"
 
+	"sheaf/engine/internal/config"
 	"sheaf/netstack"
 )
 
@@ -66,10 +67,10 @@ func (g *Gateway) survey(host netstack.HostNetworks) {
 			near.Insert(p, holder{place: at, bits: p.Bits()})
 		}
 	}
-	named := g.cfg.named()
+	named := config.LocalPrefixes(g.cfg)
 	var stoodFor []netip.Prefix
 	if t := g.cfg.Terminate; t != nil {
-		stoodFor = t.Prefixes.list()
+		stoodFor = config.List(t.Prefixes)
 		put(local, stoodFor...)
 	}
 	for _, p := range host.Routed {
@@ -85,26 +86,6 @@ func (g *Gateway) survey(host netstack.HostNetworks) {
 	}
 	put(local, named...)
 	g.router.near.Store(near)
-}
-
-// named returns what the configuration says is at this end, whether or not the host has
-// the same address: what [[forward]] connects from, single addresses of [terminate], and
-// the guests' networks.
-func (c *Config) named() (all []netip.Prefix) {
-	for _, p := range c.Address {
-		all = append(all, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()))
-	}
-	if c.Terminate != nil {
-		for _, p := range c.Terminate.Prefixes {
-			if p.IsSingleIP() {
-				all = append(all, p.Prefix)
-			}
-		}
-	}
-	if c.VM != nil {
-		all = append(all, c.VM.networks()...)
-	}
-	return all
 }
 
 // openHost surveys this end for the first time, and asks the host where that takes it.

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -11,15 +10,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"sheaf/engine/internal/config"
 )
 
 // lookEvery is how often the directory of ports is looked at: a port takes effect in
 // twice as long at most, and a thousand files cost a stat call each, some milliseconds.
 const lookEvery = time.Second
-
-// maxPortFiles bounds the files of a directory that are looked at: more ports than a
-// router has.
-const maxPortFiles = 1 << 12
 
 // portFiles are the files of [vm]'s directory. A file that is written bit by bit is wrong
 // at first, and one that is replaced may be gone for a moment, so both are believed when
@@ -83,7 +80,7 @@ func (p *ports) lookAtFiles() {
 	if f == nil || p.closed {
 		return
 	}
-	present, err := f.list()
+	present, err := config.ListPortFiles(f.directory)
 	if err != nil { // and the ports stay
 		f.fault = err.Error()
 		if f.fault != f.told {
@@ -103,7 +100,7 @@ func (p *ports) lookAtFiles() {
 			continue
 		}
 		delete(f.files, name)
-		if old := p.plugged[strings.TrimSuffix(name, portSuffix)]; old != nil && old.from == fromDirectory {
+		if old := p.plugged[strings.TrimSuffix(name, config.PortSuffix)]; old != nil && old.from == fromDirectory {
 			p.unplug(old)
 		}
 	}
@@ -141,33 +138,6 @@ func (p *ports) lookAtFile(file *portFile, path string, info fs.FileInfo) {
 		file.told = text
 	}
 	file.fault = text
-}
-
-// list returns the files of the directory that are ports, by their names.
-func (f *portFiles) list() (map[string]fs.FileInfo, error) {
-	entries, err := os.ReadDir(f.directory)
-	if err != nil {
-		return nil, err
-	}
-	all := make(map[string]fs.FileInfo)
-	for _, e := range entries {
-		if !strings.HasSuffix(e.Name(), portSuffix) || strings.HasPrefix(e.Name(), ".") {
-			continue
-		}
-		info, err := os.Stat(filepath.Join(f.directory, e.Name()))
-		switch {
-		case errors.Is(err, fs.ErrNotExist): // gone meanwhile, or a link to nothing
-			continue
-		case err != nil:
-			return nil, err
-		case !info.Mode().IsRegular():
-			continue
-		case len(all) == maxPortFiles:
-			return nil, fmt.Errorf("%s has more than %d ports", f.directory, maxPortFiles)
-		}
-		all[e.Name()] = info
-	}
-	return all, nil
 }
 
 // forget has all files read again: what was removed by command comes back.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/engine/internal/config"
 )
 
 // A port is a file in the directory; a change of it is one of the port.
@@ -67,7 +69,7 @@ func TestPortFileMistakes(t *testing.T) {
 		{good + "mca = \"52:54:00:00:00:02\"\n", `m2.toml: line 3: unknown key "mca"`},
 		{good + "name = \"m3\"\n", "leave it away, or call the file m3.toml"},
 		{strings.ReplaceAll(good, ".12", ".11"), `address 10.1.0.11 is already that of port "m1"`},
-		{"# " + strings.Repeat("x", maxPortFile), "has more than 65536 bytes"},
+		{"# " + strings.Repeat("x", config.MaxPortFileSize), "has more than 65536 bytes"},
 	} {
 		h.write(t, "m2.toml", tt.text)
 		h.look()

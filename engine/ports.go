@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"sheaf/engine/internal/config"
 )
 
 // Where a port comes from.
@@ -29,7 +31,7 @@ type ports struct {
 	stack  atomic.Pointer[inStack] // replaced as a whole
 
 	mu      sync.Mutex // guards all below
-	taken   *takenPorts
+	taken   *config.PortSet
 	plugged map[string]*port
 	totals  totals
 	files   *portFiles // nil without a directory
@@ -53,7 +55,7 @@ type port struct {
 func newPorts(cfg *Config, o opener) *ports {
 	p := &ports{
 		opener: o, log: o.log,
-		taken: newTakenPorts(cfg), plugged: make(map[string]*port), totals: newTotals(),
+		taken: config.NewPortSet(cfg), plugged: make(map[string]*port), totals: newTotals(),
 	}
 	p.stack.Store(&inStack{})
 	if cfg.VM.Directory != "" {
@@ -82,13 +84,13 @@ func (p *ports) put(want *VMPort, from string) error {
 	case old.from != from && old.from != fromCommand:
 		return fmt.Errorf("%w %q is there already, of the %s", ErrPort, want.Name, old.from)
 	}
-	p.taken.remove(&old.VMPort)
-	if err := p.taken.add(want); err != nil {
-		_ = p.taken.add(&old.VMPort) // it was there
+	p.taken.Remove(&old.VMPort)
+	if err := p.taken.Add(want); err != nil {
+		_ = p.taken.Add(&old.VMPort) // it was there
 		return fmt.Errorf("%w %q: %w", ErrPort, want.Name, err)
 	}
-	p.taken.remove(want)
-	_ = p.taken.add(&old.VMPort)
+	p.taken.Remove(want)
+	_ = p.taken.Add(&old.VMPort)
 	p.unplug(old)
 	if err := p.plug(want, from); err != nil {
 		return errors.Join(err, p.plug(&old.VMPort, old.from))
@@ -98,12 +100,12 @@ func (p *ports) put(want *VMPort, from string) error {
 
 // plug plugs a port in. The lock is held.
 func (p *ports) plug(want *VMPort, from string) error {
-	if err := p.taken.add(want); err != nil {
+	if err := p.taken.Add(want); err != nil {
 		return fmt.Errorf("%w %q: %w", ErrPort, want.Name, err)
 	}
 	e, err := p.opener.open(want)
 	if err != nil {
-		p.taken.remove(want)
+		p.taken.Remove(want)
 		return fmt.Errorf("%w %q: %w", ErrPort, want.Name, err)
 	}
 	p.plugged[want.Name] = &port{VMPort: *want, from: from, end: e}
@@ -118,7 +120,7 @@ func (p *ports) unplug(old *port) {
 		p.log.Warn("a guest's port did not end in order", "port", old.Name, "err", err)
 	}
 	p.totals.keep(old.Name, old.end.status())
-	p.taken.remove(&old.VMPort)
+	p.taken.Remove(&old.VMPort)
 	delete(p.plugged, old.Name)
 	p.noteStack()
 	p.log.Info("a guest's port is unplugged", "port", old.Name, "at", old.At)
@@ -208,11 +210,6 @@ func (p *ports) close() error {
 		p.unplug(old)
 	}
 	return nil
-}
-
-// Same tells whether two ports are configured alike.
-func (a *VMPort) Same(b *VMPort) bool {
-	return a.Name == b.Name && a.At == b.At && a.Dial == b.Dial && a.MAC == b.MAC && a.CID == b.CID && slices.Equal(a.Address, b.Address)
 }
 
 // errNoGuests tells that the gateway has no [vm].

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/config"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
 	"sheaf/netstack/vsock"
@@ -82,7 +83,7 @@ func (n *guests) status() *GuestsStatus {
 	if n == nil {
 		return nil
 	}
-	s := &GuestsStatus{Networks: n.vm.networks(), Ports: n.ports.status(), Spoofed: n.spoofed.Load()}
+	s := &GuestsStatus{Networks: config.GuestNetworks(n.vm), Ports: n.ports.status(), Spoofed: n.spoofed.Load()}
 	n.ports.mu.Lock()
 	defer n.ports.mu.Unlock()
 	s.Faults = n.ports.files.faults()

@@ -1,12 +1,12 @@
 package engine
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/config"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -20,22 +20,11 @@ type reach struct {
 
 // parseReach parses the entries of reach; nil is the default, what is local.
 func parseReach(entries []string) (*reach, error) {
-	r := &reach{}
-	r.places[local] = entries == nil
-	for _, s := range entries {
-		if at, ok := map[string]place{"local": local, "gateway": gateway, "peers": remote}[s]; ok {
-			r.places[at] = true
-		} else if service, err := netip.ParseAddrPort(s); err == nil && service.Port() != 0 {
-			r.services = append(r.services, service)
-		} else if p, err := parsePrefix(s); err != nil {
-			return nil, fmt.Errorf("reach: %q is none of local, gateway, peers, a prefix like 10.2.0.0/24, ADDR:PORT", s)
-		} else if p != p.Masked() {
-			return nil, fmt.Errorf("reach %v has bits past its length: did you mean %v?", p, p.Masked())
-		} else {
-			r.prefixes = append(r.prefixes, p)
-		}
+	r, err := config.ParseReach(entries)
+	if err != nil {
+		return nil, err
 	}
-	return r, nil
+	return &reach{places: [numPlaces]bool{local: r.Local, gateway: r.Gateway, remote: r.Peers}, prefixes: r.Prefixes, services: r.Services}, nil
 }
 
 // has tells whether all of an address is within the reach. A prefix opens the gateway's

@@ -4,11 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 
-	"sheaf/engine/bill"
+	"sheaf/engine/internal/config"
 	"sheaf/tunnel"
 )
 
@@ -30,46 +29,24 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if left != nil {
 		key, left = g.key, fmt.Errorf("the gateway keeps the key that it has: %w", left)
 	}
-	peers, err := cfg.tunnelPeers(key)
+	peers, err := config.TunnelPeers(cfg, key)
 	if err != nil {
 		return err
 	}
 	if err := g.tunnel.Reload(key, peers); err != nil {
 		return err
 	}
-	left = errors.Join(left, checkCredential(g.cfg, cfg), g.setPeers(cfg), g.setKey(key), g.month.configure(cfg))
+	left = errors.Join(left, config.CheckCredential(g.cfg, cfg), g.setPeers(cfg), g.setKey(key), g.month.configure(cfg))
 	if g.guests != nil && cfg.VM != nil {
 		left = errors.Join(left, g.guests.ports.reload(cfg.VM.Ports))
 	}
-	if keys := needRestart(g.cfg, cfg); len(keys) > 0 {
+	if keys := config.NeedRestart(g.cfg, cfg); len(keys) > 0 {
 		left = errors.Join(left, fmt.Errorf("restart the gateway to change %s", strings.Join(keys, ", ")))
 	}
 	if left != nil {
 		return fmt.Errorf("%w: %w", ErrInPart, left)
 	}
 	return nil
-}
-
-// needRestart returns the keys in which two configurations differ, of those that Reload
-// does not take.
-func needRestart(a, b *Config) (keys []string) {
-	fixed := func(c Config) reflect.Value {
-		c.KeyOriginal = nil
-		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
-		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
-		if c.VM != nil {
-			c.VM = new(*c.VM)
-			c.VM.Ports = nil
-		}
-		return reflect.ValueOf(c)
-	}
-	other := fixed(*b)
-	for field, v := range fixed(*a).Fields() {
-		if field.IsExported() && !reflect.DeepEqual(v.Interface(), other.FieldByIndex(field.Index).Interface()) {
-			keys = append(keys, field.Tag.Get("toml"))
-		}
-	}
-	return keys
 }
 
 // setKey notes the key that the tunnel has now. Fallback routes are known by it.

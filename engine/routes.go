@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+
+	"sheaf/engine/internal/config"
 )
 
 // A Route says that a prefix lies behind a peer.
@@ -43,7 +45,7 @@ func (g *Gateway) AddRoute(r Route) error {
 // putRoute routes a prefix to a peer, whoever had it. routes is held.
 func (g *Gateway) putRoute(prefix netip.Prefix, p *peer) error {
 	if g.guests != nil {
-		if err := g.guests.vm.outside(prefix); err != nil {
+		if err := config.CheckOutsideGuests(g.guests.vm, prefix); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/config"
 	"sheaf/engine/keylog"
 )
 
@@ -32,7 +33,7 @@ func openSecrets(tables []TLS, log *slog.Logger) (*secrets, error) {
 	s := &secrets{served: make(map[netip.AddrPort]bool)}
 	for i := range tables {
 		t := &tables[i]
-		servers, err := t.servers()
+		servers, err := config.TLSServers(t)
 		if err != nil {
 			return nil, errors.Join(err, s.Close())
 		}

@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/config"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
@@ -18,29 +19,17 @@ import (
 // What a key that is not written in the configuration means, beside the defaults of
 // the packages below.
 const (
-	// defaultStall is how long nothing gets through before an epoch ends. Chosen, not
-	// measured: three round trips by satellite (600 ms), so that a loss and its repair
-	// fit in.
-	defaultStall = 2 * time.Second
-	// The queue before the encoder. Chosen, not measured: what waits for longer has
-	// most likely been sent again by its host (Linux does after 200 ms and a round
-	// trip); 4 MiB are 67 Mbit/s for as long.
-	defaultQueueBytes = 4 << 20
-	defaultQueueTime  = 500 * time.Millisecond
 	// An attempt to reach a peer, and the pause after many in vain: less than the
 	// tunnel's own, since hosts wait whose connections a gateway carries.
 	dialTimeout = 5 * time.Second
 	backoffMax  = 5 * time.Second
 )
 
-// StallTime returns stall, or its default.
-func (c *Config) StallTime() time.Duration { return c.Stall.or(defaultStall) }
-
 // setUp takes hold of what the gateway needs, in this order: what can fail for a
 // mistake in the configuration first, then the host's network, whose changes others
 // would notice.
 func (g *Gateway) setUp() (err error) {
-	if g.registry, err = g.cfg.registry(); err != nil {
+	if g.registry, err = config.Registry(g.cfg); err != nil {
 		return err
 	}
 	if g.key, err = tunnel.LoadKey(g.cfg.Key); err != nil {
@@ -84,11 +73,7 @@ func (g *Gateway) setUp() (err error) {
 
 // openServers opens the control socket and the addresses for metrics and page.
 func (g *Gateway) openServers() (err error) {
-	control := g.cfg.Control
-	if control == "" {
-		control = DefaultControl
-	}
-	if control != noControl {
+	if control := config.ControlPath(g.cfg); control != "" {
 		if g.control, err = listenControl(control); err != nil {
 			return err
 		}
@@ -108,10 +93,10 @@ func (g *Gateway) openTunnel() (err error) {
 	tc := tunnel.Config{Key: g.key, Listen: g.cfg.Listen, Network: g.network, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
 	tc.KeepAlive = g.cfg.Times().Keepalive
 	tc.Repeat = g.cfg.Repeat.Duration
-	if tc.Carriers, err = g.cfg.carriers(); err != nil {
+	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err
 	}
-	if tc.Peers, err = g.cfg.tunnelPeers(g.key); err != nil {
+	if tc.Peers, err = config.TunnelPeers(g.cfg, g.key); err != nil {
 		return err
 	}
 	if g.tunnel, err = tunnel.New(tc); err != nil {
@@ -130,7 +115,7 @@ func (g *Gateway) openPort() (err error) {
 	c := g.cfg
 	if c.TUN != nil {
 		g.device, err = netstack.OpenTUN(netstack.TUNConfig{
-			Name: c.TUN.Name, Addresses: c.TUN.Address.list(), MTU: c.TUN.MTU,
+			Name: c.TUN.Name, Addresses: config.List(c.TUN.Address), MTU: c.TUN.MTU,
 			Offload: c.TUN.Offload == nil || *c.TUN.Offload, Fallback: g.fallback(),
 			Metric: uint32(c.TUN.Metric), Standby: c.TUN.Plain(),
 		})
@@ -145,7 +130,7 @@ func (g *Gateway) openPort() (err error) {
 		return g.openGuests()
 	}
 	g.openVsock()
-	if g.stack, err = netstack.NewStack(netstack.StackConfig{Addresses: c.Address.list(), Memory: c.Memory.Connections}); err != nil {
+	if g.stack, err = netstack.NewStack(netstack.StackConfig{Addresses: config.List(c.Address), Memory: c.Memory.Connections}); err != nil {
 		return err
 	}
 	g.port = g.stack
@@ -182,12 +167,12 @@ func (g *Gateway) terminate(t *Terminate) error {
 	if t == nil {
 		return nil
 	}
-	servers, sockets, err := t.servers()
+	servers, sockets, err := config.TerminateTargets(t)
 	if err != nil {
 		return err
 	}
 	_, err = g.stack.Terminate(netstack.TerminateConfig{
-		Prefixes: t.Prefixes.list(), ProxyProtocol: t.Proxy, TLS: fronts(g.fronts), Via: g.via(sockets),
+		Prefixes: config.List(t.Prefixes), ProxyProtocol: t.Proxy, TLS: fronts(g.fronts), Via: g.via(sockets),
 		Map: func(a netip.AddrPort) netip.AddrPort {
 			if to, ok := servers[a]; ok {
 				return to
@@ -208,7 +193,7 @@ func (g *Gateway) forward(f Forward) error {
 		return fmt.Errorf("[[forward]]: to = %q: expected ADDR:PORT", f.To)
 	}
 	cfg := netstack.ForwardConfig{From: f.From, To: to, ProxyProtocol: f.Proxy, Changed: func(err error) { g.noteForward(f, err) }}
-	switch from, ok, err := f.vsockFrom(); {
+	switch from, ok, err := config.VsockFrom(&f); {
 	case err != nil:
 		return fmt.Errorf("[[forward]]: %w", err)
 	case ok:
@@ -231,10 +216,6 @@ func (g *Gateway) noteForward(f Forward, err error) {
 
 // newLane returns the runner of a peer's lane; hole is shared by all of the peer's.
 func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hole *blackHole) *laneRunner {
-	limit := g.cfg.Queue.Bytes
-	if limit == 0 {
-		limit = defaultQueueBytes
-	}
 	l := &laneRunner{
 		peer: p.name, class: class, lane: cfg, mismatch: &p.mismatch,
 		accept:     func(packets [][]byte) { g.deliver(p, class, packets) },
@@ -242,13 +223,13 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hol
 		meter:      &p.meter,
 		stall:      g.cfg.StallTime(),
 		clock:      func() time.Duration { return time.Since(g.since) },
-		queue:      newQueue(limit, g.cfg.Queue.Time.or(defaultQueueTime)),
+		queue:      newQueue(config.QueueLimits(g.cfg)),
 		blackHole:  hole,
 		streamOnly: g.cfg.Datagrams != nil && !*g.cfg.Datagrams,
 		log:        g.log,
 		self:       ownHello(g.instance, g.stack != nil && g.guests == nil),
 	}
-	l.introduction = introduction{program: version.Get().Short(), mtu: g.cfg.mtu(), wall: time.Now, unasked: class == tunnel.ClassMessages}
+	l.introduction = introduction{program: version.Get().Short(), mtu: config.MTU(g.cfg), wall: time.Now, unasked: class == tunnel.ClassMessages}
 	if class == tunnel.ClassMessages {
 		l.greeted = func(instance [8]byte) { g.noteRun(p, instance) }
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/config"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )
@@ -218,7 +219,7 @@ func newBenchWith(t *testing.T, change func(i int, l *laneRunner), wires ...[2]*
 			peer: fmt.Sprint("peer", 1-i), lane: aggregate.Config{Registry: builtin.Registry()}, stall: 2 * time.Second,
 			clock: func() time.Duration { return b.clock(i) }, queue: newQueue(1<<20, 500*time.Millisecond),
 			blackHole: holes[i], log: slog.New(slog.DiscardHandler), self: ownHello([8]byte{}, false), mismatch: &mismatch{},
-			meter: &meter{rate: defaultRate}, budget: &budget{ledger: &ledger{}},
+			meter: &meter{rate: config.DefaultRate}, budget: &budget{ledger: &ledger{}},
 			open: func(ctx context.Context) (stream, error) {
 				select {
 				case s := <-b.next[i]:

@@ -2,52 +2,17 @@ package engine
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 
+	"sheaf/engine/internal/config"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
 )
 
-// vsockScheme begins addresses of vsock, as those of TCP and unix sockets begin with theirs.
-const vsockScheme = "vsock:"
-
-// vsockFrom returns where a [[forward]] listens on vsock; ok is false where it is elsewhere.
-func (f *Forward) vsockFrom() (a vsock.Addr, ok bool, err error) {
-	if !strings.HasPrefix(f.From, vsockScheme) {
-		return a, false, nil
-	}
-	if a, err = vsock.ParseAddr(f.From); err == nil && (a.Guest != "" || a.CID != 0) {
-		err = fmt.Errorf("%q names a guest: expected vsock:PORT, where guests call, or vsock:/PATH:PORT", f.From)
-	}
-	return a, true, err
-}
-
-// needsVsock tells whether the gateway has sockets of vsock.
-func (c *Config) needsVsock() bool {
-	if len(c.Forward) == 0 && c.Terminate == nil {
-		return false
-	}
-	for i := range c.Forward {
-		if strings.HasPrefix(c.Forward[i].From, vsockScheme) {
-			return true
-		}
-	}
-	if c.Terminate != nil {
-		for _, to := range c.Terminate.Map {
-			if strings.HasPrefix(to, vsockScheme) {
-				return true
-			}
-		}
-	}
-	return c.VM != nil
-}
-
 // openVsock opens the host's side of vsock, where something needs it.
 func (g *Gateway) openVsock() {
-	if !g.cfg.needsVsock() {
+	if !config.NeedsVsock(g.cfg) {
 		return
 	}
 	g.vsock = vsock.NewHost(g.log)

@@ -1,9 +1,8 @@
-package engine
+package config
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/bill"
 	"sheaf/engine/wire"
+	"sheaf/netstack/boundedfile"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
@@ -142,19 +142,19 @@ const (
 // noControl is what control is set to for no control socket.
 const noControl = "off"
 
-// LoadConfig reads and checks a configuration file. Relative paths in it are
+// Load reads and checks a configuration file. Relative paths in it are
 // relative to its folder. A file that others may write to is refused.
-func LoadConfig(path string) (*Config, error) {
+func Load(path string) (*Config, error) {
 	f, err := openConfig(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	defer f.Close()
-	b, err := io.ReadAll(f)
+	b, err := boundedfile.ReadOpen(f, MaxFileSize)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	c, err := ParseConfig(b)
+	c, err := Parse(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -177,10 +177,10 @@ func LoadConfig(path string) (*Config, error) {
 	return c, nil
 }
 
-// ParseConfig parses and checks a configuration. An error is an [ErrConfig] that names the line,
-// the key and what is expected. Unlike [LoadConfig] it lets listen have port 0, for a program
+// Parse parses and checks a configuration. An error is an [ErrConfig] that names the line,
+// the key and what is expected. Unlike [Load] it lets listen have port 0, for a program
 // that asks the gateway which it got.
-func ParseConfig(b []byte) (*Config, error) {
+func Parse(b []byte) (*Config, error) {
 	var c Config
 	o, err := decode(b, &c)
 	if err != nil {
@@ -192,8 +192,8 @@ func ParseConfig(b []byte) (*Config, error) {
 	return &c, nil
 }
 
-// carriers returns the carriers in order of preference.
-func (c *Config) carriers() ([]tunnel.Carrier, error) {
+// Transports returns the carriers in order of preference.
+func Transports(c *Config) ([]tunnel.Carrier, error) {
 	var out []tunnel.Carrier
 	for _, name := range c.Carrier {
 		v, err := tunnel.ParseCarrier(name)
@@ -210,8 +210,8 @@ func (c *Config) carriers() ([]tunnel.Carrier, error) {
 	return out, nil
 }
 
-// tunnelPeers returns the peers as the tunnel of a gateway with this key wants them.
-func (c *Config) tunnelPeers(own tunnel.Key) (all []tunnel.PeerConfig, err error) {
+// TunnelPeers returns the peers as the tunnel of a gateway with this key wants them.
+func TunnelPeers(c *Config, own tunnel.Key) (all []tunnel.PeerConfig, err error) {
 	owners := map[tunnel.Fingerprint]string{}
 	for _, p := range c.Peers {
 		prints, err := p.Fingerprint.Parse()
@@ -232,8 +232,8 @@ func (c *Config) tunnelPeers(own tunnel.Key) (all []tunnel.PeerConfig, err error
 	return all, nil
 }
 
-// registry returns the protocols with the configured bindings.
-func (c *Config) registry() (*parsers.Registry, error) {
+// Registry returns the protocols with the configured bindings.
+func Registry(c *Config) (*parsers.Registry, error) {
 	reg := builtin.Registry()
 	for _, s := range c.Protocols {
 		b, err := parsers.ParseBinding(s)
@@ -247,11 +247,11 @@ func (c *Config) registry() (*parsers.Registry, error) {
 	return reg, nil
 }
 
-// lane returns how lanes merge.
-func (c *Config) lane(reg *parsers.Registry) (aggregate.Config, error) {
+// Lane returns how lanes merge.
+func Lane(c *Config, reg *parsers.Registry) (aggregate.Config, error) {
 	t := c.Times()
 	a := aggregate.Config{
-		Window: orOff(t.Window), Quiet: c.Quiet.lane(), AckWait: orOff(t.AckWait), PingWait: orOff(t.PingWait),
+		Window: orOff(t.Window), Quiet: c.Quiet.orOff(), AckWait: orOff(t.AckWait), PingWait: orOff(t.PingWait),
 		Registry: reg, Pad: c.Pad, Metered: c.Profile == ProfileMetered,
 	}
 	var err error

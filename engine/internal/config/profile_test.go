@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ func TestProfile(t *testing.T) {
 	if metered.Window <= usual.Window || metered.AckWait <= usual.AckWait || metered.PingWait != time.Second {
 		t.Errorf("metered: %v; default: %v", metered, usual)
 	}
-	manual, _ := os.ReadFile("../docs/manual.md")
+	manual, _ := os.ReadFile("../../../docs/manual.md")
 	for p, v := range map[Profile]Times{ProfileDefault: usual, ProfileMetered: metered} {
 		if row := fmt.Sprintf("| `%s` | %v | %v | %v | %v |", p, v.Window, v.AckWait, v.PingWait, v.Keepalive); !strings.Contains(string(manual), row) {
 			t.Errorf("the manual has no row %s", row)
@@ -26,16 +26,16 @@ func TestProfile(t *testing.T) {
 		"window = '5ms'\nprofile = 'metered'":  {5 * time.Millisecond, metered.AckWait, metered.PingWait},
 		"profile = 'metered'\nping_wait = '0'": {metered.Window, metered.AckWait, -1},
 	} {
-		c, err := ParseConfig([]byte(lines + "\n" + good(t)))
+		c, err := Parse([]byte(lines + "\n" + good(t)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, _ := c.lane(nil)
+		l, _ := Lane(c, nil)
 		if got := [3]time.Duration{l.Window, l.AckWait, l.PingWait}; got != want || l.Metered != strings.Contains(lines, "metered") {
 			t.Errorf("%q: %v, metered %v; want %v", lines, got, l.Metered, want)
 		}
 	}
-	if _, err := ParseConfig([]byte("profile = 'cheap'\n" + good(t))); err == nil || !strings.Contains(err.Error(), `profile "cheap": expected default or metered`) {
+	if _, err := Parse([]byte("profile = 'cheap'\n" + good(t))); err == nil || !strings.Contains(err.Error(), `profile "cheap": expected default or metered`) {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -123,13 +123,13 @@ func (c *Config) checkVM() error {
 	if err := c.checkGuestsNetworks(); err != nil {
 		return err
 	}
-	taken := newTakenPorts(c)
+	taken := NewPortSet(c)
 	for i := range v.Ports {
 		p := &v.Ports[i]
 		if p.Name == "" {
 			return fmt.Errorf("[[vm.port]] %d: name is missing: any, for status and the log to call the guest by", i+1)
 		}
-		if err := taken.add(p); err != nil {
+		if err := taken.Add(p); err != nil {
 			return fmt.Errorf("[[vm.port]] %q: %w", p.Name, err)
 		}
 	}
@@ -141,14 +141,14 @@ func (c *Config) checkGuestsNetworks() error {
 	v := c.VM
 	for i := range c.Peers {
 		for _, a := range c.Peers[i].Allowed {
-			if err := v.outside(a.Prefix); err != nil {
+			if err := CheckOutsideGuests(v, a.Prefix); err != nil {
 				return fmt.Errorf("[[peer]] %q: allowed %w", c.Peers[i].Name, err)
 			}
 		}
 	}
 	if c.TUN != nil {
 		for _, a := range c.TUN.Address {
-			for _, n := range v.networks() {
+			for _, n := range GuestNetworks(v) {
 				if n.Overlaps(a.Masked()) {
 					return fmt.Errorf("[vm]: the guests' network %v overlaps that of [tun]'s address %v: guests need one of their own", n, a.Prefix)
 				}
@@ -156,13 +156,13 @@ func (c *Config) checkGuestsNetworks() error {
 		}
 	}
 	for _, a := range c.Address {
-		if v.guests(a.Addr()) {
+		if IsGuestAddr(v, a.Addr()) {
 			return fmt.Errorf("address %v lies in the guests' network of [vm]: [[forward]] needs one outside", a.Addr())
 		}
 	}
 	if c.Terminate != nil {
 		for _, p := range c.Terminate.Prefixes {
-			if err := v.outside(p.Prefix); err != nil {
+			if err := CheckOutsideGuests(v, p.Prefix); err != nil {
 				return fmt.Errorf("[terminate]: prefixes: %w", err)
 			}
 		}
@@ -222,8 +222,8 @@ func edge(network netip.Prefix, a netip.Addr) bool {
 	return true
 }
 
-// networks returns the guests' prefixes.
-func (v *VM) networks() []netip.Prefix {
+// GuestNetworks returns the guests' prefixes.
+func GuestNetworks(v *VM) []netip.Prefix {
 	var all []netip.Prefix
 	for _, a := range v.Address {
 		all = append(all, a.Masked())
@@ -231,18 +231,23 @@ func (v *VM) networks() []netip.Prefix {
 	return all
 }
 
-// guests tells whether an address is in the guests' network.
-func (v *VM) guests(a netip.Addr) bool {
+// IsGuestAddr tells whether an address is in the guests' network.
+func IsGuestAddr(v *VM, a netip.Addr) bool {
 	return slices.ContainsFunc(v.Address, func(p Prefix) bool { return p.Contains(a) })
 }
 
-// outside returns an error if a prefix, which is to lie behind a peer, lies in the guests'
+// CheckOutsideGuests returns an error if a prefix, which is to lie behind a peer, lies in the guests'
 // network. One around it may: the longer one wins.
-func (v *VM) outside(p netip.Prefix) error {
-	for _, n := range v.networks() {
+func CheckOutsideGuests(v *VM, p netip.Prefix) error {
+	for _, n := range GuestNetworks(v) {
 		if n.Overlaps(p) && p.Bits() >= n.Bits() {
 			return fmt.Errorf("%v lies in the guests' network %v of [vm], which is here: choose one outside", p, n)
 		}
 	}
 	return nil
+}
+
+// Same tells whether two ports are configured alike.
+func (a *VMPort) Same(b *VMPort) bool {
+	return a.Name == b.Name && a.At == b.At && a.Dial == b.Dial && a.MAC == b.MAC && a.CID == b.CID && slices.Equal(a.Address, b.Address)
 }

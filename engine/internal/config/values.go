@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"bytes"
@@ -45,8 +45,8 @@ func (d Duration) or(def time.Duration) time.Duration {
 	return def
 }
 
-// lane returns the duration as an aggregate.Config wants it: negative for none.
-func (d Duration) lane() time.Duration {
+// orOff returns the duration as an aggregate.Config wants it: negative for none.
+func (d Duration) orOff() time.Duration {
 	if d.Set {
 		return orOff(d.Duration)
 	}
@@ -127,8 +127,8 @@ func plain(err error) error {
 	return err
 }
 
-// list returns the prefixes as the other packages have them.
-func (p Prefixes) list() []netip.Prefix {
+// List returns the prefixes as the other packages have them.
+func List(p Prefixes) []netip.Prefix {
 	out := make([]netip.Prefix, len(p))
 	for i := range p {
 		out[i] = p[i].Prefix

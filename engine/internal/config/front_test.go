@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -76,7 +76,7 @@ proxy = true
 			if strings.Contains(text, "[[forward]]") {
 				text = "address = [\"10.99.0.1\"]\n" + text
 			}
-			_, err := ParseConfig([]byte(text))
+			_, err := Parse([]byte(text))
 			switch {
 			case tt.want == "" && err != nil:
 				t.Error(err)

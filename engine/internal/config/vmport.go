@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"bytes"
@@ -41,8 +41,8 @@ func (r *Resolvers) UnmarshalTOML(b []byte) error {
 	return nil
 }
 
-// takenPorts are ports that may stand beside one another, by what each has alone.
-type takenPorts struct {
+// PortSet are ports that may stand beside one another, by what each has alone.
+type PortSet struct {
 	vm        *VM
 	stack     bool // the gateway has a userspace stack
 	own       map[netip.Addr]bool
@@ -53,9 +53,9 @@ type takenPorts struct {
 	cids      map[uint32]string
 }
 
-// newTakenPorts returns the ports of a configuration before any is added.
-func newTakenPorts(c *Config) *takenPorts {
-	t := &takenPorts{
+// NewPortSet returns the ports of a configuration before any is added.
+func NewPortSet(c *Config) *PortSet {
+	t := &PortSet{
 		vm: c.VM, stack: len(c.Forward) > 0 || c.Terminate != nil, own: make(map[netip.Addr]bool), names: make(map[string]bool),
 		paths: make(map[string]string), macs: make(map[string]string), addresses: make(map[netip.Addr]string), cids: make(map[uint32]string),
 	}
@@ -65,9 +65,9 @@ func newTakenPorts(c *Config) *takenPorts {
 	return t
 }
 
-// add adds a port, unless something is wrong with it by itself, or another has what is its
+// Add adds a port, unless something is wrong with it by itself, or another has what is its
 // own alone. The error says which.
-func (t *takenPorts) add(p *VMPort) error {
+func (t *PortSet) Add(p *VMPort) error {
 	if err := p.check(); err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (t *takenPorts) add(p *VMPort) error {
 	return nil
 }
 
-// remove takes out a port that was added.
-func (t *takenPorts) remove(p *VMPort) {
+// Remove takes out a port that was added.
+func (t *PortSet) Remove(p *VMPort) {
 	delete(t.names, p.Name)
 	delete(t.paths, filepath.Clean(p.Path()))
 	delete(t.macs, p.HardwareAddr().String())
@@ -115,7 +115,7 @@ func (t *takenPorts) remove(p *VMPort) {
 }
 
 // free returns why an address cannot be that of another guest.
-func (t *takenPorts) free(a netip.Addr) error {
+func (t *PortSet) free(a netip.Addr) error {
 	for _, network := range t.vm.Address {
 		switch {
 		case !network.Contains(a):
@@ -129,16 +129,16 @@ func (t *takenPorts) free(a netip.Addr) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("address %v is in no network of [vm]: expected one in %s", a, joined(t.vm.networks()))
+	return fmt.Errorf("address %v is in no network of [vm]: expected one in %s", a, JoinPrefixes(GuestNetworks(t.vm), " or "))
 }
 
-// joined lists prefixes.
-func joined(all []netip.Prefix) string {
+// JoinPrefixes lists prefixes.
+func JoinPrefixes(all []netip.Prefix, separator string) string {
 	var text []string
 	for _, p := range all {
 		text = append(text, p.String())
 	}
-	return strings.Join(text, " or ")
+	return strings.Join(text, separator)
 }
 
 // check checks a port by itself.
@@ -208,12 +208,12 @@ func checkPortName(name string) error {
 	return nil
 }
 
-// portSuffix ends the name of what a file of [vm]'s directory has: the keys of [[vm.port]] without a table.
+// PortSuffix ends the name of what a file of [vm]'s directory has: the keys of [[vm.port]] without a table.
 // The name of the file, less .toml, is the port's, and need not be written.
-const portSuffix = ".toml"
+const PortSuffix = ".toml"
 
-// maxPortFile bounds what is read of a port's file, in bytes: some keys and comments.
-const maxPortFile = 1 << 16
+// MaxPortFileSize bounds what is read of a port's file, in bytes: some keys and comments.
+const MaxPortFileSize = 1 << 16
 
 // LoadPort reads a file of [vm]'s directory, as a gateway does. Relative paths in it are
 // relative to its folder.
@@ -223,20 +223,20 @@ func LoadPort(path string) (p VMPort, err error) {
 		return p, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxPortFile+1))
+	b, err := io.ReadAll(io.LimitReader(f, MaxPortFileSize+1))
 	switch {
 	case err != nil:
 		return p, fmt.Errorf("%s: %w", path, err)
-	case len(b) > maxPortFile:
-		return p, fmt.Errorf("%s has more than %d bytes: expected the keys of a port", path, maxPortFile)
+	case len(b) > MaxPortFileSize:
+		return p, fmt.Errorf("%s has more than %d bytes: expected the keys of a port", path, MaxPortFileSize)
 	}
 	o, err := decode(b, &p)
 	if err != nil {
 		return p, fmt.Errorf("%s: %w", path, err)
 	}
-	name := strings.TrimSuffix(filepath.Base(path), portSuffix)
+	name := strings.TrimSuffix(filepath.Base(path), PortSuffix)
 	if p.Name != "" && p.Name != name {
-		return p, fmt.Errorf("%s: %w", path, o.locate(fmt.Errorf("name = %q: leave it away, or call the file %s", p.Name, p.Name+portSuffix)))
+		return p, fmt.Errorf("%s: %w", path, o.locate(fmt.Errorf("name = %q: leave it away, or call the file %s", p.Name, p.Name+PortSuffix)))
 	}
 	p.Name = name
 	p.resolve(filepath.Dir(path))

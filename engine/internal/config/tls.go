@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -27,7 +27,7 @@ func (c *Config) checkTLS() error {
 		if err := t.check(); err != nil {
 			return fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
-		servers, _ := t.servers() // checked
+		servers, _ := TLSServers(t) // checked
 		for _, s := range servers {
 			if named[s] {
 				return fmt.Errorf("[[tls]] %d: server %v is there twice: write it once", i+1, s)
@@ -52,7 +52,7 @@ func (t *TLS) check() error {
 	if len(t.Servers) == 0 {
 		return errors.New("server is missing: ADDR:PORT of the TLS servers, as clients reach them")
 	}
-	if _, err := t.servers(); err != nil {
+	if _, err := TLSServers(t); err != nil {
 		return err
 	}
 	switch {
@@ -64,8 +64,8 @@ func (t *TLS) check() error {
 	return t.checkFront()
 }
 
-// servers returns the addresses of the servers, those of IPv4 as such.
-func (t *TLS) servers() ([]netip.AddrPort, error) {
+// TLSServers returns the addresses of the servers, those of IPv4 as such.
+func TLSServers(t *TLS) ([]netip.AddrPort, error) {
 	var all []netip.AddrPort
 	for _, s := range t.Servers {
 		a, err := netip.ParseAddrPort(s)

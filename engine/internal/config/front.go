@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -6,6 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
+
+	"sheaf/engine/credentials"
 )
 
 // What client_auth can be: clients without a certificate are refused, or not.
@@ -30,7 +33,7 @@ func (t *TLS) checkFront() error {
 		}
 		return nil
 	}
-	switch _, err := t.plain(); {
+	switch _, err := TLSBackend(t); {
 	case t.PrivateKey == "":
 		return errors.New("private_key is missing: the path of the certificate's key")
 	case t.To == "":
@@ -64,8 +67,8 @@ func (t *TLS) blamed(err error) string {
 	return key
 }
 
-// plain returns the address of the plain server.
-func (t *TLS) plain() (netip.AddrPort, error) {
+// TLSBackend returns the address of the plain server.
+func TLSBackend(t *TLS) (netip.AddrPort, error) {
 	a, err := netip.ParseAddrPort(t.To)
 	if err != nil || a.Port() == 0 {
 		return netip.AddrPort{}, fmt.Errorf("to = %q: expected ADDR:PORT, for example 127.0.0.1:1883", t.To)
@@ -83,7 +86,7 @@ func (c *Config) checkFrontPlace(servers []netip.AddrPort) error {
 		if c.Terminate == nil || !slices.ContainsFunc(c.Terminate.Prefixes, func(p Prefix) bool { return p.Contains(s.Addr()) }) {
 			return fmt.Errorf("server %v is in no prefix of [terminate], where without [tun] connections end: add it there", s)
 		}
-		mapped, _, err := c.Terminate.servers()
+		mapped, _, err := TerminateTargets(c.Terminate)
 		if err != nil {
 			return err
 		}
@@ -92,4 +95,23 @@ func (c *Config) checkFrontPlace(servers []netip.AddrPort) error {
 		}
 	}
 	return nil
+}
+
+// TLSCredentials returns where a table's files are.
+func TLSCredentials(t *TLS) credentials.Config {
+	return credentials.Config{
+		Certificate: t.Certificate, PrivateKey: t.PrivateKey,
+		ClientCA: t.ClientCA, CRL: t.CRL, Optional: t.ClientAuth == authRequest, ALPN: t.ALPN,
+	}
+}
+
+// InspectTLSServer reads the files that a [[tls]] table with a certificate names, as a
+// gateway does that starts, and returns when the certificate expires. The error is about
+// one of them, and says which.
+func InspectTLSServer(t *TLS) (until time.Time, err error) {
+	c, err := credentials.Open(TLSCredentials(t))
+	if err != nil {
+		return time.Time{}, err
+	}
+	return c.Until(), nil
 }

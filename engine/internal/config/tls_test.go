@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -31,7 +31,7 @@ func TestTLSMistakes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := ParseConfig([]byte(good(t) + tt.tables))
+			_, err := Parse([]byte(good(t) + tt.tables))
 			switch {
 			case tt.want == "" && err != nil:
 				t.Error(err)
@@ -46,12 +46,12 @@ func TestTLSMistakes(t *testing.T) {
 // a peer to choose it.
 func TestTLSExcludesPlain(t *testing.T) {
 	for _, carrier := range []string{`["plain"]`, `["quic", "plain"]`} {
-		_, err := ParseConfig([]byte("carrier = " + carrier + "\n" + good(t) + "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"))
+		_, err := Parse([]byte("carrier = " + carrier + "\n" + good(t) + "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"))
 		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), `[[tls]] excludes carrier "plain"`) {
 			t.Errorf("carrier = %s: %v", carrier, err)
 		}
 	}
-	if _, err := ParseConfig([]byte("carrier = [\"tls\"]\n" + good(t) + "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n")); err != nil {
+	if _, err := Parse([]byte("carrier = [\"tls\"]\n" + good(t) + "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n")); err != nil {
 		t.Error(err)
 	}
 }
@@ -62,7 +62,7 @@ func TestTLSPathsAreOfTheFolder(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := LoadConfig(path)
+	c, err := Load(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestTLSPathsAreOfTheFolder(t *testing.T) {
 	if got := c.TLS[0].Certificate; got != "" {
 		t.Errorf("certificate %q, expected none", got)
 	}
-	servers, err := c.TLS[0].servers()
+	servers, err := TLSServers(&c.TLS[0])
 	if want := []netip.AddrPort{netip.MustParseAddrPort("10.2.0.10:8883"), netip.MustParseAddrPort("[fd00::1]:8883")}; err != nil || !slices.Equal(servers, want) {
 		t.Errorf("servers %v, %v", servers, err)
 	}

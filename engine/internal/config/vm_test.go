@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -102,7 +102,7 @@ func TestVMMistakes(t *testing.T) {
 			if !strings.Contains(text, tt.old) {
 				t.Fatalf("no %q to replace", tt.old)
 			}
-			_, err := ParseConfig([]byte(strings.Replace(text, tt.old, tt.new, 1)))
+			_, err := Parse([]byte(strings.Replace(text, tt.old, tt.new, 1)))
 			if tt.want == "" {
 				if err != nil {
 					t.Error(err)
@@ -120,14 +120,14 @@ func TestVMMistakes(t *testing.T) {
 // its own.
 func TestVMAlone(t *testing.T) {
 	alone := strings.Replace(good(t), "[tun]\naddress = [\"10.99.0.1/24\", \"fd99::1/64\"]\n", "", 1) + guestTables
-	if _, err := ParseConfig([]byte(alone)); err != nil {
+	if _, err := Parse([]byte(alone)); err != nil {
 		t.Error(err)
 	}
-	if _, err := ParseConfig([]byte(alone + vsockTable)); err == nil || !strings.Contains(err.Error(), "needs [[forward]] from vsock:PORT") {
+	if _, err := Parse([]byte(alone + vsockTable)); err == nil || !strings.Contains(err.Error(), "needs [[forward]] from vsock:PORT") {
 		t.Error(err)
 	}
 	text := "address = \"10.99.0.1\"\n" + alone + vsockTable + "[[forward]]\nfrom = \"vsock:1883\"\nto = \"10.1.0.10:1883\"\n"
-	c, err := ParseConfig([]byte(text))
+	c, err := Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestVMAlone(t *testing.T) {
 		{"cid = 3\n", "cid = 3\nmac = \"52:54:00:12:34:09\"\n", "mac is for a NIC"},
 		{vsockTable, vsockTable + strings.NewReplacer("meter-5", "meter-6", ".15", ".16").Replace(vsockTable), `cid = 3 is already that of port "meter-5"`},
 	} {
-		_, err := ParseConfig([]byte(strings.Replace(text, tt.old, tt.new, 1)))
+		_, err := Parse([]byte(strings.Replace(text, tt.old, tt.new, 1)))
 		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: error %v, expected %q in it", tt.new, err, tt.want)
 		}
@@ -169,7 +169,7 @@ func TestVMPaths(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := LoadConfig(path)
+	c, err := Load(path)
 	if err != nil {
 		t.Fatal(err)
 	}

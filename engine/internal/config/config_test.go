@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/tunnel"
 )
 
 const print1 = "FINGERPRINT"
@@ -29,18 +30,18 @@ allowed = ["10.1.0.0/16", "10.5.0.1"]
 }
 
 func TestParseConfig(t *testing.T) {
-	c, err := ParseConfig([]byte("keepalive = \"1s\"\nwindow = \"2ms\"\nquiet = \"0\"\ncompress = \"off\"\nsimilarity = [\"event\", \"content\"]\n" + good(t)))
+	c, err := Parse([]byte("keepalive = \"1s\"\nwindow = \"2ms\"\nquiet = \"0\"\ncompress = \"off\"\nsimilarity = [\"event\", \"content\"]\n" + good(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, err := ParseConfig([]byte(strings.Replace(good(t), `["10.99.0.1/24", "fd99::1/64"]`, `"10.99.0.1/24" # one`, 1)))
+	one, err := Parse([]byte(strings.Replace(good(t), `["10.99.0.1/24", "fd99::1/64"]`, `"10.99.0.1/24" # one`, 1)))
 	if err != nil || len(one.TUN.Address) != 1 || one.TUN.Address[0].Prefix != netip.MustParsePrefix("10.99.0.1/24") {
 		t.Errorf("a single address: %v", err)
 	}
-	if got := c.Peers[0].Allowed.list(); len(got) != 2 || got[1] != netip.MustParsePrefix("10.5.0.1/32") {
+	if got := List(c.Peers[0].Allowed); len(got) != 2 || got[1] != netip.MustParsePrefix("10.5.0.1/32") {
 		t.Errorf("allowed %v", got)
 	}
-	lane, err := c.lane(nil)
+	lane, err := Lane(c, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func TestConfigMistakes(t *testing.T) {
 			if !strings.Contains(text, tt.old) {
 				t.Fatalf("no %q to replace", tt.old)
 			}
-			_, err := ParseConfig([]byte(strings.Replace(text, tt.old, tt.new, 1)))
+			_, err := Parse([]byte(strings.Replace(text, tt.old, tt.new, 1)))
 			if tt.want == "" {
 				if err != nil {
 					t.Error(err)
@@ -107,7 +108,19 @@ func TestConfigMistakes(t *testing.T) {
 			}
 		})
 	}
-	if _, err := LoadConfig(filepath.Join(t.TempDir(), "none.toml")); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "none.toml") {
+	if _, err := Load(filepath.Join(t.TempDir(), "none.toml")); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "none.toml") {
 		t.Errorf("no file: %v", err)
 	}
+}
+
+func newKey(t testing.TB, path string) tunnel.Fingerprint {
+	t.Helper()
+	key, err := tunnel.GenerateKey()
+	if err == nil {
+		err = key.Save(path)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key.Fingerprint()
 }

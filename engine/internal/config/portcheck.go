@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"sheaf/netstack/system"
 )
@@ -39,13 +40,13 @@ func InspectPorts(cfg *Config) (all []VMPort, faults []*PortFault) {
 	if cfg.VM == nil {
 		return nil, nil
 	}
-	taken := newTakenPorts(cfg)
+	taken := NewPortSet(cfg)
 	for i := range cfg.VM.Ports {
-		_ = taken.add(&cfg.VM.Ports[i]) // checked
+		_ = taken.Add(&cfg.VM.Ports[i]) // checked
 		all = append(all, cfg.VM.Ports[i])
 	}
 	if cfg.VM.Directory != "" {
-		files, err := newPortFiles(cfg.VM.Directory).list()
+		files, err := ListPortFiles(cfg.VM.Directory)
 		if err != nil {
 			faults = append(faults, &PortFault{Err: err, Mend: "make the folder, or correct directory of [vm]", Tolerated: true})
 		}
@@ -53,12 +54,12 @@ func InspectPorts(cfg *Config) (all []VMPort, faults []*PortFault) {
 			path := filepath.Join(cfg.VM.Directory, name)
 			p, err := LoadPort(path)
 			if err == nil {
-				if err = taken.add(&p); err != nil {
+				if err = taken.Add(&p); err != nil {
 					err = fmt.Errorf("%s: %w", path, err)
 				}
 			}
 			if err != nil {
-				faults = append(faults, &PortFault{Port: name[:len(name)-len(portSuffix)], Err: err, Mend: "correct the file; the gateway reads it again by itself", Tolerated: true})
+				faults = append(faults, &PortFault{Port: name[:len(name)-len(PortSuffix)], Err: err, Mend: "correct the file; the gateway reads it again by itself", Tolerated: true})
 				continue
 			}
 			all = append(all, p)
@@ -97,4 +98,35 @@ func (p *VMPort) inspectSocket() *PortFault {
 		return &PortFault{Port: p.Name, Err: fmt.Errorf("its socket cannot be made in %s: %w", folder, err), Mend: "let the gateway's user write there, or correct at"}
 	}
 	return nil
+}
+
+// maxPortFiles bounds the files of a directory that are looked at: more ports than a
+// router has.
+const maxPortFiles = 1 << 12
+
+// ListPortFiles returns the files of the directory that are ports, by their names.
+func ListPortFiles(directory string) (map[string]fs.FileInfo, error) {
+	entries, err := os.ReadDir(directory)
+	if err != nil {
+		return nil, err
+	}
+	all := make(map[string]fs.FileInfo)
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Name(), PortSuffix) || strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
+		info, err := os.Stat(filepath.Join(directory, e.Name()))
+		switch {
+		case errors.Is(err, fs.ErrNotExist): // gone meanwhile, or a link to nothing
+			continue
+		case err != nil:
+			return nil, err
+		case !info.Mode().IsRegular():
+			continue
+		case len(all) == maxPortFiles:
+			return nil, fmt.Errorf("%s has more than %d ports", directory, maxPortFiles)
+		}
+		all[e.Name()] = info
+	}
+	return all, nil
 }

@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"fmt"
@@ -68,7 +68,7 @@ func (c *Config) Needs(path string) (all []Need) {
 	for _, f := range c.Forward {
 		socket, ok := strings.CutPrefix(f.From, "unix:")
 		if !ok {
-			a, _, _ := f.vsockFrom() // checked
+			a, _, _ := VsockFrom(&f) // checked
 			socket = a.Path
 		}
 		if socket != "" && socket[0] != '@' {
@@ -76,7 +76,7 @@ func (c *Config) Needs(path string) (all []Need) {
 		}
 	}
 	if c.Terminate != nil {
-		_, sockets, _ := c.Terminate.servers() // checked
+		_, sockets, _ := TerminateTargets(c.Terminate) // checked
 		for _, a := range sockets {
 			add("calling a guest's server", system.Write, a.Path)
 		}

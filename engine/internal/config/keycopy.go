@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -25,8 +25,8 @@ func (c *Config) useCredential(folder string) {
 
 var errStaleCredential = errors.New("the gateway keeps the key that it has: its file has changed, but systemd hands it over only at a start; run: systemctl restart sheaf")
 
-// checkCredential tells whether the key's file has changed since its credential was made.
-func checkCredential(start, now *Config) error {
+// CheckCredential tells whether the key's file has changed since its credential was made.
+func CheckCredential(start, now *Config) error {
 	a, b := start.KeyOriginal, now.KeyOriginal
 	if a == nil || b == nil || os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) {
 		return nil

@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"cmp"
@@ -24,13 +24,13 @@ func (c *Config) check() error {
 			return err
 		}
 	}
-	if _, err := c.lane(nil); err != nil {
+	if _, err := Lane(c, nil); err != nil {
 		return err
 	}
-	if _, err := c.carriers(); err != nil {
+	if _, err := Transports(c); err != nil {
 		return err
 	}
-	_, err := c.registry()
+	_, err := Registry(c)
 	return err
 }
 
@@ -57,7 +57,7 @@ func (c *Config) Inspect() error {
 	if _, err := c.PageToken(); err != nil {
 		return err
 	}
-	_, err = c.tunnelPeers(key)
+	_, err = TunnelPeers(c, key)
 	return err
 }
 
@@ -149,7 +149,7 @@ func (p *Peer) check() error {
 			return fmt.Errorf("allowed %v has bits past its length: did you mean %v?", a.Prefix, a.Masked())
 		}
 	}
-	if _, err := parseReach(p.Reach); err != nil {
+	if _, err := ParseReach(p.Reach); err != nil {
 		return err
 	}
 	return cmp.Or(p.Rate.check(), checkMemory("memory", p.Memory))
@@ -177,7 +177,7 @@ func (c *Config) checkEnds() error {
 	if len(c.Terminate.Prefixes) == 0 {
 		return errors.New("[terminate]: prefixes is missing: the addresses to stand in for")
 	}
-	prefixes := c.Terminate.Prefixes.list()
+	prefixes := List(c.Terminate.Prefixes)
 	for i, p := range prefixes {
 		switch a := p.Addr(); {
 		case p != p.Masked():
@@ -188,7 +188,7 @@ func (c *Config) checkEnds() error {
 			return fmt.Errorf("[terminate]: prefixes: %v overlaps another: remove the smaller one", p)
 		}
 	}
-	_, _, err := c.Terminate.servers()
+	_, _, err := TerminateTargets(c.Terminate)
 	return err
 }
 
@@ -213,7 +213,7 @@ func (c *Config) checkForward(i int) error {
 		return fmt.Errorf("to = %q: add one of its IP version to address, to connect from", f.To)
 	}
 	kind, at, _ := strings.Cut(f.From, ":")
-	switch _, isVsock, err := f.vsockFrom(); {
+	switch _, isVsock, err := VsockFrom(f); {
 	case err != nil:
 		return fmt.Errorf("from = %w", err)
 	case at != "" && !strings.HasSuffix(at, ":0") && slices.ContainsFunc(c.Forward[:i], func(o Forward) bool { return o.From == f.From }):
@@ -260,16 +260,16 @@ func (c *Config) checkTUN() error {
 	return nil
 }
 
-// servers returns where the servers are that are not at their own address: at another, or
+// TerminateTargets returns where the servers are that are not at their own address: at another, or
 // at a port of a guest's vsock.
-func (t *Terminate) servers() (map[netip.AddrPort]netip.AddrPort, map[netip.AddrPort]vsock.Addr, error) {
+func TerminateTargets(t *Terminate) (map[netip.AddrPort]netip.AddrPort, map[netip.AddrPort]vsock.Addr, error) {
 	m, sockets := make(map[netip.AddrPort]netip.AddrPort), make(map[netip.AddrPort]vsock.Addr)
 	for from, to := range t.Map {
 		f, err := netip.ParseAddrPort(from)
 		if err != nil {
 			return nil, nil, fmt.Errorf("[terminate]: map: %q: expected ADDR:PORT", from)
 		}
-		if !contains(t.Prefixes.list(), f.Addr()) {
+		if !slices.ContainsFunc(t.Prefixes, func(p Prefix) bool { return p.Contains(f.Addr()) }) {
 			return nil, nil, fmt.Errorf("[terminate]: map: %q would never be asked for: add %v to prefixes", from, f.Addr())
 		}
 		if strings.HasPrefix(to, vsockScheme) {

@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"fmt"
@@ -53,7 +53,7 @@ func TestDamagedFilesAreLocated(t *testing.T) {
 	text := good(t) + "rate = { packets = 5, 'burst' = '1s' }\n" + guestTables
 	for i := range len(text) {
 		for _, damaged := range []string{text[:i], text[:i] + text[i+1:]} {
-			if _, err := ParseConfig([]byte(damaged)); err != nil && (!hasLine.MatchString(err.Error()) || goWords.MatchString(err.Error())) {
+			if _, err := Parse([]byte(damaged)); err != nil && (!hasLine.MatchString(err.Error()) || goWords.MatchString(err.Error())) {
 				t.Fatalf("%v, of\n%s", err, damaged)
 			}
 		}

@@ -1,10 +1,9 @@
-package engine
+package config
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"sheaf/netstack/boundedfile"
 )
 
 // How a mistake in a file gets its line. A new key needs nothing here:
@@ -204,7 +205,7 @@ func (o *outline) find(word string) *outline {
 // Locate makes an [ErrConfig] with file and line of an error that begins with a key of the
 // configuration file at path, as those of [Config.Inspect] do.
 func Locate(path string, err error) error {
-	b, _ := os.ReadFile(path) // it was read a moment ago; at worst the line is the first
+	b, _ := boundedfile.Read(path, MaxFileSize) // it was read a moment ago; at worst the line is the first
 	o, _ := decode(b, new(Config))
 	return fmt.Errorf("%s: %w: %w", path, ErrConfig, o.locate(err))
 }

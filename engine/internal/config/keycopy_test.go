@@ -1,4 +1,4 @@
-package engine
+package config
 
 import (
 	"errors"
@@ -41,13 +41,13 @@ func TestKeyAsCredential(t *testing.T) {
 
 	newKey(t, original+".next")
 	first := load(original)
-	if err := checkCredential(first, load(original)); err != nil {
+	if err := CheckCredential(first, load(original)); err != nil {
 		t.Errorf("the same key: %v", err)
 	}
 	if err := os.Rename(original+".next", original); err != nil {
 		t.Fatal(err)
 	}
-	if checkCredential(first, load(original)) == nil {
+	if CheckCredential(first, load(original)) == nil {
 		t.Error("another key goes unnoticed")
 	}
 }

@@ -1,0 +1,108 @@
+package engine
+
+import (
+	"time"
+
+	"sheaf/engine/internal/config"
+)
+
+// This file exports the types and functions that are implemented in internal packages.
+
+// These types make up the configuration.
+type (
+	// Config is a gateway's configuration file. docs/configuration.md describes every key.
+	Config = config.Config
+	// TUN is the [tun] table.
+	TUN = config.TUN
+	// Peer is a [[peer]] table, which describes another gateway.
+	Peer = config.Peer
+	// Forward is a [[forward]] table.
+	Forward = config.Forward
+	// Terminate is the [terminate] table.
+	Terminate = config.Terminate
+	// TLS is a [[tls]] table.
+	TLS = config.TLS
+	// VM is the [vm] table.
+	VM = config.VM
+	// VMPort is a [[vm.port]] table, which connects one virtual machine.
+	VMPort = config.VMPort
+	// Queue is the [queue] table.
+	Queue = config.Queue
+	// Rate is the [rate] table, or the rate limits of one peer.
+	Rate = config.Rate
+	// Memory is the [memory] table.
+	Memory = config.Memory
+	// Duration is a duration that records whether it was set.
+	Duration = config.Duration
+	// Prefix is an IP prefix or a single address.
+	Prefix = config.Prefix
+	// Prefixes is a list of prefixes.
+	Prefixes = config.Prefixes
+	// Fingerprints holds a peer's current key fingerprint and, optionally, its next one.
+	Fingerprints = config.Fingerprints
+	// Resolvers is a list of DNS servers.
+	Resolvers = config.Resolvers
+	// Profile selects defaults for the keys that trade latency for bandwidth.
+	Profile = config.Profile
+	// Times holds the values that a profile controls.
+	Times = config.Times
+	// Need is a path that the gateway opens after it has dropped its privileges.
+	Need = config.Need
+	// PortFault is a problem that [InspectPorts] found.
+	PortFault = config.PortFault
+)
+
+// These are the values of the profile key.
+const (
+	ProfileDefault = config.ProfileDefault
+	ProfileMetered = config.ProfileMetered
+)
+
+// These are the kinds of VM port.
+const (
+	KindVhostUser = config.KindVhostUser
+	KindStream    = config.KindStream
+	KindDgram     = config.KindDgram
+	KindPasst     = config.KindPasst
+	KindVsock     = config.KindVsock
+)
+
+// These paths are used unless the configuration names others.
+const (
+	DefaultControl   = config.DefaultControl
+	DefaultMonthFile = config.DefaultMonthFile
+)
+
+// These are size limits in bytes.
+const (
+	MaxSocketPath    = config.MaxSocketPath
+	MaxConfigSize    = config.MaxFileSize
+	MaxPortFileSize  = config.MaxPortFileSize
+	MaxTokenFileSize = config.MaxTokenFileSize
+)
+
+// PortKinds lists the kinds of VM port.
+var PortKinds = config.PortKinds
+
+// ErrConfig is wrapped by every error that reports an invalid configuration.
+var ErrConfig = config.ErrConfig
+
+// LoadConfig reads and validates a configuration file. Relative paths in it are resolved
+// against its directory. A file that other users can write to is refused.
+func LoadConfig(path string) (*Config, error) { return config.Load(path) }
+
+// ParseConfig parses and validates a configuration. Unlike [LoadConfig], it accepts port 0
+// in listen, for programs that ask the gateway which port it was given.
+func ParseConfig(b []byte) (*Config, error) { return config.Parse(b) }
+
+// Locate adds the file name and line number to an error from [Config.Inspect].
+func Locate(path string, err error) error { return config.Locate(path, err) }
+
+// LoadPort reads and validates one file of the VM port directory.
+func LoadPort(path string) (VMPort, error) { return config.LoadPort(path) }
+
+// InspectPorts returns the VM ports that a gateway would start with, and their problems.
+func InspectPorts(cfg *Config) ([]VMPort, []*PortFault) { return config.InspectPorts(cfg) }
+
+// InspectTLSServer loads the files of a [[tls]] table and returns when its certificate expires.
+func InspectTLSServer(t *TLS) (until time.Time, err error) { return config.InspectTLSServer(t) }
