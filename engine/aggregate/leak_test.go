@@ -16,7 +16,7 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak into the manual")
+var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak into the benchmarks page")
 
 // The clients 10.1.1.1 and 10.1.1.33.
 const victim, attacker = 256 + 1, 256 + 33
@@ -168,7 +168,7 @@ func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
 	return tallies
 }
 
-// leakSettings are the columns of the manual's table, each with the attacks that it
+// leakSettings are the columns of the benchmarks page's table, each with the attacks that it
 // promises to stop.
 var leakSettings = []struct {
 	name  string
@@ -190,7 +190,7 @@ var leakSettings = []struct {
 }
 
 // TestLeak measures what the sizes of frames tell under each setting, and what the setting
-// costs. Each stops what it promises to, every secret leaks without any, and the manual
+// costs. Each stops what it promises to, every secret leaks without any, and the benchmarks page
 // prints what is measured.
 func TestLeak(t *testing.T) {
 	if testing.Short() {
@@ -220,7 +220,7 @@ func TestLeak(t *testing.T) {
 	for _, name := range []string{"fanout-100", "telemetry-40", "mixed-20"} {
 		rows = append(rows, costRow(t, name))
 	}
-	inManual(t, strings.Join(rows, "\n")+"\n")
+	checkPublished(t, strings.Join(rows, "\n")+"\n")
 }
 
 // costRow returns the bytes of frames that a capture takes under each setting.
@@ -244,20 +244,20 @@ func costRow(t *testing.T, name string) string {
 	return row
 }
 
-// inManual checks that the manual has the table.
-func inManual(t *testing.T, table string) {
-	const path, begin = "../../docs/manual.md", "<!-- go test ./engine/aggregate -run TestLeak -update-leaks -->\n"
+// checkPublished checks that the benchmarks page has the table.
+func checkPublished(t *testing.T, table string) {
+	const path, begin = "../../docs/benchmarks.md", "<!-- go test ./engine/aggregate -run TestLeak -update-leaks -->\n"
 	page, err := os.ReadFile(path)
 	before, rest, found := strings.Cut(string(page), begin)
 	printed, after, _ := strings.Cut(rest, "\n\n")
 	switch {
 	case err != nil || !found:
-		t.Fatalf("no table in the manual: %v\n%s", err, table)
+		t.Fatalf("no table in the benchmarks page: %v\n%s", err, table)
 	case *rewriteLeaks:
 		if err := os.WriteFile(path, []byte(before+begin+table+"\n"+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	case printed+"\n" != table:
-		t.Errorf("the manual has\n%s\nmeasured is (-update-leaks writes it)\n%s", printed, table)
+		t.Errorf("the benchmarks page has\n%s\nmeasured is (-update-leaks writes it)\n%s", printed, table)
 	}
 }
