@@ -18,7 +18,7 @@ GOBIN=$tools "$go" install -trimpath -ldflags '-s -w' github.com/goreleaser/nfpm
 "$go" build -trimpath -ldflags '-s -w' -o "$tools/sheaf" ./tools/sheaf
 VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
-# What a router has no room for.
+# documents installs the documentation, which the slim packages omit.
 documents() {
 	local share=$1
 	mkdir -p "$share"/{man/man8,bash-completion/completions,zsh/{vendor-completions,site-functions},fish/vendor_completions.d}
@@ -29,7 +29,7 @@ documents() {
 	# Debian's zsh looks in the first, the others' in the second.
 	"$tools/sheaf" completion zsh | tee "$share/zsh/vendor-completions/_sheaf" >"$share/zsh/site-functions/_sheaf"
 	install -Dm644 -t "$share/doc/sheaf" README.md SECURITY.md
-	install -Dm644 -t "$share/doc/sheaf/docs" docs/*.md
+	find docs examples/watching engine/wire/SPEC.md -type f -exec install -Dm644 {} "$share/doc/sheaf/{}" \;
 	install -Dm644 -t "$share/doc/sheaf/examples" examples/*.toml
 }
 

@@ -7,9 +7,9 @@ section: net
 license: Apache-2.0
 maintainer: The sheaf maintainers <maintainers@sheaf.invalid>
 description: |-
-  merges alike pub-sub packets across a WAN link
-  Two gateways bind alike packets of MQTT, NATS, AMQP and others together at one
-  end of a link, and hand the original packets out at the other, byte for byte.
+  tunnel that reduces the bandwidth of pub-sub traffic
+  sheaf compresses MQTT, NATS, AMQP and similar traffic on slow or metered links.
+  One gateway merges similar packets, and the other rebuilds them byte for byte.
 contents:
   - {src: usr/, dst: /usr}
   - {dst: /usr/share/doc/sheaf, type: dir}

@@ -1,7 +1,7 @@
-// Package feed is how a protocol is added, on a made-up one. Feed sends news to
-// subscribers over TCP. A message is
+// Package feed shows how to add a protocol. Feed is an invented protocol that sends
+// news to subscribers over TCP. A message is
 //
-//	length(2) kind(1) what belongs to the kind
+//	length(2) kind(1) fields
 //
 //	HELLO      "FEED" version(1)
 //	SUBSCRIBE  topic
@@ -9,8 +9,8 @@
 //	ACK        serial(4)
 //	PING
 //
-// where length counts the bytes behind it. Each subscriber gets serials of its own,
-// which count up.
+// where length counts the bytes that follow it. Each subscriber has its own
+// increasing serial numbers.
 package feed
 
 import (
@@ -19,10 +19,10 @@ import (
 	"sheaf/parsers"
 )
 
-// A Kind is a message's kind, its name in reports.
+// A Kind is a message type. Reports show its name.
 type Kind uint8
 
-// The kinds.
+// These are the message types.
 const (
 	Hello Kind = iota + 1
 	Subscribe
@@ -33,7 +33,7 @@ const (
 
 var names = [...]string{Hello: "HELLO", Subscribe: "SUBSCRIBE", News: "NEWS", Ack: "ACK", Ping: "PING"}
 
-// classes say how long a kind may wait to be merged.
+// classes determines how long each message type may be delayed for batching.
 var classes = [...]parsers.Class{Hello: parsers.ClassUrgent, Ack: parsers.ClassAck, Ping: parsers.ClassPing}
 
 // Protocol describes Feed to a Registry.
@@ -49,10 +49,10 @@ func Protocol() parsers.Protocol {
 	}
 }
 
-// maxFront is as many bytes of a message as Front ever needs.
+// maxFront is the longest prefix of a message that Front needs.
 const maxFront = 2 + 1 + 4 + 1 + 255
 
-// A framer tells a parsers.Cutter of Feed. It learns nothing from a flow.
+// A framer finds Feed messages for a parsers.Cutter. It keeps no per-flow state.
 type framer struct {
 	parsers.ByValue
 	parsers.Sized // messages begin with their size
@@ -125,8 +125,8 @@ func (framer) Resync(p []byte, begin bool, budget int) (n, left int) {
 	return len(p), budget
 }
 
-// Probe judges bytes by their content. A HELLO is like nothing else. Messages that
-// end where the bytes do could be chance, so they are enough on the usual port only.
+// Probe reports whether b looks like Feed. A HELLO is unmistakable. Other valid
+// messages could occur by chance, so they count only on the protocol's port.
 func Probe(b []byte) parsers.Confidence {
 	if len(b) == 0 {
 		return parsers.None

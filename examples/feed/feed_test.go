@@ -12,7 +12,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// message frames what a message holds.
+// message encodes one message.
 func message(kind Kind, inside string) string {
 	b := binary.BigEndian.AppendUint16(nil, uint16(1+len(inside)))
 	return string(append(b, byte(kind))) + inside
@@ -46,7 +46,7 @@ PING 0+3 body 3
 	}
 }
 
-// draw draws the messages of a stream.
+// draw generates random messages for a stream.
 func draw(t *rapid.T) (list []string) {
 	for i := range rapid.IntRange(1, 12).Draw(t, "messages") {
 		topic := rapid.SampledFrom([]string{"", "stocks", strings.Repeat("t", 255)}).Draw(t, "topic")
@@ -58,7 +58,7 @@ func draw(t *rapid.T) (list []string) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut, and TestLoss
+// TestAnySplit checks that spans do not depend on segment boundaries. TestLoss checks
 // that after a loss the first message that begins a segment is found.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, draw) }
 

@@ -12,7 +12,7 @@ import (
 	"sheaf/parsers"
 )
 
-// TestMerge sends 30 news to each of 50 subscribers through a lane: they come out
+// TestMerge sends 30 messages to each of 50 subscribers through a lane: they come out
 // as they went in, and cost less where the protocol is known.
 func TestMerge(t *testing.T) {
 	known := merge(t, parsers.NewRegistry(Protocol()))
@@ -59,7 +59,7 @@ func merge(t *testing.T, reg *parsers.Registry) (frames int) {
 	return frames
 }
 
-// packet is what the broker sends to subscriber i.
+// packet builds the packet that the broker sends to subscriber i.
 func packet(t *testing.T, i int, seq uint32, payload string) []byte {
 	ip := &layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolTCP, SrcIP: []byte{10, 2, 0, 10}, DstIP: []byte{10, 1, 0, byte(i)}}
 	tcp := &layers.TCP{SrcPort: 7411, DstPort: layers.TCPPort(40000 + i), Seq: seq, Ack: 1, ACK: true, PSH: true, Window: 512}

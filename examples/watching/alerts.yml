@@ -1,4 +1,4 @@
-# Alerts for Prometheus, whose job for the gateways is named "sheaf"; docs/watching.md.
+# Prometheus alerting rules. They expect a scrape job named "sheaf"; see docs/metrics.md.
 groups:
   - name: sheaf
     rules:
@@ -21,14 +21,14 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The device lacks an address or a route, or is down. See sheaf status."
+          summary: "The TUN interface is down, or an address or route is missing. See sheaf status."
 
       - alert: SheafLaneFlapping
         expr: increase(sheaf_epochs_total[15m]) > 10
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A lane to {{ $labels.peer }} begins anew again and again. sheaf status says why."
+          summary: "A lane to {{ $labels.peer }} keeps restarting. See sheaf status --verbose."
 
       - alert: SheafMessagesDropped
         expr: rate(sheaf_dropped_packets_total{lane="messages"}[5m]) > 0 and ignoring (lane) sheaf_peer_up == 1
@@ -42,13 +42,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.peer }} sends what it may not. See its allowed, reach and rate."
+          summary: "{{ $labels.peer }} sends packets that are refused. Check its allowed, reach and rate settings."
 
       - alert: SheafMemoryShort
         expr: increase(sheaf_memory_ended_epochs_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A lane to {{ $labels.peer }} was ended for want of memory. See [memory]."
+          summary: "A lane to {{ $labels.peer }} was reset because memory ran low. Check the [memory] settings."
 
       - alert: SheafNothingSaved
         expr: >-
@@ -57,13 +57,13 @@ groups:
         for: 60m
         labels: {severity: info}
         annotations:
-          summary: "The link to {{ $labels.peer }} costs more than its packets would. sheaf status says where the bytes go."
+          summary: "The link to {{ $labels.peer }} uses more bytes with sheaf than without. See sheaf status --verbose."
 
       - alert: SheafBudgetNearlyUsed
         expr: sheaf_month_bytes / sheaf_month_budget_bytes >= 0.8 < 1
         labels: {severity: warning}
         annotations:
-          summary: "Four fifths of this month's budget are used."
+          summary: "80% of this month's budget is used."
 
       - alert: SheafBudgetUsed
         expr: sheaf_month_bytes / sheaf_month_budget_bytes >= 1
@@ -76,7 +76,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The month's bytes cannot be saved, or the clock was set back. See sheaf status."
+          summary: "The monthly byte count cannot be saved, or the clock was set back. See sheaf status."
 
       - alert: SheafClocksDiffer
         expr: abs(sheaf_peer_clock_offset_seconds) > 60
@@ -90,7 +90,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A key log cannot be read, so TLS is carried as it is. Run sheaf doctor."
+          summary: "A key log cannot be read, so TLS payloads are not compressed. Run sheaf doctor."
 
       - alert: SheafCertificateExpires
         expr: sheaf_tls_server_certificate_expiry_timestamp_seconds - time() < 14 * 86400

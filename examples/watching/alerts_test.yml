@@ -32,7 +32,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: {instance: bad, severity: critical}
-            exp_annotations: {summary: "The device lacks an address or a route, or is down. See sheaf status."}
+            exp_annotations: {summary: "The TUN interface is down, or an address or route is missing. See sheaf status."}
 
   - interval: 1m
     input_series:
@@ -43,7 +43,7 @@ tests:
         eval_time: 25m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, peer: p, lane: bulk}
-            exp_annotations: {summary: "A lane to p begins anew again and again. sheaf status says why."}
+            exp_annotations: {summary: "A lane to p keeps restarting. See sheaf status --verbose."}
 
   - interval: 1m
     input_series:
@@ -67,7 +67,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, peer: p, reason: reach}
-            exp_annotations: {summary: "p sends what it may not. See its allowed, reach and rate."}
+            exp_annotations: {summary: "p sends packets that are refused. Check its allowed, reach and rate settings."}
 
   - interval: 1m
     input_series:
@@ -78,7 +78,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, peer: p}
-            exp_annotations: {summary: "A lane to p was ended for want of memory. See [memory]."}
+            exp_annotations: {summary: "A lane to p was reset because memory ran low. Check the [memory] settings."}
 
   - interval: 1m
     input_series:
@@ -91,7 +91,7 @@ tests:
         eval_time: 130m
         exp_alerts:
           - exp_labels: {instance: bad, severity: info, peer: p}
-            exp_annotations: {summary: "The link to p costs more than its packets would. sheaf status says where the bytes go."}
+            exp_annotations: {summary: "The link to p uses more bytes with sheaf than without. See sheaf status --verbose."}
 
   - interval: 1m
     input_series:
@@ -104,7 +104,7 @@ tests:
         eval_time: 0m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning}
-            exp_annotations: {summary: "Four fifths of this month's budget are used."}
+            exp_annotations: {summary: "80% of this month's budget is used."}
 
   - interval: 1m
     input_series:
@@ -128,7 +128,7 @@ tests:
         eval_time: 16m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning}
-            exp_annotations: {summary: "The month's bytes cannot be saved, or the clock was set back. See sheaf status."}
+            exp_annotations: {summary: "The monthly byte count cannot be saved, or the clock was set back. See sheaf status."}
 
   - interval: 1m
     input_series:
@@ -150,7 +150,7 @@ tests:
         eval_time: 11m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, path: k}
-            exp_annotations: {summary: "A key log cannot be read, so TLS is carried as it is. Run sheaf doctor."}
+            exp_annotations: {summary: "A key log cannot be read, so TLS payloads are not compressed. Run sheaf doctor."}
 
   - interval: 1m
     input_series:

@@ -1,10 +1,10 @@
--- A Wireshark dissector for what two sheaf gateways say to each other, wire versions 4 and 5.
--- docs/watching.md says how to use it; the sections named here are those of engine/wire/SPEC.md.
+-- A Wireshark dissector for the traffic between two sheaf gateways, wire versions 4 and 5.
+-- docs/troubleshooting.md explains its use. Section numbers refer to engine/wire/SPEC.md.
 --
 --   TCP  plain ---------------------------> lane: opening, hello, then frames, marks and echoes
 --        TLS, decrypted by Wireshark -----> lane
 --   UDP  QUIC, decrypted by Wireshark ----> lane, one for each stream
---        thin datagrams and signals: their heads
+--        thin datagrams and signals: headers only
 
 local sheaf = Proto("sheaf", "sheaf")
 local decrypted = Proto("sheaf_lane", "sheaf inside QUIC or TLS")
@@ -17,66 +17,66 @@ local SIGNALS = { [0x20] = "Keepalive", [0x21] = "Nudge", [0x22] = "Probe", [0x2
 local f = {}
 local function field(kind, name, ...) f[name] = ProtoField[kind]("sheaf." .. name, ...) end
 field("bytes", "plain.from", "Fingerprint of the sender")
-field("bytes", "plain.to", "Fingerprint wanted")
+field("bytes", "plain.to", "Expected fingerprint of the receiver")
 field("uint8", "lane.version", "Version of lane headers")
 field("uint8", "lane.class", "Class", base.DEC, { [0] = "messages", [1] = "bulk" })
 field("bytes", "lane.instance", "Instance")
 field("uint64", "lane.epoch", "Epoch")
-field("uint8", "lane.refusal", "Reason of a refusal, or 0")
+field("uint8", "lane.refusal", "Refusal reason (0 if accepted)")
 field("uint8", "hello.min", "Lowest version")
 field("uint8", "hello.max", "Highest version")
-field("uint32", "hello.flows", "Flows held at once")
-field("uint32", "hello.templates", "Templates held at once")
-field("uint32", "hello.bodies", "Bytes held by templates")
-field("uint32", "hello.packets", "Packets in a frame")
-field("uint32", "hello.bytes", "Bytes of a frame's packets")
+field("uint32", "hello.flows", "Maximum flows")
+field("uint32", "hello.templates", "Maximum templates")
+field("uint32", "hello.bodies", "Maximum template bytes")
+field("uint32", "hello.packets", "Maximum packets per frame")
+field("uint32", "hello.bytes", "Maximum packet bytes per frame")
 field("bytes", "hello.instance", "Instance")
 field("bool", "hello.ends", "Connections end in the gateway", 8, nil, 0x01)
-field("bool", "hello.seals", "TLS records may come opened", 8, nil, 0x02)
+field("bool", "hello.seals", "Accepts decrypted TLS records", 8, nil, 0x02)
 field("bool", "hello.isolates", "Isolates", 8, nil, 0x04)
 field("bool", "hello.each_flow", "Isolates each flow", 8, nil, 0x08)
-field("uint8", "hello.pad", "Pads to 2 to the power of", base.DEC, nil, 0xf0)
+field("uint8", "hello.pad", "Padding step (log2)", base.DEC, nil, 0xf0)
 field("uint32", "frame.length", "Length")
 field("uint32", "frame.digest", "Digest", base.HEX)
 field("uint32", "frame.size", "Length of the control field")
 field("uint8", "frame.coding", "zstd level of the literals, or 0")
 field("bytes", "frame.control", "Control field")
 field("bytes", "frame.literals", "Literals")
-field("uint64", "mark.skip", "Frames that came in datagrams")
-field("uint64", "mark.lack", "First frame that is lacking")
+field("uint64", "mark.skip", "Frames sent in datagrams")
+field("uint64", "mark.lack", "First missing frame")
 field("uint32", "echo.request", "Request")
 field("uint32", "echo.reply", "In reply to")
 field("int64", "echo.clock", "Clock, in ms since 1970")
 field("uint16", "echo.mtu", "MTU")
 field("string", "echo.program", "Program")
-field("bool", "thin.asks", "Asks for a frame back", 8, nil, 0x01)
+field("bool", "thin.asks", "Acknowledgement requested", 8, nil, 0x01)
 field("bool", "thin.literals", "Has literals", 8, nil, 0x02)
 field("bool", "thin.whole", "Has length and padding", 8, nil, 0x04)
 field("uint8", "thin.counter", "Number of the frame, modulo 256")
-field("bytes", "thin.sealed", "Sealed frame")
+field("bytes", "thin.sealed", "Encrypted frame")
 field("bytes", "thin.tag", "Tag")
 field("uint8", "signal.type", "Signal", base.HEX, SIGNALS)
 field("bytes", "signal.token", "Token")
 field("uint16", "signal.delay", "Delay, in half seconds")
 sheaf.fields = f
 
-local malformed = ProtoExpert.new("sheaf.malformed", "No gateway writes this", expert.group.MALFORMED, expert.severity.ERROR)
+local malformed = ProtoExpert.new("sheaf.malformed", "Malformed sheaf data", expert.group.MALFORMED, expert.severity.ERROR)
 sheaf.experts = { malformed }
 
 local quic_connection, quic_stream = Field.new("quic.connection.number"), Field.new("quic.stream.stream_id")
 local quic_has_offset, quic_offset = Field.new("quic.stream.off"), Field.new("quic.stream.offset")
 local tls, quic = Dissector.get("tls"), Dissector.get("quic")
 
-local carriers -- of TCP connections: "plain" or "tls"
-local answered -- of plain connections: the packet in which the listener first spoke
-local streams -- of QUIC, each direction by itself: see over_quic
-local from_caller -- whether the packet at hand goes to the port that is listened on
+local carriers -- Maps each TCP connection to its transport, "plain" or "tls".
+local answered -- Maps each "plain" connection to the listener's first data packet.
+local streams -- Holds the reassembly state of each direction of a QUIC stream.
+local from_caller -- Is true if the current packet goes to the listener.
 
 function sheaf.init() carriers, answered, streams = {}, {}, {} end
 
 local function begins(b, text) return b:len() >= #text and b:range(0, #text):bytes():raw() == text end
 
--- varint returns the number at an offset and its length, or nil where it is not all there.
+-- varint returns the number at an offset and its length, or nil if it is incomplete.
 local function varint(b, at)
 	local v = 0
 	for i = 0, math.min(b:len() - at, 10) - 1 do
@@ -86,8 +86,8 @@ local function varint(b, at)
 	end
 end
 
--- A unit is a name and its parts, one behind the other. A part is a length and the fields that
--- lie there, with their value where it is not the bytes in network order.
+-- A unit is a name followed by consecutive parts. A part is a length and the fields that it
+-- contains. It has an explicit value unless the value is its bytes in network order.
 
 local HEADER = { "Lane header", { 1, "lane.version" }, { 1, "lane.class" }, { 8, "lane.instance" }, { 8, "lane.epoch" } }
 local ANSWER = { "Answer", { 1, "lane.version" }, { 1, "lane.refusal" } }
@@ -122,7 +122,7 @@ local function show(unit, b, pinfo, tree)
 	pinfo.cols.info:append(" [" .. unit[1] .. "]")
 end
 
--- frame returns the one that b begins with, whose first k bytes say v (section 2).
+-- frame returns the frame at the start of b, whose first k bytes encode v (section 2).
 local function frame(b, v, k)
 	local n = math.floor(v / 2)
 	if n < 4 or n > MAX_FRAME then return garbage(b) end
@@ -137,7 +137,7 @@ local function frame(b, v, k)
 	}
 end
 
--- next_unit returns the one that b begins with, or nil where its length is not known yet.
+-- next_unit returns the unit at the start of b, or nil if its length is not known yet.
 local function next_unit(b)
 	local first = b:range(0, 1):uint()
 	if begins(b, HELLO) then
@@ -160,8 +160,8 @@ local function next_unit(b)
 	return mark and { "Mark", { 1 }, { k, mark, value = UInt64(v % 2 ^ 32, math.floor(v / 2 ^ 32)) } } or frame(b, v, k)
 end
 
--- units shows the whole ones in a lane's bytes, of which the first is opening, if there is one.
--- It returns their length, and how many bytes the next one lacks where that is known.
+-- units displays the complete units in a lane's bytes, starting with opening if it is given.
+-- It returns their length, and the number of bytes missing from the next unit if that is known.
 local function units(opening, tvb, pinfo, tree)
 	local at = 0
 	while at < tvb:len() do
@@ -174,7 +174,7 @@ local function units(opening, tvb, pinfo, tree)
 	return at
 end
 
--- lane is units over TCP, where Wireshark brings the rest again with what follows it.
+-- lane dissects units over TCP, and asks Wireshark to reassemble an incomplete one.
 local function lane(opening, tvb, pinfo, tree)
 	local n, lacking = units(opening, tvb, pinfo, tree)
 	if n < tvb:len() then pinfo.desegment_offset, pinfo.desegment_len = n, lacking or DESEGMENT_ONE_MORE_SEGMENT end
@@ -189,7 +189,7 @@ local function over_tcp(tvb, pinfo, tree)
 		if not from_caller then answered[id] = answered[id] or pinfo.number end
 		return lane(begins(tvb(), PLAIN) and PLAIN_HEADER or answered[id] == pinfo.number and PLAIN_ANSWER, tvb, pinfo, tree)
 	elseif carriers[id] == "tls" then
-		if pinfo.can_desegment > 0 then pinfo.can_desegment = 2 end -- each dissector on the way takes one
+		if pinfo.can_desegment > 0 then pinfo.can_desegment = 2 end -- Each nested dissector decrements it.
 		return tls:call(tvb, pinfo, tree)
 	end
 	show({ "Lane whose beginning was not captured" }, tvb(), pinfo, tree)
@@ -217,13 +217,13 @@ function sheaf.dissector(tvb, pinfo, tree)
 	return (is_tcp(pinfo) and over_tcp or over_udp)(tvb, pinfo, tree) or tvb:len()
 end
 
--- latest returns the value that a field had last in this packet, or nil.
+-- latest returns the last value of a field in this packet, or nil.
 local function latest(extractor)
 	local all = { extractor() }
 	return all[1] and all[#all].value
 end
 
--- receive adds a piece to a stream, and moves all that is in order now to what it holds.
+-- receive adds a piece to a stream, and appends the pieces that are now contiguous to its buffer.
 local function receive(s, offset, bytes)
 	local i = #s.early + 1
 	while i > 1 and s.early[i - 1].offset > offset do i = i - 1 end
@@ -234,11 +234,11 @@ local function receive(s, offset, bytes)
 	end
 end
 
--- over_quic dissects a STREAM frame. Wireshark 4.0 does not put those together, so it is done here;
--- what each one completed is kept, as Wireshark comes back to packets in any order.
+-- over_quic dissects a STREAM frame. Wireshark 4.0 does not reassemble streams, so this does.
+-- It caches the result for each frame, because Wireshark revisits packets in any order.
 local function over_quic(tvb, pinfo, tree)
 	local id = latest(quic_stream)
-	if not id then return end -- a pass without fields, which another follows
+	if not id then return end -- This pass has no fields; a later one does.
 	local key = table.concat({ latest(quic_connection), tostring(id), tostring(from_caller) }, " ")
 	streams[key] = streams[key] or { shown = 0, held = "", wanted = 1, early = {}, completed = {} }
 	local s, offset = streams[key], latest(quic_has_offset) and latest(quic_offset):tonumber() or 0
@@ -261,7 +261,7 @@ end
 
 function decrypted.dissector(tvb, pinfo, tree)
 	if tvb:len() == 0 then return 0 end
-	if is_tcp(pinfo) then -- which has no marks, so that only an opening begins with 01
+	if is_tcp(pinfo) then -- TCP has no marks, so only an opening begins with 01.
 		lane(begins(tvb(), "\1") and (from_caller and HEADER or ANSWER), tvb, pinfo, tree)
 	else
 		over_quic(tvb, pinfo, tree)

@@ -1,5 +1,5 @@
-# The gateway beside the broker, whose Service has the cluster IP 10.2.0.10 here.
-# It has no device and no privilege: the Pod Security Standard "restricted". docs/install.md.
+# The broker's gateway. In this example the broker's Service has the cluster IP 10.2.0.10.
+# It runs in userspace mode and meets the "restricted" Pod Security Standard; see docs/install.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -23,7 +23,7 @@ kind: Deployment
 metadata:
   name: sheaf-broker
 spec:
-  # A key is one gateway: never two pods at a time.
+  # Two pods must never use the same key at the same time.
   replicas: 1
   strategy: {type: Recreate}
   selector:
@@ -50,7 +50,7 @@ spec:
             - {name: metrics, containerPort: 9474}
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
-          # A gateway that only listens is ready before a peer has called.
+          # A gateway that only listens is ready before any peer connects.
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
           resources:

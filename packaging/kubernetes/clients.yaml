@@ -1,5 +1,5 @@
-# The gateway beside the clients, which connect to sheaf-clients:1883 in the broker's place.
-# It has no device and no privilege: the Pod Security Standard "restricted". docs/install.md.
+# The clients' gateway. Clients connect to sheaf-clients:1883 instead of the broker.
+# It runs in userspace mode and meets the "restricted" Pod Security Standard; see docs/install.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -25,7 +25,7 @@ kind: Deployment
 metadata:
   name: sheaf-clients
 spec:
-  # A key is one gateway: never two pods at a time.
+  # Two pods must never use the same key at the same time.
   replicas: 1
   strategy: {type: Recreate}
   selector:
@@ -51,7 +51,7 @@ spec:
             - {name: metrics, containerPort: 9474}
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
-          # Clients are sent here while the peer is up.
+          # The pod receives clients only while the peer is up.
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
           resources:

@@ -1,5 +1,5 @@
-# sheaf for OpenWrt; docs/install.md. It packs the slim program that `make packages` has
-# built, which is static: the SDK's own Go may be too old for it.
+# sheaf for OpenWrt; see docs/install.md. This packages the static slim binary from
+# `make packages`, because the SDK's Go may be too old to build it.
 
 include $(TOPDIR)/rules.mk
 
@@ -20,13 +20,13 @@ define Package/sheaf
   SECTION:=net
   CATEGORY:=Network
   SUBMENU:=VPN
-  TITLE:=Merges alike pub-sub packets across a WAN link
+  TITLE:=Tunnel that reduces pub-sub bandwidth
   DEPENDS:=@(x86_64||aarch64||mipsel||(arm_v7&&HAS_FPU)) +kmod-tun
 endef
 
 define Package/sheaf/description
-  Two gateways bind alike packets of MQTT, NATS, AMQP and others together at one
-  end of a link, and hand the original packets out at the other, byte for byte.
+  sheaf compresses MQTT, NATS, AMQP and similar traffic on slow or metered links.
+  One gateway merges similar packets, and the other rebuilds them byte for byte.
 endef
 
 define Package/sheaf/conffiles
