@@ -22,6 +22,7 @@ var layers = map[string][]string{
 	"sheaf/parsers/parsertest":               {"sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
 	"sheaf/engine/wire":                      {"std"},
 	"sheaf/engine/wire/wiretest":             {"std"},
+	"sheaf/engine/internal/status":           {"sheaf/engine/bill", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers/ip"},
 	"sheaf/engine/thin":                      {"sheaf/engine/wire"},
 	"sheaf/engine/bill":                      {"std"},
 	"sheaf/engine/version":                   {"std"},

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
 )
 
 // This file exports the types and functions that are implemented in internal packages.
@@ -106,3 +107,64 @@ func InspectPorts(cfg *Config) ([]VMPort, []*PortFault) { return config.InspectP
 
 // InspectTLSServer loads the files of a [[tls]] table and returns when its certificate expires.
 func InspectTLSServer(t *TLS) (until time.Time, err error) { return config.InspectTLSServer(t) }
+
+// These types make up the result of [Gateway.Status], [Gateway.Ping] and [Gateway.Routes].
+type (
+	About           = status.About
+	Cause           = status.Cause
+	DatagramStatus  = status.Datagrams
+	DeviceLosses    = status.DeviceLosses
+	DeviceStatus    = status.Device
+	EpochEnd        = status.EpochEnd
+	EventStatus     = status.Event
+	GuestsStatus    = status.Guests
+	KeyLogStatus    = status.KeyLog
+	LanePing        = status.LanePing
+	LaneStatus      = status.Lane
+	LinkBytes       = status.LinkBytes
+	LinkTotal       = status.LinkTotal
+	MemoryStatus    = status.Memory
+	MessageKind     = status.MessageKind
+	MonthCost       = status.MonthCost
+	MonthStatus     = status.Month
+	PeerMemory      = status.PeerMemory
+	PeerStatus      = status.Peer
+	Ping            = status.Ping
+	PortStatus      = status.Port
+	Refusals        = status.Refusals
+	RefusedPacket   = status.RefusedPacket
+	Route           = status.Route
+	SecretsStatus   = status.Secrets
+	SilentHost      = status.SilentHost
+	Status          = status.Gateway
+	Symptoms        = status.Symptoms
+	TLSServerStatus = status.TLSServer
+	TLSStatus       = status.TLS
+	Traffic         = status.Traffic
+	Unsaved         = status.Unsaved
+	WhereTotal      = status.WhereTotal
+)
+
+// These constants classify why a peer is down.
+const (
+	CauseOlder    = status.CauseOlder
+	CauseNewer    = status.CauseNewer
+	CauseVersion  = status.CauseVersion
+	CauseKey      = status.CauseKey
+	CauseRefused  = status.CauseRefused
+	CauseProtocol = status.CauseProtocol
+	CauseLimit    = status.CauseLimit
+	CauseClosed   = status.CauseClosed
+	CauseRoute    = status.CauseRoute
+	CauseName     = status.CauseName
+	CauseReplaced = status.CauseReplaced
+)
+
+// These losses are normal for a healthy guest.
+const (
+	LossGroup = status.LossGroup
+	LossLocal = status.LossLocal
+)
+
+// Recent is how long a symptom is reported after it was last seen.
+const Recent = status.Recent

@@ -10,17 +10,12 @@ import (
 	"sheaf/tunnel"
 )
 
-// Refusals count the packets of a peer that were not handed out, by why.
-type Refusals struct {
-	Source uint64 `json:"source"` // from an address that does not lie behind it
-	Reach  uint64 `json:"reach"`  // to one outside its reach
-	Rate   uint64 `json:"rate"`   // more than its rate
-}
-
 // refusals are Refusals that are being counted.
 type refusals struct{ source, reach, rate atomic.Uint64 }
 
-func (r *refusals) load() Refusals { return Refusals{r.source.Load(), r.reach.Load(), r.rate.Load()} }
+func (r *refusals) load() Refusals {
+	return Refusals{Source: r.source.Load(), Reach: r.reach.Load(), Rate: r.rate.Load()}
+}
 
 // turn is how many packets a peer hands out before another one may: the thousands of a full
 // frame keep a device busy for many milliseconds. It is what a device takes in one batch.
@@ -89,7 +84,7 @@ func (g *Gateway) filter(now time.Duration, p *peer, packets [][]byte) [][]byte 
 			continue
 		}
 		if len(keep) == i {
-			p.symptoms.refuse(now, RefusedPacket{key, h.Src(), h.Dst()})
+			p.symptoms.refuse(now, RefusedPacket{Key: key, From: h.Src(), To: h.Dst()})
 			_, port := h.Ports()
 			g.log.Warn(why, "peer", p.name, "from", h.Src(), "to", h.Dst(), "port", port)
 		}

@@ -9,13 +9,6 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A DeviceStatus is the IP packets of one client, both ways, at whichever end it is.
-type DeviceStatus struct {
-	Address netip.Addr `json:"address,omitzero"` // zero for all that are not listed
-	Packets uint64     `json:"packets"`
-	Bytes   uint64     `json:"bytes"`
-}
-
 const (
 	maxDevices       = 2048 // that are counted apart for a peer, in less than 200 kB
 	maxStatusDevices = 100  // that a PeerStatus lists
@@ -78,7 +71,7 @@ func (d *devices) status() (list []DeviceStatus) {
 		return cmp.Or(cmp.Compare(b.bytes, a.bytes), slices.Compare(a.address[:], b.address[:]))
 	})
 	for _, p := range places[:min(len(places), maxStatusDevices)] {
-		list = append(list, DeviceStatus{netip.AddrFrom16(p.address).Unmap(), p.packets, p.bytes})
+		list = append(list, DeviceStatus{Address: netip.AddrFrom16(p.address).Unmap(), Packets: p.packets, Bytes: p.bytes})
 		rest.Packets -= p.packets
 		rest.Bytes -= p.bytes
 	}

@@ -18,7 +18,7 @@ func TestDevices(t *testing.T) {
 			d.count(deviceNumber(i/2), 50)
 		}
 		for i, got := range d.status() {
-			want := DeviceStatus{deviceNumber(i), 2, 100}
+			want := DeviceStatus{Address: deviceNumber(i), Packets: 2, Bytes: 100}
 			if rest := uint64(limit - i); i == maxStatusDevices {
 				want = DeviceStatus{Packets: 2 * rest, Bytes: 100 * rest}
 			}

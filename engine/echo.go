@@ -13,29 +13,6 @@ import (
 
 // How the ends of a lane tell about themselves, and measure its round trip (SPEC.md section 13).
 
-// About is what a peer has told of itself.
-type About struct {
-	Program     string        `json:"program"`         // its version, printable ASCII
-	ClockOffset time.Duration `json:"clock_offset_ns"` // its clock less this one's, to about a round trip
-	MTU         int           `json:"mtu"`             // of the packets that its hosts hand it, in bytes
-}
-
-// A Ping is the round trips to a peer at one moment.
-type Ping struct {
-	Carrier string        `json:"carrier,omitempty"`
-	Link    time.Duration `json:"link_ns,omitempty"` // see [tunnel.Peer.LatestRTT]; 0 where the peer is silent
-	Lanes   []LanePing    `json:"lanes"`
-	About   *About        `json:"about,omitempty"`
-}
-
-// A LanePing is the round trip of a lane: behind all frames written, through the peer's reader
-// and writer, and back. It has no wait for a window in it.
-type LanePing struct {
-	Class string        `json:"class"`
-	RTT   time.Duration `json:"rtt_ns,omitempty"`
-	Error string        `json:"error,omitempty"` // why there is none
-}
-
 const (
 	// pingTimeout is how long a reply is waited for: half of what a Client waits.
 	pingTimeout = 5 * time.Second

@@ -28,7 +28,7 @@ func TestAbout(t *testing.T) {
 			t.Helper()
 			time.Sleep(time.Hour)
 			const way = 10 * time.Millisecond // of which this stream does not tell
-			if got := b.ends[0].about(); got == nil || *got != (About{"v1", offset - way, 1401}) {
+			if got := b.ends[0].about(); got == nil || *got != (About{Program: "v1", ClockOffset: offset - way, MTU: 1401}) {
 				t.Fatalf("%+v, want an offset of %v", got, offset)
 			}
 		}

@@ -147,16 +147,6 @@ func failure(err error) string {
 	return failedOther
 }
 
-// A TLSServerStatus tells of a TLS server that the gateway is itself.
-type TLSServerStatus struct {
-	Servers []string               `json:"servers"`
-	To      string                 `json:"to"`
-	Until   time.Time              `json:"certificate_until"`
-	Fault   string                 `json:"fault,omitempty"` // of its files: why those read before serve on
-	Failed  map[string]uint64      `json:"failed"`          // handshakes, by why
-	Stats   netstack.TLSFrontStats `json:"connections"`
-}
-
 func (f *front) status() TLSServerStatus {
 	s := TLSServerStatus{
 		To: f.plain.String(), Until: f.credentials.Until(), Fault: f.credentials.Fault(),

@@ -31,13 +31,6 @@ type health struct {
 	ends  []EpochEnd    // the last maxEnds, newest first; replaced, never changed
 }
 
-// An EpochEnd tells when an epoch ended, and why.
-type EpochEnd struct {
-	At     time.Time     `json:"at"`
-	Lasted time.Duration `json:"lasted_ns"`
-	Why    string        `json:"why"` // 300 characters at most
-}
-
 // maxEnds is how many of them a lane remembers.
 const maxEnds = 8
 
@@ -87,7 +80,7 @@ func (h *health) end(now time.Duration, why error) (again int) {
 		h.short = 0
 	}
 	h.short++
-	end := EpochEnd{time.Now(), now - h.began, fmt.Sprintf("%.300v", why)}
+	end := EpochEnd{At: time.Now(), Lasted: now - h.began, Why: fmt.Sprintf("%.300v", why)}
 	h.ends = append([]EpochEnd{end}, h.ends[:min(len(h.ends), maxEnds-1)]...)
 	h.down.Store(int64(now))
 	return h.short
@@ -162,24 +155,6 @@ func frameReason(err error) tunnel.Reason {
 	}
 	return tunnel.ReasonMalformed
 }
-
-// A Cause is the kind of a fault, for programs that want to mend it.
-type Cause string
-
-// What keeps a peer from being up. "" is what is none of these.
-const (
-	CauseOlder    Cause = "older here"  // this program is of an older version than the peer's
-	CauseNewer    Cause = "older there" // the peer's is
-	CauseVersion  Cause = "version"     // the two are, most likely, and it is not known which is older
-	CauseKey      Cause = "key"         // another gateway answers
-	CauseRefused  Cause = "refused"     // the peer does not know this gateway
-	CauseProtocol Cause = "protocol"    // what answers is no gateway, or of another version
-	CauseLimit    Cause = "limit"       // one asks the other for more than it may
-	CauseClosed   Cause = "closed"      // no gateway listens there
-	CauseRoute    Cause = "route"       // there is no way to the host
-	CauseName     Cause = "name"        // the endpoint's name cannot be looked up
-	CauseReplaced Cause = "replaced"    // the peer took another call with this gateway's key
-)
 
 // CauseOf returns the kind of an error of the tunnel's or of [Handshake].
 func CauseOf(err error) Cause {

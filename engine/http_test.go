@@ -53,7 +53,7 @@ func TestProbes(t *testing.T) {
 func TestViews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lane LaneStatus
-		for i := range maxStatusEvents {
+		for i := range 100 {
 			lane.Events = append(lane.Events, EventStatus{Event: strings.Repeat("<", parsers.MaxKeyEvent) + fmt.Sprint(i), BytesIn: uint64(i)})
 		}
 		var s Status

@@ -5,35 +5,6 @@ import (
 	"sheaf/tunnel"
 )
 
-// LinkBytes are what the IP bytes on the link were for; together they are all.
-type LinkBytes struct {
-	Frames           uint64 `json:"frames"`           // with packets, each once
-	Headers          uint64 `json:"headers"`          // around those: IP, UDP or TCP, the carrier's, tags
-	Handshakes       uint64 `json:"handshakes"`       // calls, failed ones too; probes of the path; goodbyes
-	Keepalives       uint64 `json:"keepalives"`       // and their answers
-	Acknowledgements uint64 `json:"acknowledgements"` // the carrier's own, and frames without packets
-	Retransmissions  uint64 `json:"retransmissions"`  // after a loss, and the copies of repeat
-}
-
-// All yields the counts by their names.
-func (b LinkBytes) All(yield func(kind string, bytes uint64) bool) {
-	_ = yield("frames", b.Frames) && yield("headers", b.Headers) && yield("handshakes", b.Handshakes) &&
-		yield("keepalives", b.Keepalives) && yield("acknowledgements", b.Acknowledgements) && yield("retransmissions", b.Retransmissions)
-}
-
-// A LinkTotal is the IP bytes of all carriers, also those of strangers and former peers.
-type LinkTotal struct {
-	Sent     uint64 `json:"sent"`
-	Received uint64 `json:"received"`
-}
-
-// A DatagramStatus tells of the thin datagrams that were sent to a peer.
-type DatagramStatus struct {
-	Sent     uint64 `json:"sent"`
-	Repeated uint64 `json:"repeated"` // of those, how many went again on the stream
-	Losses   uint64 `json:"losses"`   // how often one was not answered, or overtaken
-}
-
 // laneBytes are what only a lane can tell of one direction: to its carrier all are alike.
 type laneBytes struct {
 	frames   uint64 // with packets
@@ -63,7 +34,7 @@ func (e *epoch) allCarried() carried {
 	c := e.carried
 	if e.thin != nil {
 		s := e.thin.Stats()
-		c.datagrams = DatagramStatus{s.Datagrams, s.Repeated, s.Losses}
+		c.datagrams = DatagramStatus{Sent: s.Datagrams, Repeated: s.Repeated, Losses: s.Losses}
 		c.ways[tunnel.Sent].repeated, c.ways[tunnel.Received].repeated = s.BytesRepeated, s.BytesTwice
 	}
 	return c
@@ -83,7 +54,7 @@ func (e *epoch) countFrame(d tunnel.Direction, n int, packets, datagram bool) {
 }
 
 // setLink puts together what a peer's carriers and its lanes have counted of one direction.
-func (t *Traffic) setLink(v tunnel.Volume, lanes laneBytes) {
+func setLink(t *Traffic, v tunnel.Volume, lanes laneBytes) {
 	t.BytesWire, t.CarrierPackets = v.Bytes, v.Packets
 	rest := v.Bytes
 	take := func(n uint64) uint64 {

@@ -205,26 +205,11 @@ func (l *laneRunner) release(why error) {
 	l.budget.finish(l.class, left)
 }
 
-// PeerMemory is what a gateway holds for a peer, in bytes.
-type PeerMemory struct {
-	Received int64  `json:"received"` // of what the peer sends
-	Budget   int64  `json:"budget"`   // of that
-	Sent     int64  `json:"sent"`     // of what it is sent
-	Ended    uint64 `json:"ended"`    // epochs, because of the budget or the process's limit
-}
-
-// A MemoryStatus is what the running epochs of all peers hold, in bytes.
-type MemoryStatus struct {
-	Held  int64 `json:"held"`
-	Peak  int64 `json:"peak"`  // since the gateway began
-	Limit int64 `json:"limit"` // of the process; 0 for none
-}
-
 // Memory returns what is held now.
 func (g *Gateway) Memory() MemoryStatus {
 	g.ledger.mu.Lock()
 	defer g.ledger.mu.Unlock()
-	return MemoryStatus{g.ledger.held, g.ledger.peak, g.ledger.limit}
+	return MemoryStatus{Held: g.ledger.held, Peak: g.ledger.peak, Limit: g.ledger.limit}
 }
 
 // SetMemoryLimit sets the soft limit of the process, in bytes; 0 is none. A Gateway begins with

@@ -14,20 +14,6 @@ import (
 // monthEvery is how often the month is counted, and saved if that is due.
 const monthEvery = 5 * time.Second
 
-// A MonthStatus tells what all carriers have cost, both ways, over restarts.
-type MonthStatus struct {
-	Tariff bill.Tariff `json:"tariff"`
-	MonthCost
-	Previous MonthCost `json:"previous,omitzero"`
-	Fault    string    `json:"fault,omitempty"` // why it is not kept, or may be wrong
-}
-
-// A MonthCost is that of a month of the calendar in UTC, such as 2026-12.
-type MonthCost struct {
-	Name string `json:"name"`
-	bill.Cost
-}
-
 // A month keeps a gateway's book, from when a configuration first asks for one.
 type month struct {
 	log   *slog.Logger
@@ -75,7 +61,7 @@ func (m *month) status() *MonthStatus {
 	sent, received := m.total()
 	now, t := time.Now(), *m.tariff.Load()
 	is, was := book.Count(now, sent+received)
-	s := &MonthStatus{Tariff: t, MonthCost: MonthCost{is.Name, t.Of(is.Bytes)}, Previous: MonthCost{was.Name, t.Of(was.Bytes)}}
+	s := &MonthStatus{Tariff: t, MonthCost: MonthCost{Name: is.Name, Cost: t.Of(is.Bytes)}, Previous: MonthCost{Name: was.Name, Cost: t.Of(was.Bytes)}}
 	if fault := m.fault.Load(); fault != nil {
 		s.Fault = *fault
 	} else if shown := bill.MonthOf(now); shown != is.Name {

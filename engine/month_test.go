@@ -91,11 +91,11 @@ func TestBudgetIsToldOnce(t *testing.T) {
 func TestLinkBytes(t *testing.T) {
 	v := tunnel.Volume{Bytes: 100, Kinds: [...]uint64{1, 2, 3, 4}}
 	for lanes, want := range map[laneBytes]LinkBytes{
-		{frames: 30, reports: 10, repeated: 20}: {30, 30, 1, 2, 13, 24},
-		{frames: 91}:                            {90, 0, 1, 2, 3, 4}, // one never left
+		{frames: 30, reports: 10, repeated: 20}: {Frames: 30, Headers: 30, Handshakes: 1, Keepalives: 2, Acknowledgements: 13, Retransmissions: 24},
+		{frames: 91}:                            {Frames: 90, Headers: 0, Handshakes: 1, Keepalives: 2, Acknowledgements: 3, Retransmissions: 4}, // one never left
 	} {
 		var got Traffic
-		if got.setLink(v, lanes); got.Link != want {
+		if setLink(&got, v, lanes); got.Link != want {
 			t.Errorf("%+v: %+v", lanes, got.Link)
 		}
 	}

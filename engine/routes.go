@@ -8,13 +8,6 @@ import (
 	"sheaf/engine/internal/config"
 )
 
-// A Route says that a prefix lies behind a peer.
-type Route struct {
-	Prefix netip.Prefix `json:"prefix"`
-	Peer   string       `json:"peer"`            // the name of its [[peer]]
-	Fault  string       `json:"fault,omitempty"` // why packets do not go there; told, not asked
-}
-
 // AddRoute routes a prefix to a peer, which may then also send from it.
 func (g *Gateway) AddRoute(r Route) error {
 	g.routes.Lock()

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/netip"
-	"time"
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/internal/config"
@@ -99,28 +98,6 @@ func (s *secrets) Close() error {
 		return nil
 	}
 	return s.store.Close()
-}
-
-// A SecretsStatus tells of the secrets of TLS connections at this end, and of none of
-// them.
-type SecretsStatus struct {
-	Servers     []string       `json:"servers"`     // whose connections are opened
-	Connections uint64         `json:"connections"` // whose secrets were found at this end
-	Asked       uint64         `json:"asked"`       // of these, those that a flow was seen of
-	Known       uint64         `json:"known"`       // of these, those that are still remembered
-	Evicted     uint64         `json:"evicted"`     // of these, those that gave way to others
-	Lines       uint64         `json:"lines"`       // of key logs, with a secret
-	Bad         uint64         `json:"bad_lines"`   // of key logs, which could not be read
-	KeyLogs     []KeyLogStatus `json:"key_logs,omitempty"`
-}
-
-// A KeyLogStatus tells of a file.
-type KeyLogStatus struct {
-	Path   string    `json:"path"`
-	Fault  string    `json:"fault,omitempty"` // why it is not read, or not emptied
-	Grew   time.Time `json:"grew,omitzero"`   // when something was last found in it
-	Bytes  uint64    `json:"bytes"`           // that were read
-	OnDisk bool      `json:"on_disk"`         // it is on no tmpfs
 }
 
 // status returns what there is to tell, nil where nothing is opened.

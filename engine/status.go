@@ -11,51 +11,9 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/bill"
-	"sheaf/netstack"
+	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
-
-// A Status is what a gateway tells about itself. Byte counts are of IP packets
-// (In) and of frames (Out), since the gateway started.
-type Status struct {
-	Fingerprint string        `json:"fingerprint"`
-	Device      string        `json:"device,omitempty"`
-	Since       time.Time     `json:"since"`
-	Uptime      time.Duration `json:"uptime_ns"`
-	Listen      string        `json:"listen,omitempty"`
-	Strangers   uint64        `json:"strangers"`        // calls from those who are no peer
-	Unroutable  uint64        `json:"unroutable"`       // packets for which there is no peer
-	Faults      []string      `json:"faults,omitempty"` // of the device and its routes: what is not as it was made
-	Losses      DeviceLosses  `json:"device_losses"`
-	Joined      uint64        `json:"device_joined"` // packets that the kernel took inside super-segments
-
-	Link  LinkTotal    `json:"link"`
-	Month *MonthStatus `json:"month,omitempty"` // where there is a price, a budget or a month_file
-	Saved bill.Savings `json:"saved,omitzero"`  // over restarts where there is a Month
-
-	Memory MemoryStatus                `json:"memory"`
-	Calls  map[string]tunnel.CallStats `json:"calls,omitempty"` // that came in, by carrier
-
-	RefusedCall tunnel.RefusedCall `json:"refused_call,omitzero"` // the last of a gateway whose key is not listed, if that is Recent
-
-	Stack *netstack.StackStats `json:"stack,omitempty"` // of the userspace stack, in place of the device or beside it
-
-	Secrets *SecretsStatus `json:"secrets,omitempty"` // of TLS connections, where there is a [[tls]]
-
-	TLSServers []TLSServerStatus `json:"tls_servers,omitempty"` // that the gateway is itself
-
-	Guests *GuestsStatus `json:"guests,omitempty"` // of virtual machines, where there is a [vm]
-
-	Peers []PeerStatus `json:"peers"`
-}
-
-// DeviceLosses count what the device and the gateway did not take from one another.
-type DeviceLosses struct {
-	Malformed uint64 `json:"malformed"` // packets read that are no IP packets
-	Unsplit   uint64 `json:"unsplit"`   // reads that were no packets, nor a super-segment to make some of
-	Untaken   uint64 `json:"untaken"`   // packets written that the kernel did not take
-}
 
 // deviceLosses returns what was lost so far.
 func (g *Gateway) deviceLosses() DeviceLosses {
@@ -65,102 +23,6 @@ func (g *Gateway) deviceLosses() DeviceLosses {
 		l.Unsplit, l.Untaken = t.Unsplit, t.Refused
 	}
 	return l
-}
-
-// Reasons returns the counts by the names of their metrics.
-func (l DeviceLosses) Reasons() map[string]uint64 {
-	return map[string]uint64{"malformed": l.Malformed, "unsplit": l.Unsplit, "untaken": l.Untaken}
-}
-
-// A PeerStatus tells of one peer.
-type PeerStatus struct {
-	Name        string        `json:"name"`
-	Fingerprint string        `json:"fingerprint"`
-	Endpoint    string        `json:"endpoint,omitempty"`
-	Dialed      bool          `json:"dialed"`   // this end called
-	Attempts    int           `json:"attempts"` // calls that failed since it was last up
-	Connected   bool          `json:"connected"`
-	Up          bool          `json:"up"` // connected, and all lanes are up
-	Carrier     string        `json:"carrier,omitempty"`
-	Remote      string        `json:"remote,omitempty"`
-	RTT         time.Duration `json:"rtt_ns,omitempty"`
-	Since       time.Time     `json:"since,omitzero"`
-	Error       string        `json:"error,omitempty"` // why it is not up, or was not connected before
-	Cause       Cause         `json:"cause,omitempty"` // the kind of that, while it is not up
-	Allowed     []string      `json:"allowed"`
-	Refused     uint64        `json:"refused"`      // packets that the peer may not send
-	Refusals    Refusals      `json:"refusals"`     // the same, by why
-	Throttled   time.Duration `json:"throttled_ns"` // how long its frames waited, being past its share of the processor
-	Memory      PeerMemory    `json:"memory"`
-	Lanes       []LaneStatus  `json:"lanes"`
-	Sent        Traffic       `json:"sent"`
-	Received    Traffic       `json:"received"`
-
-	Plain    bool     `json:"plain,omitempty"` // its routes are withdrawn, and the host's own carry
-	Symptoms Symptoms `json:"symptoms,omitzero"`
-
-	Datagrams DatagramStatus `json:"datagrams"`
-
-	About        *About         `json:"about,omitempty"`         // nil until the peer has told, which one of wire version 4 never does
-	Heard        time.Time      `json:"heard,omitzero"`          // when anything last came; on an idle link up to 5 s early
-	NotPreferred string         `json:"not_preferred,omitempty"` // why Carrier is not the first choice
-	Unsaved      Unsaved        `json:"unsaved"`
-	Devices      []DeviceStatus `json:"devices,omitempty"` // most bytes first
-}
-
-// Unsaved are the bytes sent to which merging could do nothing, before they are compressed.
-type Unsaved struct {
-	Encrypted uint64 `json:"encrypted"` // payload
-	Verbatim  uint64 `json:"verbatim"`  // whole packets
-	Unlike    uint64 `json:"unlike"`    // other payload that was like none before it
-}
-
-// Traffic is what went one way.
-type Traffic struct {
-	Packets     uint64 `json:"packets"`
-	Bytes       uint64 `json:"bytes"` // of IP packets
-	Frames      uint64 `json:"frames"`
-	BytesFrames uint64 `json:"bytes_frames"`
-
-	CarrierPackets uint64    `json:"carrier_packets"` // IP packets on the link
-	BytesWire      uint64    `json:"bytes_wire"`      // of those
-	Link           LinkBytes `json:"link"`            // the same, by what they were for
-}
-
-// A LaneStatus tells of one lane.
-type LaneStatus struct {
-	Class        string                `json:"class"`
-	Up           bool                  `json:"up"`              // an epoch runs, and is not one of many that do not last
-	Fault        string                `json:"fault,omitempty"` // why it is not up
-	Epochs       uint64                `json:"epochs"`
-	Ended        string                `json:"ended,omitempty"` // why the last epoch ended
-	Ends         []EpochEnd            `json:"ends,omitempty"`  // of the last 8, newest first
-	Dropped      uint64                `json:"dropped"`         // packets that waited too long
-	DroppedBytes uint64                `json:"dropped_bytes"`
-	Evicted      uint64                `json:"evicted"` // contexts that gave way
-	Verbatim     uint64                `json:"verbatim"`
-	Packets      uint64                `json:"packets"`         // sent
-	Waited       time.Duration         `json:"waited_ns"`       // of those together, until a frame took them
-	Longest      time.Duration         `json:"longest_wait_ns"` // of one of them
-	P50          time.Duration         `json:"wait_p50_ns"`     // of their waits, within a sixteenth
-	P99          time.Duration         `json:"wait_p99_ns"`
-	Contexts     uint64                `json:"contexts"`
-	Flushes      map[string]uint64     `json:"flush_reasons"`
-	Hits         map[string]uint64     `json:"similarity_hits"`
-	Where        map[string]WhereTotal `json:"where"`
-	TLS          TLSStatus             `json:"tls"`
-	Events       []EventStatus         `json:"events"` // most bytes first
-
-	Messages map[MessageKind]uint64 `json:"-"` // of all events
-}
-
-// A TLSStatus tells what became of the TLS records sent.
-type TLSStatus struct {
-	Connections uint64            `json:"connections"`      // of which a record was opened
-	Records     uint64            `json:"records"`          // that were opened
-	Bytes       uint64            `json:"bytes"`            // of their content
-	Carried     map[string]uint64 `json:"carried"`          // protected records that were not, by reason
-	Suites      map[string]uint64 `json:"suites,omitempty"` // connections whose cipher suite cannot be opened
 }
 
 // tlsStatus returns what there is to tell of counters.
@@ -174,31 +36,6 @@ func tlsStatus(s *seal.Stats) TLSStatus {
 	}
 	return out
 }
-
-// A MessageKind is a kind of message of a protocol.
-type MessageKind struct{ Protocol, Message string }
-
-// A WhereTotal is what a part of the traffic took before and after.
-type WhereTotal struct {
-	BytesIn  uint64  `json:"bytes_in"`
-	BytesOut float64 `json:"bytes_out"`
-}
-
-// An EventStatus tells of the messages of one event.
-type EventStatus struct {
-	Protocol  string  `json:"protocol"`
-	Encrypted bool    `json:"encrypted,omitempty"` // the protocol hides what it carries
-	Message   string  `json:"message"`
-	Event     string  `json:"event"`
-	Rest      bool    `json:"rest,omitempty"` // of this kind, all events that are not listed
-	Messages  uint64  `json:"messages"`
-	BytesIn   uint64  `json:"bytes_in"`
-	BytesOut  float64 `json:"bytes_out"`
-}
-
-// maxStatusEvents bounds the events that a LaneStatus lists for each of the weights, beside
-// one row for each kind of message.
-const maxStatusEvents = 100
 
 // Status returns what there is to tell now, however long a frame takes: see patience.
 func (g *Gateway) Status() Status {
@@ -278,13 +115,13 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 		s.Unsaved.Encrypted += sent.Encrypted
 		s.Unsaved.Verbatim += sent.In[aggregate.PartVerbatim]
 		s.Unsaved.Unlike += sent.Unlike
-		s.Sent.add(Traffic{Packets: sent.Packets, Bytes: sent.BytesIn, Frames: sent.Frames, BytesFrames: sent.BytesFrames})
-		s.Received.add(Traffic{Packets: got.Packets, Bytes: got.Bytes, Frames: got.Frames, BytesFrames: got.BytesFrames})
+		addTraffic(&s.Sent, Traffic{Packets: sent.Packets, Bytes: sent.BytesIn, Frames: sent.Frames, BytesFrames: sent.BytesFrames})
+		addTraffic(&s.Received, Traffic{Packets: got.Packets, Bytes: got.Bytes, Frames: got.Frames, BytesFrames: got.BytesFrames})
 		s.Lanes = append(s.Lanes, g.laneStatus(l, &sent))
 	}
 	usage := p.tunnel.Usage()
-	s.Sent.setLink(usage[tunnel.Sent], all.ways[tunnel.Sent])
-	s.Received.setLink(usage[tunnel.Received], all.ways[tunnel.Received])
+	setLink(&s.Sent, usage[tunnel.Sent], all.ways[tunnel.Sent])
+	setLink(&s.Received, usage[tunnel.Received], all.ways[tunnel.Received])
 	s.Datagrams = all.datagrams
 	s.About = p.lanes[tunnel.ClassMessages].about()
 	s.Heard, s.NotPreferred, s.Devices = g.heard(p, t, usage), t.NotPreferred, p.devices.status()
@@ -301,7 +138,7 @@ func (p *peer) fault(now time.Duration) error {
 	return nil
 }
 
-func (t *Traffic) add(o Traffic) {
+func addTraffic(t *Traffic, o Traffic) {
 	t.Packets += o.Packets
 	t.Bytes += o.Bytes
 	t.Frames += o.Frames
@@ -333,7 +170,7 @@ func (g *Gateway) laneStatus(l *laneRunner, sent *aggregate.Stats) LaneStatus {
 		s.Hits[h.String()] = sent.Hits[h]
 	}
 	for p := range aggregate.NumParts {
-		s.Where[p.String()] = WhereTotal{sent.In[p], sent.Out[p]}
+		s.Where[p.String()] = WhereTotal{BytesIn: sent.In[p], BytesOut: sent.Out[p]}
 	}
 	for k, e := range sent.Messages {
 		s.Events = append(s.Events, EventStatus{
@@ -342,9 +179,9 @@ func (g *Gateway) laneStatus(l *laneRunner, sent *aggregate.Stats) LaneStatus {
 		})
 	}
 	for _, e := range s.Events {
-		s.Messages[MessageKind{e.Protocol, e.Message}] += e.Messages
+		s.Messages[MessageKind{Protocol: e.Protocol, Message: e.Message}] += e.Messages
 	}
-	s.Events = heaviest(s.Events)
+	s.Events = status.TopEvents(s.Events)
 	s.TLS = tlsStatus(&sent.TLS)
 	return s
 }

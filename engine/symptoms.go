@@ -11,35 +11,6 @@ import (
 	"sheaf/tunnel"
 )
 
-// Recent is for how long a symptom is told after it was last seen.
-const Recent = 5 * time.Minute
-
-// Symptoms are the [Recent] signs of a wrong set-up in a peer's traffic.
-type Symptoms struct {
-	Answered    uint64        `json:"answered"`               // SYNs and pings, both ways, since the start
-	SilentHere  []SilentHost  `json:"silent_here,omitempty"`  // at this end
-	SilentThere []SilentHost  `json:"silent_there,omitempty"` // behind the peer
-	Refused     RefusedPacket `json:"refused,omitzero"`       // the last
-	Clones      []string      `json:"clones,omitempty"`       // addresses of two gateways that take turns with the peer's key
-}
-
-// A SilentHost is one to which SYNs or pings went through the tunnel, and from which no
-// answer came that way.
-type SilentHost struct {
-	Host  netip.Addr `json:"host"`
-	From  netip.Addr `json:"from"` // who tried last
-	Tries uint64     `json:"tries"`
-
-	first, last time.Duration // of the tries, by the gateway's clock
-}
-
-// A RefusedPacket is one that a peer may not send.
-type RefusedPacket struct {
-	Key  string     `json:"key"` // of the [[peer]] that forbids it: allowed or reach
-	From netip.Addr `json:"from"`
-	To   netip.Addr `json:"to"`
-}
-
 const (
 	// A host is silent after silentTries, the first of them silentAfter ago: a SYN and its
 	// first repetition (RFC 6298 section 2.1), and time for an answer to that.
@@ -55,7 +26,7 @@ const (
 type symptoms struct {
 	mu        sync.Mutex
 	answered  uint64
-	awaited   [2][maxAwaited]SilentHost // by the direction of the tries; free without any
+	awaited   [2][maxAwaited]awaitedHost // by the direction of the tries; free without any
 	refused   RefusedPacket
 	refusedAt time.Duration
 	runs      [][8]byte // instances of the peer, the present one last
@@ -91,25 +62,25 @@ func (s *symptoms) see(now time.Duration, way tunnel.Direction, h *ip.Header) {
 	if answers {
 		s.answered++
 		if place := s.place(now, 1-way, h.Src()); place.Host == h.Src() {
-			*place = SilentHost{}
+			*place = awaitedHost{}
 		}
 		return
 	}
 	place := s.place(now, way, h.Dst())
 	if place.Host != h.Dst() {
-		*place = SilentHost{Host: h.Dst(), first: now}
+		*place = awaitedHost{SilentHost: SilentHost{Host: h.Dst()}, first: now}
 	}
 	place.From, place.last = h.Src(), now
 	place.Tries++
 }
 
 // place returns that of a host, or else the one that it would take.
-func (s *symptoms) place(now time.Duration, way tunnel.Direction, host netip.Addr) *SilentHost {
+func (s *symptoms) place(now time.Duration, way tunnel.Direction, host netip.Addr) *awaitedHost {
 	least := &s.awaited[way][0]
 	for i := range s.awaited[way] {
 		h := &s.awaited[way][i]
 		if now-h.last >= Recent {
-			*h = SilentHost{}
+			*h = awaitedHost{}
 		}
 		if h.Host == host {
 			return h
@@ -168,7 +139,7 @@ func (s *symptoms) status(now time.Duration) Symptoms {
 	silent := func(way tunnel.Direction) (hosts []SilentHost) {
 		for _, h := range s.awaited[way] {
 			if h.Tries >= silentTries && now-h.first >= silentAfter && now-h.last < Recent {
-				hosts = append(hosts, h)
+				hosts = append(hosts, h.SilentHost)
 			}
 		}
 		return hosts
@@ -181,4 +152,10 @@ func (s *symptoms) status(now time.Duration) Symptoms {
 		out.Clones = slices.Clone(s.clones)
 	}
 	return out
+}
+
+// awaitedHost is a host that has not replied yet, with the times of the first and last attempt.
+type awaitedHost struct {
+	SilentHost
+	first, last time.Duration
 }

@@ -1,0 +1,106 @@
+// Package status defines the data that a gateway reports about itself. The control socket, the
+// page and the metrics all present these types, and their JSON names are a stable interface.
+//
+// Counters start at zero when the gateway starts, unless a field says otherwise.
+package status
+
+import (
+	"net/netip"
+	"time"
+
+	"sheaf/engine/bill"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// Gateway is a snapshot of a whole gateway.
+type Gateway struct {
+	Fingerprint string        `json:"fingerprint"`
+	Device      string        `json:"device,omitempty"` // Device names the TUN interface.
+	Since       time.Time     `json:"since"`
+	Uptime      time.Duration `json:"uptime_ns"`
+	Listen      string        `json:"listen,omitempty"`
+
+	// Strangers counts connection attempts by unauthenticated clients.
+	Strangers uint64 `json:"strangers"`
+	// Unroutable counts packets whose destination is in no peer's subnets.
+	Unroutable uint64 `json:"unroutable"`
+	// Faults describes how the TUN interface and its routes differ from what the gateway set up.
+	Faults []string     `json:"faults,omitempty"`
+	Losses DeviceLosses `json:"device_losses"`
+	// Joined counts packets that were coalesced before they were written to the TUN interface.
+	Joined uint64 `json:"device_joined"`
+
+	Link LinkTotal `json:"link"`
+	// Month is nil unless price, budget or month_file is configured.
+	Month *Month `json:"month,omitempty"`
+	// Saved survives restarts if Month is not nil.
+	Saved bill.Savings `json:"saved,omitzero"`
+
+	Memory Memory `json:"memory"`
+	// Calls counts incoming connection attempts by transport.
+	Calls map[string]tunnel.CallStats `json:"calls,omitempty"`
+	// RefusedCall is the last attempt with an unknown key, if it is [Recent].
+	RefusedCall tunnel.RefusedCall `json:"refused_call,omitzero"`
+
+	// Stack is nil unless the gateway runs a userspace TCP/IP stack.
+	Stack *netstack.StackStats `json:"stack,omitempty"`
+	// Secrets is nil without a [[tls]] table.
+	Secrets    *Secrets    `json:"secrets,omitempty"`
+	TLSServers []TLSServer `json:"tls_servers,omitempty"`
+	// Guests is nil without a [vm] table.
+	Guests *Guests `json:"guests,omitempty"`
+
+	Peers []Peer `json:"peers"`
+}
+
+// DeviceLosses counts packets that were lost between the TUN interface and the gateway.
+type DeviceLosses struct {
+	Malformed uint64 `json:"malformed"` // The data read was not an IP packet.
+	Unsplit   uint64 `json:"unsplit"`   // An offloaded segment could not be split into packets.
+	Untaken   uint64 `json:"untaken"`   // The kernel rejected a write.
+}
+
+// Reasons returns the counts by metric label.
+func (l DeviceLosses) Reasons() map[string]uint64 {
+	return map[string]uint64{"malformed": l.Malformed, "unsplit": l.Unsplit, "untaken": l.Untaken}
+}
+
+// LinkTotal counts the IP bytes of all transports, including those exchanged with removed peers
+// and unauthenticated clients.
+type LinkTotal struct {
+	Sent     uint64 `json:"sent"`
+	Received uint64 `json:"received"`
+	// Setup is the part of Sent and Received that was spent on connecting to peers.
+	Setup uint64 `json:"setup"`
+}
+
+// Memory reports the bytes of compression state that are held for all peers.
+type Memory struct {
+	Held  int64 `json:"held"`
+	Peak  int64 `json:"peak"`
+	Limit int64 `json:"limit"` // Limit applies to the whole process. Zero means no limit.
+}
+
+// Month reports the cost of all transports in both directions, across restarts.
+type Month struct {
+	Tariff bill.Tariff `json:"tariff"`
+	MonthCost
+	Previous MonthCost `json:"previous,omitzero"`
+	// Fault explains why the count is not being saved or may be wrong.
+	Fault string `json:"fault,omitempty"`
+}
+
+// MonthCost is the cost of one calendar month in UTC, with a name such as 2026-12.
+type MonthCost struct {
+	Name string `json:"name"`
+	bill.Cost
+}
+
+// Route names the peer that is the next hop for a prefix.
+type Route struct {
+	Prefix netip.Prefix `json:"prefix"`
+	Peer   string       `json:"peer"`
+	// Fault explains why packets do not take the route. It is ignored in requests.
+	Fault string `json:"fault,omitempty"`
+}

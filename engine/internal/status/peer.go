@@ -1,0 +1,212 @@
+package status
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Peer is a snapshot of one peer.
+type Peer struct {
+	Name        string `json:"name"`
+	Fingerprint string `json:"fingerprint"`
+	Endpoint    string `json:"endpoint,omitempty"`
+	// Dialed is true if this gateway initiated the connection.
+	Dialed bool `json:"dialed"`
+	// Attempts counts the failed connection attempts since the peer was last up.
+	Attempts  int  `json:"attempts"`
+	Connected bool `json:"connected"`
+	// Up is true if the peer is connected and all its lanes are up.
+	Up bool `json:"up"`
+	// State names the state of the connection.
+	State string `json:"state,omitempty"`
+	// Carrier names the transport in use.
+	Carrier string        `json:"carrier,omitempty"`
+	Remote  string        `json:"remote,omitempty"`
+	RTT     time.Duration `json:"rtt_ns,omitempty"`
+	// Loss is the measured fraction of packets that the link loses, from 0 to 1.
+	Loss float64 `json:"loss,omitempty"`
+	// Rate is the estimated link rate in bits per second, or zero if it is unknown.
+	Rate  uint64    `json:"rate_bps,omitempty"`
+	Since time.Time `json:"since,omitzero"`
+	// Error explains why the peer is down, or why its previous connection ended.
+	Error string `json:"error,omitempty"`
+	// Cause classifies Error while the peer is down.
+	Cause Cause `json:"cause,omitempty"`
+	// NextAttempt is when the gateway will next try to reach a peer that is down.
+	NextAttempt time.Time `json:"next_attempt,omitzero"`
+
+	Allowed []string `json:"allowed"`
+	// Refused is the sum of Refusals.
+	Refused  uint64   `json:"refused"`
+	Refusals Refusals `json:"refusals"`
+	// Throttled is how long the peer's frames waited because it exceeded its share of CPU time.
+	Throttled time.Duration `json:"throttled_ns"`
+	Memory    PeerMemory    `json:"memory"`
+	Lanes     []Lane        `json:"lanes"`
+	Sent      Traffic       `json:"sent"`
+	Received  Traffic       `json:"received"`
+
+	// Plain is true while the peer's routes are withdrawn and its traffic bypasses the tunnel.
+	Plain     bool      `json:"plain,omitempty"`
+	Symptoms  Symptoms  `json:"symptoms,omitzero"`
+	Datagrams Datagrams `json:"datagrams"`
+
+	// About is nil until the peer has described itself, which wire version 4 never does.
+	About *About `json:"about,omitempty"`
+	// Heard is when anything last arrived. On an idle link it may be up to 5 s too early.
+	Heard time.Time `json:"heard,omitzero"`
+	// NotPreferred explains why the preferred transport is not in use.
+	NotPreferred string  `json:"not_preferred,omitempty"`
+	Unsaved      Unsaved `json:"unsaved"`
+	// Devices lists the busiest clients first.
+	Devices []Device `json:"devices,omitempty"`
+}
+
+// Cause classifies why a peer is down. It is empty if none of the constants applies.
+type Cause string
+
+// These are the causes that a gateway can recognise.
+const (
+	CauseOlder    Cause = "older here"  // This gateway's version is too old for the peer.
+	CauseNewer    Cause = "older there" // The peer's version is too old for this gateway.
+	CauseVersion  Cause = "version"     // The versions probably differ, and either may be older.
+	CauseKey      Cause = "key"         // A gateway with an unexpected key answered.
+	CauseRefused  Cause = "refused"     // The peer does not know this gateway's key.
+	CauseProtocol Cause = "protocol"    // The endpoint does not speak this protocol.
+	CauseLimit    Cause = "limit"       // One end exceeded a limit of the other.
+	CauseClosed   Cause = "closed"      // Nothing listens at the endpoint.
+	CauseRoute    Cause = "route"       // There is no route to the endpoint.
+	CauseName     Cause = "name"        // The DNS look-up of the endpoint failed.
+	CauseReplaced Cause = "replaced"    // The peer accepted another connection with this gateway's key.
+)
+
+// Refusals counts the packets from a peer that were not delivered, by reason.
+type Refusals struct {
+	Source uint64 `json:"source"` // The source address is outside the peer's subnets.
+	Reach  uint64 `json:"reach"`  // The destination is outside the peer's reach.
+	Rate   uint64 `json:"rate"`   // The peer exceeded its rate limit.
+}
+
+// PeerMemory reports the bytes of compression state that are held for one peer.
+type PeerMemory struct {
+	Received int64  `json:"received"` // Received is the state for traffic from the peer.
+	Budget   int64  `json:"budget"`   // Budget limits Received.
+	Sent     int64  `json:"sent"`     // Sent is the state for traffic to the peer.
+	Ended    uint64 `json:"ended"`    // Ended counts the epochs that a memory limit ended.
+}
+
+// Unsaved counts the sent bytes that merging could not reduce, before compression.
+type Unsaved struct {
+	Encrypted uint64 `json:"encrypted"` // The payload was encrypted.
+	Verbatim  uint64 `json:"verbatim"`  // The whole packet was sent unchanged.
+	Unlike    uint64 `json:"unlike"`    // The payload resembled no earlier one.
+}
+
+// Traffic counts one direction of a peer's traffic.
+type Traffic struct {
+	// Packets and Bytes count the original IP packets.
+	Packets     uint64 `json:"packets"`
+	Bytes       uint64 `json:"bytes"`
+	Frames      uint64 `json:"frames"`
+	BytesFrames uint64 `json:"bytes_frames"`
+
+	// CarrierPackets and BytesWire count the transport's IP packets on the link.
+	CarrierPackets uint64 `json:"carrier_packets"`
+	BytesWire      uint64 `json:"bytes_wire"`
+	// Link divides BytesWire by purpose.
+	Link LinkBytes `json:"link"`
+}
+
+// LinkBytes divides the IP bytes on the link by purpose. Every byte is counted once.
+type LinkBytes struct {
+	// Frames counts the first transmission of frames that contain packets.
+	Frames uint64 `json:"frames"`
+	// Headers counts the IP, UDP, TCP and encryption overhead of those frames.
+	Headers uint64 `json:"headers"`
+	// Handshakes counts set-up: connection attempts, path probes and disconnects.
+	Handshakes uint64 `json:"handshakes"`
+	// Keepalives includes the replies to keepalives.
+	Keepalives uint64 `json:"keepalives"`
+	// Acknowledgements counts the transport's ACKs and frames without packets.
+	Acknowledgements uint64 `json:"acknowledgements"`
+	// Retransmissions includes the copies that the repeat setting sends.
+	Retransmissions uint64 `json:"retransmissions"`
+}
+
+// All yields the counts by metric label.
+func (b LinkBytes) All(yield func(kind string, bytes uint64) bool) {
+	_ = yield("frames", b.Frames) && yield("headers", b.Headers) && yield("handshakes", b.Handshakes) &&
+		yield("keepalives", b.Keepalives) && yield("acknowledgements", b.Acknowledgements) && yield("retransmissions", b.Retransmissions)
+}
+
+// Datagrams counts the frames that were sent to a peer as thin datagrams.
+type Datagrams struct {
+	Sent     uint64 `json:"sent"`
+	Repeated uint64 `json:"repeated"` // The frame was sent again on the stream.
+	Losses   uint64 `json:"losses"`   // The datagram was unacknowledged or overtaken.
+}
+
+// Device counts the IP packets of one client in both directions.
+type Device struct {
+	// Address is zero in the row that sums all unlisted clients.
+	Address netip.Addr `json:"address,omitzero"`
+	Packets uint64     `json:"packets"`
+	Bytes   uint64     `json:"bytes"`
+}
+
+// About is what a peer has reported about itself.
+type About struct {
+	// Program is the peer's version, in printable ASCII.
+	Program string `json:"program"`
+	// ClockOffset is the peer's clock minus the local one, accurate to about one round trip.
+	ClockOffset time.Duration `json:"clock_offset_ns"`
+	// MTU is the size of the largest packet that the peer accepts from its hosts.
+	MTU int `json:"mtu"`
+}
+
+// Ping holds one measurement of the round-trip times to a peer.
+type Ping struct {
+	Carrier string `json:"carrier,omitempty"`
+	// Link is the transport's latest round-trip time, or zero if the peer did not reply.
+	Link  time.Duration `json:"link_ns,omitempty"`
+	Lanes []LanePing    `json:"lanes"`
+	About *About        `json:"about,omitempty"`
+}
+
+// LanePing is the round-trip time of a lane. It includes the time behind frames that were already
+// written, but not the batching delay.
+type LanePing struct {
+	Class string        `json:"class"`
+	RTT   time.Duration `json:"rtt_ns,omitempty"`
+	Error string        `json:"error,omitempty"`
+}
+
+// Recent is how long a symptom is reported after it was last seen.
+const Recent = 5 * time.Minute
+
+// Symptoms lists the [Recent] signs of misconfiguration in a peer's traffic.
+type Symptoms struct {
+	// Answered counts the replies to SYNs and pings in both directions.
+	Answered uint64 `json:"answered"`
+	// SilentHere lists hosts at this end, and SilentThere hosts in the peer's subnets.
+	SilentHere  []SilentHost `json:"silent_here,omitempty"`
+	SilentThere []SilentHost `json:"silent_there,omitempty"`
+	// Refused is the last packet that was refused.
+	Refused RefusedPacket `json:"refused,omitzero"`
+	// Clones holds the addresses of two gateways that both use the peer's key.
+	Clones []string `json:"clones,omitempty"`
+}
+
+// SilentHost is a host that was sent SYNs or pings through the tunnel and did not reply through it.
+type SilentHost struct {
+	Host  netip.Addr `json:"host"`
+	From  netip.Addr `json:"from"` // From made the last attempt.
+	Tries uint64     `json:"tries"`
+}
+
+// RefusedPacket describes a packet that a peer was not permitted to send.
+type RefusedPacket struct {
+	Key  string     `json:"key"` // Key is the setting that forbids it: "allowed" or "reach".
+	From netip.Addr `json:"from"`
+	To   netip.Addr `json:"to"`
+}

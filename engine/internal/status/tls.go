@@ -1,0 +1,56 @@
+package status
+
+import (
+	"time"
+
+	"sheaf/netstack"
+)
+
+// TLS counts the TLS records that a lane sent.
+type TLS struct {
+	// Connections, Records and Bytes count what was decrypted.
+	Connections uint64 `json:"connections"`
+	Records     uint64 `json:"records"`
+	Bytes       uint64 `json:"bytes"`
+	// Carried counts the records that were sent still encrypted, by reason.
+	Carried map[string]uint64 `json:"carried"`
+	// Suites counts the connections with an unsupported cipher suite, by suite.
+	Suites map[string]uint64 `json:"suites,omitempty"`
+}
+
+// Secrets describes the store of TLS session keys. It never contains a key.
+type Secrets struct {
+	// Servers lists the servers whose connections are decrypted.
+	Servers []string `json:"servers"`
+	// Connections counts the connections whose keys were found at this end. Of these, Asked were
+	// matched to a flow, Known are still stored, and Evicted made room for others.
+	Connections uint64 `json:"connections"`
+	Asked       uint64 `json:"asked"`
+	Known       uint64 `json:"known"`
+	Evicted     uint64 `json:"evicted"`
+	// Lines counts the key log lines that held a secret, and Bad those that were malformed.
+	Lines   uint64   `json:"lines"`
+	Bad     uint64   `json:"bad_lines"`
+	KeyLogs []KeyLog `json:"key_logs,omitempty"`
+}
+
+// KeyLog describes one key log file.
+type KeyLog struct {
+	Path   string    `json:"path"`
+	Fault  string    `json:"fault,omitempty"` // Fault explains why it cannot be read or truncated.
+	Grew   time.Time `json:"grew,omitzero"`   // Grew is when new data was last found.
+	Bytes  uint64    `json:"bytes"`           // Bytes counts the data read.
+	OnDisk bool      `json:"on_disk"`         // OnDisk is false on a tmpfs.
+}
+
+// TLSServer describes a server for which the gateway terminates TLS.
+type TLSServer struct {
+	Servers []string  `json:"servers"`
+	To      string    `json:"to"`
+	Until   time.Time `json:"certificate_until"`
+	// Fault explains why changed certificate files could not be loaded.
+	Fault string `json:"fault,omitempty"`
+	// Failed counts failed handshakes by reason.
+	Failed map[string]uint64      `json:"failed"`
+	Stats  netstack.TLSFrontStats `json:"connections"`
+}
