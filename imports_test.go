@@ -55,6 +55,7 @@ var layers = map[string][]string{
 	"sheaf/netstack/vsock":                   {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio", "sheaf/netstack/vhostuser"},
 	"sheaf/netstack/firsthop":                {"sheaf/netstack/system", "sheaf/netstack", "sheaf/netstack/governor", "sheaf/netstack/link", "sheaf/parsers/ip"},
 	"sheaf/tunnel":                           {"sheaf/netstack/system", "sheaf/netstack/governor"},
+	"sheaf/tunnel/registry":                  {},
 	"sheaf/e2e":                              {},
 	"sheaf/e2e/guest":                        {"sheaf/e2e/order"},
 	"sheaf/e2e/order":                        {"std"},
