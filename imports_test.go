@@ -67,7 +67,7 @@ var layers = map[string][]string{
 var everywhere = []string{"sheaf/netstack/boundedfile"}
 
 // testOnly are the packages that only tests import.
-var testOnly = []string{"sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
+var testOnly = []string{"sheaf/tools/sheaf/internal/clitest", "sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
 
 // measures are the packages that measure with what else only tests import: a guest.
 var measures = []string{"sheaf/tools/bench"}

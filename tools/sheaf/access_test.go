@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -14,25 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
-
-// otherUser is a user, and a group, that the tests do not run as.
-const otherUser = 65533
-
-// succeed ends the test at the first error.
-func succeed(t *testing.T, errs ...error) {
-	t.Helper()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 // giveAway makes a file the other user's.
 func giveAway(t *testing.T, path string) {
 	t.Helper()
-	if err := os.Chown(path, otherUser, otherUser); err != nil {
+	if err := os.Chown(path, clitest.OtherUser, clitest.OtherUser); err != nil {
 		t.Skipf("needs root, for a file of another user: %v", err)
 	}
 }
@@ -40,7 +28,7 @@ func giveAway(t *testing.T, path string) {
 // refusedWith holds that a command line fails, and says something.
 func refusedWith(t *testing.T, want string, args ...string) {
 	t.Helper()
-	if got := sheaf(t, nil, args...); got.code == exitOK || !strings.Contains(got.stdout+got.stderr, want) {
+	if got := sheaf(t, nil, args...); got.Code == cli.ExitOK || !strings.Contains(got.Stdout+got.Stderr, want) {
 		t.Fatalf("sheaf %q: %+v, want a failure with %q", args, got, want)
 	}
 }
@@ -48,70 +36,71 @@ func refusedWith(t *testing.T, want string, args ...string) {
 func TestKeygenNext(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	refusedWith(t, "the present key", "keygen", "--next", path)
-	old := newKey(t, path)
+	fingerprint := func(path string) string { return strings.TrimSpace(sheaf(t, nil, "keygen", path).Stdout) }
+	old := clitest.NewKey(t, path)
 	got := sheaf(t, nil, "keygen", "--next", path)
-	next := strings.TrimSpace(got.stdout)
-	if got.code != exitOK || next == old || newKey(t, path) != old || newKey(t, path+".next") != next {
+	next := strings.TrimSpace(got.Stdout)
+	if got.Code != cli.ExitOK || next == old || fingerprint(path) != old || fingerprint(path+".next") != next {
 		t.Fatalf("after %s: %+v", old, got)
 	}
 	for _, step := range []string{fmt.Sprintf("fingerprint = [%q, %q]", old, next), "mv " + path + ".next " + path, fmt.Sprintf("fingerprint = %q", next)} {
-		if !strings.Contains(got.stderr, step) {
-			t.Errorf("no %s in\n%s", step, got.stderr)
+		if !strings.Contains(got.Stderr, step) {
+			t.Errorf("no %s in\n%s", step, got.Stderr)
 		}
 	}
-	if again := sheaf(t, nil, "keygen", "--next", path); again.stdout != got.stdout {
+	if again := sheaf(t, nil, "keygen", "--next", path); again.Stdout != got.Stdout {
 		t.Errorf("a key that peers may know of was replaced: %+v", again)
 	}
 }
 
 func TestKeyOfAnotherUser(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	key := filepath.Join(filepath.Dir(p.broker), "broker.key")
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	key := filepath.Join(filepath.Dir(p.Broker), "broker.key")
 	giveAway(t, key)
-	refusedWith(t, "chown 0 "+key, "doctor", "-c", p.broker)
-	refusedWith(t, "chown 0 "+key, "up", "-c", p.broker)
-	t.Setenv("SUDO_UID", fmt.Sprint(otherUser))
-	started(t, p.broker)
-	if got := sheaf(t, nil, "doctor", "-c", p.broker); !strings.Contains(got.stdout, "a reload will fail") {
+	refusedWith(t, "chown 0 "+key, "doctor", "-c", p.Broker)
+	refusedWith(t, "chown 0 "+key, "up", "-c", p.Broker)
+	t.Setenv("SUDO_UID", fmt.Sprint(clitest.OtherUser))
+	started(t, p.Broker)
+	if got := sheaf(t, nil, "doctor", "-c", p.Broker); !strings.Contains(got.Stdout, "a reload will fail") {
 		t.Errorf("under sudo: %+v", got)
 	}
 }
 
 func TestConfigurationThatOthersWrite(t *testing.T) {
-	path := newPair(t, "127.0.0.1:1").broker
-	succeed(t, os.Chmod(path, 0o602))
+	path := clitest.NewPair(t, "127.0.0.1:1").Broker
+	clitest.Must(t, os.Chmod(path, 0o602))
 	refusedWith(t, "chmod go-w "+path, "doctor", "-c", path)
 	refusedWith(t, "chmod go-w "+path, "up", "-c", path)
 	if _, err := engine.LoadPort(path); err == nil || !strings.Contains(err.Error(), "chmod go-w") {
 		t.Errorf("as a port's file: %v", err)
 	}
-	succeed(t, os.Chmod(path, 0o664))
-	_, err := loadConfig(path)
-	succeed(t, err) // the group is the user's own
+	clitest.Must(t, os.Chmod(path, 0o664))
+	_, err := cli.LoadConfig(path)
+	clitest.Must(t, err) // the group is the user's own
 	giveAway(t, path)
 	refusedWith(t, "chmod go-w "+path, "up", "--check", "-c", path)
 }
 
 func TestControlSocketIsItsOwners(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
+	p := clitest.NewPair(t, "127.0.0.1:1")
 	defer unix.Umask(unix.Umask(0))
-	started(t, p.clients)
-	if info, err := os.Stat(p.control); err != nil || info.Mode().Perm() != 0o600 {
+	started(t, p.Clients)
+	if info, err := os.Stat(p.Control); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("%v, %v", info, err)
 	}
-	succeed(t, os.Chmod(p.control, 0o666))
-	refusedWith(t, "chmod 600 "+p.control, "status", "--control", p.control)
-	refusedWith(t, "chmod 600 "+p.control, "doctor", "-c", p.clients)
-	succeed(t, os.Chmod(p.control, 0o600))
-	giveAway(t, p.control)
-	refusedWith(t, "user 0 answers", "status", "--control", p.control)
+	clitest.Must(t, os.Chmod(p.Control, 0o666))
+	refusedWith(t, "chmod 600 "+p.Control, "status", "--control", p.Control)
+	refusedWith(t, "chmod 600 "+p.Control, "doctor", "-c", p.Clients)
+	clitest.Must(t, os.Chmod(p.Control, 0o600))
+	giveAway(t, p.Control)
+	refusedWith(t, "user 0 answers", "status", "--control", p.Control)
 
 	// The other user can connect now, and gets no answer.
-	dir := filepath.Dir(p.control)
-	succeed(t, os.Chmod(dir, 0o711), os.Chmod(filepath.Dir(dir), 0o711))
+	dir := filepath.Dir(p.Control)
+	clitest.Must(t, os.Chmod(dir, 0o711), os.Chmod(filepath.Dir(dir), 0o711))
 	runtime.LockOSThread()
-	unix.RawSyscall(unix.SYS_SETRESUID, 0, otherUser, 0) // of this thread only
-	c, err := net.Dial("unix", p.control)
+	unix.RawSyscall(unix.SYS_SETRESUID, 0, clitest.OtherUser, 0) // of this thread only
+	c, err := net.Dial("unix", p.Control)
 	unix.RawSyscall(unix.SYS_SETRESUID, 0, 0, 0)
 	runtime.UnlockOSThread()
 	if err != nil {
@@ -122,29 +111,5 @@ func TestControlSocketIsItsOwners(t *testing.T) {
 	fmt.Fprint(c, "GET /status HTTP/1.0\r\n\r\n")
 	if n, _ := c.Read(make([]byte, 1)); n > 0 {
 		t.Error("another user is answered")
-	}
-}
-
-func TestSaveKeepsOwnerModeAndLink(t *testing.T) {
-	path := newPair(t, "127.0.0.1:1").broker
-	link := filepath.Join(t.TempDir(), "sheaf.toml")
-	succeed(t, os.Symlink(path, link), os.Chmod(path, 0o640))
-	_ = os.Chown(path, otherUser, otherUser) // where the test may
-	// u::rw, u:7:r, g::-, m::r, o::-, where the file system has such lists
-	const name, acl = "system.posix_acl_access", "\x02\x00\x00\x00" + "\x01\x00\x06\x00\xff\xff\xff\xff" + "\x02\x00\x04\x00\x07\x00\x00\x00" +
-		"\x04\x00\x00\x00\xff\xff\xff\xff" + "\x10\x00\x04\x00\xff\xff\xff\xff" + "\x20\x00\x00\x00\xff\xff\xff\xff"
-	_ = unix.Setxattr(path, name, []byte(acl), 0)
-	look := func() string {
-		var s unix.Stat_t
-		to, err := os.Readlink(link)
-		succeed(t, err, unix.Stat(path, &s))
-		list := make([]byte, len(acl))
-		_, _ = unix.Getxattr(path, name, list)
-		return fmt.Sprintf("%s %d:%d %o %x", to, s.Uid, s.Gid, s.Mode, list)
-	}
-	before := look()
-	succeed(t, saveRoute(link, engine.Route{Prefix: netip.MustParsePrefix("10.77.0.0/16"), Peer: "clients"}))
-	if text, _ := os.ReadFile(path); look() != before || !strings.Contains(string(text), "10.77.0.0/16") {
-		t.Errorf("%s became %s:\n%s", before, look(), text)
 	}
 }

@@ -20,6 +20,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine/version"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/doctor"
 )
 
 // newBugreport returns the subcommand that gathers what somebody else needs to find a fault.
@@ -79,7 +82,7 @@ func (r *bugreport) section(title, text string) {
 func (r *bugreport) gather(ctx context.Context) {
 	r.section("version", version.Get().String())
 	r.section("system", fmt.Sprintf("%s, %s, user %d\n%s", time.Now().UTC().Format(time.RFC3339),
-		count(uint64(runtime.NumCPU()), "processor"), os.Geteuid(), lastLinesOf(ctx, "uname", "-srvm")))
+		display.Count(uint64(runtime.NumCPU()), "processor"), os.Geteuid(), lastLinesOf(ctx, "uname", "-srvm")))
 	config, err := r.configuration()
 	if err != nil {
 		r.section("configuration", err.Error())
@@ -88,11 +91,10 @@ func (r *bugreport) gather(ctx context.Context) {
 	r.section("configuration", config)
 
 	var findings strings.Builder
-	d := &doctor{host: thisHost(), path: r.path, out: &findings}
-	_ = d.run(ctx) // its findings say it
+	running, _ := doctor.Run(ctx, doctor.Options{Config: r.path}, &findings) // The findings describe any failure.
 	r.section("doctor", findings.String())
-	if d.running != nil {
-		b, _ := json.MarshalIndent(d.running, "", " ") // as which it came
+	if running != nil {
+		b, _ := json.MarshalIndent(running, "", " ") // as which it came
 		r.section("status", eventNames.ReplaceAllString(string(b), `$1"`+withheld+`"`))
 	}
 	r.section("log", cmp.Or(
@@ -109,7 +111,7 @@ func (r *bugreport) configuration() (string, error) {
 		return "", fmt.Errorf("%w; run as root, or name another with -c FILE", err)
 	}
 	var tables map[string]any
-	if _, err := loadConfig(r.path); err != nil || toml.Unmarshal(b, &tables) != nil {
+	if _, err := cli.LoadConfig(r.path); err != nil || toml.Unmarshal(b, &tables) != nil {
 		return "", fmt.Errorf("%s is not in order, and so is left out with all that may quote it; \"sheaf up --check\" says why", r.path)
 	}
 	b, err = toml.Marshal(r.withhold("", tables))

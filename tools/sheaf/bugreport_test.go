@@ -8,6 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // Secrets are planted where they belong, and where they do not.
@@ -17,8 +20,8 @@ func TestBugreport(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	p := newPair(t, server.Addr().String())
-	dir := filepath.Dir(p.clients)
+	p := clitest.NewPair(t, server.Addr().String())
+	dir := filepath.Dir(p.Clients)
 	key, err := os.ReadFile(filepath.Join(dir, "clients.key"))
 	if err != nil {
 		t.Fatal(err)
@@ -36,36 +39,36 @@ func TestBugreport(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	t.Setenv("PASSWORD", "PLANTED")
-	p.clients = edited(t, p.clients, "control =", fmt.Sprintf("# PLANTED\nhttp = %q\nhttp_token_file = \"token\"\ncontrol =", freePort(t)),
+	p.Clients = clitest.Edited(t, p.Clients, "control =", fmt.Sprintf("# PLANTED\nhttp = %q\nhttp_token_file = \"token\"\ncontrol =", clitest.FreePort(t)),
 		"[[forward]]", "[[tls]]\nserver = [\"10.3.0.10:8883\"]\nkeylog = \"secrets\"\n[[forward]]")
-	p.run(t)
+	startPair(t, p)
 	var client net.Conn
-	eventually(t, "a connection", func() bool { client, err = net.Dial("tcp", p.local); return err == nil })
+	eventually(t, "a connection", func() bool { client, err = net.Dial("tcp", p.Local); return err == nil })
 	defer client.Close()
 	_, _ = io.WriteString(client, "\x10\x0d\x00\x04MQTT\x04\x02\x00\x00\x00\x01c"+"\x30\x10\x00\x07PLANTEDPLANTED")
 	eventually(t, "the event", func() bool {
-		return strings.Contains(sheaf(t, nil, "status", "--json", "--control", p.control).stdout, "PLANTED")
+		return strings.Contains(sheaf(t, nil, "status", "--json", "--control", p.Control).Stdout, "PLANTED")
 	})
 
 	report := func(config string, wanted ...string) {
 		t.Helper()
 		got := sheaf(t, nil, "bugreport", "-c", config)
 		for _, s := range []string{"PLANTED", body[24:40], body[48:], secret[:12]} {
-			if strings.Contains(got.stdout+got.stderr, s) {
+			if strings.Contains(got.Stdout+got.Stderr, s) {
 				t.Errorf("%s is in %+v", s, got)
 			}
 		}
 		for _, s := range wanted {
-			if got.code != exitOK || !strings.Contains(got.stdout, s) {
+			if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, s) {
 				t.Errorf("%s is not in %+v", s, got)
 			}
 		}
 	}
-	report(p.clients, "go1.", "keylog = 'secrets'", "a gateway is running", `"PUBLISH"`, p.prints[1], "the oldest line")
-	report(edited(t, p.clients, `"clients.key"`, fmt.Sprintf("%q", key)), "key = '(withheld)'")
-	report(edited(t, p.clients, `"secrets"`, `"PLANTED//1234"`, `"clients.key"`, `"PLANTED-4567"`), "keylog = '(withheld)'")
-	report(edited(t, p.clients, `"token"`, `"PLANTED-in-the-token-file"`), "http_token_file = '(withheld)'")
-	report(edited(t, p.clients, "# PLANTED", `log = "PLANTED"`), "is not in order")
+	report(p.Clients, "go1.", "keylog = 'secrets'", "a gateway is running", `"PUBLISH"`, p.Prints[1], "the oldest line")
+	report(clitest.Edited(t, p.Clients, `"clients.key"`, fmt.Sprintf("%q", key)), "key = '(withheld)'")
+	report(clitest.Edited(t, p.Clients, `"secrets"`, `"PLANTED//1234"`, `"clients.key"`, `"PLANTED-4567"`), "keylog = '(withheld)'")
+	report(clitest.Edited(t, p.Clients, `"token"`, `"PLANTED-in-the-token-file"`), "http_token_file = '(withheld)'")
+	report(clitest.Edited(t, p.Clients, "# PLANTED", `log = "PLANTED"`), "is not in order")
 	report(filepath.Join(dir, "clients.key"), "is not in order")
 	report(filepath.Join(dir, "none"), "go1.", "no such file")
 }

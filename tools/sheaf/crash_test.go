@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // commandLine is the environment variable whose lines are the arguments with which
@@ -73,12 +74,12 @@ func TestCrashIsToldToListeners(t *testing.T) {
 			}()
 		}
 	}()
-	p := newPair(t, server.Addr().String())
-	broker := process(t, "up", "-c", p.broker)
-	started(t, p.clients)
+	p := clitest.NewPair(t, server.Addr().String())
+	broker := process(t, "up", "-c", p.Broker)
+	started(t, p.Clients)
 	var listeners []net.Conn
 	for range 10 {
-		c := dial(t, p.local)
+		c := dial(t, p.Local)
 		defer c.Close()
 		_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
 		if _, err := io.ReadFull(c, make([]byte, 5)); err != nil {
@@ -91,9 +92,9 @@ func TestCrashIsToldToListeners(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = broker.Wait()
-	process(t, "up", "-c", p.broker)
+	process(t, "up", "-c", p.Broker)
 	eventually(t, "the lanes", func() bool {
-		s, err := engine.NewClient(p.control).Status(t.Context())
+		s, err := engine.NewClient(p.Control).Status(t.Context())
 		return err == nil && s.Peers[0].Lanes[0].Up && s.Peers[0].Lanes[0].Epochs > 1
 	})
 	for _, c := range listeners {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
 )
 
 // newDown returns the subcommand that removes what a gateway leaves behind.
@@ -23,7 +24,7 @@ first, with systemctl stop sheaf or an interrupt.`,
 		Example: `  sudo systemctl disable --now sheaf && sudo sheaf down`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := loadConfig(path)
+			cfg, err := cli.LoadConfig(path)
 			if err != nil {
 				return err
 			}

@@ -6,24 +6,27 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // TestDown holds when down removes nothing; e2e holds what it removes.
 func TestDown(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	dir := filepath.Dir(p.clients)
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	dir := filepath.Dir(p.Clients)
 	device := filepath.Join(dir, "device.toml")
-	text := fmt.Sprintf("key = \"clients.key\"\ncontrol = %q\n[tun]\naddress = \"10.99.0.1/24\"\n[[peer]]\nname = \"broker\"\nfingerprint = %q\nendpoint = \"127.0.0.1:9\"\nallowed = [\"10.2.0.0/24\"]\n", p.control, p.prints[1])
+	text := fmt.Sprintf("key = \"clients.key\"\ncontrol = %q\n[tun]\naddress = \"10.99.0.1/24\"\n[[peer]]\nname = \"broker\"\nfingerprint = %q\nendpoint = \"127.0.0.1:9\"\nallowed = [\"10.2.0.0/24\"]\n", p.Control, p.Prints[1])
 	if err := os.WriteFile(device, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	started(t, p.clients) // with the socket of the other
+	started(t, p.Clients) // with the socket of the other
 	for path, says := range map[string]string{
-		p.clients:                       "has no [tun]: such a gateway makes no routes",
-		device:                          "a gateway is running, and answers at " + p.control,
+		p.Clients:                       "has no [tun]: such a gateway makes no routes",
+		device:                          "a gateway is running, and answers at " + p.Control,
 		filepath.Join(dir, "none.toml"): "no such file",
 	} {
-		if got := sheaf(t, nil, "down", "-c", path); got.code != exitUnusable || got.stdout != "" || !strings.Contains(got.stderr, says) {
+		if got := sheaf(t, nil, "down", "-c", path); got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, says) {
 			t.Errorf("%s: %+v", path, got)
 		}
 	}

@@ -18,41 +18,15 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/clitest"
 )
-
-// TestEncryptedInReplay holds what a report says about TLS, for people and for
-// programs.
-func TestEncryptedInReplay(t *testing.T) {
-	got := sheaf(t, nil, "replay", captured("odd.pcap"))
-	for _, want := range []string{
-		`(?m)^  down +tls \(encrypted\) +application_data +6 `,
-		`(?m)^  up +tls +handshake +1 `,
-		`(?m)^  up +tls +alert +1 `,
-		`\n  encrypted: headers and acknowledgements only, for \d+% of the traffic \(tls\)\. What opens\n  it: \[\[tls\]\] in a gateway's file, --keylog FILE in replay; docs/manual\.md, "TLS inside\n  the flow"\.\n`,
-	} {
-		if !regexp.MustCompile(want).MatchString(got.stdout) {
-			t.Errorf("%s is not in\n%s", want, got.stdout)
-		}
-	}
-	objects, _ := replayJSON(t, captured("odd.pcap"))
-	protocols := objects[0]["protocols"].(object)
-	if v := protocols["tls"].(object); v["encrypted"] != true || v["names"].(object)["application_data"].(object)["messages"] != 6.0 {
-		t.Errorf("protocols.tls is %v", v)
-	}
-	if v, ok := protocols["mqtt"].(object)["encrypted"]; ok {
-		t.Errorf("protocols.mqtt.encrypted is %v", v)
-	}
-	if got := sheaf(t, nil, "replay", captured("fanout-100.pcap.gz")); strings.Contains(got.stdout, "encrypted") {
-		t.Errorf("encrypted, where nothing is:\n%s", got.stdout)
-	}
-}
 
 // TestEncryptedInStatus has gateways carry a connection over TLS, on a port that
 // says nothing.
 func TestEncryptedInStatus(t *testing.T) {
-	p := newPair(t, secureEcho(t, nil))
-	p.run(t)
-	c := tls.Client(dial(t, p.local), &tls.Config{InsecureSkipVerify: true})
+	p := clitest.NewPair(t, secureEcho(t, nil))
+	startPair(t, p)
+	c := tls.Client(dial(t, p.Local), &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	for range 20 {
@@ -63,15 +37,15 @@ func TestEncryptedInStatus(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := sheaf(t, nil, "status", "--control", p.control)
+	got := sheaf(t, nil, "status", "--control", p.Control)
 	for _, want := range []string{"  not opened: server not named\n", "  tls (encrypted)  application_data ", "\n  encrypted: headers and acknowledgements only, for ", "% of the traffic (tls). ", "docs/manual.md"} {
-		if !strings.Contains(got.stdout, want) {
-			t.Errorf("%q is not in\n%s", want, got.stdout)
+		if !strings.Contains(got.Stdout, want) {
+			t.Errorf("%q is not in\n%s", want, got.Stdout)
 		}
 	}
-	got = sheaf(t, nil, "status", "--json", "--control", p.control)
+	got = sheaf(t, nil, "status", "--json", "--control", p.Control)
 	var s engine.Status
-	if err := json.Unmarshal([]byte(got.stdout), &s); err != nil {
+	if err := json.Unmarshal([]byte(got.Stdout), &s); err != nil {
 		t.Fatal(err)
 	}
 	records := uint64(0)
@@ -89,7 +63,7 @@ func TestEncryptedInStatus(t *testing.T) {
 		}
 	}
 	if records < 20 {
-		t.Errorf("%d records counted in\n%s", records, got.stdout)
+		t.Errorf("%d records counted in\n%s", records, got.Stdout)
 	}
 }
 
@@ -97,19 +71,19 @@ func TestEncryptedInStatus(t *testing.T) {
 // what they tell, and for its secrets.
 func TestOpenedInStatus(t *testing.T) {
 	var secrets record
-	path := written(t, "keys", nil)
+	path := clitest.TempFile(t, "keys", nil)
 	f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	p := newPair(t, secureEcho(t, io.MultiWriter(&secrets, f)))
+	p := clitest.NewPair(t, secureEcho(t, io.MultiWriter(&secrets, f)))
 	const server = "\n[[tls]]\nserver = [\"10.2.0.10:1883\"]\n"
-	p.clients = edited(t, p.clients, "\n[[forward]]", server+"[[forward]]")
-	metrics := freePort(t)
-	p.broker = edited(t, p.broker, "\n[terminate]", server+fmt.Sprintf("keylog = %q\n[terminate]", path), "\n[[peer]]", fmt.Sprintf("\nmetrics = %q\n[[peer]]", metrics))
-	p.run(t)
-	c := tls.Client(dial(t, p.local), &tls.Config{InsecureSkipVerify: true})
+	p.Clients = clitest.Edited(t, p.Clients, "\n[[forward]]", server+"[[forward]]")
+	metrics := clitest.FreePort(t)
+	p.Broker = clitest.Edited(t, p.Broker, "\n[terminate]", server+fmt.Sprintf("keylog = %q\n[terminate]", path), "\n[[peer]]", fmt.Sprintf("\nmetrics = %q\n[[peer]]", metrics))
+	startPair(t, p)
+	c := tls.Client(dial(t, p.Local), &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	said := []byte("\x30\x0b\x00\x05alarm1234") // a PUBLISH
@@ -122,20 +96,20 @@ func TestOpenedInStatus(t *testing.T) {
 		}
 	}
 	var told string
-	for _, control := range []string{p.control, strings.TrimSuffix(p.control, "c.sock") + "b.sock"} {
+	for _, control := range []string{p.Control, strings.TrimSuffix(p.Control, "c.sock") + "b.sock"} {
 		got := sheaf(t, nil, "status", "--control", control)
 		json := sheaf(t, nil, "status", "--json", "--control", control)
-		told += got.stdout + json.stdout
+		told += got.Stdout + json.Stdout
 		for _, want := range []string{
 			`(?m)^  TLS is opened of 1 server`, `(?m)^  TLS +connections opened +records +in them( +not opened: short handshake)?$`,
 			`(?m)^  messages +1 +2\d `, `(?m)^  mqtt +PUBLISH +2\d `,
 		} {
-			if !regexp.MustCompile(want).MatchString(got.stdout) {
-				t.Errorf("%s is not in\n%s", want, got.stdout)
+			if !regexp.MustCompile(want).MatchString(got.Stdout) {
+				t.Errorf("%s is not in\n%s", want, got.Stdout)
 			}
 		}
-		if strings.Contains(got.stdout, "encrypted: ") {
-			t.Errorf("encrypted, where all was opened:\n%s", got.stdout)
+		if strings.Contains(got.Stdout, "encrypted: ") {
+			t.Errorf("encrypted, where all was opened:\n%s", got.Stdout)
 		}
 	}
 	scraped := scrape(t, metrics)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tunnel"
 )
 
@@ -32,7 +33,7 @@ standard error. The key never has to leave the host.`,
   sudo sheaf keygen --next /etc/sheaf/key`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return usage(cmd, fmt.Errorf("%d files given: expected one, such as /etc/sheaf/key", len(args)))
+				return cli.UsageError(cmd, fmt.Errorf("%d files given: expected one, such as /etc/sheaf/key", len(args)))
 			}
 			return nil
 		},

@@ -19,27 +19,14 @@
 package main
 
 import (
-	"errors"
-	"fmt"
 	"io"
 	"os"
 
 	"github.com/spf13/cobra"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/replaycmd"
 )
-
-// The exit codes.
-const (
-	exitOK        = 0
-	exitDifferent = 1 // a packet came out different
-	exitFailing   = 1 // doctor found what keeps the gateway from working
-	exitUnusable  = 2 // the command line or a file
-)
-
-// A status is an exit code for which everything has been said.
-type status int
-
-// Error returns the code.
-func (s status) Error() string { return fmt.Sprintf("exit code %d", int(s)) }
 
 func main() {
 	os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -47,25 +34,8 @@ func main() {
 
 // run runs the command line and returns the exit code.
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	root := newRoot()
-	root.SetArgs(args)
-	root.SetIn(stdin)
-	root.SetOut(stdout)
-	root.SetErr(stderr)
-	err := root.Execute()
-	var code status
-	switch {
-	case err == nil:
-		return exitOK
-	case errors.As(err, &code):
-		return int(code)
-	}
-	complain(stderr, err)
-	return exitUnusable
+	return cli.Execute(newRoot(), args, stdin, stdout, stderr)
 }
-
-// complain reports an error.
-func complain(stderr io.Writer, err error) { fmt.Fprintf(stderr, "sheaf: %v\n", err) }
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
@@ -73,16 +43,8 @@ func newRoot() *cobra.Command {
 		Short: "Merges alike pub-sub packets across a WAN link, byte for byte",
 		Long: `sheaf binds alike pub-sub packets together at one end of a WAN link and hands
 the original packets out again at the other end, byte for byte.`,
-		SilenceErrors: true, // run reports them
-		SilenceUsage:  true,
 	}
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usage(cmd, err) })
-	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), newReplay())
+	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newVersion(), newMan())
 	return root
-}
-
-// usage adds to an error where to find help.
-func usage(cmd *cobra.Command, err error) error {
-	return fmt.Errorf("%w; see '%s --help'", err, cmd.CommandPath())
 }

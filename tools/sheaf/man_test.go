@@ -9,11 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"sheaf/tools/sheaf/internal/cli"
 )
 
 func TestManPagesHaveEveryCommandAndFlag(t *testing.T) {
 	folder := t.TempDir()
-	if code := run([]string{"man", folder}, nil, io.Discard, t.Output()); code != exitOK {
+	if code := run([]string{"man", folder}, nil, io.Discard, t.Output()); code != cli.ExitOK {
 		t.Fatalf("exit code %d", code)
 	}
 	for left := []*cobra.Command{newRoot()}; len(left) > 0; left = append(left[1:], left[0].Commands()...) {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"os"
@@ -98,14 +97,4 @@ func gcPercent(live, peers int64) int {
 	const small = 48 << 20 // a heap may grow to this as it would by default: collecting takes time
 	garbage := max(live-min(2*peers, live)*15/16, small-live)
 	return int(min(100*garbage/max(live, 1), mostGarbage))
-}
-
-// writeMemory writes what is held for a peer.
-func writeMemory(w io.Writer, m *engine.PeerMemory) {
-	if m.Received > 0 {
-		fmt.Fprintf(w, "  memory: %s of %s for what it sends, %s for what it is sent\n", size(float64(m.Received)), size(float64(m.Budget)), size(float64(m.Sent)))
-	}
-	if m.Ended > 0 {
-		fmt.Fprintf(w, "  %s ended for want of memory\n", count(m.Ended, "epoch"))
-	}
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // Files that are in order, with comments for mistakes to take the place of.
@@ -158,17 +161,17 @@ var stackMistakes = []mistake{
 func TestWrongFiles(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "sheaf.toml")
-	key := func(name string) string { return newKey(t, filepath.Join(dir, name)) }
+	key := func(name string) string { return clitest.NewKey(t, filepath.Join(dir, name)) }
 	prints := strings.NewReplacer("OWN", key("own.key"), "FIRST", key("a.key"), "SECOND", key("b.key"))
 	check := func(text string) (code int, stderr string) {
-		writeText(t, path, prints.Replace(text))
+		clitest.WriteText(t, path, prints.Replace(text))
 		got := sheaf(t, nil, "up", "--check", "-c", path)
-		return got.code, got.stderr
+		return got.Code, got.Stderr
 	}
 	atBounds := strings.NewReplacer(":4747", ":65535", "10.99.0.1/24", "fd99::1/64", "#tun", "name = 'abcdefghijklmno'\nmtu = 1280",
 		"#top", "carrier = ['plain']\ncontrol = '/"+strings.Repeat("c", 106)+"'", "#end", "endpoint = 'gw:1'").Replace(rightDevice)
 	for right, mistakes := range map[string][]mistake{rightDevice: deviceMistakes, rightStack: stackMistakes, atBounds: nil} {
-		if code, said := check(right); code != exitOK {
+		if code, said := check(right); code != cli.ExitOK {
 			t.Fatal(said)
 		}
 		for _, m := range mistakes {
@@ -178,7 +181,7 @@ func TestWrongFiles(t *testing.T) {
 			code, said := check(head + rest)
 			line := strings.Count(head, "\n") - m.before
 			_, what, found := strings.Cut(strings.Replace(said, ", column", ":", 1), fmt.Sprintf("%s: configuration: line %d:", path, line))
-			if code != exitUnusable || !found || !strings.Contains(what, m.key) || !strings.Contains(what, m.fix) || strings.Count(said, "\n") != 1 {
+			if code != cli.ExitUnusable || !found || !strings.Contains(what, m.key) || !strings.Contains(what, m.fix) || strings.Count(said, "\n") != 1 {
 				t.Errorf("%q for %s: exit code %d, want line %d, %q and %q in: %s", m.new, m.old, code, line, m.key, m.fix, said)
 			}
 		}
@@ -187,18 +190,18 @@ func TestWrongFiles(t *testing.T) {
 
 // What is done to a running gateway is in its log, and so is what could not be.
 func TestChangesAreLogged(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	_, _, log := started(t, p.clients)
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	_, _, log := started(t, p.Clients)
 	logs := func(want string) {
 		t.Helper()
 		eventually(t, want, func() bool { return strings.Contains(log.String(), want) })
 	}
-	sheaf(t, nil, "route", "add", "10.3.0.0/24", "broker", "--control", p.control)
+	sheaf(t, nil, "route", "add", "10.3.0.0/24", "broker", "--control", p.Control)
 	logs(`"route added" prefix=10.3.0.0/24 peer=broker`)
-	sheaf(t, nil, "route", "del", "10.3.0.0/24", "--control", p.control)
+	sheaf(t, nil, "route", "del", "10.3.0.0/24", "--control", p.Control)
 	logs(`"route removed" prefix=10.3.0.0/24 peer=broker`)
 
-	text, err := os.ReadFile(p.clients)
+	text, err := os.ReadFile(p.Clients)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,7 +212,7 @@ func TestChangesAreLogged(t *testing.T) {
 		"key = 'clients.key'\nwindow = '9ms'": "restart the gateway to change window",
 		"key = 'clients.key'\nwindow = 9":     "line 2: window = 9",
 	} {
-		writeText(t, p.clients, strings.Replace(string(text), `key = "clients.key"`, changed, 1))
+		clitest.WriteText(t, p.Clients, strings.Replace(string(text), `key = "clients.key"`, changed, 1))
 		if err := self.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}

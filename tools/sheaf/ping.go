@@ -15,6 +15,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
 )
 
 // pingOptions are the options of the subcommand.
@@ -43,11 +46,11 @@ such peer, or no gateway.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) != 1:
-				return usage(cmd, fmt.Errorf("expected the name of one peer, not %d", len(args)))
+				return cli.UsageError(cmd, fmt.Errorf("expected the name of one peer, not %d", len(args)))
 			case o.count < 1:
-				return usage(cmd, fmt.Errorf("--count %d: expected 1 or more", o.count))
+				return cli.UsageError(cmd, fmt.Errorf("--count %d: expected 1 or more", o.count))
 			case o.interval <= 0:
-				return usage(cmd, fmt.Errorf("--interval %v: expected more than 0", o.interval))
+				return cli.UsageError(cmd, fmt.Errorf("--interval %v: expected more than 0", o.interval))
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
@@ -78,7 +81,7 @@ func (o *pingOptions) ping(ctx context.Context, peer string, w io.Writer) error 
 		if line := trips.add(&p); o.json {
 			err = json.NewEncoder(w).Encode(p)
 		} else {
-			_, err = fmt.Fprintf(w, "%s: %s\n", printable(peer), line)
+			_, err = fmt.Fprintf(w, "%s: %s\n", display.Escape(peer), line)
 		}
 		if err != nil {
 			return fmt.Errorf("writing on standard output: %w", err)
@@ -95,7 +98,7 @@ func (o *pingOptions) ping(ctx context.Context, peer string, w io.Writer) error 
 		trips.write(w)
 	}
 	if trips.asked == 0 || slices.ContainsFunc(trips.last.Lanes, func(l engine.LanePing) bool { return trips.of[l.Class] == nil }) {
-		return status(exitFailing)
+		return cli.ExitCode(cli.ExitFailing)
 	}
 	return nil
 }
@@ -116,7 +119,7 @@ func (r *roundTrips) add(p *engine.Ping) string {
 		parts = append(parts, `not connected ("sheaf doctor" says why)`)
 	} else if p.Link > 0 {
 		r.link = append(r.link, p.Link)
-		parts = append(parts, fmt.Sprintf("link (%s) %s", p.Carrier, milliseconds(p.Link)))
+		parts = append(parts, fmt.Sprintf("link (%s) %s", p.Carrier, display.Milliseconds(p.Link)))
 	}
 	for _, l := range p.Lanes {
 		if l.Error != "" {
@@ -124,43 +127,28 @@ func (r *roundTrips) add(p *engine.Ping) string {
 			continue
 		}
 		r.of[l.Class] = append(r.of[l.Class], l.RTT)
-		parts = append(parts, l.Class+" lane "+milliseconds(l.RTT))
+		parts = append(parts, l.Class+" lane "+display.Milliseconds(l.RTT))
 	}
 	return strings.Join(parts, ", ")
 }
 
 // write sums them up.
 func (r *roundTrips) write(w io.Writer) {
-	t := newTable("", "\tmeasured", "\tleast", "\tmedian", "\tmost")
+	t := display.NewTable("", "\tmeasured", "\tleast", "\tmedian", "\tmost")
 	row := func(name string, times []time.Duration) {
 		n := len(times)
 		measured := fmt.Sprintf("%d of %d", n, r.asked)
 		if n == 0 {
-			t.add(name, measured, "-", "-", "-")
+			t.Add(name, measured, "-", "-", "-")
 			return
 		}
 		slices.Sort(times)
-		t.add(name, measured, milliseconds(times[0]), milliseconds((times[(n-1)/2]+times[n/2])/2), milliseconds(times[n-1]))
+		t.Add(name, measured, display.Milliseconds(times[0]), display.Milliseconds((times[(n-1)/2]+times[n/2])/2), display.Milliseconds(times[n-1]))
 	}
 	row("link", r.link)
 	for _, l := range r.last.Lanes {
 		row(l.Class+" lane", r.of[l.Class])
 	}
-	t.write(w)
-	writeAbout(w, r.last.About)
-}
-
-// writeAbout writes what a peer has told of itself, if anything.
-func writeAbout(w io.Writer, a *engine.About) {
-	if a == nil {
-		return
-	}
-	clock := "agrees to a second"
-	switch by := a.ClockOffset.Abs(); {
-	case a.ClockOffset > time.Second:
-		clock = "is " + lasting(by) + " ahead"
-	case a.ClockOffset < -time.Second:
-		clock = "is " + lasting(by) + " behind"
-	}
-	fmt.Fprintf(w, "  it runs sheaf %s with an MTU of %d; its clock %s\n", printable(a.Program), a.MTU, clock)
+	t.Write(w)
+	view.WriteAbout(w, r.last.About)
 }

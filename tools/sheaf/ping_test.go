@@ -5,50 +5,41 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
-	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestPing(t *testing.T) {
-	p := newPair(t, freePort(t))
+	p := clitest.NewPair(t, clitest.FreePort(t))
 	try := func(code int, want string, args ...string) {
 		t.Helper()
-		got := sheaf(t, nil, append(args, "--control", p.control)...)
-		if got.code != code || !regexp.MustCompile(want).MatchString(got.stdout+got.stderr) {
+		got := sheaf(t, nil, append(args, "--control", p.Control)...)
+		if got.Code != code || !regexp.MustCompile(want).MatchString(got.Stdout+got.Stderr) {
 			t.Errorf("%q: want %d and %s, got %+v", args, code, want, got)
 		}
 	}
-	try(exitUnusable, "no gateway is running", "ping", "broker")
-	try(exitUnusable, "name of one peer", "ping")
-	try(exitUnusable, "1 or more", "ping", "broker", "-c0")
-	try(exitUnusable, "more than 0", "ping", "broker", "-i0")
-	stop, _, _ := started(t, p.clients)
-	try(exitFailing, `(?s)not connected.*bulk lane +0 of 1`, "ping", "broker", "-c1")
-	try(exitUnusable, `no peer "a&b/c"`, "ping", "a&b/c")
+	try(cli.ExitUnusable, "no gateway is running", "ping", "broker")
+	try(cli.ExitUnusable, "name of one peer", "ping")
+	try(cli.ExitUnusable, "1 or more", "ping", "broker", "-c0")
+	try(cli.ExitUnusable, "more than 0", "ping", "broker", "-i0")
+	stop, _, _ := started(t, p.Clients)
+	try(cli.ExitFailing, `(?s)not connected.*bulk lane +0 of 1`, "ping", "broker", "-c1")
+	try(cli.ExitUnusable, `no peer "a&b/c"`, "ping", "a&b/c")
 	stop()
-	p.run(t)
-	try(exitOK, `(?s)^(broker: link \(\w+\) \S+ ms, messages lane \S+ ms, bulk lane \S+ ms\n){2}.*bulk lane +2 of 2`, "ping", "broker", "-c2", "-i1ms")
-	try(exitOK, `^\{.*"link_ns":\d+.*"rtt_ns":\d+.*\}\n$`, "ping", "broker", "-c1", "--json")
-	try(exitOK, `it runs sheaf \S+ with an MTU of 1500; its clock`, "status")
-}
-
-func TestPeersClock(t *testing.T) {
-	for offset, want := range map[time.Duration]string{time.Second: "agrees", -time.Second: "agrees", time.Second + 1: "ahead", -time.Second - 1: "behind"} {
-		var b strings.Builder
-		if writeAbout(&b, &engine.About{ClockOffset: offset}); !strings.Contains(b.String(), want) {
-			t.Errorf("%v: %s", offset, &b)
-		}
-	}
+	startPair(t, p)
+	try(cli.ExitOK, `(?s)^(broker: link \(\w+\) \S+ ms, messages lane \S+ ms, bulk lane \S+ ms\n){2}.*bulk lane +2 of 2`, "ping", "broker", "-c2", "-i1ms")
+	try(cli.ExitOK, `^\{.*"link_ns":\d+.*"rtt_ns":\d+.*\}\n$`, "ping", "broker", "-c1", "--json")
+	try(cli.ExitOK, `it runs sheaf \S+ with an MTU of 1500; its clock`, "status")
 }
 
 func TestLogInJSON(t *testing.T) {
-	p := newPair(t, freePort(t))
-	if got := sheaf(t, nil, "up", "--check", "-c", edited(t, p.clients, "control =", "log_format = \"xml\"\ncontrol =")); !strings.Contains(got.stderr, "expected text or json") {
+	p := clitest.NewPair(t, clitest.FreePort(t))
+	if got := sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "log_format = \"xml\"\ncontrol =")); !strings.Contains(got.Stderr, "expected text or json") {
 		t.Errorf("%+v", got)
 	}
-	started(t, p.broker)
-	_, _, log := started(t, edited(t, p.clients, "control =", "log_format = \"json\"\ncontrol ="))
+	started(t, p.Broker)
+	_, _, log := started(t, clitest.Edited(t, p.Clients, "control =", "log_format = \"json\"\ncontrol ="))
 	eventually(t, "a line", func() bool { return strings.Contains(log.String(), `"msg":"peer connected","peer":"broker"`) })
 	for line := range strings.Lines(log.String()) {
 		if !json.Valid([]byte(line)) {

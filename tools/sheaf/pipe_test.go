@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // piped starts a command whose standard output, or both outputs, are read through a
@@ -71,13 +73,13 @@ func wait(t *testing.T, c *exec.Cmd) *os.ProcessState {
 
 // A gateway lives on when the reader of its log goes, and ends as ever.
 func TestUpWithoutReader(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	c := command("up", "-c", p.clients)
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	c := command("up", "-c", p.Clients)
 	if s := line(t, piped(t, c, true)); !strings.HasPrefix(s, "sheaf is up") {
 		t.Fatalf("it says %q", s)
 	}
 	routes := func() (all []string) {
-		r, err := engine.NewClient(p.control).Routes(t.Context())
+		r, err := engine.NewClient(p.Control).Routes(t.Context())
 		if err != nil {
 			t.Fatalf("%v; %v", err, wait(t, c))
 		}
@@ -86,7 +88,7 @@ func TestUpWithoutReader(t *testing.T) {
 		}
 		return all
 	}
-	text, err := os.ReadFile(p.clients)
+	text, err := os.ReadFile(p.Clients)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +96,7 @@ func TestUpWithoutReader(t *testing.T) {
 	// after the first is written before the second is read.
 	for _, prefix := range []string{"10.3.0.0/24", "10.4.0.0/24", "10.5.0.0/24"} {
 		more := strings.Replace(string(text), `"10.2.0.0/24"`, `"10.2.0.0/24", "`+prefix+`"`, 1)
-		if err := os.WriteFile(p.clients, []byte(more), 0o600); err != nil {
+		if err := os.WriteFile(p.Clients, []byte(more), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.Process.Signal(unix.SIGHUP); err != nil {
@@ -105,19 +107,19 @@ func TestUpWithoutReader(t *testing.T) {
 	if err := c.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if s := wait(t, c); s.ExitCode() != exitOK {
+	if s := wait(t, c); s.ExitCode() != cli.ExitOK {
 		t.Errorf("it ends with %v", s)
 	}
-	if _, err := os.Stat(p.control); err == nil {
+	if _, err := os.Stat(p.Control); err == nil {
 		t.Error("the control socket is still there")
 	}
 }
 
 // Commands whose output is for a reader end with it, without a word.
 func TestReaderGoes(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	started(t, p.clients)
-	capture := captured("fanout-10-ipv6.pcap.gz")
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	started(t, p.Clients)
+	capture := filepath.Join("..", "..", "testdata", "fanout-10-ipv6.pcap.gz")
 	files := []string{"replay"}
 	for range 20 {
 		files = append(files, capture)
@@ -131,7 +133,7 @@ func TestReaderGoes(t *testing.T) {
 		ends func(*os.ProcessState) bool
 	}{
 		"replay":         {files, killed},
-		"status --watch": {[]string{"status", "--watch", "--control", p.control}, killed},
+		"status --watch": {[]string{"status", "--watch", "--control", p.Control}, killed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := command(test.args...)

@@ -15,6 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/configedit"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
 )
 
 // newPort returns the subcommand that changes the guests' ports of a running gateway.
@@ -33,9 +37,9 @@ the configuration, or a file in [vm]'s directory.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usage(cmd, errors.New("expected list, add or del"))
+				return cli.UsageError(cmd, errors.New("expected list, add or del"))
 			}
-			return usage(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
+			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
 		},
 	}
 	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
@@ -68,43 +72,15 @@ what they counted.`,
 
 // listPorts writes a row for each port.
 func listPorts(w io.Writer, ports []engine.PortStatus) error {
-	t := newTable("port", "", "MAC", "addresses", "at", "by")
+	t := display.NewTable("port", "", "MAC", "addresses", "at", "by")
 	for i := range ports {
 		p := &ports[i]
-		t.add(printable(p.Name), portState(p), orDash(p.MAC), orDash(addresses(p.Addresses)), printable(p.At), printable(p.From))
+		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC), display.OrDash(display.Addresses(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
 	}
 	var b bytes.Buffer
-	t.write(&b)
+	t.Write(&b)
 	_, err := w.Write(bytes.TrimPrefix(b.Bytes(), []byte("\n")))
 	return err
-}
-
-// portState says in a word how it is with a port's guest.
-func portState(p *engine.PortStatus) string {
-	switch {
-	case p.Link.Up:
-		return "up"
-	case p.Link.Fault != "":
-		return "fault"
-	}
-	return "waits"
-}
-
-// addresses lists them.
-func addresses(all []netip.Addr) string {
-	var text []string
-	for _, a := range all {
-		text = append(text, a.String())
-	}
-	return strings.Join(text, ", ")
-}
-
-// orDash returns what is not empty.
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return printable(s)
 }
 
 // portOptions are the options of "sheaf port add".
@@ -153,17 +129,17 @@ The name of a port that was there before goes on with its counters.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := o.port(args[0], args[1])
 			if err != nil {
-				return usage(cmd, err)
+				return cli.UsageError(cmd, err)
 			}
 			if err := engine.NewClient(*control).AddPort(cmd.Context(), p); err != nil {
 				return routeTrouble(err, *control)
 			}
 			if o.save != "" {
-				if err := savePort(o.save, &p); err != nil {
+				if err := configedit.AddPort(o.save, &p); err != nil {
 					return fmt.Errorf("the port is in use, but was not saved: %w", err)
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is at %s\n", printable(p.Name), printable(p.At))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is at %s\n", display.Escape(p.Name), display.Escape(p.At))
 			return err
 		},
 	}
@@ -191,11 +167,11 @@ configuration anew; with --save beyond that. Its counters are kept.`,
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
-				if err := forgetPort(save, name); err != nil {
+				if err := configedit.RemovePort(save, name); err != nil {
 					return fmt.Errorf("the port is gone, but that was not saved: %w", err)
 				}
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is gone\n", printable(name))
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is gone\n", display.Escape(name))
 			return err
 		},
 	}
@@ -207,7 +183,7 @@ configuration anew; with --save beyond that. Its counters are kept.`,
 func portArgs(want int, what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != want {
-			return usage(cmd, fmt.Errorf("%s given: expected %s", count(uint64(len(args)), "argument"), what))
+			return cli.UsageError(cmd, fmt.Errorf("%s given: expected %s", display.Count(uint64(len(args)), "argument"), what))
 		}
 		return nil
 	}

@@ -11,6 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/configedit"
+	"sheaf/tools/sheaf/internal/display"
 )
 
 // newRoute returns the subcommand that changes the routes of a running gateway.
@@ -28,9 +31,9 @@ tunnel. The gateway at the other end must allow the way back.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usage(cmd, errors.New("expected list, add or del"))
+				return cli.UsageError(cmd, errors.New("expected list, add or del"))
 			}
-			return usage(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
+			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
 		},
 	}
 	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
@@ -60,9 +63,9 @@ a route that is missing, or another one that takes the subnet or a part of it.`,
 			out := cmd.OutOrStdout()
 			_, err = fmt.Fprintf(out, "%-*s  behind\n", width, "subnet")
 			for _, r := range routes {
-				line := fmt.Sprintf("%-*s  %s", width, r.Prefix, printable(r.Peer))
+				line := fmt.Sprintf("%-*s  %s", width, r.Prefix, display.Escape(r.Peer))
 				if r.Fault != "" {
-					line += ", but " + printable(r.Fault)
+					line += ", but " + display.Escape(r.Fault)
 				}
 				if err == nil {
 					_, err = fmt.Fprintln(out, line)
@@ -93,11 +96,11 @@ anew; with --save beyond that.`,
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
-				if err := saveRoute(save, r); err != nil {
+				if err := configedit.AddRoute(save, r); err != nil {
 					return fmt.Errorf("the route is in use, but was not saved: %w", err)
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is behind %s\n", r.Prefix, printable(r.Peer))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is behind %s\n", r.Prefix, display.Escape(r.Peer))
 			return err
 		},
 	}
@@ -134,17 +137,17 @@ or reads its configuration anew; with --save beyond that.`,
 			case r.Peer == "":
 				return fmt.Errorf("%v is no route; see \"sheaf route list\"", p)
 			case len(args) == 2 && args[1] != r.Peer:
-				return fmt.Errorf("%v is behind %s, not behind %s", p, printable(r.Peer), printable(args[1]))
+				return fmt.Errorf("%v is behind %s, not behind %s", p, display.Escape(r.Peer), display.Escape(args[1]))
 			}
 			if err := client.DelRoute(cmd.Context(), r); err != nil {
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
-				if err := forgetRoute(save, r); err != nil {
+				if err := configedit.RemoveRoute(save, r); err != nil {
 					return fmt.Errorf("the route has ended, but that was not saved: %w", err)
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is no longer behind %s\n", r.Prefix, printable(r.Peer))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is no longer behind %s\n", r.Prefix, display.Escape(r.Peer))
 			return err
 		},
 	}
@@ -157,7 +160,7 @@ or reads its configuration anew; with --save beyond that.`,
 func subnetArgs(least, most int, want string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return usage(cmd, fmt.Errorf("%s given: expected %s", count(uint64(len(args)), "argument"), want))
+			return cli.UsageError(cmd, fmt.Errorf("%s given: expected %s", display.Count(uint64(len(args)), "argument"), want))
 		}
 		return nil
 	}

@@ -8,17 +8,19 @@ import (
 	"testing"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 )
 
 // TestRoute changes the routes of a gateway that is running.
 func TestRoute(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	p.run(t)
-	route := func(args ...string) result {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	startPair(t, p)
+	route := func(args ...string) clitest.Result {
 		t.Helper()
-		return sheaf(t, nil, append([]string{"route", "--control", p.control}, args...)...)
+		return sheaf(t, nil, append([]string{"route", "--control", p.Control}, args...)...)
 	}
-	saved := edited(t, p.clients)
+	saved := clitest.Edited(t, p.Clients)
 	const heading = "subnet         behind\n"
 	for _, test := range []struct {
 		args   []string
@@ -46,19 +48,19 @@ func TestRoute(t *testing.T) {
 		{nil, 2, "", "expected list, add or del"},
 	} {
 		got := route(test.args...)
-		if got.code != test.code || got.stdout != test.stdout || !strings.Contains(got.stderr, test.stderr) || (test.stderr == "") != (got.stderr == "") {
+		if got.Code != test.code || got.Stdout != test.stdout || !strings.Contains(got.Stderr, test.stderr) || (test.stderr == "") != (got.Stderr == "") {
 			t.Errorf("%q: %+v", test.args, got)
 		}
 	}
 	var routes []engine.Route
-	if err := json.Unmarshal([]byte(route("list", "--json").stdout), &routes); err != nil || len(routes) != 2 || routes[1].Peer != "broker" {
+	if err := json.Unmarshal([]byte(route("list", "--json").Stdout), &routes); err != nil || len(routes) != 2 || routes[1].Peer != "broker" {
 		t.Errorf("%v, %v", routes, err)
 	}
 	before, _ := os.ReadFile(saved)
-	if got := route("add", "10.6.0.0/16", "broker", "--save", saved); got.code != 0 {
+	if got := route("add", "10.6.0.0/16", "broker", "--save", saved); got.Code != 0 {
 		t.Errorf("%+v", got)
 	}
-	if got := route("del", "10.6.0.0/16", "--save", saved); got.code != 0 {
+	if got := route("del", "10.6.0.0/16", "--save", saved); got.Code != 0 {
 		t.Errorf("%+v", got)
 	}
 	if after, _ := os.ReadFile(saved); string(after) != string(before) {
@@ -68,7 +70,7 @@ func TestRoute(t *testing.T) {
 	if err != nil || !strings.Contains(string(b), `"10.200.0.1/32"`) || !strings.Contains(string(b), "# the servers") {
 		t.Errorf("%v\n%s", err, b)
 	}
-	if got := sheaf(t, nil, "__complete", "route", "--control", p.control, "add", "10.0.0.0/8", ""); !strings.HasPrefix(got.stdout, "broker\n") {
+	if got := sheaf(t, nil, "__complete", "route", "--control", p.Control, "add", "10.0.0.0/8", ""); !strings.HasPrefix(got.Stdout, "broker\n") {
 		t.Errorf("completion %+v", got)
 	}
 }
@@ -77,7 +79,7 @@ func TestRouteWithoutGateway(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none.sock")
 	for _, args := range [][]string{{"route", "list"}, {"route", "add", "10.0.0.0/8", "a"}, {"route", "del", "10.0.0.0/8"}, {"status"}, {"status", "--watch"}} {
 		got := sheaf(t, nil, append(args, "--control", none)...)
-		if got.code != exitUnusable || got.stdout != "" || !strings.Contains(got.stderr, "no gateway is running at "+none) || !strings.Contains(got.stderr, "--control PATH") {
+		if got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, "no gateway is running at "+none) || !strings.Contains(got.Stderr, "--control PATH") {
 			t.Errorf("%q: %+v", args, got)
 		}
 	}
@@ -85,13 +87,13 @@ func TestRouteWithoutGateway(t *testing.T) {
 
 // TestCompletion holds that the shells' completions are there to be found.
 func TestCompletion(t *testing.T) {
-	if got := sheaf(t, nil, "--help"); !strings.Contains(got.stdout, "  completion ") {
+	if got := sheaf(t, nil, "--help"); !strings.Contains(got.Stdout, "  completion ") {
 		t.Errorf("%+v", got)
 	}
 	for shell, want := range map[string]string{"bash": "complete -o default", "zsh": "#compdef sheaf", "fish": "complete -c sheaf"} {
 		got := sheaf(t, nil, "completion", shell)
-		if got.code != exitOK || !strings.Contains(got.stdout, want) || got.stderr != "" {
-			t.Errorf("%s: exit code %d, stderr %q", shell, got.code, got.stderr)
+		if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, want) || got.Stderr != "" {
+			t.Errorf("%s: exit code %d, stderr %q", shell, got.Code, got.Stderr)
 		}
 	}
 }

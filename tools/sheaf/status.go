@@ -9,14 +9,15 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
 )
 
 // watchInterval is how often --watch asks anew.
@@ -26,7 +27,7 @@ const watchInterval = time.Second
 type statusOptions struct {
 	control     string
 	json, watch bool
-	statusView
+	view.Options
 }
 
 // newStatus returns the subcommand that shows what a running gateway does.
@@ -50,10 +51,12 @@ all about it. Tables have --top rows in the order of --sort, and the rest in one
   sheaf status --top 25 --sort link
   sheaf status --json | jq '.peers[] | {name, up, rtt_ns}'`,
 		RunE: func(cmd *cobra.Command, peers []string) error {
-			o.peers = peers
-			unless(cmd.Flags().Changed("events"), &o.events, o.top)
-			if err := o.check(); err != nil {
-				return usage(cmd, err)
+			o.Peers = peers
+			if !cmd.Flags().Changed("events") {
+				o.Topics = o.Top
+			}
+			if err := o.Check(); err != nil {
+				return cli.UsageError(cmd, err)
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
@@ -64,23 +67,23 @@ all about it. Tables have --top rows in the order of --sort, and the rest in one
 	f.SortFlags = false
 	f.BoolVar(&o.json, "json", false, "print a JSON object; with --watch one a second, each on a line")
 	f.BoolVar(&o.watch, "watch", false, "show it anew every second, with what moved since, until interrupted")
-	f.IntVar(&o.top, "top", 10, "at most `N` rows of peers, guests, events and devices")
-	f.StringVar(&o.sort, "sort", "in", "order tables by `KEY`: "+orList(sortKeys))
-	f.IntVar(&o.events, "events", 0, "at most `N` rows of events (default: as --top)")
+	f.IntVar(&o.Top, "top", 10, "at most `N` rows of peers, guests, events and devices")
+	f.StringVar(&o.Sort, "sort", "in", "order tables by `KEY`: "+display.OrList(view.SortKeys))
+	f.IntVar(&o.Topics, "events", 0, "at most `N` rows of events (default: as --top)")
 	f.StringVar(&o.control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
 	return cmd
 }
 
 // showStatus shows the status once, or every second until ctx ends.
 func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer) error {
-	client, to := engine.NewClient(o.control), newScreen(stdout)
+	client, to := engine.NewClient(o.control), display.NewScreen(stdout)
 	var before *engine.Status
 	lost := false
 	for tick := time.Tick(watchInterval); ; {
 		s, err := client.Status(ctx)
 		switch {
 		case err == nil:
-			if err := o.missing(&s); err != nil {
+			if err := o.CheckPeers(&s); err != nil {
 				return err
 			}
 			if before != nil && !before.Since.Equal(s.Since) {
@@ -95,7 +98,7 @@ func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer)
 		case before == nil:
 			return asked(err, o.control)
 		case !lost: // a gateway that is restarted comes back: the watch goes on
-			complain(stderr, asked(err, o.control))
+			cli.PrintError(stderr, asked(err, o.control))
 			lost = true
 		}
 		if !o.watch {
@@ -110,10 +113,10 @@ func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer)
 }
 
 // show writes one status.
-func (o *statusOptions) show(to *screen, s, before *engine.Status) error {
+func (o *statusOptions) show(to *display.Screen, s, before *engine.Status) error {
 	var b bytes.Buffer
 	if o.json {
-		s.Peers = o.chosen(s)
+		s.Peers = o.SelectPeers(s)
 		enc := json.NewEncoder(&b)
 		if !o.watch {
 			enc.SetIndent("", "  ")
@@ -121,15 +124,15 @@ func (o *statusOptions) show(to *screen, s, before *engine.Status) error {
 		if err := enc.Encode(s); err != nil {
 			return err
 		}
-		_, err := to.w.Write(b.Bytes())
+		_, err := to.Write(b.Bytes())
 		return err
 	}
-	writeStatus(&b, s, before, &o.statusView)
+	view.WriteStatus(&b, s, before, &o.Options)
 	if !o.watch {
-		_, err := to.w.Write(b.Bytes())
+		_, err := to.Write(b.Bytes())
 		return err
 	}
-	return to.redraw(b.String())
+	return to.Redraw(b.String())
 }
 
 // asked adds to an error of the control socket what to do about it.
@@ -141,56 +144,4 @@ func asked(err error, control string) error {
 		return fmt.Errorf("%w; try sudo", err)
 	}
 	return fmt.Errorf("control socket %s: %w", control, err)
-}
-
-// A screen is where a watch is shown: a terminal is drawn over, anything else
-// gets one report after the other.
-type screen struct {
-	w     io.Writer
-	fd    int // of the terminal, or -1
-	drawn bool
-}
-
-func newScreen(w io.Writer) *screen {
-	s := &screen{w: w, fd: -1}
-	if f, ok := w.(interface{ Fd() uintptr }); ok && term.IsTerminal(int(f.Fd())) {
-		s.fd = int(f.Fd())
-	}
-	return s
-}
-
-// redraw shows a text in place of the one before.
-func (s *screen) redraw(text string) error {
-	if s.fd < 0 {
-		if s.drawn {
-			text = "\n" + text
-		}
-		s.drawn = true
-		_, err := io.WriteString(s.w, text)
-		return err
-	}
-	width, height, err := term.GetSize(s.fd)
-	if err == nil {
-		text = clip(text, width, height)
-	}
-	const home, eraseLine, eraseBelow = "\x1b[H", "\x1b[K", "\x1b[J"
-	_, err = io.WriteString(s.w, home+strings.ReplaceAll(text, "\n", eraseLine+"\n")+eraseBelow)
-	return err
-}
-
-// clip cuts a text to a screen of so many columns and lines.
-func clip(text string, width, height int) string {
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	if width <= 0 || height <= 1 {
-		return text
-	}
-	if more := len(lines) - (height - 1); more > 0 {
-		lines = append(lines[:height-2], fmt.Sprintf("(%s more; a taller window or no --watch shows them)", count(uint64(more+1), "line")))
-	}
-	for i, line := range lines {
-		if columns(line) > width {
-			lines[i] = head(line, width-1) + "…"
-		}
-	}
-	return strings.Join(lines, "\n") + "\n"
 }

@@ -18,6 +18,10 @@ import (
 	"sheaf/engine/logs"
 	"sheaf/netstack"
 	"sheaf/netstack/governor"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/privilege"
+	"sheaf/tools/sheaf/internal/view"
 	"sheaf/tunnel"
 )
 
@@ -66,7 +70,7 @@ not be brought up, or had to end.`,
 			signal.Ignore(syscall.SIGPIPE) // whoever reads the log may go; the gateway stays
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			return up(ctx, path, confine, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return up(ctx, path, privilege.Drop, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	configFlag(cmd, &path)
@@ -83,24 +87,24 @@ func checkOnly(path string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	what := count(uint64(len(cfg.Peers)), "peer")
+	what := display.Count(uint64(len(cfg.Peers)), "peer")
 	if cfg.VM != nil {
 		ports, faults := engine.InspectPorts(cfg)
 		for _, f := range faults {
 			if !f.Tolerated {
 				return engine.Locate(path, fmt.Errorf("[[vm.port]] %q: at: %w; %s", f.Port, f.Err, f.Mend))
 			}
-			complain(stderr, f)
+			cli.PrintError(stderr, f)
 		}
-		what += ", " + count(uint64(len(ports)), "guest")
+		what += ", " + display.Count(uint64(len(ports)), "guest")
 	}
-	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n  profile %s: %v\n%s", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), describeTariff(cfg))
+	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n  profile %s: %v\n%s", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), view.DescribeTariff(cfg))
 	return err
 }
 
 // refuseOnly adds the routes that refuse packets, and nothing else.
 func refuseOnly(path string, stdout io.Writer) error {
-	cfg, err := loadConfig(path)
+	cfg, err := cli.LoadConfig(path)
 	if err != nil {
 		return err
 	}
@@ -108,7 +112,7 @@ func refuseOnly(path string, stdout io.Writer) error {
 	if err != nil {
 		return upTrouble(err, cfg)
 	}
-	_, err = fmt.Fprintf(stdout, "%s behind peers refused until a gateway runs\n", count(uint64(len(refused)), "subnet"))
+	_, err = fmt.Fprintf(stdout, "%s behind peers refused until a gateway runs\n", display.Count(uint64(len(refused)), "subnet"))
 	return err
 }
 
@@ -121,7 +125,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	}
 	lines := logs.NewWriter(stderr, logs.Format(cfg.LogFormat))
 	defer lines.Close()
-	log, err := newLogger(lines, cfg)
+	log, err := cli.NewLogger(lines, cfg)
 	if err != nil {
 		return err
 	}
@@ -152,7 +156,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 			case <-ctx.Done():
 				return
 			case <-hangup:
-				again, err := loadConfig(path)
+				again, err := cli.LoadConfig(path)
 				if err == nil {
 					err = g.Reload(again)
 				}
@@ -173,29 +177,12 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 
 // inspectConfig is loadConfig that also tries the key and the certificates.
 func inspectConfig(path string) (*engine.Config, error) {
-	cfg, err := loadConfig(path)
+	cfg, err := cli.LoadConfig(path)
 	if err != nil {
 		return nil, err
 	}
 	if err := cfg.Inspect(); err != nil {
 		return nil, engine.Locate(path, upTrouble(err, cfg))
-	}
-	return cfg, nil
-}
-
-// loadConfig reads a configuration. The error says what to do about it.
-func loadConfig(path string) (*engine.Config, error) {
-	cfg, err := engine.LoadConfig(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w; write one, as examples/ has them, or name another with -c FILE", err)
-	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("%w; run as root, or as its owner", err)
-	case err != nil:
-		return nil, err
-	}
-	if _, err := newLogger(io.Discard, cfg); err != nil {
-		return nil, fmt.Errorf("%s: %w: %w", path, engine.ErrConfig, err)
 	}
 	return cfg, nil
 }
@@ -209,7 +196,7 @@ func upTrouble(err error, cfg *engine.Config) error {
 		errors.Is(err, netstack.ErrInUse), errors.Is(err, tunnel.ErrPermissions):
 		return err // each says what to do
 	case errors.Is(err, tunnel.ErrInUse):
-		return fmt.Errorf("%w; see who with: ss -lptun 'sport = :%s', or set listen to another port", err, splitPort(cfg.Listen))
+		return fmt.Errorf("%w; see who with: ss -lptun 'sport = :%s', or set listen to another port", err, cli.PortOf(cfg.Listen))
 	case errors.Is(err, tunnel.ErrKey):
 		return fmt.Errorf("%w; set key to a file that \"sheaf keygen\" made", err)
 	case errors.Is(err, fs.ErrNotExist) && errors.Is(err, tunnel.ErrLoadKey):
@@ -222,19 +209,4 @@ func upTrouble(err error, cfg *engine.Config) error {
 		return fmt.Errorf("%w; run as root, or set control to a path in a folder that exists and is yours", err)
 	}
 	return err
-}
-
-// newLogger returns a logger with a configuration's level and format.
-func newLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, error) {
-	var l slog.Level
-	if level := cfg.Log; level != "" {
-		if err := l.UnmarshalText([]byte(level)); err != nil {
-			return nil, fmt.Errorf("log = %q: expected debug, info, warn or error", level)
-		}
-	}
-	format := cmp.Or(logs.Format(cfg.LogFormat), logs.Text)
-	if format != logs.Text && format != logs.JSON {
-		return nil, fmt.Errorf("log_format = %q: expected text or json", format)
-	}
-	return slog.New(format.Handler(w, l)), nil
 }

@@ -13,7 +13,6 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +21,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/netstack"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )
 
@@ -51,40 +52,6 @@ func eventually(t *testing.T, what string, so func() bool) {
 			t.Fatalf("waited in vain for %s", what)
 		}
 	}
-}
-
-// newKey makes a key and returns its fingerprint.
-func newKey(t *testing.T, path string) string {
-	t.Helper()
-	got := sheaf(t, nil, "keygen", path)
-	if got.code != exitOK {
-		t.Fatalf("%+v", got)
-	}
-	return strings.TrimSpace(got.stdout)
-}
-
-// given counts the ports that freePort has tried.
-var given atomic.Int32
-
-// freePort returns an address on loopback that is free for TCP and UDP. The port is below those that
-// the kernel gives to whoever asks for any, so it stays free while a test does not listen.
-func freePort(t *testing.T) string {
-	t.Helper()
-	const first, ports = 20000, 10000
-	for range ports {
-		address := fmt.Sprintf("127.0.0.1:%d", first+(os.Getpid()%ports*307+int(given.Add(1)))%ports)
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		l.Close()
-		if c, err := net.ListenPacket("udp", address); err == nil {
-			c.Close()
-			return address
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
 }
 
 // started runs `sheaf up` for the length of a test, or until stop.
@@ -117,62 +84,13 @@ func started(t *testing.T, config string) (stop func(), stdout, stderr *record) 
 	return stop, stdout, stderr
 }
 
-// A pair are two gateways without devices, each in a folder of its own.
-type pair struct {
-	clients, broker string // their configuration files
-	control         string // the socket of the one beside the clients
-	listen, local   string // of the one beside the broker; what clients connect to
-	prints          [2]string
-}
-
-// newPair writes the configurations of a pair for a server.
-func newPair(t *testing.T, server string) *pair {
+// startPair starts both and waits until they have each other.
+func startPair(t *testing.T, p *clitest.Pair) {
 	t.Helper()
-	dir := t.TempDir()
-	file := func(name string) string { return filepath.Join(dir, name) }
-	p := &pair{
-		clients: file("clients.toml"), broker: file("broker.toml"), control: file("c.sock"),
-		listen: freePort(t), local: freePort(t),
-		prints: [2]string{newKey(t, file("clients.key")), newKey(t, file("broker.key"))},
-	}
-	write := func(path, text string) {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write(p.broker, fmt.Sprintf(`key = "broker.key"
-listen = %q
-control = %q
-[[peer]]
-name = "clients"
-fingerprint = %q
-allowed = ["10.99.0.1/32"]
-[terminate]
-prefixes = ["10.2.0.10/32"]
-map = { "10.2.0.10:1883" = %q }
-`, p.listen, file("b.sock"), p.prints[0], server))
-	write(p.clients, fmt.Sprintf(`key = "clients.key"
-control = %q
-address = ["10.99.0.1"]
-[[peer]]
-name = "broker"
-fingerprint = %q
-endpoint = %q
-allowed = ["10.2.0.0/24"] # the servers
-[[forward]]
-from = "tcp:%s"
-to = "10.2.0.10:1883"
-`, p.control, p.prints[1], p.listen, p.local))
-	return p
-}
-
-// run starts both and waits until they have each other.
-func (p *pair) run(t *testing.T) {
-	t.Helper()
-	started(t, p.broker)
-	started(t, p.clients)
+	started(t, p.Broker)
+	started(t, p.Clients)
 	eventually(t, "the lanes", func() bool {
-		s, err := engine.NewClient(p.control).Status(t.Context())
+		s, err := engine.NewClient(p.Control).Status(t.Context())
 		if err != nil {
 			return false
 		}
@@ -185,33 +103,11 @@ func (p *pair) run(t *testing.T) {
 	})
 }
 
-// edited returns a configuration file beside another one, with replacements.
-func edited(t *testing.T, path string, replace ...string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := strings.NewReplacer(replace...).Replace(string(b))
-	if text == string(b) && len(replace) > 0 {
-		t.Fatalf("%q is not in\n%s", replace[0], text)
-	}
-	f, err := os.CreateTemp(filepath.Dir(path), "edited-*.toml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteString(text); err != nil {
-		t.Fatal(err)
-	}
-	return f.Name()
-}
-
 // TestUpRefuses holds what is said of what keeps a gateway from coming up, and
 // that nothing is left behind.
 func TestUpRefuses(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	dir := filepath.Dir(p.clients)
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	dir := filepath.Dir(p.Clients)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	for name, mode := range map[string]os.FileMode{"open.key": 0o644, "garbage.key": 0o600, "file": 0o600} {
 		if err := os.WriteFile(file(name), []byte("not a key"), mode); err != nil {
@@ -233,7 +129,7 @@ func TestUpRefuses(t *testing.T) {
 	defer udp.Close()
 	_, udpPort, _ := net.SplitHostPort(udp.LocalAddr().String())
 	key, address := `key = "clients.key"`, `address = ["10.99.0.1"]`
-	forward := fmt.Sprintf("[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.2.0.10:1883\"\n", p.local)
+	forward := fmt.Sprintf("[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.2.0.10:1883\"\n", p.Local)
 	device := func(table string) []string { return []string{address, "", forward, "[tun]\n" + table} }
 	for _, test := range []struct {
 		name    string
@@ -246,17 +142,17 @@ func TestUpRefuses(t *testing.T) {
 		{"no TOML", "", []string{key, "key"}, []string{"line 1", "edited-"}},
 		{"unknown key", "", []string{"control =", "contrl ="}, []string{`line 2: unknown key "contrl"`}},
 		{"log level", "", []string{key, key + "\nlog = \"loud\""}, []string{`log = "loud": expected debug, info, warn or error`}},
-		{"bad fingerprint", "", []string{p.prints[1], "1234"}, []string{`[[peer]] "broker": fingerprint`}},
+		{"bad fingerprint", "", []string{p.Prints[1], "1234"}, []string{`[[peer]] "broker": fingerprint`}},
 		{"no key", "", []string{"clients.key", "none.key"}, []string{"none.key", "sheaf keygen " + file("none.key")}},
 		{"open key", "", []string{"clients.key", "open.key"}, []string{"chmod 600 " + file("open.key")}},
 		{"garbage key", "", []string{"clients.key", "garbage.key"}, []string{"garbage.key", "sheaf keygen"}},
-		{"own fingerprint", "", []string{p.prints[1], p.prints[0]}, []string{`[[peer]] "broker"`, "this gateway's own"}},
+		{"own fingerprint", "", []string{p.Prints[1], p.Prints[0]}, []string{`[[peer]] "broker"`, "this gateway's own"}},
 		{"TCP port", "", []string{key, key + "\nlisten = \"" + tcp.Addr().String() + "\""}, []string{tcp.Addr().String(), "another program", "ss -lptun"}},
 		{"UDP port", "", []string{key, key + "\nlisten = \":" + udpPort + "\""}, []string{udpPort, "another program", "set listen to another port"}},
 		{"absent address", "", []string{key, key + "\nlisten = \"192.0.2.77:4747\""}, []string{"192.0.2.77:4747", "no such address"}},
-		{"forward port", "", []string{p.local, tcp.Addr().String()}, []string{"[[forward]]", tcp.Addr().String(), "choose another port"}},
-		{"control is a file", "", []string{p.control, file("file")}, []string{file("file"), "something else at that path"}},
-		{"control without folder", "", []string{p.control, file("none/c.sock")}, []string{"none/c.sock", "set control to a path in a folder that exists"}},
+		{"forward port", "", []string{p.Local, tcp.Addr().String()}, []string{"[[forward]]", tcp.Addr().String(), "choose another port"}},
+		{"control is a file", "", []string{p.Control, file("file")}, []string{file("file"), "something else at that path"}},
+		{"control without folder", "", []string{p.Control, file("none/c.sock")}, []string{"none/c.sock", "set control to a path in a folder that exists"}},
 		{"MTU of 5", "", device("address = [\"10.99.0.1/24\"]\nmtu = 5\n"), []string{"mtu = 5", "576"}},
 		{"MTU for IPv6", "", device("address = [\"fd99::1/64\"]\nmtu = 1000\n"), []string{"mtu = 1000", "1280"}},
 		{"long name", "", device("address = [\"10.99.0.1/24\"]\nname = \"abcdefghijklmnop\"\n"), []string{"abcdefghijklmnop", "at most 15"}},
@@ -265,7 +161,7 @@ func TestUpRefuses(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			path := test.path
 			if path == "" {
-				path = edited(t, p.clients, test.replace...)
+				path = clitest.Edited(t, p.Clients, test.replace...)
 			}
 			refused(t, p, path, test.want...)
 		})
@@ -273,21 +169,21 @@ func TestUpRefuses(t *testing.T) {
 }
 
 // refused runs `sheaf up`, which must fail and leave nothing behind.
-func refused(t *testing.T, p *pair, path string, want ...string) {
+func refused(t *testing.T, p *clitest.Pair, path string, want ...string) {
 	t.Helper()
 	got := sheaf(t, nil, "up", "-c", path)
-	if got.code != exitUnusable || got.stdout != "" || strings.Count(got.stderr, "\n") != 1 {
+	if got.Code != cli.ExitUnusable || got.Stdout != "" || strings.Count(got.Stderr, "\n") != 1 {
 		t.Errorf("%+v", got)
 	}
 	for _, w := range want {
-		if !strings.Contains(got.stderr, w) {
-			t.Errorf("%q is not in %q", w, got.stderr)
+		if !strings.Contains(got.Stderr, w) {
+			t.Errorf("%q is not in %q", w, got.Stderr)
 		}
 	}
-	if _, err := os.Lstat(p.control); err == nil {
+	if _, err := os.Lstat(p.Control); err == nil {
 		t.Error("the control socket is left behind")
 	}
-	for _, address := range []string{p.local, p.listen} {
+	for _, address := range []string{p.Local, p.Listen} {
 		if l, err := net.Listen("tcp", address); err != nil {
 			t.Error(err)
 		} else {
@@ -298,8 +194,8 @@ func refused(t *testing.T, p *pair, path string, want ...string) {
 
 // TestUpRefusesRoutes runs in a network namespace of its own.
 func TestUpRefusesRoutes(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	if _, err := os.Stat(tunDriver); err != nil {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	if _, err := os.Stat("/dev/net/tun"); err != nil {
 		t.Skipf("needs a TUN driver: %v", err)
 	}
 	runtime.LockOSThread() // the thread and its namespace end with the test
@@ -317,11 +213,11 @@ func TestUpRefusesRoutes(t *testing.T) {
 	if lo, err := netlink.LinkByName("lo"); err != nil || netlink.LinkSetUp(lo) != nil {
 		t.Fatal("no loopback device", err)
 	}
-	path := edited(t, p.clients, `address = ["10.99.0.1"]`, "",
-		fmt.Sprintf("[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.2.0.10:1883\"\n", p.local), "[tun]\naddress = [\"10.99.0.1/24\"]\n")
+	path := clitest.Edited(t, p.Clients, `address = ["10.99.0.1"]`, "",
+		fmt.Sprintf("[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.2.0.10:1883\"\n", p.Local), "[tun]\naddress = [\"10.99.0.1/24\"]\n")
 	refused(t, p, path, "route 10.2.0.0/24", "device lan0 has it already")
-	refused(t, p, edited(t, path, `"10.2.0.0/24"`, `"10.0.0.0/8"`), "route 10.0.0.0/8", "device lan0 has 10.2.0.0/24 inside it", "name smaller prefixes")
-	refused(t, p, edited(t, path, "10.99.0.1/24", "10.2.0.7/24"), "address 10.2.0.7/24", "device lan0", "of its own")
+	refused(t, p, clitest.Edited(t, path, `"10.2.0.0/24"`, `"10.0.0.0/8"`), "route 10.0.0.0/8", "device lan0 has 10.2.0.0/24 inside it", "name smaller prefixes")
+	refused(t, p, clitest.Edited(t, path, "10.99.0.1/24", "10.2.0.7/24"), "address 10.2.0.7/24", "device lan0", "of its own")
 	links, err := netlink.LinkList()
 	if err != nil || len(links) != 2 {
 		t.Errorf("%d devices, %v; want lo and lan0", len(links), err)
@@ -329,24 +225,24 @@ func TestUpRefusesRoutes(t *testing.T) {
 }
 
 func TestUpCheck(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	got := sheaf(t, nil, "up", "--check", "-c", p.clients)
-	if got.code != exitOK || !strings.Contains(got.stdout, "is in order: 1 peer") || got.stderr != "" {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	got := sheaf(t, nil, "up", "--check", "-c", p.Clients)
+	if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, "is in order: 1 peer") || got.Stderr != "" {
 		t.Errorf("%+v", got)
 	}
-	got = sheaf(t, nil, "up", "--check", "-c", edited(t, p.clients, "control =", "profile = 'metered'\nwindow = '7ms'\nprice = '2 EUR/500 MB'\nbudget = '1 GB/month'\ncontrol ="))
+	got = sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "profile = 'metered'\nwindow = '7ms'\nprice = '2 EUR/500 MB'\nbudget = '1 GB/month'\ncontrol ="))
 	for _, want := range []string{"profile metered: window 7ms, ack_wait ", ", ping_wait 1s, keepalive ", "price 4.00 EUR/GB, budget 1.0 GB/month, month_file " + engine.DefaultMonthFile} {
-		if !strings.Contains(got.stdout, want) {
+		if !strings.Contains(got.Stdout, want) {
 			t.Errorf("no %q in %+v", want, got)
 		}
 	}
-	refused(t, p, edited(t, p.clients, "control =", "month_file = '.'\ncontrol ="), "month_file: ", "is a directory")
-	refused(t, p, edited(t, p.clients, "control =", "contrl ="), "unknown key")
-	got = sheaf(t, nil, "up", "--check", "-c", edited(t, p.clients, "control =", "log = \"x\"\ncontrol ="))
-	if got.code != exitUnusable || !strings.Contains(got.stderr, `log = "x"`) {
+	refused(t, p, clitest.Edited(t, p.Clients, "control =", "month_file = '.'\ncontrol ="), "month_file: ", "is a directory")
+	refused(t, p, clitest.Edited(t, p.Clients, "control =", "contrl ="), "unknown key")
+	got = sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "log = \"x\"\ncontrol ="))
+	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, `log = "x"`) {
 		t.Errorf("%+v", got)
 	}
-	if got := sheaf(t, nil, "up", "now"); got.code != exitUnusable || !strings.Contains(got.stderr, "now") {
+	if got := sheaf(t, nil, "up", "now"); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "now") {
 		t.Errorf("%+v", got)
 	}
 }
@@ -354,8 +250,8 @@ func TestUpCheck(t *testing.T) {
 // TestUpWithoutPeer holds that a peer that cannot be reached is no reason to end,
 // but one to say why.
 func TestUpWithoutPeer(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	stop, stdout, stderr := started(t, p.clients)
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	stop, stdout, stderr := started(t, p.Clients)
 	eventually(t, "a reason in the log", func() bool { return strings.Contains(stderr.String(), "cannot reach peer") })
 	if s := stderr.String(); !strings.Contains(s, "refused") || !strings.Contains(s, "peer=broker") {
 		t.Errorf("stderr %s", s)
@@ -363,25 +259,25 @@ func TestUpWithoutPeer(t *testing.T) {
 	if s := stdout.String(); !strings.Contains(s, "peer broker with 1 route") {
 		t.Errorf("stdout %s", s)
 	}
-	started(t, p.broker)
+	started(t, p.Broker)
 	eventually(t, "the peer", func() bool {
-		s, err := engine.NewClient(p.control).Status(t.Context())
+		s, err := engine.NewClient(p.Control).Status(t.Context())
 		return err == nil && s.Peers[0].Up
 	})
 	stop()
-	if _, err := os.Lstat(p.control); err == nil {
+	if _, err := os.Lstat(p.Control); err == nil {
 		t.Error("the control socket is left behind")
 	}
 }
 
 func TestUpSecondGateway(t *testing.T) {
-	p := newPair(t, "127.0.0.1:1")
-	started(t, p.clients)
-	got := sheaf(t, nil, "up", "-c", p.clients)
-	if got.code != exitUnusable || !strings.Contains(got.stderr, "another gateway is running") {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	started(t, p.Clients)
+	got := sheaf(t, nil, "up", "-c", p.Clients)
+	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "another gateway is running") {
 		t.Errorf("%+v", got)
 	}
-	if _, err := engine.NewClient(p.control).Status(t.Context()); err != nil {
+	if _, err := engine.NewClient(p.Control).Status(t.Context()); err != nil {
 		t.Errorf("the first one is disturbed: %v", err)
 	}
 }
@@ -390,19 +286,19 @@ func TestKeygen(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "key")
 	got := sheaf(t, nil, "keygen", path)
-	if _, err := tunnel.ParseFingerprint(strings.TrimSpace(got.stdout)); got.code != exitOK || err != nil {
+	if _, err := tunnel.ParseFingerprint(strings.TrimSpace(got.Stdout)); got.Code != cli.ExitOK || err != nil {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	for _, want := range []string{fmt.Sprintf("key = %q", path), "fingerprint = \"" + strings.TrimSpace(got.stdout) + "\"", "is written"} {
-		if !strings.Contains(got.stderr, want) {
-			t.Errorf("%q is not in %q", want, got.stderr)
+	for _, want := range []string{fmt.Sprintf("key = %q", path), "fingerprint = \"" + strings.TrimSpace(got.Stdout) + "\"", "is written"} {
+		if !strings.Contains(got.Stderr, want) {
+			t.Errorf("%q is not in %q", want, got.Stderr)
 		}
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	again := sheaf(t, nil, "keygen", path)
-	if again.stdout != got.stdout || !strings.Contains(again.stderr, "nothing was written") {
+	if again.Stdout != got.Stdout || !strings.Contains(again.Stderr, "nothing was written") {
 		t.Errorf("%+v", again)
 	}
 	for _, test := range []struct {
@@ -411,10 +307,10 @@ func TestKeygen(t *testing.T) {
 	}{
 		{[]string{"keygen"}, "expected one, such as"},
 		{[]string{"keygen", filepath.Join(dir, "none", "key")}, "mkdir -p -m 700 " + filepath.Join(dir, "none")},
-		{[]string{"keygen", written(t, "garbage", []byte("not a key"))}, "move this one away"},
+		{[]string{"keygen", clitest.TempFile(t, "garbage", []byte("not a key"))}, "move this one away"},
 		{[]string{"keygen", dir}, "not a regular file"},
 	} {
-		if got := sheaf(t, nil, test.args...); got.code != exitUnusable || got.stdout != "" || !strings.Contains(got.stderr, test.want) {
+		if got := sheaf(t, nil, test.args...); got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, test.want) {
 			t.Errorf("%q: %+v", test.args, got)
 		}
 	}

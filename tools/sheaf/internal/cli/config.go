@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+
+	"sheaf/engine"
+	"sheaf/engine/logs"
+)
+
+// PortOf returns the port of an address for a message.
+func PortOf(address string) string {
+	_, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return address
+	}
+	return port
+}
+
+// LoadConfig reads a configuration. The error says what to do about it.
+func LoadConfig(path string) (*engine.Config, error) {
+	cfg, err := engine.LoadConfig(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%w; write one, as examples/ has them, or name another with -c FILE", err)
+	case errors.Is(err, fs.ErrPermission):
+		return nil, fmt.Errorf("%w; run as root, or as its owner", err)
+	case err != nil:
+		return nil, err
+	}
+	if _, err := NewLogger(io.Discard, cfg); err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", path, engine.ErrConfig, err)
+	}
+	return cfg, nil
+}
+
+// NewLogger returns a logger with a configuration's level and format.
+func NewLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, error) {
+	var l slog.Level
+	if level := cfg.Log; level != "" {
+		if err := l.UnmarshalText([]byte(level)); err != nil {
+			return nil, fmt.Errorf("log = %q: expected debug, info, warn or error", level)
+		}
+	}
+	format := cmp.Or(logs.Format(cfg.LogFormat), logs.Text)
+	if format != logs.Text && format != logs.JSON {
+		return nil, fmt.Errorf("log_format = %q: expected text or json", format)
+	}
+	return slog.New(format.Handler(w, l)), nil
+}

@@ -1,0 +1,81 @@
+package configedit
+
+import (
+	"net/netip"
+	"os"
+	"strings"
+	"testing"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// What --save writes to a configuration reads as meant, and all else stays; del takes the
+// same lines out.
+func TestSavePort(t *testing.T) {
+	config := clitest.GuestsConfig(t)
+	before := clitest.ReadText(t, config)
+	at := "vhost-user:/run/a b"
+	p := engine.VMPort{Name: "m2", At: at, Dial: true, MAC: "52:54:00:00:00:02", Address: engine.Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.12/32")}}}
+	for range 2 { // the second time it is there
+		if err := AddPort(config, &p); err != nil {
+			t.Fatal(err)
+		}
+	}
+	added := "\n[[vm.port]]\nname = 'm2'\nat = '" + at + "'\ndial = true\nmac = '52:54:00:00:00:02'\naddress = ['10.1.0.12']\n"
+	if got := clitest.ReadText(t, config); got != before+added {
+		t.Errorf("%s", got)
+	}
+	other := p
+	other.Dial = false
+	if err := AddPort(config, &other); err == nil || !strings.Contains(err.Error(), `has another [[vm.port]] "m2"`) {
+		t.Error(err)
+	}
+	if err := RemovePort(config, "m1"); err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Replace(before, "[[vm.port]]\nname = \"m1\" # it\nat = \"vhost-user:s/m1\"\naddress = \"10.1.0.11\"\n", "", 1) + added
+	if got := clitest.ReadText(t, config); got != want || got == before+added {
+		t.Errorf("%s", got)
+	}
+	for _, name := range []string{"m2", "m2", "m9"} {
+		if err := RemovePort(config, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := clitest.ReadText(t, config); got != strings.TrimSuffix(want, added) {
+		t.Errorf("%s", got)
+	}
+	inline := strings.Replace(before, "[vm] # guests\naddress = [\"10.1.0.1/24\"]\ndirectory = \"ports\"\n\n# The first.\n[[vm.port]]\nname = \"m1\" # it\nat = \"vhost-user:s/m1\"\naddress = \"10.1.0.11\"\n", "vm = { address = \"10.1.0.1/24\", port = [{ name = \"m1\", at = \"vhost-user:s/m1\" }] }\n", 1)
+	clitest.WriteText(t, config, inline)
+	if err := AddPort(config, &p); err == nil || !strings.Contains(err.Error(), "do it by hand") {
+		t.Error(err)
+	}
+	if err := RemovePort(config, "m1"); err == nil || !strings.Contains(err.Error(), "do it by hand") {
+		t.Error(err)
+	}
+	if got := clitest.ReadText(t, config); got != inline {
+		t.Errorf("%s", got)
+	}
+	clitest.WriteText(t, config, strings.Split(before, "[vm]")[0]+"[terminate]\nprefixes = [\"10.1.0.0/24\"]\n"+before[strings.Index(before, "[[peer]]"):])
+	if err := AddPort(config, &p); err == nil || !strings.Contains(err.Error(), "has no [vm]") {
+		t.Error(err)
+	}
+	folder := t.TempDir()
+	for range 2 {
+		if err := AddPort(folder, &p); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := AddPort(folder, &other); err == nil || !strings.Contains(err.Error(), "change it by hand") {
+		t.Error(err)
+	}
+	for range 2 {
+		if err := RemovePort(folder, "m2"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if left, _ := os.ReadDir(folder); len(left) != 0 {
+		t.Errorf("left %v", left)
+	}
+}

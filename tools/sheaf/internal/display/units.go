@@ -1,0 +1,92 @@
+package display
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+)
+
+// Number writes a number with its thousands apart.
+func Number(n uint64) string {
+	s := strconv.FormatUint(n, 10)
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
+
+// Count writes how many there are of a thing.
+func Count(n uint64, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return Number(n) + " " + thing + "s"
+}
+
+// Size writes a number of bytes.
+func Size(n float64) string {
+	units := [...]string{"kB", "MB", "GB", "TB"}
+	if n < 999.5 {
+		return fmt.Sprintf("%.0f B", n)
+	}
+	for i, unit := range units {
+		if n /= 1000; n < 999.95 || i == len(units)-1 {
+			return fmt.Sprintf("%.1f %s", n, unit)
+		}
+	}
+	return ""
+}
+
+// Average writes bytes shared out among things.
+func Average(bytes float64, things uint64) string {
+	if things == 0 {
+		return "-"
+	}
+	b := bytes / float64(things)
+	switch {
+	case b < 9.995:
+		return fmt.Sprintf("%.2f B", b)
+	case b < 999.5:
+		return fmt.Sprintf("%.1f B", b)
+	}
+	return Size(b)
+}
+
+// Ratio says how much less b is than a.
+func Ratio(a, b float64) string {
+	switch {
+	case a <= 0 || b <= 0:
+		return "-"
+	case math.Abs(a/b-1) < 0.005:
+		return "the same"
+	case a >= b:
+		return factor(a/b) + " less"
+	}
+	return factor(b/a) + " more"
+}
+
+func factor(r float64) string {
+	if r < 9.95 {
+		return fmt.Sprintf("%.1fx", r)
+	}
+	return fmt.Sprintf("%.0fx", math.Round(r))
+}
+
+// Duration writes a duration in its two largest units.
+func Duration(d time.Duration) string {
+	s := int64(max(d, 0) / time.Second)
+	switch {
+	case s < 60:
+		return fmt.Sprintf("%d s", s)
+	case s < 3600:
+		return fmt.Sprintf("%d min %d s", s/60, s%60)
+	case s < 86400:
+		return fmt.Sprintf("%d h %d min", s/3600, s%3600/60)
+	}
+	return fmt.Sprintf("%s d %d h", Number(uint64(s/86400)), s%86400/3600)
+}
+
+func Milliseconds(d time.Duration) string {
+	return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
+}

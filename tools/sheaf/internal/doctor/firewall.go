@@ -1,0 +1,226 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sheaf/engine"
+)
+
+// The firewall is read as its own programs list it, which serves for nftables and for both
+// kinds of iptables. Rules are not evaluated: it is asked whether anybody thought of the tunnel.
+
+// commandOutput runs a program of the administrator's, and returns what it writes.
+func commandOutput(ctx context.Context, command string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	args := strings.Fields(command)
+	for _, folder := range []string{"", "/usr/sbin/", "/sbin/"} {
+		if program, err := exec.LookPath(folder + args[0]); err == nil {
+			out, err := exec.CommandContext(ctx, program, args[1:]...).Output()
+			return string(out), err
+		}
+	}
+	return "", exec.ErrNotFound
+}
+
+// A chain is a list of a firewall's rules.
+type chain struct {
+	table, name string // the table as commands name it: "inet filter", "iptables -t filter"
+	forward     bool   // forwarded packets begin here
+	drops       bool   // by its policy
+	rules       []rule
+}
+
+// A rule is its words, without counters, comments and punctuation.
+type rule []string
+
+var ruleNoise = regexp.MustCompile(`(-m comment --)?comment ("[^"]*"|\S+)|counter( packets \d+ bytes \d+)?|log( prefix "[^"]*")?\s|-j |[",;{}]`)
+
+func parseRule(line string) rule { return strings.Fields(ruleNoise.ReplaceAllString(line, " ")) }
+
+// has tells whether one of the words is in the rule, in either case.
+func (r rule) has(words ...string) bool {
+	return slices.ContainsFunc(r, func(w string) bool { return slices.Contains(words, strings.ToLower(w)) })
+}
+
+// parseNft returns the chains in the output of nft list ruleset.
+func parseNft(text string) (all []*chain) {
+	var table string
+	var c *chain
+	for line := range strings.Lines(text) {
+		switch r, f := parseRule(line), strings.Fields(line); {
+		case len(f) == 1 && f[0] == "}":
+			c = nil
+		case len(f) > 2 && f[0] == "table":
+			table = f[1] + " " + f[2]
+		case len(f) > 1 && f[0] == "chain":
+			c = &chain{table: table, name: f[1]}
+			all = append(all, c)
+		case c == nil || len(r) == 0:
+		case r[0] == "type":
+			c.forward, c.drops = r.has("forward"), r.has("drop")
+		default:
+			c.rules = append(c.rules, r)
+		}
+	}
+	return all
+}
+
+// parseIptables returns the chains in the output of a program's -save.
+func parseIptables(program, text string) (all []*chain) {
+	var table string
+	named := map[string]*chain{}
+	for line := range strings.Lines(text) {
+		switch r := parseRule(line); {
+		case len(r) == 1 && line[0] == '*':
+			table = program + " -t " + r[0][1:]
+		case len(r) > 1 && line[0] == ':':
+			c := &chain{table: table, name: r[0][1:], forward: r[0] == ":FORWARD", drops: r[1] == "DROP"}
+			all, named[c.name] = append(all, c), c
+		case len(r) > 2 && r[0] == "-A" && named[r[1]] != nil:
+			named[r[1]].rules = append(named[r[1]].rules, r[2:])
+		}
+	}
+	return all
+}
+
+// A chainWalk is what a forward chain, and those that it leads to, do for the tunnel.
+type chainWalk struct {
+	device string
+	peers  []engine.Peer
+	unread []*chain
+
+	in, out bool // a rule is there for packets from it, to it
+	replies bool // for those of connections that were let through
+	others  bool // for something else, which may include it
+}
+
+// read goes through a chain up to a rule that decides for all packets, and returns that, or nil.
+func (p *chainWalk) read(c *chain) rule {
+	for _, r := range c.rules {
+		if r[:1].has("accept", "drop", "reject") {
+			p.others = p.others || r.has("accept")
+			return r
+		}
+		if r.has("established") && r.has("accept") && !r.has("new") {
+			p.replies = true
+			continue
+		}
+		p.others = p.others || r.has("accept")
+		target := slices.IndexFunc(p.unread, func(o *chain) bool { return o.table == c.table && o.name == r[len(r)-1] })
+		if target >= 0 || r.has("accept", "jump", "goto") {
+			p.match(r)
+		}
+		if target >= 0 {
+			next := p.unread[target]
+			p.unread = slices.Delete(p.unread, target, target+1)
+			if last := p.read(next); last != nil && len(r) <= 2 { // a jump without a condition
+				return last
+			}
+		}
+	}
+	return nil
+}
+
+// match notes for which way a rule names the tunnel.
+func (p *chainWalk) match(r rule) {
+	var way *bool
+	for i, word := range r {
+		switch {
+		case word == "!=" || i > 0 && r[i-1] == "!":
+			way = nil
+		case r[i:i+1].has("iif", "iifname", "saddr", "-i", "-s"):
+			way = &p.in
+		case r[i:i+1].has("oif", "oifname", "daddr", "-o", "-d"):
+			way = &p.out
+		case way != nil && p.names(word):
+			*way = true
+		}
+	}
+}
+
+// names tells whether a word stands for the device, or for addresses behind a peer.
+func (p *chainWalk) names(word string) bool {
+	prefix, _ := netip.ParsePrefix(word) // what is none overlaps nothing
+	if a, err := netip.ParseAddr(word); err == nil {
+		prefix = netip.PrefixFrom(a, a.BitLen())
+	}
+	device, _ := path.Match(strings.Replace(word, "+", "*", 1), p.device)
+	return device || slices.ContainsFunc(p.peers, func(peer engine.Peer) bool {
+		return slices.ContainsFunc(peer.Allowed, func(a engine.Prefix) bool { return a.Overlaps(prefix) })
+	})
+}
+
+// checkFirewall looks whether the host's firewall lets packets be forwarded to and from the tunnel.
+func (d *doctor) checkFirewall(ctx context.Context) {
+	v4, v6 := d.families()
+	if !v4 && !v6 {
+		return
+	}
+	before, listed := d.failures+d.warnings, false
+	var failed error
+	list := func(command string) string {
+		text, err := d.host.output(ctx, command)
+		if err != nil && !errors.Is(err, exec.ErrNotFound) {
+			failed = fmt.Errorf("%s: %w", command, err)
+		}
+		listed = listed || err == nil
+		return text
+	}
+	var chains []*chain
+	viaNft := false // nft lists the chains of iptables once more
+	for i, program := range []string{"iptables", "ip6tables"} {
+		if []bool{v4, v6}[i] {
+			text := list(program + "-save")
+			chains, viaNft = append(chains, parseIptables(program, text)...), viaNft || strings.Contains(text, "(nf_tables)")
+		}
+	}
+	d.checkChains(chains, "%[1]s -I %[2]s -i %[3]s -j ACCEPT && %[1]s -I %[2]s -o %[3]s -j ACCEPT")
+	chains = slices.DeleteFunc(parseNft(list("nft list ruleset")), func(c *chain) bool {
+		family, _, _ := strings.Cut(c.table, " ")
+		return family != "inet" && (viaNft && c.name == "FORWARD" || !(family == "ip" && v4 || family == "ip6" && v6))
+	})
+	d.checkChains(chains, "nft insert rule %[1]s %[2]s iifname %[3]s accept && nft insert rule %[1]s %[2]s oifname %[3]s accept")
+	switch {
+	case d.failures+d.warnings > before:
+	case failed != nil:
+		d.warn("firewall", "try sudo", "its rules cannot be read: %v", failed)
+	case listed:
+		d.ok("firewall", "no forward chain drops by default without rules for the tunnel")
+	default:
+		d.ok("firewall", "not looked at: neither nft nor iptables-save is installed")
+	}
+}
+
+// checkChains looks at those that forward. admit is the format of the commands that open
+// one, of table, chain and device.
+func (d *doctor) checkChains(all []*chain, admit string) {
+	for _, c := range all {
+		if !c.forward {
+			continue
+		}
+		p := chainWalk{device: cmp.Or(d.runningInterface(), d.cfg.TUN.Name, "sheaf0"), peers: d.cfg.Peers, unread: slices.Clone(all)}
+		drops := c.drops
+		if last := p.read(c); last != nil {
+			drops = !last.has("accept")
+		}
+		if !drops || p.in && p.out || p.replies && (p.in || p.out) {
+			continue
+		}
+		say := d.fail
+		if p.others {
+			say = d.warn
+		}
+		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+"; and the same where the firewall keeps its rules",
+			"chain %s of %s drops forwarded packets by default, and has no rules for %s both ways", c.name, c.table, p.device)
+	}
+}

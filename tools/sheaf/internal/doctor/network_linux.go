@@ -1,0 +1,65 @@
+package doctor
+
+import (
+	"errors"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"sheaf/netstack"
+)
+
+// readNetwork asks the kernel by netlink. It only reads.
+func readNetwork() (*network, error) {
+	links, err := netlink.LinkList()
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return nil, err
+	}
+	n := &network{}
+	names := map[int]string{}
+	for _, l := range links {
+		a := l.Attrs()
+		names[a.Index] = a.Name
+		n.interfaces = append(n.interfaces, netInterface{a.Name, a.MTU, a.RawFlags&unix.IFF_UP != 0, a.RawFlags&unix.IFF_LOOPBACK != 0})
+	}
+	addresses, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return nil, err
+	}
+	for _, a := range addresses {
+		if ip, ok := netip.AddrFromSlice(a.IP); ok {
+			ones, _ := a.Mask.Size()
+			n.addresses = append(n.addresses, netEntry{prefix: netip.PrefixFrom(ip.Unmap(), ones), iface: names[a.LinkIndex]})
+		}
+	}
+	for family, all := range map[int]netip.Prefix{
+		netlink.FAMILY_V4: netip.PrefixFrom(netip.IPv4Unspecified(), 0),
+		netlink.FAMILY_V6: netip.PrefixFrom(netip.IPv6Unspecified(), 0),
+	} {
+		routes, err := netlink.RouteList(nil, family)
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+			return nil, err
+		}
+		for i := range routes {
+			r := &routes[i]
+			prefix := all
+			if r.Dst != nil {
+				ip, ok := netip.AddrFromSlice(r.Dst.IP)
+				if all.Addr().Is4() {
+					ip = ip.Unmap()
+				}
+				if ones, _ := r.Dst.Mask.Size(); ok && ip.BitLen() == all.Addr().BitLen() {
+					prefix = netip.PrefixFrom(ip, ones)
+				} else {
+					continue
+				}
+			}
+			n.routes = append(n.routes, netEntry{
+				prefix: prefix, iface: names[r.LinkIndex], spare: netstack.IsSpare(r), ours: netstack.IsFallback(r),
+				onward: netstack.IsOnward(r), metric: r.Priority,
+			})
+		}
+	}
+	return n, nil
+}

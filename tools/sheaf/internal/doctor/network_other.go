@@ -1,0 +1,7 @@
+//go:build !linux
+
+package doctor
+
+import "errors"
+
+func readNetwork() (*network, error) { return nil, errors.New("[tun] takes Linux") }

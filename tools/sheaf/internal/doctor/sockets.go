@@ -1,0 +1,158 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/netstack/system"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/privilege"
+	"sheaf/tunnel"
+)
+
+// transports returns those in use.
+func (d *doctor) transports() []tunnel.Carrier {
+	var all []tunnel.Carrier
+	for _, name := range d.cfg.Carrier {
+		if c, err := tunnel.ParseCarrier(name); err == nil {
+			all = append(all, c)
+		}
+	}
+	if len(all) == 0 {
+		return tunnel.DefaultCarriers
+	}
+	return all
+}
+
+func (d *doctor) hasQUIC() bool { return slices.Contains(d.transports(), tunnel.QUIC) }
+
+// udpBuffer is how many bytes quic-go asks the kernel to hold for its socket.
+const udpBuffer = 7 << 20
+
+// checkBuffers looks whether QUIC gets the socket buffers that it asks for.
+func (d *doctor) checkBuffers() {
+	if !d.hasQUIC() {
+		return
+	}
+	if d.cfg.TUN != nil && d.host.capable(privilege.CapNetAdmin) { // without a device it is given up
+		d.ok("UDP buffers", "CAP_NET_ADMIN gets them past the limits")
+		return
+	}
+	var small, mend []string
+	for _, name := range []string{"net.core.rmem_max", "net.core.wmem_max"} {
+		if n := d.host.sysctlNumber(name); n >= 0 && n < udpBuffer {
+			small = append(small, fmt.Sprintf("%s is %s", name, display.Size(float64(n))))
+			mend = append(mend, fmt.Sprintf("%s=%d", name, udpBuffer))
+		}
+	}
+	if len(small) > 0 {
+		d.warn("UDP buffers", "sysctl -w "+strings.Join(mend, " "), "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
+		return
+	}
+	d.ok("UDP buffers", "large enough")
+}
+
+// checkListen looks whether the ports are free.
+func (d *doctor) checkListen() {
+	if d.isRunning() {
+		return
+	}
+	if at := d.cfg.Listen; at != "" {
+		tcp := slices.ContainsFunc(d.transports(), func(c tunnel.Carrier) bool { return c != tunnel.QUIC })
+		if d.canListen("listen", at, tcp, d.hasQUIC()) {
+			d.ok("listen", "%s is free", at)
+		}
+	}
+	if at := d.cfg.PageAddress(); at != "" && d.canListen("http", at, true, false) {
+		d.ok("http", "%s is free", at)
+	}
+	if at := d.cfg.Metrics; at != "" && d.canListen("metrics", at, true, false) {
+		d.ok("metrics", "%s is free", at)
+	}
+}
+
+// canListen looks whether an address can be listened on, and says so if not.
+func (d *doctor) canListen(key, address string, tcp, udp bool) bool {
+	var err error
+	if tcp {
+		var l net.Listener
+		if l, err = net.Listen("tcp", address); err == nil {
+			l.Close()
+		}
+	}
+	if udp && err == nil {
+		var l net.PacketConn
+		if l, err = net.ListenPacket("udp", address); err == nil {
+			l.Close()
+		}
+	}
+	port := cli.PortOf(address)
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, system.EADDRINUSE):
+		d.fail(key, fmt.Sprintf("see who with: ss -lptun 'sport = :%s'; stop it, or set %s to another port", port, key), "another program, perhaps another sheaf, listens on %s", address)
+	case errors.Is(err, system.EADDRNOTAVAIL):
+		d.fail(key, fmt.Sprintf("set %s to :%s, which is every address of this host, or to one of \"ip address\"", key, port), "%s: this host has no such address", address)
+	case errors.Is(err, fs.ErrPermission):
+		d.fail(key, fmt.Sprintf("run as root, or set %s to a port from 1024 on", key), "%s may not be listened on by this user", address)
+	default:
+		d.fail(key, fmt.Sprintf("set %s to HOST:PORT or :PORT", key), "%s: %v", address, err)
+	}
+	return false
+}
+
+// dialTimeout is how long a server has to take a connection.
+const dialTimeout = 2 * time.Second
+
+// checkUserspace looks at what a gateway without a device listens on and connects to.
+func (d *doctor) checkUserspace(ctx context.Context) {
+	for _, f := range d.cfg.Forward {
+		network, address, _ := strings.Cut(f.From, ":")
+		switch {
+		case d.isRunning():
+		case network == "tcp":
+			if d.canListen("forward", address, true, false) {
+				d.ok("forward", "%s is free", f.From)
+			}
+		case network == "unix":
+			if err := writable(filepath.Dir(address)); err != nil {
+				d.fail("forward", "name a path in a folder that exists and is yours", "%s: %v", f.From, err)
+			} else {
+				d.ok("forward", "%s can be made", f.From)
+			}
+		case network == "vsock": // the configuration was checked, and it is guests who come
+			d.ok("forward", "%s is for guests", f.From)
+		default:
+			d.fail("forward", `write from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`, "from = %q", f.From)
+		}
+	}
+	if d.cfg.Terminate == nil {
+		return
+	}
+	var servers []string
+	for _, to := range d.cfg.Terminate.Map {
+		if !slices.Contains(servers, to) && !strings.HasPrefix(to, "vsock:") { // only the gateway reaches guests
+			servers = append(servers, to)
+		}
+	}
+	slices.Sort(servers)
+	for _, to := range servers {
+		dialer := net.Dialer{Timeout: dialTimeout}
+		c, err := dialer.DialContext(ctx, "tcp", to)
+		if err != nil {
+			d.warn("terminate", "start the server, or correct map of [terminate]", "the server %s takes no connection: %v", to, err)
+			continue
+		}
+		c.Close()
+		d.ok("terminate", "the server %s takes connections", to)
+	}
+}

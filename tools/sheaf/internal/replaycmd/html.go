@@ -1,0 +1,256 @@
+//go:build !slim
+
+package replaycmd
+
+import (
+	"bytes"
+	"cmp"
+	_ "embed"
+	"errors"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/pcap"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
+)
+
+//go:embed report.html
+var reportTemplate string
+
+// checkHTML tells why no page should be written to a path, before hours of listening are lost to
+// that. It leaves all as it is.
+func checkHTML(path string) error {
+	info, err := os.Stat(path)
+	if err == nil && !info.Mode().IsRegular() && !info.IsDir() { // a pipe, a device
+		return nil
+	}
+	absent := errors.Is(err, fs.ErrNotExist)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
+	if err != nil {
+		return fmt.Errorf("cannot be written: %w", errors.Unwrap(err))
+	}
+	_, err = pcap.NewReader(f)
+	f.Close()
+	switch {
+	case absent:
+		return os.Remove(path)
+	case !errors.Is(err, pcap.ErrFormat):
+		return errors.New("would overwrite a capture; expected the page to write, as in --html report.html monday.pcap")
+	}
+	return nil
+}
+
+// writeHTML writes the page of a report with a Survey.
+func (r *runner) writeHTML(p *replay.Report) error {
+	var b bytes.Buffer
+	if err := template.Must(template.New("").Parse(reportTemplate)).Execute(&b, newReportPage(p, r.opts)); err != nil {
+		return err
+	}
+	return os.WriteFile(r.opts.html, b.Bytes(), 0o666)
+}
+
+// A reportPage is what report.html shows. All is plain text, which the template escapes.
+type reportPage struct {
+	Name, Answer, Settings string
+	Verdict, Hints         []string
+	Trouble, Empty         bool
+	Figures                []figure
+	Comparisons            []comparison
+	Rest                   comparison
+	Windows                []windowRow
+	Curves, Timelines      []chart
+	Start                  string
+}
+
+// A figure is a number that stands alone.
+type figure struct{ Title, Value, Note string }
+
+// A comparison is a table of before and after.
+type comparison struct {
+	Title, Note, Counted string // Counted is the heading of Count, if there is one
+	Rows                 []comparedRow
+}
+
+// A comparedRow is a row of one. Its bars are in percent of the table's longest.
+type comparedRow struct {
+	Name, Detail, Count, Before, After, Ratio, Share, Month string
+	BeforeBar, AfterBar                                     float64
+}
+
+// A windowRow is a point of the curves.
+type windowRow struct {
+	Window, After, Change, Mean, Longest, Month string
+	Chosen                                      bool
+}
+
+func newReportPage(p *replay.Report, o *options) *reportPage {
+	var verdict, hints strings.Builder
+	writeVerdict(&verdict, p)
+	writeHints(&hints, p)
+	page := &reportPage{
+		Name: display.Escape(p.File), Answer: headline(p), Empty: p.BytesIn == 0,
+		Verdict:  strings.Split(strings.TrimSpace(verdict.String()), "\n"),
+		Trouble:  !p.Exact() || p.Error+p.Damage+dropWarning(p) != "",
+		Settings: fmt.Sprintf("window %v, ack_wait %v, ping_wait %v", o.window, o.ackWait, o.pingWait),
+	}
+	if !o.flat {
+		page.Settings += fmt.Sprintf(", keepalive %v, over %s with a round trip of %v", o.keepalive, o.carrier, o.rtt)
+	}
+	if hints.Len() > 0 {
+		page.Hints = strings.Split(strings.TrimSpace(hints.String()), "\n\n")
+	}
+	if start := p.Survey.Timeline.Start; !start.IsZero() {
+		page.Start = start.Format(time.DateTime + " MST")
+	}
+	for _, w := range p.Survey.Windows {
+		page.Windows = append(page.Windows, windowRow{
+			Window: windowText(w.Window) + " ms", Chosen: w.Chosen, After: display.Size(float64(w.BytesWire)), Month: monthOf(p, float64(w.BytesWire)),
+			Change: fmt.Sprintf("%+.1f%%", 100*(float64(w.BytesWire)/float64(max(p.BytesWire, 1))-1)),
+			Mean:   display.Milliseconds(w.MeanWait), Longest: display.Milliseconds(w.LongestWait),
+		})
+		if w.Chosen {
+			page.Figures = figuresOf(p, w)
+		}
+	}
+	page.Comparisons, page.Rest = comparisonsOf(p, o.events), breakdownOf(p)
+	page.Curves, page.Timelines = windowCharts(p.Survey.Windows), timelineCharts(&p.Survey.Timeline)
+	return page
+}
+
+// headline says in a sentence whether it would pay.
+func headline(p *replay.Report) string {
+	in, link := float64(p.BytesIn), float64(p.BytesWire)
+	switch {
+	case !p.Exact():
+		return "Packets came out different: do not rely on these figures."
+	case in == 0:
+		return "There was nothing to replay."
+	case link > in:
+		return fmt.Sprintf("No: the link would carry %.1f%% more bytes.", 100*(link/in-1))
+	case link > 0.9*in:
+		return fmt.Sprintf("Hardly: the link would carry %.1f%% fewer bytes.", 100*(1-link/in))
+	}
+	return fmt.Sprintf("Yes: the link would carry %.1f%% fewer bytes.", math.Floor(1000*(1-link/in))/10)
+}
+
+// monthOf writes what bytes of a capture come to in 30 days: money, where there is a price.
+func monthOf(p *replay.Report, bytes float64) string {
+	switch month, ok := p.Monthly(bytes); {
+	case !ok:
+		return "-"
+	case p.Bill == nil || p.Bill.Tariff.Currency == "":
+		return display.Size(float64(month))
+	default:
+		return view.Money(p.Bill.Tariff.Of(month).Money, p.Bill.Tariff)
+	}
+}
+
+func figuresOf(p *replay.Report, chosen replay.WindowReport) []figure {
+	in, link := float64(p.BytesIn), float64(p.BytesWire)
+	month := figure{"Saved a month", monthOf(p, math.Abs(in-link)), monthOf(p, link) + " in place of " + monthOf(p, in)}
+	if link > in {
+		month.Title = "Dearer a month"
+	}
+	if _, ok := p.Monthly(link); !ok {
+		month.Note = "the capture is too short to tell"
+	} else if b := p.Bill; b != nil && b.Tariff.Budget > 0 {
+		month.Note += fmt.Sprintf("; %d%% of the budget of %s", 100*b.Month.Bytes/uint64(b.Tariff.Budget), display.Size(float64(b.Tariff.Budget)))
+	}
+	return []figure{
+		{"Before", display.Size(in), display.Count(p.Packets-p.Skipped, "packet")},
+		{"After", display.Size(link), display.Ratio(in, link) + ", in " + display.Count(p.CarrierPackets, "packet")},
+		month,
+		{"Added wait", display.Milliseconds(chosen.MeanWait), "in the mean; at most " + display.Milliseconds(chosen.LongestWait)},
+	}
+}
+
+// comparisonsOf returns the tables of before and after, with at most so many events and devices.
+func comparisonsOf(p *replay.Report, limit int) []comparison {
+	up, down := &p.Directions.Up, &p.Directions.Down
+	directions := []view.Portion{
+		{Name: "up", Detail: "to the broker", Count: up.Packets, In: up.BytesIn, Link: float64(up.BytesWire)},
+		{Name: "down", Detail: "from the broker", Count: down.Packets, In: down.BytesIn, Link: float64(down.BytesWire)},
+	}
+	var protocols, events, devices, rivals []view.Portion
+	var messages view.Portion
+	for _, r := range replay.SumRows(p.Rows, func(r *replay.Row) {
+		r.Protocol, r.Direction, r.Name, r.Event = view.ProtocolLabel(r.Protocol, encryptedBy(p, r)), replay.Up, "", ""
+	}) {
+		protocols = append(protocols, view.Portion{Name: r.Protocol, Count: r.Messages, In: r.BytesIn, Link: r.BytesWire})
+		messages.Add(protocols[len(protocols)-1])
+	}
+	protocols = append(protocols, view.Portion{Name: "(no message)", Detail: "bare TCP segments, verbatim packets, frames themselves",
+		In: p.BytesIn - min(messages.In, p.BytesIn), Link: max(float64(p.BytesWire)-messages.Link, 0)})
+	for _, r := range p.Rows {
+		if r.Event != "" || r.Rest {
+			name := display.Shorten(display.Escape(replay.EventText(r.Event)), 3*view.MaxTopicWidth)
+			events = append(events, view.Portion{Name: name, Detail: fmt.Sprint(r.Protocol, " ", r.Name, ", ", r.Direction), Count: r.Messages, In: r.BytesIn, Link: r.BytesWire})
+		}
+	}
+	for _, d := range p.Survey.Devices {
+		address, _ := d.Address.MarshalText() // empty for the others
+		devices = append(devices, view.Portion{Name: string(address), Detail: display.Escape(d.Name), Count: d.Packets, In: d.BytesIn, Link: d.BytesWire})
+	}
+	all := []comparison{
+		comparison{Title: "By direction", Counted: "packets"}.of(p, directions),
+		comparison{Title: "By protocol", Counted: "messages"}.of(p, protocols),
+		comparison{Title: "By event", Counted: "messages", Note: "Topics, subjects and channels, most bytes first."}.of(p, view.Top(events, limit)),
+		comparison{Title: "By device", Counted: "packets", Note: "Addresses at the clients' end, both ways. The bytes of a frame are shared out among its packets by their sizes."}.of(p, view.Top(devices, limit)),
+	}
+	for _, v := range p.Compare {
+		rivals = append(rivals, view.Portion{Name: strings.Replace(v.Name, "-", " ", 1), In: p.BytesIn, Link: float64(v.BytesWire)})
+	}
+	if rivals != nil {
+		all = append(all, comparison{Title: "In place of sheaf", Note: "The share is of what sheaf takes."}.of(p, rivals))
+	}
+	return all
+}
+
+// breakdownOf returns what the bytes that are left on the link are for, most first.
+func breakdownOf(p *replay.Report) comparison {
+	details := map[string]string{
+		"headers": "IP, TCP and UDP around messages", "acknowledgements": "of TCP and of the protocols", "topics": "with kinds and lengths",
+		"bodies": "what is new in messages, or encrypted", "verbatim": "packets carried as they are", "frames": "their lengths, digests and clocks",
+		replay.PartCarrier: "the tunnel's headers, acknowledgements and keepalives",
+	}
+	var parts []view.Portion
+	for _, part := range replay.Parts() {
+		if s := p.Where[part]; s != (replay.Share{}) {
+			parts = append(parts, view.Portion{Name: part, Detail: details[part], In: s.BytesIn, Link: s.BytesWire})
+		}
+	}
+	slices.SortStableFunc(parts, func(a, b view.Portion) int { return cmp.Compare(b.Link, a.Link) })
+	c := comparison{Title: "Where the rest goes", Note: "What the " + display.Size(float64(p.BytesWire)) + " on the link are for."}.of(p, parts)
+	for i := range c.Rows { // beside what was before, these bars would be too short to tell apart
+		c.Rows[i].BeforeBar, c.Rows[i].AfterBar = 0, scaled(parts[i].Link, parts[0].Link, 100)
+	}
+	return c
+}
+
+// of returns the table with a row for each portion.
+func (c comparison) of(p *replay.Report, all []view.Portion) comparison {
+	longest := 0.0
+	for _, s := range all {
+		longest = max(longest, float64(s.In), s.Link)
+	}
+	for _, s := range all {
+		in := float64(s.In)
+		c.Rows = append(c.Rows, comparedRow{
+			Name: s.Name, Detail: s.Detail, Count: display.Number(s.Count), Before: display.Size(in), After: display.Size(s.Link), Ratio: display.Ratio(in, s.Link),
+			Share: fmt.Sprintf("%.1f%%", scaled(s.Link, float64(p.BytesWire), 100)), Month: monthOf(p, s.Link),
+			BeforeBar: scaled(in, longest, 100), AfterBar: scaled(s.Link, longest, 100),
+		})
+	}
+	return c
+}
+
+// slim is true in the slim build, where the linker drops the code that it guards.
+const slim = false

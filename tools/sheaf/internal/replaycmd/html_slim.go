@@ -1,0 +1,18 @@
+//go:build slim
+
+package replaycmd
+
+import (
+	"errors"
+
+	"sheaf/tools/replay"
+)
+
+var errNoHTML = errors.New("the slim build writes no page; replay a capture with the full build")
+
+func checkHTML(string) error { return errNoHTML }
+
+func (r *runner) writeHTML(*replay.Report) error { return errNoHTML }
+
+// slim is true in the slim build, where the linker drops the code that it guards.
+const slim = true

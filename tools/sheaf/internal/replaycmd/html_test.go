@@ -1,0 +1,99 @@
+//go:build !slim
+
+package replaycmd
+
+import (
+	"bytes"
+	"fmt"
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// replayHTML returns the text of the page about a capture, and the report in JSON. It holds what
+// is true of every page.
+func replayHTML(t *testing.T, args ...string) (string, object) {
+	t.Helper()
+	path := clitest.TempFile(t, "report.html", []byte("<!doctype html>an earlier one"))
+	reports, got := replayJSON(t, append(args, "--html", path)...)
+	page, err := os.ReadFile(path)
+	if err != nil || got.Code != cli.ExitOK || got.Stderr != "" {
+		t.Fatalf("%v, %+v", err, got)
+	}
+	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|ZgotmplZ|[\x1b\x{202e}]`).Find(page); bad != nil {
+		t.Errorf("the page has %q", bad)
+	}
+	return html.UnescapeString(string(regexp.MustCompile(`(<[^>]*>|\s)+`).ReplaceAll(page, []byte(" ")))), reports[0]
+}
+
+func TestHTML(t *testing.T) {
+	text, o := replayHTML(t, "--price", "4 EUR/GB", "--profile", "metered", "--events", "3", captured("fanout-20-qos1.pcap.gz"))
+	link, month := display.Size(o["bytes_wire"].(float64)), func(key string) float64 { return 4 * o[key].(float64) / 1e9 * 30 * 86400 / o["seconds"].(float64) }
+	clitest.WantWords(t, text, "Yes: the link", "all 3,480 came out identical", "Before 294.2 kB", "After "+link,
+		fmt.Sprintf("%.2f EUR in place of %.2f EUR", month("bytes_wire"), month("bytes_in")),
+		"up to the broker 1,780", "after mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
+		"today 20 ms: "+link, "20 ms, today's choice "+link, " 0 ms: ", " 100 ms: ", "carrier the tunnel's", "at 0 seconds: ")
+}
+
+// All windows have the secrets that a capture brings.
+func TestHTMLOfTLS(t *testing.T) {
+	name := captured("recorded/mqtt-tls13-reconnect-5.pcapng.gz")
+	_, o := replayHTML(t, name)
+	for _, w := range o["survey"].(object)["windows"].([]any) {
+		alone, _ := replayJSON(t, "--window", fmt.Sprintf("%.0fns", w.(object)["window_ns"]), name)
+		if alone[0]["bytes_wire"] != w.(object)["bytes_wire"] {
+			t.Errorf("%v; alone %v bytes", w, alone[0]["bytes_wire"])
+		}
+	}
+}
+
+func TestHTMLOfOddCaptures(t *testing.T) {
+	publish := clitest.MQTTPublish("</bdi><script>\u202e\"&")
+	packet := append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
+		0x90, 0, 0x07, 0x5b, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)
+	text, _ := replayHTML(t, clitest.TempFile(t, "<img>\x1b.pcap", classic(101, packet)))
+	clitest.WantWords(t, text, `</bdi><script>\u{202e}"&`, `<img>\x1b.pcap`, "No: the link", "too short to tell", "10.1.1.1")
+	text, _ = replayHTML(t, clitest.TempFile(t, "empty.pcap", classic(101)))
+	clitest.WantWords(t, text, "There was nothing to replay")
+	replayHTML(t, captured("odd.pcap"))
+}
+
+func TestHTMLAndLiveRefuse(t *testing.T) {
+	content := classic(101, datagram("one"))
+	capture, page := clitest.TempFile(t, "a.pcap", content), filepath.Join(t.TempDir(), "report.html")
+	for want, args := range map[string][]string{
+		"names the page to write":   {"--html", capture},
+		"would overwrite a capture": {"--html", capture, capture},
+		"not of 2":                  {"--html", page, capture, capture},
+		"a file of its own":         {"--html", page, "--out", page, capture},
+		"cannot be written":         {"--html", filepath.Join(page, "x"), "--live", "absent0"},
+		"no space left":             {"--html", "/dev/full", capture},
+		"no such interface":         {"--html", page, "--live", "absent0"},
+		"no FILE beside it":         {"--live", "absent0", capture},
+		"not those of --live":       {"--live", "absent0", "--out", page},
+	} {
+		if got := sheaf(t, nil, append([]string{"replay"}, args...)...); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, want) {
+			t.Errorf("%q: %+v, want %q", args, got, want)
+		}
+	}
+	left, _ := os.ReadFile(capture)
+	if _, err := os.Stat(page); err == nil || !bytes.Equal(left, content) {
+		t.Error("a page was left, or the capture changed")
+	}
+}
+
+func TestChartFits(t *testing.T) {
+	var c chart
+	marks := []chartMark{{Y: 7000}, {Y: 4000}}
+	c.fit(marks, 5, display.Size)
+	if top := c.YTicks[len(c.YTicks)-1]; top != (chartMark{Y: -chartHeight, Text: "8 kB"}) || marks[1].Y != -chartHeight/2 {
+		t.Errorf("%v on %v", marks, c.YTicks)
+	}
+}

@@ -1,0 +1,149 @@
+package replaycmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/engine/bill"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/view"
+	"sheaf/tunnel"
+)
+
+// linkOptions are those of `sheaf replay` about the gateways and the link between them.
+type linkOptions struct {
+	path           string
+	profile        string
+	price, budget  string
+	carrier        string
+	ipv6           bool
+	rtt, keepalive time.Duration
+	overhead       int
+
+	flat    bool           // overhead was given
+	gateway *engine.Config // that of path, or an empty one; with the profile, price and budget given
+}
+
+func (o *linkOptions) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVarP(&o.path, "config", "c", "", "take the options that are not given from a gateway's configuration `FILE`")
+	f.StringVar(&o.profile, "profile", "", "`NAME` of the defaults for --window, --ack-wait, --ping-wait and --keepalive: default, or metered")
+	f.StringVar(&o.price, "price", "", "tell money at this `PRICE`, such as \"4 EUR/GB\"")
+	f.StringVar(&o.budget, "budget", "", "tell how much a month of the same takes of this `BUDGET`, such as \"500 MB/month\"")
+	f.StringVar(&o.carrier, "carrier", "quic", "`NAME` of the carrier: quic, tls or plain")
+	f.BoolVar(&o.ipv6, "ipv6", false, "the carrier runs over IPv6")
+	f.DurationVar(&o.rtt, "rtt", 20*time.Millisecond, "the link's round trip: the longer, the fewer frames may go in thin datagrams")
+	f.DurationVar(&o.keepalive, "keepalive", tunnel.DefaultKeepAlive, "after how long an idle carrier gives a sign of life; 0: never")
+	f.IntVar(&o.overhead, "carrier-overhead", 0, "in place of a carrier: so many `BYTES` for each 1350 of a frame begun, and nothing else")
+	for _, other := range []string{"carrier", "ipv6", "rtt", "keepalive"} {
+		cmd.MarkFlagsMutuallyExclusive("carrier-overhead", other)
+	}
+}
+
+// inherit fills in the options that were not given, from the configuration and the profile.
+func (o *options) inherit(given func(flag string) bool) (err error) {
+	c := new(engine.Config)
+	if given("config") {
+		if c, err = cli.LoadConfig(o.path); err != nil {
+			return fmt.Errorf("--config: %w", err)
+		}
+	}
+	o.gateway, o.flat = c, given("carrier-overhead")
+	if given("profile") {
+		c.Profile = engine.Profile(o.profile)
+		err = c.Profile.Check()
+	}
+	if given("price") && err == nil {
+		err = c.Price.UnmarshalText([]byte(o.price))
+	}
+	if given("budget") && err == nil {
+		err = c.Budget.UnmarshalText([]byte(o.budget))
+	}
+	t := c.Times()
+	setUnless(given("window"), &o.window, t.Window)
+	setUnless(given("ack-wait"), &o.ackWait, t.AckWait)
+	setUnless(given("ping-wait"), &o.pingWait, t.PingWait)
+	setUnless(given("keepalive"), &o.keepalive, t.Keepalive)
+	setUnless(given("quiet") || !c.Quiet.Set, &o.quiet, c.Quiet.Duration)
+	setUnless(given("similarity"), &o.similarity, c.Similarity)
+	setUnless(given("compress") || c.Compress == nil, &o.compress, fmt.Sprint(c.Compress))
+	setUnless(given("isolate"), &o.isolate, c.Isolate)
+	setUnless(given("pad"), &o.pad, c.Pad)
+	setUnless(given("protocol"), &o.protocols, c.Protocols)
+	setUnless(given("ipv6"), &o.ipv6, slices.ContainsFunc(c.Peers, func(p engine.Peer) bool {
+		endpoint, _ := netip.ParseAddrPort(p.Endpoint) // a name is not looked up
+		return endpoint.Addr().Is6()
+	}))
+	if len(c.Carrier) > 0 {
+		setUnless(given("carrier"), &o.carrier, c.Carrier[0])
+	}
+	return err
+}
+
+// setUnless sets an option, unless it is to be kept.
+func setUnless[T any](keep bool, option *T, value T) {
+	if !keep {
+		*option = value
+	}
+}
+
+// link checks the options of the link. It is nil where a flat overhead stands for it.
+func (o *linkOptions) link() (*replay.Link, error) {
+	carrier, err := tunnel.ParseCarrier(o.carrier)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("--carrier %q: expected quic, tls or plain", o.carrier)
+	case o.rtt < 0 || o.rtt > maxWait:
+		return nil, fmt.Errorf("--rtt %v: expected 0 to %v", o.rtt, maxWait)
+	case o.keepalive != 0 && (o.keepalive < time.Second || o.keepalive > maxWait):
+		return nil, fmt.Errorf("--keepalive %v: expected 1s to %v, or 0", o.keepalive, maxWait)
+	case o.overhead < 0 || o.overhead > maxOverhead:
+		return nil, fmt.Errorf("--carrier-overhead %d: expected 0 to %d bytes", o.overhead, maxOverhead)
+	case o.flat:
+		return nil, nil
+	}
+	c := o.gateway
+	return &replay.Link{
+		Carrier: carrier, IPv6: o.ipv6, RTT: o.rtt, Keepalive: o.keepalive, Stall: c.StallTime(),
+		Datagrams: c.Datagrams == nil || *c.Datagrams, Repeat: c.Repeat.Duration > 0,
+	}, nil
+}
+
+// price gives a report its bill, if one is asked for, with the month of the configuration's gateway.
+func (r *runner) price(p *replay.Report) {
+	c := r.opts.gateway
+	if c.MonthPath() == "" {
+		return
+	}
+	if p.Price(c.Tariff()); r.opts.path == "" {
+		return
+	}
+	if m, err := bill.Read(c.MonthPath(), time.Now()); err == nil {
+		p.Bill.SoFar = new(c.Tariff().Of(m.Bytes))
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		cli.PrintError(r.stderr, fmt.Errorf("the month so far is not known: %w", err))
+	}
+}
+
+// writeBill writes what a capture would cost.
+func writeBill(w io.Writer, b *replay.Bill) {
+	if b == nil {
+		return
+	}
+	fmt.Fprintf(w, "\n  this capture: %s; plain would be %s\n", view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
+	if b.Month.Bytes > 0 {
+		fmt.Fprintf(w, "  30 days of it: %s; plain would be %s\n", view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
+	}
+	if b.SoFar != nil {
+		fmt.Fprintf(w, "  the gateway's month so far: %s\n", view.Monthly(b.SoFar.Bytes, b.Tariff))
+	}
+}

@@ -1,0 +1,101 @@
+package replaycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"sheaf/engine/keylog"
+	"sheaf/engine/wire"
+	"sheaf/pcap"
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// liveFlows bounds the flows of a direction that are remembered: a replay may run for weeks, and
+// --html has sixteen gateways.
+const liveFlows = 1 << 14
+
+// listen replays what passes an interface until the program is interrupted.
+func (r *runner) listen(name string) (*replay.Report, error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second ^C does not wait for the report
+	in, err := pcap.Listen(ctx, name)
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w; it takes CAP_NET_RAW: try sudo", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	secrets := keylog.NewStore(0)
+	defer secrets.Close()
+	for _, path := range r.opts.keyLogs { // the secrets that matter are yet to be written
+		if fault := secrets.Follow(keylog.FileConfig{Path: path}).Status().Fault; fault != nil {
+			return nil, fmt.Errorf("--keylog %s: %w", display.Escape(path), fault)
+		}
+	}
+	cfg := r.cfg
+	cfg.Secrets, cfg.MaxFlows, cfg.Progress = secrets, 2*liveFlows, func() { in.Idle() }
+	cfg.Lane.Limits = wire.DefaultLimits
+	cfg.Lane.Limits.Flows = liveFlows
+	replayed, err := replay.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Fprintf(r.stderr, "listening on %s, carrying nothing; ^C ends it with the report\n", display.Escape(name))
+	line := newLiveCounter(r.stderr)
+	defer line.ClearLine()
+	in.Idle = func() {
+		if line.due() {
+			line.show(replayed.Total(), in.Stats().Dropped)
+		}
+	}
+	_, _, err = replayed.Run(in)
+	report := replayed.Report(name, err)
+	report.Secrets, report.Live = secretsOf(secrets), new(in.Stats())
+	return report, nil
+}
+
+// A liveCounter shows what has been counted so far: on a terminal in one line that changes, elsewhere
+// in a line a minute.
+type liveCounter struct {
+	*display.Screen
+	begun, shown time.Time
+}
+
+func newLiveCounter(w io.Writer) *liveCounter {
+	return &liveCounter{display.NewScreen(w), time.Now(), time.Now()}
+}
+
+func (t *liveCounter) due() bool {
+	return time.Since(t.shown) >= time.Minute || t.IsTerminal() && time.Since(t.shown) >= time.Second/2
+}
+
+func (t *liveCounter) show(c replay.Counts, dropped uint64) {
+	t.shown = time.Now()
+	line := display.Duration(t.shown.Sub(t.begun)) + ": " + display.Count(c.Packets, "packet")
+	if dropped > 0 {
+		line += ", " + display.Number(dropped) + " dropped"
+	}
+	if in, link := float64(c.BytesIn), float64(c.BytesWire); link > 0 {
+		line += fmt.Sprintf(", %s in, %s on the link, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
+	}
+	t.SetLine(line)
+}
+
+// dropWarning returns a line on the packets that a replay of an interface has missed, or nothing.
+func dropWarning(p *replay.Report) string {
+	if p.Live == nil || p.Live.Dropped == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the kernel dropped %s of %s, which came too fast and are in no figure; capture to a file with tcpdump, and replay that",
+		display.Number(p.Live.Dropped), display.Count(p.Live.Dropped+p.Packets, "packet"))
+}

@@ -1,0 +1,52 @@
+package replaycmd
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/tools/replay"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// A posing keeps what is written, and has the descriptor of a file.
+type posing struct {
+	strings.Builder
+	as *os.File
+}
+
+func (p *posing) Fd() uintptr { return p.as.Fd() }
+
+// Only a terminal is drawn on, and not for what is over at once.
+func TestProgress(t *testing.T) {
+	for path, terminal := range map[string]bool{"/dev/ptmx": true, os.DevNull: false} {
+		f, err := os.Open(path)
+		if err != nil {
+			t.Skipf("no terminal to be had: %v", err)
+		}
+		defer f.Close()
+		synctest.Test(t, func(t *testing.T) {
+			out := &posing{as: f}
+			bar, line := newProgress(out, "monday.pcap", 1000), newLiveCounter(out)
+			if bar.at(100); out.Len() > 0 || line.due() {
+				t.Errorf("%s: progress at once: %q", path, out)
+			}
+			for _, offset := range []int64{400, 500} {
+				time.Sleep(progressAfter)
+				bar.at(offset)
+			}
+			if bar.end(); strings.Contains(out.String(), "50%") != terminal || line.due() != terminal {
+				t.Errorf("%s: %q", path, out)
+			}
+			if time.Sleep(time.Minute); line.due() {
+				line.show(replay.Counts{Packets: 20, BytesIn: 3000, Carried: replay.Carried{BytesWire: 100}}, 7)
+			}
+			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB in, 100 B on the link, 30x less")
+			if line.ClearLine(); strings.ContainsAny(out.String(), "\r\x1b") != terminal {
+				t.Errorf("%s: %q", path, out)
+			}
+		})
+	}
+}

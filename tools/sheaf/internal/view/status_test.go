@@ -1,0 +1,176 @@
+package view
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/engine/bill"
+	"sheaf/netstack"
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+func TestPeersClock(t *testing.T) {
+	for offset, want := range map[time.Duration]string{time.Second: "agrees", -time.Second: "agrees", time.Second + 1: "ahead", -time.Second - 1: "behind"} {
+		var b strings.Builder
+		if WriteAbout(&b, &engine.About{ClockOffset: offset}); !strings.Contains(b.String(), want) {
+			t.Errorf("%v: %s", offset, &b)
+		}
+	}
+}
+
+// Status has a row for each guest, and what is wrong with it.
+func TestStatusOfGuests(t *testing.T) {
+	var b bytes.Buffer
+	s := clitest.GuestsStatus()
+	writeGuests(&b, s, s.Since.Add(s.Uptime), optionsWithTopics(0))
+	want := `  1 packet refused: from elsewhere, with an address of a guest
+  guests' ports not in order: m5.toml: line 1\x07
+
+  guest         for        addresses            MAC                from it  to it  lost  at
+  m1     up     1 min 0 s  10.1.0.11, fd01::11  52:54:00:00:00:01       11  1,200     5  vhost-user:/s/m1
+  m2     fault  2 min 0 s  -                    -                        0      0     0  vhost-user:/s/m2
+  m3     waits  ever       -                    -                        0      0     0  vhost-user:/s/m3
+  m4     waits  2 min 0 s  -                    -                        0      0     0  vhost-user:/s/m4
+  m1, lost because of: no guest 3, spoofed ARP 2
+  m2 was given up: no memory table:; it is not shared
+`
+	if b.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
+	}
+	b.Reset()
+	writeGuests(&b, &engine.Status{Guests: &engine.GuestsStatus{Networks: s.Guests.Networks}}, s.Since, optionsWithTopics(0))
+	writeGuests(&b, &engine.Status{}, s.Since, optionsWithTopics(0))
+	if b.String() != "  no guest's port in 10.1.0.0/24\n" {
+		t.Errorf("got %q", b.String())
+	}
+}
+
+// sampleStatus is a status with a bit of everything, after so many seconds.
+func sampleStatus(seconds uint64) *engine.Status {
+	since := time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC)
+	n := seconds
+	return &engine.Status{
+		Fingerprint: "T1R4SAM-QG65WJ9-F9JRTQR-25KW9N5-N6M8CZ4-Z7T9S9S-0ESR6GA-2PQ1XAH",
+		Device:      "sheaf0",
+		Since:       since,
+		Uptime:      time.Duration(seconds) * time.Second,
+		Unroutable:  3,
+		Losses:      engine.DeviceLosses{Malformed: 1, Unsplit: 2, Untaken: 4},
+		Joined:      5,
+		Stack: &netstack.StackStats{
+			Stray: 6, Dropped: 7, Forward: netstack.EndStats{Active: 1, Opened: 2, Refused: 3, Failed: 4}, Terminal: netstack.EndStats{Failed: 1},
+		},
+		Secrets: &engine.SecretsStatus{
+			Servers: []string{"10.2.0.10:8883", "10.2.0.10:4222"}, Connections: 40, Asked: 38, Known: 39, Evicted: 1, Lines: 205, Bad: 2,
+			KeyLogs: []engine.KeyLogStatus{
+				{Path: "/run/sheaf/keys", Bytes: 41_234, Grew: since.Add(time.Duration(seconds-3) * time.Second)},
+				{Path: "/tmp/keys\x07", Fault: "others may read it\nchmod 600"},
+			},
+		},
+		Link: engine.LinkTotal{Sent: 145*n + 2456, Received: 65*n + 1200},
+		Month: &engine.MonthStatus{
+			Tariff: bill.Tariff{Currency: "EUR", PerGB: 4, Budget: 500e6}, Fault: "not saved: no space left on device",
+			MonthCost: engine.MonthCost{Name: "2026-03", Cost: bill.Cost{Bytes: 61e6}}, Previous: engine.MonthCost{Name: "2026-02", Cost: bill.Cost{Bytes: 510e6}},
+		},
+		Faults: []string{"the device is down", "route 10.2.0.0/24 is missing"},
+		Peers: []engine.PeerStatus{
+			{
+				Name: "plant-7", Up: true, Carrier: "quic", Remote: "198.51.100.7:4747", RTT: 41_240 * time.Microsecond,
+				Since: since.Add(90 * time.Second), Error: "dial quic: no answer\ndial tls: refused",
+				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1, Refusals: engine.Refusals{Source: 1},
+				Sent: engine.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n,
+					Link: engine.LinkBytes{Frames: 100 * n, Headers: 30 * n, Handshakes: n, Keepalives: 2 * n, Acknowledgements: 8 * n, Retransmissions: 4 * n}},
+				Received: engine.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n,
+					Link: engine.LinkBytes{Frames: 20 * n, Headers: 45 * n}},
+				Datagrams: engine.DatagramStatus{Sent: 7000, Repeated: 5, Losses: 2},
+				Lanes: []engine.LaneStatus{
+					{
+						Class: "messages", Up: true, Epochs: 2, Ended: "no progress for 2s", Dropped: 1200, Verbatim: 7, Contexts: 40,
+						Packets: 2000, Waited: 3400 * time.Millisecond, Longest: 31 * time.Millisecond,
+						Flushes: map[string]uint64{"window": 5, "complete": 7000, "quiet": 0},
+						Hits:    map[string]uint64{"event": 7100, "content": 2},
+						Where: map[string]engine.WhereTotal{
+							"frames":  {BytesOut: 8 * float64(n)},
+							"headers": {BytesIn: 1000 * n, BytesOut: 2 * float64(n)},
+							"bodies":  {BytesIn: 3000 * n, BytesOut: 90 * float64(n)},
+						},
+						TLS: engine.TLSStatus{
+							Connections: 38, Records: 20 * n, Bytes: 2900 * n,
+							Carried: map[string]uint64{"no secrets": 12, "cipher suite": 0, "secrets do not fit": 0, "server not named": 30},
+						},
+						Events: []engine.EventStatus{
+							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/4/alarms", Messages: 19 * n, BytesIn: 3000 * n, BytesOut: 9.5 * float64(n)},
+							{Protocol: "mqtt", Message: "PUBLISH", Event: "a/\x1b[2J\xff\n" + strings.Repeat("long", 20) + "/end", Messages: 12, BytesIn: 1500, BytesOut: 700},
+							{Protocol: "mqtt", Message: "PINGRESP", Messages: 4, BytesIn: 216, BytesOut: 10},
+							{Protocol: "nats", Message: "MSG", Event: "orders.eu", Messages: 1, BytesIn: 99, BytesOut: 40},
+						},
+					},
+					{
+						Class: "bulk", Epochs: 1, Flushes: map[string]uint64{"complete": 50, "full": 3},
+						Where: map[string]engine.WhereTotal{"verbatim": {BytesIn: 60, BytesOut: 60}},
+						TLS: engine.TLSStatus{
+							Carried: map[string]uint64{"no secrets": 0, "cipher suite": n},
+							Suites:  map[string]uint64{"TLS_RSA_WITH_AES_128_CBC_SHA": 2, "0x1306": 1},
+						},
+						Events: []engine.EventStatus{
+							{Protocol: "opaque", Messages: 3 * n, BytesIn: 2000 * n, BytesOut: 1900 * float64(n)},
+							{Protocol: "tls", Encrypted: true, Message: "application_data", Messages: n, BytesIn: 300 * n, BytesOut: 290 * float64(n)},
+						},
+					},
+				},
+			},
+			{Name: "vessel\x07", Error: "never called", Sent: engine.Traffic{BytesWire: 2456, Link: engine.LinkBytes{Handshakes: 2456}},
+				Lanes: []engine.LaneStatus{{Class: "messages"}, {Class: "bulk"}}},
+		},
+	}
+}
+
+// TestGoldenStatus holds how a status looks, once and while it is watched.
+func TestGoldenStatus(t *testing.T) {
+	var out bytes.Buffer
+	WriteStatus(&out, sampleStatus(7320), nil, optionsWithTopics(2))
+	clitest.Golden(t, "status.golden", out.String())
+	out.Reset()
+	WriteStatus(&out, sampleStatus(7322), sampleStatus(7320), optionsWithTopics(0))
+	clitest.Golden(t, "status-watch.golden", out.String())
+}
+
+// TestStatusOfStates holds what is said of peers by their connection and lanes.
+func TestStatusOfStates(t *testing.T) {
+	lanes := []engine.LaneStatus{{Class: "messages", Fault: "x"}, {Class: "bulk", Up: true}}
+	for _, test := range []struct {
+		peer      engine.PeerStatus
+		row, line string
+	}{
+		{engine.PeerStatus{Name: "p", Connected: true, Up: true, Error: "e"}, "p up ", "was down before because of: e"},
+		{engine.PeerStatus{Name: "p", Connected: true, Error: "messages lane: versions 2 to 2 here, 1 to 1 there"}, "p fault ", "connected, but: messages lane: versions 2 to 2 here, 1 to 1 there"},
+		{engine.PeerStatus{Name: "p", Error: "e"}, "p down ", "is down because of: e"},
+	} {
+		test.peer.Lanes = lanes
+		var out bytes.Buffer
+		WriteStatus(&out, &engine.Status{Peers: []engine.PeerStatus{test.peer}}, nil, optionsWithTopics(0))
+		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, test.row) || !strings.Contains(text, test.line) {
+			t.Errorf("%q and %q are not both in\n%s", test.row, test.line, &out)
+		}
+	}
+}
+
+// TestOddStatus looks at what is not usual: nothing yet, counters that went back,
+// peers that came.
+func TestOddStatus(t *testing.T) {
+	for name, test := range map[string]struct{ now, before *engine.Status }{
+		"empty":    {&engine.Status{}, nil},
+		"new peer": {sampleStatus(60), &engine.Status{}},
+		"back":     {sampleStatus(60), sampleStatus(61)},
+		"at once":  {sampleStatus(60), sampleStatus(60)},
+	} {
+		var out bytes.Buffer
+		WriteStatus(&out, test.now, test.before, optionsWithTopics(10))
+		if s := out.String(); strings.ContainsAny(s, "\x1b\x07") || strings.Contains(s, "NaN") || strings.Contains(s, "Inf") {
+			t.Errorf("%s:\n%s", name, s)
+		}
+	}
+}
