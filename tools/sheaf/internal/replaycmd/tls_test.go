@@ -34,7 +34,7 @@ var secured = []struct {
 	{"mqtt-tls13-large-3-lossy", 3, 57, 0.25},
 }
 
-func securedFile(name string) string { return Captured(filepath.Join("recorded", name+".pcapng.gz")) }
+func securedFile(name string) string { return captured(filepath.Join("recorded", name+".pcapng.gz")) }
 
 // tlsOf returns what a report says of TLS in a direction.
 func tlsOf(o object, direction string) object {
@@ -235,9 +235,9 @@ func TestKeyLogUnusable(t *testing.T) {
 	if err := os.Truncate(long, maxKeyLog+1); err != nil {
 		t.Fatal(err)
 	}
-	capture := Captured("fanout-10-ipv6.pcap.gz")
+	capture := captured("fanout-10-ipv6.pcap.gz")
 	for _, tt := range []struct{ path, want string }{
-		{Captured("missing"), "--keylog ../../../../testdata/missing: cannot be opened: no such file or directory"},
+		{captured("missing"), "--keylog ../../../../testdata/missing: cannot be opened: no such file or directory"},
 		{t.TempDir(), "cannot be read: "},
 		{long, "is longer than 67.1 MB"},
 	} {
@@ -292,7 +292,7 @@ func TestSharedTLS(t *testing.T) {
 // TestEncryptedInReplay holds what a report says about TLS, for people and for
 // programs.
 func TestEncryptedInReplay(t *testing.T) {
-	got := sheaf(t, nil, "replay", Captured("odd.pcap"))
+	got := sheaf(t, nil, "replay", captured("odd.pcap"))
 	for _, want := range []string{
 		`(?m)^  down +tls \(encrypted\) +application_data +6 `,
 		`(?m)^  up +tls +handshake +1 `,
@@ -303,7 +303,7 @@ func TestEncryptedInReplay(t *testing.T) {
 			t.Errorf("%s is not in\n%s", want, got.Stdout)
 		}
 	}
-	objects, _ := replayJSON(t, Captured("odd.pcap"))
+	objects, _ := replayJSON(t, captured("odd.pcap"))
 	protocols := objects[0]["protocols"].(object)
 	if v := protocols["tls"].(object); v["encrypted"] != true || v["names"].(object)["application_data"].(object)["messages"] != 6.0 {
 		t.Errorf("protocols.tls is %v", v)
@@ -311,7 +311,7 @@ func TestEncryptedInReplay(t *testing.T) {
 	if v, ok := protocols["mqtt"].(object)["encrypted"]; ok {
 		t.Errorf("protocols.mqtt.encrypted is %v", v)
 	}
-	if got := sheaf(t, nil, "replay", Captured("fanout-100.pcap.gz")); strings.Contains(got.Stdout, "encrypted") {
+	if got := sheaf(t, nil, "replay", captured("fanout-100.pcap.gz")); strings.Contains(got.Stdout, "encrypted") {
 		t.Errorf("encrypted, where nothing is:\n%s", got.Stdout)
 	}
 }
