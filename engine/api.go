@@ -4,7 +4,11 @@ import (
 	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/status"
+	"sheaf/engine/wire"
+	"sheaf/tunnel"
 )
 
 // This file exports the types and functions that are implemented in internal packages.
@@ -168,3 +172,36 @@ const (
 
 // Recent is how long a symptom is reported after it was last seen.
 const Recent = status.Recent
+
+// Received counts what a lane has decoded.
+type Received = lane.Received
+
+// These errors explain why an epoch ended or did not begin.
+var (
+	// ErrStall means that the peer stopped making progress.
+	ErrStall = lane.ErrStall
+	// ErrPath means that the transport's packets exceeded the path MTU.
+	ErrPath = lane.ErrPath
+	// ErrPeer matches the errors that the peer caused.
+	ErrPeer = lane.ErrPeer
+	// ErrOwn matches internal errors. They end the epoch but not the gateway.
+	ErrOwn = lane.ErrOwn
+	// ErrSilent means that the peer opened a lane and sent no Hello.
+	ErrSilent = lane.ErrSilent
+	// ErrNoHello means that the peer closed a lane without a Hello or a reason.
+	ErrNoHello = lane.ErrNoHello
+	// ErrMemory matches the error of an epoch that was ended to free memory.
+	ErrMemory = limit.ErrMemory
+)
+
+// Handshake checks that the program at the other end of a new lane is compatible. The
+// error is a [wire.VersionError], matches [wire.ErrHello], [ErrNoHello] or [ErrSilent],
+// or is the lane's own. The lane cannot be used afterwards.
+func Handshake(l *tunnel.Lane) error { return lane.Handshake(l) }
+
+// CauseOf classifies an error from the tunnel or from [Handshake].
+func CauseOf(err error) Cause { return lane.CauseOf(err) }
+
+// Limits returns the table sizes that a gateway proposes for a lane, given the peer's
+// memory budget in bytes or 0 for the default.
+func Limits(budget int64, class tunnel.Class) wire.Limits { return limit.Limits(budget, class) }

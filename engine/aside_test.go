@@ -146,7 +146,7 @@ func (s *source) Read(bufs [][]byte, sizes []int) (int, error) {
 func TestTwoPumps(t *testing.T) {
 	g, _ := hub(t, map[string]string{"clients": "10.1.0.0/16"})
 	g.since = time.Now()
-	l := &laneRunner{stall: time.Second, queue: newQueue(1<<24, time.Hour)}
+	l := idleLane()
 	for i := range g.peers["clients"].lanes {
 		g.peers["clients"].lanes[i] = l
 	}
@@ -156,7 +156,7 @@ func TestTwoPumps(t *testing.T) {
 		pumps.Go(func() { _ = g.pump(port, fromHost) })
 	}
 	pumps.Wait()
-	if got := len(l.queue.take(nil)); got != 4000 {
+	if got := len(l.Queue.Take(nil)); got != 4000 {
 		t.Errorf("%d packets are queued, want 4000", got)
 	}
 }

@@ -46,7 +46,7 @@ func (t *turns) length(now time.Duration, p *peer) int {
 // within its rate, from what lies behind it, and to what it may reach.
 func (g *Gateway) deliver(p *peer, class tunnel.Class, packets [][]byte) {
 	now := time.Since(g.since)
-	n := p.meter.admit(now, class, packets)
+	n := p.meter.Admit(now, class, packets)
 	if over := len(packets) - n; over > 0 {
 		p.refused.rate.Add(uint64(over))
 		g.log.Warn("packets refused: more than the peer's rate", "peer", p.name, "lane", class, "packets", over)

@@ -9,7 +9,7 @@
 // the carrier takes no more the writer blocks, packets gather in the queue, and
 // the next frame is larger: batching adapts to the link by itself.
 //
-// A lane (laneRunner) lives in epochs. One begins with each new stream from the tunnel,
+// A lane (lane.Lane) lives in epochs. One begins with each new stream from the tunnel,
 // with a handshake and empty memories at both ends, and ends with the stream: when it
 // broke, when a frame did not fit, or when nothing got through for Stall. What was
 // queued is dropped then, and the connections inside recover by themselves. Both ends

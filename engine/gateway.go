@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/limit"
 	"sheaf/engine/logs"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
@@ -62,10 +64,10 @@ type Gateway struct {
 	vsock    *vsock.Host     // sockets of guests without a NIC; nil without a stack
 	host     *netstack.Host  // whose addresses packets can come to; or nil
 	router   *router
-	secrets  *secrets // of TLS connections; nil without [[tls]]
-	ledger   ledger   // of what peers hold
-	month    month    // what the link costs
-	savings  savings  // and what it does not
+	secrets  *secrets     // of TLS connections; nil without [[tls]]
+	ledger   limit.Ledger // of what peers hold
+	month    month        // what the link costs
+	savings  savings      // and what it does not
 	since    time.Time
 	instance [8]byte // random, of this run
 	control  net.Listener
@@ -93,7 +95,7 @@ type Gateway struct {
 	malformed  atomic.Uint64 // what the port read that is no IP packet
 	replies    *replies      // of ICMP errors; route's
 	reply      []byte        // one of them, kept for the next
-	filled     []*laneRunner // lanes that packets of this read go to; route's
+	batch      lane.Batch    // lanes that packets of this read go to; route's
 	crossing   [][]byte      // packets of this read that go to another port; route's
 }
 
@@ -253,3 +255,11 @@ func (g *Gateway) Describe() string {
 
 // Addr returns the address on which the gateway listens for peers.
 func (g *Gateway) Addr() net.Addr { return g.tunnel.Addr() }
+
+// Memory returns what the running epochs of all peers hold.
+func (g *Gateway) Memory() MemoryStatus { return g.ledger.Status() }
+
+// SetMemoryLimit sets the soft memory limit of the process in bytes. Zero means no limit.
+// A Gateway starts with the configured limit. The caller chooses a default and informs
+// the garbage collector.
+func (g *Gateway) SetMemoryLimit(bytes int64) { g.ledger.SetLimit(bytes) }

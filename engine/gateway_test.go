@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/internal/lane"
 	"sheaf/tunnel"
 )
 
@@ -245,19 +246,17 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 			texts, _ := userspaceTexts(t, echoServer(t), "quic")
 			var logs [2]record
 			var sites [2]*site
+			var streams [2]<-chan lane.Stream
 			for i := 1; i >= 0; i-- {
 				sites[i] = startWith(t, texts[i], logs[i].log(), func(g *Gateway) {
 					for _, l := range g.sortedPeers()[0].lanes {
-						l.self = frugal()
+						l.Hello = frugal()
 					}
+					streams[i] = tapStreams(g.sortedPeers()[0].lanes[tunnel.ClassBulk])
 				})
 			}
 			waitUp(t, sites[:]...)
-			l := sites[0].g.sortedPeers()[0].lanes[tunnel.ClassBulk]
-			l.mu.Lock()
-			e := l.now
-			l.mu.Unlock()
-			if _, err := e.stream.Write(test.frame); err != nil {
+			if _, err := (<-streams[0]).Write(test.frame); err != nil {
 				t.Fatal(err)
 			}
 			for i, want := range []string{"reset by the peer: " + test.want.String(), "peer's fault: " + test.want.String()} {
@@ -273,7 +272,14 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 
 // A gateway that crashes and comes back: connections through it live on.
 func TestConnectionsSurviveAnEpoch(t *testing.T) {
-	clients, broker, address := userspace(t, echoServer(t), "quic")
+	texts, address := userspaceTexts(t, echoServer(t), "quic")
+	var streams []<-chan lane.Stream
+	broker := start(t, texts[1])
+	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
+		for _, l := range g.peers["broker"].lanes {
+			streams = append(streams, tapStreams(l))
+		}
+	})
 	waitUp(t, clients, broker)
 	c := dial(t, address)
 	exchange := func(i int) {
@@ -289,13 +295,8 @@ func TestConnectionsSurviveAnEpoch(t *testing.T) {
 		}
 	}
 	exchange(1)
-	for _, p := range clients.g.peers {
-		for _, l := range p.lanes {
-			l.mu.Lock()
-			e := l.now
-			l.mu.Unlock()
-			e.stream.Reset(fmt.Errorf("the test says so"))
-		}
+	for _, s := range streams {
+		(<-s).Reset(fmt.Errorf("the test says so"))
 	}
 	exchange(2)
 	waitUp(t, clients, broker)

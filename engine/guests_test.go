@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -42,7 +41,7 @@ func TestGuestsAndHost(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
 			for i := range g.peers["broker"].lanes {
-				g.peers["broker"].lanes[i] = &laneRunner{stall: time.Hour, queue: newQueue(1<<20, time.Hour)}
+				g.peers["broker"].lanes[i] = idleLane()
 			}
 			g.replies = newReplies()
 			g.guests = testGuests(t, &VM{Address: Prefixes{{netip.MustParsePrefix("10.1.0.1/24")}}, Host: tt.host})

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/internal/lane"
 	"sheaf/tunnel"
 )
 
@@ -90,9 +91,9 @@ func TestBudgetIsToldOnce(t *testing.T) {
 
 func TestLinkBytes(t *testing.T) {
 	v := tunnel.Volume{Bytes: 100, Kinds: [...]uint64{1, 2, 3, 4}}
-	for lanes, want := range map[laneBytes]LinkBytes{
-		{frames: 30, reports: 10, repeated: 20}: {Frames: 30, Headers: 30, Handshakes: 1, Keepalives: 2, Acknowledgements: 13, Retransmissions: 24},
-		{frames: 91}:                            {Frames: 90, Headers: 0, Handshakes: 1, Keepalives: 2, Acknowledgements: 3, Retransmissions: 4}, // one never left
+	for lanes, want := range map[lane.FrameBytes]LinkBytes{
+		{Frames: 30, Reports: 10, Repeated: 20}: {Frames: 30, Headers: 30, Handshakes: 1, Keepalives: 2, Acknowledgements: 13, Retransmissions: 24},
+		{Frames: 91}:                            {Frames: 90, Headers: 0, Handshakes: 1, Keepalives: 2, Acknowledgements: 3, Retransmissions: 4}, // one never left
 	} {
 		var got Traffic
 		if setLink(&got, v, lanes); got.Link != want {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/limit"
 	"sheaf/tunnel"
 )
 
@@ -17,12 +19,12 @@ import (
 type peer struct {
 	name     string
 	tunnel   *tunnel.Peer
-	lanes    [tunnel.NumClasses]*laneRunner
-	mismatch mismatch // of the two ends, if any
+	lanes    [tunnel.NumClasses]*lane.Lane
+	mismatch lane.Mismatch // of the two ends, if any
 	reach    atomic.Pointer[reach]
 	asked    asked
-	meter    meter
-	budget   budget
+	meter    limit.Meter
+	budget   *limit.Budget
 	refused  refusals
 	devices  devices
 	hearing  hearing
@@ -38,7 +40,8 @@ func (p *peer) bound(pc *Peer, all Rate) error {
 		return err
 	}
 	p.reach.Store(r)
-	p.meter.set(config.PeerRate(&Config{Rate: all}, pc))
+	rate := config.PeerRate(&Config{Rate: all}, pc)
+	p.meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
 	return nil
 }
 
@@ -49,21 +52,20 @@ func (g *Gateway) putPeer(pc *Peer, all *Config) (*peer, error) {
 	defer g.roster.Unlock()
 	memory := cmp.Or(pc.Memory, all.Memory.Peer)
 	if p := g.peers[pc.Name]; p != nil {
-		p.budget.set(memory)
+		p.budget.SetSize(memory)
 		return p, p.bound(pc, all.Rate)
 	}
 	cfg, err := config.Lane(g.cfg, g.registry)
 	if err != nil {
 		return nil, err
 	}
-	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name), budget: budget{ledger: &g.ledger}}
-	p.budget.set(memory)
+	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name), budget: g.ledger.NewBudget()}
+	p.budget.SetSize(memory)
 	if err := p.bound(pc, all.Rate); err != nil {
 		return nil, err
 	}
-	hole := &blackHole{}
 	for i := range p.lanes {
-		p.lanes[i] = g.newLane(p, tunnel.Class(i), cfg, hole)
+		p.lanes[i] = g.newLane(p, tunnel.Class(i), cfg)
 	}
 	g.peers[p.name] = p
 	if g.running != nil {
@@ -100,7 +102,7 @@ func (g *Gateway) runPeer(p *peer) {
 	var ctx context.Context
 	ctx, p.stop = context.WithCancel(g.running)
 	for _, l := range p.lanes {
-		g.lanes.Go(func() { l.run(ctx) })
+		g.lanes.Go(func() { l.Run(ctx) })
 	}
 }
 

@@ -15,13 +15,7 @@ func (g *Gateway) Probe() {
 	for _, p := range g.sortedPeers() {
 		p.tunnel.Status()
 		for _, l := range p.lanes {
-			pass(&l.queue.mu)
-			l.mu.Lock()
-			e := l.now
-			l.mu.Unlock()
-			if e != nil {
-				pass(&e.mu)
-			}
+			l.Probe()
 		}
 	}
 }

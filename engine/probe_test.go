@@ -11,11 +11,7 @@ func TestProbeWaitsWherePacketsWould(t *testing.T) {
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
 	g := broker.g
-	l := g.peers["clients"].lanes[0]
-	l.mu.Lock()
-	e := l.now
-	l.mu.Unlock()
-	for name, stuck := range map[string]sync.Locker{"in": &g.in, "out": &g.out, "queue": &l.queue.mu, "frame": &e.mu} {
+	for name, stuck := range map[string]sync.Locker{"in": &g.in, "out": &g.out} {
 		stuck.Lock()
 		answered := make(chan struct{})
 		go func() { g.Probe(); close(answered) }()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"sheaf/engine/internal/lane"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -41,20 +42,11 @@ func (g *Gateway) pump(port Port, from ingress) error {
 // stay on this host, from one of its ports to the other, go on at once.
 func (g *Gateway) route(now time.Duration, from ingress, packets ...[]byte) {
 	for _, packet := range packets {
-		l := g.laneOf(now, from, packet)
-		if l == nil {
-			continue
+		if l := g.laneOf(now, from, packet); l != nil {
+			g.batch.Add(l, packet)
 		}
-		if len(l.read) == 0 {
-			g.filled = append(g.filled, l)
-		}
-		l.read = append(l.read, packet)
 	}
-	for _, l := range g.filled {
-		l.queue.put(now, l.read...)
-		l.read = l.read[:0]
-	}
-	g.filled = g.filled[:0]
+	g.batch.Flush(now)
 	if len(g.crossing) > 0 {
 		_ = g.handOut(g.crossing) // as a router drops what a link does not take
 		g.crossing = g.crossing[:0]
@@ -63,7 +55,7 @@ func (g *Gateway) route(now time.Duration, from ingress, packets ...[]byte) {
 
 // laneOf returns the lane that a packet goes to, or nil: what stays on this host is put
 // aside, and what cannot be carried is counted, and refused.
-func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *laneRunner {
+func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *lane.Lane {
 	var h ip.Header
 	_ = h.Parse(packet) // whatever follows the addresses is carried
 	if h.Version == 0 {
@@ -84,7 +76,7 @@ func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *laneRu
 		return nil
 	}
 	l := p.lanes[g.router.class(&h)]
-	if l.health.away(now) > l.stall {
+	if l.Unreachable(now) {
 		g.refuse(now, &h)
 		return nil
 	}

@@ -2,18 +2,18 @@ package engine
 
 import (
 	"encoding/binary"
-	"slices"
 	"testing"
-	"time"
 
+	"sheaf/engine/internal/fairqueue"
+	"sheaf/engine/internal/lane"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
 // routed returns the packets that wait for a lane, by their number in bytes 24 to 27.
-func routed(l *laneRunner) (numbers []uint32) {
-	for _, p := range l.queue.take(nil) {
-		numbers = append(numbers, binary.BigEndian.Uint32(p.data[24:]))
+func routed(l *lane.Lane) (numbers []uint32) {
+	for _, p := range l.Queue.Take(nil) {
+		numbers = append(numbers, binary.BigEndian.Uint32(p.Data[24:]))
 	}
 	return numbers
 }
@@ -25,13 +25,13 @@ func TestReadIsSortedByLane(t *testing.T) {
 	g.replies = newReplies()
 	for _, p := range g.peers {
 		for i := range p.lanes {
-			p.lanes[i] = &laneRunner{stall: time.Second, queue: newQueue(1<<20, time.Hour)}
+			p.lanes[i] = idleLane()
 		}
 	}
 	ways := []struct {
 		dst  string
 		port uint16
-		lane *laneRunner
+		lane *lane.Lane
 	}{
 		{"10.2.0.10", 1883, g.peers["broker"].lanes[tunnel.ClassMessages]},
 		{"10.2.0.10", 443, g.peers["broker"].lanes[tunnel.ClassBulk]},
@@ -76,31 +76,17 @@ func TestReadIsSortedByLane(t *testing.T) {
 // Sorting a read allocates nothing in the steady state.
 func TestRouteDoesNotAllocate(t *testing.T) {
 	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
-	l := &laneRunner{stall: time.Second, queue: newQueue(1<<20, time.Hour)}
+	l := idleLane()
 	for i := range g.peers["broker"].lanes {
 		g.peers["broker"].lanes[i] = l
 	}
 	packets := [][]byte{syn(1), syn(2), syn(3)}
-	var batch []packet
+	var batch []fairqueue.Packet
 	if n := testing.AllocsPerRun(100, func() {
 		g.route(0, fromHost, packets...)
-		batch = l.queue.take(batch)
-		l.queue.recycle(batch)
+		batch = l.Queue.Take(batch)
+		l.Queue.Recycle(batch)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
-	}
-}
-
-// A read takes a lane's lock and wakes its writer once, however many packets it has.
-func TestReadWakesOnce(t *testing.T) {
-	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
-	l := &laneRunner{stall: time.Second, queue: newQueue(1<<20, time.Hour)}
-	l.queue.ready = make(chan struct{}, turn) // keeps a token of each put
-	for i := range g.peers["broker"].lanes {
-		g.peers["broker"].lanes[i] = l
-	}
-	g.route(0, fromHost, slices.Repeat([][]byte{syn(1)}, turn)...)
-	if wakes, packets := len(l.queue.ready), len(l.queue.take(nil)); wakes != 1 || packets != turn {
-		t.Errorf("%d wakes for %d packets", wakes, packets)
 	}
 }

@@ -142,7 +142,7 @@ func TestHostGetsAnswersOnly(t *testing.T) {
 
 func TestHostGetsAnswersToDatagrams(t *testing.T) {
 	g, p := onHost(t, "")
-	p.lanes[tunnel.ClassBulk] = &laneRunner{stall: time.Hour}
+	p.lanes[tunnel.ClassBulk] = idleLane()
 	between := func(src, dst string, from, to int) []byte {
 		b := datagram(src, dst)
 		binary.BigEndian.PutUint32(b[20:], uint32(from)<<16|uint32(to))

@@ -120,8 +120,8 @@ func TestReloadOfRoutesAndBounds(t *testing.T) {
 	if got := listed(s.g.Routes()); got != "[{10.1.7.0/24 b} {10.8.0.0/16 a} {fd00::/16 b}]" {
 		t.Errorf("routes %s", got)
 	}
-	if a := s.g.peers["a"]; !passes(s.g, 0, a, datagram("10.8.0.1", "10.1.7.1")) || a.meter.rate.Packets != 7 {
-		t.Errorf("reach %+v, rate %+v", a.reach.Load(), a.meter.rate)
+	if a := s.g.peers["a"]; !passes(s.g, 0, a, datagram("10.8.0.1", "10.1.7.1")) || a.meter.Rate().Packets != 7 {
+		t.Errorf("reach %+v, rate %+v", a.reach.Load(), a.meter.Rate())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/engine/internal/limit"
 	"sheaf/parsers/ip"
 )
 
@@ -27,8 +28,8 @@ const (
 // errors are to be bounded (RFC 1812 section 4.3.2.8, RFC 4443 section 2.4 (f)). It is
 // for one goroutine.
 type replies struct {
-	all   bucket
-	flows [replyFlows]bucket
+	all   limit.Bucket
+	flows [replyFlows]limit.Bucket
 	seed  maphash.Seed // so that nobody can choose to meet another's flow
 }
 
@@ -41,7 +42,7 @@ func (r *replies) allow(now time.Duration, h *ip.Header) bool {
 		return false
 	}
 	flow := &r.flows[r.hash(h)%replyFlows]
-	return flow.take(now, replyEvery, replyBurst) && r.all.take(now, allReplyEvery, allReplyBurst)
+	return flow.Take(now, replyEvery, replyBurst) && r.all.Take(now, allReplyEvery, allReplyBurst)
 }
 
 // isSynAck reports whether a packet accepts a TCP connection. A server that gets an error

@@ -56,7 +56,7 @@ func (g *Gateway) saved() bill.Savings {
 // plain returns the bytes of the IP packets to and from a peer.
 func (p *peer) plain() (n uint64) {
 	for _, l := range p.lanes {
-		n += l.plain.Load()
+		n += l.PacketBytes()
 	}
 	return n
 }
@@ -103,7 +103,7 @@ func (g *Gateway) heard(p *peer, t tunnel.PeerStatus, u tunnel.Usage) time.Time 
 	}
 	h.packets, h.looked = max(h.packets, packets), time.Now()
 	for _, l := range p.lanes {
-		if at := l.heard.Load(); at != 0 {
+		if at := l.LastHeard(); at != 0 {
 			note(g.since.Add(time.Duration(at)))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/internal/lane"
 	"sheaf/tunnel"
 )
 
@@ -38,14 +39,13 @@ func TestSavings(t *testing.T) {
 
 func TestHeard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, p := &Gateway{since: time.Now()}, &peer{lanes: [...]*laneRunner{{}, {}}}
+		g, p := &Gateway{since: time.Now()}, &peer{lanes: [...]*lane.Lane{{}, {}}}
 		for i, c := range []struct { // looks at 5, 10, 15 ... s
-			connected   bool
-			packets     uint64
-			frame, want time.Duration
-		}{{true, 1, 0, 1}, {true, 1, 0, 1}, {true, 2, 0, 10}, {true, 3, 19, 19}, {false, 4, 19, 19}} {
+			connected bool
+			packets   uint64
+			want      time.Duration
+		}{{true, 1, 1}, {true, 1, 1}, {true, 2, 10}, {true, 3, 15}, {false, 4, 15}} {
 			time.Sleep(5 * time.Second)
-			p.lanes[1].heard.Store(int64(c.frame * time.Second))
 			got := g.heard(p, tunnel.PeerStatus{Connected: c.connected, Since: g.since.Add(time.Second)}, tunnel.Usage{tunnel.Received: {Packets: c.packets}})
 			if got.Sub(g.since) != c.want*time.Second {
 				t.Errorf("look %d: at %v", i, got.Sub(g.since))

@@ -10,6 +10,8 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/fairqueue"
+	"sheaf/engine/internal/lane"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
@@ -214,41 +216,33 @@ func (g *Gateway) noteForward(f Forward, err error) {
 	g.log.Info("server answers", "from", f.From, "to", f.To)
 }
 
-// newLane returns the runner of a peer's lane; hole is shared by all of the peer's.
-func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config, hole *blackHole) *laneRunner {
-	l := &laneRunner{
-		peer: p.name, class: class, lane: cfg, mismatch: &p.mismatch,
-		accept:     func(packets [][]byte) { g.deliver(p, class, packets) },
-		budget:     &p.budget,
-		meter:      &p.meter,
-		stall:      g.cfg.StallTime(),
-		clock:      func() time.Duration { return time.Since(g.since) },
-		queue:      newQueue(config.QueueLimits(g.cfg)),
-		blackHole:  hole,
-		streamOnly: g.cfg.Datagrams != nil && !*g.cfg.Datagrams,
-		log:        g.log,
-		self:       ownHello(g.instance, g.stack != nil && g.guests == nil),
+// newLane returns the runner of a peer's lane.
+func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config) *lane.Lane {
+	l := lane.Config{
+		Peer: p.name, Class: class, Codec: cfg, Mismatch: &p.mismatch,
+		Deliver:    func(packets [][]byte) { g.deliver(p, class, packets) },
+		Budget:     p.budget,
+		Meter:      &p.meter,
+		Stall:      g.cfg.StallTime(),
+		Clock:      func() time.Duration { return time.Since(g.since) },
+		Queue:      fairqueue.New(config.QueueLimits(g.cfg)),
+		StreamOnly: g.cfg.Datagrams != nil && !*g.cfg.Datagrams,
+		Log:        g.log,
+		Hello:      lane.NewHello(g.instance, g.stack != nil && g.guests == nil),
 	}
-	l.introduction = introduction{program: version.Get().Short(), mtu: config.MTU(g.cfg), wall: time.Now, unasked: class == tunnel.ClassMessages}
+	l.Self = lane.Identity{Program: version.Get().Short(), MTU: config.MTU(g.cfg), Wall: time.Now, Announce: class == tunnel.ClassMessages}
 	if class == tunnel.ClassMessages {
-		l.greeted = func(instance [8]byte) { g.noteRun(p, instance) }
+		l.OnHello = func(instance [8]byte) { g.noteRun(p, instance) }
 	}
-	l.self.Limits = wire.Limits{} // by the budget
+	l.Hello.Limits = wire.Limits{} // by the budget
 	if g.stack != nil {
-		l.opened = g.stack.Retry
+		l.OnUp = g.stack.Retry
 	}
 	if c := g.secrets.config(); c != nil && class == tunnel.ClassMessages { // the lane of all servers that are named
 		c.Trusted = func(from netip.Addr) bool { return g.router.holder(from).peer == p }
-		l.tls = seal.NewTable(*c, 0) // see propose
-		l.self.Seals = true
+		l.TLS = seal.NewTable(*c, 0) // see propose
+		l.Hello.Seals = true
 	}
-	l.open = func(ctx context.Context) (stream, error) {
-		s, err := p.tunnel.Lane(ctx, class)
-		if err != nil {
-			return nil, err
-		}
-		l.overhead.Store(int64(s.Overhead()))
-		return s, nil
-	}
-	return l
+	l.Open = func(ctx context.Context) (lane.Stream, error) { return p.tunnel.Lane(ctx, class) }
+	return lane.New(l)
 }

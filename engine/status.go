@@ -5,13 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
-	"unicode/utf8"
 
 	"sheaf/engine/aggregate"
-	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/internal/lane"
 	"sheaf/tunnel"
 )
 
@@ -23,18 +20,6 @@ func (g *Gateway) deviceLosses() DeviceLosses {
 		l.Unsplit, l.Untaken = t.Unsplit, t.Refused
 	}
 	return l
-}
-
-// tlsStatus returns what there is to tell of counters.
-func tlsStatus(s *seal.Stats) TLSStatus {
-	out := TLSStatus{
-		Connections: s.Connections, Records: s.Records, Bytes: s.Bytes,
-		Carried: make(map[string]uint64), Suites: s.SuiteNames(),
-	}
-	for why := range seal.NumCarried {
-		out.Carried[why.String()] = s.Carried[why]
-	}
-	return out
 }
 
 // Status returns what there is to tell now, however long a frame takes: see patience.
@@ -79,13 +64,13 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 	t := p.tunnel.Status()
 	s := PeerStatus{
 		Name: p.name, Fingerprint: t.Fingerprint.String(), Endpoint: t.Endpoint, Dialed: t.Dialed, Attempts: t.Attempts, Connected: t.Connected, Since: t.Since,
-		Refusals: p.refused.load(), Throttled: p.meter.throttled(), Memory: g.ledger.status(&p.budget),
+		Refusals: p.refused.load(), Throttled: p.meter.Throttled(), Memory: p.budget.Status(),
 	}
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
 	s.Plain = g.cfg.TUN.Plain() && !p.failover.tunnelled.Load()
 	s.Symptoms = p.symptoms.status(time.Since(g.since))
 	err := t.LastError
-	if mismatch := p.mismatch.why(); mismatch != nil && t.Attempts == 0 {
+	if mismatch := p.mismatch.Err(); mismatch != nil && t.Attempts == 0 {
 		err = mismatch
 	} else if t.Connected {
 		if fault := p.fault(time.Since(g.since)); fault != nil {
@@ -108,22 +93,23 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 			s.Allowed = append(s.Allowed, a.Prefix.String())
 		}
 	}
-	var all carried
+	var all lane.LinkUsage
 	for _, l := range p.lanes {
-		sent, got, c := l.snapshot(late)
-		all.add(c)
+		snapshot := l.Snapshot(late)
+		sent, got := &snapshot.Sent, snapshot.Received
+		all.Add(snapshot.Link)
 		s.Unsaved.Encrypted += sent.Encrypted
 		s.Unsaved.Verbatim += sent.In[aggregate.PartVerbatim]
 		s.Unsaved.Unlike += sent.Unlike
 		addTraffic(&s.Sent, Traffic{Packets: sent.Packets, Bytes: sent.BytesIn, Frames: sent.Frames, BytesFrames: sent.BytesFrames})
 		addTraffic(&s.Received, Traffic{Packets: got.Packets, Bytes: got.Bytes, Frames: got.Frames, BytesFrames: got.BytesFrames})
-		s.Lanes = append(s.Lanes, g.laneStatus(l, &sent))
+		s.Lanes = append(s.Lanes, snapshot.Status)
 	}
 	usage := p.tunnel.Usage()
-	setLink(&s.Sent, usage[tunnel.Sent], all.ways[tunnel.Sent])
-	setLink(&s.Received, usage[tunnel.Received], all.ways[tunnel.Received])
-	s.Datagrams = all.datagrams
-	s.About = p.lanes[tunnel.ClassMessages].about()
+	setLink(&s.Sent, usage[tunnel.Sent], all.Bytes[tunnel.Sent])
+	setLink(&s.Received, usage[tunnel.Received], all.Bytes[tunnel.Received])
+	s.Datagrams = all.Datagrams
+	s.About = p.lanes[tunnel.ClassMessages].About()
 	s.Heard, s.NotPreferred, s.Devices = g.heard(p, t, usage), t.NotPreferred, p.devices.status()
 	return s
 }
@@ -131,8 +117,8 @@ func (g *Gateway) peerStatus(p *peer, late <-chan struct{}) PeerStatus {
 // fault returns what is wrong with the lanes, or nil.
 func (p *peer) fault(now time.Duration) error {
 	for _, l := range p.lanes {
-		if err := l.health.fault(now); err != nil {
-			return fmt.Errorf("%v lane: %w", l.class, err)
+		if err := l.Fault(now); err != nil {
+			return fmt.Errorf("%v lane: %w", l.Class, err)
 		}
 	}
 	return nil
@@ -145,51 +131,25 @@ func addTraffic(t *Traffic, o Traffic) {
 	t.BytesFrames += o.BytesFrames
 }
 
-func (g *Gateway) laneStatus(l *laneRunner, sent *aggregate.Stats) LaneStatus {
-	s := LaneStatus{
-		Class: l.class.String(), Epochs: l.epochs.Load(),
-		Packets: sent.Packets, Waited: sent.Waited, Longest: sent.Longest,
-		P50: min(l.waits.percentile(50), sent.Longest), P99: min(l.waits.percentile(99), sent.Longest), Ends: l.health.history(),
-		Verbatim: sent.Verbatim, Contexts: sent.Contexts, Evicted: sent.Evicted,
-		Messages: map[MessageKind]uint64{},
-		Flushes:  map[string]uint64{}, Hits: map[string]uint64{}, Where: map[string]WhereTotal{},
+// setLink puts together what a peer's carriers and its lanes have counted of one direction.
+func setLink(t *Traffic, v tunnel.Volume, lanes lane.FrameBytes) {
+	t.BytesWire, t.CarrierPackets = v.Bytes, v.Packets
+	rest := v.Bytes
+	take := func(n uint64) uint64 {
+		n = min(n, rest) // lanes count what they write, which in an outage may never leave
+		rest -= n
+		return n
 	}
-	s.Dropped, s.DroppedBytes = l.queue.drops()
-	if err := l.health.last(); err != nil {
-		s.Ended = err.Error()
+	t.Link = LinkBytes{
+		Handshakes:       take(v.Kinds[tunnel.Handshakes]),
+		Keepalives:       take(v.Kinds[tunnel.Keepalives]),
+		Acknowledgements: take(v.Kinds[tunnel.Acknowledgements] + lanes.Reports),
+		Retransmissions:  take(v.Kinds[tunnel.Retransmissions] + lanes.Repeated),
+		Frames:           take(lanes.Frames),
+		Headers:          take(v.Bytes),
 	}
-	if err := l.health.fault(time.Since(g.since)); err != nil {
-		s.Fault = err.Error()
-	} else {
-		s.Up = true
-	}
-	for _, r := range aggregate.Reasons() {
-		s.Flushes[r.String()] = sent.Flush(r)
-	}
-	for h := range aggregate.NumHits {
-		s.Hits[h.String()] = sent.Hits[h]
-	}
-	for p := range aggregate.NumParts {
-		s.Where[p.String()] = WhereTotal{BytesIn: sent.In[p], BytesOut: sent.Out[p]}
-	}
-	for k, e := range sent.Messages {
-		s.Events = append(s.Events, EventStatus{
-			Protocol: g.registry.Name(k.Protocol), Encrypted: g.registry.Encrypted(k.Protocol), Message: g.registry.MessageName(k.Protocol, k.Name), Event: eventText(k.Event), Rest: k.Rest,
-			Messages: e.Messages, BytesIn: e.BytesIn, BytesOut: e.BytesOut,
-		})
-	}
-	for _, e := range s.Events {
-		s.Messages[MessageKind{Protocol: e.Protocol, Message: e.Message}] += e.Messages
-	}
-	s.Events = status.TopEvents(s.Events)
-	s.TLS = tlsStatus(&sent.TLS)
-	return s
 }
 
-// eventText returns an event as text: one that is not UTF-8 is quoted.
-func eventText(event string) string {
-	if utf8.ValidString(event) {
-		return event
-	}
-	return strconv.Quote(event)
-}
+// patience is how long a Status gives all lanes together to count. Frames of real traffic
+// take some microseconds to some milliseconds; a peer may send others.
+const patience = 100 * time.Millisecond

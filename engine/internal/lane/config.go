@@ -1,0 +1,66 @@
+package lane
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/fairqueue"
+	"sheaf/engine/internal/limit"
+	"sheaf/engine/wire"
+	"sheaf/tunnel"
+)
+
+// A Stream carries one epoch of a lane. See [tunnel.Lane] for the methods.
+type Stream interface {
+	io.ReadWriter
+	SetReadDeadline(time.Time) error
+	SetWriteDeadline(time.Time) error
+	RTT() time.Duration
+	Narrowed() bool
+	Suspect()
+	Overhead() int
+	Reset(error)
+	Decline(error) error
+}
+
+// A Config connects a Lane to the rest of the gateway. It must not change once
+// [Lane.Run] has been called.
+type Config struct {
+	Peer  string // Peer is the peer's name in the log.
+	Class tunnel.Class
+
+	// Open blocks until it can return the stream for the next epoch.
+	Open func(context.Context) (Stream, error)
+	// Queue holds the packets that wait for the encoder.
+	Queue *fairqueue.Queue
+	// Deliver receives the peer's packets, which are borrowed for the call.
+	Deliver func([][]byte)
+	// OnHello, if set, receives the peer's process instance after each handshake.
+	OnHello func(instance [8]byte)
+	// OnUp, if set, is called when the lane becomes able to carry packets.
+	OnUp func()
+
+	// Hello is sent at the start of each epoch. Zero limits are taken from Budget.
+	Hello wire.Hello
+	Self  Identity
+	Codec aggregate.Config
+	// TLS holds the connections that are decrypted for compression. It may be nil.
+	TLS *seal.Table
+	// StreamOnly stops this end from sending thin datagrams.
+	StreamOnly bool
+	// Stall is the shortest time without progress that ends an epoch.
+	Stall time.Duration
+
+	// The lanes of one peer share these.
+	Mismatch *Mismatch
+	Meter    *limit.Meter
+	Budget   *limit.Budget
+
+	// Clock returns the time since the gateway started.
+	Clock func() time.Duration
+	Log   *slog.Logger
+}

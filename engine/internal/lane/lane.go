@@ -1,0 +1,248 @@
+package lane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/limit"
+	"sheaf/engine/thin"
+	"sheaf/engine/wire"
+	"sheaf/tunnel"
+)
+
+var (
+	// ErrStall ends an epoch in which the peer stopped making progress.
+	ErrStall = fmt.Errorf("no progress: %w", tunnel.ReasonStalled)
+	// ErrPath ends an epoch whose packets exceed the path MTU.
+	ErrPath = fmt.Errorf("no progress: %w", tunnel.ReasonPath)
+	// ErrPeer matches the errors that the peer caused.
+	ErrPeer = errors.New("peer's fault")
+	// ErrOwn matches internal errors. They end the epoch but not the gateway.
+	ErrOwn = errors.New("own fault")
+)
+
+// A Lane holds the state that outlives epochs. Its methods are safe for concurrent use.
+type Lane struct {
+	Config
+
+	flows  peerFlows // flows belongs to Run.
+	staged [][]byte  // staged belongs to the Batch that holds the lane.
+
+	health      health
+	waits       waits
+	reply       atomic.Pointer[reply]
+	epochs      atomic.Uint64
+	packetBytes atomic.Uint64
+	lastHeard   atomic.Int64
+
+	mu      sync.Mutex // mu is taken after epoch.mu.
+	totals  Totals     // totals covers the epochs that have ended.
+	current *epoch     // current is nil between epochs.
+}
+
+// New returns a lane that queues packets until Run is called.
+func New(cfg Config) *Lane { return &Lane{Config: cfg} }
+
+// Enqueue copies packets that arrived at now into the lane's queue.
+func (l *Lane) Enqueue(now time.Duration, packets ...[]byte) { l.Queue.Put(now, packets...) }
+
+// Unreachable reports whether a host's packet should be answered with an ICMP error
+// instead of being queued.
+func (l *Lane) Unreachable(now time.Duration) bool { return l.health.downtime(now) > l.Stall }
+
+// Fault returns why the lane is down, or nil if it is up.
+func (l *Lane) Fault(now time.Duration) error { return l.health.fault(now) }
+
+// PacketBytes returns the size of all IP packets carried in both directions.
+func (l *Lane) PacketBytes() uint64 { return l.packetBytes.Load() }
+
+// LastHeard returns when the last frame arrived, or 0 if none has.
+func (l *Lane) LastHeard() time.Duration { return time.Duration(l.lastHeard.Load()) }
+
+// Probe takes and releases each lock on a packet's path. It blocks while the lane is
+// stuck, which lets a watchdog notice.
+func (l *Lane) Probe() {
+	l.Queue.Drops()
+	if e := l.currentEpoch(); e != nil {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+	}
+}
+
+func (l *Lane) currentEpoch() *epoch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.current
+}
+
+// Run runs one epoch after another until ctx ends. Packets that are queued when an
+// epoch ends are dropped, and left for their hosts to retransmit.
+func (l *Lane) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		s, err := l.Open(ctx)
+		if errors.Is(err, tunnel.ErrClosed) {
+			<-ctx.Done() // The peer is being removed.
+		}
+		if err != nil {
+			continue // The tunnel paces its own attempts.
+		}
+		err = l.runEpoch(ctx, s)
+		l.releaseMemory(err)
+		if isMismatch(err) {
+			_ = s.Decline(err)
+		} else {
+			s.Reset(err)
+		}
+		l.Queue.Clear()
+		repeats := l.health.end(l.Clock(), err)
+		if ctx.Err() == nil {
+			l.logEnd(err, repeats)
+		}
+	}
+}
+
+// runEpoch runs one epoch over s and returns the error that ended it.
+func (l *Lane) runEpoch(ctx context.Context, s Stream) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(ctx, func() { s.Reset(context.Cause(ctx)) })()
+	e, err := l.negotiate(s)
+	if err != nil {
+		return err
+	}
+	l.begin(e)
+	defer l.retire(e)
+	l.Budget.Begin(l.Class, cancel)
+
+	var loops sync.WaitGroup
+	loops.Go(func() { cancel(e.readStream(ctx)) })
+	loops.Go(func() { cancel(e.write(ctx)) })
+	if e.datagrams != nil {
+		loops.Go(func() { cancel(e.readDatagrams(ctx)) })
+	}
+	loops.Wait()
+	e.noteEnd(context.Cause(ctx))
+	return context.Cause(ctx)
+}
+
+// negotiate exchanges Hellos and returns an epoch with the agreed parameters.
+func (l *Lane) negotiate(s Stream) (*epoch, error) {
+	own := l.Hello
+	own.Privacy, own.Limits = l.Codec.Privacy(), l.proposeLimits()
+	datagrams := datagramsOf(s) // The peer may send datagrams as soon as it has our Hello.
+	theirs, limits, err := handshake(s, own)
+	if err != nil {
+		return nil, err
+	}
+	if l.OnHello != nil {
+		l.OnHello(theirs.Instance)
+	}
+	if theirs.Instance != l.flows.instance {
+		l.health.peerRestarted()
+	}
+	l.resetFlows(l.flows.begin(theirs))
+
+	cfg := l.Codec
+	cfg.Limits = limits
+	cfg.Grant(theirs.Privacy)
+	if theirs.Seals {
+		cfg.TLS = l.TLS
+	}
+	codec, err := aggregate.NewLane(cfg)
+	if err != nil {
+		return nil, err
+	}
+	e := &epoch{lane: l, stream: s, codec: codec, overhead: s.Overhead(), woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1)}
+	version := min(own.Max, theirs.Max)
+	if datagrams != nil && version >= wire.ThinVersion {
+		e.datagrams, e.thin = datagrams, thin.New(thin.Config{RTT: s.RTT, Padded: cfg.Pad != 0, Off: l.StreamOnly})
+	}
+	if version >= wire.EchoVersion {
+		e.echoes = &echoes{owed: l.Self.Announce, changed: make(chan struct{})}
+	}
+	return e, nil
+}
+
+// begin makes e the current epoch.
+func (l *Lane) begin(e *epoch) {
+	l.reply.Store(nil)
+	l.mu.Lock()
+	l.current = e
+	l.mu.Unlock()
+	l.epochs.Add(1)
+	l.health.begin(l.Clock())
+	if l.OnUp != nil {
+		l.OnUp()
+	}
+	if l.Mismatch.resolve() {
+		l.Log.Info("the peer is understood again", "peer", l.Peer)
+	}
+}
+
+// retire keeps the counters and flows of an epoch that has ended.
+func (l *Lane) retire(e *epoch) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.totals.add(e.totals())
+	l.flows.keep(e.codec.Expander.Streams)
+	l.current = nil
+}
+
+// logEnd logs why an epoch ended or failed to begin. A persistent failure gets one
+// warning, and its repeats are logged at debug level.
+func (l *Lane) logEnd(cause error, repeats int) {
+	level, message := slog.LevelInfo, "epoch ended"
+	switch {
+	case isMismatch(cause):
+		level, message = slog.LevelDebug, "the peer is not understood"
+		if l.Mismatch.record(cause) {
+			level = slog.LevelWarn
+		}
+	case repeats == flaps:
+		level, message = slog.LevelWarn, "lane does not hold"
+	case repeats > flaps:
+		level = slog.LevelDebug
+	}
+	l.Log.Log(context.Background(), level, message, "peer", l.Peer, "lane", l.Class, "why", cause)
+}
+
+// proposeLimits returns the limits for the next epoch, and applies them to the tables
+// that outlive it.
+func (l *Lane) proposeLimits() wire.Limits {
+	limits := l.Hello.Limits
+	if limits == (wire.Limits{}) {
+		limits = l.Budget.Limits(l.Class)
+	}
+	l.flows.limit = int(limits.Flows)
+	if l.TLS != nil {
+		l.TLS.Limit(2 * int(limits.Flows)) // The table covers this epoch and the previous one.
+	}
+	return limits
+}
+
+// releaseMemory reports to the budget what an epoch leaves behind. An epoch that was
+// ended to free memory leaves nothing.
+func (l *Lane) releaseMemory(cause error) {
+	var retained aggregate.Memory
+	shed := errors.Is(cause, limit.ErrMemory)
+	if shed {
+		l.flows.next = nil
+	}
+	if l.TLS != nil {
+		if shed {
+			l.TLS.Clear()
+		}
+		l.TLS.End()
+		retained.Received, retained.Sent = l.TLS.Held()
+	}
+	retained.Received += l.flows.held()
+	l.Budget.Finish(l.Class, retained)
+}

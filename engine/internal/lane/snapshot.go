@@ -1,0 +1,124 @@
+package lane
+
+import (
+	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/status"
+	"sheaf/engine/thin"
+	"sheaf/tunnel"
+)
+
+// A Snapshot is a copy of a lane's counters and state.
+type Snapshot struct {
+	Totals
+	Status status.Lane
+}
+
+// Totals are counters summed over epochs.
+type Totals struct {
+	Sent     aggregate.Stats
+	Received Received
+	Link     LinkUsage
+}
+
+// Received counts what a lane has decoded.
+type Received struct {
+	Packets     uint64
+	Bytes       uint64 // Bytes is the size of the packets.
+	Frames      uint64
+	BytesFrames uint64 // BytesFrames excludes the transport's overhead.
+}
+
+// LinkUsage breaks down the bytes that all look the same to the transport.
+type LinkUsage struct {
+	Bytes     [2]FrameBytes // Bytes is indexed by tunnel.Direction.
+	Datagrams status.Datagrams
+}
+
+// FrameBytes counts the frames of one direction by purpose.
+type FrameBytes struct {
+	Frames   uint64 // Frames counts those that carry packets.
+	Reports  uint64 // Reports counts those without packets, including transport overhead.
+	Repeated uint64 // Repeated counts those sent on the stream after a datagram.
+}
+
+// Add adds o to u.
+func (u *LinkUsage) Add(o LinkUsage) {
+	for d, b := range o.Bytes {
+		u.Bytes[d].Frames += b.Frames
+		u.Bytes[d].Reports += b.Reports
+		u.Bytes[d].Repeated += b.Repeated
+	}
+	u.Datagrams.Sent += o.Datagrams.Sent
+	u.Datagrams.Repeated += o.Datagrams.Repeated
+	u.Datagrams.Losses += o.Datagrams.Losses
+}
+
+func (t *Totals) add(o *Totals) {
+	t.Link.Add(o.Link)
+	t.Sent.Accumulate(&o.Sent)
+	t.Received.Packets += o.Received.Packets
+	t.Received.Bytes += o.Received.Bytes
+	t.Received.Frames += o.Received.Frames
+	t.Received.BytesFrames += o.Received.BytesFrames
+}
+
+// Snapshot returns the counters of all epochs. If the current epoch is still busy with
+// a frame when timeout is closed, its most recently copied counters are used.
+func (l *Lane) Snapshot(timeout <-chan struct{}) *Snapshot {
+	s := new(Snapshot)
+	l.mu.Lock()
+	e := l.current
+	s.add(&l.totals)
+	l.mu.Unlock()
+	if e != nil {
+		e.recount(timeout)
+		if t := e.counted.Load(); t != nil {
+			s.add(t)
+		}
+	}
+	s.Status = l.status(&s.Sent)
+	return s
+}
+
+// recount refreshes e.counted, and waits for that until timeout is closed.
+func (e *epoch) recount(timeout <-chan struct{}) {
+	if e.mu.TryLock() {
+		defer e.mu.Unlock()
+		e.counted.Store(e.totals())
+		return
+	}
+	select {
+	case <-timeout:
+	case <-e.counting.DoChan("", func() (any, error) {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.counted.Store(e.totals())
+		return nil, nil
+	}):
+	}
+}
+
+// totals returns a copy of the epoch's counters. The caller holds mu.
+func (e *epoch) totals() *Totals {
+	t := &Totals{Received: e.received, Link: e.link}
+	t.Sent.Accumulate(e.codec.Merger.Stats())
+	if e.thin != nil {
+		s := e.thin.Stats()
+		t.Link.Datagrams = status.Datagrams{Sent: s.Datagrams, Repeated: s.Repeated, Losses: s.Losses}
+		t.Link.Bytes[tunnel.Sent].Repeated, t.Link.Bytes[tunnel.Received].Repeated = s.BytesRepeated, s.BytesTwice
+	}
+	return t
+}
+
+// countFrame counts a frame of n bytes. The caller holds mu.
+func (e *epoch) countFrame(d tunnel.Direction, n int, hasPackets, inDatagram bool) {
+	if hasPackets {
+		e.link.Bytes[d].Frames += uint64(n)
+		return
+	}
+	n += e.overhead
+	if inDatagram {
+		n -= tunnel.QUIC.Overhead() - thin.Overhead + 1 // A datagram omits the length byte.
+	}
+	e.link.Bytes[d].Reports += uint64(n)
+}

@@ -1,0 +1,41 @@
+package lane
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWaitPercentiles(t *testing.T) {
+	for d := time.Microsecond; d < time.Hour; d += d / 20 {
+		var w waits
+		w.add(d, 1)
+		if got, want := w.percentile(50), min(d, 16*time.Second); (got - want).Abs() > want/16+time.Microsecond {
+			t.Fatalf("%v is told as %v", d, got)
+		}
+	}
+	const us = time.Microsecond
+	var w waits
+	var a arrivals
+	for _, c := range []struct{ packets, wait, p50, p99 time.Duration }{{0, 0, 0, 0}, {99, 2, 2, 2}, {1, 9, 2, 2}, {1, 9, 2, 9}, {97, 5, 2, 9}, {1, 5, 5, 9}} {
+		for range c.packets {
+			a.add(time.Second)
+		}
+		if a.leave(time.Second+c.wait*us, &w); w.percentile(50) != c.p50*us || w.percentile(99) != c.p99*us {
+			t.Errorf("%d: %v, %v", c, w.percentile(50), w.percentile(99))
+		}
+	}
+}
+
+func TestEpochEnds(t *testing.T) {
+	var h health
+	for i := range maxEnds + 2 {
+		h.begin(1)
+		h.end(3, fmt.Errorf("%-400d", i))
+		h.end(4, errNoEpoch) // none began
+		if e := h.history(); len(e) != min(i+1, maxEnds) || e[0].Lasted != 2 || e[0].Why != fmt.Sprint(i, strings.Repeat(" ", 299)) {
+			t.Fatal(e)
+		}
+	}
+}

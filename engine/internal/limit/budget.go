@@ -1,0 +1,135 @@
+package limit
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/status"
+	"sheaf/engine/wire"
+	"sheaf/tunnel"
+)
+
+const (
+	// DefaultBudget is the memory in bytes that one peer's frames may occupy.
+	DefaultBudget = 64 << 20
+	// fixedBudget is the part that does not scale with the limits: both lanes' models
+	// and their buffers for the longest frame and packet.
+	fixedBudget = 16 << 20
+)
+
+var (
+	// ErrMemory matches the error of an epoch that was ended to free memory.
+	ErrMemory = fmt.Errorf("memory: %w", tunnel.ReasonLimit)
+
+	errBudget    = fmt.Errorf("%w: the peer exceeded its budget", ErrMemory)
+	errNewBudget = errors.New("the peer's memory budget was changed")
+	errLargest   = fmt.Errorf("%w: the process is near its limit and this peer uses the most", ErrMemory)
+)
+
+// defaultLimits are the lanes' limits under the default budget.
+var defaultLimits = [tunnel.NumClasses]wire.Limits{
+	tunnel.ClassMessages: {Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20},
+	tunnel.ClassBulk:     {Flows: 1 << 11, Templates: 1 << 10, Bodies: 1 << 20, Packets: 1 << 10, Bytes: 1 << 19},
+}
+
+// Limits returns the table sizes to propose for a lane, given the peer's budget in
+// bytes or 0 for the default. A peer that respects them cannot exceed the budget.
+func Limits(budget int64, class tunnel.Class) wire.Limits {
+	mib := (cmp.Or(budget, DefaultBudget) - fixedBudget) >> 20
+	scale := func(n, most uint32) uint32 {
+		return uint32(min(int64(n)*min(mib, 1<<20)/((DefaultBudget-fixedBudget)>>20), int64(most)))
+	}
+	l, wide := defaultLimits[class], wire.DefaultLimits
+	return wire.Limits{
+		Flows: scale(l.Flows, wire.MaxFlows), Templates: scale(l.Templates, wire.MaxTemplates), Bodies: scale(l.Bodies, wire.MaxBodies),
+		Packets: scale(l.Packets, wide.Packets), Bytes: scale(l.Bytes, wide.Bytes),
+	}
+}
+
+// A Budget limits the memory of one peer across its lanes and epochs.
+type Budget struct {
+	ledger *Ledger
+	size   int64
+	lanes  [tunnel.NumClasses]laneUsage
+	ended  uint64 // ended counts the epochs that were ended to free memory.
+}
+
+type laneUsage struct {
+	aggregate.Memory
+	cancel func(error) // cancel is nil between epochs and after it has been called.
+}
+
+// SetSize sets the budget in bytes, or to the default for 0. A change ends the
+// running epochs, because their limits were negotiated for the old size.
+func (b *Budget) SetSize(bytes int64) {
+	b.ledger.mu.Lock()
+	defer b.ledger.mu.Unlock()
+	if size := cmp.Or(bytes, DefaultBudget); size != b.size {
+		b.size = size
+		b.cancel(errNewBudget)
+	}
+}
+
+// Limits returns the table sizes to propose for a lane's next epoch.
+func (b *Budget) Limits(class tunnel.Class) wire.Limits { return Limits(b.Status().Budget, class) }
+
+// Begin registers a lane's new epoch. The function cancel ends it and must not block.
+func (b *Budget) Begin(class tunnel.Class, cancel func(error)) {
+	b.ledger.mu.Lock()
+	defer b.ledger.mu.Unlock()
+	b.lanes[class].cancel = cancel
+}
+
+// Hold records a lane's current memory use. It ends the peer's epochs if they exceed
+// the budget, and those of the largest peer if the process is near its limit.
+func (b *Budget) Hold(class tunnel.Class, m aggregate.Memory) {
+	b.ledger.mu.Lock()
+	defer b.ledger.mu.Unlock()
+	b.lanes[class].Memory = m
+	b.ledger.update(b)
+	if b.sum().Received > b.size {
+		b.cancel(errBudget)
+	}
+	b.ledger.shed(b)
+}
+
+// Finish records the end of a lane's epoch and the memory that outlives it.
+func (b *Budget) Finish(class tunnel.Class, retained aggregate.Memory) {
+	b.ledger.mu.Lock()
+	defer b.ledger.mu.Unlock()
+	b.lanes[class] = laneUsage{Memory: retained}
+	b.ledger.update(b)
+}
+
+// Status returns the peer's current memory use.
+func (b *Budget) Status() status.PeerMemory {
+	b.ledger.mu.Lock()
+	defer b.ledger.mu.Unlock()
+	return b.sum()
+}
+
+// cancel ends the peer's epochs. They leave the ledger immediately, so that no other
+// peer is shed for memory that is about to be freed.
+func (b *Budget) cancel(cause error) {
+	for i := range b.lanes {
+		if lane := &b.lanes[i]; lane.cancel != nil {
+			lane.cancel(cause)
+			lane.cancel = nil
+			if errors.Is(cause, ErrMemory) {
+				b.ended++
+			}
+		}
+	}
+	b.ledger.update(b)
+}
+
+func (b *Budget) sum() status.PeerMemory {
+	s := status.PeerMemory{Budget: b.size, Ended: b.ended}
+	for _, lane := range b.lanes {
+		s.Received += int64(lane.Received)
+		s.Sent += int64(lane.Sent)
+	}
+	return s
+}

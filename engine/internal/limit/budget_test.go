@@ -1,0 +1,66 @@
+package limit
+
+import (
+	"testing"
+
+	"sheaf/engine/aggregate"
+	"sheaf/tunnel"
+)
+
+// runningPeer returns a peer of a ledger whose epochs run, and why they ended.
+func runningPeer(l *Ledger) (*Budget, *[tunnel.NumClasses]error) {
+	b, why := l.NewBudget(), new([tunnel.NumClasses]error)
+	for class := range tunnel.NumClasses {
+		b.Begin(class, func(err error) { why[class] = err })
+	}
+	return b, why
+}
+
+func TestBudgetIsOfBothLanes(t *testing.T) {
+	b, why := runningPeer(&Ledger{})
+	b.Hold(0, aggregate.Memory{Received: DefaultBudget - 1, Sent: 99})
+	if b.Hold(1, aggregate.Memory{Received: 1}); why[0] != nil || why[1] != nil {
+		t.Errorf("at the budget: %v", why)
+	}
+	if b.Hold(1, aggregate.Memory{Received: 2}); why[0] != errBudget || why[1] != errBudget || b.sum().Ended != 2 {
+		t.Errorf("past it: %v, %+v", why, b.sum())
+	}
+}
+
+func TestAnotherBudgetBeginsNewEpochs(t *testing.T) {
+	b, why := runningPeer(&Ledger{})
+	if b.SetSize(DefaultBudget); why[0] != nil {
+		t.Errorf("the same: %v", why)
+	}
+	b.SetSize(112 << 20)
+	if l := b.Limits(tunnel.ClassMessages); why[0] != errNewBudget || l.Flows != 1<<15 {
+		t.Errorf("another: %v, %+v", why, l)
+	}
+}
+
+// Whoever passes the limit of the process, the largest peer's epochs end, and no other's while
+// those do. Peers that are gone leave nothing.
+func TestLargestPeerEndsFirst(t *testing.T) {
+	l := &Ledger{limit: 400}
+	small, whySmall := runningPeer(l)
+	middle, whyMiddle := runningPeer(l)
+	large, whyLarge := runningPeer(l)
+	large.Hold(0, aggregate.Memory{Received: 80})
+	large.Hold(1, aggregate.Memory{Sent: 80})
+	middle.Hold(0, aggregate.Memory{Received: 100})
+	if small.Hold(0, aggregate.Memory{Received: 40}); whyLarge[0] != nil {
+		t.Errorf("at the limit: %v", whyLarge)
+	}
+	small.Hold(0, aggregate.Memory{Received: 41})
+	large.Hold(0, aggregate.Memory{Received: 200})
+	if whyLarge[0] != errLargest || whyLarge[1] != errLargest || whyMiddle[0] != nil || whySmall[0] != nil {
+		t.Errorf("past it: %v, %v, %v", whySmall, whyMiddle, whyLarge)
+	}
+	for _, b := range []*Budget{small, middle, large} {
+		b.Finish(0, aggregate.Memory{Received: 5})
+		b.Finish(1, aggregate.Memory{})
+	}
+	if l.held != 0 || len(l.running) != 0 || l.peak != 301 {
+		t.Errorf("%+v is left", l)
+	}
+}

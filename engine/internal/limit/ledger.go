@@ -1,0 +1,64 @@
+package limit
+
+import (
+	"sync"
+
+	"sheaf/engine/internal/status"
+)
+
+// A Ledger adds up the memory of all running epochs. The zero value has no limit.
+// A Ledger and its budgets are safe for concurrent use.
+type Ledger struct {
+	mu                sync.Mutex // mu also guards the ledger's budgets.
+	limit, held, peak int64
+	running           map[*Budget]int64 // running has the bytes held by each peer with an epoch.
+}
+
+// NewBudget returns a budget of the default size for one peer. It needs no release.
+func (l *Ledger) NewBudget() *Budget { return &Budget{ledger: l, size: DefaultBudget} }
+
+// SetLimit sets the memory limit of the process in bytes. Zero means no limit.
+func (l *Ledger) SetLimit(bytes int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.limit = bytes
+}
+
+// Status returns the current totals.
+func (l *Ledger) Status() status.Memory {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return status.Memory{Held: l.held, Peak: l.peak, Limit: l.limit}
+}
+
+// update records what the running epochs of b hold. The caller holds mu.
+func (l *Ledger) update(b *Budget) {
+	var held int64
+	for _, lane := range b.lanes {
+		if lane.cancel != nil {
+			held += int64(lane.Received + lane.Sent)
+		}
+	}
+	l.held += held - l.running[b]
+	l.peak = max(l.peak, l.held)
+	if l.running == nil {
+		l.running = make(map[*Budget]int64)
+	}
+	if l.running[b] = held; held == 0 {
+		delete(l.running, b)
+	}
+}
+
+// shed ends the epochs of the largest peers until the rest fit into three quarters
+// of the limit. The budget that has just grown loses a tie. The caller holds mu.
+func (l *Ledger) shed(grown *Budget) {
+	for l.limit > 0 && l.held > l.limit/4*3 {
+		largest := grown
+		for other, held := range l.running {
+			if held > l.running[largest] {
+				largest = other
+			}
+		}
+		largest.cancel(errLargest)
+	}
+}

@@ -1,0 +1,265 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/fairqueue"
+	"sheaf/engine/internal/lane"
+	"sheaf/engine/version"
+	"sheaf/engine/wire"
+	"sheaf/parsers/builtin"
+	"sheaf/tunnel"
+)
+
+// A record collects what is logged from INFO on.
+type record struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (r *record) Write(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.b.Write(p)
+}
+
+func (r *record) log() *slog.Logger { return slog.New(slog.NewTextHandler(r, nil)) }
+
+// count returns how many lines have a text.
+func (r *record) count(text string) (n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for line := range strings.Lines(r.b.String()) {
+		if strings.Contains(line, text) {
+			n++
+		}
+	}
+	return n
+}
+
+func helloOf(from, to uint8) wire.Hello {
+	return wire.Hello{Min: from, Max: to, Limits: wire.DefaultLimits}
+}
+
+// malformedFrame says that it is longer than any frame.
+var malformedFrame = []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f}
+
+// wrongDigest is the first frame of a lane, with the digest of other packets.
+func wrongDigest(t *testing.T) []byte {
+	t.Helper()
+	frame := firstFrame(t, 1)
+	frame[1]++ // the first byte of the digest
+	return frame
+}
+
+// firstFrame is the first frame of a lane with so many packets of no protocol.
+func firstFrame(t *testing.T, packets int) []byte {
+	t.Helper()
+	codec, err := aggregate.NewLane(aggregate.Config{Registry: builtin.Registry()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range packets {
+		if err := codec.Merger.Add(0, []byte{1, 2, 3}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return codec.Merger.Flush(nil, 0, aggregate.FlushEnd)
+}
+
+// frugal is what a program says that takes 8 packets a frame.
+func frugal() wire.Hello {
+	h := lane.NewHello([8]byte{}, false)
+	h.Limits.Packets = 8
+	return h
+}
+
+// pastLimits is a frame of more packets than who is frugal takes.
+func pastLimits(t *testing.T) []byte { return firstFrame(t, 9) }
+
+// Two gateways of which one is of another version: both say so, once, the peer is
+// not up although it is connected, and all is well as soon as the other is
+// upgraded.
+func TestVersionsOfGateways(t *testing.T) {
+	for _, carrier := range []string{"quic", "tls"} {
+		for other, role := range []string{"caller", "called"} {
+			t.Run(carrier+", the "+role+" is older", func(t *testing.T) {
+				texts, _ := userspaceTexts(t, echoServer(t), carrier)
+				var logs [2]record
+				var sites [2]*site
+				run := func(i int, hello wire.Hello) {
+					text := strings.Replace(texts[i], "[[peer]]", "metrics = \""+freePort(t)+"\"\n[[peer]]", 1)
+					sites[i] = startWith(t, text, logs[i].log(), func(g *Gateway) {
+						for _, p := range g.peers {
+							for _, l := range p.lanes {
+								l.Hello = hello
+							}
+						}
+					})
+				}
+				for i := 1; i >= 0; i-- {
+					version := uint8(8)
+					if i == other {
+						version = 7
+					}
+					run(i, helloOf(version, version))
+				}
+				status := func(i int) PeerStatus { return sites[i].g.Status().Peers[0] }
+				told := func(i int) bool { return logs[i].count("level=WARN") > 0 }
+				for deadline := time.Now().Add(15 * time.Second); !told(0) || !told(1); time.Sleep(20 * time.Millisecond) {
+					if time.Now().After(deadline) {
+						t.Fatalf("nothing is told\n%s\n%s", &logs[0].b, &logs[1].b)
+					}
+				}
+				time.Sleep(1500 * time.Millisecond) // a second attempt
+				for i := range sites {
+					want, cause := "versions 8 to 8 here, 7 to 7 there", CauseNewer
+					if i == other {
+						want, cause = "versions 7 to 7 here, 8 to 8 there", CauseOlder
+					}
+					if logs[i].count("level=WARN") != 1 || logs[i].count(want) != 1 || logs[i].count("digest") > 0 {
+						t.Errorf("end %d logs\n%s", i, &logs[i].b)
+					}
+					s := status(i)
+					if s.Up || !strings.Contains(s.Error, want) || s.Cause != cause {
+						t.Errorf("end %d: %+v", i, s)
+					}
+					if out := scraped(t, sites[i]); strings.Count(out, "_up{") != 3 || strings.Count(out, "} 0\n") != 3 {
+						t.Errorf("end %d: %s", i, out)
+					}
+				}
+				sites[other].stop()
+				run(other, helloOf(8, 8))
+				waitUp(t, sites[0], sites[1])
+				for i := range sites {
+					if s := status(i); !s.Up || s.Cause != "" {
+						t.Errorf("after the upgrade, end %d: %+v", i, s)
+					}
+					if out := scraped(t, sites[i]); strings.Count(out, "_up{") != 3 || strings.Count(out, "} 1\n") != 3 {
+						t.Errorf("after the upgrade, end %d: %s", i, out)
+					}
+				}
+				if logs[1-other].count("understood again") != 1 {
+					t.Errorf("no word of the upgrade:\n%s", &logs[1-other].b)
+				}
+			})
+		}
+	}
+}
+
+// scraped returns the lines of the metrics that say what is up.
+func scraped(t *testing.T, s *site) string {
+	t.Helper()
+	r, err := http.Get("http://" + s.g.scrape.Addr().String() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	b, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var up strings.Builder
+	for line := range strings.Lines(string(b)) {
+		if strings.Contains(line, "_up{") {
+			up.WriteString(line)
+		}
+	}
+	return up.String()
+}
+
+func TestPingOnAllCarriers(t *testing.T) {
+	for _, carrier := range []string{"quic", "tls", "plain"} {
+		clients, broker, _ := userspace(t, echoServer(t), carrier)
+		waitUp(t, clients, broker)
+		for name, s := range map[string]*site{"broker": clients, "clients": broker} {
+			p, err := s.g.Ping(t.Context(), name)
+			if err != nil || p.Carrier != carrier || p.Lanes[0].RTT <= 0 || p.Lanes[1].RTT <= 0 || p.Link <= 0 {
+				t.Errorf("%s: %+v, %v", carrier, p, err)
+			}
+			if a := s.g.Status().Peers[0].About; a == nil || a.Program != version.Get().Short() || a.MTU != 1500 || a.ClockOffset.Abs() > time.Minute {
+				t.Errorf("%s: %+v", carrier, a)
+			}
+		}
+	}
+}
+
+// echo holds that a connection to an echo server works.
+func echo(t *testing.T, c net.Conn) {
+	t.Helper()
+	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
+	got := make([]byte, 5)
+	_, err := io.WriteString(c, "hello")
+	if err == nil {
+		_, err = io.ReadFull(c, got)
+	}
+	if err != nil || string(got) != "hello" {
+		t.Fatalf("echo: %q, %v", got, err)
+	}
+}
+
+// idleLane returns a lane that only queues packets.
+func idleLane() *lane.Lane {
+	return lane.New(lane.Config{Stall: time.Hour, Queue: fairqueue.New(1<<24, time.Hour)})
+}
+
+// tapStreams returns the streams that a lane will open. Each must be received before the
+// lane can use the next. The lane must not be running yet.
+func tapStreams(l *lane.Lane) <-chan lane.Stream {
+	streams, open := make(chan lane.Stream, 1), l.Open
+	l.Open = func(ctx context.Context) (lane.Stream, error) {
+		s, err := open(ctx)
+		if err == nil {
+			select {
+			case streams <- s:
+			case <-ctx.Done():
+			}
+		}
+		return s, err
+	}
+	return streams
+}
+
+// A peer is up only if all of its lanes are.
+func TestStatusOfLanes(t *testing.T) {
+	texts, _ := userspaceTexts(t, echoServer(t), "quic")
+	release := make(chan struct{})
+	broker := start(t, texts[1])
+	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
+		g.peers["broker"].lanes[tunnel.ClassBulk].OnHello = func([8]byte) { <-release }
+	})
+	waitUp(t, broker)
+	for !clients.g.Status().Peers[0].Lanes[0].Up {
+		time.Sleep(time.Millisecond)
+	}
+	if s := clients.g.Status().Peers[0]; !s.Connected || s.Up || s.Lanes[1].Up || s.Error != "bulk lane: "+s.Lanes[1].Fault {
+		t.Errorf("without the bulk lane: %+v", s)
+	}
+	close(release)
+	waitUp(t, clients)
+}
+
+// Neither Status nor shutdown waits for a lane that is stuck.
+func TestShutdownWithAStuckLane(t *testing.T) {
+	texts, _ := userspaceTexts(t, echoServer(t), "quic")
+	stuck := make(chan struct{})
+	start(t, texts[1])
+	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
+		g.peers["broker"].lanes[tunnel.ClassBulk].OnUp = func() { close(stuck); <-t.Context().Done() }
+	})
+	<-stuck
+	if n := clients.g.Status().Peers[0].Lanes[tunnel.ClassBulk].Epochs; n != 1 {
+		t.Errorf("%d epochs", n)
+	}
+	clients.stop()
+}
