@@ -27,6 +27,7 @@ var layers = map[string][]string{
 	"sheaf/engine/internal/limit":            {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/internal/status", "sheaf/engine/wire", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers", "sheaf/parsers/"},
 	"sheaf/engine/internal/lane":             {"sheaf/engine/internal/fairqueue", "sheaf/engine/internal/limit", "sheaf/engine/thin", "sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/internal/status", "sheaf/engine/wire", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers", "sheaf/parsers/"},
 	"sheaf/engine/thin":                      {"sheaf/engine/wire"},
+	"sheaf/engine/internal/billing":          {"sheaf/engine/", "sheaf/netstack", "sheaf/netstack/", "sheaf/parsers", "sheaf/parsers/", "sheaf/tunnel", "sheaf/tunnel/"},
 	"sheaf/engine/bill":                      {"std"},
 	"sheaf/engine/version":                   {"std"},
 	"sheaf/engine/logs":                      {},

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/logs"
@@ -66,8 +67,7 @@ type Gateway struct {
 	router   *router
 	secrets  *secrets     // of TLS connections; nil without [[tls]]
 	ledger   limit.Ledger // of what peers hold
-	month    month        // what the link costs
-	savings  savings      // and what it does not
+	account  *billing.Account
 	since    time.Time
 	instance [8]byte // random, of this run
 	control  net.Listener

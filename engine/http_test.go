@@ -43,7 +43,7 @@ func TestProbes(t *testing.T) {
 		if len(p.Devices) != 1 || p.Devices[0].Address.String() != "10.99.0.1" || p.Heard.IsZero() || p.NotPreferred != "" {
 			t.Errorf("%v, heard %v, %q", p.Devices, p.Heard, p.NotPreferred)
 		}
-		if plain := site.g.savings.plain; plain != p.Sent.Bytes+p.Received.Bytes {
+		if plain := s.Saved.Month.Plain; plain != p.Sent.Bytes+p.Received.Bytes {
 			t.Errorf("%d bytes of %+v and %+v", plain, p.Sent, p.Received)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -63,30 +62,6 @@ func TestMonth(t *testing.T) {
 			t.Errorf("%+v after %d bytes", m, sent+received)
 		}
 	})
-}
-
-func TestBudgetIsToldOnce(t *testing.T) {
-	var log strings.Builder
-	var bytes uint64
-	m := month{log: slog.New(slog.NewTextHandler(&log, nil)), total: func() (uint64, uint64) { return bytes, 0 }}
-	cfg := Config{MonthFile: filepath.Join(t.TempDir(), "month")}
-	cfg.Budget.Bytes = 1000
-	if err := m.configure(&cfg); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range [][2]int{{799, 0}, {800, 1}, {999, 1}, {1000, 2}, {2000, 2}} {
-		bytes = uint64(c[0])
-		if m.look(); strings.Count(log.String(), "budget runs out") != c[1] {
-			t.Errorf("at %d bytes:\n%s", bytes, &log)
-		}
-	}
-	m.book.Load().Close() // as a disk that fails
-	bytes = 3000
-	m.look()
-	m.look()
-	if s := m.status(); s.Bytes != 3000 || s.Fault == "" || strings.Count(log.String(), "not saved") != 1 {
-		t.Errorf("%+v\n%s", s, &log)
-	}
 }
 
 func TestLinkBytes(t *testing.T) {

@@ -36,7 +36,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err := g.tunnel.Reload(key, peers); err != nil {
 		return err
 	}
-	left = errors.Join(left, config.CheckCredential(g.cfg, cfg), g.setPeers(cfg), g.setKey(key), g.month.configure(cfg))
+	left = errors.Join(left, config.CheckCredential(g.cfg, cfg), g.setPeers(cfg), g.setKey(key), g.account.Configure(cfg.Tariff(), cfg.MonthPath()))
 	if g.guests != nil && cfg.VM != nil {
 		left = errors.Join(left, g.guests.ports.reload(cfg.VM.Ports))
 	}

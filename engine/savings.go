@@ -6,40 +6,9 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/internal/billing"
 	"sheaf/tunnel"
 )
-
-// savings put running totals into the day and the month, which a book keeps where there is one.
-type savings struct {
-	mu          sync.Mutex
-	periods     bill.Savings
-	book        *bill.Book // that they go on from
-	plain, link uint64     // the totals that are in them
-}
-
-// count takes totals since the process began; book may be nil.
-func (s *savings) count(now time.Time, book *bill.Book, plain, link uint64) bill.Savings {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	believed := true
-	if book != nil {
-		if kept := book.Savings(); book != s.book && kept.Month.Name != "" {
-			s.periods, s.plain, s.link = kept, 0, 0
-		}
-		month, _ := book.Count(now, link)
-		s.book, believed = book, month.Name == bill.MonthOf(now)
-	}
-	if believed || s.periods.Month.Name == "" {
-		s.periods.Turn(now)
-	}
-	plain, link = max(plain, s.plain), max(link, s.link) // of two callers either may come first
-	s.periods.Add(plain-s.plain, link-s.link)
-	s.plain, s.link = plain, link
-	if book != nil {
-		book.Keep(s.periods)
-	}
-	return s.periods
-}
 
 // saved counts, and returns the day and the month so far.
 func (g *Gateway) saved() bill.Savings {
@@ -49,8 +18,7 @@ func (g *Gateway) saved() bill.Savings {
 		plain += p.plain()
 	}
 	g.roster.Unlock()
-	sent, received := g.tunnel.Total()
-	return g.savings.count(time.Now(), g.month.book.Load(), plain, sent+received)
+	return g.account.Savings(time.Now(), plain)
 }
 
 // plain returns the bytes of the IP packets to and from a peer.
@@ -63,9 +31,9 @@ func (p *peer) plain() (n uint64) {
 
 // keepCounts looks at what has to be counted whether anybody asks or not, until ctx ends.
 func (g *Gateway) keepCounts(ctx context.Context) {
-	for tick := time.Tick(monthEvery); ; {
+	for tick := time.Tick(billing.Interval); ; {
 		g.saved()
-		g.month.look()
+		g.account.Update()
 		for _, p := range g.sortedPeers() {
 			g.heard(p, p.tunnel.Status(), p.tunnel.Usage())
 		}
@@ -86,7 +54,7 @@ type hearing struct {
 }
 
 // heard returns when a peer was last heard, or zero: exactly if that was a frame, and else
-// early by monthEvery at most.
+// early by billing.Interval at most.
 func (g *Gateway) heard(p *peer, t tunnel.PeerStatus, u tunnel.Usage) time.Time {
 	h := &p.hearing
 	h.mu.Lock()

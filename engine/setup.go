@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
@@ -50,9 +51,9 @@ func (g *Gateway) setUp() (err error) {
 	if err := g.openTunnel(); err != nil {
 		return err
 	}
-	g.month = month{log: g.log, total: g.tunnel.Total}
-	g.closers = append(g.closers, func() error { g.saved(); return g.month.close() })
-	if err := g.month.configure(g.cfg); err != nil {
+	g.account = billing.New(g.log, g.tunnel.Total)
+	g.closers = append(g.closers, func() error { g.saved(); return g.account.Close() })
+	if err := g.account.Configure(g.cfg.Tariff(), g.cfg.MonthPath()); err != nil {
 		return err
 	}
 	if err := g.openPort(); err != nil {

@@ -47,7 +47,7 @@ func (g *Gateway) Status() Status {
 	for _, f := range g.fronts {
 		s.TLSServers = append(s.TLSServers, f.status())
 	}
-	s.Saved, s.Month = g.saved(), g.month.status()
+	s.Saved, s.Month = g.saved(), g.account.Month()
 	if c := g.tunnel.LastUnknown(); time.Since(c.At) < Recent {
 		s.RefusedCall = c
 	}

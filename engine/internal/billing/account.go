@@ -1,0 +1,136 @@
+// Package billing tracks what a gateway's link costs and how many bytes the tunnel saves.
+// It warns when the monthly budget runs low, but it never holds traffic back.
+package billing
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/bill"
+	"sheaf/engine/internal/status"
+)
+
+// Interval is how often the owner of an [Account] should call Savings and Update.
+const Interval = 5 * time.Second
+
+// An Account divides a gateway's running byte totals into days and months. If a month file is
+// configured, the counts survive restarts. An Account is safe for concurrent use.
+type Account struct {
+	log     *slog.Logger
+	total   func() (sent, received uint64)
+	savings savings
+
+	// These fields are atomic so that a status request never waits for the disk.
+	book      atomic.Pointer[bill.Book] // book is nil until a month file is configured.
+	tariff    atomic.Pointer[bill.Tariff]
+	saveError atomic.Pointer[string] // saveError is nil if the last write succeeded.
+
+	// mu serialises access to the month file and guards the fields below.
+	mu            sync.Mutex
+	path          string
+	warnedPercent uint64 // warnedPercent is the budget threshold that was last logged.
+}
+
+// New returns an account without a month file. The total function reports the bytes that have
+// crossed the link since the process started.
+func New(log *slog.Logger, total func() (sent, received uint64)) *Account {
+	return &Account{log: log, total: total}
+}
+
+// Configure sets the tariff and opens the month file, unless path is empty. An open month file
+// cannot be exchanged for another.
+func (a *Account) Configure(tariff bill.Tariff, path string) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.tariff.Store(&tariff)
+	switch {
+	case path == "" || path == a.path:
+		return nil
+	case a.path != "":
+		return errors.New("restart the gateway to change month_file")
+	}
+	book, err := bill.Open(path, time.Now())
+	if book == nil {
+		return fmt.Errorf("month_file: %w; set it to a file that only this gateway uses, in a writable directory", err)
+	}
+	if err != nil {
+		a.log.Warn("the month file is damaged and was renamed; counting restarts at zero", "err", err)
+	}
+	a.path = path
+	a.book.Store(book)
+	return nil
+}
+
+// Savings returns the counts of the current day and month. Its plain argument is the size of
+// all IP packets that have been carried since the process started.
+func (a *Account) Savings(now time.Time, plain uint64) bill.Savings {
+	sent, received := a.total()
+	return a.savings.count(now, a.book.Load(), plain, sent+received)
+}
+
+// Month returns the cost of this month and the previous one, or nil without a month file.
+func (a *Account) Month() *status.Month {
+	book := a.book.Load()
+	if book == nil {
+		return nil
+	}
+	sent, received := a.total()
+	now, tariff := time.Now(), *a.tariff.Load()
+	current, previous := book.Count(now, sent+received)
+	m := &status.Month{
+		Tariff:    tariff,
+		MonthCost: status.MonthCost{Name: current.Name, Cost: tariff.Of(current.Bytes)},
+		Previous:  status.MonthCost{Name: previous.Name, Cost: tariff.Of(previous.Bytes)},
+	}
+	if text := a.saveError.Load(); text != nil {
+		m.Fault = *text
+	} else if byClock := bill.MonthOf(now); byClock != current.Name {
+		m.Fault = "the clock was set back to " + byClock
+	}
+	return m
+}
+
+// Update writes the month file if a write is due. It warns once at 80 % of the budget and once
+// at 100 %.
+func (a *Account) Update() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	m := a.Month()
+	if m == nil {
+		return
+	}
+	a.recordSave(a.book.Load().Save())
+	var reached uint64
+	for _, percent := range []uint64{80, 100} {
+		if budget := m.Tariff.Budget; budget > 0 && 100*m.Bytes >= percent*budget {
+			reached = percent
+		}
+	}
+	if reached > a.warnedPercent {
+		a.log.Warn("monthly budget threshold reached; traffic is not limited", "percent", reached, "bytes", m.Bytes, "budget", m.Tariff.Budget)
+	}
+	a.warnedPercent = reached
+}
+
+// recordSave records the result of a write. It logs only the first of consecutive failures.
+func (a *Account) recordSave(err error) {
+	if err == nil {
+		a.saveError.Store(nil)
+	} else if a.saveError.Swap(new("not saved: "+err.Error())) == nil {
+		a.log.Warn("monthly usage is counted but not saved", "err", err)
+	}
+}
+
+// Close writes and closes the month file. A failed write is logged and does not fail the shutdown.
+func (a *Account) Close() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.Month() != nil {
+		a.recordSave(a.book.Swap(nil).Close())
+	}
+	return nil
+}

@@ -1,0 +1,60 @@
+package billing
+
+import (
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine/bill"
+)
+
+// Each step saves 9 bytes. One gateway has a month file and restarts at every step; the other
+// has none and keeps running.
+func TestSavings(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "month")
+	var bookless savings
+	for i, c := range []struct {
+		day          string
+		today, month float64
+	}{{"2030-05-30", 9, 9}, {"2030-05-30", 18, 18}, {"2030-05-31", 9, 27}, {"2030-06-01", 9, 9}, {"1970-01-01", 18, 18}, {"2030-06-02", 9, 27}} {
+		now, _ := time.Parse(time.DateOnly, c.day)
+		book, err := bill.Open(path, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var s savings
+		s.count(now, nil, 5, 0)
+		s.count(now, book, 10, 1)
+		got := s.count(now, book, 7, 0) // This caller arrives late, with older totals.
+		if err := book.Close(); err != nil || got.Today.Saved() != c.today || got.Month.Saved() != c.month {
+			t.Errorf("%v: %+v, %v", c, got, err)
+		}
+		if n := uint64(i + 1); i < 4 && bookless.count(now, nil, 10*n, n) != got {
+			t.Errorf("%v: without a book %+v", c, bookless.periods)
+		}
+	}
+}
+
+func TestBudgetWarnsOnce(t *testing.T) {
+	var log strings.Builder
+	var bytes uint64
+	m := New(slog.New(slog.NewTextHandler(&log, nil)), func() (uint64, uint64) { return bytes, 0 })
+	if err := m.Configure(bill.Tariff{Budget: 1000}, filepath.Join(t.TempDir(), "month")); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range [][2]int{{799, 0}, {800, 1}, {999, 1}, {1000, 2}, {2000, 2}} {
+		bytes = uint64(c[0])
+		if m.Update(); strings.Count(log.String(), "budget threshold") != c[1] {
+			t.Errorf("at %d bytes:\n%s", bytes, &log)
+		}
+	}
+	m.book.Load().Close() // This simulates a failing disk.
+	bytes = 3000
+	m.Update()
+	m.Update()
+	if s := m.Month(); s.Bytes != 3000 || s.Fault == "" || strings.Count(log.String(), "not saved") != 1 {
+		t.Errorf("%+v\n%s", s, &log)
+	}
+}
