@@ -75,8 +75,8 @@ frames: ## whether the working tree writes, byte for byte, the frames of the com
 mutants: ## put small bugs into the core, one at a time: do its tests notice? 10 minutes
 	$(GO) run ./tools/mutants
 
-simulate: ## gateways under seeded faults in virtual time, until Ctrl-C; or SEEDS of them from SEED on
-	cd tools/simulate && SEED=$(SEED) SEEDS=$(or $(SEEDS),0) TRACE=$(TRACE) $(GO) test -v -run '^TestSeeds$$' -timeout 0
+simulate: ## simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
+	cd tools/simulate && EXACT=1 SEED=$(SEED) SEEDS=$(or $(SEEDS),$(if $(RUN),,0)) TRACE=$(TRACE) $(GO) test -v -run '$(or $(RUN),^TestSeeds$$)' -timeout 0
 
 demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
 	@$(GO) run ./tools/demo

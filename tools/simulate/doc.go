@@ -1,50 +1,58 @@
-// Package simulate runs pairs of whole gateways under seeded faults, in one process and in
-// virtual time ([testing/synctest]), and holds them to docs/guarantees.md. It is all tests,
-// for Linux.
+// Package simulate runs pairs of complete gateways in one process and in virtual time
+// ([testing/synctest]). It checks the promises of docs/guarantees.md under faults, and measures
+// the targets for slow links. The package consists of tests and runs on Linux.
 //
-//	make simulate                          seed after seed, until Ctrl-C
-//	make simulate SEEDS=10000              seeds 1 to 10,000, on one core
-//	make simulate SEED=28 SEEDS=1 TRACE=1  one seed with faults and logs; TRACE=2: and packets
-//	go test ./tools/simulate               a fixed number, and each kind of fault alone
+//	go test ./tools/simulate                 all tests, on the stock Go runtime
+//	go test ./tools/simulate -v -run Target  the link targets, with their figures
+//	make simulate                            random mixes of faults with exact replay, until Ctrl-C
+//	make simulate SEED=28 SEEDS=1 TRACE=1    one mix, with its faults and logs
+//	make simulate RUN=.                      all tests, with exact replay
+//
+// These environment variables apply to both forms:
+//
+//	SEED, SEEDS  the first seed and the number of seeds
+//	MESSAGES     the deliveries in each cell of the link matrix (default 300)
+//	TRACE        1 prints faults and logs, 2 adds link packets, 3 adds the hosts' packets
 //
 // # What runs
 //
-//	hosts --- gateway --- NAT, faults, simnet's link --- gateway --- hosts
+//	hosts --- site gateway --- NAT, faults, link --- hub gateway --- hosts
 //
-// Hosts are gVisor's TCP, over IPv4 and IPv6, and speak MQTT with QoS 1: fan-out, telemetry,
-// and long messages on the lane for bulk. A gateway is an engine.Gateway with the default
-// configuration. Its QUIC runs over quic-go's testutils/simnet, its TLS over gVisor's TCP on
-// the same link. A seed chooses the link, the carriers, who calls, the traffic of 60 s, and
-// three to six kinds of fault (fault_test.go). idle_test.go has pairs with nothing to carry,
-// for hours, behind NATs that forget.
+// The hosts run gVisor's TCP over IPv4 and IPv6, and speak MQTT at QoS 1. Each gateway is an
+// engine.Gateway with the default configuration, with real QUIC and real TLS. The link has a
+// rate, a tail-drop queue, delay, jitter and loss. For a baseline, the same hosts use the same
+// link without gateways.
 //
-// # What is a finding
+// # What is checked
 //
-//   - A packet comes out that did not go in, byte for byte; or twice; or after a later one of
-//     its flow.
-//   - A connection breaks, or a message or its acknowledgement is wrong or missing in the end.
-//   - A lane stands still for too long while there is a way: in a mix 8 s and 20 round trips,
-//     twice that in one with loss, and 30 s more towards a gateway that alone can call and may
-//     be idle (240 s where its keepalive cannot tell).
-//     kinds_test.go has the bounds for each fault alone.
-//   - A gateway blames its peer or itself: digest, malformed frame, limit, version, panic.
-//   - Under mild faults alone an epoch ends, or a packet is dropped or refused.
-//   - After the faults a gateway is not up, over its preferred carrier.
+// A simulation reports a finding in each of these cases:
+//
+//   - A packet comes out changed, twice, or after a later packet of its flow.
+//   - A TCP connection breaks, or a message or its acknowledgement is wrong or missing.
+//   - A lane stands still for too long although a path exists. The bounds are in kinds_test.go
+//     for single faults and in plan_test.go for mixes.
+//   - A gateway reports a protocol violation or an internal error.
+//   - Mild faults end an epoch, or cause a packet to be dropped or refused.
+//   - After the faults, a gateway does not return to its preferred transport.
 //   - A gateway takes more than 2 s to stop, or leaves a goroutine behind.
+//
+// The tests named TestTarget also compare measured figures with targets. misses_test.go lists
+// the figures that miss their target, each with a bound against regression.
 //
 // # Exact replay
 //
-// Go's runtime leaves to chance which goroutine runs, which case of a select is taken, and the
-// order of timers and maps. So the tests build themselves a second time, with an overlay that
-// has the seed decide all that (overlay_test.go, testdata/seeded.go), and run that program.
-// The first such build takes a minute or two. The overlay also lets a gateway stand still, as
-// under SIGSTOP, and its wall clock jump. With the same code, Go and kind of processor a seed
-// gives the same packets at the same nanoseconds.
+// A seed determines the link, the traffic and the faults. On the stock runtime, the order of
+// goroutines, select cases, timers and maps still varies between runs, as does the gateways' own
+// jitter. `make simulate` rebuilds the tests with a runtime overlay in which the seed decides
+// those too (overlay_test.go). With the same code, Go version and CPU type, a seed then gives the
+// same packets at the same nanoseconds. The first such build takes a minute or two. The faults
+// sigstop and clock-jump need the overlay.
 //
 // # Limitations
 //
-// Computing takes no time, and a goroutine is not interrupted until it blocks: data races and
-// overload are for other tests, and flags such as -race do not reach the second build.
-// Functions of [time.AfterFunc] belong to no gateway: they run while it stands still, and see
-// no jump. There is no TUN device, userspace stack, guest or opened TLS, and the link is IPv4.
+// Computation takes no virtual time, so overload is not simulated. On the stock runtime, time
+// does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
+// overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
+// gVisor's TCP does not delay ACKs, so the baseline sends more bytes than Linux would. There is no
+// TUN interface, guest or TLS decryption, and the link carries IPv4.
 package simulate

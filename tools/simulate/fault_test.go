@@ -4,7 +4,6 @@ package simulate
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -24,36 +23,40 @@ func (f fault) String() string {
 
 // A kind is a kind of fault.
 type kind struct {
-	name    string
-	mild    bool   // no reason for an epoch to end
-	lossy   bool   // each packet may be lost
-	cuts    bool   // nothing need move while it lasts
-	blocks  string // the carrier that does not pass
-	process bool   // it befalls gateways; one such at a time
+	name      string
+	mild      bool   // no reason for an epoch to end
+	lossy     bool   // each packet may be lost
+	cuts      bool   // nothing need move while it lasts
+	blocks    string // the carrier that does not pass
+	process   bool   // it befalls gateways; one such at a time
+	exactOnly bool   // it needs the seeded runtime
 
 	packet func(*fault, *transit) (struck bool) // what it does to each packet; or
 	begin  func(*fault, *site) (end func())     // what it does once; end may be nil
 }
 
+// available reports whether the current runtime can simulate the fault.
+func (k *kind) available() bool { return exact || !k.exactOnly }
+
 // narrowest is the smallest path MTU, that of IPv6.
 const narrowest = 1280
 
 var kinds = []*kind{
-	{name: "loss", lossy: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(0.05)) }},
+	{name: "loss", lossy: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(t, 0.05)) }},
 	{name: "bursts", lossy: true, packet: func(f *fault, t *transit) bool {
 		const every = 2718 * time.Millisecond // in step with nothing
 		return t.drop((t.from.site.w.now()-f.at)%every < f.scale(300*time.Millisecond))
 	}},
-	{name: "heavy-loss", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(0.5)) }},
+	{name: "heavy-loss", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(f.chance(t, 0.5)) }},
 	{name: "reordering", mild: true, packet: func(f *fault, t *transit) bool {
-		struck := f.chance(0.25)
+		struck := f.chance(t, 0.25)
 		if struck {
-			t.delay += rand.N(50 * time.Millisecond)
+			t.delay += t.upTo(50 * time.Millisecond)
 		}
 		return struck
 	}},
 	{name: "duplication", mild: true, packet: func(f *fault, t *transit) bool {
-		struck := f.chance(0.25)
+		struck := f.chance(t, 0.25)
 		if struck {
 			t.copies++
 		}
@@ -61,33 +64,33 @@ var kinds = []*kind{
 	}},
 	{name: "jitter", mild: true, packet: func(f *fault, t *transit) bool {
 		now := t.from.site.w.now()
-		t.from.jammed = max(t.from.jammed+1, now+rand.N(f.scale(100*time.Millisecond)))
+		t.from.jammed = max(t.from.jammed+1, now+t.upTo(f.scale(100*time.Millisecond)))
 		t.delay += t.from.jammed - now
 		return true
 	}},
-	{name: "corruption", lossy: true, packet: func(f *fault, t *transit) bool { return f.chance(0.05) && t.flip() }},
-	{name: "corruption-past-checksum", cuts: true, packet: func(f *fault, t *transit) bool { return f.chance(0.05) && t.swap() }},
+	{name: "corruption", lossy: true, packet: func(f *fault, t *transit) bool { return f.chance(t, 0.05) && t.flip() }},
+	{name: "corruption-past-checksum", cuts: true, packet: func(f *fault, t *transit) bool { return f.chance(t, 0.05) && t.swap() }},
 	{name: "blackout", cuts: true, packet: func(_ *fault, t *transit) bool { return t.drop(true) }},
 	{name: "blackout-one-way", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(t.from.site.number == f.site) }},
 	{name: "address-change", begin: func(_ *fault, s *site) func() {
 		caller := s.w.sites[0].uplink
-		caller.outer = caller.outer.Next()
+		s.w.locked(func() { caller.outer = caller.outer.Next() })
 		return nil
 	}},
 	{name: "path-mtu", packet: func(f *fault, t *transit) bool {
-		if t.size > f.mtu() {
-			t.from.knownMTU = f.mtu() // a router says so
+		if t.size() > f.mtu() {
+			t.from.reportMTULocked(t, f.mtu())
 		}
-		return t.drop(t.size > f.mtu())
+		return t.drop(t.size() > f.mtu())
 	}},
-	{name: "path-mtu-silent", packet: func(f *fault, t *transit) bool { return t.drop(t.size > f.mtu()) }},
+	{name: "path-mtu-silent", packet: func(f *fault, t *transit) bool { return t.drop(t.size() > f.mtu()) }},
 	{name: "udp-blocked", blocks: "quic", packet: func(_ *fault, t *transit) bool { return t.drop(!t.tcp) }},
 	{name: "tcp-blocked", blocks: "tls", packet: func(_ *fault, t *transit) bool { return t.drop(t.tcp) }},
 	{name: "datagrams-blocked", mild: true, packet: func(_ *fault, t *transit) bool { return t.drop(t.thin()) }},
 	{name: "datagrams-mangled", mild: true, packet: func(f *fault, t *transit) bool {
-		struck := t.thin() && f.chance(0.3)
+		struck := t.thin() && f.chance(t, 0.3)
 		if struck { // lost, late, or late and twice
-			t.copies, t.delay = rand.N(3), t.delay+rand.N(500*time.Millisecond)
+			t.copies, t.delay = t.from.random.IntN(3), t.delay+t.upTo(500*time.Millisecond)
 		}
 		return struck
 	}},
@@ -107,15 +110,15 @@ var kinds = []*kind{
 		s.stop(false)
 		return s.start
 	}},
-	{name: "sigstop", cuts: true, process: true, begin: func(_ *fault, s *site) func() {
+	{name: "sigstop", exactOnly: true, cuts: true, process: true, begin: func(_ *fault, s *site) func() {
 		sched.stop(s.pid(), true)
 		return func() { sched.stop(s.pid(), false) }
 	}},
 	{name: "slow-reader", mild: true, begin: func(f *fault, s *site) func() {
-		s.w.unread = f.at + f.length
+		s.w.locked(func() { s.w.unread = f.at + f.length })
 		return nil
 	}},
-	{name: "clock-jump", mild: true, begin: func(f *fault, s *site) func() {
+	{name: "clock-jump", exactOnly: true, mild: true, begin: func(f *fault, s *site) func() {
 		by := int64(f.scale(20 * 365 * 24 * time.Hour))
 		sched.jump(s.pid(), by)
 		sched.jump(s.other().pid(), -by)
@@ -126,14 +129,21 @@ var kinds = []*kind{
 	}},
 }
 
-func (f *fault) chance(most float64) bool { return rand.Float64() < most*f.strength }
+func (f *fault) chance(t *transit, most float64) bool {
+	return t.from.random.Float64() < most*f.strength
+}
 func (f *fault) scale(most time.Duration) time.Duration {
 	return time.Duration(float64(most) * f.strength)
 }
 func (f *fault) mtu() int { return narrowest + int(120*(1-f.strength)) }
 
+// upTo returns a random duration below limit.
+func (t *transit) upTo(limit time.Duration) time.Duration {
+	return time.Duration(t.from.random.Int64N(int64(limit)))
+}
+
 // thin tells a thin datagram by its first byte (SPEC.md 11.1).
-func (t *transit) thin() bool { return !t.tcp && t.Data[0] < 0x20 }
+func (t *transit) thin() bool { return !t.tcp && t.data[0] < 0x20 }
 
 func (t *transit) drop(lost bool) bool {
 	if lost {
@@ -144,17 +154,17 @@ func (t *transit) drop(lost bool) bool {
 
 // flip turns a bit. TCP's checksum tells; UDP has none here.
 func (t *transit) flip() bool {
-	b := t.Data
+	b := t.data
 	if t.tcp {
 		b = header.IPv4(b).Payload()
 	}
-	b[rand.N(len(b))] ^= 1 << rand.N(8)
+	b[t.from.random.IntN(len(b))] ^= 1 << t.from.random.IntN(8)
 	return true
 }
 
 // swap exchanges two bytes of the payload in a way that no checksum tells (RFC 1071).
 func (t *transit) swap() bool {
-	b := t.Data
+	b := t.data
 	if t.tcp {
 		segment := header.TCP(header.IPv4(b).Payload())
 		b = segment[min(int(segment.DataOffset()), len(segment)):]
@@ -162,7 +172,7 @@ func (t *transit) swap() bool {
 	if len(b) < 3 {
 		return false
 	}
-	i := rand.N(len(b) - 2)
+	i := t.from.random.IntN(len(b) - 2)
 	b[i], b[i+2] = b[i+2], b[i]
 	return true
 }

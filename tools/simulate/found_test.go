@@ -3,7 +3,6 @@
 package simulate
 
 import (
-	"fmt"
 	"testing"
 	"time"
 )
@@ -23,13 +22,20 @@ func TestFound(t *testing.T) {
 		},
 		// The second carrier had 2 s of each attempt for its three round trips.
 		"long-path-without-udp": func(p *plan) {
-			p.rtt, p.wait = 800*ms, 20*sec
+			p.link.Delay, p.wait = 400*ms, 20*sec
 			strike(p, "udp-blocked", 0, 0, 60*sec)
 		},
 		// With one lane dialed by each end, neither tried QUIC again.
 		"both-fall-back": func(p *plan) {
 			p.bothCall = true
 			strike(p, "udp-blocked", 0, 10*sec, 20*sec)
+		},
+		// After one lane had reconnected over TLS, a whole attempt was spent on TLS alone.
+		"tcp-blocked-after-reconnect": func(p *plan) {
+			p.carriers, p.link, p.wait = []string{"tls", "quic"}, newLink(2*ms, 1e6), bounds["tcp-blocked"][1].wait
+			p.sessions = p.sessions[:len(p.sessions)-1] // The bulk lane is idle and notices nothing.
+			strike(p, "address-change", 0, 23*sec, 0)
+			strike(p, "tcp-blocked", 0, 28*sec, 30*sec)
 		},
 		// Nobody left QUIC for a carrier that is preferred to it.
 		"back-from-quic": func(p *plan) {
@@ -38,11 +44,11 @@ func TestFound(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range number(t, "SEEDS", 4) {
+			for _, seed := range seeds(t, 4) {
 				p := steady(seed, "quic", "tls")
 				p.wait = 10 * sec
 				change(p)
-				s.check(t, p, fmt.Sprintf("SEEDS=%d TRACE=1 go test ./tools/simulate -run '%s$'", seed+1, t.Name()))
+				s.check(t, p)
 			}
 		})
 	}

@@ -10,7 +10,10 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -31,6 +34,10 @@ type host struct {
 	stack *stack.Stack
 	link  *channel.Endpoint
 	send  func(packet []byte) // owns it, and does not block
+
+	sendMu sync.Mutex // sendMu keeps outgoing packets in order.
+	mu     sync.Mutex // mu serialises runTCP and close.
+	closed bool
 }
 
 // linkMTU is that of every link, and socketBuffer what a socket holds each way.
@@ -44,18 +51,13 @@ func must(err any) {
 }
 
 func newHost(send func([]byte), addrs ...netip.Addr) *host {
-	h := &host{send: send, link: channel.New(1, linkMTU, ""), stack: stack.New(stack.Options{
+	h := &host{send: send, link: channel.New(256, linkMTU, ""), stack: stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol, ipv6.NewProtocol},
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
 		SecureRNG:          rand.Reader,
 	})}
-	for _, option := range []tcpip.SettableTransportProtocolOption{
-		new(tcpip.TCPSACKEnabled(true)),
-		&tcpip.TCPReceiveBufferSizeRangeOption{Min: socketBuffer, Default: socketBuffer, Max: socketBuffer},
-		&tcpip.TCPSendBufferSizeRangeOption{Min: socketBuffer, Default: socketBuffer, Max: socketBuffer},
-	} {
-		must(h.stack.SetTransportProtocolOption(tcp.ProtocolNumber, option))
-	}
+	h.configure(new(tcpip.TCPSACKEnabled(true)))
+	h.setSocketBuffers(socketBuffer)
 	h.link.AddNotify(h)
 	must(h.stack.CreateNIC(1, h.link))
 	for _, a := range addrs {
@@ -63,7 +65,40 @@ func newHost(send func([]byte), addrs ...netip.Addr) *host {
 		must(h.stack.AddProtocolAddress(1, address, stack.AddressProperties{}))
 	}
 	h.stack.SetRouteTable([]tcpip.Route{{Destination: header.IPv4EmptySubnet, NIC: 1}, {Destination: header.IPv6EmptySubnet, NIC: 1}})
+	h.stack.Pause()
 	return h
+}
+
+// runTCP lets TCP process the segments that have arrived. Between calls its workers are paused.
+// An idle worker parks in a way that keeps virtual time from advancing, whereas a paused one
+// waits on a channel.
+func (h *host) runTCP() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.closed {
+		h.stack.Resume()
+		h.stack.Pause() // Pause first drains the workers' queues.
+	}
+}
+
+func (h *host) close() {
+	h.mu.Lock()
+	h.closed = true
+	h.mu.Unlock()
+	h.stack.Resume()
+	h.stack.Destroy()
+}
+
+// configure sets TCP options for the connections that are opened afterwards.
+func (h *host) configure(options ...tcpip.SettableTransportProtocolOption) {
+	for _, option := range options {
+		must(h.stack.SetTransportProtocolOption(tcp.ProtocolNumber, option))
+	}
+}
+
+func (h *host) setSocketBuffers(size int) {
+	h.configure(&tcpip.TCPReceiveBufferSizeRangeOption{Min: size, Default: size, Max: size},
+		&tcpip.TCPSendBufferSizeRangeOption{Min: size, Default: size, Max: size})
 }
 
 func addressOf(a netip.Addr) tcpip.Address { return tcpip.AddrFromSlice(a.AsSlice()) }
@@ -77,7 +112,12 @@ func protocolOf(a netip.Addr) tcpip.NetworkProtocolNumber {
 
 // WriteNotify implements [channel.Notification].
 func (h *host) WriteNotify() {
+	h.sendMu.Lock()
+	defer h.sendMu.Unlock()
 	p := h.link.Read()
+	if p == nil {
+		return // The link is closed.
+	}
 	defer p.DecRef()
 	b := p.ToBuffer()
 	defer b.Release()
@@ -93,6 +133,9 @@ func (h *host) receive(packet []byte) {
 	} else {
 		h.link.InjectInbound(ipv6.ProtocolNumber, p)
 	}
+	h.runTCP()
+	// A segment for a socket that is in use right now reaches a worker only after that call.
+	time.AfterFunc(time.Nanosecond, h.runTCP)
 }
 
 func (h *host) socket(a netip.Addr) (tcpip.Endpoint, *waiter.Queue) {
@@ -154,11 +197,8 @@ type tcpListener struct {
 }
 
 // listen listens on a port of all addresses.
-func (h *host) listen(port uint16, mss int, accepted func(io.Closer)) *tcpListener {
+func (h *host) listen(port uint16, accepted func(io.Closer)) *tcpListener {
 	ep, queue := h.socket(netip.IPv6Unspecified())
-	if mss != 0 {
-		must(ep.SetSockOptInt(tcpip.MaxSegOption, mss))
-	}
 	ep.SocketOptions().SetReuseAddress(true)
 	must(ep.Bind(tcpip.FullAddress{Port: port}))
 	must(ep.Listen(128))
@@ -189,7 +229,7 @@ type tcpConn struct {
 	*gonet.TCPConn
 	ep     tcpip.Endpoint
 	remote net.Addr
-	closed bool
+	closed atomic.Bool
 }
 
 func (c *tcpConn) Read(b []byte) (int, error)  { return c.result(c.TCPConn.Read(b)) }
@@ -198,7 +238,7 @@ func (c *tcpConn) RemoteAddr() net.Addr        { return c.remote }
 
 // result makes errors those of package net.
 func (c *tcpConn) result(n int, err error) (int, error) {
-	if err != nil && c.closed {
+	if err != nil && c.closed.Load() {
 		return n, net.ErrClosed
 	}
 	if e, ok := err.(*net.OpError); ok {
@@ -208,7 +248,7 @@ func (c *tcpConn) result(n int, err error) (int, error) {
 }
 
 func (c *tcpConn) Close() error {
-	c.closed = true
+	c.closed.Store(true)
 	return c.TCPConn.Close()
 }
 
@@ -218,7 +258,7 @@ func (c *tcpConn) SetLinger(seconds int) error {
 }
 
 func (c *tcpConn) SetKeepAliveConfig(k net.KeepAliveConfig) error {
-	if c.closed {
+	if c.closed.Load() {
 		return net.ErrClosed
 	}
 	must(c.ep.SetSockOpt(new(tcpip.KeepaliveIdleOption(k.Idle))))
@@ -235,5 +275,5 @@ func (c *tcpConn) Info() (tunnel.TCPInfo, bool) {
 	return tunnel.TCPInfo{
 		Sent: stats.SegmentsSent.Value(), Received: stats.SegmentsReceived.Value(),
 		RTT: info.RTT, Closed: state == tcp.StateClose || state == tcp.StateError,
-	}, !c.closed
+	}, !c.closed.Load()
 }

@@ -13,7 +13,6 @@ import (
 )
 
 const (
-	minute = time.Minute
 	// liveness is after how long an idle gateway asks its peer, by default.
 	liveness = 8 * tunnel.DefaultKeepAlive
 	// oneWay is what a packet takes at most when nothing is in its way.
@@ -25,53 +24,26 @@ const (
 func idle(t *testing.T, profile engine.Profile, n nat, script func(*world)) {
 	t.Helper()
 	s := newSimulator(t)
-	for seed := range number(t, "SEEDS", 2) {
+	for _, seed := range seeds(t, 2) {
 		p := steady(seed, "quic", "tls")
 		p.sessions, p.wait, p.profile, p.nat = nil, time.Hour, profile, n
-		p.rtt = []time.Duration{50 * ms, 2 * ms}[seed%2]
+		p.link.Delay = []time.Duration{25 * ms, ms}[seed%2]
 		p.script = func(w *world) {
 			time.Sleep(connected)
 			script(w)
 		}
-		s.check(t, p, fmt.Sprintf("SEEDS=%d TRACE=2 go test ./tools/simulate -run '%s$'", seed+1, t.Name()))
+		s.check(t, p)
 	}
-}
-
-// aDay lets time pass, and returns the megabytes a day that crossed meanwhile.
-func (w *world) aDay(d time.Duration) float64 {
-	before := w.bytes
-	time.Sleep(d)
-	return float64(w.bytes-before) / 1e6 * 24 / d.Hours()
-}
-
-// crossing has a site send a packet, and another each 250 ms, and returns when one came out.
-func (w *world) crossing(site int) time.Duration {
-	s, begin := w.sites[site], w.now()
-	for took := time.Duration(0); took < patience; took += 50 * ms {
-		if took > 0 && len(s.ledger.lanes[tunnel.ClassMessages]) == 0 {
-			break
-		}
-		if took%(250*ms) == 0 {
-			s.toGateway(probe(s, int(tunnel.ClassMessages)))
-		}
-		time.Sleep(50 * ms)
-	}
-	return w.now() - begin
-}
-
-// strike begins a fault now.
-func (w *world) strike(kind string, site int, length time.Duration) {
-	w.pending++
-	go w.inflict(&fault{kindNamed(kind), w.now(), length, site, 1})
-	time.Sleep(ms)
 }
 
 // cutOff lets time pass, and returns for how much of it the NAT had no way to the caller.
 func (w *world) cutOff(d time.Duration) (sum time.Duration) {
 	for end := w.now() + d; w.now() < end; time.Sleep(sec) {
-		if n := &w.sites[0].uplink.nat; n.timeout > 0 && n.in(w.now(), w.sites[1].uplink.quicPort) == 0 {
-			sum += sec
-		}
+		w.locked(func() {
+			if n := &w.sites[0].uplink.nat; n.timeout > 0 && n.in(w.now(), w.sites[1].uplink.quicPort) == 0 {
+				sum += sec
+			}
+		})
 	}
 	return sum
 }
@@ -97,19 +69,19 @@ func TestIdleCost(t *testing.T) {
 		t.Run(fmt.Sprint(c.profile, "-", c.timeout), func(t *testing.T) {
 			idle(t, c.profile, nat{timeout: c.timeout}, func(w *world) {
 				w.plan.unnoticed = true
-				port := w.sites[1].uplink.quicPort
-				first := w.aDay(10 * minute)
+				port := read(w, &w.sites[1].uplink.quicPort)
+				first := w.megabytesPerDay(10 * minute)
 				time.Sleep(time.Hour)
-				keepalives := w.keepalives
-				later := w.aDay(2 * time.Hour)
+				keepalives := read(w, &w.keepalives)
+				later := w.megabytesPerDay(2 * time.Hour)
 				t.Logf("%.3f MB a day at first, %.3f later", first, later)
 				if first > c.first || later > c.later {
 					t.Errorf("more than %v and %v", c.first, c.later)
 				}
-				if c.timeout == 0 && w.keepalives != keepalives {
-					t.Errorf("%d keepalives on a path without state", w.keepalives-keepalives)
+				if c.timeout == 0 && read(w, &w.keepalives) != keepalives {
+					t.Errorf("%d keepalives on a path without state", read(w, &w.keepalives)-keepalives)
 				}
-				if took := w.crossing(1); took > oneWay || w.sites[1].uplink.quicPort != port {
+				if took := w.crossing(1); took > oneWay || read(w, &w.sites[1].uplink.quicPort) != port {
 					t.Errorf("the NAT forgot the connection; a packet to the caller took %v", took)
 				}
 			})
@@ -130,11 +102,11 @@ func TestNATThatForgetsSooner(t *testing.T) {
 					if c.before != c.after {
 						time.Sleep(10 * minute)
 						w.crossing(0)
-						w.sites[0].uplink.nat.timeout = c.after
+						w.locked(func() { w.sites[0].uplink.nat.timeout = c.after })
 					}
 					first := w.cutOff(within)
 					later := w.cutOff(time.Hour)
-					cost := w.aDay(time.Hour)
+					cost := w.megabytesPerDay(time.Hour)
 					t.Logf("cut off for %v, later for %v; then %.3f MB a day", first, later, cost)
 					if first == 0 || later > 0 || cost > 0.25 {
 						t.Fail()
@@ -191,7 +163,7 @@ func TestVanishedPeer(t *testing.T) {
 					w.strike("blackout", 0, within+sec)
 					s, begin := w.sites[site], w.now()
 					if traffic {
-						s.toGateway(probe(s, int(tunnel.ClassMessages)))
+						s.sendProbe()
 					}
 					w.watch(within, func() bool { return !s.status().Up })
 					if t.Log(w.now() - begin); w.now()-begin >= within {
@@ -205,30 +177,16 @@ func TestVanishedPeer(t *testing.T) {
 	}
 }
 
-// Calls to a peer that is away for long cost little, and find it at once when it is back.
-func TestPeerThatIsAway(t *testing.T) {
-	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
-		w.strike("blackout", 0, 3*minute)
-		w.sites[0].toGateway(probe(w.sites[0], int(tunnel.ClassMessages)))
-		time.Sleep(minute)
-		rate := w.aDay(2*minute) * 1e6 / (24 * 3600)
-		took := w.crossing(0)
-		if t.Logf("%.0f bytes a second, back after %v", rate, took); rate > 400 || took > 2*sec {
-			t.Fail()
-		}
-	})
-}
-
 // Traffic makes keepalives needless.
 func TestKeepaliveBesideTraffic(t *testing.T) {
 	idle(t, "", nat{timeout: 30 * sec}, func(w *world) {
-		before := w.keepalives
+		before := read(w, &w.keepalives)
 		for range 100 {
 			w.crossing(0)
 			time.Sleep(rand.N(20 * sec))
 		}
-		if w.keepalives > before {
-			t.Errorf("%d keepalives", w.keepalives-before)
+		if read(w, &w.keepalives) > before {
+			t.Errorf("%d keepalives", read(w, &w.keepalives)-before)
 		}
 	})
 }

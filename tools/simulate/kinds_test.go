@@ -3,7 +3,6 @@
 package simulate
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -14,7 +13,7 @@ import (
 // steady returns a plan without faults: 50 ms round trip, 10 Mbit/s, and for 40 s fan-out,
 // telemetry and bulk.
 func steady(seed uint64, carriers ...string) *plan {
-	p := &plan{seed: seed, rtt: 50 * ms, bandwidth: 10e6, carriers: carriers, broker: 1, wait: sec, sessions: []session{
+	p := &plan{seed: seed, link: newLink(50*ms, 10e6), carriers: carriers, broker: 1, wait: sec, sessions: []session{
 		{topic: 1, down: true, every: 2 * sec, noise: 8000},
 		{topic: 2, down: true, every: sec},
 		{topic: 2, down: true, every: sec},
@@ -68,12 +67,14 @@ var bounds = map[string][2]bound{
 }
 
 // Each kind of fault alone keeps within its bounds: over either carrier, at either site,
-// for 20 s and, if it cuts, for 1 s and 5 s too. SEEDS is how often.
+// for 20 s and, if it cuts, for 1 s and 5 s too.
 func TestFault(t *testing.T) {
 	s := newSimulator(t)
 	for _, k := range kinds {
+		if !k.available() {
+			continue
+		}
 		t.Run(k.name, func(t *testing.T) {
-			seeds := number(t, "SEEDS", 1)
 			lengths := []time.Duration{20 * sec}
 			if k.cuts {
 				lengths = append(lengths, sec, 5*sec)
@@ -82,12 +83,12 @@ func TestFault(t *testing.T) {
 			for i, carriers := range [][]string{{"quic", "tls"}, {"tls", "quic"}} {
 				bound := bounds[k.name][i]
 				var worst outcome
-				for seed := range 2 * seeds * uint64(len(lengths)) {
+				for _, seed := range seeds(t, 2*uint64(len(lengths))) {
 					p := steady(seed, carriers...)
 					p.wait, p.unnoticed = bound.wait, bound.epochs == 1
 					at := 10*sec + time.Duration(seed)*137*ms%(3*sec)
 					p.faults = []fault{{kind: k, at: at, length: lengths[int(seed/2)%len(lengths)], site: int(seed % 2), strength: 1}}
-					o := s.check(t, p, fmt.Sprintf("SEEDS=%d TRACE=1 go test ./tools/simulate -run '%s$'", seeds, t.Name()))
+					o := s.check(t, p)
 					worst.waited, worst.latest, worst.epochs = max(worst.waited, o.waited), max(worst.latest, o.latest), max(worst.epochs, o.epochs)
 					struck += o.struck
 				}

@@ -17,11 +17,12 @@ import (
 
 // A ledger holds what comes out of one gateway against what went into the other.
 type ledger struct {
-	count   int                        // of packets that went in
-	owed    map[string]int             // by a packet's bytes: how often it went in, less how often it came out
-	flows   map[flow][]entry           // what went in after the flow's last that came out
-	lanes   [tunnel.NumClasses][]entry // likewise
-	dropped int                        // packets after which a later one of their flow came out
+	count     int                        // of packets that went in
+	owed      map[string]int             // by a packet's bytes: how often it went in, less how often it came out
+	flows     map[flow][]entry           // what went in after the flow's last that came out
+	lanes     [tunnel.NumClasses][]entry // likewise
+	delivered int                        // packets that came out
+	dropped   int                        // packets after which a later one of their flow came out
 }
 
 type flow struct {
@@ -93,6 +94,7 @@ func (l *ledger) out(packet []byte) promise {
 	}
 	l.flows[f] = l.flows[f][i+1:]
 	l.dropped += i
+	l.delivered++
 	return ""
 }
 

@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,8 +25,10 @@ type scheduler struct {
 	stop  func(process int, stopped bool)
 }
 
-// sched is nil in a program with the ordinary runtime.
-var sched *scheduler
+var (
+	exact bool      // exact is set in the program that was built with the seeded runtime.
+	sched scheduler // sched is valid if exact is set.
+)
 
 // A patch replaces the one place in a file of the standard library that reads old. In
 // new, @ stands for old.
@@ -121,7 +124,7 @@ func runSeeded() error {
 	}
 	replay := filepath.Join(dir, "replay")
 	cmd := exec.Command(program, os.Args[1:]...)
-	cmd.Env = append(os.Environ(), replayFile+"="+replay, "GOGC=400")
+	cmd.Env = append(os.Environ(), replayFile+"="+replay)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := cmd.Start(); err != nil {
 		return err
@@ -138,9 +141,14 @@ func runSeeded() error {
 	return err
 }
 
+// TestMain runs the tests on the stock runtime, unless EXACT is set.
 func TestMain(m *testing.M) {
-	if sched != nil {
+	if exact || os.Getenv("EXACT") == "" {
+		// The seeded runtime requires one thread, and the stock runtime is fastest with one.
 		runtime.GOMAXPROCS(1)
+		if os.Getenv("GOGC") == "" {
+			debug.SetGCPercent(400)
+		}
 		os.Exit(m.Run())
 	}
 	if err := runSeeded(); err != nil {

@@ -9,24 +9,28 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/tools/simulate/links"
 	"sheaf/tunnel"
 )
 
 // A plan is what is simulated.
 type plan struct {
-	seed      uint64 // of all that is left to chance
-	rtt       time.Duration
-	bandwidth int // bits a second
-	carriers  []string
-	bothCall  bool
-	broker    int       // its site
-	sessions  []session // the first is the slow reader's
-	faults    []fault
-	profile   engine.Profile
-	nat       nat          // before the caller
-	script    func(*world) // runs beside sessions and faults, or nil
+	seed     uint64 // of all that is left to chance
+	link     links.Link
+	carriers []string
+	bothCall bool
+	broker   int       // its site
+	sessions []session // the first is the slow reader's
+	faults   []fault
+	profile  engine.Profile
+	nat      nat          // before the caller
+	script   func(*world) // runs beside sessions and faults, or nil
 
-	wait      time.Duration // how long a lane may stand still that nothing cuts
+	plain      bool // plain forwards the hosts' packets over the link without gateways.
+	useDNS     bool // useDNS configures the hub's endpoint by name.
+	linuxHosts bool // linuxHosts gives hosts CUBIC, large windows and Linux's retransmission limits.
+
+	wait      time.Duration // how long a lane may stand still that nothing cuts; 0 disables the check
 	idle      time.Duration // and how much longer towards a gateway that alone can call
 	unnoticed bool          // no epoch may end, nor a packet be dropped or refused
 
@@ -34,8 +38,9 @@ type plan struct {
 }
 
 const (
-	ms  = time.Millisecond
-	sec = time.Second
+	ms     = time.Millisecond
+	sec    = time.Second
+	minute = time.Minute
 	// shortest is how long every simulation lasts at least.
 	shortest = 60 * sec
 	// connected is by when gateways have found each other, if nothing is in the way.
@@ -43,12 +48,17 @@ const (
 )
 
 func (p *plan) String() string {
-	s := fmt.Sprintf("seed %d: %v, both call: %v, round trip %v, %d kbit/s, broker at site %d, %d sessions",
-		p.seed, p.carriers, p.bothCall, p.rtt, p.bandwidth/1000, p.broker, len(p.sessions))
+	s := fmt.Sprintf("seed %d: %v, both call: %v, %v, broker at site %d, %d sessions",
+		p.seed, p.carriers, p.bothCall, p.link, p.broker, len(p.sessions))
 	for _, f := range p.faults {
 		s += "\n\t" + f.String()
 	}
 	return s
+}
+
+// newLink returns a link without loss or jitter. It buffers 250 ms of traffic, and at least 16 kB.
+func newLink(rtt time.Duration, rate int) links.Link {
+	return links.Link{Delay: rtt / 2, Rate: rate, Queue: max(16e3, rate/8/4)}
 }
 
 func oneOf[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
@@ -62,13 +72,13 @@ func mixed(seed uint64) *plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	both := []string{"quic", "tls"}
 	p := &plan{
-		seed: seed, rtt: oneOf(r, 2*ms, 20*ms, 50*ms, 50*ms, 150*ms, 600*ms), bandwidth: oneOf[int](r, 1e6, 10e6, 100e6),
+		seed: seed, link: newLink(oneOf(r, 2*ms, 20*ms, 50*ms, 50*ms, 150*ms, 600*ms), oneOf[int](r, 1e6, 10e6, 100e6)),
 		carriers: oneOf(r, both, both, both, []string{"tls", "quic"}, both[:1], both[1:]), bothCall: r.IntN(4) == 0, broker: r.IntN(2),
 	}
-	p.wait = 8*sec + 20*p.rtt
+	p.wait = 8*sec + 20*p.link.RTT()
 	p.idle = 30 * sec // with nothing to send, it finds out by its keepalive
 	choice, first := slices.Clone(kinds), time.Duration(0)
-	if p.unnoticed = r.IntN(10) == 0 && p.rtt <= 50*ms; p.unnoticed {
+	if p.unnoticed = r.IntN(10) == 0 && p.link.RTT() <= 50*ms; p.unnoticed {
 		choice = slices.DeleteFunc(choice, func(k *kind) bool { return !k.mild })
 		p.wait, p.idle, p.bothCall, first = 2*sec, 0, false, connected
 	}
@@ -76,7 +86,7 @@ func mixed(seed uint64) *plan {
 	var last fault
 	for _, k := range choice[:min(3+r.IntN(4), len(choice))] {
 		// Half of them strike while the gateways deal with the one before, or with its end.
-		soon := last.at + oneOf(r, 0, last.length) + between(r, 0, oneOf(r, 5*p.rtt, 4*sec))
+		soon := last.at + oneOf(r, 0, last.length) + between(r, 0, oneOf(r, 5*p.link.RTT(), 4*sec))
 		last = fault{
 			kind: k, at: oneOf(r, soon%(45*sec), between(r, 0, 45*sec)), length: between(r, 100*ms, oneOf(r, 3*sec, 10*sec, 40*sec)),
 			site: r.IntN(2), strength: 1 - 0.8*r.Float64(),

@@ -53,7 +53,7 @@ func (p *process) Read(bufs [][]byte, sizes []int) (n int, err error) {
 }
 
 func (p *process) Write(packets [][]byte) error {
-	if p.closed {
+	if read(p.site.w, &p.closed) {
 		return os.ErrClosed
 	}
 	for _, packet := range packets {
@@ -67,6 +67,8 @@ func (p *process) Write(packets [][]byte) error {
 }
 
 func (p *process) Close() error {
+	p.site.w.mu.Lock()
+	defer p.site.w.mu.Unlock()
 	if !p.closed {
 		p.closed = true
 		close(p.device)
@@ -76,32 +78,34 @@ func (p *process) Close() error {
 
 // kill does what the kernel does for a process that dies: it closes its descriptors.
 func (p *process) kill() {
-	p.killed = true
+	p.site.w.locked(func() { p.killed = true })
 	p.Close()
-	for _, s := range p.sockets {
+	for _, s := range read(p.site.w, &p.sockets) {
 		s.Close()
 	}
 }
 
 func (p *process) own(socket io.Closer) {
-	if p.sockets = append(p.sockets, socket); p.killed {
+	p.site.w.locked(func() { p.sockets = append(p.sockets, socket) })
+	if read(p.site.w, &p.killed) {
 		socket.Close()
 	}
 }
 
 func (p *process) ListenUDP(_, address string) (tunnel.UDPConn, error) {
 	u, port := p.site.uplink, gatewayPort
-	if address == ":0" {
+	p.site.w.mu.Lock()
+	if strings.HasSuffix(address, ":0") {
 		port = 32768 + len(u.sockets)
 	}
 	c := udpConn{simnet.NewSimConn(&net.UDPAddr{IP: u.inner.AsSlice(), Port: port}, u)}
+	p.site.w.mu.Unlock()
 	p.own(c)
 	return c, nil
 }
 
 func (p *process) ListenTCP(string) (tunnel.TCPListener, error) {
-	// Linux holds both ways to the segment size of the end that dials, gVisor only one.
-	l := p.site.uplink.kernel.listen(gatewayPort, narrowest-40, p.own)
+	l := p.site.uplink.kernel.listen(gatewayPort, p.own)
 	p.own(l)
 	return l, nil
 }
@@ -114,10 +118,42 @@ func (p *process) DialTCP(ctx context.Context, address string, mss int) (tunnel.
 	return c, err
 }
 
-func (p *process) PathMTU(net.Addr) int       { return p.site.uplink.knownMTU }
+const (
+	hubName = "hub.example"
+	// A lookup sends an A and an AAAA query. These are the IP bytes of both and of their answers.
+	dnsQueryBytes, dnsAnswerBytes = 2 * 75, 2 * 125
+	// These are the defaults of resolv.conf(5).
+	dnsAttempts, dnsTimeout = 2, 5 * sec
+)
+
+// LookupNetIP resolves the hub's name at a server on the far side of the link.
+func (p *process) LookupNetIP(ctx context.Context, _, name string) ([]netip.Addr, error) {
+	if addr, err := netip.ParseAddr(name); err == nil {
+		return []netip.Addr{addr}, nil
+	}
+	w := p.site.w
+	for range dnsAttempts {
+		w.note("%s looks up %s", p.site.name, name)
+		silent := read(w, &w.dnsSilent)
+		bytes, wait := dnsQueryBytes+dnsAnswerBytes, read(w, &w.link).RTT()
+		if silent {
+			bytes, wait = dnsQueryBytes, dnsTimeout
+		}
+		w.locked(func() { w.offered, w.carried = w.offered+bytes, w.carried+bytes })
+		if !sleep(ctx, wait) {
+			break
+		}
+		if !silent {
+			return []netip.Addr{gatewayAddr(1)}, nil
+		}
+	}
+	return nil, &net.DNSError{Name: name, Err: "i/o timeout", IsTimeout: true}
+}
+
+func (p *process) PathMTU(net.Addr) int       { return read(p.site.w, &p.site.uplink.knownMTU) }
 func (p *process) Source(net.Addr) netip.Addr { return p.site.uplink.inner }
 
-func (p *process) Enabled(context.Context, slog.Level) bool { return !p.killed }
+func (p *process) Enabled(context.Context, slog.Level) bool { return !read(p.site.w, &p.killed) }
 func (p *process) WithAttrs([]slog.Attr) slog.Handler       { return p }
 func (p *process) WithGroup(string) slog.Handler            { return p }
 

@@ -3,7 +3,6 @@
 package simulate
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/signal"
@@ -42,7 +41,7 @@ func TestSeeds(t *testing.T) {
 	var all outcome
 	for n, failed, last := uint64(1), 0, false; !last; n++ {
 		seed := first + n - 1
-		o := s.check(t, mixed(seed), fmt.Sprintf("make simulate SEED=%d SEEDS=1 TRACE=1", seed))
+		o := s.check(t, mixed(seed))
 		failed += min(len(o.findings), 1)
 		all.elapsed += o.elapsed
 		all.packets += o.packets

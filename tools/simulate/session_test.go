@@ -25,12 +25,15 @@ type session struct {
 	down     bool          // the broker publishes, not the client
 	topic    int           // sessions of one topic have the same messages
 	begin    time.Duration // when the client connects
+	offset   time.Duration // delays all messages
 	every    time.Duration // between messages
 	messages int
 	noise    int // bytes of each message that cannot be compressed
 
-	received, acknowledged int
-	ended                  int // of its two ends
+	// The world's mutex guards the remaining fields.
+	latencies    []time.Duration // of the messages received
+	acknowledged int
+	ended        int // of its two ends
 }
 
 // message returns the i-th PUBLISH and its PUBACK.
@@ -107,31 +110,33 @@ func (w *world) talk(c tunnel.TCPConn, s *session, publishes bool) {
 			if !w.expect(c, ack) {
 				return
 			}
-			s.acknowledged++
+			w.locked(func() { s.acknowledged++ })
 			continue
 		}
 		slow := s == &w.sessions[0]
 		if slow {
-			w.sleepUntil(w.unread)
+			w.sleepUntil(read(w, &w.unread))
 		}
 		if !w.expect(c, publish) {
 			return
 		}
-		if !slow {
-			w.latest = max(w.latest, w.now()-s.due(i))
-		}
-		s.received++
+		w.locked(func() {
+			s.latencies = append(s.latencies, w.now()-s.due(i))
+			if !slow {
+				w.latest = max(w.latest, s.latencies[i])
+			}
+		})
 		w.write(c, ack)
 	}
 	c.CloseWrite()
 	if n, err := c.Read(make([]byte, 1)); err != io.EOF {
 		w.find(broken, "%d bytes and %v in place of the end", n, err)
 	}
-	s.ended++
+	w.locked(func() { s.ended++ })
 }
 
 // due returns when the i-th message is published.
-func (s *session) due(i int) time.Duration { return s.begin + time.Duration(i+1)*s.every }
+func (s *session) due(i int) time.Duration { return s.begin + s.offset + time.Duration(i+1)*s.every }
 
 func (w *world) publish(c net.Conn, s *session) {
 	for i := range s.messages {

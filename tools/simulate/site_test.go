@@ -10,13 +10,12 @@ import (
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 
 	"sheaf/engine"
 	"sheaf/netstack"
 )
 
-// A site is hosts behind a gateway. That of site 0 calls, that of site 1 listens.
+// A site is hosts behind a gateway. Site 0 dials, and site 1 is the hub, which listens.
 type site struct {
 	w       *world
 	number  int
@@ -25,9 +24,12 @@ type site struct {
 	uplink  *uplink
 	ledger  *ledger  // of what its hosts send
 	process *process // nil while no gateway runs
+	revoked bool     // revoked makes the next gateway start without its peer's key.
 }
 
 const gatewayPort = 4747
+
+var siteNames = [2]string{"site", "hub"}
 
 func gatewayAddr(site int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + 128*site)}) }
 
@@ -38,14 +40,18 @@ func hostAddr(site int, v6 bool) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(site), 0, 1})
 }
 
-func newSite(w *world, number int) *site {
-	s := &site{w: w, number: number, name: []string{"caller", "listener"}[number], ledger: newLedger()}
+func newSite(ctx context.Context, w *world, number int) *site {
+	s := &site{w: w, number: number, name: siteNames[number], ledger: newLedger()}
 	s.hosts = newHost(s.toGateway, hostAddr(number, false), hostAddr(number, true))
-	// gVisor takes a handshake that an outage held up for a round trip, and would then repair
-	// a segment a minute. As Linux, hosts give up after 15 minutes.
-	must(s.hosts.stack.SetTransportProtocolOption(tcp.ProtocolNumber, new(tcpip.TCPMaxRTOOption(10*sec))))
-	must(s.hosts.stack.SetTransportProtocolOption(tcp.ProtocolNumber, new(tcpip.TCPMaxRetriesOption(90))))
-	s.uplink = newUplink(s)
+	if w.plan.linuxHosts {
+		s.hosts.configure(new(tcpip.CongestionControlOption("cubic")))
+		s.hosts.setSocketBuffers(512 << 10)
+	} else {
+		// gVisor mistakes a handshake that an outage delayed for a round trip, and would then
+		// retransmit once a minute. As on Linux, hosts give up after 15 minutes.
+		s.hosts.configure(new(tcpip.TCPMaxRTOOption(10*sec)), new(tcpip.TCPMaxRetriesOption(90)))
+	}
+	s.uplink = newUplink(ctx, s)
 	return s
 }
 
@@ -66,6 +72,12 @@ func (s *site) config() *engine.Config {
 	if s.number == 0 || plan.bothCall {
 		peer.Endpoint = netip.AddrPortFrom(gatewayAddr(other.number), gatewayPort).String()
 	}
+	if s.number == 0 && plan.useDNS {
+		peer.Endpoint = fmt.Sprint(hubName, ":", gatewayPort)
+	}
+	if s.revoked {
+		peer.Fingerprint = engine.Fingerprints{s.w.keys[2].fingerprint}
+	}
 	if s.number == 1 || plan.bothCall {
 		c.Listen = fmt.Sprint(":", gatewayPort)
 	}
@@ -75,17 +87,19 @@ func (s *site) config() *engine.Config {
 
 // start starts a gateway.
 func (s *site) start() {
-	sched.enter(s.pid())
-	defer sched.enter(0)
+	if exact {
+		sched.enter(s.pid())
+		defer sched.enter(0)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{site: s, cancel: cancel, exited: make(chan struct{}), device: make(chan []byte, deviceQueue)}
 	g, err := engine.NewOn(s.config(), slog.New(p), p, p)
 	must(err)
-	p.gateway, s.process = g, p
+	s.w.locked(func() { p.gateway, s.process = g, p })
 	go func() {
 		defer close(p.exited)
 		defer g.Close()
-		if err := g.Run(ctx); ctx.Err() == nil || err != nil && !p.killed {
+		if err := g.Run(ctx); (ctx.Err() == nil || err != nil) && !read(s.w, &p.killed) {
 			s.w.find(blame, "%s has ended: %v", s.name, err)
 		}
 	}()
@@ -96,13 +110,15 @@ const stopTime = 2 * time.Second
 
 // stop ends the gateway, as SIGKILL does or as SIGTERM.
 func (s *site) stop(kill bool) {
-	p := s.process
-	s.process = nil
-	p.cancel()
-	defer p.kill()
+	var p *process
+	s.w.locked(func() { p, s.process = s.process, nil })
 	if kill {
+		p.kill()
+		p.cancel()
 		return
 	}
+	p.cancel()
+	defer p.kill()
 	select {
 	case <-p.exited:
 	case <-time.After(stopTime):
@@ -112,19 +128,25 @@ func (s *site) stop(kill bool) {
 
 // status returns what the gateway says of its peer.
 func (s *site) status() engine.PeerStatus {
-	sched.enter(s.pid())
-	defer sched.enter(0)
-	return s.process.gateway.Status().Peers[0]
+	if exact {
+		sched.enter(s.pid())
+		defer sched.enter(0)
+	}
+	return read(s.w, &s.process).gateway.Status().Peers[0]
 }
 
 // toGateway takes a packet, and owns it, that a host sends.
-func (s *site) toGateway(packet []byte) {
-	s.w.trace(packet)
-	if verbose > 1 {
+func (s *site) toGateway(packet []byte) { s.w.locked(func() { s.toGatewayLocked(packet) }) }
+
+func (s *site) toGatewayLocked(packet []byte) {
+	s.w.hashLocked(packet)
+	if verbose >= traceHosts {
 		s.w.note("%s takes %s", s.name, describe(packet))
 	}
 	s.ledger.in(s.w.now(), packet)
-	if p := s.process; p != nil && !p.closed && len(p.device) < deviceQueue {
+	if s.w.plan.plain {
+		s.uplink.sendLocked(&transit{data: packet, tcp: true, deliver: func() { s.other().fromGateway(packet) }})
+	} else if p := s.process; p != nil && !p.closed && len(p.device) < deviceQueue {
 		p.device <- packet
 	}
 }
@@ -132,16 +154,18 @@ func (s *site) toGateway(packet []byte) {
 // fromGateway takes a packet, borrowed for the call, that the gateway hands out.
 func (s *site) fromGateway(packet []byte) {
 	w := s.w
-	w.trace(packet)
-	if verbose > 1 {
+	w.mu.Lock()
+	w.hashLocked(packet)
+	if verbose >= traceHosts {
 		w.note("%s hands out %s", s.name, describe(packet))
 	}
-	w.measure()
+	w.measureLocked()
 	if src, _, ok := netstack.Quoted(packet); ok && src == hostAddr(s.number, src.Is6()) {
 		w.refused++ // the gateway's own: it has no way for what the host sent
 	} else if broken := s.other().ledger.out(packet); broken != "" {
-		w.find(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])
+		w.findLocked(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])
 	}
+	w.mu.Unlock()
 	if !isProbe(packet) {
 		s.hosts.receive(packet)
 	}

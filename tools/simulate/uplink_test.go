@@ -3,82 +3,127 @@
 package simulate
 
 import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/quic-go/quic-go/testutils/simnet"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// An uplink is a gateway's way to the other one: its kernel's sockets, a NAT, the faults,
-// and simnet's link with its bandwidth, queue and latency. A [simnet.Packet] holds the
-// payload of a UDP datagram, or a whole IP packet of TCP.
+// An uplink connects a gateway to the other one. It consists of the gateway's kernel, a NAT,
+// the active faults and the outgoing direction of the link.
 type uplink struct {
-	site         *site
-	inner, outer netip.Addr // before and behind the NAT
-	nat          nat
-	quicPort     int // that its last packet of QUIC went to
-	kernel       *host
-	sockets      map[int]simnet.PacketReceiver // of UDP, by port
-	knownMTU     int                           // what the kernel knows of the path
-	link         *simnet.SimulatedLink
-	jammed       time.Duration // when the last packet that jitter held goes on
+	site   *site
+	kernel *host
+	inner  netip.Addr // inner is the gateway's own address.
+
+	// The world's mutex guards the remaining fields.
+	outer    netip.Addr // outer is the address that the other gateway sees.
+	nat      nat
+	pipe     *pipe
+	random   *rand.Rand                    // random decides which packets a fault hits.
+	sockets  map[int]simnet.PacketReceiver // sockets holds the UDP sockets by port.
+	quicPort int                           // quicPort is the destination of the last QUIC packet.
+	knownMTU int                           // knownMTU is the path MTU that ICMP reported.
+	dialMSS  uint16                        // dialMSS is the MSS option of the last SYN sent.
+	jammed   time.Duration                 // jammed is when the jitter fault releases its last packet.
 }
 
-func newUplink(s *site) *uplink {
-	addr := gatewayAddr(s.number)
-	u := &uplink{site: s, inner: addr, outer: addr, sockets: map[int]simnet.PacketReceiver{}, knownMTU: linkMTU}
+func newUplink(ctx context.Context, s *site) *uplink {
+	addr, plan := gatewayAddr(s.number), s.w.plan
+	u := &uplink{
+		site: s, inner: addr, outer: addr, sockets: map[int]simnet.PacketReceiver{}, knownMTU: linkMTU,
+		pipe:   newPipe(ctx, rand.New(rand.NewPCG(plan.seed, uint64(1+s.number)))),
+		random: rand.New(rand.NewPCG(plan.seed, uint64(3+s.number))),
+	}
 	if s.number == 0 {
-		u.nat = s.w.plan.nat
+		u.nat = plan.nat
 	}
 	u.kernel = newHost(u.sendTCP, addr)
-	u.link = &simnet.SimulatedLink{
-		DownlinkSettings: simnet.LinkSettings{MTU: linkMTU, Bandwidth: s.w.plan.bandwidth},
-		Latency:          s.w.plan.rtt / 2,
-	}
-	u.link.AddNode(nil, u)
-	u.link.Start()
 	return u
 }
 
-// A transit is a packet that faults have their way with.
+// A transit is a packet that is about to enter the link. Faults modify it.
 type transit struct {
-	simnet.Packet
-	from   *uplink
-	tcp    bool
-	size   int           // as an IP packet
-	copies int           // that arrive
-	delay  time.Duration // beyond the link's
+	data    []byte // data is owned. It is a UDP payload or, if tcp is set, a whole IP packet.
+	tcp     bool
+	deliver func()
+	from    *uplink
+	copies  int           // copies is how many times the packet enters the link.
+	delay   time.Duration // delay is how long it is held before that.
 }
 
-// AddNode implements [simnet.Router].
+// size returns the length of the IP packet.
+func (t *transit) size() int {
+	if t.tcp {
+		return len(t.data)
+	}
+	return header.IPv4MinimumSize + header.UDPMinimumSize + len(t.data)
+}
+
+// trace prints the packet and what happens to it.
+func (t *transit) trace(fate string) {
+	if verbose < traceLink {
+		return
+	}
+	what := fmt.Sprintf("udp %x", t.data[:min(1, len(t.data))])
+	if t.tcp {
+		what = "tcp " + describe(t.data)
+	}
+	s := t.from.site
+	s.w.note("%4s > %-4s %4d B %s: %s", s.name, s.other().name, t.size(), what, fate)
+}
+
+// AddNode implements [simnet.Router]. The caller holds the world's mutex.
 func (u *uplink) AddNode(addr net.Addr, socket simnet.PacketReceiver) {
 	u.sockets[addr.(*net.UDPAddr).Port] = socket
 }
 
 // SendPacket implements [simnet.Router].
 func (u *uplink) SendPacket(p simnet.Packet) error {
-	p.From = &net.UDPAddr{IP: u.outer.AsSlice(), Port: u.nat.out(u.site.w.now(), p.From.(*net.UDPAddr).Port)}
-	if len(p.Data) == 1 {
-		u.site.w.keepalives++
+	w := u.site.w
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p.From = &net.UDPAddr{IP: u.outer.AsSlice(), Port: u.nat.out(w.now(), p.From.(*net.UDPAddr).Port)}
+	if len(p.Data) <= 1 {
+		w.keepalives++
 	} else if p.Data[0]&0x40 != 0 {
 		u.quicPort = p.To.(*net.UDPAddr).Port
 	}
-	u.send(&transit{Packet: p, size: header.IPv4MinimumSize + header.UDPMinimumSize + len(p.Data)})
+	u.sendLocked(&transit{data: p.Data, deliver: func() { u.site.other().uplink.receiveUDP(p) }})
 	return nil
 }
 
 func (u *uplink) sendTCP(packet []byte) {
-	ip := header.IPv4(packet)
-	header.TCP(ip.Payload()).UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), addressOf(u.outer), true)
+	u.site.w.mu.Lock()
+	defer u.site.w.mu.Unlock()
+	ip, other := header.IPv4(packet), u.site.other().uplink
+	segment := header.TCP(ip.Payload())
+	// Linux applies TCP_MAXSEG to both directions. gVisor only advertises it, so the SYN-ACK is
+	// clamped here. gVisor writes the MSS option first.
+	if flags := segment.Flags(); flags.Contains(header.TCPFlagSyn) {
+		option := segment.Options()[2:]
+		if mss := binary.BigEndian.Uint16(option); !flags.Contains(header.TCPFlagAck) {
+			u.dialMSS = mss
+		} else if mss > other.dialMSS {
+			binary.BigEndian.PutUint16(option, other.dialMSS)
+			segment.SetChecksum(checksum.Combine(segment.Checksum(), mss-other.dialMSS))
+		}
+	}
+	segment.UpdateChecksumPseudoHeaderAddress(ip.SourceAddress(), addressOf(u.outer), true)
 	ip.SetSourceAddressWithChecksumUpdate(addressOf(u.outer))
-	to := &net.TCPAddr{IP: slices.Clone(ip.DestinationAddressSlice())}
-	u.send(&transit{Packet: simnet.Packet{To: to, Data: packet}, tcp: true, size: len(packet)})
+	u.sendLocked(&transit{data: packet, tcp: true, deliver: func() { other.receiveTCP(packet) }})
 }
 
-func (u *uplink) send(t *transit) {
+// sendLocked counts a packet, applies the active faults and passes it to the link.
+func (u *uplink) sendLocked(t *transit) {
 	w := u.site.w
 	t.from, t.copies = u, 1
 	for _, f := range w.active {
@@ -86,34 +131,67 @@ func (u *uplink) send(t *transit) {
 			w.struck++
 		}
 	}
-	w.bytes += t.size
-	w.trace(t.Data)
-	if verbose > 1 {
-		w.note("%s: %s to %v, %d bytes, %d times, %v late", u.site.name, t.To.Network(), t.To, t.size, t.copies, t.delay)
+	w.offered += t.size()
+	w.hashLocked(t.data)
+	if t.copies == 0 {
+		t.trace("dropped by a fault")
+		return
 	}
-	link := u.site.other().uplink.link
+	w.carried += t.size()
+	enter := func() {
+		if delay, ok := u.pipe.send(w.link, t.size(), t.deliver); ok {
+			t.trace(delay.Round(ms).String())
+		} else {
+			t.trace("lost")
+		}
+	}
 	for range t.copies {
 		if t.delay == 0 {
-			link.RecvPacket(t.Packet)
+			enter()
 		} else {
-			time.AfterFunc(t.delay, func() { link.RecvPacket(t.Packet) })
+			time.AfterFunc(t.delay, func() { w.locked(enter) })
 		}
 	}
 }
 
-// RecvPacket implements [simnet.PacketReceiver].
-func (u *uplink) RecvPacket(p simnet.Packet) {
-	switch to := p.To.(type) {
-	case *net.UDPAddr:
-		if socket := u.sockets[u.nat.in(u.site.w.now(), to.Port)]; socket != nil && to.IP.Equal(u.outer.AsSlice()) {
-			socket.RecvPacket(p)
-		}
-	case *net.TCPAddr:
-		if to.IP.Equal(u.outer.AsSlice()) {
-			ip := header.IPv4(slices.Clone(p.Data))
-			header.TCP(ip.Payload()).UpdateChecksumPseudoHeaderAddress(ip.DestinationAddress(), addressOf(u.inner), true)
-			ip.SetDestinationAddressWithChecksumUpdate(addressOf(u.inner))
-			u.kernel.receive(ip)
-		}
+// reportMTULocked acts as a router that answers an oversized packet with ICMP (RFC 1191).
+func (u *uplink) reportMTULocked(t *transit, mtu int) {
+	u.knownMTU = mtu
+	if !t.tcp {
+		return
 	}
+	quoted := t.data[:header.IPv4MinimumSize+header.TCPMinimumSize]
+	ip := header.IPv4(append(make([]byte, header.IPv4MinimumSize+header.ICMPv4MinimumSize), quoted...))
+	ip.Encode(&header.IPv4Fields{
+		TotalLength: uint16(len(ip)), TTL: 64, Protocol: uint8(header.ICMPv4ProtocolNumber),
+		SrcAddr: addressOf(u.inner.Prev()), DstAddr: addressOf(u.inner),
+	})
+	ip.SetChecksum(^ip.CalculateChecksum())
+	icmp := header.ICMPv4(ip.Payload())
+	icmp.SetType(header.ICMPv4DstUnreachable)
+	icmp.SetCode(header.ICMPv4FragmentationNeeded)
+	icmp.SetMTU(uint16(mtu))
+	icmp.SetChecksum(^checksum.Checksum(icmp, 0))
+	time.AfterFunc(ms, func() { u.kernel.receive(ip) })
+}
+
+func (u *uplink) receiveUDP(p simnet.Packet) {
+	w, to := u.site.w, p.To.(*net.UDPAddr)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if socket := u.sockets[u.nat.in(w.now(), to.Port)]; socket != nil && to.IP.Equal(u.outer.AsSlice()) {
+		socket.RecvPacket(p)
+	} else if verbose >= traceLink {
+		w.note("%s has no NAT binding or socket for %v", u.site.name, to)
+	}
+}
+
+func (u *uplink) receiveTCP(packet []byte) {
+	ip := header.IPv4(slices.Clone(packet))
+	if ip.DestinationAddress() != addressOf(read(u.site.w, &u.outer)) {
+		return
+	}
+	header.TCP(ip.Payload()).UpdateChecksumPseudoHeaderAddress(ip.DestinationAddress(), addressOf(u.inner), true)
+	ip.SetDestinationAddressWithChecksumUpdate(addressOf(u.inner))
+	u.kernel.receive(ip)
 }

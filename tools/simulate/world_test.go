@@ -7,22 +7,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"maps"
 	"os"
-	"path/filepath"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
-	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"gvisor.dev/gvisor/pkg/log"
 
+	"sheaf/tools/simulate/links"
 	"sheaf/tunnel"
 )
 
@@ -49,7 +42,8 @@ type outcome struct {
 	hash       uint64             // of all packets and their times
 	elapsed    time.Duration
 	packets    int           // that hosts sent
-	bytes      int           // of the IP packets that gateways sent
+	offered    int           // IP bytes that gateways sent, DNS included
+	carried    int           // the part of offered that no fault dropped
 	keepalives int           // packets of one byte that they sent
 	struck     int           // packets, and other things, that faults befell
 	waited     time.Duration // the longest that a lane stood still while nothing cut it
@@ -58,71 +52,112 @@ type outcome struct {
 	refused    int           // packets answered with ICMP
 }
 
-// A world is a plan being simulated. Its goroutines take turns, so it needs no lock.
+// A world is a plan being simulated.
 type world struct {
+	plan    *plan
+	keys    [3]key
+	dir     string          // dir holds the gateways' state files.
+	ctx     context.Context // ctx is cancelled once the outcome has been judged.
+	began   time.Time
+	sites   [2]*site
+	process chan struct{} // process is a semaphore that serialises the faults of gateway processes.
+
+	// mu guards the remaining fields and the mutable state of sites, uplinks and processes.
+	// It is never held during a call into a gateway or a TCP stack.
+	mu sync.Mutex
 	outcome
-	plan     *plan
-	keys     [2]key
-	ctx      context.Context // ends when all is judged
-	began    time.Time
-	digest   *xxhash.Digest
-	sites    [2]*site
-	sessions []session
-	active   []*fault
-	pending  int           // faults that are not over
-	process  sync.Mutex    // held by a fault that befalls gateways
-	calm     time.Duration // since when no fault has begun, and nothing was cut
-	unread   time.Duration // until when the slow reader does not read
+	link      links.Link
+	digest    *xxhash.Digest
+	sessions  []session
+	active    []*fault
+	pending   int           // pending counts the faults that have not ended.
+	calm      time.Duration // calm is the last time at which a fault began or the path was cut.
+	unread    time.Duration // unread is when the slow reader resumes.
+	dnsSilent bool
 }
 
-// verbose is 1 to print faults and the gateways' logs, 2 for the packets between them too.
+// verbose is the trace level. Each level includes the ones before it.
 var verbose, _ = strconv.Atoi(os.Getenv("TRACE"))
+
+const (
+	traceLog   = 1 + iota // faults and the gateways' logs
+	traceLink             // packets on the link
+	traceHosts            // packets between hosts and gateways
+)
+
+// locked calls f with the world's mutex held.
+func (w *world) locked(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+// read returns a field that the world's mutex guards.
+func read[T any](w *world, field *T) T {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return *field
+}
 
 func (w *world) now() time.Duration { return time.Since(w.began) }
 
-// sleepUntil reports false if the simulation ends first.
-func (w *world) sleepUntil(at time.Duration) bool {
+// sleep waits for d and reports false if ctx is cancelled first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-time.After(at - w.now()):
-	case <-w.ctx.Done():
+	case <-time.After(d):
+	case <-ctx.Done():
 	}
-	return w.ctx.Err() == nil
+	return ctx.Err() == nil
 }
 
-func (w *world) trace(b []byte) {
+// sleepUntil reports false if the simulation ends first.
+func (w *world) sleepUntil(at time.Duration) bool { return sleep(w.ctx, at-w.now()) }
+
+func (w *world) hashLocked(b []byte) {
 	w.digest.Write(binary.BigEndian.AppendUint64(nil, uint64(w.now())))
 	w.digest.Write(b)
 }
 
 func (w *world) note(format string, args ...any) {
-	if verbose > 0 {
+	if verbose >= traceLog {
 		fmt.Printf("%9.4f %s\n", w.now().Seconds(), fmt.Sprintf(format, args...))
 	}
 }
 
 func (w *world) find(p promise, format string, args ...any) {
+	w.locked(func() { w.findLocked(p, format, args...) })
+}
+
+func (w *world) findLocked(p promise, format string, args ...any) {
 	if w.findings[p] == "" {
 		w.findings[p] = fmt.Sprintf("at %v: ", w.now()) + fmt.Sprintf(format, args...)
 		w.note("FINDING: %s %s", p, w.findings[p])
 	}
 }
 
+// schedule arranges for a fault to happen at its time.
+func (w *world) schedule(f fault) {
+	w.locked(func() { w.pending++ })
+	go w.inflict(&f)
+}
+
 // inflict runs a fault from its beginning to its end.
 func (w *world) inflict(f *fault) {
-	defer func() { w.pending-- }()
 	w.sleepUntil(f.at)
 	if f.process {
-		w.process.Lock()
-		defer w.process.Unlock()
+		w.process <- struct{}{}
+		defer func() { <-w.process }()
 	}
 	w.note("BEGIN %v", f)
-	w.measure()
-	if w.active = append(w.active, f); !f.mild {
-		w.calm = w.now()
-	}
+	w.locked(func() {
+		w.measureLocked()
+		if w.active = append(w.active, f); !f.mild {
+			w.calm = w.now()
+		}
+	})
 	var end func()
 	if f.begin != nil {
-		w.struck++
+		w.locked(func() { w.struck++ })
 		end = f.begin(f, w.sites[f.site])
 	}
 	time.Sleep(f.length)
@@ -130,12 +165,15 @@ func (w *world) inflict(f *fault) {
 	if end != nil {
 		end()
 	}
-	w.measure()
-	w.active = slices.DeleteFunc(w.active, func(o *fault) bool { return o == f })
+	w.locked(func() {
+		w.measureLocked()
+		w.active = slices.DeleteFunc(w.active, func(o *fault) bool { return o == f })
+		w.pending--
+	})
 }
 
-// cut reports whether the faults leave no way between the sites.
-func (w *world) cut() bool {
+// cutLocked reports whether the faults leave no path between the sites.
+func (w *world) cutLocked() bool {
 	for _, carrier := range w.plan.carriers {
 		if !slices.ContainsFunc(w.active, func(f *fault) bool { return f.cuts || f.blocks == carrier }) {
 			return false
@@ -144,11 +182,11 @@ func (w *world) cut() bool {
 	return true
 }
 
-// measure looks for how long lanes have stood still: since a packet went in of which
+// measureLocked looks for how long lanes have stood still: since a packet went in of which
 // neither itself nor a later one has come out.
-func (w *world) measure() {
+func (w *world) measureLocked() {
 	now := w.now()
-	if w.cut() || w.ctx.Err() != nil {
+	if w.plan.wait == 0 || w.cutLocked() || w.ctx.Err() != nil {
 		w.calm = now
 	}
 	for _, s := range w.sites {
@@ -161,7 +199,7 @@ func (w *world) measure() {
 				most += w.plan.idle
 			}
 			if w.waited = max(w.waited, waited); waited > most {
-				w.find(standstill, "%v from the %s, for more than %v", tunnel.Class(class), s.name, most)
+				w.findLocked(standstill, "%v from the %s, for more than %v", tunnel.Class(class), s.name, most)
 			}
 		}
 	}
@@ -175,12 +213,20 @@ const tick = 100 * ms
 func (w *world) watch(most time.Duration, done func() bool) {
 	for end := w.now() + most; w.now() < end && !done(); {
 		time.Sleep(tick)
-		w.measure()
-		for _, s := range w.sites {
-			for class, waiting := range s.ledger.lanes {
-				if len(waiting) > 0 && w.now()-waiting[0].at > w.plan.rtt+tick && !w.cut() && w.waited < time.Minute {
-					s.toGateway(probe(s, class))
-				}
+		w.locked(w.probeLocked)
+	}
+}
+
+// probeLocked sends a packet on each lane that stands still.
+func (w *world) probeLocked() {
+	w.measureLocked()
+	if w.plan.wait == 0 || w.cutLocked() || w.waited >= minute {
+		return
+	}
+	for _, s := range w.sites {
+		for class, waiting := range s.ledger.lanes {
+			if len(waiting) > 0 && w.now()-waiting[0].at > w.link.RTT()+tick {
+				s.toGatewayLocked(probe(s, class))
 			}
 		}
 	}
@@ -192,46 +238,72 @@ const patience = 10 * time.Minute
 
 func (w *world) run() {
 	ctx, cancel := context.WithCancel(context.Background())
-	w.ctx, w.began = ctx, time.Now()
-	w.sites = [2]*site{newSite(w, 0), newSite(w, 1)}
-	for _, s := range w.sites {
+	linkCtx, closeLink := context.WithCancel(context.Background())
+	w.ctx, w.began, w.process = ctx, time.Now(), make(chan struct{}, 1)
+	w.sites = [2]*site{newSite(linkCtx, w, 0), newSite(linkCtx, w, 1)}
+	for _, s := range w.gateways() {
 		s.start()
 	}
 	for _, port := range ports {
-		go w.serve(w.sites[w.plan.broker].hosts.listen(port, 0, func(io.Closer) {}))
+		go w.serve(w.sites[w.plan.broker].hosts.listen(port, func(io.Closer) {}))
 	}
 	for i := range w.sessions {
 		go w.client(i)
 	}
 	for _, f := range w.plan.faults {
-		w.pending++
-		go w.inflict(&f)
+		if f.available() {
+			w.schedule(f)
+		}
 	}
 	if w.plan.script != nil {
 		w.plan.script(w)
 	}
-	w.watch(time.Hour, func() bool { return w.pending == 0 && w.now() >= shortest })
-	w.watch(patience, func() bool { return !slices.ContainsFunc(w.sessions, func(s session) bool { return s.ended < 2 }) })
+	w.watch(time.Hour, func() bool { return read(w, &w.pending) == 0 && w.now() >= shortest })
+	w.watch(patience, w.sessionsEnded)
 	for end := w.now() + patience; !w.settled() && w.now() < end; {
 		w.watch(5*sec, func() bool { return false })
 	}
 	w.judge()
 	cancel()
-	for _, s := range w.sites {
+	for _, s := range w.gateways() {
 		s.stop(false)
 	}
-	w.elapsed, w.hash = w.now(), w.digest.Sum64()
+	w.locked(func() { w.elapsed, w.hash = w.now(), w.digest.Sum64() })
+	closeLink()
 	for _, s := range w.sites {
-		s.uplink.link.Close()
-		s.uplink.kernel.stack.Destroy()
-		s.hosts.stack.Destroy()
+		s.uplink.kernel.close()
+		s.hosts.close()
 	}
 	time.Sleep(stopTime)
 }
 
-// settled reports whether both gateways say that they are up, over their first carrier.
+// gateways returns the sites that run a gateway.
+func (w *world) gateways() []*site {
+	if w.plan.plain {
+		return nil
+	}
+	return w.sites[:]
+}
+
+func (w *world) sessionsEnded() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !slices.ContainsFunc(w.sessions, func(s session) bool { return s.ended < 2 })
+}
+
+// epoch returns the highest number of epochs that any lane of the running gateways has begun.
+func (w *world) epoch() (highest uint64) {
+	for _, s := range w.gateways() {
+		for _, l := range s.status().Lanes {
+			highest = max(highest, l.Epochs)
+		}
+	}
+	return highest
+}
+
+// settled reports whether both gateways are up over their preferred transport.
 func (w *world) settled() bool {
-	return !slices.ContainsFunc(w.sites[:], func(s *site) bool {
+	return !slices.ContainsFunc(w.gateways(), func(s *site) bool {
 		status := s.status()
 		return !status.Up || status.Carrier != w.plan.carriers[0]
 	})
@@ -239,81 +311,26 @@ func (w *world) settled() bool {
 
 // judge looks at what can be known only in the end.
 func (w *world) judge() {
+	for _, s := range w.gateways() {
+		if status := s.status(); !status.Up || status.Carrier != w.plan.carriers[0] {
+			w.find(unsettled, "%s: up: %v, over %q: %s", s.name, status.Up, status.Carrier, status.Error)
+		}
+	}
+	epochs := w.epoch()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.epochs = epochs
 	for i, s := range w.sessions {
 		if s.ended < 2 {
-			w.find(lost, "session %d: %+v", i, s)
+			w.findLocked(lost, "session %d: %d of %d received, %d acknowledged", i, len(s.latencies), s.messages, s.acknowledged)
 		}
 	}
 	dropped := 0
 	for _, s := range w.sites {
-		status := s.status()
-		if !status.Up || status.Carrier != w.plan.carriers[0] {
-			w.find(unsettled, "%s: up: %v, over %q: %s", s.name, status.Up, status.Carrier, status.Error)
-		}
-		for _, l := range status.Lanes {
-			w.epochs = max(w.epochs, l.Epochs)
-		}
 		w.packets += s.ledger.count
 		dropped += s.ledger.dropped
 	}
 	if w.plan.unnoticed && (w.epochs != 1 || dropped > 0 || w.refused > 0) {
-		w.find(noticed, "%d epochs, %d packets dropped, %d refused", w.epochs, dropped, w.refused)
+		w.findLocked(noticed, "%d epochs, %d packets dropped, %d refused", w.epochs, dropped, w.refused)
 	}
-}
-
-type key struct{ path, fingerprint string }
-
-// A simulator runs the plans of a test.
-type simulator struct{ keys [2]key }
-
-func newSimulator(t *testing.T) *simulator {
-	t.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "1")
-	log.SetTarget(&log.Writer{Next: io.Discard}) // gVisor warns of every SYN that comes twice
-	cryptotest.SetGlobalRandom(t, 0)
-	var s simulator
-	for i := range s.keys {
-		k, err := tunnel.GenerateKey()
-		must(err)
-		s.keys[i] = key{filepath.Join(t.TempDir(), "key"), k.Fingerprint().String()}
-		must(k.Save(s.keys[i].path))
-	}
-	return &s
-}
-
-// run simulates a plan.
-func (s *simulator) run(t *testing.T, p *plan) (o outcome) {
-	w := &world{plan: p, keys: s.keys, sessions: slices.Clone(p.sessions), digest: xxhash.New()}
-	w.findings = map[promise]string{}
-	defer time.AfterFunc(10*time.Minute, func() {
-		debug.SetTraceback("all")
-		panic("a goroutine spins, and time does not pass")
-	}).Stop()
-	defer func() {
-		if r := recover(); r != nil { // synctest's, about goroutines that remain
-			stacks := make([]byte, 16<<10)
-			w.findings[leftover] = fmt.Sprintf("%v\n%s", r, stacks[:runtime.Stack(stacks, true)])
-		}
-		o = w.outcome
-	}()
-	cryptotest.SetGlobalRandom(t, p.seed)
-	sched.seed(p.seed)
-	synctest.Test(t, func(*testing.T) { w.run() })
-	return
-}
-
-// check simulates a plan, and fails the test with its findings and the command that
-// replays it.
-func (s *simulator) check(t *testing.T, p *plan, replay string) outcome {
-	t.Helper()
-	_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
-	o := s.run(t, p)
-	_ = os.Remove(os.Getenv(replayFile))
-	var found string
-	for _, promise := range slices.Sorted(maps.Keys(o.findings)) {
-		found += fmt.Sprintln(promise, o.findings[promise])
-	}
-	if found != "" {
-		t.Errorf("%v\n%sreplay: %s", p, found, replay)
-	}
-	return o
 }

@@ -1,0 +1,92 @@
+//go:build linux
+
+package simulate
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"gvisor.dev/gvisor/pkg/log"
+
+	"sheaf/tunnel"
+)
+
+type key struct{ path, fingerprint string }
+
+// A simulator runs the plans of a test. It has a key for each gateway and a spare one.
+type simulator struct{ keys [3]key }
+
+func newSimulator(t *testing.T) *simulator {
+	t.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "1")
+	log.SetTarget(&log.Writer{Next: io.Discard}) // gVisor warns of every SYN that comes twice
+	cryptotest.SetGlobalRandom(t, 0)
+	var s simulator
+	for i := range s.keys {
+		k, err := tunnel.GenerateKey()
+		must(err)
+		s.keys[i] = key{filepath.Join(t.TempDir(), "key"), k.Fingerprint().String()}
+		must(k.Save(s.keys[i].path))
+	}
+	return &s
+}
+
+// run simulates a plan.
+func (s *simulator) run(t *testing.T, p *plan) (o outcome) {
+	w := &world{plan: p, link: p.link, dir: t.TempDir(), keys: s.keys, sessions: slices.Clone(p.sessions), digest: xxhash.New()}
+	w.findings = map[promise]string{}
+	defer time.AfterFunc(10*time.Minute, func() {
+		debug.SetTraceback("all")
+		panic("virtual time stands still: a goroutine spins, or waits for a mutex whose holder is blocked")
+	}).Stop()
+	defer func() {
+		if r := recover(); r != nil { // synctest's, about goroutines that remain
+			stacks := make([]byte, 16<<10)
+			w.findings[leftover] = fmt.Sprintf("%v\n%s", r, stacks[:runtime.Stack(stacks, true)])
+		}
+		o = read(w, &w.outcome)
+	}()
+	cryptotest.SetGlobalRandom(t, p.seed)
+	if exact {
+		sched.seed(p.seed)
+	}
+	synctest.Test(t, func(*testing.T) { w.run() })
+	return
+}
+
+// check simulates a plan and fails the test with its findings.
+func (s *simulator) check(t *testing.T, p *plan) outcome {
+	t.Helper()
+	replay := fmt.Sprintf("make simulate RUN='^%s$$' SEED=%d SEEDS=1 TRACE=1", t.Name(), p.seed)
+	_ = os.WriteFile(os.Getenv(replayFile), []byte(replay), 0o600)
+	o := s.run(t, p)
+	_ = os.Remove(os.Getenv(replayFile))
+	var found string
+	for _, promise := range slices.Sorted(maps.Keys(o.findings)) {
+		found += fmt.Sprintln(promise, o.findings[promise])
+	}
+	if found != "" {
+		t.Errorf("%v\n%srepeat with: %s", p, found, replay)
+	}
+	return o
+}
+
+// seeds returns the seeds that a test runs: SEEDS of them, by default count, starting at SEED.
+func seeds(t *testing.T, count uint64) []uint64 {
+	var list []uint64
+	for i := range cmp.Or(number(t, "SEEDS", 0), count) {
+		list = append(list, number(t, "SEED", 0)+i)
+	}
+	return list
+}
