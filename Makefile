@@ -11,7 +11,7 @@ OTHERS    := nats-server redis-server rabbitmq-server openvpn openssl
 PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2
 TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
-LIVE      ?= -readme ../README.md
+LIVE      ?= -page ../docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 
@@ -109,4 +109,4 @@ captures: ## make the simulated captures in testdata/ anew
 
 recorded: ## record real clients and brokers into testdata/recorded anew, and README's table of them; 4 minutes
 	$(GO) run ./tools/mkcapture -record testdata/recorded
-	$(GO) run ./tools/bench -only sizes -readme README.md
+	$(GO) run ./tools/bench -only sizes -page docs/benchmarks.md

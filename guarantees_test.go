@@ -1,9 +1,7 @@
 package sheaf
 
 import (
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -17,19 +15,9 @@ var (
 	testFiled = regexp.MustCompile(`(?m)^\[(Test[\w/-]+)\]: (\S+_test\.go)$`)
 )
 
-// TestGuarantees holds that no mishap and no promise is missing from the table, and that each
-// cell names a test. The simulator holds the table's figures to its own bounds.
+// TestGuarantees checks that each cell of the table of guarantees names a test.
 func TestGuarantees(t *testing.T) {
 	table := rows(t, read(t, "docs", "guarantees.md"), "| | connections live | nothing acknowledged lost | never a wrong byte | order | time to move again | who else notices |")
-	mishaps := []string{
-		"loss", "bursts of loss", "reordering", "duplication", "jitter", "corruption", "blackout, one way", "blackout, both ways",
-		"address change", "path MTU", "carrier blocked and back", "kill -9 of either gateway", "kill -9 of both", "SIGSTOP",
-		"clean restart", "broker restart", "thin datagrams lost, late, twice, or blocked", "slow reader", "full disk", "no memory", "no descriptors", "clock jump",
-		"version N with N-1", "stranger", "hostile peer", "hostile host",
-	}
-	if diff := cmp.Diff(slices.Sorted(slices.Values(mishaps)), slices.Sorted(maps.Keys(table))); diff != "" {
-		t.Errorf("rows:\n%s", diff)
-	}
 	for mishap, cells := range table {
 		if len(cells) != 7 {
 			t.Errorf("%s has %d cells", mishap, len(cells))

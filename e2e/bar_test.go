@@ -151,7 +151,7 @@ func TestBusyBars(t *testing.T) {
 			judgeUpTo(t, 3, func(a *attempt) {
 				m := a.underBars(cell{Workload: name, Rival: "sheaf"})[0]
 				if name == "telemetry-200" {
-					a.atMost(name, m.Each, slack*claimed(t, "mosquitto, telemetry of 200 devices, QoS 1"))
+					a.atMost(name, m.Each, slack*51)
 				}
 				if len(a.over) == 0 || a.worst > slack {
 					return

@@ -21,7 +21,7 @@ var (
 	benchConfig    = flag.String("config", "", "bench-live: lines for the top of sheaf's configuration")
 	benchCaptures  = flag.String("captures", "", "bench-live: a folder to keep captures of both LANs and the WAN in")
 	benchJSON      = flag.String("json", "", "bench-live: a file to write the report to")
-	benchReadme    = flag.String("readme", "", "bench-live: a page whose quote of the report is written anew")
+	benchPage      = flag.String("page", "", "bench-live: a page whose quote of the report is written anew")
 )
 
 // TestBenchLive is make bench-live: the busy workloads one after another over each rival, then
@@ -58,8 +58,8 @@ func TestBenchLive(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if *benchReadme != "" {
-		if err := os.WriteFile(*benchReadme, []byte(r.quotedIn(t, *benchReadme)), 0o644); err != nil {
+	if *benchPage != "" {
+		if err := os.WriteFile(*benchPage, []byte(r.quotedIn(t, *benchPage)), 0o644); err != nil {
 			t.Error(err)
 		}
 	}

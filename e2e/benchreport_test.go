@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
@@ -68,7 +69,7 @@ func (r *benchReport) print(out io.Writer) {
 	}
 }
 
-// quote returns what README has of the report: all bytes, and the other figures of a few workloads.
+// quote returns what the benchmark page has of the report: all bytes, and the other figures of a few workloads.
 func (r *benchReport) quote() string {
 	b := &strings.Builder{}
 	fmt.Fprintf(b, "Measured on %s with %s:\n\n| IP bytes both ways a delivery |", r.Date, r.Machine)
@@ -104,7 +105,7 @@ func (r *benchReport) quote() string {
 	return b.String()
 }
 
-// The lines of README between which the quote is.
+// The lines of the benchmark page between which the quote is.
 const (
 	quoteBegins = "<!-- make bench-live writes from here -->\n"
 	quoteEnds   = "\n<!-- to here -->\n"
@@ -133,7 +134,11 @@ func TestBenchReport(t *testing.T) {
 	}, 0)
 	var out strings.Builder
 	r.print(&out)
-	out.WriteString(r.quotedIn(t, "../README.md"))
+	page := filepath.Join(t.TempDir(), "benchmarks.md")
+	if err := os.WriteFile(page, []byte(quoteBegins+"| telemetry-200 |"+quoteEnds+"## Limits\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	out.WriteString(r.quotedIn(t, page))
 	for _, want := range []string{
 		"holds  telemetry-200,sheaf: 60.000 bytes", "MISSED telemetry-200,sheaf: 2.510 ms", "holds  nothing,metered: 0.072 MB",
 		"| telemetry-200 | 327 | | | | | 60.0 | |\n", "| telemetry-200 |", r.Date + " with " + r.Machine, "\n## Limits\n",

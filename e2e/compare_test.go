@@ -11,9 +11,9 @@ import (
 // A trial is a fan-out, and what there is to say of it once gateways carried it.
 type trial struct {
 	fanout
-	delivery tally  // what status tells of a delivery; nothing is expected of none
-	answer   tally  // the same of a delivery's acknowledgement
-	claim    string // README's row that says what a delivery takes
+	delivery tally   // what status tells of a delivery; nothing is expected of none
+	answer   tally   // the same of a delivery's acknowledgement
+	claim    float64 // The typical WAN bytes per delivered message.
 }
 
 // A tally is what status tells messages apart by.
@@ -56,7 +56,7 @@ func (l *lab) compare(trials ...trial) {
 			t.Logf("%v: %.1f times fewer bytes", f, plain[i].perMessage()/m.perMessage())
 			wantTold(t, gateways[1], f.delivery, delivered)
 			wantTold(t, gateways[0], f.answer, delivered)
-			a.atMost(f.String(), m.perMessage(), slack*claimed(t, f.claim))
+			a.atMost(f.String(), m.perMessage(), slack*f.claim)
 		})
 	}
 }
@@ -97,3 +97,6 @@ func (g *gateway) told(want tally) (messages int, events []engine.EventStatus) {
 	}
 	return messages, events
 }
+
+// slack is the factor by which a measurement may exceed its typical value.
+const slack = 1.3

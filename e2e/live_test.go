@@ -152,7 +152,7 @@ func TestFanOut(t *testing.T) {
 		m.report(t, "sheaf")
 		m.wantComplete(t, f.subscribers)
 		t.Logf("%.1f times fewer bytes", plain.perMessage()/m.perMessage())
-		a.atMost("fan-out to 100", m.perMessage(), slack*claimed(t, "mosquitto, fan-out to 100, QoS 0"))
+		a.atMost("fan-out to 100", m.perMessage(), slack*1.3)
 		// Where plain forwarding takes longer than usual, all else does.
 		slow := max(1, float64(plain.Latency.P50)/float64(usual))
 		a.within("added at p50", m.Latency.P50-plain.Latency.P50, time.Duration(slow*float64(2*time.Millisecond)))

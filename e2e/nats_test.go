@@ -23,12 +23,12 @@ func TestNATS(t *testing.T) {
 		trial{
 			fanout:   fanout{protocol: "nats", topic: "plant.line-3.state"},
 			delivery: tally{"nats", "MSG", "plant.line-3.state"},
-			claim:    "NATS, fan-out to 50",
+			claim:    4.5,
 		},
 		trial{
 			fanout:   fanout{protocol: "nats", topic: "plant.line-3.orders", qos: 1, far: true},
 			delivery: tally{"nats", "MSG", "plant.line-3.orders"}, answer: tally{"nats", "PUB", "$JS.ACK." + pubsub.Stream},
-			claim: "NATS JetStream, the same acknowledged",
+			claim: 8.4,
 		},
 	)
 }

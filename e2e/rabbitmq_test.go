@@ -70,22 +70,22 @@ func TestRabbitMQ(t *testing.T) {
 		trial{
 			fanout:   fanout{protocol: "amqp", topic: "plant.line-3.state"},
 			delivery: tally{"amqp", "basic.deliver", pubsub.Exchange + "/plant.line-3.state"},
-			claim:    "RabbitMQ, fan-out to 50",
+			claim:    2.7,
 		},
 		trial{
 			fanout:   fanout{protocol: "amqp", topic: "plant.line-3.orders", qos: 1, far: true},
 			delivery: tally{"amqp", "basic.deliver", pubsub.Exchange + "/plant.line-3.orders"}, answer: tally{"amqp", "basic.ack", ""},
-			claim: "RabbitMQ, the same acknowledged",
+			claim: 5.8,
 		},
 		trial{
 			fanout:   fanout{protocol: "stomp", topic: "plant.line-4.state"},
 			delivery: tally{"stomp", "MESSAGE", "/topic/plant.line-4.state"},
-			claim:    "RabbitMQ over STOMP, fan-out to 50",
+			claim:    3.2,
 		},
 		trial{
 			fanout:   fanout{protocol: "stomp", topic: "plant.line-4.orders", qos: 1, far: true},
 			delivery: tally{"stomp", "MESSAGE", "/topic/plant.line-4.orders"}, answer: tally{"stomp", "ACK", ""},
-			claim: "RabbitMQ over STOMP, the same acknowledged",
+			claim: 7.9,
 		},
 	)
 }

@@ -29,12 +29,12 @@ func TestRedis(t *testing.T) {
 		trial{
 			fanout:   fanout{protocol: "redis", topic: "plant:line-3:state"},
 			delivery: tally{"redis", "message", "plant:line-3:state"},
-			claim:    "Redis, fan-out to 50",
+			claim:    2.4,
 		},
 		trial{
 			fanout:   fanout{protocol: "redis", topic: "plant:line-3:orders", far: true},
 			delivery: tally{"redis", "message", "plant:line-3:orders"},
-			claim:    "Redis, the same from beside the clients",
+			claim:    4.1,
 		},
 	)
 }

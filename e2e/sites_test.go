@@ -22,7 +22,7 @@ func TestSites(t *testing.T) {
 		}
 	}
 	judge(t, func(a *attempt) {
-		a.atMost("fan-out to 150", l.fanOutTo(sites, 50), slack*claimed(t, "mosquitto, fan-out to three sites of 50 each, at the broker's gateway"))
+		a.atMost("fan-out to 150", l.fanOutTo(sites, 50), slack*3.5)
 	})
 }
 
@@ -62,7 +62,7 @@ func TestManyConnections(t *testing.T) {
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	a := connections{Broker: l.brokerAddress(), First: addressAfter(l.clients().host4, 256), Sources: 1000, Count: 10_000}
 	h := l.clients().lan.help("connect", a)
-	most := slack * claimedMemory(t)
+	most := slack * 52.0
 	for _, g := range gateways {
 		mb := float64(g.memory()) / (1 << 20)
 		t.Logf("%s: %.1f MB resident of %.1f", g.site.gw.name, mb, most)

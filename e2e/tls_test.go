@@ -60,7 +60,7 @@ func TestTLS(t *testing.T) {
 	l := newSecureLab(t, subscribers, false)
 	defer wantNothingLost(t, l.gateways...)
 	wan := l.broker().captureOn("wan0", 2048)
-	f := trial{fanout: fanout{protocol: "mqtt", subscribers: subscribers, rate: 20, length: seconds(8, 5)}, delivery: stateTally, claim: "mosquitto over TLS 1.3 with client certificates, fan-out to 100"}
+	f := trial{fanout: fanout{protocol: "mqtt", subscribers: subscribers, rate: 20, length: seconds(8, 5)}, delivery: stateTally, claim: 1.3}
 	s := secure{l.secureBroker(), l.known}
 	l.compareTLS(l.gateways, f, s)
 	for _, name := range l.names {
@@ -70,7 +70,7 @@ func TestTLS(t *testing.T) {
 	}
 	l.wantServedByName()
 	l.compareTelemetry()
-	f.claim = ""
+	f.claim = 0
 	f.length, f.qos, s.Max = seconds(4, 3), 1, tls.VersionTLS12
 	l.compareTLS(l.gateways, f, s)
 	l.wantNoSecrets(secretsOf(t, l.known.KeyLog), wan.bytes(), l.gateways...)

@@ -19,10 +19,10 @@ func TestDelay(t *testing.T) {
 	for _, c := range []struct {
 		name, line string
 		limit      time.Duration
-		claim      string // README's row
+		claim      float64 // The typical WAN bytes per delivered message.
 	}{
-		{"nodelay", "set_tcp_nodelay true", 4 * time.Millisecond, "the same over 20 ms each way, the broker without Nagle's algorithm"},
-		{"nagle", "set_tcp_nodelay false", 20 * time.Millisecond, "the same over 20 ms each way"},
+		{"nodelay", "set_tcp_nodelay true", 4 * time.Millisecond, 1.4},
+		{"nagle", "set_tcp_nodelay false", 20 * time.Millisecond, 1.4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t, 2)
@@ -35,7 +35,7 @@ func TestDelay(t *testing.T) {
 				m := l.fanOut(f)
 				m.report(t, "sheaf")
 				m.wantComplete(t, f.subscribers)
-				a.atMost("fan-out to 100", m.perMessage(), slack*claimed(t, c.claim))
+				a.atMost("fan-out to 100", m.perMessage(), slack*c.claim)
 				a.within("added at p50", m.Latency.P50-plain.Latency.P50, c.limit)
 			})
 		})
@@ -54,7 +54,7 @@ func TestNarrowLink(t *testing.T) {
 		m := l.fanOut(f)
 		m.report(t, "1 Mbit/s")
 		m.wantComplete(t, f.subscribers)
-		a.atMost("fan-out to 500", m.perMessage(), slack*claimed(t, "mosquitto, fan-out to 500 on 1 Mbit/s"))
+		a.atMost("fan-out to 500", m.perMessage(), slack*1.0)
 		// At p90: of 20 messages one or two may meet what else the machine does.
 		a.within("until the last subscriber", m.Last.P90, 60*time.Millisecond)
 	})

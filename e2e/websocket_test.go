@@ -14,12 +14,12 @@ func TestWebSocket(t *testing.T) {
 		trial{
 			fanout:   fanout{protocol: "mqtt over websocket", topic: "plant/line-3/state"},
 			delivery: tally{"mqtt-ws", "PUBLISH", "plant/line-3/state"},
-			claim:    "mosquitto over WebSocket, fan-out to 50",
+			claim:    2.5,
 		},
 		trial{
 			fanout:   fanout{protocol: "mqtt over websocket", topic: "plant/line-3/orders", qos: 1, far: true},
 			delivery: tally{"mqtt-ws", "PUBLISH", "plant/line-3/orders"}, answer: tally{"mqtt-ws", "PUBACK", ""},
-			claim: "mosquitto over WebSocket, the same acknowledged",
+			claim: 10.2,
 		},
 	)
 }

@@ -28,8 +28,8 @@
 // Speed, sealing, guests and flows run with GOMAXPROCS(1) on one locked thread, so the collection
 // of garbage counts too.
 //
-// The sizes that README shows are those of the captures in testdata, which are the
-// same everywhere; with -readme they are written there. Captures of real brokers
+// The sizes in docs/benchmarks.md are those of the captures in testdata, which are the
+// same everywhere; with -page they are written there. Captures of real brokers
 // have a table of their own, where there are any. What speed is measured with is
 // simulated otherwise.
 //
@@ -91,7 +91,7 @@ const defaultRecorded = "testdata/recorded"
 type options struct {
 	captures   string // directory of captures of real brokers; empty for none
 	recorded   string // directory of the repository's recorded captures
-	readme     string // file to write the table of sizes to; empty for none
+	page       string // file to write the table of sizes to; empty for none
 	short      bool
 	check      bool
 	only       []string
@@ -147,7 +147,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	only := ""
 	captures := flags.String("captures", "", "measure captures of real brokers in `DIR` too (default "+defaultCaptures+" where that exists)")
 	flags.StringVar(&o.recorded, "recorded", defaultRecorded, "`DIR` of the recorded captures")
-	flags.StringVar(&o.readme, "readme", "", "write the table of sizes into `FILE`, README.md")
+	flags.StringVar(&o.page, "page", "", "update the table of sizes in `FILE`, such as docs/benchmarks.md")
+	flags.StringVar(&o.page, "readme", "", "deprecated name of -page")
 	flags.BoolVar(&o.short, "short", false, "take less time: leave out the largest captures and flow numbers, repeat less")
 	flags.BoolVar(&o.check, "check", false, "exit with 1 when a size, the allocations or the memory miss their targets")
 	flags.StringVar(&only, "only", "", "measure only `SECTIONS`, separated by commas: "+strings.Join(sections, ", "))
@@ -206,8 +207,8 @@ func measure(o options, w io.Writer) (*Result, error) {
 			return nil, err
 		}
 		sizeTable("the captures in testdata", r.Sizes).write(w)
-		if o.readme != "" {
-			if err := writeReadme(o.readme, r.Sizes); err != nil {
+		if o.page != "" {
+			if err := writePage(o.page, r.Sizes); err != nil {
 				return nil, err
 			}
 		}

@@ -31,7 +31,7 @@ type capture struct {
 	noise     bool    // its messages cannot be compared without parsers: masked, encrypted or random
 }
 
-// recorded are the captures of the repository that README's table is of, in its
+// recorded are the captures of the repository that the benchmark page's table is of, in its
 // order. What is in them, package record says.
 func recorded(dir string) []capture {
 	simulated := filepath.Dir(dir)
@@ -307,7 +307,7 @@ func publishes(r *replay.Report, delivered bool) int {
 	return int(n)
 }
 
-// sizeTable is the table of sizes; its first columns are README's.
+// sizeTable is the table of sizes; its first columns are the benchmark page's.
 func sizeTable(of string, all []Size) *table {
 	t := &table{
 		title: fmt.Sprintf("sizes of %s: bytes on the wire for a message, window %v, carrier %d B for each %d B or part of it",
@@ -345,7 +345,7 @@ func sizeTable(of string, all []Size) *table {
 	return t
 }
 
-// figures are what README shows of a size.
+// figures are what the benchmark page shows of a size.
 func (s *Size) figures() []string {
 	return []string{figure(s.Plain), figure(s.Zstd3), figure(s.Zstd19), figure(s.Sheaf), figure(s.Steady)}
 }

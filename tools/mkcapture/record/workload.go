@@ -33,7 +33,7 @@ func (w Workload) File() string {
 	return w.Name + ".pcap.gz"
 }
 
-// Workloads are those of README's table, in its order.
+// Workloads are those of the benchmark page's table, in its order.
 func Workloads() []Workload {
 	return []Workload{
 		fanout("mqtt-fanout-10", "mqtt", 10, 0, 20*time.Second),

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// expectedSizes holds the bytes per message of each recorded capture, with and without
+// connection set-up. Replay is deterministic, so a larger figure is a regression.
+var expectedSizes = map[string]struct{ total, steady float64 }{
+	"fan-out to 10, QoS 0, 20 messages/s":                            {10.8, 10.4},
+	"fan-out to 100, QoS 0":                                          {3.7, 2.5},
+	"fan-out to 100, QoS 1":                                          {6.6, 4.6},
+	"fan-out to 500, QoS 0":                                          {9.1, 3.0},
+	"telemetry of 200 devices, QoS 1":                                {95.1, 71.9},
+	"commands to and status of 200 units":                            {25.0, 17.2},
+	"50 topics, 20 subscribers each, bodies to 2 kB":                 {13.5, 7.8},
+	"fan-out to 100, QoS 1, every packet id another":                 {4.1, 4.1},
+	"NATS, fan-out to 100":                                           {4.4, 2.7},
+	"the same, every subscription id another":                        {4.7, 2.8},
+	"Redis, fan-out to 100":                                          {3.9, 1.9},
+	"RabbitMQ, fan-out to 100":                                       {6.0, 2.5},
+	"one device, a message a second, QoS 1":                          {184, 171},
+	"50 devices, 64 random bytes every 2 s, QoS 1":                   {162, 150},
+	"fan-out to 20 over WebSocket, QoS 1 (simulated)":                {22.9, 18.1},
+	"telemetry of 40 devices over WebSocket, masked (simulated)":     {141, 123},
+	"fan-out to 100 inside TLS":                                      {329, 152},
+	"fan-out to 20 over TLS 1.3, opened":                             {146, 6.1},
+	"fan-out to 20, QoS 1, over TLS 1.2, opened":                     {41.5, 10.3},
+	"telemetry of 20 devices with certificates over TLS 1.3, opened": {729, 138},
+	"NATS, fan-out to 20 over TLS 1.3, opened":                       {270, 7.0},
+	"5 devices that connect over TLS 1.3 for each message, opened":   {1150, 1150},
+	"a download of random bytes, for each kB":                        {1036, 1036},
+}
+
+func TestRecordedSizes(t *testing.T) {
+	all, err := measureSizes(recorded(filepath.Join("..", "..", defaultRecorded)))
+	if err != nil || len(all) != len(expectedSizes) {
+		t.Fatalf("measured %d captures, want %d: %v", len(all), len(expectedSizes), err)
+	}
+	limit := func(expected float64) float64 { return 1.03*expected + 0.05 } // The table is rounded.
+	for i := range all {
+		s := &all[i]
+		if !s.Noise && s.Kept() < mustKeep {
+			t.Errorf("%s: without parsers %.2f of the savings are left", s.Name, s.Kept())
+		}
+		if want := expectedSizes[s.Name]; s.Sheaf > limit(want.total) || s.Steady > limit(want.steady) {
+			t.Errorf("%s: %.2f bytes per message and %.2f without set-up, want %+v", s.Name, s.Sheaf, s.Steady, want)
+		}
+	}
+}
+
+func TestWritePage(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "benchmarks.md")
+	page := "before\n" + pageHeading + "| old | 1 |\n| older | 2 |\n\nbehind\n"
+	if err := os.WriteFile(name, []byte(page), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	all := []Size{{Name: "new", Plain: 240.4, Zstd3: 99.96, Zstd19: 50, Sheaf: 1.04, Steady: 0.96}}
+	if err := writePage(name, all); err != nil {
+		t.Fatal(err)
+	}
+	got, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "before\n" + pageHeading + "| new | 240 | 100 | 50.0 | **1.0** | 1.0 |\n\nbehind\n"; string(got) != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	if err := os.WriteFile(name, []byte("nothing\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := writePage(name, all); err == nil || !strings.Contains(err.Error(), pageHeading) {
+		t.Errorf("a page without the table: %v", err)
+	}
+}
