@@ -14,7 +14,9 @@ var layers = map[string][]string{
 	"sheaf":                                  {},
 	"sheaf/packaging":                        {},
 	"sheaf/pcap":                             {},
-	"sheaf/pcap/pcaptest":                    {},
+	"sheaf/pcap/pcaptest":                    {"sheaf/pcap"},
+	"sheaf/netstack/porttest":                {"std"},
+	"sheaf/engine/logs/logtest":              {"std"},
 	"sheaf/parsers/ip":                       {"std"},
 	"sheaf/parsers":                          {"sheaf/parsers/ip"},
 	"sheaf/parsers/":                         {"sheaf/parsers", "sheaf/parsers/ip"},
@@ -39,8 +41,8 @@ var layers = map[string][]string{
 	"sheaf/engine/aggregate/seal/sealtest":   {"sheaf/engine/aggregate/seal", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
 	"sheaf/engine/aggregate":                 {"sheaf/engine/aggregate/codec", "sheaf/engine/aggregate/model", "sheaf/engine/aggregate/seal", "sheaf/parsers/tls", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip"},
 	"sheaf/engine/aggregate/codec":           {"sheaf/engine/aggregate/model", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip"},
-	"sheaf/engine/aggregate/codec/codectest": {"sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap"},
-	"sheaf/engine/aggregate/forge":           {"sheaf/engine/aggregate/", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap"},
+	"sheaf/engine/aggregate/codec/codectest": {"sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
+	"sheaf/engine/aggregate/forge":           {"sheaf/engine/aggregate/", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
 	"sheaf/engine/aggregate/model":           {"std"},
 	"sheaf/tools/":                           {"sheaf/"},
 	"sheaf/examples/":                        {"sheaf/parsers", "sheaf/parsers/ip"},
@@ -71,7 +73,7 @@ var layers = map[string][]string{
 var everywhere = []string{"sheaf/netstack/boundedfile"}
 
 // testOnly are the packages that only tests import.
-var testOnly = []string{"sheaf/tools/sheaf/internal/clitest", "sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
+var testOnly = []string{"sheaf/netstack/porttest", "sheaf/engine/logs/logtest", "sheaf/tools/sheaf/internal/clitest", "sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
 
 // measures are the packages that measure with what else only tests import: a guest.
 var measures = []string{"sheaf/tools/bench"}

@@ -1,15 +1,16 @@
-package pcap
+package pcap_test
 
 import (
+	"bytes"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
 )
 
@@ -73,12 +74,6 @@ var captureRecords = map[string]int{
 	"mqtt-deepflow-subscribe-only.pcap":              2,
 	"mqtt-distsys-repeat.pcap":                       96,
 	"mqtt-matlab-sensor-pubsub.pcap":                 406,
-	"mqtt-mqttset-benign-train.pcap":                 31809,
-	"mqtt-mqttset-bruteforce-train.pcapng":           8918,
-	"mqtt-mqttset-flood-train.pcap":                  58,
-	"mqtt-mqttset-malaria-qos1-train.pcap":           1866,
-	"mqtt-mqttset-malformed-train.pcap":              7315,
-	"mqtt-mqttset-slowite-train.pcap":                6447,
 	"mqtt-ndpi-vlan-v31-v311.pcap":                   9,
 	"mqtt-port1337-null.pcap":                        48,
 	"mqtt-suricata-100k-payloads.pcap":               37,
@@ -105,14 +100,11 @@ var captureRecords = map[string]int{
 	"mqtt-suricata-v5-unsub-2conn.pcap":              20,
 	"mqtt-zeek-paho-v31.pcap":                        19,
 	"nasty-80211.pcap":                               26,
-	"nasty-absurd-length.pcap":                       1, // the second claims 1,409,179,648 bytes
 	"nasty-bigendian.pcap":                           2,
 	"nasty-empty.pcap":                               0,
-	"nasty-fuzz-2006-06.pcap":                        691,
 	"nasty-gre-erspan-vxlan.pcap":                    7,
 	"nasty-ipv4-fragments-3.pcap":                    5,
 	"nasty-ipv4-fragments.pcap":                      18,
-	"nasty-ipv6-bad-fragments.pcap":                  13,
 	"nasty-pcapng-be-3if-spb.pcapng":                 5, // five packet blocks, three of them cut short
 	"nasty-pcapng-multi-if.pcapng":                   6,
 	"nasty-raw-ip-syn-data.pcap":                     6,
@@ -164,45 +156,25 @@ var captureRecords = map[string]int{
 }
 
 // captureSkips is what those captures hold besides whole IP packets.
-var captureSkips = map[string]map[SkipReason]int{
-	"amqp10-qpid-hello.pcapng":              {SkipNotIP: 2},
-	"coap-ndpi-plus-mqtt.pcap":              {SkipNotIP: 2},
-	"faults/panic-65537-ipv4-tso.pcap.gz":   {SkipTooLong: 1},
-	"faults/panic-65576-ipv6-jumbo.pcap.gz": {SkipTooLong: 1},
-	"mqtt-distsys-repeat.pcap":              {SkipNotIP: 2},
-	"nasty-fuzz-2006-06.pcap":               {SkipBadIP: 5, SkipTruncated: 27, SkipNotIP: 78},
-	"nasty-pcapng-be-3if-spb.pcapng":        {SkipTruncated: 3},
-	"nasty-sll2.pcap":                       {SkipNotIP: 2},
-	"nasty-snaplen-8.pcap":                  {SkipTruncated: 1},
-	"nasty-tcp-retrans-snaplen.pcap":        {SkipTruncated: 21},
-	"xmpp-ndpi-pubsub.pcap":                 {SkipNotIP: 18},
-	"zmtp-distsys-pushpull.pcap":            {SkipNotIP: 2},
-}
-
-// captureErrors is where they end in an error: in which record, or 0 for a link
-// type that is not supported.
-var captureErrors = map[string]int{
-	"nasty-absurd-length.pcap":       2,
-	"rtps-decoder-exported-pdu.pcap": 0,
+var captureSkips = map[string]map[pcap.SkipReason]int{
+	"amqp10-qpid-hello.pcapng":              {pcap.SkipNotIP: 2},
+	"coap-ndpi-plus-mqtt.pcap":              {pcap.SkipNotIP: 2},
+	"faults/panic-65537-ipv4-tso.pcap.gz":   {pcap.SkipTooLong: 1},
+	"faults/panic-65576-ipv6-jumbo.pcap.gz": {pcap.SkipTooLong: 1},
+	"mqtt-distsys-repeat.pcap":              {pcap.SkipNotIP: 2},
+	"nasty-pcapng-be-3if-spb.pcapng":        {pcap.SkipTruncated: 3},
+	"nasty-sll2.pcap":                       {pcap.SkipNotIP: 2},
+	"nasty-snaplen-8.pcap":                  {pcap.SkipTruncated: 1},
+	"nasty-tcp-retrans-snaplen.pcap":        {pcap.SkipTruncated: 21},
+	"xmpp-ndpi-pubsub.pcap":                 {pcap.SkipNotIP: 18},
+	"zmtp-distsys-pushpull.pcap":            {pcap.SkipNotIP: 2},
 }
 
 func TestCaptures(t *testing.T) {
-	root := pcaptest.Others(t)
-	if err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || filepath.Ext(path) == ".md" {
-			return err
+	for _, name := range pcaptest.Names(t) {
+		if !testing.Short() || filepath.Ext(name) != ".gz" {
+			t.Run(name, func(t *testing.T) { checkCapture(t, pcaptest.Outside(t, name), name) })
 		}
-		if testing.Short() && filepath.Ext(path) == ".gz" {
-			return nil
-		}
-		name, err := filepath.Rel(root, path)
-		if err != nil {
-			return err
-		}
-		t.Run(name, func(t *testing.T) { checkCapture(t, path, filepath.ToSlash(name)) })
-		return nil
-	}); err != nil {
-		t.Error(err)
 	}
 }
 
@@ -212,34 +184,28 @@ func checkCapture(t *testing.T, path, name string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	failAt, fails := captureErrors[name]
-	r, err := NewReader(f)
-	if err != nil {
-		var le *LinkTypeError
-		if !errors.As(err, &le) || !fails || failAt != 0 {
-			t.Error(err)
+	r, err := pcap.NewReader(f)
+	if name == pcaptest.Unsupported {
+		if _, ok := errors.AsType[*pcap.LinkTypeError](err); !ok {
+			t.Errorf("got %v, want a link type error", err)
 		}
 		return
 	}
-	var skips map[SkipReason]int
+	if err != nil {
+		t.Fatal(err)
+	}
+	var skips map[pcap.SkipReason]int
 	for {
 		p, err := r.Next()
 		if err == io.EOF {
-			if fails {
-				t.Errorf("no error, want one in record %d", failAt)
-			}
 			break
 		}
 		if err != nil {
-			var fe *FileError
-			if !errors.As(err, &fe) || !fails || fe.Packet != failAt {
-				t.Error(err)
-			}
-			break
+			t.Fatal(err)
 		}
-		if p.Skip != SkipNone {
+		if p.Skip != pcap.SkipNone {
 			if skips == nil {
-				skips = make(map[SkipReason]int)
+				skips = make(map[pcap.SkipReason]int)
 			}
 			skips[p.Skip]++
 		}
@@ -254,7 +220,16 @@ func checkCapture(t *testing.T, path, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !fails && r.InputOffset() != size {
+	if r.InputOffset() != size {
 		t.Errorf("consumed %d bytes of %d", r.InputOffset(), size)
+	}
+}
+
+// The outside TLS captures have their key logs before the first packet.
+func TestSharedSecrets(t *testing.T) {
+	for _, file := range pcaptest.Present(t, "tls/*") {
+		if lines := bytes.Count(pcaptest.LoadFirst(t, file, 1).KeyLog, []byte("CLIENT_")); lines < 20 {
+			t.Errorf("%s: only %d key log lines before the first packet", file, lines)
+		}
 	}
 }

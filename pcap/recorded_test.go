@@ -1,4 +1,4 @@
-package pcap
+package pcap_test
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
 )
 
@@ -21,7 +22,7 @@ func TestRecorded(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
-			r, err := NewReader(f)
+			r, err := pcap.NewReader(f)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -34,7 +35,7 @@ func TestRecorded(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if p.Skip != SkipNone || p.Time.Before(last) {
+				if p.Skip != pcap.SkipNone || p.Time.Before(last) {
 					t.Fatalf("packet %d: skipped as %q, at %v after %v", p.Number, p.Skip, p.Time, last)
 				}
 				last = p.Time

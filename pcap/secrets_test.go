@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -14,8 +12,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"sheaf/pcap/pcaptest"
 )
 
 const keyLine = "CLIENT_RANDOM 00 11\n"
@@ -234,29 +230,5 @@ func TestNgWriterFails(t *testing.T) {
 	}
 	if err := errors.Join(w.Write(at, ip4), w.Flush()); !errors.Is(err, errFull) {
 		t.Errorf("packet: got %v", err)
-	}
-}
-
-// The TLS captures of others have their key logs in front.
-func TestSharedSecrets(t *testing.T) {
-	files, err := filepath.Glob(filepath.Join(pcaptest.Others(t), "tls", "*.pcapng.gz"))
-	if err != nil || len(files) == 0 {
-		t.Skip("no captures with secrets among those of other projects")
-	}
-	for _, path := range files {
-		f, err := os.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		r, err := NewReader(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines := 0
-		r.KeyLog(func(log []byte) { lines += bytes.Count(log, []byte("CLIENT_")) })
-		if p, err := r.Next(); err != nil || p.Number != 1 || lines < 20 {
-			t.Errorf("%s: %d lines of a key log before packet %d, %v", filepath.Base(path), lines, p.Number, err)
-		}
 	}
 }

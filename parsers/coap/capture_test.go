@@ -22,7 +22,10 @@ func TestCaptures(t *testing.T) {
 	if notifications != 8543 || opaque != 0 {
 		t.Errorf("%d notifications, want 8543, and %d opaque spans", notifications, opaque)
 	}
+}
 
+func TestCaptureWithOtherPorts(t *testing.T) {
+	reg := parsers.NewRegistry(coap.Protocol())
 	port, others := 0, 0
 	parsertest.Scan(t, reg, parsertest.Segments(t, parsertest.Capture(t, "coap-ndpi-plus-mqtt.pcap")), func(seg *parsers.Segment, sp parsers.Span) {
 		switch {

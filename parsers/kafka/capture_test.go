@@ -26,24 +26,26 @@ func TestCaptures(t *testing.T) {
 		"kafka-deepflow-mixed.pcap":        {"Fetch": 1, "OffsetCommit": 1, "Heartbeat": 1},
 		"kafka-deepflow-join-group.pcap":   {"JoinGroup": 1},
 	} {
-		found := map[string]int{}
-		events := map[string]int{}
-		parsertest.Scan(t, reg, parsertest.Reassemble(parsertest.Segments(t, parsertest.Capture(t, file))), func(seg *parsers.Segment, sp parsers.Span) {
-			switch {
-			case sp.Protocol == parsers.Opaque:
-				if seg.Key.SrcPort == 9092 || seg.Key.DstPort == 9092 {
-					t.Errorf("%s: %d bytes are opaque", file, sp.Len)
+		t.Run(file, func(t *testing.T) {
+			found := map[string]int{}
+			events := map[string]int{}
+			parsertest.Scan(t, reg, parsertest.Reassemble(parsertest.Segments(t, parsertest.Capture(t, file))), func(seg *parsers.Segment, sp parsers.Span) {
+				switch {
+				case sp.Protocol == parsers.Opaque:
+					if seg.Key.SrcPort == 9092 || seg.Key.DstPort == 9092 {
+						t.Errorf("%s: %d bytes are opaque", file, sp.Len)
+					}
+				case sp.At == 0:
+					found[kafka.Name(sp.Name).String()]++
+					events[string(sp.Event)]++
 				}
-			case sp.At == 0:
-				found[kafka.Name(sp.Name).String()]++
-				events[string(sp.Event)]++
+			})
+			for name, n := range want {
+				if found[name] != n {
+					t.Errorf("%s: %d %s, want %d", file, found[name], name, n)
+				}
 			}
+			t.Logf("%s: %v, events %v", file, found, events)
 		})
-		for name, n := range want {
-			if found[name] != n {
-				t.Errorf("%s: %d %s, want %d", file, found[name], name, n)
-			}
-		}
-		t.Logf("%s: %v, events %v", file, found, events)
 	}
 }

@@ -1,9 +1,6 @@
 package parsertest
 
 import (
-	"errors"
-	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,66 +9,37 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
 	"sheaf/parsers"
-	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
 )
 
-// Capture returns the path of a capture file of other projects. It skips the test
-// where there are none.
+// Capture returns the path of an outside capture. It skips the test if the file is missing.
 func Capture(t *testing.T, name string) string {
 	t.Helper()
-	return filepath.Join(pcaptest.Others(t), name)
+	return pcaptest.Outside(t, name)
 }
 
-// Captures returns the capture files of other projects that fit patterns; without
-// patterns all that are small. It skips the test where there are none.
+// Captures returns the outside captures that match the patterns, or all small ones if there
+// is no pattern. Each missing file is reported as a skipped subtest.
 func Captures(t *testing.T, patterns ...string) (files []string) {
 	t.Helper()
-	captures := pcaptest.Others(t)
+	pcaptest.Others(t) // Without the folder, one skip is enough.
 	if patterns == nil {
 		patterns = []string{"*.pcap*", "live/*.pcap"}
 	}
-	for _, pattern := range patterns {
-		list, err := filepath.Glob(filepath.Join(captures, pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, list...)
-	}
-	if len(files) == 0 {
-		t.Fatalf("no capture files in %s", captures)
-	}
-	return files
+	return pcaptest.Present(t, patterns...)
 }
 
-// Segments returns the TCP and UDP segments of a capture file as they came, as far
-// as it can be read.
+// Segments returns the TCP and UDP segments of a capture file in their captured order.
 func Segments(t *testing.T, path string) (segs []parsers.Segment) {
 	t.Helper()
-	file, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	r, err := pcap.NewReader(file)
-	if err != nil {
-		t.Logf("%s: %v", path, err)
-		return nil
-	}
 	var d parsers.Decoder
-	for {
-		p, err := r.Next()
-		if err != nil {
-			if !errors.Is(err, io.EOF) {
-				t.Logf("%s: stopped reading: %v", path, err)
-			}
-			return segs
-		}
+	for _, p := range pcaptest.Load(t, path).Packets {
 		var seg parsers.Segment
-		if p.Data != nil && d.Decode(slices.Clone(p.Data), &seg) == nil && seg.TransportLen > 0 {
+		if d.Decode(p.Data, &seg) == nil && seg.TransportLen > 0 {
 			segs = append(segs, seg)
 		}
 	}
+	return segs
 }
 
 // Reassemble sorts each connection's TCP segments by sequence number and takes out

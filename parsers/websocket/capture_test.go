@@ -23,26 +23,28 @@ func TestCaptures(t *testing.T) {
 		"ws-zeek-two-fragments.pcap":    {websocket.Binary: 2},
 		"ws-suricata-control-frag.pcap": {websocket.Text: 1},
 	} {
-		opaque := 0
-		found := map[websocket.Name]int{}
-		parsertest.Scan(t, reg, parsertest.Segments(t, parsertest.Capture(t, file)), func(seg *parsers.Segment, sp parsers.Span) {
-			switch {
-			case sp.Protocol != id:
-				opaque++
-				t.Logf("%s: opaque %q", file, seg.Payload()[:min(60, len(seg.Payload()))])
-			case sp.At == 0:
-				found[websocket.Name(sp.Name)]++
+		t.Run(file, func(t *testing.T) {
+			opaque := 0
+			found := map[websocket.Name]int{}
+			parsertest.Scan(t, reg, parsertest.Segments(t, parsertest.Capture(t, file)), func(seg *parsers.Segment, sp parsers.Span) {
+				switch {
+				case sp.Protocol != id:
+					opaque++
+					t.Logf("%s: opaque %q", file, seg.Payload()[:min(60, len(seg.Payload()))])
+				case sp.At == 0:
+					found[websocket.Name(sp.Name)]++
+				}
+			})
+			for _, name := range []websocket.Name{websocket.Text, websocket.Binary} {
+				if found[name] != want[name] {
+					t.Errorf("%s: %d %v, want %d", file, found[name], name, want[name])
+				}
 			}
+			if found[websocket.Upgrade] != 2 || opaque != 0 {
+				t.Errorf("%s: %d HTTP heads, want 2, and %d spans of other protocols", file, found[websocket.Upgrade], opaque)
+			}
+			t.Logf("%s: %v", file, found)
 		})
-		for _, name := range []websocket.Name{websocket.Text, websocket.Binary} {
-			if found[name] != want[name] {
-				t.Errorf("%s: %d %v, want %d", file, found[name], name, want[name])
-			}
-		}
-		if found[websocket.Upgrade] != 2 || opaque != 0 {
-			t.Errorf("%s: %d HTTP heads, want 2, and %d spans of other protocols", file, found[websocket.Upgrade], opaque)
-		}
-		t.Logf("%s: %v", file, found)
 	}
 }
 

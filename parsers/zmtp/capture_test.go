@@ -18,21 +18,23 @@ func TestCaptures(t *testing.T) {
 		"zmtp-deepflow-reqrep-plain.pcap": 2,
 		"zmtp-distsys-pushpull.pcap":      1,
 	} {
-		found, opaque := 0, 0
-		events := map[string]int{}
-		parsertest.Scan(t, reg, parsertest.Segments(t, parsertest.Capture(t, file)), func(_ *parsers.Segment, sp parsers.Span) {
-			switch {
-			case sp.Protocol == parsers.Opaque:
-				opaque++
-			case zmtp.Name(sp.Name) == zmtp.Message && sp.At == 0:
-				found++
-				events[string(sp.Event)]++
+		t.Run(file, func(t *testing.T) {
+			found, opaque := 0, 0
+			events := map[string]int{}
+			parsertest.Scan(t, reg, parsertest.Segments(t, parsertest.Capture(t, file)), func(_ *parsers.Segment, sp parsers.Span) {
+				switch {
+				case sp.Protocol == parsers.Opaque:
+					opaque++
+				case zmtp.Name(sp.Name) == zmtp.Message && sp.At == 0:
+					found++
+					events[string(sp.Event)]++
+				}
+			})
+			if found != want || opaque != 0 {
+				t.Errorf("%s: %d messages, want %d, and %d opaque spans", file, found, want, opaque)
 			}
+			t.Logf("%s: %v", file, events)
 		})
-		if found != want || opaque != 0 {
-			t.Errorf("%s: %d messages, want %d, and %d opaque spans", file, found, want, opaque)
-		}
-		t.Logf("%s: %v", file, events)
 	}
 }
 

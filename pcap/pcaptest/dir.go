@@ -1,6 +1,5 @@
-// Package pcaptest says where the captures are that tests read: those of the
-// repository, which every test has, and those of other projects and of real
-// brokers, which are not in it and lie beside it on some machines.
+// Package pcaptest finds and loads captures for tests. The captures in testdata are always
+// present. Outside captures, of other projects and real brokers, are optional.
 package pcaptest
 
 import (

@@ -18,13 +18,8 @@ func TestWithoutParsers(t *testing.T) {
 
 // TestWithoutParsersLive holds the same of captures of real brokers.
 func TestWithoutParsersLive(t *testing.T) {
-	live := filepath.Join(pcaptest.Others(t), "live")
 	for _, protocol := range []string{"mqtt-fanoutskew", "mqtt-telemetry", "mqtt-mixed", "nats", "redis", "amqp"} {
-		names, err := filepath.Glob(filepath.Join(live, protocol+"-*.pcap"))
-		if err != nil || len(names) == 0 {
-			t.Fatalf("%s: no captures in %s: %v", protocol, live, err)
-		}
-		withoutParsers(t, names)
+		withoutParsers(t, pcaptest.Present(t, "live/"+protocol+"-*.pcap"))
 	}
 }
 
@@ -68,9 +63,11 @@ func withoutParsers(t *testing.T, names []string) {
 // that it has not got are merged and their messages counted.
 func TestLoopback(t *testing.T) {
 	for name, messages := range map[string]uint64{"nats-spicy-simple.pcap": 4, "redis-zeek-django-cache.pcap": 316} {
-		p := replayFile(t, filepath.Join(pcaptest.Others(t), name), config(5*time.Millisecond))
-		if got := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages; got != messages || p.Verbatim != 0 || !p.Exact() {
-			t.Errorf("%s: %d messages, %d packets verbatim, exact %v; expected %d messages", name, got, p.Verbatim, p.Exact(), messages)
-		}
+		t.Run(name, func(t *testing.T) {
+			p := replayFile(t, pcaptest.Outside(t, name), config(5*time.Millisecond))
+			if got := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages; got != messages || p.Verbatim != 0 || !p.Exact() {
+				t.Errorf("%s: %d messages, %d packets verbatim, exact %v; expected %d messages", name, got, p.Verbatim, p.Exact(), messages)
+			}
+		})
 	}
 }

@@ -1,9 +1,7 @@
 package replay
 
 import (
-	"bytes"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,6 +13,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
+	"sheaf/pcap/pcaptest"
 )
 
 // captures returns the names of the captures in the repository.
@@ -34,31 +33,13 @@ type capturedPacket struct {
 }
 
 // load reads all packets of a capture.
-func load(t testing.TB, name string) []capturedPacket {
+func load(t testing.TB, name string) (out []capturedPacket) {
 	t.Helper()
-	f, err := os.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	in, err := pcap.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var clock pcap.Clock
-	var out []capturedPacket
-	for {
-		p, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return out
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if p.Skip == pcap.SkipNone {
-			out = append(out, capturedPacket{clock.At(p.Time), bytes.Clone(p.Data)})
-		}
+	for _, p := range pcaptest.Load(t, name).Packets {
+		out = append(out, capturedPacket{clock.At(p.Time), p.Data})
 	}
+	return out
 }
 
 // config returns a Config in which everything waits for w; 0 is not at all.

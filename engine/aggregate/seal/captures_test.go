@@ -2,28 +2,19 @@ package seal
 
 import (
 	"bytes"
-	"errors"
-	"io"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"sheaf/parsers"
 	"sheaf/parsers/parsertest"
-	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
 )
 
 // TestRecordsOfBrokers holds that every protected record of captures of real brokers comes
 // out byte for byte, with the key logs that the captures bring.
 func TestRecordsOfBrokers(t *testing.T) {
-	files, err := filepath.Glob(filepath.Join(pcaptest.Others(t), "tls", "*.pcapng.gz"))
-	if err != nil || len(files) == 0 {
-		t.Skipf("no captures of TLS beside the others of other projects: %v", err)
-	}
-	for _, file := range files {
+	for _, file := range pcaptest.Present(t, "tls/*") {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			if seen := reopen(t, file); seen.protected < 1000 {
 				t.Errorf("%d records, want more than 1000", seen.protected)
@@ -56,7 +47,7 @@ func TestRecordsOfRecorded(t *testing.T) {
 // reopen checks all records of a capture.
 func reopen(t *testing.T, file string) (seen reopened) {
 	t.Helper()
-	segments, keyLog := readCapture(t, file)
+	segments, keyLog := parsertest.Segments(t, file), string(pcaptest.Load(t, file).KeyLog)
 	streams, order := assemble(segments)
 	suite := Suite(0)
 	for _, key := range order {
@@ -73,36 +64,6 @@ func reopen(t *testing.T, file string) (seen reopened) {
 	}
 	t.Logf("%d records, %d of them update keys, %s", seen.protected, seen.updates, suite)
 	return seen
-}
-
-// readCapture returns a capture's segments and its key log.
-func readCapture(t *testing.T, path string) (segments []parsers.Segment, keyLog string) {
-	t.Helper()
-	file, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	r, err := pcap.NewReader(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var lines strings.Builder
-	r.KeyLog(func(b []byte) { lines.Write(b) })
-	var d parsers.Decoder
-	for {
-		p, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return segments, lines.String()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		var seg parsers.Segment
-		if p.Data != nil && d.Decode(slices.Clone(p.Data), &seg) == nil && seg.TransportLen > 0 {
-			segments = append(segments, seg)
-		}
-	}
 }
 
 // assemble returns what each direction of a connection sent, up to the first gap, from its

@@ -1,10 +1,6 @@
 package codectest
 
 import (
-	"bytes"
-	"errors"
-	"io"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -12,6 +8,7 @@ import (
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/pcap"
+	"sheaf/pcap/pcaptest"
 )
 
 // A Captured is a packet of a capture. Its way is 0, up, to the lower port, or 1.
@@ -21,34 +18,17 @@ type Captured struct {
 	Data []byte
 }
 
-// Load returns the packets of a capture that can be read, up to a number of them.
+// Load returns the first packets of a capture. A damaged file fails the test.
 func Load(t testing.TB, name string, most int) (all []Captured) {
 	t.Helper()
-	f, err := os.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	in, err := pcap.NewReader(f)
-	if err != nil {
-		t.Skip(err) // some are there to be no captures
-	}
 	var clock pcap.Clock
 	var dec parsers.Decoder
-	for len(all) < most {
-		p, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			t.Log(err) // a damaged capture: what was read so far
-			break
-		}
+	for _, p := range pcaptest.LoadFirst(t, name, most).Packets {
 		at := clock.At(p.Time)
-		if p.Skip != pcap.SkipNone || len(p.Data) > wire.MaxPacket {
+		if len(p.Data) > wire.MaxPacket {
 			continue
 		}
-		c := Captured{At: at, Data: bytes.Clone(p.Data)}
+		c := Captured{At: at, Data: p.Data}
 		var seg parsers.Segment
 		if dec.Decode(c.Data, &seg) == nil && seg.Key.SrcPort < seg.Key.DstPort {
 			c.Way = 1
@@ -58,27 +38,19 @@ func Load(t testing.TB, name string, most int) (all []Captured) {
 	return all
 }
 
-// Captures returns the captures of the project, whose top is at a path, and, unless a
-// short test is wanted, those that are shared between checkouts, where there are such.
+// Captures returns the captures of the repository at top and, except with -short, the outside
+// captures that are present.
 func Captures(t testing.TB, top string) (all []string) {
 	t.Helper()
-	dirs := []string{"testdata", "testdata/recorded"}
-	if !testing.Short() {
-		for _, below := range []string{"", "live", "full", "faults", "tls"} {
-			dirs = append(dirs, filepath.Join("../shared/captures", below))
+	for _, dir := range []string{"testdata", "testdata/recorded"} {
+		files, err := filepath.Glob(filepath.Join(top, dir, "*.pcap*"))
+		if err != nil || len(files) == 0 {
+			t.Fatalf("no captures in %s: %v", dir, err)
 		}
+		all = append(all, files...)
 	}
-	for i, dir := range dirs {
-		more, err := filepath.Glob(filepath.Join(top, dir, "*.pcap*"))
-		switch {
-		case err != nil:
-			t.Fatal(err)
-		case len(more) == 0 && i < 2:
-			t.Fatalf("no captures in %s", dir)
-		case len(more) == 0:
-			t.Logf("no captures in %s", dir)
-		}
-		all = append(all, more...)
+	if !testing.Short() {
+		all = append(all, pcaptest.Present(t)...)
 	}
 	return all
 }
