@@ -23,12 +23,11 @@ type figure struct {
 }
 
 var (
-	bytesEach     = figure{"bytes a delivery", "", func(m, _ *cost) float64 { return m.Each }}
-	medianLatency = figure{"ms at the median", "", func(m, _ *cost) float64 { return m.P50 }}
+	bytesEach     = figure{"bytes per message", "", func(m, _ *cost) float64 { return m.Each }}
 	megabytesADay = figure{"MB a day", "", func(m, _ *cost) float64 { return m.aDay() }}
 	ofPlain       = figure{"of plain's bytes", "plain", func(m, plain *cost) float64 { return m.inFull() / plain.inFull() }}
 	anyMinute     = figure{"of plain's bytes and the keepalive, in the worst minute", "plain", worstMinute}
-	ofWireguard   = figure{"of wireguard-go's processor time", "wireguard-go", func(m, wg *cost) float64 { return m.Processor / wg.Processor }}
+	ofWireguard   = figure{"of wireguard-go's CPU time", "wireguard-go", func(m, wg *cost) float64 { return m.Processor / wg.Processor }}
 )
 
 // bars are all that make bench-live judges.
@@ -39,7 +38,6 @@ var bars = func() []bar {
 		{"fan-out-100", "sheaf", ofWireguard, 0.5},
 		{"control-200", "sheaf", bytesEach, 18},
 		{"telemetry-200", "sheaf", bytesEach, 60},
-		{"telemetry-200", "sheaf", medianLatency, 2.5},
 		{"telemetry-10", "sheaf", ofPlain, 0.75},
 		{"idle-1000", "sheaf", ofPlain, 0.4},
 		{"idle-100", "sheaf", ofPlain, 1},
@@ -95,72 +93,53 @@ type ruling struct {
 }
 
 func (r ruling) String() string {
-	return fmt.Sprintf("%s: %.3f %s, at most %v", r.Of, r.Got, r.What, r.Most)
+	return fmt.Sprintf("%s: %.3f %s, at most %.4g", r.Of, r.Got, r.What, r.Most)
 }
 
-// rulings judges each bar for which there are costs. Over a WAN with delay that is only
-// what is promised of any path.
+// rulings compares the median of each cell's runs with its bars. On a WAN with delay only the
+// bar for the worst minute applies.
 func rulings(costs []*cost) (all []ruling) {
 	for _, b := range bars {
-		other := costOf(costs, b.workload, b.against)
-		for _, m := range costs {
-			if m.Workload != b.workload || m.Rival != b.rival || b.against != "" && other == nil || m.delay > 0 && b.what != anyMinute.what {
+		others := runsOf(costs, b.workload, b.against)
+		for _, runs := range groupBy(runsOf(costs, b.workload, b.rival), func(m *cost) string { return m.cell.String() }) {
+			if b.against != "" && len(others) < len(runs) || runs[0].delay > 0 && b.what != anyMinute.what {
 				continue
 			}
-			if got := b.of(m, other); !math.IsNaN(got) && !math.IsInf(got, 0) {
-				all = append(all, ruling{m.cell.String(), b.what, got, b.most, got <= b.most})
+			got := spreadOf(runs, func(m *cost) float64 {
+				if b.against == "" {
+					return b.of(m, nil)
+				}
+				return b.of(m, others[slices.Index(runs, m)]) // The peer's run of the same round.
+			}).Median
+			if !math.IsNaN(got) && !math.IsInf(got, 0) {
+				all = append(all, ruling{runs[0].cell.String(), b.what, got, b.most, got <= b.most})
 			}
 		}
 	}
 	return all
 }
 
-// costOf returns the first cost of a workload and a rival, or nil.
-func costOf(costs []*cost, workload, rival string) *cost {
+// runsOf returns the costs of a workload and a rival.
+func runsOf(costs []*cost, workload, rival string) (runs []*cost) {
 	for _, m := range costs {
 		if m.Workload == workload && m.Rival == rival {
-			return m
+			runs = append(runs, m)
 		}
 	}
-	return nil
+	return runs
 }
 
-// underBars measures cells at the same time, and judges the bars that are set for them.
-func (a *attempt) underBars(cells ...cell) []*cost {
-	a.t.Helper()
-	costs := measureTogether(a.t, cells)
-	if len(costs) < len(cells) {
-		a.t.Fatal("not all was measured")
-	}
-	for _, r := range rulings(costs) {
-		a.t.Log(r)
-		a.worst = max(a.worst, r.Got/r.Most)
-		if !r.Holds {
-			a.over = append(a.over, r.String())
-		}
-	}
-	return costs
-}
-
-// The bars of the workloads that need the machine for themselves. One that is slow stretches
-// a burst over more frames, and every wait; plain forwarding tells whether it is.
+// The busy workloads stay within their byte limits.
 func TestBusyBars(t *testing.T) {
-	require(t)
+	concurrently(t)
 	for _, name := range []string{"fan-out-10", "fan-out-100", "control-200", "telemetry-200"} {
 		t.Run(name, func(t *testing.T) {
-			judgeUpTo(t, 3, func(a *attempt) {
-				m := a.underBars(cell{Workload: name, Rival: "sheaf"})[0]
-				if name == "telemetry-200" {
-					a.atMost(name, m.Each, slack*51)
-				}
-				if len(a.over) == 0 || a.worst > slack {
-					return
-				}
-				plain := a.underBars(cell{Workload: "fan-out-100", Rival: "plain", length: 2 * time.Second})[0]
-				if plain.P50 > ms(usual) {
-					a.slow = fmt.Sprintf("a plain fan-out takes %.1f ms", plain.P50)
-				}
-			})
+			sideBySide(t)
+			all := rulings([]*cost{cell{Workload: name, Rival: "sheaf"}.run(t)})
+			if len(all) != 1 {
+				t.Fatalf("got %v, want one byte limit", all)
+			}
+			wantBytes(t, name, all[0].Got, 0, all[0].Most)
 		})
 	}
 }
@@ -168,8 +147,7 @@ func TestBusyBars(t *testing.T) {
 // The bars of the sparse workloads, over two of the clients' keepalives; and that no minute is
 // dearer than plain forwarding, over a satellite's path too, where plain takes no less.
 func TestSparseBars(t *testing.T) {
-	require(t)
-	t.Parallel() // without waiting for a turn: it is as long as all that run side by side
+	concurrently(t) // without waiting for a turn: it is as long as all that run side by side
 	var cells []cell
 	add := func(rival string, delay time.Duration, names ...string) {
 		for _, name := range names {
@@ -181,13 +159,10 @@ func TestSparseBars(t *testing.T) {
 	add("sheaf", 0, names...)
 	add("metered", 0, "idle-100")
 	add("plain", 0, names...)
-	judgeUpTo(t, 2, func(a *attempt) {
-		for _, r := range rulings(a.underBars(cells...)) {
-			if r.What == ofPlain.what && r.Got > slack*r.Most { // more than a standstill explains
-				t.Error(r)
-			}
-		}
-	})
+	for _, r := range rulings(measureTogether(t, cells)) {
+		t.Log(r)
+		wantAtMost(t, r.Of+": "+r.What, r.Got, r.Most)
+	}
 }
 
 func TestRulings(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -16,24 +18,40 @@ import (
 var (
 	benchWorkloads = flag.String("workloads", "", "bench-live: a regular expression for whole names of workloads")
 	benchWays      = flag.String("ways", "", "bench-live: the same for ways; without it all, but metered only where traffic is sparse")
+	benchScenarios = flag.String("scenarios", "", "bench-live: a regular expression for whole names of scenarios")
+	benchRounds    = flag.Int("rounds", 3, "bench-live: how often each measurement is repeated")
 	benchLength    = flag.Duration("length", 0, "bench-live: of each measurement, in whole seconds, in place of the workload's own")
 	benchRTT       = flag.Duration("rtt", 0, "bench-live: round-trip time of the WAN")
 	benchConfig    = flag.String("config", "", "bench-live: lines for the top of sheaf's configuration")
 	benchCaptures  = flag.String("captures", "", "bench-live: a folder to keep captures of both LANs and the WAN in")
 	benchJSON      = flag.String("json", "", "bench-live: a file to write the report to")
-	benchPage      = flag.String("page", "", "bench-live: a page whose quote of the report is written anew")
+	benchPage      = flag.String("page", "", "bench-live: a Markdown page whose tables are updated")
 )
 
-// TestBenchLive is make bench-live: the busy workloads one after another over each rival, then
-// all sparse ones at the same time. It fails if a bar is missed, after it has reported.
-func TestBenchLive(t *testing.T) {
-	if *benchWorkloads == "" {
-		t.Skip("takes 22 minutes: run it with make bench-live")
-	}
-	require(t)
-	chosen := func(pattern, name string) bool { return regexp.MustCompile("^(" + pattern + ")$").MatchString(name) }
-	var costs []*cost
-	var sparse []cell
+// benchmarking reports whether this process runs make bench-live.
+func benchmarking() bool { return *benchWorkloads != "" || *benchScenarios != "" }
+
+// scenarios are the tests whose samples make bench-live reports.
+var scenarios = map[string]func(*testing.T){
+	"fan-out": TestFanOut, "delay": TestDelay, "narrow-link": TestNarrowLink, "sites": TestSites, "loss": TestLoss,
+	"nats": TestNATS, "redis": TestRedis, "rabbitmq": TestRabbitMQ, "websocket": TestWebSocket,
+	"bulk": TestBulk, "bulk-narrow": TestBulkOnNarrowLink, "bulk-long": TestBulkOnLongLink,
+	"outage": TestBlackout, "link-returns": TestLinkReturns, "restart": TestRestart, "restart-idle": TestCleanRestart,
+	"udp-blocked": TestUDPBlocked, "path-mtu": TestPathMTUFalls, "reconnect-storm": TestReconnectStorm,
+	"tls": TestTLS, "tls-restart": TestTLSRestart, "tls-resumption": TestTLSResumption,
+	"tls-nats": TestTLSNATS, "tls-redis": TestTLSRedis, "tls-rabbitmq": TestTLSRabbitMQ,
+	"tls-termination": TestTLSFrontBesidePlain, "tls-termination-resumption": TestTLSFrontResumption,
+	"hostile-peer": TestHostilePeer, "hostile-host": TestHostileHost, "unauthenticated": TestStrangers,
+	"guests": TestGuests, "guest-rate": TestGuestPace, "page": TestPageInBrowser, "ping": benchPingsAndConnects,
+}
+
+// chosen reports whether the pattern matches all of the name.
+func chosen(pattern, name string) bool {
+	return regexp.MustCompile("^(" + pattern + ")$").MatchString(name)
+}
+
+// chosenCells returns the cells that the flags select.
+func chosenCells() (busy, sparse []cell) {
 	for _, w := range workloads {
 		for _, r := range rivals {
 			c := cell{w.name, r.name, *benchLength, *benchRTT / 2, *benchConfig, *benchCaptures}
@@ -42,15 +60,42 @@ func TestBenchLive(t *testing.T) {
 			case w.sparse():
 				sparse = append(sparse, c)
 			case r.name != "metered" || *benchWays != "":
-				costs = append(costs, measureTogether(t, []cell{c})...)
+				busy = append(busy, c)
 			}
 		}
 	}
-	if costs = append(costs, measureTogether(t, sparse)...); len(costs) == 0 {
+	return busy, sparse
+}
+
+// TestBenchLive is make bench-live. Each round measures every busy cell and scenario once, so
+// that a change in the machine's speed affects sheaf and its peers alike. Sparse cells count
+// bytes for ten minutes, once and all at the same time. A median over its limit fails the run.
+func TestBenchLive(t *testing.T) {
+	if !benchmarking() {
+		t.Skip("a benchmark: run it with make bench-live")
+	}
+	require(t)
+	busy, sparse := chosenCells()
+	var costs []*cost
+	var observed []sample
+	for round := range *benchRounds {
+		t.Run(fmt.Sprint("round ", round+1), func(t *testing.T) {
+			for _, c := range busy {
+				costs = append(costs, measureTogether(t, []cell{c})...)
+			}
+			for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+				if chosen(*benchScenarios, name) {
+					t.Run(name, scenarios[name])
+				}
+			}
+			observed = append(observed, takeSamples(t)...)
+		})
+	}
+	if costs = append(costs, measureTogether(t, sparse)...); len(costs)+len(observed) == 0 {
 		t.Fatal("nothing was measured")
 	}
 
-	r := newBenchReport(costs, *benchRTT)
+	r := newBenchReport(costs, observed, *benchRTT)
 	r.print(os.Stdout)
 	if *benchJSON != "" {
 		b, err := json.MarshalIndent(r, "", "\t")
@@ -64,7 +109,7 @@ func TestBenchLive(t *testing.T) {
 		}
 	}
 	if slices.ContainsFunc(r.Bars, func(b ruling) bool { return !b.Holds }) {
-		t.Error("a bar is missed")
+		t.Error("a median exceeds its limit")
 	}
 }
 

@@ -38,7 +38,7 @@ func (s *site) mosquittoWith(env []string, lines ...string) *process {
 		l.t.Fatal(err)
 	}
 	broker := launch(l.t, "mosquitto", s.lan.command("sh", "-c", "ulimit -n $(ulimit -Hn); exec env "+strings.Join(env, " ")+" mosquitto -c "+config))
-	eventually(l.t, 5*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		if out, err := s.lan.try("mosquitto_pub", "-h", s.host4.String(), "-t", "hello", "-m", "hello"); err != nil {
 			return out
 		}
@@ -80,19 +80,20 @@ func addressAfter(a netip.Addr, n int) netip.Addr {
 
 // dialerFrom dials from an address.
 func dialerFrom(a netip.Addr) *net.Dialer {
-	return &net.Dialer{Timeout: 15 * time.Second, LocalAddr: &net.TCPAddr{IP: a.AsSlice()}}
+	return &net.Dialer{Timeout: hangGuard, LocalAddr: &net.TCPAddr{IP: a.AsSlice()}}
 }
 
 // The unmodified clients of a Debian system, over the tunnel and back.
 func TestMosquittoClients(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	l.broker().mosquitto()
 	for _, host := range []netip.Addr{l.broker().host4, l.broker().host6} {
 		for qos := range 3 {
 			topic, level := fmt.Sprintf("plant/%d", qos), fmt.Sprint(qos)
-			sub := launch(t, "mosquitto_sub", l.clients().lan.command("stdbuf", "-oL", "mosquitto_sub", "-d", "-h", host.String(), "-t", topic, "-q", level, "-C", "20", "-W", "20"))
-			eventually(t, 10*time.Second, func() string {
+			sub := launch(t, "mosquitto_sub", l.clients().lan.command("stdbuf", "-oL", "mosquitto_sub", "-d", "-h", host.String(), "-t", topic, "-q", level, "-C", "20", "-W", "60"))
+			eventually(t, hangGuard, func() string {
 				if !strings.Contains(sub.log.String(), "SUBACK") {
 					return "no SUBACK: " + sub.log.String()
 				}

@@ -31,7 +31,7 @@ func (n *node) browser() *browser {
 	cmd := n.command("unshare", "--pid", "--kill-child", "--mount-proc", "chromedriver", "--port=9515")
 	cmd.Env = append(os.Environ(), "HOME="+n.lab.dir, "TMPDIR="+n.lab.dir)
 	driver := launch(t, "chromedriver", cmd)
-	eventually(t, time.Minute, func() string {
+	eventually(t, hangGuard, func() string {
 		if !strings.Contains(driver.log.String(), "started successfully") {
 			return "chromedriver does not listen"
 		}
@@ -106,7 +106,7 @@ func (b *browser) lacks(texts ...string) string {
 // shows waits until nothing lacks.
 func (b *browser) shows(texts ...string) {
 	b.t.Helper()
-	eventually(b.t, time.Minute, func() string { return b.lacks(texts...) })
+	eventually(b.t, hangGuard, func() string { return b.lacks(texts...) })
 }
 
 // shoot keeps a picture of the page, if E2E_SHOTS names a folder.

@@ -3,20 +3,20 @@ package e2e
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"sheaf/parsers/ip"
-	"sheaf/pcap"
+	"sheaf/pcap/pcaptest"
 )
 
 // A capture of a gateway's device, while it runs.
@@ -37,8 +37,13 @@ func (s *site) captureOn(device string, size int) *capture {
 	l := s.gw.lab
 	l.t.Helper()
 	c := &capture{path: filepath.Join(l.dir, s.gw.name+"-"+device+".pcap")}
-	c.process = launch(l.t, "tcpdump on "+s.gw.name, s.gw.command("tcpdump", "-i", device, "-w", c.path, "-s", fmt.Sprint(size), "-B", "131072", "--immediate-mode", "-Z", "root"))
-	eventually(l.t, 10*time.Second, func() string {
+	// With --immediate-mode every packet would take size bytes of the buffer, which then overflows.
+	args := []string{"-i", device, "-w", c.path, "-s", fmt.Sprint(size), "-B", "131072", "-Z", "root"}
+	if device == "any" { // The kernel queues a loopback packet twice, but tcpdump saves it once.
+		args = append(args, "not (ifindex 1 and outbound)")
+	}
+	c.process = launch(l.t, "tcpdump on "+s.gw.name, s.gw.command("tcpdump", args...))
+	eventually(l.t, hangGuard, func() string {
 		if !strings.Contains(c.log.String(), "listening on") {
 			return "tcpdump is not listening: " + c.log.String()
 		}
@@ -47,10 +52,44 @@ func (s *site) captureOn(device string, size int) *capture {
 	return c
 }
 
+// tcpdumpCounts matches the statistics that tcpdump prints on SIGUSR1.
+var tcpdumpCounts = regexp.MustCompile(`(\d+) packets? captured, (\d+) packets? received by filter, (\d+) packets? dropped by kernel`)
+
+// counts returns how many packets tcpdump has saved, and how many the kernel has queued for it.
+// A dropped packet fails the test, because the buffer has room for all that a test sends.
+func (c *capture) counts() (saved, queued int) {
+	c.t.Helper()
+	from := len(c.log.String())
+	_ = c.cmd.Process.Signal(syscall.SIGUSR1)
+	var m []string
+	eventually(c.t, hangGuard, func() string {
+		m = tcpdumpCounts.FindStringSubmatch(c.log.String()[from:])
+		return missingUnless(m != nil, c.name+" does not report its counts")
+	})
+	if m[3] != "0" {
+		c.t.Fatalf("%s: %s", c.name, m[0])
+	}
+	saved, _ = strconv.Atoi(m[1])
+	queued, _ = strconv.Atoi(m[2])
+	return saved, queued
+}
+
+// finish ends the capture once tcpdump has saved every packet that has passed so far.
+func (c *capture) finish() {
+	c.t.Helper()
+	_, queued := c.counts()
+	eventually(c.t, hangGuard, func() string {
+		time.Sleep(200 * time.Millisecond)
+		saved, _ := c.counts()
+		return missingUnless(saved >= queued, fmt.Sprintf("%s has saved %d of %d packets", c.name, saved, queued))
+	})
+	c.end(syscall.SIGINT)
+}
+
 // bytes ends the capture and returns the file.
 func (c *capture) bytes() []byte {
 	c.t.Helper()
-	c.end(syscall.SIGINT)
+	c.finish()
 	b, err := os.ReadFile(c.path)
 	if err != nil {
 		c.t.Fatal(err)
@@ -58,32 +97,14 @@ func (c *capture) bytes() []byte {
 	return b
 }
 
-// stop ends the capture and returns its packets, and whether they are all.
-func (c *capture) stop() (packets [][]byte, complete bool) {
+// stop ends the capture and returns its packets.
+func (c *capture) stop() (packets [][]byte) {
 	c.t.Helper()
-	c.end(syscall.SIGINT)
-	complete = strings.Contains(c.log.String(), "\n0 packets dropped by kernel")
-	f, err := os.Open(c.path)
-	if err != nil {
-		c.t.Fatal(err)
+	c.finish()
+	for _, p := range pcaptest.Load(c.t, c.path).Packets {
+		packets = append(packets, p.Data)
 	}
-	defer f.Close()
-	r, err := pcap.NewReader(f)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	for {
-		p, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return packets, complete
-		}
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		if p.Data != nil {
-			packets = append(packets, bytes.Clone(p.Data))
-		}
-	}
+	return packets
 }
 
 // A flow is what packets have in common between which there is an order: those that

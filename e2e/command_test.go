@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"sheaf/engine"
 )
@@ -20,6 +19,7 @@ func (g *gateway) sheaf(args ...string) (string, error) {
 
 // What an administrator does to a running gateway.
 func TestCommands(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	a, b := l.clients(), l.broker()
@@ -78,7 +78,7 @@ func TestCommands(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = ga.cmd.Process.Signal(syscall.SIGHUP)
-			eventually(t, 5*time.Second, func() string {
+			eventually(t, hangGuard, func() string {
 				out := a.gw.run("ip", "route", "show", "dev", "sheaf0")
 				return missingUnless(strings.Contains(out, "10.2.50.0/24") == step.want, "the routes are\n"+out)
 			})

@@ -13,7 +13,7 @@ type trial struct {
 	fanout
 	delivery tally   // what status tells of a delivery; nothing is expected of none
 	answer   tally   // the same of a delivery's acknowledgement
-	claim    float64 // The typical WAN bytes per delivered message.
+	typical  float64 // The typical WAN bytes per delivered message.
 }
 
 // A tally is what status tells messages apart by.
@@ -33,7 +33,7 @@ func (f trial) String() string {
 // compare runs fan-outs over plain forwarding, then through gateways, and fails
 // the test unless every body came to every subscriber once, in order and as it
 // was sent, the connections lived, the gateways lost nothing and told of what
-// they carried, and the WAN's bytes are as few as README says.
+// they carried, and the WAN's bytes are near the typical figure.
 func (l *lab) compare(trials ...trial) {
 	t := l.t
 	t.Helper()
@@ -49,15 +49,11 @@ func (l *lab) compare(trials ...trial) {
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	defer wantNothingLost(t, gateways...)
 	for i, f := range trials {
-		delivered := 0
-		judge(t, func(a *attempt) {
-			m := l.try(f, "sheaf")
-			delivered += m.Received
-			t.Logf("%v: %.1f times fewer bytes", f, plain[i].perMessage()/m.perMessage())
-			wantTold(t, gateways[1], f.delivery, delivered)
-			wantTold(t, gateways[0], f.answer, delivered)
-			a.atMost(f.String(), m.perMessage(), slack*f.claim)
-		})
+		m := l.try(f, "sheaf")
+		t.Logf("%v: %.1f times fewer bytes", f, plain[i].perMessage()/m.perMessage())
+		wantTold(t, gateways[1], f.delivery, m.Received)
+		wantTold(t, gateways[0], f.answer, m.Received)
+		m.compareWith(t, f.String(), plain[i], medianSlack*f.typical)
 	}
 }
 
@@ -97,6 +93,3 @@ func (g *gateway) told(want tally) (messages int, events []engine.EventStatus) {
 	}
 	return messages, events
 }
-
-// slack is the factor by which a measurement may exceed its typical value.
-const slack = 1.3

@@ -75,10 +75,8 @@ func (c countedCase) run(t *testing.T, past func() *recording) {
 	if c.loss > 0 {
 		defer l.relay(wire{Delay: 5 * time.Millisecond, Loss: c.loss})()
 	}
-	pulse := newPulse()
 	var connected [2]readout
 	through := l.record(c.workload, func() { connected = [2]readout{gateways[0].readout(), gateways[1].readout()} })
-	stood := pulse.stop()
 	end := [2]readout{gateways[0].readout(), gateways[1].readout()}
 	for i, g := range gateways {
 		end[i].wantAgreed(t, "traffic at "+g.site.gw.name, connected[i])
@@ -99,9 +97,6 @@ func (c countedCase) run(t *testing.T, past func() *recording) {
 			continue // it has failed
 		}
 		got := r.predicted(t, gateways[0].config)
-		if math.Abs(got/link-1) > c.replay && stood > 100*time.Millisecond { // which has hosts and gateways repeat themselves
-			t.Skipf("could not judge %s, %.0f bytes for %.0f: the machine stood still for %v", what, got, link, stood)
-		}
 		wantNear(t, what, got, link, c.replay)
 	}
 }
@@ -113,10 +108,10 @@ func (l *lab) connectQuietly(caller, called *gateway) {
 		return missingUnless(err == nil && s.Calls["quic"].HalfOpen+s.Calls["tls"].HalfOpen == 0, fmt.Sprint(s.Calls, err))
 	}
 	called.start()
-	eventually(l.t, 20*time.Second, quiet)
+	eventually(l.t, hangGuard, quiet)
 	caller.start()
 	l.waitUp(caller, called)
-	eventually(l.t, 20*time.Second, quiet)
+	eventually(l.t, hangGuard, quiet)
 }
 
 // A recording is a capture of the clients' LAN, and when all of them were connected.
@@ -191,7 +186,7 @@ func (s *site) readout() readout {
 
 // readout returns both counts of one moment.
 func (g *gateway) readout() (now readout) {
-	eventually(g.t, 20*time.Second, func() string {
+	eventually(g.t, hangGuard, func() string {
 		now = g.site.readout()
 		now.status = g.mustStatus()
 		p := now.status.Peers[0]

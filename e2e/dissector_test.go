@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 
 	"github.com/google/gopacket"
 	"github.com/google/gopacket/layers"
@@ -125,12 +125,12 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	gateways := l.configure(tunnelOptions{mtu: 9000, top: fmt.Sprintf("carrier = [%q]\nstall = \"60s\"", carrier)})
 	g, path, keys, ignored := gateways[0], filepath.Join(l.dir, "wan.pcap"), filepath.Join(l.dir, "keys"), filepath.Join(l.dir, "ignored")
 	dump := launch(t, "tcpdump", g.site.gw.command("tcpdump", "-i", "wan0", "-w", path, "-U", "-s", "2000", "-B", "16384", "--immediate-mode", "-Z", "root", "port 4747"))
-	eventually(t, time.Minute, func() string { return missingUnless(strings.Contains(dump.log.String(), "listening on"), "no tcpdump") })
+	eventually(t, hangGuard, func() string { return missingUnless(strings.Contains(dump.log.String(), "listening on"), "no tcpdump") })
 	for i, g := range slices.Backward(gateways) {
 		cmd := g.site.gw.command(programs[i], "up", "-c", g.config)
 		cmd.Env = append(os.Environ(), "SSLKEYLOGFILE="+map[bool]string{true: ignored, false: keys}[programs[i] == sheaf(t)])
 		g.process = launch(t, "sheaf on "+g.site.gw.name, cmd)
-		eventually(t, time.Minute, func() string { _, err := g.status(); return missingUnless(err == nil, "no gateway") })
+		eventually(t, hangGuard, func() string { _, err := g.status(); return missingUnless(err == nil, "no gateway") })
 	}
 	l.waitUp(gateways...)
 	send := func(to string, payload []byte) {
@@ -148,7 +148,7 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	noise := make([]byte, 5000) // a frame of several packets
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	send(l.broker().own4.String()+":9", noise)
-	eventually(t, time.Minute, func() string {
+	eventually(t, hangGuard, func() string {
 		_, _ = g.site.gw.try("bash", "-c", ": </dev/tcp/10.2.0.10/1883") // refused, on the lane for messages
 		p := g.mustStatus().Peers[0]
 		return missingUnless(p.Sent.BytesFrames > 5000 && (carrier != "quic" || p.Datagrams.Sent > 0), "not all was sent")
@@ -159,11 +159,11 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	}
 	const last = "\x22last\x00\x00" // a probe
 	send(l.broker().wan4.String()+":4747", []byte(last))
-	eventually(t, time.Minute, func() string {
+	eventually(t, hangGuard, func() string {
 		b, _ := os.ReadFile(path)
 		return missingUnless(bytes.Contains(b, []byte(last)), "tcpdump is behind")
 	})
-	(&capture{dump, path}).bytes()
+	dump.end(syscall.SIGINT)
 	after, theirs := g.mustStatus().Peers[0], gateways[1].mustStatus().Peers[0]
 	if _, err := os.Stat(ignored); err == nil {
 		t.Error("an ordinary build has heeded SSLKEYLOGFILE")
@@ -178,13 +178,14 @@ func dissectLive(t *testing.T, carrier string, programs ...string) {
 	long := slices.ContainsFunc(got["frame.length"], func(s string) bool { n, _ := strconv.Atoi(s); return n > len(noise) })
 	least, most := before.Sent.Frames+before.Received.Frames, after.Sent.Frames+theirs.Sent.Frames+after.Datagrams.Repeated+theirs.Datagrams.Repeated
 	report := fmt.Sprintf("%d frames of %d to %d; %v", frames, least, most, got)
-	switch again := after.Sent.Link.Retransmissions + theirs.Sent.Link.Retransmissions; {
-	case len(got["lane.class"]) == 2 && len(got["hello.max"]) == 4 && len(got["echo.request"]) == 2 && slices.Contains(got["echo.mtu"], "9000") &&
-		long && frames >= least && frames <= most && got["malformed"] == nil:
-		t.Log(report)
-	case got["hello.max"] != nil && (again > 0 || after.Lanes[0].Epochs+after.Lanes[1].Epochs > 2):
-		t.Skipf("the counts cannot be judged, as %d bytes were sent twice, or a lane began anew: %s", again, report)
-	default:
+	// The dissector must find everything. It may find a unit twice only if the transport resent it.
+	resent := after.Sent.Link.Retransmissions+theirs.Sent.Link.Retransmissions > 0
+	for field, want := range map[string]int{"lane.class": 2, "hello.max": 4, "echo.request": 2} {
+		if n := len(got[field]); n < want || n > want && !resent {
+			t.Errorf("found %s %d times, want %d: %s", field, n, want, report)
+		}
+	}
+	if !slices.Contains(got["echo.mtu"], "9000") || !long || frames < least || frames > most && !resent || got["malformed"] != nil {
 		t.Error(report)
 	}
 }

@@ -56,29 +56,26 @@
 // program to test instead of the one that is built, E2E_QEMU an emulator instead of
 // qemu-system-x86_64.
 //
-// # Side by side
+// # What a test asserts
 //
-// make bench-live has each workload (workload_test.go) carried by each rival (rival_test.go), every
-// pair in a new lab with a new broker. It prints one table, says of each bar (bar_test.go) whether
-// it holds, writes bin/bench-live.json, and README's quote. With flags (bench_test.go) it
-// measures a part and leaves README alone:
+// A test runs once and asserts behaviour and counts. It waits for conditions, and uses time
+// only as a guard against hanging (hangGuard). It skips only if a prerequisite is missing.
+// Latency, throughput and recovery time are logged as samples (sample_test.go). The simulator
+// in tools/simulate asserts timing, in virtual time.
+//
+// # Benchmarks
+//
+// make bench-live carries each workload (workload_test.go) over sheaf and its peers
+// (rival_test.go), each pair in a new lab, and repeats the tests that are listed as scenarios
+// (bench_test.go). It prints medians with their range, compares them with the limits in
+// bar_test.go, and writes bin/bench-live.json and the tables in docs/benchmarks.md. With LIVE
+// it measures a part and leaves the page alone:
 //
 //	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
+//	make bench-live LIVE="-scenarios 'tls.*' -rounds 5"
 //
-// Counting begins when all clients are connected, so handshakes and QUIC's search for the
-// path's MTU are left out, and what sheaf has to learn of the traffic is not.
-// Processor time and memory are those of the rival's own processes at both
-// ends together: plain forwarding has none, a bridge or a leaf node one. Brokers have their
-// defaults, mosquitto's Nagle algorithm included. TestBusyBars and TestSparseBars hold the bars
-// on traffic and latency in make e2e.
-//
-// # Limits
-//
-// The figures are those of one machine that does everything, clients and broker
-// included, and shares its cores: bounds on time are loose, bounds on bytes and
-// on what arrives are not. What README claims that a delivery takes is read from
-// its table, and a measurement may be 1.3 times that. Where the machine stands
-// still for more than 100 ms in all of five attempts, a test is skipped that is
-// over its limits: it could not judge. So is one of milliseconds whose attempts
-// scatter by more than they miss (judgeFine).
+// Counting begins when all clients are connected, so it excludes handshakes but includes
+// what sheaf has to learn about the traffic. CPU time and memory are the sums for the
+// tunnel's processes at both ends. Brokers use their defaults, including Nagle's algorithm
+// in mosquitto. One machine runs everything, so clients, broker and gateways share its cores.
 package e2e

@@ -19,7 +19,7 @@ func (g *gateway) diagnosed(line, mend string) (matched string) {
 		pattern += ".*\n +mend: .*?"
 	}
 	want := regexp.MustCompile(pattern + "(" + mend + ")")
-	eventually(t, time.Minute, func() string {
+	eventually(t, hangGuard, func() string {
 		out, err := g.site.gw.try(sheaf(t), "doctor", "-c", g.config)
 		m := want.FindStringSubmatch(out)
 		if m == nil {
@@ -46,7 +46,7 @@ type clinic struct {
 func (c clinic) start() {
 	for _, g := range []*gateway{c.b, c.a} {
 		g.start()
-		eventually(c.t, time.Minute, func() string {
+		eventually(c.t, hangGuard, func() string {
 			_, err := g.status()
 			return missingUnless(err == nil, g.name+" does not answer")
 		})

@@ -129,7 +129,7 @@ func TestLeastPrivilege(t *testing.T) {
 	device.start()
 	l.waitUp(gateways...)
 	l.broker().mosquitto() // only now does the forward listen, on its low port
-	eventually(t, 30*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		out, err := l.clients().gw.try("mosquitto_pub", "-h", "127.0.0.1", "-p", "883", "-q", "1", "-t", "a", "-m", "b")
 		return missingUnless(err == nil, "through the forward: "+out)
 	})
@@ -146,7 +146,7 @@ func TestLeastPrivilege(t *testing.T) {
 	text = []byte(strings.Replace(string(text), "tcp:127.0.0.1:883", "unix:"+folder+"/mqtt", 1))
 	l.orFatal(err, os.WriteFile(userspace.config, text, 0), os.Mkdir(folder, 0o755), os.Chown(folder, nobody, nobody))
 	userspace.start()
-	eventually(t, 20*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(!userspace.running() && strings.Contains(userspace.log.String(), "no permission for "+folder), "it starts with a forward that can never listen")
 	})
 }

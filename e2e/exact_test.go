@@ -10,37 +10,16 @@ import (
 
 // Captures on both devices hold the same packets, flow by flow.
 func TestExact(t *testing.T) {
-	require(t)
+	concurrently(t)
 	for _, offload := range []bool{false, true} {
 		t.Run(fmt.Sprintf("offload=%v", offload), func(t *testing.T) {
-			untilCompared(t, func(t *testing.T) string { return testExact(t, offload) })
+			sideBySide(t)
+			testExact(t, offload)
 		})
 	}
 }
 
-// untilCompared runs a test that compares captures until it can. Where the machine is too
-// busy for a kernel's queue or a capture to be whole, there is nothing to compare: the test
-// says so.
-func untilCompared(t *testing.T, test func(t *testing.T) (missing string)) {
-	const busy = "could not compare: the machine was too busy for a whole capture"
-	for try := range 3 {
-		compared := false
-		ok := t.Run(fmt.Sprint(try+1), func(t *testing.T) {
-			missing := test(t)
-			if compared = missing == ""; !compared {
-				t.Logf("not compared: %s", missing)
-				t.Skip(busy)
-			}
-		})
-		if compared || !ok {
-			return
-		}
-	}
-	t.Skip(busy)
-}
-
-// testExact compares captures, or says why it could not.
-func testExact(t *testing.T, offload bool) (missing string) {
+func testExact(t *testing.T, offload bool) {
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{offload: offload, top: `queue = { time = "30s" }`})
 	a, b := l.clients(), l.broker()
@@ -55,7 +34,7 @@ func testExact(t *testing.T, offload bool) (missing string) {
 	if offload {
 		size = 66000
 	}
-	captures := [2]*capture{a.capture(size), b.capture(size)}
+	captures := l.captureBoth(size)
 
 	l.fanOut(fanout{subscribers: 40, rate: 20, length: 3 * time.Second}).wantComplete(t, 40)
 	l.fanOut(fanout{subscribers: 10, rate: 20, qos: 2, length: 2 * time.Second}).wantComplete(t, 10)
@@ -69,7 +48,7 @@ func testExact(t *testing.T, offload bool) (missing string) {
 		{"-c", "10", "-i", "0.02", "-s", "4000", b.host6.String()},
 		{"-c", "5", "-i", "0.02", "-t", "2", b.host4.String()}, // time exceeded
 	} {
-		if out, err := a.lan.try("ping", append(args, "-W", "2")...); err != nil && args[4] != "-t" {
+		if out, err := a.lan.try("ping", append(args, "-W", "20")...); err != nil && args[4] != "-t" {
 			t.Errorf("ping %v: %v\n%s", args, err, out)
 		}
 	}
@@ -79,10 +58,7 @@ func testExact(t *testing.T, offload bool) (missing string) {
 	l.iperf(a, b, "-n", "3M", "-b", "20M", "-R")
 	l.iperf(a, b, "-n", "1M", "-b", "5M", "-u", "-l", "1200")
 
-	up, down, missing := l.captured(gateways, captures)
-	if missing != "" {
-		return missing
-	}
+	up, down := l.captured(gateways, captures)
 	wantNothingLost(t, gateways...)
 	protocols := map[uint8]int{}
 	for f := range up[1] {
@@ -94,34 +70,41 @@ func testExact(t *testing.T, offload bool) (missing string) {
 		}
 	}
 	wantExact(t, up, down, offload)
-	return ""
 }
 
-// captured ends the captures on both gateways' devices, and returns what came from each
-// site as its own gateway took it in and as the other gave it out; or why they are not
-// whole.
-func (l *lab) captured(gateways []*gateway, captures [2]*capture) (up, down [2]map[flow][][]byte, missing string) {
+// captureBoth starts captures on both TUN interfaces. It lengthens their queues so that the
+// kernel drops nothing that a capture has seen, however late a gateway reads.
+func (l *lab) captureBoth(size int) (captures [2]*capture) {
+	for i, s := range l.sites {
+		s.gw.ip("link set sheaf0 txqueuelen 50000")
+		captures[i] = s.capture(size)
+	}
+	return captures
+}
+
+// captured stops all traffic and ends both captures. For each direction it returns the
+// packets that entered one gateway and those that left the other.
+func (l *lab) captured(gateways []*gateway, captures [2]*capture) (up, down [2]map[flow][][]byte) {
 	l.t.Helper()
-	eventually(l.t, 5*time.Second, func() string { // the last acknowledgements
-		sa, sb := gateways[0].mustStatus().Peers[0], gateways[1].mustStatus().Peers[0]
-		if sa.Sent.Packets != sb.Received.Packets || sb.Sent.Packets != sa.Received.Packets {
-			return fmt.Sprintf("sent %d and %d packets, received %d and %d", sa.Sent.Packets, sb.Sent.Packets, sb.Received.Packets, sa.Received.Packets)
-		}
-		return ""
+	for _, s := range l.sites {
+		s.gw.run("nft", "table inet stop { chain out { type filter hook postrouting priority 0; oifname sheaf0 drop; }; }")
+	}
+	var last [2]uint64
+	eventually(l.t, hangGuard, func() string {
+		time.Sleep(time.Second)
+		a, b := gateways[0].mustStatus().Peers[0], gateways[1].mustStatus().Peers[0]
+		sent, received := [2]uint64{a.Sent.Packets, b.Sent.Packets}, [2]uint64{b.Received.Packets, a.Received.Packets}
+		drained := sent == received && sent == last
+		last = sent
+		return missingUnless(drained, fmt.Sprintf("sent %d packets, received %d", sent, received))
 	})
-	time.Sleep(200 * time.Millisecond)
 	for _, s := range l.sites {
 		if drops := s.gw.run("cat", "/sys/class/net/sheaf0/statistics/tx_dropped"); drops != "0\n" {
-			missing = fmt.Sprintf("the kernel's queue of the device on %s dropped %s", s.gw.name, drops)
+			l.t.Fatalf("the TUN interface on %s dropped packets: %s", s.gw.name, drops)
 		}
 	}
-	atA, completeA := captures[0].stop()
-	atB, completeB := captures[1].stop()
-	if missing != "" || !completeA || !completeB {
-		return up, down, missing + "the captures: " + captures[0].log.String() + captures[1].log.String()
-	}
-	a, b := l.clients(), l.broker()
-	return [2]map[flow][][]byte{from(atA, a), from(atB, a)}, [2]map[flow][][]byte{from(atB, b), from(atA, b)}, ""
+	a, b, atA, atB := l.clients(), l.broker(), captures[0].stop(), captures[1].stop()
+	return [2]map[flow][][]byte{from(atA, a), from(atB, a)}, [2]map[flow][][]byte{from(atB, b), from(atA, b)}
 }
 
 // wantExact fails the test unless what came out is what went in.
@@ -141,11 +124,11 @@ func wantExact(t *testing.T, up, down [2]map[flow][][]byte, offload bool) {
 func (l *lab) iperf(from, to *site, args ...string) []byte {
 	l.t.Helper()
 	server := launch(l.t, "iperf3 server", to.lan.command("iperf3", "-s", "-1", "-B", to.host4.String()))
-	eventually(l.t, 5*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		return missingUnless(to.lan.command("sh", "-c", "ss -ltn | grep -q :5201").Run() == nil, "iperf3 does not listen")
 	})
 	cmd := from.lan.command("iperf3", append([]string{"-J", "-c", to.host4.String(), "-B", from.host4.String()}, args...)...)
-	out, err := runFor(cmd, 40*time.Second)
+	out, err := runFor(cmd, hangGuard)
 	if err != nil {
 		l.t.Fatalf("iperf3 %v: %v\n%s", args, err, out)
 	}

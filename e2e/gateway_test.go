@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"sheaf/engine"
 )
@@ -188,7 +187,7 @@ func (g *gateway) terminate() {
 
 // status asks the running program.
 func (g *gateway) status() (engine.Status, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), hangGuard)
 	defer cancel()
 	return engine.NewClient(g.control).Status(ctx)
 }
@@ -206,7 +205,7 @@ func (g *gateway) mustStatus() engine.Status {
 // waitUp waits until every lane of the gateways is up.
 func (l *lab) waitUp(gateways ...*gateway) {
 	l.t.Helper()
-	eventually(l.t, 20*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		for _, g := range gateways {
 			if !g.running() {
 				return g.name + " has ended"

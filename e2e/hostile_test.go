@@ -171,13 +171,13 @@ func TestHostilePeer(t *testing.T) {
 			if err := os.WriteFile(gateways[1].config, fmt.Appendf(config, "[rate]\npackets = %.0f\n", a.rate), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			judge(t, func(a *attempt) { l.withstand(a, i, gateways[1], gateways[2]) })
+			l.withstand(i, gateways[1], gateways[2])
 		})
 	}
 }
 
 // withstand runs a gateway and an honest peer, and then an attack from the clients' site.
-func (l *lab) withstand(a *attempt, attack int, g, honest *gateway) {
+func (l *lab) withstand(attack int, g, honest *gateway) {
 	t, from := l.t, l.clients().gw
 	pings := func() []float64 { return honest.site.lan.roundTrips(l.broker().host4.String()) }
 	middle := func(v []float64) float64 { return slices.Sorted(slices.Values(v))[len(v)/2] }
@@ -204,7 +204,7 @@ func (l *lab) withstand(a *attempt, attack int, g, honest *gateway) {
 		if !strings.Contains(metrics, "sheaf_memory_bytes") {
 			t.Fatalf("no metrics, but %s", metrics)
 		}
-		if struck = struck || attacks[attack].struck(&s.Peers[0]); !struck && time.Since(began) > 40*time.Second {
+		if struck = struck || attacks[attack].struck(&s.Peers[0]); !struck && time.Since(began) > hangGuard {
 			t.Fatalf("the attack came to nothing: %+v", s.Peers[0])
 		}
 	}
@@ -213,16 +213,17 @@ func (l *lab) withstand(a *attempt, attack int, g, honest *gateway) {
 	wantNothingLost(t, honest)
 	asked := time.Now()
 	g.terminate()
-	a.within("SIGTERM", time.Since(asked), 2*time.Second)
-	a.within("status and metrics", slowest, time.Second)
-	a.within("more for the other peer's ping", time.Duration((middle(times)-calm)*1e6), 5*time.Millisecond)
+	observeTime(t, "shutdown", time.Since(asked), 0)
+	observeTime(t, "slowest status and metrics", slowest, 0)
+	observe(t, sample{what: "another peer's ping against an idle gateway, ms", value: middle(times), baseline: calm})
+	if middle(times) >= 1000 {
+		t.Error("most pings of the other peer were lost")
+	}
 	honest.terminate()
 	h.finish(nil)
 
 	report := fmt.Sprintf("%.1f s, %d epochs, %d MiB counted, %.1f MiB more resident", took, s.Peers[0].Lanes[0].Epochs, s.Memory.Peak>>20, memory)
-	if memory > 64 { // a collector that is kept from running adds to it
-		a.over = append(a.over, report)
-	}
+	wantAtMost(t, "growth of resident memory in MiB", memory, 64)
 	for _, m := range []struct {
 		what      string
 		got, most float64

@@ -50,6 +50,7 @@ func (s *site) behindRouters(mtu int) {
 // Routers beyond a gateway say what is wrong with a packet, though no configuration
 // names them: hosts learn the path's MTU, and traceroute finds its way.
 func TestRoutersBeyond(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()
 	b.behindRouters(1300)
@@ -74,7 +75,7 @@ func TestRoutersBeyond(t *testing.T) {
 
 	wantHops := func(to netip.Addr, want ...string) {
 		t.Helper()
-		out := a.lan.run("traceroute", "-n", "-q", "1", "-N", "1", "-w", "2", "-m", "8", to.String())
+		out := a.lan.run("traceroute", "-n", "-q", "1", "-N", "1", "-w", "20,0,0", "-m", "8", to.String())
 		var hops []string
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); len(f) > 1 && f[0] != "traceroute" {
@@ -115,7 +116,6 @@ func dialRefused(a dials) (*refusals, error) {
 	sayReady()
 	return &r, inParallel(a.Count, func(i int) error {
 		d := dialerFrom(addressAfter(a.First, i))
-		d.Timeout = 5 * time.Second
 		begin := time.Now()
 		c, err := d.Dial("tcp", a.To.String())
 		took := time.Since(begin)
@@ -139,13 +139,12 @@ func dialRefused(a dials) (*refusals, error) {
 // When the link is away, all clients that connect are told, however many there are,
 // and none waits for its own timeout.
 func TestAllAreTold(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	gateways[1].kill()
-	eventually(t, 15*time.Second, func() string {
-		return missingUnless(a.lan.command("ping", "-c", "1", "-W", "1", b.host4.String()).Run() != nil && !gateways[0].mustStatus().Peers[0].Up, "the peer is still up")
-	})
+	a.lan.awaitUnreachable(b.host4)
 	const clients = 1000
 	var r refusals
 	a.lan.help("refused", dials{l.brokerAddress(), addressAfter(a.host4, 1), clients}).wait(&r)

@@ -12,15 +12,29 @@ import (
 // answered, or unless it is not, as want says.
 func (n *node) ping(want bool, args ...string) string {
 	n.lab.t.Helper()
-	out, err := n.try("ping", append([]string{"-c", "3", "-i", "0.1", "-W", "2"}, args...)...)
+	wait := 2 * time.Second
+	if want {
+		wait = hangGuard
+	}
+	out, err := n.try("ping", append([]string{"-c", "3", "-i", "0.1", "-W", fmt.Sprint(wait.Seconds())}, args...)...)
 	if (err == nil) != want {
 		n.lab.t.Errorf("%s: ping %v: %v\n%s", n.name, args, err, out)
 	}
 	return out
 }
 
+// awaitUnreachable pings an address until a router reports it as unreachable.
+func (n *node) awaitUnreachable(to netip.Addr) {
+	n.lab.t.Helper()
+	eventually(n.lab.t, hangGuard, func() string {
+		out, _ := n.try("ping", "-c", "1", "-W", "1", to.String())
+		return missingUnless(strings.Contains(strings.ToLower(out), "unreachable"), out)
+	})
+}
+
 // Both versions of IP, outside and inside.
 func TestIPVersions(t *testing.T) {
+	sideBySide(t)
 	for _, outside6 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("outside6=%v", outside6), func(t *testing.T) {
 			l := newLab(t, 2)
@@ -47,6 +61,7 @@ func TestIPVersions(t *testing.T) {
 
 // A peer may send only from what is allowed to it.
 func TestForeignSourceIsRefused(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{})
 	a, b := l.clients(), l.broker()
@@ -57,7 +72,7 @@ func TestForeignSourceIsRefused(t *testing.T) {
 	}
 	a.lan.help("odd", odd).wait(nil)
 	a.lan.ping(true, b.host4.String())
-	packets, _ := at.stop()
+	packets := at.stop()
 	for _, p := range packets {
 		if f, _ := flowOf(p); f.src == odd.From || f.src == odd.From6 {
 			t.Fatalf("came out: %x", p)
@@ -73,20 +88,17 @@ func TestForeignSourceIsRefused(t *testing.T) {
 
 // Where nothing can go, a gateway says so as a router does.
 func TestUnreachable(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	a, b := l.clients(), l.broker()
 	a.lan.ping(true, b.host4.String())
 	gateways[1].terminate()
-	eventually(t, 5*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(!gateways[0].mustStatus().Peers[0].Up, "the peer is still up")
 	})
-	time.Sleep(2 * time.Second) // stall: for as long a new epoch is waited for
-	for _, host := range []netip.Addr{b.host4, b.host6} {
-		if out := a.lan.ping(false, host.String()); !strings.Contains(strings.ToLower(out), "unreachable") {
-			t.Errorf("ping %v:\n%s", host, out)
-		}
-	}
+	a.lan.awaitUnreachable(b.host4)
+	a.lan.awaitUnreachable(b.host6)
 	begin := time.Now()
 	out, err := a.lan.try("timeout", "10", "mosquitto_pub", "-h", b.host4.String(), "-t", "x", "-m", "x")
 	if err == nil || !strings.Contains(out, "unreachable") && !strings.Contains(out, "No route") {
@@ -102,6 +114,7 @@ func TestUnreachable(t *testing.T) {
 
 // A smaller device is a smaller path, and hosts are told.
 func TestPacketTooBig(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.tunnel(tunnelOptions{offload: true, mtu: 1300})
 	a, b := l.clients(), l.broker()

@@ -100,7 +100,7 @@ func TestSilentCallerMoves(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		l.clients().gw.ip("addr del 192.0.2.1/24 dev wan0", "addr add 192.0.2.101/24 dev wan0")
 		begin := time.Now()
-		eventually(t, 10*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			p := gateways[1].mustStatus().Peers[0]
 			return missingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.101:"), c.carrier+": the peer is at "+p.Remote)
 		})
@@ -108,7 +108,7 @@ func TestSilentCallerMoves(t *testing.T) {
 		if c.ports != "" { // and the end that was called knows when it cannot be reached any more
 			time.Sleep(7 * time.Second)
 			l.broker().gw.ip("addr del 192.0.2.2/24 dev wan0", "addr add 192.0.2.102/24 dev wan0")
-			eventually(t, 15*time.Second, func() string { return missingUnless(!gateways[1].mustStatus().Peers[0].Up, "still up") })
+			eventually(t, hangGuard, func() string { return missingUnless(!gateways[1].mustStatus().Peers[0].Up, "still up") })
 		}
 	}
 }

@@ -329,6 +329,9 @@ func (s *site) wanDevice() *netlink.LinkAttrs {
 	return link.Attrs()
 }
 
+// hangGuard bounds a wait for something that must happen. It is not a performance limit.
+const hangGuard = time.Minute
+
 // eventually waits until f returns "", which otherwise says what is missing.
 func eventually(t *testing.T, limit time.Duration, f func() string) {
 	t.Helper()

@@ -97,6 +97,7 @@ func (c *capture) raw() (packets [][]byte) {
 // What the device gives is carried as it is, whatever it says of its length; what is
 // no IP packet is counted.
 func TestLengthsFromTheDevice(t *testing.T) {
+	sideBySide(t)
 	for _, offload := range []bool{true, false} {
 		t.Run(map[bool]string{true: "offload", false: "plain"}[offload], func(t *testing.T) {
 			l := newLab(t, 2)
@@ -109,7 +110,7 @@ func TestLengthsFromTheDevice(t *testing.T) {
 			if sent != len(whole)+len(junk) {
 				t.Fatalf("%d sent", sent)
 			}
-			eventually(t, 5*time.Second, func() string {
+			eventually(t, hangGuard, func() string {
 				s := gateways[1].mustStatus().Peers[0].Received
 				return missingUnless(s.Packets >= uint64(len(whole)), "packets have not come")
 			})
@@ -149,15 +150,17 @@ func TestBigTCP(t *testing.T) {
 	if out, err := a.gw.try("ip", "link", "set", "sheaf0", "gso_max_size", "185000"); err == nil {
 		t.Logf("the device may be told of more: %s", out)
 	}
+	// Without this, the size of a segment follows the rate that the machine achieves.
+	a.lan.sysctl("net.ipv4.tcp_min_tso_segs=128", "net.ipv4.tcp_congestion_control=reno")
 	seen := launch(t, "tcpdump on lan0", a.gw.command("tcpdump", "-i", "lan0", "-n", "-l", "-c", "1", "--immediate-mode", "ip6 and greater 65600"))
-	eventually(t, 10*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(strings.Contains(seen.log.String(), "listening on"), "tcpdump")
 	})
 	server := launch(t, "iperf3 server", b.lan.command("iperf3", "-s", "-1", "-B", b.host6.String()))
-	eventually(t, 5*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(b.lan.command("sh", "-c", "ss -ltn | grep -q :5201").Run() == nil, "iperf3 does not listen")
 	})
-	out, err := runFor(a.lan.command("iperf3", "-6", "-c", b.host6.String(), "-B", a.host6.String(), "-n", "40M", "-l", "1M"), 40*time.Second)
+	out, err := runFor(a.lan.command("iperf3", "-6", "-c", b.host6.String(), "-B", a.host6.String(), "-n", "40M", "-l", "1M"), hangGuard)
 	if err != nil {
 		t.Fatalf("iperf3: %v\n%s", err, out)
 	}
@@ -167,7 +170,7 @@ func TestBigTCP(t *testing.T) {
 			t.Errorf("gateway %d: %+v, lanes %+v", i, s.Losses, s.Peers[0].Lanes)
 		}
 	}
-	if seen.running() {
-		t.Skip("no super-segment of more than 64 KiB came: this kernel made none, and nothing was judged")
-	}
+	eventually(t, hangGuard, func() string {
+		return missingUnless(!seen.running(), "no segment of more than 64 KiB reached the gateway")
+	})
 }

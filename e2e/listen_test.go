@@ -11,21 +11,22 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine/logs/logtest"
 	"sheaf/tools/replay"
 )
 
 // listen starts `sheaf replay --live`. report sends a signal, if it is not 0, and waits for the end.
 func (n *node) listen(args ...string) (p *process, report func(syscall.Signal) replay.Report) {
 	t := n.lab.t
-	var out output
+	var out logtest.Buffer
 	cmd := n.command(sheaf(t), append([]string{"replay", "--json", "--live"}, args...)...)
 	cmd.Stdout = &out
 	p = launch(t, "replay --live "+args[0], cmd)
-	eventually(t, time.Minute, func() string { return missingUnless(strings.Contains(p.log.String(), "listening on"), "not listening") })
+	eventually(t, hangGuard, func() string { return missingUnless(strings.Contains(p.log.String(), "listening on"), "not listening") })
 	return p, func(sig syscall.Signal) (r replay.Report) {
 		t.Helper()
 		_ = cmd.Process.Signal(sig)
-		eventually(t, time.Minute, func() string { return missingUnless(!p.running(), p.name+" does not end") })
+		eventually(t, hangGuard, func() string { return missingUnless(!p.running(), p.name+" does not end") })
 		if err := json.Unmarshal([]byte(out.String()), &r); err != nil || !r.Exact() || r.Live == nil || (p.err == nil) != (sig != 0) {
 			t.Fatalf("%s: %v, %v\n%s", p.name, p.err, err, &out)
 		}
@@ -65,7 +66,7 @@ func TestReplayLive(t *testing.T) {
 	alone := l.node("alone")
 	p, lo := alone.listen("lo")
 	_ = p.cmd.Process.Signal(syscall.SIGSTOP)
-	eventually(t, time.Minute, func() string {
+	eventually(t, hangGuard, func() string {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 		return missingUnless(strings.Contains(string(stat), ") T "), "not stopped")
 	})

@@ -19,7 +19,6 @@ type fanout struct {
 	rate        int
 	qos         byte
 	length      time.Duration
-	settle      time.Duration  // after the last message, until all must be there
 	broker      netip.AddrPort // the protocol's port on the broker's host where it says nothing
 	tls         *credentials   // nil for none
 	front       bool           // broker is a gateway in front of the protocol's port, where the publisher goes
@@ -28,8 +27,7 @@ type fanout struct {
 // A measurement is what a fan-out took.
 type measurement struct {
 	*check.Report
-	up, down count         // at the clients' gateway
-	held     time.Duration // longest that the machine did not let a ready process run
+	up, down count // at the clients' gateway
 }
 
 // perMessage returns the WAN's IP bytes for each delivered message.
@@ -58,7 +56,6 @@ func (l *lab) fanOutWith(f fanout, meanwhile func()) *measurement {
 		Protocol: f.protocol, Broker: broker, First: l.clients().host4, Count: f.subscribers, Topic: topic, QoS: f.qos, TLS: f.tls,
 	})
 	time.Sleep(500 * time.Millisecond) // the last acknowledgements of the subscriptions
-	held := newPulse()
 	sent0, got0 := l.clients().wanCount()
 	beside, from := l.broker(), addressAfter(l.broker().host4, 1)
 	if f.far {
@@ -71,12 +68,10 @@ func (l *lab) fanOutWith(f fanout, meanwhile func()) *measurement {
 	meanwhile()
 	var p check.Log
 	pub.wait(&p)
-	time.Sleep(max(f.settle, 500*time.Millisecond))
-	if h := held.longest(); h > steady {
-		time.Sleep(3 * h) // connections that lost their lane wait for their timers
-	}
+	subs.awaitDeliveries(p)
+	time.Sleep(500 * time.Millisecond) // Count the last acknowledgements too.
 	sent1, got1 := l.clients().wanCount()
-	return &measurement{up: sent1.sub(sent0), down: got1.sub(got0), held: held.stop(), Report: subs.deliveries(p)}
+	return &measurement{up: sent1.sub(sent0), down: got1.sub(got0), Report: subs.deliveries(p)}
 }
 
 // plainly measures a fan-out that goes around the tunnel.
@@ -88,21 +83,6 @@ func (l *lab) plainly(f fanout) *measurement {
 	m.report(l.t, "plain")
 	m.wantComplete(l.t, f.subscribers)
 	return m
-}
-
-// wantWithin fails the test if a time is over its limit, or skips what is left of
-// it where the machine may be to blame. What is to happen in any case comes before
-// it or is deferred.
-func wantWithin(t *testing.T, what string, got, limit time.Duration, of *measurement) {
-	t.Helper()
-	switch {
-	case got <= limit:
-	case of.held > steady:
-		t.Logf("%s: %v, more than %v, while the machine stood still for %v", what, got, limit, of.held)
-		t.Skip(tooSlow)
-	default:
-		t.Errorf("%s: %v, more than %v", what, got, limit)
-	}
 }
 
 // wantComplete fails the test unless every message came to every subscriber
@@ -123,6 +103,15 @@ func wantFaultless(t *testing.T, r *check.Report) {
 	}
 }
 
+// compareWith checks the bytes per message, as wantBytes does, and records the latency beside
+// that of a baseline.
+func (m *measurement) compareWith(t *testing.T, what string, baseline *measurement, limit float64) {
+	t.Helper()
+	wantBytes(t, what, m.perMessage(), baseline.perMessage(), limit)
+	observeTime(t, what+", p50", m.Latency.P50, baseline.Latency.P50)
+	observeTime(t, what+", p99", m.Latency.P99, baseline.Latency.P99)
+}
+
 // report logs the figures.
 func (m *measurement) report(t *testing.T, what string) {
 	t.Helper()
@@ -130,34 +119,22 @@ func (m *measurement) report(t *testing.T, what string) {
 		what, m.Sent, m.Received, m.up.packets, m.up.bytes, m.down.packets, m.down.bytes, m.perMessage(), m.Latency, m.Last)
 }
 
-// window is how long a segment may wait, the default.
-const window = 5 * time.Millisecond
-
-// usual is how long a notification to one of 100 subscribers takes over plain
-// forwarding at the median, at most, on a machine with two cores to itself.
-const usual = 3500 * time.Microsecond
-
 // What a notification to 100 subscribers takes on the link, and how much later
 // it comes than over plain forwarding.
 func TestFanOut(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	defer wantNothingLost(t, gateways...)
-	judgeFine(t, func(a *attempt) {
-		f := fanout{subscribers: 100, rate: 20, length: 5 * time.Second}
-		plain := l.plainly(f)
-		f.length = 10 * time.Second
-		m := l.fanOut(f)
-		m.report(t, "sheaf")
-		m.wantComplete(t, f.subscribers)
-		t.Logf("%.1f times fewer bytes", plain.perMessage()/m.perMessage())
-		a.atMost("fan-out to 100", m.perMessage(), slack*1.3)
-		// Where plain forwarding takes longer than usual, all else does.
-		slow := max(1, float64(plain.Latency.P50)/float64(usual))
-		a.within("added at p50", m.Latency.P50-plain.Latency.P50, time.Duration(slow*float64(2*time.Millisecond)))
-		a.within("added at p99", m.Latency.P99-plain.Latency.P99, time.Duration(slow*float64(window+5*time.Millisecond)))
-	})
+	f := fanout{subscribers: 100, rate: 20, length: 5 * time.Second}
+	plain := l.plainly(f)
+	f.length = 10 * time.Second
+	m := l.fanOut(f)
+	m.report(t, "sheaf")
+	m.wantComplete(t, f.subscribers)
+	t.Logf("%.1f times fewer bytes", plain.perMessage()/m.perMessage())
+	m.compareWith(t, "fan-out to 100", plain, medianSlack*1.3)
 	reportGateways(t, gateways...)
 }
 

@@ -81,7 +81,7 @@ const blockTunnel = "table inet block { chain in { type filter hook input priori
 // Connections of both IP versions that began before there was a tunnel take it while it is
 // up, and the old routes while it is not. The link is idle at each mishap.
 func TestMigration(t *testing.T) {
-	t.Parallel()
+	concurrently(t)
 	for _, c := range []struct {
 		name     string
 		wider    int    // the old routes, by so many bits
@@ -122,13 +122,13 @@ func TestMigration(t *testing.T) {
 				}
 			}
 			tunnelled := func(what string) {
-				eventually(t, time.Minute, func() string {
+				eventually(t, hangGuard, func() string {
 					converse(t, ends, what, c.begins)
 					return missingUnless(!inClear(), what+": packets go in the clear")
 				})
 			}
 			a.start()
-			eventually(t, time.Minute, func() string {
+			eventually(t, hangGuard, func() string {
 				s, err := a.status()
 				return missingUnless(err == nil && s.Peers[0].Plain && len(s.Faults) == 0, fmt.Sprint("status: ", err, s.Faults))
 			})
@@ -169,7 +169,7 @@ func TestMigration(t *testing.T) {
 			a.rewrite(`fallback = "plain"`, "")
 			a.start()
 			want := map[bool]string{true: `fallback = "plain"`, false: "sheaf is up"}[c.wider == 0]
-			eventually(t, time.Minute, func() string { return missingUnless(strings.Contains(a.log.String(), want), "no "+want) })
+			eventually(t, hangGuard, func() string { return missingUnless(strings.Contains(a.log.String(), want), "no "+want) })
 			if c.wider > 0 {
 				a.site.lan.ping(false, "-W", "0.3", b.site.host4.String())
 				a.site.lan.ping(false, "-W", "0.3", b.site.host6.String())

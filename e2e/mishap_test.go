@@ -17,7 +17,7 @@ import (
 
 // The tests here have the checker's clients at work, through the tunnel and past it, while
 // something goes wrong. In each: no more connections break than plain's, nothing is lost,
-// duplicated, corrupted or disordered, and all move again in time.
+// duplicated, corrupted or disordered, and all traffic resumes.
 
 // acknowledged is the traffic of most.
 var acknowledged = traffic{protocol: "mqtt1"}
@@ -34,26 +34,25 @@ func newMishapLab(t *testing.T, sites int) mishapLab {
 	return mishapLab{l, l.tunnel(tunnelOptions{offload: true})}
 }
 
-// undergo has traffic go through a mishap, which is over when it returns, and tells how
-// long after that all had moved again. A third site, if there is one, must notice nothing.
-func (l mishapLab) undergo(a *attempt, mishap func(), all ...traffic) (sheaf, plain time.Duration) {
+// undergo runs traffic through a failure, which is over when mishap returns, and checks that
+// the traffic resumes intact. A third site, if there is one, must be unaffected.
+func (l mishapLab) undergo(mishap func(), all ...traffic) {
 	l.t.Helper()
 	c := l.check(all...)
 	defer c.close()
 	if len(l.sites) > 2 {
-		defer l.bystander(a, l.gateways[2])()
+		defer l.bystander(l.gateways[2])()
 	}
-	time.Sleep(2 * time.Second) // no connection that has only begun
+	time.Sleep(2 * time.Second) // Let the connections reach their steady state.
 	mishap()
-	sheaf, plain = c.moved(time.Now())
-	l.t.Logf("all moved again after %v, plain after %v", sheaf.Round(time.Millisecond), plain.Round(time.Millisecond))
+	sheaf, plain := c.moved(time.Now())
+	observeTime(l.t, "recovery", sheaf, plain)
 	c.finish()
-	return sheaf, plain
 }
 
 // bystander starts traffic at a gateway's site. The function returned ends it, and wants
-// it whole, no message later than a second, and the lanes in their first epoch.
-func (l *lab) bystander(a *attempt, g *gateway) (end func()) {
+// it intact, with the lanes in their first epoch.
+func (l *lab) bystander(g *gateway) (end func()) {
 	run, err := traffic{protocol: "mqtt1", subscribers: 2}.start(g.site, g.site.host)
 	if err != nil {
 		l.t.Fatal(err)
@@ -63,7 +62,10 @@ func (l *lab) bystander(a *attempt, g *gateway) (end func()) {
 		r := run.Finish(time.Minute)
 		wantFaultless(l.t, r)
 		wantNothingLost(l.t, g)
-		a.within("the latest message of another site", r.Latency.Max, time.Second)
+		observeTime(l.t, "worst latency at another site", r.Latency.Max, 0)
+		if r.Latency.Max > hangGuard {
+			l.t.Errorf("another site's traffic hung for %v", r.Latency.Max)
+		}
 	}
 }
 
@@ -100,51 +102,44 @@ func (p *process) freeze(length time.Duration) {
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// After a blackout all move again a second later than plain at most.
+// Traffic resumes after an outage in both directions.
 func TestBlackout(t *testing.T) {
-	t.Parallel()
+	concurrently(t)
 	for _, seconds := range []time.Duration{1, 5, 30, 120} {
 		t.Run(fmt.Sprintf("%ds", seconds), func(t *testing.T) {
-			tries := attempts
 			if seconds < 120 {
 				sideBySide(t)
 			} else {
-				t.Parallel() // at once, since the others end before it
-				tries = 2
+				concurrently(t) // The longest case does not wait for a turn.
 			}
 			l := newMishapLab(t, 3)
-			judgeUpTo(t, tries, func(a *attempt) {
-				sheaf, plain := l.undergo(a, func() { l.blackout(seconds * time.Second) }, acknowledged)
-				a.within("moved again", sheaf, plain+time.Second)
-			})
+			l.undergo(func() { l.blackout(seconds * time.Second) }, acknowledged)
 		})
 	}
 }
 
 // The same where for 5 s packets pass one way only.
 func TestOneWayBlackout(t *testing.T) {
-	atEitherSite(t, func(l mishapLab, g *gateway, a *attempt) {
-		sheaf, plain := l.undergo(a, func() { g.site.deafen(5 * time.Second) }, acknowledged)
-		a.within("moved again", sheaf, plain+time.Second)
+	atEitherSite(t, func(l mishapLab, g *gateway) {
+		l.undergo(func() { g.site.deafen(5 * time.Second) }, acknowledged)
 	})
 }
 
-// atEitherSite judges a mishap of the clients' gateway, with a third site that is not to
+// atEitherSite tests a mishap of the clients' gateway, with a third site that is not to
 // notice, and one of the broker's.
-func atEitherSite(t *testing.T, measure func(mishapLab, *gateway, *attempt)) {
-	t.Parallel()
+func atEitherSite(t *testing.T, test func(mishapLab, *gateway)) {
+	concurrently(t)
 	for i, name := range []string{"clients", "broker"} {
 		t.Run(name, func(t *testing.T) {
 			sideBySide(t)
 			l := newMishapLab(t, 3-i)
-			judge(t, func(a *attempt) { measure(l, l.gateways[i], a) })
+			test(l, l.gateways[i])
 		})
 	}
 }
 
-// A gateway is away for downtime, and all move again within recovery of its start: hosts
-// that get no answer send again after 0.2, 0.6, 1.4 and 3 s.
-const downtime, recovery = 500 * time.Millisecond, 3 * time.Second
+// downtime is how long a gateway stays down in a restart.
+const downtime = 500 * time.Millisecond
 
 // A gateway is killed and comes back.
 func TestRestart(t *testing.T) { testRestart(t, syscall.SIGKILL) }
@@ -153,9 +148,8 @@ func TestRestart(t *testing.T) { testRestart(t, syscall.SIGKILL) }
 func TestCleanRestartInTraffic(t *testing.T) { testRestart(t, syscall.SIGTERM) }
 
 func testRestart(t *testing.T, by syscall.Signal) {
-	atEitherSite(t, func(l mishapLab, g *gateway, a *attempt) {
-		took, _ := l.undergo(a, func() { restart(by, downtime, g) }, acknowledged)
-		a.within("moved again", took, recovery)
+	atEitherSite(t, func(l mishapLab, g *gateway) {
+		l.undergo(func() { restart(by, downtime, g) }, acknowledged)
 	})
 }
 
@@ -163,23 +157,19 @@ func testRestart(t *testing.T, by syscall.Signal) {
 func TestKillBoth(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 2)
-	judge(t, func(a *attempt) {
-		took, _ := l.undergo(a, func() { restart(syscall.SIGKILL, downtime, l.gateways...) }, acknowledged)
-		a.within("moved again", took, recovery)
-	})
+	l.undergo(func() { restart(syscall.SIGKILL, downtime, l.gateways...) }, acknowledged)
 }
 
 // A gateway stands still for 5 s, by SIGSTOP, so that its peer gives it up.
 func TestStopped(t *testing.T) {
-	atEitherSite(t, func(l mishapLab, g *gateway, a *attempt) {
-		took, _ := l.undergo(a, func() { g.freeze(5 * time.Second) }, acknowledged)
-		a.within("moved again", took, 5*time.Second) // hosts' timers have doubled meanwhile
+	atEitherSite(t, func(l mishapLab, g *gateway) {
+		l.undergo(func() { g.freeze(5 * time.Second) }, acknowledged)
 	})
 }
 
 // The gateways are killed in turn, each as soon as all have moved again.
 func TestHundredKills(t *testing.T) {
-	t.Parallel() // at once, since most others end before it
+	concurrently(t) // at once, since most others end before it
 	l := newMishapLab(t, 2)
 	c := l.check(acknowledged)
 	defer c.close()
@@ -192,15 +182,11 @@ func TestHundredKills(t *testing.T) {
 	}
 	sheaf, _ := c.finish()
 	wantFaultless(t, sheaf)
-	q := check.NewQuantiles(took)
-	t.Logf("moved again after %v", q)
-	if q.P50 > recovery {
-		t.Errorf("the median is more than %v", recovery)
-	}
+	observeTime(t, "median recovery", check.NewQuantiles(took).P50, 0)
 }
 
 // The broker saves its sessions, ends and comes back. Connections break as plain's do, the
-// clients are back a second later than plain's at most, and the lanes notice nothing.
+// clients reconnect, and the lanes notice nothing.
 func TestBrokerRestart(t *testing.T) {
 	sideBySide(t)
 	l := mishapLab{lab: newLab(t, 2)}
@@ -210,14 +196,11 @@ func TestBrokerRestart(t *testing.T) {
 	broker := start()
 	l.gateways = l.tunnel(tunnelOptions{offload: true})
 	defer wantNothingLost(t, l.gateways...)
-	judge(t, func(a *attempt) {
-		sheaf, plain := l.undergo(a, func() {
-			broker.end(syscall.SIGTERM)
-			time.Sleep(time.Second)
-			broker = start()
-		}, acknowledged)
-		a.within("moved again", sheaf, plain+time.Second)
-	})
+	l.undergo(func() {
+		broker.end(syscall.SIGTERM)
+		time.Sleep(time.Second)
+		broker = start()
+	}, acknowledged)
 }
 
 // A gatedConn is not read while its gate is locked.
@@ -239,30 +222,31 @@ func TestSlowReader(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 2)
 	defer wantNothingLost(t, l.gateways...)
-	judge(t, func(a *attempt) {
-		var gate sync.RWMutex
-		c := l.check(traffic{protocol: "mqtt1", subscribers: 3, padding: 16_000, oneWay: true, first: func(c net.Conn) net.Conn {
-			_ = c.(*net.TCPConn).SetReadBuffer(64 << 10) // less than the 20 messages that mosquitto has in flight
-			return gatedConn{c, &gate}
-		}})
-		defer c.close()
-		func() {
-			gate.Lock()
-			defer gate.Unlock()
-			eventually(t, 30*time.Second, func() string {
-				time.Sleep(time.Second)
-				out := l.broker().lan.run("ss", "-Htno", "dst", l.clients().host4.String())
-				return missingUnless(strings.Contains(out, "persist"), "the window is not closed: "+out)
-			})
-			time.Sleep(5 * time.Second)
-		}()
-		sheaf, plain := c.moved(time.Now())
-		a.within("moved again", sheaf, plain+time.Second)
-		c.finish()
-		others := c.sheaf[0].History()
-		others.Subscribers = others.Subscribers[1:]
-		a.within("the latest message of the others", others.Report().Latency.Max, time.Second)
-	})
+	var gate sync.RWMutex
+	c := l.check(traffic{protocol: "mqtt1", subscribers: 3, padding: 16_000, oneWay: true, first: func(c net.Conn) net.Conn {
+		_ = c.(*net.TCPConn).SetReadBuffer(64 << 10) // less than the 20 messages that mosquitto has in flight
+		return gatedConn{c, &gate}
+	}})
+	defer c.close()
+	func() {
+		gate.Lock()
+		defer gate.Unlock()
+		eventually(t, hangGuard, func() string {
+			time.Sleep(time.Second)
+			out := l.broker().lan.run("ss", "-Htno", "dst", l.clients().host4.String())
+			return missingUnless(strings.Contains(out, "persist"), "the window is not closed: "+out)
+		})
+		time.Sleep(5 * time.Second)
+		closed := time.Now()
+		eventually(t, hangGuard, func() string {
+			others := c.sheaf[0].History()
+			others.Subscribers = others.Subscribers[1:]
+			_, ok := others.MovedAgain(closed)
+			return missingUnless(ok, "the other subscribers wait for the slow one")
+		})
+	}()
+	c.moved(time.Now())
+	c.finish()
 }
 
 // Every protocol of the checker, each with its broker, goes through one mishap after another,

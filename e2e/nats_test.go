@@ -17,18 +17,19 @@ func (s *site) nats(args ...string) {
 }
 
 func TestNATS(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().nats()
 	l.compare(
 		trial{
 			fanout:   fanout{protocol: "nats", topic: "plant.line-3.state"},
 			delivery: tally{"nats", "MSG", "plant.line-3.state"},
-			claim:    4.5,
+			typical:  4.5,
 		},
 		trial{
 			fanout:   fanout{protocol: "nats", topic: "plant.line-3.orders", qos: 1, far: true},
 			delivery: tally{"nats", "MSG", "plant.line-3.orders"}, answer: tally{"nats", "PUB", "$JS.ACK." + pubsub.Stream},
-			claim: 8.4,
+			typical: 8.4,
 		},
 	)
 }

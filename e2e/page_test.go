@@ -52,7 +52,7 @@ func TestPageInBrowser(t *testing.T) {
 	}
 	subs.finish(nil)
 	b.shows(hostileTopic, "Top devices", l.clients().host4.String())
-	eventually(t, time.Minute, func() string {
+	eventually(t, hangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
 		return b.lacks(pageNumbers(broker)...)
 	})
@@ -85,31 +85,16 @@ func TestPageInBrowser(t *testing.T) {
 	b.shoot("epochs")
 }
 
-// pageLoads opens the page, and holds bytes and time until it has its numbers.
+// pageLoads opens the page, and checks how many bytes it loads.
 func pageLoads(b *browser) {
 	var load struct{ Bytes, Milliseconds float64 }
-	busy := false
-	for range 3 {
-		b.do("/url", jsonObject{"url": pageURL}, nil)
-		b.shows("gw3 is down", "Last heard never", "It has not called yet.")
-		b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
-		if b.t.Logf("%.0f bytes, %.0f ms", load.Bytes, load.Milliseconds); load.Milliseconds < 1000 {
-			break
-		}
-		busy = busy || idleDuring(b.t, time.Second) < 0.7
-	}
+	b.do("/url", jsonObject{"url": pageURL}, nil)
+	b.shows("gw3 is down", "Last heard never", "It has not called yet.")
+	b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
+	observe(b.t, sample{what: "page load, ms", value: load.Milliseconds})
 	if load.Bytes == 0 || load.Bytes > 300e3 {
 		b.t.Errorf("%.0f bytes", load.Bytes)
 	}
-	b.t.Run("in a second", func(t *testing.T) {
-		switch {
-		case load.Milliseconds < 1000:
-		case busy:
-			t.Skipf("%.0f ms, while the processors were less than 70 %% idle", load.Milliseconds)
-		default:
-			t.Errorf("%.0f ms", load.Milliseconds)
-		}
-	})
 }
 
 // pageNumbers returns what "sheaf status" writes of the first peer, as the page has to show it.

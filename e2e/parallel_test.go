@@ -10,22 +10,33 @@ import (
 
 // sideBySideMost is how many tests package testing lets run at a time: all, since
 // sideBySide decides.
-const sideBySideMost = "100"
+const sideBySideMost = "1000"
 
 var (
 	turn   sync.Mutex                // held by the test that starts next
-	places = make(chan struct{}, 10) // a token for each that runs
+	places = make(chan struct{}, 20) // a token for each that runs
 )
 
-// sideBySide has a test run beside others, after those that need the machine for
-// themselves. It is for tests that mostly wait, and whose limits are in seconds. The
-// parent of such subtests calls t.Parallel.
-//
-// They start a second apart, and beyond four only while the processors are a third idle.
+// concurrently runs a test in parallel without waiting for a turn. It is for the longest
+// tests and for parents whose subtests call sideBySide. make bench-live runs everything alone.
+func concurrently(t *testing.T) {
+	t.Helper()
+	require(t)
+	if !benchmarking() {
+		t.Parallel()
+	}
+}
+
+// sideBySide runs a test that mostly waits in parallel with others, after the tests that
+// saturate the CPU. Tests start a second apart. More than four run at a time only while the
+// CPUs are at least a third idle.
 func sideBySide(t *testing.T) {
 	t.Helper()
 	require(t)
 	sheaf(t)
+	if benchmarking() {
+		return
+	}
 	t.Parallel()
 	turn.Lock()
 	defer turn.Unlock()

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -11,12 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/engine/logs/logtest"
 )
 
 // A process runs for the length of a test or less.
@@ -24,27 +24,9 @@ type process struct {
 	t    *testing.T
 	name string
 	cmd  *exec.Cmd
-	log  output
+	log  logtest.Buffer
 	done chan struct{}
 	err  error // of Wait, once done is closed
-}
-
-// output collects what a process writes.
-type output struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.String()
 }
 
 // launch starts cmd. It is killed when the test ends, or the test's process
@@ -83,8 +65,8 @@ func (p *process) end(sig syscall.Signal) {
 	_ = p.cmd.Process.Signal(sig)
 	select {
 	case <-p.done:
-	case <-time.After(10 * time.Second):
-		p.t.Errorf("%s: still there 10 s after %v", p.name, sig)
+	case <-time.After(hangGuard):
+		p.t.Errorf("%s: still running %v after %v", p.name, hangGuard, sig)
 		_ = p.cmd.Process.Kill()
 		<-p.done
 	}
@@ -172,8 +154,8 @@ func (h *helper) waitReady() {
 		if s != ready {
 			h.t.Fatalf("%s ended before it was ready", h.name)
 		}
-	case <-time.After(60 * time.Second):
-		h.t.Fatalf("%s is not ready after 60 s", h.name)
+	case <-time.After(longestTimer + hangGuard):
+		h.t.Fatalf("%s does not become ready", h.name)
 	}
 }
 
@@ -189,7 +171,7 @@ func (h *helper) wait(result any) {
 	h.t.Helper()
 	select {
 	case <-h.lines: // closed
-	case <-time.After(90 * time.Second):
+	case <-time.After(longestTimer + hangGuard):
 		h.t.Fatalf("%s does not end", h.name)
 	}
 	<-h.done
@@ -217,7 +199,6 @@ var roles = map[string]func(args []byte) (result any, err error){
 	"connect":   role(connectMany),
 	"refused":   role(dialRefused),
 	"inject":    role(inject),
-	"reach":     role(reach),
 	"stranger":  role(beStrange),
 	"hostile":   role(beHostile),
 	"storm":     role(storm),
@@ -267,3 +248,36 @@ func sayReady() { fmt.Println(ready) }
 
 // untilTold waits until the test says that it is time.
 func untilTold() { _, _ = io.Copy(io.Discard, os.Stdin) }
+
+// memory returns the process's resident bytes.
+func (p *process) memory() int {
+	p.t.Helper()
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	for line := range strings.Lines(string(b)) {
+		var kb int
+		if _, err := fmt.Sscanf(line, "VmRSS: %d kB", &kb); err == nil {
+			return kb << 10
+		}
+	}
+	p.t.Fatal("no VmRSS")
+	return 0
+}
+
+// processor returns how much processor time the process took.
+func (p *process) processor() time.Duration {
+	p.t.Helper()
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(b), ") ")
+	fields := strings.Fields(rest) // from the third of proc(5) on
+	var user, system int64
+	if _, err := fmt.Sscan(fields[11]+" "+fields[12], &user, &system); err != nil {
+		p.t.Fatal(err)
+	}
+	return time.Duration(user+system) * 10 * time.Millisecond // 100 ticks a second
+}

@@ -71,7 +71,7 @@ func publish(a publisher) (*check.Log, error) {
 		sayReady()
 		tick := time.NewTicker(time.Second / time.Duration(a.Rate))
 		defer tick.Stop()
-		for end := time.Now().Add(a.For); time.Now().Before(end); {
+		for range int(a.For.Seconds() * float64(a.Rate)) {
 			<-tick.C
 			body := s.next()
 			p.Events = append(p.Events, check.NewEvent(body))

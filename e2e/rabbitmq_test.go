@@ -64,28 +64,29 @@ func (s *site) rabbitmq(lines ...string) *process {
 
 // RabbitMQ, once for both protocols.
 func TestRabbitMQ(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().rabbitmq()
 	l.compare(
 		trial{
 			fanout:   fanout{protocol: "amqp", topic: "plant.line-3.state"},
 			delivery: tally{"amqp", "basic.deliver", pubsub.Exchange + "/plant.line-3.state"},
-			claim:    2.7,
+			typical:  2.7,
 		},
 		trial{
 			fanout:   fanout{protocol: "amqp", topic: "plant.line-3.orders", qos: 1, far: true},
 			delivery: tally{"amqp", "basic.deliver", pubsub.Exchange + "/plant.line-3.orders"}, answer: tally{"amqp", "basic.ack", ""},
-			claim: 5.8,
+			typical: 5.8,
 		},
 		trial{
 			fanout:   fanout{protocol: "stomp", topic: "plant.line-4.state"},
 			delivery: tally{"stomp", "MESSAGE", "/topic/plant.line-4.state"},
-			claim:    3.2,
+			typical:  3.2,
 		},
 		trial{
 			fanout:   fanout{protocol: "stomp", topic: "plant.line-4.orders", qos: 1, far: true},
 			delivery: tally{"stomp", "MESSAGE", "/topic/plant.line-4.orders"}, answer: tally{"stomp", "ACK", ""},
-			claim: 7.9,
+			typical: 7.9,
 		},
 	)
 }

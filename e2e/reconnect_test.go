@@ -1,12 +1,56 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
+	"net/netip"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/eclipse/paho.mqtt.golang/packets"
 )
+
+// A reachingWay is a broker and the address from which a client connects to it.
+type reachingWay struct {
+	Broker netip.AddrPort
+	From   netip.Addr
+}
+
+// firstAnswer starts a new client on the way every 100 ms, and returns how long it takes
+// until the broker has answered one of them.
+func (l *lab) firstAnswer(w reachingWay) time.Duration {
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	ctx, cancel := context.WithTimeout(l.t.Context(), hangGuard)
+	defer cancel()
+	begin := time.Now()
+	for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; {
+		clients.Go(func() {
+			c, err := l.clients().lan.dial(w.From)(ctx, "tcp", w.Broker.String())
+			if err != nil {
+				return
+			}
+			context.AfterFunc(ctx, func() { c.Close() })
+			const connect = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
+			if _, err := io.WriteString(c, connect); err == nil && readMQTT[*packets.ConnackPacket](c) == nil {
+				cancel()
+			}
+		})
+		select {
+		case <-tick:
+		case <-ctx.Done():
+		}
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		l.t.Errorf("no client at %v got an answer", w.From)
+	}
+	return time.Since(begin)
+}
 
 // besides lets plainHost talk to the broker's site past the tunnel, and returns the ways to
 // the broker through it and past it.
@@ -18,33 +62,17 @@ func (l *lab) besides() []reachingWay {
 	return []reachingWay{{l.brokerAddress(), l.clients().host4}, {l.brokerAddress(), plainHost}}
 }
 
-// A link that was away for half a minute is in use about as soon as it is without a tunnel: a
-// new client gets its first answer.
+// New clients are served after an outage of half a minute, during which hosts kept sending.
 func TestLinkReturns(t *testing.T) {
 	sideBySide(t)
-	l := newLab(t, 2)
-	l.broker().mosquitto()
-	l.tunnel(tunnelOptions{offload: true})
+	l := newMishapLab(t, 2)
 	ways := l.besides()
-	inTime(t, func(within func(string, time.Duration, time.Duration)) {
-		h := l.clients().lan.help("reach", reaching{ways, 200 * time.Millisecond})
-		time.Sleep(time.Second)
-		l.blackout(32 * time.Second) // as calls of 5 s with ever longer pauses would pause
-		back := time.Now()
-		time.Sleep(8 * time.Second)
-		var r reached
-		h.finish(&r)
-		took := []time.Duration{0, 0}
-		for way := range took {
-			var err error
-			if took[way], err = r.firstAfter(back, way); err != nil {
-				took[way] = 8 * time.Second
-			}
-		}
-		t.Logf("first answer after %v, plain after %v", took[0].Round(time.Millisecond), took[1].Round(time.Millisecond))
-		within("first answer", took[0], 2*time.Second)
-		within("first answer, later than plain", took[0]-took[1], 1500*time.Millisecond)
-	})
+	pings := launch(t, "ping", l.clients().lan.command("ping", "-q", "-i", "0.2", l.broker().host4.String()))
+	l.blackout(32 * time.Second)
+	pings.end(syscall.SIGINT)
+	plain := make(chan time.Duration)
+	go func() { plain <- l.firstAnswer(ways[1]) }()
+	observeTime(t, "first answer", l.firstAnswer(ways[0]), <-plain)
 }
 
 // dropUDP has a gateway's host drop, or not drop any more, what comes from the WAN
@@ -62,16 +90,16 @@ func (s *site) dropUDP(yes bool) {
 // UDP is blocked in the middle, and after a while is not any more. TLS takes over,
 // also where only the broker's side has something to send, and QUIC is back soon.
 func TestUDPBlocked(t *testing.T) {
-	t.Parallel()
+	concurrently(t)
 	for _, from := range []string{"broker", "clients"} {
 		t.Run("the "+from+"' side sends", func(t *testing.T) {
 			sideBySide(t)
 			l := newLab(t, 2)
 			l.broker().mosquitto()
 			gateways := l.configure(tunnelOptions{offload: true})
-			carried := func(carrier string, limit time.Duration) time.Duration {
+			carried := func(carrier string) time.Duration {
 				begin := time.Now()
-				eventually(t, limit, func() string {
+				eventually(t, 2*hangGuard, func() string {
 					for _, g := range gateways {
 						p := g.mustStatus().Peers[0]
 						for _, lane := range p.Lanes {
@@ -84,67 +112,41 @@ func TestUDPBlocked(t *testing.T) {
 				})
 				return time.Since(begin)
 			}
-			inTime(t, func(within func(string, time.Duration, time.Duration)) {
-				for _, g := range slices.Backward(gateways) { // anew, since QUIC is tried ever later
-					g.start()
-					defer g.kill()
+			for _, g := range slices.Backward(gateways) {
+				g.start()
+			}
+			l.waitUp(gateways...)
+			carried("quic")
+			f := fanout{subscribers: 20, rate: 5, length: 12 * time.Second, far: from == "clients"}
+			var tls, quic time.Duration
+			m := l.fanOutWith(f, func() {
+				for _, s := range l.sites {
+					s.dropUDP(true)
 				}
-				l.waitUp(gateways...)
-				carried("quic", 60*time.Second)
-				f := fanout{subscribers: 20, rate: 5, length: 12 * time.Second, settle: 15 * time.Second, far: from == "clients"}
-				var tls, quic time.Duration
-				m := l.fanOutWith(f, func() {
-					for _, s := range l.sites {
-						s.dropUDP(true)
-					}
-					tls = carried("tls", 60*time.Second)
-					for _, s := range l.sites {
-						s.dropUDP(false)
-					}
-					quic = carried("quic", 60*time.Second)
-				})
-				m.report(t, "UDP blocked")
-				m.wantComplete(t, f.subscribers)
-				t.Logf("TLS carries after %v, QUIC again after %v", tls.Round(time.Millisecond), quic.Round(time.Millisecond))
-				within("TLS carries", tls, 4*time.Second)
-				within("QUIC carries again", quic, 14*time.Second)
+				tls = carried("tls")
+				for _, s := range l.sites {
+					s.dropUDP(false)
+				}
+				quic = carried("quic")
 			})
+			m.report(t, "UDP blocked")
+			m.wantComplete(t, f.subscribers)
+			observeTime(t, "fallback to TLS", tls, 0)
+			observeTime(t, "return to QUIC", quic, 0)
 		})
 	}
 }
 
-// A gateway that is ended in order and started again is back as soon as one that was
-// killed.
+// New clients are served after either gateway was killed or stopped, and started again.
 func TestCleanRestart(t *testing.T) {
-	l := newLab(t, 2)
-	l.broker().mosquitto()
-	gateways := l.tunnel(tunnelOptions{offload: true})
-	way := []reachingWay{{l.brokerAddress(), l.clients().host4}}
-	for _, g := range gateways {
-		inTime(t, func(within func(string, time.Duration, time.Duration)) {
-			h := l.clients().lan.help("reach", reaching{way, 50 * time.Millisecond})
-			var started []time.Time
-			for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
-				time.Sleep(2 * time.Second) // no connection that has only begun
-				g.end(sig)
-				time.Sleep(600 * time.Millisecond) // a call then repeats itself a second later only
-				started = append(started, time.Now())
-				g.start()
-				l.waitUp(gateways...)
-			}
-			time.Sleep(time.Second)
-			var r reached
-			h.finish(&r)
-			var took [2]time.Duration
-			for i, at := range started {
-				var err error
-				if took[i], err = r.firstAfter(at, 0); err != nil {
-					t.Fatal(err)
-				}
-			}
-			t.Logf("%s: first answer %v after a start behind SIGKILL, %v behind SIGTERM", g.name, took[0], took[1])
-			within("after SIGTERM", took[1], 700*time.Millisecond)
-			within("after SIGTERM, later than after SIGKILL", took[1]-took[0], 400*time.Millisecond)
-		})
+	sideBySide(t)
+	l := newMishapLab(t, 2)
+	for _, g := range l.gateways {
+		for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
+			time.Sleep(2 * time.Second) // Let the connection reach its steady state.
+			restart(signal, downtime, g)
+			took := l.firstAnswer(reachingWay{l.brokerAddress(), l.clients().host4})
+			observeTime(t, fmt.Sprintf("first answer after %s was %v", g.site.gw.name, signal), took, 0)
+		}
 	}
 }

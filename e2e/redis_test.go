@@ -23,18 +23,19 @@ func (s *site) redisWith(env []string, args ...string) {
 }
 
 func TestRedis(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().redis()
 	l.compare(
 		trial{
 			fanout:   fanout{protocol: "redis", topic: "plant:line-3:state"},
 			delivery: tally{"redis", "message", "plant:line-3:state"},
-			claim:    2.4,
+			typical:  2.4,
 		},
 		trial{
 			fanout:   fanout{protocol: "redis", topic: "plant:line-3:orders", far: true},
 			delivery: tally{"redis", "message", "plant:line-3:orders"},
-			claim:    4.1,
+			typical:  4.1,
 		},
 	)
 }

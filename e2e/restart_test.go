@@ -4,12 +4,12 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 )
 
 // What a gateway made on its host is gone when it is, but for the routes that refuse
 // its packets from then on; these go with sheaf down.
 func TestNothingLeftBehind(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.configure(tunnelOptions{offload: true})
 	g := gateways[0]
@@ -40,7 +40,7 @@ func TestNothingLeftBehind(t *testing.T) {
 		} else {
 			g.kill()
 		}
-		eventually(t, 2*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			return missingUnless(host(false) == before, "left behind after "+how+":\nbefore\n"+before+"\nafter\n"+host(false))
 		})
 	}

@@ -75,7 +75,7 @@ func (l *lab) writeLines(name string, lines ...string) string {
 // waitSaid waits until the process has written a text.
 func (p *process) waitSaid(text string) {
 	p.t.Helper()
-	eventually(p.t, 30*time.Second, func() string {
+	eventually(p.t, hangGuard, func() string {
 		return missingUnless(strings.Contains(p.log.String(), text), p.name+" has not said "+text)
 	})
 }

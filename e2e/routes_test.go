@@ -13,11 +13,12 @@ import (
 // What others take from the device comes back, and so does traffic. The log says
 // what it was.
 func TestDeviceIsKept(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	a, b := l.clients(), l.broker()
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	g := gateways[0]
-	for i, damage := range []string{
+	for _, damage := range []string{
 		"link set sheaf0 down", "link set sheaf0 down\nlink set sheaf0 up", "route flush dev sheaf0", "addr flush dev sheaf0",
 		"route flush proto static\nroute flush proto 115",
 	} {
@@ -26,18 +27,14 @@ func TestDeviceIsKept(t *testing.T) {
 			a.gw.run("ip", "-6", "route", "flush", "dev", "sheaf0")
 		}
 		begin := time.Now()
-		limit := 2 * time.Second
-		if i > 1 {
-			limit = 5 * time.Second // the pauses have grown
-		}
 		for _, host := range []string{b.host4.String(), b.host6.String()} {
-			eventually(t, limit, func() string {
+			eventually(t, hangGuard, func() string {
 				out, err := a.lan.try("ping", "-c", "1", "-W", "1", "-i", "0.1", host)
 				return missingUnless(err == nil, damage+": ping "+out)
 			})
 		}
 		t.Logf("%s: traffic again after %v", strings.ReplaceAll(damage, "\n", "; "), time.Since(begin).Round(time.Millisecond))
-		eventually(t, 3*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			return missingUnless(len(g.mustStatus().Faults) == 0, fmt.Sprintf("%s: faults %q", damage, g.mustStatus().Faults))
 		})
 	}
@@ -68,7 +65,7 @@ func TestDeviceIsKept(t *testing.T) {
 
 	// A device that is gone is not made again, and the gateway does not stay on without.
 	a.gw.ip("link del sheaf0")
-	eventually(t, 5*time.Second, func() string { return missingUnless(!g.running(), "the gateway runs on") })
+	eventually(t, hangGuard, func() string { return missingUnless(!g.running(), "the gateway runs on") })
 	if g.err == nil || !strings.Contains(g.log.String(), "removed by somebody else") {
 		t.Errorf("it ended with %v:\n%s", g.err, g.log.String())
 	}
@@ -76,7 +73,7 @@ func TestDeviceIsKept(t *testing.T) {
 
 // While no gateway runs its packets do not leave in the clear, unless they may.
 func TestFallback(t *testing.T) {
-	t.Parallel()
+	concurrently(t)
 	for _, fallback := range []string{"refuse", "route"} {
 		t.Run(fallback, func(t *testing.T) {
 			sideBySide(t)
@@ -89,7 +86,7 @@ func TestFallback(t *testing.T) {
 			a.gw.ip("link set clear up", "route add default dev clear")
 			a.gw.run("ip", "-6", "route", "add", "default", "dev", "clear")
 			seen := launch(t, "tcpdump on clear", a.gw.command("tcpdump", "-i", "clear", "-n", "-l", "--immediate-mode", "icmp or icmp6"))
-			eventually(t, 10*time.Second, func() string { return missingUnless(strings.Contains(seen.log.String(), "listening on"), "tcpdump") })
+			eventually(t, hangGuard, func() string { return missingUnless(strings.Contains(seen.log.String(), "listening on"), "tcpdump") })
 			left := func() int { return strings.Count(seen.log.String(), "echo request") }
 			gateways := l.configure(tunnelOptions{offload: true, fallback: fallback})
 			g := gateways[0]
@@ -114,7 +111,7 @@ func TestFallback(t *testing.T) {
 			}
 			a.lan.ping(false, "203.0.113.1") // other packets leave as ever
 			want := map[string]int{"refuse": 3, "route": 3 + 3 + 2*2*3}[fallback]
-			eventually(t, 2*time.Second, func() string {
+			eventually(t, hangGuard, func() string {
 				return missingUnless(left() >= want, fmt.Sprintf("tcpdump saw %d packets, not %d", left(), want))
 			})
 			if got := left(); got != want {

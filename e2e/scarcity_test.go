@@ -30,17 +30,17 @@ func (g *gateway) limit(resource int, to uint64) (undo func()) {
 }
 
 // unmoved has traffic go on during a mishap, of which it is to notice nothing.
-func (l mishapLab) unmoved(a *attempt, mishap func()) {
+func (l mishapLab) unmoved(mishap func()) {
 	c := l.check(acknowledged)
 	defer c.close()
 	if len(l.sites) > 2 {
-		defer l.bystander(a, l.gateways[2])()
+		defer l.bystander(l.gateways[2])()
 	}
 	mishap()
 	c.moved(time.Now())
 	sheaf, plain := c.finish()
 	wantFaultless(l.t, sheaf)
-	a.within("the latest message", sheaf.Latency.Max, plain.Latency.Max+time.Second)
+	observeTime(l.t, "worst latency", sheaf.Latency.Max, plain.Latency.Max)
 }
 
 // The disk with a gateway's log and configuration is full. No message notices; --save says so
@@ -66,24 +66,22 @@ func TestFullDisk(t *testing.T) {
 		return exec.Command("nsenter", "-m", "-t", pid, sheaf(t), "route", "add", subnet, "gw2", "--control", g.control, "--save", disk+"/gw1.toml").CombinedOutput()
 	}
 	before := read("gw1.toml")
-	judge(t, func(a *attempt) {
-		l.unmoved(a, func() {
-			if os.WriteFile(there+"/log", make([]byte, 1<<20), 0) == nil {
-				t.Fatal("the disk is not full")
-			}
-			if out, err := save("10.7.0.0/24"); err == nil || !bytes.Contains(out, []byte("was not saved")) || !bytes.Contains(out, []byte("no space left")) {
-				t.Errorf("--save: %v: %s", err, out)
-			}
-			if files, _ := os.ReadDir(there); read("gw1.toml") != before || len(files) != 3 {
-				t.Errorf("--save leaves %v, and\n%s", files, read("gw1.toml"))
-			}
-			l.orFatal(g.cmd.Process.Signal(syscall.SIGHUP)) // which it logs
-			time.Sleep(3 * time.Second)
-			wantNothingLost(t, g)
-		})
+	l.unmoved(func() {
+		if os.WriteFile(there+"/log", make([]byte, 1<<20), 0) == nil {
+			t.Fatal("the disk is not full")
+		}
+		if out, err := save("10.7.0.0/24"); err == nil || !bytes.Contains(out, []byte("was not saved")) || !bytes.Contains(out, []byte("no space left")) {
+			t.Errorf("--save: %v: %s", err, out)
+		}
+		if files, _ := os.ReadDir(there); read("gw1.toml") != before || len(files) != 3 {
+			t.Errorf("--save leaves %v, and\n%s", files, read("gw1.toml"))
+		}
+		l.orFatal(g.cmd.Process.Signal(syscall.SIGHUP)) // which it logs
+		time.Sleep(3 * time.Second)
+		wantNothingLost(t, g)
 	})
 	l.orFatal(os.Truncate(there+"/log", 0), g.cmd.Process.Signal(syscall.SIGHUP))
-	eventually(t, 20*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(strings.Contains(read("log"), "reloaded"), "the log does not go on")
 	})
 	if out, err := save("10.8.0.0/24"); err != nil || !strings.Contains(read("gw1.toml"), "10.8.0.0/24") {
@@ -94,7 +92,7 @@ func TestFullDisk(t *testing.T) {
 // The broker's gateway can open nothing for 3 s. Connections that are there do not notice, nor
 // do new ones through a device; [terminate] turns those away. Then all is as before.
 func TestNoDescriptors(t *testing.T) {
-	t.Parallel()
+	concurrently(t)
 	for _, end := range []string{"device", "terminate"} {
 		t.Run(end, func(t *testing.T) {
 			sideBySide(t)
@@ -108,29 +106,26 @@ func TestNoDescriptors(t *testing.T) {
 				_, err := l.clients().lan.try("timeout", "20", "mosquitto_pub", "-h", l.broker().host4.String(), "-q", "1", "-t", "a", "-m", "b")
 				return err
 			}
-			judge(t, func(a *attempt) {
-				l.unmoved(a, func() {
-					undo := g.limit(unix.RLIMIT_NOFILE, 0)
-					// All that wants one: its listeners, a reload, a look at the host's network.
-					control, err := net.Dial("unix", g.control)
-					l.orFatal(err)
-					defer control.Close()
-					peer, err := l.clients().gw.dial(l.clients().wan4)(t.Context(), "tcp", g.site.wan4.String()+":4747")
-					l.orFatal(err, g.cmd.Process.Signal(syscall.SIGHUP))
-					defer peer.Close()
-					g.site.gw.ip("addr add 172.17.0.1/30 dev lan0", "addr del 172.17.0.1/30 dev lan0")
-					if err := publish(); (err == nil) != (end == "device") {
-						t.Errorf("a new connection: %v", err)
-					}
-					used := g.processor()
-					time.Sleep(3 * time.Second)
-					a.within("the processor's time", g.processor()-used, time.Second)
-					undo()
-					back := time.Now()
-					l.orFatal(publish())
-					wantNothingLost(t, l.gateways...)
-					a.within("a new connection and status", time.Since(back), recovery)
-				})
+			l.unmoved(func() {
+				undo := g.limit(unix.RLIMIT_NOFILE, 0)
+				// All that wants one: its listeners, a reload, a look at the host's network.
+				control, err := net.Dial("unix", g.control)
+				l.orFatal(err)
+				defer control.Close()
+				peer, err := l.clients().gw.dial(l.clients().wan4)(t.Context(), "tcp", g.site.wan4.String()+":4747")
+				l.orFatal(err, g.cmd.Process.Signal(syscall.SIGHUP))
+				defer peer.Close()
+				g.site.gw.ip("addr add 172.17.0.1/30 dev lan0", "addr del 172.17.0.1/30 dev lan0")
+				if err := publish(); (err == nil) != (end == "device") {
+					t.Errorf("a new connection: %v", err)
+				}
+				used := g.processor()
+				time.Sleep(3 * time.Second)
+				// A loop that retries without pausing would use all three seconds.
+				wantAtMost(t, "CPU seconds without descriptors", (g.processor() - used).Seconds(), 1)
+				undo()
+				l.orFatal(publish())
+				wantNothingLost(t, l.gateways...)
 			})
 			if !strings.Contains(g.log.String(), "too many open files") {
 				t.Error("the log does not tell")
@@ -146,27 +141,24 @@ func TestNoMemory(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 3)
 	g := l.gateways[0]
-	judge(t, func(a *attempt) {
-		took, _ := l.undergo(a, func() {
-			g.limit(unix.RLIMIT_AS, 0)
-			for i := 0; i < 3000 && g.running(); i++ { // it takes memory for each who asks
-				if c, err := net.Dial("unix", g.control); err == nil {
-					defer c.Close()
-					c.SetDeadline(time.Now().Add(time.Second))
-					c.Write(bytes.Repeat([]byte("GET"), 50_000))
-				}
-				time.Sleep(5 * time.Millisecond)
+	l.undergo(func() {
+		g.limit(unix.RLIMIT_AS, 0)
+		for i := 0; i < 3000 && g.running(); i++ { // it takes memory for each who asks
+			if c, err := net.Dial("unix", g.control); err == nil {
+				defer c.Close()
+				c.SetDeadline(time.Now().Add(time.Second))
+				c.Write(bytes.Repeat([]byte("GET"), 50_000))
 			}
-			if g.running() {
-				t.Fatal("it did not die of that")
-			}
-			if said := g.log.String(); !strings.Contains(said, "memory") && !strings.Contains(said, "pthread_create") {
-				a.over = append(a.over, fmt.Sprintf("it died without a word of memory: %.1500s", said))
-			}
-			restart(syscall.SIGKILL, downtime, g)
-		}, acknowledged)
-		a.within("moved again", took, recovery)
-	})
+			time.Sleep(5 * time.Millisecond)
+		}
+		if g.running() {
+			t.Fatal("it did not die of that")
+		}
+		if said := g.log.String(); !strings.Contains(said, "memory") && !strings.Contains(said, "pthread_create") {
+			t.Errorf("the gateway died of something else:\n%s", said)
+		}
+		restart(syscall.SIGKILL, downtime, g)
+	}, acknowledged)
 }
 
 // spew has the clients' LAN send n packets to the broker's, 4,000 a second at most. Each is
@@ -218,7 +210,7 @@ func TestHostileHost(t *testing.T) {
 		add counter ip seen spoofed; add rule ip seen in ip daddr %s ip saddr %s counter name spoofed; add rule ip seen in ip daddr %[1]s drop`, to, l.sites[2].net4))
 	l.clients().gw.sysctl("net.ipv4.conf.lan0.rp_filter=0")
 	before := []int{l.gateways[0].memory(), l.gateways[1].memory()}
-	judge(t, func(a *attempt) { l.unmoved(a, func() { l.spew(packets, to) }) })
+	l.unmoved(func() { l.spew(packets, to) })
 	for i, g := range l.gateways[:2] {
 		p, grown := g.mustStatus().Peers[0], (g.memory()-before[i])/1e6
 		t.Logf("%s: %d MB more, %d packets sent, %d refused, %v of a processor", g.name, grown, p.Sent.Packets, p.Refused, g.processor())

@@ -17,7 +17,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// A siege is what a stranger does to a gateway's port, for a minute at most.
+// A siege is what a stranger does to a gateway's port, for two minutes at most.
 type siege struct {
 	To      netip.AddrPort
 	First   netip.Addr // of the addresses that it comes from
@@ -33,7 +33,7 @@ const siegeRate = 400
 // besiege returns how many calls it has made in a second.
 func besiege(s siege) (float64, error) {
 	begin := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*hangGuard)
 	defer cancel()
 	var calls atomic.Int64
 	for i := range s.Idle {
@@ -105,16 +105,15 @@ type firstCall struct {
 	Carriers []tunnel.Carrier
 }
 
-// callFirst returns how long it took each until the gateway spoke on a lane; 3 s for
-// that it did not.
+// callFirst returns how long it took each until the gateway spoke on a lane, or
+// hangGuard if it did not.
 func callFirst(a firstCalls) ([]time.Duration, error) {
-	const never = 3 * time.Second
 	f, err := tunnel.ParseFingerprint(a.Fingerprint)
 	if err != nil {
 		return nil, err
 	}
 	sayReady()
-	took := slices.Repeat([]time.Duration{never}, len(a.Calls))
+	took := slices.Repeat([]time.Duration{hangGuard}, len(a.Calls))
 	var all sync.WaitGroup
 	defer all.Wait()
 	for i, c := range a.Calls {
@@ -132,10 +131,10 @@ func callFirst(a firstCalls) ([]time.Duration, error) {
 		all.Go(func() {
 			defer t.Close()
 			begin := time.Now()
-			ctx, cancel := context.WithTimeout(context.Background(), never)
+			ctx, cancel := context.WithTimeout(context.Background(), hangGuard)
 			defer cancel()
 			if l, err := t.Peer("hub").Lane(ctx, tunnel.ClassMessages); err == nil {
-				_ = l.SetReadDeadline(begin.Add(never))
+				_ = l.SetReadDeadline(begin.Add(hangGuard))
 				if _, err := l.Read(make([]byte, 1)); err == nil {
 					took[i] = time.Since(begin)
 				}

@@ -9,6 +9,7 @@ import (
 
 // Three sites of clients at one broker's gateway.
 func TestSites(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 4)
 	l.broker().mosquitto()
 	gateways := l.tunnel(tunnelOptions{offload: true})
@@ -21,9 +22,7 @@ func TestSites(t *testing.T) {
 			}
 		}
 	}
-	judge(t, func(a *attempt) {
-		a.atMost("fan-out to 150", l.fanOutTo(sites, 50), slack*3.5)
-	})
+	wantBytes(t, "fan-out to 150", l.fanOutTo(sites, 50), 0, medianSlack*3.5)
 }
 
 // fanOutTo runs a fan-out to some subscribers of each site, and returns the bytes
@@ -43,6 +42,9 @@ func (l *lab) fanOutTo(sites []*site, each int) float64 {
 	sent0, got0 := l.broker().wanCount()
 	var p check.Log
 	pub.wait(&p)
+	for _, h := range subs {
+		h.awaitDeliveries(p)
+	}
 	time.Sleep(500 * time.Millisecond)
 	sent1, got1 := l.broker().wanCount()
 	delivered := 0
@@ -62,7 +64,7 @@ func TestManyConnections(t *testing.T) {
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	a := connections{Broker: l.brokerAddress(), First: addressAfter(l.clients().host4, 256), Sources: 1000, Count: 10_000}
 	h := l.clients().lan.help("connect", a)
-	most := slack * 52.0
+	const most = 67.6 // MiB; 52 is typical.
 	for _, g := range gateways {
 		mb := float64(g.memory()) / (1 << 20)
 		t.Logf("%s: %.1f MB resident of %.1f", g.site.gw.name, mb, most)

@@ -24,7 +24,7 @@ import (
 // gateway is killed. Clients that stay miss nothing, the lanes between the first two
 // gateways stay in their first epoch, and what these hold is flat.
 func TestSoak(t *testing.T) {
-	t.Parallel() // at once, since most others end before it
+	concurrently(t) // at once, since most others end before it
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("E2E_SOAK"), "2m"))
 	if err != nil || length < time.Minute {
 		t.Fatal("E2E_SOAK: expected a duration of 1m or more")
@@ -150,7 +150,7 @@ func (g *gateway) changeRoutes(peer *site, round int) {
 		if err := cmp.Or(os.WriteFile(g.config, []byte(text), 0o600), g.cmd.Process.Signal(syscall.SIGHUP)); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 20*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			out := g.site.gw.run("ip", "route", "show", subnet.String())
 			return missingUnless((out != "") == (i == 0), "not reloaded: "+out)
 		})

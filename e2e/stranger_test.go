@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/engine"
 	"sheaf/tunnel"
 )
 
@@ -59,38 +60,40 @@ func TestStrangers(t *testing.T) {
 			calls.Calls = append(calls.Calls, call)
 		}
 		t.Run(c.name, func(t *testing.T) {
-			judge(t, func(a *attempt) {
-				g.start()
-				defer g.kill()
-				eventually(t, 10*time.Second, func() string {
-					_, err := g.status()
-					return missingUnless(err == nil, fmt.Sprint(err))
-				})
-				before := g.memory()
-				stranger := c.at.lan.help("besiege", c.siege)
-				var took []time.Duration
-				far.lan.help("call-first", calls).wait(&took)
-				slices.Sort(took)
-				a.within(fmt.Sprintf("median %.0f ms, slowest of %d", ms(took[tries/2]), tries), took[tries-1], 2*time.Second)
-				begin := time.Now()
-				s := g.mustStatus()
-				a.within("status", time.Since(begin), time.Second)
-				grown, lines := (g.memory()-before)>>20, strings.Count(g.log.String(), "call refused")
-				begin = time.Now()
-				g.terminate()
-				a.within("SIGTERM", time.Since(begin), 2*time.Second)
-				var rate float64
-				stranger.finish(&rate)
-				n := s.Calls[carrier.String()]
-				t.Logf("%.0f calls a second: %d MiB more, %d lines, %+v", rate, grown, lines, n)
-				if grown > 64 || lines > 3 {
-					t.Errorf("%d MiB more, %d lines in the log", grown, lines)
-				}
-				const peers = 8 // calls that they have given up, and the gateway not yet
-				if n.HalfOpen > c.most+peers || n.Retries+n.Evicted < siegeRate {
-					a.over = append(a.over, fmt.Sprintf("not at the limits: %+v", n))
-				}
+			g.start()
+			defer g.kill()
+			eventually(t, hangGuard, func() string {
+				_, err := g.status()
+				return missingUnless(err == nil, fmt.Sprint(err))
 			})
+			before := g.memory()
+			stranger := c.at.lan.help("besiege", c.siege)
+			var took []time.Duration
+			far.lan.help("call-first", calls).wait(&took)
+			slices.Sort(took)
+			observeTime(t, "slowest connect", took[tries-1], 0)
+			if took[tries-1] >= hangGuard {
+				t.Errorf("a peer could not connect: %v", took)
+			}
+			var s engine.Status
+			eventually(t, hangGuard, func() string {
+				s = g.mustStatus()
+				n := s.Calls[carrier.String()]
+				return missingUnless(n.Retries+n.Evicted >= siegeRate, fmt.Sprintf("the limits were not reached: %+v", n))
+			})
+			grown, lines := (g.memory()-before)>>20, strings.Count(g.log.String(), "call refused")
+			g.terminate()
+			var rate float64
+			stranger.finish(&rate)
+			n := s.Calls[carrier.String()]
+			t.Logf("%.0f calls a second: %d MiB more, %d lines, %+v", rate, grown, lines, n)
+			if grown > 64 || lines > 3 {
+				t.Errorf("%d MiB more, %d lines in the log", grown, lines)
+			}
+			const peers = 8 // calls that they have given up, and the gateway not yet
+			if n.HalfOpen > c.most+peers {
+				t.Errorf("too many half-open connections: %+v", n)
+			}
 		})
 	}
 }

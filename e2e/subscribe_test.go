@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"sheaf/tools/checker/check"
 	"sheaf/tools/pubsub"
@@ -77,11 +78,34 @@ func subscribe(a subscribers) ([]check.Log, error) {
 		return nil, err
 	}
 	sayReady()
+	var expected int
+	if _, err := fmt.Scanln(&expected); err == nil {
+		waiting := func(i int) bool {
+			locks[i].Lock()
+			defer locks[i].Unlock()
+			return len(logs[i].Events) < expected && len(logs[i].Breaks) == 0
+		}
+		deadline := time.Now().Add(longestTimer)
+		for i := range logs {
+			for waiting(i) && time.Now().Before(deadline) {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		sayReady()
+	}
 	untilTold()
 	for i := range locks {
 		locks[i].Lock() // for good: what comes later does not count
 	}
 	return logs, nil
+}
+
+// awaitDeliveries waits until each subscriber has as many messages as were sent, has lost
+// its connection or has timed out. deliveries then reports what is missing.
+func (h *helper) awaitDeliveries(sent check.Log) {
+	h.t.Helper()
+	fmt.Fprintln(h.stdin, len(sent.Events))
+	h.waitReady()
 }
 
 // deliveries ends a subscribe role, and has the checker judge what it got of what was sent.

@@ -56,11 +56,12 @@ func newSecureLab(t *testing.T, subscribers int, empty bool) *secureLab {
 // little later, and so does a report up to the broker; in TLS 1.2 as well. The broker knows the clients by their certificates, and
 // no secret is where somebody may see it.
 func TestTLS(t *testing.T) {
+	sideBySide(t)
 	const subscribers = 100
 	l := newSecureLab(t, subscribers, false)
 	defer wantNothingLost(t, l.gateways...)
 	wan := l.broker().captureOn("wan0", 2048)
-	f := trial{fanout: fanout{protocol: "mqtt", subscribers: subscribers, rate: 20, length: seconds(8, 5)}, delivery: stateTally, claim: 1.3}
+	f := trial{fanout: fanout{protocol: "mqtt", subscribers: subscribers, rate: 20, length: seconds(8, 5)}, delivery: stateTally, typical: 1.3}
 	s := secure{l.secureBroker(), l.known}
 	l.compareTLS(l.gateways, f, s)
 	for _, name := range l.names {
@@ -70,28 +71,25 @@ func TestTLS(t *testing.T) {
 	}
 	l.wantServedByName()
 	l.compareTelemetry()
-	f.claim = 0
+	f.typical = 0
 	f.length, f.qos, s.Max = seconds(4, 3), 1, tls.VersionTLS12
 	l.compareTLS(l.gateways, f, s)
 	l.wantNoSecrets(secretsOf(t, l.known.KeyLog), wan.bytes(), l.gateways...)
 	reportGateways(t, l.gateways...)
 }
 
-// compareTelemetry has devices report in plain, then over TLS, until the one takes little
-// more than the other.
+// compareTelemetry has devices report in plain, then over TLS, and compares the bytes.
 func (l *secureLab) compareTelemetry() {
 	a := reporters{First: l.clients().host4, Count: 100, Every: time.Second, For: seconds(5, 4)}
 	for i := range a.Count {
 		l.pki.client("device-" + addressAfter(a.First, i).String())
 	}
-	judge(l.t, func(try *attempt) {
-		a.Broker, a.TLS = l.brokerAddress(), nil
-		plain := l.telemetry("telemetry, plain", a)
-		a.Broker, a.TLS = l.secureBroker(), l.known
-		b := l.telemetry("telemetry, TLS", a)
-		l.t.Logf("telemetry: TLS takes %.2f times the bytes", b/plain)
-		try.atMost("telemetry over TLS", b, tlsBytes*plain)
-	})
+	a.Broker, a.TLS = l.brokerAddress(), nil
+	plain := l.telemetry("telemetry, plain", a)
+	a.Broker, a.TLS = l.secureBroker(), l.known
+	b := l.telemetry("telemetry, TLS", a)
+	l.t.Logf("telemetry: TLS takes %.2f times the bytes", b/plain)
+	wantBytes(l.t, "telemetry over TLS against unencrypted", b, plain, tlsBytes*plain)
 }
 
 // wantServedByName fails the test unless a client of Debian's is served whose certificate
@@ -101,18 +99,15 @@ func (l *secureLab) wantServedByName() {
 	t.Helper()
 	l.pki.client("stranger")
 	subscriber, publisher := l.names[0], l.names[len(l.names)-1]
-	got := map[string]*process{}
-	for _, who := range []string{subscriber, "stranger", ""} {
-		got[who] = launch(t, "mosquitto_sub with a certificate of "+who, l.clients().lan.command("mosquitto_sub", l.debian(who, "-C", "1", "-W", "3")...))
-	}
-	time.Sleep(time.Second)
-	l.broker().lan.run("mosquitto_pub", l.debian(publisher, "-m", "stopped")...)
-	for who, p := range got {
-		<-p.done
-		if served := p.err == nil && p.log.String() == "stopped\n"; served != (who == subscriber) {
-			t.Errorf("%s: %v, %q", p.name, p.err, p.log.String())
+	// A retained message reaches a subscriber however late it connects.
+	l.broker().lan.run("mosquitto_pub", l.debian(publisher, "-q", "1", "-r", "-m", "stopped")...)
+	for who, seconds := range map[string]string{subscriber: "60", "stranger": "3", "": "3"} {
+		out, err := l.clients().lan.try("mosquitto_sub", l.debian(who, "-C", "1", "-W", seconds)...)
+		if served := err == nil && out == "stopped\n"; served != (who == subscriber) {
+			t.Errorf("with the certificate of %q: %v, %q", who, err, out)
 		}
 	}
+	l.broker().lan.run("mosquitto_pub", l.debian(publisher, "-q", "1", "-r", "-n")...)
 }
 
 // debian returns the arguments of mosquitto's clients, with somebody's certificate or
@@ -130,23 +125,22 @@ func (l *secureLab) debian(who string, more ...string) []string {
 // is back their records are opened again, without a new handshake. The key log has
 // nothing more to tell then: the other gateway does.
 func TestTLSRestart(t *testing.T) {
+	sideBySide(t)
 	const subscribers = 100
 	l := newSecureLab(t, subscribers, true)
 	f := fanout{subscribers: subscribers, rate: 20, length: 6 * time.Second}
 	var plain float64
 	l.fanOutWith(f, func() { plain = l.steadily(f) }).wantComplete(t, subscribers)
 	f.broker, f.tls = l.secureBroker(), l.known
-	f.length, f.settle = 12*time.Second, time.Second
+	f.length = 18 * time.Second
 	for _, g := range []*gateway{l.gateways[1], l.gateways[0]} {
-		judge(t, func(a *attempt) {
-			var r reopening
-			m := l.fanOutWith(f, func() { r = l.reopen(f, g) })
-			m.report(t, g.site.gw.name+" killed")
-			m.wantComplete(t, subscribers)
-			t.Logf("%s killed: lanes up again after %v", g.site.gw.name, r.down)
-			a.within("opened again", r.opened, tlsReopen)
-			a.atMost("fan-out to 100 after that", r.bytes, tlsBytes*plain)
-		})
+		var r reopening
+		m := l.fanOutWith(f, func() { r = l.reopen(f, g) })
+		m.report(t, g.site.gw.name+" killed")
+		m.wantComplete(t, subscribers)
+		t.Logf("%s killed: lanes up again after %v", g.site.gw.name, r.down)
+		observeTime(t, "until decryption resumes after a restart of "+g.site.gw.name, r.opened, 0)
+		wantBytes(t, "after a restart of "+g.site.gw.name+" against unencrypted", r.bytes, plain, tlsBytes*plain)
 	}
 	l.wantNoSecrets(secretsOf(t, l.known.KeyLog), nil, l.gateways...)
 }
@@ -175,9 +169,8 @@ func (l *secureLab) reopen(f fanout, g *gateway) (r reopening) {
 	l.waitUp(l.gateways...)
 	up := time.Now()
 	r.down = up.Sub(begin)
-	for first := told(); told() == first && time.Since(up) < 2*tlsReopen; {
-		time.Sleep(10 * time.Millisecond)
-	}
+	first := told()
+	eventually(t, hangGuard, func() string { return missingUnless(told() > first, "no record is decrypted after the restart") })
 	r.opened = time.Since(up)
 	time.Sleep(r.down + 1500*time.Millisecond) // a host's timer doubles while nothing answers
 	r.bytes = l.steadily(f)
@@ -204,28 +197,22 @@ func (l *lab) steadily(f fanout) float64 {
 // Packets with records that were opened come out as they went in: small records, large ones
 // in many segments, of TLS 1.3 and 1.2, with handshakes and their ends.
 func TestTLSExact(t *testing.T) {
-	require(t)
-	untilCompared(t, func(t *testing.T) (missing string) {
-		const subscribers = 20
-		l := newSecureLab(t, subscribers, false)
-		captures := [2]*capture{l.clients().capture(66000), l.broker().capture(66000)}
-		f := fanout{subscribers: subscribers, rate: 20, length: 2 * time.Second, broker: l.secureBroker(), tls: l.known}
-		for i, version := range []uint16{tls.VersionTLS13, tls.VersionTLS12} {
-			f.tls.Max, f.qos = version, byte(1+i)
-			l.fanOut(f).wantComplete(t, subscribers)
-			l.publishLarge(map[uint16]string{tls.VersionTLS13: "tlsv1.3", tls.VersionTLS12: "tlsv1.2"}[version])
-		}
-		up, down, missing := l.captured(l.gateways, captures)
-		if missing != "" {
-			return missing
-		}
-		wantNothingLost(t, l.gateways...)
-		if n, _ := l.gateways[1].told(stateTally); n == 0 {
-			t.Error("nothing was opened")
-		}
-		wantExact(t, up, down, true)
-		return ""
-	})
+	sideBySide(t)
+	const subscribers = 20
+	l := newSecureLab(t, subscribers, false)
+	captures := l.captureBoth(66000)
+	f := fanout{subscribers: subscribers, rate: 20, length: 2 * time.Second, broker: l.secureBroker(), tls: l.known}
+	for i, version := range []uint16{tls.VersionTLS13, tls.VersionTLS12} {
+		f.tls.Max, f.qos = version, byte(1+i)
+		l.fanOut(f).wantComplete(t, subscribers)
+		l.publishLarge(map[uint16]string{tls.VersionTLS13: "tlsv1.3", tls.VersionTLS12: "tlsv1.2"}[version])
+	}
+	up, down := l.captured(l.gateways, captures)
+	wantNothingLost(t, l.gateways...)
+	if n, _ := l.gateways[1].told(stateTally); n == 0 {
+		t.Error("nothing was opened")
+	}
+	wantExact(t, up, down, true)
 }
 
 // publishLarge has clients of Debian's send and get a message of many records, over a
@@ -239,10 +226,9 @@ func (l *secureLab) publishLarge(version string) {
 		t.Fatal(err)
 	}
 	subscriber, publisher := l.names[0], l.names[len(l.names)-1]
-	sub := launch(t, "mosquitto_sub of a large message", l.clients().lan.command("mosquitto_sub", l.debian(subscriber, "--tls-version", version, "-C", "1", "-W", "10", "-N")...))
-	time.Sleep(time.Second)
-	l.clients().lan.run("mosquitto_pub", l.debian(publisher, "--tls-version", version, "-f", path)...)
-	if <-sub.done; sub.err != nil || sub.log.String() != body {
-		t.Errorf("%s: %v; %d bytes came of %d", sub.name, sub.err, len(sub.log.String()), len(body))
+	l.clients().lan.run("mosquitto_pub", l.debian(publisher, "--tls-version", version, "-q", "1", "-r", "-f", path)...)
+	if got := l.clients().lan.run("mosquitto_sub", l.debian(subscriber, "--tls-version", version, "-C", "1", "-W", "60", "-N")...); got != body {
+		t.Errorf("received %d bytes that differ from the %d sent", len(got), len(body))
 	}
+	l.broker().lan.run("mosquitto_pub", l.debian(publisher, "-q", "1", "-r", "-n")...) // Clear the retained message.
 }

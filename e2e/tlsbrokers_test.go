@@ -39,7 +39,7 @@ func (s *site) secureNATS(p *pki) netip.AddrPort {
 func (s *site) listeningAt(at netip.AddrPort) {
 	l := s.lan.lab
 	l.t.Helper()
-	eventually(l.t, 60*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		return missingUnless(s.lan.run("ss", "-Hltn", "src", at.String()) != "", "nothing listens at "+at.String())
 	})
 }
@@ -47,6 +47,7 @@ func (s *site) listeningAt(at netip.AddrPort) {
 // NATS, whose TLS begins after a line in plain. The server writes no key log: the clients
 // do, beside their gateway.
 func TestTLSNATS(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	p, keylog := l.newPKI(), l.newKeyLog()
 	l.broker().nats()
@@ -63,6 +64,7 @@ func TestTLSNATS(t *testing.T) {
 
 // RabbitMQ, whose TLS is Erlang's, with a key log beside the clients.
 func TestTLSRabbitMQ(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	p, keylog := l.newPKI(), l.newKeyLog()
 	at := netip.AddrPortFrom(l.broker().host4, 5671)
@@ -88,6 +90,7 @@ func TestTLSRabbitMQ(t *testing.T) {
 
 // Redis, with a key log that its gateway empties: what was in it the clients know as well.
 func TestTLSRedis(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	p, keylog, known := l.newPKI(), l.newKeyLog(), l.newKeyLog()
 	at := netip.AddrPortFrom(l.broker().host4, 6380)
@@ -101,7 +104,7 @@ func TestTLSRedis(t *testing.T) {
 	defer wantNothingLost(t, gateways...)
 	const channel = "plant:line-3:state"
 	l.compareTLS(gateways, trial{fanout: few("redis", channel), delivery: tally{"redis", "message", channel}}, secure{at, c})
-	eventually(t, 5*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		b, err := os.ReadFile(keylog) // holes, which are read as zeros
 		return missingUnless(err == nil && len(bytes.Trim(b, "\x00")) == 0, "the key log is not empty")
 	})
@@ -111,6 +114,7 @@ func TestTLSRedis(t *testing.T) {
 // Over a carrier in plain secrets would be shown to everybody: a gateway that is
 // configured so says why it does not start.
 func TestTLSOverPlain(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	keylog := l.newKeyLog()
 	for _, g := range l.configure(tunnelOptions{top: `carrier = ["quic", "plain"]`, tables: l.opening(l.broker(), keylog, false, l.secureBroker())}) {

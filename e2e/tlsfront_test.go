@@ -75,6 +75,7 @@ func (p *pki) as(name string) []string {
 // versions of IP, for who has a certificate that is not revoked, and with the server's own
 // renewed in between. What is not for it goes to the broker's LAN as before.
 func TestTLSFront(t *testing.T) {
+	sideBySide(t)
 	const subscribers = 50
 	l := newLab(t, 2)
 	l.program("openssl", "openssl")
@@ -127,7 +128,7 @@ func TestTLSFront(t *testing.T) {
 	wantNothingLost(t, gateways...)
 
 	p.sign("server", &x509.Certificate{DNSNames: []string{serverName}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
-	eventually(t, 15*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(strings.Contains(gateways[1].log.String(), "files were read again"), "the new certificate is not taken")
 	})
 	if out := l.shake(p, at, append(p.as(names[0]), "-verify_hostname", serverName)...); !strings.Contains(out, "Verification: OK") {
@@ -140,7 +141,7 @@ func TestTLSFront(t *testing.T) {
 func (l *lab) publishOnce(t *testing.T, to, at netip.AddrPort, options ...string) {
 	t.Helper()
 	sub := launch(t, "mosquitto_sub", l.broker().lan.command("stdbuf", "-oL", "mosquitto_sub", "-d", "-h", at.Addr().String(), "-t", "once", "-C", "1", "-W", "20"))
-	eventually(t, 10*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(strings.Contains(sub.log.String(), "SUBACK"), "no SUBACK")
 	})
 	args := append([]string{"-h", to.Addr().String(), "-p", strconv.Itoa(int(to.Port())), "-t", "once", "-m", "over the tunnel", "-q", "1"}, options...)
@@ -154,6 +155,7 @@ func (l *lab) publishOnce(t *testing.T, to, at netip.AddrPort, options ...string
 // A fan-out through a gateway that is the TLS server takes little more than in plain, and
 // comes little later. The publisher is beside the broker, at its plain listener.
 func TestTLSFrontBesidePlain(t *testing.T) {
+	sideBySide(t)
 	const subscribers = 100
 	l := newLab(t, 2)
 	p := l.newPKI()
@@ -182,7 +184,7 @@ func TestTLSFrontRestart(t *testing.T) {
 		"--cafile", p.path("ca.pem"), "--cert", p.path("plc-7.pem"), "--key", p.path("plc-7.key")))
 	subscribed := func(times int) {
 		t.Helper()
-		eventually(t, 40*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			return missingUnless(strings.Count(sub.log.String(), "SUBACK") >= times, "no SUBACK: "+sub.log.String())
 		})
 	}
@@ -289,6 +291,7 @@ func readProxied(c net.Conn) (*proxied, error) {
 
 // A plain server behind the gateway learns who its clients are.
 func TestTLSFrontProxy(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.program("openssl", "openssl")
 	p := l.newPKI()
@@ -332,6 +335,7 @@ func TestTLSFrontProxy(t *testing.T) {
 
 // RabbitMQ behind the gateway sees its clients' own addresses, by PROXY protocol.
 func TestTLSFrontRabbitMQ(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	p := l.newPKI()
 	p.fleet(20)
@@ -362,13 +366,10 @@ func TestTLSFrontResumption(t *testing.T) {
 	at := l.secureBroker()
 	gateways := l.tunnel(tunnelOptions{offload: true, tables: l.fronting(p, l.broker().mosquitto(), "", at)})
 	defer wantNothingLost(t, gateways...)
-	resumed := uint64(0)
-	judge(t, func(a *attempt) {
-		const what = "reconnects with certificates, many at a time"
-		a.atMost(what, l.resume(gateways, what, resuming{at, l.clients().host4, clients, times, p.credentials()}).link, tlsResumed)
-		resumed += clients * times
-		if s := gateways[1].mustStatus().TLSServers[0].Stats; s.Resumed != resumed {
-			t.Errorf("status tells of %+v, of %d resumed", s, resumed)
-		}
-	})
+	const resumed = clients * times
+	const what = "reconnects with certificates, many at a time"
+	l.resume(gateways, what, resuming{at, l.clients().host4, clients, times, p.credentials()}).wantCheap(t, tlsResumed)
+	if s := gateways[1].mustStatus().TLSServers[0].Stats; s.Resumed != resumed {
+		t.Errorf("status tells of %+v, of %d resumed", s, resumed)
+	}
 }

@@ -8,16 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // What TLS that gateways open may cost beyond the same run in plain through the same
 // gateways.
 const (
-	tlsBytes   = 1.2              // times the bytes of a delivery, in the steady state
-	tlsLatency = time.Millisecond // more at the median, with what clients and broker take for TLS
-	tlsReopen  = time.Second      // from when the lanes of a gateway are up that was killed, until its records are opened again
-	tlsResumed = 900.0            // bytes of a connection that is resumed, used once and ended
+	tlsBytes   = 1.2   // times the bytes of a delivery, in the steady state
+	tlsResumed = 900.0 // bytes of a connection that is resumed, used once and ended
 )
 
 // newKeyLog makes an empty key log where nothing reaches a disk, and returns its path.
@@ -89,27 +86,24 @@ type secure struct {
 	*credentials
 }
 
-// compareTLS runs a fan-out in plain and over TLS, both through gateways, until the one
-// takes little more than the other. Every body has to come as it was sent, and the
+// compareTLS runs a fan-out in plain and over TLS, both through gateways, and compares
+// their bytes. Every body has to come as it was sent, and the
 // broker's gateway has to tell of messages inside TLS as of others.
 func (l *lab) compareTLS(gateways []*gateway, f trial, s secure) {
 	t := l.t
 	t.Helper()
 	delivered, _ := gateways[1].told(f.delivery)
-	judgeFine(t, func(a *attempt) {
-		plain := l.try(f, "plain")
-		over := f
-		over.broker, over.tls = s.broker, s.credentials
-		m := l.try(over, "TLS")
-		delivered += plain.Received + m.Received
-		wantTold(t, gateways[1], f.delivery, delivered)
-		t.Logf("%v: TLS takes %.2f times the bytes", f, m.perMessage()/plain.perMessage())
-		a.atMost(f.String()+" over TLS", m.perMessage(), tlsBytes*plain.perMessage())
-		if f.claim != 0 {
-			a.atMost(f.String(), m.perMessage(), slack*f.claim)
-		}
-		a.within("added by TLS at p50", m.Latency.P50-plain.Latency.P50, tlsLatency)
-	})
+	plain := l.try(f, "plain")
+	over := f
+	over.broker, over.tls = s.broker, s.credentials
+	m := l.try(over, "TLS")
+	delivered += plain.Received + m.Received
+	wantTold(t, gateways[1], f.delivery, delivered)
+	t.Logf("%v: TLS takes %.2f times the bytes", f, m.perMessage()/plain.perMessage())
+	m.compareWith(t, f.String()+", TLS against unencrypted", plain, tlsBytes*plain.perMessage())
+	if f.typical != 0 {
+		wantBytes(t, f.String(), m.perMessage(), 0, medianSlack*f.typical)
+	}
 }
 
 // connections returns the ends of the connections that the clients' site has to a server,

@@ -51,8 +51,8 @@ func (v *visitor) visit() error {
 	}
 	defer c.Disconnect(0)
 	token := c.Subscribe("plant/line-3/orders", 1, nil)
-	if !token.WaitTimeout(10 * time.Second) {
-		return fmt.Errorf("%s: no SUBACK in 10 s", v.Name)
+	if !token.WaitTimeout(hangGuard) {
+		return fmt.Errorf("%s: no SUBACK", v.Name)
 	}
 	return token.Error()
 }
@@ -121,38 +121,29 @@ func TestTLSResumption(t *testing.T) {
 	}{
 		{"reconnects one after the other", open, anonymous, 1, 100, 0},
 		{"reconnects with certificates, many at a time", known, p.credentials(), 100, 2, 0},
-		{"1000 reconnects, many at a time", open, anonymous, 100, 10, tlsResumed}, // last, since it may skip
+		{"1000 reconnects, many at a time", open, anonymous, 100, 10, tlsResumed},
 	} {
-		judge(t, func(a *attempt) {
-			got := l.resume(gateways, c.what, resuming{c.broker, l.clients().host4, c.clients, c.times, c.tls})
-			if c.limit > 0 {
-				got.judge(a, c.what, c.limit)
-			}
-		})
+		got := l.resume(gateways, c.what, resuming{c.broker, l.clients().host4, c.clients, c.times, c.tls})
+		if c.limit > 0 {
+			got.wantCheap(t, c.limit)
+		}
 	}
 }
 
 // A resumption is what one connection took, in the mean.
 type resumption struct {
-	link, frames float64       // bytes
-	took         time.Duration // at the median
+	link, frames float64 // bytes
 }
 
-// A burst of handshakes takes a frame every 2.5 ms for as long as it lasts, so a slower machine
-// pays the carrier more often. Of a connection's time 88 ms are hosts' timers; it took 887 bytes
-// on the link at 103 ms, 920 at 112 and 1,021 at 153, and 769, 782 and 803 of them in frames.
-const (
-	resumedInTime = 100 * time.Millisecond
-	resumedFrames = 830 // bytes, on a machine of any speed
-)
+// resumedFrames limits the frame bytes of a resumed connection. Unlike link bytes, they
+// barely depend on how many frames a busy machine spreads the handshakes over.
+const resumedFrames = 830
 
-// judge holds the bytes on the link to a limit, where the machine was fast enough for it.
-func (r resumption) judge(a *attempt, what string, limit float64) {
-	a.atMost(what, r.link, limit)
-	a.atMost(what+", in frames", r.frames, resumedFrames)
-	if r.took > resumedInTime && r.frames <= resumedFrames {
-		a.slow = fmt.Sprintf("a connection took %v", r.took)
-	}
+// wantCheap checks the bytes of a resumed connection.
+func (r resumption) wantCheap(t *testing.T, limit float64) {
+	t.Helper()
+	observe(t, sample{what: "link bytes per resumed connection", value: r.link, limit: limit})
+	wantAtMost(t, "frame bytes per resumed connection", r.frames, resumedFrames)
 }
 
 // resume has clients come back, and returns what each time took.
@@ -184,5 +175,5 @@ func (l *lab) resume(gateways []*gateway, what string, r resuming) resumption {
 	if done.Resumed != int(times) {
 		t.Errorf("%s: %d of %.0f connections were resumed", what, done.Resumed, times)
 	}
-	return resumption{each, float64(bytes1-bytes0) / times, done.Took.P50}
+	return resumption{each, float64(bytes1-bytes0) / times}
 }

@@ -74,6 +74,7 @@ func beStrange(a stranger) (any, error) {
 // by the log, status and doctor which end is to be upgraded. Once it is, all is
 // well.
 func TestVersions(t *testing.T) {
+	sideBySide(t)
 	for _, test := range []struct {
 		strange int // which of the two
 		version uint8
@@ -92,7 +93,7 @@ func TestVersions(t *testing.T) {
 			h := other.site.gw.help("stranger", s)
 			g.start()
 			versions := fmt.Sprintf("versions %d to %d here, %d to %[3]d there", format.MinVersion, format.Version, test.version)
-			eventually(t, 10*time.Second, func() string {
+			eventually(t, hangGuard, func() string {
 				st, err := g.status()
 				if err != nil {
 					return err.Error()
@@ -100,10 +101,7 @@ func TestVersions(t *testing.T) {
 				p := st.Peers[0]
 				return missingUnless(p.Connected && !p.Up && strings.Contains(p.Error, versions), fmt.Sprintf("not told of the versions, but %+v", p))
 			})
-			eventually(t, 10*time.Second, func() string {
-				out, _ := g.site.lan.try("ping", "-c", "1", "-W", "1", other.site.host4.String())
-				return missingUnless(strings.Contains(strings.ToLower(out), "unreachable"), out)
-			})
+			g.site.lan.awaitUnreachable(other.site.host4)
 			out, err := g.sheaf("doctor", "-c", g.config)
 			if err == nil || !strings.Contains(out, versions) || !strings.Contains(out, test.mend) {
 				t.Errorf("doctor: %v\n%s", err, out)
@@ -128,19 +126,16 @@ func TestVersionsInTraffic(t *testing.T) {
 	sideBySide(t)
 	l := newMishapLab(t, 3)
 	old, hub := l.gateways[0], l.gateways[1]
-	judge(t, func(a *attempt) {
-		took, _ := l.undergo(a, func() {
-			old.terminate()
-			h := old.site.gw.help("stranger", stranger{
-				Key: filepath.Join(l.dir, old.site.gw.name+".key"), Peer: hub.fingerprint,
-				Endpoint: hub.site.wan4.String() + ":4747", Version: format.MinVersion - 1,
-			})
-			eventually(t, 20*time.Second, func() string {
-				return missingUnless(hub.mustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")
-			})
-			h.finish(nil)
-			old.start()
-		}, acknowledged)
-		a.within("moved again", took, recovery)
-	})
+	l.undergo(func() {
+		old.terminate()
+		h := old.site.gw.help("stranger", stranger{
+			Key: filepath.Join(l.dir, old.site.gw.name+".key"), Peer: hub.fingerprint,
+			Endpoint: hub.site.wan4.String() + ":4747", Version: format.MinVersion - 1,
+		})
+		eventually(t, hangGuard, func() string {
+			return missingUnless(hub.mustStatus().Peers[0].Cause == engine.CauseNewer, "the older one has not called")
+		})
+		h.finish(nil)
+		old.start()
+	}, acknowledged)
 }

@@ -279,6 +279,7 @@ func (g *guest) ask(do string, with, result any) {
 // What all tests with guests stand on: a kernel that boots and runs our program, again after
 // a reset, and a NIC that works on the emulator's own network.
 func TestGuest(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	begin := time.Now()
 	guestImage(t)

@@ -11,6 +11,7 @@ import (
 // The broker is a guest as well, and there are clients at its gateway and at the other one:
 // both gateways are hypervisors', without a device and without root.
 func TestGuestBroker(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	gateways := l.configure(tunnelOptions{ports: map[*site]string{
 		l.clients(): l.guestTables(1, 1, ""), l.broker(): l.guestTables(2, 2, "between = true"),
@@ -40,7 +41,7 @@ func TestGuestBroker(t *testing.T) {
 		c.connect()
 		sent0, _ := l.clients().wanCount()
 		c.publish(40, brisk)
-		own := c.settled(20 * time.Second)
+		own := c.settled()
 		sent1, _ := l.clients().wanCount()
 		t.Logf("%s, QoS %d: far p50 %.2f ms, max %.2f ms; beside the broker p50 %.2f ms, max %.2f ms; WAN up %+v",
 			k.name, qos, ms(own[0].P50), ms(own[0].Max), ms(own[1].P50), ms(own[1].Max), sent1.sub(sent0))

@@ -71,7 +71,7 @@ func (h *hypervisor) apart(t *testing.T) {
 	h.useMixed()
 	g := h.guests[0]
 	for _, a := range append(seat{1, 1}.routers(mixed(1)), h.broker().host4, h.broker().host6) {
-		eventually(t, 10*time.Second, func() string { return missingUnless(h.reaches(g, a), fmt.Sprintf("%v does not answer", a)) })
+		eventually(t, hangGuard, func() string { return missingUnless(h.reaches(g, a), fmt.Sprintf("%v does not answer", a)) })
 	}
 	s := h.host.site
 	for _, a := range append(seat{1, 2}.addresses(mixed(2)), s.wan4, s.wan6, s.host4, netip.MustParseAddr("172.16.1.1")) {
@@ -88,7 +88,7 @@ func (h *hypervisor) spoofs(t *testing.T) {
 	other, theirs, ko := h.guests[1], seat{1, 2}, mixed(2)
 	before := h.lab.port(h.host, own.port(k)).Counters.Spoofed
 	for _, a := range theirs.routers(ko) { // who know the other then
-		eventually(t, 10*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			return missingUnless(h.reaches(other, a), fmt.Sprintf("%v does not answer", a))
 		})
 	}
@@ -187,13 +187,13 @@ func (h *hypervisor) flood(t *testing.T, c *conversation, bad *guest, k kind) {
 	})
 	c.publish(40, brisk)
 	sending.Wait()
-	own := c.settled(30 * time.Second)
+	own := c.settled()
 	p := h.lab.port(h.host, lastSeat.port(k))
 	t.Logf("%s: %+v; the others' messages: p50 %.2f ms, max %.2f ms", k.name, p.Counters, ms(own[0].P50), ms(own[0].Max))
 	if p.Counters.Spoofed.MAC < 1000 || p.Counters.Malformed == 0 {
 		t.Errorf("%s: the rubbish did not come: %+v", k.name, p.Counters)
 	}
-	eventually(t, 10*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		return missingUnless(h.reaches(bad, lastSeat.routers(k)[0]), "the router does not answer the guest that flooded")
 	})
 }
@@ -212,15 +212,12 @@ func (h *hypervisor) gatewayKilled(t *testing.T) {
 		h.outside(h.host.start)
 		h.waitUp(h.gateways...)
 		published.Wait()
-		c.settled(60 * time.Second)
+		c.settled()
 		worst = max(worst, time.Since(begin))
 	}
 	t.Logf("10 times killed: all delivered after %v at most", worst.Round(time.Millisecond))
 	c.end()
 }
-
-// back is how long after its NIC's coming up a guest may wait for its port.
-const back = 2 * time.Second
 
 // A guest that is killed, crashes or reboots disturbs no other, and has its ports back.
 func (h *hypervisor) guestKilled(t *testing.T) {
@@ -242,7 +239,7 @@ func (h *hypervisor) guestKilled(t *testing.T) {
 			c.publish(10, brisk)
 			g.awaitBoot()
 			worst = max(worst, h.portBack(g, kinds[round%len(kinds)]))
-			c.settled(10 * time.Second)
+			c.settled()
 		}
 		t.Logf("20 times started: the router answers after %v at most", worst.Round(time.Millisecond))
 		c.end()
@@ -257,9 +254,9 @@ func (h *hypervisor) portBack(g *guest, k kind) time.Duration {
 	t.Helper()
 	g.ask("net", lastSeat.net(k), nil)
 	var p order.Pinged
-	g.ask("ping", order.Ping{To: lastSeat.routers(k)[0], Count: 100, Every: 50 * time.Millisecond, Wait: 5 * time.Second, First: true}, &p)
-	if p.Got == 0 || p.First > back {
-		t.Errorf("%s: the router answers after %v: %+v", k.name, p.First, p)
+	g.ask("ping", order.Ping{To: lastSeat.routers(k)[0], Count: 1000, Every: 50 * time.Millisecond, Wait: 5 * time.Second, First: true}, &p)
+	if p.Got == 0 {
+		t.Errorf("%s: the router does not answer: %+v", k.name, p)
 	}
 	return p.First
 }
@@ -273,7 +270,7 @@ func (h *hypervisor) portsByCommand(t *testing.T) {
 		for _, k := range kinds {
 			h.replug(t, g, k)
 			c.publish(10, brisk)
-			c.settled(10 * time.Second)
+			c.settled()
 		}
 		c.end()
 		return g
@@ -302,18 +299,18 @@ func (h *hypervisor) replug(t *testing.T, g *guest, k kind) {
 		add = append(add, "--dial")
 	}
 	command(add...)
-	eventually(t, 10*time.Second, func() string { return missingUnless(h.lab.port(h.host, name).Link.Up, name+" is not up") })
+	eventually(t, hangGuard, func() string { return missingUnless(h.lab.port(h.host, name).Link.Up, name+" is not up") })
 	var up order.Up
 	g.ask("net", order.Net{MAC: lastSeat.mac(k), DHCP: true, RA: true}, &up)
 	t.Logf("%s: leased %+v", name, up)
 	for _, a := range []netip.Addr{lastSeat.routers(k)[0], h.broker().host4, h.broker().host6} {
-		eventually(t, 10*time.Second, func() string { return missingUnless(h.reaches(g, a), fmt.Sprintf("%s: %v does not answer", name, a)) })
+		eventually(t, hangGuard, func() string { return missingUnless(h.reaches(g, a), fmt.Sprintf("%s: %v does not answer", name, a)) })
 	}
 	if now := h.lab.port(h.host, name); now.Link.Received <= received {
 		t.Errorf("%s: %d frames received, of which %d before the port was taken out", name, now.Link.Received, received)
 	}
 	command("del", name)
 	command(append(add, "--address", lastSeat.addresses(k)[0].String(), "--address", lastSeat.addresses(k)[1].String())...)
-	eventually(t, 10*time.Second, func() string { return missingUnless(h.lab.port(h.host, name).Link.Up, name+" is not up") })
+	eventually(t, hangGuard, func() string { return missingUnless(h.lab.port(h.host, name).Link.Up, name+" is not up") })
 	h.portBack(g, k)
 }

@@ -14,6 +14,7 @@ import (
 // configuration says so and not otherwise. The broker behind the peer it reaches in any
 // case, and a device beside its port carries on.
 func TestGuestsHost(t *testing.T) {
+	sideBySide(t)
 	const mac, guest, router = "52:54:00:01:07:01", "10.1.77.11", "10.1.77.1"
 	for _, host := range []bool{false, true} {
 		t.Run(fmt.Sprintf("host = %v", host), func(t *testing.T) {

@@ -186,7 +186,7 @@ func brokerArchive() ([]byte, error) {
 	}
 	a := &archive{}
 	a.folders("lib", "lib64", "lib/x86_64-linux-gnu", "etc")
-	a.file("etc/mosquitto.conf", 0o644, []byte("listener 1883\nallow_anonymous true\npersistence false\nuser root\nmax_queued_messages 0\n"))
+	a.file("etc/mosquitto.conf", 0o644, []byte("listener 1883\nallow_anonymous true\npersistence false\nuser root\nmax_queued_messages 0\nmax_inflight_messages 0\n"))
 	a.file("etc/passwd", 0o644, []byte("root:x:0:0::/:\n"))
 	from := map[string]string{"mosquitto": program}
 	for _, f := range strings.Fields(string(out)) {

@@ -59,6 +59,7 @@ for d in *.deb; do dpkg -x "$d" root; done
 // From version 8 on QEMU bears a NIC at a vhost-user port that has MSI-X, as it is without
 // vectors=0, under emulation too; and its stream comes back to a gateway that listens.
 func TestNewerQEMU(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	q := newerQEMU(t, l.dir)
 	at := seat{1, 1}
@@ -82,7 +83,7 @@ func TestNewerQEMU(t *testing.T) {
 			l.waitUp(gateways...)
 		}
 		for _, k := range kinds {
-			eventually(t, 10*time.Second, func() string {
+			eventually(t, hangGuard, func() string {
 				return missingUnless(k.name == "dgram" || l.port(gateways[0], at.port(k)).Link.Up, k.name+" is not up")
 			})
 			g.ask("net", at.net(k), nil)

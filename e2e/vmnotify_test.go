@@ -85,11 +85,11 @@ const brisk = 50 * time.Millisecond
 // settled waits until all that was published came to all, then fails the test unless it
 // came once, in order, and over connections that never broke. It returns how long the
 // guests' own messages took.
-func (c *conversation) settled(limit time.Duration) []order.Quantiles {
+func (c *conversation) settled() []order.Quantiles {
 	t := c.h.t
 	t.Helper()
 	var got []order.Received
-	eventually(t, limit, func() string {
+	eventually(t, longestTimer, func() string {
 		got = make([]order.Received, len(c.h.guests))
 		c.h.together(func(number int, g *guest) error {
 			return g.try("received", order.Name{Name: c.client(number)}, &got[number-1])
@@ -145,7 +145,7 @@ func (h *hypervisor) notify(k kind, qos byte) float64 {
 	h.talks++
 	c := h.converse(fmt.Sprintf("%s-%d-%d", k.name, qos, h.talks), qos)
 	c.publish(2, brisk) // which acquaints the gateways with the topics
-	c.settled(10 * time.Second)
+	c.settled()
 	s := h.host.site
 	if k == device {
 		s = h.device.site
@@ -153,7 +153,7 @@ func (h *hypervisor) notify(k kind, qos byte) float64 {
 	time.Sleep(500 * time.Millisecond)
 	up0, down0 := s.wanCount()
 	c.publish(messages, slow)
-	own := c.settled(10 * time.Second)
+	own := c.settled()
 	time.Sleep(500 * time.Millisecond)
 	up1, down1 := s.wanCount()
 	c.end()
@@ -170,6 +170,7 @@ func (h *hypervisor) notify(k kind, qos byte) float64 {
 // TestGuests is about virtual machines at ports of each kind, whose gateway has neither
 // a device nor root. The guests are booted once, since that takes longer than most else.
 func TestGuests(t *testing.T) {
+	concurrently(t) // It takes longer than any other test.
 	h := newHypervisor(t)
 	begin := time.Now()
 	h.bootGuests()
@@ -197,14 +198,10 @@ func TestGuests(t *testing.T) {
 // than the same guests need behind a gateway with a device.
 func (h *hypervisor) compareWithDevice(k kind, qos byte) {
 	h.t.Helper()
-	again := false
-	judge(h.t, func(a *attempt) {
-		if _, measured := h.behind[qos]; !measured || again {
-			h.behind[qos] = h.notify(device, qos)
-		}
-		again = true
-		a.atMost(k.name, h.notify(k, qos), 1.05*h.behind[qos])
-	})
+	if _, measured := h.behind[qos]; !measured {
+		h.behind[qos] = h.notify(device, qos)
+	}
+	wantBytes(h.t, "a port against a TUN interface", h.notify(k, qos), h.behind[qos], 1.05*h.behind[qos])
 }
 
 // wantNobody fails the test if the hypervisor's gateway is root or has a device.
@@ -230,10 +227,7 @@ func (h *hypervisor) wantNobody() {
 func (h *hypervisor) wantOnlyCarrier(c *capture) {
 	t := h.t
 	t.Helper()
-	packets, complete := c.stop()
-	if !complete {
-		t.Errorf("the capture is not complete: %s", tail(c.log.String(), 4))
-	}
+	packets := c.stop()
 	raw, err := os.ReadFile(c.path)
 	if err != nil {
 		t.Fatal(err)

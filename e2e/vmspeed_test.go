@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"testing"
@@ -83,7 +84,10 @@ func TestGuestPace(t *testing.T) {
 		if k == user {
 			counter.finish(&m.arrived)
 		} else {
-			m.arrived = received() - before
+			eventually(t, hangGuard, func() string {
+				m.arrived = received() - before
+				return missingUnless(m.arrived >= paced, fmt.Sprintf("%s: %d of %d frames arrived", k.name, m.arrived, paced))
+			})
 		}
 		t.Logf("%-10s %6.0f frames/s from the guest, %d of %d arrived; echo p50 %.2f ms, p99 %.2f ms, %d of 200", k.name, m.perSecond, m.arrived, paced, ms(p.Took.P50), ms(p.Took.P99), p.Got)
 		return m
@@ -91,9 +95,6 @@ func TestGuestPace(t *testing.T) {
 	slirp := measure(user)
 	for _, k := range kinds {
 		m := measure(k)
-		t.Logf("%-10s %.2f times as many frames as the user-mode network", k.name, m.perSecond/slirp.perSecond)
-		if m.arrived < paced {
-			t.Errorf("%s: %d of %d frames arrived", k.name, m.arrived, paced)
-		}
+		observe(t, sample{what: k.name + " against QEMU's user-mode network, frames/s", value: m.perSecond, baseline: slirp.perSecond})
 	}
 }

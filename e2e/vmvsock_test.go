@@ -97,6 +97,7 @@ func (l *vsockLab) port(name string) engine.PortStatus {
 // address of its own; one that is killed leaves the other's connection as it is, and
 // connects again when it is back. A broker in a guest is reached from the other end.
 func TestVsockGuests(t *testing.T) {
+	sideBySide(t)
 	l := newVsockLab(t)
 	begin := time.Now()
 	for _, s := range sockets {
@@ -119,7 +120,7 @@ func TestVsockGuests(t *testing.T) {
 	l.wantSources()
 
 	l.guests["meter-2"].end(9)
-	eventually(t, 10*time.Second, func() string {
+	eventually(t, hangGuard, func() string {
 		if p := l.port("meter-2"); p.Link.Up || p.Vsock.Streams != 0 {
 			return fmt.Sprintf("the killed guest is there still: %+v %+v", p.Link, p.Vsock)
 		}
@@ -140,7 +141,7 @@ func TestVsockGuests(t *testing.T) {
 func (l *vsockLab) connectMeter(name string) {
 	l.t.Helper()
 	// The forward's listener is open once the broker has answered it.
-	eventually(l.t, 20*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		if err := l.guests[name].try("connect", order.Client{Name: name, Vsock: 1883, Topic: "plant/+", QoS: 1}, nil); err != nil {
 			return err.Error()
 		}
@@ -169,7 +170,7 @@ func (l *vsockLab) wantReceived(names []string, want map[string]order.Sequence) 
 	l.t.Helper()
 	for _, name := range names {
 		var got order.Received
-		eventually(l.t, 20*time.Second, func() string {
+		eventually(l.t, hangGuard, func() string {
 			l.guests[name].ask("received", order.Name{Name: name}, &got)
 			for topic, s := range want {
 				if got.Topics[topic].Count < s.Count {
@@ -211,7 +212,7 @@ func (l *vsockLab) brokerInGuest() {
 	g.ask("relay", order.Relay{Vsock: 1883, To: netip.MustParseAddrPort("127.0.0.1:1883")}, nil)
 	at := guestBroker.Addr().String()
 	lan := l.broker().lan
-	eventually(l.t, 20*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		if out, err := lan.try("mosquitto_pub", "-h", at, "-q", "1", "-r", "-t", "plant/9", "-m", "retained"); err != nil {
 			return out
 		}
@@ -220,7 +221,7 @@ func (l *vsockLab) brokerInGuest() {
 	if got := strings.TrimSpace(lan.run("mosquitto_sub", "-h", at, "-q", "1", "-t", "plant/9", "-C", "1", "-W", "20")); got != "retained" {
 		l.t.Errorf("the broker in a guest gave %q", got)
 	}
-	eventually(l.t, 10*time.Second, func() string {
+	eventually(l.t, hangGuard, func() string {
 		if p := l.port("broker"); p.Vsock.Streams != 0 || p.Vsock.Dials < 2 || p.Vsock.Overdue != 0 {
 			return fmt.Sprintf("streams to the broker: %+v", p.Vsock)
 		}

@@ -10,54 +10,47 @@ import (
 	"time"
 )
 
-// A link of 20 ms each way. A broker that waits for acknowledgements before it
-// sends a small segment (Nagle; mosquitto's default) sends a message every 50 ms
-// in time only if the acknowledgements are not held back; one that is late makes
-// the next ones late. The limit without it is twice that of a link without delay:
-// whoever has slept for 20 ms takes longer to wake.
+// A fan-out merges on a link of 20 ms each way, with and without Nagle's algorithm in the
+// broker. With it, latency depends on the gateway not holding acknowledgements back.
 func TestDelay(t *testing.T) {
+	concurrently(t)
 	for _, c := range []struct {
 		name, line string
-		limit      time.Duration
-		claim      float64 // The typical WAN bytes per delivered message.
+		typical    float64 // The typical WAN bytes per delivered message.
 	}{
-		{"nodelay", "set_tcp_nodelay true", 4 * time.Millisecond, 1.4},
-		{"nagle", "set_tcp_nodelay false", 20 * time.Millisecond, 1.4},
+		{"nodelay", "set_tcp_nodelay true", 1.4},
+		{"nagle", "set_tcp_nodelay false", 1.4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			sideBySide(t)
 			l := newLab(t, 2)
 			l.broker().mosquitto(c.line)
 			defer l.relay(wire{Delay: 20 * time.Millisecond})()
 			f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second}
 			l.tunnel(tunnelOptions{offload: true})
-			judgeFine(t, func(a *attempt) {
-				plain := l.plainly(f)
-				m := l.fanOut(f)
-				m.report(t, "sheaf")
-				m.wantComplete(t, f.subscribers)
-				a.atMost("fan-out to 100", m.perMessage(), slack*c.claim)
-				a.within("added at p50", m.Latency.P50-plain.Latency.P50, c.limit)
-			})
+			plain := l.plainly(f)
+			m := l.fanOut(f)
+			m.report(t, "sheaf")
+			m.wantComplete(t, f.subscribers)
+			m.compareWith(t, "fan-out to 100", plain, medianSlack*c.typical)
 		})
 	}
 }
 
 // A message to 500 subscribers over 1 Mbit/s: plain, it takes 740 ms of the link.
 func TestNarrowLink(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	l.shape(1_000_000, 200*time.Millisecond)
 	gateways := l.tunnel(tunnelOptions{offload: true})
-	f := fanout{subscribers: 500, rate: 2, length: seconds(10, 6), settle: time.Second}
+	f := fanout{subscribers: 500, rate: 2, length: seconds(10, 6)}
 	defer wantNothingLost(t, gateways...)
-	judge(t, func(a *attempt) {
-		m := l.fanOut(f)
-		m.report(t, "1 Mbit/s")
-		m.wantComplete(t, f.subscribers)
-		a.atMost("fan-out to 500", m.perMessage(), slack*1.0)
-		// At p90: of 20 messages one or two may meet what else the machine does.
-		a.within("until the last subscriber", m.Last.P90, 60*time.Millisecond)
-	})
+	m := l.fanOut(f)
+	m.report(t, "1 Mbit/s")
+	m.wantComplete(t, f.subscribers)
+	wantBytes(t, "fan-out to 500", m.perMessage(), 0, medianSlack*1.0)
+	observeTime(t, "until the last subscriber, p90", m.Last.P90, 0)
 }
 
 // shape holds the link between the first two sites to a rate in bits a second of
@@ -93,10 +86,11 @@ func TestNoUDP(t *testing.T) {
 
 // A gateway whose address changes, as behind a mobile network: nothing ends.
 func TestAddressChange(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	gateways := l.tunnel(tunnelOptions{offload: true})
-	f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second, settle: time.Second}
+	f := fanout{subscribers: 100, rate: 20, length: 4 * time.Second}
 	m := l.fanOutWith(f, func() {
 		l.clients().gw.ip("addr add 192.0.2.101/24 dev wan0", "addr del 192.0.2.1/24 dev wan0")
 		// where the kernel takes the addresses of a subnet away with its first
@@ -119,14 +113,14 @@ func TestBrokerAddressChange(t *testing.T) {
 	caller := l.clients().gw
 	caller.hosts("192.0.2.2 broker.example")
 	gateways := l.tunnel(tunnelOptions{offload: true, endpoint: "broker.example:4747"})
-	f := fanout{subscribers: 20, rate: 10, length: 4 * time.Second, settle: 20 * time.Second}
+	f := fanout{subscribers: 20, rate: 10, length: 4 * time.Second}
 	var back time.Duration
 	m := l.fanOutWith(f, func() {
 		l.broker().gw.ip("addr add 192.0.2.102/24 dev wan0", "addr del 192.0.2.2/24 dev wan0")
 		_, _ = l.broker().gw.try("ip", "addr", "add", "192.0.2.102/24", "dev", "wan0")
 		caller.hosts("192.0.2.102 broker.example")
 		begin := time.Now()
-		eventually(t, 20*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			p := gateways[0].mustStatus().Peers[0]
 			return missingUnless(p.Up && strings.HasPrefix(p.Remote, "192.0.2.102:"), "not connected to the new address, but "+p.Remote)
 		})
@@ -138,44 +132,38 @@ func TestBrokerAddressChange(t *testing.T) {
 	m.wantComplete(t, f.subscribers)
 }
 
-// Bulk beside messages: they have lanes of their own. Bulk is as fast as half of
-// wireguard-go at least, and costs the messages little.
-func TestBulk(t *testing.T) {
+// Messages arrive intact beside a bulk transfer that runs as fast as the machine allows.
+func TestBulk(t *testing.T) { newLab(t, 2).compareBulk() }
+
+// Messages arrive intact beside a bulk transfer that fills the link's queue.
+func TestBulkOnNarrowLink(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
-	l.broker().mosquitto("set_tcp_nodelay true")
-	l.plainRoutes(true)
-	l.bulkBeside("plain")
-	l.plainRoutes(false)
-	ends := l.wireguard()
-	wireguard := l.bulkBeside("wireguard-go")
-	for _, p := range ends {
-		p.end(syscall.SIGTERM)
-	}
-	l.tunnel(tunnelOptions{offload: true})
-	inTime(t, func(within func(string, time.Duration, time.Duration)) {
-		b := l.bulkBeside("sheaf")
-		within("bulk adds at p99", b.beside.Latency.P99-b.alone.Latency.P99, 20*time.Millisecond)
-		if b.rate < wireguard.rate/2 {
-			t.Errorf("bulk: %.0f Mbit/s, less than half of wireguard-go's %.0f", b.rate/1e6, wireguard.rate/1e6)
-		}
-	})
+	defer l.relay(wire{Rate: 20_000_000, Backlog: 50 * time.Millisecond, Delay: 5 * time.Millisecond})()
+	l.compareBulk()
 }
 
-// On a narrow link bulk fills the link's own queue, here of 50 ms, in which
-// messages wait like everything else; what is before it they overtake.
-func TestBulkOnNarrowLink(t *testing.T) {
-	l := newLab(t, 2)
+// compareBulk runs messages beside a bulk transfer. In make bench-live it first does the
+// same through wireguard-go.
+func (l *lab) compareBulk() {
 	l.broker().mosquitto("set_tcp_nodelay true")
-	backlog := 50 * time.Millisecond
-	defer l.relay(wire{Rate: 20_000_000, Backlog: backlog, Delay: 5 * time.Millisecond})()
-	l.plainRoutes(true)
-	l.bulkBeside("plain")
-	l.plainRoutes(false)
+	var peerRate float64
+	var peerP99 time.Duration
+	if benchmarking() {
+		ends := l.wireguard()
+		b := l.bulkBeside("wireguard-go")
+		peerRate, peerP99 = b.rate, b.beside.Latency.P99
+		for _, p := range ends {
+			p.end(syscall.SIGTERM)
+		}
+	}
 	l.tunnel(tunnelOptions{offload: true})
-	inTime(t, func(within func(string, time.Duration, time.Duration)) {
-		b := l.bulkBeside("sheaf")
-		within("bulk adds at p99", b.beside.Latency.P99-b.alone.Latency.P99, backlog+20*time.Millisecond)
-	})
+	b := l.bulkBeside("sheaf")
+	if b.rate == 0 {
+		l.t.Error("the transfer made no progress")
+	}
+	observe(l.t, sample{what: "throughput against wireguard-go, Mbit/s", value: b.rate / 1e6, baseline: peerRate / 1e6})
+	observeTime(l.t, "p99 of messages against wireguard-go", b.beside.Latency.P99, peerP99)
 }
 
 // A bulk is a fan-out alone, and beside a bulk transfer that comes from where the
@@ -188,7 +176,7 @@ type bulk struct {
 func (l *lab) bulkBeside(what string) *bulk {
 	t := l.t
 	t.Helper()
-	f := fanout{subscribers: 100, rate: 20, length: 3 * time.Second, settle: time.Second}
+	f := fanout{subscribers: 100, rate: 20, length: 3 * time.Second}
 	b := &bulk{alone: l.fanOut(f)}
 	b.alone.report(t, what+", alone")
 	b.alone.wantComplete(t, f.subscribers)

@@ -8,18 +8,19 @@ import (
 // MQTT as browsers speak it. The masks of what clients send are random, four
 // bytes for each acknowledgement.
 func TestWebSocket(t *testing.T) {
+	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto(fmt.Sprintf("listener 9001 %s", l.broker().host4), "protocol websockets")
 	l.compare(
 		trial{
 			fanout:   fanout{protocol: "mqtt over websocket", topic: "plant/line-3/state"},
 			delivery: tally{"mqtt-ws", "PUBLISH", "plant/line-3/state"},
-			claim:    2.5,
+			typical:  2.5,
 		},
 		trial{
 			fanout:   fanout{protocol: "mqtt over websocket", topic: "plant/line-3/orders", qos: 1, far: true},
 			delivery: tally{"mqtt-ws", "PUBLISH", "plant/line-3/orders"}, answer: tally{"mqtt-ws", "PUBACK", ""},
-			claim: 10.2,
+			typical: 10.2,
 		},
 	)
 }

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 )
 
 // wireguardProgram builds wireguard-go, from the module whose package tun the tunnel uses,
@@ -46,7 +45,7 @@ func (l *lab) wireguard() []*process {
 		p := launch(t, "wireguard-go on "+s.gw.name, s.gw.command(program, "-f", device))
 		processes, controls = append(processes, p), append(controls, control)
 		t.Cleanup(func() { os.Remove(control) })
-		eventually(t, 5*time.Second, func() string {
+		eventually(t, hangGuard, func() string {
 			_, err := os.Stat(control)
 			if err != nil {
 				return err.Error()
