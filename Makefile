@@ -1,4 +1,4 @@
-# What people do with this repository. `make` alone says so.
+# Run `make` to list the targets. Those marked (root) install the Debian packages they need.
 
 GO        ?= go
 FUZZTIME  ?= 30s
@@ -6,107 +6,138 @@ CAPTURES  ?= ../shared/captures
 PACKAGES  := ./...
 BEFORE    ?= HEAD
 SOAK      ?= 20m
-LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables
-OTHERS    := nats-server redis-server rabbitmq-server openvpn openssl
+LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 nftables procps openssl gcc libc6-dev
+OTHERS    := nats-server redis-server rabbitmq-server openvpn
 PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2
 TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
-LIVE      ?= -page ../docs/benchmarks.md
+LIVE      ?= -workloads '.*' -scenarios '.*' -page ../docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
+INSTALL   := tools/apt-install.sh
+LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
+
+# The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
+CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
+CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|ManPagesAndCompletions)$$
+CHECK_LIVE    := e2e-core test-packages-core compat
+
+# The race detector runs on everything below these folders except the codec, which has no goroutines.
+CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools/checker/... ./tools/demo | grep -Ev '/engine/(aggregate|thin|wire)(/|$$)')
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
-.PHONY: packages packagers test-packages lab page
+.PHONY: packages packagers test-packages test-packages-core test-packages-rest
+.PHONY: check check-all fuzz-short lab lab-core e2e-core e2e-rest page
 
-help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
+help: ## List the targets
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
 
-build: ## build bin/sheaf, linked statically
+build: ## Build a static bin/sheaf
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
 
-packages: ## .deb, .rpm and .tar.xz for each of TARGETS, in bin/packages; docs/install.md
+packages: ## Build .deb, .rpm and .tar.xz packages for TARGETS in bin/packages
 	GO=$(GO) packaging/build.sh bin/packages $(TARGETS)
 
 packagers:
-	apt-get update -q && apt-get install -qy --no-install-recommends $(PACKAGING)
+	@$(INSTALL) $(PACKAGING)
 
-test-packages: packagers ## install and run the packages, foreign ones under qemu-user; root, installs from Debian
-	E2E=1 $(GO) run ./tools/gotest ./packaging -count=1 -v -timeout 0
+test-packages: packagers ## Install and run the packages, with qemu-user for other CPUs (root)
+	$(LAB_TEST) ./packaging -timeout 0
 
-passt: ## build bin/passt, which QEMU's -netdev passt starts in passt's place; docs/vm.md
+test-packages-core: packagers ## Install and run only this machine's package (root)
+	$(LAB_TEST) ./packaging -timeout 0 -run '$(CORE_PACKAGES)'
+
+test-packages-rest: packagers
+	$(LAB_TEST) ./packaging -timeout 0 -skip '$(CORE_PACKAGES)'
+
+passt: ## Build bin/passt, which QEMU's -netdev passt starts instead of passt (docs/vm.md)
 	$(GO) build -trimpath -o bin/passt ./tools/passt
 
-preload: ## build bin/libsheafkeylog.so, which has programs with OpenSSL write a key log; docs/tls.md
+preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a key log (docs/tls.md)
 	@mkdir -p $(dir $(PRELOAD))
 	gcc -shared -fPIC -O2 -Wall -Wextra -Werror -o $(PRELOAD) tools/keylog/preload/keylog.c -ldl
 
-test: lint ## run the linters and all tests, and say which were skipped and why
+test: lint ## Run the linters and all tests that need no lab, and list the skipped ones
 	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest $(PACKAGES)
 
-race: ## the packages that have goroutines, under the race detector; 3 minutes
-	$(GO) run ./tools/gotest -race ./engine ./engine/keylog ./engine/logs ./netstack ./netstack/governor ./netstack/firsthop ./netstack/link ./netstack/vhostuser ./netstack/vsock ./tunnel ./tools/checker/... ./tools/demo
+check: lab-core packagers ## Run what CI runs: test, race, compat and the core end-to-end and package tests (root)
+	@tools/steps.sh '$(CHECK_LIVE)' 'test race'
 
-lint: ## gofmt, go vet, staticcheck
+check-all: lab packagers ## Run every check that `make check` leaves out, and print a summary (root)
+	@tools/steps.sh 'e2e-rest fuzz-short vuln' 'test-packages-rest'
+
+race: ## Test the concurrent packages with the race detector
+	$(GO) run ./tools/gotest -race $(CONCURRENT)
+
+lint: ## Run gofmt, go vet and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet $(PACKAGES)
 	$(GO) tool staticcheck $(PACKAGES)
 
-vuln: ## govulncheck of what is installed; says so where its database cannot be had
+vuln: ## Run govulncheck on the shipped programs, if its database is reachable
 	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/passt
 
-notices: ## write THIRD_PARTY_NOTICES anew, from what is linked
+notices: ## Regenerate THIRD_PARTY_NOTICES
 	$(GO) test . -count=1 -run TestThirdPartyNotices -notices
 
-fuzz: ## run every fuzz target for FUZZTIME each
+fuzz: ## Run every fuzz target for FUZZTIME
 	@FUZZTIME=$(FUZZTIME) GO=$(GO) ./tools/fuzz.sh
 
-# An execution of the expander's or the stack's target is a whole exchange, of milliseconds.
-fuzz-long: ## 10 million executions over expander, stack, wire and the twelve scanners; 20 minutes
+fuzz-short:
+	@FUZZTIME=3s GO=$(GO) ./tools/fuzz.sh
+
+# One execution of FuzzExpander or FuzzStack is a whole exchange and takes milliseconds.
+fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executions (20 minutes)
 	@FUZZTIME=100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(Expander|Stack)$$'
 	@FUZZTIME=2100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(ParseFrame|ICMP|Splittable)$$'
 	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
 
-bench: ## README's table of sizes, and speed, in one run
+bench: ## Measure compression and speed on recorded captures
 	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES))
 
-frames: ## whether the working tree writes, byte for byte, the frames of the commit BEFORE; 3 minutes
+frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
 
-mutants: ## put small bugs into the core, one at a time: do its tests notice? 10 minutes
+mutants: ## Run mutation tests on the core (10 minutes)
 	$(GO) run ./tools/mutants
 
 simulate: ## simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
 	cd tools/simulate && EXACT=1 SEED=$(SEED) SEEDS=$(or $(SEEDS),$(if $(RUN),,0)) TRACE=$(TRACE) $(GO) test -v -run '$(or $(RUN),^TestSeeds$$)' -timeout 0
 
-demo: ## a broker, 100 subscribers, two gateways; no root, 15 s
+demo: ## Run a broker, 100 subscribers and two gateways (15 seconds)
 	@$(GO) run ./tools/demo
 
-# The services that Debian starts with some of the packages are in nobody's way:
-# the tests start brokers of their own in namespaces of their own.
-lab:
-	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS) gcc libc6-dev make sudo curl
-	DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends tshark prometheus
-	apt-get install -qy --no-install-recommends qemu-system-x86 $(BROWSER_PACKAGES)
+lab-core:
+	@$(INSTALL) $(LAB) qemu-system-x86 $(BROWSER_PACKAGES)
 
-e2e: lab ## real clients and real brokers in network namespaces; root, installs from Debian, 30 minutes
-	E2E=1 $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 55m $(E2EFLAGS)
+# The tests start their own brokers in their own namespaces, and ignore Debian's services.
+lab: lab-core
+	@$(INSTALL) $(OTHERS) sudo curl tshark prometheus
 
-page: ## of those, the page in Chromium; SHOTS=folder keeps screenshots
-	apt-get update -q && apt-get install -qy --no-install-recommends $(LAB) $(BROWSER_PACKAGES)
-	E2E=1 E2E_SHOTS=$(abspath $(SHOTS)) $(GO) test ./e2e -count=1 -v -run '^TestPageInBrowser$$'
+e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
+	$(LAB_TEST) ./e2e -timeout 55m $(E2EFLAGS)
 
-bench-live: ## sheaf beside plain, wireguard-go, openvpn, a bridge and a leaf node; root, installs from Debian, 22 minutes
-	apt-get update -q && apt-get install -qy $(LAB) $(OTHERS)
+e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, TLS, one guest and the page (root)
+	$(LAB_TEST) ./e2e -timeout 20m -run '$(CORE_E2E)'
+
+e2e-rest: lab
+	$(LAB_TEST) ./e2e -timeout 55m -skip '$(CORE_E2E)'
+
+page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
+	@$(INSTALL) $(LAB) $(BROWSER_PACKAGES)
+	E2E_SHOTS=$(abspath $(SHOTS)) $(LAB_TEST) ./e2e -run '^TestPageInBrowser$$'
+
+bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE selects (root, 2 hours)
 	@mkdir -p bin
-	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -workloads '.*' -json ../bin/bench-live.json $(LIVE)
+	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json $(LIVE)
 
-soak: ## gateways live for SOAK, 20 minutes: is what they hold flat? root, installs from Debian
-	apt-get update -q && apt-get install -qy $(LAB)
-	E2E=1 E2E_SOAK=$(SOAK) $(GO) run ./tools/gotest ./e2e -count=1 -v -timeout 0 -run '^TestSoak$$'
+soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
+	@$(INSTALL) $(LAB)
+	E2E_SOAK=$(SOAK) $(LAB_TEST) ./e2e -timeout 0 -run '^TestSoak$$'
 
-captures: ## make the simulated captures in testdata/ anew
+captures: ## Regenerate the simulated captures in testdata
 	$(GO) run ./tools/mkcapture -dir testdata
 
-recorded: ## record real clients and brokers into testdata/recorded anew, and README's table of them; 4 minutes
+recorded: ## Record testdata/recorded again and update its table in docs/benchmarks.md (4 minutes)
 	$(GO) run ./tools/mkcapture -record testdata/recorded
 	$(GO) run ./tools/bench -only sizes -page docs/benchmarks.md
