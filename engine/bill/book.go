@@ -44,7 +44,7 @@ func Open(path string, now time.Time) (*Book, error) {
 			return nil, damage
 		}
 		if err := os.Rename(path, path+".damaged"); err != nil {
-			return nil, fmt.Errorf("%v, and cannot be put aside: %w", damage, err)
+			return nil, fmt.Errorf("%v, and cannot be renamed: %w", damage, err)
 		}
 		if f, err = openFile(path); err != nil {
 			return nil, err

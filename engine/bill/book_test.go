@@ -111,7 +111,7 @@ func TestWriteCutShort(t *testing.T) {
 }
 
 func TestDamaged(t *testing.T) {
-	for _, content := range [][]byte{[]byte("something else\n"), make([]byte, 3*slotSize)} {
+	for _, content := range [][]byte{[]byte("something else\n"), make([]byte, maxFileSize)} {
 		path := filepath.Join(t.TempDir(), "month")
 		must(t, os.WriteFile(path, content, 0o600))
 		b, err := Open(path, may)

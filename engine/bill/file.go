@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"sheaf/netstack/boundedfile"
 )
 
 // A book's file is two lines of slotSize bytes, written by turns and in place:
@@ -20,29 +22,60 @@ import (
 // room on the disk and no right to the folder, once the file is open.
 const slotSize = 4096 // a block of most file systems, so that the two share none
 
+// formatVersion is written into every record. A record without a version has the same fields as
+// version 1, and readers that predate versions ignore the field. A later format must keep the
+// slot layout, so that this code recognises the file and leaves it alone.
+const formatVersion = 1
+
+// maxFileSize is the size beyond which a file is taken to be something other than a month file.
+// Such a file is refused instead of being renamed as damaged.
+const maxFileSize = 64 << 10
+
 // ErrDamaged tells that a file has no record that is whole.
 var ErrDamaged = errors.New("damaged")
 
 func formatSlot(r record) []byte {
-	text, _ := json.Marshal(r) // numbers and strings
+	text, _ := json.Marshal(struct { // Numbers and strings always encode.
+		Version int `json:"version"`
+		record
+	}{formatVersion, r})
 	return fmt.Appendf(nil, "%08x %-*s\n", crc32.ChecksumIEEE(text), slotSize-10, text)
 }
 
-func parseSlot(b []byte) (r record, ok bool) {
+// parseSlot decodes one slot. It returns the zero record if the slot is damaged, and an error if
+// it is intact but has a newer format.
+func parseSlot(b []byte) (record, error) {
 	sum, text, _ := bytes.Cut(bytes.TrimSpace(b), []byte(" "))
-	ok = string(sum) == fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) && json.Unmarshal(text, &r) == nil
-	return r, ok
+	var header struct{ Version int }
+	if string(sum) != fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) || json.Unmarshal(text, &header) != nil {
+		return record{}, nil
+	}
+	if header.Version > formatVersion {
+		return record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d", header.Version, formatVersion)
+	}
+	var r record
+	if json.Unmarshal(text, &r) != nil {
+		return record{}, nil
+	}
+	return r, nil
 }
 
 // load returns the later record of a file, or the zero one of an empty file.
 func load(f *os.File) (latest record, err error) {
+	if info, err := f.Stat(); err == nil && info.Size() > maxFileSize {
+		return latest, &os.PathError{Op: "read", Path: f.Name(), Err: &boundedfile.TooLargeError{Limit: maxFileSize}}
+	}
 	b := make([]byte, 2*slotSize)
 	n, err := f.ReadAt(b, 0)
 	if err != nil && err != io.EOF {
 		return latest, err
 	}
 	for _, slot := range [][]byte{b[:min(n, slotSize)], b[slotSize:max(n, slotSize)]} {
-		if r, ok := parseSlot(slot); ok && r.Serial > latest.Serial {
+		r, err := parseSlot(slot)
+		if err != nil {
+			return record{}, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+		if r.Serial > latest.Serial {
 			latest = r
 		}
 	}

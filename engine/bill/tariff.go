@@ -34,7 +34,7 @@ const maxBytes = 1e15
 func parseBytes(amount, unit string) (float64, error) {
 	n, ok := units[unit]
 	if !ok {
-		return 0, fmt.Errorf("%q is none of B, kB, MB, GB, TB, KiB, MiB, GiB, TiB", unit)
+		return 0, fmt.Errorf("%q is not one of the units B, kB, MB, GB, TB, KiB, MiB, GiB, TiB", unit)
 	}
 	if times, err := strconv.ParseFloat(amount, 64); err == nil {
 		n *= times
@@ -55,7 +55,7 @@ type Price struct {
 func (p *Price) UnmarshalText(b []byte) error {
 	m := regexp.MustCompile(priceForm).FindStringSubmatch(string(b))
 	if m == nil {
-		return fmt.Errorf(`%q is no price like "4 EUR/GB" or "0.5 USD/100 kB"`, b)
+		return fmt.Errorf(`%q is not a price like "4 EUR/GB" or "0.5 USD/100 kB"`, b)
 	}
 	bytes, err := parseBytes(m[3], m[4])
 	if err != nil {
@@ -73,7 +73,7 @@ type Budget struct{ Bytes uint64 }
 func (u *Budget) UnmarshalText(b []byte) error {
 	m := regexp.MustCompile(budgetForm).FindStringSubmatch(string(b))
 	if m == nil {
-		return fmt.Errorf(`%q is no budget like "500 MB/month" or "1.5 GB/month"`, b)
+		return fmt.Errorf(`%q is not a budget like "500 MB/month" or "1.5 GB/month"`, b)
 	}
 	bytes, err := parseBytes(m[1], m[2])
 	if err != nil {

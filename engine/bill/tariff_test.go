@@ -34,10 +34,10 @@ func TestNoTariff(t *testing.T) {
 			}
 		}
 	}
-	refused(new(Price), "no price like", "", "4", "4/GB", "4 EUR", "-4 EUR/GB", "4,5 EUR/GB", "NaN EUR/GB", "1e999 EUR/GB", "4 \x1b/GB", "4 \xff/GB")
-	refused(new(Price), "is none of B, kB", "4 EUR/Gb", "4 EUR/month")
+	refused(new(Price), "not a price like", "", "4", "4/GB", "4 EUR", "-4 EUR/GB", "4,5 EUR/GB", "NaN EUR/GB", "1e999 EUR/GB", "4 \x1b/GB", "4 \xff/GB")
+	refused(new(Price), "is not one of the units B, kB", "4 EUR/Gb", "4 EUR/month")
 	refused(new(Price), "not between", "4 EUR/0 GB")
-	refused(new(Budget), "no budget like", "", "500", "500 MB", "500 MB/day", "-1 MB/month")
-	refused(new(Budget), "is none of B, kB", "20 EUR/month")
+	refused(new(Budget), "not a budget like", "", "500", "500 MB", "500 MB/day", "-1 MB/month")
+	refused(new(Budget), "is not one of the units B, kB", "20 EUR/month")
 	refused(new(Budget), "not between", "0 MB/month", "0.9 B/month", "1000.001 TB/month")
 }
