@@ -87,7 +87,7 @@ func TestGuestsBesideAPort(t *testing.T) {
 	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers["broker"].refused.source.Load() != 2 || g.guests.spoofed.Load() != 2 {
 		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers["broker"].refused.source.Load(), g.guests.spoofed.Load())
 	}
-	if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix("10.1.0.64/26"), Peer: "broker"}); err == nil || !strings.Contains(err.Error(), "lies in the guests' network 10.1.0.0/24 of [vm]") {
+	if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix("10.1.0.64/26"), Peer: "broker"}); err == nil || !strings.Contains(err.Error(), "is inside the guest network 10.1.0.0/24 of [vm]") {
 		t.Error(err)
 	}
 }

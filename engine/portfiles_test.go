@@ -67,9 +67,9 @@ func TestPortFileMistakes(t *testing.T) {
 	for i, tt := range []struct{ text, want string }{
 		{"at = ", "m2.toml: line 1"},
 		{good + "mca = \"52:54:00:00:00:02\"\n", `m2.toml: line 3: unknown key "mca"`},
-		{good + "name = \"m3\"\n", "leave it away, or call the file m3.toml"},
-		{strings.ReplaceAll(good, ".12", ".11"), `address 10.1.0.11 is already that of port "m1"`},
-		{"# " + strings.Repeat("x", config.MaxPortFileSize), "has more than 65536 bytes"},
+		{good + "name = \"m3\"\n", "remove the key, or rename the file to m3.toml"},
+		{strings.ReplaceAll(good, ".12", ".11"), `address 10.1.0.11 is already used by port "m1"`},
+		{"# " + strings.Repeat("x", config.MaxPortFileSize), "larger than the limit of 64 KiB"},
 	} {
 		h.write(t, "m2.toml", tt.text)
 		h.look()

@@ -138,10 +138,10 @@ func TestPortsByCommand(t *testing.T) {
 		want string
 	}{
 		{VMPort{Name: "m2", At: h.at("m3")}, `port "m2" is there already, at ` + m2.At + "; remove it first"},
-		{VMPort{Name: "m3", At: h.at("m2")}, `port "m3": at = "` + m2.At + `": the socket is already that of port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), MAC: "52-54-00-00-00-02"}, `is already that of port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), Address: m2.Address}, `address 10.1.0.12 is already that of port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), Address: Prefixes{{netip.MustParsePrefix("10.3.0.12/32")}}}, "is in no network of [vm]"},
+		{VMPort{Name: "m3", At: h.at("m2")}, `port "m3": at = "` + m2.At + `": the socket is already used by port "m2"`},
+		{VMPort{Name: "m3", At: h.at("m3"), MAC: "52-54-00-00-00-02"}, `is already used by port "m2"`},
+		{VMPort{Name: "m3", At: h.at("m3"), Address: m2.Address}, `address 10.1.0.12 is already used by port "m2"`},
+		{VMPort{Name: "m3", At: h.at("m3"), Address: Prefixes{{netip.MustParsePrefix("10.3.0.12/32")}}}, "is outside the networks of [vm]"},
 		{VMPort{Name: "../m3", At: h.at("m3")}, "expected letters, digits"},
 		{VMPort{Name: "m3", At: h.at("none/m3")}, `port "m3": `},
 	} {
@@ -309,7 +309,7 @@ func TestInspectPorts(t *testing.T) {
 	if !slices.Equal(names, []string{"m1", "m2", "m4", "m5"}) {
 		t.Errorf("ports %q", names)
 	}
-	for i, want := range []string{"m3.toml: line 1: at is missing", `port "m2": the folder of its socket`, `port "m5": at ` + h.socket("m5") + " is something else than a socket; remove it"} {
+	for i, want := range []string{"m3.toml: line 1: at is missing", `port "m2": the socket directory`, `port "m5": ` + h.socket("m5") + " exists and is not a socket; remove it"} {
 		if i >= len(texts) || !strings.Contains(texts[i], want) {
 			t.Errorf("faults %q, expected %q", texts, want)
 		}

@@ -173,13 +173,13 @@ func TestHostGetsAnswersToDatagrams(t *testing.T) {
 func TestWrongBounds(t *testing.T) {
 	texts, _ := userspaceTexts(t, echoServer(t), "quic")
 	for line, want := range map[string]string{
-		`reach = ["lan"]`:              `reach: "lan" is none of`,
+		`reach = ["lan"]`:              `reach: "lan" is invalid`,
 		`reach = ["10.2.0.1/24"]`:      "did you mean 10.2.0.0/24",
-		`reach = ["10.2.0.1:0"]`:       "is none of",
+		`reach = ["10.2.0.1:0"]`:       "is invalid",
 		`rate = { packets = -1 }`:      "1 or more",
 		`rate = { processor = 0.009 }`: "0.01 or more",
 		`rate = { processor = nan }`:   "0.01 or more",
-		`[rate]` + "\nburst = \"0\"":   "lets nothing pass",
+		`[rate]` + "\nburst = \"0\"":   "would block all traffic",
 	} {
 		if _, err := ParseConfig([]byte(strings.Replace(texts[1], "[terminate]", line+"\n[terminate]", 1))); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", line, err, want)

@@ -84,11 +84,11 @@ func TestCheckPorts(t *testing.T) {
 	check(0, "is in order: 1 peer, 1 guest\n")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:none/m2\"\n")
 	// one of the directory keeps no gateway from starting
-	check(0, `port "m2": the folder of its socket, `+filepath.Join(dir, "ports", "none")+", is not there; make it")
+	check(0, `port "m2": the socket directory `+filepath.Join(dir, "ports", "none")+" does not exist; create it")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:../s/m2\"\n")
 	check(0, "is in order: 1 peer, 2 guests\n")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:../s/"+strings.Repeat("m", 108)+"\"\n")
-	check(0, "that of a socket has room for 107")
+	check(0, "a socket path is limited to 107")
 	clitest.WriteText(t, config, strings.Replace(clitest.ReadText(t, config), "s/m1", "none/m1", 1))
-	check(2, `line 11: [[vm.port]] "m1": at: the folder of its socket, `)
+	check(2, `line 11: [[vm.port]] "m1": at: the socket directory `)
 }

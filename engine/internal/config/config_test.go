@@ -16,7 +16,7 @@ import (
 const print1 = "FINGERPRINT"
 
 // good is a configuration with all that is needed.
-func good(t *testing.T) string {
+func good(t testing.TB) string {
 	return strings.ReplaceAll(`key = "/etc/sheaf/key"
 listen = ":4747"
 [tun]
@@ -65,27 +65,26 @@ func TestConfigMistakes(t *testing.T) {
 		{"no peer", "[[peer]]", "[[forward]]", "unknown key"},
 		{"no name", `name = "plant-7"`, "", "name is missing"},
 		{"no allowed", `allowed = ["10.1.0.0/16", "10.5.0.1"]`, "", "allowed is missing"},
-		{"no prefix", "10.1.0.0/16", "10.1.0.0-16", "no prefix like 10.2.0.0/24"},
+		{"no prefix", "10.1.0.0/16", "10.1.0.0-16", "not a prefix like 10.2.0.0/24"},
 		{"bits", "10.1.0.0/16", "10.1.0.9/16", "did you mean 10.1.0.0/16?"},
-		{"twice", "10.5.0.1", "10.1.0.0/16", "already another peer's"},
+		{"twice", "10.5.0.1", "10.1.0.0/16", "already assigned to a peer"},
 		{"endpoint", "gw.example.net:4747", "gw.example.net", "expected HOST:PORT"},
 		{"nobody calls", `endpoint = "gw.example.net:4747"`, "", ""},
 		{"mtu", "[tun]", "[tun]\nmtu = 100", "mtu = 100 is not between 576 and 65000"},
 		{"address", `address = ["10.99.0.1/24", "fd99::1/64"]`, "", "address is missing"},
 		{"log", "[tun]", "log = \"loud\"\n[tun]", "expected debug, info, warn or error"},
 		{"metrics", "[tun]", "metrics = \"9090\"\n[tun]", "metrics = \"9090\": expected HOST:PORT"},
-		{"duration", "[tun]", "window = \"5 parsecs\"\n[tun]", `"5 parsecs" is no duration`},
+		{"duration", "[tun]", "window = \"5 parsecs\"\n[tun]", `"5 parsecs" is not a duration`},
 		{"keepalive", "[tun]", "keepalive = \"999ms\"\n[tun]", "expected 1s to 1h"},
 		{"negative", "[tun]", "window = \"-1s\"\n[tun]", "not between 0 and 1h"},
 		{"compress", "[tun]", "compress = 23\n[tun]", `expected "off" or a zstd level`},
 		{"similarity", "[tun]", "similarity = [\"colour\"]\n[tun]", `"colour": expected a list of event`},
-		{"none and more", "[tun]", "similarity = [\"none\", \"event\"]\n[tun]", "none goes with nothing else"},
 		{"isolate", "[tun]", "isolate = [\"flows\", \"10.0.0.0/8\"]\n[tun]", `isolate: "flows": expected`},
 		{"pad", "[tun]", "pad = 100\n[tun]", "pad: 100: expected a power of two"},
-		{"carrier", "[tun]", "carrier = [\"pigeon\"]\n[tun]", "none of quic, tls, plain"},
+		{"carrier", "[tun]", "carrier = [\"pigeon\"]\n[tun]", "one of quic, tls, plain"},
 		{"protocol", "[tun]", "protocols = [\"mqtt\"]\n[tun]", "expected NAME@PORT"},
-		{"nothing to carry", "[tun]\naddress = [\"10.99.0.1/24\", \"fd99::1/64\"]\n", "", "nothing to carry"},
-		{"both ends", "[[peer]]", "[terminate]\nprefixes = [\"10.2.0.0/24\"]\n[[peer]]", "[tun] excludes"},
+		{"no source of traffic", "[tun]\naddress = [\"10.99.0.1/24\", \"fd99::1/64\"]\n", "", "no source of traffic"},
+		{"both ends", "[[peer]]", "[terminate]\nprefixes = [\"10.2.0.0/24\"]\n[[peer]]", "[tun] cannot be combined"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

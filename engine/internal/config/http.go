@@ -11,7 +11,10 @@ import (
 	"sheaf/netstack/boundedfile"
 )
 
-// PageAddress returns where the page is served, or "". Without a host that is loopback.
+const minTokenLength = 16
+
+// PageAddress returns the address of the status page, or "" if it is off. The host defaults to
+// loopback.
 func (c *Config) PageAddress() string {
 	if strings.HasPrefix(c.HTTP, ":") {
 		return "127.0.0.1" + c.HTTP
@@ -19,7 +22,7 @@ func (c *Config) PageAddress() string {
 	return c.HTTP
 }
 
-// checkHTTP checks that the page is not open to all.
+// checkHTTP requires a token unless the page is on loopback.
 func (c *Config) checkHTTP() error {
 	if c.HTTP == "" {
 		return nil
@@ -29,12 +32,12 @@ func (c *Config) checkHTTP() error {
 		return fmt.Errorf("http = %q: expected HOST:PORT, such as 127.0.0.1:9477", c.HTTP)
 	}
 	if !page.Loopback(host) && c.HTTPTokenFile == "" {
-		return fmt.Errorf("http = %q: expected 127.0.0.1 as its host, or else http_token_file, the path of a secret that the page asks for", c.HTTP)
+		return fmt.Errorf("http = %q: a page that is not on loopback needs an access token: set http_token_file, or use 127.0.0.1", c.HTTP)
 	}
 	return nil
 }
 
-// PageToken reads what the page asks for; "" where it asks for nothing.
+// PageToken reads the access token of the status page. It returns "" if none is configured.
 func (c *Config) PageToken() (string, error) {
 	path := c.HTTPTokenFile
 	if c.HTTP == "" || path == "" {
@@ -43,16 +46,13 @@ func (c *Config) PageToken() (string, error) {
 	b, err := boundedfile.Read(path, MaxTokenFileSize)
 	token := strings.TrimSpace(string(b))
 	if err == nil && (len(token) < minTokenLength || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })) {
-		err = fmt.Errorf("expected one word of %d ASCII characters or more in it", minTokenLength)
+		err = fmt.Errorf("expected a token of at least %d ASCII characters without spaces", minTokenLength)
 	}
 	if err != nil {
 		return "", fmt.Errorf("http_token_file = %q: %w; make one with: (umask 077; head -c 24 /dev/urandom | base64 > %s)", path, err, path)
 	}
 	if info, err := os.Stat(path); err == nil && info.Mode()&0o006 != 0 && runtime.GOOS != "windows" {
-		return "", fmt.Errorf("http_token_file = %q: it is open to all users; run: chmod o-rw %s", path, path)
+		return "", fmt.Errorf("http_token_file = %q: the file is accessible to all users; run: chmod o-rw %s", path, path)
 	}
 	return token, nil
 }
-
-// minTokenLength is the length of the shortest accepted token.
-const minTokenLength = 16

@@ -7,48 +7,73 @@ import (
 	"time"
 )
 
-// Rate is the [rate] table, or the rate of one [[peer]]: how much a peer may send. A frame
-// of 20 bytes can stand for thousands of packets, so the link's own rate bounds nothing.
-type Rate struct {
-	Packets   int64    `toml:"packets"`   // a second; more are dropped; default 100,000
-	Bytes     int64    `toml:"bytes"`     // of IP packets a second, likewise; default 125,000,000, which is 1 Gbit/s
-	Processor float64  `toml:"processor"` // cores for rebuilding its frames; then they wait; default 0.5
-	Burst     Duration `toml:"burst"`     // so long a time's worth of each may come at once; default 500ms
+// Queue is the [queue] table, which bounds the packets that wait for a lane's encoder.
+type Queue struct {
+	Bytes int      `toml:"bytes"`
+	Time  Duration `toml:"time"`
 }
 
-// DefaultRate is chosen above what one peer was measured to carry, 400 Mbit/s in 35,000
-// packets a second, and so that a message to 50,000 subscribers passes at once.
+const (
+	// A packet that has waited longer than defaultQueueTime has probably been retransmitted.
+	// Linux retransmits after 200 ms plus one round trip.
+	defaultQueueTime = 500 * time.Millisecond
+	// defaultQueueBytes holds defaultQueueTime of traffic at 67 Mbit/s.
+	defaultQueueBytes = 4 << 20
+)
+
+// QueueLimits returns the limits of each lane's queue.
+func QueueLimits(c *Config) (bytes int, age time.Duration) {
+	return cmp.Or(c.Queue.Bytes, defaultQueueBytes), c.Queue.Time.or(defaultQueueTime)
+}
+
+// Rate limits what a peer may send. The link rate is no such limit, because a frame of 20 bytes
+// can expand to thousands of packets.
+type Rate struct {
+	Packets   int64    `toml:"packets"`   // Packets is per second.
+	Bytes     int64    `toml:"bytes"`     // Bytes is per second, after decoding.
+	Processor float64  `toml:"processor"` // Processor is the number of CPU cores for decoding.
+	Burst     Duration `toml:"burst"`     // Burst is the depth of the token buckets.
+}
+
+// DefaultRate exceeds what one peer can normally carry, and lets a message to 50,000 subscribers
+// pass in one burst.
 var DefaultRate = Rate{Packets: 100_000, Bytes: 125_000_000, Processor: 0.5, Burst: Duration{500 * time.Millisecond, true}}
 
-// or returns the rate with what is not written taken from another.
+// MinProcessor is the smallest share of a CPU core that a peer can be given.
+const MinProcessor = 0.01
+
+// PeerRate returns the rate limits of a peer, with every field set.
+func PeerRate(c *Config, p *Peer) Rate { return p.Rate.or(c.Rate).or(DefaultRate) }
+
+// or fills the unset fields of r from def.
 func (r Rate) or(def Rate) Rate {
 	return Rate{cmp.Or(r.Packets, def.Packets), cmp.Or(r.Bytes, def.Bytes), cmp.Or(r.Processor, def.Processor), cmp.Or(r.Burst, def.Burst)}
 }
 
-// MinProcessor is the least share of a core that a peer can be given.
-const MinProcessor = 0.01
-
 func (r Rate) check() error {
 	switch {
 	case r.Packets < 0:
-		return fmt.Errorf("rate: packets = %d: expected how many a second, 1 or more", r.Packets)
+		return fmt.Errorf("rate: packets = %d: expected 1 or more per second", r.Packets)
 	case r.Bytes < 0:
-		return fmt.Errorf("rate: bytes = %d: expected how many a second, 1 or more", r.Bytes)
+		return fmt.Errorf("rate: bytes = %d: expected 1 or more per second", r.Bytes)
 	case r.Processor != 0 && !(r.Processor >= MinProcessor):
 		return fmt.Errorf("rate: processor = %v: expected a number of cores, %v or more", r.Processor, MinProcessor)
 	case r.Burst.Set && r.Burst.Duration == 0:
-		return errors.New("rate: burst = 0 lets nothing pass: expected a time like 500ms")
+		return errors.New("rate: burst = 0 would block all traffic: expected a duration like 500ms")
 	}
 	return nil
 }
 
-// Memory is the [memory] table, in bytes.
+// Memory is the [memory] table. All values are in bytes.
 type Memory struct {
-	Peer    int64 `toml:"peer"`    // what each peer may make the gateway hold; default 64 MiB
-	Process int64 `toml:"process"` // soft limit of the process; default: see Gateway.SetMemoryLimit
+	Peer    int64 `toml:"peer"`    // Peer is the budget of each peer.
+	Process int64 `toml:"process"` // Process is a soft limit for the process.
 
-	Connections int64 `toml:"connections"` // of [terminate], [[forward]] and TLS servers together; default 512 MiB
+	Connections int64 `toml:"connections"` // Connections is shared by all connections that end in the gateway.
 }
+
+// MinMemory is the smallest memory limit that can be configured.
+const MinMemory = 24 << 20
 
 func (m Memory) check() error {
 	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process), checkMemory("memory: connections", m.Connections))
@@ -60,9 +85,3 @@ func checkMemory(key string, bytes int64) error {
 	}
 	return nil
 }
-
-// MinMemory is the smallest memory limit that can be configured.
-const MinMemory = 24 << 20
-
-// PeerRate returns the rate limits of a peer, with every field set.
-func PeerRate(c *Config, p *Peer) Rate { return p.Rate.or(c.Rate).or(DefaultRate) }

@@ -16,7 +16,7 @@ func TestMemoryIsChecked(t *testing.T) {
 
 func TestTariffErrors(t *testing.T) {
 	for line, want := range map[string]string{
-		`price = "4 EUR"`: "no price like", `price = 4`: "no price like", `budget = 500`: "no budget like", `budget = "5 Mb/month"`: `"Mb" is none of`,
+		`price = "4 EUR"`: "not a price like", `price = 4`: "not a price like", `budget = 500`: "not a budget like", `budget = "5 Mb/month"`: `"Mb" is not one of`,
 	} {
 		if _, err := Parse([]byte(line + "\n" + good(t))); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", line, err)

@@ -35,7 +35,7 @@ func TestEveryKeyIsLocated(t *testing.T) {
 			if refused == 0 {
 				t.Errorf("%s takes anything", name)
 			}
-			if isTables(typ) {
+			if isTableArray(typ) {
 				walk(typ.Elem(), name+".", headers+"[["+name+"]]\n")
 			} else {
 				walk(typ, name+".", headers+"["+name+"]\n")

@@ -8,16 +8,16 @@ import (
 	"sheaf/tunnel"
 )
 
-// A Profile gives the keys that trade time for bytes their defaults, together.
+// Profile selects defaults for the keys that trade latency for bandwidth.
 type Profile string
 
-// The profiles. An empty one is the default.
+// These are the profiles. The empty string means ProfileDefault.
 const (
 	ProfileDefault Profile = "default"
-	ProfileMetered Profile = "metered" // for links that are paid by the byte
+	ProfileMetered Profile = "metered" // ProfileMetered is for links that are billed by volume.
 )
 
-// Check tells why p is no profile.
+// Check returns an error if p is unknown.
 func (p Profile) Check() error {
 	if p != "" && p != ProfileDefault && p != ProfileMetered {
 		return fmt.Errorf("profile %q: expected %s or %s", p, ProfileDefault, ProfileMetered)
@@ -25,27 +25,28 @@ func (p Profile) Check() error {
 	return nil
 }
 
-// Times are the values of the keys that a profile sets; 0 is not at all.
+// Times holds the values that a profile controls. Zero means off.
 type Times struct {
 	Window, AckWait, PingWait, Keepalive time.Duration
 }
 
-// times returns the profile's own.
+// times returns the profile's defaults. Both profiles start with the same keepalive, because a
+// longer one would lose the mapping of a NAT that times out after 30 s.
 func (p Profile) times() Times {
 	if p == ProfileMetered {
-		return Times{Window: 20 * time.Millisecond, AckWait: 110 * time.Millisecond, PingWait: time.Second, Keepalive: 55 * time.Second}
+		return Times{Window: 20 * time.Millisecond, AckWait: 110 * time.Millisecond, PingWait: time.Second, Keepalive: tunnel.DefaultKeepAlive}
 	}
 	lane := aggregate.Defaults()
 	return Times{Window: lane.Window, AckWait: lane.AckWait, PingWait: lane.PingWait, Keepalive: tunnel.DefaultKeepAlive}
 }
 
-// Times returns those in force: what is written, or else the profile's.
+// Times returns the effective values. A key that is set overrides the profile.
 func (c *Config) Times() Times {
 	t := c.Profile.times()
 	return Times{Window: c.Window.or(t.Window), AckWait: c.AckWait.or(t.AckWait), PingWait: c.PingWait.or(t.PingWait), Keepalive: c.Keepalive.or(t.Keepalive)}
 }
 
-// String lists the times by their keys.
+// String lists the values with their keys.
 func (t Times) String() string {
 	return fmt.Sprintf("window %v, ack_wait %v, ping_wait %v, keepalive %v", t.Window, t.AckWait, t.PingWait, t.Keepalive)
 }

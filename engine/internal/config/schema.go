@@ -8,9 +8,8 @@ import (
 	"strings"
 )
 
-// What a file may hold, as the types and tags of Config say it, in the words of who writes one.
-
-// keysOf returns the keys of a struct with their types, pointers taken off; of other types none.
+// keysOf yields the TOML keys of a struct with their types, without pointers. Other types have no
+// keys.
 func keysOf(t reflect.Type) iter.Seq2[string, reflect.Type] {
 	return func(yield func(string, reflect.Type) bool) {
 		if t.Kind() != reflect.Struct {
@@ -27,20 +26,22 @@ func keysOf(t reflect.Type) iter.Seq2[string, reflect.Type] {
 	}
 }
 
-// typeOfKey returns the type of a table's key, nil where it has no such key.
-func typeOfKey(table reflect.Type, key string) reflect.Type {
+// lookupKey returns the standard spelling and the type of a table's key. The type is nil if the
+// key is unknown.
+func lookupKey(table reflect.Type, key string) (string, reflect.Type) {
 	if table.Kind() == reflect.Map {
-		return table.Elem()
+		return key, table.Elem()
 	}
+	lower := strings.ToLower(key)
 	for k, t := range keysOf(table) {
-		if k == key {
-			return t
+		if k == lower {
+			return k, t
 		}
 	}
-	return nil
+	return key, nil
 }
 
-// isTable tells whether a type is written as a [table].
+// isTable reports whether a type is written as a [table].
 func isTable(t reflect.Type) bool {
 	for range keysOf(t) {
 		return true
@@ -48,16 +49,16 @@ func isTable(t reflect.Type) bool {
 	return t.Kind() == reflect.Map
 }
 
-// isTables tells whether a type is written as an [[array of tables]].
-func isTables(t reflect.Type) bool { return t.Kind() == reflect.Slice && isTable(t.Elem()) }
+// isTableArray reports whether a type is written as an [[array of tables]].
+func isTableArray(t reflect.Type) bool { return t.Kind() == reflect.Slice && isTable(t.Elem()) }
 
-// expected says how a table or a key's value is written.
+// expected describes how the table or value must be written.
 func (o *outline) expected() string {
 	switch zero := reflect.Zero(o.typ); {
-	case isTables(o.typ):
-		return fmt.Sprintf("[[%s]], in double brackets, and its keys below", o.name)
+	case isTableArray(o.typ):
+		return fmt.Sprintf("[[%s]], in double brackets, followed by its keys", o.name)
 	case isTable(o.typ):
-		return fmt.Sprintf("[%s], in single brackets, and its keys below", o.name)
+		return fmt.Sprintf("[%s], in single brackets, followed by its keys", o.name)
 	case o.typ == reflect.TypeFor[Duration]():
 		return `a duration like "5ms" or "2s"`
 	case zero.Kind() == reflect.Bool:
@@ -65,26 +66,29 @@ func (o *outline) expected() string {
 	case zero.CanInt():
 		return "a whole number, without quotes or a unit"
 	case zero.CanUint():
-		return "a whole number from 0 on, without quotes"
+		return "a non-negative whole number, without quotes"
 	case zero.CanFloat():
 		return "a number, without quotes"
 	case zero.Kind() == reflect.Slice:
-		return `a list of texts, like ["a", "b"]`
+		return `a list of strings, like ["a", "b"]`
 	}
-	return "a text in quotes"
+	return "a string in quotes"
 }
 
-// suggest says what to do about a key that a table does not have; root is the whole file's.
+// suggest returns advice about a key that table lacks. The root type is that of the whole file.
 func suggest(root, table reflect.Type, key string) string {
 	var all []string
-	nearest, least := "", min(3, len(key)) // up to two slips
+	nearest, least := "", min(3, len(key)) // Up to two typing errors are tolerated.
 	for k := range keysOf(table) {
 		all = append(all, k)
+		if len(key) >= len(k)+least {
+			continue
+		}
 		if d := editDistance(strings.ToLower(key), k); d < least {
 			nearest, least = k, d
 		}
 	}
-	if places := homes(root, "", "", key); len(places) > 0 && least > 1 {
+	if places := validPlaces(root, "", "", key); len(places) > 0 && least > 1 {
 		return "move it " + strings.Join(places, " or ")
 	}
 	if nearest != "" {
@@ -93,24 +97,23 @@ func suggest(root, table reflect.Type, key string) string {
 	return "expected one of " + strings.Join(all, ", ")
 }
 
-// homes says where a key may stand, in a table and those within it. The table's keys begin with
-// prefix, and stand at place; both are empty for the whole file.
-func homes(table reflect.Type, prefix, place, key string) (all []string) {
+// validPlaces lists the places where a key is valid, in table and the tables within it. The prefix and
+// place arguments name table itself, and are empty for the whole file.
+func validPlaces(table reflect.Type, prefix, place, key string) (all []string) {
 	for k, t := range keysOf(table) {
 		switch name := prefix + k; {
 		case k == key:
 			all = append(all, cmp.Or(place, "above the first table"))
-		case isTables(t):
-			all = append(all, homes(t.Elem(), name+".", "below [["+name+"]]", key)...)
+		case isTableArray(t):
+			all = append(all, validPlaces(t.Elem(), name+".", "below [["+name+"]]", key)...)
 		default:
-			all = append(all, homes(t, name+".", "below ["+name+"]", key)...)
+			all = append(all, validPlaces(t, name+".", "below ["+name+"]", key)...)
 		}
 	}
 	return all
 }
 
-// editDistance returns how many bytes have to be added, removed or replaced to make b of a
-// (Levenshtein).
+// editDistance returns the Levenshtein distance between two strings, in bytes.
 func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -5,20 +5,49 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
+	"time"
 
+	"sheaf/engine/credentials"
 	"sheaf/tunnel"
 )
 
-// What is right about the [[tls]] tables.
+// TLS is a [[tls]] table. It names servers whose TLS records are decrypted, merged and re-
+// encrypted to the same bytes. The session keys come from the peer (only Servers is set), from a
+// key log, or from terminating TLS in the gateway (Certificate is set).
+type TLS struct {
+	Servers []string `toml:"server"`
 
-// checkTLS checks the [[tls]] tables, each and beside one another.
+	KeyLog string `toml:"keylog"`
+	Empty  bool   `toml:"empty"` // Empty truncates the key log after it is read.
+
+	To          string   `toml:"to"` // To is the unencrypted backend.
+	Certificate string   `toml:"certificate"`
+	PrivateKey  string   `toml:"private_key"`
+	ClientCA    string   `toml:"client_ca"`
+	ClientAuth  string   `toml:"client_auth"`
+	CRL         string   `toml:"crl"`
+	ALPN        []string `toml:"alpn"`
+	Proxy       bool     `toml:"proxy"` // Proxy enables PROXY protocol v2.
+}
+
+// These are the values of client_auth.
+const (
+	authRequire = "require"
+	authRequest = "request"
+)
+
+// maxALPN is the length of the longest protocol name (RFC 7301 section 3.1).
+const maxALPN = 255
+
+// checkTLS validates the [[tls]] tables and checks that they do not conflict.
 func (c *Config) checkTLS() error {
 	if len(c.TLS) == 0 {
 		return nil
 	}
 	if slices.ContainsFunc(c.Carrier, func(name string) bool { v, err := tunnel.ParseCarrier(name); return err == nil && v == tunnel.Plain }) {
-		// Who listens on the link would have the secrets, and who calls might be anybody.
-		return errors.New(`[[tls]] excludes carrier "plain": secrets of connections go over an encrypted carrier only; remove one of the two`)
+		// An eavesdropper would learn the session keys, and peers would not be authenticated.
+		return errors.New(`[[tls]] cannot be combined with carrier "plain": session keys require an encrypted transport; remove one of the two`)
 	}
 	named := map[netip.AddrPort]bool{}
 	logs := map[string]bool{}
@@ -27,44 +56,99 @@ func (c *Config) checkTLS() error {
 		if err := t.check(); err != nil {
 			return fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
-		servers, _ := TLSServers(t) // checked
+		servers, _ := TLSServers(t) // This was validated earlier.
 		for _, s := range servers {
 			if named[s] {
-				return fmt.Errorf("[[tls]] %d: server %v is there twice: write it once", i+1, s)
+				return fmt.Errorf("[[tls]] %d: server %v appears twice: write it once", i+1, s)
 			}
 			named[s] = true
 		}
 		if t.Certificate != "" {
-			if err := c.checkFrontPlace(servers); err != nil {
+			if err := c.checkTerminationRoute(servers); err != nil {
 				return fmt.Errorf("[[tls]] %d: %w", i+1, err)
 			}
 		}
 		if t.KeyLog != "" && logs[t.KeyLog] {
-			return fmt.Errorf("[[tls]] %d: keylog %s is there twice: name all servers that write it in one table", i+1, t.KeyLog)
+			return fmt.Errorf("[[tls]] %d: keylog %s appears twice: name all servers that write it in one table", i+1, t.KeyLog)
 		}
 		logs[t.KeyLog] = true
 	}
 	return nil
 }
 
-// check checks a [[tls]] table by itself.
 func (t *TLS) check() error {
 	if len(t.Servers) == 0 {
-		return errors.New("server is missing: ADDR:PORT of the TLS servers, as clients reach them")
+		return errors.New("server is missing: list the ADDR:PORT that clients connect to")
 	}
 	if _, err := TLSServers(t); err != nil {
 		return err
 	}
 	switch {
 	case t.KeyLog != "" && (t.Certificate != "" || t.To != ""):
-		return errors.New("keylog excludes to and certificate: either the server writes the secrets down, or the gateway is the server")
+		return errors.New("keylog cannot be combined with to or certificate: use either a key log or TLS termination")
 	case t.Empty && t.KeyLog == "":
 		return errors.New("empty needs keylog, the file to empty")
 	}
-	return t.checkFront()
+	return t.checkTermination()
 }
 
-// TLSServers returns the addresses of the servers, those of IPv4 as such.
+// checkTermination validates the keys for TLS termination.
+func (t *TLS) checkTermination() error {
+	if t.Certificate == "" {
+		for key, set := range map[string]bool{
+			"to": t.To != "", "private_key": t.PrivateKey != "", "client_ca": t.ClientCA != "", "client_auth": t.ClientAuth != "",
+			"crl": t.CRL != "", "alpn": len(t.ALPN) > 0, "proxy": t.Proxy,
+		} {
+			if set {
+				return fmt.Errorf("%s needs certificate, which enables TLS termination", key)
+			}
+		}
+		return nil
+	}
+	switch _, err := TLSBackend(t); {
+	case t.PrivateKey == "":
+		return errors.New("private_key is missing: set it to the path of the certificate's key")
+	case t.To == "":
+		return errors.New("to is missing: set it to the ADDR:PORT of the unencrypted backend")
+	case err != nil:
+		return err
+	case t.ClientCA == "" && t.ClientAuth != "":
+		return errors.New("client_auth needs client_ca, the CA that signs client certificates")
+	case t.ClientCA == "" && t.CRL != "":
+		return errors.New("crl needs client_ca, the CA that signs client certificates")
+	case t.ClientAuth != "" && t.ClientAuth != authRequire && t.ClientAuth != authRequest:
+		return fmt.Errorf("client_auth = %q: expected %s or %s", t.ClientAuth, authRequire, authRequest)
+	}
+	for _, p := range t.ALPN {
+		if p == "" || len(p) > maxALPN {
+			return fmt.Errorf("alpn: %q is not 1 to %d bytes long", p, maxALPN)
+		}
+	}
+	return nil
+}
+
+// checkTerminationRoute checks that connections to the servers reach the gateway. Without a TUN
+// interface, [terminate] must cover them and must not redirect them.
+func (c *Config) checkTerminationRoute(servers []netip.AddrPort) error {
+	if c.TUN != nil {
+		return nil
+	}
+	for _, s := range servers {
+		if c.Terminate == nil || !c.Terminate.Prefixes.contains(s.Addr()) {
+			return fmt.Errorf("server %v is not covered by [terminate]: add it to prefixes, or use [tun]", s)
+		}
+		mapped, _, err := TerminateTargets(c.Terminate)
+		if err != nil {
+			return err
+		}
+		if _, twice := mapped[s]; twice {
+			return fmt.Errorf("server %v is also in [terminate.map]: remove it there, because the to key already sets its backend", s)
+		}
+	}
+	return nil
+}
+
+// TLSServers returns the server addresses, with IPv4-mapped addresses unmapped.
 func TLSServers(t *TLS) ([]netip.AddrPort, error) {
 	var all []netip.AddrPort
 	for _, s := range t.Servers {
@@ -77,7 +161,40 @@ func TLSServers(t *TLS) ([]netip.AddrPort, error) {
 	return all, nil
 }
 
-// paths returns where the paths of files in the table are.
-func (t *TLS) paths() []*string {
-	return []*string{&t.KeyLog, &t.Certificate, &t.PrivateKey, &t.ClientCA, &t.CRL}
+// TLSBackend returns the address of the unencrypted server behind a TLS termination.
+func TLSBackend(t *TLS) (netip.AddrPort, error) {
+	a, err := netip.ParseAddrPort(t.To)
+	if err != nil || a.Port() == 0 {
+		return netip.AddrPort{}, fmt.Errorf("to = %q: expected ADDR:PORT, for example 127.0.0.1:1883", t.To)
+	}
+	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()), nil
+}
+
+// TLSCredentials returns the certificate settings of a TLS termination.
+func TLSCredentials(t *TLS) credentials.Config {
+	return credentials.Config{
+		Certificate: t.Certificate, PrivateKey: t.PrivateKey,
+		ClientCA: t.ClientCA, CRL: t.CRL, Optional: t.ClientAuth == authRequest, ALPN: t.ALPN,
+	}
+}
+
+// InspectTLSServer loads the files of a TLS termination and returns when its certificate expires.
+func InspectTLSServer(t *TLS) (until time.Time, err error) {
+	c, err := credentials.Open(TLSCredentials(t))
+	if err != nil {
+		return time.Time{}, err
+	}
+	return c.Until(), nil
+}
+
+// keyOfFileIn returns the key of the file that an error from [InspectTLSServer] names. The longest
+// match wins, because one path can be a prefix of another.
+func (t *TLS) keyOfFileIn(err error) string {
+	key, longest := "certificate", 0
+	for _, f := range [][2]string{{"certificate", t.Certificate}, {"private_key", t.PrivateKey}, {"client_ca", t.ClientCA}, {"crl", t.CRL}} {
+		if len(f[1]) > longest && strings.Contains(err.Error(), f[1]) {
+			key, longest = f[0], len(f[1])
+		}
+	}
+	return key
 }

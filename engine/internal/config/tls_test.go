@@ -21,13 +21,13 @@ func TestTLSMistakes(t *testing.T) {
 		{"port 0", "[[tls]]\nserver = [\"10.2.0.10:0\"]\n", `expected ADDR:PORT`},
 		{"a name", "[[tls]]\nserver = [\"broker:8883\"]\n", `expected ADDR:PORT`},
 		{"a zone", "[[tls]]\nserver = [\"[fe80::1%eth0]:8883\"]\n", `expected ADDR:PORT`},
-		{"twice in a table", "[[tls]]\nserver = [\"10.2.0.10:8883\", \"10.2.0.10:8883\"]\n", "[[tls]] 1: server 10.2.0.10:8883 is there twice"},
-		{"twice", "[[tls]]\n" + server + "[[tls]]\nserver = [\"[::ffff:10.2.0.10]:8883\"]\n", "[[tls]] 2: server 10.2.0.10:8883 is there twice"},
-		{"a key log twice", "[[tls]]\n" + server + "keylog = \"/k\"\n[[tls]]\nserver = [\"10.2.0.11:8883\"]\nkeylog = \"/k\"\n", "keylog /k is there twice"},
+		{"twice in a table", "[[tls]]\nserver = [\"10.2.0.10:8883\", \"10.2.0.10:8883\"]\n", "[[tls]] 1: server 10.2.0.10:8883 appears twice"},
+		{"twice", "[[tls]]\n" + server + "[[tls]]\nserver = [\"[::ffff:10.2.0.10]:8883\"]\n", "[[tls]] 2: server 10.2.0.10:8883 appears twice"},
+		{"a key log twice", "[[tls]]\n" + server + "keylog = \"/k\"\n[[tls]]\nserver = [\"10.2.0.11:8883\"]\nkeylog = \"/k\"\n", "keylog /k appears twice"},
 		{"two without a key log", "[[tls]]\n" + server + "[[tls]]\nserver = [\"10.2.0.11:8883\"]\n", ""},
 		{"empty nothing", "[[tls]]\n" + server + "empty = true\n", "empty needs keylog"},
-		{"two sources", "[[tls]]\n" + server + "keylog = \"/k\"\ncertificate = \"/c\"\n", "keylog excludes to and certificate"},
-		{"two sources, by the server", "[[tls]]\n" + server + "keylog = \"/k\"\nto = \"10.2.0.10:1883\"\n", "keylog excludes to and certificate"},
+		{"two sources", "[[tls]]\n" + server + "keylog = \"/k\"\ncertificate = \"/c\"\n", "keylog cannot be combined with to or certificate"},
+		{"two sources, by the server", "[[tls]]\n" + server + "keylog = \"/k\"\nto = \"10.2.0.10:1883\"\n", "keylog cannot be combined with to or certificate"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestTLSMistakes(t *testing.T) {
 func TestTLSExcludesPlain(t *testing.T) {
 	for _, carrier := range []string{`["plain"]`, `["quic", "plain"]`} {
 		_, err := Parse([]byte("carrier = " + carrier + "\n" + good(t) + "[[tls]]\nserver = [\"10.2.0.10:8883\"]\n"))
-		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), `[[tls]] excludes carrier "plain"`) {
+		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), `[[tls]] cannot be combined with carrier "plain"`) {
 			t.Errorf("carrier = %s: %v", carrier, err)
 		}
 	}

@@ -50,7 +50,7 @@ func TestDoctorGuests(t *testing.T) {
 	running.Guests.Ports = running.Guests.Ports[1:]
 	want(examine(running), `warn guests the gateway that is running does not have port "m1"`)
 	clitest.WriteText(t, filepath.Join(dir, "s", "m1"), "")
-	want(examine(nil), `FAIL guests port "m1": at `+filepath.Join(dir, "s", "m1")+" is something else than a socket mend: remove it")
+	want(examine(nil), `FAIL guests port "m1": `+filepath.Join(dir, "s", "m1")+" exists and is not a socket mend: remove it")
 	if err := os.RemoveAll(filepath.Join(dir, "ports")); err != nil {
 		t.Fatal(err)
 	}

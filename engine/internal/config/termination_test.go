@@ -66,9 +66,9 @@ proxy = true
 		{"alpn 255", strings.Replace(whole, "mqtt", strings.Repeat("m", 255), 1), asIs, ""},
 		{"alpn 256", strings.Replace(whole, "mqtt", strings.Repeat("m", 256), 1), asIs, "is not 1 to 255 bytes long"},
 		{"userspace", whole, userspace("[terminate]\nprefixes = [\"10.2.0.0/24\"]\n"), ""},
-		{"userspace elsewhere", whole, userspace("[terminate]\nprefixes = [\"10.3.0.0/24\"]\n"), "server 10.2.0.10:8883 is in no prefix of [terminate]"},
-		{"userspace mapped", whole, userspace("[terminate]\nprefixes = [\"10.2.0.0/24\"]\nmap = { \"10.2.0.10:8883\" = \"127.0.0.1:1884\" }\n"), "is in the map of [terminate] as well"},
-		{"only forward", whole, userspace("[[forward]]\nfrom = \"tcp:127.0.0.1:1883\"\nto = \"10.1.0.10:1883\"\n"), "is in no prefix of [terminate]"},
+		{"userspace elsewhere", whole, userspace("[terminate]\nprefixes = [\"10.3.0.0/24\"]\n"), "server 10.2.0.10:8883 is not covered by [terminate]"},
+		{"userspace mapped", whole, userspace("[terminate]\nprefixes = [\"10.2.0.0/24\"]\nmap = { \"10.2.0.10:8883\" = \"127.0.0.1:1884\" }\n"), "is also in [terminate.map]"},
+		{"only forward", whole, userspace("[[forward]]\nfrom = \"tcp:127.0.0.1:1883\"\nto = \"10.1.0.10:1883\"\n"), "is not covered by [terminate]"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

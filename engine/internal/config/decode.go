@@ -1,0 +1,207 @@
+package config
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+	"github.com/pelletier/go-toml/v2/unstable"
+)
+
+// maxTables limits an array of tables, because an empty table takes far more memory than text.
+const maxTables = 250_000
+
+// decode fills the struct that v points to from TOML. Its error starts with a line number. The
+// document is valid up to that line.
+func decode(b []byte, v any) (*document, error) {
+	doc := &document{outline: outline{line: 1, typ: reflect.TypeOf(v).Elem()}}
+	w := walker{doc: doc, line: 1}
+	w.Reset(b)
+	for table := &doc.outline; w.NextExpression(); {
+		var err error
+		if n := w.Expression(); n.Kind == unstable.KeyValue {
+			err = w.keyValue(table, n)
+		} else {
+			table, err = w.header(n)
+		}
+		if err != nil {
+			return doc, atLine(w.line, err)
+		}
+	}
+	err := unmarshal(b, v)
+	if e, ok := errors.AsType[*toml.DecodeError](err); ok {
+		return doc, syntaxError(b, e)
+	} else if err != nil {
+		return doc, atLine(w.line, err)
+	}
+	return doc, nil
+}
+
+// syntaxError adds the text of the line and a hint to an error of the TOML decoder.
+func syntaxError(b []byte, e *toml.DecodeError) error {
+	line, column := e.Position()
+	hint := `expected [table], or key = value with strings in "quotes" and lists like ["a", "b"]`
+	if strings.Contains(e.Error(), "already") {
+		hint = "write it once"
+	}
+	var text []byte
+	for range line {
+		text, b, _ = bytes.Cut(b, []byte("\n"))
+	}
+	return fmt.Errorf("line %d, column %d: %s: %w; %s", line, column, excerpt(text), printable{withoutPosition(e)}, hint)
+}
+
+func unmarshal(b []byte, v any) error {
+	return toml.NewDecoder(bytes.NewReader(b)).DisallowUnknownFields().EnableUnmarshalerInterface().Decode(v)
+}
+
+// withoutPosition removes the position from a decoder error, since that may refer to a fragment of the file.
+func withoutPosition(err error) error {
+	var decode *toml.DecodeError
+	if errors.As(err, &decode) {
+		return errors.New(strings.TrimPrefix(decode.Error(), "toml: "))
+	}
+	return err
+}
+
+// excerpt returns the start of b as one printable line.
+func excerpt(b []byte) string {
+	words := strings.FieldsFunc(string(b[:min(len(b), maxMessage)]), func(r rune) bool { return r == ' ' || !strconv.IsPrint(r) })
+	if s := []rune(strings.Join(words, " ")); len(s) > 60 {
+		return string(s[:60]) + "..."
+	}
+	return strings.Join(words, " ")
+}
+
+// A walker builds the outline of a file. On the way it finds unknown keys, wrong brackets and
+// values of the wrong type, and reports them in TOML's terms instead of Go's.
+type walker struct {
+	unstable.Parser
+	doc          *document
+	line, offset int // These mark the end of the last key.
+}
+
+// descend follows the dotted key of n from a table and adds new keys to the outline.
+func (w *walker) descend(o *outline, n *unstable.Node) (_ *outline, err error) {
+	for parts := n.Key(); parts.Next(); {
+		raw := parts.Node().Raw
+		end := int(raw.Offset + raw.Length)
+		w.line, w.offset = w.line+bytes.Count(w.Data()[w.offset:end], []byte("\n")), end
+		if isTableArray(o.typ) && len(o.items) == 0 {
+			o = w.soleItem(o)
+		} else if len(o.items) > 0 {
+			o = o.items[len(o.items)-1]
+		}
+		if o, err = w.child(o, string(parts.Node().Data)); err != nil {
+			return nil, err
+		}
+	}
+	return o, nil
+}
+
+// child returns the outline of a table's key. Like the decoder, it ignores letter case.
+func (w *walker) child(table *outline, spelling string) (*outline, error) {
+	if !isTable(table.typ) {
+		return nil, fmt.Errorf("%s: expected %s", table.name, table.expected())
+	}
+	key, typ := lookupKey(table.typ, spelling)
+	if o := table.keys[key]; o != nil {
+		if o.spelling != spelling { // The decoder would let one silently replace the other.
+			return nil, fmt.Errorf("%s is written both as %q and as %q: use %q only", o.name, o.spelling, spelling, key)
+		}
+		return o, nil
+	}
+	name := strings.TrimPrefix(table.name+"."+key, ".")
+	if typ == nil {
+		return nil, fmt.Errorf("unknown key %q: %s", name, suggest(w.doc.typ, table.typ, key))
+	}
+	if key != spelling {
+		w.doc.warnAt(w.line, "the spelling %q is deprecated: write %q", spelling, key)
+	}
+	if table.keys == nil {
+		table.keys = map[string]*outline{}
+	}
+	table.keys[key] = &outline{line: w.line, name: name, spelling: spelling, typ: typ}
+	return table.keys[key], nil
+}
+
+// header returns the table that a [header] or [[header]] starts.
+func (w *walker) header(n *unstable.Node) (*outline, error) {
+	switch o, err := w.descend(&w.doc.outline, n); {
+	case err != nil:
+		return nil, err
+	case n.Kind == unstable.Table && isTable(o.typ):
+		return o, nil
+	case n.Kind == unstable.ArrayTable && isTableArray(o.typ):
+		return w.addItem(o)
+	case isTableArray(o.typ) && len(o.items) == 0:
+		return w.soleItem(o), nil
+	case isTable(o.typ) || isTableArray(o.typ):
+		return nil, fmt.Errorf("%s: expected %s", o.name, o.expected())
+	default:
+		return nil, fmt.Errorf("%s is not a table: remove the brackets, and add = and %s", o.name, o.expected())
+	}
+}
+
+// addItem appends an element to an array of tables.
+func (w *walker) addItem(array *outline) (*outline, error) {
+	switch {
+	case array.sole:
+		return nil, fmt.Errorf("%s in line %d: expected %s", array.name, array.line, array.expected())
+	case len(array.items) == maxTables:
+		return nil, fmt.Errorf("more than %d [[%s]] tables", maxTables, array.name)
+	}
+	item := &outline{line: w.line, name: array.name, typ: array.typ.Elem()}
+	array.items = append(array.items, item)
+	return item, nil
+}
+
+// soleItem accepts an ordinary table in place of an array with one element, as the decoder does.
+func (w *walker) soleItem(array *outline) *outline {
+	w.doc.warnAt(w.line, "[%[1]s] is deprecated: write [[%[1]s]], in double brackets", array.name)
+	array.sole = true
+	array.items = []*outline{{line: w.line, name: array.name, typ: array.typ.Elem()}}
+	return array.items[0]
+}
+
+// keyValue adds a key to a table and checks that its value has the right type.
+func (w *walker) keyValue(table *outline, n *unstable.Node) error {
+	o, err := w.descend(table, n)
+	if err != nil {
+		return err
+	}
+	assignment := w.Data()[w.offset : n.Raw.Offset+n.Raw.Length] // This starts at the equals sign.
+	if err := w.inline(o, n.Value()); err != nil {
+		return err
+	}
+	o.text = string(n.Value().Data)
+	alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: o.typ}}))
+	if err = withoutPosition(unmarshal(append([]byte("V"), assignment...), alone.Interface())); err == nil {
+		if n.Value().Kind != unstable.InlineTable || isTable(o.typ) {
+			return nil
+		}
+	} else if !strings.HasPrefix(err.Error(), "cannot ") { // The decoder's own errors name Go types.
+		return fmt.Errorf("%s %s: %w", o.name, excerpt(assignment), err)
+	}
+	return fmt.Errorf("%s %s: expected %s", o.name, excerpt(assignment), o.expected())
+}
+
+// inline adds the keys of an inline table, or of an array of inline tables.
+func (w *walker) inline(o *outline, value *unstable.Node) (err error) {
+	for all := value.Children(); err == nil && all.Next(); {
+		switch {
+		case value.Kind == unstable.InlineTable && isTable(o.typ):
+			err = w.keyValue(o, all.Node())
+		case value.Kind == unstable.Array && isTableArray(o.typ):
+			var item *outline
+			if item, err = w.addItem(o); err == nil {
+				err = w.inline(item, all.Node())
+			}
+		}
+	}
+	return err
+}

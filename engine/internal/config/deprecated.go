@@ -1,0 +1,47 @@
+package config
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/aggregate"
+)
+
+// Warnings describes the deprecated forms that the file uses. Each warning names the line and
+// what to write instead. Only the first 20 are kept.
+func (c *Config) Warnings() []string { return c.warnings }
+
+// migrate replaces values that an earlier release accepted with their current equivalents, and
+// warns about each. Deprecated spellings of keys and tables are handled by [walker].
+func (c *Config) migrate(doc *document) {
+	if c.Stall.Set && c.Stall.Duration == 0 {
+		doc.warnf("stall = 0 is deprecated and selects the default: remove the key")
+		c.Stall = Duration{}
+	}
+	if c.Queue.Bytes < 0 {
+		doc.warnf("[queue]: bytes = %d is deprecated and queues a single packet: write 1 or more", c.Queue.Bytes)
+		c.Queue.Bytes = 1
+	}
+	if i := slices.Index(c.Similarity, "none"); i >= 0 && len(c.Similarity) > 1 {
+		if _, err := aggregate.ParseSimilarity(slices.Concat(c.Similarity[:i], c.Similarity[i+1:])); err == nil {
+			doc.warnf(`similarity: "none" overrides the other entries: write ["none"]`)
+			c.Similarity = []string{"none"}
+		}
+	}
+	for i := range c.Forward {
+		f := &c.Forward[i]
+		if host, _, ok := splitHostPort(f.From); ok && !slices.Contains([]string{"tcp", "udp", "unix", "vsock"}, host) {
+			doc.warnf("[[forward]] %d: from = %q without a scheme is deprecated: write %q", i+1, f.From, "tcp:"+f.From)
+			f.From = "tcp:" + f.From
+		}
+	}
+	if t := c.Terminate; t != nil {
+		for _, from := range slices.Sorted(maps.Keys(t.Map)) {
+			if a, err := netip.ParseAddrPort(from); err == nil && !t.Prefixes.contains(a.Addr()) {
+				doc.warnf("[terminate]: map: %q has no effect: add %v to prefixes", from, a.Addr())
+				delete(t.Map, from)
+			}
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package config
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"sheaf/engine/bill"
+	"sheaf/tunnel"
+)
+
+// These paths are used unless the configuration names others.
+const (
+	DefaultControl   = "/run/sheaf/control"
+	DefaultMonthFile = systemStateDir + "/month"
+	systemStateDir   = "/var/lib/sheaf"
+)
+
+// MaxSocketPath is the length of the longest Unix socket path in bytes. See sun_path in unix(7).
+const MaxSocketPath = 107
+
+// off disables the control socket or the state file.
+const off = "off"
+
+// resolvePaths interprets the paths of a configuration that was read from file.
+func (c *Config) resolvePaths(file string) {
+	dir := filepath.Dir(file)
+	paths := []*string{&c.Key, &c.Control, &c.MonthFile, &c.StateFile, &c.HTTPTokenFile}
+	for i := range c.TLS {
+		t := &c.TLS[i]
+		paths = append(paths, &t.KeyLog, &t.Certificate, &t.PrivateKey, &t.ClientCA, &t.CRL)
+	}
+	for _, p := range paths {
+		if *p != "" && *p != off && !filepath.IsAbs(*p) {
+			*p = filepath.Join(dir, *p)
+		}
+	}
+	c.useCredential(dir)
+	if c.VM != nil {
+		c.VM.resolve(dir)
+	}
+	c.stateDir = stateDirFor(dir)
+}
+
+// stateDirFor returns the state directory for a configuration file in dir. A system-wide
+// installation uses the system's directory, and any other gateway stays inside its own.
+func stateDirFor(dir string) string {
+	abs, err := filepath.Abs(dir)
+	under := func(root string) bool { return strings.HasPrefix(abs+"/", root+"/") }
+	switch {
+	case err != nil, under("/proc"), abs == "/dev", under("/dev/fd"): // The file is a descriptor.
+		return ""
+	case under("/etc"), under("/usr/local/etc"):
+		return systemStateDir
+	}
+	return abs
+}
+
+// StatePath returns the file in which the gateway remembers its peers' addresses, or "" for none.
+// The default name contains the gateway's own fingerprint, so that gateways can share a directory.
+func StatePath(c *Config, own tunnel.Fingerprint) string {
+	dir := c.stateDir
+	if c.MonthFile != "" {
+		dir = filepath.Dir(c.MonthFile)
+	}
+	switch {
+	case c.StateFile == off:
+		return ""
+	case c.StateFile != "" || dir == "":
+		return c.StateFile
+	}
+	id, _, _ := strings.Cut(own.String(), "-")
+	return filepath.Join(dir, "peers-"+id+".state")
+}
+
+// ControlPath returns the path of the control socket, or "" if it is turned off.
+func ControlPath(c *Config) string {
+	if c.Control == off {
+		return ""
+	}
+	return cmp.Or(c.Control, DefaultControl)
+}
+
+// Tariff returns the configured price and budget.
+func (c *Config) Tariff() bill.Tariff { return bill.NewTariff(c.Price, c.Budget) }
+
+// MonthPath returns the path of the month file, or "" if monthly usage is not recorded.
+func (c *Config) MonthPath() string {
+	if c.Tariff().IsZero() {
+		return c.MonthFile
+	}
+	return cmp.Or(c.MonthFile, DefaultMonthFile)
+}
+
+// useCredential replaces a key in dir with the systemd credential of the same name, if there is
+// one. Only root can read the original, so this lets the service and root's commands share one
+// configuration.
+func (c *Config) useCredential(dir string) {
+	credentials := tunnel.CredentialsDirectory()
+	if credentials == "" || filepath.Dir(c.Key) != dir {
+		return
+	}
+	copied := filepath.Join(credentials, filepath.Base(c.Key))
+	if _, err := os.Stat(copied); err == nil {
+		c.KeyOriginal, _ = os.Stat(c.Key) // The original may not exist, for example in a pod.
+		c.Key = copied
+	}
+}

@@ -1,0 +1,156 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"sheaf/tunnel"
+)
+
+// Peer is a [[peer]] table, which describes another gateway.
+type Peer struct {
+	Name        string       `toml:"name"`
+	Fingerprint Fingerprints `toml:"fingerprint"`
+	Endpoint    string       `toml:"endpoint"` // Endpoint is empty if only the peer dials.
+	Allowed     Prefixes     `toml:"allowed"`  // Allowed lists the peer's subnets.
+	Reach       []string     `toml:"reach"`    // Reach lists the destinations that the peer may send to.
+	Rate        Rate         `toml:"rate"`     // Rate overrides [rate].
+	Memory      int64        `toml:"memory"`   // Memory overrides the peer key of [memory].
+}
+
+// checkPeers validates the [[peer]] tables and checks that they do not conflict.
+func (c *Config) checkPeers() error {
+	if len(c.Peers) == 0 {
+		return errors.New("no [[peer]]: at least one peer is required; add the table with name, fingerprint and allowed")
+	}
+	seen := map[netip.Prefix]bool{}
+	names := map[string]bool{}
+	for i := range c.Peers {
+		p := &c.Peers[i]
+		switch {
+		case p.Name == "":
+			return fmt.Errorf("[[peer]] %d: name is missing: choose any name to identify the peer in status and logs", i+1)
+		case names[p.Name]:
+			return fmt.Errorf("[[peer]] %q: name appears twice: give each peer its own name", p.Name)
+		case p.Endpoint == "" && c.Listen == "":
+			return fmt.Errorf("[[peer]] %q has no endpoint, and this gateway does not listen, so neither can connect: set endpoint here, or listen above the first table", p.Name)
+		}
+		names[p.Name] = true
+		if err := p.check(); err != nil {
+			return fmt.Errorf("[[peer]] %q: %w", p.Name, err)
+		}
+		for _, a := range p.Allowed {
+			if seen[a.Prefix] {
+				return fmt.Errorf("[[peer]] %q: allowed %v is already assigned to a peer: write it once", p.Name, a.Prefix)
+			}
+			seen[a.Prefix] = true
+		}
+	}
+	return nil
+}
+
+func (p *Peer) check() error {
+	if len(p.Allowed) == 0 {
+		return errors.New("allowed is missing: list the prefixes of the peer's subnets")
+	}
+	if _, err := p.Fingerprint.Parse(); err != nil {
+		return err
+	}
+	if p.Endpoint != "" {
+		if host, port, ok := splitHostPort(p.Endpoint); !ok || host == "" || port == 0 {
+			return fmt.Errorf("endpoint = %q: expected HOST:PORT, with a port from 1 to 65535", p.Endpoint)
+		}
+	}
+	for _, a := range p.Allowed {
+		if a.Prefix != a.Masked() {
+			return fmt.Errorf("allowed %v has host bits set: did you mean %v?", a.Prefix, a.Masked())
+		}
+	}
+	if _, err := ParseReach(p.Reach); err != nil {
+		return err
+	}
+	return cmp.Or(p.Rate.check(), checkMemory("memory", p.Memory))
+}
+
+// TunnelPeers returns the peers for the tunnel of a gateway whose key is own.
+func TunnelPeers(c *Config, own tunnel.Key) (all []tunnel.PeerConfig, err error) {
+	owners := map[tunnel.Fingerprint]string{}
+	for _, p := range c.Peers {
+		fingerprints, err := p.Fingerprint.Parse()
+		if err != nil {
+			return nil, fmt.Errorf("[[peer]] %q: %w", p.Name, err)
+		}
+		if slices.Contains(fingerprints, own.Fingerprint()) {
+			return nil, fmt.Errorf(`[[peer]] %q: fingerprint is this gateway's own: expected what "sheaf keygen" printed at the peer`, p.Name)
+		}
+		for _, f := range fingerprints {
+			if other, taken := owners[f]; taken {
+				return nil, fmt.Errorf(`[[peer]] %q: fingerprint is already used by %q: give each gateway a key of its own with "sheaf keygen"`, p.Name, other)
+			}
+			owners[f] = p.Name
+		}
+		all = append(all, tunnel.PeerConfig{Name: p.Name, Fingerprints: fingerprints, Endpoint: p.Endpoint})
+	}
+	return all, nil
+}
+
+// Fingerprints holds a peer's key fingerprint and, during a key rotation, its next one.
+type Fingerprints []string
+
+// UnmarshalTOML accepts a string or an array of strings.
+func (f *Fingerprints) UnmarshalTOML(b []byte) (err error) {
+	if *f, err = oneOrMore[string](b); err != nil {
+		return errors.New("expected a string in quotes, or a list of two")
+	}
+	return nil
+}
+
+// Parse decodes the fingerprints. There must be one, or two that differ.
+func (f Fingerprints) Parse() (all []tunnel.Fingerprint, err error) {
+	if len(f) == 0 || len(f) > 2 {
+		return nil, fmt.Errorf(`fingerprint: found %d values: expected the one that "sheaf keygen" printed at the peer, or two during a key rotation`, len(f))
+	}
+	for _, text := range f {
+		one, err := tunnel.ParseFingerprint(text)
+		if err != nil {
+			return nil, fmt.Errorf(`fingerprint: %w; copy what "sheaf keygen" printed at the peer`, err)
+		}
+		if slices.Contains(all, one) {
+			return nil, errors.New(`fingerprint: both values are the same: the second must come from "sheaf keygen --next" at the peer`)
+		}
+		all = append(all, one)
+	}
+	return all, nil
+}
+
+// Reach lists the destinations that a peer may send to.
+type Reach struct {
+	Local    bool // Local allows the networks behind this gateway.
+	Gateway  bool // Gateway allows the gateway's own host.
+	Peers    bool // Peers allows the subnets of other peers.
+	Prefixes []netip.Prefix
+	Services []netip.AddrPort // Services allows single ports, for both TCP and UDP.
+}
+
+// ParseReach parses a peer's reach key. A nil list selects the default, which is "local".
+func ParseReach(entries []string) (Reach, error) {
+	r := Reach{Local: entries == nil}
+	keywords := map[string]*bool{"local": &r.Local, "gateway": &r.Gateway, "peers": &r.Peers}
+	for _, s := range entries {
+		if allowed, ok := keywords[s]; ok {
+			*allowed = true
+		} else if service, err := netip.ParseAddrPort(s); err == nil && service.Port() != 0 {
+			r.Services = append(r.Services, service)
+		} else if p, err := parsePrefix(s); err != nil {
+			return Reach{}, fmt.Errorf("reach: %q is invalid: expected local, gateway, peers, a prefix like 10.2.0.0/24, or ADDR:PORT", s)
+		} else if p != p.Masked() {
+			return Reach{}, fmt.Errorf("reach %v has host bits set: did you mean %v?", p, p.Masked())
+		} else {
+			r.Prefixes = append(r.Prefixes, p)
+		}
+	}
+	return r, nil
+}

@@ -1,0 +1,100 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"sheaf/netstack/system"
+)
+
+// PortFault is a problem with a port or the port directory that is found before the gateway
+// starts.
+type PortFault struct {
+	Port      string // Port is empty if the problem concerns the directory.
+	Err       error
+	Mend      string // Mend says how to fix the problem.
+	Tolerated bool   // Tolerated means that the gateway starts anyway.
+}
+
+// Error describes the problem and how to fix it.
+func (f *PortFault) Error() string {
+	what := printable{f.Err}.Error()
+	if f.Port != "" {
+		what = fmt.Sprintf("port %q: %s", f.Port, what)
+	}
+	return what + "; " + f.Mend
+}
+
+// Unwrap returns the underlying error.
+func (f *PortFault) Unwrap() error { return f.Err }
+
+// InspectPorts returns the ports that a gateway would start with, including those in the port
+// directory, and their problems.
+func InspectPorts(cfg *Config) (all []VMPort, faults []*PortFault) {
+	if cfg.VM == nil {
+		return nil, nil
+	}
+	taken := NewPortSet(cfg)
+	for i := range cfg.VM.Ports {
+		_ = taken.Add(&cfg.VM.Ports[i]) // This was validated earlier.
+		all = append(all, cfg.VM.Ports[i])
+	}
+	if cfg.VM.Directory != "" {
+		files, err := ListPortFiles(cfg.VM.Directory)
+		if err != nil {
+			faults = append(faults, &PortFault{Err: err, Mend: "create the directory, or correct the directory key of [vm]", Tolerated: true})
+		}
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			path := filepath.Join(cfg.VM.Directory, name)
+			p, err := LoadPort(path)
+			if err == nil {
+				if err = taken.Add(&p); err != nil {
+					err = fmt.Errorf("%s: %w", path, err)
+				}
+			}
+			if err != nil {
+				faults = append(faults, &PortFault{Port: name[:len(name)-len(PortSuffix)], Err: err, Mend: "correct the file; the gateway reloads it automatically", Tolerated: true})
+				continue
+			}
+			all = append(all, p)
+		}
+	}
+	for i := range all {
+		if f := all[i].inspectSocket(); f != nil {
+			f.Tolerated = i >= len(cfg.VM.Ports)
+			faults = append(faults, f)
+		}
+	}
+	return all, faults
+}
+
+// inspectSocket checks that the port's socket can be created or connected to.
+func (p *VMPort) inspectSocket() *PortFault {
+	path := p.Path()
+	info, err := os.Lstat(path)
+	switch {
+	case err == nil && info.Mode()&fs.ModeSocket == 0:
+		return &PortFault{Port: p.Name, Err: fmt.Errorf("%s exists and is not a socket", path), Mend: "remove it, or correct the at key"}
+	case p.Dial: // The hypervisor may start later.
+		return nil
+	}
+	dir := filepath.Dir(path)
+	info, err = os.Stat(dir)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return &PortFault{Port: p.Name, Err: fmt.Errorf("the socket directory %s does not exist", dir), Mend: "create it, with access only for the users of the gateway and the hypervisor"}
+	case err != nil:
+		return &PortFault{Port: p.Name, Err: err, Mend: "check the permissions of the directory"}
+	case !info.IsDir():
+		return &PortFault{Port: p.Name, Err: fmt.Errorf("%s is not a directory", dir), Mend: "correct the at key"}
+	}
+	if err := system.Access(dir, system.Write|system.Search); err != nil {
+		return &PortFault{Port: p.Name, Err: fmt.Errorf("cannot create the socket in %s: %w", dir, err), Mend: "let the gateway's user write there, or correct the at key"}
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package config
+
+import (
+	"errors"
+	"os"
+	"reflect"
+
+	"sheaf/engine/bill"
+)
+
+// NeedRestart returns the top-level keys that differ between a and b and that a reload cannot
+// apply.
+func NeedRestart(a, b *Config) (keys []string) {
+	fixed := func(c Config) reflect.Value {
+		c.KeyOriginal = nil
+		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
+		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
+		if c.VM != nil {
+			c.VM = new(*c.VM)
+			c.VM.Ports = nil
+		}
+		return reflect.ValueOf(c)
+	}
+	other := fixed(*b)
+	for field, v := range fixed(*a).Fields() {
+		if field.IsExported() && !reflect.DeepEqual(v.Interface(), other.FieldByIndex(field.Index).Interface()) {
+			keys = append(keys, field.Tag.Get("toml"))
+		}
+	}
+	return keys
+}
+
+var errStaleCredential = errors.New("the old key stays in use: the key file has changed, but systemd passes it to the gateway only at start-up; run: systemctl restart sheaf")
+
+// CheckCredential returns an error if the key file has changed since systemd copied it.
+func CheckCredential(start, now *Config) error {
+	a, b := start.KeyOriginal, now.KeyOriginal
+	if a == nil || b == nil || os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) {
+		return nil
+	}
+	return errStaleCredential
+}
