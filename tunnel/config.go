@@ -42,6 +42,13 @@ type Config struct {
 	// open; DefaultKeepAlive, an hour at most. Over QUIC the interval is then learnt, from a
 	// quarter of it to eight times.
 	KeepAlive time.Duration
+
+	// Metered spends fewer bytes on an idle link and on a peer that is away.
+	Metered bool
+
+	// StateFile is where the peers' last addresses are kept across restarts. If it is empty
+	// they are not kept. A file that cannot be read or written only causes a warning.
+	StateFile string
 }
 
 // PeerConfig is one other gateway.

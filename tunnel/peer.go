@@ -79,6 +79,10 @@ type PeerStatus struct {
 	LastError   error // of the last failed call or lost connection, also when connected again
 
 	NotPreferred string // why Carrier is not the first of Config.Carriers
+
+	State       State
+	Path        Path
+	NextAttempt time.Time // The time of the next probe or handshake; zero if none is planned.
 }
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {

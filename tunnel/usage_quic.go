@@ -4,10 +4,14 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
+	"time"
 
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/qlog"
 	"github.com/quic-go/quic-go/qlogwriter"
+
+	"sheaf/tunnel/internal/estimate"
 )
 
 // A quicTrace tells the packets of a connection apart by the frames in them, which only
@@ -19,6 +23,9 @@ type quicTrace struct {
 	caller   *quic.Conn // where a peer has dialed it; else nil
 	remote   netip.AddrPort
 	closed   bool
+
+	estimator estimate.Estimator
+	changed   [NumClasses]chan struct{}
 
 	// By Direction:
 	streams   [2]map[quic.StreamID]streamExtent
@@ -32,7 +39,7 @@ type streamExtent struct{ end, missing int64 }
 // tracer returns a quic.Config's Tracer for connections with an address.
 func (a *accounts) tracer(remote net.Addr) func(context.Context, bool, quic.ConnectionID) qlogwriter.Trace {
 	return func(context.Context, bool, quic.ConnectionID) qlogwriter.Trace {
-		return &quicTrace{accounts: a, usage: new(Usage), remote: addrPortOf(remote)}
+		return &quicTrace{accounts: a, usage: new(Usage), remote: addrPortOf(remote), changed: [NumClasses]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}}
 	}
 }
 
@@ -99,10 +106,20 @@ func (t *quicTrace) RecordEvent(e qlogwriter.Event) {
 	defer t.accounts.mu.Unlock()
 	switch e := e.(type) {
 	case qlog.PacketSent:
+		if e.Header.PacketType == qlog.PacketType1RTT && slices.ContainsFunc(e.Frames, func(f qlog.Frame) bool { _, ack := f.Frame.(*qlog.AckFrame); return !ack }) {
+			t.estimator.Sent(time.Now(), estimate.Packet{Number: int64(e.Header.PacketNumber), Size: e.Raw.Length + 28})
+		}
 		if t.alone(Sent, e.Header.PacketType, e.DatagramPayloadChecksum) {
 			t.packet(Sent, e.Raw.Length, e.Frames)
 		}
 	case qlog.PacketReceived:
+		for _, f := range e.Frames {
+			if ack, ok := f.Frame.(*qlog.AckFrame); ok && e.Header.PacketType == qlog.PacketType1RTT {
+				t.estimator.Acked(time.Now(), estimate.Ack{Largest: int64(ack.LargestAcked()), Delay: ack.DelayTime, Covers: func(n int64) bool { return ack.AcksPacket(qlog.PacketNumber(n)) }})
+				notify(t.changed[ClassMessages])
+				notify(t.changed[ClassBulk])
+			}
+		}
 		if t.alone(Received, e.Header.PacketType, e.DatagramPayloadChecksum) {
 			t.packet(Received, e.Raw.Length, e.Frames)
 		}

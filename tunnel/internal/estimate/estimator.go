@@ -1,0 +1,204 @@
+package estimate
+
+import "time"
+
+const (
+	// maxPackets bounds the history. Beyond it the oldest packet is forgotten.
+	maxPackets = 1 << 14
+	// lossWindow is the number of packets over which loss is averaged.
+	lossWindow = 128
+	// staleAfter is the age, in timeouts, at which the smoothed round trip counts no more
+	// than a new sample. A connection that carries mostly thin datagrams has few samples.
+	staleAfter = 16
+	// smallPacket is a size that every path carries (RFC 791).
+	smallPacket = 576
+	// blackHoleRounds is how many acknowledgements in a row must show that a large packet was
+	// lost while a later, smaller one arrived (RFC 8899 section 4.3).
+	blackHoleRounds = 10
+)
+
+// A Packet is one that asks for an acknowledgement.
+type Packet struct {
+	// Space is the packet number space, counted in the order in which they come into use.
+	Space int
+	// Number grows from packet to packet, across spaces.
+	Number int64
+	// Size is the size of the IP packet in bytes.
+	Size int
+	// Withheld marks a packet that the transport believes sent, but that never left the host.
+	Withheld bool
+}
+
+// An Ack is an acknowledgement frame.
+type Ack struct {
+	Space   int
+	Largest int64
+	Delay   time.Duration
+	// Covers reports whether the frame acknowledges a packet number.
+	Covers func(number int64) bool
+}
+
+// A record is a packet in the history.
+type record struct {
+	Packet
+	sent      time.Time
+	delivered int64 // The estimator's count of delivered bytes when the packet was sent.
+	overtaken bool  // A later packet was acknowledged, so this one is lost or reordered.
+}
+
+// An Estimator follows one direction of one connection. The zero value is ready for use.
+type Estimator struct {
+	path      Path
+	history   []record
+	awaiting  time.Time
+	sampled   time.Time
+	outageEnd time.Time
+	delivered int64
+	rate      rateFilter
+	judged    int // The number of packets in the loss average, up to lossWindow.
+
+	stuckSize   int // No packet of this size has arrived during the last stuckRounds.
+	stuckRounds int
+}
+
+// Path returns the current estimates.
+func (e *Estimator) Path() Path { return e.path }
+
+// Awaiting returns since when an acknowledgement has been outstanding without any
+// progress, or the zero time.
+func (e *Estimator) Awaiting() time.Time { return e.awaiting }
+
+// Sampled returns when the round trip was last measured.
+func (e *Estimator) Sampled() time.Time { return e.sampled }
+
+// BlackHole reports whether the path drops large packets and delivers small ones. Delay
+// and outages cannot cause this, because only acknowledgements count as evidence.
+func (e *Estimator) BlackHole() bool { return e.stuckRounds >= blackHoleRounds }
+
+// Outage excludes the packets sent up to now from the loss statistics.
+func (e *Estimator) Outage(now time.Time) { e.outageEnd = now }
+
+// Sent records a packet.
+func (e *Estimator) Sent(now time.Time, p Packet) {
+	if len(e.history) == maxPackets {
+		e.land(&e.history[0])
+		e.history = e.history[1:]
+	}
+	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered})
+	if !p.Withheld {
+		e.path.InFlight += p.Size
+	}
+	if e.awaiting.IsZero() {
+		e.awaiting = now
+	}
+}
+
+// Acked processes an acknowledgement and reports whether it settled any packet.
+func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
+	var end, kept, largestArrived, largestMissing int
+	for ; end < len(e.history) && e.history[end].Number <= ack.Largest; end++ {
+		r := e.history[end]
+		if r.Space <= ack.Space {
+			fresh := e.land(&r)
+			progress = progress || fresh
+			switch {
+			case r.Space < ack.Space || r.Withheld:
+				continue
+			case ack.Covers(r.Number):
+				largestArrived = max(largestArrived, r.Size)
+				e.arrived(now, r, ack)
+				continue
+			case !r.sent.After(e.outageEnd):
+				continue
+			case fresh:
+				largestMissing = max(largestMissing, r.Size)
+			case now.Sub(r.sent) > 2*e.path.Timeout():
+				e.judge(1)
+				continue
+			}
+		}
+		e.history[kept] = r
+		kept++
+	}
+	e.discard(kept, end)
+	e.compareSizes(largestArrived, largestMissing)
+	if progress {
+		e.awaiting = time.Time{}
+		if n := len(e.history); n > 0 && !e.history[n-1].overtaken {
+			e.awaiting = now
+		}
+	}
+	return progress
+}
+
+// discard removes history[from:to] by moving the shorter side.
+func (e *Estimator) discard(from, to int) {
+	if len(e.history)-to <= to {
+		e.history = append(e.history[:from], e.history[to:]...)
+		return
+	}
+	copy(e.history[to-from:], e.history[:from])
+	e.history = e.history[to-from:]
+}
+
+// land takes a packet out of flight and reports whether it was in flight until now.
+func (e *Estimator) land(r *record) bool {
+	if r.overtaken {
+		return false
+	}
+	r.overtaken = true
+	if !r.Withheld {
+		e.path.InFlight -= r.Size
+	}
+	return true
+}
+
+func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
+	e.judge(0)
+	e.delivered += int64(r.Size)
+	if r.Number != ack.Largest {
+		return
+	}
+	rtt := max(now.Sub(r.sent), time.Microsecond)
+	if delay := min(ack.Delay, maxAckDelay); rtt-delay >= max(e.path.MinRTT, time.Microsecond) {
+		rtt -= delay
+	}
+	e.sample(now, rtt)
+	e.rate.add(int(e.delivered-r.delivered), r.Size, rtt)
+	e.path.Rate = e.rate.estimate(e.path.MinRTT)
+}
+
+// sample updates the round-trip estimates as in RFC 9002 section 5.3.
+func (e *Estimator) sample(now time.Time, rtt time.Duration) {
+	p := &e.path
+	if p.RTT == 0 {
+		p.RTT, p.MinRTT, p.RTTVar = rtt, rtt, rtt/2
+	} else {
+		gain := time.Duration(8)
+		if now.Sub(e.sampled) > staleAfter*p.Timeout() {
+			gain = 2
+		}
+		p.RTTVar += ((p.RTT - rtt).Abs() - p.RTTVar) / 4
+		p.RTT += (rtt - p.RTT) / gain
+	}
+	p.MinRTT, p.LatestRTT, e.sampled = min(p.MinRTT, rtt), rtt, now
+}
+
+// judge adds one packet to the loss average: 1 if it was lost and 0 if it arrived.
+func (e *Estimator) judge(lost float64) {
+	e.judged = min(e.judged+1, lossWindow)
+	e.path.Loss += (lost - e.path.Loss) / float64(e.judged)
+}
+
+// compareSizes collects evidence of an MTU black hole from one acknowledgement.
+func (e *Estimator) compareSizes(arrived, missing int) {
+	if arrived >= e.stuckSize {
+		e.stuckRounds = 0
+	}
+	if missing > max(arrived, smallPacket) {
+		if e.stuckRounds == 0 || missing < e.stuckSize {
+			e.stuckSize = missing
+		}
+		e.stuckRounds++
+	}
+}
