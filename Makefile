@@ -131,6 +131,12 @@ bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other 
 	@mkdir -p bin
 	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json $(LIVE)
 
+.PHONY: bench-links
+LINKS ?= -links.page ../docs/benchmarks.md
+bench-links: ## compare sheaf, plain forwarding and wireguard-go on slow links; root, installs from Debian, 10 minutes
+	apt-get update -q && apt-get install -qy $(LAB)
+	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
+
 soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
 	@$(INSTALL) $(LAB)
 	E2E_SOAK=$(SOAK) $(LAB_TEST) ./e2e -timeout 0 -run '^TestSoak$$'

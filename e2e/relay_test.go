@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,12 +25,16 @@ type wire struct {
 	Twice   float64       // of frames: a copy does
 	NoUDP   bool
 	NoThin  bool // thin datagrams do not pass
+
+	Jitter       time.Duration   // Jitter is the maximum extra delay. Frames stay in order.
+	Outages      []time.Duration // Outages lists when the link goes down, from the relay's start.
+	OutageLength time.Duration
 }
 
 const maxLate = 100 * time.Millisecond
 
 // wireCounts is its result.
-type wireCounts struct{ Carried, Lost, Full, Filtered, Thin int64 }
+type wireCounts struct{ Carried, Lost, Full, Filtered, Thin, OutageBytes int64 }
 
 // A frame waits for its turn.
 type frame struct {
@@ -80,7 +85,8 @@ func sleepUntil(at time.Time) {
 // read queues the frames that the wire does not lose.
 func (w *wire) read(fd int, queue chan<- frame, c *wireCounts) {
 	buf := make([]byte, 1<<16)
-	free := time.Now() // when the wire has sent all it took
+	began := time.Now()
+	free := began // when the wire has sent all it took
 	for {
 		n, err := unix.Read(fd, buf)
 		if err != nil {
@@ -94,6 +100,9 @@ func (w *wire) read(fd int, queue chan<- frame, c *wireCounts) {
 			atomic.AddInt64(&c.Thin, 1)
 		}
 		switch {
+		case w.isDown(now.Sub(began)):
+			atomic.AddInt64(&c.OutageBytes, int64(n-ethernet))
+			continue
 		case w.NoUDP && isUDP(buf[:n]), w.NoThin && isThin(buf[:n]):
 			atomic.AddInt64(&c.Filtered, 1)
 			continue
@@ -111,8 +120,12 @@ func (w *wire) read(fd int, queue chan<- frame, c *wireCounts) {
 			}
 			free = free.Add(time.Duration(n-ethernet) * 8 * time.Second / time.Duration(w.Rate))
 		}
-		queue <- frame{free.Add(w.Delay), append([]byte(nil), buf[:n]...)}
+		queue <- frame{free.Add(w.Delay + rand.N(w.Jitter+1)), append([]byte(nil), buf[:n]...)}
 	}
+}
+
+func (w *wire) isDown(at time.Duration) bool {
+	return slices.ContainsFunc(w.Outages, func(start time.Duration) bool { return start <= at && at < start+w.OutageLength })
 }
 
 func isUDP(b []byte) bool {

@@ -37,16 +37,13 @@ func TestTargetConnect(t *testing.T) {
 		}
 		seen[link] = true
 		t.Run(profile.Name, func(t *testing.T) {
-			timeLimit, sizeLimit := 5*link.RTT()+link.TransmissionTime(15e3)+2*sec, 25.0
-			if link.RTT() <= 600*ms {
-				sizeLimit = 12
-			}
+			timeLimit := 5*link.RTT() + link.TransmissionTime(15e3) + 2*sec
 			for _, seed := range seeds(t, 1) {
 				p := scripted(seed, link)
 				p.script = func(w *world) {
 					atMost(t, "seconds", w.awaitConnection().Seconds(), timeLimit.Seconds())
 					time.Sleep(timeLimit + 10*sec) // Retransmissions and MTU probes that follow count too.
-					atMost(t, "kB", float64(read(w, &w.offered))/1e3, sizeLimit)
+					atMost(t, "kB", float64(read(w, &w.offered))/1e3, link.SetupTarget()/1e3)
 				}
 				s.check(t, p)
 			}

@@ -4,7 +4,6 @@ package simulate
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -99,8 +98,8 @@ func TestTargetMatrix(t *testing.T) {
 				t.Logf("plain / sheaf: %d messages, p50 %.3f / %.3f s, p99 %.3f / %.3f s, %.0f / %.0f kB an hour",
 					sheaf.Expected, plain.Quantile(0.5), sheaf.Quantile(0.5), plain.Quantile(0.99), sheaf.Quantile(0.99),
 					plain.BytesPerHour()/1e3, sheaf.BytesPerHour()/1e3)
-				margin := samplingMargin(profile.Link, load, sheaf.Expected)
-				atMost(t, "p99 seconds, lower bound", sheaf.Quantile(0.99-margin), links.LatencyTarget(plain.Quantile(0.99+margin)))
+				lower, target := links.CompareP99(profile.Link, load, plain, sheaf)
+				atMost(t, "p99 seconds, lower bound", lower, target)
 				if profile.Download {
 					t.Logf("downloaded %d / %d kB", plain.Downloaded/1e3, sheaf.Downloaded/1e3)
 					return // The download determines the bytes.
@@ -113,18 +112,6 @@ func TestTargetMatrix(t *testing.T) {
 			})
 		}
 	}
-}
-
-// samplingMargin returns three standard errors of the rank of a sample's 99th percentile. On a
-// link with random loss or jitter, only a difference beyond this margin is evidence of a miss.
-func samplingMargin(link links.Link, load links.Load, deliveries int) float64 {
-	if link.Loss == 0 && link.Jitter == 0 {
-		return 0
-	}
-	if load.Commands {
-		deliveries /= load.Devices // The copies of a message share a frame, and thus its fate.
-	}
-	return 3 * math.Sqrt(0.99*0.01/float64(deliveries))
 }
 
 // TestTargetAlarms measures the latency of small messages while large ones fill the link.

@@ -24,6 +24,14 @@ func (l Link) TransmissionTime(bytes int) time.Duration {
 	return time.Duration(bytes) * 8 * time.Second / time.Duration(l.Rate)
 }
 
+// SetupTarget returns the most IP bytes that connecting over the link may take.
+func (l Link) SetupTarget() float64 {
+	if l.RTT() <= 600*ms {
+		return 12e3
+	}
+	return 25e3
+}
+
 // String returns the link's rate, round trip and loss.
 func (l Link) String() string {
 	s := fmt.Sprintf("%g kbit/s, round trip %v", float64(l.Rate)/1000, 2*l.Delay)

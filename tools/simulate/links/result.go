@@ -35,3 +35,20 @@ func (r Result) Quantile(q float64) float64 {
 // LatencyTarget returns the highest acceptable p99 latency, given that of plain forwarding.
 // Both are in seconds.
 func LatencyTarget(plain float64) float64 { return 1.25*plain + 0.05 }
+
+// CompareP99 returns a lower confidence bound for sheaf's p99 latency, and the target that follows
+// from an upper bound for plain's. With random loss or jitter, the bounds lie three standard errors
+// of rank from the sample's p99. A sample of fewer than 891 messages has no such upper bound, and
+// is compared at the highest quantile that has one. On other links the sample's p99 itself is used.
+func CompareP99(link Link, load Load, plain, sheaf Result) (lower, target float64) {
+	const standardErrors = 3
+	q, margin, n := 0.99, 0.0, float64(sheaf.Expected)
+	if load.Commands {
+		n /= float64(load.Devices) // The copies of a message share a frame, and thus its fate.
+	}
+	if link.Loss > 0 || link.Jitter > 0 {
+		q = min(q, n/(n+standardErrors*standardErrors))
+		margin = standardErrors * math.Sqrt(q*(1-q)/n)
+	}
+	return sheaf.Quantile(q - margin), LatencyTarget(plain.Quantile(q + margin))
+}
