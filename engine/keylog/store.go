@@ -8,10 +8,11 @@ import (
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/parsers"
 )
 
 // DefaultConnections is how many connections a Store knows at once, where it is not told:
-// about 400 bytes each, so 26 MB. It is six times the connections of the largest broker
+// about 450 bytes each, so 30 MB. It is six times the connections of the largest broker
 // that sheaf was measured with.
 const DefaultConnections = 1 << 16
 
@@ -34,13 +35,6 @@ type Store struct {
 
 	looks     *rate.Limiter
 	followers []*Follower // replaced, never changed
-}
-
-// A connection is what is known of one.
-type connection struct {
-	random  [seal.RandomLen]byte
-	secrets [numLabels]secret
-	asked   bool // somebody had a use for them
 }
 
 // Stats count what a Store was fed and asked, since it was made.
@@ -69,10 +63,15 @@ func NewStore(connections int) *Store {
 
 // Add takes the text of a key log, whole lines; the last one needs no end. What is wrong
 // in it is counted, and else passed over. The text is borrowed.
+// The lines may be in any order.
 func (s *Store) Add(text []byte) {
+	eachLine(text, func(b []byte, ok bool) { s.addLine(b, ok, false) })
+}
+
+func eachLine(text []byte, take func(b []byte, ok bool)) {
 	var l lines
-	l.add(text, s.line)
-	l.end(s.line)
+	l.add(text, take)
+	l.end(take)
 }
 
 // Writer returns a writer for a tls.Config's KeyLogWriter: each Write has whole lines.
@@ -82,12 +81,16 @@ func (s *Store) Writer() io.Writer { return writer{s} }
 type writer struct{ store *Store }
 
 func (w writer) Write(p []byte) (int, error) {
-	w.store.Add(p)
+	eachLine(p, w.store.line)
 	return len(p), nil
 }
 
-// line takes a line; ok tells whether it is of a length that lines have.
-func (s *Store) line(b []byte, ok bool) {
+// line adds a line from a live key log.
+func (s *Store) line(b []byte, ok bool) { s.addLine(b, ok, true) }
+
+// addLine adds a line. ok is false if it was too long, and ordered is true if lines arrive
+// in the order in which the TLS library wrote them.
+func (s *Store) addLine(b []byte, ok, ordered bool) {
 	var e entry
 	what := bad
 	if ok {
@@ -100,8 +103,7 @@ func (s *Store) line(b []byte, ok bool) {
 		s.stats.Bad++
 	case kept:
 		s.stats.Lines++
-		c := s.connection(&e.random)
-		c.secrets[e.label] = e.secret
+		s.connection(&e.random).add(&e, ordered)
 		clear(e.secret.bytes[:])
 	}
 }
@@ -170,26 +172,30 @@ func (s *Store) ask(random *[seal.RandomLen]byte) *connection {
 	return c
 }
 
-// complete tells whether there is all that a key log says of a connection.
-func (c *connection) complete() bool {
-	if c.secrets[master].n > 0 {
-		return true
-	}
-	for l := clientHandshake; l < numLabels; l++ {
-		if c.secrets[l].n == 0 {
-			return false
-		}
-	}
-	return true
+// Bind reserves a connection's secrets for the first flow that claims them (seal.Binder).
+func (s *Store) Bind(random *[seal.RandomLen]byte, flow parsers.FlowKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := s.known[*random]
+	return at != nil && at.Value.(*connection).bind(flow)
 }
 
-// Forget clears the secrets of a connection that has ended.
+// Forget erases the secrets of a connection that has ended. If more lines with its random
+// may follow, an empty entry stays behind so that they cannot join a later handshake.
 func (s *Store) Forget(random *[seal.RandomLen]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if at := s.known[*random]; at != nil {
-		s.drop(at)
+	at := s.known[*random]
+	if at == nil {
+		return
 	}
+	c := at.Value.(*connection)
+	if c.complete() && !c.frozen {
+		s.drop(at)
+		return
+	}
+	clear(c.secrets[:])
+	c.frozen = true
 }
 
 // Stats returns the counts.
@@ -228,4 +234,8 @@ func (s *Store) Follow(c FileConfig) *Follower {
 	return f
 }
 
-var _ seal.Source = (*Store)(nil)
+var (
+	_ seal.Source    = (*Store)(nil)
+	_ seal.Binder    = (*Store)(nil)
+	_ seal.Forgetter = (*Store)(nil)
+)

@@ -161,21 +161,6 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// A line that comes again, as client and server in one file have it, is one connection;
-// the newest counts.
-func TestNewestCounts(t *testing.T) {
-	s := NewStore(0)
-	s.Add([]byte(tls12(1) + tls12(1)))
-	other := fmt.Sprintf("CLIENT_RANDOM %x %x\n", *random(1), bytes.Repeat([]byte{7}, masterLen))
-	s.Add([]byte(other))
-	if got := s.Secrets(random(1)).Master; !bytes.Equal(got, bytes.Repeat([]byte{7}, masterLen)) {
-		t.Errorf("%x", got)
-	}
-	if n := s.Stats(); n.Connections != 1 || n.Kept != 1 || n.Lines != 3 {
-		t.Errorf("%+v", n)
-	}
-}
-
 // At the bound nothing gives way; past it, the oldest connection does, and its secrets
 // are cleared.
 func TestStoreIsBounded(t *testing.T) {

@@ -32,6 +32,7 @@ type Conn struct {
 	random, serverRandom       [RandomLen]byte
 	hasRandom, hasServerRandom bool
 	suite                      Suite // 0 until it is known
+	proof                      proof // It is valid once the entry of the Source is bound to this flow.
 	theirs                     [stages]known
 	said                       [stages]saidBefore
 	untold                     bool // some of theirs may have to be told
@@ -55,15 +56,19 @@ func (c *Conn) trusted() bool {
 // TLS13 says whether the connection is known to be of TLS 1.3.
 func (c *Conn) TLS13() bool { return c.suite.TLS13() }
 
-// hello takes in the beginning of a ClientHello or a ServerHello. Either may come first:
-// they are of two directions, and a capture is of one place.
-func (c *Conn) hello(b []byte) {
-	if random, ok := tls.ClientRandom(b); ok {
+// hello reads the start of a ClientHello if the client sent b, and of a ServerHello if the
+// server did. In a capture, either may come first.
+func (c *Conn) hello(b []byte, fromClient bool) {
+	if fromClient {
+		random, ok := tls.ClientRandom(b)
+		if !ok {
+			return
+		}
 		if c.hasRandom && random != c.random {
 			c.forget()
 		}
 		c.random, c.hasRandom = random, true
-		c.ask()
+		c.lookUp()
 		return
 	}
 	random, suite, retry, ok := tls.ServerHello(b)
@@ -82,7 +87,7 @@ func (c *Conn) hello(b []byte) {
 		c.refused = true
 		c.table.stats.refuse(c.suite)
 	}
-	c.ask()
+	c.lookUp()
 }
 
 // forget forgets the secrets of the connection before, which had the same ports.
@@ -92,62 +97,8 @@ func (c *Conn) forget() {
 		clear(c.theirs[i].material)
 	}
 	c.theirs = [stages]known{}
-	c.certificates = false
+	c.certificates, c.proof = false, proof{}
 	c.hasRandom, c.hasServerRandom, c.suite, c.untold, c.complete, c.asked, c.counted, c.refused = false, false, 0, false, false, 0, false, false
-}
-
-const (
-	// A connection's secrets are asked for with each of its first records, and with
-	// every so many of those behind.
-	eagerAsks = 32
-	lazyAsks  = 64
-)
-
-// ask looks whether the source has secrets of the connection.
-func (c *Conn) ask() {
-	source := c.table.cfg.Secrets
-	if c.complete || source == nil || !c.hasRandom || !c.suite.Known() || !c.opens() || !c.roomForKeys() {
-		return
-	}
-	if c.asked++; c.asked > eagerAsks && c.asked%lazyAsks != 0 {
-		return
-	}
-	s := source.Secrets(&c.random)
-	defer s.clear()
-	if !c.suite.TLS13() {
-		if len(s.Master) == 0 || !c.hasServerRandom {
-			return
-		}
-		c.complete = true
-		client, server, err := Derive12(c.suite, s.Master, c.random[:], c.serverRandom[:])
-		if err != nil {
-			return
-		}
-		c.set(stageTraffic, client, server)
-		clear(client)
-		clear(server)
-		return
-	}
-	c.set(stageHandshake, s.ClientHandshake, s.ServerHandshake)
-	c.set(stageTraffic, s.ClientTraffic, s.ServerTraffic)
-	c.complete = len(s.ClientTraffic) > 0 && len(s.ServerTraffic) > 0
-}
-
-// set takes in material of both directions, borrowed for the call.
-func (c *Conn) set(s stage, client, server []byte) {
-	own, other := server, client
-	if c.fromClient {
-		own, other = client, server
-	}
-	if !c.Out.keys.has(s, own) {
-		if keys, err := NewKeys(c.suite, own); err == nil {
-			c.Out.keys.learn(s, keys, 0, false)
-		}
-	}
-	if k := &c.theirs[s]; k.material == nil && len(other) == c.suite.SecretLen() {
-		*k = known{suite: c.suite, material: append([]byte(nil), other...)}
-		c.untold = true
-	}
 }
 
 // renew begins an epoch: the peer knows nothing.

@@ -33,7 +33,7 @@ func TestSecretsGoWithTheConnection(t *testing.T) {
 	} {
 		_, c := telling(t)
 		material := bytes.Repeat([]byte{1}, 32)
-		c.suite = AES128GCM13
+		c.suite, c.proof = AES128GCM13, proofOf(stageTraffic, material)
 		c.set(stageTraffic, material, material)
 		c.Secrets()
 		said, theirs := c.said[stageTraffic].material, c.theirs[stageTraffic].material

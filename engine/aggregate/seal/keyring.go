@@ -104,10 +104,16 @@ func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 	}
 	for s := stageHandshake; s < stages; s++ {
 		c := &k.ready[s]
-		if c.keys == nil || c.through() && k.misses > maxMisses || s == stageHandshake && !o.worth {
+		// A short handshake flight is not worth decrypting, but it can still verify the keys.
+		short := s == stageHandshake && !o.worth
+		if c.keys == nil || c.through() && k.misses > maxMisses || short && c.usable() {
 			continue
 		}
-		if n, ok := c.find(record, k.passed, o.counted); ok {
+		n, ok := c.find(record, k.passed, o.counted)
+		if ok && c.keys.unverified {
+			ok = o.conn.verify(s, c.keys)
+		}
+		if ok && !short {
 			k.use(o, s, n)
 			return o.room.open(k.current, record, n)
 		}
@@ -182,13 +188,21 @@ func (c *candidate) find(record []byte, passed uint64, counted bool) (uint64, bo
 // through says whether the search has come to its end.
 func (c *candidate) through() bool { return c.cursor >= searchEnd }
 
+// usable reports whether the keys may be used before a record has authenticated under them.
+func (c *candidate) usable() bool { return c.keys != nil && !c.keys.unverified }
+
+// discard erases the candidate of a stage.
+func (k *keyring) discard(s stage) {
+	k.ready[s].keys.Clear()
+	k.ready[s] = candidate{}
+}
+
 // use takes the keys of a stage, for a record's number.
 func (k *keyring) use(o *Opener, s stage, number uint64) {
 	keys := k.ready[s].keys
 	k.ready[s] = candidate{}
 	for i := range s {
-		k.ready[i].keys.Clear()
-		k.ready[i] = candidate{}
+		k.discard(i)
 	}
 	k.current.Clear()
 	k.before.Clear()
@@ -226,7 +240,7 @@ func (k *keyring) pass() {
 // sure says whether a record can be opened of which only the beginning is there: then
 // nothing proves the keys and their number before its end.
 func (k *keyring) sure(o *Opener) bool {
-	if c := &k.ready[stageHandshake]; k.current == nil && c.keys != nil && o.counted && k.passed == 0 {
+	if c := &k.ready[stageHandshake]; k.current == nil && c.usable() && o.counted && k.passed == 0 {
 		k.use(o, stageHandshake, 0)
 	}
 	return k.current != nil && k.proven
@@ -235,7 +249,7 @@ func (k *keyring) sure(o *Opener) bool {
 // change notes a ChangeCipherSpec of TLS 1.2, behind which records are counted anew.
 func (k *keyring) change(o *Opener) {
 	k.passed = 0
-	if c := &k.ready[stageTraffic]; c.keys != nil && k.current == nil {
+	if c := &k.ready[stageTraffic]; c.usable() && k.current == nil {
 		k.use(o, stageTraffic, 0)
 	}
 }
@@ -282,7 +296,7 @@ func (k *keyring) handshake(o *Opener, b []byte) {
 // end ends the handshake: the traffic's records count from 0.
 func (k *keyring) end(o *Opener) {
 	k.passed = 0
-	if c := &k.ready[stageTraffic]; c.keys != nil {
+	if c := &k.ready[stageTraffic]; c.usable() {
 		k.use(o, stageTraffic, 0)
 		return
 	}

@@ -43,6 +43,9 @@ type Keys struct {
 	block    cipher.Block // AES, for pieces of records; nil in ChaCha20
 	iv       [nonceLen]byte
 
+	unverified bool // The keys come from the Source and may belong to another flow; see verify.go.
+	authentic  bool // An outbound record has authenticated under the keys.
+
 	// What the ciphers are handed lies here, since they stand behind interfaces, by
 	// which it would escape.
 	nonce   [nonceLen]byte

@@ -253,14 +253,14 @@ func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 	o.kind, o.have, o.rest, o.gather = kind, 0, HeadLen+size-had, false
 	if !o.protected(kind) {
 		if had == 0 && kind == handshake {
-			o.conn.hello(p)
+			o.conn.hello(p, o.conn.fromClient)
 			if o.rest <= len(p) && !w.deaf && o.answer(w, p[:o.rest]) {
 				return HeadLen + size
 			}
 		}
 		return o.plain(w, p, true)
 	}
-	o.conn.ask()
+	o.conn.lookUp()
 	if had == 0 && o.rest <= len(p) && !w.deaf && o.done(w, p[:o.rest]) {
 		return HeadLen + size
 	}

@@ -3,6 +3,7 @@ package seal
 import (
 	"net/netip"
 
+	"sheaf/parsers"
 	"sheaf/parsers/tls"
 )
 
@@ -39,6 +40,14 @@ type Source interface {
 // A Forgetter is a Source that is told when a connection is over, and forgets its secrets.
 type Forgetter interface {
 	Forget(random *[RandomLen]byte)
+}
+
+// A Binder is a Source that reserves each entry for one flow. A Source that serves several
+// peers must be a Binder, and must never combine two handshakes in one entry.
+type Binder interface {
+	// Bind reserves an entry for a flow, given in the direction from client to server. It
+	// reports false if the entry does not exist or belongs to another flow.
+	Bind(random *[RandomLen]byte, flow parsers.FlowKey) bool
 }
 
 // Config says which connections are opened, and with whose secrets.

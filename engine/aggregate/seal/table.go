@@ -269,7 +269,7 @@ func (t *Table) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 		return
 	}
 	if hello(payload) {
-		c.hello(payload)
+		c.hello(payload, !c.fromClient)
 	}
 	if flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0 {
 		c.In.Clear()
@@ -337,7 +337,7 @@ func (c *Conn) goesOn() {
 func (c *Conn) wipe() {
 	if c.closed && c.over {
 		c.In.Clear()
-		if s, ok := c.table.cfg.Secrets.(Forgetter); ok && c.hasRandom {
+		if s, ok := c.table.cfg.Secrets.(Forgetter); ok && c.proof.valid {
 			s.Forget(&c.random)
 		}
 		c.forget()

@@ -191,7 +191,7 @@ func tellSecrets(c *sealtest.Conn, choose sealtest.Choose, l *link) {
 // TestAllRecordsAreOpened holds that every protected record is opened where nothing is lost
 // and the secrets are there from the start, but for those whose explicit nonce lies in two
 // segments, one in two hundred of a bulk, and only in TLS 1.2, and for handshakes that are
-// too short to be worth it.
+// too short to be worth it, and for the records that pass before the keys are verified.
 func TestAllRecordsAreOpened(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		choose := chooser(t)
@@ -204,7 +204,11 @@ func TestAllRecordsAreOpened(t *testing.T) {
 			}
 		}
 		c.Handshake()
-		missed := 0
+		// In TLS 1.2 each side's Finished verifies the keys, and is missed if it spans segments.
+		missed := 2
+		if ignorant == sealtest.Client {
+			missed++ // The client's key arrives after its Finished, so its next record may be missed.
+		}
 		if c.Suite.TLS13() {
 			missed = c.Sealed + 2 // and the first of each side's traffic, if it lies in two segments
 		}

@@ -41,7 +41,8 @@ func TestTrafficSecretComesLater(t *testing.T) {
 	up, down := telling(t)
 	material := func(n byte) []byte { return bytes.Repeat([]byte{n}, 32) }
 	down.suite, down.certificates = 0x1301, true
-	down.set(stageHandshake, material(1), material(2))
+	down.proof = proofOf(stageHandshake, material(2))
+	down.set(stageHandshake, material(2), material(1))
 	tell(t, down, up)
 	if !up.Out.keys.has(stageHandshake, material(1)) {
 		t.Fatal("the client's gateway was not told the handshake secret")
@@ -49,7 +50,7 @@ func TestTrafficSecretComesLater(t *testing.T) {
 	up.Out.keys.use(&up.Out, stageHandshake, 0)
 	up.Out.tell(up.Out.keys.current)
 	tell(t, up, down)
-	down.set(stageTraffic, material(3), material(4))
+	down.set(stageTraffic, material(4), material(3))
 	tell(t, down, up)
 	if !up.Out.keys.has(stageTraffic, material(3)) {
 		t.Error("the client's gateway was not told the traffic secret")

@@ -12,12 +12,16 @@ import (
 // Sealer. The client's is made beside the server, and its name told to the gateway that it
 // passes first: where it comes as it was foretold, that is all that has to be said of it.
 
-const typeFinished = 20
+const (
+	typeCertificateVerify = 15
+	typeFinished          = 20
+)
 
 // A transcript is the hash of a connection's handshake messages in their order (RFC 8446
 // section 4.4.1), from a ClientHello on that both ends have. The zero value is none.
 type transcript struct {
-	hash hash.Hash // nil for none
+	hash   hash.Hash // nil for none
+	signed bool      // The server has sent a CertificateVerify, so the handshake uses no pre-shared key.
 }
 
 // begin begins it with the hellos. A suite that is not of TLS 1.3, or not known, begins
@@ -32,7 +36,7 @@ func (t *transcript) begin(s Suite, client, server []byte) {
 }
 
 // stop ends it: something of it is not known at both ends, or nobody needs it any more.
-func (t *transcript) stop() { t.hash = nil }
+func (t *transcript) stop() { *t = transcript{} }
 
 // appendVerify appends what a Finished behind the messages says, by material of its
 // direction's handshake.
@@ -60,6 +64,16 @@ func finishedAt(content []byte, n int) (at int, ok bool) {
 	return 0, false
 }
 
+// hasMessage reports whether a sequence of handshake messages includes one of the given type.
+func hasMessage(content []byte, kind byte) bool {
+	for at := 0; len(content)-at >= messageHead; at += messageHead + messageLen(content[at:]) {
+		if content[at] == kind {
+			return true
+		}
+	}
+	return false
+}
+
 // follow takes the content of an opened record into the transcript, and returns how many
 // bytes at its end the Sealer knows.
 func (o *Opener) follow(inner []byte) (known int) {
@@ -72,6 +86,7 @@ func (o *Opener) follow(inner []byte) (known int) {
 		t.stop()
 		return 0
 	}
+	t.signed = t.signed || hasMessage(b, typeCertificateVerify)
 	at, ok := finishedAt(b, t.hash.Size())
 	if !ok {
 		t.hash.Write(b)
@@ -116,10 +131,14 @@ func (s *Sealer) follow(r *reader, kind byte, content []byte, left bool) []byte 
 // transcript, and tells the far end its name. A client that was not asked for a certificate
 // has nothing to send before it but early data; where it sends something else in its place,
 // nothing comes of this.
+//
+// The Finished of a resumed handshake is never predicted. It is the only proof that the
+// ClientHello is not a replay (RFC 8446 section 8), so a gateway that supplied it would let a
+// peer log in as any client whose ClientHello it has recorded.
 func (o *Opener) foretell() {
 	c := o.conn
 	theirs := &c.theirs[stageHandshake]
-	if c.fromClient || c.certificates || theirs.material == nil || theirs.suite != o.keys.current.Suite() {
+	if c.fromClient || c.certificates || !o.messages.signed || theirs.material == nil || theirs.suite != o.keys.current.Suite() {
 		return
 	}
 	keys, err := NewKeys(theirs.suite, theirs.material)

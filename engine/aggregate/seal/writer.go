@@ -122,7 +122,7 @@ func (r *room) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	r.inner = inner
+	r.inner, k.authentic = inner, true
 	if k.suite.tls13 {
 		if kind, _ := content(inner); kind < changeCipherSpec || kind > heartbeat {
 			return nil, false // no content type: nobody would take it
