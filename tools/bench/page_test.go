@@ -28,7 +28,7 @@ var expectedSizes = map[string]struct{ total, steady float64 }{
 	"telemetry of 40 devices over WebSocket, masked (simulated)":     {141, 123},
 	"fan-out to 100 inside TLS":                                      {329, 152},
 	"fan-out to 20 over TLS 1.3, opened":                             {146, 6.1},
-	"fan-out to 20, QoS 1, over TLS 1.2, opened":                     {41.5, 10.3},
+	"fan-out to 20, QoS 1, over TLS 1.2, opened":                     {42.9, 10.3},
 	"telemetry of 20 devices with certificates over TLS 1.3, opened": {729, 138},
 	"NATS, fan-out to 20 over TLS 1.3, opened":                       {270, 7.0},
 	"5 devices that connect over TLS 1.3 for each message, opened":   {1150, 1150},

@@ -147,8 +147,12 @@ func TestSealingRuns(t *testing.T) {
 				}
 			}
 		}
+		unverified := uint64(0)
+		if strings.HasPrefix(r.Name, "TLS 1.2") {
+			unverified = 10 // Each client's Finished passes before the keys are verified.
+		}
 		// A message each, and CONNECT, SUBSCRIBE and their answers; 0 or all were opened.
-		if least := uint64(10 * (20 + 4)); r.Opened != (opened >= least) || r.Opened != (i > 1) || r.Opened && carried > 0 || !r.Opened && opened > 0 {
+		if least := uint64(10 * (20 + 4)); r.Opened != (opened >= least) || r.Opened != (i > 1) || r.Opened && carried != unverified || !r.Opened && opened > 0 {
 			t.Errorf("%s: %d records opened, %d carried", r.Name, opened, carried)
 		}
 	}

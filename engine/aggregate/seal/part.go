@@ -128,6 +128,7 @@ func (o *Opener) endPart() {
 	o.keys.number++
 	o.far.number = o.keys.number
 	if o.part.wrong {
+		o.keys.passed++ // The record may belong to the next stage, whose search counts on this.
 		o.keys.miss()
 		return
 	}

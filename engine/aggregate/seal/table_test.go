@@ -193,41 +193,44 @@ func tellSecrets(c *sealtest.Conn, choose sealtest.Choose, l *link) {
 // segments, one in two hundred of a bulk, and only in TLS 1.2, and for handshakes that are
 // too short to be worth it, and for the records that pass before the keys are verified.
 func TestAllRecordsAreOpened(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		choose := chooser(t)
-		l := newLink(t, 8, 8)
-		c := sealtest.New(drawSuite(t), 0, choose)
-		ignorant := choose(3) // the end that knows nothing, 2 for none
-		for i := range l.logs {
-			if i != ignorant {
-				l.logs[i].Add(c.Random, c.Secrets, 0)
-			}
+	// With this seed, traffic records were tried under the handshake's keys and never found again.
+	allRecordsOpened(t, rand.New(rand.NewPCG(0x13fca, 0)).IntN, seal.AES256GCM13)
+	rapid.Check(t, func(t *rapid.T) { allRecordsOpened(t, chooser(t), drawSuite(t)) })
+}
+
+func allRecordsOpened(t tester, choose sealtest.Choose, suite seal.Suite) {
+	l := newLink(t, 8, 8)
+	c := sealtest.New(suite, 0, choose)
+	ignorant := choose(3) // the end that knows nothing, 2 for none
+	for i := range l.logs {
+		if i != ignorant {
+			l.logs[i].Add(c.Random, c.Secrets, 0)
 		}
-		c.Handshake()
-		// In TLS 1.2 each side's Finished verifies the keys, and is missed if it spans segments.
-		missed := 2
-		if ignorant == sealtest.Client {
-			missed++ // The client's key arrives after its Finished, so its next record may be missed.
-		}
-		if c.Suite.TLS13() {
-			missed = c.Sealed + 2 // and the first of each side's traffic, if it lies in two segments
-		}
-		c.Talk(20)
-		if c.Early || ignorant == sealtest.Server {
-			// The servers' gateway learns of them when the connection is under way, and finds
-			// its place with the first record that is whole in a segment.
-			missed = c.Sealed
-		}
-		all := c.Segments(true, true)
-		for _, s := range all {
-			l.send(0, s)
-			l.settle()
-		}
-		a, b := &l.ends[0].Stats, &l.ends[1].Stats
-		if got, want := int(a.Records+b.Records), c.Sealed-nonceCuts(c, all); got > want || got < want-missed {
-			t.Fatalf("%d records opened of %d, of which %d may be missed", got, want, missed)
-		}
-	})
+	}
+	c.Handshake()
+	// In TLS 1.2 each side's Finished verifies the keys, and is missed if it spans segments.
+	missed := 2
+	if ignorant == sealtest.Client {
+		missed++ // The client's key arrives after its Finished, so its next record may be missed.
+	}
+	if c.Suite.TLS13() {
+		missed = c.Sealed + 2 // and the first of each side's traffic, if it lies in two segments
+	}
+	c.Talk(20)
+	if c.Early || ignorant == sealtest.Server {
+		// The servers' gateway learns of them when the connection is under way, and finds
+		// its place with the first record that is whole in a segment.
+		missed = c.Sealed
+	}
+	all := c.Segments(true, true)
+	for _, s := range all {
+		l.send(0, s)
+		l.settle()
+	}
+	a, b := &l.ends[0].Stats, &l.ends[1].Stats
+	if got, want := int(a.Records+b.Records), c.Sealed-nonceCuts(c, all); got > want || got < want-missed {
+		t.Fatalf("%d records opened of %d, of which %d may be missed", got, want, missed)
+	}
 }
 
 // nonceCuts counts the records whose explicit nonce lies in two segments.

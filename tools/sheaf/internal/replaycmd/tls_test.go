@@ -26,7 +26,7 @@ var secured = []struct {
 	wire        float64 // of the bytes in, what the link takes at most with a window of 5 ms
 }{
 	{"mqtt-tls13-fanout-20", 20, 560, 0.32},
-	{"mqtt-tls12-fanout-20-qos1", 20, 920, 0.093},
+	{"mqtt-tls12-fanout-20-qos1", 20, 900, 0.093},
 	{"mqtt-mtls13-telemetry-20-qos1", 20, 480, 0.59},
 	{"nats-tls13-fanout-20", 20, 420, 0.39},
 	{"mqtt-tls13-reconnect-5", 50, 333, 0.48},
@@ -67,7 +67,11 @@ func TestTLS(t *testing.T) {
 			}
 			for _, direction := range []string{"up", "down"} {
 				for why, n := range tlsOf(o, direction)["carried"].(object) {
-					if why != "short handshake" && n != 0.0 {
+					want := 0.0
+					if why == "no secrets" && direction == "up" && strings.Contains(tt.name, "tls12") {
+						want = tt.connections // The client's Finished passes before the keys are verified.
+					}
+					if why != "short handshake" && n != want {
 						t.Errorf("%s, window %s: %v records %s not opened: %s", tt.name, window, n, direction, why)
 					}
 				}
@@ -148,7 +152,7 @@ func TestTLSReport(t *testing.T) {
 		want []string
 	}{
 		{[]string{name}, []string{
-			`\n  TLS +connections opened +records +in them\n  up +20 +4\d\d `,
+			`\n  TLS +connections opened +records +in them +not opened: no secrets\n  up +20 +4\d\d `,
 			`\n  down +20 +\d\d\d `,
 			`\n  down +mqtt +PUBLISH +400 `,
 			`\n  down +tls +handshake `,
@@ -208,8 +212,8 @@ func TestWrongSecrets(t *testing.T) {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 		exact(t, objects[0])
-		if tlsOf(objects[0], "up")["carried"].(object)["secrets do not fit"] == 0.0 && tt.connections > 3 {
-			t.Errorf("%s: %v", tt.name, tlsOf(objects[0], "up"))
+		if tlsOf(objects[0], "down")["carried"].(object)["secrets do not fit"] == 0.0 && tt.connections > 3 {
+			t.Errorf("%s: %v", tt.name, tlsOf(objects[0], "down"))
 		}
 	}
 }
