@@ -59,7 +59,11 @@ func (s *Stack) serveUDP(r *udp.ForwarderRequest) bool {
 		}
 		var before []byte
 		if t.cfg.ProxyProtocol {
-			before = appendProxyHeader(nil, proxyUDP4, proxyUDP6, client, server)
+			if before, err = udpProxyHeader(client, server).Format(); err != nil {
+				far.Close()
+				s.terminals.failed.Add(1)
+				return
+			}
 		}
 		s.terminals.opened.Add(1)
 		t.exchange(near, far, before)

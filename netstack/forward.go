@@ -231,23 +231,21 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, round int) {
 		socket.abort()
 		return
 	}
-	if f.cfg.ProxyProtocol && far.send(f.proxyHeader(c.RemoteAddr(), source)) != nil { // a new connection has room for it
-		far.abort() // which splice passes on
+	if f.cfg.ProxyProtocol { // A new connection always has room for the header.
+		if header, err := f.proxyHeader(c.RemoteAddr(), source); err != nil || far.send(header) != nil {
+			far.abort() // splice passes the reset on to the client.
+		}
 	}
 	f.group.splice(socket, far)
 }
 
-// proxyHeader returns what tells the server of a client.
-func (f *Forwarder) proxyHeader(remote net.Addr, source netip.Addr) []byte {
+// proxyHeader returns the PROXY header that identifies a client to the server.
+func (f *Forwarder) proxyHeader(remote net.Addr, source netip.Addr) ([]byte, error) {
 	client, to := netip.AddrPortFrom(source, 0), f.cfg.To
 	if tcp, ok := remote.(*net.TCPAddr); ok {
 		client = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), tcp.AddrPort().Port())
 	}
-	if client.Addr().Is4() != to.Addr().Is4() { // a header has one family: IPv4 is mapped (RFC 4291 section 2.5.5.2)
-		client = netip.AddrPortFrom(netip.AddrFrom16(client.Addr().As16()), client.Port())
-		to = netip.AddrPortFrom(netip.AddrFrom16(to.Addr().As16()), to.Port())
-	}
-	return appendProxyHeader(nil, proxyTCP4, proxyTCP6, client, to)
+	return tcpProxyHeader(client, to).Format()
 }
 
 // Close stops listening, resets the connections and waits for them. The resets

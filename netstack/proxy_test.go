@@ -10,7 +10,7 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// Clients of either family and of none, to servers of either, as another's parser reads them.
+// Clients of either family and of none, to servers of either.
 func TestForwardProxyHeader(t *testing.T) {
 	four, six := &net.TCPAddr{IP: net.ParseIP("10.1.0.7"), Port: 7}, &net.TCPAddr{IP: net.ParseIP("fe80::7"), Port: 7, Zone: "lan0"}
 	for _, tt := range []struct {
@@ -25,7 +25,10 @@ func TestForwardProxyHeader(t *testing.T) {
 		{&net.UnixAddr{}, "10.2.0.10:1883", "10.99.0.1:0", 28},
 	} {
 		f := &Forwarder{cfg: ForwardConfig{To: netip.MustParseAddrPort(tt.to)}}
-		b := f.proxyHeader(tt.remote, netip.MustParseAddr("10.99.0.1"))
+		b, err := f.proxyHeader(tt.remote, netip.MustParseAddr("10.99.0.1"))
+		if err != nil {
+			t.Fatal(err)
+		}
 		h, err := proxyproto.Read(bufio.NewReader(bytes.NewReader(b)))
 		if err != nil || len(b) != tt.size || h.SourceAddr.String() != tt.want || h.DestinationAddr.String() != tt.to {
 			t.Errorf("%v to %s: %d bytes, %+v, %v", tt.remote, tt.to, len(b), h, err)

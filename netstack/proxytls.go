@@ -3,48 +3,34 @@
 package netstack
 
 import (
+	"cmp"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/binary"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"unicode/utf8"
+
+	"github.com/pires/go-proxyproto"
+	"github.com/pires/go-proxyproto/tlvparse"
 )
 
-// What the PROXY protocol tells of a TLS connection, as type, length and value (section
-// 2.2 of its specification; 2.2.5 for what is inside proxySSL).
-const (
-	proxyALPN       = 0x01 // the protocol chosen
-	proxyAuthority  = 0x02 // the server's name as the client gave it
-	proxySSL        = 0x20
-	proxySSLVersion = 0x21
-	proxySSLCN      = 0x22
-	proxySSLCipher  = 0x23
-	proxySSLSigAlg  = 0x24
-	proxySSLKeyAlg  = 0x25
-
-	proxyClientSSL      = 0x01 // the client uses TLS
-	proxyClientCertConn = 0x02 // it showed its certificate on this connection
-	proxyClientCertSess = 0x04 // or on an earlier one of the session
-
-	proxyVerified    = 0 // the client showed a certificate that is right
-	proxyNotVerified = 1 // any other number than 0
-
-	proxyLengthAt = 14 // where in the header the length of the rest stands
-	proxyRestAt   = 16
-)
-
-// maxProxyName bounds a name in the header, in bytes. A common name has at most 64
-// characters (RFC 5280 appendix A.1, ub-common-name), a host name 253.
+// maxProxyName limits a name in a PROXY header, in bytes. A common name has at most 64
+// characters (RFC 5280 appendix A.1), and a host name at most 253.
 const maxProxyName = 255
 
-// errProxyName tells that the common name of a client's certificate cannot be told to the
-// server. It is who the client is: a part of it could be somebody else.
-var errProxyName = errors.New("the common name of the client's certificate is too long, or no UTF-8")
+// errProxyName refuses a client whose identity the server could misread.
+var errProxyName = errors.New("the common name of the client certificate must be UTF-8 text of at most 255 bytes without NUL")
+
+var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}
+
+var proxyTLSVersions = map[uint16]string{tls.VersionTLS12: "TLSv1.2", tls.VersionTLS13: "TLSv1.3"}
 
 // proxyCiphers are OpenSSL's names of the suites of TLS 1.2, which is what receivers
 // compare with. Those of TLS 1.3 have the same name in both.
@@ -71,70 +57,71 @@ var proxySignatures = map[x509.SignatureAlgorithm]string{
 	x509.PureEd25519:      "ED25519",
 }
 
-// appendProxyTLS appends the header of a TCP connection from src to dst whose TLS ends
-// here. leaf is the certificate that this end showed; nil leaves out what is told of it.
-func appendProxyTLS(b []byte, src, dst netip.AddrPort, state *tls.ConnectionState, leaf *x509.Certificate) ([]byte, error) {
-	start := len(b)
-	b = appendProxyHeader(b, proxyTCP4, proxyTCP6, src, dst)
-	if state.NegotiatedProtocol != "" {
-		b = appendProxyValue(b, proxyALPN, state.NegotiatedProtocol)
+// tlsProxyHeader returns the PROXY header of a connection whose TLS ends here. leaf is the
+// server's certificate and may be nil.
+func tlsProxyHeader(client, server netip.AddrPort, state *tls.ConnectionState, leaf *x509.Certificate) ([]byte, error) {
+	tlvs := appendTLV(nil, proxyproto.PP2_TYPE_ALPN, state.NegotiatedProtocol)
+	if validProxyName(state.ServerName) {
+		tlvs = appendTLV(tlvs, proxyproto.PP2_TYPE_AUTHORITY, state.ServerName)
 	}
-	if name := state.ServerName; name != "" && len(name) <= maxProxyName && utf8.ValidString(name) {
-		b = appendProxyValue(b, proxyAuthority, name)
-	}
-	ssl, err := appendProxySSL(nil, state, leaf)
+	ssl, err := sslTLV(state, leaf)
 	if err != nil {
-		return b[:start], err
+		return nil, err
 	}
-	b = appendProxyValue(b, proxySSL, string(ssl))
-	header := b[start:]
-	binary.BigEndian.PutUint16(header[proxyLengthAt:], uint16(len(header)-proxyRestAt))
-	return b, nil
+	header := tcpProxyHeader(client, server)
+	if err := header.SetTLVs(append(tlvs, ssl)); err != nil {
+		return nil, err
+	}
+	return header.Format()
 }
 
-// appendProxySSL appends the value of proxySSL: the client's flags, whether its
-// certificate was verified, and values inside.
-func appendProxySSL(b []byte, state *tls.ConnectionState, leaf *x509.Certificate) ([]byte, error) {
-	flags, verified := byte(proxyClientSSL), uint32(proxyNotVerified)
+// sslTLV describes the TLS session and the client's identity.
+func sslTLV(state *tls.ConnectionState, leaf *x509.Certificate) (proxyproto.TLV, error) {
+	ssl := tlvparse.PP2SSL{Client: tlvparse.PP2_BITFIELD_CLIENT_SSL}
+	if len(state.VerifiedChains) == 0 {
+		ssl.Verify = 1 // Only zero means that a certificate was verified.
+	}
+	ssl.TLV = appendTLV(nil, proxyproto.PP2_SUBTYPE_SSL_VERSION, proxyTLSVersions[state.Version])
 	if len(state.PeerCertificates) > 0 {
-		flags |= proxyClientCertSess
+		ssl.Client |= tlvparse.PP2_BITFIELD_CLIENT_CERT_SESS
 		if !state.DidResume {
-			flags |= proxyClientCertConn
+			ssl.Client |= tlvparse.PP2_BITFIELD_CLIENT_CERT_CONN
+		}
+		name, ok := firstCommonName(state.PeerCertificates[0])
+		if !ok || !validProxyName(name) {
+			return proxyproto.TLV{}, errProxyName
+		}
+		ssl.TLV = appendTLV(ssl.TLV, proxyproto.PP2_SUBTYPE_SSL_CN, name)
+	}
+	cipher := cmp.Or(proxyCiphers[state.CipherSuite], tls.CipherSuiteName(state.CipherSuite))
+	ssl.TLV = appendTLV(ssl.TLV, proxyproto.PP2_SUBTYPE_SSL_CIPHER, cipher)
+	if leaf != nil {
+		ssl.TLV = appendTLV(ssl.TLV, proxyproto.PP2_SUBTYPE_SSL_SIG_ALG, proxySignatures[leaf.SignatureAlgorithm])
+		ssl.TLV = appendTLV(ssl.TLV, proxyproto.PP2_SUBTYPE_SSL_KEY_ALG, proxyKey(leaf.PublicKey))
+	}
+	return ssl.Marshal()
+}
+
+// firstCommonName returns the name that mosquitto would use as the client's identity, whereas
+// Subject.CommonName is the last of several. It reports false if the name is not a string.
+func firstCommonName(c *x509.Certificate) (name string, ok bool) {
+	for _, attribute := range c.Subject.Names {
+		if attribute.Type.Equal(oidCommonName) {
+			name, ok = attribute.Value.(string)
+			return name, ok
 		}
 	}
-	if len(state.VerifiedChains) > 0 {
-		verified = proxyVerified
-	}
-	b = binary.BigEndian.AppendUint32(append(b, flags), verified)
-	b = appendProxyValue(b, proxySSLVersion, map[uint16]string{tls.VersionTLS12: "TLSv1.2", tls.VersionTLS13: "TLSv1.3"}[state.Version])
-	if len(state.PeerCertificates) > 0 {
-		name := state.PeerCertificates[0].Subject.CommonName
-		if len(name) > maxProxyName || !utf8.ValidString(name) {
-			return nil, errProxyName
-		}
-		if name != "" {
-			b = appendProxyValue(b, proxySSLCN, name)
-		}
-	}
-	cipher := proxyCiphers[state.CipherSuite]
-	if cipher == "" {
-		cipher = tls.CipherSuiteName(state.CipherSuite)
-	}
-	b = appendProxyValue(b, proxySSLCipher, cipher)
-	if leaf == nil {
-		return b, nil
-	}
-	if name := proxySignatures[leaf.SignatureAlgorithm]; name != "" {
-		b = appendProxyValue(b, proxySSLSigAlg, name)
-	}
-	if name := proxyKey(leaf.PublicKey); name != "" {
-		b = appendProxyValue(b, proxySSLKeyAlg, name)
-	}
-	return b, nil
+	return "", true
+}
+
+// validProxyName reports whether a name can be passed on safely. A server written in C would
+// cut it at a NUL, and the remainder could be another user's name.
+func validProxyName(name string) bool {
+	return len(name) <= maxProxyName && utf8.ValidString(name) && !strings.ContainsRune(name, 0)
 }
 
 // proxyKey names a public key's algorithm and its length in bits, as HAProxy does.
-func proxyKey(public any) string {
+func proxyKey(public crypto.PublicKey) string {
 	switch key := public.(type) {
 	case *rsa.PublicKey:
 		return fmt.Sprintf("RSA%d", key.N.BitLen())
@@ -146,8 +133,10 @@ func proxyKey(public any) string {
 	return ""
 }
 
-// appendProxyValue appends a type, a length and a value.
-func appendProxyValue(b []byte, kind byte, value string) []byte {
-	b = binary.BigEndian.AppendUint16(append(b, kind), uint16(len(value)))
-	return append(b, value...)
+// appendTLV appends a value unless it is empty.
+func appendTLV(dst []proxyproto.TLV, kind proxyproto.PP2Type, value string) []proxyproto.TLV {
+	if value == "" {
+		return dst
+	}
+	return append(dst, proxyproto.TLV{Type: kind, Value: []byte(value)})
 }

@@ -24,17 +24,16 @@ import (
 
 var proxyClient, proxyServer = netip.MustParseAddrPort("10.1.0.7:40001"), netip.MustParseAddrPort("10.2.0.10:8883")
 
-// The header byte for byte, as the specification has it, and as another implementation
-// reads it.
+// The header byte for byte, as the specification has it.
 func TestProxyTLSBytes(t *testing.T) {
-	client := &x509.Certificate{Subject: pkix.Name{CommonName: "plc-7"}}
+	client := &x509.Certificate{Subject: subjectOf("plc-7")}
 	leaf := &x509.Certificate{SignatureAlgorithm: x509.ECDSAWithSHA256, PublicKey: certtest.NewKey(t).Public()}
 	state := tls.ConnectionState{
 		Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256,
 		NegotiatedProtocol: "mqtt", ServerName: "broker.test",
 		PeerCertificates: []*x509.Certificate{client}, VerifiedChains: [][]*x509.Certificate{{client}},
 	}
-	got, err := appendProxyTLS([]byte("before"), proxyClient, proxyServer, &state, leaf)
+	got, err := tlsProxyHeader(proxyClient, proxyServer, &state, leaf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,11 +42,11 @@ func TestProxyTLSBytes(t *testing.T) {
 		"\x24\x00\x11ecdsa-with-SHA256" + "\x25\x00\x05EC256"
 	rest := "\x0a\x01\x00\x07" + "\x0a\x02\x00\x0a" + "\x9c\x41" + "\x22\xb3" +
 		"\x01\x00\x04mqtt" + "\x02\x00\x0bbroker.test" + "\x20\x00" + string([]byte{byte(len(inner))}) + inner
-	want := "before\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00" + string([]byte{byte(len(rest))}) + rest
+	want := "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00" + string([]byte{byte(len(rest))}) + rest
 	if string(got) != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	read(t, got[len("before"):])
+	read(t, got)
 }
 
 // read parses a header strictly: nothing of it may be left.
@@ -80,7 +79,7 @@ func read(t *testing.T, b []byte) (*proxyproto.Header, map[proxyproto.PP2Type]st
 
 // What is not known is left out, and flags tell of the client's certificate.
 func TestProxyTLSFlags(t *testing.T) {
-	client := &x509.Certificate{Subject: pkix.Name{CommonName: "plc-7"}}
+	client := &x509.Certificate{Subject: subjectOf("plc-7")}
 	certificates, chains := []*x509.Certificate{client}, [][]*x509.Certificate{{client}}
 	for _, tt := range []struct {
 		name   string
@@ -96,7 +95,7 @@ func TestProxyTLSFlags(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.state.Version, tt.state.CipherSuite = tls.VersionTLS12, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256
-			b, err := appendProxyTLS(nil, netip.MustParseAddrPort("[fd01::7]:40001"), netip.MustParseAddrPort("[fd02::10]:8883"), &tt.state, nil)
+			b, err := tlsProxyHeader(netip.MustParseAddrPort("[fd01::7]:40001"), netip.MustParseAddrPort("[fd02::10]:8883"), &tt.state, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -114,15 +113,25 @@ func TestProxyTLSFlags(t *testing.T) {
 	}
 }
 
-// A common name of 255 bytes is told, one of 256 is nobody, and neither is what is no
-// UTF-8. A server's name is left out then.
+// subjectOf returns a subject with the given common names, as crypto/x509 parses it.
+func subjectOf(names ...string) (subject pkix.Name) {
+	var rdns pkix.RDNSequence
+	for _, name := range names {
+		rdns = append(rdns, pkix.RelativeDistinguishedNameSET{{Type: oidCommonName, Value: name}})
+	}
+	subject.FillFromRDNSequence(&rdns)
+	return subject
+}
+
+// The first common name is sent. An invalid one refuses the client, whereas an invalid server
+// name is only omitted.
 func TestProxyTLSNames(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		ok   bool
-	}{{strings.Repeat("a", 255), true}, {strings.Repeat("a", 256), false}, {"\xff", false}} {
+	}{{strings.Repeat("a", 255), true}, {strings.Repeat("a", 256), false}, {"\xff", false}, {"admin\x00guest", false}} {
 		state := tls.ConnectionState{Version: tls.VersionTLS13, ServerName: tt.name}
-		b, err := appendProxyTLS(nil, proxyClient, proxyServer, &state, nil)
+		b, err := tlsProxyHeader(proxyClient, proxyServer, &state, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,8 +139,8 @@ func TestProxyTLSNames(t *testing.T) {
 			t.Errorf("%d bytes of a server's name: %q", len(tt.name), values)
 		}
 		state.ServerName = ""
-		state.PeerCertificates = []*x509.Certificate{{Subject: pkix.Name{CommonName: tt.name}}}
-		b, err = appendProxyTLS(nil, proxyClient, proxyServer, &state, nil)
+		state.PeerCertificates = []*x509.Certificate{{Subject: subjectOf(tt.name, "second")}}
+		b, err = tlsProxyHeader(proxyClient, proxyServer, &state, nil)
 		if !tt.ok {
 			if !errors.Is(err, errProxyName) || len(b) != 0 {
 				t.Errorf("%d bytes of a client's name: %v and %d bytes", len(tt.name), err, len(b))

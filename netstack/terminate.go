@@ -287,7 +287,7 @@ func (t *Terminator) dial(client, server netip.AddrPort, front *TLSFront) (*sock
 	}
 	if t.cfg.ProxyProtocol && front == nil {
 		// A new connection has room for it.
-		if _, err := c.Write(appendProxyHeader(nil, proxyTCP4, proxyTCP6, client, server)); err != nil {
+		if _, err := tcpProxyHeader(client, server).WriteTo(c); err != nil {
 			c.Close()
 			return nil, err
 		}

@@ -79,7 +79,7 @@ func (t *Terminator) shake(f *TLSFront, near *stackEnd, socket *socketEnd, ends 
 		if len(cfg.Certificates) > 0 {
 			leaf = cfg.Certificates[0].Leaf
 		}
-		header, err := appendProxyTLS(nil, ends.client, ends.server, &state, leaf)
+		header, err := tlsProxyHeader(ends.client, ends.server, &state, leaf)
 		if err == nil {
 			_, err = socket.Write(header) // a new connection has room for it
 		}
