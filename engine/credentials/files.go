@@ -3,10 +3,11 @@ package credentials
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"time"
+
+	"sheaf/netstack/boundedfile"
 )
 
 // The files of a Config.
@@ -71,12 +72,9 @@ func readFile(path string, private bool) ([]byte, identity, error) {
 	if mode := info.Mode().Perm(); private && runtime.GOOS != "windows" && mode&0o077 != 0 {
 		return nil, identity{}, fmt.Errorf("%w: %s has mode %04o; run: chmod 600 %s", ErrPermissions, path, mode, path)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	b, err := boundedfile.ReadOpen(f, maxFile)
 	if err != nil {
 		return nil, identity{}, err
-	}
-	if len(b) > maxFile {
-		return nil, identity{}, fmt.Errorf("%s is larger than %d bytes", path, maxFile)
 	}
 	return b, identify(info), nil
 }
