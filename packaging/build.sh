@@ -53,6 +53,7 @@ for target; do
 	env GOOS=linux "${for[@]}" "$go" build -trimpath -tags "$tags" -o "$root/usr/bin/sheaf" \
 		-ldflags "-s -w -X sheaf/engine/version.commit=$(packaging/commit.sh)" ./tools/sheaf
 	install -Dm644 -t "$root/usr/lib/systemd/system" packaging/systemd/*.service
+	install -Dm644 packaging/systemd/networkd.conf "$root/usr/lib/systemd/networkd.conf.d/50-sheaf.conf"
 	install -Dm644 packaging/systemd/sysusers.conf "$root/usr/lib/sysusers.d/sheaf.conf"
 	install -Dm644 -t "$root/usr/share/doc/sheaf" LICENSE THIRD_PARTY_NOTICES
 

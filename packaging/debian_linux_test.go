@@ -89,6 +89,13 @@ func testService(t *testing.T, root string) {
 	const pid = "$(systemctl show -P MainPID sheaf)"
 
 	contains(t, m.run(t, "systemctl enable --now sheaf-refuse; busybox ip route"), "10.2.0.0/24")
+	// systemd-networkd must leave that route alone when it configures a new link.
+	write(t, root+"/etc/systemd/network/lan.netdev", "[NetDev]\nName=lan0\nKind=veth\n[Peer]\nName=lan1\n")
+	write(t, root+"/etc/systemd/network/lan.network", "[Match]\nName=lan0 lan1\n[Network]\nAddress=0.0.0.0/24\nLinkLocalAddressing=no\n")
+	m.run(t, "systemctl start systemd-networkd")
+	m.await(t, "busybox ip route | grep lan0")
+	contains(t, m.run(t, "busybox ip route"), "10.2.0.0/24")
+	m.run(t, "systemctl stop systemd-networkd.socket systemd-networkd; busybox ip link del lan0")
 	m.run(t, "systemctl enable --now sheaf; test -S /run/sheaf/control") // started is ready
 	contains(t, m.run(t, "cat /proc/"+pid+"/status"), "Uid:\t"+m.run(t, "id -u sheaf")+"\t", "CapEff:\t0000000000001000", "Seccomp:\t2")
 	contains(t, m.run(t, "stat -c '%U %a' /etc/sheaf/key /var/lib/sheaf/month"), "root 600", "sheaf 600")

@@ -44,6 +44,7 @@ func (d *doctor) run(ctx context.Context) error {
 	}
 	if d.cfg != nil && d.cfg.TUN != nil {
 		d.checkNetwork()
+		d.checkNetworkd()
 		d.checkFirewall(ctx)
 	}
 	if d.cfg != nil {
