@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"io"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -156,7 +157,7 @@ func TestTwoPumps(t *testing.T) {
 		pumps.Go(func() { _ = g.pump(port, fromHost) })
 	}
 	pumps.Wait()
-	if got := len(l.Queue.Take(nil)); got != 4000 {
+	if got := len(l.Queue.Take(nil, 0, math.MaxInt, false)); got != 4000 {
 		t.Errorf("%d packets are queued, want 4000", got)
 	}
 }

@@ -259,7 +259,7 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 			if _, err := (<-streams[0]).Write(test.frame); err != nil {
 				t.Fatal(err)
 			}
-			for i, want := range []string{"reset by the peer: " + test.want.String(), "peer's fault: " + test.want.String()} {
+			for i, want := range []string{"reset by the peer: " + test.want.String(), "invalid data from the peer: " + test.want.String()} {
 				for deadline := time.Now().Add(10 * time.Second); logs[i].count(want) == 0; time.Sleep(5 * time.Millisecond) {
 					if time.Now().After(deadline) {
 						t.Fatalf("end %d does not log %q, but\n%s", i, want, &logs[i].b)

@@ -149,7 +149,7 @@ func TestVersionsOfGateways(t *testing.T) {
 						t.Errorf("after the upgrade, end %d: %s", i, out)
 					}
 				}
-				if logs[1-other].count("understood again") != 1 {
+				if logs[1-other].count("compatible again") != 1 {
 					t.Errorf("no word of the upgrade:\n%s", &logs[1-other].b)
 				}
 			})

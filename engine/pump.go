@@ -76,8 +76,11 @@ func (g *Gateway) laneOf(now time.Duration, from ingress, packet []byte) *lane.L
 		return nil
 	}
 	l := p.lanes[g.router.class(&h)]
-	if l.Unreachable(now) {
+	enqueue, unreachable := l.Admit(now, &h)
+	if unreachable {
 		g.refuse(now, &h)
+	}
+	if !enqueue {
 		return nil
 	}
 	if h.Proto == ip.UDP && g.router.holder(h.Src()).place == gateway {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"math"
 	"testing"
 
 	"sheaf/engine/internal/fairqueue"
@@ -12,7 +13,7 @@ import (
 
 // routed returns the packets that wait for a lane, by their number in bytes 24 to 27.
 func routed(l *lane.Lane) (numbers []uint32) {
-	for _, p := range l.Queue.Take(nil) {
+	for _, p := range l.Queue.Take(nil, 0, math.MaxInt, false) {
 		numbers = append(numbers, binary.BigEndian.Uint32(p.Data[24:]))
 	}
 	return numbers
@@ -81,10 +82,10 @@ func TestRouteDoesNotAllocate(t *testing.T) {
 		g.peers["broker"].lanes[i] = l
 	}
 	packets := [][]byte{syn(1), syn(2), syn(3)}
-	var batch []fairqueue.Packet
+	var batch []*fairqueue.Packet
 	if n := testing.AllocsPerRun(100, func() {
 		g.route(0, fromHost, packets...)
-		batch = l.Queue.Take(batch)
+		batch = l.Queue.Take(batch, 0, math.MaxInt, false)
 		l.Queue.Recycle(batch)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)

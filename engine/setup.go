@@ -244,6 +244,7 @@ func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config) *la
 		l.TLS = seal.NewTable(*c, 0) // see propose
 		l.Hello.Seals = true
 	}
+	l.Wake = p.tunnel.Wake
 	l.Open = func(ctx context.Context) (lane.Stream, error) { return p.tunnel.Lane(ctx, class) }
 	return lane.New(l)
 }

@@ -32,6 +32,10 @@ func (m *Merger) fills() bool {
 		len(p.store) >= maxStore || len(p.store)+p.beside >= maxContent || p.work >= codec.FullWork
 }
 
+// Content estimates the size of the next frame before compression. Each distinct payload
+// counts once, and each packet as one more byte.
+func (m *Merger) Content() int { return len(m.pending.store) + m.schedule.packets }
+
 // fold makes one opaque span of those that a segment has too many.
 func fold(spans []parsers.Span) []parsers.Span {
 	if len(spans) <= codec.MaxSpans {

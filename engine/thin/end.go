@@ -17,6 +17,10 @@ type Config struct {
 	RTT    func() time.Duration // the smoothed round-trip time
 	Padded bool                 // the frames written are
 	Off    bool                 // send no datagrams; the peer's are still taken
+
+	// Margin, if set, returns how much jitter and transmission time can add to the round
+	// trip of datagrams with this total size.
+	Margin func(bytes int) time.Duration
 }
 
 // An End is one gateway's end of a lane, for one epoch. Times are of any clock that does

@@ -30,6 +30,7 @@ type sender struct {
 	inFlight  int    // their bytes on the link
 	gate      gate
 	waryUntil time.Duration
+	useStream bool
 }
 
 type sent struct {
@@ -52,7 +53,8 @@ func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, a
 	d.Payload, d.Flags = strip(frame, e.cfg.Padded)
 	fits := len(d.Payload) <= MaxPayload && d.Number-e.acked <= Window && e.inFlight+d.size() <= maxFlight
 	risky := packets >= crowd && now < e.waryUntil
-	if e.cfg.Off || !e.gate.admits(now, rtt, d.size(), fits && !risky) {
+	if e.cfg.Off || e.useStream || !e.gate.admits(now, rtt, d.size(), fits && !risky) {
+		e.useStream = false
 		e.repeat(out)
 		out.Stream = append(e.skipTo(out.Stream, d.Number), frame...)
 		return packets > 0
@@ -67,6 +69,9 @@ func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, a
 	out.Datagrams = append(out.Datagrams, d)
 	return asks && packets > 0
 }
+
+// UseStream makes the next frame go on the stream.
+func (e *End) UseStream() { e.useStream = true }
 
 // repeat hands the datagrams in flight over to the stream.
 func (e *End) repeat(out *Output) {
@@ -118,9 +123,14 @@ func (s *sender) lackedAt() time.Duration {
 // unansweredAt returns when the first datagram that asks is taken for lost, or never. The
 // round trip counts as in RFC 9002 section 6.1.2.
 func (e *End) unansweredAt() time.Duration {
+	size := 0
 	for _, s := range e.flight {
-		if s.Flags&flagAsks != 0 {
-			return s.at + e.rtt()*9/8 + Hold + grace
+		if size += s.size(); s.Flags&flagAsks != 0 {
+			margin := grace
+			if e.cfg.Margin != nil {
+				margin = max(margin, e.cfg.Margin(size))
+			}
+			return s.at + e.rtt()*9/8 + Hold + margin
 		}
 	}
 	return never

@@ -1,48 +1,74 @@
 package fairqueue
 
 import (
+	"cmp"
+	"hash/maphash"
+	"slices"
 	"sync"
 	"time"
 )
 
-// A Queue holds the packets that wait for a lane's encoder, while the carrier takes no
-// more or until the writer wakes. It is bounded in bytes and in time: past either it
-// Drops the oldest. The packets' bytes are copied in, since the reader of the port uses
-// its buffers again, and recycled once taken.
+const (
+	// quantum is how many bytes a flow may send per round (RFC 8290 section 5.2.4).
+	quantum = 1514
+// maxSparsePacket is the largest packet that may enter a full link. A transfer that
+// only just fills the link has no backlog, and differs from a sparse flow only by size.
+maxSparsePacket = 576
+	// retainBytes covers TCP's initial window (RFC 6928), and retainTime is its maximum
+	// segment lifetime (RFC 9293 section 3.4.2).
+	retainBytes = 16 << 10
+	retainTime  = 2 * time.Minute
+	// At most maxFree flows and packets are kept for reuse, with buffers of at most
+	// maxFreeSize bytes.
+	maxFree     = 4096
+	maxFreeSize = 2048
+)
+
+// A Queue is safe for concurrent use. It does not allocate in the steady state.
 type Queue struct {
-	mu      sync.Mutex
-	waiting []Packet
-	free    [][]byte
-	bytes   int
-	limit   int           // of bytes
-	age     time.Duration // the longest that a packet waits
-	ready   chan struct{} // holds a token while something waits
+	limit  int
+	minAge time.Duration
+	seed   maphash.Seed // seed keeps a host from choosing to collide with another's flow.
+	ready  chan struct{}
+
+	mu     sync.Mutex
+	maxAge time.Duration
+	flows  map[uint16]*flow
+	// Each flow is in one of these lists, which RFC 8290 calls "new" and "old".
+	sparse, backlogged flowList
+	bytes              int
+	serial             uint64
+
+	freeFlows   flowList
+	freePackets []*Packet
 
 	dropped, droppedBytes uint64
 }
 
-// A Packet waits since at, which is by the gateway's clock.
-type Packet struct {
-	At   time.Duration
-	Data []byte // owned by the queue until take, then by the taker until recycle
-}
-
-func New(limit int, age time.Duration) *Queue {
-	return &Queue{limit: limit, age: age, ready: make(chan struct{}, 1)}
-}
-
-// Put appends copies of packets that came at a time, and wakes the writer once.
-func (q *Queue) Put(at time.Duration, packets ...[]byte) {
-	q.mu.Lock()
-	for _, p := range packets {
-		var b []byte
-		if n := len(q.free); n > 0 {
-			b, q.free = q.free[n-1][:0], q.free[:n-1]
-		}
-		q.waiting = append(q.waiting, Packet{at, append(b, p...)})
-		q.bytes += len(p)
+// New returns a queue that holds up to limit bytes, or a single packet of any size.
+func New(limit int, maxAge time.Duration) *Queue {
+	return &Queue{
+		limit: limit, minAge: maxAge, maxAge: maxAge, seed: maphash.MakeSeed(),
+		ready: make(chan struct{}, 1), flows: make(map[uint16]*flow),
 	}
-	q.trim(at)
+}
+
+// SetMaxAge adapts the maximum age to the path. It never falls below that given to New.
+func (q *Queue) SetMaxAge(age time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.maxAge = max(q.minAge, age)
+}
+
+// Ready receives a token after each Put.
+func (q *Queue) Ready() <-chan struct{} { return q.ready }
+
+// Put copies packets into the queue.
+func (q *Queue) Put(now time.Duration, packets ...[]byte) {
+	q.mu.Lock()
+	for _, data := range packets {
+		q.put(q.newPacket(now, data))
+	}
 	q.mu.Unlock()
 	select {
 	case q.ready <- struct{}{}:
@@ -50,74 +76,183 @@ func (q *Queue) Put(at time.Duration, packets ...[]byte) {
 	}
 }
 
-// trim drops from the front what is past the limits; the newest always stays.
-func (q *Queue) trim(now time.Duration) {
-	n := 0
-	for n < len(q.waiting)-1 && (q.bytes > q.limit || now-q.waiting[n].At > q.age) {
-		q.bytes -= len(q.waiting[n].Data)
-		q.dropped++
-		q.droppedBytes += uint64(len(q.waiting[n].Data))
-		q.keep(q.waiting[n].Data)
-		n++
+func (q *Queue) put(p *Packet) {
+	f := q.flowOf(p)
+	q.expire(p.At, f)
+	if original := f.originalOf(p); original != nil {
+		original.At = p.At
+		q.drop(p)
+		return
 	}
-	if n > 0 {
-		q.waiting = q.waiting[:copy(q.waiting, q.waiting[n:])]
+	if q.bytes+len(p.Data) > q.limit {
+		// Freeing an extra sixteenth spreads the cost of the search over many packets.
+		q.shed(max(q.limit-q.limit/16-len(p.Data), 0))
 	}
+	// In addition to RFC 8290, an emptied flow stays sparse until it has used its quantum.
+	// Otherwise a message would lose its priority to the ACK just before it.
+	if f.head == nil && f.list != &q.sparse && len(p.Data) <= f.deficit {
+		q.sparse.pushBack(f)
+	}
+	f.push(p)
+	q.bytes += len(p.Data)
 }
 
-// keep holds a buffer for reuse.
-func (q *Queue) keep(b []byte) {
-	if len(q.free) < maxFree && cap(b) <= maxKept {
-		q.free = append(q.free, b)
-	}
-}
-
-// Buffers that are kept for reuse: 8 MiB a lane at most. Chosen, not measured: for half
-// of the packets that a frame takes, and for packets that a device with the usual MTU
-// reads; an unsplit super-segment would keep 64 kB.
-const (
-	maxFree = 4096 // buffers
-	maxKept = 2048 // bytes of one
-)
-
-// Take swaps what waits for the taker's empty slice, whose array it keeps.
-func (q *Queue) Take(into []Packet) []Packet {
+// Take removes the packets that are next in line, until their size reaches budget. With
+// sparseOnly it takes only small packets of sparse flows. It returns the packets in order of
+// arrival, which the encoder predicts best, and reuses the array of buf.
+func (q *Queue) Take(buf []*Packet, now time.Duration, budget int, sparseOnly bool) []*Packet {
+	buf = buf[:0]
 	q.mu.Lock()
-	out := q.waiting
-	q.waiting = into[:0]
-	q.bytes = 0
-	q.mu.Unlock()
-	return out
-}
-
-// Recycle gives the buffers of taken packets back.
-func (q *Queue) Recycle(packets []Packet) {
-	q.mu.Lock()
-	for i := range packets {
-		q.keep(packets[i].Data)
-		packets[i].Data = nil
+	for budget > 0 {
+		p := q.next(now, sparseOnly)
+		if p == nil {
+			break
+		}
+		buf = append(buf, p)
+		budget -= len(p.Data)
 	}
 	q.mu.Unlock()
+	slices.SortFunc(buf, func(a, b *Packet) int { return cmp.Compare(a.serial, b.serial) })
+	return buf
 }
 
-// Clear drops what waits: it was meant for an epoch that is over.
-func (q *Queue) Clear() {
-	q.mu.Lock()
-	for _, p := range q.waiting {
-		q.dropped++
-		q.droppedBytes += uint64(len(p.Data))
-		q.keep(p.Data)
+// next dequeues one packet as in RFC 8290 section 4.2, or returns nil.
+func (q *Queue) next(now time.Duration, sparseOnly bool) *Packet {
+	for {
+		f := q.sparse.front
+		if f == nil && !sparseOnly {
+			f = q.backlogged.front
+		}
+		if f == nil {
+			return nil
+		}
+		q.expire(now, f)
+		switch {
+		case f.head == nil && f.list == &q.sparse:
+			q.backlogged.pushBack(f) // It gets no new quantum before the others have had a turn.
+		case f.head == nil:
+			q.forget(f)
+case sparseOnly && len(f.head.Data) > maxSparsePacket:
+q.backlogged.pushBack(f)
+case f.deficit < len(f.head.Data):
+			f.deficit += quantum
+			q.backlogged.pushBack(f)
+		default:
+			f.deficit -= len(f.head.Data)
+			return q.pop(f)
+		}
 	}
-	q.waiting, q.bytes = q.waiting[:0], 0
-	q.mu.Unlock()
 }
 
-// Drops returns how many packets and bytes were dropped.
+// Recycle gives back the packets that Take returned.
+func (q *Queue) Recycle(packets []*Packet) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, p := range packets {
+		q.free(p)
+	}
+	clear(packets)
+}
+
+// Bytes returns the size of the queued packets.
+func (q *Queue) Bytes() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.bytes
+}
+
+// Drops returns how many packets and bytes have been dropped.
 func (q *Queue) Drops() (packets, bytes uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.dropped, q.droppedBytes
 }
 
-// Ready receives a token after each Put.
-func (q *Queue) Ready() <-chan struct{} { return q.ready }
+// expire drops the packets at the head of f that are too old.
+func (q *Queue) expire(now time.Duration, f *flow) {
+	for f.head != nil {
+		age := now - f.head.At
+		if age <= q.maxAge || age <= retainTime && f.bytes <= retainBytes && established(f.head.tcp) {
+			return
+		}
+		q.drop(q.pop(f))
+	}
+}
+
+// shed drops from the heads of the largest flows until at most goal bytes are queued.
+// Each pass cuts flows down to half the size of the largest (RFC 8290 section 4.1).
+func (q *Queue) shed(goal int) {
+	for q.bytes > goal {
+		largest := 0
+		for f := range q.allFlows {
+			largest = max(largest, f.bytes)
+		}
+		for f := range q.allFlows {
+			for f.bytes > largest/2 && q.bytes > goal {
+				q.drop(q.pop(f))
+			}
+		}
+	}
+}
+
+func (q *Queue) allFlows(yield func(*flow) bool) {
+	for _, f := range [...]*flow{q.backlogged.front, q.sparse.front} {
+		for ; f != nil; f = f.next {
+			if !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+// flowOf returns a packet's flow. The 16-bit key bounds the number of flows.
+func (q *Queue) flowOf(p *Packet) *flow {
+	key := uint16(p.hash)
+	f := q.flows[key]
+	if f == nil {
+		if f = q.freeFlows.back; f == nil {
+			f = new(flow)
+		}
+		f.key, f.deficit, q.flows[key] = key, quantum, f
+		q.sparse.pushBack(f)
+	}
+	return f
+}
+
+func (q *Queue) forget(f *flow) {
+	delete(q.flows, f.key)
+	f.list.remove(f)
+	if q.freeFlows.len < maxFree {
+		q.freeFlows.pushBack(f)
+	}
+}
+
+func (q *Queue) newPacket(now time.Duration, data []byte) (p *Packet) {
+	if n := len(q.freePackets); n > 0 {
+		p = q.freePackets[n-1]
+		q.freePackets = slices.Delete(q.freePackets, n-1, n)
+	} else {
+		p = new(Packet)
+	}
+	q.serial++
+	p.At, p.Data, p.serial = now, append(p.Data[:0], data...), q.serial
+	p.classify(q.seed)
+	return p
+}
+
+func (q *Queue) pop(f *flow) *Packet {
+	q.bytes -= len(f.head.Data)
+	return f.pop()
+}
+
+func (q *Queue) drop(p *Packet) {
+	q.dropped++
+	q.droppedBytes += uint64(len(p.Data))
+	q.free(p)
+}
+
+func (q *Queue) free(p *Packet) {
+	if len(q.freePackets) < maxFree && cap(p.Data) <= maxFreeSize {
+		q.freePackets = append(q.freePackets, p)
+	}
+}

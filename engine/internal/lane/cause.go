@@ -10,7 +10,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// CauseOf returns the kind of an error of the tunnel's or of [Handshake].
+// CauseOf classifies an error from the tunnel or from [Handshake].
 func CauseOf(err error) status.Cause {
 	if e, ok := errors.AsType[*wire.VersionError](err); ok {
 		if e.Here.Max < e.There.Min {

@@ -19,9 +19,8 @@ type Stream interface {
 	io.ReadWriter
 	SetReadDeadline(time.Time) error
 	SetWriteDeadline(time.Time) error
-	RTT() time.Duration
-	Narrowed() bool
-	Suspect()
+	Path() tunnel.Path
+	PathChanged() <-chan struct{}
 	Overhead() int
 	Reset(error)
 	Decline(error) error
@@ -35,6 +34,9 @@ type Config struct {
 
 	// Open blocks until it can return the stream for the next epoch.
 	Open func(context.Context) (Stream, error)
+	// Wake, if set, asks the tunnel to probe or dial the peer. It is called for each
+	// packet that arrives while the lane is down.
+	Wake func()
 	// Queue holds the packets that wait for the encoder.
 	Queue *fairqueue.Queue
 	// Deliver receives the peer's packets, which are borrowed for the call.

@@ -8,16 +8,15 @@ import (
 	"sheaf/tunnel"
 )
 
-// How an epoch drives its thin datagrams. Which frame goes which way is package thin's.
-
-// datagrams run beside a stream: [tunnel.Datagrams], or simulated ones.
+// datagrams is the part of [tunnel.Datagrams] that an epoch uses. Package thin decides which
+// frames travel in them.
 type datagrams interface {
 	Send(tunnel.Datagram) error
 	Received() <-chan tunnel.Datagram
 	Expect(number uint64)
 }
 
-// datagramsOf returns those of a stream, or nil.
+// datagramsOf returns the datagram channel that accompanies a stream, or nil.
 func datagramsOf(s Stream) datagrams {
 	if l, ok := s.(*tunnel.Lane); ok && l.Datagrams() != nil {
 		return l.Datagrams()
@@ -26,7 +25,7 @@ func datagramsOf(s Stream) datagrams {
 	return d
 }
 
-// receive rebuilds what the peer sends in datagrams, until ctx ends.
+// readDatagrams decodes and delivers the peer's datagrams until ctx ends.
 func (e *epoch) readDatagrams(ctx context.Context) error {
 	for {
 		select {
@@ -46,8 +45,8 @@ func (e *epoch) readDatagrams(ctx context.Context) error {
 	}
 }
 
-// expandDatagrams hands out the packets of the datagrams whose turn has come. The caller is
-// expanding.
+// expandDatagrams delivers the datagrams that are next in sequence. The caller holds the
+// expanding lock.
 func (e *epoch) expandDatagrams(ctx context.Context) error {
 	for {
 		frame, err := e.nextDatagram()
@@ -60,8 +59,8 @@ func (e *epoch) expandDatagrams(ctx context.Context) error {
 	}
 }
 
-// nextDatagram returns the frame whose turn it is, if a datagram has brought it. If none has,
-// it sees that the writer is awake in time for what has come.
+// nextDatagram returns the next frame in sequence if it has arrived in a datagram. Otherwise
+// it wakes the writer if its deadline has moved forward.
 func (e *epoch) nextDatagram() ([]byte, error) {
 	if e.thin == nil {
 		return nil, nil
@@ -69,32 +68,39 @@ func (e *epoch) nextDatagram() ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	frame, err := e.thin.Next()
-	if frame == nil && e.thinAt(e.alarm) < e.alarm {
+	if frame == nil && e.datagramDeadline() < e.wakeAt {
 		e.wake()
 	}
 	return frame, err
 }
 
-// answerAt returns by when a frame has to answer the peer's datagrams; sooner than thin
-// says where the stall is short, as the peer's may be. mu is held.
-func (e *epoch) answerAt() (at time.Duration, ok bool) {
-	if e.thin == nil {
-		return 0, false
-	}
-	at, ok = e.thin.AnswerAt()
-	return at - max(thin.Hold-e.lane.Stall/4, 0), ok
+// useDatagrams enables thin datagrams before the epoch runs.
+func (e *epoch) useDatagrams(d datagrams, padded bool) {
+	e.datagrams = d
+	e.thin = thin.New(thin.Config{
+		RTT:    func() time.Duration { return e.path.RTT },
+		Margin: func(bytes int) time.Duration { return repairMargin(e.path, bytes) },
+		Padded: padded, Off: e.lane.StreamOnly,
+	})
 }
 
-// thinAt returns when datagrams next need the writer, or latest if that is earlier. mu is held.
-func (e *epoch) thinAt(latest time.Duration) time.Duration {
-	if e.thin == nil {
-		return latest
+// answerAt returns when the peer's datagrams must be acknowledged, or never. A short stall
+// time brings that forward, since the peer is probably configured alike. The caller holds mu.
+func (e *epoch) answerAt() time.Duration {
+	if e.thin != nil {
+		if at, ok := e.thin.AnswerAt(); ok {
+			return at - max(thin.Hold-reportDelay(e.lane.Stall, e.path), 0)
+		}
 	}
-	if at, ok := e.answerAt(); ok {
-		latest = min(latest, at)
+	return never
+}
+
+// datagramDeadline returns when datagrams next need the writer, or never. The caller holds mu.
+func (e *epoch) datagramDeadline() time.Duration {
+	if e.thin != nil {
+		if at, ok := e.thin.RepairAt(); ok {
+			return min(at, e.answerAt())
+		}
 	}
-	if at, ok := e.thin.RepairAt(); ok {
-		latest = min(latest, at)
-	}
-	return latest
+	return e.answerAt()
 }

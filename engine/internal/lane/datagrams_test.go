@@ -119,9 +119,7 @@ func TestStallWithDatagrams(t *testing.T) {
 			b.send(0, "answered in time")
 			time.Sleep(time.Minute)
 			ends[0].lossy.Store(true)
-			ends[0].out.mu.Lock()
-			ends[0].out.cut = true
-			ends[0].out.mu.Unlock()
+			ends[0].out.setCut(true)
 			b.send(0, "in vain")
 			time.Sleep(stall - time.Millisecond)
 			early := ends[0].ended()

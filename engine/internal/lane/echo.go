@@ -10,52 +10,50 @@ import (
 	"sheaf/engine/wire"
 )
 
-// How the ends of a lane tell about themselves, and measure its round trip (SPEC.md section 13).
+// Echoes measure the round trip of a lane and describe each end to the other (SPEC.md section 13).
 
-const (
-	// pingTimeout is how long a reply is waited for: half of what a Client waits.
-	pingTimeout = 5 * time.Second
-	// clockStep is by how much a clock has to be set for the peer to be told anew. A router
-	// without a battery connects first, and learns the time then.
-	clockStep = time.Second
-)
+// clockStep is how far the wall clock must jump for the peer to be informed. A router
+// without a battery connects first and sets its clock afterwards.
+const clockStep = time.Second
 
 var (
 	errLaneDown = errors.New("down")
+	// ErrNoEchoes means that the peer's wire version has no echoes.
 	ErrNoEchoes = errors.New("the peer's sheaf is too old to answer")
-	errNoReply  = fmt.Errorf("no answer within %v", pingTimeout)
+	errNoReply  = errors.New("no answer")
 )
 
-// An Identity is what this end tells of itself.
+// An Identity describes this gateway to its peer.
 type Identity struct {
 	Program  string
 	MTU      int
-	Wall     func() time.Time // the clock that can be set
-	Announce bool             // it does so on this lane without a request
+	Wall     func() time.Time // Wall reads the wall clock.
+	Announce bool             // Announce sends the identity without a request.
 }
 
-// A reply is the peer's last, and when it was written by the gateway's clock.
+// A reply is the peer's latest echo reply, with the estimated time at which it was sent.
 type reply struct {
 	wire.Echo
 	at time.Duration
 }
 
-// echoes are those of an epoch. However many are asked for, one of each kind waits.
+// echoes is the echo state of an epoch. At most one request and one reply wait to be sent.
 type echoes struct {
-	wanted, requested, answered uint32        // IDs of this end's requests
-	changed                     chan struct{} // closed and replaced with answered
-	theirs                      uint32        // of the peer's last
-	owed                        bool          // a reply
-	origin                      time.Time     // the wall clock less the gateway's, at the last reply
+	wanted, requested, answered uint32        // These are IDs of our requests.
+	changed                     chan struct{} // changed is closed and replaced when answered grows.
+	theirs                      uint32        // theirs is the ID of the peer's last request.
+	owed                        bool          // owed is set while a reply is due.
+	origin                      time.Time     // origin is the gateway's start according to our last reply.
 }
 
-// appendEchoes appends those that are due; busy is whether packets are being sent. mu is held.
+// appendEchoes appends the echoes that are due. A clock step is only announced while the
+// lane is busy, so that an idle link stays idle. The caller holds mu.
 func (e *epoch) appendEchoes(dst []byte, now time.Duration, busy bool) []byte {
 	s, self := e.echoes, &e.lane.Self
 	if s == nil {
 		return dst
 	}
-	if s.requested != s.wanted {
+	if s.requested != s.wanted && !e.path.Silent {
 		s.requested = s.wanted
 		dst = wire.AppendEcho(dst, wire.Echo{ID: s.wanted})
 	}
@@ -70,7 +68,8 @@ func (e *epoch) appendEchoes(dst []byte, now time.Duration, busy bool) []byte {
 	return dst
 }
 
-// takeEcho heeds the echo that b begins with, if it does, and returns its length. mu is held.
+// takeEcho handles an echo at the start of b and returns its length, or 0 if there is none.
+// The caller holds mu.
 func (e *epoch) takeEcho(now time.Duration, b []byte) (int, error) {
 	s := e.echoes
 	if s == nil {
@@ -80,7 +79,7 @@ func (e *epoch) takeEcho(now time.Duration, b []byte) (int, error) {
 	switch {
 	case n == 0:
 	case echo.Reply:
-		e.lane.reply.Store(&reply{echo, now - e.stream.RTT()/2})
+		e.lane.reply.Store(&reply{echo, now - e.path.RTT/2})
 		if echo.ID > s.answered && echo.ID <= s.requested {
 			close(s.changed)
 			s.answered, s.changed = echo.ID, make(chan struct{})
@@ -92,7 +91,7 @@ func (e *epoch) takeEcho(now time.Duration, b []byte) (int, error) {
 	return n, err
 }
 
-// about returns what the peer has told in the last epoch, or nil.
+// About returns the peer's description of itself from the latest epoch, or nil.
 func (l *Lane) About() *status.About {
 	r := l.reply.Load()
 	if r == nil {
@@ -102,7 +101,7 @@ func (l *Lane) About() *status.About {
 	return &status.About{Program: r.Program, ClockOffset: offset.Round(time.Millisecond), MTU: int(r.MTU)}
 }
 
-// ping returns the lane's round trip.
+// Ping measures a round trip through the stream and the peer's reader and writer.
 func (l *Lane) Ping(ctx context.Context) (time.Duration, error) {
 	e := l.currentEpoch()
 	switch {
@@ -111,7 +110,9 @@ func (l *Lane) Ping(ctx context.Context) (time.Duration, error) {
 	case e.echoes == nil:
 		return 0, ErrNoEchoes
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, pingTimeout, errNoReply)
+	l.wakeIfDown()
+	timeout := pingTimeout(e.stream.Path()).Round(time.Second)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %v", errNoReply, timeout))
 	defer cancel()
 	began, s := l.Clock(), e.echoes
 	e.mu.Lock()

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -89,10 +90,8 @@ func TestPingUnanswered(t *testing.T) {
 		b, ends := newThinBench(t, introduce)
 		_, _ = ends[1].Write(wire.AppendEcho(nil, wire.Echo{Reply: true, ID: 1}))
 		time.Sleep(time.Second)
-		ends[0].out.mu.Lock()
-		ends[0].out.cut = true
-		ends[0].out.mu.Unlock()
-		if _, err := b.ends[0].Ping(t.Context()); err != errNoReply {
+		ends[0].out.setCut(true)
+		if _, err := b.ends[0].Ping(t.Context()); !errors.Is(err, errNoReply) {
 			t.Error(err)
 		}
 	})

@@ -8,35 +8,27 @@ import (
 	"sheaf/parsers"
 )
 
-// A peer without a device is the end of the connections that it carries, so they
-// end with its run. Hosts learn of it by what they send next, and one that only
-// listens may take minutes to do so. This end knows at the next handshake: another
-// instance than before is another run. It then says to each of its hosts, or to
-// its own stack, what the peer would have said. A peer that has guests beside its stack
-// does not call itself that end: connections of guests outlive its run, and one word
-// stands for all of them.
-
-// streamBytes is what a connection takes that a lane remembers beyond an epoch, in a map that
-// has just grown.
+// streamBytes is the memory of one entry of peerFlows, in a map that has just grown.
 const streamBytes = 112
 
-// resetBatch is how many resets are handed out together, which bounds their buffer at
-// 4 kB. Chosen, not measured.
+// resetBatch is how many resets are delivered together. It bounds their buffer at 4 kB.
 const resetBatch = 64
 
-// streams are the connections that a peer ends itself.
+// peerFlows remembers the TCP connections that end in the peer's userspace stack. They are
+// lost when the peer restarts, and a host that only listens could take minutes to notice.
+// The next Hello reveals the restart, and this end then resets the connections.
 type peerFlows struct {
-	instance [8]byte                    // of the peer's run; zero before the first handshake
-	ends     bool                       // the peer ends connections itself
-	next     map[parsers.FlowKey]uint32 // what the peer sent last, by flow
-	limit    int                        // of those; further ones find out by what they send
+	instance [8]byte                    // instance identifies the peer's process.
+	ends     bool                       // ends is set if connections end with that process.
+	next     map[parsers.FlowKey]uint32 // next is each flow's next sequence number from the peer.
+	limit    int                        // limit bounds next. Further flows get no reset.
 }
 
-// held returns how many bytes they take.
+// held returns the memory in use, in bytes.
 func (s *peerFlows) held() int { return len(s.next) * streamBytes }
 
-// begin notes a peer's hello. If the peer began anew it returns the flows that
-// ended with its last run, with the sequence numbers that their hosts expect next.
+// begin records the peer's Hello. If the peer has restarted, it returns the lost flows with
+// the sequence numbers that their hosts expect.
 func (s *peerFlows) begin(h wire.Hello) (over map[parsers.FlowKey]uint32) {
 	if h.Instance != s.instance {
 		over, s.next = s.next, nil
@@ -45,8 +37,8 @@ func (s *peerFlows) begin(h wire.Hello) (over map[parsers.FlowKey]uint32) {
 	return over
 }
 
-// keep notes the flows of an epoch that ended, as list gives them. The flows of
-// earlier epochs stay as long as there is room.
+// keep records the flows of an epoch that has ended. Those of earlier epochs stay while
+// there is room.
 func (s *peerFlows) keep(list func(func(parsers.FlowKey, uint32))) {
 	if !s.ends {
 		return
@@ -66,12 +58,12 @@ func (s *peerFlows) keep(list func(func(parsers.FlowKey, uint32))) {
 	}
 }
 
-// reset hands out a reset for each flow, as from the peer.
+// resetFlows delivers a TCP reset for each flow, as if the peer had sent it.
 func (l *Lane) resetFlows(flows map[parsers.FlowKey]uint32) {
 	if len(flows) == 0 {
 		return
 	}
-	l.Log.Info("peer began anew, the connections that ended with it are reset",
+	l.Log.Info("peer restarted, resetting the connections that it lost",
 		"peer", l.Peer, "lane", l.Class, "connections", len(flows))
 	var buf []byte
 	var packets [][]byte

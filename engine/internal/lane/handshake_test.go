@@ -1,18 +1,16 @@
 package lane
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"sheaf/engine/internal/status"
+	"sheaf/engine/logs/logtest"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -74,13 +72,13 @@ func TestHandshake(t *testing.T) {
 		"limit":                     {says: wire.AppendHello(nil, narrow), told: tunnel.ReasonLimit, want: wire.ErrHello, cause: status.CauseLimit, text: "limit of flows is 0"},
 		"garbage":                   {says: []byte("GET / HTTP/1.1\r\nHost: example\r\n\r\n"), told: tunnel.ReasonProtocol, want: ErrPeer, cause: status.CauseProtocol, text: "not a sheaf gateway"},
 		"a bit of garbage":          {says: []byte("GE"), told: tunnel.ReasonProtocol, want: ErrPeer, cause: status.CauseProtocol, text: "not a sheaf gateway"},
-		"nothing, closed":           {closes: true, want: ErrNoHello, cause: status.CauseVersion, text: "may be of another version"},
+		"nothing, closed":           {closes: true, want: ErrNoHello, cause: status.CauseVersion, text: "may run another version"},
 		"nothing, for the version":  {closes: true, declines: tunnel.ReasonVersion, told: tunnel.ReasonVersion, want: wire.ErrHello, cause: status.CauseVersion, text: "no common version"},
 		"nothing, for a limit":      {closes: true, declines: tunnel.ReasonLimit, told: tunnel.ReasonLimit, want: wire.ErrHello, cause: status.CauseLimit, text: "limit exceeded"},
 		"nothing, for our nonsense": {closes: true, declines: tunnel.ReasonProtocol, told: tunnel.ReasonProtocol, want: wire.ErrHello, cause: status.CauseProtocol, text: "protocol violated"},
-		"half, closed":              {says: wire.AppendHello(nil, own)[:9], closes: true, want: ErrNoHello, cause: status.CauseVersion, text: "may be of another version"},
-		"half":                      {says: wire.AppendHello(nil, own)[:27], after: helloTimeout, told: tunnel.ReasonStalled, want: ErrSilent, text: "no Hello within 10s"},
-		"silence":                   {after: helloTimeout, told: tunnel.ReasonStalled, want: ErrSilent, text: "no Hello within 10s"},
+		"half, closed":              {says: wire.AppendHello(nil, own)[:9], closes: true, want: ErrNoHello, cause: status.CauseVersion, text: "may run another version"},
+		"half":                      {says: wire.AppendHello(nil, own)[:27], after: minHelloTimeout, told: tunnel.ReasonStalled, want: ErrSilent, text: "timed out"},
+		"silence":                   {after: minHelloTimeout, told: tunnel.ReasonStalled, want: ErrSilent, text: "timed out"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -123,7 +121,7 @@ func TestHandshakeReset(t *testing.T) {
 		text  string
 	}{
 		{&tunnel.ResetError{Reason: tunnel.ReasonCorrupt, Remote: true}, status.CauseNewer, "versions 2 to 3 here, 1 to 1 there"},
-		{&tunnel.ResetError{Reason: tunnel.ReasonUnknown, Remote: true}, status.CauseVersion, "may be of another version"},
+		{&tunnel.ResetError{Reason: tunnel.ReasonUnknown, Remote: true}, status.CauseVersion, "may run another version"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonShutdown, Remote: true}, "", "the gateway stops"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonCorrupt}, "", "digest"},
 	} {
@@ -142,17 +140,17 @@ func TestVersionMismatch(t *testing.T) {
 		for range 20 {
 			wires = append(wires, wirePair(20*time.Millisecond, 1<<16))
 		}
-		var logs [2]record
+		var logs [2]logtest.Buffer
 		b := newBenchWith(t, func(i int, l *Lane) {
-			l.Hello, l.Log = helloOf(uint8(1+i), uint8(1+i)), logs[i].log()
+			l.Hello, l.Log = helloOf(uint8(1+i), uint8(1+i)), logs[i].Logger()
 		}, wires...)
 		defer b.stop()
 		time.Sleep(5 * time.Second)
 		now := time.Since(b.begin)
 		for i, l := range b.ends {
 			want := fmt.Sprintf("versions %d to %d here, %d to %d there", 1+i, 1+i, 2-i, 2-i)
-			if logs[i].count("level=WARN") != 1 || logs[i].count(want) != 1 || logs[i].count("") != 1 {
-				t.Errorf("end %d says\n%s", i, &logs[i].b)
+			if logs[i].Count("level=WARN") != 1 || logs[i].Count(want) != 1 || logs[i].Count("") != 1 {
+				t.Errorf("end %d says\n%s", i, &logs[i])
 			}
 			if fault := l.health.fault(now); fault == nil || !strings.Contains(fault.Error(), want) || l.epochs.Load() != 0 || l.health.downtime(now) != now {
 				t.Errorf("end %d: fault %v, %d epochs, away %v", i, fault, l.epochs.Load(), l.health.downtime(now))
@@ -176,10 +174,10 @@ func TestAgreementAfterAll(t *testing.T) {
 		if _, err := w[1].Write(wire.AppendHello(nil, helloOf(200, 200))); err != nil {
 			t.Fatal(err)
 		}
-		var log record
+		var log logtest.Buffer
 		b := newBenchWith(t, func(i int, l *Lane) {
 			if i == 0 {
-				l.Log = log.log()
+				l.Log = log.Logger()
 				_, _, err := handshake(w[0], l.Hello)
 				l.Mismatch.record(err)
 			}
@@ -188,8 +186,8 @@ func TestAgreementAfterAll(t *testing.T) {
 		time.Sleep(time.Second)
 		b.send(0, "after")
 		time.Sleep(time.Second)
-		if got := fmt.Sprint(b.received(1)); got != "[after]" || log.count("understood again") != 1 {
-			t.Errorf("arrived: %s; log\n%s", got, &log.b)
+		if got := fmt.Sprint(b.received(1)); got != "[after]" || log.Count("compatible again") != 1 {
+			t.Errorf("arrived: %s; log\n%s", got, &log)
 		}
 		if fault := b.ends[0].health.fault(time.Since(b.begin)); fault != nil {
 			t.Error(fault)
@@ -213,32 +211,6 @@ func TestMismatch(t *testing.T) {
 	if d.Err() != newer || !d.resolve() || d.resolve() || d.Err() != nil || !d.record(newer) {
 		t.Error("settled otherwise")
 	}
-}
-
-// A record collects what is logged from INFO on.
-type record struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (r *record) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.b.Write(p)
-}
-
-func (r *record) log() *slog.Logger { return slog.New(slog.NewTextHandler(r, nil)) }
-
-// count returns how many lines have a text.
-func (r *record) count(text string) (n int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for line := range strings.Lines(r.b.String()) {
-		if strings.Contains(line, text) {
-			n++
-		}
-	}
-	return n
 }
 
 func helloOf(from, to uint8) wire.Hello {

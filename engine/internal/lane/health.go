@@ -1,135 +1,121 @@
 package lane
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/status"
-	"sheaf/tunnel"
 )
-
-// A health says how a lane is, by what its epochs did: a connection on which the
-// two ends do not understand each other, or on which nothing gets through, leads
-// nowhere. Its zero value is the health of a lane that never had an epoch. Times
-// are the gateway's clock.
-type health struct {
-	down atomic.Int64 // since when no epoch runs, or running
-
-	mu    sync.Mutex
-	began time.Duration     // when the last epoch began
-	short int               // epochs in a row that did not last
-	fails int               // attempts in a row at the next one that failed
-	ended error             // why the last epoch or attempt ended
-	ends  []status.EpochEnd // the last maxEnds, newest first; replaced, never changed
-}
-
-// maxEnds is how many of them a lane remembers.
-const maxEnds = 8
-
-// running is in place of the time since when no epoch runs.
-const running = -1
 
 const (
-	// steady is how long an epoch must last for the ones before it to be forgotten.
-	// Chosen, not measured: five times the default stall, so that a lane on which
-	// nothing gets through never seems to hold.
-	steady = 10 * time.Second
-	// flaps is how many epochs in a row that do not last make a lane that does not
-	// hold. Only those with one run of the peer count.
+	// flaps is how many short epochs in a row, with one run of the peer, make a lane unstable.
 	flaps = 3
+	// maxEnds is how many ended epochs a lane remembers.
+	maxEnds = 8
+	// up is the value of health.downSince while the lane can carry packets.
+	up = -1
 )
 
-// errNoEpoch is what is wrong with a lane that never had an epoch.
-var errNoEpoch = errors.New("no epoch has begun yet")
+var (
+	errNoEpoch    = errors.New("not connected yet")
+	errPeerSilent = errors.New("the peer is not responding")
+)
 
-// begin notes that an epoch begins.
-func (h *health) begin(now time.Duration) {
-	h.mu.Lock()
-	h.began, h.fails = now, 0
-	h.mu.Unlock()
-	h.down.Store(running)
+// health tracks whether a lane works. A connection alone does not show that: the peer may
+// be incompatible or silent, or every epoch may stall. The zero value has had no epoch.
+type health struct {
+	downSince atomic.Int64 // downSince is read for every packet, so it needs no lock.
+
+	mu       sync.Mutex
+	running  bool
+	began    time.Duration     // began is when the latest epoch began.
+	steady   time.Duration     // steady is how long it must last to count as healthy.
+	short    int               // short counts consecutive epochs that did not.
+	failures int               // failures counts consecutive failed handshakes.
+	ended    error             // ended is why the last epoch or handshake ended.
+	ends     []status.EpochEnd // ends is newest first. It is replaced and never modified.
 }
 
-// restarted notes that the peer is another run than before: that the epochs with the
-// last one ended says nothing about the lane.
+func (h *health) begin(now, steady time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.running, h.began, h.steady, h.failures = true, now, steady, 0
+	h.downSince.Store(up)
+}
+
+// setSilent records whether the peer of the running epoch has stopped responding. It
+// reports whether the peer has just come back.
+func (h *health) setSilent(now time.Duration, silent bool) (recovered bool) {
+	if silent {
+		h.downSince.CompareAndSwap(up, int64(now))
+		return false
+	}
+	return h.isDown() && h.downSince.Swap(up) != up
+}
+
+// peerRestarted discounts the earlier epochs, whose ends say nothing about the lane.
 func (h *health) peerRestarted() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.short = 0
 }
 
-// end notes why an epoch ended, or did not begin, and returns how many in a row
-// went the same way.
-func (h *health) end(now time.Duration, why error) (again int) {
+// end records why an epoch or handshake ended, and returns how many have failed in a row.
+func (h *health) end(now time.Duration, cause error) (repeats int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ended = why
-	if !h.isRunning() {
-		h.fails++
-		return h.fails
+	h.ended = cause
+	if !h.running {
+		h.failures++
+		return h.failures
 	}
-	if now-h.began >= steady {
+	if now-h.began >= h.steady {
 		h.short = 0
 	}
 	h.short++
-	end := status.EpochEnd{At: time.Now(), Lasted: now - h.began, Why: fmt.Sprintf("%.300v", why)}
+	end := status.EpochEnd{At: time.Now(), Lasted: now - h.began, Why: fmt.Sprintf("%.300v", cause)}
 	h.ends = append([]status.EpochEnd{end}, h.ends[:min(len(h.ends), maxEnds-1)]...)
-	h.down.Store(int64(now))
+	h.running = false
+	h.downSince.Store(int64(now))
 	return h.short
 }
 
-// isRunning reports whether there is an epoch.
-func (h *health) isRunning() bool { return h.down.Load() == running }
+func (h *health) isDown() bool { return h.downSince.Load() != up }
 
-// away returns for how long there has been no epoch; 0 while there is one.
+// downtime returns how long the lane has had no epoch, or a silent peer.
 func (h *health) downtime(now time.Duration) time.Duration {
-	if since := h.down.Load(); since != running {
+	if since := h.downSince.Load(); since != up {
 		return now - time.Duration(since)
 	}
 	return 0
 }
 
-// fault returns what is wrong with the lane now, or nil: no epoch runs, or one
-// that has not lasted longer than the ones before it.
+// fault returns what is wrong with the lane's epochs, or nil.
 func (h *health) fault(now time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case !h.isRunning() && h.ended == nil:
-		return errNoEpoch
-	case !h.isRunning():
-		return h.ended
-	case h.short >= flaps && now-h.began < steady:
-		return fmt.Errorf("%d epochs in a row did not last for %v: %w", h.short, steady, h.ended)
+	case !h.running:
+		return cmp.Or(h.ended, errNoEpoch)
+	case h.short >= flaps && now-h.began < h.steady:
+		return fmt.Errorf("%d epochs in a row lasted less than %v: %w", h.short, h.steady.Round(time.Second), h.ended)
 	}
 	return nil
 }
 
-// last returns why the last epoch ended, or nil.
 func (h *health) lastError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ended
 }
 
-// history returns how the last epochs ended, to be read only.
+// history returns how the last epochs ended. The caller must not modify the result.
 func (h *health) history() []status.EpochEnd {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ends
-}
-
-// frameReason says what the peer is to be told of its frame that was not taken.
-func frameReason(err error) tunnel.Reason {
-	switch {
-	case errors.Is(err, aggregate.ErrDigest):
-		return tunnel.ReasonCorrupt
-	case errors.Is(err, aggregate.ErrLimit):
-		return tunnel.ReasonLimit
-	}
-	return tunnel.ReasonMalformed
 }

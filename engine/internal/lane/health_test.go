@@ -3,12 +3,12 @@ package lane
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"sheaf/engine/internal/status"
+	"sheaf/engine/logs/logtest"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -35,21 +35,21 @@ func TestHealth(t *testing.T) {
 	}
 	at(5*time.Second, 5*time.Second, "why")
 
-	h.begin(6 * time.Second) // they are forgotten
+	h.begin(6*time.Second, minSteadyTime) // they are forgotten
 	at(6*time.Second, 0, "<nil>")
 	h.end(16*time.Second, why) // it lasted
 	at(16*time.Second, 0, "why")
 	at(17*time.Second, time.Second, "why")
 	for i := range flaps - 1 {
-		h.begin(time.Duration(20+i) * time.Second)
+		h.begin(time.Duration(20+i)*time.Second, minSteadyTime)
 		at(time.Duration(20+i)*time.Second, 0, "<nil>")
 		if again := h.end(time.Duration(20+i)*time.Second+999*time.Millisecond, why); again != 2+i {
 			t.Errorf("%d in a row", again)
 		}
 	}
-	h.begin(30 * time.Second)
-	at(30*time.Second, 0, "3 epochs in a row did not last for 10s: why")
-	at(40*time.Second-1, 0, "3 epochs in a row did not last for 10s: why")
+	h.begin(30*time.Second, minSteadyTime)
+	at(30*time.Second, 0, "3 epochs in a row lasted less than 10s: why")
+	at(40*time.Second-1, 0, "3 epochs in a row lasted less than 10s: why")
 	at(40*time.Second, 0, "<nil>")
 	if again := h.end(40*time.Second, why); again != 1 {
 		t.Errorf("%d in a row", again)
@@ -87,10 +87,10 @@ func TestLaneThatDoesNotHold(t *testing.T) {
 		for range 10 {
 			wires = append(wires, wirePair(0, 1<<16))
 		}
-		var log record
+		var log logtest.Buffer
 		b := newBenchWith(t, func(i int, l *Lane) {
 			if i == 0 {
-				l.Log = log.log()
+				l.Log = log.Logger()
 			}
 		}, wires...)
 		l := b.ends[0]
@@ -98,19 +98,17 @@ func TestLaneThatDoesNotHold(t *testing.T) {
 		for k, w := range wires[:6] {
 			time.Sleep(100 * time.Millisecond)
 			half := w[0].out
-			half.mu.Lock()
-			half.cut = true // what follows the handshake vanishes
-			half.mu.Unlock()
+			half.setCut(true) // what follows the handshake vanishes
 			if fault := l.health.fault(time.Since(b.begin)); (fault != nil) != (k >= flaps) {
 				t.Errorf("epoch %d: fault %v", k, fault)
 			}
 			b.send(0, "lost")
 			time.Sleep(2100 * time.Millisecond)
 		}
-		if n := log.count("level=WARN"); n != 1 || log.count("lane does not hold") != 1 || log.count("") != flaps {
-			t.Errorf("%s", &log.b)
+		if n := log.Count("level=WARN"); n != 1 || log.Count("lane is unstable") != 1 || log.Count("") != flaps {
+			t.Errorf("%s", &log)
 		}
-		time.Sleep(steady)
+		time.Sleep(minSteadyTime)
 		if fault := l.health.fault(time.Since(b.begin)); fault != nil || l.epochs.Load() != 7 {
 			t.Errorf("after an epoch that lasts: %v; %d epochs", fault, l.epochs.Load())
 		}
@@ -131,7 +129,7 @@ func TestCauseOf(t *testing.T) {
 			t.Errorf("%v: %q, want %q", err, got, cause)
 		}
 	}
-	if CauseOf(nil) != "" || !strings.Contains(ErrSilent.Error(), "10s") {
+	if CauseOf(nil) != "" {
 		t.Error("no error has a cause")
 	}
 }

@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/limit"
-	"sheaf/engine/thin"
 	"sheaf/engine/wire"
+	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
@@ -22,9 +23,9 @@ var (
 	// ErrPath ends an epoch whose packets exceed the path MTU.
 	ErrPath = fmt.Errorf("no progress: %w", tunnel.ReasonPath)
 	// ErrPeer matches the errors that the peer caused.
-	ErrPeer = errors.New("peer's fault")
+	ErrPeer = errors.New("invalid data from the peer")
 	// ErrOwn matches internal errors. They end the epoch but not the gateway.
-	ErrOwn = errors.New("own fault")
+	ErrOwn = errors.New("internal error")
 )
 
 // A Lane holds the state that outlives epochs. Its methods are safe for concurrent use.
@@ -40,6 +41,7 @@ type Lane struct {
 	epochs      atomic.Uint64
 	packetBytes atomic.Uint64
 	lastHeard   atomic.Int64
+	grace       atomic.Int64 // grace is the stall time of the path as last observed.
 
 	mu      sync.Mutex // mu is taken after epoch.mu.
 	totals  Totals     // totals covers the epochs that have ended.
@@ -52,12 +54,40 @@ func New(cfg Config) *Lane { return &Lane{Config: cfg} }
 // Enqueue copies packets that arrived at now into the lane's queue.
 func (l *Lane) Enqueue(now time.Duration, packets ...[]byte) { l.Queue.Put(now, packets...) }
 
-// Unreachable reports whether a host's packet should be answered with an ICMP error
-// instead of being queued.
-func (l *Lane) Unreachable(now time.Duration) bool { return l.health.downtime(now) > l.Stall }
+// Admit decides what happens to a host's packet. Once the lane has been down for the
+// stall time, the host should get an ICMP error. That does not abort an established TCP
+// connection, so its segments are still queued and can leave as soon as the lane is up.
+func (l *Lane) Admit(now time.Duration, h *ip.Header) (enqueue, unreachable bool) {
+	if !l.wakeIfDown() {
+		return true, false
+	}
+	unreachable = l.health.downtime(now) > max(l.Stall, time.Duration(l.grace.Load()))
+	return !unreachable || fairqueue.Retains(h), unreachable
+}
+
+func (l *Lane) wakeIfDown() (down bool) {
+	if down = l.health.isDown(); down && l.Wake != nil {
+		l.Wake()
+	}
+	return down
+}
 
 // Fault returns why the lane is down, or nil if it is up.
-func (l *Lane) Fault(now time.Duration) error { return l.health.fault(now) }
+func (l *Lane) Fault(now time.Duration) error {
+	if e := l.currentEpoch(); e != nil && e.stream.Path().Silent {
+		return errPeerSilent
+	}
+	return l.health.fault(now)
+}
+
+// observe adapts the lane to the path of its current epoch.
+func (l *Lane) observe(p tunnel.Path) {
+	l.Queue.SetMaxAge(exchangeTime(p))
+	l.grace.Store(int64(stallTime(l.Stall, p)))
+	if l.health.setSilent(l.Clock(), p.Silent) && l.OnUp != nil {
+		l.OnUp()
+	}
+}
 
 // PacketBytes returns the size of all IP packets carried in both directions.
 func (l *Lane) PacketBytes() uint64 { return l.packetBytes.Load() }
@@ -81,8 +111,7 @@ func (l *Lane) currentEpoch() *epoch {
 	return l.current
 }
 
-// Run runs one epoch after another until ctx ends. Packets that are queued when an
-// epoch ends are dropped, and left for their hosts to retransmit.
+// Run runs one epoch after another until ctx ends. Queued packets wait for the next epoch.
 func (l *Lane) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		s, err := l.Open(ctx)
@@ -99,7 +128,6 @@ func (l *Lane) Run(ctx context.Context) {
 		} else {
 			s.Reset(err)
 		}
-		l.Queue.Clear()
 		repeats := l.health.end(l.Clock(), err)
 		if ctx.Err() == nil {
 			l.logEnd(err, repeats)
@@ -127,7 +155,6 @@ func (l *Lane) runEpoch(ctx context.Context, s Stream) error {
 		loops.Go(func() { cancel(e.readDatagrams(ctx)) })
 	}
 	loops.Wait()
-	e.noteEnd(context.Cause(ctx))
 	return context.Cause(ctx)
 }
 
@@ -158,10 +185,10 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &epoch{lane: l, stream: s, codec: codec, overhead: s.Overhead(), woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1)}
+	e := newEpoch(l, s, codec)
 	version := min(own.Max, theirs.Max)
 	if datagrams != nil && version >= wire.ThinVersion {
-		e.datagrams, e.thin = datagrams, thin.New(thin.Config{RTT: s.RTT, Padded: cfg.Pad != 0, Off: l.StreamOnly})
+		e.useDatagrams(datagrams, cfg.Pad != 0)
 	}
 	if version >= wire.EchoVersion {
 		e.echoes = &echoes{owed: l.Self.Announce, changed: make(chan struct{})}
@@ -176,12 +203,12 @@ func (l *Lane) begin(e *epoch) {
 	l.current = e
 	l.mu.Unlock()
 	l.epochs.Add(1)
-	l.health.begin(l.Clock())
+	l.health.begin(l.Clock(), steadyTime(l.Stall, e.path))
 	if l.OnUp != nil {
 		l.OnUp()
 	}
 	if l.Mismatch.resolve() {
-		l.Log.Info("the peer is understood again", "peer", l.Peer)
+		l.Log.Info("the peer is compatible again", "peer", l.Peer)
 	}
 }
 
@@ -202,12 +229,12 @@ func (l *Lane) logEnd(cause error, repeats int) {
 	level, message := slog.LevelInfo, "epoch ended"
 	switch {
 	case isMismatch(cause):
-		level, message = slog.LevelDebug, "the peer is not understood"
+		level, message = slog.LevelDebug, "the peer is incompatible"
 		if l.Mismatch.record(cause) {
 			level = slog.LevelWarn
 		}
 	case repeats == flaps:
-		level, message = slog.LevelWarn, "lane does not hold"
+		level, message = slog.LevelWarn, "lane is unstable"
 	case repeats > flaps:
 		level = slog.LevelDebug
 	}

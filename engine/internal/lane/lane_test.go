@@ -69,9 +69,7 @@ func TestStallEndsTheEpoch(t *testing.T) {
 		b.send(0, "before")
 		time.Sleep(5 * time.Second)
 		for _, h := range []*halfWire{first[0].out, first[1].out} {
-			h.mu.Lock()
-			h.cut = true
-			h.mu.Unlock()
+			h.setCut(true)
 		}
 		cut := time.Now()
 		b.send(0, "lost")
@@ -119,9 +117,7 @@ func TestStandingStillIsNoStall(t *testing.T) {
 			t.Errorf("%d epochs", got)
 		}
 		half := w[1].out
-		half.mu.Lock()
-		half.cut = true
-		half.mu.Unlock()
+		half.setCut(true)
 		b.send(0, "unanswered")
 		time.Sleep(100 * time.Millisecond)
 		b.ahead[0].Add(int64(10 * time.Second))
@@ -146,14 +142,10 @@ func TestSilenceIsAnswered(t *testing.T) {
 			t.Fatalf("%d frames in quiet times", sent.Frames)
 		}
 		half := w[1].out
-		half.mu.Lock()
-		half.cut = true
-		half.mu.Unlock()
+		half.setCut(true)
 		b.send(0, "unanswered")
 		time.Sleep(1500 * time.Millisecond)
-		half.mu.Lock()
-		half.cut = false
-		half.mu.Unlock()
+		half.setCut(false)
 		if sent = b.ends[0].Snapshot(nil).Sent; sent.Frames != 3 {
 			t.Errorf("%d frames; after that with the packet one without", sent.Frames-1)
 		}

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -28,10 +29,9 @@ type wireEnd struct {
 	reset    chan struct{}
 	once     *sync.Once
 	why      *error // of the reset, once it is closed
-	narrow   *atomic.Bool
-	suspect  *atomic.Int64 // how often either end said so
 	declined atomic.Bool
-	rtt      time.Duration // that it tells of
+	path     atomic.Pointer[tunnel.Path]
+	acks     chan struct{}
 }
 
 type halfWire struct {
@@ -41,7 +41,6 @@ type halfWire struct {
 	bytes    int
 	delay    time.Duration
 	cut      bool // nothing arrives any more
-	largest  int  // more at once does not arrive, nor does what follows; 0 for any
 	window   int
 	deadline time.Time // of the writer
 	until    time.Time // the reader's
@@ -57,8 +56,8 @@ type chunk struct {
 func newWire(delay time.Duration, window int) (a, b *wireEnd) {
 	half := func() *halfWire { return &halfWire{delay: delay, window: window, changed: make(chan struct{})} }
 	x, y := half(), half()
-	a = &wireEnd{out: x, in: y, reset: make(chan struct{}), once: new(sync.Once), why: new(error), narrow: new(atomic.Bool), suspect: new(atomic.Int64)}
-	b = &wireEnd{out: y, in: x, reset: a.reset, once: a.once, why: a.why, narrow: a.narrow, suspect: a.suspect}
+	a = &wireEnd{out: x, in: y, reset: make(chan struct{}), once: new(sync.Once), why: new(error), acks: make(chan struct{}, 1)}
+	b = &wireEnd{out: y, in: x, reset: a.reset, once: a.once, why: a.why, acks: make(chan struct{}, 1)}
 	return a, b
 }
 
@@ -75,7 +74,6 @@ func (w *wireEnd) Write(p []byte) (int, error) {
 		if h.bytes < h.window {
 			h.chunks = append(h.chunks, chunk{time.Now().Add(h.delay), append([]byte(nil), p...)})
 			h.bytes += len(p)
-			h.cut = h.cut || h.largest > 0 && len(p) > h.largest
 			h.change()
 			h.mu.Unlock()
 			return len(p), nil
@@ -159,12 +157,6 @@ func (w *wireEnd) SetWriteDeadline(t time.Time) error {
 	w.out.mu.Unlock()
 	return nil
 }
-
-func (w *wireEnd) RTT() time.Duration { return w.rtt }
-
-func (w *wireEnd) Narrowed() bool { return w.narrow.Load() }
-
-func (w *wireEnd) Suspect() { w.suspect.Add(1) }
 
 func (w *wireEnd) Reset(why error) {
 	w.once.Do(func() {
@@ -255,11 +247,16 @@ func (b *bench) stop() {
 
 // send has end i carry a datagram.
 func (b *bench) send(i int, text string) {
+	b.ends[i].Enqueue(b.clock(i), udpPacket(i, 4000, text))
+}
+
+// udpPacket returns a datagram from a port of a host at end i.
+func udpPacket(i int, port uint16, text string) []byte {
 	p := make([]byte, 28, 28+len(text))
 	p[0], p[8], p[9] = 0x45, 64, 17
 	binary.BigEndian.PutUint16(p[2:], uint16(28+len(text)))
 	copy(p[12:], []byte{10, 1, 0, byte(i), 10, 2, 0, 1})
-	binary.BigEndian.PutUint16(p[20:], 4000)
+	binary.BigEndian.PutUint16(p[20:], port)
 	binary.BigEndian.PutUint16(p[22:], 4001)
 	binary.BigEndian.PutUint16(p[24:], uint16(8+len(text)))
 	sum := uint32(0)
@@ -267,7 +264,7 @@ func (b *bench) send(i int, text string) {
 		sum += uint32(p[k])<<8 | uint32(p[k+1])
 	}
 	binary.BigEndian.PutUint16(p[10:], ^uint16(sum+sum>>16))
-	b.ends[i].Queue.Put(b.clock(i), append(p, text...))
+	return append(p, text...)
 }
 
 func (b *bench) received(i int) []string {
@@ -282,3 +279,24 @@ func wirePair(delay time.Duration, window int) [2]*wireEnd {
 }
 
 func (w *wireEnd) Overhead() int { return tunnel.QUIC.Overhead() }
+
+func (w *wireEnd) Path() tunnel.Path { return *cmp.Or(w.path.Load(), new(tunnel.Path)) }
+
+func (w *wireEnd) PathChanged() <-chan struct{} { return w.acks }
+
+// setPath changes what Path returns, as an acknowledgement would.
+func (w *wireEnd) setPath(p tunnel.Path) {
+	w.path.Store(&p)
+	select {
+	case w.acks <- struct{}{}:
+	default:
+	}
+}
+
+// setCut stops or resumes delivery. Nothing is lost meanwhile.
+func (h *halfWire) setCut(cut bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.cut = cut
+	h.change()
+}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sheaf/tunnel"
 )
 
 // Where round trips are long, so is the repair of a loss: a stall is eight of them.
@@ -17,18 +19,16 @@ func TestStallGrowsWithTheRoundTrip(t *testing.T) {
 	for _, window := range []int{1 << 16, 1} { // the writer waits for word, or for room
 		synctest.Test(t, func(t *testing.T) {
 			w := wirePair(trip/2, window)
-			w[0].rtt = trip
+			w[0].setPath(tunnel.Path{RTT: trip})
 			b := newBench(t, w)
 			defer b.stop()
 			time.Sleep(5 * time.Second)
-			w[0].out.mu.Lock()
-			w[0].out.cut = true
-			w[0].out.mu.Unlock()
+			w[0].out.setCut(true)
 			for range 2 {
 				b.send(0, "lost")
 				time.Sleep(10 * time.Millisecond)
 			}
-			time.Sleep(stallTrips*trip - 100*time.Millisecond)
+			time.Sleep(8*w[0].Path().Timeout() - 100*time.Millisecond)
 			if why := b.ends[0].health.lastError(); why != nil {
 				t.Errorf("window %d: too early: %v", window, why)
 			}

@@ -23,7 +23,7 @@ func (l *Lane) status(sent *aggregate.Stats) status.Lane {
 	if err := l.health.lastError(); err != nil {
 		s.Ended = err.Error()
 	}
-	if err := l.health.fault(l.Clock()); err != nil {
+	if err := l.Fault(l.Clock()); err != nil {
 		s.Fault = err.Error()
 	} else {
 		s.Up = true
@@ -51,7 +51,7 @@ func (l *Lane) status(sent *aggregate.Stats) status.Lane {
 	return s
 }
 
-// tlsStatus returns what there is to tell of counters.
+// tlsStatus converts the TLS counters of a lane.
 func tlsStatus(s *seal.Stats) status.TLS {
 	out := status.TLS{
 		Connections: s.Connections, Records: s.Records, Bytes: s.Bytes,
@@ -63,7 +63,7 @@ func tlsStatus(s *seal.Stats) status.TLS {
 	return out
 }
 
-// eventText returns an event as text: one that is not UTF-8 is quoted.
+// eventText returns a topic as text, quoted if it is not valid UTF-8.
 func eventText(event string) string {
 	if utf8.ValidString(event) {
 		return event

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// waits are a log-linear histogram of how long packets waited for their frame: microseconds in
-// waitSteps buckets to each power of two. The last one, at 16 s, also has all that is longer.
+// waits is a log-linear histogram of how long packets waited for a frame. It has waitSteps
+// buckets per power of two microseconds. The last bucket, at 16 s, also counts longer waits.
 type waits [22 * waitSteps]atomic.Uint64
 
 const waitBits, waitSteps = 3, 1 << 3
@@ -18,8 +18,7 @@ func (w *waits) add(d time.Duration, packets int) {
 	w[min(shift*waitSteps+int(us>>shift), len(w)-1)].Add(uint64(packets))
 }
 
-// percentile returns the wait that p in 100 packets did not exceed, as the middle of its
-// bucket: a sixteenth off at most. It is 0 without packets.
+// percentile returns the pth percentile to within a sixteenth, or 0 without packets.
 func (w *waits) percentile(p uint64) time.Duration {
 	var all uint64
 	for i := range w {
@@ -33,7 +32,8 @@ func (w *waits) percentile(p uint64) time.Duration {
 	return time.Duration((i-shift*waitSteps)<<shift+1<<shift/2) * time.Microsecond
 }
 
-// arrivals are when the packets of the next frame came. Those of one read share an entry.
+// arrivals records when the packets of the next frame arrived. Those of one read share an
+// entry.
 type arrivals []arrival
 
 type arrival struct {
@@ -49,7 +49,7 @@ func (a *arrivals) add(at time.Duration) {
 	*a = append(*a, arrival{at, 1})
 }
 
-// leave counts the waits of all, which end now.
+// leave adds the waits that end now to w, and empties the list.
 func (a *arrivals) leave(now time.Duration, w *waits) {
 	for _, r := range *a {
 		w.add(now-r.at, r.packets)

@@ -31,7 +31,7 @@ func TestWaitPercentiles(t *testing.T) {
 func TestEpochEnds(t *testing.T) {
 	var h health
 	for i := range maxEnds + 2 {
-		h.begin(1)
+		h.begin(1, minSteadyTime)
 		h.end(3, fmt.Errorf("%-400d", i))
 		h.end(4, errNoEpoch) // none began
 		if e := h.history(); len(e) != min(i+1, maxEnds) || e[0].Lasted != 2 || e[0].Why != fmt.Sprint(i, strings.Repeat(" ", 299)) {

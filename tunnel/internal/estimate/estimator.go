@@ -43,6 +43,7 @@ type record struct {
 	Packet
 	sent      time.Time
 	delivered int64 // The estimator's count of delivered bytes when the packet was sent.
+	ahead     int   // The bytes that were in flight when it was sent.
 	overtaken bool  // A later packet was acknowledged, so this one is lost or reordered.
 }
 
@@ -55,6 +56,7 @@ type Estimator struct {
 	outageEnd time.Time
 	delivered int64
 	rate      rateFilter
+	window    window
 	judged    int // The number of packets in the loss average, up to lossWindow.
 
 	stuckSize   int // No packet of this size has arrived during the last stuckRounds.
@@ -84,7 +86,7 @@ func (e *Estimator) Sent(now time.Time, p Packet) {
 		e.land(&e.history[0])
 		e.history = e.history[1:]
 	}
-	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered})
+	e.history = append(e.history, record{Packet: p, sent: now, delivered: e.delivered, ahead: e.path.InFlight})
 	if !p.Withheld {
 		e.path.InFlight += p.Size
 	}
@@ -121,6 +123,7 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 		kept++
 	}
 	e.discard(kept, end)
+	e.path.Window = e.window.limit(e.path.Rate)
 	e.compareSizes(largestArrived, largestMissing)
 	if progress {
 		e.awaiting = time.Time{}
@@ -156,6 +159,7 @@ func (e *Estimator) land(r *record) bool {
 func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
 	e.judge(0)
 	e.delivered += int64(r.Size)
+	e.window.arrived(now, r, max(now.Sub(r.sent)-min(ack.Delay, maxAckDelay), time.Microsecond))
 	if r.Number != ack.Largest {
 		return
 	}

@@ -22,6 +22,9 @@ type Path struct {
 	Loss float64
 	// InFlight is the number of bytes that were sent and are neither acknowledged nor lost.
 	InFlight int
+	// Window is how many bytes in flight fill the path without building a queue. A sender
+	// that stays below it can still reorder its backlog.
+	Window int
 	// Silent reports that the peer has stopped answering. Its lanes stay open.
 	Silent bool
 }

@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 
+	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
 
-// read rebuilds what the peer sends until the stream ends, or ctx.
+// readStream decodes and delivers the stream's frames until the stream or ctx ends.
 func (e *epoch) readStream(ctx context.Context) error {
-	var held []byte         // the beginning of a frame
-	var since time.Duration // when that came
+	var held []byte         // held is the start of an incomplete frame.
+	var since time.Duration // since is when it began to arrive.
 	buf := make([]byte, 1<<16)
 	for {
 		n, err := e.stream.Read(buf)
@@ -39,7 +39,7 @@ func (e *epoch) readStream(ctx context.Context) error {
 		if now := e.lane.Clock(); len(rest) <= n {
 			since = now
 		} else if n > 0 && now-since > e.lane.Stall/4 {
-			e.restartWait() // word of this end's frames is behind one that comes slowly
+			e.postponeStall() // The acknowledgement may be behind this slow frame.
 		}
 		held = held[:copy(held, rest)]
 		if err != nil {
@@ -48,9 +48,9 @@ func (e *epoch) readStream(ctx context.Context) error {
 	}
 }
 
-// awaitTurn waits until the peer is within its share of the processor again, and returns
-// why ctx has ended, if it has. The stream is not read meanwhile, which holds the peer up.
-func (e *epoch) awaitTurn(ctx context.Context) error {
+// throttle waits until the peer is within its CPU allowance. The stream is not read
+// meanwhile, so flow control slows the peer down. It fails if ctx has ended.
+func (e *epoch) throttle(ctx context.Context) error {
 	l := e.lane
 	if wait := l.Meter.Throttle(l.Clock(), l.Class); wait > 0 {
 		select {
@@ -61,39 +61,37 @@ func (e *epoch) awaitTurn(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// expand takes the frame at the start of b, of the stream or of a datagram, hands its
-// packets out and returns its length. The caller is expanding.
+// expand decodes the frame at the start of b, delivers its packets and returns its length.
+// The caller holds the expanding lock.
 func (e *epoch) expand(ctx context.Context, b []byte, streamed bool) (int, error) {
-	if err := e.awaitTurn(ctx); err != nil {
+	if err := e.throttle(ctx); err != nil {
 		return 0, err
 	}
-	packets, n, err := e.rebuild(b, streamed)
+	packets, n, err := e.decode(b, streamed)
 	if err == nil && len(packets) > 0 {
 		e.lane.Deliver(packets)
 	}
 	return n, blame(err)
 }
 
-// blame says of an error in a frame whose fault it is, and what the peer is told.
+// blame attributes a decoding error to the peer, and adds the reason that it will be sent.
 func blame(err error) error {
 	if err == nil || errors.Is(err, wire.ErrShort) || errors.Is(err, ErrOwn) {
 		return err
 	}
-	return fmt.Errorf("%w: %w: %w", ErrPeer, frameReason(err), err)
-}
-
-// recover turns a panic of the codec into an error: what a peer sends must not end the
-// gateway, whatever is wrong with this program.
-func (e *epoch) recover(err *error) {
-	if r := recover(); r != nil {
-		e.lane.Log.Debug("panic", "value", r, "stack", string(debug.Stack()))
-		*err = fmt.Errorf("%w: %v", ErrOwn, r)
+	reason := tunnel.ReasonMalformed
+	switch {
+	case errors.Is(err, aggregate.ErrDigest):
+		reason = tunnel.ReasonCorrupt
+	case errors.Is(err, aggregate.ErrLimit):
+		reason = tunnel.ReasonLimit
 	}
+	return fmt.Errorf("%w: %w: %w", ErrPeer, reason, err)
 }
 
-// rebuild expands the frame at the start of b and accounts for it. The packets are
-// borrowed until the next one.
-func (e *epoch) rebuild(b []byte, streamed bool) (packets [][]byte, n int, err error) {
+// decode decodes and counts the frame at the start of b. The packets are borrowed until the
+// next call.
+func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.recover(&err)
@@ -110,7 +108,7 @@ func (e *epoch) rebuild(b []byte, streamed bool) (packets [][]byte, n int, err e
 	packets, n, err = e.codec.Expander.Expand(b)
 	now := e.lane.Clock()
 	e.lane.Meter.ChargeCPU(began, now)
-	e.weigh()
+	e.chargeMemory()
 	if err != nil {
 		return packets, n, err
 	}
@@ -124,24 +122,13 @@ func (e *epoch) rebuild(b []byte, streamed bool) (packets [][]byte, n int, err e
 	}
 	e.lane.packetBytes.Add(e.received.Bytes - before)
 	e.lane.lastHeard.Store(int64(now))
-	if streamed && len(packets) > 0 && e.unreported == 0 {
-		e.unreported = now
+	if streamed && len(packets) > 0 && e.reportAt == never {
+		e.reportAt = now + reportDelay(e.lane.Stall, e.path)
 		e.wake()
 	}
-	e.progress(now, e.codec.Merger.Stats().Frames-e.codec.Outstanding())
+	e.acknowledge(now, e.codec.Merger.Stats().Frames-e.codec.Outstanding())
 	if e.thin != nil {
-		e.datagrams.Expect(e.thin.Rebuilt(now, len(packets) > 0, e.done))
+		e.datagrams.Expect(e.thin.Rebuilt(now, len(packets) > 0, e.acked))
 	}
 	return packets, n, nil
-}
-
-// progress notes how many frames the peer has rebuilt, as it says now. mu is held.
-func (e *epoch) progress(now time.Duration, done uint64) {
-	switch {
-	case done >= e.last:
-		e.pending = 0
-	case done > e.done:
-		e.pending = now
-	}
-	e.done = done
 }

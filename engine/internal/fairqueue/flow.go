@@ -1,0 +1,87 @@
+package fairqueue
+
+import "time"
+
+const (
+	// minRetransmitGap is half of Linux's minimum retransmission timeout. A copy that
+	// follows its original sooner is not piling up behind it, and is carried.
+	minRetransmitGap = 100 * time.Millisecond
+	// maxSearch bounds the search for an original. Hosts retransmit their oldest segment.
+	maxSearch = 16
+)
+
+// A flow is a FIFO of the packets with one key.
+type flow struct {
+	key        uint16
+	head, tail *Packet
+	bytes      int
+	deficit    int // deficit is how many bytes the flow may still send in this round.
+
+	list       *flowList
+	prev, next *flow
+}
+
+func (f *flow) push(p *Packet) {
+	if f.head == nil {
+		f.head = p
+	} else {
+		f.tail.next = p
+	}
+	f.tail = p
+	f.bytes += len(p.Data)
+}
+
+func (f *flow) pop() *Packet {
+	p := f.head
+	if f.head, p.next = p.next, nil; f.head == nil {
+		f.tail = nil
+	}
+	f.bytes -= len(p.Data)
+	return p
+}
+
+// originalOf returns the queued packet that p retransmits, or nil.
+func (f *flow) originalOf(p *Packet) *Packet {
+	for old, n := f.head, 0; old != nil && n < maxSearch; old, n = old.next, n+1 {
+		if p.At-old.At >= minRetransmitGap && p.retransmits(old) {
+			return old
+		}
+	}
+	return nil
+}
+
+// A flowList is an intrusive list. Unlike container/list, it lets a flow move between
+// lists without allocating.
+type flowList struct {
+	front, back *flow
+	len         int
+}
+
+// pushBack moves f to the end of l from whichever list it is in.
+func (l *flowList) pushBack(f *flow) {
+	if f.list != nil {
+		f.list.remove(f)
+	}
+	if l.back == nil {
+		l.front = f
+	} else {
+		l.back.next = f
+	}
+	f.list, f.prev, l.back = l, l.back, f
+	l.len++
+}
+
+func (l *flowList) remove(f *flow) {
+	if f.prev == nil {
+		l.front = f.next
+	} else {
+		f.prev.next = f.next
+	}
+	if f.next == nil {
+		l.back = f.prev
+	} else {
+		f.next.prev = f.prev
+	}
+	f.list, f.prev, f.next = nil, nil, nil
+	l.len--
+}

@@ -1,0 +1,46 @@
+package lane
+
+import (
+	"errors"
+	"sync"
+
+	"sheaf/engine/wire"
+)
+
+// isMismatch reports whether a handshake failed because the two ends are incompatible.
+func isMismatch(why error) bool { return errors.Is(why, wire.ErrHello) || errors.Is(why, ErrNoHello) }
+
+// A Mismatch remembers why a peer is incompatible, so that its lanes log the reason only
+// once. The zero value means that it is compatible.
+type Mismatch struct {
+	mu    sync.Mutex
+	cause error
+}
+
+// record stores the reason and reports whether it is new. ErrNoHello does not replace a more
+// specific reason.
+func (m *Mismatch) record(err error) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cause != nil && (m.cause.Error() == err.Error() || errors.Is(err, ErrNoHello)) {
+		return false
+	}
+	m.cause = err
+	return true
+}
+
+// resolve clears the reason and reports whether there was one.
+func (m *Mismatch) resolve() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	had := m.cause != nil
+	m.cause = nil
+	return had
+}
+
+// Err returns why the peer is incompatible, or nil.
+func (m *Mismatch) Err() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.cause
+}

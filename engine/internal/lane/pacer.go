@@ -1,0 +1,73 @@
+package lane
+
+import (
+	"time"
+
+	"sheaf/engine/wire"
+	"sheaf/tunnel"
+)
+
+const (
+	// frameTime is how long one frame should occupy the link, since nothing can overtake it.
+	frameTime = 25 * time.Millisecond
+	// minFrameLimit leaves room for the copies of one full-sized packet, so that a fan-out
+	// merges even on the slowest link.
+	minFrameLimit = 2000
+)
+
+// A grant says what may move from the queue to the transport now.
+type grant struct {
+	frame      int // frame limits the content of each frame.
+	bytes      int // bytes is the room on the path. The last frame may exceed it.
+	sparseOnly bool
+}
+
+// A pacer keeps the backlog in the fair queue, where sparse flows can overtake it, and out
+// of the buffers of the transport and the link, where they cannot.
+type pacer struct {
+	class tunnel.Class
+	// inFlight includes the writes since the last acknowledgement. The transport counts
+	// those only once it has sent them.
+	inFlight int
+	opened   time.Duration // opened is when backlogged flows were last allowed to send.
+}
+
+func (pc *pacer) wrote(p tunnel.Path, bytes int) { pc.inFlight = max(pc.inFlight, p.InFlight) + bytes }
+
+func (pc *pacer) acknowledged() { pc.inFlight = 0 }
+
+// retryAt returns when a lane may send a frame even though the window is full. Both lanes
+// share the window, and neither may starve the other.
+func (pc *pacer) retryAt(p tunnel.Path) time.Duration { return pc.opened + stallTime(time.Second, p) }
+
+func (pc *pacer) grant(now time.Duration, p tunnel.Path) grant {
+	window, inFlight := p.Window, max(pc.inFlight, p.InFlight)
+	if pc.class == tunnel.ClassMessages {
+		window += window / 8 // Messages take precedence over bulk traffic.
+	}
+	frame := frameLimit(p)
+	switch {
+	case p.Silent:
+		return grant{}
+	case p.Window == 0:
+		return grant{frame: frame, bytes: frame}
+	case inFlight < window, now >= pc.retryAt(p):
+		pc.opened = now
+		return grant{frame: frame, bytes: min(max(window-inFlight, 1), frame)}
+	case inFlight < 2*(window+minFrameLimit):
+		return grant{frame: frame, bytes: frame, sparseOnly: true}
+	}
+	return grant{}
+}
+
+// frameLimit returns how many bytes the path carries in frameTime.
+func frameLimit(p tunnel.Path) int {
+	rate := float64(p.Rate)
+	if p.Window > 0 && p.RTT > 0 {
+		rate = float64(p.Window) / p.RTT.Seconds()
+	}
+	if rate == 0 {
+		return wire.MaxFrame
+	}
+	return int(min(max(rate*frameTime.Seconds(), minFrameLimit), wire.MaxFrame))
+}

@@ -1,0 +1,245 @@
+package lane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/fairqueue"
+	"sheaf/engine/thin"
+	"sheaf/tunnel"
+)
+
+// A writer is the goroutine that sends an epoch's frames. It repeats these steps:
+//
+//  1. observe reads the state of the path.
+//  2. encode takes the packets that the pacer allows, and builds the frames that are due.
+//  3. send passes them to the transport, and blocks while that is full.
+//  4. sleep waits for packets, acknowledgements or the next deadline.
+type writer struct {
+	*epoch
+	pacer   pacer
+	blocked bool          // blocked is set if the pacer held packets back.
+	merged  time.Duration // merged is the latest arrival time given to the Merger.
+	pending int           // pending is the size of the Merger's packets.
+	// incompressible is set if the last large frame saved little. The next one will probably
+	// be as large as its content, so it must not exceed the room on the path.
+	incompressible bool
+	arrivals       arrivals
+	out            thin.Output
+	batch          []*fairqueue.Packet
+	frame          []byte
+}
+
+// maxSleep is arbitrary, because an idle writer is woken when there is work.
+const maxSleep = time.Hour
+
+// write runs the writer until ctx ends, the stream fails or the peer stalls.
+func (e *epoch) write(ctx context.Context) error {
+	w := &writer{epoch: e, pacer: pacer{class: e.lane.Class}}
+	timer := time.NewTimer(maxSleep)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		w.observe()
+		if err := w.encode(); err != nil {
+			return err
+		}
+		if err := w.send(); err != nil {
+			return err
+		}
+		if len(w.out.Stream) == 0 {
+			w.sleep(ctx, timer)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (w *writer) observe() {
+	select {
+	case <-w.stream.PathChanged():
+		w.pacer.acknowledged()
+	default:
+	}
+	path := w.stream.Path()
+	w.lane.observe(path)
+	if path.Silent != w.path.Silent {
+		w.postponeStall()
+	}
+	w.mu.Lock()
+	w.path = path
+	w.mu.Unlock()
+}
+
+// encode fills w.out with everything that is due.
+func (w *writer) encode() (err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	defer w.recover(&err)
+	now := w.lane.Clock()
+	if err := w.checkStall(now); err != nil {
+		return err
+	}
+	w.out.Datagrams = w.out.Datagrams[:0]
+	w.out.Stream = w.appendEchoes(w.out.Stream[:0], now, w.lane.Queue.Bytes() > 0)
+	if w.thin != nil {
+		w.thin.Repair(&w.out, now)
+	}
+	w.dequeue(now)
+	if at, reason, ok := w.codec.Merger.Deadline(); ok && at <= now {
+		w.flush(now, reason)
+	}
+	if min(w.reportAt, w.answerAt()) <= now {
+		w.flush(now, aggregate.FlushAck)
+	}
+	w.chargeMemory()
+	return nil
+}
+
+// checkStall runs the stall timer. The caller holds mu.
+func (w *writer) checkStall(now time.Duration) error {
+	if !w.stall.running || now < w.stall.due(w.lane.Stall, w.path) {
+		return nil
+	}
+	if w.stall.check(now, w.path) {
+		return w.stallError()
+	}
+	// The link may have failed, or our address changed, after the transport's last
+	// acknowledgement. The tunnel only finds out if something is written to the stream.
+	if w.stall.overdue() && w.path.InFlight == 0 {
+		w.reportAt = now
+		if w.thin != nil {
+			w.thin.UseStream()
+		}
+	}
+	return nil
+}
+
+func (w *writer) stallError() error {
+	return fmt.Errorf("%w for %v", ErrStall, stallTime(w.lane.Stall, w.path).Round(time.Millisecond))
+}
+
+// dequeue moves packets from the queue into frames. Copies of a payload hardly count
+// towards a frame's limit, so a fan-out stays together. The caller holds mu.
+func (w *writer) dequeue(now time.Duration) {
+	m, queue := &w.codec.Merger, w.lane.Queue
+	grant, before := w.pacer.grant(now, w.path), m.Stats().BytesIn
+	// Stopping after what is queued now lets the readers have mu under any load.
+	for left := queue.Bytes(); left >= 0 && len(w.out.Stream) < grant.bytes; {
+		limit := grant.frame
+		if w.incompressible {
+			limit = max(grant.bytes-len(w.out.Stream), minFrameLimit/2)
+		}
+		if w.batch = queue.Take(w.batch, now, max(limit-m.Content(), 1), grant.sparseOnly); len(w.batch) == 0 {
+			break
+		}
+		for _, p := range w.batch {
+			left -= len(p.Data)
+			w.merged = max(w.merged, p.At) // The Merger's clock must not run backwards.
+			if m.Add(w.merged, p.Data) == nil {
+				w.arrivals.add(p.At)
+				w.pending += len(p.Data)
+			}
+			if _, reason, ok := m.Deadline(); ok && reason == aggregate.FlushFull || m.Content() >= limit {
+				w.flush(now, aggregate.FlushFull)
+			}
+		}
+		queue.Recycle(w.batch)
+	}
+	w.blocked = (grant.bytes == 0 || grant.sparseOnly) && queue.Bytes() > 0
+	w.lane.packetBytes.Add(m.Stats().BytesIn - before)
+}
+
+// flush adds a frame with the Merger's packets to w.out, or a report if there are none.
+// The caller holds mu.
+func (w *writer) flush(now time.Duration, reason aggregate.Reason) {
+	m, out := &w.codec.Merger, &w.out
+	packets, datagrams := m.Pending(), len(out.Datagrams)
+	awaited := packets > 0
+	if awaited {
+		w.frame = m.Flush(w.frame[:0], now, reason)
+	} else {
+		w.frame = m.Report(w.frame[:0], now)
+	}
+	if w.thin == nil {
+		out.Stream = append(out.Stream, w.frame...)
+	} else {
+		awaited = w.thin.Write(out, now, w.frame, packets, m.Asks())
+	}
+	w.countFrame(tunnel.Sent, len(w.frame), packets > 0, len(out.Datagrams) > datagrams)
+	w.arrivals.leave(now, &w.lane.waits)
+	if w.pending >= minFrameLimit/2 {
+		w.incompressible = len(w.frame) > w.pending/2
+	}
+	w.pending, w.reportAt = 0, never
+	if awaited {
+		w.awaited = m.Stats().Frames
+		if !w.stall.running {
+			w.stall.restart(now)
+		}
+	}
+}
+
+// send writes w.out. It fails if the peer is reachable and stops reading the stream.
+func (w *writer) send() error {
+	for _, d := range w.out.Datagrams {
+		if err := w.datagrams.Send(tunnel.Datagram(d)); err != nil {
+			return fmt.Errorf("%w: %w", ErrOwn, err)
+		}
+	}
+	w.pacer.wrote(w.path, len(w.out.Stream))
+	var stall stallTimer
+	for rest, first := w.out.Stream, true; len(rest) > 0; first = false {
+		if err := w.stream.SetWriteDeadline(time.Now().Add(stallTime(w.lane.Stall, w.path) / stallChecks)); err != nil {
+			return fmt.Errorf("write: %w", err)
+		}
+		n, err := w.stream.Write(rest)
+		if rest = rest[n:]; n > 0 && !first { // The peer has made room.
+			stall.restart(w.lane.Clock())
+			w.postponeStall()
+		}
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return fmt.Errorf("write: %w", err)
+		}
+		if w.observe(); stall.check(w.lane.Clock(), w.path) {
+			return fmt.Errorf("write: %w", w.stallError())
+		}
+	}
+	return nil
+}
+
+func (w *writer) sleep(ctx context.Context, timer *time.Timer) {
+	timer.Reset(w.untilDeadline())
+	select {
+	case <-ctx.Done():
+	case <-w.lane.Queue.Ready():
+	case <-w.stream.PathChanged():
+		w.pacer.acknowledged()
+	case <-w.woken:
+	case <-timer.C:
+	}
+}
+
+// untilDeadline returns how long the writer may sleep.
+func (w *writer) untilDeadline() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.lane.Clock()
+	at := min(now+maxSleep, w.reportAt, w.datagramDeadline())
+	if due, _, ok := w.codec.Merger.Deadline(); ok {
+		at = min(at, due)
+	}
+	if w.stall.running && !w.path.Silent {
+		at = min(at, w.stall.due(w.lane.Stall, w.path))
+	}
+	if w.blocked && !w.path.Silent {
+		at = min(at, w.pacer.retryAt(w.path))
+	}
+	w.wakeAt = at
+	return at - now
+}

@@ -1,0 +1,116 @@
+package estimate
+
+import "time"
+
+const (
+	// fullPacket is the size of a full QUIC packet over IPv6.
+	fullPacket = 1248
+	// initialWindow is quic-go's. It is the most that an untested window allows.
+	initialWindow = 32 * fullPacket
+	// maxWindow is as much as the history can hold.
+	maxWindow = maxPackets * fullPacket
+	// targetDelay is how long a standing queue at the bottleneck may be. It keeps the link
+	// busy while an acknowledgement is delayed.
+	targetDelay = maxAckDelay
+	// cautionRounds is how many round trips without a queue restore exponential growth.
+	cautionRounds = 4
+	// drainInterval is the least number of round trips between two drains.
+	drainInterval = 6
+)
+
+// A window finds how many bytes in flight fill the path without building a queue. It only
+// ever restricts the transport's congestion control, which fills any buffer until it overflows.
+//
+// Once per round trip the size is scaled by the ratio of the desired to the measured delay,
+// as in FAST TCP. Delay from other traffic or a longer route would starve such a sender. So
+// when throughput falls, the window closes for a moment to measure the delay that remains,
+// as in BBR's ProbeRTT.
+type window struct {
+	size    int
+	tested  bool
+	base    time.Duration // base is the round trip without a queue of our own.
+	caution int           // caution slows growth after a queue was seen.
+	round   round
+
+	jitter   time.Duration    // jitter is the mean difference between unloaded round trips.
+	unloaded [2]time.Duration // unloaded is the latest of them, for small and large packets.
+
+	bestRate   float64 // bestRate is the highest recent throughput in bytes per second.
+	draining   bool
+	sinceDrain int // sinceDrain counts rounds since the last drain began.
+}
+
+// A round collects the samples of one round trip.
+type round struct {
+	start          time.Time
+	samples, bytes int
+	least, sum     time.Duration
+	peak           int // peak is the most bytes in flight.
+}
+
+// limit returns the value of Path.Window. Until traffic has filled the window, its size
+// follows the estimated rate in bytes per second.
+func (w *window) limit(rate int) int {
+	if !w.tested && rate > 0 {
+		w.size = int(min(float64(rate)*(w.base+targetDelay).Seconds()+fullPacket, initialWindow))
+	}
+	if w.draining {
+		return smallPacket
+	}
+	return w.size
+}
+
+// arrived processes the acknowledgement of one packet.
+func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
+	r := &w.round
+	if w.size == 0 {
+		w.size, w.base = initialWindow, rtt
+	}
+	// Sparse traffic ignores the window, so a drain may never empty the path.
+	if p.ahead <= smallPacket || w.draining && w.sinceDrain >= 2 {
+		w.rebase(rtt, p.Size)
+	}
+	if r.samples == 0 || rtt < r.least {
+		r.least = rtt
+	}
+	r.samples, r.sum, r.peak = r.samples+1, r.sum+rtt, max(r.peak, p.ahead+p.Size)
+	r.bytes += p.Size
+	if !p.sent.Before(r.start) {
+		w.adjust(*r, now.Sub(r.start))
+		*r = round{start: now}
+	}
+}
+
+// rebase records a round trip that had no queue of our own in it.
+func (w *window) rebase(rtt time.Duration, size int) {
+	previous := &w.unloaded[min(size/smallPacket, 1)]
+	if *previous > 0 {
+		w.jitter += (min((rtt-*previous).Abs(), rtt, *previous) - w.jitter) / 4
+	}
+	*previous, w.base, w.draining = rtt, rtt, false
+}
+
+// adjust ends a round. It lowers the base to the round's mean but compares it with the
+// round's minimum, so that jitter is not mistaken for a queue.
+func (w *window) adjust(r round, length time.Duration) {
+	mean := r.sum / time.Duration(r.samples)
+	w.base = min(w.base, mean)
+	w.sinceDrain++
+	if w.draining || r.peak < w.size/2 || !w.tested && r.peak < w.size {
+		return // A window that was not used has not been tested (RFC 7661).
+	}
+	used, rate := float64(min(w.size, r.peak)), float64(r.bytes)/max(length, mean).Seconds()
+	w.tested, w.bestRate = true, max(w.bestRate, rate)
+	target := max(targetDelay, 2*w.jitter)
+	if r.least < w.base+target/2 {
+		w.caution = max(w.caution-1, 0)
+		w.size = min(max(w.size, int(used+used/float64(int(1)<<w.caution))), maxWindow)
+		return
+	}
+	w.caution = cautionRounds
+	scale := min(float64(w.base+target)/float64(r.least), 2)
+	w.size = min(max(int(used*scale)+fullPacket/2, fullPacket), maxWindow)
+	if rate < w.bestRate*3/4 && w.sinceDrain >= drainInterval {
+		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
+	}
+}

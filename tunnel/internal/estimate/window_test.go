@@ -1,0 +1,67 @@
+package estimate
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// A bottleneck is a link with an unlimited buffer. Its rate is in bytes per second.
+type bottleneck struct {
+	rate        int
+	rtt, jitter time.Duration
+}
+
+// saturate sends as much as the window allows over each link in turn. It returns the
+// utilisation and the mean queueing delay during the second half of the time on the last.
+func saturate(links ...bottleneck) (utilisation float64, queued time.Duration) {
+	var e Estimator
+	var acks []time.Time
+	now, random, acked := time.Unix(1, 0), rand.New(rand.NewPCG(1, 1)), 0
+	idleAt := now
+	for _, link := range links {
+		transmit := Path{Rate: link.rate}.TransmitTime(fullPacket)
+		half := 50 * (link.rtt + link.jitter + transmit + targetDelay)
+		var sent, waited time.Duration
+		for start := now; now.Sub(start) < 2*half; acked++ {
+			// The first packets go one at a time, like a handshake and sparse traffic.
+			for e.Path().InFlight == 0 || acked > 8 && e.Path().InFlight < e.Path().Window {
+				wait := max(idleAt.Sub(now), 0)
+				idleAt = now.Add(wait + transmit)
+				e.Sent(now, Packet{Number: int64(len(acks)), Size: fullPacket})
+				acks = append(acks, idleAt.Add(link.rtt+time.Duration(random.Float64()*float64(link.jitter))))
+				if now.Sub(start) >= half {
+					sent, waited = sent+1, waited+wait
+				}
+			}
+			now = now.Add(max(acks[acked].Sub(now), 0))
+			e.Acked(now, Ack{Largest: int64(acked), Covers: func(int64) bool { return true }})
+		}
+		utilisation, queued = float64(sent*transmit)/float64(half), waited/sent
+	}
+	return utilisation, queued
+}
+
+func TestWindowFillsTheLinkButNotItsBuffer(t *testing.T) {
+	const ms = time.Millisecond
+	for name, links := range map[string][]bottleneck{
+		"radio":       {{600, 100 * ms, 0}},
+		"cellular":    {{32e3, 80 * ms, 0}},
+		"satellite":   {{1e6, 600 * ms, 0}},
+		"LAN":         {{1e7, ms, 0}},
+		"jitter":      {{1e6, 50 * ms, 100 * ms}},
+		"NB-IoT":      {{2500, 1500 * ms, 4500 * ms}},
+		"rate falls":  {{1e6, 80 * ms, 0}, {1e5, 80 * ms, 0}},
+		"rate rises":  {{1e4, 600 * ms, 0}, {1e6, 600 * ms, 0}},
+		"delay rises": {{1e6, 40 * ms, 0}, {1e6, 600 * ms, 0}},
+		"delay falls": {{1e6, 600 * ms, 0}, {1e6, 40 * ms, 0}},
+	} {
+		last := links[len(links)-1]
+		limit := 3*targetDelay + last.jitter + Path{Rate: last.rate}.TransmitTime(2*fullPacket)
+		utilisation, queued := saturate(links...)
+		t.Logf("%s: utilisation %.2f, queue %v", name, utilisation, queued)
+		if utilisation < 0.85 || queued > limit {
+			t.Errorf("%s: want a utilisation of 0.85 and a queue of at most %v", name, limit)
+		}
+	}
+}
