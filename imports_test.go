@@ -50,7 +50,10 @@ var layers = map[string][]string{
 	"sheaf/netstack/system":                  {},
 	"sheaf/netstack/boundedfile":             {"std"},
 	"sheaf/netstack/governor":                {},
-	"sheaf/netstack":                         {"sheaf/netstack/system", "sheaf/netstack/governor", "sheaf/parsers/ip"},
+	"sheaf/netstack":                         {"sheaf/netstack/system", "sheaf/netstack/internal/", "sheaf/parsers/ip"},
+	"sheaf/netstack/internal/packet":         {"sheaf/parsers/ip"},
+	"sheaf/netstack/internal/nettest":        {"sheaf/parsers/ip"},
+	"sheaf/netstack/internal/tun":            {"sheaf/netstack/internal/packet", "sheaf/parsers/ip"},
 	"sheaf/netstack/certtest":                {"std"},
 	"sheaf/netstack/link":                    {"sheaf/netstack/system"},
 	"sheaf/netstack/link/linktest":           {"sheaf/netstack/system", "sheaf/netstack/link"},
@@ -59,7 +62,7 @@ var layers = map[string][]string{
 	"sheaf/netstack/vhostuser":               {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio"},
 	"sheaf/netstack/vhostuser/vhosttest":     {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser"},
 	"sheaf/netstack/vsock":                   {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio", "sheaf/netstack/vhostuser"},
-	"sheaf/netstack/firsthop":                {"sheaf/netstack/system", "sheaf/netstack", "sheaf/netstack/governor", "sheaf/netstack/link", "sheaf/parsers/ip"},
+	"sheaf/netstack/firsthop":                {"sheaf/netstack/system", "sheaf/netstack", "sheaf/netstack/internal/", "sheaf/netstack/link", "sheaf/parsers/ip"},
 	"sheaf/tunnel":                           {"sheaf/netstack/system", "sheaf/netstack/governor"},
 	"sheaf/tunnel/registry":                  {},
 	"sheaf/e2e":                              {},
@@ -73,7 +76,7 @@ var layers = map[string][]string{
 var everywhere = []string{"sheaf/netstack/boundedfile"}
 
 // testOnly are the packages that only tests import.
-var testOnly = []string{"sheaf/netstack/porttest", "sheaf/engine/logs/logtest", "sheaf/tools/sheaf/internal/clitest", "sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
+var testOnly = []string{"sheaf/netstack/internal/nettest", "sheaf/netstack/porttest", "sheaf/engine/logs/logtest", "sheaf/tools/sheaf/internal/clitest", "sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
 
 // measures are the packages that measure with what else only tests import: a guest.
 var measures = []string{"sheaf/tools/bench"}

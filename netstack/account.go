@@ -63,7 +63,7 @@ func (a *account) attach(ep tcpip.Endpoint) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.ep = ep.(*tcp.Endpoint)
-	a.queues = queuesOf(a.ep)
+	a.queues = endpointQueues.of(a.ep)
 }
 
 // charge notes what a direction holds now beyond its floor.

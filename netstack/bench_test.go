@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"sheaf/netstack/internal/nettest"
 )
 
 // Memory of connections that are open and silent, in the whole process: the two
@@ -76,24 +78,24 @@ func benchStacks(b *testing.B) (clients, brokers *Stack, addr string) {
 			go func() { echo(c.(*net.TCPConn)); c.Close() }()
 		}
 	}()
-	if clients, err = NewStack(StackConfig{Addresses: prefixes("10.99.0.1/24")}); err != nil {
+	if clients, err = NewStack(StackConfig{Addresses: nettest.Prefixes("10.99.0.1/24")}); err != nil {
 		b.Fatal(err)
 	}
-	if brokers, err = NewStack(StackConfig{Addresses: prefixes("10.99.0.2/24")}); err != nil {
+	if brokers, err = NewStack(StackConfig{Addresses: nettest.Prefixes("10.99.0.2/24")}); err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { clients.Close(); brokers.Close() })
 	go pump(clients, brokers)
 	go pump(brokers, clients)
 	if _, err := brokers.Terminate(TerminateConfig{
-		Prefixes: prefixes("10.2.0.0/24"),
+		Prefixes: nettest.Prefixes("10.2.0.0/24"),
 		Map:      func(netip.AddrPort) netip.AddrPort { return l.Addr().(*net.TCPAddr).AddrPort() },
 	}); err != nil {
 		b.Fatal(err)
 	}
 	ready := make(chan error, 1)
 	f, err := clients.Forward(b.Context(), ForwardConfig{
-		From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(server4, 1883), Changed: func(err error) { ready <- err },
+		From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(nettest.Server4, 1883), Changed: func(err error) { ready <- err },
 	})
 	if err == nil {
 		err = <-ready
@@ -102,14 +104,4 @@ func benchStacks(b *testing.B) (clients, brokers *Stack, addr string) {
 		b.Fatal(err)
 	}
 	return clients, brokers, f.Addr().String()
-}
-
-// What it costs to find out that packets may go to the kernel together.
-func BenchmarkSplittable(b *testing.B) {
-	packets := segments(40, 1448, nil)
-	for b.Loop() {
-		if splittable(packets) != 40 {
-			b.Fatal("not splittable")
-		}
-	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/netstack/internal/nettest"
 )
 
 // inUse returns the bytes of Go's heap and stacks that are alive.
@@ -53,10 +55,10 @@ func TestMemoryOfStalledConnections(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, limit, TerminateConfig{}, talker(tt.length))
 				before, first, n := inUse(), r.Stats().Memory.Share, 0
-				for ; n < 1000 && r.connect(r.client(client4, n)); n++ {
+				for ; n < 1000 && r.connect(r.client(nettest.Client4, n)); n++ {
 					for i := range uint32(40) {
-						r.send(r.client(client4, n).segment(testSegment{
-							flags: header.TCPFlagAck, seq: tt.gap * (1 + i*500), ack: -uint32(r.client(client4, n).got), window: tt.window, payload: make([]byte, tt.length),
+						r.send(r.client(nettest.Client4, n).segment(nettest.Segment{
+							Flags: header.TCPFlagAck, Seq: tt.gap * (1 + i*500), Ack: -uint32(r.client(nettest.Client4, n).got), Window: tt.window, Payload: make([]byte, tt.length),
 						}))
 					}
 				}
@@ -65,7 +67,7 @@ func TestMemoryOfStalledConnections(t *testing.T) {
 				if n < limit/2/connectionCost*9/10 || s.Terminal.Refused != 1 || s.Terminal.Active != int64(n) {
 					t.Errorf("%d connections: %+v", n, s.Terminal)
 				}
-				if took > limit && !raceEnabled || s.Memory.Held > limit+limit/100 || s.Memory.Share != minShare || first != limit/32 {
+				if took > limit && !nettest.Race || s.Memory.Held > limit+limit/100 || s.Memory.Share != minShare || first != limit/32 {
 					t.Errorf("past the limit, or the share did not fall from %d", first)
 				}
 				r.terminator.Close()
@@ -84,12 +86,12 @@ func TestBulkBesideStalledReaders(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, DefaultMemory/8, TerminateConfig{}, talker(chunkSize))
 			for n := range stalled + 1 {
-				r.connect(r.client(client4, n))
+				r.connect(r.client(nettest.Client4, n))
 			}
-			c := r.client(client4, stalled)
+			c := r.client(nettest.Client4, stalled)
 			for range 12 { // round trips
 				c.got = 0
-				r.send(c.segment(testSegment{flags: header.TCPFlagAck, window: 256 << 10 >> 4}))
+				r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck, Window: 256 << 10 >> 4}))
 			}
 			flight[i] = c.got
 		})
@@ -103,13 +105,13 @@ func TestBulkBesideStalledReaders(t *testing.T) {
 func TestGapIsFilledAtTheLeastShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 0, TerminateConfig{}, func(c net.Conn) { io.Copy(io.Discard, c) })
-		c := r.client(client4, 0)
+		c := r.client(nettest.Client4, 0)
 		r.connect(c)
 		for i := 20; i >= 0; i-- {
 			if i == 0 {
 				r.memory.admit(DefaultMemory - r.Stats().Memory.Held)
 			}
-			r.send(c.segment(testSegment{flags: header.TCPFlagAck, seq: uint32(i * 1000), payload: make([]byte, 1000)}))
+			r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck, Seq: uint32(i * 1000), Payload: make([]byte, 1000)}))
 		}
 		if c.seq != 1+21000 {
 			t.Errorf("acknowledged up to %d", c.seq)
@@ -122,14 +124,14 @@ func TestClosedConnectionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const length = 100_000
 		r := newRig(t, 0, TerminateConfig{}, func(c net.Conn) { c.Write(make([]byte, length)); c.Close() })
-		c := r.client(client4, 0)
+		c := r.client(nettest.Client4, 0)
 		r.connect(c)
-		r.send(c.segment(testSegment{flags: header.TCPFlagAck | header.TCPFlagFin}))
+		r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck | header.TCPFlagFin}))
 		if s := r.Stats(); s.Terminal.Active != 0 || s.Memory.Held < length {
 			t.Errorf("closed: %+v", s)
 		}
 		for range 10 {
-			r.send(c.segment(testSegment{flags: header.TCPFlagAck, window: 65535}))
+			r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck, Window: 65535}))
 		}
 		r.sleep(2 * time.Minute)
 		if m := r.Stats().Memory; m.Held != 0 || c.got != length {
@@ -174,7 +176,7 @@ func TestHalfOpenLimits(t *testing.T) {
 	for _, places := range []int{2, 4, 8, defaultPending} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 0, TerminateConfig{Limits: Limits{Pending: places % defaultPending}}, func(c net.Conn) { io.Copy(c, c) })
-			old, late := r.client(client6, 0), r.client(client6, 1)
+			old, late := r.client(nettest.Client6, 0), r.client(nettest.Client6, 1)
 			r.connect(old)
 			flood := func(from netip.Addr) (answered int) {
 				for port := range places + 1 {
@@ -184,10 +186,10 @@ func TestHalfOpenLimits(t *testing.T) {
 				}
 				return answered
 			}
-			if one, other := flood(client4), flood(client4.Next()); one != places-places/4 || one+other != places {
+			if one, other := flood(nettest.Client4), flood(nettest.Client4.Next()); one != places-places/4 || one+other != places {
 				t.Errorf("of %d places one address has %d, another %d", places, one, other)
 			}
-			if r.send(old.segment(testSegment{flags: header.TCPFlagAck, window: 100, payload: []byte("hello")})); old.got != 5 {
+			if r.send(old.segment(nettest.Segment{Flags: header.TCPFlagAck, Window: 100, Payload: []byte("hello")})); old.got != 5 {
 				t.Error("a connection that is there does not go on")
 			}
 			r.sleep(longestHandshake - time.Millisecond)
@@ -211,12 +213,12 @@ func TestConnectionsAndSessionsAreLimited(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, tt.memory, TerminateConfig{Limits: tt.limits}, silent)
 			for port := range 3 {
-				r.send(r.client(client4, port).datagram(nil))
+				r.send(r.client(nettest.Client4, port).datagram(nil))
 			}
 			for port := range 3 {
-				r.connect(r.client(client4, port))
+				r.connect(r.client(nettest.Client4, port))
 			}
-			if s := r.Stats().Terminal; s != (EndStats{Active: 2, Opened: 4, Refused: 1}) || !r.client(client4, 2).reset {
+			if s := r.Stats().Terminal; s != (EndStats{Active: 2, Opened: 4, Refused: 1}) || !r.client(nettest.Client4, 2).reset {
 				t.Errorf("by %s: %+v", name, s)
 			}
 		})

@@ -19,21 +19,8 @@
 //
 // # TUN
 //
-// [OpenTUN] makes the device over golang.zx2c4.com/wireguard/tun and gives it
-// addresses and routes by netlink. The device lives as long as the process holds
-// it: [TUN.Close], and the end of the process however it comes, take the device
-// with its addresses and routes away. [TUN.Keep] puts back what others take from it.
-// Nothing else on the host is changed but for the routes of TUNConfig.Fallback, which
-// are there to stay, and [DropFallbacks] undoes.
-//
-// With TUNConfig.Offload the kernel may hand over TCP and UDP super-segments and
-// unfinished checksums; Read splits and finishes them, and what it returns is
-// what a network card would have sent. Write gives the kernel the packets as they
-// are. It joins some of them into a super-segment first, but only those that the
-// kernel, cutting that apart again, will turn back into the same bytes: see
-// splittable in coalesce.go. Without Offload each packet is one system call and
-// nobody touches its bytes. Either way a Read returns all that waits, and package
-// governor keeps a burst from waking the reader for each packet.
+// [OpenTUN] creates a TUN interface with its addresses and routes. The implementation is in
+// internal/tun, and ICMP errors and resets are built in internal/packet.
 //
 // # Stack
 //
@@ -54,10 +41,12 @@
 // in for.
 package netstack
 
+import "sheaf/netstack/internal/packet"
+
 // MaxPacket is the greatest length of an IP packet, in bytes: each buffer given
 // to a Read has room for it.
-const MaxPacket = 65535
+const MaxPacket = packet.MaxSize
 
 // DefaultMTU is the MTU in bytes where the configuration names none. It does not
 // depend on the path between the gateways, since lanes are streams.
-const DefaultMTU = 1500
+const DefaultMTU = packet.DefaultMTU

@@ -8,13 +8,15 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"sheaf/netstack/internal/nettest"
 )
 
 func TestForwardUnix(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{})
 	join(t, clients, brokers, serve(t, echo), TerminateConfig{})
 	path := filepath.Join(t.TempDir(), "s")
-	cfg := ForwardConfig{From: "unix:" + path, To: netip.AddrPortFrom(server4, 1883)}
+	cfg := ForwardConfig{From: "unix:" + path, To: netip.AddrPortFrom(nettest.Server4, 1883)}
 
 	// A socket file that a crash has left.
 	stale, err := net.Listen("unix", path)
@@ -50,13 +52,13 @@ func TestForwardUnix(t *testing.T) {
 }
 
 func TestForwardConfig(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
-	to := netip.AddrPortFrom(server4, 1883)
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
+	to := netip.AddrPortFrom(nettest.Server4, 1883)
 	for name, cfg := range map[string]ForwardConfig{
-		"no port":            {From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(server4, 0)},
-		"no IPv6 of its own": {From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(server6, 1883)},
-		"foreign source":     {From: "tcp:127.0.0.1:0", To: to, Source: client4},
+		"no port":            {From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(nettest.Server4, 0)},
+		"no IPv6 of its own": {From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(nettest.Server6, 1883)},
+		"foreign source":     {From: "tcp:127.0.0.1:0", To: to, Source: nettest.Client4},
 		"vsock":              {From: "vsock:2:1883", To: to},
 		"no path":            {From: "unix:", To: to},
 	} {

@@ -16,6 +16,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/netstack/internal/nettest"
 	"sheaf/parsers/ip"
 )
 
@@ -68,7 +69,7 @@ func mended(p []byte) []byte {
 
 // datagram returns one of the client, which ends in body.
 func (c *rawClient) datagram(body []byte) []byte {
-	p := c.segment(testSegment{payload: body}) // the ports are where UDP has them
+	p := c.segment(nettest.Segment{Payload: body}) // the ports are where UDP has them
 	p[[...]int{9, 6}[familyIndex(c.from.Addr())]] = ip.UDP
 	return mended(p)
 }
@@ -78,12 +79,12 @@ func (c *rawClient) datagram(body []byte) []byte {
 func play(t *testing.T, script []byte) (stats StackStats, got int) {
 	synctest.Test(t, func(t *testing.T) {
 		const memory, pending = 400 << 10, 2
-		secure := netip.AddrPortFrom(server4, 8883)
+		secure := netip.AddrPortFrom(nettest.Server4, 8883)
 		r := newRig(t, memory, TerminateConfig{
 			Limits: Limits{Pending: pending, Connections: 3, Sessions: 2},
 			TLS:    map[netip.AddrPort]*TLSFront{secure: NewTLSFront(TLSFrontConfig{Config: func() *tls.Config { return new(tls.Config) }})},
 		}, func(c net.Conn) { io.CopyBuffer(c, c, make([]byte, 2048)) })
-		r.client(client4, 3).to = secure
+		r.client(nettest.Client4, 3).to = secure
 		for steps := 0; len(script) >= 8 && steps < 64; steps++ {
 			end := min(len(script), 8+int(script[7]))
 			r.step(script[:8], slices.Clone(script[8:end]))
@@ -106,20 +107,20 @@ func play(t *testing.T, script []byte) (stats StackStats, got int) {
 
 // step takes one of a script.
 func (r *rig) step(head, body []byte) {
-	c := r.client([...]netip.Addr{client4, client6}[head[1]&1], int(head[1]>>1&3))
+	c := r.client([...]netip.Addr{nettest.Client4, nettest.Client6}[head[1]&1], int(head[1]>>1&3))
 	switch what := head[0] % numSteps; what {
 	case stepSegment, stepLong:
 		options, times := 4*min(int(head[6])%11, len(body)/4), 1+31*int(what)
-		r.send(c.segment(testSegment{
-			flags: header.TCPFlags(head[2]), seq: uint32(int(int8(head[3])) * times), ack: uint32(int8(head[4])), window: uint16(head[5]) * uint16(head[5]),
-			options: body[:options], payload: bytes.Repeat(body[options:], times),
+		r.send(c.segment(nettest.Segment{
+			Flags: header.TCPFlags(head[2]), Seq: uint32(int(int8(head[3])) * times), Ack: uint32(int8(head[4])), Window: uint16(head[5]) * uint16(head[5]),
+			Options: body[:options], Payload: bytes.Repeat(body[options:], times),
 		}))
 	case stepDatagram:
 		r.send(c.datagram(body))
 	case stepError:
 		back := rawClient{from: c.to, to: c.from, seq: c.ack}
-		about := back.segment(testSegment{})
-		p := icmpPacket(c.from.Addr(), c.to.Addr(), head[2], append([]byte{0, 0, head[4], head[5]}, about...))
+		about := back.segment(nettest.Segment{})
+		p := nettest.ICMP(c.from.Addr(), c.to.Addr(), head[2], append([]byte{0, 0, head[4], head[5]}, about...))
 		p[len(p)-len(about)-7] = head[3] // the code
 		r.send(mended(p))
 	case stepPacket:
@@ -148,9 +149,9 @@ func FuzzStack(f *testing.F) {
 	f.Add(append(conversation(2), stepError, 2, 3, 4, 2, 0, 0, 0))
 	f.Add(conversation(6))
 	f.Add(step(stepDatagram, 1, 0, "hello"))
-	f.Add(step(stepPacket, 0, 0, string(icmpPacket(client4, gateway4, 8, make([]byte, 20)))))
-	f.Add(step(stepPacket, 0, 0, string(testSegment{src: client6, dst: gateway6, flags: header.TCPFlagSyn}.bytes())))
-	f.Add(step(stepPacket, 0, 0, string(testSegment{more: true, noDF: true, payload: make([]byte, 4)}.bytes())))
+	f.Add(step(stepPacket, 0, 0, string(nettest.ICMP(nettest.Client4, nettest.Gateway4, 8, make([]byte, 20)))))
+	f.Add(step(stepPacket, 0, 0, string(nettest.Segment{Src: nettest.Client6, Dst: nettest.Gateway6, Flags: header.TCPFlagSyn}.Bytes())))
+	f.Add(step(stepPacket, 0, 0, string(nettest.Segment{More: true, NoDF: true, Payload: make([]byte, 4)}.Bytes())))
 	f.Fuzz(func(t *testing.T, script []byte) { play(t, script) })
 }
 

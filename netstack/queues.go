@@ -3,6 +3,8 @@
 package netstack
 
 import (
+	"errors"
+	"fmt"
 	"reflect"
 
 	"gvisor.dev/gvisor/pkg/atomicbitops"
@@ -10,34 +12,66 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// queues tell what a connection holds. gVisor has no bound on its connections together, and
-// no call that tells these numbers but a probe that copies all state at each segment. So they
-// are read where they are; with a version that has them elsewhere every test of a
-// connection panics.
+// queues points at the counters that show how much memory a connection holds. gVisor has no
+// limit across connections, and exposes these numbers only through a probe that copies all
+// state for every segment. They are therefore read from its private fields.
 type queues struct {
-	received *atomicbitops.Int32 // bytes of segments not yet read, and of what gVisor has for each
-	unacked  *int                // bytes written and not acknowledged; under the endpoint's lock
-	window   *seqnum.Size        // of the other side, in bytes; under the endpoint's lock
+	received *atomicbitops.Int32 // received counts unread bytes, including gVisor's overhead.
+	unacked  *int                // unacked counts unacknowledged bytes. The endpoint's lock guards it.
+	window   *seqnum.Size        // window is the peer's receive window. The endpoint's lock guards it.
 }
 
-// queuesOf returns those of an endpoint that is or was connected.
-func queuesOf(ep *tcp.Endpoint) queues {
-	return queues{
-		received: field[atomicbitops.Int32](ep, "rcvMemUsed"),
-		unacked:  field[int](ep, "sndQueueInfo", "SndBufUsed"),
-		window:   field[seqnum.Size](ep, "snd", "SndWnd"),
-	}
+// queueFields locates the queues in a tcp.Endpoint.
+type queueFields struct {
+	received endpointField[atomicbitops.Int32]
+	unacked  endpointField[int]
+	window   endpointField[seqnum.Size]
 }
 
-// field returns a field of an endpoint, and panics unless it is there and a T. Of a part that
-// the endpoint never got, since it ended in its handshake, it returns a zero.
-func field[T any](ep *tcp.Endpoint, path ...string) *T {
-	v := reflect.ValueOf(ep)
+// The fields are resolved at start-up. With an incompatible gVisor, NewStack returns the error.
+var endpointQueues, errEndpointQueues = resolveQueueFields()
+
+func resolveQueueFields() (f queueFields, err error) {
+	err = errors.Join(f.received.resolve("rcvMemUsed"), f.unacked.resolve("sndQueueInfo", "SndBufUsed"), f.window.resolve("snd", "SndWnd"))
+	return f, err
+}
+
+// of returns the queues of an endpoint that is or was connected.
+func (f *queueFields) of(ep *tcp.Endpoint) queues {
+	return queues{received: f.received.of(ep), unacked: f.unacked.of(ep), window: f.window.of(ep)}
+}
+
+// An endpointField is the position of a field of type T in a tcp.Endpoint.
+type endpointField[T any] struct{ index []int }
+
+// resolve finds the field by a path of names and checks its type.
+func (f *endpointField[T]) resolve(path ...string) error {
+	t := reflect.TypeFor[tcp.Endpoint]()
 	for _, name := range path {
-		if v = reflect.Indirect(v); !v.IsValid() {
-			return new(T)
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
 		}
-		v = v.FieldByName(name)
+		if t.Kind() != reflect.Struct {
+			return fmt.Errorf("field %v: %v is not a struct", path, t)
+		}
+		field, ok := t.FieldByName(name)
+		if !ok {
+			return fmt.Errorf("%v has no field %s", t, name)
+		}
+		f.index, t = append(f.index, field.Index...), field.Type
 	}
-	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Interface().(*T)
+	if want := reflect.TypeFor[T](); t != want {
+		return fmt.Errorf("field %v has type %v instead of %v", path, t, want)
+	}
+	return nil
+}
+
+// of returns the field's address. An endpoint that ended during its handshake has no sender,
+// so the sender's fields read as zero.
+func (f *endpointField[T]) of(ep *tcp.Endpoint) *T {
+	v, err := reflect.ValueOf(ep).Elem().FieldByIndexErr(f.index)
+	if err != nil {
+		return new(T)
+	}
+	return (*T)(v.Addr().UnsafePointer())
 }

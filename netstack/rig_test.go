@@ -10,6 +10,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/netstack/internal/nettest"
 	"sheaf/parsers/ip"
 )
 
@@ -38,8 +39,8 @@ func (pipeEnd) CloseWrite() error { return nil }
 // newRig calls server for each connection, in a goroutine of its own.
 func newRig(t *testing.T, memory int64, cfg TerminateConfig, server func(net.Conn)) *rig {
 	r := &rig{clients: map[netip.AddrPort]*rawClient{}, out: make([]byte, DefaultMTU)}
-	r.Stack = newTestStack(t, StackConfig{Memory: memory, Queue: 1 << 13, Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24), netip.PrefixFrom(gateway6, 64)}})
-	cfg.Prefixes = prefixes("10.2.0.0/24", "fd02::/64")
+	r.Stack = newTestStack(t, StackConfig{Memory: memory, Queue: 1 << 13, Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24), netip.PrefixFrom(nettest.Gateway6, 64)}})
+	cfg.Prefixes = nettest.Prefixes("10.2.0.0/24", "fd02::/64")
 	cfg.Dial = func(context.Context, string, netip.AddrPort) (net.Conn, error) {
 		near, far := net.Pipe()
 		go server(far)
@@ -54,7 +55,7 @@ func newRig(t *testing.T, memory int64, cfg TerminateConfig, server func(net.Con
 
 // client returns the one at an address and a port.
 func (r *rig) client(addr netip.Addr, port int) *rawClient {
-	from, server := netip.AddrPortFrom(addr, uint16(1024+port)), [...]netip.Addr{server4, server6}[familyIndex(addr)]
+	from, server := netip.AddrPortFrom(addr, uint16(1024+port)), [...]netip.Addr{nettest.Server4, nettest.Server6}[familyIndex(addr)]
 	if r.clients[from] == nil {
 		r.clients[from] = &rawClient{from: from, to: netip.AddrPortFrom(server, 1883)}
 	}
@@ -62,12 +63,12 @@ func (r *rig) client(addr netip.Addr, port int) *rawClient {
 }
 
 // segment returns a packet of the client; the numbers of s count from those that are due.
-func (c *rawClient) segment(s testSegment) []byte {
-	s.src, s.dst, s.seq, s.ack = c.from.Addr(), c.to.Addr(), s.seq+c.seq, s.ack+c.ack
-	p, at := s.bytes(), [...]int{ip.MinIPv4, ip.MinIPv6}[familyIndex(s.src)]
+func (c *rawClient) segment(s nettest.Segment) []byte {
+	s.Src, s.Dst, s.Seq, s.Ack = c.from.Addr(), c.to.Addr(), s.Seq+c.seq, s.Ack+c.ack
+	p, at := s.Bytes(), [...]int{ip.MinIPv4, ip.MinIPv6}[familyIndex(s.Src)]
 	header.TCP(p[at:]).SetSourcePort(c.from.Port())
 	header.TCP(p[at:]).SetDestinationPort(c.to.Port())
-	setTCPChecksum(p, at)
+	nettest.SetTCPChecksum(p, at)
 	return p
 }
 
@@ -112,14 +113,14 @@ func (r *rig) send(packets ...[]byte) {
 
 // syn tells whether a client's SYN is answered with one.
 func (r *rig) syn(c *rawClient) bool {
-	r.send(c.segment(testSegment{flags: header.TCPFlagSyn, options: []byte{2, 4, 1460 >> 8, 1460 & 255, 1, 3, 3, 4}}))
+	r.send(c.segment(nettest.Segment{Flags: header.TCPFlagSyn, Options: []byte{2, 4, 1460 >> 8, 1460 & 255, 1, 3, 3, 4}}))
 	return c.answered
 }
 
 // connect tells whether a client gets a connection. Its window is shut.
 func (r *rig) connect(c *rawClient) bool {
 	if r.syn(c) {
-		r.send(c.segment(testSegment{flags: header.TCPFlagAck}))
+		r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck}))
 	}
 	return c.answered
 }

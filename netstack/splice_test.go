@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/internal/nettest"
 )
 
 // serve runs a server on loopback, one goroutine per connection.
@@ -58,7 +60,7 @@ func join(t *testing.T, clients, brokers *Stack, server netip.AddrPort, cfg Term
 		t.Fatal(err)
 	}
 	var addrs []string
-	for _, to := range []netip.Addr{server4, server6} {
+	for _, to := range []netip.Addr{nettest.Server4, nettest.Server6} {
 		f, changed := forward(t, clients, ForwardConfig{From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(to, 1883)})
 		next(t, changed, nil)
 		addrs = append(addrs, f.Addr().String())
@@ -246,7 +248,7 @@ func TestBackpressure(t *testing.T) {
 
 func TestManyConnections(t *testing.T) {
 	n := 1000
-	if testing.Short() || raceEnabled {
+	if testing.Short() || nettest.Race {
 		n = 200
 	}
 	clients, brokers := backToBack(t, StackConfig{})
@@ -286,8 +288,8 @@ func TestProxyProtocol(t *testing.T) {
 		src, dst       netip.Addr
 		family, length byte
 	}{
-		{addr4, netip.MustParseAddr("10.99.0.1"), server4, 0x11, 12},
-		{addr6, netip.MustParseAddr("fd99::1"), server6, 0x21, 36},
+		{addr4, netip.MustParseAddr("10.99.0.1"), nettest.Server4, 0x11, 12},
+		{addr6, netip.MustParseAddr("fd99::1"), nettest.Server6, 0x21, 36},
 	} {
 		c := dial(t, tt.addr)
 		c.Write([]byte("MQTT"))
@@ -334,7 +336,7 @@ func TestRefused(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			f, changed := forward(t, clients, ForwardConfig{From: from, To: netip.AddrPortFrom(server4, 1883)})
+			f, changed := forward(t, clients, ForwardConfig{From: from, To: netip.AddrPortFrom(nettest.Server4, 1883)})
 			call := func() (net.Conn, error) { return net.Dial(network, f.Addr().String()) }
 			refused := func(when string) {
 				t.Helper()

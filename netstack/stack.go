@@ -23,6 +23,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 
+	"sheaf/netstack/internal/packet"
 	"sheaf/parsers/ip"
 )
 
@@ -66,11 +67,14 @@ type Stack struct {
 
 // NewStack makes a stack and starts it.
 func NewStack(cfg StackConfig) (*Stack, error) {
+	if errEndpointQueues != nil {
+		return nil, fmt.Errorf("this program was built with an unsupported version of gVisor: %w", errEndpointQueues)
+	}
 	if cfg.MTU == 0 {
 		cfg.MTU = DefaultMTU
 	}
-	if cfg.MTU < minMTU6 || cfg.MTU > MaxPacket {
-		return nil, fmt.Errorf("stack: MTU %d: %w: give %d to %d bytes", cfg.MTU, ErrMTU, minMTU6, MaxPacket)
+	if cfg.MTU < packet.MinMTU6 || cfg.MTU > MaxPacket {
+		return nil, fmt.Errorf("stack: MTU %d: %w: give %d to %d bytes", cfg.MTU, ErrMTU, packet.MinMTU6, MaxPacket)
 	}
 	if cfg.Queue <= 0 {
 		cfg.Queue = defaultQueue
@@ -193,7 +197,7 @@ func (s *Stack) Input(packets [][]byte) {
 			continue
 		}
 		pb := newPacket(p)
-		if isError(&h) {
+		if packet.IsError(&h) {
 			select {
 			case s.icmpErrors <- pb:
 				continue
@@ -243,7 +247,7 @@ func (s *Stack) accepts(h *ip.Header) bool {
 	case ip.TCP, ip.UDP:
 		return true
 	case ip.ICMP, ip.ICMPv6:
-		return !isEcho(h)
+		return !packet.IsEcho(h)
 	}
 	return false
 }

@@ -13,6 +13,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/netstack/internal/nettest"
 	"sheaf/parsers/ip"
 )
 
@@ -26,18 +27,9 @@ func newTestStack(t *testing.T, cfg StackConfig) *Stack {
 	return s
 }
 
-// A port is what the tests read and write: a TUN, a Stack, or one that checks what
-// comes out of it.
-type port interface {
-	Read(bufs [][]byte, sizes []int) (int, error)
-	Write(packets [][]byte) error
-	BatchSize() int
-	Close() error
-}
-
 // pump reads from one port and writes to another until the first is closed.
-func pump(from, to port) {
-	bufs, sizes := buffers(from)
+func pump(from, to nettest.Port) {
+	bufs, sizes := nettest.Buffers(from)
 	for {
 		n, err := from.Read(bufs, sizes)
 		if err != nil {
@@ -51,20 +43,12 @@ func pump(from, to port) {
 	}
 }
 
-func buffers(p port) ([][]byte, []int) {
-	bufs := make([][]byte, p.BatchSize())
-	for i := range bufs {
-		bufs[i] = make([]byte, MaxPacket)
-	}
-	return bufs, make([]int, len(bufs))
-}
-
 // backToBack makes two gateways without a tunnel between them:
 //
 //	Forward -> clients' stack (10.99.0.1, fd99::1) <-> brokers' stack (10.99.0.2, fd99::2) -> Terminate
 func backToBack(t *testing.T, cfg StackConfig) (clients, brokers *Stack) {
 	t.Helper()
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	cfg.Addresses = []netip.Prefix{netip.MustParsePrefix("10.99.0.1/24"), netip.MustParsePrefix("fd99::1/64")}
@@ -102,7 +86,7 @@ func readOne(t *testing.T, s *Stack) []byte {
 }
 
 func TestStackConfig(t *testing.T) {
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	tests := []struct {
 		name string
 		cfg  StackConfig
@@ -125,20 +109,20 @@ func TestStackConfig(t *testing.T) {
 }
 
 func TestPing(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24), netip.PrefixFrom(gateway6, 64)}})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24), netip.PrefixFrom(nettest.Gateway6, 64)}})
 	body := append([]byte{0x12, 0x34, 0, 1}, bytes.Repeat([]byte("ping"), 300)...)
-	s.Input([][]byte{icmpPacket(client4, gateway4, 8, body)})
+	s.Input([][]byte{nettest.ICMP(nettest.Client4, nettest.Gateway4, 8, body)})
 	p := header.IPv4(readOne(t, s))
-	if !p.IsValid(len(p)) || !p.IsChecksumValid() || p.SourceAddress().String() != gateway4.String() || p.DestinationAddress().String() != client4.String() {
+	if !p.IsValid(len(p)) || !p.IsChecksumValid() || p.SourceAddress().String() != nettest.Gateway4.String() || p.DestinationAddress().String() != nettest.Client4.String() {
 		t.Errorf("bad IPv4 header % x", p[:20])
 	}
 	if i := p.Payload(); i[0] != 0 || !bytes.Equal(i[4:], body) {
 		t.Error("not an echo reply with the same body")
 	}
-	s.Input([][]byte{icmpPacket(client6, gateway6, 128, body)})
+	s.Input([][]byte{nettest.ICMP(nettest.Client6, nettest.Gateway6, 128, body)})
 	q := header.IPv6(readOne(t, s))
-	if !q.IsValid(len(q)) || q.SourceAddress().String() != gateway6.String() || q.Payload()[0] != 129 || !bytes.Equal(q.Payload()[4:], body) {
+	if !q.IsValid(len(q)) || q.SourceAddress().String() != nettest.Gateway6.String() || q.Payload()[0] != 129 || !bytes.Equal(q.Payload()[4:], body) {
 		t.Error("not an ICMPv6 echo reply with the same body")
 	}
 }
@@ -146,20 +130,20 @@ func TestPing(t *testing.T) {
 // owns reports whether packets to an address are for the stack.
 func owns(s *Stack, addr netip.Addr) bool {
 	h := ip.Header{}
-	p := icmpPacket(client4, addr, 0, make([]byte, 8))
+	p := nettest.ICMP(nettest.Client4, addr, 0, make([]byte, 8))
 	if addr.Is6() {
-		p = icmpPacket(client6, addr, 129, make([]byte, 8))
+		p = nettest.ICMP(nettest.Client6, addr, 129, make([]byte, 8))
 	}
 	return h.Parse(p) == nil && s.accepts(&h)
 }
 
 func TestStray(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
-	if !owns(s, gateway4) || owns(s, server4) || owns(s, gateway6) || owns(s, netip.MustParseAddr("10.99.0.77")) {
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
+	if !owns(s, nettest.Gateway4) || owns(s, nettest.Server4) || owns(s, nettest.Gateway6) || owns(s, netip.MustParseAddr("10.99.0.77")) {
 		t.Error("owns more or less than its address")
 	}
-	s.Input([][]byte{icmpPacket(client4, server4, 8, make([]byte, 8)), nil, {0x45}, make([]byte, 40)})
+	s.Input([][]byte{nettest.ICMP(nettest.Client4, nettest.Server4, 8, make([]byte, 8)), nil, {0x45}, make([]byte, 40)})
 	if got := s.Stats().Stray; got != 4 {
 		t.Errorf("%d stray packets, want 4", got)
 	}
@@ -167,14 +151,14 @@ func TestStray(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !owns(s, server4) || owns(s, netip.MustParseAddr("10.2.1.1")) {
+	if !owns(s, nettest.Server4) || owns(s, netip.MustParseAddr("10.2.1.1")) {
 		t.Error("owns more or less than its prefix")
 	}
-	s.Input([][]byte{icmpPacket(client4, server4, 8, make([]byte, 8))})
+	s.Input([][]byte{nettest.ICMP(nettest.Client4, nettest.Server4, 8, make([]byte, 8))})
 	if got := s.Stats().Stray; got != 5 {
 		t.Error("a ping to a terminated address was taken")
 	}
-	later := icmpPacket(client4, server4, 8, make([]byte, 8))
+	later := nettest.ICMP(nettest.Client4, nettest.Server4, 8, make([]byte, 8))
 	later[7] = 1 // an offset: what looks like the type is not
 	header.IPv4(later).SetChecksum(0)
 	header.IPv4(later).SetChecksum(^header.IPv4(later).CalculateChecksum())
@@ -182,7 +166,7 @@ func TestStray(t *testing.T) {
 	if got := s.Stats().Stray; got != 5 {
 		t.Error("a later fragment was taken for a ping")
 	}
-	syn := testSegment{src: client6, dst: server6, flags: header.TCPFlagSyn}.bytes()
+	syn := nettest.Segment{Src: nettest.Client6, Dst: nettest.Server6, Flags: header.TCPFlagSyn}.Bytes()
 	signed := slices.Concat(syn[:40], []byte{ip.TCP, 4}, make([]byte, 22), syn[40:])
 	signed[5], signed[6] = byte(len(signed)-40), 51
 	s.Input([][]byte{signed})
@@ -190,28 +174,28 @@ func TestStray(t *testing.T) {
 		t.Error("an authenticated segment to a terminated address was taken")
 	}
 	// A segment of a connection from before: reset, so that the client notices.
-	s.Input([][]byte{testSegment{flags: header.TCPFlagAck, seq: 5, ack: 9, payload: []byte("x")}.bytes()})
+	s.Input([][]byte{nettest.Segment{Flags: header.TCPFlagAck, Seq: 5, Ack: 9, Payload: []byte("x")}.Bytes()})
 	p := readOne(t, s)
-	if tcp := header.TCP(p[20:]); tcp.Flags()&header.TCPFlagRst == 0 || header.IPv4(p).SourceAddress().String() != server4.String() {
+	if tcp := header.TCP(p[20:]); tcp.Flags()&header.TCPFlagRst == 0 || header.IPv4(p).SourceAddress().String() != nettest.Server4.String() {
 		t.Errorf("flags %s from %s, want a reset from the server", tcp.Flags(), header.IPv4(p).SourceAddress())
 	}
 	term.Close()
-	if owns(s, server4) {
+	if owns(s, nettest.Server4) {
 		t.Error("owns the prefix after Close")
 	}
 }
 
 // Nobody reads: what may not wait does not, and is counted.
 func TestInputDoesNotWait(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}, Queue: 4})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}, Queue: 4})
 	done := make(chan bool)
 	go func() {
 		for i := range 20 {
 			body := make([]byte, 8)
 			binary.BigEndian.PutUint16(body, uint16(i))
-			s.Input([][]byte{icmpPacket(client4, gateway4, 8, body)})
-			s.Input([][]byte{testSegment{dst: gateway4, src: client4, flags: header.TCPFlagSyn}.bytes()})
+			s.Input([][]byte{nettest.ICMP(nettest.Client4, nettest.Gateway4, 8, body)})
+			s.Input([][]byte{nettest.Segment{Dst: nettest.Gateway4, Src: nettest.Client4, Flags: header.TCPFlagSyn}.Bytes()})
 		}
 		close(done)
 	}()
@@ -226,10 +210,10 @@ func TestInputDoesNotWait(t *testing.T) {
 }
 
 func TestReadAfterClose(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
 	got := make(chan error)
-	bufs, sizes := buffers(s)
+	bufs, sizes := nettest.Buffers(s)
 	go func() {
 		_, err := s.Read(bufs, sizes)
 		got <- err
@@ -242,7 +226,7 @@ func TestReadAfterClose(t *testing.T) {
 	if err := s.Write(nil); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Write: %v", err)
 	}
-	if _, err := s.Forward(t.Context(), ForwardConfig{From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(server4, 1)}); !errors.Is(err, os.ErrClosed) {
+	if _, err := s.Forward(t.Context(), ForwardConfig{From: "tcp:127.0.0.1:0", To: netip.AddrPortFrom(nettest.Server4, 1)}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Forward: %v", err)
 	}
 	if _, err := s.Terminate(TerminateConfig{Prefixes: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}); !errors.Is(err, os.ErrClosed) {

@@ -5,6 +5,8 @@ package netstack
 import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
+
+	"sheaf/netstack/internal/packet"
 )
 
 // strayTCP is called for a segment that belongs to no connection: a client's SYN
@@ -32,11 +34,11 @@ func appendReset(dst []byte, id stack.TransportEndpointID, p *stack.PacketBuffer
 	segment := header.TCP(p.TransportHeader().Slice())
 	payload := p.Data()
 	// a data offset past the end would have the checksum read there
-	if len(segment) < minTCP || int(segment.DataOffset()) > len(segment) || segment.Flags()&header.TCPFlagRst != 0 ||
+	if len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) || segment.Flags()&header.TCPFlagRst != 0 ||
 		!segment.IsChecksumValid(id.RemoteAddress, id.LocalAddress, payload.Checksum(), uint16(payload.Size())) {
 		return nil
 	}
-	fields := header.TCPFields{SrcPort: id.LocalPort, DstPort: id.RemotePort, DataOffset: minTCP, Flags: header.TCPFlagRst}
+	fields := header.TCPFields{SrcPort: id.LocalPort, DstPort: id.RemotePort, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagRst}
 	if flags := segment.Flags(); flags&header.TCPFlagAck != 0 {
 		fields.SeqNum = segment.AckNumber()
 	} else {
@@ -49,5 +51,5 @@ func appendReset(dst []byte, id stack.TransportEndpointID, p *stack.PacketBuffer
 			fields.AckNum++
 		}
 	}
-	return encodeReset(dst, id.LocalAddress, id.RemoteAddress, &fields)
+	return packet.AppendSegment(dst, id.LocalAddress, id.RemoteAddress, &fields)
 }

@@ -157,7 +157,7 @@ func (s *Stack) terminator(addr netip.Addr) *Terminator {
 func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bool {
 	segment := header.TCP(p.TransportHeader().Slice())
 	t := s.terminator(addrPort(id.LocalAddress, 0).Addr())
-	if t == nil || len(segment) < minTCP || segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) != header.TCPFlagSyn {
+	if t == nil || len(segment) < header.TCPMinimumSize || segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) != header.TCPFlagSyn {
 		return false
 	}
 	quote := append(slices.Clone(p.NetworkHeader().Slice()), segment...)

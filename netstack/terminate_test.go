@@ -16,19 +16,20 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/netstack/internal/nettest"
 	"sheaf/parsers/ip"
 )
 
 // A SYN is answered with a reset if the server refuses, with an ICMP error if it
 // does not answer, and by nothing before that.
 func TestSYN(t *testing.T) {
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	for _, tt := range []struct {
 		name string
 		err  error
 	}{{"refused", unix.ECONNREFUSED}, {"no answer", context.DeadlineExceeded}} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
+			s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
 			asked := make(chan netip.AddrPort, 4)
 			answer := make(chan error)
 			_, err := s.Terminate(TerminateConfig{
@@ -41,9 +42,9 @@ func TestSYN(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			syn := testSegment{flags: header.TCPFlagSyn, seq: 4711}.bytes()
+			syn := nettest.Segment{Flags: header.TCPFlagSyn, Seq: 4711}.Bytes()
 			s.Input([][]byte{syn, syn})
-			if got := <-asked; got != netip.AddrPortFrom(server4, 1883) {
+			if got := <-asked; got != netip.AddrPortFrom(nettest.Server4, 1883) {
 				t.Errorf("dialed %s", got)
 			}
 			time.Sleep(20 * time.Millisecond)
@@ -58,7 +59,7 @@ func TestSYN(t *testing.T) {
 				}
 				return
 			}
-			kind, code, quote := readICMP(t, p, gateway4)
+			kind, code, quote := nettest.ReadICMP(t, p, nettest.Gateway4)
 			if kind != 3 || code != 1 || !bytes.Equal(quote, syn) {
 				t.Errorf("type %d code %d quoting % x", kind, code, quote)
 			}
@@ -68,8 +69,8 @@ func TestSYN(t *testing.T) {
 
 // Closing while a client does not answer the SYN-ACK.
 func TestCloseInHandshake(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
 	server := serve(t, echo)
 	_, err := s.Terminate(TerminateConfig{
 		Prefixes: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")},
@@ -78,7 +79,7 @@ func TestCloseInHandshake(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Input([][]byte{testSegment{flags: header.TCPFlagSyn}.bytes()})
+	s.Input([][]byte{nettest.Segment{Flags: header.TCPFlagSyn}.Bytes()})
 	if p := header.TCP(readOne(t, s)[20:]); p.Flags() != header.TCPFlagSyn|header.TCPFlagAck {
 		t.Fatalf("flags %s", p.Flags())
 	}
@@ -93,14 +94,14 @@ func TestCloseInHandshake(t *testing.T) {
 
 // An ICMP error from the tunnel reaches the connection that it is about.
 func TestDialUnreachable(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(client4, 24)}})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Client4, 24)}})
 	got := make(chan error, 1)
 	go func() {
-		_, err := s.dialStack(t.Context(), netip.Addr{}, netip.AddrPortFrom(server4, 1883))
+		_, err := s.dialStack(t.Context(), netip.Addr{}, netip.AddrPortFrom(nettest.Server4, 1883))
 		got <- err
 	}()
-	refusal := AppendUnreachable(nil, readOne(t, s), NoHost, gateway4)
+	refusal := AppendUnreachable(nil, readOne(t, s), NoHost, nettest.Gateway4)
 	refusal[21] = 3 // the port
 	binary.BigEndian.PutUint16(refusal[22:], 0)
 	binary.BigEndian.PutUint16(refusal[22:], ^checksum.Checksum(refusal[20:], 0))
@@ -158,7 +159,7 @@ func TestCloseResets(t *testing.T) {
 }
 
 func TestUDP(t *testing.T) {
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	server, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +187,7 @@ func TestUDP(t *testing.T) {
 	for _, word := range []string{"hello", "again"} {
 		s.Input([][]byte{datagram(word)})
 		answer := readOne(t, s)
-		if u := header.UDP(answer[20:]); string(u.Payload()) != strings.ToUpper(word) || u.SourcePort() != 0x1633 || header.IPv4(answer).SourceAddress().String() != server4.String() {
+		if u := header.UDP(answer[20:]); string(u.Payload()) != strings.ToUpper(word) || u.SourcePort() != 0x1633 || header.IPv4(answer).SourceAddress().String() != nettest.Server4.String() {
 			t.Errorf("answer %q", u.Payload())
 		}
 	}
@@ -203,7 +204,7 @@ func TestUDP(t *testing.T) {
 
 // datagram returns a client's datagram to the server.
 func datagram(word string) []byte {
-	p := testSegment{payload: []byte(word)}.bytes()
+	p := nettest.Segment{Payload: []byte(word)}.Bytes()
 	p = append(p[:20], append([]byte{0x9C, 0x40, 0x16, 0x33, 0, byte(8 + len(word)), 0, 0}, word...)...)
 	h := header.IPv4(p)
 	p[9] = ip.UDP
@@ -214,7 +215,7 @@ func datagram(word string) []byte {
 }
 
 func TestTerminateConfig(t *testing.T) {
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{})
 	for _, p := range []string{"", "10.2.0.1/24", "127.0.0.0/8", "224.0.0.0/4", "10.0.0.0/8 10.2.0.0/24"} {
 		var cfg TerminateConfig

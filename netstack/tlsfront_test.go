@@ -19,6 +19,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/netstack/certtest"
+	"sheaf/netstack/internal/nettest"
 )
 
 // A frontTest is a TLSFront between a plain server on loopback and clients on loopback.
@@ -40,13 +41,13 @@ func newFront(t *testing.T, handle func(*net.TCPConn), change func(*tls.Config, 
 	ft := &frontTest{brokers: brokers, ca: certtest.NewCA(t, "an authority"), failed: make(chan error, 100)}
 	server := &tls.Config{Certificates: []tls.Certificate{ft.ca.Issue(t, certtest.Leaf{Name: "broker", Hosts: []string{"broker.test"}})}}
 	ft.server.Store(server)
-	at := netip.AddrPortFrom(server4, 1883)
+	at := netip.AddrPortFrom(nettest.Server4, 1883)
 	cfg := TLSFrontConfig{
 		Config: ft.server.Load,
 		To:     serve(t, handle),
 		Failed: func(_ netip.AddrPort, err error) { ft.failed <- err },
 	}
-	terminate := TerminateConfig{Prefixes: []netip.Prefix{netip.PrefixFrom(server4, 32)}}
+	terminate := TerminateConfig{Prefixes: []netip.Prefix{netip.PrefixFrom(nettest.Server4, 32)}}
 	if change != nil {
 		change(server, &cfg, &terminate)
 	}
@@ -159,14 +160,14 @@ func TestTLSFrontResumes(t *testing.T) {
 
 // A client of a plain server that refuses is refused, and hears nothing of TLS.
 func TestTLSFrontRefuses(t *testing.T) {
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{})
 	asked := make(chan netip.AddrPort, 1)
 	to := netip.MustParseAddrPort("127.0.0.1:1884")
 	_, err := s.Terminate(TerminateConfig{
-		Prefixes: []netip.Prefix{netip.PrefixFrom(server4, 32)},
+		Prefixes: []netip.Prefix{netip.PrefixFrom(nettest.Server4, 32)},
 		Map:      func(netip.AddrPort) netip.AddrPort { t.Error("Map was asked"); return to },
-		TLS:      map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(server4, 1883): NewTLSFront(TLSFrontConfig{To: to})},
+		TLS:      map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(nettest.Server4, 1883): NewTLSFront(TLSFrontConfig{To: to})},
 		Dial: func(_ context.Context, _ string, server netip.AddrPort) (net.Conn, error) {
 			asked <- server
 			return nil, unix.ECONNREFUSED
@@ -175,7 +176,7 @@ func TestTLSFrontRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Input([][]byte{testSegment{flags: header.TCPFlagSyn, seq: 4711}.bytes()})
+	s.Input([][]byte{nettest.Segment{Flags: header.TCPFlagSyn, Seq: 4711}.Bytes()})
 	if p := header.TCP(readOne(t, s)[20:]); p.Flags() != header.TCPFlagRst|header.TCPFlagAck || p.AckNumber() != 4712 {
 		t.Errorf("flags %s, acknowledges %d", p.Flags(), p.AckNumber())
 	}
@@ -186,12 +187,12 @@ func TestTLSFrontRefuses(t *testing.T) {
 
 // Other ports of the same address are carried plainly.
 func TestTLSFrontIsOfOnePort(t *testing.T) {
-	noLeaks(t)
+	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{})
 	asked := make(chan netip.AddrPort, 1)
 	_, err := s.Terminate(TerminateConfig{
-		Prefixes: []netip.Prefix{netip.PrefixFrom(server4, 32)},
-		TLS:      map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(server4, 8883): NewTLSFront(TLSFrontConfig{})},
+		Prefixes: []netip.Prefix{netip.PrefixFrom(nettest.Server4, 32)},
+		TLS:      map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(nettest.Server4, 8883): NewTLSFront(TLSFrontConfig{})},
 		Dial: func(_ context.Context, _ string, server netip.AddrPort) (net.Conn, error) {
 			asked <- server
 			return nil, unix.ECONNREFUSED
@@ -200,14 +201,14 @@ func TestTLSFrontIsOfOnePort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Input([][]byte{testSegment{flags: header.TCPFlagSyn}.bytes()})
-	if got := <-asked; got != netip.AddrPortFrom(server4, 1883) {
+	s.Input([][]byte{nettest.Segment{Flags: header.TCPFlagSyn}.Bytes()})
+	if got := <-asked; got != netip.AddrPortFrom(nettest.Server4, 1883) {
 		t.Errorf("dialed %s", got)
 	}
 	readOne(t, s)
 	_, err = s.Terminate(TerminateConfig{
 		Prefixes: []netip.Prefix{netip.MustParsePrefix("10.3.0.0/24")},
-		TLS:      map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(server4, 8883): nil},
+		TLS:      map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(nettest.Server4, 8883): nil},
 	})
 	if !errors.Is(err, ErrAddress) {
 		t.Errorf("TLS outside of the prefixes: %v", err)

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/netstack/internal/nettest"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -103,7 +105,7 @@ func TestTLSFrontWaitsWithoutBuffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "the connection to wait", func() bool {
-		for _, g := range goroutines() {
+		for _, g := range nettest.Goroutines() {
 			if strings.Contains(g, "(*tlsEnd).receive") && strings.Contains(g, "(*stackEnd).await") {
 				return !strings.Contains(g, "(*stackConn).Read")
 			}

@@ -14,6 +14,8 @@ import (
 
 	proxyproto "github.com/pires/go-proxyproto"
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/internal/nettest"
 )
 
 // A namedConn is a connection that is no socket to look at. It says who made it, and how
@@ -80,7 +82,7 @@ func TestForwardListen(t *testing.T) {
 	address := "127.0.0.1:0"
 	f, changed := forward(t, clients, ForwardConfig{
 		From: "named:1",
-		To:   netip.AddrPortFrom(server4, 1883),
+		To:   netip.AddrPortFrom(nettest.Server4, 1883),
 		Listen: func(context.Context) (net.Listener, error) {
 			l, err := net.Listen("tcp", address)
 			if err != nil {
@@ -94,7 +96,7 @@ func TestForwardListen(t *testing.T) {
 			case "meter":
 				return own
 			case "stranger":
-				return server4
+				return nettest.Server4
 			}
 			return netip.Addr{}
 		},
@@ -145,10 +147,10 @@ func gatewayOf(s *Stack) netip.Addr { return s.first[0] }
 
 // What Listen says when it can't is what Forward says.
 func TestForwardListenFails(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
 	_, err := s.Forward(t.Context(), ForwardConfig{
-		To:     netip.AddrPortFrom(server4, 1883),
+		To:     netip.AddrPortFrom(nettest.Server4, 1883),
 		Listen: func(context.Context) (net.Listener, error) { return nil, unix.EADDRINUSE },
 	})
 	if !errors.Is(err, unix.EADDRINUSE) {
@@ -158,8 +160,8 @@ func TestForwardListenFails(t *testing.T) {
 
 // A stack has the addresses that it was given since, until they are taken away.
 func TestAddAddress(t *testing.T) {
-	noLeaks(t)
-	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(gateway4, 24)}})
+	nettest.NoLeaks(t)
+	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
 	for _, a := range []netip.Addr{netip.MustParseAddr("10.99.0.11"), netip.MustParseAddr("fd99::11")} {
 		if owns(s, a) {
 			t.Errorf("has %s already", a)
@@ -177,7 +179,7 @@ func TestAddAddress(t *testing.T) {
 			t.Errorf("%s is removed again: %v", a, err)
 		}
 	}
-	if err := s.RemoveAddress(gateway4); !errors.Is(err, ErrAddress) || !owns(s, gateway4) {
+	if err := s.RemoveAddress(nettest.Gateway4); !errors.Is(err, ErrAddress) || !owns(s, nettest.Gateway4) {
 		t.Errorf("what Forward connects from is removed: %v", err)
 	}
 }
@@ -222,7 +224,7 @@ func TestTerminateVia(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	to := netip.AddrPortFrom(server4, 1883)
+	to := netip.AddrPortFrom(nettest.Server4, 1883)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	e, err := clients.dialStack(ctx, netip.Addr{}, to)

@@ -15,4 +15,7 @@
 //
 // Limitations: Linux only. While the load is light, sysmon may sleep for 250 ms; a goroutine
 // that suddenly computes for long without any system call is not preempted before.
+//
+// Deprecated: sheaf no longer uses this package. Setting GOMAXPROCS=1 at start recovers part of
+// the saving without changing the runtime while it runs.
 package governor

@@ -17,7 +17,6 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/logs"
 	"sheaf/netstack"
-	"sheaf/netstack/governor"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/privilege"
@@ -140,10 +139,6 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err
-	}
-	// Guests' rings and a stack's sockets make calls of their own, which the governor does not see.
-	if cfg.TUN != nil && cfg.VM == nil && os.Getenv("GOMAXPROCS") == "" {
-		defer governor.Start()()
 	}
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)

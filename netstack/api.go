@@ -1,0 +1,91 @@
+package netstack
+
+import (
+	"net/netip"
+
+	"sheaf/netstack/internal/packet"
+	"sheaf/netstack/internal/tun"
+)
+
+// This file and api_linux.go export the parts of the internal packages that users need.
+
+type (
+	// A TUN is a layer 3 network interface. It is safe for concurrent use.
+	TUN = tun.Interface
+	// TUNConfig describes the interface that [OpenTUN] creates.
+	TUNConfig = tun.Config
+	// TUNStats holds the counters of a [TUN].
+	TUNStats = tun.Stats
+	// A Fault is a difference between a [TUN] and its configuration.
+	Fault = tun.Fault
+	// A Repair reports what a [TUN] has restored.
+	Repair = tun.Repair
+	// An OverlapError reports a conflict with one of the host's routes.
+	OverlapError = tun.OverlapError
+	// A Host reports this machine's addresses and routes.
+	Host = tun.Host
+	// HostNetworks is a snapshot from a [Host].
+	HostNetworks = tun.HostNetworks
+	// Unreachable is the reason given in an ICMP destination unreachable message.
+	Unreachable = packet.Unreachable
+)
+
+// These are the reasons that [AppendUnreachable] can give.
+const (
+	NoRoute    = packet.NoRoute
+	NoHost     = packet.NoHost
+	NoPort     = packet.NoPort
+	Prohibited = packet.Prohibited
+)
+
+// Errors from this package wrap one of these if the cause is known.
+var (
+	ErrPermission = tun.ErrPermission
+	ErrNoTUN      = tun.ErrNoTUN
+	ErrInUse      = tun.ErrInUse
+	ErrMTU        = tun.ErrMTU
+	ErrName       = tun.ErrName
+	ErrAddress    = tun.ErrAddress
+	ErrNoIPv6     = tun.ErrNoIPv6
+	ErrNoRoute    = tun.ErrNoRoute
+	ErrGone       = tun.ErrGone
+)
+
+// OpenTUN creates a TUN interface in the network namespace of the calling thread.
+func OpenTUN(cfg TUNConfig) (*TUN, error) { return tun.Open(cfg) }
+
+// OpenHost returns a Host that ignores the routes through except, which may be nil.
+func OpenHost(except *TUN) (*Host, error) { return tun.OpenHost(except) }
+
+// PutFallbacks adds an unreachable route for each prefix.
+func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
+	return tun.PutFallbacks(metric, prefixes)
+}
+
+// DropFallbacks removes the unreachable routes with this metric whose prefix is not in keep,
+// and those with another metric whose prefix is. It returns the prefixes of the removed routes.
+func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, err error) {
+	return tun.DropFallbacks(metric, keep)
+}
+
+// GivesWay reports whether a host route with the metric other yields to a standby TUN's route.
+func GivesWay(p netip.Prefix, other int, metric uint32) bool { return tun.GivesWay(p, other, metric) }
+
+// AppendUnreachable appends an ICMP destination unreachable message about the packet p. It
+// returns nil if p must not be answered.
+func AppendUnreachable(dst, p []byte, reason Unreachable, from netip.Addr) []byte {
+	return packet.AppendUnreachable(dst, p, reason, from)
+}
+
+// AppendTooBig is like [AppendUnreachable] for a packet that exceeds the MTU.
+func AppendTooBig(dst, p []byte, mtu int, from netip.Addr) []byte {
+	return packet.AppendTooBig(dst, p, mtu, from)
+}
+
+// AppendReset appends a TCP reset. next is the sequence number that the receiver expects.
+func AppendReset(dst []byte, from, to netip.AddrPort, next uint32) []byte {
+	return packet.AppendReset(dst, from, to, next)
+}
+
+// Quoted returns the addresses of the packet that the valid ICMP error p quotes.
+func Quoted(p []byte) (src, dst netip.Addr, ok bool) { return packet.Quoted(p) }

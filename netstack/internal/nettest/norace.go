@@ -1,0 +1,6 @@
+//go:build !race
+
+package nettest
+
+// Race reports whether the race detector is on, which adds allocations.
+const Race = false

@@ -1,0 +1,58 @@
+package nettest
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"testing"
+	"time"
+)
+
+// A Port is a TUN interface or a stack.
+type Port interface {
+	Read(bufs [][]byte, sizes []int) (int, error)
+	Write(packets [][]byte) error
+	BatchSize() int
+	Close() error
+}
+
+// Buffers returns the arguments for a call to Read.
+func Buffers(p Port) ([][]byte, []int) {
+	bufs := make([][]byte, p.BatchSize())
+	for i := range bufs {
+		bufs[i] = make([]byte, math.MaxUint16)
+	}
+	return bufs, make([]int, len(bufs))
+}
+
+// ReadPackets reads until there are n packets that keep accepts, and returns
+// copies.
+func ReadPackets(t *testing.T, p Port, n int, keep func([]byte) bool) [][]byte {
+	t.Helper()
+	bufs, sizes := Buffers(p)
+	var got [][]byte
+	timer := time.AfterFunc(10*time.Second, func() { p.Close() })
+	defer timer.Stop()
+	for len(got) < n {
+		m, err := p.Read(bufs, sizes)
+		if err != nil {
+			t.Fatalf("after %d of %d packets: %v", len(got), n, err)
+		}
+		for i := range m {
+			if b := bufs[i][:sizes[i]]; keep(b) {
+				got = append(got, bytes.Clone(b))
+			}
+		}
+	}
+	return got
+}
+
+// EachMode runs a test with and without offloads.
+func EachMode(t *testing.T, f func(t *testing.T, offload bool)) {
+	for _, offload := range []bool{true, false} {
+		t.Run(fmt.Sprintf("offload=%v", offload), func(t *testing.T) {
+			NoLeaks(t)
+			f(t, offload)
+		})
+	}
+}

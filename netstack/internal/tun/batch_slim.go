@@ -1,0 +1,7 @@
+//go:build linux && slim
+
+package tun
+
+// tunBatch limits the packets in one Read and in one super-segment. It is small because each
+// packet needs a 64 kB buffer.
+const tunBatch = 16

@@ -1,0 +1,14 @@
+// Package tun manages a Linux TUN interface: its packets, addresses and routes.
+//
+// [Open] creates the interface. The kernel removes it, with its addresses and routes, when it
+// is closed or the process ends. Only the unreachable routes of Config.Fallback stay behind,
+// until [DropFallbacks] removes them. [Interface.Keep] restores what other programs delete.
+//
+// With Config.Offload, the kernel may deliver TCP and UDP super-segments and partial checksums.
+// Read turns them into the packets that a network card would send (split.go). Write joins
+// packets only if the kernel will split them into the same bytes again (coalesce.go). Without
+// offloads, each packet takes one system call and is not modified.
+//
+// Limitations: an existing persistent interface cannot be adopted. On other systems Open
+// fails, and a [Host] knows only the directly connected networks.
+package tun

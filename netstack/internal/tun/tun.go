@@ -1,0 +1,322 @@
+//go:build linux
+
+package tun
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+	wgtun "golang.zx2c4.com/wireguard/tun"
+
+	"sheaf/netstack/internal/packet"
+)
+
+const (
+	tunDriver     = "/dev/net/tun"
+	tunName       = "sheaf%d" // The kernel fills in the first free number.
+	minMTU        = 576       // Below this many bytes, even DNS replies need fragments.
+	vnetHeader    = 10        // bytes, struct virtio_net_hdr
+	queueLength   = 4096      // packets
+	addrGenNone   = 1         // IN6_ADDR_GEN_MODE_NONE
+	maxNameLength = unix.IFNAMSIZ - 1
+)
+
+// An Interface is a layer 3 network interface. It is safe for concurrent use.
+type Interface struct {
+	name      string
+	mtu       int
+	offload   bool
+	addresses []netip.Prefix
+	fallback  uint32
+	metric    uint32
+	standby   bool
+	device    wgtun.Device
+	link      netlink.Link
+	handle    *netlink.Handle   // It stays in the network namespace in which Open ran.
+	events    *nl.NetlinkSocket // Keep reads changes from it.
+
+	closing atomic.Bool
+	routing sync.Mutex            // routing guards routes, closed and the use of handle.
+	routes  map[netip.Prefix]bool // A value is false while Select has withdrawn the route.
+	closed  bool
+
+	reading sync.Mutex // reading guards reader.
+	reader  *tunReader
+
+	writing sync.Mutex // writing guards writer, staged and run.
+	writer  *tunWriter
+	staged  [][]byte // staged holds copies of packets, with headroom for the virtio header.
+	run     [][]byte // run lists the staged packets in use, because device.Write may reorder them.
+
+	joined, refused atomic.Uint64
+}
+
+// Open creates the interface in the network namespace of the calling thread, brings it up and
+// assigns its addresses. On failure it leaves nothing behind. If the cause is known, the error
+// wraps a sentinel of this package or an *OverlapError.
+func Open(cfg Config) (*Interface, error) {
+	if err := cfg.check(); err != nil {
+		return nil, err
+	}
+	handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, fmt.Errorf("TUN interface: netlink: %w", err)
+	}
+	events, err := nl.Subscribe(unix.NETLINK_ROUTE, netlinkGroups...)
+	if err != nil {
+		handle.Close()
+		return nil, fmt.Errorf("TUN interface: netlink: %w", err)
+	}
+	t := &Interface{
+		mtu:       cfg.MTU,
+		offload:   cfg.Offload,
+		addresses: slices.Clone(cfg.Addresses),
+		fallback:  cfg.Fallback,
+		metric:    cfg.Metric,
+		standby:   cfg.Standby,
+		handle:    handle,
+		events:    events,
+		routes:    make(map[netip.Prefix]bool),
+	}
+	if err := t.open(&cfg); err != nil {
+		t.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// check applies the defaults and validates the configuration.
+func (cfg *Config) check() error {
+	if cfg.Name == "" {
+		cfg.Name = tunName
+	} else if len(cfg.Name) > maxNameLength || cfg.Name == "." || cfg.Name == ".." || strings.ContainsAny(cfg.Name, "/%: \t\n\x00") {
+		return fmt.Errorf("TUN interface %q: %w: give at most %d letters and digits", cfg.Name, ErrName, maxNameLength)
+	}
+	if cfg.MTU == 0 {
+		cfg.MTU = packet.DefaultMTU
+	}
+	least, why := minMTU, ""
+	for i, a := range cfg.Addresses {
+		if !a.IsValid() || a.Addr().Is4In6() || a.Addr().Zone() != "" || a.Addr().IsUnspecified() || a.Addr().IsMulticast() || a.Addr().IsLoopback() {
+			return fmt.Errorf("TUN interface: address %s: %w: give a host's address and the length of its subnet, like 10.99.0.1/24", a, ErrAddress)
+		}
+		if slices.Contains(cfg.Addresses[:i], a) {
+			return fmt.Errorf("TUN interface: address %s is there twice: %w: remove one", a, ErrAddress)
+		}
+		if a.Addr().Is6() {
+			least, why = packet.MinMTU6, ", as IPv6 asks for"
+		}
+	}
+	if cfg.MTU < least || cfg.MTU > packet.MaxSize {
+		return fmt.Errorf("TUN interface: MTU %d: %w: give %d to %d bytes%s", cfg.MTU, ErrMTU, least, packet.MaxSize, why)
+	}
+	return nil
+}
+
+func (t *Interface) open(cfg *Config) error {
+	if _, err := t.handle.LinkByName(cfg.Name); err == nil {
+		return errNameInUse(cfg.Name)
+	}
+	if err := t.checkAddresses(cfg.Addresses); err != nil {
+		return err
+	}
+	fd, err := openDriver(cfg.Name, cfg.Offload)
+	if err != nil {
+		return err
+	}
+	// Link events are not needed here. Reads fail anyway if the interface is removed.
+	if t.device, t.name, err = wgtun.CreateUnmonitoredTUNFromFD(fd); err != nil {
+		return fmt.Errorf("TUN interface %s: %w", cfg.Name, err)
+	}
+	conn, err := t.device.File().SyscallConn()
+	if err != nil {
+		return fmt.Errorf("TUN interface %s: %w", t.name, err)
+	}
+	t.reader, t.writer = newTUNReader(conn, t.offload), newTUNWriter(conn, t.offload)
+	if t.link, err = t.handle.LinkByName(t.name); err != nil {
+		return fmt.Errorf("TUN interface %s: %w", t.name, err)
+	}
+	if err := t.handle.LinkSetMTU(t.link, t.mtu); err != nil {
+		return fmt.Errorf("TUN interface %s: MTU %d: %w", t.name, t.mtu, err)
+	}
+	// The default queue of 500 packets overflows when a bulk transfer starts, and the kernel then
+	// drops messages too. After this queue, each class has its own.
+	_ = t.handle.LinkSetTxQLen(t.link, queueLength)
+	// A link-local address would only send router solicitations through the tunnel. The call fails
+	// harmlessly on a host without IPv6.
+	_ = t.handle.LinkSetIP6AddrGenMode(t.link, addrGenNone)
+	if err := t.handle.LinkSetUp(t.link); err != nil {
+		return fmt.Errorf("TUN interface %s: setting it up: %w", t.name, err)
+	}
+	for _, a := range cfg.Addresses {
+		if err := t.addAddress(a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openDriver creates the interface and returns its file descriptor. wireguard's CreateTUN leaks
+// the descriptor on failure and cannot turn offloads off.
+func openDriver(name string, offload bool) (int, error) {
+	fd, err := unix.Open(tunDriver, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	switch {
+	case err == unix.ENOENT || err == unix.ENODEV || err == unix.ENXIO:
+		return 0, fmt.Errorf("%s: %w (%w): load the module with `modprobe tun`, or pass the device into the container", tunDriver, ErrNoTUN, err)
+	case err == unix.EACCES || err == unix.EPERM:
+		return 0, errNotPermitted(tunDriver, err)
+	case err != nil:
+		return 0, fmt.Errorf("%s: %w", tunDriver, err)
+	}
+	ifreq, err := unix.NewIfreq(name)
+	if err == nil {
+		flags := uint16(unix.IFF_TUN | unix.IFF_NO_PI)
+		if offload {
+			flags |= unix.IFF_VNET_HDR
+		}
+		ifreq.SetUint16(flags)
+		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, ifreq)
+	}
+	if err == nil {
+		return fd, nil
+	}
+	unix.Close(fd)
+	switch err {
+	case unix.EPERM, unix.EACCES:
+		return 0, errNotPermitted("TUN interface "+name, err)
+	case unix.EBUSY, unix.EEXIST:
+		return 0, errNameInUse(name)
+	}
+	return 0, fmt.Errorf("TUN interface %s: %w", name, err)
+}
+
+func errNotPermitted(what string, err error) error {
+	return fmt.Errorf("%s: %w (%w): run as root or with CAP_NET_ADMIN, or use a userspace end, which needs neither", what, ErrPermission, err)
+}
+
+func errNameInUse(name string) error {
+	return fmt.Errorf("TUN interface %s: %w: choose another name, stop the program that holds it, or remove it with `ip link del %s`", name, ErrInUse, name)
+}
+
+// Name returns the name that the kernel assigned.
+func (t *Interface) Name() string { return t.name }
+
+// BatchSize implements engine.Port.
+func (t *Interface) BatchSize() int { return tunBatch }
+
+// Stats returns the counters so far.
+func (t *Interface) Stats() Stats {
+	return Stats{
+		Joined:  t.joined.Load(),
+		Refused: t.refused.Load(),
+		Unsplit: t.reader.unsplit.Load(),
+	}
+}
+
+// Read implements engine.Port. It returns all queued packets, up to a batch, without
+// allocating.
+func (t *Interface) Read(bufs [][]byte, sizes []int) (int, error) {
+	t.reading.Lock()
+	defer t.reading.Unlock()
+	n, err := t.reader.read(bufs, sizes)
+	if err != nil {
+		return 0, t.ended(err)
+	}
+	return n, nil
+}
+
+// ended explains why the interface stopped working. wireguard reports it as closed even if
+// another program removed it.
+func (t *Interface) ended(err error) error {
+	if t.closing.Load() {
+		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
+	}
+	return fmt.Errorf("TUN interface %s: %w (%v): start anew to make another", t.name, ErrGone, err)
+}
+
+// Write implements engine.Port. It allocates only for errors.
+func (t *Interface) Write(packets [][]byte) error {
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	var first error
+	for at := 0; at < len(packets); {
+		n := 1
+		if t.offload {
+			n = splittable(packets[at:min(len(packets), at+tunBatch)])
+		}
+		var err error
+		if n > 1 {
+			err = t.writeJoined(packets[at : at+n])
+		} else {
+			err = t.writer.write(packets[at])
+		}
+		switch {
+		case err == nil:
+		case t.closing.Load(), errors.Is(err, os.ErrClosed), errors.Is(err, unix.EBADFD):
+			return t.ended(err)
+		default:
+			t.refused.Add(uint64(n))
+			if first == nil {
+				first = fmt.Errorf("TUN interface %s: packet %d of %d, %d bytes: %w", t.name, at+1, len(packets), len(packets[at]), err)
+			}
+		}
+		at += n
+	}
+	return first
+}
+
+// writeJoined writes packets that splittable has accepted. Each copy has headroom for the
+// virtio header, and the first has room for the others to be appended.
+func (t *Interface) writeJoined(packets [][]byte) error {
+	t.run = t.run[:0]
+	for i, p := range packets {
+		if i == len(t.staged) {
+			size := vnetHeader + t.mtu
+			if i == 0 {
+				size = 2*vnetHeader + packet.MaxSize
+			}
+			t.staged = append(t.staged, make([]byte, size))
+		}
+		if len(t.staged[i]) < vnetHeader+len(p) {
+			t.staged[i] = make([]byte, vnetHeader+len(p))
+		}
+		copy(t.staged[i][vnetHeader:], p)
+		t.run = append(t.run, t.staged[i][:vnetHeader+len(p)])
+	}
+	t.joined.Add(uint64(len(packets)))
+	_, err := t.device.Write(t.run, vnetHeader)
+	return err
+}
+
+// Close removes the interface with its addresses and routes, except the fallback routes. It
+// unblocks Read and may be called more than once.
+func (t *Interface) Close() error {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return nil
+	}
+	t.closed = true
+	t.closing.Store(true)
+	clear(t.routes)
+	t.handle.Close()
+	t.events.Close()
+	if t.device == nil {
+		return nil
+	}
+	// The device is not persistent: the kernel unregisters it while it closes the
+	// last descriptor, and the close waits for that.
+	if err := t.device.Close(); err != nil {
+		return fmt.Errorf("TUN interface %s: %w", t.name, err)
+	}
+	return nil
+}

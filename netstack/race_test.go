@@ -1,6 +1,0 @@
-//go:build race
-
-package netstack
-
-// raceEnabled: the detector makes wireguard's joining of packets allocate.
-const raceEnabled = true
