@@ -73,7 +73,7 @@ func (ca *CA) Issue(t testing.TB, l Leaf) tls.Certificate {
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	for _, h := range l.Hosts {
-		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 		if a := net.ParseIP(h); a != nil {
 			template.IPAddresses = append(template.IPAddresses, a)
 		} else {

@@ -6,17 +6,15 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	cryptotls "crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"fmt"
-	"math/big"
 	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"sheaf/netstack/certtest"
 	"sheaf/parsers"
 	"sheaf/parsers/parsertest"
 )
@@ -29,27 +27,14 @@ type handshaker struct {
 
 func newHandshaker(t *testing.T) *handshaker {
 	t.Helper()
-	public, private, err := ed25519.GenerateKey(rand.Reader)
+	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := x509.Certificate{
-		SerialNumber: big.NewInt(1), DNSNames: []string{"broker"}, NotAfter: time.Now().Add(time.Hour),
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		IsCA:        true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, &template, &template, public, private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AddCert(leaf)
+	ca := certtest.NewCA(t, "test CA")
+	roots := ca.Pool()
 	return &handshaker{t: t, config: &cryptotls.Config{
-		Certificates: []cryptotls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+		Certificates: []cryptotls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"broker"}, Key: private})},
 		RootCAs:      roots, ClientCAs: roots, ServerName: "broker", MinVersion: cryptotls.VersionTLS12,
 		CurvePreferences: []cryptotls.CurveID{cryptotls.X25519},
 	}}

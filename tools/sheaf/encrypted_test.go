@@ -1,15 +1,10 @@
 package main
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
-	"math/big"
 	"net/http"
 	"os"
 	"regexp"
@@ -18,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/netstack/certtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -155,17 +151,9 @@ func scrape(t *testing.T, address string) string {
 // its connections to keyLog, which may be nil.
 func secureEcho(t *testing.T, keyLog io.Writer) string {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	about := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, about, about, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert := certtest.NewCA(t, "test CA").Issue(t, certtest.Leaf{Hosts: []string{"127.0.0.1"}})
 	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
-		Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}, KeyLogWriter: keyLog,
+		Certificates: []tls.Certificate{cert}, KeyLogWriter: keyLog,
 	})
 	if err != nil {
 		t.Fatal(err)

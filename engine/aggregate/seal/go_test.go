@@ -8,16 +8,15 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	gotls "crypto/tls"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"io"
-	"math/big"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"sheaf/netstack/certtest"
 	"sheaf/parsers"
 	"sheaf/parsers/tls"
 )
@@ -25,15 +24,10 @@ import (
 // deadline is what a handshake in memory does not come near to; one that hangs ends.
 const deadline = 20 * time.Second
 
-// certificate returns a server's certificate that it signs itself.
+// certificate returns a server's certificate for a key.
 func certificate(t *testing.T, key crypto.Signer) gotls.Certificate {
 	t.Helper()
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"broker"}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return gotls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+	return certtest.NewCA(t, "test CA").Issue(t, certtest.Leaf{Hosts: []string{"broker"}, Key: key})
 }
 
 // A tap is a connection that keeps what is written to it.
