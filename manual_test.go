@@ -128,7 +128,7 @@ func TestManualWords(t *testing.T) {
 		parts = append(parts, p.String())
 	}
 	want("| part | what it is |", parts)
-	for _, m := range regexp.MustCompile(`= metric\("(\w+)"`).FindAllStringSubmatch(read(t, "engine", "metrics.go")+read(t, "engine", "metrics_link.go"), -1) {
+	for _, m := range regexp.MustCompile(`= metric\("(\w+)"`).FindAllStringSubmatch(read(t, "engine", "internal", "admin", "metrics.go"), -1) {
 		metrics = append(metrics, "sheaf_"+m[1])
 	}
 	want("| metric | labels | |", metrics)

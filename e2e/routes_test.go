@@ -38,7 +38,7 @@ func TestDeviceIsKept(t *testing.T) {
 			return missingUnless(len(g.mustStatus().Faults) == 0, fmt.Sprintf("%s: faults %q", damage, g.mustStatus().Faults))
 		})
 	}
-	if n := strings.Count(g.log.String(), `level=WARN msg="somebody changed this host's network`); n < 5 {
+	if n := strings.Count(g.log.String(), `level=WARN msg="restored network settings`); n < 5 {
 		t.Errorf("the log tells of %d repairs", n)
 	}
 

@@ -129,7 +129,7 @@ func TestTLSFront(t *testing.T) {
 
 	p.sign("server", &x509.Certificate{DNSNames: []string{serverName}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	eventually(t, hangGuard, func() string {
-		return missingUnless(strings.Contains(gateways[1].log.String(), "files were read again"), "the new certificate is not taken")
+		return missingUnless(strings.Contains(gateways[1].log.String(), "reloaded the TLS certificate files"), "the new certificate is not taken")
 	})
 	if out := l.shake(p, at, append(p.as(names[0]), "-verify_hostname", serverName)...); !strings.Contains(out, "Verification: OK") {
 		t.Errorf("with a renewed certificate: %s", out)

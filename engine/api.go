@@ -3,10 +3,12 @@ package engine
 import (
 	"time"
 
+	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/status"
+	"sheaf/engine/internal/vm"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -205,3 +207,18 @@ func CauseOf(err error) Cause { return lane.CauseOf(err) }
 // Limits returns the table sizes that a gateway proposes for a lane, given the peer's
 // memory budget in bytes or 0 for the default.
 func Limits(budget int64, class tunnel.Class) wire.Limits { return limit.Limits(budget, class) }
+
+// Client talks to a running gateway through its control socket.
+type Client = admin.Client
+
+// NewClient returns a Client for the control socket at path.
+func NewClient(path string) *Client { return admin.NewClient(path) }
+
+var (
+	// ErrControl reports that the control socket cannot be opened or trusted.
+	ErrControl = admin.ErrControl
+	// ErrNotRunning reports that nothing answers at the control socket.
+	ErrNotRunning = admin.ErrNotRunning
+	// ErrPort reports that a VM port cannot be added or removed.
+	ErrPort = vm.ErrPort
+)

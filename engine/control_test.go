@@ -3,9 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -21,11 +18,10 @@ func lone(t *testing.T) (*site, string) {
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "control.sock")
 	newKey(t, filepath.Join(dir, "key"))
-	s := start(t, fmt.Sprintf(`
+	s := start(t, metricsKey(t)+fmt.Sprintf(`
 key = %q
 listen = "127.0.0.1:0"
 control = %q
-metrics = "127.0.0.1:0"
 [terminate]
 prefixes = ["10.2.0.0/24"]
 [[peer]]
@@ -79,9 +75,9 @@ func TestControl(t *testing.T) {
 		r    Route
 		want string
 	}{
-		{Route{Prefix: r.Prefix, Peer: "c"}, `no peer "c"; there are a, b`},
-		{Route{Prefix: r.Prefix, Peer: "a"}, `already lies behind peer "b"`},
-		{Route{Prefix: netip.MustParsePrefix("10.3.0.1/24"), Peer: "a"}, "no prefix"},
+		{Route{Prefix: r.Prefix, Peer: "c"}, `no peer "c"; the gateway has a, b`},
+		{Route{Prefix: r.Prefix, Peer: "a"}, `already routed to peer "b"`},
+		{Route{Prefix: netip.MustParsePrefix("10.3.0.1/24"), Peer: "a"}, "not a network prefix"},
 		{Route{Peer: "a"}, ""},
 	} {
 		if err := c.AddRoute(ctx, bad.r); err == nil || !strings.Contains(err.Error(), bad.want) {
@@ -103,45 +99,19 @@ func TestControl(t *testing.T) {
 	}
 
 	// a second gateway leaves the first one's socket alone
-	if _, err := listenControl(socket); err == nil || !strings.Contains(err.Error(), "another gateway is running") {
+	if _, err := New(s.g.cfg, s.g.log); err == nil || !strings.Contains(err.Error(), "another gateway is running") {
 		t.Errorf("a second gateway: %v", err)
 	}
-	resp, err := http.Get("http://" + s.g.scrape.Addr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
+	text := s.metrics(t)
 	for _, want := range []string{`sheaf_peer_up{peer="a"} 0`, `sheaf_flushes_total{lane="messages",peer="b",reason="window"} 0`, `sheaf_bytes_total{direction="sent",layer="wire",peer="a"} 0`, `sheaf_wait_seconds_count{lane="bulk",peer="a"} 0`} {
-		if !strings.Contains(string(text), want) {
-			t.Errorf("no %s in the metrics (%v):\n%s", want, err, text)
+		if !strings.Contains(text, want) {
+			t.Errorf("no %s in the metrics:\n%s", want, text)
 		}
 	}
 
 	s.stop()
 	if _, err := c.Status(ctx); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("after the end: %v", err)
-	}
-}
-
-func TestStaleSocketIsReplaced(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.SetUnlinkOnClose(false)
-	l.Close()
-	again, err := listenControl(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	again.Close()
-	if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := listenControl(path); err == nil {
-		t.Error("a file was replaced")
 	}
 }
 
@@ -160,16 +130,29 @@ func TestPrefixes(t *testing.T) {
 	}
 	for dst, want := range map[string]string{"10.1.0.1": "a", "10.1.7.1": "b", "10.4.0.1": ""} {
 		got := ""
-		if p := g.router.to(netip.MustParseAddr(dst)); p != nil {
-			got = p.name
+		if p := g.peers.ByAddr(netip.MustParseAddr(dst)); p != nil {
+			got = p.NextHop.name
 		}
 		if got != want {
 			t.Errorf("%s lies behind %q, expected %q", dst, got, want)
 		}
 	}
-	a := g.peers["a"]
-	g.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
+	a := g.peers.ByName("a")
+	g.inbound.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
 	if got := a.refused.source.Load(); got != 2 {
 		t.Errorf("%d packets refused", got)
+	}
+}
+
+func TestUnknownPeerListsAtMostTen(t *testing.T) {
+	for names, want := range map[string]string{"abcdefghij": "i, j", "abcdefghijk": "i, j, and 1 more"} {
+		peers := map[string]string{}
+		for _, name := range names {
+			peers[string(name)] = ""
+		}
+		g, _ := hub(t, peers)
+		if _, err := g.Ping(t.Context(), "x"); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%d peers: %v", len(peers), err)
+		}
 	}
 }

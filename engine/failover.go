@@ -2,57 +2,57 @@ package engine
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"sheaf/netstack"
 )
 
-// failoverBeat is how often peers are looked at. It is the least time after which Linux
-// sends a segment again (TCP_RTO_MIN), so that hosts would gain little by less.
-const failoverBeat = 200 * time.Millisecond
+// failoverInterval is how often the peers are polled when fallback is "plain". It equals Linux's
+// shortest retransmission timeout (TCP_RTO_MIN), so hosts would gain little from a shorter one.
+const failoverInterval = 200 * time.Millisecond
 
-// A failover says whether a peer's packets take the tunnel, where fallback is "plain".
-// At first they do not.
+// failover decides whether a peer's packets use the tunnel or the host's other routes. Initially
+// they use the other routes.
 type failover struct {
 	tunnelled atomic.Bool
-	wasUp     bool // at the last look
+	// wasUp is the result of the previous poll.
+	wasUp bool
 }
 
-// look notes how the peer is, and reports whether its packets change their way. They leave
-// the tunnel at the second look in vain, so that a quick change of epochs sends none in the clear.
-func (f *failover) look(up bool) (changed bool) {
+// update records one poll and reports whether the decision changed. A peer must be down twice in a
+// row, so that a quick change of epochs sends nothing unencrypted.
+func (f *failover) update(up bool) (changed bool) {
 	tunnelled := up || f.wasUp
 	f.wasUp = up
 	return f.tunnelled.Swap(tunnelled) != tunnelled
 }
 
-// followPeers has the device's routes be those of the peers that are up, until ctx ends.
-func (g *Gateway) followPeers(ctx context.Context) {
-	beat := time.NewTicker(failoverBeat)
-	defer beat.Stop()
-	for {
+// followPeers keeps kernel routes only for the peers that are up, until ctx ends.
+func followPeers(ctx context.Context, peers *peerSet, tun *netstack.TUN, log *slog.Logger) {
+	tunnelled := func(prefix netip.Prefix) bool {
+		r := peers.Route(prefix)
+		return r != nil && r.NextHop != nil && r.NextHop.failover.tunnelled.Load()
+	}
+	for tick := time.Tick(failoverInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-beat.C:
+		case <-tick:
 		}
-		for _, p := range g.sortedPeers() {
-			switch fault := p.fault(time.Since(g.since)); {
-			case !p.failover.look(fault == nil):
+		for _, p := range peers.All() {
+			switch fault := p.fault(); {
+			case !p.failover.update(fault == nil):
 			case fault == nil:
-				g.log.Info("packets take the tunnel", "peer", p.name)
+				log.Info("traffic now uses the tunnel", "peer", p.name)
 			default:
-				g.log.Warn("packets take the host's other routes, in the clear", "peer", p.name, "why", fault)
+				log.Warn("traffic now bypasses the tunnel, unencrypted", "peer", p.name, "why", fault)
 			}
 		}
-		if err := g.device.Select(g.tunnelled); err != nil {
-			g.log.Error("routes cannot follow their peers", "err", err)
+		if err := tun.Select(tunnelled); err != nil {
+			log.Error("cannot update routes for failover", "err", err)
 		}
 	}
-}
-
-// tunnelled tells whether a prefix lies behind a peer whose packets take the tunnel.
-func (g *Gateway) tunnelled(prefix netip.Prefix) bool {
-	h, ok := g.router.table.Load().Get(prefix)
-	return ok && h.peer.failover.tunnelled.Load()
 }

@@ -11,7 +11,7 @@ func TestFailover(t *testing.T) {
 	)
 	var f failover
 	for i := range up {
-		if f.look(up[i] == 'x') != (changed[i] == 'x') || f.tunnelled.Load() != (tunnelled[i] == 'x') {
+		if f.update(up[i] == 'x') != (changed[i] == 'x') || f.tunnelled.Load() != (tunnelled[i] == 'x') {
 			t.Errorf("look %d", i)
 		}
 	}

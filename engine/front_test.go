@@ -1,26 +1,25 @@
 package engine
 
 import (
-	"context"
+	"bytes"
 	"crypto/tls"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/credentials"
+	"sheaf/engine/logs/logtest"
 	"sheaf/netstack/certtest"
 )
 
@@ -28,9 +27,9 @@ import (
 type frontSites struct {
 	clients, broker *site
 	ca              *certtest.CA
-	address         string // that clients connect to
-	dir             string // of the broker's files
-	log             record // of the broker's
+	address         string         // that clients connect to
+	dir             string         // of the broker's files
+	log             logtest.Buffer // of the broker's
 }
 
 // front starts them, with further lines in the [[tls]] table.
@@ -41,7 +40,7 @@ func startFront(t *testing.T, plain net.Addr, lines string) *frontSites {
 	certtest.Write(t, s.dir, "server", s.ca.Issue(t, certtest.Leaf{Name: "broker", Hosts: []string{"broker.test"}}))
 	certtest.WriteFile(t, filepath.Join(s.dir, "ca.crt"), certtest.PEM("CERTIFICATE", s.ca.Certificate.Raw))
 	texts[1] = strings.Replace(texts[1], fmt.Sprintf("map = { \"10.2.0.10:1883\" = %q }\n", plain), "", 1)
-	texts[1] = "metrics = \"127.0.0.1:0\"\n" + texts[1] + fmt.Sprintf(`
+	texts[1] = metricsKey(t) + texts[1] + fmt.Sprintf(`
 [[tls]]
 server = ["10.2.0.10:1883"]
 to = %q
@@ -49,7 +48,7 @@ certificate = %q
 private_key = %q
 `, plain, filepath.Join(s.dir, "server.crt"), filepath.Join(s.dir, "server.key")) + strings.ReplaceAll(lines, "DIR", s.dir)
 	texts[0] += "[[tls]]\nserver = [\"10.2.0.10:1883\"]\n"
-	s.broker = startWith(t, texts[1], s.log.log(), func(*Gateway) {})
+	s.broker = startWith(t, texts[1], s.log.Logger(), func(*Gateway) {})
 	s.clients = start(t, texts[0])
 	waitUp(t, s.clients, s.broker)
 	return s
@@ -93,15 +92,10 @@ func TestFrontOverTheTunnel(t *testing.T) {
 	if st.Secrets == nil || st.Secrets.Connections == 0 || st.Secrets.Bad != 0 {
 		t.Errorf("secrets %+v", st.Secrets)
 	}
-	if n := s.log.count("TLS handshake failed"); n != 1 {
+	if n := s.log.Count("TLS handshake failed"); n != 1 {
 		t.Errorf("logged %d times", n)
 	}
-	resp, err := http.Get("http://" + s.broker.g.scrape.Addr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, _ := io.ReadAll(resp.Body)
+	text := s.broker.metrics(t)
 	for _, want := range []string{
 		`sheaf_tls_server_handshakes_total{outcome="full",server="10.2.0.10:1883"} 1`,
 		`sheaf_tls_server_handshakes_total{outcome="resumed",server="10.2.0.10:1883"} 0`,
@@ -110,7 +104,7 @@ func TestFrontOverTheTunnel(t *testing.T) {
 		`sheaf_tls_server_certificate_expiry_timestamp_seconds{server="10.2.0.10:1883"} `,
 		`sheaf_tls_server_connections{server="10.2.0.10:1883"} `,
 	} {
-		if !strings.Contains(string(text), want) {
+		if !strings.Contains(text, want) {
 			t.Errorf("no %s in the metrics:\n%s", want, text)
 		}
 	}
@@ -133,19 +127,19 @@ func TestFrontRenewal(t *testing.T) {
 	}
 	wait := func(text string) {
 		t.Helper()
-		for deadline := time.Now().Add(10 * time.Second); s.log.count(text) == 0; time.Sleep(20 * time.Millisecond) {
+		for deadline := time.Now().Add(10 * time.Second); s.log.Count(text) == 0; time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("does not log %q", text)
 			}
 		}
 	}
 	certtest.Write(t, s.dir, "server", s.ca.Issue(t, certtest.Leaf{Serial: 3, Hosts: []string{"broker.test"}}))
-	wait("files were read again")
+	wait("reloaded the TLS certificate files")
 	if got := serial(); got != 3 {
 		t.Errorf("certificate %d after the renewal", got)
 	}
 	certtest.WriteFile(t, filepath.Join(s.dir, "server.crt"), []byte("not yet"))
-	wait("are not in order")
+	wait("cannot reload")
 	if got := serial(); got != 3 {
 		t.Errorf("certificate %d while the files are broken", got)
 	}
@@ -171,98 +165,59 @@ func TestFrontKeyPermissions(t *testing.T) {
 	}
 }
 
-// Each way in which a handshake fails has a name; crypto/tls says some of them only in
-// words, which may change.
-func TestFailures(t *testing.T) {
-	for _, tt := range []struct {
-		err  error
-		want string
-	}{
-		{fmt.Errorf("x: %w", unix.ETIMEDOUT), "timeout"},
-		{credentials.ErrRevoked, "revoked"},
-		{credentials.ErrNoList, "no revocation list"},
-		{io.EOF, "closed"},
-		{unix.ECONNRESET, "closed"},
-		{context.Canceled, ""},
-		{errors.New("something"), "other"},
-	} {
-		if got := failure(tt.err); got != tt.want {
-			t.Errorf("%v is %q, want %q", tt.err, got, tt.want)
-		}
+// A gateway that holds secrets tells nobody: they are not in its status, metrics or log,
+// and not in memory once it is closed.
+func TestSecretsAreNotTold(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keys")
+	random, master := [seal.RandomLen]byte{1}, bytes.Repeat([]byte{1, 0xda}, 24)
+	line := fmt.Sprintf("CLIENT_RANDOM %x %x\n", random, master)
+	if err := os.WriteFile(path, []byte(line+"CLIENT_RANDOM "+hex.EncodeToString(master)+"\n"), 0o600); err != nil {
+		t.Fatal(err)
 	}
-
-	ca, stranger := certtest.NewCA(t, "an authority"), certtest.NewCA(t, "another")
-	server := &tls.Config{
-		Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"broker.test"}})},
-		CipherSuites: credentials.Suites, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(), NextProtos: []string{"mqtt"},
+	key := newKey(t, filepath.Join(t.TempDir(), "other"))
+	own := filepath.Join(t.TempDir(), "key")
+	newKey(t, own)
+	var log logtest.Buffer
+	s := startWith(t, metricsKey(t)+fmt.Sprintf(`key = %q
+control = "off"
+listen = "127.0.0.1:0"
+address = "10.99.0.1"
+[[forward]]
+from = "tcp:127.0.0.1:0"
+to = "10.2.0.10:8883"
+[[peer]]
+name = "other"
+fingerprint = %q
+allowed = ["10.2.0.0/24"]
+[[tls]]
+server = ["10.2.0.10:8883"]
+keylog = %q
+`, own, key, path), slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), func(*Gateway) {})
+	status := s.g.Status()
+	if got := status.Secrets; got == nil || got.Connections != 1 || got.Bad != 1 || len(got.KeyLogs) != 1 || got.KeyLogs[0].Fault != "" {
+		t.Errorf("%+v", got)
 	}
-	good := func() *tls.Config {
-		return &tls.Config{ServerName: "broker.test", RootCAs: ca.Pool(), Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{})}}
+	told, err := json.Marshal(status)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for want, change := range map[string]func(*tls.Config){
-		"":               func(*tls.Config) {},
-		"no certificate": func(c *tls.Config) { c.Certificates = nil },
-		"certificate": func(c *tls.Config) {
-			other := stranger.Issue(t, certtest.Leaf{})
-			c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &other, nil }
-		},
-		"protocol": func(c *tls.Config) { c.NextProtos = []string{"h2"} },
-		"version":  func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 },
-		"suite": func(c *tls.Config) {
-			c.MaxVersion, c.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
-		},
-		"client refused": func(c *tls.Config) { c.RootCAs = stranger.Pool() },
-	} {
-		client := good()
-		change(client)
-		err := serveOne(t, server, func(raw net.Conn) {
-			c := tls.Client(raw, client)
-			_, _ = io.ReadAll(c) // of TLS 1.3 it hears only then what the server says
-			_ = c.Close()
-		})
-		if want == "" {
-			if err != nil {
-				t.Error(err)
+	page := s.metrics(t)
+	if !strings.Contains(log.String(), path) {
+		t.Error("the log does not name the key log")
+	}
+	for _, secret := range []string{hex.EncodeToString(master), hex.EncodeToString(master[:4]), string(master[:4])} {
+		for what, text := range map[string]string{"status": string(told), "metrics": page, "log": log.String()} {
+			if strings.Contains(text, secret) {
+				t.Errorf("the %s has a secret", what)
 			}
-		} else if got := failure(err); got != want {
-			t.Errorf("%v is %q, want %q", err, got, want)
 		}
 	}
-	err := serveOne(t, server, func(raw net.Conn) { _, _ = io.WriteString(raw, "GET / HTTP/1.1\r\n\r\n") })
-	if failure(err) != "no TLS" {
-		t.Errorf("%v is %q", err, failure(err))
+	source := s.g.tlsKeys.SealConfig().Secrets
+	if !bytes.Equal(source.Secrets(&random).Master, master) {
+		t.Error("the gateway has no secrets to hide")
 	}
-}
-
-// serveOne lets a client connect and returns what a server says of its handshake.
-func serveOne(t *testing.T, server *tls.Config, client func(net.Conn)) error {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	near, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	far, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all sync.WaitGroup
-	all.Go(func() { client(near); _ = near.Close() })
-	defer all.Wait()
-	defer far.Close()
-	_ = far.SetDeadline(time.Now().Add(10 * time.Second))
-	return tls.Server(far, server).Handshake()
-}
-
-// What a TLS server here speaks can be opened and sealed again, all of it.
-func TestFrontSuitesAreOpened(t *testing.T) {
-	for _, s := range credentials.Suites {
-		if !seal.Suite(s).Known() {
-			t.Errorf("%s is not opened", tls.CipherSuiteName(s))
-		}
+	s.stop()
+	if source.Secrets(&random).Master != nil {
+		t.Error("secrets outlive the gateway")
 	}
 }

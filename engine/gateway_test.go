@@ -6,12 +6,15 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
 	"sheaf/engine/internal/lane"
+	"sheaf/engine/logs/logtest"
+	"sheaf/netstack/porttest"
 	"sheaf/tunnel"
 )
 
@@ -75,27 +78,9 @@ func startConfig(t testing.TB, cfg *Config, log *slog.Logger, change func(*Gatew
 	return s
 }
 
-// given are the addresses that freePort has returned: the kernel may choose one again.
-var given sync.Map
-
-// freePort returns an address that nothing listens on, each another one.
-func freePort(t testing.TB) string {
-	t.Helper()
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		l.Close()
-		if _, had := given.LoadOrStore(l.Addr().String(), true); !had {
-			return l.Addr().String()
-		}
-	}
-}
-
-// userspace starts two gateways without devices: what connects to the address
+// startPair starts two gateways without devices: what connects to the address
 // returned ends at the server.
-func userspace(t testing.TB, server net.Addr, carrier string) (clients, broker *site, address string) {
+func startPair(t testing.TB, server net.Addr, carrier string) (clients, broker *site, address string) {
 	t.Helper()
 	texts, local := userspaceTexts(t, server, carrier)
 	broker, clients = start(t, texts[1]), start(t, texts[0])
@@ -109,7 +94,7 @@ func userspaceTexts(t testing.TB, server net.Addr, carrier string) (texts [2]str
 	dir := t.TempDir()
 	keys := [2]string{filepath.Join(dir, "clients.key"), filepath.Join(dir, "broker.key")}
 	prints := [2]tunnel.Fingerprint{newKey(t, keys[0]), newKey(t, keys[1])}
-	listen, local := freePort(t), freePort(t)
+	listen, local := porttest.Free(t), porttest.Free(t)
 	texts[1] = fmt.Sprintf(`
 key = %q
 listen = %q
@@ -203,7 +188,7 @@ func waitUp(t testing.TB, sites ...*site) {
 func TestUserspaceCarriesConnections(t *testing.T) {
 	for _, carrier := range []string{"quic", "tls", "plain"} {
 		t.Run(carrier, func(t *testing.T) {
-			clients, broker, address := userspace(t, echoServer(t), carrier)
+			clients, broker, address := startPair(t, echoServer(t), carrier)
 			waitUp(t, clients, broker)
 			var all sync.WaitGroup
 			for i := range 20 {
@@ -244,15 +229,15 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 	} {
 		t.Run(test.want.String(), func(t *testing.T) {
 			texts, _ := userspaceTexts(t, echoServer(t), "quic")
-			var logs [2]record
+			var logs [2]logtest.Buffer
 			var sites [2]*site
 			var streams [2]<-chan lane.Stream
 			for i := 1; i >= 0; i-- {
-				sites[i] = startWith(t, texts[i], logs[i].log(), func(g *Gateway) {
-					for _, l := range g.sortedPeers()[0].lanes {
+				sites[i] = startWith(t, texts[i], logs[i].Logger(), func(g *Gateway) {
+					for _, l := range g.peers.sorted()[0].lanes {
 						l.Hello = frugal()
 					}
-					streams[i] = tapStreams(g.sortedPeers()[0].lanes[tunnel.ClassBulk])
+					streams[i] = tapStreams(g.peers.sorted()[0].lanes[tunnel.ClassBulk])
 				})
 			}
 			waitUp(t, sites[:]...)
@@ -260,9 +245,9 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, want := range []string{"reset by the peer: " + test.want.String(), "invalid data from the peer: " + test.want.String()} {
-				for deadline := time.Now().Add(10 * time.Second); logs[i].count(want) == 0; time.Sleep(5 * time.Millisecond) {
+				for deadline := time.Now().Add(10 * time.Second); logs[i].Count(want) == 0; time.Sleep(5 * time.Millisecond) {
 					if time.Now().After(deadline) {
-						t.Fatalf("end %d does not log %q, but\n%s", i, want, &logs[i].b)
+						t.Fatalf("end %d does not log %q, but\n%s", i, want, &logs[i])
 					}
 				}
 			}
@@ -276,7 +261,7 @@ func TestConnectionsSurviveAnEpoch(t *testing.T) {
 	var streams []<-chan lane.Stream
 	broker := start(t, texts[1])
 	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
-		for _, l := range g.peers["broker"].lanes {
+		for _, l := range g.peers.ByName("broker").lanes {
 			streams = append(streams, tapStreams(l))
 		}
 	})
@@ -302,5 +287,34 @@ func TestConnectionsSurviveAnEpoch(t *testing.T) {
 	waitUp(t, clients, broker)
 	if got := clients.g.Status().Peers[0].Lanes[0].Epochs; got < 2 {
 		t.Errorf("%d epochs", got)
+	}
+}
+
+// metricsKey returns the configuration line that site.metrics needs.
+func metricsKey(t testing.TB) string { return fmt.Sprintf("metrics = %q\n", porttest.Free(t)) }
+
+func (s *site) metrics(t testing.TB) string { return httpGet(t, s.g.cfg.Metrics+"/metrics") }
+
+func httpGet(t testing.TB, url string) string {
+	t.Helper()
+	resp, err := http.Get("http://" + url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s, %v: %s", url, resp.Status, err, body)
+	}
+	return string(body)
+}
+
+// eventually waits until a condition holds. Its deadline only guards against hanging.
+func eventually(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
 	}
 }

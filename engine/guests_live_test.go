@@ -86,7 +86,7 @@ func TestGuestsComeAndGo(t *testing.T) {
 	visit := func(round int) {
 		for number := 2; number <= 4; number++ {
 			at := filepath.Join(sockets, fmt.Sprint("m", number))
-			p := VMPort{Name: fmt.Sprint("m", number), At: "stream:" + at, Address: Prefixes{{netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(10 + number)}), 32)}}}
+			p := VMPort{Name: fmt.Sprint("m", number), At: "stream:" + at, Address: Prefixes{{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(10 + number)}), 32)}}}
 			if err := hypervisor.g.AddPort(p); err != nil {
 				t.Fatal(err)
 			}
@@ -207,7 +207,7 @@ func TestPortKinds(t *testing.T) {
 	for i, kind := range PortKinds {
 		p := VMPort{Name: kind, At: kind + ":" + filepath.Join(sockets, kind)}
 		if kind == KindVsock {
-			p.CID, p.Address = 3, Prefixes{{netip.MustParsePrefix("10.1.0.9/32")}}
+			p.CID, p.Address = 3, Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.9/32")}}
 		}
 		if err := hypervisor.g.AddPort(p); err != nil {
 			t.Error(err)
@@ -220,11 +220,11 @@ func TestPortKinds(t *testing.T) {
 		if len(s.Ports) != i+1 {
 			t.Errorf("%s: %d ports", kind, len(s.Ports))
 		}
-		if in := hypervisor.g.guests.ports.inStack(netip.MustParseAddr("10.1.0.9")); in != (kind == KindVsock) {
+		if in := !hypervisor.g.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")); in != (kind == KindVsock) {
 			t.Errorf("%s: in the stack: %v", kind, in)
 		}
 	}
-	source := hypervisor.g.guests.ports.source
+	source := hypervisor.g.local.guests.VsockSource
 	if got := source(KindVsock, true); got != netip.MustParseAddr("10.1.0.9") {
 		t.Errorf("source %v", got)
 	}
@@ -239,10 +239,10 @@ func TestPortKinds(t *testing.T) {
 	if left, _ := os.ReadDir(sockets); len(left) != 0 {
 		t.Errorf("left %v", left)
 	}
-	if hypervisor.g.guests.ports.inStack(netip.MustParseAddr("10.1.0.9")) {
+	if !hypervisor.g.local.guests.Spoofed(netip.MustParseAddr("10.1.0.9")) {
 		t.Error("still in the stack")
 	}
-	if err := hypervisor.g.stack.AddAddress(netip.MustParseAddr("10.1.0.9")); err != nil {
+	if err := hypervisor.g.local.stack.AddAddress(netip.MustParseAddr("10.1.0.9")); err != nil {
 		t.Error(err)
 	}
 }

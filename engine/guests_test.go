@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/logs/logtest"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -16,7 +18,7 @@ func TestGuestsAndHost(t *testing.T) {
 	const guest, sensor, server, stand, elsewhere = "10.1.0.11", "10.1.0.9", "10.2.0.1", "10.8.0.1", "192.0.2.1"
 	for _, tt := range []struct {
 		name     string
-		from     ingress
+		from     origin
 		src, dst string
 		host     bool
 		device   bool
@@ -40,52 +42,50 @@ func TestGuestsAndHost(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
-			for i := range g.peers["broker"].lanes {
-				g.peers["broker"].lanes[i] = idleLane()
+			if tt.device {
+				g.cfg.TUN = &TUN{}
 			}
-			g.replies = newReplies()
-			g.guests = testGuests(t, &VM{Address: Prefixes{{netip.MustParsePrefix("10.1.0.1/24")}}, Host: tt.host})
-			g.guests.beside, g.guests.device = true, tt.device
-			g.guests.standIns = []netip.Prefix{netip.MustParsePrefix("10.8.0.0/24")}
-			g.guests.ports.stack.Store(&inStack{has: map[netip.Addr]bool{netip.MustParseAddr(sensor): true}})
-			l := g.laneOf(0, tt.from, datagram(tt.src, tt.dst))
-			if got := len(g.crossing) == 1; got != tt.crosses || (l != nil) != tt.lane || g.guests.spoofed.Load() != tt.spoofed {
-				t.Errorf("crosses %v, lane %v, spoofed %d", got, l != nil, g.guests.spoofed.Load())
+			addGuests(t, g, tt.host)
+			l := g.outbound.selectLane(0, tt.from, packettest.UDP(tt.src, tt.dst))
+			if got := len(g.outbound.hairpin) == 1; got != tt.crosses || (l != nil) != tt.lane || g.local.guests.Status().Spoofed != tt.spoofed {
+				t.Errorf("crosses %v, lane %v, spoofed %d", got, l != nil, g.local.guests.Status().Spoofed)
 			}
 		})
 	}
 }
 
-// testGuests returns guests of a [vm] without ports.
-func testGuests(t *testing.T, vm *VM) *guests {
+// addGuests gives a hub the guest network 10.1.0.0/24 with a vsock guest at 10.1.0.9, and a userspace
+// stack for 10.8.0.0/24. The host argument is the setting of that name.
+func addGuests(t *testing.T, g *Gateway, host bool) {
 	t.Helper()
-	g := &Gateway{cfg: &Config{VM: vm}, log: (&record{}).log()}
-	if err := g.openGuests(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = g.Close() })
-	return g.guests
+	list := func(s string) Prefixes { return Prefixes{{Prefix: netip.MustParsePrefix(s)}} }
+	g.cfg.Terminate = &Terminate{Prefixes: list("10.8.0.0/24")}
+	g.cfg.VM = &VM{Address: list("10.1.0.1/24"), Host: host, Ports: []VMPort{
+		{Name: "sensor", At: KindVsock + ":" + filepath.Join(t.TempDir(), "s"), CID: 3, Address: list("10.1.0.9/32")},
+	}}
+	main := g.local.main
+	t.Cleanup(func() { must(t, g.Close()) })
+	must(t, g.local.openUserspace(nil))
+	g.local.main, g.routes.vm = main, g.cfg.VM
 }
 
 // What comes out of the tunnel goes to guests or to the host by its destination, in order;
 // nothing comes from a peer with a guest's address.
 func TestGuestsBesideAPort(t *testing.T) {
 	g, out := hub(t, map[string]string{"broker": "10.0.0.0/8"})
-	g.log = (&record{}).log()
-	g.guests = testGuests(t, &VM{Address: Prefixes{{netip.MustParsePrefix("10.1.0.1/24")}}})
-	g.guests.beside = true
-	about := netstack.AppendUnreachable(nil, datagram("192.0.2.1", "10.2.0.9"), netstack.NoHost, netip.MustParseAddr("10.1.0.11"))
-	g.deliver(g.peers["broker"], tunnel.ClassMessages, [][]byte{
-		datagram("10.2.0.1", "192.0.2.1"), datagram("10.2.0.2", "10.1.0.11"), datagram("10.2.0.3", "10.1.0.12"),
-		datagram("10.2.0.4", "192.0.2.2"), datagram("10.1.0.11", "192.0.2.3"), about,
+	addGuests(t, g, false)
+	about := netstack.AppendUnreachable(nil, packettest.UDP("192.0.2.1", "10.2.0.9"), netstack.NoHost, netip.MustParseAddr("10.1.0.11"))
+	g.inbound.deliver(g.peers.ByName("broker"), tunnel.ClassMessages, [][]byte{
+		packettest.UDP("10.2.0.1", "192.0.2.1"), packettest.UDP("10.2.0.2", "10.1.0.11"), packettest.UDP("10.2.0.3", "10.1.0.12"),
+		packettest.UDP("10.2.0.4", "192.0.2.2"), packettest.UDP("10.1.0.11", "192.0.2.3"), about,
 	})
 	var got []string
 	for _, p := range out.packets {
 		got = append(got, netip.AddrFrom4([4]byte(p[12:16])).String())
 	}
 	// the router answers about guests that are not there, and is not read here
-	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers["broker"].refused.source.Load() != 2 || g.guests.spoofed.Load() != 2 {
-		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers["broker"].refused.source.Load(), g.guests.spoofed.Load())
+	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers.ByName("broker").refused.source.Load() != 2 || g.local.guests.Status().Spoofed != 2 {
+		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers.ByName("broker").refused.source.Load(), g.local.guests.Status().Spoofed)
 	}
 	if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix("10.1.0.64/26"), Peer: "broker"}); err == nil || !strings.Contains(err.Error(), "is inside the guest network 10.1.0.0/24 of [vm]") {
 		t.Error(err)
@@ -102,7 +102,7 @@ func TestGuestReachesItsHost(t *testing.T) {
 	vm := *cfg.VM
 	vm.Host, vm.Ports = true, []VMPort{{Name: "m1", At: "stream:" + filepath.Join(sockets, "m1")}}
 	cfg.VM = &vm
-	hypervisor = startConfig(t, &cfg, (&record{}).log(), func(*Gateway) {})
+	hypervisor = startConfig(t, &cfg, (&logtest.Buffer{}).Logger(), func(*Gateway) {})
 	if err := exchange(startGuest(t, filepath.Join(sockets, "m1"), 11).dial(t, "10.8.0.1:7"), "to the host"); err != nil {
 		t.Error(err)
 	}

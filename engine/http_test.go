@@ -4,19 +4,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"sheaf/parsers"
+	"sheaf/engine/internal/status"
+	"sheaf/netstack/porttest"
 )
 
 func TestProbes(t *testing.T) {
 	texts, address := userspaceTexts(t, echoServer(t), "quic")
 	want := func(s *site, path string, code int) {
 		t.Helper()
-		resp, err := http.Get("http://" + s.g.viewers.Addr().String() + path)
+		resp, err := http.Get("http://" + s.g.cfg.HTTP + path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +22,7 @@ func TestProbes(t *testing.T) {
 			t.Errorf("%s: %s", path, resp.Status)
 		}
 	}
-	run := func(i int) *site { return start(t, fmt.Sprintf("http = %q\n%s", freePort(t), texts[i])) }
+	run := func(i int) *site { return start(t, fmt.Sprintf("http = %q\n%s", porttest.Free(t), texts[i])) }
 	clients := run(0)
 	want(clients, "/healthz", 200)
 	want(clients, "/readyz", 503)
@@ -49,28 +47,22 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-// Of 100 busy peers the page gets one, and viewers share a Status.
-func TestViews(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var lane LaneStatus
-		for i := range 100 {
-			lane.Events = append(lane.Events, EventStatus{Event: strings.Repeat("<", parsers.MaxKeyEvent) + fmt.Sprint(i), BytesIn: uint64(i)})
-		}
-		var s Status
-		for i := range 100 {
-			s.Peers = append(s.Peers, PeerStatus{Name: fmt.Sprint(i), Up: i%10 != 7, Lanes: []LaneStatus{lane, lane}, Devices: make([]DeviceStatus, 100)})
-		}
-		made := 0
-		vs := views{status: func() Status { made++; return s }}
-		for asked, want := range map[string]string{"": "7", "3": "3", "97": "97", "gone": "7"} {
-			v := vs.of(asked).(view)
-			if b, _ := json.Marshal(v); len(b) > 50e3 || v.Peers[0].Name != want || len(v.Up) != 100 || len(v.Events) != viewRows || v.Events[0].BytesIn != 2*99 {
-				t.Errorf("%q: peer %s, %d events, %d bytes", asked, v.Peers[0].Name, len(v.Events), len(b))
-			}
-			time.Sleep(viewLifetime / 2)
-		}
-		if made != 2 {
-			t.Errorf("%d were made", made)
-		}
+// The page gets the history of traffic that passed before anyone opened it, even from a removed peer.
+func TestPageHistory(t *testing.T) {
+	t.Parallel()
+	texts, address := userspaceTexts(t, echoServer(t), "quic")
+	text := fmt.Sprintf("http = %q\n%s", porttest.Free(t), texts[1])
+	broker, clients := start(t, text), start(t, texts[0])
+	echo(t, dial(t, address))
+	before := broker.g.Status()
+	clients.stop()
+	broker.mustReload(t, text, `"clients"`, `"renamed"`)
+	var view struct{ History []status.Sample }
+	eventually(t, "the history has the traffic", func() bool {
+		must(t, json.Unmarshal([]byte(httpGet(t, broker.g.cfg.HTTP+"/status")), &view))
+		return len(view.History) > 1 && view.History[len(view.History)-1].Plain >= before.Saved.Month.Plain
 	})
+	if last := view.History[len(view.History)-1]; last.Plain == 0 || before.Link.Setup == 0 || last.Setup < before.Link.Setup || last.Link <= last.Setup {
+		t.Errorf("history %+v after %+v", view.History, before.Link)
+	}
 }

@@ -1,51 +1,24 @@
 package engine
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"log/slog"
 	"net"
-	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
+	"sheaf/engine/logs/logtest"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
+	"sheaf/netstack/porttest"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )
-
-// A record collects what is logged from INFO on.
-type record struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (r *record) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.b.Write(p)
-}
-
-func (r *record) log() *slog.Logger { return slog.New(slog.NewTextHandler(r, nil)) }
-
-// count returns how many lines have a text.
-func (r *record) count(text string) (n int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for line := range strings.Lines(r.b.String()) {
-		if strings.Contains(line, text) {
-			n++
-		}
-	}
-	return n
-}
 
 func helloOf(from, to uint8) wire.Hello {
 	return wire.Hello{Min: from, Max: to, Limits: wire.DefaultLimits}
@@ -95,12 +68,12 @@ func TestVersionsOfGateways(t *testing.T) {
 		for other, role := range []string{"caller", "called"} {
 			t.Run(carrier+", the "+role+" is older", func(t *testing.T) {
 				texts, _ := userspaceTexts(t, echoServer(t), carrier)
-				var logs [2]record
+				var logs [2]logtest.Buffer
 				var sites [2]*site
 				run := func(i int, hello wire.Hello) {
-					text := strings.Replace(texts[i], "[[peer]]", "metrics = \""+freePort(t)+"\"\n[[peer]]", 1)
-					sites[i] = startWith(t, text, logs[i].log(), func(g *Gateway) {
-						for _, p := range g.peers {
+					text := strings.Replace(texts[i], "[[peer]]", "metrics = \""+porttest.Free(t)+"\"\n[[peer]]", 1)
+					sites[i] = startWith(t, text, logs[i].Logger(), func(g *Gateway) {
+						for _, p := range g.peers.All() {
 							for _, l := range p.lanes {
 								l.Hello = hello
 							}
@@ -115,10 +88,10 @@ func TestVersionsOfGateways(t *testing.T) {
 					run(i, helloOf(version, version))
 				}
 				status := func(i int) PeerStatus { return sites[i].g.Status().Peers[0] }
-				told := func(i int) bool { return logs[i].count("level=WARN") > 0 }
+				told := func(i int) bool { return logs[i].Count("level=WARN") > 0 }
 				for deadline := time.Now().Add(15 * time.Second); !told(0) || !told(1); time.Sleep(20 * time.Millisecond) {
 					if time.Now().After(deadline) {
-						t.Fatalf("nothing is told\n%s\n%s", &logs[0].b, &logs[1].b)
+						t.Fatalf("nothing is told\n%s\n%s", &logs[0], &logs[1])
 					}
 				}
 				time.Sleep(1500 * time.Millisecond) // a second attempt
@@ -127,8 +100,8 @@ func TestVersionsOfGateways(t *testing.T) {
 					if i == other {
 						want, cause = "versions 7 to 7 here, 8 to 8 there", CauseOlder
 					}
-					if logs[i].count("level=WARN") != 1 || logs[i].count(want) != 1 || logs[i].count("digest") > 0 {
-						t.Errorf("end %d logs\n%s", i, &logs[i].b)
+					if logs[i].Count("level=WARN") != 1 || logs[i].Count(want) != 1 || logs[i].Count("digest") > 0 {
+						t.Errorf("end %d logs\n%s", i, &logs[i])
 					}
 					s := status(i)
 					if s.Up || !strings.Contains(s.Error, want) || s.Cause != cause {
@@ -149,8 +122,8 @@ func TestVersionsOfGateways(t *testing.T) {
 						t.Errorf("after the upgrade, end %d: %s", i, out)
 					}
 				}
-				if logs[1-other].count("compatible again") != 1 {
-					t.Errorf("no word of the upgrade:\n%s", &logs[1-other].b)
+				if logs[1-other].Count("compatible again") != 1 {
+					t.Errorf("no word of the upgrade:\n%s", &logs[1-other])
 				}
 			})
 		}
@@ -160,17 +133,9 @@ func TestVersionsOfGateways(t *testing.T) {
 // scraped returns the lines of the metrics that say what is up.
 func scraped(t *testing.T, s *site) string {
 	t.Helper()
-	r, err := http.Get("http://" + s.g.scrape.Addr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Body.Close()
-	b, err := io.ReadAll(r.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := s.metrics(t)
 	var up strings.Builder
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(b) {
 		if strings.Contains(line, "_up{") {
 			up.WriteString(line)
 		}
@@ -180,7 +145,7 @@ func scraped(t *testing.T, s *site) string {
 
 func TestPingOnAllCarriers(t *testing.T) {
 	for _, carrier := range []string{"quic", "tls", "plain"} {
-		clients, broker, _ := userspace(t, echoServer(t), carrier)
+		clients, broker, _ := startPair(t, echoServer(t), carrier)
 		waitUp(t, clients, broker)
 		for name, s := range map[string]*site{"broker": clients, "clients": broker} {
 			p, err := s.g.Ping(t.Context(), name)
@@ -236,7 +201,7 @@ func TestStatusOfLanes(t *testing.T) {
 	release := make(chan struct{})
 	broker := start(t, texts[1])
 	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
-		g.peers["broker"].lanes[tunnel.ClassBulk].OnHello = func([8]byte) { <-release }
+		g.peers.ByName("broker").lanes[tunnel.ClassBulk].OnHello = func([8]byte) { <-release }
 	})
 	waitUp(t, broker)
 	for !clients.g.Status().Peers[0].Lanes[0].Up {
@@ -255,7 +220,7 @@ func TestShutdownWithAStuckLane(t *testing.T) {
 	stuck := make(chan struct{})
 	start(t, texts[1])
 	clients := startWith(t, texts[0], slog.New(slog.DiscardHandler), func(g *Gateway) {
-		g.peers["broker"].lanes[tunnel.ClassBulk].OnUp = func() { close(stuck); <-t.Context().Done() }
+		g.peers.ByName("broker").lanes[tunnel.ClassBulk].OnUp = func() { close(stuck); <-t.Context().Done() }
 	})
 	<-stuck
 	if n := clients.g.Status().Peers[0].Lanes[tunnel.ClassBulk].Epochs; n != 1 {

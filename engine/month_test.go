@@ -3,9 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -16,7 +14,7 @@ import (
 // The month comes with a reload, has all of the link, is shown, and goes on after a restart.
 func TestMonth(t *testing.T) {
 	texts, address := userspaceTexts(t, echoServer(t), "quic")
-	text := "metrics = '127.0.0.1:0'\n" + texts[0]
+	text := metricsKey(t) + texts[0]
 	broker, clients := start(t, texts[1]), start(t, text)
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
@@ -41,17 +39,12 @@ func TestMonth(t *testing.T) {
 	if err := reload(strings.NewReplacer("/one", "/two", "EUR/", "USD/").Replace(text)); !errors.Is(err, ErrInPart) {
 		t.Errorf("another file: %v", err)
 	}
-	resp, err := http.Get("http://" + clients.g.scrape.Addr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	metrics, _ := io.ReadAll(resp.Body)
+	metrics := clients.metrics(t)
 	for _, want := range []string{
 		"sheaf_month_bytes ", `sheaf_month_cost{currency="USD"} `, "sheaf_month_budget_bytes ", `sheaf_link_bytes_total{direction="sent"} `,
 		`sheaf_carrier_bytes_total{direction="sent",kind="handshakes",peer="broker"} `, `sheaf_datagrams_total{outcome="sent",peer="broker"} `,
 	} {
-		if _, value, ok := strings.Cut(string(metrics), "\n"+want); !ok || value[0] == '0' {
+		if _, value, ok := strings.Cut(metrics, "\n"+want); !ok || value[0] == '0' {
 			t.Errorf("%s%.10s", want, value)
 		}
 	}
@@ -71,7 +64,7 @@ func TestLinkBytes(t *testing.T) {
 		{Frames: 91}:                            {Frames: 90, Headers: 0, Handshakes: 1, Keepalives: 2, Acknowledgements: 3, Retransmissions: 4}, // one never left
 	} {
 		var got Traffic
-		if setLink(&got, v, lanes); got.Link != want {
+		if setLinkBytes(&got, v, lanes); got.Link != want {
 			t.Errorf("%+v: %+v", lanes, got.Link)
 		}
 	}

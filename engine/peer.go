@@ -3,132 +3,209 @@ package engine
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
-	"strings"
+	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
 
-// A peer is another gateway.
+// peer is everything that the gateway keeps for one other gateway. Each field is either constant or
+// safe for concurrent use.
 type peer struct {
 	name     string
+	clock    clock
 	tunnel   *tunnel.Peer
 	lanes    [tunnel.NumClasses]*lane.Lane
-	mismatch lane.Mismatch // of the two ends, if any
-	reach    atomic.Pointer[reach]
-	asked    asked
+	mismatch lane.Mismatch
+	failover failover
+
+	// These fields limit what the peer may do. reach is nil until configure is called.
+	reach    atomic.Pointer[config.Reach]
+	udpFlows udpFlows
 	meter    limit.Meter
 	budget   *limit.Budget
-	refused  refusals
-	devices  devices
-	hearing  hearing
-	symptoms symptoms
-	failover failover
-	stop     context.CancelFunc // ends its lanes; nil before they run
+
+	// These fields feed the status report.
+	refused   refusals
+	devices   monitor.Devices
+	symptoms  monitor.Symptoms
+	lastHeard monitor.LastHeard
 }
 
-// bound holds a peer to the reach and the rate of its [[peer]]; all is the rate of all peers.
-func (p *peer) bound(pc *Peer, all Rate) error {
-	r, err := parseReach(pc.Reach)
+// refusals counts the packets that inbound drops.
+type refusals struct{ source, reach, rate atomic.Uint64 }
+
+func (r *refusals) load() Refusals {
+	return Refusals{Source: r.source.Load(), Reach: r.reach.Load(), Rate: r.rate.Load()}
+}
+
+// configure applies the limits of the peer's table, with defaults from cfg.
+func (p *peer) configure(cfg *Config, table *Peer) error {
+	reach, err := config.ParseReach(table.Reach)
 	if err != nil {
 		return err
 	}
-	p.reach.Store(r)
-	rate := config.PeerRate(&Config{Rate: all}, pc)
+	rate := config.PeerRate(cfg, table)
 	p.meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
+	p.budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer))
+	p.reach.Store(&reach)
 	return nil
 }
 
-// putPeer returns the peer of a [[peer]], with the bounds that it has now. One that is new
-// gets lanes, which run if the gateway does.
-func (g *Gateway) putPeer(pc *Peer, all *Config) (*peer, error) {
-	g.roster.Lock()
-	defer g.roster.Unlock()
-	memory := cmp.Or(pc.Memory, all.Memory.Peer)
-	if p := g.peers[pc.Name]; p != nil {
-		p.budget.SetSize(memory)
-		return p, p.bound(pc, all.Rate)
-	}
-	cfg, err := config.Lane(g.cfg, g.registry)
-	if err != nil {
-		return nil, err
-	}
-	p := &peer{name: pc.Name, tunnel: g.tunnel.Peer(pc.Name), budget: g.ledger.NewBudget()}
-	p.budget.SetSize(memory)
-	if err := p.bound(pc, all.Rate); err != nil {
-		return nil, err
-	}
-	for i := range p.lanes {
-		p.lanes[i] = g.newLane(p, tunnel.Class(i), cfg)
-	}
-	g.peers[p.name] = p
-	if g.running != nil {
-		g.log.Info("peer added", "peer", p.name)
-		g.runPeer(p)
-	}
-	return p, nil
-}
-
-// removePeer ends a peer's lanes, and forgets it.
-func (g *Gateway) removePeer(p *peer) {
-	g.roster.Lock()
-	defer g.roster.Unlock()
-	delete(g.peers, p.name)
-	g.formerPlain += p.plain()
-	if p.stop != nil {
-		p.stop()
-	}
-	g.log.Info("peer removed", "peer", p.name)
-}
-
-// runLanes has the lanes of all peers run, also of those to come, until ctx ends.
-func (g *Gateway) runLanes(ctx context.Context) {
-	g.roster.Lock()
-	defer g.roster.Unlock()
-	g.running = ctx
-	for _, p := range g.peers {
-		g.runPeer(p)
-	}
-}
-
-// runPeer starts a peer's lanes. roster is held.
-func (g *Gateway) runPeer(p *peer) {
-	var ctx context.Context
-	ctx, p.stop = context.WithCancel(g.running)
+// fault returns why a lane is down, or nil if all lanes are up.
+func (p *peer) fault() error {
+	now := p.clock.now()
 	for _, l := range p.lanes {
-		g.lanes.Go(func() { l.Run(ctx) })
+		if err := l.Fault(now); err != nil {
+			return fmt.Errorf("%v lane: %w", l.Class, err)
+		}
+	}
+	return nil
+}
+
+// probe blocks while the peer's connection or one of its lanes is stuck.
+func (p *peer) probe() {
+	p.tunnel.Status()
+	for _, l := range p.lanes {
+		l.Probe()
 	}
 }
 
-// lastFrame is how long a gateway that ends waits for lanes in the middle of a frame. They
-// have nowhere to hand it out, and end behind it.
-const lastFrame = 500 * time.Millisecond
+// ping measures all lanes concurrently.
+func (p *peer) ping(ctx context.Context) Ping {
+	result := Ping{Lanes: make([]LanePing, len(p.lanes))}
+	var errs [tunnel.NumClasses]error
+	var all sync.WaitGroup
+	for i, l := range p.lanes {
+		all.Go(func() { result.Lanes[i].RTT, errs[i] = l.Ping(ctx) })
+	}
+	all.Wait()
+	for i, err := range errs {
+		result.Lanes[i].Class = tunnel.Class(i).String()
+		if err != nil {
+			result.Lanes[i].Error = err.Error()
+		}
+		if err == nil || errors.Is(err, lane.ErrNoEchoes) {
+			result.Link = p.tunnel.LatestRTT()
+		}
+	}
+	if link := p.tunnel.Status(); link.Connected {
+		result.Carrier, result.About = link.Carrier.String(), p.lanes[tunnel.ClassMessages].About()
+	}
+	return result
+}
 
-// awaitLanes waits for the lanes to end, for lastFrame at most.
-func (g *Gateway) awaitLanes() {
-	g.roster.Lock()
-	g.running = nil
-	g.roster.Unlock()
-	ended := make(chan struct{})
-	go func() {
-		g.lanes.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-	case <-time.After(lastFrame):
+// status returns a snapshot. It stops waiting for busy lanes when timeout is closed.
+func (p *peer) status(timeout <-chan struct{}) PeerStatus {
+	link := p.tunnel.Status()
+	s := PeerStatus{
+		Name: p.name, About: p.lanes[tunnel.ClassMessages].About(),
+		Refusals: p.refused.load(), Throttled: p.meter.Throttled(), Memory: p.budget.Status(),
+		Symptoms: p.symptoms.Status(p.clock.now()), Devices: p.devices.Status(),
+	}
+	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
+	p.reportLink(&s, link)
+	var frames lane.LinkUsage
+	for _, l := range p.lanes {
+		snapshot := l.Snapshot(timeout)
+		addLane(&s, snapshot)
+		frames.Add(snapshot.Link)
+	}
+	usage := p.tunnel.Usage()
+	setLinkBytes(&s.Sent, usage[tunnel.Sent], frames.Bytes[tunnel.Sent])
+	setLinkBytes(&s.Received, usage[tunnel.Received], frames.Bytes[tunnel.Received])
+	s.Datagrams, s.Heard = frames.Datagrams, p.pollHeard(link, usage)
+	return s
+}
+
+// reportLink adds the state of the connection to s, and the reason if the peer is down.
+func (p *peer) reportLink(s *PeerStatus, link tunnel.PeerStatus) {
+	s.Fingerprint, s.Endpoint, s.Dialed = link.Fingerprint.String(), link.Endpoint, link.Dialed
+	s.Connected, s.Since, s.Attempts, s.NotPreferred = link.Connected, link.Since, link.Attempts, link.NotPreferred
+	s.State, s.NextAttempt = string(link.State), link.NextAttempt
+	s.Loss, s.Rate = link.Path.Loss, 8*uint64(link.Path.Rate)
+	if link.Connected {
+		s.Carrier, s.Remote, s.RTT = link.Carrier.String(), link.Remote.String(), link.RTT
+	}
+	err := link.LastError
+	switch mismatch, fault := p.mismatch.Err(), p.fault(); {
+	case mismatch != nil && link.Attempts == 0:
+		err = mismatch
+	case link.Connected && fault != nil:
+		err = fault
+	case link.Connected:
+		s.Up = true
+	}
+	if err != nil {
+		s.Error = err.Error()
+	}
+	if !s.Up {
+		s.Cause = lane.CauseOf(err)
 	}
 }
 
-// sortedPeers returns the peers in the order of their names.
-func (g *Gateway) sortedPeers() []*peer {
-	g.roster.Lock()
-	defer g.roster.Unlock()
-	return slices.SortedFunc(maps.Values(g.peers), func(a, b *peer) int { return strings.Compare(a.name, b.name) })
+// pollHeard updates and returns the time at which the peer was last heard.
+func (p *peer) pollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
+	var latest time.Duration
+	for _, l := range p.lanes {
+		latest = max(latest, l.LastHeard())
+	}
+	var lastFrame time.Time
+	if latest > 0 {
+		lastFrame = p.clock.start.Add(latest)
+	}
+	return p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame)
+}
+
+// addTotals adds the peer's packet bytes and set-up bytes to t.
+func (p *peer) addTotals(t *status.Totals) {
+	for _, l := range p.lanes {
+		t.Plain += l.PacketBytes()
+	}
+	for _, volume := range p.tunnel.Usage() {
+		t.Setup += volume.Kinds[tunnel.Handshakes]
+	}
+}
+
+func addLane(s *PeerStatus, l *lane.Snapshot) {
+	s.Lanes = append(s.Lanes, l.Status)
+	s.Unsaved.Encrypted += l.Sent.Encrypted
+	s.Unsaved.Verbatim += l.Sent.In[aggregate.PartVerbatim]
+	s.Unsaved.Unlike += l.Sent.Unlike
+	s.Sent.Packets += l.Sent.Packets
+	s.Sent.Bytes += l.Sent.BytesIn
+	s.Sent.Frames += l.Sent.Frames
+	s.Sent.BytesFrames += l.Sent.BytesFrames
+	s.Received.Packets += l.Received.Packets
+	s.Received.Bytes += l.Received.Bytes
+	s.Received.Frames += l.Received.Frames
+	s.Received.BytesFrames += l.Received.BytesFrames
+}
+
+// setLinkBytes combines what the transport and the lanes have counted in one direction.
+func setLinkBytes(t *Traffic, transport tunnel.Volume, lanes lane.FrameBytes) {
+	t.BytesWire, t.CarrierPackets = transport.Bytes, transport.Packets
+	rest := transport.Bytes
+	take := func(n uint64) uint64 {
+		n = min(n, rest) // Lanes count what they write, which may never be sent during an outage.
+		rest -= n
+		return n
+	}
+	t.Link = LinkBytes{
+		Handshakes:       take(transport.Kinds[tunnel.Handshakes]),
+		Keepalives:       take(transport.Kinds[tunnel.Keepalives]),
+		Acknowledgements: take(transport.Kinds[tunnel.Acknowledgements] + lanes.Reports),
+		Retransmissions:  take(transport.Kinds[tunnel.Retransmissions] + lanes.Repeated),
+		Frames:           take(lanes.Frames),
+		Headers:          take(transport.Bytes),
+	}
 }

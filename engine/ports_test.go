@@ -2,10 +2,8 @@ package engine
 
 import (
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -13,8 +11,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"sheaf/netstack/link"
 )
 
 // A hypervisor is a gateway with guests whose peer never calls, and its folders.
@@ -22,7 +18,6 @@ type hypervisor struct {
 	*site
 	control, sockets, directory string
 	text                        string // of its configuration
-	log                         record
 }
 
 // startHypervisor starts one with a [[vm.port]] "m1", an empty directory of ports, and
@@ -37,10 +32,9 @@ func startHypervisor(t *testing.T, tables string) *hypervisor {
 		}
 	}
 	newKey(t, filepath.Join(dir, "key"))
-	h.text = fmt.Sprintf(`key = %q
+	h.text = metricsKey(t) + fmt.Sprintf(`key = %q
 listen = "127.0.0.1:0"
 control = %q
-metrics = "127.0.0.1:0"
 [[peer]]
 name = "a"
 fingerprint = %q
@@ -53,11 +47,7 @@ name = "m1"
 at = %q
 address = ["10.1.0.11", "fd01::11"]
 `, filepath.Join(dir, "key"), h.control, newKey(t, filepath.Join(dir, "a")), h.directory, h.at("m1")) + tables
-	h.site = startWith(t, h.text, h.log.log(), func(g *Gateway) {
-		if g.guests.ports.files != nil {
-			g.guests.ports.files.every = time.Hour // look does
-		}
-	})
+	h.site = start(t, h.text)
 	return h
 }
 
@@ -98,9 +88,6 @@ func (h *hypervisor) write(t *testing.T, name, text string) {
 	}
 }
 
-// look has the gateway look at its directory now.
-func (h *hypervisor) look() { h.g.guests.ports.lookAtFiles() }
-
 // Ports come and go by the control socket, with their sockets; an ordinary user's gateway
 // needs nothing else.
 func TestPortsByCommand(t *testing.T) {
@@ -109,7 +96,7 @@ func TestPortsByCommand(t *testing.T) {
 	if info, err := os.Stat(h.socket("m1")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("socket %v, %v", info, err)
 	}
-	m2 := VMPort{Name: "m2", At: h.at("m2"), MAC: "52:54:00:00:00:02", Address: Prefixes{{netip.MustParsePrefix("10.1.0.12/32")}}}
+	m2 := VMPort{Name: "m2", At: h.at("m2"), MAC: "52:54:00:00:00:02", Address: Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.12/32")}}}
 	if err := c.AddPort(ctx, m2); err != nil || !h.has("m2") {
 		t.Fatalf("%v, socket %v", err, h.has("m2"))
 	}
@@ -119,17 +106,12 @@ func TestPortsByCommand(t *testing.T) {
 	if got := h.ports(t); got != "m1 configuration, m2 command" {
 		t.Errorf("ports %s", got)
 	}
-	resp, err := http.Get("http://" + h.g.scrape.Addr().String() + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	metrics, _ := io.ReadAll(resp.Body)
+	metrics := h.metrics(t)
 	for _, want := range []string{
 		`sheaf_port_up{port="m2"} 0`, `sheaf_port_frames_total{direction="received",port="m1"} 0`, `sheaf_port_lost_total{port="m2",reason="spoofed ARP"} 0`,
 		"sheaf_port_faults 0", "sheaf_guest_spoofed_packets_total 0",
 	} {
-		if !strings.Contains(string(metrics), want) {
+		if !strings.Contains(metrics, want) {
 			t.Errorf("no %s in the metrics:\n%s", want, metrics)
 		}
 	}
@@ -137,11 +119,11 @@ func TestPortsByCommand(t *testing.T) {
 		p    VMPort
 		want string
 	}{
-		{VMPort{Name: "m2", At: h.at("m3")}, `port "m2" is there already, at ` + m2.At + "; remove it first"},
+		{VMPort{Name: "m2", At: h.at("m3")}, `port "m2" already exists at ` + m2.At + "; remove it first"},
 		{VMPort{Name: "m3", At: h.at("m2")}, `port "m3": at = "` + m2.At + `": the socket is already used by port "m2"`},
 		{VMPort{Name: "m3", At: h.at("m3"), MAC: "52-54-00-00-00-02"}, `is already used by port "m2"`},
 		{VMPort{Name: "m3", At: h.at("m3"), Address: m2.Address}, `address 10.1.0.12 is already used by port "m2"`},
-		{VMPort{Name: "m3", At: h.at("m3"), Address: Prefixes{{netip.MustParsePrefix("10.3.0.12/32")}}}, "is outside the networks of [vm]"},
+		{VMPort{Name: "m3", At: h.at("m3"), Address: Prefixes{{Prefix: netip.MustParsePrefix("10.3.0.12/32")}}}, "is outside the networks of [vm]"},
 		{VMPort{Name: "../m3", At: h.at("m3")}, "expected letters, digits"},
 		{VMPort{Name: "m3", At: h.at("none/m3")}, `port "m3": `},
 	} {
@@ -152,7 +134,7 @@ func TestPortsByCommand(t *testing.T) {
 	if err := c.DelPort(ctx, "m2"); err != nil || h.has("m2") {
 		t.Errorf("%v, socket %v", err, h.has("m2"))
 	}
-	if err := c.DelPort(ctx, "m2"); err == nil || !strings.Contains(err.Error(), `port "m2" is not there`) {
+	if err := c.DelPort(ctx, "m2"); err == nil || !strings.Contains(err.Error(), `port "m2" does not exist`) {
 		t.Errorf("twice: %v", err)
 	}
 	// what a port that failed had taken is free
@@ -180,70 +162,6 @@ func TestPortsWithoutGuests(t *testing.T) {
 	}
 }
 
-// SIGHUP makes the ports those of the configuration and the directory; those that stay are
-// not touched.
-func TestPortsReload(t *testing.T) {
-	h := startHypervisor(t, "")
-	h.write(t, "m2.toml", fmt.Sprintf("at = %q\n", h.at("m2")))
-	h.look()
-	for _, name := range []string{"m3", "m4"} {
-		if err := h.g.AddPort(VMPort{Name: name, At: h.at(name)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	before := h.g.guests.ports.plugged
-	ends := map[string]end{"m1": before["m1"].end, "m3": before["m3"].end}
-	if err := h.g.DelPort("m2"); err != nil {
-		t.Fatal(err)
-	}
-	h.look()
-	if h.has("m2") {
-		t.Error("a port that was removed by command came back by itself")
-	}
-	cfg, err := ParseConfig([]byte(h.text + fmt.Sprintf("[[vm.port]]\nname = \"m3\"\nat = %q\n[[vm.port]]\nname = \"m5\"\nat = %q\n", h.at("m3"), h.at("m4"))))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := h.g.Reload(cfg); err != nil {
-		t.Fatal(err)
-	}
-	if got := h.ports(t); got != "m1 configuration, m2 directory, m3 configuration, m5 configuration" {
-		t.Errorf("ports %s", got)
-	}
-	for name, e := range ends {
-		if h.g.guests.ports.plugged[name].end != e {
-			t.Errorf("%s was plugged in anew", name)
-		}
-	}
-	if cfg, err = ParseConfig([]byte(strings.Replace(h.text, `"10.1.0.11", "fd01::11"`, `"10.1.0.21"`, 1))); err != nil {
-		t.Fatal(err)
-	}
-	if err := h.g.Reload(cfg); err != nil {
-		t.Fatal(err)
-	}
-	if got := h.ports(t); got != "m1 configuration, m2 directory" || h.g.guests.ports.plugged["m1"].end == ends["m1"] {
-		t.Errorf("ports %s", got)
-	}
-	without := *cfg
-	without.VM = nil
-	if err := h.g.Reload(&without); err == nil || !strings.Contains(err.Error(), "restart the gateway to change vm") {
-		t.Error(err)
-	}
-}
-
-// A change of a port that cannot be made leaves what was there.
-func TestPortChangeInVain(t *testing.T) {
-	h := startHypervisor(t, "")
-	h.write(t, "m2.toml", fmt.Sprintf("at = %q\n", h.at("m2")))
-	h.look()
-	h.write(t, "m2.toml", fmt.Sprintf("at = %q\n", h.at("none/m2")))
-	h.look()
-	h.look()
-	if f := h.g.Status().Guests.Faults; len(f) != 1 || !h.has("m2") || h.ports(t) != "m1 configuration, m2 directory" {
-		t.Errorf("faults %q, ports %s", f, h.ports(t))
-	}
-}
-
 // A [[vm.port]] that cannot be opened keeps the gateway from starting, and what was opened
 // before it is taken back.
 func TestPortKeepsGatewayFromStarting(t *testing.T) {
@@ -258,28 +176,6 @@ func TestPortKeepsGatewayFromStarting(t *testing.T) {
 	}
 	if left, _ := os.ReadDir(h.sockets); len(left) != 0 {
 		t.Errorf("sockets are left: %v", left)
-	}
-}
-
-// Counters go on when a port comes back, and names that are gone are forgotten in the order
-// in which they went.
-func TestPortTotals(t *testing.T) {
-	of := func(s link.Status) endStatus { return endStatus{Status: s} }
-	c := newTotals()
-	c.keep("m1", of(link.Status{Connects: 1, Received: 2, Sent: 3, Dropped: 4, Invalid: 5, Up: true}))
-	if got := c.with("m1", of(link.Status{Connects: 1, Received: 1})); got.Connects != 2 || got.Received != 3 || got.Sent != 3 || got.Dropped != 4 || got.Invalid != 5 || got.Up {
-		t.Errorf("%+v", got)
-	}
-	for i := range maxTotals - 1 {
-		c.keep(fmt.Sprint(i), of(link.Status{Received: 1}))
-	}
-	c.keep("m1", of(link.Status{Received: 1}))
-	if c.with("m1", of(link.Status{})).Received != 3 || c.with("0", of(link.Status{})).Received != 1 {
-		t.Error("forgotten while there is room")
-	}
-	c.keep("one more", of(link.Status{Received: 1}))
-	if c.with("m1", of(link.Status{})).Received != 3 || c.with("0", of(link.Status{})).Received != 0 || len(c.of) != maxTotals || len(c.order) != maxTotals {
-		t.Errorf("%d names", len(c.of))
 	}
 }
 
@@ -322,5 +218,29 @@ func TestInspectPorts(t *testing.T) {
 	}
 	if _, faults := InspectPorts(cfg); len(faults) == 0 || !strings.Contains(faults[0].Error(), "cannot be made") {
 		t.Errorf("%v", faults)
+	}
+}
+
+// The gateway looks at its directory by itself.
+func TestPortsAreWatched(t *testing.T) {
+	h := startHypervisor(t, "")
+	h.write(t, "m2.toml", fmt.Sprintf("at = %q\n", h.at("m2")))
+	for deadline := time.Now().Add(10 * time.Second); !h.has("m2"); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("no port")
+		}
+	}
+}
+
+func TestReloadAppliesPorts(t *testing.T) {
+	h := startHypervisor(t, "")
+	h.mustReload(t, h.text, `name = "m1"`, `name = "m2"`)
+	if got := h.ports(t); got != "m2 configuration" {
+		t.Errorf("ports %s", got)
+	}
+	without := *h.g.cfg
+	without.VM = nil
+	if err := h.g.Reload(&without); err == nil || !strings.Contains(err.Error(), "restart the gateway to change vm") {
+		t.Error(err)
 	}
 }

@@ -7,11 +7,11 @@ import (
 )
 
 func TestProbeWaitsWherePacketsWould(t *testing.T) {
-	clients, broker, address := userspace(t, echoServer(t), "quic")
+	clients, broker, address := startPair(t, echoServer(t), "quic")
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
 	g := broker.g
-	for name, stuck := range map[string]sync.Locker{"in": &g.in, "out": &g.out} {
+	for name, stuck := range map[string]sync.Locker{"in": &g.outbound.mu, "out": &g.local.writeMu} {
 		stuck.Lock()
 		answered := make(chan struct{})
 		go func() { g.Probe(); close(answered) }()

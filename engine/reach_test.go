@@ -7,10 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/packet/packettest"
 	"sheaf/netstack"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
-	"sheaf/tunnel"
 )
 
 func prefixList(list string) (all []netip.Prefix) {
@@ -31,17 +34,16 @@ var aHost = netstack.HostNetworks{
 func onHost(t *testing.T, reach string) (*Gateway, *peer) {
 	t.Helper()
 	g, _ := hub(t, map[string]string{"plant": "10.1.0.0/16 10.99.0.0/24 fd01::/64", "other": "10.3.0.0/16"})
-	g.router.forwards = true
-	g.survey(aHost)
-	p := g.peers["plant"]
-	if err := p.bound(&Peer{Reach: append([]string(nil), strings.Fields(reach)...)}, Rate{}); err != nil {
+	g.router.setLocal(g.cfg, aHost, true)
+	p := g.peers.ByName("plant")
+	if err := p.configure(&Config{}, &Peer{Reach: append([]string(nil), strings.Fields(reach)...)}); err != nil {
 		t.Fatal(err)
 	}
 	return g, p
 }
 
 func passes(g *Gateway, now time.Duration, p *peer, packet []byte) bool {
-	return len(g.filter(now, p, [][]byte{packet})) == 1
+	return len(g.inbound.filter(now, p, [][]byte{packet})) == 1
 }
 
 func TestReach(t *testing.T) {
@@ -70,7 +72,7 @@ func TestReach(t *testing.T) {
 			if strings.Contains(dst, ":") {
 				src = "fd01::7"
 			}
-			if passes(g, 0, p, datagram(src, dst)) {
+			if passes(g, 0, p, packettest.UDP(src, dst)) {
 				got = append(got, dst)
 			}
 		}
@@ -84,7 +86,7 @@ func TestReach(t *testing.T) {
 // A peer's prefix around the gateway's own address does not make that the peer's.
 func TestOwnAddressIsNoPeers(t *testing.T) {
 	g, p := onHost(t, "")
-	if !passes(g, 0, p, datagram("10.99.0.1", "10.2.0.10")) || passes(g, 0, p, datagram("10.99.0.2", "10.2.0.10")) {
+	if !passes(g, 0, p, packettest.UDP("10.99.0.1", "10.2.0.10")) || passes(g, 0, p, packettest.UDP("10.99.0.2", "10.2.0.10")) {
 		t.Errorf("refused: %+v", p.refused.load())
 	}
 }
@@ -92,12 +94,11 @@ func TestOwnAddressIsNoPeers(t *testing.T) {
 // [terminate] would connect to the host's own address inside its prefix.
 func TestReachWithoutADevice(t *testing.T) {
 	g, p := onHost(t, "")
-	g.router.forwards = false
-	g.cfg.Terminate = &Terminate{Prefixes: Prefixes{{netip.MustParsePrefix("10.2.0.0/24")}, {netip.MustParsePrefix("192.0.2.2/32")}}}
-	g.cfg.Address = Prefixes{{netip.MustParsePrefix("10.99.0.2/24")}}
-	g.survey(aHost)
+	g.cfg.Terminate = &Terminate{Prefixes: Prefixes{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}, {Prefix: netip.MustParsePrefix("192.0.2.2/32")}}}
+	g.cfg.Address = Prefixes{{Prefix: netip.MustParsePrefix("10.99.0.2/24")}}
+	g.router.setLocal(g.cfg, aHost, false)
 	for dst, want := range map[string]bool{"10.2.0.10": true, "10.2.0.1": false, "192.0.2.2": true, "10.99.0.2": true, "10.3.0.7": false} {
-		if passes(g, 0, p, datagram("10.1.0.7", dst)) != want {
+		if passes(g, 0, p, packettest.UDP("10.1.0.7", dst)) != want {
 			t.Errorf("%s: reached is not %v", dst, want)
 		}
 	}
@@ -107,13 +108,15 @@ func TestReachWithoutADevice(t *testing.T) {
 func TestHostGetsAnswersOnly(t *testing.T) {
 	g, p := onHost(t, "")
 	of := func(proto byte) []byte {
-		return set(append(datagram("10.1.0.7", "10.99.0.2"), make([]byte, 12)...), 9, proto)
+		return packettest.Set(append(packettest.UDP("10.1.0.7", "10.99.0.2"), make([]byte, 12)...), 9, proto)
 	}
-	tcp := func(flags byte) []byte { return set(of(ip.TCP), 20+flagsAt, flags) }
+	tcp := func(flags byte) []byte { return packettest.Set(of(ip.TCP), 20+header.TCPFlagsOffset, flags) }
 	about := func(dst string) []byte {
-		return netstack.AppendUnreachable(nil, datagram("10.99.0.2", dst), netstack.NoHost, netip.MustParseAddr("10.1.0.1"))
+		return netstack.AppendUnreachable(nil, packettest.UDP("10.99.0.2", dst), netstack.NoHost, netip.MustParseAddr("10.1.0.1"))
 	}
-	icmp6 := func(kind byte) []byte { return set(set(datagram("fd01::7", "fd02::1"), 6, ip.ICMPv6), 40, kind) }
+	icmp6 := func(kind byte) []byte {
+		return packettest.Set(packettest.Set(packettest.UDP("fd01::7", "fd02::1"), 6, ip.ICMPv6), 40, kind)
+	}
 	for _, tt := range []struct {
 		name   string
 		packet []byte
@@ -123,15 +126,15 @@ func TestHostGetsAnswersOnly(t *testing.T) {
 		{"SYN and FIN", tcp(byte(parsers.FlagSYN | parsers.FlagFIN)), false},
 		{"SYN and ACK", tcp(byte(parsers.FlagSYN | parsers.FlagACK)), true},
 		{"RST", tcp(byte(parsers.FlagRST)), true},
-		{"a first fragment that ends before the flags", set(tcp(0xFF), 6, 0x20)[:20+flagsAt], false},
-		{"a later fragment", set(tcp(0), 7, 3), true},
-		{"a ping", set(of(ip.ICMP), 20, echo4), true},
-		{"a ping's answer, IPv6", icmp6(echoReply6), true},
-		{"a redirect", set(of(ip.ICMP), 20, 5), false},
+		{"a first fragment that ends before the flags", packettest.Set(tcp(0xFF), 6, 0x20)[:20+header.TCPFlagsOffset], false},
+		{"a later fragment", packettest.Set(tcp(0), 7, 3), true},
+		{"a ping", packettest.Set(of(ip.ICMP), 20, byte(header.ICMPv4Echo)), true},
+		{"a ping's answer, IPv6", icmp6(byte(header.ICMPv6EchoReply)), true},
+		{"a redirect", packettest.Set(of(ip.ICMP), 20, 5), false},
 		{"a router advertisement", icmp6(134), false},
 		{"an error about what went to the peer", about("10.1.0.7"), true},
 		{"an error about what went to another", about("10.3.0.7"), false},
-		{"IP in IP", set(of(4), 20+flagsAt, 0xFF), false},
+		{"IP in IP", packettest.Set(of(4), 20+header.TCPFlagsOffset, 0xFF), false},
 		{"nothing behind the header", of(ip.ICMP)[:20], false},
 	} {
 		if passes(g, 0, p, tt.packet) != tt.ok {
@@ -142,14 +145,15 @@ func TestHostGetsAnswersOnly(t *testing.T) {
 
 func TestHostGetsAnswersToDatagrams(t *testing.T) {
 	g, p := onHost(t, "")
-	p.lanes[tunnel.ClassBulk] = idleLane()
 	between := func(src, dst string, from, to int) []byte {
-		b := datagram(src, dst)
+		b := packettest.UDP(src, dst)
 		binary.BigEndian.PutUint32(b[20:], uint32(from)<<16|uint32(to))
 		return b
 	}
 	const first = 30000
-	ask := func(now time.Duration, port int) { g.laneOf(now, fromHost, between("10.99.0.2", "10.1.0.7", port, 53)) }
+	ask := func(now time.Duration, port int) {
+		g.outbound.selectLane(now, fromHost, between("10.99.0.2", "10.1.0.7", port, 53))
+	}
 	want := func(now time.Duration, port int, ok bool) {
 		t.Helper()
 		if passes(g, now, p, between("10.1.0.7", "10.99.0.2", 53, port)) != ok {
@@ -157,17 +161,17 @@ func TestHostGetsAnswersToDatagrams(t *testing.T) {
 		}
 	}
 	want(0, first, false)
-	for i := range 2*maxAsked - 1 {
+	for i := range 2*maxUDPFlows - 1 {
 		ask(0, first+i)
 	}
 	want(0, first, true)
 	want(0, first-1, false)
 	ask(0, first-1)
 	want(0, first, false)
-	want(0, first+maxAsked, true)
-	ask(askedTime-1, first) // meets again what it forgot
-	want(2*askedTime-1, first, true)
-	want(3*askedTime-1, first, false)
+	want(0, first+maxUDPFlows, true)
+	ask(udpFlowTime-1, first) // meets again what it forgot
+	want(2*udpFlowTime-1, first, true)
+	want(3*udpFlowTime-1, first, false)
 }
 
 func TestWrongBounds(t *testing.T) {
@@ -189,7 +193,7 @@ func TestWrongBounds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, _ := parseReach(cfg.Peers[0].Reach); r.places[local] {
+	if r, _ := config.ParseReach(cfg.Peers[0].Reach); r.Local {
 		t.Error("an empty reach is taken for the default")
 	}
 }

@@ -3,31 +3,30 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"slices"
+	"log/slog"
 	"strings"
 
 	"sheaf/engine/internal/config"
 	"sheaf/tunnel"
 )
 
-// ErrInPart tells that a configuration was taken, its peers and their fingerprints among
-// it, but for what the error names.
-var ErrInPart = errors.New("taken in part")
+// ErrInPart reports that a reload applied the peers and their keys, but not everything else.
+var ErrInPart = errors.New("partly applied")
 
-// Reload makes the gateway's key, its peers with all that is said of them, rate, tariff and
-// the guests' ports those of another configuration. It touches no lane of a peer whose key
-// is still listed, unless the gateway's own is another one, and no port that stays.
+// Reload applies the key, peers, rate limits, tariff and VM ports of a new configuration. It does
+// not disturb unchanged ports, nor any peer whose key is still listed, unless the gateway's own key
+// has changed.
 //
-// Whoever is no longer listed is shut out when Reload returns, whatever else could not be
-// done: the error then matches [ErrInPart]. That is so where the key cannot be read, and
-// where something differs that takes a restart. With any other error nothing has changed.
+// If the error is nil or matches [ErrInPart], every peer that is no longer listed has been
+// disconnected. ErrInPart is returned, for example, if the key file is unreadable or a change needs
+// a restart. After any other error, nothing has changed.
 func (g *Gateway) Reload(cfg *Config) error {
-	g.reloading.Lock()
-	defer g.reloading.Unlock()
-	key, left := tunnel.LoadKey(cfg.Key)
-	if left != nil {
-		key, left = g.key, fmt.Errorf("the gateway keeps the key that it has: %w", left)
+	g.reloadMu.Lock()
+	defer g.reloadMu.Unlock()
+	logWarnings(g.log, cfg)
+	key, keyErr := tunnel.LoadKey(cfg.Key)
+	if keyErr != nil {
+		key, keyErr = g.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
 	}
 	peers, err := config.TunnelPeers(cfg, key)
 	if err != nil {
@@ -36,58 +35,42 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err := g.tunnel.Reload(key, peers); err != nil {
 		return err
 	}
-	left = errors.Join(left, config.CheckCredential(g.cfg, cfg), g.setPeers(cfg), g.setKey(key), g.account.Configure(cfg.Tariff(), cfg.MonthPath()))
-	if g.guests != nil && cfg.VM != nil {
-		left = errors.Join(left, g.guests.ports.reload(cfg.VM.Ports))
+	err = errors.Join(
+		keyErr,
+		config.CheckCredential(g.cfg, cfg),
+		g.peers.follow(g.tunnel, peers),
+		g.peers.configure(cfg),
+		g.routes.configure(cfg.Peers),
+		g.setKey(key),
+		g.account.Configure(cfg.Tariff(), cfg.MonthPath()),
+	)
+	if g.local.guests != nil && cfg.VM != nil {
+		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
 	}
 	if keys := config.NeedRestart(g.cfg, cfg); len(keys) > 0 {
-		left = errors.Join(left, fmt.Errorf("restart the gateway to change %s", strings.Join(keys, ", ")))
+		err = errors.Join(err, fmt.Errorf("restart the gateway to change %s", strings.Join(keys, ", ")))
 	}
-	if left != nil {
-		return fmt.Errorf("%w: %w", ErrInPart, left)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInPart, err)
 	}
 	return nil
 }
 
-// setKey notes the key that the tunnel has now. Fallback routes are known by it.
+// setKey records the tunnel's new key and updates the fallback routes, whose metric depends on it.
 func (g *Gateway) setKey(key tunnel.Key) error {
 	if key.Fingerprint() == g.key.Fingerprint() {
 		return nil
 	}
 	g.key = key
-	g.log.Info("the gateway has another key", "fingerprint", key.Fingerprint())
-	if g.device == nil {
+	g.log.Info("gateway key changed", "fingerprint", key.Fingerprint())
+	if g.local.tun == nil {
 		return nil
 	}
-	return g.device.SetFallback(g.fallback())
+	return g.local.tun.SetFallback(configuredFallback(g.cfg.TUN, key.Fingerprint()))
 }
 
-// setPeers makes the peers and the routes those of a configuration, whose peers the tunnel
-// has. Routes are added before others are removed, so that what lies behind a peer before and
-// after has no moment in which it leaves by another route.
-func (g *Gateway) setPeers(cfg *Config) (all error) {
-	g.routes.Lock()
-	defer g.routes.Unlock()
-	for _, p := range g.sortedPeers() {
-		if !slices.ContainsFunc(cfg.Peers, func(pc Peer) bool { return pc.Name == p.name }) {
-			g.removePeer(p)
-		}
+func logWarnings(log *slog.Logger, cfg *Config) {
+	for _, warning := range cfg.Warnings() {
+		log.Warn("deprecated configuration", "warning", warning)
 	}
-	want := make(map[netip.Prefix]bool)
-	for i := range cfg.Peers {
-		p, err := g.putPeer(&cfg.Peers[i], cfg)
-		if err != nil {
-			return errors.Join(all, err)
-		}
-		for _, a := range cfg.Peers[i].Allowed {
-			want[a.Prefix] = true
-			all = errors.Join(all, g.putRoute(a.Prefix, p))
-		}
-	}
-	for prefix := range g.router.table.Load().All() {
-		if !want[prefix] {
-			all = errors.Join(all, g.dropRoute(prefix))
-		}
-	}
-	return all
 }

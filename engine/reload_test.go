@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/engine/internal/packet/packettest"
 )
 
 // reload has a site take a configuration with some texts replaced, old and new in turn.
@@ -112,7 +114,7 @@ func TestReloadOfRoutesAndBounds(t *testing.T) {
 	s, _ := lone(t)
 	cfg := *s.g.cfg
 	cfg.Peers = append([]Peer(nil), cfg.Peers...)
-	cfg.Peers[0].Allowed = Prefixes{{netip.MustParsePrefix("10.8.0.0/16")}}
+	cfg.Peers[0].Allowed = Prefixes{{Prefix: netip.MustParsePrefix("10.8.0.0/16")}}
 	cfg.Peers[0].Reach, cfg.Rate.Packets = []string{"peers"}, 7
 	if err := s.g.Reload(&cfg); err != nil {
 		t.Fatal(err)
@@ -120,7 +122,7 @@ func TestReloadOfRoutesAndBounds(t *testing.T) {
 	if got := listed(s.g.Routes()); got != "[{10.1.7.0/24 b} {10.8.0.0/16 a} {fd00::/16 b}]" {
 		t.Errorf("routes %s", got)
 	}
-	if a := s.g.peers["a"]; !passes(s.g, 0, a, datagram("10.8.0.1", "10.1.7.1")) || a.meter.Rate().Packets != 7 {
+	if a := s.g.peers.ByName("a"); !passes(s.g, 0, a, packettest.UDP("10.8.0.1", "10.1.7.1")) || a.meter.Rate().Packets != 7 {
 		t.Errorf("reach %+v, rate %+v", a.reach.Load(), a.meter.Rate())
 	}
 }

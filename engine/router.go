@@ -2,70 +2,113 @@ package engine
 
 import (
 	"net/netip"
+	"slices"
 	"sync/atomic"
 
 	"github.com/gaissmai/bart"
 
+	"sheaf/engine/internal/config"
 	"sheaf/netstack"
-	"sheaf/parsers"
-	"sheaf/parsers/ip"
-	"sheaf/tunnel"
 )
 
-// A router says which peer a packet goes to, by the longest prefix, and whose an
-// address is. Its tables are replaced as a whole, so that packets never wait for a change.
+// router decides whom an address belongs to, by the longest prefix among the peers' routes and the
+// networks at this end. Look-ups take no lock.
 type router struct {
-	table    atomic.Pointer[bart.Table[holder]] // what lies behind peers
-	near     atomic.Pointer[bart.Table[holder]] // what is at this end; see survey
-	forwards bool                               // the port is a device, so packets go wherever the host routes them; read only
-	brokers  map[uint16]bool                    // ports that are a broker's; read only
+	peers *peerRegistry
+	local atomic.Pointer[localNetworks]
 }
 
-func newRouter(reg *parsers.Registry) *router {
-	r := &router{brokers: make(map[uint16]bool)}
-	r.table.Store(&bart.Table[holder]{})
-	r.near.Store(&bart.Table[holder]{})
-	for _, p := range reg.ServerPorts() {
-		r.brokers[p] = true
-	}
+// zone is a class of addresses, as the reach setting names them.
+type zone uint8
+
+const (
+	zoneOther   zone = iota // The address is on the Internet, link-local or multicast.
+	zoneLocal               // The address is in a network behind this gateway.
+	zoneGateway             // The address belongs to the gateway's host.
+	zonePeers               // The address is in a peer's subnet.
+)
+
+// location is the result of looking up an address.
+type location struct {
+	zone zone
+	// bits is the length of the prefix that matched.
+	bits int
+	// route is nil outside zonePeers.
+	route *peerRoute
+}
+
+// localNetworks describes this end. It is replaced when the host's addresses or routes change.
+type localNetworks struct {
+	table bart.Table[location]
+	// forwarding is true in TUN mode, where a packet can go wherever the host routes it.
+	forwarding bool
+}
+
+// sharedAddressSpace is the range for carrier-grade NAT (RFC 6598). Like the private ranges it counts
+// as local by default, because a default route does not lead it out of an organisation.
+var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
+
+func newRouter(peers *peerRegistry) *router {
+	r := &router{peers: peers}
+	r.local.Store(new(localNetworks))
 	return r
 }
 
-// to returns the peer behind which an address lies.
-func (r *router) to(dst netip.Addr) *peer {
-	h, _ := r.table.Load().Lookup(dst)
-	return h.peer
-}
-
-// reports tells whether a packet from the peer is an ICMP error about one that was
-// routed to it. Such errors come from any router on the way, whose addresses nobody
-// lists in allowed, and path MTU discovery needs them. What they quote says whether
-// they are the peer's to send: a packet to what lies behind it, from what does not.
-func (r *router) reports(p *peer, packet []byte) bool {
-	src, dst, ok := netstack.Quoted(packet)
-	return ok && r.holder(dst).peer == p && r.holder(src).peer != p
-}
-
-// class returns the lane for a packet with the header h. It depends on nothing but
-// what all packets of a conversation have in common, both ways, so that none
-// overtakes another: pub-sub and what is not TCP or UDP, such as a ping, go before
-// the rest.
-//
-// Fragments are the exception. All but the first do not say their ports, and all of a
-// datagram take one lane, which is that of the rest: they may be overtaken by whole
-// packets of their conversation. So may packets whose headers are malformed, of which
-// nothing but the addresses is known.
-func (r *router) class(h *ip.Header) tunnel.Class {
-	if h.Fragment.Part() {
-		return tunnel.ClassBulk
+// locate looks up an address. A peer wins a tie, but never takes an address of the host itself.
+func (r *router) locate(a netip.Addr) location {
+	local := r.local.Load()
+	here, isHere := local.table.Lookup(a)
+	switch route := r.peers.ByAddr(a); {
+	case route != nil && (!isHere || here.zone != zoneGateway && route.Prefix.Bits() >= here.bits):
+		return location{zonePeers, route.Prefix.Bits(), route}
+	case isHere:
+		return here
+	case !local.forwarding, a.IsPrivate() && !a.Is4In6(), sharedAddressSpace.Contains(a):
+		return location{zone: zoneLocal}
 	}
-	switch h.Proto {
-	case ip.ICMP, ip.ICMPv6:
-		return tunnel.ClassMessages
-	case ip.TCP, ip.UDP:
-		if src, dst := h.Ports(); r.brokers[src] || r.brokers[dst] {
-			return tunnel.ClassMessages
+	return location{zone: zoneOther}
+}
+
+// belongsTo reports whether p may use a as a source address.
+func (r *router) belongsTo(a netip.Addr, p *peer) bool { return r.locate(a).route.Allows(p) }
+
+// within reports whether reach permits all traffic to the address a at this location. A listed prefix
+// covers the gateway's host or a peer's subnet only if it is at least as specific as they are:
+// permitting 10.0.0.0/8 for the servers does not let the sites inside it talk to each other.
+func (l location) within(reach *config.Reach, a netip.Addr) bool {
+	if l.zone == zoneLocal && reach.Local || l.zone == zoneGateway && reach.Gateway || l.zone == zonePeers && reach.Peers {
+		return true
+	}
+	return slices.ContainsFunc(reach.Prefixes, func(p netip.Prefix) bool {
+		return p.Contains(a) && (l.zone == zoneLocal || p.Bits() >= l.bits)
+	})
+}
+
+// setLocal replaces the networks at this end. In TUN mode, which forwarding indicates, packets can
+// reach all of the host's networks. Otherwise they reach only the prefixes of [terminate].
+func (r *router) setLocal(cfg *Config, host netstack.HostNetworks, forwarding bool) {
+	local := &localNetworks{forwarding: forwarding}
+	insert := func(z zone, prefixes ...netip.Prefix) {
+		for _, p := range prefixes {
+			local.table.Insert(p, location{zone: z, bits: p.Bits()})
 		}
 	}
-	return tunnel.ClassBulk
+	var terminated []netip.Prefix
+	if t := cfg.Terminate; t != nil {
+		terminated = config.List(t.Prefixes)
+	}
+	insert(zoneLocal, terminated...)
+	for _, p := range host.Routed {
+		// Link-local routes are excluded, because they lead to a cloud's metadata service.
+		if forwarding && p.Addr().IsGlobalUnicast() {
+			insert(zoneLocal, p)
+		}
+	}
+	for _, p := range host.Own {
+		if forwarding || slices.ContainsFunc(terminated, p.Overlaps) {
+			insert(zoneGateway, p)
+		}
+	}
+	insert(zoneLocal, config.LocalPrefixes(cfg)...)
+	r.local.Store(local)
 }

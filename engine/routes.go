@@ -1,88 +1,172 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"net/netip"
-	"strings"
+	"slices"
+	"sync"
 
 	"sheaf/engine/internal/config"
+	"sheaf/netstack"
 )
 
-// AddRoute routes a prefix to a peer, which may then also send from it.
-func (g *Gateway) AddRoute(r Route) error {
-	g.routes.Lock()
-	defer g.routes.Unlock()
+// routeEditor changes the routes in the peer registry and in the kernel together.
+type routeEditor struct {
+	peers *peerSet
+	// tun and vm may be nil.
+	tun *netstack.TUN
+	vm  *VM
+	log *slog.Logger
+
+	// mu serialises changes.
+	mu sync.Mutex
+}
+
+// configure makes the routes match the peers' allowed settings. It adds routes before it removes
+// any, so that no packet for a peer's subnet escapes by another route in between.
+func (e *routeEditor) configure(peers []Peer) (all error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	wanted := map[netip.Prefix]bool{}
+	for i := range peers {
+		p := e.peers.ByName(peers[i].Name)
+		for _, a := range peers[i].Allowed {
+			wanted[a.Prefix] = true
+			all = errors.Join(all, e.install(a.Prefix, p))
+		}
+	}
+	for route := range e.peers.Routes {
+		if !wanted[route.Prefix] {
+			all = errors.Join(all, e.uninstall(route.Prefix))
+		}
+	}
+	return all
+}
+
+// add adds one route. Adding an existing route again restores whatever the kernel has lost.
+func (e *routeEditor) add(r Route) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if !r.Prefix.IsValid() || r.Prefix != r.Prefix.Masked() {
-		return fmt.Errorf("%v is no prefix like 10.2.0.0/24", r.Prefix)
+		return fmt.Errorf("%v is not a network prefix such as 10.2.0.0/24", r.Prefix)
 	}
-	var names []string
-	for _, p := range g.sortedPeers() {
-		if names = append(names, p.name); p.name != r.Peer {
-			continue
-		}
-		switch h, ok := g.router.table.Load().Get(r.Prefix); {
-		case !ok:
-			if err := g.putRoute(r.Prefix, p); err != nil {
-				return err
-			}
-			g.log.Info("route added", "prefix", r.Prefix, "peer", p.name)
-			return nil
-		case h.peer != p:
-			return fmt.Errorf("%v already lies behind peer %q", r.Prefix, h.peer.name)
-		}
-		return g.restore()
-	}
-	return fmt.Errorf("no peer %q; there are %s", r.Peer, strings.Join(names, ", "))
-}
-
-// putRoute routes a prefix to a peer, whoever had it. routes is held.
-func (g *Gateway) putRoute(prefix netip.Prefix, p *peer) error {
-	if g.guests != nil {
-		if err := config.CheckOutsideGuests(g.guests.vm, prefix); err != nil {
-			return err
-		}
-	}
-	table := g.router.table.Load()
-	if _, had := table.Get(prefix); !had && g.device != nil {
-		if err := g.device.AddRoute(prefix); err != nil {
-			return err
-		}
-	}
-	g.router.table.Store(table.InsertPersist(prefix, holder{remote, prefix.Bits(), p}))
-	return nil
-}
-
-// DelRoute ends the route of a prefix.
-func (g *Gateway) DelRoute(r Route) error {
-	g.routes.Lock()
-	defer g.routes.Unlock()
-	h, ok := g.router.table.Load().Get(r.Prefix)
-	if !ok || r.Peer != "" && r.Peer != h.peer.name {
-		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
-	}
-	if err := g.dropRoute(r.Prefix); err != nil {
+	p, err := e.peers.find(r.Peer)
+	if err != nil {
 		return err
 	}
-	g.log.Info("route removed", "prefix", r.Prefix, "peer", h.peer.name)
+	switch old := e.peers.Route(r.Prefix); {
+	case old == nil || old.NextHop == nil:
+		if err = e.install(r.Prefix, p); err == nil {
+			e.log.Info("route added", "prefix", r.Prefix, "peer", p.name)
+		}
+	case old.NextHop != p:
+		err = fmt.Errorf("%v is already routed to peer %q", r.Prefix, old.NextHop.name)
+	case e.tun != nil:
+		_, err = e.tun.Restore()
+	}
+	return err
+}
+
+func (e *routeEditor) remove(r Route) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	old := e.peers.Route(r.Prefix)
+	if old == nil || r.Peer != "" && r.Peer != nextHopName(old) {
+		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
+	}
+	if err := e.uninstall(old.Prefix); err != nil {
+		return err
+	}
+	e.log.Info("route removed", "prefix", old.Prefix, "peer", nextHopName(old))
 	return nil
 }
 
-// dropRoute ends a route that there is. routes is held.
-func (g *Gateway) dropRoute(prefix netip.Prefix) error {
-	if g.device != nil {
-		if err := g.device.DelRoute(prefix); err != nil {
+// install makes p the next hop and the only permitted source of a prefix. The caller holds mu.
+func (e *routeEditor) install(prefix netip.Prefix, p *peer) error {
+	old := e.peers.Route(prefix)
+	if old != nil && old.NextHop == p {
+		return nil
+	}
+	if e.vm != nil {
+		if err := config.CheckOutsideGuests(e.vm, prefix); err != nil {
 			return err
 		}
 	}
-	g.router.table.Store(g.router.table.Load().DeletePersist(prefix))
+	if old == nil && e.tun != nil {
+		if err := e.tun.AddRoute(prefix); err != nil {
+			return err
+		}
+	}
+	err := e.peers.SetRoute(peerRoute{Prefix: prefix, NextHop: p, Sources: []*peer{p}})
+	if err != nil && old == nil { // A reload has just removed the peer.
+		return errors.Join(err, e.uninstall(prefix))
+	}
+	return err
+}
+
+// uninstall deletes a route. The caller holds mu.
+func (e *routeEditor) uninstall(prefix netip.Prefix) error {
+	if e.tun != nil {
+		if err := e.tun.DelRoute(prefix); err != nil {
+			return err
+		}
+	}
+	e.peers.DeleteRoute(prefix)
 	return nil
 }
 
-// Routes returns the routes in the order of their prefixes.
-func (g *Gateway) Routes() []Route {
+func nextHopName(r *peerRoute) string {
+	if r.NextHop == nil {
+		return ""
+	}
+	return r.NextHop.name
+}
+
+func (e *routeEditor) list() []Route {
 	routes := []Route{}
-	for prefix, h := range g.router.table.Load().AllSorted() {
-		routes = append(routes, Route{Prefix: prefix, Peer: h.peer.name})
+	for r := range e.peers.Routes {
+		routes = append(routes, Route{Prefix: r.Prefix, Peer: nextHopName(r)})
 	}
 	return routes
+}
+
+// inspect is like list, but also reports where the kernel disagrees.
+func (e *routeEditor) inspect() []Route {
+	_, faults := e.kernelFaults()
+	routes := e.list()
+	for i := range routes {
+		routes[i].Fault = faults[routes[i].Prefix]
+	}
+	return routes
+}
+
+// faults lists the problems of the TUN interface, followed by those of its routes.
+func (e *routeEditor) faults() []string {
+	general, byRoute := e.kernelFaults()
+	return append(general, slices.Sorted(maps.Values(byRoute))...)
+}
+
+func (e *routeEditor) kernelFaults() (general []string, byRoute map[netip.Prefix]string) {
+	if e.tun == nil {
+		return nil, nil
+	}
+	all, err := e.tun.Faults()
+	if err != nil {
+		general = append(general, err.Error())
+	}
+	byRoute = map[netip.Prefix]string{}
+	for _, f := range all {
+		switch {
+		case !f.Route.IsValid():
+			general = append(general, f.What)
+		case byRoute[f.Route] == "":
+			byRoute[f.Route] = f.What
+		default:
+			byRoute[f.Route] += "; " + f.What
+		}
+	}
+	return general, byRoute
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/netstack/certtest"
+	"sheaf/netstack/porttest"
 )
 
 // These tests run a hub with two sites. The owner's site carries a TLS connection, and the
@@ -28,7 +29,7 @@ const tlsHangGuard = time.Minute
 func startTLSHub(t *testing.T, tables [3]string) (owner, other *site) {
 	t.Helper()
 	var texts, peers [3]string
-	dir, listen := t.TempDir(), freePort(t)
+	dir, listen := t.TempDir(), porttest.Free(t)
 	for i := range texts {
 		key := filepath.Join(dir, fmt.Sprint(i))
 		peers[i] = fmt.Sprintf("[[peer]]\nname = \"g%d\"\nallowed = [\"10.%[1]d.0.0/24\"]\nfingerprint = %q\n", i, newKey(t, key))
@@ -190,7 +191,7 @@ func TestServerKeysStayWithTheirSite(t *testing.T) {
 						certificate, key := certtest.Write(t, t.TempDir(), "server", e.server.Certificates[0])
 						tables[0] = fmt.Sprintf(terminate+named+"to = %q\ncertificate = %q\nprivate_key = %q\n", echoServer(t), certificate, key)
 					}
-					local := [2]string{freePort(t), freePort(t)}
+					local := [2]string{porttest.Free(t), porttest.Free(t)}
 					for i, from := range local {
 						tables[i+1] = fmt.Sprintf("address = \"10.%d.0.1\"\n[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.0.0.10:8883\"\n"+named, i+1, from)
 					}
@@ -219,7 +220,7 @@ func TestClientKeysStayWithTheirSite(t *testing.T) {
 				}
 			})
 			tables := [3]string{fmt.Sprintf("address = \"10.0.0.1\"\n"+named+"keylog = %q\n", e.keyLog.Name())}
-			local := [2]string{freePort(t), freePort(t)}
+			local := [2]string{porttest.Free(t), porttest.Free(t)}
 			for i, to := range []net.Addr{e.address, replayer} {
 				tables[0] += fmt.Sprintf("[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.%d.0.10:8883\"\n", local[i], i+1)
 				tables[i+1] = fmt.Sprintf(named+"[terminate]\nprefixes = [\"10.%d.0.10/32\"]\nmap = { \"10.%[1]d.0.10:8883\" = %q }\n", i+1, to)

@@ -1,101 +1,110 @@
 package engine
 
 import (
-	"context"
+	"crypto/rand"
 	"errors"
-	"fmt"
-	"net/netip"
+	"slices"
 	"time"
 
-	"sheaf/engine/aggregate"
-	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/fairqueue"
-	"sheaf/engine/internal/lane"
-	"sheaf/engine/version"
-	"sheaf/engine/wire"
-	"sheaf/netstack"
+	"sheaf/engine/internal/tlskeys"
+	"sheaf/engine/internal/tlsterm"
 	"sheaf/tunnel"
 )
 
-// What a key that is not written in the configuration means, beside the defaults of
-// the packages below.
-const (
-	// An attempt to reach a peer, and the pause after many in vain: less than the
-	// tunnel's own, since hosts wait whose connections a gateway carries.
-	dialTimeout = 5 * time.Second
-	backoffMax  = 5 * time.Second
-)
-
-// setUp takes hold of what the gateway needs, in this order: what can fail for a
-// mistake in the configuration first, then the host's network, whose changes others
-// would notice.
-func (g *Gateway) setUp() (err error) {
-	if g.registry, err = config.Registry(g.cfg); err != nil {
-		return err
-	}
+// setUp creates the gateway's parts. Everything that a configuration mistake can break comes first.
+// Changes to the host's network come last, because other programs notice them.
+func (g *Gateway) setUp(network tunnel.Network) (err error) {
+	logWarnings(g.log, g.cfg)
 	if g.key, err = tunnel.LoadKey(g.cfg.Key); err != nil {
 		return err
 	}
-	if err := g.openServers(); err != nil {
+	if err := g.openAdmin(); err != nil {
 		return err
 	}
-	if g.secrets, err = openSecrets(g.cfg.TLS, g.log); err != nil {
+	if err := g.openTLS(); err != nil {
 		return err
 	}
-	g.closers = append(g.closers, g.secrets.Close)
-	if g.fronts, err = openFronts(g.cfg.TLS, g.secrets.writer, g.log); err != nil {
+	if err := g.buildDataPath(); err != nil {
 		return err
 	}
-	if err := g.openTunnel(); err != nil {
+	if err := g.openTunnel(network); err != nil {
 		return err
 	}
-	g.account = billing.New(g.log, g.tunnel.Total)
-	g.closers = append(g.closers, func() error { g.saved(); return g.account.Close() })
-	if err := g.account.Configure(g.cfg.Tariff(), g.cfg.MonthPath()); err != nil {
+	if err := g.openAccount(); err != nil {
 		return err
 	}
-	if err := g.openPort(); err != nil {
+	if err := g.local.open(g.tlsServers, g.key.Fingerprint()); err != nil {
 		return err
 	}
-	g.router = newRouter(g.registry)
-	if err := g.openHost(); err != nil {
+	if g.host, err = newHostWatcher(g.cfg, g.local.tun, g.router, network == nil); err != nil {
 		return err
 	}
-	if g.secrets != nil {
-		for server := range g.secrets.served {
-			g.router.brokers[server.Port()] = true // what is opened are messages
-		}
-	}
-	if err := g.setPeers(g.cfg); err != nil {
+	g.closers.push(g.host.close)
+	g.routes = &routeEditor{peers: g.peers, tun: g.local.tun, vm: g.cfg.VM, log: g.log}
+	if err := errors.Join(g.peers.configure(g.cfg), g.routes.configure(g.cfg.Peers)); err != nil {
 		return err
 	}
-	return g.dropStale()
+	return dropStaleFallbacks(g.local.tun, g.cfg.TUN, g.key.Fingerprint())
 }
 
-// openServers opens the control socket and the addresses for metrics and page.
-func (g *Gateway) openServers() (err error) {
-	if control := config.ControlPath(g.cfg); control != "" {
-		if g.control, err = listenControl(control); err != nil {
-			return err
-		}
-		g.closers = append(g.closers, g.control.Close)
+func (g *Gateway) openAdmin() error {
+	token, err := g.cfg.PageToken()
+	if err != nil {
+		return err
 	}
-	if g.cfg.Metrics != "" {
-		if g.metrics, g.scrape, err = g.listenMetrics(g.cfg.Metrics); err != nil {
-			return err
-		}
-		g.closers = append(g.closers, g.scrape.Close)
+	g.admin, err = admin.Listen(admin.Config{
+		Control: config.ControlPath(g.cfg), Metrics: g.cfg.Metrics, Page: g.cfg.PageAddress(), PageToken: token,
+	})
+	if err != nil {
+		return err
 	}
-	return g.openPage()
+	g.closers.push(g.admin.Close)
+	return nil
 }
 
-// openTunnel listens for peers, and is ready to call them.
-func (g *Gateway) openTunnel() (err error) {
-	tc := tunnel.Config{Key: g.key, Listen: g.cfg.Listen, Network: g.network, Logger: g.log, DialTimeout: dialTimeout, BackoffMax: backoffMax}
-	tc.KeepAlive = g.cfg.Times().Keepalive
-	tc.Repeat = g.cfg.Repeat.Duration
+func (g *Gateway) openTLS() (err error) {
+	if g.tlsKeys, err = tlskeys.Open(g.cfg.TLS, g.log); err != nil {
+		return err
+	}
+	g.closers.push(g.tlsKeys.Close)
+	g.tlsServers, err = tlsterm.Open(g.cfg.TLS, g.tlsKeys.Writer, g.log)
+	return err
+}
+
+// buildDataPath connects the parts that packets pass through. It opens nothing.
+func (g *Gateway) buildDataPath() error {
+	protocols, err := config.Registry(g.cfg)
+	if err != nil {
+		return err
+	}
+	codec, err := config.Lane(g.cfg, protocols)
+	if err != nil {
+		return err
+	}
+	g.memory.SetLimit(g.cfg.Memory.Process)
+	registry := new(peerRegistry)
+	g.router = newRouter(registry)
+	g.outbound = newOutbound(g.clock, g.router, g.local, slices.Concat(protocols.ServerPorts(), g.tlsKeys.ServerPorts()))
+	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
+	factory := &peerFactory{
+		cfg: g.cfg, codec: codec, clock: g.clock, log: g.log, memory: &g.memory,
+		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local,
+	}
+	rand.Read(factory.instance[:])
+	g.peers = &peerSet{peerRegistry: registry, newPeer: factory.newPeer, log: g.log}
+	return nil
+}
+
+func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
+	tc := tunnel.Config{
+		Key: g.key, Listen: g.cfg.Listen, Network: network, Logger: g.log,
+		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
+		StateFile:   config.StatePath(g.cfg, g.key.Fingerprint()),
+		DialTimeout: 5 * time.Second, BackoffMax: 5 * time.Second,
+	}
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err
 	}
@@ -105,146 +114,15 @@ func (g *Gateway) openTunnel() (err error) {
 	if g.tunnel, err = tunnel.New(tc); err != nil {
 		return err
 	}
-	g.closers = append(g.closers, g.tunnel.Close)
-	return nil
+	g.closers.push(g.tunnel.Close)
+	return g.peers.follow(g.tunnel, tc.Peers)
 }
 
-// openPort opens the device or the userspace stack, or, where it is alone, the router of
-// guests.
-func (g *Gateway) openPort() (err error) {
-	if g.port != nil { // it was given
-		return nil
-	}
-	c := g.cfg
-	if c.TUN != nil {
-		g.device, err = netstack.OpenTUN(netstack.TUNConfig{
-			Name: c.TUN.Name, Addresses: config.List(c.TUN.Address), MTU: c.TUN.MTU,
-			Offload: c.TUN.Offload == nil || *c.TUN.Offload, Fallback: g.fallback(),
-			Metric: uint32(c.TUN.Metric), Standby: c.TUN.Plain(),
-		})
-		if err != nil {
-			return err
-		}
-		g.port = g.device
-		g.closers = append(g.closers, g.device.Close)
-		return errors.Join(g.openAside(), g.openGuests())
-	}
-	if len(c.Forward) == 0 && c.Terminate == nil {
-		return g.openGuests()
-	}
-	g.openVsock()
-	if g.stack, err = netstack.NewStack(netstack.StackConfig{Addresses: config.List(c.Address), Memory: c.Memory.Connections}); err != nil {
-		return err
-	}
-	g.port = g.stack
-	g.closers = append(g.closers, g.stack.Close)
-	if err := g.openGuests(); err != nil {
-		return err
-	}
-	if err := g.terminate(c.Terminate); err != nil {
-		return err
-	}
-	for _, f := range c.Forward {
-		if err := g.forward(f); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// openAside opens the stack beside the device, where the gateway is a TLS server.
-func (g *Gateway) openAside() (err error) {
-	if len(g.fronts) == 0 {
-		return nil
-	}
-	if g.aside, err = openAside(fronts(g.fronts), g.cfg.TUN.MTU, g.cfg.Memory.Connections); err != nil {
-		return fmt.Errorf("[[tls]]: %w", err)
-	}
-	g.closers = append(g.closers, g.aside.Close)
-	return nil
-}
-
-// terminate has connections to the addresses of [terminate] end in the stack; t is
-// nil where there is no such table.
-func (g *Gateway) terminate(t *Terminate) error {
-	if t == nil {
-		return nil
-	}
-	servers, sockets, err := config.TerminateTargets(t)
-	if err != nil {
-		return err
-	}
-	_, err = g.stack.Terminate(netstack.TerminateConfig{
-		Prefixes: config.List(t.Prefixes), ProxyProtocol: t.Proxy, TLS: fronts(g.fronts), Via: g.via(sockets),
-		Map: func(a netip.AddrPort) netip.AddrPort {
-			if to, ok := servers[a]; ok {
-				return to
-			}
-			return a
-		},
+func (g *Gateway) openAccount() error {
+	g.account = billing.New(g.log, g.tunnel.Total)
+	g.closers.push(func() error {
+		g.account.Savings(time.Now(), g.peers.totals().Plain)
+		return g.account.Close()
 	})
-	if err != nil {
-		return fmt.Errorf("[terminate]: %w", err)
-	}
-	return nil
-}
-
-// forward opens the local listener of a [[forward]].
-func (g *Gateway) forward(f Forward) error {
-	to, err := netip.ParseAddrPort(f.To)
-	if err != nil {
-		return fmt.Errorf("[[forward]]: to = %q: expected ADDR:PORT", f.To)
-	}
-	cfg := netstack.ForwardConfig{From: f.From, To: to, ProxyProtocol: f.Proxy, Changed: func(err error) { g.noteForward(f, err) }}
-	switch from, ok, err := config.VsockFrom(&f); {
-	case err != nil:
-		return fmt.Errorf("[[forward]]: %w", err)
-	case ok:
-		g.listenVsock(&cfg, from)
-	}
-	if _, err = g.stack.Forward(context.Background(), cfg); err != nil {
-		return fmt.Errorf("[[forward]]: %w", err)
-	}
-	return nil
-}
-
-// noteForward logs that a forward's server answers or, with err, does not.
-func (g *Gateway) noteForward(f Forward, err error) {
-	if err != nil {
-		g.log.Warn("server does not answer, connections are refused until it does", "from", f.From, "to", f.To, "err", err)
-		return
-	}
-	g.log.Info("server answers", "from", f.From, "to", f.To)
-}
-
-// newLane returns the runner of a peer's lane.
-func (g *Gateway) newLane(p *peer, class tunnel.Class, cfg aggregate.Config) *lane.Lane {
-	l := lane.Config{
-		Peer: p.name, Class: class, Codec: cfg, Mismatch: &p.mismatch,
-		Deliver:    func(packets [][]byte) { g.deliver(p, class, packets) },
-		Budget:     p.budget,
-		Meter:      &p.meter,
-		Stall:      g.cfg.StallTime(),
-		Clock:      func() time.Duration { return time.Since(g.since) },
-		Queue:      fairqueue.New(config.QueueLimits(g.cfg)),
-		StreamOnly: g.cfg.Datagrams != nil && !*g.cfg.Datagrams,
-		Log:        g.log,
-		Hello:      lane.NewHello(g.instance, g.stack != nil && g.guests == nil),
-	}
-	l.Self = lane.Identity{Program: version.Get().Short(), MTU: config.MTU(g.cfg), Wall: time.Now, Announce: class == tunnel.ClassMessages}
-	if class == tunnel.ClassMessages {
-		l.OnHello = func(instance [8]byte) { g.noteRun(p, instance) }
-	}
-	l.Hello.Limits = wire.Limits{} // by the budget
-	if g.stack != nil {
-		l.OnUp = g.stack.Retry
-	}
-	if c := g.secrets.config(); c != nil && class == tunnel.ClassMessages { // the lane of all servers that are named
-		c.Trusted = func(from netip.Addr) bool { return g.router.holder(from).peer == p }
-		l.TLS = seal.NewTable(*c, 0) // see propose
-		l.Hello.Seals = true
-	}
-	l.Wake = p.tunnel.Wake
-	l.Open = func(ctx context.Context) (lane.Stream, error) { return p.tunnel.Lane(ctx, class) }
-	return lane.New(l)
+	return g.account.Configure(g.cfg.Tariff(), g.cfg.MonthPath())
 }

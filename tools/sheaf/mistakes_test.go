@@ -201,7 +201,7 @@ func TestChangesAreLogged(t *testing.T) {
 	}
 	self, _ := os.FindProcess(os.Getpid()) // which is there
 	for changed, want := range map[string]string{
-		`key = "none.key"`:                    "the gateway keeps the key that it has",
+		`key = "none.key"`:                    "the gateway keeps its current key",
 		`key = "broker.key"`:                  "fingerprint is this gateway's own",
 		"key = 'clients.key'\nwindow = '9ms'": "restart the gateway to change window",
 		"key = 'clients.key'\nwindow = 9":     "line 2: window = 9",

@@ -16,7 +16,7 @@ func TestPort(t *testing.T) {
 	config := clitest.GuestsConfig(t)
 	dir := filepath.Dir(config)
 	_, stdout, _ := started(t, config)
-	if !strings.Contains(stdout.String(), "1 guest's port in 10.1.0.0/24") {
+	if !strings.Contains(stdout.String(), "1 VM port in 10.1.0.0/24") {
 		t.Errorf("up says %q", stdout)
 	}
 	port := func(args ...string) clitest.Result {
@@ -35,13 +35,13 @@ func TestPort(t *testing.T) {
 		{[]string{"add", "m2", m2, "--mac", "52:54:00:00:00:02", "--address", "10.1.0.12", "--save", config}, 0, "m2 is at " + m2 + "\n", ""},
 		{[]string{"add", "m3", m3, "--save", ports}, 0, "m3 is at " + m3 + "\n", ""},
 		{[]string{"add", "m4", m4, "--dial", "--save", filepath.Join(dir, "none", "x")}, 2, "", "in use, but was not saved"},
-		{[]string{"add", "m2", m4}, 2, "", `port "m2" is there already`},
+		{[]string{"add", "m2", m4}, 2, "", `port "m2" already exists`},
 		{[]string{"add", "m5", "bridge:x"}, 2, "", "where KIND is one of vhost-user, stream"},
 		{[]string{"add", "m5", "vhost-user:"}, 2, "", "the path of the socket is missing"},
 		{[]string{"add", "m5", m4, "--address", "10.1.0.12/24"}, 2, "", `--address "10.1.0.12/24": expected an address`},
 		{[]string{"add", "m5"}, 2, "", "1 argument given: expected NAME KIND:PATH"},
 		{[]string{"del"}, 2, "", "0 arguments given: expected NAME"},
-		{[]string{"del", "m9"}, 2, "", `port "m9" is not there`},
+		{[]string{"del", "m9"}, 2, "", `port "m9" does not exist`},
 		{[]string{"del", "m4"}, 0, "m4 is gone\n", ""},
 		{[]string{"show"}, 2, "", `unknown command "show": expected list, add or del`},
 		{nil, 2, "", "expected list, add or del"},

@@ -37,7 +37,7 @@ func TestRoute(t *testing.T) {
 		{[]string{"del", "10.3.0.0/16"}, 0, "10.3.0.0/16 is no longer behind broker\n", ""},
 		{[]string{"del", "10.3.0.0/16"}, 2, "", `10.3.0.0/16 is no route; see "sheaf route list"`},
 		{[]string{"del", "10.2.0.0/24", "broker"}, 0, "10.2.0.0/24 is no longer behind broker\n", ""},
-		{[]string{"add", "10.4.0.0/16", "nobody"}, 2, "", `no peer "nobody"; there are broker`},
+		{[]string{"add", "10.4.0.0/16", "nobody"}, 2, "", `no peer "nobody"; the gateway has broker`},
 		{[]string{"add", "10.4.0.1/16", "broker"}, 2, "", "did you mean 10.4.0.0/16?"},
 		{[]string{"add", "10.4.0.0", "broker", "--save", filepath.Join(filepath.Dir(saved), "none")}, 2, "", "in use, but was not saved"},
 		{[]string{"add", "ten", "broker"}, 2, "", `"ten" is no subnet like 10.2.0.0/24`},

@@ -151,7 +151,7 @@ func TestUpRefuses(t *testing.T) {
 		{"UDP port", "", []string{key, key + "\nlisten = \":" + udpPort + "\""}, []string{udpPort, "another program", "set listen to another port"}},
 		{"absent address", "", []string{key, key + "\nlisten = \"192.0.2.77:4747\""}, []string{"192.0.2.77:4747", "no such address"}},
 		{"forward port", "", []string{p.Local, tcp.Addr().String()}, []string{"[[forward]]", tcp.Addr().String(), "choose another port"}},
-		{"control is a file", "", []string{p.Control, file("file")}, []string{file("file"), "something else at that path"}},
+		{"control is a file", "", []string{p.Control, file("file")}, []string{file("file"), "is not a socket"}},
 		{"control without folder", "", []string{p.Control, file("none/c.sock")}, []string{"none/c.sock", "set control to a path in a folder that exists"}},
 		{"MTU of 5", "", device("address = [\"10.99.0.1/24\"]\nmtu = 5\n"), []string{"mtu = 5", "576"}},
 		{"MTU for IPv6", "", device("address = [\"fd99::1/64\"]\nmtu = 1000\n"), []string{"mtu = 1000", "1280"}},

@@ -104,3 +104,18 @@ type Route struct {
 	// Fault explains why packets do not take the route. It is ignored in requests.
 	Fault string `json:"fault,omitempty"`
 }
+
+// Totals counts the bytes of all peers in both directions.
+type Totals struct {
+	// Plain counts the original IP packets, which is what the link would carry without the tunnel.
+	Plain uint64 `json:"plain"`
+	// Link counts what the link did carry. Setup is the part of it that was spent on connecting.
+	Link  uint64 `json:"link"`
+	Setup uint64 `json:"setup"`
+}
+
+// Sample holds the totals at one time.
+type Sample struct {
+	At int64 `json:"at"` // At is in Unix seconds.
+	Totals
+}

@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"sheaf/netstack"
+)
+
+// hostWatcher keeps the router informed about the host's addresses and routes.
+type hostWatcher struct {
+	cfg    *Config
+	router *router
+	hasTUN bool
+	// required is true if packets can reach addresses that only the host knows about.
+	required bool
+	// host is nil if the host is not being watched.
+	host *netstack.Host
+}
+
+// newHostWatcher gives the router its first view of this end. The tun argument may be nil. The host is
+// also watched for the tunnel's sake if the tunnel uses the host's network.
+func newHostWatcher(cfg *Config, tun *netstack.TUN, r *router, tunnelOnHost bool) (_ *hostWatcher, err error) {
+	w := &hostWatcher{cfg: cfg, router: r, hasTUN: tun != nil}
+	w.required = w.hasTUN || cfg.Terminate != nil && slices.ContainsFunc(cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
+	var networks netstack.HostNetworks
+	switch {
+	case w.required:
+		if w.host, err = netstack.OpenHost(tun); err != nil {
+			return nil, err
+		}
+		if networks, err = w.host.Networks(); err != nil {
+			return nil, errors.Join(err, w.close())
+		}
+	case tunnelOnHost:
+		w.host, _ = netstack.OpenHost(nil) // Where netlink is forbidden, the tunnel relies on keepalives.
+	}
+	r.setLocal(cfg, networks, w.hasTUN)
+	return w, nil
+}
+
+// watch updates the router and calls changed after each change, until ctx ends.
+func (w *hostWatcher) watch(ctx context.Context, changed func()) {
+	if w.host == nil {
+		return
+	}
+	defer context.AfterFunc(ctx, func() { _ = w.close() })()
+	w.host.Watch(func(networks netstack.HostNetworks) {
+		if w.required {
+			w.router.setLocal(w.cfg, networks, w.hasTUN)
+		}
+		changed()
+	})
+}
+
+func (w *hostWatcher) close() error {
+	if w.host == nil {
+		return nil
+	}
+	return w.host.Close()
+}

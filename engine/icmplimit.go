@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/packet"
+	"sheaf/parsers/ip"
+)
+
+// One flow gets an error every 100 ms, which is more often than TCP retransmits. All flows together
+// get 10,000 a second, so that thousands of clients learn of an outage at once.
+const (
+	replyEvery    = 100 * time.Millisecond
+	replyBurst    = 10
+	allReplyEvery = 100 * time.Microsecond
+	allReplyBurst = 10_000
+	replyFlows    = 1 << 13 // Flows whose hashes collide share a bucket.
+)
+
+// icmpLimiter limits the rate of ICMP errors (RFC 1812 section 4.3.2.8, RFC 4443 section 2.4 (f)).
+// It is not safe for concurrent use.
+type icmpLimiter struct {
+	all   limit.Bucket
+	flows [replyFlows]limit.Bucket
+	seed  maphash.Seed // The random seed prevents deliberate collisions.
+}
+
+func newICMPLimiter() *icmpLimiter { return &icmpLimiter{seed: maphash.MakeSeed()} }
+
+// allow reports whether a packet may be answered with an error, and charges for the answer.
+func (l *icmpLimiter) allow(now time.Duration, h *ip.Header) bool {
+	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
+	// the client may have received an earlier copy. Its next segment would then be reset.
+	if packet.TCPFlags(h).Contains(header.TCPFlagSyn | header.TCPFlagAck) {
+		return false
+	}
+	flow := &l.flows[l.hash(h)%replyFlows]
+	return flow.Take(now, replyEvery, replyBurst) && l.all.Take(now, allReplyEvery, allReplyBurst)
+}
+
+// hash hashes a packet's addresses, protocol and ports.
+func (l *icmpLimiter) hash(h *ip.Header) uint64 {
+	var key [16 + 16 + 4 + 1]byte
+	src, dst := h.Src().As16(), h.Dst().As16()
+	copy(key[:], src[:])
+	copy(key[16:], dst[:])
+	sport, dport := h.Ports()
+	binary.BigEndian.PutUint16(key[32:], sport)
+	binary.BigEndian.PutUint16(key[34:], dport)
+	key[36] = h.Proto
+	return maphash.Bytes(l.seed, key[:])
+}

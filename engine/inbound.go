@@ -1,0 +1,154 @@
+package engine
+
+import (
+	"log/slog"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/packet"
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+// inbound is the path of a packet from a peer to this end. It runs on the lane's reading goroutine:
+//
+//  1. The lane decodes a frame and calls deliver with its packets.
+//  2. The peer's meter drops the packets that exceed its rate.
+//  3. filter drops those whose source or destination the peer may not use.
+//  4. deliver writes the rest to the local ports, taking turns with other peers.
+type inbound struct {
+	clock  clock
+	router *router
+	local  *localSide
+	log    *slog.Logger
+	turns  turns
+}
+
+// deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
+// overwritten.
+func (in *inbound) deliver(p *peer, class tunnel.Class, packets [][]byte) {
+	now := in.clock.now()
+	n := p.meter.Admit(now, class, packets)
+	if excess := len(packets) - n; excess > 0 {
+		p.refused.rate.Add(uint64(excess))
+		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.name, "lane", class, "packets", excess)
+	}
+	for chunk := range slices.Chunk(in.filter(now, p, packets[:n]), in.turns.length(now, p)) {
+		if err := in.local.write(chunk); err != nil && !isClosed(err) {
+			in.log.Warn("packets not delivered", "peer", p.name, "packets", len(chunk), "err", err)
+		}
+		if len(chunk) == sharedTurn {
+			runtime.Gosched() // Otherwise this goroutine retakes the port before a waiting one wakes.
+		}
+	}
+}
+
+// filter returns the permitted packets in order, reusing the slice. It counts the others and logs
+// the first of them.
+func (in *inbound) filter(now time.Duration, p *peer, packets [][]byte) [][]byte {
+	var h ip.Header
+	keep := packets[:0]
+	for i, b := range packets {
+		_ = h.Parse(b) // Only the addresses have to be valid.
+		var message, setting string
+		switch {
+		case !in.sourceAllowed(p, &h):
+			p.refused.source.Add(1)
+			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
+		case !in.destinationAllowed(now, p, &h):
+			p.refused.reach.Add(1)
+			message, setting = "packet refused: destination is outside the peer's reach", "reach"
+		default:
+			keep = append(keep, b)
+			p.symptoms.Observe(now, tunnel.Received, &h)
+			p.devices.Count(monitor.ClientOf(&h, h.Dst()), len(b))
+			continue
+		}
+		if len(keep) == i {
+			p.symptoms.Refused(now, RefusedPacket{Key: setting, From: h.Src(), To: h.Dst()})
+			_, port := h.Ports()
+			in.log.Warn(message, "peer", p.name, "from", h.Src(), "to", h.Dst(), "port", port)
+		}
+	}
+	return keep
+}
+
+// sourceAllowed enforces the peer's allowed setting.
+func (in *inbound) sourceAllowed(p *peer, h *ip.Header) bool {
+	if h.Version == 0 || in.local.guests != nil && in.local.guests.Spoofed(h.Src()) {
+		return false
+	}
+	return in.router.belongsTo(h.Src(), p) || in.isRelatedError(p, h)
+}
+
+// destinationAllowed enforces the peer's reach setting. Servers whose TLS the gateway terminates
+// count as local, and the gateway's host may always receive replies to its own requests.
+func (in *inbound) destinationAllowed(now time.Duration, p *peer, h *ip.Header) bool {
+	reach, dst := p.reach.Load(), h.Dst()
+	at := in.router.locate(dst)
+	if at.within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
+		return true
+	}
+	_, port := h.Ports()
+	for _, service := range reach.Services {
+		if service.Addr() == dst && (service.Port() == port || in.isAuxiliary(p, h)) {
+			return true
+		}
+	}
+	return at.zone == zoneGateway && (in.isAuxiliary(p, h) || isReply(now, p, h))
+}
+
+// isRelatedError reports whether a packet is an ICMP error about a packet that was sent to the peer.
+// Path MTU discovery needs such errors, and they come from routers that nobody lists in allowed.
+func (in *inbound) isRelatedError(p *peer, h *ip.Header) bool {
+	src, dst, ok := netstack.Quoted(h.Packet)
+	return ok && in.router.belongsTo(dst, p) && !in.router.belongsTo(src, p)
+}
+
+// isAuxiliary reports whether a packet has no ports and may accompany any permitted flow. That is
+// true of pings, of related ICMP errors, and of later fragments, which are useless without the first.
+func (in *inbound) isAuxiliary(p *peer, h *ip.Header) bool {
+	request, reply := packet.Echo(h)
+	return request || reply || h.Fragment == ip.Later || in.isRelatedError(p, h)
+}
+
+// isReply reports whether a packet cannot start a conversation with the gateway's host. For TCP that
+// is any segment with ACK or RST, which no listener accepts (RFC 9293 section 3.10.7.2).
+func isReply(now time.Duration, p *peer, h *ip.Header) bool {
+	if h.Proto == ip.UDP {
+		return p.udpFlows.hasReverse(now, h)
+	}
+	return packet.TCPFlags(h).Intersects(header.TCPFlagAck | header.TCPFlagRst)
+}
+
+const (
+	// fullTurn is how many packets a peer writes before another may write. It is one batch of the
+	// TUN interface. A whole frame could occupy the interface for many milliseconds.
+	fullTurn = 128
+	// sharedTurn applies for one second after two peers have both been active. A packet can cost
+	// 20 µs, so full turns of a flood would add several milliseconds to the other peer's latency.
+	sharedTurn = 16
+)
+
+// turns detects whether several peers compete for the local ports.
+type turns struct {
+	last        atomic.Pointer[peer]
+	sharedUntil atomic.Int64
+}
+
+// length records that p is active, and returns how many packets it may write at a time.
+func (t *turns) length(now time.Duration, p *peer) int {
+	if last := t.last.Swap(p); last != p && last != nil {
+		t.sharedUntil.Store(int64(now + time.Second))
+	}
+	if int64(now) < t.sharedUntil.Load() {
+		return sharedTurn
+	}
+	return fullTurn
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/internal/packet/packettest"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// What a peer gets onto the LAN is a burst and then its rate, in packets and in bytes,
+// and is no other peer's loss.
+func TestRate(t *testing.T) {
+	for name, rate := range map[string]Rate{"packets": {Packets: 1000}, "bytes": {Bytes: 28_000}} {
+		synctest.Test(t, func(t *testing.T) {
+			g, out := hub(t, map[string]string{"a": "10.1.0.0/16", "b": "10.3.0.0/16"})
+			for _, p := range g.peers.All() {
+				if err := p.configure(&Config{Rate: Rate{Packets: 5000, Burst: Duration{Duration: time.Second, Set: true}}}, &Peer{Rate: rate}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			send := func(peer string, class tunnel.Class, n, want int) {
+				t.Helper()
+				p := g.peers.ByName(peer)
+				out.packets = nil
+				g.inbound.deliver(p, class, slices.Repeat([][]byte{packettest.UDP(map[string]string{"a": "10.1.0.7", "b": "10.3.0.7"}[peer], "10.2.0.10")}, n))
+				if refused := p.refused.rate.Swap(0); len(out.packets) != want || refused != uint64(n-want) {
+					t.Errorf("%s: %d of %d pass and %d are refused, want %d to pass", name, len(out.packets), n, refused, want)
+				}
+			}
+			send("a", tunnel.ClassMessages, 1000, 1000)
+			send("a", tunnel.ClassMessages, 1, 0)
+			send("b", tunnel.ClassMessages, 409_500, 1000)
+			time.Sleep(100 * time.Millisecond)
+			send("a", tunnel.ClassBulk, 1, 0)
+			send("a", tunnel.ClassMessages, 101, 100)
+			time.Sleep(time.Hour)
+			send("a", tunnel.ClassBulk, 8192, 500)
+			send("a", tunnel.ClassMessages, 8192, 500)
+		})
+	}
+}
+
+// A peer that has the port to itself has long turns.
+func TestTurnsAreShortWhileShared(t *testing.T) {
+	var at turns
+	a, b := &peer{}, &peer{}
+	got := [...]int{at.length(0, a), at.length(1, a), at.length(2, b), at.length(time.Second+1, b), at.length(time.Second+2, b)}
+	if got != [...]int{fullTurn, fullTurn, sharedTurn, sharedTurn, fullTurn} {
+		t.Error(got)
+	}
+}
+
+// A peer may send from its prefixes, and from anywhere errors about what was sent
+// to them.
+func TestDeliver(t *testing.T) {
+	g, out := hub(t, map[string]string{
+		"broker":  "10.2.0.0/24 fd02::/64",
+		"clients": "10.1.0.0/16 10.2.0.128/25 fd01::/64",
+	})
+	about := func(src, dst, from string) []byte {
+		return netstack.AppendUnreachable(nil, packettest.UDP(src, dst), netstack.NoHost, netip.MustParseAddr(from))
+	}
+	truncated := about("10.1.0.7", "10.2.0.10", "172.16.2.2")[:20+8+19]
+	binary.BigEndian.PutUint16(truncated[2:], uint16(len(truncated)))
+	forged := about("10.1.0.7", "10.2.0.10", "172.16.2.2")
+	copy(forged[16:20], []byte{10, 1, 0, 8})
+	for _, tt := range []struct {
+		name   string
+		packet []byte
+		ok     bool
+	}{
+		{"from its prefix", packettest.UDP("10.2.0.10", "10.1.0.7"), true},
+		{"malformed behind its addresses", packettest.Set(packettest.UDP("fd02::10", "fd01::7"), 6, 60), true},
+		{"from elsewhere", packettest.UDP("172.16.2.2", "10.1.0.7"), false},
+		{"from the longer prefix of another", packettest.UDP("10.2.0.200", "10.1.0.7"), false},
+		{"from the last address before that", packettest.UDP("10.2.0.127", "10.1.0.7"), true},
+		{"an error from its prefix about anything", about("10.1.0.7", "10.7.0.1", "10.2.0.10"), true},
+		{"of a router", about("10.1.0.7", "10.2.0.10", "172.16.2.2"), true},
+		{"of a router, IPv6", about("fd01::7", "fd02::10", "fd16::2"), true},
+		{"of a router, to one of no peer", about("10.9.0.7", "10.2.0.10", "172.16.2.2"), true},
+		{"about what is behind nobody", about("10.1.0.7", "10.7.0.10", "172.16.2.2"), false},
+		{"about what is behind another", about("10.9.0.7", "10.1.0.7", "172.16.2.2"), false},
+		{"about what the longer prefix sends to another", about("10.1.0.7", "10.2.0.200", "172.16.2.2"), false},
+		{"about what it sent itself", about("10.2.0.11", "10.2.0.10", "172.16.2.2"), false},
+		{"to another than who sent it", forged, false},
+		{"truncated", truncated, false},
+		{"IPv6 about IPv4", append(about("fd01::7", "fd02::10", "fd16::2")[:48:48], packettest.UDP("10.1.0.7", "10.2.0.10")...), false},
+		{"nothing", nil, false},
+	} {
+		p := g.peers.ByName("broker")
+		out.packets = nil
+		p.refused.source.Store(0)
+		g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{tt.packet})
+		if ok := len(out.packets) == 1; ok != tt.ok || p.refused.source.Load() != map[bool]uint64{true: 0, false: 1}[ok] {
+			t.Errorf("%s: delivered %v, %d refused", tt.name, ok, p.refused.source.Load())
+		}
+		if tt.ok && len(out.packets) == 1 && fmt.Sprint(out.packets[0]) != fmt.Sprint(tt.packet) {
+			t.Errorf("%s: changed", tt.name)
+		}
+	}
+}
+
+// discard is a Port that drops what is written.
+type discard struct{ sink }
+
+func (*discard) Write([][]byte) error { return nil }
+
+func TestDeliverDoesNotAllocate(t *testing.T) {
+	g, _ := hub(t, map[string]string{"plant": "10.1.0.0/16"})
+	g.local.main = new(discard)
+	p, packets := g.peers.ByName("plant"), [][]byte{syn(1), syn(2)}
+	if n := testing.AllocsPerRun(100, func() { g.inbound.deliver(p, tunnel.ClassMessages, packets) }); n > 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+func BenchmarkFilter(b *testing.B) {
+	g, _ := hub(b, map[string]string{"plant": "10.1.0.0/16"})
+	g.router.setLocal(g.cfg, aHost, true)
+	p, packets := g.peers.ByName("plant"), [][]byte{syn(1)}
+	b.ReportAllocs()
+	for b.Loop() {
+		if len(g.inbound.filter(0, p, packets)) != 1 {
+			b.Fatal("refused")
+		}
+	}
+}

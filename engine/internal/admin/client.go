@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"time"
+
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
+)
+
+// pingTimeout exceeds the time for which a lane waits for a reply on the slowest supported link.
+const pingTimeout = 3 * time.Minute
+
+// Client talks to a running gateway through its control socket.
+type Client struct {
+	path string
+	http http.Client
+}
+
+// ErrNotRunning reports that nothing answers at the control socket.
+var ErrNotRunning = errors.New("no gateway is running")
+
+// NewClient returns a Client for the socket at path.
+func NewClient(path string) *Client {
+	return &Client{path: path, http: http.Client{
+		// A Client is never closed, so it keeps no connection.
+		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			var d net.Dialer
+			c, err := d.DialContext(ctx, "unix", path)
+			if err != nil {
+				return nil, err
+			}
+			if err := checkOwner(c.(*net.UnixConn), path); err != nil {
+				c.Close()
+				return nil, err
+			}
+			return c, nil
+		}},
+	}}
+}
+
+// Status returns the gateway's status.
+func (c *Client) Status(ctx context.Context) (s status.Gateway, err error) {
+	return s, c.do(ctx, http.MethodGet, "/status", nil, &s)
+}
+
+// Ping measures the round-trip times to a peer. On a slow link this can take minutes.
+func (c *Client) Ping(ctx context.Context, peer string) (p status.Ping, err error) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	return p, c.roundTrip(ctx, http.MethodPost, "/ping?peer="+url.QueryEscape(peer), nil, &p)
+}
+
+// Routes returns the gateway's routes.
+func (c *Client) Routes(ctx context.Context) (r []status.Route, err error) {
+	return r, c.do(ctx, http.MethodGet, "/routes", nil, &r)
+}
+
+// AddRoute routes a prefix to a peer until the next reload.
+func (c *Client) AddRoute(ctx context.Context, r status.Route) error {
+	return c.do(ctx, http.MethodPut, "/routes", r, nil)
+}
+
+// DelRoute removes a route until the next reload.
+func (c *Client) DelRoute(ctx context.Context, r status.Route) error {
+	return c.do(ctx, http.MethodDelete, "/routes", r, nil)
+}
+
+// Ports returns the status of the VM ports.
+func (c *Client) Ports(ctx context.Context) (p []status.Port, err error) {
+	return p, c.do(ctx, http.MethodGet, "/ports", nil, &p)
+}
+
+// AddPort adds a VM port until the next reload.
+func (c *Client) AddPort(ctx context.Context, p config.VMPort) error {
+	return c.do(ctx, http.MethodPut, "/ports", p, nil)
+}
+
+// DelPort removes a VM port.
+func (c *Client) DelPort(ctx context.Context, name string) error {
+	return c.do(ctx, http.MethodDelete, "/ports", config.VMPort{Name: name}, nil)
+}
+
+// do makes a request that the gateway can answer without asking a peer.
+func (c *Client) do(ctx context.Context, method, path string, in, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return c.roundTrip(ctx, method, path, in, out)
+}
+
+// roundTrip sends in as JSON and decodes the response into out, unless out is nil.
+func (c *Client) roundTrip(ctx context.Context, method, path string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://gateway"+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		if errors.Is(err, ErrControl) {
+			return errors.Unwrap(err)
+		}
+		if errors.Is(err, os.ErrPermission) {
+			return fmt.Errorf("%w %s: only the user that runs the gateway may use it: %w", ErrControl, c.path, os.ErrPermission)
+		}
+		if os.IsTimeout(err) {
+			return fmt.Errorf("%w %s: the gateway did not respond in time; check whether its process is suspended", ErrControl, c.path)
+		}
+		return fmt.Errorf("%w at %s (%v)", ErrNotRunning, c.path, errors.Unwrap(err))
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(firstLine(resp.Body))
+	}
+	if out == nil {
+		return nil
+	}
+	return json.NewDecoder(resp.Body).Decode(out)
+}
+
+func firstLine(r io.Reader) string {
+	s := bufio.NewScanner(io.LimitReader(r, 1<<12))
+	s.Scan()
+	return s.Text()
+}

@@ -1,0 +1,263 @@
+//go:build !slim
+
+package admin
+
+import (
+	"cmp"
+	"net/http"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/status"
+	"sheaf/netstack"
+)
+
+// slim is true in the slim build, which has neither metrics nor the page.
+const slim = false
+
+func metricsHandler(g Reporter) http.Handler {
+	reg := prometheus.NewRegistry()
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &collector{source: g})
+	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
+}
+
+// collector converts status snapshots to Prometheus metrics.
+type collector struct {
+	source Reporter
+
+	mu sync.Mutex
+	// reported holds the last values of transportBytes by label.
+	reported map[[3]string]uint64
+}
+
+// Describe sends nothing, because the set of metrics depends on the configuration.
+func (*collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements [prometheus.Collector].
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	s, out := c.source.Status(), scrape(ch)
+	out.gateway(&s)
+	for i := range s.Peers {
+		out.peer(&s.Peers[i])
+		out.link(&s.Peers[i])
+	}
+	c.transportBytes(out, s.Peers)
+	for i := range s.TLSServers {
+		out.tlsServer(&s.TLSServers[i])
+	}
+	if s.Month != nil {
+		out.month(s.Month)
+	}
+	if s.Stack != nil {
+		out.stack(s.Stack)
+	}
+	if s.Secrets != nil {
+		out.secrets(s.Secrets)
+	}
+	if s.Guests != nil {
+		out.guests(s.Guests)
+	}
+}
+
+// transportBytes reports the link bytes by purpose. A received frame counts as headers until it is
+// decoded, so that figure can fall. Prometheus would see a counter reset, so it is held instead.
+func (c *collector) transportBytes(out scrape, peers []status.Peer) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous := c.reported
+	c.reported = map[[3]string]uint64{}
+	for i := range peers {
+		for direction, t := range directions(&peers[i]) {
+			for kind, n := range t.Link.All {
+				labels := [3]string{peers[i].Name, direction, kind}
+				if previous[labels] <= t.BytesWire { // Otherwise the peer was removed and added again.
+					n = max(n, previous[labels])
+				}
+				c.reported[labels] = n
+				out.count(transportBytes, n, labels[:]...)
+			}
+		}
+	}
+}
+
+func directions(p *status.Peer) map[string]*status.Traffic {
+	return map[string]*status.Traffic{"sent": &p.Sent, "received": &p.Received}
+}
+
+// scrape receives the metrics of one request.
+type scrape chan<- prometheus.Metric
+
+func (out scrape) count(d *prometheus.Desc, n uint64, labels ...string) {
+	out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), labels...)
+}
+
+func (out scrape) gauge(d *prometheus.Desc, v float64, labels ...string) {
+	out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+}
+
+func (out scrape) flag(d *prometheus.Desc, set bool, labels ...string) {
+	v := 0.0
+	if set {
+		v = 1
+	}
+	out.gauge(d, v, labels...)
+}
+
+// counts reports one counter per map entry, with the key as the last label.
+func (out scrape) counts(d *prometheus.Desc, byLabel map[string]uint64, labels ...string) {
+	for last, n := range byLabel {
+		out.count(d, n, append(labels, last)...)
+	}
+}
+
+func (out scrape) gateway(s *status.Gateway) {
+	out.count(linkBytes, s.Link.Sent, "sent")
+	out.count(linkBytes, s.Link.Received, "received")
+	out.count(unroutable, s.Unroutable)
+	out.gauge(memoryLimit, float64(s.Memory.Limit))
+	out.gauge(tunFaults, float64(len(s.Faults)))
+	out.counts(tunLost, s.Losses.Reasons())
+	out.count(tunJoined, s.Joined)
+	for transport, n := range s.Calls {
+		out.gauge(halfOpen, float64(n.HalfOpen), transport)
+		out.count(retries, n.Retries, transport)
+		out.counts(incoming, map[string]uint64{
+			"accepted": n.Accepted, "refused": n.Refused, "evicted": n.Evicted, "busy": n.Busy, "unfinished": n.Unfinished,
+		}, transport)
+	}
+}
+
+func (out scrape) month(m *status.Month) {
+	out.gauge(monthBytes, float64(m.Bytes))
+	out.flag(monthFaults, m.Fault != "")
+	if m.Tariff.Budget > 0 {
+		out.gauge(monthBudget, float64(m.Tariff.Budget))
+	}
+	if m.Tariff.Currency != "" {
+		out.gauge(monthCost, m.Money, m.Tariff.Currency)
+	}
+}
+
+func (out scrape) peer(p *status.Peer) {
+	out.counts(peerRefused, map[string]uint64{"source": p.Refusals.Source, "reach": p.Refusals.Reach, "rate": p.Refusals.Rate}, p.Name)
+	out <- prometheus.MustNewConstMetric(peerThrottled, prometheus.CounterValue, p.Throttled.Seconds(), p.Name)
+	out.gauge(peerMemory, float64(p.Memory.Received), p.Name, "received")
+	out.gauge(peerMemory, float64(p.Memory.Sent), p.Name, "sent")
+	out.gauge(peerBudget, float64(p.Memory.Budget), p.Name)
+	out.count(peerMemoryEnded, p.Memory.Ended, p.Name)
+	if p.About != nil {
+		out.gauge(peerClock, p.About.ClockOffset.Seconds(), p.Name)
+	}
+	for direction, t := range directions(p) {
+		out.count(peerPackets, t.Packets, p.Name, direction)
+		out.count(peerFrames, t.Frames, p.Name, direction)
+		out.count(transportPackets, t.CarrierPackets, p.Name, direction)
+		out.counts(peerBytes, map[string]uint64{"ip": t.Bytes, "frames": t.BytesFrames, "wire": t.BytesWire}, p.Name, direction)
+	}
+	messages := map[status.MessageKind]uint64{}
+	for i := range p.Lanes {
+		out.lane(p.Name, &p.Lanes[i])
+		for kind, n := range p.Lanes[i].Messages {
+			messages[kind] += n
+		}
+	}
+	for kind, n := range messages {
+		out.count(peerMessages, n, p.Name, kind.Protocol, kind.Message)
+	}
+}
+
+func (out scrape) link(p *status.Peer) {
+	out.flag(peerUp, p.Up, p.Name)
+	out.gauge(linkState, 1, p.Name, p.State)
+	if !p.Up {
+		out.gauge(peerDown, 1, p.Name, cmp.Or(string(p.Cause), "other"))
+	}
+	if p.Connected {
+		out.gauge(linkRTT, p.RTT.Seconds(), p.Name, p.Carrier)
+		out.gauge(linkLoss, p.Loss, p.Name)
+	}
+	if p.Rate > 0 {
+		out.gauge(linkRate, float64(p.Rate)/8, p.Name)
+	}
+	if !p.NextAttempt.IsZero() {
+		out.gauge(linkNextAttempt, float64(p.NextAttempt.Unix()), p.Name)
+	}
+	out.count(datagrams, p.Datagrams.Sent, p.Name, "sent")
+	out.count(datagrams, p.Datagrams.Repeated, p.Name, "repeated")
+	out.count(datagramLosses, p.Datagrams.Losses, p.Name)
+}
+
+func (out scrape) lane(peer string, l *status.Lane) {
+	out.flag(laneUp, l.Up, peer, l.Class)
+	out.count(laneEpochs, l.Epochs, peer, l.Class)
+	out.count(laneDropped, l.Dropped, peer, l.Class)
+	out.count(laneVerbatim, l.Verbatim, peer, l.Class)
+	out.count(laneContexts, l.Contexts, peer, l.Class)
+	out <- prometheus.MustNewConstSummary(laneWait, l.Packets, l.Waited.Seconds(), nil, peer, l.Class)
+	out.counts(laneFlushes, l.Flushes, peer, l.Class)
+	out.counts(laneHits, l.Hits, peer, l.Class)
+
+	var unsupported uint64
+	for _, n := range l.TLS.Suites {
+		unsupported += n
+	}
+	out.count(tlsConnections, l.TLS.Connections, peer, l.Class, "opened")
+	out.count(tlsConnections, unsupported, peer, l.Class, seal.CarriedSuite.String())
+	out.count(tlsRecords, l.TLS.Records, peer, l.Class, "opened")
+	out.counts(tlsRecords, l.TLS.Carried, peer, l.Class)
+	out.count(tlsBytes, l.TLS.Bytes, peer, l.Class)
+}
+
+func (out scrape) secrets(s *status.Secrets) {
+	out.counts(tlsSecrets, map[string]uint64{"found": s.Connections, "met": s.Asked, "evicted": s.Evicted, "bad": s.Bad})
+	for _, k := range s.KeyLogs {
+		out.flag(tlsKeyLogUp, k.Fault == "", k.Path)
+	}
+}
+
+// tlsServer reports a TLS server under the first of its addresses.
+func (out scrape) tlsServer(s *status.TLSServer) {
+	server := s.Servers[0]
+	out.gauge(tlsServerOpen, float64(s.Stats.Active), server)
+	out.gauge(tlsServerExpiry, float64(s.Until.Unix()), server)
+	out.flag(tlsServerFaults, s.Fault != "", server)
+	out.count(tlsServerHandshakes, s.Stats.Opened-s.Stats.Resumed, server, "full")
+	out.count(tlsServerHandshakes, s.Stats.Resumed, server, "resumed")
+	out.counts(tlsServerHandshakes, s.Failed, server)
+}
+
+func (out scrape) stack(s *netstack.StackStats) {
+	out.count(stackLost, s.Stray, "stray")
+	out.count(stackLost, s.Dropped, "dropped")
+	out.gauge(stackMemory, float64(s.Memory.Limit), "limit")
+	out.gauge(stackMemory, float64(s.Memory.Held), "held")
+	out.gauge(stackMemory, float64(s.Memory.Share), "share")
+	for role, e := range map[string]netstack.EndStats{"forward": s.Forward, "terminate": s.Terminal} {
+		out.gauge(stackOpen, float64(e.Active), role)
+		out.counts(stackConnections, map[string]uint64{"opened": e.Opened, "refused": e.Refused, "failed": e.Failed}, role)
+	}
+}
+
+func (out scrape) guests(s *status.Guests) {
+	out.gauge(portFaults, float64(len(s.Faults)))
+	out.count(guestSpoofed, s.Spoofed)
+	for i := range s.Ports {
+		p := &s.Ports[i]
+		out.flag(portUp, p.Link.Up, p.Name)
+		out.count(portConnects, p.Link.Connects, p.Name)
+		out.count(portFrames, p.Link.Received, p.Name, "received")
+		out.count(portFrames, p.Link.Sent, p.Name, "sent")
+		out.count(portPackets, p.Counters.Passed, p.Name, "received")
+		out.count(portPackets, p.Counters.Sent, p.Name, "sent")
+		out.counts(portLost, p.Losses(), p.Name)
+		if v := p.Vsock; v != nil {
+			out.gauge(portOpenStreams, float64(v.Streams), p.Name)
+			out.count(portStreams, v.Calls, p.Name, "received")
+			out.count(portStreams, v.Dials, p.Name, "sent")
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
+	"sheaf/netstack/link"
+)
+
+// ErrControl reports that the control socket cannot be opened or trusted.
+var ErrControl = errors.New("control socket")
+
+// maxRequest limits the body of a control request, in bytes. A longer request is refused.
+const maxRequest = 4 << 10
+
+// Controller is the gateway as the owner of the control socket sees it.
+type Controller interface {
+	Reporter
+	Ping(ctx context.Context, peer string) (status.Ping, error)
+
+	// InspectRoutes returns the routes, with any fault that the host's routing table shows.
+	InspectRoutes() []status.Route
+	AddRoute(status.Route) error
+	DelRoute(status.Route) error
+
+	Ports() ([]status.Port, error)
+	AddPort(config.VMPort) error
+	DelPort(name string) error
+}
+
+// listenControl opens the control socket with mode 0600. It replaces a socket that a dead gateway
+// left behind, but not one that still accepts connections.
+func listenControl(path string) (net.Listener, error) {
+	if path == config.DefaultControl {
+		_ = os.Mkdir(filepath.Dir(path), 0o755) // If this fails, Listen reports the problem.
+	}
+	l, err := link.Listen(path)
+	switch {
+	case errors.Is(err, link.ErrInUse):
+		return nil, fmt.Errorf("%w %s: another gateway is running; stop it, or set control to another path", ErrControl, path)
+	case errors.Is(err, link.ErrOccupied):
+		return nil, fmt.Errorf("%w %s: the path exists and is not a socket", ErrControl, path)
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", ErrControl, err)
+	}
+	return ownerListener{l}, nil
+}
+
+func controlHandler(g Controller) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /status", query(func(*http.Request) (status.Gateway, error) { return g.Status(), nil }))
+	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))
+	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))
+	mux.Handle("PUT /routes", command(g.AddRoute))
+	mux.Handle("DELETE /routes", command(g.DelRoute))
+	mux.Handle("GET /ports", query(func(*http.Request) ([]status.Port, error) { return g.Ports() }))
+	mux.Handle("PUT /ports", command(g.AddPort))
+	mux.Handle("DELETE /ports", command(func(p config.VMPort) error { return g.DelPort(p.Name) }))
+	return mux
+}
+
+// query returns a handler that responds with the result of get as JSON.
+func query[T any](get func(*http.Request) (T, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		result, err := get(r)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(result)
+	}
+}
+
+// command returns a handler that passes the request's JSON body to apply.
+func command[T any](apply func(T) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var arg T
+		dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest))
+		dec.DisallowUnknownFields()
+		err := dec.Decode(&arg)
+		if err == nil {
+			err = apply(arg)
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		}
+	}
+}

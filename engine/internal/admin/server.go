@@ -1,0 +1,136 @@
+// Package admin serves a gateway's three HTTP interfaces: the control socket, the status page and
+// the Prometheus metrics. It also has the client for the control socket.
+//
+// Every response is built from a status snapshot on request, so an idle interface costs the data
+// path nothing. The slim build has only the control socket.
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"sheaf/engine/internal/status"
+)
+
+const (
+	// requestTimeout limits how long either side waits for a request or its response.
+	requestTimeout = 10 * time.Second
+	// maxViewers limits the connections to the page. Further connections wait.
+	maxViewers = 64
+)
+
+// Reporter is the read-only view of a gateway, which is all that the page and the metrics get.
+type Reporter interface {
+	Status() status.Gateway
+	// History returns samples of the traffic totals, oldest first.
+	History() []status.Sample
+	// Ready returns nil if traffic may be sent to the gateway. Anyone can read the error.
+	Ready() error
+}
+
+// Config says where to listen. An empty address disables that interface.
+type Config struct {
+	Control string // Control is the path of a Unix socket.
+	Metrics string
+	Page    string
+	// PageToken is the bearer token that the page requires, if any.
+	PageToken string
+}
+
+// Server owns the listening sockets.
+type Server struct {
+	control, metrics, page net.Listener
+	pageToken              string
+}
+
+// Listen opens all configured sockets, or none. Requests wait until [Server.Serve] is called.
+func Listen(cfg Config) (*Server, error) {
+	s := &Server{pageToken: cfg.PageToken}
+	var err error
+	if cfg.Control != "" {
+		s.control, err = listenControl(cfg.Control)
+	}
+	if err == nil && cfg.Metrics != "" {
+		s.metrics, err = listenTCP("metrics", cfg.Metrics)
+	}
+	if err == nil && cfg.Page != "" {
+		s.page, err = listenTCP("http", cfg.Page)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// listenTCP listens on the address of a configuration key.
+func listenTCP(key, address string) (net.Listener, error) {
+	if slim {
+		return nil, fmt.Errorf("%s = %q: the slim build does not include this feature; remove the key, or install the full build", key, address)
+	}
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("%s = %q: %w; set it to a free port on an address of this host", key, address, err)
+	}
+	return l, nil
+}
+
+// Serve answers requests until ctx ends, and then closes all sockets and connections.
+func (s *Server) Serve(ctx context.Context, g Controller) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	serve := func(l net.Listener, server *http.Server) {
+		server.ReadHeaderTimeout = requestTimeout
+		running.Go(func() { _ = server.Serve(l) })
+		running.Go(func() { <-ctx.Done(); _ = server.Close() })
+	}
+	if s.control != nil {
+		serve(s.control, &http.Server{Handler: controlHandler(g)})
+	}
+	if slim {
+		return // This lets the linker drop the page.
+	}
+	if s.metrics != nil {
+		serve(s.metrics, &http.Server{Handler: withProbes(g, "GET /metrics", metricsHandler(g))})
+	}
+	if s.page != nil {
+		serve(netutil.LimitListener(s.page, maxViewers), &http.Server{
+			Handler:     withProbes(g, "/", pageHandler(g, s.pageToken)),
+			ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: 32 << 10,
+		})
+	}
+}
+
+// Close closes the sockets. It may be called after Serve has done so.
+func (s *Server) Close() (all error) {
+	for _, l := range []net.Listener{s.control, s.metrics, s.page} {
+		if l == nil {
+			continue
+		}
+		if err := l.Close(); !errors.Is(err, net.ErrClosed) {
+			all = errors.Join(all, err)
+		}
+	}
+	return all
+}
+
+// withProbes serves h at pattern, together with the unauthenticated /healthz and /readyz.
+func withProbes(g Reporter, pattern string, h http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle(pattern, h)
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if err := g.Ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	return mux
+}

@@ -1,0 +1,62 @@
+// Package monitor observes a gateway's traffic for the status report: totals over time, the busiest
+// clients, signs of misconfiguration, and when a peer was last heard.
+//
+// Nothing here affects how packets are carried. Every type is bounded in size, usable at its zero
+// value and safe for concurrent use. Times of type time.Duration count from the gateway's start.
+package monitor
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/engine/internal/status"
+)
+
+const (
+	// historySpan is how far back a History reaches.
+	historySpan = 24 * time.Hour
+	// A History has at most historySteps intervals, whose length starts at minStep and doubles
+	// until they cover historySpan.
+	historySteps = 270
+	minStep      = 5 * time.Second
+	maxStep      = historySpan / historySteps
+)
+
+// History keeps samples of the traffic totals for the last day. It starts with one sample every
+// five seconds, so that a new gateway has a chart at once, and thins them out as time passes.
+// The totals are cumulative, so dropping a sample loses resolution but no bytes.
+type History struct {
+	mu     sync.Mutex
+	points []point
+}
+
+type point struct {
+	at     time.Duration
+	totals status.Totals
+}
+
+// Add records the current totals. Calls must be in the order of time.
+func (h *History) Add(now time.Duration, totals status.Totals) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	step := minStep
+	for step < maxStep && now > historySteps*step {
+		step *= 2
+	}
+	h.points = slices.DeleteFunc(h.points, func(p point) bool { return now-p.at > historySpan })
+	h.points = slices.CompactFunc(h.points, func(a, b point) bool { return a.at/step == b.at/step })
+	h.points = append(h.points, point{now, totals})
+}
+
+// Samples returns the history, oldest first. It dates the samples backwards from the given wall
+// clock time, so they stay in order when a router sets its clock after booting.
+func (h *History) Samples(now time.Duration, wall time.Time) []status.Sample {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	samples := make([]status.Sample, len(h.points))
+	for i, p := range h.points {
+		samples[i] = status.Sample{At: wall.Add(p.at - now).Unix(), Totals: p.totals}
+	}
+	return samples
+}

@@ -1,0 +1,141 @@
+package tlskeys
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/config"
+	"sheaf/engine/logs/logtest"
+)
+
+// masterLine returns a key log's line about connection n, and what it tells.
+func masterLine(n byte) (line string, random [seal.RandomLen]byte, master []byte) {
+	random[0] = n
+	master = bytes.Repeat([]byte{n, 0xda}, 24)
+	return fmt.Sprintf("CLIENT_RANDOM %x %x\n", random, master), random, master
+}
+
+func TestSecretsWithoutTables(t *testing.T) {
+	s, err := Open(nil, slog.New(slog.DiscardHandler))
+	if err != nil || s.SealConfig() != nil || s.Status() != nil || s.Close() != nil {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+// Beside the clients only the servers are named: the other gateway has the secrets.
+func TestSecretsOfThePeer(t *testing.T) {
+	s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883", "[fd00::1]:443"}}, {Servers: []string{"10.2.0.11:8883"}}}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	c := s.SealConfig()
+	if c.Secrets != nil {
+		t.Error("secrets come from nowhere")
+	}
+	for a, want := range map[string]bool{
+		"10.2.0.10:8883": true, "[::ffff:10.2.0.10]:8883": true, "[fd00::1]:443": true, "10.2.0.11:8883": true,
+		"10.2.0.10:8884": false, "10.2.0.12:8883": false, "[fd00::1]:8883": false,
+	} {
+		if c.Served(netip.MustParseAddrPort(a)) != want {
+			t.Errorf("%s is served: %v", a, !want)
+		}
+	}
+	if got := s.Status(); !slices.Equal(got.Servers, []string{"10.2.0.10:8883", "[fd00::1]:443", "10.2.0.11:8883"}) || got.KeyLogs != nil {
+		t.Errorf("%+v", got)
+	}
+}
+
+// The key logs of all tables, and what a TLS server in this process writes, are one
+// source.
+func TestSecretsAreOneSource(t *testing.T) {
+	folder := t.TempDir()
+	first, r1, m1 := masterLine(1)
+	second, r2, m2 := masterLine(2)
+	third, r3, m3 := masterLine(3)
+	for name, text := range map[string]string{"a": first, "b": second} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := Open([]config.TLS{
+		{Servers: []string{"10.2.0.10:8883"}, KeyLog: filepath.Join(folder, "a")},
+		{Servers: []string{"10.2.0.11:8883"}, KeyLog: filepath.Join(folder, "b"), Empty: true},
+		{Servers: []string{"10.2.0.12:8883"}, Certificate: "server.pem"},
+	}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Writer().Write([]byte(third)); err != nil {
+		t.Error(err)
+	}
+	for i, want := range map[*[seal.RandomLen]byte][]byte{&r1: m1, &r2: m2, &r3: m3} {
+		if got := s.SealConfig().Secrets.Secrets(i).Master; !bytes.Equal(got, want) {
+			t.Errorf("connection %d is not known", i[0])
+		}
+	}
+	if got := s.Status(); got.Connections != 3 || got.Asked != 3 || got.Known != 3 || got.Lines != 3 || got.Bad != 0 || len(got.KeyLogs) != 2 {
+		t.Errorf("%+v", got)
+	}
+	for name, want := range map[string]string{"a": first, "b": ""} { // only what is to be emptied is
+		if b, err := os.ReadFile(filepath.Join(folder, name)); err != nil || strings.Trim(string(b), "\x00") != want {
+			t.Errorf("%s has %q, %v", name, b, err)
+		}
+	}
+	if err := s.Close(); err != nil || s.SealConfig().Secrets.Secrets(&r1).Master != nil {
+		t.Errorf("after Close %v, and secrets are there", err)
+	}
+}
+
+// What becomes of a key log is logged once, and says what to do.
+func TestKeyLogIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "keys")
+		var log logtest.Buffer
+		s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883"}, KeyLog: path}}, slog.New(slog.NewTextHandler(&log, nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		seen := 0
+		said := func(step string, want ...string) {
+			t.Helper()
+			time.Sleep(time.Second)
+			synctest.Wait()
+			text := log.String()[seen:]
+			seen += len(text)
+			got := strings.Split(strings.TrimSpace(text), "\n")
+			if len(got) != 1 || got[0] == "" {
+				t.Errorf("%s: logged %q", step, got)
+			}
+			for _, w := range want {
+				if !strings.Contains(text, w) {
+					t.Errorf("%s: %q is not in %q", step, w, got)
+				}
+			}
+		}
+		said("not there", "level=INFO", "waiting for", path)
+		line, _, _ := masterLine(1)
+		if err := os.WriteFile(path, []byte(line), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		said("for others", "level=ERROR", "others may read", "chmod 600 "+path)
+		if err := os.Chmod(path, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		said("fixed", "reading the key log", path)
+		if s.Status().Connections != 1 {
+			t.Errorf("%+v", s.Status())
+		}
+	})
+}

@@ -1,0 +1,182 @@
+// Package tlsterm terminates TLS in the gateway on behalf of brokers that speak plain TCP. The gateway
+// then has the session keys, so lanes can compress the messages inside.
+package tlsterm
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"sheaf/engine/credentials"
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
+	"sheaf/netstack"
+	"sheaf/netstack/system"
+)
+
+// warnInterval limits the warnings about failed handshakes, because a misconfigured client retries forever.
+const warnInterval = 10 * time.Second
+
+// server is one [[tls]] table with a certificate.
+type server struct {
+	addrs       []netip.AddrPort
+	backend     netip.AddrPort
+	credentials *credentials.Credentials
+	front       *netstack.TLSFront
+	log         *slog.Logger
+
+	warn   rate.Sometimes
+	mu     sync.Mutex
+	failed map[string]uint64 // failed counts handshakes by reason. It is guarded by mu.
+}
+
+// Servers holds all TLS servers of a gateway.
+type Servers []*server
+
+// Open loads the files of each table that has a certificate. Each server calls keyLog once, and writes
+// its session keys to the result.
+func Open(tables []config.TLS, keyLog func() io.Writer, log *slog.Logger) (all Servers, err error) {
+	for i := range tables {
+		t := &tables[i]
+		if t.Certificate == "" {
+			continue
+		}
+		s := &server{log: log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+		if s.addrs, err = config.TLSServers(t); err != nil {
+			return nil, err
+		}
+		if s.backend, err = config.TLSBackend(t); err != nil {
+			return nil, err
+		}
+		cfg := config.TLSCredentials(t)
+		cfg.KeyLog, cfg.Changed = keyLog(), s.logReload
+		if s.credentials, err = credentials.Open(cfg); err != nil {
+			return nil, fmt.Errorf("[[tls]] %d: %w", i+1, err)
+		}
+		s.front = netstack.NewTLSFront(netstack.TLSFrontConfig{
+			Config: s.credentials.Config, To: s.backend, Proxy: t.Proxy, Failed: s.countFailure,
+		})
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// ByAddr indexes the servers by the addresses that clients connect to.
+func (all Servers) ByAddr() map[netip.AddrPort]*netstack.TLSFront {
+	m := make(map[netip.AddrPort]*netstack.TLSFront)
+	for _, s := range all {
+		for _, a := range s.addrs {
+			m[a] = s.front
+		}
+	}
+	return m
+}
+
+// Watch reloads certificate files when they change, until ctx ends.
+func (all Servers) Watch(ctx context.Context) {
+	var watchers sync.WaitGroup
+	for _, s := range all {
+		watchers.Go(func() { s.credentials.Watch(ctx) })
+	}
+	watchers.Wait()
+}
+
+// Status returns a snapshot of each server.
+func (all Servers) Status() (list []status.TLSServer) {
+	for _, s := range all {
+		list = append(list, s.status())
+	}
+	return list
+}
+
+func (s *server) logReload(err error) {
+	if err != nil {
+		s.log.Error("cannot reload the TLS certificate files; the previous ones remain in use", "server", s.addrs[0], "err", err)
+		return
+	}
+	s.log.Info("reloaded the TLS certificate files", "server", s.addrs[0], "certificate_until", s.credentials.Until())
+}
+
+func (s *server) countFailure(client netip.AddrPort, err error) {
+	why := failure(err)
+	if why == "" {
+		return
+	}
+	s.mu.Lock()
+	s.failed[why]++
+	s.mu.Unlock()
+	if why != failedClosed {
+		s.warn.Do(func() {
+			s.log.Warn("TLS handshake failed", "server", s.addrs[0], "client", client, "why", why, "err", err)
+		})
+	}
+}
+
+// These are two of the reasons that failure returns.
+const (
+	failedClosed = "closed" // The client disconnected, as health checks do.
+	failedOther  = "other"
+)
+
+// failures lists the errors for which crypto/tls has no type or sentinel.
+var failures = []struct{ text, why string }{
+	{"didn't provide a certificate", "no certificate"},
+	{"unsupported application protocols", "protocol"},
+	{"offered only unsupported versions", "version"},
+	{"no cipher suite supported by both", "suite"},
+}
+
+// failure maps a handshake error to a metric label. It returns "" if the gateway is shutting down.
+func failure(err error) string {
+	var remote *net.OpError
+	switch {
+	case errors.Is(err, context.Canceled):
+		return ""
+	case errors.Is(err, system.ETIMEDOUT):
+		return "timeout"
+	case errors.Is(err, credentials.ErrRevoked):
+		return "revoked"
+	case errors.Is(err, credentials.ErrNoList):
+		return "no revocation list"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "certificate"
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "no TLS"
+	case errors.As(err, &remote) && remote.Op == "remote error": // The client sent an alert.
+		return "client refused"
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, system.ECONNRESET), errors.Is(err, system.EPIPE):
+		return failedClosed
+	}
+	for _, s := range failures {
+		if strings.Contains(err.Error(), s.text) {
+			return s.why
+		}
+	}
+	return failedOther
+}
+
+func (s *server) status() status.TLSServer {
+	out := status.TLSServer{
+		To: s.backend.String(), Until: s.credentials.Until(), Fault: s.credentials.Fault(),
+		Failed: make(map[string]uint64), Stats: s.front.Stats(),
+	}
+	for _, a := range s.addrs {
+		out.Servers = append(out.Servers, a.String())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for why, n := range s.failed {
+		out.Failed[why] = n
+	}
+	return out
+}

@@ -1,0 +1,115 @@
+package tlsterm
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/credentials"
+	"sheaf/netstack/certtest"
+)
+
+// Each way in which a handshake fails has a name; crypto/tls says some of them only in
+// words, which may change.
+func TestFailures(t *testing.T) {
+	for _, tt := range []struct {
+		err  error
+		want string
+	}{
+		{fmt.Errorf("x: %w", unix.ETIMEDOUT), "timeout"},
+		{credentials.ErrRevoked, "revoked"},
+		{credentials.ErrNoList, "no revocation list"},
+		{io.EOF, "closed"},
+		{unix.ECONNRESET, "closed"},
+		{context.Canceled, ""},
+		{errors.New("something"), "other"},
+	} {
+		if got := failure(tt.err); got != tt.want {
+			t.Errorf("%v is %q, want %q", tt.err, got, tt.want)
+		}
+	}
+
+	ca, stranger := certtest.NewCA(t, "an authority"), certtest.NewCA(t, "another")
+	server := &tls.Config{
+		Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"broker.test"}})},
+		CipherSuites: credentials.Suites, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(), NextProtos: []string{"mqtt"},
+	}
+	good := func() *tls.Config {
+		return &tls.Config{ServerName: "broker.test", RootCAs: ca.Pool(), Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{})}}
+	}
+	for want, change := range map[string]func(*tls.Config){
+		"":               func(*tls.Config) {},
+		"no certificate": func(c *tls.Config) { c.Certificates = nil },
+		"certificate": func(c *tls.Config) {
+			other := stranger.Issue(t, certtest.Leaf{})
+			c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &other, nil }
+		},
+		"protocol": func(c *tls.Config) { c.NextProtos = []string{"h2"} },
+		"version":  func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 },
+		"suite": func(c *tls.Config) {
+			c.MaxVersion, c.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
+		},
+		"client refused": func(c *tls.Config) { c.RootCAs = stranger.Pool() },
+	} {
+		client := good()
+		change(client)
+		err := serveOne(t, server, func(raw net.Conn) {
+			c := tls.Client(raw, client)
+			_, _ = io.ReadAll(c) // of TLS 1.3 it hears only then what the server says
+			_ = c.Close()
+		})
+		if want == "" {
+			if err != nil {
+				t.Error(err)
+			}
+		} else if got := failure(err); got != want {
+			t.Errorf("%v is %q, want %q", err, got, want)
+		}
+	}
+	err := serveOne(t, server, func(raw net.Conn) { _, _ = io.WriteString(raw, "GET / HTTP/1.1\r\n\r\n") })
+	if failure(err) != "no TLS" {
+		t.Errorf("%v is %q", err, failure(err))
+	}
+}
+
+// serveOne lets a client connect and returns what a server says of its handshake.
+func serveOne(t *testing.T, server *tls.Config, client func(net.Conn)) error {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	near, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	far, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all sync.WaitGroup
+	all.Go(func() { client(near); _ = near.Close() })
+	defer all.Wait()
+	defer far.Close()
+	_ = far.SetDeadline(time.Now().Add(10 * time.Second))
+	return tls.Server(far, server).Handshake()
+}
+
+// What a TLS server here speaks can be opened and sealed again, all of it.
+func TestFrontSuitesAreOpened(t *testing.T) {
+	for _, s := range credentials.Suites {
+		if !seal.Suite(s).Known() {
+			t.Errorf("%s is not opened", tls.CipherSuiteName(s))
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package tlsterm
+
+import (
+	"net/netip"
+
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+)
+
+// quoteOffset is where an ICMP error quotes the original packet (RFC 792; RFC 4443 section 3).
+const quoteOffset = 8
+
+// Stack terminates TLS in TUN mode. It receives the packets for the TLS servers instead of the TUN
+// interface, and the gateway reads its replies like those of any other port.
+//
+// Fragments are left to the TUN interface, because only the first one has ports. TCP sets the
+// Don't Fragment bit, so it does not normally produce any.
+type Stack struct {
+	*netstack.Stack
+	servers map[netip.AddrPort]*netstack.TLSFront
+}
+
+// NewStack takes the MTU of the TUN interface and the memory limit for connections in bytes. Zero
+// selects the default for either.
+func NewStack(servers map[netip.AddrPort]*netstack.TLSFront, mtu int, memory int64) (*Stack, error) {
+	if mtu > 0 {
+		mtu = max(mtu, minStackMTU)
+	}
+	inner, err := netstack.NewStack(netstack.StackConfig{MTU: mtu, Memory: memory})
+	if err != nil {
+		return nil, err
+	}
+	s := &Stack{Stack: inner, servers: servers}
+	cfg := netstack.TerminateConfig{TLS: servers}
+	seen := make(map[netip.Addr]bool)
+	for server := range servers {
+		if addr := server.Addr(); !seen[addr] {
+			seen[addr] = true
+			cfg.Prefixes = append(cfg.Prefixes, netip.PrefixFrom(addr, addr.BitLen()))
+		}
+	}
+	if _, err := inner.Terminate(cfg); err != nil {
+		_ = inner.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// minStackMTU is the minimum for IPv6 (RFC 8200 section 5). A smaller MTU on the TUN interface does no
+// harm, because segments respect the client's MSS.
+const minStackMTU = 1280
+
+// Divert consumes the packets that are for the TLS servers. It returns the others in order, reusing
+// the slice. The packets are borrowed until it returns.
+func (s *Stack) Divert(packets [][]byte) [][]byte {
+	others := packets[:0]
+	for i, p := range packets {
+		if s.Accepts(p) {
+			s.Input(packets[i : i+1])
+		} else {
+			others = append(others, p)
+		}
+	}
+	return others
+}
+
+// Accepts reports whether a packet is TCP to one of the servers, or an ICMP error about TCP from one.
+func (s *Stack) Accepts(packet []byte) bool {
+	var h ip.Header
+	if h.Parse(packet) != nil || h.Fragment.Part() {
+		return false
+	}
+	switch h.Proto {
+	case ip.TCP:
+		_, port := h.Ports()
+		return s.servers[netip.AddrPortFrom(h.Dst(), port)] != nil
+	case ip.ICMP, ip.ICMPv6:
+		from, _, ok := netstack.Quoted(packet)
+		var q ip.Header
+		if !ok || q.Parse(h.Payload()[quoteOffset:]) != nil || q.Proto != ip.TCP {
+			return false
+		}
+		port, _ := q.Ports()
+		return s.servers[netip.AddrPortFrom(from, port)] != nil
+	}
+	return false
+}

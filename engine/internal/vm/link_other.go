@@ -1,0 +1,17 @@
+//go:build !linux || slim
+
+package vm
+
+import (
+	"errors"
+
+	"sheaf/engine/internal/config"
+	"sheaf/netstack/link"
+)
+
+// supported returns an error if this build cannot connect virtual machines.
+func supported() error {
+	return errors.New("[vm]: virtual machines require Linux and are not included in the slim build; remove the table")
+}
+
+func (*opener) link(*config.VMPort) (link.Link, error) { return nil, supported() }

@@ -1,0 +1,238 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/tlsterm"
+	"sheaf/engine/internal/userspace"
+	"sheaf/engine/internal/vm"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// Port is a source and destination of IP packets, such as a TUN interface, a userspace stack or the
+// router of virtual machines. One goroutine may read while others write.
+type Port interface {
+	// Read blocks until there is a packet, fills bufs[i][:sizes[i]] for i < n, and returns n. Both
+	// slices have BatchSize elements and are borrowed until Read returns. Each buffer can hold the
+	// largest packet. After Close, the error matches os.ErrClosed. Every error is final.
+	Read(bufs [][]byte, sizes []int) (n int, err error)
+
+	// Write delivers packets in order and may block. The packets are borrowed until Write returns,
+	// and are not modified. Write continues after a packet fails and returns the first error.
+	// After Close, the error matches os.ErrClosed.
+	Write(packets [][]byte) error
+
+	// BatchSize is the largest n that Read returns, and the preferred number of packets per Write.
+	// It is constant.
+	BatchSize() int
+
+	// Close closes the port and unblocks Read.
+	Close() error
+}
+
+// localSide is everything at this end of the tunnel that sends and receives packets: one main port,
+// and up to two more beside it. Its fields do not change after open.
+type localSide struct {
+	cfg *Config
+	log *slog.Logger
+	// userspaceMode is true if open makes a userspace stack the main port.
+	userspaceMode bool
+
+	// main is the caller's port, tun, stack, or else the router of guests.
+	main  Port
+	tun   *netstack.TUN
+	stack *userspace.Stack
+	// tlsStack terminates TLS in TUN mode. It is nil if no TLS server is configured.
+	tlsStack *tlsterm.Stack
+	// guests is nil without a [vm] table. If guestsOnly is set, its router is the main port.
+	guests     *vm.Network
+	guestsOnly bool
+	closers    closers
+
+	// writeMu serialises writes to main and guests.
+	writeMu sync.Mutex
+}
+
+// newLocalSide takes ownership of port, which replaces all configured ports unless it is nil.
+func newLocalSide(cfg *Config, port Port, log *slog.Logger) *localSide {
+	l := &localSide{cfg: cfg, log: log, main: port}
+	l.userspaceMode = port == nil && cfg.TUN == nil && (len(cfg.Forward) > 0 || cfg.Terminate != nil)
+	if port != nil {
+		l.closers.push(port.Close)
+	}
+	return l
+}
+
+// open creates the configured ports.
+func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error {
+	switch {
+	case l.main != nil:
+		return nil
+	case l.userspaceMode:
+		return l.openUserspace(servers)
+	case l.cfg.TUN != nil:
+		return l.openTUN(servers, own)
+	}
+	return l.openGuests(vm.Host{Log: l.log})
+}
+
+func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (err error) {
+	t := l.cfg.TUN
+	l.tun, err = netstack.OpenTUN(netstack.TUNConfig{
+		Name: t.Name, Addresses: config.List(t.Address), MTU: t.MTU, Offload: t.Offload == nil || *t.Offload,
+		Fallback: configuredFallback(t, own), Metric: uint32(t.Metric), Standby: t.Plain(),
+	})
+	if err != nil {
+		return err
+	}
+	l.main = l.tun
+	l.closers.push(l.tun.Close)
+	if len(servers) > 0 {
+		if l.tlsStack, err = tlsterm.NewStack(servers.ByAddr(), t.MTU, l.cfg.Memory.Connections); err != nil {
+			return fmt.Errorf("[[tls]]: %w", err)
+		}
+		l.closers.push(l.tlsStack.Close)
+	}
+	return l.openGuests(vm.Host{Log: l.log})
+}
+
+func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
+	if l.stack, err = userspace.NewStack(l.cfg, l.log); err != nil {
+		return err
+	}
+	l.main = l.stack.Stack
+	l.closers.push(l.stack.Close)
+	if err := l.openGuests(vm.Host{Stack: l.stack.Stack, Vsock: l.stack.Vsock, Log: l.log}); err != nil {
+		return err
+	}
+	var source userspace.GuestSource
+	if l.guests != nil {
+		source = l.guests.VsockSource
+	}
+	return l.stack.Start(servers.ByAddr(), source)
+}
+
+func (l *localSide) openGuests(host vm.Host) (err error) {
+	if l.cfg.VM == nil {
+		return nil
+	}
+	if l.guests, err = vm.Open(l.cfg, host); err != nil {
+		return err
+	}
+	l.closers.push(l.guests.Close)
+	if l.main == nil {
+		l.main, l.guestsOnly = l.guests.Router(), true
+	}
+	if l.tun != nil && l.cfg.VM.Host {
+		for _, prefix := range config.GuestNetworks(l.cfg.VM) {
+			if err := l.tun.AddRoute(prefix); err != nil {
+				return fmt.Errorf("[vm]: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// inputs returns the ports to read from, the main one first.
+func (l *localSide) inputs() []input {
+	if l.guestsOnly {
+		return []input{{l.main, fromGuests}}
+	}
+	all := []input{{l.main, fromHost}}
+	if l.guests != nil {
+		all = append(all, input{l.guests.Router(), fromGuests})
+	}
+	if l.tlsStack != nil {
+		all = append(all, input{l.tlsStack, fromHost})
+	}
+	return all
+}
+
+// write passes each packet to the port that has its destination. The packets are borrowed until it
+// returns, and the slice is overwritten.
+func (l *localSide) write(packets [][]byte) (err error) {
+	if l.tlsStack != nil {
+		packets = l.tlsStack.Divert(packets)
+	}
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	if l.guests != nil && !l.guestsOnly {
+		packets, err = l.guests.Divert(packets)
+	}
+	if len(packets) == 0 {
+		return err
+	}
+	return errors.Join(err, l.main.Write(packets))
+}
+
+// probe blocks while a write is stuck.
+func (l *localSide) probe() { _ = l.write(nil) }
+
+// laneUp makes the userspace stack retry at once whatever was waiting for the tunnel.
+func (l *localSide) laneUp() {
+	if l.stack != nil {
+		l.stack.Retry()
+	}
+}
+
+// maintain repairs the TUN interface and follows the VM port directory. It returns once ctx has
+// ended and the ports are closed.
+func (l *localSide) maintain(ctx context.Context) {
+	var watchers sync.WaitGroup
+	if l.tun != nil {
+		watchers.Go(func() { l.tun.Keep(l.logRepair) })
+	}
+	if l.guests != nil {
+		watchers.Go(func() { l.guests.Watch(ctx) })
+	}
+	watchers.Wait()
+}
+
+func (l *localSide) logRepair(r netstack.Repair) {
+	var what []string
+	for _, f := range r.Mended {
+		what = append(what, f.What)
+	}
+	if len(what) > 0 {
+		l.log.Warn("restored network settings that another program changed", "device", l.tun.Name(), "what", strings.Join(what, ", "), "next_not_before", r.Pause)
+	}
+	if r.Err != nil && !errors.Is(r.Err, netstack.ErrGone) { // Gateway.Run returns ErrGone itself.
+		l.log.Error("cannot restore network settings that another program changed", "err", r.Err)
+	}
+}
+
+// report adds the state of the ports to s.
+func (l *localSide) report(s *Status) {
+	if l.tun != nil {
+		stats := l.tun.Stats()
+		s.Device, s.Joined = l.tun.Name(), stats.Joined
+		s.Losses.Unsplit, s.Losses.Untaken = stats.Unsplit, stats.Refused
+	}
+	if l.stack != nil {
+		s.Stack = new(l.stack.Stats())
+	}
+	if l.tlsStack != nil {
+		s.Stack = new(l.tlsStack.Stats())
+	}
+	if l.guests != nil {
+		s.Guests = l.guests.Status()
+	}
+}
+
+// closePorts ends all reads. Connections that end in this process are reset first.
+func (l *localSide) closePorts() {
+	for _, in := range slices.Backward(l.inputs()) {
+		_ = in.port.Close()
+	}
+}
+
+// close releases everything that open acquired.
+func (l *localSide) close() error { return l.closers.close() }

@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/monitor"
+	"sheaf/engine/wire"
+	"sheaf/netstack"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+// outbound is the path of a packet from this end to a peer:
+//
+//  1. run reads a batch of packets from a port.
+//  2. selectLane finds each packet's next hop, and classify picks one of that peer's lanes.
+//  3. route copies the packets into the lanes' queues, locking each queue once per batch.
+//  4. The lane's own goroutine encodes queued packets into frames and writes them to the tunnel.
+//
+// A packet between the host and a guest turns around at step 2. A packet that cannot be carried is
+// answered with an ICMP error.
+type outbound struct {
+	clock  clock
+	router *router
+	local  *localSide
+	// brokerPorts holds the server ports of pub-sub protocols. It does not change.
+	brokerPorts map[uint16]bool
+
+	malformed, unroutable atomic.Uint64
+
+	// mu serialises route between the readers of different ports, and guards the fields below.
+	mu    sync.Mutex
+	batch lane.Batch
+	// hairpin borrows the packets of the current batch that stay on this host.
+	hairpin   [][]byte
+	icmpLimit *icmpLimiter
+	icmpBuf   []byte
+}
+
+// input is a port to read from.
+type input struct {
+	port Port
+	from origin
+}
+
+// origin says who sent a packet.
+type origin uint8
+
+const (
+	fromHost origin = iota // The packet came from the TUN interface or a userspace stack.
+	fromGuests
+)
+
+func newOutbound(c clock, r *router, local *localSide, brokerPorts []uint16) *outbound {
+	o := &outbound{clock: c, router: r, local: local, brokerPorts: map[uint16]bool{}, icmpLimit: newICMPLimiter()}
+	for _, port := range brokerPorts {
+		o.brokerPorts[port] = true
+	}
+	return o
+}
+
+// run routes the packets of one port until reading fails.
+func (o *outbound) run(in input) error {
+	size := in.port.BatchSize()
+	bufs, sizes, packets := make([][]byte, size), make([]int, size), make([][]byte, size)
+	for i := range bufs {
+		bufs[i] = make([]byte, wire.MaxPacket)
+	}
+	for {
+		n, err := in.port.Read(bufs, sizes)
+		for i := range n {
+			packets[i] = bufs[i][:sizes[i]]
+		}
+		o.route(in.from, packets[:n]...)
+		if err != nil {
+			return fmt.Errorf("read packets: %w", err)
+		}
+	}
+}
+
+// route queues one batch. The packets are borrowed until it returns.
+func (o *outbound) route(from origin, packets ...[]byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := o.clock.now()
+	for _, packet := range packets {
+		if l := o.selectLane(now, from, packet); l != nil {
+			o.batch.Add(l, packet)
+		}
+	}
+	o.batch.Flush(now)
+	if len(o.hairpin) > 0 {
+		_ = o.local.write(o.hairpin) // Like any router, the gateway drops what a link rejects.
+		o.hairpin = o.hairpin[:0]
+	}
+}
+
+// selectLane returns the lane for a packet, or nil if it has dealt with the packet in another way.
+func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *lane.Lane {
+	var h ip.Header
+	_ = h.Parse(packet) // Only the addresses have to be valid.
+	if h.Version == 0 {
+		o.malformed.Add(1)
+		return nil
+	}
+	src, dst := h.Src(), h.Dst()
+	route := o.router.peers.ByAddr(dst)
+	if guests := o.local.guests; guests != nil {
+		switch {
+		case from == fromHost && guests.Spoofed(src):
+			return nil
+		case from == fromHost && guests.HostToGuest(dst), from == fromGuests && route == nil && guests.GuestToHost(dst):
+			o.hairpin = append(o.hairpin, packet)
+			return nil
+		}
+	}
+	if route == nil || route.NextHop == nil {
+		o.unroutable.Add(1)
+		o.reject(now, &h)
+		return nil
+	}
+	p := route.NextHop
+	l := p.lanes[o.classify(&h)]
+	enqueue, unreachable := l.Admit(now, &h)
+	if unreachable {
+		o.reject(now, &h)
+	}
+	if !enqueue {
+		return nil
+	}
+	if h.Proto == ip.UDP && o.router.locate(src).zone == zoneGateway {
+		p.udpFlows.add(now, &h)
+	}
+	p.devices.Count(monitor.ClientOf(&h, src), len(packet))
+	p.symptoms.Observe(now, tunnel.Sent, &h)
+	return l
+}
+
+// classify puts pub-sub traffic and ICMP on the messages lane, and everything else on the bulk lane.
+// It uses only fields that all packets of a flow share, so that a flow is never reordered.
+//
+// Fragments and malformed packets are the exception. Their ports are not always known, so they all
+// take the bulk lane, where whole packets of the same flow may overtake them.
+func (o *outbound) classify(h *ip.Header) tunnel.Class {
+	if h.Fragment.Part() {
+		return tunnel.ClassBulk
+	}
+	switch h.Proto {
+	case ip.ICMP, ip.ICMPv6:
+		return tunnel.ClassMessages
+	case ip.TCP, ip.UDP:
+		if src, dst := h.Ports(); o.brokerPorts[src] || o.brokerPorts[dst] {
+			return tunnel.ClassMessages
+		}
+	}
+	return tunnel.ClassBulk
+}
+
+// reject answers a packet with ICMP "no route". The error uses the packet's destination as its
+// source, because the kernel drops incoming packets that have one of its own addresses.
+func (o *outbound) reject(now time.Duration, h *ip.Header) {
+	if !o.icmpLimit.allow(now, h) {
+		return
+	}
+	if b := netstack.AppendUnreachable(o.icmpBuf[:0], h.Packet, netstack.NoRoute, h.Dst()); b != nil {
+		o.icmpBuf = b
+		_ = o.local.write([][]byte{b})
+	}
+}
+
+// probe blocks while a batch is stuck.
+func (o *outbound) probe() { o.route(fromHost) }
+
+// report adds the counts of dropped packets to s.
+func (o *outbound) report(s *Status) {
+	s.Unroutable, s.Losses.Malformed = o.unroutable.Load(), o.malformed.Load()
+}

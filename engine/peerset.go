@@ -1,0 +1,182 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sheaf/engine/internal/status"
+	"sheaf/tunnel"
+	"sheaf/tunnel/registry"
+)
+
+type (
+	peerRegistry = registry.Registry[tunnel.Fingerprint, *peer]
+	peerRoute    = registry.Route[*peer]
+)
+
+// peerSet runs the lanes of the peers in the gateway's registry.
+type peerSet struct {
+	*peerRegistry
+	newPeer func(name string, link *tunnel.Peer) *peer
+	log     *slog.Logger
+	lanes   sync.WaitGroup
+
+	// mu guards the fields below.
+	mu sync.Mutex
+	// running is the context of all lanes. It is nil before start and after wait.
+	running context.Context
+	// stop ends the lanes of each peer that has been started.
+	stop map[*peer]context.CancelFunc
+	// removed holds the traffic of former peers, so that the totals never decrease.
+	removed status.Totals
+}
+
+// follow adds and removes peers to match those of the tunnel.
+func (s *peerSet) follow(t *tunnel.Tunnel, peers []tunnel.PeerConfig) (all error) {
+	for _, p := range s.All() {
+		if t.Peer(p.name) == nil {
+			s.remove(p.name)
+		}
+	}
+	for _, p := range peers {
+		all = errors.Join(all, s.put(p.Name, nil, t.Peer(p.Name)))
+	}
+	return all
+}
+
+// put registers a peer or replaces its keys. A new peer carries nothing until it is configured.
+func (s *peerSet) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
+	p := s.ByName(name)
+	if p == nil {
+		p = s.newPeer(name, link)
+	}
+	return s.Put(name, keys, p)
+}
+
+// remove unregisters a peer and stops its lanes.
+func (s *peerSet) remove(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.ByName(name)
+	if p == nil {
+		return
+	}
+	s.Remove(name)
+	p.addTotals(&s.removed)
+	if stop := s.stop[p]; stop != nil {
+		stop()
+		delete(s.stop, p)
+	}
+	s.log.Info("peer removed", "peer", name)
+}
+
+// configure applies the limits of all peers in cfg, which must be registered, and starts new ones.
+func (s *peerSet) configure(cfg *Config) (all error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range cfg.Peers {
+		p := s.ByName(cfg.Peers[i].Name)
+		all = errors.Join(all, p.configure(cfg, &cfg.Peers[i]))
+		if s.startPeer(p) {
+			s.log.Info("peer added", "peer", p.name)
+		}
+	}
+	return all
+}
+
+// start runs the lanes of all present and future peers until ctx ends.
+func (s *peerSet) start(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running, s.stop = ctx, map[*peer]context.CancelFunc{}
+	for _, p := range s.sorted() {
+		s.startPeer(p)
+	}
+}
+
+// startPeer starts a configured peer's lanes once, and reports whether it did. The caller holds mu.
+func (s *peerSet) startPeer(p *peer) bool {
+	if s.running == nil || s.stop[p] != nil || p.reach.Load() == nil {
+		return false
+	}
+	ctx, stop := context.WithCancel(s.running)
+	s.stop[p] = stop
+	for _, l := range p.lanes {
+		s.lanes.Go(func() { l.Run(ctx) })
+	}
+	return true
+}
+
+// shutdownTimeout is how long shutdown waits for a lane that is busy with a frame. The ports are
+// closed by then, so the lane can finish harmlessly in the background.
+const shutdownTimeout = 500 * time.Millisecond
+
+// wait waits for the lanes to return after their context has ended.
+func (s *peerSet) wait() {
+	s.mu.Lock()
+	s.running = nil
+	s.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		s.lanes.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(shutdownTimeout):
+	}
+}
+
+// find looks up a name that a user entered.
+func (s *peerSet) find(name string) (*peer, error) {
+	if p := s.ByName(name); p != nil {
+		return p, nil
+	}
+	const maxListed = 10
+	var names []string
+	for _, p := range s.sorted() {
+		names = append(names, p.name)
+	}
+	if more := len(names) - maxListed; more > 0 {
+		names = append(names[:maxListed], fmt.Sprintf("and %d more", more))
+	}
+	return nil, fmt.Errorf("no peer %q; the gateway has %s", name, strings.Join(names, ", "))
+}
+
+// sorted returns the peers by name.
+func (s *peerSet) sorted() []*peer {
+	all := s.All()
+	slices.SortFunc(all, func(a, b *peer) int { return strings.Compare(a.name, b.name) })
+	return all
+}
+
+// totals returns the packet bytes and set-up bytes of all present and former peers.
+func (s *peerSet) totals() status.Totals {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.removed
+	for _, p := range s.All() {
+		p.addTotals(&t)
+	}
+	return t
+}
+
+// ready returns an error if the gateway dials peers and none is up. A gateway that only listens is
+// always ready, because a load balancer would otherwise never send it a peer.
+func (s *peerSet) ready() (err error) {
+	for _, p := range s.All() {
+		switch link := p.tunnel.Status(); {
+		case link.Connected && p.fault() == nil:
+			return nil
+		case link.Endpoint != "":
+			err = errors.New("no peer is up")
+		}
+	}
+	return err
+}
