@@ -49,6 +49,7 @@ func (l *lab) compare(trials ...trial) {
 	gateways := l.tunnel(tunnelOptions{offload: true})
 	defer wantNothingLost(t, gateways...)
 	for i, f := range trials {
+		f.length = 4 * time.Second // One retransmission would dominate a shorter run.
 		m := l.try(f, "sheaf")
 		t.Logf("%v: %.1f times fewer bytes", f, plain[i].perMessage()/m.perMessage())
 		wantTold(t, gateways[1], f.delivery, m.Received)

@@ -76,7 +76,7 @@ func testExact(t *testing.T, offload bool) {
 // kernel drops nothing that a capture has seen, however late a gateway reads.
 func (l *lab) captureBoth(size int) (captures [2]*capture) {
 	for i, s := range l.sites {
-		s.gw.ip("link set sheaf0 txqueuelen 50000")
+		s.gw.ip("link set sheaf0 txqueuelen 32000")
 		captures[i] = s.capture(size)
 	}
 	return captures
