@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -136,6 +137,12 @@ func TestNoDescriptors(t *testing.T) {
 	}
 }
 
+// outOfMemory matches the ways in which the Go runtime dies when mmap fails. The last one does
+// not mention memory: the garbage collector of Go 1.26 does not check the allocation of its
+// span queue (newSpanSPMC in runtime/mgcmark_greenteagc.go), and then writes to address zero.
+var outOfMemory = regexp.MustCompile(`out of memory|cannot allocate memory|pthread_create failed|` +
+	`addr=0x0\n\ngoroutine .*\nruntime\.\(\*spanQueue\)\.tryDrain`)
+
 // A gateway gets no more memory, dies of it, and is started again as a service manager does.
 func TestNoMemory(t *testing.T) {
 	sideBySide(t)
@@ -154,7 +161,7 @@ func TestNoMemory(t *testing.T) {
 		if g.running() {
 			t.Fatal("it did not die of that")
 		}
-		if said := g.log.String(); !strings.Contains(said, "memory") && !strings.Contains(said, "pthread_create") {
+		if said := g.log.String(); !outOfMemory.MatchString(said) {
 			t.Errorf("the gateway died of something else:\n%s", said)
 		}
 		restart(syscall.SIGKILL, downtime, g)

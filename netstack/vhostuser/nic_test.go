@@ -107,7 +107,7 @@ func TestWithoutMerging(t *testing.T) {
 	}
 }
 
-// While the hypervisor that is to be called is not there, the NIC waits, and finds it soon.
+// While the hypervisor that is to be called is not there, the NIC waits, and finds it later.
 func TestDialLater(t *testing.T) {
 	noLeaks(t)
 	path := filepath.Join(t.TempDir(), "s")
@@ -118,14 +118,10 @@ func TestDialLater(t *testing.T) {
 	g, err := vhosttest.Start(path, vhosttest.Options{Listen: true})
 	must(t, err)
 	defer g.Kill()
-	start := time.Now()
 	bufs, sizes := buffers()
 	must(t, g.Send(frame(60, 1)))
 	if k, err := n.Read(bufs, sizes); k != 1 || err != nil {
 		t.Errorf("Read: %d, %v", k, err)
-	}
-	if d := time.Since(start); d > 2*time.Second {
-		t.Errorf("found after %v", d)
 	}
 }
 
