@@ -2,12 +2,13 @@ package estimate
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
-// A rateFilter estimates a link's capacity as the highest lower bound among recent samples.
-// Each sample gives two bounds: the bytes delivered during a packet's round trip, and the
-// packet's own size over the time by which its round trip exceeded the minimum.
+// A rateFilter estimates a link's capacity from two lower bounds. One is the most bytes
+// delivered during a recent round trip. The other is a packet's size over the time by which
+// its round trip exceeded the minimum. That one is noisy, so its median is used.
 type rateFilter struct {
 	samples [16]rateSample
 	next    int
@@ -29,10 +30,15 @@ func (f *rateFilter) add(delivered, size int, rtt time.Duration) {
 // estimate returns bytes per second, or 0 without samples.
 func (f *rateFilter) estimate(minRTT time.Duration) int {
 	var rate float64
+	bySize := make([]float64, 0, len(f.samples))
 	for _, s := range f.samples {
 		if s.size > 0 {
-			rate = max(rate, float64(s.delivered)/s.rtt.Seconds(), float64(s.size)/max(s.rtt-minRTT, time.Millisecond).Seconds())
+			rate = max(rate, float64(s.delivered)/s.rtt.Seconds())
+			bySize = append(bySize, float64(s.size)/max(s.rtt-minRTT, time.Millisecond).Seconds())
 		}
+	}
+	if slices.Sort(bySize); len(bySize) > 0 {
+		rate = max(rate, bySize[(len(bySize)-1)/2])
 	}
 	return int(min(rate, math.MaxInt32))
 }

@@ -15,7 +15,10 @@ const (
 	// cautionRounds is how many round trips without a queue restore exponential growth.
 	cautionRounds = 4
 	// drainInterval is the least number of round trips between two drains.
-	drainInterval = 6
+	drainInterval = 8
+	// drainRounds limits a drain. Sparse traffic ignores the window and can keep the path
+	// from ever being empty.
+	drainRounds = 2
 )
 
 // A window finds how many bytes in flight fill the path without building a queue. It only
@@ -66,8 +69,7 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	if w.size == 0 {
 		w.size, w.base = initialWindow, rtt
 	}
-	// Sparse traffic ignores the window, so a drain may never empty the path.
-	if p.ahead <= smallPacket || w.draining && w.sinceDrain >= 2 {
+	if p.ahead <= smallPacket {
 		w.rebase(rtt, p.Size)
 	}
 	if r.samples == 0 || rtt < r.least {
@@ -90,25 +92,32 @@ func (w *window) rebase(rtt time.Duration, size int) {
 	*previous, w.base, w.draining = rtt, rtt, false
 }
 
-// adjust ends a round. It lowers the base to the round's mean but compares it with the
-// round's minimum, so that jitter is not mistaken for a queue.
+// adjust resizes the window at the end of a round.
 func (w *window) adjust(r round, length time.Duration) {
 	mean := r.sum / time.Duration(r.samples)
 	w.base = min(w.base, mean)
 	w.sinceDrain++
+	if w.draining && w.sinceDrain > drainRounds {
+		w.base, w.draining = r.least, false
+		return
+	}
 	if w.draining || r.peak < w.size/2 || !w.tested && r.peak < w.size {
 		return // A window that was not used has not been tested (RFC 7661).
 	}
 	used, rate := float64(min(w.size, r.peak)), float64(r.bytes)/max(length, mean).Seconds()
 	w.tested, w.bestRate = true, max(w.bestRate, rate)
 	target := max(targetDelay, 2*w.jitter)
-	if r.least < w.base+target/2 {
+	delay := mean
+	if w.caution == 0 || w.sinceDrain < drainInterval/2 {
+		delay = r.least // A window that opens quickly sends a burst, which queues briefly on any link.
+	}
+	if delay < w.base+target/2 {
 		w.caution = max(w.caution-1, 0)
 		w.size = min(max(w.size, int(used+used/float64(int(1)<<w.caution))), maxWindow)
 		return
 	}
 	w.caution = cautionRounds
-	scale := min(float64(w.base+target)/float64(r.least), 2)
+	scale := min(float64(w.base+target)/float64(delay), 2)
 	w.size = min(max(int(used*scale)+fullPacket/2, fullPacket), maxWindow)
 	if rate < w.bestRate*3/4 && w.sinceDrain >= drainInterval {
 		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
