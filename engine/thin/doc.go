@@ -1,19 +1,17 @@
-// Package thin decides which frames of a lane travel in datagrams of their own and which
-// on its stream, and puts them in order again at the other end (SPEC.md section 11).
+// Package thin decides which frames of a lane travel in datagrams and which on its stream,
+// and restores their order at the other end (SPEC.md section 11).
 //
-// A small frame on a QUIC stream costs some 60 bytes, and 50 more for a packet that only
-// acknowledges it. In a thin datagram it costs 45, and nothing for the acknowledgement:
-// every frame says how many of the peer's were rebuilt.
+// A small frame on a QUIC stream costs about 60 bytes, plus 50 for the packet that
+// acknowledges it. A thin datagram costs 45 bytes and needs no separate acknowledgement,
+// because every frame reports how many of the peer's frames have been decoded.
 //
-//	ping     --- datagram 7, asks --->
-//	         <-- datagram 4 ----------   answer; says that 7 was rebuilt
-//	TCP ACK  --- datagram 8 --------->   does not ask: the next frame back will tell
+//	ping     --- datagram 7 --->   requests an acknowledgement
+//	answer   <-- datagram 4 ----   acknowledges 7
+//	TCP ACK  --- datagram 8 --->   requests none; the next frame back will cover it
 //
-// The stream stands behind all of it. It takes what is too large, everything while the
-// lane is busy or has lately lost a datagram, and once more what was not answered in time
-// or was overtaken. Before any frame it repeats the datagrams that are not acknowledged,
-// so its reader never has to wait for one.
+// The stream is the fallback. It carries large frames, retransmissions of lost datagrams,
+// and all frames while the lane is busy or has just had a loss. Unacknowledged datagrams
+// are repeated ahead of any stream frame, so the stream's reader never waits for one.
 //
-// An [End] knows no goroutine, clock, key or socket: a gateway drives it, and so does a
-// replay.
+// An [End] has no goroutine, clock, key or socket. Gateways and replays both drive it.
 package thin

@@ -3,33 +3,31 @@ package thin
 import "time"
 
 const (
-	// Hold is how long the acknowledgement of a datagram that asks waits for a frame to ride
-	// in. Hosts answer or acknowledge within 200 ms, and the Merger may hold that a little.
+	// Hold is how long a requested acknowledgement waits for a frame that can carry it. It
+	// depends on the hosts, which answer within 200 ms, and not on the path.
 	Hold = 250 * time.Millisecond
-	// grace is what a sender waits beyond Hold and the round trip. Chosen, not measured.
+	// grace is the least that a sender waits beyond Hold and the round trip.
 	grace = 100 * time.Millisecond
-	// minRTT stands for round trips that are shorter, or not known.
+	// minRTT replaces a round trip that is shorter or unknown.
 	minRTT = time.Millisecond
 )
 
-// A Config is what an End has to know of its lane.
+// A Config describes the lane of an End.
 type Config struct {
-	RTT    func() time.Duration // the smoothed round-trip time
-	Padded bool                 // the frames written are
-	Off    bool                 // send no datagrams; the peer's are still taken
+	RTT    func() time.Duration // RTT returns the smoothed round-trip time.
+	Padded bool                 // Padded is set if outgoing frames are padded.
+	Off    bool                 // Off disables sending datagrams, but not receiving them.
 
 	// Margin, if set, returns how much jitter and transmission time can add to the round
 	// trip of datagrams with this total size.
 	Margin func(bytes int) time.Duration
 }
 
-// An End is one gateway's end of a lane, for one epoch. Times are of any clock that does
-// not run backwards. It holds less than 100 kB, and is not safe for concurrent use.
-//
-//	writing   Write each frame; Repair at RepairAt; send the Output;
-//	          write a frame by AnswerAt, if need be one without packets
-//	reading   Skip before each frame of the stream; Receive each datagram;
-//	          Next after either; Rebuilt for each frame that was
+// An End is one gateway's end of a lane for one epoch. Times may come from any monotonic
+// clock. An End holds less than 100 kB and is not safe for concurrent use. The writer calls
+// Write for each frame and Repair at RepairAt, and writes a frame by AnswerAt even if it has
+// no packets. The reader calls Skip before each stream frame, Receive for each datagram,
+// Next after either, and Rebuilt for each decoded frame.
 type End struct {
 	cfg Config
 	sender
@@ -37,16 +35,16 @@ type End struct {
 	stats Stats
 }
 
-// Stats count what became of datagrams.
+// Stats counts datagrams and their retransmissions.
 type Stats struct {
-	Datagrams     uint64 // frames that went in one
-	Repeated      uint64 // of those frames, how many went again on the stream
-	BytesRepeated uint64 // of these
-	Losses        uint64 // how often that was for a datagram not answered, or overtaken
-	BytesTwice    uint64 // of the peer's frames that came in a datagram and on the stream
+	Datagrams     uint64 // Datagrams counts the frames sent as datagrams.
+	Repeated      uint64 // Repeated counts those sent again on the stream.
+	BytesRepeated uint64 // BytesRepeated is their size.
+	Losses        uint64 // Losses counts the timeouts and reported gaps.
+	BytesTwice    uint64 // BytesTwice is the size of the peer's frames that arrived both ways.
 }
 
-// Output is what is to be sent, the datagrams first. The caller empties it.
+// Output holds what the caller must send, datagrams first, and then clear.
 type Output struct {
 	Datagrams []Datagram
 	Stream    []byte
@@ -60,7 +58,7 @@ func (e *End) Stats() Stats { return e.stats }
 
 func (e *End) rtt() time.Duration { return max(e.cfg.RTT(), minRTT) }
 
-// RepairAt returns when Repair has something to do, unless a frame comes before.
+// RepairAt returns when Repair must be called, unless a frame arrives first.
 func (e *End) RepairAt() (at time.Duration, ok bool) {
 	at = min(e.lackedAt(), e.unansweredAt(), e.overtakenAt())
 	return at, at != never
@@ -69,20 +67,20 @@ func (e *End) RepairAt() (at time.Duration, ok bool) {
 // never is later than any time.
 const never time.Duration = 1<<63 - 1
 
-// Repair adds to the stream what is due because datagrams were lost, either way.
+// Repair adds the retransmissions and loss reports that are due to the stream.
 func (e *End) Repair(out *Output, now time.Duration) {
 	lost := min(e.unansweredAt(), e.lackedAt()) <= now
 	if lost {
 		e.stats.Losses++
 		e.gate.lost(now)
-		e.waryUntil = now + wary
+		e.lossyUntil = now + lossMemory
 		e.repeat(out)
 	}
 	overtaken := e.overtakenAt() <= now
 	if overtaken {
 		e.missed = e.rebuilt + 1
 	}
-	if overtaken || lost { // it may be the answer that was; and the peer is to be wary too
+	if overtaken || lost { // The lost datagram may have been the answer, so the peer must know.
 		out.Stream = appendMark(out.Stream, markLack, e.rebuilt+1)
 	}
 }

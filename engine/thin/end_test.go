@@ -116,8 +116,8 @@ func TestBusyLaneStaysOnTheStream(t *testing.T) {
 
 func TestCrowdsShunALossyPath(t *testing.T) {
 	for name, test := range map[string]struct {
-		sizes []int // the first is lost, if it is a datagram
-		wary  bool
+		sizes      []int // the first is lost, if it is a datagram
+		lossMemory bool
 	}{
 		"unanswered":         {[]int{10}, true},
 		"overtaken":          {[]int{10, 10}, true},
@@ -129,14 +129,14 @@ func TestCrowdsShunALossyPath(t *testing.T) {
 			l.a.write(size, true)
 			l.run(50 * ms)
 		}
-		l.run(wary - time.Second)
+		l.run(lossMemory - time.Second)
 		for _, s := range []*side{l.a, l.b} {
-			if few, many := s.write(report+crowd-1, true), s.write(report+crowd, true); !few || many == test.wary {
+			if few, many := s.write(report+manyPackets-1, true), s.write(report+manyPackets, true); !few || many == test.lossMemory {
 				t.Errorf("%s: in datagrams: few %v, many %v", name, few, many)
 			}
 		}
-		if l.run(2 * time.Second); !l.a.write(report+crowd, true) || !l.b.write(report+crowd, true) {
-			t.Errorf("%s: still wary", name)
+		if l.run(2 * time.Second); !l.a.write(report+manyPackets, true) || !l.b.write(report+manyPackets, true) {
+			t.Errorf("%s: still lossMemory", name)
 		}
 	}
 }

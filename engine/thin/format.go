@@ -11,8 +11,7 @@ const (
 	// Overhead is what a datagram costs beside its payload, in bytes: IPv4 20, UDP 8,
 	// flags 1, counter 1, tag 16.
 	Overhead = 46
-	// MaxPayload is the most bytes in a datagram, which then is as large as the packets that
-	// every path of QUIC takes (RFC 9000 section 14).
+	// MaxPayload makes a datagram as large as every QUIC path allows (RFC 9000 section 14).
 	MaxPayload = 1200 - 18
 	// Window is how far a datagram's number may be beyond the frames acknowledged.
 	Window = 64
@@ -20,20 +19,20 @@ const (
 
 // A Datagram is one frame, as the tunnel seals it (SPEC.md 11.1).
 type Datagram struct {
-	Number  uint64 // of the frame, from 1
+	Number  uint64 // Number is the frame's number, starting at 1.
 	Flags   uint8
-	Payload []byte // at most MaxPayload bytes; nobody changes them
+	Payload []byte // Payload has at most MaxPayload bytes and is immutable.
 }
 
 // The flags of a datagram.
 const (
-	flagAsks     = 1 << iota // it is to be acknowledged within Hold
-	flagLiterals             // the lowest bit of the length that was left out
-	flagWhole                // nothing was left out
+	flagAsks     = 1 << iota // flagAsks requests an acknowledgement within Hold.
+	flagLiterals             // flagLiterals is the lowest bit of the omitted length field.
+	flagWhole                // flagWhole means that the length field is present.
 )
 
-// strip returns a frame without its length, which a datagram has anyway, unless frames
-// are padded: then all of one size must look alike.
+// strip removes a frame's length, which a datagram implies. Padded frames stay whole, so
+// that all frames of one size look the same.
 func strip(frame []byte, padded bool) (payload []byte, flags uint8) {
 	if padded {
 		return frame, flagWhole
@@ -53,15 +52,15 @@ func appendFrame(dst []byte, d Datagram) []byte {
 // Marks stand between the frames of a stream: a byte that begins no frame, and a varint
 // (SPEC.md 11.2).
 const (
-	markSkip = 1 // so many frames came in datagrams
-	markLack = 2 // the frame of this number is the first that its writer has not rebuilt
+	markSkip = 1 // markSkip gives the number of frames that were sent as datagrams.
+	markLack = 2 // markLack names the first frame that its sender is missing.
 )
 
 func appendMark(dst []byte, mark byte, v uint64) []byte {
 	return binary.AppendUvarint(append(dst, mark), v)
 }
 
-// parseMark returns the number of the mark that b begins with, and the mark's length.
+// parseMark returns the value and the length of the mark at the start of b.
 func parseMark(b []byte) (v uint64, n int, err error) {
 	v, n = binary.Uvarint(b[1:])
 	switch {

@@ -7,44 +7,43 @@ import (
 	"sheaf/engine/wire"
 )
 
-// minReorder is how long a frame that was overtaken is waited for, beyond an eighth of a
-// round trip (RFC 9002 section 6.1.2): one on the stream has the longer way through its host.
+// minReorder is the reordering allowance on top of an eighth of the round trip (RFC 9002
+// section 6.1.2). Stream frames take longer than datagrams to pass through a host.
 const minReorder = 2 * time.Millisecond
 
 // A receiver is the half of an End that reads.
 type receiver struct {
-	rebuilt  uint64           // frames of the peer
-	position uint64           // number of the last one that the stream had, or skipped
-	early    [Window]Datagram // those that wait for their turn, by their numbers
-	highest  uint64           // of the numbers of datagrams
-	gapSince time.Duration    // since when the next frame is waited for, while highest is beyond it
-	missed   uint64           // number of the frame that the peer was last told was overtaken
-	thin     bool             // the frame at hand came in a datagram
-	frame    []byte           // scratch
-	owed     debt
+	rebuilt  uint64           // rebuilt counts the peer's decoded frames.
+	position uint64           // position is the last frame that the stream carried or skipped.
+	early    [Window]Datagram // early is the reorder buffer, indexed by number.
+	highest  uint64           // highest is the highest datagram number received.
+	gapSince time.Duration    // gapSince is when the wait for a missing frame began.
+	missed   uint64           // missed is the last frame reported as missing.
+	thin     bool             // thin is set if the current frame came in a datagram.
+	frame    []byte           // frame is the buffer that Next returns.
+	owed     pendingAck
 }
 
-// A debt is what came that no frame has acknowledged yet.
-type debt struct {
+// A pendingAck describes the received frames that have not been acknowledged yet.
+type pendingAck struct {
 	due              bool
-	at               time.Duration // by when a frame has to, if due
-	surely           bool          // some of it came on the stream
+	at               time.Duration // at is the deadline, if due is set.
+	reliable         bool          // reliable is set if the acknowledgement must not get lost.
 	datagrams, bytes int
 }
 
-func (d *debt) by(at time.Duration) {
+func (d *pendingAck) by(at time.Duration) {
 	if !d.due || at < d.at {
 		d.due, d.at = true, at
 	}
 }
 
-// AnswerAt returns by when a frame has to be written for the datagrams that came.
+// AnswerAt returns when a frame must be written to acknowledge received datagrams.
 func (e *End) AnswerAt() (at time.Duration, ok bool) { return e.owed.at, e.owed.due }
 
-// Skip looks at the next bytes of the stream, one at least, borrowed for the call. It
-// returns 0 where they begin the frame whose turn it is, and else how many to pass over:
-// a mark, or a frame that came in a datagram. The error is wire.ErrShort where more bytes
-// are needed, or matches wire.ErrFrame.
+// Skip examines the next bytes of the stream, which are borrowed and must not be empty. It
+// returns 0 if they begin the next frame. Otherwise it returns the length of a mark or
+// duplicate frame to discard. The error is wire.ErrShort or matches wire.ErrFrame.
 func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 	e.thin = false
 	switch {
@@ -56,28 +55,28 @@ func (e *End) Skip(now time.Duration, b []byte) (n int, err error) {
 	if _, n, err = wire.ParseFrame(b); err == nil {
 		e.position++
 		e.stats.BytesTwice += uint64(n)
-		e.owed.by(now + Hold) // once more, perhaps: the peer has not heard of it
-		e.owed.surely = true
+		e.owed.by(now + Hold) // The peer has missed our acknowledgement.
+		e.owed.reliable = true
 	}
 	return n, err
 }
 
-// mark heeds the mark that b begins with, and returns its length.
+// mark processes the mark at the start of b and returns its length.
 func (e *End) mark(now time.Duration, b []byte) (int, error) {
 	v, n, err := parseMark(b)
 	switch {
 	case err != nil:
 		return 0, err
 	case b[0] == markSkip && v > e.rebuilt-e.position:
-		return 0, fmt.Errorf("%w: the stream skips %d frames, of which %d came", wire.ErrFrame, v, e.rebuilt-e.position)
+		return 0, fmt.Errorf("%w: the stream skips %d frames, but only %d arrived", wire.ErrFrame, v, e.rebuilt-e.position)
 	case b[0] == markSkip:
 		e.position += v
 	case v == 0 || v-1 > e.written:
-		return 0, fmt.Errorf("%w: frame %d is said to be lacking, of %d", wire.ErrFrame, v, e.written)
+		return 0, fmt.Errorf("%w: frame %d is reported missing, but only %d were sent", wire.ErrFrame, v, e.written)
 	default:
 		e.acknowledge(v - 1)
-		if v > e.streamed { // else the stream is late, and no datagram lost
-			e.waryUntil = now + wary
+		if v > e.streamed { // Otherwise the stream is merely late.
+			e.lossyUntil = now + lossMemory
 		}
 		if v <= e.written {
 			e.lacked = v
@@ -86,8 +85,8 @@ func (e *End) mark(now time.Duration, b []byte) (int, error) {
 	return n, nil
 }
 
-// Receive keeps a datagram of the peer, with its payload, until its turn. One that is
-// late, or beyond the Window, is dropped.
+// Receive takes ownership of a datagram and buffers it until it is next in sequence. It
+// drops one that is late or beyond the Window.
 func (e *End) Receive(now time.Duration, d Datagram) {
 	if d.Number <= e.rebuilt || d.Number > e.rebuilt+Window {
 		return
@@ -99,14 +98,14 @@ func (e *End) Receive(now time.Duration, d Datagram) {
 	e.early[d.Number%Window] = d
 }
 
-// turn returns the datagram whose turn it is, if it is there.
+// turn returns the datagram that is next in sequence, if it has arrived.
 func (r *receiver) turn() (Datagram, bool) {
 	d := r.early[(r.rebuilt+1)%Window]
 	return d, d.Number == r.rebuilt+1
 }
 
-// Next returns the frame whose turn it is, if a datagram has brought it, else nil. It is
-// borrowed until the next call. The error matches wire.ErrFrame.
+// Next returns the next frame if it has arrived in a datagram, or nil. The frame is borrowed
+// until the next call. The error matches wire.ErrFrame.
 func (e *End) Next() ([]byte, error) {
 	d, ok := e.turn()
 	if !ok {
@@ -119,21 +118,20 @@ func (e *End) Next() ([]byte, error) {
 	return e.frame, nil
 }
 
-// Rebuilt notes that the frame was rebuilt at which Skip or Next last pointed, whether it
-// had packets, and how many of this end's frames it acknowledged in all. It returns the
-// number of the next.
+// Rebuilt records that the frame from Skip or Next was decoded, whether it had packets, and
+// its cumulative acknowledgement. It returns the number of the next frame.
 func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint64) {
 	if d, _ := e.turn(); e.thin {
 		e.owed.datagrams++
 		e.owed.bytes += d.size()
 		if e.owed.datagrams >= Window/2 || e.owed.bytes >= maxFlight/2 {
-			e.owed.by(now) // before the sender runs out of either
+			e.owed.by(now) // The sender's window must not run out.
 		} else if d.Flags&flagAsks != 0 {
 			e.owed.by(now + Hold)
 		}
 	} else {
 		e.position++
-		e.owed.surely = e.owed.surely || packets
+		e.owed.reliable = e.owed.reliable || packets
 	}
 	e.rebuilt++
 	e.early[e.rebuilt%Window], e.gapSince = Datagram{}, now
@@ -141,7 +139,7 @@ func (e *End) Rebuilt(now time.Duration, packets bool, acked uint64) (next uint6
 	return e.rebuilt + 1
 }
 
-// overtakenAt returns when the peer is to be told that the next frame is lacking, or never.
+// overtakenAt returns when a gap must be reported to the peer, or never.
 func (e *End) overtakenAt() time.Duration {
 	if _, there := e.turn(); there || e.highest <= e.rebuilt || e.missed > e.rebuilt {
 		return never

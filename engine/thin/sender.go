@@ -7,30 +7,30 @@ import (
 )
 
 const (
-	// maxFlight is the most bytes in datagrams that are not acknowledged: QUIC's initial
-	// window (RFC 9002 section 7.2).
+	// maxFlight limits the bytes in unacknowledged datagrams to QUIC's initial window (RFC 9002
+	// section 7.2).
 	maxFlight = 10 * fullPacket
-	// askAfter is how old a datagram may be, beyond a round trip, that nothing has
-	// acknowledged, before the next one asks. Else a path that takes none would swallow
-	// TCP's probes unnoticed, which are bare acknowledgements.
+	// askAfter is how long beyond a round trip a datagram may stay unacknowledged before the
+	// next one requests an acknowledgement. Without it, a path that drops all datagrams would
+	// lose TCP's probes unnoticed.
 	askAfter = time.Second
-	// For wary after a loss, either way, frames of crowd packets or more go on the stream,
-	// which repairs a last one sooner: they hold up many, and have saved several times what
-	// it costs. Without this, p99 of a fan-out over 50 ms that lose 1 % was 290 ms for 82.
-	wary, crowd = time.Minute, 8
+	// For lossMemory after a loss in either direction, frames with at least manyPackets packets use the
+	// stream, which repairs a tail loss sooner. That lowers the p99 latency of a fan-out from
+	// 290 ms to 82 ms on a 50 ms path with 1 % loss.
+	lossMemory, manyPackets = time.Minute, 8
 )
 
 // A sender is the half of an End that writes.
 type sender struct {
-	written   uint64 // frames
-	acked     uint64 // of these, how many the peer has rebuilt
-	streamed  uint64 // number of the last one on the stream
-	lacked    uint64 // number of the one that the peer last said it lacks
-	flight    []sent // datagrams behind acked and streamed, in order
-	inFlight  int    // their bytes on the link
-	gate      gate
-	waryUntil time.Duration
-	useStream bool
+	written    uint64 // written counts all frames.
+	acked      uint64 // acked counts those that the peer has decoded.
+	streamed   uint64 // streamed is the last frame sent on the stream.
+	lacked     uint64 // lacked is the last frame that the peer reported missing.
+	flight     []sent // flight holds the datagrams after acked and streamed, in order.
+	inFlight   int    // inFlight is their size on the link.
+	gate       gate
+	lossyUntil time.Duration
+	useStream  bool
 }
 
 type sent struct {
@@ -40,19 +40,19 @@ type sent struct {
 
 func (d Datagram) size() int { return Overhead + len(d.Payload) }
 
-// Write adds the next frame, which has so many packets and is borrowed for the call, to out.
-// It asks if its loss should be found out without another frame behind it. Write reports
-// whether the peer will acknowledge the packets even if it has nothing else to say.
+// Write adds a frame, which is borrowed for the call, to out. With asks, its loss is
+// detected even if no frame follows. Write reports whether the peer will acknowledge the
+// packets without having traffic of its own.
 func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, asks bool) (awaited bool) {
 	rtt := e.rtt()
-	// A frame that came on the stream is not timed by its sender, so its answer must be.
-	asks = asks || e.owed.surely || len(e.flight) > 0 && now-e.flight[0].at > askAfter+rtt
-	e.owed = debt{}
+	// The peer does not retransmit a delivered stream frame, so its answer must be reliable.
+	asks = asks || e.owed.reliable || len(e.flight) > 0 && now-e.flight[0].at > askAfter+rtt
+	e.owed = pendingAck{}
 	e.written++
 	d := Datagram{Number: e.written}
 	d.Payload, d.Flags = strip(frame, e.cfg.Padded)
 	fits := len(d.Payload) <= MaxPayload && d.Number-e.acked <= Window && e.inFlight+d.size() <= maxFlight
-	risky := packets >= crowd && now < e.waryUntil
+	risky := packets >= manyPackets && now < e.lossyUntil
 	if e.cfg.Off || e.useStream || !e.gate.admits(now, rtt, d.size(), fits && !risky) {
 		e.useStream = false
 		e.repeat(out)
@@ -84,7 +84,7 @@ func (e *End) repeat(out *Output) {
 	e.land(len(e.flight))
 }
 
-// skipTo appends what tells that the frame of a number is the stream's next.
+// skipTo appends the mark that makes the given frame the next one on the stream.
 func (s *sender) skipTo(stream []byte, number uint64) []byte {
 	if skipped := number - s.streamed - 1; skipped > 0 {
 		stream = appendMark(stream, markSkip, skipped)
@@ -93,7 +93,7 @@ func (s *sender) skipTo(stream []byte, number uint64) []byte {
 	return stream
 }
 
-// acknowledge notes that the peer has rebuilt so many frames.
+// acknowledge records the peer's cumulative acknowledgement.
 func (s *sender) acknowledge(frames uint64) {
 	s.acked = max(s.acked, frames)
 	n := 0
@@ -112,7 +112,7 @@ func (s *sender) land(n int) {
 	s.flight = slices.Delete(s.flight, 0, n)
 }
 
-// lackedAt returns when the datagram was sent that the peer says it lacks, or never.
+// lackedAt returns the send time of the datagram that the peer reported missing, or never.
 func (s *sender) lackedAt() time.Duration {
 	if len(s.flight) > 0 && s.flight[0].Number == s.lacked {
 		return s.flight[0].at
@@ -120,8 +120,8 @@ func (s *sender) lackedAt() time.Duration {
 	return never
 }
 
-// unansweredAt returns when the first datagram that asks is taken for lost, or never. The
-// round trip counts as in RFC 9002 section 6.1.2.
+// unansweredAt returns when the first datagram that requested an acknowledgement is declared
+// lost (RFC 9002 section 6.1.2), or never.
 func (e *End) unansweredAt() time.Duration {
 	size := 0
 	for _, s := range e.flight {
