@@ -41,7 +41,7 @@ func TestCommands(t *testing.T) {
 			s.Device != "sheaf0" || s.Peers[0].Sent.Bytes <= s.Peers[0].Sent.BytesFrames {
 			t.Errorf("status --json: %s", out)
 		}
-		out := do(ga, "status")
+		out := do(ga, "status", "--verbose")
 		for _, want := range []string{"gw2", "plant/state", "quic"} {
 			if !strings.Contains(out, want) {
 				t.Errorf("status does not tell of %s:\n%s", want, out)

@@ -16,7 +16,7 @@ func (g *gateway) diagnosed(line, mend string) (matched string) {
 	t.Helper()
 	pattern := "(?m)^" + strings.ReplaceAll(line, " ", " +")
 	if mend != "" {
-		pattern += ".*\n +mend: .*?"
+		pattern += ".*\n +fix: .*?"
 	}
 	want := regexp.MustCompile(pattern + "(" + mend + ")")
 	eventually(t, hangGuard, func() string {
@@ -26,7 +26,7 @@ func (g *gateway) diagnosed(line, mend string) (matched string) {
 			time.Sleep(300 * time.Millisecond) // a look takes the processor
 			return "doctor does not say " + want.String() + "\n" + out
 		}
-		if (err != nil) != strings.Contains(out, "FAIL") || mend != "" && strings.Contains(out, "all is well") {
+		if (err != nil) != strings.Contains(out, "FAIL") || mend != "" && strings.Contains(out, "all checks passed") {
 			t.Errorf("doctor: %v\n%s", err, out)
 		}
 		t.Log(m[0])
@@ -66,8 +66,8 @@ func (c clinic) try() { c.a.site.lan.ping(false, "-W", "0.2", c.b.site.host4.Str
 func (c clinic) well() {
 	c.waitUp(c.a, c.b)
 	c.connection(c.a.site.host4, c.b.site.host4)
-	c.a.diagnosed("all is well", "")
-	c.b.diagnosed("all is well", "")
+	c.a.diagnosed("all checks passed", "")
+	c.b.diagnosed("all checks passed", "")
 }
 
 // follow runs a mend as doctor wrote it, after which all is well.
@@ -93,22 +93,22 @@ var wrongSetUps = []struct {
 	{"wrong fingerprint", func(c clinic) {
 		c.a.rewrite(c.b.fingerprint, c.stranger())
 		c.start()
-		c.a.diagnosed("FAIL peer gw2 is down.*wrong key", "write as fingerprint of this")
+		c.a.diagnosed("FAIL peer gw2 is down.*wrong key", "set the fingerprint of this")
 	}},
 	{"unknown key", func(c clinic) {
 		other := c.stranger()
 		c.a.rewrite("[tun]", "carrier = [\"quic\"]\n[tun]") // which is refused after its handshake
 		c.b.rewrite(c.a.fingerprint, other)
 		c.start()
-		c.a.diagnosed("FAIL peer gw2 is down", "in the configuration there.*"+c.a.fingerprint)
-		c.b.diagnosed("warn calls .* refused; 192.0.2.1 called with the unknown key "+c.a.fingerprint, "write it as fingerprint")
+		c.a.diagnosed("FAIL peer gw2 is down", "in the peer's configuration.*"+c.a.fingerprint)
+		c.b.diagnosed("warn connections .* refused; 192.0.2.1 used the unknown key "+c.a.fingerprint, "add it to that")
 		c.b.edit(other, c.a.fingerprint)
 		c.well()
 	}},
 	{"failed name", func(c clinic) {
 		c.a.rewrite("192.0.2.2", "nowhere.invalid")
 		c.start()
-		c.a.diagnosed("FAIL peer gw2.*lookup nowhere.invalid", "correct endpoint")
+		c.a.diagnosed("FAIL peer gw2.*lookup nowhere.invalid", "correct the endpoint")
 	}},
 	{"cloned key", func(c clinic) {
 		c.up()
@@ -117,8 +117,8 @@ var wrongSetUps = []struct {
 		c.command("cp", c.a.config, clone.config)
 		clone.rewrite("gw1.sock", "clone.sock")
 		clone.start()
-		c.b.diagnosed("FAIL peer gw1 has a cloned key: gateways at 192.0.2.1:.* and 192.0.2.77:", "a key of its own")
-		c.a.diagnosed("FAIL peer gw2", "a clone of this one's key")
+		c.b.diagnosed("FAIL peer gw1 has a cloned key: the gateways at 192.0.2.1:.* and 192.0.2.77:", "its own key")
+		c.a.diagnosed("FAIL peer gw2", "using this gateway's key")
 		if n := strings.Count(c.b.log.String(), `msg="cloned key`); n != 1 {
 			c.t.Errorf("the log tells of it %d times", n)
 		}
@@ -131,8 +131,8 @@ var wrongSetUps = []struct {
 	{"port blocked", func(c clinic) {
 		c.b.site.gw.run("nft", blockTunnel)
 		c.start()
-		c.a.diagnosed("FAIL peer gw2 is down.*no answer", "let UDP and TCP port 4747 through")
-		c.b.diagnosed("warn peer gw1 has not called", "reaches this one on :4747")
+		c.a.diagnosed("FAIL peer gw2 is down.*no answer", "allow UDP and TCP port 4747 through")
+		c.b.diagnosed("warn peer gw1 has not connected", "reach this one on :4747")
 	}},
 	{"no route to the peer", func(c clinic) {
 		c.a.rewrite("192.0.2.2", "198.51.100.2")
@@ -143,7 +143,7 @@ var wrongSetUps = []struct {
 		c.a.site.gw.hosts("10.2.0.1 broker.example")
 		c.a.rewrite("192.0.2.2", "broker.example")
 		c.start()
-		c.a.diagnosed("FAIL peer gw2.*lead into itself", "out of allowed")
+		c.a.diagnosed("FAIL peer gw2.*routing loop", "from allowed")
 	}},
 	{"forward policy of drop", func(c clinic) {
 		c.b.site.gw.run("nft", "table inet filter { chain forward { type filter hook forward priority 0; policy drop; ct state established accept; }; }")
@@ -155,8 +155,8 @@ var wrongSetUps = []struct {
 		c.b.site.lan.ip("route del default")
 		c.up()
 		launch(c.t, "a client", c.a.site.lan.command("mosquitto_pub", "-h", "10.2.0.10", "-t", "x", "-n"))
-		c.a.diagnosed("warn way back 10.2.0.10, behind gw2, has not answered", "needs a route to 10.1.0.10")
-		c.follow(c.b.site.lan, c.b.diagnosed("warn way back 10.2.0.10 has not answered", "ip route add 10.1.0.0/16 [^;]*"))
+		c.a.diagnosed("warn return path 10.2.0.10 .peer gw2. has not answered", "needs a route to 10.1.0.10")
+		c.follow(c.b.site.lan, c.b.diagnosed("warn return path 10.2.0.10 has not answered", "ip route add 10.1.0.0/16 [^;]*"))
 	}},
 	{"no forwarding", func(c clinic) {
 		c.a.site.gw.sysctl("net.ipv4.ip_forward=0")
@@ -190,7 +190,7 @@ var wrongSetUps = []struct {
 		if err := os.Chmod(filepath.Join(c.dir, "gw2.key"), 0o644); err != nil {
 			c.t.Fatal(err)
 		}
-		c.follow(c.b.site.gw, c.b.diagnosed("FAIL key .*read by others", "chmod [^;]*"))
+		c.follow(c.b.site.gw, c.b.diagnosed("FAIL key .*readable by other", "chmod [^;]*"))
 	}},
 }
 

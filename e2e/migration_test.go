@@ -141,7 +141,7 @@ func TestMigration(t *testing.T) {
 			if c.rpFilter == 1 {
 				a.diagnosed("FAIL rp_filter it is strict on wan0", "rp_filter=2")
 			} else {
-				a.diagnosed("all is well", "")
+				a.diagnosed("all checks passed", "")
 			}
 			for _, m := range []struct {
 				name       string

@@ -45,7 +45,7 @@ func TestPageInBrowser(t *testing.T) {
 
 	pageLoads(b)
 	b.press(keyTab + keyDown) // to the next peer
-	b.shows("gw1 is up 1 of 2 peers up", "Carrier tls", "Since", "s ago", "Round trip", " ms", "the peer called over tls, not quic")
+	b.shows("gw1 is up 1 of 2 peers up", "Transport tls", "Since", "s ago", "Round trip", " ms", "the peer called over tls, not quic")
 	subs := l.clients().lan.help("subscribe", subscribers{Protocol: "mqtt", Broker: l.brokerAddress(), First: l.clients().host4, Count: 6, Topic: "#"})
 	for _, topic := range []string{"plant/7/temperature", hostileTopic} {
 		l.broker().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.broker().host4, Topic: topic, Rate: 100, For: time.Second}).wait(nil)
@@ -56,6 +56,8 @@ func TestPageInBrowser(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		return b.lacks(pageNumbers(broker)...)
 	})
+	// The chart has rates, which come from the history that the gateway keeps.
+	b.shows("B/s with sheaf")
 	pageLooks(b)
 	pageIsRead(b)
 	var faults []any // what the policy refuses is among them
@@ -70,16 +72,16 @@ func TestPageInBrowser(t *testing.T) {
 	b.shows("Resume", "Paused.")
 	b.press(keyEnter)
 	broker.terminate()
-	b.shows("The gateway does not answer. These numbers are of", hostileTopic)
+	b.shows("The gateway is not responding. Showing data from", hostileTopic)
 	broker.start()
-	b.shows("Pause Link gw1 is up", "None yet")
+	b.shows("Pause Bandwidth", "Link gw1 is up", "None yet")
 
 	b.do("/url", jsonObject{"url": fmt.Sprintf("http://%v:9477/", l.clients().wan4)}, nil)
-	b.shows("asks for the token")
+	b.shows("Enter the token")
 	b.press("x" + keyEnter)
-	b.shows("That is not the token.")
+	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
-	b.shows("gw2 is up", "Not over the preferred carrier: quic: no answer")
+	b.shows("gw2 is up", "Not using the preferred transport: quic: no answer")
 	b.press(keyTab + keyEnter)
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
@@ -89,7 +91,7 @@ func TestPageInBrowser(t *testing.T) {
 func pageLoads(b *browser) {
 	var load struct{ Bytes, Milliseconds float64 }
 	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("gw3 is down", "Last heard never", "It has not called yet.")
+	b.shows("gw3 is down", "Last heard never", "Waiting for the peer to connect.")
 	b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
 	observe(b.t, sample{what: "page load, ms", value: load.Milliseconds})
 	if load.Bytes == 0 || load.Bytes > 300e3 {
@@ -99,7 +101,7 @@ func pageLoads(b *browser) {
 
 // pageNumbers returns what "sheaf status" writes of the first peer, as the page has to show it.
 func pageNumbers(g *gateway) (want []string) {
-	text := strings.Join(strings.Fields(g.site.gw.run(sheaf(g.t), "status", "--control", g.control)), " ")
+	text := strings.Join(strings.Fields(g.site.gw.run(sheaf(g.t), "status", "--verbose", "--control", g.control)), " ")
 	copies := func(pattern string, templates ...string) { // # is a number and its unit
 		re := regexp.MustCompile(strings.ReplaceAll(pattern, "#", `([\d.]+ \w+)`))
 		at := re.FindStringSubmatchIndex(text)
@@ -116,9 +118,10 @@ func pageNumbers(g *gateway) (want []string) {
 	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
 		copies(`saved today: #, #; this month: #, #`, "Today $1 $2", "This month $3 $4")
 	}
-	copies(`so far: #, #, (\d+% of the budget of #)`, "Spent this month $1 $2 $3")
-	copies(`# encrypted, # verbatim, # unlike`, "Encrypted $1", "Verbatim $2", "Unlike $3")
-	copies(`PUBLISH (plant/7/temperature) (\S+) # #`, "$1 mqtt PUBLISH $2 $3 $4")
+	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "Spent this month $1 $2 $3")
+	copies(`# encrypted, # verbatim, # unique`, "Encrypted $1", "Verbatim $2", "Unique $3")
+	copies(`PUBLISH (plant/7/temperature) (\S+) # # # (\S+ less)`, "$1 mqtt PUBLISH $2 $3 $4 $6")
+	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
 	for _, d := range p.Devices {
 		if d.Packets < 1000 && d.Bytes >= 1000 {
 			want = append(want, fmt.Sprintf("%v %d %.1f kB", d.Address, d.Packets, float64(d.Bytes)/1000))
@@ -169,7 +172,7 @@ func pageIsRead(b *browser) {
 	}
 	for _, want := range []string{
 		"RootWebArea:sheaf: gw1 is up", "main:", "status:", "alert:", "combobox:Peer", "button:Pause", "region:Link", "heading:Saved",
-		"term:Last heard", "progressbar:Budget used", "table:Top events", "columnheader:Wait p99", "rowheader:messages",
+		"term:Last heard", "progressbar:Budget used", "table:Top topics", "columnheader:Delay p99", "rowheader:messages",
 	} {
 		if !has[want] {
 			b.t.Errorf("the accessibility tree has no %q", want)

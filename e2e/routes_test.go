@@ -91,7 +91,7 @@ func TestFallback(t *testing.T) {
 			gateways := l.configure(tunnelOptions{offload: true, fallback: fallback})
 			g := gateways[0]
 			refused := a.gw.run(sheaf(t), "up", "--refuse", "-c", g.config) // as at boot
-			if want := map[string]string{"refuse": "4 subnets", "route": "0 subnets"}[fallback]; !strings.HasPrefix(refused, want) {
+			if want := map[string]string{"refuse": "4 subnets", "route": "0 subnets"}[fallback]; !strings.Contains(refused, "for "+want) {
 				t.Error(refused)
 			}
 			a.lan.ping(false, b.host4.String())
@@ -120,12 +120,12 @@ func TestFallback(t *testing.T) {
 
 			down := func() string { return a.gw.run(sheaf(t), "down", "-c", g.config) }
 			switch out := down(); {
-			case fallback == "route" && out != "nothing was left behind\n":
+			case fallback == "route" && out != "no routes to remove\n":
 				t.Error(out)
-			case fallback == "refuse" && strings.Count(out, " is refused no longer\n") != 4:
+			case fallback == "refuse" && strings.Count(out, "removed the unreachable route") != 4:
 				t.Error(out)
 			}
-			if out := down(); out != "nothing was left behind\n" {
+			if out := down(); out != "no routes to remove\n" {
 				t.Error(out)
 			}
 			if fallback == "route" {

@@ -156,7 +156,7 @@ func (l *lab) wantNoSecrets(secrets [][]byte, crossed []byte, gateways ...*gatew
 		for _, path := range []string{"/status", "/routes"} {
 			add("the control socket's "+path, g.asked(path))
 		}
-		for _, args := range [][]string{{"status"}, {"status", "--json"}} {
+		for _, args := range [][]string{{"status", "--verbose"}, {"status", "--json"}} {
 			out, err := g.sheaf(append(args, "--control", g.control)...)
 			if err != nil {
 				l.t.Errorf("sheaf %v: %v", args, err)

@@ -79,7 +79,7 @@ func TestVersions(t *testing.T) {
 		strange int // which of the two
 		version uint8
 		mend    string
-	}{{1, format.Version + 1, "upgrade sheaf here"}, {0, format.MinVersion - 1, "upgrade sheaf there"}} {
+	}{{1, format.Version + 1, "upgrade sheaf on this host"}, {0, format.MinVersion - 1, "upgrade sheaf on the peer"}} {
 		t.Run(fmt.Sprintf("version %d at gateway %d", test.version, 1+test.strange), func(t *testing.T) {
 			l := newLab(t, 2)
 			gateways := l.configure(tunnelOptions{offload: true})

@@ -194,7 +194,7 @@ func TestManPagesAndCompletions(t *testing.T) {
 	if warnings := run(t, "sh", "-ec", "for page in man/man8/*; do zcat $page | groff -k -man -Tutf8 -ww -z 2>&1; done"); warnings != "" {
 		t.Error(warnings)
 	}
-	contains(t, run(t, "sh", "-c", "zcat man/man8/sheaf-up.8.gz | groff -man -Tascii -P-cbu"), "sheaf-up - Bring a gateway up", "-c, --config FILE", "sheaf(8)")
+	contains(t, run(t, "sh", "-c", "zcat man/man8/sheaf-up.8.gz | groff -man -Tascii -P-cbu"), "sheaf-up - Run a gateway", "-c, --config FILE", "sheaf(8)")
 	contains(t, run(t, "bash", "-ec", ". bash-completion/completions/sheaf; complete -p sheaf"), "__start_sheaf")
 	contains(t, read(t, "zsh/vendor-completions/_sheaf"), "#compdef sheaf")
 	contains(t, read(t, "fish/vendor_completions.d/sheaf.fish"), "complete -c sheaf")

@@ -52,7 +52,7 @@ func Handler(token string, status func(peer string) any) http.Handler {
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
 		if token != "" && subtle.ConstantTimeCompare([]byte(hash(r.Header.Get("Authorization"))), want) != 1 {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="sheaf"`)
-			http.Error(w, "expected the token of http_token_file", http.StatusUnauthorized)
+			http.Error(w, "missing or incorrect token; use the one in http_token_file", http.StatusUnauthorized)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")

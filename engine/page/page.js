@@ -1,7 +1,6 @@
 
-const every = 2000; // milliseconds between two questions
-const patience = 8000; // for an answer
-const points = 300; // of the chart: ten minutes
+const pollInterval = 2000; // Both times are in milliseconds.
+const requestTimeout = 60000; // The page may be viewed over the slow link itself.
 
 // Numbers are written as "sheaf status" writes them. Go rounds an exact half to even.
 
@@ -16,6 +15,13 @@ function size(n) {
   for (const unit of ["kB", "MB", "GB", "TB"]) {
     if ((n /= 1000) < 999.95 || unit === "TB") return `${fixed(n, 1)} ${unit}`;
   }
+}
+
+function ratio(plain, link) {
+  if (!(plain > 0 && link > 0)) return "-";
+  if (Math.abs(plain / link - 1) < 0.005) return "the same";
+  const factor = Math.max(plain / link, link / plain);
+  return `${factor < 9.95 ? fixed(factor, 1) : Math.round(factor)}x ${plain > link ? "less" : "more"}`;
 }
 
 function money(bytes, tariff) {
@@ -84,11 +90,13 @@ function showLink(s, p, now) {
     state,
     others: names.length > 1 && `${names.filter(name => s.up[name]).length} of ${names.length} peers up`,
     carrier: [p.carrier ?? "none", p.remote ?? p.endpoint],
-    since: p.since ? [lasting(now - Date.parse(p.since)), date(p.since)] : "the start",
+    since: p.since ? [lasting(now - Date.parse(p.since)), date(p.since)] : "start-up",
     heard: p.heard ? lasting(now - Date.parse(p.heard)) + " ago" : "never",
     rtt: p.rtt_ns ? milliseconds(p.rtt_ns) : "unknown",
-    fallback: p.not_preferred && "Not over the preferred carrier: " + p.not_preferred,
-    error: !p.up && (p.error ?? (p.endpoint ? "It is being called." : "It has not called yet.")),
+    loss: p.rtt_ns ? fixed(100 * (p.loss ?? 0), 1) + "%" : "unknown",
+    fallback: p.not_preferred && "Not using the preferred transport: " + p.not_preferred,
+    error: !p.up && (p.error ?? (p.endpoint ? "Connecting." : "Waiting for the peer to connect.")) +
+      (p.next_attempt ? `\nNext attempt in ${lasting(Date.parse(p.next_attempt) - now)}.` : ""),
   });
 }
 
@@ -96,7 +104,7 @@ function showSaved({ saved, month }) {
   const tariff = month?.tariff ?? {}, budget = tariff.budget_bytes;
   for (const [id, { name, since, bytes_plain: plain, bytes_link: link }] of Object.entries(saved)) {
     const partly = Date.parse(since) - Date.parse(name) > 60e3 ? "\ncounted since " + date(since) : "";
-    put({ [id]: [size(plain - link), money(plain - link, tariff)], [id + "-note"]: `${size(link)} on the link for ${size(plain)}${partly}` });
+    put({ [id]: [size(plain - link), money(plain - link, tariff)], [id + "-note"]: `${size(link)} including set-up, instead of ${size(plain)}${partly}` });
     $(id).classList.toggle("gain", plain > link);
   }
   $("bill").hidden = !month;
@@ -107,7 +115,7 @@ function showSaved({ saved, month }) {
   put({
     spent: [size(month.bytes), money(month.bytes, tariff)],
     "spent-note": budget && `${share(month.bytes)} of the budget of ${[size(budget), money(budget, tariff)].filter(Boolean).join(", ")}` +
-      `\nplain would be ${share(month.bytes + saved.month.bytes_plain - saved.month.bytes_link)}`,
+      `\nwithout sheaf it would be ${share(month.bytes + saved.month.bytes_plain - saved.month.bytes_link)}`,
   });
   $("budget").value = budget ? month.bytes / budget : 0;
   $("budget").classList.toggle("high", $("budget").value >= 0.8);
@@ -117,14 +125,17 @@ function showTraffic(s, p) {
   for (const [why, n] of Object.entries(p.unsaved)) {
     put({ [why]: [size(n), n && `${fixed(100 * n / p.sent.bytes, 1)}% of all sent`] });
   }
-  table("events", (s.events ?? []).map(e => [[e.event, `${e.protocol} ${e.message}`], number(e.messages), size(e.bytes_in), size(e.bytes_out)]));
+  // Each topic bears its share of the transport overhead, as in "sheaf status" and "sheaf replay".
+  const overhead = p.sent.bytes_frames ? (p.sent.bytes_wire - p.sent.link.handshakes) / p.sent.bytes_frames : 1;
+  table("events", (s.events ?? []).map(e => [[e.event, `${e.protocol} ${e.message}`], number(e.messages),
+    size(e.bytes_in), size(e.bytes_out * overhead), ratio(e.bytes_in, e.bytes_out * overhead)]));
   table("devices", (p.devices ?? []).map(d => [d.address ?? "all others", number(d.packets), size(d.bytes)]));
   table("lanes", p.lanes.map(l => [[l.class, !l.up && "down"], milliseconds(l.wait_p50_ns), milliseconds(l.wait_p99_ns), number(l.dropped), number(l.epochs)]));
   list("ends", p.lanes.flatMap(l => (l.ends ?? []).map(e => ({ ...e, lane: l.class })))
     .sort((a, b) => Date.parse(b.at) - Date.parse(a.at))
     .map(e => [e.why, `${e.lane} lane, ${date(e.at)}, after ${lasting(e.lasted_ns / 1e6)}`]));
   const { source, reach, rate } = p.refusals;
-  put({ refused: p.refused && `Packets refused: ${number(source)} not from behind the peer, ${number(reach)} outside its reach, ${number(rate)} over its rate.` });
+  put({ refused: p.refused && `Packets refused: ${number(source)} from outside the peer's subnets, ${number(reach)} outside its reach list, ${number(rate)} over its rate limit.` });
 }
 
 function showPeer(s, { allowed, about }) {
@@ -132,39 +143,57 @@ function showPeer(s, { allowed, about }) {
   list("routes", allowed ?? []);
   put({
     faults: s.faults?.join("\n"),
-    version: about?.program || "not told",
-    clock: !about ? "not told" : apart < 1000 ? ["agrees", "within a second"] : `${lasting(apart)} ${offset > 0 ? "ahead" : "behind"}`,
-    mtu: String(about?.mtu || "not told"),
-    footer: `Savings are of all peers, by the calendar in UTC. The rest is of this peer, since the gateway started ${lasting(s.uptime_ns / 1e6)} ago.`,
+    version: about?.program || "unknown",
+    clock: !about ? "unknown" : apart < 1000 ? ["agrees", "within a second"] : `${lasting(apart)} ${offset > 0 ? "ahead" : "behind"}`,
+    mtu: String(about?.mtu || "unknown"),
+    footer: `Bandwidth and savings cover all peers; days and months are in UTC. The other sections cover this peer since the gateway started ${lasting(s.uptime_ns / 1e6)} ago.`,
   });
 }
 
-// The chart has what moved between two answers.
+// The chart shows byte rates from the history that the gateway keeps.
 
 const colour = (name, alpha = "") => () => getComputedStyle(document.body).getPropertyValue(name) + alpha;
 const axis = { stroke: colour("--soft"), grid: { stroke: colour("--line"), width: 1 }, ticks: { show: false } };
 const line = name => ({ stroke: colour(name), fill: colour(name, "22"), width: 2, points: { show: false } });
-const rates = [[], [], []];
 const chart = new uPlot({
   width: 300, height: 160, legend: { show: false }, cursor: { show: false },
-  scales: { x: { range: (_, from, to) => [from, Math.max(rates[0].at(-1) ?? to, from + 30)] }, y: { range: (_, __, top) => [0, Math.max(1.1 * top, 100)] } },
+  scales: { x: { range: (_, from, to) => [from, Math.max(to, from + 30)] }, y: { range: (_, __, top) => [0, Math.max(1.1 * top, 100)] } },
   axes: [
     { ...axis, grid: { show: false }, size: 26, space: 90, values: "{HH}:{mm}:{ss}" },
     { ...axis, size: 80, values: (_, ticks) => ticks.map(n => size(n) + "/s") },
   ],
   series: [{}, { ...line("--gold"), dash: [6, 4] }, line("--good")],
-}, rates, $("chart"));
+}, [[], [], []], $("chart"));
 new ResizeObserver(() => chart.setSize({ width: $("chart").clientWidth || 300, height: 160 })).observe($("chart"));
 matchMedia("(prefers-color-scheme: dark)").onchange = () => chart.redraw();
 
-function showRates(s, before, now) {
-  const seconds = (s.uptime_ns - before?.uptime_ns) / 1e9;
-  if (seconds === 0) return;
-  const follows = before?.since === s.since && before.saved.month.name === s.saved.month.name;
-  const [plain, link] = ["bytes_plain", "bytes_link"].map(key => follows ? (s.saved.month[key] - before.saved.month[key]) / seconds : null);
-  [now / 1000, plain, link].forEach((value, i) => rates[i] = [...rates[i], value].slice(-points));
+// showHistory shows the totals and the chart. Each point holds cumulative byte counts.
+function showHistory(s) {
+  const points = (s.history ?? []).map(p => ({ ...p, link: Math.max(p.link - p.setup, 0) }));
+  const rates = [[], [], []];
+  let from = points[0];
+  for (const to of points) {
+    const seconds = to.at - from.at;
+    if (seconds < 2) continue; // Timestamps are whole seconds, so a shorter step is too imprecise.
+    const [plain, link] = ["plain", "link"].map(key => Math.max(to[key] - from[key], 0) / seconds);
+    for (const at of rates[0].length ? [to.at] : [from.at, to.at]) {
+      [at, plain, link].forEach((value, i) => rates[i].push(value));
+    }
+    from = to;
+  }
   chart.setData(rates);
-  put({ "plain-rate": "plain " + (follows ? size(plain) + "/s" : ""), "link-rate": "on the link " + (follows ? size(link) + "/s" : "") });
+  const { plain = 0, link = 0, setup = 0 } = points.at(-1) ?? {};
+  const latest = series => series.length ? size(series.at(-1)) + "/s" : "";
+  $("ratio").classList.toggle("gain", plain > link);
+  put({
+    ratio: plain ? ratio(plain, link) : "No traffic",
+    "total-plain": size(plain),
+    "total-note": `all peers, in the ${lasting(s.uptime_ns / 1e6)} since start-up`,
+    "total-link": size(link),
+    setup: `plus ${size(setup)} for tunnel set-up`,
+    "plain-rate": "without sheaf " + latest(rates[1]),
+    "link-rate": "with sheaf " + latest(rates[2]),
+  });
 }
 
 // Asking. An answer counts only if no later question was asked.
@@ -174,7 +203,7 @@ const timeOf = s => Date.parse(s.since) + s.uptime_ns / 1e6;
 
 // notice says why the numbers are not of now; "" if they are.
 function notice(why) {
-  put({ notice: why && last ? `${why} These numbers are of ${date(timeOf(last))}.` : why });
+  put({ notice: why && last ? `${why} Showing data from ${date(timeOf(last))}.` : why });
   $("all").classList.toggle("stale", why !== "");
   if (why) document.title = "sheaf: " + why;
 }
@@ -183,23 +212,23 @@ async function ask() {
   clearTimeout(timer);
   const question = ++questions, token = sessionStorage.token;
   const answer = await fetch("status?peer=" + location.hash.slice(1), {
-    headers: token ? { Authorization: "Bearer " + token } : {}, signal: AbortSignal.timeout(patience),
+    headers: token ? { Authorization: "Bearer " + token } : {}, signal: AbortSignal.timeout(requestTimeout),
   }).catch(() => null);
   const s = await answer?.json().catch(() => null);
   if (question !== questions) return;
   $("login").hidden = answer?.status !== 401;
   if (!$("login").hidden) {
-    notice(token ? "That is not the token." : "This gateway asks for the token in its http_token_file.");
+    notice(token ? "The token is incorrect." : "Enter the token from the gateway's http_token_file.");
     $("token").focus();
     return;
   }
-  if (!paused && !document.hidden) timer = setTimeout(ask, every);
-  if (!s?.peers) return notice("The gateway does not answer.");
+  if (!paused && !document.hidden) timer = setTimeout(ask, pollInterval);
+  if (!s?.peers) return notice("The gateway is not responding.");
   const [p] = s.peers;
   $("all").hidden = false;
   showLink(s, p, timeOf(s));
   showSaved(s);
-  showRates(s, last, timeOf(s));
+  showHistory(s);
   showTraffic(s, p);
   showPeer(s, p);
   if (!last) performance.mark("shown");

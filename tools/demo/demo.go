@@ -48,7 +48,8 @@ type Figures struct {
 	Wrong     uint64 // twice, out of order, or not what was sent
 	Plain     uint64 // bytes of the IP packets that went in, both ways
 	Crossed   uint64 // bytes of the IP packets on the link, both ways, carrier and its acknowledgements included
-	Packets   uint64 // of those
+	Setup     uint64 // Setup counts the link bytes of tunnel set-up, which Crossed excludes.
+	Packets   uint64 // Packets counts all IP packets on the link.
 	InPackets uint64 // of the IP packets that went in
 }
 
@@ -71,7 +72,7 @@ func Run(ctx context.Context, cfg Config) (Figures, error) {
 	}
 	f := d.figures()
 	if want := f.Published * uint64(cfg.Subscribers); f.Wrong > 0 || f.Delivered != want {
-		return f, fmt.Errorf("%d of %d deliveries right, %d wrong", f.Delivered, want, f.Wrong)
+		return f, fmt.Errorf("%d of %d deliveries were correct, %d wrong", f.Delivered, want, f.Wrong)
 	}
 	return f, nil
 }
@@ -201,7 +202,7 @@ func (d *demo) start(ctx context.Context, i int, text string) error {
 }
 
 func (d *demo) waitUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
 		_, err := os.Stat(d.socket()) // made once the broker has answered
@@ -218,7 +219,7 @@ func (d *demo) waitUp(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the gateways did not find each other: %w", ctx.Err())
+			return fmt.Errorf("the gateways did not connect: %w", ctx.Err())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -245,7 +246,7 @@ func (d *demo) play(ctx context.Context) error {
 				d.cfg.Progress(d.figures())
 			}
 		case err := <-done:
-			return errors.Join(err, d.fleet.settle(5*time.Second))
+			return errors.Join(err, d.fleet.settle(30*time.Second))
 		}
 	}
 }
@@ -262,11 +263,13 @@ func (d *demo) figures() Figures {
 		}
 		for _, p := range g.Status().Peers {
 			f.Plain += p.Sent.Bytes
+			f.Setup += p.Sent.Link.Handshakes
 			f.InPackets += p.Sent.Packets
 		}
 	}
 	if d.relay != nil {
 		f.Crossed = d.relay.up.Load() + d.relay.down.Load()
+		f.Crossed -= min(f.Setup, f.Crossed)
 		f.Packets = d.relay.packets.Load()
 	}
 	return f

@@ -7,32 +7,29 @@ import (
 	"time"
 )
 
+// The demo is interrupted after 100 messages and must still deliver all of them.
 func TestDemo(t *testing.T) {
-	n := 0
-	f, err := Run(context.Background(), Config{
-		Subscribers: 20, Publishers: 5, Interval: 100 * time.Millisecond, For: 2500 * time.Millisecond,
-		Progress: func(Figures) { n++ },
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	f, err := Run(ctx, Config{
+		Subscribers: 20, Publishers: 5, Interval: 100 * time.Millisecond, For: time.Minute,
+		Progress: func(f Figures) {
+			if f.Published >= 100 {
+				cancel()
+			}
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.Published < 50 || f.Delivered != f.Published*20 || f.Wrong != 0 {
+	if f.Published < 100 || f.Delivered != f.Published*20 || f.Wrong != 0 {
 		t.Errorf("figures %+v", f)
 	}
-	if f.Crossed == 0 || f.Crossed*4 > f.Plain {
+	if f.Setup == 0 || f.Crossed == 0 || f.Crossed*4 > f.Plain {
 		t.Errorf("%d bytes crossed for %d", f.Crossed, f.Plain)
 	}
-	if n == 0 {
-		t.Error("no progress was told")
-	}
-}
-
-func TestDemoEndsEarly(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 1500*time.Millisecond)
-	defer cancel()
-	f, err := Run(ctx, Config{Subscribers: 3, Publishers: 2, Interval: 50 * time.Millisecond, For: time.Hour})
-	if err != nil {
-		t.Errorf("%v: %+v", err, f)
+	if ctx.Err() == nil {
+		t.Error("no progress was reported")
 	}
 }
 

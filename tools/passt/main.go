@@ -33,7 +33,7 @@ const (
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "passt of sheaf:", err)
+		fmt.Fprintln(os.Stderr, "sheaf passt:", err)
 		os.Exit(1)
 	}
 }
@@ -41,7 +41,7 @@ func main() {
 func run(args []string) error {
 	port := value(args, "--port")
 	if port == "" {
-		return errors.New("needs --port PATH, a passt: port of the gateway: in QEMU param=--port,param=PATH")
+		return errors.New("needs --port PATH, the socket of a passt port on the gateway; in QEMU, add param=--port,param=PATH")
 	}
 	if slices.Contains(args, "--stay") {
 		return stay(port)
@@ -51,7 +51,7 @@ func run(args []string) error {
 	}
 	fd, err := strconv.Atoi(value(args, "--fd"))
 	if err != nil {
-		return errors.New("needs --fd N, as QEMU's -netdev passt gives it")
+		return errors.New("needs --fd N, which QEMU's -netdev passt provides")
 	}
 	return leave(fd, value(args, "--pid"), port)
 }
@@ -73,7 +73,7 @@ func leave(fd int, pid, port string) error {
 	}
 	socket := os.NewFile(uintptr(fd), "guest")
 	if socket == nil {
-		return fmt.Errorf("--fd %d: no descriptor", fd)
+		return fmt.Errorf("--fd %d: invalid file descriptor", fd)
 	}
 	cmd := exec.Command(self, "--stay", "--port", port)
 	cmd.ExtraFiles = []*os.File{socket} // the first one is inherited

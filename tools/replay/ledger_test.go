@@ -29,7 +29,7 @@ func TestLedger(t *testing.T) {
 	}{
 		{"the same", [][]byte{one, two, other}, [][]byte{one, two, other}, 3, 0, ""},
 		{"flows in another order", [][]byte{one, two, other}, [][]byte{other, one, two}, 3, 0, ""},
-		{"one flow in another order", [][]byte{one, two}, [][]byte{two, one}, 0, 2, "packet 1 up, 31 bytes long, came out with 0x74 for 0x6f in byte 28"},
+		{"one flow in another order", [][]byte{one, two}, [][]byte{two, one}, 0, 2, "packet 1 up, 31 bytes long, came out with 0x74 instead of 0x6f at byte 28"},
 		{"another length", [][]byte{one}, [][]byte{udp(1, "on")}, 0, 1, "packet 1 up, 31 bytes long, came out with 30"},
 		{"lost", [][]byte{one, other}, [][]byte{other}, 1, 1, "packet 1 up was lost"},
 		{"lost at the end", [][]byte{one, two}, [][]byte{one}, 1, 1, "packet 2 up was lost"},

@@ -85,7 +85,7 @@ type FaultError struct {
 
 // Error returns which frame it was and what was wrong with it.
 func (e *FaultError) Error() string {
-	return fmt.Sprintf("frame %d %s could not be expanded: %v", e.Frame, e.Direction, e.Err)
+	return fmt.Sprintf("frame %d %s could not be decoded: %v", e.Frame, e.Direction, e.Err)
 }
 
 // Unwrap returns the cause.

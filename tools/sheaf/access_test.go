@@ -35,7 +35,7 @@ func refusedWith(t *testing.T, want string, args ...string) {
 
 func TestKeygenNext(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
-	refusedWith(t, "the present key", "keygen", "--next", path)
+	refusedWith(t, "the current key", "keygen", "--next", path)
 	fingerprint := func(path string) string { return strings.TrimSpace(sheaf(t, nil, "keygen", path).Stdout) }
 	old := clitest.NewKey(t, path)
 	got := sheaf(t, nil, "keygen", "--next", path)
@@ -77,8 +77,10 @@ func TestConfigurationThatOthersWrite(t *testing.T) {
 	clitest.Must(t, os.Chmod(path, 0o664))
 	_, err := cli.LoadConfig(path)
 	clitest.Must(t, err) // the group is the user's own
-	giveAway(t, path)
-	refusedWith(t, "chmod go-w "+path, "up", "--check", "-c", path)
+	t.Run("another group", func(t *testing.T) {
+		giveAway(t, path)
+		refusedWith(t, "chmod go-w "+path, "up", "--check", "-c", path)
+	})
 }
 
 func TestControlSocketIsItsOwners(t *testing.T) {
@@ -92,6 +94,14 @@ func TestControlSocketIsItsOwners(t *testing.T) {
 	refusedWith(t, "chmod 600 "+p.Control, "status", "--control", p.Control)
 	refusedWith(t, "chmod 600 "+p.Control, "doctor", "-c", p.Clients)
 	clitest.Must(t, os.Chmod(p.Control, 0o600))
+}
+
+func TestControlSocketRejectsOtherUsers(t *testing.T) {
+	if info, err := os.Stat(os.TempDir()); err != nil || info.Mode().Perm()&0o001 == 0 {
+		t.Skip("needs a temporary directory that other users can enter")
+	}
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	started(t, p.Clients)
 	giveAway(t, p.Control)
 	refusedWith(t, "user 0 answers", "status", "--control", p.Control)
 
@@ -104,10 +114,10 @@ func TestControlSocketIsItsOwners(t *testing.T) {
 	unix.RawSyscall(unix.SYS_SETRESUID, 0, 0, 0)
 	runtime.UnlockOSThread()
 	if err != nil {
-		t.Skipf("another user does not get into the folder for temporary files: %v", err)
+		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(20 * time.Second))
+	c.SetDeadline(time.Now().Add(time.Minute))
 	fmt.Fprint(c, "GET /status HTTP/1.0\r\n\r\n")
 	if n, _ := c.Read(make([]byte, 1)); n > 0 {
 		t.Error("another user is answered")

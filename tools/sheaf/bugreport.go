@@ -19,7 +19,9 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/spf13/cobra"
 
+	"sheaf/engine"
 	"sheaf/engine/version"
+	"sheaf/netstack/boundedfile"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"
@@ -30,14 +32,14 @@ func newBugreport() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:   "bugreport",
-		Short: "Print what a report of a fault needs, without secrets",
-		Long: `bugreport prints one text: version and system, the configuration, what doctor finds,
-the status of the running gateway, and the end of its log where systemd or OpenWrt
-has that. It sends it nowhere.
+		Short: "Collect diagnostics for a bug report, without secrets",
+		Long: `Print the version, system information, the configuration, the findings of doctor,
+the status of the running gateway, and the end of its log (under systemd or
+OpenWrt). The report is not uploaded anywhere.
 
-Not in it: private keys, key logs, the page's token, the environment, comments of the
-configuration, payloads, the names of events. In it: addresses, names of hosts and
-peers, paths, and fingerprints, which are public.`,
+It omits private keys, key logs, the status page's token, environment variables,
+configuration comments, payloads and topic names. It includes addresses, host and
+peer names, paths and public key fingerprints.`,
 		Example: `  sudo sheaf bugreport > report.txt`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -82,7 +84,7 @@ func (r *bugreport) section(title, text string) {
 func (r *bugreport) gather(ctx context.Context) {
 	r.section("version", version.Get().String())
 	r.section("system", fmt.Sprintf("%s, %s, user %d\n%s", time.Now().UTC().Format(time.RFC3339),
-		display.Count(uint64(runtime.NumCPU()), "processor"), os.Geteuid(), lastLinesOf(ctx, "uname", "-srvm")))
+		display.Count(uint64(runtime.NumCPU()), "CPU"), os.Geteuid(), lastLinesOf(ctx, "uname", "-srvm")))
 	config, err := r.configuration()
 	if err != nil {
 		r.section("configuration", err.Error())
@@ -100,19 +102,19 @@ func (r *bugreport) gather(ctx context.Context) {
 	r.section("log", cmp.Or(
 		lastLinesOf(ctx, "journalctl", "--unit=sheaf", "--quiet", "--output=cat", fmt.Sprint("--lines=", reportedLines)),
 		lastLinesOf(ctx, "logread", "-e", "sheaf"),
-		"neither journalctl nor logread has any"))
+		"no log entries found with journalctl or logread"))
 }
 
 // configuration returns it without comments and secrets. Of a file that is no configuration
 // nobody knows what is secret, so the error quotes nothing of it.
 func (r *bugreport) configuration() (string, error) {
-	b, err := os.ReadFile(r.path)
+	b, err := boundedfile.Read(r.path, engine.MaxConfigSize)
 	if err != nil {
-		return "", fmt.Errorf("%w; run as root, or name another with -c FILE", err)
+		return "", cli.ConfigError(err)
 	}
 	var tables map[string]any
 	if _, err := cli.LoadConfig(r.path); err != nil || toml.Unmarshal(b, &tables) != nil {
-		return "", fmt.Errorf("%s is not in order, and so is left out with all that may quote it; \"sheaf up --check\" says why", r.path)
+		return "", fmt.Errorf("%s is invalid, so it and all output that may quote it are omitted; run \"sheaf up --check\" for details", r.path)
 	}
 	b, err = toml.Marshal(r.withhold("", tables))
 	return string(b), err
@@ -142,7 +144,7 @@ func (r *bugreport) withhold(key string, value any) any {
 			return withheld
 		}
 		if key == "http_token_file" { // which has no shape to be known by
-			token, _ := os.ReadFile(path)
+			token, _ := boundedfile.Read(path, engine.MaxTokenFileSize)
 			r.secrets = append(r.secrets, string(token))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -39,7 +40,7 @@ func TestBugreport(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	t.Setenv("PASSWORD", "PLANTED")
-	p.Clients = clitest.Edited(t, p.Clients, "control =", fmt.Sprintf("# PLANTED\nhttp = %q\nhttp_token_file = \"token\"\ncontrol =", clitest.FreePort(t)),
+	p.Clients = clitest.Edited(t, p.Clients, "control =", fmt.Sprintf("# PLANTED\nhttp = %q\nhttp_token_file = \"token\"\ncontrol =", porttest.Free(t)),
 		"[[forward]]", "[[tls]]\nserver = [\"10.3.0.10:8883\"]\nkeylog = \"secrets\"\n[[forward]]")
 	startPair(t, p)
 	var client net.Conn
@@ -68,7 +69,7 @@ func TestBugreport(t *testing.T) {
 	report(clitest.Edited(t, p.Clients, `"clients.key"`, fmt.Sprintf("%q", key)), "key = '(withheld)'")
 	report(clitest.Edited(t, p.Clients, `"secrets"`, `"PLANTED//1234"`, `"clients.key"`, `"PLANTED-4567"`), "keylog = '(withheld)'")
 	report(clitest.Edited(t, p.Clients, `"token"`, `"PLANTED-in-the-token-file"`), "http_token_file = '(withheld)'")
-	report(clitest.Edited(t, p.Clients, "# PLANTED", `log = "PLANTED"`), "is not in order")
-	report(filepath.Join(dir, "clients.key"), "is not in order")
+	report(clitest.Edited(t, p.Clients, "# PLANTED", `log = "PLANTED"`), "is invalid")
+	report(filepath.Join(dir, "clients.key"), "is invalid")
 	report(filepath.Join(dir, "none"), "go1.", "no such file")
 }

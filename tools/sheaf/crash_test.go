@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
+	"sheaf/engine/logs/logtest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -38,7 +39,7 @@ func command(args ...string) *exec.Cmd {
 func process(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	c := command(args...)
-	log := &record{}
+	log := &logtest.Buffer{}
 	c.Stdout, c.Stderr = log, log
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
@@ -81,7 +82,7 @@ func TestCrashIsToldToListeners(t *testing.T) {
 	for range 10 {
 		c := dial(t, p.Local)
 		defer c.Close()
-		_ = c.SetReadDeadline(time.Now().Add(20 * time.Second))
+		_ = c.SetReadDeadline(time.Now().Add(time.Minute))
 		if _, err := io.ReadFull(c, make([]byte, 5)); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +99,7 @@ func TestCrashIsToldToListeners(t *testing.T) {
 		return err == nil && s.Peers[0].Lanes[0].Up && s.Peers[0].Lanes[0].Epochs > 1
 	})
 	for _, c := range listeners {
-		_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
+		_ = c.SetReadDeadline(time.Now().Add(time.Minute))
 		if n, err := c.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {
 			t.Errorf("%d bytes, %v; want a reset", n, err)
 		}

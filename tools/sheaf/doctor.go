@@ -1,41 +1,47 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/doctor"
 )
 
-// newDoctor returns the subcommand that looks for what keeps a gateway from
-// working.
+// newDoctor returns the subcommand that diagnoses the host and the configuration.
 func newDoctor() *cobra.Command {
-	var path string
-	var all bool
+	var o doctor.Options
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check devices, forwarding, routes, keys and peers; how to mend",
-		Long: `doctor looks for what keeps a gateway from working on this host, or makes it work
-badly, and says for each finding how to mend it. It changes nothing. While no
-gateway is running it calls the peers with the gateway's own key, for a few
-seconds; otherwise it asks the gateway that is running how they are.
+		Short: "Check the host, configuration and peers, and suggest fixes",
+		Long: `Check the configuration, key, interfaces, routes, firewall and peers, and suggest a
+fix for each problem. Nothing is changed.
 
-Each line begins with ok, warn or FAIL. Exit codes: 0, there is no FAIL; 1, there
-is one; 2, the command line could not be used.`,
+If a gateway is running, doctor asks it for the state of its peers. Otherwise doctor
+makes one connection attempt to each peer with the gateway's key. That can take
+minutes if the link is very slow; --timeout limits the wait.
+
+Each finding begins with ok, warn or FAIL. The exit code is 0 if no check failed,
+1 if one did, and 2 if the command line is invalid.`,
 		Example: `  sudo sheaf doctor
   sheaf doctor -c userspace-clients.toml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.Timeout <= 0 {
+				return cli.UsageError(cmd, fmt.Errorf("--timeout %v: expected more than 0", o.Timeout))
+			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			_, err := doctor.Run(ctx, doctor.Options{Config: path, All: all}, cmd.OutOrStdout())
+			_, err := doctor.Run(ctx, o, cmd.OutOrStdout())
 			return err
 		},
 	}
-	configFlag(cmd, &path)
-	cmd.Flags().BoolVar(&all, "all", false, "list every finding, however many are alike")
+	configFlag(cmd, &o.Config)
+	cmd.Flags().BoolVar(&o.All, "all", false, "list every finding instead of summarising similar ones")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", doctor.DefaultTimeout, "maximum time to wait for DNS and for the peers")
 	return cmd
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"net"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -35,18 +36,18 @@ func TestDoctorPeers(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	broken := filepath.Join(filepath.Dir(p.Clients), "none.toml")
 	doctorOn(t, broken, cli.ExitFailing, "FAIL configuration", "no such file", "-c FILE")
-	doctorOn(t, p.Clients, cli.ExitFailing, "ok configuration", "ok control no gateway is running", "ok key", "FAIL peer broker cannot be reached", "mend: start the gateway there", "1 failure and ")
-	doctorOn(t, p.Broker, cli.ExitOK, "ok peer clients calls this gateway", "ok listen "+p.Listen+" is free", "warn terminate the server 127.0.0.1:1 takes no connection")
+	doctorOn(t, p.Clients, cli.ExitFailing, "ok configuration", "ok control no gateway is running", "ok key", "FAIL peer broker cannot be reached", "fix: start the peer's gateway", "1 failure and ")
+	doctorOn(t, p.Broker, cli.ExitOK, "ok peer clients initiates the connection", "ok listen "+p.Listen+" is free", "warn terminate cannot connect to server 127.0.0.1:1")
 
 	stop, _, stderr := started(t, p.Broker)
-	doctorOn(t, p.Broker, cli.ExitOK, "a gateway is running", "warn peer clients has not called")
+	doctorOn(t, p.Broker, cli.ExitOK, "a gateway is running", "warn peer clients has not connected")
 	doctorOn(t, p.Clients, cli.ExitOK, "ok peer broker answers over quic from "+p.Listen)
 	doctorOn(t, clitest.Edited(t, p.Clients, "key =", "carrier = [\"tls\"]\nkey ="), cli.ExitOK, "ok peer broker answers over tls")
 	_, third := clitest.NewKey(t, filepath.Join(filepath.Dir(p.Clients), "third.key")), "third.key"
-	doctorOn(t, clitest.Edited(t, p.Clients, "clients.key", third), cli.ExitFailing, "FAIL peer broker cannot be reached", "mend: write in the configuration there")
-	doctorOn(t, clitest.Edited(t, p.Clients, p.Prints[1], clitest.NewKey(t, filepath.Join(filepath.Dir(p.Clients), "fourth.key"))), cli.ExitFailing, "FAIL peer broker", "mend: write as fingerprint of this [[peer]]")
-	doctorOn(t, clitest.Edited(t, p.Clients, p.Listen, "no-such-host.invalid:4747"), cli.ExitFailing, "FAIL peer broker: lookup", "resolv.conf")
-	doctorOn(t, clitest.Edited(t, p.Clients, p.Control, "off"), cli.ExitOK, "warn peer not called: a gateway may be running")
+	doctorOn(t, clitest.Edited(t, p.Clients, "clients.key", third), cli.ExitFailing, "FAIL peer broker cannot be reached", "fix: in the peer's configuration")
+	doctorOn(t, clitest.Edited(t, p.Clients, p.Prints[1], clitest.NewKey(t, filepath.Join(filepath.Dir(p.Clients), "fourth.key"))), cli.ExitFailing, "FAIL peer broker", "fix: set the fingerprint of this [[peer]]")
+	doctorOn(t, clitest.Edited(t, p.Clients, p.Listen, "no-such-host..invalid:4747"), cli.ExitFailing, "FAIL peer broker: lookup", "resolv.conf")
+	doctorOn(t, clitest.Edited(t, p.Clients, p.Control, "off"), cli.ExitOK, "warn peer not tested: a gateway may be running")
 	if strings.Contains(stderr.String(), "panic") {
 		t.Error(stderr.String())
 	}
@@ -110,7 +111,7 @@ func TestDoctorVersions(t *testing.T) {
 	for name, test := range map[string]struct {
 		version uint8
 		mend    string
-	}{"newer": {wire.Version + 1, "mend: upgrade sheaf here"}, "older": {wire.MinVersion - 1, "mend: upgrade sheaf there"}} {
+	}{"newer": {wire.Version + 1, "fix: upgrade sheaf on this host"}, "older": {wire.MinVersion - 1, "fix: upgrade sheaf on the peer"}} {
 		t.Run(name, func(t *testing.T) {
 			p := clitest.NewPair(t, "127.0.0.1:1")
 			anotherVersion(t, p, wire.Hello{Min: test.version, Max: test.version, Limits: wire.DefaultLimits})
@@ -122,7 +123,7 @@ func TestDoctorVersions(t *testing.T) {
 				return err == nil && s.Peers[0].Connected && !s.Peers[0].Up && strings.Contains(s.Peers[0].Error, versions)
 			})
 			doctorOn(t, p.Clients, cli.ExitFailing, "FAIL peer broker is connected, but: no common version: ", versions, test.mend)
-			if got := sheaf(t, nil, "status", "--control", p.Control); !strings.Contains(got.Stdout, "connected, but: ") {
+			if got := sheaf(t, nil, "status", "--control", p.Control); !strings.Contains(got.Stdout, versions) {
 				t.Error(got.Stdout)
 			}
 			if n := strings.Count(stderr.String(), "level=WARN"); n != 1 {
@@ -130,4 +131,20 @@ func TestDoctorVersions(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeprecatedSyntaxIsReported(t *testing.T) {
+	path := clitest.Edited(t, clitest.NewPair(t, "127.0.0.1:1").Broker, "[[peer]]", "[peer]")
+	doctorOn(t, path, cli.ExitOK, "warn configuration", "[[peer]]")
+	clitest.WantWords(t, sheaf(t, nil, "up", "--check", "-c", path).Stderr, "warning:", "[[peer]]")
+}
+
+func TestDoctorTimeout(t *testing.T) {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	silent, err := net.ListenPacket("udp", p.Listen)
+	clitest.Must(t, err)
+	defer silent.Close()
+	path := clitest.Edited(t, p.Clients, "control =", "carrier = ['quic']\ncontrol =")
+	refusedWith(t, "no answer before --timeout expired", "doctor", "-c", path, "--timeout", "200ms")
+	refusedWith(t, "expected more than 0", "doctor", "-c", path, "--timeout", "0")
 }

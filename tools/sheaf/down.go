@@ -16,11 +16,10 @@ func newDown() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:   "down",
-		Short: "Remove the routes that refuse packets while no gateway runs",
-		Long: `down removes what a gateway leaves on the host when it ends: the routes that refuse
-packets to what lies behind its peers, so that these do not leave in the clear. It
-is for when the host is not to be a gateway any more. A gateway that runs is ended
-first, with systemctl stop sheaf or an interrupt.`,
+		Short: "Remove the unreachable routes that a stopped gateway leaves",
+		Long: `A stopped gateway leaves unreachable routes for its peers' subnets, so that their
+traffic cannot leave the host unencrypted. This command removes those routes. Use it
+when the host should no longer be a gateway, and stop the gateway first.`,
 		Example: `  sudo systemctl disable --now sheaf && sudo sheaf down`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -29,21 +28,21 @@ first, with systemctl stop sheaf or an interrupt.`,
 				return err
 			}
 			if cfg.TUN == nil {
-				return fmt.Errorf("%s has no [tun]: such a gateway makes no routes", path)
+				return fmt.Errorf("%s has no [tun] table, so this gateway creates no routes", path)
 			}
 			control := cmp.Or(cfg.Control, engine.DefaultControl)
 			if _, err := engine.NewClient(control).Status(cmd.Context()); !errors.Is(err, engine.ErrNotRunning) {
-				return fmt.Errorf("a gateway is running, and answers at %s: end it first, or it puts them back", control)
+				return fmt.Errorf("a gateway is running at %s: stop it first, or it will restore the routes", control)
 			}
 			dropped, err := engine.Down(cfg)
 			for _, p := range dropped {
-				fmt.Fprintf(cmd.OutOrStdout(), "%v is refused no longer\n", p)
+				fmt.Fprintf(cmd.OutOrStdout(), "removed the unreachable route for %v\n", p)
 			}
 			switch {
 			case err != nil:
 				return fmt.Errorf("%w; run as root", err)
 			case len(dropped) == 0:
-				fmt.Fprintln(cmd.OutOrStdout(), "nothing was left behind")
+				fmt.Fprintln(cmd.OutOrStdout(), "no routes to remove")
 			}
 			return nil
 		},

@@ -22,8 +22,8 @@ func TestDown(t *testing.T) {
 	}
 	started(t, p.Clients) // with the socket of the other
 	for path, says := range map[string]string{
-		p.Clients:                       "has no [tun]: such a gateway makes no routes",
-		device:                          "a gateway is running, and answers at " + p.Control,
+		p.Clients:                       "has no [tun] table",
+		device:                          "a gateway is running at " + p.Control,
 		filepath.Join(dir, "none.toml"): "no such file",
 	} {
 		if got := sheaf(t, nil, "down", "-c", path); got.Code != cli.ExitUnusable || got.Stdout != "" || !strings.Contains(got.Stderr, says) {

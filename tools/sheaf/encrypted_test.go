@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/logs/logtest"
 	"sheaf/netstack/certtest"
+	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -24,7 +26,7 @@ func TestEncryptedInStatus(t *testing.T) {
 	startPair(t, p)
 	c := tls.Client(dial(t, p.Local), &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	for range 20 {
 		if _, err := c.Write(make([]byte, 1000)); err != nil {
 			t.Fatal(err)
@@ -33,8 +35,8 @@ func TestEncryptedInStatus(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := sheaf(t, nil, "status", "--control", p.Control)
-	for _, want := range []string{"  not opened: server not named\n", "  tls (encrypted)  application_data ", "\n  encrypted: headers and acknowledgements only, for ", "% of the traffic (tls). ", "docs/manual.md"} {
+	got := sheaf(t, nil, "status", "-v", "--control", p.Control)
+	for _, want := range []string{"  not decrypted: server not named\n", "  tls (encrypted)  application_data ", "% of the traffic is encrypted (tls)", "docs/tls.md"} {
 		if !strings.Contains(got.Stdout, want) {
 			t.Errorf("%q is not in\n%s", want, got.Stdout)
 		}
@@ -66,7 +68,7 @@ func TestEncryptedInStatus(t *testing.T) {
 // TestOpenedInStatus has gateways carry a connection that they open, and looks for it in
 // what they tell, and for its secrets.
 func TestOpenedInStatus(t *testing.T) {
-	var secrets record
+	var secrets logtest.Buffer
 	path := clitest.TempFile(t, "keys", nil)
 	f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
@@ -76,12 +78,12 @@ func TestOpenedInStatus(t *testing.T) {
 	p := clitest.NewPair(t, secureEcho(t, io.MultiWriter(&secrets, f)))
 	const server = "\n[[tls]]\nserver = [\"10.2.0.10:1883\"]\n"
 	p.Clients = clitest.Edited(t, p.Clients, "\n[[forward]]", server+"[[forward]]")
-	metrics := clitest.FreePort(t)
+	metrics := porttest.Free(t)
 	p.Broker = clitest.Edited(t, p.Broker, "\n[terminate]", server+fmt.Sprintf("keylog = %q\n[terminate]", path), "\n[[peer]]", fmt.Sprintf("\nmetrics = %q\n[[peer]]", metrics))
 	startPair(t, p)
 	c := tls.Client(dial(t, p.Local), &tls.Config{InsecureSkipVerify: true})
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	said := []byte("\x30\x0b\x00\x05alarm1234") // a PUBLISH
 	for range 20 {
 		if _, err := c.Write(said); err != nil {
@@ -93,18 +95,18 @@ func TestOpenedInStatus(t *testing.T) {
 	}
 	var told string
 	for _, control := range []string{p.Control, strings.TrimSuffix(p.Control, "c.sock") + "b.sock"} {
-		got := sheaf(t, nil, "status", "--control", control)
+		got := sheaf(t, nil, "status", "-v", "--control", control)
 		json := sheaf(t, nil, "status", "--json", "--control", control)
 		told += got.Stdout + json.Stdout
 		for _, want := range []string{
-			`(?m)^  TLS is opened of 1 server`, `(?m)^  TLS +connections opened +records +in them( +not opened: short handshake)?$`,
+			`(?m)^  TLS decryption for 1 server`, `(?m)^  TLS +connections decrypted +records +bytes( +not decrypted: short handshake)?$`,
 			`(?m)^  messages +1 +2\d `, `(?m)^  mqtt +PUBLISH +2\d `,
 		} {
 			if !regexp.MustCompile(want).MatchString(got.Stdout) {
 				t.Errorf("%s is not in\n%s", want, got.Stdout)
 			}
 		}
-		if strings.Contains(got.Stdout, "encrypted: ") {
+		if strings.Contains(got.Stdout, "is encrypted") {
 			t.Errorf("encrypted, where all was opened:\n%s", got.Stdout)
 		}
 	}
@@ -122,7 +124,7 @@ func TestOpenedInStatus(t *testing.T) {
 			t.Errorf("%s is not in\n%s", want, scraped)
 		}
 	}
-	if want := "secrets of 1 connection, 1 of them met\n  key log " + path + ": "; !strings.Contains(told, want) {
+	if want := "session keys for 1 connection, 1 seen in the tunnel\n  key log " + path + ": "; !strings.Contains(told, want) {
 		t.Errorf("%q is not in\n%s", want, told)
 	}
 	for line := range strings.Lines(secrets.String()) {

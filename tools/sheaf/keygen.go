@@ -18,17 +18,15 @@ func newKeygen() *cobra.Command {
 	var next bool
 	cmd := &cobra.Command{
 		Use:   "keygen FILE",
-		Short: "Make a gateway's key and print its fingerprint",
-		Long: `keygen makes a new private key, writes it to FILE, readable by its owner only,
-and prints the fingerprint by which other gateways know this one: it goes into
-their configuration, as fingerprint of the [[peer]]. Where FILE exists, its
-fingerprint is printed and nothing is written.
+		Short: "Create a gateway's key and print its fingerprint",
+		Long: `Create a private key in FILE, readable only by its owner, and print its fingerprint.
+Other gateways list this fingerprint in their [[peer]] table. The key itself never
+has to leave the host. If FILE exists, its fingerprint is printed and nothing is
+written.
 
-With --next it makes the key that is to follow the one in FILE, as FILE.next, and
-says how to change over to it without a restart.
+With --next, create a replacement key in FILE.next and print the steps to rotate it.
 
-The fingerprint alone is written on standard output, what to do with it on
-standard error. The key never has to leave the host.`,
+The fingerprint goes to standard output, and the instructions to standard error.`,
 		Example: `  sudo sheaf keygen /etc/sheaf/key
   sudo sheaf keygen --next /etc/sheaf/key`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -51,7 +49,7 @@ In the configuration of this gateway:
 
     key = %q
 
-In the configuration of each gateway that it talks to:
+In the configuration of each of its peers:
 
     [[peer]]
     fingerprint = "%v"
@@ -59,16 +57,16 @@ In the configuration of each gateway that it talks to:
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&next, "next", false, "make the key that is to follow the one in FILE")
+	cmd.Flags().BoolVar(&next, "next", false, "create a replacement for the key in FILE")
 	return cmd
 }
 
 // ensureKey makes a key unless it is there, and prints its fingerprint. done says which it was.
 func ensureKey(path string, stdout io.Writer) (key tunnel.Key, done string, err error) {
-	done = "was there already; nothing was written"
+	done = "already exists; nothing was written"
 	key, err = tunnel.LoadKey(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		done = "is written, readable by its owner only"
+		done = "was created and is readable only by its owner"
 		if key, err = tunnel.GenerateKey(); err == nil {
 			err = key.Save(path)
 		}
@@ -77,7 +75,7 @@ func ensureKey(path string, stdout io.Writer) (key tunnel.Key, done string, err 
 		return key, "", keyTrouble(err, path)
 	}
 	if _, err := fmt.Fprintln(stdout, key.Fingerprint()); err != nil {
-		return key, "", fmt.Errorf("writing the fingerprint on standard output: %w", err)
+		return key, "", fmt.Errorf("writing the fingerprint to standard output: %w", err)
 	}
 	return key, done, nil
 }
@@ -86,7 +84,7 @@ func ensureKey(path string, stdout io.Writer) (key tunnel.Key, done string, err 
 func nextKey(path string, stdout, stderr io.Writer) error {
 	present, err := tunnel.LoadKey(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; --next takes the present key, and a first one is made without it", err)
+		return fmt.Errorf("%w; --next needs the current key; omit it to create the first one", err)
 	}
 	if err != nil {
 		return keyTrouble(err, path)
@@ -96,17 +94,17 @@ func nextKey(path string, stdout, stderr io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(stderr, `The next key %[1]s.next %[2]s.
-A reload is SIGHUP, or: systemctl reload sheaf
+To reload a gateway, send it SIGHUP or run: systemctl reload sheaf
 
-1. At each gateway that this one talks to, list both in its [[peer]], and reload:
+1. On each peer, list both fingerprints for this gateway and reload:
 
     fingerprint = ["%[3]v", "%[4]v"]
 
-2. Here, move the next key into place, and reload (under systemd: restart):
+2. On this host, move the next key into place and reload (under systemd: restart):
 
     mv %[1]s.next %[1]s
 
-3. At each of the others, drop the old one, and reload:
+3. On each peer, remove the old fingerprint and reload:
 
     fingerprint = "%[4]v"
 `, path, done, present.Fingerprint(), next.Fingerprint())
@@ -119,11 +117,11 @@ func keyTrouble(err error, path string) error {
 	switch {
 	case errors.Is(err, tunnel.ErrPermissions): // says it
 	case errors.Is(err, tunnel.ErrKey):
-		return fmt.Errorf("%w; name another file, or move this one away", err)
+		return fmt.Errorf("%w; choose another file, or move this one away", err)
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w; make the folder first: mkdir -p -m 700 %s", err, folder)
+		return fmt.Errorf("%w; create the directory first: mkdir -p -m 700 %s", err, folder)
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w; run as root, or name a file in a folder of your own", err)
+		return fmt.Errorf("%w; run as root, or choose a file in a writable directory", err)
 	}
 	return err
 }

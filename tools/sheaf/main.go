@@ -1,21 +1,6 @@
-// Sheaf binds alike pub-sub packets together at one end of a WAN link and hands
-// the original packets out again at the other end.
-//
-//	sheaf up                       bring a gateway up
-//	sheaf down                     remove the routes that a gateway leaves behind
-//	sheaf status                   peers, lanes and savings of a running gateway
-//	sheaf ping PEER                round trips of the link and of each lane
-//	sheaf route list|add|del       pub-sub subnets of a running gateway
-//	sheaf port list|add|del        virtual machines of a running gateway
-//	sheaf doctor                   what keeps a gateway from working; how to mend it
-//	sheaf bugreport                what a report of a fault needs, without secrets
-//	sheaf keygen FILE              make a gateway's key
-//	sheaf replay capture.pcap      what it would save on this traffic
-//	sheaf version                  which build this is
-//
-// Each subcommand is a file of its own, named after it. All of them report
-// errors on standard error, one a line, and exit with 2 where the command line
-// or a file could not be used; 1 is for what a subcommand is asked to find out.
+// Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. Each
+// subcommand is defined in a file named after it, except replay, which is in internal/replaycmd.
+// See docs/commands.md for the command reference.
 package main
 
 import (
@@ -40,9 +25,10 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "sheaf",
-		Short: "Merges alike pub-sub packets across a WAN link, byte for byte",
-		Long: `sheaf binds alike pub-sub packets together at one end of a WAN link and hands
-the original packets out again at the other end, byte for byte.`,
+		Short: "A tunnel that reduces the bandwidth of pub-sub traffic",
+		Long: `sheaf is a tunnel that reduces the bandwidth of MQTT, NATS, AMQP and other pub-sub
+traffic on slow or metered links. One gateway merges similar packets and the other
+rebuilds them byte for byte, so clients and brokers need no changes.`,
 	}
 	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newVersion(), newMan())

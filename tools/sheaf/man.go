@@ -33,16 +33,10 @@ func writeManPages(folder string, cmd *cobra.Command) error {
 			return
 		}
 		value, text := pflag.UnquoteUsage(f)
-		name := "--" + f.Name
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
+		if d := flagDefault(f); d != "" {
+			text += " (default " + d + ")"
 		}
-		switch f.DefValue {
-		case "", "0", "0s", "false", "[]":
-		default:
-			text += " (default " + f.DefValue + ")"
-		}
-		fmt.Fprintf(&options, ".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", roff(name), roff(value), roff(text))
+		fmt.Fprintf(&options, ".TP\n\\fB%s\\fR \\fI%s\\fR\n%s\n", roff(flagNames(f)), roff(value), roff(text))
 	}
 	cmd.LocalFlags().VisitAll(option)
 	cmd.InheritedFlags().VisitAll(option)
@@ -55,7 +49,7 @@ func writeManPages(folder string, cmd *cobra.Command) error {
 			return err
 		}
 	}
-	also := ".I /usr/share/doc/sheaf/docs/manual.md"
+	also := ".I /usr/share/doc/sheaf/docs/commands.md"
 	if cmd.HasParent() {
 		also = ".BR " + roff(manName(cmd.Parent())) + " (8),\n" + also
 	}
@@ -90,4 +84,21 @@ func roff(text string) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// flagNames returns the spellings of a flag, such as "-c, --config".
+func flagNames(f *pflag.Flag) string {
+	if f.Shorthand == "" {
+		return "--" + f.Name
+	}
+	return "-" + f.Shorthand + ", --" + f.Name
+}
+
+// flagDefault returns the default value of a flag, or "" if it is the zero value.
+func flagDefault(f *pflag.Flag) string {
+	switch f.DefValue {
+	case "0", "0s", "false", "[]":
+		return ""
+	}
+	return f.DefValue
 }

@@ -33,14 +33,17 @@ func newPing() *cobra.Command {
 	var o pingOptions
 	cmd := &cobra.Command{
 		Use:   "ping PEER",
-		Short: "Measure the round trip to a peer, of the link and of each lane",
-		Long: `ping has the running gateway ask a peer for an answer on each lane. A lane's round
-trip goes behind the frames that wait, and through both programs. The link's is that
-of the carrier's acknowledgements. If all are long, it is the network; if a lane's is
-much longer than the link's, it is a backlog, a lost packet, or a busy gateway.
+		Short: "Measure the round-trip time to a peer",
+		Long: `Ask the running gateway to measure the round-trip time to a peer. The link's time
+comes from the transport's ACKs. A lane's time also includes queued frames and
+processing in both gateways.
 
-Exit codes: 0, each lane answered, once at least; 1, one never did; 2, there is no
-such peer, or no gateway.`,
+If all times are high, the network is slow. If a lane is much slower than the link,
+the cause is a backlog, packet loss or a busy gateway. Each request waits for its
+reply, with a timeout that adapts to the link.
+
+The exit code is 0 if every lane replied at least once, 1 if a lane never replied,
+and 2 if the peer is unknown or no gateway is running.`,
 		Example: `  sudo sheaf ping datacentre
   sudo sheaf ping datacentre --count 100 --interval 200ms`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -59,10 +62,10 @@ such peer, or no gateway.`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVarP(&o.count, "count", "c", 4, "ask `N` times")
-	f.DurationVarP(&o.interval, "interval", "i", time.Second, "from one time to the next")
-	f.BoolVar(&o.json, "json", false, "print a JSON object for each time, on a line")
-	f.StringVar(&o.control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
+	f.IntVarP(&o.count, "count", "c", 4, "send `N` requests")
+	f.DurationVarP(&o.interval, "interval", "i", time.Second, "minimum time between requests")
+	f.BoolVar(&o.json, "json", false, "print one line of JSON per request")
+	f.StringVar(&o.control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
 	return cmd
 }
 
@@ -84,7 +87,7 @@ func (o *pingOptions) ping(ctx context.Context, peer string, w io.Writer) error 
 			_, err = fmt.Fprintf(w, "%s: %s\n", display.Escape(peer), line)
 		}
 		if err != nil {
-			return fmt.Errorf("writing on standard output: %w", err)
+			return fmt.Errorf("writing to standard output: %w", err)
 		}
 		if trips.asked == o.count {
 			break
@@ -116,7 +119,7 @@ func (r *roundTrips) add(p *engine.Ping) string {
 	r.asked, r.last = r.asked+1, *p
 	var parts []string
 	if p.Carrier == "" {
-		parts = append(parts, `not connected ("sheaf doctor" says why)`)
+		parts = append(parts, `not connected (run "sheaf doctor" for the reason)`)
 	} else if p.Link > 0 {
 		r.link = append(r.link, p.Link)
 		parts = append(parts, fmt.Sprintf("link (%s) %s", p.Carrier, display.Milliseconds(p.Link)))
@@ -134,7 +137,7 @@ func (r *roundTrips) add(p *engine.Ping) string {
 
 // write sums them up.
 func (r *roundTrips) write(w io.Writer) {
-	t := display.NewTable("", "\tmeasured", "\tleast", "\tmedian", "\tmost")
+	t := display.NewTable("", "\tmeasured", "\tmin", "\tmedian", "\tmax")
 	row := func(name string, times []time.Duration) {
 		n := len(times)
 		measured := fmt.Sprintf("%d of %d", n, r.asked)

@@ -6,12 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
 func TestPing(t *testing.T) {
-	p := clitest.NewPair(t, clitest.FreePort(t))
+	p := clitest.NewPair(t, porttest.Free(t))
 	try := func(code int, want string, args ...string) {
 		t.Helper()
 		got := sheaf(t, nil, append(args, "--control", p.Control)...)
@@ -30,11 +31,11 @@ func TestPing(t *testing.T) {
 	startPair(t, p)
 	try(cli.ExitOK, `(?s)^(broker: link \(\w+\) \S+ ms, messages lane \S+ ms, bulk lane \S+ ms\n){2}.*bulk lane +2 of 2`, "ping", "broker", "-c2", "-i1ms")
 	try(cli.ExitOK, `^\{.*"link_ns":\d+.*"rtt_ns":\d+.*\}\n$`, "ping", "broker", "-c1", "--json")
-	try(cli.ExitOK, `it runs sheaf \S+ with an MTU of 1500; its clock`, "status")
+	try(cli.ExitOK, `the peer runs sheaf \S+ with an MTU of 1500; its clock`, "status", "-v")
 }
 
 func TestLogInJSON(t *testing.T) {
-	p := clitest.NewPair(t, clitest.FreePort(t))
+	p := clitest.NewPair(t, porttest.Free(t))
 	if got := sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "log_format = \"xml\"\ncontrol =")); !strings.Contains(got.Stderr, "expected text or json") {
 		t.Errorf("%+v", got)
 	}

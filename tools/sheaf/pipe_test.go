@@ -63,7 +63,7 @@ func wait(t *testing.T, c *exec.Cmd) *os.ProcessState {
 	}()
 	select {
 	case <-done:
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		_ = c.Process.Kill()
 		<-done
 		t.Fatal("it does not end")

@@ -26,10 +26,10 @@ func newPort() *cobra.Command {
 	var control string
 	cmd := &cobra.Command{
 		Use:   "port",
-		Short: "List, add or remove virtual machines' ports of a running gateway",
-		Long: `port asks a running gateway with a [vm] which guests' ports it has, and plugs others
-in or takes them out, without touching any other. A port may also be a [[vm.port]] of
-the configuration, or a file in [vm]'s directory.`,
+		Short: "List, add or remove the VM ports of a running gateway",
+		Long: `Manage the ports that connect virtual machines to a running gateway, without
+disturbing other ports. The gateway needs a [vm] table. Ports can also be defined in
+[[vm.port]] tables, or as files in the directory that [vm] names.`,
 		Example: `  sheaf port list
   sheaf port add meter-1 vhost-user:/run/sheaf/meter-1.sock --address 10.1.0.11
   sheaf port add meter-2 stream:/run/sheaf/meter-2.sock --save /etc/sheaf/ports
@@ -42,7 +42,7 @@ the configuration, or a file in [vm]'s directory.`,
 			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
 		},
 	}
-	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
+	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
 	cmd.AddCommand(newPortList(&control), newPortAdd(&control), newPortDel(&control))
 	return cmd
 }
@@ -50,10 +50,9 @@ the configuration, or a file in [vm]'s directory.`,
 func newPortList(control *string) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the guests' ports",
-		Long: `list lists the guests' ports by name: whether a guest is there, what it may send from,
-where its hypervisor connects, and where the port comes from. "sheaf status" has
-what they counted.`,
+		Use: "list", Short: "List the VM ports",
+		Long: `List each port with its state, the guest's addresses, its socket and where it was
+defined. "sheaf status --verbose" shows the packet counters.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ports, err := engine.NewClient(*control).Ports(cmd.Context())
@@ -66,13 +65,13 @@ what they counted.`,
 			return listPorts(cmd.OutOrStdout(), ports)
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array, as guests.ports of \"sheaf status --json\"")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array, like guests.ports in \"sheaf status --json\"")
 	return cmd
 }
 
 // listPorts writes a row for each port.
 func listPorts(w io.Writer, ports []engine.PortStatus) error {
-	t := display.NewTable("port", "", "MAC", "addresses", "at", "by")
+	t := display.NewTable("port", "state", "MAC", "addresses", "socket", "source")
 	for i := range ports {
 		p := &ports[i]
 		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC), display.OrDash(display.Addresses(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
@@ -118,13 +117,13 @@ func (o *portOptions) port(name, at string) (p engine.VMPort, err error) {
 func newPortAdd(control *string) *cobra.Command {
 	var o portOptions
 	cmd := &cobra.Command{
-		Use: "add NAME KIND:PATH", Short: "Plug a guest's port in",
-		Long: `add plugs a port in, until the gateway ends or reads its configuration anew; with
---save beyond that. When it returns the socket is there. KIND is one of
-` + strings.Join(engine.PortKinds, ", ") + `; PATH is that of a unix socket, which the gateway
-makes, for its own user only.
+		Use: "add NAME KIND:PATH", Short: "Add a VM port",
+		Long: `Add a port. Without --save, it lasts until the gateway stops or reloads its
+configuration. KIND is one of:
+` + strings.Join(engine.PortKinds, ", ") + `.
 
-The name of a port that was there before goes on with its counters.`,
+PATH is a Unix socket that the gateway creates, accessible only to its own user. The
+socket exists when the command returns. Reusing a name continues that port's counters.`,
 		Args: portArgs(2, "NAME KIND:PATH, such as meter-1 vhost-user:/run/sheaf/meter-1.sock"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := o.port(args[0], args[1])
@@ -139,26 +138,26 @@ The name of a port that was there before goes on with its counters.`,
 					return fmt.Errorf("the port is in use, but was not saved: %w", err)
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is at %s\n", display.Escape(p.Name), display.Escape(p.At))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "added port %s at %s\n", display.Escape(p.Name), display.Escape(p.At))
 			return err
 		},
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVar(&o.dial, "dial", false, "the hypervisor listens at PATH, and the gateway calls it")
-	f.StringVar(&o.mac, "mac", "", "all that the guest may send from, a `MAC` (default: that of its first frame)")
-	f.StringSliceVar(&o.addresses, "address", nil, "of the guest, an `ADDR`; can be given again for IPv6 (default: leased)")
-	f.Uint32Var(&o.cid, "cid", 0, "the guest's `NUMBER`, of "+engine.KindVsock)
-	f.StringVar(&o.save, "save", "", "also write the port to `PATH`: a configuration file, or a folder of ports")
+	f.BoolVar(&o.dial, "dial", false, "connect to a hypervisor that listens at PATH")
+	f.StringVar(&o.mac, "mac", "", "the only source `MAC` that the guest may use (default: learned from its first frame)")
+	f.StringSliceVar(&o.addresses, "address", nil, "the guest's IP address `ADDR`; repeat for IPv6 (default: leased by the gateway)")
+	f.Uint32Var(&o.cid, "cid", 0, "the guest's context ID `NUMBER`, for "+engine.KindVsock)
+	f.StringVar(&o.save, "save", "", "also write the port to `PATH`, a configuration file or port directory")
 	return cmd
 }
 
 func newPortDel(control *string) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
-		Use: "del NAME", Short: "Take a guest's port out",
-		Long: `del takes a port out and removes its socket, until the gateway ends or reads its
-configuration anew; with --save beyond that. Its counters are kept.`,
+		Use: "del NAME", Short: "Remove a VM port",
+		Long: `Remove a port and its socket, keeping its counters. Without --save, a configured port
+returns when the gateway restarts or reloads its configuration.`,
 		Args:              portArgs(1, "NAME, such as meter-1"),
 		ValidArgsFunction: completePorts(control),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -168,14 +167,14 @@ configuration anew; with --save beyond that. Its counters are kept.`,
 			}
 			if save != "" {
 				if err := configedit.RemovePort(save, name); err != nil {
-					return fmt.Errorf("the port is gone, but that was not saved: %w", err)
+					return fmt.Errorf("the port was removed, but the change was not saved: %w", err)
 				}
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is gone\n", display.Escape(name))
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "removed port %s\n", display.Escape(name))
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&save, "save", "", "also remove the port from `PATH`: a configuration file, or a folder of ports")
+	cmd.Flags().StringVar(&save, "save", "", "also remove the port from `PATH`, a configuration file or port directory")
 	return cmd
 }
 

@@ -31,9 +31,9 @@ func TestPort(t *testing.T) {
 		stdout string // how it begins
 		stderr string // part of it
 	}{
-		{[]string{"add", "m2", m2, "--mac", "52:54:00:00:00:02", "--address", "10.1.0.12"}, 0, "m2 is at " + m2 + "\n", ""},
-		{[]string{"add", "m2", m2, "--mac", "52:54:00:00:00:02", "--address", "10.1.0.12", "--save", config}, 0, "m2 is at " + m2 + "\n", ""},
-		{[]string{"add", "m3", m3, "--save", ports}, 0, "m3 is at " + m3 + "\n", ""},
+		{[]string{"add", "m2", m2, "--mac", "52:54:00:00:00:02", "--address", "10.1.0.12"}, 0, "added port m2 at " + m2 + "\n", ""},
+		{[]string{"add", "m2", m2, "--mac", "52:54:00:00:00:02", "--address", "10.1.0.12", "--save", config}, 0, "added port m2 at " + m2 + "\n", ""},
+		{[]string{"add", "m3", m3, "--save", ports}, 0, "added port m3 at " + m3 + "\n", ""},
 		{[]string{"add", "m4", m4, "--dial", "--save", filepath.Join(dir, "none", "x")}, 2, "", "in use, but was not saved"},
 		{[]string{"add", "m2", m4}, 2, "", `port "m2" already exists`},
 		{[]string{"add", "m5", "bridge:x"}, 2, "", "where KIND is one of vhost-user, stream"},
@@ -42,10 +42,10 @@ func TestPort(t *testing.T) {
 		{[]string{"add", "m5"}, 2, "", "1 argument given: expected NAME KIND:PATH"},
 		{[]string{"del"}, 2, "", "0 arguments given: expected NAME"},
 		{[]string{"del", "m9"}, 2, "", `port "m9" does not exist`},
-		{[]string{"del", "m4"}, 0, "m4 is gone\n", ""},
+		{[]string{"del", "m4"}, 0, "removed port m4\n", ""},
 		{[]string{"show"}, 2, "", `unknown command "show": expected list, add or del`},
 		{nil, 2, "", "expected list, add or del"},
-		{[]string{"list"}, 0, "  port         MAC                addresses  at", ""},
+		{[]string{"list"}, 0, "  port  state    MAC                addresses  socket", ""},
 	} {
 		got := port(test.args...)
 		if got.Code != test.code || !strings.HasPrefix(got.Stdout, test.stdout) || !strings.Contains(got.Stderr, test.stderr) || (test.stderr == "") != (got.Stderr == "") {
@@ -65,8 +65,8 @@ func TestPort(t *testing.T) {
 	if left, _ := os.ReadDir(ports); len(left) != 0 {
 		t.Errorf("left %v", left)
 	}
-	status := sheaf(t, nil, "status", "--control", filepath.Join(dir, "c")).Stdout
-	if !strings.Contains(status, "m2     waits  ever  10.1.0.12  52:54:00:00:00:02") {
+	status := sheaf(t, nil, "status", "-v", "--control", filepath.Join(dir, "c")).Stdout
+	if !strings.Contains(status, "m2     waiting  -    10.1.0.12  52:54:00:00:00:02") {
 		t.Errorf("no port in\n%s", status)
 	}
 }
@@ -81,12 +81,12 @@ func TestCheckPorts(t *testing.T) {
 			t.Errorf("%+v, want %q", got, want)
 		}
 	}
-	check(0, "is in order: 1 peer, 1 guest\n")
+	check(0, "is valid: 1 peer, 1 guest\n")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:none/m2\"\n")
 	// one of the directory keeps no gateway from starting
 	check(0, `port "m2": the socket directory `+filepath.Join(dir, "ports", "none")+" does not exist; create it")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:../s/m2\"\n")
-	check(0, "is in order: 1 peer, 2 guests\n")
+	check(0, "is valid: 1 peer, 2 guests\n")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:../s/"+strings.Repeat("m", 108)+"\"\n")
 	check(0, "a socket path is limited to 107")
 	clitest.WriteText(t, config, strings.Replace(clitest.ReadText(t, config), "s/m1", "none/m1", 1))

@@ -21,10 +21,10 @@ func newRoute() *cobra.Command {
 	var control string
 	cmd := &cobra.Command{
 		Use:   "route",
-		Short: "List, add or remove pub-sub subnets of a running gateway",
-		Long: `route asks a running gateway which subnets lie behind which peer, and changes
-that. The peer may then send from the subnet, and packets to it go through the
-tunnel. The gateway at the other end must allow the way back.`,
+		Short: "List, add or remove the routes of a running gateway",
+		Long: `Show or change the subnets of each peer. Packets to a peer's subnet go through the
+tunnel, and the peer may send from that subnet. The other gateway needs a matching
+route for the return path.`,
 		Example: `  sheaf route list
   sheaf route add 10.3.0.0/16 plant-7 --save /etc/sheaf/sheaf.toml
   sheaf route del 10.3.0.0/16 --save /etc/sheaf/sheaf.toml`,
@@ -36,7 +36,7 @@ tunnel. The gateway at the other end must allow the way back.`,
 			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
 		},
 	}
-	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
+	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
 	cmd.AddCommand(newRouteList(&control), newRouteAdd(&control), newRouteDel(&control))
 	return cmd
 }
@@ -45,8 +45,8 @@ func newRouteList(control *string) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the routes",
-		Long: `list lists the subnets behind peers, and what this host's own routes do otherwise:
-a route that is missing, or another one that takes the subnet or a part of it.`,
+		Long: `List each subnet with its peer. A note marks routes that are missing from the host's
+routing table or are overridden by another route.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			routes, err := engine.NewClient(*control).Routes(cmd.Context())
@@ -61,7 +61,7 @@ a route that is missing, or another one that takes the subnet or a part of it.`,
 				width = max(width, len(r.Prefix.String()))
 			}
 			out := cmd.OutOrStdout()
-			_, err = fmt.Fprintf(out, "%-*s  behind\n", width, "subnet")
+			_, err = fmt.Fprintf(out, "%-*s  peer\n", width, "subnet")
 			for _, r := range routes {
 				line := fmt.Sprintf("%-*s  %s", width, r.Prefix, display.Escape(r.Peer))
 				if r.Fault != "" {
@@ -82,8 +82,8 @@ func newRouteAdd(control *string) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
 		Use: "add SUBNET PEER", Short: "Route a subnet to a peer",
-		Long: `add routes a subnet to a peer, until the gateway ends or reads its configuration
-anew; with --save beyond that.`,
+		Long: `Route a subnet to a peer. Without --save, the route lasts until the gateway stops or
+reloads its configuration.`,
 		Args:              subnetArgs(2, 2, "SUBNET PEER, such as 10.3.0.0/16 plant-7"),
 		ValidArgsFunction: completePeers(control),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -100,7 +100,7 @@ anew; with --save beyond that.`,
 					return fmt.Errorf("the route is in use, but was not saved: %w", err)
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is behind %s\n", r.Prefix, display.Escape(r.Peer))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is routed to %s\n", r.Prefix, display.Escape(r.Peer))
 			return err
 		},
 	}
@@ -112,9 +112,10 @@ anew; with --save beyond that.`,
 func newRouteDel(control *string) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
-		Use: "del SUBNET [PEER]", Short: "End the route of a subnet",
-		Long: `del ends the route of a subnet, to PEER if that is given, until the gateway ends
-or reads its configuration anew; with --save beyond that.`,
+		Use: "del SUBNET [PEER]", Short: "Remove the route for a subnet",
+		Long: `Remove the route for a subnet. If PEER is given, the route must lead to that peer.
+Without --save, a configured route returns when the gateway restarts or reloads its
+configuration.`,
 		Args:              subnetArgs(1, 2, "SUBNET [PEER], such as 10.3.0.0/16"),
 		ValidArgsFunction: completePeers(control),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -135,19 +136,19 @@ or reads its configuration anew; with --save beyond that.`,
 			}
 			switch {
 			case r.Peer == "":
-				return fmt.Errorf("%v is no route; see \"sheaf route list\"", p)
+				return fmt.Errorf("there is no route for %v; see \"sheaf route list\"", p)
 			case len(args) == 2 && args[1] != r.Peer:
-				return fmt.Errorf("%v is behind %s, not behind %s", p, display.Escape(r.Peer), display.Escape(args[1]))
+				return fmt.Errorf("%v is routed to %s, not to %s", p, display.Escape(r.Peer), display.Escape(args[1]))
 			}
 			if err := client.DelRoute(cmd.Context(), r); err != nil {
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
 				if err := configedit.RemoveRoute(save, r); err != nil {
-					return fmt.Errorf("the route has ended, but that was not saved: %w", err)
+					return fmt.Errorf("the route was removed, but the change was not saved: %w", err)
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is no longer behind %s\n", r.Prefix, display.Escape(r.Peer))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is no longer routed to %s\n", r.Prefix, display.Escape(r.Peer))
 			return err
 		},
 	}
@@ -174,9 +175,9 @@ func parseSubnet(s string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(s)
 	switch {
 	case err != nil:
-		return p, fmt.Errorf("%q is no subnet like 10.2.0.0/24", s)
+		return p, fmt.Errorf("%q is not a subnet such as 10.2.0.0/24", s)
 	case p != p.Masked():
-		return p, fmt.Errorf("%s has bits past its length: did you mean %v?", s, p.Masked())
+		return p, fmt.Errorf("%s has host bits set: did you mean %v?", s, p.Masked())
 	}
 	return p, nil
 }

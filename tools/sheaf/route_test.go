@@ -21,26 +21,26 @@ func TestRoute(t *testing.T) {
 		return sheaf(t, nil, append([]string{"route", "--control", p.Control}, args...)...)
 	}
 	saved := clitest.Edited(t, p.Clients)
-	const heading = "subnet         behind\n"
+	const heading = "subnet         peer\n"
 	for _, test := range []struct {
 		args   []string
 		code   int
 		stdout string
 		stderr string // part of it
 	}{
-		{[]string{"list"}, 0, "subnet       behind\n10.2.0.0/24  broker\n", ""},
-		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is behind broker\n", ""},
-		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is behind broker\n", ""},
-		{[]string{"add", "10.200.0.1", "broker", "--save", saved}, 0, "10.200.0.1/32 is behind broker\n", ""},
+		{[]string{"list"}, 0, "subnet       peer\n10.2.0.0/24  broker\n", ""},
+		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is routed to broker\n", ""},
+		{[]string{"add", "10.3.0.0/16", "broker"}, 0, "10.3.0.0/16 is routed to broker\n", ""},
+		{[]string{"add", "10.200.0.1", "broker", "--save", saved}, 0, "10.200.0.1/32 is routed to broker\n", ""},
 		{[]string{"list"}, 0, heading + "10.2.0.0/24    broker\n10.3.0.0/16    broker\n10.200.0.1/32  broker\n", ""},
-		{[]string{"del", "10.3.0.0/16", "clients"}, 2, "", "10.3.0.0/16 is behind broker, not behind clients"},
-		{[]string{"del", "10.3.0.0/16"}, 0, "10.3.0.0/16 is no longer behind broker\n", ""},
-		{[]string{"del", "10.3.0.0/16"}, 2, "", `10.3.0.0/16 is no route; see "sheaf route list"`},
-		{[]string{"del", "10.2.0.0/24", "broker"}, 0, "10.2.0.0/24 is no longer behind broker\n", ""},
+		{[]string{"del", "10.3.0.0/16", "clients"}, 2, "", "10.3.0.0/16 is routed to broker, not to clients"},
+		{[]string{"del", "10.3.0.0/16"}, 0, "10.3.0.0/16 is no longer routed to broker\n", ""},
+		{[]string{"del", "10.3.0.0/16"}, 2, "", `there is no route for 10.3.0.0/16; see "sheaf route list"`},
+		{[]string{"del", "10.2.0.0/24", "broker"}, 0, "10.2.0.0/24 is no longer routed to broker\n", ""},
 		{[]string{"add", "10.4.0.0/16", "nobody"}, 2, "", `no peer "nobody"; the gateway has broker`},
 		{[]string{"add", "10.4.0.1/16", "broker"}, 2, "", "did you mean 10.4.0.0/16?"},
 		{[]string{"add", "10.4.0.0", "broker", "--save", filepath.Join(filepath.Dir(saved), "none")}, 2, "", "in use, but was not saved"},
-		{[]string{"add", "ten", "broker"}, 2, "", `"ten" is no subnet like 10.2.0.0/24`},
+		{[]string{"add", "ten", "broker"}, 2, "", `"ten" is not a subnet such as 10.2.0.0/24`},
 		{[]string{"add", "10.4.0.0/16"}, 2, "", "1 argument given: expected SUBNET PEER"},
 		{[]string{"del"}, 2, "", "0 arguments given: expected SUBNET [PEER]"},
 		{[]string{"list", "x"}, 2, "", "x"},

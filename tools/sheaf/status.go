@@ -35,24 +35,30 @@ func newStatus() *cobra.Command {
 	var o statusOptions
 	cmd := &cobra.Command{
 		Use:   "status [PEER...]",
-		Short: "Show peers, lanes and savings of a running gateway",
-		Long: `status asks a running gateway how it does: which peers are up and over what, what
-its lanes did, what went in and what crossed the link each way, where the bytes
-went, by protocol and by event, and why frames were sent when they were.
+		Short: "Show the state and savings of a running gateway",
+		Long: `Show whether each peer is up, its transport, round-trip time and loss, the bytes with
+and without sheaf, and any warnings. For a peer that is down, show the reason and the
+time of the next attempt. Several peers appear as a table; name a PEER to see only it.
 
-Bytes "in" are those of the IP packets, "on the link" those of frames with about
-what the carrier adds. Where bytes went, messages and reasons are told of what
-this gateway sent; ask the other one about the way back.
+A ratio compares the original IP packets ("without sheaf") with the tunnel's IP packets
+("with sheaf"), including transport headers, ACKs and keepalives. Tunnel set-up is
+shown separately. The ratio of a topic includes its share of the transport overhead.
 
-More than three peers are summed up, with what is wrong with any; name a PEER for
-all about it. Tables have --top rows in the order of --sort, and the rest in one.`,
+--verbose adds tables by direction, lane, message type, topic and device. Lanes,
+message types and topics cover what this gateway sent; ask the other gateway for the
+opposite direction. --top, --sort and --events imply --verbose.`,
 		Example: `  sheaf status
   sheaf status --watch
+  sheaf status --verbose plant-7
   sheaf status --top 25 --sort link
   sheaf status --json | jq '.peers[] | {name, up, rtt_ns}'`,
 		RunE: func(cmd *cobra.Command, peers []string) error {
 			o.Peers = peers
-			if !cmd.Flags().Changed("events") {
+			given := cmd.Flags().Changed
+			if !given("verbose") {
+				o.Verbose = given("top") || given("sort") || given("events")
+			}
+			if !given("events") {
 				o.Topics = o.Top
 			}
 			if err := o.Check(); err != nil {
@@ -65,12 +71,13 @@ all about it. Tables have --top rows in the order of --sort, and the rest in one
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVar(&o.json, "json", false, "print a JSON object; with --watch one a second, each on a line")
-	f.BoolVar(&o.watch, "watch", false, "show it anew every second, with what moved since, until interrupted")
-	f.IntVar(&o.Top, "top", 10, "at most `N` rows of peers, guests, events and devices")
-	f.StringVar(&o.Sort, "sort", "in", "order tables by `KEY`: "+display.OrList(view.SortKeys))
-	f.IntVar(&o.Topics, "events", 0, "at most `N` rows of events (default: as --top)")
-	f.StringVar(&o.control, "control", engine.DefaultControl, "control socket of the gateway, a `PATH`")
+	f.BoolVarP(&o.Verbose, "verbose", "v", false, "add the detailed tables")
+	f.BoolVar(&o.json, "json", false, "print a JSON object; with --watch, one line per second")
+	f.BoolVar(&o.watch, "watch", false, "refresh every second and show current rates, until interrupted")
+	f.IntVar(&o.Top, "top", 10, "show at most `N` rows of peers, guests, topics and devices")
+	f.StringVar(&o.Sort, "sort", "in", "sort tables by `KEY`: "+display.OrList(view.SortKeys))
+	f.IntVar(&o.Topics, "events", 0, "show at most `N` rows of topics (default: the value of --top)")
+	f.StringVar(&o.control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
 	return cmd
 }
 
@@ -90,7 +97,7 @@ func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer)
 				before = nil
 			}
 			if err := o.show(to, &s, before); err != nil {
-				return fmt.Errorf("writing the status on standard output: %w", err)
+				return fmt.Errorf("writing the status to standard output: %w", err)
 			}
 			before, lost = &s, false
 		case ctx.Err() != nil:

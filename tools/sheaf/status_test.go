@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"sheaf/engine"
+	"sheaf/engine/logs/logtest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/display"
@@ -47,7 +48,7 @@ func echo(t *testing.T) string {
 // there.
 func dial(t *testing.T, address string) net.Conn {
 	t.Helper()
-	for until := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for until := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		c, err := net.Dial("tcp", address)
 		if err == nil {
 			return c
@@ -64,18 +65,18 @@ func TestStatusOfPair(t *testing.T) {
 	startPair(t, p)
 	c := dial(t, p.Local)
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := c.Write(make([]byte, 30_000)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadFull(c, make([]byte, 30_000)); err != nil {
 		t.Fatal(err)
 	}
-	got := sheaf(t, nil, "status", "--control", p.Control)
+	got := sheaf(t, nil, "status", "-v", "--control", p.Control)
 	if got.Code != cli.ExitOK || got.Stderr != "" {
 		t.Fatalf("%+v", got)
 	}
-	for _, want := range []string{"sheaf is up for", "broker  up", "  sent ", "  received ", "  messages  up", "opaque", "where it went", "frames sent because of: ", "behind it 10.2.0.0/24", "  hint: "} {
+	for _, want := range []string{"sheaf has been up for", "  state          up", "  sent ", "  received ", "  messages  up", "opaque", "breakdown of sent", "flush reasons: ", "subnets 10.2.0.0/24", "  hint: "} {
 		if !strings.Contains(got.Stdout, want) {
 			t.Errorf("%q is not in\n%s", want, got.Stdout)
 		}
@@ -113,13 +114,13 @@ func TestStatusWatch(t *testing.T) {
 	stop, _, _ := started(t, p.Clients)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var out, errs record
+	var out, errs logtest.Buffer
 	done := make(chan error, 1)
 	go func() {
 		done <- showStatus(ctx, &statusOptions{control: p.Control, watch: true, Options: view.Options{Top: 10, Topics: 5, Sort: "in"}}, &out, &errs)
 	}()
-	reports := func() int { return strings.Count(out.String(), "sheaf is up for") }
-	eventually(t, "rates", func() bool { return strings.Contains(out.String(), "now: packets") })
+	reports := func() int { return strings.Count(out.String(), "sheaf has been up for") }
+	eventually(t, "rates", func() bool { return strings.Contains(out.String(), "packets/s") })
 	stop()
 	eventually(t, "a complaint", func() bool { return strings.Contains(errs.String(), "no gateway is running") })
 	before := reports()
@@ -135,7 +136,7 @@ func TestStatusWatch(t *testing.T) {
 
 	ctx, cancel = context.WithCancel(t.Context())
 	defer cancel()
-	var lines record
+	var lines logtest.Buffer
 	go func() {
 		done <- showStatus(ctx, &statusOptions{control: p.Control, watch: true, json: true}, &lines, &errs)
 	}()

@@ -20,9 +20,9 @@ func TestUpTrouble(t *testing.T) {
 		err  error
 		want string // behind the error; "" for nothing
 	}{
-		{missing, "make one with: sheaf keygen /etc/sheaf/key"},
+		{missing, "create one with: sheaf keygen /etc/sheaf/key"},
 		{fmt.Errorf("%w: %w", tunnel.ErrLoadKey, fs.ErrPermission), "the owner of the key"},
-		{fmt.Errorf("%w :47: %w", tunnel.ErrListen, fs.ErrPermission), "a port from 1024 on"},
+		{fmt.Errorf("%w :47: %w", tunnel.ErrListen, fs.ErrPermission), "port 1024 or higher"},
 		{fmt.Errorf("%w: %w", tunnel.ErrInUse, fs.ErrExist), "ss -lptun 'sport = :4747'"},
 		{fmt.Errorf("%w: %w", tunnel.ErrKey, fs.ErrInvalid), "sheaf keygen"},
 		{fmt.Errorf("%w: %w", engine.ErrControl, fs.ErrNotExist), "set control to a path"},

@@ -39,22 +39,21 @@ func newUp() *cobra.Command {
 	var check, refuse bool
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Bring a gateway up",
-		Long: `up runs a gateway until it is interrupted: it makes the device, its addresses
-and routes, calls its peers or waits for them, and carries what lies behind them.
-What others take from the device it puts back. All of it is gone again when it
-ends, but for routes that refuse packets to what lies behind peers, so that they do
-not leave in the clear: "sheaf down" removes those, and fallback = "route" in the
-configuration does without. A peer that cannot be reached is called
-again and again, and the log says why it could not be.
+		Short: "Run a gateway",
+		Long: `Run a gateway until it is interrupted. The gateway connects to its peers or waits for
+them. If a peer is unreachable, it logs the reason and keeps trying.
 
-SIGHUP reads the key and the configuration anew: peers with their fingerprints,
-routes, reach and rate, price and budget, and the guests' ports. What stays is not
-touched, and the log names what takes a restart. It does not matter whether anybody
-reads the log.
+In TUN mode it creates the interface, addresses and routes, restores them if another
+program removes them, and deletes them on exit. It leaves unreachable routes for the
+peers' subnets, so that their traffic cannot leave the host unencrypted. Remove those
+with "sheaf down", or disable them with fallback = "route".
 
-Exit codes: 0, it was interrupted, or the configuration is in order; 2, it could
-not be brought up, or had to end.`,
+SIGHUP reloads the key and the configuration without disturbing unchanged peers. The
+log names any changed setting that needs a restart. A SIGHUP during start-up takes
+effect once the gateway is running.
+
+The exit code is 0 after an interrupt or a successful --check, and 2 if the gateway
+could not start or had to stop.`,
 		Example: `  sudo sheaf up
   sheaf up -c userspace-clients.toml
   sheaf up --check -c /etc/sheaf/sheaf.toml`,
@@ -73,8 +72,8 @@ not be brought up, or had to end.`,
 		},
 	}
 	configFlag(cmd, &path)
-	cmd.Flags().BoolVar(&check, "check", false, "only read the configuration, its key and certificates, and say whether they are in order")
-	cmd.Flags().BoolVar(&refuse, "refuse", false, "only refuse packets to what lies behind peers, as while no gateway runs; for boot")
+	cmd.Flags().BoolVar(&check, "check", false, "validate the configuration, key and certificates, then exit")
+	cmd.Flags().BoolVar(&refuse, "refuse", false, "add the unreachable routes for the peers' subnets, then exit; for use at boot")
 	cmd.MarkFlagsMutuallyExclusive("check", "refuse")
 	return cmd
 }
@@ -85,6 +84,9 @@ func checkOnly(path string, stdout, stderr io.Writer) error {
 	cfg, err := inspectConfig(path)
 	if err != nil {
 		return err
+	}
+	for _, warning := range cfg.Warnings() {
+		fmt.Fprintln(stderr, "sheaf: warning:", display.OneLine(warning))
 	}
 	what := display.Count(uint64(len(cfg.Peers)), "peer")
 	if cfg.VM != nil {
@@ -97,7 +99,7 @@ func checkOnly(path string, stdout, stderr io.Writer) error {
 		}
 		what += ", " + display.Count(uint64(len(ports)), "guest")
 	}
-	_, err = fmt.Fprintf(stdout, "%s is in order: %s\n  profile %s: %v\n%s", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), view.DescribeTariff(cfg))
+	_, err = fmt.Fprintf(stdout, "%s is valid: %s\n  profile %s: %v\n%s", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), view.DescribeTariff(cfg))
 	return err
 }
 
@@ -111,13 +113,17 @@ func refuseOnly(path string, stdout io.Writer) error {
 	if err != nil {
 		return upTrouble(err, cfg)
 	}
-	_, err = fmt.Fprintf(stdout, "%s behind peers refused until a gateway runs\n", display.Count(uint64(len(refused)), "subnet"))
+	_, err = fmt.Fprintf(stdout, "added unreachable routes for %s\n", display.Count(uint64(len(refused)), "subnet"))
 	return err
 }
 
 // up runs the gateway of a configuration file until ctx ends. ready is called once it is
 // set up, before it carries a packet.
 func up(ctx context.Context, path string, ready func(*engine.Config, string, *slog.Logger) error, stdout, stderr io.Writer) error {
+	// SIGHUP ends a process by default. One that arrives during start-up waits in the channel.
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP)
+	defer signal.Stop(hangup)
 	cfg, err := inspectConfig(path)
 	if err != nil {
 		return err
@@ -128,7 +134,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	if err != nil {
 		return err
 	}
-	if stderr == os.Stderr { // where libraries write too: in the same format, and limited
+	if display.Raw(stderr) == os.Stderr { // where libraries write too: in the same format, and limited
 		slog.SetDefault(slog.New(logs.NewLimiter(log.Handler())))
 	}
 	g, err := engine.New(cfg, log)
@@ -140,10 +146,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	if err := ready(cfg, path, log); err != nil {
 		return err
 	}
-	hangup := make(chan os.Signal, 1)
-	signal.Notify(hangup, syscall.SIGHUP)
-	defer signal.Stop(hangup)
-	fmt.Fprintf(stdout, "sheaf is up: %s\n", g.Describe())
+	fmt.Fprintf(stdout, "sheaf is up: %s\n", display.Escape(g.Describe()))
 
 	go func() {
 		for {
@@ -157,9 +160,9 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 				}
 				switch {
 				case errors.Is(err, engine.ErrInPart):
-					log.Warn("the configuration's peers are in force, but not all of it", "err", err)
+					log.Warn("the peers were reloaded, but some settings were not applied", "err", err)
 				case err != nil:
-					log.Error("reload failed: peers, keys and routes are as they were", "err", err)
+					log.Error("reload failed: peers, keys and routes are unchanged", "err", err)
 				default:
 					log.Info("reloaded", "peers", len(again.Peers), "routes", len(g.Routes()))
 				}
@@ -191,17 +194,17 @@ func upTrouble(err error, cfg *engine.Config) error {
 		errors.Is(err, netstack.ErrInUse), errors.Is(err, tunnel.ErrPermissions):
 		return err // each says what to do
 	case errors.Is(err, tunnel.ErrInUse):
-		return fmt.Errorf("%w; see who with: ss -lptun 'sport = :%s', or set listen to another port", err, cli.PortOf(cfg.Listen))
+		return fmt.Errorf("%w; find the program with: ss -lptun 'sport = :%s', or set listen to another port", err, cli.PortOf(cfg.Listen))
 	case errors.Is(err, tunnel.ErrKey):
-		return fmt.Errorf("%w; set key to a file that \"sheaf keygen\" made", err)
+		return fmt.Errorf("%w; set key to a file created by \"sheaf keygen\"", err)
 	case errors.Is(err, fs.ErrNotExist) && errors.Is(err, tunnel.ErrLoadKey):
-		return fmt.Errorf("%w; make one with: sheaf keygen %s", err, cfg.Key)
+		return fmt.Errorf("%w; create one with: sheaf keygen %s", err, cfg.Key)
 	case errors.Is(err, fs.ErrPermission) && errors.Is(err, tunnel.ErrLoadKey):
 		return fmt.Errorf("%w; run as root, or as the owner of the key", err)
 	case errors.Is(err, fs.ErrPermission) && errors.Is(err, tunnel.ErrListen):
-		return fmt.Errorf("%w; run as root, or set listen to a port from 1024 on", err)
+		return fmt.Errorf("%w; run as root, or set listen to port 1024 or higher", err)
 	case (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) && errors.Is(err, engine.ErrControl):
-		return fmt.Errorf("%w; run as root, or set control to a path in a folder that exists and is yours", err)
+		return fmt.Errorf("%w; run as root, or set control to a path in a writable directory", err)
 	}
 	return err
 }

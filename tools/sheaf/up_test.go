@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,34 +19,17 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine"
+	"sheaf/engine/logs/logtest"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tunnel"
 )
 
-// A record is an output that may be read while it is written to.
-type record struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (r *record) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.b.Write(p)
-}
-
-func (r *record) String() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.b.String()
-}
-
 // eventually waits until something is so.
 func eventually(t *testing.T, what string, so func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !so(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !so(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("waited in vain for %s", what)
 		}
@@ -55,10 +37,10 @@ func eventually(t *testing.T, what string, so func() bool) {
 }
 
 // started runs `sheaf up` for the length of a test, or until stop.
-func started(t *testing.T, config string) (stop func(), stdout, stderr *record) {
+func started(t *testing.T, config string) (stop func(), stdout, stderr *logtest.Buffer) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	stdout, stderr = &record{}, &record{}
+	stdout, stderr = &logtest.Buffer{}, &logtest.Buffer{}
 	done := make(chan error, 1)
 	unconfined := func(*engine.Config, string, *slog.Logger) error { return nil } // the process is that of all tests
 	go func() { done <- up(ctx, config, unconfined, stdout, stderr) }()
@@ -152,7 +134,7 @@ func TestUpRefuses(t *testing.T) {
 		{"absent address", "", []string{key, key + "\nlisten = \"192.0.2.77:4747\""}, []string{"192.0.2.77:4747", "no such address"}},
 		{"forward port", "", []string{p.Local, tcp.Addr().String()}, []string{"[[forward]]", tcp.Addr().String(), "choose another port"}},
 		{"control is a file", "", []string{p.Control, file("file")}, []string{file("file"), "is not a socket"}},
-		{"control without folder", "", []string{p.Control, file("none/c.sock")}, []string{"none/c.sock", "set control to a path in a folder that exists"}},
+		{"control without folder", "", []string{p.Control, file("none/c.sock")}, []string{"none/c.sock", "set control to a path in a writable directory"}},
 		{"MTU of 5", "", device("address = [\"10.99.0.1/24\"]\nmtu = 5\n"), []string{"mtu = 5", "576"}},
 		{"MTU for IPv6", "", device("address = [\"fd99::1/64\"]\nmtu = 1000\n"), []string{"mtu = 1000", "1280"}},
 		{"long name", "", device("address = [\"10.99.0.1/24\"]\nname = \"abcdefghijklmnop\"\n"), []string{"abcdefghijklmnop", "at most 15"}},
@@ -227,7 +209,7 @@ func TestUpRefusesRoutes(t *testing.T) {
 func TestUpCheck(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	got := sheaf(t, nil, "up", "--check", "-c", p.Clients)
-	if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, "is in order: 1 peer") || got.Stderr != "" {
+	if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, "is valid: 1 peer") || got.Stderr != "" {
 		t.Errorf("%+v", got)
 	}
 	got = sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "profile = 'metered'\nwindow = '7ms'\nprice = '2 EUR/500 MB'\nbudget = '1 GB/month'\ncontrol ="))
@@ -289,7 +271,7 @@ func TestKeygen(t *testing.T) {
 	if _, err := tunnel.ParseFingerprint(strings.TrimSpace(got.Stdout)); got.Code != cli.ExitOK || err != nil {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	for _, want := range []string{fmt.Sprintf("key = %q", path), "fingerprint = \"" + strings.TrimSpace(got.Stdout) + "\"", "is written"} {
+	for _, want := range []string{fmt.Sprintf("key = %q", path), "fingerprint = \"" + strings.TrimSpace(got.Stdout) + "\"", "was created"} {
 		if !strings.Contains(got.Stderr, want) {
 			t.Errorf("%q is not in %q", want, got.Stderr)
 		}

@@ -13,10 +13,9 @@ import (
 func newVersion() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "version",
-		Short: "Print version, commit and Go version",
-		Long: `version says which build this program is: its version, the commit and the Go that
-it was built from, for which system, and with which build tags.`,
+		Use:     "version",
+		Short:   "Print version, commit and Go version",
+		Long:    `Print the version, commit, Go version, target platform and build tags.`,
 		Example: `  sheaf version`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

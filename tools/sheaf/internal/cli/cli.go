@@ -8,17 +8,19 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
+
+	"sheaf/tools/sheaf/internal/display"
 )
 
-// The exit codes.
+// These are the exit codes of the command.
 const (
 	ExitOK        = 0
-	ExitDifferent = 1 // a packet came out different
-	ExitFailing   = 1 // doctor found what keeps the gateway from working
-	ExitUnusable  = 2 // the command line or a file
+	ExitDifferent = 1 // A replayed packet differed from the original.
+	ExitFailing   = 1 // A doctor check or a ping failed.
+	ExitUnusable  = 2 // The command line or a file was invalid.
 )
 
-// A ExitCode is an exit code for which everything has been said.
+// An ExitCode is an error that only sets the exit code, because its cause was already printed.
 type ExitCode int
 
 // Error returns the code.
@@ -33,7 +35,9 @@ func UsageError(cmd *cobra.Command, err error) error {
 }
 
 // Execute runs a command line, prints its error if there is one, and returns the exit code.
+// It escapes control characters in everything that the command writes.
 func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	stdout, stderr = display.NewWriter(stdout), display.NewWriter(stderr)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(UsageError)
 	root.SetArgs(args)

@@ -25,13 +25,8 @@ func PortOf(address string) string {
 // LoadConfig reads a configuration. The error says what to do about it.
 func LoadConfig(path string) (*engine.Config, error) {
 	cfg, err := engine.LoadConfig(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w; write one, as examples/ has them, or name another with -c FILE", err)
-	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("%w; run as root, or as its owner", err)
-	case err != nil:
-		return nil, err
+	if err != nil {
+		return nil, ConfigError(err)
 	}
 	if _, err := NewLogger(io.Discard, cfg); err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", path, engine.ErrConfig, err)
@@ -52,4 +47,15 @@ func NewLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, error) {
 		return nil, fmt.Errorf("log_format = %q: expected text or json", format)
 	}
 	return slog.New(format.Handler(w, l)), nil
+}
+
+// ConfigError adds a suggested fix to an error from reading the configuration file.
+func ConfigError(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%w; create it (see examples/), or choose another file with -c FILE", err)
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w; run as root, or as its owner", err)
+	}
+	return err
 }

@@ -30,7 +30,7 @@ func Must(t *testing.T, errs ...error) {
 	}
 }
 
-// a Result is what a run of the command did.
+// A Result holds the exit code and output of a command.
 type Result struct {
 	Code           int
 	Stdout, Stderr string
@@ -46,7 +46,7 @@ func TempFile(t *testing.T, name string, data []byte) string {
 	return path
 }
 
-// A Failing is a reader and a writer that fails after n bytes.
+// A Failing returns an error from every write, and from reads after N bytes of R.
 type Failing struct {
 	R io.Reader
 	N int
@@ -81,7 +81,7 @@ func ReadText(t *testing.T, path string) string {
 	return string(b)
 }
 
-// WantWords holds that a text has these, whatever the space between words.
+// WantWords checks that text contains each phrase, ignoring differences in white space.
 func WantWords(t *testing.T, text string, wants ...string) {
 	t.Helper()
 	for _, want := range wants {
@@ -93,10 +93,15 @@ func WantWords(t *testing.T, text string, wants ...string) {
 
 var update = flag.Bool("update", false, "write the golden files")
 
-// Golden compares with a golden file, or writes it.
+// Golden compares got with a file in testdata. With -update it rewrites the file.
 func Golden(t *testing.T, name, got string) {
 	t.Helper()
-	path := filepath.Join("testdata", name)
+	GoldenFile(t, filepath.Join("testdata", name), got)
+}
+
+// GoldenFile is like Golden for a file outside testdata.
+func GoldenFile(t *testing.T, path, got string) {
+	t.Helper()
 	if *update {
 		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 			t.Fatal(err)

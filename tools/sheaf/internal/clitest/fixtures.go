@@ -2,18 +2,17 @@ package clitest
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"sheaf/engine"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
+	"sheaf/netstack/porttest"
 	"sheaf/tunnel"
 )
 
@@ -47,7 +46,7 @@ address = "10.1.0.11"
 name = "a"
 fingerprint = %q
 allowed = ["10.2.0.0/24"]
-`, FreePort(t), NewKey(t, filepath.Join(dir, "other"))))
+`, porttest.Free(t), NewKey(t, filepath.Join(dir, "other"))))
 	return path
 }
 
@@ -83,35 +82,11 @@ func NewKey(t *testing.T, path string) string {
 	return key.Fingerprint().String()
 }
 
-// portsTried counts the ports that freePort has tried.
-var portsTried atomic.Int32
-
-// FreePort returns an address on loopback that is free for TCP and UDP. The port is below those that
-// the kernel gives to whoever asks for any, so it stays free while a test does not listen.
-func FreePort(t *testing.T) string {
-	t.Helper()
-	const first, ports = 20000, 10000
-	for range ports {
-		address := fmt.Sprintf("127.0.0.1:%d", first+(os.Getpid()%ports*307+int(portsTried.Add(1)))%ports)
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		l.Close()
-		if c, err := net.ListenPacket("udp", address); err == nil {
-			c.Close()
-			return address
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
-}
-
-// A Pair are two gateways without devices, each in a folder of its own.
+// A Pair describes two userspace gateways, one at the clients and one at the broker.
 type Pair struct {
-	Clients, Broker string // their configuration files
-	Control         string // the socket of the one beside the clients
-	Listen, Local   string // of the one beside the broker; what clients connect to
+	Clients, Broker string // Clients and Broker are the configuration files.
+	Control         string // Control is the control socket of the clients' gateway.
+	Listen, Local   string // Listen is the tunnel endpoint, and Local is where clients connect.
 	Prints          [2]string
 }
 
@@ -122,7 +97,7 @@ func NewPair(t *testing.T, server string) *Pair {
 	file := func(name string) string { return filepath.Join(dir, name) }
 	p := &Pair{
 		Clients: file("clients.toml"), Broker: file("broker.toml"), Control: file("c.sock"),
-		Listen: FreePort(t), Local: FreePort(t),
+		Listen: porttest.Free(t), Local: porttest.Free(t),
 		Prints: [2]string{NewKey(t, file("clients.key")), NewKey(t, file("broker.key"))},
 	}
 	write := func(path, text string) {
@@ -156,7 +131,7 @@ to = "10.2.0.10:1883"
 	return p
 }
 
-// Edited returns a configuration file beside another one, with replacements.
+// Edited copies a configuration file within its directory, applying pairs of replacements.
 func Edited(t *testing.T, path string, replace ...string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)

@@ -4,5 +4,5 @@ package configedit
 
 import "os"
 
-// copyACL leaves f the access control list that its folder gave it.
+// copyACL does nothing here, so f keeps the access control list that it inherited.
 func copyACL(*os.File, string) error { return nil }

@@ -11,8 +11,8 @@ import (
 	"sheaf/netstack/system"
 )
 
-// replaceFile gives a file another content. Its owner, group, mode and access control list
-// stay, and so does a symbolic link that leads to it.
+// replaceFile replaces the contents of a file. It preserves the owner, group, mode and access
+// control list, and any symbolic link to the file.
 func replaceFile(path string, b []byte) error {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -25,18 +25,18 @@ func replaceFile(path string, b []byte) error {
 	return writeAtomic(path, b, func(f *os.File) error {
 		if uid, gid, ok := system.Owner(info); ok {
 			if err := f.Chown(uid, gid); err != nil {
-				return fmt.Errorf("%s would lose its owner: %w", path, err)
+				return fmt.Errorf("cannot preserve the owner of %s: %w", path, err)
 			}
 		}
 		if err := copyACL(f, path); err != nil {
-			return fmt.Errorf("%s would lose its access control list: %w", path, err)
+			return fmt.Errorf("cannot preserve the access control list of %s: %w", path, err)
 		}
 		return f.Chmod(info.Mode().Perm())
 	})
 }
 
-// writeAtomic writes a file as a whole or not at all, since a gateway may look at any moment;
-// permit gives it its permissions before it has its name.
+// writeAtomic writes a file atomically, because a gateway may read it at any time. It calls permit
+// to set the permissions before the file gets its final name.
 func writeAtomic(path string, b []byte, permit func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".sheaf-*")
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"sheaf/engine"
+	"sheaf/netstack/boundedfile"
 )
 
-// What --save of "sheaf port" does: in a folder a port is a file; in a configuration file
-// it is a table, written behind all that is there, or taken out with its lines, and no
-// other byte changes.
+// In a port directory, each port is a file. In a configuration file, a port is a table that is
+// appended or removed without changing any other line.
 
-// portText is a port as it is written.
+// A portTable is the TOML form of a port.
 type portTable struct {
 	Name    string   `toml:"name,omitempty"`
 	At      string   `toml:"at"`
@@ -29,7 +29,7 @@ type portTable struct {
 	CID     uint32   `toml:"cid,omitempty"`
 }
 
-// marshalPort returns a port's keys, with its name or without.
+// marshalPort returns a port as TOML. It includes the name if named is true.
 func marshalPort(p *engine.VMPort, named bool) (string, error) {
 	t := portTable{At: p.At, Dial: p.Dial, MAC: p.MAC, CID: p.CID}
 	if named {
@@ -42,8 +42,8 @@ func marshalPort(p *engine.VMPort, named bool) (string, error) {
 	return string(b), err
 }
 
-// AddPort writes a port to a folder of ports or a configuration file. One that is there
-// alike stays as it is written.
+// AddPort writes a port to a port directory or a configuration file. It does nothing if an
+// identical port exists.
 func AddPort(path string, p *engine.VMPort) error {
 	if isDirectory(path) {
 		return savePortFile(filepath.Join(path, p.Name+".toml"), p)
@@ -56,7 +56,7 @@ func AddPort(path string, p *engine.VMPort) error {
 		if cfg.VM.Ports[i].Same(p) {
 			return nil
 		}
-		return fmt.Errorf("%w: %s has another [[vm.port]] %q: change it by hand", engine.ErrConfig, path, p.Name)
+		return fmt.Errorf("%w: %s has a different [[vm.port]] %q: change it by hand", engine.ErrConfig, path, p.Name)
 	}
 	text, err := marshalPort(p, true)
 	if err != nil {
@@ -64,7 +64,7 @@ func AddPort(path string, p *engine.VMPort) error {
 	}
 	before := strings.TrimRight(string(b), "\n")
 	text = before + "\n\n[[vm.port]]\n" + text
-	// Whatever the file looked like: what is written must read as meant.
+	// Parsing the result guards against layouts that the edit does not handle.
 	again, err := engine.ParseConfig([]byte(text))
 	if err != nil || len(again.VM.Ports) != len(cfg.VM.Ports)+1 || !again.VM.Ports[len(cfg.VM.Ports)].Same(p) {
 		return fmt.Errorf("%w: %s: could not add [[vm.port]] %q; do it by hand", engine.ErrConfig, path, p.Name)
@@ -72,8 +72,7 @@ func AddPort(path string, p *engine.VMPort) error {
 	return replaceFile(path, []byte(text))
 }
 
-// RemovePort takes a port out of a folder of ports or a configuration file. One that is
-// not there is none to take out.
+// RemovePort removes a port from a port directory or a configuration file, if it is present.
 func RemovePort(path, name string) error {
 	if isDirectory(path) {
 		err := os.Remove(filepath.Join(path, name+".toml"))
@@ -101,7 +100,7 @@ func RemovePort(path, name string) error {
 	return replaceFile(path, []byte(text))
 }
 
-// isDirectory tells whether there is a folder at a path.
+// isDirectory reports whether path is a directory.
 func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
@@ -109,7 +108,7 @@ func isDirectory(path string) bool {
 
 // readPorts reads a configuration file that has guests.
 func readPorts(path string) ([]byte, *engine.Config, error) {
-	b, err := os.ReadFile(path)
+	b, err := boundedfile.Read(path, engine.MaxConfigSize)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", engine.ErrConfig, err)
 	}
@@ -123,7 +122,7 @@ func readPorts(path string) ([]byte, *engine.Config, error) {
 	return b, cfg, nil
 }
 
-// portIndex returns which [[vm.port]] has a name, -1 if none.
+// portIndex returns the index of the named [[vm.port]], or -1.
 func portIndex(cfg *engine.Config, name string) int {
 	return slices.IndexFunc(cfg.VM.Ports, func(p engine.VMPort) bool { return p.Name == name })
 }
@@ -135,7 +134,7 @@ func savePortFile(path string, p *engine.VMPort) error {
 	case err == nil && have.Same(p):
 		return nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s is there already, and is another port: change it by hand", path)
+		return fmt.Errorf("%s already exists and describes a different port: change it by hand", path)
 	}
 	text, err := marshalPort(p, false)
 	if err != nil {
@@ -144,9 +143,8 @@ func savePortFile(path string, p *engine.VMPort) error {
 	return writeAtomic(path, []byte(text), func(f *os.File) error { return f.Chmod(0o644) })
 }
 
-// withoutPort returns a configuration's text without the lines of the i-th [[vm.port]], and
-// whether it has found them. Comments and blank lines behind its last key stay: they are
-// before what follows.
+// withoutPort removes the i-th [[vm.port]] from the text and reports whether it was found.
+// Comments after its last key are kept, because they belong to the next table.
 func withoutPort(text string, i int) (string, bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
@@ -183,7 +181,7 @@ func withoutPort(text string, i int) (string, bool) {
 	}
 	rest := strings.Join(lines[last:], "") + text[to:]
 	before := text[:from]
-	if strings.HasSuffix(before, "\n\n") { // one blank line between tables, and none at the end
+	if strings.HasSuffix(before, "\n\n") { // Keep one blank line between tables and none at the end.
 		if rest = strings.TrimPrefix(rest, "\n"); rest == "" {
 			before = before[:len(before)-1]
 		}
@@ -191,8 +189,8 @@ func withoutPort(text string, i int) (string, bool) {
 	return before + rest, true
 }
 
-// isPortKey tells whether the key of a table is vm.port.
+// isPortKey reports whether the key of a table is vm.port.
 func isPortKey(n *unstable.Node) bool {
 	key := n.Key()
-	return key.Next() && string(key.Node().Data) == "vm" && key.Next() && string(key.Node().Data) == "port" && key.IsLast()
+	return key.Next() && strings.EqualFold(string(key.Node().Data), "vm") && key.Next() && strings.EqualFold(string(key.Node().Data), "port") && key.IsLast()
 }

@@ -28,7 +28,7 @@ func TestSavePort(t *testing.T) {
 	}
 	other := p
 	other.Dial = false
-	if err := AddPort(config, &other); err == nil || !strings.Contains(err.Error(), `has another [[vm.port]] "m2"`) {
+	if err := AddPort(config, &other); err == nil || !strings.Contains(err.Error(), `has a different [[vm.port]] "m2"`) {
 		t.Error(err)
 	}
 	if err := RemovePort(config, "m1"); err != nil {

@@ -3,32 +3,28 @@ package configedit
 import (
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"sheaf/engine"
+	"sheaf/netstack/boundedfile"
 )
 
-// What --save of "sheaf route" does to a configuration file. A route is added to
-// allowed of its peer, or taken out of it, and no other byte changes: comments, order
-// and quotes are the owner's. go-toml writes no file that it has read without losing
-// comments, but its parser tells where in the text each value is; the package is called
-// unstable because a newer version may have other names, which go.mod decides.
+// Routes are edited in the text, because go-toml loses comments when it encodes a document. Its
+// "unstable" parser gives the position of each value; go.mod pins the version of that API.
 
-// saveRoute adds a route to its peer's allowed in a configuration file. A route that
-// is there already stays as it is written.
+// AddRoute adds a route to its peer's allowed list in a configuration file, unless it is present.
 func AddRoute(path string, r engine.Route) error { return editRoute(path, r, true) }
 
-// RemoveRoute takes a route out of its peer's allowed in a configuration file. A route
-// that is not there is none to take out; a peer's last one is left, since a peer
-// without any is no configuration.
+// RemoveRoute removes a route from its peer's allowed list, if it is present. It refuses to remove
+// the last one, because that would make the configuration invalid.
 func RemoveRoute(path string, r engine.Route) error { return editRoute(path, r, false) }
 
+// editRoute adds the route to the file, or removes it if want is false.
 func editRoute(path string, r engine.Route, want bool) error {
-	b, err := os.ReadFile(path)
+	b, err := boundedfile.Read(path, engine.MaxConfigSize)
 	if err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrConfig, err)
 	}
@@ -45,7 +41,7 @@ func editRoute(path string, r engine.Route, want bool) error {
 		return nil
 	}
 	if !want && len(had) == 1 {
-		return fmt.Errorf("%w: %s: nothing else lies behind [[peer]] %q: remove the peer by hand", engine.ErrConfig, path, r.Peer)
+		return fmt.Errorf("%w: %s: this is the last subnet of [[peer]] %q: remove the peer by hand", engine.ErrConfig, path, r.Peer)
 	}
 	do, more := "add %q to", 1
 	if !want {
@@ -53,19 +49,19 @@ func editRoute(path string, r engine.Route, want bool) error {
 	}
 	text, ok := editAllowed(string(b), i, r.Prefix, want)
 	if ok {
-		// Whatever the text looked like: what is written must read as meant.
+		// Parsing the result guards against layouts that the edit does not handle.
 		again, err := engine.ParseConfig([]byte(text))
 		ok = err == nil && slices.Contains(again.Peers[i].Allowed, engine.Prefix{Prefix: r.Prefix}) == want &&
 			len(again.Peers[i].Allowed) == len(had)+more
 	}
 	if !ok {
-		return fmt.Errorf("%w: %s: could not "+do+" allowed of [[peer]] %q; do it by hand", engine.ErrConfig, path, r.Prefix, r.Peer)
+		return fmt.Errorf("%w: %s: could not "+do+" the allowed list of [[peer]] %q; do it by hand", engine.ErrConfig, path, r.Prefix, r.Peer)
 	}
 	return replaceFile(path, []byte(text))
 }
 
-// editAllowed returns a configuration's text with a prefix in allowed of the i-th peer,
-// or without it, and whether it has found where.
+// editAllowed adds a prefix to the allowed list of the i-th peer, or removes it if want is false.
+// It reports whether it found the place to edit.
 func editAllowed(text string, i int, prefix netip.Prefix, want bool) (string, bool) {
 	value, ok := findAllowed(text, i)
 	if !ok || len(value.items) == 0 {
@@ -84,19 +80,19 @@ func editAllowed(text string, i int, prefix netip.Prefix, want bool) (string, bo
 	return value.without(text, at), true
 }
 
-// An allowed is where a peer's allowed is in a text.
+// An allowed holds the position of a peer's allowed list in the text.
 type allowed struct {
 	items []item
-	array bool // the items are between brackets; without them there is one
+	array bool // array is false for a single string without brackets.
 }
 
-// An item is a string in a text, from its first quote to behind its last.
+// An item is a TOML string and its byte range, including the quotes.
 type item struct {
 	value    string
 	from, to int
 }
 
-// with returns the text with another prefix behind the last.
+// with returns the text with a prefix appended to the list.
 func (a allowed) with(text string, prefix netip.Prefix) string {
 	last := a.items[len(a.items)-1]
 	if !a.array {
@@ -105,9 +101,8 @@ func (a allowed) with(text string, prefix netip.Prefix) string {
 	return text[:last.to] + fmt.Sprintf(", %q", prefix) + text[last.to:]
 }
 
-// without returns the text less the item at a place, and one comma: the one behind the
-// item, or before the last item. Where a comment is before the last item it stays, with
-// the comma before it: TOML allows one behind the last.
+// without removes the item at an index and one adjacent comma. A comment before the last item is
+// kept with its comma, because TOML allows a trailing comma.
 func (a allowed) without(text string, at int) string {
 	it := a.items[at]
 	if at > 0 && at == len(a.items)-1 {
@@ -123,8 +118,7 @@ func (a allowed) without(text string, at int) string {
 	return text[:it.from] + strings.TrimLeft(between, " \t") + behind
 }
 
-// commaAfter returns where the comma is that follows an item of an array, behind
-// blanks, lines and comments, or -1.
+// commaAfter returns the offset of the next comma, skipping white space and comments, or -1.
 func commaAfter(text string, at int) int {
 	for ; at < len(text); at++ {
 		switch text[at] {
@@ -144,15 +138,15 @@ func commaAfter(text string, at int) int {
 	return -1
 }
 
-// findAllowed finds allowed of the i-th peer, in a [[peer]] table or in an inline one.
+// findAllowed finds the allowed list of the i-th peer, in a standard or an inline table.
 func findAllowed(text string, i int) (found allowed, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	tables, here, root := 0, false, true // of [[peer]]; in the i-th; in no table yet
+	tables, here, root := 0, false, true // here is true in the i-th peer, and root before the first table.
 	for p.NextExpression() {
 		e := p.Expression()
 		switch {
-		case e.Kind == unstable.ArrayTable && isKey(e, "peer"):
+		case e.Kind != unstable.KeyValue && isKey(e, "peer"):
 			here, root = tables == i, false
 			tables++
 		case e.Kind == unstable.Table || e.Kind == unstable.ArrayTable:
@@ -166,7 +160,7 @@ func findAllowed(text string, i int) (found allowed, ok bool) {
 	return allowed{}, false
 }
 
-// allowedInline finds allowed of the i-th of an array of inline tables.
+// allowedInline finds the allowed list of the i-th element of an array of inline tables.
 func allowedInline(tables *unstable.Node, i int) (found allowed, ok bool) {
 	n := 0
 	for it := tables.Children(); it.Next(); n++ {
@@ -179,17 +173,16 @@ func allowedInline(tables *unstable.Node, i int) (found allowed, ok bool) {
 	return allowed{}, false
 }
 
-// isKey tells whether the key of a table or of a value is this one, without dots.
+// isKey reports whether a table or value has this undotted key. Keys are case-insensitive.
 func isKey(n *unstable.Node, name string) bool {
-	if n.Kind != unstable.KeyValue && n.Kind != unstable.ArrayTable {
+	if n.Kind != unstable.KeyValue && n.Kind != unstable.ArrayTable && n.Kind != unstable.Table {
 		return false
 	}
 	key := n.Key()
-	return key.Next() && string(key.Node().Data) == name && key.IsLast()
+	return key.Next() && strings.EqualFold(string(key.Node().Data), name) && key.IsLast()
 }
 
-// allowedAt returns where the strings of a value are; ok is false where there is
-// anything else in it.
+// allowedAt returns the positions of the strings in a value. ok is false if it holds another type.
 func allowedAt(value *unstable.Node) (a allowed, ok bool) {
 	add := func(n *unstable.Node) bool {
 		from := int(n.Raw.Offset)

@@ -74,7 +74,7 @@ func TestSaveRoute(t *testing.T) {
 		t.Error(err)
 	}
 	err := RemoveRoute(path, engine.Route{Prefix: netip.MustParsePrefix("10.5.0.1/32"), Peer: "plant-7"})
-	if err == nil || !strings.Contains(err.Error(), `nothing else lies behind [[peer]] "plant-7"`) {
+	if err == nil || !strings.Contains(err.Error(), `this is the last subnet of [[peer]] "plant-7"`) {
 		t.Errorf("without its last: %v", err)
 	}
 	if err := AddRoute(path, engine.Route{Prefix: r.Prefix, Peer: "nobody"}); err == nil || !strings.Contains(err.Error(), `"nobody"`) {
@@ -133,6 +133,7 @@ func TestFindAllowed(t *testing.T) {
 		{"[[peer]]\n[[other]]\nallowed = [\"1\"]\n[[peer]]\nallowed = [\"2\"]", 1, `["2"]`, true},
 		{"[[peer.peer]]\nallowed = [\"1\"]\n[[peer]]\nallowed = [\"2\"]", 0, `["2"]`, true},
 		{"[[peer]]\nallowed.more = [\"1\"]", 0, "[]", false},
+		{"[Peer]\nAllowed = ['1']", 0, "['1']", true},
 		{"[[peer]]\nallowed = [1]", 0, "[1]", false},
 	} {
 		found, ok := findAllowed(tt.text, tt.peer)

@@ -8,24 +8,25 @@ import (
 	"golang.org/x/term"
 )
 
-// A Screen is where a watch is shown: a terminal is drawn over, anything else
-// gets one report after the other.
+// A Screen shows output that changes. It redraws a terminal in place and appends to anything else.
 type Screen struct {
 	w     io.Writer
-	fd    int // of the terminal, or -1
+	fd    int // fd is the terminal's file descriptor, or -1.
 	drawn bool
 }
 
+// NewScreen returns a Screen that writes to w.
 func NewScreen(w io.Writer) *Screen {
-	s := &Screen{w: w, fd: -1}
-	if f, ok := w.(interface{ Fd() uintptr }); ok && term.IsTerminal(int(f.Fd())) {
+	s := &Screen{w: Raw(w), fd: -1}
+	if f, ok := s.w.(interface{ Fd() uintptr }); ok && term.IsTerminal(int(f.Fd())) {
 		s.fd = int(f.Fd())
 	}
 	return s
 }
 
-// Redraw shows a text in place of the one before.
+// Redraw replaces the previously drawn text.
 func (s *Screen) Redraw(text string) error {
+	text = escape(text, layout)
 	if s.fd < 0 {
 		if s.drawn {
 			text = "\n" + text
@@ -43,14 +44,14 @@ func (s *Screen) Redraw(text string) error {
 	return err
 }
 
-// clip cuts a text to a screen of so many columns and lines.
+// clip truncates text to fit a screen of the given size.
 func clip(text string, width, height int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if width <= 0 || height <= 1 {
 		return text
 	}
 	if more := len(lines) - (height - 1); more > 0 {
-		lines = append(lines[:height-2], fmt.Sprintf("(%s more; a taller window or no --watch shows them)", Count(uint64(more+1), "line")))
+		lines = append(lines[:height-2], fmt.Sprintf("(%s more; enlarge the window or omit --watch)", Count(uint64(more+1), "line")))
 	}
 	for i, line := range lines {
 		if columns(line) > width {
@@ -61,7 +62,7 @@ func clip(text string, width, height int) string {
 }
 
 // Write writes ordinary output, which is never drawn over.
-func (s *Screen) Write(p []byte) (int, error) { return s.w.Write(p) }
+func (s *Screen) Write(p []byte) (int, error) { return NewWriter(s.w).Write(p) }
 
 // IsTerminal reports whether the output is a terminal.
 func (s *Screen) IsTerminal() bool { return s.fd >= 0 }
@@ -69,7 +70,7 @@ func (s *Screen) IsTerminal() bool { return s.fd >= 0 }
 // SetLine replaces the current line of a terminal. Any other output gets a new line.
 func (s *Screen) SetLine(line string) {
 	if !s.IsTerminal() {
-		fmt.Fprintln(s.w, line)
+		fmt.Fprintln(s, line)
 		return
 	}
 	const noWrap, wrap = "\x1b[?7l", "\x1b[?7h"

@@ -14,7 +14,7 @@ func TestClip(t *testing.T) {
 		{"a\nb\n", 80, 24, "a\nb\n"},
 		{"äöü\nabcd\n", 3, 24, "äöü\nab…\n"},
 		{"1\n2\n3\n4\n", 80, 5, "1\n2\n3\n4\n"},
-		{"1\n2\n3\n4\n", 80, 4, "1\n2\n(2 lines more; a taller window or no --watch shows them)\n"},
+		{"1\n2\n3\n4\n", 80, 4, "1\n2\n(2 lines more; enlarge the window or omit --watch)\n"},
 		{"1\n2\n", 80, 1, "1\n2\n"}, {"1\n2\n", 0, 0, "1\n2\n"},
 	} {
 		if got := clip(test.text, test.width, test.height); got != test.want {

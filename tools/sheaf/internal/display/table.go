@@ -6,19 +6,27 @@ import (
 	"strings"
 )
 
-// A table is rows of cells under a heading. A cell is text, or a number if its
-// column's heading begins with a tab: those stand at the right.
-type table struct {
+// A Table holds rows of cells under a heading. A column is right-aligned if its heading starts
+// with a tab.
+type Table struct {
 	heading []string
 	Rows    [][]string
 }
 
-func NewTable(heading ...string) *table { return &table{heading: heading} }
+// NewTable returns a table with the given column headings.
+func NewTable(heading ...string) *Table { return &Table{heading: heading} }
 
-func (t *table) Add(cells ...string) { t.Rows = append(t.Rows, cells) }
+// Add appends a row. It escapes the cells, so they may hold untrusted text.
+func (t *Table) Add(cells ...string) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = Escape(cell)
+	}
+	t.Rows = append(t.Rows, row)
+}
 
 // Write writes the table with an empty line before it.
-func (t *table) Write(w io.Writer) {
+func (t *Table) Write(w io.Writer) {
 	rows := [][]string{make([]string, len(t.heading))}
 	width := make([]int, len(t.heading))
 	right := make([]bool, len(t.heading))

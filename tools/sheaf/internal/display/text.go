@@ -11,7 +11,7 @@ import (
 	"github.com/rivo/uniseg"
 )
 
-// Addresses lists them.
+// Addresses formats a comma-separated list of addresses.
 func Addresses(all []netip.Addr) string {
 	var text []string
 	for _, a := range all {
@@ -20,7 +20,7 @@ func Addresses(all []netip.Addr) string {
 	return strings.Join(text, ", ")
 }
 
-// OrDash returns what is not empty.
+// OrDash returns s escaped, or a dash if s is empty.
 func OrDash(s string) string {
 	if s == "" {
 		return "-"
@@ -28,7 +28,7 @@ func OrDash(s string) string {
 	return Escape(s)
 }
 
-// Counts writes counters, most first, without those that are zero.
+// Counts formats the non-zero counters as "name count", largest first.
 func Counts(m map[string]uint64) string {
 	keys := slices.SortedFunc(maps.Keys(m), func(a, b string) int {
 		return cmp.Or(cmp.Compare(m[b], m[a]), cmp.Compare(a, b))
@@ -53,12 +53,12 @@ func OrList(names []string) string {
 	return strings.Join(names[:len(names)-1], ", ") + " or " + names[len(names)-1]
 }
 
-// columns returns how many columns of a terminal a text takes: characters of East
-// Asia and emoji take two, accents of their own none (UAX #11, UAX #29).
+// columns returns the width of s on a terminal. East Asian characters and emoji take two columns,
+// and combining marks take none (UAX #11, UAX #29).
 func columns(s string) int { return uniseg.StringWidth(s) }
 
-// Shorten cuts the middle out of s where it takes more than n columns: long events
-// tend to differ at their ends.
+// Shorten limits s to n columns. It cuts the middle, because long topics tend to differ at the
+// end.
 func Shorten(s string, n int) string {
 	if columns(s) <= n {
 		return s
@@ -67,7 +67,7 @@ func Shorten(s string, n int) string {
 	return prefix(s, n-tail-1) + "…" + suffix(s, tail)
 }
 
-// prefix returns as much of the beginning of s as takes at most n columns.
+// prefix returns the longest prefix of s that fits in n columns.
 func prefix(s string, n int) string {
 	at := 0
 	for g := uniseg.NewGraphemes(s); g.Next(); {
@@ -79,7 +79,7 @@ func prefix(s string, n int) string {
 	return s[:at]
 }
 
-// suffix returns as much of the end of s as takes at most n columns.
+// suffix returns the longest suffix of s that fits in n columns.
 func suffix(s string, n int) string {
 	left := columns(s)
 	for g := uniseg.NewGraphemes(s); left > n && g.Next(); {
@@ -92,7 +92,7 @@ func suffix(s string, n int) string {
 	return s
 }
 
-// Reasons writes how many there were of each, most first.
+// Reasons formats counters as "count reason", largest first.
 func Reasons(m map[string]uint64) string {
 	keys := slices.SortedFunc(maps.Keys(m), func(a, b string) int {
 		return cmp.Or(cmp.Compare(m[b], m[a]), cmp.Compare(a, b))

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Number writes a number with its thousands apart.
+// Number formats n with thousands separators.
 func Number(n uint64) string {
 	s := strconv.FormatUint(n, 10)
 	for i := len(s) - 3; i > 0; i -= 3 {
@@ -16,7 +16,7 @@ func Number(n uint64) string {
 	return s
 }
 
-// Count writes how many there are of a thing.
+// Count formats a number followed by a noun in the singular or plural.
 func Count(n uint64, thing string) string {
 	if n == 1 {
 		return "1 " + thing
@@ -24,7 +24,7 @@ func Count(n uint64, thing string) string {
 	return Number(n) + " " + thing + "s"
 }
 
-// Size writes a number of bytes.
+// Size formats a number of bytes in decimal units.
 func Size(n float64) string {
 	units := [...]string{"kB", "MB", "GB", "TB"}
 	if n < 999.5 {
@@ -38,7 +38,7 @@ func Size(n float64) string {
 	return ""
 }
 
-// Average writes bytes shared out among things.
+// Average formats the mean number of bytes per item.
 func Average(bytes float64, things uint64) string {
 	if things == 0 {
 		return "-"
@@ -53,7 +53,7 @@ func Average(bytes float64, things uint64) string {
 	return Size(b)
 }
 
-// Ratio says how much less b is than a.
+// Ratio compares a bytes without sheaf to b bytes with sheaf, as in "3.5x less".
 func Ratio(a, b float64) string {
 	switch {
 	case a <= 0 || b <= 0:
@@ -73,7 +73,7 @@ func factor(r float64) string {
 	return fmt.Sprintf("%.0fx", math.Round(r))
 }
 
-// Duration writes a duration in its two largest units.
+// Duration formats a duration in its two largest units.
 func Duration(d time.Duration) string {
 	s := int64(max(d, 0) / time.Second)
 	switch {
@@ -87,6 +87,7 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%s d %d h", Number(uint64(s/86400)), s%86400/3600)
 }
 
+// Milliseconds formats a duration in milliseconds with one decimal.
 func Milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
 }

@@ -24,14 +24,17 @@ func (d *doctor) checkConfig() {
 		return
 	}
 	d.cfg = cfg
-	way := "without a device"
+	way := "userspace mode"
 	if cfg.TUN != nil {
-		way = "with a device"
+		way = "TUN mode"
 	}
 	d.ok("configuration", "%s: %s, %s", d.path, display.Count(uint64(len(cfg.Peers)), "peer"), way)
+	for _, warning := range cfg.Warnings() {
+		d.warn("configuration", "", "%s", warning)
+	}
 	for _, c := range cfg.Carrier {
 		if c == tunnel.Plain.String() {
-			d.warn("configuration", `leave carrier away, or write carrier = ["quic", "tls"], unless the link is inside another VPN`,
+			d.warn("configuration", `remove the carrier setting, or set carrier = ["quic", "tls"], unless the link is inside another VPN`,
 				`carrier = ["plain"]: nothing is encrypted and the peer is not authenticated`)
 		}
 	}
@@ -48,23 +51,23 @@ func (d *doctor) control() string {
 	return d.cfg.Control
 }
 
-// checkControl asks by the control socket whether a gateway is running.
+// checkControl queries the control socket to find out whether a gateway is running.
 func (d *doctor) checkControl(ctx context.Context) {
 	path := d.control()
 	if path == "off" {
 		d.mayBeRunning = true
-		d.warn("control", `leave control away, or give it a path`, `control = "off": nobody can ask a running gateway, nor can this check`)
+		d.warn("control", `remove the control setting, or give it a path`, `control = "off": doctor and status cannot query a running gateway`)
 		return
 	}
 	if len(path) > maxSocketPath {
-		d.fail("control", "set control to a shorter path", "%s is longer than the %d bytes that a socket's path may have", path, maxSocketPath)
+		d.fail("control", "set control to a shorter path", "%s exceeds the limit of %d bytes for a socket path", path, maxSocketPath)
 		return
 	}
 	s, err := engine.NewClient(path).Status(ctx)
 	switch {
 	case err == nil:
 		d.running = &s
-		d.ok("control", "a gateway is running, for %s, and answers at %s", display.Duration(s.Uptime), path)
+		d.ok("control", "a gateway is running (uptime %s) and answers at %s", display.Duration(s.Uptime), path)
 		return
 	case errors.Is(err, os.ErrPermission):
 		d.mayBeRunning = true
@@ -72,20 +75,20 @@ func (d *doctor) checkControl(ctx context.Context) {
 		return
 	case errors.Is(err, engine.ErrControl):
 		d.mayBeRunning = true
-		d.fail("control", "", "%v", err) // which says what to do
+		d.fail("control", "", "%v", err) // The error includes the fix.
 		return
 	case !errors.Is(err, engine.ErrNotRunning):
 		d.mayBeRunning = true
-		d.fail("control", "stop what answers there, or set control to another path", "%s is not answered by a gateway of this version: %v", path, err)
+		d.fail("control", "stop the program that uses the socket, or set control to another path", "the program at %s is not a compatible gateway: %v", path, err)
 		return
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSocket == 0 {
-		d.fail("control", "remove it, or set control to another path", "at %s is something else than a socket", path)
+		d.fail("control", "remove it, or set control to another path", "the file %s is not a socket", path)
 		return
 	}
-	folder := filepath.Dir(path)
-	if err := writable(folder); err != nil {
-		d.fail("control", "run as root, or set control to a path in a folder that exists and is yours", "the socket cannot be made in %s: %v", folder, err)
+	dir := filepath.Dir(path)
+	if err := writable(dir); err != nil {
+		d.fail("control", "run as root, or set control to a path in a writable directory", "cannot create the socket in %s: %v", dir, err)
 		return
 	}
 	d.ok("control", "no gateway is running; %s is free", path)
@@ -103,69 +106,69 @@ func (d *doctor) checkKey() {
 		d.fail("key", "sheaf keygen "+path, "%s does not exist", path)
 		return
 	case errors.Is(err, tunnel.ErrPermissions):
-		d.fail("key", "chmod 600 "+path+"; who could read it may have a copy, so a new key is better", "%s can be read by others than its owner", path)
+		d.fail("key", "chmod 600 "+path+"; replace the key if another user may have copied it", "%s is readable by other users", path)
 		return
 	case errors.Is(err, tunnel.ErrOwner):
-		d.fail("key", "", "%v", err) // which says what to do
+		d.fail("key", "", "%v", err) // The error includes the fix.
 		return
 	case errors.Is(err, fs.ErrPermission):
 		d.fail("key", "run as its owner, or as root", "%s cannot be read by this user", path)
 		return
 	case err != nil:
-		d.fail("key", "move it away and make another with: sheaf keygen "+path, "%v", err)
+		d.fail("key", "move the file away and create a new key: sheaf keygen "+path, "%v", err)
 		return
 	}
 	d.key = &key
 	d.ok("key", "%s, fingerprint %v", path, key.Fingerprint())
-	folder := filepath.Dir(path)
-	if info, err := os.Stat(folder); err == nil && info.Mode().Perm()&0o022 != 0 && info.Mode()&fs.ModeSticky == 0 {
-		d.warn("key", "chmod go-w "+folder, "others may write to %s and put another key in its place", folder)
+	dir := filepath.Dir(path)
+	if info, err := os.Stat(dir); err == nil && info.Mode().Perm()&0o022 != 0 && info.Mode()&fs.ModeSticky == 0 {
+		d.warn("key", "chmod go-w "+dir, "other users can write to %s and replace the key", dir)
 	}
 	if d.isRunning() && d.running.Fingerprint != key.Fingerprint().String() {
-		d.warn("key", "have the gateway read it: systemctl restart sheaf, or without systemd SIGHUP", "the gateway that is running has another one, %s", d.running.Fingerprint)
+		d.warn("key", "load the new key: systemctl restart sheaf, or send SIGHUP if you do not use systemd", "the running gateway uses a different key, %s", d.running.Fingerprint)
 	}
 	seen := map[tunnel.Fingerprint]string{key.Fingerprint(): ""}
 	for _, p := range d.cfg.Peers {
-		prints, _ := p.Fingerprint.Parse() // none where the configuration was refused
+		prints, _ := p.Fingerprint.Parse() // The configuration has been validated.
 		for _, f := range prints {
 			other, there := seen[f]
 			switch {
 			case there && other == "":
-				d.fail("key", "each gateway has a key of its own: write what \"sheaf keygen\" printed at the other end", "[[peer]] %q: the fingerprint is this gateway's own", p.Name)
+				d.fail("key", "use the fingerprint that \"sheaf keygen\" prints at the other end; each gateway needs its own key", "[[peer]] %q: the fingerprint is this gateway's own", p.Name)
 			case there:
-				d.fail("key", "each gateway has a key of its own: write what \"sheaf keygen\" printed there", "[[peer]] %q and %q have the same fingerprint", other, p.Name)
+				d.fail("key", "run \"sheaf keygen\" on each peer and use those fingerprints; each gateway needs its own key", "[[peer]] %q and %q have the same fingerprint", other, p.Name)
 			}
 			seen[f] = p.Name
 		}
 	}
 }
 
-// earliestYear is a year in which no clock can be that is right.
+// earliestYear is the earliest year that a correctly set clock can show.
 const earliestYear = 2026
 
-// checkClock looks whether the clock was ever set.
+// checkClock checks whether the clock was ever set.
 func (d *doctor) checkClock() {
 	now := d.host.now()
 	if now.Year() < earliestYear {
-		d.warn("clock", "set it, for example with: timedatectl set-ntp true", "it says %s; the tunnel does not mind, but logs and captures will", now.Format("2006-01-02"))
+		d.warn("clock", "set the clock, for example with: timedatectl set-ntp true", "the date is %s; the tunnel will work, but logs and captures will have wrong timestamps", now.Format("2006-01-02"))
 		return
 	}
 	d.ok("clock", "%s", now.UTC().Format("2006-01-02 15:04:05 MST"))
 }
 
-// writable tells whether files can be made in a folder, without making one.
-func writable(folder string) error {
-	info, err := os.Stat(folder)
+// writable checks that files can be created in a directory, without creating one.
+func writable(dir string) error {
+	info, err := os.Stat(dir)
 	if err != nil {
 		return err
 	}
 	if !info.IsDir() {
-		return &fs.PathError{Op: "look at", Path: folder, Err: errors.New("not a folder")}
+		return &fs.PathError{Op: "stat", Path: dir, Err: errors.New("not a directory")}
 	}
-	return accessible(folder)
+	return accessible(dir)
 }
 
-// checkFileAccess looks at files as a gateway does that has given up its privileges.
+// checkFileAccess checks that the gateway can access its files after dropping privileges.
 func (d *doctor) checkFileAccess() {
 	for _, n := range privilege.DeniedAfterDrop(d.cfg.Needs(d.path)) {
 		say := d.warn

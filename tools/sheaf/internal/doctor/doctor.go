@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -13,26 +14,29 @@ import (
 	"sheaf/tunnel"
 )
 
-// A doctor examines a host and a configuration. Its checks are methods in the
-// files doctor_*.go, which say what they find with ok, warn and fail.
+// A doctor examines a host and a configuration. Its check methods report their findings through
+// ok, warn and fail.
 type doctor struct {
 	host *host
-	path string // of the configuration
-	all  bool   // no finding is left out
+	path string // path names the configuration file.
+	all  bool   // all disables the limit on similar findings.
 	out  io.Writer
 
-	cfg          *engine.Config // nil if it cannot be used
-	key          *tunnel.Key    // nil if it cannot be used
-	net          *network       // nil if the kernel does not tell
-	running      *engine.Status // of the gateway that is running; nil if none, or not known
-	mayBeRunning bool           // whether one is running cannot be told
+	// timeout limits the DNS look-ups and test connections. Zero selects DefaultTimeout.
+	timeout time.Duration
 
-	kinds              []findingKind // in the order of their first findings
+	cfg          *engine.Config // cfg is nil if the configuration is invalid.
+	key          *tunnel.Key    // key is nil if the key cannot be loaded.
+	net          *network       // net is nil if the kernel's tables cannot be read.
+	running      *engine.Status // running is nil unless a gateway answered.
+	mayBeRunning bool           // mayBeRunning is true if the control socket gave no clear answer.
+
+	kinds              []findingKind // kinds is ordered by first occurrence.
 	warnings, failures uint64
-	err                error // the first in writing to out
+	err                error // err is the first error from writing to out.
 }
 
-// run makes all checks. The error is exit code 1 if something fails.
+// run performs all checks. It returns exit code 1 as an error if any of them fails.
 func (d *doctor) run(ctx context.Context) error {
 	d.checkConfig()
 	d.checkControl(ctx)
@@ -66,12 +70,12 @@ func (d *doctor) run(ctx context.Context) error {
 	case d.failures > 0:
 		d.printf("\n%s and %s\n", display.Count(d.failures, "failure"), display.Count(d.warnings, "warning"))
 	case d.warnings > 0:
-		d.printf("\nno failure, %s\n", display.Count(d.warnings, "warning"))
+		d.printf("\nno failures, %s\n", display.Count(d.warnings, "warning"))
 	default:
-		d.printf("\nall is well\n")
+		d.printf("\nall checks passed\n")
 	}
 	if d.err != nil {
-		return fmt.Errorf("writing the findings on standard output: %w", d.err)
+		return fmt.Errorf("writing the findings to standard output: %w", d.err)
 	}
 	if d.failures > 0 {
 		return cli.ExitCode(cli.ExitFailing)
@@ -79,7 +83,7 @@ func (d *doctor) run(ctx context.Context) error {
 	return nil
 }
 
-// isRunning tells whether a gateway with this configuration is running, as far
+// isRunning reports whether a gateway with this configuration is running, as far
 // as is known.
 func (d *doctor) isRunning() bool { return d.running != nil }
 
@@ -87,12 +91,15 @@ func (d *doctor) isRunning() bool { return d.running != nil }
 type Options struct {
 	Config string // Config is the path of the configuration file.
 	All    bool   // All prints every finding instead of summarising similar ones.
+
+	// Timeout limits the DNS look-ups and test connections. Zero selects DefaultTimeout.
+	Timeout time.Duration
 }
 
 // Run checks this host and writes the findings to out. It returns the status of the running
 // gateway, or nil if none answered. If a check fails, the error is a [cli.ExitCode].
 func Run(ctx context.Context, o Options, out io.Writer) (*engine.Status, error) {
-	d := &doctor{host: localHost(), path: o.Config, all: o.All, out: out}
+	d := &doctor{host: localHost(), path: o.Config, all: o.All, timeout: o.Timeout, out: out}
 	err := d.run(ctx)
 	return d.running, err
 }

@@ -8,12 +8,14 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"sheaf/engine"
+	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -108,7 +110,7 @@ func (p *fakeHost) examine(t *testing.T, running *engine.Status) (string, *docto
 }
 
 func TestDoctorHost(t *testing.T) {
-	free := clitest.FreePort(t)
+	free := porttest.Free(t)
 	busy, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -153,9 +155,9 @@ func TestDoctorHost(t *testing.T) {
 		spoil   func(*testing.T, *fakeHost)
 		running *engine.Status
 		line    string // how a line begins, with single spaces
-		mend    string // part of the mend under it
+		fix     string // part of the fix under it
 	}{
-		{"well", func(*testing.T, *fakeHost) {}, nil, "ok routes nothing on this host overlaps the 3 subnets behind peers", ""},
+		{"well", func(*testing.T, *fakeHost) {}, nil, "ok routes nothing on this host overlaps the peers' 3 subnets", ""},
 		{"config", replace("allowed", "alowed"), nil, "FAIL configuration", ""},
 		{"plain", replace("[tun]", "carrier = [\"plain\"]\n[tun]"), nil, "warn configuration carrier = [\"plain\"]", "inside another VPN"},
 		{"control off", func(t *testing.T, p *fakeHost) { replace(filepath.Join(p.dir, "c.sock"), "off")(t, p) }, nil, "warn control", "give it a path"},
@@ -164,25 +166,25 @@ func TestDoctorHost(t *testing.T) {
 		}, nil, "FAIL control", "shorter path"},
 		{"control taken", func(t *testing.T, p *fakeHost) {
 			_ = os.WriteFile(filepath.Join(p.dir, "c.sock"), nil, 0o600)
-		}, nil, "FAIL control at ", "set control to another path"},
+		}, nil, "FAIL control the file ", "set control to another path"},
 		{"control folder", func(t *testing.T, p *fakeHost) {
 			replace(filepath.Join(p.dir, "c.sock"), filepath.Join(p.dir, "none", "c.sock"))(t, p)
-		}, nil, "FAIL control the socket cannot be made", "a folder that exists"},
+		}, nil, "FAIL control cannot create the socket", "a writable directory"},
 		{"no key", func(_ *testing.T, p *fakeHost) { _ = os.Remove(filepath.Join(p.dir, "key")) }, nil, "FAIL key", "sheaf keygen /"},
 		{"open key", func(_ *testing.T, p *fakeHost) { _ = os.Chmod(filepath.Join(p.dir, "key"), 0o640) }, nil, "FAIL key", "chmod 600 /"},
 		{"bad key", func(_ *testing.T, p *fakeHost) {
 			_ = os.WriteFile(filepath.Join(p.dir, "key"), []byte("x"), 0o600)
-		}, nil, "FAIL key", "make another"},
-		{"open folder", func(_ *testing.T, p *fakeHost) { _ = os.Chmod(p.dir, 0o777) }, nil, "warn key others may write to", "chmod go-w"},
+		}, nil, "FAIL key", "create a new key"},
+		{"open folder", func(_ *testing.T, p *fakeHost) { _ = os.Chmod(p.dir, 0o777) }, nil, "warn key other users can write to", "chmod go-w"},
 		{"own fingerprint", func(t *testing.T, p *fakeHost) { p.config = strings.Replace(p.config, `key"`, `other"`, 1) }, nil, "FAIL key [[peer]] \"datacentre\": the fingerprint is this gateway's own", "at the other end"},
-		{"other key runs", func(*testing.T, *fakeHost) {}, running, "warn key the gateway that is running has another one", "SIGHUP"},
-		{"clock", func(_ *testing.T, p *fakeHost) { p.host.now = func() time.Time { return time.Unix(0, 0) } }, nil, "warn clock it says 1970-01-01", "set-ntp"},
+		{"other key runs", func(*testing.T, *fakeHost) {}, running, "warn key the running gateway uses a different key", "SIGHUP"},
+		{"clock", func(_ *testing.T, p *fakeHost) { p.host.now = func() time.Time { return time.Unix(0, 0) } }, nil, "warn clock the date is 1970-01-01", "set-ntp"},
 		{"no driver", remove(tunDriver), nil, "FAIL driver", "modprobe tun"},
 		{"no capability", set("/proc/self/status", "CapEff:\t0000000000000000\n"), nil, "FAIL capability", "run as root"},
-		{"name taken", replace("[tun]", "[tun]\nname = \"eth1\""), nil, "FAIL device eth1", "ip link del eth1"},
-		{"name free", replace("[tun]", "[tun]\nname = \"sheaf7\""), nil, "ok device sheaf7 is free", ""},
-		{"name running", replace("[tun]", "[tun]\nname = \"sheaf7\""), running, "ok device sheaf7 is the gateway's", ""},
-		{"other name runs", replace("[tun]", "[tun]\nname = \"sheaf8\""), running, "warn device", "restart"},
+		{"name taken", replace("[tun]", "[tun]\nname = \"eth1\""), nil, "FAIL interface eth1", "ip link del eth1"},
+		{"name free", replace("[tun]", "[tun]\nname = \"sheaf7\""), nil, "ok interface sheaf7 is free", ""},
+		{"name running", replace("[tun]", "[tun]\nname = \"sheaf7\""), running, "ok interface sheaf7 belongs to the running gateway", ""},
+		{"other name runs", replace("[tun]", "[tun]\nname = \"sheaf8\""), running, "warn interface", "restart"},
 		{"same route", route("10.2.0.0/24", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: device eth1 has it already", "ip route"},
 		{"route inside", route("10.2.0.128/25", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: device eth1 has 10.2.0.128/25 inside it", "ip route"},
 		{"own route", route("10.2.0.0/24", "sheaf7"), running, "ok routes", ""},
@@ -193,37 +195,37 @@ func TestDoctorHost(t *testing.T) {
 		{"spare route inside", func(_ *testing.T, p *fakeHost) {
 			p.net.routes = append(p.net.routes, netEntry{prefix: netip.MustParsePrefix("10.2.0.128/25"), spare: true})
 		}, nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: another route has 10.2.0.128/25", "ip route"},
-		{"in place", func(*testing.T, *fakeHost) {}, running, "ok routes sheaf7 has its addresses, and the routes to 4 subnets", ""},
-		{"device gone", func(_ *testing.T, p *fakeHost) { p.net.interfaces = p.net.interfaces[:3] }, running, "FAIL device sheaf7 of the gateway that is running is gone", "restart"},
-		{"device down", func(_ *testing.T, p *fakeHost) { p.net.interfaceByName("sheaf7").up = false }, running, "FAIL device sheaf7 is down", "NetworkManager"},
-		{"address missing", without("fd99::1/64"), running, "FAIL address fd99::1/64 is missing on device sheaf7", "in its log"},
-		{"route missing", without("10.2.0.0/24"), running, "FAIL routes 10.2.0.0/24, behind datacentre, has no route to device sheaf7", "in its log"},
-		{"added route missing", without("10.8.0.0/24"), running, "FAIL routes 10.8.0.0/24, behind datacentre, has no route to device sheaf7", "in its log"},
-		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "FAIL routes behind datacentre: route 10.8.0.0/24: device eth1 has 10.8.0.128/25 inside it", "ip route"},
-		{"fallback to come", func(*testing.T, *fakeHost) {}, nil, "ok fallback packets to the 3 subnets behind peers will be refused", ""},
+		{"in place", func(*testing.T, *fakeHost) {}, running, "ok routes sheaf7 has its addresses and routes to 4 subnets", ""},
+		{"device gone", func(_ *testing.T, p *fakeHost) { p.net.interfaces = p.net.interfaces[:3] }, running, "FAIL interface sheaf7 no longer exists", "restart"},
+		{"device down", func(_ *testing.T, p *fakeHost) { p.net.interfaceByName("sheaf7").up = false }, running, "FAIL interface sheaf7 is down", "NetworkManager"},
+		{"address missing", without("fd99::1/64"), running, "FAIL address fd99::1/64 is missing on interface sheaf7", "the gateway's log"},
+		{"route missing", without("10.2.0.0/24"), running, "FAIL routes 10.2.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
+		{"added route missing", without("10.8.0.0/24"), running, "FAIL routes 10.8.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
+		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "FAIL routes peer datacentre: route 10.8.0.0/24: device eth1 has 10.8.0.128/25 inside it", "ip route"},
+		{"fallback to come", func(*testing.T, *fakeHost) {}, nil, "ok fallback after the first sheaf up, packets to the peers' 3 subnets will be refused", ""},
 		{"fallback", func(t *testing.T, p *fakeHost) {
 			for _, f := range []string{"10.2.0.0/24", "10.99.0.2/32", "fd00:2::/64"} {
 				fallback(f)(t, p)
 			}
-		}, nil, "ok fallback while no gateway runs, packets to the 3 subnets behind peers are refused", ""},
-		{"fallback missing", fallback("10.2.0.0/24"), running, "warn fallback of the 3 subnets behind peers 2 would go", "in the gateway's log"},
-		{"fallback is others", replace("[tun]", "[tun]\nfallback = \"route\""), nil, "ok fallback while no gateway runs, packets to the 3 subnets behind peers go where other routes lead", ""},
-		{"stale fallback", fallback("10.77.0.0/16"), nil, "warn fallback packets to 10.77.0.0/16 are refused for a gateway", "ip route del unreachable 10.77.0.0/16 proto 115"},
+		}, nil, "ok fallback while the gateway is stopped, packets to the peers' 3 subnets are refused", ""},
+		{"fallback missing", fallback("10.2.0.0/24"), running, "warn fallback of the peers' 3 subnets, 2 would be", "the gateway's log"},
+		{"fallback is others", replace("[tun]", "[tun]\nfallback = \"route\""), nil, "ok fallback while the gateway is stopped, packets to the peers' 3 subnets follow the host's other routes", ""},
+		{"stale fallback", fallback("10.77.0.0/16"), nil, "warn fallback a leftover unreachable route blocks 10.77.0.0/16", "ip route del unreachable 10.77.0.0/16 proto 115"},
 		{"fallback of an added route", func(t *testing.T, p *fakeHost) {
 			for _, f := range []string{"10.2.0.0/24", "10.99.0.2/32", "fd00:2::/64", "10.8.0.0/24"} {
 				fallback(f)(t, p)
 			}
-		}, running, "ok fallback while no gateway runs, packets to the 3 subnets behind peers are refused", ""},
-		{"all routes", replace("10.2.0.0/24", "0.0.0.0/0"), nil, "FAIL routes", "only what is behind the peer"},
+		}, running, "ok fallback while the gateway is stopped, packets to the peers' 3 subnets are refused", ""},
+		{"all routes", replace("10.2.0.0/24", "0.0.0.0/0"), nil, "FAIL routes", "only the peer's subnets"},
 		{"LAN behind peer", replace("10.2.0.0/24", "10.0.0.0/8"), nil, "FAIL routes", "ip route"},
 		{"own address", replace("10.2.0.0/24", "10.1.0.1"), nil, "warn routes", "both ends"},
 		{"tunnel subnet", replace("10.99.0.2", "10.99.0.0/24"), nil, "FAIL routes [[peer]] \"datacentre\": allowed 10.99.0.0/24 is the subnet of the tunnel", "10.99.0.1/32"},
-		{"address taken", replace("10.99.0.1/24", "10.1.0.1/32"), nil, "FAIL address 10.1.0.1 is device eth0's already", "of its own"},
+		{"address taken", replace("10.99.0.1/24", "10.1.0.1/32"), nil, "FAIL address 10.1.0.1 is already assigned to eth0", "of its own"},
 		{"subnet taken", route("10.99.0.0/25", "eth1"), nil, "FAIL address 10.99.0.1/24", "nowhere else"},
 		{"IPv6 off", set("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1\n"), nil, "FAIL address fd99::1/64: IPv6 is off", "sysctl -w net.ipv6.conf.default.disable_ipv6=0"},
 		{"IPv4 not forwarded", set("/proc/sys/net/ipv4/ip_forward", "0\n"), nil, "warn forwarding net.ipv4.ip_forward is 0", "sysctl -w net.ipv4.ip_forward=1"},
 		{"IPv6 not forwarded", set("/proc/sys/net/ipv6/conf/all/forwarding", "0\n"), nil, "warn forwarding net.ipv6.conf.all.forwarding is 0", "accept_ra"},
-		{"no IPv6", remove("/proc/sys/net/ipv6/conf/all/forwarding"), nil, "warn forwarding net.ipv6.conf.all.forwarding is not known", "kernel"},
+		{"no IPv6", remove("/proc/sys/net/ipv6/conf/all/forwarding"), nil, "warn forwarding net.ipv6.conf.all.forwarding does not exist", "kernel"},
 		{"gateways only", replace(`"10.2.0.0/24", "10.99.0.2", "fd00:2::/64"`, `"10.99.0.2", "fd99::2"`), nil, "ok forwarding not needed", ""},
 		{"strict", set("/proc/sys/net/ipv4/conf/default/rp_filter", "1\n"), nil, "warn rp_filter net.ipv4.conf.default.rp_filter is 1", "sysctl -w net.ipv4.conf.all.rp_filter=2"},
 		{"all strict", func(t *testing.T, p *fakeHost) {
@@ -236,9 +238,9 @@ func TestDoctorHost(t *testing.T) {
 			p.set(t, "/proc/sys/net/ipv4/conf/all/rp_filter", "2")
 		}, nil, "ok rp_filter", ""},
 		{"MTU for IPv6", replace("[tun]", "[tun]\nmtu = 1000"), nil, "FAIL configuration", ""},
-		{"large MTU", replace("[tun]", "[tun]\nmtu = 9000"), nil, "warn MTU the tunnel's 9000 is more", "set mtu of [tun] to 1500"},
-		{"small MTU", replace("[tun]", "[tun]\nmtu = 1400"), nil, "warn MTU the tunnel's 1400 is less than the 1500 of eth0", "leave mtu"},
-		{"narrow path", func(_ *testing.T, p *fakeHost) { p.net.interfaces[1].mtu = 1200 }, nil, "warn MTU device eth0 of the default route carries 1200 bytes", "tls"},
+		{"large MTU", replace("[tun]", "[tun]\nmtu = 9000"), nil, "warn MTU tunnel MTU 9000 is larger", "set mtu in [tun] to 1500"},
+		{"small MTU", replace("[tun]", "[tun]\nmtu = 1400"), nil, "warn MTU tunnel MTU 1400 is smaller than MTU 1500 of eth0", "remove mtu"},
+		{"narrow path", func(_ *testing.T, p *fakeHost) { p.net.interfaces[1].mtu = 1200 }, nil, "warn MTU uplink eth0 has MTU 1200", "tls"},
 		{"no default route", func(_ *testing.T, p *fakeHost) { p.net.routes = nil }, nil, "ok MTU", ""},
 		{"no netlink", func(_ *testing.T, p *fakeHost) {
 			p.host.network = func() (*network, error) { return nil, errors.New("not today") }
@@ -269,9 +271,9 @@ func TestDoctorHost(t *testing.T) {
 				if !strings.HasPrefix(strings.Join(strings.Fields(line), " "), test.line) {
 					continue
 				}
-				mend, has := strings.CutPrefix(strings.TrimSpace(lines[i+1]), "mend: ")
-				if has != (test.mend != "") || !strings.Contains(mend, test.mend) {
-					t.Errorf("mend %q, want %q", mend, test.mend)
+				fix, has := strings.CutPrefix(strings.TrimSpace(lines[i+1]), "fix: ")
+				if has != (test.fix != "") || !strings.Contains(fix, test.fix) {
+					t.Errorf("fix %q, want %q", fix, test.fix)
 				}
 				if failed := strings.HasPrefix(line, "FAIL"); failed != (d.failures > 0) {
 					t.Errorf("%d failures\n%s", d.failures, out)
@@ -281,9 +283,6 @@ func TestDoctorHost(t *testing.T) {
 				}
 				return
 			}
-			if test.name == "config" {
-				return
-			}
 			t.Errorf("no line %q in\n%s", test.line, out)
 		})
 	}
@@ -291,9 +290,12 @@ func TestDoctorHost(t *testing.T) {
 
 // TestDoctorHere reads what this host has to tell.
 func TestDoctorHere(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs netlink")
+	}
 	n, err := readNetwork()
 	if err != nil {
-		t.Skipf("needs to read the host's devices by netlink: %v", err)
+		t.Fatal(err)
 	}
 	if lo := n.interfaceByName("lo"); lo == nil || !lo.loopback || lo.mtu == 0 {
 		t.Errorf("%+v", n)

@@ -11,20 +11,24 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"sheaf/engine"
 )
 
-// The firewall is read as its own programs list it, which serves for nftables and for both
-// kinds of iptables. Rules are not evaluated: it is asked whether anybody thought of the tunnel.
+// The firewall check parses the output of nft and iptables-save, which covers nftables and both
+// iptables backends. It does not evaluate rules. It only looks for rules that mention the tunnel.
 
-// commandOutput runs a program of the administrator's, and returns what it writes.
+// commandTimeout limits how long a firewall command may run.
+const commandTimeout = 30 * time.Second
+
+// commandOutput runs a system administration command and returns its standard output.
 func commandOutput(ctx context.Context, command string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	args := strings.Fields(command)
-	for _, folder := range []string{"", "/usr/sbin/", "/sbin/"} {
-		if program, err := exec.LookPath(folder + args[0]); err == nil {
+	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
+		if program, err := exec.LookPath(dir + args[0]); err == nil {
 			out, err := exec.CommandContext(ctx, program, args[1:]...).Output()
 			return string(out), err
 		}
@@ -34,20 +38,20 @@ func commandOutput(ctx context.Context, command string) (string, error) {
 
 // A chain is a list of a firewall's rules.
 type chain struct {
-	table, name string // the table as commands name it: "inet filter", "iptables -t filter"
-	forward     bool   // forwarded packets begin here
-	drops       bool   // by its policy
+	table, name string // table is in command syntax: "inet filter" or "iptables -t filter".
+	forward     bool   // forward is true if the chain is attached to the forward hook.
+	drops       bool   // drops is true if the default policy is to drop.
 	rules       []rule
 }
 
-// A rule is its words, without counters, comments and punctuation.
+// A rule holds the words of a firewall rule, without counters, comments and punctuation.
 type rule []string
 
 var ruleNoise = regexp.MustCompile(`(-m comment --)?comment ("[^"]*"|\S+)|counter( packets \d+ bytes \d+)?|log( prefix "[^"]*")?\s|-j |[",;{}]`)
 
 func parseRule(line string) rule { return strings.Fields(ruleNoise.ReplaceAllString(line, " ")) }
 
-// has tells whether one of the words is in the rule, in either case.
+// has reports whether the rule contains any of the words, ignoring case.
 func (r rule) has(words ...string) bool {
 	return slices.ContainsFunc(r, func(w string) bool { return slices.Contains(words, strings.ToLower(w)) })
 }
@@ -75,7 +79,7 @@ func parseNft(text string) (all []*chain) {
 	return all
 }
 
-// parseIptables returns the chains in the output of a program's -save.
+// parseIptables returns the chains in the output of iptables-save or ip6tables-save.
 func parseIptables(program, text string) (all []*chain) {
 	var table string
 	named := map[string]*chain{}
@@ -93,18 +97,18 @@ func parseIptables(program, text string) (all []*chain) {
 	return all
 }
 
-// A chainWalk is what a forward chain, and those that it leads to, do for the tunnel.
+// A chainWalk records how a forward chain and its jump targets treat tunnel traffic.
 type chainWalk struct {
 	device string
 	peers  []engine.Peer
 	unread []*chain
 
-	in, out bool // a rule is there for packets from it, to it
-	replies bool // for those of connections that were let through
-	others  bool // for something else, which may include it
+	in, out bool // A rule matches packets from the tunnel (in) or to it (out).
+	replies bool // A rule accepts established connections.
+	others  bool // A rule accepts other traffic, which may include the tunnel's.
 }
 
-// read goes through a chain up to a rule that decides for all packets, and returns that, or nil.
+// read walks a chain and returns its first unconditional verdict, or nil if there is none.
 func (p *chainWalk) read(c *chain) rule {
 	for _, r := range c.rules {
 		if r[:1].has("accept", "drop", "reject") {
@@ -123,7 +127,7 @@ func (p *chainWalk) read(c *chain) rule {
 		if target >= 0 {
 			next := p.unread[target]
 			p.unread = slices.Delete(p.unread, target, target+1)
-			if last := p.read(next); last != nil && len(r) <= 2 { // a jump without a condition
+			if last := p.read(next); last != nil && len(r) <= 2 { // The jump is unconditional.
 				return last
 			}
 		}
@@ -131,7 +135,7 @@ func (p *chainWalk) read(c *chain) rule {
 	return nil
 }
 
-// match notes for which way a rule names the tunnel.
+// match records the directions in which a rule matches the tunnel.
 func (p *chainWalk) match(r rule) {
 	var way *bool
 	for i, word := range r {
@@ -148,9 +152,9 @@ func (p *chainWalk) match(r rule) {
 	}
 }
 
-// names tells whether a word stands for the device, or for addresses behind a peer.
+// names reports whether a word matches the TUN interface or a peer's subnet.
 func (p *chainWalk) names(word string) bool {
-	prefix, _ := netip.ParsePrefix(word) // what is none overlaps nothing
+	prefix, _ := netip.ParsePrefix(word) // An invalid prefix overlaps nothing.
 	if a, err := netip.ParseAddr(word); err == nil {
 		prefix = netip.PrefixFrom(a, a.BitLen())
 	}
@@ -160,7 +164,7 @@ func (p *chainWalk) names(word string) bool {
 	})
 }
 
-// checkFirewall looks whether the host's firewall lets packets be forwarded to and from the tunnel.
+// checkFirewall checks whether the host's firewall lets packets be forwarded to and from the tunnel.
 func (d *doctor) checkFirewall(ctx context.Context) {
 	v4, v6 := d.families()
 	if !v4 && !v6 {
@@ -177,7 +181,7 @@ func (d *doctor) checkFirewall(ctx context.Context) {
 		return text
 	}
 	var chains []*chain
-	viaNft := false // nft lists the chains of iptables once more
+	viaNft := false // With the nf_tables backend, nft also lists the iptables chains.
 	for i, program := range []string{"iptables", "ip6tables"} {
 		if []bool{v4, v6}[i] {
 			text := list(program + "-save")
@@ -193,16 +197,16 @@ func (d *doctor) checkFirewall(ctx context.Context) {
 	switch {
 	case d.failures+d.warnings > before:
 	case failed != nil:
-		d.warn("firewall", "try sudo", "its rules cannot be read: %v", failed)
+		d.warn("firewall", "try sudo", "cannot read the rules: %v", failed)
 	case listed:
-		d.ok("firewall", "no forward chain drops by default without rules for the tunnel")
+		d.ok("firewall", "no forward chain appears to block the tunnel")
 	default:
-		d.ok("firewall", "not looked at: neither nft nor iptables-save is installed")
+		d.ok("firewall", "not checked: neither nft nor iptables-save is installed")
 	}
 }
 
-// checkChains looks at those that forward. admit is the format of the commands that open
-// one, of table, chain and device.
+// checkChains checks the forward chains. admit is the format of the commands that allow tunnel
+// traffic. Its arguments are the table, the chain and the interface.
 func (d *doctor) checkChains(all []*chain, admit string) {
 	for _, c := range all {
 		if !c.forward {
@@ -220,7 +224,7 @@ func (d *doctor) checkChains(all []*chain, admit string) {
 		if p.others {
 			say = d.warn
 		}
-		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+"; and the same where the firewall keeps its rules",
-			"chain %s of %s drops forwarded packets by default, and has no rules for %s both ways", c.name, c.table, p.device)
+		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+"; also add these rules to the saved firewall configuration",
+			"chain %s of %s drops forwarded packets by default and does not allow %s in both directions", c.name, c.table, p.device)
 	}
 }

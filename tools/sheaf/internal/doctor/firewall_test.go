@@ -22,7 +22,7 @@ func TestDoctorFirewall(t *testing.T) {
 		listed         map[string]string
 		severity, text string
 	}{
-		{nil, "ok", "not looked at"},
+		{nil, "ok", "not checked"},
 		{map[string]string{"nft list ruleset": ""}, "warn", "try sudo"},
 		{nft("accept", "", "drop"), "ok", ""},
 		{nft("drop", "", both), "FAIL", "nft insert rule inet fw pass iifname sheaf0 accept"},

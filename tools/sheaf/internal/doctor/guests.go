@@ -7,7 +7,7 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// checkGuests makes the checks that are about [vm]: its ports, and the guests at them.
+// checkGuests checks the ports of the [vm] table and their guests.
 func (d *doctor) checkGuests() {
 	if d.cfg.VM == nil {
 		return
@@ -17,28 +17,28 @@ func (d *doctor) checkGuests() {
 		about := "guests"
 		switch {
 		case f.Port == "":
-			d.fail(about, f.Mend, "directory of [vm]: %v", f.Err)
-		case d.isRunning(): // it holds the sockets, and may be another user
+			d.fail(about, f.Mend, "[vm] directory: %v", f.Err)
+		case d.isRunning(): // The gateway holds the sockets and may run as another user.
 			d.warn(about, f.Mend, "port %q: %v", f.Port, f.Err)
 		default:
 			d.fail(about, f.Mend, "port %q: %v", f.Port, f.Err)
 		}
 	}
 	if len(ports) == 0 && len(faults) == 0 {
-		d.warn("guests", `write a [[vm.port]], or use "sheaf port add"`, "[vm] has no port")
+		d.warn("guests", `add a [[vm.port]] table, or use "sheaf port add"`, "[vm] has no ports")
 	}
 	if !d.isRunning() {
 		if len(faults) == 0 && len(ports) > 0 {
-			d.ok("guests", "the sockets of %s can be made", display.Count(uint64(len(ports)), "port"))
+			d.ok("guests", "the sockets of %s can be created", display.Count(uint64(len(ports)), "port"))
 		}
 		return
 	}
 	if d.running.Guests == nil {
-		d.warn("guests", "restart the gateway", "the gateway that is running has no [vm]")
+		d.warn("guests", "restart the gateway", "the running gateway has no [vm]")
 		return
 	}
 	for _, fault := range d.running.Guests.Faults {
-		d.fail("guests", "correct it; the gateway looks again by itself", "%s", fault)
+		d.fail("guests", "correct the file; the gateway reloads it automatically", "%s", fault)
 	}
 	there := map[string]bool{}
 	for i := range d.running.Guests.Ports {
@@ -47,35 +47,35 @@ func (d *doctor) checkGuests() {
 	}
 	for i := range ports {
 		if !there[ports[i].Name] {
-			d.warn("guests", `reload the gateway, or use "sheaf port add"`, "the gateway that is running does not have port %q", ports[i].Name)
+			d.warn("guests", `reload the gateway, or use "sheaf port add"`, "the running gateway does not have port %q", ports[i].Name)
 		}
 	}
 }
 
-// checkGuest looks at a port of the running gateway.
+// checkGuest checks a port of the running gateway.
 func (d *doctor) checkGuest(p *engine.PortStatus) {
-	const manual = `docs/vm.md has the hypervisor's half`
+	const manual = `see docs/vm.md for the hypervisor settings`
 	c := &p.Counters
 	switch {
 	case p.Link.Fault != "":
-		d.fail("guests", "correct the hypervisor's line for it; "+manual, "%s: its guest was given up: %s", p.Name, p.Link.Fault)
+		d.fail("guests", "correct the hypervisor's options for this port; "+manual, "%s: the guest was disconnected: %s", p.Name, p.Link.Fault)
 		return
 	case !p.Link.Up && p.Link.Connects == 0 && p.Dial:
-		d.warn("guests", "start its hypervisor, and see that it listens there; "+manual, "%s: nobody answers at %s", p.Name, p.At)
+		d.warn("guests", "start the hypervisor and check that it listens on this socket; "+manual, "%s: nothing is listening at %s", p.Name, p.At)
 		return
 	case !p.Link.Up && p.Link.Connects == 0:
-		d.warn("guests", "start its hypervisor with this socket; "+manual, "%s: nobody has connected to %s", p.Name, p.At)
+		d.warn("guests", "start the hypervisor with this socket; "+manual, "%s: no hypervisor has connected to %s", p.Name, p.At)
 		return
 	case !p.Link.Up:
-		d.warn("guests", "start the guest, if it should run", "%s: its guest has gone", p.Name)
+		d.warn("guests", "start the guest if it should be running", "%s: the guest has disconnected", p.Name)
 		return
 	case p.Kind != engine.KindVsock && c.Received == 0:
-		d.warn("guests", "see that the guest's NIC is set up; the gateway answers its DHCP", "%s: its guest is there, and has sent nothing", p.Name)
+		d.warn("guests", "check that the guest's NIC is up; the gateway provides DHCP", "%s: the guest is connected but has sent nothing", p.Name)
 		return
 	}
 	if n := p.Spoofed(); n > 0 {
-		d.warn("guests", "give the guest the addresses that the gateway leases it, or name its own under address and mac of the port; it may also mean ill",
-			"%s: %s refused: sent from addresses that are not its own", p.Name, display.Count(n, "packet"))
+		d.warn("guests", "use DHCP in the guest, or set the port's address and mac to match it; otherwise the guest may be spoofing",
+			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(n, "packet"))
 		return
 	}
 	d.ok("guests", "%s is up, %s", p.Name, strings.TrimSuffix("with "+display.Addresses(p.Addresses), "with "))

@@ -13,7 +13,7 @@ import (
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
-// Doctor says what keeps guests from working, and how to mend it.
+// Doctor says what keeps guests from working, and how to fix it.
 func TestDoctorGuests(t *testing.T) {
 	config := clitest.GuestsConfig(t)
 	dir := filepath.Dir(config)
@@ -37,24 +37,24 @@ func TestDoctorGuests(t *testing.T) {
 			}
 		}
 	}
-	want(examine(nil), "ok guests the sockets of 1 port can be made")
-	want(examine(&engine.Status{}), "warn guests the gateway that is running has no [vm]", "mend: restart")
+	want(examine(nil), "ok guests the sockets of 1 port can be created")
+	want(examine(&engine.Status{}), "warn guests the running gateway has no [vm]", "fix: restart")
 	running := clitest.GuestsStatus()
 	idle := engine.PortStatus{Name: "m6", Kind: engine.KindVhostUser, Link: link.Status{Up: true, Connects: 1}}
 	well := engine.PortStatus{Name: "m7", Kind: engine.KindVhostUser, Link: link.Status{Up: true, Connects: 1}, Counters: firsthop.Counters{Received: 1}, Addresses: running.Guests.Ports[0].Addresses}
 	dials := engine.PortStatus{Name: "m8", At: "vhost-user:/s/m8", Dial: true}
 	running.Guests.Ports = append(running.Guests.Ports, idle, well, dials)
-	want(examine(running), "FAIL guests m5.toml: line 1", "warn guests m1: 2 packets refused: sent from addresses that are not its own",
-		"FAIL guests m2: its guest was given up: no memory table", "docs/vm.md", "warn guests m3: nobody has connected to vhost-user:/s/m3", "warn guests m4: its guest has gone",
-		"warn guests m6: its guest is there, and has sent nothing", "ok guests m7 is up, with 10.1.0.11, fd01::11", "warn guests m8: nobody answers at vhost-user:/s/m8")
+	want(examine(running), "FAIL guests m5.toml: line 1", "warn guests m1: 2 packets refused: the source address is not the guest's",
+		"FAIL guests m2: the guest was disconnected: no memory table", "docs/vm.md", "warn guests m3: no hypervisor has connected to vhost-user:/s/m3", "warn guests m4: the guest has disconnected",
+		"warn guests m6: the guest is connected but has sent nothing", "ok guests m7 is up, with 10.1.0.11, fd01::11", "warn guests m8: nothing is listening at vhost-user:/s/m8")
 	running.Guests.Ports = running.Guests.Ports[1:]
-	want(examine(running), `warn guests the gateway that is running does not have port "m1"`)
+	want(examine(running), `warn guests the running gateway does not have port "m1"`)
 	clitest.WriteText(t, filepath.Join(dir, "s", "m1"), "")
-	want(examine(nil), `FAIL guests port "m1": `+filepath.Join(dir, "s", "m1")+" exists and is not a socket mend: remove it")
+	want(examine(nil), `FAIL guests port "m1": `+filepath.Join(dir, "s", "m1")+" exists and is not a socket fix: remove it")
 	if err := os.RemoveAll(filepath.Join(dir, "ports")); err != nil {
 		t.Fatal(err)
 	}
-	want(examine(nil), "FAIL guests directory of [vm]: open ")
+	want(examine(nil), "FAIL guests [vm] directory: open ")
 	text := clitest.ReadText(t, config)
 	clitest.WriteText(t, config, strings.Replace(text[:strings.Index(text, "# The first.")], "directory = \"ports\"\n", "", 1)+text[strings.Index(text, "# The peer."):])
 	want(examine(nil), "warn guests [vm] has no port")

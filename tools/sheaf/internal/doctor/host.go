@@ -10,18 +10,17 @@ import (
 	"time"
 )
 
-// A host is what doctor looks at beyond the configuration. Tests give it a file
-// system and a network of their own.
+// A host gives access to the operating system. Tests substitute its files and its network.
 type host struct {
-	root    string // before the paths of /dev and /proc
+	root    string // root is prepended to paths in /dev and /proc.
 	network func() (*network, error)
 	now     func() time.Time
-	output  func(ctx context.Context, command string) (string, error) // of a program with its arguments
+	output  func(ctx context.Context, command string) (string, error) // output runs a command line.
 }
 
 func localHost() *host { return &host{network: readNetwork, now: time.Now, output: commandOutput} }
 
-// file returns where a file of the system is.
+// file returns the location of a system file.
 func (h *host) file(path string) string { return filepath.Join("/", h.root, path) }
 
 // sysctl returns a kernel setting, such as net.ipv4.ip_forward, or "" where the
@@ -52,7 +51,7 @@ func (h *host) sysctlNumber(name string) int {
 	return n
 }
 
-// capable tells whether this process has a capability (linux/capability.h).
+// capable reports whether this process has a capability (linux/capability.h).
 func (h *host) capable(bit uint) bool {
 	b, _ := os.ReadFile(h.file("/proc/self/status"))
 	for line := range strings.Lines(string(b)) {
@@ -64,14 +63,14 @@ func (h *host) capable(bit uint) bool {
 	return false
 }
 
-// A network is what the kernel knows of devices, addresses and routes.
+// A network is a snapshot of the kernel's interfaces, addresses and routes.
 type network struct {
 	interfaces []netInterface
 	addresses  []netEntry
 	routes     []netEntry
 }
 
-// A netInterface is a network device.
+// A netInterface is a network interface.
 type netInterface struct {
 	name     string
 	mtu      int
@@ -79,17 +78,17 @@ type netInterface struct {
 	loopback bool
 }
 
-// A netEntry prefix is an address with the length of its subnet, or a route.
+// A netEntry is either an interface address with its prefix length, or a route.
 type netEntry struct {
 	prefix netip.Prefix
-	iface  string // "" if of no one device
-	spare  bool   // a route that leads nowhere and gives way to another one for the same prefix
-	ours   bool   // a spare one that a gateway made
-	onward bool   // a route to another network than the host is in
-	metric int    // of a route
+	iface  string // iface is empty unless the entry belongs to exactly one interface.
+	spare  bool   // spare marks a reject route that another route for the prefix can override.
+	ours   bool   // ours marks a reject route that a gateway installed.
+	onward bool   // onward marks a route to a network that is not directly connected.
+	metric int    // metric applies only to routes.
 }
 
-// interfaceByName returns a device by its name, or nil.
+// interfaceByName returns the named interface, or nil.
 func (n *network) interfaceByName(name string) *netInterface {
 	for i := range n.interfaces {
 		if n.interfaces[i].name == name {
@@ -99,7 +98,7 @@ func (n *network) interfaceByName(name string) *netInterface {
 	return nil
 }
 
-// uplink returns the device of the first default route, or nil.
+// uplink returns the interface of the first default route, or nil.
 func (n *network) uplink() *netInterface {
 	for _, r := range n.routes {
 		if r.prefix.Bits() == 0 && r.iface != "" {

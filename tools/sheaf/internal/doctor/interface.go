@@ -15,14 +15,14 @@ import (
 	"sheaf/tools/sheaf/internal/privilege"
 )
 
-// accessible tells whether this process may make files in a folder.
-func accessible(folder string) error {
-	return system.Access(folder, system.Write|system.Search)
+// accessible checks that this process may create files in a directory.
+func accessible(dir string) error {
+	return system.Access(dir, system.Write|system.Search)
 }
 
 const tunDriver = "/dev/net/tun"
 
-// checkDriver looks whether the kernel's TUN driver can be used.
+// checkDriver checks whether the kernel's TUN driver can be used.
 func (d *doctor) checkDriver() {
 	f, err := os.OpenFile(d.host.file(tunDriver), os.O_RDWR, 0)
 	switch {
@@ -31,32 +31,32 @@ func (d *doctor) checkDriver() {
 		d.ok("driver", "%s can be opened", tunDriver)
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENODEV), errors.Is(err, syscall.ENXIO):
 		d.fail("driver", "modprobe tun; in a container, pass the device in: docker run --device /dev/net/tun --cap-add NET_ADMIN",
-			"there is no %s", tunDriver)
+			"%s does not exist", tunDriver)
 	case errors.Is(err, fs.ErrPermission):
-		d.fail("driver", "run as root, or use [[forward]] and [terminate], which need no device", "%s may not be opened by this user", tunDriver)
+		d.fail("driver", "run as root, or use [[forward]] and [terminate], which need no TUN interface", "this user has no permission to open %s", tunDriver)
 	default:
-		d.fail("driver", "see what dmesg says of tun", "%v", err)
+		d.fail("driver", "check dmesg for errors from the tun driver", "%v", err)
 	}
 }
 
-// checkCapability looks whether this process may set up devices and routes.
+// checkCapability checks that this process may configure interfaces and routes.
 func (d *doctor) checkCapability() {
 	switch {
 	case d.host.capable(privilege.CapNetAdmin):
-		d.ok("capability", "CAP_NET_ADMIN is there")
+		d.ok("capability", "this process has CAP_NET_ADMIN")
 	case d.isRunning():
-		d.ok("capability", "the gateway that is running has what it needs")
+		d.ok("capability", "the running gateway has the capabilities that it needs")
 	default:
 		d.fail("capability", "run as root, or with that capability, as sheaf.service does",
-			"this process lacks CAP_NET_ADMIN, without which there is no device and no route")
+			"this process lacks CAP_NET_ADMIN, which is needed to create the TUN interface and routes")
 	}
 }
 
-// checkNetwork makes the checks that need to know the host's network.
+// checkNetwork runs the checks that depend on the host's interfaces and routes.
 func (d *doctor) checkNetwork() {
 	n, err := d.host.network()
 	if err != nil {
-		d.warn("network", "see whether \"ip route\" works for this user", "the kernel does not tell of devices and routes: %v", err)
+		d.warn("network", "check that \"ip route\" works for this user", "cannot read interfaces and routes: %v", err)
 		return
 	}
 	d.net = n
@@ -69,7 +69,7 @@ func (d *doctor) checkNetwork() {
 	d.checkMTU()
 }
 
-// runningInterface returns the name of the running gateway's device, or "".
+// runningInterface returns the name of the running gateway's TUN interface, or "".
 func (d *doctor) runningInterface() string {
 	if d.running == nil {
 		return ""
@@ -77,35 +77,34 @@ func (d *doctor) runningInterface() string {
 	return d.running.Device
 }
 
-// checkName looks whether the device's name is free.
+// checkName checks that the interface name is available.
 func (d *doctor) checkName() {
 	name := d.cfg.TUN.Name
 	switch {
 	case d.runningInterface() != "" && (name == "" || name == d.runningInterface()):
-		d.ok("device", "%s is the gateway's that is running", d.runningInterface())
+		d.ok("interface", "%s belongs to the running gateway", d.runningInterface())
 	case d.runningInterface() != "":
-		d.warn("device", "restart the gateway", "the gateway that is running has device %s, not %s", d.runningInterface(), name)
+		d.warn("interface", "restart the gateway", "the running gateway uses interface %s, not %s", d.runningInterface(), name)
 	case name == "":
-		d.ok("device", "it gets the first free name sheafN")
+		d.ok("interface", "the gateway will use the first free name sheafN")
 	case d.net.interfaceByName(name) != nil:
-		d.fail("device", fmt.Sprintf("set name to another one, stop the program that holds it, or: ip link del %s", name), "%s is there already", name)
+		d.fail("interface", fmt.Sprintf("change name in [tun], stop the program that uses the interface, or run: ip link del %s", name), "%s already exists", name)
 	default:
-		d.ok("device", "%s is free", name)
+		d.ok("interface", "%s is free", name)
 	}
 }
 
-// checkRoutes looks whether the host has routes that keep packets from the
-// tunnel, and addresses that are the tunnel's.
+// checkRoutes looks for routes and addresses on the host that conflict with the tunnel's.
 func (d *doctor) checkRoutes() {
 	before := d.failures + d.warnings
 	for _, a := range d.cfg.TUN.Address {
 		for _, have := range d.net.addresses {
 			if have.iface != d.runningInterface() && have.prefix.Addr() == a.Addr() {
-				d.fail("address", "give the tunnel an address of its own", "%v is device %s's already", a.Addr(), have.iface)
+				d.fail("address", "give the tunnel an address of its own", "%v is already assigned to %s", a.Addr(), have.iface)
 			}
 		}
 		if err := d.overlap(a.Masked()); err != nil {
-			d.fail("address", "give the tunnel a subnet that is nowhere else", "%v: %v", a.Prefix, err)
+			d.fail("address", "give the tunnel a subnet that is used nowhere else", "%v: %v", a.Prefix, err)
 		}
 	}
 	n := 0
@@ -114,28 +113,28 @@ func (d *doctor) checkRoutes() {
 		for _, a := range p.Allowed {
 			n++
 			if err := d.overlap(a.Prefix); err != nil {
-				d.fail("routes", "see \"ip route\" for it, and name in allowed only what is behind the peer", "[[peer]] %q: %v", p.Name, err)
+				d.fail("routes", "check \"ip route\", and list only the peer's subnets in allowed", "[[peer]] %q: %v", p.Name, err)
 			}
 			for _, t := range d.cfg.TUN.Address {
 				if a.Prefix == t.Masked() {
-					d.fail("routes", fmt.Sprintf("make address a single one, %v/%d, or leave %v out of allowed", t.Addr(), t.Addr().BitLen(), a.Prefix),
+					d.fail("routes", fmt.Sprintf("set address to %v/%d, or remove %v from allowed", t.Addr(), t.Addr().BitLen(), a.Prefix),
 						"[[peer]] %q: allowed %v is the subnet of the tunnel itself", p.Name, a.Prefix)
 				}
 			}
 			for _, have := range d.net.addresses {
 				if have.iface != d.runningInterface() && a.Contains(have.prefix.Addr()) && d.overlap(a.Prefix) == nil {
-					d.warn("routes", "see that the address is not used at both ends", "[[peer]] %q: allowed %v has this host's own address %v inside, which stays here", p.Name, a.Prefix, have.prefix.Addr())
+					d.warn("routes", "check that the address is not used at both ends", "[[peer]] %q: allowed %v contains the local address %v, which will not be tunnelled", p.Name, a.Prefix, have.prefix.Addr())
 				}
 			}
 		}
 	}
 	if d.failures+d.warnings == before {
-		d.ok("routes", "nothing on this host overlaps the %s behind peers", display.Count(uint64(n), "subnet"))
+		d.ok("routes", "nothing on this host overlaps the peers' %s", display.Count(uint64(n), "subnet"))
 	}
 }
 
-// overlap looks for a route of the host that would win over p for some of its
-// addresses, as the gateway does when it sets up its own.
+// overlap returns an error if a host route takes precedence for any part of p. The gateway makes
+// the same check when it adds its routes.
 func (d *doctor) overlap(p netip.Prefix) error {
 	for _, r := range d.net.routes {
 		other := r.prefix
@@ -152,8 +151,7 @@ func (d *doctor) overlap(p netip.Prefix) error {
 	return nil
 }
 
-// families tells of which IP versions there are prefixes behind peers that are
-// more than the gateways themselves.
+// families reports which IP versions have peer subnets outside the tunnel's own subnet.
 func (d *doctor) families() (v4, v6 bool) {
 	for i := range d.cfg.Peers {
 		for _, a := range d.cfg.Peers[i].Allowed {
@@ -169,20 +167,20 @@ func (d *doctor) families() (v4, v6 bool) {
 	return v4, v6
 }
 
-// checkForwarding looks whether the host forwards packets between its network
+// checkForwarding checks whether the host forwards packets between its network
 // and the tunnel.
 func (d *doctor) checkForwarding() {
 	v4, v6 := d.families()
 	if !v4 && !v6 {
-		d.ok("forwarding", "not needed: only the gateways themselves talk through the tunnel")
+		d.ok("forwarding", "not needed: only the gateway hosts use the tunnel")
 	}
 	check := func(name, more string) {
 		switch value := d.host.sysctl(name); value {
 		case "":
-			d.warn("forwarding", "see whether this kernel has that IP version at all", "%s is not known to this host", name)
+			d.warn("forwarding", "check that the kernel supports this IP version", "%s does not exist on this host", name)
 		case "0":
-			d.warn("forwarding", fmt.Sprintf("sysctl -w %s=1, and write it to /etc/sysctl.d/sheaf.conf to keep it%s", name, more),
-				"%s is 0: only this host's own programs reach the tunnel, packets of other hosts are dropped", name)
+			d.warn("forwarding", fmt.Sprintf("sysctl -w %s=1, and add it to /etc/sysctl.d/sheaf.conf to make it permanent%s", name, more),
+				"%s is 0: only local programs can use the tunnel; packets from other hosts are dropped", name)
 		default:
 			d.ok("forwarding", "%s is %s", name, value)
 		}
@@ -191,7 +189,7 @@ func (d *doctor) checkForwarding() {
 		check("net.ipv4.ip_forward", "")
 	}
 	if v6 {
-		check("net.ipv6.conf.all.forwarding", "; if the host gets its own address by router advertisements, set accept_ra of that device to 2 first")
+		check("net.ipv6.conf.all.forwarding", "; if the host relies on router advertisements, first set accept_ra to 2 on that interface")
 	}
 	for _, a := range d.cfg.TUN.Address {
 		if !a.Addr().Is6() {
@@ -199,22 +197,20 @@ func (d *doctor) checkForwarding() {
 		}
 		for _, which := range []string{"all", "default"} {
 			if name := "net.ipv6.conf." + which + ".disable_ipv6"; d.host.sysctl(name) == "1" {
-				d.fail("address", fmt.Sprintf("sysctl -w %s=0, or give IPv4 addresses only", name), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
+				d.fail("address", fmt.Sprintf("sysctl -w %s=0, or use only IPv4 addresses", name), "%v: IPv6 is off on this host: %s is 1", a.Prefix, name)
 				return
 			}
 		}
 	}
 }
 
-// rpFilterStrict is the value of rp_filter that drops what would not go back the way it
-// came (RFC 3704 section 2.2).
+// rpFilterStrict is the rp_filter value for strict reverse-path filtering (RFC 3704 section 2.2).
 const rpFilterStrict = 1
 
-// checkReversePath looks whether the kernel drops packets that come out of the
-// tunnel because it would send their answers elsewhere.
+// checkReversePath checks whether reverse-path filtering could drop tunnel traffic.
 func (d *doctor) checkReversePath() {
 	const all = "net.ipv4.conf.all.rp_filter"
-	device := "net.ipv4.conf.default.rp_filter" // what a new device begins with
+	device := "net.ipv4.conf.default.rp_filter" // A new interface inherits this value.
 	if name := d.runningInterface(); name != "" {
 		device = "net.ipv4.conf." + strings.ReplaceAll(name, ".", "/") + ".rp_filter"
 	}
@@ -223,8 +219,8 @@ func (d *doctor) checkReversePath() {
 	for _, r := range d.fallbackRoutes() {
 		name := "net.ipv4.conf." + strings.ReplaceAll(r.iface, ".", "/") + ".rp_filter"
 		if r.prefix.Addr().Is4() && max(a, d.host.sysctlNumber(name)) == rpFilterStrict {
-			d.fail("rp_filter", "sysctl -w "+all+"=2, which is loose and wins over what devices have",
-				"it is strict on %s: when the other end falls back first, what it sends by the old route is dropped here", r.iface)
+			d.fail("rp_filter", "sysctl -w "+all+"=2 (loose mode, which overrides the per-interface settings)",
+				"strict on %s: if the peer falls back first, the packets that it sends outside the tunnel are dropped", r.iface)
 			return
 		}
 	}
@@ -234,21 +230,20 @@ func (d *doctor) checkReversePath() {
 		if b == rpFilterStrict {
 			where = device
 		}
-		d.warn("rp_filter", "sysctl -w "+all+"=2, which is loose and wins over what devices have",
-			"%s is 1, strict: packets are dropped where the way back is another, as with hosts that are reached both through the tunnel and past it", where)
+		d.warn("rp_filter", "sysctl -w "+all+"=2 (loose mode, which overrides the per-interface settings)",
+			"%s is 1 (strict): asymmetrically routed packets are dropped, for example from hosts that are also reachable outside the tunnel", where)
 	case -1:
-		d.warn("rp_filter", "see that /proc/sys is there", "it cannot be read")
+		d.warn("rp_filter", "check that /proc/sys is mounted", "cannot read the setting")
 	default:
 		d.ok("rp_filter", "not strict")
 	}
 }
 
-// The least MTUs, in bytes.
-const (
-	quicMTU = 1280 // of the path: a QUIC packet of 1200 with UDP and either IP (RFC 9000 section 14), with some room
-)
+// quicMTU is the smallest path MTU for QUIC: 1200 bytes (RFC 9000 section 14), the UDP and IP
+// headers, and some margin.
+const quicMTU = 1280
 
-// checkMTU compares the tunnel's MTU with that of the host's devices.
+// checkMTU compares the tunnel MTU with the MTUs of the host's interfaces.
 func (d *doctor) checkMTU() {
 	mtu := d.cfg.TUN.MTU
 	if mtu == 0 {
@@ -256,11 +251,11 @@ func (d *doctor) checkMTU() {
 	}
 	up := d.net.uplink()
 	if up == nil {
-		d.ok("MTU", "the tunnel's is %d; there is no default route to compare it with", mtu)
+		d.ok("MTU", "tunnel MTU %d; there is no default route to compare it with", mtu)
 		return
 	}
 	if up.mtu < quicMTU && d.hasQUIC() {
-		d.warn("MTU", `set carrier = ["tls"]`, "device %s of the default route carries %d bytes, too few for QUIC", up.name, up.mtu)
+		d.warn("MTU", `set carrier = ["tls"]`, "uplink %s has MTU %d, which is too small for QUIC", up.name, up.mtu)
 	}
 	most := 0
 	for i := range d.net.interfaces {
@@ -270,11 +265,11 @@ func (d *doctor) checkMTU() {
 	}
 	switch {
 	case d.cfg.TUN.MTU > most && most > 0:
-		d.warn("MTU", fmt.Sprintf("set mtu of [tun] to %d, or leave it away", most), "the tunnel's %d is more than any device here can carry on", mtu)
+		d.warn("MTU", fmt.Sprintf("set mtu in [tun] to %d, or remove it", most), "tunnel MTU %d is larger than the MTU of every other interface", mtu)
 	case mtu < up.mtu && mtu < netstack.DefaultMTU:
-		d.warn("MTU", "leave mtu of [tun] away: it does not depend on the path between the gateways",
-			"the tunnel's %d is less than the %d of %s: larger packets are refused and sent again", mtu, up.mtu, up.name)
+		d.warn("MTU", "remove mtu from [tun]; it does not depend on the path between the gateways",
+			"tunnel MTU %d is smaller than MTU %d of %s: hosts must resend larger packets", mtu, up.mtu, up.name)
 	default:
-		d.ok("MTU", "the tunnel's is %d, that of %s, which has the default route, %d", mtu, up.name, up.mtu)
+		d.ok("MTU", "tunnel MTU %d; uplink %s has MTU %d", mtu, up.name, up.mtu)
 	}
 }

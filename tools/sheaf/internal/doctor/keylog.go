@@ -13,7 +13,7 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// checkTLS makes the checks that are about the [[tls]] tables.
+// checkTLS checks where each [[tls]] table gets its session keys.
 func (d *doctor) checkTLS() {
 	logs := 0
 	for i := range d.cfg.TLS {
@@ -31,53 +31,53 @@ func (d *doctor) checkTLS() {
 	}
 }
 
-// checkKeyLog looks whether a key log can be read, and whether somebody writes it.
+// checkKeyLog checks that a key log is readable and is being written.
 func (d *doctor) checkKeyLog(t *engine.TLS) {
-	const manual = `; docs/tls.md, "Brokers", says how`
+	const manual = `; see docs/tls.md`
 	file := keylog.Inspect(keylog.FileConfig{Path: t.KeyLog, Empty: t.Empty})
 	known := d.runningKeyLog(t.KeyLog)
 	if errors.Is(file.Fault, fs.ErrPermission) && known != nil && known.Fault == "" {
-		file.Fault = nil // the gateway's user may read it
+		file.Fault = nil // The gateway's user can read the file.
 		file.OnDisk = known.OnDisk
 	}
 	switch {
 	case errors.Is(file.Fault, fs.ErrNotExist):
-		d.warn("key log", "start the server so that it writes there"+manual, "%s is not there: nothing has written it yet", t.KeyLog)
+		d.warn("key log", "configure the server to write its key log there"+manual, "%s does not exist yet", t.KeyLog)
 		return
 	case errors.Is(file.Fault, keylog.ErrRefused):
-		d.fail("key log", "", "%v", file.Fault) // says what to do
+		d.fail("key log", "", "%v", file.Fault) // The error includes the fix.
 		return
 	case errors.Is(file.Fault, fs.ErrPermission) && t.Empty:
-		d.fail("key log", "run as root, or let the gateway's group write it: chmod 660 "+t.KeyLog, "%s may not be read and emptied by this user", t.KeyLog)
+		d.fail("key log", "run as root, or let the gateway's group write it: chmod 660 "+t.KeyLog, "this user has no permission to read and truncate %s", t.KeyLog)
 		return
 	case errors.Is(file.Fault, fs.ErrPermission):
-		d.fail("key log", "run as root, or let the gateway's group read it: chmod 640 "+t.KeyLog, "%s may not be read by this user", t.KeyLog)
+		d.fail("key log", "run as root, or let the gateway's group read it: chmod 640 "+t.KeyLog, "this user has no permission to read %s", t.KeyLog)
 		return
 	case file.Fault != nil:
-		d.fail("key log", "see whether its folder and file system are in order", "%v", file.Fault)
+		d.fail("key log", "check the directory and file system", "%v", file.Fault)
 		return
 	case d.isRunning() && known == nil:
-		d.warn("key log", "restart the gateway", "the gateway that is running does not read %s", t.KeyLog)
+		d.warn("key log", "restart the gateway", "the running gateway does not read %s", t.KeyLog)
 		return
 	case known != nil && known.Fault != "":
-		d.fail("key log", `see the gateway's log; who may read what is in docs/tls.md, "Setting it up"`, "the gateway that is running does not use it: %s", known.Fault)
+		d.fail("key log", `check the gateway's log; docs/tls.md lists the required permissions`, "the running gateway cannot use the file: %s", known.Fault)
 		return
 	}
 	if owner, err := ownerOf(t.KeyLog); err == nil && !d.isRunning() && os.Geteuid() == 0 && owner != 0 {
-		d.warn("key log", "nothing, if the gateway is to run as that user, as sheaf.service does as sheaf; else: chown root "+t.KeyLog, "%s is another user's, and a gateway that runs as root cannot read it", t.KeyLog)
+		d.warn("key log", "none if the gateway will run as that user (sheaf.service runs as sheaf); otherwise: chown root "+t.KeyLog, "%s belongs to another user, so a gateway that runs as root cannot read it after dropping privileges", t.KeyLog)
 	}
 	if file.OnDisk {
-		d.warn("key log", "put it on a tmpfs, for example into a folder of its own under /run", "%s is on a disk, where secrets outlive their deletion", t.KeyLog)
+		d.warn("key log", "put it on a tmpfs, for example in its own directory under /run", "%s is on a disk, from which deleted session keys can be recovered", t.KeyLog)
 	}
 	grew := file.Grew
 	if known != nil {
 		grew = known.Grew
 	}
 	if grew.IsZero() {
-		d.warn("key log", "see that the server has taken connections since, and writes there"+manual, "%s is empty", t.KeyLog)
+		d.warn("key log", "check that the server has accepted connections and writes to this file"+manual, "%s is empty", t.KeyLog)
 		return
 	}
-	d.ok("key log", "%s grew last %s ago", t.KeyLog, display.Duration(max(0, d.host.now().Sub(grew).Round(time.Second))))
+	d.ok("key log", "%s was last written %s ago", t.KeyLog, display.Duration(max(0, d.host.now().Sub(grew).Round(time.Second))))
 }
 
 // ownerOf returns the user that a file belongs to.
@@ -90,8 +90,7 @@ func ownerOf(path string) (uint32, error) {
 	return uint32(uid), nil
 }
 
-// runningKeyLog returns what the gateway that is running tells of a key log, nil if
-// nothing.
+// runningKeyLog returns the running gateway's status for a key log, or nil.
 func (d *doctor) runningKeyLog(path string) *engine.KeyLogStatus {
 	if d.running == nil || d.running.Secrets == nil {
 		return nil
@@ -104,39 +103,37 @@ func (d *doctor) runningKeyLog(path string) *engine.KeyLogStatus {
 	return nil
 }
 
-// checkSecrets looks whether the secrets that the running gateway read are of connections
-// that it carries.
+// checkSecrets checks that the session keys match connections that pass through the gateway.
 func (d *doctor) checkSecrets(s *engine.SecretsStatus) {
 	if s.Bad > 0 {
-		d.warn("key log", "see that nothing but key logs is written there", "%s could not be read", display.Count(s.Bad, "line"))
+		d.warn("key log", "check that only key log lines are written to the file", "%s could not be parsed", display.Count(s.Bad, "line"))
 	}
 	switch {
 	case s.Connections > 0 && s.Asked == 0:
-		d.warn("key log", "write in server what clients connect to, and see that their packets go through the tunnel",
-			"it has secrets of %s, and packets of none were seen here", display.Count(s.Connections, "connection"))
+		d.warn("key log", "set server in [[tls]] to the address that clients connect to, and check that they are routed through the tunnel",
+			"session keys for %s, none seen in the tunnel", display.Count(s.Connections, "connection"))
 	case s.Connections > 0:
-		d.ok("key log", "secrets of %s, and packets of %d of these were seen here", display.Count(s.Connections, "connection"), s.Asked)
+		d.ok("key log", "session keys for %s, %d seen in the tunnel", display.Count(s.Connections, "connection"), s.Asked)
 	}
 }
 
-// checkKeysFromPeer looks whether the other gateway can be the one that has the secrets.
+// checkKeysFromPeer checks that a peer could supply the session keys for each server.
 func (d *doctor) checkKeysFromPeer(t *engine.TLS) {
 	for _, text := range t.Servers {
 		server, err := netip.ParseAddrPort(text)
 		if err != nil {
-			continue // the configuration was refused
+			continue // The configuration has been validated.
 		}
 		if peer := d.peerOf(server.Addr().Unmap()); peer != "" {
-			d.ok("TLS", "%s: %s tells the secrets, if its configuration names this server as well", text, peer)
+			d.ok("TLS", "%s: %s supplies the session keys if its configuration also lists this server", text, peer)
 			continue
 		}
-		d.warn("TLS", "name its keylog or certificate here, or see that a peer's allowed has it; it is right where the clients write a key log and the other gateway reads it",
-			"%s is behind no peer, and nothing here has its secrets", text)
+		d.warn("TLS", "set keylog or certificate, or add the server to a peer's allowed list; ignore this if the other gateway reads the clients' key log",
+			"%s is not in any peer's subnets, and this gateway has no session keys for it", text)
 	}
 }
 
-// peerOf returns the peer that an address is behind, the one with the longest prefix; ""
-// if none.
+// peerOf returns the peer with the longest prefix that contains a, or "".
 func (d *doctor) peerOf(a netip.Addr) (name string) {
 	best := -1
 	for i := range d.cfg.Peers {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +14,7 @@ import (
 	"sheaf/engine"
 )
 
-// TestDoctorKeyLog holds what is made of key logs, of what the gateway that is running
+// TestDoctorKeyLog holds what is made of key logs, of what the running gateway
 // tells of them, and of servers whose secrets the other gateway has.
 func TestDoctorKeyLog(t *testing.T) {
 	write := func(mode os.FileMode) func(string) error {
@@ -39,26 +40,26 @@ func TestDoctorKeyLog(t *testing.T) {
 		make    func(path string) error
 		running func(path string) *engine.SecretsStatus // nil: no gateway runs
 		lines   []string                                // each in what it says, in order
-		mend    string
+		fix     string
 	}{
-		{"not there", keylog, nothing, nil, []string{"warn key log PATH is not there"}, "so that it writes there"},
+		{"not there", keylog, nothing, nil, []string{"warn key log PATH does not exist"}, "to write its key log there"},
 		{"for others", keylog, write(0o644), nil, []string{"FAIL key log key log is refused: others may read or write PATH, mode 0644; run: chmod 600 PATH"}, ""},
 		{"a folder", keylog, func(path string) error { return os.Mkdir(path, 0o700) }, nil, []string{"FAIL key log key log is refused: PATH is not a regular file"}, ""},
-		{"no folder", "server = [\"10.2.0.10:8883\"]\nkeylog = \"PATH/none/keys\"\n", write(0o600), nil, []string{"FAIL key log"}, "folder and file system"},
-		{"well", keylog, write(0o600), nil, []string{"ok key log PATH grew last"}, ""},
-		{"empty", keylog, func(path string) error { return os.WriteFile(path, nil, 0o600) }, nil, []string{"warn key log PATH is empty"}, "has taken connections"},
+		{"no folder", "server = [\"10.2.0.10:8883\"]\nkeylog = \"PATH/none/keys\"\n", write(0o600), nil, []string{"FAIL key log"}, "directory and file system"},
+		{"well", keylog, write(0o600), nil, []string{"ok key log PATH was last written"}, ""},
+		{"empty", keylog, func(path string) error { return os.WriteFile(path, nil, 0o600) }, nil, []string{"warn key log PATH is empty"}, "has accepted connections"},
 		{"running", keylog, write(0o600), secrets(engine.SecretsStatus{Connections: 7, Asked: 5}, grew),
-			[]string{"ok key log PATH grew last 1 min 15 s ago", "ok key log secrets of 7 connections, and packets of 5 of these were seen here"}, ""},
-		{"running, and nothing came", keylog, write(0o600), secrets(engine.SecretsStatus{}, engine.KeyLogStatus{}), []string{"warn key log PATH is empty"}, "has taken connections"},
+			[]string{"ok key log PATH was last written 1 min 15 s ago", "ok key log session keys for 7 connections, 5 seen"}, ""},
+		{"running, and nothing came", keylog, write(0o600), secrets(engine.SecretsStatus{}, engine.KeyLogStatus{}), []string{"warn key log PATH is empty"}, "has accepted connections"},
 		{"running, nothing matches", keylog, write(0o600), secrets(engine.SecretsStatus{Connections: 7}, grew),
-			[]string{"ok key log PATH grew", "warn key log it has secrets of 7 connections, and packets of none were seen here"}, "what clients connect to"},
+			[]string{"ok key log PATH was last written", "warn key log session keys for 7 connections, none seen"}, "that clients connect to"},
 		{"running, bad lines", keylog, write(0o600), secrets(engine.SecretsStatus{Connections: 1, Asked: 1, Bad: 3}, grew),
-			[]string{"ok key log PATH grew", "warn key log 3 lines could not be read", "ok key log secrets of 1 connection, and packets of 1"}, "nothing but key logs"},
-		{"running, a fault", keylog, write(0o600), secrets(engine.SecretsStatus{}, engine.KeyLogStatus{Fault: "not emptied"}), []string{"FAIL key log the gateway that is running does not use it: not emptied"}, "see the gateway's log"},
-		{"running with another configuration", keylog, write(0o600), func(string) *engine.SecretsStatus { return nil }, []string{"warn key log the gateway that is running does not read PATH"}, "restart the gateway"},
+			[]string{"ok key log PATH was last written", "warn key log 3 lines could not be parsed", "ok key log session keys for 1 connection, 1 seen"}, "only key log lines"},
+		{"running, a fault", keylog, write(0o600), secrets(engine.SecretsStatus{}, engine.KeyLogStatus{Fault: "not emptied"}), []string{"FAIL key log the running gateway cannot use the file: not emptied"}, "check the gateway's log"},
+		{"running with another configuration", keylog, write(0o600), func(string) *engine.SecretsStatus { return nil }, []string{"warn key log the running gateway does not read PATH"}, "restart the gateway"},
 		{"the peer tells", "server = [\"10.2.0.10:8883\", \"[fd00:2::10]:8883\"]\n", nothing, nil,
-			[]string{"ok TLS 10.2.0.10:8883: datacentre tells the secrets", "ok TLS [fd00:2::10]:8883: datacentre tells"}, ""},
-		{"nobody tells", "server = [\"10.7.0.10:8883\"]\n", nothing, nil, []string{"warn TLS 10.7.0.10:8883 is behind no peer"}, "name its keylog"},
+			[]string{"ok TLS 10.2.0.10:8883: datacentre supplies the session keys", "ok TLS [fd00:2::10]:8883: datacentre supplies"}, ""},
+		{"nobody tells", "server = [\"10.7.0.10:8883\"]\n", nothing, nil, []string{"warn TLS 10.7.0.10:8883 is not in any peer's subnets"}, "set keylog"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := newFakeHost(t)
@@ -73,15 +74,15 @@ func TestDoctorKeyLog(t *testing.T) {
 			}
 			out, _ := p.examine(t, running)
 			var said []string
-			mends := 0
+			fixes := 0
 			for line := range strings.Lines(out) {
 				line = strings.Join(strings.Fields(line), " ")
-				mend, isMend := strings.CutPrefix(line, "mend: ")
+				fix, isFix := strings.CutPrefix(line, "fix: ")
 				_, about, _ := strings.Cut(line, " ")
 				switch {
-				case isMend && test.mend != "" && strings.Contains(mend, test.mend):
-					mends++
-				case !isMend && (strings.HasPrefix(about, "key log ") || strings.HasPrefix(about, "TLS ")):
+				case isFix && test.fix != "" && strings.Contains(fix, test.fix):
+					fixes++
+				case !isFix && (strings.HasPrefix(about, "key log ") || strings.HasPrefix(about, "TLS ")):
 					said = append(said, line)
 				}
 			}
@@ -89,8 +90,8 @@ func TestDoctorKeyLog(t *testing.T) {
 			if len(said) > 0 && strings.Contains(said[0], "is on a disk") {
 				said = said[1:]
 			}
-			if len(said) != len(test.lines) || test.mend != "" && mends == 0 {
-				t.Fatalf("%d times %q in\n%s", mends, test.mend, out)
+			if len(said) != len(test.lines) || test.fix != "" && fixes == 0 {
+				t.Fatalf("%d times %q in\n%s", fixes, test.fix, out)
 			}
 			for i, want := range test.lines {
 				if want = strings.ReplaceAll(want, "PATH", path); !strings.HasPrefix(said[i], want) {
@@ -116,7 +117,7 @@ func TestDoctorKeyLogOwner(t *testing.T) {
 		}
 		p := newFakeHost(t)
 		p.config += "[[tls]]\nserver = [\"10.2.0.10:8883\"]\nkeylog = \"" + path + "\"\n"
-		if out, _ := p.examine(t, nil); strings.Contains(out, "is another user's") != want || want != strings.Contains(out, "chown root "+path) {
+		if out, _ := p.examine(t, nil); strings.Contains(out, "belongs to another user") != want || want != strings.Contains(out, "chown root "+path) {
 			t.Errorf("of user %d:\n%s", owner, out)
 		}
 	}
@@ -129,20 +130,22 @@ func TestDoctorKeyLogOnDisk(t *testing.T) {
 		t.Skip("/dev/shm is not there")
 	}
 	defer os.RemoveAll(memory)
-	for folder, want := range map[string]bool{memory: false, t.TempDir(): true} {
-		var where unix.Statfs_t
-		if err := unix.Statfs(folder, &where); err != nil || (where.Type == unix.TMPFS_MAGIC) == want {
-			t.Skipf("%s is not where it was thought to be: %v", folder, err)
-		}
-		path := filepath.Join(folder, "keys")
-		if err := os.WriteFile(path, []byte("# a key log\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		p := newFakeHost(t)
-		p.config += "[[tls]]\nserver = [\"10.2.0.10:8883\"]\nkeylog = \"" + path + "\"\n"
-		out, _ := p.examine(t, nil)
-		if strings.Contains(out, "is on a disk") != want || want != strings.Contains(out, "put it on a tmpfs") {
-			t.Errorf("%s:\n%s", folder, out)
-		}
+	for dir, want := range map[string]bool{memory: false, t.TempDir(): true} {
+		t.Run(fmt.Sprint("on disk ", want), func(t *testing.T) {
+			var where unix.Statfs_t
+			if err := unix.Statfs(dir, &where); err != nil || (where.Type == unix.TMPFS_MAGIC) == want {
+				t.Skipf("%s is on the wrong kind of file system: %v", dir, err)
+			}
+			path := filepath.Join(dir, "keys")
+			if err := os.WriteFile(path, []byte("# a key log\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			p := newFakeHost(t)
+			p.config += "[[tls]]\nserver = [\"10.2.0.10:8883\"]\nkeylog = \"" + path + "\"\n"
+			out, _ := p.examine(t, nil)
+			if strings.Contains(out, "is on a disk") != want || want != strings.Contains(out, "put it on a tmpfs") {
+				t.Errorf("%s:\n%s", dir, out)
+			}
+		})
 	}
 }

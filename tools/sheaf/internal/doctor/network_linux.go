@@ -10,7 +10,7 @@ import (
 	"sheaf/netstack"
 )
 
-// readNetwork asks the kernel by netlink. It only reads.
+// readNetwork reads the interfaces, addresses and routes over netlink.
 func readNetwork() (*network, error) {
 	links, err := netlink.LinkList()
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {

@@ -4,4 +4,4 @@ package doctor
 
 import "errors"
 
-func readNetwork() (*network, error) { return nil, errors.New("[tun] takes Linux") }
+func readNetwork() (*network, error) { return nil, errors.New("[tun] requires Linux") }

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -19,14 +20,18 @@ import (
 	"sheaf/tunnel"
 )
 
-// queryTimeout is how long a peer has to answer.
-const queryTimeout = 6 * time.Second
+// DefaultTimeout leaves room for DNS and retransmissions on the slowest supported link. At
+// 4.8 kbit/s and a 10 s round trip, connecting takes up to 77 s without loss.
+const DefaultTimeout = 3 * time.Minute
 
-// checkPeers looks how the peers are, or calls them.
+// pollInterval is how often a test connection is checked for a failed attempt.
+const pollInterval = 30 * time.Millisecond
+
+// checkPeers gets the state of the peers from the running gateway, or else dials them.
 func (d *doctor) checkPeers(ctx context.Context) {
-	looking, cancel := context.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
 	defer cancel()
-	lookups := d.lookUp(looking)
+	lookups := d.lookUp(ctx)
 	if d.isRunning() {
 		d.checkRunningPeers(lookups)
 		return
@@ -35,7 +40,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		if lookups[i] == nil {
-			d.ok("peer", "%s calls this gateway, which cannot be tried from here", p.Name)
+			d.ok("peer", "%s initiates the connection, so it cannot be tested from this end", p.Name)
 			continue
 		}
 		prints, err := p.Fingerprint.Parse()
@@ -46,39 +51,39 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	switch {
 	case len(wanted) == 0:
 	case d.key == nil:
-		d.warn("peer", "mend the key first", "not called: there is no key to call with")
+		d.warn("peer", "fix the key first", "not tested: there is no usable key")
 	case d.mayBeRunning:
-		d.warn("peer", "stop the gateway, or let this check ask it", "not called: a gateway may be running, whose place this call would take")
+		d.warn("peer", "stop the gateway, or give doctor access to its control socket", "not tested: a gateway may be running, and a test connection would disconnect it")
 	default:
 		d.dialPeers(ctx, wanted)
 	}
 }
 
-// checkRunningPeers tells what the running gateway says of its peers.
+// checkRunningPeers reports the state of the running gateway's peers.
 func (d *doctor) checkRunningPeers(lookups []lookup) {
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		at := slices.IndexFunc(d.running.Peers, func(s engine.PeerStatus) bool { return s.Name == p.Name })
 		if at < 0 {
-			d.warn("peer", "have the gateway read the configuration: systemctl reload sheaf, or SIGHUP", "%s is not among the peers of the gateway that is running", p.Name)
+			d.warn("peer", "reload the configuration: systemctl reload sheaf, or send SIGHUP", "%s is not among the peers of the running gateway", p.Name)
 			continue
 		}
 		switch s := &d.running.Peers[at]; {
 		case len(s.Symptoms.Clones) > 0:
-			d.fail("peer", fixClonedKey, "%s has a cloned key: gateways at %s take each other's place", p.Name, strings.Join(s.Symptoms.Clones, " and "))
+			d.fail("peer", fixClonedKey, "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Up:
-			d.ok("peer", "%s is up over %s with %s, round trip %s", p.Name, s.Carrier, s.Remote, display.Milliseconds(s.RTT))
-		case lookups[i] != nil && !d.resolve(p, lookups[i]): // which has said why
+			d.ok("peer", "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
+		case lookups[i] != nil && !d.resolve(p, lookups[i]): // resolve has reported the problem.
 		case s.Connected:
-			d.fail("peer", d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, display.OneLine(view.PeerError(p.Name, s.Error)))
+			d.fail("peer", d.fixForCause(p.Endpoint, cmp.Or(s.Cause, causeLane)), "%s is connected, but: %s", p.Name, view.Outage(d.running, s))
 		case p.Endpoint == "" && s.Cause == "":
-			mend := fmt.Sprintf("start the gateway there, and see that it reaches this one on %s", d.cfg.Listen)
+			fix := fmt.Sprintf("start the peer's gateway and check that it can reach this one on %s", d.cfg.Listen)
 			if n := d.running.Strangers; n > 0 {
-				mend += fmt.Sprintf("; the log tells of %s that this one refused", display.Count(n, "call"))
+				fix += fmt.Sprintf("; this gateway has refused %s (see its log)", display.Count(n, "connection attempt"))
 			}
-			d.warn("peer", mend, "%s has not called", p.Name)
+			d.warn("peer", fix, "%s has not connected", p.Name)
 		default:
-			d.fail("peer", d.fixForCause(p.Endpoint, s.Cause), "%s is down: %s", p.Name, cmp.Or(display.OneLine(view.PeerError(p.Name, s.Error)), "no answer yet"))
+			d.fail("peer", d.fixForCause(p.Endpoint, s.Cause), "%s is down: %s", p.Name, view.Outage(d.running, s))
 		}
 	}
 }
@@ -86,8 +91,8 @@ func (d *doctor) checkRunningPeers(lookups []lookup) {
 // A lookup waits for the addresses of an endpoint.
 type lookup func() ([]netip.Addr, error)
 
-// lookUp begins to look up the endpoints of all peers at once, and returns the lookups
-// in their order; nil for a peer without.
+// lookUp starts resolving all endpoints concurrently. The result has one entry per peer, which is
+// nil if the peer has no endpoint.
 func (d *doctor) lookUp(ctx context.Context) []lookup {
 	all := make([]lookup, len(d.cfg.Peers))
 	for i := range all {
@@ -99,8 +104,8 @@ func (d *doctor) lookUp(ctx context.Context) []lookup {
 	return all
 }
 
-// resolve tells whether a peer's endpoint has addresses, and the way to them does not lead
-// through the tunnel itself.
+// resolve reports whether a peer's endpoint resolves to addresses that are routed outside the
+// tunnel.
 func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	addresses, err := found()
 	if err != nil {
@@ -114,7 +119,7 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 		for i := range d.cfg.Peers {
 			for _, allowed := range d.cfg.Peers[i].Allowed {
 				if allowed.Contains(a.Unmap()) {
-					d.fail("peer", "leave that address out of allowed", "%s: its endpoint %s is inside allowed %v: the tunnel would lead into itself", p.Name, a.Unmap(), allowed.Prefix)
+					d.fail("peer", "exclude that address from allowed", "%s: endpoint %s is inside allowed %v, which would create a routing loop", p.Name, a.Unmap(), allowed.Prefix)
 					return false
 				}
 			}
@@ -123,37 +128,35 @@ func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	return true
 }
 
-// dialPeers connects with peers as the gateway would.
+// dialPeers connects to the peers as the gateway would.
 func (d *doctor) dialPeers(ctx context.Context, peers []tunnel.PeerConfig) {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
 	t, err := tunnel.New(tunnel.Config{
 		Key: *d.key, Carriers: d.transports(), Peers: peers, Logger: slog.New(slog.DiscardHandler),
-		DialTimeout: queryTimeout - time.Second, FallbackDelay: time.Second,
 	})
 	if err != nil {
 		d.fail("peer", "correct the [[peer]] tables", "%v", err)
 		return
 	}
 	defer t.Close()
+	defer context.AfterFunc(ctx, func() { t.Close() })() // This also interrupts the lane handshakes.
 	answers := make([]func(), len(peers))
 	var all sync.WaitGroup
 	for i := range peers {
 		all.Go(func() { answers[i] = d.dial(ctx, t.Peer(peers[i].Name), peers[i].Endpoint) })
 	}
 	all.Wait()
-	for _, tell := range answers {
-		tell()
+	for _, report := range answers {
+		report()
 	}
 }
 
-// dial connects with one peer, and returns what tells how it went.
+// dial connects to one peer and returns a function that reports the result.
 func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func() {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // one attempt tries every carrier: a second one has no more to tell
+	go func() { // One attempt tries every transport, so a second one would add nothing.
 		for p.Status().Attempts == 0 && ctx.Err() == nil {
-			time.Sleep(queryTimeout / 200)
+			time.Sleep(pollInterval)
 		}
 		cancel()
 	}()
@@ -162,6 +165,8 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func
 	if err != nil {
 		if s.LastError != nil {
 			err = s.LastError
+		} else if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			err = errors.New("no answer before --timeout expired")
 		}
 		return func() {
 			d.fail("peer", d.fixForCause(endpoint, engine.CauseOf(err)), "%s cannot be reached: %s", p.Name(), view.PeerError(p.Name(), err.Error()))
@@ -169,27 +174,28 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func
 	}
 	remote, carrier := lane.RemoteAddr(), lane.Carrier()
 	err = engine.Handshake(lane)
+	path := lane.Path()
 	lane.Close()
 	if err != nil {
 		return func() {
-			d.fail("peer", d.fixForCause(endpoint, cmp.Or(engine.CauseOf(err), causeLane)), "%s answers over %v from %v, but: %s", p.Name(), carrier, remote, display.OneLine(view.PeerError(p.Name(), err.Error())))
+			d.fail("peer", d.fixForCause(endpoint, cmp.Or(engine.CauseOf(err), causeLane)), "%s answers over %v from %v, but: %s", p.Name(), carrier, remote, view.PeerError(p.Name(), err.Error()))
 		}
 	}
 	return func() {
-		d.ok("peer", "%s answers over %v from %v, round trip %s", p.Name(), carrier, remote, display.Milliseconds(s.RTT))
+		d.ok("peer", "%s answers over %v from %v, %s", p.Name(), carrier, remote, view.LinkQuality(path.RTT, path.Loss))
 	}
 }
 
 // fixClonedKey is for gateways that share a key.
-const fixClonedKey = `give each a key of its own with "sheaf keygen", and a [[peer]] of its own; if one is not yours, unlist the fingerprint`
+const fixClonedKey = `give each gateway its own key ("sheaf keygen") and its own [[peer]] table; if one of them is not yours, remove the fingerprint`
 
-// causeLane is for a peer that answers and has no known cause to be not up.
+// causeLane applies to a connected peer whose lanes are down for an unknown reason.
 const causeLane engine.Cause = "lane"
 
 // fixForCause says what to do about a peer that is not up.
 func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 	port := cli.PortOf(endpoint)
-	fingerprint := "what \"sheaf keygen\" prints here"
+	fingerprint := "the output of \"sheaf keygen\" on this host"
 	if d.key != nil {
 		fingerprint = d.key.Fingerprint().String()
 	}
@@ -205,27 +211,27 @@ func (d *doctor) fixForCause(endpoint string, why engine.Cause) string {
 	}
 	switch why {
 	case engine.CauseOlder:
-		return "upgrade sheaf here, which is the older of the two"
+		return "upgrade sheaf on this host; it is too old for the peer"
 	case engine.CauseNewer:
-		return "upgrade sheaf there, which is the older of the two"
+		return "upgrade sheaf on the peer; it is too old for this gateway"
 	case engine.CauseVersion, engine.CauseLimit:
-		return "upgrade the older of the two, or both"
+		return "upgrade the older gateway, or both"
 	case engine.CauseKey:
-		return "write as fingerprint of this [[peer]] what \"sheaf keygen\" prints there; if it is the same, the endpoint is that of somebody else"
+		return "set the fingerprint of this [[peer]] to what \"sheaf keygen\" prints on the peer; if it already matches, the endpoint points to another gateway"
 	case engine.CauseRefused:
-		return "write in the configuration there, as fingerprint of its [[peer]]: " + fingerprint
+		return "in the peer's configuration, set this gateway's fingerprint to " + fingerprint
 	case engine.CauseProtocol:
-		return "see that the endpoint is that of a gateway, and both are of the same version"
+		return "check that the endpoint is a sheaf gateway of a compatible version"
 	case engine.CauseClosed:
-		return fmt.Sprintf("start the gateway there, with listen = \":%s\"", port)
+		return fmt.Sprintf("start the peer's gateway with listen = \":%s\"", port)
 	case engine.CauseRoute:
-		return "see with \"ip route get\" how this host reaches that address"
+		return "check the route to the endpoint with \"ip route get\""
 	case engine.CauseName:
-		return "correct endpoint, or see that /etc/resolv.conf names a server that answers"
+		return "correct the endpoint, or check that the DNS servers in /etc/resolv.conf respond"
 	case engine.CauseReplaced:
-		return "if that goes on, another gateway has a clone of this one's key: " + fixClonedKey
+		return "if this repeats, another gateway is using this gateway's key: " + fixClonedKey
 	case causeLane:
-		return "see the logs of both gateways; a path that loses all large packets is seen with ping -M do -s 1400"
+		return "check the logs of both gateways, and test for an MTU black hole with ping -M do -s 1400"
 	}
-	return fmt.Sprintf("start the gateway there, and let %s port %s through the firewalls between", strings.Join(kinds, " and "), port)
+	return fmt.Sprintf("start the peer's gateway, and allow %s port %s through all firewalls on the path", strings.Join(kinds, " and "), port)
 }

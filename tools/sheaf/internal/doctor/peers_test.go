@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/engine"
 )
@@ -17,7 +18,7 @@ func TestDoctorLoop(t *testing.T) {
 	var out bytes.Buffer
 	d.out = &out
 	d.checkPeers(t.Context())
-	if !strings.Contains(out.String(), "the tunnel would lead into itself") || d.failures != 1 {
+	if !strings.Contains(out.String(), "would create a routing loop") || d.failures != 1 {
 		t.Error(out.String())
 	}
 }
@@ -28,17 +29,18 @@ func TestDoctorAsks(t *testing.T) {
 		peer   engine.PeerStatus
 		called bool // by the peer: it has no endpoint
 		line   string
-		mend   string
+		fix    string
 	}{
-		{engine.PeerStatus{Connected: true, Up: true, Carrier: "quic", Remote: "x"}, false, "ok peer datacentre is up over quic with x", ""},
-		{engine.PeerStatus{Connected: true, Error: "versions 2 to 2 here, 1 to 1 there", Cause: engine.CauseNewer}, false, "FAIL peer datacentre is connected, but: versions 2 to 2 here, 1 to 1 there", "upgrade sheaf there"},
-		{engine.PeerStatus{Connected: true, Error: "e", Cause: engine.CauseOlder}, true, "FAIL peer datacentre is connected, but: e", "upgrade sheaf here"},
+		{engine.PeerStatus{Connected: true, Up: true, Carrier: "quic", Remote: "x", RTT: time.Second, Loss: 0.1}, false, "ok peer datacentre is up over quic with x, round trip 1000.0 ms, loss 10.0%", ""},
+		{engine.PeerStatus{Connected: true, Error: "versions 2 to 2 here, 1 to 1 there", Cause: engine.CauseNewer}, false, "FAIL peer datacentre is connected, but: versions 2 to 2 here, 1 to 1 there", "upgrade sheaf on the peer"},
+		{engine.PeerStatus{Connected: true, Error: "e", Cause: engine.CauseOlder}, true, "FAIL peer datacentre is connected, but: e", "upgrade sheaf on this host"},
 		{engine.PeerStatus{Connected: true, Error: "e", Cause: engine.CauseVersion}, true, "FAIL peer", "upgrade the older"},
 		{engine.PeerStatus{Connected: true, Error: "3 epochs in a row"}, false, "FAIL peer datacentre is connected, but: 3 epochs", "logs of both"},
 		{engine.PeerStatus{Error: "e", Cause: engine.CauseVersion}, true, "FAIL peer datacentre is down: e", "upgrade the older"},
 		{engine.PeerStatus{Error: "e", Cause: engine.CauseKey}, false, "FAIL peer datacentre is down: e", "fingerprint of this"},
-		{engine.PeerStatus{}, false, "FAIL peer datacentre is down: no answer yet", "start the gateway there"},
-		{engine.PeerStatus{Error: "e"}, true, "warn peer datacentre has not called", "this one on :4747; the log tells of 2 calls"},
+		{engine.PeerStatus{Error: "e", NextAttempt: time.Time{}.Add(time.Minute)}, false, "FAIL peer datacentre is down: e; next attempt in 1 min 0 s", "start"},
+		{engine.PeerStatus{Endpoint: "127.0.0.1:9"}, false, "FAIL peer datacentre is down: no answer yet", "start the peer's gateway"},
+		{engine.PeerStatus{Error: "e"}, true, "warn peer datacentre has not connected", "this one on :4747; this gateway has refused 2 connection attempts"},
 	} {
 		p := newFakeHost(t)
 		if test.called {
@@ -50,7 +52,7 @@ func TestDoctorAsks(t *testing.T) {
 		d.out = &out
 		d.checkPeers(t.Context())
 		text := strings.Join(strings.Fields(out.String()), " ")
-		if !strings.HasPrefix(text, test.line) || !strings.Contains(text, test.mend) || (test.mend != "") != strings.Contains(text, "mend: ") {
+		if !strings.HasPrefix(text, test.line) || !strings.Contains(text, test.fix) || (test.fix != "") != strings.Contains(text, "fix: ") {
 			t.Errorf("%+v:\n%s", test.peer, &out)
 		}
 	}

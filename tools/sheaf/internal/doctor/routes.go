@@ -12,31 +12,30 @@ import (
 	"sheaf/tools/sheaf/internal/privilege"
 )
 
-// has tells whether the host has a route for a prefix that is as like says.
+// has reports whether the host has a route for p that satisfies like.
 func (n *network) has(p netip.Prefix, like func(netEntry) bool) bool {
 	return slices.ContainsFunc(n.routes, func(r netEntry) bool { return r.prefix == p && like(r) })
 }
 
-// checkRunningInterface looks whether the device of the gateway that is running, its addresses
-// and routes are what they should be. What others took from it the gateway puts back
-// within a second, unless that happens again and again.
+// checkRunningInterface checks the running gateway's interface, addresses and routes. The gateway
+// restores them within a second, unless another program keeps removing them.
 func (d *doctor) checkRunningInterface() {
 	if d.runningInterface() == "" {
 		return
 	}
-	const mend = "see in its log why the gateway does not put it back, and what removes it: systemd-networkd and NetworkManager can be told to leave the device alone; or restart the gateway"
+	const fix = "check the gateway's log, configure systemd-networkd or NetworkManager to ignore the interface, or restart the gateway"
 	before := d.failures + d.warnings
 	link := d.net.interfaceByName(d.runningInterface())
 	if link == nil {
-		d.fail("device", "restart the gateway", "%s of the gateway that is running is gone", d.runningInterface())
+		d.fail("interface", "restart the gateway", "%s no longer exists", d.runningInterface())
 		return
 	}
 	if !link.up {
-		d.fail("device", mend, "%s is down", d.runningInterface())
+		d.fail("interface", fix, "%s is down", d.runningInterface())
 	}
 	for _, a := range d.cfg.TUN.Address {
 		if !slices.ContainsFunc(d.net.addresses, func(l netEntry) bool { return l.prefix == a.Prefix && l.iface == d.runningInterface() }) {
-			d.fail("address", mend, "%v is missing on device %s", a.Prefix, d.runningInterface())
+			d.fail("address", fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
 	n := 0
@@ -44,25 +43,25 @@ func (d *doctor) checkRunningInterface() {
 		for _, text := range p.Allowed {
 			prefix, err := netip.ParsePrefix(text)
 			if err != nil {
-				continue // not of a gateway of this version
+				continue // The running gateway has another version.
 			}
 			if !p.Plain {
 				n++
 			}
 			if !p.Plain && !d.net.has(prefix, func(r netEntry) bool { return r.iface == d.runningInterface() }) {
-				d.fail("routes", mend, "%v, behind %s, has no route to device %s", prefix, display.Escape(p.Name), d.runningInterface())
+				d.fail("routes", fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
 			}
-			if err := d.overlap(prefix); err != nil && !d.configured(prefix) { // checkRoutes has the others
-				d.fail("routes", "see \"ip route\" for it", "behind %s: %v", display.Escape(p.Name), err)
+			if err := d.overlap(prefix); err != nil && !d.configured(prefix) { // checkRoutes covers configured prefixes.
+				d.fail("routes", "check \"ip route\"", "peer %s: %v", display.Escape(p.Name), err)
 			}
 		}
 	}
 	if d.failures+d.warnings == before {
-		d.ok("routes", "%s has its addresses, and the routes to %s", d.runningInterface(), display.Count(uint64(n), "subnet"))
+		d.ok("routes", "%s has its addresses and routes to %s", d.runningInterface(), display.Count(uint64(n), "subnet"))
 	}
 }
 
-// configured tells whether a prefix is in the configuration.
+// configured reports whether a prefix is in the configuration.
 func (d *doctor) configured(p netip.Prefix) bool {
 	for i := range d.cfg.Peers {
 		for _, a := range d.cfg.Peers[i].Allowed {
@@ -74,8 +73,8 @@ func (d *doctor) configured(p netip.Prefix) bool {
 	return false
 }
 
-// checkFallback looks what becomes of packets to what lies behind peers while no
-// gateway runs.
+// checkFallback checks what happens to packets for the peers' subnets while the gateway is
+// stopped.
 func (d *doctor) checkFallback() {
 	refused := func(r netEntry) bool { return r.ours }
 	have, all := 0, 0
@@ -96,24 +95,24 @@ func (d *doctor) checkFallback() {
 	subnets := display.Count(uint64(all), "subnet")
 	switch {
 	case len(stale) > 0:
-		d.warn("fallback", "if no other gateway on this host has it: sheaf up or sheaf down, with the key that it was made with; or: "+fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]),
-			"packets to %v are refused for a gateway, and it is behind no peer", stale[0])
+		d.warn("fallback", "unless another gateway on this host needs the route, run sheaf up or sheaf down with the original key, or: "+fmt.Sprintf("ip route del unreachable %v proto 115", stale[0]),
+			"a leftover unreachable route blocks %v, which belongs to no peer", stale[0])
 	case d.cfg.TUN.Plain():
 		d.checkFallbackRoutes()
 	case d.cfg.TUN.Fallback == "route":
-		d.ok("fallback", "while no gateway runs, packets to the %s behind peers go where other routes lead", subnets)
+		d.ok("fallback", "while the gateway is stopped, packets to the peers' %s follow the host's other routes", subnets)
 	case have == all:
-		d.ok("fallback", "while no gateway runs, packets to the %s behind peers are refused", subnets)
+		d.ok("fallback", "while the gateway is stopped, packets to the peers' %s are refused", subnets)
 	case d.runningInterface() != "":
-		d.warn("fallback", "see in the gateway's log why it does not put them back; or restart it",
-			"of the %s behind peers %d would go where other routes lead while no gateway runs", subnets, all-have)
+		d.warn("fallback", "check the gateway's log for why it cannot restore the unreachable routes, or restart it",
+			"of the peers' %s, %d would be routed outside the tunnel if the gateway stopped", subnets, all-have)
 	case d.isRunning() || d.host.capable(privilege.CapNetAdmin):
-		d.ok("fallback", "packets to the %s behind peers will be refused while no gateway runs, from the first sheaf up on", subnets)
+		d.ok("fallback", "after the first sheaf up, packets to the peers' %s will be refused while the gateway is stopped", subnets)
 	}
 }
 
-// fallbackRoutes yields, where fallback is "plain", each subnet behind a peer with the route that
-// carries it while the peer is down, or zero. Addresses inside the tunnel are left out.
+// fallbackRoutes yields each peer subnet with the route that it uses while the peer is down, or a
+// zero route. It yields nothing unless fallback is "plain", and skips the tunnel's own subnet.
 func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, netEntry] {
 	return func(yield func(netip.Prefix, netEntry) bool) {
 		for i := range d.cfg.Peers {
@@ -127,7 +126,7 @@ func (d *doctor) fallbackRoutes() iter.Seq2[netip.Prefix, netEntry] {
 	}
 }
 
-// fallbackRoute returns the route that counts for p without the gateway's own, or zero.
+// fallbackRoute returns the best route for p other than the gateway's own, or a zero route.
 func (d *doctor) fallbackRoute(p netip.Prefix) (best netEntry) {
 	for _, r := range d.net.routes {
 		own := r.ours || r.iface != "" && r.iface == d.runningInterface()
@@ -138,23 +137,23 @@ func (d *doctor) fallbackRoute(p netip.Prefix) (best netEntry) {
 	return best
 }
 
-// covers tells whether all of inner is in outer.
+// covers reports whether all of inner is in outer.
 func covers(outer, inner netip.Prefix) bool {
 	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 }
 
-// checkFallbackRoutes looks whether there is something to fall back on.
+// checkFallbackRoutes checks that each peer subnet has a route to fall back to.
 func (d *doctor) checkFallbackRoutes() {
 	for p, r := range d.fallbackRoutes() {
 		if r.onward {
-			d.ok("fallback", "while its peer is down, %v goes in the clear by the route %v of %s", p, r.prefix, cmp.Or(r.iface, "several devices"))
+			d.ok("fallback", "while its peer is down, %v is sent unencrypted over route %v on %s", p, r.prefix, cmp.Or(r.iface, "several interfaces"))
 		} else {
-			d.warn("fallback", fmt.Sprintf("ip route append %v via the router on the WAN, or leave fallback away", p), `fallback = "plain", but no other route leads to %v`, p)
+			d.warn("fallback", fmt.Sprintf("ip route append %v via WAN_ROUTER, or remove the fallback setting", p), `fallback = "plain", but no other route leads to %v`, p)
 		}
 	}
 }
 
-// routedToPeer tells whether a prefix is behind a peer of the gateway that is running.
+// routedToPeer reports whether the running gateway routes a prefix to a peer.
 func (d *doctor) routedToPeer(p netip.Prefix) bool {
 	if d.running == nil {
 		return false

@@ -18,7 +18,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// transports returns those in use.
+// transports returns the configured transports, or the default ones.
 func (d *doctor) transports() []tunnel.Carrier {
 	var all []tunnel.Carrier
 	for _, name := range d.cfg.Carrier {
@@ -37,30 +37,30 @@ func (d *doctor) hasQUIC() bool { return slices.Contains(d.transports(), tunnel.
 // udpBuffer is how many bytes quic-go asks the kernel to hold for its socket.
 const udpBuffer = 7 << 20
 
-// checkBuffers looks whether QUIC gets the socket buffers that it asks for.
+// checkBuffers checks whether QUIC gets the socket buffers that it asks for.
 func (d *doctor) checkBuffers() {
 	if !d.hasQUIC() {
 		return
 	}
-	if d.cfg.TUN != nil && d.host.capable(privilege.CapNetAdmin) { // without a device it is given up
-		d.ok("UDP buffers", "CAP_NET_ADMIN gets them past the limits")
+	if d.cfg.TUN != nil && d.host.capable(privilege.CapNetAdmin) { // Only TUN mode keeps the capability.
+		d.ok("UDP buffers", "CAP_NET_ADMIN overrides the system limits")
 		return
 	}
-	var small, mend []string
+	var small, fix []string
 	for _, name := range []string{"net.core.rmem_max", "net.core.wmem_max"} {
 		if n := d.host.sysctlNumber(name); n >= 0 && n < udpBuffer {
 			small = append(small, fmt.Sprintf("%s is %s", name, display.Size(float64(n))))
-			mend = append(mend, fmt.Sprintf("%s=%d", name, udpBuffer))
+			fix = append(fix, fmt.Sprintf("%s=%d", name, udpBuffer))
 		}
 	}
 	if len(small) > 0 {
-		d.warn("UDP buffers", "sysctl -w "+strings.Join(mend, " "), "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
+		d.warn("UDP buffers", "sysctl -w "+strings.Join(fix, " "), "%s, less than the %s that QUIC asks for; bursts may be lost on a fast link", strings.Join(small, " and "), display.Size(udpBuffer))
 		return
 	}
 	d.ok("UDP buffers", "large enough")
 }
 
-// checkListen looks whether the ports are free.
+// checkListen checks whether the ports are free.
 func (d *doctor) checkListen() {
 	if d.isRunning() {
 		return
@@ -79,7 +79,7 @@ func (d *doctor) checkListen() {
 	}
 }
 
-// canListen looks whether an address can be listened on, and says so if not.
+// canListen reports whether an address can be bound, and records a failure if it cannot.
 func (d *doctor) canListen(key, address string, tcp, udp bool) bool {
 	var err error
 	if tcp {
@@ -99,21 +99,21 @@ func (d *doctor) canListen(key, address string, tcp, udp bool) bool {
 	case err == nil:
 		return true
 	case errors.Is(err, system.EADDRINUSE):
-		d.fail(key, fmt.Sprintf("see who with: ss -lptun 'sport = :%s'; stop it, or set %s to another port", port, key), "another program, perhaps another sheaf, listens on %s", address)
+		d.fail(key, fmt.Sprintf("find the program with: ss -lptun 'sport = :%s'; stop it, or set %s to another port", port, key), "another program, perhaps another sheaf, listens on %s", address)
 	case errors.Is(err, system.EADDRNOTAVAIL):
-		d.fail(key, fmt.Sprintf("set %s to :%s, which is every address of this host, or to one of \"ip address\"", key, port), "%s: this host has no such address", address)
+		d.fail(key, fmt.Sprintf("set %s to :%s for all addresses, or to an address that \"ip address\" lists", key, port), "%s: this host has no such address", address)
 	case errors.Is(err, fs.ErrPermission):
-		d.fail(key, fmt.Sprintf("run as root, or set %s to a port from 1024 on", key), "%s may not be listened on by this user", address)
+		d.fail(key, fmt.Sprintf("run as root, or set %s to port 1024 or higher", key), "this user has no permission to listen on %s", address)
 	default:
 		d.fail(key, fmt.Sprintf("set %s to HOST:PORT or :PORT", key), "%s: %v", address, err)
 	}
 	return false
 }
 
-// dialTimeout is how long a server has to take a connection.
+// dialTimeout is how long a server on the local network has to accept a connection.
 const dialTimeout = 2 * time.Second
 
-// checkUserspace looks at what a gateway without a device listens on and connects to.
+// checkUserspace checks the listeners of [[forward]] and the servers of [terminate].
 func (d *doctor) checkUserspace(ctx context.Context) {
 	for _, f := range d.cfg.Forward {
 		network, address, _ := strings.Cut(f.From, ":")
@@ -125,14 +125,14 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 			}
 		case network == "unix":
 			if err := writable(filepath.Dir(address)); err != nil {
-				d.fail("forward", "name a path in a folder that exists and is yours", "%s: %v", f.From, err)
+				d.fail("forward", "use a path in a writable directory", "%s: %v", f.From, err)
 			} else {
-				d.ok("forward", "%s can be made", f.From)
+				d.ok("forward", "%s can be created", f.From)
 			}
-		case network == "vsock": // the configuration was checked, and it is guests who come
+		case network == "vsock": // Only guests can connect, so there is nothing to test.
 			d.ok("forward", "%s is for guests", f.From)
 		default:
-			d.fail("forward", `write from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`, "from = %q", f.From)
+			d.fail("forward", `set from = "tcp:HOST:PORT", "unix:PATH" or "vsock:PORT"`, "from = %q", f.From)
 		}
 	}
 	if d.cfg.Terminate == nil {
@@ -140,7 +140,7 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 	}
 	var servers []string
 	for _, to := range d.cfg.Terminate.Map {
-		if !slices.Contains(servers, to) && !strings.HasPrefix(to, "vsock:") { // only the gateway reaches guests
+		if !slices.Contains(servers, to) && !strings.HasPrefix(to, "vsock:") { // Only the gateway can reach guests.
 			servers = append(servers, to)
 		}
 	}
@@ -149,10 +149,10 @@ func (d *doctor) checkUserspace(ctx context.Context) {
 		dialer := net.Dialer{Timeout: dialTimeout}
 		c, err := dialer.DialContext(ctx, "tcp", to)
 		if err != nil {
-			d.warn("terminate", "start the server, or correct map of [terminate]", "the server %s takes no connection: %v", to, err)
+			d.warn("terminate", "start the server, or correct map in [terminate]", "cannot connect to server %s: %v", to, err)
 			continue
 		}
 		c.Close()
-		d.ok("terminate", "the server %s takes connections", to)
+		d.ok("terminate", "server %s accepts connections", to)
 	}
 }

@@ -29,13 +29,13 @@ func TestDoctorTLSServer(t *testing.T) {
 		until  time.Duration // of the certificate, from now on
 		change func(*engine.TLS)
 		want   string // of the first line
-		mend   string
+		fix    string
 	}{
-		{"well", 15 * 24 * time.Hour, nil, "ok TLS server 10.2.0.10:8883: CERT is good until ", ""},
-		{"14 days", 14*24*time.Hour + time.Minute, nil, "ok TLS server 10.2.0.10:8883: CERT is good until ", ""},
+		{"well", 15 * 24 * time.Hour, nil, "ok TLS server 10.2.0.10:8883: CERT is valid until ", ""},
+		{"14 days", 14*24*time.Hour + time.Minute, nil, "ok TLS server 10.2.0.10:8883: CERT is valid until ", ""},
 		{"soon", 14*24*time.Hour - time.Minute, nil, "warn TLS server 10.2.0.10:8883: CERT expires on ", "renew it"},
 		{"expired", -time.Minute, nil, "FAIL TLS server 10.2.0.10:8883: CERT expired on ", "renew it"},
-		{"no key", 24 * time.Hour, func(t *engine.TLS) { t.PrivateKey += ".none" }, "FAIL TLS server 10.2.0.10:8883: open ", "put the right file there"},
+		{"no key", 24 * time.Hour, func(t *engine.TLS) { t.PrivateKey += ".none" }, "FAIL TLS server 10.2.0.10:8883: open ", "correct the file"},
 		{"a key for others", 24 * time.Hour, func(t *engine.TLS) { _ = os.Chmod(t.PrivateKey, 0o644) }, "FAIL TLS server 10.2.0.10:8883: others may read the private key", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -51,10 +51,10 @@ func TestDoctorTLSServer(t *testing.T) {
 			if want := strings.Replace(test.want, "CERT", certificate, 1); !strings.HasPrefix(text, want) {
 				t.Errorf("%q does not begin with %q", text, want)
 			}
-			if !strings.Contains(text, test.mend) {
-				t.Errorf("%q does not say %q", text, test.mend)
+			if !strings.Contains(text, test.fix) {
+				t.Errorf("%q does not say %q", text, test.fix)
 			}
-			if want := fmt.Sprintf("ok TLS server the plain server %s takes connections", l.Addr()); !strings.HasSuffix(text, want) {
+			if want := fmt.Sprintf("ok TLS server backend %s accepts connections", l.Addr()); !strings.HasSuffix(text, want) {
 				t.Errorf("%q does not end with %q", text, want)
 			}
 		})
@@ -62,7 +62,7 @@ func TestDoctorTLSServer(t *testing.T) {
 	var out bytes.Buffer
 	d := &doctor{host: &host{now: time.Now}, out: &out, cfg: &engine.Config{TLS: []engine.TLS{{To: "127.0.0.1:1", Certificate: filepath.Join(t.TempDir(), "none")}}}}
 	d.checkTLSServers(t.Context())
-	if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, "warn TLS server the plain server 127.0.0.1:1 takes no connection") {
+	if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, "warn TLS server cannot connect to backend 127.0.0.1:1") {
 		t.Errorf("%q", text)
 	}
 }

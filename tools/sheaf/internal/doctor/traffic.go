@@ -10,7 +10,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// checkSymptoms tells what the running gateway has seen of calls and packets.
+// checkSymptoms reports the signs of misconfiguration that the running gateway has seen.
 func (d *doctor) checkSymptoms() {
 	if !d.isRunning() {
 		return
@@ -22,56 +22,56 @@ func (d *doctor) checkSymptoms() {
 		p := &d.running.Peers[i]
 		answered += p.Symptoms.Answered
 		d.checkRefused(p)
-		if p.Up { // or that is why
+		if p.Up { // A peer that is down already explains missing replies.
 			d.checkReturnPath(p)
 		}
 	}
 	switch {
 	case d.warnings > before || d.cfg.TUN == nil:
 	case answered == 0:
-		d.ok("way back", "not tried yet: connect or ping through the tunnel, and ask again")
+		d.ok("return path", "not tested yet: connect or ping through the tunnel, then run doctor again")
 	default:
-		d.ok("way back", "hosts answer through the tunnel")
+		d.ok("return path", "hosts answer through the tunnel")
 	}
 }
 
-// checkRejectedConnections tells of calls that were refused.
+// checkRejectedConnections reports connection attempts by unauthenticated clients.
 func (d *doctor) checkRejectedConnections() {
 	c := d.running.RefusedCall
 	listed := slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool {
-		prints, _ := p.Fingerprint.Parse() // the configuration was checked
+		prints, _ := p.Fingerprint.Parse() // The configuration has been validated.
 		return slices.ContainsFunc(prints, func(f tunnel.Fingerprint) bool { return f.String() == c.Fingerprint })
 	})
 	taken := slices.ContainsFunc(d.running.Peers, func(p engine.PeerStatus) bool { return p.Fingerprint == c.Fingerprint })
-	switch calls := display.Count(d.running.Strangers, "call"); {
+	switch calls := display.Count(d.running.Strangers, "connection attempt"); {
 	case c.Fingerprint != "" && !taken:
-		mend := `if "sheaf keygen" prints the same at a gateway of yours, write it as fingerprint of its [[peer]] here, and reload`
+		fix := `if "sheaf keygen" prints this fingerprint on one of your gateways, add it to that [[peer]] table and reload`
 		if listed {
-			mend = "the configuration has it; have the gateway read that: systemctl reload sheaf, or SIGHUP"
+			fix = "the configuration already lists this key; reload it: systemctl reload sheaf, or send SIGHUP"
 		}
-		d.warn("calls", mend, "%s refused; %s called with the unknown key %s", calls, c.From, c.Fingerprint)
+		d.warn("connections", fix, "%s refused; %s used the unknown key %s", calls, c.From, c.Fingerprint)
 	case d.running.Strangers > 0:
-		d.ok("calls", "%s refused since the start; the log says whose, and why", calls)
+		d.ok("connections", "%s refused since start-up; see the log for details", calls)
 	}
 }
 
-// checkRefused tells of a packet that a peer may not send.
+// checkRefused reports the last packet that a peer was not permitted to send.
 func (d *doctor) checkRefused(p *engine.PeerStatus) {
 	switch r := p.Symptoms.Refused; {
 	case r.Key == "reach":
-		d.warn("packets", fmt.Sprintf("if it may, add %v to reach of its [[peer]], and reload", r.To), "%s sent to %v, which is outside its reach", p.Name, r.To)
+		d.warn("packets", fmt.Sprintf("to permit this, add %v to reach in its [[peer]] table and reload", r.To), "%s sent to %v, which is outside its reach list", p.Name, r.To)
 	case r.From.IsValid():
-		d.warn("packets", fmt.Sprintf("if it lies behind that peer, add the subnet of %v to allowed of its [[peer]], and reload", r.From), "%s sent from %v, which is outside its allowed", p.Name, r.From)
+		d.warn("packets", fmt.Sprintf("if the address belongs to that peer, add the subnet of %v to allowed in its [[peer]] table and reload", r.From), "%s sent from %v, which is outside its allowed list", p.Name, r.From)
 	}
 }
 
-// checkReturnPath tells of hosts whose answers do not come to the tunnel.
+// checkReturnPath reports hosts whose replies do not return through the tunnel.
 func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
 	for _, h := range p.Symptoms.SilentThere {
-		d.warn("way back", fmt.Sprintf("run sheaf doctor at that peer: the host needs a route to %v by the gateway there", h.From),
-			"%v, behind %s, has not answered %d SYNs or pings, the last from %v", h.Host, p.Name, h.Tries, h.From)
+		d.warn("return path", fmt.Sprintf("run sheaf doctor on that peer: the host needs a route to %v via the peer's gateway", h.From),
+			"%v (peer %s) has not answered %d SYNs or pings, the last from %v", h.Host, p.Name, h.Tries, h.From)
 	}
-	if d.net == nil { // without a device the gateway answers by itself
+	if d.net == nil { // In userspace mode the gateway itself replies.
 		return
 	}
 	for _, h := range p.Symptoms.SilentHere {
@@ -81,15 +81,15 @@ func (d *doctor) checkReturnPath(p *engine.PeerStatus) {
 				subnet = a
 			}
 		}
-		mend := fmt.Sprintf("give this host a route to %v, and that one a route to %v by this one", h.Host, subnet)
+		fix := fmt.Sprintf("add a route to %v on this host, and on that host a route to %v via this one", h.Host, subnet)
 		if via := d.localAddressToward(h.Host); via.IsValid() {
-			mend = fmt.Sprintf("on that host, or its router: ip route add %v via %v; if it has that, see that it is up and no firewall drops", subnet, via)
+			fix = fmt.Sprintf("on that host or its router: ip route add %v via %v; if the route exists, check that the host is up and not firewalled", subnet, via)
 		}
-		d.warn("way back", mend, "%v has not answered %d SYNs or pings from behind %s, or its answers go past this gateway", h.Host, h.Tries, p.Name)
+		d.warn("return path", fix, "%v has not answered %d SYNs or pings from peer %s, or its replies bypass this gateway", h.Host, h.Tries, p.Name)
 	}
 }
 
-// localAddressToward returns this host's address on the device that leads to another host, or zero.
+// localAddressToward returns the local address on the interface that leads to host, or zero.
 func (d *doctor) localAddressToward(host netip.Addr) (own netip.Addr) {
 	device := d.fallbackRoute(netip.PrefixFrom(host, host.BitLen())).iface
 	for _, l := range d.net.addresses {

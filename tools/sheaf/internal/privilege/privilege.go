@@ -16,32 +16,32 @@ import (
 // CapNetAdmin is CAP_NET_ADMIN of capabilities(7).
 const CapNetAdmin = 12
 
-// Drop gives up, for good, all that a gateway which is set up does not need, and tells
-// what it cannot open any more: in the log, or as the error where it cannot do without.
+// Drop permanently drops the capabilities that a gateway does not need after start-up. It returns
+// an error if an essential file becomes inaccessible, and logs a warning for any other.
 func Drop(cfg *engine.Config, path string, log *slog.Logger) error {
 	needs := cfg.Needs(path)
 	var keep uint32
 	if cfg.TUN != nil {
-		keep = 1 << CapNetAdmin // routes change, and are put back
+		keep = 1 << CapNetAdmin // The gateway still has to change and restore routes.
 	}
 	if err := dropCapabilities(keep); err != nil {
-		return fmt.Errorf("giving up privileges: %w", err)
+		return fmt.Errorf("dropping privileges: %w", err)
 	}
 	for _, n := range denied(needs) {
 		if n.Vital {
 			return fmt.Errorf("%s; %s", Describe(n), Fix)
 		}
-		log.Warn("a file is out of reach", "why", Describe(n), "mend", Fix)
+		log.Warn("a file is not accessible", "why", Describe(n), "mend", Fix)
 	}
-	for _, f := range cfg.Forward { // unlike one of TCP, this is bound anew whenever its server is back
+	for _, f := range cfg.Forward { // A vsock listener is bound again whenever its server returns.
 		if a, err := vsock.ParseAddr(f.From); err == nil && a.Path == "" && a.Port < 1024 {
-			log.Warn("a forward will not listen where the kernel has vsock: choose a port from 1024 on", "from", f.From)
+			log.Warn("a forward cannot listen on a privileged kernel vsock port: use port 1024 or higher", "from", f.From)
 		}
 	}
 	return nil
 }
 
-// denied returns the needs that the calling thread has no permission for.
+// denied returns the files that the calling thread has no permission to access.
 func denied(needs []engine.Need) (out []engine.Need) {
 	for _, n := range needs {
 		if errors.Is(system.Access(n.Path, n.Access), syscall.EACCES) {
@@ -51,9 +51,10 @@ func denied(needs []engine.Need) (out []engine.Need) {
 	return out
 }
 
-// Describe says what comes of a need that is denied, and mendLack what to do about it.
+// Describe explains the consequence of an inaccessible file.
 func Describe(n engine.Need) string {
-	return fmt.Sprintf("%s will fail: a running gateway has no privilege over files, and no permission for %s", n.For, n.Path)
+	return fmt.Sprintf("%s will fail: after dropping privileges, the gateway has no permission for %s", n.For, n.Path)
 }
 
-const Fix = "let the gateway's user, root too, at it and through the folders above it, by chown or setfacl"
+// Fix says how to make a file accessible to the gateway.
+const Fix = "use chown or setfacl to give the gateway's user (even root) access to the file and its parent directories"

@@ -11,9 +11,8 @@ import (
 	"sheaf/engine"
 )
 
-// dropCapabilities leaves the process those of its capabilities that are in the mask keep, and
-// no way to others (capabilities(7)). Each thread has its own: psx makes a system call on all
-// of them, which Go does not where cgo is linked.
+// dropCapabilities permanently drops all capabilities outside the mask keep; see capabilities(7).
+// They are per thread, so psx makes each system call on all threads. Go cannot do that with cgo.
 func dropCapabilities(keep uint32) error {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var sets [2]unix.CapUserData
@@ -23,7 +22,7 @@ func dropCapabilities(keep uint32) error {
 	if _, _, e := psx.Syscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0); e != 0 {
 		return fmt.Errorf("no_new_privs: %w", e)
 	}
-	// Without CAP_SETPCAP the bounding set stays, and no_new_privs keeps it out of reach.
+	// Without CAP_SETPCAP the bounding set cannot change, but no_new_privs prevents its use.
 	if sets[0].Effective&(1<<unix.CAP_SETPCAP) != 0 {
 		for c := range uintptr(64) {
 			if has, _ := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0); has != 1 || keep>>c&1 != 0 {
@@ -35,25 +34,26 @@ func dropCapabilities(keep uint32) error {
 		}
 	}
 	keep &= sets[0].Permitted
-	sets = [2]unix.CapUserData{{Effective: keep, Permitted: keep}} // none inheritable, and so none ambient
+	sets = [2]unix.CapUserData{{Effective: keep, Permitted: keep}} // An empty inheritable set also clears the ambient set.
 	if _, _, e := psx.Syscall3(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&sets[0])), 0); e != 0 {
 		return fmt.Errorf("capset: %w", e)
 	}
 	return nil
 }
 
-// DeniedAfterDrop is denied on a thread without capabilities, which ends after it.
+// DeniedAfterDrop returns the files that a running gateway could not access. It tests them on a
+// temporary thread without capabilities.
 func DeniedAfterDrop(needs []engine.Need) []engine.Need {
 	found := make(chan []engine.Need)
 	go func() {
 		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() { // the first never ends, and /proc/self goes by it
+		if unix.Gettid() == unix.Getpid() { // The main thread never exits, and /proc/self describes it.
 			defer runtime.UnlockOSThread()
 			found <- DeniedAfterDrop(needs)
 			return
 		}
 		var none [2]unix.CapUserData
-		_ = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]) // anybody may have less
+		_ = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]) // Dropping capabilities is always permitted.
 		found <- denied(needs)
 	}()
 	return <-found

@@ -4,7 +4,7 @@ package privilege
 
 import "sheaf/engine"
 
-// dropCapabilities has none to drop: a gateway is its user here, who need not be root.
+// dropCapabilities does nothing, because only Linux has capabilities.
 func dropCapabilities(uint32) error { return nil }
 
 // DeniedAfterDrop returns the files that a running gateway could not access.

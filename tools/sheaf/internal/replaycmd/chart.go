@@ -12,7 +12,7 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// The area of a chart within its axes, in the units of the SVG in report.html.
+// These are the dimensions of a chart's plot area, in the SVG units of report.html.
 const chartWidth, chartHeight = 380, 150
 
 // A chart is a line of points, or bars. Its origin is where the axes meet, so that Y is 0 or less.
@@ -23,14 +23,14 @@ type chart struct {
 	BarWidth           float64
 }
 
-// A chartMark is a place in a chart with a text.
+// A chartMark is a labelled position in a chart.
 type chartMark struct {
 	X, Y   float64
 	Text   string
 	Chosen bool
 }
 
-// scaled returns how long v is where whole has a length, to a tenth.
+// scaled maps v from the range 0..whole to 0..length, rounded to one decimal.
 func scaled(v, whole, length float64) float64 {
 	if whole <= 0 {
 		return 0
@@ -38,7 +38,8 @@ func scaled(v, whole, length float64) float64 {
 	return math.Round(10*length*v/whole) / 10
 }
 
-// tickStep returns 1, 2 or 5 times a power of ten, of which at most five reach top.
+// tickStep returns the smallest step of 1, 2 or 5 times a power of ten that reaches top in five
+// ticks.
 func tickStep(top float64) float64 {
 	power := math.Pow10(int(math.Floor(math.Log10(top / 5))))
 	for _, n := range []float64{1, 2, 5} {
@@ -49,7 +50,7 @@ func tickStep(top float64) float64 {
 	return 10 * power
 }
 
-// fit gives the chart a vertical axis from 0 to least or more, and turns the marks' values in Y into places.
+// fit adds a vertical axis from 0 to least or more, and converts the marks' Y values to positions.
 func (c *chart) fit(marks []chartMark, least float64, text func(float64) string) {
 	top := least
 	for _, m := range marks {
@@ -68,11 +69,11 @@ func (c *chart) fit(marks []chartMark, least float64, text func(float64) string)
 // windowText writes a window in milliseconds, without the unit.
 func windowText(d time.Duration) string { return fmt.Sprint(float64(d) / float64(time.Millisecond)) }
 
-// windowCharts returns the curves of bytes and of waits. Most happens among the short windows,
-// so the axis is logarithmic.
+// windowCharts plots bytes and delay against the batching window. The axis is logarithmic, because
+// the curves change most at short windows.
 func windowCharts(windows []replay.WindowReport) []chart {
-	bytes := chart{Title: "Bytes on the link", Axis: "window, ms", Class: "after"}
-	waits := chart{Title: "Added wait of a packet, mean", Axis: bytes.Axis, Class: "wait"}
+	bytes := chart{Title: "Bytes with sheaf", Axis: "window, ms", Class: "after"}
+	waits := chart{Title: "Mean added delay per packet", Axis: bytes.Axis, Class: "wait"}
 	place := func(w replay.WindowReport) float64 { return math.Log1p(1000 * w.Window.Seconds()) }
 	for _, w := range windows {
 		x, text := scaled(place(w), place(windows[len(windows)-1]), chartWidth), windowText(w.Window)
@@ -88,7 +89,7 @@ func windowCharts(windows []replay.WindowReport) []chart {
 	return []chart{bytes, waits}
 }
 
-// timelineCharts returns before and after over time.
+// timelineCharts plots the byte rate over time, without and with sheaf.
 func timelineCharts(t *replay.Timeline) []chart {
 	steps := float64(max(len(t.Steps), 1))
 	length, unit := steps*t.Step.Seconds(), "seconds"
@@ -101,12 +102,12 @@ func timelineCharts(t *replay.Timeline) []chart {
 		}
 		length, unit = length/larger.of, larger.unit
 	}
-	before := chart{Title: "Before", Axis: unit, Class: "before", BarWidth: scaled(0.85, steps, chartWidth)}
+	before := chart{Title: "Without sheaf", Axis: unit, Class: "before", BarWidth: scaled(0.85, steps, chartWidth)}
 	for at := 0.0; at <= length; at += tickStep(length) {
 		before.XTicks = append(before.XTicks, chartMark{X: scaled(at, length, chartWidth), Text: fmt.Sprintf("%.6g", at)})
 	}
 	after := before
-	after.Title, after.Class = "After", "after"
+	after.Title, after.Class = "With sheaf", "after"
 	for i, s := range t.Steps {
 		x, text := scaled(float64(i), steps, chartWidth), fmt.Sprintf("at %.4g %s", length*float64(i)/steps, unit)
 		before.Bars = append(before.Bars, chartMark{X: x, Y: float64(s.BytesIn) / t.Step.Seconds(), Text: text})

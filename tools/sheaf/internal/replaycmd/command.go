@@ -19,14 +19,14 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// The most that the options take.
+// These are the upper limits of the flags.
 const (
 	maxWait     = time.Hour
 	maxOverhead = 1 << 16
 	maxLevel    = 22
 )
 
-// options are the options of `sheaf replay`, as given.
+// options holds the flags of "sheaf replay".
 type options struct {
 	linkOptions
 	json                   bool
@@ -46,47 +46,42 @@ type options struct {
 	guests                 []string
 }
 
+// New returns the replay subcommand.
 func New() *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "replay {FILE... | --live IFACE}",
-		Short: "Run captures through two gateways in memory: what it would save",
-		Long: `Replay runs captures through two gateways in memory, compares every packet that
-comes out with the one that went in, byte for byte, and shows what would have
-crossed the link. Of files, it needs no root and opens no socket.
+		Short: "Estimate the savings for a packet capture",
+		Long: `Run captures through two gateways in memory, verify that every packet is rebuilt byte
+for byte, and report how many bytes would have crossed the link. Replaying files
+needs no root privileges and opens no sockets.
 
-A FILE is a pcap or pcapng capture, plain, gzipped or zstd; - is standard input. Each
-file gets gateways of its own, which know nothing at its start.
+FILE is a pcap or pcapng capture, optionally compressed with gzip or zstd. Use - for
+standard input. Each file starts with empty compression state. A packet that was
+captured on several interfaces counts once.
 
---live listens to an interface in place of files, until ^C. It carries and sends
-nothing, and needs Linux and CAP_NET_RAW.
+"Without sheaf" counts the original IP packets. "With sheaf" counts the tunnel's IP
+packets, including transport headers, ACKs and keepalives, but not tunnel set-up.
+"Per message" divides by the messages that have a topic or a payload. The bytes of
+ACKs and pings are included, but they do not count as messages.
 
---html also writes one page that needs no network: before and after by direction,
-protocol, event and device, bytes and waits with windows from 0 to 100 ms, where the
-rest goes, a timeline. Each window is a replay, so it takes eight times as long.
+TLS is decrypted if the capture includes the ClientHello and the session keys are
+known, either from --keylog or from a pcapng Decryption Secrets Block.
 
-"On the link" is IP bytes between gateways that are connected: frames in thin
-datagrams or on the stream, the carrier's acknowledgements and its keepalives. With
---price or --budget it is told as money too, and as a month of the same. "A
-message" divides by the messages about an event, or with content where no event can
-be told: not by acknowledgements, pings and the like, though their bytes count.
+--live captures from an interface until you press Ctrl-C. It sends nothing, and
+requires Linux and CAP_NET_RAW.
 
-TLS is opened where the secrets of its connections are known, from their ClientHello
-on: those that a pcapng capture brings in Decryption Secrets Blocks, and those in a
-key log (SSLKEYLOGFILE) that --keylog names.
+--html writes a self-contained report with charts. It also tries batching windows
+from 0 to 100 ms, so it takes about eight times as long.
 
-What a capture of all interfaces has more than once counts once.
+--guests adds a table of virtual machines. The bytes of a frame are divided among
+its packets in proportion to their sizes.
 
---guests has a table of the virtual machines behind a gateway, by name: how much of
-each went in and crossed the link, and shared frames with others. The bytes of a
-frame are shared out among its packets by their sizes.
+--compare adds the results for header compression alone (an optimistic model of
+ROHC) and for one zstd stream per direction, flushed with each frame.
 
---compare shows what the same packets would take at the same moments: plain,
-with header compression alone (a model after ROHC, and kind to it), and in one
-zstd stream a direction, flushed with each frame.
-
-Exit codes: 0, every packet that could be read came out identical, also from a
-damaged capture; 1, one did not; 2, the command line or a file could not be used.`,
+The exit code is 0 if every readable packet was rebuilt exactly, even in a damaged
+capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 		Example: `  sheaf replay monday.pcap.gz
   sheaf replay --window 20ms --ack-wait 100ms --compare monday.pcap
   sheaf replay --profile metered --price "4 EUR/GB" --budget "500 MB/month" monday.pcap
@@ -98,7 +93,7 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case o.live != "" && len(args) > 0:
-				return cli.UsageError(cmd, errors.New("--live listens in place of captures: expected no FILE beside it"))
+				return cli.UsageError(cmd, errors.New("--live cannot be combined with a capture file"))
 			case o.live != "" || len(args) > 0:
 			case o.html != "":
 				return cli.UsageError(cmd, errors.New("no capture given: --html names the page to write, as in --html report.html monday.pcap"))
@@ -124,29 +119,29 @@ damaged capture; 1, one did not; 2, the command line or a file could not be used
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVar(&o.json, "json", false, "print one JSON object a file, each on a line")
-	f.StringVar(&o.html, "html", "", "also write the report to `FILE` as a page with charts")
-	f.StringVar(&o.live, "live", "", "listen to the interface `IFACE`, or to any, until interrupted")
+	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
+	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
+	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
 	f.BoolVar(&o.compare, "compare", false, "compare with header compression and zstd streams; takes longer")
-	f.StringVar(&o.out, "out", "", "write the rebuilt packets to `FILE` as pcap, at the times they left; gzipped if it ends in .gz")
-	f.IntVar(&o.events, "events", 20, "rows of events, of guests and of devices in their tables")
-	f.DurationVar(&o.window, "window", 5*time.Millisecond, "how long a message may wait for others like it; 0: not at all")
-	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "a burst ends when nothing came for so long; 0: at once")
-	f.DurationVar(&o.ackWait, "ack-wait", 100*time.Millisecond, "how long an acknowledgement may wait to ride along; 0: not at all")
-	f.DurationVar(&o.pingWait, "ping-wait", 100*time.Millisecond, "how long a protocol's keepalive may wait for company; 0: not at all")
+	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
+	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests and devices")
+	f.DurationVar(&o.window, "window", 5*time.Millisecond, "maximum batching delay for a message; 0 disables batching")
+	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "idle time that ends a burst; 0 ends it immediately")
+	f.DurationVar(&o.ackWait, "ack-wait", 100*time.Millisecond, "maximum batching delay for an ACK; 0 sends it immediately")
+	f.DurationVar(&o.pingWait, "ping-wait", 100*time.Millisecond, "maximum batching delay for a protocol keepalive; 0 sends it immediately")
 	o.addFlags(cmd)
-	f.StringVar(&o.broker, "broker", "", "which end is the broker, `ADDR[:PORT]` (default: by protocol and port)")
-	f.StringArrayVar(&o.protocols, "protocol", nil, "a port's protocol, `NAME@PORT`, such as mqtt@1884; opaque@PORT leaves its messages alone; can be given again")
-	f.StringArrayVar(&o.keyLogs, "keylog", nil, "a `FILE` with secrets of the captures' TLS connections, in NSS's format; can be given again")
-	f.StringArrayVar(&o.guests, "guests", nil, "name the guests of this gateway's configuration `FILE`, or of what \"sheaf port list --json\" printed; can be given again")
-	f.StringSliceVar(&o.similarity, "similarity", nil, "what makes messages comparable: `LIST` of event, name, length, content; or none (default: all)")
-	f.StringVar(&o.compress, "compress", "3", "zstd `LEVEL` for what is left, 1 to 22; or off")
-	f.StringSliceVar(&o.isolate, "isolate", nil, "whose messages are not compared with those of others: `LIST` of prefixes; or flows")
+	f.StringVar(&o.broker, "broker", "", "the broker's `ADDR[:PORT]` (default: detected from protocol and port)")
+	f.StringArrayVar(&o.protocols, "protocol", nil, "assign a protocol to a port as `NAME@PORT`, such as mqtt@1884; opaque@PORT disables parsing; repeatable")
+	f.StringArrayVar(&o.keyLogs, "keylog", nil, "read TLS session keys from `FILE` (SSLKEYLOGFILE format, at most 64 MiB); repeatable")
+	f.StringArrayVar(&o.guests, "guests", nil, "read guest names from `FILE`, a configuration or the output of \"sheaf port list --json\" (at most 64 MiB); repeatable")
+	f.StringSliceVar(&o.similarity, "similarity", nil, "match similar messages by this `LIST` of event, name, length and content, or none (default: all)")
+	f.StringVar(&o.compress, "compress", "3", "zstd `LEVEL` for the remaining bytes: 1 to 22, or off")
+	f.StringSliceVar(&o.isolate, "isolate", nil, "compress each prefix in this `LIST` separately; \"flows\" separates every flow")
 	f.IntVar(&o.pad, "pad", 0, "pad frames to a multiple of `BYTES`, a power of two up to 1024")
 	return cmd
 }
 
-// config checks the options and makes them a configuration.
+// config validates the flags and converts them to a replay configuration.
 func (o *options) config() (replay.Config, error) {
 	cfg := replay.Config{Overhead: o.overhead, Compare: o.compare, Survey: o.html != ""}
 	var err error
@@ -208,7 +203,7 @@ func (o *options) lane() (aggregate.Config, error) {
 	return cfg, err
 }
 
-// orOff turns "none", which is 0 here, into what it is in an aggregate.Config.
+// orOff converts a flag's 0, which means off, to the negative value that aggregate.Config expects.
 func orOff(d time.Duration) time.Duration {
 	if d == 0 {
 		return -1

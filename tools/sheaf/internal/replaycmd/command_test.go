@@ -92,7 +92,7 @@ func TestCommandLine(t *testing.T) {
 		{"isolated and padded", []string{"replay", "--isolate", "flows", "--pad", "64", good}, 0, "  padding  ", nil},
 		{"none and more", []string{"replay", "--similarity", "none,event", good}, 2, "", []string{"none goes with nothing else"}},
 		{"bad level", []string{"replay", "--compress", "23", good}, 2, "", []string{`"23": expected a zstd level from 1 to 22, or off`}},
-		{"two outputs", []string{"replay", "--out", "x.pcap", good, good}, 2, "", []string{"--out takes the packets of one capture, not of 2"}},
+		{"two outputs", []string{"replay", "--out", "x.pcap", good, good}, 2, "", []string{"--out supports one capture, not 2"}},
 		{"output to stdout", []string{"replay", "--out", "-", good}, 2, "", []string{"--out -: expected the name of a file"}},
 		{"stdin twice", []string{"replay", "-", "-"}, 2, "", []string{"standard input was given twice"}},
 		{"missing", []string{"replay", missing}, 2, "", []string{missing, "cannot be opened: no such file"}},
@@ -101,7 +101,7 @@ func TestCommandLine(t *testing.T) {
 		{"empty", []string{"replay", empty}, 2, "", []string{empty, "the input is empty", "expected a pcap or pcapng"}},
 		{"header cut", []string{"replay", clitest.TempFile(t, "header.pcap", short[:20])}, 2, "", []string{"header.pcap", "expected a whole capture"}},
 		{"link type", []string{"replay", link}, 2, "", []string{link, "link type 252", "not supported; supported are"}},
-		{"cut", []string{"replay", cut}, 0, "all 1 came out identical", []string{cut, "packet 2", "what is before it was replayed"}},
+		{"cut", []string{"replay", cut}, 0, "all 1 came out identical", []string{cut, "packet 2", "the preceding packets were replayed"}},
 		{"absurd length", []string{"replay", absurd}, 0, "all 1 came out identical", []string{absurd, "packet 2 claims 4294967295 bytes"}},
 		{"no packets", []string{"replay", clitest.TempFile(t, "none.pcap", classic(101))}, 0, "nothing to replay", nil},
 		{"others go on", []string{"replay", missing, good, link, good}, 2, "1,886 of 1,886 packets came out identical", []string{missing, link}},
@@ -175,7 +175,7 @@ func TestOneFileFailsTheNextIsRead(t *testing.T) {
 	next := captured("fanout-10-ipv6.pcap.gz")
 	for n, want := range map[int]string{10: "the file header", len(short) - 5: "packet 2"} {
 		objects, got := replayJSONFrom(t, &broken{clitest.Failing{R: bytes.NewReader(short), N: n}}, "-", next)
-		if got.Code != cli.ExitUnusable || len(objects) != 2 || !strings.Contains(got.Stderr, "sheaf: -: sheaf itself failed at "+want+": ") {
+		if got.Code != cli.ExitUnusable || len(objects) != 2 || !strings.Contains(got.Stderr, "sheaf: -: internal error at "+want+": ") {
 			t.Fatalf("after %d bytes: %+v, want %q", n, got, want)
 		}
 		if e, ok := objects[0]["error"].(string); !ok || !strings.Contains(e, want) {

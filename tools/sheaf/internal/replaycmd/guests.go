@@ -6,20 +6,19 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
 
 	"sheaf/engine"
+	"sheaf/netstack/boundedfile"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// readGuests returns the names of guests by their addresses, as the files say: a gateway's
-// configuration, with its ports' addresses and those of its directory, or what "sheaf port
-// list --json" printed, with the addresses that were leased.
+// readGuests returns guest names by address. Each file is a gateway's configuration or the output
+// of "sheaf port list --json". Only the latter includes leased addresses.
 func readGuests(paths []string) (map[netip.Addr]string, error) {
 	names := make(map[netip.Addr]string)
 	for _, path := range paths {
-		b, err := os.ReadFile(path)
+		b, err := boundedfile.Read(path, engine.MaxConfigSize)
 		if err != nil {
 			return nil, fmt.Errorf("--guests: %w", err)
 		}
@@ -33,7 +32,7 @@ func readGuests(paths []string) (map[netip.Addr]string, error) {
 			return nil, fmt.Errorf("--guests %s: %w", path, err)
 		}
 		if len(names) == before {
-			return nil, fmt.Errorf("--guests %s: no guest in it has an address; leases are in what \"sheaf port list --json\" prints", path)
+			return nil, fmt.Errorf("--guests %s: no guest in it has an address; for leased addresses, use the output of \"sheaf port list --json\"", path)
 		}
 	}
 	return names, nil
@@ -43,7 +42,7 @@ func readGuests(paths []string) (map[netip.Addr]string, error) {
 func addListed(names map[netip.Addr]string, b []byte) error {
 	var ports []engine.PortStatus
 	if err := json.Unmarshal(b, &ports); err != nil {
-		return fmt.Errorf("expected a configuration, or what \"sheaf port list --json\" prints: %w", err)
+		return fmt.Errorf("expected a configuration or the output of \"sheaf port list --json\": %w", err)
 	}
 	for i := range ports {
 		for _, a := range ports[i].Addresses {
@@ -59,7 +58,7 @@ func addConfigured(names map[netip.Addr]string, path string) error {
 	if err != nil {
 		return err
 	}
-	ports, _ := engine.InspectPorts(cfg) // what is wrong with sockets does not matter here
+	ports, _ := engine.InspectPorts(cfg) // Socket problems do not affect a replay.
 	for i := range ports {
 		for _, a := range ports[i].Addresses() {
 			names[a] = ports[i].Name
@@ -68,12 +67,12 @@ func addConfigured(names map[netip.Addr]string, path string) error {
 	return nil
 }
 
-// writeReplayedGuests writes a row for each guest, at most so many.
+// writeReplayedGuests writes a table of at most limit guests.
 func writeReplayedGuests(w io.Writer, p *replay.Report, limit int) {
 	if len(p.Guests) == 0 {
 		return
 	}
-	t := display.NewTable("by guest", "\tpackets", "\tin frames with others'", "\tin", "\tin frames", "\ton the link", "\t")
+	t := display.NewTable("by guest", "\tpackets", "\tin shared frames", "\twithout sheaf", "\tin frames", "\twith sheaf", "\tratio")
 	for i := range p.Guests {
 		g := &p.Guests[i]
 		if i == limit {

@@ -1,11 +1,13 @@
 package replaycmd
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -77,5 +79,13 @@ func TestReplayGuestsOfConfiguration(t *testing.T) {
 		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "--guests") || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%s: %+v", name, got)
 		}
+	}
+}
+
+func TestGuestsFileAtSizeLimit(t *testing.T) {
+	list := bytes.Repeat([]byte{' '}, engine.MaxConfigSize)
+	copy(list, `[{"name":"meter","addresses":["10.1.1.1"]}]`)
+	if names, err := readGuests([]string{clitest.TempFile(t, "ports.json", list)}); err != nil || len(names) != 1 {
+		t.Errorf("%v, %v", names, err)
 	}
 }

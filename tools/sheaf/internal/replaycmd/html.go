@@ -25,11 +25,11 @@ import (
 //go:embed report.html
 var reportTemplate string
 
-// checkHTML tells why no page should be written to a path, before hours of listening are lost to
-// that. It leaves all as it is.
+// checkHTML checks that the report can be written to path, so that a long live capture is not
+// wasted. It leaves the file unchanged.
 func checkHTML(path string) error {
 	info, err := os.Stat(path)
-	if err == nil && !info.Mode().IsRegular() && !info.IsDir() { // a pipe, a device
+	if err == nil && !info.Mode().IsRegular() && !info.IsDir() { // The path is a pipe or a device.
 		return nil
 	}
 	absent := errors.Is(err, fs.ErrNotExist)
@@ -48,7 +48,7 @@ func checkHTML(path string) error {
 	return nil
 }
 
-// writeHTML writes the page of a report with a Survey.
+// writeHTML writes the HTML report. The report must include a Survey.
 func (r *runner) writeHTML(p *replay.Report) error {
 	var b bytes.Buffer
 	if err := template.Must(template.New("").Parse(reportTemplate)).Execute(&b, newReportPage(p, r.opts)); err != nil {
@@ -57,7 +57,8 @@ func (r *runner) writeHTML(p *replay.Report) error {
 	return os.WriteFile(r.opts.html, b.Bytes(), 0o666)
 }
 
-// A reportPage is what report.html shows. All is plain text, which the template escapes.
+// A reportPage is the data for report.html. Its strings are plain text, which the template
+// escapes.
 type reportPage struct {
 	Name, Answer, Settings string
 	Verdict, Hints         []string
@@ -70,22 +71,24 @@ type reportPage struct {
 	Start                  string
 }
 
-// A figure is a number that stands alone.
+// A figure is a headline number.
 type figure struct{ Title, Value, Note string }
 
-// A comparison is a table of before and after.
+// A comparison is a table of bytes without and with sheaf.
 type comparison struct {
 	Title, Note, Counted string // Counted is the heading of Count, if there is one
 	Rows                 []comparedRow
+	AfterHeading         string // AfterHeading replaces the heading "with sheaf".
+	NoRatio              bool   // NoRatio is set if the rows exclude transport overhead.
 }
 
-// A comparedRow is a row of one. Its bars are in percent of the table's longest.
+// A comparedRow is a row of a comparison. Its bars are percentages of the longest bar.
 type comparedRow struct {
 	Name, Detail, Count, Before, After, Ratio, Share, Month string
 	BeforeBar, AfterBar                                     float64
 }
 
-// A windowRow is a point of the curves.
+// A windowRow holds the result for one batching window.
 type windowRow struct {
 	Window, After, Change, Mean, Longest, Month string
 	Chosen                                      bool
@@ -125,12 +128,12 @@ func newReportPage(p *replay.Report, o *options) *reportPage {
 	return page
 }
 
-// headline says in a sentence whether it would pay.
+// headline states in one sentence whether sheaf would help.
 func headline(p *replay.Report) string {
 	in, link := float64(p.BytesIn), float64(p.BytesWire)
 	switch {
 	case !p.Exact():
-		return "Packets came out different: do not rely on these figures."
+		return "Some packets were rebuilt incorrectly: do not rely on these figures."
 	case in == 0:
 		return "There was nothing to replay."
 	case link > in:
@@ -141,7 +144,7 @@ func headline(p *replay.Report) string {
 	return fmt.Sprintf("Yes: the link would carry %.1f%% fewer bytes.", math.Floor(1000*(1-link/in))/10)
 }
 
-// monthOf writes what bytes of a capture come to in 30 days: money, where there is a price.
+// monthOf projects bytes of the capture to 30 days, and formats them as money if a price is set.
 func monthOf(p *replay.Report, bytes float64) string {
 	switch month, ok := p.Monthly(bytes); {
 	case !ok:
@@ -155,24 +158,27 @@ func monthOf(p *replay.Report, bytes float64) string {
 
 func figuresOf(p *replay.Report, chosen replay.WindowReport) []figure {
 	in, link := float64(p.BytesIn), float64(p.BytesWire)
-	month := figure{"Saved a month", monthOf(p, math.Abs(in-link)), monthOf(p, link) + " in place of " + monthOf(p, in)}
+	month := figure{"Projected monthly saving", monthOf(p, math.Abs(in-link)), monthOf(p, link) + " instead of " + monthOf(p, in)}
 	if link > in {
-		month.Title = "Dearer a month"
+		month.Title = "Projected monthly increase"
 	}
 	if _, ok := p.Monthly(link); !ok {
-		month.Note = "the capture is too short to tell"
-	} else if b := p.Bill; b != nil && b.Tariff.Budget > 0 {
-		month.Note += fmt.Sprintf("; %d%% of the budget of %s", 100*b.Month.Bytes/uint64(b.Tariff.Budget), display.Size(float64(b.Tariff.Budget)))
+		month.Note = "the capture is too short for a projection"
+	} else {
+		month.Note = "extrapolated from " + captureLength(p) + " of traffic: " + month.Note
+		if b := p.Bill; b != nil && b.Tariff.Budget > 0 {
+			month.Note += fmt.Sprintf("; %d%% of the budget of %s", 100*b.Month.Bytes/uint64(b.Tariff.Budget), display.Size(float64(b.Tariff.Budget)))
+		}
 	}
 	return []figure{
-		{"Before", display.Size(in), display.Count(p.Packets-p.Skipped, "packet")},
-		{"After", display.Size(link), display.Ratio(in, link) + ", in " + display.Count(p.CarrierPackets, "packet")},
+		{"Without sheaf", display.Size(in), display.Count(p.Packets-p.Skipped, "packet")},
+		{"With sheaf", display.Size(link), display.Ratio(in, link) + ", in " + display.Count(p.CarrierPackets, "packet")},
 		month,
-		{"Added wait", display.Milliseconds(chosen.MeanWait), "in the mean; at most " + display.Milliseconds(chosen.LongestWait)},
+		{"Added delay", display.Milliseconds(chosen.MeanWait), "on average; at most " + display.Milliseconds(chosen.LongestWait)},
 	}
 }
 
-// comparisonsOf returns the tables of before and after, with at most so many events and devices.
+// comparisonsOf returns the comparison tables, with at most limit topics and devices.
 func comparisonsOf(p *replay.Report, limit int) []comparison {
 	up, down := &p.Directions.Up, &p.Directions.Down
 	directions := []view.Portion{
@@ -187,7 +193,7 @@ func comparisonsOf(p *replay.Report, limit int) []comparison {
 		protocols = append(protocols, view.Portion{Name: r.Protocol, Count: r.Messages, In: r.BytesIn, Link: r.BytesWire})
 		messages.Add(protocols[len(protocols)-1])
 	}
-	protocols = append(protocols, view.Portion{Name: "(no message)", Detail: "bare TCP segments, verbatim packets, frames themselves",
+	protocols = append(protocols, view.Portion{Name: "(no message)", Detail: "bare TCP segments, verbatim packets and framing",
 		In: p.BytesIn - min(messages.In, p.BytesIn), Link: max(float64(p.BytesWire)-messages.Link, 0)})
 	for _, r := range p.Rows {
 		if r.Event != "" || r.Rest {
@@ -196,40 +202,40 @@ func comparisonsOf(p *replay.Report, limit int) []comparison {
 		}
 	}
 	for _, d := range p.Survey.Devices {
-		address, _ := d.Address.MarshalText() // empty for the others
+		address, _ := d.Address.MarshalText() // The row of unlisted devices has no address.
 		devices = append(devices, view.Portion{Name: string(address), Detail: display.Escape(d.Name), Count: d.Packets, In: d.BytesIn, Link: d.BytesWire})
 	}
 	all := []comparison{
 		comparison{Title: "By direction", Counted: "packets"}.of(p, directions),
 		comparison{Title: "By protocol", Counted: "messages"}.of(p, protocols),
-		comparison{Title: "By event", Counted: "messages", Note: "Topics, subjects and channels, most bytes first."}.of(p, view.Top(events, limit)),
-		comparison{Title: "By device", Counted: "packets", Note: "Addresses at the clients' end, both ways. The bytes of a frame are shared out among its packets by their sizes."}.of(p, view.Top(devices, limit)),
+		comparison{Title: "By topic", Counted: "messages", Note: "Topics, subjects and channels, most bytes first."}.of(p, view.Top(events, limit)),
+		comparison{Title: "By device", Counted: "packets", Note: "Client addresses, both directions. The bytes of a frame are divided among its packets by size."}.of(p, view.Top(devices, limit)),
 	}
 	for _, v := range p.Compare {
 		rivals = append(rivals, view.Portion{Name: strings.Replace(v.Name, "-", " ", 1), In: p.BytesIn, Link: float64(v.BytesWire)})
 	}
 	if rivals != nil {
-		all = append(all, comparison{Title: "In place of sheaf", Note: "The share is of what sheaf takes."}.of(p, rivals))
+		all = append(all, comparison{Title: "Alternatives to sheaf", AfterHeading: "with the alternative", Note: "The share is relative to the bytes with sheaf."}.of(p, rivals))
 	}
 	return all
 }
 
-// breakdownOf returns what the bytes that are left on the link are for, most first.
+// breakdownOf divides the bytes on the link by purpose, largest first.
 func breakdownOf(p *replay.Report) comparison {
 	details := map[string]string{
-		"headers": "IP, TCP and UDP around messages", "acknowledgements": "of TCP and of the protocols", "topics": "with kinds and lengths",
-		"bodies": "what is new in messages, or encrypted", "verbatim": "packets carried as they are", "frames": "their lengths, digests and clocks",
-		replay.PartCarrier: "the tunnel's headers, acknowledgements and keepalives",
+		"headers": "IP, TCP and UDP", "acknowledgements": "TCP and pub-sub ACKs", "topics": "with message types and lengths",
+		"bodies": "new or encrypted payload", "verbatim": "packets sent unchanged", "frames": "frame lengths, digests and timestamps",
+		replay.PartCarrier: "transport headers, ACKs and keepalives",
 	}
 	var parts []view.Portion
 	for _, part := range replay.Parts() {
 		if s := p.Where[part]; s != (replay.Share{}) {
-			parts = append(parts, view.Portion{Name: part, Detail: details[part], In: s.BytesIn, Link: s.BytesWire})
+			parts = append(parts, view.Portion{Name: partName(part), Detail: details[part], In: s.BytesIn, Link: s.BytesWire})
 		}
 	}
 	slices.SortStableFunc(parts, func(a, b view.Portion) int { return cmp.Compare(b.Link, a.Link) })
-	c := comparison{Title: "Where the rest goes", Note: "What the " + display.Size(float64(p.BytesWire)) + " on the link are for."}.of(p, parts)
-	for i := range c.Rows { // beside what was before, these bars would be too short to tell apart
+	c := comparison{Title: "What remains on the link", NoRatio: true, Note: "A breakdown of the " + display.Size(float64(p.BytesWire)) + " that sheaf would send."}.of(p, parts)
+	for i := range c.Rows { // On the scale of the original bytes, these bars would be too short.
 		c.Rows[i].BeforeBar, c.Rows[i].AfterBar = 0, scaled(parts[i].Link, parts[0].Link, 100)
 	}
 	return c

@@ -8,7 +8,7 @@ import (
 	"sheaf/tools/replay"
 )
 
-var errNoHTML = errors.New("the slim build writes no page; replay a capture with the full build")
+var errNoHTML = errors.New("the slim build cannot write HTML reports; use the full build")
 
 func checkHTML(string) error { return errNoHTML }
 

@@ -36,10 +36,10 @@ func replayHTML(t *testing.T, args ...string) (string, object) {
 func TestHTML(t *testing.T) {
 	text, o := replayHTML(t, "--price", "4 EUR/GB", "--profile", "metered", "--events", "3", captured("fanout-20-qos1.pcap.gz"))
 	link, month := display.Size(o["bytes_wire"].(float64)), func(key string) float64 { return 4 * o[key].(float64) / 1e9 * 30 * 86400 / o["seconds"].(float64) }
-	clitest.WantWords(t, text, "Yes: the link", "all 3,480 came out identical", "Before 294.2 kB", "After "+link,
-		fmt.Sprintf("%.2f EUR in place of %.2f EUR", month("bytes_wire"), month("bytes_in")),
-		"up to the broker 1,780", "after mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
-		"today 20 ms: "+link, "20 ms, today's choice "+link, " 0 ms: ", " 100 ms: ", "carrier the tunnel's", "at 0 seconds: ")
+	clitest.WantWords(t, text, "Yes: the link", "all 3,480 came out identical", "extrapolated from only 3.7 s of traffic", "Without sheaf 294.2 kB", "With sheaf "+link,
+		fmt.Sprintf("%.2f EUR instead of %.2f EUR", month("bytes_wire"), month("bytes_in")),
+		"up to the broker 1,780", "month mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
+		"current 20 ms: "+link, "20 ms, current setting "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
 }
 
 // All windows have the secrets that a capture brings.
@@ -59,7 +59,7 @@ func TestHTMLOfOddCaptures(t *testing.T) {
 	packet := append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
 		0x90, 0, 0x07, 0x5b, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)
 	text, _ := replayHTML(t, clitest.TempFile(t, "<img>\x1b.pcap", classic(101, packet)))
-	clitest.WantWords(t, text, `</bdi><script>\u{202e}"&`, `<img>\x1b.pcap`, "No: the link", "too short to tell", "10.1.1.1")
+	clitest.WantWords(t, text, `</bdi><script>\u202e"&`, `<img>\x1b.pcap`, "No: the link", "too short for a projection", "10.1.1.1")
 	text, _ = replayHTML(t, clitest.TempFile(t, "empty.pcap", classic(101)))
 	clitest.WantWords(t, text, "There was nothing to replay")
 	replayHTML(t, captured("odd.pcap"))
@@ -69,15 +69,15 @@ func TestHTMLAndLiveRefuse(t *testing.T) {
 	content := classic(101, datagram("one"))
 	capture, page := clitest.TempFile(t, "a.pcap", content), filepath.Join(t.TempDir(), "report.html")
 	for want, args := range map[string][]string{
-		"names the page to write":   {"--html", capture},
-		"would overwrite a capture": {"--html", capture, capture},
-		"not of 2":                  {"--html", page, capture, capture},
-		"a file of its own":         {"--html", page, "--out", page, capture},
-		"cannot be written":         {"--html", filepath.Join(page, "x"), "--live", "absent0"},
-		"no space left":             {"--html", "/dev/full", capture},
-		"no such interface":         {"--html", page, "--live", "absent0"},
-		"no FILE beside it":         {"--live", "absent0", capture},
-		"not those of --live":       {"--live", "absent0", "--out", page},
+		"names the page to write":      {"--html", capture},
+		"would overwrite a capture":    {"--html", capture, capture},
+		"not 2":                        {"--html", page, capture, capture},
+		"a separate file":              {"--html", page, "--out", page, capture},
+		"cannot be written":            {"--html", filepath.Join(page, "x"), "--live", "absent0"},
+		"no space left":                {"--html", "/dev/full", capture},
+		"no such interface":            {"--html", page, "--live", "absent0"},
+		"combined with a capture file": {"--live", "absent0", capture},
+		"combined with --live":         {"--live", "absent0", "--out", page},
 	} {
 		if got := sheaf(t, nil, append([]string{"replay"}, args...)...); got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%q: %+v, want %q", args, got, want)

@@ -19,7 +19,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// linkOptions are those of `sheaf replay` about the gateways and the link between them.
+// linkOptions holds the flags that describe the gateways and the link between them.
 type linkOptions struct {
 	path           string
 	profile        string
@@ -29,21 +29,21 @@ type linkOptions struct {
 	rtt, keepalive time.Duration
 	overhead       int
 
-	flat    bool           // overhead was given
-	gateway *engine.Config // that of path, or an empty one; with the profile, price and budget given
+	flat    bool           // flat is true if --carrier-overhead was given.
+	gateway *engine.Config // gateway is the --config file, if any, with profile, price and budget applied.
 }
 
 func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVarP(&o.path, "config", "c", "", "take the options that are not given from a gateway's configuration `FILE`")
-	f.StringVar(&o.profile, "profile", "", "`NAME` of the defaults for --window, --ack-wait, --ping-wait and --keepalive: default, or metered")
-	f.StringVar(&o.price, "price", "", "tell money at this `PRICE`, such as \"4 EUR/GB\"")
-	f.StringVar(&o.budget, "budget", "", "tell how much a month of the same takes of this `BUDGET`, such as \"500 MB/month\"")
-	f.StringVar(&o.carrier, "carrier", "quic", "`NAME` of the carrier: quic, tls or plain")
-	f.BoolVar(&o.ipv6, "ipv6", false, "the carrier runs over IPv6")
-	f.DurationVar(&o.rtt, "rtt", 20*time.Millisecond, "the link's round trip: the longer, the fewer frames may go in thin datagrams")
-	f.DurationVar(&o.keepalive, "keepalive", tunnel.DefaultKeepAlive, "after how long an idle carrier gives a sign of life; 0: never")
-	f.IntVar(&o.overhead, "carrier-overhead", 0, "in place of a carrier: so many `BYTES` for each 1350 of a frame begun, and nothing else")
+	f.StringVarP(&o.path, "config", "c", "", "take defaults from a gateway's configuration `FILE`")
+	f.StringVar(&o.profile, "profile", "", "profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
+	f.StringVar(&o.price, "price", "", "show costs at this `PRICE`, such as \"4 EUR/GB\"")
+	f.StringVar(&o.budget, "budget", "", "compare a 30-day projection with this `BUDGET`, such as \"500 MB/month\"")
+	f.StringVar(&o.carrier, "carrier", "quic", "transport `NAME`: quic, tls or plain")
+	f.BoolVar(&o.ipv6, "ipv6", false, "assume that the transport runs over IPv6")
+	f.DurationVar(&o.rtt, "rtt", 20*time.Millisecond, "round-trip time of the link; a longer one allows fewer thin datagrams")
+	f.DurationVar(&o.keepalive, "keepalive", tunnel.DefaultKeepAlive, "keepalive interval of an idle transport; 0 disables keepalives")
+	f.IntVar(&o.overhead, "carrier-overhead", 0, "replace the transport model with a fixed overhead of `BYTES` per packet of up to 1350 frame bytes")
 	for _, other := range []string{"carrier", "ipv6", "rtt", "keepalive"} {
 		cmd.MarkFlagsMutuallyExclusive("carrier-overhead", other)
 	}
@@ -80,7 +80,7 @@ func (o *options) inherit(given func(flag string) bool) (err error) {
 	setUnless(given("pad"), &o.pad, c.Pad)
 	setUnless(given("protocol"), &o.protocols, c.Protocols)
 	setUnless(given("ipv6"), &o.ipv6, slices.ContainsFunc(c.Peers, func(p engine.Peer) bool {
-		endpoint, _ := netip.ParseAddrPort(p.Endpoint) // a name is not looked up
+		endpoint, _ := netip.ParseAddrPort(p.Endpoint) // Host names are not resolved.
 		return endpoint.Addr().Is6()
 	}))
 	if len(c.Carrier) > 0 {
@@ -96,7 +96,7 @@ func setUnless[T any](keep bool, option *T, value T) {
 	}
 }
 
-// link checks the options of the link. It is nil where a flat overhead stands for it.
+// link validates the link flags. It returns nil if a fixed overhead replaces the link model.
 func (o *linkOptions) link() (*replay.Link, error) {
 	carrier, err := tunnel.ParseCarrier(o.carrier)
 	switch {
@@ -118,7 +118,7 @@ func (o *linkOptions) link() (*replay.Link, error) {
 	}, nil
 }
 
-// price gives a report its bill, if one is asked for, with the month of the configuration's gateway.
+// price adds costs to a report if they were requested, including the gateway's usage this month.
 func (r *runner) price(p *replay.Report) {
 	c := r.opts.gateway
 	if c.MonthPath() == "" {
@@ -130,18 +130,19 @@ func (r *runner) price(p *replay.Report) {
 	if m, err := bill.Read(c.MonthPath(), time.Now()); err == nil {
 		p.Bill.SoFar = new(c.Tariff().Of(m.Bytes))
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		cli.PrintError(r.stderr, fmt.Errorf("the month so far is not known: %w", err))
+		cli.PrintError(r.stderr, fmt.Errorf("cannot read this month's usage: %w", err))
 	}
 }
 
 // writeBill writes what a capture would cost.
-func writeBill(w io.Writer, b *replay.Bill) {
+func writeBill(w io.Writer, p *replay.Report) {
+	b := p.Bill
 	if b == nil {
 		return
 	}
-	fmt.Fprintf(w, "\n  this capture: %s; plain would be %s\n", view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
+	fmt.Fprintf(w, "\n  this capture: %s; without sheaf %s\n", view.Priced(b.Link.Bytes, b.Tariff), view.Priced(b.Plain.Bytes, b.Tariff))
 	if b.Month.Bytes > 0 {
-		fmt.Fprintf(w, "  30 days of it: %s; plain would be %s\n", view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
+		fmt.Fprintf(w, "  30 days, extrapolated from %s: %s; without sheaf %s\n", captureLength(p), view.Monthly(b.Month.Bytes, b.Tariff), view.Priced(b.MonthPlain.Bytes, b.Tariff))
 	}
 	if b.SoFar != nil {
 		fmt.Fprintf(w, "  the gateway's month so far: %s\n", view.Monthly(b.SoFar.Bytes, b.Tariff))

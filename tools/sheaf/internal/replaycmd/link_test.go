@@ -59,7 +59,7 @@ func TestReplayBill(t *testing.T) {
 		}
 	}
 	text := sheaf(t, nil, append([]string{"replay"}, args...)...).Stdout
-	if !strings.Contains(text, "30 days of it: ") || !strings.Contains(text, "month so far: 250.0 MB, 1.00 EUR, 25% of the budget of 1.0 GB") {
+	if !strings.Contains(text, "30 days, extrapolated from only ") || !strings.Contains(text, "month so far: 250.0 MB, 1.00 EUR, 25% of the budget of 1.0 GB") {
 		t.Error(text)
 	}
 }

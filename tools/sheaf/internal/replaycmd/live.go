@@ -18,18 +18,18 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// liveFlows bounds the flows of a direction that are remembered: a replay may run for weeks, and
-// --html has sixteen gateways.
+// liveFlows limits the flows tracked per direction. A live replay may run for weeks, and --html
+// runs sixteen gateways.
 const liveFlows = 1 << 14
 
 // listen replays what passes an interface until the program is interrupted.
 func (r *runner) listen(name string) (*replay.Report, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second ^C does not wait for the report
+	context.AfterFunc(ctx, stop) // A second Ctrl-C exits without a report.
 	in, err := pcap.Listen(ctx, name)
 	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w; it takes CAP_NET_RAW: try sudo", err)
+		err = fmt.Errorf("%w; capturing requires CAP_NET_RAW: try sudo", err)
 	}
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (r *runner) listen(name string) (*replay.Report, error) {
 	defer in.Close()
 	secrets := keylog.NewStore(0)
 	defer secrets.Close()
-	for _, path := range r.opts.keyLogs { // the secrets that matter are yet to be written
+	for _, path := range r.opts.keyLogs { // The keys of new connections have not been written yet.
 		if fault := secrets.Follow(keylog.FileConfig{Path: path}).Status().Fault; fault != nil {
 			return nil, fmt.Errorf("--keylog %s: %w", display.Escape(path), fault)
 		}
@@ -50,7 +50,7 @@ func (r *runner) listen(name string) (*replay.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(r.stderr, "listening on %s, carrying nothing; ^C ends it with the report\n", display.Escape(name))
+	fmt.Fprintf(r.stderr, "listening on %s; press Ctrl-C to stop and print the report\n", display.Escape(name))
 	line := newLiveCounter(r.stderr)
 	defer line.ClearLine()
 	in.Idle = func() {
@@ -64,8 +64,8 @@ func (r *runner) listen(name string) (*replay.Report, error) {
 	return report, nil
 }
 
-// A liveCounter shows what has been counted so far: on a terminal in one line that changes, elsewhere
-// in a line a minute.
+// A liveCounter shows running totals. It updates one line on a terminal, and otherwise prints a
+// line per minute.
 type liveCounter struct {
 	*display.Screen
 	begun, shown time.Time
@@ -86,16 +86,16 @@ func (t *liveCounter) show(c replay.Counts, dropped uint64) {
 		line += ", " + display.Number(dropped) + " dropped"
 	}
 	if in, link := float64(c.BytesIn), float64(c.BytesWire); link > 0 {
-		line += fmt.Sprintf(", %s in, %s on the link, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
+		line += fmt.Sprintf(", %s without sheaf, %s with sheaf, %s", display.Size(in), display.Size(link), display.Ratio(in, link))
 	}
 	t.SetLine(line)
 }
 
-// dropWarning returns a line on the packets that a replay of an interface has missed, or nothing.
+// dropWarning describes the packets that a live capture missed. It returns "" if there were none.
 func dropWarning(p *replay.Report) string {
 	if p.Live == nil || p.Live.Dropped == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the kernel dropped %s of %s, which came too fast and are in no figure; capture to a file with tcpdump, and replay that",
+	return fmt.Sprintf("the kernel dropped %s of %s because they arrived too fast, and they are not counted; capture to a file with tcpdump and replay that",
 		display.Number(p.Live.Dropped), display.Count(p.Live.Dropped+p.Packets, "packet"))
 }

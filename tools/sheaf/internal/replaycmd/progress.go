@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/schollz/progressbar/v3"
-	"golang.org/x/term"
 
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -13,26 +12,24 @@ import (
 // progressAfter is how long a file must take before there is a progress bar.
 const progressAfter = 700 * time.Millisecond
 
-// A progress shows how far a file was read, on a terminal only. Nil shows
-// nothing.
+// A progress shows on a terminal how much of a file has been read. A nil progress shows nothing.
 type progress struct {
 	out   io.Writer
 	name  string
-	size  int64 // -1 if not known
+	size  int64 // size is -1 if it is unknown.
 	begun time.Time
 	bar   *progressbar.ProgressBar
 }
 
-// newProgress returns nil where out is no terminal.
+// newProgress returns nil if out is not a terminal.
 func newProgress(out io.Writer, name string, size int64) *progress {
-	f, ok := out.(interface{ Fd() uintptr })
-	if !ok || !term.IsTerminal(int(f.Fd())) {
+	if !display.NewScreen(out).IsTerminal() {
 		return nil
 	}
-	return &progress{out: out, name: display.Shorten(display.Escape(name), 30), size: size, begun: time.Now()}
+	return &progress{out: display.Raw(out), name: display.Shorten(display.Escape(name), 30), size: size, begun: time.Now()}
 }
 
-// at shows that so many bytes were read.
+// at updates the bar with the number of bytes read.
 func (p *progress) at(offset int64) {
 	if slim {
 		return
@@ -49,10 +46,10 @@ func (p *progress) at(offset int64) {
 			progressbar.OptionThrottle(100*time.Millisecond),
 			progressbar.OptionClearOnFinish())
 	}
-	p.bar.Set64(offset) // an error of a progress bar is nobody's
+	p.bar.Set64(offset) // A failure to draw does not affect the replay.
 }
 
-// end takes the bar away.
+// end erases the bar.
 func (p *progress) end() {
 	if slim {
 		return

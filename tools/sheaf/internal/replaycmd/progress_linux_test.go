@@ -43,7 +43,7 @@ func TestProgress(t *testing.T) {
 			if time.Sleep(time.Minute); line.due() {
 				line.show(replay.Counts{Packets: 20, BytesIn: 3000, Carried: replay.Carried{BytesWire: 100}}, 7)
 			}
-			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB in, 100 B on the link, 30x less")
+			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB without sheaf, 100 B with sheaf, 30x less")
 			if line.ClearLine(); strings.ContainsAny(out.String(), "\r\x1b") != terminal {
 				t.Errorf("%s: %q", path, out)
 			}

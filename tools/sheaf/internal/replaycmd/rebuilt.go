@@ -19,7 +19,7 @@ type rebuiltFile struct {
 	path string
 	file *os.File
 	buf  *bufio.Writer
-	zip  *gzip.Writer // nil where the file is plain
+	zip  *gzip.Writer // zip is nil if the file is uncompressed.
 	pcap *pcap.Writer
 }
 
@@ -65,7 +65,7 @@ func (o *rebuiltFile) close() error {
 	}
 	errs = append(errs, o.buf.Flush())
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("--out %s: %w", display.Escape(o.path), err) // discard removes it
+		return fmt.Errorf("--out %s: %w", display.Escape(o.path), err) // discard removes the file.
 	}
 	err := o.file.Close()
 	o.file = nil
@@ -80,7 +80,7 @@ func (o *rebuiltFile) discard() {
 	if o.file != nil {
 		info, err := o.file.Stat()
 		o.file.Close()
-		if err == nil && info.Mode().IsRegular() { // and no device or pipe
+		if err == nil && info.Mode().IsRegular() { // Devices and pipes must stay.
 			os.Remove(o.path)
 		}
 		o.file = nil

@@ -5,24 +5,24 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// writeReport writes a report for a person to read, with at most so many rows of
-// events. w keeps its errors.
+// writeReport writes the text report, with at most events rows of topics.
 func writeReport(w io.Writer, p *replay.Report, events int) {
 	writeVerdict(w, p)
 	if p.Packets == p.Skipped {
 		return
 	}
 	writeDirections(w, p)
-	writeBill(w, p.Bill)
+	writeBill(w, p)
 	writeBreakdown(w, p)
 	up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
-	view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // both ends see all hellos
+	view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // Both directions see every hello.
 	writeKinds(w, p)
 	writeTopics(w, p, events)
 	writeReplayedGuests(w, p, events)
@@ -31,23 +31,23 @@ func writeReport(w io.Writer, p *replay.Report, events int) {
 	}
 	fmt.Fprintln(w)
 	if p.BytesAcks+p.BytesKeepalives > 0 {
-		fmt.Fprintf(w, "  the gateways' own: %s of acknowledgements, %s of keepalives\n", display.Size(float64(p.BytesAcks)), display.Size(float64(p.BytesKeepalives)))
+		fmt.Fprintf(w, "  transport overhead includes %s of ACKs and %s of keepalives\n", display.Size(float64(p.BytesAcks)), display.Size(float64(p.BytesKeepalives)))
 	}
 	if p.Resent > 0 {
-		fmt.Fprintf(w, "  hosts would send about %s again for waiting, which count as overhead\n", display.Count(p.Resent, "segment"))
+		fmt.Fprintf(w, "  batching delay would make hosts retransmit about %s, counted as overhead\n", display.Count(p.Resent, "segment"))
 	}
-	fmt.Fprintln(w, "  frames sent because of:", display.Counts(p.FlushReasons))
-	fmt.Fprintln(w, "  compared with one of the same:", display.Counts(p.Similarity))
+	fmt.Fprintln(w, "  flush reasons:", display.Counts(p.FlushReasons))
+	fmt.Fprintln(w, "  similar messages matched by:", display.Counts(p.Similarity))
 	if replayed := p.Packets - p.Skipped; replayed < timedPackets {
-		fmt.Fprintf(w, "  time a packet: too short to tell, %s\n", display.Count(replayed, "packet"))
+		fmt.Fprintf(w, "  CPU time per packet: not measurable with only %s\n", display.Count(replayed, "packet"))
 	} else {
-		fmt.Fprintf(w, "  time a packet: %.1f µs to merge, %.1f µs to expand\n", p.EncodeNs/1000, p.DecodeNs/1000)
+		fmt.Fprintf(w, "  CPU time per packet: %.1f µs to merge, %.1f µs to rebuild\n", p.EncodeNs/1000, p.DecodeNs/1000)
 	}
 	writeHints(w, p)
 }
 
-// timedPackets is how many packets it takes for the time of one to be told: the first
-// ones pay for tables and buffers, about as much together as a thousand later ones.
+// timedPackets is the minimum number of packets for reporting CPU time. Allocating tables and
+// buffers at the start costs about as much as a thousand packets.
 const timedPackets = 2000
 
 // writeVerdict writes whether all packets came out identical.
@@ -58,11 +58,11 @@ func writeVerdict(w io.Writer, p *replay.Report) {
 	case replayed == 0:
 		fmt.Fprintln(w, "  nothing to replay")
 	case p.Exact() && p.Error != "":
-		fmt.Fprintf(w, "  broken off after %s of %s, which came out identical\n", display.Number(p.Identical), display.Number(replayed))
+		fmt.Fprintf(w, "  stopped after %s of %s, which came out identical\n", display.Number(p.Identical), display.Number(replayed))
 	case p.Exact():
 		fmt.Fprintf(w, "  all %s came out identical\n", display.Number(replayed))
 	default:
-		fmt.Fprintf(w, "  DIFFERENT: %s of %s came out otherwise than they went in\n", display.Number(p.Mismatched), display.Number(replayed))
+		fmt.Fprintf(w, "  DIFFERENT: %s of %s were rebuilt incorrectly\n", display.Number(p.Mismatched), display.Number(replayed))
 	}
 	if p.Skipped > 0 {
 		fmt.Fprintf(w, "  %s skipped: %s\n", display.Number(p.Skipped), display.Reasons(p.SkipReasons))
@@ -76,44 +76,44 @@ func writeVerdict(w io.Writer, p *replay.Report) {
 
 // writeDirections writes what went in and what would cross the link.
 func writeDirections(w io.Writer, p *replay.Report) {
-	t := display.NewTable("", "\tpackets", "\tmessages", "\tin", "\tframes", "\tin frames", "\tcarrier packets", "\ton the link", "\ta message", "\t")
+	t := display.NewTable("", "\tpackets", "\tmessages", "\twithout sheaf", "\tframes", "\tin frames", "\tlink packets", "\twith sheaf", "\tper message", "\tratio")
 	row := func(name string, c *replay.Counts, packets, messages uint64) {
 		t.Add(name, display.Number(packets), display.Number(messages), display.Size(float64(c.BytesIn)), display.Number(c.Frames),
 			display.Size(float64(c.BytesFrames)), display.Number(c.CarrierPackets), display.Size(float64(c.BytesWire)),
 			display.Average(float64(c.BytesWire), messages), display.Ratio(float64(c.BytesIn), float64(c.BytesWire)))
 	}
 	up, down := &p.Directions.Up, &p.Directions.Down
-	row("up to the broker", &up.Counts, up.Packets, up.EventMessages)
-	row("down from it", &down.Counts, down.Packets, down.EventMessages)
+	row("to the broker", &up.Counts, up.Packets, up.EventMessages)
+	row("from the broker", &down.Counts, down.Packets, down.EventMessages)
 	row("both", &p.Counts, up.Packets+down.Packets, up.EventMessages+down.EventMessages)
 	t.Write(w)
 }
 
-// writeBreakdown writes where the bytes went.
+// writeBreakdown divides the bytes by purpose. It has no ratios, because transport overhead is a
+// row of its own here, while a ratio always includes it.
 func writeBreakdown(w io.Writer, p *replay.Report) {
-	t := display.NewTable("where it went", "\tup: in", "\ton the link", "\tdown: in", "\ton the link", "\tof all", "\ta message", "\t")
+	t := display.NewTable("breakdown", "\tup: without sheaf", "\twith sheaf", "\tdown: without sheaf", "\twith sheaf", "\tshare", "\tper message")
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
-	names := map[string]string{"frames": "frames themselves", replay.PartCarrier: "carrier overhead"}
 	for _, part := range replay.Parts() {
 		up, down, both := p.Directions.Up.Where[part], p.Directions.Down.Where[part], p.Where[part]
 		if both == (replay.Share{}) {
 			continue
 		}
-		t.Add(cmp.Or(names[part], part),
+		t.Add(partName(part),
 			display.Size(float64(up.BytesIn)), display.Size(up.BytesWire), display.Size(float64(down.BytesIn)), display.Size(down.BytesWire),
 			fmt.Sprintf("%.0f%%", 100*both.BytesWire/float64(max(p.BytesWire, 1))),
-			display.Average(both.BytesWire, messages), display.Ratio(float64(both.BytesIn), both.BytesWire))
+			display.Average(both.BytesWire, messages))
 	}
 	t.Write(w)
 }
 
-// writeKinds writes what went through in messages of each kind.
+// writeKinds writes the traffic by message type.
 func writeKinds(w io.Writer, p *replay.Report) {
 	kinds := replay.SumRows(p.Rows, func(r *replay.Row) { r.Event, r.Rest = "", false })
 	if len(kinds) == 0 {
 		return
 	}
-	t := display.NewTable("by kind", "protocol", "message", "\tmessages", "\tin", "\ton the link", "\ta message", "\t")
+	t := display.NewTable("by type", "protocol", "message", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
 	for i := range kinds {
 		r := &kinds[i]
 		t.Add(append([]string{r.Direction.String(), view.ProtocolLabel(r.Protocol, encryptedBy(p, r)), cmp.Or(r.Name, "-")}, amounts(r)...)...)
@@ -121,23 +121,23 @@ func writeKinds(w io.Writer, p *replay.Report) {
 	t.Write(w)
 }
 
-// encryptedBy says whether the messages of a row hide what they carry.
+// encryptedBy reports whether the messages of a row are ciphertext.
 func encryptedBy(p *replay.Report, r *replay.Row) bool {
 	sum := p.Protocols[r.Protocol]
 	return sum != nil && view.IsCiphertext(sum.Encrypted, r.Name)
 }
 
-// writeTopics writes the events with most bytes, and the rest in one row.
+// writeTopics writes the topics with the most bytes, and sums the rest in one row.
 func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	var rest replay.Row
-	more, untold := 0, false
-	t := display.NewTable("by event", "protocol", "message", "event", "\tmessages", "\tin", "\ton the link", "\ta message", "\t")
+	more, uncounted := 0, false
+	t := display.NewTable("by topic", "protocol", "message", "topic", "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")
 	for i := range p.Rows {
 		switch r := &p.Rows[i]; {
 		case r.Rest:
-			untold = true
+			uncounted = true
 			rest.Add(r)
-		case r.Event == "": // those are among the kinds
+		case r.Event == "": // Messages without a topic appear only in the table by type.
 		case len(t.Rows) < limit:
 			event := display.Shorten(display.Escape(replay.EventText(r.Event)), view.MaxTopicWidth)
 			t.Add(append([]string{r.Direction.String(), r.Protocol, r.Name, event}, amounts(r)...)...)
@@ -149,8 +149,8 @@ func writeTopics(w io.Writer, p *replay.Report, limit int) {
 	if len(t.Rows) == 0 {
 		return
 	}
-	if more > 0 || untold {
-		t.Add(append([]string{"", "", "", view.OthersLabel(uint64(more), untold)}, amounts(&rest)...)...)
+	if more > 0 || uncounted {
+		t.Add(append([]string{"", "", "", view.OthersLabel(uint64(more), uncounted)}, amounts(&rest)...)...)
 	}
 	t.Write(w)
 }
@@ -163,10 +163,10 @@ func amounts(r *replay.Row) []string {
 	}
 }
 
-// writeAlternatives writes what the packets would have taken otherwise.
+// writeAlternatives compares sheaf with other compression methods.
 func writeAlternatives(w io.Writer, p *replay.Report) {
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
-	t := display.NewTable("compared with", "\twithout carrier", "\tcarrier packets", "\ton the link", "\ta message", "\t", "\tsheaf takes")
+	t := display.NewTable("compared with", "\tbefore overhead", "\tlink packets", "\tlink bytes", "\tper message", "\tratio", "\tsheaf needs")
 	row := func(name string, bytes, packets, wire uint64) {
 		t.Add(name, display.Size(float64(bytes)), display.Number(packets), display.Size(float64(wire)), display.Average(float64(wire), messages),
 			display.Ratio(float64(p.BytesIn), float64(wire)), display.Ratio(float64(wire), float64(p.BytesWire)))
@@ -178,7 +178,7 @@ func writeAlternatives(w io.Writer, p *replay.Report) {
 	t.Write(w)
 }
 
-// writeHints writes what a user could do better.
+// writeHints suggests how to improve the savings or the capture.
 func writeHints(w io.Writer, p *replay.Report) {
 	var e view.EncryptedShare
 	for i := range p.Rows {
@@ -194,7 +194,7 @@ func writeHints(w io.Writer, p *replay.Report) {
 	if p.Opaque < view.MinOpaqueBytes || share < view.MinOpaqueShare {
 		return
 	}
-	fmt.Fprintf(w, "\n  hint: %.0f%% of the traffic is of no known protocol: it is compared by length and\n  content only.\n", 100*share)
+	fmt.Fprintf(w, "\n  hint: %.0f%% of the traffic uses an unknown protocol, so it is matched only by\n  length and content.\n", 100*share)
 	var ports []string
 	for _, o := range p.OddPorts {
 		name := map[uint8]string{6: "tcp", 17: "udp"}[o.Proto]
@@ -204,25 +204,43 @@ func writeHints(w io.Writer, p *replay.Report) {
 		return
 	}
 	fmt.Fprintf(w, "  Busiest ports without a known protocol: %s.\n", strings.Join(ports, ", "))
-	fmt.Fprintf(w, "  If one carries %s, say so with --protocol NAME@PORT.\n", display.OrList(p.Known))
+	fmt.Fprintf(w, "  If one of them carries %s, use --protocol NAME@PORT.\n", display.OrList(p.Known))
 }
 
-// twiceShare is from which share on packets that may be copies are worth a hint.
+// twiceShare is the fraction of suspected duplicates above which the report gives a hint.
 const twiceShare = 0.02
 
-// writeCaptureHints writes what the capture could be made better with.
+// writeCaptureHints suggests how to take a better capture.
 func writeCaptureHints(w io.Writer, p *replay.Report) {
 	if p.Truncated > 0 {
-		fmt.Fprintf(w, "\n  hint: of %s fewer bytes were captured than they have; tcpdump -s 0 captures\n  them whole.\n", display.Count(p.Truncated, "packet"))
+		fmt.Fprintf(w, "\n  hint: the capture truncated %s; use tcpdump -s 0 to capture whole packets.\n", display.Count(p.Truncated, "packet"))
 	}
 	if p.Live != nil && p.Live.Joined > 0 {
-		fmt.Fprintf(w, "\n  hint: %s longer than the MTU counted as one each, and would be several on a\n  link; ethtool -K %s gro off gso off tso off shows those.\n", display.Count(p.Live.Joined, "packet"), display.Escape(p.File))
+		fmt.Fprintf(w, "\n  hint: %s exceeded the MTU and would be split on a real link. To capture\n  the individual packets, run: ethtool -K %s gro off gso off tso off\n", display.Count(p.Live.Joined, "packet"), display.Escape(p.File))
 	}
 	if p.Copies > 0 {
-		fmt.Fprintf(w, "\n  %s came again at another interface, as with tcpdump -i any beside containers,\n  and counted once.\n", display.Count(p.Copies, "packet"))
+		fmt.Fprintf(w, "\n  Ignored %s already captured on another interface (common with tcpdump -i any).\n", display.Count(p.Copies, "packet"))
 	}
 	if replayed := p.Packets - p.Skipped; float64(p.Twice) > twiceShare*float64(replayed) {
-		fmt.Fprintf(w, "\n  hint: %s of %s may be copies of one before, which this capture does not\n  tell: then it saves less than it says here. Capture one interface, tcpdump -i eth0, or\n  with -i any -y LINUX_SLL2.\n",
+		fmt.Fprintf(w, "\n  hint: %s of %s packets may be duplicates, which would overstate the savings.\n  Capture one interface (tcpdump -i eth0), or use -i any -y LINUX_SLL2.\n",
 			display.Number(p.Twice), display.Number(replayed))
 	}
+}
+
+// partName returns the label of a row in the breakdown.
+func partName(part string) string {
+	return cmp.Or(map[string]string{"frames": "framing", replay.PartCarrier: "transport overhead"}[part], part)
+}
+
+// captureLength formats the duration that a projection rests on. A capture shorter than a day
+// misses the daily cycle, so its length is stressed.
+func captureLength(p *replay.Report) string {
+	length := time.Duration(p.Seconds * float64(time.Second))
+	switch {
+	case length < time.Minute:
+		return fmt.Sprintf("only %.1f s", p.Seconds)
+	case length < 24*time.Hour:
+		return "only " + display.Duration(length)
+	}
+	return display.Duration(length)
 }

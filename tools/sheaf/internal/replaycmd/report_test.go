@@ -56,16 +56,16 @@ func TestTableOfCapture(t *testing.T) {
 	for _, want := range []string{
 		`^testdata/fanout-20-qos1.pcap.gz: 3,480 packets in [\d.]+ s$`,
 		`^  all 3,480 came out identical$`,
-		`^  up to the broker +1,780 +0 +\S+ kB +\d+ +\S+ k?B +\d+ +\S+ k?B +- +\S+ less$`,
+		`^  to the broker +1,780 +0 +\S+ kB +\d+ +\S+ k?B +\d+ +\S+ k?B +- +\S+ less$`,
 		`^  both +3,480 +800 +294\.2 kB `,
 		`^  acknowledgements  `,
-		`^  carrier overhead  `,
+		`^  transport overhead  `,
 		`^  down +mqtt +PUBLISH +800 +\S+ kB `,
 		`^  up +mqtt +PUBACK +800 `,
 		`^  down +mqtt +PUBLISH +plant/4/alarms +800 `,
 		`^  header compression +\S+ kB `,
-		`^  frames sent because of: `,
-		`^  time a packet: \S+ µs to merge, \S+ µs to expand$`,
+		`^  flush reasons: `,
+		`^  CPU time per packet: \S+ µs to merge, \S+ µs to rebuild$`,
 	} {
 		if !regexp.MustCompile("(?m)" + want).MatchString(strings.ReplaceAll(got.Stdout, "../../", "")) {
 			t.Errorf("no line %s in\n%s", want, got.Stdout)

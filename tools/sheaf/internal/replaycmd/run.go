@@ -1,7 +1,7 @@
 package replaycmd
 
 import (
-	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,13 +44,13 @@ func newRunner(o *options, files []string) (*runner, error) {
 	case o.out == stdinName:
 		return nil, errors.New("--out -: expected the name of a file, since the report goes to standard output")
 	case o.out != "" && len(files) > 1:
-		return nil, fmt.Errorf("--out takes the packets of one capture, not of %d", len(files))
+		return nil, fmt.Errorf("--out supports one capture, not %d", len(files))
 	case o.out != "" && o.live != "":
-		return nil, errors.New("--out takes the packets of a capture, not those of --live")
+		return nil, errors.New("--out cannot be combined with --live")
 	case o.html == stdinName || o.html != "" && o.html == o.out:
-		return nil, fmt.Errorf("--html %s: expected the name of a file of its own", display.Escape(o.html))
+		return nil, fmt.Errorf("--html %s: expected the name of a separate file", display.Escape(o.html))
 	case o.html != "" && len(files) > 1:
-		return nil, fmt.Errorf("--html tells of one capture, not of %d; mergecap joins them", len(files))
+		return nil, fmt.Errorf("--html supports one capture, not %d; join them with mergecap", len(files))
 	case o.html != "":
 		if err := checkHTML(o.html); err != nil {
 			return nil, fmt.Errorf("--html %s: %w", display.Escape(o.html), err)
@@ -66,18 +66,17 @@ func newRunner(o *options, files []string) (*runner, error) {
 	return &runner{opts: o, cfg: cfg, keyLogs: secrets}, nil
 }
 
-// run replays the files in turn. Where one cannot be used it goes on with the
-// next.
+// run replays the files in order. It continues with the next file after an error.
 func (r *runner) run(files []string) error {
 	defer r.keyLogs.clear()
-	out := bufio.NewWriter(r.stdout)
+	out := new(bytes.Buffer)
 	var total summary
 	for i, name := range files {
 		report := r.replay(name)
 		r.warn(report)
 		r.price(report)
 		total.add(report)
-		if report.Survey != nil { // first: ^C may have ended who reads standard output
+		if report.Survey != nil { // This comes first, because Ctrl-C may have closed standard output.
 			if err := r.writeHTML(report); err != nil {
 				cli.PrintError(r.stderr, fmt.Errorf("--html: %w", err))
 				total.unusable++
@@ -89,27 +88,27 @@ func (r *runner) run(files []string) error {
 			if err != nil {
 				return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
 			}
-			out.Write(append(line, '\n')) // Flush returns the error
+			out.Write(append(line, '\n'))
 		case report.Error == "" || report.Packets > 0:
 			if i > 0 {
 				out.WriteByte('\n')
 			}
 			writeReport(out, report, r.opts.events)
 		}
-		if err := out.Flush(); err != nil {
+		if _, err := out.WriteTo(r.stdout); err != nil {
 			return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)
 		}
 	}
 	if !r.opts.json && len(files) > 1 {
 		total.write(out)
 	}
-	if err := out.Flush(); err != nil {
+	if _, err := out.WriteTo(r.stdout); err != nil {
 		return fmt.Errorf("writing the summary: %w", err)
 	}
 	return total.exitCode()
 }
 
-// warn says on standard error what a user has to know of a report.
+// warn prints a report's problems to standard error.
 func (r *runner) warn(p *replay.Report) {
 	say := func(format string, args ...any) {
 		cli.PrintError(r.stderr, fmt.Errorf("%s: %s", display.Escape(p.File), fmt.Sprintf(format, args...)))
@@ -118,7 +117,7 @@ func (r *runner) warn(p *replay.Report) {
 		say("%s", p.Error)
 	}
 	if p.Damage != "" {
-		say("%s; what is before it was replayed", p.Damage)
+		say("%s; the preceding packets were replayed", p.Damage)
 	}
 	if p.Fault != "" {
 		say("%s", p.Fault)
@@ -134,7 +133,7 @@ func (r *runner) warn(p *replay.Report) {
 	}
 }
 
-// replay replays a file or an interface. What went wrong is in the report.
+// replay replays a file or an interface and records any error in the report.
 func (r *runner) replay(name string) *replay.Report {
 	try := r.replayFile
 	if r.opts.live != "" {
@@ -150,9 +149,8 @@ func (r *runner) replay(name string) *replay.Report {
 	return report
 }
 
-// replayFile replays a file. The report is nil where nothing of it was replayed. Should
-// the program fail on what is in it, which is a fault of the program's, that is an
-// error of this file's like any other, and the next file has its turn.
+// replayFile replays a file. The report is nil if nothing was replayed. A panic becomes an error
+// for this file, so that the remaining files are still processed.
 func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	var in *pcap.Reader
 	defer func() {
@@ -203,17 +201,16 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	return report, nil
 }
 
-// panicError is the error for what was recovered from while in, which is nil before
-// the capture's header was read, was replayed.
+// panicError describes a recovered panic. in is nil if the file header had not been read yet.
 func panicError(in *pcap.Reader, recovered any) error {
 	at := "the file header"
 	if in != nil {
 		at = fmt.Sprintf("packet %d", in.Records())
 	}
-	return fmt.Errorf("sheaf itself failed at %s: %s; please report it, with this capture", at, display.OneLine(fmt.Sprint(recovered)))
+	return fmt.Errorf("internal error at %s: %s; please report it and include this capture", at, display.OneLine(fmt.Sprint(recovered)))
 }
 
-// open opens a file and returns its size, -1 where it is not known.
+// open opens a file and returns its size, or -1 if the size is unknown.
 func (r *runner) open(name string) (io.ReadCloser, int64, error) {
 	if name == stdinName {
 		return io.NopCloser(r.stdin), -1, nil
@@ -222,7 +219,7 @@ func (r *runner) open(name string) (io.ReadCloser, int64, error) {
 	if err != nil {
 		var path *fs.PathError
 		if errors.As(err, &path) {
-			err = path.Err // the name is said elsewhere
+			err = path.Err // The caller adds the file name.
 		}
 		return nil, 0, fmt.Errorf("cannot be opened: %w", err)
 	}
@@ -241,9 +238,9 @@ func (r *runner) open(name string) (io.ReadCloser, int64, error) {
 	return f, -1, nil
 }
 
-const captureFile = "a pcap or pcapng capture, plain, gzipped or zstd"
+const captureFile = "a pcap or pcapng capture, optionally compressed with gzip or zstd"
 
-// headerError says what a file should have been that could not be read.
+// headerError explains why a capture's header could not be read.
 func headerError(err, reading error) error {
 	var link *pcap.LinkTypeError
 	switch {
@@ -257,14 +254,13 @@ func headerError(err, reading error) error {
 	return fmt.Errorf("%w; expected a whole capture", err)
 }
 
-// A errorRecorder notes what reading failed with, which a damaged capture has
-// nothing to do with.
+// An errorRecorder records I/O errors, so that they are not mistaken for a damaged capture.
 type errorRecorder struct {
 	r   io.Reader
 	err error
 }
 
-// Read reads.
+// Read implements io.Reader.
 func (n *errorRecorder) Read(p []byte) (int, error) {
 	c, err := n.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -273,7 +269,7 @@ func (n *errorRecorder) Read(p []byte) (int, error) {
 	return c, err
 }
 
-// A summary sums several reports up.
+// A summary holds the totals of several reports.
 type summary struct {
 	files, unusable, different int
 	replayed, identical        uint64
@@ -294,7 +290,7 @@ func (s *summary) add(p *replay.Report) {
 	s.bytesWire += p.BytesWire
 }
 
-// exitCode returns what the command exits with: a difference weighs most.
+// exitCode returns the command's result. A packet mismatch takes precedence over an unusable file.
 func (s *summary) exitCode() error {
 	switch {
 	case s.different > 0:
@@ -306,7 +302,7 @@ func (s *summary) exitCode() error {
 }
 
 func (s *summary) write(w io.Writer) {
-	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical; %s in, %s on the link, %s\n",
+	fmt.Fprintf(w, "\n%s: %s of %s packets came out identical; %s without sheaf, %s with sheaf, %s\n",
 		display.Count(uint64(s.files), "file"), display.Number(s.identical), display.Number(s.replayed),
 		display.Size(float64(s.bytesIn)), display.Size(float64(s.bytesWire)), display.Ratio(float64(s.bytesIn), float64(s.bytesWire)))
 	if s.unusable > 0 {

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
 	"sheaf/pcap"
@@ -249,38 +248,29 @@ func TestOutSparesItsInput(t *testing.T) {
 	}
 }
 
-// TestSharedCaptures replays captures recorded elsewhere, which lie beside the
-// repository where they are at hand.
+// TestSharedCaptures replays the captures from other projects that are present.
 func TestSharedCaptures(t *testing.T) {
-	root := pcaptest.Others(t)
-	const unsupported = "rtps-decoder-exported-pdu.pcap" // link type 252
-	var files []string
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || filepath.Ext(path) == ".md" {
-			return err
+	for _, file := range pcaptest.Present(t) {
+		if filepath.Base(file) == pcaptest.Unsupported {
+			continue
 		}
-		info, err := d.Info()
-		if err == nil && !(testing.Short() && info.Size() > 100_000) {
-			files = append(files, path)
+		if info, err := os.Stat(file); err == nil && testing.Short() && info.Size() > 100_000 {
+			continue
 		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			objects, got := replayJSON(t, file)
+			if got.Code != cli.ExitOK || len(objects) != 1 {
+				t.Fatalf("exit code %d, %d reports: %s", got.Code, len(objects), got.Stderr)
+			}
+			exact(t, objects[0])
+		})
 	}
-	objects, got := replayJSON(t, files...)
-	if len(objects) != len(files) || got.Code != cli.ExitUnusable {
-		t.Errorf("exit code %d, %d objects of %d files: %s", got.Code, len(objects), len(files), got.Stderr)
-	}
-	var failed []string
-	for _, o := range objects {
-		exact(t, o)
-		if o["error"] != nil {
-			failed = append(failed, filepath.Base(o["file"].(string)))
-		}
-	}
-	if diff := cmp.Diff([]string{unsupported}, failed); diff != "" {
-		t.Errorf("files that cannot be used:\n%s", diff)
+}
+
+func TestUnsupportedCapture(t *testing.T) {
+	got := sheaf(t, nil, "replay", pcaptest.Outside(t, pcaptest.Unsupported))
+	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, "link type 252") {
+		t.Errorf("%+v", got)
 	}
 }
 
@@ -301,10 +291,10 @@ func TestHints(t *testing.T) {
 		want    []string
 	}{
 		{"link type", classic(192, fddi, fddi, fddi), []string{"  nothing to replay\n", "  3 skipped: 3 unsupported link type 10 (FDDI)\n"}},
-		{"cut short", classic(101, datagram("one"), cut[:40]), []string{"  1 skipped: 1 cut short\n", "hint: of 1 packet fewer bytes were captured than they have; tcpdump -s 0 captures\n"}},
+		{"cut short", classic(101, datagram("one"), cut[:40]), []string{"  1 skipped: 1 cut short\n", "hint: the capture truncated 1 packet; use tcpdump -s 0"}},
 		{"any interface", classic(276, cooked(2, datagram("one")), cooked(3, datagram("one"))),
-			[]string{"  all 1 came out identical\n", "  1 skipped: 1 copy of a packet captured twice\n", "  1 packet came again at another interface"}},
-		{"short", classic(101, datagram("one"), datagram("two")), []string{"  time a packet: too short to tell, 2 packets\n"}},
+			[]string{"  all 1 came out identical\n", "  1 skipped: 1 copy of a packet captured twice\n", "  Ignored 1 packet already captured on another interface"}},
+		{"short", classic(101, datagram("one"), datagram("two")), []string{"  CPU time per packet: not measurable with only 2 packets\n"}},
 		{"zstd", packed.EncodeAll(classic(101, datagram("one"), datagram("two")), nil), []string{"  all 2 came out identical\n"}},
 	} {
 		got := sheaf(t, nil, "replay", clitest.TempFile(t, "hint.pcap", tt.capture))

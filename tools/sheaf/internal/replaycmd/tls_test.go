@@ -152,22 +152,22 @@ func TestTLSReport(t *testing.T) {
 		want []string
 	}{
 		{[]string{name}, []string{
-			`\n  TLS +connections opened +records +in them +not opened: no secrets\n  up +20 +4\d\d `,
+			`\n  TLS +connections decrypted +records +bytes +not decrypted: no secrets\n  up +20 +4\d\d `,
 			`\n  down +20 +\d\d\d `,
 			`\n  down +mqtt +PUBLISH +400 `,
 			`\n  down +tls +handshake `,
 		}},
 		{[]string{path}, []string{
-			`\n  TLS +connections opened +records +in them +not opened: no secrets\n`,
+			`\n  TLS +connections decrypted +records +bytes +not decrypted: no secrets\n`,
 			`\n  down +0 +0 +0 B +4\d\d\n`,
 			`\n  down +tls \(encrypted\) +application_data +4\d\d `,
-			`\n  encrypted: headers and acknowledgements only, for \d\d% of the traffic \(tls\)\. What opens\n  it: .*--keylog FILE`,
+			`\n  hint: \d+% of the traffic is encrypted \(tls\), .*\n.*\[\[tls\]\].*--keylog FILE.*docs/tls\.md`,
 		}},
 		{[]string{"--keylog", clitest.TempFile(t, "other", other), path}, []string{
-			`\n  hint: there are secrets of 20 connections, and none of them is in this capture with its\n  beginning`,
+			`\n  hint: there are session keys for 20 connections, but the capture has no matching`,
 		}},
 		{[]string{"--keylog", clitest.TempFile(t, "bad", append(bytes.Clone(keyLog), "CLIENT_RANDOM x y\nwhat\n"...)), path}, []string{
-			`\n  down +20 +\d\d\d `, `\n  hint: 2 lines of key logs could not be read\.\n`,
+			`\n  down +20 +\d\d\d `, `\n  hint: 2 lines in the key logs could not be parsed\.\n`,
 		}},
 	} {
 		got := sheaf(t, nil, append([]string{"replay"}, tt.args...)...)
@@ -189,7 +189,7 @@ func TestTLSSuiteIsNamed(t *testing.T) {
 	const agreed, claimed = "\xc0\x2b\x00", "\xc0\x23\x00" // ServerHello's suite, and no compression behind it
 	lying := bytes.ReplaceAll(capture, []byte(agreed), []byte(claimed))
 	got := sheaf(t, nil, "replay", "--keylog", clitest.TempFile(t, "keys", keyLog), clitest.TempFile(t, "packets.pcap", lying))
-	for _, want := range []string{"\n  all 1,980 came out identical\n", "because of its cipher suite, TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256: 20 connections\n"} {
+	for _, want := range []string{"\n  all 1,980 came out identical\n", "unsupported cipher suite TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256: 20 connections\n"} {
 		if got.Code != cli.ExitOK || !strings.Contains(got.Stdout, want) {
 			t.Errorf("no %q in\n%s", want, got.Stdout)
 		}
@@ -241,9 +241,9 @@ func TestKeyLogUnusable(t *testing.T) {
 	}
 	capture := captured("fanout-10-ipv6.pcap.gz")
 	for _, tt := range []struct{ path, want string }{
-		{captured("missing"), "--keylog ../../../../testdata/missing: cannot be opened: no such file or directory"},
-		{t.TempDir(), "cannot be read: "},
-		{long, "is longer than 67.1 MB"},
+		{captured("missing"), "--keylog: open ../../../../testdata/missing: no such file or directory"},
+		{t.TempDir(), "is a directory"},
+		{long, "larger than the limit of 64 MiB"},
 	} {
 		got := sheaf(t, nil, "replay", "--keylog", tt.path, capture)
 		if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, tt.want) || got.Stdout != "" {
@@ -259,13 +259,9 @@ func TestKeyLogUnusable(t *testing.T) {
 }
 
 // TestSharedTLS holds what captures of other clients and brokers take: 1.15 of what sheaf
-// needed for the same messages without TLS (../shared/captures/tls/README.md), and for each
+// needed for the same messages without TLS, and for each
 // connection with its handshake what nobody can predict.
 func TestSharedTLS(t *testing.T) {
-	folder := filepath.Join(pcaptest.Others(t), "tls")
-	if _, err := os.Stat(folder); err != nil {
-		t.Skip("no captures of TLS among those of other projects: ", err)
-	}
 	const full, certificates, tls12 = 2600, 3400, 800 // with a key share with ML-KEM; of clients; of TLS 1.2
 	for _, tt := range []struct {
 		name                   string
@@ -279,17 +275,19 @@ func TestSharedTLS(t *testing.T) {
 		{"mqtt-mtls13-telemetry-100-qos1", 100, certificates, 99_679},
 		{"nats-tls13-fanout-50", 50, full, 33_214},
 	} {
-		objects, got := replayJSON(t, "--carrier-overhead", "60", filepath.Join(folder, tt.name+".pcapng.gz"))
-		if got.Code != cli.ExitOK {
-			t.Fatalf("%s: %+v", tt.name, got)
-		}
-		o := objects[0]
-		exact(t, o)
-		wire, most := o["bytes_wire"].(float64), 1.15*tt.plain+tt.connections*tt.handshake
-		t.Logf("%s: %.0f bytes of at most %.0f", tt.name, wire, most)
-		if n := tlsOf(o, "down")["connections"]; wire > most || n != tt.connections {
-			t.Errorf("%s: %.0f bytes, want at most %.0f; %v connections opened of %v", tt.name, wire, most, n, tt.connections)
-		}
+		t.Run(tt.name, func(t *testing.T) {
+			objects, got := replayJSON(t, "--carrier-overhead", "60", pcaptest.Outside(t, "tls/"+tt.name+".pcapng.gz"))
+			if got.Code != cli.ExitOK {
+				t.Fatalf("%s: %+v", tt.name, got)
+			}
+			o := objects[0]
+			exact(t, o)
+			wire, most := o["bytes_wire"].(float64), 1.15*tt.plain+tt.connections*tt.handshake
+			t.Logf("%s: %.0f bytes of at most %.0f", tt.name, wire, most)
+			if n := tlsOf(o, "down")["connections"]; wire > most || n != tt.connections {
+				t.Errorf("%s: %.0f bytes, want at most %.0f; %v connections opened of %v", tt.name, wire, most, n, tt.connections)
+			}
+		})
 	}
 }
 
@@ -301,7 +299,7 @@ func TestEncryptedInReplay(t *testing.T) {
 		`(?m)^  down +tls \(encrypted\) +application_data +6 `,
 		`(?m)^  up +tls +handshake +1 `,
 		`(?m)^  up +tls +alert +1 `,
-		`\n  encrypted: headers and acknowledgements only, for \d+% of the traffic \(tls\)\. What opens\n  it: \[\[tls\]\] in a gateway's file, --keylog FILE in replay; docs/manual\.md, "TLS inside\n  the flow"\.\n`,
+		`\n  hint: \d+% of the traffic is encrypted \(tls\), .*\n.*\[\[tls\]\].*--keylog FILE.*docs/tls\.md`,
 	} {
 		if !regexp.MustCompile(want).MatchString(got.Stdout) {
 			t.Errorf("%s is not in\n%s", want, got.Stdout)

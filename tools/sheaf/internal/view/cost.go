@@ -12,7 +12,7 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// Money writes an amount with two decimals, and with up to six where it is small.
+// Money formats an amount with two decimals, or up to six if it is small.
 func Money(amount float64, t bill.Tariff) string {
 	decimals := 2
 	for decimals < 6 && amount > 0 && amount < math.Pow10(1-decimals) {
@@ -21,7 +21,7 @@ func Money(amount float64, t bill.Tariff) string {
 	return fmt.Sprintf("%.*f %s", decimals, amount, display.Escape(t.Currency))
 }
 
-// Priced writes bytes, and their money where there is a price.
+// Priced formats bytes, followed by their cost if a price is set.
 func Priced(bytes uint64, t bill.Tariff) string {
 	if t.Currency == "" {
 		return display.Size(float64(bytes))
@@ -29,7 +29,7 @@ func Priced(bytes uint64, t bill.Tariff) string {
 	return display.Size(float64(bytes)) + ", " + Money(t.Of(bytes).Money, t)
 }
 
-// Monthly is priced for the bytes of a month, with their share of a budget.
+// Monthly is like Priced, and adds the share of the monthly budget.
 func Monthly(bytes uint64, t bill.Tariff) string {
 	if t.Budget == 0 {
 		return Priced(bytes, t)
@@ -37,7 +37,7 @@ func Monthly(bytes uint64, t bill.Tariff) string {
 	return fmt.Sprintf("%s, %.0f%% of the budget of %s", Priced(bytes, t), math.Floor(100*float64(bytes)/float64(t.Budget)), display.Size(float64(t.Budget)))
 }
 
-// DescribeTariff returns a line on how a configuration counts the month, or nothing.
+// DescribeTariff returns a line with the configured price and budget, or "" if there are none.
 func DescribeTariff(cfg *engine.Config) string {
 	if cfg.MonthPath() == "" {
 		return ""
@@ -53,7 +53,7 @@ func DescribeTariff(cfg *engine.Config) string {
 	return "  " + strings.Join(append(parts, "month_file "+cfg.MonthPath()), ", ") + "\n"
 }
 
-// writeMonth writes what the link has cost in all.
+// writeMonth writes the total cost of the link, including set-up.
 func writeMonth(w io.Writer, s *engine.Status) {
 	link := s.Link.Sent + s.Link.Received
 	var peers engine.Traffic
@@ -61,25 +61,21 @@ func writeMonth(w io.Writer, s *engine.Status) {
 		peers = sumTraffic(peers, sumTraffic(p.Sent, p.Received))
 	}
 	if link > peers.BytesWire {
-		fmt.Fprintf(w, "  %s on the link were with strangers, former peers, or calls that came to nothing\n", display.Size(float64(link-peers.BytesWire)))
+		fmt.Fprintf(w, "  %s exchanged with unauthenticated clients, removed peers or in failed attempts\n", display.Size(float64(link-peers.BytesWire)))
 	}
 	m := s.Month
 	if m == nil {
 		return
 	}
-	fmt.Fprintf(w, "  since the start: %s; plain would be %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
-	fmt.Fprintf(w, "  month %s so far: %s\n", display.Escape(m.Name), Monthly(m.Bytes, m.Tariff))
+	fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
 	if was := m.Previous; was.Name != "" {
 		fmt.Fprintf(w, "  month %s: %s\n", display.Escape(was.Name), Monthly(was.Bytes, m.Tariff))
 	}
-	if m.Fault != "" {
-		fmt.Fprintf(w, "  the month is not in order: %s\n", display.OneLine(m.Fault))
-	}
 }
 
-// writeLink writes what the bytes on the link were for.
+// writeLink divides the bytes on the link by purpose.
 func writeLink(w io.Writer, p *engine.PeerStatus) {
-	t := display.NewTable("on the link", "\tsent", "\treceived", "\tof all")
+	t := display.NewTable("on the link", "\tsent", "\treceived", "\tshare")
 	back, total := maps.Collect(p.Received.Link.All), p.Sent.BytesWire+p.Received.BytesWire
 	for kind, n := range p.Sent.Link.All {
 		if both := n + back[kind]; both > 0 {
@@ -90,6 +86,24 @@ func writeLink(w io.Writer, p *engine.PeerStatus) {
 		t.Write(w)
 	}
 	if d := p.Datagrams; d.Sent > 0 {
-		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s again on the stream; losses: %s\n", display.Number(d.Sent), display.Number(d.Repeated), display.Number(d.Losses))
+		fmt.Fprintf(w, "\n  thin datagrams: %s sent, %s resent on the stream, %s lost\n", display.Number(d.Sent), display.Number(d.Repeated), display.Number(d.Losses))
+	}
+}
+
+// writeSaved writes what did not have to cross the link today and this month.
+func writeSaved(w io.Writer, s *engine.Status) {
+	var t bill.Tariff
+	if s.Month != nil {
+		t = s.Month.Tariff
+	}
+	text := func(p bill.Period) string {
+		amount := Priced(uint64(math.Abs(p.Saved())), t)
+		if p.Saved() < 0 {
+			return "nothing (" + amount + " extra, including set-up)"
+		}
+		return amount
+	}
+	if s.Saved.Month.Plain > 0 {
+		fmt.Fprintf(w, "  saved today: %s; this month: %s\n", text(s.Saved.Today), text(s.Saved.Month))
 	}
 }

@@ -10,10 +10,11 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// EncryptedShare sums up the traffic whose messages nobody can see.
+// An EncryptedShare counts how much of the traffic could not be decrypted.
+// An EncryptedShare counts how much of the traffic could not be decrypted.
 type EncryptedShare struct {
 	protocols  []string
-	bytes, all uint64 // of IP packets
+	bytes, all uint64 // Both count bytes of IP packets.
 }
 
 // Add counts the bytes of a protocol.
@@ -28,24 +29,26 @@ func (e *EncryptedShare) Add(protocol string, hidden bool, bytes uint64) {
 	}
 }
 
-// IsCiphertext says whether messages of a kind hide what they carry, of a protocol that can: of
-// TLS it is the records that nobody opened.
+// IsCiphertext reports whether a message type holds encrypted application data.
+// IsCiphertext reports whether a message type holds encrypted application data.
 func IsCiphertext(encrypted bool, message string) bool {
 	return encrypted && message == "application_data"
 }
 
-// WriteEncrypted writes how much of the traffic is hidden, and what opens it.
+// WriteEncrypted writes a hint if any traffic could not be decrypted.
+// WriteEncrypted writes a hint if any traffic could not be decrypted.
 func WriteEncrypted(w io.Writer, e EncryptedShare) {
 	if e.bytes == 0 {
 		return
 	}
 	slices.Sort(e.protocols)
-	fmt.Fprintf(w, "\n  encrypted: headers and acknowledgements only, for %.0f%% of the traffic (%s). What opens\n",
+	fmt.Fprintf(w, "\n  hint: %.0f%% of the traffic is encrypted (%s), so only its headers and ACKs shrink.\n",
 		100*float64(e.bytes)/float64(e.all), display.Escape(strings.Join(e.protocols, ", ")))
-	fmt.Fprintln(w, "  it: [[tls]] in a gateway's file, --keylog FILE in replay; docs/manual.md, \"TLS inside\n  the flow\".")
+	fmt.Fprintln(w, "  Provide session keys with [[tls]], or with --keylog FILE in replay; see docs/tls.md.")
 }
 
-// ProtocolLabel returns the name of a protocol with what a table has to say about it.
+// ProtocolLabel returns a protocol's name for a table, marked if its messages are encrypted.
+// ProtocolLabel returns a protocol's name for a table, marked if its messages are encrypted.
 func ProtocolLabel(protocol string, hidden bool) string {
 	if hidden {
 		return protocol + " (encrypted)"
@@ -53,21 +56,27 @@ func ProtocolLabel(protocol string, hidden bool) string {
 	return protocol
 }
 
-// The limits from which on opaque traffic is worth a hint.
+// Traffic of an unknown protocol gets a hint once it reaches both of these thresholds.
 const (
 	MinOpaqueBytes = 10_000
 	MinOpaqueShare = 0.3
 )
 
-// encryptedOf sums up what was sent under encryption.
-func encryptedOf(events []engine.EventStatus) (e EncryptedShare) {
-	for i := range events {
-		e.Add(events[i].Protocol, IsCiphertext(events[i].Encrypted, events[i].Message), events[i].BytesIn)
+// writeHints explains low savings that the configuration could improve.
+func writeHints(w io.Writer, p *engine.PeerStatus) {
+	events := sumLanes(p).events
+	if !AllDecrypted(lanesTLS(p)...) {
+		var share EncryptedShare
+		for _, e := range events {
+			share.Add(e.Protocol, IsCiphertext(e.Encrypted, e.Message), e.BytesIn)
+		}
+		WriteEncrypted(w, share)
 	}
-	return e
+	writeOpaque(w, events)
 }
 
-// writeOpaque writes a hint where much of what was sent is of no known protocol.
+// writeOpaque writes a hint if much of the traffic uses an unknown protocol.
+// writeOpaque writes a hint if much of the traffic uses an unknown protocol.
 func writeOpaque(w io.Writer, events []engine.EventStatus) {
 	var opaque, all uint64
 	for i := range events {
@@ -79,7 +88,6 @@ func writeOpaque(w io.Writer, events []engine.EventStatus) {
 	if opaque < MinOpaqueBytes || float64(opaque) < MinOpaqueShare*float64(all) {
 		return
 	}
-	fmt.Fprintf(w, "\n  hint: %.0f%% of what was sent is of no known protocol: it is compared by length and\n", 100*float64(opaque)/float64(all))
-	fmt.Fprintln(w, "  content only. If it is one of docs/protocols.md, name its port under protocols =")
-	fmt.Fprintln(w, "  [\"NAME@PORT\"].")
+	fmt.Fprintf(w, "\n  hint: %.0f%% of the sent traffic uses an unknown protocol. If docs/protocols.md lists\n", 100*float64(opaque)/float64(all))
+	fmt.Fprintln(w, `  the protocol, assign its port with protocols = ["NAME@PORT"].`)
 }

@@ -5,7 +5,6 @@ package view
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -13,21 +12,22 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// A Options says how much of a status is shown, and in which order.
+// Options selects how much of a status is shown, and in which order.
 type Options struct {
-	Top    int      // rows of a table that grows with peers, guests or devices
-	Topics int      // rows of events
-	Sort   string   // one of sortKeys
-	Peers  []string // the only ones to show, each in full; nil for all
+	Verbose bool     // Verbose adds the detailed tables to the summary.
+	Top     int      // Top limits the rows of peers, guests and devices.
+	Topics  int      // Topics limits the rows of topics.
+	Sort    string   // Sort is one of SortKeys.
+	Peers   []string // Peers names the peers to show. If it is empty, all are shown.
 }
 
-// fewPeers is up to how many peers each is told of in full without being asked for.
+// fewPeers is the largest number of peers whose details are shown separately by default.
 const fewPeers = 3
 
-// SortKeys are what --sort takes.
+// SortKeys lists the values of --sort.
 var SortKeys = []string{"in", "link", "saved", "messages", "name"}
 
-// Check tells what is wrong with the options.
+// Check validates the options.
 func (v *Options) Check() error {
 	switch {
 	case v.Top < 0:
@@ -40,7 +40,7 @@ func (v *Options) Check() error {
 	return nil
 }
 
-// CheckPeers tells of a peer that was asked for and that the gateway does not have.
+// CheckPeers returns an error if the gateway does not have one of the selected peers.
 func (v *Options) CheckPeers(s *engine.Status) error {
 	var names []string
 	for i := range s.Peers {
@@ -61,64 +61,10 @@ func (v *Options) SelectPeers(s *engine.Status) []engine.PeerStatus {
 	})
 }
 
-// list joins as many names as a table has rows.
+// list joins at most Top names.
 func (v *Options) list(names []string) string {
 	if len(names) > v.Top {
 		names = append(names[:v.Top:v.Top], OthersLabel(uint64(len(names)-v.Top), false))
 	}
 	return display.Escape(strings.Join(names, ", "))
-}
-
-// writeLines writes as many lines of a text as a table has rows.
-func (v *Options) writeLines(w io.Writer, text string) {
-	lines := slices.Collect(strings.Lines(text))
-	fmt.Fprint(w, strings.Join(lines[:min(len(lines), v.Top)], ""))
-	if more := len(lines) - v.Top; more > 0 {
-		fmt.Fprintf(w, "  (%s more; --top shows them)\n", display.Count(uint64(more), "such line"))
-	}
-}
-
-// writeAllPeers writes what is wrong with any of many peers, and the traffic of all as one.
-func writeAllPeers(w io.Writer, peers []engine.PeerStatus, rates *interval, v *Options) {
-	var down, lossy strings.Builder
-	up := 0
-	for i := range peers {
-		p := &peers[i]
-		if p.Up {
-			up++
-		} else {
-			fmt.Fprintf(&down, "  %s is not up: %s\n", display.Escape(p.Name), display.Shorten(cmp.Or(display.OneLine(PeerError(p.Name, p.Error)), "not connected"), 100))
-		}
-		lost := map[string]uint64{"refused": p.Refused}
-		for j := range p.Lanes {
-			lost["dropped"] += p.Lanes[j].Dropped
-		}
-		if p.Refused+lost["dropped"] > 0 {
-			fmt.Fprintf(&lossy, "  %s, packets: %s\n", display.Escape(p.Name), display.Counts(lost))
-		}
-	}
-	fmt.Fprintf(w, "\nall %d peers, of which %d up; \"sheaf status PEER\" tells all about one\n", len(peers), up)
-	v.writeLines(w, down.String())
-	v.writeLines(w, lossy.String())
-	all := sumPeers(peers)
-	writeTraffic(w, all, rates)
-	sent := sumLanes(all)
-	if sent.parts() > 0 {
-		writeParts(w, all, sent)
-	}
-	writeMessages(w, all, v)
-	writeDevices(w, all.Devices, v)
-	WriteEncrypted(w, encryptedOf(sent.events))
-	writeOpaque(w, sent.events)
-}
-
-// sumPeers returns the traffic, the lanes and the devices of peers as those of one.
-func sumPeers(peers []engine.PeerStatus) *engine.PeerStatus {
-	var all engine.PeerStatus
-	for i := range peers {
-		p := &peers[i]
-		all.Sent, all.Received = sumTraffic(all.Sent, p.Sent), sumTraffic(all.Received, p.Received)
-		all.Lanes, all.Devices = append(all.Lanes, p.Lanes...), append(all.Devices, p.Devices...)
-	}
-	return &all
 }

@@ -12,7 +12,9 @@ import (
 )
 
 // optionsWithTopics is the default view with so many rows of events.
-func optionsWithTopics(events int) *Options { return &Options{Top: 10, Topics: events, Sort: "in"} }
+func optionsWithTopics(events int) *Options {
+	return &Options{Verbose: true, Top: 10, Topics: events, Sort: "in"}
+}
 
 // crowded is the status of a gateway with 1,000 guests and so many peers. Each fifth is down, and
 // each has 1,000 routes and clients, and has sent 16,384 events.
@@ -46,12 +48,13 @@ func TestCrowdedStatus(t *testing.T) {
 		view         *Options
 		wants        []string
 	}{
-		{100, 110, optionsWithTopics(10), []string{"saved site99 up", "(90 more) 4.0 MB", "all 100 peers, of which 80 up", "site95 is not up: no answer",
-			"(10 such lines more", "site99, packets: dropped 99", "mqtt PUBLISH 1,638,400", "for 25% of the traffic", "at vm999", "(990 more)",
-			"of all 10.1.0.99 100 9.9 kB 1.0%", "(all others) 99,000"}},
-		{100, 50, &Options{Top: 1, Topics: 1, Sort: "link"}, []string{"saved site0 down", "(99 more)", "t/0/99"}},
-		{100, 90, &Options{Top: 10, Sort: "name", Peers: []string{"site7"}}, []string{"site7: behind it", "::/0, (990 more)", "mqtt PUBLISH 16,384", "at vm0", "of all 10.1.0.0 1"}},
-		{fewPeers, 220, optionsWithTopics(10), []string{"site2: behind it"}},
+		{100, 60, &Options{Top: 10}, []string{"peers 80 of 100 up", "guests 0 of 1000 up"}},
+		{100, 116, optionsWithTopics(10), []string{"ratio site99 up", "(90 more) 4.0 MB", "peers 80 of 100 up", "site95 is not up: no answer",
+			"10 more not shown", "site99: 99 packets dropped", "mqtt PUBLISH 1,638,400", "hint: 25% of the traffic", "socket vm999", "(990 more)",
+			"share 10.1.0.99 100 9.9 kB 1.0%", "(all others) 99,000"}},
+		{100, 56, &Options{Verbose: true, Top: 1, Topics: 1, Sort: "link"}, []string{"ratio site0 down", "(99 more)", "t/0/99"}},
+		{100, 90, &Options{Verbose: true, Top: 10, Sort: "name", Peers: []string{"site7"}}, []string{"site7: subnets", "::/0, (990 more)", "mqtt PUBLISH 16,384", "socket vm0", "share 10.1.0.0 1"}},
+		{fewPeers, 220, optionsWithTopics(10), []string{"site2: subnets"}},
 		{fewPeers + 1, 90, optionsWithTopics(10), []string{"all 4 peers"}},
 	} {
 		var out strings.Builder

@@ -8,44 +8,44 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// OthersLabel names the row of what is not listed: so many events, and perhaps those that
-// nobody counted apart.
-func OthersLabel(events uint64, rest bool) string {
+// OthersLabel names the row that sums n unlisted rows. If rest is true, their number is unknown.
+func OthersLabel(n uint64, rest bool) string {
 	if rest {
 		return "(all others)"
 	}
-	return fmt.Sprintf("(%s more)", display.Number(events))
+	return fmt.Sprintf("(%s more)", display.Number(n))
 }
 
-// A Portion is a part of the traffic with a name.
+// A Portion is a named part of the traffic.
 type Portion struct {
 	Name, Detail string
-	Count, In    uint64  // messages or packets, and their bytes
-	Link         float64 // bytes
+	Count, In    uint64  // Count is in messages or packets, and In is their size without sheaf.
+	Link         float64 // Link is their size with sheaf.
 }
 
+// Add adds the counters of o to s.
 func (s *Portion) Add(o Portion) { s.Count, s.In, s.Link = s.Count+o.Count, s.In+o.In, s.Link+o.Link }
 
-// Top returns the first limit portions that have a name, and the others in one.
+// Top returns the first limit named portions, followed by the sum of the others.
 func Top(all []Portion, limit int) (out []Portion) {
 	var rest Portion
-	more, untold := uint64(0), false
+	more, uncounted := uint64(0), false
 	for _, s := range all {
 		if s.Name != "" && len(out) < limit {
 			out = append(out, s)
 			continue
 		}
-		more, untold = more+1, untold || s.Name == ""
+		more, uncounted = more+1, uncounted || s.Name == ""
 		rest.Add(s)
 	}
-	if rest.Name = OthersLabel(more, untold); more > 0 {
+	if rest.Name = OthersLabel(more, uncounted); more > 0 {
 		out = append(out, rest)
 	}
 	return out
 }
 
-// ranked returns a copy of rows in the order of one of sortKeys: most first, and where that does not
-// tell them apart by bytes in, by count, and as they were.
+// ranked returns a copy of rows sorted by one of SortKeys. Ties are broken by original bytes, then
+// by count, then by position.
 func ranked[T any](rows []T, key string, of func(*T) Portion) []T {
 	portions, order := make([]Portion, len(rows)), make([]int, len(rows))
 	for i := range rows {

@@ -25,25 +25,12 @@ func TestPeersClock(t *testing.T) {
 func TestStatusOfGuests(t *testing.T) {
 	var b bytes.Buffer
 	s := clitest.GuestsStatus()
-	writeGuests(&b, s, s.Since.Add(s.Uptime), optionsWithTopics(0))
-	want := `  1 packet refused: from elsewhere, with an address of a guest
-  guests' ports not in order: m5.toml: line 1\x07
-
-  guest         for        addresses            MAC                from it  to it  lost  at
-  m1     up     1 min 0 s  10.1.0.11, fd01::11  52:54:00:00:00:01       11  1,200     5  vhost-user:/s/m1
-  m2     fault  2 min 0 s  -                    -                        0      0     0  vhost-user:/s/m2
-  m3     waits  ever       -                    -                        0      0     0  vhost-user:/s/m3
-  m4     waits  2 min 0 s  -                    -                        0      0     0  vhost-user:/s/m4
-  m1, lost because of: no guest 3, spoofed ARP 2
-  m2 was given up: no memory table:; it is not shared
-`
-	if b.String() != want {
-		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
-	}
+	WriteStatus(&b, s, nil, optionsWithTopics(0))
+	clitest.Golden(t, "guests.golden", b.String())
 	b.Reset()
 	writeGuests(&b, &engine.Status{Guests: &engine.GuestsStatus{Networks: s.Guests.Networks}}, s.Since, optionsWithTopics(0))
 	writeGuests(&b, &engine.Status{}, s.Since, optionsWithTopics(0))
-	if b.String() != "  no guest's port in 10.1.0.0/24\n" {
+	if b.String() != "  no VM ports in 10.1.0.0/24\n" {
 		t.Errorf("got %q", b.String())
 	}
 }
@@ -78,7 +65,7 @@ func sampleStatus(seconds uint64) *engine.Status {
 		Faults: []string{"the device is down", "route 10.2.0.0/24 is missing"},
 		Peers: []engine.PeerStatus{
 			{
-				Name: "plant-7", Up: true, Carrier: "quic", Remote: "198.51.100.7:4747", RTT: 41_240 * time.Microsecond,
+				Name: "plant-7", Up: true, Loss: 0.012, Carrier: "quic", Remote: "198.51.100.7:4747", RTT: 41_240 * time.Microsecond,
 				Since: since.Add(90 * time.Second), Error: "dial quic: no answer\ndial tls: refused",
 				Allowed: []string{"10.1.0.0/16", "fd00:1::/64"}, Refused: 1, Refusals: engine.Refusals{Source: 1},
 				Sent: engine.Traffic{Packets: 20 * n, Bytes: 4000 * n, Frames: n, BytesFrames: 100 * n, BytesWire: 145 * n,
@@ -122,7 +109,7 @@ func sampleStatus(seconds uint64) *engine.Status {
 					},
 				},
 			},
-			{Name: "vessel\x07", Error: "never called", Sent: engine.Traffic{BytesWire: 2456, Link: engine.LinkBytes{Handshakes: 2456}},
+			{Name: "vessel\x07", Error: "no answer", NextAttempt: since.Add(7350 * time.Second), Sent: engine.Traffic{BytesWire: 2456, Link: engine.LinkBytes{Handshakes: 2456}},
 				Lanes: []engine.LaneStatus{{Class: "messages"}, {Class: "bulk"}}},
 		},
 	}
@@ -145,9 +132,9 @@ func TestStatusOfStates(t *testing.T) {
 		peer      engine.PeerStatus
 		row, line string
 	}{
-		{engine.PeerStatus{Name: "p", Connected: true, Up: true, Error: "e"}, "p up ", "was down before because of: e"},
-		{engine.PeerStatus{Name: "p", Connected: true, Error: "messages lane: versions 2 to 2 here, 1 to 1 there"}, "p fault ", "connected, but: messages lane: versions 2 to 2 here, 1 to 1 there"},
-		{engine.PeerStatus{Name: "p", Error: "e"}, "p down ", "is down because of: e"},
+		{engine.PeerStatus{Name: "p", Connected: true, Up: true, Error: "e"}, "p state up ", "last disconnect: e"},
+		{engine.PeerStatus{Name: "p", Connected: true, Error: "messages lane: versions 2 to 2 here, 1 to 1 there"}, "p state fault ", "reason messages lane: versions 2 to 2 here, 1 to 1 there"},
+		{engine.PeerStatus{Name: "p", Error: "e"}, "p state down ", "reason e"},
 	} {
 		test.peer.Lanes = lanes
 		var out bytes.Buffer

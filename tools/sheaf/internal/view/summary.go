@@ -3,46 +3,130 @@ package view
 import (
 	"fmt"
 	"io"
-	"math"
-	"time"
 
 	"sheaf/engine"
-	"sheaf/engine/bill"
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// writeSaved writes what did not have to cross the link today and this month.
-func writeSaved(w io.Writer, s *engine.Status) {
-	var t bill.Tariff
-	if s.Month != nil {
-		t = s.Month.Tariff
+// WriteStatus writes a summary of the gateway, its warnings and, if requested, the details.
+// If before is not nil, it is an earlier status of the same run and is used to compute rates.
+func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
+	peers := ranked(v.SelectPeers(s), v.Sort, func(p *engine.PeerStatus) Portion {
+		both := bothWays(p)
+		return Portion{Name: p.Name, Count: both.Packets, In: both.Bytes, Link: float64(linkBytes(both))}
+	})
+	var rates *interval
+	if before != nil {
+		rates = &interval{v.SelectPeers(before), s.Uptime - before.Uptime}
 	}
-	text := func(p bill.Period) string {
-		amount := Priced(uint64(math.Abs(p.Saved())), t)
-		if p.Saved() < 0 {
-			return "nothing (" + amount + " more than plain)"
+	all := sumPeers(peers)
+
+	fmt.Fprintf(w, "sheaf has been up for %s", display.Duration(s.Uptime))
+	if s.Device != "" {
+		fmt.Fprintf(w, " on interface %s", display.Escape(s.Device))
+	}
+	fmt.Fprintln(w)
+	if len(peers) == 1 {
+		writeConnection(w, s, &peers[0])
+	} else {
+		writePeers(w, s, peers, max(v.Top, len(v.Peers)))
+	}
+	writeTotals(w, s, all, rates)
+	writeWarnings(w, s, peers, v.Top)
+	writeHints(w, all)
+	if v.Verbose {
+		for i := range peers {
+			addOverhead(&peers[i])
 		}
-		return amount
-	}
-	if s.Saved.Month.Plain > 0 {
-		fmt.Fprintf(w, "  saved today: %s; this month: %s\n", text(s.Saved.Today), text(s.Saved.Month))
+		writeDetails(w, s, peers, rates, v)
 	}
 }
 
-// writeGlance writes the lines about a peer that no table has.
-func writeGlance(w io.Writer, p *engine.PeerStatus) {
-	if !p.Heard.IsZero() {
-		fmt.Fprintf(w, "  last heard %s\n", p.Heard.Format(time.DateTime))
+// writeField writes one labelled line of the summary.
+func writeField(w io.Writer, label, value string) {
+	fmt.Fprintf(w, "  %-13s  %s\n", label, display.Escape(value))
+}
+
+// stateDuration formats how long a peer has been in its current state.
+func stateDuration(s *engine.Status, p *engine.PeerStatus) string {
+	if p.Since.IsZero() {
+		return display.Duration(s.Uptime)
 	}
-	if p.NotPreferred != "" {
-		fmt.Fprintf(w, "  not over the preferred carrier: %s\n", display.OneLine(p.NotPreferred))
+	return display.Duration(timeOf(s).Sub(p.Since))
+}
+
+// writeConnection writes the state of a single peer.
+func writeConnection(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
+	fmt.Fprintln(w)
+	state := peerState(p) + " for " + stateDuration(s, p)
+	if !p.Connected && !p.Up && peerState(p) != "down" { // The duration is that of the whole outage.
+		state = fmt.Sprintf("down for %s (%s)", stateDuration(s, p), p.State)
 	}
-	if u := p.Unsaved; u != (engine.Unsaved{}) {
-		fmt.Fprintf(w, "  could not be saved: %s encrypted, %s verbatim, %s unlike\n", display.Size(float64(u.Encrypted)), display.Size(float64(u.Verbatim)), display.Size(float64(u.Unlike)))
-	}
-	for i := range p.Lanes {
-		if l := &p.Lanes[i]; l.P99 > 0 {
-			fmt.Fprintf(w, "  waits on the %s lane: p50 %s, p99 %s\n", display.Escape(l.Class), display.Milliseconds(l.P50), display.Milliseconds(l.P99))
+	writeField(w, "peer", p.Name)
+	writeField(w, "state", state)
+	if !p.Up {
+		writeField(w, "reason", downReason(p))
+		if !p.NextAttempt.IsZero() {
+			writeField(w, "next attempt", nextAttempt(s, p))
 		}
+	}
+	if p.Carrier != "" {
+		writeField(w, "transport", p.Carrier+" to "+p.Remote)
+	}
+	if p.RTT > 0 {
+		writeField(w, "link", LinkQuality(p.RTT, p.Loss))
+	}
+}
+
+// writePeers writes a row for each of the first limit peers, and sums the rest in one row.
+func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit int) {
+	t := display.NewTable("peer", "state", "for", "transport", "\tround trip", "\tloss", "\twithout sheaf", "\twith sheaf", "\tratio")
+	row := func(p *engine.PeerStatus, cells ...string) {
+		both := bothWays(p)
+		t.Add(append(cells, display.Size(float64(both.Bytes)), display.Size(float64(linkBytes(both))), ratio(both))...)
+	}
+	up := 0
+	for i := range peers {
+		p := &peers[i]
+		if p.Up {
+			up++
+		}
+		switch {
+		case i < limit:
+			rtt, loss := "-", "-"
+			if p.RTT > 0 {
+				rtt, loss = display.Milliseconds(p.RTT), percent(p.Loss)
+			}
+			row(p, p.Name, peerState(p), stateDuration(s, p), display.OrDash(p.Carrier), rtt, loss)
+		case i == limit:
+			row(sumPeers(peers[i:]), OthersLabel(uint64(len(peers)-i), false), "", "", "", "", "")
+		}
+	}
+	t.Write(w)
+	fmt.Fprintln(w)
+	writeField(w, "peers", fmt.Sprintf("%d of %d up", up, len(peers)))
+}
+
+// writeTotals writes the savings of the selected peers, whose sum is all, and the gateway's totals.
+func writeTotals(w io.Writer, s *engine.Status, all *engine.PeerStatus, rates *interval) {
+	both := bothWays(all)
+	writeField(w, "without sheaf", display.Size(float64(both.Bytes)))
+	writeField(w, "with sheaf", display.Size(float64(linkBytes(both))))
+	writeField(w, "ratio", ratio(both))
+	writeField(w, "tunnel set-up", display.Size(float64(both.Link.Handshakes))+" (not included above)")
+	if before := rates.earlier(all); before != nil {
+		writeField(w, "now", rates.describe(both, bothWays(before)))
+	}
+	if m := s.Month; m != nil {
+		writeField(w, "month "+display.Escape(m.Name), Monthly(m.Bytes, m.Tariff))
+	}
+	if g := s.Guests; g != nil {
+		up := 0
+		for i := range g.Ports {
+			if g.Ports[i].Link.Up {
+				up++
+			}
+		}
+		writeField(w, "guests", fmt.Sprintf("%d of %d up", up, len(g.Ports)))
 	}
 }

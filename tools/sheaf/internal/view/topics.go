@@ -9,17 +9,19 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// writeMessages writes all messages sent by their kind, and those about an event by that.
+// writeMessages writes the sent messages by type and by topic.
+// writeMessages writes the sent messages by type and by topic.
 func writeMessages(w io.Writer, p *engine.PeerStatus, v *Options) {
 	kinds := sumEvents(p.Lanes, v.Sort, func(e *engine.EventStatus) { e.Event, e.Rest = "", false })
-	writeSums(w, "by kind", kinds, len(kinds), false)
+	writeSums(w, "by type", kinds, len(kinds), false)
 	events := slices.DeleteFunc(sumEvents(p.Lanes, v.Sort, nil), func(e engine.EventStatus) bool { return e.Event == "" && !e.Rest })
-	writeSums(w, "by event", events, v.Topics, true)
+	writeSums(w, "by topic", events, v.Topics, true)
 }
 
-// sumEvents adds up the messages of all lanes that are the same after simplify,
-// in the order of one of sortKeys, and behind all of them what is not told apart. simplify may be
-// nil.
+// sumEvents merges the rows of all lanes that are equal after simplify, which may be nil. It sorts
+// them by one of SortKeys, with the rows of unlisted topics last.
+// sumEvents merges the rows of all lanes that are equal after simplify, which may be nil. It sorts
+// them by one of SortKeys, with the rows of unlisted topics last.
 func sumEvents(lanes []engine.LaneStatus, order string, simplify func(*engine.EventStatus)) []engine.EventStatus {
 	type kind struct {
 		protocol, message, event string
@@ -45,8 +47,8 @@ func sumEvents(lanes []engine.LaneStatus, order string, simplify func(*engine.Ev
 	all = ranked(all, order, func(e *engine.EventStatus) Portion {
 		return Portion{Name: e.Event + " " + e.Protocol + " " + e.Message, Count: e.Messages, In: e.BytesIn, Link: e.BytesOut}
 	})
-	behind := map[bool]int{true: 1}
-	slices.SortStableFunc(all, func(a, b engine.EventStatus) int { return behind[a.Rest] - behind[b.Rest] })
+	last := map[bool]int{true: 1}
+	slices.SortStableFunc(all, func(a, b engine.EventStatus) int { return last[a.Rest] - last[b.Rest] })
 	return all
 }
 
@@ -56,25 +58,26 @@ func addEvent(sum, e *engine.EventStatus) {
 	sum.BytesOut += e.BytesOut
 }
 
-// writeSums writes at most limit rows of sums, and the rest in one.
+// writeSums writes at most limit rows, and sums the rest in one row.
+// writeSums writes at most limit rows, and sums the rest in one row.
 func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, events bool) {
 	if len(all) == 0 {
 		return
 	}
 	heading := []string{title, "message"}
 	if events {
-		heading = append(heading, "event")
+		heading = append(heading, "topic")
 	}
-	t := display.NewTable(append(heading, "\tmessages", "\tin", "\tin frames", "\ta message", "\t")...)
+	t := display.NewTable(append(heading, "\tmessages", "\twithout sheaf", "\twith sheaf", "\tper message", "\tratio")...)
 	row := func(e *engine.EventStatus, cells ...string) {
 		t.Add(append(cells, display.Number(e.Messages), display.Size(float64(e.BytesIn)), display.Size(e.BytesOut),
 			display.Average(e.BytesOut, e.Messages), display.Ratio(float64(e.BytesIn), e.BytesOut))...)
 	}
-	apart := len(all)
-	for apart > 0 && all[apart-1].Rest {
-		apart--
+	listed := len(all)
+	for listed > 0 && all[listed-1].Rest {
+		listed--
 	}
-	shown := min(limit, apart)
+	shown := min(limit, listed)
 	for i := range all[:shown] {
 		cells := []string{ProtocolLabel(display.Escape(all[i].Protocol), IsCiphertext(all[i].Encrypted, all[i].Message)), cmp.Or(display.Escape(all[i].Message), "-")}
 		if events {
@@ -88,11 +91,12 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 			addEvent(&sum, &rest[i])
 		}
 		cells := make([]string, len(heading))
-		cells[len(cells)-1] = OthersLabel(uint64(apart-shown), apart < len(all))
+		cells[len(cells)-1] = OthersLabel(uint64(listed-shown), listed < len(all))
 		row(&sum, cells...)
 	}
 	t.Write(w)
 }
 
-// MaxTopicWidth is how many characters of an event a table shows.
+// MaxTopicWidth limits the width of a topic in a table, in columns.
+// MaxTopicWidth limits the width of a topic in a table, in columns.
 const MaxTopicWidth = 40

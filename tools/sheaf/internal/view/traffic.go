@@ -1,0 +1,125 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// linkBytes returns the bytes "with sheaf": everything on the link except tunnel set-up.
+// Every ratio compares the original bytes with these.
+func linkBytes(t engine.Traffic) uint64 { return t.BytesWire - min(t.Link.Handshakes, t.BytesWire) }
+
+// ratio formats the savings ratio of some traffic.
+func ratio(t engine.Traffic) string { return display.Ratio(float64(t.Bytes), float64(linkBytes(t))) }
+
+// addOverhead charges each topic its share of the peer's transport overhead, as replay does.
+// It replaces the slices that it changes, so p may be a shallow copy.
+func addOverhead(p *engine.PeerStatus) {
+	if p.Sent.BytesFrames == 0 {
+		return
+	}
+	factor := float64(linkBytes(p.Sent)) / float64(p.Sent.BytesFrames)
+	p.Lanes = slices.Clone(p.Lanes)
+	for i := range p.Lanes {
+		l := &p.Lanes[i]
+		l.Events = slices.Clone(l.Events)
+		for j := range l.Events {
+			l.Events[j].BytesOut *= factor
+		}
+	}
+}
+
+// sumTraffic adds the counters that the tables show.
+func sumTraffic(a, b engine.Traffic) engine.Traffic {
+	return engine.Traffic{
+		Packets: a.Packets + b.Packets, Bytes: a.Bytes + b.Bytes, Frames: a.Frames + b.Frames,
+		BytesFrames: a.BytesFrames + b.BytesFrames, BytesWire: a.BytesWire + b.BytesWire,
+		Link: engine.LinkBytes{Handshakes: a.Link.Handshakes + b.Link.Handshakes},
+	}
+}
+
+// bothWays returns a peer's traffic in both directions.
+func bothWays(p *engine.PeerStatus) engine.Traffic { return sumTraffic(p.Sent, p.Received) }
+
+// sumPeers combines the traffic, lanes and devices of several peers.
+func sumPeers(peers []engine.PeerStatus) *engine.PeerStatus {
+	var all engine.PeerStatus
+	for i := range peers {
+		p := &peers[i]
+		all.Sent, all.Received = sumTraffic(all.Sent, p.Sent), sumTraffic(all.Received, p.Received)
+		all.Lanes, all.Devices = append(all.Lanes, p.Lanes...), append(all.Devices, p.Devices...)
+	}
+	return &all
+}
+
+// An interval is the time between two updates of --watch.
+type interval struct {
+	before []engine.PeerStatus // before holds the peers at the start of the interval.
+	length time.Duration
+}
+
+// earlier returns p as it was at the start of the interval, or nil if that is unknown.
+// A peer without a name is the sum of all peers.
+func (i *interval) earlier(p *engine.PeerStatus) *engine.PeerStatus {
+	if i == nil {
+		return nil
+	}
+	if p.Name == "" {
+		return sumPeers(i.before)
+	}
+	for j := range i.before {
+		if i.before[j].Name == p.Name {
+			return &i.before[j]
+		}
+	}
+	return nil
+}
+
+// rate returns a counter's increase per second.
+func (i *interval) rate(now, before uint64) float64 {
+	if now < before || i.length <= 0 {
+		return 0
+	}
+	return float64(now-before) / i.length.Seconds()
+}
+
+// writeTraffic writes the bytes without and with sheaf for each direction.
+func writeTraffic(w io.Writer, p *engine.PeerStatus, rates *interval) {
+	t := display.NewTable("direction", "\tpackets", "\twithout sheaf", "\tframes", "\tin frames", "\twith sheaf", "\tsaved", "\tratio")
+	row := func(name string, c engine.Traffic) {
+		t.Add(name, display.Number(c.Packets), display.Size(float64(c.Bytes)), display.Number(c.Frames),
+			display.Size(float64(c.BytesFrames)), display.Size(float64(linkBytes(c))), saved(c), ratio(c))
+	}
+	row("sent", p.Sent)
+	row("received", p.Received)
+	row("both", bothWays(p))
+	t.Write(w)
+	if before := rates.earlier(p); before != nil {
+		fmt.Fprintln(w, "  sending now:", rates.describe(p.Sent, before.Sent))
+		fmt.Fprintln(w, "  receiving now:", rates.describe(p.Received, before.Received))
+	}
+}
+
+// describe formats the packet and byte rates during the interval.
+func (i *interval) describe(now, before engine.Traffic) string {
+	in, link := i.rate(now.Bytes, before.Bytes), i.rate(linkBytes(now), linkBytes(before))
+	text := fmt.Sprintf("%.0f packets/s, %s/s without sheaf, %s/s with sheaf", i.rate(now.Packets, before.Packets), display.Size(in), display.Size(link))
+	if in > 0 && link > 0 {
+		text += ", " + display.Ratio(in, link)
+	}
+	return text
+}
+
+// saved formats the bytes that sheaf saved. The result is negative if it added bytes.
+func saved(t engine.Traffic) string {
+	n := float64(t.Bytes) - float64(linkBytes(t))
+	if n < 0 {
+		return "-" + display.Size(-n)
+	}
+	return display.Size(n)
+}

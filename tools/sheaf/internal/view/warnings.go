@@ -1,0 +1,121 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"strings"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// warnings is a list of problems, one line each.
+type warnings []string
+
+// writeWarnings writes everything that needs the operator's attention. The groups that grow with
+// the number of peers or guests are each cut to limit lines.
+func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit int) {
+	var all, down, degraded, guests warnings
+	all.addGateway(s)
+	for i := range peers {
+		p := &peers[i]
+		if !p.Up && len(peers) > 1 { // The summary of a single peer already has the reason.
+			down.add("%s is not up: %s", p.Name, Outage(s, p))
+		}
+		degraded.addPeer(p)
+	}
+	if s.Guests != nil {
+		guests.addGuests(s.Guests)
+	}
+	for _, group := range []warnings{down, degraded, guests} {
+		all = append(all, group[:min(len(group), limit)]...)
+		if len(group) > limit {
+			all.add("%d more not shown; increase --top to list them", len(group)-limit)
+		}
+	}
+	if len(all) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, line := range all {
+		fmt.Fprintln(w, "  warning:", line)
+	}
+}
+
+func (l *warnings) add(format string, args ...any) {
+	*l = append(*l, display.OneLine(fmt.Sprintf(format, args...)))
+}
+
+// addFault adds a warning unless fault is empty.
+func (l *warnings) addFault(subject, fault string) {
+	if fault != "" {
+		l.add("%s: %s", subject, fault)
+	}
+}
+
+// addPackets adds a warning about n packets unless n is zero.
+func (l *warnings) addPackets(subject string, n uint64, outcome string) {
+	if n > 0 {
+		l.add("%s: %s %s", subject, display.Count(n, "packet"), outcome)
+	}
+}
+
+func (l *warnings) addGateway(s *engine.Status) {
+	for _, f := range s.Faults {
+		l.addFault("this host", f)
+	}
+	l.addPackets("TUN interface", s.Losses.Malformed, "malformed")
+	l.addPackets("TUN interface", s.Losses.Unsplit, "could not be segmented")
+	l.addPackets("TUN interface", s.Losses.Untaken, "rejected by the kernel")
+	if s.Month != nil {
+		l.addFault("monthly usage", s.Month.Fault)
+	}
+	for _, t := range s.TLSServers {
+		l.addFault("TLS server "+strings.Join(t.Servers, ", "), t.Fault)
+	}
+	if s.Secrets != nil {
+		for _, k := range s.Secrets.KeyLogs {
+			l.addFault("key log "+k.Path, k.Fault)
+		}
+	}
+}
+
+func (l *warnings) addPeer(p *engine.PeerStatus) {
+	if p.Plain {
+		l.addFault(p.Name, "its traffic bypasses the tunnel, unencrypted")
+	}
+	if at := p.Symptoms.Clones; len(at) > 0 {
+		l.addFault(p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))
+	}
+	l.addFault(p.Name+": not using the preferred transport", p.NotPreferred)
+	l.addPackets(p.Name, p.Refusals.Source, "refused: source outside its allowed list")
+	l.addPackets(p.Name, p.Refusals.Reach, "refused: destination outside its reach list")
+	l.addPackets(p.Name, p.Refusals.Rate, "refused: rate limit exceeded")
+	var dropped uint64
+	for i := range p.Lanes {
+		dropped += p.Lanes[i].Dropped
+	}
+	l.addPackets(p.Name, dropped, "dropped from the send queue")
+	if p.Throttled > 0 {
+		l.add("%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())
+	}
+	if n := p.Memory.Ended; n > 0 {
+		l.add("%s: %s ended by the memory limit", p.Name, display.Count(n, "epoch"))
+	}
+}
+
+func (l *warnings) addGuests(g *engine.GuestsStatus) {
+	l.addPackets("VM ports", g.Spoofed, "refused: another host used a guest's address")
+	for _, f := range g.Faults {
+		l.addFault("VM ports", f)
+	}
+	for i := range g.Ports {
+		p := &g.Ports[i]
+		l.addFault("guest "+p.Name+" was disconnected", p.Link.Fault)
+		drops := p.Losses()
+		maps.DeleteFunc(drops, func(why string, n uint64) bool { return n == 0 || isRoutineDrop(why) })
+		if len(drops) > 0 {
+			l.add("guest %s: dropped packets: %s", p.Name, display.Counts(drops))
+		}
+	}
+}
