@@ -18,7 +18,7 @@ INSTALL   := tools/apt-install.sh
 LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
+CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|ManPagesAndCompletions)$$
 CHECK_LIVE    := e2e-core test-packages-core compat
 
@@ -27,7 +27,7 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: packages packagers test-packages test-packages-core test-packages-rest
-.PHONY: check check-all fuzz-short lab lab-core e2e-core e2e-rest page
+.PHONY: check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
 
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
@@ -64,7 +64,7 @@ check: lab-core packagers ## Run what CI runs: test, race, compat and the core e
 	@tools/steps.sh '$(CHECK_LIVE)' 'test race'
 
 check-all: lab packagers ## Run every check that `make check` leaves out, and print a summary (root)
-	@tools/steps.sh 'e2e-rest fuzz-short vuln' 'test-packages-rest'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest'
 
 race: ## Test the concurrent packages with the race detector
 	$(GO) run ./tools/gotest -race $(CONCURRENT)
@@ -101,8 +101,11 @@ frames: ## Check that the working tree encodes the same frames as the commit BEF
 mutants: ## Run mutation tests on the core (10 minutes)
 	$(GO) run ./tools/mutants
 
-simulate: ## simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
+simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from SEED; RUN=. runs all simulator tests
 	cd tools/simulate && EXACT=1 SEED=$(SEED) SEEDS=$(or $(SEEDS),$(if $(RUN),,0)) TRACE=$(TRACE) $(GO) test -v -run '$(or $(RUN),^TestSeeds$$)' -timeout 0
+
+simulate-exact:
+	@$(MAKE) simulate RUN=.
 
 demo: ## Run a broker, 100 subscribers and two gateways (15 seconds)
 	@$(GO) run ./tools/demo

@@ -25,7 +25,7 @@ func (s *site) nat(short, long time.Duration) {
 // minutes, and the caller stays within reach. Keepalive, the NAT's timeouts and the ten minutes
 // are a fifth as long here, unless there is -length 10m.
 func TestNothingConnected(t *testing.T) {
-	sideBySide(t)
+	concurrently(t)
 	length := cmp.Or(*benchLength, 2*time.Minute)
 	faster := max(10*time.Minute/length, 1)
 	// Beside other tests timers are late, and QUIC may repeat a question. TestIdleCost of

@@ -28,7 +28,7 @@ func concurrently(t *testing.T) {
 }
 
 // sideBySide runs a test that mostly waits in parallel with others, after the tests that
-// saturate the CPU. Tests start a second apart. More than four run at a time only while the
+// saturate the CPU. Tests start a second apart. More than eight run at a time only while the
 // CPUs are at least a third idle.
 func sideBySide(t *testing.T) {
 	t.Helper()
@@ -42,7 +42,7 @@ func sideBySide(t *testing.T) {
 	defer turn.Unlock()
 	places <- struct{}{}
 	t.Cleanup(func() { <-places })
-	for idleDuring(t, time.Second) < 1.0/3 && len(places) > 4 {
+	for idleDuring(t, time.Second) < 1.0/3 && len(places) > 8 {
 	}
 }
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # steps.sh 'TARGET...' ['TARGET...'] runs make targets, keeps going after a failure, and ends
-# with a summary. The targets of the second list run beside those of the first at the lowest
-# priority, so that builds use the CPU time that waiting tests leave. The output of a target
-# is printed when it ends, and can be followed in $LOGS/TARGET.log (default bin/check).
+# with a summary. The second list runs beside the first, with the niceness $NICE, so that it
+# uses the CPU time that waiting tests leave. The output of a target is printed when it ends,
+# and can be followed in $LOGS/TARGET.log (default bin/check).
 set -u
 logs=${LOGS:-bin/check}
 mkdir -p "$logs" && summary=$(mktemp) || exit
@@ -22,7 +22,7 @@ run() {
 }
 
 # A pipeline, unlike a background job, also ends on Ctrl-C.
-{ run 19 ${2:-} >&3 | run 0 ${1:-}; } 3>&1
+{ run "${NICE:-0}" ${2:-} >&3 | run 0 ${1:-}; } 3>&1
 
 printf '\nSummary after %d s (logs in %s):\n' $SECONDS "$logs"
 cat "$summary"
