@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
+	"syscall"
 	"time"
 
 	"sheaf/engine/internal/config"
@@ -30,23 +32,46 @@ type Client struct {
 // ErrNotRunning reports that nothing answers at the control socket.
 var ErrNotRunning = errors.New("no gateway is running")
 
-// NewClient returns a Client for the socket at path.
+// defaultSockets holds the current default path of the control socket and the former one.
+var defaultSockets = []string{config.DefaultControl, "/run/sheaf.sock"}
+
+// NewClient returns a Client for the socket at path. The current and the former default path
+// stand in for each other, so that older gateways and older scripts keep working.
 func NewClient(path string) *Client {
 	return &Client{path: path, http: http.Client{
 		// A Client is never closed, so it keeps no connection.
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			c, err := d.DialContext(ctx, "unix", path)
-			if err != nil {
-				return nil, err
-			}
-			if err := checkOwner(c.(*net.UnixConn), path); err != nil {
-				c.Close()
-				return nil, err
-			}
-			return c, nil
+			return dialWithFallback(ctx, path, defaultSockets)
 		}},
 	}}
+}
+
+// dialWithFallback connects to path. If nothing listens there and path is one of the equivalent
+// sockets, it tries the others.
+func dialWithFallback(ctx context.Context, path string, equivalent []string) (net.Conn, error) {
+	absent := func(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) }
+	c, err := dialControl(ctx, path)
+	if absent(err) && slices.Contains(equivalent, path) {
+		for _, other := range equivalent {
+			if c, err := dialControl(ctx, other); !absent(err) {
+				return c, err
+			}
+		}
+	}
+	return c, err
+}
+
+func dialControl(ctx context.Context, path string) (net.Conn, error) {
+	var d net.Dialer
+	c, err := d.DialContext(ctx, "unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkOwner(c.(*net.UnixConn), path); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
 }
 
 // Status returns the gateway's status.
