@@ -1,0 +1,6 @@
+package aggregate
+
+// PartRaw is the former name of [PartVerbatim].
+//
+// Deprecated: Use [PartVerbatim].
+const PartRaw = PartVerbatim

@@ -1,0 +1,6 @@
+package zmtp
+
+// Sealed is the former name of [Encrypted].
+//
+// Deprecated: Use [Encrypted].
+const Sealed = Encrypted
