@@ -47,6 +47,7 @@ for target; do
 	if [ "$cpu" = "$target" ]; then
 		NAME=sheaf OTHER=sheaf-slim tags= compression=gzip
 		documents "$root/usr/share"
+		env GOOS=linux "${for[@]}" "$go" build -trimpath -ldflags '-s -w' -o "$root/usr/bin/sheaf-demo" ./tools/demo
 	else
 		NAME=sheaf-slim OTHER=sheaf tags=slim compression=xz
 	fi

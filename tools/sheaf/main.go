@@ -31,6 +31,6 @@ traffic on slow or metered links. One gateway merges similar packets and the oth
 rebuilds them byte for byte, so clients and brokers need no changes.`,
 	}
 	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
-	root.AddCommand(newPing(), newBugreport(), newVersion(), newMan())
+	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
 	return root
 }
