@@ -27,13 +27,18 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: packages packagers test-packages test-packages-core test-packages-rest
+<<<<<<< Updated upstream
 .PHONY: check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
+=======
+.PHONY: compat check check-all fuzz-short lab lab-core e2e-core e2e-rest page
+>>>>>>> Stashed changes
 
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
 
-build: ## Build a static bin/sheaf
+build: ## Build static bin/sheaf and bin/sheaf-demo
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/sheaf-demo ./tools/demo
 
 packages: ## Build .deb, .rpm and .tar.xz packages for TARGETS in bin/packages
 	GO=$(GO) packaging/build.sh bin/packages $(TARGETS)
@@ -66,6 +71,9 @@ check: lab-core packagers ## Run what CI runs: test, race, compat and the core e
 check-all: lab packagers ## Run every check that `make check` leaves out, and print a summary (root)
 	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest'
 
+compat: ## Check compatibility with the released commits (needs the git history)
+	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
+
 race: ## Test the concurrent packages with the race detector
 	$(GO) run ./tools/gotest -race $(CONCURRENT)
 
@@ -75,7 +83,7 @@ lint: ## Run gofmt, go vet and staticcheck
 	$(GO) tool staticcheck $(PACKAGES)
 
 vuln: ## Run govulncheck on the shipped programs, if its database is reachable
-	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/passt
+	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/demo ./tools/passt
 
 notices: ## Regenerate THIRD_PARTY_NOTICES
 	$(GO) test . -count=1 -run TestThirdPartyNotices -notices

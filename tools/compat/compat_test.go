@@ -1,0 +1,142 @@
+package compat
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// A release describes a published commit. The zero values describe the working tree.
+type release struct {
+	commit string
+	// basic marks a release with wire version 1 and without TLS, guests, status page or month file.
+	basic bool
+}
+
+var releases = []release{{commit: "5566e05", basic: true}, {commit: "c6558af"}}
+
+// A check returns one line for each way in which next breaks the users of old.
+type check struct {
+	name string
+	run  func(t *testing.T, old, next *build) []string
+}
+
+var checks = []check{
+	{"api", checkAPI}, {"fields", checkFields}, {"commands", checkCommands}, {"config", checkConfig},
+	{"outputs", checkOutputs}, {"files", checkFiles}, {"traffic", checkTraffic},
+}
+
+// A set holds facts about a build, each of which users may rely on.
+type set map[string]bool
+
+// missingFrom returns the sorted facts that other lacks.
+func (s set) missingFrom(other set) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(fact string) bool { return other[fact] })
+}
+
+func TestReleases(t *testing.T) {
+	requireOptIn(t)
+	tree := compile(t, release{}, "../..")
+	for _, r := range releases {
+		t.Run(r.commit, func(t *testing.T) {
+			old, accepted := compile(t, r, checkout(t, r.commit)), acceptedBreaks(t, r.commit)
+			for _, c := range checks {
+				t.Run(c.name, func(t *testing.T) {
+					found := set{}
+					for _, line := range c.run(t, old, tree) {
+						id, _, _ := strings.Cut(line, detail)
+						if found[id] = true; !accepted[c.name][id] {
+							t.Errorf("broken: %s %s", c.name, line)
+						}
+					}
+					for _, id := range accepted[c.name].missingFrom(found) {
+						t.Errorf("accepted, but no longer broken: %s %s", c.name, id)
+					}
+				})
+			}
+		})
+	}
+}
+
+// detail separates the stable part of a break, which an accepted list quotes, from its explanation.
+const detail = " -- "
+
+// acceptedBreaks returns the deliberate breaks of a release by the name of their check.
+func acceptedBreaks(t *testing.T, commit string) map[string]set {
+	guide, section := readFile(t, "../../docs/upgrading.md"), ""
+	accepted := map[string]set{}
+	for _, c := range checks {
+		accepted[c.name] = set{}
+	}
+	for line := range strings.Lines(readFile(t, "testdata/"+commit+".accepted")) {
+		switch name, id, _ := strings.Cut(strings.TrimSpace(line), " "); {
+		case name == "" || name == "#":
+		case name == "###":
+			if section = id; !strings.Contains(guide, "\n### "+section+"\n") {
+				t.Errorf("docs/upgrading.md has no section %q", section)
+			}
+		case section == "" || accepted[name] == nil:
+			t.Errorf("%q must name a check and stand below a heading", line)
+		default:
+			accepted[name][id] = true
+		}
+	}
+	return accepted
+}
+
+func TestAcceptedBreaksAreDocumented(t *testing.T) {
+	for _, r := range releases {
+		acceptedBreaks(t, r.commit)
+	}
+}
+
+// A copy of a release with one break of each kind must fail the check for that kind. The edits
+// apply to a fixed commit, so they do not go stale.
+func TestChecksCatchBreaks(t *testing.T) {
+	requireOptIn(t)
+	breaks := []struct{ check, file, from, to, want string }{
+		{"api", "engine/control.go", "func NewClient(path string)", "func NewClient(path string, _ ...int)", "engine.NewClient: changed"},
+		{"fields", "engine/status.go", `json:"untaken"`, `json:"rejected"`, "untaken"},
+		{"fields", "engine/status.go", `json:"unsplit"`, `json:"unsplit,omitempty"`, "unsplit is always present"},
+		{"fields", "engine/config.go", `toml:"ping_wait"`, `toml:"ping_delay"`, "ping_wait"},
+		{"commands", "tools/sheaf/main.go", "newBugreport(), ", "", "sheaf bugreport"},
+		{"commands", "tools/sheaf/up.go", `"config", "c"`, `"config", "f"`, "sheaf up -c"},
+		{"config", "engine/config_values.go", "n >= 1 &&", "n >= 4 &&", "older.toml"},
+		{"outputs", "tools/replay/carrier.go", `json:"bytes_wire"`, `json:"bytes_wire,string"`, "replay.bytes_wire"},
+		{"outputs", "engine/metrics.go", `"peer_up"`, `"peer_alive"`, "sheaf_peer_up"},
+		{"outputs", "engine/metrics.go", `"lane", "criterion"`, `"lane", "rule"`, "sheaf_similarity_hits_total"},
+		{"outputs", "engine/metrics.go", `direction, "wire"`, `direction, "link"`, `layer="wire"`},
+		{"outputs", "engine/http.go", "GET /readyz", "GET /ready", "/readyz"},
+		{"files", "engine/bill/month.go", `json:"current"`, `json:"now"`, "upgrade: month"},
+		{"files", "engine/bill/month.go", `json:"savings,`, `json:"saved,`, "rollback: savings"},
+		{"traffic", "tunnel/identity.go", `"sheaf/1"`, `"sheaf/2"`, "quic"},
+	}
+	r := release{commit: "c6558af"}
+	source, dir, replace := checkout(t, r.commit), t.TempDir(), map[string]string{}
+	for i, b := range breaks {
+		path := filepath.Join(source, b.file)
+		text := readFile(t, cmp.Or(replace[path], path))
+		if !strings.Contains(text, b.from) {
+			t.Fatalf("%s does not contain %q", b.file, b.from)
+		}
+		replace[path] = writeFile(t, dir, strconv.Itoa(i), strings.Replace(text, b.from, b.to, 1))
+	}
+	overlay, err := json.Marshal(struct{ Replace map[string]string }{replace})
+	must(t, err)
+	old, broken := compile(t, r, source), compile(t, r, source, "-overlay="+writeFile(t, dir, "overlay", string(overlay)))
+	for _, c := range checks {
+		t.Run(c.name, func(t *testing.T) {
+			found := strings.Join(c.run(t, old, broken), "\n")
+			for _, b := range breaks {
+				if b.check == c.name && !strings.Contains(found, b.want) {
+					t.Errorf("missed the change of %s to %s; found:\n%s", b.from, b.to, found)
+				}
+			}
+		})
+	}
+}

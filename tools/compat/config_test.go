@@ -1,0 +1,79 @@
+package compat
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/netstack/certtest"
+)
+
+var (
+	// The examples show optional keys behind a # without a space.
+	optionalKey = regexp.MustCompile(`(?m)^#(\S)`)
+	fileKey     = regexp.MustCompile(`(?m)^(key|certificate|private_key|client_ca|crl|http_token_file|month_file) = .*`)
+	systemDir   = regexp.MustCompile(`/(run|etc|tmp|var)/([\w.-]+/)*`)
+)
+
+// writeCredentials creates the files that a configuration can refer to, each named after its key.
+func writeCredentials(t *testing.T, dir string) {
+	ca := certtest.NewCA(t, "ca")
+	certificate, key := certtest.Write(t, dir, "server", ca.Issue(t, certtest.Leaf{}))
+	writeFile(t, dir, "certificate", readFile(t, certificate))
+	writeFile(t, dir, "private_key", readFile(t, key))
+	writeFile(t, dir, "client_ca", string(certtest.PEM("CERTIFICATE", ca.Certificate.Raw)))
+	writeFile(t, dir, "crl", string(ca.Revoke(t, time.Now().Add(time.Hour))))
+	writeFile(t, dir, "http_token_file", strings.Repeat("t", 32))
+}
+
+// checkConfig requires next to accept every file that old accepts.
+func checkConfig(t *testing.T, old, next *build) (breaks []string) {
+	dir := t.TempDir()
+	old.keygen(t, filepath.Join(dir, "key"))
+	writeCredentials(t, dir)
+	// compare returns the error of the old release.
+	compare := func(name, text string) error {
+		text = systemDir.ReplaceAllString(fileKey.ReplaceAllString(text, `$1 = "$1"`), "")
+		args := []string{"up", "--check", "--config", writeFile(t, dir, "sheaf.toml", text)}
+		if _, err := old.sheaf(args...); err != nil {
+			return err
+		}
+		if _, err := next.sheaf(args...); err != nil {
+			breaks = append(breaks, name+detail+err.Error())
+		}
+		return nil
+	}
+	examples, _ := filepath.Glob(filepath.Join(old.source, "examples", "*.toml"))
+	if len(examples) == 0 {
+		t.Fatal("the release has no examples")
+	}
+	for _, path := range append(examples, "testdata/older.toml") {
+		name, text := filepath.Base(path), readFile(t, path)
+		must(t, compare(name, text))
+		must(t, compare(name+" with optional keys", optionalKey.ReplaceAllString(text, "$1")))
+	}
+	base := readFile(t, "testdata/older.toml")
+	for _, v := range variants {
+		if err := compare(v.to, strings.Replace(base, v.from, v.to, 1)); old.release == releases[0] {
+			must(t, err)
+		}
+	}
+	return breaks
+}
+
+// variants are edits of testdata/older.toml that the first release accepts.
+var variants = []struct{ from, to string }{
+	{"[[peer]]", "[peer]"},
+	{"[[forward]]", "[Forward]"},
+	{"endpoint", "Endpoint"},
+	{`from = "tcp:`, `from = "`},
+	{`"hub"`, `"a name\u001b[1m"`},
+	{`"10.1.0.1:1883"`, `"10.5.0.1:1883"`},
+	{"compress = 3", `stall = "0"`},
+	{"compress = 3", `listen = ":0"`},
+	{"compress = 3", `queue.bytes = -1`},
+	{"compress = 3", `similarity = ["none", "event"]`},
+	{"compress = 3", `carrier = ["quic", "plain"]`},
+}

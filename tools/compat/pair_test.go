@@ -1,0 +1,214 @@
+package compat
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"sheaf/engine/logs/logtest"
+	"sheaf/netstack/porttest"
+)
+
+// A pair holds the files and addresses of two gateways on loopback. Any build can run either one.
+//
+//	clients -> site ==tunnel==> hub -> echo server
+type pair struct {
+	dir           string
+	entry         string // entry is where clients connect to the site.
+	metrics, page string // The hub serves these addresses.
+}
+
+const siteConfig = `key = "site.key"
+control = "site.sock"
+carrier = [%q]
+address = "10.99.0.1"
+peer = [{ name = "hub", fingerprint = %q, endpoint = %q, allowed = "10.2.0.0/24" }]
+forward = [{ from = "tcp:%s", to = "10.2.0.10:1883" }]
+`
+
+const hubConfig = `key = "hub.key"
+control = "hub.sock"
+carrier = [%q]
+peer = [{ name = "site", fingerprint = %q, allowed = "10.99.0.1" }]
+listen = %q
+metrics = %q
+terminate = { prefixes = ["10.2.0.10", "10.2.0.11"], map = { "10.2.0.10:1883" = %q } }
+`
+
+// hubFeatures turns on everything that adds metrics or status fields.
+const hubFeatures = `http = %q
+price = "4 EUR/GB"
+budget = "1 GB/month"
+month_file = "month"
+vm = { address = "10.7.0.1/24", port = [{ name = "nic", at = "stream:nic" }, { name = "vsock", at = "vhost-user-vsock:vsock", cid = 3 }] }
+tls = [
+  { server = ["10.2.0.10:8883"], keylog = "keylog" },
+  { server = ["10.2.0.11:8883"], to = %q, certificate = "certificate", private_key = "private_key" },
+]
+`
+
+// newPair writes configurations that old understands. Each of the two builds creates one key.
+func newPair(t *testing.T, old, next *build, transport string) *pair {
+	p := &pair{t.TempDir(), porttest.Free(t), porttest.Free(t), porttest.Free(t)}
+	listen, server := porttest.Free(t), echoServer(t)
+	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), listen, p.entry))
+	hub := fmt.Sprintf(hubConfig, transport, next.keygen(t, p.path("site.key")), listen, p.metrics, server)
+	if !old.basic && transport != "plain" {
+		writeCredentials(t, p.dir)
+		writeFile(t, p.dir, "keylog", "")
+		hub += fmt.Sprintf(hubFeatures, p.page, server)
+	}
+	writeFile(t, p.dir, "hub.toml", hub)
+	return p
+}
+
+func (p *pair) path(name string) string { return filepath.Join(p.dir, name) }
+
+// A gateway is a running "sheaf up".
+type gateway struct {
+	*build
+	control string
+	log     logtest.Buffer
+	exited  chan struct{}
+	stop    func() // stop shuts the gateway down and waits for it.
+}
+
+// status holds the fields of "sheaf status --json" that the checks read.
+type status struct {
+	Peers []struct {
+		Up    bool
+		Error string
+	}
+	Month struct {
+		Bytes    uint64
+		Previous struct{ Bytes uint64 }
+	}
+	Saved struct {
+		Month struct {
+			Name  string
+			Plain uint64 `json:"bytes_plain"`
+		}
+	}
+}
+
+// start runs the "hub" or the "site" and waits until it answers on its control socket.
+func (p *pair) start(t *testing.T, b *build, role string) *gateway {
+	g := &gateway{build: b, control: p.path(role + ".sock"), exited: make(chan struct{})}
+	ctx, cancel := context.WithCancel(t.Context())
+	g.stop = func() { cancel(); <-g.exited }
+	cmd := exec.CommandContext(ctx, b.program, "up", "--config", p.path(role+".toml"))
+	cmd.Stderr, cmd.WaitDelay = &g.log, hangGuard
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	must(t, cmd.Start())
+	go func() { cmd.Wait(); close(g.exited) }()
+	t.Cleanup(g.stop)
+	g.status(t)
+	return g
+}
+
+func (g *gateway) status(t *testing.T) status { return g.await(t, func(status) bool { return true }) }
+
+// await returns the first status for which done is true.
+func (g *gateway) await(t *testing.T, done func(status) bool) status {
+	for deadline := time.After(hangGuard); ; {
+		var s status
+		out, err := g.sheaf("status", "--json", "--control", g.control)
+		if json.Unmarshal([]byte(out), &s) == nil && len(s.Peers) == 1 && done(s) {
+			return s
+		}
+		select {
+		case <-g.exited:
+			t.Fatalf("the gateway exited:\n%s", g.log.String())
+		case <-deadline:
+			t.Fatalf("gave up waiting: %+v, %v\n%s", s, err, g.log.String())
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// connect starts the site of a running hub and sends traffic through both. It fails as soon as
+// the site reports that the two versions do not match.
+func (p *pair) connect(t *testing.T, b *build) (*gateway, error) {
+	site := p.start(t, b, "site")
+	peer := site.await(t, func(s status) bool { return s.Peers[0].Up || mismatch.MatchString(s.Peers[0].Error) }).Peers[0]
+	if !peer.Up {
+		return site, errors.New(peer.Error)
+	}
+	return site, exchange(p.entry)
+}
+
+var mismatch = regexp.MustCompile(`version|protocol`)
+
+func echoServer(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() { io.Copy(c, c); c.Close() }()
+		}
+	}()
+	return l.Addr().String()
+}
+
+// exchange sends MQTT messages to the echo server and checks that they return unchanged. They
+// are first sparse, then similar on many connections at once, and finally large and random.
+func exchange(address string) error {
+	var readings [][]byte
+	for i := range 10 {
+		readings = append(readings, fmt.Appendf(nil, `{"sequence":%d,"celsius":21.%d}`, i, i*7))
+	}
+	large := make([]byte, 100_000)
+	rand.Read(large)
+	if err := publish(address, readings...); err != nil {
+		return err
+	}
+	var clients errgroup.Group
+	for range 10 {
+		clients.Go(func() error { return publish(address, readings...) })
+	}
+	return errors.Join(clients.Wait(), publish(address, large))
+}
+
+func publish(address string, payloads ...[]byte) error {
+	c, err := net.DialTimeout("tcp", address, hangGuard)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(hangGuard))
+	for _, payload := range payloads {
+		const typePublish, topic = 0x30, "\x00\x07plant/1"
+		sent := slices.Concat(binary.AppendUvarint([]byte{typePublish}, uint64(len(topic)+len(payload))), []byte(topic), payload)
+		if _, err := c.Write(sent); err != nil {
+			return err
+		}
+		got := make([]byte, len(sent))
+		if _, err := io.ReadFull(c, got); err != nil {
+			return err
+		}
+		if !bytes.Equal(got, sent) {
+			return errors.New("a message was changed")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+package compat
+
+import (
+	"testing"
+)
+
+// checkTraffic connects the two builds in both roles and over every transport.
+func checkTraffic(t *testing.T, old, next *build) (breaks []string) {
+	if old.basic { // Wire version 1 is no longer supported.
+		return nil
+	}
+	for _, transport := range []string{"quic", "tls", "plain"} {
+		for role, builds := range map[string][2]*build{"hub": {old, next}, "site": {next, old}} {
+			p := newPair(t, old, next, transport)
+			hub := p.start(t, builds[0], "hub")
+			site, err := p.connect(t, builds[1])
+			if err != nil {
+				breaks = append(breaks, "old "+role+" over "+transport+detail+err.Error())
+			}
+			site.stop()
+			hub.stop()
+		}
+	}
+	return breaks
+}
+
+// checkFiles upgrades a pair of gateways and rolls it back. The gateways connect only if each
+// build derives the same fingerprints from the key files.
+func checkFiles(t *testing.T, old, next *build) (breaks []string) {
+	p := newPair(t, old, next, "quic")
+	total := func(s status) uint64 { return s.Month.Bytes + s.Month.Previous.Bytes }
+	var before status
+	for _, step := range []struct {
+		name string
+		*build
+	}{{"install", old}, {"upgrade", next}, {"rollback", old}} {
+		hub := p.start(t, step.build, "hub")
+		after := hub.status(t)
+		if total(after) < total(before) {
+			breaks = append(breaks, step.name+": month total lost")
+		}
+		if a, b := after.Saved.Month, before.Saved.Month; !old.basic && a.Name == b.Name && a.Plain < b.Plain {
+			breaks = append(breaks, step.name+": savings lost")
+		}
+		site, err := p.connect(t, step.build)
+		must(t, err)
+		if before = hub.status(t); !old.basic && total(before) == 0 {
+			t.Fatal("the hub counted no bytes")
+		}
+		site.stop()
+		hub.stop()
+	}
+	return breaks
+}
