@@ -3,90 +3,123 @@ package sheaf
 import (
 	"bytes"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// layers says which packages of this module a package may depend on, directly
-// or not, by the longest prefix that fits. "std" allows nothing outside the
-// standard library either.
-var layers = map[string][]string{
-	"sheaf":                                  {},
-	"sheaf/packaging":                        {},
-	"sheaf/pcap":                             {},
-	"sheaf/pcap/pcaptest":                    {"sheaf/pcap"},
-	"sheaf/netstack/porttest":                {"std"},
-	"sheaf/engine/logs/logtest":              {"std"},
-	"sheaf/parsers/ip":                       {"std"},
-	"sheaf/parsers":                          {"sheaf/parsers/ip"},
-	"sheaf/parsers/":                         {"sheaf/parsers", "sheaf/parsers/ip"},
-	"sheaf/parsers/builtin":                  {"sheaf/parsers", "sheaf/parsers/"},
-	"sheaf/parsers/parsertest":               {"sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
-	"sheaf/engine/wire":                      {"std"},
-	"sheaf/engine/wire/wiretest":             {"std"},
-	"sheaf/engine/internal/status":           {"sheaf/engine/bill", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers/ip"},
-	"sheaf/engine/internal/fairqueue":        {"sheaf/parsers/ip"},
-	"sheaf/engine/internal/limit":            {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/internal/status", "sheaf/engine/wire", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers", "sheaf/parsers/"},
-	"sheaf/engine/internal/lane":             {"sheaf/engine/internal/fairqueue", "sheaf/engine/internal/limit", "sheaf/engine/thin", "sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/internal/status", "sheaf/engine/wire", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers", "sheaf/parsers/"},
-	"sheaf/engine/thin":                      {"sheaf/engine/wire"},
-	"sheaf/engine/internal/billing":          {"sheaf/engine/", "sheaf/netstack", "sheaf/netstack/", "sheaf/parsers", "sheaf/parsers/", "sheaf/tunnel", "sheaf/tunnel/"},
-	"sheaf/engine/bill":                      {"std"},
-	"sheaf/engine/version":                   {"std"},
-	"sheaf/engine/logs":                      {},
-	"sheaf/engine/page":                      {"std", "sheaf/engine/page/uplot"},
-	"sheaf/engine/page/uplot":                {"std"},
-	"sheaf/engine/credentials":               {"std"},
-	"sheaf/engine/keylog":                    {"sheaf/engine/aggregate/seal", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
-	"sheaf/engine/aggregate/seal":            {"sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
-	"sheaf/engine/aggregate/seal/sealtest":   {"sheaf/engine/aggregate/seal", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/parsers/tls"},
-	"sheaf/engine/aggregate":                 {"sheaf/engine/aggregate/codec", "sheaf/engine/aggregate/model", "sheaf/engine/aggregate/seal", "sheaf/parsers/tls", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip"},
-	"sheaf/engine/aggregate/codec":           {"sheaf/engine/aggregate/model", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip"},
-	"sheaf/engine/aggregate/codec/codectest": {"sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
-	"sheaf/engine/aggregate/forge":           {"sheaf/engine/aggregate/", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/ip", "sheaf/pcap", "sheaf/pcap/pcaptest"},
-	"sheaf/engine/aggregate/model":           {"std"},
-	"sheaf/tools/":                           {"sheaf/"},
-	"sheaf/examples/":                        {"sheaf/parsers", "sheaf/parsers/ip"},
-	"sheaf/tools/mkcapture":                  {"sheaf/tools/mkcapture/", "sheaf/tools/pubsub", "sheaf/pcap"},
-	"sheaf/netstack/system":                  {},
-	"sheaf/netstack/boundedfile":             {"std"},
-	"sheaf/netstack/governor":                {},
-	"sheaf/netstack":                         {"sheaf/netstack/system", "sheaf/netstack/internal/", "sheaf/parsers/ip"},
-	"sheaf/netstack/internal/packet":         {"sheaf/parsers/ip"},
-	"sheaf/netstack/internal/nettest":        {"sheaf/parsers/ip"},
-	"sheaf/netstack/internal/tun":            {"sheaf/netstack/internal/packet", "sheaf/parsers/ip"},
-	"sheaf/netstack/certtest":                {"std"},
-	"sheaf/netstack/link":                    {"sheaf/netstack/system"},
-	"sheaf/netstack/link/linktest":           {"sheaf/netstack/system", "sheaf/netstack/link"},
-	"sheaf/netstack/virtio":                  {},
-	"sheaf/netstack/virtio/virtiotest":       {"sheaf/netstack/virtio"},
-	"sheaf/netstack/vhostuser":               {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio"},
-	"sheaf/netstack/vhostuser/vhosttest":     {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser"},
-	"sheaf/netstack/vsock":                   {"sheaf/netstack/system", "sheaf/netstack/link", "sheaf/netstack/virtio", "sheaf/netstack/vhostuser"},
-	"sheaf/netstack/firsthop":                {"sheaf/netstack/system", "sheaf/netstack", "sheaf/netstack/internal/", "sheaf/netstack/link", "sheaf/parsers/ip"},
-	"sheaf/tunnel":                           {"sheaf/netstack/system", "sheaf/netstack/governor"},
-	"sheaf/tunnel/registry":                  {},
-	"sheaf/e2e":                              {},
-	"sheaf/e2e/guest":                        {"sheaf/e2e/order"},
-	"sheaf/e2e/order":                        {"std"},
-	"sheaf/engine/internal/config":           {"sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/wire", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/tunnel/", "sheaf/parsers", "sheaf/parsers/"},
-	"sheaf/engine":                           {"sheaf/engine/internal/", "sheaf/engine/aggregate", "sheaf/engine/aggregate/", "sheaf/engine/bill", "sheaf/engine/credentials", "sheaf/engine/keylog", "sheaf/engine/logs", "sheaf/engine/page", "sheaf/engine/page/", "sheaf/engine/thin", "sheaf/engine/version", "sheaf/netstack", "sheaf/netstack/", "sheaf/tunnel", "sheaf/engine/wire", "sheaf/parsers", "sheaf/parsers/"},
+// layers lists the packages of this module that each package may import. A name that ends in a
+// slash stands for all packages below it, but every internal package needs a row of its own.
+// The word "std" also forbids third-party modules.
+var layers = map[string]string{
+	"sheaf":     "",
+	"packaging": "",
+	"examples/": "parsers parsers/ip",
+	"e2e":       "",
+	"e2e/guest": "e2e/order",
+	"e2e/order": "std",
+
+	"tools/":           "tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
+	"tools/mkcapture":  "tools/mkcapture/",
+	"tools/mkcapture/": "tools/pubsub pcap",
+	"tools/pubsub":     "",
+
+	"tools/sheaf/internal/doctor":     "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel",
+	"tools/sheaf/internal/replaycmd":  "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay engine engine/ parsers parsers/builtin pcap tunnel",
+	"tools/sheaf/internal/view":       "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
+	"tools/sheaf/internal/configedit": "engine netstack/system",
+	"tools/sheaf/internal/privilege":  "engine netstack/system netstack/vsock",
+	"tools/sheaf/internal/cli":        "tools/sheaf/internal/display engine engine/logs",
+	"tools/sheaf/internal/clitest":    "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
+	"tools/sheaf/internal/display":    "",
+
+	"engine":                            "engine/ netstack parsers/ip tunnel tunnel/registry",
+	"engine/internal/admin":             "engine/internal/config engine/internal/status engine/aggregate/seal engine/page netstack netstack/link netstack/system",
+	"engine/internal/vm":                "engine/internal/config engine/internal/status netstack netstack/ parsers/ip",
+	"engine/internal/userspace":         "engine/internal/config netstack netstack/vsock",
+	"engine/internal/tlsterm":           "engine/internal/config engine/internal/status engine/credentials netstack netstack/system parsers/ip",
+	"engine/internal/tlskeys":           "engine/internal/config engine/internal/status engine/aggregate/seal engine/keylog",
+	"engine/internal/config":            "engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
+	"engine/internal/lane":              "engine/internal/fairqueue engine/internal/limit engine/internal/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
+	"engine/internal/limit":             "engine/internal/status engine/aggregate engine/wire tunnel",
+	"engine/internal/monitor":           "engine/internal/packet engine/internal/status parsers/ip tunnel",
+	"engine/internal/billing":           "engine/internal/status engine/bill",
+	"engine/internal/status":            "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
+	"engine/internal/fairqueue":         "parsers/ip",
+	"engine/internal/packet":            "parsers/ip",
+	"engine/internal/packet/packettest": "parsers/ip",
+
+	"engine/bill":          "std",
+	"engine/credentials":   "std",
+	"engine/keylog":        "engine/aggregate/seal parsers",
+	"engine/logs":          "",
+	"engine/logs/logtest":  "std",
+	"engine/page":          "std engine/page/uplot",
+	"engine/page/uplot":    "std",
+	"engine/thin":          "engine/wire",
+	"engine/version":       "std",
+	"engine/wire":          "std",
+	"engine/wire/wiretest": "std",
+
+	"engine/aggregate":                 "engine/aggregate/ engine/wire parsers parsers/ip parsers/tls",
+	"engine/aggregate/codec":           "engine/aggregate/model engine/wire parsers parsers/ip",
+	"engine/aggregate/codec/codectest": "engine/wire parsers pcap pcap/pcaptest",
+	"engine/aggregate/forge":           "engine/aggregate/ engine/wire parsers",
+	"engine/aggregate/model":           "std",
+	"engine/aggregate/seal":            "parsers parsers/ip parsers/tls",
+	"engine/aggregate/seal/sealtest":   "engine/aggregate/seal netstack/certtest parsers parsers/ip",
+
+	"tunnel":                    "tunnel/internal/ tunnel/registry netstack/system netstack/governor",
+	"tunnel/registry":           "",
+	"tunnel/internal/addrbook":  "",
+	"tunnel/internal/admission": "tunnel/internal/identity",
+	"tunnel/internal/datagram":  "tunnel/internal/socket",
+	"tunnel/internal/estimate":  "std",
+	"tunnel/internal/identity":  "",
+	"tunnel/internal/liveness":  "std tunnel/internal/estimate",
+	"tunnel/internal/quicmon":   "tunnel/internal/estimate tunnel/internal/socket",
+	"tunnel/internal/socket":    "netstack/system",
+	"tunnel/wire":               "engine/wire engine/aggregate/model", // It has only deprecated aliases.
+
+	"netstack":                     "netstack/internal/ netstack/system parsers/ip",
+	"netstack/internal/nettest":    "parsers/ip",
+	"netstack/internal/packet":     "parsers/ip",
+	"netstack/internal/tun":        "netstack/internal/packet parsers/ip",
+	"netstack/boundedfile":         "std",
+	"netstack/certtest":            "std",
+	"netstack/firsthop":            "netstack netstack/internal/packet netstack/link netstack/system parsers/ip",
+	"netstack/governor":            "",
+	"netstack/link":                "netstack/system",
+	"netstack/link/linktest":       "netstack/link",
+	"netstack/porttest":            "std",
+	"netstack/system":              "",
+	"netstack/vhostuser":           "netstack/link netstack/virtio",
+	"netstack/vhostuser/vhosttest": "netstack/link netstack/virtio netstack/virtio/virtiotest",
+	"netstack/virtio":              "",
+	"netstack/virtio/virtiotest":   "netstack/virtio",
+	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
+
+	"parsers":            "parsers/ip",
+	"parsers/":           "parsers parsers/ip",
+	"parsers/builtin":    "parsers parsers/",
+	"parsers/ip":         "std",
+	"parsers/parsertest": "parsers pcap pcap/pcaptest",
+	"pcap":               "",
+	"pcap/pcaptest":      "pcap",
 }
 
-// everywhere lists the leaf packages that any layer may use.
-var everywhere = []string{"sheaf/netstack/boundedfile"}
+const (
+	// anyLayer lists the leaf packages that need not be named in layers.
+	anyLayer = "netstack/boundedfile"
+	// core lists the deterministic packages, and impure what they must not import.
+	core   = "parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
+	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
+)
 
-// testOnly are the packages that only tests import.
-var testOnly = []string{"sheaf/netstack/internal/nettest", "sheaf/netstack/porttest", "sheaf/engine/logs/logtest", "sheaf/tools/sheaf/internal/clitest", "sheaf/engine/aggregate/forge", "sheaf/netstack/certtest", "sheaf/engine/wire/wiretest", "sheaf/parsers/parsertest", "sheaf/pcap/pcaptest", "sheaf/engine/aggregate/codec/codectest", "sheaf/engine/aggregate/seal/sealtest", "sheaf/netstack/link/linktest", "sheaf/netstack/virtio/virtiotest", "sheaf/netstack/vhostuser/vhosttest"}
-
-// measures are the packages that measure with what else only tests import: a guest.
-var measures = []string{"sheaf/tools/bench"}
-
-// core are the packages that know no goroutine, clock, log or I/O, but for those
-// that only tests import.
-var core = []string{"sheaf/parsers", "sheaf/parsers/", "sheaf/engine/wire", "sheaf/engine/thin", "sheaf/engine/aggregate", "sheaf/engine/aggregate/"}
-
-// forbidden are what the core may not import itself.
-var forbidden = []string{"net", "os", "log", "log/slog", "sync", "runtime", "context", "io/fs", "os/signal", "syscall", "sheaf/netstack/boundedfile"}
+// isTestHelper reports whether a package of this module exists only for tests.
+func isTestHelper(pkg string) bool {
+	return strings.HasSuffix(pkg, "test") && pkg != "tools/gotest" || pkg == "engine/aggregate/forge"
+}
 
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
@@ -100,82 +133,79 @@ func goList(t *testing.T, args ...string) []string {
 	return strings.Fields(string(out))
 }
 
-func fits(path string, patterns []string) bool {
-	for _, p := range patterns {
-		if path == p || strings.HasSuffix(p, "/") && strings.HasPrefix(path, p) {
-			return true
-		}
+// importGraph returns the import paths of each package, by its directory in this module.
+func importGraph(t *testing.T) map[string][]string {
+	t.Helper()
+	graph := map[string][]string{}
+	for _, line := range goList(t, "-f", "{{.ImportPath}}{{range .Imports}},{{.}}{{end}}", "./...") {
+		paths := strings.Split(line, ",")
+		graph[strings.TrimPrefix(paths[0], "sheaf/")] = paths[1:]
 	}
-	return false
+	return graph
 }
 
-// rule returns the longest key of layers that fits path.
-func rule(path string) (string, bool) {
-	best, found := "", false
-	for p := range layers {
-		if fits(path, []string{p}) && len(p) >= len(best) {
-			best, found = p, true
-		}
-	}
-	return best, found
+// matches reports whether path matches one of the space-separated patterns.
+func matches(path, patterns string) bool {
+	return slices.ContainsFunc(strings.Fields(patterns), func(p string) bool {
+		return path == p || strings.HasSuffix(p, "/") && strings.HasPrefix(path, p)
+	})
 }
 
 func TestImportsPointDown(t *testing.T) {
-	for _, path := range goList(t, "./...") {
-		key, ok := rule(path)
-		if !ok {
-			t.Errorf("%s has no place in the layers: say which packages it may import", path)
+	for pkg, imports := range importGraph(t) {
+		var row string
+		for pattern := range layers {
+			if matches(pkg, pattern) && len(pattern) > len(row) {
+				row = pattern
+			}
+		}
+		if row == "" || row != pkg && strings.Contains(pkg, "/internal/") {
+			t.Errorf("%s needs a row in layers", pkg)
 			continue
 		}
-		allowed := layers[key]
-		for _, dep := range goList(t, "-deps", path) {
-			own := dep == "sheaf" || strings.HasPrefix(dep, "sheaf/")
-			switch {
-			case dep == path, fits(dep, everywhere):
-			case own && !fits(dep, allowed):
-				t.Errorf("%s depends on %s, which is not below it", path, dep)
-			case !own && fits("std", allowed) && strings.Contains(strings.SplitN(dep, "/", 2)[0], "."):
-				t.Errorf("%s depends on %s, outside the standard library", path, dep)
+		for _, path := range imports {
+			host, _, _ := strings.Cut(path, "/")
+			switch dep, own := strings.CutPrefix(path, "sheaf/"); {
+			case own && !matches(dep, layers[row]) && !matches(dep, anyLayer):
+				t.Errorf("%s imports %s, which is not below it", pkg, dep)
+			case strings.Contains(host, ".") && matches("std", layers[row]):
+				t.Errorf("%s imports %s, which is outside the standard library", pkg, path)
 			}
 		}
 	}
 }
 
 func TestNothingImportsTestHelpers(t *testing.T) {
-	for _, path := range goList(t, "./...") {
-		if fits(path, testOnly) || fits(path, measures) {
+	for pkg, imports := range importGraph(t) {
+		if isTestHelper(pkg) || pkg == "tools/bench" { // The benchmarks use the tests' simulated guest.
 			continue
 		}
-		for _, imp := range goList(t, "-f", `{{join .Imports "\n"}}`, path) {
-			if fits(imp, testOnly) {
-				t.Errorf("%s imports %s", path, imp)
+		for _, path := range imports {
+			if dep, own := strings.CutPrefix(path, "sheaf/"); own && isTestHelper(dep) {
+				t.Errorf("%s imports %s", pkg, dep)
 			}
 		}
 	}
 }
 
 func TestCoreIsPure(t *testing.T) {
-	for _, path := range goList(t, "./...") {
-		if !fits(path, core) || fits(path, testOnly) {
-			continue
-		}
-		for _, imp := range goList(t, "-f", `{{join .Imports "\n"}}`, path) {
-			if fits(imp, forbidden) {
-				t.Errorf("%s imports %s", path, imp)
+	for pkg, imports := range importGraph(t) {
+		for _, path := range imports {
+			if matches(pkg, core) && !isTestHelper(pkg) && matches(path, impure) {
+				t.Errorf("%s imports %s", pkg, path)
 			}
 		}
 	}
 }
 
-// A gateway is trusted with all that passes it: the brokers and clients that the demo and the
-// tests bring along are no part of it.
+// A gateway sees all traffic, so it must not link the brokers and clients of the demo and the tests.
 func TestGatewayHasNoBroker(t *testing.T) {
 	pubsub := []string{
 		"sheaf/tools/pubsub", "github.com/mochi-mqtt/", "github.com/eclipse/", "github.com/nats-io/", "github.com/redis/",
 		"github.com/alicebob/", "github.com/rabbitmq/", "github.com/go-stomp/", "github.com/gorilla/",
 	}
 	for _, dep := range goList(t, "-deps", "./tools/sheaf", "./tools/passt") {
-		if fits(dep, pubsub) {
+		if matches(dep, strings.Join(pubsub, " ")) {
 			t.Errorf("%s is linked into the gateway", dep)
 		}
 	}
