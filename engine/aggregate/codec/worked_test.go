@@ -16,7 +16,7 @@ import (
 var update = flag.Bool("update", false, "write the worked example into the documents anew")
 
 // worked are the documents that have the example, between two lines of comment.
-var worked = []string{"../../../docs/architecture.md", "../../wire/SPEC.md"}
+var worked = []string{"../../../docs/architecture-example.md", "../../wire/SPEC.md"}
 
 const (
 	workedBegin = "<!-- The worked example: go test ./engine/aggregate/codec -run TestWorkedExample -update -->\n"
