@@ -17,7 +17,7 @@ func TestProxyBehindForward(t *testing.T) {
 	broker, clients := start(t, texts[1]), start(t, texts[0]+"proxy = true\n")
 	waitUp(t, clients, broker)
 	c := dial(t, address)
-	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
 	r := bufio.NewReader(c)
 	h, err := proxyproto.Read(r)
 	if err != nil || h.SourceAddr.String() != c.LocalAddr().String() || h.DestinationAddr.String() != "10.2.0.10:1883" {
@@ -31,7 +31,7 @@ func TestProxyBehindForward(t *testing.T) {
 			t.Fatalf("%q, %v", got, err)
 		}
 	}
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {
 		events := clients.g.Status().Peers[0].Lanes[0].Events
 		if slices.ContainsFunc(events, func(e EventStatus) bool { return e.Event == "plant/7" && e.Messages >= 2 }) {
 			return

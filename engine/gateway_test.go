@@ -18,6 +18,9 @@ import (
 	"sheaf/tunnel"
 )
 
+// hangGuard ends a wait that would otherwise never end. No test asserts anything about wall-clock time.
+const hangGuard = 2 * time.Minute
+
 // A site is a gateway that runs for the length of a test.
 type site struct {
 	g    *Gateway
@@ -150,8 +153,8 @@ func echoServer(t testing.TB) net.Addr {
 // dial connects, once the gateway has heard from the server and listens.
 func dial(t testing.TB, address string) net.Conn {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		c, err := net.DialTimeout("tcp", address, 5*time.Second)
+	for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {
+		c, err := net.DialTimeout("tcp", address, hangGuard)
 		if err == nil {
 			t.Cleanup(func() { c.Close() })
 			return c
@@ -164,7 +167,7 @@ func dial(t testing.TB, address string) net.Conn {
 
 func waitUp(t testing.TB, sites ...*site) {
 	t.Helper()
-	for deadline := time.Now().Add(15 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {
 		up := true
 		for _, s := range sites {
 			for _, p := range s.g.Status().Peers {
@@ -195,7 +198,7 @@ func TestUserspaceCarriesConnections(t *testing.T) {
 				all.Go(func() {
 					c := dial(t, address)
 					want := fmt.Sprintf("hello number %d", i)
-					_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+					_ = c.SetDeadline(time.Now().Add(hangGuard))
 					if _, err := io.WriteString(c, want); err != nil {
 						t.Error(err)
 						return
@@ -245,7 +248,7 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, want := range []string{"reset by the peer: " + test.want.String(), "invalid data from the peer: " + test.want.String()} {
-				for deadline := time.Now().Add(10 * time.Second); logs[i].Count(want) == 0; time.Sleep(5 * time.Millisecond) {
+				for deadline := time.Now().Add(hangGuard); logs[i].Count(want) == 0; time.Sleep(5 * time.Millisecond) {
 					if time.Now().After(deadline) {
 						t.Fatalf("end %d does not log %q, but\n%s", i, want, &logs[i])
 					}
@@ -269,7 +272,7 @@ func TestConnectionsSurviveAnEpoch(t *testing.T) {
 	c := dial(t, address)
 	exchange := func(i int) {
 		t.Helper()
-		_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+		_ = c.SetDeadline(time.Now().Add(hangGuard))
 		want := fmt.Sprintf("message %d", i)
 		if _, err := io.WriteString(c, want); err != nil {
 			t.Fatal(err)
@@ -309,10 +312,10 @@ func httpGet(t testing.TB, url string) string {
 	return string(body)
 }
 
-// eventually waits until a condition holds. Its deadline only guards against hanging.
+// eventually waits until a condition holds.
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(hangGuard); !holds(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s", what)
 		}

@@ -53,7 +53,7 @@ func TestGuestsMerge(t *testing.T) {
 				if got != string(random) {
 					t.Fatalf("round %d: %x arrived for %x", round, got, random)
 				}
-			case <-time.After(20 * time.Second):
+			case <-time.After(hangGuard):
 				t.Fatalf("round %d: a message did not arrive", round)
 			}
 		}
@@ -135,7 +135,7 @@ func TestGuestsComeAndGo(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("the guest that stayed: %v", err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); runtime.NumGoroutine() > goroutines+5 || openFiles(t) > files+2; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(hangGuard); runtime.NumGoroutine() > goroutines+5 || openFiles(t) > files+2; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d goroutines for %d, %d files for %d", runtime.NumGoroutine(), goroutines, openFiles(t), files)
 		}

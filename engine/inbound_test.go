@@ -14,8 +14,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// What a peer gets onto the LAN is a burst and then its rate, in packets and in bytes,
-// and is no other peer's loss.
+// A peer may send one burst and then its rate, without affecting other peers.
 func TestRate(t *testing.T) {
 	for name, rate := range map[string]Rate{"packets": {Packets: 1000}, "bytes": {Bytes: 28_000}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -57,8 +56,7 @@ func TestTurnsAreShortWhileShared(t *testing.T) {
 	}
 }
 
-// A peer may send from its prefixes, and from anywhere errors about what was sent
-// to them.
+// A peer may send from its own subnets, and may relay ICMP errors about packets that were sent to them.
 func TestDeliver(t *testing.T) {
 	g, out := hub(t, map[string]string{
 		"broker":  "10.2.0.0/24 fd02::/64",

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -70,12 +71,21 @@ func TestVersionsOfGateways(t *testing.T) {
 				texts, _ := userspaceTexts(t, echoServer(t), carrier)
 				var logs [2]logtest.Buffer
 				var sites [2]*site
+				var opened [2]atomic.Int32
 				run := func(i int, hello wire.Hello) {
 					text := strings.Replace(texts[i], "[[peer]]", "metrics = \""+porttest.Free(t)+"\"\n[[peer]]", 1)
 					sites[i] = startWith(t, text, logs[i].Logger(), func(g *Gateway) {
 						for _, p := range g.peers.All() {
 							for _, l := range p.lanes {
 								l.Hello = hello
+								open := l.Open
+								l.Open = func(ctx context.Context) (lane.Stream, error) {
+									s, err := open(ctx)
+									if err == nil {
+										opened[i].Add(1)
+									}
+									return s, err
+								}
 							}
 						}
 					})
@@ -89,12 +99,14 @@ func TestVersionsOfGateways(t *testing.T) {
 				}
 				status := func(i int) PeerStatus { return sites[i].g.Status().Peers[0] }
 				told := func(i int) bool { return logs[i].Count("level=WARN") > 0 }
-				for deadline := time.Now().Add(15 * time.Second); !told(0) || !told(1); time.Sleep(20 * time.Millisecond) {
+				for deadline := time.Now().Add(hangGuard); !told(0) || !told(1); time.Sleep(20 * time.Millisecond) {
 					if time.Now().After(deadline) {
 						t.Fatalf("nothing is told\n%s\n%s", &logs[0], &logs[1])
 					}
 				}
-				time.Sleep(1500 * time.Millisecond) // a second attempt
+				eventually(t, "both ends have tried again", func() bool {
+					return opened[0].Load() > int32(tunnel.NumClasses) && opened[1].Load() > int32(tunnel.NumClasses)
+				})
 				for i := range sites {
 					want, cause := "versions 8 to 8 here, 7 to 7 there", CauseNewer
 					if i == other {
@@ -162,7 +174,7 @@ func TestPingOnAllCarriers(t *testing.T) {
 // echo holds that a connection to an echo server works.
 func echo(t *testing.T, c net.Conn) {
 	t.Helper()
-	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
 	got := make([]byte, 5)
 	_, err := io.WriteString(c, "hello")
 	if err == nil {
@@ -204,9 +216,7 @@ func TestStatusOfLanes(t *testing.T) {
 		g.peers.ByName("broker").lanes[tunnel.ClassBulk].OnHello = func([8]byte) { <-release }
 	})
 	waitUp(t, broker)
-	for !clients.g.Status().Peers[0].Lanes[0].Up {
-		time.Sleep(time.Millisecond)
-	}
+	eventually(t, "the messages lane is up", func() bool { return clients.g.Status().Peers[0].Lanes[0].Up })
 	if s := clients.g.Status().Peers[0]; !s.Connected || s.Up || s.Lanes[1].Up || s.Error != "bulk lane: "+s.Lanes[1].Fault {
 		t.Errorf("without the bulk lane: %+v", s)
 	}

@@ -20,7 +20,7 @@ import (
 	"sheaf/tunnel"
 )
 
-// routed returns the packets that wait for a lane, by their number in bytes 24 to 27.
+// routed drains a lane and returns the numbers in bytes 24 to 27 of its packets.
 func routed(l *lane.Lane) (numbers []uint32) {
 	for _, p := range l.Queue.Take(nil, 0, math.MaxInt, false) {
 		numbers = append(numbers, binary.BigEndian.Uint32(p.Data[24:]))
@@ -28,8 +28,7 @@ func routed(l *lane.Lane) (numbers []uint32) {
 	return numbers
 }
 
-// The packets of a read come to their lanes in order, each once, however they are
-// mixed; and nothing of a read is left for the next one.
+// Each packet of a mixed batch reaches its lane once and in order.
 func TestReadIsSortedByLane(t *testing.T) {
 	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24", "other": "10.3.0.0/24"})
 	ways := []struct {
@@ -77,7 +76,6 @@ func TestReadIsSortedByLane(t *testing.T) {
 	}
 }
 
-// Sorting a read allocates nothing in the steady state.
 func TestRouteDoesNotAllocate(t *testing.T) {
 	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
 	l := g.peers.ByName("broker").lanes[tunnel.ClassMessages]
@@ -108,7 +106,7 @@ func (s *source) Read(bufs [][]byte, sizes []int) (int, error) {
 	return 1, nil
 }
 
-// What two ports read at the same time comes to the lanes, each packet once.
+// No packet is lost or duplicated when two ports are read at once.
 func TestConcurrentInputs(t *testing.T) {
 	g, _ := hub(t, map[string]string{"clients": "10.1.0.0/16"})
 	l := g.peers.ByName("clients").lanes[tunnel.ClassMessages]
@@ -181,8 +179,7 @@ func TestClass(t *testing.T) {
 	}
 }
 
-// A packet that cannot be carried is answered; one that must not be is not, nor is
-// what floods.
+// Unroutable packets get ICMP errors up to the rate limit. ICMP errors themselves get none.
 func TestReject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, out := hub(t, nil)

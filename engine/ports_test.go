@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // A hypervisor is a gateway with guests whose peer never calls, and its folders.
@@ -225,11 +224,7 @@ func TestInspectPorts(t *testing.T) {
 func TestPortsAreWatched(t *testing.T) {
 	h := startHypervisor(t, "")
 	h.write(t, "m2.toml", fmt.Sprintf("at = %q\n", h.at("m2")))
-	for deadline := time.Now().Add(10 * time.Second); !h.has("m2"); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("no port")
-		}
-	}
+	eventually(t, "the port exists", func() bool { return h.has("m2") })
 }
 
 func TestReloadAppliesPorts(t *testing.T) {

@@ -19,7 +19,7 @@ func TestOneEndProtectsBothDirections(t *testing.T) {
 	rand.Read(message[6:])
 	for range connections {
 		c := dial(t, address)
-		_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+		_ = c.SetDeadline(time.Now().Add(hangGuard))
 		if _, err := c.Write(message); err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +28,7 @@ func TestOneEndProtectsBothDirections(t *testing.T) {
 		}
 	}
 	for name, s := range map[string]*site{"broker": broker, "clients": clients} {
-		for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		for deadline := time.Now().Add(hangGuard); ; time.Sleep(20 * time.Millisecond) {
 			p, padding := s.g.Status().Peers[0], 0.0
 			for _, l := range p.Lanes {
 				padding += l.Where["padding"].BytesOut

@@ -18,7 +18,7 @@ func TestProbeWaitsWherePacketsWould(t *testing.T) {
 		select {
 		case <-answered:
 			t.Errorf("a gateway answers that is stuck: %s", name)
-		case <-time.After(20 * time.Millisecond): // a slow machine can only miss a fault
+		case <-time.After(20 * time.Millisecond): // A slow machine can miss a failure here, but cannot cause one.
 		}
 		stuck.Unlock()
 		<-answered

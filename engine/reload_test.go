@@ -33,7 +33,7 @@ func (s *site) mustReload(t *testing.T, text string, replace ...string) {
 // shutOut holds that the clients' gateway is not connected to the broker's, and is refused.
 func shutOut(t *testing.T, clients, broker *site) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); clients.g.Status().Peers[0].Cause != CauseRefused; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(hangGuard); clients.g.Status().Peers[0].Cause != CauseRefused; time.Sleep(10 * time.Millisecond) {
 		if p := broker.g.Status().Peers[0]; p.Connected || time.Now().After(deadline) {
 			t.Fatalf("connected: %v; the other end says %s", p.Connected, clients.g.Status().Peers[0].Error)
 		}
@@ -65,9 +65,7 @@ func TestKeyRotation(t *testing.T) {
 			broker.mustReload(t, texts[1], old, next)
 			want(next, 2)
 			clients.mustReload(t, texts[0]) // as a thief of the old key
-			for deadline := time.Now().Add(30 * time.Second); broker.g.Status().Peers[0].Connected && time.Now().Before(deadline); {
-				time.Sleep(10 * time.Millisecond)
-			}
+			eventually(t, "the old connection ends", func() bool { return !broker.g.Status().Peers[0].Connected })
 			shutOut(t, clients, broker)
 		})
 	}

@@ -21,9 +21,6 @@ import (
 // other site replays a recording of it. A gateway decrypts every record that it has a key
 // for, so the other site's count of decrypted records shows whether the hub sent it one.
 
-// tlsHangGuard ends a test that would otherwise wait for ever.
-const tlsHangGuard = time.Minute
-
 // startTLSHub starts a hub for 10.0.0.0/24 and sites for 10.1.0.0/24 and 10.2.0.0/24. tables
 // has the rest of their configurations, in that order.
 func startTLSHub(t *testing.T, tables [3]string) (owner, other *site) {
@@ -63,7 +60,7 @@ func (r *tlsRecorder) Read(b []byte) (int, error) {
 func recordTLSEcho(t *testing.T, address string, cfg *tls.Config) (client, server [][]byte) {
 	t.Helper()
 	r := &tlsRecorder{Conn: dial(t, address)}
-	_ = r.SetDeadline(time.Now().Add(tlsHangGuard))
+	_ = r.SetDeadline(time.Now().Add(hangGuard))
 	c := tls.Client(r, cfg)
 	for range 5 {
 		if _, err := io.WriteString(c, "hello"); err != nil {
@@ -97,7 +94,7 @@ func replayTLS(t *testing.T, owner, other *site, c net.Conn, hellos, records [][
 	t.Helper()
 	await := func(what string, done func(PeerStatus) bool) {
 		t.Helper()
-		for deadline := time.Now().Add(tlsHangGuard); !done(other.g.Status().Peers[0]); time.Sleep(5 * time.Millisecond) {
+		for deadline := time.Now().Add(hangGuard); !done(other.g.Status().Peers[0]); time.Sleep(5 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("timed out waiting for %s", what)
 			}
@@ -233,7 +230,7 @@ func TestClientKeysStayWithTheirSite(t *testing.T) {
 			select {
 			case c := <-accepted:
 				replayTLS(t, owner, other, c, [][]byte{client[0], server[0]}, server[1:])
-			case <-time.After(tlsHangGuard):
+			case <-time.After(hangGuard):
 				t.Fatal("the hub did not connect to the other site")
 			}
 		})

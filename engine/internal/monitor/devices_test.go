@@ -12,7 +12,7 @@ func deviceNumber(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)})
 }
 
-// A full table is exact. Past it, a heavy device that comes late is found among ever new ones.
+// Counts are exact up to the limit. Beyond it, a heavy client is still found among many light ones.
 func TestDevices(t *testing.T) {
 	for _, limit := range []int{2, 3, 8, maxStatusDevices, maxStatusDevices + 1, maxDevices} {
 		d := Devices{limit: limit % maxDevices}

@@ -18,7 +18,7 @@ import (
 	"sheaf/engine/logs/logtest"
 )
 
-// masterLine returns a key log's line about connection n, and what it tells.
+// masterLine returns the key log line of connection n, and the values in it.
 func masterLine(n byte) (line string, random [seal.RandomLen]byte, master []byte) {
 	random[0] = n
 	master = bytes.Repeat([]byte{n, 0xda}, 24)
@@ -32,7 +32,7 @@ func TestSecretsWithoutTables(t *testing.T) {
 	}
 }
 
-// Beside the clients only the servers are named: the other gateway has the secrets.
+// The clients' gateway only lists the servers, because its peer has the keys.
 func TestSecretsOfThePeer(t *testing.T) {
 	s, err := Open([]config.TLS{{Servers: []string{"10.2.0.10:8883", "[fd00::1]:443"}}, {Servers: []string{"10.2.0.11:8883"}}}, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -56,8 +56,7 @@ func TestSecretsOfThePeer(t *testing.T) {
 	}
 }
 
-// The key logs of all tables, and what a TLS server in this process writes, are one
-// source.
+// All key logs and TLS servers feed one store.
 func TestSecretsAreOneSource(t *testing.T) {
 	folder := t.TempDir()
 	first, r1, m1 := masterLine(1)
@@ -97,7 +96,7 @@ func TestSecretsAreOneSource(t *testing.T) {
 	}
 }
 
-// What becomes of a key log is logged once, and says what to do.
+// Each change in a key log's state is logged once, with advice.
 func TestKeyLogIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "keys")

@@ -7,19 +7,22 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/credentials"
+	"sheaf/engine/internal/config"
+	"sheaf/engine/logs/logtest"
 	"sheaf/netstack/certtest"
 )
 
-// Each way in which a handshake fails has a name; crypto/tls says some of them only in
-// words, which may change.
+// Every kind of failure has a label. Some are recognised by their text, which crypto/tls may change.
 func TestFailures(t *testing.T) {
 	for _, tt := range []struct {
 		err  error
@@ -81,7 +84,7 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// serveOne lets a client connect and returns what a server says of its handshake.
+// serveOne lets one client connect and returns the server's handshake error.
 func serveOne(t *testing.T, server *tls.Config, client func(net.Conn)) error {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -105,11 +108,30 @@ func serveOne(t *testing.T, server *tls.Config, client func(net.Conn)) error {
 	return tls.Server(far, server).Handshake()
 }
 
-// What a TLS server here speaks can be opened and sealed again, all of it.
+// Lanes can decrypt every cipher suite that the server offers.
 func TestFrontSuitesAreOpened(t *testing.T) {
 	for _, s := range credentials.Suites {
 		if !seal.Suite(s).Known() {
 			t.Errorf("%s is not opened", tls.CipherSuiteName(s))
 		}
 	}
+}
+
+func TestFailuresAreAllCountedButRarelyLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log logtest.Buffer
+		certificate, key := certtest.Write(t, t.TempDir(), "server", certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{}))
+		table := config.TLS{Servers: []string{"10.2.0.10:8883"}, To: "10.2.0.10:1883", Certificate: certificate, PrivateKey: key}
+		servers, err := Open([]config.TLS{table}, func() io.Writer { return io.Discard }, log.Logger())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, want := range []int{1, 1, 2} {
+			servers[0].countFailure(netip.AddrPort{}, credentials.ErrRevoked)
+			if logged, counted := log.Count("TLS handshake failed"), servers.Status()[0].Failed["revoked"]; logged != want || counted != uint64(i+1) {
+				t.Errorf("after %d failures, %d are logged and %d counted", i+1, logged, counted)
+			}
+			time.Sleep(warnInterval / 2)
+		}
+	})
 }

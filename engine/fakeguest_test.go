@@ -116,7 +116,7 @@ func (g *guest) kill() {
 func (g *guest) dial(t testing.TB, to string) net.Conn {
 	t.Helper()
 	a := netip.MustParseAddrPort(to)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), hangGuard)
 	defer cancel()
 	c, err := gonet.DialContextTCP(ctx, g.stack, tcpip.FullAddress{NIC: 1, Addr: tcpip.AddrFrom4(a.Addr().As4()), Port: a.Port()}, ipv4.ProtocolNumber)
 	if err != nil {
@@ -151,7 +151,7 @@ func guestPort(sockets string, number int) string {
 
 // exchange has a word echoed.
 func exchange(c net.Conn, word string) error {
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
 	if _, err := io.WriteString(c, word); err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func mqttConnect(t *testing.T, g *guest, id string) net.Conn {
 	if _, err := c.Write(mqtt(0x10, append(body, id...))); err != nil {
 		t.Fatal(err)
 	}
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
 	if _, err := io.ReadFull(c, make([]byte, 4)); err != nil {
 		t.Fatal(err)
 	}
