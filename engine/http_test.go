@@ -57,12 +57,13 @@ func TestPageHistory(t *testing.T) {
 	before := broker.g.Status()
 	clients.stop()
 	broker.mustReload(t, text, `"clients"`, `"renamed"`)
+	// The last sample is taken on request, so the test looks at the one before it.
 	var view struct{ History []status.Sample }
 	eventually(t, "the history has the traffic", func() bool {
 		must(t, json.Unmarshal([]byte(httpGet(t, broker.g.cfg.HTTP+"/status")), &view))
-		return len(view.History) > 1 && view.History[len(view.History)-1].Plain >= before.Saved.Month.Plain
+		return len(view.History) > 1 && view.History[len(view.History)-2].Plain >= before.Saved.Month.Plain
 	})
-	if last := view.History[len(view.History)-1]; last.Plain == 0 || before.Link.Setup == 0 || last.Setup < before.Link.Setup || last.Link <= last.Setup {
+	if last := view.History[len(view.History)-2]; last.Plain == 0 || before.Link.Setup == 0 || last.Setup < before.Link.Setup || last.Link <= last.Setup {
 		t.Errorf("history %+v after %+v", view.History, before.Link)
 	}
 }

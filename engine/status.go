@@ -73,12 +73,18 @@ func plural(n int, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
+// totals returns the bytes of all present and former peers.
+func (g *Gateway) totals() status.Totals {
+	t := g.peers.totals()
+	sent, received := g.tunnel.Total()
+	t.Link = sent + received
+	return t
+}
+
 // sample updates the figures that depend on time, until ctx ends.
 func (g *Gateway) sample(ctx context.Context) {
 	for tick := time.Tick(billing.Interval); ; {
-		totals := g.peers.totals()
-		sent, received := g.tunnel.Total()
-		totals.Link = sent + received
+		totals := g.totals()
 		g.history.Add(g.clock.now(), totals)
 		g.account.Savings(time.Now(), totals.Plain)
 		g.account.Update()
@@ -96,6 +102,9 @@ func (g *Gateway) sample(ctx context.Context) {
 // controller adds the methods that [admin.Controller] needs beyond the public API.
 type controller struct{ *Gateway }
 
-func (c controller) History() []status.Sample { return c.history.Samples(c.clock.now(), time.Now()) }
-func (c controller) InspectRoutes() []Route   { return c.routes.inspect() }
-func (c controller) Ready() error             { return c.peers.ready() }
+func (c controller) History() []status.Sample {
+	return c.history.Samples(c.clock.now(), time.Now(), c.totals())
+}
+
+func (c controller) InspectRoutes() []Route { return c.routes.inspect() }
+func (c controller) Ready() error           { return c.peers.ready() }

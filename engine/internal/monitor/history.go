@@ -45,18 +45,20 @@ func (h *History) Add(now time.Duration, totals status.Totals) {
 		step *= 2
 	}
 	h.points = slices.DeleteFunc(h.points, func(p point) bool { return now-p.at > historySpan })
-	h.points = slices.CompactFunc(h.points, func(a, b point) bool { return a.at/step == b.at/step })
 	h.points = append(h.points, point{now, totals})
+	h.points = slices.CompactFunc(h.points, func(a, b point) bool { return a.at/step == b.at/step })
 }
 
-// Samples returns the history, oldest first. It dates the samples backwards from the given wall
-// clock time, so they stay in order when a router sets its clock after booting.
-func (h *History) Samples(now time.Duration, wall time.Time) []status.Sample {
+// Samples returns the history, oldest first, and ends it with the current totals. It dates the samples
+// backwards from the given wall clock time, so they stay in order when a router sets its clock.
+func (h *History) Samples(now time.Duration, wall time.Time, current status.Totals) []status.Sample {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	samples := make([]status.Sample, len(h.points))
-	for i, p := range h.points {
-		samples[i] = status.Sample{At: wall.Add(p.at - now).Unix(), Totals: p.totals}
+	samples := make([]status.Sample, 0, len(h.points)+1)
+	for _, p := range h.points {
+		if now-p.at >= time.Second { // No two samples may have the same timestamp.
+			samples = append(samples, status.Sample{At: wall.Add(p.at - now).Unix(), Totals: p.totals})
+		}
 	}
-	return samples
+	return append(samples, status.Sample{At: wall.Unix(), Totals: current})
 }

@@ -10,8 +10,9 @@ import (
 func TestHistoryCoversADayInBoundedSpace(t *testing.T) {
 	var h History
 	for now := time.Duration(0); now < 2*historySpan; now += minStep {
-		h.Add(now, status.Totals{Plain: uint64(now / time.Second)})
-		samples := h.Samples(now, time.Unix(0, 0).Add(now))
+		totals := status.Totals{Plain: uint64(now / time.Second)}
+		h.Add(now, totals)
+		samples := h.Samples(now, time.Unix(0, 0).Add(now), totals)
 		if n := len(samples); n > historySteps+2 || n < min(int(now/minStep)+1, historySteps/2) {
 			t.Fatalf("%d samples after %v", n, now)
 		}
@@ -32,7 +33,7 @@ func TestHistoryFollowsAClockStep(t *testing.T) {
 	var h History
 	h.Add(0, status.Totals{})
 	for _, wall := range []int64{100, 2e9} {
-		if got := h.Samples(time.Minute, time.Unix(wall, 0)); got[0].At != wall-60 {
+		if got := h.Samples(time.Minute, time.Unix(wall, 0), status.Totals{}); got[0].At != wall-60 {
 			t.Errorf("with the clock at %d: %v", wall, got)
 		}
 	}
