@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"path/filepath"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -44,7 +45,8 @@ func newSite(ctx context.Context, w *world, number int) *site {
 	s := &site{w: w, number: number, name: siteNames[number], ledger: newLedger()}
 	s.hosts = newHost(s.toGateway, hostAddr(number, false), hostAddr(number, true))
 	if w.plan.linuxHosts {
-		s.hosts.configure(new(tcpip.CongestionControlOption("cubic")))
+		// gVisor's RACK is off because it wastes a quarter of a full link on retransmissions here.
+		s.hosts.configure(new(tcpip.CongestionControlOption("cubic")), new(tcpip.TCPRecovery(0)))
 		s.hosts.setSocketBuffers(512 << 10)
 	} else {
 		// gVisor mistakes a handshake that an outage delayed for a round trip, and would then
@@ -65,6 +67,7 @@ func (s *site) config() *engine.Config {
 	plan, other := s.w.plan, s.other()
 	own := (s.number + int(plan.seed%2)) % 2 // either may have the smaller fingerprint
 	c := &engine.Config{Key: s.w.keys[own].path, Control: "off", Carrier: plan.carriers, Profile: plan.profile}
+	c.StateFile = filepath.Join(s.w.dir, s.name)
 	peer := engine.Peer{Name: other.name, Fingerprint: engine.Fingerprints{s.w.keys[1-own].fingerprint}}
 	for _, v6 := range []bool{false, true} {
 		peer.Allowed = append(peer.Allowed, engine.Prefix{Prefix: netip.PrefixFrom(hostAddr(other.number, v6), 16).Masked()})
