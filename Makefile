@@ -27,11 +27,7 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: packages packagers test-packages test-packages-core test-packages-rest
-<<<<<<< Updated upstream
-.PHONY: check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
-=======
-.PHONY: compat check check-all fuzz-short lab lab-core e2e-core e2e-rest page
->>>>>>> Stashed changes
+.PHONY: compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
 
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
