@@ -223,7 +223,11 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 	h.finish(nil)
 
 	report := fmt.Sprintf("%.1f s, %d epochs, %d MiB counted, %.1f MiB more resident", took, s.Peers[0].Lanes[0].Epochs, s.Memory.Peak>>20, memory)
-	wantAtMost(t, "growth of resident memory in MiB", memory, 64)
+	// The budget is exact. Resident memory also includes garbage, which a busy machine collects late.
+	const budget = 64
+	wantAtMost(t, "accounted memory in MiB", float64(s.Memory.Peak)/(1<<20), budget)
+	wantAtMost(t, "growth of resident memory in MiB", memory, 1.5*budget)
+	observe(t, sample{what: "growth of resident memory, MiB", value: memory, limit: budget})
 	for _, m := range []struct {
 		what      string
 		got, most float64

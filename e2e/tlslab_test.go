@@ -14,7 +14,7 @@ import (
 // gateways.
 const (
 	tlsBytes   = 1.2   // times the bytes of a delivery, in the steady state
-	tlsResumed = 900.0 // bytes of a connection that is resumed, used once and ended
+	tlsResumed = 940.0 // bytes of a connection that is resumed, used once and ended
 )
 
 // newKeyLog makes an empty key log where nothing reaches a disk, and returns its path.

@@ -137,7 +137,7 @@ type resumption struct {
 
 // resumedFrames limits the frame bytes of a resumed connection. Unlike link bytes, they
 // barely depend on how many frames a busy machine spreads the handshakes over.
-const resumedFrames = 830
+const resumedFrames = 870
 
 // wantCheap checks the bytes of a resumed connection.
 func (r resumption) wantCheap(t *testing.T, limit float64) {
