@@ -69,14 +69,14 @@ var layers = map[string]string{
 	"engine/aggregate/seal":            "parsers parsers/ip parsers/tls",
 	"engine/aggregate/seal/sealtest":   "engine/aggregate/seal netstack/certtest parsers parsers/ip",
 
-	"tunnel":                    "tunnel/internal/ tunnel/registry netstack/system netstack/governor",
+	"tunnel":                    "tunnel/internal/ tunnel/registry netstack/system",
 	"tunnel/registry":           "",
 	"tunnel/internal/addrbook":  "",
 	"tunnel/internal/admission": "tunnel/internal/identity",
 	"tunnel/internal/datagram":  "tunnel/internal/socket",
 	"tunnel/internal/estimate":  "std",
 	"tunnel/internal/identity":  "",
-	"tunnel/internal/liveness":  "std tunnel/internal/estimate",
+	"tunnel/internal/liveness":  "tunnel/internal/estimate",
 	"tunnel/internal/quicmon":   "tunnel/internal/estimate tunnel/internal/socket",
 	"tunnel/internal/socket":    "netstack/system",
 	"tunnel/wire":               "engine/wire engine/aggregate/model", // It has only deprecated aliases.

@@ -45,7 +45,7 @@ func TestPageInBrowser(t *testing.T) {
 
 	pageLoads(b)
 	b.press(keyTab + keyDown) // to the next peer
-	b.shows("gw1 is up 1 of 2 peers up", "Transport tls", "Since", "s ago", "Round trip", " ms", "the peer called over tls, not quic")
+	b.shows("gw1 is up 1 of 2 peers up", "Transport tls", "Since", "s ago", "Round trip", " ms", "the peer connected over tls, not quic")
 	subs := l.clients().lan.help("subscribe", subscribers{Protocol: "mqtt", Broker: l.brokerAddress(), First: l.clients().host4, Count: 6, Topic: "#"})
 	for _, topic := range []string{"plant/7/temperature", hostileTopic} {
 		l.broker().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.broker().host4, Topic: topic, Rate: 100, For: time.Second}).wait(nil)

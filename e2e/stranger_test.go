@@ -81,7 +81,7 @@ func TestStrangers(t *testing.T) {
 				n := s.Calls[carrier.String()]
 				return missingUnless(n.Retries+n.Evicted >= siegeRate, fmt.Sprintf("the limits were not reached: %+v", n))
 			})
-			grown, lines := (g.memory()-before)>>20, strings.Count(g.log.String(), "call refused")
+			grown, lines := (g.memory()-before)>>20, strings.Count(g.log.String(), "incoming connection refused")
 			g.terminate()
 			var rate float64
 			stranger.finish(&rate)

@@ -103,7 +103,6 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 		Key: g.key, Listen: g.cfg.Listen, Network: network, Logger: g.log,
 		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
 		StateFile:   config.StatePath(g.cfg, g.key.Fingerprint()),
-		DialTimeout: 5 * time.Second, BackoffMax: 5 * time.Second,
 	}
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err

@@ -37,7 +37,7 @@ func ParseCarrier(s string) (Carrier, error) {
 			return c, nil
 		}
 	}
-	return 0, fmt.Errorf("%w: carrier %q is none of quic, tls, plain", ErrConfig, s)
+	return 0, fmt.Errorf("%w: unknown transport %q; expected quic, tls or plain", ErrConfig, s)
 }
 
 // Class is the kind of traffic on a lane. Classes do not wait for one another.

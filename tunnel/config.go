@@ -6,8 +6,15 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	"sheaf/tunnel/internal/liveness"
+	"sheaf/tunnel/internal/socket"
 )
+
+// DefaultKeepAlive is below the 30 s after which many NATs forget a UDP flow.
+const DefaultKeepAlive = 25 * time.Second
 
 // Config says who this gateway is, where it listens and whom it talks to. The
 // zero value of a field is its default.
@@ -32,15 +39,23 @@ type Config struct {
 	// time, against loss; 0: they are not.
 	Repeat time.Duration
 
-	DialTimeout    time.Duration // for one attempt, all carriers and calls; 10 s
-	FallbackDelay  time.Duration // before the next carrier is tried beside the one before; 3 s
-	RetryPreferred time.Duration // between attempts at a preferred carrier, at most; 5 min
-	BackoffMin     time.Duration // between the first calls of an attempt, and after the first that failed; 250 ms
-	BackoffMax     time.Duration // after many that failed, where the peer was never connected or refuses; 30 s
+	// DialTimeout is how long a probe or handshake waits for the first answer. Later timeouts
+	// derive from the measured path. The default of 20 s covers the worst supported link.
+	DialTimeout time.Duration
+	// FallbackDelay is the head start of the preferred transport. The default is 3 s.
+	FallbackDelay time.Duration
+	// RetryPreferred is the longest pause between probes of a preferred transport while
+	// another one is in use. The default is 5 minutes.
+	RetryPreferred time.Duration
+	// BackoffMin is the pause after the first failed handshake. The default is 250 ms.
+	BackoffMin time.Duration
+	// BackoffMax, if set, limits all pauses between attempts. By default each kind of attempt
+	// has a limit that fits its cost.
+	BackoffMax time.Duration
 
-	// KeepAlive is after how long without a packet one is sent, so that NATs keep the way
-	// open; DefaultKeepAlive, an hour at most. Over QUIC the interval is then learnt, from a
-	// quarter of it to eight times.
+	// KeepAlive is the idle time after which a packet is sent to keep NAT bindings open. The
+	// default is DefaultKeepAlive and the maximum is an hour. Over QUIC the interval then adapts
+	// to the path, from a quarter of this value to 8 times, or 18 times if Metered is set.
 	KeepAlive time.Duration
 
 	// Metered spends fewer bytes on an idle link and on a peer that is away.
@@ -55,7 +70,7 @@ type Config struct {
 type PeerConfig struct {
 	Name         string        // unique, not empty
 	Fingerprints []Fingerprint // one, or two while its key is rotated; each unique
-	Endpoint     string        // host:port, resolved at every attempt; "": only waits to be called
+	Endpoint     string        // host:port; if it is empty, the peer must dial
 }
 
 // maxFingerprints of a peer: that of its key, and of the next.
@@ -70,6 +85,37 @@ func (c PeerConfig) equal(o *PeerConfig) bool {
 	return c.Name == o.Name && c.Endpoint == o.Endpoint && slices.Equal(c.Fingerprints, o.Fingerprints)
 }
 
+// checkKey returns an error that matches ErrWrongKey unless a key is one of the peer's.
+func (c *PeerConfig) checkKey(got Fingerprint) error {
+	var want []string
+	for _, f := range c.Fingerprints {
+		if f == got {
+			return nil
+		}
+		want = append(want, f.String())
+	}
+	return fmt.Errorf("%w: the gateway there has the fingerprint %v, expected %s", ErrWrongKey, got, strings.Join(want, " or "))
+}
+
+func (c *Config) allows(carrier Carrier) bool { return slices.Contains(c.Carriers, carrier) }
+
+// transport returns the state machine's number for an allowed transport.
+func (c *Config) transport(carrier Carrier) liveness.Transport {
+	return liveness.Transport(slices.Index(c.Carriers, carrier))
+}
+
+// liveness returns the state machine's settings.
+func (c *Config) liveness() liveness.Config {
+	cfg := liveness.Config{
+		Metered: c.Metered, DialTimeout: c.DialTimeout, FallbackDelay: c.FallbackDelay, RetryPreferred: c.RetryPreferred,
+		KeepAlive: c.KeepAlive, BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax,
+	}
+	for _, carrier := range c.Carriers {
+		cfg.Datagram = append(cfg.Datagram, carrier == QUIC)
+	}
+	return cfg
+}
+
 // withDefaults returns c with defaults filled in, or what is wrong with it.
 func (c Config) withDefaults() (Config, error) {
 	if len(c.Carriers) == 0 {
@@ -77,14 +123,14 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	for i, carrier := range c.Carriers {
 		if carrier < QUIC || carrier > Plain {
-			return c, fmt.Errorf("%w: %v is not a carrier", ErrConfig, carrier)
+			return c, fmt.Errorf("%w: %v is not a transport", ErrConfig, carrier)
 		}
 		if slices.Contains(c.Carriers[:i], carrier) {
-			return c, fmt.Errorf("%w: carrier %v is named twice", ErrConfig, carrier)
+			return c, fmt.Errorf("%w: transport %v is listed twice", ErrConfig, carrier)
 		}
 	}
 	if slices.Contains(c.Carriers, Plain) && len(c.Carriers) > 1 {
-		return c, fmt.Errorf("%w: carrier plain cannot stand beside others: anyone who reaches the port could take a peer's place", ErrConfig)
+		return c, fmt.Errorf("%w: the plain transport cannot be combined with others: anyone who reaches the port could impersonate a peer", ErrConfig)
 	}
 	if c.Listen != "" {
 		if err := checkAddress(c.Listen, true); err != nil {
@@ -92,7 +138,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	if c.Network == nil {
-		c.Network = hostNetwork{}
+		c.Network = socket.Host{}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
@@ -102,11 +148,11 @@ func (c Config) withDefaults() (Config, error) {
 		value *time.Duration
 		def   time.Duration
 	}{
-		{"DialTimeout", &c.DialTimeout, 10 * time.Second},
+		{"DialTimeout", &c.DialTimeout, 20 * time.Second},
 		{"FallbackDelay", &c.FallbackDelay, 3 * time.Second},
 		{"RetryPreferred", &c.RetryPreferred, 5 * time.Minute},
 		{"BackoffMin", &c.BackoffMin, 250 * time.Millisecond},
-		{"BackoffMax", &c.BackoffMax, 30 * time.Second},
+		{"BackoffMax", &c.BackoffMax, 0},
 		{"KeepAlive", &c.KeepAlive, DefaultKeepAlive},
 	} {
 		if *d.value < 0 {
@@ -117,13 +163,16 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	c.KeepAlive = min(c.KeepAlive, time.Hour)
-	c.BackoffMax = max(c.BackoffMax, c.BackoffMin)
+	if c.BackoffMax > 0 {
+		c.BackoffMax = max(c.BackoffMax, c.BackoffMin)
+	}
 	return c, nil
 }
 
 // checkPeers checks what can be reloaded: the key and the peers.
 func (c Config) checkPeers() error {
-	if !c.Key.usable() {
+	own := c.Key.Fingerprint()
+	if own == (Fingerprint{}) {
 		return fmt.Errorf("%w: no key", ErrConfig)
 	}
 	names, prints := map[string]bool{}, map[Fingerprint]string{}
@@ -137,10 +186,10 @@ func (c Config) checkPeers() error {
 			return fmt.Errorf("%w: peer %q has no fingerprint", ErrConfig, p.Name)
 		case len(p.Fingerprints) > maxFingerprints:
 			return fmt.Errorf("%w: peer %q has more than %d fingerprints", ErrConfig, p.Name, maxFingerprints)
-		case slices.Contains(p.Fingerprints, c.Key.Fingerprint()):
+		case slices.Contains(p.Fingerprints, own):
 			return fmt.Errorf("%w: peer %q has this gateway's own fingerprint; each gateway needs a key of its own", ErrConfig, p.Name)
 		case p.Endpoint == "" && c.Listen == "":
-			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can call", ErrConfig, p.Name)
+			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can connect", ErrConfig, p.Name)
 		}
 		if p.Endpoint != "" {
 			if err := checkAddress(p.Endpoint, false); err != nil {

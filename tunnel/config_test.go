@@ -19,7 +19,7 @@ func TestConfigErrors(t *testing.T) {
 		{Config{}, ErrConfig, "no key"},
 		{Config{Key: k, Carriers: []Carrier{QUIC, 9}}, ErrConfig, "Carrier(9)"},
 		{Config{Key: k, Carriers: []Carrier{QUIC, QUIC}}, ErrConfig, "twice"},
-		{Config{Key: k, Carriers: []Carrier{QUIC, Plain}}, ErrConfig, "plain cannot"},
+		{Config{Key: k, Carriers: []Carrier{QUIC, Plain}}, ErrConfig, "plain transport cannot"},
 		{Config{Key: k, DialTimeout: -1}, ErrConfig, "DialTimeout"},
 		{Config{Key: k, Listen: "4747"}, ErrAddress, "4747"},
 		{Config{Key: k, Listen: "127.0.0.1:http"}, ErrAddress, "http"},
@@ -28,7 +28,7 @@ func TestConfigErrors(t *testing.T) {
 		{Config{Key: k, Peers: []PeerConfig{{Name: "", Fingerprints: []Fingerprint{f}}}}, ErrConfig, "no name"},
 		{Config{Key: k, Peers: []PeerConfig{{Name: "p"}}}, ErrConfig, "no fingerprint"},
 		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{k.Fingerprint()}}}}, ErrConfig, "own"},
-		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}}}}, ErrConfig, "neither can call"},
+		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}}}}, ErrConfig, "neither can connect"},
 		{Config{Key: k, Peers: []PeerConfig{peer, {Name: "p", Fingerprints: []Fingerprint{g}, Endpoint: peer.Endpoint}}}, ErrConfig, `two peers are named "p"`},
 		{Config{Key: k, Peers: []PeerConfig{peer, {Name: "q", Fingerprints: []Fingerprint{f}, Endpoint: peer.Endpoint}}}, ErrConfig, "same fingerprint"},
 		{Config{Key: k, Peers: []PeerConfig{{Name: "p", Fingerprints: []Fingerprint{f}, Endpoint: "gw"}}}, ErrAddress, `"p"`},
@@ -67,8 +67,8 @@ func TestPortInUse(t *testing.T) {
 
 func TestListenTakesBothPorts(t *testing.T) {
 	tun := newTunnel(t, Config{Key: newKey(t), Listen: "localhost:0"})
-	if tun.udp.LocalAddr().(*net.UDPAddr).Port != tun.tcpLn.Addr().(*net.TCPAddr).Port {
-		t.Errorf("%v and %v", tun.udp.LocalAddr(), tun.tcpLn.Addr())
+	if tun.Addr().(*net.UDPAddr).Port != tun.tcp.Addr().(*net.TCPAddr).Port {
+		t.Errorf("%v and %v", tun.Addr(), tun.tcp.Addr())
 	}
 	if tun.Peer("nobody") != nil {
 		t.Error("a peer from nowhere")
@@ -81,7 +81,7 @@ func TestListenTakesBothPorts(t *testing.T) {
 
 func TestConfigDefaults(t *testing.T) {
 	c, err := Config{Key: newKey(t), KeepAlive: time.Hour + 1}.withDefaults()
-	if err != nil || c.BackoffMin != 250*time.Millisecond || c.BackoffMax != 30*time.Second || c.KeepAlive != time.Hour || len(c.Carriers) != 2 {
+	if err != nil || c.BackoffMin != 250*time.Millisecond || c.BackoffMax != 0 || c.KeepAlive != time.Hour || len(c.Carriers) != 2 {
 		t.Errorf("%+v, %v", c, err)
 	}
 }

@@ -11,6 +11,11 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"sheaf/netstack/porttest"
+	"sheaf/tunnel/internal/admission"
 )
 
 func TestRestartGivesNewLane(t *testing.T) {
@@ -37,7 +42,7 @@ func TestRestartGivesNewLane(t *testing.T) {
 
 // crash stops a gateway without a word to its peers.
 func crash(tun *Tunnel) {
-	tun.udp.Close()
+	tun.udp.socket.Close()
 	tun.Close()
 }
 
@@ -59,7 +64,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 			}
 		}
 	}()
-	if r := wantReset(t, a, 5*time.Second); r.Reason != ReasonRestarted {
+	if r := wantReset(t, a, patience); r.Reason != ReasonRestarted {
 		t.Errorf("%v", r)
 	}
 }
@@ -68,13 +73,7 @@ func TestCrashIsNoticedAtTheNextPacket(t *testing.T) {
 func TestCrashIsNoticedWithSmallPackets(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	a, b := p.lanes(t, ClassMessages)
-	for size, same := 0, 0; same < 50; same++ { // until no larger packets are tried any more
-		say(t, a, b, "x")
-		time.Sleep(10 * time.Millisecond)
-		if now := a.conn.packet(); now != size {
-			size, same = now, 0
-		}
-	}
+	say(t, a, b, "x")
 	crash(p.b)
 	p.b = newTunnel(t, p.cfgB)
 	a.Write([]byte("x"))
@@ -93,7 +92,7 @@ func TestCrashOfTheDialingEnd(t *testing.T) {
 	r.dropAll.Store(true) // its farewell is lost
 	gone.Close()
 	a2, b2 := openBoth(t, p.toB, p.toA, ClassMessages) // the same key calls from elsewhere
-	wantReset(t, b, time.Second)
+	wantReset(t, b, patience)
 	say(t, a2, b2, "newest wins")
 }
 
@@ -113,14 +112,11 @@ func TestWrongKeyIsRefused(t *testing.T) {
 					cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{other}, Endpoint: p.cfgB.Listen}}
 					toB = newTunnel(t, cfg).Peer("b")
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-				defer cancel()
-				_, err := toB.Lane(ctx, ClassMessages)
 				want, words := ErrWrongKey, p.kb.Fingerprint().String()
 				if end == "dialing" {
 					want, words = ErrRefused, p.ka.Fingerprint().String()
 				}
-				if !errors.Is(err, want) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), words) {
+				if err := wantFailure(t, toB, want); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), words) {
 					t.Errorf("%v", err)
 				}
 				if s := toB.Status(); s.Connected || s.Attempts == 0 || !errors.Is(s.LastError, want) {
@@ -142,17 +138,14 @@ func TestPlainChecksClaims(t *testing.T) {
 	for name, peer := range map[string]struct {
 		key  Key
 		want Fingerprint
+		err  error
 	}{
-		"caller unknown": {newKey(t), p.kb.Fingerprint()},
-		"other gateway":  {p.ka, newKey(t).Fingerprint()},
+		"caller unknown": {newKey(t), p.kb.Fingerprint(), ErrRefused},
+		"other gateway":  {p.ka, newKey(t).Fingerprint(), ErrWrongKey},
 	} {
 		tun := newTunnel(t, Config{Key: peer.key, Carriers: []Carrier{Plain},
 			Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{peer.want}, Endpoint: p.cfgB.Listen}}})
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		if _, err := tun.Peer("b").Lane(ctx, ClassBulk); !errors.Is(err, ErrRefused) && !errors.Is(err, ErrWrongKey) {
-			t.Errorf("%s: %v", name, err)
-		}
-		cancel()
+		t.Run(name, func(t *testing.T) { wantFailure(t, tun.Peer("b"), peer.err) })
 	}
 	tlsOnly := p.cfgA
 	tlsOnly.Carriers = []Carrier{TLS}
@@ -170,7 +163,7 @@ func TestStrangersDoNoHarm(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	a, b := p.lanes(t, ClassMessages)
 	var silent []net.Conn
-	for range defaultHalfOpen.perSource + 10 { // connect and say nothing
+	for range admission.DefaultLimits.PerSource + 10 { // connect and say nothing
 		c, err := net.Dial("tcp", p.cfgB.Listen)
 		if err != nil {
 			t.Fatal(err)
@@ -195,7 +188,7 @@ func TestBothDialConverges(t *testing.T) {
 	for _, c := range [][]Carrier{{QUIC}, {TLS}, {QUIC, TLS}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			small, large := orderedKeys(t)
-			portA, portB := freePort(t), freePort(t)
+			portA, portB := porttest.Free(t), porttest.Free(t)
 			for range 3 {
 				a := newTunnel(t, Config{Key: small, Carriers: c, Listen: portA,
 					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
@@ -216,15 +209,6 @@ func TestBothDialConverges(t *testing.T) {
 			}
 		})
 	}
-}
-
-func freePort(t *testing.T) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
 }
 
 // blackHole takes the UDP port beside a TCP listener, and answers nothing.
@@ -354,8 +338,35 @@ func TestManyPeers(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if got := len(h.roster.Load().peers); got != 20 {
+	if got := h.peers.Len(); got != 20 {
 		t.Errorf("%d peers", got)
 	}
-	eventually(t, "no handshake left half open", func() bool { return h.halfQUIC.snapshot().HalfOpen == 0 })
+	eventually(t, "no handshake left half open", func() bool { return h.Calls()["quic"].HalfOpen == 0 })
+}
+
+// The stateless reset key follows a reloaded key, so the next restart is noticed as such.
+func TestCrashAfterKeyReload(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	p.cfgB.Key = newKey(t)
+	reload(t, p.b, p.cfgB.Key, "a", "", p.ka)
+	reload(t, p.a, p.ka, "b", p.cfgB.Listen, p.cfgB.Key)
+	a, b := p.lanes(t, ClassMessages)
+	say(t, a, b, "x")
+	crash(p.b)
+	newTunnel(t, p.cfgB)
+	a.Write(make([]byte, 100))
+	if r := wantReset(t, a, patience); r.Reason != ReasonRestarted {
+		t.Errorf("%v", r)
+	}
+}
+
+func TestConnectionIDsNeverRepeat(t *testing.T) {
+	ids, seen := &connectionIDs{first: 77}, map[quic.ConnectionID]bool{}
+	for i := range 1<<16 + 1 {
+		id, err := ids.GenerateConnectionID()
+		if (err != nil) != (i == 1<<16) || seen[id] {
+			t.Fatalf("ID %d is %v, error %v", i, id, err)
+		}
+		seen[id] = true
+	}
 }

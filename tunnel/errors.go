@@ -7,10 +7,15 @@ import (
 	"net"
 
 	"github.com/quic-go/quic-go"
+
+	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/internal/datagram"
+	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/internal/liveness"
 )
 
 var (
-	// ErrClosed tells that the lane or the tunnel was closed at this end.
+	// ErrClosed reports that the lane or the tunnel was closed at this end.
 	ErrClosed = errors.New("tunnel: closed")
 	// ErrReset is matched by every error that ends a lane other than a Close at
 	// this end; see [ResetError] for the reason.
@@ -19,35 +24,38 @@ var (
 	// ErrConfig is matched by everything that [New] finds wrong in a [Config]
 	// before it opens a socket.
 	ErrConfig = errors.New("tunnel: configuration")
-	// ErrAddress tells that an address is not of the form host:port, or cannot
+	// ErrAddress reports that an address is not of the form host:port, or cannot
 	// be listened on by this machine.
 	ErrAddress = errors.New("tunnel: bad address")
-	// ErrInUse tells that another program holds the listening port.
+	// ErrInUse reports that another program holds the listening port.
 	ErrInUse = errors.New("tunnel: port in use")
 
-	// ErrListen tells that the system does not let this program listen on an address.
+	// ErrListen reports that the system does not let this program listen on an address.
 	ErrListen = errors.New("tunnel: listen on")
 
-	// ErrLoadKey tells that the system does not let a key file be read.
-	ErrLoadKey = errors.New("tunnel: load key")
-	// ErrKey tells that a file holds no usable private key.
-	ErrKey = errors.New("tunnel: not an Ed25519 private key")
-	// ErrOwner tells that a key file belongs to another user.
-	ErrOwner = errors.New("tunnel: key file of another user")
+	// ErrLoadKey reports that the system does not let a key file be read.
+	ErrLoadKey = identity.ErrLoadKey
+	// ErrKey reports that a file holds no usable private key.
+	ErrKey = identity.ErrKey
+	// ErrOwner reports that a key file belongs to another user.
+	ErrOwner = identity.ErrOwner
 
-	// ErrPermissions tells that a key file can be read by others.
-	ErrPermissions = errors.New("tunnel: key file readable by others")
-	// ErrFingerprint tells that a text is not a fingerprint.
-	ErrFingerprint = errors.New("tunnel: not a fingerprint")
+	// ErrPermissions reports that a key file can be read by others.
+	ErrPermissions = identity.ErrPermissions
+	// ErrFingerprint reports that a text is not a fingerprint.
+	ErrFingerprint = identity.ErrFingerprint
 
-	// ErrWrongKey tells that the gateway which answers is not the one wanted.
+	// ErrWrongKey reports that the gateway which answers is not the one wanted.
 	ErrWrongKey = errors.New("tunnel: wrong key")
-	// ErrUnknownPeer tells that a gateway called whose key is not configured.
-	ErrUnknownPeer = errors.New("tunnel: unknown peer")
-	// ErrRefused tells that the peer does not accept this gateway.
+	// ErrUnknownPeer reports that a gateway called whose key is not configured.
+	ErrUnknownPeer = identity.ErrUnknownPeer
+	// ErrRefused reports that the peer does not accept this gateway.
 	ErrRefused = errors.New("tunnel: refused by the peer")
-	// ErrProtocol tells that the other end does not speak this protocol.
-	ErrProtocol = errors.New("tunnel: not a sheaf gateway of this version")
+	// ErrProtocol reports that the other end does not speak this protocol.
+	ErrProtocol = identity.ErrProtocol
+
+	// ErrDatagram reports that a datagram has an invalid number, flags or size.
+	ErrDatagram = datagram.ErrInvalid
 )
 
 // Reason says why an epoch or a connection ended. It travels to the other end
@@ -75,10 +83,10 @@ const (
 )
 
 var reasons = [...]string{
-	"no reason given", "closed", "the gateway stops", "replaced by a newer one",
-	"moved to a preferred carrier", "both ends dialed", "protocol violated",
-	"no common version", "nothing heard any more", "the other end restarted", "stalled",
-	"digest mismatch", "malformed frame", "limit exceeded", "the path takes no large packets any more",
+	"no reason given", "closed", "the gateway is shutting down", "replaced by a newer one",
+	"moved to a preferred transport", "both ends dialed", "protocol violation",
+	"no common version", "the peer does not answer", "the peer no longer has this connection", "stalled",
+	"digest mismatch", "malformed frame", "limit exceeded", "the path MTU is too small",
 	"a key was replaced or withdrawn",
 }
 
@@ -163,7 +171,7 @@ func dialError(err error, own Fingerprint) error {
 		return fmt.Errorf("%w: it does not know this gateway's key; its configuration needs the fingerprint %v", ErrRefused, own)
 	}
 	noALPN := func() error {
-		return fmt.Errorf("%w: %w: it does not speak %q; if it is one of yours, upgrade the older of the two", ErrProtocol, ReasonVersion, alpn)
+		return fmt.Errorf("%w: %w: it does not speak %q; if it is one of yours, upgrade the older of the two", ErrProtocol, ReasonVersion, identity.ALPN)
 	}
 	switch {
 	case errors.Is(err, ErrWrongKey), errors.Is(err, ErrRefused), errors.Is(err, ErrProtocol):
@@ -178,7 +186,7 @@ func dialError(err error, own Fingerprint) error {
 		}
 	}
 	if e, ok := errors.AsType[*quic.TransportError](err); ok && e.Remote && e.ErrorCode == quic.ConnectionRefused {
-		return fmt.Errorf("%w there: %w", errBusy, err)
+		return fmt.Errorf("%w there: %w", admission.ErrBusy, err)
 	}
 	switch tcpAlert(err) {
 	case alertBadCertificate:
@@ -190,6 +198,32 @@ func dialError(err error, own Fingerprint) error {
 		return fmt.Errorf("%w: %w", ErrRefused, Reason(e.ErrorCode))
 	}
 	return err
+}
+
+// isRefusal reports whether a retry would get the same answer.
+func isRefusal(err error) bool {
+	switch reasonOf(err) {
+	case ReasonShutdown, ReasonLost, ReasonKey, ReasonDuplicate, ReasonSuperseded, ReasonLimit:
+		return false
+	}
+	return errors.Is(err, ErrRefused) || errors.Is(err, ErrWrongKey) || errors.Is(err, ErrProtocol)
+}
+
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[net.Error](err)
+	return ok && e.Timeout()
+}
+
+// causeOf classifies the end of a connection for the state machine.
+func causeOf(err error) liveness.Cause {
+	e, ok := errors.AsType[*ResetError](err)
+	switch {
+	case ok && (e.Reason == ReasonShutdown || e.Reason == ReasonLost):
+		return liveness.Gone
+	case ok && e.Reason == ReasonSuperseded && e.Remote:
+		return liveness.Replaced
+	}
+	return liveness.Reset
 }
 
 // TLS alerts (RFC 8446 section 6, RFC 7301 section 3.2).

@@ -8,12 +8,15 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"sheaf/netstack/porttest"
 )
 
 // patience is how long anything may take on a loaded machine.
@@ -266,7 +269,7 @@ func newRelay(t testing.TB, target net.Addr) *relay {
 
 func newSlowRelay(t testing.TB, target net.Addr, delay time.Duration) *relay {
 	t.Helper()
-	front, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	front, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(porttest.Free(t))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -365,12 +368,33 @@ func (d delayLine) send(delay time.Duration, b []byte, f func([]byte)) {
 	}
 }
 
-// open returns how many lanes of the peer are taken and not over.
+// relayedPair returns a QUIC pair whose packets pass through a relay.
+func relayedPair(t *testing.T) (*pair, *relay) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	r := newRelay(t, p.b.Addr())
+	reload(t, p.a, p.ka, "b", r.front.LocalAddr().String(), p.kb)
+	return p, r
+}
+
+// dial completes a handshake without installing the connection.
+func dial(t *testing.T, p *Peer, carrier Carrier) connection {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	c, err := p.dialer.connect(ctx, carrier, p.dialer.best(), func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.close(ReasonDuplicate) })
+	return c
+}
+
+// open returns how many of the peer's lanes are in use.
 func (p *Peer) open() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range p.lanes {
-		if l != nil {
+	for _, s := range p.classes {
+		if s.active != nil {
 			n++
 		}
 	}

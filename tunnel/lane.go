@@ -5,11 +5,12 @@ import (
 	"io"
 	"net"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"sheaf/tunnel/internal/socket"
 )
 
 // A stream is what a carrier gives to a lane.
@@ -33,22 +34,13 @@ type stream interface {
 // one writes; every other method may be called at any time. Whoever got it from
 // [Peer.Lane] owns it and must Close or Reset it, or take the next one.
 type Lane struct {
-	peer    *Peer
-	conn    *quicConn // the QUIC connection, or nil
-	pulse   *pulse    // of the connection; over TCP nil unless this end can call
-	stream  stream
-	keys    keys
-	class   Class
-	carrier Carrier
-	epoch   uint64 // grows from lane to lane of the gateway that dialed it; the same at both ends
-	dialed  bool   // by this end
-	since   time.Time
-	remote  net.Addr
-
-	thinOnce sync.Once
-	thin     *Datagrams
-
-	ended atomic.Pointer[laneEnd]
+	peer      *Peer
+	conn      connection
+	stream    stream
+	class     Class
+	epoch     uint64            // It is the initiator's number for the lane.
+	datagrams func() *Datagrams // It is nil if the lane has none.
+	ended     atomic.Pointer[laneEnd]
 }
 
 // laneEnd is why a lane is over, the same for every call that follows.
@@ -64,8 +56,8 @@ func (l *Lane) Read(p []byte) (int, error) {
 		return 0, l.peerError("read", end.err)
 	}
 	n, err := l.stream.Read(p)
-	if n > 0 && l.pulse != nil {
-		l.pulse.reads()
+	if n > 0 {
+		l.peer.activity.dataArrived()
 	}
 	if err != nil {
 		err = l.failed("read", err)
@@ -81,7 +73,6 @@ func (l *Lane) Write(p []byte) (int, error) {
 	if end := l.ended.Load(); end != nil {
 		return 0, l.peerError("write", end.err)
 	}
-	l.sends()
 	n, err := l.stream.Write(p)
 	if err != nil {
 		err = l.failed("write", err)
@@ -103,45 +94,20 @@ func (l *Lane) SetWriteDeadline(t time.Time) error { return l.stream.SetWriteDea
 // of Reset or Close does anything.
 func (l *Lane) Reset(reason error) {
 	r := reasonOf(reason)
-	l.sends()
 	l.end(r, &ResetError{Reason: r, Err: reason})
-}
-
-// Narrowed reports whether the host knows that the path to the peer has become too
-// narrow for the packets that carry the lane. What was written may then be lost for
-// good, however often it is sent again. It asks the kernel, which takes some
-// microseconds.
-func (l *Lane) Narrowed() bool { return l.conn != nil && l.conn.narrowed() }
-
-// Suspect tells that nothing got through over the lane, which may have ended. Its QUIC
-// connection is given up, and the other lane with it, if its packets are larger than
-// those of a new one and either the path is known to be too narrow for them, or it
-// answers, so that smaller ones pass. Both ends then see [ReasonPath]. It never blocks.
-func (l *Lane) Suspect() {
-	if l.conn != nil {
-		l.peer.suspect(l.conn)
-	}
 }
 
 // Close ends the lane behind what was written: the other end reads all of it and
 // then io.EOF. What the other end sent and was not read is dropped. It does not
-// wait. Over TCP what the other end has not read after 3 s is lost.
+// wait. Over TCP the other end has a few round trips, and at least 3 s, to read it.
 func (l *Lane) Close() error { return l.close(ReasonClosed) }
 
 func (l *Lane) close(why Reason) error {
 	if l.ended.CompareAndSwap(nil, &laneEnd{ErrClosed}) {
-		l.peer.forget(l)
+		l.end(why, ErrClosed)
 		return l.stream.close(why)
 	}
 	return nil
-}
-
-// sends tells a QUIC connection's pulse that something has to be acknowledged. Over
-// TCP, where it would cost a system call, the engine's stall finds out.
-func (l *Lane) sends() {
-	if l.conn != nil {
-		l.pulse.sends()
-	}
 }
 
 // Decline ends the lane as Close does, because the two ends do not understand each
@@ -151,7 +117,9 @@ func (l *Lane) sends() {
 // began, after each further one that is declined twice as long, up to 30 s, or when
 // there is a new connection.
 func (l *Lane) Decline(reason error) error {
-	l.peer.declined(l.class)
+	l.peer.mu.Lock()
+	l.peer.classes[l.class].pace.decline()
+	l.peer.mu.Unlock()
 	why := reasonOf(reason)
 	if why == ReasonUnknown {
 		why = ReasonClosed
@@ -160,29 +128,42 @@ func (l *Lane) Decline(reason error) error {
 }
 
 // Carrier returns what the lane runs over.
-func (l *Lane) Carrier() Carrier { return l.carrier }
+func (l *Lane) Carrier() Carrier { return l.conn.info().carrier }
 
-// RTT returns the carrier's smoothed round-trip time, or 0 where the system does not tell.
-func (l *Lane) RTT() time.Duration {
-	if l.conn != nil {
-		return l.conn.ConnectionStats().SmoothedRTT
-	}
-	return l.stream.(*tcpStream).rtt()
+// RemoteAddr returns the peer's address, which may change over QUIC.
+func (l *Lane) RemoteAddr() net.Addr { return l.conn.RemoteAddr() }
+
+// RTT returns the smoothed round-trip time, or 0 if it is unknown.
+func (l *Lane) RTT() time.Duration { return l.conn.path().RTT }
+
+// Path returns the current estimates for the lane's connection. It makes no system call.
+func (l *Lane) Path() Path { return l.peer.pathOf(l.conn) }
+
+// PathChanged receives a token when Path.Silent changes and, over QUIC, when an
+// acknowledgement arrives. The lanes of a class share the channel.
+func (l *Lane) PathChanged() <-chan struct{} { return l.peer.pathChanged[l.class] }
+
+// Narrowed reports whether the host knows that the path MTU is too small for the lane's
+// QUIC packets.
+func (l *Lane) Narrowed() bool {
+	remote := l.RemoteAddr()
+	mtu := l.peer.t.cfg.Network.PathMTU(remote)
+	return l.Carrier() == QUIC && mtu != 0 && mtu < socket.MaxPayload+socket.UDPHeaders(socket.IP(remote))
 }
 
-// RemoteAddr returns the other end's address, which for QUIC may change.
-func (l *Lane) RemoteAddr() net.Addr {
-	if l.conn != nil {
-		return l.conn.RemoteAddr()
+// Suspect ends the lane's connection with [ReasonPath] if it is [Lane.Narrowed]. Calling it
+// is optional, because the tunnel detects such paths by itself.
+func (l *Lane) Suspect() {
+	if l.Narrowed() {
+		l.peer.drop(l.conn, &ResetError{Reason: ReasonPath})
 	}
-	return l.remote
 }
 
 // Overhead returns about what a carrier packet costs in bytes on top of the
 // lane's bytes in it, IP header and acknowledgements that ride along included.
 func (l *Lane) Overhead() int {
-	n := l.carrier.Overhead()
-	if isIPv6(l.RemoteAddr()) {
+	n := l.Carrier().Overhead()
+	if socket.IP(l.RemoteAddr()).Is6() {
 		n += 20
 	}
 	return n
@@ -210,14 +191,11 @@ const (
 	overheadTLS   = overheadPlain + 22
 )
 
-// end resets the lane, unless it is over, and reports whether it was not.
-func (l *Lane) end(code Reason, err error) bool {
-	if !l.ended.CompareAndSwap(nil, &laneEnd{err}) {
-		return false
-	}
-	l.stream.abort(code)
-	l.peer.forget(l)
-	return true
+// end resets the lane unless it has already ended, and removes it from its peer.
+func (l *Lane) end(code Reason, err error) {
+	l.peer.mu.Lock()
+	defer l.peer.mu.Unlock()
+	l.peer.endLane(l, code, err)
 }
 
 // failed turns a stream's error into the lane's.
@@ -244,14 +222,4 @@ func (l *Lane) failed(op string, err error) error {
 
 func (l *Lane) peerError(op string, err error) error {
 	return &PeerError{l.peer.name, op + " " + l.class.String() + " lane", err}
-}
-
-func isIPv6(a net.Addr) bool {
-	switch a := a.(type) {
-	case *net.UDPAddr:
-		return a.IP.To4() == nil
-	case *net.TCPAddr:
-		return a.IP.To4() == nil
-	}
-	return false
 }

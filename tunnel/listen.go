@@ -1,7 +1,6 @@
 package tunnel
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -9,206 +8,171 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quic-go/quic-go"
+	"sheaf/netstack/system"
+	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/internal/socket"
 )
 
-// The way of a call that comes in, until it is known whose it is.
+// bindAttempts is how often a port is sought that is free for both UDP and TCP.
+const bindAttempts = 16
 
-// Calls returns the counts of the carriers that are listened on, by their names.
-func (t *Tunnel) Calls() map[string]CallStats {
-	if t.cfg.Listen == "" {
-		return nil
-	}
-	all := map[string]CallStats{}
-	for _, c := range t.cfg.Carriers {
-		table := t.halfTCP
-		if c == QUIC {
-			table = t.halfQUIC
+// listen binds the sockets.
+func (t *Tunnel) listen() error {
+	for attempt := 1; ; attempt++ {
+		err := t.bind()
+		if err == nil {
+			break
 		}
-		all[c.String()] = table.snapshot()
+		_, port, _ := net.SplitHostPort(t.cfg.Listen)
+		if port != "0" || attempt == bindAttempts || !errors.Is(err, system.EADDRINUSE) {
+			return listenError(t.cfg.Listen, err)
+		}
 	}
-	return all
+	return nil
 }
 
-// callerKey is under what the context of a handshake has its *caller.
-type callerKey struct{}
+// bind opens all sockets that the transports need on one port, or none.
+func (t *Tunnel) bind() error {
+	addr := t.cfg.Listen
+	if t.cfg.allows(TLS) || t.cfg.allows(Plain) {
+		ln, err := t.cfg.Network.ListenTCP(addr)
+		if err != nil {
+			return err
+		}
+		t.tcp = ln
+		host, _, _ := net.SplitHostPort(addr)
+		addr = net.JoinHostPort(host, fmt.Sprint(socket.AddrPort(ln.Addr()).Port()))
+	}
+	if t.cfg.allows(QUIC) {
+		udp, err := t.cfg.Network.ListenUDP("udp", addr)
+		if err != nil {
+			if t.tcp != nil {
+				t.tcp.Close()
+				t.tcp = nil
+			}
+			return err
+		}
+		t.udp = newUDPListener(t, udp)
+	}
+	return nil
+}
 
-// refuse notes why a half-open call is turned away, unless its end is known already,
-// and returns that.
-func (t *Tunnel) refuse(table *halfOpen, c *caller, from net.Addr, why error) error {
-	if table.leave(c, why) {
-		t.refused.note(from, why)
+func listenError(addr string, err error) error {
+	switch {
+	case errors.Is(err, system.EADDRINUSE):
+		return fmt.Errorf("%w: %s: another program, perhaps another sheaf, listens there: %w", ErrInUse, addr, err)
+	case errors.Is(err, system.EADDRNOTAVAIL):
+		return fmt.Errorf("%w %s: this machine has no such address: %w", ErrAddress, addr, err)
+	}
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return fmt.Errorf("%w %s: %w", ErrAddress, addr, err)
+	}
+	return fmt.Errorf("%w %s: %w", ErrListen, addr, err)
+}
+
+// An incoming is a handshake that a client has started, until the client has proven a key.
+type incoming struct {
+	t        *Tunnel
+	identity *identity.Identity // The key that this end presents.
+	table    *admission.Table
+	entry    *admission.Entry
+	from     net.Addr
+}
+
+// incomingKey is the context key of a handshake's *incoming.
+type incomingKey struct{}
+
+func (t *Tunnel) newIncoming(c Carrier, from net.Addr, proven bool) *incoming {
+	return &incoming{t, t.identity.Load(), t.handshakes[c], t.networks.Classify(socket.IP(from), proven), from}
+}
+
+// refuse records why the handshake is refused, unless it has already ended, and returns that.
+func (in *incoming) refuse(why error) error {
+	if in.table.Leave(in.entry, why) {
+		in.t.refusals.Add(in.from, why)
 	}
 	return why
 }
 
-// peerOf returns the peer that has a key, or an error that matches ErrUnknownPeer.
-func (t *Tunnel) peerOf(f Fingerprint) (*Peer, error) {
-	if p := t.roster.Load().known[f]; p != nil {
-		return p, nil
-	}
-	return nil, unknownKey(f)
-}
-
-// listenTLS is the configuration for being called by any peer.
-func (t *Tunnel) listenTLS(table *halfOpen) *tls.Config {
-	answer := func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		c, from, offered := hello.Context().Value(callerKey{}).(*caller), hello.Conn.RemoteAddr(), hello.SupportedProtos
-		bearer := c.roster.bearer(offered)
-		if bearer != nil && bearer.calls.Tokens() < 1 || !table.hello(c, bearer) {
-			return nil, t.refuse(table, c, from, errBusy)
-		}
-		if !slices.Contains(offered, alpn) {
-			// With no certificate to show the handshake ends in an alert, as that of any
-			// server that is asked for a protocol or a name that it does not have.
-			_ = t.refuse(table, c, from, fmt.Errorf("%w: %w: it offers %.32q, not %q; if it is one of yours, upgrade the older of the two",
-				ErrProtocol, ReasonVersion, offered[:min(len(offered), 1)], alpn))
-			return nil, nil
-		}
-		if tcp, ok := hello.Conn.(TCPConn); ok && bearer != nil {
-			tcp.SetDeadline(time.Now().Add(handshakeTimeout))
-		}
-		return tlsConfig(c.roster.cert, func(cs tls.ConnectionState) error {
-			got, err := fingerprintIn(cs)
-			if err == nil {
-				_, err = t.peerOf(got)
-			}
-			if err != nil {
-				return t.refuse(table, c, from, err)
-			}
-			return nil
-		}), nil
-	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{alpn}, SessionTicketsDisabled: true, GetConfigForClient: answer}
-}
-
-// listenQUIC starts the listening side.
-func (t *Tunnel) listenQUIC() error {
-	// Both keys outlive a restart, so that peers learn of it from the answer to their
-	// next packet (RFC 9000 section 10.3), and are spared a Retry (section 8.1.3).
-	resetKey := quic.StatelessResetKey(t.cfg.Key.derive("stateless reset"))
-	tokenKey := quic.TokenGeneratorKey(t.cfg.Key.derive("address validation"))
-	t.responder = newResponder(t, t.udp)
-	t.wg.Go(t.responder.serve)
-	t.sorter = newSorter(repeating(t.responder, t.cfg.Repeat))
-	t.sorter.responder = t.responder
-	t.transport = &quic.Transport{
-		Conn:                newSocket(t.sorter, true),
-		StatelessResetKey:   &resetKey,
-		TokenGeneratorKey:   &tokenKey,
-		VerifySourceAddress: func(net.Addr) bool { return t.halfQUIC.retry() },
-		ConnContext: func(ctx context.Context, from *quic.ClientInfo) (context.Context, error) {
-			c := t.newCaller(from.RemoteAddr, from.AddrVerified)
-			if err := t.halfQUIC.enter(c); err != nil {
-				t.refused.note(from.RemoteAddr, err)
-				return nil, err
-			}
-			context.AfterFunc(ctx, func() { t.halfQUIC.leave(c, ctx.Err()) })
-			return context.WithValue(ctx, callerKey{}, c), nil
+// listenerTLS returns the configuration for handshakes whose context holds an *incoming.
+func listenerTLS() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, NextProtos: []string{identity.ALPN}, SessionTicketsDisabled: true,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			return hello.Context().Value(incomingKey{}).(*incoming).answer(hello)
 		},
 	}
-	conf := t.quicConfig()
-	conf.GetConfigForClient = func(from *quic.ClientInfo) (*quic.Config, error) {
-		conf := t.quicConfig()
-		conf.Tracer = t.accounts.tracer(from.RemoteAddr)
-		conf.MaxIncomingStreams = maxStreams
-		conf.HandshakeIdleTimeout = t.halfQUIC.timeout(t.newCaller(from.RemoteAddr, from.AddrVerified))
-		return conf, nil
-	}
-	// Early only to have a connection in hand that may have to give way. There is no 0-RTT.
-	ln, err := t.transport.ListenEarly(t.listenTLS(t.halfQUIC), conf)
-	if err != nil {
-		return err
-	}
-	t.quicLn = ln
-	t.wg.Go(func() {
-		for {
-			conn, err := ln.Accept(t.ctx)
-			if err != nil {
-				return
+}
+
+// answer decides whether a ClientHello gets to see this gateway's certificate.
+func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	offered, name := hello.SupportedProtos, ""
+	if token, ok := admission.TokenIn(offered); ok {
+		if p := in.t.peerByToken(token); p != nil {
+			if name = p.name; p.inbound.Tokens() < 1 {
+				return nil, in.refuse(admission.ErrBusy)
 			}
-			t.wg.Go(func() { t.greetQUIC(conn) })
 		}
-	})
-	return nil
-}
-
-// greetQUIC waits for the end of a handshake, and serves the connection if it is a
-// peer's.
-func (t *Tunnel) greetQUIC(conn *quic.Conn) {
-	c := conn.Context().Value(callerKey{}).(*caller)
-	ctx, cancel := context.WithCancel(conn.Context())
-	defer cancel()
-	t.halfQUIC.endsBy(c, cancel)
-	select {
-	case <-conn.HandshakeComplete():
-		if t.halfQUIC.leave(c, nil) {
-			t.serveQUIC(conn, c.roster.own)
-			return
-		}
-	case <-ctx.Done():
 	}
-	conn.CloseWithError(quic.ApplicationErrorCode(ReasonLost), "") // no refusal: it may call again at once
+	if !in.table.Hello(in.entry, name) {
+		return nil, in.refuse(admission.ErrBusy)
+	}
+	if !slices.Contains(offered, identity.ALPN) {
+		// Without a certificate the handshake ends in the same alert as at any other server.
+		_ = in.refuse(fmt.Errorf("%w: %w: it offers %.32q, not %q; if it is one of yours, upgrade the older of the two",
+			ErrProtocol, ReasonVersion, offered[:min(len(offered), 1)], identity.ALPN))
+		return nil, nil
+	}
+	if tcp, ok := hello.Conn.(TCPConn); ok && name != "" {
+		tcp.SetDeadline(time.Now().Add(admission.HandshakeTimeout))
+	}
+	return in.identity.TLSConfig(func(cs tls.ConnectionState) error {
+		key, err := identity.PeerFingerprint(cs)
+		if err == nil {
+			_, err = in.t.peerByKey(key)
+		}
+		if err != nil {
+			return in.refuse(err)
+		}
+		return nil
+	}), nil
 }
 
-// acceptTCP is the listening side. Where it fails, for want of descriptors most likely,
-// it pauses and then takes back those that strangers hold.
+// acceptTCP accepts connections until the listener closes. An error most likely means that
+// file descriptors have run out, so it pauses and frees those of unauthenticated clients.
 func (t *Tunnel) acceptTCP() {
-	pause := backoff{min: 5 * time.Millisecond, max: 250 * time.Millisecond}
-	for {
-		accepted, err := t.tcpLn.AcceptTCP()
+	const minPause, maxPause = 5 * time.Millisecond, 250 * time.Millisecond
+	carrier := TLS
+	if t.cfg.allows(Plain) {
+		carrier = Plain
+	}
+	for pause := minPause; ; {
+		accepted, err := t.tcp.AcceptTCP()
 		if err != nil {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			t.cfg.Logger.Error("accept", "err", err)
-			pause.wait(t.ctx, nil)
-			t.halfTCP.shed()
+			t.cfg.Logger.Error("cannot accept a connection", "err", err)
+			time.Sleep(pause)
+			pause = min(2*pause, maxPause)
+			t.handshakes[carrier].Shed()
 			continue
 		}
-		pause.reset()
-		conn := t.accounts.countTCP(accepted, false)
-		c := t.newCaller(conn.RemoteAddr(), true)
-		c.end = func() { conn.SetDeadline(time.Unix(1, 0)) } // Close would wait for the reader
-		conn.SetDeadline(time.Now().Add(t.halfTCP.timeout(c)))
-		_ = t.halfTCP.enter(c) // calls that can be ended make no overhang
-		// Where the processor is short, later calls are not to take the place of one whose
-		// token has come and was not looked at.
+		pause = minPause
+		conn := t.ledger.AcceptedTCP(accepted)
+		in := t.newIncoming(carrier, conn.RemoteAddr(), true)
+		conn.SetDeadline(time.Now().Add(in.table.Timeout(in.entry)))
+		in.table.OnEvict(in.entry, func() { conn.SetDeadline(time.Unix(1, 0)) }) // Close would wait for the reader.
+		_ = in.table.Enter(in.entry)                                             // It cannot fail if entries can be evicted.
+		// Under CPU pressure, later clients must not evict one whose token has not been read yet.
 		running := make(chan struct{})
 		t.wg.Go(func() {
 			close(running)
-			if err := t.serveTCP(conn, c); err != nil {
-				resetTCP(conn)
+			if err := serveTCP(in, carrier, conn); err != nil {
+				conn.Reset()
 			}
 		})
 		<-running
 	}
-}
-
-// greetTCP finds out which peer calls. The call is returned with an error too.
-func (t *Tunnel) greetTCP(conn *countedTCP, who *caller) (p *Peer, c *tcpCall, err error) {
-	c = &tcpCall{Plain, conn, conn, keys{own: who.roster.own}}
-	if t.allows(Plain) {
-		c.keys.peer, err = readPlain(conn, c.keys.own)
-	} else {
-		tc := tls.Server(conn, t.listenTLS(t.halfTCP))
-		c.carrier, c.rw = TLS, tc
-		// The context has no end: serveTCP sees to that of the connection.
-		if err = tc.HandshakeContext(context.WithValue(context.Background(), callerKey{}, who)); err == nil {
-			c.keys.peer, err = fingerprintIn(tc.ConnectionState())
-		} else if _, noTLS := errors.AsType[tls.RecordHeaderError](err); noTLS {
-			err = fmt.Errorf("%w: %w", ErrProtocol, err)
-		}
-	}
-	if err == nil {
-		p, err = t.peerOf(c.keys.peer)
-	}
-	if err != nil {
-		return nil, c, t.refuse(t.halfTCP, who, conn.RemoteAddr(), err)
-	}
-	p.chargeTCP(conn)
-	if !t.halfTCP.leave(who, nil) {
-		return nil, c, errBusy
-	}
-	return p, c, nil
 }

@@ -1,14 +1,12 @@
 package tunnel
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
-	"net/netip"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -17,40 +15,9 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"sheaf/tunnel/internal/admission"
 )
-
-func TestFamiliarAddresses(t *testing.T) {
-	p := newPair(t, nil, func(_, b *Config) {
-		b.Peers = append(b.Peers, PeerConfig{Name: "never called", Fingerprints: []Fingerprint{{1}}, Endpoint: "[2001:db8::1]:9"})
-	})
-	is := func(a string) bool { return p.b.newCaller(&net.TCPAddr{IP: net.ParseIP(a)}, true).share == familiar }
-	eventually(t, "the /64 of an endpoint", func() bool { return is("2001:db8::ffff:0:0:2") })
-	if is("127.0.0.1") || is("2001:db8:0:1::1") {
-		t.Error("familiar for no reason")
-	}
-	p.lanes(t, ClassMessages)
-	for i := range maxAddresses + 1 {
-		if is("127.0.0.1") != (i < maxAddresses) || is("127.0.0.0") {
-			t.Errorf("after %d other addresses", i)
-		}
-		p.toA.authenticatedAt.add(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}))
-	}
-}
-
-func TestTokens(t *testing.T) {
-	p := newPair(t, nil, nil)
-	r, good := p.b.roster.Load(), newToken(p.ka.Fingerprint())
-	if r.bearer([]string{alpn, good}) != p.toA || good == newToken(p.ka.Fingerprint()) {
-		t.Errorf("token %s", good)
-	}
-	for _, bad := range []string{"", "h2", good[2:], good + "00", good[16:] + good[:16], newToken(p.kb.Fingerprint())} {
-		if r.bearer([]string{alpn, bad}) != nil {
-			t.Errorf("%q is taken", bad)
-		}
-	}
-	p.lanes(t, ClassMessages)
-	eventually(t, "a token of QUIC's", func() bool { return p.toB.addressTokens.Pop("127.0.0.1") != nil })
-}
 
 // shake makes a handshake and returns how it, or else the connection, has ended.
 func shake(ctx context.Context, c Carrier, to string, conf *tls.Config) error {
@@ -74,11 +41,11 @@ func shake(ctx context.Context, c Carrier, to string, conf *tls.Config) error {
 // again. The peer's, which is half done, is not among those that give way.
 func TestTokenKeepsItsPlace(t *testing.T) {
 	for _, c := range DefaultCarriers {
+		defaults := admission.DefaultLimits
+		admission.DefaultLimits.Unproven, admission.DefaultLimits.PerSource = 0, 2
 		p := newPair(t, []Carrier{c}, nil)
-		table := map[Carrier]*halfOpen{QUIC: p.b.halfQUIC, TLS: p.b.halfTCP}[c]
-		table.mu.Lock()
-		table.limits.unproven, table.limits.perSource = 0, 2
-		table.mu.Unlock()
+		admission.DefaultLimits = defaults
+		table := p.b.handshakes[c]
 		goOn := make(chan struct{})
 		begin := func(conf *tls.Config) {
 			reached := make(chan error, 2)
@@ -92,14 +59,13 @@ func TestTokenKeepsItsPlace(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		conf, _ := p.toB.dialTLS()
-		begin(conf)
+		begin(p.toB.dialer.tlsConfig(new(keys)))
 		for range 20 {
 			begin(stranger(t, newKey(t), alpn))
 		}
 		close(goOn)
-		eventually(t, "the end of all", func() bool { return table.snapshot().HalfOpen == 0 })
-		if s := table.snapshot(); s.Accepted != 1 || s.Evicted < 10 || s.Evicted+s.Refused+s.Unfinished != 20 {
+		eventually(t, "the end of all", func() bool { return table.Stats().HalfOpen == 0 })
+		if s := table.Stats(); s.Accepted != 1 || s.Evicted < 10 || s.Evicted+s.Refused+s.Unfinished != 20 {
 			t.Errorf("%v: %+v", c, s)
 		}
 	}
@@ -108,8 +74,7 @@ func TestTokenKeepsItsPlace(t *testing.T) {
 func TestBusyCarrierIsNotWaitedFor(t *testing.T) {
 	p := newPair(t, nil, func(a, _ *Config) { a.FallbackDelay = time.Hour })
 	for _, proven := range []bool{false, true} {
-		for range sourceOverhang * defaultHalfOpen.perSource {
-			p.b.halfQUIC.enter(p.b.newCaller(p.b.Addr(), proven))
+		for p.b.handshakes[QUIC].Enter(p.b.newIncoming(QUIC, p.b.Addr(), proven).entry) == nil {
 		}
 	}
 	if a, _ := p.lanes(t, ClassMessages); a.Carrier() != TLS {
@@ -134,9 +99,6 @@ func TestNothingTellsWhatThisIs(t *testing.T) {
 		if s := p.b.Calls()[c.String()]; s.Refused != 3 {
 			t.Errorf("%v: %+v", c, s)
 		}
-	}
-	if bytes.Contains(p.b.roster.Load().cert.Certificate[0], []byte("sheaf")) {
-		t.Error("the certificate has a name")
 	}
 	for _, p := range []*pair{p, newPair(t, []Carrier{Plain}, nil)} {
 		conn, err := net.Dial("tcp", p.cfgB.Listen)
@@ -169,12 +131,16 @@ func (*starved) Close() error { return nil }
 func TestAcceptWithoutDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tun, ln := newTunnel(t, Config{Key: newKey(t), Logger: slog.New(slog.DiscardHandler)}), &starved{}
-		tun.tcpLn = ln
-		tun.halfTCP.enter(callerFrom(strange, 0))
-		tun.halfTCP.enter(callerFrom(token, 0))
+		tun.tcp = ln
+		for _, peer := range []string{"", "a"} {
+			in := tun.newIncoming(TLS, &net.TCPAddr{IP: net.IPv6loopback}, true)
+			in.table.OnEvict(in.entry, func() {})
+			in.table.Enter(in.entry)
+			in.table.Hello(in.entry, peer)
+		}
 		tun.wg.Go(tun.acceptTCP)
 		time.Sleep(10 * time.Second)
-		if n, s := ln.tries.Load(), tun.halfTCP.snapshot(); n < 40 || n > 60 || s.Evicted != 1 || s.HalfOpen != 1 {
+		if n, s := ln.tries.Load(), tun.handshakes[TLS].Stats(); n < 40 || n > 60 || s.Evicted != 1 || s.HalfOpen != 1 {
 			t.Errorf("%d tries in 10 s; %+v", n, s)
 		}
 	})

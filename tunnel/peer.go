@@ -2,148 +2,85 @@ package tunnel
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/quic-go/quic-go"
 	"golang.org/x/time/rate"
+
+	"sheaf/tunnel/internal/addrbook"
+	"sheaf/tunnel/internal/liveness"
+	"sheaf/tunnel/internal/socket"
 )
 
-// A Peer is another gateway, as this one knows it.
-type Peer struct {
-	t      *Tunnel
-	name   string
-	cfg    atomic.Pointer[PeerConfig] // replaced under mu
-	ctx    context.Context            // ends when the peer is closed
-	cancel context.CancelFunc
-	usage  Usage // under the mu of the tunnel's accounts
+// maxWaiting is how many of a peer's connections per transport may wait for their first lane.
+// One more evicts the oldest. Released versions run this many handshakes at a time.
+const maxWaiting = 12
 
-	authenticatedAt, configuredAt networks
-	addressTokens                 quic.TokenStore // from the peer, which spare a call the Retry
-	blindCalls                    *rate.Limiter   // sparing ones that do not knock
-	keepAlive                     atomic.Int64    // the interval as learnt, in nanoseconds
+// A Peer is another gateway, with its connections and lanes.
+type Peer struct {
+	t       *Tunnel
+	name    string
+	cfg     atomic.Pointer[PeerConfig] // It is replaced under mu.
+	ctx     context.Context            // It ends when the peer is closed.
+	cancel  context.CancelFunc
+	account socket.Account
+	inbound *rate.Limiter // It limits the connections that the peer dials.
+
+	activity    activity
+	silent      atomic.Bool
+	pathChanged [NumClasses]chan struct{}
 
 	mu      sync.Mutex
 	closed  bool
-	changed chan struct{} // closed and replaced whenever anything below changes
-
-	reconfigured chan struct{} // closed and replaced with cfg
-	shown        Fingerprint   // the one of cfg that the peer has shown last, or the first
-
-	conn    *quicConn         // the QUIC connection in use, or nil
-	waiting []candidate       // that the peer dialed, and opened no lane on yet
-	offered [NumClasses]*Lane // opened, by whichever end, and not yet taken by Lane
-	lanes   [NumClasses]*Lane // taken by Lane, and not yet over
-	wanted  [NumClasses]int   // callers of Lane that wait
-	seen    [NumClasses]header
-	pace    [NumClasses]pacer
-	calls   *rate.Limiter // of the connections that it dials
-	epoch   uint64
-
-	worked     Carrier            // the last one that did, or 0
-	source     netip.Addr         // of packets to the peer
-	rtt        time.Duration      // of the last QUIC connection
-	settled    Carrier            // the TCP carrier that worked when a preferred one did not, or 0
-	passedOver error              // why the first choice last failed, or nil
-	retryAt    time.Time          // when a preferred one is tried again
-	retryIn    time.Duration      // how long after the last attempt retryAt is
-	cancelDial context.CancelFunc // of the attempt in progress, or nil
-	opening    bool               // a lane is being asked for, over a TCP carrier
-
-	attempts  int
-	outage    outage // of those
-	lastErr   error
-	lastConn  time.Time // when the last connection began that this end dialed
-	since     time.Time
-	connected bool
+	changed chan struct{} // It is closed and replaced to wake the callers of Lane.
+	machine *liveness.Machine
+	dialer  dialer
+	journal journal
+	conns   connSet
+	waiting []connection // The peer has dialed these and not yet opened a lane on them.
+	classes [NumClasses]classState
+	epoch   uint64 // The number of the last lane that this end opened.
 }
 
-// PeerStatus is what is known of a peer at one moment. Nothing in it changes afterwards.
-type PeerStatus struct {
-	Fingerprint Fingerprint // the one in use or, unless connected, the first
-	Endpoint    string      // as configured
-	Connected   bool
-	Since       time.Time // of the present state; zero if there was never another
-	Carrier     Carrier   // 0 unless connected
-	Remote      net.Addr  // nil unless connected
-	Dialed      bool      // this end called
-	RTT         time.Duration
-	Attempts    int   // calls that failed since it was last connected
-	LastError   error // of the last failed call or lost connection, also when connected again
-
-	NotPreferred string // why Carrier is not the first of Config.Carriers
-
-	State       State
-	Path        Path
-	NextAttempt time.Time // The time of the next probe or handshake; zero if none is planned.
+// A classState holds the lanes of one class.
+type classState struct {
+	offered *Lane // It is open, and Peer.Lane has not returned it yet.
+	active  *Lane
+	waiters int
+	pace    pacer
 }
 
 func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
-	p := &Peer{t: t, name: cfg.Name, shown: cfg.Fingerprints[0], changed: make(chan struct{}), reconfigured: make(chan struct{})}
-	p.addressTokens = quic.NewLRUTokenStore(maxAddresses, 1)
-	p.calls = rate.NewLimiter(rate.Every(callPace), callBurst)
-	p.blindCalls = rate.NewLimiter(rate.Every(t.cfg.KeepAlive), 1)
-	p.keepAlive.Store(int64(t.cfg.KeepAlive))
-	p.cfg.Store(cfg.clone())
+	p := &Peer{
+		t: t, name: cfg.Name, changed: make(chan struct{}),
+		inbound: rate.NewLimiter(rate.Every(inboundEvery), inboundBurst),
+		machine: liveness.New(time.Now(), t.cfg.liveness()),
+		journal: journal{log: t.cfg.Logger, peer: cfg.Name},
+	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
+	p.activity.init()
+	for class := range p.pathChanged {
+		p.pathChanged[class] = make(chan struct{}, 1)
+	}
+	p.cfg.Store(cfg.clone())
+	p.dialer.init(p)
 	return p
 }
-
-// endpoint returns where the peer is called, or "".
-func (p *Peer) endpoint() string { return p.cfg.Load().Endpoint }
 
 // Name returns the configured name.
 func (p *Peer) Name() string { return p.name }
 
-// Status returns what is known of the peer now.
-func (p *Peer) Status() PeerStatus {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	s := PeerStatus{
-		Fingerprint: p.cfg.Load().Fingerprints[0], Endpoint: p.endpoint(),
-		Connected: p.connected, Since: p.since, Attempts: p.attempts, LastError: p.lastErr,
-	}
-	if p.connected {
-		s.Fingerprint = p.shown
-	}
-	if p.conn != nil {
-		s.Carrier, s.Remote, s.Dialed = QUIC, p.conn.RemoteAddr(), p.conn.dialed
-		s.RTT = p.conn.ConnectionStats().SmoothedRTT
-	} else if l := p.anyLane(); l != nil {
-		s.Carrier, s.Remote, s.Dialed = l.carrier, l.remote, l.dialed
-		s.RTT = l.stream.(*tcpStream).rtt()
-	}
-	s.NotPreferred = p.notPreferred(s.Carrier, s.Dialed)
-	return s
-}
-
-// LatestRTT returns the round-trip time of the link: over QUIC that of the last packet which was
-// acknowledged (RFC 9002 section 5.1), over TCP the kernel's smoothed one. It is 0 if not known.
-func (p *Peer) LatestRTT() time.Duration {
-	p.mu.Lock()
-	k := p.conn
-	p.mu.Unlock()
-	if k != nil {
-		return k.ConnectionStats().LatestRTT
-	}
-	return p.Status().RTT
-}
-
-// Lane returns a lane of the class whose epoch is new at both ends. It blocks
-// until there is one: it lets the endpoint be called, with backoff, or waits to
-// be called. The lane of the class before it is reset, if it is still open, so
-// only one goroutine should ask for each class. Whichever end opens them, 8 lanes
-// of a class follow at once and then two a second.
+// Lane returns a lane of the class whose epoch is new at both ends. It blocks until there is
+// one, and has the endpoint dialed if that is needed. It resets the previous lane of the
+// class, so only one goroutine should ask for each class. Whichever end opens them, 8 lanes
+// of a class may follow at once, and then two per second.
 //
-// The error matches that of ctx, with the last failure to connect, or
-// [ErrClosed].
+// The error matches [ErrClosed], or that of ctx together with the last failure to connect.
 func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 	op := "open " + class.String() + " lane"
 	if class >= NumClasses {
@@ -151,244 +88,297 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.lanes[class] != nil {
-		old := p.lanes[class]
-		p.mu.Unlock()
-		old.end(ReasonSuperseded, &ResetError{Reason: ReasonSuperseded})
-		p.mu.Lock()
+	s := &p.classes[class]
+	if s.active != nil {
+		p.endLane(s.active, ReasonSuperseded, &ResetError{Reason: ReasonSuperseded})
 	}
-	p.wanted[class]++
-	p.broadcast()
-	defer func() { p.wanted[class]-- }()
-	for {
-		if p.closed {
-			return nil, &PeerError{p.name, op, ErrClosed}
-		}
-		var pause <-chan time.Time
-		if l := p.offered[class]; l != nil {
-			wait := time.Until(p.pace[class].allowed())
-			if wait <= 0 {
-				p.offered[class], p.lanes[class] = nil, l
-				p.pace[class].started(time.Now())
-				p.broadcast()
-				return l, nil
-			}
-			pause = time.After(wait)
-		} else if p.conn != nil && p.conn.dialed {
-			wait := time.Until(p.pace[class].ready())
-			if wait <= 0 {
-				if l := p.openOn(ctx, p.conn, class); l != nil {
-					return l, nil
-				}
-				if ctx.Err() == nil {
-					continue
-				}
-			}
-			pause = time.After(wait)
-		}
-		changed := p.changed
-		p.mu.Unlock()
-		select {
-		case <-changed:
-		case <-pause:
-		case <-ctx.Done():
-		}
-		p.mu.Lock()
+	s.waiters++
+	defer func() { s.waiters-- }()
+	for !p.closed {
 		if err := ctx.Err(); err != nil {
-			if p.lastErr != nil {
-				err = fmt.Errorf("%w; last failure: %w", err, p.lastErr)
+			if last := p.journal.lastErr; last != nil {
+				err = fmt.Errorf("%w; last failure: %w", err, last)
 			}
 			return nil, &PeerError{p.name, op, err}
 		}
+		wait := time.Until(s.pace.ready())
+		if s.offered != nil {
+			wait = time.Until(s.pace.allowed())
+		}
+		switch c := p.conns.byClass[class]; {
+		case wait <= 0 && s.offered != nil:
+			s.active, s.offered = s.offered, nil
+			s.pace.started(time.Now())
+			return s.active, nil
+		case wait <= 0 && c != nil && c.info().dialed && c.info().multiplexed():
+			p.openOn(ctx, c, class)
+		default:
+			p.activity.wake()
+			p.await(ctx, wait)
+		}
+	}
+	return nil, &PeerError{p.name, op, ErrClosed}
+}
+
+// await releases mu until something changes, ctx ends, or a positive wait has passed.
+func (p *Peer) await(ctx context.Context, wait time.Duration) {
+	var expired <-chan time.Time
+	if wait > 0 {
+		expired = time.After(wait)
+	}
+	changed := p.changed
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	select {
+	case <-changed:
+	case <-expired:
+	case <-ctx.Done():
 	}
 }
 
-// openOn opens a lane on a QUIC connection that this end dialed. It gives mu
-// away meanwhile, and returns nil where the caller has to look again.
-func (p *Peer) openOn(ctx context.Context, k *quicConn, class Class) *Lane {
+// broadcast wakes the callers of Lane and the supervisor. The caller holds mu.
+func (p *Peer) broadcast() {
+	close(p.changed)
+	p.changed = make(chan struct{})
+	p.activity.wake()
+}
+
+// nextHeader numbers a lane that this end opens. The caller holds mu.
+func (p *Peer) nextHeader(class Class) header {
 	p.epoch++
-	h := header{class: class, instance: p.t.instance, epoch: p.epoch}
+	return header{class: class, instance: p.t.instance, epoch: p.epoch}
+}
+
+// openOn opens and offers a lane on a connection in use. It releases mu meanwhile.
+func (p *Peer) openOn(ctx context.Context, c connection, class Class) {
+	h := p.nextHeader(class)
 	p.mu.Unlock()
-	l, err := k.open(ctx, p, h)
+	l, err := c.open(ctx, h)
 	p.mu.Lock()
 	switch {
-	case err != nil:
-		if ctx.Err() == nil && p.conn == k {
-			p.drop(k, err)
-		}
-		return nil
-	case p.conn != k || p.closed:
+	case err == nil && p.conns.has(c):
+		p.classes[class].offered = l
+	case err == nil:
 		l.stream.abort(ReasonSuperseded)
-		return nil
+	case ctx.Err() == nil:
+		p.disconnect(c, resetOf(err))
 	}
-	p.lanes[class] = l
-	p.pace[class].started(time.Now())
-	return l
 }
 
-// forget is called by a lane that is over.
-func (p *Peer) forget(l *Lane) {
+// expect registers a connection that the peer dialed, until it gets a lane or ends.
+func (p *Peer) expect(c connection) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lanes[l.class] == l {
-		p.lanes[l.class] = nil
+	if err := p.checkKeys(c); err != nil {
+		return err
 	}
-	if p.offered[l.class] == l {
-		p.offered[l.class] = nil
+	if !p.inbound.Allow() {
+		return ReasonLimit
 	}
-	if p.conn == nil && p.anyLane() == nil && !p.closed {
-		p.lost(l.ended.Load().err)
+	same := slices.DeleteFunc(slices.Clone(p.waiting), func(o connection) bool { return o.info().carrier != c.info().carrier })
+	if len(same) == maxWaiting {
+		p.disconnect(same[0], &ResetError{Reason: ReasonSuperseded})
 	}
-	p.broadcast()
+	p.waiting = append(p.waiting, c)
+	return nil
 }
 
-// dropConn is called when a QUIC connection is over.
-func (p *Peer) dropConn(k *quicConn, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.waitsNoMore(k.candidate())
-	if p.conn == k {
-		p.drop(k, err)
+// checkKeys returns the reason why c cannot be this peer's connection, or nil. The caller
+// holds mu, so a connection with a revoked key is either refused or seen by reconfigure.
+func (p *Peer) checkKeys(c connection) error {
+	if p.closed {
+		return ReasonShutdown
 	}
-}
-
-// drop forgets the connection in use. Its lanes see their streams fail; those
-// that nobody has taken are thrown away.
-func (p *Peer) drop(k *quicConn, err error) {
-	p.conn = nil
-	p.rtt = k.ConnectionStats().SmoothedRTT
-	if time.Since(k.since) > p.retryIn {
-		p.retryIn = 0
-	}
-	err = resetOf(err)
-	for class, l := range p.offered {
-		if l != nil && l.conn == k {
-			p.offered[class] = nil
-			l.stream.abort(ReasonLost)
-		}
-	}
-	p.lost(err)
-	p.broadcast()
-}
-
-// takeAll empties the tables of lanes, and returns what was in them.
-func (p *Peer) takeAll() []*Lane {
-	all := append(p.lanes[:], p.offered[:]...)
-	p.lanes, p.offered = [NumClasses]*Lane{}, [NumClasses]*Lane{}
-	return all
-}
-
-// endAll ends lanes that make way: those over TCP for the given reason.
-func endAll(lanes []*Lane, overTCP Reason) {
-	for _, l := range lanes {
-		if l == nil {
-			continue
-		}
-		why := ReasonSuperseded
-		if l.conn == nil {
-			why = overTCP
-		}
-		l.end(why, &ResetError{Reason: why})
-	}
-}
-
-// anyLane returns an open lane of a TCP carrier, or nil.
-func (p *Peer) anyLane() *Lane {
-	for i := range NumClasses {
-		for _, l := range []*Lane{p.lanes[i], p.offered[i]} {
-			if l != nil && l.conn == nil {
-				return l
-			}
-		}
+	if k := c.info().keys; k.own != p.t.Fingerprint() || !slices.Contains(p.cfg.Load().Fingerprints, k.peer) {
+		return ReasonKey
 	}
 	return nil
 }
 
-// note records that the peer is connected.
-func (p *Peer) note(c Carrier, k keys, remote net.Addr, dialed bool) {
-	if !p.connected || c == QUIC {
-		p.log("peer connected", "peer", p.name, "carrier", c.String(), "remote", remote.String(), "dialed", dialed, "failed_attempts", p.attempts)
+// check returns the reason why c may not carry the lane with header h. The caller holds mu.
+func (p *Peer) check(c connection, h header) error {
+	if err := p.checkKeys(c); err != nil {
+		return err
 	}
-	if !p.connected {
-		p.connected, p.since = true, time.Now()
+	if !c.info().dialed && !p.conns.has(c) && !slices.Contains(p.waiting, c) {
+		return ReasonSuperseded
 	}
-	p.source = p.t.cfg.Network.Source(remote)
-	p.authenticatedAt.add(hostOf(remote))
-	p.attempts, p.worked, p.shown = 0, c, k.peer
+	return p.conns.check(c, h)
+}
+
+// install makes c the connection for the class in h, and offers its lane l unless that is
+// nil. The caller holds mu.
+func (p *Peer) install(c connection, h header, l *Lane) error {
+	if err := p.check(c, h); err != nil {
+		return err
+	}
+	if !p.conns.has(c) {
+		p.replaceRivals(c, h.class)
+		p.connected(c)
+	}
+	p.conns.add(c, h)
+	s := &p.classes[h.class]
+	for _, old := range []*Lane{s.active, s.offered} {
+		if old != nil {
+			p.endLane(old, ReasonSuperseded, &ResetError{Reason: ReasonSuperseded})
+		}
+	}
+	s.offered = l
+	p.broadcast()
+	return nil
+}
+
+// replaceRivals ends the connections that c replaces. If the peer is silent, that is all.
+func (p *Peer) replaceRivals(c connection, class Class) {
+	rivals := p.conns.rivals(c, class)
+	if p.silent.Load() {
+		rivals = p.conns.all()
+	}
+	for _, rival := range rivals {
+		why := ReasonSuperseded
+		if p.t.cfg.transport(c.info().carrier) < p.t.cfg.transport(rival.info().carrier) {
+			why = ReasonMoved
+		}
+		p.conns.remove(rival)
+		p.disconnect(rival, &ResetError{Reason: why})
+	}
+}
+
+// connected records a new connection. The caller holds mu.
+func (p *Peer) connected(c connection) {
+	i, remote := c.info(), c.RemoteAddr()
+	i.since = time.Now()
+	p.waiting = slices.DeleteFunc(p.waiting, func(o connection) bool { return o == c })
+	if i.multiplexed() {
+		for class := range p.classes {
+			p.classes[class].pace.hurry()
+		}
+	}
+	if p.conns.first() == nil {
+		p.t.cfg.Logger.Log(p.ctx, p.logLevel(), "peer connected", "peer", p.name, "carrier", i.carrier.String(),
+			"remote", remote.String(), "dialed", i.dialed, "failed_attempts", p.journal.attempts)
+	}
+	p.silent.Store(false)
+	p.journal.up(i.carrier)
+	p.machine.Connected(i.since, p.t.cfg.transport(i.carrier), i.dialed)
+	p.dialer.connected(c)
+	p.remember(c)
+}
+
+// remember records the address at which the peer has authenticated.
+func (p *Peer) remember(c connection) {
+	e := addrbook.Entry{Remote: socket.AddrPort(c.RemoteAddr())}
+	p.t.networks.Add(p.name, e.Remote.Addr())
+	switch endpoint := p.cfg.Load().Endpoint; {
+	case c.info().dialed:
+		e.Endpoint = endpoint
+	case endpoint != "":
+		return // The address to dial is worth more than the one that the peer came from.
+	case c.info().carrier == QUIC:
+		e.Local = socket.IP(c.LocalAddr())
+	default:
+		e = addrbook.Entry{} // The kernel resets a TCP connection when this process dies.
+	}
+	if _, err := netip.ParseAddrPort(e.Endpoint); err != nil { // An IP endpoint needs no entry.
+		p.t.book.Put(p.name, e)
+	}
+}
+
+// disconnect ends a connection and its lanes. The caller holds mu.
+func (p *Peer) disconnect(c connection, why *ResetError) {
+	p.forget(c, why)
+	for _, s := range p.classes {
+		for _, l := range []*Lane{s.active, s.offered} {
+			if l != nil && l.conn == c {
+				p.endLane(l, why.Reason, why)
+			}
+		}
+	}
+	p.t.spawn(func() { c.close(why.Reason) })
+}
+
+// forget removes a connection from the peer's tables. The caller holds mu.
+func (p *Peer) forget(c connection, err error) {
+	p.waiting = slices.DeleteFunc(p.waiting, func(o connection) bool { return o == c })
+	if !p.conns.has(c) {
+		return
+	}
+	if p.conns.remove(c); p.conns.first() == nil {
+		p.silent.Store(false)
+		p.journal.down(err)
+		p.machine.Disconnected(time.Now(), causeOf(err))
+		if !p.closed {
+			p.t.cfg.Logger.Log(p.ctx, p.logLevel(), "peer disconnected", "peer", p.name, "err", err)
+		}
+	}
 	p.broadcast()
 }
 
-// lost records that the peer is not connected any more.
-func (p *Peer) lost(err error) {
-	if !p.connected {
-		return
+// endLane resets a lane unless it has already ended, and forgets it. The caller holds mu.
+func (p *Peer) endLane(l *Lane, code Reason, err error) {
+	if l.ended.CompareAndSwap(nil, &laneEnd{err}) {
+		l.stream.abort(code)
 	}
-	p.connected, p.since = false, time.Now()
-	p.lastErr = &PeerError{p.name, "stay connected", err}
-	p.log("peer disconnected", "peer", p.name, "err", err)
+	s := &p.classes[l.class]
+	if s.active == l {
+		s.active = nil
+	}
+	if s.offered == l {
+		s.offered = nil
+	}
+	if !l.conn.info().multiplexed() {
+		p.forget(l.conn, l.ended.Load().err)
+	}
 }
 
-// log logs what happened to a connection. mu is held. Between ends that do not
-// understand each other connections come and go until one of the two is another
-// program, of which everything has been said.
-func (p *Peer) log(what string, args ...any) {
-	level := slog.LevelInfo
-	for class := range p.pace {
-		if p.pace[class].pause > 0 {
-			level = slog.LevelDebug
-		}
+// logLevel keeps the log quiet while the two ends decline each other's lanes. Connections
+// then come and go until one end is upgraded, and the cause has already been logged.
+func (p *Peer) logLevel() slog.Level {
+	if slices.ContainsFunc(p.classes[:], func(s classState) bool { return s.pace.pause > 0 }) {
+		return slog.LevelDebug
 	}
-	p.t.cfg.Logger.Log(p.t.ctx, level, what, args...)
+	return slog.LevelInfo
 }
 
-// declined is called by a lane that was declined at this end.
-func (p *Peer) declined(class Class) {
+// reconfigure applies new settings or a new key of this gateway. It ends the connections
+// whose keys are no longer valid, and lets the peer be dialed without delay.
+func (p *Peer) reconfigure(cfg PeerConfig) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.pace[class].decline()
-}
-
-// failed records a call that failed, and logs what is new about it.
-func (p *Peer) failed(err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.connected || errors.Is(err, ReasonDuplicate) {
-		return // the other end called meanwhile
+	old := p.cfg.Swap(cfg.clone())
+	revoked := slices.DeleteFunc(slices.Concat(p.conns.all(), p.waiting), func(c connection) bool { return p.checkKeys(c) == nil })
+	for _, c := range revoked {
+		p.disconnect(c, &ResetError{Reason: ReasonKey})
 	}
-	if p.attempts == 0 {
-		p.outage = outage{}
+	if old.Endpoint != cfg.Endpoint {
+		p.dialer.setEndpoint(cfg.Endpoint)
 	}
-	p.attempts++
-	p.lastErr = err
-	if causes := p.outage.news(p.attempts, err); causes != nil {
-		p.t.cfg.Logger.Warn("cannot reach peer", "peer", p.name, "endpoint", p.endpoint(), "err", strings.Join(causes, "; "), "attempts", p.attempts)
+	p.dialer.stop()
+	p.journal.attempts, p.journal.logged, p.journal.causes = 0, nil, [Plain + 1]error{}
+	p.machine.Reconfigured(time.Now())
+	p.broadcast()
+	p.mu.Unlock()
+	for _, c := range revoked {
+		c.close(ReasonKey) // The peer must hear of it before the listener changes its key.
 	}
 }
 
-// broadcast wakes everyone who waits for a change. mu is held.
-func (p *Peer) broadcast() {
-	close(p.changed)
-	p.changed = make(chan struct{})
-}
-
-// close ends everything with the peer and lets nothing new begin.
+// close ends all connections and lets no new one begin.
 func (p *Peer) close(why Reason) {
 	p.cancel()
 	p.mu.Lock()
 	p.closed = true
-	victims, conns := p.takeAll(), p.waiting
-	if p.conn != nil {
-		conns = append(conns, p.conn.candidate())
-	}
-	p.conn, p.waiting, p.connected = nil, nil, false
-	p.broadcast()
-	p.mu.Unlock()
-	for _, l := range victims {
-		if l != nil {
-			l.end(why, ErrClosed)
+	conns := slices.Concat(p.conns.all(), p.waiting)
+	for _, s := range p.classes {
+		if s.active != nil {
+			p.endLane(s.active, why, ErrClosed)
 		}
 	}
-	for _, k := range conns {
-		k.close(why)
+	for _, c := range conns {
+		p.forget(c, ErrClosed)
+	}
+	p.broadcast()
+	p.mu.Unlock()
+	for _, c := range conns {
+		c.close(why)
 	}
 }

@@ -4,145 +4,222 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
+	"github.com/quic-go/quic-go/qlogwriter"
 	"golang.org/x/time/rate"
+
+	"sheaf/tunnel/internal/liveness"
+	"sheaf/tunnel/internal/quicmon"
+	"sheaf/tunnel/internal/socket"
 )
 
 const (
-	// maxStreams that a peer may have open at a time: a lane of each class, and
-	// some that are being reset.
+	// maxStreams allows a lane of each class, and several more that are being reset.
 	maxStreams = 8 * int64(NumClasses)
-	// minPacket is the size of the first packets of a connection, without IP and
-	// UDP. It passes everywhere, also through IPv6 tunnels and other VPNs.
-	minPacket = 1200
+	// idleTimeout leaves liveness to the state machine, because QUIC sees neither keepalives
+	// nor thin datagrams. If the peer's timeout is shorter, quic-go pings at half of that.
+	idleTimeout = 24 * time.Hour
 )
 
-// quicConfig is tuned for few bytes: lanes often carry one small frame at a time,
-// so that what a packet costs is most of what crosses the link.
-func (t *Tunnel) quicConfig() *quic.Config {
+var quicVersions = []quic.Version{quic.Version1}
+
+// quicConfig returns the settings that both ends share.
+func quicConfig(m *quicmon.Monitor) *quic.Config {
 	return &quic.Config{
-		Versions:             []quic.Version{quic.Version1},
-		HandshakeIdleTimeout: handshakeTimeout,
+		Versions:             quicVersions,
+		HandshakeIdleTimeout: maxHandshake,
 		MaxIdleTimeout:       idleTimeout,
-		// Path MTU discovery raises it within a few round trips, and never lowers it
-		// again: see quicConn.narrowed.
-		InitialPacketSize:              minPacket,
+		// An MTU search costs about 11 kB per connection and saves at most 1 % of a bulk
+		// transfer. quic-go can neither postpone it nor lower the size again if the path changes.
+		InitialPacketSize:              socket.MaxPayload,
+		DisablePathMTUDiscovery:        true,
 		InitialStreamReceiveWindow:     512 << 10,
 		MaxStreamReceiveWindow:         4 << 20,
 		InitialConnectionReceiveWindow: 768 << 10,
-		MaxConnectionReceiveWindow:     6 << 20, // a lane that is not read leaves room for the other
-		EnableDatagrams:                true,    // a pulse asks with one; and see quicConn.packet
+		MaxConnectionReceiveWindow:     6 << 20, // An unread lane leaves room for the other one.
+		EnableDatagrams:                true,    // Pings are datagram frames.
 		MaxIncomingStreams:             -1,
 		MaxIncomingUniStreams:          -1,
+		Tracer:                         func(context.Context, bool, quic.ConnectionID) qlogwriter.Trace { return m },
 	}
 }
 
-// A quicConn is a QUIC connection to a peer.
+// A quicConn is a QUIC connection. Each lane is a stream that the initiator opens.
 type quicConn struct {
+	connInfo
 	*quic.Conn
-	keys      keys
-	dialed    bool      // by this end
-	since     time.Time // when it was taken for the way to the peer
-	doubted   bool      // silent, where there should be an answer; under the peer's mu
-	pulse     *pulse
-	network   Network     // that it runs over
-	mtu       int         // of the path when the connection began, as the host knew it
-	suspected atomic.Bool // a suspect waits for an answer
-	sorter    *sorter     // its socket
-	release   func()      // what to do when the connection is over
-
-	keeper     *keeper // nil unless dialed
-	probeToken probeToken
-	echo       atomic.Pointer[time.Timer] // of the peer's last probe
+	socket    *socket.UDP
+	own       *quicSocket // It is nil if the connection uses the listening socket.
+	monitor   *quicmon.Monitor
+	echoToken socket.EchoToken
+	datagrams atomic.Pointer[Datagrams] // They belong to the newest lane that asked for them.
+	binding   bindingSocket             // Only the supervisor uses it.
 }
 
-func (p *Peer) newQUICConn(conn *quic.Conn, shown keys, dialed bool) *quicConn {
-	p.chargeQUIC(conn, dialed)
-	k := &quicConn{Conn: conn, keys: shown, dialed: dialed, network: p.t.cfg.Network, mtu: p.t.cfg.Network.PathMTU(conn.RemoteAddr())}
-	k.pulse = newPulse(conn)
-	k.pulse.liveness, k.pulse.passive = p.t.cfg.liveness(), p.endpoint() == ""
-	if !dialed {
-		k.pulse.liveness += p.t.cfg.KeepAlive + pulseIdle // the other end asks first
-	}
+// A bindingSocket is the second socket from which NAT binding lifetimes are tested.
+type bindingSocket struct {
+	udp   *socket.UDP // It is nil if it could not be opened.
+	ctx   context.Context
+	close context.CancelFunc
+}
+
+func newQUICConn(info connInfo, conn *quic.Conn, s *socket.UDP) *quicConn {
+	c := &quicConn{connInfo: info, Conn: conn, socket: s, monitor: conn.QlogTrace().(*quicmon.Monitor)}
+	c.monitor.Counter.ChargeTo(&c.peer.account)
 	state := conn.ConnectionState().TLS
-	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(k.probeToken)) // TLS 1.3 always can
-	copy(k.probeToken[:], token)
-	return k
+	token, _ := state.ExportKeyingMaterial("EXPORTER-sheaf-probe", nil, len(c.echoToken)) // TLS 1.3 always can.
+	copy(c.echoToken[:], token)
+	return c
 }
 
-// serveQUIC runs a connection that a peer dialed. The first thing on it is one
-// byte on a unidirectional stream, the version, which tells the peer that its
-// key was accepted: the handshake of TLS 1.3 ends before the dialing end can
-// know. The connection is taken for the way to the peer when the first lane on it
-// is opened: a peer may have dialed several, and that is how it tells which.
-func (t *Tunnel) serveQUIC(conn *quic.Conn, own Fingerprint) {
-	print, err := fingerprintIn(conn.ConnectionState().TLS)
-	p := t.roster.Load().known[print]
-	if err != nil || p == nil { // withdrawn since the handshake
-		conn.CloseWithError(quic.ApplicationErrorCode(ReasonKey), "")
-		return
+// report passes the monitor's events on to the supervisor and the lanes.
+func (c *quicConn) report(events quicmon.Events) {
+	p := c.peer
+	if p.silent.Load() {
+		p.activity.wake()
+	} else {
+		p.activity.traffic()
 	}
-	k := p.newQUICConn(conn, keys{own, print}, false)
-	k.sorter = t.sorter
-	if err := p.expect(k.candidate()); err != nil {
-		k.close(reasonOf(err))
-		return
+	if events&quicmon.Acked != 0 {
+		p.notifyLanes()
 	}
-	t.wg.Go(func() { k.watch(p) })
-	welcome, err := conn.OpenUniStream()
+}
+
+// ended removes the connection, which has ended, from its peer.
+func (c *quicConn) ended() { c.peer.drop(c, resetOf(context.Cause(c.Context()))) }
+
+func (c *quicConn) close(why Reason) { c.CloseWithError(quic.ApplicationErrorCode(why), "") }
+
+func (c *quicConn) path() Path { return c.monitor.Snapshot().Path }
+
+func (c *quicConn) observe() liveness.Observation {
+	s := c.monitor.Snapshot()
+	return liveness.Observation{Path: s.Path, Awaiting: s.Awaiting, Heard: s.Heard, Sampled: s.Sampled, BlackHole: s.BlackHole, Sent: c.socket.LastSent()}
+}
+
+func (c *quicConn) act(a liveness.Action) {
+	switch a.Op {
+	case liveness.Ping:
+		c.ping()
+	case liveness.Keepalive:
+		c.signal(socket.Keepalive)
+	case liveness.Suspend:
+		c.monitor.Suspend()
+	case liveness.OpenBinding:
+		c.openBinding()
+	case liveness.TestBinding:
+		c.testBinding(a)
+	}
+}
+
+// pingPayload makes a packet long enough to get a stateless reset from a peer that has
+// restarted (RFC 9000 section 10.3).
+var pingPayload [24]byte
+
+// ping sends a datagram frame, which is acknowledged but never retransmitted (RFC 9221). If
+// the congestion window is full, signals look for the path instead. See Monitor.Release.
+func (c *quicConn) ping() {
+	switch {
+	case c.monitor.Ping():
+		_ = c.SendDatagram(pingPayload[:]) // It fails only if the connection has ended.
+	case !c.peer.silent.Load(): // quic-go is still retransmitting.
+	case c.dialed:
+		c.signal(socket.AppendEcho(nil, socket.EchoRequest, socket.Echo{Token: c.echoToken})...)
+		c.signal(socket.Keepalive)
+	default:
+		c.signal(socket.Notify)
+	}
+}
+
+func (c *quicConn) signal(b ...byte) {
+	c.socket.Signal(c.source(), socket.AddrPort(c.RemoteAddr()), b...)
+}
+
+// source returns the address that the peer dialed, or zero if the host may choose one.
+func (c *quicConn) source() netip.Addr {
+	if c.dialed {
+		return netip.Addr{}
+	}
+	return socket.IP(c.LocalAddr())
+}
+
+func (c *quicConn) openBinding() {
+	b := &c.binding
+	if b.close != nil {
+		b.close()
+	}
+	b.ctx, b.close = context.WithCancel(c.Context())
+	udp, err := c.peer.openUDP(socket.AddrPort(c.RemoteAddr()), nil)
+	if b.udp = udp; err == nil {
+		context.AfterFunc(b.ctx, func() { udp.Close() })
+	}
+}
+
+func (c *quicConn) testBinding(a liveness.Action) {
+	p, b, echo := c.peer, c.binding, socket.Echo{Token: c.echoToken, Delay: a.Delay}
+	p.t.spawn(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, a.Timeout)
+		defer cancel()
+		request, reply := socket.AppendEcho(nil, socket.EchoRequest, echo), socket.AppendEcho(nil, socket.EchoReply, echo)
+		ok := b.udp != nil && b.udp.Exchange(ctx, socket.AddrPort(c.RemoteAddr()), request, reply) == nil
+		p.event(b.ctx, func(now time.Time) { p.machine.BindingTested(now, ok) })
+	})
+}
+
+// acceptLanes serves a connection that the peer dialed, until it ends. It first sends the
+// version on a unidirectional stream. That confirms the peer's key, which a TLS 1.3 client
+// cannot learn from the handshake.
+func (c *quicConn) acceptLanes() {
+	t := c.peer.t
+	welcome, err := c.OpenUniStream()
 	if err == nil {
 		_, err = welcome.Write([]byte{laneVersion})
 		welcome.Close()
 	}
-	streams := rate.NewLimiter(rate.Every(callPace), callBurst)
-	for err == nil {
-		sleep(conn.Context(), streams.Reserve().Delay(), nil)
+	for pace := rate.NewLimiter(rate.Every(inboundEvery), inboundBurst); err == nil; {
+		_ = pace.Wait(c.Context()) // AcceptStream reports the end of the connection.
 		var s *quic.Stream
-		if s, err = conn.AcceptStream(t.ctx); err == nil {
-			t.wg.Go(func() { k.serveStream(p, s) })
+		if s, err = c.AcceptStream(context.Background()); err == nil {
+			t.wg.Go(func() { c.acceptLane(&quicStream{Stream: s}) })
 		}
 	}
 	if reset := resetOf(err); reset.Remote && reset.Reason == ReasonVersion {
-		t.refused.note(conn.RemoteAddr(), fmt.Errorf("%w: peer %q, which does not open lanes of version %d; upgrade the older of the two", reset, p.name, laneVersion))
+		t.refusals.Add(c.RemoteAddr(), fmt.Errorf("%w: peer %q, which does not open lanes of version %d; upgrade the older of the two", reset, c.peer.name, laneVersion))
 	}
+	c.close(ReasonProtocol)
 }
 
-// serveStream reads the header of a lane that the peer opened, and offers it.
-func (k *quicConn) serveStream(p *Peer, s *quic.Stream) {
-	qs := &quicStream{Stream: s}
-	s.SetReadDeadline(time.Now().Add(handshakeTimeout))
+// acceptLane reads a stream's header and offers the lane. The read needs no deadline,
+// because maxStreams bounds the streams.
+func (c *quicConn) acceptLane(s *quicStream) {
+	p := c.peer
 	h, err := readHeader(s)
-	s.SetReadDeadline(time.Time{})
 	if errors.Is(err, ErrProtocol) {
-		p.t.refused.note(k.RemoteAddr(), err)
+		p.t.refusals.Add(c.RemoteAddr(), err)
 	}
 	if err == nil {
-		if err = p.adopt(k, &h); err != nil {
-			k.close(reasonOf(err))
-			return
+		p.mu.Lock()
+		if err = p.install(c, h, c.newLane(s, h)); err != nil && !p.conns.has(c) {
+			p.disconnect(c, &ResetError{Reason: reasonOf(err)})
 		}
-		err = p.offer(k.lane(p, qs, h), h)
+		p.mu.Unlock()
 	}
 	if err != nil {
-		qs.abort(reasonOf(err))
+		s.abort(reasonOf(err))
 	}
 }
 
-// open opens a lane on a connection that this end dialed.
-func (k *quicConn) open(ctx context.Context, p *Peer, h header) (*Lane, error) {
-	s, err := k.OpenStreamSync(ctx)
+func (c *quicConn) open(ctx context.Context, h header) (*Lane, error) {
+	s, err := c.OpenStreamSync(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l := k.lane(p, &quicStream{Stream: s}, h)
+	l := c.newLane(&quicStream{Stream: s}, h)
 	if _, err := s.Write(appendHeader(nil, h)); err != nil {
 		l.stream.abort(ReasonUnknown)
 		return nil, err
@@ -150,148 +227,23 @@ func (k *quicConn) open(ctx context.Context, p *Peer, h header) (*Lane, error) {
 	return l, nil
 }
 
-// lane dresses a stream as a lane. Both lanes share one connection, its congestion
-// window and its acknowledgements: a connection of its own for bulk would compete
-// with the messages for the link, and acknowledge in packets of its own. The
-// priorities (RFC 9218) make every packet, new or repaired, take from the
-// messages' stream first, however many there are. Bulk is then in front of them
-// only in packets that have left, and in the one that is being filled.
-func (k *quicConn) lane(p *Peer, s *quicStream, h header) *Lane {
-	urgency := int8(1)
-	if h.class == ClassBulk {
-		urgency = 5
-	}
-	s.SetPriority(urgency, false)
-	return &Lane{peer: p, conn: k, keys: k.keys, pulse: k.pulse, stream: s, class: h.class, carrier: QUIC, epoch: h.epoch, dialed: k.dialed, since: time.Now()}
-}
-
-// watch follows the connection until it is over or given up.
-func (k *quicConn) watch(p *Peer) {
-	if k.dialed {
-		p.t.spawn(k.keeper.run)
+// newLane wraps a stream. The lanes share one congestion window and one set of
+// acknowledgements, and the priorities (RFC 9218) fill each packet with messages first.
+func (c *quicConn) newLane(s *quicStream, h header) *Lane {
+	l := &Lane{peer: c.peer, conn: c, stream: s, class: h.class, epoch: h.epoch}
+	if h.class == ClassMessages {
+		s.SetPriority(1, false)
+		l.datagrams = sync.OnceValue(func() *Datagrams { return c.openDatagrams(s.StreamID()) })
 	} else {
-		p.t.spawn(func() { p.t.responder.follow(k) })
+		s.SetPriority(5, false)
 	}
-	k.pulse.feel(func(v verdict) {
-		inUse := p.heed(k, v)
-		if v != lost {
-			return
-		}
-		k.close(ReasonLost)
-		if inUse && !k.dialed {
-			p.t.spawn(func() { p.t.responder.recall(p, k) })
-		}
-	})
-	<-k.Context().Done()
-	k.setEcho(nil)
-	p.dropConn(k, context.Cause(k.Context()))
-	if k.release != nil {
-		k.release()
-	}
-}
-
-// close ends the connection and tells the other end why.
-func (k *quicConn) close(why Reason) {
-	k.CloseWithError(quic.ApplicationErrorCode(why), "")
-	if k.release != nil {
-		k.release()
-	}
-}
-
-// dialQUIC calls the endpoint's addresses one after the other. Each call begins with
-// another one.
-func (p *Peer) dialQUIC(ctx context.Context, c call, sparing bool) (*quicConn, error) {
-	addrs, err := p.resolve(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var errs []error
-	for i := range addrs {
-		addr := addrs[(c.number+i)%len(addrs)]
-		// Share what is left of the time among the addresses that are left.
-		deadline, _ := ctx.Deadline()
-		sub, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(addrs)-i))
-		k, err := p.dialAddr(sub, addr, c.answered, sparing)
-		cancel()
-		if err == nil {
-			return k, nil
-		}
-		errs = append(errs, fmt.Errorf("%v: %w", addr, err))
-	}
-	return nil, errors.Join(errs...)
-}
-
-// dialAddr calls one address, from a socket of its own: a new port gets around
-// what a NAT may remember of an old one, and one connection per socket needs only
-// the shortest of connection IDs.
-func (p *Peer) dialAddr(ctx context.Context, addr netip.AddrPort, answered func(), sparing bool) (*quicConn, error) {
-	to := net.UDPAddrFromAddrPort(addr)
-	udp, err := p.listenUDP(to)
-	if err != nil {
-		return nil, err
-	}
-	if sparing {
-		if err := p.knock(ctx, udp, to); err != nil {
-			udp.Close()
-			return nil, err
-		}
-	}
-	signals := newSignalSocket(repeating(udp, p.t.cfg.Repeat), to)
-	sorter := newSorter(signals)
-	through := newSocket(sorter, false)
-	calling := newCallSocket(through, answered, sparing)
-	tr := &quic.Transport{Conn: calling, ConnectionIDGenerator: newShortIDs()}
-	release := sync.OnceFunc(func() {
-		tr.Close()
-		udp.Close()
-	})
-	conf := p.t.quicConfig()
-	conf.Tracer = p.t.accounts.tracer(to)
-	conf.MaxIncomingUniStreams = 1
-	conf.TokenStore = p.addressTokens
-	conf.KeepAlivePeriod = idleTimeout
-	tlsConf, shown := p.dialTLS()
-	conn, err := tr.Dial(ctx, to, tlsConf, conf)
-	if err != nil {
-		release()
-		return nil, err
-	}
-	k := p.newQUICConn(conn, *shown, true)
-	k.sorter, k.release, k.keeper = sorter, release, newKeeper(p, k, signals)
-	if err := readWelcome(ctx, conn); err != nil {
-		why := reasonOf(err)
-		if why == ReasonUnknown {
-			why = ReasonProtocol
-		}
-		k.close(why)
-		return nil, err
-	}
-	calling.establish()
-	return k, nil
-}
-
-func readWelcome(ctx context.Context, conn *quic.Conn) error {
-	s, err := conn.AcceptUniStream(ctx)
-	if err != nil {
-		return err
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		s.SetReadDeadline(deadline)
-	}
-	b, err := io.ReadAll(io.LimitReader(s, 2))
-	if err != nil {
-		return err
-	}
-	if len(b) == 0 {
-		return fmt.Errorf("%w: no welcome", ErrProtocol)
-	}
-	return checkVersion(b[0])
+	return l
 }
 
 // A quicStream is a lane's stream.
 type quicStream struct {
 	*quic.Stream
-	writing sync.Mutex // quic-go wants no Close during a Write
+	writing sync.Mutex // quic-go does not allow Close during a Write.
 }
 
 func (s *quicStream) Write(p []byte) (int, error) {
@@ -300,18 +252,17 @@ func (s *quicStream) Write(p []byte) (int, error) {
 	return s.Stream.Write(p)
 }
 
-// close sends what was written and then the end. The other end may not write any
-// more, and is told why (RFC 9000 section 3.5).
+// close finishes the stream and asks the peer to stop sending (RFC 9000 section 3.5).
 func (s *quicStream) close(why Reason) error {
 	s.CancelRead(quic.StreamErrorCode(why))
-	s.SetWriteDeadline(time.Now()) // a blocked Write returns
+	s.SetWriteDeadline(time.Now()) // This unblocks Write.
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Stream.Close()
 }
 
-// stopped implements stream. What the other end said comes before the end of what
-// it wrote, unless its packet was lost.
+// stopped implements stream. The peer's reason precedes the end of its data, unless that
+// packet was lost.
 func (s *quicStream) stopped() Reason {
 	if e, ok := errors.AsType[*quic.StreamError](context.Cause(s.Context())); ok && e.Remote {
 		return Reason(e.ErrorCode)
@@ -323,26 +274,3 @@ func (s *quicStream) abort(why Reason) {
 	s.CancelRead(quic.StreamErrorCode(why))
 	s.CancelWrite(quic.StreamErrorCode(why))
 }
-
-// shortIDs makes connection IDs of one byte for a socket that has one connection:
-// they only have to differ from the few others of the same connection that are
-// still in use, and the other end puts one into every packet. An empty ID would
-// be shorter still, but then quic-go does not see stateless resets.
-type shortIDs struct {
-	mu   sync.Mutex
-	next byte
-	perm []int
-}
-
-func newShortIDs() *shortIDs { return &shortIDs{perm: rand.Perm(256)} }
-
-// GenerateConnectionID implements [quic.ConnectionIDGenerator].
-func (g *shortIDs) GenerateConnectionID() (quic.ConnectionID, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.next++
-	return quic.ConnectionIDFromBytes([]byte{byte(g.perm[g.next])}), nil
-}
-
-// ConnectionIDLen implements [quic.ConnectionIDGenerator].
-func (g *shortIDs) ConnectionIDLen() int { return 1 }

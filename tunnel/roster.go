@@ -1,36 +1,47 @@
 package tunnel
 
 import (
-	"crypto/tls"
+	"errors"
 	"slices"
+
+	"sheaf/tunnel/internal/addrbook"
+	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/internal/identity"
 )
 
-// A roster is who this gateway is and whom it knows, from one [Tunnel.Reload] to the
-// next. Nothing in it changes.
-type roster struct {
-	own   Fingerprint
-	cert  tls.Certificate
-	peers map[string]*Peer
-	known map[Fingerprint]*Peer
+// Peer returns the peer with the given name, or nil.
+func (t *Tunnel) Peer(name string) *Peer { return t.peers.ByName(name) }
+
+// peerByKey returns the peer that has a key, or an error that matches ErrUnknownPeer.
+func (t *Tunnel) peerByKey(key Fingerprint) (*Peer, error) {
+	if p := t.peers.ByKey(key); p != nil {
+		return p, nil
+	}
+	return nil, admission.UnknownKey(key)
 }
 
-// keys are those that the two ends of a connection have shown.
-type keys struct{ own, peer Fingerprint }
+// peerByToken returns the peer that an admission token stands for, or nil.
+func (t *Tunnel) peerByToken(token admission.Token) *Peer {
+	for _, p := range t.peers.All() {
+		if slices.ContainsFunc(p.cfg.Load().Fingerprints, token.Matches) {
+			return p
+		}
+	}
+	return nil
+}
 
-// Reload puts a key and a list of peers in the place of those there are: all of it
-// or, with an error that matches [ErrConfig], [ErrAddress] or [ErrClosed], nothing.
-// peers is borrowed for the call.
+// Reload replaces the key and the list of peers. If the error matches [ErrConfig],
+// [ErrAddress] or [ErrClosed], nothing has changed. peers is borrowed for the call.
 //
-// A peer whose name stays keeps its *[Peer], and also its connection as long as the
-// key that it has shown is listed for it and this gateway's key is the same; a
-// changed endpoint counts from the next call on. Other connections have ended, with
-// [ReasonKey], when Reload returns, and handshakes in progress cannot bring them
-// back. [Peer.Lane] of a peer that is not named any more returns [ErrClosed].
+// A peer that keeps its name keeps its *[Peer]. It also keeps its connection, provided that
+// its key is still listed and this gateway's key is the same. A new endpoint applies from the
+// next attempt on. Other connections have ended with [ReasonKey] when Reload returns, and
+// running handshakes cannot bring them back. [Peer.Lane] of a removed peer returns [ErrClosed].
 func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	if err := (Config{Key: key, Peers: peers, Listen: t.cfg.Listen}).checkPeers(); err != nil {
 		return err
 	}
-	cert, err := certificate(key)
+	id, err := identity.New(key)
 	if err != nil {
 		return err
 	}
@@ -39,76 +50,46 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	if t.ctx.Err() != nil {
 		return ErrClosed
 	}
-	old := t.roster.Load()
-	r := &roster{own: key.Fingerprint(), cert: cert, peers: map[string]*Peer{}, known: map[Fingerprint]*Peer{}}
+	old := t.identity.Swap(id)
+	rekeyed := old == nil || old.Fingerprint != id.Fingerprint
+	listed := map[string][]Fingerprint{}
 	for _, cfg := range peers {
-		p := old.peers[cfg.Name]
-		if p == nil {
-			p = newPeer(t, cfg)
-			t.spawn(p.dialLoop)
-		}
-		r.peers[cfg.Name] = p
-		for _, f := range cfg.Fingerprints {
-			r.known[f] = p
+		listed[cfg.Name] = cfg.Fingerprints
+	}
+	// Keys are withdrawn first, because one may move to another peer.
+	for _, p := range t.peers.All() {
+		if keys, ok := listed[p.name]; !ok {
+			t.removePeer(p)
+		} else {
+			kept := slices.DeleteFunc(slices.Clone(keys), func(k Fingerprint) bool { return t.peers.ByKey(k) != p })
+			err = errors.Join(err, t.peers.Put(p.name, kept, p))
 		}
 	}
-	t.roster.Store(r)
 	for _, cfg := range peers {
-		p := r.peers[cfg.Name]
-		if old.peers[cfg.Name] == p && (r.own != old.own || !cfg.equal(p.cfg.Load())) {
-			p.reconfigure(cfg)
-		}
-		if cfg.Endpoint != "" && t.cfg.Listen != "" {
-			t.spawn(p.locate)
-		}
+		err = errors.Join(err, t.putPeer(cfg, rekeyed))
 	}
-	for name, p := range old.peers {
-		if r.peers[name] == nil {
-			p.close(ReasonKey)
-		}
+	if rekeyed && t.udp != nil {
+		err = errors.Join(err, t.udp.start(id))
 	}
-	return nil
+	return err
 }
 
-// trusts reports whether a connection with those keys may be this peer's now. It is
-// asked under mu by whoever gives the peer a connection, so that each is either
-// refused or seen by reconfigure.
-func (p *Peer) trusts(k keys) bool {
-	r := p.t.roster.Load()
-	return k.own == r.own && r.known[k.peer] == p
+// putPeer adds a peer or applies its new settings. The caller holds reloading.
+func (t *Tunnel) putPeer(cfg PeerConfig, rekeyed bool) error {
+	p := t.peers.ByName(cfg.Name)
+	if p == nil {
+		p = newPeer(t, cfg)
+		t.spawn(p.supervise)
+	} else if rekeyed || !cfg.equal(p.cfg.Load()) {
+		p.reconfigure(cfg)
+	}
+	return t.peers.Put(cfg.Name, cfg.Fingerprints, p)
 }
 
-// reconfigure ends what the peer does not trust any more, and has it called without a
-// pause, if there is a need.
-func (p *Peer) reconfigure(cfg PeerConfig) {
-	why := &ResetError{Reason: ReasonKey}
-	p.mu.Lock()
-	p.cfg.Store(cfg.clone())
-	if !slices.Contains(cfg.Fingerprints, p.shown) {
-		p.shown = cfg.Fingerprints[0]
-	}
-	lanes := slices.Concat(p.lanes[:], p.offered[:])
-	calls := slices.Clone(p.waiting)
-	if k := p.conn; k != nil && !p.trusts(k.keys) {
-		calls = append(calls, k.candidate())
-		p.drop(k, why)
-	}
-	if p.cancelDial != nil {
-		p.cancelDial()
-	}
-	p.attempts = 0
-	close(p.reconfigured)
-	p.reconfigured = make(chan struct{})
-	p.broadcast()
-	p.mu.Unlock()
-	for _, l := range lanes {
-		if l != nil && !p.trusts(l.keys) {
-			l.end(ReasonKey, why)
-		}
-	}
-	for _, c := range calls {
-		if !p.trusts(c.keys()) {
-			c.close(ReasonKey)
-		}
-	}
+// removePeer disconnects and forgets a peer. The caller holds reloading.
+func (t *Tunnel) removePeer(p *Peer) {
+	t.peers.Remove(p.name)
+	p.close(ReasonKey)
+	t.networks.Remove(p.name)
+	t.book.Put(p.name, addrbook.Entry{})
 }

@@ -29,14 +29,15 @@ func wantEnded(t *testing.T, l *Lane, why error) {
 }
 
 // wantFailure lets a peer be called until that has failed in a certain way.
-func wantFailure(t *testing.T, p *Peer, why error) {
+func wantFailure(t *testing.T, p *Peer, why error) (err error) {
 	t.Helper()
 	eventually(t, why.Error(), func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		_, err := p.Lane(ctx, ClassMessages)
+		_, err = p.Lane(ctx, ClassMessages)
 		return errors.Is(err, why)
 	})
+	return err
 }
 
 // The peer lists both keys, the owner switches, the peer drops the old one: only the
@@ -95,22 +96,18 @@ func TestWithdrawnKeyEndsCalls(t *testing.T) {
 		p := newPair(t, nil, nil)
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		c, d := p.toB.call(ctx, callOver(carrier), false), p.toB.call(ctx, callOver(carrier), false)
-		if c.err != nil || d.err != nil {
-			t.Fatal(c.err, d.err)
-		}
-		defer d.close(ReasonClosed)
+		c, d := dial(t, p.toB, carrier), dial(t, p.toB, carrier)
 		reload(t, p.a, p.ka, "b", p.cfgB.Listen, newKey(t))
-		if err := p.toB.take(ctx, &c, ClassMessages); !errors.Is(err, ReasonKey) {
+		if err := p.toB.dialer.take(ctx, c, ClassMessages); !errors.Is(err, ReasonKey) {
 			t.Errorf("%v: taken: %v", carrier, err)
 		}
 		reload(t, p.b, p.kb, "a", "", newKey(t))
 		if carrier == QUIC {
-			eventually(t, "the end of the call", func() bool { return d.conn.Context().Err() != nil })
+			eventually(t, "the end of the call", func() bool { return d.(*quicConn).Context().Err() != nil })
 			continue
 		}
-		d.tcp.rw.SetReadDeadline(time.Now().Add(handshakeTimeout / 2))
-		if _, err := d.tcp.rw.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		d.(*tcpConn).SetReadDeadline(time.Now().Add(patience))
+		if _, err := d.(*tcpConn).Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error("the call over TLS stays")
 		}
 	}

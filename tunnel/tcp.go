@@ -9,79 +9,167 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"sync/atomic"
 	"time"
+
+	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/internal/socket"
 )
 
-// A lane over TCP is a connection of its own. The dialing end writes
+// Over TCP each lane is a connection. The initiator writes
 //
 //	TLS    header
-//	plain  magic, its fingerprint, the fingerprint it wants, header
+//	plain  magic, its own fingerprint, the listener's fingerprint, header
 //
-// and the other one answers with the version and a Reason of one byte each; 0
-// accepts the lane. Who does not know the magic gets no answer.
+// and the listener answers with one byte each for the version and a Reason, where 0 accepts
+// the lane. A plain listener puts its fingerprint first, and does not answer a wrong magic.
 const (
 	plainMagic = "sheaf/1p"
 	plainLen   = len(plainMagic) + 32 + 32
 	answerLen  = 2
 )
 
-// maxSegment is the largest TCP segment of a lane, without its headers: packets are
-// then as large as the first ones of QUIC, minPacket with IP and UDP. A path that
-// drops larger ones without a word, or comes to do so, does not matter; the kernel
-// finds out only where net.ipv4.tcp_mtu_probing is on, and the first message of TLS
-// is already larger than 1,300 bytes. Segments of 1,448 bytes would save 0.7 % of a
-// bulk transfer.
-const maxSegment = minPacket + 8 - 20
+// A tcpConn is a connection of the TLS or the plain transport. With the latter its keys are
+// only claimed.
+type tcpConn struct {
+	connInfo
+	tcpMonitor
+	net.Conn // It is the TCP connection, or TLS over it.
+	stream   atomic.Pointer[tcpStream]
+}
 
-// serveTCP finds out who calls and for what, and offers the lane to that peer.
-// The caller closes the connection if there is an error.
-func (t *Tunnel) serveTCP(conn *countedTCP, who *caller) error {
-	stop := context.AfterFunc(t.ctx, func() { resetTCP(conn) })
-	defer stop()
-	p, c, err := t.greetTCP(conn, who)
-	switch {
-	case c.carrier == Plain && errors.Is(err, ErrUnknownPeer):
-		_, _ = readHeader(conn) // left unread, it would make a reset of the answer
-		return c.decline(err)
-	case errors.Is(err, ErrProtocol), errors.Is(err, ErrUnknownPeer):
-		return conn.Close() // behind the alert, if there is one
-	case err != nil:
-		return err
+// dialTCP authenticates the listener on a new connection. The listener may still refuse this
+// end's key when the lane is opened.
+func dialTCP(ctx context.Context, p *Peer, carrier Carrier, conn *socket.TCP, progress func()) (connection, error) {
+	c := &tcpConn{connInfo: connInfo{peer: p, carrier: carrier, dialed: true}, Conn: conn}
+	c.start(conn, p)
+	if carrier == Plain {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		known := p.cfg.Load().Fingerprints
+		c.keys = keys{p.t.Fingerprint(), known[max(slices.Index(known, p.dialer.claimed), 0)]}
+		return c, nil
 	}
-	conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	conn.SetKeepAliveConfig(t.cfg.keepTCP())
-	waits := candidate{carrier: c.carrier, tcp: c}
-	if err := p.expect(waits); err != nil {
-		return err
+	reporting := &progressConn{conn, progress}
+	client := tls.Client(reporting, p.dialer.tlsConfig(&c.keys))
+	if err := client.HandshakeContext(ctx); err != nil {
+		conn.Reset()
+		return nil, err
 	}
-	h, err := readHeader(c.rw)
-	p.expectNoMore(waits)
-	if errors.Is(err, ErrProtocol) {
-		t.refused.note(conn.RemoteAddr(), err)
-		return c.decline(err)
+	c.Conn, reporting.progress = client, nil
+	return c, nil
+}
+
+// A progressConn reports each read for as long as progress is set.
+type progressConn struct {
+	net.Conn
+	progress func()
+}
+
+func (c *progressConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 && c.progress != nil {
+		c.progress()
+	}
+	return n, err
+}
+
+func (c *tcpConn) open(ctx context.Context, h header) (*Lane, error) {
+	stop := context.AfterFunc(ctx, c.tcp.Reset)
+	err := c.request(h)
+	if !stop() {
+		return nil, ctx.Err()
 	}
 	if err != nil {
-		return err // a peer that made several calls gives up those that it does not choose
+		return nil, err
 	}
-	l := newTCPLane(p, *c, h, false)
-	if err := p.admits(l, h); err != nil {
-		return c.decline(err)
+	return c.newLane(h), nil
+}
+
+// request writes the header and reads the answer.
+func (c *tcpConn) request(h header) error {
+	var b []byte
+	if c.carrier == Plain {
+		b = slices.Concat([]byte(plainMagic), c.keys.own[:], c.keys.peer[:])
 	}
-	if err := c.answer(0); err != nil {
+	if _, err := c.Write(appendHeader(b, h)); err != nil {
 		return err
 	}
-	conn.SetDeadline(time.Time{})
-	if !stop() {
-		return ErrClosed
+	if p := c.peer; c.carrier == Plain {
+		var claimed Fingerprint
+		if _, err := io.ReadFull(c, claimed[:]); err != nil {
+			return fmt.Errorf("read the answer: %w", err)
+		}
+		if err := p.cfg.Load().checkKey(claimed); err != nil {
+			return err
+		}
+		if claimed != c.keys.peer { // The peer uses its other key. The next attempt asks for that.
+			p.event(p.ctx, func(time.Time) { p.dialer.claimed = claimed })
+			return ReasonKey
+		}
 	}
-	l.serve()
-	if err := p.offer(l, h); err != nil {
-		l.stream.abort(reasonOf(err))
+	var answer [answerLen]byte
+	if _, err := io.ReadFull(c, answer[:]); err != nil {
+		return fmt.Errorf("read the answer: %w", err)
+	}
+	if answer[0] == laneVersion && answer[1] != 0 {
+		return fmt.Errorf("%w: %w", ErrRefused, Reason(answer[1]))
+	}
+	return checkVersion(answer[0])
+}
+
+// serveTCP authenticates a client and offers its lane to the peer. After an error the caller
+// resets the connection.
+func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
+	defer context.AfterFunc(in.t.ctx, conn.Reset)()
+	c := &tcpConn{connInfo: connInfo{carrier: carrier, keys: keys{own: in.identity.Fingerprint}}, Conn: conn}
+	if err := c.authenticate(in); err != nil {
+		if conn.BytesRead() == 0 { // It was a probe, which is not worth a log line.
+			in.table.Leave(in.entry, err)
+			return err
+		}
+		return c.reject(in.refuse(err))
+	}
+	conn.ChargeTo(&c.peer.account)
+	if !in.table.Leave(in.entry, nil) {
+		return admission.ErrBusy
+	}
+	c.start(conn, c.peer)
+	if err := c.peer.expect(c); err != nil {
+		return err
+	}
+	if err := c.acceptLane(); err != nil {
+		c.peer.event(c.peer.ctx, func(time.Time) { c.peer.forget(c, err) })
+		if reasonOf(err) == ReasonUnknown {
+			return err
+		}
+		return c.decline(err)
 	}
 	return nil
 }
 
-// readPlain reads who a plain caller claims to be.
+// authenticate finds out which peer the client is.
+func (c *tcpConn) authenticate(in *incoming) (err error) {
+	if c.carrier == Plain {
+		c.keys.peer, err = readPlain(c, c.keys.own)
+	} else {
+		server := tls.Server(c.Conn, listenerTLS())
+		if err = server.HandshakeContext(context.WithValue(context.Background(), incomingKey{}, in)); err == nil {
+			c.Conn = server
+			c.keys.peer, err = identity.PeerFingerprint(server.ConnectionState())
+		} else if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
+			err = fmt.Errorf("%w: %w", ErrProtocol, err)
+		}
+	}
+	if err == nil {
+		c.peer, err = in.t.peerByKey(c.keys.peer)
+	}
+	return err
+}
+
+// readPlain returns the key that a client of the plain transport claims to have.
 func readPlain(r io.Reader, own Fingerprint) (claimed Fingerprint, err error) {
 	var b [plainLen]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -90,158 +178,77 @@ func readPlain(r io.Reader, own Fingerprint) (claimed Fingerprint, err error) {
 	n := copy(claimed[:], b[len(plainMagic):]) + len(plainMagic)
 	switch {
 	case string(b[:len(plainMagic)]) != plainMagic:
-		return claimed, fmt.Errorf("%w: carrier plain is expected here", ErrProtocol)
+		return claimed, fmt.Errorf("%w: this gateway expects the plain transport", ErrProtocol)
 	case !bytes.Equal(b[n:], own[:]):
-		return claimed, fmt.Errorf("%w: the caller wants another gateway, %v", ErrUnknownPeer, Fingerprint(b[n:]))
+		return claimed, fmt.Errorf("%w: the client asks for another gateway, %v", ErrUnknownPeer, Fingerprint(b[n:]))
 	}
 	return claimed, nil
 }
 
-// answer accepts a lane, with 0, or says why not.
-func (c *tcpCall) answer(why Reason) error {
-	var b []byte
-	if c.carrier == Plain {
-		b = append(b, c.keys.own[:]...)
+// reject closes an unauthenticated connection so that the client can still read the refusal.
+func (c *tcpConn) reject(err error) error {
+	switch {
+	case c.carrier == Plain && errors.Is(err, ErrUnknownPeer):
+		_, _ = readHeader(c) // Unread bytes would turn the close into a reset.
+		return c.decline(err)
+	case errors.Is(err, ErrProtocol), errors.Is(err, ErrUnknownPeer):
+		return c.Close()
 	}
-	_, err := c.rw.Write(append(b, laneVersion, byte(why)))
 	return err
 }
 
-// decline refuses a lane, and closes the connection.
-func (c *tcpCall) decline(why error) error {
-	return errors.Join(c.answer(cmp.Or(reasonOf(why), ReasonProtocol)), c.rw.Close())
-}
-
-// A tcpCall is a connection on which this end has not asked for a lane yet. Until
-// then it means nothing to the other one, which ends it after a while.
-type tcpCall struct {
-	carrier Carrier
-	conn    *countedTCP
-	rw      net.Conn // conn, or TLS over it
-	keys    keys     // of carrier plain: as claimed
-}
-
-// dialTCP calls the endpoint. A TLS peer has proved its key when it returns, and
-// may still refuse this end's.
-func (p *Peer) dialTCP(ctx context.Context, c call) (*tcpCall, error) {
-	conn, err := p.connectTCP(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c.answered()
-	conn.SetKeepAliveConfig(p.t.cfg.keepTCP())
-	if c.carrier != TLS {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return &tcpCall{c.carrier, conn, conn, keys{p.t.Fingerprint(), p.shown}}, nil
-	}
-	conf, shown := p.dialTLS()
-	conf.ServerName = "" // nothing about this network is said in the clear
-	tc := tls.Client(conn, conf)
-	if err := tc.HandshakeContext(ctx); err != nil {
-		resetTCP(conn)
-		return nil, err
-	}
-	return &tcpCall{TLS, conn, tc, *shown}, nil
-}
-
-// open asks for a lane.
-func (c *tcpCall) open(ctx context.Context, p *Peer, h header) (*Lane, error) {
-	stop := context.AfterFunc(ctx, func() { resetTCP(c.conn) })
-	defer stop()
-	err := p.openTCP(c, h)
-	if err == nil && !stop() {
-		err = context.Cause(ctx)
+// acceptLane reads the header and installs the lane. An error that holds a Reason has not
+// been answered yet.
+func (c *tcpConn) acceptLane() error {
+	p := c.peer
+	c.SetDeadline(time.Now().Add(admission.HandshakeTimeout))
+	h, err := readHeader(c)
+	if errors.Is(err, ErrProtocol) {
+		p.t.refusals.Add(c.RemoteAddr(), err)
 	}
 	if err != nil {
-		resetTCP(c.conn)
-		if ctx.Err() != nil {
-			err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		}
-		return nil, err
-	}
-	l := newTCPLane(p, *c, h, true)
-	l.serve()
-	return l, nil
-}
-
-// openTCP writes the header and reads the answer.
-func (p *Peer) openTCP(c *tcpCall, h header) error {
-	var b []byte
-	if c.carrier == Plain {
-		b = append(b, plainMagic...)
-		b = append(b, c.keys.own[:]...)
-		b = append(b, c.keys.peer[:]...)
-	}
-	if _, err := c.rw.Write(appendHeader(b, h)); err != nil {
 		return err
 	}
-	if c.carrier == Plain {
-		var got Fingerprint
-		if _, err := io.ReadFull(c.rw, got[:]); err != nil {
-			return fmt.Errorf("read the answer: %w", err)
-		}
-		if err := p.checkKey(got); err != nil {
-			return err
-		}
-		if got != c.keys.peer { // it has the other of its two keys: the next call asks for that
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.shown = got
-			return ReasonKey
-		}
+	c.SetDeadline(time.Time{})
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.check(c, h); err != nil {
+		return err
 	}
-	var answer [answerLen]byte
-	if _, err := io.ReadFull(c.rw, answer[:]); err != nil {
-		return fmt.Errorf("read the answer: %w", err)
-	}
-	switch {
-	case answer[0] != laneVersion:
-		return checkVersion(answer[0])
-	case answer[1] != 0:
-		return fmt.Errorf("%w: %w", ErrRefused, Reason(answer[1]))
+	l := c.newLane(h)
+	_, _ = l.stream.Write(c.answer(0)) // It fits the empty buffer, so it neither blocks nor fails.
+	if err := p.install(c, h, l); err != nil {
+		p.disconnect(c, &ResetError{Reason: reasonOf(err)})
 	}
 	return nil
 }
 
-// newTCPLane dresses a connection as a lane that this end asked for, or the peer.
-func newTCPLane(p *Peer, c tcpCall, h header, dialed bool) *Lane {
-	c.conn.carry()
-	s := newTCPStream(p.t.ctx, c.conn, c.rw)
-	l := &Lane{
-		peer: p, keys: c.keys, stream: s, class: h.class, carrier: c.carrier,
-		epoch: h.epoch, dialed: dialed, since: time.Now(), remote: c.conn.RemoteAddr(),
+func (c *tcpConn) answer(why Reason) (b []byte) {
+	if c.carrier == Plain {
+		b = append(b, c.keys.own[:]...)
 	}
-	if conn := s.probed(p.t.cfg.keepTCP()); conn != nil && p.endpoint() != "" {
-		l.pulse = newPulse(conn)
-	}
-	return l
+	return append(b, laneVersion, byte(why))
 }
 
-// serve does what a lane over TCP needs beside its reader and writer.
-func (l *Lane) serve() {
-	t, s := l.peer.t, l.stream.(*tcpStream)
+// decline refuses the lane and closes the connection.
+func (c *tcpConn) decline(why error) error {
+	_, err := c.Write(c.answer(cmp.Or(reasonOf(why), ReasonProtocol)))
+	return errors.Join(err, c.Close())
+}
+
+func (c *tcpConn) newLane(h header) *Lane {
+	t := c.peer.t
+	c.tcp.Establish()
+	s := newTCPStream(t.ctx, &c.tcpMonitor, c.Conn)
+	c.stream.Store(s)
 	t.spawn(s.pump)
-	if l.pulse != nil {
-		t.spawn(func() { l.pulse.feel(l.heed) })
+	return &Lane{peer: c.peer, conn: c, stream: s, class: h.class, epoch: h.epoch}
+}
+
+func (c *tcpConn) close(why Reason) {
+	if s := c.stream.Load(); s != nil {
+		s.abort(why)
+	} else {
+		c.tcp.Reset()
 	}
-}
-
-// heed ends a lane over TCP that its pulse says is lost.
-func (l *Lane) heed(v verdict) {
-	if v == lost {
-		l.end(ReasonLost, &ResetError{Reason: ReasonLost})
-	}
-}
-
-// keepTCP returns when a connection without a packet is asked for a sign of life: where
-// nothing is sent a dead network is noticed 3 s after that.
-func (c *Config) keepTCP() net.KeepAliveConfig {
-	return net.KeepAliveConfig{Enable: true, Idle: c.KeepAlive, Interval: time.Second, Count: 3}
-}
-
-// resetTCP closes a connection in a way that the other end sees at once.
-func resetTCP(conn TCPConn) {
-	conn.SetLinger(0)
-	conn.Close()
 }

@@ -11,34 +11,30 @@ import (
 	"time"
 
 	"sheaf/netstack/system"
+	"sheaf/tunnel/internal/socket"
 )
 
-// maxUnsent is how many bytes are taken from a writer before the kernel has them,
-// and how many the kernel takes (on Linux) before it has sent them. It is one record of
-// TLS (RFC 8446 section 5.1).
-const maxUnsent = 16 << 10
-
-// closeTime is how long Close lets the other end take in what was written, and
-// hurryTime how long once the whole tunnel closes. Chosen, not measured.
+// Close gives the peer closeTimeouts of the path, and at least closeTime, to read what was
+// written. When the whole tunnel closes, it has hurryTime.
 const (
-	closeTime = 3 * time.Second
-	hurryTime = 300 * time.Millisecond
+	closeTimeouts = 4
+	closeTime     = 3 * time.Second
+	hurryTime     = 300 * time.Millisecond
 )
 
 // A tcpStream is a lane's connection. Writes go through a buffer and a goroutine
 // of their own, because crypto/tls does not survive a write that misses its
 // deadline, and a lane has to.
 type tcpStream struct {
-	ctx  context.Context // ends with the tunnel
-	over context.Context // ends with the stream
-	end  context.CancelFunc
-	tcp  TCPConn
-	rw   net.Conn // tcp, or TLS over it
+	ctx     context.Context // ends with the tunnel
+	monitor *tcpMonitor
+	tcp     *socket.TCP
+	rw      net.Conn // tcp, or TLS over it
 
 	reading sync.Mutex
 
 	mu       sync.Mutex
-	buf      []byte // written, not yet taken by pump; at most maxUnsent
+	buf      []byte // written, not yet taken by pump; at most socket.MaxUnsent
 	err      error  // why nothing can be written any more
 	closing  bool
 	deadline time.Time
@@ -46,9 +42,8 @@ type tcpStream struct {
 	work     chan struct{} // wakes pump; capacity 1
 }
 
-func newTCPStream(ctx context.Context, tcp TCPConn, rw net.Conn) *tcpStream {
-	over, end := context.WithCancel(context.Background())
-	return &tcpStream{ctx: ctx, over: over, end: end, tcp: tcp, rw: rw, changed: make(chan struct{}), work: make(chan struct{}, 1)}
+func newTCPStream(ctx context.Context, m *tcpMonitor, rw net.Conn) *tcpStream {
+	return &tcpStream{ctx: ctx, monitor: m, tcp: m.tcp, rw: rw, changed: make(chan struct{}), work: make(chan struct{}, 1)}
 }
 
 // Read reads. The kernel tells of a reset once, to the reader or to the writer:
@@ -77,7 +72,7 @@ func (s *tcpStream) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// Write hands p to pump, blocking while it has maxUnsent bytes.
+// Write hands p to pump, blocking while it has socket.MaxUnsent bytes.
 func (s *tcpStream) Write(p []byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,10 +87,10 @@ func (s *tcpStream) Write(p []byte) (n int, err error) {
 		case expired:
 			return n, os.ErrDeadlineExceeded
 		}
-		if k := min(len(p)-n, maxUnsent-len(s.buf)); k > 0 {
+		if k := min(len(p)-n, socket.MaxUnsent-len(s.buf)); k > 0 {
 			s.buf = append(s.buf, p[n:n+k]...)
 			n += k
-			s.wakePump()
+			notify(s.work)
 		}
 		if n == len(p) {
 			return n, nil
@@ -125,13 +120,6 @@ func (s *tcpStream) wakeWriters() {
 	s.changed = make(chan struct{})
 }
 
-func (s *tcpStream) wakePump() {
-	select {
-	case s.work <- struct{}{}:
-	default:
-	}
-}
-
 // pump writes what Write has taken, until the stream is closed or fails.
 func (s *tcpStream) pump() {
 	var out []byte
@@ -149,10 +137,11 @@ func (s *tcpStream) pump() {
 			defer hurry()
 		}
 		if len(out) > 0 {
+			s.monitor.writing()
 			if _, err := s.rw.Write(out); err != nil {
 				s.stop(err)
 				if closing {
-					resetTCP(s.tcp)
+					s.tcp.Reset()
 				}
 				return
 			}
@@ -182,7 +171,7 @@ func (s *tcpStream) finish() {
 func (s *tcpStream) setDrainDeadline() {
 	s.reading.Lock()
 	defer s.reading.Unlock()
-	wait := closeTime
+	wait := s.lingerTime()
 	if s.ctx.Err() != nil {
 		wait = hurryTime
 	}
@@ -201,10 +190,9 @@ func (s *tcpStream) stop(err error) {
 	defer s.mu.Unlock()
 	if s.err == nil {
 		s.err = err
-		s.end()
 	}
 	s.wakeWriters()
-	s.wakePump()
+	notify(s.work)
 }
 
 // close lets pump write the rest and then end the connection. It cannot tell why.
@@ -213,9 +201,9 @@ func (s *tcpStream) close(Reason) error {
 	defer s.mu.Unlock()
 	s.closing = true
 	s.tcp.SetReadDeadline(time.Now()) // a blocked Read returns
-	s.tcp.SetWriteDeadline(time.Now().Add(closeTime))
+	s.tcp.SetWriteDeadline(time.Now().Add(s.lingerTime()))
 	s.wakeWriters()
-	s.wakePump()
+	notify(s.work)
 	return nil
 }
 
@@ -225,10 +213,25 @@ func (s *tcpStream) stopped() Reason { return ReasonClosed }
 // abort cannot tell the other end why: TCP has no room for it.
 func (s *tcpStream) abort(Reason) {
 	s.stop(net.ErrClosed)
-	resetTCP(s.tcp)
+	s.tcp.Reset()
 }
 
 // isReset tells whether err says that the other end has given up the connection.
 func isReset(err error) bool {
 	return errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+func (s *tcpStream) lingerTime() time.Duration {
+	return max(closeTime, closeTimeouts*s.monitor.path().Timeout())
+}
+
+// wasReset reports whether the connection has ended in both directions. Without kernel
+// statistics it relies on the writer's error.
+func (s *tcpStream) wasReset() bool {
+	if info, ok := s.tcp.Info(); ok {
+		return info.Closed
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err != nil
 }

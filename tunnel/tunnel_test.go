@@ -4,12 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
-	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
@@ -42,45 +38,6 @@ func TestHeaderOfAnotherVersion(t *testing.T) {
 	if _, err := readHeader(bytes.NewReader(b)); !errors.Is(err, ErrProtocol) || reasonOf(err) != ReasonProtocol {
 		t.Errorf("class: %v", err)
 	}
-}
-
-func TestRefusedIsQuiet(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var out bytes.Buffer
-		r := refused{log: slog.New(slog.NewTextHandler(&out, nil))}
-		note := func(port int, err error, times int) {
-			for range times {
-				r.note(&net.UDPAddr{Port: port}, err)
-				time.Sleep(25 * time.Millisecond)
-			}
-		}
-		lines := func(want int) {
-			t.Helper()
-			if n := strings.Count(out.String(), "\n"); n != want {
-				t.Errorf("%d lines, want %d\n%s", n, want, &out)
-			}
-			out.Reset()
-		}
-		note(1, ErrUnknownPeer, 1000) // 25 s: at 0 and 10
-		if !strings.Contains(out.String(), "more_since_last=399") {
-			t.Error(out.String())
-		}
-		lines(2)
-		note(2, ErrUnknownPeer, 2000) // 75 s: at 30 and 70
-		lines(2)
-		note(2, ErrProtocol, 400) // something else: at 80
-		lines(1)
-		if r.count() != 3400 {
-			t.Errorf("%d counted", r.count())
-		}
-		for range 50 {
-			note(2, ErrProtocol, 1)
-			time.Sleep(refusedMost)
-		}
-		if n := strings.Count(out.String(), "\n"); n < 48 {
-			t.Errorf("%d lines in 50 h", n)
-		}
-	})
 }
 
 func TestReasonText(t *testing.T) {

@@ -14,10 +14,14 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"sheaf/tunnel/internal/identity"
 )
 
 // other is what a gateway of another version has in place of laneVersion.
 const other = laneVersion + 1
+
+const alpn = identity.ALPN
 
 // A logged collects what a tunnel logs from INFO on.
 type logged struct {
@@ -63,11 +67,11 @@ func (l *logged) wantOnce(t *testing.T, words ...string) {
 // change what the two ends agree on.
 func stranger(t *testing.T, key Key, alpn string) *tls.Config {
 	t.Helper()
-	cert, err := certificate(key)
+	id, err := identity.New(key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf := tlsConfig(cert, nil)
+	conf := id.TLSConfig(nil)
 	conf.NextProtos = []string{alpn}
 	return conf
 }

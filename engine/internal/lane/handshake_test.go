@@ -75,7 +75,7 @@ func TestHandshake(t *testing.T) {
 		"nothing, closed":           {closes: true, want: ErrNoHello, cause: status.CauseVersion, text: "may run another version"},
 		"nothing, for the version":  {closes: true, declines: tunnel.ReasonVersion, told: tunnel.ReasonVersion, want: wire.ErrHello, cause: status.CauseVersion, text: "no common version"},
 		"nothing, for a limit":      {closes: true, declines: tunnel.ReasonLimit, told: tunnel.ReasonLimit, want: wire.ErrHello, cause: status.CauseLimit, text: "limit exceeded"},
-		"nothing, for our nonsense": {closes: true, declines: tunnel.ReasonProtocol, told: tunnel.ReasonProtocol, want: wire.ErrHello, cause: status.CauseProtocol, text: "protocol violated"},
+		"nothing, for our nonsense": {closes: true, declines: tunnel.ReasonProtocol, told: tunnel.ReasonProtocol, want: wire.ErrHello, cause: status.CauseProtocol, text: "protocol violation"},
 		"half, closed":              {says: wire.AppendHello(nil, own)[:9], closes: true, want: ErrNoHello, cause: status.CauseVersion, text: "may run another version"},
 		"half":                      {says: wire.AppendHello(nil, own)[:27], after: minHelloTimeout, told: tunnel.ReasonStalled, want: ErrSilent, text: "timed out"},
 		"silence":                   {after: minHelloTimeout, told: tunnel.ReasonStalled, want: ErrSilent, text: "timed out"},
@@ -122,7 +122,7 @@ func TestHandshakeReset(t *testing.T) {
 	}{
 		{&tunnel.ResetError{Reason: tunnel.ReasonCorrupt, Remote: true}, status.CauseNewer, "versions 2 to 3 here, 1 to 1 there"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonUnknown, Remote: true}, status.CauseVersion, "may run another version"},
-		{&tunnel.ResetError{Reason: tunnel.ReasonShutdown, Remote: true}, "", "the gateway stops"},
+		{&tunnel.ResetError{Reason: tunnel.ReasonShutdown, Remote: true}, "", "the gateway is shutting down"},
 		{&tunnel.ResetError{Reason: tunnel.ReasonCorrupt}, "", "digest"},
 	} {
 		err := noHello(helloOf(2, 3), &tunnel.PeerError{Peer: "x", Op: "read", Err: test.reset})

@@ -1,0 +1,149 @@
+package tunnel
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"sheaf/tunnel/internal/liveness"
+)
+
+// A connection is an authenticated transport connection to a peer. A QUIC connection carries
+// the lanes of all classes, one epoch after another. A TCP connection carries a single lane.
+type connection interface {
+	info() *connInfo
+	LocalAddr() net.Addr
+	RemoteAddr() net.Addr
+	// open opens a lane. Only the end that dialed may call it.
+	open(context.Context, header) (*Lane, error)
+	// path returns the current estimates without a system call.
+	path() Path
+	// observe and act join the connection to the state machine. Neither waits for the network.
+	observe() liveness.Observation
+	act(liveness.Action)
+	// close ends the connection, and sends the reason if the transport can. The caller must
+	// not hold the peer's mutex.
+	close(Reason)
+}
+
+// connInfo is what all connections have in common.
+type connInfo struct {
+	peer    *Peer
+	carrier Carrier
+	keys    keys
+	dialed  bool      // This end is the initiator.
+	since   time.Time // When the connection was installed. The peer's mutex guards it.
+}
+
+func (c *connInfo) info() *connInfo { return c }
+
+// multiplexed reports whether the connection carries all classes and outlives its lanes.
+func (c *connInfo) multiplexed() bool { return c.carrier == QUIC }
+
+// keys holds the keys that the two ends of a connection have presented.
+type keys struct{ own, peer Fingerprint }
+
+// keepsOwn reports whether this end's connection wins if both ends dial at once.
+func (k keys) keepsOwn() bool { return string(k.own[:]) < string(k.peer[:]) }
+
+// A connSet holds the connection in use for each class, and applies the rules by which both
+// ends arrive at the same choice:
+//
+//   - A connection counts at the listener only once the initiator has opened a lane on it.
+//   - Among one initiator's connections, the one with the highest lane number wins.
+//   - If both ends have dialed, the newer connection wins, unless the two handshakes crossed.
+//     Then the one from the smaller fingerprint wins.
+//
+// The peer's mutex guards it.
+type connSet struct {
+	byClass [NumClasses]connection
+	seen    [NumClasses]header // The last lane that the peer opened.
+	opening bool               // This end has asked for a TCP lane and awaits the answer.
+}
+
+// Two handshakes have crossed if they finish within crossingTimeouts of each other, or within
+// minCrossing. Released versions always use the latter.
+const (
+	crossingTimeouts = 3
+	minCrossing      = 5 * time.Second
+)
+
+func (s *connSet) first() connection { return cmp.Or(s.byClass[:]...) }
+
+func (s *connSet) has(c connection) bool { return slices.Contains(s.byClass[:], c) }
+
+// all returns each connection once.
+func (s *connSet) all() (conns []connection) {
+	for _, c := range s.byClass {
+		if c != nil && !slices.Contains(conns, c) {
+			conns = append(conns, c)
+		}
+	}
+	return conns
+}
+
+// rivals returns the connections that c would replace if it carried a lane of the class.
+func (s *connSet) rivals(c connection, class Class) []connection {
+	return slices.DeleteFunc(s.all(), func(o connection) bool {
+		return o == c || !c.info().multiplexed() && o != s.byClass[class]
+	})
+}
+
+// check returns the reason why c may not carry the lane with header h, or nil.
+func (s *connSet) check(c connection, h header) error {
+	i := c.info()
+	whole := i.multiplexed() && !s.has(c)
+	for _, rival := range s.rivals(c, h.class) {
+		o := rival.info()
+		crossed := time.Since(o.since) <= max(minCrossing, crossingTimeouts*rival.path().Timeout())
+		if crossed && o.dialed != i.dialed && i.dialed != i.keys.keepsOwn() {
+			return ReasonDuplicate
+		}
+		whole = whole || o.multiplexed()
+	}
+	if i.dialed {
+		return nil
+	}
+	if s.opening && i.keys.keepsOwn() && !s.has(c) {
+		return ReasonDuplicate // The peer will see this end's lane and yield.
+	}
+	for class, seen := range s.seen {
+		if (whole || Class(class) == h.class) && seen.instance == h.instance && seen.epoch >= h.epoch {
+			return ReasonSuperseded // A later lane has overtaken this one.
+		}
+	}
+	return nil
+}
+
+// add makes c the connection for the lane with header h.
+func (s *connSet) add(c connection, h header) {
+	for class := range NumClasses {
+		if class == h.class || c.info().multiplexed() {
+			s.byClass[class] = c
+		}
+	}
+	if !c.info().dialed {
+		s.seen[h.class] = h
+	}
+}
+
+func (s *connSet) remove(c connection) {
+	for class, o := range s.byClass {
+		if o == c {
+			s.byClass[class] = nil
+		}
+	}
+}
+
+// observe returns the observation of the connection that has waited longest for an answer.
+func (s *connSet) observe() (worst liveness.Observation) {
+	for i, c := range s.all() {
+		o := c.observe()
+		if i == 0 || !o.Awaiting.IsZero() && (worst.Awaiting.IsZero() || o.Awaiting.Before(worst.Awaiting)) {
+			worst = o
+		}
+	}
+	return worst
+}

@@ -1,0 +1,287 @@
+package tunnel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"sheaf/netstack/porttest"
+)
+
+// Of calls that are all answered the one lasts that the calling end chooses, whichever
+// the other end saw first, and whatever becomes of the rest.
+func TestChosenCallLasts(t *testing.T) {
+	for _, chosen := range []string{"first QUIC", "second QUIC", "TLS"} {
+		t.Run(chosen, func(t *testing.T) {
+			p := newPair(t, []Carrier{QUIC, TLS}, nil)
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			calls := map[string]connection{}
+			for _, c := range []struct {
+				name string
+				Carrier
+			}{{"first QUIC", QUIC}, {"TLS", TLS}, {"second QUIC", QUIC}} {
+				got := dial(t, p.toB, c.Carrier)
+				calls[c.name] = got
+			}
+			eventually(t, "the other end has heard of all", func() bool {
+				p.toA.mu.Lock()
+				defer p.toA.mu.Unlock()
+				return len(p.toA.waiting) == 3
+			})
+			if p.toA.Status().Connected {
+				t.Error("connected before there was a lane")
+			}
+			c := calls[chosen]
+			if err := p.toB.dialer.take(ctx, c, ClassMessages); err != nil {
+				t.Fatal(err)
+			}
+			a, b := p.lanes(t, ClassMessages)
+			say(t, a, b, "over "+chosen)
+			for name, c := range calls {
+				if name != chosen {
+					c.close(ReasonDuplicate)
+				}
+			}
+			eventually(t, "the others are forgotten", func() bool {
+				p.toA.mu.Lock()
+				defer p.toA.mu.Unlock()
+				return len(p.toA.waiting) == 0
+			})
+			say(t, b, a, "still")
+			if got := p.toA.Status(); got.Carrier != c.info().carrier {
+				t.Errorf("%+v", got)
+			}
+			if p.b.Refused() != 0 {
+				t.Error("a call that was given up counts as a stranger's")
+			}
+		})
+	}
+}
+
+// A lane on a connection that the calling end has left comes too late.
+func TestLateLaneIsRefused(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	old := dial(t, p.toB, QUIC)
+	p.toB.mu.Lock()
+	p.toB.epoch++
+	late := header{class: ClassBulk, instance: p.a.instance, epoch: p.toB.epoch}
+	p.toB.mu.Unlock()
+	a, b := p.lanes(t, ClassMessages) // over another one
+	if _, err := old.open(ctx, late); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-old.(*quicConn).Context().Done():
+	case <-ctx.Done():
+		t.Fatal("the late one is taken")
+	}
+	if why := resetOf(context.Cause(old.(*quicConn).Context())); why.Reason != ReasonSuperseded || !why.Remote {
+		t.Errorf("the late one: %v", why)
+	}
+	old.close(ReasonDuplicate)
+	say(t, a, b, "the chosen one stays")
+}
+
+// Connections that wait for a lane are bounded, the oldest gives way.
+func TestWaitingIsBounded(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	var all []connection
+	for i := range maxWaiting + 1 {
+		c := dial(t, p.toB, QUIC)
+		all = append(all, c)
+		eventually(t, "the other end knows", func() bool {
+			p.toA.mu.Lock()
+			defer p.toA.mu.Unlock()
+			return len(p.toA.waiting) == min(i+1, maxWaiting)
+		})
+	}
+	for i, c := range all {
+		select {
+		case <-c.(*quicConn).Context().Done():
+			if i != 0 {
+				t.Errorf("call %d was ended", i)
+			}
+		case <-time.After(map[bool]time.Duration{true: patience}[i == 0]):
+			if i == 0 {
+				t.Error("the first one is still there")
+			}
+		}
+		c.close(ReasonDuplicate)
+	}
+}
+
+// Both ends call at once, each over the carrier that it prefers: one connection is
+// left, and both mean the same one.
+func TestBothDialOverUnlikeCarriers(t *testing.T) {
+	for _, smaller := range []Carrier{QUIC, TLS} {
+		t.Run(fmt.Sprint("the smaller fingerprint prefers ", smaller), func(t *testing.T) {
+			small, large := orderedKeys(t)
+			order := map[Carrier][]Carrier{QUIC: {QUIC, TLS}, TLS: {TLS, QUIC}}
+			portA, portB := porttest.Free(t), porttest.Free(t)
+			for range 5 {
+				a := newTunnel(t, Config{Key: small, Carriers: order[smaller], Listen: portA,
+					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
+				b := newTunnel(t, Config{Key: large, Carriers: order[QUIC+TLS-smaller], Listen: portB,
+					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{small.Fingerprint()}, Endpoint: portA}}})
+				var wg sync.WaitGroup
+				for class := range NumClasses {
+					wg.Go(func() { settle(t, a.Peer("b"), b.Peer("a"), class) })
+				}
+				wg.Wait()
+				sa, sb := a.Peer("b").Status(), b.Peer("a").Status()
+				if sa.Carrier != sb.Carrier || sa.Dialed == sb.Dialed {
+					t.Errorf("the ends differ: %+v; %+v", sa, sb)
+				}
+				a.Close()
+				b.Close()
+			}
+		})
+	}
+}
+
+// UDP is blocked while connected. The calling end finds the way over TCP long before
+// the idle timeout, also where only the other end has anything to send.
+func TestUDPBlockedMidSession(t *testing.T) {
+	for _, sender := range []string{"calling", "called"} {
+		t.Run(sender+" end sends", func(t *testing.T) {
+			p := newPair(t, []Carrier{QUIC, TLS}, nil)
+			r := newRelay(t, p.b.Addr())
+			r.carryTCP(t, p.cfgB.Listen)
+			cfg := p.cfgA
+			cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+			a := newTunnel(t, cfg).Peer("b")
+			la, lb := openBoth(t, a, p.toA, ClassMessages)
+			if la.Carrier() != QUIC {
+				t.Fatalf("over %v", la.Carrier())
+			}
+			from, to := la, lb
+			if sender == "called" {
+				from, to = lb, la
+			}
+			for range 20 {
+				say(t, from, to, "tick")
+				time.Sleep(100 * time.Millisecond)
+			}
+			r.dropAll.Store(true)
+			// The lane ends long before the idle timeout, which is beyond patience.
+			for end := time.Now().Add(patience); ; {
+				from.SetWriteDeadline(time.Now().Add(time.Second))
+				from.Write([]byte("tick"))
+				la.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+				if _, err := la.Read(make([]byte, 1<<10)); errors.Is(err, ErrReset) {
+					break
+				}
+				if time.Now().After(end) {
+					t.Fatal("the lane over QUIC stays")
+				}
+			}
+			la, lb = talk(t, a, p.toA, ClassMessages)
+			if la.Carrier() != TLS || lb.Carrier() != TLS {
+				t.Errorf("moved to %v", la.Carrier())
+			}
+		})
+	}
+}
+
+// carryTCP has the relay's port forward TCP too.
+func (r *relay) carryTCP(t testing.TB, target string) {
+	ln, err := net.Listen("tcp", r.front.LocalAddr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			d, err := net.Dial("tcp", target)
+			if err != nil {
+				c.Close()
+				return
+			}
+			go copyConn(d, c)
+			go copyConn(c, d)
+		}
+	}()
+}
+
+func copyConn(to, from net.Conn) {
+	b := make([]byte, 1<<14)
+	for {
+		n, err := from.Read(b)
+		if err != nil {
+			to.Close()
+			return
+		}
+		to.Write(b[:n])
+	}
+}
+
+// A fakeConn has only what a connSet looks at.
+type fakeConn struct {
+	connection
+	connInfo connInfo
+	rtt      time.Duration
+}
+
+func (c *fakeConn) info() *connInfo { return &c.connInfo }
+func (c *fakeConn) path() Path      { return Path{RTT: c.rtt} }
+
+// Whatever the transports and the order of arrival, the smaller fingerprint's connection wins
+// a crossing. After that window, which grows with the round trip, the newer one wins.
+func TestCrossing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		k, smaller := keys{Fingerprint{2}, Fingerprint{1}}, rapid.Bool().Draw(t, "smaller")
+		if smaller {
+			k.own, k.peer = k.peer, k.own
+		}
+		dialed, slow, late := rapid.Bool().Draw(t, "dialed"), rapid.Bool().Draw(t, "slow"), rapid.Bool().Draw(t, "late")
+		carrier := rapid.SampledFrom(DefaultCarriers)
+		old := &fakeConn{connInfo: connInfo{carrier: carrier.Draw(t, "old"), keys: k, dialed: !dialed, since: time.Now()}}
+		next := &fakeConn{connInfo: connInfo{carrier: carrier.Draw(t, "next"), keys: k, dialed: dialed}}
+		if slow {
+			old.rtt = 10 * time.Second
+		}
+		if late {
+			old.connInfo.since = time.Now().Add(-2 * minCrossing)
+		}
+		opening := connSet{opening: true}
+		if err := opening.check(next, header{epoch: 1}); (err != nil) != (smaller && !dialed) {
+			t.Errorf("while a TCP lane is being opened: %v", err)
+		}
+		var s connSet
+		s.add(old, header{epoch: 1})
+		if err := s.check(next, header{epoch: 2}); (err == nil) != (dialed == smaller || late && !slow) {
+			t.Errorf("check returned %v", err)
+		}
+	})
+}
+
+// A handshake that finishes just as its attempt ends yields an error, and is closed.
+func TestHandshakeFinishesAtTheDeadline(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, carriers []Carrier) {
+		p := newPair(t, carriers, nil)
+		c := dial(t, p.toB, carriers[0])
+		ctx, cancel := context.WithTimeout(t.Context(), 0)
+		defer cancel()
+		if err := p.toB.dialer.take(ctx, c, ClassMessages); !errors.Is(err, context.DeadlineExceeded) || p.toB.Status().Connected {
+			t.Errorf("take returned %v; status %+v", err, p.toB.Status())
+		}
+		if _, err := c.open(t.Context(), header{}); err == nil {
+			t.Error("the connection is still open")
+		}
+		a, b := p.lanes(t, ClassMessages)
+		say(t, a, b, "the next attempt works")
+	})
+}

@@ -1,0 +1,84 @@
+package tunnel
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"runtime"
+	"testing"
+	"time"
+
+	"sheaf/tunnel/internal/datagram"
+)
+
+// wantDatagram sends one, and wants it to be the next that arrives.
+func wantDatagram(t *testing.T, from, to *Lane, d Datagram) {
+	t.Helper()
+	received := to.Datagrams().Received()
+	if err := from.Datagrams().Send(d); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case got := <-received:
+		if got.Number != d.Number || got.Flags != d.Flags || !bytes.Equal(got.Payload, d.Payload) {
+			t.Fatalf("got %.20x, want %.20x", got, d)
+		}
+	case <-time.After(10 * time.Second):
+		t.Fatalf("datagram %d does not arrive", d.Number)
+	}
+}
+
+func TestDatagrams(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	a, b := p.lanes(t, ClassMessages)
+	for _, d := range []Datagram{{Number: 1, Flags: 0, Payload: nil}, {Number: 2, Flags: datagram.MaxFlags, Payload: []byte("ping")}, {Number: DatagramWindow, Flags: 1, Payload: make([]byte, MaxDatagram)}} {
+		wantDatagram(t, a, b, d)
+		wantDatagram(t, b, a, d)
+	}
+	for _, d := range []Datagram{{Number: DatagramWindow, Flags: 0, Payload: nil}, {Number: 100, Flags: datagram.MaxFlags + 1, Payload: nil}, {Number: 100, Flags: 0, Payload: make([]byte, MaxDatagram+1)}} {
+		if err := a.Datagrams().Send(d); !errors.Is(err, ErrDatagram) {
+			t.Errorf("%.4x: %v", d, err)
+		}
+	}
+	if bulk, _ := p.lanes(t, ClassBulk); bulk.Datagrams() != nil {
+		t.Error("bulk has datagrams")
+	}
+	if tcp, _ := newPair(t, []Carrier{TLS}, nil).lanes(t, ClassMessages); tcp.Datagrams() != nil {
+		t.Error("TLS has datagrams")
+	}
+	p.a.Close()
+	eventually(t, "the connection is forgotten", func() bool {
+		s := p.b.udp
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return len(s.byAddr)+len(s.byToken) == 0
+	})
+}
+
+func TestDatagramsFollowTheConnection(t *testing.T) {
+	p, r := relayedPair(t)
+	a, b := p.lanes(t, ClassMessages)
+	wantDatagram(t, a, b, Datagram{Number: 1})
+	before := b.RemoteAddr().String()
+	r.rebind(t)
+	eventually(t, "the connection moves", func() bool {
+		say(t, a, b, "here now")
+		return b.RemoteAddr().String() != before
+	})
+	say(t, b, a, "the move is complete")
+	wantDatagram(t, a, b, Datagram{Number: 2})
+	wantDatagram(t, b, a, Datagram{Number: 1})
+}
+
+func TestDatagramsComeFromTheAddressCalled(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has all of 127/8 on its loopback device")
+	}
+	ka, kb := newKey(t), newKey(t)
+	called := newTunnel(t, Config{Key: kb, Carriers: []Carrier{QUIC}, Listen: ":0", Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{ka.Fingerprint()}}}})
+	_, port, _ := net.SplitHostPort(called.Addr().String())
+	caller := newTunnel(t, Config{Key: ka, Carriers: []Carrier{QUIC}, Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{kb.Fingerprint()}, Endpoint: "127.0.0.9:" + port}}})
+	a, b := openBoth(t, caller.Peer("b"), called.Peer("a"), ClassMessages)
+	wantDatagram(t, b, a, Datagram{Number: 1})
+	wantDatagram(t, a, b, Datagram{Number: 1})
+}

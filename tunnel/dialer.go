@@ -1,0 +1,379 @@
+package tunnel
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"sheaf/tunnel/internal/addrbook"
+	"sheaf/tunnel/internal/admission"
+	"sheaf/tunnel/internal/identity"
+	"sheaf/tunnel/internal/liveness"
+	"sheaf/tunnel/internal/socket"
+)
+
+// maxHandshake ends a handshake that keeps making progress without ever finishing.
+const maxHandshake = 2 * admission.HandshakeTimeout
+
+// errNoAnswer is the result of a probe or handshake that timed out.
+var errNoAnswer = errors.New("no answer")
+
+// A dialer carries out the state machine's lookups, probes and handshakes. Each runs in its
+// own goroutine and reports back through Peer.event. The peer's mutex guards the fields.
+type dialer struct {
+	peer     *Peer
+	endpoint *addrbook.Endpoint // It is nil if the peer cannot be dialed.
+	tokens   quic.TokenStore    // The listener's address tokens spare a handshake the Retry.
+
+	ctx        context.Context // It ends when dialing stops.
+	cancel     context.CancelFunc
+	handshakes [Plain + 1]runningHandshake
+	resolving  bool
+	// probed is the connection that the last TCP probe made. The next handshake uses it.
+	probed parkedConn
+	// home is the socket of the last QUIC connection. It stays open, and its NAT binding alive,
+	// because a restarted listener sends its notification there.
+	home *quicSocket
+
+	worked  Carrier     // The transport of the last connection.
+	source  netip.Addr  // The host's source address towards the peer.
+	claimed Fingerprint // The key that the peer last claimed over the plain transport.
+}
+
+type runningHandshake struct {
+	to     netip.AddrPort
+	cancel context.CancelFunc
+}
+
+func (d *dialer) init(p *Peer) {
+	d.peer, d.tokens = p, quic.NewLRUTokenStore(1, 1)
+	d.ctx, d.cancel = context.WithCancel(p.ctx)
+	d.setEndpoint(p.cfg.Load().Endpoint)
+}
+
+func (d *dialer) setEndpoint(hostPort string) {
+	p := d.peer
+	d.setHome(nil)
+	if d.endpoint = nil; hostPort != "" {
+		d.endpoint = addrbook.NewEndpoint(hostPort, p.t.book.Get(p.name))
+		for _, a := range d.endpoint.Addresses() {
+			p.t.networks.Add(p.name, a.Addr())
+		}
+	}
+}
+
+func (d *dialer) setHome(s *quicSocket) {
+	if d.home != nil {
+		d.home.release()
+	}
+	d.home = s
+}
+
+// connected notes a new connection, whichever end dialed it.
+func (d *dialer) connected(c connection) {
+	d.stop()
+	d.worked = c.info().carrier
+	d.sourceChanged(c)
+	if q, ok := c.(*quicConn); ok && q.dialed {
+		d.setHome(q.own)
+	} else {
+		d.setHome(nil)
+	}
+}
+
+// sourceChanged reports whether the host has a new source address towards the peer.
+func (d *dialer) sourceChanged(c connection) bool {
+	to := d.best()
+	if c != nil {
+		to = socket.AddrPort(c.RemoteAddr())
+	}
+	if !to.IsValid() {
+		return d.endpoint != nil // The name server may have become reachable.
+	}
+	old := d.source
+	d.source = d.peer.t.cfg.Network.Source(net.UDPAddrFromAddrPort(to))
+	return d.source != old && d.source.IsValid()
+}
+
+// best returns the address to dial, or zero if none is known.
+func (d *dialer) best() netip.AddrPort {
+	if d.endpoint == nil {
+		return netip.AddrPort{}
+	}
+	return cmp.Or(d.endpoint.Addresses()...)
+}
+
+// stop ends all probes and handshakes.
+func (d *dialer) stop() {
+	d.cancel()
+	d.ctx, d.cancel = context.WithCancel(d.peer.ctx)
+	d.peer.conns.opening = false
+}
+
+// act starts an action and reports whether it is one of the dialer's.
+func (d *dialer) act(a liveness.Action) bool {
+	carrier := d.peer.t.cfg.Carriers[a.Transport]
+	switch a.Op {
+	case liveness.Probe, liveness.QueryKey:
+		if a.Op == liveness.Probe && carrier == QUIC && d.home != nil && d.peer.machine.State() == liveness.Down {
+			d.peer.t.spawn(d.home.keepalive)
+		} else if to := d.best(); to.IsValid() {
+			d.probe(a, to)
+		}
+	case liveness.ProbeAll:
+		for _, to := range d.endpoint.Addresses() {
+			d.probe(a, to)
+		}
+	case liveness.Resolve:
+		d.resolve()
+	case liveness.Handshake:
+		d.handshake(carrier)
+	case liveness.Expire:
+		d.handshakeFailed(carrier, errNoAnswer)
+	case liveness.StopDialing:
+		d.stop()
+	default:
+		return false
+	}
+	return true
+}
+
+// failed records why a lookup, probe or handshake has failed.
+func (d *dialer) failed(via Carrier, err error) {
+	p := d.peer
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		via = viaDNS
+	}
+	p.journal.failed(p.cfg.Load().Endpoint, via, err, p.machine.State() != liveness.Connecting)
+}
+
+// lookup resolves an endpoint and returns its new addresses. The caller must not hold mu.
+func (d *dialer) lookup(ctx context.Context, e *addrbook.Endpoint) ([]netip.AddrPort, error) {
+	t := d.peer.t
+	resolver, ok := t.cfg.Network.(addrbook.Resolver)
+	if !ok {
+		resolver = net.DefaultResolver
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
+	defer cancel()
+	added, err := e.Resolve(ctx, resolver)
+	for _, a := range added {
+		t.networks.Add(d.peer.name, a.Addr())
+	}
+	return added, err
+}
+
+// resolve looks the endpoint up in the background and probes its new addresses.
+func (d *dialer) resolve() {
+	p, e, search := d.peer, d.endpoint, d.ctx
+	if d.resolving || e == nil {
+		return
+	}
+	d.resolving = true
+	p.t.spawn(func() {
+		added, err := d.lookup(p.ctx, e)
+		p.event(p.ctx, func(time.Time) {
+			if d.resolving = false; e != d.endpoint {
+				return
+			}
+			if p.journal.causes[viaDNS] = nil; err != nil {
+				d.failed(viaDNS, err)
+			}
+			if search.Err() != nil {
+				return
+			}
+			for t := range liveness.Transport(len(p.t.cfg.Carriers)) {
+				for _, to := range added {
+					d.probe(liveness.Action{Op: liveness.ProbeAll, Transport: t, Timeout: p.t.cfg.DialTimeout}, to)
+				}
+			}
+		})
+	})
+}
+
+// probe asks whether the peer is at an address, with a signal or with a TCP connection.
+func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
+	p, search, sent := d.peer, d.ctx, time.Now()
+	carrier := p.t.cfg.Carriers[a.Transport]
+	p.t.spawn(func() {
+		ctx, cancel := context.WithTimeout(search, a.Timeout)
+		defer cancel()
+		var conn *socket.TCP
+		var err error
+		if carrier == QUIC {
+			err = d.signal(ctx, to, a.Op)
+		} else {
+			conn, err = p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account)
+		}
+		p.event(search, func(now time.Time) {
+			switch {
+			case err == nil && a.Op == liveness.QueryKey:
+				p.machine.Notified(now, a.Transport)
+			case err == nil:
+				if p.machine.Reached(now, a.Transport, sent) {
+					d.endpoint.Promote(to)
+					if conn != nil {
+						d.probed, conn = park(search, conn, p.t.cfg.DialTimeout), nil
+					}
+				}
+			case a.Op == liveness.QueryKey:
+			case !isTimeout(err):
+				d.failed(carrier, err)
+			case a.Op == liveness.ProbeAll:
+				d.failed(carrier, errNoAnswer)
+			}
+		})
+		if conn != nil {
+			conn.Reset()
+		}
+	})
+}
+
+// signal sends a signal from a new port and waits for the listener's notification.
+func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) error {
+	udp, err := d.peer.openUDP(to, nil)
+	if err != nil {
+		return err
+	}
+	defer udp.Close()
+	request := []byte{socket.Keepalive}
+	if op == liveness.QueryKey {
+		token := admission.NewToken(d.peer.t.Fingerprint())
+		request = append([]byte{socket.KeyQuery}, token[:]...)
+	}
+	return udp.Exchange(ctx, to, request, []byte{socket.Notify})
+}
+
+// handshake connects over a transport and installs the connection.
+func (d *dialer) handshake(carrier Carrier) {
+	p, e, to, transport := d.peer, d.endpoint, d.best(), d.peer.t.cfg.transport(carrier)
+	attempt, cancel := context.WithCancel(d.ctx)
+	d.handshakes[carrier] = runningHandshake{to, cancel}
+	class, _ := p.wanted()
+	progress := func() { p.event(attempt, func(now time.Time) { p.machine.Progress(now, transport) }) }
+	p.t.spawn(func() {
+		defer cancel()
+		ctx, cancel := context.WithTimeout(attempt, maxHandshake)
+		defer cancel()
+		var err error
+		if !to.IsValid() {
+			_, err = d.lookup(ctx, e)
+			to = cmp.Or(e.Addresses()...)
+		}
+		var c connection
+		if err == nil {
+			c, err = d.connect(ctx, carrier, to, progress)
+		}
+		if err == nil {
+			err = d.take(ctx, c, class)
+		}
+		if err != nil {
+			err = dialError(err, p.t.Fingerprint())
+			// Another protocol on one transport's port says nothing about the next transport.
+			foreign := errors.Is(err, ErrProtocol) && int(transport) < len(p.t.cfg.Carriers)-1
+			p.event(attempt, func(now time.Time) {
+				p.machine.Failed(now, transport, isRefusal(err) && !foreign)
+				d.handshakeFailed(carrier, err)
+			})
+		}
+	})
+}
+
+func (d *dialer) handshakeFailed(carrier Carrier, err error) {
+	h := d.handshakes[carrier]
+	h.cancel()
+	if carrier != QUIC {
+		d.peer.conns.opening = false
+	}
+	if err != errNoAnswer { // Silence is no reason to give up the address that worked last.
+		d.endpoint.Demote(h.to)
+	}
+	if !errors.Is(err, ReasonDuplicate) { // Otherwise the peer's own connection is on its way.
+		d.failed(carrier, err)
+	}
+}
+
+// connect returns an authenticated connection or an error. The caller must not hold mu.
+func (d *dialer) connect(ctx context.Context, carrier Carrier, to netip.AddrPort, progress func()) (connection, error) {
+	if carrier == QUIC {
+		return dialQUIC(ctx, d.peer, to, progress)
+	}
+	p := d.peer
+	var conn *socket.TCP
+	p.event(ctx, func(time.Time) { conn = d.probed.take() })
+	if conn == nil {
+		var err error
+		if conn, err = p.t.ledger.DialTCP(ctx, p.t.cfg.Network, to, &p.account); err != nil {
+			return nil, err
+		}
+	}
+	progress()
+	return dialTCP(ctx, p, carrier, conn, progress)
+}
+
+// take installs a connection that this end dialed, or closes it and returns why. A TCP
+// connection opens its lane of the class first. The caller must not hold mu.
+func (d *dialer) take(ctx context.Context, c connection, class Class) error {
+	p := d.peer
+	p.mu.Lock()
+	h, err := p.nextHeader(class), ctx.Err()
+	var l *Lane
+	if err == nil && !c.info().multiplexed() {
+		p.conns.opening = true
+		p.mu.Unlock()
+		l, err = c.open(ctx, h)
+		p.mu.Lock()
+	}
+	if err == nil {
+		err = p.install(c, h, l)
+	}
+	p.mu.Unlock()
+	if err != nil {
+		c.close(cmp.Or(reasonOf(err), ReasonDuplicate))
+	}
+	return err
+}
+
+// tlsConfig returns the configuration for dialing the peer. The handshake fills in the keys.
+func (d *dialer) tlsConfig(k *keys) *tls.Config {
+	id := d.peer.t.identity.Load()
+	k.own = id.Fingerprint
+	conf := id.TLSConfig(func(cs tls.ConnectionState) (err error) {
+		if k.peer, err = identity.PeerFingerprint(cs); err != nil {
+			return err
+		}
+		return d.peer.cfg.Load().checkKey(k.peer)
+	})
+	conf.NextProtos = append(conf.NextProtos, admission.NewToken(k.own).String())
+	return conf
+}
+
+// A parkedConn is a TCP connection that is reset unless somebody takes it in time.
+type parkedConn struct {
+	conn *socket.TCP
+	keep func() bool
+}
+
+// park keeps conn until ctx ends or the timeout has passed.
+func park(ctx context.Context, conn *socket.TCP, timeout time.Duration) parkedConn {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	stop := context.AfterFunc(ctx, conn.Reset)
+	return parkedConn{conn, func() bool {
+		defer cancel()
+		return stop()
+	}}
+}
+
+// take returns the connection, or nil if it is gone.
+func (p parkedConn) take() *socket.TCP {
+	if p.conn == nil || !p.keep() {
+		return nil
+	}
+	return p.conn
+}

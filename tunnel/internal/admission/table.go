@@ -1,0 +1,267 @@
+// Package admission bounds the resources that unauthenticated clients can take from a
+// listener, and keeps them from locking peers out.
+//
+// Handshakes are sorted into pools by what is known about them, and compete only within a
+// pool. When a pool is full, a random entry is evicted in favour of the newcomer, so holding
+// places keeps nobody out (as in RFC 4987 section 3.4). A handshake moves to a better pool
+// when its ClientHello carries a peer's [Token].
+package admission
+
+import (
+	"errors"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"sheaf/tunnel/internal/identity"
+)
+
+type pool uint8
+
+const (
+	unproven            pool = iota // The source address of a QUIC packet may be forged.
+	unknownNetwork                  // The address is proven.
+	knownNetwork                    // A peer has authenticated or is configured there.
+	withToken                       // The ClientHello has a peer's token.
+	withTokenAndNetwork             // It has a token and comes from a known network.
+	numPools
+)
+
+// Limits apply to each pool of a table.
+type Limits struct {
+	// Unproven is the size of that pool. Further clients get a Retry (RFC 9000 section 8.1.2).
+	Unproven int
+	// Places is the size of the other pools. Those with tokens have at least two per peer.
+	Places int
+	// PerSource limits one /32 or /64 or, with tokens, one peer.
+	PerSource int
+	// Hellos is how many ClientHellos without a token are answered per second.
+	Hellos int
+}
+
+// DefaultLimits leave room for older peers, which run up to twelve handshakes at a time.
+var DefaultLimits = Limits{Unproven: 32, Places: 128, PerSource: 16, Hellos: 100}
+
+const (
+	// HandshakeTimeout applies while a pool is at most half full. Nothing is measured yet, so
+	// it allows for repeated losses on the worst supported link. Eviction, not this limit,
+	// bounds the resources. As the pool fills, the limit shrinks to crowdedTimeout.
+	HandshakeTimeout = 3 * time.Minute
+	crowdedTimeout   = time.Second
+	// quic-go cannot end a connection whose ClientHello is incomplete, so an evicted one stays
+	// until its deadline. A pool may therefore exceed its size by the factor overhang, and a
+	// source by sourceOverhang. Only at these limits is a newcomer refused.
+	overhang, sourceOverhang = 2, 4
+)
+
+// ErrBusy reports that a listener has no room or CPU time for a handshake.
+var ErrBusy = errors.New("too many handshakes")
+
+// CallStats counts the incoming handshakes of one transport by their result.
+type CallStats struct {
+	HalfOpen   int    `json:"half_open"`  // These are in progress.
+	Accepted   uint64 `json:"accepted"`   // These proved a peer's key.
+	Refused    uint64 `json:"refused"`    // These had an unknown key or protocol.
+	Evicted    uint64 `json:"evicted"`    // These were ended to make room.
+	Busy       uint64 `json:"busy"`       // These exceeded a limit.
+	Unfinished uint64 `json:"unfinished"` // These timed out or were abandoned.
+	Retries    uint64 `json:"retries"`    // This counts QUIC Retry packets, not handshakes.
+}
+
+// A Table holds the unfinished handshakes of one transport.
+type Table struct {
+	limits Limits
+	peers  func() int
+	hellos [withToken]*rate.Limiter
+
+	mu    sync.Mutex
+	pools [numPools][]*Entry
+	stats CallStats
+}
+
+// A source is the party that a handshake counts against: a network or a peer.
+type source struct {
+	network netip.Prefix
+	peer    string
+}
+
+// An Entry is an unfinished handshake. The table's mutex guards it.
+type Entry struct {
+	pool    pool
+	source  source
+	end     func() // It is nil while the handshake cannot be ended.
+	evicted bool
+	left    bool
+}
+
+// NewTable returns an empty table. The function peers returns the number of configured peers.
+func NewTable(limits Limits, peers func() int) *Table {
+	t := &Table{limits: limits, peers: peers}
+	for i := range t.hellos {
+		t.hellos[i] = rate.NewLimiter(rate.Limit(limits.Hellos), limits.Hellos)
+	}
+	return t
+}
+
+// Retry reports whether a QUIC client must prove its address first.
+func (t *Table) Retry() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	full := len(t.pools[unproven]) >= t.limits.Unproven
+	if full {
+		t.stats.Retries++
+	}
+	return full
+}
+
+// rivals returns copies of the entries in e's pool, and of those among them with the same
+// source. The caller holds mu.
+func (t *Table) rivals(e *Entry) (all, sameSource []*Entry) {
+	for _, o := range t.pools[e.pool] {
+		if o.source == e.source && e.pool != unproven {
+			sameSource = append(sameSource, o)
+		}
+	}
+	return slices.Clone(t.pools[e.pool]), sameSource
+}
+
+// places returns the capacity of e's pool.
+func (t *Table) places(e *Entry) int {
+	switch e.pool {
+	case unproven:
+		return t.limits.Unproven
+	case withToken, withTokenAndNetwork:
+		return max(t.limits.Places, 2*t.peers())
+	}
+	return t.limits.Places
+}
+
+// Timeout returns the time limit for a handshake that is about to enter.
+func (t *Table) Timeout(e *Entry) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all, sameSource := t.rivals(e)
+	fill := max(float64(len(all))/float64(t.places(e)), float64(len(sameSource))/float64(t.limits.PerSource))
+	return HandshakeTimeout - time.Duration(min(max(2*fill-1, 0), 1)*float64(HandshakeTimeout-crowdedTimeout))
+}
+
+// Enter admits a handshake. It fails with ErrBusy only at the overhang limits.
+func (t *Table) Enter(e *Entry) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if all, sameSource := t.rivals(e); len(all) >= overhang*t.places(e) || len(sameSource) >= sourceOverhang*t.limits.PerSource {
+		t.stats.Busy++
+		return ErrBusy
+	}
+	t.place(e)
+	return nil
+}
+
+// place adds an entry to its pool, evicting another if needed. The caller holds mu.
+func (t *Table) place(e *Entry) {
+	all, sameSource := t.rivals(e)
+	evicted := func(o *Entry) bool { return o.evicted }
+	if sameSource = slices.DeleteFunc(sameSource, evicted); len(sameSource) >= t.limits.PerSource {
+		t.evict(sameSource[rand.N(len(sameSource))])
+	} else if all = slices.DeleteFunc(all, evicted); len(all) >= t.places(e) {
+		t.evict(all[rand.N(len(all))])
+	}
+	t.pools[e.pool] = append(t.pools[e.pool], e)
+}
+
+// evict takes an entry's place away and ends its handshake as soon as that is possible. The
+// caller holds mu.
+func (t *Table) evict(e *Entry) {
+	e.evicted = true
+	if e.end != nil {
+		t.remove(e)
+		e.left = true
+		t.stats.Evicted++
+		e.end()
+	}
+}
+
+// remove takes an entry out of its pool. The caller holds mu.
+func (t *Table) remove(e *Entry) {
+	t.pools[e.pool] = slices.DeleteFunc(t.pools[e.pool], func(o *Entry) bool { return o == e })
+}
+
+// Shed ends all handshakes without a token, to free their file descriptors.
+func (t *Table) Shed() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range slices.Concat(t.pools[:withToken]...) {
+		t.evict(e)
+	}
+}
+
+// Hello notes that a ClientHello has arrived, with the named peer's token or, if peer is
+// empty, with none. It reports whether the handshake may use CPU time for an answer.
+func (t *Table) Hello(e *Entry, peer string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case e.left:
+		return false
+	case peer == "":
+		return !e.evicted && t.hellos[e.pool].Allow()
+	}
+	t.remove(e)
+	to := withToken
+	if e.pool == knownNetwork {
+		to = withTokenAndNetwork
+	}
+	e.pool, e.source, e.evicted = to, source{peer: peer}, false
+	t.place(e)
+	return true
+}
+
+// OnEvict sets the function that ends a handshake. It must not block.
+func (t *Table) OnEvict(e *Entry, end func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.end = end
+	if e.evicted && !e.left {
+		t.evict(e)
+	}
+}
+
+// Leave records the result of a handshake, where nil means that a peer has authenticated. It
+// reports whether the entry still had its place. Only the first call counts.
+func (t *Table) Leave(e *Entry, err error) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e.left {
+		return false
+	}
+	t.remove(e)
+	e.left = true
+	switch {
+	case e.evicted:
+		t.stats.Evicted++
+	case err == nil:
+		t.stats.Accepted++
+	case errors.Is(err, ErrBusy):
+		t.stats.Busy++
+	case errors.Is(err, identity.ErrProtocol), errors.Is(err, identity.ErrUnknownPeer):
+		t.stats.Refused++
+	default:
+		t.stats.Unfinished++
+	}
+	return !e.evicted
+}
+
+// Stats returns the counters.
+func (t *Table) Stats() CallStats {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.stats
+	for _, entries := range t.pools {
+		s.HalfOpen += len(entries)
+	}
+	return s
+}

@@ -1,0 +1,189 @@
+package admission
+
+import (
+	"context"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"sheaf/tunnel/internal/identity"
+)
+
+// entryFrom returns a call from the nth network that can be ended.
+func entryFrom(s pool, n int) *Entry {
+	return &Entry{pool: s, source: source{network: networkOf(netip.AddrFrom4([4]byte{10, 0, byte(n >> 8), byte(n)}))}, end: func() {}}
+}
+
+// At a limit nothing is evicted. Past it any entry of the same pool may be, but never the
+// newcomer.
+func TestEviction(t *testing.T) {
+	for places := 2; places <= 8; places++ {
+		for step, limits := range []Limits{{Places: 99, PerSource: places}, {Places: places, PerSource: 1}} {
+			victims := map[int]bool{}
+			for range 300 {
+				h := newTable(limits)
+				kept, bearer := entryFrom(knownNetwork, 0), entryFrom(unknownNetwork, 0)
+				h.Enter(kept)
+				h.Enter(bearer)
+				h.Hello(bearer, "a")
+				for i := range places + 1 {
+					c := entryFrom(unknownNetwork, i*step)
+					c.end = func() { victims[i] = true }
+					if err := h.Enter(c); err != nil || c.evicted || kept.evicted || bearer.evicted || h.stats.Evicted != uint64(i/places) {
+						t.Fatalf("%+v, call %d: %v, %+v", limits, i, err, h.stats)
+					}
+				}
+			}
+			if len(victims) != places {
+				t.Errorf("%+v: only %v was evicted", limits, victims)
+			}
+		}
+	}
+}
+
+// Whatever happens in whatever order, the limits hold and each call is counted once.
+func TestHalfOpenBounds(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		h := newTable(Limits{Places: rapid.IntRange(2, 8).Draw(t, "places"), PerSource: 2})
+		peers, entered := []string{"", "a", "b"}, 0
+		var calls []*Entry
+		for range 200 {
+			if step := rapid.IntRange(0, 5).Draw(t, "step"); step < 3 || calls == nil {
+				c := entryFrom(unknownNetwork+pool(step%2), rapid.IntRange(0, 9).Draw(t, "source"))
+				c.end = nil
+				if entered++; h.Enter(c) == nil {
+					calls = append(calls, c)
+				}
+			} else if c := calls[rapid.IntRange(0, len(calls)-1).Draw(t, "call")]; step == 3 {
+				h.Leave(c, nil)
+			} else if c.end == nil {
+				h.Hello(c, peers[rapid.IntRange(0, 2).Draw(t, "token")])
+				h.OnEvict(c, func() {})
+			}
+			for _, calls := range h.pools {
+				placed, by := 0, map[source]int{}
+				for _, c := range calls {
+					if !c.evicted {
+						placed++
+						by[c.source]++
+					}
+					if placed > h.limits.Places || by[c.source] > 2 || len(calls) > overhang*h.limits.Places && c.pool < withToken || c.evicted && c.end != nil {
+						t.Fatalf("%d of %d have places: %v", placed, len(calls), by)
+					}
+				}
+			}
+			if s := h.Stats(); s.HalfOpen+int(s.Accepted+s.Evicted+s.Busy) != entered {
+				t.Fatalf("%d calls: %+v", entered, s)
+			}
+		}
+	})
+}
+
+func TestHalfOpenOverhang(t *testing.T) {
+	for step, most := range []int{sourceOverhang * DefaultLimits.PerSource, overhang * DefaultLimits.Places} {
+		h := newTable(DefaultLimits)
+		for i := range most + 1 {
+			c := entryFrom(unknownNetwork, i*step)
+			c.end = nil
+			if err := h.Enter(c); (err != nil) != (i == most) {
+				t.Fatalf("call %d: %v", i, err)
+			}
+		}
+		if err := h.Enter(entryFrom(knownNetwork, 0)); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestDeadlinesShrink(t *testing.T) {
+	for step, limits := range []Limits{{Places: 99, PerSource: 8}, {Places: 8, PerSource: 2}} {
+		h := newTable(limits)
+		for i, want := range []time.Duration{180000, 180000, 180000, 180000, 180000, 135250, 90500, 45750, 1000, 1000} {
+			c := entryFrom(unknownNetwork, i*step)
+			if got := h.Timeout(c); got != want*time.Millisecond || h.Timeout(entryFrom(knownNetwork, 0)) != HandshakeTimeout {
+				t.Errorf("%+v: call %d has %v", limits, i, got)
+			}
+			h.Enter(c)
+		}
+	}
+}
+
+// Packets with a forged source address take nothing from the address's owner.
+func TestAddressesCountAfterRetry(t *testing.T) {
+	var networks Networks
+	h, from := newTable(DefaultLimits), netip.MustParseAddr("192.0.2.1")
+	h.Enter(networks.Classify(from, true))
+	for i := range DefaultLimits.Unproven {
+		c := networks.Classify(from, false)
+		c.end = func() { t.Error("one was evicted") }
+		if h.Retry() || h.Enter(c) != nil {
+			t.Fatalf("no place for call %d", i)
+		}
+	}
+	if !h.Retry() || h.Timeout(networks.Classify(from, true)) != HandshakeTimeout {
+		t.Errorf("%+v", h.Stats())
+	}
+}
+
+func TestHellosWithoutTokenArePaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newTable(DefaultLimits)
+		answered := func(s pool, of string) bool {
+			c := entryFrom(s, 0)
+			h.Enter(c)
+			defer h.Leave(c, context.Canceled)
+			return h.Hello(c, of)
+		}
+		for range 2 {
+			for i := range DefaultLimits.Hellos + 1 {
+				if answered(unknownNetwork, "") != (i < DefaultLimits.Hellos) || !answered(unknownNetwork, "a") {
+					t.Fatalf("call %d", i)
+				}
+			}
+			if !answered(knownNetwork, "") {
+				t.Error("another pool is not answered")
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+func newTable(limits Limits) *Table { return NewTable(limits, func() int { return 0 }) }
+
+func TestKnownNetworks(t *testing.T) {
+	var n Networks
+	known := func(a string) bool { return n.Classify(netip.MustParseAddr(a), true).pool == knownNetwork }
+	for _, peer := range []string{"a", "b", "b"} {
+		n.Add(peer, netip.MustParseAddr("2001:db8::1"))
+	}
+	n.Add("a", netip.MustParseAddr("192.0.2.1"))
+	for i := range networksPerPeer + 1 {
+		if known("192.0.2.1") != (i < networksPerPeer) || known("192.0.2.0") {
+			t.Errorf("wrong after %d other addresses", i)
+		}
+		n.Add("a", netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}))
+	}
+	if !known("2001:db8::ffff:0:0:2") || known("2001:db8:0:1::1") {
+		t.Error("the second peer's /64 is not what is known")
+	}
+	n.Remove("a")
+	if n.Remove("b"); len(n.peers)+len(n.byPeer) != 0 {
+		t.Errorf("removed peers left %v", n.peers)
+	}
+}
+
+func TestTokens(t *testing.T) {
+	key := identity.Fingerprint{1}
+	good := NewToken(key).String()
+	for _, text := range []string{good, "", "h2", good[2:], good + "00", good[16:] + good[:16], NewToken(identity.Fingerprint{2}).String()} {
+		if token, ok := TokenIn([]string{identity.ALPN, text}); (ok && token.Matches(key)) != (text == good) {
+			t.Errorf("wrong verdict on %q", text)
+		}
+	}
+	if good == NewToken(key).String() {
+		t.Error("two tokens are equal, which lets an observer link them")
+	}
+}

@@ -1,0 +1,110 @@
+// Package datagram encrypts and decrypts thin datagrams (SPEC.md 11.1): packets that travel
+// beside a QUIC connection with 18 bytes of overhead. They may be lost or reordered, but
+// none is delivered twice, modified, or to another lane. Acknowledgements and congestion
+// control are the caller's job.
+package datagram
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"sheaf/tunnel/internal/socket"
+)
+
+const (
+	// The header is a byte of flags and the lowest byte of the number.
+	headerLen, tagLen = 2, 16
+	// MaxPayload is the largest payload of a datagram.
+	MaxPayload = socket.MaxPayload - headerLen - tagLen
+	// MaxFlags is the highest first byte. Signals and QUIC packets start with a higher one.
+	MaxFlags = 0x1f
+	// Window is how many numbers are accepted, starting with the expected one.
+	Window = 64
+	// maxForged is the number of authentication failures after which a channel accepts nothing
+	// more (RFC 9001 section 6.6).
+	maxForged = 1 << 36
+)
+
+var (
+	// ErrInvalid reports a datagram that cannot be sent, or a packet that is not authentic.
+	ErrInvalid = errors.New("tunnel: datagram")
+	// ErrDuplicate reports a packet whose number was seen before or is outside the window.
+	ErrDuplicate = errors.New("duplicate datagram")
+)
+
+// A Datagram is a thin datagram in clear text.
+type Datagram struct {
+	// Number starts at 1 and must grow with each datagram, because it is the nonce.
+	Number uint64
+	// Flags is at most 0x1f. It is authenticated but not encrypted.
+	Flags   uint8
+	Payload []byte
+}
+
+// A Session is what a lane's keys are derived from.
+type Session struct {
+	// Export is the connection's TLS exporter.
+	Export func(label string, context []byte, length int) ([]byte, error)
+	// Suite is the TLS cipher suite, which was chosen to be fast at both ends.
+	Suite uint16
+	// Stream is the ID of the lane's QUIC stream.
+	Stream uint64
+}
+
+// A Channel is one end of a lane's datagrams. One goroutine may call Seal while another
+// calls Open.
+type Channel struct {
+	expected atomic.Uint64
+
+	sealing keys
+	last    uint64
+	packet  []byte
+
+	opening keys
+	seen    [Window]uint64
+	forged  uint64
+	plain   []byte
+}
+
+// NewChannel returns the initiator's or the listener's end.
+func NewChannel(s Session, initiator bool) *Channel {
+	c := &Channel{sealing: keys{Session: s, fromInitiator: initiator}, opening: keys{Session: s, fromInitiator: !initiator}}
+	c.Expect(1)
+	return c
+}
+
+// Expect sets the lowest number that is still wanted. It must never decrease.
+func (c *Channel) Expect(number uint64) { c.expected.Store(number) }
+
+// Seal returns the packet for a datagram. It is borrowed until the next call.
+func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
+	if g.Number <= c.last || g.Flags > MaxFlags || len(g.Payload) > MaxPayload {
+		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes", ErrInvalid, g.Number, c.last, g.Flags, len(g.Payload))
+	}
+	c.last = g.Number
+	if c.packet, err = c.sealing.seal(c.packet[:0], g); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return c.packet, nil
+}
+
+// Open returns the datagram in a borrowed packet. The caller owns its payload.
+func (c *Channel) Open(packet []byte) (Datagram, error) {
+	if len(packet) < headerLen+tagLen || len(packet) > socket.MaxPayload || c.forged >= maxForged {
+		return Datagram{}, ErrInvalid
+	}
+	expected := c.expected.Load()
+	number := expected + uint64(packet[1]-byte(expected))
+	if number-expected >= Window || c.seen[number%Window] == number {
+		return Datagram{}, ErrDuplicate
+	}
+	plain, err := c.opening.open(c.plain[:0], packet, number)
+	if err != nil {
+		c.forged++
+		return Datagram{}, ErrInvalid
+	}
+	c.plain, c.seen[number%Window] = plain, number
+	return Datagram{number, packet[0], bytes.Clone(plain)}, nil
+}

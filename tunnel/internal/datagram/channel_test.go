@@ -1,0 +1,91 @@
+package datagram
+
+import (
+	"bytes"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/hex"
+	"testing"
+)
+
+func channel(connection string, stream uint64, initiator bool) *Channel {
+	export := func(label string, context []byte, n int) ([]byte, error) {
+		return hkdf.Expand(sha256.New, []byte(connection+label), string(context), n)
+	}
+	return NewChannel(Session{Export: export, Stream: stream}, initiator)
+}
+
+func sealed(t *testing.T, from *Channel, number uint64) []byte {
+	packet, err := from.sealing.seal(nil, Datagram{number, 1, []byte("payload")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return packet
+}
+
+func (c *Channel) accepts(packet []byte) bool {
+	_, err := c.Open(packet)
+	return err == nil
+}
+
+// An attacker on the link can neither modify, replay nor redirect a datagram.
+func TestDatagramsAreTakenOnce(t *testing.T) {
+	a, b, old, other := channel("x", 4, true), channel("x", 4, false), channel("x", 0, true), channel("y", 4, true)
+	const first = 1<<phaseBits - 2 // so that the window lies in two phases
+	ofOld := sealed(t, old, first)
+	b.Expect(first)
+	good := sealed(t, a, first)
+	for i := range 8 * len(good) {
+		changed := bytes.Clone(good)
+		changed[i/8] ^= 1 << (i % 8)
+		if b.accepts(changed) || b.accepts(good[:i/8]) {
+			t.Fatalf("taken with bit %d turned, or cut there", i)
+		}
+	}
+	for _, test := range []struct {
+		name   string
+		packet []byte
+		taken  bool
+	}{
+		{"of the epoch before", ofOld, false},
+		{"of another connection", sealed(t, other, first), false},
+		{"reflected", sealed(t, b, first), false},
+		{"before the window", sealed(t, a, first-1), false},
+		{"an old one with the same counter", sealed(t, a, first-256), false},
+		{"past the window", sealed(t, a, first+Window), false},
+		{"the window's last", sealed(t, a, first+Window-1), true},
+		{"its first, of the phase before", good, true},
+		{"again", good, false},
+	} {
+		if b.accepts(test.packet) != test.taken {
+			t.Errorf("%s: taken is not %v", test.name, test.taken)
+		}
+	}
+	for n := uint64(3 << phaseBits); n < 3<<phaseBits+2*Window; n++ {
+		if b.Expect(n); !b.accepts(sealed(t, a, n)) {
+			t.Fatalf("%d is not taken", n)
+		}
+	}
+	b.Expect(1 << 40)
+	b.forged = maxForged - 1
+	if !b.accepts(sealed(t, a, 1<<40)) || b.accepts(sealed(t, b, 1<<40+1)) || b.accepts(sealed(t, a, 1<<40+1)) {
+		t.Error("the last forgery is not where taking ends")
+	}
+}
+
+// SPEC.md 11.4.
+func TestDatagramVectors(t *testing.T) {
+	for suite, want := range map[uint16]string{
+		tls.TLS_AES_128_GCM_SHA256:       "01028e99e2a4848477e5311958b3736b4c0fde57975542",
+		tls.TLS_CHACHA20_POLY1305_SHA256: "01021ea4ea23625ad218730cb123dc0794c8d9573a76de",
+	} {
+		keys := channel("", 4, true).sealing
+		keys.Suite = suite
+		keys.seal(nil, Datagram{Number: 1}) // of a phase whose place the next one takes
+		got, err := keys.seal(nil, Datagram{0x20102, 1, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
+		if err != nil || hex.EncodeToString(got) != want {
+			t.Errorf("%s: %x, %v", tls.CipherSuiteName(suite), got, err)
+		}
+	}
+}

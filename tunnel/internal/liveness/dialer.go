@@ -1,0 +1,379 @@
+package liveness
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// stallTrips is how many round trips a handshake may go without progress. It covers three
+	// losses in a row with exponential backoff.
+	stallTrips = 24
+	// maxStall limits that time, because a listener does not wait longer.
+	maxStall = 3 * time.Minute
+	// rechecks is how many more probes a better path gets before a worse one is taken.
+	rechecks = 4
+	// stableAfter is how long a connection must last to show that its key is not also in use
+	// by another gateway. Two such gateways would replace each other without end.
+	stableAfter = 5 * time.Second
+)
+
+// A goal is the reason to look for a new connection.
+type goal uint8
+
+const (
+	none    goal = iota
+	connect      // A lane has no connection.
+	replace      // The connection is silent.
+	upgrade      // The connection works, but not over the preferred transport.
+)
+
+// An attempt is the state of one transport, which runs at most one handshake at a time.
+type attempt struct {
+	ready    time.Time     // When a handshake should start, or zero.
+	rtt      time.Duration // How long the peer took to answer, or zero if it has not.
+	started  time.Time     // When the last handshake started.
+	expires  time.Time     // When it counts as stalled. It is zero unless one is running.
+	answered bool          // The running handshake has made progress.
+
+	backoff   time.Duration
+	notBefore time.Time
+}
+
+func (a *attempt) running() bool { return !a.expires.IsZero() }
+
+// A refusal is the state after the peer has rejected a handshake.
+type refusal struct {
+	backoff  time.Duration // It is zero unless the last answer was a refusal.
+	retry    time.Time     // No handshake starts before this time, unless it is zero.
+	queries  schedule
+	notified bool // A notification has already cut this pause short.
+}
+
+// A dialer looks for a new connection. It spends a handshake when there is reason to think
+// that the peer is there, and small probes otherwise.
+type dialer struct {
+	*agenda
+	attempts []attempt
+	goal     goal
+	primary  Transport // The transport that worked last, which is probed most often.
+	peerGone bool      // The last connection's end showed that the peer is not there.
+
+	probes, sweeps, blind schedule
+	recheck               schedule
+	rechecksLeft          int
+	refusal               refusal
+	upgradeAt             time.Time
+	upgradeBackoff        time.Duration
+	replacedBackoff       time.Duration
+}
+
+func (d *dialer) running() bool {
+	return slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.running() })
+}
+
+func (d *dialer) answered() bool {
+	return slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.answered })
+}
+
+func (d *dialer) nextAttempt() time.Time {
+	if !d.refusal.retry.IsZero() {
+		return d.refusal.retry
+	}
+	if a := d.attempts[d.primary]; !a.ready.IsZero() {
+		return later(a.ready, a.notBefore)
+	}
+	return d.probes.next
+}
+
+func (d *dialer) step(conn *watch, wanted bool) {
+	switch {
+	case conn != nil && conn.state == Silent:
+		d.pursue(replace)
+	case wanted:
+		d.pursue(connect)
+	case conn != nil && conn.dialed && conn.transport > 0:
+		d.pursue(upgrade)
+	case conn != nil:
+		d.pursue(none)
+	}
+	for t := range Transport(len(d.attempts)) {
+		if d.due(d.attempts[t].expires) {
+			d.do(Action{Op: Expire, Transport: t})
+			d.failed(t, false)
+		}
+	}
+	switch {
+	case d.goal == none || conn == nil && !wanted || d.answered():
+		return
+	case !d.refusal.retry.IsZero():
+		d.stepRefused()
+		return
+	case d.goal == upgrade:
+		d.stepUpgrade(conn.transport)
+	default:
+		d.stepSearch(conn)
+	}
+	d.startHandshakes()
+}
+
+// pursue changes the goal. The search for a silent peer goes on when its connection ends.
+func (d *dialer) pursue(g goal) {
+	if g == d.goal {
+		return
+	}
+	if d.goal == replace && g == connect && d.peerGone {
+		d.goal = g
+		return
+	}
+	d.stop()
+	d.goal = g
+	d.blind.start(d.now, d.capped(minBlindInterval))
+	switch {
+	case g == replace:
+		d.probes.start(d.now, minProbeInterval)
+		d.sweeps.start(d.now, 0)
+	case g == connect && d.peerGone:
+		d.probes.start(d.now, d.cfg.BackoffMin)
+		d.sweeps.start(d.now, d.cfg.FallbackDelay)
+	case g == connect:
+		d.attempts[d.primary].ready = d.now
+		d.probes.start(d.now, d.capped(minProbeInterval)+d.path.RTT)
+		d.sweeps.start(d.now, d.cfg.FallbackDelay+d.path.RTT)
+	}
+}
+
+// stop ends all probes and handshakes. The transports' backoffs remain.
+func (d *dialer) stop() {
+	if d.goal != none {
+		d.do(Action{Op: StopDialing})
+	}
+	d.goal, d.probes, d.rechecksLeft = none, schedule{}, 0
+	for t, a := range d.attempts {
+		d.attempts[t] = attempt{backoff: a.backoff, notBefore: a.notBefore}
+	}
+}
+
+// reset stops and forgets all failures.
+func (d *dialer) reset() {
+	d.stop()
+	clear(d.attempts)
+	d.refusal, d.peerGone = refusal{}, false
+}
+
+func (d *dialer) stepSearch(conn *watch) {
+	if d.due(d.sweeps.next) {
+		d.do(Action{Op: Resolve})
+		d.sweep(Transport(len(d.attempts)))
+		pause := max(d.cfg.FallbackDelay, d.sweeps.age(d.now)/sweepDivisor)
+		d.sweeps.advance(d.now, d.capped(min(pause, d.thrift(maxSweepInterval))))
+	}
+	if d.due(d.probes.next) {
+		// Pings do this job for a silent QUIC connection. TCP cannot send one while it waits to
+		// retransmit.
+		if d.goal == connect || !d.cfg.Datagram[d.primary] {
+			d.probe(Probe, d.primary)
+		}
+		d.probes.advance(d.now, d.probeInterval(d.probes.age(d.now)))
+	}
+	if d.rechecksLeft > 0 && d.due(d.recheck.next) {
+		if d.goal == replace {
+			conn.ping()
+		} else {
+			d.probe(Probe, 0)
+		}
+		d.rechecksLeft--
+		d.recheck.advance(d.now, d.timeout()/rechecks)
+	}
+}
+
+func (d *dialer) stepUpgrade(current Transport) {
+	if d.due(d.upgradeAt) {
+		d.sweep(current)
+		d.postponeUpgrade()
+	}
+}
+
+func (d *dialer) postponeUpgrade() {
+	d.upgradeBackoff = min(max(2*d.upgradeBackoff, firstUpgrade), d.cfg.RetryPreferred)
+	d.upgradeAt = d.now.Add(jitter(d.upgradeBackoff))
+}
+
+func (d *dialer) stepRefused() {
+	r := &d.refusal
+	if d.due(r.retry) {
+		r.retry, r.notified = time.Time{}, false
+		d.stop()
+	} else if t := slices.Index(d.cfg.Datagram, true); t >= 0 && !r.notified && d.due(r.queries.next) {
+		d.do(Action{Op: QueryKey, Transport: Transport(t), Timeout: d.cfg.DialTimeout})
+		r.queries.advance(d.now, 2*d.probeInterval(r.queries.age(d.now)))
+	}
+}
+
+// sweep probes the transports before end at all addresses. Now and then it also tries a
+// handshake over UDP, unless that could replace a connection that is only silent.
+func (d *dialer) sweep(end Transport) {
+	for t := range end {
+		d.probe(ProbeAll, t)
+		if a := &d.attempts[t]; d.cfg.Datagram[t] && d.goal != replace && !a.running() && !d.now.Before(d.blind.next) {
+			a.ready = d.now
+			d.blind.advance(d.now, d.capped(min(d.blind.age(d.now), d.thrift(maxHandshakeInterval))))
+		}
+	}
+}
+
+func (d *dialer) probe(op Op, t Transport) {
+	if !d.attempts[t].ready.IsZero() {
+		return // A handshake is already planned.
+	}
+	timeout := d.cfg.DialTimeout
+	if op == Probe && !d.cfg.Datagram[t] {
+		// The kernel would repeat the SYN. Sweeps wait longer, in case the path has slowed down.
+		timeout = min(timeout, jitter(max(d.timeout(), 2*d.path.RTT)))
+	}
+	d.do(Action{Op: op, Transport: t, Timeout: timeout})
+}
+
+// startHandshakes starts those that are due. A preferred transport's handshake gets a head
+// start (as in RFC 8305), because its first flight may take seconds on a slow link.
+func (d *dialer) startHandshakes() {
+	var headStart time.Time
+	for t := range Transport(len(d.attempts)) {
+		a := &d.attempts[t]
+		if !a.running() && !a.ready.IsZero() && d.due(later(later(a.ready, a.notBefore), headStart)) {
+			a.ready, a.started, a.expires = time.Time{}, d.now, d.now.Add(d.cfg.DialTimeout)
+			d.do(Action{Op: Handshake, Transport: t})
+		}
+		if a.running() {
+			headStart = a.started.Add(d.cfg.FallbackDelay + a.rtt)
+		}
+	}
+}
+
+func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
+	a := &d.attempts[t]
+	if d.goal == none || d.answered() || !a.ready.IsZero() || sent.Before(a.started) {
+		return false
+	}
+	a.rtt = max(d.now.Sub(sent), time.Millisecond)
+	a.ready = d.now
+	switch {
+	case a.running():
+		// The probe followed the handshake's first flight and was answered first. Unless the
+		// two were reordered, the flight is lost.
+		a.ready = d.now.Add(max(2*a.rtt, minTimeout))
+		a.expires = a.ready
+	case d.goal == replace || d.goal == connect && t > d.primary:
+		// The probe may just have been the first packet after an outage.
+		grace := 3 * max(a.rtt, minTimeout)
+		if conn != nil {
+			grace = max(grace, 3*d.timeout()) + d.path.TransmitTime(2*fullPacket)
+		}
+		a.ready, d.rechecksLeft = d.now.Add(grace), rechecks
+		d.recheck.start(d.now, 0)
+	}
+	return true
+}
+
+func (d *dialer) notified(t Transport) {
+	if r := &d.refusal; r.retry.IsZero() {
+		if !d.attempts[t].running() {
+			d.reached(t, d.now.Add(-d.path.RTT), nil)
+		}
+	} else if !r.notified {
+		r.retry, r.notified, d.primary = time.Time{}, true, t
+		d.stop()
+	}
+}
+
+func (d *dialer) progress(t Transport) {
+	a := &d.attempts[t]
+	if !a.running() {
+		return
+	}
+	if !a.answered {
+		a.answered, a.ready, a.rtt = true, time.Time{}, max(a.rtt, d.now.Sub(a.started), time.Millisecond)
+	}
+	// A first answer over UDP has waited for a full packet, so it reflects the link's rate.
+	// That to a SYN does not.
+	least := d.cfg.DialTimeout
+	if d.cfg.Datagram[t] {
+		least /= 4
+	}
+	a.expires = d.now.Add(max(min(stallTrips*a.rtt, maxStall), least))
+}
+
+func (d *dialer) failed(t Transport, refused bool) {
+	a := &d.attempts[t]
+	if !a.running() {
+		return
+	}
+	if refused {
+		d.refused()
+		return
+	}
+	if a.rtt > 0 { // The peer was there, so probing will not hold the next handshake back.
+		a.backoff = d.doubled(a.backoff, d.thrift(maxHandshakeInterval))
+		a.notBefore = d.now.Add(jitter(a.backoff))
+	}
+	if a.ready.IsZero() {
+		a.rtt = 0
+	}
+	a.expires, a.answered = time.Time{}, false
+	if d.sweeps.last.Equal(d.sweeps.began) {
+		d.sweeps.next = d.now // The first choice needs no head start any more.
+	}
+}
+
+// refused pauses all transports. The endpoint is resolved again, in case another server has
+// taken over the peer's address.
+func (d *dialer) refused() {
+	r := &d.refusal
+	if r.backoff == 0 {
+		r.queries.start(d.now, minProbeInterval)
+	}
+	r.backoff = d.doubled(2*r.backoff, maxRefusedInterval)
+	r.retry = d.now.Add(jitter(r.backoff))
+	d.stop()
+	d.do(Action{Op: Resolve})
+	d.peerGone = false
+}
+
+func (d *dialer) connected(t Transport) {
+	d.stop()
+	d.primary, d.attempts[t], d.refusal, d.peerGone = t, attempt{}, refusal{}, false
+	if t > 0 && !d.upgradeAt.After(d.now) {
+		d.postponeUpgrade()
+	}
+}
+
+func (d *dialer) disconnected(conn *watch, cause Cause) {
+	age := d.now.Sub(conn.since)
+	if conn.transport == 0 && age > d.upgradeBackoff {
+		d.upgradeBackoff, d.upgradeAt = 0, time.Time{}
+	}
+	d.peerGone = cause == Gone
+	if d.running() {
+		d.goal = connect // The peer may have closed the old connection in favour of this one.
+		if d.probes.next.IsZero() {
+			d.probes.start(d.now, minProbeInterval)
+			d.sweeps.start(d.now, d.cfg.FallbackDelay)
+		}
+		return
+	}
+	if cause != Replaced || age > stableAfter+d.replacedBackoff {
+		d.replacedBackoff = 0
+	}
+	d.replacedBackoff = d.doubled(d.replacedBackoff, maxProbeInterval)
+	for t := range d.attempts {
+		d.attempts[t].backoff, d.attempts[t].notBefore = 0, conn.since.Add(jitter(d.replacedBackoff))
+	}
+}
+
+// routeChanged searches again at once, since the failures so far were on another path.
+func (d *dialer) routeChanged() {
+	d.sweeps.next = later(d.now, d.sweeps.last.Add(minProbeInterval))
+	for t := range d.attempts {
+		d.attempts[t].notBefore = time.Time{}
+	}
+}

@@ -1,0 +1,115 @@
+package liveness
+
+import "time"
+
+const (
+	// warmUp is the age at which a new UDP flow gets one more packet. Linux treats a flow that
+	// ends within 2 s as a lookup, and forgets it after 30 s instead of 120 s.
+	warmUp = 2500 * time.Millisecond
+	// finestStep is the denominator of the smallest fraction by which the interval grows.
+	finestStep = 8
+	// restFactor is the pause between rounds of tests, in idle limits.
+	restFactor = 4
+)
+
+// A phase is a stage in a round of binding tests.
+type phase uint8
+
+const (
+	resting   phase = iota
+	warming         // The test shows whether echoes pass at all.
+	verifying       // It checks the current interval, since a NAT may shorten its timeout.
+	growing         // It tries a longer interval.
+)
+
+// A keeper keeps an initiator's NAT and firewall bindings open (RFC 4787 section 4.3), and
+// learns how long they last. It tests that from a second socket (RFC 5780 section 4.6), so
+// the connection's own binding is never at risk.
+type keeper struct {
+	*agenda
+	interval *time.Duration
+	sent     time.Time // When the last keepalive was sent.
+	warmAt   time.Time
+
+	phase     phase
+	trial     time.Duration // The interval under test.
+	divisor   time.Duration // Each trial adds the interval divided by this.
+	doubted   bool          // The current interval has failed one test.
+	restUntil time.Time
+}
+
+// restart begins on a new path. A longer interval that held on the old one proves nothing.
+func (k *keeper) restart() {
+	*k.interval = min(*k.interval, k.cfg.KeepAlive)
+	*k = keeper{agenda: k.agenda, interval: k.interval, warmAt: k.now.Add(warmUp + k.timeout()), divisor: 1}
+}
+
+// step sends keepalives. At the longest interval it asks for a ping instead.
+func (k *keeper) step(lastSent time.Time) (ping bool) {
+	if k.due(k.warmAt) {
+		k.warmAt = time.Time{}
+		k.do(Action{Op: Keepalive})
+	}
+	if !k.due(later(lastSent, k.sent).Add(*k.interval)) {
+		return false
+	}
+	k.sent = k.now
+	if k.phase == resting && !k.now.Before(k.restUntil) {
+		k.do(Action{Op: OpenBinding})
+		k.test(warming, warmUp)
+	}
+	if *k.interval >= k.idleLimit() {
+		return true
+	}
+	k.do(Action{Op: Keepalive})
+	return false
+}
+
+func (k *keeper) test(p phase, interval time.Duration) {
+	k.phase, k.trial = p, interval
+	delay := interval + interval/16 // The margin covers late timers and jitter.
+	k.do(Action{Op: TestBinding, Delay: delay, Timeout: delay + k.answerTime()})
+}
+
+// answerTime returns how late the reply to a signal may be.
+func (k *keeper) answerTime() time.Duration { return 4 * k.timeout() }
+
+func (k *keeper) tested(ok bool) {
+	switch {
+	case k.phase == resting:
+	case k.phase == warming && ok:
+		k.test(verifying, *k.interval)
+	case k.phase == warming:
+		k.rest()
+	case ok:
+		if *k.interval, k.doubted = k.trial, false; k.trial < k.idleLimit() {
+			k.test(growing, min(k.trial+k.trial/k.divisor, k.idleLimit()))
+		} else {
+			k.rest()
+		}
+	case k.phase == growing:
+		k.divisor = min(2*k.divisor, finestStep)
+		k.rest()
+	case *k.interval <= k.cfg.KeepAlive && !k.doubted:
+		k.phase, k.doubted = resting, true // A lost packet is more likely than such a NAT.
+	default:
+		k.phase, k.doubted, k.divisor = resting, false, 1
+		k.shorten()
+	}
+}
+
+func (k *keeper) rest() { k.phase, k.restUntil = resting, k.now.Add(restFactor*k.idleLimit()) }
+
+// interrupt discards the running test, whose echo an outage may have swallowed.
+func (k *keeper) interrupt() { k.phase = resting }
+
+// bindingLost handles a notification. If it answers a keepalive, that came too late.
+func (k *keeper) bindingLost() {
+	if k.now.Sub(k.sent) < k.answerTime() {
+		k.shorten()
+	}
+}
+
+func (k *keeper) shorten() {
+	*k.interval = max(min(*k.interval/2, k.cfg.KeepAlive), k.cfg.KeepAlive/4)
+}

@@ -1,0 +1,313 @@
+// Package liveness is the connection state machine for one peer. It decides when to probe,
+// when to start or cancel a handshake, and when a peer counts as silent. It has no socket,
+// goroutine or clock: events and observations go in, and actions come out.
+//
+//	        probe answered            handshake done
+//	Down -----------------> Connecting -------------> Up <------------+
+//	 ^ ^                     |  |  ^                  | no ACK        |
+//	 | +------- failed ------+  v  | retry            v               | ACK
+//	 |                         Refused             Suspect -----------+
+//	 |                                                | no answer     |
+//	 |      closed, reset, or silent for an hour      v               |
+//	 +--------------------------------------------- Silent -----------+
+//
+// A silent connection is kept. It is replaced only if the peer answers a probe over another
+// path while the connection still does not answer. docs/connections.md describes the timers.
+package liveness
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"sheaf/tunnel/internal/estimate"
+)
+
+// State is the state of the link to the peer.
+type State uint8
+
+// The states of the diagram above.
+const (
+	Down State = iota
+	Connecting
+	Refused
+	Up
+	Suspect
+	Silent
+)
+
+// A Transport is an index into [Config.Datagram]. A lower one is preferred.
+type Transport int
+
+// Config holds the machine's settings. The durations are those of tunnel.Config.
+type Config struct {
+	// Datagram says for each transport whether it runs over UDP.
+	Datagram []bool
+	Metered  bool
+
+	DialTimeout, FallbackDelay, RetryPreferred, KeepAlive time.Duration
+	BackoffMin, BackoffMax                                time.Duration
+}
+
+// An Observation is what the caller sees at one moment. All fields after Wanted describe
+// the current connection.
+type Observation struct {
+	// CanDial reports that the peer has an endpoint.
+	CanDial bool
+	// Wanted reports that a lane is waiting for a new connection.
+	Wanted bool
+
+	Path estimate.Path
+	// Awaiting is since when an acknowledgement has been outstanding, or zero. It changes
+	// whenever one arrives.
+	Awaiting time.Time
+	// Heard, Sent and Data are when a packet last arrived, a packet last left, and lane data
+	// last arrived. Sampled is when the round trip was last measured.
+	Heard, Sent, Data, Sampled time.Time
+	// BlackHole reports that the path drops full-size packets.
+	BlackHole bool
+}
+
+// An Op is a kind of action.
+type Op uint8
+
+// These operations concern new connections.
+const (
+	// Probe asks cheaply whether the peer is at its best address. Report with Reached.
+	Probe Op = iota
+	// ProbeAll does so at every address, from a new port.
+	ProbeAll
+	// QueryKey asks cheaply whether the peer now accepts this gateway. Report with Notified.
+	QueryKey
+	// Resolve looks the endpoint up in the background.
+	Resolve
+	// Handshake starts one. Report with Progress, and then Connected or Failed.
+	Handshake
+	// Expire ends a handshake that has stopped making progress.
+	Expire
+	// StopDialing ends all probes and handshakes.
+	StopDialing
+)
+
+// These operations concern the current or the last connection.
+const (
+	// Ping sends a small authenticated packet that the peer must acknowledge.
+	Ping Op = StopDialing + 1 + iota
+	// Keepalive sends a packet that refreshes NAT bindings and gets no answer.
+	Keepalive
+	// OpenBinding replaces the socket that TestBinding uses.
+	OpenBinding
+	// TestBinding asks the peer for an echo after Delay. Report with BindingTested.
+	TestBinding
+	// Suspend stops retransmissions until the peer answers again.
+	Suspend
+	// Abandon closes a connection that has been silent for too long.
+	Abandon
+	// LeavePath closes a connection whose packets are too large for the path.
+	LeavePath
+	// Notify asks a peer that cannot be dialed to connect, at its last known address.
+	Notify
+)
+
+// An Action is something that the caller must do.
+type Action struct {
+	Op        Op
+	Transport Transport
+	// Timeout is how long to wait for the answer to a probe, a query or a binding test.
+	Timeout time.Duration
+	Delay   time.Duration
+}
+
+// A Cause is why a connection ended.
+type Cause uint8
+
+// The causes differ in how soon a new handshake is worthwhile.
+const (
+	Reset    Cause = iota // The peer is probably there.
+	Gone                  // The peer has stopped or cannot be reached.
+	Replaced              // The peer preferred another connection with this gateway's key.
+)
+
+// A Machine is the state machine for one peer. Call Step after each event, after each change
+// of the observation, and at the deadline that Step returned. It is not safe for concurrent use.
+type Machine struct {
+	agenda
+	conn     *watch // It is nil without a connection.
+	dialer   dialer
+	interval time.Duration // The keepalive interval, which outlives connections.
+	wakes    *rate.Limiter
+	notify   schedule
+}
+
+// New returns a machine in the state Down.
+func New(now time.Time, cfg Config) *Machine {
+	m := &Machine{agenda: agenda{cfg: cfg}, interval: cfg.KeepAlive}
+	m.dialer = dialer{agenda: &m.agenda, attempts: make([]attempt, len(cfg.Datagram))}
+	m.wakes = rate.NewLimiter(rate.Every(m.thrift(wakeInterval)), wakeBurst)
+	m.notify.start(now, 0)
+	return m
+}
+
+// State returns the current state.
+func (m *Machine) State() State {
+	switch {
+	case m.conn != nil:
+		return m.conn.state
+	case m.dialer.running():
+		return Connecting
+	case m.dialer.refusal.backoff > 0:
+		return Refused
+	}
+	return Down
+}
+
+// NextAttempt returns when the peer is next probed or dialed, or zero if that is not planned.
+func (m *Machine) NextAttempt() time.Time {
+	switch m.State() {
+	case Silent:
+		return m.conn.pings.next
+	case Down, Refused:
+		return m.dialer.nextAttempt()
+	}
+	return time.Time{}
+}
+
+// Step returns the actions that are due, and when to call it again at the latest. A zero
+// deadline means that only an event can cause another action.
+func (m *Machine) Step(now time.Time, o Observation) (actions []Action, deadline time.Time) {
+	m.now = now
+	for m.fired = true; m.fired; {
+		m.fired, m.deadline = false, time.Time{}
+		if m.conn != nil {
+			m.path = o.Path
+			m.conn.step(o)
+		}
+		if o.CanDial {
+			m.dialer.step(m.conn, o.Wanted)
+		} else if m.notify.age(m.notify.next) < notifyFor && m.due(m.notify.next) {
+			m.do(Action{Op: Notify})
+			m.notify.advance(now, max(minProbeInterval, m.notify.age(now)))
+		}
+	}
+	actions, m.actions = m.actions, nil
+	return actions, m.deadline
+}
+
+// Connected reports a new connection, whichever end dialed it.
+func (m *Machine) Connected(now time.Time, t Transport, dialed bool) {
+	m.now, m.notify = now, schedule{}
+	m.conn = &watch{agenda: &m.agenda, state: Up, transport: t, dialed: dialed, since: now}
+	if dialed && m.cfg.Datagram[t] {
+		m.conn.keeper = &keeper{agenda: &m.agenda, interval: &m.interval}
+		m.conn.keeper.restart()
+	}
+	m.dialer.connected(t)
+}
+
+// Disconnected reports that the last connection has ended.
+func (m *Machine) Disconnected(now time.Time, cause Cause) {
+	if m.now = now; m.conn != nil {
+		m.dialer.disconnected(m.conn, cause)
+		m.conn = nil
+	}
+}
+
+// Reached reports the answer to a probe that was sent at the given time. It returns whether a
+// handshake is planned because of it.
+func (m *Machine) Reached(now time.Time, t Transport, sent time.Time) bool {
+	m.now = now
+	return m.dialer.reached(t, sent, m.conn)
+}
+
+// Progress reports that the peer has advanced a handshake.
+func (m *Machine) Progress(now time.Time, t Transport) {
+	m.now = now
+	m.dialer.progress(t)
+}
+
+// Failed reports the end of a handshake. A refusal is an answer that a retry would get again.
+func (m *Machine) Failed(now time.Time, t Transport, refusal bool) {
+	m.now = now
+	m.dialer.failed(t, refusal && m.conn == nil)
+}
+
+// Notified reports an unauthenticated request from the peer to check or make a connection.
+func (m *Machine) Notified(now time.Time, t Transport) {
+	if m.now = now; m.conn != nil {
+		m.conn.pathChanged(true)
+	} else {
+		m.dialer.notified(t)
+	}
+}
+
+// BindingTested reports whether the echo for the last TestBinding arrived.
+func (m *Machine) BindingTested(now time.Time, ok bool) {
+	if m.now = now; m.conn != nil && m.conn.keeper != nil {
+		m.conn.keeper.tested(ok)
+	}
+}
+
+// Wake reports that hosts have traffic for the peer. It returns whether the next probe has
+// been brought forward.
+func (m *Machine) Wake(now time.Time) bool {
+	s := &m.dialer.probes
+	if m.State() == Silent {
+		s = &m.conn.pings
+	}
+	if now.Sub(s.last) >= minProbeInterval && s.next.Sub(now) > minProbeInterval && m.wakes.AllowN(now, 1) {
+		s.next = now
+		return true
+	}
+	return false
+}
+
+// RouteChanged reports that the host has a new route or source address towards the peer.
+func (m *Machine) RouteChanged(now time.Time) {
+	if m.now = now; m.conn != nil {
+		m.conn.pathChanged(false)
+	}
+	m.dialer.routeChanged()
+}
+
+// Reconfigured reports new keys or a new endpoint. Earlier failures no longer count.
+func (m *Machine) Reconfigured(now time.Time) {
+	m.now = now
+	m.dialer.reset()
+}
+
+// An agenda is what the machine's parts share during a step.
+type agenda struct {
+	cfg      Config
+	path     estimate.Path // It describes the current connection, or else the last one.
+	now      time.Time
+	actions  []Action
+	deadline time.Time
+	fired    bool // A timer has fired, so the others must be looked at again.
+}
+
+func (a *agenda) do(action Action) { a.actions = append(a.actions, action) }
+
+// due reports whether a time has come, in which case the caller must move or clear its
+// timer. Otherwise it makes sure that the machine is stepped then. A zero time never comes.
+func (a *agenda) due(t time.Time) bool {
+	switch {
+	case t.IsZero():
+	case !t.After(a.now):
+		a.fired = true
+		return true
+	case a.deadline.IsZero() || t.Before(a.deadline):
+		a.deadline = t
+	}
+	return false
+}
+
+// jitter shortens d by up to a fifth, so that gateways that lost one hub drift apart.
+func jitter(d time.Duration) time.Duration { return d - rand.N(d/5+1) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

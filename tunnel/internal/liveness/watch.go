@@ -1,0 +1,202 @@
+package liveness
+
+import "time"
+
+const (
+	// minTimeout is the lower limit of the measured timeout. Below it, scheduling delays at
+	// either end would look like an outage.
+	minTimeout = 375 * time.Millisecond
+	// fullPacket is about the largest packet that a transport sends, in bytes.
+	fullPacket = 1250
+
+	// A connection that carries only thin datagrams yields no round-trip samples. It is pinged
+	// when the last sample is this old and data has arrived this often since.
+	resampleAfter    = 30 * time.Second
+	resampleArrivals = 16
+)
+
+// A watch follows one connection through the states Up, Suspect and Silent.
+type watch struct {
+	*agenda
+	transport Transport
+	dialed    bool
+	since     time.Time
+	keeper    *keeper // It is nil unless this end keeps a UDP binding open.
+
+	state    State
+	awaiting time.Time // The observation's value that made the connection suspect.
+	pings    schedule
+	pinged   time.Time
+	prompted time.Time // When an event last caused a ping.
+	closing  bool
+
+	rhythm   rhythm
+	arrivals int // How often data has arrived since the last ping.
+}
+
+// timeout returns how long the next acknowledgement may take.
+func (a *agenda) timeout() time.Duration {
+	return max(a.path.Timeout()+a.path.TransmitTime(min(a.path.InFlight, 2*fullPacket)), minTimeout)
+}
+
+// idleLimit returns how long an initiator hears nothing before it pings. It is also the
+// longest keepalive interval.
+func (a *agenda) idleLimit() time.Duration {
+	if a.cfg.Metered {
+		return min(18*a.cfg.KeepAlive, 8*time.Hour)
+	}
+	return 8 * a.cfg.KeepAlive
+}
+
+func (w *watch) step(o Observation) {
+	if w.state != Up && !o.Awaiting.Equal(w.awaiting) {
+		w.state = Up
+	}
+	if w.rhythm.observe(o.Data) {
+		w.arrivals++
+	}
+	switch {
+	case w.closing:
+	case o.BlackHole:
+		w.close(LeavePath)
+	case w.state == Up:
+		w.stepUp(o)
+	default:
+		w.stepUnanswered(o)
+	}
+}
+
+func (w *watch) stepUp(o Observation) {
+	if w.keeper != nil && w.keeper.step(o.Sent) {
+		w.ping()
+	}
+	if !o.Awaiting.IsZero() {
+		if w.due(o.Awaiting.Add(w.timeout() * 3 / 2)) {
+			w.state, w.awaiting = Suspect, o.Awaiting
+			w.pings.start(w.now, 0)
+		}
+		return
+	}
+	idle := w.idleLimit()
+	if !w.cfg.Datagram[w.transport] {
+		idle = 2 * w.cfg.KeepAlive // The kernel's keepalives should have been answered.
+	} else if !w.dialed {
+		idle += w.cfg.KeepAlive + w.timeout() // The initiator pings first.
+	}
+	switch {
+	case w.due(later(later(o.Heard, o.Data), later(w.pinged, w.since)).Add(idle)):
+		w.ping()
+	case o.CanDial && w.due(w.rhythm.overdue()):
+		w.rhythm.checked = w.now
+		w.ping()
+	case w.arrivals >= resampleArrivals && w.now.Sub(o.Sampled) >= resampleAfter:
+		w.ping()
+	}
+}
+
+func (w *watch) stepUnanswered(o Observation) {
+	heard := later(o.Heard, o.Data)
+	if w.state == Silent && heard.After(w.pinged) {
+		w.prompt()
+	}
+	if w.due(w.pings.next) {
+		w.ping()
+	}
+	if w.state == Silent {
+		if w.due(w.pings.began.Add(retention)) {
+			w.close(Abandon)
+		}
+		return
+	}
+	// While packets still arrive, the acknowledgement may be queued behind them. That is no
+	// excuse for ever, because the path may have failed in one direction.
+	wait := max(2*w.timeout(), minProbeInterval+w.timeout())
+	if w.due(w.pings.began.Add(wait + min(max(w.pings.age(heard), 0), 2*wait))) {
+		w.state = Silent
+		w.do(Action{Op: Suspend})
+		if w.keeper != nil {
+			w.keeper.interrupt()
+		}
+	}
+}
+
+func (w *watch) ping() {
+	w.do(Action{Op: Ping})
+	w.pinged, w.arrivals = w.now, 0
+	if w.state != Up {
+		w.pings.advance(w.now, w.probeInterval(w.pings.age(w.now)))
+	}
+}
+
+// prompt pings at once, unless the last such ping cannot have been answered yet.
+func (w *watch) prompt() bool {
+	if w.now.Sub(w.prompted) < w.timeout() {
+		return false
+	}
+	w.prompted = w.now
+	w.ping()
+	return true
+}
+
+// pathChanged handles a hint, from the peer or from the host, that the path is a new one.
+// The ping moves the connection to it, or brings the news that the peer has restarted.
+func (w *watch) pathChanged(fromPeer bool) {
+	if w.prompt() && w.keeper != nil {
+		if fromPeer {
+			w.keeper.bindingLost()
+		}
+		w.keeper.restart()
+	}
+}
+
+func (w *watch) close(op Op) {
+	w.closing = true
+	w.do(Action{Op: op})
+}
+
+const (
+	// Data that arrives within rhythmBurst counts as one arrival. A rhythm is rhythmGaps gaps
+	// in a row that are shorter than rhythmMax. Sparser traffic is left to the keepalive.
+	rhythmBurst = 250 * time.Millisecond
+	rhythmGaps  = 3
+	rhythmMax   = 15 * time.Second
+	// rhythmRest is the least time between two checks, so that they cost about as much as an
+	// idle connection.
+	rhythmRest = time.Minute
+)
+
+// A rhythm notices when regular data stops. An end that only receives has nothing that could
+// go unacknowledged, while its peer, which cannot dial, may be sending in vain. The gaps are
+// estimated like round trips (RFC 6298 section 2).
+type rhythm struct {
+	last, checked   time.Time
+	gaps            int
+	mean, deviation time.Duration
+}
+
+// observe takes the time of the latest data and reports whether that is a new arrival.
+func (r *rhythm) observe(data time.Time) bool {
+	gap := data.Sub(r.last)
+	switch {
+	case gap < rhythmBurst:
+		return false
+	case gap >= rhythmMax:
+		*r = rhythm{last: data, checked: r.checked}
+		return true
+	case r.gaps == 0:
+		r.mean, r.deviation = gap, gap/2
+	default:
+		r.deviation += ((gap - r.mean).Abs() - r.deviation) / 4
+		r.mean += (gap - r.mean) / 8
+	}
+	r.last, r.gaps = data, min(r.gaps+1, rhythmGaps)
+	return true
+}
+
+// overdue returns when missing data calls for a ping, or zero.
+func (r *rhythm) overdue() time.Time {
+	if r.gaps < rhythmGaps || r.checked.After(r.last) {
+		return time.Time{}
+	}
+	return later(r.last.Add(r.mean+max(4*r.deviation, 2*rhythmBurst)), r.checked.Add(rhythmRest))
+}

@@ -1,0 +1,88 @@
+package quicmon
+
+import (
+	"time"
+
+	"github.com/quic-go/quic-go/qlog"
+
+	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/socket"
+)
+
+const (
+	// probesPerTimeout is how many packets quic-go sends when its probe timeout expires
+	// (RFC 9002 section 6.2.4).
+	probesPerTimeout = 2
+	// slowestAnswer is how long the first flight takes to be answered on the worst supported
+	// link: a 10 s round trip, and two full packets each way at 4.8 kbit/s.
+	slowestAnswer = 19 * time.Second
+)
+
+// A gate decides which probe-timeout packets reach the link. It passes them once the packets
+// before them can have been answered, so it does nothing while quic-go's estimate is right.
+type gate struct {
+	metrics   qlog.MetricsUpdated // quic-go's own view of the path.
+	suspended bool                // The peer is silent.
+	passNext  bool                // The next timeout's packets are known to be needed.
+
+	probes   int       // The number of packets still to come for the current timeout.
+	passing  bool      // The verdict on the current timeout.
+	lone     bool      // At most one packet was in flight when the timeout expired.
+	lastSent time.Time // When a packet that elicits an acknowledgement last left.
+	holding  time.Time // When the last packet left before the withholding began, or zero.
+}
+
+// timeout notes a change of quic-go's count of consecutive probe timeouts.
+func (g *gate) timeout(count uint32) {
+	g.probes = 0
+	if count > 0 {
+		g.probes, g.lone = probesPerTimeout, g.metrics.PacketsInFlight <= 1
+	}
+}
+
+// acked notes that an acknowledgement has settled some packets, or all of them.
+func (g *gate) acked(all bool) {
+	g.suspended, g.passNext = false, false
+	if all {
+		g.holding = time.Time{}
+	}
+}
+
+// withholds judges a packet that elicits an acknowledgement. A needed packet always passes.
+func (g *gate) withholds(now time.Time, path estimate.Path, size int, needed bool) bool {
+	if g.probes > 0 {
+		first := g.probes == probesPerTimeout
+		g.probes--
+		if first {
+			g.judge(now, path)
+		}
+		// quic-go repeats a lone packet twice and tracks only the second copy.
+		duplicate := first && g.lone && size > socket.MaxPayload/2
+		if !needed && (!g.passing || duplicate) {
+			return true
+		}
+	}
+	g.lastSent = now
+	return false
+}
+
+func (g *gate) judge(now time.Time, path estimate.Path) {
+	if g.holding.IsZero() {
+		g.holding = g.lastSent
+	}
+	g.passing = g.passNext || !g.suspended && now.Sub(g.holding) >= g.answerTime(path)
+	if g.passing {
+		g.passNext, g.holding = false, time.Time{}
+	}
+}
+
+// answerTime returns how long to wait for an answer before a retransmission is worthwhile.
+func (g *gate) answerTime(path estimate.Path) time.Duration {
+	switch {
+	case path.RTT == 0:
+		return slowestAnswer
+	case g.metrics.MinRTT == 0: // quic-go has no sample, so its timer means nothing.
+		return path.Timeout()
+	}
+	return path.RTT + path.TransmitTime(min(path.InFlight, socket.MaxPayload))
+}

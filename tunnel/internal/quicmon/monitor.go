@@ -1,0 +1,242 @@
+// Package quicmon follows a QUIC connection through quic-go's event stream (qlog). It feeds
+// the path estimator and the byte counter, and it keeps futile retransmissions off the link.
+//
+// quic-go assumes a round trip of 100 ms until it has a sample, and offers no setting for
+// that. On a 10 s path it sends each handshake flight six times before the first can be
+// answered. During an outage it keeps retransmitting full packets. A Monitor recognises
+// these probe-timeout packets and has the socket withhold them. To quic-go and to the peer
+// that is ordinary packet loss.
+package quicmon
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quic-go/quic-go/qlog"
+	"github.com/quic-go/quic-go/qlogwriter"
+
+	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/socket"
+)
+
+// maxReleases is how many released packets may be lost, each after a small packet has crossed,
+// before the path counts as an MTU black hole. A full congestion window leaves no room for the
+// small packets that would give the estimator its evidence.
+const maxReleases = 6
+
+// Events is a set of things that happened on a connection.
+type Events uint8
+
+// The events that a Monitor reports.
+const (
+	Sent     Events = 1 << iota // A packet that must be acknowledged was sent.
+	Received                    // An authentic packet arrived.
+	Advanced                    // It was the first packet, or held more than an acknowledgement.
+	Acked                       // It settled packets in flight.
+	Moved                       // The peer's address changed.
+)
+
+// A Snapshot is the state of a connection at one moment.
+type Snapshot struct {
+	Path estimate.Path
+	// Awaiting is since when an acknowledgement has been outstanding, or zero.
+	Awaiting time.Time
+	// Heard is when the last packet arrived, and Sampled when the round trip was last measured.
+	Heard, Sampled time.Time
+	BlackHole      bool
+}
+
+// A Monitor is the qlog trace of one connection. Its methods are safe for concurrent use.
+type Monitor struct {
+	// Counter classifies the connection's bytes.
+	Counter *socket.QUICCounter
+
+	socket  *socket.UDP
+	headers int // The size of the IP and UDP headers.
+	held    socket.Holder
+
+	mu         sync.Mutex
+	report     func(Events)
+	estimator  estimate.Estimator
+	gate       gate
+	heard      time.Time
+	pinged     time.Time
+	released   time.Time
+	releases   int // This many packets were released since the last acknowledgement.
+	pingQueued bool
+}
+
+// New returns a monitor for a connection on s.
+func New(s *socket.UDP, remote netip.AddrPort) *Monitor {
+	return &Monitor{Counter: s.CountQUIC(remote), socket: s, headers: socket.UDPHeaders(remote.Addr())}
+}
+
+// Report sets the function that receives events. It runs on quic-go's goroutine and must
+// not wait for the connection.
+func (m *Monitor) Report(f func(Events)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.report = f
+}
+
+// Snapshot returns the current state.
+func (m *Monitor) Snapshot() Snapshot {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e := &m.estimator
+	return Snapshot{e.Path(), e.Awaiting(), m.heard, e.Sampled(), e.BlackHole() || m.releases > maxReleases}
+}
+
+// Suspend withholds all retransmissions until the next acknowledgement arrives.
+func (m *Monitor) Suspend() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.gate.suspended = true
+}
+
+// Ping reports whether quic-go would send a datagram frame now, and expects the caller to
+// queue one if so. Otherwise it releases a withheld packet, provided that the peer has been
+// heard since the last call.
+func (m *Monitor) Ping() (possible bool) {
+	m.mu.Lock()
+	possible = !m.blocked()
+	heard := m.heard.After(m.pinged)
+	m.pinged, m.pingQueued = time.Now(), m.pingQueued || possible
+	m.mu.Unlock()
+	if !possible && heard {
+		m.Release()
+	}
+	return possible
+}
+
+// Release restarts a suspended connection whose congestion window is full, on a sign that
+// the path is back. Such a connection cannot send a ping, and quic-go's next retransmission
+// may be a minute away, so the last withheld one is sent instead.
+func (m *Monitor) Release() {
+	m.mu.Lock()
+	now := time.Now()
+	due := m.gate.suspended && m.blocked() && now.Sub(m.released) > time.Duration(m.releases)*m.estimator.Path().Timeout()
+	if due {
+		m.released, m.gate.passNext = now, true
+		m.releases++
+	}
+	m.mu.Unlock()
+	if !due {
+		return
+	}
+	if p, ok := m.socket.Held(&m.held); ok {
+		_ = m.socket.Send(p) // It may be lost like any probe.
+	}
+}
+
+func (m *Monitor) blocked() bool {
+	return m.pingQueued || m.gate.metrics.BytesInFlight >= m.gate.metrics.CongestionWindow
+}
+
+// AddProducer implements qlogwriter.Trace.
+func (m *Monitor) AddProducer() qlogwriter.Recorder { return m }
+
+// Close implements qlogwriter.Recorder. quic-go calls it when the connection has ended.
+func (m *Monitor) Close() error {
+	m.socket.CancelDiversions(&m.held)
+	m.Counter.Close()
+	return nil
+}
+
+// RecordEvent implements qlogwriter.Recorder.
+func (m *Monitor) RecordEvent(event qlogwriter.Event) {
+	var events Events
+	m.mu.Lock()
+	switch e := event.(type) {
+	case qlog.PacketSent:
+		events = m.sent(time.Now(), &e)
+	case qlog.PacketReceived:
+		m.Counter.Received(&e)
+		events = m.received(time.Now(), &e)
+	case qlog.PacketDropped:
+		m.Counter.Dropped(&e)
+	case qlog.MetricsUpdated:
+		m.gate.metrics = e
+	case qlog.PTOCountUpdated:
+		m.gate.timeout(e.PTOCount)
+	case qlog.TupleAssigned:
+		if e.TupleID == "" { // Other tuples are paths that are still being validated.
+			events = Moved
+		}
+	}
+	report := m.report
+	m.mu.Unlock()
+	if events != 0 && report != nil {
+		report(events)
+	}
+}
+
+func (m *Monitor) sent(now time.Time, e *qlog.PacketSent) Events {
+	if e.Tuple != "" || !slices.ContainsFunc(e.Frames, elicitsAck) {
+		m.Counter.Sent(e)
+		return 0
+	}
+	if slices.ContainsFunc(e.Frames, isFrame[qlog.DatagramFrame]) {
+		m.pingQueued = false
+	}
+	p := estimate.Packet{Space: spaceOf(e.Header), Number: int64(e.Header.PacketNumber), Size: e.Raw.Length + m.headers}
+	needed := e.DatagramPayloadChecksum == 0 || slices.ContainsFunc(e.Frames, isFrame[qlog.AckFrame])
+	if p.Withheld = m.gate.withholds(now, m.estimator.Path(), p.Size, needed); p.Withheld {
+		m.socket.Divert(e.DatagramPayloadChecksum, &m.held)
+	} else {
+		m.Counter.Sent(e)
+	}
+	m.estimator.Sent(now, p)
+	return Sent
+}
+
+func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
+	events := Received
+	if m.heard.IsZero() || slices.ContainsFunc(e.Frames, elicitsAck) {
+		events |= Advanced
+	}
+	m.heard = now
+	if m.gate.suspended {
+		m.estimator.Outage(now)
+	}
+	for _, f := range e.Frames {
+		if ack, ok := f.Frame.(*qlog.AckFrame); ok {
+			covers := func(n int64) bool { return ack.AcksPacket(qlog.PacketNumber(n)) }
+			if m.estimator.Acked(now, estimate.Ack{Space: spaceOf(e.Header), Largest: int64(ack.LargestAcked()), Delay: ack.DelayTime, Covers: covers}) {
+				events, m.releases = events|Acked, 0
+				m.gate.acked(m.estimator.Awaiting().IsZero())
+			}
+		}
+	}
+	// A peer that sends again without having acknowledged anything has missed the first flight.
+	if path := m.estimator.Path(); path.RTT == 0 && path.InFlight > 0 && e.Header.PacketType == qlog.PacketTypeInitial {
+		m.gate.passNext = true
+	}
+	return events
+}
+
+func spaceOf(h qlog.PacketHeader) int {
+	switch h.PacketType {
+	case qlog.PacketTypeInitial:
+		return 0
+	case qlog.PacketTypeHandshake:
+		return 1
+	}
+	return 2
+}
+
+func isFrame[F qlog.AckFrame | qlog.DatagramFrame](f qlog.Frame) bool {
+	_, ok := f.Frame.(*F)
+	return ok
+}
+
+// elicitsAck follows RFC 9002 section 2.
+func elicitsAck(f qlog.Frame) bool {
+	switch f.Frame.(type) {
+	case *qlog.AckFrame, *qlog.PaddingFrame, *qlog.ConnectionCloseFrame:
+		return false
+	}
+	return true
+}

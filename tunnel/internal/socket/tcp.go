@@ -1,0 +1,200 @@
+package socket
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+)
+
+// These header sizes, in bytes, are not in the kernel's counters.
+const (
+	tcpHeader     = 20
+	tcpTimestamps = 12 // The padded option of RFC 7323.
+	tcpSACK       = 12 // The padded option of RFC 2018 with one block.
+	tcpSYN        = 40 // A SYN's header with the options that Linux sends.
+)
+
+// MaxSegment is the largest TCP payload that the tunnel sends. It fits a path MTU of 1,200
+// over IPv6, which is too small for QUIC. The kernel detects MTU black holes only if
+// tcp_mtu_probing is on, and full-size segments would save just 1 % of a bulk transfer.
+const MaxSegment = 1200 - 40 - tcpHeader
+
+// A TCP is a counted connection. It reads the kernel's counters on demand and on Close.
+// Options that vary and duplicate payload that arrives are estimated or left out, which
+// makes an error of about 1 % at 5 % loss. Counters that the kernel lacks (before Linux
+// 4.19, and on other systems) are estimated from the reads and writes.
+type TCP struct {
+	TCPConn
+	ledger          *Ledger
+	ip              uint64 // The size of an IP header.
+	bytes, segments [2]atomic.Uint64
+
+	// The ledger's mutex guards the rest.
+	account     *Account // It is the connection's own until the peer is known.
+	counted     TCPInfo
+	established bool
+	closed      bool
+}
+
+// AcceptedTCP starts counting a connection from a listener.
+func (l *Ledger) AcceptedTCP(conn TCPConn) *TCP {
+	c := &TCP{TCPConn: conn, ledger: l, account: new(Account), ip: uint64(ipHeader(IP(conn.RemoteAddr())))}
+	c.counted.Received = 1
+	syn := Volume{Packets: 1, Bytes: c.ip + tcpSYN}.as(Handshakes)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.charge(&c.account.usage, Sent, syn)
+	l.charge(&c.account.usage, Received, syn)
+	return c
+}
+
+// A failedDial is a dial error that knows the bytes that the attempt cost.
+type failedDial struct {
+	error
+	usage Usage
+}
+
+// Unwrap returns the cause.
+func (e *failedDial) Unwrap() error { return e.error }
+
+// DialTCP connects to an address and charges an account, also if the attempt fails.
+func (l *Ledger) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *Account) (*TCP, error) {
+	conn, err := n.DialTCP(ctx, to.String(), MaxSegment)
+	if failed, ok := errors.AsType[*failedDial](err); ok {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for d, v := range failed.usage {
+			l.charge(&a.usage, Direction(d), v.as(Handshakes))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	c := l.AcceptedTCP(conn)
+	c.counted.Sent = 1 // Unlike a listener's, this SYN is in the connection's counters.
+	c.ChargeTo(a)
+	return c, nil
+}
+
+// ChargeTo moves the connection's past and future bytes to an account.
+func (c *TCP) ChargeTo(a *Account) {
+	c.ledger.mu.Lock()
+	defer c.ledger.mu.Unlock()
+	a.usage.add(&c.account.usage)
+	c.account = a
+	if !c.closed {
+		c.ledger.tcp[c] = struct{}{}
+		a.tcp = append(a.tcp, c)
+	}
+}
+
+// Establish ends the part of the connection that counts as a handshake.
+func (c *TCP) Establish() {
+	c.ledger.mu.Lock()
+	defer c.ledger.mu.Unlock()
+	c.settle()
+	c.established = true
+}
+
+// Read implements net.Conn.
+func (c *TCP) Read(b []byte) (int, error) {
+	n, err := c.TCPConn.Read(b)
+	c.moved(Received, n)
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *TCP) Write(b []byte) (int, error) {
+	n, err := c.TCPConn.Write(b)
+	c.moved(Sent, n)
+	return n, err
+}
+
+func (c *TCP) moved(d Direction, n int) {
+	c.bytes[d].Add(uint64(n))
+	c.segments[d].Add(uint64(n+MaxSegment-1) / MaxSegment)
+}
+
+// BytesRead returns how many bytes Read has returned.
+func (c *TCP) BytesRead() uint64 { return c.bytes[Received].Load() }
+
+// Reset closes the connection with a TCP reset, so that the other end notices at once.
+func (c *TCP) Reset() {
+	c.SetLinger(0)
+	c.Close()
+}
+
+// Close counts the remaining bytes and the closing segment.
+func (c *TCP) Close() error {
+	l := c.ledger
+	l.mu.Lock()
+	if !c.closed {
+		if c.settle(); !c.counted.Closed {
+			l.charge(&c.account.usage, Sent, Volume{Packets: 1, Bytes: c.header()}.as(Handshakes))
+		}
+		c.closed = true
+		delete(l.tcp, c)
+		c.account.tcp = slices.DeleteFunc(c.account.tcp, func(o *TCP) bool { return o == c })
+	}
+	l.mu.Unlock()
+	return c.TCPConn.Close()
+}
+
+// counters returns the kernel's counters, with estimates in place of the missing ones.
+func (c *TCP) counters() TCPInfo {
+	i, _ := c.Info()
+	i.DataSent = cmp.Or(i.DataSent, c.segments[Sent].Load()+i.Resent)
+	i.DataReceived = cmp.Or(i.DataReceived, c.segments[Received].Load())
+	i.BytesSent = max(cmp.Or(i.BytesSent, c.bytes[Sent].Load()), c.counted.BytesSent)
+	i.BytesReceived = max(cmp.Or(i.BytesReceived, c.bytes[Received].Load()), c.counted.BytesReceived)
+	// TCP acknowledges at least every second segment (RFC 5681 section 4.2).
+	i.Sent = cmp.Or(i.Sent, 1+i.DataSent+i.DataReceived/2)
+	i.Received = cmp.Or(i.Received, 1+i.DataReceived+i.DataSent/2)
+	return i
+}
+
+// header returns the size of a segment's IP and TCP headers.
+func (c *TCP) header() uint64 {
+	if c.counted.Timestamps {
+		return c.ip + tcpHeader + tcpTimestamps
+	}
+	return c.ip + tcpHeader
+}
+
+// grown returns the increase of a 32-bit counter that may have wrapped.
+func grown(now, before uint64) uint64 { return uint64(max(int32(now-before), 0)) }
+
+// settle charges what has happened since the last call. The caller holds the ledger's mutex.
+func (c *TCP) settle() {
+	if c.closed {
+		return
+	}
+	now, was := c.counters(), c.counted
+	c.counted = now
+	header, resent := c.header(), grown(now.Resent, was.Resent)
+	segments := [2]uint64{grown(now.Sent, was.Sent), grown(now.Received, was.Received)}
+	data := [2]uint64{grown(now.DataSent, was.DataSent), grown(now.DataReceived, was.DataReceived)}
+	payload := [2]uint64{now.BytesSent - was.BytesSent, now.BytesReceived - was.BytesReceived}
+	// Each segment out of order causes a SACK, and each loss is assumed to have caused one.
+	sacks := [2]uint64{grown(now.Disordered, was.Disordered), resent}
+	for d := range Direction(2) {
+		bare := segments[d] - min(data[d], segments[d])
+		acks := min(bare, data[1-d]+1) // The other empty segments are keepalives.
+		if data == [2]uint64{} {
+			acks = 0
+		}
+		options := tcpSACK * min(sacks[d], segments[d])
+		v := Volume{Packets: segments[d], Bytes: header*segments[d] + payload[d] + options}
+		v.Kinds[Acknowledgements], v.Kinds[Keepalives] = header*acks+options, header*(bare-acks)
+		if d == Sent {
+			v.Kinds[Retransmissions] = header*min(resent, data[d]) + now.BytesResent - was.BytesResent
+		}
+		if !c.established {
+			v = v.as(Handshakes)
+		}
+		c.ledger.charge(&c.account.usage, d, v)
+	}
+}

@@ -1,0 +1,58 @@
+package tunnel
+
+import "time"
+
+const (
+	// Lanes that fail at once must not follow each other at the speed of the network. A class
+	// may start paceBurst lanes at once, and then one every paceEvery.
+	paceBurst = 8
+	paceEvery = 500 * time.Millisecond
+
+	// The same limits for the connections that a peer dials, and for the streams on each.
+	inboundBurst = 4 * maxWaiting
+	inboundEvery = 100 * time.Millisecond
+
+	// After a declined lane the pause doubles between these limits, because the ends will not
+	// understand each other until one of them is upgraded.
+	declineMin = time.Second
+	declineMax = 30 * time.Second
+)
+
+// A pacer spaces the lanes of one class with a token bucket.
+type pacer struct {
+	last     time.Time     // When the last lane started.
+	full     time.Time     // When the bucket will be full again.
+	declined bool          // The last lane was declined.
+	pause    time.Duration // The pause after a declined lane.
+}
+
+// allowed returns when the next lane may be taken from the other end.
+func (p *pacer) allowed() time.Time { return p.full.Add(-(paceBurst - 1) * paceEvery) }
+
+// ready returns when this end may open the next lane.
+func (p *pacer) ready() time.Time { return later(p.allowed(), p.last.Add(p.pause)) }
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// started notes that a lane starts.
+func (p *pacer) started(now time.Time) {
+	p.full = later(p.full, now).Add(paceEvery)
+	if !p.declined {
+		p.pause = 0
+	}
+	p.last, p.declined = now, false
+}
+
+// decline notes that the last lane was declined.
+func (p *pacer) decline() {
+	p.declined = true
+	p.pause = min(max(2*p.pause, declineMin), declineMax)
+}
+
+// hurry forgets what was declined: the other end may be another one now.
+func (p *pacer) hurry() { p.declined, p.pause = false, 0 }

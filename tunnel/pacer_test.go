@@ -1,0 +1,103 @@
+package tunnel
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPacer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pacer
+		take := func(n int, life time.Duration) (waited time.Duration) {
+			for range n {
+				d := max(time.Until(p.ready()), 0)
+				time.Sleep(d)
+				waited += d
+				p.started(time.Now())
+				time.Sleep(life)
+			}
+			return waited
+		}
+		if d := take(100, paceEvery) + take(1, time.Hour) + take(paceBurst, 0); d != 0 {
+			t.Errorf("lanes that last, and a burst, waited for %v", d)
+		}
+		if d := take(10, 0); d != 10*paceEvery {
+			t.Errorf("10 more waited for %v", d)
+		}
+	})
+}
+
+// A peer that does not pace itself is paced by the end that listens.
+func TestListenerPacesEpochs(t *testing.T) {
+	eachCarrier(t, func(t *testing.T, c []Carrier) {
+		t.Parallel()
+		p := newPair(t, c, nil)
+		begin := time.Now()
+		for range paceBurst + 2 {
+			p.toB.mu.Lock()
+			p.toB.classes[ClassMessages].pace = pacer{}
+			p.toB.mu.Unlock()
+			p.lanes(t, ClassMessages)
+		}
+		if took := time.Since(begin); took < 2*paceEvery {
+			t.Errorf("%d epochs in %v", paceBurst+2, took)
+		}
+	})
+}
+
+func TestListenerPacesConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newKey(t).Fingerprint()
+		tun := newTunnel(t, Config{Key: newKey(t), Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{f}, Endpoint: "127.0.0.1:9"}}})
+		p, c := tun.Peer("a"), &fakeConn{connInfo: connInfo{keys: keys{tun.Fingerprint(), f}}}
+		for _, want := range []int{inboundBurst, 10} {
+			taken := 0
+			for range 2 * inboundBurst {
+				if p.expect(c) == nil {
+					taken++
+				}
+				p.event(p.ctx, func(time.Time) { p.forget(c, nil) })
+			}
+			if taken != want {
+				t.Errorf("%d taken, want %d", taken, want)
+			}
+			time.Sleep(10 * inboundEvery)
+		}
+	})
+}
+
+// What the ends do not agree on is tried again ever later, and at once where
+// something may have changed.
+func TestPacerDeclines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pacer
+		wait := func() time.Duration {
+			d := max(time.Until(p.ready()), 0)
+			time.Sleep(d)
+			p.started(time.Now())
+			return d
+		}
+		wait()
+		for i, want := range []time.Duration{1, 2, 4, 8, 16, 30, 30} {
+			p.decline()
+			if got := wait(); got != want*time.Second {
+				t.Errorf("wait %d: %v", i, got)
+			}
+		}
+		p.decline()
+		p.hurry()
+		if got := wait(); got != 0 {
+			t.Errorf("with a new connection: %v", got)
+		}
+		p.decline()
+		wait()
+		if got := wait(); got > declineMin { // the one before was taken
+			t.Errorf("after agreement: %v", got)
+		}
+		p.decline()
+		if got := wait(); got != declineMin {
+			t.Errorf("anew: %v", got)
+		}
+	})
+}

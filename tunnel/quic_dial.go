@@ -1,0 +1,146 @@
+package tunnel
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"sheaf/tunnel/internal/datagram"
+	"sheaf/tunnel/internal/quicmon"
+	"sheaf/tunnel/internal/socket"
+)
+
+// openUDP opens a socket whose bytes count for the peer.
+func (p *Peer) openUDP(to netip.AddrPort, receive func(b, oob []byte, from netip.AddrPort)) (*socket.UDP, error) {
+	t := p.t
+	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{Ledger: t.ledger, Account: &p.account, Repeat: t.cfg.Repeat, Receive: receive})
+}
+
+// A quicSocket is the socket of a connection that this end dials. Each handshake gets its own,
+// because a new port escapes stale NAT state, and a lone connection needs only short IDs.
+type quicSocket struct {
+	*socket.UDP
+	peer *Peer
+	to   netip.AddrPort
+	conn atomic.Pointer[quicConn] // It is nil during the handshake.
+	// release lets the socket close once its connection has ended.
+	release context.CancelFunc
+}
+
+func (s *quicSocket) keepalive() { s.Signal(netip.Addr{}, s.to, socket.Keepalive) }
+
+// receive handles a packet that is not QUIC.
+func (s *quicSocket) receive(b, _ []byte, from netip.AddrPort) {
+	p, c := s.peer, s.conn.Load()
+	switch {
+	case c == nil || from != s.to:
+	case b[0] <= datagram.MaxFlags:
+		c.receiveDatagram(b)
+	case b[0] == socket.EchoReply:
+		c.monitor.Release()
+	case b[0] == socket.Notify && len(b) == 1:
+		c.monitor.Release()
+		p.event(p.ctx, func(now time.Time) { p.machine.Notified(now, p.t.cfg.transport(QUIC)) })
+	}
+}
+
+// dialQUIC returns a connection once the listener has accepted this end's key.
+func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) (_ connection, err error) {
+	s := &quicSocket{peer: p, to: to}
+	if s.UDP, err = p.openUDP(to, s.receive); err != nil {
+		return nil, err
+	}
+	transport := &quic.Transport{Conn: s.UDP, ConnectionIDGenerator: &connectionIDs{first: uint16(rand.Uint32())}}
+	closeSocket := func() {
+		transport.Close()
+		s.Close()
+	}
+	monitor := quicmon.New(s.UDP, to)
+	monitor.Report(func(events quicmon.Events) {
+		if events&quicmon.Advanced != 0 {
+			s.Establish()
+			progress()
+		}
+	})
+	conf := quicConfig(monitor)
+	conf.MaxIncomingUniStreams = 1
+	conf.TokenStore = p.dialer.tokens
+	conf.KeepAlivePeriod = idleTimeout
+	info := connInfo{peer: p, carrier: QUIC, dialed: true}
+	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), p.dialer.tlsConfig(&info.keys), conf)
+	if err != nil {
+		closeSocket()
+		return nil, err
+	}
+	c := newQUICConn(info, conn, s.UDP)
+	if err := readWelcome(ctx, conn); err != nil {
+		c.close(cmp.Or(reasonOf(err), ReasonProtocol))
+		closeSocket()
+		return nil, err
+	}
+	held, release := context.WithCancel(p.ctx)
+	c.own, s.release = s, release
+	s.conn.Store(c)
+	monitor.Report(c.report)
+	p.t.wg.Go(func() {
+		defer closeSocket()
+		defer release()
+		<-conn.Context().Done()
+		c.ended()
+		p.event(held, func(time.Time) {
+			if p.dialer.home != s {
+				release()
+			}
+		})
+		<-held.Done()
+	})
+	return c, nil
+}
+
+// readWelcome reads the listener's version byte. See quicConn.acceptLanes.
+func readWelcome(ctx context.Context, conn *quic.Conn) error {
+	s, err := conn.AcceptUniStream(ctx)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { s.SetReadDeadline(time.Now()) })()
+	b, err := io.ReadAll(io.LimitReader(s, 2))
+	if err != nil {
+		return err
+	}
+	if len(b) == 0 {
+		return fmt.Errorf("%w: it sent no version", ErrProtocol)
+	}
+	return checkVersion(b[0])
+}
+
+// connectionIDs issues two-byte IDs for a socket with one connection. The peer puts one into
+// every packet, and an empty ID would hide stateless resets from quic-go.
+type connectionIDs struct {
+	first  uint16
+	issued atomic.Uint32
+}
+
+// GenerateConnectionID implements [quic.ConnectionIDGenerator]. An ID must not be issued twice
+// (RFC 9000 section 5.1). They run out after about 650 million packets, and the error then
+// ends the connection, which is dialed again.
+func (g *connectionIDs) GenerateConnectionID() (quic.ConnectionID, error) {
+	n := g.issued.Add(1)
+	if n > 1<<16 {
+		return quic.ConnectionID{}, errors.New("all connection IDs have been used")
+	}
+	return quic.ConnectionIDFromBytes(binary.BigEndian.AppendUint16(nil, g.first+uint16(n))), nil
+}
+
+// ConnectionIDLen implements [quic.ConnectionIDGenerator].
+func (g *connectionIDs) ConnectionIDLen() int { return 2 }

@@ -1,0 +1,109 @@
+package tunnel
+
+import (
+	"net"
+	"time"
+
+	"sheaf/tunnel/internal/liveness"
+)
+
+// State is the state of the link to a peer.
+type State string
+
+// The states of a link.
+const (
+	StateDown       State = "down"       // There is no connection.
+	StateConnecting State = "connecting" // A handshake is in progress.
+	StateUp         State = "up"         // The peer answers.
+	StateSilent     State = "silent"     // The connection is kept, but the peer does not answer.
+	StateRefused    State = "refused"    // The last handshake was refused.
+)
+
+var states = [...]State{
+	liveness.Down: StateDown, liveness.Connecting: StateConnecting, liveness.Refused: StateRefused,
+	liveness.Up: StateUp, liveness.Suspect: StateUp, liveness.Silent: StateSilent,
+}
+
+// PeerStatus is a snapshot of the link to a peer.
+type PeerStatus struct {
+	// Fingerprint is the key in use or, without a connection, the first configured one.
+	Fingerprint Fingerprint
+	Endpoint    string
+	// Connected reports that there is a connection and that the peer answers on it.
+	Connected bool
+	// Since is when Connected last changed, or zero.
+	Since time.Time
+	// Carrier, Remote, Dialed and RTT describe the connection, also while it is silent.
+	Carrier Carrier
+	Remote  net.Addr
+	Dialed  bool
+	RTT     time.Duration
+	// Attempts counts the failures since the peer was last connected.
+	Attempts int
+	// LastError is why the peer was last unreachable. It remains after reconnecting.
+	LastError error
+	// NotPreferred says why Carrier is not the first of Config.Carriers.
+	NotPreferred string
+
+	State State
+	Path  Path
+	// NextAttempt is the time of the next probe or handshake, or zero if none is planned.
+	NextAttempt time.Time
+}
+
+// Status returns the current state of the link.
+func (p *Peer) Status() PeerStatus {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	cfg, j := p.cfg.Load(), &p.journal
+	s := PeerStatus{
+		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
+		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
+		State: states[p.machine.State()], NextAttempt: p.machine.NextAttempt(),
+	}
+	if c := p.conns.first(); c != nil {
+		i := c.info()
+		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
+		s.Path = p.pathOf(c)
+		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
+	}
+	return s
+}
+
+// Path returns the current estimates for the path to the peer, or zero without a connection.
+func (p *Peer) Path() Path { return p.Status().Path }
+
+// LatestRTT returns the last round-trip sample over QUIC, and the kernel's smoothed value
+// over TCP. It is 0 if unknown.
+func (p *Peer) LatestRTT() time.Duration { return p.Path().LatestRTT }
+
+func (p *Peer) pathOf(c connection) Path {
+	path := c.path()
+	path.Silent = p.silent.Load()
+	return path
+}
+
+// Usage returns the link bytes of all connections and attempts with the peer.
+func (p *Peer) Usage() Usage { return p.t.ledger.Usage(&p.account) }
+
+// Total returns the link bytes since the tunnel started, including those of removed peers
+// and unauthenticated clients. It asks the kernel about each TCP connection.
+func (t *Tunnel) Total() (sent, received uint64) { return t.ledger.Total() }
+
+// Refused returns how many incoming connections were refused.
+func (t *Tunnel) Refused() uint64 { return t.refusals.Count() }
+
+// LastUnknown returns the last connection that was refused for its key, or zero.
+func (t *Tunnel) LastUnknown() RefusedCall { return t.refusals.LastUnknown() }
+
+// Calls returns the counts of incoming handshakes by transport, or nil without a listener.
+func (t *Tunnel) Calls() map[string]CallStats {
+	if t.cfg.Listen == "" {
+		return nil
+	}
+	all := map[string]CallStats{}
+	for c, table := range t.handshakes {
+		all[c.String()] = table.Stats()
+	}
+	return all
+}

@@ -1,0 +1,175 @@
+package tunnel
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"sheaf/tunnel/internal/liveness"
+)
+
+// pollInterval is how often a busy connection is observed. Waking the supervisor for every
+// packet would cost more CPU time than the packet itself.
+const pollInterval = 250 * time.Millisecond
+
+// activity carries signs of traffic from the data path to the supervisor without a lock.
+type activity struct {
+	woken chan struct{}
+	busy  atomic.Bool // There has been traffic since the last poll.
+	start time.Time
+	data  atomic.Int64 // When lane data last arrived, in nanoseconds since start.
+}
+
+func (a *activity) init() { a.woken, a.start = make(chan struct{}, 1), time.Now() }
+
+// wake makes the supervisor step the state machine.
+func (a *activity) wake() { notify(a.woken) }
+
+// traffic wakes the supervisor unless a poll is already pending.
+func (a *activity) traffic() {
+	if !a.busy.Load() && !a.busy.Swap(true) {
+		a.wake()
+	}
+}
+
+// dataArrived notes that a lane has received data.
+func (a *activity) dataArrived() {
+	a.data.Store(int64(time.Since(a.start)))
+	a.traffic()
+}
+
+// notify puts a token into c if there is room.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// supervise runs the peer's state machine until the peer is closed.
+func (p *Peer) supervise() {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var poll <-chan time.Time
+	for {
+		select {
+		case <-p.ctx.Done():
+			return
+		case <-p.activity.woken:
+		case <-timer.C:
+		case <-poll:
+			poll = nil
+			p.activity.busy.Store(false)
+		}
+		if deadline := p.step(); deadline.IsZero() {
+			timer.Stop()
+		} else {
+			timer.Reset(time.Until(deadline))
+		}
+		if poll == nil && p.activity.busy.Load() {
+			poll = time.After(pollInterval)
+		}
+	}
+}
+
+// step gives the state machine an observation and carries out its actions.
+func (p *Peer) step() (deadline time.Time) {
+	p.mu.Lock()
+	o := p.conns.observe()
+	o.CanDial, o.Data = p.dialer.endpoint != nil, p.activity.start.Add(time.Duration(p.activity.data.Load()))
+	_, o.Wanted = p.wanted()
+	actions, deadline := p.machine.Step(time.Now(), o)
+	p.setSilent(p.machine.State() == liveness.Silent)
+	actions = slices.DeleteFunc(actions, p.dialer.act)
+	conns := p.conns.all()
+	p.mu.Unlock()
+
+	for _, a := range actions {
+		if a.Op == liveness.Notify && p.t.udp != nil {
+			p.t.udp.notify(p, p.t.book.Get(p.name))
+		}
+		for _, c := range conns {
+			switch a.Op {
+			case liveness.Abandon:
+				p.drop(c, &ResetError{Reason: ReasonLost})
+			case liveness.LeavePath:
+				p.drop(c, &ResetError{Reason: ReasonPath})
+			default:
+				c.act(a)
+			}
+		}
+	}
+	return deadline
+}
+
+// wanted returns a class that is waiting for a connection. The caller holds mu.
+func (p *Peer) wanted() (Class, bool) {
+	for class, s := range p.classes {
+		// Over TCP each lane is a connection, so the pacing of lanes applies to dialing.
+		paced := p.dialer.worked != QUIC && time.Now().Before(s.pace.ready())
+		if s.waiters > 0 && p.conns.byClass[class] == nil && !paced {
+			return Class(class), true
+		}
+	}
+	return ClassMessages, false
+}
+
+// setSilent records whether the connected peer has stopped answering. The caller holds mu.
+func (p *Peer) setSilent(silent bool) {
+	if p.silent.Swap(silent) == silent {
+		return
+	}
+	if silent {
+		p.journal.down(ReasonLost)
+		p.t.cfg.Logger.Info("peer is not answering; keeping the connection and probing", "peer", p.name)
+	} else {
+		p.t.cfg.Logger.Info("peer is answering again", "peer", p.name, "silent_for", time.Since(p.journal.since).Round(time.Millisecond))
+		p.journal.up(p.conns.first().info().carrier)
+	}
+	p.notifyLanes()
+}
+
+func (p *Peer) notifyLanes() {
+	for _, c := range p.pathChanged {
+		notify(c)
+	}
+}
+
+// event runs f under mu and then has the state machine stepped. It does nothing once ctx has
+// ended, so the results of cancelled work are discarded.
+func (p *Peer) event(ctx context.Context, f func(now time.Time)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ctx.Err() == nil {
+		f(time.Now())
+		p.activity.wake()
+	}
+}
+
+// drop ends a connection.
+func (p *Peer) drop(c connection, why *ResetError) {
+	p.event(p.ctx, func(time.Time) { p.disconnect(c, why) })
+}
+
+// Wake reports that hosts have traffic for a peer that is silent or down. The peer is probed
+// at once, within a rate limit. Wake is cheap enough to be called for each packet.
+func (p *Peer) Wake() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.machine.Wake(time.Now()) {
+		p.activity.wake()
+	}
+}
+
+// NetworkChanged reports that the host's addresses or routes may have changed. Each peer to
+// which the host now has a new route or source address is probed at once.
+func (t *Tunnel) NetworkChanged() {
+	for _, p := range t.peers.All() {
+		p.event(p.ctx, func(now time.Time) {
+			if p.dialer.sourceChanged(p.conns.first()) {
+				p.machine.RouteChanged(now)
+			}
+		})
+	}
+}
