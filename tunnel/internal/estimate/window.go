@@ -13,7 +13,7 @@ const (
 	// busy while an acknowledgement is delayed.
 	targetDelay = maxAckDelay
 	// cautionRounds is how many round trips without a queue restore exponential growth.
-	cautionRounds = 4
+	cautionRounds = 6
 	// drainInterval is the least number of round trips between two drains.
 	drainInterval = 8
 	// drainRounds limits a drain. Sparse traffic ignores the window and can keep the path
@@ -38,7 +38,8 @@ type window struct {
 	jitter   time.Duration    // jitter is the mean difference between unloaded round trips.
 	unloaded [2]time.Duration // unloaded is the latest of them, for small and large packets.
 
-	bestRate   float64 // bestRate is the highest recent throughput in bytes per second.
+	rate       float64 // rate is the smoothed throughput in bytes per second.
+	bestRate   float64 // bestRate is its highest recent value.
 	draining   bool
 	sinceDrain int // sinceDrain counts rounds since the last drain began.
 }
@@ -83,19 +84,26 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	}
 }
 
+// noise returns how far jitter alone can move a round trip from the base.
+func (w *window) noise() time.Duration { return 3 * w.jitter }
+
 // rebase records a round trip that had no queue of our own in it.
 func (w *window) rebase(rtt time.Duration, size int) {
 	previous := &w.unloaded[min(size/smallPacket, 1)]
 	if *previous > 0 {
 		w.jitter += (min((rtt-*previous).Abs(), rtt, *previous) - w.jitter) / 4
 	}
-	*previous, w.base, w.draining = rtt, rtt, false
+	step := rtt - w.base
+	if step.Abs() < w.noise() {
+		step /= 4
+	}
+	*previous, w.base, w.draining = rtt, w.base+step, false
 }
 
 // adjust resizes the window at the end of a round.
 func (w *window) adjust(r round, length time.Duration) {
 	mean := r.sum / time.Duration(r.samples)
-	w.base = min(w.base, mean)
+	w.base = min(w.base, mean+w.noise())
 	w.sinceDrain++
 	if w.draining && w.sinceDrain > drainRounds {
 		w.base, w.draining = r.least, false
@@ -104,22 +112,26 @@ func (w *window) adjust(r round, length time.Duration) {
 	if w.draining || r.peak < w.size/2 || !w.tested && r.peak < w.size {
 		return // A window that was not used has not been tested (RFC 7661).
 	}
-	used, rate := float64(min(w.size, r.peak)), float64(r.bytes)/max(length, mean).Seconds()
-	w.tested, w.bestRate = true, max(w.bestRate, rate)
-	target := max(targetDelay, 2*w.jitter)
+	used := float64(min(w.size, r.peak))
+	w.rate += (float64(r.bytes)/max(length, mean).Seconds() - w.rate) / 4
+	w.tested, w.bestRate = true, max(w.bestRate, w.rate)
+	target := max(targetDelay, w.noise())
 	delay := mean
 	if w.caution == 0 || w.sinceDrain < drainInterval/2 {
 		delay = r.least // A window that opens quickly sends a burst, which queues briefly on any link.
 	}
 	if delay < w.base+target/2 {
 		w.caution = max(w.caution-1, 0)
-		w.size = min(max(w.size, int(used+used/float64(int(1)<<w.caution))), maxWindow)
+		w.size = min(max(w.size, int(used+max(used/float64(int(1)<<w.caution), fullPacket/2))), maxWindow)
 		return
 	}
 	w.caution = cautionRounds
 	scale := min(float64(w.base+target)/float64(delay), 2)
-	w.size = min(max(int(used*scale)+fullPacket/2, fullPacket), maxWindow)
-	if rate < w.bestRate*3/4 && w.sinceDrain >= drainInterval {
+	// A change shows only in the round after next, so full steps would oscillate. A large
+	// excess is still removed at once.
+	scale = min((1+scale)/2, 1.25*scale)
+	w.size = min(max(int(used*scale)+fullPacket/4, fullPacket), maxWindow)
+	if w.rate < w.bestRate*3/4 && delay > w.base+target && w.sinceDrain >= drainInterval {
 		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
 	}
 }
