@@ -114,6 +114,7 @@ func pageNumbers(g *gateway) (want []string) {
 	}
 	s := g.mustStatus()
 	p := s.Peers[0]
+	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
 	want = append(want, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
 	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
 		copies(`saved today: #, #; this month: #, #`, "Today $1 $2", "This month $3 $4")
@@ -121,7 +122,6 @@ func pageNumbers(g *gateway) (want []string) {
 	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "Spent this month $1 $2 $3")
 	copies(`# encrypted, # verbatim, # unique`, "Encrypted $1", "Verbatim $2", "Unique $3")
 	copies(`PUBLISH (plant/7/temperature) (\S+) # # # (\S+ less)`, "$1 mqtt PUBLISH $2 $3 $4 $6")
-	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
 	for _, d := range p.Devices {
 		if d.Packets < 1000 && d.Bytes >= 1000 {
 			want = append(want, fmt.Sprintf("%v %d %.1f kB", d.Address, d.Packets, float64(d.Bytes)/1000))

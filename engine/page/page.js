@@ -1,6 +1,7 @@
 
 const pollInterval = 2000; // Both times are in milliseconds.
 const requestTimeout = 60000; // The page may be viewed over the slow link itself.
+const minRatioBytes = 10000; // This is the threshold of "sheaf status".
 
 // Numbers are written as "sheaf status" writes them. Go rounds an exact half to even.
 
@@ -125,8 +126,9 @@ function showTraffic(s, p) {
   for (const [why, n] of Object.entries(p.unsaved)) {
     put({ [why]: [size(n), n && `${fixed(100 * n / p.sent.bytes, 1)}% of all sent`] });
   }
-  // Each topic bears its share of the transport overhead, as in "sheaf status" and "sheaf replay".
-  const overhead = p.sent.bytes_frames ? (p.sent.bytes_wire - p.sent.link.handshakes) / p.sent.bytes_frames : 1;
+  // Each topic bears its share of framing and transport overhead, as in "sheaf status" and "sheaf replay".
+  const content = p.lanes.reduce((n, l) => n - (l.where?.frames?.bytes_out ?? 0), p.sent.bytes_frames);
+  const overhead = content > 0 ? (p.sent.bytes_wire - p.sent.link.handshakes) / content : 1;
   table("events", (s.events ?? []).map(e => [[e.event, `${e.protocol} ${e.message}`], number(e.messages),
     size(e.bytes_in), size(e.bytes_out * overhead), ratio(e.bytes_in, e.bytes_out * overhead)]));
   table("devices", (p.devices ?? []).map(d => [d.address ?? "all others", number(d.packets), size(d.bytes)]));
@@ -186,7 +188,7 @@ function showHistory(s) {
   const latest = series => series.length ? size(series.at(-1)) + "/s" : "";
   $("ratio").classList.toggle("gain", plain > link);
   put({
-    ratio: plain ? ratio(plain, link) : "No traffic",
+    ratio: Math.max(plain, link) < minRatioBytes ? ["-", "too little traffic so far"] : ratio(plain, link),
     "total-plain": size(plain),
     "total-note": `all peers, in the ${lasting(s.uptime_ns / 1e6)} since start-up`,
     "total-link": size(link),

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"sheaf/engine/aggregate"
 	"sheaf/parsers"
 )
 
@@ -82,7 +83,9 @@ func (r *Replay) rows() []Row {
 	reg := r.registry()
 	for d := range r.ways {
 		w := r.Way(Direction(d))
-		factor := float64(w.BytesWire) / float64(max(w.BytesFrames, 1))
+		// Framing and transport overhead are shared in proportion to the encoded bytes.
+		content := float64(w.BytesFrames) - r.Stats(Direction(d)).Out[aggregate.PartFrames]
+		factor := float64(w.BytesWire) / max(content, 1)
 		for key, s := range r.Stats(Direction(d)).Messages {
 			rows = append(rows, Row{
 				Direction: Direction(d), Protocol: reg.Name(key.Protocol),

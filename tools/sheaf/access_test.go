@@ -103,7 +103,7 @@ func TestControlSocketRejectsOtherUsers(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	started(t, p.Clients)
 	giveAway(t, p.Control)
-	refusedWith(t, "user 0 answers", "status", "--control", p.Control)
+	refusedWith(t, "user 0 is listening", "status", "--control", p.Control)
 
 	// The other user can connect now, and gets no answer.
 	dir := filepath.Dir(p.Control)

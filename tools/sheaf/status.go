@@ -42,7 +42,8 @@ time of the next attempt. Several peers appear as a table; name a PEER to see on
 
 A ratio compares the original IP packets ("without sheaf") with the tunnel's IP packets
 ("with sheaf"), including transport headers, ACKs and keepalives. Tunnel set-up is
-shown separately. The ratio of a topic includes its share of the transport overhead.
+shown separately. The ratio of a topic includes its share of this overhead, but not
+the ACKs that hosts send in reply.
 
 --verbose adds tables by direction, lane, message type, topic and device. Lanes,
 message types and topics cover what this gateway sent; ask the other gateway for the
@@ -149,6 +150,8 @@ func asked(err error, control string) error {
 		return fmt.Errorf("%w; start one with \"sheaf up\", or name its socket with --control PATH", err)
 	case errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("%w; try sudo", err)
+	case errors.Is(err, engine.ErrControl):
+		return err // The error already names the socket.
 	}
 	return fmt.Errorf("control socket %s: %w", control, err)
 }

@@ -138,7 +138,7 @@ func TestUpRefuses(t *testing.T) {
 		{"MTU of 5", "", device("address = [\"10.99.0.1/24\"]\nmtu = 5\n"), []string{"mtu = 5", "576"}},
 		{"MTU for IPv6", "", device("address = [\"fd99::1/64\"]\nmtu = 1000\n"), []string{"mtu = 1000", "1280"}},
 		{"long name", "", device("address = [\"10.99.0.1/24\"]\nname = \"abcdefghijklmnop\"\n"), []string{"abcdefghijklmnop", "at most 15"}},
-		{"busy name", "", device("address = [\"10.99.0.1/24\"]\nname = \"lo\"\n"), []string{"device lo", "choose another name"}},
+		{"busy name", "", device("address = [\"10.99.0.1/24\"]\nname = \"lo\"\n"), []string{"interface lo", "choose another name"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			path := test.path

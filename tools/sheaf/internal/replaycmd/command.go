@@ -63,7 +63,8 @@ captured on several interfaces counts once.
 "Without sheaf" counts the original IP packets. "With sheaf" counts the tunnel's IP
 packets, including transport headers, ACKs and keepalives, but not tunnel set-up.
 "Per message" divides by the messages that have a topic or a payload. The bytes of
-ACKs and pings are included, but they do not count as messages.
+ACKs and pings are included, but they do not count as messages. The row of a topic
+includes its share of the overhead, but not the ACKs that hosts send in reply.
 
 TLS is decrypted if the capture includes the ClientHello and the session keys are
 known, either from --keylog or from a pcapng Decryption Secrets Block.

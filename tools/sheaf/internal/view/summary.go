@@ -107,12 +107,20 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 	writeField(w, "peers", fmt.Sprintf("%d of %d up", up, len(peers)))
 }
 
+// minRatioBytes is how much traffic, with or without sheaf, the summary needs for a ratio. The first
+// few packets have nothing to be merged with, so their ratio does not predict the savings.
+const minRatioBytes = 10_000
+
 // writeTotals writes the savings of the selected peers, whose sum is all, and the gateway's totals.
 func writeTotals(w io.Writer, s *engine.Status, all *engine.PeerStatus, rates *interval) {
 	both := bothWays(all)
 	writeField(w, "without sheaf", display.Size(float64(both.Bytes)))
 	writeField(w, "with sheaf", display.Size(float64(linkBytes(both))))
-	writeField(w, "ratio", ratio(both))
+	if max(both.Bytes, linkBytes(both)) < minRatioBytes {
+		writeField(w, "ratio", "too little traffic so far")
+	} else {
+		writeField(w, "ratio", ratio(both))
+	}
 	writeField(w, "tunnel set-up", display.Size(float64(both.Link.Handshakes))+" (not included above)")
 	if before := rates.earlier(all); before != nil {
 		writeField(w, "now", rates.describe(both, bothWays(before)))

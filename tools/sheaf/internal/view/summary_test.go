@@ -19,11 +19,11 @@ func summary(peers ...engine.PeerStatus) string {
 func TestSummaryExcludesSetupFromRatio(t *testing.T) {
 	text := summary(engine.PeerStatus{
 		Name: "hub", Up: true, Carrier: "quic", Remote: "192.0.2.1:4747", RTT: 10 * time.Second, Loss: 0.1,
-		Sent:     engine.Traffic{Bytes: 600, BytesWire: 12_300, Link: engine.LinkBytes{Handshakes: 12_000}},
+		Sent:     engine.Traffic{Bytes: 9600, BytesWire: 12_300, Link: engine.LinkBytes{Handshakes: 12_000}},
 		Received: engine.Traffic{Bytes: 400, BytesWire: 10_200, Link: engine.LinkBytes{Handshakes: 10_000}},
 	})
 	clitest.WantWords(t, text, "state up", "transport quic", "round trip 10000.0 ms, loss 10.0%",
-		"without sheaf 1.0 kB with sheaf 500 B ratio 2.0x less tunnel set-up 22.0 kB")
+		"without sheaf 10.0 kB with sheaf 500 B ratio 20x less tunnel set-up 22.0 kB")
 	if n := strings.Count(text, "\n"); n > 10 {
 		t.Errorf("the summary has %d lines:\n%s", n, text)
 	}
@@ -42,13 +42,22 @@ func TestSummaryOfDownPeer(t *testing.T) {
 // A topic that makes up all the traffic must have the same ratio as the total.
 func TestTopicRatioIncludesOverhead(t *testing.T) {
 	s := &engine.Status{Peers: []engine.PeerStatus{{
-		Name:  "hub",
-		Sent:  engine.Traffic{Bytes: 81_000, BytesFrames: 100, BytesWire: 9519, Link: engine.LinkBytes{Handshakes: 9000}},
-		Lanes: []engine.LaneStatus{{Events: []engine.EventStatus{{Event: "alarms", Messages: 1, BytesIn: 81_000, BytesOut: 100}}}},
+		Name: "hub",
+		Sent: engine.Traffic{Bytes: 81_000, BytesFrames: 150, BytesWire: 9519, Link: engine.LinkBytes{Handshakes: 9000}},
+		Lanes: []engine.LaneStatus{{
+			Where:  map[string]engine.WhereTotal{"frames": {BytesOut: 50}},
+			Events: []engine.EventStatus{{Event: "alarms", Messages: 1, BytesIn: 81_000, BytesOut: 100}},
+		}},
 	}}}
 	for range 2 { // Rendering must not change the status.
 		var out strings.Builder
 		WriteStatus(&out, s, nil, optionsWithTopics(1))
 		clitest.WantWords(t, out.String(), "ratio 156x less", "alarms 1 81.0 kB 519 B 519.0 B 156x less")
+	}
+}
+
+func TestSummaryWaitsForEnoughTraffic(t *testing.T) {
+	for link, want := range map[uint64]string{minRatioBytes - 1: "too little traffic", minRatioBytes: "10x more"} {
+		clitest.WantWords(t, summary(engine.PeerStatus{Sent: engine.Traffic{Bytes: 1000, BytesWire: link}}), "ratio "+want)
 	}
 }

@@ -61,7 +61,7 @@ func WriteTLS(w io.Writer, suites map[string]uint64, rows ...TLSRow) {
 		if len(reasons) == 0 {
 			heading = append(heading, "\tnot decrypted: "+name)
 		} else {
-			heading = append(heading, "\tratio"+name)
+			heading = append(heading, "\t"+name)
 		}
 		reasons = append(reasons, name)
 	}

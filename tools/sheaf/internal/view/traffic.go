@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/aggregate"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -17,13 +18,14 @@ func linkBytes(t engine.Traffic) uint64 { return t.BytesWire - min(t.Link.Handsh
 // ratio formats the savings ratio of some traffic.
 func ratio(t engine.Traffic) string { return display.Ratio(float64(t.Bytes), float64(linkBytes(t))) }
 
-// addOverhead charges each topic its share of the peer's transport overhead, as replay does.
+// addOverhead charges each topic its share of framing and transport overhead, as replay does.
 // It replaces the slices that it changes, so p may be a shallow copy.
 func addOverhead(p *engine.PeerStatus) {
-	if p.Sent.BytesFrames == 0 {
+	content := float64(p.Sent.BytesFrames) - sumLanes(p).where[aggregate.PartFrames.String()].BytesOut
+	if content <= 0 {
 		return
 	}
-	factor := float64(linkBytes(p.Sent)) / float64(p.Sent.BytesFrames)
+	factor := float64(linkBytes(p.Sent)) / content
 	p.Lanes = slices.Clone(p.Lanes)
 	for i := range p.Lanes {
 		l := &p.Lanes[i]
