@@ -5,6 +5,7 @@ import (
 
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/status"
@@ -104,6 +105,19 @@ func ParseConfig(b []byte) (*Config, error) { return config.Parse(b) }
 
 // Locate adds the file name and line number to an error from [Config.Inspect].
 func Locate(path string, err error) error { return config.Locate(path, err) }
+
+// SaveRoute adds a route to its peer's allowed list in a configuration file. Comments and
+// formatting are preserved.
+func SaveRoute(path string, r Route) error { return configedit.AddRoute(path, r) }
+
+// ForgetRoute removes a route from a configuration file. A peer's last route cannot be removed.
+func ForgetRoute(path string, r Route) error { return configedit.RemoveRoute(path, r) }
+
+// SavePort writes a VM port to a configuration file or a port directory.
+func SavePort(path string, p *VMPort) error { return configedit.AddPort(path, p) }
+
+// ForgetPort removes a VM port from a configuration file or a port directory.
+func ForgetPort(path, name string) error { return configedit.RemovePort(path, name) }
 
 // LoadPort reads and validates one file of the VM port directory.
 func LoadPort(path string) (VMPort, error) { return config.LoadPort(path) }

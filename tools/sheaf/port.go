@@ -16,7 +16,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/configedit"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
@@ -134,7 +133,7 @@ socket exists when the command returns. Reusing a name continues that port's cou
 				return routeTrouble(err, *control)
 			}
 			if o.save != "" {
-				if err := configedit.AddPort(o.save, &p); err != nil {
+				if err := engine.SavePort(o.save, &p); err != nil {
 					return fmt.Errorf("the port is in use, but was not saved: %w", err)
 				}
 			}
@@ -166,7 +165,7 @@ returns when the gateway restarts or reloads its configuration.`,
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
-				if err := configedit.RemovePort(save, name); err != nil {
+				if err := engine.ForgetPort(save, name); err != nil {
 					return fmt.Errorf("the port was removed, but the change was not saved: %w", err)
 				}
 			}

@@ -12,7 +12,6 @@ import (
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
-	"sheaf/tools/sheaf/internal/configedit"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -96,7 +95,7 @@ reloads its configuration.`,
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
-				if err := configedit.AddRoute(save, r); err != nil {
+				if err := engine.SaveRoute(save, r); err != nil {
 					return fmt.Errorf("the route is in use, but was not saved: %w", err)
 				}
 			}
@@ -144,7 +143,7 @@ configuration.`,
 				return routeTrouble(err, *control)
 			}
 			if save != "" {
-				if err := configedit.RemoveRoute(save, r); err != nil {
+				if err := engine.ForgetRoute(save, r); err != nil {
 					return fmt.Errorf("the route was removed, but the change was not saved: %w", err)
 				}
 			}

@@ -19,7 +19,7 @@ type TLS struct {
 	Servers []string `toml:"server"`
 
 	KeyLog string `toml:"keylog"`
-	Empty  bool   `toml:"empty"` // Empty truncates the key log after it is read.
+	Empty  bool   `toml:"empty"` // Empty erases lines from the key log once they are read.
 
 	To          string   `toml:"to"` // To is the unencrypted backend.
 	Certificate string   `toml:"certificate"`

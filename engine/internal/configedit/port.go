@@ -12,7 +12,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"sheaf/engine"
+	"sheaf/engine/internal/config"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -30,7 +30,7 @@ type portTable struct {
 }
 
 // marshalPort returns a port as TOML. It includes the name if named is true.
-func marshalPort(p *engine.VMPort, named bool) (string, error) {
+func marshalPort(p *config.VMPort, named bool) (string, error) {
 	t := portTable{At: p.At, Dial: p.Dial, MAC: p.MAC, CID: p.CID}
 	if named {
 		t.Name = p.Name
@@ -44,7 +44,7 @@ func marshalPort(p *engine.VMPort, named bool) (string, error) {
 
 // AddPort writes a port to a port directory or a configuration file. It does nothing if an
 // identical port exists.
-func AddPort(path string, p *engine.VMPort) error {
+func AddPort(path string, p *config.VMPort) error {
 	if isDirectory(path) {
 		return savePortFile(filepath.Join(path, p.Name+".toml"), p)
 	}
@@ -56,7 +56,7 @@ func AddPort(path string, p *engine.VMPort) error {
 		if cfg.VM.Ports[i].Same(p) {
 			return nil
 		}
-		return fmt.Errorf("%w: %s has a different [[vm.port]] %q: change it by hand", engine.ErrConfig, path, p.Name)
+		return fmt.Errorf("%w: %s has a different [[vm.port]] %q: change it by hand", config.ErrConfig, path, p.Name)
 	}
 	text, err := marshalPort(p, true)
 	if err != nil {
@@ -65,9 +65,9 @@ func AddPort(path string, p *engine.VMPort) error {
 	before := strings.TrimRight(string(b), "\n")
 	text = before + "\n\n[[vm.port]]\n" + text
 	// Parsing the result guards against layouts that the edit does not handle.
-	again, err := engine.ParseConfig([]byte(text))
+	again, err := config.Parse([]byte(text))
 	if err != nil || len(again.VM.Ports) != len(cfg.VM.Ports)+1 || !again.VM.Ports[len(cfg.VM.Ports)].Same(p) {
-		return fmt.Errorf("%w: %s: could not add [[vm.port]] %q; do it by hand", engine.ErrConfig, path, p.Name)
+		return fmt.Errorf("%w: %s: could not add [[vm.port]] %q; do it by hand", config.ErrConfig, path, p.Name)
 	}
 	return replaceFile(path, []byte(text))
 }
@@ -91,11 +91,11 @@ func RemovePort(path, name string) error {
 	}
 	text, ok := withoutPort(string(b), i)
 	if ok {
-		again, err := engine.ParseConfig([]byte(text))
+		again, err := config.Parse([]byte(text))
 		ok = err == nil && len(again.VM.Ports) == len(cfg.VM.Ports)-1 && portIndex(again, name) < 0
 	}
 	if !ok {
-		return fmt.Errorf("%w: %s: could not remove [[vm.port]] %q; do it by hand", engine.ErrConfig, path, name)
+		return fmt.Errorf("%w: %s: could not remove [[vm.port]] %q; do it by hand", config.ErrConfig, path, name)
 	}
 	return replaceFile(path, []byte(text))
 }
@@ -107,29 +107,29 @@ func isDirectory(path string) bool {
 }
 
 // readPorts reads a configuration file that has guests.
-func readPorts(path string) ([]byte, *engine.Config, error) {
-	b, err := boundedfile.Read(path, engine.MaxConfigSize)
+func readPorts(path string) ([]byte, *config.Config, error) {
+	b, err := boundedfile.Read(path, config.MaxFileSize)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", engine.ErrConfig, err)
+		return nil, nil, fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}
-	cfg, err := engine.ParseConfig(b)
+	cfg, err := config.Parse(b)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if cfg.VM == nil {
-		return nil, nil, fmt.Errorf("%w: %s has no [vm]", engine.ErrConfig, path)
+		return nil, nil, fmt.Errorf("%w: %s has no [vm]", config.ErrConfig, path)
 	}
 	return b, cfg, nil
 }
 
 // portIndex returns the index of the named [[vm.port]], or -1.
-func portIndex(cfg *engine.Config, name string) int {
-	return slices.IndexFunc(cfg.VM.Ports, func(p engine.VMPort) bool { return p.Name == name })
+func portIndex(cfg *config.Config, name string) int {
+	return slices.IndexFunc(cfg.VM.Ports, func(p config.VMPort) bool { return p.Name == name })
 }
 
 // savePortFile writes a port to a file of its own.
-func savePortFile(path string, p *engine.VMPort) error {
-	have, err := engine.LoadPort(path)
+func savePortFile(path string, p *config.VMPort) error {
+	have, err := config.LoadPort(path)
 	switch {
 	case err == nil && have.Same(p):
 		return nil

@@ -8,7 +8,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"sheaf/engine"
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -16,32 +17,32 @@ import (
 // "unstable" parser gives the position of each value; go.mod pins the version of that API.
 
 // AddRoute adds a route to its peer's allowed list in a configuration file, unless it is present.
-func AddRoute(path string, r engine.Route) error { return editRoute(path, r, true) }
+func AddRoute(path string, r status.Route) error { return editRoute(path, r, true) }
 
 // RemoveRoute removes a route from its peer's allowed list, if it is present. It refuses to remove
 // the last one, because that would make the configuration invalid.
-func RemoveRoute(path string, r engine.Route) error { return editRoute(path, r, false) }
+func RemoveRoute(path string, r status.Route) error { return editRoute(path, r, false) }
 
 // editRoute adds the route to the file, or removes it if want is false.
-func editRoute(path string, r engine.Route, want bool) error {
-	b, err := boundedfile.Read(path, engine.MaxConfigSize)
+func editRoute(path string, r status.Route, want bool) error {
+	b, err := boundedfile.Read(path, config.MaxFileSize)
 	if err != nil {
-		return fmt.Errorf("%w: %w", engine.ErrConfig, err)
+		return fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}
-	cfg, err := engine.ParseConfig(b)
+	cfg, err := config.Parse(b)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	i := slices.IndexFunc(cfg.Peers, func(p engine.Peer) bool { return p.Name == r.Peer })
+	i := slices.IndexFunc(cfg.Peers, func(p config.Peer) bool { return p.Name == r.Peer })
 	if i < 0 {
-		return fmt.Errorf("%w: %s has no [[peer]] %q", engine.ErrConfig, path, r.Peer)
+		return fmt.Errorf("%w: %s has no [[peer]] %q", config.ErrConfig, path, r.Peer)
 	}
 	had := cfg.Peers[i].Allowed
-	if slices.Contains(had, engine.Prefix{Prefix: r.Prefix}) == want {
+	if slices.Contains(had, config.Prefix{Prefix: r.Prefix}) == want {
 		return nil
 	}
 	if !want && len(had) == 1 {
-		return fmt.Errorf("%w: %s: this is the last subnet of [[peer]] %q: remove the peer by hand", engine.ErrConfig, path, r.Peer)
+		return fmt.Errorf("%w: %s: this is the last subnet of [[peer]] %q: remove the peer by hand", config.ErrConfig, path, r.Peer)
 	}
 	do, more := "add %q to", 1
 	if !want {
@@ -50,12 +51,12 @@ func editRoute(path string, r engine.Route, want bool) error {
 	text, ok := editAllowed(string(b), i, r.Prefix, want)
 	if ok {
 		// Parsing the result guards against layouts that the edit does not handle.
-		again, err := engine.ParseConfig([]byte(text))
-		ok = err == nil && slices.Contains(again.Peers[i].Allowed, engine.Prefix{Prefix: r.Prefix}) == want &&
+		again, err := config.Parse([]byte(text))
+		ok = err == nil && slices.Contains(again.Peers[i].Allowed, config.Prefix{Prefix: r.Prefix}) == want &&
 			len(again.Peers[i].Allowed) == len(had)+more
 	}
 	if !ok {
-		return fmt.Errorf("%w: %s: could not "+do+" the allowed list of [[peer]] %q; do it by hand", engine.ErrConfig, path, r.Prefix, r.Peer)
+		return fmt.Errorf("%w: %s: could not "+do+" the allowed list of [[peer]] %q; do it by hand", config.ErrConfig, path, r.Prefix, r.Peer)
 	}
 	return replaceFile(path, []byte(text))
 }
@@ -71,7 +72,7 @@ func editAllowed(text string, i int, prefix netip.Prefix, want bool) (string, bo
 		return value.with(text, prefix), true
 	}
 	at := slices.IndexFunc(value.items, func(it item) bool {
-		var p engine.Prefix
+		var p config.Prefix
 		return p.UnmarshalText([]byte(it.value)) == nil && p.Prefix == prefix
 	})
 	if at < 0 || !value.array {

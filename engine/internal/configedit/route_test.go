@@ -11,7 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"sheaf/engine"
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
 
@@ -49,7 +50,7 @@ func TestSaveRoute(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	r := engine.Route{Prefix: netip.MustParsePrefix("10.9.0.0/16"), Peer: "plant-7"}
+	r := status.Route{Prefix: netip.MustParsePrefix("10.9.0.0/16"), Peer: "plant-7"}
 	for range 2 { // the second time it is there already
 		if err := AddRoute(path, r); err != nil {
 			t.Fatal(err)
@@ -70,14 +71,14 @@ func TestSaveRoute(t *testing.T) {
 	if b, _ = os.ReadFile(path); string(b) != text {
 		t.Errorf("written:\n%s\nexpected:\n%s", b, text)
 	}
-	if err := RemoveRoute(path, engine.Route{Prefix: netip.MustParsePrefix("10.1.0.0/16"), Peer: "plant-7"}); err != nil {
+	if err := RemoveRoute(path, status.Route{Prefix: netip.MustParsePrefix("10.1.0.0/16"), Peer: "plant-7"}); err != nil {
 		t.Error(err)
 	}
-	err := RemoveRoute(path, engine.Route{Prefix: netip.MustParsePrefix("10.5.0.1/32"), Peer: "plant-7"})
+	err := RemoveRoute(path, status.Route{Prefix: netip.MustParsePrefix("10.5.0.1/32"), Peer: "plant-7"})
 	if err == nil || !strings.Contains(err.Error(), `this is the last subnet of [[peer]] "plant-7"`) {
 		t.Errorf("without its last: %v", err)
 	}
-	if err := AddRoute(path, engine.Route{Prefix: r.Prefix, Peer: "nobody"}); err == nil || !strings.Contains(err.Error(), `"nobody"`) {
+	if err := AddRoute(path, status.Route{Prefix: r.Prefix, Peer: "nobody"}); err == nil || !strings.Contains(err.Error(), `"nobody"`) {
 		t.Errorf("unknown peer: %v", err)
 	}
 }
@@ -111,8 +112,8 @@ func TestEditAllowed(t *testing.T) {
 			if want := strings.Replace(text, tt.before, tt.after, 1); !ok || got != want {
 				t.Fatalf("%v:\n%s\nexpected:\n%s", ok, got, want)
 			}
-			cfg, err := engine.ParseConfig([]byte(got))
-			if err != nil || slices.Contains(cfg.Peers[1].Allowed, engine.Prefix{Prefix: added}) != tt.want {
+			cfg, err := config.Parse([]byte(got))
+			if err != nil || slices.Contains(cfg.Peers[1].Allowed, config.Prefix{Prefix: added}) != tt.want {
 				t.Errorf("reads as %+v, %v", cfg, err)
 			}
 		})
@@ -169,7 +170,7 @@ func TestEditAllowedIsUndone(t *testing.T) {
 		if !ok {
 			t.Fatal("not found")
 		}
-		if cfg, err := engine.ParseConfig([]byte(with)); err != nil || len(cfg.Peers[1].Allowed) != n+1 {
+		if cfg, err := config.Parse([]byte(with)); err != nil || len(cfg.Peers[1].Allowed) != n+1 {
 			t.Fatalf("%v in\n%s", err, with)
 		}
 		if without, ok := editAllowed(with, 1, added, false); !ok || without != text {
@@ -177,7 +178,7 @@ func TestEditAllowedIsUndone(t *testing.T) {
 		}
 		at := rapid.IntRange(0, n-1).Draw(t, "place")
 		less, ok := editAllowed(with, 1, netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(20 + at)}), 16), false)
-		if cfg, err := engine.ParseConfig([]byte(less)); !ok || err != nil || len(cfg.Peers[1].Allowed) != n {
+		if cfg, err := config.Parse([]byte(less)); !ok || err != nil || len(cfg.Peers[1].Allowed) != n {
 			t.Fatalf("%v, %v in\n%s", ok, err, less)
 		}
 	})

@@ -6,59 +6,58 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine"
-	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/engine/internal/config"
 )
 
 // What --save writes to a configuration reads as meant, and all else stays; del takes the
 // same lines out.
 func TestSavePort(t *testing.T) {
-	config := clitest.GuestsConfig(t)
-	before := clitest.ReadText(t, config)
+	path := guestsConfig(t)
+	before := readText(t, path)
 	at := "vhost-user:/run/a b"
-	p := engine.VMPort{Name: "m2", At: at, Dial: true, MAC: "52:54:00:00:00:02", Address: engine.Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.12/32")}}}
+	p := config.VMPort{Name: "m2", At: at, Dial: true, MAC: "52:54:00:00:00:02", Address: config.Prefixes{{Prefix: netip.MustParsePrefix("10.1.0.12/32")}}}
 	for range 2 { // the second time it is there
-		if err := AddPort(config, &p); err != nil {
+		if err := AddPort(path, &p); err != nil {
 			t.Fatal(err)
 		}
 	}
 	added := "\n[[vm.port]]\nname = 'm2'\nat = '" + at + "'\ndial = true\nmac = '52:54:00:00:00:02'\naddress = ['10.1.0.12']\n"
-	if got := clitest.ReadText(t, config); got != before+added {
+	if got := readText(t, path); got != before+added {
 		t.Errorf("%s", got)
 	}
 	other := p
 	other.Dial = false
-	if err := AddPort(config, &other); err == nil || !strings.Contains(err.Error(), `has a different [[vm.port]] "m2"`) {
+	if err := AddPort(path, &other); err == nil || !strings.Contains(err.Error(), `has a different [[vm.port]] "m2"`) {
 		t.Error(err)
 	}
-	if err := RemovePort(config, "m1"); err != nil {
+	if err := RemovePort(path, "m1"); err != nil {
 		t.Fatal(err)
 	}
 	want := strings.Replace(before, "[[vm.port]]\nname = \"m1\" # it\nat = \"vhost-user:s/m1\"\naddress = \"10.1.0.11\"\n", "", 1) + added
-	if got := clitest.ReadText(t, config); got != want || got == before+added {
+	if got := readText(t, path); got != want || got == before+added {
 		t.Errorf("%s", got)
 	}
 	for _, name := range []string{"m2", "m2", "m9"} {
-		if err := RemovePort(config, name); err != nil {
+		if err := RemovePort(path, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := clitest.ReadText(t, config); got != strings.TrimSuffix(want, added) {
+	if got := readText(t, path); got != strings.TrimSuffix(want, added) {
 		t.Errorf("%s", got)
 	}
 	inline := strings.Replace(before, "[vm] # guests\naddress = [\"10.1.0.1/24\"]\ndirectory = \"ports\"\n\n# The first.\n[[vm.port]]\nname = \"m1\" # it\nat = \"vhost-user:s/m1\"\naddress = \"10.1.0.11\"\n", "vm = { address = \"10.1.0.1/24\", port = [{ name = \"m1\", at = \"vhost-user:s/m1\" }] }\n", 1)
-	clitest.WriteText(t, config, inline)
-	if err := AddPort(config, &p); err == nil || !strings.Contains(err.Error(), "do it by hand") {
+	writeText(t, path, inline)
+	if err := AddPort(path, &p); err == nil || !strings.Contains(err.Error(), "do it by hand") {
 		t.Error(err)
 	}
-	if err := RemovePort(config, "m1"); err == nil || !strings.Contains(err.Error(), "do it by hand") {
+	if err := RemovePort(path, "m1"); err == nil || !strings.Contains(err.Error(), "do it by hand") {
 		t.Error(err)
 	}
-	if got := clitest.ReadText(t, config); got != inline {
+	if got := readText(t, path); got != inline {
 		t.Errorf("%s", got)
 	}
-	clitest.WriteText(t, config, strings.Split(before, "[vm]")[0]+"[terminate]\nprefixes = [\"10.1.0.0/24\"]\n"+before[strings.Index(before, "[[peer]]"):])
-	if err := AddPort(config, &p); err == nil || !strings.Contains(err.Error(), "has no [vm]") {
+	writeText(t, path, strings.Split(before, "[vm]")[0]+"[terminate]\nprefixes = [\"10.1.0.0/24\"]\n"+before[strings.Index(before, "[[peer]]"):])
+	if err := AddPort(path, &p); err == nil || !strings.Contains(err.Error(), "has no [vm]") {
 		t.Error(err)
 	}
 	folder := t.TempDir()
