@@ -151,7 +151,7 @@ func TestSparseBars(t *testing.T) {
 	var cells []cell
 	add := func(rival string, delay time.Duration, names ...string) {
 		for _, name := range names {
-			cells = append(cells, cell{Workload: name, Rival: rival, length: 2*pingEvery - mtuSearch*2*delay, delay: delay})
+			cells = append(cells, cell{Workload: name, Rival: rival, length: 2 * pingEvery, delay: delay})
 		}
 	}
 	names := []string{"idle-1", "idle-10", "idle-100", "telemetry-20", "telemetry-10", "idle-1000"}

@@ -64,7 +64,7 @@ func TestNothingConnected(t *testing.T) {
 		keepalive := (&engine.Config{Profile: p.profile}).Times().Keepalive / faster
 		p.gateways = p.lab.tunnel(tunnelOptions{top: fmt.Sprintf("profile = %q\nkeepalive = %q", p.profile, keepalive)})
 	}
-	time.Sleep(5 * time.Second) // for the search for the path's MTU
+	time.Sleep(5 * time.Second) // Let the connections finish their set-up.
 	for _, p := range pairs {
 		p.began, p.before, p.remote = time.Now(), bytes(p.lab), p.gateways[1].mustStatus().Peers[0].Remote
 	}

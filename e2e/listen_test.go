@@ -55,7 +55,7 @@ func TestReplayLive(t *testing.T) {
 		}
 	}
 	text, err := os.ReadFile(page)
-	for _, want := range []string{"plant/state", site.host4.String(), "EUR", "today's choice"} {
+	for _, want := range []string{"plant/state", site.host4.String(), "EUR", "current setting"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %q in the page: %v", want, err)
 		}
@@ -84,7 +84,7 @@ func TestReplayLive(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
-	if r := lo(syscall.SIGTERM); r.Live.Dropped == 0 || r.Identical+r.Live.Dropped != sent || !strings.Contains(p.log.String(), "of 1,000 packets, which came too fast") {
+	if r := lo(syscall.SIGTERM); r.Live.Dropped == 0 || r.Identical+r.Live.Dropped != sent || !strings.Contains(p.log.String(), "of 1,000 packets") {
 		t.Errorf("%d replayed and %d dropped of %d", r.Identical, r.Live.Dropped, sent)
 	}
 }

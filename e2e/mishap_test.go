@@ -50,6 +50,21 @@ func (l mishapLab) undergo(mishap func(), all ...traffic) {
 	c.finish()
 }
 
+// wantSameConnection checks that the gateways still use their first connection and compression
+// state. A new connection would begin a new epoch on every lane.
+func (l mishapLab) wantSameConnection() {
+	l.t.Helper()
+	for _, g := range l.gateways {
+		for _, p := range g.mustStatus().Peers {
+			for _, lane := range p.Lanes {
+				if lane.Epochs != 1 {
+					l.t.Errorf("%s: the %s lane to %s is in epoch %d: %s", g.name, lane.Class, p.Name, lane.Epochs, lane.Ended)
+				}
+			}
+		}
+	}
+}
+
 // bystander starts traffic at a gateway's site. The function returned ends it, and wants
 // it intact, with the lanes in their first epoch.
 func (l *lab) bystander(g *gateway) (end func()) {
@@ -102,7 +117,7 @@ func (p *process) freeze(length time.Duration) {
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// Traffic resumes after an outage in both directions.
+// Traffic resumes after an outage in both directions, without a new handshake.
 func TestBlackout(t *testing.T) {
 	concurrently(t)
 	for _, seconds := range []time.Duration{1, 5, 30, 120} {
@@ -114,6 +129,7 @@ func TestBlackout(t *testing.T) {
 			}
 			l := newMishapLab(t, 3)
 			l.undergo(func() { l.blackout(seconds * time.Second) }, acknowledged)
+			l.wantSameConnection()
 		})
 	}
 }
@@ -122,6 +138,7 @@ func TestBlackout(t *testing.T) {
 func TestOneWayBlackout(t *testing.T) {
 	atEitherSite(t, func(l mishapLab, g *gateway) {
 		l.undergo(func() { g.site.deafen(5 * time.Second) }, acknowledged)
+		l.wantSameConnection()
 	})
 }
 
@@ -160,10 +177,11 @@ func TestKillBoth(t *testing.T) {
 	l.undergo(func() { restart(syscall.SIGKILL, downtime, l.gateways...) }, acknowledged)
 }
 
-// A gateway stands still for 5 s, by SIGSTOP, so that its peer gives it up.
+// A gateway stands still for 5 s, by SIGSTOP. Its peer treats that as an outage.
 func TestStopped(t *testing.T) {
 	atEitherSite(t, func(l mishapLab, g *gateway) {
 		l.undergo(func() { g.freeze(5 * time.Second) }, acknowledged)
+		l.wantSameConnection()
 	})
 }
 

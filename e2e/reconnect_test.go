@@ -73,6 +73,7 @@ func TestLinkReturns(t *testing.T) {
 	plain := make(chan time.Duration)
 	go func() { plain <- l.firstAnswer(ways[1]) }()
 	observeTime(t, "first answer", l.firstAnswer(ways[0]), <-plain)
+	l.wantSameConnection()
 }
 
 // dropUDP has a gateway's host drop, or not drop any more, what comes from the WAN

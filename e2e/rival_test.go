@@ -43,15 +43,15 @@ func rivalNamed(name string) rival {
 // nearBroker is where the clients find a second broker.
 var nearBroker = netip.MustParseAddr("172.16.1.1")
 
-// mtuSearch is for how many round trips a new connection looks for the path's MTU. Like the
-// handshake that is done once, and is not counted.
-const mtuSearch = 60
+// settleTrips is the number of round trips in which a new connection finishes its set-up,
+// which is not counted.
+const settleTrips = 10
 
 // sheafWith joins by gateways that have a line in their configuration.
 func sheafWith(line string) func(*lab, cell) []*process {
 	return func(l *lab, c cell) []*process {
 		gateways := l.tunnel(tunnelOptions{offload: true, top: line + "\n" + c.config})
-		time.Sleep(mtuSearch * 2 * c.delay)
+		time.Sleep(settleTrips * 2 * c.delay)
 		l.t.Cleanup(func() {
 			reportGateways(l.t, gateways...)
 			if !workloadNamed(c.Workload).bulk { // which finds its rate by loss
