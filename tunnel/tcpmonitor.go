@@ -14,6 +14,9 @@ import (
 // decide when a silent connection ends.
 const maxKeepaliveProbes = 127
 
+// minKeepalive is the shortest keepalive time that kernels accept.
+const minKeepalive = time.Second
+
 // A tcpMonitor observes a TCP connection by polling the kernel's counters. On systems
 // without them, only the kernel's own timeouts detect a dead connection.
 type tcpMonitor struct {
@@ -21,11 +24,12 @@ type tcpMonitor struct {
 	activity  *activity
 	keepalive net.KeepAliveConfig
 
-	mu       sync.Mutex
-	last     liveness.Observation
-	received uint64 // The kernel's count of segments at the last poll.
-	written  bool   // There has been a write since the last observation.
-	pinging  bool
+	mu        sync.Mutex
+	last      liveness.Observation
+	received  uint64    // The kernel's count of segments at the last poll.
+	written   bool      // There has been a write since the last observation.
+	pinged    time.Time // When the unanswered ping was sent, or zero.
+	suspended bool      // The kernel must not repeat pings by itself.
 }
 
 func (m *tcpMonitor) start(conn *socket.TCP, p *Peer) {
@@ -61,13 +65,21 @@ func (m *tcpMonitor) observe() liveness.Observation {
 	return m.last
 }
 
-// act sends a ping by making the kernel's keepalive due. The other actions concern only UDP.
+// act sends a ping by making the kernel's keepalive due.
 func (m *tcpMonitor) act(a liveness.Action) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if a.Op == liveness.Ping && m.poll(true) {
-		soon := m.keepalive
-		soon.Idle, m.pinging = time.Second, true // This is the kernel's minimum.
+	soon := m.keepalive
+	soon.Idle = minKeepalive
+	switch {
+	case a.Op == liveness.Suspend:
+		m.suspended = true
+		m.tcp.SetKeepAliveConfig(m.keepalive)
+	// On some systems each change restarts the timer, so the last one must have had its time.
+	case a.Op == liveness.Ping && m.poll(true) && time.Since(m.pinged) > 2*minKeepalive:
+		if m.pinged = time.Now(); !m.suspended {
+			soon.Interval = max(minKeepalive, m.last.Path.RTT)
+		}
 		m.tcp.SetKeepAliveConfig(soon)
 	}
 }
@@ -83,8 +95,8 @@ func (m *tcpMonitor) poll(sending bool) bool {
 	}
 	if info.Received != m.received {
 		m.received, o.Heard, o.Awaiting = info.Received, now, time.Time{}
-		if m.pinging {
-			m.pinging = false
+		if m.suspended = false; !m.pinged.IsZero() {
+			m.pinged = time.Time{}
 			m.tcp.SetKeepAliveConfig(m.keepalive)
 		}
 	}

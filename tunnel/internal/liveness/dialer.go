@@ -61,6 +61,7 @@ type dialer struct {
 
 	probes, sweeps, blind schedule
 	recheck               schedule
+	recheckPause          time.Duration
 	rechecksLeft          int
 	refusal               refusal
 	upgradeAt             time.Time
@@ -131,7 +132,7 @@ func (d *dialer) pursue(g goal) {
 	d.blind.start(d.now, d.capped(minBlindInterval))
 	switch {
 	case g == replace:
-		d.probes.start(d.now, minProbeInterval)
+		d.probes.start(d.now, minProbeInterval+d.path.RTT)
 		d.sweeps.start(d.now, 0)
 	case g == connect && d.peerGone:
 		d.probes.start(d.now, d.cfg.BackoffMin)
@@ -165,7 +166,7 @@ func (d *dialer) stepSearch(conn *watch) {
 	if d.due(d.sweeps.next) {
 		d.do(Action{Op: Resolve})
 		d.sweep(Transport(len(d.attempts)))
-		pause := max(d.cfg.FallbackDelay, d.sweeps.age(d.now)/sweepDivisor)
+		pause := max(d.cfg.FallbackDelay+4*d.path.RTT, d.sweeps.age(d.now)/sweepDivisor)
 		d.sweeps.advance(d.now, d.capped(min(pause, d.thrift(maxSweepInterval))))
 	}
 	if d.due(d.probes.next) {
@@ -183,7 +184,7 @@ func (d *dialer) stepSearch(conn *watch) {
 			d.probe(Probe, 0)
 		}
 		d.rechecksLeft--
-		d.recheck.advance(d.now, d.timeout()/rechecks)
+		d.recheck.advance(d.now, d.recheckPause)
 	}
 }
 
@@ -227,9 +228,13 @@ func (d *dialer) probe(op Op, t Transport) {
 		return // A handshake is already planned.
 	}
 	timeout := d.cfg.DialTimeout
-	if op == Probe && !d.cfg.Datagram[t] {
-		// The kernel would repeat the SYN. Sweeps wait longer, in case the path has slowed down.
-		timeout = min(timeout, jitter(max(d.timeout(), 2*d.path.RTT)))
+	if !d.cfg.Datagram[t] && (op == Probe || d.goal == replace) {
+		// The kernel repeats the SYN for as long as the probe lasts. Sweeps wait longer and
+		// longer, in case the path has slowed down.
+		timeout = max(2*minTimeout, 2*d.path.RTT)
+		if op == ProbeAll {
+			timeout = max(timeout, min(d.sweeps.age(d.now)/32, d.cfg.DialTimeout))
+		}
 	}
 	d.do(Action{Op: op, Transport: t, Timeout: timeout})
 }
@@ -246,6 +251,8 @@ func (d *dialer) startHandshakes() {
 		}
 		if a.running() {
 			headStart = a.started.Add(d.cfg.FallbackDelay + a.rtt)
+		} else if a.ready.After(a.notBefore) {
+			headStart = a.ready
 		}
 	}
 }
@@ -266,11 +273,14 @@ func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
 	case d.goal == replace || d.goal == connect && t > d.primary:
 		// The probe may just have been the first packet after an outage.
 		grace := 3 * max(a.rtt, minTimeout)
-		if conn != nil {
+		if conn != nil && !d.cfg.Datagram[conn.transport] {
+			grace /= 3 // Waiting rarely helps, because nothing can hurry a TCP retransmission.
+		} else if conn != nil {
 			grace = max(grace, 3*d.timeout()) + d.path.TransmitTime(2*fullPacket)
 		}
 		a.ready, d.rechecksLeft = d.now.Add(grace), rechecks
-		d.recheck.start(d.now, 0)
+		d.recheckPause = (grace - a.rtt) / (rechecks + 1)
+		d.recheck.start(d.now, d.recheckPause)
 	}
 	return true
 }

@@ -72,7 +72,7 @@ func (a *agenda) probeInterval(age time.Duration) time.Duration {
 	if a.cfg.Metered && age > retention {
 		limit *= 2
 	}
-	return a.capped(min(max(minProbeInterval, age/probeDivisor)+a.path.RTT/4, limit))
+	return a.capped(min(max(minProbeInterval, age/probeDivisor)+a.path.RTT/2, limit))
 }
 
 // doubled returns the backoff after one more failure.

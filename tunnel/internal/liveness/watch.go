@@ -36,7 +36,12 @@ type watch struct {
 
 // timeout returns how long the next acknowledgement may take.
 func (a *agenda) timeout() time.Duration {
-	return max(a.path.Timeout()+a.path.TransmitTime(min(a.path.InFlight, 2*fullPacket)), minTimeout)
+	return max(a.path.Timeout()+a.transmitTime(), minTimeout)
+}
+
+// transmitTime returns the link time of the packets that the next acknowledgement covers.
+func (a *agenda) transmitTime() time.Duration {
+	return a.path.TransmitTime(min(a.path.InFlight, 2*fullPacket))
 }
 
 // idleLimit returns how long an initiator hears nothing before it pings. It is also the
@@ -71,7 +76,8 @@ func (w *watch) stepUp(o Observation) {
 		w.ping()
 	}
 	if !o.Awaiting.IsZero() {
-		if w.due(o.Awaiting.Add(w.timeout() * 3 / 2)) {
+		// A ping is cheap, so a large variance must not delay it for long.
+		if w.due(o.Awaiting.Add(min(w.timeout(), w.path.RTT+w.transmitTime()+2*minTimeout) * 3 / 2)) {
 			w.state, w.awaiting = Suspect, o.Awaiting
 			w.pings.start(w.now, 0)
 		}

@@ -1,0 +1,66 @@
+package estimate
+
+import (
+	"math"
+	"testing"
+	"time"
+)
+
+// An exchange sends packets and acknowledges the last one of each round.
+type exchange struct {
+	Estimator
+	now    time.Time
+	number int64
+}
+
+func (x *exchange) send(size int) {
+	x.number++
+	x.Sent(x.now.Add(1), Packet{Number: x.number, Size: size})
+}
+
+func (x *exchange) round(rtt time.Duration, sizes ...int) {
+	for _, size := range sizes {
+		x.send(size)
+	}
+	x.now = x.now.Add(1 + rtt)
+	x.Acked(x.now, Ack{Largest: x.number, Covers: func(n int64) bool { return n == x.number }})
+}
+
+func TestRoundTripAndLoss(t *testing.T) {
+	var x exchange
+	for i := range 900 {
+		if i%9 == 0 {
+			x.send(100)
+		}
+		x.round(time.Second, 100)
+	}
+	if p := x.Path(); p.RTT != time.Second || math.Abs(p.Loss-0.1) > 0.01 || p.InFlight != 0 || !x.Awaiting().IsZero() {
+		t.Errorf("%+v, awaiting since %v", p, x.Awaiting())
+	}
+	x.now = x.now.Add(time.Minute)
+	if x.round(3*time.Second, 100); x.Path().RTT != 2*time.Second {
+		t.Errorf("a stale estimate became %v", x.Path().RTT)
+	}
+}
+
+func TestBlackHole(t *testing.T) {
+	var x exchange
+	for range 2 {
+		for n := 1; n <= blackHoleRounds; n++ {
+			if x.round(time.Second, 1228, 1100); x.BlackHole() != (n == blackHoleRounds) {
+				t.Fatalf("wrong verdict after %d rounds", n)
+			}
+		}
+		x.round(time.Minute, 1228)
+	}
+}
+
+func TestHistoryIsBounded(t *testing.T) {
+	var x exchange
+	for range maxPackets + 1 {
+		x.send(1)
+	}
+	if len(x.history) != maxPackets || x.Path().InFlight != maxPackets {
+		t.Errorf("%d packets, %d bytes in flight", len(x.history), x.Path().InFlight)
+	}
+}
