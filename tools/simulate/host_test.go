@@ -31,9 +31,10 @@ import (
 
 // A host is gVisor's TCP on one link: the machines of a site, or a gateway's kernel.
 type host struct {
-	stack *stack.Stack
-	link  *channel.Endpoint
-	send  func(packet []byte) // owns it, and does not block
+	stack  *stack.Stack
+	link   *channel.Endpoint
+	send   func(packet []byte) // owns it, and does not block
+	states tcpStates           // states is kept up to date only for a gateway's kernel.
 
 	sendMu sync.Mutex // sendMu keeps outgoing packets in order.
 	mu     sync.Mutex // mu serialises runTCP and close.
@@ -58,6 +59,7 @@ func newHost(send func([]byte), addrs ...netip.Addr) *host {
 	})}
 	h.configure(new(tcpip.TCPSACKEnabled(true)))
 	h.setSocketBuffers(socketBuffer)
+	h.states.byPort = map[[2]uint16]*tcpState{}
 	h.link.AddNotify(h)
 	must(h.stack.CreateNIC(1, h.link))
 	for _, a := range addrs {
@@ -168,7 +170,7 @@ func (h *host) dial(ctx context.Context, to netip.AddrPort, mss int) (tunnel.TCP
 		ep.Close()
 		return nil, errno(err.String())
 	}
-	return &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, remote: net.TCPAddrFromAddrPort(to)}, nil
+	return &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, state: h.states.of(ep), remote: net.TCPAddrFromAddrPort(to)}, nil
 }
 
 // errno returns the error that Linux has for one of gVisor's, which gonet tells as a text.
@@ -194,6 +196,7 @@ type tcpListener struct {
 	ep       tcpip.Endpoint
 	queue    *waiter.Queue
 	accepted func(io.Closer)
+	states   *tcpStates
 }
 
 // listen listens on a port of all addresses.
@@ -202,7 +205,7 @@ func (h *host) listen(port uint16, accepted func(io.Closer)) *tcpListener {
 	ep.SocketOptions().SetReuseAddress(true)
 	must(ep.Bind(tcpip.FullAddress{Port: port}))
 	must(ep.Listen(128))
-	return &tcpListener{gonet.NewTCPListener(h.stack, queue, ep), ep, queue, accepted}
+	return &tcpListener{gonet.NewTCPListener(h.stack, queue, ep), ep, queue, accepted, &h.states}
 }
 
 func (l *tcpListener) AcceptTCP() (tunnel.TCPConn, error) {
@@ -213,7 +216,7 @@ func (l *tcpListener) AcceptTCP() (tunnel.TCPConn, error) {
 		var from tcpip.FullAddress
 		switch ep, queue, err := l.ep.Accept(&from); err.(type) {
 		case nil:
-			c := &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, remote: &net.TCPAddr{IP: from.Addr.AsSlice(), Port: int(from.Port)}}
+			c := &tcpConn{TCPConn: gonet.NewTCPConn(queue, ep), ep: ep, state: l.states.of(ep), remote: &net.TCPAddr{IP: from.Addr.AsSlice(), Port: int(from.Port)}}
 			l.accepted(c)
 			return c, nil
 		case *tcpip.ErrWouldBlock:
@@ -229,6 +232,7 @@ type tcpConn struct {
 	*gonet.TCPConn
 	ep     tcpip.Endpoint
 	remote net.Addr
+	state  *tcpState
 	closed atomic.Bool
 }
 
@@ -261,7 +265,7 @@ func (c *tcpConn) SetKeepAliveConfig(k net.KeepAliveConfig) error {
 	if c.closed.Load() {
 		return net.ErrClosed
 	}
-	must(c.ep.SetSockOpt(new(tcpip.KeepaliveIdleOption(k.Idle))))
+	c.state.setKeepaliveIdle(c.ep, k.Idle)
 	must(c.ep.SetSockOpt(new(tcpip.KeepaliveIntervalOption(k.Interval))))
 	must(c.ep.SetSockOptInt(tcpip.KeepaliveCountOption, k.Count))
 	c.ep.SocketOptions().SetKeepAlive(k.Enable)
@@ -274,6 +278,6 @@ func (c *tcpConn) Info() (tunnel.TCPInfo, bool) {
 	stats, state := c.ep.Stats().(*tcp.Stats), tcp.EndpointState(info.State)
 	return tunnel.TCPInfo{
 		Sent: stats.SegmentsSent.Value(), Received: stats.SegmentsReceived.Value(),
-		RTT: info.RTT, Closed: state == tcp.StateClose || state == tcp.StateError,
+		RTT: info.RTT, Unacked: c.state.inFlight(), Closed: state == tcp.StateClose || state == tcp.StateError,
 	}, !c.closed.Load()
 }

@@ -61,10 +61,11 @@ func TestIdleCost(t *testing.T) {
 		{"default", 60 * sec, 0.25, 0.135},
 		{"default", 120 * sec, 0.25, 0.11},
 		{"default", 300 * sec, 0.25, 0.08},
-		{"metered", 0, 0.1, 0.035},
-		{"metered", 60 * sec, 0.1, 0.085},
-		{"metered", 120 * sec, 0.1, 0.065},
-		{"metered", 300 * sec, 0.1, 0.045},
+		{"metered", 0, 0.12, 0.035},
+		{"metered", 30 * sec, 0.2, 0.14},
+		{"metered", 60 * sec, 0.12, 0.085},
+		{"metered", 120 * sec, 0.12, 0.065},
+		{"metered", 300 * sec, 0.12, 0.045},
 	} {
 		t.Run(fmt.Sprint(c.profile, "-", c.timeout), func(t *testing.T) {
 			idle(t, c.profile, nat{timeout: c.timeout}, func(w *world) {
@@ -95,7 +96,7 @@ func TestNATThatForgetsSooner(t *testing.T) {
 	for _, c := range []struct {
 		profile       engine.Profile
 		before, after time.Duration
-	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 30 * sec, 30 * sec}} {
+	}{{"default", 300 * sec, 30 * sec}, {"default", 20 * sec, 20 * sec}, {"metered", 20 * sec, 20 * sec}} {
 		for samePort, within := range map[bool]time.Duration{false: liveness + 10*sec, true: 25 * minute} {
 			t.Run(fmt.Sprint(c.profile, "-", c.before, "-", samePort), func(t *testing.T) {
 				idle(t, c.profile, nat{timeout: c.before, samePort: samePort}, func(w *world) {
@@ -128,10 +129,10 @@ func TestFaultWhileIdle(t *testing.T) {
 		{"address-change", 0, 0, sec, 1500 * ms},
 		{"address-change", 0, 1, sec, liveness + 3*sec},
 		{"kill", sec, 0, 2 * sec, 3 * sec},
-		{"kill", sec, 1, 2 * sec, liveness + 3*sec},
+		{"kill", sec, 1, 2 * sec, 3 * sec},
 		{"restart", sec, 1, 0, 4 * sec},
-		{"blackout", minute, 0, 0, minute + 3*sec},
-		{"blackout", minute, 1, 0, minute + 3*sec},
+		{"blackout", minute, 0, 0, minute + recoveryTarget(50*ms, minute)},
+		{"blackout", minute, 1, 0, minute + recoveryTarget(50*ms, minute)},
 		{"udp-blocked", 5 * minute, 0, 0, 5 * sec},
 		{"udp-blocked", 5 * minute, 1, 0, liveness + 5*sec},
 	} {
@@ -151,10 +152,10 @@ func TestFaultWhileIdle(t *testing.T) {
 	}
 }
 
-// Either end takes a peer that vanished for down: within stall of a packet, else by its question.
+// Either end reports a vanished peer as down: soon after a packet to it, or else after its idle ping.
 func TestVanishedPeer(t *testing.T) {
 	for site := range 2 {
-		for traffic, within := range map[bool]time.Duration{true: 2*sec + 250*ms, false: liveness + 40*sec} {
+		for traffic, within := range map[bool]time.Duration{true: 2500 * ms, false: liveness + 40*sec} {
 			t.Run(fmt.Sprint(site, "-", traffic), func(t *testing.T) {
 				idle(t, "", nat{}, func(w *world) {
 					time.Sleep(10 * minute)

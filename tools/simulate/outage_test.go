@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/tools/simulate/links"
+	"sheaf/tunnel"
 )
 
 // recoveryTarget returns how soon waiting traffic must move after an outage.
@@ -52,6 +53,30 @@ func measureOutage(t *testing.T, sender *site, length time.Duration) {
 	stop()
 	time.Sleep(20 * sec)
 	atMost(t, "extra bytes", float64(overhead()-before), 1000)
+}
+
+// TestTargetInterruptedTransfer checks the recovery from an outage that begins while a transfer
+// fills the congestion window.
+func TestTargetInterruptedTransfer(t *testing.T) {
+	s := newSimulator(t)
+	for _, length := range []time.Duration{5 * sec, 20 * sec, 2 * minute, 10 * minute} {
+		for sender, name := range siteNames {
+			t.Run(fmt.Sprint(length, "/from-", name), func(t *testing.T) {
+				for _, seed := range seeds(t, 2) {
+					p := scripted(seed, newLink(100*ms, 256e3))
+					p.linuxHosts = false // These hosts retransmit for longer than the longest outage.
+					p.sessions = []session{{class: tunnel.Class(seed % 2), down: sender == 1, every: 5 * sec, messages: 1, noise: 250e3}}
+					p.script = staysConnected(t, func(w *world) {
+						w.sleepUntil(10 * sec)
+						w.strike("blackout", 0, length)
+						time.Sleep(length)
+						atMost(t, "seconds to recover", w.sites[sender].awaitDelivery().Seconds(), recoveryTarget(p.link.RTT(), length).Seconds())
+					})
+					s.check(t, p)
+				}
+			})
+		}
+	}
 }
 
 // TestTargetHubAway measures the cost of the first day on which the hub is unusable while the

@@ -20,7 +20,7 @@ func scripted(seed uint64, link links.Link) *plan {
 	return &plan{seed: seed, link: link, carriers: []string{"quic", "tls"}, broker: 1, linuxHosts: true}
 }
 
-// await polls until done reports true and returns the time that took, to within 10 ms or 1 %.
+// await polls until done reports true and returns the time that took, to within 10 ms or 0.2 %.
 // If that exceeds limit it records a finding.
 func (w *world) await(what string, limit time.Duration, done func() bool) time.Duration {
 	begin := w.now()
@@ -29,7 +29,7 @@ func (w *world) await(what string, limit time.Duration, done func() bool) time.D
 			w.find(standstill, "waited %v for %s", limit, what)
 			break
 		}
-		time.Sleep(max(10*ms, (w.now()-begin)/100))
+		time.Sleep(max(10*ms, (w.now()-begin)/500))
 	}
 	return w.now() - begin
 }

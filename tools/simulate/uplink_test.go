@@ -106,6 +106,7 @@ func (u *uplink) sendTCP(packet []byte) {
 	defer u.site.w.mu.Unlock()
 	ip, other := header.IPv4(packet), u.site.other().uplink
 	segment := header.TCP(ip.Payload())
+	u.kernel.states.sent(segment)
 	// Linux applies TCP_MAXSEG to both directions. gVisor only advertises it, so the SYN-ACK is
 	// clamped here. gVisor writes the MSS option first.
 	if flags := segment.Flags(); flags.Contains(header.TCPFlagSyn) {
@@ -193,5 +194,6 @@ func (u *uplink) receiveTCP(packet []byte) {
 	}
 	header.TCP(ip.Payload()).UpdateChecksumPseudoHeaderAddress(ip.DestinationAddress(), addressOf(u.inner), true)
 	ip.SetDestinationAddressWithChecksumUpdate(addressOf(u.inner))
+	u.kernel.states.received(ip)
 	u.kernel.receive(ip)
 }
