@@ -179,7 +179,7 @@ var wrongSetUps = []struct {
 		c.a.site.gw.ip("route add 10.2.0.0/24 via 192.0.2.2")
 		c.a.rewrite(`endpoint = "192.0.2.2:4747"`, "") // nobody to wait for
 		c.a.rewrite("[tun]", "listen = \":4747\"\n[tun]")
-		c.a.diagnosed(`FAIL routes .*device wan0 has it already.*fallback = "plain"`, "ip route")
+		c.a.diagnosed(`FAIL routes .*interface wan0 already has this prefix.*fallback = "plain"`, "ip route")
 	}},
 	{"nothing to fall back on", func(c clinic) {
 		c.a.rewrite("[tun]", "[tun]\nfallback = \"plain\"")

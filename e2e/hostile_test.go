@@ -51,7 +51,7 @@ var attacks = []attack{
 		p.Memory()
 		p.Echoes(int(l.Templates))
 	}},
-	{name: "TLS records", struck: endedFor("past their bound"), seals: true, write: func(p *forge.Peer, _ format.Limits) { p.Records(2000, 16000) }},
+	{name: "TLS records", struck: endedFor("exceed the memory limit"), seals: true, write: func(p *forge.Peer, _ format.Limits) { p.Records(2000, 16000) }},
 	{name: "decisions", struck: endedFor("work of a frame"), write: func(p *forge.Peer, _ format.Limits) { p.Decisions(200, false) }},
 	{
 		name: "decisions paid for", struck: func(p *engine.PeerStatus) bool { return p.Received.Frames > 2 && p.Throttled > 0 },

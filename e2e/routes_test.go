@@ -54,7 +54,7 @@ func TestDeviceIsKept(t *testing.T) {
 	}
 	a.gw.ip("route add " + half + " dev wan0")
 	for what, out := range map[string]string{"doctor": doctor(), "route list": list(), "status": a.gw.run(sheaf(t), "status", "--control", g.control)} {
-		if !strings.Contains(out, "device wan0 has "+half+" inside it") {
+		if !strings.Contains(out, "interface wan0 has the more specific route "+half) {
 			t.Errorf("%s says nothing of it:\n%s", what, out)
 		}
 	}
@@ -66,7 +66,7 @@ func TestDeviceIsKept(t *testing.T) {
 	// A device that is gone is not made again, and the gateway does not stay on without.
 	a.gw.ip("link del sheaf0")
 	eventually(t, hangGuard, func() string { return missingUnless(!g.running(), "the gateway runs on") })
-	if g.err == nil || !strings.Contains(g.log.String(), "removed by somebody else") {
+	if g.err == nil || !strings.Contains(g.log.String(), "removed by another program") {
 		t.Errorf("it ended with %v:\n%s", g.err, g.log.String())
 	}
 }

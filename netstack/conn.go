@@ -32,7 +32,7 @@ var errNotYet net.Error = notYet{}
 
 type notYet struct{}
 
-func (notYet) Error() string   { return "nothing has come yet" }
+func (notYet) Error() string   { return "no data available yet" }
 func (notYet) Timeout() bool   { return true }
 func (notYet) Temporary() bool { return true }
 

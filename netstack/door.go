@@ -127,7 +127,7 @@ func listen(ctx context.Context, from string) (net.Listener, error) {
 		}
 		return config.Listen(ctx, "unix", address)
 	}
-	return nil, fmt.Errorf("%w: give tcp:ADDRESS:PORT or unix:PATH", ErrAddress)
+	return nil, fmt.Errorf("%w: expected tcp:ADDRESS:PORT or unix:PATH", ErrAddress)
 }
 
 // removeStale removes the socket file that a crash left behind: one that nobody

@@ -51,7 +51,7 @@ type Forwarder struct {
 func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, error) {
 	to := cfg.To
 	if !to.IsValid() || to.Port() == 0 || to.Addr().Is4In6() || to.Addr().Zone() != "" {
-		return nil, fmt.Errorf("forward %s: to %s: %w: give the server's address and port, like 10.2.0.10:1883", cfg.From, to, ErrAddress)
+		return nil, fmt.Errorf("forward %s: to %s: %w: specify the server's address and port, such as 10.2.0.10:1883", cfg.From, to, ErrAddress)
 	}
 	if !cfg.Source.IsValid() {
 		cfg.Source = s.first[familyIndex(to.Addr())]

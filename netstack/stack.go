@@ -74,7 +74,7 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 		cfg.MTU = DefaultMTU
 	}
 	if cfg.MTU < packet.MinMTU6 || cfg.MTU > MaxPacket {
-		return nil, fmt.Errorf("stack: MTU %d: %w: give %d to %d bytes", cfg.MTU, ErrMTU, packet.MinMTU6, MaxPacket)
+		return nil, fmt.Errorf("stack: MTU %d: %w: use %d to %d bytes", cfg.MTU, ErrMTU, packet.MinMTU6, MaxPacket)
 	}
 	if cfg.Queue <= 0 {
 		cfg.Queue = defaultQueue
@@ -147,7 +147,7 @@ func (s *Stack) AddAddress(a netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !a.IsValid() || a.Is4In6() || a.Zone() != "" || a.IsUnspecified() || a.IsMulticast() || a.IsLoopback() || s.owns(a) {
-		return fmt.Errorf("stack: address %s: %w: give each address of the gateway once, like 10.99.0.1/24", a, ErrAddress)
+		return fmt.Errorf("stack: address %s: %w: list each gateway address once, such as 10.99.0.1/24", a, ErrAddress)
 	}
 	address := tcpip.ProtocolAddress{
 		Protocol:          networkProtocol(a),
@@ -168,7 +168,7 @@ func (s *Stack) RemoveAddress(a netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.owns(a) || slices.Contains(s.first[:], a) {
-		return fmt.Errorf("stack: address %s: %w: it is not one that was added", a, ErrAddress)
+		return fmt.Errorf("stack: address %s: %w: it was never added", a, ErrAddress)
 	}
 	own := maps.Clone(*s.own.Load())
 	delete(own, a)

@@ -29,7 +29,7 @@ type wholeStack interface {
 
 // NewStack fails.
 func NewStack(StackConfig) (*Stack, error) {
-	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the whole program")
+	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the full build")
 }
 
 // A TLSFront has no Stack to serve in.

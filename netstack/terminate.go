@@ -88,15 +88,15 @@ func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
 
 func (s *Stack) checkTerminate(cfg *TerminateConfig) error {
 	if len(cfg.Prefixes) == 0 {
-		return fmt.Errorf("terminate: %w: give the servers' prefixes, like 10.2.0.0/24", ErrAddress)
+		return fmt.Errorf("terminate: %w: specify the servers' prefixes, such as 10.2.0.0/24", ErrAddress)
 	}
 	cfg.Prefixes = slices.Clone(cfg.Prefixes)
 	for i, p := range cfg.Prefixes {
 		if !p.IsValid() || p != p.Masked() || p.Addr().Is4In6() || p.Addr().IsMulticast() || p.Addr().IsLoopback() {
-			return fmt.Errorf("terminate %s: %w: give the servers' prefixes without host bits, like 10.2.0.0/24", p, ErrAddress)
+			return fmt.Errorf("terminate %s: %w: specify the servers' prefixes without host bits, such as 10.2.0.0/24", p, ErrAddress)
 		}
 		if slices.ContainsFunc(cfg.Prefixes[:i], p.Overlaps) {
-			return fmt.Errorf("terminate %s: %w: it overlaps another one; remove it", p, ErrAddress)
+			return fmt.Errorf("terminate %s: %w: it overlaps another prefix; remove one", p, ErrAddress)
 		}
 	}
 	for server := range cfg.TLS {

@@ -7,7 +7,7 @@ import (
 
 var (
 	// ErrCut says that a message goes on after the bytes that are there.
-	ErrCut = errors.New("message is cut")
+	ErrCut = errors.New("message is truncated")
 	// ErrMalformed is what every Error is.
 	ErrMalformed = errors.New("malformed message")
 )

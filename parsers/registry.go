@@ -230,7 +230,7 @@ func (b Binding) String() string { return b.Name + "@" + strconv.Itoa(int(b.Port
 func (reg *Registry) Bind(b Binding) error {
 	id, ok := reg.Lookup(b.Name)
 	if !ok {
-		return fmt.Errorf("%w %s: no such protocol, known are %s", ErrBinding, b, strings.Join(reg.Names(), ", "))
+		return fmt.Errorf("%w %s: no such protocol; the known protocols are %s", ErrBinding, b, strings.Join(reg.Names(), ", "))
 	}
 	if id == Opaque {
 		reg.tcp[b.Port] = port{id: Opaque, bound: true}

@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/ip"
 )
 
-var errDisagree = fmt.Errorf("gopacket sees other headers: %w", ErrHeader)
+var errDisagree = fmt.Errorf("gopacket decoded different headers: %w", ErrHeader)
 
 // A Decoder takes IP packets apart. The zero value is ready. It belongs to one
 // goroutine and must not be copied once in use.

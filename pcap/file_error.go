@@ -36,5 +36,5 @@ type LinkTypeError struct {
 
 // Error names the link type by number and name.
 func (e *LinkTypeError) Error() string {
-	return fmt.Sprintf("link type %s is not supported; supported are %s", e.LinkType, supportedLinkTypes())
+	return fmt.Sprintf("link type %s is not supported; the supported types are %s", e.LinkType, supportedLinkTypes())
 }

@@ -68,7 +68,7 @@ func Listen(ctx context.Context, name string) (*Live, error) {
 	}}
 	if err := l.bind(iface.Index); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("setting a packet socket up: %w", err)
+		return nil, fmt.Errorf("configuring a packet socket: %w", err)
 	}
 	return l, nil
 }
@@ -131,7 +131,7 @@ func (l *Live) Next() (Packet, error) {
 		}
 		if err != nil && err != unix.EINTR && err != unix.ENETDOWN {
 			l.to = time.Now().UTC()
-			return Packet{}, fmt.Errorf("listening stopped after packet %d: %w", l.records, err)
+			return Packet{}, fmt.Errorf("capture stopped after packet %d: %w", l.records, err)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 type socket struct{}
 
-var errNoLive = errors.New("listening to an interface needs Linux; here, capture to a file with tcpdump or Wireshark")
+var errNoLive = errors.New("live capture requires Linux; capture to a file with tcpdump or Wireshark instead")
 
 // Listen fails: it needs Linux.
 func Listen(context.Context, string) (*Live, error) { return nil, errNoLive }

@@ -67,7 +67,7 @@ func (w *NgWriter) Write(t time.Time, ipPacket []byte) error {
 		return fmt.Errorf("writing a packet of %d bytes: the limit is %d", len(ipPacket), recordLimit)
 	}
 	if t.Before(time.Unix(0, 0)) || t.After(time.Unix(0, math.MaxInt64)) {
-		return fmt.Errorf("writing a packet of %v: outside the years 1970 to 2262", t)
+		return fmt.Errorf("writing a packet dated %v: outside the years 1970 to 2262", t)
 	}
 	ci := gopacket.CaptureInfo{Timestamp: t, CaptureLength: len(ipPacket), Length: len(ipPacket)}
 	if err := w.w.WritePacket(ci, ipPacket); err != nil {

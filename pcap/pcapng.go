@@ -106,7 +106,7 @@ func (p *pcapng) finish(b *block) error {
 		return p.cut(b, err)
 	}
 	if again := p.order.Uint32(end); again != b.total {
-		return b.damaged("a block of %d bytes says at its end that it has %d", b.total, again)
+		return b.damaged("a block of %d bytes has a trailing length of %d", b.total, again)
 	}
 	return p.src.skip(4)
 }

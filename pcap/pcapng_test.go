@@ -146,7 +146,7 @@ func TestPcapngDamage(t *testing.T) {
 		{"block of no length", join(head, make([]byte, 100)), 0, "a block of type 0x0 before packet 1 claims a length of 0", nil},
 		{"block of odd length", join(head, with(packet, 4, 82)), 0, "a block of type 0x6 before packet 1 claims a length of 82", nil},
 		{"packet block too short", join(head, n.block(6, make([]byte, 16))), 0, "a block of type 0x6 and 28 bytes is too short", nil},
-		{"lengths differ", join(head, packet, with(packet, len(packet)-4, 88)), 1, "a block of 76 bytes says at its end that it has 88", nil},
+		{"lengths differ", join(head, packet, with(packet, len(packet)-4, 88)), 1, "a block of 76 bytes has a trailing length of 88", nil},
 		{"option too long", join(head, n.iface(LinkRaw, 0, n.option(2, []byte("abcd"))[:4])), 0, "a block of type 0x1 and 24 bytes is too short", nil},
 		{"byte-order magic", with(head, 8, 0x11223344), 0, "a section header has the byte-order magic 44 33 22 11", nil},
 		{"version", with(head, 12, 9), 0, "version 9.0 of the pcapng format is unknown", nil},

@@ -123,7 +123,7 @@ func TestReaderNotACapture(t *testing.T) {
 		if !errors.Is(err, ErrFormat) || !errors.As(err, &fe) {
 			t.Errorf("%s: got %v, want a *FileError with ErrFormat", name, err)
 		}
-		if fe != nil && strings.HasPrefix(name, "xz") != strings.Contains(fe.What, "packed with xz") {
+		if fe != nil && strings.HasPrefix(name, "xz") != strings.Contains(fe.What, "compressed with xz") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

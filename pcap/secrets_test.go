@@ -129,7 +129,7 @@ func TestSecretsDamage(t *testing.T) {
 		{"past the limit", join(head, packet, huge(secretsLimit+4)), "secrets before packet 2 claim 67108868 bytes; the limit is 67108864", nil},
 		{"more than the block", join(head, packet, with(12, 21)), "secrets before packet 2 claim 21 bytes in a block of 40", nil},
 		{"block too short", join(head, packet, n.block(blockSecrets, make([]byte, 4))), "a block of type 0xa and 16 bytes is too short", nil},
-		{"lengths differ", join(head, packet, with(36, 44)), "a block of 40 bytes says at its end that it has 44", nil},
+		{"lengths differ", join(head, packet, with(36, 44)), "a block of 40 bytes has a trailing length of 44", nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, _, err := keyLogs(t, tt.file)
@@ -202,7 +202,7 @@ func TestNgWriterBounds(t *testing.T) {
 		t.Error(err)
 	}
 	if w.Write(at, make([]byte, recordLimit+1)) == nil || w.KeyLog(make([]byte, secretsLimit+1)) == nil {
-		t.Error("no error past a limit")
+		t.Error("no error limit exceeded")
 	}
 	for _, bad := range []time.Time{time.Unix(-1, 0), time.Date(2263, 1, 1, 0, 0, 0, 0, time.UTC), {}} {
 		if err := w.Write(bad, ip4); err == nil {

@@ -41,7 +41,7 @@ func (w *Writer) Write(t time.Time, ipPacket []byte) error {
 		t = time.Unix(0, 0)
 	}
 	if sec := t.Unix(); sec < 0 || sec > math.MaxUint32 {
-		return fmt.Errorf("writing a packet of %v: outside the years 1970 to 2106", t)
+		return fmt.Errorf("writing a packet dated %v: outside the years 1970 to 2106", t)
 	}
 	ci := gopacket.CaptureInfo{Timestamp: t, CaptureLength: len(ipPacket), Length: len(ipPacket)}
 	if err := w.w.WritePacket(ci, ipPacket); err != nil {

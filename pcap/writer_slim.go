@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-var errSlim = errors.New("the slim build writes no captures; use the whole program")
+var errSlim = errors.New("the slim build cannot write captures; use the full build")
 
 // A Writer cannot be had in the slim build.
 type Writer struct{}

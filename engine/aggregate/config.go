@@ -94,7 +94,7 @@ func ParseSimilarity(list []string) (Similarity, error) {
 		s |= c
 	}
 	if s&ByNothing != 0 && s != ByNothing {
-		return 0, errors.New("none goes with nothing else")
+		return 0, errors.New("none cannot be combined with other values")
 	}
 	return s, nil
 }

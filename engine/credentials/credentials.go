@@ -144,7 +144,7 @@ func (c *Credentials) expired(now time.Time) error {
 		return fmt.Errorf("%s expired on %s", c.cfg.Certificate, have.until.UTC().Format(time.DateTime))
 	}
 	if by := have.lists.outdated(now); by != "" {
-		return fmt.Errorf("%s has no current revocation list of %s: its clients are refused", c.cfg.CRL, by)
+		return fmt.Errorf("%s has no current revocation list from %s: its clients are refused", c.cfg.CRL, by)
 	}
 	return nil
 }

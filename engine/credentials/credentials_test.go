@@ -234,7 +234,7 @@ func TestOpenErrors(t *testing.T) {
 		{"broken client CA", func(b *bench) { b.cfg.ClientCA = b.file("ca.crt", certtest.PEM("CERTIFICATE", []byte("hello"))) }, "ca.crt: x509: malformed"},
 		{"no list", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", nil) }, "crl: no revocation list"},
 		{"no list in PEM", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", certtest.PEM("CERTIFICATE", []byte{1})) }, `crl: no PEM block "X509 CRL"`},
-		{"a stranger's list", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", other.Revoke(t, time.Now().Add(time.Hour))) }, "none in the client CA file has its issuer's name"},
+		{"a stranger's list", func(b *bench) { b.clientCA(); b.cfg.CRL = b.file("crl", other.Revoke(t, time.Now().Add(time.Hour))) }, "its issuer is not in the client CA file"},
 		{"a forged list", func(b *bench) {
 			b.clientCA()
 			b.cfg.CRL = b.file("crl", certtest.NewCA(t, "an authority").Revoke(t, time.Now().Add(time.Hour)))

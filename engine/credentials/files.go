@@ -24,7 +24,7 @@ const (
 const maxFile = 64 << 20
 
 // ErrPermissions tells that others than its owner may read the private key.
-var ErrPermissions = errors.New("others may read the private key")
+var ErrPermissions = errors.New("other users can read the private key")
 
 // paths returns where the files are, "" for those that are not.
 func (c *Credentials) paths() [numFiles]string {

@@ -13,7 +13,7 @@ import (
 // Why a client's certificate is refused beyond what crypto/tls itself verifies.
 var (
 	ErrRevoked = errors.New("the client's certificate is revoked")
-	ErrNoList  = errors.New("no current revocation list of the client certificate's issuer")
+	ErrNoList  = errors.New("no current revocation list from the client certificate's issuer")
 )
 
 // An issuer is who signs certificates and revokes them: a name and a key, which stay when
@@ -61,7 +61,7 @@ func parseLists(b []byte, authorities []*x509.Certificate) (lists, error) {
 		}
 		for _, e := range crl.Extensions {
 			if e.Critical { // RFC 5280 section 5.2: then it must not be used
-				return nil, fmt.Errorf("the revocation list of %v has a critical extension %v: only complete lists of one issuer are understood", crl.Issuer, e.Id)
+				return nil, fmt.Errorf("the revocation list of %v has a critical extension %v: only complete lists from one issuer are supported", crl.Issuer, e.Id)
 			}
 		}
 		by, err := signer(crl, authorities)
@@ -82,7 +82,7 @@ func parseLists(b []byte, authorities []*x509.Certificate) (lists, error) {
 
 // signer returns which of the authorities signed a list.
 func signer(crl *x509.RevocationList, authorities []*x509.Certificate) (issuer, error) {
-	err := errors.New("none in the client CA file has its issuer's name")
+	err := errors.New("its issuer is not in the client CA file")
 	for _, a := range authorities {
 		if !bytes.Equal(a.RawSubject, crl.RawIssuer) {
 			continue

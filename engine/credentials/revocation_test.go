@@ -69,7 +69,7 @@ func TestListNotCurrent(t *testing.T) {
 	}
 	b.c.look(time.Now())
 	b.c.look(time.Now())
-	if len(b.changes) != 1 || !strings.Contains(b.changes[0].Error(), "no current revocation list of CN=an authority") {
+	if len(b.changes) != 1 || !strings.Contains(b.changes[0].Error(), "no current revocation list from CN=an authority") {
 		t.Errorf("told of %v", b.changes)
 	}
 	b.file("crl", b.ca.Revoke(t, time.Now().Add(time.Hour)))

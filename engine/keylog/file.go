@@ -52,7 +52,7 @@ func openFile(path string, write bool) (*file, error) {
 	}
 	if s.Mode&0o002 != 0 {
 		// Who makes the file owns it, and could let himself read it at any time.
-		return nil, fmt.Errorf("%w: anybody may make files in %s; put %s into a folder of its own, mode 0700 or 0750",
+		return nil, fmt.Errorf("%w: any user can create files in %s; move %s to a directory with mode 0700 or 0750",
 			ErrRefused, folder, filepath.Base(path))
 	}
 	// What became of the path since it was looked at is not followed, nor waited for.
@@ -165,7 +165,7 @@ func (t *file) empty() {
 	begin := t.punched - t.punched%int64(t.stat.Blksize)
 	err := unix.Fallocate(int(t.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, begin, end-begin)
 	if err != nil {
-		t.full = fmt.Errorf("%s is not emptied: %w; empty needs a file system with holes: tmpfs, ext4, XFS, Btrfs", t.f.Name(), err)
+		t.full = fmt.Errorf("%s is not emptied: %w; empty = true needs a file system that can punch holes: tmpfs, ext4, XFS or Btrfs", t.f.Name(), err)
 		return
 	}
 	t.punched, t.full = end, nil

@@ -213,11 +213,11 @@ func text(err error) string {
 func refuse(path string, s *unix.Stat_t) error {
 	switch kind := s.Mode & unix.S_IFMT; {
 	case kind == unix.S_IFLNK:
-		return fmt.Errorf("%w: %s is a symbolic link; name the file itself", ErrRefused, path)
+		return fmt.Errorf("%w: %s is a symbolic link; specify its target", ErrRefused, path)
 	case kind != unix.S_IFREG:
 		return fmt.Errorf("%w: %s is not a regular file", ErrRefused, path)
 	case s.Mode&0o007 != 0:
-		return fmt.Errorf("%w: others may read or write %s, mode %04o; run: chmod 600 %s, or 620 with the group of who writes it",
+		return fmt.Errorf("%w: other users can read or write %s (mode %04o); run: chmod 600 %s, or use mode 620 with the broker's group",
 			ErrRefused, path, s.Mode&0o777, path)
 	}
 	return nil

@@ -16,7 +16,7 @@ func newFollower(_ *Store, c FileConfig) *Follower {
 
 // Inspect tells that a file is not followed.
 func Inspect(c FileConfig) FileStatus {
-	return FileStatus{Path: c.Path, Fault: fmt.Errorf("%w: following %s takes Linux; let the gateway be the TLS server", ErrRefused, c.Path)}
+	return FileStatus{Path: c.Path, Fault: fmt.Errorf("%w: following %s requires Linux; use TLS termination instead", ErrRefused, c.Path)}
 }
 
 // Look does nothing.

@@ -348,7 +348,7 @@ func TestRefusesOtherThings(t *testing.T) {
 		}},
 		{"folder", "is not a regular file", func(path string) error { return os.Mkdir(path, 0o700) }},
 		{"pipe", "is not a regular file", func(path string) error { return unix.Mkfifo(path, 0o600) }},
-		{"a folder for anybody", "anybody may make files in", func(path string) error {
+		{"a folder for anybody", "any user can create files in", func(path string) error {
 			return errors.Join(os.WriteFile(path, []byte(tls12(1)), 0o600), os.Chmod(filepath.Dir(path), 0o777|os.ModeSticky))
 		}},
 	} {

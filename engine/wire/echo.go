@@ -53,7 +53,7 @@ func ParseEcho(b []byte) (e Echo, n int, err error) {
 	case len(b) < replyLen:
 		return Echo{}, 0, ErrShort
 	case b[replyLen-1] > MaxProgram:
-		return Echo{}, 0, fmt.Errorf("%w: a program's version of %d bytes", ErrFrame, b[replyLen-1])
+		return Echo{}, 0, fmt.Errorf("%w: version string of %d bytes is too long", ErrFrame, b[replyLen-1])
 	}
 	if n = replyLen + int(b[replyLen-1]); len(b) < n {
 		return Echo{}, 0, ErrShort

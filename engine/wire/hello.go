@@ -78,7 +78,7 @@ const (
 
 // ErrHello tells that a peer's Hello cannot be understood or agreed with. Errors that
 // match it say why.
-var ErrHello = errors.New("wire: no agreement with the peer")
+var ErrHello = errors.New("wire: negotiation with the peer failed")
 
 // Versions are those of this specification that an end speaks, inclusive.
 type Versions struct{ Min, Max uint8 }

@@ -17,5 +17,5 @@ var (
 // What Write returns of a packet that it refuses; made once, as there may be many.
 var (
 	errMalformed = errors.New("malformed packet for a guest")
-	errNoGuest   = errors.New("packet for an address that no guest has")
+	errNoGuest   = errors.New("no guest has the destination address")
 )

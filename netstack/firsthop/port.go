@@ -189,7 +189,7 @@ func (p *port) close() error {
 func (p *port) spoofed(what spoof) {
 	p.count().spoofed[what].Add(1)
 	p.warning.Do(func() {
-		p.router.log.Warn("frames of a guest refused: not its own address", "port", p.name, "where", what.String())
+		p.router.log.Warn("dropped guest frames with a spoofed source address", "port", p.name, "where", what.String())
 	})
 }
 

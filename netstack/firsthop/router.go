@@ -97,7 +97,7 @@ func New(cfg Config) (*Router, error) {
 		r.mtu = netstack.DefaultMTU
 	}
 	if r.mtu < least || r.mtu > link.MaxMTU {
-		return nil, fmt.Errorf("MTU of guests, %d: %w: give %d to %d bytes", cfg.MTU, ErrMTU, least, link.MaxMTU)
+		return nil, fmt.Errorf("guest MTU %d: %w: use %d to %d bytes", cfg.MTU, ErrMTU, least, link.MaxMTU)
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if len(cfg.DNS) > 0 {
@@ -113,7 +113,7 @@ func New(cfg Config) (*Router, error) {
 // setAddresses takes the router's own addresses, if they are usable.
 func (r *Router) setAddresses(addresses []netip.Prefix) error {
 	if len(addresses) == 0 {
-		return fmt.Errorf("router of the guests: %w: give its address with the length of their prefix, like 10.1.0.1/24", ErrAddress)
+		return fmt.Errorf("guest router: %w: specify an address with a prefix length, such as 10.1.0.1/24", ErrAddress)
 	}
 	for _, p := range addresses {
 		a, own := p.Addr(), &r.prefix4
@@ -122,11 +122,11 @@ func (r *Router) setAddresses(addresses []netip.Prefix) error {
 		}
 		switch {
 		case !p.IsValid() || a.Is4In6() || !a.IsGlobalUnicast() || special(a):
-			return fmt.Errorf("router of the guests: %s: %w: give one that a host can have, with the length of their prefix, like 10.1.0.1/24", p, ErrAddress)
+			return fmt.Errorf("guest router: %s: %w: specify a unicast address with a prefix length, such as 10.1.0.1/24", p, ErrAddress)
 		case own.IsValid():
-			return fmt.Errorf("router of the guests: %s beside %s: %w: give one of each family", p, *own, ErrAddress)
+			return fmt.Errorf("guest router: %s and %s: %w: specify at most one address per family", p, *own, ErrAddress)
 		case a.Is4() && p.Bits() < 31 && (a == p.Masked().Addr() || a == lastOf(p)):
-			return fmt.Errorf("router of the guests: %s: %w: it is that of the network, or of broadcast", p, ErrAddress)
+			return fmt.Errorf("guest router: %s: %w: it is the network or broadcast address", p, ErrAddress)
 		}
 		*own = p
 	}
@@ -155,11 +155,11 @@ func (r *Router) plug(name string, l link.Link, cfg PortConfig) (*port, error) {
 	case r.closed:
 		return nil, os.ErrClosed
 	case name == "":
-		return nil, fmt.Errorf("%w: give it one", ErrName)
+		return nil, fmt.Errorf("%w: the port needs a name", ErrName)
 	case r.ports[name] != nil:
-		return nil, fmt.Errorf("%w: give it another name, or take that one out", ErrInUse)
+		return nil, fmt.Errorf("%w: choose another name, or remove the existing port", ErrInUse)
 	case len(r.ports) == maxPorts:
-		return nil, fmt.Errorf("%w: there are %d", ErrFull, maxPorts)
+		return nil, fmt.Errorf("%w: the limit is %d", ErrFull, maxPorts)
 	}
 	if err := r.checkPort(cfg); err != nil {
 		return nil, err

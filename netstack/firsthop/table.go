@@ -132,11 +132,11 @@ func (r *Router) checkPort(cfg PortConfig) error {
 		to := r.lookup(a)
 		switch {
 		case !a.IsValid() || a.Zone() != "" || !r.inPrefix(a) || to != nil && to.kind != toGuest:
-			return fmt.Errorf("address %s: %w: give one of a host in the guests' prefix, and not the router's", a, ErrAddress)
+			return fmt.Errorf("address %s: %w: use a host address in the guest subnet other than the router's", a, ErrAddress)
 		case slices.Contains(cfg.Addresses[:i], a):
-			return fmt.Errorf("address %s is there twice: %w: remove one", a, ErrAddress)
+			return fmt.Errorf("address %s is listed twice: %w: remove one", a, ErrAddress)
 		case to != nil && slices.Contains(to.port.configured, a):
-			return fmt.Errorf("address %s: %w by port %q: give each its own", a, ErrInUse, to.port.name)
+			return fmt.Errorf("address %s: %w by port %q: each port needs its own", a, ErrInUse, to.port.name)
 		}
 	}
 	return nil
@@ -144,10 +144,10 @@ func (r *Router) checkPort(cfg PortConfig) error {
 
 func (r *Router) checkMAC(mac net.HardwareAddr) error {
 	if len(mac) != 6 || !hostMAC([6]byte(mac)) {
-		return fmt.Errorf("MAC address %s: %w: give six bytes that one host can have, like 52:54:00:12:34:01, and not the router's %s", mac, ErrMAC, net.HardwareAddr(routerMAC[:]))
+		return fmt.Errorf("MAC address %s: %w: use a unicast address such as 52:54:00:12:34:01, other than the router's %s", mac, ErrMAC, net.HardwareAddr(routerMAC[:]))
 	}
 	if q := r.macs[[6]byte(mac)]; q != nil {
-		return fmt.Errorf("MAC address %s: %w by port %q: give each its own", mac, ErrInUse, q.name)
+		return fmt.Errorf("MAC address %s: %w by port %q: each port needs its own", mac, ErrInUse, q.name)
 	}
 	return nil
 }
@@ -238,7 +238,7 @@ func (p *port) adopt(a netip.Addr) bool {
 // withdraw takes an address that was not configured from a guest, as another port is to
 // have it. It is called under the Router's mu.
 func (p *port) withdraw(a netip.Addr) {
-	p.router.log.Warn("address of a guest goes to another port by configuration", "port", p.name, "address", a)
+	p.router.log.Warn("guest address reassigned to the port that has it configured", "port", p.name, "address", a)
 	switch {
 	case p.lease == a:
 		p.lease = netip.Addr{}

@@ -68,7 +68,7 @@ type corresponding struct {
 // Config.Guest. Errors are those of [Listen].
 func OpenDgram(c Config) (*Dgram, error) {
 	if c.Dial {
-		return nil, fmt.Errorf("dgram: %w: there is nobody to dial", ErrPath)
+		return nil, fmt.Errorf("dgram: %w: this port type cannot dial", ErrPath)
 	}
 	if c.Guest == "" && len(c.Path)+len(guestSuffix) <= maxPath {
 		c.Guest = c.Path + guestSuffix

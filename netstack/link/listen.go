@@ -14,9 +14,9 @@ import (
 // What can be wrong with the path of a socket. Errors of Listen and of the kinds that
 // are opened wrap one of them where one fits.
 var (
-	ErrInUse    = errors.New("somebody has a socket there")
-	ErrOccupied = errors.New("something else is there")
-	ErrPath     = errors.New("not the path of a socket")
+	ErrInUse    = errors.New("socket is in use by another process")
+	ErrOccupied = errors.New("path is taken by another file")
+	ErrPath     = errors.New("invalid socket path")
 )
 
 const (
@@ -56,14 +56,14 @@ func makeWay(path string) error {
 	case err != nil:
 		return fmt.Errorf("socket: %w", err)
 	case info.Mode().Type() != os.ModeSocket:
-		return fmt.Errorf("socket %s: %w: it is no socket, and stays", path, ErrOccupied)
+		return fmt.Errorf("socket %s: %w: remove the file, or choose another path", path, ErrOccupied)
 	}
 	switch err := touch(path); {
 	case errors.Is(err, system.ECONNREFUSED):
 	case err == nil || errors.Is(err, syscall.EPROTOTYPE) || errors.Is(err, syscall.EAGAIN):
 		return fmt.Errorf("socket %s: %w: stop it, or choose another path", path, ErrInUse)
 	default:
-		return fmt.Errorf("socket %s: whether somebody has it: %w", path, err)
+		return fmt.Errorf("socket %s: checking whether it is in use: %w", path, err)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("socket: %w", err)
@@ -76,7 +76,7 @@ func makeWay(path string) error {
 func checkPath(path string) error {
 	switch {
 	case path == "" || strings.HasPrefix(path, "@") || strings.Contains(path, "\x00"):
-		return fmt.Errorf("socket %q: %w: give a path in a file system", path, ErrPath)
+		return fmt.Errorf("socket %q: %w: use a file system path", path, ErrPath)
 	case len(path) > maxPath:
 		return fmt.Errorf("socket %s: %w: it has %d bytes, more than %d", path, ErrPath, len(path), maxPath)
 	}

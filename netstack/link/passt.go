@@ -17,7 +17,7 @@ import (
 const handTime = time.Second
 
 // errHanded tells that who connected has handed over no guest.
-var errHanded = errors.New("no guest was handed over")
+var errHanded = errors.New("no guest socket was received")
 
 // OpenPasst makes a Stream for QEMU's -netdev passt, which is there since QEMU 10.1. That
 // one makes a pair of sockets, starts a program with one of them as descriptor 3, and
@@ -30,7 +30,7 @@ var errHanded = errors.New("no guest was handed over")
 // [OpenStream].
 func OpenPasst(c Config) (*Stream, error) {
 	if c.Dial {
-		return nil, fmt.Errorf("passt: %w: there is nobody to dial", ErrPath)
+		return nil, fmt.Errorf("passt: %w: this port type cannot dial", ErrPath)
 	}
 	s, err := OpenStream(c)
 	if err != nil {

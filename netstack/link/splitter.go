@@ -21,7 +21,7 @@ const (
 	splitterSize = 2 * (lengthSize + MaxFrame)
 )
 
-var errLength = errors.New("no length of a frame")
+var errLength = errors.New("invalid frame length")
 
 // A splitter finds the frames in a stream of bytes, wherever that was cut.
 //

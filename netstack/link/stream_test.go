@@ -91,7 +91,7 @@ func TestStreamFaultEndsConnection(t *testing.T) {
 	}
 	s.Close()
 	<-done
-	if st := s.Status(); st.Fault != "length 69633: no length of a frame" {
+	if st := s.Status(); st.Fault != "length 69633: invalid frame length" {
 		t.Errorf("%+v", st)
 	}
 }

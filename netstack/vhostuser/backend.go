@@ -160,7 +160,7 @@ func (b *Backend) serve(conn *net.UnixConn) (err error) {
 		b.fault(fmt.Errorf("the front end: %w", v))
 		return err
 	}
-	b.note(slog.LevelDebug, "front end gone", err)
+	b.note(slog.LevelDebug, "front end disconnected", err)
 	if b.Status().Connects == connects {
 		return err
 	}
@@ -174,7 +174,7 @@ func (b *Backend) refused(err error) {
 	if !b.status.Up {
 		b.status.Fault = "the front end: " + err.Error()
 	}
-	b.note(slog.LevelWarn, "refused to the front end", err)
+	b.note(slog.LevelWarn, "front end request refused", err)
 }
 
 // keep makes conn the one that Close closes. The error is os.ErrClosed after Close.
@@ -201,9 +201,9 @@ func (b *Backend) up(up bool) {
 	if up {
 		b.status.Connects++
 		b.status.Fault = ""
-		b.note(slog.LevelInfo, "guest is there", nil)
+		b.note(slog.LevelInfo, "guest connected", nil)
 	} else {
-		b.note(slog.LevelInfo, "guest is gone", nil)
+		b.note(slog.LevelInfo, "guest disconnected", nil)
 	}
 }
 
@@ -212,5 +212,5 @@ func (b *Backend) fault(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.status.Fault = err.Error()
-	b.note(slog.LevelWarn, "guest given up", err)
+	b.note(slog.LevelWarn, "guest disconnected after an error", err)
 }

@@ -45,7 +45,7 @@ func TestLog(t *testing.T) {
 	}
 	_, err = f.Get(vhosttest.GetFeatures)
 	must(t, err)
-	const want = "NET_SET_MTU: an MTU of 1401, more than 1400"
+	const want = "NET_SET_MTU: MTU 1401 exceeds 1400"
 	if n := strings.Count(log.String(), want); n < 1 || n > 10*logBurst {
 		t.Errorf("%q is in the log %d times:\n%.500s", want, n, log)
 	}

@@ -37,7 +37,7 @@ type event struct {
 func newEvent(fd int) (*event, error) {
 	name, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", fd))
 	if err == nil && name != eventName {
-		err = fmt.Errorf("it is %s and no eventfd", name)
+		err = fmt.Errorf("the descriptor is %s, not an eventfd", name)
 	}
 	if err == nil {
 		err = unix.SetNonblock(fd, true) // so that Go's poller takes it
@@ -77,7 +77,7 @@ func canDrain(fd int) error {
 	if errors.Is(err, unix.EINVAL) {
 		return nil
 	}
-	return fmt.Errorf("reading an eventfd without waiting, which takes Linux 5.8: %w", err)
+	return fmt.Errorf("non-blocking read of an eventfd (requires Linux 5.8): %w", err)
 }
 
 // wait returns when the eventfd was signalled, interrupted or closed; not which of them.

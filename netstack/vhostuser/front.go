@@ -133,7 +133,7 @@ func (f *front) handle(m *message) (reply []byte, err error) {
 	defer f.mu.Unlock()
 	reply, err = f.dispatch(m)
 	if err == nil && len(m.fds) > 0 {
-		err = fmt.Errorf("%d file descriptors, more than it needs", len(m.fds))
+		err = fmt.Errorf("%d file descriptors are too many for this request", len(m.fds))
 	}
 	if err == nil {
 		f.proceed()
@@ -176,9 +176,9 @@ func (f *front) dispatch(m *message) (reply []byte, err error) {
 	case getConfig:
 		return f.getConfig(m.payload)
 	case setConfig:
-		return nil, &refusal{errors.New("nothing in the configuration space can be written")}
+		return nil, &refusal{errors.New("the configuration space is read-only")}
 	}
-	return nil, errors.New("of a feature that is not offered")
+	return nil, errors.New("the request needs a feature that is not offered")
 }
 
 func appendU64(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
@@ -193,7 +193,7 @@ func (f *front) setFeatures(payload []byte) error {
 		return fmt.Errorf("feature %d%s is not offered", bits.TrailingZeros64(extra), featureName(extra))
 	}
 	if f.running && v != f.features {
-		return fmt.Errorf("features %#x while rings run with %#x", v, f.features)
+		return fmt.Errorf("cannot set features %#x while rings run with %#x", v, f.features)
 	}
 	f.features = v
 	return nil
@@ -234,9 +234,9 @@ func (f *front) setMTU(payload []byte) error {
 	case err != nil:
 		return err
 	case f.protocol&protocolMTU == 0:
-		return errors.New("of a feature that was not taken")
+		return errors.New("the request needs a feature that was not negotiated")
 	case v > uint64(f.offer.MTU):
-		return &refusal{fmt.Errorf("an MTU of %d, more than %d", v, f.offer.MTU)}
+		return &refusal{fmt.Errorf("MTU %d exceeds %d", v, f.offer.MTU)}
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (f *front) setMTU(payload []byte) error {
 func (f *front) getConfig(payload []byte) ([]byte, error) {
 	offset, size, err := parseConfig(payload)
 	if err == nil && f.protocol&protocolConfig == 0 {
-		err = errors.New("of a feature that was not taken")
+		err = errors.New("the request needs a feature that was not negotiated")
 	}
 	if err != nil {
 		return nil, err

@@ -127,7 +127,7 @@ func TestViolations(t *testing.T) {
 		say  say
 		word string
 	}{
-		"message 0":             {say{0, nil, nil}, "message 0: of a feature that is not offered"},
+		"message 0":             {say{0, nil, nil}, "message 0: the request needs a feature that is not offered"},
 		"of a feature":          {say{vhosttest.SetLogBase, make([]byte, 16), nil}, "not offered"},
 		"number of queues":      {say{vhosttest.GetQueueNum, nil, nil}, "not offered"},
 		"a longer GET_FEATURES": {say{vhosttest.GetFeatures, u64(0), nil}, "GET_FEATURES: 8 bytes, not 0"},
@@ -140,7 +140,7 @@ func TestViolations(t *testing.T) {
 		"checksum offload":      {say{vhosttest.SetFeatures, u64(1), nil}, "feature 0 (an offload)"},
 		"segmentation offload":  {say{vhosttest.SetFeatures, u64(1 << 11), nil}, "feature 11 (an offload)"},
 		"MQ":                    {say{vhosttest.SetProtocolFeatures, u64(1), nil}, "protocol feature 0 is not offered"},
-		"fd with a number":      {say{vhosttest.SetOwner, nil, nine[:1]}, "1 file descriptors, more than it needs"},
+		"fd with a number":      {say{vhosttest.SetOwner, nil, nine[:1]}, "1 file descriptors are too many for this request"},
 		"nine fds":              {say{vhosttest.SetMemTable, table(region), nine}, "more than 8 file descriptors"},
 		"no regions":            {say{vhosttest.SetMemTable, table(), nil}, "0 regions"},
 		"nine regions":          {say{vhosttest.SetMemTable, append(state(9, 0), make([]byte, 8*regionLen)...), nil}, "9 regions"},
@@ -150,7 +150,7 @@ func TestViolations(t *testing.T) {
 		"fd without region":     {say{vhosttest.SetMemTable, table(region), nine[:2]}, "1 regions with 2 files"},
 		"memory is an eventfd":  {say{vhosttest.SetMemTable, table(region), nine[:1]}, "neither tmpfs nor hugetlbfs"},
 		"memory is a file":      {say{vhosttest.SetMemTable, table(region), []int{open(t, "/proc/self/exe")}}, "neither tmpfs nor hugetlbfs"},
-		"memory past its file":  {say{vhosttest.SetMemTable, table(region), mem(1<<16 - 1)}, "it ends at 0x10000, its file at 0xffff"},
+		"memory past its file":  {say{vhosttest.SetMemTable, table(region), mem(1<<16 - 1)}, "it ends at 0x10000, beyond the end of its file at 0xffff"},
 		"an offset past it":     {say{vhosttest.SetMemTable, table(vhosttest.Region{Size: page, Offset: 1 << 16}), mem(1 << 16)}, "it ends at 0x11000"},
 		"an endless region":     {say{vhosttest.SetMemTable, table(vhosttest.Region{Size: ^uint64(0), Offset: page}), mem(1 << 16)}, "size 0xffffffffffffffff"},
 		"an endless offset":     {say{vhosttest.SetMemTable, table(vhosttest.Region{Size: page, Offset: ^uint64(0)}), mem(1 << 16)}, "offset 0xffffffffffffffff"},
@@ -161,25 +161,25 @@ func TestViolations(t *testing.T) {
 		"ring 2's base":         {say{vhosttest.GetVringBase, state(2, 0), nil}, "ring 2 of 2"},
 		"ring 2's address":      {say{vhosttest.SetVringAddr, address(2, 0), nil}, "ring 2 of 2"},
 		"ring 2's kick":         {say{vhosttest.SetVringKick, u64(2), nine[:1]}, "ring 2 of 2"},
-		"ring 512":              {say{vhosttest.SetVringKick, u64(512), nine[:1]}, "0x200 is not the number of a ring"},
-		"a ring of no size":     {say{vhosttest.SetVringNum, state(0, 0), nil}, "0 is no size"},
-		"a ring of 3":           {say{vhosttest.SetVringNum, state(0, 3), nil}, "3 is no size"},
-		"a ring of 64 K":        {say{vhosttest.SetVringNum, state(0, 65536), nil}, "65536 is no size"},
+		"ring 512":              {say{vhosttest.SetVringKick, u64(512), nine[:1]}, "0x200 is not a valid ring number"},
+		"a ring of no size":     {say{vhosttest.SetVringNum, state(0, 0), nil}, "0 is not a valid ring size"},
+		"a ring of 3":           {say{vhosttest.SetVringNum, state(0, 3), nil}, "3 is not a valid ring size"},
+		"a ring of 64 K":        {say{vhosttest.SetVringNum, state(0, 65536), nil}, "65536 is not a valid ring size"},
 		"half a state":          {say{vhosttest.SetVringNum, state(0, 256)[:4], nil}, "4 bytes, not 8"},
-		"a packed base":         {say{vhosttest.SetVringBase, state(0, 65536), nil}, "0x10000 is no index"},
-		"enable 2":              {say{vhosttest.SetVringEnable, state(0, 2), nil}, "2, neither 0 nor 1"},
+		"a packed base":         {say{vhosttest.SetVringBase, state(0, 65536), nil}, "0x10000 is not a valid split ring index"},
+		"enable 2":              {say{vhosttest.SetVringEnable, state(0, 2), nil}, "2 is neither 0 nor 1"},
 		"a short address":       {say{vhosttest.SetVringAddr, address(0, 0)[:addrLen-1], nil}, "39 bytes, not 40"},
 		"a logged ring":         {say{vhosttest.SetVringAddr, address(0, 1), nil}, "logging is not offered"},
 		"polling":               {say{vhosttest.SetVringKick, u64(vhosttest.NoFD), nil}, "polling is not offered"},
 		"kick without fd":       {say{vhosttest.SetVringKick, u64(0), nil}, "0 file descriptors, not 1"},
 		"kick with two":         {say{vhosttest.SetVringKick, u64(0), nine[:2]}, "2 file descriptors, not 1"},
-		"none, and one":         {say{vhosttest.SetVringCall, u64(vhosttest.NoFD), nine[:1]}, "1 file descriptors, more than it needs"},
-		"kick is memory":        {say{vhosttest.SetVringKick, u64(0), mem(8)}, "no eventfd"},
-		"call is a file":        {say{vhosttest.SetVringCall, u64(1), []int{open(t, "/dev/null")}}, "no eventfd"},
+		"none, and one":         {say{vhosttest.SetVringCall, u64(vhosttest.NoFD), nine[:1]}, "1 file descriptors are too many for this request"},
+		"kick is memory":        {say{vhosttest.SetVringKick, u64(0), mem(8)}, "not an eventfd"},
+		"call is a file":        {say{vhosttest.SetVringCall, u64(1), []int{open(t, "/dev/null")}}, "not an eventfd"},
 		"config of 257":         {say{vhosttest.GetConfig, configOf(0, 256)[:configHeaderLen], nil}, "12 bytes, not 268"},
-		"config past its end":   {say{vhosttest.GetConfig, configOf(2, 255), nil}, "255 bytes at 2"},
-		"config far past it":    {say{vhosttest.GetConfig, configOf(^uint32(0), 2), nil}, "2 bytes at 4294967295"},
-		"half a config":         {say{vhosttest.GetConfig, make([]byte, 11), nil}, "11 bytes, at least 12"},
+		"config past its end":   {say{vhosttest.GetConfig, configOf(2, 255), nil}, "255 bytes at offset 2"},
+		"config far past it":    {say{vhosttest.GetConfig, configOf(^uint32(0), 2), nil}, "2 bytes at offset 4294967295"},
+		"half a config":         {say{vhosttest.GetConfig, make([]byte, 11), nil}, "11 bytes, expected at least 12"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -238,7 +238,7 @@ func TestNotTaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		within(t, "the end of the connection", func() { f.Gone() })
-		r.fault("of a feature that was not taken")
+		r.fault("the request needs a feature that was not negotiated")
 	}
 }
 
@@ -276,7 +276,7 @@ func TestHeaders(t *testing.T) {
 		"version 2":         {[]byte{1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0}, "flags 0x2"},
 		"a reply":           {vhosttest.Message(vhosttest.GetFeatures, vhosttest.FlagReply, nil), "flags 0x5"},
 		"another flag":      {vhosttest.Message(vhosttest.GetFeatures, 1<<4, nil), "flags 0x11"},
-		"too long":          {[]byte{24, 0, 0, 0, 1, 0, 0, 0, 13, 1, 0, 0}, "269 bytes, at most 268"},
+		"too long":          {[]byte{24, 0, 0, 0, 1, 0, 0, 0, 13, 1, 0, 0}, "269 bytes, expected at most 268"},
 		"endless":           {[]byte{24, 0, 0, 0, 1, 0, 0, 0, 255, 255, 255, 255}, "4294967295 bytes"},
 		"half a header":     {[]byte{1, 0, 0, 0, 1}, ""},
 		"header, no more":   {vhosttest.Message(vhosttest.SetFeatures, 0, vhosttest.U64(0))[:12], ""},

@@ -55,7 +55,7 @@ func (m *memory) mapRegion(r regionInfo, fd int) ([]byte, error) {
 	start := r.offset &^ (block - 1)
 	length := (r.offset + r.size - start + block - 1) &^ (block - 1)
 	if length > math.MaxInt {
-		return nil, fmt.Errorf("%d bytes are more than a process of 32 bits can map", length)
+		return nil, fmt.Errorf("a 32-bit process cannot map %d bytes", length)
 	}
 	data, err := unix.Mmap(fd, int64(start), int(length), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_NORESERVE)
 	if err != nil {
@@ -78,17 +78,17 @@ func blockOf(fd int, r regionInfo) (uint64, error) {
 		return 0, fmt.Errorf("fstatfs: %w", err)
 	}
 	if t := uint32(fs.Type); t != unix.TMPFS_MAGIC && t != unix.HUGETLBFS_MAGIC {
-		return 0, fmt.Errorf("its file is of a file system of type %#x, neither tmpfs nor hugetlbfs: share the guest's memory by memfd", t)
+		return 0, fmt.Errorf("its file system has type %#x, neither tmpfs nor hugetlbfs: share the guest's memory by memfd", t)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return 0, fmt.Errorf("fstat: %w", err)
 	}
 	if r.size == 0 || r.size > maxRegion || r.offset > maxRegion {
-		return 0, fmt.Errorf("size %#x, offset %#x: nothing, or more than %#x", r.size, r.offset, uint64(maxRegion))
+		return 0, fmt.Errorf("size %#x, offset %#x: the region is empty or exceeds %#x", r.size, r.offset, uint64(maxRegion))
 	}
 	if end := r.offset + r.size; st.Size < 0 || end > uint64(st.Size) {
-		return 0, fmt.Errorf("it ends at %#x, its file at %#x", end, st.Size)
+		return 0, fmt.Errorf("it ends at %#x, beyond the end of its file at %#x", end, st.Size)
 	}
 	block := uint64(st.Blksize)
 	if page := uint64(os.Getpagesize()); block < page || block&(block-1) != 0 {
@@ -113,7 +113,7 @@ func (m *memory) unmap() {
 type memoryFault struct{ address uintptr }
 
 func (f *memoryFault) Error() string {
-	return "guest memory is not there any more: its file was truncated"
+	return "guest memory is no longer accessible: its file was truncated"
 }
 
 // caught is deferred by whoever has debug.SetPanicOnFault on and uses the memory: a fault

@@ -89,9 +89,9 @@ func parseHeader(b []byte) (header, error) {
 	h := header{request(binary.LittleEndian.Uint32(b)), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint32(b[8:])}
 	switch {
 	case h.flags&versionMask != version || h.flags&flagReply != 0 || h.flags&^flagsKnown != 0:
-		return h, fmt.Errorf("%v: flags %#x, not those of a request of version 1", h.request, h.flags)
+		return h, fmt.Errorf("%v: flags %#x are invalid for a request of version 1", h.request, h.flags)
 	case h.size > maxPayload:
-		return h, fmt.Errorf("%v: %d bytes, at most %d", h.request, h.size, maxPayload)
+		return h, fmt.Errorf("%v: %d bytes, expected at most %d", h.request, h.size, maxPayload)
 	}
 	return h, nil
 }
@@ -153,14 +153,14 @@ func parseRingAddress(b []byte) (a ringAddress, err error) {
 // parseTable parses a memory table. Room for more regions may follow the last.
 func parseTable(b []byte) ([]regionInfo, error) {
 	if len(b) < tableLen {
-		return nil, fmt.Errorf("%d bytes, at least %d", len(b), tableLen)
+		return nil, fmt.Errorf("%d bytes, expected at least %d", len(b), tableLen)
 	}
 	n := binary.LittleEndian.Uint32(b)
 	if n == 0 || n > maxRegions {
-		return nil, fmt.Errorf("%d regions, 1 to %d", n, maxRegions)
+		return nil, fmt.Errorf("%d regions, expected 1 to %d", n, maxRegions)
 	}
 	if want := tableLen + int(n)*regionLen; len(b) < want {
-		return nil, fmt.Errorf("%d bytes, at least %d for %d regions", len(b), want, n)
+		return nil, fmt.Errorf("%d bytes, expected at least %d for %d regions", len(b), want, n)
 	}
 	regions := make([]regionInfo, n)
 	u64 := binary.LittleEndian.Uint64
@@ -175,7 +175,7 @@ func parseTable(b []byte) ([]regionInfo, error) {
 func parseRingFD(b []byte) (index uint32, none bool, err error) {
 	v, err := parseU64(b)
 	if err == nil && v&^(fdRingMask|fdNone) != 0 {
-		err = fmt.Errorf("%#x is not the number of a ring", v)
+		err = fmt.Errorf("%#x is not a valid ring number", v)
 	}
 	return uint32(v & fdRingMask), v&fdNone != 0, err
 }
@@ -183,11 +183,11 @@ func parseRingFD(b []byte) (index uint32, none bool, err error) {
 // parseConfig parses what part of a configuration space is asked for.
 func parseConfig(b []byte) (offset, size uint32, err error) {
 	if len(b) < configHeaderLen {
-		return 0, 0, fmt.Errorf("%d bytes, at least %d", len(b), configHeaderLen)
+		return 0, 0, fmt.Errorf("%d bytes, expected at least %d", len(b), configHeaderLen)
 	}
 	offset, size = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 	if offset > maxConfig || size > maxConfig-offset {
-		return 0, 0, fmt.Errorf("%d bytes at %d, at most %d in all", size, offset, maxConfig)
+		return 0, 0, fmt.Errorf("%d bytes at offset %d exceed the limit of %d", size, offset, maxConfig)
 	}
 	return offset, size, exactly(b, configHeaderLen+int(size))
 }

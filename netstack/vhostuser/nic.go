@@ -99,7 +99,7 @@ func OpenNIC(c NICConfig) (*NIC, error) {
 	space := make([]byte, configLen)
 	if c.MAC != nil {
 		if len(c.MAC) != 6 || c.MAC[0]&1 != 0 {
-			return nil, fmt.Errorf("NIC: %v is not the Ethernet address of one station", c.MAC)
+			return nil, fmt.Errorf("NIC: %v is not a unicast Ethernet address", c.MAC)
 		}
 		copy(space[configMAC:], c.MAC)
 		n.offer.Features |= featureMAC
@@ -107,7 +107,7 @@ func OpenNIC(c NICConfig) (*NIC, error) {
 	}
 	if c.MTU != 0 {
 		if c.MTU < minMTU || c.MTU > link.MaxMTU {
-			return nil, fmt.Errorf("NIC: an MTU of %d, not within %d and %d", c.MTU, minMTU, link.MaxMTU)
+			return nil, fmt.Errorf("NIC: MTU %d is outside the range %d to %d", c.MTU, minMTU, link.MaxMTU)
 		}
 		binary.LittleEndian.PutUint16(space[configMTU:], uint16(c.MTU))
 		n.offer.Features |= featureMTU

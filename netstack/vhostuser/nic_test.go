@@ -23,13 +23,13 @@ func TestNICConfig(t *testing.T) {
 		config NICConfig
 		word   string
 	}{
-		"a group's address":    {NICConfig{MAC: net.HardwareAddr{1, 0, 0x5e, 0, 0, 1}}, "of one station"},
-		"EUI-64":               {NICConfig{MAC: make(net.HardwareAddr, 8)}, "of one station"},
-		"the least MTU less 1": {NICConfig{MTU: 67}, "an MTU of 67"},
+		"a group's address":    {NICConfig{MAC: net.HardwareAddr{1, 0, 0x5e, 0, 0, 1}}, "not a unicast"},
+		"EUI-64":               {NICConfig{MAC: make(net.HardwareAddr, 8)}, "not a unicast"},
+		"the least MTU less 1": {NICConfig{MTU: 67}, "MTU 67"},
 		"the least MTU":        {NICConfig{MTU: 68}, ""},
 		"the greatest MTU":     {NICConfig{MTU: link.MaxMTU}, ""},
-		"more than that":       {NICConfig{MTU: link.MaxMTU + 1}, "an MTU of 65522"},
-		"less than none":       {NICConfig{MTU: -1}, "an MTU of -1"},
+		"more than that":       {NICConfig{MTU: link.MaxMTU + 1}, "MTU 65522"},
+		"less than none":       {NICConfig{MTU: -1}, "MTU -1"},
 		"a file in the way":    {NICConfig{Path: file}, link.ErrOccupied.Error()},
 		"no path":              {NICConfig{Path: strings.Repeat("x", 200)}, link.ErrPath.Error()},
 	} {

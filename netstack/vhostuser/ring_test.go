@@ -163,7 +163,7 @@ func TestMemoryWithoutRings(t *testing.T) {
 	g := r.guest(vhosttest.Options{Once: true})
 	other := vhosttest.Table(vhosttest.Region{Size: 1 << 16})
 	must(t, g.FrontEnd().Send(vhosttest.SetMemTable, other, memfd(t, 1<<16)))
-	r.fault("SET_MEM_TABLE: ring 0, which runs: ")
+	r.fault("SET_MEM_TABLE: running ring 0: ")
 	g.Kill()
 	r.exchange(r.guest(vhosttest.Options{}))
 }
@@ -175,11 +175,11 @@ func TestRunningIsFixed(t *testing.T) {
 		payload func(*vhosttest.Guest) []byte
 		word    string
 	}{
-		"size": {vhosttest.SetVringNum, func(*vhosttest.Guest) []byte { return vhosttest.State(0, 128) }, "ring 0 runs"},
-		"base": {vhosttest.SetVringBase, func(*vhosttest.Guest) []byte { return vhosttest.State(1, 7) }, "ring 1 runs"},
+		"size": {vhosttest.SetVringNum, func(*vhosttest.Guest) []byte { return vhosttest.State(0, 128) }, "ring 0 is running"},
+		"base": {vhosttest.SetVringBase, func(*vhosttest.Guest) []byte { return vhosttest.State(1, 7) }, "ring 1 is running"},
 		"address": {vhosttest.SetVringAddr, func(g *vhosttest.Guest) []byte {
 			return vhosttest.Address(0, g.Memory, g.Driver(1).Ring)
-		}, "ring 0 runs"},
+		}, "ring 0 is running"},
 		"features": {vhosttest.SetFeatures, func(*vhosttest.Guest) []byte { return vhosttest.U64(1<<32 | 1<<30) }, "while rings run"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -256,7 +256,7 @@ func TestLegacyDriver(t *testing.T) {
 	g, err := vhosttest.Start(r.path, vhosttest.Options{Without: virtio.FeatureVersion1})
 	must(t, err)
 	defer g.Kill()
-	r.fault("the guest: its driver is from before virtio 1.0")
+	r.fault("the guest: its driver predates virtio 1.0")
 }
 
 // Rings that are not where rings may be are the guest's fault.

@@ -69,14 +69,14 @@ func (s *socket) receive() (m message, err error) {
 		return m, violate("more than %d file descriptors in a message, or more than this process may open", maxFDs)
 	}
 	if _, err := io.ReadFull(s.conn, head[n:]); err != nil {
-		return m, fmt.Errorf("the rest of a header: %w", err)
+		return m, fmt.Errorf("reading the rest of a header: %w", err)
 	}
 	if m.header, err = parseHeader(head); err != nil {
 		return m, &violation{err}
 	}
 	m.payload = s.buf[:m.size]
 	if _, err := io.ReadFull(s.conn, m.payload); err != nil {
-		return m, fmt.Errorf("%v: its payload: %w", m.request, err)
+		return m, fmt.Errorf("%v: reading its payload: %w", m.request, err)
 	}
 	return m, nil
 }

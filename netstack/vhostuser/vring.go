@@ -40,7 +40,7 @@ func (f *front) setMemory(m *message) error {
 	for i := range f.rings {
 		if queues[i], err = f.queue(&f.rings[i]); err != nil {
 			f.down() // before its memory goes
-			return fmt.Errorf("ring %d, which runs: %w", i, err)
+			return fmt.Errorf("running ring %d: %w", i, err)
 		}
 	}
 	for i := range f.rings {
@@ -78,13 +78,13 @@ func (f *front) setState(m *message) error {
 	case m.request == setVringEnable:
 		return f.enable(v, n)
 	case v.ring != nil:
-		return fmt.Errorf("ring %d runs", index)
+		return fmt.Errorf("ring %d is running", index)
 	case m.request == setVringBase && n > 0xffff:
-		return fmt.Errorf("ring %d: %#x is no index of a split ring", index, n)
+		return fmt.Errorf("ring %d: %#x is not a valid split ring index", index, n)
 	case m.request == setVringBase:
 		v.base = uint16(n)
 	case n > virtio.MaxSize || bits.OnesCount32(n) != 1:
-		return fmt.Errorf("ring %d: %d is no size of a ring", index, n)
+		return fmt.Errorf("ring %d: %d is not a valid ring size", index, n)
 	default:
 		v.size = int(n)
 	}
@@ -94,7 +94,7 @@ func (f *front) setState(m *message) error {
 // enable may come before everything else: QEMU sends it right after the negotiation.
 func (f *front) enable(v *vring, n uint32) error {
 	if n > 1 {
-		return fmt.Errorf("%d, neither 0 nor 1", n)
+		return fmt.Errorf("value %d is neither 0 nor 1", n)
 	}
 	v.enabled = n == 1
 	f.reenable()
@@ -130,7 +130,7 @@ func (f *front) setAddress(payload []byte) error {
 	case a.flags != 0:
 		return fmt.Errorf("ring %d: flags %#x: logging is not offered", a.index, a.flags)
 	case v.ring != nil && a != v.address:
-		return fmt.Errorf("ring %d runs", a.index)
+		return fmt.Errorf("ring %d is running", a.index)
 	}
 	v.address, v.addressed = a, true
 	return nil
@@ -147,7 +147,7 @@ func (f *front) setEvent(m *message) error {
 		return err
 	}
 	if none && m.request == setVringKick {
-		return fmt.Errorf("ring %d: none to wait for: polling is not offered", index)
+		return fmt.Errorf("ring %d: no eventfd was given, and polling is not offered", index)
 	}
 	var e *event
 	if !none {
@@ -217,7 +217,7 @@ func (f *front) proceed() {
 // begin starts the device. The error is a fault of the guest.
 func (f *front) begin() error {
 	if f.features&virtio.FeatureVersion1 == 0 {
-		return errors.New("its driver is from before virtio 1.0")
+		return errors.New("its driver predates virtio 1.0")
 	}
 	rings := make([]*Ring, len(f.rings))
 	for i := range f.rings {

@@ -105,9 +105,9 @@ func (c *chain) enter(d descriptor) error {
 	case c.queue.features&FeatureIndirect == 0:
 		return fmt.Errorf("%w: not negotiated", ErrIndirect)
 	case c.indirect:
-		return fmt.Errorf("%w: a table in a table", ErrIndirect)
+		return fmt.Errorf("%w: nested indirect table", ErrIndirect)
 	case d.flags&descNext != 0:
-		return fmt.Errorf("%w: a table with a next", ErrIndirect)
+		return fmt.Errorf("%w: indirect descriptor with the NEXT flag", ErrIndirect)
 	case d.len == 0 || d.len%descLen != 0:
 		return fmt.Errorf("%w: a table of %d bytes", ErrIndirect, d.len)
 	}

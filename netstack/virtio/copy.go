@@ -139,7 +139,7 @@ func (q *Queue) fill(from bytes, n uint16) (ok bool, err error) {
 		q.finish(head, uint32(before-from.len()))
 	}
 	if from.len() > 0 {
-		return false, q.fail(fmt.Errorf("%w: %d less than at first", ErrLength, from.len()))
+		return false, q.fail(fmt.Errorf("%w: the buffers shrank by %d", ErrLength, from.len()))
 	}
 	return true, nil
 }

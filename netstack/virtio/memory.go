@@ -17,7 +17,7 @@ const MaxRegions = 8
 const regionAlign = 16
 
 // ErrRegions says that a table of regions makes no memory. The hypervisor sent it, not the guest.
-var ErrRegions = errors.New("virtio: not a table of memory regions")
+var ErrRegions = errors.New("virtio: invalid memory region table")
 
 // A Region is a piece of a guest's memory that is mapped here.
 type Region struct {

@@ -55,7 +55,7 @@ var (
 	ErrDescriptor = errors.New("virtio: descriptor outside its table")
 	ErrIndirect   = errors.New("virtio: indirect descriptor out of place")
 	ErrChain      = errors.New("virtio: chain of descriptors longer than the ring")
-	ErrDirection  = errors.New("virtio: buffer of the wrong direction")
+	ErrDirection  = errors.New("virtio: buffer has the wrong direction")
 	ErrLength     = errors.New("virtio: length of a buffer out of range")
 )
 
@@ -124,11 +124,11 @@ func (c QueueConfig) check(host binary.ByteOrder) error {
 	case host.Uint16([]byte{1, 0}) != 1:
 		return fmt.Errorf("%w: rings are little-endian and this host is not", ErrRing)
 	case c.Features&FeaturePacked != 0:
-		return fmt.Errorf("%w: VIRTIO_F_RING_PACKED is not served", ErrRing)
+		return fmt.Errorf("%w: VIRTIO_F_RING_PACKED is not supported", ErrRing)
 	case c.Features&FeatureAccess != 0:
-		return fmt.Errorf("%w: VIRTIO_F_ACCESS_PLATFORM is not served", ErrRing)
+		return fmt.Errorf("%w: VIRTIO_F_ACCESS_PLATFORM is not supported", ErrRing)
 	case c.Size < 1 || c.Size > MaxSize || c.Size&(c.Size-1) != 0:
-		return fmt.Errorf("%w: size %d is no power of two up to %d", ErrRing, c.Size, MaxSize)
+		return fmt.Errorf("%w: size %d is not a power of two up to %d", ErrRing, c.Size, MaxSize)
 	case c.Desc%16 != 0 || c.Avail%2 != 0 || c.Used%4 != 0:
 		return fmt.Errorf("%w: at %#x, %#x and %#x, not aligned to 16, 2 and 4 bytes", ErrRing, c.Desc, c.Avail, c.Used)
 	}

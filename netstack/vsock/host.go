@@ -63,7 +63,7 @@ type port struct {
 // wraps ErrAddress, ErrInUse, os.ErrClosed, or what vhostuser.Open says.
 func (h *Host) Plug(name string, c PortConfig) error {
 	if c.CID < firstCID || c.CID == anyCID {
-		return fmt.Errorf("vsock port %s: %w: CID %d: a guest's is %d to %d", name, ErrAddress, c.CID, firstCID, uint32(anyCID-1))
+		return fmt.Errorf("vsock port %s: %w: CID %d: a guest CID must be %d to %d", name, ErrAddress, c.CID, firstCID, uint32(anyCID-1))
 	}
 	p := &port{host: h, name: name, cid: c.CID}
 	// Without a feature of the device's own it is one of streams (section 5.10.3).
@@ -79,7 +79,7 @@ func (h *Host) Plug(name string, c PortConfig) error {
 	}
 	for _, o := range h.ports {
 		if o.name == name || o.cid == c.CID {
-			return fmt.Errorf("vsock port %s: %w: port %s has the name, or CID %d", name, ErrInUse, o.name, o.cid)
+			return fmt.Errorf("vsock port %s: %w: port %s already has this name or CID %d", name, ErrInUse, o.name, o.cid)
 		}
 	}
 	var err error
@@ -161,7 +161,7 @@ func (h *Host) Listen(ctx context.Context, a Addr) (net.Listener, error) {
 	case a.Path != "":
 		return listenUnix(a)
 	case !a.isHost():
-		return nil, fmt.Errorf("%s: %w: guests are listened for at vsock:PORT or vsock:/PATH:PORT", a, ErrAddress)
+		return nil, fmt.Errorf("%s: %w: to listen for guests, use vsock:PORT or vsock:/PATH:PORT", a, ErrAddress)
 	}
 	l := newListener(h, a.Port)
 	h.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"net"
 )
 
-var errSystem = fmt.Errorf("vsock takes Linux, and is not in the slim build: %w", errors.ErrUnsupported)
+var errSystem = fmt.Errorf("vsock requires Linux, and is not in the slim build: %w", errors.ErrUnsupported)
 
 // A Host has no guests in this build.
 type Host struct{}

@@ -27,8 +27,8 @@ const burst = 64
 // What a driver can do wrong beside its rings: a buffer without room for a header and one
 // byte, and one whose header tells of more than there is.
 var (
-	errSmall     = errors.New("vsock: a receive buffer that is too small for a packet")
-	errMalformed = errors.New("vsock: a packet that is shorter than its header tells")
+	errSmall     = errors.New("vsock: receive buffer is too small for a packet")
+	errMalformed = errors.New("vsock: packet is shorter than its header declares")
 )
 
 // A session is one life of a guest's driver, from Start to Stop. Its two goroutines, hear and

@@ -24,7 +24,7 @@ import (
 // maxAnswer is the longest answer in bytes: "OK ", a port of 10 digits and the end of the line.
 const maxAnswer = 14
 
-var errAnswer = errors.New("not the answer of a hypervisor")
+var errAnswer = errors.New("unexpected reply from the hypervisor")
 
 // A unixConn is a connection with a guest through its hypervisor's unix sockets.
 type unixConn struct {

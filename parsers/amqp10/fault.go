@@ -25,19 +25,19 @@ const (
 
 var faults = [...]struct{ clause, what string }{
 	ok:               {"", "no fault"},
-	short:            {"", "frame is cut"},
-	faultPreamble:    {"2.2", "protocol header is not that of 1.0"},
-	faultSize:        {"2.3.1", "size is not believable"},
-	faultOffset:      {"2.3.1", "data offset is inside the header or behind the frame"},
-	faultType:        {"2.3.1", "there is no such frame type"},
+	short:            {"", "frame is truncated"},
+	faultPreamble:    {"2.2", "protocol header is not AMQP 1.0"},
+	faultSize:        {"2.3.1", "size is implausible"},
+	faultOffset:      {"2.3.1", "data offset is inside the header or past the frame"},
+	faultType:        {"2.3.1", "unknown frame type"},
 	faultEmpty:       {"5.3.1", "SASL frame is empty"},
-	faultTooShort:    {"1.2", "value is cut by the end of what holds it"},
-	faultTooLong:     {"1.2", "value goes past the end of what holds it"},
-	faultDescriptor:  {"1.2.2", "descriptor is none"},
-	faultConstructor: {"1.2.1", "there is no such constructor"},
+	faultTooShort:    {"1.2", "value is truncated by its container"},
+	faultTooLong:     {"1.2", "value extends past its container"},
+	faultDescriptor:  {"1.2.2", "invalid descriptor"},
+	faultConstructor: {"1.2.1", "unknown constructor"},
 	faultList:        {"1.4", "fields are not a list"},
-	faultFields:      {"2.7", "fields are missing, or more than there can be"},
-	faultField:       {"2.7", "field is of another type"},
+	faultFields:      {"2.7", "too few or too many fields"},
+	faultField:       {"2.7", "field has the wrong type"},
 }
 
 func (bad fault) err(name Name, off int) error {

@@ -23,15 +23,15 @@ const (
 
 var faults = [...]string{
 	ok:               "no fault",
-	short:            "message is cut",
-	faultSize:        "size is too small or larger than is believed",
+	short:            "message is truncated",
+	faultSize:        "size is too small or implausibly large",
 	faultTooShort:    "message is shorter than its fields",
 	faultAPI:         "no such API",
 	faultVersion:     "no such version of the API",
 	faultCorrelation: "correlation ID is negative",
 	faultText:        "string is not text or too long",
 	faultNumber:      "number is out of its range",
-	faultTopic:       "topic is not the name of one",
+	faultTopic:       "invalid topic name",
 	faultCount:       "array is larger than its message",
 	faultBatch:       "record batch does not end with its partition",
 }

@@ -33,14 +33,14 @@ const (
 
 var faults = [...]struct{ clause, what string }{
 	ok:                  {"", "no fault"},
-	short:               {"", "message is cut"},
+	short:               {"", "message is truncated"},
 	faultFirstByte:      {"MQTT-2.1.3-1", "type or flags are reserved"},
 	faultLength:         {"2.1.4", "remaining length takes more than four bytes"},
 	faultTooShort:       {"2.1.4", "remaining length is too small for the message"},
 	faultTooLong:        {"2.1.4", "bytes are left over at the end of the message"},
 	faultVersion:        {"2.1.2", "message does not exist in this version"},
 	faultProtocolName:   {"MQTT-3.1.2-1", "protocol name is neither MQTT nor MQIsdp"},
-	faultLevel:          {"MQTT-3.1.2-2", "protocol level is not 3, 4 or 5, or not that of the name"},
+	faultLevel:          {"MQTT-3.1.2-2", "protocol level is not 3, 4 or 5, or does not match the name"},
 	faultConnectFlags:   {"3.1.2.3", "connect flags contradict one another"},
 	faultAckFlags:       {"3.2.2.1", "acknowledge flags are reserved"},
 	faultTopicLength:    {"3.3.2.1", "topic goes past the end of the message"},
@@ -51,7 +51,7 @@ var faults = [...]struct{ clause, what string }{
 	faultPropertyLength: {"2.2.2.1", "property goes past the end of the properties"},
 	faultPropertyID:     {"2.2.2.2", "no such property"},
 	faultPropertyPlace:  {"2.2.2.2", "property does not belong to this message"},
-	faultPropertyTwice:  {"2.2.2.2", "property is there twice"},
+	faultPropertyTwice:  {"2.2.2.2", "duplicate property"},
 	faultOptions:        {"3.8.3.1", "subscription options are reserved"},
 	faultReason:         {"2.4", "reason code does not belong to this message"},
 }

@@ -19,10 +19,10 @@ const (
 
 var faults = [...]struct{ section, what string }{
 	ok:             {"", "no fault"},
-	faultLength:    {"5.2.1", "length is not that of the datagram"},
+	faultLength:    {"5.2.1", "length does not match the datagram"},
 	faultType:      {"5.2.2", "message type is reserved"},
 	faultSize:      {"5.4", "message is shorter or longer than its fields"},
-	faultCapsule:   {"5.5", "capsule is not one, or holds another"},
+	faultCapsule:   {"5.5", "encapsulated message is invalid or nested"},
 	faultProtocol:  {"5.3.8", "protocol ID is not 1"},
 	faultTopicType: {"5.3.4", "type of topic ID is reserved"},
 	faultText:      {"5.3.11", "name is not text"},

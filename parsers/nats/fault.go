@@ -22,11 +22,11 @@ const (
 
 var faults = [...]string{
 	ok:           "no fault",
-	short:        "message is cut",
+	short:        "message is truncated",
 	faultVerb:    "no such operation",
-	faultLine:    "characters do not belong into a control line",
+	faultLine:    "invalid characters in a control line",
 	faultLong:    "control line is longer than 1024 bytes",
-	faultFields:  "number of fields does not belong to this operation",
+	faultFields:  "wrong number of fields for this operation",
 	faultSubject: "subject is not printable",
 	faultNumber:  "not a decimal number",
 	faultSize:    "payload is larger than 64 MiB",

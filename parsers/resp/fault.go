@@ -19,7 +19,7 @@ const (
 
 var faults = [...]string{
 	ok:           "no fault",
-	short:        "message is cut",
+	short:        "message is truncated",
 	faultType:    "no such type",
 	faultNumber:  "not a number",
 	faultLength:  "length is out of bounds",

@@ -18,9 +18,9 @@ const (
 
 var faults = [...]string{
 	ok:           "no fault",
-	short:        "frame is cut",
+	short:        "frame is truncated",
 	faultCommand: "no such command",
-	faultHeader:  "line is no header",
+	faultHeader:  "invalid header line",
 	faultLong:    "headers take more than 4096 bytes",
 	faultLength:  "content-length is not a number within bounds",
 	faultEnd:     "body is not followed by NUL",

@@ -17,7 +17,7 @@ const (
 
 var faults = [...]string{
 	ok:           "no fault",
-	short:        "record is cut",
+	short:        "record is truncated",
 	faultType:    "content type is not one of 20 to 24",
 	faultVersion: "version is not one of 0x0301 to 0x0304",
 	faultLength:  "fragment is too short for its content type, or too long",

@@ -20,14 +20,14 @@ const (
 
 var faults = [...]struct{ section, what string }{
 	ok:            {"", "no fault"},
-	short:         {"", "message is cut"},
+	short:         {"", "message is truncated"},
 	faultReserved: {"5.2", "reserved bits are set"},
 	faultOpcode:   {"5.2", "opcode is reserved"},
 	faultControl:  {"5.5", "control frame is fragmented or longer than 125 bytes"},
 	faultLength:   {"5.2", "length is not in its shortest form"},
-	faultSize:     {"5.2", "frame is larger than is believed"},
-	faultHTTP:     {"4.1", "HTTP head is neither a GET nor an answer 101, or has no end"},
-	faultUpgrade:  {"4.1", "HTTP head does not upgrade to WebSocket"},
+	faultSize:     {"5.2", "frame is implausibly large"},
+	faultHTTP:     {"4.1", "HTTP header is neither a GET request nor a 101 response, or is unterminated"},
+	faultUpgrade:  {"4.1", "HTTP header does not upgrade to WebSocket"},
 }
 
 func (bad fault) err() error {

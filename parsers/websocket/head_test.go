@@ -23,11 +23,11 @@ func TestParse(t *testing.T) {
 		{"64 KiB", "\x82\x7f\x00\x00\x00\x00\x00\x01\x00\x00" + strings.Repeat("x", 65536), Message{Name: Binary, Length: 65546, Fin: true, Body: 10}, ""},
 		{"compressed", "\xc1\x07\xf2\x48\xcd\xc9\xc9\x07\x00", Message{Name: Text, Length: 9, Fin: true, Compressed: true, Body: 2}, ""},
 
-		{"nothing", "", Message{}, "cut"},
-		{"cut header", "\x82\x7e\x01", Message{}, "cut"},
-		{"cut key", "\x82\x81\x01", Message{}, "cut"},
-		{"cut payload", "\x82\x02a", Message{}, "cut"},
-		{"cut head", "GET / HTTP/1.1\r\n", Message{}, "cut"},
+		{"nothing", "", Message{}, "truncated"},
+		{"cut header", "\x82\x7e\x01", Message{}, "truncated"},
+		{"cut key", "\x82\x81\x01", Message{}, "truncated"},
+		{"cut payload", "\x82\x02a", Message{}, "truncated"},
+		{"cut head", "GET / HTTP/1.1\r\n", Message{}, "truncated"},
 		{"reserved bits", "\xa2\x00", Message{}, "reserved bits"},
 		{"compressed ping", "\xc9\x00", Message{}, "reserved bits"},
 		{"opcode 3", "\x83\x00", Message{}, "opcode"},
@@ -35,12 +35,12 @@ func TestParse(t *testing.T) {
 		{"long ping", "\x89\x7e\x01\x00", Message{}, "control"},
 		{"long form of a length", "\x82\x7e\x00\x7d", Message{}, "shortest"},
 		{"longest form of a length", "\x82\x7f\x00\x00\x00\x00\x00\x00\xff\xff", Message{}, "shortest"},
-		{"terabytes", "\x82\x7f\x00\x00\x01\x00\x00\x00\x00\x00", Message{}, "larger"},
-		{"negative length", "\x82\x7f\xff\xff\xff\xff\xff\xff\xff\xff", Message{}, "larger"},
+		{"terabytes", "\x82\x7f\x00\x00\x01\x00\x00\x00\x00\x00", Message{}, "implausibly large"},
+		{"negative length", "\x82\x7f\xff\xff\xff\xff\xff\xff\xff\xff", Message{}, "implausibly large"},
 		{"other method", "HEAD / HTTP/1.1\r\n\r\n", Message{}, "GET"},
 		{"other answer", "HTTP/1.1 404 Not Found\r\n\r\n", Message{}, "101"},
 		{"no upgrade", "GET / HTTP/1.1\r\n\r\n", Message{}, "upgrade"},
-		{"endless head", "GET / HTTP/1.1\r\nX: " + strings.Repeat("x", maxUpgrade), Message{}, "no end"},
+		{"endless head", "GET / HTTP/1.1\r\nX: " + strings.Repeat("x", maxUpgrade), Message{}, "unterminated"},
 	} {
 		m, n, err := Parse([]byte(tt.in))
 		switch {

@@ -18,12 +18,12 @@ const (
 
 var faults = [...]struct{ section, what string }{
 	ok:             {"", "no fault"},
-	short:          {"", "message is cut"},
+	short:          {"", "message is truncated"},
 	faultFlags:     {"Framing", "flags are reserved, or a command has more frames"},
-	faultSize:      {"Framing", "frame is larger than is believed"},
-	faultSignature: {"Greeting", "signature does not end as it should"},
+	faultSize:      {"Framing", "frame is implausibly large"},
+	faultSignature: {"Greeting", "invalid end of signature"},
 	faultVersion:   {"Version Negotiation", "version is not 3"},
-	faultCommand:   {"Commands", "command has no name, or one that is not a name"},
+	faultCommand:   {"Commands", "command name is missing or invalid"},
 }
 
 func (bad fault) err(off int) error {

@@ -44,7 +44,7 @@ func TestHostileContexts(t *testing.T) {
 			f.fresh(true)
 			f.coder.Index(flowsKnown, flowsKnown)
 		}},
-		{"a context past the limit", "past a limit: contexts", func(f *forger) {
+		{"a context past the limit", "limit exceeded: contexts", func(f *forger) {
 			f.atBoth(func(s *state) { s.limits.Flows = flowsKnown })
 			f.shape(TCP4, 1, 1)
 			f.fresh(false)
@@ -86,7 +86,7 @@ func TestHostileMembers(t *testing.T) {
 			f.from(f.shape(TCP4, 2, 0), sourceNone)
 			f.models.count[0].Uint(&f.coder, 0)
 		}},
-		{"more members than packets", "past a limit: members of a group", func(f *forger) {
+		{"more members than packets", "limit exceeded: members of a group", func(f *forger) {
 			f.from(f.shape(TCP4, 2, 0), sourceNone)
 			f.models.count[0].Uint(&f.coder, uint64(f.limits.Packets)+1)
 		}},
@@ -192,11 +192,11 @@ func TestHostileSpans(t *testing.T) {
 			f.verbatim(1, wire.MaxPacket-1)
 			f.codeMore(false)
 		}},
-		{"literals longer than a packet", "more literals than there are", func(f *forger) {
+		{"literals longer than a packet", "not enough literal bytes", func(f *forger) {
 			f.shape(Verbatim, 0, 1)
 			f.verbatim(1, wire.MaxPacket)
 		}},
-		{"more literals than there are", "more literals than there are", func(f *forger) {
+		{"not enough literal bytes", "not enough literal bytes", func(f *forger) {
 			f.shape(Verbatim, 0, 1)
 			f.verbatim(5)
 			f.codeMore(false)
@@ -217,7 +217,7 @@ func TestHostileSpans(t *testing.T) {
 			f.end(&f.group.Spans[1])
 			f.codeMore(false)
 		}},
-		{"an edit longer than a packet", "model: body outside its bounds", func(f *forger) {
+		{"an edit longer than a packet", "model: body exceeds its limits", func(f *forger) {
 			f.shape(Verbatim, 0, 1)
 			f.spans(2)
 			f.literal(f.begin(0, templateNumber{}), wire.MaxPacket-40)
@@ -272,7 +272,7 @@ func TestHostilePackets(t *testing.T) {
 			}
 			f.codeMore(false)
 		}},
-		{"more packets than a frame may have", "past a limit: packets of a frame, or their bytes", func(f *forger) {
+		{"more packets than a frame may have", "limit exceeded: packets of a frame, or their bytes", func(f *forger) {
 			f.atBoth(func(s *state) { s.limits.Packets = 3 })
 			f.shape(Verbatim, 0, 1)
 			f.verbatim(1)
@@ -290,7 +290,7 @@ func TestHostilePackets(t *testing.T) {
 			f.verbatim(200)
 			f.codeMore(false)
 		}},
-		{"more bytes than a frame may have", "past a limit: packets of a frame, or their bytes", func(f *forger) {
+		{"more bytes than a frame may have", "limit exceeded: packets of a frame, or their bytes", func(f *forger) {
 			f.atBoth(func(s *state) { s.limits.Bytes = 300 })
 			f.shape(Verbatim, 0, 1)
 			f.verbatim(100)

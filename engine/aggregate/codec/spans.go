@@ -149,7 +149,7 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 		n := int(md.literalLen.Uint(&x.coder, uint64(len(s.Body))))
 		var ok bool
 		if s.Body, ok = x.coder.Literal(s.Body, n); !ok || n > p.left {
-			return invalid("more literals than there are")
+			return invalid("not enough literal bytes")
 		}
 	} else if err := x.codeEdit(s, p.left); err != nil {
 		return err

@@ -11,11 +11,11 @@ import (
 // ErrFrame tells that a frame asked for what its receiver does not have or will
 // not give: it is malformed, or what the two ends remember has drifted apart. The
 // epoch is over; nothing of the frame was delivered.
-var ErrFrame = errors.New("aggregate: frame does not fit what is remembered")
+var ErrFrame = errors.New("aggregate: frame does not match the compression state")
 
 // ErrLimit tells that a frame asked for more than the limits that both ends agreed on
 // in their Hellos ([wire.Limits]). It matches [ErrFrame].
-var ErrLimit = fmt.Errorf("%w: past a limit", ErrFrame)
+var ErrLimit = fmt.Errorf("%w: limit exceeded", ErrFrame)
 
 func invalid(what string) error { return fmt.Errorf("%w: %s", ErrFrame, what) }
 

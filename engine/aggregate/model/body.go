@@ -40,7 +40,7 @@ type Edit struct {
 
 // ErrBody tells that a body in a frame does not fit its base or its limit: the
 // frame is malformed, or the two ends do not remember the same.
-var ErrBody = errors.New("model: body outside its bounds")
+var ErrBody = errors.New("model: body exceeds its limits")
 
 // MaxLiterals is how many literal bytes of one body a writer should leave to the Text
 // model where the base does not help; more are better left to the frame's literals

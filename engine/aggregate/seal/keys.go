@@ -24,11 +24,11 @@ const (
 
 var (
 	// ErrSuite says that a cipher suite is not known.
-	ErrSuite = errors.New("cipher suite is not known")
+	ErrSuite = errors.New("unsupported cipher suite")
 	// ErrSecret says that a secret has not the length that its suite needs.
 	ErrSecret = errors.New("secret has the wrong length for its cipher suite")
 	// ErrNoUpdate says that there are no next keys: TLS 1.2 has no KeyUpdate.
-	ErrNoUpdate = errors.New("no next keys in TLS 1.2")
+	ErrNoUpdate = errors.New("TLS 1.2 has no key update")
 )
 
 // Keys protect the records of one direction of a connection, in TLS 1.3 those of one

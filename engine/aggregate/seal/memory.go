@@ -12,7 +12,7 @@ import (
 // there is no room for is carried as it is.
 
 // ErrMemory tells that the peer has made a Table hold more than its bound.
-var ErrMemory = errors.New("seal: secrets and records past their bound")
+var ErrMemory = errors.New("seal: TLS keys and records exceed the memory limit")
 
 // What is not read off an array, in bytes.
 const (

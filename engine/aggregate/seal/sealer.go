@@ -8,7 +8,7 @@ import (
 
 // ErrOpened tells that an opened payload is malformed, or needs keys that were never
 // told.
-var ErrOpened = errors.New("seal: malformed opened payload")
+var ErrOpened = errors.New("seal: malformed decrypted payload")
 
 // position is where a direction of a connection is among its records, as far as both
 // ends have to agree on it.

@@ -128,7 +128,7 @@ func TestKeyLogIsLogged(t *testing.T) {
 		if err := os.WriteFile(path, []byte(line), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		said("for others", "level=ERROR", "others may read", "chmod 600 "+path)
+		said("for others", "level=ERROR", "other users can read", "chmod 600 "+path)
 		if err := os.Chmod(path, 0o600); err != nil {
 			t.Fatal(err)
 		}

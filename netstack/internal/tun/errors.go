@@ -12,11 +12,11 @@ var (
 	ErrNoTUN      = errors.New("no TUN driver")
 	ErrInUse      = errors.New("already in use")
 	ErrMTU        = errors.New("MTU out of range")
-	ErrName       = errors.New("not a device name")
+	ErrName       = errors.New("invalid interface name")
 	ErrAddress    = errors.New("not a usable address")
-	ErrNoIPv6     = errors.New("IPv6 is off")
+	ErrNoIPv6     = errors.New("IPv6 is disabled")
 	ErrNoRoute    = errors.New("no such route")
-	ErrGone       = errors.New("removed by somebody else")
+	ErrGone       = errors.New("removed by another program")
 )
 
 // An OverlapError reports that the host already has a route for the same prefix, or a more
@@ -32,13 +32,13 @@ type OverlapError struct {
 func (e *OverlapError) Error() string {
 	by := "another route"
 	if e.Device != "" {
-		by = "device " + e.Device
+		by = "interface " + e.Device
 	}
 	if e.Prefix == e.Other && e.Onward {
-		return fmt.Sprintf(`route %s: %s has it already; remove one of the two, or let it carry in the clear while the peer is down: fallback = "plain" in [tun], with no metric or one that is better than its %d`, e.Prefix, by, e.Metric)
+		return fmt.Sprintf(`route %s: %s already has this prefix; remove one of the two routes, or use the existing one unencrypted while the peer is down: set fallback = "plain" in [tun], with no metric or one below %d`, e.Prefix, by, e.Metric)
 	}
 	if e.Prefix == e.Other {
-		return fmt.Sprintf("route %s: %s has it already; remove one of the two", e.Prefix, by)
+		return fmt.Sprintf("route %s: %s already has this prefix; remove one of the two routes", e.Prefix, by)
 	}
-	return fmt.Sprintf("route %s: %s has %s inside it, whose packets would not come this way; remove that route or name smaller prefixes", e.Prefix, by, e.Other)
+	return fmt.Sprintf("route %s: %s has the more specific route %s, whose packets would bypass the tunnel; remove that route or use smaller prefixes", e.Prefix, by, e.Other)
 }

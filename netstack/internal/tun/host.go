@@ -34,12 +34,12 @@ const defaultBits = 8
 func OpenHost(except *Interface) (*Host, error) {
 	handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
-		return nil, fmt.Errorf("the host's routes: netlink: %w", err)
+		return nil, fmt.Errorf("reading the host's routes: netlink: %w", err)
 	}
 	events, err := nl.Subscribe(unix.NETLINK_ROUTE, netlinkGroups...)
 	if err != nil {
 		handle.Close()
-		return nil, fmt.Errorf("the host's routes: netlink: %w", err)
+		return nil, fmt.Errorf("reading the host's routes: netlink: %w", err)
 	}
 	h := &Host{handle: handle, events: events, closed: make(chan struct{})}
 	if except != nil {
@@ -56,7 +56,7 @@ func (h *Host) Networks() (n HostNetworks, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.handle == nil {
-		return n, errors.New("the host's routes: closed")
+		return n, errors.New("reading the host's routes: the netlink socket is closed")
 	}
 	for range listAttempts {
 		n = HostNetworks{}

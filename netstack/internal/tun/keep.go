@@ -197,7 +197,7 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 	}
 	up := link.Attrs().Flags&net.FlagUp != 0
 	if !up {
-		faults = append(faults, Fault{What: "the device is down", repair: func() error { return t.handle.LinkSetUp(t.link) }})
+		faults = append(faults, Fault{What: "the interface is down", repair: func() error { return t.handle.LinkSetUp(t.link) }})
 	}
 	have, err := t.handle.AddrList(t.link, netlink.FAMILY_ALL)
 	if err != nil {

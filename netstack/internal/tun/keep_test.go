@@ -62,7 +62,7 @@ func TestKeep(t *testing.T) {
 		damage []string
 		gone   string // what a fault or more say
 	}{
-		{[]string{"link set sheaf0 down"}, "the device is down; address fd99::1/64 is missing; route 10.2.0.0/24 is missing; route fd02::/64 is missing"},
+		{[]string{"link set sheaf0 down"}, "the interface is down; address fd99::1/64 is missing; route 10.2.0.0/24 is missing; route fd02::/64 is missing"},
 		{[]string{"link set sheaf0 down", "link set sheaf0 up"}, "address fd99::1/64 is missing; route 10.2.0.0/24 is missing; route fd02::/64 is missing"},
 		{[]string{"route flush dev sheaf0"}, "route 10.99.0.0/24 is missing; route 10.2.0.0/24 is missing"},
 		{[]string{"-6 route flush dev sheaf0"}, "route fd99::/64 is missing; route fd02::/64 is missing"},

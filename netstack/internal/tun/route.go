@@ -21,7 +21,7 @@ import (
 // route is installed only by [Interface.Select].
 func (t *Interface) AddRoute(p netip.Prefix) error {
 	if !p.IsValid() || p.Addr().Is4In6() || p != p.Masked() {
-		return fmt.Errorf("route %s: %w: give a prefix without host bits, like %s", p, ErrAddress, p.Masked())
+		return fmt.Errorf("route %s: %w: use a prefix without host bits, such as %s", p, ErrAddress, p.Masked())
 	}
 	t.routing.Lock()
 	defer t.routing.Unlock()
@@ -54,7 +54,7 @@ func (t *Interface) DelRoute(p netip.Prefix) error {
 	t.routing.Lock()
 	defer t.routing.Unlock()
 	if _, ok := t.routes[p]; !ok {
-		return fmt.Errorf("route %s: device %s: %w", p, t.name, ErrNoRoute)
+		return fmt.Errorf("route %s: interface %s: %w", p, t.name, ErrNoRoute)
 	}
 	if err := t.withdraw(p); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (t *Interface) Select(wanted func(netip.Prefix) bool) (all error) {
 func (t *Interface) withdraw(p netip.Prefix) error {
 	// ESRCH means that the route is already gone.
 	if err := t.handle.RouteDel(t.route(p)); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("route %s: device %s: removing it: %w", p, t.name, err)
+		return fmt.Errorf("route %s: interface %s: removing it: %w", p, t.name, err)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (t *Interface) putRoute(r *netlink.Route) error {
 	case errors.Is(err, unix.EPERM):
 		return errNotPermitted(fmt.Sprintf("route %s", r.Dst), err)
 	case err != nil:
-		return fmt.Errorf("route %s: device %s: %w", r.Dst, t.name, err)
+		return fmt.Errorf("route %s: interface %s: %w", r.Dst, t.name, err)
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (t *Interface) checkAddresses(addresses []netip.Prefix) error {
 	for _, a := range addresses {
 		for i := range have {
 			if ip, ok := netip.AddrFromSlice(have[i].IP); ok && ip.Unmap() == a.Addr() {
-				return fmt.Errorf("TUN interface: address %s: %w by device %s: give the tunnel one of its own", a, ErrInUse, t.deviceName(have[i].LinkIndex))
+				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address", a, ErrInUse, t.deviceName(have[i].LinkIndex))
 			}
 		}
 		if err := t.checkOverlap(a.Masked()); err != nil {
@@ -232,9 +232,9 @@ func (t *Interface) addAddress(a netip.Prefix) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, unix.EEXIST):
-		return fmt.Errorf("TUN interface %s: address %s: %w: give the tunnel one of its own", t.name, a, ErrInUse)
+		return fmt.Errorf("TUN interface %s: address %s: %w: choose an unused address", t.name, a, ErrInUse)
 	case a.Addr().Is6() && (errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP)):
-		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, or give IPv4 addresses only", t.name, a, ErrNoIPv6, err)
+		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, or use only IPv4 addresses", t.name, a, ErrNoIPv6, err)
 	case errors.Is(err, unix.EPERM):
 		return errNotPermitted(fmt.Sprintf("TUN interface %s: address %s", t.name, a), err)
 	}

@@ -99,7 +99,7 @@ func (cfg *Config) check() error {
 	if cfg.Name == "" {
 		cfg.Name = tunName
 	} else if len(cfg.Name) > maxNameLength || cfg.Name == "." || cfg.Name == ".." || strings.ContainsAny(cfg.Name, "/%: \t\n\x00") {
-		return fmt.Errorf("TUN interface %q: %w: give at most %d letters and digits", cfg.Name, ErrName, maxNameLength)
+		return fmt.Errorf("TUN interface %q: %w: use at most %d letters and digits", cfg.Name, ErrName, maxNameLength)
 	}
 	if cfg.MTU == 0 {
 		cfg.MTU = packet.DefaultMTU
@@ -107,17 +107,17 @@ func (cfg *Config) check() error {
 	least, why := minMTU, ""
 	for i, a := range cfg.Addresses {
 		if !a.IsValid() || a.Addr().Is4In6() || a.Addr().Zone() != "" || a.Addr().IsUnspecified() || a.Addr().IsMulticast() || a.Addr().IsLoopback() {
-			return fmt.Errorf("TUN interface: address %s: %w: give a host's address and the length of its subnet, like 10.99.0.1/24", a, ErrAddress)
+			return fmt.Errorf("TUN interface: address %s: %w: specify a host address with a prefix length, such as 10.99.0.1/24", a, ErrAddress)
 		}
 		if slices.Contains(cfg.Addresses[:i], a) {
-			return fmt.Errorf("TUN interface: address %s is there twice: %w: remove one", a, ErrAddress)
+			return fmt.Errorf("TUN interface: address %s is listed twice: %w: remove one", a, ErrAddress)
 		}
 		if a.Addr().Is6() {
-			least, why = packet.MinMTU6, ", as IPv6 asks for"
+			least, why = packet.MinMTU6, ", as IPv6 requires"
 		}
 	}
 	if cfg.MTU < least || cfg.MTU > packet.MaxSize {
-		return fmt.Errorf("TUN interface: MTU %d: %w: give %d to %d bytes%s", cfg.MTU, ErrMTU, least, packet.MaxSize, why)
+		return fmt.Errorf("TUN interface: MTU %d: %w: use %d to %d bytes%s", cfg.MTU, ErrMTU, least, packet.MaxSize, why)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func openDriver(name string, offload bool) (int, error) {
 }
 
 func errNotPermitted(what string, err error) error {
-	return fmt.Errorf("%s: %w (%w): run as root or with CAP_NET_ADMIN, or use a userspace end, which needs neither", what, ErrPermission, err)
+	return fmt.Errorf("%s: %w (%w): run as root or with CAP_NET_ADMIN, or use [[forward]] and [terminate], which need neither", what, ErrPermission, err)
 }
 
 func errNameInUse(name string) error {
@@ -240,7 +240,7 @@ func (t *Interface) ended(err error) error {
 	if t.closing.Load() {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
-	return fmt.Errorf("TUN interface %s: %w (%v): start anew to make another", t.name, ErrGone, err)
+	return fmt.Errorf("TUN interface %s: %w (%v): restart the gateway to recreate it", t.name, ErrGone, err)
 }
 
 // Write implements engine.Port. It allocates only for errors.

@@ -8,7 +8,7 @@ import (
 	"runtime"
 )
 
-var errNoDevice = fmt.Errorf("%w for %s: [tun] takes Linux; use [[forward]] and [terminate], which need no device", ErrNoTUN, runtime.GOOS)
+var errNoDevice = fmt.Errorf("%w for %s: [tun] requires Linux; use [[forward]] and [terminate] instead", ErrNoTUN, runtime.GOOS)
 
 // An Interface is not available on this system.
 type Interface struct{ linuxDevice }

@@ -132,13 +132,13 @@ func TestOpenTUNErrors(t *testing.T) {
 		{"name long", Config{Name: "sixteen-letters-"}, ErrName, "at most 15"},
 		{"name odd", Config{Name: "a/b"}, ErrName, "at most 15"},
 		{"name a pattern", Config{Name: "x%d"}, ErrName, "at most 15"},
-		{"MTU small", Config{MTU: 575}, ErrMTU, "give 576 to 65535 bytes"},
-		{"MTU large", Config{MTU: 65536}, ErrMTU, "give 576 to 65535 bytes"},
-		{"MTU for IPv6", Config{MTU: 1279, Addresses: nettest.Prefixes("fd99::1/64")}, ErrMTU, "give 1280 to 65535 bytes, as IPv6"},
-		{"address in use", Config{Addresses: nettest.Prefixes("10.99.0.1/16")}, ErrInUse, "by device first"},
+		{"MTU small", Config{MTU: 575}, ErrMTU, "use 576 to 65535 bytes"},
+		{"MTU large", Config{MTU: 65536}, ErrMTU, "use 576 to 65535 bytes"},
+		{"MTU for IPv6", Config{MTU: 1279, Addresses: nettest.Prefixes("fd99::1/64")}, ErrMTU, "use 1280 to 65535 bytes, as IPv6"},
+		{"address in use", Config{Addresses: nettest.Prefixes("10.99.0.1/16")}, ErrInUse, "by interface first"},
 		{"address twice", Config{Addresses: nettest.Prefixes("10.98.0.1/16", "10.98.0.1/16")}, ErrAddress, "remove one"},
-		{"address of a group", Config{Addresses: nettest.Prefixes("224.0.0.1/24")}, ErrAddress, "like 10.99.0.1/24"},
-		{"no address", Config{Addresses: make([]netip.Prefix, 1)}, ErrAddress, "like 10.99.0.1/24"},
+		{"address of a group", Config{Addresses: nettest.Prefixes("224.0.0.1/24")}, ErrAddress, "such as 10.99.0.1/24"},
+		{"no address", Config{Addresses: make([]netip.Prefix, 1)}, ErrAddress, "such as 10.99.0.1/24"},
 	}
 	for _, tt := range tests {
 		_, err := Open(tt.cfg)

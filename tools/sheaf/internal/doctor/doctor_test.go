@@ -185,8 +185,8 @@ func TestDoctorHost(t *testing.T) {
 		{"name free", replace("[tun]", "[tun]\nname = \"sheaf7\""), nil, "ok interface sheaf7 is free", ""},
 		{"name running", replace("[tun]", "[tun]\nname = \"sheaf7\""), running, "ok interface sheaf7 belongs to the running gateway", ""},
 		{"other name runs", replace("[tun]", "[tun]\nname = \"sheaf8\""), running, "warn interface", "restart"},
-		{"same route", route("10.2.0.0/24", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: device eth1 has it already", "ip route"},
-		{"route inside", route("10.2.0.128/25", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: device eth1 has 10.2.0.128/25 inside it", "ip route"},
+		{"same route", route("10.2.0.0/24", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: interface eth1 already has this prefix", "ip route"},
+		{"route inside", route("10.2.0.128/25", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: interface eth1 has the more specific route 10.2.0.128/25", "ip route"},
 		{"own route", route("10.2.0.0/24", "sheaf7"), running, "ok routes", ""},
 		{"wider route", route("10.0.0.0/8", "eth1"), nil, "ok routes", ""},
 		{"spare route", func(_ *testing.T, p *fakeHost) {
@@ -201,7 +201,7 @@ func TestDoctorHost(t *testing.T) {
 		{"address missing", without("fd99::1/64"), running, "FAIL address fd99::1/64 is missing on interface sheaf7", "the gateway's log"},
 		{"route missing", without("10.2.0.0/24"), running, "FAIL routes 10.2.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
 		{"added route missing", without("10.8.0.0/24"), running, "FAIL routes 10.8.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
-		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "FAIL routes peer datacentre: route 10.8.0.0/24: device eth1 has 10.8.0.128/25 inside it", "ip route"},
+		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "FAIL routes peer datacentre: route 10.8.0.0/24: interface eth1 has the more specific route 10.8.0.128/25", "ip route"},
 		{"fallback to come", func(*testing.T, *fakeHost) {}, nil, "ok fallback after the first sheaf up, packets to the peers' 3 subnets will be refused", ""},
 		{"fallback", func(t *testing.T, p *fakeHost) {
 			for _, f := range []string{"10.2.0.0/24", "10.99.0.2/32", "fd00:2::/64"} {

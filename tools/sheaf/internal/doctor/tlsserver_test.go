@@ -36,7 +36,7 @@ func TestDoctorTLSServer(t *testing.T) {
 		{"soon", 14*24*time.Hour - time.Minute, nil, "warn TLS server 10.2.0.10:8883: CERT expires on ", "renew it"},
 		{"expired", -time.Minute, nil, "FAIL TLS server 10.2.0.10:8883: CERT expired on ", "renew it"},
 		{"no key", 24 * time.Hour, func(t *engine.TLS) { t.PrivateKey += ".none" }, "FAIL TLS server 10.2.0.10:8883: open ", "correct the file"},
-		{"a key for others", 24 * time.Hour, func(t *engine.TLS) { _ = os.Chmod(t.PrivateKey, 0o644) }, "FAIL TLS server 10.2.0.10:8883: others may read the private key", ""},
+		{"a key for others", 24 * time.Hour, func(t *engine.TLS) { _ = os.Chmod(t.PrivateKey, 0o644) }, "FAIL TLS server 10.2.0.10:8883: other users can read the private key", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			certificate, key := certtest.Write(t, t.TempDir(), "server", ca.Issue(t, certtest.Leaf{Hosts: []string{"broker.test"}, Until: now.Add(test.until)}))
