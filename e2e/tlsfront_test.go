@@ -2,13 +2,9 @@ package e2e
 
 import (
 	"bufio"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"net/netip"
 
@@ -22,6 +18,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
 
+	"sheaf/netstack/certtest"
 	"sheaf/tools/pubsub"
 )
 
@@ -44,15 +41,8 @@ func (l *lab) fronting(p *pki, to netip.AddrPort, lines string, servers ...netip
 // revoke makes the list of revoked certificates, NAME.pem, by their serial numbers.
 func (p *pki) revoke(name string, serials ...int64) {
 	p.lab.t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: time.Now().Add(time.Hour)}
-	for _, s := range serials {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: big.NewInt(s), RevocationTime: time.Now()})
-	}
-	der, err := x509.CreateRevocationList(rand.Reader, list, p.cert, p.key)
-	if err != nil {
-		p.lab.t.Fatal(err)
-	}
-	p.write(name+".pem", &pem.Block{Type: "X509 CRL", Bytes: der})
+	list := p.ca.Revoke(p.lab.t, time.Now().Add(time.Hour), serials...)
+	certtest.WriteFile(p.lab.t, p.path(name+".pem"), certtest.PEM("X509 CRL", list))
 }
 
 // shake has OpenSSL shake hands from beside the clients, and returns what it says. The
@@ -127,7 +117,7 @@ func TestTLSFront(t *testing.T) {
 	l.wantNoSecrets(secretsOf(t, c.KeyLog), nil, gateways...)
 	wantNothingLost(t, gateways...)
 
-	p.sign("server", &x509.Certificate{DNSNames: []string{serverName}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	p.sign("server", serverName)
 	eventually(t, hangGuard, func() string {
 		return missingUnless(strings.Contains(gateways[1].log.String(), "reloaded the TLS certificate files"), "the new certificate is not taken")
 	})

@@ -1,21 +1,14 @@
 package e2e
 
 import (
-	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
+
+	"sheaf/netstack/certtest"
 )
 
 // A pki is an authority, and the certificates that it has signed: ECDSA P-256, as PEM
@@ -23,8 +16,7 @@ import (
 type pki struct {
 	lab  *lab
 	dir  string
-	cert *x509.Certificate
-	key  crypto.Signer
+	ca   *certtest.CA
 	last int64 // serial number
 }
 
@@ -35,25 +27,24 @@ const serverName = "broker.example"
 // newPKI makes an authority, and a certificate for the broker.
 func (l *lab) newPKI() *pki {
 	l.t.Helper()
-	p := &pki{lab: l, dir: filepath.Join(l.dir, "pki")}
+	p := &pki{lab: l, dir: filepath.Join(l.dir, "pki"), last: 1}
 	if err := os.Mkdir(p.dir, 0o700); err != nil {
 		l.t.Fatal(err)
 	}
-	p.sign("ca", &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign})
-	var addresses []net.IP
-	for i := range 4 { // what listens on the LAN has one of the first
-		addresses = append(addresses, addressAfter(l.broker().host4, i).AsSlice())
+	p.ca = certtest.NewCA(l.t, "ca")
+	certtest.WriteFile(l.t, p.path("ca.pem"), certtest.PEM("CERTIFICATE", p.ca.Certificate.Raw))
+	hosts := []string{serverName}
+	for i := range 4 { // Servers use the first addresses of the LAN.
+		hosts = append(hosts, addressAfter(l.broker().host4, i).String())
 	}
-	p.sign("server", &x509.Certificate{
-		DNSNames: []string{serverName}, IPAddresses: addresses, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	})
+	p.sign("server", hosts...)
 	return p
 }
 
 // client makes a certificate whose common name is that of a client.
 func (p *pki) client(name string) {
 	p.lab.t.Helper()
-	p.sign(name, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	p.sign(name)
 }
 
 // fleet makes the certificates of a fan-out's clients: of so many subscribers, and of the
@@ -70,45 +61,14 @@ func (p *pki) fleet(subscribers int) (names []string) {
 	return names
 }
 
-// sign makes a certificate of a template, NAME.pem, and its key, NAME.key. The first is
-// the authority, which signs itself and all others.
-func (p *pki) sign(name string, template *x509.Certificate) {
-	p.lab.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		p.lab.t.Fatal(err)
-	}
+// sign writes NAME.pem and NAME.key. With hosts, the certificate is a server's.
+func (p *pki) sign(name string, hosts ...string) {
+	t := p.lab.t
+	t.Helper()
 	p.last++
-	template.SerialNumber = big.NewInt(p.last)
-	template.Subject = pkix.Name{Organization: []string{"Plant 7"}, CommonName: name}
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
-	template.KeyUsage |= x509.KeyUsageDigitalSignature
-	parent, signer := p.cert, p.key
-	if parent == nil {
-		parent, signer = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, signer)
-	if err != nil {
-		p.lab.t.Fatal(err)
-	}
-	if p.cert == nil {
-		p.key = key
-		if p.cert, err = x509.ParseCertificate(der); err != nil {
-			p.lab.t.Fatal(err)
-		}
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		p.lab.t.Fatal(err)
-	}
-	p.write(name+".pem", &pem.Block{Type: "CERTIFICATE", Bytes: der})
-	p.write(name+".key", &pem.Block{Type: "PRIVATE KEY", Bytes: private})
-}
-
-func (p *pki) write(name string, b *pem.Block) {
-	p.lab.t.Helper()
-	if err := os.WriteFile(p.path(name), pem.EncodeToMemory(b), 0o600); err != nil {
-		p.lab.t.Fatal(err)
+	certificate, _ := certtest.Write(t, p.dir, name, p.ca.Issue(t, certtest.Leaf{Name: name, Hosts: hosts, Serial: p.last}))
+	if err := os.Rename(certificate, p.path(name+".pem")); err != nil {
+		t.Fatal(err)
 	}
 }
 
