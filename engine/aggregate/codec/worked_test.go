@@ -59,7 +59,7 @@ func (t *tracer) trace(f Frame) Result {
 		t.group(&f.Groups[i])
 	}
 	t.codeMore(false)
-	t.step("more", "no other")
+	t.step("more", "no further group")
 	t.past.frames++
 	t.past.add(t.items)
 	t.texts, t.sacks = t.texts[:0], t.sacks[:0]
@@ -91,7 +91,7 @@ func (t *tracer) group(g *Group) {
 		t.learnBody(s)
 		switch {
 		case s.depth >= 0:
-			t.step("body", "a copy of the newest but %d", s.depth)
+			t.step("body", "a copy of stored body %d", s.depth)
 		default:
 			t.step("body", "an edit to %q", s.Body)
 		}
@@ -104,7 +104,7 @@ func (t *tracer) group(g *Group) {
 	t.chooseMembers(g)
 	t.chooseNew(g)
 	must(t.codeMembers(g))
-	from := [...]string{"one by one", "the template's set", "those expected"}[g.source]
+	from := [...]string{"one by one", "the template's set", "the expected list"}[g.source]
 	var who []string
 	for i := range g.Members {
 		name := fmt.Sprint(g.Members[i].cid.place())
@@ -209,8 +209,8 @@ func example(t *testing.T) string {
 		}
 	}
 	w.describePackets()
-	w.describeFrames("Down: a message, and the next one", 0, 2)
-	w.describeFrames("Up: the acknowledgements of the one, and of the other", 1, 3)
+	w.describeFrames("Down: two consecutive messages", 0, 2)
+	w.describeFrames("Up: their acknowledgements", 1, 3)
 	w.describeState()
 	return w.out.String()
 }
@@ -219,21 +219,21 @@ func (w *worker) say(format string, args ...any) { fmt.Fprintf(&w.out, format+"\
 
 func (w *worker) describePackets() {
 	b := codectest.Worked()[0].Packets[0]
-	w.say("The broker, 10.2.0.10, sends a message of the topic `plant/7` to three subscribers,")
-	w.say("each with a packet identifier of its own (MQTT, QoS 1). This is the first of three packets, %d bytes:\n", len(b))
+	w.say("The broker, 10.2.0.10, sends a message on the topic `plant/7` to three subscribers,")
+	w.say("each with its own packet identifier (MQTT, QoS 1). This is the first of three packets, %d bytes:\n", len(b))
 	w.say("    IPv4     %s", hex.EncodeToString(b[:20]))
 	w.say("    TCP      %s", hex.EncodeToString(b[20:40]))
 	w.say("    options  %s", hex.EncodeToString(b[40:52]))
 	w.say("    PUBLISH  %s   %q\n", hex.EncodeToString(b[52:]), b[52:])
 	e := w.encoder(1)
 	f := e.contexts[0]
-	w.say("Its header has a layout, the bytes that other flows have as well, and fields, of which there")
-	w.say("are zeros in the layout. Its payload is one span: a body, and holes in it for what belongs to the flow.\n")
+	w.say("Its header consists of a layout, which other flows share, and of per-flow fields, which")
+	w.say("are zero in the layout. Its payload is one span: a shared body with holes for per-flow values.\n")
 	w.say("    layout   %s", hex.EncodeToString(f.layout.bytes))
 	w.say("    body     %q", e.templates.table[0].body(1))
 	w.say("    holes    %s\n", holesOf(e.templates.table[0].holes))
 	w.say("The three packets have the same kind of header, flags, body and holes, so they are one group.")
-	w.say("The acknowledgements, %d bytes each, are another, in a frame that goes up.", len(codectest.Worked()[1].Packets[0]))
+	w.say("The acknowledgements, %d bytes each, form another group in the opposite direction.", len(codectest.Worked()[1].Packets[0]))
 }
 
 // describeFrames has two frames of one direction beside one another.
@@ -255,7 +255,7 @@ func (w *worker) describeFrames(title string, first, second int) {
 		sum[0] += a[i].bits
 		sum[1] += b[i].bits
 	}
-	w.say("| together | | %.2f | | %.2f |\n", sum[0], sum[1])
+	w.say("| total | | %.2f | | %.2f |\n", sum[0], sum[1])
 	for _, i := range []int{first, second} {
 		w.sayFrame(w.bytes[i])
 	}
@@ -280,8 +280,8 @@ func (w *worker) sayFrame(b []byte) {
 func (w *worker) describeState() {
 	w.report(1) // says that the acknowledgements have come
 	s := &w.decoder(1).state
-	w.say("\n**What both ends then know** of the direction down:\n")
-	w.say("| context | flow | next seq | ack | counter 0 | TSval less clock | reverse |")
+	w.say("\nBoth ends now hold this **state** for the downstream direction:\n")
+	w.say("| context | flow | next seq | ack | counter 0 | TSval - clock | reverse |")
 	w.say("|---|---|---:|---:|---:|---:|---|")
 	for i, f := range s.contexts {
 		w.say("| CID %d | to %v:%d | %d | %d | %d | %d | peer's CID %d |", i, f.key.DstAddr(), f.key.DstPort,
@@ -293,7 +293,7 @@ func (w *worker) describeState() {
 		set = append(set, fmt.Sprint(m.cid.place()))
 	}
 	w.say("\nTemplate 0 has the bodies %q and %q, newest first, and a set: CID %s.", t.body(0), t.body(1), strings.Join(set, ", "))
-	w.say("The far end's packets came out as they went in; their digest said so.")
+	w.say("The digest confirms that the rebuilt packets equal the originals.")
 }
 
 // The example in the documents is what the code does, step by step, and the steps are
