@@ -202,7 +202,7 @@ func TestNgWriterBounds(t *testing.T) {
 		t.Error(err)
 	}
 	if w.Write(at, make([]byte, recordLimit+1)) == nil || w.KeyLog(make([]byte, secretsLimit+1)) == nil {
-		t.Error("no error limit exceeded")
+		t.Error("no error past a limit")
 	}
 	for _, bad := range []time.Time{time.Unix(-1, 0), time.Date(2263, 1, 1, 0, 0, 0, 0, time.UTC), {}} {
 		if err := w.Write(bad, ip4); err == nil {

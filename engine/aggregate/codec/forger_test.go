@@ -137,7 +137,7 @@ func (f *forger) refused(t *testing.T, name string, err error, want string) {
 	case !errors.Is(err, ErrFrame) || err.Error() != ErrFrame.Error()+": "+want:
 		t.Errorf("%s: %v, expected %s", name, err, want)
 	case errors.Is(err, ErrLimit) != strings.HasPrefix(want, "limit exceeded"):
-		t.Errorf("%s: %v is told as limit exceeded: %t", name, err, errors.Is(err, ErrLimit))
+		t.Errorf("%s: %v matches ErrLimit: %t", name, err, errors.Is(err, ErrLimit))
 	}
 }
 

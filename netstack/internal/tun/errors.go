@@ -30,7 +30,7 @@ type OverlapError struct {
 }
 
 func (e *OverlapError) Error() string {
-	by := "another route"
+	by := "the routing table"
 	if e.Device != "" {
 		by = "interface " + e.Device
 	}

@@ -194,7 +194,7 @@ func TestDoctorHost(t *testing.T) {
 		}, nil, "ok routes nothing on this host overlaps", ""},
 		{"spare route inside", func(_ *testing.T, p *fakeHost) {
 			p.net.routes = append(p.net.routes, netEntry{prefix: netip.MustParsePrefix("10.2.0.128/25"), spare: true})
-		}, nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: another route has 10.2.0.128/25", "ip route"},
+		}, nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: the routing table has the more specific route 10.2.0.128/25", "ip route"},
 		{"in place", func(*testing.T, *fakeHost) {}, running, "ok routes sheaf7 has its addresses and routes to 4 subnets", ""},
 		{"device gone", func(_ *testing.T, p *fakeHost) { p.net.interfaces = p.net.interfaces[:3] }, running, "FAIL interface sheaf7 no longer exists", "restart"},
 		{"device down", func(_ *testing.T, p *fakeHost) { p.net.interfaceByName("sheaf7").up = false }, running, "FAIL interface sheaf7 is down", "NetworkManager"},
