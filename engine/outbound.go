@@ -27,8 +27,8 @@ type outbound struct {
 	clock  clock
 	router *router
 	local  *localSide
-	// brokerPorts holds the server ports of pub-sub protocols. It does not change.
-	brokerPorts map[uint16]bool
+	// brokerPorts marks the server ports of pub-sub protocols. It does not change.
+	brokerPorts [1 << 16]bool
 
 	malformed, unroutable atomic.Uint64
 
@@ -56,7 +56,7 @@ const (
 )
 
 func newOutbound(c clock, r *router, local *localSide, brokerPorts []uint16) *outbound {
-	o := &outbound{clock: c, router: r, local: local, brokerPorts: map[uint16]bool{}, icmpLimit: newICMPLimiter()}
+	o := &outbound{clock: c, router: r, local: local, icmpLimit: newICMPLimiter()}
 	for _, port := range brokerPorts {
 		o.brokerPorts[port] = true
 	}
