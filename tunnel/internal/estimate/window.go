@@ -16,6 +16,8 @@ const (
 	cautionRounds = 6
 	// drainInterval is the least number of round trips between two drains.
 	drainInterval = 8
+	// maxDrainInterval is the most, since a queue of our own can hide that the delay fell.
+	maxDrainInterval = 128
 	// drainRounds limits a drain. Sparse traffic ignores the window and can keep the path
 	// from ever being empty.
 	drainRounds = 2
@@ -103,6 +105,11 @@ func (w *window) rebase(rtt time.Duration, size int) {
 // adjust resizes the window at the end of a round.
 func (w *window) adjust(r round, length time.Duration) {
 	mean := r.sum / time.Duration(r.samples)
+	if mean+w.noise() < w.base/2 {
+		// The route has changed. That is not jitter, and the base must be measured again.
+		clear(w.unloaded[:])
+		w.sinceDrain = maxDrainInterval
+	}
 	w.base = min(w.base, mean+w.noise())
 	w.sinceDrain++
 	if w.draining && w.sinceDrain > drainRounds {
@@ -122,7 +129,12 @@ func (w *window) adjust(r round, length time.Duration) {
 	}
 	if delay < w.base+target/2 {
 		w.caution = max(w.caution-1, 0)
-		w.size = min(max(w.size, int(used+max(used/float64(int(1)<<w.caution), fullPacket/2))), maxWindow)
+		grown := used + max(used/float64(int(1)<<w.caution), fullPacket/2)
+		if queued := mean - w.base; queued > target {
+			// The time that a burst took to drain shows how much the path can hold.
+			grown = min(grown, float64(r.peak)/2*float64(w.base+target)/float64(queued))
+		}
+		w.size = min(max(w.size, int(grown)), maxWindow)
 		return
 	}
 	w.caution = cautionRounds
@@ -131,7 +143,8 @@ func (w *window) adjust(r round, length time.Duration) {
 	// excess is still removed at once.
 	scale = min((1+scale)/2, 1.25*scale)
 	w.size = min(max(int(used*scale)+fullPacket/4, fullPacket), maxWindow)
-	if w.rate < w.bestRate*3/4 && delay > w.base+target && w.sinceDrain >= drainInterval {
+	starved := w.rate < w.bestRate*3/4 && delay > w.base+target
+	if starved && w.sinceDrain >= drainInterval || w.sinceDrain >= maxDrainInterval {
 		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
 	}
 }
