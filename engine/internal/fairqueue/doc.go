@@ -10,7 +10,8 @@
 //   - The packet exceeds the maximum age. The last 16 kB of an established TCP connection
 //     are kept for two minutes instead, so that the connection resumes right after an
 //     outage and does not wait for its host's retransmission timer.
-//   - The packet is a TCP retransmission whose original is still queued.
+//   - The packet is a TCP retransmission whose original has been queued for the age
+//     given to New.
 //
 // The package has no clock. Callers pass the time.
 package fairqueue

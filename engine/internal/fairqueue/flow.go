@@ -2,13 +2,8 @@ package fairqueue
 
 import "time"
 
-const (
-	// minRetransmitGap is half of Linux's minimum retransmission timeout. A copy that
-	// follows its original sooner is not piling up behind it, and is carried.
-	minRetransmitGap = 100 * time.Millisecond
-	// maxSearch bounds the search for an original. Hosts retransmit their oldest segment.
-	maxSearch = 16
-)
+// maxSearch bounds the search for an original. Hosts retransmit their oldest segment.
+const maxSearch = 16
 
 // A flow is a FIFO of the packets with one key.
 type flow struct {
@@ -40,10 +35,10 @@ func (f *flow) pop() *Packet {
 	return p
 }
 
-// originalOf returns the queued packet that p retransmits, or nil.
-func (f *flow) originalOf(p *Packet) *Packet {
+// originalOf returns a packet that p retransmits and that has waited for minAge, or nil.
+func (f *flow) originalOf(p *Packet, minAge time.Duration) *Packet {
 	for old, n := f.head, 0; old != nil && n < maxSearch; old, n = old.next, n+1 {
-		if p.At-old.At >= minRetransmitGap && p.retransmits(old) {
+		if p.At-old.At >= minAge && p.retransmits(old) {
 			return old
 		}
 	}

@@ -11,9 +11,9 @@ import (
 const (
 	// quantum is how many bytes a flow may send per round (RFC 8290 section 5.2.4).
 	quantum = 1514
-// maxSparsePacket is the largest packet that may enter a full link. A transfer that
-// only just fills the link has no backlog, and differs from a sparse flow only by size.
-maxSparsePacket = 576
+	// maxSparsePacket is the largest packet that may enter a full link. A transfer that
+	// only just fills the link has no backlog, and differs from a sparse flow only by size.
+	maxSparsePacket = 576
 	// retainBytes covers TCP's initial window (RFC 6928), and retainTime is its maximum
 	// segment lifetime (RFC 9293 section 3.4.2).
 	retainBytes = 16 << 10
@@ -79,7 +79,7 @@ func (q *Queue) Put(now time.Duration, packets ...[]byte) {
 func (q *Queue) put(p *Packet) {
 	f := q.flowOf(p)
 	q.expire(p.At, f)
-	if original := f.originalOf(p); original != nil {
+	if original := f.originalOf(p, q.minAge); original != nil {
 		original.At = p.At
 		q.drop(p)
 		return
@@ -132,9 +132,9 @@ func (q *Queue) next(now time.Duration, sparseOnly bool) *Packet {
 			q.backlogged.pushBack(f) // It gets no new quantum before the others have had a turn.
 		case f.head == nil:
 			q.forget(f)
-case sparseOnly && len(f.head.Data) > maxSparsePacket:
-q.backlogged.pushBack(f)
-case f.deficit < len(f.head.Data):
+		case sparseOnly && len(f.head.Data) > maxSparsePacket:
+			q.backlogged.pushBack(f)
+		case f.deficit < len(f.head.Data):
 			f.deficit += quantum
 			q.backlogged.pushBack(f)
 		default:

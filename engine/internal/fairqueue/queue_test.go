@@ -136,8 +136,8 @@ func TestRetransmissionsDoNotPileUp(t *testing.T) {
 		gap    time.Duration
 		drops  uint64
 	}{
-		"copy":          {segment('a', 1, 100), minRetransmitGap, 1},
-		"early copy":    {segment('a', 1, 100), minRetransmitGap - 1, 0},
+		"copy":          {segment('a', 1, 100), time.Second, 1},
+		"early copy":    {segment('a', 1, 100), time.Second - 1, 0},
 		"next segment":  {segment('a', 2, 100), time.Second, 0},
 		"newer ACK":     {with(segment('a', 1, 100), ackAt, 1), time.Second, 0},
 		"other payload": {with(segment('a', 1, 100), 99, 1), time.Second, 0},
