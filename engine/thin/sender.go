@@ -70,6 +70,10 @@ func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, a
 	return asks && packets > 0
 }
 
+// OutageEnded lets datagrams resume. The losses of an outage say nothing about whether
+// the path carries them, and would lengthen the pause with every flap of the link.
+func (e *End) OutageEnded() { e.gate, e.lossyUntil = gate{}, 0 }
+
 // UseStream makes the next frame go on the stream.
 func (e *End) UseStream() { e.useStream = true }
 

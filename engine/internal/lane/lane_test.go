@@ -144,7 +144,7 @@ func TestSilenceIsAnswered(t *testing.T) {
 		half := w[1].out
 		half.setCut(true)
 		b.send(0, "unanswered")
-		time.Sleep(1500 * time.Millisecond)
+		time.Sleep(1250 * time.Millisecond)
 		half.setCut(false)
 		if sent = b.ends[0].Snapshot(nil).Sent; sent.Frames != 3 {
 			t.Errorf("%d frames; after that with the packet one without", sent.Frames-1)

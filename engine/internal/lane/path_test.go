@@ -174,3 +174,21 @@ func TestPacerGrants(t *testing.T) {
 		}
 	}
 }
+
+// However often the link flaps, the next message after an outage is a datagram again.
+func TestDatagramsResumeAfterOutages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ends := newThinBench(t, func(int, *Lane) {})
+		ends[0].lossy.Store(true)
+		for i := range 10 {
+			before := ends[0].sent.Load()
+			b.send(0, "packet")
+			if time.Sleep(100 * time.Millisecond); ends[0].sent.Load() == before {
+				t.Fatalf("no datagram after %d outages", i)
+			}
+			ends[0].setPath(tunnel.Path{Silent: true})
+			time.Sleep(5 * time.Second)
+			ends[0].setPath(tunnel.Path{})
+		}
+	})
+}

@@ -69,8 +69,11 @@ func (w *writer) observe() {
 		w.postponeStall()
 	}
 	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.path.Silent && !path.Silent && w.thin != nil {
+		w.thin.OutageEnded()
+	}
 	w.path = path
-	w.mu.Unlock()
 }
 
 // encode fills w.out with everything that is due.
