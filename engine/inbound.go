@@ -2,6 +2,7 @@ package engine
 
 import (
 	"log/slog"
+	"net/netip"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -56,42 +57,42 @@ func (in *inbound) filter(now time.Duration, p *peer, packets [][]byte) [][]byte
 	keep := packets[:0]
 	for i, b := range packets {
 		_ = h.Parse(b) // Only the addresses have to be valid.
+		src, dst := h.Src(), h.Dst()
 		var message, setting string
 		switch {
-		case !in.sourceAllowed(p, &h):
+		case !in.sourceAllowed(p, &h, src):
 			p.refused.source.Add(1)
 			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
-		case !in.destinationAllowed(now, p, &h):
+		case !in.destinationAllowed(now, p, &h, dst):
 			p.refused.reach.Add(1)
 			message, setting = "packet refused: destination is outside the peer's reach", "reach"
 		default:
 			keep = append(keep, b)
 			p.symptoms.Observe(now, tunnel.Received, &h)
-			p.devices.Count(monitor.ClientOf(&h, h.Dst()), len(b))
+			p.devices.Count(monitor.ClientOf(&h, dst), len(b))
 			continue
 		}
 		if len(keep) == i {
-			p.symptoms.Refused(now, RefusedPacket{Key: setting, From: h.Src(), To: h.Dst()})
+			p.symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()
-			in.log.Warn(message, "peer", p.name, "from", h.Src(), "to", h.Dst(), "port", port)
+			in.log.Warn(message, "peer", p.name, "from", src, "to", dst, "port", port)
 		}
 	}
 	return keep
 }
 
 // sourceAllowed enforces the peer's allowed setting.
-func (in *inbound) sourceAllowed(p *peer, h *ip.Header) bool {
-	if h.Version == 0 || in.local.guests != nil && in.local.guests.Spoofed(h.Src()) {
+func (in *inbound) sourceAllowed(p *peer, h *ip.Header, src netip.Addr) bool {
+	if h.Version == 0 || in.local.guests != nil && in.local.guests.Spoofed(src) {
 		return false
 	}
-	return in.router.belongsTo(h.Src(), p) || in.isRelatedError(p, h)
+	return in.router.belongsTo(src, p) || in.isRelatedError(p, h)
 }
 
 // destinationAllowed enforces the peer's reach setting. Servers whose TLS the gateway terminates
 // count as local, and the gateway's host may always receive replies to its own requests.
-func (in *inbound) destinationAllowed(now time.Duration, p *peer, h *ip.Header) bool {
-	reach, dst := p.reach.Load(), h.Dst()
-	at := in.router.locate(dst)
+func (in *inbound) destinationAllowed(now time.Duration, p *peer, h *ip.Header, dst netip.Addr) bool {
+	reach, at := p.reach.Load(), in.router.locate(dst)
 	if at.within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
 		return true
 	}

@@ -37,19 +37,6 @@ type peerSet struct {
 	removed status.Totals
 }
 
-// follow adds and removes peers to match those of the tunnel.
-func (s *peerSet) follow(t *tunnel.Tunnel, peers []tunnel.PeerConfig) (all error) {
-	for _, p := range s.All() {
-		if t.Peer(p.name) == nil {
-			s.remove(p.name)
-		}
-	}
-	for _, p := range peers {
-		all = errors.Join(all, s.put(p.Name, nil, t.Peer(p.Name)))
-	}
-	return all
-}
-
 // put registers a peer or replaces its keys. A new peer carries nothing until it is configured.
 func (s *peerSet) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
 	p := s.ByName(name)
@@ -59,7 +46,8 @@ func (s *peerSet) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer)
 	return s.Put(name, keys, p)
 }
 
-// remove unregisters a peer and stops its lanes.
+// remove unregisters a peer. Its lanes run until configure is called, which lets the tunnel end them
+// first and report to the peer that its key was revoked.
 func (s *peerSet) remove(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,17 +57,20 @@ func (s *peerSet) remove(name string) {
 	}
 	s.Remove(name)
 	p.addTotals(&s.removed)
-	if stop := s.stop[p]; stop != nil {
-		stop()
-		delete(s.stop, p)
-	}
 	s.log.Info("peer removed", "peer", name)
 }
 
-// configure applies the limits of all peers in cfg, which must be registered, and starts new ones.
+// configure applies the limits of all peers in cfg, which must be registered. It starts the lanes
+// of new peers and stops those of removed ones.
 func (s *peerSet) configure(cfg *Config) (all error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for p, stop := range s.stop {
+		if s.ByName(p.name) != p {
+			stop()
+			delete(s.stop, p)
+		}
+	}
 	for i := range cfg.Peers {
 		p := s.ByName(cfg.Peers[i].Name)
 		all = errors.Join(all, p.configure(cfg, &cfg.Peers[i]))
@@ -179,4 +170,32 @@ func (s *peerSet) ready() (err error) {
 		}
 	}
 	return err
+}
+
+// tunnelView presents the peer set as a [tunnel.Registry], so that the tunnel has no list of its own.
+type tunnelView struct{ set *peerSet }
+
+func (v tunnelView) Put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
+	return v.set.put(name, keys, link)
+}
+
+func (v tunnelView) Remove(name string)                        { v.set.remove(name) }
+func (v tunnelView) ByName(name string) *tunnel.Peer           { return linkOf(v.set.ByName(name)) }
+func (v tunnelView) ByKey(key tunnel.Fingerprint) *tunnel.Peer { return linkOf(v.set.ByKey(key)) }
+func (v tunnelView) Len() int                                  { return v.set.Len() }
+
+func (v tunnelView) All() []*tunnel.Peer {
+	peers := v.set.All()
+	links := make([]*tunnel.Peer, len(peers))
+	for i, p := range peers {
+		links[i] = p.tunnel
+	}
+	return links
+}
+
+func linkOf(p *peer) *tunnel.Peer {
+	if p == nil {
+		return nil
+	}
+	return p.tunnel
 }

@@ -32,13 +32,15 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if err != nil {
 		return err
 	}
-	if err := g.tunnel.Reload(key, peers); err != nil {
+	// The tunnel adds and removes the peers in the shared registry, unless it fails in one of these ways.
+	err = g.tunnel.Reload(key, peers)
+	if errors.Is(err, tunnel.ErrConfig) || errors.Is(err, tunnel.ErrAddress) || errors.Is(err, tunnel.ErrClosed) {
 		return err
 	}
 	err = errors.Join(
+		err,
 		keyErr,
 		config.CheckCredential(g.cfg, cfg),
-		g.peers.follow(g.tunnel, peers),
 		g.peers.configure(cfg),
 		g.routes.configure(cfg.Peers),
 		g.setKey(key),

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -137,5 +138,28 @@ func TestOneOrTwoFingerprints(t *testing.T) {
 		if _, err := tt.list.Parse(); (err == nil) != tt.ok {
 			t.Errorf("%q: %v", tt.list, err)
 		}
+	}
+}
+
+// The tunnel and the data path find the same peer, also after two peers have exchanged their keys.
+func TestOneRegistry(t *testing.T) {
+	s, _ := lone(t)
+	g, cfg := s.g, *s.g.cfg
+	a, address := g.peers.ByName("a"), netip.MustParseAddr("10.1.0.1")
+	key := g.tunnel.Peer("b").Status().Fingerprint
+	cfg.Peers = slices.Clone(cfg.Peers)
+	cfg.Peers[0].Fingerprint, cfg.Peers[1].Fingerprint = cfg.Peers[1].Fingerprint, cfg.Peers[0].Fingerprint
+	must(t, g.Reload(&cfg))
+	if g.peers.ByKey(key) != a || g.peers.ByAddr(address).NextHop != a || g.tunnel.Peer("a") != a.tunnel {
+		t.Error("the indexes disagree about peer a")
+	}
+	cfg.Peers = cfg.Peers[1:]
+	must(t, g.Reload(&cfg))
+	if g.peers.ByKey(key) != nil || g.peers.ByAddr(address) != nil || g.tunnel.Peer("a") != nil {
+		t.Error("a removed peer is still found")
+	}
+	s.stop()
+	if n := len(g.peers.stop); n != 1 {
+		t.Errorf("the lanes of %d peers were kept, want 1", n)
 	}
 }

@@ -100,9 +100,9 @@ func (g *Gateway) buildDataPath() error {
 
 func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 	tc := tunnel.Config{
-		Key: g.key, Listen: g.cfg.Listen, Network: network, Logger: g.log,
+		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: tunnelView{g.peers}, Logger: g.log,
 		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
-		StateFile:   config.StatePath(g.cfg, g.key.Fingerprint()),
+		StateFile: config.StatePath(g.cfg, g.key.Fingerprint()),
 	}
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err
@@ -114,7 +114,7 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 		return err
 	}
 	g.closers.push(g.tunnel.Close)
-	return g.peers.follow(g.tunnel, tc.Peers)
+	return nil
 }
 
 func (g *Gateway) openAccount() error {

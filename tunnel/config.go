@@ -64,6 +64,9 @@ type Config struct {
 	// StateFile is where the peers' last addresses are kept across restarts. If it is empty
 	// they are not kept. A file that cannot be read or written only causes a warning.
 	StateFile string
+
+	// Registry stores the peers. If it is nil, the tunnel creates its own.
+	Registry Registry
 }
 
 // PeerConfig is one other gateway.

@@ -2,12 +2,28 @@ package tunnel
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"sheaf/tunnel/internal/addrbook"
 	"sheaf/tunnel/internal/admission"
 	"sheaf/tunnel/internal/identity"
 )
+
+// Registry is where a Tunnel keeps its peers. Its methods behave like those of the type in package
+// [sheaf/tunnel/registry]. A program that has its own state for each peer can implement it, and so
+// share one registry with the tunnel.
+//
+// A Registry must start empty, and only the tunnel may add and remove peers. It does so in [New] and
+// [Tunnel.Reload], so Put and Remove must not call Reload or Close.
+type Registry interface {
+	Put(name string, keys []Fingerprint, p *Peer) error
+	Remove(name string)
+	ByName(name string) *Peer
+	ByKey(key Fingerprint) *Peer
+	All() []*Peer
+	Len() int
+}
 
 // Peer returns the peer with the given name, or nil.
 func (t *Tunnel) Peer(name string) *Peer { return t.peers.ByName(name) }
@@ -43,7 +59,7 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	}
 	id, err := identity.New(key)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	t.reloading.Lock()
 	defer t.reloading.Unlock()

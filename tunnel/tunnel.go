@@ -23,7 +23,7 @@ type Tunnel struct {
 
 	reloading sync.Mutex // It serialises changes to identity and peers.
 	identity  atomic.Pointer[identity.Identity]
-	peers     registry.Registry[Fingerprint, *Peer]
+	peers     Registry
 
 	udp        *udpListener // It is nil unless the tunnel listens for QUIC.
 	tcp        TCPListener  // It is nil unless the tunnel listens on TCP.
@@ -48,6 +48,9 @@ func New(cfg Config) (*Tunnel, error) {
 		return nil, err
 	}
 	t := &Tunnel{cfg: cfg, ledger: socket.NewLedger(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
+	if t.peers = cfg.Registry; t.peers == nil {
+		t.peers = new(registry.Registry[Fingerprint, *Peer])
+	}
 	t.refusals.Log = cfg.Logger
 	for _, c := range cfg.Carriers {
 		t.handshakes[c] = admission.NewTable(admission.DefaultLimits, t.peers.Len)
