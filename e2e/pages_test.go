@@ -18,27 +18,15 @@ import (
 	"sheaf/engine"
 )
 
-// notLiterally are all commands of the pages that are not run as they stand, with what is run.
-var notLiterally = map[string]string{
-	// These take many minutes, or run this test.
-	"make test":       "make -n test",
-	"make e2e":        "make -n e2e",
-	"make bench":      "make -n bench",
-	"make bench-live": "make -n bench-live",
-	// The text names these, and leaves their operands away.
-	"sheaf replay":               "sheaf replay FILE",
-	"sheaf replay --window 20ms": "sheaf replay --window 20ms FILE",
-	"sheaf replay -c FILE":       "sheaf replay -c /etc/sheaf/sheaf.toml FILE",
-	"sheaf replay --guests FILE": "sheaf port add m stream:/run/m --address 10.1.0.12 && sheaf port list --json >ports && sheaf replay --guests ports FILE",
-	"sheaf route":                "sheaf route list",
-	"sheaf route del":            "sheaf route add 10.4.0.0/24 PEER && sheaf route del 10.4.0.0/24",
+// substitutes maps the documented commands that cannot run as written to what runs instead.
+var substitutes = map[string]string{
+	// This takes many minutes.
+	"make test": "make -n test",
 	// The hosts have no systemd: this is what it would do.
 	"systemctl reload sheaf": `eval "$(sed -n 's/^ExecReload=//p' packaging/systemd/sheaf.service)"`,
 }
 
 var (
-	placeholders = strings.NewReplacer("FILE...", "monday.pcap.gz", "FILE", "monday.pcap.gz", "PEER", "datacentre")
-
 	startsGateway  = regexp.MustCompile(`^(sudo )?sheaf up( 2>.*)?$`)
 	needsNoGateway = regexp.MustCompile(`sheaf (down|up --refuse)`)
 	untilInterrupt = regexp.MustCompile(`^(sudo )?tcpdump |--watch|--live`)
@@ -73,6 +61,7 @@ func (l *lab) freshHost(name string) *freshHost {
 		rm -rf /etc/sheaf /var/lib/sheaf /usr/bin/sheaf /usr/local/bin/sheaf "$0/bin" /etc/hosts
 		printf '127.0.0.1 localhost %s\n192.0.2.2 gw.example.net\n' $(uname -n) >/etc/hosts
 		cp "$0/testdata/fanout-100.pcap.gz" "$0/monday.pcap.gz"
+		zcat "$0/monday.pcap.gz" >"$0/wan.pcap"
 		sysctl -qw net.ipv4.ip_forward=0
 		echo is fresh; exec sleep 3600`, root))
 	h.await(h.holder, "is fresh")
@@ -157,7 +146,7 @@ func (h *freshHost) startGateway(line string) {
 
 // follow does as a page says, and returns the output.
 func (h *freshHost) follow(text string) string {
-	line := placeholders.Replace(cmp.Or(notLiterally[text], text))
+	line := cmp.Or(substitutes[text], text)
 	switch {
 	case startsGateway.MatchString(line):
 		h.startGateway(line)
@@ -168,7 +157,7 @@ func (h *freshHost) follow(text string) string {
 	case untilInterrupt.MatchString(line):
 		p := h.begin(line)
 		h.await(p, "")
-		h.run("ping", "-c", "3", "-i", "0.3", "10.1.0.10") // something to see
+		h.run("ping", "-c", "8", "-i", "0.3", "10.1.0.10") // something to see
 		return h.finish(p, true)
 	case strings.HasPrefix(text, "systemctl reload"):
 		h.startGateway("exec sheaf up")
@@ -191,18 +180,26 @@ func (h *freshHost) follow(text string) string {
 	return out
 }
 
-// freshHosts makes what README draws, by the names that it has for them. Nothing leads from one
-// LAN to the other, and the gateways forward nothing and have firewalls that are shut.
-func (l *lab) freshHosts() map[string][]*freshHost {
-	client, near, far, broker := l.freshHost("client"), l.freshHost("near"), l.freshHost("far"), l.freshHost("broker")
+// freshGateways returns two hosts that are connected by a WAN link.
+func (l *lab) freshGateways() (near, far *freshHost) {
+	near, far = l.freshHost("near"), l.freshHost("far")
 	near.other, far.other = far, near
-	near.ip("link add wan0 type veth peer name wan0 netns " + far.ns)
+	near.ip("link add wan0 type veth peer name wan0 netns "+far.ns, "link set wan0 up", "addr add 192.0.2.1/24 dev wan0")
+	far.ip("link set wan0 up", "addr add 192.0.2.2/24 dev wan0")
+	return near, far
+}
+
+// freshHosts builds the network of the getting-started guide, and returns the hosts by their names
+// there. The LANs have no routes to each other, forwarding is off, and the firewalls are closed.
+func (l *lab) freshHosts() map[string][]*freshHost {
+	near, far := l.freshGateways()
+	client, broker := l.freshHost("client"), l.freshHost("broker")
 	for i, s := range []struct {
 		gw, lan *freshHost
 		bits    int
 	}{{near, client, 16}, {far, broker, 24}} {
-		s.gw.ip("link add lan0 type veth peer name eth0 netns "+s.lan.ns, "link set lan0 up", "link set wan0 up",
-			fmt.Sprintf("addr add 10.%d.0.1/%d dev lan0", i+1, s.bits), fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", i+1))
+		s.gw.ip("link add lan0 type veth peer name eth0 netns "+s.lan.ns, "link set lan0 up",
+			fmt.Sprintf("addr add 10.%d.0.1/%d dev lan0", i+1, s.bits))
 		s.lan.ip("link set eth0 up", fmt.Sprintf("addr add 10.%d.0.10/%d dev eth0", i+1, s.bits))
 		s.gw.run("nft", `table inet filter {
 			chain input { type filter hook input priority 0; policy drop; ct state established,related accept; iifname != wan0 accept; }
@@ -221,37 +218,56 @@ func (l *lab) freshHosts() map[string][]*freshHost {
 	}
 }
 
-// Every command of README and the manual succeeds, in their order, as root, on hosts that have only
-// the repository; one that names no host runs on the clients' gateway. README's set-up carries a message.
-func TestPages(t *testing.T) {
+// pagesLab returns an empty lab for documented commands. It fills the build cache first, so that
+// compiling does not hold up the tests that run in parallel.
+func pagesLab(t *testing.T) *lab {
 	require(t)
-	// What the pages compile is compiled before tests run side by side, which it would hold up.
 	warm := exec.Command("sh", "-c", "CGO_ENABLED=0 go build -trimpath -o "+os.DevNull+" sheaf/tools/sheaf && go build sheaf/tools/demo sheaf/tools/checker")
 	if out, err := warm.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	sideBySide(t)
 	l := newLab(t, 0)
-	l.program("sudo", "sudo")
-	l.program("curl", "curl")
-	hosts := l.freshHosts()
+	for _, name := range []string{"sudo", "curl", "tshark"} {
+		l.program(name, name)
+	}
+	return l
+}
+
+// followPages runs the pages' commands in order, as root. Every command must succeed, and the
+// documented test message must come back from the broker.
+func followPages(t *testing.T, hosts map[string][]*freshHost, paths ...string) {
 	done, carried := map[instruction]bool{}, false
-	for _, in := range pagesInstructions(t) {
-		if hosts[in.on] == nil || !invocation.MatchString(in.text) {
-			t.Fatalf("not known: %q on %q", in.text, in.on)
+	for _, in := range pagesInstructions(t, paths...) {
+		if hosts[in.on] == nil {
+			t.Fatalf("unknown host %q for %q", in.on, in.text)
 		}
 		if done[in] {
 			continue
 		}
 		done[in] = true
-		began := time.Now()
 		for _, h := range hosts[in.on] {
 			out := h.follow(in.text)
-			carried = carried || in.on == "a client" && out == "through the tunnel\n"
+			carried = carried || out == "through the tunnel\n"
+			t.Logf("%s$ %.100s\n%.1000s", h.name, in.text, out)
 		}
-		t.Logf("%4.1f s  %.100q", time.Since(began).Seconds(), in.text)
 	}
 	if !carried {
 		t.Error("no message came back to the client")
 	}
+}
+
+// TestPages follows the guides on hosts that have only the repository. A command that names no
+// host runs on the clients' gateway.
+func TestPages(t *testing.T) {
+	followPages(t, pagesLab(t).freshHosts(), guides...)
+}
+
+// TestPagesReadme follows the README, where the client and the broker run on the gateways' hosts.
+func TestPagesReadme(t *testing.T) {
+	near, far := pagesLab(t).freshGateways()
+	(&site{lan: far.node, host4: netip.IPv4Unspecified(), host6: netip.IPv6Loopback()}).mosquitto()
+	followPages(t, map[string][]*freshHost{
+		"": {near}, "the clients' host": {near}, "the broker's host": {far}, "both hosts": {far, near},
+	}, "README.md")
 }

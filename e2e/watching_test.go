@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// watching returns the path of a file that docs/watching.md tells of.
+// watching returns the path of a file in examples/watching.
 func watching(name string) string { return filepath.Join("..", "examples", "watching", name) }
 
 func watchingText(t *testing.T, path string) string {
@@ -30,10 +30,10 @@ func promtool(t *testing.T, args ...string) {
 	}
 }
 
-// Each alert has a test and a row in the page, and its metrics are in the manual's table, which
-// is held to the program.
+// Each alert has a test and a row in the page, and its metrics are in the page's reference, which
+// is checked against the program.
 func TestAlertsAreKnown(t *testing.T) {
-	for path, names := range map[string]string{watching("alerts_test.yml"): `Sheaf\w+`, "../docs/watching.md": `Sheaf\w+`, "../docs/manual.md": `sheaf_\w+`} {
+	for path, names := range map[string]string{watching("alerts_test.yml"): `Sheaf\w+`, "../docs/metrics.md": `Sheaf\w+|sheaf_\w+`} {
 		text := watchingText(t, path)
 		for _, name := range regexp.MustCompile(names).FindAllString(watchingText(t, watching("alerts.yml")), -1) {
 			if !regexp.MustCompile(name + `\b`).MatchString(text) {

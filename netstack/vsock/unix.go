@@ -16,7 +16,7 @@ import (
 	"sheaf/netstack/link"
 )
 
-// The unix form of Firecracker (docs/vsock.md there) and Cloud Hypervisor: what a guest calls
+// The unix form of Firecracker (see its vsock.md) and Cloud Hypervisor: what a guest calls
 // CID 2 with arrives at a socket that the host's side has at PATH_PORT. Who connects to the
 // hypervisor's socket at PATH asks for a port of the guest in a line, and has the stream
 // behind the hypervisor's answer in another.

@@ -17,13 +17,10 @@ func TestGuaranteesHaveTheBounds(t *testing.T) {
 	}
 	for _, k := range kinds {
 		quic, tls := bounds[k.name][0], bounds[k.name][1]
-		for _, figures := range []string{
-			fmt.Sprintf("%g / %g s", quic.wait.Seconds(), tls.wait.Seconds()),
-			fmt.Sprintf("%d / %d new epochs", quic.epochs-1, tls.epochs-1),
-		} {
-			if cell := fmt.Sprintf(" %s [TestFault/%s]", figures, k.name); !strings.Contains(string(page), cell) {
-				t.Errorf("docs/guarantees.md does not say%s", cell)
-			}
+		cells := fmt.Sprintf("| %g / %g s | %d / %d |", quic.wait.Seconds(), tls.wait.Seconds(), quic.epochs-1, tls.epochs-1)
+		_, row, _ := strings.Cut(string(page), "\n| `"+k.name+"` |")
+		if row, _, _ = strings.Cut(row, "\n"); !strings.HasSuffix(row, cells) {
+			t.Errorf("docs/guarantees.md: the row for %s must end in %s", k.name, cells)
 		}
 	}
 }

@@ -1,0 +1,291 @@
+package sheaf
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/pelletier/go-toml/v2"
+	"sheaf/engine"
+	"sheaf/engine/aggregate"
+	"sheaf/engine/wire"
+	"sheaf/parsers"
+	"sheaf/parsers/builtin"
+	"sheaf/tunnel"
+)
+
+// read returns a file of the repository.
+func read(t *testing.T, path ...string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// pages returns the paths of all documentation pages.
+func pages(t *testing.T) []string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join("docs", "*.md"))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no pages: %v", err)
+	}
+	return append(paths, "README.md", "SECURITY.md")
+}
+
+// rows returns the rows of all tables with the given heading line. The key is a row's first
+// cell, without backticks.
+func rows(t *testing.T, page, heading string) map[string][]string {
+	t.Helper()
+	out := map[string][]string{}
+	for _, table := range strings.Split(page, heading+"\n")[1:] {
+		for _, line := range strings.Split(table, "\n")[1:] {
+			if !strings.HasPrefix(line, "|") {
+				break
+			}
+			cells := strings.Split(strings.Trim(line, "| "), " | ")
+			out[strings.Trim(cells[0], "`")] = cells
+		}
+	}
+	if len(out) == 0 {
+		t.Fatalf("no table %q", heading)
+	}
+	return out
+}
+
+// TestDocsProtocols checks the protocol tables against the registry.
+func TestDocsProtocols(t *testing.T) {
+	page := read(t, "docs", "protocols.md")
+	about := rows(t, page, "| protocol | versions | over | ports | topic | per-flow fields | recognised on any port by | not parsed |")
+	messages := rows(t, page, "| protocol | messages |")
+	reg := builtin.Registry()
+	for id, name := range reg.Names() {
+		if parsers.ProtocolID(id) == parsers.Opaque {
+			continue
+		}
+		p := reg.Protocol(parsers.ProtocolID(id))
+		over := "TCP"
+		if p.UDP {
+			over = "UDP"
+		}
+		ports := "none"
+		for i, n := range p.Ports {
+			if i == 0 {
+				ports = ""
+			} else {
+				ports += ", "
+			}
+			ports += strconv.Itoa(int(n))
+		}
+		if row := about[name]; len(row) != 8 {
+			t.Errorf("docs/protocols.md: %s has %d cells, want 8", name, len(row))
+		} else if row[2] != over || row[3] != ports {
+			t.Errorf("docs/protocols.md: %s is over %s on ports %s, want %s on %s", name, row[2], row[3], over, ports)
+		}
+		var names []string
+		for _, m := range p.MessageNames {
+			if m != "" {
+				names = append(names, "`"+m+"`")
+			}
+		}
+		if row := messages[name]; len(row) != 2 {
+			t.Errorf("docs/protocols.md: no messages of %s", name)
+		} else if diff := cmp.Diff(strings.Join(names, ", "), row[1]); diff != "" {
+			t.Errorf("docs/protocols.md: messages of %s:\n%s", name, diff)
+		}
+		delete(about, name)
+		delete(messages, name)
+	}
+	for name := range about {
+		t.Errorf("docs/protocols.md: there is no protocol %s", name)
+	}
+	for name := range messages {
+		t.Errorf("docs/protocols.md: messages of %s, which is no protocol", name)
+	}
+}
+
+// TestDocsNames checks that the tables of flush reasons, byte categories and metrics list
+// exactly the names that the program uses.
+func TestDocsNames(t *testing.T) {
+	check := func(page, heading string, want []string) {
+		t.Helper()
+		got := slices.Sorted(maps.Keys(rows(t, read(t, "docs", page), heading)))
+		slices.Sort(want)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("docs/%s: table %s (-program +page):\n%s", page, heading, diff)
+		}
+	}
+	var reasons, metrics []string
+	for _, r := range aggregate.Reasons() {
+		reasons = append(reasons, r.String())
+	}
+	check("tuning.md", "| reason | the frame was sent because |", reasons)
+	parts := []string{"carrier"}
+	for p := range aggregate.NumParts {
+		parts = append(parts, p.String())
+	}
+	check("monitoring.md", "| part | contents |", parts)
+	for _, m := range regexp.MustCompile(`= metric\("(\w+)"`).FindAllStringSubmatch(read(t, "engine", "internal", "admin", "metrics.go"), -1) {
+		metrics = append(metrics, "sheaf_"+m[1])
+	}
+	check("metrics.md", "| metric | labels | meaning |", metrics)
+	for h := range aggregate.NumHits {
+		if !strings.Contains(read(t, "docs", "monitoring.md"), "`"+h.String()+"`") {
+			t.Errorf("docs/monitoring.md does not explain %s", h)
+		}
+	}
+}
+
+// TestDocsLimits checks the table sizes against those that a gateway proposes by default.
+func TestDocsLimits(t *testing.T) {
+	want := map[string][]string{}
+	row := func(name string, messages, bulk uint32) {
+		want[name] = []string{name, thousands(messages), thousands(bulk)}
+	}
+	m, b := engine.Limits(0, tunnel.ClassMessages), engine.Limits(0, tunnel.ClassBulk)
+	row("flows", m.Flows, b.Flows)
+	row("message templates (about one per topic)", m.Templates, b.Templates)
+	row("remembered bodies and receiver lists, KiB", m.Bodies>>10, b.Bodies>>10)
+	row("packets per frame", m.Packets, b.Packets)
+	row("packet data per frame, KiB", m.Bytes>>10, b.Bytes>>10)
+	row("packet size, bytes", wire.MaxPacket, wire.MaxPacket)
+	if diff := cmp.Diff(want, rows(t, read(t, "docs", "limits.md"), "| limit | messages lane | bulk lane |")); diff != "" {
+		t.Errorf("docs/limits.md (-program +page):\n%s", diff)
+	}
+}
+
+// thousands formats a number with thousands separators.
+func thousands(n uint32) string {
+	s := strconv.Itoa(int(n))
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
+
+// TestDocsCode checks that the protocol tutorial shows all of feed.go, and only real
+// excerpts of its tests.
+func TestDocsCode(t *testing.T) {
+	page := read(t, "docs", "add-a-protocol.md")
+	blocks := map[string][]string{}
+	for _, m := range regexp.MustCompile("(?s)```go (\\S*)\n(.*?)```\n").FindAllStringSubmatch(page, -1) {
+		blocks[m[1]] = append(blocks[m[1]], m[2])
+	}
+	if strings.Count(page, "```") != 2*(len(blocks["feed.go"])+len(blocks["feed_test.go"])) {
+		t.Error("docs/add-a-protocol.md: a code block does not name its file")
+	}
+	if diff := cmp.Diff(read(t, "examples", "feed", "feed.go"), strings.Join(blocks["feed.go"], "\n")); diff != "" {
+		t.Errorf("docs/add-a-protocol.md does not show examples/feed/feed.go:\n%s", diff)
+	}
+	for _, b := range blocks["feed_test.go"] {
+		if !strings.Contains(read(t, "examples", "feed", "feed_test.go"), b) {
+			t.Errorf("docs/add-a-protocol.md: not in examples/feed/feed_test.go:\n%s", b)
+		}
+	}
+}
+
+// TestDocsSnippets checks that TOML blocks are well-formed and use only existing keys. Most
+// are fragments, so other validation errors are expected.
+func TestDocsSnippets(t *testing.T) {
+	check := func(snippet string) error {
+		if _, err := engine.ParseConfig([]byte(snippet)); err != nil && strings.Contains(err.Error(), "unknown key") {
+			return err
+		}
+		return toml.Unmarshal([]byte(snippet), new(map[string]any))
+	}
+	if check("[tun]\nfallbak = 'plain'") == nil {
+		t.Fatal("a misspelled key is not detected")
+	}
+	block := regexp.MustCompile("(?s)```toml\n(.*?)```")
+	for _, path := range pages(t) {
+		for _, m := range block.FindAllStringSubmatch(read(t, path), -1) {
+			if err := check(m[1]); err != nil {
+				t.Errorf("%s: %v\n%s", path, err, m[1])
+			}
+		}
+	}
+}
+
+// TestDocsReferences checks that the tests cited by pages exist, and so do the pages cited by code.
+func TestDocsReferences(t *testing.T) {
+	declaration, pageName := regexp.MustCompile(`(?m)^func (Test\w+)\(`), regexp.MustCompile(`\bdocs/[\w-]+\.md`)
+	declared := map[string]bool{}
+	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+		if path == "bin" {
+			return filepath.SkipDir
+		}
+		if err != nil || d.IsDir() || !slices.Contains([]string{".go", ".toml", ".service", ".yaml", ".yml", ".lua"}, filepath.Ext(path)) {
+			return err
+		}
+		code := read(t, path)
+		for _, m := range declaration.FindAllStringSubmatch(code, -1) {
+			declared[m[1]] = true
+		}
+		for _, page := range pageName.FindAllString(code, -1) {
+			if _, err := os.Stat(page); err != nil {
+				t.Errorf("%s: %v", path, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	citation := regexp.MustCompile("`(Test\\w+)`")
+	for _, path := range pages(t) {
+		for _, m := range citation.FindAllStringSubmatch(read(t, path), -1) {
+			if !declared[m[1]] {
+				t.Errorf("%s cites %s, which does not exist", path, m[1])
+			}
+		}
+	}
+}
+
+// prose returns a page without its fenced code blocks.
+func prose(t *testing.T, path string) string {
+	t.Helper()
+	return regexp.MustCompile("(?s)```.*?```\n").ReplaceAllString(read(t, path), "")
+}
+
+// anchors returns the URL fragments of a page's headings.
+func anchors(page string) []string {
+	var all []string
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)`).FindAllStringSubmatch(page, -1) {
+		all = append(all, "#"+strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return all
+}
+
+// TestDocsLinks checks that every relative link resolves, and that every page is linked from another.
+func TestDocsLinks(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([^)#:]*)(#[^)]*)?\)`)
+	linked := map[string]bool{"README.md": true}
+	for _, path := range pages(t) {
+		for _, m := range link.FindAllStringSubmatch(prose(t, path), -1) {
+			target := path
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(path), m[1])
+				linked[target] = true
+			}
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: %v", path, err)
+			} else if m[2] != "" && !slices.Contains(anchors(prose(t, target)), m[2]) {
+				t.Errorf("%s: %s has no heading for %s", path, target, m[2])
+			}
+		}
+	}
+	for _, path := range pages(t) {
+		if !linked[path] {
+			t.Errorf("no page links to %s", path)
+		}
+	}
+}
