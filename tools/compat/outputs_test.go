@@ -44,6 +44,9 @@ func checkOutputs(t *testing.T, old, next *build) []string {
 	}
 	observe(old, before)
 	observe(next, after)
+	// This series appears only if a segment could not be parsed, which depends on timing.
+	delete(before, `sheaf_messages_total{protocol="opaque"}`)
+	delete(before, `sheaf_messages_total{message=""}`)
 	return before.missingFrom(after)
 }
 
