@@ -23,18 +23,16 @@ type Datagrams struct {
 // Datagrams returns the lane's thin datagrams, which are accepted from the first call on.
 // Only a message lane over QUIC has them. For other lanes it returns nil.
 func (l *Lane) Datagrams() *Datagrams {
-	if l.datagrams == nil {
-		return nil
+	if d := l.datagrams; d != nil && l.ended.Load() == nil {
+		d.conn.datagrams.Store(d)
 	}
-	return l.datagrams()
+	return l.datagrams
 }
 
-func (c *quicConn) openDatagrams(stream quic.StreamID) *Datagrams {
+func (c *quicConn) newDatagrams(stream quic.StreamID) *Datagrams {
 	state := c.ConnectionState().TLS
 	session := datagram.Session{Export: state.ExportKeyingMaterial, Suite: state.CipherSuite, Stream: uint64(stream)}
-	d := &Datagrams{c, datagram.NewChannel(session, c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
-	c.datagrams.Store(d)
-	return d
+	return &Datagrams{c, datagram.NewChannel(session, c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
 }
 
 // receiveDatagram runs on the socket's reader. The packet is borrowed until it returns.

@@ -38,8 +38,8 @@ type Lane struct {
 	conn      connection
 	stream    stream
 	class     Class
-	epoch     uint64            // It is the initiator's number for the lane.
-	datagrams func() *Datagrams // It is nil if the lane has none.
+	epoch     uint64     // It is the initiator's number for the lane.
+	datagrams *Datagrams // It is nil if the lane has none.
 	ended     atomic.Pointer[laneEnd]
 }
 

@@ -233,7 +233,7 @@ func (c *quicConn) newLane(s *quicStream, h header) *Lane {
 	l := &Lane{peer: c.peer, conn: c, stream: s, class: h.class, epoch: h.epoch}
 	if h.class == ClassMessages {
 		s.SetPriority(1, false)
-		l.datagrams = sync.OnceValue(func() *Datagrams { return c.openDatagrams(s.StreamID()) })
+		l.datagrams = c.newDatagrams(s.StreamID())
 	} else {
 		s.SetPriority(5, false)
 	}
