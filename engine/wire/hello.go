@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ type Hello struct {
 // datagrams (section 11).
 const (
 	MinVersion  = 4
-	Version     = 5
+	Version     = 6
 	ThinVersion = 5
 )
 
@@ -42,6 +43,11 @@ type Limits struct {
 	Bodies    uint32 // bytes held for the templates' bodies and sets, 0 to MaxBodies
 	Packets   uint32 // packets in a frame, 1 to MaxPackets
 	Bytes     uint32 // bytes of the packets of one frame, MaxPacket to MaxBytes
+
+	// Model and History are the sizes in bytes to which the body model and the history of
+	// literals may grow. Each is a power of two from MinSize to MaxSize, or 0 to do without.
+	// If both are 0, as they are with an older peer, frames are those of version 5.
+	Model, History uint32
 }
 
 // Absolute limits, whatever a peer proposes: what a lane could hold of a peer's is
@@ -102,7 +108,8 @@ func (e *VersionError) Is(target error) bool { return target == ErrHello }
 func AppendHello(dst []byte, h Hello) []byte {
 	dst = append(dst, magic...)
 	dst = append(dst, h.Min, h.Max)
-	for _, v := range h.Limits.fields() {
+	limits := h.packedLimits()
+	for _, v := range limits.fields() {
 		dst = binary.BigEndian.AppendUint32(dst, *v)
 	}
 	if h.Max == 1 {
@@ -130,6 +137,7 @@ func ParseHello(b []byte) (h Hello, n int, err error) {
 	for i, v := range h.Limits.fields() {
 		*v = binary.BigEndian.Uint32(b[8+4*i:])
 	}
+	h.Limits = h.Limits.unpack(h.Max)
 	if h.Min == 0 || h.Min > h.Max {
 		return Hello{}, 0, fmt.Errorf("%w: versions %d to %d", ErrHello, h.Min, h.Max)
 	}
@@ -156,10 +164,11 @@ func Negotiate(here, there Hello) (version uint8, limits Limits, err error) {
 	if version < max(here.Min, there.Min) {
 		return 0, Limits{}, &VersionError{here.Versions(), there.Versions()}
 	}
-	if err := there.Limits.Check(); err != nil {
+	if err := cmp.Or(there.Limits.Check(), here.Limits.checkSizes()); err != nil {
 		return 0, Limits{}, err
 	}
-	l, other := here.Limits, there.Limits
+	l, other := here.packedLimits().unpack(version), there.packedLimits().unpack(version)
+	l.Model, l.History = min(l.Model, other.Model), min(l.History, other.History)
 	theirs := other.fields()
 	for i, v := range l.fields() {
 		*v = min(*v, *theirs[i])
@@ -187,7 +196,7 @@ func (l Limits) Check() error {
 			return fmt.Errorf("%w: limit of %s is %d, not in %d to %d", ErrHello, r.name, *v, r.min, r.max)
 		}
 	}
-	return nil
+	return l.checkSizes()
 }
 
 func b2i(b bool) int {

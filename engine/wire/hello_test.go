@@ -120,6 +120,7 @@ var genHello = rapid.Custom(func(t *rapid.T) Hello {
 		Packets:   rapid.Uint32Range(1, MaxPackets).Draw(t, "packets"),
 		Bytes:     rapid.Uint32Range(MaxPacket, MaxBytes).Draw(t, "bytes"),
 	}
+	h.Limits = h.Limits.unpack(h.Max)
 	return h
 })
 

@@ -17,6 +17,8 @@ const (
 	// fixedBudget is the part that does not scale with the limits: both lanes' models
 	// and their buffers for the longest frame and packet.
 	fixedBudget = 16 << 20
+	// maxBodies leaves room for the sizes byte, which older peers read as part of this limit.
+	maxBodies = wire.MaxBodies - 256
 )
 
 var (
@@ -43,7 +45,7 @@ func Limits(budget int64, class tunnel.Class) wire.Limits {
 	}
 	l, wide := defaultLimits[class], wire.DefaultLimits
 	return wire.Limits{
-		Flows: scale(l.Flows, wire.MaxFlows), Templates: scale(l.Templates, wire.MaxTemplates), Bodies: scale(l.Bodies, wire.MaxBodies),
+		Flows: scale(l.Flows, wire.MaxFlows), Templates: scale(l.Templates, wire.MaxTemplates), Bodies: scale(l.Bodies, maxBodies),
 		Packets: scale(l.Packets, wide.Packets), Bytes: scale(l.Bytes, wide.Bytes),
 	}
 }
