@@ -90,9 +90,8 @@ func testService(t *testing.T, root string) {
 
 	contains(t, m.run(t, "systemctl enable --now sheaf-refuse; busybox ip route"), "10.2.0.0/24")
 	// systemd-networkd must leave that route alone when it configures a new link.
-	write(t, root+"/etc/systemd/network/lan.netdev", "[NetDev]\nName=lan0\nKind=veth\n[Peer]\nName=lan1\n")
-	write(t, root+"/etc/systemd/network/lan.network", "[Match]\nName=lan0 lan1\n[Network]\nAddress=0.0.0.0/24\nLinkLocalAddressing=no\n")
-	m.run(t, "systemctl start systemd-networkd")
+	write(t, root+"/etc/systemd/network/lan.network", "[Match]\nName=lan0\n[Network]\nAddress=192.0.2.1/24\nConfigureWithoutCarrier=yes\n")
+	m.run(t, "systemctl start systemd-networkd; busybox ip link add lan0 type veth")
 	m.await(t, "busybox ip route | grep lan0")
 	contains(t, m.run(t, "busybox ip route"), "10.2.0.0/24")
 	m.run(t, "systemctl stop systemd-networkd.socket systemd-networkd; busybox ip link del lan0")
