@@ -193,7 +193,7 @@ func TestRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err, errs.String())
 	}
-	for _, want := range []string{"sizes of the captures in testdata: ", "RabbitMQ, fan-out to 100 ", "inside TLS ", "speed: ", "speed of other traffic: ", "telemetry-200", "sealing: "} {
+	for _, want := range []string{"sizes of the captures in testdata: ", "RabbitMQ, fan-out to 100 ", "over TLS, not decrypted ", "speed: ", "speed of other traffic: ", "telemetry-200", "sealing: "} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}

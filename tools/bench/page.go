@@ -7,7 +7,7 @@ import (
 )
 
 // pageHeading begins the benchmark page's table of sizes.
-const pageHeading = "| capture | plain | zstd -3 | zstd -19 | sheaf | set-up aside |\n|---|---:|---:|---:|---:|---:|\n"
+const pageHeading = "| capture | plain | zstd -3 | zstd -19 | sheaf | set-up excluded |\n|---|---:|---:|---:|---:|---:|\n"
 
 // pageRows are the rows of the benchmark page's table.
 func pageRows(all []Size) []string {

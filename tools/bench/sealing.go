@@ -107,7 +107,7 @@ func sealingRuns(cfg capgen.Config) ([]*sealingRun, error) {
 			return nil, bad
 		}
 		if i == 0 {
-			if run, err = newSealingRun(s.name+", not opened", t, nil); err != nil {
+			if run, err = newSealingRun(s.name+", not decrypted", t, nil); err != nil {
 				return nil, err
 			}
 			runs = append(runs, run)
@@ -182,12 +182,12 @@ func (r *sealingRun) pass(first bool) error {
 
 func sealingTable(all []Sealing) *table {
 	t := &table{
-		title: "sealing: fan-out to 100 in TLS records, opened at one end and sealed at the other; processor time, the least of some passes",
+		title: "sealing: fan-out to 100 in TLS records, decrypted and re-encrypted; CPU time of the fastest pass",
 		heading: []string{
 			"", "packets", "records", "B/record down", "frame B/record", "encode ns/packet", "decode ns/packet", "allocs/packet",
 			"TLS us/record", "target", "",
 		},
-		notes: []string{"TLS us/record: encode and decode together, less those without TLS; where records are opened, what opening and sealing one takes"},
+		notes: []string{"TLS us/record: encode and decode time, minus the time without TLS"},
 	}
 	for i := range all {
 		s := &all[i]

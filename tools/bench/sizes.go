@@ -43,22 +43,22 @@ func recorded(dir string) []capture {
 		{name: "telemetry of 200 devices, QoS 1", open: file(dir, "mqtt-telemetry-200-qos1")},
 		{name: "commands to and status of 200 units", open: file(dir, "mqtt-control-200")},
 		{name: "50 topics, 20 subscribers each, bodies to 2 kB", open: file(dir, "mqtt-mixed-50x20")},
-		{name: "fan-out to 100, QoS 1, every packet id another", open: file(dir, "mqtt-fanoutskew-100-qos1"), delivered: true},
+		{name: "fan-out to 100, QoS 1, distinct packet IDs", open: file(dir, "mqtt-fanoutskew-100-qos1"), delivered: true},
 		{name: "NATS, fan-out to 100", open: file(dir, "nats-fanout-100")},
-		{name: "the same, every subscription id another", open: file(dir, "nats-fanoutskew-100")},
+		{name: "the same, distinct subscription IDs", open: file(dir, "nats-fanoutskew-100")},
 		{name: "Redis, fan-out to 100", open: file(dir, "redis-fanout-100")},
 		{name: "RabbitMQ, fan-out to 100", open: file(dir, "amqp-fanout-100")},
 		{name: "one device, a message a second, QoS 1", open: file(dir, "mqtt-single-qos1")},
 		{name: "50 devices, 64 random bytes every 2 s, QoS 1", open: file(dir, "mqtt-noise-50-qos1"), noise: true},
 		{name: "fan-out to 20 over WebSocket, QoS 1 (simulated)", open: file(simulated, "fanout-20-qos1-ws"), delivered: true},
 		{name: "telemetry of 40 devices over WebSocket, masked (simulated)", open: file(simulated, "telemetry-40-ws"), noise: true},
-		{name: "fan-out to 100 inside TLS", open: file(dir, "mqtt-tls-fanout-100"), messages: 100 * 20, noise: true},
-		{name: "fan-out to 20 over TLS 1.3, opened", open: opened(dir, "mqtt-tls13-fanout-20"), noise: true},
-		{name: "fan-out to 20, QoS 1, over TLS 1.2, opened", open: opened(dir, "mqtt-tls12-fanout-20-qos1"), delivered: true, noise: true},
-		{name: "telemetry of 20 devices with certificates over TLS 1.3, opened", open: opened(dir, "mqtt-mtls13-telemetry-20-qos1"), noise: true},
-		{name: "NATS, fan-out to 20 over TLS 1.3, opened", open: opened(dir, "nats-tls13-fanout-20"), noise: true},
-		{name: "5 devices that connect over TLS 1.3 for each message, opened", open: opened(dir, "mqtt-tls13-reconnect-5"), noise: true},
-		{name: "a download of random bytes, for each kB", open: file(dir, "bulk"), messages: 300, noise: true},
+		{name: "fan-out to 100 over TLS, not decrypted", open: file(dir, "mqtt-tls-fanout-100"), messages: 100 * 20, noise: true},
+		{name: "fan-out to 20 over TLS 1.3, decrypted", open: opened(dir, "mqtt-tls13-fanout-20"), noise: true},
+		{name: "fan-out to 20, QoS 1, over TLS 1.2, decrypted", open: opened(dir, "mqtt-tls12-fanout-20-qos1"), delivered: true, noise: true},
+		{name: "telemetry of 20 devices with certificates over TLS 1.3, decrypted", open: opened(dir, "mqtt-mtls13-telemetry-20-qos1"), noise: true},
+		{name: "NATS, fan-out to 20 over TLS 1.3, decrypted", open: opened(dir, "nats-tls13-fanout-20"), noise: true},
+		{name: "5 devices that connect over TLS 1.3 for each message, decrypted", open: opened(dir, "mqtt-tls13-reconnect-5"), noise: true},
+		{name: "a download of random bytes, per kB", open: file(dir, "bulk"), messages: 300, noise: true},
 	}
 }
 
@@ -140,7 +140,7 @@ type Size struct {
 	Zstd3    float64 `json:"zstd_3"`
 	Zstd19   float64 `json:"zstd_19"`
 	Sheaf    float64 `json:"sheaf"`
-	Steady   float64 `json:"steady"` // sheaf from the first pause of a second on: connection set-up aside
+	Steady   float64 `json:"steady"` // sheaf from the first pause of a second on: connection set-up excluded
 	Opaque   float64 `json:"opaque"` // sheaf without parsers: bodies compared by content alone
 	Noise    bool    `json:"noise,omitempty"`
 	Must     float64 `json:"must,omitempty"`
@@ -310,17 +310,17 @@ func publishes(r *replay.Report, delivered bool) int {
 // sizeTable is the table of sizes; its first columns are the benchmark page's.
 func sizeTable(of string, all []Size) *table {
 	t := &table{
-		title: fmt.Sprintf("sizes of %s: bytes on the wire for a message, window %v, carrier %d B for each %d B or part of it",
+		title: fmt.Sprintf("sizes of %s: bytes on the wire for a message, window %v, transport overhead %d B per packet of up to %d B",
 			of, window, carrierOverhead, replay.CarrierPayload),
 		heading: []string{
-			"capture", "plain", "zstd -3", "zstd -19", "sheaf", "set-up aside",
+			"capture", "plain", "zstd -3", "zstd -19", "sheaf", "set-up excluded",
 			"messages", "headers", "zstd -19 / sheaf", "opaque", "kept", "must", "aim", "",
 		},
 		notes: []string{
-			"both directions with connection set-up; set-up aside: sheaf from the first pause of a second on;",
-			"zstd: one stream each way, flushed at sheaf's frames, same carrier;",
+			"both directions with connection set-up; set-up excluded: sheaf from the first pause of a second on;",
+			"zstd: one stream each way, flushed at sheaf's frames, same transport;",
 			"headers: a model of header compression alone; opaque: sheaf without parsers;",
-			fmt.Sprintf("kept: what is left then of the savings beyond zstd -19, at least %.2g but for what nobody can compare", mustKeep),
+			fmt.Sprintf("kept: the share of the advantage over zstd -19 that remains without parsers; at least %.2g, except for masked, encrypted or random payloads", mustKeep),
 		},
 	}
 	for i := range all {

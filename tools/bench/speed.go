@@ -157,7 +157,7 @@ func (s *Speed) table() *table {
 // otherSpeeds is the table of what has no targets.
 func otherSpeeds(all []Speed) *table {
 	t := &table{
-		title: "speed of other traffic: one core, the least of some passes, no targets",
+		title: "speed of other traffic: one core, fastest pass, no targets",
 		heading: []string{
 			"", "packets/frame", "encode ns/packet", "decode ns/packet", "zstd ns/packet", "encode / zstd",
 			"encode allocs/packet", "decode allocs/packet",

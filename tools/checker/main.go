@@ -55,14 +55,14 @@ func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("checker", flag.ExitOnError)
 	f.StringVar(&o.Protocol, "protocol", "mqtt1", "one of "+strings.Join(slices.Sorted(maps.Keys(check.Protocols)), ", "))
 	f.StringVar(&o.broker, "broker", "", "`ADDRESS[:PORT]` of the broker through the tunnel")
-	f.StringVar(&o.plain, "plain", "", "`ADDRESS[:PORT]` of the broker past the tunnel, to compare with")
+	f.StringVar(&o.plain, "plain", "", "`ADDRESS[:PORT]` of the broker without the tunnel, for comparison")
 	f.StringVar(&o.User, "user", "", "`name` at the broker; the password is in CHECKER_PASSWORD")
 	f.UintVar(&o.publishers, "publishers", 1, "on each way")
 	f.UintVar(&o.subscribers, "subscribers", 10, "on each way")
-	f.IntVar(&o.Padding, "padding", 0, "random `bytes` in each message, beside about 100 of JSON")
-	f.DurationVar(&o.Every, "every", 100*time.Millisecond, "between a publisher's messages")
+	f.IntVar(&o.Padding, "padding", 0, "random `bytes` in each message, in addition to about 100 bytes of JSON")
+	f.DurationVar(&o.Every, "every", 100*time.Millisecond, "time between a publisher's messages")
 	f.DurationVar(&o.length, "for", 10*time.Second, "how long messages are sent")
-	f.DurationVar(&o.settle, "settle", 30*time.Second, "how long the last ones are waited for")
+	f.DurationVar(&o.settle, "settle", 30*time.Second, "how long to wait for the last messages")
 	_ = f.Parse(args) // ends the program
 	o.Password = os.Getenv("CHECKER_PASSWORD")
 	if o.broker == "" || f.NArg() > 0 {
