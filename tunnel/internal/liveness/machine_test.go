@@ -333,3 +333,14 @@ func TestRandomEvents(t *testing.T) {
 		s.run(time.Hour).want(Handshake, udp, 1, 20).want(ProbeAll, tcp, 1, 60)
 	}
 }
+
+func TestResetOfOldTCPConnectionKeepsItsReplacement(t *testing.T) {
+	s := connectedScript(t, tcp, 50*ms)
+	s.seen.Awaiting = s.clock
+	s.run(10 * sec).wantState(Silent)
+	s.Reached(s.clock, tcp, s.clock.Add(-50*ms))
+	s.run(sec).wantHandshakes(0, 1)
+	s.Progress(s.clock, tcp)
+	s.seen.Awaiting, s.seen.Heard, s.seen.Wanted = time.Time{}, s.clock, true
+	s.run(ms).want(StopDialing, udp, 0, 0).wantHandshakes(0, 0)
+}
