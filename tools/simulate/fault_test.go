@@ -29,6 +29,8 @@ type kind struct {
 	cuts      bool   // nothing need move while it lasts
 	blocks    string // the carrier that does not pass
 	process   bool   // it befalls gateways; one such at a time
+	outage    bool   // packets expire in the queues even if the connection is kept
+	avoided   bool   // the gateways send nothing that it affects
 	exactOnly bool   // it needs the seeded runtime
 
 	packet func(*fault, *transit) (struck bool) // what it does to each packet; or
@@ -70,20 +72,20 @@ var kinds = []*kind{
 	}},
 	{name: "corruption", lossy: true, packet: func(f *fault, t *transit) bool { return f.chance(t, 0.05) && t.flip() }},
 	{name: "corruption-past-checksum", cuts: true, packet: func(f *fault, t *transit) bool { return f.chance(t, 0.05) && t.swap() }},
-	{name: "blackout", cuts: true, packet: func(_ *fault, t *transit) bool { return t.drop(true) }},
-	{name: "blackout-one-way", cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(t.from.site.number == f.site) }},
+	{name: "blackout", outage: true, cuts: true, packet: func(_ *fault, t *transit) bool { return t.drop(true) }},
+	{name: "blackout-one-way", outage: true, cuts: true, packet: func(f *fault, t *transit) bool { return t.drop(t.from.site.number == f.site) }},
 	{name: "address-change", begin: func(_ *fault, s *site) func() {
 		caller := s.w.sites[0].uplink
 		s.w.locked(func() { caller.outer = caller.outer.Next() })
 		return nil
 	}},
-	{name: "path-mtu", packet: func(f *fault, t *transit) bool {
+	{name: "path-mtu", avoided: true, packet: func(f *fault, t *transit) bool {
 		if t.size() > f.mtu() {
 			t.from.reportMTULocked(t, f.mtu())
 		}
 		return t.drop(t.size() > f.mtu())
 	}},
-	{name: "path-mtu-silent", packet: func(f *fault, t *transit) bool { return t.drop(t.size() > f.mtu()) }},
+	{name: "path-mtu-silent", avoided: true, packet: func(f *fault, t *transit) bool { return t.drop(t.size() > f.mtu()) }},
 	{name: "udp-blocked", blocks: "quic", packet: func(_ *fault, t *transit) bool { return t.drop(!t.tcp) }},
 	{name: "tcp-blocked", blocks: "tls", packet: func(_ *fault, t *transit) bool { return t.drop(t.tcp) }},
 	{name: "datagrams-blocked", mild: true, packet: func(_ *fault, t *transit) bool { return t.drop(t.thin()) }},
@@ -110,7 +112,7 @@ var kinds = []*kind{
 		s.stop(false)
 		return s.start
 	}},
-	{name: "sigstop", exactOnly: true, cuts: true, process: true, begin: func(_ *fault, s *site) func() {
+	{name: "sigstop", outage: true, exactOnly: true, cuts: true, process: true, begin: func(_ *fault, s *site) func() {
 		sched.stop(s.pid(), true)
 		return func() { sched.stop(s.pid(), false) }
 	}},

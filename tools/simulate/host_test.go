@@ -57,7 +57,9 @@ func newHost(send func([]byte), addrs ...netip.Addr) *host {
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
 		SecureRNG:          rand.Reader,
 	})}
-	h.configure(new(tcpip.TCPSACKEnabled(true)))
+	// gVisor's RACK is off. It wastes a quarter of a full link on retransmissions here, and can
+	// stop retransmitting after a lost tail loss probe.
+	h.configure(new(tcpip.TCPSACKEnabled(true)), new(tcpip.TCPRecovery(0)))
 	h.setSocketBuffers(socketBuffer)
 	h.states.byPort = map[[2]uint16]*tcpState{}
 	h.link.AddNotify(h)

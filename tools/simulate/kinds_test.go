@@ -36,7 +36,7 @@ func kindNamed(name string) *kind {
 // is of every mix.
 type bound struct {
 	wait   time.Duration // that a lane stands still: from the fault's end if it cuts, else at any time
-	epochs uint64        // of a lane in a gateway's last run; 1 is that nobody notices
+	epochs uint64        // of a lane in a gateway's last run; 1 means that the connection is kept
 }
 
 // bounds are those over QUIC and over TLS.
@@ -49,12 +49,12 @@ var bounds = map[string][2]bound{
 	"jitter":                   {{500 * ms, 1}, {sec, 1}},
 	"corruption":               {{sec, 1}, {3 * sec, 2}},
 	"corruption-past-checksum": {{sec, 1}, {8 * sec, 25}},
-	"blackout":                 {{2 * sec, 3}, {2 * sec, 3}},
-	"blackout-one-way":         {{2 * sec, 3}, {2 * sec, 3}},
+	"blackout":                 {{2100 * ms, 1}, {3 * sec, 3}},
+	"blackout-one-way":         {{2100 * ms, 1}, {3 * sec, 3}},
 	"address-change":           {{1500 * ms, 1}, {2 * sec, 2}},
-	"path-mtu":                 {{2 * sec, 2}, {150 * ms, 1}},
-	"path-mtu-silent":          {{4 * sec, 3}, {150 * ms, 1}},
-	"udp-blocked":              {{4 * sec, 3}, {150 * ms, 1}},
+	"path-mtu":                 {{150 * ms, 1}, {150 * ms, 1}},
+	"path-mtu-silent":          {{150 * ms, 1}, {150 * ms, 1}},
+	"udp-blocked":              {{5 * sec, 3}, {150 * ms, 1}},
 	"tcp-blocked":              {{150 * ms, 1}, {5 * sec, 3}},
 	"datagrams-blocked":        {{sec, 1}, {150 * ms, 1}},
 	"datagrams-mangled":        {{sec, 1}, {150 * ms, 1}},
@@ -85,7 +85,7 @@ func TestFault(t *testing.T) {
 				var worst outcome
 				for _, seed := range seeds(t, 2*uint64(len(lengths))) {
 					p := steady(seed, carriers...)
-					p.wait, p.unnoticed = bound.wait, bound.epochs == 1
+					p.wait, p.unnoticed = bound.wait, bound.epochs == 1 && !k.outage
 					at := 10*sec + time.Duration(seed)*137*ms%(3*sec)
 					p.faults = []fault{{kind: k, at: at, length: lengths[int(seed/2)%len(lengths)], site: int(seed % 2), strength: 1}}
 					o := s.check(t, p)
@@ -100,8 +100,8 @@ func TestFault(t *testing.T) {
 					t.Errorf("a message took more than %v", 2*bound.wait)
 				}
 			}
-			if struck == 0 {
-				t.Error("the fault befell nothing")
+			if k.avoided != (struck == 0) {
+				t.Errorf("the fault had an effect %d times", struck)
 			}
 		})
 	}

@@ -5,6 +5,7 @@ package simulate
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"math"
 	"testing"
 	"time"
@@ -61,7 +62,8 @@ func (s *site) newTunnel() *tunnel.Tunnel {
 	fingerprint, err := tunnel.ParseFingerprint(c.Peers[0].Fingerprint[0])
 	must(err)
 	peer := tunnel.PeerConfig{Name: c.Peers[0].Name, Endpoint: c.Peers[0].Endpoint, Fingerprints: []tunnel.Fingerprint{fingerprint}}
-	t, err := tunnel.New(tunnel.Config{Key: key, Listen: c.Listen, Network: &process{site: s}, Peers: []tunnel.PeerConfig{peer}})
+	p := &process{site: s}
+	t, err := tunnel.New(tunnel.Config{Key: key, Listen: c.Listen, Network: p, Logger: slog.New(p), Peers: []tunnel.PeerConfig{peer}})
 	must(err)
 	return t
 }

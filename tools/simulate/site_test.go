@@ -45,8 +45,8 @@ func newSite(ctx context.Context, w *world, number int) *site {
 	s := &site{w: w, number: number, name: siteNames[number], ledger: newLedger()}
 	s.hosts = newHost(s.toGateway, hostAddr(number, false), hostAddr(number, true))
 	if w.plan.linuxHosts {
-		// gVisor's RACK is off because it wastes a quarter of a full link on retransmissions here.
-		s.hosts.configure(new(tcpip.CongestionControlOption("cubic")), new(tcpip.TCPRecovery(0)))
+		// Linux keeps its retransmission timeout at least 200 ms above the round trip.
+		s.hosts.configure(new(tcpip.CongestionControlOption("cubic")), new(tcpip.TCPMinRTOOption(2*w.plan.link.Delay+200*ms)))
 		s.hosts.setSocketBuffers(512 << 10)
 	} else {
 		// gVisor mistakes a handshake that an outage delayed for a round trip, and would then
