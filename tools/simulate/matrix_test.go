@@ -169,7 +169,7 @@ func TestTargetMetered(t *testing.T) {
 				standard := s.measure(t, c)
 				c.config = "metered"
 				metered := s.measure(t, c)
-				atMost(t, "kB an hour", metered.BytesPerHour()/1e3, standard.BytesPerHour()/1e3)
+				atMost(t, "bytes relative to default", metered.BytesPerHour()/standard.BytesPerHour(), 1)
 				atMost(t, "longest delay in seconds", metered.Quantile(1), 1)
 			})
 		}
