@@ -134,19 +134,19 @@ func TestTargetRisingDelay(t *testing.T) {
 	}
 }
 
-// TestTargetFallingDelay loses one of the hub's answers just after the round trip has shrunk.
+// TestTargetFallingDelay drops the hub's datagrams soon after the round trip has shrunk.
 // The hub has few samples, so its retransmission timers still reflect the slow path.
 func TestTargetFallingDelay(t *testing.T) {
 	s := newSimulator(t)
 	for _, seed := range seeds(t, 4) {
 		p := scripted(seed, newLink(8*sec, 1e6))
-		p.sessions = telemetry(1, 5*sec, 8*minute)
+		p.sessions = telemetry(1, 3*sec, 8*minute)
 		p.faults = []fault{
 			// The site moves to the stream, where every frame yields a sample.
-			{at: 2 * minute, length: 6 * minute, kind: &kind{name: "site-datagrams", packet: func(_ *fault, t *transit) bool {
+			{length: 8 * minute, kind: &kind{name: "site-datagrams", packet: func(_ *fault, t *transit) bool {
 				return t.drop(t.thin() && t.from.site.number == 0)
 			}}},
-			{at: 5*minute + time.Duration(seed%4)*20*sec, length: 5 * sec, kind: kindNamed("datagrams-blocked")},
+			{at: 6*minute + time.Duration(seed%4)*20*sec, length: 10 * sec, kind: kindNamed("datagrams-blocked")},
 		}
 		p.script = staysConnected(t, func(w *world) {
 			w.sleepUntil(4 * minute)

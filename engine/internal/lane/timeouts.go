@@ -64,11 +64,14 @@ const (
 // so a process that was suspended gets to read its input first. The zero value is stopped.
 type stallTimer struct {
 	running bool
+	started time.Duration
 	checked time.Duration // checked is the time of the start or the last check.
 	score   int           // score is in checks of a busy transport.
 }
 
-func (t *stallTimer) restart(now time.Duration) { *t = stallTimer{running: true, checked: now} }
+func (t *stallTimer) restart(now time.Duration) {
+	*t = stallTimer{running: true, started: now, checked: now}
+}
 
 // due returns the time of the next check.
 func (t *stallTimer) due(floor time.Duration, p tunnel.Path) time.Duration {

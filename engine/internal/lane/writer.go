@@ -32,6 +32,9 @@ type writer struct {
 	out            thin.Output
 	batch          []*fairqueue.Packet
 	frame          []byte
+	// longestStall is the stall time of the slowest path in this epoch. A peer that sends mostly
+	// datagrams has few round-trip samples, and may still retransmit at that path's pace.
+	longestStall time.Duration
 }
 
 // maxSleep is arbitrary, because an idle writer is woken when there is work.
@@ -74,6 +77,7 @@ func (w *writer) observe() {
 		w.thin.OutageEnded()
 	}
 	w.path = path
+	w.longestStall = max(w.longestStall, stallTime(0, path))
 }
 
 // encode fills w.out with everything that is due.
@@ -106,7 +110,7 @@ func (w *writer) checkStall(now time.Duration) error {
 	if !w.stall.running || now < w.stall.due(w.lane.Stall, w.path) {
 		return nil
 	}
-	if w.stall.check(now, w.path) {
+	if w.stall.check(now, w.path) && now-w.stall.started >= w.longestStall {
 		return w.stallError()
 	}
 	// The link may have failed, or our address changed, after the transport's last
