@@ -332,7 +332,7 @@ func TestManyPeers(t *testing.T) {
 	var wg sync.WaitGroup
 	for i, k := range keys {
 		wg.Go(func() {
-			tun := newTunnel(t, Config{Key: k, Carriers: hub.Carriers, Logger: hub.Logger, Peers: []PeerConfig{{Name: "hub", Fingerprints: []Fingerprint{h.Fingerprint()}, Endpoint: h.Addr().String()}}})
+			tun := newTunnel(t, Config{Key: k, DialTimeout: 10 * patience, Carriers: hub.Carriers, Logger: hub.Logger, Peers: []PeerConfig{{Name: "hub", Fingerprints: []Fingerprint{h.Fingerprint()}, Endpoint: h.Addr().String()}}})
 			a, b := openBoth(t, tun.Peer("hub"), h.Peer(fmt.Sprint(i)), ClassMessages)
 			say(t, a, b, fmt.Sprint("I am ", i))
 		})

@@ -270,8 +270,8 @@ func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
 	switch {
 	case a.running():
 		// The probe followed the handshake's first flight and was answered first. Unless the
-		// two were reordered, the flight is lost.
-		a.ready = d.now.Add(max(2*a.rtt, minTimeout))
+		// two were reordered, or the peer is short of CPU time, the flight is lost.
+		a.ready = later(d.now.Add(max(2*a.rtt, minTimeout)), a.started.Add(min(d.cfg.DialTimeout/10+a.backoff, d.cfg.DialTimeout)))
 		a.expires = a.ready
 	case d.goal == replace || d.goal == connect && t > d.primary:
 		// The probe may just have been the first packet after an outage.

@@ -344,3 +344,11 @@ func TestResetOfOldTCPConnectionKeepsItsReplacement(t *testing.T) {
 	s.seen.Awaiting, s.seen.Heard, s.seen.Wanted = time.Time{}, s.clock, true
 	s.run(ms).want(StopDialing, udp, 0, 0).wantHandshakes(0, 0)
 }
+
+// A busy listener answers probes sooner than handshakes, and must not get more of those.
+func TestBusyListenerGetsTime(t *testing.T) {
+	s := newScript(t).run(100 * ms)
+	s.Reached(s.clock, udp, s.clock.Add(-ms))
+	s.run(1900*ms-1).want(Expire, udp, 0, 0)
+	s.run(1).want(Expire, udp, 1, 1)
+}
