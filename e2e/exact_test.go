@@ -21,7 +21,7 @@ func TestExact(t *testing.T) {
 
 func testExact(t *testing.T, offload bool) {
 	l := newLab(t, 2)
-	gateways := l.tunnel(tunnelOptions{offload: offload, top: `queue = { time = "30s" }`})
+	gateways := l.tunnel(tunnelOptions{offload: offload, top: longQueue})
 	a, b := l.clients(), l.broker()
 	b.mosquitto()
 	if offload {

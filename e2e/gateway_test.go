@@ -65,6 +65,10 @@ type gateway struct {
 	*process
 }
 
+// longQueue is a configuration line for tests that allow no drops during bursts of work. With
+// the default queue time, a gateway drops packets if the machine stalls it for half a second.
+const longQueue = "queue.time = '30s'\n"
+
 // tunnelOptions are what tests vary in the configuration.
 type tunnelOptions struct {
 	outside6 bool   // the gateways call one another over IPv6

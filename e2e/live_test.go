@@ -42,7 +42,8 @@ func (l *lab) fanOut(f fanout) *measurement {
 	return l.fanOutWith(f, func() {})
 }
 
-// fanOutWith is fanOut with something done a third of its time after it began.
+// fanOutWith is fanOut with an action that starts after a third of its length. The fan-out
+// lasts at least until the action returns.
 func (l *lab) fanOutWith(f fanout, meanwhile func()) *measurement {
 	l.t.Helper()
 	topic := cmp.Or(f.topic, "plant/line-3/state")
@@ -62,12 +63,12 @@ func (l *lab) fanOutWith(f fanout, meanwhile func()) *measurement {
 		beside, from = l.clients(), addressAfter(l.clients().host4, f.subscribers)
 	}
 	pub := beside.lan.help("publish", publisher{
-		Protocol: f.protocol, Broker: publishAt, From: from, Topic: topic, QoS: f.qos, Rate: f.rate, For: f.length, TLS: publishTLS,
+		Protocol: f.protocol, Broker: publishAt, From: from, Topic: topic, QoS: f.qos, Rate: f.rate, For: f.length, Extend: true, TLS: publishTLS,
 	})
 	time.Sleep(f.length / 3)
 	meanwhile()
 	var p check.Log
-	pub.wait(&p)
+	pub.finish(&p)
 	subs.awaitDeliveries(p)
 	time.Sleep(500 * time.Millisecond) // Count the last acknowledgements too.
 	sent1, got1 := l.clients().wanCount()

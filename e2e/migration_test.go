@@ -139,7 +139,7 @@ func TestMigration(t *testing.T) {
 				t.Errorf("faults %q\n%s", faults, routes(a))
 			}
 			if c.rpFilter == 1 {
-				a.diagnosed("FAIL rp_filter it is strict on wan0", "rp_filter=2")
+				a.diagnosed("FAIL rp_filter strict on wan0", "rp_filter=2")
 			} else {
 				a.diagnosed("all checks passed", "")
 			}

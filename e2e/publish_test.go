@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sheaf/tools/checker/check"
@@ -25,7 +26,8 @@ type publisher struct {
 	QoS      byte
 	Rate     int // messages a second
 	For      time.Duration
-	Trace    int // bytes of nothing known that each reading has besides
+	Extend   bool // Publishing continues after For until the test ends it.
+	Trace    int  // bytes of nothing known that each reading has besides
 	TLS      *credentials
 }
 
@@ -71,7 +73,9 @@ func publish(a publisher) (*check.Log, error) {
 		sayReady()
 		tick := time.NewTicker(time.Second / time.Duration(a.Rate))
 		defer tick.Stop()
-		for range int(a.For.Seconds() * float64(a.Rate)) {
+		var told atomic.Bool
+		go func() { untilTold(); told.Store(true) }()
+		for n := int(a.For.Seconds() * float64(a.Rate)); n > 0 || a.Extend && !told.Load(); n-- {
 			<-tick.C
 			body := s.next()
 			p.Events = append(p.Events, check.NewEvent(body))

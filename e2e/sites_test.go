@@ -12,7 +12,7 @@ func TestSites(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 4)
 	l.broker().mosquitto()
-	gateways := l.tunnel(tunnelOptions{offload: true})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue})
 	defer wantNothingLost(t, gateways...)
 	sites := []*site{l.sites[0], l.sites[2], l.sites[3]}
 	for _, a := range sites { // what is behind one site is not for another: no route
@@ -61,7 +61,7 @@ func (l *lab) fanOutTo(sites []*site, each int) float64 {
 func TestManyConnections(t *testing.T) {
 	l := newLab(t, 2)
 	l.broker().mosquitto()
-	gateways := l.tunnel(tunnelOptions{offload: true})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue})
 	a := connections{Broker: l.brokerAddress(), First: addressAfter(l.clients().host4, 256), Sources: 1000, Count: 10_000}
 	h := l.clients().lan.help("connect", a)
 	const most = 67.6 // MiB; 52 is typical.

@@ -48,7 +48,7 @@ func newSecureLab(t *testing.T, subscribers int, empty bool) *secureLab {
 	}
 	access = append(access, "pattern write meters/+/reading")
 	s.server = l.broker().secureMosquitto(s.pki, l.preloading(keylog), access...)
-	s.gateways = l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.opening(l.broker(), keylog, empty, l.secureBroker())})
+	s.gateways = l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: l.opening(l.broker(), keylog, empty, l.secureBroker())})
 	return s
 }
 
@@ -132,7 +132,6 @@ func TestTLSRestart(t *testing.T) {
 	var plain float64
 	l.fanOutWith(f, func() { plain = l.steadily(f) }).wantComplete(t, subscribers)
 	f.broker, f.tls = l.secureBroker(), l.known
-	f.length = 18 * time.Second
 	for _, g := range []*gateway{l.gateways[1], l.gateways[0]} {
 		var r reopening
 		m := l.fanOutWith(f, func() { r = l.reopen(f, g) })
@@ -183,15 +182,19 @@ func (l *secureLab) reopen(f fanout, g *gateway) (r reopening) {
 	return r
 }
 
-// steadily returns the bytes on the WAN for each delivery of a fan-out while it runs.
-func (l *lab) steadily(f fanout) float64 {
+// steadily returns the WAN bytes per delivery over the next two seconds' worth of messages of
+// a running fan-out. Only messages that the broker's gateway can read are counted.
+func (l *secureLab) steadily(f fanout) float64 {
 	l.t.Helper()
-	begin := time.Now()
 	sent0, got0 := l.clients().wanCount()
-	time.Sleep(2 * time.Second)
+	first, _ := l.gateways[1].told(stateTally)
+	var last int
+	eventually(l.t, hangGuard, func() string {
+		last, _ = l.gateways[1].told(stateTally)
+		return missingUnless(last-first >= 2*f.rate*f.subscribers, "the fan-out has stopped")
+	})
 	sent1, got1 := l.clients().wanCount()
-	deliveries := time.Since(begin).Seconds() * float64(f.rate*f.subscribers)
-	return float64(sent1.sub(sent0).bytes+got1.sub(got0).bytes) / deliveries
+	return float64(sent1.sub(sent0).bytes+got1.sub(got0).bytes) / float64(last-first)
 }
 
 // Packets with records that were opened come out as they went in: small records, large ones

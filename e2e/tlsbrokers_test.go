@@ -55,7 +55,7 @@ func TestTLSNATS(t *testing.T) {
 	p.fleet(50)
 	c := p.credentials()
 	c.KeyLog = keylog
-	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.opening(l.clients(), keylog, false, at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: l.opening(l.clients(), keylog, false, at)})
 	defer wantNothingLost(t, gateways...)
 	const subject = "plant.line-3.state"
 	l.compareTLS(gateways, trial{fanout: few("nats", subject), delivery: tally{"nats", "MSG", subject}}, secure{at, c})
@@ -81,7 +81,7 @@ func TestTLSRabbitMQ(t *testing.T) {
 	p.fleet(50)
 	c := p.credentials()
 	c.KeyLog = keylog
-	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.opening(l.clients(), keylog, false, at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: l.opening(l.clients(), keylog, false, at)})
 	defer wantNothingLost(t, gateways...)
 	const key = "plant.line-3.state"
 	l.compareTLS(gateways, trial{fanout: few("amqp", key), delivery: tally{"amqp", "basic.deliver", pubsub.Exchange + "/" + key}}, secure{at, c})
@@ -100,7 +100,7 @@ func TestTLSRedis(t *testing.T) {
 	p.fleet(50)
 	c := p.credentials()
 	c.KeyLog = known
-	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.opening(l.broker(), keylog, true, at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: l.opening(l.broker(), keylog, true, at)})
 	defer wantNothingLost(t, gateways...)
 	const channel = "plant:line-3:state"
 	l.compareTLS(gateways, trial{fanout: few("redis", channel), delivery: tally{"redis", "message", channel}}, secure{at, c})

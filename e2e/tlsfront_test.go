@@ -79,7 +79,7 @@ func TestTLSFront(t *testing.T) {
 	dead := netip.AddrPortFrom(l.broker().host4, 8884)
 	tables := l.fronting(p, plain, fmt.Sprintf("crl = %q\nalpn = [\"mqtt\"]", p.path("crl.pem")), at, at6)
 	tables[l.broker()] += l.fronting(p, netip.AddrPortFrom(plain.Addr(), 9), "", dead)[l.broker()]
-	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: tables})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: tables})
 
 	for _, suite := range []string{"TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"} {
 		if out := l.shake(p, at, append(p.as(names[0]), "-tls1_3", "-ciphersuites", suite, "-alpn", "mqtt")...); !strings.Contains(out, "TLSv1.3, Cipher is "+suite) || !strings.Contains(out, "ALPN protocol: mqtt") {
@@ -151,7 +151,7 @@ func TestTLSFrontBesidePlain(t *testing.T) {
 	p := l.newPKI()
 	p.fleet(subscribers)
 	at := l.secureBroker()
-	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.fronting(p, l.broker().mosquitto(), "", at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: l.fronting(p, l.broker().mosquitto(), "", at)})
 	defer wantNothingLost(t, gateways...)
 	f := trial{fanout: fanout{protocol: "mqtt", subscribers: subscribers, rate: 20, length: seconds(6, 4), front: true}, delivery: stateTally}
 	for qos := range 2 {
@@ -169,7 +169,7 @@ func TestTLSFrontRestart(t *testing.T) {
 	p := l.newPKI()
 	p.client("plc-7")
 	plain, at := l.broker().mosquitto(), l.secureBroker()
-	gateways := l.tunnel(tunnelOptions{offload: true, tables: l.fronting(p, plain, "", at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue, tables: l.fronting(p, plain, "", at)})
 	sub := launch(t, "mosquitto_sub", l.clients().lan.command("stdbuf", "-oL", "mosquitto_sub", "-d", "-k", "5", "-h", at.Addr().String(), "-p", "8883", "-t", "news", "-C", "1", "-W", "60",
 		"--cafile", p.path("ca.pem"), "--cert", p.path("plc-7.pem"), "--key", p.path("plc-7.key")))
 	subscribed := func(times int) {
@@ -287,7 +287,7 @@ func TestTLSFrontProxy(t *testing.T) {
 	p := l.newPKI()
 	p.client("plc-7")
 	to, at := netip.AddrPortFrom(l.broker().host4, 1884), l.secureBroker()
-	l.tunnel(tunnelOptions{offload: true, tables: l.fronting(p, to, "client_auth = \"request\"\nalpn = [\"mqtt\"]\nproxy = true", at)})
+	l.tunnel(tunnelOptions{offload: true, top: longQueue, tables: l.fronting(p, to, "client_auth = \"request\"\nalpn = [\"mqtt\"]\nproxy = true", at)})
 	server := l.broker().lan.help("proxied", to)
 	session := p.path("session")
 	for _, options := range [][]string{
@@ -332,7 +332,7 @@ func TestTLSFrontRabbitMQ(t *testing.T) {
 	p.client("publisher-" + addressAfter(l.clients().host4, 20).String())
 	server := l.broker().rabbitmq("proxy_protocol = true", "log.console.level = info")
 	at := netip.AddrPortFrom(l.broker().host4, 5671)
-	gateways := l.tunnel(tunnelOptions{offload: true, tables: l.fronting(p, netip.AddrPortFrom(at.Addr(), 5672), "proxy = true", at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue, tables: l.fronting(p, netip.AddrPortFrom(at.Addr(), 5672), "proxy = true", at)})
 	defer wantNothingLost(t, gateways...)
 	const key = "plant.line-3.state"
 	f := trial{fanout: fanout{protocol: "amqp", topic: key, subscribers: 20, rate: 20, length: 2 * time.Second, far: true, broker: at, tls: p.credentials()}}
@@ -354,7 +354,7 @@ func TestTLSFrontResumption(t *testing.T) {
 	p := l.newPKI()
 	p.fleet(clients)
 	at := l.secureBroker()
-	gateways := l.tunnel(tunnelOptions{offload: true, tables: l.fronting(p, l.broker().mosquitto(), "", at)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue, tables: l.fronting(p, l.broker().mosquitto(), "", at)})
 	defer wantNothingLost(t, gateways...)
 	const resumed = clients * times
 	const what = "reconnects with certificates, many at a time"

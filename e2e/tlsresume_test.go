@@ -106,7 +106,7 @@ func TestTLSResumption(t *testing.T) {
 	lines := append(p.listener(open), "tls_version tlsv1.3")
 	lines = append(append(lines, p.listener(known)...), "tls_version tlsv1.3", "require_certificate true")
 	l.broker().mosquittoWith(l.preloading(keylog), lines...)
-	gateways := l.tunnel(tunnelOptions{offload: true, top: metricsLine, tables: l.opening(l.broker(), keylog, false, open, known)})
+	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue + metricsLine, tables: l.opening(l.broker(), keylog, false, open, known)})
 	defer wantNothingLost(t, gateways...)
 	defer func() { l.wantNoSecrets(secretsOf(t, keylog), nil, gateways...) }()
 	p.fleet(100)
