@@ -80,7 +80,7 @@ func TestLoss(t *testing.T) {
 				t.Run(fmt.Sprint(percent, "%"), func(t *testing.T) {
 					l := newLossyLab(t, c.trip, percent/100, c.config)
 					sheaf, plain, saved := l.measure(c.every, 15*time.Second)
-					observeTime(t, "p99", sheaf, plain)
+					observe(t, sample{what: "p99, ms", value: ms(sheaf), baseline: ms(plain), limit: 0.7 * ms(plain)})
 					wantAtMost(t, "share of the savings that loss takes", 1-saved/lossFree, 0.1)
 				})
 			}
@@ -140,7 +140,8 @@ func TestBulkOnLongLink(t *testing.T) {
 	s, p := through.transfer(), past.transfer()
 	sheaf, plain := <-s, <-p
 	observe(t, sample{what: "throughput, Mbit/s", value: sheaf / 1e6, baseline: plain / 1e6})
-	if sheaf == 0 {
-		t.Error("the transfer made no progress")
+	observe(t, sample{what: "share of the throughput lost", value: 1 - sheaf/plain, limit: 0.1})
+	if sheaf == 0 || plain == 0 {
+		t.Fatal("a transfer made no progress")
 	}
 }

@@ -160,9 +160,10 @@ func (l *lab) compareBulk() {
 	l.tunnel(tunnelOptions{offload: true})
 	b := l.bulkBeside("sheaf")
 	if b.rate == 0 {
-		l.t.Error("the transfer made no progress")
+		l.t.Fatal("the transfer made no progress")
 	}
 	observe(l.t, sample{what: "throughput against wireguard-go, Mbit/s", value: b.rate / 1e6, baseline: peerRate / 1e6})
+	observe(l.t, sample{what: "wireguard-go's throughput divided by sheaf's", value: peerRate / b.rate, limit: 2})
 	observeTime(l.t, "p99 of messages against wireguard-go", b.beside.Latency.P99, peerP99)
 }
 
