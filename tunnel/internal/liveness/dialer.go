@@ -345,7 +345,7 @@ func (d *dialer) refused() {
 	if r.backoff == 0 {
 		r.queries.start(d.now, minProbeInterval)
 	}
-	r.backoff = d.doubled(2*r.backoff, maxRefusedInterval)
+	r.backoff = d.doubled(d.thrift(2*r.backoff), maxRefusedInterval)
 	r.retry = d.now.Add(jitter(r.backoff))
 	d.stop()
 	d.do(Action{Op: Resolve})
