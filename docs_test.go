@@ -154,6 +154,8 @@ func TestDocsLimits(t *testing.T) {
 	row("flows", m.Flows, b.Flows)
 	row("message templates (about one per topic)", m.Templates, b.Templates)
 	row("remembered bodies and receiver lists, KiB", m.Bodies>>10, b.Bodies>>10)
+	row("history, KiB", m.History>>10, b.History>>10)
+	row("body model, KiB", m.Model>>10, b.Model>>10)
 	row("packets per frame", m.Packets, b.Packets)
 	row("packet data per frame, KiB", m.Bytes>>10, b.Bytes>>10)
 	row("packet size, bytes", wire.MaxPacket, wire.MaxPacket)

@@ -56,7 +56,7 @@ func (p *peer) configure(cfg *Config, table *Peer) error {
 	}
 	rate := config.PeerRate(cfg, table)
 	p.meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
-	p.budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer))
+	p.budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer), config.Sizes(cfg))
 	p.reach.Store(&reach)
 	return nil
 }

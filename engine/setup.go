@@ -3,9 +3,12 @@ package engine
 import (
 	"crypto/rand"
 	"errors"
+	"runtime"
 	"slices"
+	"sync"
 	"time"
 
+	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/config"
@@ -84,6 +87,7 @@ func (g *Gateway) buildDataPath() error {
 	if err != nil {
 		return err
 	}
+	codec.Pool = aggregate.NewPool(new(sync.Mutex), runtime.GOMAXPROCS(0))
 	g.memory.SetLimit(g.cfg.Memory.Process)
 	registry := new(peerRegistry)
 	g.router = newRouter(registry)

@@ -61,6 +61,8 @@ type Config struct {
 	// TLS has the connections whose records are opened; nil opens none. Both ends of a
 	// lane have one or neither has. It belongs to the lane, and outlives its epochs.
 	TLS *seal.Table
+	// Pool shares zstd coders with other lanes. If it is nil, the lane keeps its own.
+	Pool *Pool
 }
 
 // Similarity is the set of criteria by which messages are judged to be alike.

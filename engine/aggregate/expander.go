@@ -27,11 +27,10 @@ var ErrDigest = fmt.Errorf("%w: digest mismatch", ErrFrame)
 // byte. It is not safe for concurrent use, also not together with the Merger of
 // its lane.
 type Expander struct {
-	decoder  *codec.Decoder
-	merger   *Merger // of the other direction, which predicts by what is rebuilt here
-	literals decompressor
-	packets  [][]byte
-	broken   error
+	decoder *codec.Decoder
+	merger  *Merger // of the other direction, which predicts by what is rebuilt here
+	packets [][]byte
+	broken  error
 }
 
 // Expand takes the frame at the start of b apart and returns its packets and
@@ -70,10 +69,19 @@ func (x *Expander) expand(f wire.Frame) error {
 
 // rebuild makes the packets of a frame.
 func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
-	literals, err := x.literals.decompress(f)
+	if f.Coding == 0 {
+		return x.decoder.Decode(f.Control, f.Literals)
+	}
+	pool := x.merger.literals.pool
+	d := pool.decoders.get(pool)
+	if d == nil {
+		d = new(decompressor)
+	}
+	literals, err := d.decompress(f)
 	if err != nil {
 		return codec.Rebuilt{}, err
 	}
+	defer pool.decoders.put(pool, d) // A decompressor that has failed is not lent to another lane.
 	return x.decoder.Decode(f.Control, literals)
 }
 

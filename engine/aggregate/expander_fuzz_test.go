@@ -33,6 +33,9 @@ func expandScript(t tester, s forge.Script) (taken int, err error) {
 		cfg.TLS = seal.NewTable(seal.Config{Served: sealtest.Served}, 2)
 		theirs.Sealer = seal.NewTable(seal.Config{}, 2)
 	}
+	if cfg.Limits.Flows%2 == 1 {
+		cfg.Limits.History = wire.MinSize
+	}
 	theirs.Limits = cfg.Limits
 	lane, err := NewLane(cfg)
 	if err != nil {

@@ -169,7 +169,7 @@ func TestIsolationInsideTLS(t *testing.T) {
 // Literals are compressed together within a domain, and only there.
 func TestLiteralsOfDomains(t *testing.T) {
 	text := randomHex(rand.New(rand.NewPCG(7, 8)), 200)
-	c := compressor{level: 3}
+	c := compressor{level: 3, pool: new(Pool)}
 	size := func(domains ...codec.Domain) int {
 		var groups []codec.Group
 		for _, d := range domains {

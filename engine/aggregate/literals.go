@@ -6,14 +6,17 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/model"
 	"sheaf/engine/wire"
 )
 
 // A compressor compresses the literals of frames.
 type compressor struct {
 	level int // of zstd; below 0 for none
-	zstd  *zstd.Encoder
+	pool  *Pool
 	buf   []byte
+	// residue is set if the history has already removed the repeats from the literals.
+	residue bool
 }
 
 // worthwhile is how many bytes of literals are tried: fewer are not made shorter, as
@@ -24,18 +27,10 @@ const worthwhile = 64
 // compress returns the literals of some groups as they are sent, borrowed until the next
 // call. A zstd frame ends where the domain changes, so that none refers to another's bytes.
 func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wire.Coding) {
-	if c.level < 0 || len(literals) < worthwhile {
+	if c.level < 0 || len(literals) < worthwhile || c.residue && incompressible(literals) {
 		return literals, 0
 	}
-	if c.zstd == nil {
-		var err error
-		c.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1),
-			zstd.WithEncoderLevel(min(zstd.EncoderLevelFromZstd(c.level), zstd.SpeedBestCompression)), // "ultra" would stall a lane
-			zstd.WithWindowSize(maxStore), zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))
-		if err != nil {
-			panic(err) // the options are constants
-		}
-	}
+	encoder, home := c.pool.encoder(c.level, c.residue)
 	c.buf = c.buf[:0]
 	from, to, domain := 0, 0, codec.Domain(0)
 	for i := range groups {
@@ -44,15 +39,31 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 			continue
 		}
 		if g.Domain != domain && to > from {
-			c.buf, from = c.zstd.EncodeAll(literals[from:to], c.buf), to
+			c.buf, from = encoder.EncodeAll(literals[from:to], c.buf), to
 		}
 		to, domain = to+g.Cost.Literals, g.Domain
 	}
-	c.buf = c.zstd.EncodeAll(literals[from:], c.buf)
+	c.buf = encoder.EncodeAll(literals[from:], c.buf)
+	home.put(c.pool, encoder)
 	if len(c.buf) >= len(literals) {
 		return literals, 0
 	}
 	return c.buf, wire.Coding(c.level)
+}
+
+// incompressible reports whether long literals look random throughout. Short ones are cheap to
+// try, and they may consist of many small pieces with similar headers.
+func incompressible(literals []byte) bool {
+	const samples, sampleLen, minLen = 8, 128, 4 << 10
+	if len(literals) < minLen {
+		return false
+	}
+	for i := range samples {
+		if at := i * (len(literals) - sampleLen) / (samples - 1); !model.Noise(literals[at : at+sampleLen]) {
+			return false
+		}
+	}
+	return true
 }
 
 // A decompressor does the reverse.

@@ -21,7 +21,7 @@ func TestLiteralsAreCompressedWhereThereAreEnough(t *testing.T) {
 	}{
 		{0, 3, 0}, {63, 3, 0}, {64, 3, 3}, {65, 3, 3}, {1000, 1, 1}, {1000, 22, 22}, {1000, -1, 0}, {1 << 16, -1, 0},
 	} {
-		c := compressor{level: tt.level}
+		c := compressor{level: tt.level, pool: new(Pool)}
 		in := bytes.Repeat([]byte("a"), tt.n)
 		out, coding := c.compress(in, nil)
 		if coding != tt.coding {
@@ -41,7 +41,7 @@ func TestLiteralsAreNotMadeLonger(t *testing.T) {
 		for n := range 30 { // more and more of them are as before
 			in := append(bytes.Clone(noise[:length]), noise[:n]...)
 			all := zstdOf(t, in)
-			c := compressor{level: 3}
+			c := compressor{level: 3, pool: new(Pool)}
 			out, coding := c.compress(in, nil)
 			want, by := in, wire.Coding(0)
 			switch {
@@ -79,7 +79,7 @@ var zstdEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 })
 
 func TestLiteralsComeThrough(t *testing.T) {
-	c, d := compressor{level: 3}, decompressor{}
+	c, d := compressor{level: 3, pool: new(Pool)}, decompressor{}
 	for _, n := range []int{0, 1, 63, 64, 1000, 64, 1 << 18} {
 		in := bytes.Repeat([]byte("literal "), (n+7)/8)[:n]
 		out, coding := c.compress(in, nil)
@@ -140,5 +140,15 @@ func TestFrameTellsTheCodingOfItsLiterals(t *testing.T) {
 		if err != nil || f.Coding != coding || len(f.Literals) == 0 {
 			t.Errorf("level %d: coding %d of %d bytes, expected %d, %v", level, f.Coding, len(f.Literals), coding, err)
 		}
+	}
+}
+
+func TestResidue(t *testing.T) {
+	c := compressor{level: 3, pool: new(Pool), residue: true}
+	if _, coding := c.compress(randomImage(50_000), nil); coding != 0 || c.pool.held().Sent != 0 {
+		t.Error("random bytes were given to zstd")
+	}
+	if out, _ := c.compress(append(randomImage(10_000), textImage(40_000)...), nil); len(out) > 40_000 {
+		t.Errorf("text after random bytes takes %d bytes", len(out))
 	}
 }

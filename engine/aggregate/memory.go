@@ -27,16 +27,15 @@ func (l *Lane) Memory() Memory {
 	m, x := &l.Merger, &l.Expander
 	p := &m.pending
 	held := Memory{
-		Received: codec.Received(m.encoder, x.decoder) + codec.Held(x.packets) + cap(x.literals.buf),
+		Received: codec.Received(m.encoder, x.decoder) + codec.Held(x.packets),
 		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes + len(m.stats.Messages)*eventBytes +
 			codec.Held(p.list) + codec.Held(p.groups) + p.kept + cap(p.store) + cap(p.events) +
 			codec.Held(m.spans) + codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),
 	}
-	if x.literals.zstd != nil {
-		held.Received += zstdReaderBytes
-	}
-	if m.literals.zstd != nil {
-		held.Sent += zstdWriterBytes
+	if m.cfg.Pool == nil {
+		own := m.literals.pool.held()
+		held.Received += own.Received
+		held.Sent += own.Sent
 	}
 	if t := m.cfg.TLS; t != nil {
 		received, sent := t.Held()

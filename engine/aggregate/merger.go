@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"math/bits"
 	"time"
 
@@ -48,7 +49,7 @@ type Merger struct {
 func (m *Merger) init(cfg Config, enc *codec.Encoder) {
 	m.cfg = cfg
 	m.encoder = enc
-	m.literals.level = cfg.Compression
+	m.literals = compressor{level: cfg.Compression, pool: cmp.Or(cfg.Pool, new(Pool)), residue: cfg.Limits.History != 0 && !cfg.private()}
 	if cfg.Registry != nil {
 		m.tls, _ = cfg.Registry.Lookup("tls")
 	}

@@ -155,7 +155,7 @@ func TestNegotiate(t *testing.T) {
 		version uint8 // 0 for no agreement
 		limits  Limits
 	}{
-		{"equal", offer(1, 1, DefaultLimits), offer(1, 1, DefaultLimits), 1, DefaultLimits},
+		{"equal", offer(1, Version, DefaultLimits), offer(1, Version, DefaultLimits), Version, DefaultLimits},
 		{"the smaller", offer(1, 1, DefaultLimits), offer(1, 1, small), 1, small},
 		{"each by itself", offer(1, 1, DefaultLimits), offer(1, 1, mixed), 1,
 			Limits{Flows: 1 << 18, Templates: 20, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20}},

@@ -38,6 +38,7 @@ type codec struct {
 	took      int        // bytes that the last edit took
 	topic     float64    // writing: bits that the part of it before the message body took
 	plan      model.Plan // writing
+	copyPlan  copyPlan
 
 	wantPrivate bool // writing: the direction is to be private
 	wholeTexts  bool // writing: a text takes nothing of the one before

@@ -43,6 +43,9 @@ func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 	if !c.Complete() && (len(control) != least || !c.Padded()) || len(c.Literals) != 0 {
 		return Rebuilt{}, invalid("length")
 	}
+	// The caller may share the buffer of the literals, so nothing here must keep it alive.
+	c.Literals = nil
+	clear(d.read.Spans)
 	return d.out, nil
 }
 

@@ -82,6 +82,7 @@ type Encoder struct {
 	heads  [256]uint64                  // keys of random bytes, seen lately
 	effort int                          // literal bytes of the frame given to the Text model
 	serial uint64                       // the last that a Flow was given
+	search copySearch
 }
 
 // A Flow is what the Encoder keeps of one direction of a conversation beyond what both
@@ -133,6 +134,7 @@ func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 	c.Write(control)
 	c.Literals = literals
 	e.items, e.reuse, e.effort = e.items[:0], f.Reuse, 0
+	e.search.beginFrame(f.Groups)
 
 	h := e.chooseHead(&f)
 	e.codeHead(&h)
@@ -213,6 +215,7 @@ func (e *Encoder) encodeSpans(g *Group) {
 		e.chooseBody(g, s)
 		must(e.codeBody(s, &p))
 		e.noteBody(g, s)
+		e.indexBody(s)
 		e.learnBody(s)
 		must(e.codeHoles(s))
 		e.learnHoles(s)

@@ -48,7 +48,7 @@ func bounded(t tester, d *Decoder) {
 	check("bytes of extras", d.extras, maxExtras(l)+packets*(1<<10+layoutBytes))
 	all := 0
 	for i := range d.templates.table {
-		e := &d.templates.table[i]
+		e := d.templates.table[i]
 		check("flows in a set", len(e.set), d.setLimit())
 		all += Held(e.set)
 		if e.private != nil {

@@ -192,7 +192,7 @@ func TestHostileSpans(t *testing.T) {
 			f.verbatim(1, wire.MaxPacket-1)
 			f.codeMore(false)
 		}},
-		{"literals longer than a packet", "not enough literal bytes", func(f *forger) {
+		{"literals longer than a packet", "more literal bytes than fit the packet", func(f *forger) {
 			f.shape(Verbatim, 0, 1)
 			f.verbatim(1, wire.MaxPacket)
 		}},

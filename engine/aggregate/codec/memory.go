@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"unsafe"
 
+	"sheaf/engine/aggregate/internal/dedup"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
@@ -93,16 +94,20 @@ func (s *state) shed() {
 // What is not read off an array, in bytes.
 const (
 	contextBytes  = int(unsafe.Sizeof(context{}))
-	holesBytes    = 160 // of a template
-	unpairedBytes = 112 // an entry of Encoder.unpaired, in a map that has just grown
-	notesBytes    = 240 // those of a template in Encoder.byKey and alike, likewise
+	templateBytes = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, with its holes
+	unpairedBytes = 112                                         // an entry of Encoder.unpaired, in a map that has just grown
+	notesBytes    = 240                                         // those of a template in Encoder.byKey and alike, likewise
+
+	// maxIntBytes bounds what the Ints of a direction allocate for large numbers.
+	maxIntBytes = 128 << 10
 )
 
 // held returns the bytes that either end holds beside its own struct and the views.
 func (x *codec) held() int {
 	t := &x.templates
-	return Held(x.contexts) + len(x.contexts)*contextBytes + x.extras + Held(x.marks) +
-		Held(t.table) + len(t.table)*holesBytes + t.bytes + Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
+	return x.history.Held() + x.coder.Allocated() +
+		Held(x.contexts) + len(x.contexts)*contextBytes + x.extras + Held(x.marks) +
+		Held(t.table) + len(t.table)*templateBytes + t.bytes + Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
 		Held(x.items) + min(cap(x.items), x.forgotten)*contextBytes + // an item keeps its context
 		Held(x.texts) + Held(x.sacks) + Held(x.residuals) + Held(x.explicit) + Held(x.sacked) + Held(x.listed) +
 		Held(x.present) + Held(x.holes) + Held(x.body) + Held(x.scratch) + Held(x.views.expected.nodes)
@@ -119,7 +124,8 @@ func Received(e *Encoder, d *Decoder) int {
 // Sent returns how many bytes the two hold of this end's own frames.
 func Sent(e *Encoder, d *Decoder) int {
 	return int(unsafe.Sizeof(*e)) + e.held() + Held(e.places) + Held(e.notes) + len(e.notes)*notesBytes + len(e.shapes)*layoutBytes +
-		Held(e.past.sent.all) + Held(e.past.items.all) + min(e.past.items.len(), e.forgotten)*contextBytes + Held(d.views.table)
+		Held(e.past.sent.all) + Held(e.past.items.all) + min(e.past.items.len(), e.forgotten)*contextBytes + Held(d.views.table) +
+		e.search.finder.Held()
 }
 
 // MostHeld returns the most bytes that append takes for n elements: it doubles small arrays,
@@ -137,11 +143,11 @@ func MostReceived(l wire.Limits) int {
 	views := MostHeld[view](flows) + flows*unpairedBytes + MostHeld[pair](maxPairs)
 	set := room(min(setLimit, packets) * int(unsafe.Sizeof(setMember{})))
 	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // the newest template stays
-	tables := templates*(int(unsafe.Sizeof(template{}))+holesBytes) + MostHeld[templateNumber](templates) + bodies + set +
-		min(maxLayouts, templates)*layoutBytes
+	tables := MostHeld[*template](templates) + templates*templateBytes + MostHeld[templateNumber](templates) + bodies + set +
+		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History))
 	members := MostHeld[Member](packets) + MostHeld[item](packets)*(1+contextBytes/int(unsafe.Sizeof(item{}))) +
 		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // columns, candidates and ends
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +
 		MostHeld[byte](min(MaxValues*parsers.MaxHoleText, int(l.Bytes))) + 3*MostHeld[byte](maxFilled)
-	return int(unsafe.Sizeof(Decoder{})) + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
+	return int(unsafe.Sizeof(Decoder{})) + maxIntBytes + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))
 }

@@ -146,14 +146,13 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 	s.depth = -1
 	before := len(x.coder.Literals)
 	if s.literal = x.coder.Bool(&md.literal[b2i(t.count > 0)], s.literal); s.literal {
-		n := int(md.literalLen.Uint(&x.coder, uint64(len(s.Body))))
-		var ok bool
-		if s.Body, ok = x.coder.Literal(s.Body, n); !ok || n > p.left {
-			return invalid("not enough literal bytes")
+		if err := x.codeLiteral(s, p.left); err != nil {
+			return err
 		}
 	} else if err := x.codeEdit(s, p.left); err != nil {
 		return err
 	}
+	x.storeBody(s)
 	s.Literals = len(x.coder.Literals) - before
 	return nil
 }

@@ -66,7 +66,7 @@ func TestLearnSpans(t *testing.T) {
 // A span's template becomes the one used last, and what followed the one before.
 func TestEnterTemplate(t *testing.T) {
 	c := newCrowd(t, 0)
-	c.templates, c.limits.Templates = templates{table: make([]template, 0, 3)}, 3
+	c.templates, c.limits.Templates = templates{table: make([]*template, 0, 3)}, 3
 	a, b := c.templates.put("a", 3, 100), c.templates.put("bb", 3, 100)
 	c.clock = 700
 	c.templates.at(a).clock = 200

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"sheaf/engine/aggregate/internal/dedup"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
@@ -59,6 +60,8 @@ type state struct {
 	layouts   layouts
 	views     views // the other direction, as far as this one refers to it
 	models    models
+	history   dedup.History
+	afterLong bool // the last new body was stored in the history and had minStored bytes
 	private   bool // each template has models of its own (private.go)
 
 	newestText   [parsers.NumCounters][]byte // the newest text of any flow, by counter
@@ -78,7 +81,7 @@ type state struct {
 
 func (s *state) init(limits wire.Limits) {
 	s.limits = limits
-	s.templates.table = make([]template, 0, limits.Templates)
+	s.history = dedup.New(int(limits.History))
 	s.layouts.init(&limits)
 }
 

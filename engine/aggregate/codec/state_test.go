@@ -99,9 +99,11 @@ func TestStateIsPlain(t *testing.T) {
 			t.Errorf("%s is a %v", way, of)
 		case reflect.Pointer:
 			switch of.Elem() {
-			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[oddities](), reflect.TypeFor[private](), reflect.TypeFor[[4][]byte]():
+			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[oddities](), reflect.TypeFor[private](), reflect.TypeFor[template]():
 			default:
-				t.Errorf("%s points to %v", way, of.Elem())
+				if of.Elem().Kind() != reflect.Array { // The elements of an array are checked below.
+					t.Errorf("%s points to %v", way, of.Elem())
+				}
 			}
 			look(way, of.Elem())
 		case reflect.Slice, reflect.Array:

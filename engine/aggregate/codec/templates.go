@@ -66,14 +66,14 @@ func (t *template) find(body []byte) int {
 // templates is the table of templates, in order of use. It is bounded in number and
 // in bytes; what was used longest ago gives way.
 type templates struct {
-	table          []template // its capacity is never passed: pointers into it stay right
-	bytes          int        // held for all bodies and sets
+	table          []*template
+	bytes          int // held for all bodies and sets
 	oldest, newest templateNumber
 	free           []templateNumber
 }
 
 // at returns the template of a number that the table holds, or held.
-func (t *templates) at(n templateNumber) *template { return &t.table[n.place()] }
+func (t *templates) at(n templateNumber) *template { return t.table[n.place()] }
 
 // holds tells whether n is the number of a template in use.
 func (t *templates) holds(n templateNumber) bool {
@@ -93,7 +93,7 @@ func (t *templates) take(max int) templateNumber {
 		t.drop(t.oldest)
 		return t.take(max)
 	}
-	t.table = append(t.table, template{})
+	t.table = append(t.table, new(template))
 	i := templateAt(uint32(len(t.table) - 1))
 	t.link(i)
 	return i

@@ -287,7 +287,7 @@ func (w *worker) describeState() {
 		w.say("| CID %d | to %v:%d | %d | %d | %d | %d | peer's CID %d |", i, f.key.DstAddr(), f.key.DstPort,
 			f.end, f.ack, f.counters[0], f.offset, f.reverse.place())
 	}
-	t := &s.templates.table[0]
+	t := s.templates.table[0]
 	var set []string
 	for _, m := range t.set {
 		set = append(set, fmt.Sprint(m.cid.place()))

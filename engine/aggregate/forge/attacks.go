@@ -33,6 +33,20 @@ func (p *Peer) Bodies(n int) {
 	p.flush()
 }
 
+// History overfills the history, and then sends a full frame of copies from it.
+func (p *Peer) History() {
+	const size = 60_000
+	last := int(p.cfg.Limits.History) / size * 9 / 8
+	for i := range last + 1 {
+		p.group(span(0, noise(i, size)))
+		p.flush()
+	}
+	for range p.cfg.Limits.Bytes / size {
+		p.group(span(0, noise(last, size)))
+	}
+	p.flush()
+}
+
 // Sets gives each of n templates the largest set. Each takes a frame of a few bytes, with as
 // many packets as a frame can have.
 func (p *Peer) Sets(n int) {
@@ -116,6 +130,7 @@ func (p *Peer) Memory() {
 	p.Contexts(flows, flows, false)
 	p.Contexts(2*flows, flows/16, true)
 	p.Buffers()
+	p.History()
 	p.Sets(8)
 	p.Bodies(int(l.Bodies) >> 15)
 }

@@ -35,18 +35,23 @@ type Coder struct {
 	buf     []byte // writing: the output; reading: the rest of the input, borrowed
 	kept    int    // writing: length of buf at Write
 	over    int    // reading: bytes past the end
+
+	allocated int
 }
+
+// Allocated returns how many bytes Ints have allocated while they were coded with c.
+func (c *Coder) Allocated() int { return c.allocated }
 
 // Write makes c a writing Coder that appends to dst, which it owns until Finish.
 // Nothing is kept of what c was before.
 func (c *Coder) Write(dst []byte) {
-	*c = Coder{hi: math.MaxUint64, buf: dst, kept: len(dst)}
+	*c = Coder{hi: math.MaxUint64, buf: dst, kept: len(dst), allocated: c.allocated}
 }
 
 // Read makes c a reading Coder over the control field src, borrowed until the last
 // read. Nothing is kept of what c was before.
 func (c *Coder) Read(src []byte) {
-	*c = Coder{reading: true, hi: math.MaxUint64, buf: src}
+	*c = Coder{reading: true, hi: math.MaxUint64, buf: src, allocated: c.allocated}
 	for range 8 {
 		c.x = c.x<<8 | uint64(c.next())
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 )
@@ -122,7 +123,7 @@ func TestColumnEdges(t *testing.T) {
 			if !slices.Equal(got, want) {
 				t.Errorf("read %d", got)
 			}
-			if w != r {
+			if !reflect.DeepEqual(w, r) {
 				t.Error("the two ends learned different things")
 			}
 		})

@@ -1,42 +1,64 @@
 package model
 
-import "math/bits"
+import (
+	"math/bits"
+	"unsafe"
+)
 
 // modelled is how many bits below the leading one of a number are learned. Each one
-// more doubles an Int, which has 2.3 kB. With 2 the frames of testdata/recorded are
+// more doubles an Int, which has up to 2.1 kB. With 2 the frames of testdata/recorded are
 // 0.8 % longer, with 4 they are 0.5 % shorter; in captures of 20 to 40 s it is 0.2 %
 // and 0.1 %.
 const modelled = 3
 
 // An Int codes numbers: their length in bits in unary, then the bits below the
 // leading one, of which the first three are learned (SPEC.md 3.4). Its zero value is
-// untaught.
+// untaught. An Int must not be copied after its first use.
 //
 // Small numbers and those that come again are cheap: 0 costs 1 bit untaught, 7 costs
 // 6 and 1000 costs 20; at the hundredth time 7 costs 0.02 bits and 1000 costs 6.05,
 // as its last 6 bits are not learned. Numbers below 256 of which none is more likely
 // than another cost 8.04.
 type Int struct {
-	length [64]Bit                // whether a number is longer than so many bits
-	below  [65][1 << modelled]Bit // by length, then by the learned bits before
-	sign   [2]Bit                 // whether it is negative, by whether it is above 1
+	short [shortLengths]lengthBits
+	// long is allocated for the first number that needs it. Most Ints never see one.
+	long *[65 - shortLengths]lengthBits
+	sign [2]Bit // whether it is negative, by whether it is above 1
+}
+
+// shortLengths covers the numbers below 256.
+const shortLengths = 9
+
+// lengthBits are the models for one length of number. Bit 0 says whether a number is longer.
+// The others are a tree for the bits below its leading one.
+type lengthBits [1 << modelled]Bit
+
+func (m *Int) length(c *Coder, n int) *lengthBits {
+	if n < shortLengths {
+		return &m.short[n]
+	}
+	if m.long == nil {
+		m.long = new([65 - shortLengths]lengthBits)
+		c.allocated += int(unsafe.Sizeof(*m.long))
+	}
+	return &m.long[n-shortLengths]
 }
 
 // Uint codes v.
 func (m *Int) Uint(c *Coder, v uint64) uint64 {
 	want := bits.Len64(v)
 	n := 0
-	for n < 64 && c.Bit(&m.length[n], b2i(want > n)) != 0 {
+	for n < 64 && c.Bit(&m.length(c, n)[0], b2i(want > n)) != 0 {
 		n++
 	}
 	if n <= 1 {
 		return uint64(n)
 	}
 	out := uint64(1)
-	node := 1
+	below, node := m.length(c, n), 1
 	i := n - 2
 	for ; i >= 0 && i > n-2-modelled; i-- {
-		b := c.Bit(&m.below[n][node], int(v>>i)&1)
+		b := c.Bit(&below[node], int(v>>i)&1)
 		node = node<<1 | b
 		out = out<<1 | uint64(b)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 )
 
@@ -21,7 +22,7 @@ func TestInt(t *testing.T) {
 		if got := r.Uint(&c, 0); got != uint64(v) {
 			t.Errorf("unsigned: read %d, written %d", got, uint64(v))
 		}
-		if w != r {
+		if !reflect.DeepEqual(w, r) {
 			t.Errorf("%d: the two ends learned different things", v)
 		}
 	}

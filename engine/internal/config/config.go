@@ -71,7 +71,7 @@ type Config struct {
 // check validates the values. Each error starts with the table and key that it is about, so that
 // [outline.locate] can find the line.
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkReserved, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"sheaf/engine/internal/limit"
+	"sheaf/engine/wire"
 )
 
 // Queue is the [queue] table, which bounds the packets that wait for a lane's encoder.
@@ -70,18 +73,53 @@ type Memory struct {
 	Process int64 `toml:"process"` // Process is a soft limit for the process.
 
 	Connections int64 `toml:"connections"` // Connections is shared by all connections that end in the gateway.
+
+	// Model and History bound the body model and the deduplication history of each lane and
+	// direction. Nil selects the default, and 0 turns the feature off.
+	Model   *int64 `toml:"model"`
+	History *int64 `toml:"history"`
 }
 
 // MinMemory is the smallest memory limit that can be configured.
 const MinMemory = 24 << 20
 
 func (m Memory) check() error {
-	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process), checkMemory("memory: connections", m.Connections))
+	return cmp.Or(checkMemory("memory: peer", m.Peer), checkMemory("memory: process", m.Process), checkMemory("memory: connections", m.Connections),
+		checkSize("model", m.Model), checkSize("history", m.History))
 }
 
 func checkMemory(key string, bytes int64) error {
 	if bytes != 0 && bytes < MinMemory {
 		return fmt.Errorf("%s = %d: expected bytes, %d (%d MiB) or more", key, bytes, MinMemory, MinMemory>>20)
+	}
+	return nil
+}
+
+func checkSize(key string, bytes *int64) error {
+	if bytes != nil && *bytes != int64(wire.FloorSize(*bytes)) {
+		return fmt.Errorf("memory: %s = %d: expected 0, or a power of two from %d to %d bytes", key, *bytes, wire.MinSize, wire.MaxSize)
+	}
+	return nil
+}
+
+// Sizes returns the configured model and history sizes.
+func Sizes(c *Config) limit.Sizes {
+	size := func(bytes *int64) int64 {
+		if bytes == nil {
+			return 0
+		}
+		return cmp.Or(*bytes, -1)
+	}
+	return limit.Sizes{Model: size(c.Memory.Model), History: size(c.Memory.History)}
+}
+
+// checkReserved checks that the configured sizes leave every peer the smallest usable budget.
+func (c *Config) checkReserved() error {
+	need := MinMemory + Sizes(c).Reserved()
+	for _, p := range c.Peers {
+		if budget := cmp.Or(p.Memory, c.Memory.Peer, limit.DefaultBudget); budget < need {
+			return fmt.Errorf("memory: history and model need a budget of %d bytes, but peer %q has %d: raise memory.peer or the peer's own memory key", need, p.Name, budget)
+		}
 	}
 	return nil
 }

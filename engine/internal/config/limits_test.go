@@ -4,10 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"sheaf/engine/internal/limit"
 )
 
 func TestMemoryIsChecked(t *testing.T) {
-	for m, ok := range map[Memory]bool{{}: true, {MinMemory, MinMemory, MinMemory}: true, {Peer: MinMemory - 1}: false, {Process: -1}: false, {Connections: MinMemory - 1}: false} {
+	for m, ok := range map[Memory]bool{{}: true, {Peer: MinMemory, Process: MinMemory, Connections: MinMemory}: true, {Peer: MinMemory - 1}: false, {Process: -1}: false, {Connections: MinMemory - 1}: false} {
 		if err := m.check(); (err == nil) != ok {
 			t.Errorf("%+v: %v", m, err)
 		}
@@ -20,6 +22,28 @@ func TestTariffErrors(t *testing.T) {
 	} {
 		if _, err := Parse([]byte(line + "\n" + good(t))); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestSizes(t *testing.T) {
+	parse := func(keys string) (*Config, error) { return Parse([]byte("memory = {" + keys + "}\n" + good(t))) }
+	for keys, want := range map[string]limit.Sizes{
+		"":                                      {},
+		"history = 0, model = 16384":            {History: -1, Model: 16 << 10},
+		"history = 268435456, peer = 562036736": {History: 256 << 20},
+	} {
+		if c, err := parse(keys); err != nil || Sizes(c) != want {
+			t.Errorf("%s: want %+v, got %+v, %v", keys, want, c, err)
+		}
+	}
+	for keys, want := range map[string]string{
+		"history = -1": "power of two", "history = 3000000": "power of two",
+		"model = 8192": "power of two", "model = 536870912": "power of two",
+		"history = 268435456, peer = 562036735": "need a budget of 562036736 bytes",
+	} {
+		if _, err := parse(keys); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", keys, err)
 		}
 	}
 }

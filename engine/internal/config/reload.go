@@ -14,6 +14,7 @@ func NeedRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
 		c.KeyOriginal = nil
 		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
+		c.Memory.Model, c.Memory.History = nil, nil
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		if c.VM != nil {
 			c.VM = new(*c.VM)

@@ -23,19 +23,22 @@ func TestLimitsFitTheBudget(t *testing.T) {
 	for b := int64(config.MinMemory); b < 1<<34; b += b / 16 {
 		budgets = append(budgets, b)
 	}
-	for _, budget := range budgets {
-		most := int64(aggregate.MostSealed(limit.Limits(budget, tunnel.ClassMessages)))
-		for class := range tunnel.NumClasses {
-			l := limit.Limits(budget, class)
-			if err := l.Check(); err != nil {
-				t.Fatal(err)
+	for _, sizes := range []limit.Sizes{{}, {Model: wire.MinSize}, {History: wire.MaxSize}, {Model: wire.MaxSize}} {
+		for _, budget := range budgets {
+			budget += min(sizes.Reserved(), math.MaxInt64-budget)
+			most := int64(aggregate.MostSealed(sizes.Limits(budget, tunnel.ClassMessages)))
+			for class := range tunnel.NumClasses {
+				l := sizes.Limits(budget, class)
+				if err := l.Check(); err != nil {
+					t.Fatal(err)
+				}
+				most += int64(aggregate.MostReceived(l) + int(l.Flows)*streamBytes + codec.MostHeld[byte](wire.MaxFrame+3<<16))
 			}
-			most += int64(aggregate.MostReceived(l) + int(l.Flows)*streamBytes + codec.MostHeld[byte](wire.MaxFrame+3<<16))
-		}
-		if most > budget {
-			t.Errorf("%d bytes under a budget of %d", most, budget)
-		} else if budget == limit.DefaultBudget {
-			t.Logf("%.1f MiB at most by default", float64(most)/(1<<20))
+			if most > budget {
+				t.Errorf("%d bytes under a budget of %d", most, budget)
+			} else if budget == limit.DefaultBudget {
+				t.Logf("%.1f MiB at most by default", float64(most)/(1<<20))
+			}
 		}
 	}
 }
@@ -44,7 +47,6 @@ func TestLimitsFitTheBudget(t *testing.T) {
 func TestEpochEndsForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := new(limit.Ledger)
-		all.SetLimit(8 << 20)
 		b := newBenchWith(t, func(i int, l *Lane) {
 			if i == 0 {
 				l.Budget = all.NewBudget()
@@ -53,10 +55,13 @@ func TestEpochEndsForMemory(t *testing.T) {
 		defer b.stop()
 		time.Sleep(time.Second)
 		l := b.ends[0]
+		s := l.Budget.Status()
+		held := s.Received + s.Sent
+		all.SetLimit(4 * held)
 		for range 5 {
 			other := all.NewBudget()
 			other.Begin(0, func(error) {})
-			other.Hold(0, aggregate.Memory{Received: 1 << 20})
+			other.Hold(0, aggregate.Memory{Received: int(held / 2)})
 			defer other.Finish(0, aggregate.Memory{})
 		}
 		time.Sleep(time.Second)

@@ -11,14 +11,20 @@ import (
 	"sheaf/tunnel"
 )
 
+// The read buffer starts at minRead bytes and doubles whenever a read fills it.
+const minRead, maxRead = 2 << 10, 64 << 10
+
 // readStream decodes and delivers the stream's frames until the stream or ctx ends.
 func (e *epoch) readStream(ctx context.Context) error {
 	var held []byte         // held is the start of an incomplete frame.
 	var since time.Duration // since is when it began to arrive.
-	buf := make([]byte, 1<<16)
+	buf := make([]byte, minRead)
 	for {
 		n, err := e.stream.Read(buf)
 		held = append(held, buf[:n]...)
+		if n == len(buf) && n < maxRead {
+			buf = make([]byte, 2*n)
+		}
 		e.buffered.Store(int64(cap(held) + cap(buf)))
 		rest := held
 		for len(rest) > 0 {

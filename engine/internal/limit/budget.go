@@ -32,8 +32,8 @@ var (
 
 // defaultLimits are the lanes' limits under the default budget.
 var defaultLimits = [tunnel.NumClasses]wire.Limits{
-	tunnel.ClassMessages: {Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20},
-	tunnel.ClassBulk:     {Flows: 1 << 11, Templates: 1 << 10, Bodies: 1 << 20, Packets: 1 << 10, Bytes: 1 << 19},
+	tunnel.ClassMessages: {Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20, Model: defaultModel, History: defaultHistory},
+	tunnel.ClassBulk:     {Flows: 1 << 11, Templates: 1 << 10, Bodies: 1 << 20, Packets: 1 << 10, Bytes: 1 << 19, Model: defaultModel / 4, History: defaultHistory},
 }
 
 // Limits returns the table sizes to propose for a lane, given the peer's budget in
@@ -47,6 +47,8 @@ func Limits(budget int64, class tunnel.Class) wire.Limits {
 	return wire.Limits{
 		Flows: scale(l.Flows, wire.MaxFlows), Templates: scale(l.Templates, wire.MaxTemplates), Bodies: scale(l.Bodies, maxBodies),
 		Packets: scale(l.Packets, wide.Packets), Bytes: scale(l.Bytes, wide.Bytes),
+		// A larger budget is for more flows, so these two only shrink with it.
+		Model: wire.FloorSize(int64(scale(l.Model, l.Model))), History: wire.FloorSize(int64(scale(l.History, l.History))),
 	}
 }
 
@@ -54,6 +56,7 @@ func Limits(budget int64, class tunnel.Class) wire.Limits {
 type Budget struct {
 	ledger *Ledger
 	size   int64
+	sizes  Sizes
 	lanes  [tunnel.NumClasses]laneUsage
 	ended  uint64 // ended counts the epochs that were ended to free memory.
 }
@@ -63,19 +66,23 @@ type laneUsage struct {
 	cancel func(error) // cancel is nil between epochs and after it has been called.
 }
 
-// SetSize sets the budget in bytes, or to the default for 0. A change ends the
-// running epochs, because their limits were negotiated for the old size.
-func (b *Budget) SetSize(bytes int64) {
+// SetSize sets the budget in bytes, or to the default for 0, and the sizes within it.
+// A change ends the running epochs, because their limits were negotiated for the old values.
+func (b *Budget) SetSize(bytes int64, sizes Sizes) {
 	b.ledger.mu.Lock()
 	defer b.ledger.mu.Unlock()
-	if size := cmp.Or(bytes, DefaultBudget); size != b.size {
-		b.size = size
+	if size := cmp.Or(bytes, DefaultBudget); size != b.size || sizes != b.sizes {
+		b.size, b.sizes = size, sizes
 		b.cancel(errNewBudget)
 	}
 }
 
 // Limits returns the table sizes to propose for a lane's next epoch.
-func (b *Budget) Limits(class tunnel.Class) wire.Limits { return Limits(b.Status().Budget, class) }
+func (b *Budget) Limits(class tunnel.Class) wire.Limits {
+	b.ledger.mu.Lock()
+	defer b.ledger.mu.Unlock()
+	return b.sizes.Limits(b.size, class)
+}
 
 // Begin registers a lane's new epoch. The function cancel ends it and must not block.
 func (b *Budget) Begin(class tunnel.Class, cancel func(error)) {

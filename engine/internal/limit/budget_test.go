@@ -29,10 +29,10 @@ func TestBudgetIsOfBothLanes(t *testing.T) {
 
 func TestAnotherBudgetBeginsNewEpochs(t *testing.T) {
 	b, why := runningPeer(&Ledger{})
-	if b.SetSize(DefaultBudget); why[0] != nil {
+	if b.SetSize(DefaultBudget, Sizes{}); why[0] != nil {
 		t.Errorf("the same: %v", why)
 	}
-	b.SetSize(112 << 20)
+	b.SetSize(112<<20, Sizes{})
 	if l := b.Limits(tunnel.ClassMessages); why[0] != errNewBudget || l.Flows != 1<<15 {
 		t.Errorf("another: %v, %+v", why, l)
 	}
@@ -62,5 +62,15 @@ func TestLargestPeerEndsFirst(t *testing.T) {
 	}
 	if l.held != 0 || len(l.running) != 0 || l.peak != 301 {
 		t.Errorf("%+v is left", l)
+	}
+}
+
+func TestSizesComeOutOfTheBudget(t *testing.T) {
+	b, why := runningPeer(&Ledger{})
+	b.SetSize(0, Sizes{Model: -1, History: 16 << 20})
+	want := Limits(DefaultBudget-32<<20, tunnel.ClassBulk)
+	want.Model, want.History = 0, 16<<20
+	if got := b.Limits(tunnel.ClassBulk); why[0] != errNewBudget || got != want {
+		t.Errorf("got %+v after %v, want %+v", got, why, want)
 	}
 }

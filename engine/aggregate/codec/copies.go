@@ -1,0 +1,142 @@
+package codec
+
+import (
+	"slices"
+
+	"sheaf/engine/aggregate/internal/dedup"
+)
+
+const (
+	// minStored is the length from which a modelled body enters the history (SPEC.md 14.3).
+	minStored = 128
+	// minRepeat is the length from which a message is taken away from the model if it repeats the
+	// history. The model codes shorter repeats in fewer bytes than a distance takes.
+	minRepeat = 256
+	// A body is a repeat if the history shrinks it by repeatRatio.
+	repeatRatio = 32
+	// copyCost is about what a copy with a distance takes, in bytes.
+	copyCost = 5
+	// maxDenseFrame is the size of a frame's bodies up to which short copies are searched for.
+	// A larger frame gives zstd enough context of its own, and zstd is faster.
+	maxDenseFrame = 16 << 10
+)
+
+// A copyPlan says how a body uses the history. A reader knows only store.
+type copyPlan struct {
+	copies []dedup.Copy // copies is borrowed from the Finder until the next body.
+	store  bool         // store is set if the body enters the history.
+	target int          // target is the size to which the history may grow.
+}
+
+// A copySearch is what only the writer needs for the history.
+type copySearch struct {
+	finder dedup.Finder
+	sizer  dedup.Sizer
+	dense  bool // dense is set if the current frame is searched for short copies.
+}
+
+func (c *copySearch) beginFrame(groups []Group) {
+	size := 0
+	for i := range groups {
+		for k := range groups[i].Spans {
+			size += len(groups[i].Spans[k].Body)
+		}
+	}
+	c.dense = size <= maxDenseFrame
+}
+
+// hasHistory reports whether the direction keeps a history. A private one does not, because
+// even the distance of a copy would reveal something about other domains.
+func (s *state) hasHistory() bool { return s.limits.History != 0 && !s.private }
+
+// codeLiteral codes a body of at most limit bytes without the body model.
+func (x *codec) codeLiteral(s *Span, limit int) error {
+	c := &x.coder
+	length := x.models.literalLen.Uint(c, uint64(len(s.Body)))
+	if length > uint64(limit) {
+		return invalid("more literal bytes than fit the packet")
+	}
+	n := int(length)
+	if !x.hasHistory() {
+		var ok bool
+		if s.Body, ok = c.Literal(s.Body, n); !ok {
+			return invalid("not enough literal bytes")
+		}
+		return nil
+	}
+	if c.Reading() {
+		x.body = slices.Grow(x.body[:0], n)[:n]
+		s.Body = x.body
+	}
+	copied, err := x.history.Code(c, s.Body, x.copyPlan.copies)
+	if err != nil {
+		return invalid(err.Error())
+	}
+	x.copyPlan.store = x.history.CodeStore(c, copied, x.copyPlan.store)
+	return nil
+}
+
+// stores reports whether a new body enters the history.
+func (x *codec) stores(s *Span) bool {
+	if !x.hasHistory() {
+		return false
+	}
+	if s.literal {
+		return x.copyPlan.store
+	}
+	// A short body after a long one is often the rest of it, and would leave a gap in a file.
+	return len(s.Body) >= minStored || x.afterLong
+}
+
+func (x *codec) storeBody(s *Span) {
+	if x.copyPlan.store = x.stores(s); x.copyPlan.store {
+		x.history.Store(&x.coder, s.Body, x.copyPlan.target)
+	}
+	x.afterLong = x.copyPlan.store && len(s.Body) >= minStored
+}
+
+// findRepeats starts the plan for a new body. It reports whether the history has so much of the
+// body that the model is not needed.
+func (e *Encoder) findRepeats(s *Span) bool {
+	e.copyPlan = copyPlan{}
+	if !e.hasHistory() || s.Encrypted {
+		return false
+	}
+	copies := e.search.finder.Long(&e.history, s.Body)
+	if e.spent() {
+		copies = nil
+	}
+	novel := len(s.Body)
+	for _, c := range copies {
+		novel -= c.Len
+	}
+	// A repeat is not stored again, so any number of downloads occupy one copy.
+	e.copyPlan = copyPlan{copies: copies, store: novel > len(s.Body)/repeatRatio}
+	if len(copies) == 0 || len(s.Body) < minRepeat && s.At == 0 && !s.noise {
+		return false
+	}
+	if novel == 0 && len(copies) == 1 {
+		return true
+	}
+	// The topic is left out, because each device may get the same piece under its own.
+	cost := max(novel-s.Split, 0) + copyCost*len(copies)
+	return cost <= len(s.Body)/repeatRatio && !similar(e.base(s), s.Body)
+}
+
+// planCopies completes the plan once the body's coder has been chosen.
+func (e *Encoder) planCopies(s *Span) {
+	if !e.stores(s) {
+		return
+	}
+	if s.literal && e.search.dense && !s.noise && !e.spent() {
+		e.copyPlan.copies = e.search.finder.All(&e.history, s.Body)
+	}
+	e.copyPlan.target = e.search.sizer.Target(&e.history, e.now, len(s.Body))
+}
+
+// indexBody makes a body searchable after it has been stored.
+func (e *Encoder) indexBody(s *Span) {
+	if s.depth < 0 && e.copyPlan.store {
+		e.search.finder.Index(&e.history, s.Body)
+	}
+}

@@ -1,0 +1,162 @@
+package dedup
+
+import (
+	"slices"
+	"unsafe"
+)
+
+const (
+	// minLong is the shortest copy that Long returns, unless it is the whole body. In a large
+	// frame, zstd codes shorter repeats faster.
+	minLong = 128
+	// wordLen is the shortest copy that pays for a distance.
+	wordLen = 8
+
+	// The indexes have one entry for this many bytes of history.
+	bytesPerAnchor = 64
+	bytesPerWord   = 8
+	// maxWords keeps the index of words in the CPU's cache.
+	maxWords = 1 << 15
+)
+
+// A Finder searches a writer's History. For each body the writer calls Long, optionally All,
+// and then Index if it has stored the body. The zero value is ready to use.
+//
+// The indexes are hash tables in which the newest entry wins. Every candidate is compared with
+// the history, so a stale entry or a collision can cost bytes but cannot corrupt a body.
+type Finder struct {
+	anchors []anchor // anchors is a sparse index of the whole history.
+	words   []uint32 // words is a dense index of the bodies that were passed to All.
+
+	// These describe the current body.
+	bodyAnchors []anchor
+	long, all   []Copy
+	dense       bool
+}
+
+// Held returns the allocated bytes.
+func (f *Finder) Held() int {
+	return (cap(f.anchors)+cap(f.bodyAnchors))*int(unsafe.Sizeof(anchor{})) + cap(f.words)*4 +
+		(cap(f.long)+cap(f.all))*int(unsafe.Sizeof(Copy{}))
+}
+
+// Long returns the long copies of body, borrowed until the next call. It is fast enough for
+// every byte of a bulk transfer.
+func (f *Finder) Long(h *History, body []byte) []Copy {
+	f.long, f.dense = f.long[:0], false
+	f.bodyAnchors = appendAnchors(f.bodyAnchors[:0], body)
+	done := 0
+	if c := resume(h, body); c.Len >= max(min(minLong, len(body)), minCopy) {
+		f.long, done = append(f.long, c), c.Len
+	}
+	if len(f.anchors) == 0 {
+		return f.long
+	}
+	for _, a := range f.bodyAnchors {
+		if old := slot(f.anchors, a.hash); int(a.pos) >= done && old.hash == a.hash {
+			if c := h.extend(body, done, int(a.pos), h.position(old.pos)); c.Len >= minLong {
+				f.long, done = append(f.long, c), c.end()
+			}
+		}
+	}
+	return f.long
+}
+
+// resume returns the longest copy that continues a recent body.
+func resume(h *History, body []byte) (best Copy) {
+	for i, pos := range &h.cursors {
+		if i > 0 && pos == h.cursors[i-1] {
+			continue
+		}
+		if n := h.matchForward(body, pos); n > best.Len {
+			best = Copy{Len: n, From: pos}
+		}
+	}
+	return best
+}
+
+// All adds short copies to those that Long has just found in body. It tries every position,
+// which pays for messages that resemble recent ones. The result is borrowed until the next call.
+func (f *Finder) All(h *History, body []byte) []Copy {
+	f.all, f.dense = f.all[:0], true
+	f.words = grown(f.words, min(h.capacity()/bytesPerWord, maxWords))
+	var last Copy
+	for _, c := range f.long {
+		f.searchGap(h, body[:c.At], last)
+		f.all, last = append(f.all, c), c
+	}
+	f.searchGap(h, body, last)
+	return f.all
+}
+
+// searchGap finds the copies between last and the end of body.
+func (f *Finder) searchGap(h *History, body []byte, last Copy) {
+	for at := last.end(); at+minCopy <= len(body); {
+		var best Copy
+		// After a changed field, the previous source often matches again and needs no distance.
+		if from := last.source(at); last.Len > 0 {
+			best = Copy{At: at, From: from, Len: h.matchForward(body[at:], from)}
+		}
+		if at+wordLen <= len(body) {
+			from := h.position(*slot(f.words, hashWord(body, at)))
+			if c := h.extend(body, last.end(), at, from); c.Len >= best.Len+wordLen {
+				best = c
+			}
+		}
+		if best.Len < minCopy {
+			at++
+			continue
+		}
+		f.all, last, at = append(f.all, best), best, best.end()
+	}
+}
+
+// Index makes the current body searchable. It must be the last one that h has stored.
+func (f *Finder) Index(h *History, body []byte) {
+	start := uint32(h.end) - uint32(len(body))
+	f.anchors = grown(f.anchors, h.capacity()/bytesPerAnchor)
+	copies := f.long
+	for _, a := range f.bodyAnchors {
+		for len(copies) > 0 && copies[0].end() <= int(a.pos) {
+			copies = copies[1:]
+		}
+		// Copied bytes keep their entry, which leads to the whole file and not to this fragment.
+		if len(copies) == 0 || int(a.pos) < copies[0].At {
+			*slot(f.anchors, a.hash) = anchor{start + a.pos, a.hash}
+		}
+	}
+	// Every other position is enough, because matches are extended backwards.
+	for at := 0; f.dense && at+wordLen <= len(body); at += 2 {
+		*slot(f.words, hashWord(body, at)) = start + uint32(at)
+	}
+}
+
+// position returns the newest position that has the given low bits.
+func (w *window) position(low uint32) uint64 { return w.end - uint64(uint32(w.end)-low) }
+
+// extend returns the longest copy within body[floor:] that maps the offset at to the position
+// from. It is empty unless a word matches there.
+func (w *window) extend(body []byte, floor, at int, from uint64) Copy {
+	n := w.matchForward(body[at:], from)
+	if n < wordLen {
+		return Copy{}
+	}
+	back := w.matchBackward(body[floor:at], from)
+	return Copy{At: at - back, Len: back + n, From: from - uint64(back)}
+}
+
+func hashWord(b []byte, at int) uint32 { return uint32(load(b, at) * 0x9e3779b97f4a7c15 >> 48) }
+
+func slot[T anchor | uint32](table []T, hash uint32) *T { return &table[hash&uint32(len(table)-1)] }
+
+// grown doubles a table until it has n entries. Both halves start as copies of the old table,
+// so every entry is still found under its hash.
+func grown[T anchor | uint32](table []T, n int) []T {
+	if table == nil {
+		table = make([]T, 256)
+	}
+	for len(table) < n {
+		table = slices.Repeat(table, 2)
+	}
+	return table
+}

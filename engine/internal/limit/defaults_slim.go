@@ -1,0 +1,9 @@
+//go:build slim
+
+package limit
+
+// The slim build runs on routers, where the whole process has about 32 MB.
+const (
+	defaultModel   = 256 << 10
+	defaultHistory = 2 << 20
+)
