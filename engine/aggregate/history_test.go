@@ -121,7 +121,7 @@ func TestShortCopiesSpanFrames(t *testing.T) {
 				b = fmt.Appendf(b, "%s=%d,", names[r.IntN(100)*24:][:24], r.IntN(10))
 			}
 			p.add(0, p.now, toPort(&s, 80, b))
-			p.flush(0, p.now+time.Millisecond)
+			p.flush(0, p.now+10*time.Millisecond)
 		}
 		sizes[i] = p.bytes[0]
 	}

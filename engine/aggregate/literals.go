@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -51,15 +52,12 @@ func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wi
 	return c.buf, wire.Coding(c.level)
 }
 
-// incompressible reports whether long literals look random throughout. Short ones are cheap to
-// try, and they may consist of many small pieces with similar headers.
+// incompressible reports whether evenly spaced samples of the literals all look random.
 func incompressible(literals []byte) bool {
-	const samples, sampleLen, minLen = 8, 128, 4 << 10
-	if len(literals) < minLen {
-		return false
-	}
-	for i := range samples {
-		if at := i * (len(literals) - sampleLen) / (samples - 1); !model.Noise(literals[at : at+sampleLen]) {
+	const maxSamples, sampleLen, minPart = 8, 128, 1 << 10
+	parts := min(1+len(literals)/minPart, maxSamples)
+	for part := range slices.Chunk(literals, len(literals)/parts+1) {
+		if !model.Noise(part[max(len(part)-sampleLen, 0):]) {
 			return false
 		}
 	}

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"slices"
+	"time"
 
 	"sheaf/engine/aggregate/internal/dedup"
 )
@@ -19,6 +20,9 @@ const (
 	// maxDenseFrame is the size of a frame's bodies up to which short copies are searched for.
 	// A larger frame gives zstd enough context of its own, and zstd is faster.
 	maxDenseFrame = 16 << 10
+	// denseRate limits that search, in bytes per second and as a burst, to a few percent of a CPU.
+	// It then covers all data on a slow link and does not slow down a fast one.
+	denseRate = 256 << 10
 )
 
 // A copyPlan says how a body uses the history. A reader knows only store.
@@ -32,7 +36,17 @@ type copyPlan struct {
 type copySearch struct {
 	finder dedup.Finder
 	sizer  dedup.Sizer
-	dense  bool // dense is set if the current frame is searched for short copies.
+	dense  bool          // dense is set if the current frame is searched for short copies.
+	paidAt time.Duration // paidAt is when denseRate has paid for the searches so far.
+}
+
+// admit reports whether n more bytes may be searched for short copies, and charges for them.
+func (c *copySearch) admit(now time.Duration, n int) bool {
+	if !c.dense || c.paidAt >= now+time.Second {
+		return false
+	}
+	c.paidAt = max(c.paidAt, now) + time.Duration(n)*time.Second/denseRate
+	return true
 }
 
 func (c *copySearch) beginFrame(groups []Group) {
@@ -128,7 +142,7 @@ func (e *Encoder) planCopies(s *Span) {
 	if !e.stores(s) {
 		return
 	}
-	if s.literal && e.search.dense && !s.noise && !e.spent() {
+	if s.literal && !s.noise && !e.spent() && e.search.admit(e.now, len(s.Body)) {
 		e.copyPlan.copies = e.search.finder.All(&e.history, s.Body)
 	}
 	e.copyPlan.target = e.search.sizer.Target(&e.history, e.now, len(s.Body))

@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"math/bits"
 	"slices"
 	"unsafe"
 )
@@ -26,7 +27,7 @@ const (
 // the history, so a stale entry or a collision can cost bytes but cannot corrupt a body.
 type Finder struct {
 	anchors []anchor // anchors is a sparse index of the whole history.
-	words   []uint32 // words is a dense index of the bodies that were passed to All.
+	words   []anchor // words is a dense index of the bodies that were passed to All.
 
 	// These describe the current body.
 	bodyAnchors []anchor
@@ -36,7 +37,7 @@ type Finder struct {
 
 // Held returns the allocated bytes.
 func (f *Finder) Held() int {
-	return (cap(f.anchors)+cap(f.bodyAnchors))*int(unsafe.Sizeof(anchor{})) + cap(f.words)*4 +
+	return (cap(f.anchors)+cap(f.words)+cap(f.bodyAnchors))*int(unsafe.Sizeof(anchor{})) +
 		(cap(f.long)+cap(f.all))*int(unsafe.Sizeof(Copy{}))
 }
 
@@ -94,13 +95,15 @@ func (f *Finder) searchGap(h *History, body []byte, last Copy) {
 	for at := last.end(); at+minCopy <= len(body); {
 		var best Copy
 		// After a changed field, the previous source often matches again and needs no distance.
-		if from := last.source(at); last.Len > 0 {
+		if from := last.source(at); last.Len > 0 && h.contains(from, minCopy) && h.page(from)[0] == body[at] {
 			best = Copy{At: at, From: from, Len: h.matchForward(body[at:], from)}
 		}
 		if at+wordLen <= len(body) {
-			from := h.position(*slot(f.words, hashWord(body, at)))
-			if c := h.extend(body, last.end(), at, from); c.Len >= best.Len+wordLen {
-				best = c
+			hash := hashWord(body, at)
+			if old := slot(f.words, hash); old.hash == hash {
+				if c := h.extend(body, last.end(), at, h.position(old.pos)); c.Len >= best.Len+wordLen {
+					best = c
+				}
 			}
 		}
 		if best.Len < minCopy {
@@ -127,7 +130,8 @@ func (f *Finder) Index(h *History, body []byte) {
 	}
 	// Every other position is enough, because matches are extended backwards.
 	for at := 0; f.dense && at+wordLen <= len(body); at += 2 {
-		*slot(f.words, hashWord(body, at)) = start + uint32(at)
+		hash := hashWord(body, at)
+		*slot(f.words, hash) = anchor{start + uint32(at), hash}
 	}
 }
 
@@ -145,15 +149,18 @@ func (w *window) extend(body []byte, floor, at int, from uint64) Copy {
 	return Copy{At: at - back, Len: back + n, From: from - uint64(back)}
 }
 
-func hashWord(b []byte, at int) uint32 { return uint32(load(b, at) * 0x9e3779b97f4a7c15 >> 48) }
+func hashWord(b []byte, at int) uint32 {
+	// The top bits of the product are the best mixed, and slot uses the low ones.
+	return uint32(bits.ReverseBytes64(load(b, at) * 0x9e3779b97f4a7c15))
+}
 
-func slot[T anchor | uint32](table []T, hash uint32) *T { return &table[hash&uint32(len(table)-1)] }
+func slot(table []anchor, hash uint32) *anchor { return &table[hash&uint32(len(table)-1)] }
 
 // grown doubles a table until it has n entries. Both halves start as copies of the old table,
 // so every entry is still found under its hash.
-func grown[T anchor | uint32](table []T, n int) []T {
+func grown(table []anchor, n int) []anchor {
 	if table == nil {
-		table = make([]T, 256)
+		table = make([]anchor, 256)
 	}
 	for len(table) < n {
 		table = slices.Repeat(table, 2)
