@@ -70,7 +70,7 @@ type Reader struct {
 func NewReader(r io.Reader) (*Reader, error) {
 	src, err := newSource(r)
 	if err != nil {
-		return nil, &FileError{What: "the header of the compressed stream is damaged", Err: unexpected(err)}
+		return nil, compressionError(err)
 	}
 	magic, err := src.peek(4)
 	switch {

@@ -39,6 +39,20 @@ func (c *counter) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Decompress returns the content of r, which may be compressed with gzip or zstd. It lets a
+// caller that also accepts other formats inspect the first bytes. The error is a *FileError.
+func Decompress(r io.Reader) (*bufio.Reader, error) {
+	s, err := newSource(r)
+	if err != nil {
+		return nil, compressionError(err)
+	}
+	return s.br, nil
+}
+
+func compressionError(err error) error {
+	return &FileError{What: "the header of the compressed stream is damaged", Err: unexpected(err)}
+}
+
 func newSource(r io.Reader) (*source, error) {
 	s := &source{in: counter{r: r}}
 	s.raw = bufio.NewReaderSize(&s.in, bufferSize)

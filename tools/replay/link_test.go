@@ -70,7 +70,7 @@ func TestRivalsHaveTheSameLink(t *testing.T) {
 	cfg.Compare, cfg.Link = true, usualLink()
 	cfg.Link.RTT = time.Millisecond
 	p := replayFile(t, filepath.Join("..", "..", "testdata", "telemetry-40.pcap.gz"), cfg)
-	for _, v := range p.Compare[1:] {
+	for _, v := range p.Compare[1:4] {
 		if v.CarrierPackets != p.CarrierPackets || v.BytesWire != v.Bytes+thin.Overhead*v.CarrierPackets {
 			t.Errorf("%+v beside %+v", v, p.Counts)
 		}

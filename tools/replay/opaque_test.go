@@ -49,7 +49,7 @@ func withoutParsers(t *testing.T, names []string) {
 			if n := without.Directions.Up.Messages + without.Directions.Down.Messages; n != 0 {
 				t.Fatalf("%d messages were told apart", n)
 			}
-			zstd := with.Compare[len(with.Compare)-1].BytesWire
+			zstd := with.Compare[3].BytesWire
 			on, off := int64(zstd-with.BytesWire), int64(zstd)-int64(without.BytesWire)
 			t.Logf("%d bytes with parsers, %d without, zstd %d: %.2f kept", with.BytesWire, without.BytesWire, zstd, float64(off)/float64(on))
 			if 2*off < on {

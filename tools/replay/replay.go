@@ -101,6 +101,7 @@ type Replay struct {
 	ways   [2]way
 	link   *link
 	rivals []*rival
+	bridge *bridge     // bridge is nil without Config.Compare.
 	survey *survey     // nil where none is asked for
 	ready  []*exchange // whose held packets are to be looked at
 	sides  *sides
@@ -157,6 +158,9 @@ func New(cfg Config) (*Replay, error) {
 		if r.rivals, err = newRivals(&cfg); err != nil {
 			return nil, err
 		}
+		if r.bridge, err = newBridge(&cfg, cmp.Or(cfg.Lane.Window, aggregate.Defaults().Window)); err != nil {
+			return nil, err
+		}
 	}
 	if cfg.Survey {
 		if r.survey, err = newSurvey(cfg); err != nil {
@@ -189,6 +193,11 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	w := &r.ways[f.dir]
 	w.Packets++
 	w.BytesIn += uint64(len(packet))
+	if r.bridge != nil {
+		if err := r.bridge.add(at, f, packet); err != nil {
+			return err
+		}
+	}
 	if c := (captured{f, r.number, packet}); !r.hold(at, c) {
 		if err := r.merge(at, c); err != nil {
 			return err
@@ -240,6 +249,9 @@ func (r *Replay) Finish() error {
 	r.link.advance(r.now + r.link.ackDelay)
 	for _, v := range r.rivals {
 		v.link.advance(r.now + v.link.ackDelay)
+	}
+	if r.bridge != nil && err == nil {
+		err = r.bridge.flush(never)
 	}
 	if r.survey != nil && err == nil {
 		err = r.survey.finish(r)

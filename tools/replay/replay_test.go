@@ -158,7 +158,7 @@ func TestCompare(t *testing.T) {
 	cfg.Compare = true
 	p := replayFile(t, filepath.Join("..", "..", "testdata", "fanout-100.pcap.gz"), cfg)
 	names := []string{"plain", "header-compression", "zstd-3", "zstd-19"}
-	for i, v := range p.Compare {
+	for i, v := range p.Compare[:len(names)] {
 		if v.Name != names[i] || v.BytesWire != v.Bytes+60*v.CarrierPackets || v.BytesUp+v.BytesDown != v.BytesWire {
 			t.Errorf("%+v does not add up", v)
 		}
@@ -166,7 +166,7 @@ func TestCompare(t *testing.T) {
 			t.Errorf("%s takes %d bytes, %s no more than %d", v.Name, v.Bytes, names[i-1], p.Compare[i-1].Bytes)
 		}
 	}
-	if len(p.Compare) != len(names) || p.Compare[0].BytesWire != p.BytesIn {
+	if p.Compare[len(names)].Name != BridgeName || p.Compare[0].BytesWire != p.BytesIn {
 		t.Errorf("compared with %+v", p.Compare)
 	}
 }

@@ -45,12 +45,21 @@ type Report struct {
 	Twice        uint64                     `json:"twice"`          // packets replayed that may be such copies, which the capture does not tell
 	Truncated    uint64                     `json:"truncated"`      // of Skipped, packets of which fewer bytes were captured than they have
 
+	// Synthesised is set by the caller if the packets were made from a message log.
+	Synthesised *Synthesised `json:"synthesised,omitempty"`
+
 	Rows      []Row     `json:"-"` // what Protocols sums up, most bytes first
 	OddPorts  []OddPort `json:"-"` // most bytes first
 	Known     []string  `json:"-"` // the protocols that are known
 	NoBroker  bool      `json:"-"` // Config.Broker had no part in the capture
 	Opaque    uint64    `json:"-"` // messages' bytes of no known protocol
 	WithNames uint64    `json:"-"` // messages' bytes of known ones
+}
+
+// Synthesised describes the message log behind a replay.
+type Synthesised struct {
+	Messages uint64 `json:"messages"`
+	Clients  uint64 `json:"clients"`
 }
 
 // Exact tells whether every packet came out as it went in. Where an Error broke

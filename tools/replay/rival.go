@@ -14,8 +14,9 @@ import (
 //   - "zstd-3", "zstd-19": one zstd stream a direction, flushed at every frame.
 //     The levels are klauspost/compress's "default" and "best". Its "ultra" is nearer to
 //     the reference's 19: up to 27 % fewer bytes of the recorded captures, in minutes.
+//   - "compressing-bridge": see bridge. It is absent if most messages cannot be read.
 //
-// All but the first go at the same moments over the same kind of link, in thin datagrams
+// All but the first and the last go at the same moments over the same kind of link, in thin datagrams
 // too, and pay nothing for the digest and the acknowledgement that a frame has.
 type Rival struct {
 	Name           string `json:"name"`
@@ -77,6 +78,9 @@ func (r *Replay) compared() []Rival {
 			Name: v.name, Bytes: v.bytes, CarrierPackets: up.CarrierPackets + down.CarrierPackets,
 			BytesWire: up.BytesWire + down.BytesWire, BytesUp: up.BytesWire, BytesDown: down.BytesWire,
 		})
+	}
+	if v, ok := r.bridge.rival(); ok {
+		out = append(out, v)
 	}
 	return out
 }

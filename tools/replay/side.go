@@ -80,6 +80,7 @@ type flow struct {
 	dir         Direction
 	first, last int // its entries in the ledger, plus one; 0 if it has none
 	of          *conversation
+	bridged     *bridgeFlow // bridged is nil until the bridge model sees the flow.
 }
 
 // maxFlows is the default of Config.MaxFlows.

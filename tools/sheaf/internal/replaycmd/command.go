@@ -19,11 +19,13 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 )
 
-// These are the upper limits of the flags.
+// These are the limits of the flags.
 const (
 	maxWait     = time.Hour
 	maxOverhead = 1 << 16
 	maxLevel    = 22
+	minRate     = 0.001
+	maxRate     = 10000
 )
 
 // options holds the flags of "sheaf replay".
@@ -34,6 +36,7 @@ type options struct {
 	html, live             string
 	out                    string
 	events                 int
+	rate                   float64
 	window, quiet, ackWait time.Duration
 	pingWait               time.Duration
 	broker                 string
@@ -51,7 +54,7 @@ func New() *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "replay {FILE... | --live IFACE}",
-		Short: "Estimate the savings for a packet capture",
+		Short: "Estimate the savings for a packet capture or message log",
 		Long: `Run captures through two gateways in memory, verify that every packet is rebuilt byte
 for byte, and report how many bytes would have crossed the link. Replaying files
 needs no root privileges and opens no sockets.
@@ -59,6 +62,11 @@ needs no root privileges and opens no sockets.
 FILE is a pcap or pcapng capture, optionally compressed with gzip or zstd. Use - for
 standard input. Each file starts with empty compression state. A packet that was
 captured on several interfaces counts once.
+
+FILE can also be a message log: the output of "mosquitto_sub -F %j", the output of
+"mosquitto_sub -v" together with --rate, or JSON lines with the fields t (seconds),
+dev (client), topic, and b64 or hex (payload). Its packets are synthesised, as MQTT
+over one connection per client.
 
 "Without sheaf" counts the original IP packets. "With sheaf" counts the tunnel's IP
 packets, including transport headers, ACKs and keepalives, but not tunnel set-up.
@@ -79,7 +87,8 @@ from 0 to 100 ms, so it takes about eight times as long.
 its packets in proportion to their sizes.
 
 --compare adds the results for header compression alone (an optimistic model of
-ROHC) and for one zstd stream per direction, flushed with each frame.
+ROHC), for one zstd stream per direction, flushed with each frame, and for a model
+of an unencrypted broker bridge that batches and compresses messages.
 
 The exit code is 0 if every readable packet was rebuilt exactly, even in a damaged
 capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
@@ -89,6 +98,7 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
   sheaf replay --html report.html --price "4 EUR/GB" monday.pcap
   sheaf replay --live eth1 --html report.html
   tcpdump -i eth1 -w - tcp port 1884 | sheaf replay --protocol mqtt@1884 -
+  mosquitto_sub -t '#' -F %j -W 300 | sheaf replay --compare -
   sheaf replay --keylog /run/keys/broker monday.pcap
   sheaf replay --json *.pcap | jq '.bytes_in / .bytes_wire'`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -123,7 +133,8 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
-	f.BoolVar(&o.compare, "compare", false, "compare with header compression and zstd streams; takes longer")
+	f.Float64Var(&o.rate, "rate", 0, "replay a message log at `N` messages per second instead of its own times")
+	f.BoolVar(&o.compare, "compare", false, "compare with header compression, zstd streams and a compressing bridge; takes longer")
 	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
 	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests and devices")
 	f.DurationVar(&o.window, "window", 5*time.Millisecond, "maximum batching delay for a message; 0 disables batching")
@@ -154,6 +165,9 @@ func (o *options) config() (replay.Config, error) {
 	}
 	if o.events < 0 {
 		return cfg, fmt.Errorf("--events %d: expected 0 or more rows", o.events)
+	}
+	if o.rate != 0 && !(o.rate >= minRate && o.rate <= maxRate) {
+		return cfg, fmt.Errorf("--rate %v: expected %v to %v messages per second", o.rate, minRate, maxRate)
 	}
 	if o.broker != "" {
 		if cfg.Broker, err = replay.ParseEndpoint(o.broker); err != nil {

@@ -6,7 +6,6 @@ import (
 
 	"sheaf/engine/keylog"
 	"sheaf/netstack/boundedfile"
-	"sheaf/pcap"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -42,13 +41,12 @@ func (k keyLogs) clear() {
 	}
 }
 
-// store returns a store with the keys from the key logs. It also receives those in the capture.
-func (k keyLogs) store(in *pcap.Reader) *keylog.Store {
+// store returns a store with the keys from the key logs.
+func (k keyLogs) store() *keylog.Store {
 	s := keylog.NewStore(0)
 	for _, text := range k {
 		s.Add(text)
 	}
-	in.KeyLog(s.Add)
 	return s
 }
 

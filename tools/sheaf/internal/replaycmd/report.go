@@ -64,6 +64,9 @@ func writeVerdict(w io.Writer, p *replay.Report) {
 	default:
 		fmt.Fprintf(w, "  DIFFERENT: %s of %s were rebuilt incorrectly\n", display.Number(p.Mismatched), display.Number(replayed))
 	}
+	if s := p.Synthesised; s != nil {
+		fmt.Fprintf(w, "  the packets were synthesised from a log of %s, as MQTT from %s\n", display.Count(s.Messages, "message"), display.Count(s.Clients, "client"))
+	}
 	if p.Skipped > 0 {
 		fmt.Fprintf(w, "  %s skipped: %s\n", display.Number(p.Skipped), display.Reasons(p.SkipReasons))
 	}

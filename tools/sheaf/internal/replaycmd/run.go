@@ -152,7 +152,7 @@ func (r *runner) replay(name string) *replay.Report {
 // replayFile replays a file. The report is nil if nothing was replayed. A panic becomes an error
 // for this file, so that the remaining files are still processed.
 func (r *runner) replayFile(name string) (report *replay.Report, err error) {
-	var in *pcap.Reader
+	var in *input
 	defer func() {
 		if v := recover(); v != nil {
 			report, err = nil, panicError(in, v)
@@ -164,16 +164,19 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	}
 	defer file.Close()
 	noted := &errorRecorder{r: file}
-	if in, err = pcap.NewReader(noted); err != nil {
+	if in, err = newInput(noted, r.opts.rate); err != nil {
 		return nil, headerError(err, noted.err)
 	}
-	secrets := r.keyLogs.store(in)
+	secrets := r.keyLogs.store()
 	defer secrets.Close()
+	if in.capture != nil {
+		in.capture.KeyLog(secrets.Add)
+	}
 	cfg := r.cfg
 	cfg.Secrets = secrets
 	bar := newProgress(r.stderr, name, size)
 	defer bar.end()
-	cfg.Progress = func() { bar.at(in.InputOffset()) }
+	cfg.Progress = func() { bar.at(noted.offset) }
 	var out *rebuiltFile
 	if r.opts.out != "" {
 		if out, err = createRebuilt(r.opts.out, file); err != nil {
@@ -188,10 +191,10 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	}
 	_, _, err = replayed.Run(in)
 	report = replayed.Report(name, err)
-	report.Secrets = secretsOf(secrets)
+	report.Secrets, report.Synthesised = secretsOf(secrets), in.synthesised()
 	if noted.err != nil {
 		report.Damage = ""
-		return report, fmt.Errorf("reading stopped after packet %d: %w", in.Records(), noted.err)
+		return report, fmt.Errorf("reading stopped after packet %d: %w", in.records, noted.err)
 	}
 	if report.Error == "" && out != nil {
 		if err := out.close(); err != nil {
@@ -202,10 +205,10 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 }
 
 // panicError describes a recovered panic. in is nil if the file header had not been read yet.
-func panicError(in *pcap.Reader, recovered any) error {
+func panicError(in *input, recovered any) error {
 	at := "the file header"
 	if in != nil {
-		at = fmt.Sprintf("packet %d", in.Records())
+		at = fmt.Sprintf("packet %d", in.records)
 	}
 	return fmt.Errorf("internal error at %s: %s; please report it and include this capture", at, display.OneLine(fmt.Sprint(recovered)))
 }
@@ -238,7 +241,7 @@ func (r *runner) open(name string) (io.ReadCloser, int64, error) {
 	return f, -1, nil
 }
 
-const captureFile = "a pcap or pcapng capture, optionally compressed with gzip or zstd"
+const captureFile = "a pcap or pcapng capture, a log with one JSON message per line, or the output of mosquitto_sub -v with --rate"
 
 // headerError explains why a capture's header could not be read.
 func headerError(err, reading error) error {
@@ -256,13 +259,15 @@ func headerError(err, reading error) error {
 
 // An errorRecorder records I/O errors, so that they are not mistaken for a damaged capture.
 type errorRecorder struct {
-	r   io.Reader
-	err error
+	r      io.Reader
+	err    error
+	offset int64 // offset counts the bytes read.
 }
 
 // Read implements io.Reader.
 func (n *errorRecorder) Read(p []byte) (int, error) {
 	c, err := n.r.Read(p)
+	n.offset += int64(c)
 	if err != nil && !errors.Is(err, io.EOF) {
 		n.err = err
 	}

@@ -133,7 +133,7 @@ func TestJSON(t *testing.T) {
 	if event["messages"] != 408.0 || event["messages_down"] != 408.0 {
 		t.Errorf("event %v", event)
 	}
-	if len(o["compare"].([]any)) != 4 {
+	if len(o["compare"].([]any)) != 5 {
 		t.Errorf("compare is %v", o["compare"])
 	}
 	if e, ok := objects[1]["error"].(string); !ok || !strings.Contains(e, "no such file") {

@@ -1,0 +1,186 @@
+package msglog
+
+import (
+	"bytes"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/eclipse/paho.mqtt.golang/packets"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/pcap"
+)
+
+const (
+	brokerPort = 1883
+	writeTime  = 60 * time.Microsecond  // writeTime is the mean time between a client's writes in a burst.
+	readTime   = 100 * time.Microsecond // readTime is the mean time until the broker reads and responds.
+	delayedAck = 40 * time.Millisecond  // delayedAck is when a client acknowledges a response.
+)
+
+// A Synthesiser turns messages into the packets of MQTT clients and their broker. The same
+// messages always give the same packets.
+type Synthesiser struct {
+	read    func() (Message, error)
+	err     error // err is returned after the last packet.
+	random  *rand.Rand
+	now     time.Time
+	conns   map[string]*conn
+	timers  []timer // timers is sorted by time, and has at most two entries per connection.
+	ready   []pcap.Packet
+	packets int
+}
+
+// A conn is a client's connection to the broker.
+type conn struct {
+	client, broker host
+	packetID       uint16
+	writableAt     time.Time
+}
+
+// A host is an endpoint with the data that its application has yet to send.
+type host struct {
+	endpoint
+	unsent    bytes.Buffer
+	scheduled bool
+}
+
+// A timer makes a host of a connection respond to what it has received.
+type timer struct {
+	at   time.Time
+	conn *conn
+	host *host
+}
+
+// NewSynthesiser returns a Synthesiser that calls read, usually [Reader.Next], until it fails.
+func NewSynthesiser(read func() (Message, error)) *Synthesiser {
+	return &Synthesiser{read: read, random: rand.New(rand.NewPCG(1, 1)), conns: make(map[string]*conn)}
+}
+
+// Next returns the next packet. After the last one it returns the error that ended the messages.
+func (s *Synthesiser) Next() (pcap.Packet, error) {
+	for len(s.ready) == 0 {
+		if s.err != nil {
+			return pcap.Packet{}, s.err
+		}
+		var m Message
+		if m, s.err = s.read(); s.err == nil {
+			s.publish(m)
+		} else {
+			s.advance(s.now.Add(2 * delayedAck))
+		}
+	}
+	p := s.ready[0]
+	s.ready = s.ready[1:]
+	return p, nil
+}
+
+// Connect connects a client unless it is connected already. Without this call, a client
+// connects just before its first message.
+func (s *Synthesiser) Connect(at time.Time, client string) {
+	if s.conns[client] != nil {
+		return
+	}
+	s.advance(at)
+	n, c := len(s.conns), new(conn)
+	s.conns[client] = c
+	addr := [4]byte{10, byte(100 + n/250/256), byte(n / 250), byte(2 + n%250)}
+	c.client.endpoint = s.newEndpoint(addr, uint16(32768+s.random.IntN(28232)), &c.broker)
+	c.broker.endpoint = s.newEndpoint([4]byte{10, 2, 0, 10}, brokerPort, &c.client)
+	s.emit(&c.client.endpoint, header.TCPFlagSyn, nil)
+	s.emit(&c.broker.endpoint, header.TCPFlagSyn|header.TCPFlagAck, nil)
+	s.emit(&c.client.endpoint, header.TCPFlagAck, nil)
+	c.client.write(&packets.ConnectPacket{
+		FixedHeader:  packets.FixedHeader{MessageType: packets.Connect},
+		ProtocolName: "MQTT", ProtocolVersion: 4, CleanSession: true, ClientIdentifier: client,
+	})
+	s.flush(c, &c.client)
+	c.broker.write(packets.NewControlPacket(packets.Connack))
+	s.flush(c, &c.broker)
+}
+
+func (s *Synthesiser) newEndpoint(addr [4]byte, port uint16, peer *host) endpoint {
+	return endpoint{
+		peer: &peer.endpoint, addr: tcpip.AddrFrom4(addr), port: port,
+		id: uint16(s.random.Uint32()), seq: s.random.Uint32(), tsOffset: s.random.Uint32(),
+	}
+}
+
+func (s *Synthesiser) publish(m Message) {
+	s.Connect(m.Time, m.Client)
+	c := s.conns[m.Client]
+	s.advance(m.Time.Add(s.jitter(2 * readTime))) // Rounded times would be too easy to predict.
+	s.advance(c.writableAt)
+	c.writableAt = s.now.Add(s.jitter(writeTime))
+	if m.QoS > 0 {
+		c.packetID = c.packetID%math.MaxUint16 + 1
+		c.broker.write(&packets.PubackPacket{FixedHeader: packets.FixedHeader{MessageType: packets.Puback}, MessageID: c.packetID})
+	}
+	c.client.write(&packets.PublishPacket{
+		FixedHeader: packets.FixedHeader{MessageType: packets.Publish, Qos: min(m.QoS, 1)},
+		TopicName:   m.Topic, MessageID: c.packetID, Payload: m.Payload,
+	})
+	s.flush(c, &c.client)
+}
+
+func (h *host) write(p packets.ControlPacket) {
+	_ = p.Write(&h.unsent) // Writing to a buffer cannot fail.
+}
+
+// flush sends a host's data, or else the ACK that it owes.
+func (s *Synthesiser) flush(c *conn, from *host) {
+	if from.unsent.Len() == 0 {
+		if from.unacked > 0 {
+			s.emit(&from.endpoint, header.TCPFlagAck, nil)
+		}
+		return
+	}
+	for from.unsent.Len() > mss {
+		s.emit(&from.endpoint, header.TCPFlagAck, from.unsent.Next(mss))
+		if from.peer.unacked >= 2*mss { // RFC 9293 section 3.8.6.3
+			s.emit(from.peer, header.TCPFlagAck, nil)
+		}
+	}
+	s.emit(&from.endpoint, header.TCPFlagAck|header.TCPFlagPsh, from.unsent.Bytes())
+	from.unsent = bytes.Buffer{} // An idle connection must not keep a large buffer.
+	if from == &c.client {
+		s.schedule(timer{s.now.Add(s.jitter(readTime)), c, &c.broker})
+	} else {
+		s.schedule(timer{s.now.Add(delayedAck), c, &c.client})
+	}
+}
+
+// schedule starts a timer unless its host already has one.
+func (s *Synthesiser) schedule(t timer) {
+	if !t.host.scheduled {
+		t.host.scheduled = true
+		i, _ := slices.BinarySearchFunc(s.timers, t, func(a, b timer) int { return a.at.Compare(b.at) })
+		s.timers = slices.Insert(s.timers, i, t)
+	}
+}
+
+// advance moves the clock forward and runs the timers that expire.
+func (s *Synthesiser) advance(to time.Time) {
+	for len(s.timers) > 0 && !s.timers[0].at.After(to) {
+		t := s.timers[0]
+		s.now, s.timers, t.host.scheduled = t.at, s.timers[1:], false
+		s.flush(t.conn, t.host)
+	}
+	if to.After(s.now) {
+		s.now = to
+	}
+}
+
+func (s *Synthesiser) emit(from *endpoint, flags header.TCPFlags, payload []byte) {
+	data := from.segment(s.now, flags, payload)
+	s.packets++
+	s.ready = append(s.ready, pcap.Packet{Number: s.packets, Time: s.now, Data: data, WireLen: int64(len(data))})
+}
+
+// jitter returns a random duration within 50 % of mean.
+func (s *Synthesiser) jitter(mean time.Duration) time.Duration {
+	return mean/2 + time.Duration(s.random.Int64N(int64(mean)))
+}

@@ -1,0 +1,38 @@
+package replaycmd
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+func TestMessageLogs(t *testing.T) {
+	const feed = `{"t":0,"dev":"a","topic":"x/y","b64":"MQ=="}` + "\n" + `{"t":3,"dev":"b","topic":"x/y","b64":"Mg=="}` + "\n"
+	encoder, err := zstd.NewWriter(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, log, flags string
+		code             int
+		want             string
+	}{
+		{"feed", feed, "", 0, "packets were synthesised from a log of 2 messages, as MQTT from 2 clients"},
+		{"compressed", string(encoder.EncodeAll([]byte(feed), nil)), "--json", 0, `"synthesised":{"messages":2,"clients":2}`},
+		{"mosquitto", "\ufeff" + `{"tst":1,"topic":"x/y","payload":"1"}`, "--compare", 0, "compressing bridge"},
+		{"verbose", "x/y 1\nx/y 2\n", "--rate 0.001", 0, "in 1000.0 s"},
+		{"highest rate", "x/y 1\n", "--rate 10000", 0, "x/y"},
+		{"capture with a rate", string(classic(101, datagram("one"))), "--rate 1", 0, "all 1 came out identical"},
+		{"no rate", "x/y 1\n", "", 2, "mosquitto_sub -v with --rate"},
+		{"low rate", feed, "--rate 0.0009", 2, "expected 0.001 to 10000 messages per second"},
+		{"high rate", feed, "--rate 10001", 2, "--rate 10001"},
+		{"NaN", feed, "--rate NaN", 2, "--rate NaN"},
+		{"bad line", feed + "{\n", "", 2, "line 3: expected one JSON object per line"},
+	} {
+		got := sheaf(t, strings.NewReader(c.log), strings.Fields("replay - "+c.flags)...)
+		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) {
+			t.Errorf("%s: got %+v, want exit code %d and %q", c.name, got, c.code, c.want)
+		}
+	}
+}
