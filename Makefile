@@ -3,6 +3,7 @@
 GO        ?= go
 FUZZTIME  ?= 30s
 CAPTURES  ?= ../shared/captures
+FEEDS     ?= ../shared/feeds
 PACKAGES  := ./...
 BEFORE    ?= HEAD
 SOAK      ?= 20m
@@ -96,8 +97,8 @@ fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executi
 	@FUZZTIME=2100000x GO=$(GO) ./tools/fuzz.sh ' Fuzz(ParseFrame|ICMP|Splittable)$$'
 	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
 
-bench: ## Measure compression and speed on recorded captures
-	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES))
+bench: ## Measure compression and speed on recorded captures, and on the message logs in FEEDS
+	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES)) -feeds=$(realpath $(FEEDS))
 
 frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
@@ -136,7 +137,7 @@ page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
 
 bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE selects (root, 2 hours)
 	@mkdir -p bin
-	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json $(LIVE)
+	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json -feeds=$(realpath $(FEEDS)) $(LIVE)
 
 .PHONY: bench-links
 LINKS ?= -links.page ../docs/benchmarks.md

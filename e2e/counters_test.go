@@ -2,11 +2,9 @@ package e2e
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -152,15 +150,7 @@ func (r *recording) predicted(t *testing.T, config string) float64 {
 				_ = out.Write(p.Time, p.Data)
 			}
 		}
-		cmd := exec.Command(sheaf(t), "replay", "--json", "--rtt", "1ms", "-c", config, "-")
-		cmd.Stdin = &part
-		var report struct {
-			Bytes float64 `json:"bytes_wire"`
-		}
-		if text, err := cmd.Output(); err != nil || json.Unmarshal(text, &report) != nil {
-			t.Fatalf("replay: %v: %s", err, text)
-		}
-		return report.Bytes
+		return replayedBytes(t, config, part.Bytes())
 	}
 	return until(time.Now()) - until(r.connected)
 }

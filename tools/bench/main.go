@@ -6,6 +6,7 @@
 //
 // How it flows:
 //
+//	feeds   message log -> replay.Replay      -> link bytes for a message by window, beside a bridge's
 //	sizes   capture -> replay.Replay          -> bytes on the wire for a message, beside zstd's,
 //	                                             and without the parsers
 //	speed   trace   -> schedule -> pass       -> time and allocations for a packet, beside zstd's
@@ -90,6 +91,7 @@ const defaultRecorded = "testdata/recorded"
 // options are the arguments.
 type options struct {
 	captures   string // directory of captures of real brokers; empty for none
+	feeds      string // directory of message logs; empty for none
 	recorded   string // directory of the repository's recorded captures
 	page       string // file to write the table of sizes to; empty for none
 	short      bool
@@ -102,7 +104,7 @@ type options struct {
 }
 
 // sections are what can be measured, in order.
-var sections = []string{"sizes", "speed", "sealing", "guests", "flows"}
+var sections = []string{"feeds", "sizes", "speed", "sealing", "guests", "flows"}
 
 func run(args []string, stdout, stderr io.Writer) error {
 	o, err := parse(args, stderr)
@@ -146,6 +148,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	}
 	only := ""
 	captures := flags.String("captures", "", "measure captures of real brokers in `DIR` too (default "+defaultCaptures+" where that exists)")
+	flags.StringVar(&o.feeds, "feeds", "", "measure the message logs `DIR`/*.jsonl* too")
 	flags.StringVar(&o.recorded, "recorded", defaultRecorded, "`DIR` of the recorded captures")
 	flags.StringVar(&o.page, "page", "", "update the table of sizes in `FILE`, such as docs/benchmarks.md")
 	flags.StringVar(&o.page, "readme", "", "deprecated name of -page")
@@ -188,6 +191,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 // A Result is all that was measured.
 type Result struct {
 	Captures string    `json:"captures"` // of real brokers: where from
+	Feeds    []Feed    `json:"feeds,omitempty"`
 	Sizes    []Size    `json:"sizes,omitempty"`
 	Real     []Size    `json:"real_sizes,omitempty"` // of real brokers' captures
 	Speed    []Speed   `json:"speed,omitempty"`      // the first has targets
@@ -202,6 +206,12 @@ func measure(o options, w io.Writer) (*Result, error) {
 	fmt.Fprintf(w, "machine: %s/%s, %s, %d processors, times are of one of them\n",
 		runtime.GOOS, runtime.GOARCH, runtime.Version(), runtime.NumCPU())
 	var err error
+	if slices.Contains(o.only, "feeds") && o.feeds != "" {
+		if r.Feeds, err = measureFeeds(o.feeds); err != nil {
+			return nil, err
+		}
+		feedTable(r.Feeds).write(w)
+	}
 	if slices.Contains(o.only, "sizes") {
 		if r.Sizes, err = measureSizes(recorded(o.recorded)); err != nil {
 			return nil, err
@@ -278,7 +288,8 @@ func writeHeap(name string) error {
 // conclude prints which targets were missed. With check, those of size,
 // allocations and memory are an error; times depend on the machine.
 func conclude(r *Result, check bool, w io.Writer) error {
-	var hard, soft []string
+	var soft []string
+	hard := missedFeeds(r.Feeds)
 	for _, s := range r.Real {
 		if s.Must > 0 && s.Sheaf > s.Must {
 			hard = append(hard, fmt.Sprintf("size of %s: %.2f B, must %.4g B", s.Name, s.Sheaf, s.Must))
