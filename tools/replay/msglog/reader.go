@@ -153,9 +153,9 @@ func parseVerbose(line []byte) (Message, error) {
 	if isObject(line) {
 		return Message{}, errors.New("found JSON, but the first line was a topic and a payload")
 	}
-	topic, payload, ok := strings.Cut(string(line), " ")
-	if !ok || topic == "" || !utf8.ValidString(topic) || strings.ContainsFunc(topic, unicode.IsControl) {
-		return Message{}, fmt.Errorf("expected a topic, a space and a payload; for binary or multi-line payloads, %s", recordHex)
+	topic, payload, ok := strings.Cut(strings.TrimRight(string(line), "\r"), " ")
+	if !ok || topic == "" || strings.Contains(payload, "\r") || !utf8.ValidString(topic) || strings.ContainsFunc(topic, unicode.IsControl) {
+		return Message{}, fmt.Errorf("expected a topic, a space, a payload and a line feed; for binary or multi-line payloads, %s", recordHex)
 	}
 	if payload == "(null)" { // This is how mosquitto_sub prints an empty payload.
 		payload = ""

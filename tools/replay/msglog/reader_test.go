@@ -57,6 +57,7 @@ var logs = []struct {
 	{"base64", `{"t":1,"topic":"a","b64":"!!"}`, 0, "line 1: bad payload: illegal base64"},
 	{"cut at NUL", `{"tst":1,"topic":"a","payloadlen":3,"payload":"x"}`, 0, `line 1: bad payload: it has 1 bytes, but "payloadlen" is 3`},
 	{"multi-line", "a {\n  \"b\": 1\n}", 1, "line 2: expected a topic"},
+	{"carriage returns", "a 1\rb 2\r", 1, "line 1: expected a topic"},
 	{"title", "my log\n" + feedLine, 1, "line 2: found JSON"},
 }
 
