@@ -31,10 +31,11 @@ type Times struct {
 }
 
 // times returns the profile's defaults. Both profiles start with the same keepalive, because a
-// longer one would lose the mapping of a NAT that times out after 30 s.
+// longer one would lose the mapping of a NAT that times out after 30 s. They also share AckWait:
+// a PUBACK, a host's delayed ACK and that ACK's wait must fit in TCP's minimum timeout of 200 ms.
 func (p Profile) times() Times {
 	if p == ProfileMetered {
-		return Times{Window: 20 * time.Millisecond, AckWait: 110 * time.Millisecond, PingWait: time.Second, Keepalive: tunnel.DefaultKeepAlive}
+		return Times{Window: 20 * time.Millisecond, AckWait: 100 * time.Millisecond, PingWait: time.Second, Keepalive: tunnel.DefaultKeepAlive}
 	}
 	lane := aggregate.Defaults()
 	return Times{Window: lane.Window, AckWait: lane.AckWait, PingWait: lane.PingWait, Keepalive: tunnel.DefaultKeepAlive}
