@@ -20,6 +20,7 @@ type Config struct {
 	// 10 % less with 10 and 16 % less with 20; segments wait 3.0 ms in the mean with
 	// 2 ms, 3.7 with the default, 4.4 and 5.9. These and the numbers below are
 	// without the encrypted and the bulk capture, in which little is alike.
+	// More than 25 ms of it is used only while further bursts of messages are expected.
 	Window time.Duration
 	// Quiet ends the wait of a burst in which nothing came for so long.
 	// Default 1 ms. Without it all copies of a burst go one by one, in 3.6 times the

@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
 	"sheaf/engine/aggregate/codec"
@@ -149,6 +150,10 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	return f
 }
 
+// minFullSegment is the default MSS less the most TCP options (RFC 9293 section 3.7.1). A segment
+// of this size without PSH is part of a longer write.
+const minFullSegment = 536 - 40
+
 // await tells the schedule of the newest segment of a flow.
 func (m *Merger) await(now time.Duration, f *flow) {
 	g, wait := &m.pending.list[f.group.index()], &m.pending.groups[f.group.index()].wait
@@ -166,7 +171,11 @@ func (m *Merger) await(now time.Duration, f *flow) {
 		wait.expected = m.encoder.Expected(g)
 	}
 	m.schedule.add(now, p, wait)
-	if p.class == parsers.ClassData && t.payload {
+	switch {
+	case p.class != parsers.ClassData || !t.payload:
+	case t.tcp && !header.TCPFlags(g.Flags).Contains(header.TCPFlagPsh) && len(m.seg.Payload()) >= minFullSegment:
+		m.schedule.expectRest()
+	default:
 		m.schedule.foresee(&f.habits, m.kind(&m.spans[0]))
 	}
 }
@@ -227,6 +236,14 @@ func (m *Merger) Pending() int { return m.schedule.packets }
 // Deadline returns when the next Flush is due, and for what reason. It reports
 // false while nothing waits.
 func (m *Merger) Deadline() (at time.Duration, why Reason, ok bool) { return m.schedule.deadline() }
+
+// Batching reports whether the pending packets are being held for further bursts of messages,
+// which happens only with a Window above 25 ms.
+func (m *Merger) Batching() bool { return m.schedule.batch.due.set }
+
+// OnlyResponses reports whether all pending packets are acknowledgements or ping responses
+// whose frame will need no acknowledgement of its own.
+func (m *Merger) OnlyResponses() bool { return !m.schedule.asks }
 
 // Flush appends a frame with all that waits to dst, and returns dst as it was
 // where nothing does. The frame can be expanded once, in its order, by the

@@ -105,7 +105,7 @@ func TestTimesAreThoseOfTheConfig(t *testing.T) {
 		wait time.Duration
 		why  Reason
 	}{
-		{Config{Window: 70 * ms}, [][]byte{data(1, "a").Packet()}, 70 * ms, FlushWindow},
+		{Config{Window: 20 * ms}, [][]byte{data(1, "a").Packet()}, 20 * ms, FlushWindow},
 		{Config{Window: -1}, [][]byte{data(1, "a").Packet()}, 0, FlushWindow},
 		{Config{Quiet: 3 * ms}, [][]byte{data(1, "a").Packet(), data(2, "a").Packet()}, 3 * ms, FlushQuiet},
 		{Config{Quiet: -1}, [][]byte{data(1, "a").Packet(), data(2, "a").Packet()}, 0, FlushQuiet},

@@ -114,6 +114,9 @@ func (s *schedule) message(now time.Duration, t traits, f *pace) patience {
 		return s.keepalive(now, t, f)
 	}
 	f.payloadAt, f.slack = now, 0
+	if t.message == parsers.ClassData && !t.old {
+		s.batch.add(now)
+	}
 	if t.message != parsers.ClassAck {
 		return patience{class: t.message, asks: true}
 	}
@@ -122,7 +125,8 @@ func (s *schedule) message(now time.Duration, t traits, f *pace) patience {
 	f.messageAt = now
 	p := s.acknowledgement(now, often, f)
 	p.limit = min(p.limit, s.ackWait/2) // its own acknowledgement waits too, within one timeout
-	p.asks = p.class == parsers.ClassData
+	// A request would cut the peer's next batch short, since the answer takes a frame.
+	p.asks = p.class == parsers.ClassData && !s.batch.enabled()
 	return p
 }
 

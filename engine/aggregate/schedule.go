@@ -45,6 +45,9 @@ import (
 //   - For answers to keepalives, which have their company already, as soon as there are
 //     as many as the peer's last frame called for; else at their limit.
 //
+// These rules use a window of at most burstWindow. With a longer one, a frame can become a
+// batch (batch.go), which ends early only if it is full or for urgent segments and keepalives.
+//
 // All of these are limits, not delays. On a fan-out that is known the frame waits
 // for the spread of the copies: 2.3 ms at the median with 100 subscribers of
 // mosquitto, 18 ms with 500, which is several frames.
@@ -77,6 +80,7 @@ type schedule struct {
 	asked      bool          // the last frame held a segment that asks
 	messages   company
 	keepalives company
+	batch      batcher
 }
 
 // newSchedule returns that of a Config with its defaults. Until it has seen otherwise it
@@ -84,10 +88,11 @@ type schedule struct {
 func newSchedule(c Config) schedule {
 	return schedule{
 		times: times{
-			window: c.Window, quiet: c.Quiet, ackWait: c.AckWait, pingWait: c.PingWait,
+			window: min(c.Window, burstWindow), quiet: c.Quiet, ackWait: c.AckWait, pingWait: c.PingWait,
 			urgentInterval: c.UrgentInterval, metered: c.Metered,
 		},
 		keepalives: company{mean: 2 * c.PingWait},
+		batch:      newBatcher(c.Window),
 	}
 }
 
@@ -152,7 +157,7 @@ type groupWait struct {
 
 func (g *groupWait) known() bool      { return g.expected >= leastSet }
 func (g *groupWait) isComplete() bool { return g.known() && g.members >= g.expected }
-func (g *groupWait) isHalf() bool     { return g.known() && g.members >= g.expected/2 }
+func (g *groupWait) isHalf() bool     { return g.known() && 2*g.members >= g.expected }
 
 // Where other values were measured, it was on the captures of testdata but for the
 // encrypted and the bulk one, with the carrier's 45 bytes a frame; they tell what a
@@ -226,6 +231,9 @@ func (s *schedule) foresee(h *habits, kind uint16) {
 	}
 }
 
+// expectRest records that the segment last added will be followed by the rest of its message.
+func (s *schedule) expectRest() { s.alone = deadline{} }
+
 // gather notes that g, whose segments have payload, has one more that is data.
 func (s *schedule) gather(g *groupWait) {
 	switch {
@@ -258,6 +266,7 @@ func (s *schedule) deadline() (at time.Duration, why Reason, ok bool) {
 		return 0, 0, false
 	case s.full:
 		return s.last, FlushFull, true
+	case s.batch.due.set: // A complete group does not end a batch.
 	case s.gathering > 0 && s.complete == s.gathering, s.gathering == 0 && s.allAcked,
 		!s.data && s.pongs > 0 && s.pongs >= s.called:
 		return s.last, FlushComplete, true
@@ -271,7 +280,9 @@ func (s *schedule) deadline() (at time.Duration, why Reason, ok bool) {
 	if s.urgent {
 		by(max(s.urgentAt, s.nextUrgent), FlushUrgent)
 	}
-	if s.data && s.firstData+s.window < at {
+	if s.batch.due.set {
+		by(s.batch.due.at, FlushWindow)
+	} else if s.data && s.firstData+s.window < at {
 		by(s.firstData+s.window, FlushWindow)
 		if s.alone.set && s.gathering == 0 {
 			by(s.alone.at, FlushAlone)
@@ -286,7 +297,7 @@ func (s *schedule) deadline() (at time.Duration, why Reason, ok bool) {
 	if s.pings.set {
 		by(s.pings.at, FlushPing)
 	}
-	if s.acks.set {
+	if s.acks.set && !s.batch.due.set {
 		by(s.acks.at, FlushAck)
 		if s.halfAcked && s.gathering == 0 {
 			by(s.last+halfQuiet*s.quiet, FlushQuiet)
@@ -314,6 +325,7 @@ func (s *schedule) flushed(now time.Duration) {
 		s.spread(now)
 	}
 	s.arrivals = arrivals{}
+	s.batch.flushed()
 }
 
 // spread works out when the next frame may go for urgency, after one at now. The

@@ -147,7 +147,7 @@ func TestSmallSetIsNotWaitedFor(t *testing.T) {
 }
 
 func TestHalfOfAKnownSetWaitsTwiceQuiet(t *testing.T) {
-	for _, tt := range []struct{ expected, half int }{{4, 2}, {7, 3}, {10, 5}, {101, 50}} {
+	for _, tt := range []struct{ expected, half int }{{3, 2}, {4, 2}, {7, 4}, {10, 5}, {101, 51}} {
 		s := defaults(t)
 		message := set(tt.expected)
 		for n := 1; n < tt.half; n++ {

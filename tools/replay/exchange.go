@@ -35,7 +35,21 @@ type captured struct {
 	packet []byte // borrowed, or where it is held owned
 }
 
-func (x *exchange) holds(d Direction) bool { return x.packets <= maxExchange && x.asking[1-d] }
+// holds reports whether a flow's packets must wait for the other direction. Responses to a batch
+// wait in their Merger instead (see deadline), so that they do not block its further messages.
+func (r *Replay) holds(f *flow) bool {
+	x := &f.of.exchange
+	return x.packets <= maxExchange && x.asking[1-f.dir] && !r.ends[1-f.dir].Merger.Batching()
+}
+
+// deadline returns when a direction's frame is due. Hosts cannot acknowledge a batch before it
+// has crossed, so their responses are not due until then.
+func (r *Replay) deadline(d Direction) (at time.Duration, why aggregate.Reason, ok bool) {
+	m := &r.ends[d].Merger
+	at, why, ok = m.Deadline()
+	early := why != aggregate.FlushFull && m.OnlyResponses() && r.ends[1-d].Merger.Batching()
+	return at, why, ok && !early
+}
 
 // hold reports whether it keeps a packet for later.
 func (r *Replay) hold(at time.Duration, c captured) bool {
@@ -45,7 +59,7 @@ func (r *Replay) hold(at time.Duration, c captured) bool {
 	}
 	x.last = at
 	x.packets++
-	if len(x.held) == 0 && !x.holds(c.flow.dir) {
+	if len(x.held) == 0 && !r.holds(c.flow) {
 		return false
 	}
 	c.packet = bytes.Clone(c.packet)
@@ -76,6 +90,9 @@ func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
 	for i, e := range r.ways[d].ledger.entries {
 		x := &e.flow.of.exchange
 		waited := r.now - x.since[d]
+		if !r.ends[d].Merger.Asks() {
+			waited = min(waited, r.now-r.ways[1-d].batchEnd)
+		}
 		lone = i == 0 && !x.asking[d] && waited < minTimeout
 		copies += x.senders[1-d].answered(waited)
 		if x.asking[d] && e.flow.key.Proto == ip.TCP {
@@ -92,7 +109,7 @@ func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
 func (r *Replay) release() (err error) {
 	for len(r.ready) > 0 && err == nil {
 		x := r.ready[0]
-		if len(x.held) == 0 || x.holds(x.held[0].flow.dir) {
+		if len(x.held) == 0 || r.holds(x.held[0].flow) {
 			r.ready = r.ready[1:]
 			continue
 		}

@@ -122,9 +122,10 @@ type Replay struct {
 
 // A way is one direction of a Replay.
 type way struct {
-	Counts // without Carried, which the link has
-	frame  []byte
-	ledger ledger
+	Counts   // without Carried, which the link has
+	frame    []byte
+	ledger   ledger
+	batchEnd time.Duration // batchEnd is when the latest batch was sent.
 }
 
 // New returns a Replay at the start of a lane's life. The gateways agree on a
@@ -281,7 +282,7 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 		}
 		next, dir, why := at, -1, aggregate.FlushEnd
 		for d := range r.ends {
-			due, reason, ok := r.ends[d].Merger.Deadline()
+			due, reason, ok := r.deadline(Direction(d))
 			if report := r.link.dueAt(Direction(d)); report != never && (!ok || report < due) {
 				due, reason, ok = report, aggregate.FlushAck, true
 			}
@@ -305,6 +306,9 @@ func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 	w := &r.ways[dir]
 	start := time.Now()
 	m := &r.ends[dir].Merger
+	if m.Batching() {
+		w.batchEnd = r.now
+	}
 	if m.Pending() > 0 {
 		w.frame = m.Flush(w.frame[:0], r.now, why)
 	} else {
