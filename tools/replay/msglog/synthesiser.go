@@ -1,13 +1,11 @@
 package msglog
 
 import (
-	"bytes"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
 
-	"github.com/eclipse/paho.mqtt.golang/packets"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
@@ -44,7 +42,7 @@ type conn struct {
 // A host is an endpoint with the data that its application has yet to send.
 type host struct {
 	endpoint
-	unsent    bytes.Buffer
+	unsent    []byte
 	scheduled bool
 }
 
@@ -93,12 +91,9 @@ func (s *Synthesiser) Connect(at time.Time, client string) {
 	s.emit(&c.client.endpoint, header.TCPFlagSyn, nil)
 	s.emit(&c.broker.endpoint, header.TCPFlagSyn|header.TCPFlagAck, nil)
 	s.emit(&c.client.endpoint, header.TCPFlagAck, nil)
-	c.client.write(&packets.ConnectPacket{
-		FixedHeader:  packets.FixedHeader{MessageType: packets.Connect},
-		ProtocolName: "MQTT", ProtocolVersion: 4, CleanSession: true, ClientIdentifier: client,
-	})
+	c.client.unsent = appendConnect(nil, client)
 	s.flush(c, &c.client)
-	c.broker.write(packets.NewControlPacket(packets.Connack))
+	c.broker.unsent = appendConnack(nil)
 	s.flush(c, &c.broker)
 }
 
@@ -117,35 +112,28 @@ func (s *Synthesiser) publish(m Message) {
 	c.writableAt = s.now.Add(s.jitter(writeTime))
 	if m.QoS > 0 {
 		c.packetID = c.packetID%math.MaxUint16 + 1
-		c.broker.write(&packets.PubackPacket{FixedHeader: packets.FixedHeader{MessageType: packets.Puback}, MessageID: c.packetID})
+		c.broker.unsent = appendPuback(c.broker.unsent, c.packetID)
 	}
-	c.client.write(&packets.PublishPacket{
-		FixedHeader: packets.FixedHeader{MessageType: packets.Publish, Qos: min(m.QoS, 1)},
-		TopicName:   m.Topic, MessageID: c.packetID, Payload: m.Payload,
-	})
+	c.client.unsent = appendPublish(nil, m, c.packetID)
 	s.flush(c, &c.client)
-}
-
-func (h *host) write(p packets.ControlPacket) {
-	_ = p.Write(&h.unsent) // Writing to a buffer cannot fail.
 }
 
 // flush sends a host's data, or else the ACK that it owes.
 func (s *Synthesiser) flush(c *conn, from *host) {
-	if from.unsent.Len() == 0 {
+	if len(from.unsent) == 0 {
 		if from.unacked > 0 {
 			s.emit(&from.endpoint, header.TCPFlagAck, nil)
 		}
 		return
 	}
-	for from.unsent.Len() > mss {
-		s.emit(&from.endpoint, header.TCPFlagAck, from.unsent.Next(mss))
+	for ; len(from.unsent) > mss; from.unsent = from.unsent[mss:] {
+		s.emit(&from.endpoint, header.TCPFlagAck, from.unsent[:mss])
 		if from.peer.unacked >= 2*mss { // RFC 9293 section 3.8.6.3
 			s.emit(from.peer, header.TCPFlagAck, nil)
 		}
 	}
-	s.emit(&from.endpoint, header.TCPFlagAck|header.TCPFlagPsh, from.unsent.Bytes())
-	from.unsent = bytes.Buffer{} // An idle connection must not keep a large buffer.
+	s.emit(&from.endpoint, header.TCPFlagAck|header.TCPFlagPsh, from.unsent)
+	from.unsent = nil // An idle connection must not keep a large buffer.
 	if from == &c.client {
 		s.schedule(timer{s.now.Add(s.jitter(readTime)), c, &c.broker})
 	} else {
