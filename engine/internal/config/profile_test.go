@@ -10,7 +10,7 @@ import (
 
 func TestProfile(t *testing.T) {
 	usual, metered := ProfileDefault.times(), ProfileMetered.times()
-	if metered.Window <= usual.Window || metered.AckWait <= usual.AckWait || metered.PingWait != time.Second {
+	if metered.Window <= usual.Window || metered.AckWait != usual.AckWait || metered.PingWait != time.Second {
 		t.Errorf("metered: %v; default: %v", metered, usual)
 	}
 	page, _ := os.ReadFile("../../../docs/slow-links.md")
