@@ -21,6 +21,7 @@ LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
 CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|ManPagesAndCompletions)$$
+VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
 
 # The race detector runs on everything below these folders except the codec, which has no goroutines.
@@ -28,7 +29,7 @@ CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: packages packagers test-packages test-packages-core test-packages-rest
-.PHONY: compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
+.PHONY: test-cross compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
 
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
@@ -66,7 +67,11 @@ check: lab-core packagers ## Run what CI runs: test, race, compat and the core e
 	@tools/steps.sh '$(CHECK_LIVE)' 'test race'
 
 check-all: lab packagers ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest test-cross'
+
+test-cross: packagers ## Check the codec's golden vectors on arm64 and mipsle under qemu-user (root)
+	GOARCH=arm64 $(GO) test -exec qemu-aarch64 $(VECTORS)
+	GOARCH=mipsle GOMIPS=softfloat $(GO) test -exec qemu-mipsel $(VECTORS)
 
 compat: ## Check compatibility with the released commits (needs the git history)
 	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m

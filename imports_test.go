@@ -65,6 +65,7 @@ var layers = map[string]string{
 	"engine/aggregate/codec":           "engine/aggregate/internal/ engine/aggregate/model engine/wire parsers parsers/ip",
 	"engine/aggregate/codec/codectest": "engine/wire parsers pcap pcap/pcaptest",
 	"engine/aggregate/forge":           "engine/aggregate/ engine/wire parsers",
+	"engine/aggregate/internal/mix":    "engine/aggregate/model",
 	"engine/aggregate/internal/dedup":  "engine/aggregate/model",
 	"engine/aggregate/model":           "std",
 	"engine/aggregate/seal":            "parsers parsers/ip parsers/tls",

@@ -36,6 +36,9 @@ func expandScript(t tester, s forge.Script) (taken int, err error) {
 	if cfg.Limits.Flows%2 == 1 {
 		cfg.Limits.History = wire.MinSize
 	}
+	if cfg.Limits.Flows%3 != 0 {
+		cfg.Limits.Model = wire.MinSize
+	}
 	theirs.Limits = cfg.Limits
 	lane, err := NewLane(cfg)
 	if err != nil {

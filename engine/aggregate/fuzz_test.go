@@ -159,6 +159,7 @@ func TestAnythingComesThrough(t *testing.T) {
 			cfg.Limits = small(rapid.IntRange(2, 8).Draw(rt, "places"))
 			cfg.Limits.Bodies *= rapid.SampledFrom([]uint32{1, 20}).Draw(rt, "room for private models")
 		}
+		cfg.Limits.Model = rapid.SampledFrom([]uint32{0, wire.MinSize, 1 << 20}).Draw(rt, "model")
 		play(rt, cfg, rapid.Bool().Draw(rt, "late"), rapid.SliceOfN(rapid.Byte(), 0, 400).Draw(rt, "script"))
 	})
 }

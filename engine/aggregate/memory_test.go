@@ -15,7 +15,7 @@ import (
 )
 
 // gatewayLimits are about those of a gateway's lane.
-var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20, History: 4 << 20}
+var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20, Model: 4 << 20, History: 4 << 20}
 
 // heap returns the bytes of all that is reachable.
 func heap() int {
@@ -52,6 +52,7 @@ func TestMemoryIsCountedAsHeld(t *testing.T) {
 		{name: "sets", attack: func(p *forge.Peer) { p.Sets(300) }},
 		{name: "contexts", attack: func(p *forge.Peer) { p.Contexts(0, 6*flows, false) }},
 		{name: "extras", attack: func(p *forge.Peer) { p.Contexts(0, flows+2000, true) }},
+		{name: "model", attack: (*forge.Peer).Model},
 		{name: "history", attack: (*forge.Peer).History},
 		{name: "buffers", attack: (*forge.Peer).Buffers},
 		{name: "all", attack: (*forge.Peer).Memory},

@@ -256,6 +256,10 @@ func (m *Merger) Flush(dst []byte, now time.Duration, why Reason) []byte {
 	return m.appendFrame(dst, now)
 }
 
+// Took reports how long the last Flush took. If the body model takes too much CPU time, the
+// Merger uses the fast path for a while. A caller without a real clock need not call it.
+func (m *Merger) Took(d time.Duration) { m.encoder.Took(d) }
+
 // Report appends a frame that may hold no packet to dst: it tells the peer which
 // of its frames were rebuilt, so that it can see that the lane makes progress
 // where nothing goes back by itself.

@@ -64,7 +64,7 @@ const (
 // DefaultLimits serve a gateway with up to a hundred thousand connections and four
 // thousand topics in use at a time, of 2 kB for all the bodies remembered of each. They
 // are for lanes without a budget of memory: a gateway proposes what fits its own.
-var DefaultLimits = Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20, History: 4 << 20}
+var DefaultLimits = Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20, Model: 4 << 20, History: 4 << 20}
 
 // magic opens a Hello, so that a stranger's bytes are told from a gateway's.
 var magic = []byte("sheaf\x00")

@@ -151,7 +151,7 @@ func TestFutileEdits(t *testing.T) {
 		s := Span{template: n, known: true, Body: textOf(20, 1), depth: -1}
 		s.literal = c.chooseLiteral(g, &s)
 		c.took = took
-		c.noteBody(g, &s)
+		c.noteBody(g, &s, &payloadCoding{})
 		return !s.literal
 	}
 	var edits []int
@@ -180,13 +180,13 @@ func TestNoteBody(t *testing.T) {
 	g := c.group(0)
 	c.topic = 7
 	c.took = 100
-	c.noteBody(g, &Span{depth: 0})
-	c.noteBody(g, &Span{depth: -1, literal: true})
+	c.noteBody(g, &Span{depth: 0}, &payloadCoding{})
+	c.noteBody(g, &Span{depth: -1, literal: true}, &payloadCoding{})
 	if g.Cost.Topics != 0 || c.flows[0].futile != 0 {
 		t.Errorf("copies and literals cost %v, %d futile", g.Cost.Topics, c.flows[0].futile)
 	}
-	c.noteBody(g, &Span{depth: -1})
-	c.noteBody(g, &Span{depth: -1})
+	c.noteBody(g, &Span{depth: -1}, &payloadCoding{})
+	c.noteBody(g, &Span{depth: -1}, &payloadCoding{})
 	if g.Cost.Topics != 14 || c.flows[0].futile != 2 {
 		t.Errorf("two edits cost %v, %d futile", g.Cost.Topics, c.flows[0].futile)
 	}

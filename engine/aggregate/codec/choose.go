@@ -2,9 +2,6 @@ package codec
 
 import (
 	"math/bits"
-
-	"sheaf/engine/aggregate/model"
-	"sheaf/parsers"
 )
 
 // What is chosen here, a reader is told or does not need to know: another Encoder may
@@ -229,66 +226,25 @@ func (e *Encoder) chooseBody(g *Group, s *Span) {
 	}
 }
 
-// A flow's edits are futile when so many of its bodies in a row were longer as edits
-// than they are, as masked ones are. So many of the next are left to the literals before
-// another is tried. That saves time, not bytes: 1 and 10, 5 and 60 change the captures of
-// testdata by less than 0.02 %.
-const (
-	futileAfter = 3
-	futileFor   = 15
-)
-
-// maxEffort bounds the literal bytes of a frame that the Text model takes: it
-// is good at few bytes, and a hundred times slower than zstd, which is left the
-// rest: at 200 ns a byte it is 0.8 ms a frame. 1 and 16 kB change no
-// capture of testdata.
-const maxEffort = 4 << 10
-
-// chooseLiteral tells whether a body is better left to the literals. If not, there is a
-// plan for the edit.
+// chooseLiteral reports whether a body is left to the literals. Otherwise it prepares the
+// span for the direction's model.
 func (e *Encoder) chooseLiteral(g *Group, s *Span) bool {
-	body, base := s.Body, e.base(s)
-	if e.similarity&ByNothing != 0 || s.Encrypted || e.spent() {
-		return true
+	if e.mixes() {
+		return !e.chooseFormat(g, s)
 	}
-	// an edit would save the little that is before the noise, and take longer
-	if s.noise && len(body) > model.MaxLiterals && s.Split <= len(body)/8 && !similar(base, body) {
-		return true
-	}
-	if f := g.singleton(); f != nil && f.futile >= futileAfter && !similar(base, body) {
-		if f.futile++; f.futile <= futileAfter+futileFor {
-			return true
-		}
-		f.futile = futileAfter - 1 // one more chance
-	}
-	if e.effort <= maxEffort && (len(body) <= model.MaxLiterals && len(base) == 0 || len(body) <= 128) {
-		e.effort += e.plan.Make(base, body, len(body))
-		return false
-	}
-	long := s.Protocol == parsers.Opaque || len(body) > 4*model.MaxLiterals
-	if len(base) == 0 || long && !similar(base, body) || e.effort > maxEffort {
-		return true
-	}
-	n := e.plan.Make(base, body, model.MaxLiterals)
-	if n > model.MaxLiterals || n > 64 && n > len(body)*3/4 {
-		return true
-	}
-	e.effort += n
-	return false
+	return e.rejectEdit(g, s)
 }
 
-// noteBody notes what an edit took for a body.
-func (e *Encoder) noteBody(g *Group, s *Span) {
+// noteBody records the outcome of a modelled body for later choices.
+func (e *Encoder) noteBody(g *Group, s *Span, p *payloadCoding) {
 	if s.depth >= 0 || s.literal {
 		return
 	}
 	g.Cost.Topics += e.topic
-	if f := g.singleton(); f == nil {
-		return
-	} else if e.took <= len(s.Body) {
-		f.futile = 0
+	if e.mixes() {
+		e.noteMixed(g, s, p)
 	} else {
-		f.futile++
+		e.noteEdit(g, s)
 	}
 }
 

@@ -21,7 +21,7 @@ type crowd struct {
 
 func newCrowd(t *testing.T, flows int) *crowd {
 	t.Helper()
-	e, _ := New(Config{Similarity: ByAll, Limits: wire.DefaultLimits})
+	e, _ := New(Config{Similarity: ByAll, Limits: withoutModel(wire.DefaultLimits)})
 	c := &crowd{Encoder: e, flows: make([]Flow, flows), template: e.templates.take(9)}
 	for i := range c.flows {
 		f := &c.flows[i]

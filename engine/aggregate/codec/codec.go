@@ -35,10 +35,13 @@ type codec struct {
 	forgotten int        // contexts that gave way, of which items may still keep some
 	seals     bool       // payloads may be opened ones, and secrets be told
 	sealer    Sealer     // reading; nil where it does not seal
+	mixed     int        // mixed counts the bytes of the frame that the model has coded.
 	took      int        // bytes that the last edit took
 	topic     float64    // writing: bits that the part of it before the message body took
 	plan      model.Plan // writing
 	copyPlan  copyPlan
+
+	cpu cpuBudget // Only a writer uses cpu.
 
 	wantPrivate bool // writing: the direction is to be private
 	wholeTexts  bool // writing: a text takes nothing of the one before
@@ -66,7 +69,7 @@ func (x *codec) codeHead(h *head) {
 	h.acked = x.acked + md.acked.Uint(&x.coder, h.acked-x.acked)
 	x.acked = h.acked
 	x.clock += uint32(md.step.Int(&x.coder, int64(int32(h.clock-x.clock))))
-	h.clock, x.ahead = x.clock, 0
+	h.clock, x.ahead, x.mixed = x.clock, 0, 0
 }
 
 // codePairs codes the pairs that the writer found since its last frame. Both ends have

@@ -15,6 +15,8 @@
 //	codec.go      the syntax: head, pairs, shape of a group
 //	members.go    who is in a group; contexts.go: those not known yet
 //	spans.go      the payload, as remembered bodies, edits of them, or literals
+//	mixed.go      spans under the context-mixing model; edits.go: in private directions;
+//	              legacy.go: what only wire versions 4 and 5 need
 //	columns.go    the header fields, as differences from their predictions;
 //	layouts.go    what headers have in common, and options.go: what is opaque in them;
 //	sack.go       timestamps.go, checksums.go, values.go: SACK blocks, TSval and TSecr,
@@ -26,6 +28,7 @@
 //	history.go    what the peer's frames may refer to
 //
 //	choose.go     the Encoder's choices; similar.go: which bodies are alike; pairs.go
+//	              choosemixed.go, cpubudget.go: the model or the fast path
 //
 //	header.go     headers into fields, and fields into headers
 //

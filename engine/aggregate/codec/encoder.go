@@ -3,6 +3,7 @@ package codec
 import (
 	"time"
 
+	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
@@ -83,6 +84,9 @@ type Encoder struct {
 	effort int                          // literal bytes of the frame given to the Text model
 	serial uint64                       // the last that a Flow was given
 	search copySearch
+
+	trials    trials
+	suspended [mix.MaxSuspended]suspension // The newest is first.
 }
 
 // A Flow is what the Encoder keeps of one direction of a conversation beyond what both
@@ -94,6 +98,8 @@ type Flow struct {
 	layout *layout // of its last segment, which may still be pending
 	serial uint64  // what its template is found by where content is no criterion; 0 before
 	futile uint8   // its bodies in a row that were longer as edits, and then left out
+
+	streamed uint16 // streamed counts the bytes of its current run of full segments, up to bulkAfter.
 }
 
 // CID returns the number under which the peer knows the flow; it reports false where it
@@ -135,6 +141,7 @@ func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 	c.Literals = literals
 	e.items, e.reuse, e.effort = e.items[:0], f.Reuse, 0
 	e.search.beginFrame(f.Groups)
+	e.cpu.beginFrame(f.Now - e.now)
 
 	h := e.chooseHead(&f)
 	e.codeHead(&h)
@@ -209,13 +216,16 @@ func (e *Encoder) encodeSpans(g *Group) {
 	for i := range g.Spans {
 		s := &g.Spans[i]
 		e.chooseTemplate(g, s)
+		if e.mixes() {
+			e.chooseNearerBase(s, &p)
+		}
 		must(e.codeTemplate(g, &p, i))
 		e.enterTemplate(s, &p)
 		e.noteTemplate(s)
 		e.chooseBody(g, s)
 		must(e.codeBody(s, &p))
-		e.noteBody(g, s)
 		e.indexBody(s)
+		e.noteBody(g, s, &p)
 		e.learnBody(s)
 		must(e.codeHoles(s))
 		e.learnHoles(s)

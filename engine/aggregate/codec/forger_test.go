@@ -29,7 +29,7 @@ const flowsKnown = 5
 // newForger returns one at the broker's end, which has sent three topics to all clients.
 func newForger(t *testing.T, limits wire.Limits, clients int) *forger {
 	t.Helper()
-	x := newExchange(t, Config{Limits: limits})
+	x := newExchange(t, Config{Limits: withoutModel(limits)})
 	fan := codectest.NewFanout(clients)
 	for range 6 {
 		fan.Send(func(int) []byte {

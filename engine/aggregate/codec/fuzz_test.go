@@ -17,7 +17,7 @@ import (
 // a few places.
 func known(t tester, places int) *exchange {
 	limits := small(places)
-	limits.Bytes = wire.MaxPacket
+	limits.Bytes, limits.Model = wire.MaxPacket, uint32(places%2*wire.MinSize)
 	x := newExchange(t, Config{Limits: limits})
 	f := codectest.NewFanout(5)
 	for range 3 {

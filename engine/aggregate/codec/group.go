@@ -1,6 +1,9 @@
 package codec
 
-import "sheaf/parsers"
+import (
+	"sheaf/engine/aggregate/internal/mix"
+	"sheaf/parsers"
+)
 
 // A Group is a run of segments merged with one another: they have the same kind
 // of header, the same flags and the same payload, but for holes. A verbatim packet
@@ -59,6 +62,8 @@ type Span struct {
 	base     templateNumber // of a new template: whose newest body its first is compared with
 	depth    int            // which of the template's bodies it is again, -1 for none
 	literal  bool           // the body goes beside the control field as it is
+	format   mix.Format     // format is how a writer has the model code the body.
+	trial    bool           // trial is set if the writer doubts that the model can shorten it.
 }
 
 // Advice is what the writing end knows about a span beyond its bytes: what it may

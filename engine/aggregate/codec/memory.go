@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"sheaf/engine/aggregate/internal/dedup"
+	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
@@ -102,10 +103,22 @@ const (
 	maxIntBytes = 128 << 10
 )
 
+// modelBytes returns the size of the shared body model.
+func (s *state) modelBytes() int {
+	return s.models.mix.Size() + legacyModelBytes*b2i(s.models.body != nil)
+}
+
+func maxModelBytes(l wire.Limits) int {
+	if l.Model == 0 {
+		return legacyModelBytes
+	}
+	return mix.Overhead + int(l.Model)
+}
+
 // held returns the bytes that either end holds beside its own struct and the views.
 func (x *codec) held() int {
 	t := &x.templates
-	return x.history.Held() + x.coder.Allocated() +
+	return x.modelBytes() + x.history.Held() + x.coder.Allocated() +
 		Held(x.contexts) + len(x.contexts)*contextBytes + x.extras + Held(x.marks) +
 		Held(t.table) + len(t.table)*templateBytes + t.bytes + Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
 		Held(x.items) + min(cap(x.items), x.forgotten)*contextBytes + // an item keeps its context
@@ -144,7 +157,7 @@ func MostReceived(l wire.Limits) int {
 	set := room(min(setLimit, packets) * int(unsafe.Sizeof(setMember{})))
 	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // the newest template stays
 	tables := MostHeld[*template](templates) + templates*templateBytes + MostHeld[templateNumber](templates) + bodies + set +
-		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History))
+		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History)) + maxModelBytes(l)
 	members := MostHeld[Member](packets) + MostHeld[item](packets)*(1+contextBytes/int(unsafe.Sizeof(item{}))) +
 		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // columns, candidates and ends
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +

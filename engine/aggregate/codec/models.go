@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/aggregate/model"
 	"sheaf/parsers"
 )
@@ -35,7 +36,9 @@ type models struct {
 	literal               [2]model.Bit // by whether the template has a body
 	literalLen, hole      model.Int
 	holesSame             [2]model.Bit // by whether the template has holes
-	body                  model.Body
+	body                  *model.Body  // It is allocated on first use, like mix.
+	literalText           model.Bit
+	mix                   *mix.Model
 	layout                [2]model.Column
 	layoutNext, layoutNew model.Bit
 	layoutSame            model.Bit

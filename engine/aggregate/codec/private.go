@@ -77,14 +77,6 @@ func (s *state) privateOf(sp *Span) *private {
 	return s.templates.at(sp.template).private
 }
 
-// edit codes an edit under p, or under the shared model where that is nil.
-func (x *codec) edit(p *private, dst []byte, e *model.Edit) ([]byte, error) {
-	if p != nil {
-		return p.model.Code(&x.coder, dst, e)
-	}
-	return x.models.body.Code(&x.coder, dst, e)
-}
-
 // codeHoleColumn codes the differences of a hole, likewise.
 func (x *codec) codeHoleColumn(p *private, h Hole, res []int64) {
 	if p != nil {

@@ -53,7 +53,7 @@ func TestTemplatesStayInTheirDomain(t *testing.T) {
 	for places := uint32(2); places <= 8; places++ {
 		j, found := newJudge(t, ByAll, places), 0
 		for n := range uint64(500) {
-			r := mix(0, n, 0)
+			r := hashKey(0, n, 0)
 			g := j.group(int(r&1), 1+int(r>>1&1))
 			g.Domain = Domain(1 + r>>8%3)
 			like := Span{Advice: Advice{Key: r >> 2 & 3, Protocol: parsers.ProtocolID(r >> 4 & 1), Encrypted: r>>5&7 == 0}}

@@ -137,7 +137,7 @@ func (e *Encoder) key(s *Span) uint64 {
 	if a == 0 && b == 0 {
 		return s.Key
 	}
-	return mix(2, a, b)
+	return hashKey(2, a, b)
 }
 
 // nameKey tells spans apart by the name of their message, and whether they begin it.
@@ -151,7 +151,7 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 	s.known, s.template, s.base, s.Hit = false, templateNumber{}, templateNumber{}, NoHit
 	s.domain = g.Domain
 	if s.Encrypted { // one template for all of a kind: what it remembers is good for copies only
-		s.key = mix(8, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
+		s.key = hashKey(8, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
 		s.template = e.templateOf(s.domain, s.key)
 		s.known = !s.template.none()
 		return
@@ -193,13 +193,13 @@ func (e *Encoder) alikeKeys(s *Span) (keys [3]uint64) {
 	}
 	by := e.similarity
 	if by&(ByName|ByLength) == ByName|ByLength {
-		keys[0] = mix(3, s.nameKey(), uint64(len(s.Body)))
+		keys[0] = hashKey(3, s.nameKey(), uint64(len(s.Body)))
 	}
 	if by&ByName != 0 {
-		keys[1] = mix(4, s.nameKey(), 0)
+		keys[1] = hashKey(4, s.nameKey(), 0)
 	}
 	if by&ByLength != 0 {
-		keys[2] = mix(5, 0, uint64(len(s.Body)))
+		keys[2] = hashKey(5, 0, uint64(len(s.Body)))
 	}
 	return keys
 }
@@ -228,7 +228,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 			e.serial++
 			f.serial = e.serial
 		}
-		s.key = mix(6, f.serial, 0)
+		s.key = hashKey(6, f.serial, 0)
 		return
 	}
 	head := uint64(0)
@@ -236,7 +236,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		head = head<<8 | uint64(b)
 	}
 	ports := uint64(min(f.Key.SrcPort, f.Key.DstPort))
-	s.key = mix(7, ports<<8|uint64(f.Key.Proto), head)
+	s.key = hashKey(7, ports<<8|uint64(f.Key.Proto), head)
 	if s.noise && len(g.Members) == 1 {
 		e.matchNoise(s, own)
 		return
@@ -252,7 +252,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		s.Hit = HitContent
 		return
 	}
-	key := mix(6, own, uint64(s.Body[0])<<8|uint64(bits.Len(uint(len(s.Body)))))
+	key := hashKey(6, own, uint64(s.Body[0])<<8|uint64(bits.Len(uint(len(s.Body)))))
 	mine := e.templateOf(s.domain, key)
 	if mine.none() {
 		s.key = key
@@ -272,7 +272,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 // is alike; those that begin as others did, and may be copies with a number of
 // their own, share one of that beginning's, whose key the span has.
 func (e *Encoder) matchNoise(s *Span, flow uint64) {
-	own := mix(9, flow, 0)
+	own := hashKey(9, flow, 0)
 	mine, common := e.templateOf(s.domain, own), e.templateOf(s.domain, s.key)
 	if !common.none() {
 		if t := e.templates.at(common); similar(t.body(0), s.Body) || t.find(s.Body) >= 0 {
@@ -357,9 +357,9 @@ func similar(a, b []byte) bool {
 	return 2*same >= seen
 }
 
-// mix mixes what spans are compared by into one number. The first tells apart the
+// hashKey mixes what spans are compared by into one number. The first tells apart the
 // purposes of such numbers.
-func mix(purpose, a, b uint64) uint64 {
+func hashKey(purpose, a, b uint64) uint64 {
 	var buf [24]byte
 	binary.LittleEndian.PutUint64(buf[:], purpose)
 	binary.LittleEndian.PutUint64(buf[8:], a)

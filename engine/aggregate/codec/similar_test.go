@@ -76,7 +76,7 @@ func TestMix(t *testing.T) {
 	for purpose := range uint64(3) {
 		for a := range uint64(3) {
 			for b := range uint64(3) {
-				seen[mix(purpose, a, b)] = true
+				seen[hashKey(purpose, a, b)] = true
 			}
 		}
 	}

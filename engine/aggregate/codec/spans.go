@@ -3,7 +3,7 @@ package codec
 import (
 	"slices"
 
-	"sheaf/engine/aggregate/model"
+	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
@@ -13,6 +13,12 @@ type payloadCoding struct {
 	number int             // of spans
 	left   int             // bytes that the packet may still have
 	before *templateNumber // where it is noted what follows what came before; nil for nothing before
+
+	// The sender is the flow of a single segment. All other groups count as sender 0.
+	sender   uint32
+	previous templateNumber // previous is the template of the sender's previous span.
+	trail    *trail
+	last     bool // last reports whether the current span ends the payload.
 }
 
 // codeSpanCount codes how many spans a group has.
@@ -29,6 +35,10 @@ func (x *codec) codeSpanCount(g *Group) (p payloadCoding, err error) {
 	}
 	p.left = wire.MaxPacket
 	p.before = x.before(g)
+	p.previous, p.trail = x.lastTemplate, &x.groupTrail
+	if f := g.first(); g.single && f != nil {
+		p.sender, p.previous, p.trail = g.Members[0].cid.place()+1, f.template, &f.trail
+	}
 	return p, nil
 }
 
@@ -65,6 +75,9 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 	if i > 0 {
 		which = 2
 	}
+	if p.last = i == p.number-1; x.mixes() {
+		return x.codeMixedTemplate(s, p, which)
+	}
 	if p.before != nil && x.templates.holds(*p.before) &&
 		x.coder.Bool(&md.templateGuess[which], s.known && s.template == *p.before) {
 		s.template, s.known = *p.before, true
@@ -94,15 +107,17 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 	if !s.known {
 		clock, own := x.clock, x.newPrivate(s.base)
+		var topic mix.Topic
 		x.scratch = x.scratch[:0]
 		if !s.base.none() {
 			t := x.templates.at(s.base)
 			x.scratch = append(x.scratch, t.body(0)...) // the base may have to give way
 			x.coder.Work += len(x.scratch) / copiedPerWork
-			clock = t.clock
+			clock, topic = t.clock, t.topic.Fork(s.base == p.previous)
 		}
 		s.template = x.templates.take(int(x.limits.Templates))
 		x.templates.at(s.template).clock = clock
+		x.templates.at(s.template).topic = topic
 		if own != nil {
 			x.templates.at(s.template).private = own
 			x.templates.bytes += privateBytes
@@ -133,23 +148,20 @@ func (x *codec) base(s *Span) []byte {
 // a decision or two, as an edit of the newest, or as literals, which go beside the control
 // field. {"t":21.5} behind {"t":21.4} is an edit of one number by 1: some two bits.
 func (x *codec) codeBody(s *Span, p *payloadCoding) error {
-	md := &x.models
 	t := x.templates.at(s.template)
-	if t.count > 0 && x.coder.Bool(&md.exact[b2i(t.exact)], s.depth >= 0) {
-		s.depth = int(x.coder.Symbol(md.depth[:], uint32(s.depth)))
+	if x.codeMethod(s, t, p); s.depth >= 0 {
 		if s.depth >= t.count || len(t.body(s.depth)) > p.left {
 			return invalid("body unknown")
 		}
 		s.Body = t.body(s.depth)
 		return nil
 	}
-	s.depth = -1
 	before := len(x.coder.Literals)
-	if s.literal = x.coder.Bool(&md.literal[b2i(t.count > 0)], s.literal); s.literal {
+	if s.literal {
 		if err := x.codeLiteral(s, p.left); err != nil {
 			return err
 		}
-	} else if err := x.codeEdit(s, p.left); err != nil {
+	} else if err := x.codeModelled(s, p); err != nil {
 		return err
 	}
 	x.storeBody(s)
@@ -157,23 +169,25 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 	return nil
 }
 
-// codeEdit codes the bytes of a span, at most limit of them, as an edit of the newest
-// body of its template, or of the template's base.
-func (x *codec) codeEdit(s *Span, limit int) error {
-	e := model.Edit{
-		Base: x.base(s), Body: s.Body, Plan: &x.plan, Split: s.Split, Limit: limit,
-		Elapsed: int64(int32(x.clock - x.templates.at(s.template).clock)),
+// codeMethod codes whether a body is a copy, literal or modelled.
+func (x *codec) codeMethod(s *Span, t *template, p *payloadCoding) {
+	switch md := &x.models; {
+	case x.mixes():
+		x.extendTrails(s.template, p)
+		x.codeMixedMethod(s, t)
+	case t.count > 0 && x.coder.Bool(&md.exact[b2i(t.exact)], s.depth >= 0):
+		s.depth = int(x.coder.Symbol(md.depth[:], uint32(s.depth)))
+	default:
+		s.depth, s.literal = -1, x.coder.Bool(&md.literal[b2i(t.count > 0)], s.literal)
 	}
-	before := x.coder.Len() + len(x.coder.Literals)
-	b, err := x.edit(x.templates.at(s.template).private, x.body[:0], &e)
-	if err != nil {
-		return invalid(err.Error())
+}
+
+// codeModelled codes a body under the direction's model.
+func (x *codec) codeModelled(s *Span, p *payloadCoding) error {
+	if x.mixes() {
+		return x.codeMixedBody(s, p)
 	}
-	x.took, x.topic = x.coder.Len()+len(x.coder.Literals)-before, e.SplitCost
-	if x.coder.Reading() {
-		x.body, s.Body = b, b
-	}
-	return nil
+	return x.codeEdit(s, p.left)
 }
 
 // learnBody makes the body of a span the newest of its template, where it is none of

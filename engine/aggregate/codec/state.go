@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"sheaf/engine/aggregate/internal/dedup"
+	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
@@ -65,7 +66,8 @@ type state struct {
 	private   bool // each template has models of its own (private.go)
 
 	newestText   [parsers.NumCounters][]byte // the newest text of any flow, by counter
-	newestOpaque []byte                      // the newest of any flow's runs of opaque header bytes
+	textTopics   [parsers.NumCounters]mix.Topic
+	newestOpaque []byte // the newest of any flow's runs of opaque header bytes
 
 	clock        uint32          // milliseconds, moved on by frames
 	ahead        uint32          // milliseconds that the last TSval of this frame was ahead of the clock
@@ -77,6 +79,9 @@ type state struct {
 	lastTemplate templateNumber  // first template of the last group of several members
 	lastKind     Kind            // of the last group
 	group        groupNumber     // the one being coded
+
+	trail, groupTrail trail  // These cover all spans, and those that have no single sender.
+	methods           uint32 // methods is like that of a template, for all spans.
 }
 
 func (s *state) init(limits wire.Limits) {
@@ -96,6 +101,7 @@ type context struct {
 	next     [2]CID                       // listed after this one last time
 	reverse  peerCID                      // its other direction
 	template templateNumber               // of its last span
+	trail    trail
 
 	end      uint32 // sequence number after its last byte
 	ack      uint32 // acknowledgement number of its last segment

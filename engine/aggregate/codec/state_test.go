@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/aggregate/internal/mix"
+	"sheaf/engine/aggregate/model"
 )
 
 // warm returns the two ends of a direction that has seen some frames.
@@ -50,7 +52,7 @@ func TestDriftIsSeen(t *testing.T) {
 		"views.unpaired":               func(s *state) { s.views.unpaired.plus++ },
 		"views.expected.nodes":         func(s *state) { s.views.expected.push(cidAt(20)) },
 		"models.more":                  func(s *state) { s.models.more++ },
-		"models.body.text.table[4711]": func(s *state) { *textBit(s) ^= 1 },
+		"models.mix.window.index[711]": func(s *state) { *modelWord(s) ^= 1 },
 		"ackSet":                       func(s *state) { s.ackSet = append(s.ackSet, setMember{}) },
 		"newestText[1]":                func(s *state) { s.newestText[1] = []byte("x") },
 		"newestOpaque":                 func(s *state) { s.newestOpaque = []byte("x") },
@@ -78,9 +80,9 @@ func TestDriftIsSeen(t *testing.T) {
 	}
 }
 
-// textBit returns one Bit of the deepest model, which is of package model alone.
-func textBit(s *state) *uint32 {
-	v := reflect.ValueOf(s).Elem().FieldByName("models").FieldByName("body").FieldByName("text").FieldByName("table").Index(4711)
+// modelWord returns one word of the deepest table, which package mix does not export.
+func modelWord(s *state) *uint32 {
+	v := reflect.ValueOf(s).Elem().FieldByName("models").FieldByName("mix").Elem().FieldByName("window").FieldByName("index").Index(711)
 	return (*uint32)(v.Addr().UnsafePointer())
 }
 
@@ -100,6 +102,7 @@ func TestStateIsPlain(t *testing.T) {
 		case reflect.Pointer:
 			switch of.Elem() {
 			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[oddities](), reflect.TypeFor[private](), reflect.TypeFor[template]():
+			case reflect.TypeFor[mix.Model](), reflect.TypeFor[model.Body]():
 			default:
 				if of.Elem().Kind() != reflect.Array { // The elements of an array are checked below.
 					t.Errorf("%s points to %v", way, of.Elem())

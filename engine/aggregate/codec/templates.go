@@ -1,6 +1,10 @@
 package codec
 
-import "bytes"
+import (
+	"bytes"
+
+	"sheaf/engine/aggregate/internal/mix"
+)
 
 const (
 	// templateDepth is how many bodies a template remembers: copies of one message
@@ -38,6 +42,9 @@ type template struct {
 	older  templateNumber // neighbours in order of use
 	newer  templateNumber
 	used   bool
+
+	topic   mix.Topic
+	methods uint32 // methods holds how its last eight bodies were coded, the newest lowest.
 
 	private *private // nil unless the direction is
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"sheaf/engine/aggregate/model"
 	"sheaf/parsers"
 )
 
@@ -102,33 +101,24 @@ func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 // codeText codes a text that is not the flow's last one, which it becomes. v stands
 // for the text to be written.
 func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error {
-	newest := &x.newestText[counter]
-	e := model.Edit{Base: *newest, Limit: parsers.MaxHoleText}
-	if p != nil {
-		e.Base = p.texts[counter][:p.lengths[counter]]
-	}
+	var t []byte
 	if !x.coder.Reading() {
-		e.Body = text(v, x.texts)
-		e.Plan = &x.plan
-		if x.wholeTexts || x.spent() {
-			x.plan.Replace(e.Base, e.Body)
-		} else {
-			x.plan.Make(e.Base, e.Body, len(e.Body))
-		}
+		t = text(v, x.texts)
 	}
-	b, err := x.edit(p, x.scratch[:0], &e)
+	var err error
+	if x.mixes() {
+		t, err = x.codeMixedText(t, counter)
+	} else {
+		t, err = x.codeEditedText(p, t, counter)
+	}
 	if err != nil {
-		return invalid(err.Error())
-	}
-	t := e.Body
-	if x.coder.Reading() {
-		x.scratch, t = b, b
+		return err
 	}
 	*own = append(grow((*own)[:0], len(t), &x.extras), t...)
 	if p != nil {
 		p.lengths[counter] = uint8(copy(p.texts[counter][:], t))
 	} else {
-		*newest = append((*newest)[:0], t...)
+		x.newestText[counter] = append(x.newestText[counter][:0], t...)
 	}
 	return x.affords()
 }

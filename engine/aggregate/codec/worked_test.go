@@ -87,13 +87,13 @@ func (t *tracer) group(g *Group) {
 		t.step("template", "%s %d", what, s.template.place())
 		t.chooseBody(g, s)
 		must(t.codeBody(s, &p))
-		t.noteBody(g, s)
+		t.noteBody(g, s, &p)
 		t.learnBody(s)
 		switch {
 		case s.depth >= 0:
 			t.step("body", "a copy of stored body %d", s.depth)
 		default:
-			t.step("body", "an edit to %q", s.Body)
+			t.step("body", "modelled: %q", s.Body)
 		}
 		must(t.codeHoles(s))
 		t.learnHoles(s)

@@ -3,8 +3,10 @@ package forge
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/codec/codectest"
@@ -45,6 +47,18 @@ func (p *Peer) History() {
 		p.group(span(0, noise(last, size)))
 	}
 	p.flush()
+}
+
+// Model grows the body model to its limit with text that takes the longest to decode. It must
+// be the first attack of its epoch.
+func (p *Peer) Model() {
+	p.cfg.Similarity = codec.ByEvent
+	p.encoder, p.decoder = codec.New(p.cfg)
+	for i := range 16 {
+		p.next.Now += time.Second
+		p.group(span(0, hex.AppendEncode(nil, noise(i, 8000))))
+		p.flush()
+	}
 }
 
 // Sets gives each of n templates the largest set. Each takes a frame of a few bytes, with as

@@ -165,6 +165,9 @@ func (c *Coder) Bit(m *Bit, v int) int {
 	return v
 }
 
+// Decide codes v, 0 or 1, where the caller's model gives a 1 the probability p / 2^16, p > 0.
+func (c *Coder) Decide(p uint16, v int) int { return c.split(uint32(p)<<(probBits-16), v) }
+
 // Bool is Bit for a bool.
 func (c *Coder) Bool(m *Bit, v bool) bool {
 	b := 0

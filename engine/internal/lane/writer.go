@@ -166,7 +166,9 @@ func (w *writer) flush(now time.Duration, reason aggregate.Reason) {
 	packets, datagrams := m.Pending(), len(out.Datagrams)
 	awaited := packets > 0
 	if awaited {
+		start := w.lane.Clock()
 		w.frame = m.Flush(w.frame[:0], now, reason)
+		m.Took(w.lane.Clock() - start)
 	} else {
 		w.frame = m.Report(w.frame[:0], now)
 	}

@@ -1,0 +1,129 @@
+package codec
+
+import (
+	"sheaf/engine/aggregate/internal/mix"
+	"sheaf/parsers"
+)
+
+// This file has the Encoder's choices where the context-mixing model is in use.
+
+const (
+	// bulkAfter is how many bytes of one message are modelled. What follows is a bulk transfer.
+	bulkAfter = 32 << 10
+	// fullSegment is the least payload of a segment that is probably as long as the path allows.
+	fullSegment = 1000
+)
+
+// chooseFormat chooses how the model codes a span. It reports false if the span is better left
+// to the literals.
+func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
+	at := g.offset(s)
+	if s.Encrypted || at >= bulkAfter || len(s.Body) > bulkAfter || !e.mayMix(len(s.Body)) {
+		return false
+	}
+	header := min(s.Split, len(s.Body))
+	payload, base := s.Body[header:], e.base(s)
+	s.trial = s.noise && likeness(base[min(header, len(base)):], payload) <= len(payload)/8
+	if s.trial && (len(payload) > maxTrial || !e.trials.allow()) {
+		s.format = mix.Raw
+		return header > 0 && len(payload) < fullSegment
+	}
+	s.format = mix.Detect(payload)
+	if at > 0 && header == 0 {
+		if k := e.findSuspended(g, s); k >= 0 {
+			s.format = mix.Resume + mix.Format(k)
+		}
+	}
+	return true
+}
+
+// A payload that looks random may be densely packed, and resemble messages older than its base.
+// The model tries those of up to maxTrial bytes. After failedTrials in a row have saved nothing,
+// it tries only one in trialInterval.
+const (
+	maxTrial      = 512
+	failedTrials  = 32
+	trialInterval = 32
+)
+
+// trials counts the random-looking payloads since the model last shortened one.
+type trials uint
+
+func (t *trials) allow() bool {
+	*t++
+	return *t <= failedTrials || *t%trialInterval == 0
+}
+
+// offset returns where a span starts in its message. In an unknown protocol, a run of full
+// segments counts as one message.
+func (g *Group) offset(s *Span) int {
+	f := g.singleton()
+	if s.Protocol != parsers.Opaque || f == nil || !g.Kind.TCP() {
+		return s.At
+	}
+	at := int(f.streamed)
+	if f.streamed = 0; len(s.Body) >= fullSegment {
+		f.streamed = uint16(min(at+len(s.Body), bulkAfter))
+	}
+	return at
+}
+
+// A suspension identifies a message that the model can resume.
+type suspension struct {
+	key    uint64
+	sender *Flow // sender is nil for a group of several members.
+}
+
+// findSuspended returns which suspended message a span continues, or -1.
+func (e *Encoder) findSuspended(g *Group, s *Span) int {
+	for k, other := range e.suspended {
+		if other.key == s.Key && (other.sender == g.singleton() || other.sender == nil || !g.single) {
+			return k
+		}
+	}
+	return -1
+}
+
+// noteMixed records whether a trial succeeded, and that the model can resume the span's message.
+func (e *Encoder) noteMixed(g *Group, s *Span, p *payloadCoding) {
+	if s.trial && s.format != mix.Raw && e.took < (len(s.Body)-s.header())*7/8 {
+		e.trials = 0
+	}
+	if p.last {
+		copy(e.suspended[1:], e.suspended[:])
+		e.suspended[0] = suspension{s.Key, g.singleton()}
+	}
+}
+
+// chooseNearerBase replaces the base of a new template with one that is cheaper to name,
+// unless that one is much less similar.
+func (e *Encoder) chooseNearerBase(s *Span, p *payloadCoding) {
+	if s.known || s.base.none() {
+		return
+	}
+	const namingCost = 8 // Naming a template costs about as much as this many matches save.
+	name, best := e.alikeKeys(s)[1], overlap(e.templates.at(s.base).body(0), s.Body)-namingCost
+	for _, n := range [...]templateNumber{e.templates.newest, p.previous} {
+		if e.templates.holds(n) && e.notes[n.place()].alike[1] == name {
+			if score := overlap(e.templates.at(n).body(0), s.Body); score >= best {
+				s.base, best = n, score
+			}
+		}
+	}
+}
+
+// overlap estimates how many four-byte sequences at the start of b occur anywhere at the start of a.
+func overlap(a, b []byte) (n int) {
+	const sample = 512
+	var seen [1 << 12]bool
+	var last uint32
+	for _, c := range a[:min(len(a), sample)] {
+		last = last<<8 | uint32(c)
+		seen[last*0x9e3779b1>>20] = true
+	}
+	for _, c := range b[:min(len(b), sample)] {
+		last = last<<8 | uint32(c)
+		n += b2i(seen[last*0x9e3779b1>>20])
+	}
+	return n
+}

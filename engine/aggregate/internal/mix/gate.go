@@ -1,0 +1,153 @@
+package mix
+
+import "sheaf/engine/aggregate/model"
+
+// A gate counts how often in a row each source was right at one place of a message. Where one
+// is reliable, a single unmixed decision confirms its byte. Most bytes take this path.
+type gate struct {
+	check uint8
+	runs  [numSources]uint8
+}
+
+// A prediction is what is known about the next byte before it is coded.
+type prediction struct {
+	bytes    [numSources]byte
+	runs     [numSources]uint8
+	margin   uint32 // margin is that of a forecast digit, or noDigit.
+	rejected bool   // rejected reports that the gate's byte was wrong.
+}
+
+const noDigit = 4
+
+// A source is reliable after these runs. Longer runs save a few bytes and cost CPU time.
+const (
+	reliableToken = 12
+	reliableByte  = 14
+	reliableDigit = 64 // This applies to a forecast digit without margin.
+	reliableGuess = 24
+	// At a new gate, a source with a long match starts with a run of headStart.
+	headStart = 10
+)
+
+// runClass groups the lengths of runs.
+var runClass = func() (t [256]uint8) {
+	for run := range t {
+		for _, bound := range [...]int{1, 2, 4, 10, 24, 80, 255} {
+			t[run] += uint8(bit(run >= bound))
+		}
+	}
+	return t
+}()
+
+// gate returns the gate of a key, and whether it is new.
+func (m *Model) gate(key uint32) (g *gate, isNew bool) {
+	g = &m.gates[key&uint32(len(m.gates)-1)]
+	if isNew = g.check != uint8(key>>24); isNew {
+		*g = gate{check: uint8(key >> 24)}
+	}
+	return g, isNew
+}
+
+// byteGate returns the gate of the cursor's place, where the topic's previous message had old.
+// The gates of a token are neighbours, so that they share cache lines.
+func (m *Model) byteGate(c *cursor, old byte) *gate {
+	state := uint32(c.relation)<<10 | c.sources[fromTopic].hits&1<<9
+	if c.mode == inBinary {
+		state += c.topic + uint32(c.carry)
+	} else {
+		state += c.tokenKey + bit(c.diverged)<<8 + bit(classOf[old]&(digit|letter) == 0)
+	}
+	g, isNew := m.gate(hash(c.field, state) + c.offset)
+	if isNew {
+		for i := range g.runs {
+			g.runs[i] = uint8(bit(c.sources[i].run() >= 32)) * headStart
+		}
+	}
+	return g
+}
+
+// best returns the source with the longest run.
+func (g *gate) best() uint32 {
+	best := bit(g.runs[fromField] > g.runs[fromTopic])
+	if g.runs[fromMatch] > g.runs[best] {
+		return fromMatch
+	}
+	return best
+}
+
+func (g *gate) update(source int, hit bool) {
+	run := g.runs[source]
+	g.runs[source] = (run + uint8(bit(run < 255))) & -uint8(bit(hit))
+}
+
+// codeBytes writes b, or reads into it.
+func (m *Model) codeBytes(coder *model.Coder, c *cursor, b []byte) {
+	for len(b) > 0 {
+		if c.offset == 0 && c.mode != inBinary {
+			if n := m.codeToken(coder, c, b); n > 0 {
+				b = b[n:]
+				continue
+			}
+		}
+		if v := m.codeByte(coder, c, b[0]); coder.Reading() {
+			b[0] = v
+		}
+		b = b[1:]
+	}
+	if c.number.active {
+		m.endNumber(&c.number)
+	}
+}
+
+// codeByte codes one byte and moves the cursor past it.
+func (m *Model) codeByte(coder *model.Coder, c *cursor, v byte) byte {
+	w := &m.window
+	old := w.at(c.sources[fromTopic].at)
+	p := prediction{bytes: [numSources]byte{old, w.at(c.sources[fromField].at), w.at(c.sources[fromMatch].at)}, margin: noDigit}
+	if c.inLengthPrefix() {
+		p.bytes[fromField] = old&0x80 | (old+byte(c.growth))&0x7f
+	} else if c.mode != inBinary && classOf[old] == digit {
+		if !c.number.active && c.mayStartNumber() {
+			m.beginNumber(c)
+		}
+		if c.number.expectsDigit() {
+			p.bytes[fromTopic], p.margin = c.number.digit()
+		}
+	}
+	g := m.byteGate(c, old)
+	v = m.confirmOrMix(coder, c, g, &p, v)
+
+	g.update(fromTopic, v == p.bytes[fromTopic])
+	g.update(fromField, v == p.bytes[fromField])
+	g.update(fromMatch, v == p.bytes[fromMatch])
+	c.sources[fromTopic].advance(v == old || v == p.bytes[fromTopic])
+	c.sources[fromField].advance(v == p.bytes[fromField])
+	c.sources[fromMatch].advance(v == p.bytes[fromMatch])
+	c.recent = c.recent<<8 | uint64(v)
+	w.push(v)
+	c.followMatch(w)
+	if c.mode == inBinary {
+		c.advanceBinary(w, v, old)
+		return v
+	}
+	if c.number.active {
+		m.advanceNumber(&c.number, v)
+	}
+	m.advanceText(c, v, old)
+	return v
+}
+
+// confirmOrMix confirms the byte of a reliable source, or else mixes.
+func (m *Model) confirmOrMix(coder *model.Coder, c *cursor, g *gate, p *prediction, v byte) byte {
+	best := g.best()
+	if run := g.runs[best]; run >= reliableDigit || run >= reliableByte && (best != fromTopic || p.margin != 0) {
+		guess := p.bytes[best]
+		agreement := bit(guess == p.bytes[fromTopic])<<2 | bit(guess == p.bytes[fromField])<<1 | bit(guess == p.bytes[fromMatch])
+		if coder.Bool(&m.gateBits[c.mode][p.margin][runClass[run]][agreement][bit(c.diverged)], v == guess) {
+			return guess
+		}
+		p.rejected = true
+	}
+	p.runs = g.runs
+	return m.mixByte(coder, c, p, v)
+}
