@@ -134,28 +134,6 @@ func TestTargetRisingDelay(t *testing.T) {
 	}
 }
 
-// TestTargetFallingDelay drops the hub's datagrams soon after the round trip has shrunk.
-// The hub has few samples, so its retransmission timers still reflect the slow path.
-func TestTargetFallingDelay(t *testing.T) {
-	s := newSimulator(t)
-	for _, seed := range seeds(t, 4) {
-		p := scripted(seed, newLink(8*sec, 1e6))
-		p.sessions = telemetry(1, 3*sec, 8*minute)
-		p.faults = []fault{
-			// The site moves to the stream, where every frame yields a sample.
-			{length: 8 * minute, kind: &kind{name: "site-datagrams", packet: func(_ *fault, t *transit) bool {
-				return t.drop(t.thin() && t.from.site.number == 0)
-			}}},
-			{at: 6*minute + time.Duration(seed%4)*20*sec, length: 10 * sec, kind: kindNamed("datagrams-blocked")},
-		}
-		p.script = staysConnected(t, func(w *world) {
-			w.sleepUntil(4 * minute)
-			w.setLink(newLink(50*ms, 1e6))
-		})
-		s.check(t, p)
-	}
-}
-
 // TestTargetSmallMTU checks that traffic moves to TCP while the path MTU is too small for QUIC.
 // The checks at the end of every simulation require the return to QUIC.
 func TestTargetSmallMTU(t *testing.T) {

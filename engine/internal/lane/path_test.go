@@ -59,6 +59,28 @@ func TestOutageKeepsTheEpoch(t *testing.T) {
 	}
 }
 
+// After the round trip has fallen, the peer may still take as long to answer as before.
+func TestStallTimeRemembersTheSlowestPath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, slow := wirePair(20*time.Millisecond, 1<<16), tunnel.Path{RTT: 2 * time.Second}
+		w[0].setPath(slow)
+		b := newBenchWith(t, func(int, *Lane) {}, w)
+		defer b.stop()
+		time.Sleep(time.Second)
+		w[0].setPath(tunnel.Path{RTT: 40 * time.Millisecond})
+		w[1].out.setCut(true)
+		b.send(0, "unanswered")
+		time.Sleep(stallTime(0, slow) - time.Millisecond)
+		if ended := b.ends[0].Snapshot(nil).Status.Ended; ended != "" {
+			t.Errorf("the epoch ended early: %s", ended)
+		}
+		time.Sleep(time.Second)
+		if b.ends[0].Snapshot(nil).Status.Ended == "" {
+			t.Error("the stall was not detected")
+		}
+	})
+}
+
 func TestTenSecondRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := wirePair(11*time.Second, 1<<16) // Every packet is lost once.

@@ -111,7 +111,7 @@ func (w *writer) checkStall(now time.Duration) error {
 		return nil
 	}
 	if w.stall.check(now, w.path) && now-w.stall.started >= w.longestStall {
-		return w.stallError()
+		return stallError(max(w.lane.Stall, w.longestStall))
 	}
 	// The link may have failed, or our address changed, after the transport's last
 	// acknowledgement. The tunnel only finds out if something is written to the stream.
@@ -124,8 +124,8 @@ func (w *writer) checkStall(now time.Duration) error {
 	return nil
 }
 
-func (w *writer) stallError() error {
-	return fmt.Errorf("%w for %v", ErrStall, stallTime(w.lane.Stall, w.path).Round(time.Millisecond))
+func stallError(waited time.Duration) error {
+	return fmt.Errorf("%w for %v", ErrStall, waited.Round(time.Millisecond))
 }
 
 // dequeue moves packets from the queue into frames. Copies of a payload hardly count
@@ -216,7 +216,7 @@ func (w *writer) send() error {
 			return fmt.Errorf("write: %w", err)
 		}
 		if w.observe(); stall.check(w.lane.Clock(), w.path) {
-			return fmt.Errorf("write: %w", w.stallError())
+			return fmt.Errorf("write: %w", stallError(stallTime(w.lane.Stall, w.path)))
 		}
 	}
 	return nil
