@@ -36,7 +36,9 @@ func newICMPLimiter() *icmpLimiter { return &icmpLimiter{seed: maphash.MakeSeed(
 func (l *icmpLimiter) allow(now time.Duration, h *ip.Header) bool {
 	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
 	// the client may have received an earlier copy. Its next segment would then be reset.
-	if packet.TCPFlags(h).Contains(header.TCPFlagSyn | header.TCPFlagAck) {
+	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
+	flags, tcp := packet.TCPFlags(h), header.TCP(h.Payload())
+	if flags.Contains(header.TCPFlagSyn|header.TCPFlagAck) || flags == header.TCPFlagAck && len(tcp) == int(tcp.DataOffset()) {
 		return false
 	}
 	flow := &l.flows[l.hash(h)%replyFlows]

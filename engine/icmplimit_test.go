@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
 	"sheaf/engine/internal/packet/packettest"
 	"sheaf/parsers/ip"
 )
@@ -99,4 +101,26 @@ func icmpError4() []byte {
 	p := icmp4("10.1.0.7", "10.2.0.10")
 	p[20] = 3
 	return p
+}
+
+// A server forgets a half-open connection if one of its segments is answered with an error.
+func TestNoReplyToHalfOpenConnections(t *testing.T) {
+	for _, c := range []struct {
+		flags   header.TCPFlags
+		payload int
+		want    bool
+	}{
+		{header.TCPFlagSyn, 0, true},
+		{header.TCPFlagSyn | header.TCPFlagAck, 0, false},
+		{header.TCPFlagAck, 0, false},
+		{header.TCPFlagAck, 1, true},
+	} {
+		segment := make(header.TCP, header.TCPMinimumSize+c.payload)
+		segment.Encode(&header.TCPFields{DataOffset: header.TCPMinimumSize, Flags: c.flags})
+		p := append(syn(1)[:header.IPv4MinimumSize], segment...)
+		header.IPv4(p).SetTotalLength(uint16(len(p)))
+		if got := newICMPLimiter().allow(0, packettest.Header(p)); got != c.want {
+			t.Errorf("flags %v with %d bytes: answered = %v", c.flags, c.payload, got)
+		}
+	}
 }
