@@ -46,10 +46,11 @@ func (l *lab) wireguard() []*process {
 		processes, controls = append(processes, p), append(controls, control)
 		t.Cleanup(func() { os.Remove(control) })
 		eventually(t, hangGuard, func() string {
-			_, err := os.Stat(control)
+			c, err := net.Dial("unix", control) // The file exists before the socket listens.
 			if err != nil {
 				return err.Error()
 			}
+			c.Close()
 			return ""
 		})
 		o := sites[1-i]
