@@ -43,7 +43,7 @@ type bound struct {
 var bounds = map[string][2]bound{
 	"loss":                     {{sec, 1}, {3 * sec, 2}},
 	"bursts":                   {{sec, 1}, {4 * sec, 4}},
-	"heavy-loss":               {{8 * sec, 10}, {8 * sec, 10}},
+	"heavy-loss":               {{20 * sec, 10}, {20 * sec, 10}},
 	"reordering":               {{250 * ms, 1}, {500 * ms, 1}},
 	"duplication":              {{150 * ms, 1}, {150 * ms, 1}},
 	"jitter":                   {{500 * ms, 1}, {sec, 1}},

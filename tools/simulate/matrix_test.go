@@ -108,7 +108,7 @@ func TestTargetMatrix(t *testing.T) {
 				if load.Sparse() {
 					budget += s.measure(t, cell{profile: profile, duration: time.Hour}).BytesPerHour()
 				}
-				atMost(t, "kB an hour", sheaf.BytesPerHour()/1e3, budget/1e3)
+				atMost(t, "bytes relative to budget", sheaf.BytesPerHour()/budget, 1)
 			})
 		}
 	}

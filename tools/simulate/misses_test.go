@@ -26,8 +26,14 @@ var knownMisses = []miss{
 	// The outage ends before the hub's first retransmission timeout, and the repair then takes
 	// another round trip.
 	{"TestTargetOutage/iridium/5s/*", "seconds to recover", 5.4, 6.5},
-	// Each of 60 outages costs a ping and a retransmission. The target is 50 kB.
-	{"TestTargetMatrix/flap/1x30s", "kB an hour", 54, 60},
+	// Each of 60 outages costs a ping and a retransmission.
+	{"TestTargetMatrix/flap/1x30s", "bytes relative to budget", 1.001, 1.15},
+	// Repeated losses pause thin datagrams, and each frame on the stream costs a QUIC ACK. Most
+	// runs stay below plain.
+	{"TestTargetMatrix/geo3/*", "bytes relative to budget", 1.3, 1.6},
+	// A ping finds the link up to a second after it returns. Here plain's retransmission happens
+	// to come sooner, which makes the target 4.75 s.
+	{"TestTargetMatrix/blip/fan20", "p99 seconds, lower bound", 5.6, 6.5},
 	// In some runs the start of the transfer overflows the link's buffer once. The target is 0.34 s.
 	{"TestTargetAlarms/mqtt-*", "p99 seconds", 0.5, 0.9},
 	// With steady traffic there are no keepalives to save.

@@ -99,6 +99,14 @@ func mixed(seed uint64) *plan {
 	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.lossy }) {
 		p.wait *= 2 // an attempt to connect may fail by chance
 	}
+	for _, f := range p.faults {
+		switch f.name {
+		case "heavy-loss":
+			p.wait += f.length // A TCP handshake that survives it has backed off for as long.
+		case "sigstop":
+			p.wait += f.length // The pause counts as a round trip, and lengthens timeouts for a while.
+		}
+	}
 
 	if slices.ContainsFunc(p.faults, func(f fault) bool { return f.blocks == "quic" || p.bothCall && f.name == "address-change" }) {
 		p.idle = liveness + 40*sec // no keepalive tells: it is lost, or the end that moved sends none
