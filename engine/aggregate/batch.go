@@ -18,8 +18,8 @@ const (
 //
 // Such a delay has a price: hosts retransmit until their timeouts have adapted (RFC 6298).
 // A batch therefore stays open only while another burst is expected before the window ends.
-// Only new messages open one. The direction that merely acknowledges answers each batch
-// promptly, so the hosts' round trip grows by one window and not by two.
+// Only new messages count as bursts. The direction that merely acknowledges answers each
+// batch promptly, so the hosts' round trip grows by one window and not by two.
 type batcher struct {
 	window   time.Duration // window is zero if batching is off.
 	meanGap  time.Duration // meanGap is a moving average of the time between bursts.
@@ -50,11 +50,24 @@ func (b *batcher) add(now time.Duration) {
 		b.burstEnd = now + burstWindow
 	}
 	b.limit.by(now + b.window)
-	if next := b.burstEnd - burstWindow + b.meanGap + b.meanGap/gapMargin; next < b.limit.at {
+	if b.nextBurst() < b.limit.at {
 		b.due = b.limit
 	} else if b.due.set {
 		b.due.by(b.burstEnd)
 	}
+}
+
+// addAck records an acknowledgement, which waits for the next batch if one is about to begin.
+// Otherwise a broker with Nagle's algorithm would need two round trips to answer each batch.
+func (b *batcher) addAck(now time.Duration) {
+	if end := b.burstEnd - burstWindow + b.window; !b.limit.set && now < b.nextBurst() && b.nextBurst() < end {
+		b.due.by(end)
+	}
+}
+
+// nextBurst returns the time by which another burst is expected.
+func (b *batcher) nextBurst() time.Duration {
+	return b.burstEnd - burstWindow + b.meanGap + b.meanGap/gapMargin
 }
 
 // flushed begins the next frame.

@@ -66,6 +66,9 @@ func TestWhatEndsABatch(t *testing.T) {
 	s.due(now+100*ms, FlushPing)
 	s.urgent(now)
 	s.goes(now, FlushUrgent)
+	s.ack(now, &groupWait{}) // It waits for the next batch.
+	s.goes(now+time.Second, FlushWindow)
+	now += time.Second // The feed has stopped.
 	s.ack(now, &groupWait{})
 	s.due(now+25*ms, FlushAck)
 }

@@ -205,6 +205,7 @@ func (s *schedule) add(now time.Duration, p patience, g *groupWait) {
 		s.pongs++
 	case parsers.ClassAck:
 		s.acks.by(now + p.limit)
+		s.batch.addAck(now)
 		s.allAcked = s.allAcked || g.isComplete()
 		s.halfAcked = s.halfAcked || g.isHalf()
 	default:

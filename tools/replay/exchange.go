@@ -45,9 +45,9 @@ func (r *Replay) holds(f *flow) bool {
 // deadline returns when a direction's frame is due. Hosts cannot acknowledge a batch before it
 // has crossed, so their responses are not due until then.
 func (r *Replay) deadline(d Direction) (at time.Duration, why aggregate.Reason, ok bool) {
-	m := &r.ends[d].Merger
+	m, other := &r.ends[d].Merger, &r.ends[1-d].Merger
 	at, why, ok = m.Deadline()
-	early := why != aggregate.FlushFull && m.OnlyResponses() && r.ends[1-d].Merger.Batching()
+	early := why != aggregate.FlushFull && m.OnlyResponses() && other.Batching() && !other.OnlyResponses()
 	return at, why, ok && !early
 }
 
