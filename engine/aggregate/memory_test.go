@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/aggregate/codec/codectest"
@@ -179,5 +180,28 @@ func TestTLSOfEarlierEpochsGivesWay(t *testing.T) {
 	cfg.TLS.Clear()
 	if received, sent := cfg.TLS.Held(); received+sent != 0 {
 		t.Errorf("%d and %d bytes are left", received, sent)
+	}
+}
+
+// A hub holds two lanes for each site. Their tables must follow use, not the limits.
+func TestLightSiteMemory(t *testing.T) {
+	cfg := Config{Limits: wire.DefaultLimits, Registry: fuzzRegistry, Pool: new(Pool)}
+	for _, tt := range []struct{ messages, limit int }{{0, 64 << 10}, {5000, 400 << 10}} {
+		p, fan := newPair(t, cfg), codectest.NewFanout(5)
+		for round := range tt.messages / 5 {
+			fan.Now += 10 * time.Second
+			fan.Send(func(i int) []byte {
+				return codectest.Publish(fmt.Sprint("site/sensor/", i), fmt.Sprintf(`{"seq":%d,"temperature":%d.%d}`, round, 20+i, round*i%7), 1+round)
+			}, p.run)
+		}
+		for i := range p.ends {
+			m, with := p.ends[i].Memory(), heap()
+			p.ends[i] = nil
+			held := with - heap()
+			if t.Logf("%d messages: %d bytes on the heap, %+v counted", tt.messages, held, m); max(held, m.Received+m.Sent) > tt.limit {
+				t.Errorf("want at most %d", tt.limit)
+			}
+		}
+		runtime.KeepAlive(p)
 	}
 }
