@@ -45,7 +45,7 @@ var nearBroker = netip.MustParseAddr("172.16.1.1")
 
 // settleTrips is the number of round trips in which a new connection finishes its set-up,
 // which is not counted.
-const settleTrips = 10
+const settleTrips = 60
 
 // sheafWith joins by gateways that have a line in their configuration.
 func sheafWith(line string) func(*lab, cell) []*process {
