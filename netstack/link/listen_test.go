@@ -124,17 +124,17 @@ func TestListenModeFromTheFirstMoment(t *testing.T) {
 		stop, seen := make(chan struct{}), make(chan map[os.FileMode]bool)
 		go func() {
 			modes := map[os.FileMode]bool{}
-			for {
+			for last := false; !last; {
+				select {
+				case <-stop:
+					last = true // The socket exists now, so at least one look finds it.
+				default:
+				}
 				if info, err := os.Lstat(path); err == nil {
 					modes[info.Mode().Perm()] = true
 				}
-				select {
-				case <-stop:
-					seen <- modes
-					return
-				default:
-				}
 			}
+			seen <- modes
 		}()
 		for range 300 {
 			l, err := listen(path)
