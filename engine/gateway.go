@@ -94,7 +94,8 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 
 	// The ports close before the tunnel, so that the resets of local connections are still read.
-	defer context.AfterFunc(running, g.local.closePorts)()
+	closePorts := sync.OnceFunc(g.local.closePorts) // A second caller waits for the first.
+	defer context.AfterFunc(running, closePorts)()
 	inputs := g.local.inputs()
 	for _, in := range inputs[1:] {
 		parts.Go(func() { _ = g.outbound.run(in) }) // These ports fail only when they are closed.
@@ -104,7 +105,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 		err = nil
 	}
 	cancel()
-	g.local.closePorts()
+	closePorts()
 	_ = g.tunnel.Close()
 	parts.Wait()
 	g.peers.wait()
