@@ -25,6 +25,9 @@
 // untaught. Whoever owns a model keeps it for the length of an epoch and gives both
 // ends' models the same calls, in the same order.
 //
+// Wire version 6 codes most bodies with package internal/mix. Body and Text remain for older
+// peers, and Private for directions whose templates may share no model.
+//
 // Where a constant's comment says what another value would do to the frames of
 // testdata/recorded, they are the captures at the top of the repository, without
 // the two that are of random bytes (bulk, mqtt-tls): together 345 kB.
