@@ -147,7 +147,7 @@ func (b *bridge) recordOf(span *parsers.Span, data []byte) []byte {
 	case span.Protocol == parsers.Opaque, b.registry.Encrypted(span.Protocol), masked:
 		b.unreadable += uint64(len(data))
 		return data
-	case span.Body == span.Len, span.Event == nil && !slices.Contains(b.registry.Protocol(span.Protocol).Content, span.Name):
+	case span.Body == span.Len, span.At == 0 && span.Event == nil && !slices.Contains(b.registry.Protocol(span.Protocol).Content, span.Name):
 		return nil
 	}
 	b.readable += uint64(len(data))

@@ -2,6 +2,7 @@ package replay
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -33,6 +34,17 @@ func TestBridgeBatchesForTheWindow(t *testing.T) {
 		if v.CarrierPackets != 2*batches || v.BytesDown != 52*batches || v.BytesUp != v.Bytes+52*batches || v.Bytes < 40 || v.Bytes > 60+15*batches {
 			t.Errorf("window %v: got %+v, want %d compressed batches", window, v, batches)
 		}
+	}
+}
+
+func TestBridgeSendsAllSegmentsOfAMessage(t *testing.T) {
+	cfg := config(time.Millisecond)
+	cfg.Compare = true
+	noise := make([]byte, 4000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	v := replayLog(t, cfg, fmt.Sprintf(`{"topic":"a","hex":"%x"}`, noise), 1).Compare[4]
+	if v.Bytes < 4000 || v.CarrierPackets != 3+2 {
+		t.Errorf("got %+v, want 4000 bytes in three segments, and two ACKs", v)
 	}
 }
 
