@@ -37,7 +37,7 @@ var knownMisses = []miss{
 	// In some runs the start of the transfer overflows the link's buffer once. The target is 0.34 s.
 	{"TestTargetAlarms/mqtt-*", "p99 seconds", 0.5, 0.9},
 	// With steady traffic there are no keepalives to save.
-	{"TestTargetMetered/*/*", "bytes relative to default", 1.016, 1.03},
+	{"TestTargetMetered/*/*", "bytes relative to default", 1.013, 1.03},
 }
 
 // atMost prints a figure and fails the test if it exceeds its target or, for a known miss,
