@@ -9,26 +9,31 @@ import (
 	"github.com/google/gopacket/layers"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
 
 // TestMerge sends 30 messages to each of 50 subscribers through a lane: they come out
 // as they went in, and cost less where the protocol is known.
 func TestMerge(t *testing.T) {
-	known := merge(t, parsers.NewRegistry(Protocol()))
-	unknown := merge(t, parsers.NewRegistry())
-	t.Logf("1500 news of 52 bytes: %d bytes in frames, %d where the protocol is not known", known, unknown)
-	if known > unknown/4 {
-		t.Errorf("%d bytes, want a quarter of %d at most", known, unknown)
+	// The body model learns much of the structure by itself, so the parser gains less with it.
+	version5 := wire.DefaultLimits
+	version5.Model, version5.History = 0, 0
+	for limits, percent := range map[wire.Limits]int{version5: 25, wire.DefaultLimits: 90} {
+		known := merge(t, aggregate.Config{Limits: limits, Registry: parsers.NewRegistry(Protocol())})
+		unknown := merge(t, aggregate.Config{Limits: limits, Registry: parsers.NewRegistry()})
+		if known > unknown*percent/100 {
+			t.Errorf("model size %d: %d bytes, want at most %d %% of %d", limits.Model, known, percent, unknown)
+		}
 	}
 }
 
-func merge(t *testing.T, reg *parsers.Registry) (frames int) {
-	near, err := aggregate.NewLane(aggregate.Config{Registry: reg})
+func merge(t *testing.T, cfg aggregate.Config) (frames int) {
+	near, err := aggregate.NewLane(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	far, err := aggregate.NewLane(aggregate.Config{Registry: reg})
+	far, err := aggregate.NewLane(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
