@@ -45,7 +45,10 @@ func endedFor(why string) func(*engine.PeerStatus) bool {
 }
 
 var attacks = []attack{
-	{name: "bodies", struck: holds(8, 2), hold: time.Second, write: func(p *forge.Peer, l format.Limits) { p.Bodies(int(l.Templates) / 2) }},
+	{name: "bodies", struck: holds(12, 2), hold: time.Second, write: func(p *forge.Peer, l format.Limits) {
+		p.History() // The two lanes keep 8 MiB of bodies here, and 4 MiB in templates.
+		p.Bodies(int(l.Templates) / 2)
+	}},
 	{name: "every table", struck: holds(18, 2), hold: 2 * time.Second, write: func(p *forge.Peer, _ format.Limits) { p.Memory() }},
 	{name: "every table and echoes", struck: holds(18, 2), hold: 2 * time.Second, write: func(p *forge.Peer, l format.Limits) {
 		p.Memory()
