@@ -16,6 +16,7 @@ type flow struct {
 	stream  parsers.Stream
 	records *tlsRecords  // nil where there are none to be opened
 	met     bool         // records is set
+	scanned bool         // scanned is set once the flow has had payload, and so may have a scanner.
 	crc     uint32       // over all its packets, those pending too (wire.Digest)
 	next    seqnum.Value // TCP: behind the last byte that it has had; 0 before the first segment
 	index   int          // in flows.all
@@ -49,6 +50,7 @@ type flows struct {
 	hand    int    // index in all of the flow last looked at for giving way
 	frame   uint64 // number of the one that is being filled, from 1
 	limit   int    // contexts
+	scanned int    // scanned counts the flows that have had payload.
 	maxIdle time.Duration
 }
 
@@ -72,6 +74,9 @@ func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 func (t *flows) drop(f *flow) {
 	if f.records != nil {
 		f.records.conn.Drop()
+	}
+	if f.scanned {
+		t.scanned--
 	}
 	delete(t.byKey, f.Key)
 	last := t.all[len(t.all)-1]

@@ -18,7 +18,8 @@ type Memory struct {
 const (
 	zstdReaderBytes = 512 << 10
 	zstdWriterBytes = 2 << 20
-	flowBytes       = 544 // with its entries in flows, and a scanner
+	flowBytes       = 432 // This includes its entries in flows.
+	scannerBytes    = 128
 	eventBytes      = 256
 )
 
@@ -28,7 +29,8 @@ func (l *Lane) Memory() Memory {
 	p := &m.pending
 	held := Memory{
 		Received: codec.Received(m.encoder, x.decoder) + codec.Held(x.packets),
-		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes + len(m.stats.Messages)*eventBytes +
+		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes + m.flows.scanned*scannerBytes +
+			len(m.stats.Messages)*eventBytes +
 			codec.Held(p.list) + codec.Held(p.groups) + p.kept + cap(p.store) + cap(p.events) +
 			codec.Held(m.spans) + codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),
 	}

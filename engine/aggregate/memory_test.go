@@ -109,6 +109,23 @@ func TestTenThousandConnections(t *testing.T) {
 	}
 }
 
+// Flows without payload have no scanner and are counted at less, also after evictions.
+func TestFlowsWithoutPayloadAreCounted(t *testing.T) {
+	lane := newPair(t, Config{Limits: gatewayLimits}).ends[0]
+	m := &lane.Merger
+	add(t, m, 0, segment{Port: 1, Flags: 0x18, Payload: codectest.Publish("a", "b", 0)}.Packet())
+	before := m.flows.scanned
+	for i := range 3 * int(gatewayLimits.Flows) {
+		if add(t, m, time.Duration(1+i), segment{Client: i, Flags: 0x10}.Packet()); i%512 == 511 {
+			m.Flush(nil, time.Duration(1+i), FlushEnd)
+		}
+	}
+	if before != 1 || m.flows.scanned != 0 {
+		t.Errorf("%d scanners before the eviction and %d after it, want 1 and 0", before, m.flows.scanned)
+	}
+	wantCounted(t, &lane)
+}
+
 // A large group in each place of a frame in turn leaves no large array in each.
 func TestGroupsGiveUpTheirArrays(t *testing.T) {
 	lane := newPair(t, Config{}).ends[0]

@@ -59,6 +59,10 @@ func (m *Merger) records(f *flow) *tlsRecords {
 func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 	seg := &m.seg
 	payload = seg.Payload()
+	if len(payload) > 0 && !f.scanned {
+		f.scanned = true
+		m.flows.scanned++
+	}
 	if r := f.records; r != nil {
 		if seg.Flags&parsers.FlagSYN != 0 {
 			r.conn.Begin(seg.Seq)

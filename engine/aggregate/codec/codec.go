@@ -32,7 +32,6 @@ type codec struct {
 	body      []byte        // reading: the body that was coded last
 	scratch   []byte
 	length    int        // reading: of the control field, in bytes
-	forgotten int        // contexts that gave way, of which items may still keep some
 	seals     bool       // payloads may be opened ones, and secrets be told
 	sealer    Sealer     // reading; nil where it does not seal
 	mixed     int        // mixed counts the bytes of the frame that the model has coded.

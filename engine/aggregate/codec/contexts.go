@@ -58,7 +58,6 @@ func (x *codec) enterContext(c CID, f *context) {
 			x.sealer.Forget(&old.key)
 		}
 		x.forget(c)
-		x.forgotten++
 		x.contexts[c.place()] = f
 		x.marks[c.place()] = 0
 		return

@@ -59,6 +59,7 @@ func (d *Decoder) decode() error {
 	if err := d.codePairs(&h); err != nil {
 		return err
 	}
+	needed := 0
 	for d.codeMore(false) {
 		g := &d.read
 		clear(g.Members) // or they would keep what has been forgotten
@@ -68,7 +69,9 @@ func (d *Decoder) decode() error {
 		if err := d.decodeGroup(g); err != nil {
 			return err
 		}
+		needed = max(needed, used(g.Spans)+used(g.Values)+used(d.texts)+used(d.holes))
 	}
+	d.trimScratch(needed)
 	if !h.record {
 		d.items = d.items[:0]
 	}

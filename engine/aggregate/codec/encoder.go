@@ -74,7 +74,9 @@ type Encoder struct {
 	fresh    int                         // members of the group at hand that have no CID yet
 	places   []placing                   // by CID
 	unpaired map[parsers.FlowKey]peerCID // the peer's flows whose other direction is not known
-	pairs    []pair                      // found since the last frame
+	// peakUnpaired is the most entries that unpaired has had. A map does not shrink.
+	peakUnpaired int
+	pairs        []pair // found since the last frame
 
 	// Templates and bodies.
 	notes  []templateNotes              // by template

@@ -13,7 +13,7 @@ func (h *history) write(cids ...uint32) {
 	h.frames++
 	var items []item
 	for _, c := range cids {
-		items = append(items, item{cid: cidAt(c), fresh: true, context: &context{key: parsers.FlowKey{SrcPort: uint16(c)}}})
+		items = append(items, item{cid: cidAt(c), fresh: true, key: parsers.FlowKey{SrcPort: uint16(c)}})
 	}
 	h.add(items)
 }

@@ -23,7 +23,6 @@ type layouts struct {
 
 func (t *layouts) init(limits *wire.Limits) {
 	t.max = min(maxLayouts, int(limits.Templates))
-	t.table = make([]*layout, 0, t.max)
 }
 
 // enter makes an entry for l, used in the group at hand.

@@ -73,7 +73,7 @@ func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 		f.tsecr = mb.tsecr
 	}
 	x.items = append(x.items, item{
-		context: f, cid: mb.cid, fresh: mb.fresh, reverse: f.reverse, payload: len(g.Spans) > 0,
+		key: f.key, cid: mb.cid, fresh: mb.fresh, reverse: f.reverse, payload: len(g.Spans) > 0,
 		begin: mb.seq, end: f.end, ack: mb.ack, hasAck: g.Flags&parsers.FlagACK != 0,
 		hasTSval: mb.layout.tsval != 0, tsval: mb.tsval,
 	})

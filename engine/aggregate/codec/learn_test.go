@@ -110,7 +110,7 @@ func TestLearnTCP(t *testing.T) {
 			t.Error("SACK blocks stay, though the last segment had none")
 		}
 		want := item{
-			context: f, cid: cidAt(0), fresh: true, reverse: peerCIDAt(3), payload: true, begin: 100, end: 121,
+			key: f.key, cid: cidAt(0), fresh: true, reverse: peerCIDAt(3), payload: true, begin: 100, end: 121,
 			ack: 7, hasAck: true, tsval: 50, hasTSval: true,
 		}
 		if got := e.items[len(e.items)-1]; got != want {
@@ -129,7 +129,7 @@ func TestLearnTCP(t *testing.T) {
 	if f.tsecr != 60 || f.syn {
 		t.Errorf("a segment without timestamps and SYN: TSecr %d, SYN %t", f.tsecr, f.syn)
 	}
-	want := item{context: f, cid: cidAt(0), reverse: peerCIDAt(3), begin: 100, end: 121, tsval: 51}
+	want := item{key: f.key, cid: cidAt(0), reverse: peerCIDAt(3), begin: 100, end: 121, tsval: 51}
 	if got := e.items[2]; got != want {
 		t.Errorf("the item is %+v, expected %+v", got, want)
 	}

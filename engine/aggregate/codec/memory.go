@@ -51,6 +51,20 @@ func grow[T any](s []T, n int, held *int) []T {
 // Held returns the bytes of a slice's array.
 func Held[T any](s []T) int { return cap(s) * int(unsafe.Sizeof(s[0])) }
 
+// used returns the bytes of a slice's elements.
+func used[T any](s []T) int { return len(s) * int(unsafe.Sizeof(s[0])) }
+
+// maxSpareScratch is how many bytes a Decoder keeps for a group's payload beyond twice what
+// the last frame needed. Ordinary traffic stays below it, and so does not allocate.
+const maxSpareScratch = 256 << 10
+
+// trimScratch frees the arrays that an unusually large group of an earlier frame has left.
+func (d *Decoder) trimScratch(needed int) {
+	if g := &d.read; Held(g.Spans)+Held(g.Values)+Held(d.texts)+Held(d.holes) > maxSpareScratch+2*needed {
+		g.Spans, g.Values, d.texts, d.holes = nil, nil, nil, nil
+	}
+}
+
 // Extras are what only some contexts have, and what can be six times a context's own size:
 // texts, oddities, and a layout that has lost its place. They are bounded together. In bytes:
 const (
@@ -121,8 +135,7 @@ func (x *codec) held() int {
 	return x.modelBytes() + x.history.Held() + x.coder.Allocated() +
 		Held(x.contexts) + len(x.contexts)*contextBytes + x.extras + Held(x.marks) +
 		Held(t.table) + len(t.table)*templateBytes + t.bytes + Held(t.free) + Held(x.ackSet) + len(x.layouts.table)*layoutBytes +
-		Held(x.items) + min(cap(x.items), x.forgotten)*contextBytes + // an item keeps its context
-		Held(x.texts) + Held(x.sacks) + Held(x.residuals) + Held(x.explicit) + Held(x.sacked) + Held(x.listed) +
+		Held(x.items) + Held(x.texts) + Held(x.sacks) + Held(x.residuals) + Held(x.explicit) + Held(x.sacked) + Held(x.listed) +
 		Held(x.present) + Held(x.holes) + Held(x.body) + Held(x.scratch) + Held(x.views.expected.nodes)
 }
 
@@ -131,13 +144,13 @@ func (x *codec) held() int {
 func Received(e *Encoder, d *Decoder) int {
 	return int(unsafe.Sizeof(*d)) + d.held() + Held(d.sums) + Held(d.sealed) + Held(d.payload) + Held(d.filled) +
 		Held(d.read.Members) + Held(d.read.Spans) + Held(d.read.Values) + Held(d.out.Packets) + Held(d.out.Ends) +
-		Held(e.views.table) + len(e.views.table)*unpairedBytes + Held(e.pairs)
+		Held(e.views.table) + e.peakUnpaired*unpairedBytes + Held(e.pairs)
 }
 
 // Sent returns how many bytes the two hold of this end's own frames.
 func Sent(e *Encoder, d *Decoder) int {
 	return int(unsafe.Sizeof(*e)) + e.held() + Held(e.places) + Held(e.notes) + len(e.notes)*notesBytes + len(e.shapes)*layoutBytes +
-		Held(e.past.sent.all) + Held(e.past.items.all) + min(e.past.items.len(), e.forgotten)*contextBytes + Held(d.views.table) +
+		Held(e.past.sent.all) + Held(e.past.items.all) + Held(d.views.table) +
 		e.search.finder.Held()
 }
 
@@ -158,7 +171,7 @@ func MostReceived(l wire.Limits) int {
 	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // the newest template stays
 	tables := MostHeld[*template](templates) + templates*templateBytes + MostHeld[templateNumber](templates) + bodies + set +
 		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History)) + maxModelBytes(l)
-	members := MostHeld[Member](packets) + MostHeld[item](packets)*(1+contextBytes/int(unsafe.Sizeof(item{}))) +
+	members := MostHeld[Member](packets) + MostHeld[item](packets) +
 		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // columns, candidates and ends
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +
 		MostHeld[byte](min(MaxValues*parsers.MaxHoleText, int(l.Bytes))) + 3*MostHeld[byte](maxFilled)

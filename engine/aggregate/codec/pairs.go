@@ -28,7 +28,7 @@ func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 			}
 			e.apply(it)
 			if it.fresh && more {
-				more = yield(NewFlow{it.context.key, thePeers(it.cid)})
+				more = yield(NewFlow{it.key, thePeers(it.cid)})
 			}
 		}
 	}
@@ -53,6 +53,7 @@ func (e *Encoder) Unpaired(n NewFlow) {
 		return
 	}
 	e.unpaired[n.Key] = n.peer
+	e.peakUnpaired = max(e.peakUnpaired, len(e.unpaired))
 }
 
 // forgetUnpaired forgets a flow of the peer's that gives its CID to another.

@@ -39,7 +39,7 @@ func TestLearned(t *testing.T) {
 	d := &Decoder{}
 	for i, fresh := range []bool{true, true, false, true} {
 		d.items = append(d.items, item{
-			context: &context{key: keyOf(10 + i)}, cid: cidAt(uint32(i)), fresh: fresh, end: uint32(i), hasAck: true, ack: uint32(i),
+			key: keyOf(10 + i), cid: cidAt(uint32(i)), fresh: fresh, end: uint32(i), hasAck: true, ack: uint32(i),
 		})
 	}
 	var ports []uint16
@@ -106,7 +106,7 @@ func TestPairOfANewFlow(t *testing.T) {
 func TestUnpairedAreBounded(t *testing.T) {
 	e, d := newMeeting(0, 0), &Decoder{}
 	for i := range 100 {
-		d.items = append(d.items, item{context: &context{key: keyOf(i)}, cid: cidAt(uint32(i % 2)), fresh: true})
+		d.items = append(d.items, item{key: keyOf(i), cid: cidAt(uint32(i % 2)), fresh: true})
 	}
 	for n := range e.Learned(d) {
 		e.Unpaired(n)

@@ -29,7 +29,7 @@ type edge struct{ begin, end, tsval uint32 }
 
 // An item is one change of the peer's views: a new flow or a segment.
 type item struct {
-	context  *context
+	key      parsers.FlowKey // key is a copy, so that an item does not keep an evicted context alive.
 	cid      CID
 	reverse  peerCID // a new flow's other direction
 	begin    uint32
@@ -69,7 +69,7 @@ func (s *state) apply(it *item) {
 		if f := s.context(v.own); f != nil && f.reverse == peer {
 			f.reverse = peerCID{}
 		}
-		*v = view{key: it.context.key, valid: true}
+		*v = view{key: it.key, valid: true}
 		if own := ours(it.reverse); s.context(own) != nil {
 			s.pair(own, peer)
 		} else {

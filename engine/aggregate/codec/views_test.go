@@ -107,7 +107,7 @@ func TestViewAt(t *testing.T) {
 func TestApplyNewFlow(t *testing.T) {
 	s := twoFlows()
 	key := parsers.FlowKey{SrcPort: 9}
-	s.apply(&item{context: &context{key: key}, cid: cidAt(2), fresh: true, reverse: thePeers(cidAt(1)), end: 5, ack: 7, hasAck: true})
+	s.apply(&item{key: key, cid: cidAt(2), fresh: true, reverse: thePeers(cidAt(1)), end: 5, ack: 7, hasAck: true})
 	if len(s.views.table) != 3 || s.views.table[0].valid || !s.views.table[2].valid || s.views.table[2].key != key {
 		t.Fatalf("the views are %+v", s.views.table)
 	}
@@ -116,7 +116,7 @@ func TestApplyNewFlow(t *testing.T) {
 	}
 
 	other := parsers.FlowKey{SrcPort: 10}
-	s.apply(&item{context: &context{key: other}, cid: cidAt(2), fresh: true, end: 6})
+	s.apply(&item{key: other, cid: cidAt(2), fresh: true, end: 6})
 	v := &s.views.table[2]
 	if v.key != other || v.count != 1 || v.edges[0].end != 6 || v.hasAck || !v.own.none() {
 		t.Errorf("the view of another flow has what was of the first: %+v", *v)
@@ -129,7 +129,7 @@ func TestApplyNewFlow(t *testing.T) {
 	}
 
 	// a flow of which the peer names what is not known here
-	s.apply(&item{context: &context{key: other}, cid: cidAt(0), fresh: true, reverse: thePeers(cidAt(7))})
+	s.apply(&item{key: other, cid: cidAt(0), fresh: true, reverse: thePeers(cidAt(7))})
 	if s.views.unpaired != peerCIDAt(0) {
 		t.Errorf("unpaired is %v", s.views.unpaired)
 	}
@@ -140,10 +140,10 @@ func TestApplyNewFlow(t *testing.T) {
 func TestApplyKeepsOtherPairs(t *testing.T) {
 	s := twoFlows()
 	for p := range uint32(2) {
-		s.apply(&item{context: &context{}, cid: cidAt(p), fresh: true})
+		s.apply(&item{cid: cidAt(p), fresh: true})
 		s.pair(cidAt(0), peerCIDAt(p))
 	}
-	s.apply(&item{context: &context{}, cid: cidAt(0), fresh: true})
+	s.apply(&item{cid: cidAt(0), fresh: true})
 	if got := s.contexts[0].reverse; got != peerCIDAt(1) {
 		t.Errorf("the reverse is %v", got)
 	}
@@ -154,7 +154,7 @@ func TestApplyKeepsOtherPairs(t *testing.T) {
 func TestApplyEdges(t *testing.T) {
 	s := twoFlows()
 	apply := func(begin, end, tsval uint32) {
-		s.apply(&item{context: s.contexts[0], cid: cidAt(0), fresh: len(s.views.table) == 0, begin: begin, end: end, tsval: tsval, hasTSval: true})
+		s.apply(&item{key: s.contexts[0].key, cid: cidAt(0), fresh: len(s.views.table) == 0, begin: begin, end: end, tsval: tsval, hasTSval: true})
 	}
 	apply(0, 0, 1) // which ends where an empty view would
 	s.contexts[0].reverse = peerCIDAt(0)
@@ -185,7 +185,7 @@ func TestApplyNewestNumbers(t *testing.T) {
 		{ack: 6, hasAck: true},
 		{tsval: 9, ack: 9},
 	} {
-		it.context, it.cid = s.contexts[0], cidAt(0)
+		it.key, it.cid = s.contexts[0].key, cidAt(0)
 		s.apply(&it)
 		v := &s.views.table[0]
 		if v.tsval != 5 || v.hasAck != (i > 0) || i > 0 && v.ack != 6 {
@@ -203,9 +203,9 @@ func TestApplyExpects(t *testing.T) {
 			t.Errorf("%s: expected are %v, not %v", what, got, want)
 		}
 	}
-	s.apply(&item{context: &context{}, cid: cidAt(5), fresh: true, payload: true})
+	s.apply(&item{cid: cidAt(5), fresh: true, payload: true})
 	expect("payload of a flow whose other direction is not known")
-	s.apply(&item{context: &context{}, cid: cidAt(4), fresh: true, reverse: thePeers(cidAt(1))})
+	s.apply(&item{cid: cidAt(4), fresh: true, reverse: thePeers(cidAt(1))})
 	expect("a segment without payload")
 	s.apply(&item{cid: cidAt(4), payload: true})
 	expect("payload", cidAt(1))
