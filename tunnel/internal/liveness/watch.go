@@ -10,9 +10,10 @@ const (
 	fullPacket = 1250
 
 	// A connection that carries only thin datagrams yields no round-trip samples. It is pinged
-	// when the last sample is this old and data has arrived this often since.
+	// when the last sample is this old and data has arrived this often since, which limits the
+	// cost to about two bytes per arrival.
 	resampleAfter    = 30 * time.Second
-	resampleArrivals = 16
+	resampleArrivals = 64
 )
 
 // A watch follows one connection through the states Up, Suspect and Silent.
