@@ -178,7 +178,8 @@ func sorted(packets [][]byte) [][]byte {
 
 // TestSealing holds that each row is measured and has its target.
 func TestSealing(t *testing.T) {
-	runs, err := sealingRuns(capgen.Config{Clients: 10, Messages: 300})
+	// The run must be long enough that the one-time growth of tables does not count per packet.
+	runs, err := sealingRuns(capgen.Config{Clients: 10, Messages: 600})
 	if err != nil {
 		t.Fatal(err)
 	}
