@@ -192,6 +192,50 @@ func TestUDPBlockedMidSession(t *testing.T) {
 	}
 }
 
+// The kernel of a stopped peer accepts the TCP fallback. When the peer resumes, it answers the
+// handshake first, but the QUIC connection must survive.
+func TestResumedPeerKeepsConnection(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC, TLS}, nil)
+	r := newRelay(t, p.b.Addr())
+	cfg := p.cfgA
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+	a := newTunnel(t, cfg).Peer("b")
+	la, _ := openBoth(t, a, p.toA, ClassMessages)
+	ln, err := net.Listen("tcp", cfg.Peers[0].Endpoint)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	r.dropAll.Store(true)
+	la.Write([]byte("tick"))
+
+	ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience))
+	fallback, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fallback.Close()
+	fallback.SetDeadline(time.Now().Add(2 * patience))
+	first := make([]byte, 1)
+	if _, err := fallback.Read(first); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(2500 * time.Millisecond) // The peer is still stopped.
+	peer, err := net.Dial("tcp", p.cfgB.Listen)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.dropAll.Store(false)
+	peer.Write(first)
+	go copyConn(peer, fallback)
+	go copyConn(fallback, peer)
+
+	eventually(t, "the peer answers", func() bool { return !a.silent.Load() })
+	if got := a.Status().Carrier; got != QUIC {
+		t.Errorf("the connection moved to %v", got)
+	}
+}
+
 // carryTCP has the relay's port forward TCP too.
 func (r *relay) carryTCP(t testing.TB, target string) {
 	ln, err := net.Listen("tcp", r.front.LocalAddr().String())

@@ -314,7 +314,30 @@ func (d *dialer) connect(ctx context.Context, carrier Carrier, to netip.AddrPort
 		}
 	}
 	progress()
-	return dialTCP(ctx, p, carrier, conn, progress)
+	began := time.Now()
+	c, err := dialTCP(ctx, p, carrier, conn, progress)
+	if err == nil {
+		d.awaitSilent(ctx, min(time.Since(began), p.t.cfg.DialTimeout/4))
+	}
+	return c, err
+}
+
+// awaitSilent gives a silent QUIC connection a last chance before TCP replaces it. The kernel of
+// a stalled peer accepts TCP connections, so only the finished handshake shows that the peer is
+// running again. An answer makes the state machine end ctx. The caller must not hold mu.
+func (d *dialer) awaitSilent(ctx context.Context, wait time.Duration) {
+	p := d.peer
+	p.mu.Lock()
+	old := p.conns.first()
+	p.mu.Unlock()
+	if old == nil || !old.info().multiplexed() || !p.silent.Load() {
+		return
+	}
+	old.act(liveness.Action{Op: liveness.Ping})
+	select {
+	case <-ctx.Done():
+	case <-time.After(wait):
+	}
 }
 
 // take installs a connection that this end dialed, or closes it and returns why. A TCP
