@@ -109,7 +109,8 @@ func configure(l netlink.Link, up *order.Up) error {
 	}
 	for _, r := range up.Routers {
 		route := &netlink.Route{LinkIndex: l.Attrs().Index, Gw: r.AsSlice(), Flags: int(netlink.FLAG_ONLINK)}
-		if err := netlink.RouteAdd(route); err != nil {
+		// A router advertisement may already have installed the default route.
+		if err := netlink.RouteReplace(route); err != nil {
 			return fmt.Errorf("router %v: %w", r, err)
 		}
 	}
