@@ -24,7 +24,15 @@ var substitutes = map[string]string{
 	"make test": "make -n test",
 	// The hosts have no systemd: this is what it would do.
 	"systemctl reload sheaf": `eval "$(sed -n 's/^ExecReload=//p' packaging/systemd/sheaf.service)"`,
+	// These record for minutes, or only name an output format.
+	`mosquitto_sub -t '#' -q 1 -F %j -W 300 > site.log`:          recordOne + `-t '#' -q 1 -F %j -W 300 > site.log`,
+	`mosquitto_sub -F %j`:                                        recordOne + `-t '#' -F %j > json.log && sheaf replay json.log`,
+	`mosquitto_sub -v`:                                           recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,
+	`mosquitto_sub -t '#' -F '{"t":%U,"topic":"%t","hex":"%x"}'`: recordOne + `-t '#' -F '{"t":%U,"topic":"%t","hex":"%x"}' > hex.log && sheaf replay hex.log`,
 }
+
+// recordOne begins a mosquitto_sub command that prints one message from the lab's broker.
+const recordOne = "mosquitto_pub -h 192.0.2.2 -t a/b -m 21.5 -q 1 -r && mosquitto_sub -h 192.0.2.2 -C 1 "
 
 var (
 	startsGateway  = regexp.MustCompile(`^(sudo )?sheaf up( 2>.*)?$`)
