@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -28,8 +29,8 @@ func concurrently(t *testing.T) {
 }
 
 // sideBySide runs a test that mostly waits in parallel with others, after the tests that
-// saturate the CPU. Tests start a second apart. More than eight run at a time only while the
-// CPUs are at least a third idle.
+// saturate the CPU. Tests start a second apart. More than two per CPU run at a time only while
+// the CPUs are at least a third idle.
 func sideBySide(t *testing.T) {
 	t.Helper()
 	require(t)
@@ -42,7 +43,7 @@ func sideBySide(t *testing.T) {
 	defer turn.Unlock()
 	places <- struct{}{}
 	t.Cleanup(func() { <-places })
-	for idleDuring(t, time.Second) < 1.0/3 && len(places) > 8 {
+	for idleDuring(t, time.Second) < 1.0/3 && len(places) > 2*runtime.GOMAXPROCS(0) {
 	}
 }
 
