@@ -256,6 +256,8 @@ func (d *dialer) startHandshakes() {
 			headStart = a.started.Add(d.cfg.FallbackDelay + a.rtt)
 		} else if a.ready.After(a.notBefore) {
 			headStart = a.ready
+		} else if !a.ready.IsZero() && a.backoff <= d.cfg.BackoffMin {
+			headStart = a.notBefore // One lost flight is no reason to fall back.
 		}
 	}
 }

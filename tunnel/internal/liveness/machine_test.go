@@ -352,3 +352,14 @@ func TestBusyListenerGetsTime(t *testing.T) {
 	s.run(1900*ms-1).want(Expire, udp, 0, 0)
 	s.run(1).want(Expire, udp, 1, 1)
 }
+
+// A listener that starts just after the initiator misses the first flight, and then answers the
+// probes of both transports.
+func TestFirstRetryKeepsHeadStart(t *testing.T) {
+	s := newScript(t)
+	s.run(sec).wantHandshakes(1, 0)
+	s.Reached(s.clock, udp, s.clock)
+	s.Reached(s.clock, tcp, s.clock)
+	s.run(2*sec).wantHandshakes(1, 0)
+	s.run(3*sec).wantHandshakes(0, 1)
+}
