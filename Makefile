@@ -146,8 +146,8 @@ bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other 
 
 .PHONY: bench-links
 LINKS ?= -links.page ../docs/benchmarks.md
-bench-links: ## compare sheaf, plain forwarding and wireguard-go on slow links; root, installs from Debian, 10 minutes
-	apt-get update -q && apt-get install -qy $(LAB)
+bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 10 minutes)
+	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
 
 soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)

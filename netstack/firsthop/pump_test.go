@@ -246,7 +246,9 @@ func TestUnplugWhileRead(t *testing.T) {
 		wires, macs, addresses := l.crowd(2)
 		for i := range 40 {
 			wires[0].send(ipFrame(macs[0], udp(addresses[0], far4, i)))
+			synctest.Wait()
 		}
+		readOnce(t, l.Router, 1) // The first frame came alone. The others form the next batch.
 		synctest.Wait()
 		if n := len(readOnce(t, l.Router, 5)); n != 5 {
 			t.Fatalf("%d packets", n)
