@@ -67,6 +67,9 @@ type Config struct {
 
 	// Registry stores the peers. If it is nil, the tunnel creates its own.
 	Registry Registry
+
+	// Enrol answers the requests of [Enrolment.Exchange]. If it is nil, they are refused.
+	Enrol EnrolHandler
 }
 
 // PeerConfig is one other gateway.

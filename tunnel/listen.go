@@ -118,6 +118,9 @@ func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if !in.table.Hello(in.entry, name) {
 		return nil, in.refuse(admission.ErrBusy)
 	}
+	if slices.Contains(offered, enrolALPN) {
+		return in.answerEnrolment(), nil
+	}
 	if !slices.Contains(offered, identity.ALPN) {
 		// Without a certificate the handshake ends in the same alert as at any other server.
 		_ = in.refuse(fmt.Errorf("%w: %w: it offers %.32q, not %q; if it is one of yours, upgrade the older of the two",

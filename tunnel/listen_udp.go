@@ -133,6 +133,10 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		conn.CloseWithError(quic.ApplicationErrorCode(ReasonLost), "") // This is no refusal.
 		return
 	}
+	if key, ok := enrollingKey(conn.ConnectionState().TLS); ok {
+		in.serveEnrolmentQUIC(conn, key)
+		return
+	}
 	key, _ := identity.PeerFingerprint(conn.ConnectionState().TLS) // The handshake has checked it.
 	p, err := l.t.peerByKey(key)
 	if err != nil {

@@ -126,6 +126,11 @@ func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
 	defer context.AfterFunc(in.t.ctx, conn.Reset)()
 	c := &tcpConn{connInfo: connInfo{carrier: carrier, keys: keys{own: in.identity.Fingerprint}}, Conn: conn}
 	if err := c.authenticate(in); err != nil {
+		if server, ok := c.Conn.(*tls.Conn); ok {
+			if key, ok := enrollingKey(server.ConnectionState()); ok {
+				return in.serveEnrolmentTLS(server, key)
+			}
+		}
 		if conn.BytesRead() == 0 { // It was a probe, which is not worth a log line.
 			in.table.Leave(in.entry, err)
 			return err

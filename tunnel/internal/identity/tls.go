@@ -73,8 +73,12 @@ func (id *Identity) TLSConfig(verify func(tls.ConnectionState) error) *tls.Confi
 }
 
 // PeerFingerprint returns the fingerprint of the key that the other end presented.
-func PeerFingerprint(cs tls.ConnectionState) (Fingerprint, error) {
-	if cs.NegotiatedProtocol != ALPN {
+// It fails unless the handshake negotiated [ALPN], so no other protocol can lead to a lane.
+func PeerFingerprint(cs tls.ConnectionState) (Fingerprint, error) { return FingerprintFor(ALPN, cs) }
+
+// FingerprintFor is like [PeerFingerprint] for any application protocol.
+func FingerprintFor(protocol string, cs tls.ConnectionState) (Fingerprint, error) {
+	if cs.NegotiatedProtocol != protocol {
 		return Fingerprint{}, fmt.Errorf("%w: application protocol %q", ErrProtocol, cs.NegotiatedProtocol)
 	}
 	if len(cs.PeerCertificates) == 0 {
