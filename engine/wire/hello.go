@@ -86,6 +86,9 @@ const (
 // match it say why.
 var ErrHello = errors.New("wire: negotiation with the peer failed")
 
+// SuitesVersion is the first version that has TLS suites with CCM or without ECDHE.
+const SuitesVersion = 6
+
 // Versions are those of this specification that an end speaks, inclusive.
 type Versions struct{ Min, Max uint8 }
 

@@ -83,7 +83,7 @@ func (c *Conn) hello(b []byte, fromClient bool) {
 		c.forget()
 	}
 	c.serverRandom, c.hasServerRandom, c.suite = random, true, Suite(suite)
-	if !c.suite.Known() && !c.refused {
+	if !c.table.supports(c.suite) && !c.refused {
 		c.refused = true
 		c.table.stats.refuse(c.suite)
 	}
@@ -140,7 +140,7 @@ func (c *Conn) count(n int) {
 func (c *Conn) carried(records uint64) {
 	why := CarriedSecrets
 	switch {
-	case c.suite != 0 && !c.suite.Known():
+	case c.suite != 0 && !c.table.supports(c.suite):
 		why = CarriedSuite
 	case c.crowded:
 		why = CarriedMemory

@@ -43,7 +43,7 @@ func (k *Keys) likely(record []byte, number uint64) bool {
 		return true
 	}
 	const alert, applicationData = 21, 23 // and handshake between them
-	text := record[HeadLen : len(record)-TagLen]
+	text := record[HeadLen : len(record)-k.tagLen]
 	off := max(0, len(text)-1) / aes.BlockSize * aes.BlockSize
 	var room [aes.BlockSize]byte
 	last := room[:len(text)-off]

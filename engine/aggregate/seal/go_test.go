@@ -231,7 +231,7 @@ func checkRecord(t *testing.T, k *Keys, record, inner []byte, number uint64) {
 	if again := k.Seal(nil, [3]byte(record), nonce, inner, number); !bytes.Equal(again, record) {
 		t.Fatalf("%s: record %d of %d bytes sealed to others", k.Suite(), number, len(record))
 	}
-	text := record[begin : len(record)-TagLen]
+	text := record[begin : len(record)-k.tagLen]
 	piece := make([]byte, len(text)-len(text)/3)
 	k.XOR(piece, text[len(text)/3:], number, nonce, len(text)/3)
 	if !bytes.Equal(piece, inner[len(text)/3:]) {
@@ -245,7 +245,7 @@ func checkRecord(t *testing.T, k *Keys, record, inner []byte, number uint64) {
 // TestRecordsOfGo holds for every suite that what crypto/tls wrote is opened and sealed
 // again.
 func TestRecordsOfGo(t *testing.T) {
-	for _, s := range Suites() {
+	for _, s := range suitesOfGo() {
 		t.Run(s.String(), func(t *testing.T) {
 			c := connect(t, s)
 			const request, answer = "a request", "and its answer"
@@ -267,7 +267,7 @@ func TestRecordsOfGo(t *testing.T) {
 // TestGoUpdatesKeys holds Next against crypto/tls: KeyUpdates are sealed in the client's
 // name, and the server goes to the next keys of both directions.
 func TestGoUpdatesKeys(t *testing.T) {
-	for _, s := range Suites() {
+	for _, s := range suitesOfGo() {
 		if !s.TLS13() {
 			continue
 		}
@@ -338,3 +338,6 @@ func (c *session) openUpdate(t *testing.T, records []byte, down *Keys) *Keys {
 	}
 	return down
 }
+
+// suitesOfGo returns the supported suites that crypto/tls enables by default.
+func suitesOfGo() []Suite { return Suites()[:len(baseSuites)] }

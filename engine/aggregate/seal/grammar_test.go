@@ -194,7 +194,7 @@ var secrets = []struct {
 	{"the name of what is foretold", "\x4001234567", true},
 	{"a name that is cut", "\x400123456", false},
 	{"a name with another flag", "\x4401234567", false},
-	{"a suite that is not known", string(told(first, 0x1304)), false},
+	{"a suite that is not known", string(told(first, 0xC027)), false},
 	{"no suite", string(append([]byte{first}, make([]byte, 32)...)), false},
 	{"the suite of the entry before", string(told(first, seal.AES128GCM13)) + "\x0c" + strings.Repeat("k", 32), true},
 	{"material that is too short", string(told(first, seal.AES128GCM13)[:34]), false},

@@ -114,7 +114,7 @@ func (o *Opener) answer(w *writer, record []byte) bool {
 	name := nameOf(client)
 	_, known := o.room.texts.received[name]
 	_, _, retry, _ := tls.ServerHello(record)
-	if own, _ := sessionOf(client); !c.TLS13() || !known || retry || !bytes.Equal(own, session) {
+	if own, _ := sessionOf(client); !c.TLS13() || !c.table.supports(c.suite) || !known || retry || !bytes.Equal(own, session) {
 		return false
 	}
 	o.opened, o.rest = true, 0

@@ -153,7 +153,7 @@ func (k *Keys) chunk() uint64 {
 	switch {
 	case !k.suite.tls13:
 		return 1 << 7
-	case k.suite.chacha:
+	case k.suite.aead == chaCha20Poly1305:
 		return 1 << 8
 	}
 	return 1 << 10

@@ -14,8 +14,9 @@ import (
 const (
 	HeadLen = 5
 
-	// TagLen is the same in all suites (RFC 5116 section 5.1, RFC 8439 section 2.8).
-	TagLen = 16
+	// TagLen applies to all suites except CCM_8, which has shortTagLen (RFC 6655 section 6.1).
+	TagLen      = 16
+	shortTagLen = 8
 
 	// MaxFragment is what may follow a head at most: RFC 8446 section 5.2 has 256 bytes
 	// beyond the content, TLS 1.2 needs 24 of them.
@@ -35,12 +36,13 @@ var (
 // stage and generation. They are for one goroutine at a time, also where they only open.
 type Keys struct {
 	suite    *suite
-	explicit int    // bytes of the nonce that stand in each record
+	explicit int // bytes of the nonce that stand in each record
+	tagLen   int
 	material []byte // owned
 	heard    bool   // the far end told it since the epoch began
 	key      []byte // of ChaCha20, owned; nil in AES
 	aead     cipher.AEAD
-	block    cipher.Block // AES, for pieces of records; nil in ChaCha20
+	ctr      counterMode // It is unused with ChaCha20.
 	iv       [nonceLen]byte
 
 	unverified bool // The keys come from the Source and may belong to another flow; see verify.go.
@@ -48,10 +50,8 @@ type Keys struct {
 
 	// What the ciphers are handed lies here, since they stand behind interfaces, by
 	// which it would escape.
-	nonce   [nonceLen]byte
-	aad     [13]byte // RFC 5246 section 6.2.3.3; TLS 1.3 has the first five bytes for it
-	counter [aes.BlockSize]byte
-	stream  [aes.BlockSize]byte
+	nonce [nonceLen]byte
+	aad   [13]byte // RFC 5246 section 6.2.3.3; TLS 1.3 has the first five bytes for it
 }
 
 // NewKeys makes the keys of a suite from their material: in TLS 1.3 the traffic secret
@@ -65,7 +65,7 @@ func NewKeys(s Suite, material []byte) (*Keys, error) {
 	case len(material) != p.secretLen():
 		return nil, ErrSecret
 	}
-	k := &Keys{suite: p, explicit: p.explicit(), material: append([]byte(nil), material...)}
+	k := &Keys{suite: p, explicit: p.explicit(), tagLen: s.tagLen(), material: append([]byte(nil), material...)}
 	key, iv := k.material[:p.keyLen:p.keyLen], k.material[p.keyLen:]
 	if p.tls13 {
 		var err error
@@ -82,15 +82,19 @@ func NewKeys(s Suite, material []byte) (*Keys, error) {
 
 // prepare makes the ciphers of a key, which it owns from then on.
 func (k *Keys) prepare(key []byte) (err error) {
-	if k.suite.chacha {
+	if k.suite.aead == chaCha20Poly1305 {
 		k.key = key
 		k.aead, err = chacha20poly1305.New(key)
 		return err
 	}
-	if k.block, err = aes.NewCipher(key); err != nil {
+	if k.ctr.block, err = aes.NewCipher(key); err != nil {
 		return err
 	}
-	k.aead, err = cipher.NewGCM(k.block)
+	if k.suite.aead == aesGCM {
+		k.aead, err = cipher.NewGCM(k.ctr.block)
+	} else {
+		k.aead = &ccm{ctr: &k.ctr, tagLen: k.tagLen}
+	}
 	if k.suite.tls13 { // in TLS 1.2 it is the material
 		clear(key)
 	}
@@ -105,11 +109,11 @@ func (k *Keys) Suite() Suite { return k.suite.number }
 func (k *Keys) Material() []byte { return k.material }
 
 // NonceLen returns how many bytes of nonce stand in each record: 8 in TLS 1.2 with
-// AES-GCM, else none.
+// AES, else none.
 func (k *Keys) NonceLen() int { return k.explicit }
 
 // Overhead returns by how many bytes a record is longer than its inner plaintext.
-func (k *Keys) Overhead() int { return HeadLen + k.explicit + TagLen }
+func (k *Keys) Overhead() int { return HeadLen + k.explicit + k.tagLen }
 
 // Next returns the keys behind a KeyUpdate (RFC 8446 section 7.2). The error is
 // ErrNoUpdate in TLS 1.2.
@@ -138,9 +142,7 @@ func (k *Keys) Clear() {
 	clear(k.key)
 	clear(k.iv[:])
 	clear(k.nonce[:])
-	clear(k.counter[:])
-	clear(k.stream[:])
-	k.material, k.key, k.aead, k.block = nil, nil, nil, nil
+	k.material, k.key, k.aead, k.ctr = nil, nil, nil, counterMode{}
 }
 
 // number puts the nonce of a record into k.nonce; explicit may be nil where NonceLen is 0.

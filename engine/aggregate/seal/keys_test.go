@@ -10,12 +10,12 @@ import (
 )
 
 func TestSuiteNames(t *testing.T) {
-	for _, s := range Suites() {
+	for _, s := range suitesOfGo() {
 		if s.String() != tls.CipherSuiteName(uint16(s)) || !s.Known() {
 			t.Errorf("%04x is %s, known %v", uint16(s), s, s.Known())
 		}
 	}
-	for s, want := range map[Suite]string{0: "0x0000", 0x1304: "TLS_AES_128_CCM_SHA256", 0xC02D: "0xC02D"} {
+	for s, want := range map[Suite]string{0: "0x0000", 0x003C: "TLS_RSA_WITH_AES_128_CBC_SHA256", 0xC02D: "0xC02D"} {
 		if s.String() != want || s.Known() || s.TLS13() || s.HashLen() != 0 || s.SecretLen() != 0 {
 			t.Errorf("%04x is %s, known %v", uint16(s), s, s.Known())
 		}
@@ -51,6 +51,8 @@ func TestSuiteLengths(t *testing.T) {
 		{ECDSAAES128GCM, false, 32, 16 + 4, 8, 29},
 		{RSAAES256GCM, false, 48, 32 + 4, 8, 29},
 		{RSAChaCha20Poly1305, false, 32, 32 + 12, 0, 21},
+		{0x1305, true, 32, 32, 0, 13},
+		{0xC0A1, false, 32, 32 + 4, 8, 21},
 	} {
 		k := newKeys(t, tt.suite, 1)
 		if s := tt.suite; s.TLS13() != tt.tls13 || s.HashLen() != tt.hash || s.SecretLen() != tt.secret ||
@@ -135,13 +137,13 @@ func TestClear(t *testing.T) {
 		k.Clear()
 		for name, b := range map[string][]byte{
 			"material": material, "key": key, "iv": k.iv[:], "nonce": k.nonce[:],
-			"counter": k.counter[:], "stream": k.stream[:],
+			"counter": k.ctr.counter[:], "stream": k.ctr.stream[:],
 		} {
 			if !bytes.Equal(b, make([]byte, len(b))) {
 				t.Errorf("%s: %s is not cleared", s, name)
 			}
 		}
-		if k.Material() != nil || k.aead != nil || k.block != nil {
+		if k.Material() != nil || k.aead != nil || k.ctr.block != nil {
 			t.Errorf("%s: something is held", s)
 		}
 	}

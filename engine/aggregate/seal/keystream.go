@@ -2,6 +2,7 @@ package seal
 
 import (
 	"crypto/aes"
+	"crypto/cipher"
 	"crypto/subtle"
 	"encoding/binary"
 
@@ -14,24 +15,46 @@ import (
 // overlap; off is at least 0 and the piece ends before MaxFragment.
 func (k *Keys) XOR(dst, src []byte, number uint64, nonce *[explicitLen]byte, off int) {
 	k.number(number, nonce)
-	if k.block != nil {
-		k.xorAES(dst, src, off)
-		return
+	switch k.suite.aead {
+	case aesGCM:
+		k.ctr.xorGCM(dst, src, k.nonce[:], off)
+	case aesCCM, aesCCM8:
+		k.ctr.xorCCM(dst, src, k.nonce[:], off)
+	case chaCha20Poly1305:
+		k.xorChaCha20(dst, src, off)
 	}
-	k.xorChaCha20(dst, src, off)
 }
 
-// xorAES is GCM's counter mode: with a nonce of twelve bytes the first counter block is
-// that of the tag and the second begins the text (NIST SP 800-38D section 7.1).
-// cipher.NewCTR would allocate for each piece.
-func (k *Keys) xorAES(dst, src []byte, off int) {
-	const first = 2
-	copy(k.counter[:], k.nonce[:])
-	block, skip := uint32(off/aes.BlockSize)+first, off%aes.BlockSize
+// counterMode is an AES keystream that can start at any byte of a record. cipher.NewCTR would
+// allocate for each piece.
+type counterMode struct {
+	block           cipher.Block
+	counter, stream [aes.BlockSize]byte
+}
+
+// xorGCM applies the keystream from byte off of the text, which starts at counter 2 (NIST SP
+// 800-38D section 7.1).
+func (c *counterMode) xorGCM(dst, src, nonce []byte, off int) {
+	clear(c.counter[:])
+	copy(c.counter[:], nonce)
+	c.xor(dst, src, 2*aes.BlockSize+off)
+}
+
+// xorCCM applies the keystream from byte off of the text, which starts at counter 1 (RFC 3610
+// section 2.3).
+func (c *counterMode) xorCCM(dst, src, nonce []byte, off int) {
+	c.counter = [aes.BlockSize]byte{ccmLengthFlag}
+	copy(c.counter[1:], nonce)
+	c.xor(dst, src, aes.BlockSize+off)
+}
+
+// xor applies the keystream from byte off. Two bytes are enough to count a record's blocks.
+func (c *counterMode) xor(dst, src []byte, off int) {
+	block, skip := uint16(off/aes.BlockSize), off%aes.BlockSize
 	for len(src) > 0 {
-		binary.BigEndian.PutUint32(k.counter[nonceLen:], block)
-		k.block.Encrypt(k.stream[:], k.counter[:])
-		n := subtle.XORBytes(dst, src, k.stream[skip:])
+		binary.BigEndian.PutUint16(c.counter[aes.BlockSize-2:], block)
+		c.block.Encrypt(c.stream[:], c.counter[:])
+		n := subtle.XORBytes(dst, src, c.stream[skip:])
 		dst, src = dst[n:], src[n:]
 		block, skip = block+1, 0
 	}

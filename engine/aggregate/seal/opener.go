@@ -341,7 +341,7 @@ func (o *Opener) tried() bool {
 // regain looks for a record that the keys open, where it is not known where one begins.
 func (o *Opener) regain(w *writer, seq seqnum.Value, p []byte) int {
 	if trials := maxTrials; !w.deaf && o.keys.any() {
-		for i := 0; i+HeadLen+TagLen <= len(p) && trials > 0; i++ {
+		for i := 0; i+HeadLen+shortTagLen <= len(p) && trials > 0; i++ {
 			kind, size, ok := parseHead(p[i:])
 			if !ok || !o.protected(kind) || p[i+2] != 3 || i+HeadLen+size > len(p) {
 				continue

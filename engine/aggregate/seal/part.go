@@ -32,7 +32,7 @@ func (p *part) add(k *Keys, number uint64, b []byte, room *room) []byte {
 func (p *part) finish(k *Keys, number uint64, at int, room *room) {
 	if len(p.inner) == p.length && (at < p.length || at == 0) {
 		room.record = k.AppendTag(room.record[:0], p.head, &p.nonce, p.inner, number)
-		p.tag = [TagLen]byte(room.record)
+		copy(p.tag[:], room.record)
 	}
 }
 
@@ -46,7 +46,7 @@ func (o *Opener) beginPart(w *writer, b []byte, had int) int {
 	var nonce [explicitLen]byte
 	copy(nonce[:], all[HeadLen:][:k.NonceLen()])
 	given := o.unexpected(all)
-	o.part.begin([3]byte(o.head[:]), nonce, size-k.NonceLen()-TagLen)
+	o.part.begin([3]byte(o.head[:]), nonce, size-k.NonceLen()-k.tagLen)
 	o.inside, o.far.inside, o.far.head = true, true, 0
 	o.messages.stop()
 
@@ -86,7 +86,7 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 	p.tagged += len(tag)
 	p.wrong = p.wrong || wrong
 	complete := len(p.inner) == p.length
-	if complete && p.tagged < TagLen {
+	if complete && p.tagged < k.tagLen {
 		m |= flagCut
 	}
 	if wrong {
@@ -101,7 +101,7 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 		w.b = append(w.b, tag...)
 	}
 	o.writePiece(w, inner, m&itemKind == itemBegin, complete)
-	if p.tagged == TagLen {
+	if p.tagged == k.tagLen {
 		o.endPart()
 	}
 	return n

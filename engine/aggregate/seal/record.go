@@ -11,14 +11,14 @@ import "encoding/binary"
 // the ciphertext.
 func (k *Keys) Open(dst, record []byte, number uint64) (inner []byte, ok bool) {
 	begin := HeadLen + k.explicit
-	if len(record) < begin+TagLen || len(record) > HeadLen+MaxFragment ||
+	if len(record) < begin+k.tagLen || len(record) > HeadLen+MaxFragment ||
 		int(record[3])<<8|int(record[4]) != len(record)-HeadLen {
 		return dst, false
 	}
 	var explicit [explicitLen]byte
 	copy(explicit[:], record[HeadLen:begin])
 	k.number(number, &explicit)
-	aad := k.additional([3]byte(record), number, len(record)-begin-TagLen)
+	aad := k.additional([3]byte(record), number, len(record)-begin-k.tagLen)
 	inner, err := k.aead.Open(dst, k.nonce[:], record[begin:], aad)
 	if err != nil {
 		return dst, false
@@ -34,7 +34,7 @@ func (k *Keys) Open(dst, record []byte, number uint64) (inner []byte, ok bool) {
 // MaxFragment less the overhead no receiver takes the record, and Open does not.
 func (k *Keys) Seal(dst []byte, head [3]byte, nonce *[explicitLen]byte, inner []byte, number uint64) []byte {
 	dst = append(dst, head[0], head[1], head[2])
-	dst = binary.BigEndian.AppendUint16(dst, uint16(k.explicit+len(inner)+TagLen))
+	dst = binary.BigEndian.AppendUint16(dst, uint16(k.explicit+len(inner)+k.tagLen))
 	if k.explicit > 0 {
 		dst = append(dst, nonce[:]...)
 	}
@@ -42,15 +42,15 @@ func (k *Keys) Seal(dst []byte, head [3]byte, nonce *[explicitLen]byte, inner []
 	return k.aead.Seal(dst, k.nonce[:], inner, k.additional(head, number, len(inner)))
 }
 
-// AppendTag appends only the last TagLen bytes of what Seal makes, for a record whose
+// AppendTag appends only the tag of what Seal makes, for a record whose
 // ciphertext went before, in pieces. Parameters are as in Seal, and so is the room that
 // dst needs; what lies in it behind the tag is overwritten.
 func (k *Keys) AppendTag(dst []byte, head [3]byte, nonce *[explicitLen]byte, inner []byte, number uint64) []byte {
 	record := k.Seal(dst, head, nonce, inner, number)
-	tag := record[len(record)-TagLen:]
+	tag := record[len(record)-k.tagLen:]
 	n := len(dst)
 	copy(record[n:], tag)
-	return record[:n+TagLen]
+	return record[:n+k.tagLen]
 }
 
 // additional returns the additional data of a record with n bytes of inner plaintext: in
@@ -59,7 +59,7 @@ func (k *Keys) AppendTag(dst []byte, head [3]byte, nonce *[explicitLen]byte, inn
 func (k *Keys) additional(head [3]byte, number uint64, n int) []byte {
 	if k.suite.tls13 {
 		copy(k.aad[:], head[:])
-		binary.BigEndian.PutUint16(k.aad[3:], uint16(n+TagLen))
+		binary.BigEndian.PutUint16(k.aad[3:], uint16(n+k.tagLen))
 		return k.aad[:HeadLen]
 	}
 	binary.BigEndian.PutUint64(k.aad[:], number)

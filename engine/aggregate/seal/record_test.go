@@ -83,10 +83,10 @@ func TestSealOpens(t *testing.T) {
 			t.Fatal("opens under another number")
 		}
 		tag := k.AppendTag(bytes.Clone(before), head, &nonce, inner, number)
-		if want := append(before, record[len(record)-TagLen:]...); !bytes.Equal(tag, want) {
+		if want := append(before, record[len(record)-k.tagLen:]...); !bytes.Equal(tag, want) {
 			t.Fatalf("tag %x, want %x", tag, want)
 		}
-		text := record[HeadLen+k.NonceLen() : len(record)-TagLen]
+		text := record[HeadLen+k.NonceLen() : len(record)-k.tagLen]
 		pieces := make([]byte, len(text))
 		for off := 0; off < len(text); {
 			end := min(len(text), off+rapid.IntRange(1, 200).Draw(t, "piece"))
@@ -173,7 +173,7 @@ func FuzzOpen(f *testing.F) {
 		}
 		record := k.Seal(nil, head, &[8]byte{1}, []byte("inner\x17\x00"), uint64(i))
 		f.Add(uint8(i), uint32(i), record, uint64(i), 3)
-		f.Add(uint8(i), uint32(i), record[HeadLen+k.NonceLen():len(record)-TagLen], uint64(i), 0)
+		f.Add(uint8(i), uint32(i), record[HeadLen+k.NonceLen():len(record)-k.tagLen], uint64(i), 0)
 	}
 	f.Fuzz(func(t *testing.T, suite uint8, seed uint32, b []byte, number uint64, cut int) {
 		s := Suites()[int(suite)%len(suites)]
@@ -198,7 +198,7 @@ func FuzzOpen(f *testing.F) {
 		if cut < 0 || cut > len(inner) {
 			return
 		}
-		text := record[HeadLen+k.NonceLen() : len(record)-TagLen]
+		text := record[HeadLen+k.NonceLen() : len(record)-k.tagLen]
 		k.XOR(text[cut:], text[cut:], number, &nonce, cut)
 		k.XOR(text[:cut], text[:cut], number, &nonce, 0)
 		if !bytes.Equal(text, inner) {
@@ -224,10 +224,7 @@ func BenchmarkXOR(b *testing.B) {
 }
 
 func BenchmarkOpenSeal(b *testing.B) {
-	for _, s := range Suites() {
-		if s == RSAAES128GCM || s == RSAAES256GCM || s == RSAChaCha20Poly1305 {
-			continue // what ECDSA's have
-		}
+	for _, s := range []Suite{AES128GCM13, AES256GCM13, ChaCha20Poly130513, 0x1305, ECDSAAES128GCM, ECDSAAES256GCM, ECDSAChaCha20Poly1305} {
 		for _, n := range []int{150, 1400} {
 			b.Run(fmt.Sprintf("%s/%d", s, n), func(b *testing.B) {
 				k, nonce := newKeys(b, s, 1), [8]byte{1}

@@ -294,12 +294,12 @@ func (s *Sealer) more(dst []byte, r *reader, m byte) []byte {
 // segment.
 func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	p := &s.part
-	tagged := TagLen
+	tagged := s.keys.tagLen
 	if m&flagCut != 0 {
 		tagged = int(r.byte())
 	}
 	var wrong []byte
-	if r.check(tagged >= p.tagged && tagged <= TagLen); !r.bad && m&flagWrong != 0 {
+	if r.check(tagged >= p.tagged && tagged <= s.keys.tagLen); !r.bad && m&flagWrong != 0 {
 		wrong = r.bytes(tagged - p.tagged)
 	}
 	if r.bad {
@@ -321,7 +321,7 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 		dst = append(dst, p.tag[p.tagged:tagged]...)
 	}
 	p.wrong = p.wrong || wrong != nil
-	if p.tagged = tagged; tagged == TagLen {
+	if p.tagged = tagged; tagged == s.keys.tagLen {
 		if s.keys.suite.tls13 && !p.wrong {
 			s.learn(content(p.inner))
 		}

@@ -5,14 +5,14 @@ import (
 	"crypto/sha512"
 	"fmt"
 	"hash"
+	"slices"
 )
 
 // A Suite is the number of a TLS cipher suite (RFC 8446 appendix B.4, RFC 5289 section
 // 3.2, RFC 7905 section 2).
 type Suite uint16
 
-// The suites that can be opened and sealed: those of TLS 1.3 and, with the same ciphers,
-// those of TLS 1.2 that have an ephemeral key exchange.
+// These suites are supported by every wire version. [Suites] lists the others as well.
 const (
 	AES128GCM13        Suite = 0x1301
 	AES256GCM13        Suite = 0x1302
@@ -40,25 +40,93 @@ type suite struct {
 	number Suite
 	name   string // that of IANA's registry
 	tls13  bool
-	chacha bool // ChaCha20-Poly1305, else AES-GCM
-	keyLen int  // bytes
+	aead   algorithm
+	keyLen int // bytes
 	hash   func() hash.Hash
 }
 
-var suites = [...]suite{
-	{AES128GCM13, "TLS_AES_128_GCM_SHA256", true, false, 16, sha256.New},
-	{AES256GCM13, "TLS_AES_256_GCM_SHA384", true, false, 32, sha512.New384},
-	{ChaCha20Poly130513, "TLS_CHACHA20_POLY1305_SHA256", true, true, 32, sha256.New},
-	{ECDSAAES128GCM, "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", false, false, 16, sha256.New},
-	{ECDSAAES256GCM, "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", false, false, 32, sha512.New384},
-	{RSAAES128GCM, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", false, false, 16, sha256.New},
-	{RSAAES256GCM, "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", false, false, 32, sha512.New384},
-	{RSAChaCha20Poly1305, "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", false, true, 32, sha256.New},
-	{ECDSAChaCha20Poly1305, "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", false, true, 32, sha256.New},
+// An algorithm is the AEAD that protects records.
+type algorithm uint8
+
+const (
+	aesGCM algorithm = iota
+	aesCCM
+	aesCCM8 // The tag has shortTagLen bytes.
+	chaCha20Poly1305
+)
+
+var suites = slices.Concat(baseSuites, extendedSuites)
+
+// baseSuites are supported by every wire version.
+var baseSuites = []suite{
+	{AES128GCM13, "TLS_AES_128_GCM_SHA256", true, aesGCM, 16, sha256.New},
+	{AES256GCM13, "TLS_AES_256_GCM_SHA384", true, aesGCM, 32, sha512.New384},
+	{ChaCha20Poly130513, "TLS_CHACHA20_POLY1305_SHA256", true, chaCha20Poly1305, 32, sha256.New},
+	{ECDSAAES128GCM, "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{ECDSAAES256GCM, "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	{RSAAES128GCM, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{RSAAES256GCM, "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	{RSAChaCha20Poly1305, "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+	{ECDSAChaCha20Poly1305, "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+}
+
+// extendedSuites need wire version 6. The key exchange makes no difference to this package,
+// because a key log holds its result.
+var extendedSuites = []suite{
+	// RFC 5288
+	{0x009C, "TLS_RSA_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{0x009D, "TLS_RSA_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	{0x009E, "TLS_DHE_RSA_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{0x009F, "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	// RFC 5487
+	{0x00A8, "TLS_PSK_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{0x00A9, "TLS_PSK_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	{0x00AA, "TLS_DHE_PSK_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{0x00AB, "TLS_DHE_PSK_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	{0x00AC, "TLS_RSA_PSK_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{0x00AD, "TLS_RSA_PSK_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	// RFC 8446
+	{0x1304, "TLS_AES_128_CCM_SHA256", true, aesCCM, 16, sha256.New},
+	{0x1305, "TLS_AES_128_CCM_8_SHA256", true, aesCCM8, 16, sha256.New},
+	// RFC 6655
+	{0xC09C, "TLS_RSA_WITH_AES_128_CCM", false, aesCCM, 16, sha256.New},
+	{0xC09D, "TLS_RSA_WITH_AES_256_CCM", false, aesCCM, 32, sha256.New},
+	{0xC09E, "TLS_DHE_RSA_WITH_AES_128_CCM", false, aesCCM, 16, sha256.New},
+	{0xC09F, "TLS_DHE_RSA_WITH_AES_256_CCM", false, aesCCM, 32, sha256.New},
+	{0xC0A0, "TLS_RSA_WITH_AES_128_CCM_8", false, aesCCM8, 16, sha256.New},
+	{0xC0A1, "TLS_RSA_WITH_AES_256_CCM_8", false, aesCCM8, 32, sha256.New},
+	{0xC0A2, "TLS_DHE_RSA_WITH_AES_128_CCM_8", false, aesCCM8, 16, sha256.New},
+	{0xC0A3, "TLS_DHE_RSA_WITH_AES_256_CCM_8", false, aesCCM8, 32, sha256.New},
+	{0xC0A4, "TLS_PSK_WITH_AES_128_CCM", false, aesCCM, 16, sha256.New},
+	{0xC0A5, "TLS_PSK_WITH_AES_256_CCM", false, aesCCM, 32, sha256.New},
+	{0xC0A6, "TLS_DHE_PSK_WITH_AES_128_CCM", false, aesCCM, 16, sha256.New},
+	{0xC0A7, "TLS_DHE_PSK_WITH_AES_256_CCM", false, aesCCM, 32, sha256.New},
+	{0xC0A8, "TLS_PSK_WITH_AES_128_CCM_8", false, aesCCM8, 16, sha256.New},
+	{0xC0A9, "TLS_PSK_WITH_AES_256_CCM_8", false, aesCCM8, 32, sha256.New},
+	{0xC0AA, "TLS_PSK_DHE_WITH_AES_128_CCM_8", false, aesCCM8, 16, sha256.New},
+	{0xC0AB, "TLS_PSK_DHE_WITH_AES_256_CCM_8", false, aesCCM8, 32, sha256.New},
+	// RFC 7251
+	{0xC0AC, "TLS_ECDHE_ECDSA_WITH_AES_128_CCM", false, aesCCM, 16, sha256.New},
+	{0xC0AD, "TLS_ECDHE_ECDSA_WITH_AES_256_CCM", false, aesCCM, 32, sha256.New},
+	{0xC0AE, "TLS_ECDHE_ECDSA_WITH_AES_128_CCM_8", false, aesCCM8, 16, sha256.New},
+	{0xC0AF, "TLS_ECDHE_ECDSA_WITH_AES_256_CCM_8", false, aesCCM8, 32, sha256.New},
+	// RFC 7905
+	{0xCCAA, "TLS_DHE_RSA_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+	{0xCCAB, "TLS_PSK_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+	{0xCCAC, "TLS_ECDHE_PSK_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+	{0xCCAD, "TLS_DHE_PSK_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+	{0xCCAE, "TLS_RSA_PSK_WITH_CHACHA20_POLY1305_SHA256", false, chaCha20Poly1305, 32, sha256.New},
+	// RFC 8442
+	{0xD001, "TLS_ECDHE_PSK_WITH_AES_128_GCM_SHA256", false, aesGCM, 16, sha256.New},
+	{0xD002, "TLS_ECDHE_PSK_WITH_AES_256_GCM_SHA384", false, aesGCM, 32, sha512.New384},
+	{0xD003, "TLS_ECDHE_PSK_WITH_AES_128_CCM_8_SHA256", false, aesCCM8, 16, sha256.New},
+	{0xD005, "TLS_ECDHE_PSK_WITH_AES_128_CCM_SHA256", false, aesCCM, 16, sha256.New},
 }
 
 // find returns nil for suites that are not known.
-func (s Suite) find() *suite {
+func (s Suite) find() *suite { return s.findIn(suites) }
+
+func (s Suite) findIn(suites []suite) *suite {
 	for i := range suites {
 		if suites[i].number == s {
 			return &suites[i]
@@ -115,7 +183,7 @@ func (p *suite) secretLen() int {
 	return p.keyLen + p.ivLen()
 }
 
-// The parts of a nonce, bytes. In TLS 1.2 with AES-GCM four are of the connection and
+// The parts of a nonce, bytes. In TLS 1.2 with AES four are of the connection and
 // eight stand in each record (RFC 5288 section 3); else all twelve are of the connection
 // and the record's number is XORed to them (RFC 8446 section 5.3, RFC 7905 section 2).
 const (
@@ -128,8 +196,16 @@ func (p *suite) ivLen() int { return nonceLen - p.explicit() }
 
 // explicit is how many bytes of the nonce stand in each record.
 func (p *suite) explicit() int {
-	if p.tls13 || p.chacha {
+	if p.tls13 || p.aead == chaCha20Poly1305 {
 		return 0
 	}
 	return explicitLen
+}
+
+// tagLen returns the length of a record's authentication tag in bytes.
+func (s Suite) tagLen() int {
+	if p := s.find(); p != nil && p.aead == aesCCM8 {
+		return shortTagLen
+	}
+	return TagLen
 }

@@ -28,6 +28,8 @@ type Table struct {
 	resets  []sentReset // whose frames the peer has not acknowledged, in their order
 	stats   *Stats
 
+	restricted bool // The peer supports only baseSuites.
+
 	bound  int    // of what is held for the peer, in bytes (memory.go)
 	weight weight // of all
 	swept  bool   // connections of earlier epochs have given way
@@ -36,6 +38,18 @@ type Table struct {
 // NewTable returns a table of at most limit connections, and of those that the peer opens.
 func NewTable(cfg Config, limit int) *Table {
 	return &Table{cfg: cfg, limit: limit, bound: noBound, conns: make(map[parsers.FlowKey]*Conn), stats: &Stats{}}
+}
+
+// RestrictSuites selects whether only the suites of wire versions 4 and 5 are decrypted. It must
+// be called before [Table.Begin].
+func (t *Table) RestrictSuites(restricted bool) { t.restricted = restricted }
+
+// supports reports whether both ends of the lane can re-encrypt a suite.
+func (t *Table) supports(s Suite) bool {
+	if t.restricted {
+		return s.findIn(baseSuites) != nil
+	}
+	return s.Known()
 }
 
 // Begin begins an epoch, in which the peer knows nothing. What is opened is counted in

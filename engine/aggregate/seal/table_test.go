@@ -3,6 +3,7 @@ package seal_test
 import (
 	"bytes"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -235,7 +236,7 @@ func allRecordsOpened(t tester, choose sealtest.Choose, suite seal.Suite) {
 
 // nonceCuts counts the records whose explicit nonce lies in two segments.
 func nonceCuts(c *sealtest.Conn, all []sealtest.Segment) (n int) {
-	if c.Suite.TLS13() || c.Suite == seal.RSAChaCha20Poly1305 || c.Suite == seal.ECDSAChaCha20Poly1305 {
+	if c.Suite.TLS13() || strings.Contains(c.Suite.String(), "CHACHA20") {
 		return 0
 	}
 	for side := range 2 {

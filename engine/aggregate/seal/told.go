@@ -107,7 +107,8 @@ func (c *Conn) Secrets() []byte {
 		c.untold = false
 		for s := range c.theirs {
 			k := &c.theirs[s]
-			if k.material != nil && !k.told && !c.In.knows(stage(s)) && (stage(s) == stageTraffic || c.certificates) {
+			if k.material != nil && !k.told && c.table.supports(k.suite) &&
+				!c.In.knows(stage(s)) && (stage(s) == stageTraffic || c.certificates) {
 				k.told = true
 				f := c.flags(stage(s)) | tellReverse
 				if c.said[s].material == nil && !c.over {
@@ -153,7 +154,7 @@ func (c *Conn) take(r *reader, last *Suite) {
 	} else {
 		r.check(flags&tellSuite == 0)
 	}
-	if r.check(flags&^byte(tellFlags) == 0 && suite.Known()); r.bad {
+	if r.check(flags&^byte(tellFlags) == 0 && c.table.supports(suite)); r.bad {
 		return
 	}
 	c.suite = suite

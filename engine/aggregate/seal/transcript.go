@@ -168,6 +168,6 @@ func (o *Opener) done(w *writer, record []byte) bool {
 	w.b = append(w.b, o.expected[:]...)
 	w.bytes(nil, Piece{Type: handshake, Plain: true, Protected: true, Start: true})
 	o.keys.pass()
-	o.conn.count(len(record) - HeadLen - TagLen - 1)
+	o.conn.count(len(record) - HeadLen - o.conn.suite.tagLen() - 1)
 	return true
 }

@@ -64,7 +64,7 @@ func (c *Conn) fetch() loggedKeys {
 
 // lookUp checks whether the Source has new secrets for the connection.
 func (c *Conn) lookUp() {
-	if c.complete || c.table.cfg.Secrets == nil || !c.hasRandom || !c.suite.Known() || !c.opens() || !c.roomForKeys() {
+	if c.complete || c.table.cfg.Secrets == nil || !c.hasRandom || !c.table.supports(c.suite) || !c.opens() || !c.roomForKeys() {
 		return
 	}
 	if c.asked++; c.asked > eagerLookups && c.asked%lazyLookups != 0 {

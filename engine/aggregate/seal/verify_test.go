@@ -101,7 +101,7 @@ func TestSecretsStayWithTheirFlow(t *testing.T) {
 		},
 	}
 	for name, misuse := range cases {
-		for _, suite := range []seal.Suite{seal.AES128GCM13, seal.RSAChaCha20Poly1305} {
+		for _, suite := range seal.Suites() {
 			for local, side := range []string{"client", "server"} {
 				t.Run(fmt.Sprintf("%s/%v/key log at the %s", name, suite, side), func(t *testing.T) {
 					r := newRecording(suite, local)

@@ -62,6 +62,9 @@ func (o *Opener) prepare(w *writer, number uint64, head int) {
 // connections in one segment there is no room for all of theirs.
 func (o *Opener) tellable() bool {
 	k, f := &o.keys, &o.far
+	if f.keys != k.current && !o.conn.table.supports(k.current.Suite()) {
+		return false // The peer was downgraded while the connection was open.
+	}
 	return f.keys == k.current || o.changes < maxChanges && (f.keys == k.before && k.before != nil || f.next < maxTold)
 }
 

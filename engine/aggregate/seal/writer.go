@@ -134,7 +134,7 @@ func (r *room) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 // fits says whether a record that has bytes of its head and then p can be opened before
 // its end is there: p is long enough for its nonce, and the Sealer makes such records.
 func (k *Keys) fits(head [HeadLen]byte, had int, p []byte) bool {
-	size := int(binary.BigEndian.Uint16(head[3:])) - k.NonceLen() - TagLen
+	size := int(binary.BigEndian.Uint16(head[3:])) - k.NonceLen() - k.tagLen
 	return had+len(p) >= HeadLen+k.NonceLen() && size >= 0 && size <= maxInner && k.begins(head[:])
 }
 

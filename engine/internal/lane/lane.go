@@ -178,7 +178,9 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	cfg := l.Codec
 	cfg.Limits = limits
 	cfg.Grant(theirs.Privacy)
-	if theirs.Seals {
+	version := min(own.Max, theirs.Max)
+	if theirs.Seals && l.TLS != nil {
+		l.TLS.RestrictSuites(version < wire.SuitesVersion)
 		cfg.TLS = l.TLS
 	}
 	codec, err := aggregate.NewLane(cfg)
@@ -186,7 +188,6 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		return nil, err
 	}
 	e := newEpoch(l, s, codec)
-	version := min(own.Max, theirs.Max)
 	if datagrams != nil && version >= wire.ThinVersion {
 		e.useDatagrams(datagrams, cfg.Pad != 0)
 	}

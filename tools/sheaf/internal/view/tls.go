@@ -76,7 +76,11 @@ func WriteTLS(w io.Writer, suites map[string]uint64, rows ...TLSRow) {
 	}
 	t.Write(w)
 	for _, suite := range slices.Sorted(maps.Keys(suites)) {
-		fmt.Fprintf(w, "  unsupported cipher suite %s: %s\n", display.Escape(suite), display.Count(suites[suite], "connection"))
+		advice := ""
+		if slices.ContainsFunc(seal.Suites(), func(s seal.Suite) bool { return s.String() == suite }) {
+			advice = "; upgrade both gateways to decrypt it"
+		}
+		fmt.Fprintf(w, "  unsupported cipher suite %s: %s%s\n", display.Escape(suite), display.Count(suites[suite], "connection"), advice)
 	}
 }
 
