@@ -1,6 +1,9 @@
 package parsers
 
-import "math"
+import (
+	"bytes"
+	"math"
+)
 
 // An Outcome is what a Framer says of bytes.
 type Outcome uint8
@@ -124,6 +127,7 @@ type cutMessage struct {
 	whole Span   // without its event
 	at    int    // bytes that were seen
 	carry []byte // owned: those bytes, while the flow is inFront
+	event []byte // owned and never overwritten: the event of the last front that was cut
 }
 
 // scan appends the spans of the next bytes of the flow.
@@ -209,22 +213,38 @@ func (c *cutter) keep(whole *Span, p []byte) {
 	}
 }
 
-// resume goes on with a message whose front was cut. Its event, which would borrow
-// from carry, is not told.
+// resume goes on with a message whose front was cut.
 func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	m := c.cut
 	m.carry = append(m.carry, p[:min(len(p), int(c.maxFront)-len(m.carry))]...)
 	m.whole = Span{Protocol: c.protocol}
 	switch fr.Front(m.carry, &m.whole) {
 	case Complete:
-		m.whole.Event = nil
-		return c.rest(fr, dst, p)
+		first, event := len(dst), m.detachEvent()
+		dst, n := c.rest(fr, dst, p)
+		if n > 0 {
+			dst[first].Front, dst[first].Event = FrontResumed, event
+		}
+		return dst, n
 	case NeedMore:
 		m.whole.unknown()
 		return m.take(dst, len(p)), len(p)
 	}
 	c.state = lost
 	return dst, 0
+}
+
+// detachEvent removes the event from whole and returns a copy. The original may borrow from carry,
+// which the next message in the same segment can overwrite.
+func (m *cutMessage) detachEvent() []byte {
+	if len(m.whole.Event) == 0 {
+		return nil
+	}
+	if !bytes.Equal(m.event, m.whole.Event) {
+		m.event = bytes.Clone(m.whole.Event)
+	}
+	m.whole.Event = nil
+	return m.event
 }
 
 // rest goes on with a message whose front is known.
@@ -252,7 +272,7 @@ var cutEvent = []byte("\n")
 // unknown makes sp that of a message of which little more than the name is known.
 func (sp *Span) unknown() {
 	sp.Key = MessageKey(sp.Protocol, sp.Name, cutEvent, len(cutEvent))
-	sp.Event = nil
+	sp.Front, sp.Event = FrontCut, nil
 	sp.Body = math.MaxInt // not here
 	sp.NumHoles = 0
 }
@@ -266,6 +286,7 @@ func (whole *Span) piece(sp *Span, at, n int) {
 	sp.Name = whole.Name
 	sp.Class = whole.Class
 	sp.Encrypted = whole.Encrypted
+	sp.Front = whole.Front
 	sp.Key = whole.Key
 	sp.Body = min(max(whole.Body-at, 0), n)
 	holes := 0

@@ -11,12 +11,26 @@ type Span struct {
 	Name      uint8      // the message's kind within its protocol; see Registry.MessageName
 	Class     Class      // how the message may wait
 	Encrypted bool       // ciphertext behind Body: like nothing before, and nobody need look
+	Front     Front      // whether the header that names the event is split across spans
 	Event     []byte     // topic, subject, channel, ...; nil when it has none. Borrowed until the next Scan of the same flow.
 	Key       uint64     // names protocol, kind and event together: equal keys mean comparable messages; 0 for opaque
 	Body      int        // offset of the message body inside the span; Len when the body is elsewhere or empty
 	Holes     [MaxHoles]Hole
 	NumHoles  int
 }
+
+// A Front describes a span's part in the header of its message.
+type Front uint8
+
+const (
+	FrontWhole   Front = iota // The header is not split, or it ended before this span.
+	FrontCut                  // The header continues in a later span, so the event is not known yet.
+	FrontResumed              // The header began in an earlier span and ends here. This span has the event.
+)
+
+// Identifies reports whether a span at this offset in its message is the one that has the
+// message's name and event. Counting these spans counts each message once.
+func (f Front) Identifies(at int) bool { return f == FrontResumed || f == FrontWhole && at == 0 }
 
 // MaxHoles is how many fields of one span can belong to its flow.
 const MaxHoles = 6

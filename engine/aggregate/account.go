@@ -94,7 +94,7 @@ func (a *account) group(g *codec.Group) {
 	for i := range g.Spans {
 		sp := &g.Spans[i]
 		e := a.event(sp)
-		if sp.At == 0 {
+		if sp.Front.Identifies(sp.At) {
 			e.Messages += uint64(len(g.Members))
 		}
 		e.BytesIn += uint64(headers+payload) / uint64(len(g.Spans))
@@ -145,7 +145,7 @@ func (a *account) event(sp *codec.Span) *EventStats {
 	}
 	n := &a.templates[sp.Template]
 	switch {
-	case !a.byEvent:
+	case !a.byEvent, sp.Front == parsers.FrontResumed:
 		return a.stats.event(sp)
 	case n.event == nil || n.key != sp.Key || n.at != sp.At:
 		*n = eventNote{sp.Key, sp.At, a.stats.event(sp)}
@@ -157,10 +157,10 @@ func (a *account) event(sp *codec.Span) *EventStats {
 	return n.event
 }
 
-// event returns where the messages of a span are counted. Only the first part
+// event returns where the messages of a span are counted. Only one part
 // of a message says what its event is; the others have the same key.
 func (s *Stats) event(sp *codec.Span) *EventStats {
-	if e := s.parts[sp.Key]; e != nil && sp.At > 0 {
+	if e := s.parts[sp.Key]; e != nil && sp.At > 0 && sp.Front != parsers.FrontResumed {
 		return e
 	}
 	e := s.of(EventKey{Protocol: sp.Protocol, Name: sp.Name, Event: string(sp.Event[:min(len(sp.Event), parsers.MaxKeyEvent)])})

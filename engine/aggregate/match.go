@@ -211,7 +211,7 @@ func (m *Merger) describe(g *codec.Group, start int) {
 		}
 		end := start + s.Len - out
 		*t = codec.Span{Body: p.store[start:end:end], Holes: holes, Advice: codec.Advice{
-			Key: s.Key, Split: s.Body - before, At: s.At,
+			Key: s.Key, Split: s.Body - before, At: s.At, Front: s.Front,
 			Protocol: s.Protocol, Name: s.Name, Class: s.Class, Encrypted: s.Encrypted,
 		}}
 		if len(s.Event) > 0 {

@@ -152,7 +152,10 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	case ok:
 		event := s.enter(s.carry, &f)
 		if n := min(len(p), f.size-int(s.seen)); s.ends(p, n) {
-			return s.take(dst, n, &f, event), n
+			if dst = s.take(dst, n, &f, event); !s.follows {
+				dst[len(dst)-1].Front = parsers.FrontResumed
+			}
+			return dst, n
 		}
 	case short:
 		return s.cut(dst, s.carry, p), len(p)
@@ -182,7 +185,9 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 		}
 		s.key = parsers.MessageKey(s.protocol, uint8(s.name), nil, 0)
 	}
-	dst = s.span(dst, len(p), nil)
+	if dst = s.span(dst, len(p), nil); !s.follows {
+		dst[len(dst)-1].Front = parsers.FrontCut
+	}
 	s.seen += int32(len(p))
 	s.at += int64(len(p))
 	return dst

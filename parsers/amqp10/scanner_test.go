@@ -91,18 +91,18 @@ transfer 35+5 body 0
 `},
 		{"in the tag", parsertest.Cut(one, 20), `
 transfer 0+20 body 20
-transfer 20+20 body 7 0+4:1
+transfer 20+20 body 7 "#2" 0+4:1
 `},
 		{"before the tag", parsertest.Cut(one, 18), `
 transfer 0+18 body 18
-transfer 18+22 body 9 2+4:1
+transfer 18+22 body 9 "#2" 2+4:1
 `},
 		{"byte by byte", parsertest.Cut(one, 1, 2, 5, 9), `
 performative 0+1 body 1
 performative 1+1 body 1
 performative 2+3 body 3
 performative 5+4 body 4
-transfer 9+31 body 18 8+1:0 11+4:1
+transfer 9+31 body 18 "#2" 8+1:0 11+4:1
 `},
 		{"disposition", parsertest.Cut(cat(disposition(1, 5, 7), disposition(1, 300, -1))), `
 disposition 0+24 body 24 6+2:3 16+1:2 18+1:2
@@ -128,7 +128,7 @@ empty 0+8 body 8
 `},
 		{"attach that is longer than what is looked at", parsertest.Cut(cat(perform(1, Attach, str("l"), num(0), no, null, null, cat([]byte{codeBinary32}, u32(2000), make([]byte, 2000)), null), one), 700), `
 attach 0+700 body 700
-attach 700+1333 body 1333
+attach 700+1333 body 1333 "#0"
 transfer 0+40 body 27 "#2" 6+2:3 17+1:0 20+4:1
 `},
 	})
@@ -266,7 +266,7 @@ func TestRescan(t *testing.T) {
 	message := transfer(1, 2, 5, "t", "hello")
 	suite.Rescan(t, s, func() any { return s.Framer }, [][]byte{attach(1, 2, no, "", "queue"), message, message[:15]},
 		message[:14], message[9:], []byte("\x00"), perform(1, Detach, num(2)), perform(1, End), perform(0, Open))
-	suite.Shows(t, s, "transfer 15+22 body 9 2+1:0 5+1:1\n", message[15:])
+	suite.Shows(t, s, "transfer 15+22 body 9 \"queue\" 2+1:0 5+1:1\n", message[15:])
 }
 
 func TestScannerSize(t *testing.T) {

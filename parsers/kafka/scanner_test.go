@@ -65,13 +65,13 @@ Produce 60+56 body 0
 `},
 		{"in the topic", cut(m, 34), `
 Produce 0+34 body 34
-Produce 34+82 body 2
+Produce 34+82 body 2 "topic"
 `},
 		{"in the client ID", cut(m, 2, 13, 15), `
 REQUEST 0+2 body 2
 Produce 2+11 body 11
 Produce 13+2 body 2
-Produce 15+101 body 21
+Produce 15+101 body 21 "topic"
 `},
 		{"a response", cut(response(70000, "body"), 2, 6), `
 REQUEST 0+2 body 2
@@ -128,5 +128,5 @@ func TestRescan(t *testing.T) {
 	cutOff := produce(3, 8, "c-1", "topic", nil)
 	suite.Rescan(t, s, func() any { return s.Framer },
 		[][]byte{fetch(12, 6, "c-1", "topic", 77, 8), produce(3, 7, "c-1", "topic", batch(0, "r")), cutOff[:10]}, []byte{0})
-	suite.Shows(t, s, "Produce 10+38 body 26 hole 4+3 counter 1\n", cutOff[10:])
+	suite.Shows(t, s, "Produce 10+38 body 26 \"topic\" hole 4+3 counter 1\n", cutOff[10:])
 }

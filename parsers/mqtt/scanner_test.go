@@ -68,18 +68,18 @@ PUBLISH 20+9 body 0
 `},
 		{"in the topic", parsertest.Cut(publish(1, "a/b", 5, body), 5), `
 PUBLISH 0+5 body 5
-PUBLISH 5+24 body 4 hole 2 counter 0
+PUBLISH 5+24 body 4 "a/b" hole 2 counter 0
 `},
 		{"in the identifier", parsertest.Cut(publish(1, "a/b", 5, body), 8), `
 PUBLISH 0+8 body 8
-PUBLISH 8+21 body 1
+PUBLISH 8+21 body 1 "a/b"
 `},
 		{"in the fixed header, again and again", parsertest.Cut(publish(0, "a/b", 0, strings.Repeat("x", 200)), 1, 2, 3, 4), `
 PUBLISH 0+1 body 1
 PUBLISH 1+1 body 1
 PUBLISH 2+1 body 1
 PUBLISH 3+1 body 1
-PUBLISH 4+204 body 4
+PUBLISH 4+204 body 4 "a/b"
 `},
 		{"at a boundary", parsertest.Cut(cat(publish(0, "a", 0, "1"), msg(0xc0)), 6), `
 PUBLISH 0+6 body 5 "a"
@@ -206,7 +206,7 @@ func TestRescan(t *testing.T) {
 	suite.Rescan(t, s, func() any { return s.Framer }, [][]byte{
 		connect(5), publish5(1, "a", 1, props(topicAlias(1)), "1"), publish5(1, "", 2, props(topicAlias(1)), "22"), cutOff[:4],
 	}, cutOff[:3], []byte("\x00"))
-	suite.Shows(t, s, "PUBLISH 4+8 body 4\n", cutOff[4:])
+	suite.Shows(t, s, "PUBLISH 4+8 body 4 \"x/y\"\n", cutOff[4:])
 }
 
 func TestScannerSize(t *testing.T) {

@@ -46,17 +46,17 @@ MSG 20+17 body 0
 `},
 		{"in the control line", cut("MSG a.b 17 20\r\n"+body+"\r\n", 6), `
 MSG 0+6 body 6
-MSG 6+31 body 9 #1=17
+MSG 6+31 body 9 "a.b" #1=17
 `},
 		{"in the sid", cut("MSG a.b 17 20\r\n"+body+"\r\n", 9), `
 MSG 0+9 body 9
-MSG 9+28 body 6
+MSG 9+28 body 6 "a.b"
 `},
 		{"in the operation, again and again", cut("HMSG a 1 12 12\r\nNATS/1.0\r\n\r\n\r\n", 1, 2, 3, 16), `
  0+1 body 1
 HMSG 1+1 body 1
 HMSG 2+1 body 1
-HMSG 3+13 body 13 #0=1
+HMSG 3+13 body 13 "a" #0=1
 HMSG 16+14 body 12
 `},
 		{"in the end", cut("MSG a 1 2\r\nhi\r\n", 14), `
@@ -141,7 +141,7 @@ func TestRescan(t *testing.T) {
 	const cutOff = "PUB x.y 4\r\nbody\r\n"
 	suite.Rescan(t, s, func() any { return s.Framer }, []string{connect + "PUB a 1\r\nx\r\nPUB b 2\r\nyy\r\n", cutOff[:6]},
 		cutOff[:3], "\x00")
-	suite.Shows(t, s, "PUB 6+11 body 5\n", cutOff[6:])
+	suite.Shows(t, s, "PUB 6+11 body 5 \"x.y\"\n", cutOff[6:])
 }
 
 func TestScannerSize(t *testing.T) {

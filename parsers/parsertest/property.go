@@ -38,7 +38,7 @@ func (u *Suite[B]) AnySplit(t *testing.T, scanner func() parsers.Scanner, draw f
 // stream, which is of one message each.
 func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 	t.Helper()
-	i, end := 0, 0
+	i, end, identified := 0, 0, 0
 	for _, sp := range pieces {
 		if i == len(whole) {
 			t.Fatalf("more pieces than messages: %+v", sp)
@@ -49,8 +49,14 @@ func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 		}
 		end += sp.Len
 		u.checkPiece(t, sp, w, end)
+		if sp.Front.Identifies(sp.At) && sp.Name == w.Name && bytes.Equal(sp.Event, w.Event) {
+			identified++
+		}
 		if end == w.Len {
-			i, end = i+1, 0
+			if len(w.Event) > 0 && len(w.Event) <= parsers.MaxKeyEvent && identified != 1 {
+				t.Fatalf("%d spans identify %+v", identified, w)
+			}
+			i, end, identified = i+1, 0, 0
 		}
 	}
 	if i != len(whole) {

@@ -1,6 +1,10 @@
 package resp
 
-import "sheaf/parsers"
+import (
+	"bytes"
+
+	"sheaf/parsers"
+)
 
 // state is where a Scanner stands between two calls of Scan.
 type state uint8
@@ -30,6 +34,7 @@ type Scanner struct {
 	walker walker
 
 	carry []byte // owned: the bytes seen of a message in inFront
+	event []byte // owned and never overwritten: the event of the last front that was cut
 }
 
 // NewScanner returns a scanner at a message boundary.
@@ -105,7 +110,13 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 		var f front
 		switch bad = parseFront(s.carry, s.side, &f); bad {
 		case ok:
-			s.enter(s.carry, &f)
+			// The event is copied, because the next message in the segment can overwrite carry.
+			if event := s.enter(s.carry, &f); !bytes.Equal(event, s.event) {
+				s.event = bytes.Clone(event)
+			}
+			dst = s.span(dst, n, done, s.event)
+			dst[len(dst)-1].Front = parsers.FrontResumed
+			return dst, n
 		case short:
 			s.body = s.at + n // not here
 			bad = ok
@@ -154,6 +165,9 @@ func (s *Scanner) span(dst []parsers.Span, n int, done bool, event []byte) []par
 	sp.Name = uint8(s.name)
 	sp.Class = classes[s.name]
 	sp.Event = event
+	if s.state == inFront && !done {
+		sp.Front = parsers.FrontCut
+	}
 	sp.Key = s.key
 	sp.Body = min(max(s.body-s.at, 0), n)
 	if h := &s.hole; h.len > 0 {

@@ -67,7 +67,7 @@ message 40+4 body 0
 `},
 		{"in the channel", cut(text, 22), `
  0+22 body 22
-message 22+22 body 9
+message 22+22 body 9 "a:b"
 `},
 		{"in heads, again and again", cut(text, 1, 2, 3, 4, 6), `
  0+1 body 1
@@ -75,7 +75,7 @@ message 22+22 body 9
  2+1 body 1
  3+1 body 1
  4+2 body 2
-message 6+38 body 25
+message 6+38 body 25 "a:b"
 `},
 		{"in the end", cut(text, 43), `
 message 0+43 body 31 "a:b"
@@ -151,7 +151,7 @@ func TestRescan(t *testing.T) {
 	state := func() any { return [...]any{s.state, s.at, s.walker, string(s.carry)} }
 	suite.Rescan(t, s, state, []string{arrayOf("PUBLISH", "a", "1") + arrayOf("PUBLISH", "b", "22"), cutOff[:9]},
 		cutOff[:3], cutOff[:6], "\x00")
-	suite.Shows(t, s, "PUBLISH 9+27 body 21\n", cutOff[9:])
+	suite.Shows(t, s, "PUBLISH 9+27 body 21 \"x:y\"\n", cutOff[9:])
 }
 
 func TestScannerSize(t *testing.T) {

@@ -37,13 +37,13 @@ MESSAGE 40+4 body 0
 `},
 		{"in the headers", cut(text, 10), `
 MESSAGE 0+10 body 10
-MESSAGE 10+34 body 28 #0=7
+MESSAGE 10+34 body 28 "a" #0=7
 `},
 		{"in the command, again and again", cut(text, 1, 2, 3), `
  0+1 body 1
  1+1 body 1
  2+1 body 1
-MESSAGE 3+41 body 35 #0=7
+MESSAGE 3+41 body 35 "a" #0=7
 `},
 		{"before the NUL", cut(text, 43), `
 MESSAGE 0+43 body 38 "a" #0=7
@@ -115,7 +115,7 @@ func TestRescan(t *testing.T) {
 	const cutOff = "SEND\ndestination:x\n\nbody\x00"
 	suite.Rescan(t, s, func() any { return s.Framer }, []string{"SEND\ndestination:a\n\n1\x00" + "SEND\ndestination:b\n\n22\x00", cutOff[:9]},
 		cutOff[:3], cutOff[:6], "\x01")
-	suite.Shows(t, s, "SEND 9+16 body 11\n", cutOff[9:])
+	suite.Shows(t, s, "SEND 9+16 body 11 \"x\"\n", cutOff[9:])
 }
 
 func TestScannerSize(t *testing.T) {

@@ -230,6 +230,9 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 				s.shape = headless
 			}
 		}
+		if begun > 0 && sp.Front.Identifies(sp.At) {
+			sp.Front = parsers.FrontResumed // The message began with the frame's header.
+		}
 		sp.At += s.extra + begun
 		if i == before {
 			s.extra += begun + front

@@ -37,7 +37,7 @@ PUBLISH 0+8 body 7 "c" mask 0+0 phase 1 hole 5 counter 0
 `},
 		{"one in several frames", [][]byte{straddling}, `
 PUBLISH 0+8 body 8
-PUBLISH 8+9 body 5 hole 3 counter 0
+PUBLISH 8+9 body 5 "a/b" hole 3 counter 0
 `},
 		{"one in fragments", [][]byte{frame(2, publish("a/b", 0, "body")[:7]), frame(0x89, nil), frame(0x80, publish("a/b", 0, "body")[7:])}, `
 PUBLISH 0+9 body 9 "a/b"
@@ -46,7 +46,7 @@ PUBLISH 9+6 body 2
 `},
 		{"cut in the payload", parsertest.Cut(masked(key, pub), 9), `
 PUBLISH 0+9 body 9 mask 2+4 phase 0
-PUBLISH 9+10 body 6 mask 0+0 phase 3 hole 4 counter 0
+PUBLISH 9+10 body 6 "a/b" mask 0+0 phase 3 hole 4 counter 0
 `},
 		{"cut in the key", parsertest.Cut(masked(key, pub), 4), `
 BINARY 0+4 body 4
@@ -143,7 +143,7 @@ func TestRescan(t *testing.T) {
 	if got := showSpans(again); got != "PUBLISH 0+17 body 13 \"x/y\" mask 2+4 phase 0\n" {
 		t.Error(got)
 	}
-	if got := showSpans(rest); got != "PUBLISH 10+7 body 3 mask 0+0 phase 0\n" {
+	if got := showSpans(rest); got != "PUBLISH 10+7 body 3 \"x/y\" mask 0+0 phase 0\n" {
 		t.Error(got)
 	}
 }

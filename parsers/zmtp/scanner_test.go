@@ -70,7 +70,7 @@ MESSAGE 10+11 body 1
 		{"in the topic", parsertest.Cut(m, 1, 4), `
 MESSAGE 0+1 body 1
 MESSAGE 1+3 body 3
-MESSAGE 4+17 body 7
+MESSAGE 4+17 body 7 "weather"
 `},
 		{"in a long header", parsertest.Cut(large, 4, 5, 6, 11, 12), `
 MESSAGE 0+4 body 4 "a"
@@ -89,7 +89,7 @@ READY 0+27 body 8
 		{"a command", parsertest.Cut(command("SUBSCRIBE", "weather"), 1, 8), `
 COMMAND 0+1 body 1
 COMMAND 1+7 body 7
-SUBSCRIBE 8+11 body 11
+SUBSCRIBE 8+11 body 11 "weather"
 `},
 	})
 }
@@ -160,5 +160,5 @@ func TestRescan(t *testing.T) {
 	cutOff := message3("weather", "body")
 	suite.Rescan(t, s, func() any { return s.Framer }, [][]byte{ready("SUB"), message3("weather", "1"), cutOff[:4]},
 		greeting("NULL")[:10], cutOff[:3], []byte{0})
-	suite.Shows(t, s, "MESSAGE 4+11 body 7\n", cutOff[4:])
+	suite.Shows(t, s, "MESSAGE 4+11 body 7 \"weather\"\n", cutOff[4:])
 }

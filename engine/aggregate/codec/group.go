@@ -76,6 +76,7 @@ type Advice struct {
 	Protocol  parsers.ProtocolID
 	Name      uint8
 	Class     parsers.Class
+	Front     parsers.Front
 	Encrypted bool // not worth a comparison
 	noise     bool // its message body looks random
 
