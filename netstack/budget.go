@@ -66,6 +66,9 @@ func (b *budget) admit(n int64) bool {
 
 func (b *budget) release(n int64) { b.admitted.Add(-n) }
 
+// room returns how many times admit would succeed for n bytes.
+func (b *budget) room(n int64) int64 { return (b.limit - b.admitted.Load() - b.buffered.Load()) / n }
+
 // spare returns what buffers may still take.
 func (b *budget) spare() int64 {
 	return min(b.limit/2, b.limit-b.admitted.Load()) - b.buffered.Load()

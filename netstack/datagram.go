@@ -29,25 +29,20 @@ func (s *Stack) serveUDP(r *udp.ForwarderRequest) bool {
 	if t == nil {
 		return false
 	}
-	t.mu.Lock()
-	full := t.sessions >= t.cfg.Limits.Sessions || !s.memory.admit(sessionCost)
-	if !full {
-		t.sessions++
-	}
-	t.mu.Unlock()
-	if full || !s.terminals.begin() { // full, or closed
+	client := addrPort(id.RemoteAddress, id.RemotePort)
+	owner := t.cfg.Owner(client.Addr())
+	if !t.admitSession(owner) || !s.terminals.begin() { // full, or closed
 		return true
 	}
 	// Here and now, so that the datagrams that follow find the session.
 	queue := new(waiter.Queue)
 	ep, err := r.CreateEndpoint(queue)
 	if err != nil {
-		t.endSession()
+		t.endSession(owner)
 		return true
 	}
-	client := addrPort(id.RemoteAddress, id.RemotePort)
 	go func() {
-		defer t.endSession()
+		defer t.endSession(owner)
 		near := gonet.NewUDPConn(queue, ep)
 		defer near.Close()
 		ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
@@ -71,7 +66,23 @@ func (s *Stack) serveUDP(r *udp.ForwarderRequest) bool {
 	return true
 }
 
-func (t *Terminator) endSession() {
+// admitSession reports whether it could reserve memory and one of the owner's slots for a session.
+func (t *Terminator) admitSession(owner string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.sessionShares.take(owner, min(int64(t.cfg.Limits.Sessions-t.sessions), t.stack.memory.room(sessionCost))) {
+		return false
+	}
+	if !t.stack.memory.admit(sessionCost) {
+		t.sessionShares.release(owner)
+		return false
+	}
+	t.sessions++
+	return true
+}
+
+func (t *Terminator) endSession(owner string) {
+	t.sessionShares.release(owner)
 	t.mu.Lock()
 	t.sessions--
 	t.mu.Unlock()

@@ -121,6 +121,15 @@ type TerminateConfig struct {
 	// front of a plain one. Map is not asked for them.
 	TLS map[netip.AddrPort]*TLSFront
 
+	// Upstreams are the addresses inside Prefixes whose TCP connections go to an [Upstream]. It takes
+	// the place of Map, Dial, Via, ProxyProtocol and a TLSFront's To.
+	Upstreams map[netip.AddrPort]*Upstream
+
+	// Owner names the party that a client belongs to. No party can take more than 7/8 of the pending
+	// clients, connections or UDP sessions that the others leave. If Owner is nil or returns "", only
+	// Limits apply.
+	Owner func(client netip.Addr) string
+
 	Limits Limits
 }
 

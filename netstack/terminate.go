@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -42,9 +43,17 @@ type Terminator struct {
 	group  group
 
 	mu       sync.Mutex // guards pending, from and sessions
-	pending  map[stack.TransportEndpointID][]byte
+	pending  map[stack.TransportEndpointID]pendingClient
 	from     map[tcpip.Address]int // how many of pending a client has
 	sessions int
+
+	pendingShares, connectionShares, sessionShares shares
+}
+
+// A pendingClient waits for its server or for the end of a handshake.
+type pendingClient struct {
+	owner string
+	quote []byte // An ICMP error would quote this part of its SYN.
 }
 
 // Terminate makes the stack answer for addresses that are not its own. The server
@@ -59,7 +68,7 @@ func (s *Stack) Terminate(cfg TerminateConfig) (*Terminator, error) {
 	if err := s.checkTerminate(&cfg); err != nil {
 		return nil, err
 	}
-	t := &Terminator{cfg: cfg, stack: s, pending: make(map[stack.TransportEndpointID][]byte), from: make(map[tcpip.Address]int)}
+	t := &Terminator{cfg: cfg, stack: s, pending: make(map[stack.TransportEndpointID]pendingClient), from: make(map[tcpip.Address]int)}
 	t.group.ends, t.group.memory = &s.terminals, s.memory
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if err := s.adopt(t); err != nil {
@@ -99,7 +108,7 @@ func (s *Stack) checkTerminate(cfg *TerminateConfig) error {
 			return fmt.Errorf("terminate %s: %w: it overlaps another prefix; remove one", p, ErrAddress)
 		}
 	}
-	for server := range cfg.TLS {
+	for _, server := range slices.AppendSeq(slices.Collect(maps.Keys(cfg.TLS)), maps.Keys(cfg.Upstreams)) {
 		if !slices.ContainsFunc(cfg.Prefixes, func(p netip.Prefix) bool { return p.Contains(server.Addr()) }) {
 			return fmt.Errorf("terminate: TLS for %s: %w: it is in none of the prefixes", server, ErrAddress)
 		}
@@ -112,6 +121,9 @@ func (s *Stack) checkTerminate(cfg *TerminateConfig) error {
 	}
 	if cfg.Map == nil {
 		cfg.Map = func(a netip.AddrPort) netip.AddrPort { return a }
+	}
+	if cfg.Owner == nil {
+		cfg.Owner = func(netip.Addr) string { return "" }
 	}
 	l := &cfg.Limits
 	for limit, value := range map[*int]int{&l.Pending: defaultPending, &l.Connections: defaultConnections, &l.Sessions: defaultSessions} {
@@ -161,16 +173,17 @@ func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bo
 		return false
 	}
 	quote := append(slices.Clone(p.NetworkHeader().Slice()), segment...)
+	owner := t.cfg.Owner(addrPort(id.RemoteAddress, 0).Addr())
 	t.mu.Lock()
 	_, waits := t.pending[id]
 	most := t.cfg.Limits.Pending
-	full := len(t.pending) >= most || t.from[id.RemoteAddress] >= most-most/4
-	if !waits && !full {
-		t.pending[id] = quote
+	admitted := !waits && t.from[id.RemoteAddress] < most-most/4 && t.pendingShares.take(owner, int64(most-len(t.pending)))
+	if admitted {
+		t.pending[id] = pendingClient{owner, quote}
 		t.from[id.RemoteAddress]++
 	}
 	t.mu.Unlock()
-	if waits || full {
+	if !admitted {
 		return true // the client asks again
 	}
 	syns := s.syns
@@ -187,6 +200,7 @@ func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bo
 func (t *Terminator) forget(id stack.TransportEndpointID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.pendingShares.release(t.pending[id].owner)
 	delete(t.pending, id)
 	if t.from[id.RemoteAddress]--; t.from[id.RemoteAddress] <= 0 {
 		delete(t.from, id.RemoteAddress)
@@ -204,19 +218,16 @@ func (s *Stack) serveTCP(r *tcp.ForwarderRequest) {
 	}
 	defer s.terminals.done()
 	client := addrPort(id.RemoteAddress, id.RemotePort)
-	front := t.cfg.TLS[server]
-	cost := int64(connectionCost)
-	if front != nil {
-		cost += tlsCost
-	}
-	a := s.memory.open(cost)
+	owner := t.cfg.Owner(client.Addr())
+	a := t.admit(owner, server)
 	if a == nil {
 		s.terminals.refused.Add(1)
 		r.Complete(true)
 		t.forget(id)
 		return
 	}
-	socket, err := t.dial(client, server, front)
+	defer t.connectionShares.release(owner)
+	socket, err := t.dial(client, server)
 	if err != nil {
 		a.close()
 		refused := errors.Is(err, system.ECONNREFUSED)
@@ -232,18 +243,72 @@ func (s *Stack) serveTCP(r *tcp.ForwarderRequest) {
 	}
 	a.watch(flow{server, client})
 	near := t.accept(r, a)
-	if near != nil && front != nil {
-		t.serveTLS(front, near, socket, endpoints{client, server}, func() { t.forget(id) })
-		return
-	}
-	t.forget(id)
 	if near == nil {
+		t.forget(id)
 		s.terminals.failed.Add(1)
 		socket.abort()
 		socket.close()
 		return
 	}
-	t.group.splice(near, socket)
+	ends, err := t.handshake(near, socket, endpoints{client, server})
+	t.forget(id)
+	if err != nil {
+		s.terminals.failed.Add(1)
+		near.close()
+		socket.close()
+		return
+	}
+	if front := t.cfg.TLS[server]; front != nil {
+		front.active.Add(1)
+		defer front.active.Add(-1)
+	}
+	t.group.splice(ends.a, ends.b)
+}
+
+// admit reserves memory and one of the owner's slots for a connection, or returns nil.
+func (t *Terminator) admit(owner string, server netip.AddrPort) *account {
+	cost := int64(connectionCost)
+	if t.cfg.TLS[server] != nil {
+		cost += tlsCost
+	}
+	if u := t.cfg.Upstreams[server]; u != nil && u.TLS != nil {
+		cost += tlsCost
+	}
+	free := min(int64(t.cfg.Limits.Connections)-t.stack.terminals.active.Load(), t.stack.memory.room(cost))
+	if !t.connectionShares.take(owner, free) {
+		return nil
+	}
+	a := t.stack.memory.open(cost)
+	if a == nil {
+		t.connectionShares.release(owner)
+	}
+	return a
+}
+
+// handshake starts TLS on the sides that use it. The client comes first, because its identity can
+// select the certificate for the server. After an error, the caller closes both connections.
+func (t *Terminator) handshake(near *stackEnd, socket *socketEnd, addresses endpoints) (pair, error) {
+	ends := pair{near, socket}
+	var client UpstreamClient
+	if front := t.cfg.TLS[addresses.server]; front != nil {
+		secured, err := t.shake(front, near, socket, addresses)
+		if err != nil {
+			front.fail(addresses.client, err)
+			return pair{}, err // A reset could overtake the alert that gives the reason.
+		}
+		ends.a, client = secured, secured.client()
+	}
+	upstream := t.cfg.Upstreams[addresses.server]
+	if upstream == nil {
+		return ends, nil
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
+	defer cancel()
+	var err error
+	if ends.b, err = upstream.establish(ctx, socket, client); err != nil {
+		near.abort()
+	}
+	return ends, err
 }
 
 // accept answers a SYN and waits for the client. If that does not answer in time, it closes
@@ -267,14 +332,14 @@ func (t *Terminator) accept(r *tcp.ForwarderRequest, a *account) *stackEnd {
 	return newStackEnd(ep, queue, a)
 }
 
-// dial connects with the server that the client asks for, or the plain one behind front
-// where that is not nil.
-func (t *Terminator) dial(client, server netip.AddrPort, front *TLSFront) (*socketEnd, error) {
-	if t.stack.terminals.active.Load() >= int64(t.cfg.Limits.Connections) {
-		return nil, system.ECONNREFUSED
-	}
+// dial connects to the server that stands behind the address that the client asked for.
+func (t *Terminator) dial(client, server netip.AddrPort) (*socketEnd, error) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()
+	if upstream := t.cfg.Upstreams[server]; upstream != nil {
+		return upstream.dial(ctx)
+	}
+	front := t.cfg.TLS[server]
 	var at netip.AddrPort
 	if front != nil {
 		at = front.cfg.To
@@ -311,7 +376,7 @@ func (t *Terminator) connect(ctx context.Context, network string, at netip.AddrP
 // gateway's address, or the server's own if the gateway has none of that family.
 func (t *Terminator) sendUnreachable(id stack.TransportEndpointID, server netip.Addr) {
 	t.mu.Lock()
-	quote := t.pending[id]
+	quote := t.pending[id].quote
 	t.mu.Unlock()
 	from := t.stack.first[familyIndex(server)]
 	if !from.IsValid() {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -38,25 +39,12 @@ func (f *TLSFront) Stats() TLSFrontStats {
 	return TLSFrontStats{Active: f.active.Load(), Opened: f.opened.Load(), Resumed: f.resumed.Load(), Failed: f.failed.Load()}
 }
 
-// serveTLS serves a client whose connection and that of its server are made: it shakes hands
-// and carries bytes until both ended. shaken is called when the handshake is over, either
-// way.
-func (t *Terminator) serveTLS(f *TLSFront, near *stackEnd, socket *socketEnd, ends endpoints, shaken func()) {
-	secured, err := t.shake(f, near, socket, ends)
-	shaken()
-	if err == nil {
-		f.active.Add(1)
-		t.group.splice(secured, socket)
-		f.active.Add(-1)
-		return
-	}
+// fail counts and reports a failed handshake.
+func (f *TLSFront) fail(client netip.AddrPort, err error) {
 	f.failed.Add(1)
-	t.stack.terminals.failed.Add(1)
 	if f.cfg.Failed != nil {
-		f.cfg.Failed(ends.client, err)
+		f.cfg.Failed(client, err)
 	}
-	near.close() // with a FIN behind the alert that says why
-	socket.close()
 }
 
 // shake does the handshake, and tells the server of it where it should know.
@@ -72,7 +60,8 @@ func (t *Terminator) shake(f *TLSFront, near *stackEnd, socket *socketEnd, ends 
 		}
 		return nil, err
 	}
-	raw.waits = false
+	secured.recordLimit = recordLimit(raw.flight)
+	raw.waits, raw.flight = false, nil
 	state := secured.conn.ConnectionState()
 	if f.cfg.Proxy {
 		var leaf *x509.Certificate
@@ -101,7 +90,18 @@ type endpoints struct{ client, server netip.AddrPort }
 // buffer while it waits, but for what crypto/tls has of a record that is not whole.
 type tlsEnd struct {
 	*stackEnd
-	conn *tls.Conn
+	conn        *tls.Conn
+	recordLimit int // The client accepts this much data in one record.
+}
+
+// client describes the other end after the handshake.
+func (e *tlsEnd) client() UpstreamClient {
+	state := e.conn.ConnectionState()
+	client := UpstreamClient{Protocol: state.NegotiatedProtocol}
+	if len(state.VerifiedChains) > 0 {
+		client.Identity, _ = firstCommonName(state.PeerCertificates[0])
+	}
+	return client
 }
 
 func (e *tlsEnd) receive(memory *budget) (*chunk, int, error) {
@@ -122,8 +122,12 @@ func (e *tlsEnd) receive(memory *budget) (*chunk, int, error) {
 }
 
 func (e *tlsEnd) send(b []byte) error {
-	_, err := e.conn.Write(b)
-	return err
+	for content := range slices.Chunk(b, e.recordLimit) {
+		if _, err := e.conn.Write(content); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (e *tlsEnd) closeWrite() error {
@@ -138,12 +142,16 @@ func (e *tlsEnd) closeWrite() error {
 type stackConn struct {
 	end *stackEnd
 	endpoints
-	waits bool // Read waits for bytes rather than return errNotYet; while the handshake lasts
+	waits  bool   // Read waits for bytes rather than return errNotYet; while the handshake lasts
+	flight []byte // This is a copy of the first bytes that the handshake has read.
 }
 
 func (c *stackConn) Read(b []byte) (int, error) {
 	for {
 		n, err := c.end.read(b)
+		if c.waits {
+			c.flight = append(c.flight, b[:min(n, maxHelloFlight-len(c.flight))]...)
+		}
 		if err == errNotYet && c.waits {
 			if err = c.end.await(); err == nil {
 				continue

@@ -1,0 +1,122 @@
+package netstack
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/netstack/certtest"
+	"sheaf/netstack/internal/nettest"
+)
+
+// newUpstream relays a TLS front to a server, and returns the channel of reported outcomes.
+func newUpstream(t *testing.T, client *tls.Config, handle func(*net.TCPConn)) (*frontTest, chan error) {
+	outcomes := make(chan error, 16)
+	return newFront(t, handle, func(_ *tls.Config, front *TLSFrontConfig, cfg *TerminateConfig) {
+		u := &Upstream{Address: front.To.String(), Report: func(err error) { outcomes <- err }}
+		if client != nil {
+			u.TLS = func(UpstreamClient) (*tls.Config, error) { return client, nil }
+		}
+		cfg.Upstreams = map[netip.AddrPort]*Upstream{netip.AddrPortFrom(nettest.Server4, 1883): u}
+	}), outcomes
+}
+
+func upstreamConfigs(t *testing.T) (client, server *tls.Config) {
+	ca := certtest.NewCA(t, "upstream")
+	return &tls.Config{ServerName: "managed.test", RootCAs: ca.Pool()},
+		&tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certtest.Leaf{Hosts: []string{"managed.test"}})}}
+}
+
+func tlsEcho(cfg *tls.Config) func(*net.TCPConn) {
+	return func(raw *net.TCPConn) {
+		c := tls.Server(raw, cfg)
+		defer c.Close()
+		io.Copy(c, c)
+	}
+}
+
+func TestUpstreamCarriesData(t *testing.T) {
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		client, server := upstreamConfigs(t)
+		server.MaxVersion = version
+		ft, outcomes := newUpstream(t, client, tlsEcho(server))
+		c, _ := ft.dial(t, ft.client())
+		c.Write([]byte{1})
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			t.Fatalf("a record of one byte: %v", err)
+		}
+		waitFor(t, "the idle connection to hold no chunk", func() bool { return ft.brokers.memory.buffered.Load() == 0 })
+		data := make([]byte, 3<<20)
+		rand.Read(data)
+		go func() {
+			c.Write(data)
+			c.CloseWrite()
+		}()
+		if got, err := io.ReadAll(c); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("received %d of %d bytes: %v", len(got), len(data), err)
+		}
+		if len(outcomes) != 1 || <-outcomes != nil {
+			t.Error("the connection was not reported once as a success")
+		}
+	}
+}
+
+func TestUpstreamFailures(t *testing.T) {
+	client, server := upstreamConfigs(t)
+	_, untrusted := upstreamConfigs(t)
+	reply := func(text string) func(*net.TCPConn) {
+		return func(c *net.TCPConn) {
+			c.Read(make([]byte, 4096))
+			io.WriteString(c, text)
+			c.Close()
+		}
+	}
+	for _, test := range []struct {
+		client *tls.Config
+		server func(*net.TCPConn)
+		want   string
+	}{
+		{client, tlsEcho(untrusted), "unknown authority"},
+		{client, reply("INFO {}\r\n"), "does not look like a TLS handshake"},
+		{client, reply(""), "without a reply"},
+		{nil, tlsEcho(server), "without a reply"},
+		{nil, reply("\x15\x03\x03\x00\x02\x02\x46"), "expects TLS"},
+	} {
+		ft, outcomes := newUpstream(t, test.client, test.server)
+		c, _ := ft.dial(t, ft.client())
+		io.WriteString(c, "password")
+		if got, _ := io.ReadAll(c); string(got) == "password" {
+			t.Errorf("%s: the server received the data", test.want)
+		}
+		if len(outcomes) != 1 {
+			t.Errorf("%s: %d outcomes", test.want, len(outcomes))
+		} else if err := <-outcomes; !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("reported %v, want %q", err, test.want)
+		}
+	}
+}
+
+func TestUpstreamHandshakeTimesOut(t *testing.T) {
+	outcome := make(chan error, 1)
+	client, _ := upstreamConfigs(t)
+	u := &Upstream{TLS: func(UpstreamClient) (*tls.Config, error) { return client, nil }, Report: func(err error) { outcome <- err }}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		silent, _ := net.Pipe()
+		u.establish(ctx, newSocketEnd(silent), UpstreamClient{})
+	})
+	if err := <-outcome; !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
+}

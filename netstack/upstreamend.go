@@ -1,0 +1,158 @@
+//go:build !slim
+
+package netstack
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"sheaf/netstack/system"
+)
+
+// dial opens a TCP connection to the server.
+func (u *Upstream) dial(ctx context.Context) (*socketEnd, error) {
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Address)
+	if err != nil {
+		u.report(err)
+		return nil, err
+	}
+	return newSocketEnd(c), nil
+}
+
+// establish makes a connection from dial ready for the client's data. The caller still owns the
+// socket after an error.
+func (u *Upstream) establish(ctx context.Context, socket *socketEnd, client UpstreamClient) (end, error) {
+	if u.TLS == nil {
+		return &upstreamEnd{end: socket, upstream: u}, nil
+	}
+	secured := &tlsSocketEnd{socketEnd: socket, transport: pausableConn{Conn: socket.Conn}}
+	cfg, err := u.TLS(client)
+	if err == nil {
+		secured.conn = tls.Client(&secured.transport, cfg)
+		err = secured.conn.HandshakeContext(ctx)
+	}
+	if err != nil {
+		u.report(describeClose(err))
+		return nil, err
+	}
+	return &upstreamEnd{end: secured, upstream: u}, nil
+}
+
+// describeClose gives one name to all the ways in which a server can hang up.
+func describeClose(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE) {
+		return ErrUpstreamClosed
+	}
+	return err
+}
+
+// An upstreamEnd reports the server's first reaction. A handshake alone proves little, because a
+// TLS 1.3 server rejects a client certificate only afterwards.
+type upstreamEnd struct {
+	end
+	upstream *Upstream
+	settled  atomic.Bool // The outcome is reported, or the connection was aborted.
+	waiting  atomic.Bool // The client has sent data, and has not closed its side.
+}
+
+func (e *upstreamEnd) settle(err error) {
+	if e.settled.CompareAndSwap(false, true) {
+		e.upstream.report(err)
+	}
+}
+
+func (e *upstreamEnd) receive(memory *budget) (*chunk, int, error) {
+	c, n, err := e.end.receive(memory)
+	if e.settled.Load() {
+		return c, n, err
+	}
+	switch outcome := describeClose(err); {
+	case err == nil && e.upstream.TLS == nil && isAlertRecord(c.bytes[:n]):
+		e.settle(ErrUpstreamExpectsTLS)
+	case outcome != ErrUpstreamClosed || e.waiting.Load():
+		e.settle(outcome)
+	}
+	return c, n, err
+}
+
+func (e *upstreamEnd) send(b []byte) error {
+	e.waiting.Store(true)
+	err := e.end.send(b)
+	if err != nil {
+		e.settle(describeClose(err))
+	}
+	return err
+}
+
+func (e *upstreamEnd) closeWrite() error {
+	e.waiting.Store(false)
+	return e.end.closeWrite()
+}
+
+func (e *upstreamEnd) abort() {
+	e.settled.Store(true)
+	e.end.abort()
+}
+
+// isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).
+func isAlertRecord(b []byte) bool {
+	return len(b) == 7 && b[0] == recordAlert && b[1] == 3 && b[3] == 0 && b[4] == 2
+}
+
+// A tlsSocketEnd is a socketEnd on which the gateway is the TLS client.
+type tlsSocketEnd struct {
+	*socketEnd
+	conn      *tls.Conn
+	transport pausableConn
+	first     [1]byte
+}
+
+// receive waits for a single byte, so that an idle connection holds no chunk. It then adds
+// whatever crypto/tls has already read from the socket.
+func (e *tlsSocketEnd) receive(memory *budget) (*chunk, int, error) {
+	e.transport.paused = false
+	if _, err := io.ReadFull(e.conn, e.first[:]); err != nil {
+		return nil, 0, err
+	}
+	e.transport.paused = true
+	c := memory.chunk()
+	c.bytes[0] = e.first[0]
+	n, _ := io.ReadFull(e.conn, c.bytes[1:]) // crypto/tls repeats a permanent error on the next call.
+	return c, 1 + n, nil
+}
+
+func (e *tlsSocketEnd) send(b []byte) error {
+	_, err := e.conn.Write(b)
+	return err
+}
+
+func (e *tlsSocketEnd) closeWrite() error {
+	if err := e.conn.CloseWrite(); err != nil {
+		return err
+	}
+	// The server may have reacted to the close_notify and gone, with data still to be read.
+	_ = e.socketEnd.closeWrite()
+	return nil
+}
+
+// A pausableConn fails reads with a temporary error while it is paused.
+type pausableConn struct {
+	net.Conn
+	paused bool
+}
+
+func (c *pausableConn) Read(b []byte) (int, error) {
+	if c.paused {
+		return 0, errNotYet
+	}
+	return c.Conn.Read(b)
+}
+
+// SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
+// data that is queued for a slow server would be lost in a reset.
+func (c *pausableConn) SetWriteDeadline(time.Time) error { return nil }
