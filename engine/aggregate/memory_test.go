@@ -3,6 +3,7 @@ package aggregate
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"testing"
 	"time"
@@ -200,15 +201,17 @@ func TestTLSOfEarlierEpochsGivesWay(t *testing.T) {
 	}
 }
 
-// A hub holds two lanes for each site. Their tables must follow use, not the limits.
+// A hub holds two lanes for each site. Their tables must follow use, not the limits or the age.
 func TestLightSiteMemory(t *testing.T) {
 	cfg := Config{Limits: wire.DefaultLimits, Registry: fuzzRegistry, Pool: new(Pool)}
-	for _, tt := range []struct{ messages, limit int }{{0, 64 << 10}, {5000, 400 << 10}} {
-		p, fan := newPair(t, cfg), codectest.NewFanout(5)
+	for _, tt := range []struct{ messages, limit int }{{0, 40 << 10}, {43_200, 140 << 10}} {
+		p, fan, random := newPair(t, cfg), codectest.NewFanout(5), rand.New(rand.NewPCG(1, 2))
 		for round := range tt.messages / 5 {
 			fan.Now += 10 * time.Second
 			fan.Send(func(i int) []byte {
-				return codectest.Publish(fmt.Sprint("site/sensor/", i), fmt.Sprintf(`{"seq":%d,"temperature":%d.%d}`, round, 20+i, round*i%7), 1+round)
+				reading := fmt.Sprintf(`{"at":%d,"temperature":%.1f,"humidity":%d,"seq":%d}`,
+					1700000000000+fan.Now.Milliseconds()+random.Int64N(4), 20+random.Float64(), 40+random.IntN(5), round)
+				return codectest.Publish(fmt.Sprint("site/sensor/", i), reading, 1+round)
 			}, p.run)
 		}
 		for i := range p.ends {

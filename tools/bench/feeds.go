@@ -114,8 +114,8 @@ func loadFeed(path string) (messages []msglog.Message, err error) {
 	}
 }
 
-// replayFeed connects all clients of a feed in advance, and then replays its first n messages.
-func replayFeed(messages []msglog.Message, n int, w time.Duration) (*replay.Report, error) {
+// feedPackets connects all clients of a feed in advance, and then sends its first n messages.
+func feedPackets(messages []msglog.Message, n int) *msglog.Synthesiser {
 	rest := messages[:n]
 	packets := msglog.NewSynthesiser(func() (m msglog.Message, err error) {
 		if len(rest) == 0 {
@@ -127,6 +127,10 @@ func replayFeed(messages []msglog.Message, n int, w time.Duration) (*replay.Repo
 	for _, m := range messages {
 		packets.Connect(messages[0].Time.Add(-10*time.Second), m.Client)
 	}
+	return packets
+}
+
+func replayFeed(messages []msglog.Message, n int, w time.Duration) (*replay.Report, error) {
 	r, err := replay.New(replay.Config{
 		Lane:    aggregate.Config{Window: w, Registry: builtin.Registry()},
 		Link:    &replay.Link{Carrier: tunnel.QUIC, RTT: 20 * time.Millisecond, Stall: new(engine.Config).StallTime(), Datagrams: true},
@@ -135,7 +139,7 @@ func replayFeed(messages []msglog.Message, n int, w time.Duration) (*replay.Repo
 	if err != nil {
 		return nil, err
 	}
-	_, _, err = r.Run(packets)
+	_, _, err = r.Run(feedPackets(messages, n))
 	report := r.Report("", err)
 	if err == nil && !report.Exact() {
 		err = errors.New(report.Difference)

@@ -84,11 +84,12 @@ func (e *Encoder) findSuspended(g *Group, s *Span) int {
 	return -1
 }
 
-// noteMixed records whether a trial succeeded, and that the model can resume the span's message.
+// noteMixed records what the span cost, and that the model can resume the span's message.
 func (e *Encoder) noteMixed(g *Group, s *Span, p *payloadCoding) {
 	if s.trial && s.format != mix.Raw && e.took < (len(s.Body)-s.header())*7/8 {
 		e.trials = 0
 	}
+	e.sizer.Add(uint32(e.now.Milliseconds()), e.took)
 	if p.last {
 		copy(e.suspended[1:], e.suspended[:])
 		e.suspended[0] = suspension{s.Key, g.singleton()}

@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/aggregate/model"
 )
 
@@ -40,7 +41,9 @@ type codec struct {
 	plan      model.Plan // writing
 	copyPlan  copyPlan
 
-	cpu cpuBudget // Only a writer uses cpu.
+	// Only a writer uses cpu and sizer.
+	cpu   cpuBudget
+	sizer mix.Sizer
 
 	wantPrivate bool // writing: the direction is to be private
 	wholeTexts  bool // writing: a text takes nothing of the one before

@@ -113,7 +113,7 @@ const (
 	unpairedBytes = 112                                         // an entry of Encoder.unpaired, in a map that has just grown
 	notesBytes    = 240                                         // those of a template in Encoder.byKey and alike, likewise
 
-	// maxIntBytes bounds what the Ints of a direction allocate for large numbers.
+	// maxIntBytes bounds what the Ints of a direction allocate.
 	maxIntBytes = 128 << 10
 )
 

@@ -54,7 +54,7 @@ func (p *Peer) History() {
 func (p *Peer) Model() {
 	p.cfg.Similarity = codec.ByEvent
 	p.encoder, p.decoder = codec.New(p.cfg)
-	for i := range 16 {
+	for i := range 20 {
 		p.next.Now += time.Second
 		p.group(span(0, hex.AppendEncode(nil, noise(i, 8000))))
 		p.flush()

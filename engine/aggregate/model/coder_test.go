@@ -184,7 +184,7 @@ func TestLiteral(t *testing.T) {
 		n    int
 		want string
 		ok   bool
-	}{{-1, "", false}, {-1 << 63, "", false}, {4, "", false}, {2, "ab", true}, {2, "", false}, {0, "", true}, {1, "c", true}, {1, "", false}} {
+	}{{-1, "", false}, {math.MinInt, "", false}, {4, "", false}, {2, "ab", true}, {2, "", false}, {0, "", true}, {1, "c", true}, {1, "", false}} {
 		if b, ok := c.Literal(nil, tt.n); string(b) != tt.want || ok != tt.ok {
 			t.Errorf("reading %d: %q, %v; want %q, %v", tt.n, b, ok, tt.want, tt.ok)
 		}

@@ -20,14 +20,14 @@ const modelled = 3
 // as its last 6 bits are not learned. Numbers below 256 of which none is more likely
 // than another cost 8.04.
 type Int struct {
-	short [shortLengths]lengthBits
-	// long is allocated for the first number that needs it. Most Ints never see one.
-	long *[65 - shortLengths]lengthBits
-	sign [2]Bit // whether it is negative, by whether it is above 1
+	// Each array is allocated for the first number that needs it. Many Ints never see one.
+	short *[shortLengths]lengthBits
+	long  *[65 - shortLengths]lengthBits
+	sign  [2]Bit // whether it is negative, by whether it is above 1
 }
 
-// shortLengths covers the numbers below 256.
-const shortLengths = 9
+// shortLengths covers the numbers of 15 bits.
+const shortLengths = 16
 
 // lengthBits are the models for one length of number. Bit 0 says whether a number is longer.
 // The others are a tree for the bits below its leading one.
@@ -35,13 +35,18 @@ type lengthBits [1 << modelled]Bit
 
 func (m *Int) length(c *Coder, n int) *lengthBits {
 	if n < shortLengths {
-		return &m.short[n]
+		return &allocated(c, &m.short)[n]
 	}
-	if m.long == nil {
-		m.long = new([65 - shortLengths]lengthBits)
-		c.allocated += int(unsafe.Sizeof(*m.long))
+	return &allocated(c, &m.long)[n-shortLengths]
+}
+
+// allocated returns *p, which it allocates and counts on first use.
+func allocated[T any](c *Coder, p **T) *T {
+	if *p == nil {
+		*p = new(T)
+		c.allocated += int(unsafe.Sizeof(**p))
 	}
-	return &m.long[n-shortLengths]
+	return *p
 }
 
 // Uint codes v.

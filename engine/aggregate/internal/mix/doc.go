@@ -14,7 +14,8 @@
 // The first three steps make the model fast, and the fourth compresses what is new.
 //
 // All arithmetic is on integers of a fixed size, so every CPU produces the same bytes. Every
-// constant is part of the wire format. The model allocates only when its tables grow.
+// constant outside sizer.go is part of the wire format. The model allocates only when its
+// tables change size.
 //
 // Limitations:
 //   - All topics share the tables, so the cost of one message depends on the content of others.

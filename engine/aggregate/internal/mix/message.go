@@ -76,7 +76,6 @@ type Message struct {
 
 	Topic   *Topic
 	Base    []byte // Base is the topic's newest message.
-	Clock   uint32 // Clock is the time in milliseconds.
 	Elapsed int32  // Elapsed is the age of Base in milliseconds.
 	Limit   int    // Limit is the greatest valid length.
 	Suspend bool   // Suspend keeps the state at the end, so that the message can be resumed.
@@ -86,6 +85,7 @@ type Message struct {
 	Bytes  []byte
 	Header int // Header is the number of bytes before the payload. It is 0 with Resume.
 	Format Format
+	Target int // Target is the size that the tables should have. A Sizer chooses it.
 
 	// HeaderCost is set by a writer's Code to the bits that the header took.
 	HeaderCost float64
@@ -100,7 +100,7 @@ const copiedPerWork = 64
 // Code writes or reads a message and returns its bytes. A reader overwrites buf with them,
 // or allocates if buf is too small.
 func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
-	m.grow(msg.Clock)
+	m.resize(c, msg.Target)
 	base := msg.Topic
 	if base.id == 0 {
 		m.topics++

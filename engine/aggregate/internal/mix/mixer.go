@@ -37,7 +37,7 @@ type weights [numContexts][8]int32
 // A mixer codes binary decisions by logistic mixing of the counters of several contexts.
 type mixer struct {
 	buckets []bucket
-	claimed uint32 // claimed counts the buckets that were given to a new context.
+	vacant  int    // vacant is how many more contexts must claim a bucket before the tables may grow.
 	trained uint32 // trained counts the updates of weights, up to 2^20.
 }
 
@@ -75,7 +75,7 @@ func (m *mixer) find(s *selection, contexts *Contexts, salt uint32, near byte) {
 			if b[0] != check {
 				*b = bucket{check}
 				other[1] -= counter(bit(other[1]&15 > 4)) // An idle context loses its place in the end.
-				m.claimed++
+				m.vacant = max(m.vacant-1, 0)
 			}
 		}
 		s[i] = b

@@ -2,7 +2,6 @@ package mix
 
 import (
 	"math/bits"
-	"slices"
 	"unsafe"
 
 	"sheaf/engine/aggregate/model"
@@ -13,12 +12,8 @@ const (
 	initialSize = 32 << 10
 	maxSize     = 16 << 20
 
-	// Tables of lightSize or more grow only if they fill within growthPeriod milliseconds, with
-	// at least busyClaims new contexts. Otherwise a trickle of messages would take every model to
-	// its limit in the end.
-	lightSize    = 256 << 10
-	busyClaims   = 4096
-	growthPeriod = 10 * 60 * 1000
+	// The tables may shrink once in shrinkPeriod messages.
+	shrinkPeriod = 1024
 
 	// Overhead is the size of a Model without its tables, in bytes.
 	Overhead = int(unsafe.Sizeof(Model{}))
@@ -27,8 +22,9 @@ const (
 // A Model is the state of one direction of a lane. The writer and the reader each have one,
 // and make the same calls in the same order.
 type Model struct {
-	size, limit int
-	periodStart uint32
+	size, limit    int
+	messages       uint32
+	grows, shrinks model.Bit
 
 	mixer  mixer
 	window window
@@ -54,14 +50,9 @@ type Model struct {
 
 // New returns a model whose tables may grow to limit bytes, a power of two of at least 16 KiB.
 func New(limit int) *Model {
-	size := min(initialSize, limit)
-	m := &Model{
-		size: size, limit: min(limit, maxSize),
-		mixer:  mixer{buckets: make([]bucket, size/2/32)},
-		window: window{bytes: make([]byte, size/4), index: make([]uint32, size/8/4)},
-		gates:  make([]gate, size/16/4),
-		trends: make([]trend, size/16/32),
-	}
+	m := &Model{limit: min(limit, maxSize)}
+	m.allocate(min(initialSize, limit))
+	m.mixer.vacant = len(m.mixer.buckets) / 2
 	for i := range m.byteWeights {
 		m.byteWeights[i].init(1 << 14)
 	}
@@ -83,19 +74,38 @@ func (m *Model) Size() int {
 	return Overhead + m.size
 }
 
-// grow doubles the tables if they are filling up. Each is indexed by the low bits of a hash
-// or a position, so two copies of it keep every entry reachable.
-func (m *Model) grow(clock uint32) {
-	if m.size == m.limit || m.size >= lightSize && clock-m.periodStart > growthPeriod {
-		m.periodStart, m.mixer.claimed = clock, 0
+// resize codes whether full tables double, and periodically whether they halve. A writer
+// moves their size towards target.
+func (m *Model) resize(c *model.Coder, target int) {
+	m.messages++
+	size := m.size
+	if m.messages%shrinkPeriod == 0 {
+		if size > initialSize && c.Bool(&m.shrinks, target < size/4*3) {
+			// The next growth takes more work, so that a peer cannot keep the allocator busy.
+			size, m.mixer.vacant = size/2, size/8
+		}
+	} else if m.mixer.vacant == 0 && size < m.limit && c.Bool(&m.grows, target >= 2*size) {
+		size, m.mixer.vacant = 2*size, len(m.mixer.buckets)/2
 	}
-	if m.mixer.claimed < uint32(len(m.mixer.buckets)/2) || m.size >= lightSize && m.mixer.claimed < busyClaims {
-		return
+	if size != m.size {
+		m.allocate(size)
 	}
-	m.size, m.periodStart = 2*m.size, clock
-	m.mixer.buckets = slices.Repeat(m.mixer.buckets, 2)
-	m.window.bytes, m.window.index = slices.Repeat(m.window.bytes, 2), slices.Repeat(m.window.index, 2)
-	m.gates, m.trends = slices.Repeat(m.gates, 2), slices.Repeat(m.trends, 2)
+}
+
+// allocate divides size bytes among the tables.
+func (m *Model) allocate(size int) {
+	m.size = size
+	m.mixer.buckets = resized(m.mixer.buckets, size/2)
+	m.window.bytes, m.window.index = resized(m.window.bytes, size/4), resized(m.window.index, size/8)
+	m.gates, m.trends = resized(m.gates, size/16), resized(m.trends, size/16)
+}
+
+// resized returns a table of size bytes. Tables are indexed by the low bits of a hash or a
+// position, so two copies of one keep every entry reachable.
+func resized[T any](old []T, size int) []T {
+	table := make([]T, size/int(unsafe.Sizeof(old[0])))
+	copy(table[copy(table, old):], old)
+	return table
 }
 
 // A Purpose says what a number stands for. Each purpose has its own weights and counters.

@@ -2,6 +2,7 @@ package mix
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"flag"
@@ -51,8 +52,8 @@ type step struct {
 
 func (e *end) code(s step) ([]byte, error) {
 	s.Topic, s.Base, s.Elapsed, s.Suspend = &e.topics[s.topic], e.bases[s.topic], sampleInterval, true
-	if e.coder.Reading() {
-		s.Bytes, s.Header, s.Format = nil, 0, 0
+	if s.Target = cmp.Or(s.Target, e.model.limit); e.coder.Reading() {
+		s.Bytes, s.Header, s.Format, s.Target = nil, 0, 0, 0
 	}
 	b, err := e.model.Code(&e.coder, e.buf, &s.Message)
 	e.buf, e.bases[s.topic] = b, append(s.Base[:0], b...)
@@ -148,6 +149,7 @@ func TestGoldenVectors(t *testing.T) {
 		record(e.name+"-segmented", smallest, segments(samples(1000, e.append), 29))
 	}
 	record("extremes", 1<<20, extremes())
+	record("resized", 1<<20, resizing(3*shrinkPeriod, 1<<18, 1))
 	const path = "testdata/vectors.txt"
 	if *update {
 		if err := os.WriteFile(path, got, 0o644); err != nil {
@@ -159,23 +161,35 @@ func TestGoldenVectors(t *testing.T) {
 	}
 }
 
-func TestTablesGrowWithUse(t *testing.T) {
-	for name, tt := range map[string]struct {
-		limit, messages int
-		interval        uint32
-		want            int
-	}{
-		"one message":    {1 << 20, 1, 0, initialSize},
-		"smallest limit": {smallest, 2000, 0, smallest},
-		"busy":           {1 << 20, 2000, 100, 1 << 20},
-		"trickle":        {1 << 20, 2000, 3600_000, lightSize},
-	} {
-		random := rand.NewPCG(1, 2)
-		var steps []step
-		for i := range uint32(tt.messages) {
-			steps = append(steps, step{0, Message{Bytes: randomText(random, 20), Limit: 20, Clock: i * tt.interval}})
+// resizing returns n random messages. The first 500 have one target size, and the rest another.
+func resizing(n, first, then int) (steps []step) {
+	random := rand.NewPCG(1, 2)
+	for i := range n {
+		if i == 500 {
+			first = then
 		}
-		m := roundTrip(t, tt.limit, steps).model
+		steps = append(steps, step{0, Message{Bytes: randomText(random, 8), Limit: 8, Target: first}})
+	}
+	return steps
+}
+
+func TestTablesFollowTheTarget(t *testing.T) {
+	for name, tt := range map[string]struct {
+		limit int
+		steps []step
+		want  int
+	}{
+		"one message":       {1 << 20, resizing(1, maxSize, 0), initialSize},
+		"smallest limit":    {smallest, resizing(2000, maxSize, 1), smallest},
+		"limit":             {1 << 18, resizing(500, maxSize, 0), 1 << 18},
+		"earned":            {1 << 20, resizing(500, 1<<18, 0), 1 << 18},
+		"nearly earned":     {1 << 20, resizing(500, 1<<18-1, 0), 1 << 17},
+		"kept":              {1 << 20, resizing(shrinkPeriod, 1<<18, 3<<16), 1 << 18},
+		"halved":            {1 << 20, resizing(shrinkPeriod, 1<<18, 3<<16-1), 1 << 17},
+		"no quick regrowth": {1 << 20, append(resizing(shrinkPeriod, 1<<18, 1), resizing(200, maxSize, 0)...), 1 << 17},
+		"back at the start": {1 << 20, resizing(4*shrinkPeriod, 1<<18, 1), initialSize},
+	} {
+		m := roundTrip(t, tt.limit, tt.steps).model
 		held := held(m.mixer.buckets) + held(m.window.bytes) + held(m.window.index) + held(m.gates) + held(m.trends)
 		if held != tt.want || m.Size() != held+Overhead {
 			t.Errorf("%s: the tables hold %d bytes and Size is %d, want %d", name, held, m.Size(), tt.want)
