@@ -11,6 +11,10 @@ const (
 	maxBurstGap = 2
 	// gapMargin is the inverse of the share by which the next burst may be later than the mean.
 	gapMargin = 8
+	// fullBatch is the estimated size of a frame that ends a batch. It leaves room for error below
+	// the largest datagram. A longer frame would take several packets of the stream, and their
+	// acknowledgements, so further delay would save nothing.
+	fullBatch = 1050
 )
 
 // A batcher applies a window that is longer than burstWindow, by joining several bursts of
@@ -24,6 +28,9 @@ type batcher struct {
 	window   time.Duration // window is zero if batching is off.
 	meanGap  time.Duration // meanGap is a moving average of the time between bursts.
 	burstEnd time.Duration // burstEnd is burstWindow after the start of the latest burst.
+
+	// content and coded are fading sums of recent frames before and after compression.
+	content, coded int64
 
 	// These fields describe the current frame.
 	limit deadline // limit is one window after its first message.
@@ -62,6 +69,20 @@ func (b *batcher) add(now time.Duration) {
 func (b *batcher) addAck(now time.Duration) {
 	if end := b.burstEnd - burstWindow + b.window; !b.limit.set && now < b.nextBurst() && b.nextBurst() < end {
 		b.due.by(end)
+	}
+}
+
+// fill ends the batch if its content is expected to fill a packet. It still lasts for one burst.
+func (b *batcher) fill(now time.Duration, content int) {
+	if b.due.set && b.limit.set && int64(content)*b.coded > fullBatch*b.content {
+		b.due.by(max(now, b.limit.at-b.window+burstWindow))
+	}
+}
+
+// measure records how well the current frame was compressed, if it has messages.
+func (b *batcher) measure(content, coded int) {
+	if b.limit.set {
+		b.content, b.coded = b.content/2+int64(content), b.coded/2+int64(coded)
 	}
 }
 

@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -101,6 +103,28 @@ func TestSegmentsOfOneMessageShareAFrame(t *testing.T) {
 			t.Errorf("the first %d bytes are due for %v, want %v", first, got, want)
 		} else if got == FlushWindow && send(0x18, message[first:]) != FlushAlone {
 			t.Error("the complete message still waits")
+		}
+	}
+}
+
+func TestBatchEndsWhenItFillsAPacket(t *testing.T) {
+	for interval, want := range map[time.Duration]int{
+		5 * ms:  fullBatch,
+		ms / 10: int(burstWindow/(ms/10)) * 17, // A batch is never shorter than a burst.
+	} {
+		m, random := newMerger(t, Config{Window: 2 * time.Second}), rand.NewPCG(1, 2)
+		s, size := segment{Client: 1, Flags: 0x18}, 0
+		for i := range time.Duration(3000) {
+			now := time.Second + i*interval - max(20-i, 0)*40*ms // The first bursts start the batching.
+			if at, why, ok := m.Deadline(); ok && at < now {
+				size = len(m.Flush(nil, at, why))
+			}
+			s.Payload = codectest.Publish("a", fmt.Sprintf("%016x%016x", random.Uint64(), random.Uint64()), 0)
+			add(t, m, now, s.Packet())
+			s.Seq += uint32(len(s.Payload))
+		}
+		if size < want*9/10 || size > want*11/10 {
+			t.Errorf("a message every %v: the last frame has %d bytes, want about %d", interval, size, want)
 		}
 	}
 }

@@ -88,6 +88,7 @@ func (m *Merger) Add(now time.Duration, packet []byte) error {
 	}
 	p.beside += packetOverhead
 	p.bytes += len(packet)
+	m.schedule.batch.fill(now, m.Content())
 	if m.fills() {
 		m.schedule.fill()
 	}
@@ -308,6 +309,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	s.Waited += waited
 	s.Longest = max(s.Longest, longest)
 	m.account.frame(p.list, r.Head, size-len(r.Control), len(literals))
+	m.schedule.batch.measure(m.Content(), size)
 	m.schedule.flushed(now)
 	m.flows.frame++
 	p.reset()

@@ -46,7 +46,7 @@ import (
 //     as many as the peer's last frame called for; else at their limit.
 //
 // These rules use a window of at most burstWindow. With a longer one, a frame can become a
-// batch (batch.go), which ends early only if it is full or for urgent segments and keepalives.
+// batch (batch.go), which ends early only if it fills a packet or for urgent segments and keepalives.
 //
 // All of these are limits, not delays. On a fan-out that is known the frame waits
 // for the spread of the copies: 2.3 ms at the median with 100 subscribers of
