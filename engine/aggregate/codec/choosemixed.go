@@ -86,7 +86,7 @@ func (e *Encoder) findSuspended(g *Group, s *Span) int {
 
 // noteMixed records what the span cost, and that the model can resume the span's message.
 func (e *Encoder) noteMixed(g *Group, s *Span, p *payloadCoding) {
-	if s.trial && s.format != mix.Raw && e.took < (len(s.Body)-s.header())*7/8 {
+	if s.trial && s.format != mix.Raw && e.took+s.Literals < (len(s.Body)-s.header())*7/8 {
 		e.trials = 0
 	}
 	e.sizer.Add(uint32(e.now.Milliseconds()), e.took)

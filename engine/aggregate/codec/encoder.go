@@ -221,7 +221,9 @@ func (e *Encoder) encodeSpans(g *Group) {
 		if e.mixes() {
 			e.chooseNearerBase(s, &p)
 		}
+		before := e.coder.Len()
 		must(e.codeTemplate(g, &p, i))
+		e.sizer.AddReference(e.coder.Len() - before)
 		e.enterTemplate(s, &p)
 		e.noteTemplate(s)
 		e.chooseBody(g, s)

@@ -11,7 +11,8 @@
 //  4. Each bit is coded with a probability that is mixed from six hashed contexts, the
 //     sources' votes and a numeric forecast (byte.go, mixer.go, number.go, trend.go).
 //
-// The first three steps make the model fast, and the fourth compresses what is new.
+// The first three steps make the model fast, and the fourth compresses what is new. Random runs
+// in a binary message bypass them all (noise.go).
 //
 // All arithmetic is on integers of a fixed size, so every CPU produces the same bytes. Every
 // constant outside sizer.go is part of the wire format. The model allocates only when its

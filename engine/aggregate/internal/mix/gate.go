@@ -80,10 +80,27 @@ func (g *gate) update(source int, hit bool) {
 	g.runs[source] = (run + uint8(bit(run < 255))) & -uint8(bit(hit))
 }
 
-// codeBytes writes b, or reads into it.
-func (m *Model) codeBytes(coder *model.Coder, c *cursor, b []byte) {
+// codeBinary writes b, or reads into it.
+func (m *Model) codeBinary(coder *model.Coder, c *cursor, b []byte) error {
 	for len(b) > 0 {
-		if c.offset == 0 && c.mode != inBinary {
+		if v := m.codeByte(coder, c, b[0]); coder.Reading() {
+			b[0] = v
+		}
+		if b = b[1:]; len(b) >= minNoise && c.mayStartNoise() {
+			n, err := m.codeNoise(coder, c, b)
+			if err != nil {
+				return err
+			}
+			b = b[n:]
+		}
+	}
+	return nil
+}
+
+// codeText is codeBinary for text and headers.
+func (m *Model) codeText(coder *model.Coder, c *cursor, b []byte) {
+	for len(b) > 0 {
+		if c.offset == 0 {
 			if n := m.codeToken(coder, c, b); n > 0 {
 				b = b[n:]
 				continue

@@ -136,13 +136,16 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 		cur.beginPayload(&m.window, base, &next, &m.last)
 		m.last = next
 	}
-	payload := b[next.header:]
-	if next.format != Raw {
-		m.codeBytes(c, &cur, payload)
-	} else if raw, ok := c.Literal(payload, len(payload)); !ok {
-		return nil, ErrMessage
-	} else if c.Reading() {
-		copy(payload, raw)
+	switch payload := b[next.header:]; {
+	case next.format == Raw:
+		err = codeRaw(c, payload)
+	case cur.mode == inBinary:
+		err = m.codeBinary(c, &cur, payload)
+	default:
+		m.codeText(c, &cur, payload)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if msg.Suspend {
 		m.suspended[m.suspensions%MaxSuspended] = cur
@@ -163,7 +166,7 @@ func (m *Model) codeHeader(c *model.Coder, cur *cursor, header, base []byte) {
 			}
 		}
 	}
-	m.codeBytes(c, cur, header[:changed])
+	m.codeText(c, cur, header[:changed])
 	if c.Reading() && changed < len(header) {
 		copy(header[changed:], base[changed:])
 	}

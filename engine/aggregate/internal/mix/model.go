@@ -119,6 +119,7 @@ const (
 	forFormat
 	forHeader
 	forLength
+	forNoise
 	numPurposes
 )
 

@@ -150,6 +150,7 @@ func TestGoldenVectors(t *testing.T) {
 	}
 	record("extremes", 1<<20, extremes())
 	record("resized", 1<<20, resizing(3*shrinkPeriod, 1<<18, 1))
+	record("noise", 1<<20, keyed(100, 100, 64))
 	const path = "testdata/vectors.txt"
 	if *update {
 		if err := os.WriteFile(path, got, 0o644); err != nil {
@@ -228,7 +229,7 @@ func TestNumbers(t *testing.T) {
 }
 
 func TestNoAllocation(t *testing.T) {
-	steps := slices.Concat(segments(samples(100, encodings[0].append), 50), extremes()[:100])
+	steps := slices.Concat(segments(samples(100, encodings[0].append), 50), extremes()[:100], keyed(20, 20, 64))
 	check := func(e *end) {
 		if n := testing.AllocsPerRun(1, func() {
 			for _, s := range steps {
@@ -278,6 +279,11 @@ func FuzzRead(f *testing.F) {
 		}
 		f.Add(w.coder.Finish())
 	}
+	w := newWriter(4 * smallest)
+	for _, s := range keyed(8, 8, 32) {
+		_, _ = w.code(s)
+	}
+	f.Add(w.coder.Finish())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		const limit = 300
 		r := &end{model: New(4 * smallest)}

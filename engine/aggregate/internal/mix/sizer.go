@@ -42,6 +42,9 @@ func (s *Sizer) Add(clock uint32, cost int) {
 	s.peak = max(s.peak-s.peak/shrinkPeriod, byMean, min(volume*volume/128, maxSize))
 }
 
+// AddReference records the cost of naming a topic, which also uses the tables.
+func (s *Sizer) AddReference(cost int) { s.volume += int64(cost) * costUnit }
+
 // Target returns the size that the traffic has earned, in bytes. A mean of 3 bytes per message
 // earns 64 KiB, 8 earn 256 KiB, and 19 earn 1 MiB. An output of 50 bytes per second also earns
 // 64 KiB, and 200 earn 1 MiB.
