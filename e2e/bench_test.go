@@ -24,6 +24,7 @@ var (
 	benchRTT       = flag.Duration("rtt", 0, "bench-live: round-trip time of the WAN")
 	benchConfig    = flag.String("config", "", "bench-live: lines for the top of sheaf's configuration")
 	benchCaptures  = flag.String("captures", "", "bench-live: a folder to keep captures of both LANs and the WAN in")
+	benchPrevious  = flag.String("previous", "", "bench-live: the absolute path of another build of sheaf, measured as the way previous")
 	benchJSON      = flag.String("json", "", "bench-live: a file to write the report to")
 	benchPage      = flag.String("page", "", "bench-live: a Markdown page whose tables are updated")
 )
@@ -76,6 +77,9 @@ func TestBenchLive(t *testing.T) {
 		t.Skip("a benchmark: run it with make bench-live")
 	}
 	require(t)
+	if *benchPrevious != "" {
+		rivals = append(rivals, rival{name: "previous", join: sheafWith(*benchPrevious, "")})
+	}
 	busy, sparse := chosenCells()
 	var costs []*cost
 	var observed []sample

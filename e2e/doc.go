@@ -73,6 +73,7 @@
 //
 //	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
 //	make bench-live LIVE="-scenarios 'tls.*' -rounds 5"
+//	make bench-live LIVE="-workloads 'fan-out-100|bulk' -ways 'sheaf|previous' -previous /usr/bin/sheaf"
 //
 // Counting begins when all clients are connected, so it excludes handshakes but includes
 // what sheaf has to learn about the traffic. CPU time and memory are the sums for the

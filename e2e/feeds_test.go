@@ -36,7 +36,7 @@ type feedRun struct {
 }
 
 // benchFeeds checks that replay predicts the link bytes of real payloads. It needs an idle
-// machine, because publishers that run late send their messages in cheaper bursts.
+// machine, because gateways that run late put more messages in each frame.
 func benchFeeds(t *testing.T) {
 	for _, feed := range []string{"coinbase", "mavlink", "sparkplug"} {
 		t.Run(feed, feedRun{feed: feed, window: 5 * time.Millisecond, tolerance: 10}.run)
@@ -71,8 +71,10 @@ func (r feedRun) run(t *testing.T) {
 	settle := time.Second + 2*r.window
 	time.Sleep(settle)
 	before, start := gateways[0].readout(), time.Now()
-	for _, m := range messages {
-		sleepUntil(start.Add(m.Time.Sub(messages[0].Time)))
+	first := messages[0].Time
+	for i, m := range messages {
+		sleepUntil(start.Add(m.Time.Sub(first)))
+		messages[i].Time = time.Now() // A publisher that wakes late sends a burst, and so must replay.
 		receiver.expect(m)
 		clients[m.Client].Publish(m.Topic, r.qos, false, m.Payload)
 	}

@@ -60,6 +60,7 @@ type gateway struct {
 	config      string // path
 	control     string // path
 	fingerprint string
+	program     string   // program is the path of another build, or empty.
 	nobody      bool     // it runs without root, and owns its files
 	env         []string // more of its environment, NAME=VALUE
 	*process
@@ -74,6 +75,7 @@ type tunnelOptions struct {
 	outside6 bool   // the gateways call one another over IPv6
 	offload  bool   // of the TUN devices
 	top      string // further lines for the top of each file
+	program  string // program is the path of another build, or empty.
 	mtu      int
 	fallback string           // of the packets while no gateway runs
 	subnets  bool             // allowed has what lies behind the gateways, and not themselves
@@ -99,7 +101,7 @@ func (l *lab) configure(o tunnelOptions) []*gateway {
 	l.t.Helper()
 	var all []*gateway
 	for _, s := range l.sites {
-		g := &gateway{site: s, config: filepath.Join(l.dir, s.gw.name+".toml"), control: filepath.Join(l.dir, s.gw.name+".sock")}
+		g := &gateway{site: s, program: o.program, config: filepath.Join(l.dir, s.gw.name+".toml"), control: filepath.Join(l.dir, s.gw.name+".sock")}
 		out, err := exec.Command(sheaf(l.t), "keygen", filepath.Join(l.dir, s.gw.name+".key")).Output()
 		if err != nil {
 			l.t.Fatalf("keygen: %v", err)
@@ -161,7 +163,7 @@ func (o *tunnelOptions) device(b *strings.Builder, s *site) {
 func (g *gateway) start() {
 	t := g.site.gw.lab.t
 	t.Helper()
-	up := []string{sheaf(t), "up", "-c", g.config}
+	up := []string{cmp.Or(g.program, sheaf(t)), "up", "-c", g.config}
 	if g.nobody {
 		up = append(asNobody, up...)
 	}

@@ -28,8 +28,8 @@ var rivals = []rival{
 	{name: "openvpn", join: (*lab).openvpn},
 	{name: "bridge", only: "mqtt", join: (*lab).mosquittoBridge},
 	{name: "leaf-node", only: "nats", join: (*lab).leafNode},
-	{name: "sheaf", join: sheafWith("")},
-	{name: "metered", join: sheafWith(`profile = "metered"`)},
+	{name: "sheaf", join: sheafWith("", "")},
+	{name: "metered", join: sheafWith("", `profile = "metered"`)},
 }
 
 // carries tells whether the rival is of use for a workload.
@@ -47,10 +47,11 @@ var nearBroker = netip.MustParseAddr("172.16.1.1")
 // which is not counted.
 const settleTrips = 60
 
-// sheafWith joins by gateways that have a line in their configuration.
-func sheafWith(line string) func(*lab, cell) []*process {
+// sheafWith joins by gateways that have a line in their configuration. An empty program
+// stands for this build.
+func sheafWith(program, line string) func(*lab, cell) []*process {
 	return func(l *lab, c cell) []*process {
-		gateways := l.tunnel(tunnelOptions{offload: true, top: line + "\n" + c.config})
+		gateways := l.tunnel(tunnelOptions{program: program, offload: true, top: line + "\n" + c.config})
 		time.Sleep(settleTrips * 2 * c.delay)
 		l.t.Cleanup(func() {
 			reportGateways(l.t, gateways...)
