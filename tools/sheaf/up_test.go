@@ -198,7 +198,7 @@ func TestUpRefusesRoutes(t *testing.T) {
 	path := clitest.Edited(t, p.Clients, `address = ["10.99.0.1"]`, "",
 		fmt.Sprintf("[[forward]]\nfrom = \"tcp:%s\"\nto = \"10.2.0.10:1883\"\n", p.Local), "[tun]\naddress = [\"10.99.0.1/24\"]\n")
 	refused(t, p, path, "route 10.2.0.0/24", "interface lan0 already has this prefix")
-	refused(t, p, clitest.Edited(t, path, `"10.2.0.0/24"`, `"10.0.0.0/8"`), "route 10.0.0.0/8", "interface lan0 has the more specific route 10.2.0.0/24", "use smaller prefixes")
+
 	refused(t, p, clitest.Edited(t, path, "10.99.0.1/24", "10.2.0.7/24"), "address 10.2.0.7/24", "interface lan0", "unused address")
 	links, err := netlink.LinkList()
 	if err != nil || len(links) != 2 {

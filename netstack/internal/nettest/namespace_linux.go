@@ -11,7 +11,7 @@ import (
 
 // EnterNamespace gives the test a network namespace of its own. It binds the
 // test's goroutine to its thread, and the namespace ends with it.
-func EnterNamespace(t *testing.T) {
+func EnterNamespace(t testing.TB) {
 	t.Helper()
 	if _, err := os.Stat("/dev/net/tun"); err != nil {
 		t.Skipf("needs a TUN driver: %v", err)

@@ -66,3 +66,19 @@ func GivesWay(p netip.Prefix, other int, metric uint32) bool {
 	own := priority(p, metric, true)
 	return other > own || other == own && p.Addr().Is4()
 }
+
+// KernelPrefixes returns the prefixes of the kernel routes that stand for the given ones. A default
+// route becomes its two halves, which win against the host's default route without replacing it.
+func KernelPrefixes(prefixes ...netip.Prefix) (parts []netip.Prefix) {
+	for _, p := range prefixes {
+		if p.Bits() != 0 {
+			parts = append(parts, p)
+			continue
+		}
+		b := p.Addr().AsSlice()
+		b[0] = 0x80
+		upper, _ := netip.AddrFromSlice(b)
+		parts = append(parts, netip.PrefixFrom(p.Addr(), 1), netip.PrefixFrom(upper, 1))
+	}
+	return parts
+}

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -17,20 +16,20 @@ const fallbackProtocol = 115
 
 // fallbackRoute returns an unreachable route for p. Its high metric makes it apply only while
 // the interface's own route is absent.
-func fallbackRoute(p netip.Prefix, metric uint32) *netlink.Route {
-	return &netlink.Route{Dst: ipNet(p), Type: unix.RTN_UNREACHABLE, Protocol: fallbackProtocol, Priority: int(metric)}
-}
-
-// IsFallback reports whether r is a fallback route of any gateway.
-func IsFallback(r *netlink.Route) bool {
-	return r.Protocol == fallbackProtocol && r.Type == unix.RTN_UNREACHABLE
+func fallbackRoute(p netip.Prefix, metric uint32) route {
+	return route{prefix: p, table: unix.RT_TABLE_MAIN, kind: unix.RTN_UNREACHABLE, protocol: fallbackProtocol, metric: metric}
 }
 
 // PutFallbacks adds missing fallback routes in the network namespace of the calling thread. It
 // needs CAP_NET_ADMIN but no interface.
 func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
-	for _, p := range prefixes {
-		err := netlink.RouteAdd(fallbackRoute(p, metric))
+	kernel, err := openRouteSocket()
+	if err != nil {
+		return err
+	}
+	defer kernel.close()
+	for _, p := range KernelPrefixes(prefixes...) {
+		err := kernel.add(fallbackRoute(p, metric), unix.NLM_F_EXCL)
 		switch {
 		case errors.Is(err, unix.EPERM):
 			return fmt.Errorf("fallback route %s: %w (%w): run as root or with CAP_NET_ADMIN", p, ErrPermission, err)
@@ -45,25 +44,27 @@ func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 // and returns their prefixes. A route is stale if it has this metric and is not in keep, or if
 // it is in keep and has the metric of an earlier key. Removal needs CAP_NET_ADMIN.
 func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, err error) {
+	kernel, err := openRouteSocket()
+	if err != nil {
+		return nil, err
+	}
+	defer kernel.close()
 	kept := make(map[netip.Prefix]bool)
-	for _, p := range keep {
+	for _, p := range KernelPrefixes(keep...) {
 		kept[p] = true
 	}
-	for _, zero := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-		routes, err := netlink.RouteList(nil, family(zero))
-		if err != nil {
-			return dropped, fmt.Errorf("listing the host's routes: %w", err)
+	routes, err := kernel.list()
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range routes {
+		if r.table != unix.RT_TABLE_MAIN || !r.isFallback() || (r.metric == metric) == kept[r.prefix] {
+			continue
 		}
-		for i := range routes {
-			p, ok := destination(&routes[i], zero)
-			if !ok || !IsFallback(&routes[i]) || (routes[i].Priority == int(metric)) == kept[p] {
-				continue
-			}
-			if err := netlink.RouteDel(fallbackRoute(p, uint32(routes[i].Priority))); err != nil && !errors.Is(err, unix.ESRCH) {
-				return dropped, fmt.Errorf("fallback route %s: removing it: %w", p, err)
-			}
-			dropped = append(dropped, p)
+		if err := kernel.remove(r); err != nil {
+			return dropped, fmt.Errorf("fallback route %s: removing it: %w", r.prefix, err)
 		}
+		dropped = append(dropped, r.prefix)
 	}
 	return dropped, nil
 }
@@ -75,12 +76,13 @@ func (t *Interface) SetFallback(metric uint32) (all error) {
 	if t.closed {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
 	}
-	for p := range t.routes {
-		all = errors.Join(all, t.dropFallback(p))
-	}
+	old := t.fallback
 	t.fallback = metric
-	for p := range t.routes {
-		_, err := t.putFallback(p)
+	for _, p := range KernelPrefixes(t.sortedRoutes()...) {
+		_, err := t.putFallback(p) // The new route comes first, because p may be withdrawn.
+		if err == nil && old != 0 && old != metric {
+			err = t.dropRoute(fallbackRoute(p, old))
+		}
 		all = errors.Join(all, err)
 	}
 	return all
@@ -103,8 +105,5 @@ func (t *Interface) dropFallback(p netip.Prefix) error {
 	if t.fallback == 0 {
 		return nil
 	}
-	if err := t.handle.RouteDel(fallbackRoute(p, t.fallback)); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("fallback route %s: removing it: %w", p, err)
-	}
-	return nil
+	return t.dropRoute(fallbackRoute(p, t.fallback))
 }

@@ -23,8 +23,8 @@ func fallbacks(t *testing.T) string {
 			t.Fatal(err)
 		}
 		for _, r := range routes {
-			if p, ok := destination(&r, any); ok && IsFallback(&r) {
-				list = append(list, fmt.Sprintf("%s@%d", p, r.Priority))
+			if IsFallback(&r) {
+				list = append(list, fmt.Sprintf("%s@%d", r.Dst, r.Priority))
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func TestFallback(t *testing.T) {
 
 	// Another start finds them, and another gateway's are no obstacle.
 	d = openTestTUN(t, cfg)
-	if err := netlink.RouteAdd(fallbackRoute(netip.MustParsePrefix("10.2.0.128/25"), others)); err != nil {
+	if err := PutFallbacks(others, nettest.Prefixes("10.2.0.128/25")); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range nettest.Prefixes("10.2.0.0/24", "fd02::/64") {
@@ -161,7 +161,7 @@ func TestOverlapOfRefusing(t *testing.T) {
 	d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.99.0.1/24", "fd99::1/64")})
 	ipCommand(t, "route add unreachable 10.2.0.0/24 metric 100", "route add blackhole 10.3.0.0/24", "route add unreachable 10.4.0.128/25 metric 100",
 		"-6 route add unreachable fd02::/64 metric 2000", "-6 route add unreachable fd03::/64 metric 1000")
-	for p, want := range map[string]bool{"10.2.0.0/24": true, "10.3.0.0/24": false, "10.4.0.0/24": false, "fd02::/64": true, "fd03::/64": false} {
+	for p, want := range map[string]bool{"10.2.0.0/24": true, "10.3.0.0/24": false, "10.4.0.0/24": true, "fd02::/64": true, "fd03::/64": false} {
 		var overlap *OverlapError
 		if err := d.AddRoute(netip.MustParsePrefix(p)); (err == nil) != want || err != nil && !errors.As(err, &overlap) {
 			t.Errorf("%s: %v", p, err)

@@ -5,11 +5,9 @@ package tun
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
@@ -22,7 +20,7 @@ type Host struct {
 	closed chan struct{}
 
 	mu     sync.Mutex
-	handle *netlink.Handle // handle is nil after Close.
+	kernel *routeSocket // kernel is nil after Close.
 }
 
 // defaultBits is the length below which a route counts as a default route: VPNs write
@@ -30,60 +28,43 @@ type Host struct {
 const defaultBits = 8
 
 // OpenHost returns the Host of the calling thread's network namespace. Routes into the
-// device except, which may be nil, are left out.
+// device except, which may be nil, are left out, and changing them does not wake Watch.
 func OpenHost(except *Interface) (*Host, error) {
-	handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	kernel, err := openRouteSocket()
 	if err != nil {
-		return nil, fmt.Errorf("reading the host's routes: netlink: %w", err)
+		return nil, fmt.Errorf("reading the host's routes: %w", err)
 	}
 	events, err := nl.Subscribe(unix.NETLINK_ROUTE, netlinkGroups...)
 	if err != nil {
-		handle.Close()
+		kernel.close()
 		return nil, fmt.Errorf("reading the host's routes: netlink: %w", err)
 	}
-	h := &Host{handle: handle, events: events, closed: make(chan struct{})}
+	h := &Host{kernel: kernel, events: events, closed: make(chan struct{})}
 	if except != nil {
-		h.except = except.link.Attrs().Index
+		h.except = except.index
+		except.kernel.hideFrom(events.GetFd())
 	}
 	return h, nil
 }
-
-// listAttempts limits the retries of a dump that a concurrent change has interrupted.
-const listAttempts = 8
 
 // Networks returns the current addresses and networks.
 func (h *Host) Networks() (n HostNetworks, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.handle == nil {
+	if h.kernel == nil {
 		return n, errors.New("reading the host's routes: the netlink socket is closed")
 	}
-	for range listAttempts {
-		n = HostNetworks{}
-		err = errors.Join(h.list(&n, netip.IPv4Unspecified()), h.list(&n, netip.IPv6Unspecified()))
-		if !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
+	routes, err := h.kernel.list()
+	for _, r := range routes {
+		switch {
+		case r.prefix.Bits() < defaultBits:
+		case r.kind == unix.RTN_LOCAL, r.kind == unix.RTN_BROADCAST, r.kind == unix.RTN_ANYCAST:
+			n.Own = append(n.Own, r.prefix)
+		case r.kind == unix.RTN_UNICAST && r.table == unix.RT_TABLE_MAIN && (h.except == 0 || r.link != h.except):
+			n.Routed = append(n.Routed, r.prefix)
 		}
 	}
-	if err != nil {
-		return HostNetworks{}, fmt.Errorf("listing the host's routes: %w", err)
-	}
-	return n, nil
-}
-
-// list adds the routes of one address family from all tables.
-func (h *Host) list(n *HostNetworks, like netip.Addr) error {
-	all := &netlink.Route{Table: unix.RT_TABLE_UNSPEC}
-	return h.handle.RouteListFilteredIter(family(like), all, netlink.RT_FILTER_TABLE, func(r netlink.Route) bool {
-		switch p, ok := destination(&r, like); {
-		case !ok || p.Bits() < defaultBits:
-		case r.Type == unix.RTN_LOCAL, r.Type == unix.RTN_BROADCAST, r.Type == unix.RTN_ANYCAST:
-			n.Own = append(n.Own, p)
-		case r.Type == unix.RTN_UNICAST && r.Table == unix.RT_TABLE_MAIN && (h.except == 0 || r.LinkIndex != h.except):
-			n.Routed = append(n.Routed, p)
-		}
-		return true
-	})
+	return n, err
 }
 
 // Watch calls changed after each change, one call at a time, until Close. It rests nine times
@@ -113,11 +94,11 @@ func (h *Host) Watch(changed func(HostNetworks)) {
 func (h *Host) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.handle != nil {
+	if h.kernel != nil {
 		close(h.closed)
 		h.events.Close()
-		h.handle.Close()
-		h.handle = nil
+		h.kernel.close()
+		h.kernel = nil
 	}
 	return nil
 }

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
-
 	"sheaf/netstack/internal/nettest"
 )
 
@@ -19,7 +17,7 @@ func TestHost(t *testing.T) {
 	tunnel := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.99.0.1/24")})
 	lan := openTestTUN(t, Config{Addresses: nettest.Prefixes("192.0.2.1/24", "2001:db8::1/64")})
 	for _, p := range nettest.Prefixes("0.0.0.0/0", "10.0.0.0/7", "10.0.0.0/8", "2000::/3") {
-		if err := netlink.RouteAdd(lan.route(p)); err != nil {
+		if err := lan.putRoute(lan.route(p)); err != nil {
 			t.Fatal(err)
 		}
 	}

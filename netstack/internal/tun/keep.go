@@ -31,16 +31,21 @@ func (t *Interface) Keep(report func(Repair)) {
 	timer := time.NewTimer(0) // Something may have changed already.
 	defer timer.Stop()
 	armed := true
+	arm := func() {
+		if !armed {
+			armed = true
+			timer.Reset(backoff.delay(time.Now()))
+		}
+	}
 	for {
 		select {
 		case _, ok := <-changed:
 			if !ok {
 				return
 			}
-			if !armed {
-				armed = true
-				timer.Reset(backoff.delay(time.Now()))
-			}
+			arm()
+		case <-t.failed:
+			arm()
 		case now := <-timer.C:
 			armed = false
 			repaired, err := t.Restore()
@@ -54,8 +59,7 @@ func (t *Interface) Keep(report func(Repair)) {
 			}
 			last = err
 			if err != nil && !errors.Is(err, ErrGone) {
-				armed = true
-				timer.Reset(backoff.delay(now))
+				arm()
 			}
 		}
 	}
@@ -105,49 +109,39 @@ func watchNetlink(events *nl.NetlinkSocket, changed chan<- struct{}, concerns fu
 		if err == nil && concerns != nil && !slices.ContainsFunc(messages, concerns) {
 			continue
 		}
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		signal(changed)
+	}
+}
+
+// signal wakes the receiver of a buffered channel without waiting for it.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 
 // concerns reports whether a message may call for a repair. IPv4 does not announce routes that
 // vanish with an interface or its last address.
 func (t *Interface) concerns(m syscall.NetlinkMessage) bool {
-	index := uint32(t.link.Attrs().Index)
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_DELADDR: // Both have the index at offset 4.
-		return len(m.Data) >= 8 && nl.NativeEndian().Uint32(m.Data[4:]) == index
-	case unix.RTM_DELROUTE, unix.RTM_NEWROUTE: // A new route may have replaced ours.
-		return len(m.Data) >= unix.SizeofRtMsg && t.concernsRoute(m.Data, index)
+		return len(m.Data) >= 8 && int(uint32Of(m.Data[4:])) == t.index
+	case unix.RTM_DELROUTE:
+		r, ok := parseRoute(m.Data)
+		return ok && (r.link == t.index || r.isFallback())
+	case unix.RTM_NEWROUTE:
+		r, ok := parseRoute(m.Data)
+		return ok && t.mayReplace(r)
 	}
 	return false
 }
 
-func (t *Interface) concernsRoute(m []byte, index uint32) bool {
-	attributes, err := nl.ParseRouteAttr(m[unix.SizeofRtMsg:])
-	if err != nil {
-		return true
-	}
-	deleted := false
-	for _, a := range attributes {
-		switch a.Attr.Type {
-		case unix.RTA_OIF:
-			deleted = deleted || len(a.Value) == 4 && nl.NativeEndian().Uint32(a.Value) == index
-		case unix.RTA_DST:
-			if ip, ok := netip.AddrFromSlice(a.Value); ok && t.hasRoute(netip.PrefixFrom(ip, int(m[1]))) {
-				return true
-			}
-		}
-	}
-	return deleted
-}
-
-func (t *Interface) hasRoute(p netip.Prefix) bool {
+// mayReplace reports whether a new route has the prefix and the metric of one of the interface's.
+func (t *Interface) mayReplace(r route) bool {
 	t.routing.Lock()
 	defer t.routing.Unlock()
-	return t.routes[p]
+	return t.stateOf(r.prefix).added && (r.metric == t.route(r.prefix).metric || r.metric == t.fallback)
 }
 
 // Faults returns the current faults in a slice that the caller owns. The error wraps ErrGone if
@@ -188,7 +182,7 @@ func (t *Interface) Restore() (repaired []Fault, err error) {
 // inspect compares the kernel's state with the configuration. It returns the faults in the
 // order in which they must be repaired.
 func (t *Interface) inspect() (faults []Fault, err error) {
-	link, err := t.handle.LinkByIndex(t.link.Attrs().Index)
+	link, err := t.handle.LinkByIndex(t.index)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
 		return nil, fmt.Errorf("TUN interface %s: %w", t.name, ErrGone)
 	}
@@ -203,7 +197,7 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 	if err != nil {
 		return faults, fmt.Errorf("TUN interface %s: listing its addresses: %w", t.name, err)
 	}
-	var subnets []*netlink.Route // The kernel recreates the others when the link or address returns.
+	var subnets []route // The kernel recreates the others when the link or address returns.
 	for _, a := range t.addresses {
 		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IPNet.String() == a.String() }) {
 			faults = append(faults, Fault{What: fmt.Sprintf("address %s is missing", a), repair: func() error { return t.addAddress(a) }})
@@ -211,56 +205,54 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 			subnets = append(subnets, t.subnet(a))
 		}
 	}
-	for _, f := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		more, err := t.inspectRoutes(f, subnets)
-		faults = append(faults, more...)
-		if err != nil {
-			return faults, err
-		}
-	}
-	return faults, nil
+	more, err := t.inspectRoutes(subnets)
+	return append(faults, more...), err
 }
 
-// inspectRoutes checks the subnet routes and the added routes of one address family.
-func (t *Interface) inspectRoutes(of int, subnets []*netlink.Route) (faults []Fault, err error) {
-	routes, err := t.handle.RouteList(nil, of)
+// inspectRoutes checks the subnet routes and the added routes against one listing.
+func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
+	listed, err := t.host.reload()
 	if err != nil {
-		return nil, fmt.Errorf("TUN interface %s: listing the host's routes: %w", t.name, err)
+		return nil, fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
-	missing := func(p netip.Prefix, what string, r *netlink.Route) bool {
-		if contains(routes, r) {
-			return false
+	// The position of a route decides between equal metrics.
+	position := make(map[routeKey]int, len(listed))
+	for i, r := range listed {
+		position[r.key()] = i + 1
+	}
+	require := func(p netip.Prefix, what string, r route) {
+		if position[r.key()] == 0 {
+			faults = append(faults, Fault{Route: p, What: fmt.Sprintf("%s %s is missing", what, r.prefix), repair: func() error { return t.putRoute(r) }})
 		}
-		faults = append(faults, Fault{Route: p, What: fmt.Sprintf("%s %s is missing", what, r.Dst), repair: func() error { return t.putRoute(r) }})
-		return true
 	}
 	for _, r := range subnets {
-		if nl.GetIPFamily(r.Dst.IP) == of {
-			missing(netip.Prefix{}, "route", r)
-		}
+		require(netip.Prefix{}, "route", r)
 	}
 	for _, p := range t.sortedRoutes() {
-		if family(p.Addr()) != of {
-			continue
-		}
-		installed := t.routes[p] && !missing(p, "route", t.route(p))
-		if t.fallback != 0 {
-			missing(p, "fallback route", fallbackRoute(p, t.fallback))
-		}
-		if o := t.overlap(routes, p, installed); o != nil {
-			faults = append(faults, Fault{Route: p, What: o.Error()})
+		state := t.routes[p]
+		for _, part := range KernelPrefixes(p) {
+			own := t.route(part)
+			if state.installed {
+				require(p, "route", own)
+			} else if position[own.key()] != 0 && !t.stateOf(part).installed {
+				faults = append(faults, Fault{Route: p, What: fmt.Sprintf("route %s is not withdrawn", part), repair: func() error { return t.dropRoute(own) }})
+			}
+			if t.fallback != 0 {
+				require(p, "fallback route", fallbackRoute(part, t.fallback))
+			}
+			other, found := t.host.find(part, func(r route) bool {
+				if at := position[own.key()]; at != 0 {
+					return position[r.key()] < at || r.metric == own.metric && !t.standby
+				}
+				return t.conflicts(r, state)
+			})
+			if !found {
+				other, found = t.host.diversion(part)
+			}
+			if found {
+				faults = append(faults, Fault{Route: p, What: t.overlapError(part, other).Error()})
+			}
 		}
 	}
 	return faults, nil
-}
-
-// contains reports whether the kernel has listed a route.
-func contains(routes []netlink.Route, want *netlink.Route) bool {
-	like, _ := netip.AddrFromSlice(want.Dst.IP)
-	p, _ := destination(want, like)
-	return slices.ContainsFunc(routes, func(r netlink.Route) bool {
-		dst, ok := destination(&r, like)
-		return ok && dst == p && r.Type == want.Type &&
-			(want.LinkIndex == 0 || r.LinkIndex == want.LinkIndex) && (want.Priority == 0 || r.Priority == want.Priority)
-	})
 }

@@ -3,6 +3,7 @@ package tun
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os/exec"
 	"strconv"
@@ -238,7 +239,7 @@ func ipCommandFast(t *testing.T, i int) {
 	t.Helper()
 	link, err := netlink.LinkByName("other")
 	if err == nil {
-		err = netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: ipNet(netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 77, byte(i), 0}), 24))})
+		err = netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: &net.IPNet{IP: net.IP{10, 77, byte(i), 0}, Mask: net.CIDRMask(24, 32)}})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@
 package tun
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -27,6 +28,7 @@ const (
 	vnetHeader    = 10        // bytes, struct virtio_net_hdr
 	queueLength   = 4096      // packets
 	addrGenNone   = 1         // IN6_ADDR_GEN_MODE_NONE
+	noLink        = -1        // No route has this interface index.
 	maxNameLength = unix.IFNAMSIZ - 1
 )
 
@@ -41,12 +43,16 @@ type Interface struct {
 	standby   bool
 	device    wgtun.Device
 	link      netlink.Link
+	index     int               // index identifies link. It is noLink until the interface exists.
 	handle    *netlink.Handle   // It stays in the network namespace in which Open ran.
 	events    *nl.NetlinkSocket // Keep reads changes from it.
+	failed    chan struct{}     // failed asks Keep to finish a change that the kernel refused.
 
 	closing atomic.Bool
-	routing sync.Mutex            // routing guards routes, closed and the use of handle.
-	routes  map[netip.Prefix]bool // A value is false while Select has withdrawn the route.
+	routing sync.Mutex // routing guards this group, fallback and the use of handle.
+	routes  map[netip.Prefix]routeState
+	kernel  *routeSocket
+	host    hostRoutes
 	closed  bool
 
 	reading sync.Mutex // reading guards reader.
@@ -64,17 +70,21 @@ type Interface struct {
 // assigns its addresses. On failure it leaves nothing behind. If the cause is known, the error
 // wraps a sentinel of this package or an *OverlapError.
 func Open(cfg Config) (*Interface, error) {
-	if err := cfg.check(); err != nil {
+	t, err := newInterface(&cfg)
+	if err != nil {
 		return nil, err
 	}
-	handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, fmt.Errorf("TUN interface: netlink: %w", err)
+	if err := t.open(&cfg); err != nil {
+		t.Close()
+		return nil, err
 	}
-	events, err := nl.Subscribe(unix.NETLINK_ROUTE, netlinkGroups...)
-	if err != nil {
-		handle.Close()
-		return nil, fmt.Errorf("TUN interface: netlink: %w", err)
+	return t, nil
+}
+
+// newInterface completes cfg and opens the netlink sockets. It changes nothing on the host.
+func newInterface(cfg *Config) (*Interface, error) {
+	if err := cfg.check(); err != nil {
+		return nil, err
 	}
 	t := &Interface{
 		mtu:       cfg.MTU,
@@ -83,14 +93,22 @@ func Open(cfg Config) (*Interface, error) {
 		fallback:  cfg.Fallback,
 		metric:    cfg.Metric,
 		standby:   cfg.Standby,
-		handle:    handle,
-		events:    events,
-		routes:    make(map[netip.Prefix]bool),
+		index:     noLink,
+		failed:    make(chan struct{}, 1),
+		routes:    make(map[netip.Prefix]routeState),
 	}
-	if err := t.open(&cfg); err != nil {
+	var errs [4]error
+	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)
+	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE, netlinkGroups...)
+	t.kernel, errs[2] = openRouteSocket()
+	t.host.events, errs[3] = openRouteSocket(netlinkGroups...)
+	if err := cmp.Or(errs[:]...); err != nil {
 		t.Close()
-		return nil, err
+		return nil, fmt.Errorf("TUN interface: %w", err)
 	}
+	t.host.kernel, t.host.includes = t.kernel, t.isHostRoute
+	t.kernel.hideFrom(t.events.GetFd())
+	t.kernel.hideFrom(t.host.events.fd)
 	return t, nil
 }
 
@@ -126,7 +144,7 @@ func (t *Interface) open(cfg *Config) error {
 	if _, err := t.handle.LinkByName(cfg.Name); err == nil {
 		return errNameInUse(cfg.Name)
 	}
-	if err := t.checkAddresses(cfg.Addresses); err != nil {
+	if err := t.checkAddresses(); err != nil {
 		return err
 	}
 	fd, err := openDriver(cfg.Name, cfg.Offload)
@@ -145,6 +163,7 @@ func (t *Interface) open(cfg *Config) error {
 	if t.link, err = t.handle.LinkByName(t.name); err != nil {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
+	t.index = t.link.Attrs().Index
 	if err := t.handle.LinkSetMTU(t.link, t.mtu); err != nil {
 		return fmt.Errorf("TUN interface %s: MTU %d: %w", t.name, t.mtu, err)
 	}
@@ -308,8 +327,14 @@ func (t *Interface) Close() error {
 	t.closed = true
 	t.closing.Store(true)
 	clear(t.routes)
-	t.handle.Close()
-	t.events.Close()
+	if t.handle != nil {
+		t.handle.Close()
+	}
+	if t.events != nil {
+		t.events.Close()
+	}
+	t.kernel.close()
+	t.host.events.close()
 	if t.device == nil {
 		return nil
 	}

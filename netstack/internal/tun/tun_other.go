@@ -21,6 +21,8 @@ type linuxDevice interface {
 	Read(bufs [][]byte, sizes []int) (int, error)
 	Write(packets [][]byte) error
 	AddRoute(netip.Prefix) error
+	ReserveRoute(netip.Prefix) error
+	SetInstalled(p netip.Prefix, installed bool) error
 	DelRoute(netip.Prefix) error
 	Select(wanted func(netip.Prefix) bool) error
 	Routes() []netip.Prefix

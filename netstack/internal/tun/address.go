@@ -1,0 +1,81 @@
+//go:build linux
+
+package tun
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// checkAddresses fails if another interface uses one of the addresses or a part of its subnet.
+func (t *Interface) checkAddresses() error {
+	have, err := t.handle.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return fmt.Errorf("TUN interface: listing the host's addresses: %w", err)
+	}
+	if _, err := t.host.reload(); err != nil {
+		return fmt.Errorf("TUN interface: %w", err)
+	}
+	for _, a := range t.addresses {
+		for i := range have {
+			if ip, ok := netip.AddrFromSlice(have[i].IP); ok && ip.Unmap() == a.Addr() && have[i].LinkIndex != t.index {
+				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address", a, ErrInUse, t.deviceName(have[i].LinkIndex))
+			}
+		}
+		for r := range t.host.within(a.Masked()) {
+			// A routing daemon may have learnt the tunnel addresses of sites from another hub.
+			if r.prefix == a.Masked() && !r.isSpare() || r.isConnected() {
+				return fmt.Errorf("TUN interface: address %s: %w", a, &OverlapError{Prefix: a.Masked(), Other: r.prefix, Device: t.deviceName(r.link)})
+			}
+		}
+	}
+	return nil
+}
+
+// subnet is the route that the kernel makes for an address.
+func (t *Interface) subnet(a netip.Prefix) route {
+	r := t.route(a.Masked())
+	r.protocol = unix.RTPROT_KERNEL
+	if a.Addr().Is4() {
+		r.metric, r.extra = 0, string(appendAttribute(nil, unix.RTA_PREFSRC, a.Addr().AsSlice()))
+	} else {
+		r.metric = 256 // IP6_RT_PRIO_ADDRCONF
+	}
+	return r
+}
+
+func (t *Interface) addAddress(a netip.Prefix) error {
+	address := &netlink.Addr{IPNet: &net.IPNet{IP: a.Addr().AsSlice(), Mask: net.CIDRMask(a.Bits(), a.Addr().BitLen())}}
+	if a.Addr().Is6() {
+		address.Flags = unix.IFA_F_NODAD // The link has no other host, so the address is usable at once.
+	}
+	err := t.handle.AddrAdd(t.link, address)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, unix.EEXIST):
+		return fmt.Errorf("TUN interface %s: address %s: %w: choose an unused address", t.name, a, ErrInUse)
+	case a.Addr().Is6() && (errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP)):
+		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, or use only IPv4 addresses", t.name, a, ErrNoIPv6, err)
+	case errors.Is(err, unix.EPERM):
+		return errNotPermitted(fmt.Sprintf("TUN interface %s: address %s", t.name, a), err)
+	}
+	return fmt.Errorf("TUN interface %s: address %s: %w", t.name, a, err)
+}
+
+// deviceName returns the name of a device for a message.
+func (t *Interface) deviceName(index int) string {
+	if index == 0 {
+		return ""
+	}
+	link, err := t.handle.LinkByIndex(index)
+	if err != nil {
+		return fmt.Sprintf("number %d", index)
+	}
+	return link.Attrs().Name
+}
