@@ -38,6 +38,7 @@ var layers = map[string]string{
 	"engine/internal/userspace":         "engine/internal/config netstack netstack/vsock",
 	"engine/internal/tlsterm":           "engine/internal/config engine/internal/status engine/credentials netstack netstack/system parsers/ip",
 	"engine/internal/tlskeys":           "engine/internal/config engine/internal/status engine/aggregate/seal engine/keylog",
+	"engine/internal/peerdir":           "engine/internal/config engine/internal/configedit netstack/system",
 	"engine/internal/configedit":        "engine/internal/config engine/internal/status netstack/system",
 	"engine/internal/config":            "engine/internal/limit engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
 	"engine/internal/lane":              "engine/internal/fairqueue engine/internal/limit engine/internal/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",

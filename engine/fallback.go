@@ -50,8 +50,9 @@ func Refuse(cfg *Config) ([]netip.Prefix, error) {
 		return nil, err
 	}
 	var all []netip.Prefix
-	for i := range cfg.Peers {
-		all = append(all, config.List(cfg.Peers[i].Allowed)...)
+	peers, _ := InspectPeers(cfg) // A bad file must not leave the other subnets unprotected.
+	for i := range peers {
+		all = append(all, config.List(peers[i].Allowed)...)
 	}
 	return all, netstack.PutFallbacks(fallbackMetric(key.Fingerprint()), all)
 }

@@ -34,6 +34,7 @@ type Gateway struct {
 	router   *router
 	routes   *routeEditor
 	peers    *peerSet
+	roster   *roster
 	tunnel   *tunnel.Tunnel
 	host     *hostWatcher
 
@@ -84,6 +85,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	defer cancel()
 	var parts sync.WaitGroup
 	g.peers.start(running)
+	parts.Go(func() { g.roster.watch(running) })
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })

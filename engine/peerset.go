@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ type peerSet struct {
 	running context.Context
 	// stop ends the lanes of each peer that has been started.
 	stop map[*peer]context.CancelFunc
+	// leaving holds the removed peers whose lanes have not been stopped yet.
+	leaving []*peer
 	// removed holds the traffic of former peers, so that the totals never decrease.
 	removed status.Totals
 }
@@ -56,24 +59,26 @@ func (s *peerSet) remove(name string) {
 		return
 	}
 	s.Remove(name)
+	s.leaving = append(s.leaving, p)
 	p.addTotals(&s.removed)
 	s.log.Info("peer removed", "peer", name)
 }
 
-// configure applies the limits of all peers in cfg, which must be registered. It starts the lanes
+// configure applies the limits of the given peers, which must be registered. It starts the lanes
 // of new peers and stops those of removed ones.
-func (s *peerSet) configure(cfg *Config) (all error) {
+func (s *peerSet) configure(cfg *Config, peers []Peer) (all error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p, stop := range s.stop {
-		if s.ByName(p.name) != p {
+	for _, p := range s.leaving {
+		if stop := s.stop[p]; stop != nil {
 			stop()
 			delete(s.stop, p)
 		}
 	}
-	for i := range cfg.Peers {
-		p := s.ByName(cfg.Peers[i].Name)
-		all = errors.Join(all, p.configure(cfg, &cfg.Peers[i]))
+	s.leaving = nil
+	for i := range peers {
+		p := s.ByName(peers[i].Name)
+		all = errors.Join(all, p.configure(cfg, &peers[i]))
 		if s.startPeer(p) {
 			s.log.Info("peer added", "peer", p.name)
 		}
@@ -137,7 +142,7 @@ func (s *peerSet) find(name string) (*peer, error) {
 	if more := len(names) - maxListed; more > 0 {
 		names = append(names[:maxListed], fmt.Sprintf("and %d more", more))
 	}
-	return nil, fmt.Errorf("no peer %q; the gateway has %s", name, strings.Join(names, ", "))
+	return nil, fmt.Errorf("no peer %q; the gateway has %s", name, cmp.Or(strings.Join(names, ", "), "none"))
 }
 
 // sorted returns the peers by name.

@@ -28,21 +28,14 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if keyErr != nil {
 		key, keyErr = g.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
 	}
-	peers, err := config.TunnelPeers(cfg, key)
-	if err != nil {
-		return err
-	}
-	// The tunnel adds and removes the peers in the shared registry, unless it fails in one of these ways.
-	err = g.tunnel.Reload(key, peers)
-	if errors.Is(err, tunnel.ErrConfig) || errors.Is(err, tunnel.ErrAddress) || errors.Is(err, tunnel.ErrClosed) {
+	applied, err := g.roster.reload(cfg, key)
+	if !applied {
 		return err
 	}
 	err = errors.Join(
 		err,
 		keyErr,
 		config.CheckCredential(g.cfg, cfg),
-		g.peers.configure(cfg),
-		g.routes.configure(cfg.Peers),
 		g.setKey(key),
 		g.account.Configure(cfg.Tariff(), cfg.MonthPath()),
 	)

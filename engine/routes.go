@@ -25,22 +25,30 @@ type routeEditor struct {
 	mu sync.Mutex
 }
 
-// configure makes the routes match the peers' allowed settings. It adds routes before it removes
-// any, so that no packet for a peer's subnet escapes by another route in between.
-func (e *routeEditor) configure(peers []Peer) (all error) {
+// put installs the routes of a registered peer.
+func (e *routeEditor) put(table *Peer) (all error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	p := e.peers.ByName(table.Name)
+	for _, a := range table.Allowed {
+		all = errors.Join(all, e.install(a.Prefix, p))
+	}
+	return all
+}
+
+// prune deletes the routes among candidates that no peer in keep lists.
+func (e *routeEditor) prune(candidates []netip.Prefix, keep []Peer) (all error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	wanted := map[netip.Prefix]bool{}
-	for i := range peers {
-		p := e.peers.ByName(peers[i].Name)
-		for _, a := range peers[i].Allowed {
+	for i := range keep {
+		for _, a := range keep[i].Allowed {
 			wanted[a.Prefix] = true
-			all = errors.Join(all, e.install(a.Prefix, p))
 		}
 	}
-	for route := range e.peers.Routes {
-		if !wanted[route.Prefix] {
-			all = errors.Join(all, e.uninstall(route.Prefix))
+	for _, prefix := range candidates {
+		if !wanted[prefix] && e.peers.Route(prefix) != nil {
+			all = errors.Join(all, e.uninstall(prefix))
 		}
 	}
 	return all

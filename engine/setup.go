@@ -2,7 +2,6 @@ package engine
 
 import (
 	"crypto/rand"
-	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -22,6 +21,9 @@ import (
 func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	logWarnings(g.log, g.cfg)
 	if g.key, err = tunnel.LoadKey(g.cfg.Key); err != nil {
+		return err
+	}
+	if g.roster, err = newRoster(g.cfg, g.key.Fingerprint(), g.log); err != nil {
 		return err
 	}
 	if err := g.openAdmin(); err != nil {
@@ -47,8 +49,11 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	}
 	g.closers.push(g.host.close)
 	g.routes = &routeEditor{peers: g.peers, tun: g.local.tun, vm: g.cfg.VM, log: g.log}
-	if err := errors.Join(g.peers.configure(g.cfg), g.routes.configure(g.cfg.Peers)); err != nil {
+	if err := g.roster.start(g.tunnel, g.peers, g.routes); err != nil {
 		return err
+	}
+	if g.roster.faults.Len() > 0 {
+		return nil // The subnets of a peer whose file is bad must stay unreachable.
 	}
 	return dropStaleFallbacks(g.local.tun, g.cfg.TUN, g.key.Fingerprint())
 }
@@ -111,9 +116,7 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err
 	}
-	if tc.Peers, err = config.TunnelPeers(g.cfg, g.key); err != nil {
-		return err
-	}
+	tc.Peers = config.TunnelPeers(g.roster.all())
 	if g.tunnel, err = tunnel.New(tc); err != nil {
 		return err
 	}

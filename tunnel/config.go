@@ -176,31 +176,25 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 // checkPeers checks what can be reloaded: the key and the peers.
-func (c Config) checkPeers() error {
-	own := c.Key.Fingerprint()
+func (c Config) checkPeers() error { return c.checkPeersOf(c.Key.Fingerprint()) }
+
+// checkPeersOf checks the peers of a gateway that has the given fingerprint.
+func (c Config) checkPeersOf(own Fingerprint) error {
 	if own == (Fingerprint{}) {
 		return fmt.Errorf("%w: no key", ErrConfig)
 	}
 	names, prints := map[string]bool{}, map[Fingerprint]string{}
 	for _, p := range c.Peers {
+		if err := p.Check(); err != nil {
+			return err
+		}
 		switch {
-		case p.Name == "":
-			return fmt.Errorf("%w: a peer has no name", ErrConfig)
 		case names[p.Name]:
 			return fmt.Errorf("%w: two peers are named %q", ErrConfig, p.Name)
-		case len(p.Fingerprints) == 0 || slices.Contains(p.Fingerprints, Fingerprint{}):
-			return fmt.Errorf("%w: peer %q has no fingerprint", ErrConfig, p.Name)
-		case len(p.Fingerprints) > maxFingerprints:
-			return fmt.Errorf("%w: peer %q has more than %d fingerprints", ErrConfig, p.Name, maxFingerprints)
 		case slices.Contains(p.Fingerprints, own):
 			return fmt.Errorf("%w: peer %q has this gateway's own fingerprint; each gateway needs a key of its own", ErrConfig, p.Name)
 		case p.Endpoint == "" && c.Listen == "":
 			return fmt.Errorf("%w: peer %q has no endpoint and this gateway does not listen: neither can connect", ErrConfig, p.Name)
-		}
-		if p.Endpoint != "" {
-			if err := checkAddress(p.Endpoint, false); err != nil {
-				return fmt.Errorf("endpoint of peer %q: %w", p.Name, err)
-			}
 		}
 		for _, f := range p.Fingerprints {
 			if other, taken := prints[f]; taken && other != p.Name {
@@ -209,6 +203,23 @@ func (c Config) checkPeers() error {
 			prints[f] = p.Name
 		}
 		names[p.Name] = true
+	}
+	return nil
+}
+
+// Check returns an error if no tunnel would accept the peer. It matches [ErrConfig] or [ErrAddress].
+func (c PeerConfig) Check() error {
+	switch {
+	case c.Name == "":
+		return fmt.Errorf("%w: a peer has no name", ErrConfig)
+	case len(c.Fingerprints) == 0 || slices.Contains(c.Fingerprints, Fingerprint{}):
+		return fmt.Errorf("%w: peer %q has no fingerprint", ErrConfig, c.Name)
+	case len(c.Fingerprints) > maxFingerprints:
+		return fmt.Errorf("%w: peer %q has more than %d fingerprints", ErrConfig, c.Name, maxFingerprints)
+	case c.Endpoint != "":
+		if err := checkAddress(c.Endpoint, false); err != nil {
+			return fmt.Errorf("endpoint of peer %q: %w", c.Name, err)
+		}
 	}
 	return nil
 }

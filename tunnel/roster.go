@@ -14,8 +14,8 @@ import (
 // [sheaf/tunnel/registry]. A program that has its own state for each peer can implement it, and so
 // share one registry with the tunnel.
 //
-// A Registry must start empty, and only the tunnel may add and remove peers. It does so in [New] and
-// [Tunnel.Reload], so Put and Remove must not call Reload or Close.
+// A Registry must start empty, and only the tunnel may add and remove peers. It does so in [New],
+// [Tunnel.Reload] and [Tunnel.Update], so Put and Remove must not call those or Close.
 type Registry interface {
 	Put(name string, keys []Fingerprint, p *Peer) error
 	Remove(name string)
@@ -68,24 +68,69 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	}
 	old := t.identity.Swap(id)
 	rekeyed := old == nil || old.Fingerprint != id.Fingerprint
-	listed := map[string][]Fingerprint{}
+	listed := namesOf(peers)
+	var remove []string
+	for _, p := range t.peers.All() {
+		if !listed[p.name] {
+			remove = append(remove, p.name)
+		}
+	}
+	err = t.update(peers, remove, rekeyed)
+	if rekeyed && t.udp != nil {
+		err = errors.Join(err, t.udp.start(id))
+	}
+	return err
+}
+
+// Update removes the named peers, and then adds or replaces those in put. It treats them as
+// [Tunnel.Reload] does, but leaves all other peers alone and takes no time for them.
+func (t *Tunnel) Update(put []PeerConfig, remove []string) error {
+	t.reloading.Lock()
+	defer t.reloading.Unlock()
+	if t.ctx.Err() != nil {
+		return ErrClosed
+	}
+	if err := (Config{Peers: put, Listen: t.cfg.Listen}).checkPeersOf(t.Fingerprint()); err != nil {
+		return err
+	}
+	changing := namesOf(put)
+	for _, name := range remove {
+		changing[name] = true
+	}
+	for _, cfg := range put {
+		for _, key := range cfg.Fingerprints {
+			if other := t.peers.ByKey(key); other != nil && !changing[other.name] {
+				return fmt.Errorf("%w: peers %q and %q have the same fingerprint", ErrConfig, other.name, cfg.Name)
+			}
+		}
+	}
+	return t.update(put, remove, false)
+}
+
+func namesOf(peers []PeerConfig) map[string]bool {
+	names := make(map[string]bool, len(peers))
 	for _, cfg := range peers {
-		listed[cfg.Name] = cfg.Fingerprints
+		names[cfg.Name] = true
+	}
+	return names
+}
+
+// update applies a change that has been checked. The caller holds reloading.
+func (t *Tunnel) update(put []PeerConfig, remove []string, rekeyed bool) (err error) {
+	for _, name := range remove {
+		if p := t.peers.ByName(name); p != nil {
+			t.removePeer(p)
+		}
 	}
 	// Keys are withdrawn first, because one may move to another peer.
-	for _, p := range t.peers.All() {
-		if keys, ok := listed[p.name]; !ok {
-			t.removePeer(p)
-		} else {
-			kept := slices.DeleteFunc(slices.Clone(keys), func(k Fingerprint) bool { return t.peers.ByKey(k) != p })
+	for _, cfg := range put {
+		if p := t.peers.ByName(cfg.Name); p != nil {
+			kept := slices.DeleteFunc(slices.Clone(cfg.Fingerprints), func(k Fingerprint) bool { return t.peers.ByKey(k) != p })
 			err = errors.Join(err, t.peers.Put(p.name, kept, p))
 		}
 	}
-	for _, cfg := range peers {
+	for _, cfg := range put {
 		err = errors.Join(err, t.putPeer(cfg, rekeyed))
-	}
-	if rekeyed && t.udp != nil {
-		err = errors.Join(err, t.udp.start(id))
 	}
 	return err
 }

@@ -57,6 +57,9 @@ type Config struct {
 	MonthFile string      `toml:"month_file"`
 
 	StateFile string `toml:"state_file"` // StateFile stores the peers' last addresses.
+	PeersDir  string `toml:"peers_dir"`  // PeersDir holds further peers, one in each file.
+
+	MetricsDetail string `toml:"metrics_detail"` // MetricsDetail is "peers" or "summary".
 
 	HTTP          string `toml:"http"`
 	HTTPTokenFile string `toml:"http_token_file"`
@@ -68,10 +71,16 @@ type Config struct {
 	warnings []string
 }
 
+// These are the values of the metrics_detail key.
+const (
+	MetricsPeers   = "peers"   // Each peer has its own series. This is the default.
+	MetricsSummary = "summary" // Most series are sums over all peers.
+)
+
 // check validates the values. Each error starts with the table and key that it is about, so that
 // [outline.locate] can find the line.
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkReserved, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -102,6 +111,9 @@ func (c *Config) checkGeneral() error {
 	if c.Keepalive.Set && c.Keepalive.Duration < time.Second {
 		return fmt.Errorf("keepalive = %q: expected 1s to 1h", c.Keepalive.Duration)
 	}
+	if d := c.MetricsDetail; d != "" && d != MetricsPeers && d != MetricsSummary {
+		return fmt.Errorf("metrics_detail = %q: expected %s or %s", d, MetricsPeers, MetricsSummary)
+	}
 	var level slog.Level
 	if c.Log != "" && level.UnmarshalText([]byte(c.Log)) != nil {
 		return fmt.Errorf("log = %q: expected debug, info, warn or error", c.Log)
@@ -129,7 +141,7 @@ func (c *Config) Inspect() error {
 			}
 		}
 	}
-	_, err = TunnelPeers(c, key)
+	_, err = NewPeerIndex(c, key.Fingerprint())
 	return err
 }
 

@@ -113,13 +113,11 @@ func Sizes(c *Config) limit.Sizes {
 	return limit.Sizes{Model: size(c.Memory.Model), History: size(c.Memory.History)}
 }
 
-// checkReserved checks that the configured sizes leave every peer the smallest usable budget.
-func (c *Config) checkReserved() error {
+// checkReserved checks that the configured sizes leave a peer the smallest usable budget.
+func (c *Config) checkReserved(p *Peer) error {
 	need := MinMemory + Sizes(c).Reserved()
-	for _, p := range c.Peers {
-		if budget := cmp.Or(p.Memory, c.Memory.Peer, limit.DefaultBudget); budget < need {
-			return fmt.Errorf("memory: history and model need a budget of %d bytes, but peer %q has %d: raise memory.peer or the peer's own memory key", need, p.Name, budget)
-		}
+	if budget := cmp.Or(p.Memory, c.Memory.Peer, limit.DefaultBudget); budget < need {
+		return fmt.Errorf("memory: history and model need a budget of %d bytes, but peer %q has %d: raise memory.peer or the peer's own memory key", need, p.Name, budget)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ func (c *Config) Needs(path string) (all []Need) {
 		}
 	}
 	add("a reload", system.Read, path, c.Key)
+	add("watching the peer directory", system.Read|system.Search, c.PeersDir)
 	for _, t := range c.TLS {
 		add("renewing a TLS server's files", system.Read, t.Certificate, t.PrivateKey, t.ClientCA, t.CRL)
 		access := uint32(system.Read)

@@ -26,7 +26,7 @@ const off = "off"
 // resolvePaths interprets the paths of a configuration that was read from file.
 func (c *Config) resolvePaths(file string) {
 	dir := filepath.Dir(file)
-	paths := []*string{&c.Key, &c.Control, &c.MonthFile, &c.StateFile, &c.HTTPTokenFile}
+	paths := []*string{&c.Key, &c.Control, &c.MonthFile, &c.StateFile, &c.PeersDir, &c.HTTPTokenFile}
 	for i := range c.TLS {
 		t := &c.TLS[i]
 		paths = append(paths, &t.KeyLog, &t.Certificate, &t.PrivateKey, &t.ClientCA, &t.CRL)

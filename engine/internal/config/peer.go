@@ -23,33 +23,31 @@ type Peer struct {
 
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.
 func (c *Config) checkPeers() error {
-	if len(c.Peers) == 0 {
-		return errors.New("no [[peer]]: at least one peer is required; add the table with name, fingerprint and allowed")
+	if len(c.Peers) == 0 && c.PeersDir == "" && c.Listen == "" {
+		return errors.New("no [[peer]]: a gateway that does not listen needs at least one peer; add the table with name, fingerprint and allowed, or set peers_dir")
 	}
-	seen := map[netip.Prefix]bool{}
-	names := map[string]bool{}
-	for i := range c.Peers {
-		p := &c.Peers[i]
-		switch {
-		case p.Name == "":
-			return fmt.Errorf("[[peer]] %d: name is missing: choose any name to identify the peer in status and logs", i+1)
-		case names[p.Name]:
-			return fmt.Errorf("[[peer]] %q: name appears twice: give each peer its own name", p.Name)
-		case p.Endpoint == "" && c.Listen == "":
-			return fmt.Errorf("[[peer]] %q has no endpoint, and this gateway does not listen, so neither can connect: set endpoint here, or listen above the first table", p.Name)
-		}
-		names[p.Name] = true
-		if err := p.check(); err != nil {
-			return fmt.Errorf("[[peer]] %q: %w", p.Name, err)
-		}
+	_, err := indexTables(c, nil)
+	return err
+}
+
+var errNoEndpoint = errors.New("has no endpoint, and this gateway does not listen, so neither can connect: set endpoint here, or listen above the first table")
+
+// checkPeer validates a peer, and checks it against the settings that are not about other peers.
+func (c *Config) checkPeer(p *Peer) error {
+	if p.Endpoint == "" && c.Listen == "" {
+		return errNoEndpoint
+	}
+	if err := p.check(); err != nil {
+		return err
+	}
+	if c.VM != nil {
 		for _, a := range p.Allowed {
-			if seen[a.Prefix] {
-				return fmt.Errorf("[[peer]] %q: allowed %v is already assigned to a peer: write it once", p.Name, a.Prefix)
+			if err := CheckOutsideGuests(c.VM, a.Prefix); err != nil {
+				return fmt.Errorf("allowed %w", err)
 			}
-			seen[a.Prefix] = true
 		}
 	}
-	return nil
+	return c.checkReserved(p)
 }
 
 func (p *Peer) check() error {
@@ -64,10 +62,15 @@ func (p *Peer) check() error {
 			return fmt.Errorf("endpoint = %q: expected HOST:PORT, with a port from 1 to 65535", p.Endpoint)
 		}
 	}
+	seen := map[Prefix]bool{}
 	for _, a := range p.Allowed {
-		if a.Prefix != a.Masked() {
+		switch {
+		case a.Prefix != a.Masked():
 			return fmt.Errorf("allowed %v has host bits set: did you mean %v?", a.Prefix, a.Masked())
+		case seen[a]:
+			return fmt.Errorf("allowed %v is already assigned to a peer: write it once", a.Prefix)
 		}
+		seen[a] = true
 	}
 	if _, err := ParseReach(p.Reach); err != nil {
 		return err
@@ -75,26 +78,19 @@ func (p *Peer) check() error {
 	return cmp.Or(p.Rate.check(), checkMemory("memory", p.Memory))
 }
 
-// TunnelPeers returns the peers for the tunnel of a gateway whose key is own.
-func TunnelPeers(c *Config, own tunnel.Key) (all []tunnel.PeerConfig, err error) {
-	owners := map[tunnel.Fingerprint]string{}
-	for _, p := range c.Peers {
-		fingerprints, err := p.Fingerprint.Parse()
-		if err != nil {
-			return nil, fmt.Errorf("[[peer]] %q: %w", p.Name, err)
-		}
-		if slices.Contains(fingerprints, own.Fingerprint()) {
-			return nil, fmt.Errorf(`[[peer]] %q: fingerprint is this gateway's own: expected what "sheaf keygen" printed at the peer`, p.Name)
-		}
-		for _, f := range fingerprints {
-			if other, taken := owners[f]; taken {
-				return nil, fmt.Errorf(`[[peer]] %q: fingerprint is already used by %q: give each gateway a key of its own with "sheaf keygen"`, p.Name, other)
-			}
-			owners[f] = p.Name
-		}
-		all = append(all, tunnel.PeerConfig{Name: p.Name, Fingerprints: fingerprints, Endpoint: p.Endpoint})
+// TunnelPeer returns the tunnel's settings for a valid peer.
+func TunnelPeer(p *Peer) tunnel.PeerConfig {
+	fingerprints, _ := p.Fingerprint.Parse() // This was validated earlier.
+	return tunnel.PeerConfig{Name: p.Name, Fingerprints: fingerprints, Endpoint: p.Endpoint}
+}
+
+// TunnelPeers calls [TunnelPeer] for each peer.
+func TunnelPeers(peers []Peer) []tunnel.PeerConfig {
+	all := make([]tunnel.PeerConfig, len(peers))
+	for i := range peers {
+		all[i] = TunnelPeer(&peers[i])
 	}
-	return all, nil
+	return all
 }
 
 // Fingerprints holds a peer's key fingerprint and, during a key rotation, its next one.

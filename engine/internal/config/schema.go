@@ -15,7 +15,7 @@ func keysOf(t reflect.Type) iter.Seq2[string, reflect.Type] {
 		if t.Kind() != reflect.Struct {
 			return
 		}
-		for f := range t.Fields() {
+		for _, f := range reflect.VisibleFields(t) {
 			if f.Type.Kind() == reflect.Pointer {
 				f.Type = f.Type.Elem()
 			}

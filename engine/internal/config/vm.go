@@ -61,13 +61,6 @@ func (c *Config) checkVM() error {
 // checkGuestNetworks checks that nothing else uses the guest networks.
 func (c *Config) checkGuestNetworks() error {
 	v := c.VM
-	for i := range c.Peers {
-		for _, a := range c.Peers[i].Allowed {
-			if err := CheckOutsideGuests(v, a.Prefix); err != nil {
-				return fmt.Errorf("[[peer]] %q: allowed %w", c.Peers[i].Name, err)
-			}
-		}
-	}
 	if c.TUN != nil {
 		for _, a := range c.TUN.Address {
 			for _, n := range GuestNetworks(v) {

@@ -140,7 +140,7 @@ func savePortFile(path string, p *config.VMPort) error {
 	if err != nil {
 		return err
 	}
-	return writeAtomic(path, []byte(text), func(f *os.File) error { return f.Chmod(0o644) })
+	return writeAtomic(path, []byte(text), func(f *os.File) error { return f.Chmod(0o644) }, renameExclusive)
 }
 
 // withoutPort removes the i-th [[vm.port]] from the text and reports whether it was found.

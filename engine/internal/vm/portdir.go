@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -46,10 +45,6 @@ type portFile struct {
 	logged string
 }
 
-func (f *portFile) unchanged(now fs.FileInfo) bool {
-	return f.info != nil && os.SameFile(f.info, now) && f.info.ModTime().Equal(now.ModTime()) && f.info.Size() == now.Size()
-}
-
 // scan applies new, changed and removed files.
 func (d *portDir) scan() {
 	d.mu.Lock()
@@ -67,7 +62,7 @@ func (d *portDir) scan() {
 		missing := present[name] == nil
 		if missing && file.missing {
 			delete(d.files, name)
-			_ = d.ports.remove(strings.TrimSuffix(name, config.PortSuffix), fromDirectory) // An invalid file has no port.
+			_ = d.ports.remove(strings.TrimSuffix(name, config.FileSuffix), fromDirectory) // An invalid file has no port.
 		}
 		file.missing = missing
 	}
@@ -75,7 +70,7 @@ func (d *portDir) scan() {
 		if d.files[name] == nil {
 			d.files[name] = &portFile{}
 		}
-		if file := d.files[name]; file.fault != "" || !file.unchanged(present[name]) {
+		if file := d.files[name]; file.fault != "" || !config.Unchanged(file.info, present[name]) {
 			file.info = present[name]
 			d.apply(file, filepath.Join(d.path, name))
 		}

@@ -1,0 +1,124 @@
+package config
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"unicode"
+
+	"github.com/pelletier/go-toml/v2"
+)
+
+const (
+	// PeerFileVersion is the format of peer files. A file without a version key has version 1.
+	PeerFileVersion = 1
+	// MaxPeerFileSize is the size limit of a peer file in bytes.
+	MaxPeerFileSize = 64 << 10
+
+	maxPeerName = 200 // This leaves room for the suffix within a file name of 255 bytes.
+)
+
+// ErrEmptyPeerFile reports that a peer file has no keys, for example because all are commented out.
+var ErrEmptyPeerFile = errors.New("the file defines no peer: add fingerprint and allowed, or delete it")
+
+// peerFile holds the keys of one [[peer]] table, without the header.
+type peerFile struct {
+	Version int `toml:"version"`
+	Peer
+}
+
+// CheckPeerName returns an error unless name is safe as the name of a peer file.
+func CheckPeerName(name string) error {
+	valid := name != "" && len(name) <= maxPeerName && filepath.IsLocal(name)
+	for i, r := range name {
+		valid = valid && (unicode.IsLetter(r) || unicode.IsDigit(r) || i > 0 && (unicode.IsMark(r) || strings.ContainsRune("._-", r)))
+	}
+	if !valid {
+		return fmt.Errorf(`name %q: expected a letter or digit, followed by letters, digits, ".", "_" and "-", in at most %d bytes`, name, maxPeerName)
+	}
+	return nil
+}
+
+// PeerPath returns the path of a peer's file in a directory. The name must be valid.
+func PeerPath(directory, name string) string { return filepath.Join(directory, name+FileSuffix) }
+
+// ReadPeerFile returns the text of a peer file, unless other users can write to it.
+func ReadPeerFile(path string) ([]byte, error) { return readTrusted(path, MaxPeerFileSize) }
+
+// ParsePeer parses and validates the file of the named peer.
+func ParsePeer(name string, text []byte) (*Peer, error) {
+	if err := CheckPeerName(name); err != nil {
+		return nil, err
+	}
+	f := peerFile{Version: PeerFileVersion}
+	doc, err := decode(text, &f)
+	if err != nil {
+		// A later format may have unknown keys. Its version is then the better explanation.
+		_ = toml.Unmarshal(text, &struct{ Version *int }{&f.Version})
+	}
+	switch {
+	case f.Version > PeerFileVersion:
+		return nil, fmt.Errorf("version = %d: this release reads peer files of version %d: upgrade sheaf", f.Version, PeerFileVersion)
+	case err != nil && bytes.Contains(text, []byte("[[peer]]")):
+		return nil, fmt.Errorf("%w; a peer file has no [[peer]] header", err)
+	case err != nil:
+		return nil, err
+	case len(doc.keys) == 0:
+		return nil, ErrEmptyPeerFile
+	case f.Version < 1:
+		err = fmt.Errorf("version = %d: expected %d", f.Version, PeerFileVersion)
+	case f.Name != "" && f.Name != name:
+		err = fmt.Errorf("name = %q: remove the key, or rename the file to %s", f.Name, f.Name+FileSuffix)
+	default:
+		f.Name = name
+		err = f.check()
+	}
+	if err != nil {
+		return nil, doc.locate(err)
+	}
+	return &f.Peer, nil
+}
+
+// MarshalPeer validates a peer and returns the text of its file.
+func MarshalPeer(p *Peer) ([]byte, error) {
+	if err := CheckPeerName(p.Name); err != nil {
+		return nil, err
+	}
+	if err := p.check(); err != nil {
+		return nil, err
+	}
+	keys := keysSet(reflect.ValueOf(*p))
+	delete(keys, "name")
+	if len(p.Fingerprint) == 1 {
+		keys["fingerprint"] = p.Fingerprint[0]
+	}
+	text := bytes.NewBuffer(fmt.Appendf(nil, "version = %d\n", PeerFileVersion))
+	if err := toml.NewEncoder(text).SetTablesInline(true).Encode(keys); err != nil {
+		return nil, err
+	}
+	if text.Len() > MaxPeerFileSize {
+		return nil, fmt.Errorf("the peer's file would be larger than the limit of %d KiB", MaxPeerFileSize>>10)
+	}
+	return text.Bytes(), nil
+}
+
+// keysSet returns the keys of a table that differ from their defaults. Unlike the encoder's
+// omitempty option, it keeps an empty list, because reach = [] differs from no reach key.
+func keysSet(table reflect.Value) map[string]any {
+	keys := map[string]any{}
+	for field, v := range table.Fields() {
+		switch key := field.Tag.Get("toml"); {
+		case key == "" || key == "-" || v.IsZero():
+		case field.Type == reflect.TypeFor[Duration]():
+			keys[key] = fmt.Sprint(v)
+		case v.Kind() == reflect.Struct && isTable(field.Type):
+			keys[key] = keysSet(v)
+		default:
+			keys[key] = v.Interface()
+		}
+	}
+	return keys
+}

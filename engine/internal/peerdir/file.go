@@ -1,0 +1,66 @@
+package peerdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"sheaf/engine/internal/config"
+)
+
+// A version is one text of a peer file. Its peer is nil unless the text is valid.
+type version struct {
+	digest uint64
+	peer   *config.Peer
+}
+
+// file is the state of one peer file.
+type file struct {
+	name, path string
+	// info is nil if the file must be read again.
+	info     fs.FileInfo
+	modified time.Time
+	missing  bool
+	// latest is what was last read, and active is what is in effect. If they differ, err says why.
+	latest, active version
+	err            error
+	// settled means that the file is not in the middle of being replaced.
+	settled bool
+}
+
+// read updates latest and reports whether the file has changed. The file is missing if info is nil.
+func (f *file) read(info fs.FileInfo) (changed bool) {
+	before, wasMissing := f.latest, f.missing
+	f.info, f.missing = info, info == nil
+	if f.missing {
+		f.latest, f.err = version{}, nil
+		return !wasMissing
+	}
+	f.modified = info.ModTime()
+	text, err := config.ReadPeerFile(f.path)
+	switch digest := xxhash.Sum64(text); {
+	case err != nil:
+		f.info, f.latest, f.err = nil, version{}, err
+	case digest == f.active.digest:
+		f.latest, f.err = f.active, nil
+	case digest != f.latest.digest:
+		p, err := config.ParsePeer(f.name, text)
+		f.latest = version{digest, p}
+		f.setError(err)
+	}
+	return wasMissing || f.latest != before
+}
+
+func (f *file) setError(err error) {
+	if f.err = err; err != nil {
+		f.err = fmt.Errorf("%s: %w", f.path, err)
+	}
+}
+
+// revoked reports whether the file has been deleted or emptied.
+func (f *file) revoked() bool {
+	return f.settled && (f.missing || errors.Is(f.err, config.ErrEmptyPeerFile))
+}
