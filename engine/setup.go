@@ -111,7 +111,7 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 	tc := tunnel.Config{
 		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: tunnelView{g.peers}, Logger: g.log,
 		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
-		StateFile: config.StatePath(g.cfg, g.key.Fingerprint()),
+		StateFile: config.StatePath(g.cfg, g.key.Fingerprint()), Admit: g.admit,
 	}
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err

@@ -70,6 +70,11 @@ type Config struct {
 
 	// Enrol answers the requests of [Enrolment.Exchange]. If it is nil, they are refused.
 	Enrol EnrolHandler
+
+	// Admit, if set, decides whether a peer may connect to this listener now. It returns nil to
+	// accept. It is called for each authenticated connection, also a connected peer's, and for
+	// key queries, which prove nothing. It runs concurrently, without a lock, and must not block.
+	Admit func(*Peer) *Deferral
 }
 
 // PeerConfig is one other gateway.

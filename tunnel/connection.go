@@ -23,9 +23,9 @@ type connection interface {
 	// observe and act join the connection to the state machine. Neither waits for the network.
 	observe() liveness.Observation
 	act(liveness.Action)
-	// close ends the connection, and sends the reason if the transport can. The caller must
-	// not hold the peer's mutex.
-	close(Reason)
+	// close ends the connection, and sends the error's Reason or Deferral if the transport can.
+	// The caller must not hold the peer's mutex.
+	close(error)
 }
 
 // connInfo is what all connections have in common.

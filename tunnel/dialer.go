@@ -278,7 +278,12 @@ func (d *dialer) handshake(carrier Carrier) {
 			// Another protocol on one transport's port says nothing about the next transport.
 			foreign := errors.Is(err, ErrProtocol) && int(transport) < len(p.t.cfg.Carriers)-1
 			p.event(attempt, func(now time.Time) {
-				p.machine.Failed(now, transport, isRefusal(err) && !foreign)
+				if deferral, ok := errors.AsType[*Deferral](err); ok {
+					p.deferredBy(now, deferral)
+				} else {
+					p.journal.deferred = ReasonUnknown
+					p.machine.Failed(now, transport, isRefusal(err) && !foreign)
+				}
 				d.handshakeFailed(carrier, err)
 			})
 		}

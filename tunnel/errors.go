@@ -80,6 +80,9 @@ const (
 	ReasonLimit                    // for the engine: a limit was exceeded
 	ReasonPath                     // the path has become too narrow for the connection's packets
 	ReasonKey                      // the key of one of the two ends does not count any more
+	ReasonFull                     // the listener has no memory for another peer
+	ReasonDraining                 // the listener is being taken out of service
+	ReasonUnhealthy                // the listener's health check fails
 )
 
 var reasons = [...]string{
@@ -88,6 +91,7 @@ var reasons = [...]string{
 	"no common version", "the peer does not answer", "the peer no longer has this connection", "stalled",
 	"digest mismatch", "malformed frame", "limit exceeded", "the path MTU is too small",
 	"a key was replaced or withdrawn",
+	"the hub is at its memory limit", "the hub is draining", "the hub's health check is failing",
 }
 
 // String returns a few words for people.
@@ -120,6 +124,9 @@ func (e *ResetError) Error() string {
 	s := "reset here: "
 	if e.Remote {
 		s = "reset by the peer: "
+	}
+	if d, ok := errors.AsType[*Deferral](e.Err); ok {
+		return s + d.Error()
 	}
 	s += e.Reason.String()
 	if e.Err != nil && e.Err != error(e.Reason) {
@@ -154,6 +161,9 @@ func resetOf(err error) *ResetError {
 		return &ResetError{Reason: Reason(e.ErrorCode), Remote: e.Remote}
 	}
 	if e, ok := errors.AsType[*quic.ApplicationError](err); ok {
+		if d := parseDeferral(e); d != nil {
+			return &ResetError{Reason: d.Reason, Remote: e.Remote, Err: d}
+		}
 		return &ResetError{Reason: Reason(e.ErrorCode), Remote: e.Remote}
 	}
 	if _, ok := errors.AsType[*quic.StatelessResetError](err); ok {
@@ -195,6 +205,9 @@ func dialError(err error, own Fingerprint) error {
 		return noALPN()
 	}
 	if e, ok := errors.AsType[*quic.ApplicationError](err); ok && e.Remote {
+		if d := parseDeferral(e); d != nil {
+			return d
+		}
 		return fmt.Errorf("%w: %w", ErrRefused, Reason(e.ErrorCode))
 	}
 	return err

@@ -27,6 +27,7 @@ type journal struct {
 	lastErr   error
 	causes    [Plain + 1]error // The last failure of each transport, and of DNS.
 	logged    []string
+	deferred  Reason // Why the peer last asked this end to come back later.
 }
 
 // up records that the peer answers.
@@ -34,7 +35,7 @@ func (j *journal) up(c Carrier) {
 	if !j.connected {
 		j.connected, j.since = true, time.Now()
 	}
-	j.attempts, j.logged, j.causes[c] = 0, nil, nil
+	j.attempts, j.logged, j.causes[c], j.deferred = 0, nil, nil, ReasonUnknown
 }
 
 // down records that the peer has stopped answering or that its connection has ended.

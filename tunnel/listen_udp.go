@@ -148,6 +148,12 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		c.close(reasonOf(err))
 		return
 	}
+	if err := p.admit(); err != nil { // It follows expect, so that Dismiss misses no connection.
+		l.t.ledger.Claim(&p.account, socket.AddrPort(c.RemoteAddr()))
+		c.close(err)
+		c.ended()
+		return
+	}
 	record := &inboundConn{conn: c}
 	c.monitor.Report(func(events quicmon.Events) {
 		if c.report(events); events&quicmon.Moved != 0 {
@@ -224,12 +230,18 @@ func (l *udpListener) answerSignals() {
 		case s := <-l.signals:
 			if e, ok := socket.ParseEchoRequest(s.payload); ok {
 				l.scheduleEcho(s, e)
-			} else if len(s.payload) == 0 || l.t.peerByToken(admission.Token(s.payload[1:])) != nil {
+			} else if len(s.payload) == 0 || l.wouldAdmit(admission.Token(s.payload[1:])) {
 				l.socket.Signal(s.to, s.from, socket.Notify)
 			}
 		case <-l.t.ctx.Done():
 		}
 	}
+}
+
+// wouldAdmit reports whether the sender of a key query could connect now.
+func (l *udpListener) wouldAdmit(token admission.Token) bool {
+	p := l.t.peerByToken(token)
+	return p != nil && p.admit() == nil
 }
 
 // scheduleEcho replaces a connection's pending echo reply.

@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -294,7 +295,7 @@ func (p *Peer) disconnect(c connection, why *ResetError) {
 			}
 		}
 	}
-	p.t.spawn(func() { c.close(why.Reason) })
+	p.t.spawn(func() { c.close(why) })
 }
 
 // forget removes a connection from the peer's tables. The caller holds mu.
@@ -307,6 +308,9 @@ func (p *Peer) forget(c connection, err error) {
 		p.silent.Store(false)
 		p.journal.down(err)
 		p.machine.Disconnected(time.Now(), causeOf(err))
+		if d, ok := errors.AsType[*Deferral](err); ok && resetOf(err).Remote {
+			p.deferredBy(time.Now(), d)
+		}
 		if !p.closed {
 			p.t.cfg.Logger.Log(p.ctx, p.logLevel(), "peer disconnected", "peer", p.name, "err", err)
 		}

@@ -93,7 +93,9 @@ func (c *quicConn) report(events quicmon.Events) {
 // ended removes the connection, which has ended, from its peer.
 func (c *quicConn) ended() { c.peer.drop(c, resetOf(context.Cause(c.Context()))) }
 
-func (c *quicConn) close(why Reason) { c.CloseWithError(quic.ApplicationErrorCode(why), "") }
+func (c *quicConn) close(why error) {
+	c.CloseWithError(quic.ApplicationErrorCode(reasonOf(why)), closePhrase(why))
+}
 
 func (c *quicConn) path() Path { return c.monitor.Snapshot().Path }
 

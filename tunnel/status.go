@@ -49,6 +49,8 @@ type PeerStatus struct {
 	Path  Path
 	// NextAttempt is the time of the next probe or handshake, or zero if none is planned.
 	NextAttempt time.Time
+	// Deferred is the reason if the peer's last answer was a [Deferral], and otherwise zero.
+	Deferred Reason
 }
 
 // Status returns the current state of the link.
@@ -59,7 +61,7 @@ func (p *Peer) Status() PeerStatus {
 	s := PeerStatus{
 		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
 		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
-		State: states[p.machine.State()], NextAttempt: p.machine.NextAttempt(),
+		State: states[p.machine.State()], NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
 	}
 	if c := p.conns.first(); c != nil {
 		i := c.info()

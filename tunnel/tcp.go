@@ -25,6 +25,7 @@ import (
 //
 // and the listener answers with one byte each for the version and a Reason, where 0 accepts
 // the lane. A plain listener puts its fingerprint first, and does not answer a wrong magic.
+// A Deferral adds its retry time in seconds (2 bytes, big-endian).
 const (
 	plainMagic = "sheaf/1p"
 	plainLen   = len(plainMagic) + 32 + 32
@@ -115,7 +116,7 @@ func (c *tcpConn) request(h header) error {
 		return fmt.Errorf("read the answer: %w", err)
 	}
 	if answer[0] == laneVersion && answer[1] != 0 {
-		return fmt.Errorf("%w: %w", ErrRefused, Reason(answer[1]))
+		return readRefusal(c, Reason(answer[1]))
 	}
 	return checkVersion(answer[0])
 }
@@ -214,6 +215,9 @@ func (c *tcpConn) acceptLane() error {
 	if err != nil {
 		return err
 	}
+	if err := p.admit(); err != nil {
+		return err
+	}
 	c.SetDeadline(time.Time{})
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -237,7 +241,7 @@ func (c *tcpConn) answer(why Reason) (b []byte) {
 
 // decline refuses the lane and closes the connection.
 func (c *tcpConn) decline(why error) error {
-	_, err := c.Write(c.answer(cmp.Or(reasonOf(why), ReasonProtocol)))
+	_, err := c.Write(appendRetryAfter(c.answer(cmp.Or(reasonOf(why), ReasonProtocol)), why))
 	return errors.Join(err, c.Close())
 }
 
@@ -250,9 +254,9 @@ func (c *tcpConn) newLane(h header) *Lane {
 	return &Lane{peer: c.peer, conn: c, stream: s, class: h.class, epoch: h.epoch}
 }
 
-func (c *tcpConn) close(why Reason) {
+func (c *tcpConn) close(why error) {
 	if s := c.stream.Load(); s != nil {
-		s.abort(why)
+		s.abort(reasonOf(why))
 	} else {
 		c.tcp.Reset()
 	}

@@ -46,6 +46,7 @@ func (a *attempt) running() bool { return !a.expires.IsZero() }
 type refusal struct {
 	backoff  time.Duration // It is zero unless the last answer was a refusal.
 	retry    time.Time     // No handshake starts before this time, unless it is zero.
+	quiet    time.Time     // The peer has asked not to be contacted before this time.
 	queries  schedule
 	notified bool // A notification has already cut this pause short.
 }
@@ -295,7 +296,7 @@ func (d *dialer) notified(t Transport) {
 		if !d.attempts[t].running() {
 			d.reached(t, d.now.Add(-d.path.RTT), nil)
 		}
-	} else if !r.notified {
+	} else if !r.notified && !d.now.Before(r.quiet) {
 		r.retry, r.notified, d.primary = time.Time{}, true, t
 		d.stop()
 	}
@@ -349,6 +350,22 @@ func (d *dialer) refused() {
 	}
 	r.backoff = d.doubled(d.thrift(2*r.backoff), maxRefusedInterval)
 	r.retry = d.now.Add(jitter(r.backoff))
+	d.stop()
+	d.do(Action{Op: Resolve})
+	d.peerGone = false
+}
+
+// deferred pauses like refused, but stays quiet for the time that the peer has asked for. That
+// time is stretched at random, so that sites that were turned away together return apart.
+func (d *dialer) deferred(retryAfter time.Duration) {
+	r := &d.refusal
+	if r.quiet.IsZero() {
+		r.backoff = 0
+		r.queries.start(d.now, 0)
+	}
+	r.backoff = max(d.doubled(r.backoff, d.thrift(maxDeferredInterval)), retryAfter)
+	r.quiet = d.now.Add(jitter(retryAfter * 5 / 4))
+	r.retry, r.queries.next, r.notified = r.quiet.Add(r.backoff-retryAfter), r.quiet, false
 	d.stop()
 	d.do(Action{Op: Resolve})
 	d.peerGone = false

@@ -232,6 +232,13 @@ func (m *Machine) Failed(now time.Time, t Transport, refusal bool) {
 	m.dialer.failed(t, refusal && m.conn == nil)
 }
 
+// Deferred reports that the peer has refused a handshake or ended the connection, and wants to be
+// left alone for the given time.
+func (m *Machine) Deferred(now time.Time, retryAfter time.Duration) {
+	m.now = now
+	m.dialer.deferred(retryAfter)
+}
+
 // Notified reports an unauthenticated request from the peer to check or make a connection.
 func (m *Machine) Notified(now time.Time, t Transport) {
 	if m.now = now; m.conn != nil {

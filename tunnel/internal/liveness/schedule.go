@@ -20,6 +20,7 @@ const (
 	minBlindInterval     = time.Minute
 	maxHandshakeInterval = 30 * time.Minute
 	maxRefusedInterval   = 3 * time.Hour
+	maxDeferredInterval  = 5 * time.Minute
 
 	// Host traffic may bring wakeBurst probes forward, and then one every wakeInterval.
 	wakeBurst    = 3

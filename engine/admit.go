@@ -1,0 +1,8 @@
+package engine
+
+import "sheaf/tunnel"
+
+// admit decides whether a peer may connect now. It returns nil to accept the peer.
+func (g *Gateway) admit(link *tunnel.Peer) *tunnel.Deferral {
+	return nil
+}

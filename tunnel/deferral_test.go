@@ -1,0 +1,72 @@
+package tunnel
+
+import (
+	"bytes"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quic-go/quic-go"
+)
+
+func TestDismissedPeerLearnsWhyAndReturns(t *testing.T) {
+	for _, carrier := range []Carrier{QUIC, TLS, Plain} {
+		t.Run(carrier.String(), func(t *testing.T) {
+			var verdict atomic.Pointer[Deferral]
+			p := newPair(t, []Carrier{carrier}, func(_, b *Config) { b.Admit = func(*Peer) *Deferral { return verdict.Load() } })
+			a, _ := p.lanes(t, ClassMessages)
+			draining, full := Deferral{ReasonDraining, time.Second}, Deferral{ReasonFull, 2 * time.Second}
+			verdict.Store(&draining)
+			p.toA.Dismiss(draining)
+			if reset := wantReset(t, a, patience); carrier == QUIC && reset.Reason != ReasonDraining {
+				t.Errorf("the lane ended with %v", reset)
+			}
+			go p.toB.Lane(t.Context(), ClassMessages)
+			for _, want := range []Deferral{draining, full} {
+				verdict.Store(&want)
+				eventually(t, want.Error(), func() bool {
+					s := p.toB.Status()
+					got, ok := errors.AsType[*Deferral](s.LastError)
+					return ok && *got == want && s.Deferred == want.Reason && s.State == StateRefused && !s.NextAttempt.IsZero()
+				})
+			}
+			if s := p.toA.Status(); s.Connected || !errors.Is(s.LastError, ReasonFull) {
+				t.Errorf("the listener reports %+v", s)
+			}
+			verdict.Store(nil)
+			eventually(t, "the peer returns", func() bool {
+				s := p.toB.Status()
+				return s.Connected && s.Deferred == ReasonUnknown
+			})
+		})
+	}
+}
+
+func TestRetryTimeIsBounded(t *testing.T) {
+	for sent, want := range map[time.Duration]time.Duration{
+		-time.Hour: time.Second, 0: time.Second, time.Second: time.Second, time.Minute: time.Minute,
+		time.Hour: time.Hour, time.Hour + time.Second: time.Hour, 1 << 62: time.Hour,
+	} {
+		d := &Deferral{ReasonFull, sent}
+		overQUIC := parseDeferral(&quic.ApplicationError{ErrorMessage: closePhrase(d)})
+		overTCP, _ := errors.AsType[*Deferral](readRefusal(bytes.NewReader(appendRetryAfter(nil, d)), d.Reason))
+		if overQUIC.RetryAfter != want || overTCP.RetryAfter != want {
+			t.Errorf("%v arrives as %v and %v, want %v", sent, overQUIC.RetryAfter, overTCP.RetryAfter, want)
+		}
+	}
+}
+
+func FuzzDeferral(f *testing.F) {
+	for _, seed := range []string{"", "\x00\x00", "\xff\xff", "retry-after=0", "retry-after=3601", "retry-after=65536", "retry-after=-1"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		overTCP, _ := errors.AsType[*Deferral](readRefusal(bytes.NewBufferString(text), ReasonFull))
+		for _, d := range []*Deferral{overTCP, parseDeferral(&quic.ApplicationError{ErrorMessage: text})} {
+			if d != nil && (d.RetryAfter < minRetryAfter || d.RetryAfter > maxRetryAfter) {
+				t.Errorf("%q asks for a pause of %v", text, d.RetryAfter)
+			}
+		}
+	})
+}
