@@ -24,7 +24,7 @@ var layers = map[string]string{
 	"tools/mkcapture/": "tools/pubsub pcap",
 	"tools/pubsub":     "",
 
-	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel",
+	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel engine/credentials",
 	"tools/sheaf/internal/replaycmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
@@ -37,7 +37,7 @@ var layers = map[string]string{
 	"engine/internal/vm":                "engine/internal/config engine/internal/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":         "engine/internal/config netstack netstack/vsock",
 	"engine/internal/tlsterm":           "engine/internal/config engine/internal/status engine/credentials netstack netstack/system parsers/ip",
-	"engine/internal/tlskeys":           "engine/internal/config engine/internal/status engine/aggregate/seal engine/keylog",
+	"engine/internal/tlskeys":           "engine/internal/config engine/internal/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":           "engine/internal/config engine/internal/configedit netstack/system",
 	"engine/internal/configedit":        "engine/internal/config engine/internal/status netstack/system",
 	"engine/internal/config":            "engine/internal/limit engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
@@ -46,13 +46,14 @@ var layers = map[string]string{
 	"engine/internal/monitor":           "engine/internal/packet engine/internal/status parsers/ip tunnel",
 	"engine/internal/billing":           "engine/internal/status engine/bill",
 	"engine/internal/status":            "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
+	"engine/internal/fairshare":         "std",
 	"engine/internal/fairqueue":         "parsers/ip",
 	"engine/internal/packet":            "parsers/ip",
 	"engine/internal/packet/packettest": "parsers/ip",
 
 	"engine/bill":          "std",
-	"engine/credentials":   "std",
-	"engine/keylog":        "engine/aggregate/seal parsers",
+	"engine/credentials":   "std engine/internal/fairshare",
+	"engine/keylog":        "engine/aggregate/seal parsers engine/internal/fairshare",
 	"engine/logs":          "",
 	"engine/logs/logtest":  "std",
 	"engine/page":          "std engine/page/uplot",
@@ -102,6 +103,8 @@ var layers = map[string]string{
 	"netstack/virtio/virtiotest":   "netstack/virtio",
 	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
 
+	"internal/secretfile": "std netstack/system",
+
 	"parsers":            "parsers/ip",
 	"parsers/":           "parsers parsers/ip",
 	"parsers/builtin":    "parsers parsers/",
@@ -113,7 +116,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "netstack/boundedfile"
+	anyLayer = "netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"

@@ -30,6 +30,8 @@ type (
 	Terminate = config.Terminate
 	// TLS is a [[tls]] table.
 	TLS = config.TLS
+	// Upstream is an [[upstream]] table.
+	Upstream = config.Upstream
 	// VM is the [vm] table.
 	VM = config.VM
 	// VMPort is a [[vm.port]] table, which connects one virtual machine.
@@ -160,6 +162,7 @@ type (
 	Symptoms        = status.Symptoms
 	TLSServerStatus = status.TLSServer
 	TLSStatus       = status.TLS
+	UpstreamStatus  = status.Upstream
 	Traffic         = status.Traffic
 	Unsaved         = status.Unsaved
 	WhereTotal      = status.WhereTotal

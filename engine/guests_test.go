@@ -65,7 +65,7 @@ func addGuests(t *testing.T, g *Gateway, host bool) {
 	}}
 	main := g.local.main
 	t.Cleanup(func() { must(t, g.Close()) })
-	must(t, g.local.openUserspace(nil))
+	must(t, g.local.openUserspace(g.tlsServers))
 	g.local.main, g.routes.vm = main, g.cfg.VM
 }
 

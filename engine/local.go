@@ -50,7 +50,7 @@ type localSide struct {
 	main  Port
 	tun   *netstack.TUN
 	stack *userspace.Stack
-	// tlsStack terminates TLS in TUN mode. It is nil if no TLS server is configured.
+	// tlsStack terminates TLS in TUN mode. It is nil if no TLS server or upstream is configured.
 	tlsStack *tlsterm.Stack
 	// guests is nil without a [vm] table. If guestsOnly is set, its router is the main port.
 	guests     *vm.Network
@@ -95,8 +95,8 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 	}
 	l.main = l.tun
 	l.closers.push(l.tun.Close)
-	if len(servers) > 0 {
-		if l.tlsStack, err = tlsterm.NewStack(servers.ByAddr(), t.MTU, l.cfg.Memory.Connections); err != nil {
+	if !servers.Empty() {
+		if l.tlsStack, err = tlsterm.NewStack(servers.TerminateConfig(), t.MTU, l.cfg.Memory.Connections); err != nil {
 			return fmt.Errorf("[[tls]]: %w", err)
 		}
 		l.closers.push(l.tlsStack.Close)
@@ -117,7 +117,7 @@ func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
 	if l.guests != nil {
 		source = l.guests.VsockSource
 	}
-	return l.stack.Start(servers.ByAddr(), source)
+	return l.stack.Start(servers.TerminateConfig(), source)
 }
 
 func (l *localSide) openGuests(host vm.Host) (err error) {

@@ -69,6 +69,15 @@ func (r *router) locate(a netip.Addr) location {
 	return location{zone: zoneOther}
 }
 
+// shareOf names the peer whose share of a common table the address a uses. It returns "" if a
+// belongs to no peer, or if there is no other peer to leave room for.
+func (r *router) shareOf(a netip.Addr) string {
+	if route := r.locate(a).route; route != nil && len(route.Sources) > 0 && r.peers.Len() > 1 {
+		return route.Sources[0].name
+	}
+	return ""
+}
+
 // belongsTo reports whether p may use a as a source address.
 func (r *router) belongsTo(a netip.Addr, p *peer) bool { return r.locate(a).route.Allows(p) }
 

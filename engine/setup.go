@@ -2,6 +2,7 @@ package engine
 
 import (
 	"crypto/rand"
+	"net/netip"
 	"runtime"
 	"slices"
 	"sync"
@@ -78,7 +79,9 @@ func (g *Gateway) openTLS() (err error) {
 		return err
 	}
 	g.closers.push(g.tlsKeys.Close)
-	g.tlsServers, err = tlsterm.Open(g.cfg.TLS, g.tlsKeys.Writer, g.log)
+	owner := func(a netip.Addr) string { return g.router.shareOf(a) } // The router does not exist yet.
+	g.tlsKeys.ShareAmong(owner)
+	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Log: g.log})
 	return err
 }
 

@@ -21,7 +21,7 @@ func (g *Gateway) Status() Status {
 	s := Status{
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.start, Uptime: g.clock.now(),
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
-		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(),
+		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
 		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(),
 		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.faults(),
 	}

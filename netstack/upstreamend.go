@@ -28,7 +28,7 @@ func (u *Upstream) dial(ctx context.Context) (*socketEnd, error) {
 // socket after an error.
 func (u *Upstream) establish(ctx context.Context, socket *socketEnd, client UpstreamClient) (end, error) {
 	if u.TLS == nil {
-		return &upstreamEnd{end: socket, upstream: u}, nil
+		return &upstreamEnd{end: socket, upstream: u, reacted: make(chan struct{})}, nil
 	}
 	secured := &tlsSocketEnd{socketEnd: socket, transport: pausableConn{Conn: socket.Conn}}
 	cfg, err := u.TLS(client)
@@ -40,7 +40,7 @@ func (u *Upstream) establish(ctx context.Context, socket *socketEnd, client Upst
 		u.report(describeClose(err))
 		return nil, err
 	}
-	return &upstreamEnd{end: secured, upstream: u}, nil
+	return &upstreamEnd{end: secured, upstream: u, reacted: make(chan struct{})}, nil
 }
 
 // describeClose gives one name to all the ways in which a server can hang up.
@@ -56,26 +56,25 @@ func describeClose(err error) error {
 type upstreamEnd struct {
 	end
 	upstream *Upstream
-	settled  atomic.Bool // The outcome is reported, or the connection was aborted.
+	reacted  chan struct{} // It is closed when the first receive returns.
+	aborted  atomic.Bool
 	waiting  atomic.Bool // The client has sent data, and has not closed its side.
-}
-
-func (e *upstreamEnd) settle(err error) {
-	if e.settled.CompareAndSwap(false, true) {
-		e.upstream.report(err)
-	}
 }
 
 func (e *upstreamEnd) receive(memory *budget) (*chunk, int, error) {
 	c, n, err := e.end.receive(memory)
-	if e.settled.Load() {
+	select {
+	case <-e.reacted:
 		return c, n, err
+	default:
+		defer close(e.reacted)
 	}
 	switch outcome := describeClose(err); {
+	case e.aborted.Load():
 	case err == nil && e.upstream.TLS == nil && isAlertRecord(c.bytes[:n]):
-		e.settle(ErrUpstreamExpectsTLS)
+		e.upstream.report(ErrUpstreamExpectsTLS)
 	case outcome != ErrUpstreamClosed || e.waiting.Load():
-		e.settle(outcome)
+		e.upstream.report(outcome)
 	}
 	return c, n, err
 }
@@ -84,7 +83,7 @@ func (e *upstreamEnd) send(b []byte) error {
 	e.waiting.Store(true)
 	err := e.end.send(b)
 	if err != nil {
-		e.settle(describeClose(err))
+		<-e.reacted // The connection is broken, but an alert with the reason may still be unread.
 	}
 	return err
 }
@@ -95,7 +94,7 @@ func (e *upstreamEnd) closeWrite() error {
 }
 
 func (e *upstreamEnd) abort() {
-	e.settled.Store(true)
+	e.aborted.Store(true)
 	e.end.abort()
 }
 

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/netip"
 	"sync/atomic"
 	"time"
 )
@@ -38,6 +40,10 @@ type Config struct {
 
 	ALPN   []string  // protocols that are spoken, the preferred first; none: whatever
 	KeyLog io.Writer // gets the secrets of connections, see tls.Config.KeyLogWriter
+
+	// Owner, if not nil, names the party that a client belongs to. A full session cache evicts
+	// from the party that holds most.
+	Owner func(client netip.Addr) string
 
 	// Changed, if not nil, is called by Watch: with nil when changed files were taken,
 	// and with the reason when something is wrong with them, once.
@@ -176,7 +182,7 @@ func (c *Credentials) load() error {
 		// A message of the plain server is a record: small ones at first cost 22 bytes
 		// each, and gain what matters to a browser.
 		DynamicRecordSizingDisabled: true,
-		WrapSession:                 func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) { return c.sessions.add(s) },
+		WrapSession:                 func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) { return c.sessions.add("", s) },
 		UnwrapSession:               func(id []byte, _ tls.ConnectionState) (*tls.SessionState, error) { return c.sessions.get(id) },
 	}}
 	if c.cfg.ClientCA != "" {
@@ -184,9 +190,23 @@ func (c *Credentials) load() error {
 			return err
 		}
 	}
+	if c.cfg.Owner != nil {
+		have.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			return c.configFor(have.config, hello.Conn.RemoteAddr()), nil
+		}
+	}
 	c.now.Store(have)
 	c.seen = seen
 	return nil
+}
+
+// configFor returns a copy of base that charges new sessions to the client's owner.
+func (c *Credentials) configFor(base *tls.Config, client net.Addr) *tls.Config {
+	tcp, _ := client.(*net.TCPAddr) // A nil address converts to the zero AddrPort.
+	owner := c.cfg.Owner(tcp.AddrPort().Addr().Unmap())
+	cfg := base.Clone()
+	cfg.WrapSession = func(_ tls.ConnectionState, s *tls.SessionState) ([]byte, error) { return c.sessions.add(owner, s) }
+	return cfg
 }
 
 // trust has clients asked for certificates, and says which are good.

@@ -1,6 +1,6 @@
 // Package credentials is what a TLS server needs from files, read again when they change:
 // its certificate and key, the authorities that sign those of its clients, and what these
-// have revoked. It also remembers sessions.
+// have revoked. It also remembers sessions. [Client] is the counterpart for outgoing connections.
 //
 //	certificate, key --+
 //	client CA ---------+--> Credentials.Config: a *tls.Config for the next connection

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"time"
 
+	"sheaf/internal/secretfile"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -39,23 +39,26 @@ type identity struct {
 	written       time.Time
 }
 
+// identifyPath returns the zero identity if path is empty or cannot be examined.
+func identifyPath(path string) identity {
+	info, err := os.Stat(path)
+	if err != nil {
+		return identity{}
+	}
+	return identify(info)
+}
+
 // changed tells whether any file is not the one that was read.
 func (c *Credentials) changed() bool {
 	for i, path := range c.paths() {
-		var id identity
-		if path != "" {
-			if info, err := os.Stat(path); err == nil {
-				id = identify(info)
-			}
-		}
-		if id != c.seen[i] {
+		if identifyPath(path) != c.seen[i] {
 			return true
 		}
 	}
 	return false
 }
 
-// readFile reads a file; one that is private must be its owner's alone.
+// readFile reads a file; one that is private must pass [secretfile.Check].
 func readFile(path string, private bool) ([]byte, identity, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -69,8 +72,8 @@ func readFile(path string, private bool) ([]byte, identity, error) {
 	if !info.Mode().IsRegular() {
 		return nil, identity{}, fmt.Errorf("%s is not a regular file", path)
 	}
-	if mode := info.Mode().Perm(); private && runtime.GOOS != "windows" && mode&0o077 != 0 {
-		return nil, identity{}, fmt.Errorf("%w: %s has mode %04o; run: chmod 600 %s", ErrPermissions, path, mode, path)
+	if err := secretfile.Check(path, info); private && err != nil {
+		return nil, identity{}, fmt.Errorf("%w: %w", ErrPermissions, err)
 	}
 	b, err := boundedfile.ReadOpen(f, maxFile)
 	if err != nil {

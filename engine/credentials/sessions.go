@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"sync"
+
+	"sheaf/engine/internal/fairshare"
 )
 
 const (
@@ -20,16 +22,16 @@ const (
 
 type ticket [ticketLen]byte
 
-// sessions remember sessions by their tickets, and forget the oldest.
+// sessions remember sessions by their tickets, and evict from the owner that holds most.
 type sessions struct {
 	mu    sync.Mutex
 	known map[ticket][]byte
-	order []ticket // of known, oldest first
-	bytes int      // of known
+	order fairshare.List[ticket]
+	bytes int // of known
 }
 
 // add keeps a session and returns its ticket.
-func (s *sessions) add(state *tls.SessionState) ([]byte, error) {
+func (s *sessions) add(owner string, state *tls.SessionState) ([]byte, error) {
 	b, err := state.Bytes()
 	if err != nil {
 		return nil, err
@@ -42,12 +44,12 @@ func (s *sessions) add(state *tls.SessionState) ([]byte, error) {
 		s.known = make(map[ticket][]byte)
 	}
 	s.known[id] = b
-	s.order = append(s.order, id)
+	s.order.Add(owner, id, max(len(b), maxSessionBytes/maxSessions)) // The weight covers both limits.
 	s.bytes += len(b)
-	for len(s.order) > maxSessions || s.bytes > maxSessionBytes {
-		oldest := s.known[s.order[0]]
-		delete(s.known, s.order[0])
-		s.order = s.order[1:]
+	for len(s.known) > maxSessions || s.bytes > maxSessionBytes {
+		victim := s.order.Remove(s.order.Victim())
+		oldest := s.known[victim]
+		delete(s.known, victim)
 		s.bytes -= len(oldest)
 		clear(oldest) // it has a secret
 	}

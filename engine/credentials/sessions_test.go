@@ -2,6 +2,7 @@ package credentials
 
 import (
 	"crypto/tls"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func state(t *testing.T) *tls.SessionState {
 func TestSessions(t *testing.T) {
 	var s sessions
 	kept := state(t)
-	id, err := s.add(kept)
+	id, err := s.add("", kept)
 	if err != nil || len(id) != 16 {
 		t.Fatalf("ticket of %d bytes, %v", len(id), err)
 	}
@@ -60,16 +61,16 @@ func TestSessionsAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, _ := s.add(kept)
+	first, _ := s.add("", kept)
 	secret := s.known[ticket(first)]
 	for range maxSessions - 1 {
-		_, _ = s.add(kept)
+		_, _ = s.add("", kept)
 	}
 	if got, _ := s.get(first); got == nil || len(s.known) != maxSessions || s.bytes != maxSessions*len(b) {
 		t.Fatalf("%d sessions, %d bytes, and the first is %v", len(s.known), s.bytes, got)
 	}
-	_, _ = s.add(kept)
-	if got, _ := s.get(first); got != nil || len(s.known) != maxSessions || len(s.order) != maxSessions {
+	_, _ = s.add("", kept)
+	if got, _ := s.get(first); got != nil || len(s.known) != maxSessions {
 		t.Errorf("%d sessions past the bound", len(s.known))
 	}
 	for _, c := range secret {
@@ -80,7 +81,7 @@ func TestSessionsAreBounded(t *testing.T) {
 
 	kept.Extra = [][]byte{make([]byte, maxSessionBytes/2-1<<12)}
 	for range 3 {
-		_, _ = s.add(kept)
+		_, _ = s.add("", kept)
 	}
 	if len(s.known) != 2 || s.bytes > maxSessionBytes {
 		t.Errorf("%d sessions, %d bytes", len(s.known), s.bytes)
@@ -105,5 +106,22 @@ func TestSessionAndTrust(t *testing.T) {
 		if _, _, err := b.connect(client); err == nil {
 			t.Errorf("%s: a session outlives the trust in its client", tls.VersionName(version))
 		}
+	}
+}
+
+func TestSessionSurvivesAnotherOwnersFlood(t *testing.T) {
+	b, kept := newBench(t, func(*bench) {}), state(t)
+	b.c.cfg.Owner = func(netip.Addr) string { return "quiet" }
+	if err := b.c.load(); err != nil {
+		t.Fatal(err)
+	}
+	client := b.client()
+	client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+	b.serves(client, 2)
+	for range maxSessions {
+		_, _ = b.c.sessions.add("", kept)
+	}
+	if got, _, err := b.connect(client); err != nil || !got.DidResume {
+		t.Errorf("resumed: %v, %v", got.DidResume, err)
 	}
 }

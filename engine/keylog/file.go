@@ -69,7 +69,7 @@ func openFile(path string, write bool) (*file, error) {
 		f.Close()
 		return nil, err
 	}
-	t.offset = max(0, t.stat.Size-maxBacklog)
+	t.jump(max(0, t.stat.Size-maxBacklog))
 	return t, nil
 }
 
@@ -152,6 +152,7 @@ func (t *file) jump(to int64) {
 	clear(t.mark)
 	t.mark = t.mark[:0]
 	t.offset = to
+	t.lines.countFrom(to)
 }
 
 // empty punches a hole where whole lines have been read.

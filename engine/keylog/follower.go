@@ -128,7 +128,7 @@ func (f *Follower) look() (more bool) {
 
 // read reads a file, and accounts for it; it returns how much there was.
 func (f *Follower) read(t *file, limit int) int {
-	n := t.read(limit, f.store.line)
+	n := t.read(limit, func(b []byte, ok bool) { f.store.addLine(b, ok, source{f.cfg.Path, &t.lines, true}) })
 	if n > 0 {
 		t.grew = time.Now()
 		f.status.Grew = t.grew

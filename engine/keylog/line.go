@@ -3,6 +3,8 @@ package keylog
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
+	"fmt"
 
 	"sheaf/engine/aggregate/seal"
 )
@@ -67,49 +69,76 @@ type entry struct {
 	secret secret
 }
 
-// A verdict is what a line is.
-type verdict int
-
-const (
-	kept    verdict = iota // a secret
-	skipped                // nothing, a comment, or a secret that nobody here needs
-	bad                    // not what it should be
+// These errors describe a bad line. They never quote it, because it may hold a secret.
+var (
+	errFields       = errors.New("expected a label in capitals, a client random and a secret")
+	errRandom       = errors.New("the client random must have 64 hexadecimal digits")
+	errSecret       = errors.New("the secret must have 96 hexadecimal digits, or in TLS 1.3 either 64 or 96")
+	errNoBreakSpace = errors.New("it contains a no-break space; use an ordinary space")
+	errQuote        = errors.New("it contains a typographic quote; remove it")
+	errUTF16        = errors.New("the file is in UTF-16; save it as UTF-8")
+	errTooLong      = fmt.Errorf("it is longer than %d bytes", maxLine)
 )
 
-// parseLine reads a line, without its end, into e, which has a secret only where it is
-// kept (RFC 9850 section 2: label, random and secret with one space between).
-func parseLine(line []byte, e *entry) verdict {
-	if len(line) == 0 || line[0] == '#' {
-		return skipped
+// parseLine reads a line without its end into e (RFC 9850 section 2). It leaves the secret empty
+// for a blank line, a comment or a label that is not needed. The caller clears e in any case.
+func parseLine(line []byte, e *entry) error {
+	// Files that were concatenated can have a byte-order mark on any line.
+	err := parseFields(bytes.TrimPrefix(line, []byte("\ufeff")), e)
+	switch {
+	case err == nil:
+		return nil
+	case bytes.HasPrefix(line, []byte("\xff\xfe")), bytes.HasPrefix(line, []byte("\xfe\xff")):
+		return errUTF16
+	case bytes.ContainsAny(line, "\u00a0\u202f"):
+		return errNoBreakSpace
+	case bytes.ContainsAny(line, "‘’“”„"):
+		return errQuote
 	}
-	name, rest, ok := bytes.Cut(line, []byte{' '})
-	if !ok || !isName(name) {
-		return bad
-	}
-	l, ok := labelOf(name)
-	if !ok {
-		return skipped
-	}
-	random, value, ok := bytes.Cut(rest, []byte{' '})
-	if !ok || len(random) != hex.EncodedLen(len(e.random)) {
-		return bad
-	}
+	return err
+}
+
+func parseFields(line []byte, e *entry) error {
+	name, line := cutField(line)
+	random, line := cutField(line)
+	value, line := cutField(line)
+	extra, _ := cutField(line)
+	l, needed := labelOf(name)
 	n := hex.DecodedLen(len(value))
 	switch {
-	case len(value)%2 != 0:
-		return bad
-	case l == master && n != masterLen, l != master && n != sha256Len && n != sha384Len:
-		return bad
-	}
-	if _, err := hex.Decode(e.random[:], random); err != nil {
-		return bad
-	}
-	if _, err := hex.Decode(e.secret.bytes[:n], value); err != nil {
-		clear(e.secret.bytes[:])
-		return bad
+	case len(name) == 0 || name[0] == '#':
+		return nil
+	case !isName(name) || len(random) == 0:
+		return errFields
+	case !needed:
+		return nil
+	case len(extra) > 0:
+		return errFields
+	case !decodeHex(e.random[:], random):
+		return errRandom
+	case l == master && n != masterLen, n != sha256Len && n != sha384Len, !decodeHex(e.secret.bytes[:n], value):
+		return errSecret
 	}
 	e.label, e.secret.n = l, uint8(n)
-	return kept
+	return nil
+}
+
+// cutField returns the first field of b, which spaces or tabs delimit, and the text after it.
+func cutField(b []byte) (field, rest []byte) {
+	b = bytes.TrimLeft(b, " \t")
+	if i := bytes.IndexAny(b, " \t"); i >= 0 {
+		return b[:i], b[i:]
+	}
+	return b, nil
+}
+
+// decodeHex reports whether text is hexadecimal and fills dst exactly.
+func decodeHex(dst, text []byte) bool {
+	if len(text) != hex.EncodedLen(len(dst)) {
+		return false
+	}
+	_, err := hex.Decode(dst, text)
+	return err == nil
 }
 
 // isName tells whether b can be the name of a label: the registered ones are in capitals

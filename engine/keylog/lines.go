@@ -1,6 +1,9 @@
 package keylog
 
-import "bytes"
+import (
+	"bytes"
+	"fmt"
+)
 
 // maxLine is the longest line, in bytes without its end. A secret's has 193 at most; it
 // is the labels to come that want room, and the configurations of encrypted
@@ -12,7 +15,22 @@ const maxLine = 4096
 type lines struct {
 	rest []byte // the beginning of a line whose end has not come; owned, cleared once it has
 	over bool   // that line is too long, and nothing of it is kept
+
+	origin  int64 // Lines are counted from this offset, because earlier text was erased or skipped.
+	ended   int64 // This many lines have ended since origin.
+	afterCR bool  // The last line ended with CR, so an LF may belong to it.
 }
+
+// position names the current line.
+func (l *lines) position() string {
+	if l.origin > 0 {
+		return fmt.Sprintf("line %d after byte %d", l.ended+1, l.origin)
+	}
+	return fmt.Sprintf("line %d", l.ended+1)
+}
+
+// countFrom restarts the line numbers at an offset.
+func (l *lines) countFrom(offset int64) { l.origin, l.ended, l.afterCR = offset, 0, false }
 
 // add calls line for each whole line in p and before; ok tells whether it is of a length
 // that lines have, else b is empty. What add gets and gives is borrowed until it returns.
@@ -30,6 +48,10 @@ func (l *lines) add(p []byte, line func(b []byte, ok bool)) {
 		default:
 			line(p[:i], true)
 		}
+		if crlf := l.afterCR && p[i] == '\n' && i+len(l.rest) == 0 && !l.over; p[i] != 0 && !crlf {
+			l.ended++
+		}
+		l.afterCR = p[i] == '\r'
 		l.reset()
 		p = p[i+1:]
 	}

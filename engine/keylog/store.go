@@ -1,13 +1,14 @@
 package keylog
 
 import (
-	"container/list"
+	"fmt"
 	"io"
 	"sync"
 
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/fairshare"
 	"sheaf/parsers"
 )
 
@@ -27,11 +28,17 @@ const (
 
 // A Store keeps the secrets of connections. Its methods may be called at once.
 type Store struct {
+	// Owner, if it is set before the first call of Bind, names the party that a flow belongs to. A
+	// full Store evicts from the party that holds most. All unbound entries count as one party.
+	Owner func(parsers.FlowKey) string
+
 	mu    sync.Mutex
 	limit int
-	known map[[seal.RandomLen]byte]*list.Element // of order
-	order *list.List                             // of *connection, the oldest first
+	known map[[seal.RandomLen]byte]*fairshare.Entry[*connection] // of order
+	order fairshare.List[*connection]
 	stats Stats
+
+	firstBadLine string
 
 	looks     *rate.Limiter
 	followers []*Follower // replaced, never changed
@@ -56,7 +63,7 @@ func NewStore(connections int) *Store {
 		connections = DefaultConnections
 	}
 	return &Store{
-		limit: connections, known: make(map[[seal.RandomLen]byte]*list.Element), order: list.New(),
+		limit: connections, known: make(map[[seal.RandomLen]byte]*fairshare.Entry[*connection]),
 		looks: rate.NewLimiter(looksPerSecond, looksAtOnce),
 	}
 }
@@ -64,14 +71,31 @@ func NewStore(connections int) *Store {
 // Add takes the text of a key log, whole lines; the last one needs no end. What is wrong
 // in it is counted, and else passed over. The text is borrowed.
 // The lines may be in any order.
-func (s *Store) Add(text []byte) {
-	eachLine(text, func(b []byte, ok bool) { s.addLine(b, ok, false) })
+func (s *Store) Add(text []byte) { s.AddFile("key log", text) }
+
+// AddFile is like [Store.Add], with a name for [Store.FirstBadLine].
+func (s *Store) AddFile(name string, text []byte) { s.addText(text, source{name: name}) }
+
+// A source is where lines come from.
+type source struct {
+	name    string
+	lines   *lines
+	ordered bool // Lines arrive in the order in which the TLS library wrote them.
 }
 
-func eachLine(text []byte, take func(b []byte, ok bool)) {
-	var l lines
-	l.add(text, take)
-	l.end(take)
+func (s *Store) addText(text []byte, from source) {
+	from.lines = new(lines)
+	take := func(b []byte, ok bool) { s.addLine(b, ok, from) }
+	from.lines.add(text, take)
+	from.lines.end(take)
+}
+
+// FirstBadLine returns the file, the number and the fault of the first line that could not be
+// read, or "". It contains none of the line's text.
+func (s *Store) FirstBadLine() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.firstBadLine
 }
 
 // Writer returns a writer for a tls.Config's KeyLogWriter: each Write has whole lines.
@@ -81,51 +105,49 @@ func (s *Store) Writer() io.Writer { return writer{s} }
 type writer struct{ store *Store }
 
 func (w writer) Write(p []byte) (int, error) {
-	eachLine(p, w.store.line)
+	w.store.addText(p, source{name: "TLS server", ordered: true})
 	return len(p), nil
 }
 
-// line adds a line from a live key log.
-func (s *Store) line(b []byte, ok bool) { s.addLine(b, ok, true) }
-
-// addLine adds a line. ok is false if it was too long, and ordered is true if lines arrive
-// in the order in which the TLS library wrote them.
-func (s *Store) addLine(b []byte, ok, ordered bool) {
+// addLine adds a line. ok is false if it was too long.
+func (s *Store) addLine(b []byte, ok bool, from source) {
 	var e entry
-	what := bad
+	defer clear(e.secret.bytes[:])
+	err := errTooLong
 	if ok {
-		what = parseLine(b, &e)
+		err = parseLine(b, &e)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch what {
-	case bad:
-		s.stats.Bad++
-	case kept:
+	switch {
+	case err != nil:
+		if s.stats.Bad++; s.firstBadLine == "" {
+			s.firstBadLine = fmt.Sprintf("%s: %s: %v", from.name, from.lines.position(), err)
+		}
+	case e.secret.n > 0:
 		s.stats.Lines++
-		s.connection(&e.random).add(&e, ordered)
-		clear(e.secret.bytes[:])
+		s.connection(&e.random).add(&e, from.ordered)
 	}
 }
 
 // connection returns what is known of a connection, a new one if need be.
 func (s *Store) connection(random *[seal.RandomLen]byte) *connection {
 	if at := s.known[*random]; at != nil {
-		return at.Value.(*connection)
+		return at.Value
 	}
-	if s.order.Len() >= s.limit {
-		s.drop(s.order.Front())
+	if len(s.known) >= s.limit {
+		s.drop(s.order.Victim())
 		s.stats.Evicted++
 	}
 	c := &connection{random: *random}
-	s.known[*random] = s.order.PushBack(c)
+	s.known[*random] = s.order.Add("", c, 1)
 	s.stats.Connections++
 	return c
 }
 
 // drop forgets a connection, and clears its secrets.
-func (s *Store) drop(at *list.Element) {
-	c := s.order.Remove(at).(*connection)
+func (s *Store) drop(at *fairshare.Entry[*connection]) {
+	c := s.order.Remove(at)
 	delete(s.known, c.random)
 	clear(c.secrets[:])
 }
@@ -164,7 +186,7 @@ func (s *Store) ask(random *[seal.RandomLen]byte) *connection {
 	if at == nil {
 		return nil
 	}
-	c := at.Value.(*connection)
+	c := at.Value
 	if !c.asked {
 		c.asked = true
 		s.stats.Asked++
@@ -174,10 +196,20 @@ func (s *Store) ask(random *[seal.RandomLen]byte) *connection {
 
 // Bind reserves a connection's secrets for the first flow that claims them (seal.Binder).
 func (s *Store) Bind(random *[seal.RandomLen]byte, flow parsers.FlowKey) bool {
+	var owner string
+	if s.Owner != nil {
+		owner = s.Owner(flow)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	at := s.known[*random]
-	return at != nil && at.Value.(*connection).bind(flow)
+	if at == nil {
+		return false
+	}
+	if !at.Value.bound && owner != "" {
+		s.known[*random] = s.order.Add(owner, s.order.Remove(at), 1)
+	}
+	return at.Value.bind(flow)
 }
 
 // Forget erases the secrets of a connection that has ended. If more lines with its random
@@ -189,7 +221,7 @@ func (s *Store) Forget(random *[seal.RandomLen]byte) {
 	if at == nil {
 		return
 	}
-	c := at.Value.(*connection)
+	c := at.Value
 	if c.complete() && !c.frozen {
 		s.drop(at)
 		return
@@ -203,7 +235,7 @@ func (s *Store) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := s.stats
-	n.Kept = uint64(s.order.Len())
+	n.Kept = uint64(len(s.known))
 	return n
 }
 
@@ -218,8 +250,8 @@ func (s *Store) Close() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.order.Len() > 0 {
-		s.drop(s.order.Front())
+	for len(s.known) > 0 {
+		s.drop(s.order.Victim())
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/parsers"
 )
 
 // random returns the random of connection n.
@@ -124,9 +125,11 @@ func TestLines(t *testing.T) {
 		{"an empty secret", "CLIENT_RANDOM " + hex.EncodeToString(random(1)[:]) + " \n", 0, 1},
 		{"no secret", "CLIENT_RANDOM " + hex.EncodeToString(random(1)[:]) + "\n", 0, 1},
 		{"no random", "CLIENT_RANDOM\n", 0, 1},
-		{"two spaces", strings.Replace(good, " ", "  ", 1) + "\n", 0, 1},
-		{"a space at the end", good + " \n", 0, 1},
-		{"a space at the beginning", " " + good + "\n", 0, 1},
+		{"two spaces", strings.Replace(good, " ", "  ", 1) + "\n", 1, 0},
+		{"a space at the end", good + " \n", 1, 0},
+		{"a space at the beginning", " " + good + "\n", 1, 0},
+		{"tabs", strings.ReplaceAll(good, " ", "\t") + "\t\r\n \t\n", 1, 0},
+		{"two files with byte-order marks", "\ufeff# a comment\n\ufeff" + good + "\n", 1, 0},
 		{"small letters", strings.ToLower(good) + "\n", 0, 1},
 		{"no key log at all", "GET / HTTP/1.1\r\nHost: a\r\n\r\n\xff\xfe\n", 0, 2},
 		{"as long as a line may be", "ECH_CONFIG " + strings.Repeat("0", maxLine-len("ECH_CONFIG ")) + "\n", 0, 0},
@@ -139,9 +142,9 @@ func TestLines(t *testing.T) {
 			whole.Add([]byte(tt.text))
 			var l lines
 			for _, c := range []byte(tt.text) {
-				l.add([]byte{c}, split.line)
+				l.add([]byte{c}, feed(split, &l))
 			}
-			l.end(split.line)
+			l.end(feed(split, &l))
 			got := whole.Stats()
 			if got.Lines != tt.lines || got.Bad != tt.bad {
 				t.Errorf("%d lines and %d bad ones, expected %d and %d", got.Lines, got.Bad, tt.lines, tt.bad)
@@ -172,7 +175,7 @@ func TestStoreIsBounded(t *testing.T) {
 	if n := s.Stats(); n.Kept != limit || n.Evicted != 0 {
 		t.Fatalf("at the bound %+v", n)
 	}
-	oldest := s.known[*random(0)].Value.(*connection)
+	oldest := s.known[*random(0)].Value
 	s.Add([]byte(tls12(limit)))
 	if n := s.Stats(); n.Kept != limit || n.Evicted != 1 || n.Connections != limit+1 {
 		t.Errorf("past the bound %+v", n)
@@ -193,7 +196,7 @@ func TestStoreIsBounded(t *testing.T) {
 func TestForgetAndCloseClear(t *testing.T) {
 	s := NewStore(0)
 	s.Add([]byte(tls13(1) + tls13(2)))
-	first, second := s.known[*random(1)].Value.(*connection), s.known[*random(2)].Value.(*connection)
+	first, second := s.known[*random(1)].Value, s.known[*random(2)].Value
 	s.Forget(random(1))
 	s.Forget(random(3)) // was never known
 	if first.secrets != [numLabels]secret{} || s.Secrets(random(1)).ClientTraffic != nil {
@@ -226,12 +229,12 @@ func FuzzStore(f *testing.F) {
 		whole, split := NewStore(limit), NewStore(limit)
 		whole.Add(text)
 		var l lines
-		l.add(text[:cut], split.line)
+		l.add(text[:cut], feed(split, &l))
 		if len(l.rest) > maxLine {
 			t.Fatalf("%d bytes of a line are held", len(l.rest))
 		}
-		l.add(text[cut:], split.line)
-		l.end(split.line)
+		l.add(text[cut:], feed(split, &l))
+		l.end(feed(split, &l))
 		n := whole.Stats()
 		if other := split.Stats(); n != other {
 			t.Errorf("at once %+v, cut at %d %+v", n, cut, other)
@@ -239,8 +242,8 @@ func FuzzStore(f *testing.F) {
 		if n.Kept > limit || n.Kept+n.Evicted != n.Connections || n.Lines < n.Connections {
 			t.Errorf("%+v", n)
 		}
-		for at := whole.order.Front(); at != nil; at = at.Next() {
-			got := whole.Secrets(&at.Value.(*connection).random)
+		for _, at := range whole.known {
+			got := whole.Secrets(&at.Value.random)
 			for _, b := range [][]byte{got.Master, got.ClientHandshake, got.ServerHandshake, got.ClientTraffic, got.ServerTraffic} {
 				if len(b) != 0 && len(b) != sha256Len && len(b) != masterLen {
 					t.Errorf("a secret of %d bytes", len(b))
@@ -262,4 +265,22 @@ func TestWriter(t *testing.T) {
 	if n := s.Stats(); n.Kept != 3 || n.Bad != 0 {
 		t.Errorf("%+v", n)
 	}
+}
+
+func TestKeysSurviveAnotherOwnersFlood(t *testing.T) {
+	s := NewStore(8)
+	s.Owner = func(flow parsers.FlowKey) string { return []string{"quiet", "busy"}[min(flow.SrcPort, 1)] }
+	for n := range 100 {
+		if s.Add([]byte(tls12(n))); n%2 == 0 {
+			s.Bind(random(n), parsers.FlowKey{SrcPort: uint16(n)})
+		}
+	}
+	if s.Secrets(random(0)).Master == nil || s.Secrets(random(99)).Master == nil || s.Stats().Kept != 8 {
+		t.Errorf("the quiet owner's or the newest keys were evicted: %+v", s.Stats())
+	}
+}
+
+// feed returns a function that adds the lines of l to s, as a Follower does.
+func feed(s *Store, l *lines) func([]byte, bool) {
+	return func(b []byte, ok bool) { s.addLine(b, ok, source{lines: l, ordered: true}) }
 }

@@ -36,6 +36,8 @@ type SecretsReport struct {
 	Met         uint64 `json:"met"`         // of these, those whose ClientHello is in the capture
 	Evicted     uint64 `json:"evicted"`     // of these, those that gave way to others
 	BadLines    uint64 `json:"bad_lines"`   // of key logs, that could not be read
+	// FirstBadLine gives the file, the number and the fault of the first of them.
+	FirstBadLine string `json:"first_bad_line,omitempty"`
 }
 
 // tlsReport returns what was counted of TLS in a direction.

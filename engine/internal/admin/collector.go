@@ -46,6 +46,10 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		out.link(&s.Peers[i])
 	}
 	c.transportBytes(out, s.Peers)
+	for _, u := range s.Upstreams {
+		out.count(upstreamConnections, u.Answered, u.Servers[0], "answered")
+		out.counts(upstreamConnections, u.Failed, u.Servers[0])
+	}
 	for i := range s.TLSServers {
 		out.tlsServer(&s.TLSServers[i])
 	}

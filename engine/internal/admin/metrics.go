@@ -73,6 +73,7 @@ var (
 	tlsServerHandshakes = metric("tls_server_handshakes_total", "Terminated TLS handshakes: full, resumed, or the reason for failure.", "server", "outcome")
 	tlsServerExpiry     = metric("tls_server_certificate_expiry_timestamp_seconds", "Expiry time of the certificate used for TLS termination.", "server")
 	tlsServerFaults     = metric("tls_server_faults", "1 if the certificate files for TLS termination are invalid.", "server")
+	upstreamConnections = metric("upstream_connections_total", "Connections to an upstream: answered, or the reason for failure.", "server", "outcome")
 )
 
 // These metrics describe the userspace TCP/IP stack.

@@ -50,6 +50,7 @@ type Config struct {
 	Forward    []Forward  `toml:"forward"`
 	Terminate  *Terminate `toml:"terminate"`
 	TLS        []TLS      `toml:"tls"`
+	Upstreams  []Upstream `toml:"upstream"`
 	VM         *VM        `toml:"vm"`
 
 	Price     bill.Price  `toml:"price"`
@@ -80,7 +81,7 @@ const (
 // check validates the values. Each error starts with the table and key that it is about, so that
 // [outline.locate] can find the line.
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS} {
+	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -133,6 +134,11 @@ func (c *Config) Inspect() error {
 	}
 	if len(c.Control) > MaxSocketPath {
 		return fmt.Errorf("control = %q: expected a path of at most %d bytes", c.Control, MaxSocketPath)
+	}
+	for i := range c.Upstreams {
+		if _, err := c.OpenUpstream(i); err != nil {
+			return err
+		}
 	}
 	for i := range c.TLS {
 		if t := &c.TLS[i]; t.Certificate != "" {

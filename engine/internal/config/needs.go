@@ -35,6 +35,12 @@ func (c *Config) Needs(path string) (all []Need) {
 		}
 		add("following the key log", access, t.KeyLog)
 	}
+	for _, u := range c.Upstreams {
+		add("renewing an upstream's files", system.Read, u.CA, u.Certificate, u.PrivateKey)
+		if u.Identities != "" {
+			all = append(all, Need{Path: u.Identities, Access: system.Search, For: "[[upstream]] to " + u.To, Vital: true})
+		}
+	}
 	for _, f := range c.Forward {
 		socket, ok := strings.CutPrefix(f.From, "unix:")
 		if !ok {

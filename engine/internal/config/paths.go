@@ -31,6 +31,10 @@ func (c *Config) resolvePaths(file string) {
 		t := &c.TLS[i]
 		paths = append(paths, &t.KeyLog, &t.Certificate, &t.PrivateKey, &t.ClientCA, &t.CRL)
 	}
+	for i := range c.Upstreams {
+		u := &c.Upstreams[i]
+		paths = append(paths, &u.CA, &u.Certificate, &u.PrivateKey, &u.Identities)
+	}
 	for _, p := range paths {
 		if *p != "" && *p != off && !filepath.IsAbs(*p) {
 			*p = filepath.Join(dir, *p)

@@ -21,7 +21,7 @@ type TLS struct {
 	KeyLog string `toml:"keylog"`
 	Empty  bool   `toml:"empty"` // Empty erases lines from the key log once they are read.
 
-	To          string   `toml:"to"` // To is the unencrypted backend.
+	To          string   `toml:"to"` // To is the unencrypted backend. It is empty with an [Upstream].
 	Certificate string   `toml:"certificate"`
 	PrivateKey  string   `toml:"private_key"`
 	ClientCA    string   `toml:"client_ca"`
@@ -77,9 +77,6 @@ func (c *Config) checkTLS() error {
 }
 
 func (t *TLS) check() error {
-	if len(t.Servers) == 0 {
-		return errors.New("server is missing: list the ADDR:PORT that clients connect to")
-	}
 	if _, err := TLSServers(t); err != nil {
 		return err
 	}
@@ -105,13 +102,11 @@ func (t *TLS) checkTermination() error {
 		}
 		return nil
 	}
-	switch _, err := TLSBackend(t); {
+	switch {
 	case t.PrivateKey == "":
 		return errors.New("private_key is missing: set it to the path of the certificate's key")
-	case t.To == "":
-		return errors.New("to is missing: set it to the ADDR:PORT of the unencrypted backend")
-	case err != nil:
-		return err
+	case t.To != "" && !isServerAddress(t.To):
+		return fmt.Errorf("to = %q: expected HOST:PORT, for example 127.0.0.1:1883", t.To)
 	case t.ClientCA == "" && t.ClientAuth != "":
 		return errors.New("client_auth needs client_ca, the CA that signs client certificates")
 	case t.ClientCA == "" && t.CRL != "":
@@ -119,7 +114,11 @@ func (t *TLS) checkTermination() error {
 	case t.ClientAuth != "" && t.ClientAuth != authRequire && t.ClientAuth != authRequest:
 		return fmt.Errorf("client_auth = %q: expected %s or %s", t.ClientAuth, authRequire, authRequest)
 	}
-	for _, p := range t.ALPN {
+	return checkALPN(t.ALPN)
+}
+
+func checkALPN(protocols []string) error {
+	for _, p := range protocols {
 		if p == "" || len(p) > maxALPN {
 			return fmt.Errorf("alpn: %q is not 1 to %d bytes long", p, maxALPN)
 		}
@@ -149,9 +148,14 @@ func (c *Config) checkTerminationRoute(servers []netip.AddrPort) error {
 }
 
 // TLSServers returns the server addresses, with IPv4-mapped addresses unmapped.
-func TLSServers(t *TLS) ([]netip.AddrPort, error) {
+func TLSServers(t *TLS) ([]netip.AddrPort, error) { return parseServers(t.Servers) }
+
+func parseServers(servers []string) ([]netip.AddrPort, error) {
+	if len(servers) == 0 {
+		return nil, errors.New("server is missing: list the ADDR:PORT that clients connect to")
+	}
 	var all []netip.AddrPort
-	for _, s := range t.Servers {
+	for _, s := range servers {
 		a, err := netip.ParseAddrPort(s)
 		if err != nil || a.Port() == 0 || a.Addr().Zone() != "" {
 			return nil, fmt.Errorf("server = %q: expected ADDR:PORT, for example 10.2.0.10:8883", s)
@@ -161,13 +165,10 @@ func TLSServers(t *TLS) ([]netip.AddrPort, error) {
 	return all, nil
 }
 
-// TLSBackend returns the address of the unencrypted server behind a TLS termination.
-func TLSBackend(t *TLS) (netip.AddrPort, error) {
-	a, err := netip.ParseAddrPort(t.To)
-	if err != nil || a.Port() == 0 {
-		return netip.AddrPort{}, fmt.Errorf("to = %q: expected ADDR:PORT, for example 127.0.0.1:1883", t.To)
-	}
-	return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()), nil
+// isServerAddress reports whether address is a HOST:PORT that can be dialled.
+func isServerAddress(address string) bool {
+	host, port, ok := splitHostPort(address)
+	return ok && host != "" && port != 0
 }
 
 // TLSCredentials returns the certificate settings of a TLS termination.

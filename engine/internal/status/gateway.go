@@ -48,6 +48,7 @@ type Gateway struct {
 	// Secrets is nil without a [[tls]] table.
 	Secrets    *Secrets    `json:"secrets,omitempty"`
 	TLSServers []TLSServer `json:"tls_servers,omitempty"`
+	Upstreams  []Upstream  `json:"upstreams,omitempty"`
 	// Guests is nil without a [vm] table.
 	Guests *Guests `json:"guests,omitempty"`
 

@@ -32,6 +32,8 @@ type Secrets struct {
 	Lines   uint64   `json:"lines"`
 	Bad     uint64   `json:"bad_lines"`
 	KeyLogs []KeyLog `json:"key_logs,omitempty"`
+	// FirstBadLine gives the file, the number and the fault of the first malformed line.
+	FirstBadLine string `json:"first_bad_line,omitempty"`
 }
 
 // KeyLog describes one key log file.
@@ -53,4 +55,23 @@ type TLSServer struct {
 	// Failed counts failed handshakes by reason.
 	Failed map[string]uint64      `json:"failed"`
 	Stats  netstack.TLSFrontStats `json:"connections"`
+}
+
+// Upstream describes the broker of an [[upstream]] table, or the backend of a TLS server.
+type Upstream struct {
+	Servers []string `json:"servers"`
+	To      string   `json:"to"`
+	TLS     bool     `json:"tls"`
+	// Until is when the fixed client certificate expires.
+	Until time.Time `json:"certificate_until,omitzero"`
+	// Fault explains why changed certificate files could not be loaded.
+	Fault string `json:"fault,omitempty"`
+
+	// Answered counts the connections on which the broker sent data, and Failed the others by reason.
+	Answered uint64            `json:"answered"`
+	Failed   map[string]uint64 `json:"failed"`
+	// Failing is true if the last connection failed, or another one did within [Recent].
+	Failing     bool      `json:"failing"`
+	LastError   string    `json:"last_error,omitempty"`
+	LastFailure time.Time `json:"last_failure,omitzero"`
 }

@@ -3,6 +3,7 @@
 package tlskeys
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/status"
 	"sheaf/engine/keylog"
+	"sheaf/parsers"
 )
 
 // Keys knows which servers are decrypted, and holds the session keys that were found at this end.
@@ -73,6 +75,14 @@ func logState(log *slog.Logger, f keylog.FileStatus) {
 	}
 }
 
+// ShareAmong divides the store fairly among the peers that owner names for addresses. It must be
+// called before a lane starts.
+func (s *Keys) ShareAmong(owner func(netip.Addr) string) {
+	if s != nil && s.store != nil {
+		s.store.Owner = func(flow parsers.FlowKey) string { return cmp.Or(owner(flow.SrcAddr()), owner(flow.DstAddr())) }
+	}
+}
+
 // SealConfig returns a new configuration for one lane, or nil if nothing is decrypted.
 func (s *Keys) SealConfig() *seal.Config {
 	if s == nil {
@@ -109,7 +119,7 @@ func (s *Keys) Status() *status.Secrets {
 	}
 	n := s.store.Stats()
 	out.Connections, out.Asked, out.Known, out.Evicted = n.Connections, n.Asked, n.Kept, n.Evicted
-	out.Lines, out.Bad = n.Lines, n.Bad
+	out.Lines, out.Bad, out.FirstBadLine = n.Lines, n.Bad, s.store.FirstBadLine()
 	for _, f := range s.logs {
 		file := f.Status()
 		k := status.KeyLog{Path: file.Path, Grew: file.Grew, Bytes: file.Bytes, OnDisk: file.OnDisk}

@@ -1,12 +1,9 @@
-// Package tlsterm terminates TLS in the gateway on behalf of brokers that speak plain TCP. The gateway
-// then has the session keys, so lanes can compress the messages inside.
 package tlsterm
 
 import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -30,7 +27,7 @@ const warnInterval = 10 * time.Second
 // server is one [[tls]] table with a certificate.
 type server struct {
 	addrs       []netip.AddrPort
-	backend     netip.AddrPort
+	backend     string
 	credentials *credentials.Credentials
 	front       *netstack.TLSFront
 	log         *slog.Logger
@@ -40,63 +37,18 @@ type server struct {
 	failed map[string]uint64 // failed counts handshakes by reason. It is guarded by mu.
 }
 
-// Servers holds all TLS servers of a gateway.
-type Servers []*server
-
-// Open loads the files of each table that has a certificate. Each server calls keyLog once, and writes
-// its session keys to the result.
-func Open(tables []config.TLS, keyLog func() io.Writer, log *slog.Logger) (all Servers, err error) {
-	for i := range tables {
-		t := &tables[i]
-		if t.Certificate == "" {
-			continue
-		}
-		s := &server{log: log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
-		if s.addrs, err = config.TLSServers(t); err != nil {
-			return nil, err
-		}
-		if s.backend, err = config.TLSBackend(t); err != nil {
-			return nil, err
-		}
-		cfg := config.TLSCredentials(t)
-		cfg.KeyLog, cfg.Changed = keyLog(), s.logReload
-		if s.credentials, err = credentials.Open(cfg); err != nil {
-			return nil, fmt.Errorf("[[tls]] %d: %w", i+1, err)
-		}
-		s.front = netstack.NewTLSFront(netstack.TLSFrontConfig{
-			Config: s.credentials.Config, To: s.backend, Proxy: t.Proxy, Failed: s.countFailure,
-		})
-		all = append(all, s)
+func openServer(t *config.TLS, g Gateway) (s *server, err error) {
+	s = &server{log: g.Log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+	if s.addrs, err = config.TLSServers(t); err != nil {
+		return nil, err
 	}
-	return all, nil
-}
-
-// ByAddr indexes the servers by the addresses that clients connect to.
-func (all Servers) ByAddr() map[netip.AddrPort]*netstack.TLSFront {
-	m := make(map[netip.AddrPort]*netstack.TLSFront)
-	for _, s := range all {
-		for _, a := range s.addrs {
-			m[a] = s.front
-		}
+	cfg := config.TLSCredentials(t)
+	cfg.KeyLog, cfg.Owner, cfg.Changed = g.KeyLog(), g.Owner, s.logReload
+	if s.credentials, err = credentials.Open(cfg); err != nil {
+		return nil, err
 	}
-	return m
-}
-
-// Watch reloads certificate files when they change, until ctx ends.
-func (all Servers) Watch(ctx context.Context) {
-	var watchers sync.WaitGroup
-	for _, s := range all {
-		watchers.Go(func() { s.credentials.Watch(ctx) })
-	}
-	watchers.Wait()
-}
-
-// Status returns a snapshot of each server.
-func (all Servers) Status() (list []status.TLSServer) {
-	for _, s := range all {
-		list = append(list, s.status())
-	}
-	return list
+	s.front = netstack.NewTLSFront(netstack.TLSFrontConfig{Config: s.credentials.Config, Proxy: t.Proxy, Failed: s.countFailure})
+	return s, nil
 }
 
 func (s *server) logReload(err error) {
@@ -167,11 +119,8 @@ func failure(err error) string {
 
 func (s *server) status() status.TLSServer {
 	out := status.TLSServer{
-		To: s.backend.String(), Until: s.credentials.Until(), Fault: s.credentials.Fault(),
+		Servers: addressStrings(s.addrs), To: s.backend, Until: s.credentials.Until(), Fault: s.credentials.Fault(),
 		Failed: make(map[string]uint64), Stats: s.front.Stats(),
-	}
-	for _, a := range s.addrs {
-		out.Servers = append(out.Servers, a.String())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -122,12 +122,12 @@ func TestFailuresAreAllCountedButRarelyLogged(t *testing.T) {
 		var log logtest.Buffer
 		certificate, key := certtest.Write(t, t.TempDir(), "server", certtest.NewCA(t, "CA").Issue(t, certtest.Leaf{}))
 		table := config.TLS{Servers: []string{"10.2.0.10:8883"}, To: "10.2.0.10:1883", Certificate: certificate, PrivateKey: key}
-		servers, err := Open([]config.TLS{table}, func() io.Writer { return io.Discard }, log.Logger())
+		servers, err := Open(&config.Config{TLS: []config.TLS{table}}, Gateway{KeyLog: func() io.Writer { return io.Discard }, Log: log.Logger()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, want := range []int{1, 1, 2} {
-			servers[0].countFailure(netip.AddrPort{}, credentials.ErrRevoked)
+			servers.servers[0].countFailure(netip.AddrPort{}, credentials.ErrRevoked)
 			if logged, counted := log.Count("TLS handshake failed"), servers.Status()[0].Failed["revoked"]; logged != want || counted != uint64(i+1) {
 				t.Errorf("after %d failures, %d are logged and %d counted", i+1, logged, counted)
 			}

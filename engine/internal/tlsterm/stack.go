@@ -10,19 +10,19 @@ import (
 // quoteOffset is where an ICMP error quotes the original packet (RFC 792; RFC 4443 section 3).
 const quoteOffset = 8
 
-// Stack terminates TLS in TUN mode. It receives the packets for the TLS servers instead of the TUN
-// interface, and the gateway reads its replies like those of any other port.
+// Stack terminates TLS in TUN mode. It receives the packets for the servers and upstreams instead of the
+// TUN interface, and the gateway reads its replies like those of any other port.
 //
 // Fragments are left to the TUN interface, because only the first one has ports. TCP sets the
 // Don't Fragment bit, so it does not normally produce any.
 type Stack struct {
 	*netstack.Stack
-	servers map[netip.AddrPort]*netstack.TLSFront
+	servers map[netip.AddrPort]bool
 }
 
 // NewStack takes the MTU of the TUN interface and the memory limit for connections in bytes. Zero
 // selects the default for either.
-func NewStack(servers map[netip.AddrPort]*netstack.TLSFront, mtu int, memory int64) (*Stack, error) {
+func NewStack(cfg netstack.TerminateConfig, mtu int, memory int64) (*Stack, error) {
 	if mtu > 0 {
 		mtu = max(mtu, minStackMTU)
 	}
@@ -30,10 +30,15 @@ func NewStack(servers map[netip.AddrPort]*netstack.TLSFront, mtu int, memory int
 	if err != nil {
 		return nil, err
 	}
-	s := &Stack{Stack: inner, servers: servers}
-	cfg := netstack.TerminateConfig{TLS: servers}
+	s := &Stack{Stack: inner, servers: make(map[netip.AddrPort]bool)}
+	for server := range cfg.TLS {
+		s.servers[server] = true
+	}
+	for server := range cfg.Upstreams {
+		s.servers[server] = true
+	}
 	seen := make(map[netip.Addr]bool)
-	for server := range servers {
+	for server := range s.servers {
 		if addr := server.Addr(); !seen[addr] {
 			seen[addr] = true
 			cfg.Prefixes = append(cfg.Prefixes, netip.PrefixFrom(addr, addr.BitLen()))
@@ -73,7 +78,7 @@ func (s *Stack) Accepts(packet []byte) bool {
 	switch h.Proto {
 	case ip.TCP:
 		_, port := h.Ports()
-		return s.servers[netip.AddrPortFrom(h.Dst(), port)] != nil
+		return s.servers[netip.AddrPortFrom(h.Dst(), port)]
 	case ip.ICMP, ip.ICMPv6:
 		from, _, ok := netstack.Quoted(packet)
 		var q ip.Header
@@ -81,7 +86,7 @@ func (s *Stack) Accepts(packet []byte) bool {
 			return false
 		}
 		port, _ := q.Ports()
-		return s.servers[netip.AddrPortFrom(from, port)] != nil
+		return s.servers[netip.AddrPortFrom(from, port)]
 	}
 	return false
 }

@@ -52,10 +52,11 @@ func (s *Stack) Close() error {
 	return err
 }
 
-// Start applies the [terminate] and [[forward]] tables. Both arguments may be nil.
-func (s *Stack) Start(tlsServers map[netip.AddrPort]*netstack.TLSFront, source GuestSource) error {
+// Start applies the [terminate] and [[forward]] tables. The settings of [terminate] are added to
+// base. The source may be nil.
+func (s *Stack) Start(base netstack.TerminateConfig, source GuestSource) error {
 	if t := s.cfg.Terminate; t != nil {
-		if err := s.terminate(t, tlsServers); err != nil {
+		if err := s.terminate(t, base); err != nil {
 			return fmt.Errorf("[terminate]: %w", err)
 		}
 	}
@@ -67,7 +68,7 @@ func (s *Stack) Start(tlsServers map[netip.AddrPort]*netstack.TLSFront, source G
 	return nil
 }
 
-func (s *Stack) terminate(t *config.Terminate, tlsServers map[netip.AddrPort]*netstack.TLSFront) error {
+func (s *Stack) terminate(t *config.Terminate, base netstack.TerminateConfig) error {
 	overTCP, overVsock, err := config.TerminateTargets(t)
 	if err != nil {
 		return err
@@ -76,10 +77,9 @@ func (s *Stack) terminate(t *config.Terminate, tlsServers map[netip.AddrPort]*ne
 	for from, to := range overVsock {
 		dialers[from] = func(ctx context.Context) (net.Conn, error) { return s.Vsock.Dial(ctx, to) }
 	}
-	_, err = s.Terminate(netstack.TerminateConfig{
-		Prefixes: config.List(t.Prefixes), ProxyProtocol: t.Proxy, TLS: tlsServers, Via: dialers,
-		Map: func(a netip.AddrPort) netip.AddrPort { return cmp.Or(overTCP[a], a) },
-	})
+	base.Prefixes, base.ProxyProtocol, base.Via = config.List(t.Prefixes), t.Proxy, dialers
+	base.Map = func(a netip.AddrPort) netip.AddrPort { return cmp.Or(overTCP[a], a) }
+	_, err = s.Terminate(base)
 	return err
 }
 

@@ -11,8 +11,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"runtime"
+
+	"sheaf/internal/secretfile"
 )
 
 // Key is a gateway's Ed25519 private key. The zero Key is not usable. Printing
@@ -34,7 +34,7 @@ const maxKeyFile = 16 << 10
 // CredentialsDirectory returns the folder in which a service manager hands secrets to this
 // process alone (systemd.exec(5)), or "". A key in it may have mode 0440: that is how
 // systemd's access control list shows, and what Kubernetes makes of a Secret with fsGroup.
-func CredentialsDirectory() string { return os.Getenv("CREDENTIALS_DIRECTORY") }
+func CredentialsDirectory() string { return secretfile.CredentialsDirectory() }
 
 // LoadKey reads a PKCS #8 key from a PEM file. It refuses a file that another user owns or
 // can read.
@@ -51,12 +51,8 @@ func LoadKey(path string) (Key, error) {
 	if !info.Mode().IsRegular() {
 		return Key{}, fmt.Errorf("%w: %s is not a regular file", ErrKey, path)
 	}
-	forbidden := fs.FileMode(0o077)
-	if filepath.Dir(path) == CredentialsDirectory() {
-		forbidden = 0o037
-	}
-	if mode := info.Mode().Perm(); mode&forbidden != 0 && runtime.GOOS != "windows" {
-		return Key{}, fmt.Errorf("%w: %s has mode %04o; run: chmod 600 %s", ErrPermissions, path, mode, path)
+	if err := secretfile.Check(path, info); err != nil {
+		return Key{}, fmt.Errorf("%w: %w", ErrPermissions, err)
 	}
 	if err := checkOwner(path, info); err != nil {
 		return Key{}, err

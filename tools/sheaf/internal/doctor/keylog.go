@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"net/netip"
@@ -106,7 +107,7 @@ func (d *doctor) runningKeyLog(path string) *engine.KeyLogStatus {
 // checkSecrets checks that the session keys match connections that pass through the gateway.
 func (d *doctor) checkSecrets(s *engine.SecretsStatus) {
 	if s.Bad > 0 {
-		d.warn("key log", "check that only key log lines are written to the file", "%s could not be parsed", display.Count(s.Bad, "line"))
+		d.warn("key log", cmp.Or(s.FirstBadLine, "check that only key log lines are written to the file"), "%s could not be parsed", display.Count(s.Bad, "line"))
 	}
 	switch {
 	case s.Connections > 0 && s.Asked == 0:

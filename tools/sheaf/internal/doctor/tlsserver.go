@@ -15,32 +15,42 @@ import (
 // happens earlier: 30 days before expiry for a 90-day certificate.
 const expiryWarning = 14 * 24 * time.Hour
 
-// checkTLSServers checks the [[tls]] tables that terminate TLS at the gateway.
+// checkTLSServers checks the [[tls]] tables that terminate TLS at the gateway, and the upstreams.
 func (d *doctor) checkTLSServers(ctx context.Context) {
 	for i := range d.cfg.TLS {
 		if t := &d.cfg.TLS[i]; t.Certificate != "" {
 			d.checkTLSFiles(t)
-			d.checkBackend(ctx, t)
+			if t.To != "" {
+				d.checkBackend(ctx, t)
+			}
 		}
 	}
+	d.checkUpstreams(ctx)
 }
 
 // checkTLSFiles checks whether a TLS server's files can be used.
 func (d *doctor) checkTLSFiles(t *engine.TLS) {
 	what := strings.Join(t.Servers, ", ")
 	until, err := engine.InspectTLSServer(t)
-	left := until.Sub(d.host.now())
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		d.warn("TLS server", "run as root", "%s: this user has no permission to read the certificate or key: %v", what, err)
 	case err != nil:
 		d.fail("TLS server", "correct the file; the gateway cannot start with it, and a running gateway reloads it automatically", "%s: %v", what, err)
-	case left <= 0:
-		d.fail("TLS server", "renew it", "%s: %s expired on %s", what, t.Certificate, until.UTC().Format(time.DateTime))
-	case left < expiryWarning:
-		d.warn("TLS server", "renew it", "%s: %s expires on %s", what, t.Certificate, until.UTC().Format(time.DateTime))
 	default:
-		d.ok("TLS server", "%s: %s is valid until %s", what, t.Certificate, until.UTC().Format(time.DateTime))
+		d.checkExpiry("TLS server", what+": "+t.Certificate, until)
+	}
+}
+
+// checkExpiry checks how long a certificate stays valid.
+func (d *doctor) checkExpiry(topic, certificate string, until time.Time) {
+	switch left, date := until.Sub(d.host.now()), until.UTC().Format(time.DateTime); {
+	case left <= 0:
+		d.fail(topic, "renew it", "%s expired on %s", certificate, date)
+	case left < expiryWarning:
+		d.warn(topic, "renew it", "%s expires on %s", certificate, date)
+	default:
+		d.ok(topic, "%s is valid until %s", certificate, date)
 	}
 }
 
@@ -52,6 +62,11 @@ func (d *doctor) checkBackend(ctx context.Context, t *engine.TLS) {
 		d.warn("TLS server", "start the server, or correct \"to\" in [[tls]]", "cannot connect to backend %s: %v", t.To, err)
 		return
 	}
-	c.Close()
+	defer c.Close()
+	if speaksTLS(ctx, c, t.To) {
+		d.fail("TLS server", `move "to" to an [[upstream]] table, or name an unencrypted listener; see docs/tls.md`,
+			"backend %s expects TLS, but the gateway connects to it without encryption", t.To)
+		return
+	}
 	d.ok("TLS server", "backend %s accepts connections", t.To)
 }

@@ -15,7 +15,12 @@ import (
 const maxKeyLog = keylog.DefaultConnections << 10
 
 // keyLogs holds the contents of the --keylog files, in order.
-type keyLogs [][]byte
+type keyLogs []keyLog
+
+type keyLog struct {
+	name string
+	text []byte
+}
 
 // readKeyLogs reads the files. Its errors never quote their contents.
 func readKeyLogs(files []string) (all keyLogs, err error) {
@@ -29,23 +34,23 @@ func readKeyLogs(files []string) (all keyLogs, err error) {
 		if err != nil {
 			return all, fmt.Errorf("--keylog: %w", err)
 		}
-		all = append(all, text)
+		all = append(all, keyLog{name, text})
 	}
 	return all, nil
 }
 
 // clear clears the secrets.
 func (k keyLogs) clear() {
-	for _, text := range k {
-		clear(text)
+	for _, log := range k {
+		clear(log.text)
 	}
 }
 
 // store returns a store with the keys from the key logs.
 func (k keyLogs) store() *keylog.Store {
 	s := keylog.NewStore(0)
-	for _, text := range k {
-		s.Add(text)
+	for _, log := range k {
+		s.AddFile(log.name, log.text)
 	}
 	return s
 }
@@ -56,7 +61,7 @@ func secretsOf(s *keylog.Store) *replay.SecretsReport {
 	if n.Connections+n.Bad == 0 {
 		return nil
 	}
-	return &replay.SecretsReport{Connections: n.Connections, Met: n.Asked, Evicted: n.Evicted, BadLines: n.Bad}
+	return &replay.SecretsReport{Connections: n.Connections, Met: n.Asked, Evicted: n.Evicted, BadLines: n.Bad, FirstBadLine: s.FirstBadLine()}
 }
 
 // writeSecrets writes hints about unusable session keys.
@@ -65,7 +70,7 @@ func writeSecrets(w io.Writer, s *replay.SecretsReport) {
 		return
 	}
 	if s.BadLines > 0 {
-		fmt.Fprintf(w, "\n  hint: %s in the key logs could not be parsed.\n", display.Count(s.BadLines, "line"))
+		fmt.Fprintf(w, "\n  hint: %s in the key logs could not be parsed.\n  %s\n", display.Count(s.BadLines, "line"), display.Escape(s.FirstBadLine))
 	}
 	if s.Evicted > 0 {
 		fmt.Fprintf(w, "\n  hint: the session keys of %s were evicted because the key store was full.\n", display.Count(s.Evicted, "connection"))

@@ -70,6 +70,9 @@ func writeGateway(w io.Writer, s *engine.Status) {
 	for i := range s.TLSServers {
 		writeTLSServer(w, &s.TLSServers[i])
 	}
+	for i := range s.Upstreams {
+		writeUpstream(w, &s.Upstreams[i])
+	}
 	writeKeys(w, s)
 }
 

@@ -94,13 +94,23 @@ func lanesTLS(p *engine.PeerStatus) (rows []TLSRow) {
 
 // writeLanesTLS writes the TLS counters of each lane.
 func writeLanesTLS(w io.Writer, p *engine.PeerStatus) {
-	rows, suites := lanesTLS(p), make(map[string]uint64)
-	for _, r := range rows {
-		for suite, n := range r.Suites {
+	WriteTLS(w, opaqueSuites(p), lanesTLS(p)...)
+}
+
+// opaqueSuites counts a peer's connections by the cipher suite that kept them encrypted.
+func opaqueSuites(p *engine.PeerStatus) map[string]uint64 {
+	suites := make(map[string]uint64)
+	for i := range p.Lanes {
+		for suite, n := range p.Lanes[i].TLS.Suites {
 			suites[suite] += n
 		}
 	}
-	WriteTLS(w, suites, rows...)
+	return suites
+}
+
+// addSuites warns about the cipher suites that keep a peer's connections from being compressed.
+func (l *warnings) addSuites(p *engine.PeerStatus) {
+	l.addFault(p.Name+": cipher suites that stay encrypted", strings.Join(slices.Sorted(maps.Keys(opaqueSuites(p))), ", "))
 }
 
 // writeKeys writes the state of the session keys and key logs.
@@ -120,6 +130,9 @@ func writeKeys(w io.Writer, s *engine.Status) {
 	if k.Bad > 0 {
 		fmt.Fprintf(w, "  %s in the key logs could not be parsed\n", display.Count(k.Bad, "line"))
 	}
+	if k.FirstBadLine != "" {
+		fmt.Fprintf(w, "    %s\n", display.Escape(k.FirstBadLine))
+	}
 	for i := range k.KeyLogs {
 		f := &k.KeyLogs[i]
 		state := cmp.Or(display.OneLine(f.Fault), display.Size(float64(f.Bytes))+" read")
@@ -134,11 +147,34 @@ func writeKeys(w io.Writer, s *engine.Status) {
 func writeTLSServer(w io.Writer, s *engine.TLSServerStatus) {
 	fmt.Fprintf(w, "  TLS server %s with backend %s: %d active, %d accepted, %d resumed, certificate valid until %s\n",
 		display.Escape(strings.Join(s.Servers, ", ")), display.Escape(s.To), s.Stats.Active, s.Stats.Opened, s.Stats.Resumed, s.Until.UTC().Format(time.DateTime))
+	writeFailures(w, "handshakes", s.Failed)
+}
+
+// writeUpstream writes the counters of a broker that the gateway connects to.
+func writeUpstream(w io.Writer, u *engine.UpstreamStatus) {
+	kind := "unencrypted"
+	if u.TLS {
+		kind = "TLS"
+	}
+	fmt.Fprintf(w, "  %s upstream %s for %s: %s answered\n",
+		kind, display.Escape(u.To), display.Escape(strings.Join(u.Servers, ", ")), display.Count(u.Answered, "connection"))
+	writeFailures(w, "connections", u.Failed)
+}
+
+func writeFailures(w io.Writer, what string, byReason map[string]uint64) {
 	var failed []string
-	for _, why := range slices.Sorted(maps.Keys(s.Failed)) {
-		failed = append(failed, fmt.Sprintf("%s %d", display.Escape(why), s.Failed[why]))
+	for _, why := range slices.Sorted(maps.Keys(byReason)) {
+		failed = append(failed, fmt.Sprintf("%s %d", display.Escape(why), byReason[why]))
 	}
 	if len(failed) > 0 {
-		fmt.Fprintf(w, "    failed handshakes: %s\n", strings.Join(failed, ", "))
+		fmt.Fprintf(w, "    failed %s: %s\n", what, strings.Join(failed, ", "))
+	}
+}
+
+// addUpstream warns about an upstream's invalid files and failed connections.
+func (l *warnings) addUpstream(u *engine.UpstreamStatus) {
+	l.addFault("upstream "+u.To, u.Fault)
+	if u.Failing {
+		l.addFault("upstream "+u.To, u.LastError+`; run "sheaf doctor"`)
 	}
 }

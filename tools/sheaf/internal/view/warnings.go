@@ -73,6 +73,9 @@ func (l *warnings) addGateway(s *engine.Status) {
 	for _, t := range s.TLSServers {
 		l.addFault("TLS server "+strings.Join(t.Servers, ", "), t.Fault)
 	}
+	for i := range s.Upstreams {
+		l.addUpstream(&s.Upstreams[i])
+	}
 	if s.Secrets != nil {
 		for _, k := range s.Secrets.KeyLogs {
 			l.addFault("key log "+k.Path, k.Fault)
@@ -96,6 +99,7 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 		dropped += p.Lanes[i].Dropped
 	}
 	l.addPackets(p.Name, dropped, "dropped from the send queue")
+	l.addSuites(p)
 	if p.Throttled > 0 {
 		l.add("%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())
 	}

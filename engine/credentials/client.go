@@ -1,0 +1,180 @@
+package credentials
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+)
+
+// ClientConfig describes how to verify a TLS server and how to authenticate to it.
+type ClientConfig struct {
+	ServerName string // ServerName is sent with SNI, and the server's certificate must match it.
+	ALPN       []string
+	CA         string // CA is a PEM file. If it is empty, the system's authorities are trusted.
+
+	// Certificate and PrivateKey are optional PEM files that all connections use.
+	Certificate, PrivateKey string
+	// Identities replaces them with a directory that holds NAME.crt and NAME.key for each device.
+	Identities string
+}
+
+// ErrIdentity reports that there is no usable certificate for a device's identity.
+var ErrIdentity = errors.New("no client certificate for the device")
+
+// A Client provides the TLS settings for connections to one server, and follows changes to its
+// files. It is safe for concurrent use. Sessions are never resumed, because a session carries the
+// identity of the connection that created it.
+type Client struct {
+	cfg ClientConfig
+
+	mu    sync.Mutex
+	files clientFiles
+	seen  [3]identity // These are the versions of the CA, certificate and key that are in files.
+}
+
+// clientFiles holds the parsed files of a Client. A field is nil if its file is not configured.
+type clientFiles struct {
+	roots *x509.CertPool
+	pair  *tls.Certificate
+}
+
+// OpenClient reads the files.
+func OpenClient(cfg ClientConfig) (*Client, error) {
+	if cfg.Identities != "" {
+		if info, err := os.Stat(cfg.Identities); err != nil {
+			return nil, fmt.Errorf("identities: %w", err)
+		} else if !info.IsDir() {
+			return nil, fmt.Errorf("identities: %s is not a directory", cfg.Identities)
+		}
+	}
+	c := &Client{cfg: cfg}
+	if err := c.load(); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *Client) versions() [3]identity {
+	return [...]identity{identifyPath(c.cfg.CA), identifyPath(c.cfg.Certificate), identifyPath(c.cfg.PrivateKey)}
+}
+
+// load reads all files. After an error, nothing has changed.
+func (c *Client) load() (err error) {
+	var files clientFiles
+	seen := c.versions()
+	if c.cfg.CA != "" {
+		if files.roots, err = loadPool(c.cfg.CA); err != nil {
+			return fmt.Errorf("ca: %w", err)
+		}
+	}
+	if c.cfg.Certificate != "" {
+		if files.pair, err = loadPair(c.cfg.Certificate, c.cfg.PrivateKey); err != nil {
+			return err
+		}
+	}
+	c.files, c.seen = files, seen
+	return nil
+}
+
+// current returns the newest valid files, and an error if newer ones are invalid.
+func (c *Client) current() (_ clientFiles, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.versions() != c.seen {
+		err = c.load()
+	}
+	return c.files, err
+}
+
+// Check returns when the fixed certificate expires, or the zero time if there is none. An error
+// means that changed files are invalid and that the previous ones stay in use.
+func (c *Client) Check() (until time.Time, err error) {
+	files, err := c.current()
+	if files.pair != nil {
+		until = files.pair.Leaf.NotAfter
+	}
+	return until, err
+}
+
+// Config returns new settings for a connection on behalf of a device, whose identity the caller
+// has verified. The error matches [ErrIdentity].
+func (c *Client) Config(device string) (*tls.Config, error) {
+	files, _ := c.current() // Check reports the error.
+	if c.cfg.Identities != "" {
+		var err error
+		if files.pair, err = loadIdentity(c.cfg.Identities, device); err != nil {
+			return nil, fmt.Errorf("%w %.*q: %w", ErrIdentity, maxIdentity, device, err)
+		}
+	}
+	cfg := &tls.Config{
+		ServerName: c.cfg.ServerName, NextProtos: c.cfg.ALPN, RootCAs: files.roots,
+		MinVersion: tls.VersionTLS12, DynamicRecordSizingDisabled: true,
+	}
+	if files.pair != nil {
+		// With Certificates, crypto/tls would silently send none unless the server lists its issuer.
+		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return files.pair, nil }
+	}
+	return cfg, nil
+}
+
+// maxIdentity leaves room for an extension in a file name of 255 bytes.
+const maxIdentity = 255 - len(".crt")
+
+var errIdentityName = errors.New("its common name is not a plain file name")
+
+// loadIdentity reads NAME.crt and NAME.key. The name comes from a device, so it must not lead out
+// of the directory, nor to the files of a different name.
+func loadIdentity(dir, name string) (*tls.Certificate, error) {
+	forbidden := func(r rune) bool { return r == '/' || r == '\\' || !unicode.IsPrint(r) }
+	if !filepath.IsLocal(name) || name[0] == '.' || len(name) > maxIdentity || strings.ContainsFunc(name, forbidden) {
+		return nil, errIdentityName
+	}
+	if runtime.GOOS != "linux" { // The file system may ignore case and Unicode normalisation.
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == name+".key" }) {
+			return nil, fmt.Errorf("%s.key: %w", filepath.Join(dir, name), os.ErrNotExist)
+		}
+	}
+	return loadPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
+}
+
+func loadPair(certificatePath, keyPath string) (*tls.Certificate, error) {
+	certificate, _, err := readFile(certificatePath, false)
+	if err != nil {
+		return nil, fmt.Errorf("certificate: %w", err)
+	}
+	key, _, err := readFile(keyPath, true)
+	if err != nil {
+		return nil, fmt.Errorf("private_key: %w", err)
+	}
+	defer clear(key)
+	pair, err := tls.X509KeyPair(certificate, key)
+	if err != nil {
+		return nil, fmt.Errorf("certificate: %s with %s: %w", certificatePath, keyPath, err)
+	}
+	return &pair, nil
+}
+
+func loadPool(path string) (*x509.CertPool, error) {
+	text, _, err := readFile(path, false)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s has no valid certificate in PEM format", path)
+	}
+	return pool, nil
+}

@@ -1,0 +1,122 @@
+// Package tlsterm terminates TLS in the gateway. As the clients' TLS server, the gateway has the
+// session keys, so lanes can compress the messages inside. As a TLS client, it relays connections
+// to brokers that accept nothing else.
+package tlsterm
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/netip"
+	"sync"
+
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/status"
+	"sheaf/netstack"
+)
+
+// Gateway is what the servers need from the rest of the gateway.
+type Gateway struct {
+	// KeyLog is called once by each TLS server, which writes its session keys to the result.
+	KeyLog func() io.Writer
+	// Owner names the peer whose share of the connections and sessions a client uses. It may be nil.
+	Owner func(client netip.Addr) string
+	Log   *slog.Logger
+}
+
+// Servers holds the TLS servers and the upstreams of a gateway. The zero value has none.
+type Servers struct {
+	servers   []*server
+	upstreams []*upstream
+	owner     func(netip.Addr) string
+}
+
+// Open loads the files of each [[upstream]] table, and of each [[tls]] table with a certificate.
+func Open(cfg *config.Config, g Gateway) (Servers, error) {
+	all := Servers{owner: g.Owner}
+	for i := range cfg.TLS {
+		t := &cfg.TLS[i]
+		if t.Certificate == "" {
+			continue
+		}
+		s, err := openServer(t, g)
+		if err != nil {
+			return Servers{}, fmt.Errorf("[[tls]] %d: %w", i+1, err)
+		}
+		all.servers = append(all.servers, s)
+		if t.To != "" {
+			all.upstreams = append(all.upstreams, newUpstream(s.addrs, t.To, nil, g.Log))
+		}
+	}
+	for i, u := range cfg.Upstreams {
+		client, err := cfg.OpenUpstream(i)
+		if err != nil {
+			return Servers{}, err
+		}
+		all.upstreams = append(all.upstreams, newUpstream(u.Addresses(), u.To, client, g.Log))
+	}
+	relays := all.TerminateConfig().Upstreams
+	for _, s := range all.servers {
+		for _, a := range s.addrs {
+			if relays[a] == nil {
+				return Servers{}, fmt.Errorf("[[tls]]: server %v has no backend", a)
+			}
+		}
+		s.backend = relays[s.addrs[0]].Address
+	}
+	return all, nil
+}
+
+// Empty reports whether there is no address to serve.
+func (all Servers) Empty() bool { return len(all.upstreams) == 0 }
+
+// TerminateConfig returns settings with which a stack serves the addresses. It sets no prefixes.
+func (all Servers) TerminateConfig() netstack.TerminateConfig {
+	cfg := netstack.TerminateConfig{
+		TLS: make(map[netip.AddrPort]*netstack.TLSFront), Upstreams: make(map[netip.AddrPort]*netstack.Upstream), Owner: all.owner,
+	}
+	for _, s := range all.servers {
+		for _, a := range s.addrs {
+			cfg.TLS[a] = s.front
+		}
+	}
+	for _, u := range all.upstreams {
+		for _, a := range u.addrs {
+			cfg.Upstreams[a] = &u.relay
+		}
+	}
+	return cfg
+}
+
+// Watch reloads certificate files when they change, until ctx ends.
+func (all Servers) Watch(ctx context.Context) {
+	var watchers sync.WaitGroup
+	for _, s := range all.servers {
+		watchers.Go(func() { s.credentials.Watch(ctx) })
+	}
+	watchers.Wait()
+}
+
+// Status returns a snapshot of each TLS server.
+func (all Servers) Status() (list []status.TLSServer) {
+	for _, s := range all.servers {
+		list = append(list, s.status())
+	}
+	return list
+}
+
+// UpstreamStatus returns a snapshot of each upstream.
+func (all Servers) UpstreamStatus() (list []status.Upstream) {
+	for _, u := range all.upstreams {
+		list = append(list, u.status())
+	}
+	return list
+}
+
+func addressStrings(addrs []netip.AddrPort) (all []string) {
+	for _, a := range addrs {
+		all = append(all, a.String())
+	}
+	return all
+}

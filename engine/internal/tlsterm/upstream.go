@@ -1,0 +1,114 @@
+package tlsterm
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"sheaf/engine/credentials"
+	"sheaf/engine/internal/status"
+	"sheaf/netstack"
+	"sheaf/netstack/system"
+)
+
+// upstream is the server of an [[upstream]] table, or the unencrypted backend of a [[tls]] table.
+type upstream struct {
+	addrs  []netip.AddrPort
+	relay  netstack.Upstream
+	client *credentials.Client // client is nil for an unencrypted backend.
+	log    *slog.Logger
+	warn   rate.Sometimes
+
+	mu    sync.Mutex
+	state status.Upstream
+}
+
+func newUpstream(addrs []netip.AddrPort, to string, client *credentials.Client, log *slog.Logger) *upstream {
+	u := &upstream{addrs: addrs, client: client, log: log, warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+	u.state = status.Upstream{Servers: addressStrings(addrs), To: to, TLS: client != nil, Failed: make(map[string]uint64)}
+	u.relay = netstack.Upstream{Address: to, Report: u.count}
+	if client != nil {
+		u.relay.TLS = u.tlsConfig
+	}
+	return u
+}
+
+func (u *upstream) tlsConfig(device netstack.UpstreamClient) (*tls.Config, error) {
+	cfg, err := u.client.Config(device.Identity)
+	if err == nil && len(cfg.NextProtos) == 0 && device.Protocol != "" {
+		cfg.NextProtos = []string{device.Protocol}
+	}
+	return cfg, err
+}
+
+// count records the outcome of one connection.
+func (u *upstream) count(err error) {
+	if errors.Is(err, context.Canceled) { // The gateway is shutting down.
+		return
+	}
+	if err != nil {
+		u.warn.Do(func() {
+			u.log.Warn("upstream connection failed", "server", u.addrs[0], "to", u.relay.Address, "err", err)
+		})
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.state.Failing = err != nil; err == nil {
+		u.state.Answered++
+		return
+	}
+	u.state.Failed[upstreamFailure(err)]++
+	u.state.LastError, u.state.LastFailure = err.Error(), time.Now()
+}
+
+// upstreamFailure maps an error to a metric label.
+func upstreamFailure(err error) string {
+	op, _ := errors.AsType[*net.OpError](err)
+	network, _ := errors.AsType[net.Error](err)
+	switch {
+	case errors.Is(err, credentials.ErrIdentity):
+		return "no identity"
+	case errors.Is(err, netstack.ErrUpstreamExpectsTLS):
+		return "expects TLS"
+	case errors.Is(err, netstack.ErrUpstreamClosed):
+		return failedClosed
+	case errors.As(err, new(*net.DNSError)):
+		return "DNS"
+	case errors.Is(err, system.ECONNREFUSED):
+		return "refused"
+	case network != nil && network.Timeout():
+		return "timeout"
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return "certificate"
+	case errors.As(err, new(tls.RecordHeaderError)):
+		return "no TLS"
+	case op != nil && op.Op == "remote error": // The server sent an alert.
+		return "rejected"
+	case op != nil && op.Op == "dial":
+		return "unreachable"
+	}
+	return failedOther
+}
+
+func (u *upstream) status() status.Upstream {
+	u.mu.Lock()
+	out := u.state
+	out.Failed = maps.Clone(out.Failed)
+	u.mu.Unlock()
+	out.Failing = out.Failing || time.Since(out.LastFailure) < status.Recent
+	if u.client != nil {
+		var err error
+		if out.Until, err = u.client.Check(); err != nil {
+			out.Fault = err.Error()
+		}
+	}
+	return out
+}
