@@ -30,6 +30,8 @@ var layers = map[string]string{
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
+	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine",
+	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
 	"engine":                            "engine/ netstack parsers/ip tunnel tunnel/registry",
@@ -44,6 +46,7 @@ var layers = map[string]string{
 	"engine/internal/lane":              "engine/internal/fairqueue engine/internal/limit engine/internal/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
 	"engine/internal/limit":             "engine/internal/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":           "engine/internal/packet engine/internal/status parsers/ip tunnel",
+	"engine/internal/enrol":             "engine/internal/config netstack/system tunnel",
 	"engine/internal/billing":           "engine/internal/status engine/bill",
 	"engine/internal/status":            "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
 	"engine/internal/fairshare":         "std",

@@ -51,7 +51,9 @@ type freshHost struct {
 	holder      *process // of its mount namespace
 	gateway     *process // nil while none runs
 	fingerprint string
+	token       string     // The last one that this host has issued.
 	other       *freshHost // of a gateway: its peer
+	lan         *freshHost // A host in the gateway's LAN, or nil.
 }
 
 func (l *lab) freshHost(name string) *freshHost {
@@ -172,6 +174,8 @@ func (h *freshHost) follow(text string) string {
 		h.await(h.gateway, "sheaf is up")
 		line = fmt.Sprintf("export MAINPID=%d; %s", h.gateway.cmd.Process.Pid, line)
 		defer h.await(h.gateway, "reloaded")
+	case enrols.MatchString(line):
+		return h.enrol(line)
 	case strings.Contains(line, "FINGERPRINT"):
 		line = strings.ReplaceAll(line, "FINGERPRINT", h.other.fingerprint)
 	case strings.Contains(line, "9474/metrics"): // as the text before it says
@@ -192,8 +196,12 @@ func (h *freshHost) follow(text string) string {
 func (l *lab) freshGateways() (near, far *freshHost) {
 	near, far = l.freshHost("near"), l.freshHost("far")
 	near.other, far.other = far, near
-	near.ip("link add wan0 type veth peer name wan0 netns "+far.ns, "link set wan0 up", "addr add 192.0.2.1/24 dev wan0")
-	far.ip("link set wan0 up", "addr add 192.0.2.2/24 dev wan0")
+	for i, h := range []*freshHost{near, far} {
+		port := "to-" + h.name
+		h.ip("link add wan0 type veth peer name "+port+" netns "+l.wan.ns, "link set wan0 up", fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", i+1))
+		l.wan.ip("link set " + port + " master br0 up")
+		l.sites = append(l.sites, &site{gw: h.node, port: port})
+	}
 	return near, far
 }
 
@@ -206,6 +214,7 @@ func (l *lab) freshHosts() map[string][]*freshHost {
 		gw, lan *freshHost
 		bits    int
 	}{{near, client, 16}, {far, broker, 24}} {
+		s.gw.lan = s.lan
 		s.gw.ip("link add lan0 type veth peer name eth0 netns "+s.lan.ns, "link set lan0 up",
 			fmt.Sprintf("addr add 10.%d.0.1/%d dev lan0", i+1, s.bits))
 		s.lan.ip("link set eth0 up", fmt.Sprintf("addr add 10.%d.0.10/%d dev eth0", i+1, s.bits))
@@ -222,7 +231,7 @@ func (l *lab) freshHosts() map[string][]*freshHost {
 	(&site{lan: broker.node, host4: netip.MustParseAddr("10.2.0.10"), host6: netip.IPv6Loopback()}).mosquitto()
 	return map[string][]*freshHost{
 		"": {near}, "the clients' gateway": {near}, "the broker's gateway": {far}, "both gateways": {far, near},
-		"a client": {client}, "the broker": {broker},
+		"a client": {client}, "the broker": {broker}, "the site": {near}, "the hub": {far},
 	}
 }
 
@@ -271,11 +280,16 @@ func TestPages(t *testing.T) {
 	followPages(t, pagesLab(t).freshHosts(), guides...)
 }
 
+// TestPagesEnrolment follows the guides that set up the hosts with a token.
+func TestPagesEnrolment(t *testing.T) {
+	followPages(t, pagesLab(t).freshHosts(), "docs/getting-started.md", "docs/enrolment.md")
+}
+
 // TestPagesReadme follows the README, where the client and the broker run on the gateways' hosts.
 func TestPagesReadme(t *testing.T) {
 	near, far := pagesLab(t).freshGateways()
 	(&site{lan: far.node, host4: netip.IPv4Unspecified(), host6: netip.IPv6Loopback()}).mosquitto()
 	followPages(t, map[string][]*freshHost{
-		"": {near}, "the clients' host": {near}, "the broker's host": {far}, "both hosts": {far, near},
+		"": {near}, "the site": {near}, "the hub": {far}, "both hosts": {far, near},
 	}, "README.md")
 }

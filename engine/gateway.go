@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/enrol"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/tlskeys"
@@ -44,6 +45,7 @@ type Gateway struct {
 	account    *billing.Account
 	history    monitor.History
 	admin      *admin.Server
+	enrolment  *enrol.Server
 	closers    closers
 
 	// reloadMu serialises calls to Reload and guards key.

@@ -39,6 +39,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 		g.setKey(key),
 		g.account.Configure(cfg.Tariff(), cfg.MonthPath()),
 	)
+	g.enrolment.Configure(cfg)
 	if g.local.guests != nil && cfg.VM != nil {
 		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
 	}

@@ -53,6 +53,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.roster.start(g.tunnel, g.peers, g.routes); err != nil {
 		return err
 	}
+	g.enrolment.Configure(g.cfg)
 	if g.roster.faults.Len() > 0 {
 		return nil // The subnets of a peer whose file is bad must stay unreachable.
 	}
@@ -120,6 +121,7 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 		return err
 	}
 	tc.Peers = config.TunnelPeers(g.roster.all())
+	tc.Enrol = g.openEnrolment()
 	if g.tunnel, err = tunnel.New(tc); err != nil {
 		return err
 	}

@@ -116,7 +116,9 @@ func (d *enrolDialer) attempt(ctx context.Context, carrier Carrier, to netip.Add
 		exchange = d.overQUIC
 	}
 	reply, err := exchange(ctx, to, func() {
-		silence.Stop()
+		// After repeated losses a transport backs off so far that a new attempt is faster. This
+		// leaves time for the largest reply and a retransmission on the worst supported link.
+		silence.Reset(3 * d.cfg.DialTimeout)
 		progress()
 	})
 	switch {

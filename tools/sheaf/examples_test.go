@@ -59,7 +59,7 @@ func keysIn(table map[string]any, under string, add func(string)) {
 // optional keys, and that together they show every key there is.
 func TestExamples(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("..", "..", "examples", "*.toml"))
-	if err != nil || len(files) != 7 {
+	if err != nil || len(files) != 8 {
 		t.Fatalf("%d examples, %v", len(files), err)
 	}
 	shown := map[string]bool{}

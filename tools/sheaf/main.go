@@ -1,5 +1,5 @@
 // Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. Each
-// subcommand is defined in a file named after it, except replay, which is in internal/replaycmd.
+// subcommand is defined in a file named after it, here or in internal/enrolcmd or internal/replaycmd.
 // See docs/commands.md for the command reference.
 package main
 
@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/enrolcmd"
 	"sheaf/tools/sheaf/internal/replaycmd"
 )
 
@@ -32,5 +33,6 @@ rebuilds them byte for byte, so clients and brokers need no changes.`,
 	}
 	root.AddCommand(newUp(), newDown(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
+	root.AddCommand(enrolcmd.New()...)
 	return root
 }

@@ -65,6 +65,8 @@ type Config struct {
 	HTTP          string `toml:"http"`
 	HTTPTokenFile string `toml:"http_token_file"`
 
+	Enrol *Enrol `toml:"enrol"`
+
 	// KeyOriginal describes the configured key file if Key is a service manager's copy of it.
 	KeyOriginal os.FileInfo `toml:"-"`
 
@@ -93,7 +95,7 @@ func (c *Config) check() error {
 		return err
 	}
 	_, err := Registry(c)
-	return err
+	return cmp.Or(err, c.checkEnrol())
 }
 
 // checkGeneral validates the top-level keys.

@@ -57,6 +57,9 @@ func (c *Config) Needs(path string) (all []Need) {
 			add("connecting to a guest's server", system.Write, a.Path)
 		}
 	}
+	if c.Enrol != nil {
+		add("enrolling a site", create, c.Enrol.Directory, c.PeersDir)
+	}
 	if c.VM != nil {
 		add("watching the port directory", system.Read|system.Search, c.VM.Directory)
 	}

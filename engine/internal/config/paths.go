@@ -35,6 +35,9 @@ func (c *Config) resolvePaths(file string) {
 		u := &c.Upstreams[i]
 		paths = append(paths, &u.CA, &u.Certificate, &u.PrivateKey, &u.Identities)
 	}
+	if c.Enrol != nil {
+		paths = append(paths, &c.Enrol.Directory)
+	}
 	for _, p := range paths {
 		if *p != "" && *p != off && !filepath.IsAbs(*p) {
 			*p = filepath.Join(dir, *p)

@@ -19,6 +19,9 @@ type Peer struct {
 	Reach       []string     `toml:"reach"`    // Reach lists the destinations that the peer may send to.
 	Rate        Rate         `toml:"rate"`     // Rate overrides [rate].
 	Memory      int64        `toml:"memory"`   // Memory overrides the peer key of [memory].
+
+	// Map translates subnets at the peer to prefixes in Allowed.
+	Map map[string]string `toml:"map"`
 }
 
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.

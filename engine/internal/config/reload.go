@@ -20,6 +20,9 @@ func NeedRestart(a, b *Config) (keys []string) {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil
 		}
+		if c.Enrol != nil {
+			c.Enrol = new(Enrol)
+		}
 		return reflect.ValueOf(c)
 	}
 	other := fixed(*b)

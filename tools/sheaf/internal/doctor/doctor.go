@@ -24,6 +24,8 @@ type doctor struct {
 
 	// timeout limits the DNS look-ups and test connections. Zero selects DefaultTimeout.
 	timeout time.Duration
+	// redials is how often a test connection is tried again.
+	redials int
 
 	cfg          *engine.Config // cfg is nil if the configuration is invalid.
 	key          *tunnel.Key    // key is nil if the key cannot be loaded.

@@ -157,7 +157,7 @@ func (d *doctor) families() (v4, v6 bool) {
 		for _, a := range d.cfg.Peers[i].Allowed {
 			gateway := false
 			for _, t := range d.cfg.TUN.Address {
-				gateway = gateway || t.Contains(a.Addr()) && t.Bits() <= a.Bits()
+				gateway = gateway || t.Contains(a.Addr()) && t.Bits() <= a.Bits() || t.IsSingleIP() && a.IsSingleIP()
 			}
 			if !gateway {
 				v4, v6 = v4 || a.Addr().Is4(), v6 || a.Addr().Is6()

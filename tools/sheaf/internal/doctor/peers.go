@@ -154,8 +154,8 @@ func (d *doctor) dialPeers(ctx context.Context, peers []tunnel.PeerConfig) {
 func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func() {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // One attempt tries every transport, so a second one would add nothing.
-		for p.Status().Attempts == 0 && ctx.Err() == nil {
+	go func() { // One attempt tries every transport.
+		for p.Status().Attempts <= d.redials && ctx.Err() == nil {
 			time.Sleep(pollInterval)
 		}
 		cancel()

@@ -1,0 +1,146 @@
+package enrol
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sheaf/engine/internal/config"
+	"sheaf/netstack/boundedfile"
+)
+
+// InitOptions describes a new hub.
+type InitOptions struct {
+	Config string // Config is the path of the file to create.
+	// StateDir is where the gateway may write peers and invitations. If it is empty, they are
+	// kept beside the configuration.
+	StateDir string
+
+	Name, Listen, Endpoint string
+	// Pool holds the tunnel addresses. The hub takes the first host address of each prefix.
+	Pool    []netip.Prefix
+	Subnets []netip.Prefix // Subnets lists the LANs that sites may reach.
+	// Brokers lists single services that sites may reach. A zero address stands for the hub.
+	Brokers []netip.AddrPort
+	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
+	Attached []netip.Prefix
+}
+
+// Init creates a hub's key and configuration. It keeps an existing key. An existing
+// configuration is an error, unless it is the one that Init would write.
+func Init(o InitOptions) (created bool, err error) {
+	text, err := o.render()
+	if err != nil {
+		return false, err
+	}
+	switch have, err := boundedfile.Read(o.Config, config.MaxFileSize); {
+	case err == nil && bytes.Equal(have, text):
+		return false, nil
+	case err == nil:
+		return false, fmt.Errorf("%s exists and is never overwritten: edit it (see docs/enrolment.md), move it away, or choose another file with -c", o.Config)
+	case !errors.Is(err, fs.ErrNotExist):
+		return false, err
+	}
+	if err := cmp.Or(checkDisjoint(o.Pool, o.Attached, "this host"), checkDisjoint(o.Pool, o.Subnets, "--subnet")); err != nil {
+		return false, fmt.Errorf("the tunnel's prefix %w: choose another with --pool", err)
+	}
+	dir, err := openConfigDir(o.Config)
+	if err != nil {
+		return false, err
+	}
+	defer dir.Close()
+	if _, err := dir.ensureKey(); err != nil {
+		return false, err
+	}
+	peers, err := ensureDir(filepath.Join(cmp.Or(o.StateDir, dir.Name()), peersName), 0o755)
+	if err != nil {
+		return false, err
+	}
+	peers.Close()
+	return true, dir.writeConfig(o.Config, text)
+}
+
+const peersName = "peers"
+
+const hubTemplate = `# Written by "sheaf init". docs/configuration.md describes every key.
+key = %q
+listen = %q
+# Each site that joins gets a file in this directory.
+peers_dir = %q
+# Metrics cover the fleet as a whole. Set the metrics key to serve them.
+metrics_detail = "summary"
+#metrics = "127.0.0.1:9474"
+
+[tun]
+address = %s
+
+[enrol]
+directory = %q
+# Sites know this hub by this name, and dial this address.
+name = %q
+endpoint = %q
+# Sites get their tunnel addresses from the pool.
+pool = %s
+# Newly invited sites send these prefixes through the tunnel, and may reach these destinations.
+routes = %s
+reach = %s
+`
+
+// render returns the text of a valid configuration.
+func (o *InitOptions) render() ([]byte, error) {
+	if err := cmp.Or(config.CheckPeerName(o.Name), config.CheckPublicEndpoint(o.Endpoint),
+		config.CheckEnrolPrefixes("--pool", o.Pool), config.CheckEnrolPrefixes("--subnet", o.Subnets)); err != nil {
+		return nil, err
+	}
+	var addresses []netip.Prefix
+	var own []netip.Addr
+	for _, pool := range o.Pool {
+		if pool.Addr().BitLen()-pool.Bits() < 2 {
+			return nil, fmt.Errorf("--pool %v has no room for a hub and a site", pool)
+		}
+		a := pool.Addr().Next()
+		own, addresses = append(own, a), append(addresses, netip.PrefixFrom(a, pool.Bits()))
+	}
+	routes, reach := o.access(own)
+	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), tomlList(addresses),
+		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(routes), tomlList(reach))
+	_, err := config.Parse(text)
+	return text, cmp.Or(err, checkNoLoop(routes, o.Endpoint))
+}
+
+// access returns the routes and the reach that give sites the subnets and brokers, and no more.
+func (o *InitOptions) access(own []netip.Addr) (routes []netip.Prefix, reach []string) {
+	routes = slices.Concat(hostPrefixes(own), o.Subnets)
+	for _, subnet := range o.Subnets {
+		reach = append(reach, subnet.String())
+	}
+	for _, broker := range o.Brokers {
+		hosts := own
+		if broker.Addr().IsValid() {
+			hosts = []netip.Addr{broker.Addr()}
+		}
+		for _, a := range hosts {
+			reach = append(reach, netip.AddrPortFrom(a, broker.Port()).String())
+			if !contains(routes, a) {
+				routes = append(routes, hostPrefix(a))
+			}
+		}
+	}
+	return routes, reach
+}
+
+// tomlList formats validated values as an array of strings.
+func tomlList[T string | netip.Prefix](values []T) string {
+	quoted := make([]string, len(values))
+	for i, v := range values {
+		quoted[i] = strconv.Quote(fmt.Sprint(v))
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}

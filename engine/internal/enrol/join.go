@@ -1,0 +1,173 @@
+package enrol
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"sheaf/engine/internal/config"
+	"sheaf/netstack/boundedfile"
+	"sheaf/tunnel"
+)
+
+// JoinOptions describes a site's enrolment.
+type JoinOptions struct {
+	Token  Token
+	Config string // Config is the path of the file to create.
+	// Suffix replaces the number in the site's name if the token has several uses.
+	Suffix string
+	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
+	Attached []netip.Prefix
+	Network  tunnel.Network // The default is the host's network.
+	// Retrying, if set, is called with the error of each attempt that will be repeated.
+	Retrying func(error)
+}
+
+// ErrUnreachable reports that an enrolment ran out of time. Repeating it is safe.
+var ErrUnreachable = errors.New("cannot enrol at the hub")
+
+// The pause between attempts doubles within these limits, and is then randomised.
+const minPause, maxPause = time.Second, time.Minute
+
+// Join enrols a site and creates its key and configuration. It retries until ctx ends. If an
+// earlier Join with the same token wrote the configuration, it keeps the file with any edits.
+func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error) {
+	// Local problems come first, so that they do not use up the token.
+	repeated, err := o.isRepeated()
+	if err != nil {
+		return nil, false, err
+	}
+	dir, err := openConfigDir(o.Config)
+	if err != nil {
+		return nil, false, err
+	}
+	defer dir.Close()
+	key, err := dir.ensureKey()
+	if err != nil {
+		return nil, false, err
+	}
+	if g, err = o.ask(ctx, key); err != nil || repeated {
+		return g, false, err
+	}
+	text, err := g.render(o.Token, key)
+	if err = cmp.Or(err, g.checkHost(o.Attached)); err == nil {
+		err = dir.writeConfig(o.Config, text)
+	}
+	if err != nil {
+		return nil, false, fmt.Errorf("the hub enrolled this site as %s, but %w; fix that and repeat the command", g.Name, err)
+	}
+	return g, true, nil
+}
+
+// origin returns the comment by which a repeated join recognises its configuration.
+func origin(t Token, key tunnel.Key) []byte {
+	return fmt.Appendf(nil, `# Written by "sheaf join" for invitation %s and key %.15s.`, t.ID(), key.Fingerprint())
+}
+
+// isRepeated reports whether the configuration exists. That is an error unless it was written
+// for this token and for the key beside it.
+func (o *JoinOptions) isRepeated() (bool, error) {
+	have, err := boundedfile.Read(o.Config, config.MaxFileSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	key, err := tunnel.LoadKey(filepath.Join(filepath.Dir(o.Config), keyName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if !bytes.Contains(have, origin(o.Token, key)) {
+		return false, fmt.Errorf("%s exists and is never overwritten: move it away, or choose another file with -c; the token was not used", o.Config)
+	}
+	return true, nil
+}
+
+// ask repeats the request until the hub gives a final answer.
+func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
+	var last error
+	for pause := minPause; ctx.Err() == nil; pause = min(2*pause, maxPause) {
+		g, retry, err := o.attempt(ctx, key)
+		if !retry {
+			return g, err
+		}
+		if ctx.Err() != nil {
+			last = cmp.Or(last, err)
+			break
+		}
+		if last = err; o.Retrying != nil {
+			o.Retrying(err)
+		}
+		select {
+		case <-time.After(pause/2 + rand.N(pause)):
+		case <-ctx.Done():
+		}
+	}
+	return nil, fmt.Errorf("%w %s: %w", ErrUnreachable, o.Token.Endpoint, cmp.Or(last, ctx.Err()))
+}
+
+func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, retry bool, err error) {
+	t := o.Token
+	message, _ := json.Marshal(request{t.secret[:], o.Suffix}) // This type cannot fail.
+	answer, err := tunnel.Enrolment{Key: key, Endpoint: t.Endpoint, Listener: t.Hub, Network: o.Network}.Exchange(ctx, message)
+	switch {
+	case errors.Is(err, tunnel.ErrWrongKey):
+		return nil, false, fmt.Errorf("%s is not the hub that issued the token, or its key has changed: %w", t.Endpoint, err)
+	case errors.Is(err, tunnel.ErrNoEnrolment):
+		return nil, false, fmt.Errorf("%s: %w: restart it with an [enrol] table, or upgrade it", t.Endpoint, tunnel.ErrNoEnrolment)
+	case err != nil:
+		return nil, true, err
+	}
+	if g, err = parseReply(answer.Message); err != nil {
+		refusal, refused := errors.AsType[*Refusal](err)
+		return nil, refused && refusal.Temporary, err
+	}
+	return g, false, checkNoLoop(g.Routes, answer.From.String())
+}
+
+// checkHost returns an error if the grant would take an address or a network from the host.
+func (g *Grant) checkHost(attached []netip.Prefix) error {
+	for _, p := range slices.Concat(g.Routes, hostPrefixes(g.Addresses)) {
+		for _, own := range attached {
+			if p.Contains(own.Addr()) {
+				return fmt.Errorf("its prefix %v conflicts with this host's address %v", p, own)
+			}
+		}
+	}
+	return nil
+}
+
+// render returns the site's configuration for a valid grant. The pinned key and the endpoint
+// come from the token.
+func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
+	b := fmt.Appendf(origin(t, key), "\n# The hub calls this site %s.\nkey = %q\n", g.Name, keyName)
+	if len(g.Transports) > 0 {
+		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
+	}
+	b = fmt.Appendf(b, "\n[tun]\naddress = %s\n", tomlList(hostPrefixes(g.Addresses)))
+	first := config.EnrolHub{Name: g.Hub, Fingerprint: config.Fingerprints{t.Hub.String()}, Endpoint: t.Endpoint}
+	for _, hub := range append([]config.EnrolHub{first}, g.OtherHubs...) {
+		b = fmt.Appendf(b, "\n[[peer]]\nname = %q\nfingerprint = %s\nendpoint = %q\nallowed = %s\n",
+			hub.Name, tomlList(hub.Fingerprint), hub.Endpoint, tomlList(g.Routes))
+		if len(g.OtherHubs) > 0 {
+			b = append(b, "group = \"hubs\"\n"...)
+		}
+	}
+	cfg, err := config.Parse(b)
+	if err == nil {
+		_, err = config.NewPeerIndex(cfg, key.Fingerprint())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("its settings are invalid: %w", err)
+	}
+	return b, nil
+}

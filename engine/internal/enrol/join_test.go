@@ -1,0 +1,178 @@
+package enrol
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"sheaf/engine/internal/config"
+	"sheaf/tunnel"
+)
+
+func readText(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	must(t, err)
+	return string(b)
+}
+
+// listen serves enrolments on loopback, and returns the options of an invited site.
+func (h *testHub) listen(handle tunnel.EnrolHandler) JoinOptions {
+	key, err := tunnel.LoadKey(h.cfg.Key)
+	must(h.t, err)
+	listener, err := tunnel.New(tunnel.Config{Key: key, Listen: "127.0.0.1:0", Enrol: handle, Logger: slog.New(slog.DiscardHandler)})
+	must(h.t, err)
+	h.t.Cleanup(func() { listener.Close() })
+	h.cfg.Enrol.Endpoint = listener.Addr().String()
+	return JoinOptions{Token: h.invite(terms("plant", 1, "10.1.0.0/16", "")), Config: filepath.Join(h.t.TempDir(), "etc", "sheaf.toml")}
+}
+
+func TestJoinCanBeRepeated(t *testing.T) {
+	h := newHub(t)
+	first, interrupt := context.WithCancel(t.Context())
+	interrupted, resume := context.WithCancel(t.Context())
+	o := h.listen(func(from netip.Addr, key tunnel.Fingerprint, message []byte) []byte {
+		reply := h.server.Handle(from, key, message)
+		interrupt()
+		<-interrupted.Done()
+		return reply
+	})
+	_, _, err := Join(first, o)
+	if resume(); !errors.Is(err, ErrUnreachable) {
+		t.Fatalf("without a reply: %v", err)
+	}
+	o.Attached = prefixes("10.2.0.7/24")
+	_, _, err = Join(t.Context(), o)
+	wantError(t, err, "conflicts with this host's address 10.2.0.7/24")
+	o.Attached = prefixes("10.99.7.7/8") // A cellular address inside the pool does no harm.
+	if _, created, err := Join(t.Context(), o); !created {
+		t.Fatal(err)
+	}
+	edited := "profile = \"metered\"\n" + readText(t, o.Config)
+	must(t, os.WriteFile(o.Config, []byte(edited), 0o644))
+	if _, created, err := Join(t.Context(), o); created || err != nil || readText(t, o.Config) != edited {
+		t.Errorf("a repeated join: %v, %v", created, err)
+	}
+	cfg, err := config.Load(o.Config)
+	must(t, err)
+	must(t, cfg.Inspect())
+	if got := fmt.Sprint(cfg.TUN.Address, cfg.Peers[0].Allowed); got != "[10.99.0.2/32] [10.99.0.1/32 10.2.0.0/24]" {
+		t.Errorf("got %s", got)
+	}
+
+	other := o
+	other.Token.secret[0]++
+	_, _, err = Join(t.Context(), other)
+	wantError(t, err, "never overwritten")
+	must(t, os.Remove(cfg.Key))
+	_, _, err = Join(t.Context(), o)
+	wantError(t, err, "never overwritten")
+}
+
+func TestJoinRetriesOnlyWhatMayPass(t *testing.T) {
+	h := newHub(t)
+	starting := NewServer(h, slog.New(slog.DiscardHandler))
+	o := h.listen(starting.Handle)
+	o.Retrying = func(err error) {
+		wantError(t, err, "busy")
+		starting.Configure(h.cfg)
+	}
+	o.Suffix = "a"
+	_, _, err := Join(t.Context(), o)
+	wantError(t, err, "fixes the name plant")
+	o.Token.Hub[0]++
+	_, _, err = Join(t.Context(), o)
+	wantError(t, err, "not the hub that issued the token")
+	_, _, err = Join(t.Context(), newHub(t).listen(nil))
+	wantError(t, err, "[enrol] table")
+}
+
+func TestSiteGetsTheCurrentHubs(t *testing.T) {
+	h := newHub(t)
+	o := h.listen(h.server.Handle)
+	h.cfg.Enrol.Hubs = []config.EnrolHub{{Name: "second", Fingerprint: config.Fingerprints{tunnel.Fingerprint{2}.String()}, Endpoint: "gw2.example.net:4747"}}
+	h.server.Configure(h.cfg)
+	_, _, err := Join(t.Context(), o)
+	must(t, err)
+	cfg, err := config.Load(o.Config)
+	must(t, err)
+	if p := cfg.Peers; len(p) != 2 || p[1].Endpoint != "gw2.example.net:4747" || !slices.Equal(p[0].Allowed, p[1].Allowed) {
+		t.Errorf("the site has the peers %v", p)
+	}
+}
+
+// grantWith returns a valid reply in which the given fields are added or replaced.
+func grantWith(fields string) []byte {
+	return []byte(`{"grant":{"name":"a","hub":"b","addresses":["10.99.0.2"],"routes":["10.2.0.0/24"],` + fields + `}}`)
+}
+
+var badGrants = map[string]string{
+	`"name":"a\nlisten = \":1\""`: "name", `"hub":"\u001b[2J"`: "name", `"addresses":[]`: "no address",
+	`"addresses":["127.0.0.1"]`: "unicast", `"addresses":[""]`: "unicast", `"addresses":["fd00::1%\n"]`: "zone",
+	`"routes":["0.0.0.0/0"]`: "unicast", `"routes":["128.0.0.0/7"]`: "unicast", `"routes":["fe80::/64"]`: "unicast",
+	`"subnets":[""]`: "unicast", `"mapped":["10.1.0.0/24"]`: "do not match", `"transports":["plain"]`: "quic or tls",
+	`"brokers":["127.0.0.1:22"]`: "outside the routes", `"other_hubs":[{"name":"c"}]`: "fingerprint",
+	`"routes":[` + strings.Repeat(`"10.0.0.0/8",`, config.MaxEnrolPrefixes) + `"10.0.0.0/8"]`: "at most",
+	`"other_hubs":[` + strings.Repeat(`{},`, config.MaxEnrolHubs) + `{}]`:                     "too many",
+}
+
+func TestReplyIsUntrusted(t *testing.T) {
+	_, err := parseReply(grantWith(`"routes":["10.0.0.0/8"],"a later field":1`))
+	must(t, err)
+	for fields, want := range badGrants {
+		_, err := parseReply(grantWith(fields))
+		wantError(t, err, want)
+	}
+	_, err = parseReply([]byte(`{"refusal":{"reason":"a\nb` + strings.Repeat("c", 2*maxReason) + `"}}`))
+	if wantError(t, err, `"a\nb`); len(err.Error()) > maxReason+30 {
+		t.Errorf("the error has %d bytes", len(err.Error()))
+	}
+}
+
+func TestLargestGrantFits(t *testing.T) {
+	name := strings.Repeat("n", 200)
+	g := Grant{Assignment: Assignment{Name: name}, Hub: name, Transports: []string{"quic", "tls"}}
+	a := netip.MustParseAddr("fdff:ffff:ffff:ffff:ffff:ffff:ffff:f000")
+	g.Addresses = []netip.Addr{a, a.Prev()}
+	for range config.MaxEnrolPrefixes {
+		a = a.Next()
+		g.Routes, g.Brokers = append(g.Routes, hostPrefix(a)), append(g.Brokers, netip.AddrPortFrom(a, 65535))
+	}
+	g.Subnets, g.Mapped = g.Routes, g.Routes
+	g.OtherHubs = slices.Repeat([]config.EnrolHub{{
+		Name: name, Endpoint: strings.Repeat("h", 253) + ":1", Fingerprint: config.Fingerprints{tunnel.Fingerprint{1}.String(), tunnel.Fingerprint{2}.String()},
+	}}, config.MaxEnrolHubs)
+	b, _ := json.Marshal(reply{Grant: &g})
+	if _, err := parseReply(b); err != nil || len(b) > tunnel.MaxEnrolMessage {
+		t.Errorf("%d bytes: %v", len(b), err)
+	}
+}
+
+// FuzzReply checks that no reply adds a line to the site's configuration.
+func FuzzReply(f *testing.F) {
+	f.Add(grantWith(`"transports":["tls"]`))
+	for fields := range badGrants {
+		f.Add(grantWith(fields))
+	}
+	allowed := []string{"#", "key", "carrier", "[tun]", "address", "[[peer]]", "name", "fingerprint", "endpoint", "allowed", "group"}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		g, err := parseReply(b)
+		if err != nil {
+			return
+		}
+		text, _ := g.render(sampleToken, tunnel.Key{})
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 0 && !slices.Contains(allowed, words[0]) {
+				t.Errorf("the configuration has the line %q", line)
+			}
+		}
+	})
+}

@@ -1,0 +1,114 @@
+package enrol
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/internal/config"
+)
+
+// Requests and replies are JSON. Unknown fields are ignored, and an incompatible change needs a
+// new application protocol in package tunnel.
+
+type request struct {
+	Secret []byte `json:"secret"`
+	Suffix string `json:"suffix,omitempty"`
+}
+
+// A reply has one of its fields set.
+type reply struct {
+	Grant   *Grant   `json:"grant,omitempty"`
+	Refusal *Refusal `json:"refusal,omitempty"`
+}
+
+// A Refusal is the hub's reason for not enrolling a site.
+type Refusal struct {
+	Reason string `json:"reason"`
+	// Temporary is set if the same request may succeed without an operator's help.
+	Temporary bool `json:"temporary,omitempty"`
+}
+
+func (r *Refusal) Error() string { return r.Reason }
+
+func refusef(format string, args ...any) *Refusal {
+	return &Refusal{Reason: fmt.Sprintf(format, args...)}
+}
+
+// An Assignment is what differs between the sites of one invitation.
+type Assignment struct {
+	Name      string       `json:"name"`
+	Addresses []netip.Addr `json:"addresses"`
+	// Mapped holds the prefix under which the hub sees each subnet, if the subnets are mapped.
+	Mapped []netip.Prefix `json:"mapped,omitempty"`
+}
+
+// A Grant is all that a hub can tell a site. It has no way to name a file or a command.
+type Grant struct {
+	Assignment
+	Subnets []netip.Prefix `json:"subnets,omitempty"` // Subnets lists the site's LANs.
+	Routes  []netip.Prefix `json:"routes"`            // Routes lists what the site sends to the hubs.
+	// Brokers lists the services that the site should be able to reach.
+	Brokers    []netip.AddrPort  `json:"brokers,omitempty"`
+	Transports []string          `json:"transports,omitempty"`
+	Hub        string            `json:"hub"` // Hub is the name of the hub that the token pins.
+	OtherHubs  []config.EnrolHub `json:"other_hubs,omitempty"`
+}
+
+// maxReason is how many characters of a hub's refusal are shown.
+const maxReason = 500
+
+// parseReply returns a valid grant, or an error that wraps a *Refusal if the hub has refused.
+func parseReply(b []byte) (*Grant, error) {
+	var r reply
+	err := json.Unmarshal(b, &r)
+	switch {
+	case err != nil:
+	case r.Refusal != nil:
+		r.Refusal.Reason = fmt.Sprintf("%.*q", maxReason, r.Refusal.Reason)
+		return nil, fmt.Errorf("the hub refused: %w", r.Refusal)
+	case r.Grant == nil:
+		err = errors.New("it is empty")
+	default:
+		err = r.Grant.check()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the hub's reply is invalid: %w", err)
+	}
+	return r.Grant, nil
+}
+
+// check validates a grant from an untrusted hub.
+func (g *Grant) check() error {
+	switch {
+	case len(g.Addresses) == 0 || len(g.Routes) == 0:
+		return errors.New("it has no address or no route")
+	case slices.ContainsFunc(g.Addresses, func(a netip.Addr) bool { return a.Zone() != "" }):
+		return errors.New("an address has a zone")
+	case len(g.Mapped) > 0 && len(g.Mapped) != len(g.Subnets):
+		return errors.New("its mapped prefixes do not match its subnets")
+	case len(g.Brokers) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
+		return errors.New("it has too many brokers or hubs")
+	}
+	for _, t := range g.Transports {
+		if t != "quic" && t != "tls" {
+			return fmt.Errorf("transport %.20q: expected quic or tls", t)
+		}
+	}
+	for _, b := range g.Brokers {
+		if !contains(g.Routes, b.Addr()) {
+			return fmt.Errorf("broker %q is outside the routes", b)
+		}
+	}
+	for _, hub := range g.OtherHubs {
+		if err := cmp.Or(hub.Check(), checkNoLoop(g.Routes, hub.Endpoint)); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(config.CheckPeerName(g.Name), config.CheckPeerName(g.Hub),
+		config.CheckEnrolPrefixes("address", hostPrefixes(g.Addresses)), config.CheckEnrolPrefixes("route", g.Routes),
+		config.CheckEnrolPrefixes("subnet", g.Subnets), config.CheckEnrolPrefixes("map", g.Mapped))
+}

@@ -1,0 +1,194 @@
+package enrol
+
+import (
+	"encoding/json"
+	"errors"
+	"hash/maphash"
+	"io/fs"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine/internal/config"
+	"sheaf/tunnel"
+)
+
+// A Roster is the set of a running gateway's peers.
+type Roster interface {
+	// NameOf returns the name of the peer that has a key, or "".
+	NameOf(tunnel.Fingerprint) string
+	HasName(string) bool
+	// Overlaps reports whether any address of a prefix belongs to a peer.
+	Overlaps(netip.Prefix) bool
+	// AddPeer saves a peer durably and applies it, or changes nothing.
+	AddPeer(config.Peer) error
+}
+
+// A Server redeems tokens at the hub.
+type Server struct {
+	roster  Roster
+	log     *slog.Logger
+	waiting atomic.Int32
+
+	// mu serialises enrolments, so that no use or address is given out twice.
+	mu       sync.Mutex
+	cfg      *config.Config // It is nil until the gateway is ready.
+	throttle throttle
+}
+
+// maxWaiting bounds the requests that wait for a slow disk. Further ones are asked to retry.
+const maxWaiting = 32
+
+var (
+	errBusy      = &Refusal{Reason: "the hub is busy", Temporary: true}
+	errThrottled = &Refusal{Reason: "too many failed attempts came from this address", Temporary: true}
+	errUnknown   = refusef("the token is unknown: it was revoked, or expired long ago")
+	errUsed      = refusef("the token has been used; ask for a new one")
+	errRemoved   = refusef("this site joined with the token and was removed afterwards; ask for a new one")
+	errDisabled  = refusef("enrolment has been turned off")
+	errInternal  = refusef("the hub could not save the site; see its log, then repeat the command")
+)
+
+// NewServer returns a server that asks sites to retry until [Server.Configure] is called.
+func NewServer(roster Roster, log *slog.Logger) *Server {
+	return &Server{roster: roster, log: log, throttle: throttle{seed: maphash.MakeSeed()}}
+}
+
+// Configure applies the [enrol] table. It also confirms enrolments that a crash interrupted
+// after their peer was saved, so that removing such a peer is final too.
+func (s *Server) Configure(cfg *config.Config) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cfg = cfg; cfg.Enrol == nil {
+		return
+	}
+	all, err := s.store().List()
+	for _, e := range all {
+		for _, key := range e.pending {
+			if s.roster.NameOf(key) != "" {
+				err = errors.Join(err, s.store().confirm(e.ID, key))
+			}
+		}
+	}
+	if err != nil {
+		s.log.Warn("some invitations cannot be used", "err", err)
+	}
+}
+
+func (s *Server) store() Store { return Store(s.cfg.Enrol.Directory) }
+
+// Handle is a [tunnel.EnrolHandler].
+func (s *Server) Handle(from netip.Addr, key tunnel.Fingerprint, message []byte) []byte {
+	grant, err := s.serve(from, key, message)
+	refusal, refused := errors.AsType[*Refusal](err)
+	switch {
+	case refused:
+		s.log.Warn("enrolment refused", "from", from, "reason", refusal.Reason)
+	case err != nil:
+		s.log.Error("enrolment failed", "from", from, "err", err)
+		refusal = errInternal
+	default:
+		s.log.Info("site enrolled", "peer", grant.Name, "from", from, "fingerprint", key.String())
+	}
+	b, _ := json.Marshal(reply{grant, refusal}) // These types cannot fail.
+	return b
+}
+
+func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) (*Grant, error) {
+	defer s.waiting.Add(-1)
+	if s.waiting.Add(1) > maxWaiting {
+		return nil, errBusy
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.cfg == nil:
+		return nil, errBusy
+	case s.cfg.Enrol == nil:
+		return nil, errDisabled
+	case !s.throttle.allows(time.Now(), from):
+		return nil, errThrottled
+	}
+	grant, err := s.redeem(key, message)
+	if _, refused := errors.AsType[*Refusal](err); refused {
+		s.throttle.fail(time.Now(), from)
+	}
+	return grant, err
+}
+
+// redeem answers a first or a repeated request. The caller holds mu.
+func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) {
+	var req request
+	if json.Unmarshal(message, &req) != nil || len(req.Secret) != len(secret{}) {
+		return nil, refusef("the request is malformed")
+	}
+	store, id := s.store(), secret(req.Secret).id()
+	inv, err := store.find(secret(req.Secret))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errUnknown
+	} else if err != nil {
+		return nil, err
+	}
+	a, state, err := store.claimOf(id, key)
+	switch peer := s.roster.NameOf(key); {
+	case err != nil:
+	case state == unclaimed && peer != "":
+		err = refusef("this key already belongs to the peer %s; remove that peer, or move the key away", peer)
+	case state == unclaimed:
+		a, err = s.admit(id, inv, key, req.Suffix)
+	case state == pending && peer != "":
+		err = store.confirm(id, key)
+	case state == pending: // The peer was never saved, and another site may have its addresses by now.
+		if err = store.release(id, key); err == nil {
+			a, err = s.admit(id, inv, key, req.Suffix)
+		}
+	case peer == "":
+		err = errRemoved
+	}
+	if err != nil {
+		return nil, err
+	}
+	return newGrant(s.cfg, &inv, a), nil
+}
+
+// admit adds a new site. The use is recorded before the peer, so that no crash can lead to more
+// peers than uses. The caller holds mu.
+func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, suffix string) (a Assignment, err error) {
+	store := s.store()
+	e, err := store.entry(id, inv)
+	if err != nil {
+		return a, err
+	}
+	switch now := time.Now(); e.State(now) {
+	case stateUsed:
+		return a, errUsed
+	case stateExpired:
+		return a, refusef("the token expired at %s, and the hub's clock shows %s; ask for a new one", inv.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	}
+	if a, err = (allocator{s.cfg, s.roster}).assign(&e, suffix); err != nil {
+		return a, err
+	}
+	if err := store.claim(id, key, a); err != nil {
+		return a, err
+	}
+	if err := s.roster.AddPeer(inv.peer(key, a)); err != nil {
+		return a, errors.Join(err, store.release(id, key))
+	}
+	return a, store.confirm(id, key)
+}
+
+// newGrant combines the fixed terms with the hubs that are configured now, which may be long
+// after a factory image was made. Its arguments have been validated.
+func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
+	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
+	reach, _ := config.ParseReach(inv.Reach)
+	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
+	transports, _ := config.Transports(cfg)
+	for _, t := range transports {
+		g.Transports = append(g.Transports, t.String())
+	}
+	return g
+}

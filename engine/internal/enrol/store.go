@@ -1,0 +1,276 @@
+package enrol
+
+import (
+	"cmp"
+	"crypto/subtle"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"sheaf/netstack/boundedfile"
+	"sheaf/tunnel"
+)
+
+// A Store is the path of a directory of invitations:
+//
+//	ID/invitation           the terms, and the hash of the secret
+//	ID/FINGERPRINT.pending  a site's assignment, written before its peer file
+//	ID/FINGERPRINT.joined   the same file, renamed once the peer file exists
+//
+// Commands write only invitations, the gateway writes only assignments, and no file is ever
+// modified. They therefore need no lock between them.
+type Store string
+
+const (
+	storeVersion   = 1
+	maxRecordSize  = 64 << 10
+	invitationFile = "invitation"
+)
+
+// A claimState says how far a site's enrolment has come. It is the suffix of the site's file.
+type claimState string
+
+const (
+	unclaimed claimState = ""
+	pending   claimState = ".pending"
+	joined    claimState = ".joined"
+)
+
+// A record is the content of a file in the store.
+type record[T any] struct {
+	Version int `json:"version"`
+	Data    T   `json:"data"`
+}
+
+type storedInvitation struct {
+	Hash string `json:"sha256"`
+	Invitation
+}
+
+func (s Store) path(id, name string) string { return filepath.Join(string(s), id, name) }
+
+func readRecord[T any](path string) (data T, err error) {
+	b, err := boundedfile.Read(path, maxRecordSize)
+	if err != nil {
+		return data, err
+	}
+	var r record[json.RawMessage]
+	if err = json.Unmarshal(b, &r); err == nil && r.Version != storeVersion {
+		err = fmt.Errorf("it has version %d, and this program reads version %d", r.Version, storeVersion)
+	}
+	if err = cmp.Or(err, json.Unmarshal(r.Data, &data)); err != nil {
+		return data, fmt.Errorf("reading %s: %w", path, err)
+	}
+	return data, nil
+}
+
+func writeRecord[T any](dir *os.Root, name string, data T) error {
+	b, err := json.Marshal(record[T]{storeVersion, data})
+	if err != nil {
+		return err
+	}
+	return createFile(dir, name, append(b, '\n'), func(f *os.File) error { return inheritOwner(dir, f.Chown) })
+}
+
+// change applies a durable change to the directory of an existing invitation.
+func (s Store) change(id string, apply func(*os.Root) error) error {
+	dir, err := os.OpenRoot(s.path(id, ""))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := apply(dir); err != nil {
+		return fmt.Errorf("writing to %s: %w", dir.Name(), err)
+	}
+	syncDir(dir)
+	return nil
+}
+
+func (s Store) add(secret secret, inv Invitation) error {
+	dir, err := ensureDir(s.path(secret.id(), ""), 0o700)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return writeRecord(dir, invitationFile, storedInvitation{secret.hash(), inv})
+}
+
+func (s Store) read(id string) (storedInvitation, error) {
+	path := s.path(id, invitationFile)
+	stored, err := readRecord[storedInvitation](path)
+	if err != nil {
+		return stored, err
+	}
+	if err := stored.check(); err != nil {
+		return stored, fmt.Errorf("reading %s: %w", path, err)
+	}
+	return stored, nil
+}
+
+// find returns the invitation of a secret, or an error that matches [fs.ErrNotExist].
+func (s Store) find(secret secret) (Invitation, error) {
+	stored, err := s.read(secret.id())
+	if err == nil && subtle.ConstantTimeCompare([]byte(stored.Hash), []byte(secret.hash())) != 1 {
+		return Invitation{}, fs.ErrNotExist
+	}
+	return stored.Invitation, err
+}
+
+// An Entry is an invitation in a store.
+type Entry struct {
+	ID string `json:"id"`
+	Invitation
+	Used int `json:"used"`
+
+	pending []tunnel.Fingerprint
+}
+
+// A State says whether an invitation admits new sites.
+type State string
+
+const (
+	stateOpen    State = "open"
+	stateUsed    State = "used"
+	stateExpired State = "expired"
+)
+
+// State returns "open", "used" or "expired".
+func (e *Entry) State(now time.Time) State {
+	switch {
+	case e.Used >= e.Uses:
+		return stateUsed
+	case !now.Before(e.Expires):
+		return stateExpired
+	}
+	return stateOpen
+}
+
+// entry counts the uses of an invitation. An unfinished enrolment counts as a use.
+func (s Store) entry(id string, inv Invitation) (Entry, error) {
+	e := Entry{ID: id, Invitation: inv}
+	files, err := os.ReadDir(s.path(id, ""))
+	for _, f := range files {
+		switch claimState(filepath.Ext(f.Name())) {
+		case pending:
+			if key, err := tunnel.ParseFingerprint(strings.TrimSuffix(f.Name(), string(pending))); err == nil {
+				e.pending = append(e.pending, key)
+			}
+			e.Used++
+		case joined:
+			e.Used++
+		}
+	}
+	return e, err
+}
+
+func isID(s string) bool {
+	_, err := hex.DecodeString(s)
+	return err == nil && len(s) == idLength
+}
+
+// List returns the readable invitations, sorted by name, and an error for the others.
+func (s Store) List() (all []Entry, err error) {
+	dirs, err := os.ReadDir(string(s))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	errs := []error{err}
+	for _, d := range dirs {
+		if !isID(d.Name()) {
+			continue
+		}
+		var e Entry
+		stored, err := s.read(d.Name())
+		if err == nil {
+			e, err = s.entry(d.Name(), stored.Invitation)
+		}
+		if err == nil {
+			all = append(all, e)
+		} else if !errors.Is(err, fs.ErrNotExist) { // Otherwise it is being created or revoked.
+			errs = append(errs, err)
+		}
+	}
+	slices.SortFunc(all, func(a, b Entry) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Expires.Compare(b.Expires)) })
+	return all, errors.Join(errs...)
+}
+
+// sweep deletes the invitations whose retention has ended, and returns those that still admit
+// new sites. It leaves unreadable ones alone.
+func (s Store) sweep(now time.Time) (open []Entry) {
+	all, _ := s.List()
+	for _, e := range all {
+		if now.Sub(e.Expires) > retention {
+			_ = s.remove(e.ID) // The next sweep tries again.
+		} else if e.State(now) == stateOpen {
+			open = append(open, e)
+		}
+	}
+	return open
+}
+
+// Revoke deletes the invitation with an ID, or all those with a name, and returns their IDs.
+// Sites that have joined remain peers.
+func (s Store) Revoke(nameOrID string) (ids []string, err error) {
+	if isID(nameOrID) {
+		if err := s.remove(nameOrID); err == nil {
+			return []string{nameOrID}, nil
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	all, listErr := s.List()
+	for _, e := range all {
+		if e.Name == nameOrID {
+			if err := s.remove(e.ID); err != nil {
+				return ids, err
+			}
+			ids = append(ids, e.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, cmp.Or(listErr, fmt.Errorf(`no invitation has the name or ID %q; see "sheaf invite --list"`, nameOrID))
+	}
+	return ids, nil
+}
+
+// remove deletes the terms before the assignments, so that a crash cannot restore any uses.
+func (s Store) remove(id string) error {
+	if err := s.change(id, func(dir *os.Root) error { return dir.Remove(invitationFile) }); err != nil {
+		return err
+	}
+	return os.RemoveAll(s.path(id, ""))
+}
+
+func claimFile(key tunnel.Fingerprint, state claimState) string { return key.String() + string(state) }
+
+// claimOf returns what an invitation has assigned to a key.
+func (s Store) claimOf(id string, key tunnel.Fingerprint) (Assignment, claimState, error) {
+	for _, state := range []claimState{joined, pending} {
+		if a, err := readRecord[Assignment](s.path(id, claimFile(key, state))); !errors.Is(err, fs.ErrNotExist) {
+			return a, state, err
+		}
+	}
+	return Assignment{}, unclaimed, nil
+}
+
+// claim takes one use of an invitation for a key.
+func (s Store) claim(id string, key tunnel.Fingerprint, a Assignment) error {
+	return s.change(id, func(dir *os.Root) error { return writeRecord(dir, claimFile(key, pending), a) })
+}
+
+// release gives the use of a pending claim back.
+func (s Store) release(id string, key tunnel.Fingerprint) error {
+	return s.change(id, func(dir *os.Root) error { return dir.Remove(claimFile(key, pending)) })
+}
+
+// confirm records that the peer of a pending claim exists. It will never be added again.
+func (s Store) confirm(id string, key tunnel.Fingerprint) error {
+	return s.change(id, func(dir *os.Root) error { return dir.Rename(claimFile(key, pending), claimFile(key, joined)) })
+}

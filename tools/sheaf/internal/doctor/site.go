@@ -1,0 +1,85 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+	"time"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+)
+
+// Site describes a site that has just joined a hub.
+type Site struct {
+	Config  string
+	Timeout time.Duration
+	Started bool // Started means that the gateway has been told to start.
+	// Brokers lists the TCP services that should answer through the tunnel.
+	Brokers []netip.AddrPort
+}
+
+// CheckSite checks only the path from a site to its hubs and, if its gateway is running, onward
+// to the brokers. If a check fails, the error is a [cli.ExitCode].
+func CheckSite(ctx context.Context, s Site, out io.Writer) error {
+	// The hub has just answered, so a failed attempt most likely means a lost packet.
+	d := &doctor{host: localHost(), path: s.Config, timeout: s.Timeout, redials: 4, out: out}
+	if d.checkConfig(); d.cfg != nil {
+		d.checkKey()
+		d.awaitHub(ctx, s.Started)
+	}
+	if d.failures == 0 {
+		d.checkPeers(ctx)
+	}
+	if d.failures == 0 && d.isRunning() {
+		d.checkBrokers(ctx, s.Brokers)
+	}
+	if d.reportOmitted(); d.failures > 0 {
+		return cli.ExitCode(cli.ExitFailing)
+	}
+	return d.err
+}
+
+// awaitHub gives a gateway that is running or starting the time to connect.
+func (d *doctor) awaitHub(ctx context.Context, started bool) {
+	client := engine.NewClient(d.control())
+	for deadline := time.Now().Add(d.timeout); ; time.Sleep(10 * pollInterval) {
+		s, err := client.Status(ctx)
+		late := time.Now().After(deadline) || ctx.Err() != nil
+		switch ours := err == nil && d.key != nil && s.Fingerprint == d.key.Fingerprint().String(); {
+		case ours && (late || slices.ContainsFunc(s.Peers, func(p engine.PeerStatus) bool { return p.Up })):
+			d.running = &s
+			return
+		case !ours && !started:
+			d.mayBeRunning = d.control() == "off"
+			return
+		case late:
+			d.fail("control", `read the service's log, or run "sheaf doctor"`, "the gateway has not started")
+			return
+		}
+	}
+}
+
+// checkBrokers connects to each broker. A broker that is down is no fault of the site's set-up.
+func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
+	// A few retransmissions fit into this time, which is short where the link is fast.
+	dialer := net.Dialer{Timeout: 10 * time.Second}
+	for i := range d.running.Peers {
+		dialer.Timeout = max(dialer.Timeout, 10*d.running.Peers[i].RTT)
+	}
+	for _, broker := range brokers {
+		switch conn, err := dialer.DialContext(ctx, "tcp", broker.String()); {
+		case err == nil:
+			conn.Close()
+			d.ok("broker", "%v accepts connections through the tunnel", broker)
+		case errors.Is(err, syscall.ECONNREFUSED):
+			d.warn("broker", `start the broker and let it listen on that address; without a "listener" line, mosquitto listens only on loopback`, "%v refuses connections", broker)
+		default:
+			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub`, "%v", err)
+		}
+	}
+}

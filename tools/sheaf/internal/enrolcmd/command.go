@@ -1,0 +1,94 @@
+// Package enrolcmd implements sheaf init, sheaf invite and sheaf join.
+package enrolcmd
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+// New returns the three subcommands.
+func New() []*cobra.Command { return newCommands(hostsetup.Local) }
+
+func newCommands(host func() *hostsetup.Host) []*cobra.Command {
+	return []*cobra.Command{newInit(host), newInvite(host), newJoin(host)}
+}
+
+// A target is the host and the configuration file that a command works on.
+type target struct {
+	host   *hostsetup.Host
+	config string
+}
+
+// bind adds the --config flag to a command, and makes it fill in the target before it runs.
+func (t *target) bind(cmd *cobra.Command, host func() *hostsetup.Host, run func(*cobra.Command, []string) error) {
+	cmd.Flags().SortFlags = false
+	cmd.Flags().StringVarP(&t.config, "config", "c", new(hostsetup.Host).DefaultConfig(), "configuration `FILE`")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		t.host = host()
+		if t.config, err = filepath.Abs(t.config); err != nil {
+			return err
+		}
+		return run(cmd, args)
+	}
+}
+
+func (t *target) reportConfig(w io.Writer, created bool) {
+	if created {
+		fmt.Fprintf(w, "Wrote %s. The key is in the same directory.\n", t.config)
+	} else {
+		fmt.Fprintf(w, "%s was written earlier and is unchanged.\n", t.config)
+	}
+}
+
+// suggestRoot adds the remedy to a permission error.
+func suggestRoot(err error) error {
+	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
+		return fmt.Errorf("%w; run as root", err)
+	}
+	return err
+}
+
+const yesUsage = "enable forwarding and the service without asking"
+
+func isTerminal(r io.Reader) bool {
+	f, ok := r.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// consent returns the function that answers offers. Without a terminal, or if --yes was given
+// with either value, the flag is the answer.
+func consent(cmd *cobra.Command, yes bool) func(question string) bool {
+	if cmd.Flags().Changed("yes") || !isTerminal(cmd.InOrStdin()) {
+		return func(string) bool { return yes }
+	}
+	return prompt(cmd.InOrStdin(), cmd.ErrOrStderr())
+}
+
+// prompt returns a function that asks until it gets an answer. The end of the input means no.
+func prompt(in io.Reader, out io.Writer) func(question string) bool {
+	lines := bufio.NewScanner(in)
+	return func(question string) bool {
+		for {
+			if fmt.Fprint(out, question, " [Y/n] "); !lines.Scan() {
+				return false
+			}
+			switch strings.ToLower(strings.TrimSpace(lines.Text())) {
+			case "", "y", "yes":
+				return true
+			case "n", "no":
+				return false
+			}
+		}
+	}
+}

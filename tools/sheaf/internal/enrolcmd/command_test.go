@@ -1,0 +1,149 @@
+package enrolcmd
+
+import (
+	"context"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/netstack/porttest"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+// A testHost has an empty file system and no programs.
+type testHost struct {
+	*hostsetup.Host
+	t     *testing.T
+	stdin string
+}
+
+func newTestHost(t *testing.T) *testHost {
+	return &testHost{t: t, Host: &hostsetup.Host{
+		Root: t.TempDir(), Run: func(context.Context, string) (string, error) { return "", os.ErrNotExist },
+		Attached: []netip.Prefix{netip.MustParsePrefix("10.2.0.1/24"), netip.MustParsePrefix("192.0.2.2/24")},
+	}}
+}
+
+// sheaf runs a command line, checks its exit code and output, and returns its standard output.
+func (h *testHost) sheaf(line string, code int, wants ...string) string {
+	h.t.Helper()
+	root := &cobra.Command{Use: "sheaf"}
+	root.AddCommand(newCommands(func() *hostsetup.Host { return h.Host })...)
+	var stdout, stderr strings.Builder
+	if got := cli.Execute(root, append(strings.Fields(line), "-c", h.DefaultConfig()), strings.NewReader(h.stdin), &stdout, &stderr); got != code {
+		h.t.Fatalf("%s: exit code %d\n%s%s", line, got, &stdout, &stderr)
+	}
+	clitest.WantWords(h.t, stdout.String()+stderr.String(), wants...)
+	return stdout.String()
+}
+
+func TestInitSpellings(t *testing.T) {
+	for flags, wants := range map[string][]string{
+		"":                                       {`endpoint = "192.0.2.2:4747"`, `metrics_detail = "summary"`, "reach = []", "/var/lib/sheaf/peers"},
+		"--broker":                               {`reach = ["10.99.0.1:1883"]`, `routes = ["10.99.0.1/32"]`},
+		"--broker 8883,4222":                     {`reach = ["10.99.0.1:8883", "10.99.0.1:4222"]`},
+		"--broker=localhost:5672":                {`reach = ["10.99.0.1:5672"]`},
+		"--broker 10.2.0.10":                     {`reach = ["10.2.0.10:1883"]`, `routes = ["10.99.0.1/32", "10.2.0.10/32"]`},
+		"--broker --pool fd99::/64":              {`reach = ["[fd99::1]:1883"]`},
+		"--subnet 10.2.0.0/24,fd02::/64":         {`reach = ["10.2.0.0/24", "fd02::/64"]`},
+		"--endpoint gw.example.net:5000":         {`listen = ":5000"`},
+		"--endpoint 2001:db8::1 --listen 5000":   {`endpoint = "[2001:db8::1]:5000"`},
+		"--endpoint a.test:443 --listen [::]:88": {`endpoint = "a.test:443"`, `listen = "[::]:88"`},
+	} {
+		h := newTestHost(t)
+		h.sheaf("init "+flags, 0)
+		clitest.WantWords(t, clitest.ReadText(t, h.DefaultConfig()), wants...)
+	}
+}
+
+func TestInitMistakesWriteNothing(t *testing.T) {
+	for flags, want := range map[string]string{
+		"hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",
+		"--subnet 10.2.0.1/24": "did you mean", "--pool 10.2.0.0/16": "--pool", "--pool 10.99.0.0/31": "no room", `--name a"b`: "name",
+		"--endpoint https://a.test": "--endpoint", "--endpoint 0.0.0.0": "that sites dial", "--listen :0": "--listen",
+		"--endpoint " + strings.Repeat("a", 251): "255 bytes", "--endpoint 10.2.0.1 --subnet 10.2.0.0/24": "routing loop",
+	} {
+		h := newTestHost(t)
+		h.sheaf("init "+flags, 2, want)
+		if files, _ := os.ReadDir(h.Root); len(files) > 0 {
+			t.Errorf("%s left %v", flags, files)
+		}
+	}
+}
+
+func TestInitOverwritesNothing(t *testing.T) {
+	h := newTestHost(t)
+	h.sheaf("init --broker", 0, "Wrote", "sudo sheaf up")
+	files := func() string {
+		return clitest.ReadText(t, h.DefaultConfig()) + clitest.ReadText(t, filepath.Join(h.Root, "etc/sheaf/key"))
+	}
+	before := files()
+	clitest.Must(t, os.Remove(h.DefaultConfig())) // It was interrupted after writing the key.
+	h.sheaf("init --broker", 0, "Wrote")
+	h.Attached = append(h.Attached, netip.MustParsePrefix("10.99.0.1/16"))
+	h.sheaf("init --broker", 0, "unchanged")
+	h.sheaf("init", 2, "never overwritten")
+	if files() != before {
+		t.Error("the key or the configuration has changed")
+	}
+}
+
+func TestInviteListRevoke(t *testing.T) {
+	h := newTestHost(t)
+	h.sheaf("init --subnet 10.2.0.0/24", 0)
+	token := h.sheaf("invite pump --uses 9 --expires 90d --subnet 192.168.1.0/24 --map 10.128.0.0/16", 0, "ip route add 10.128.0.0/16 via 10.2.0.1")
+	if len(strings.Fields(token)) != 1 {
+		t.Errorf("standard output has more than the token: %s", token)
+	}
+	h.sheaf("invite --list", 0, "pump", "open", "0 of 9")
+	h.sheaf("invite --list --json", 0, `"uses":9`, `"used":0`)
+	h.sheaf("invite --revoke pump", 0, "Revoked")
+	h.sheaf("invite --revoke pump", 2, "no invitation")
+	h.sheaf("invite", 2, "one name")
+	h.sheaf("invite a --reach all", 2, "reach")
+	h.sheaf("invite --list", 0, "no invitations")
+}
+
+func TestJoinInput(t *testing.T) {
+	hub, site := newTestHost(t), newTestHost(t)
+	hub.sheaf("init --endpoint "+porttest.Free(t), 0)
+	token := hub.sheaf("invite plant", 0)
+	site.sheaf("join", 2, "empty")
+	site.sheaf("join "+token[:80], 2, "truncated")
+	site.sheaf("join --timeout 10ms "+token[:80]+" "+token[80:], 1, "repeat the command")
+	site.stdin = token + strings.Repeat(" ", maxTokenInput-len(token))
+	site.sheaf("join --timeout 10ms -", 1, "repeat the command")
+	site.stdin += " "
+	site.sheaf("join", 2, "more than 4096 bytes")
+	if _, err := promptToken(strings.NewReader(token[:80]+"\n"+token[80:]+"y\n"), io.Discard); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestPrompt(t *testing.T) {
+	agree := prompt(strings.NewReader("\nmaybe\n No\nYES\n"), io.Discard)
+	for i, want := range []bool{true, false, true, false} {
+		if agree("") != want {
+			t.Errorf("answer %d is not %v", i, want)
+		}
+	}
+}
+
+func TestParseLifetime(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		"1s": time.Second, "1.5d": 36 * time.Hour, "2w": 336 * time.Hour, "10y": 87600 * time.Hour,
+		"999ms": 0, "87601h": 0, "1e30y": 0, "-1d": 0, "7": 0, "NaNd": 0,
+	} {
+		if got, err := parseLifetime(text); got != want || (err == nil) != (want != 0) {
+			t.Errorf("%s: got %v, %v", text, got, err)
+		}
+	}
+}

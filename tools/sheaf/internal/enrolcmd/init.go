@@ -1,0 +1,166 @@
+package enrolcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+const (
+	defaultPort = 4747
+	mqttPort    = 1883
+	defaultPool = "10.99.0.0/16"
+)
+
+type initCommand struct {
+	target
+	name, listen, endpoint string
+	brokers                []string
+	subnets, pool          prefixList
+	yes                    bool
+}
+
+func newInit(host func() *hostsetup.Host) *cobra.Command {
+	var c initCommand
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Set up a hub that sites can join",
+		Long: `Create the key and configuration of a hub, the gateway on the broker's side. Sites
+can reach what --broker and --subnet name, and nothing else. Add sites with
+"sheaf invite". An existing key is used, and no file is overwritten.
+
+init offers to enable IP forwarding and the service, and prints the firewall rules
+and LAN routes that remain. Without a terminal and without --yes, it only prints them.`,
+		Example: `  sudo sheaf init --broker --endpoint gw.example.net
+  sudo sheaf init --broker=1883,8883 --yes
+  sudo sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net`,
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&c.brokers, "broker", nil, "let sites reach a broker on this host's `PORT`, or at ADDR:PORT in its LAN")
+	f.Lookup("broker").NoOptDefVal = fmt.Sprint(mqttPort)
+	f.Var(&c.subnets, "subnet", "let sites reach this `PREFIX` behind the hub; may be repeated")
+	f.StringVar(&c.endpoint, "endpoint", "", "`HOST[:PORT]` that sites dial (default: an address of this host)")
+	f.StringVar(&c.listen, "listen", "", "`[ADDR:]PORT` to listen on (default: the endpoint's port, or 4747)")
+	f.Var(&c.pool, "pool", "`PREFIX` for tunnel addresses, one per IP version (default "+defaultPool+")")
+	f.StringVar(&c.name, "name", "hub", "`NAME` by which sites know this hub")
+	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
+	c.bind(cmd, host, c.run)
+	return cmd
+}
+
+func (c *initCommand) run(cmd *cobra.Command, args []string) error {
+	if c.pool == nil {
+		c.pool = prefixList{netip.MustParsePrefix(defaultPool)}
+	}
+	o := engine.InitOptions{Config: c.config, StateDir: c.host.StateDir(c.config), Name: c.name, Pool: c.pool, Subnets: c.subnets, Attached: c.host.Attached}
+	g := hostsetup.Gateway{Config: c.config, LANs: slices.Clone(c.subnets), Remote: c.pool}
+	if err := cmp.Or(c.parseBrokers(args, &o, &g), c.parseAddresses(&o, &g)); err != nil {
+		return cli.UsageError(cmd, err)
+	}
+	created, err := engine.Init(o)
+	if err != nil {
+		return suggestRoot(err)
+	}
+	w := cmd.OutOrStdout()
+	c.reportConfig(w, created)
+	c.describe(w, &o)
+	_, err = c.host.Prepare(cmd.Context(), g, consent(cmd, c.yes), w)
+	fmt.Fprintf(w, "\nTo add a site, run: %s\n", c.host.Command("invite NAME", c.config))
+	return err
+}
+
+// parseBrokers fills in the brokers. The flag's value is optional, so "--broker 8883" arrives as
+// the default value and an argument.
+func (c *initCommand) parseBrokers(args []string, o *engine.InitOptions, g *hostsetup.Gateway) error {
+	var values []string
+	for _, text := range c.brokers {
+		if text == fmt.Sprint(mqttPort) && len(args) > 0 {
+			text, args = args[0], args[1:]
+		}
+		values = append(values, strings.Split(text, ",")...)
+	}
+	if len(args) > 0 {
+		return fmt.Errorf("unexpected argument %q", args[0])
+	}
+	for _, text := range values {
+		host, port, err := splitAddress(text, mqttPort)
+		a, _ := netip.ParseAddr(host)
+		switch {
+		case err == nil && (host == "" || host == "localhost" || a.IsLoopback() || a.IsUnspecified()):
+			a, g.Brokers = netip.Addr{}, append(g.Brokers, port)
+		case !a.IsGlobalUnicast() || a.Zone() != "":
+			return fmt.Errorf("--broker %q: expected a port from 1 to 65535, or an IP address and port", text)
+		case slices.ContainsFunc(c.host.Attached, func(own netip.Prefix) bool { return own.Addr() == a }):
+			g.Brokers = append(g.Brokers, port)
+		case !slices.ContainsFunc(g.LANs, func(lan netip.Prefix) bool { return lan.Contains(a) }):
+			g.LANs = append(g.LANs, netip.PrefixFrom(a, a.BitLen()))
+		}
+		o.Brokers = append(o.Brokers, netip.AddrPortFrom(a, port))
+	}
+	return nil
+}
+
+// parseAddresses fills in the listening address and the endpoint. Each completes the other.
+func (c *initCommand) parseAddresses(o *engine.InitOptions, g *hostsetup.Gateway) error {
+	public, publicPort, err := splitAddress(c.endpoint, 0)
+	if err != nil {
+		return fmt.Errorf("--endpoint %q: %w", c.endpoint, err)
+	}
+	local, port, err := splitAddress(c.listen, cmp.Or(publicPort, defaultPort))
+	if err != nil {
+		return fmt.Errorf("--listen %q: %w", c.listen, err)
+	}
+	if a, _ := netip.ParseAddr(local); !a.IsUnspecified() {
+		public = cmp.Or(public, local)
+	}
+	if public = cmp.Or(public, guessAddress(c.host.Attached, slices.Concat(g.LANs, o.Pool))); public == "" {
+		return errors.New("cannot tell at which address sites reach this host: add --endpoint HOST")
+	}
+	o.Listen, o.Endpoint, g.Listen = joinAddress(local, port), joinAddress(public, cmp.Or(publicPort, port)), port
+	return nil
+}
+
+// guessAddress returns the address that sites are most likely to reach, or "". It prefers IPv4,
+// which nearly every site has, and then public addresses.
+func guessAddress(attached, tunnelled []netip.Prefix) (best string) {
+	bestRank := 0
+	for _, own := range attached {
+		a, rank := own.Addr(), 1
+		if a.Is4() {
+			rank += 2
+		}
+		if !a.IsPrivate() {
+			rank++
+		}
+		if rank > bestRank && !slices.ContainsFunc(tunnelled, func(p netip.Prefix) bool { return p.Contains(a) }) {
+			best, bestRank = a.String(), rank
+		}
+	}
+	return best
+}
+
+func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
+	fmt.Fprintf(w, "Sites will dial %s. Any firewall or NAT in front of this host must pass that port for UDP and TCP.\n", o.Endpoint)
+	if c.endpoint == "" {
+		fmt.Fprintln(w, "That address is a guess. If sites cannot reach it, change endpoint in the file before you invite them.")
+	}
+	for _, b := range o.Brokers {
+		if !b.Addr().IsValid() {
+			at := netip.AddrPortFrom(o.Pool[0].Addr().Next(), b.Port())
+			fmt.Fprintf(w, "Clients will find the broker at %v. It must listen on all addresses, not only on loopback.\n", at)
+		}
+	}
+	if len(o.Brokers)+len(o.Subnets) == 0 {
+		fmt.Fprintln(w, "Without --broker or --subnet, sites can only ping this hub. Extend routes and reach in the file before you invite them.")
+	}
+}

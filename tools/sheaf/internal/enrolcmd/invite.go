@@ -1,0 +1,147 @@
+package enrolcmd
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+const timeLayout = "2006-01-02 15:04 MST"
+
+type inviteCommand struct {
+	target
+	terms              engine.Invitation
+	expires            string
+	list, revoke, json bool
+}
+
+func newInvite(host func() *hostsetup.Host) *cobra.Command {
+	var c inviteCommand
+	cmd := &cobra.Command{
+		Use:   "invite NAME",
+		Short: "Print a token with which a site can join this hub",
+		Long: `Create an invitation and print its token, for "sheaf join" on the site. The token
+pins this hub's key and fixes the site's name and subnets. Keep it secret. The hub
+stores only its hash, so it cannot be printed again.
+
+With --uses, the sites are named NAME-1, NAME-2 and so on. If they have a subnet,
+--map must name a range in which each site's copy of it gets its own prefix.
+
+The token goes to standard output, and the instructions to standard error.`,
+		Example: `  sudo sheaf invite plant-7 --subnet 10.1.0.0/16
+  sudo sheaf invite pump --uses 200 --expires 90d --subnet 192.168.1.0/24 --map 10.128.0.0/16
+  sudo sheaf invite --list
+  sudo sheaf invite --revoke plant-7`,
+	}
+	f := cmd.Flags()
+	f.Var((*prefixList)(&c.terms.Subnets), "subnet", "`PREFIX` of a LAN at the site; may be repeated")
+	f.Var((*prefixList)(&c.terms.Map), "map", "translate the subnet to a free part of this `PREFIX`; one for each --subnet")
+	f.StringSliceVar(&c.terms.Reach, "reach", nil, "`DESTINATIONS` that the site may send to (default: reach in [enrol])")
+	f.IntVar(&c.terms.Uses, "uses", 1, "let `N` sites join with the token")
+	f.StringVar(&c.expires, "expires", "24h", "`LIFETIME` of the token, such as 30m or 90d")
+	f.BoolVar(&c.list, "list", false, "list the invitations instead")
+	f.BoolVar(&c.json, "json", false, "with --list, print one line of JSON per invitation")
+	f.BoolVar(&c.revoke, "revoke", false, "delete the invitations with this name or ID; sites that have joined stay")
+	for _, term := range []string{"subnet", "map", "reach", "uses", "expires"} {
+		cmd.MarkFlagsMutuallyExclusive("list", "revoke", term)
+	}
+	c.bind(cmd, host, c.run)
+	return cmd
+}
+
+func (c *inviteCommand) run(cmd *cobra.Command, args []string) error {
+	switch {
+	case c.list && len(args) > 0:
+		return cli.UsageError(cmd, errors.New("--list takes no name"))
+	case !c.list && len(args) != 1:
+		return cli.UsageError(cmd, fmt.Errorf("expected one name, not %d", len(args)))
+	case !c.list && c.json:
+		return cli.UsageError(cmd, errors.New("--json needs --list"))
+	}
+	cfg, err := cli.LoadConfig(c.config)
+	if err != nil {
+		return err
+	}
+	store, err := engine.Invitations(cfg)
+	switch {
+	case err != nil:
+	case c.list:
+		err = c.writeList(cmd.OutOrStdout(), store)
+	case c.revoke:
+		var ids []string
+		ids, err = store.Revoke(args[0])
+		for _, id := range ids {
+			fmt.Fprintf(cmd.OutOrStdout(), "Revoked invitation %s. Sites that have joined with it remain peers.\n", id)
+		}
+	default:
+		c.terms.Name = args[0]
+		err = c.issue(cmd, cfg, store)
+	}
+	return suggestRoot(err)
+}
+
+func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engine.InvitationStore) error {
+	lifetime, err := parseLifetime(c.expires)
+	if err != nil {
+		return cli.UsageError(cmd, err)
+	}
+	c.terms.Expires = time.Now().Add(lifetime).Round(time.Second)
+	token, err := engine.Invite(cfg, c.host.Attached, c.terms)
+	if err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintln(cmd.OutOrStdout(), token.Text()); err != nil {
+		_, revokeErr := store.Revoke(token.ID())
+		return errors.Join(fmt.Errorf("writing the token to standard output: %w", err), revokeErr)
+	}
+	w := cmd.ErrOrStderr()
+	fmt.Fprintf(w, "\nThis token lets %s join at %s until %s. Keep it secret.\nOn the site, run: sudo sheaf join TOKEN\n",
+		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
+	c.host.WriteRoutes(w, c.hubLANs(cfg.Enrol), c.terms.HubPrefixes())
+	return nil
+}
+
+// hubLANs returns the routes of sites that lead beyond the hubs' own hosts.
+func (c *inviteCommand) hubLANs(e *engine.Enrol) (lans []netip.Prefix) {
+	for _, r := range e.Routes {
+		inPool := slices.ContainsFunc(e.Pool, func(pool engine.Prefix) bool { return pool.Contains(r.Addr()) })
+		isOwn := slices.ContainsFunc(c.host.Attached, func(own netip.Prefix) bool { return r.IsSingleIP() && own.Addr() == r.Addr() })
+		if !inPool && !isOwn {
+			lans = append(lans, r.Prefix)
+		}
+	}
+	return lans
+}
+
+func (c *inviteCommand) writeList(w io.Writer, store engine.InvitationStore) error {
+	all, err := store.List()
+	switch {
+	case c.json:
+		for _, e := range all {
+			if err := json.NewEncoder(w).Encode(e); err != nil {
+				return err
+			}
+		}
+	case len(all) > 0:
+		t := display.NewTable("name", "id", "state", "used", "expires", "subnets", "map")
+		for _, e := range all {
+			t.Add(e.Name, e.ID, string(e.State(time.Now())), fmt.Sprintf("%d of %d", e.Used, e.Uses),
+				e.Expires.Local().Format(timeLayout), display.OrDash(list(e.Subnets)), display.OrDash(list(e.Map)))
+		}
+		t.Write(w)
+	case err == nil:
+		fmt.Fprintln(w, "There are no invitations.")
+	}
+	return err
+}

@@ -1,0 +1,73 @@
+package enrolcmd
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"sheaf/engine"
+)
+
+// prefixList is a flag that takes prefixes, repeated or separated by commas.
+type prefixList []netip.Prefix
+
+func (l *prefixList) Type() string   { return "prefixes" }
+func (l *prefixList) String() string { return list(*l) }
+
+func (l *prefixList) Set(text string) error {
+	for item := range strings.SplitSeq(text, ",") {
+		var p engine.Prefix
+		if err := p.UnmarshalText([]byte(strings.TrimSpace(item))); err != nil {
+			return err
+		}
+		*l = append(*l, p.Prefix)
+	}
+	return nil
+}
+
+func list[T fmt.Stringer](values []T) string {
+	text := make([]string, len(values))
+	for i, v := range values {
+		text[i] = v.String()
+	}
+	return strings.Join(text, ", ")
+}
+
+// parseLifetime parses a duration that may also be a number of days, weeks or years.
+func parseLifetime(text string) (time.Duration, error) {
+	const day, longest = 24 * time.Hour, 10 * 365 * 24 * time.Hour
+	d, _ := time.ParseDuration(text)
+	for suffix, unit := range map[string]time.Duration{"d": day, "w": 7 * day, "y": 365 * day} {
+		number, ok := strings.CutSuffix(text, suffix)
+		if n, err := strconv.ParseFloat(number, 64); ok && err == nil && n > 0 && n*float64(unit) <= float64(longest) {
+			d = time.Duration(n * float64(unit))
+		}
+	}
+	if d < time.Second || d > longest {
+		return 0, fmt.Errorf("--expires %q: expected 1s to 10y, such as 30m, 24h or 90d", text)
+	}
+	return d, nil
+}
+
+// splitAddress parses HOST:PORT, of which either part may be missing.
+func splitAddress(text string, defaultPort uint16) (host string, port uint16, err error) {
+	text = strings.TrimSpace(text)
+	host, number, err := net.SplitHostPort(text)
+	if err != nil {
+		if _, err := strconv.Atoi(text); err != nil {
+			return strings.Trim(text, "[]"), defaultPort, nil
+		}
+		number = text
+	}
+	n, err := strconv.ParseUint(number, 10, 16)
+	if err != nil || n == 0 {
+		return "", 0, errors.New("expected a host, a port from 1 to 65535, or HOST:PORT")
+	}
+	return host, uint16(n), nil
+}
+
+func joinAddress(host string, port uint16) string { return net.JoinHostPort(host, fmt.Sprint(port)) }

@@ -1,0 +1,109 @@
+package hostsetup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"sheaf/netstack/boundedfile"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+const (
+	sysctlFile    = "/etc/sysctl.d/90-sheaf.conf"
+	maxSysctlSize = 64 << 10
+)
+
+// A setting is a kernel parameter. Its name has slashes, because interface names may have dots.
+type setting struct{ name, value string }
+
+func (s setting) String() string { return s.name + "=" + s.value }
+
+func (h *Host) sysctl(name string) string {
+	b, _ := boundedfile.Read(h.file("/proc/sys/"+name), maxSysctlSize)
+	return strings.TrimSpace(string(b))
+}
+
+// missingForwarding returns the settings that must change for the host to forward for the LANs.
+func (h *Host) missingForwarding(lans []netip.Prefix) (all []setting) {
+	const v4, v6 = "net/ipv4/ip_forward", "net/ipv6/conf/all/forwarding"
+	if slices.ContainsFunc(lans, func(p netip.Prefix) bool { return p.Addr().Is4() }) && h.sysctl(v4) == "0" {
+		all = append(all, setting{v4, "1"})
+	}
+	if slices.ContainsFunc(lans, func(p netip.Prefix) bool { return p.Addr().Is6() }) && h.sysctl(v6) == "0" {
+		// A forwarding host ignores router advertisements unless accept_ra is 2, and would lose
+		// its default route.
+		interfaces, _ := os.ReadDir(h.file("/proc/sys/net/ipv6/conf"))
+		for _, i := range interfaces {
+			name := "net/ipv6/conf/" + i.Name() + "/accept_ra"
+			if !slices.Contains([]string{"all", "default", "lo"}, i.Name()) && h.sysctl(name) == "1" {
+				all = append(all, setting{name, "2"})
+			}
+		}
+		all = append(all, setting{v6, "1"})
+	}
+	return all
+}
+
+func (h *Host) forwarding(lans []netip.Prefix) offer {
+	settings := h.missingForwarding(lans)
+	if len(settings) == 0 {
+		return offer{}
+	}
+	var commands []string
+	for _, s := range settings {
+		commands = append(commands, fmt.Sprintf("echo %s | %s", display.ShellQuote(s.String()), h.asRoot("tee -a " + sysctlFile)[0]))
+	}
+	return offer{
+		question: "Enable IP forwarding, now and at boot?",
+		done:     "Enabled IP forwarding in " + sysctlFile + ".",
+		manual:   step{"Enable IP forwarding", append(commands, h.asRoot("sysctl -p "+sysctlFile)...)},
+		apply: func() error {
+			if err := h.applySettings(settings); err != nil {
+				return fmt.Errorf("enabling forwarding: %w", err)
+			}
+			return nil
+		},
+	}
+}
+
+// applySettings appends the settings that sysctlFile lacks, and passes all to the kernel.
+func (h *Host) applySettings(settings []setting) error {
+	path := h.file(sysctlFile)
+	have, err := boundedfile.Read(path, maxSysctlSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.MkdirAll(filepath.Dir(path), 0o755)
+	}
+	if err != nil {
+		return err
+	}
+	lines := strings.Split(string(have), "\n")
+	var text []byte
+	if lines[len(lines)-1] != "" {
+		text = append(text, '\n')
+	}
+	for _, s := range settings {
+		if !slices.Contains(lines, s.String()) {
+			text = fmt.Appendln(text, s)
+		}
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	for _, s := range settings {
+		if err := os.WriteFile(h.file("/proc/sys/"+s.name), []byte(s.value), 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package hostsetup
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/tools/sheaf/internal/clitest"
+)
+
+// A fakeHost has the given files, whose names start with a slash, and outputs of commands.
+type fakeHost struct {
+	*Host
+	ran string
+}
+
+func newFakeHost(t *testing.T, contents map[string]string) *fakeHost {
+	h := &fakeHost{Host: &Host{Root: t.TempDir(), Attached: []netip.Prefix{netip.MustParsePrefix("10.2.0.1/24")}}}
+	for name, text := range contents {
+		if name[0] == '/' {
+			clitest.Must(t, os.MkdirAll(filepath.Dir(h.file(name)), 0o755), os.WriteFile(h.file(name), []byte(text), 0o644))
+		}
+	}
+	h.Run = func(_ context.Context, command string) (string, error) {
+		if h.ran += command + "\n"; contents[command] == "fails" {
+			return "", errors.New("it failed")
+		}
+		return contents[command], nil
+	}
+	return h
+}
+
+func (h *fakeHost) prepare(t *testing.T, config string, agree bool) (text string, started bool, err error) {
+	var out strings.Builder
+	started, err = h.Prepare(t.Context(), Gateway{
+		Config: config, Listen: 4747, Brokers: []uint16{1883},
+		LANs:   []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")},
+		Remote: []netip.Prefix{netip.MustParsePrefix("10.99.0.0/16")},
+	}, func(string) bool { return agree }, &out)
+	return out.String(), started, err
+}
+
+func TestNothingChangesWithoutConsent(t *testing.T) {
+	contents := map[string]string{
+		"/run/systemd/system": "", "systemctl show -P LoadState sheaf": "loaded", sysctlFile: "# mine",
+		"/proc/sys/net/ipv4/ip_forward": "0\n", "/proc/sys/net/ipv6/conf/all/forwarding": "0\n",
+		"/proc/sys/net/ipv6/conf/wan.1/accept_ra": "1\n", "/proc/sys/net/ipv6/conf/lan/accept_ra": "0\n",
+	}
+	h := newFakeHost(t, contents)
+	text, started, err := h.prepare(t, h.DefaultConfig(), false)
+	clitest.WantWords(t, text, "net/ipv4/ip_forward=1", "sudo systemctl enable sheaf", "sudo ip route add 10.99.0.0/16 via 10.2.0.1")
+	if started || err != nil || strings.Contains(h.ran, "enable") || h.sysctl("net/ipv4/ip_forward") != "0" {
+		t.Fatalf("started: %v, error: %v, ran:\n%s", started, err, h.ran)
+	}
+	for range 2 {
+		clitest.WriteText(t, h.file("/proc/sys/net/ipv4/ip_forward"), "0")
+		text, started, err = h.prepare(t, h.DefaultConfig(), true)
+		const want = "# mine\nnet/ipv4/ip_forward=1\nnet/ipv6/conf/wan.1/accept_ra=2\nnet/ipv6/conf/all/forwarding=1\n"
+		if got := clitest.ReadText(t, h.file(sysctlFile)); got != want || !started || err != nil || h.sysctl("net/ipv4/ip_forward") != "1" {
+			t.Errorf("started: %v, error: %v, saved:\n%s\n%s", started, err, got, text)
+		}
+	}
+	contents["systemctl restart sheaf"] = "fails"
+	if text, started, err = h.prepare(t, h.DefaultConfig(), true); started || err == nil || !strings.Contains(text, "sudo systemctl restart") {
+		t.Errorf("started: %v, error: %v\n%s", started, err, text)
+	}
+	text, _, _ = h.prepare(t, "/srv/a b.toml", true)
+	clitest.WantWords(t, text, "sudo sheaf up -c '/srv/a b.toml'")
+}
+
+func TestOpenWrtKeepsItsOwnConfiguration(t *testing.T) {
+	for enabled, want := range map[string]bool{"0": true, "1": false} {
+		h := newFakeHost(t, map[string]string{"/etc/openwrt_release": "", "/etc/init.d/sheaf": "", "uci -q get sheaf.main.enabled": enabled})
+		text, started, _ := h.prepare(t, h.DefaultConfig(), true)
+		if started != want || strings.Contains(h.ran, "uci set") != want || h.StateDir(h.DefaultConfig()) != "" {
+			t.Errorf("enabled %s: ran:\n%s\n%s", enabled, h.ran, text)
+		}
+	}
+}
+
+func TestFirewalls(t *testing.T) {
+	var all strings.Builder
+	for _, contents := range []map[string]string{
+		{"iptables-save": ":INPUT ACCEPT"},
+		{"/etc/openwrt_release": ""},
+		{"firewall-cmd --state": "running"},
+		{"env LC_ALL=C ufw status": "Status: active"},
+		{"iptables-save": ":INPUT DROP", "nft -j list chains": `{"nftables":[{"metainfo":{}},
+			{"chain":{"family":"ip","table":"filter","name":"INPUT","type":"filter","hook":"input"}},
+			{"chain":{"family":"ip","table":"nat","name":"in","type":"nat","hook":"input"}},
+			{"chain":{"family":"inet","table":"mine","name":"in","type":"filter","hook":"input"}},
+			{"chain":{"family":"inet","table":"mine","name":"across","type":"filter","hook":"forward"}}]}`},
+	} {
+		g := Gateway{Listen: 4747, Brokers: []uint16{1883}, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
+		h := newFakeHost(t, contents)
+		h.firewall(t.Context(), g).write(&all)
+		h.firewall(t.Context(), Gateway{}).write(&all) // A site without a LAN needs no rule.
+	}
+	clitest.Golden(t, "firewalls", all.String())
+}

@@ -1,0 +1,57 @@
+package hostsetup
+
+import (
+	"context"
+	"slices"
+
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// service offers to start the packaged service, or says how to run the gateway without it.
+func (h *Host) service(ctx context.Context, config string) offer {
+	commands := h.serviceCommands(ctx, config)
+	if commands == nil {
+		return offer{manual: step{"Start the gateway, unless it is running", []string{h.Command("up", config)}}}
+	}
+	return offer{
+		question: "Start the sheaf service, now and at boot?",
+		done:     "Started the sheaf service and enabled it at boot.",
+		manual:   step{"Start the gateway, now and at boot", h.asRoot(commands...)},
+		apply: func() error {
+			for _, c := range commands {
+				if _, err := h.Run(ctx, c); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+}
+
+// serviceCommands returns nil unless a service can run the configuration without displacing
+// another one. It restarts the service, which may still be running with a file that was moved away.
+func (h *Host) serviceCommands(ctx context.Context, config string) []string {
+	switch {
+	case config != h.DefaultConfig():
+	case h.has("/run/systemd/system") && h.query(ctx, "systemctl show -P LoadState sheaf") == "loaded":
+		return []string{"systemctl enable sheaf", "systemctl restart sheaf"}
+	case h.isOpenWrt() && h.has("/etc/init.d/sheaf"):
+		file := h.query(ctx, "uci -q get sheaf.main.config_file")
+		enabled := slices.Contains([]string{"1", "on", "true", "yes", "enabled"}, h.query(ctx, "uci -q get sheaf.main.enabled"))
+		if file == config || file == "" && !enabled {
+			return []string{
+				"uci set sheaf.main.config_file=" + config, "uci set sheaf.main.enabled=1", "uci commit sheaf",
+				"/etc/init.d/sheaf enable", "/etc/init.d/sheaf restart",
+			}
+		}
+	}
+	return nil
+}
+
+// Command returns the command line that runs a subcommand as root with a configuration.
+func (h *Host) Command(subcommand, config string) string {
+	if config != h.DefaultConfig() {
+		subcommand += " -c " + display.ShellQuote(config)
+	}
+	return h.asRoot("sheaf " + subcommand)[0]
+}
