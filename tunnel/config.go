@@ -71,6 +71,10 @@ type Config struct {
 	// Enrol answers the requests of [Enrolment.Exchange]. If it is nil, they are refused.
 	Enrol EnrolHandler
 
+	// Paused makes New only bind the sockets. Nothing is answered, notified or dialed until
+	// [Tunnel.Start], so that peers do not reach a gateway that is still being set up.
+	Paused bool
+
 	// Admit, if set, decides whether a peer may connect to this listener now. It returns nil to
 	// accept. It is called for each authenticated connection, also a connected peer's, and for
 	// key queries, which prove nothing. It runs concurrently, without a lock, and must not block.

@@ -33,8 +33,9 @@ type connInfo struct {
 	peer    *Peer
 	carrier Carrier
 	keys    keys
-	dialed  bool      // This end is the initiator.
-	since   time.Time // When the connection was installed. The peer's mutex guards it.
+	dialed  bool          // This end is the initiator.
+	window  time.Duration // The reconnect window that the listener has sent.
+	since   time.Time     // When the connection was installed. The peer's mutex guards it.
 }
 
 func (c *connInfo) info() *connInfo { return c }

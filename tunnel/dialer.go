@@ -60,6 +60,7 @@ func (d *dialer) init(p *Peer) {
 func (d *dialer) setEndpoint(hostPort string) {
 	p := d.peer
 	d.setHome(nil)
+	p.t.dialable.set(p, hostPort != "")
 	if d.endpoint = nil; hostPort != "" {
 		d.endpoint = addrbook.NewEndpoint(hostPort, p.t.book.Get(p.name))
 		for _, a := range d.endpoint.Addresses() {
@@ -79,7 +80,9 @@ func (d *dialer) setHome(s *quicSocket) {
 func (d *dialer) connected(c connection) {
 	d.stop()
 	d.worked = c.info().carrier
-	d.sourceChanged(c)
+	if d.endpoint != nil {
+		d.sourceChanged(c)
+	}
 	if q, ok := c.(*quicConn); ok && q.dialed {
 		d.setHome(q.own)
 	} else {
@@ -244,7 +247,7 @@ func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) 
 	defer udp.Close()
 	request := []byte{socket.Keepalive}
 	if op == liveness.QueryKey {
-		token := admission.NewToken(d.peer.t.Fingerprint())
+		token := d.token(d.peer.t.Fingerprint())
 		request = append([]byte{socket.KeyQuery}, token[:]...)
 	}
 	return udp.Exchange(ctx, to, request, []byte{socket.Notify})
@@ -378,8 +381,13 @@ func (d *dialer) tlsConfig(k *keys) *tls.Config {
 		}
 		return d.peer.cfg.Load().checkKey(k.peer)
 	})
-	conf.NextProtos = append(conf.NextProtos, admission.NewToken(k.own).String())
+	conf.NextProtos = append(conf.NextProtos, d.token(k.own).String())
 	return conf
+}
+
+// token returns an admission token. If the peer uses its second key, it has to search for the sender.
+func (d *dialer) token(own Fingerprint) admission.Token {
+	return admission.NewToken(own, d.peer.cfg.Load().Fingerprints[0])
 }
 
 // A parkedConn is a TCP connection that is reset unless somebody takes it in time.

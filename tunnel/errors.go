@@ -235,6 +235,8 @@ func causeOf(err error) liveness.Cause {
 		return liveness.Gone
 	case ok && e.Reason == ReasonSuperseded && e.Remote:
 		return liveness.Replaced
+	case ok && e.Reason == ReasonRestarted:
+		return liveness.Restarted
 	}
 	return liveness.Reset
 }

@@ -78,13 +78,14 @@ type incoming struct {
 	table    *admission.Table
 	entry    *admission.Entry
 	from     net.Addr
+	hinted   bool // The client's token has a hint, which those of earlier releases lack.
 }
 
 // incomingKey is the context key of a handshake's *incoming.
 type incomingKey struct{}
 
 func (t *Tunnel) newIncoming(c Carrier, from net.Addr, proven bool) *incoming {
-	return &incoming{t, t.identity.Load(), t.handshakes[c], t.networks.Classify(socket.IP(from), proven), from}
+	return &incoming{t: t, identity: t.identity.Load(), table: t.handshakes[c], entry: t.networks.Classify(socket.IP(from), proven), from: from}
 }
 
 // refuse records why the handshake is refused, unless it has already ended, and returns that.
@@ -109,6 +110,7 @@ func listenerTLS() *tls.Config {
 func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	offered, name := hello.SupportedProtos, ""
 	if token, ok := admission.TokenIn(offered); ok {
+		_, in.hinted = token.Hint(in.identity.Fingerprint)
 		if p := in.t.peerByToken(token); p != nil {
 			if name = p.name; p.inbound.Tokens() < 1 {
 				return nil, in.refuse(admission.ErrBusy)

@@ -24,8 +24,8 @@ const (
 	// The listener answers up to signalRate signals per second, and up to maxSignals wait.
 	// Further ones are dropped. The keepalives of connected peers need no answer.
 	signalRate, maxSignals = 1000, 256
-	// keyQueryRate is the lower limit for key queries, each of which costs a hash per peer.
-	keyQueryRate = 20
+	// keyQueryRate is the lower limit for key queries, which must leave room for probes.
+	keyQueryRate = 200
 )
 
 // A udpListener serves the listening UDP socket: QUIC, thin datagrams and signals.

@@ -64,7 +64,7 @@ func TestSignals(t *testing.T) {
 }
 
 func keyQuery(k Key) []byte {
-	token := admission.NewToken(k.Fingerprint())
+	token := admission.NewToken(k.Fingerprint(), Fingerprint{})
 	return append([]byte{socket.KeyQuery}, token[:]...)
 }
 

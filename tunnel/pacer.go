@@ -30,18 +30,11 @@ type pacer struct {
 func (p *pacer) allowed() time.Time { return p.full.Add(-(paceBurst - 1) * paceEvery) }
 
 // ready returns when this end may open the next lane.
-func (p *pacer) ready() time.Time { return later(p.allowed(), p.last.Add(p.pause)) }
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func (p *pacer) ready() time.Time { return p.last.Add(max(p.allowed().Sub(p.last), p.pause)) }
 
 // started notes that a lane starts.
 func (p *pacer) started(now time.Time) {
-	p.full = later(p.full, now).Add(paceEvery)
+	p.full = now.Add(max(p.full.Sub(now), 0) + paceEvery)
 	if !p.declined {
 		p.pause = 0
 	}

@@ -36,16 +36,18 @@ type Peer struct {
 	silent      atomic.Bool
 	pathChanged [NumClasses]chan struct{}
 
-	mu      sync.Mutex
-	closed  bool
-	changed chan struct{} // It is closed and replaced to wake the callers of Lane.
-	machine *liveness.Machine
-	dialer  dialer
-	journal journal
-	conns   connSet
-	waiting []connection // The peer has dialed these and not yet opened a lane on them.
-	classes [NumClasses]classState
-	epoch   uint64 // The number of the last lane that this end opened.
+	mu       sync.Mutex
+	closed   bool
+	active   bool // The supervisor has been started.
+	onActive []func()
+	changed  chan struct{} // It is closed and replaced to wake the callers of Lane.
+	machine  *liveness.Machine
+	dialer   dialer
+	journal  journal
+	conns    connSet
+	waiting  []connection // The peer has dialed these and not yet opened a lane on them.
+	classes  [NumClasses]classState
+	epoch    uint64 // The number of the last lane that this end opened.
 }
 
 // A classState holds the lanes of one class.
@@ -70,6 +72,12 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	}
 	p.cfg.Store(cfg.clone())
 	p.dialer.init(p)
+	t.keyring.Replace(nil, cfg.Fingerprints)
+	if cfg.Endpoint != "" || t.book.Get(p.name).Remote.IsValid() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.activate()
+	}
 	return p
 }
 
@@ -260,8 +268,11 @@ func (p *Peer) connected(c connection) {
 			"remote", remote.String(), "dialed", i.dialed, "failed_attempts", p.journal.attempts)
 	}
 	p.silent.Store(false)
+	p.activate()
+	p.t.connected.set(p, true)
 	p.journal.up(i.carrier)
 	p.machine.Connected(i.since, p.t.cfg.transport(i.carrier), i.dialed)
+	p.machine.SetReconnectWindow(i.window)
 	p.dialer.connected(c)
 	p.remember(c)
 }
@@ -306,6 +317,7 @@ func (p *Peer) forget(c connection, err error) {
 	}
 	if p.conns.remove(c); p.conns.first() == nil {
 		p.silent.Store(false)
+		p.t.connected.set(p, false)
 		p.journal.down(err)
 		p.machine.Disconnected(time.Now(), causeOf(err))
 		if d, ok := errors.AsType[*Deferral](err); ok && resetOf(err).Remote {
@@ -349,12 +361,14 @@ func (p *Peer) logLevel() slog.Level {
 func (p *Peer) reconfigure(cfg PeerConfig) {
 	p.mu.Lock()
 	old := p.cfg.Swap(cfg.clone())
+	p.t.keyring.Replace(old.Fingerprints, cfg.Fingerprints)
 	revoked := slices.DeleteFunc(slices.Concat(p.conns.all(), p.waiting), func(c connection) bool { return p.checkKeys(c) == nil })
 	for _, c := range revoked {
 		p.disconnect(c, &ResetError{Reason: ReasonKey})
 	}
 	if old.Endpoint != cfg.Endpoint {
 		p.dialer.setEndpoint(cfg.Endpoint)
+		p.activate()
 	}
 	p.dialer.stop()
 	p.journal.attempts, p.journal.logged, p.journal.causes = 0, nil, [Plain + 1]error{}

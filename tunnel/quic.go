@@ -174,13 +174,13 @@ func (c *quicConn) testBinding(a liveness.Action) {
 }
 
 // acceptLanes serves a connection that the peer dialed, until it ends. It first sends the
-// version on a unidirectional stream. That confirms the peer's key, which a TLS 1.3 client
-// cannot learn from the handshake.
+// version and the reconnect window on a unidirectional stream. That confirms the peer's key,
+// which a TLS 1.3 client cannot learn from the handshake.
 func (c *quicConn) acceptLanes() {
 	t := c.peer.t
 	welcome, err := c.OpenUniStream()
 	if err == nil {
-		_, err = welcome.Write([]byte{laneVersion})
+		_, err = welcome.Write([]byte{laneVersion, encodeWindow(t.connected.len())})
 		welcome.Close()
 	}
 	for pace := rate.NewLimiter(rate.Every(inboundEvery), inboundBurst); err == nil; {

@@ -83,7 +83,7 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 		return nil, err
 	}
 	c := newQUICConn(info, conn, s.UDP)
-	if err := readWelcome(ctx, conn); err != nil {
+	if err := c.readWelcome(ctx); err != nil {
 		c.close(cmp.Or(reasonOf(err), ReasonProtocol))
 		closeSocket()
 		return nil, err
@@ -107,9 +107,9 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	return c, nil
 }
 
-// readWelcome reads the listener's version byte. See quicConn.acceptLanes.
-func readWelcome(ctx context.Context, conn *quic.Conn) error {
-	s, err := conn.AcceptUniStream(ctx)
+// readWelcome reads the listener's version and reconnect window. See quicConn.acceptLanes.
+func (c *quicConn) readWelcome(ctx context.Context) error {
+	s, err := c.AcceptUniStream(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,6 +120,9 @@ func readWelcome(ctx context.Context, conn *quic.Conn) error {
 	}
 	if len(b) == 0 {
 		return fmt.Errorf("%w: it sent no version", ErrProtocol)
+	}
+	if len(b) > 1 {
+		c.window = decodeWindow(b[1])
 	}
 	return checkVersion(b[0])
 }

@@ -38,10 +38,8 @@ func (t *Tunnel) peerByKey(key Fingerprint) (*Peer, error) {
 
 // peerByToken returns the peer that an admission token stands for, or nil.
 func (t *Tunnel) peerByToken(token admission.Token) *Peer {
-	for _, p := range t.peers.All() {
-		if slices.ContainsFunc(p.cfg.Load().Fingerprints, token.Matches) {
-			return p
-		}
+	if key, ok := t.keyring.Find(token, t.Fingerprint()); ok {
+		return t.peers.ByKey(key)
 	}
 	return nil
 }
@@ -76,7 +74,7 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 		}
 	}
 	err = t.update(peers, remove, rekeyed)
-	if rekeyed && t.udp != nil {
+	if rekeyed && t.udp != nil && t.isStarted() {
 		err = errors.Join(err, t.udp.start(id))
 	}
 	return err
@@ -140,7 +138,6 @@ func (t *Tunnel) putPeer(cfg PeerConfig, rekeyed bool) error {
 	p := t.peers.ByName(cfg.Name)
 	if p == nil {
 		p = newPeer(t, cfg)
-		t.spawn(p.supervise)
 	} else if rekeyed || !cfg.equal(p.cfg.Load()) {
 		p.reconfigure(cfg)
 	}
@@ -151,6 +148,8 @@ func (t *Tunnel) putPeer(cfg PeerConfig, rekeyed bool) error {
 func (t *Tunnel) removePeer(p *Peer) {
 	t.peers.Remove(p.name)
 	p.close(ReasonKey)
+	t.keyring.Replace(p.cfg.Load().Fingerprints, nil)
+	t.dialable.set(p, false)
 	t.networks.Remove(p.name)
 	t.book.Put(p.name, addrbook.Entry{})
 }

@@ -47,8 +47,36 @@ func notify(c chan<- struct{}) {
 	}
 }
 
+// AfterActive runs f in its own goroutine as soon as the peer has an endpoint, a remembered
+// address or its first connection. Until then the peer has no goroutine or timer, and the caller
+// need not wait for its lanes either.
+func (p *Peer) AfterActive(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.onActive = append(p.onActive, f); p.active {
+		p.activate()
+	}
+}
+
+// activate starts the supervisor once, and runs the waiting callbacks. The caller holds mu.
+func (p *Peer) activate() {
+	if !p.active {
+		p.active = true
+		p.t.spawn(p.supervise)
+	}
+	for _, f := range p.onActive {
+		go f()
+	}
+	p.onActive = nil
+}
+
 // supervise runs the peer's state machine until the peer is closed.
 func (p *Peer) supervise() {
+	select {
+	case <-p.t.started:
+	case <-p.ctx.Done():
+		return
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var poll <-chan time.Time
@@ -162,10 +190,10 @@ func (p *Peer) Wake() {
 	}
 }
 
-// NetworkChanged reports that the host's addresses or routes may have changed. Each peer to
-// which the host now has a new route or source address is probed at once.
+// NetworkChanged reports that the host's addresses or routes may have changed. A peer with an
+// endpoint is probed at once if the host now has a new route or source address towards it.
 func (t *Tunnel) NetworkChanged() {
-	for _, p := range t.peers.All() {
+	for _, p := range t.dialable.all() {
 		p.event(p.ctx, func(now time.Time) {
 			if p.dialer.sourceChanged(p.conns.first()) {
 				p.machine.RouteChanged(now)

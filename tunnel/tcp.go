@@ -25,7 +25,8 @@ import (
 //
 // and the listener answers with one byte each for the version and a Reason, where 0 accepts
 // the lane. A plain listener puts its fingerprint first, and does not answer a wrong magic.
-// A Deferral adds its retry time in seconds (2 bytes, big-endian).
+// A Deferral adds its retry time in seconds (2 bytes, big-endian). An initiator whose token has
+// a hint may be accepted with a reconnect window in place of the 0.
 const (
 	plainMagic = "sheaf/1p"
 	plainLen   = len(plainMagic) + 32 + 32
@@ -115,7 +116,9 @@ func (c *tcpConn) request(h header) error {
 	if _, err := io.ReadFull(c, answer[:]); err != nil {
 		return fmt.Errorf("read the answer: %w", err)
 	}
-	if answer[0] == laneVersion && answer[1] != 0 {
+	if answer[1]&windowFlag != 0 {
+		c.window = decodeWindow(answer[1])
+	} else if answer[0] == laneVersion && answer[1] != 0 {
 		return readRefusal(c, Reason(answer[1]))
 	}
 	return checkVersion(answer[0])
@@ -146,7 +149,11 @@ func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
 	if err := c.peer.expect(c); err != nil {
 		return err
 	}
-	if err := c.acceptLane(); err != nil {
+	var window byte
+	if in.hinted {
+		window = encodeWindow(in.t.connected.len())
+	}
+	if err := c.acceptLane(window); err != nil {
 		c.peer.event(c.peer.ctx, func(time.Time) { c.peer.forget(c, err) })
 		if reasonOf(err) == ReasonUnknown {
 			return err
@@ -205,7 +212,7 @@ func (c *tcpConn) reject(err error) error {
 
 // acceptLane reads the header and installs the lane. An error that holds a Reason has not
 // been answered yet.
-func (c *tcpConn) acceptLane() error {
+func (c *tcpConn) acceptLane(window byte) error {
 	p := c.peer
 	c.SetDeadline(time.Now().Add(admission.HandshakeTimeout))
 	h, err := readHeader(c)
@@ -225,23 +232,23 @@ func (c *tcpConn) acceptLane() error {
 		return err
 	}
 	l := c.newLane(h)
-	_, _ = l.stream.Write(c.answer(0)) // It fits the empty buffer, so it neither blocks nor fails.
+	_, _ = l.stream.Write(c.answer(window)) // It fits the empty buffer, so it neither blocks nor fails.
 	if err := p.install(c, h, l); err != nil {
 		p.disconnect(c, &ResetError{Reason: reasonOf(err)})
 	}
 	return nil
 }
 
-func (c *tcpConn) answer(why Reason) (b []byte) {
+func (c *tcpConn) answer(result byte) (b []byte) {
 	if c.carrier == Plain {
 		b = append(b, c.keys.own[:]...)
 	}
-	return append(b, laneVersion, byte(why))
+	return append(b, laneVersion, result)
 }
 
 // decline refuses the lane and closes the connection.
 func (c *tcpConn) decline(why error) error {
-	_, err := c.Write(appendRetryAfter(c.answer(cmp.Or(reasonOf(why), ReasonProtocol)), why))
+	_, err := c.Write(appendRetryAfter(c.answer(byte(cmp.Or(reasonOf(why), ReasonProtocol))), why))
 	return errors.Join(err, c.Close())
 }
 

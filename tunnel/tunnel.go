@@ -24,6 +24,10 @@ type Tunnel struct {
 	reloading sync.Mutex // It serialises changes to identity and peers.
 	identity  atomic.Pointer[identity.Identity]
 	peers     Registry
+	keyring   *admission.Keyring
+	started   chan struct{} // Start closes it.
+
+	dialable, connected subset
 
 	udp        *udpListener // It is nil unless the tunnel listens for QUIC.
 	tcp        TCPListener  // It is nil unless the tunnel listens on TCP.
@@ -52,6 +56,7 @@ func New(cfg Config) (*Tunnel, error) {
 	if t.peers = cfg.Registry; t.peers == nil {
 		t.peers = new(registry.Registry[Fingerprint, *Peer])
 	}
+	t.keyring, t.started = admission.NewKeyring(), make(chan struct{})
 	t.refusals.Log = cfg.Logger
 	for _, c := range cfg.Carriers {
 		t.handshakes[c] = admission.NewTable(admission.DefaultLimits, t.peers.Len)
@@ -65,21 +70,47 @@ func New(cfg Config) (*Tunnel, error) {
 	if err == nil {
 		err = t.Reload(cfg.Key, cfg.Peers)
 	}
+	if err == nil && !cfg.Paused {
+		err = t.Start()
+	}
 	if err != nil {
 		t.Close()
 		return nil, err
 	}
 	t.spawn(func() { t.book.Run(t.ctx, func(name string) bool { return t.Peer(name) != nil }) })
+	if cfg.allows(Plain) {
+		cfg.Logger.Warn("the plain transport is in use: nothing is encrypted and peers are not authenticated; use it only inside another VPN")
+	}
+	return t, nil
+}
+
+// Start ends [Config.Paused]. It does nothing if the tunnel has already started or closed.
+func (t *Tunnel) Start() error {
+	t.reloading.Lock()
+	defer t.reloading.Unlock()
+	if t.isStarted() || t.ctx.Err() != nil {
+		return nil
+	}
 	if t.udp != nil {
+		if err := t.udp.start(t.identity.Load()); err != nil {
+			return err
+		}
 		t.spawn(t.udp.answerSignals)
 	}
 	if t.tcp != nil {
 		t.spawn(t.acceptTCP)
 	}
-	if cfg.allows(Plain) {
-		cfg.Logger.Warn("the plain transport is in use: nothing is encrypted and peers are not authenticated; use it only inside another VPN")
+	close(t.started)
+	return nil
+}
+
+func (t *Tunnel) isStarted() bool {
+	select {
+	case <-t.started:
+		return true
+	default:
+		return false
 	}
-	return t, nil
 }
 
 // Addr returns the listening address, which is UDP's if QUIC is allowed, or nil.

@@ -35,7 +35,7 @@ const (
 type Limits struct {
 	// Unproven is the size of that pool. Further clients get a Retry (RFC 9000 section 8.1.2).
 	Unproven int
-	// Places is the size of the other pools. Those with tokens have at least two per peer.
+	// Places is the size of the other pools. Those with tokens grow by two per peer, to maxPlaces.
 	Places int
 	// PerSource limits one /32 or /64 or, with tokens, one peer.
 	PerSource int
@@ -47,9 +47,11 @@ type Limits struct {
 var DefaultLimits = Limits{Unproven: 32, Places: 128, PerSource: 16, Hellos: 100}
 
 const (
-	// HandshakeTimeout applies while a pool is at most half full. Nothing is measured yet, so
-	// it allows for repeated losses on the worst supported link. Eviction, not this limit,
-	// bounds the resources. As the pool fills, the limit shrinks to crowdedTimeout.
+	// maxPlaces lets 100 sites per second connect even if each handshake takes 10 s.
+	maxPlaces = 1024
+	// HandshakeTimeout allows for repeated losses on the worst supported link, because nothing is
+	// measured yet. It also applies in a full pool, which eviction bounds. Only handshakes that
+	// cannot be evicted make it shrink, to crowdedTimeout at half of the overhang.
 	HandshakeTimeout = 3 * time.Minute
 	crowdedTimeout   = time.Second
 	// quic-go cannot end a connection whose ClientHello is incomplete, so an evicted one stays
@@ -135,7 +137,7 @@ func (t *Table) places(e *Entry) int {
 	case unproven:
 		return t.limits.Unproven
 	case withToken, withTokenAndNetwork:
-		return max(t.limits.Places, 2*t.peers())
+		return max(t.limits.Places, min(2*t.peers(), maxPlaces))
 	}
 	return t.limits.Places
 }
@@ -146,7 +148,7 @@ func (t *Table) Timeout(e *Entry) time.Duration {
 	defer t.mu.Unlock()
 	all, sameSource := t.rivals(e)
 	fill := max(float64(len(all))/float64(t.places(e)), float64(len(sameSource))/float64(t.limits.PerSource))
-	return HandshakeTimeout - time.Duration(min(max(2*fill-1, 0), 1)*float64(HandshakeTimeout-crowdedTimeout))
+	return HandshakeTimeout - time.Duration(min(max(2*(fill-1), 0), 1)*float64(HandshakeTimeout-crowdedTimeout))
 }
 
 // Enter admits a handshake. It fails with ErrBusy only at the overhang limits.

@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,8 +102,13 @@ func TestHalfOpenOverhang(t *testing.T) {
 func TestDeadlinesShrink(t *testing.T) {
 	for step, limits := range []Limits{{Places: 99, PerSource: 8}, {Places: 8, PerSource: 2}} {
 		h := newTable(limits)
-		for i, want := range []time.Duration{180000, 180000, 180000, 180000, 180000, 135250, 90500, 45750, 1000, 1000} {
+		for i := range 20 {
+			c := entryFrom(knownNetwork, i*step)
+			h.Enter(c) // This pool is full of handshakes that can be evicted.
+		}
+		for i, want := range append(slices.Repeat([]time.Duration{180000}, 9), 135250, 90500, 45750, 1000, 1000) {
 			c := entryFrom(unknownNetwork, i*step)
+			c.end = nil
 			if got := h.Timeout(c); got != want*time.Millisecond || h.Timeout(entryFrom(knownNetwork, 0)) != HandshakeTimeout {
 				t.Errorf("%+v: call %d has %v", limits, i, got)
 			}
@@ -177,13 +183,13 @@ func TestKnownNetworks(t *testing.T) {
 
 func TestTokens(t *testing.T) {
 	key := identity.Fingerprint{1}
-	good := NewToken(key).String()
-	for _, text := range []string{good, "", "h2", good[2:], good + "00", good[16:] + good[:16], NewToken(identity.Fingerprint{2}).String()} {
+	good := NewToken(key, identity.Fingerprint{9}).String()
+	for _, text := range []string{good, "", "h2", good[2:], good + "00", good[16:] + good[:16], NewToken(identity.Fingerprint{2}, identity.Fingerprint{9}).String()} {
 		if token, ok := TokenIn([]string{identity.ALPN, text}); (ok && token.Matches(key)) != (text == good) {
 			t.Errorf("wrong verdict on %q", text)
 		}
 	}
-	if good == NewToken(key).String() {
+	if good == NewToken(key, identity.Fingerprint{9}).String() {
 		t.Error("two tokens are equal, which lets an observer link them")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/binary"
 	"encoding/hex"
 
 	"sheaf/tunnel/internal/identity"
@@ -13,17 +14,38 @@ import (
 // public key. It is an 8-byte nonce and the first 8 bytes of the SHA-256 of the sender's
 // fingerprint and that nonce. It needs no clock and no earlier connection, and it does not
 // reveal the sender. An observer can replay it, so it earns only a better place in a [Table].
+//
+// The nonce is 4 random bytes and a hint, which names one of numGroups groups of keys and so spares
+// the listener a hash per peer. The hint is masked with the listener's fingerprint. Earlier
+// releases send, and see, 8 random bytes.
 type Token [2 * nonceLen]byte
 
-const nonceLen = 8
+const (
+	nonceLen, saltLen = 8, 4
+	numGroups         = 1024
+)
 
-// NewToken returns a fresh token for a fingerprint.
-func NewToken(f identity.Fingerprint) (t Token) {
-	rand.Read(t[:nonceLen])
+// NewToken returns a fresh token with which the key f dials a listener.
+func NewToken(f, listener identity.Fingerprint) (t Token) {
+	rand.Read(t[:saltLen])
+	binary.BigEndian.PutUint32(t[saltLen:], groupOf(f)^t.mask(listener))
 	sum := t.sum(f)
 	copy(t[nonceLen:], sum[:])
 	return t
 }
+
+// Hint returns the group of the sender's key, if the token has a hint for this listener.
+func (t Token) Hint(listener identity.Fingerprint) (group uint32, ok bool) {
+	group = binary.BigEndian.Uint32(t[saltLen:]) ^ t.mask(listener)
+	return group, group < numGroups
+}
+
+func (t Token) mask(listener identity.Fingerprint) uint32 {
+	sum := sha256.Sum256(append(listener[:], t[:saltLen]...))
+	return binary.BigEndian.Uint32(sum[:])
+}
+
+func groupOf(f identity.Fingerprint) uint32 { return uint32(binary.BigEndian.Uint16(f[:])) % numGroups }
 
 // TokenIn returns the token among the protocols that a ClientHello offers: the second one.
 func TokenIn(protocols []string) (t Token, ok bool) {

@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"math/rand/v2"
 	"slices"
 	"time"
 )
@@ -15,6 +16,7 @@ const (
 	rechecks = 4
 	// stableAfter is how long a connection must last to show that its key is not also in use
 	// by another gateway. Two such gateways would replace each other without end.
+	// The other gateway's handshake may take stallTrips round trips in addition.
 	stableAfter = 5 * time.Second
 )
 
@@ -68,6 +70,7 @@ type dialer struct {
 	upgradeAt             time.Time
 	upgradeBackoff        time.Duration
 	replacedBackoff       time.Duration
+	window                time.Duration // The reconnect window. It is zero once it has been used.
 }
 
 func (d *dialer) running() bool {
@@ -270,6 +273,9 @@ func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
 	}
 	a.rtt = max(d.now.Sub(sent), time.Millisecond)
 	a.ready = d.now
+	if conn == nil && !d.running() {
+		d.spread()
+	}
 	switch {
 	case a.running():
 		// The probe followed the handshake's first flight and was answered first. Unless the
@@ -393,13 +399,29 @@ func (d *dialer) disconnected(conn *watch, cause Cause) {
 		}
 		return
 	}
-	if cause != Replaced || age > stableAfter+d.replacedBackoff {
+	if cause != Replaced || age > stableAfter+stallTrips*d.path.RTT+d.replacedBackoff {
 		d.replacedBackoff = 0
 	}
 	d.replacedBackoff = d.doubled(d.replacedBackoff, maxProbeInterval)
 	for t := range d.attempts {
 		d.attempts[t].backoff, d.attempts[t].notBefore = 0, conn.since.Add(jitter(d.replacedBackoff))
 	}
+	if cause == Restarted {
+		d.spread()
+	}
+}
+
+// spread delays all handshakes to a random time in the reconnect window. It is called at the first
+// sign that the peer is back, which all of its sites see at about the same time.
+func (d *dialer) spread() {
+	if d.window == 0 {
+		return
+	}
+	at := d.now.Add(rand.N(d.window))
+	for t := range d.attempts {
+		d.attempts[t].notBefore = later(d.attempts[t].notBefore, at)
+	}
+	d.window = 0
 }
 
 // routeChanged searches again at once, since the failures so far were on another path.

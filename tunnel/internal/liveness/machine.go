@@ -124,9 +124,10 @@ type Cause uint8
 
 // The causes differ in how soon a new handshake is worthwhile.
 const (
-	Reset    Cause = iota // The peer is probably there.
-	Gone                  // The peer has stopped or cannot be reached.
-	Replaced              // The peer preferred another connection with this gateway's key.
+	Reset     Cause = iota // The peer is probably there.
+	Gone                   // The peer has stopped or cannot be reached.
+	Replaced               // The peer preferred another connection with this gateway's key.
+	Restarted              // The peer is there, but has lost all of its connections.
 )
 
 // A Machine is the state machine for one peer. Call Step after each event, after each change
@@ -204,6 +205,9 @@ func (m *Machine) Connected(now time.Time, t Transport, dialed bool) {
 	}
 	m.dialer.connected(t)
 }
+
+// SetReconnectWindow sets the time over which the peer wants its sites to return after a restart.
+func (m *Machine) SetReconnectWindow(window time.Duration) { m.dialer.window = window }
 
 // Disconnected reports that the last connection has ended.
 func (m *Machine) Disconnected(now time.Time, cause Cause) {

@@ -1,0 +1,58 @@
+package tunnel
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// reconnectRate is how many sites per second should return to a listener that has restarted.
+	// Their handshakes take about a quarter of a core.
+	reconnectRate = 100
+	// A reconnect window travels as one byte: windowFlag plus the number of seconds.
+	windowFlag, maxWindow = 0x80, 0x7f
+)
+
+// encodeWindow returns the reconnect window for a fleet of the given size, or 0 if it needs none.
+func encodeWindow(connected int) byte {
+	if connected < reconnectRate {
+		return 0
+	}
+	return windowFlag | byte(min(connected/reconnectRate, maxWindow))
+}
+
+func decodeWindow(b byte) time.Duration { return time.Duration(b&maxWindow) * time.Second }
+
+// A subset holds some of a tunnel's peers, so that work for them need not visit the others. The
+// zero value is empty. It is safe for concurrent use.
+type subset struct {
+	mu    sync.Mutex
+	peers map[*Peer]struct{}
+}
+
+func (s *subset) set(p *Peer, member bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !member:
+		delete(s.peers, p)
+	case s.peers == nil:
+		s.peers = map[*Peer]struct{}{p: {}}
+	default:
+		s.peers[p] = struct{}{}
+	}
+}
+
+func (s *subset) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.peers)
+}
+
+func (s *subset) all() []*Peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.peers))
+}

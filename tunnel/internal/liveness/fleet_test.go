@@ -1,0 +1,59 @@
+package liveness
+
+import (
+	"testing"
+	"time"
+)
+
+func TestSitesReturnThroughoutTheWindow(t *testing.T) {
+	for _, cause := range []Cause{Restarted, Gone, Reset} {
+		seconds := map[time.Duration]bool{}
+		for range 300 {
+			s := connectedScript(t, udp, 50*ms)
+			s.SetReconnectWindow(10 * sec)
+			s.run(10 * sec)
+			s.Disconnected(s.clock, cause)
+			if s.seen.Wanted = true; cause == Gone {
+				s.run(20 * sec) // The window starts only when the hub is back.
+				s.Notified(s.clock, udp)
+			}
+			back := s.clock
+			s.run(10*sec).wantHandshakes(1, 0)
+			seconds[s.times(Handshake, udp)[0].Sub(back)/sec] = true
+		}
+		if want := map[Cause]int{Restarted: 10, Gone: 10, Reset: 1}[cause]; len(seconds) != want {
+			t.Errorf("cause %d: handshakes in the seconds %v", cause, seconds)
+		}
+	}
+}
+
+func TestDeferredSiteStaysQuietAndThenAsksCheaply(t *testing.T) {
+	s := newScript(t)
+	s.run(sec)
+	s.Deferred(s.clock, time.Minute)
+	s.Notified(s.clock, udp)
+	s.run(time.Minute-ms).wantHandshakes(0, 0).want(QueryKey, udp, 0, 0).want(Probe, udp, 0, 0).wantState(Refused)
+	s.react = func(a Action) {
+		if a.Op == Handshake {
+			s.Deferred(s.clock, time.Minute)
+		}
+	}
+	s.run(time.Hour).want(Handshake, udp, 10, 15).want(QueryKey, udp, 40, 100)
+	s.Deferred(s.clock, time.Minute)
+	s.run(75 * sec)
+	s.Notified(s.clock, udp)
+	s.run(0).wantHandshakes(1, 0)
+}
+
+// A clone needs several round trips to take the connection back.
+func TestClonesBackOffOnSlowLinks(t *testing.T) {
+	s := connectedScript(t, udp, 5*sec)
+	for range 10 {
+		s.run(20 * sec)
+		s.Disconnected(s.clock, Replaced)
+		s.Connected(s.clock, udp, true)
+	}
+	if got := s.dialer.replacedBackoff; got != maxProbeInterval {
+		t.Errorf("the pause is %v", got)
+	}
+}
