@@ -4,5 +4,5 @@ import "sheaf/tunnel"
 
 // admit decides whether a peer may connect now. It returns nil to accept the peer.
 func (g *Gateway) admit(link *tunnel.Peer) *tunnel.Deferral {
-	return nil
+	return g.reserveMemory(link)
 }

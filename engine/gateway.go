@@ -83,6 +83,9 @@ func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*G
 
 // Run carries packets until ctx ends or the port fails.
 func (g *Gateway) Run(ctx context.Context) error {
+	if err := g.tunnel.Start(); err != nil {
+		return err
+	}
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var parts sync.WaitGroup
@@ -135,7 +138,7 @@ func (g *Gateway) SetMemoryLimit(bytes int64) { g.memory.SetLimit(bytes) }
 func (g *Gateway) Probe() {
 	g.outbound.probe()
 	g.local.probe()
-	for _, p := range g.peers.All() {
+	for _, p := range g.peers.activePeers() {
 		p.probe()
 	}
 }

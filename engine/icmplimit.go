@@ -20,6 +20,9 @@ const (
 	allReplyEvery = 100 * time.Microsecond
 	allReplyBurst = 10_000
 	replyFlows    = 1 << 13 // Flows whose hashes collide share a bucket.
+
+	// Beyond that, each peer's flows get 10 a second, so one site cannot use up the errors of all.
+	reserveEvery, reserveBurst = 100 * time.Millisecond, 100
 )
 
 // icmpLimiter limits the rate of ICMP errors (RFC 1812 section 4.3.2.8, RFC 4443 section 2.4 (f)).
@@ -33,7 +36,10 @@ type icmpLimiter struct {
 func newICMPLimiter() *icmpLimiter { return &icmpLimiter{seed: maphash.MakeSeed()} }
 
 // allow reports whether a packet may be answered with an error, and charges for the answer.
-func (l *icmpLimiter) allow(now time.Duration, h *ip.Header) bool {
+func (l *icmpLimiter) allow(now time.Duration, h *ip.Header) bool { return l.allowWith(now, h, nil) }
+
+// allowWith is like allow, but falls back on a peer's reserve, which may be nil.
+func (l *icmpLimiter) allowWith(now time.Duration, h *ip.Header, reserve *limit.Bucket) bool {
 	// An error about a SYN-ACK makes the server forget the connection (RFC 5461 section 4), although
 	// the client may have received an earlier copy. Its next segment would then be reset.
 	// The same holds for a bare ACK, with which a server may answer a repeated SYN.
@@ -42,7 +48,15 @@ func (l *icmpLimiter) allow(now time.Duration, h *ip.Header) bool {
 		return false
 	}
 	flow := &l.flows[l.hash(h)%replyFlows]
-	return flow.Take(now, replyEvery, replyBurst) && l.all.Take(now, allReplyEvery, allReplyBurst)
+	before := *flow
+	if !flow.Take(now, replyEvery, replyBurst) {
+		return false
+	}
+	if l.all.Take(now, allReplyEvery, allReplyBurst) || reserve != nil && reserve.Take(now, reserveEvery, reserveBurst) {
+		return true
+	}
+	*flow = before // Otherwise an unanswered flood would empty the buckets of all flows.
+	return false
 }
 
 // hash hashes a packet's addresses, protocol and ports.

@@ -124,3 +124,19 @@ func TestNoReplyToHalfOpenConnections(t *testing.T) {
 		}
 	}
 }
+
+func TestOneSiteCannotUseUpTheErrorsOfAnother(t *testing.T) {
+	r := newICMPLimiter()
+	var flooded, quiet peer
+	answered := func(p *peer, packets int) (n int) {
+		for c := range packets {
+			if r.allowWith(0, packettest.Header(syn(c)), &p.icmpReserve) {
+				n++
+			}
+		}
+		return n
+	}
+	if a, b := answered(&flooded, 1<<18), answered(&quiet, 2*reserveBurst); a != allReplyBurst+reserveBurst || b != reserveBurst {
+		t.Errorf("the flooded site got %d errors and the other %d", a, b)
+	}
+}

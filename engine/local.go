@@ -57,8 +57,9 @@ type localSide struct {
 	guestsOnly bool
 	closers    closers
 
-	// writeMu serialises writes to main and guests.
-	writeMu sync.Mutex
+	// writeMu serialises writes to main and guests. A TUN interface alone takes concurrent writes,
+	// so its writers share the lock, and only probe waits for them.
+	writeMu sync.RWMutex
 }
 
 // newLocalSide takes ownership of port, which replaces all configured ports unless it is nil.
@@ -161,6 +162,11 @@ func (l *localSide) inputs() []input {
 func (l *localSide) write(packets [][]byte) (err error) {
 	if l.tlsStack != nil {
 		packets = l.tlsStack.Divert(packets)
+	}
+	if l.tun != nil && l.guests == nil && len(packets) > 0 {
+		l.writeMu.RLock()
+		defer l.writeMu.RUnlock()
+		return l.tun.Write(packets)
 	}
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
@@ -120,14 +121,14 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	}
 	if route == nil || route.NextHop == nil {
 		o.unroutable.Add(1)
-		o.reject(now, &h)
+		o.reject(now, &h, nil)
 		return nil
 	}
 	p := route.NextHop
 	l := p.lanes[o.classify(&h)]
 	enqueue, unreachable := l.Admit(now, &h)
 	if unreachable {
-		o.reject(now, &h)
+		o.reject(now, &h, &p.icmpReserve)
 	}
 	if !enqueue {
 		return nil
@@ -162,8 +163,8 @@ func (o *outbound) classify(h *ip.Header) tunnel.Class {
 
 // reject answers a packet with ICMP "no route". The error uses the packet's destination as its
 // source, because the kernel drops incoming packets that have one of its own addresses.
-func (o *outbound) reject(now time.Duration, h *ip.Header) {
-	if !o.icmpLimit.allow(now, h) {
+func (o *outbound) reject(now time.Duration, h *ip.Header, reserve *limit.Bucket) {
+	if !o.icmpLimit.allowWith(now, h, reserve) {
 		return
 	}
 	if b := netstack.AppendUnreachable(o.icmpBuf[:0], h.Packet, netstack.NoRoute, h.Dst()); b != nil {

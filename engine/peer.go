@@ -34,6 +34,9 @@ type peer struct {
 	meter    limit.Meter
 	budget   *limit.Budget
 
+	// icmpReserve is the exception: outbound.mu guards it.
+	icmpReserve limit.Bucket
+
 	// These fields feed the status report.
 	refused   refusals
 	devices   monitor.Devices

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -34,6 +35,8 @@ type peerSet struct {
 	running context.Context
 	// stop ends the lanes of each peer that has been started.
 	stop map[*peer]context.CancelFunc
+	// active holds the peers whose lanes run. The others have never been seen, and have no traffic.
+	active map[*peer]struct{}
 	// leaving holds the removed peers whose lanes have not been stopped yet.
 	leaving []*peer
 	// removed holds the traffic of former peers, so that the totals never decrease.
@@ -59,6 +62,7 @@ func (s *peerSet) remove(name string) {
 		return
 	}
 	s.Remove(name)
+	delete(s.active, p)
 	s.leaving = append(s.leaving, p)
 	p.addTotals(&s.removed)
 	s.log.Info("peer removed", "peer", name)
@@ -90,7 +94,7 @@ func (s *peerSet) configure(cfg *Config, peers []Peer) (all error) {
 func (s *peerSet) start(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running, s.stop = ctx, map[*peer]context.CancelFunc{}
+	s.running, s.stop, s.active = ctx, map[*peer]context.CancelFunc{}, map[*peer]struct{}{}
 	for _, p := range s.sorted() {
 		s.startPeer(p)
 	}
@@ -103,10 +107,28 @@ func (s *peerSet) startPeer(p *peer) bool {
 	}
 	ctx, stop := context.WithCancel(s.running)
 	s.stop[p] = stop
+	p.tunnel.AfterActive(func() { s.runLanes(ctx, p) })
+	return true
+}
+
+// runLanes gives a peer its goroutines, unless it has been removed or the gateway has stopped.
+func (s *peerSet) runLanes(ctx context.Context, p *peer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running == nil || s.ByName(p.name) != p {
+		return
+	}
+	s.active[p] = struct{}{}
 	for _, l := range p.lanes {
 		s.lanes.Go(func() { l.Run(ctx) })
 	}
-	return true
+}
+
+// activePeers returns the peers whose lanes run.
+func (s *peerSet) activePeers() []*peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.active))
 }
 
 // shutdownTimeout is how long shutdown waits for a lane that is busy with a frame. The ports are
@@ -157,7 +179,7 @@ func (s *peerSet) totals() status.Totals {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.removed
-	for _, p := range s.All() {
+	for p := range s.active {
 		p.addTotals(&t)
 	}
 	return t

@@ -113,7 +113,7 @@ func (g *Gateway) buildDataPath() error {
 
 func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 	tc := tunnel.Config{
-		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: tunnelView{g.peers}, Logger: g.log,
+		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: tunnelView{g.peers}, Logger: g.log, Paused: true,
 		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
 		StateFile: config.StatePath(g.cfg, g.key.Fingerprint()), Admit: g.admit,
 	}

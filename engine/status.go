@@ -88,7 +88,8 @@ func (g *Gateway) sample(ctx context.Context) {
 		g.history.Add(g.clock.now(), totals)
 		g.account.Savings(time.Now(), totals.Plain)
 		g.account.Update()
-		for _, p := range g.peers.All() {
+		g.reclaimMemory()
+		for _, p := range g.peers.activePeers() {
 			p.pollHeard(p.tunnel.Status(), p.tunnel.Usage())
 		}
 		select {

@@ -3,7 +3,10 @@ package tunnel
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -57,4 +60,45 @@ func TestAbsentPeersHaveNoGoroutine(t *testing.T) {
 	if n := len(ownGoroutines()) - before; n >= absent {
 		t.Errorf("%d goroutines", n)
 	}
+}
+
+// A tricklingNetwork leads to a server that sends one byte of a long TLS record every few seconds.
+type tricklingNetwork struct {
+	Network
+	closed chan time.Time
+}
+
+func (n tricklingNetwork) DialTCP(context.Context, string, int) (TCPConn, error) {
+	client, server := net.Pipe()
+	go func() {
+		io.Copy(io.Discard, server)
+		n.closed <- time.Now()
+	}()
+	go func() {
+		for _, err := server.Write([]byte{22, 3, 3, 16, 0}); err == nil; _, err = server.Write([]byte{0}) {
+			time.Sleep(7 * time.Second)
+		}
+	}()
+	return pipeTCP{client}, nil
+}
+
+type pipeTCP struct{ net.Conn }
+
+func (pipeTCP) CloseWrite() error                            { return nil }
+func (pipeTCP) SetLinger(int) error                          { return nil }
+func (pipeTCP) SetKeepAliveConfig(net.KeepAliveConfig) error { return nil }
+func (pipeTCP) Info() (TCPInfo, bool)                        { return TCPInfo{}, false }
+
+func TestEndlessHandshakeIsEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, began := tricklingNetwork{closed: make(chan time.Time, 16)}, time.Now()
+		hub := PeerConfig{Name: "hub", Fingerprints: []Fingerprint{{1}}, Endpoint: "127.0.0.1:1"}
+		site := newTunnel(t, Config{Key: newKey(t), Carriers: []Carrier{TLS}, Network: network, Peers: []PeerConfig{hub}})
+		go site.Peer("hub").Lane(t.Context(), ClassMessages)
+		if took := (<-network.closed).Sub(began); took != maxHandshake {
+			t.Errorf("the handshake ended after %v", took)
+		}
+		site.Close()
+		time.Sleep(time.Minute) // The server notices at its next write.
+	})
 }

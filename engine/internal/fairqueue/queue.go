@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,6 +31,7 @@ type Queue struct {
 	minAge time.Duration
 	seed   maphash.Seed // seed keeps a host from choosing to collide with another's flow.
 	ready  chan struct{}
+	memory atomic.Int64
 
 	mu     sync.Mutex
 	maxAge time.Duration
@@ -41,6 +43,7 @@ type Queue struct {
 
 	freeFlows   flowList
 	freePackets []*Packet
+	unused      int // unused is the lowest length of freePackets since the last Trim.
 
 	dropped, droppedBytes uint64
 }
@@ -70,6 +73,10 @@ func (q *Queue) Put(now time.Duration, packets ...[]byte) {
 		q.put(q.newPacket(now, data))
 	}
 	q.mu.Unlock()
+	q.signal()
+}
+
+func (q *Queue) signal() {
 	select {
 	case q.ready <- struct{}{}:
 	default:
@@ -212,6 +219,7 @@ func (q *Queue) flowOf(p *Packet) *flow {
 	if f == nil {
 		if f = q.freeFlows.back; f == nil {
 			f = new(flow)
+			q.memory.Add(flowBytes)
 		}
 		f.key, f.deficit, q.flows[key] = key, quantum, f
 		q.sparse.pushBack(f)
@@ -224,6 +232,8 @@ func (q *Queue) forget(f *flow) {
 	f.list.remove(f)
 	if q.freeFlows.len < maxFree {
 		q.freeFlows.pushBack(f)
+	} else {
+		q.memory.Add(-flowBytes)
 	}
 }
 
@@ -231,8 +241,14 @@ func (q *Queue) newPacket(now time.Duration, data []byte) (p *Packet) {
 	if n := len(q.freePackets); n > 0 {
 		p = q.freePackets[n-1]
 		q.freePackets = slices.Delete(q.freePackets, n-1, n)
+		q.unused = min(q.unused, n-1)
 	} else {
 		p = new(Packet)
+		q.memory.Add(packetBytes)
+	}
+	if had := cap(p.Data); had < len(data) {
+		p.Data = slices.Grow(p.Data[:0], len(data))
+		q.memory.Add(int64(cap(p.Data) - had))
 	}
 	q.serial++
 	p.At, p.Data, p.serial = now, append(p.Data[:0], data...), q.serial
@@ -254,5 +270,7 @@ func (q *Queue) drop(p *Packet) {
 func (q *Queue) free(p *Packet) {
 	if len(q.freePackets) < maxFree && cap(p.Data) <= maxFreeSize {
 		q.freePackets = append(q.freePackets, p)
+	} else {
+		q.discard(p)
 	}
 }

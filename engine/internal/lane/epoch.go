@@ -89,6 +89,7 @@ func (e *epoch) postponeStall() {
 func (e *epoch) chargeMemory() {
 	l, m := e.lane, e.codec.Memory()
 	m.Received += int(e.buffered.Load()) + l.flows.held()
+	m.Sent += l.Queue.Memory()
 	if m != e.memory {
 		e.memory = m
 		l.Budget.Hold(l.Class, m)

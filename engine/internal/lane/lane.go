@@ -259,6 +259,7 @@ func (l *Lane) proposeLimits() wire.Limits {
 // releaseMemory reports to the budget what an epoch leaves behind. An epoch that was
 // ended to free memory leaves nothing.
 func (l *Lane) releaseMemory(cause error) {
+	l.Queue.Release()
 	var retained aggregate.Memory
 	shed := errors.Is(cause, limit.ErrMemory)
 	if shed {

@@ -59,6 +59,11 @@ type Budget struct {
 	sizes  Sizes
 	lanes  [tunnel.NumClasses]laneUsage
 	ended  uint64 // ended counts the epochs that were ended to free memory.
+
+	admitted  bool
+	committed int64 // committed is the peer's part of the ledger's figure.
+	shrinks   int   // shrinks counts how often the peer has been shed.
+	wanted    int64 // wanted is the most that it held on those occasions.
 }
 
 type laneUsage struct {
@@ -81,7 +86,10 @@ func (b *Budget) SetSize(bytes int64, sizes Sizes) {
 func (b *Budget) Limits(class tunnel.Class) wire.Limits {
 	b.ledger.mu.Lock()
 	defer b.ledger.mu.Unlock()
-	return b.sizes.Limits(b.size, class)
+	if l := b.ledger; l.limit == 0 || l.committed+b.wanted < l.limit/2 {
+		b.shrinks, b.wanted = 0, 0
+	}
+	return shrunk(b.sizes.Limits(b.size, class), b.shrinks)
 }
 
 // Begin registers a lane's new epoch. The function cancel ends it and must not block.

@@ -2,6 +2,7 @@ package limit
 
 import (
 	"sync"
+	"time"
 
 	"sheaf/engine/internal/status"
 )
@@ -12,6 +13,11 @@ type Ledger struct {
 	mu                sync.Mutex // mu also guards the ledger's budgets.
 	limit, held, peak int64
 	running           map[*Budget]int64 // running has the bytes held by each peer with an epoch.
+
+	admitted  int64 // admitted counts the peers with a reservation.
+	committed int64 // committed is held plus their transports and unused reservations.
+	// idle has the admitted peers without an epoch, with their deadlines once Expire has seen them.
+	idle map[*Budget]time.Duration
 }
 
 // NewBudget returns a budget of the default size for one peer. It needs no release.
@@ -42,23 +48,35 @@ func (l *Ledger) update(b *Budget) {
 	l.held += held - l.running[b]
 	l.peak = max(l.peak, l.held)
 	if l.running == nil {
-		l.running = make(map[*Budget]int64)
+		l.running, l.idle = map[*Budget]int64{}, map[*Budget]time.Duration{}
 	}
 	if l.running[b] = held; held == 0 {
 		delete(l.running, b)
 	}
+	l.committed -= b.committed
+	if b.committed = held; b.admitted {
+		b.committed = max(held+transportBytes, reservedBytes)
+	}
+	l.committed += b.committed
+	if !b.admitted || held > 0 {
+		delete(l.idle, b)
+	} else if _, listed := l.idle[b]; !listed {
+		l.idle[b] = 0
+	}
 }
 
 // shed ends the epochs of the largest peers until the rest fit into three quarters
-// of the limit. The budget that has just grown loses a tie. The caller holds mu.
+// of the limit. Their next epochs get smaller tables, so they do not fill the memory again.
+// The budget that has just grown loses a tie. The caller holds mu.
 func (l *Ledger) shed(grown *Budget) {
-	for l.limit > 0 && l.held > l.limit/4*3 {
+	for l.limit > 0 && l.held > max(l.limit/4*3-l.admitted*transportBytes, 0) {
 		largest := grown
 		for other, held := range l.running {
 			if held > l.running[largest] {
 				largest = other
 			}
 		}
+		largest.shrinks, largest.wanted = min(largest.shrinks+1, maxShrinks), max(largest.wanted, l.running[largest])
 		largest.cancel(errLargest)
 	}
 }

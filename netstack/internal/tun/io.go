@@ -78,6 +78,7 @@ func (r *tunReader) drain(fd uintptr) bool {
 type tunWriter struct {
 	conn   syscall.RawConn
 	try    func(fd uintptr) bool // try caches once.
+	first  func(fd uintptr)      // first is once without a result.
 	head   int                   // head is the length of the all-zero virtio header, if there is one.
 	buffer []byte
 	err    error
@@ -85,6 +86,7 @@ type tunWriter struct {
 
 func newTUNWriter(conn syscall.RawConn, offload bool) *tunWriter {
 	w := &tunWriter{conn: conn, buffer: make([]byte, vnetHeader)}
+	w.first = func(fd uintptr) { w.once(fd) }
 	if w.try = w.once; offload {
 		w.head = vnetHeader
 	}
@@ -97,6 +99,11 @@ func (w *tunWriter) write(p []byte) error {
 		return unix.EMSGSIZE
 	}
 	w.buffer = append(w.buffer[:w.head], p...)
+	// The kernel routes the packet within the system call. Unlike Write, Control lets several
+	// cores do that at once. Write is needed only to wait for room or to report a closed file.
+	if err := w.conn.Control(w.first); err == nil && w.err != unix.EAGAIN {
+		return w.err
+	}
 	if err := w.conn.Write(w.try); err != nil || w.err == nil {
 		return err
 	}

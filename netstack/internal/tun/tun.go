@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -58,10 +59,10 @@ type Interface struct {
 	reading sync.Mutex // reading guards reader.
 	reader  *tunReader
 
-	writing sync.Mutex // writing guards writer, staged and run.
-	writer  *tunWriter
-	staged  [][]byte // staged holds copies of packets, with headroom for the virtio header.
-	run     [][]byte // run lists the staged packets in use, because device.Write may reorder them.
+	writers chan *tunWriter // writers holds the idle ones, one for each core.
+	writing sync.Mutex      // writing guards staged and run.
+	staged  [][]byte        // staged holds copies of packets, with headroom for the virtio header.
+	run     [][]byte        // run lists the staged packets in use, because device.Write may reorder them.
 
 	joined, refused atomic.Uint64
 }
@@ -159,7 +160,10 @@ func (t *Interface) open(cfg *Config) error {
 	if err != nil {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
-	t.reader, t.writer = newTUNReader(conn, t.offload), newTUNWriter(conn, t.offload)
+	t.reader, t.writers = newTUNReader(conn, t.offload), make(chan *tunWriter, runtime.GOMAXPROCS(0))
+	for range cap(t.writers) {
+		t.writers <- newTUNWriter(conn, t.offload)
+	}
 	if t.link, err = t.handle.LinkByName(t.name); err != nil {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
@@ -264,8 +268,8 @@ func (t *Interface) ended(err error) error {
 
 // Write implements engine.Port. It allocates only for errors.
 func (t *Interface) Write(packets [][]byte) error {
-	t.writing.Lock()
-	defer t.writing.Unlock()
+	writer := <-t.writers
+	defer func() { t.writers <- writer }()
 	var first error
 	for at := 0; at < len(packets); {
 		n := 1
@@ -276,7 +280,7 @@ func (t *Interface) Write(packets [][]byte) error {
 		if n > 1 {
 			err = t.writeJoined(packets[at : at+n])
 		} else {
-			err = t.writer.write(packets[at])
+			err = writer.write(packets[at])
 		}
 		switch {
 		case err == nil:
@@ -296,6 +300,8 @@ func (t *Interface) Write(packets [][]byte) error {
 // writeJoined writes packets that splittable has accepted. Each copy has headroom for the
 // virtio header, and the first has room for the others to be appended.
 func (t *Interface) writeJoined(packets [][]byte) error {
+	t.writing.Lock()
+	defer t.writing.Unlock()
 	t.run = t.run[:0]
 	for i, p := range packets {
 		if i == len(t.staged) {

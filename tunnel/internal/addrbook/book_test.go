@@ -1,6 +1,7 @@
 package addrbook
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -108,5 +109,19 @@ func TestEndpointKeepsTheLastAddress(t *testing.T) {
 	}
 	if e.Promote(last.Remote); e.Addresses()[0] != last.Remote {
 		t.Errorf("after Promote: %v", e.Addresses())
+	}
+}
+
+func TestFileSizeIsBounded(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state")
+	content := bytes.Repeat([]byte{' '}, maxFileSize+1)
+	copy(content, version1)
+	for excess := range 2 {
+		var log logtest.Buffer
+		os.WriteFile(path, content[:maxFileSize+excess], 0o600)
+		b := Open(path, slog.New(slog.NewTextHandler(&log, nil)))
+		if b.Get("hub").Remote.IsValid() != (excess == 0) || log.Count("WARN") != excess {
+			t.Errorf("%d bytes too many: %v; log: %s", excess, b.entries, log.String())
+		}
 	}
 }

@@ -12,7 +12,9 @@
 package socket
 
 import (
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 )
 
@@ -101,8 +103,11 @@ func NewLedger() *Ledger {
 func (l *Ledger) Total() (sent, received uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c := range l.tcp {
+	for _, c := range slices.Collect(maps.Keys(l.tcp)) {
 		c.settle()
+		// Every packet needs the lock, and must not wait for a system call per peer.
+		l.mu.Unlock()
+		l.mu.Lock()
 	}
 	return l.total[Sent], l.total[Received]
 }

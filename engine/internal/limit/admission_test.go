@@ -1,0 +1,59 @@
+package limit
+
+import (
+	"testing"
+
+	"sheaf/engine/aggregate"
+	"sheaf/tunnel"
+)
+
+func TestNewcomersDisturbNobody(t *testing.T) {
+	l := &Ledger{limit: 16 * reservedBytes}
+	var sites []*Budget
+	for i := range 12 {
+		b := l.NewBudget()
+		if sites = append(sites, b); b.Admit() != (i < 11) {
+			t.Fatalf("wrong verdict on site %d", i)
+		}
+	}
+	for _, b := range sites[:11] {
+		b.Begin(0, func(err error) { t.Error(err) })
+		b.Hold(0, aggregate.Memory{Sent: reservedBytes - transportBytes})
+	}
+	leaver, newcomer := sites[0], sites[11]
+	if leaver.Finish(0, aggregate.Memory{}); !leaver.Admit() {
+		t.Error("a site cannot reconnect")
+	}
+	l.Expire(0)
+	if l.Expire(reservationTime - 1); newcomer.Admit() {
+		t.Error("the reservation ended early")
+	}
+	if l.Expire(reservationTime); !newcomer.Admit() || leaver.Admit() {
+		t.Error("the newcomer did not get the only free place")
+	}
+	if !(&Ledger{limit: 1}).NewBudget().Admit() {
+		t.Error("the only peer is refused")
+	}
+}
+
+// Peers that fill whatever tables they are given must not be shed without end.
+func TestSheddingConverges(t *testing.T) {
+	l := &Ledger{limit: 32 << 20}
+	var sites, waiting []*Budget
+	for b := l.NewBudget(); b.Admit(); b = l.NewBudget() {
+		sites, waiting = append(sites, b), append(waiting, b)
+	}
+	for epochs := 0; len(waiting) > 0; epochs, waiting = epochs+1, waiting[1:] {
+		if epochs > len(sites)*(maxShrinks+1) {
+			t.Fatalf("%d sites still wait after %d epochs", len(waiting), epochs)
+		}
+		b := waiting[0]
+		b.Finish(0, aggregate.Memory{})
+		limits := b.Limits(tunnel.ClassMessages)
+		b.Begin(0, func(error) { waiting = append(waiting, b) })
+		b.Hold(0, aggregate.Memory{Sent: int(limits.Model + limits.History + limits.Bodies)})
+	}
+	if l.SetLimit(1 << 30); sites[0].Limits(tunnel.ClassMessages) != Limits(0, tunnel.ClassMessages) {
+		t.Error("the tables stay small although there is room")
+	}
+}
