@@ -180,7 +180,11 @@ func (c *quicConn) acceptLanes() {
 	t := c.peer.t
 	welcome, err := c.OpenUniStream()
 	if err == nil {
-		_, err = welcome.Write([]byte{laneVersion, encodeWindow(t.connected.len())})
+		b := []byte{laneVersion}
+		if window := encodeWindow(t.connected.len()); window != 0 {
+			b = append(b, window)
+		}
+		_, err = welcome.Write(b)
 		welcome.Close()
 	}
 	for pace := rate.NewLimiter(rate.Every(inboundEvery), inboundBurst); err == nil; {
