@@ -50,6 +50,8 @@ var layers = map[string]string{
 	"engine/internal/billing":           "engine/internal/status engine/bill",
 	"engine/internal/status":            "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
 	"engine/internal/fairshare":         "std",
+	"engine/internal/selector":          "tunnel",
+	"engine/internal/health":            "std",
 	"engine/internal/fairqueue":         "parsers/ip",
 	"engine/internal/packet":            "parsers/ip",
 	"engine/internal/packet/packettest": "parsers/ip",

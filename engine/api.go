@@ -22,6 +22,8 @@ type (
 	Config = config.Config
 	// TUN is the [tun] table.
 	TUN = config.TUN
+	// Health is the [health] table.
+	Health = config.Health
 	// Peer is a [[peer]] table, which describes another gateway.
 	Peer = config.Peer
 	// Forward is a [[forward]] table.

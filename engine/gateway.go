@@ -38,6 +38,9 @@ type Gateway struct {
 	roster   *roster
 	tunnel   *tunnel.Tunnel
 	host     *hostWatcher
+	changes  *peerChanges
+	failover *failover
+	drainer  *drainer
 
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
@@ -96,9 +99,8 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.tlsServers.Watch(running) })
 	parts.Go(func() { g.host.watch(running, g.tunnel.NetworkChanged) })
 	parts.Go(func() { g.local.maintain(running) })
-	if g.local.tun != nil && g.cfg.TUN.Plain() {
-		parts.Go(func() { followPeers(running, g.peers, g.local.tun, g.log) })
-	}
+	parts.Go(func() { g.failover.run(running) })
+	parts.Go(func() { g.drainer.watch(running) })
 
 	// The ports close before the tunnel, so that the resets of local connections are still read.
 	closePorts := sync.OnceFunc(g.local.closePorts) // A second caller waits for the first.

@@ -89,7 +89,7 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 	t := l.cfg.TUN
 	l.tun, err = netstack.OpenTUN(netstack.TUNConfig{
 		Name: t.Name, Addresses: config.List(t.Address), MTU: t.MTU, Offload: t.Offload == nil || *t.Offload,
-		Fallback: configuredFallback(t, own), Metric: uint32(t.Metric), Standby: t.Plain(),
+		Fallback: configuredFallback(t, own), Metric: uint32(t.Metric), Standby: t.WithdrawsRoutes(),
 	})
 	if err != nil {
 		return err
@@ -135,6 +135,9 @@ func (l *localSide) openGuests(host vm.Host) (err error) {
 	if l.tun != nil && l.cfg.VM.Host {
 		for _, prefix := range config.GuestNetworks(l.cfg.VM) {
 			if err := l.tun.AddRoute(prefix); err != nil {
+				return fmt.Errorf("[vm]: %w", err)
+			}
+			if err := l.tun.SetInstalled(prefix, true); err != nil { // This route follows no peer.
 				return fmt.Errorf("[vm]: %w", err)
 			}
 		}

@@ -26,7 +26,7 @@ type peer struct {
 	tunnel   *tunnel.Peer
 	lanes    [tunnel.NumClasses]*lane.Lane
 	mismatch lane.Mismatch
-	failover failover
+	failover failoverState
 
 	// These fields limit what the peer may do. reach is nil until configure is called.
 	reach    atomic.Pointer[config.Reach]
@@ -151,7 +151,10 @@ func (p *peer) reportLink(s *PeerStatus, link tunnel.PeerStatus) {
 	if err != nil {
 		s.Error = err.Error()
 	}
-	if !s.Up {
+	if g := p.failover.group.Load(); g != nil {
+		s.Group = g.name
+	}
+	if !s.Up && !s.Standby() {
 		s.Cause = lane.CauseOf(err)
 	}
 }

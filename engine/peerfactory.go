@@ -32,6 +32,7 @@ type peerFactory struct {
 	router  *router
 	inbound *inbound
 	local   *localSide
+	changes *peerChanges
 }
 
 // newPeer returns a peer whose lanes are not running yet.
@@ -45,14 +46,22 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peer {
 
 func (f *peerFactory) newLane(p *peer, class tunnel.Class) *lane.Lane {
 	connectionsEndHere := f.local.userspaceMode && f.cfg.VM == nil
+	open := func(ctx context.Context) (lane.Stream, error) {
+		f.changes.add(p) // The previous epoch has ended.
+		return p.tunnel.Lane(ctx, class)
+	}
+	up := func() {
+		f.changes.add(p)
+		f.local.laneUp()
+	}
 	l := lane.Config{
 		Peer:       p.name,
 		Class:      class,
-		Open:       func(ctx context.Context) (lane.Stream, error) { return p.tunnel.Lane(ctx, class) },
+		Open:       open,
 		Wake:       p.tunnel.Wake,
 		Queue:      fairqueue.New(config.QueueLimits(f.cfg)),
 		Deliver:    func(packets [][]byte) { f.inbound.deliver(p, class, packets) },
-		OnUp:       f.local.laneUp,
+		OnUp:       up,
 		Hello:      lane.NewHello(f.instance, connectionsEndHere),
 		Self:       lane.Identity{Program: version.Get().Short(), MTU: config.MTU(f.cfg), Wall: time.Now},
 		Codec:      f.codec,
@@ -79,11 +88,12 @@ func (f *peerFactory) newLane(p *peer, class tunnel.Class) *lane.Lane {
 
 // checkForClone warns if a Hello shows that two gateways use the peer's key.
 func (f *peerFactory) checkForClone(p *peer, instance [8]byte) {
-	remote := p.tunnel.Status().Remote
-	if remote == nil || instance == [8]byte{} { // The peer has gone, or it is only a diagnostic tool.
+	link := p.tunnel.Status()
+	if link.Remote == nil || instance == [8]byte{} { // The peer has gone, or it is only a diagnostic tool.
 		return
 	}
-	if at := p.symptoms.Hello(f.clock.now(), instance, remote.String()); at != nil {
+	p.symptoms.SetKey(link.Fingerprint)
+	if at := p.symptoms.Hello(f.clock.now(), instance, link.Remote.String()); at != nil {
 		f.log.Warn("cloned key: two gateways keep replacing each other's connection; give each its own key", "peer", p.name, "one", at[0], "other", at[1])
 	}
 }

@@ -19,12 +19,13 @@ import (
 // roster applies the [[peer]] tables and the peer files to the tunnel, the lanes and the routes.
 type roster struct {
 	// path is the peer directory, or empty if there is none.
-	path   string
-	tunnel *tunnel.Tunnel
-	peers  *peerSet
-	routes *routeEditor
-	log    *slog.Logger
-	faults peerdir.Report
+	path     string
+	tunnel   *tunnel.Tunnel
+	peers    *peerSet
+	routes   *routeEditor
+	failover *failover
+	log      *slog.Logger
+	faults   peerdir.Report
 
 	// mu serialises changes and guards the fields below.
 	mu  sync.Mutex
@@ -47,10 +48,10 @@ func newRoster(cfg *Config, own tunnel.Fingerprint, log *slog.Logger) (*roster, 
 func (r *roster) all() []Peer { return slices.Concat(r.cfg.Peers, r.dir.Peers()) }
 
 // start configures the peers, which the tunnel must have been created with.
-func (r *roster) start(t *tunnel.Tunnel, peers *peerSet, routes *routeEditor) error {
+func (r *roster) start(t *tunnel.Tunnel, peers *peerSet, routes *routeEditor, f *failover) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tunnel, r.peers, r.routes = t, peers, routes
+	r.tunnel, r.peers, r.routes, r.failover = t, peers, routes, f
 	return r.configure(r.all(), nil)
 }
 
@@ -100,6 +101,7 @@ func (r *roster) apply(c peerdir.Change) error {
 // none of them needs. Deleting comes last, so that no packet escapes by another route in between.
 // The errors of file peers are reported as faults instead of being returned. The caller holds mu.
 func (r *roster) configure(peers []Peer, previous []netip.Prefix) error {
+	r.failover.configure(peers)
 	errs := []error{r.peers.configure(r.cfg, peers)}
 	for i := range peers {
 		switch name, err := peers[i].Name, r.routes.put(&peers[i]); {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,6 +21,8 @@ type routeEditor struct {
 	tun *netstack.TUN
 	vm  *VM
 	log *slog.Logger
+	// withdraws is true if a kernel route exists only while failover wants it for the next hop.
+	withdraws bool
 
 	// mu serialises changes.
 	mu sync.Mutex
@@ -36,19 +39,32 @@ func (e *routeEditor) put(table *Peer) (all error) {
 	return all
 }
 
-// prune deletes the routes among candidates that no peer in keep lists.
+// prune takes each candidate from the peers in keep that do not list it, and deletes the routes that
+// are left without a peer.
 func (e *routeEditor) prune(candidates []netip.Prefix, keep []Peer) (all error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	wanted := map[netip.Prefix]bool{}
+	type claim struct {
+		peer   string
+		prefix netip.Prefix
+	}
+	kept, claimed := map[string]bool{}, map[claim]bool{}
 	for i := range keep {
+		kept[keep[i].Name] = true
 		for _, a := range keep[i].Allowed {
-			wanted[a.Prefix] = true
+			claimed[claim{keep[i].Name, a.Prefix}] = true
 		}
 	}
 	for _, prefix := range candidates {
-		if !wanted[prefix] && e.peers.Route(prefix) != nil {
+		route := e.peers.Route(prefix)
+		if route == nil {
+			continue
+		}
+		sources := slices.DeleteFunc(slices.Clone(route.Sources), func(p *peer) bool { return kept[p.name] && !claimed[claim{p.name, prefix}] })
+		if len(sources) == 0 {
 			all = errors.Join(all, e.uninstall(prefix))
+		} else {
+			all = errors.Join(all, e.assign(prefix, sources))
 		}
 	}
 	return all
@@ -67,10 +83,13 @@ func (e *routeEditor) add(r Route) error {
 	}
 	switch old := e.peers.Route(r.Prefix); {
 	case old == nil || old.NextHop == nil:
-		if err = e.install(r.Prefix, p); err == nil {
+		for _, hub := range equivalents(p) {
+			err = cmp.Or(err, e.install(r.Prefix, hub))
+		}
+		if err == nil {
 			e.log.Info("route added", "prefix", r.Prefix, "peer", p.name)
 		}
-	case old.NextHop != p:
+	case !old.Allows(p):
 		err = fmt.Errorf("%v is already routed to peer %q", r.Prefix, old.NextHop.name)
 	case e.tun != nil:
 		_, err = e.tun.Restore()
@@ -82,7 +101,7 @@ func (e *routeEditor) remove(r Route) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.peers.Route(r.Prefix)
-	if old == nil || r.Peer != "" && r.Peer != nextHopName(old) {
+	if old == nil || r.Peer != "" && !old.Allows(e.peers.ByName(r.Peer)) {
 		return fmt.Errorf("%v is not routed to peer %q", r.Prefix, r.Peer)
 	}
 	if err := e.uninstall(old.Prefix); err != nil {
@@ -92,11 +111,12 @@ func (e *routeEditor) remove(r Route) error {
 	return nil
 }
 
-// install makes p the next hop and the only permitted source of a prefix. The caller holds mu.
+// install assigns a prefix to p, and takes it from any peer outside its group. The caller holds mu.
 func (e *routeEditor) install(prefix netip.Prefix, p *peer) error {
 	old := e.peers.Route(prefix)
-	if old != nil && old.NextHop == p {
-		return nil
+	sources := slices.DeleteFunc(slices.Clone(equivalents(p)), func(hub *peer) bool { return hub != p && !old.Allows(hub) })
+	if old.Allows(p) {
+		return e.assign(prefix, sources)
 	}
 	if e.vm != nil {
 		if err := config.CheckOutsideGuests(e.vm, prefix); err != nil {
@@ -108,11 +128,38 @@ func (e *routeEditor) install(prefix netip.Prefix, p *peer) error {
 			return err
 		}
 	}
-	err := e.peers.SetRoute(peerRoute{Prefix: prefix, NextHop: p, Sources: []*peer{p}})
-	if err != nil && old == nil { // A reload has just removed the peer.
+	err := e.assign(prefix, sources)
+	if err != nil && e.peers.Route(prefix) == nil { // A reload has just removed the peer.
 		return errors.Join(err, e.uninstall(prefix))
 	}
 	return err
+}
+
+// assign lets sources, which must not be empty, send from a prefix. The selected one among them
+// becomes the next hop. The caller holds mu.
+func (e *routeEditor) assign(prefix netip.Prefix, sources []*peer) error {
+	next := sources[max(0, slices.IndexFunc(sources, func(p *peer) bool { return !p.failover.spare.Load() }))]
+	if old := e.peers.Route(prefix); old == nil || old.NextHop != next || !slices.Equal(old.Sources, sources) {
+		if err := e.peers.SetRoute(peerRoute{Prefix: prefix, NextHop: next, Sources: sources}); err != nil {
+			return err
+		}
+	}
+	if e.tun == nil || !e.withdraws {
+		return nil
+	}
+	return e.tun.SetInstalled(prefix, next.failover.tunnelled.Load())
+}
+
+// refresh applies the decisions of failover to the routes of p.
+func (e *routeEditor) refresh(p *peer) (all error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, prefix := range e.peers.Allowed(p) {
+		if route := e.peers.Route(prefix); route.Allows(p) { // The tunnel removes peers without mu.
+			all = errors.Join(all, e.assign(prefix, route.Sources))
+		}
+	}
+	return all
 }
 
 // uninstall deletes a route. The caller holds mu.

@@ -36,6 +36,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.buildDataPath(); err != nil {
 		return err
 	}
+	g.drainer = newDrainer(g.cfg.Health, network, g.peers, g.log)
 	if err := g.openTunnel(network); err != nil {
 		return err
 	}
@@ -49,8 +50,12 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.closers.push(g.host.close)
-	g.routes = &routeEditor{peers: g.peers, tun: g.local.tun, vm: g.cfg.VM, log: g.log}
-	if err := g.roster.start(g.tunnel, g.peers, g.routes); err != nil {
+	g.routes = &routeEditor{peers: g.peers, tun: g.local.tun, withdraws: g.cfg.TUN.WithdrawsRoutes(), vm: g.cfg.VM, log: g.log}
+	g.failover = &failover{
+		tun: g.cfg.TUN, site: g.key.Fingerprint(), peers: g.peers, routes: g.routes, changes: g.changes, log: g.log,
+		groups: map[string]*hubGroup{},
+	}
+	if err := g.roster.start(g.tunnel, g.peers, g.routes, g.failover); err != nil {
 		return err
 	}
 	g.enrolment.Configure(g.cfg)
@@ -102,9 +107,10 @@ func (g *Gateway) buildDataPath() error {
 	g.router = newRouter(registry)
 	g.outbound = newOutbound(g.clock, g.router, g.local, slices.Concat(protocols.ServerPorts(), g.tlsKeys.ServerPorts()))
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
+	g.changes = newPeerChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, clock: g.clock, log: g.log, memory: &g.memory,
-		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local,
+		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes,
 	}
 	rand.Read(factory.instance[:])
 	g.peers = &peerSet{peerRegistry: registry, newPeer: factory.newPeer, log: g.log}
@@ -116,6 +122,8 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: tunnelView{g.peers}, Logger: g.log, Paused: true,
 		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
 		StateFile: config.StatePath(g.cfg, g.key.Fingerprint()), Admit: g.admit,
+		OnChange:        func(link *tunnel.Peer) { g.changes.add(g.peers.ByName(link.Name())) },
+		WatchInitiators: g.cfg.TUN.ConnectedRoutes(),
 	}
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err

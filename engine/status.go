@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -28,6 +29,7 @@ func (g *Gateway) Status() Status {
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	g.local.report(&s)
 	g.outbound.report(&s)
+	g.drainer.report(&s)
 	if a := g.Addr(); a != nil {
 		s.Listen = a.String()
 	}
@@ -38,7 +40,8 @@ func (g *Gateway) Status() Status {
 	defer cancel()
 	for _, p := range g.peers.sorted() {
 		ps := p.status(ctx.Done())
-		ps.Plain = g.cfg.TUN.Plain() && !p.failover.tunnelled.Load()
+		ps.Withdrawn = g.cfg.TUN.WithdrawsRoutes() && !p.failover.tunnelled.Load()
+		ps.Plain = g.cfg.TUN.Plain() && ps.Withdrawn && !p.failover.spare.Load()
 		for _, prefix := range g.peers.Allowed(p) {
 			ps.Allowed = append(ps.Allowed, prefix.String())
 		}
@@ -108,4 +111,4 @@ func (c controller) History() []status.Sample {
 }
 
 func (c controller) InspectRoutes() []Route { return c.routes.inspect() }
-func (c controller) Ready() error           { return c.peers.ready() }
+func (c controller) Ready() error           { return cmp.Or(c.drainer.ready(), c.peers.ready()) }

@@ -79,6 +79,13 @@ type Config struct {
 	// accept. It is called for each authenticated connection, also a connected peer's, and for
 	// key queries, which prove nothing. It runs concurrently, without a lock, and must not block.
 	Admit func(*Peer) *Deferral
+
+	// OnChange, if set, is called after the State or Answered field of a peer's status has changed.
+	// It may call the peer's methods, but must not block.
+	OnChange func(*Peer)
+	// WatchInitiators makes a listener ping a peer whose regular data stops, as initiators always do.
+	// It suits a hub that must withdraw the routes of a lost site quickly.
+	WatchInitiators bool
 }
 
 // PeerConfig is one other gateway.
@@ -123,7 +130,7 @@ func (c *Config) transport(carrier Carrier) liveness.Transport {
 func (c *Config) liveness() liveness.Config {
 	cfg := liveness.Config{
 		Metered: c.Metered, DialTimeout: c.DialTimeout, FallbackDelay: c.FallbackDelay, RetryPreferred: c.RetryPreferred,
-		KeepAlive: c.KeepAlive, BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax,
+		KeepAlive: c.KeepAlive, BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax, WatchInitiators: c.WatchInitiators,
 	}
 	for _, carrier := range c.Carriers {
 		cfg.Datagram = append(cfg.Datagram, carrier == QUIC)

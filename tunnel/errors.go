@@ -83,6 +83,7 @@ const (
 	ReasonFull                     // the listener has no memory for another peer
 	ReasonDraining                 // the listener is being taken out of service
 	ReasonUnhealthy                // the listener's health check fails
+	ReasonStandby                  // the site uses another hub of the same group
 )
 
 var reasons = [...]string{
@@ -92,6 +93,7 @@ var reasons = [...]string{
 	"digest mismatch", "malformed frame", "limit exceeded", "the path MTU is too small",
 	"a key was replaced or withdrawn",
 	"the hub is at its memory limit", "the hub is draining", "the hub's health check is failing",
+	"the site uses another hub",
 }
 
 // String returns a few words for people.

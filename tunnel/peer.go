@@ -40,6 +40,8 @@ type Peer struct {
 	closed   bool
 	active   bool // The supervisor has been started.
 	onActive []func()
+	mode     Mode
+	reported phase         // It is what Config.OnChange was last called for.
 	changed  chan struct{} // It is closed and replaced to wake the callers of Lane.
 	machine  *liveness.Machine
 	dialer   dialer
@@ -55,6 +57,7 @@ type classState struct {
 	offered *Lane // It is open, and Peer.Lane has not returned it yet.
 	active  *Lane
 	waiters int
+	retired bool // Peer.Lane has yet to return ErrStandby.
 	pace    pacer
 }
 
@@ -89,7 +92,7 @@ func (p *Peer) Name() string { return p.name }
 // class, so only one goroutine should ask for each class. Whichever end opens them, 8 lanes
 // of a class may follow at once, and then two per second.
 //
-// The error matches [ErrClosed], or that of ctx together with the last failure to connect.
+// The error matches [ErrClosed], [ErrStandby], or that of ctx with the last failure to connect.
 func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 	op := "open " + class.String() + " lane"
 	if class >= NumClasses {
@@ -109,6 +112,10 @@ func (p *Peer) Lane(ctx context.Context, class Class) (*Lane, error) {
 				err = fmt.Errorf("%w; last failure: %w", err, last)
 			}
 			return nil, &PeerError{p.name, op, err}
+		}
+		if s.retired {
+			s.retired = false
+			return nil, &PeerError{p.name, op, ErrStandby}
 		}
 		wait := time.Until(s.pace.ready())
 		if s.offered != nil {
@@ -197,6 +204,9 @@ func (p *Peer) expect(c connection) error {
 func (p *Peer) checkKeys(c connection) error {
 	if p.closed {
 		return ReasonShutdown
+	}
+	if p.mode == ModeStandby {
+		return ReasonStandby
 	}
 	if k := c.info().keys; k.own != p.t.Fingerprint() || !slices.Contains(p.cfg.Load().Fingerprints, k.peer) {
 		return ReasonKey

@@ -17,6 +17,7 @@ const (
 	StateUp         State = "up"         // The peer answers.
 	StateSilent     State = "silent"     // The connection is kept, but the peer does not answer.
 	StateRefused    State = "refused"    // The last handshake was refused.
+	StateStandby    State = "standby"    // The peer is in ModeStandby.
 )
 
 var states = [...]State{
@@ -51,6 +52,8 @@ type PeerStatus struct {
 	NextAttempt time.Time
 	// Deferred is the reason if the peer's last answer was a [Deferral], and otherwise zero.
 	Deferred Reason
+	// Answered reports that a handshake is running with a peer that has shown to be there.
+	Answered bool
 }
 
 // Status returns the current state of the link.
@@ -61,7 +64,7 @@ func (p *Peer) Status() PeerStatus {
 	s := PeerStatus{
 		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
 		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
-		State: states[p.machine.State()], NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
+		State: p.phase().state, Answered: p.phase().answered, NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
 	}
 	if c := p.conns.first(); c != nil {
 		i := c.info()

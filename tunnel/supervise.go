@@ -111,8 +111,13 @@ func (p *Peer) step() (deadline time.Time) {
 	p.setSilent(p.machine.State() == liveness.Silent)
 	actions = slices.DeleteFunc(actions, p.dialer.act)
 	conns := p.conns.all()
+	changed := p.phase() != p.reported
+	p.reported = p.phase()
 	p.mu.Unlock()
 
+	if changed && p.t.cfg.OnChange != nil {
+		p.t.cfg.OnChange(p)
+	}
 	for _, a := range actions {
 		if a.Op == liveness.Notify && p.t.udp != nil {
 			p.t.udp.notify(p, p.t.book.Get(p.name))
@@ -133,6 +138,9 @@ func (p *Peer) step() (deadline time.Time) {
 
 // wanted returns a class that is waiting for a connection. The caller holds mu.
 func (p *Peer) wanted() (Class, bool) {
+	if p.mode != ModeActive && p.conns.first() == nil {
+		return ClassMessages, false
+	}
 	for class, s := range p.classes {
 		// Over TCP each lane is a connection, so the pacing of lanes applies to dialing.
 		paced := p.dialer.worked != QUIC && time.Now().Before(s.pace.ready())

@@ -10,7 +10,7 @@ groups:
           summary: "The gateway does not answer Prometheus. See its log."
 
       - alert: SheafPeerDown
-        expr: sheaf_peer_up == 0
+        expr: sheaf_peer_up == 0 unless ignoring (state) sheaf_link_state{state="standby"}
         for: 2m
         labels: {severity: critical}
         annotations:

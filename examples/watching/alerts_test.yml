@@ -16,6 +16,8 @@ tests:
     input_series:
       - {series: 'sheaf_peer_up{instance="bad",peer="p"}', values: '0x9'}
       - {series: 'sheaf_peer_up{instance="good",peer="p"}', values: '1 1 0 0 1x5'}
+      - {series: 'sheaf_peer_up{instance="good",peer="spare"}', values: '0x9'}
+      - {series: 'sheaf_link_state{instance="good",peer="spare",state="standby"}', values: '1x9'}
     alert_rule_test:
       - alertname: SheafPeerDown
         eval_time: 3m

@@ -86,6 +86,11 @@ func (c *Client) Ping(ctx context.Context, peer string) (p status.Ping, err erro
 	return p, c.roundTrip(ctx, http.MethodPost, "/ping?peer="+url.QueryEscape(peer), nil, &p)
 }
 
+// SetDraining starts or ends the drain of a hub.
+func (c *Client) SetDraining(ctx context.Context, draining bool) error {
+	return c.do(ctx, http.MethodPut, "/draining", draining, nil)
+}
+
 // Routes returns the gateway's routes.
 func (c *Client) Routes(ctx context.Context) (r []status.Route, err error) {
 	return r, c.do(ctx, http.MethodGet, "/routes", nil, &r)

@@ -123,6 +123,8 @@ func (out scrape) gateway(s *status.Gateway) {
 	out.count(linkBytes, s.Link.Received, "received")
 	out.count(unroutable, s.Unroutable)
 	out.gauge(memoryLimit, float64(s.Memory.Limit))
+	out.flag(draining, s.Draining)
+	out.flag(unhealthy, s.Unhealthy != "")
 	out.gauge(tunFaults, float64(len(s.Faults)))
 	out.counts(tunLost, s.Losses.Reasons())
 	out.count(tunJoined, s.Joined)
@@ -177,7 +179,7 @@ func (out scrape) peer(p *status.Peer) {
 func (out scrape) link(p *status.Peer) {
 	out.flag(peerUp, p.Up, p.Name)
 	out.gauge(linkState, 1, p.Name, p.State)
-	if !p.Up {
+	if !p.Up && !p.Standby() {
 		out.gauge(peerDown, 1, p.Name, cmp.Or(string(p.Cause), "other"))
 	}
 	if p.Connected {

@@ -25,6 +25,7 @@ const maxRequest = 4 << 10
 type Controller interface {
 	Reporter
 	Ping(ctx context.Context, peer string) (status.Ping, error)
+	SetDraining(bool) error
 
 	// InspectRoutes returns the routes, with any fault that the host's routing table shows.
 	InspectRoutes() []status.Route
@@ -58,6 +59,7 @@ func controlHandler(g Controller) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /status", query(func(*http.Request) (status.Gateway, error) { return g.Status(), nil }))
 	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))
+	mux.Handle("PUT /draining", command(g.SetDraining))
 	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))
 	mux.Handle("PUT /routes", command(g.AddRoute))
 	mux.Handle("DELETE /routes", command(g.DelRoute))

@@ -52,6 +52,7 @@ type Config struct {
 	TLS        []TLS      `toml:"tls"`
 	Upstreams  []Upstream `toml:"upstream"`
 	VM         *VM        `toml:"vm"`
+	Health     *Health    `toml:"health"`
 
 	Price     bill.Price  `toml:"price"`
 	Budget    bill.Budget `toml:"budget"`
@@ -83,7 +84,7 @@ const (
 // check validates the values. Each error starts with the table and key that it is about, so that
 // [outline.locate] can find the line.
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams} {
+	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams, c.checkHealth} {
 		if err := check(); err != nil {
 			return err
 		}

@@ -21,7 +21,8 @@ type Peer struct {
 	Memory      int64        `toml:"memory"`   // Memory overrides the peer key of [memory].
 
 	// Map translates subnets at the peer to prefixes in Allowed.
-	Map map[string]string `toml:"map"`
+	Map   map[string]string `toml:"map"`
+	Group string            `toml:"group"` // Group names a set of hubs, of which one is in use at a time.
 }
 
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.
@@ -59,6 +60,9 @@ func (p *Peer) check() error {
 	}
 	if _, err := p.Fingerprint.Parse(); err != nil {
 		return err
+	}
+	if p.Group != "" && p.Endpoint == "" {
+		return errors.New("group needs an endpoint: set it only at a site, in the table of each of its hubs")
 	}
 	if p.Endpoint != "" {
 		if host, port, ok := splitHostPort(p.Endpoint); !ok || host == "" || port == 0 {

@@ -93,8 +93,8 @@ func (x *PeerIndex) conflict(p *Peer) error {
 		return errors.New("name appears twice: give each peer its own name")
 	}
 	for _, a := range p.Allowed {
-		if owners := x.byPrefix[a.Prefix]; len(owners) > 0 {
-			return fmt.Errorf("allowed %v is already assigned to a peer, %q: write it once", a.Prefix, owners[0].Name)
+		if owners := x.byPrefix[a.Prefix]; len(owners) > 0 && (p.Group == "" || p.Group != owners[0].Group) {
+			return fmt.Errorf("allowed %v is already assigned to a peer, %q: write it once, or give redundant hubs the same group", a.Prefix, owners[0].Name)
 		}
 	}
 	return nil

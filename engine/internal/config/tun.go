@@ -15,6 +15,7 @@ type TUN struct {
 	Offload  *bool    `toml:"offload"`
 	Fallback string   `toml:"fallback"`
 	Metric   int64    `toml:"metric"`
+	Routes   string   `toml:"routes"`
 }
 
 // The fallback key decides what happens to packets for a peer when the tunnel cannot carry them.
@@ -22,6 +23,12 @@ const (
 	fallbackRefuse = "refuse" // The host rejects them while no gateway runs.
 	fallbackRoute  = "route"  // They follow the host's other routes while no gateway runs.
 	fallbackPlain  = "plain"  // They also follow those routes while the peer is down.
+)
+
+// The routes key decides when the kernel has routes for a peer's subnets.
+const (
+	routesAlways    = "always"
+	routesConnected = "connected"
 )
 
 const (
@@ -38,6 +45,12 @@ func (t *TUN) Plain() bool { return t != nil && t.Fallback == fallbackPlain }
 
 // Refuses reports whether the gateway installs unreachable routes that outlast it.
 func Refuses(t *TUN) bool { return t.Fallback != fallbackRoute && !t.Plain() }
+
+// ConnectedRoutes reports whether a peer has kernel routes only while it is connected. t may be nil.
+func (t *TUN) ConnectedRoutes() bool { return t != nil && t.Routes == routesConnected }
+
+// WithdrawsRoutes reports whether any setting withdraws the routes of absent peers. t may be nil.
+func (t *TUN) WithdrawsRoutes() bool { return t.Plain() || t.ConnectedRoutes() }
 
 // checkTUN validates the [tun] table, if there is one.
 func (c *Config) checkTUN() error {
@@ -59,6 +72,12 @@ func (c *Config) checkTUN() error {
 		return fmt.Errorf("[tun]: mtu = %d is not between %d and %d", t.MTU, minMTU, maxMTU)
 	case t.Fallback != "" && t.Fallback != fallbackRefuse && t.Fallback != fallbackRoute && t.Fallback != fallbackPlain:
 		return fmt.Errorf("[tun]: fallback = %q: expected %s, %s or %s", t.Fallback, fallbackRefuse, fallbackRoute, fallbackPlain)
+	case t.Routes != "" && t.Routes != routesAlways && t.Routes != routesConnected:
+		return fmt.Errorf("[tun]: routes = %q: expected %s or %s", t.Routes, routesAlways, routesConnected)
+	case t.Routes == routesAlways && t.Plain():
+		return fmt.Errorf("[tun]: routes = %q contradicts fallback = %q, which withdraws routes: remove one of them", t.Routes, t.Fallback)
+	case t.ConnectedRoutes() && !Refuses(t):
+		return fmt.Errorf("[tun]: routes = %q with fallback = %q would send the packets of absent peers unencrypted: remove fallback", t.Routes, t.Fallback)
 	case t.Metric < 0 || t.Metric > maxMetric:
 		return fmt.Errorf("[tun]: metric = %d is not between 0 and %d", t.Metric, maxMetric)
 	}

@@ -63,7 +63,7 @@ func (l *Lane) resetFlows(flows map[parsers.FlowKey]uint32) {
 	if len(flows) == 0 {
 		return
 	}
-	l.Log.Info("peer restarted, resetting the connections that it lost",
+	l.Log.Info("peer restarted or was replaced, resetting the connections that ended there",
 		"peer", l.Peer, "lane", l.Class, "connections", len(flows))
 	var buf []byte
 	var packets [][]byte

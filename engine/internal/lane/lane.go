@@ -118,6 +118,11 @@ func (l *Lane) Run(ctx context.Context) {
 		if errors.Is(err, tunnel.ErrClosed) {
 			<-ctx.Done() // The peer is being removed.
 		}
+		if errors.Is(err, tunnel.ErrStandby) { // For the hosts, a move to another hub is like a restart.
+			l.health.peerRestarted()
+			l.resetFlows(l.flows.begin(wire.Hello{}))
+			l.releaseMemory(err)
+		}
 		if err != nil {
 			continue // The tunnel paces its own attempts.
 		}

@@ -32,8 +32,9 @@ type Symptoms struct {
 	awaited   [2][maxAwaited]awaitedHost // awaited is indexed by the direction of the requests.
 	refused   status.RefusedPacket
 	refusedAt time.Duration
-	instances [][8]byte // The current instance is last.
-	remote    string    // remote is the address of the current instance.
+	key       tunnel.Fingerprint // The instances have used this key.
+	instances [][8]byte          // The current instance is last.
+	remote    string             // remote is the address of the current instance.
 	clones    []string
 	clonedAt  time.Duration
 }
@@ -95,6 +96,15 @@ func (s *Symptoms) Refused(now time.Duration, p status.RefusedPacket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refused, s.refusedAt = p, now
+}
+
+// SetKey records the key of the next Hello. Processes with different keys are not clones.
+func (s *Symptoms) SetKey(key tunnel.Fingerprint) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if key != s.key {
+		s.key, s.instances = key, nil
+	}
 }
 
 // Hello records which process instance of the peer connected, and from where. A restarted process never

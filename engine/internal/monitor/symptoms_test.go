@@ -56,6 +56,16 @@ func TestSilentHosts(t *testing.T) {
 }
 
 // Restarts and new epochs are not clones. An instance that returns is one, and is reported once.
+func TestProcessesWithDifferentKeysAreNoClones(t *testing.T) {
+	var s Symptoms
+	for _, hub := range []byte("abab") {
+		s.SetKey(tunnel.Fingerprint{hub})
+		if clones := s.Hello(0, [8]byte{hub}, string(hub)); clones != nil {
+			t.Fatalf("clones at %q", clones)
+		}
+	}
+}
+
 func TestClones(t *testing.T) {
 	for instances, want := range map[string]int{"aaa": 0, "aabbcc": 0, "aba": 1, "ababab": 1, "abcdefgha": 1, "abcdefghia": 0} {
 		var s Symptoms

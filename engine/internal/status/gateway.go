@@ -21,6 +21,11 @@ type Gateway struct {
 	Uptime      time.Duration `json:"uptime_ns"`
 	Listen      string        `json:"listen,omitempty"`
 
+	// Draining is true while "sheaf drain" keeps the sites away.
+	Draining bool `json:"draining,omitempty"`
+	// Unhealthy is the error of the health check while that keeps the sites away.
+	Unhealthy string `json:"unhealthy,omitempty"`
+
 	// Strangers counts connection attempts by unauthenticated clients.
 	Strangers uint64 `json:"strangers"`
 	// Unroutable counts packets whose destination is in no peer's subnets.

@@ -3,6 +3,8 @@ package status
 import (
 	"net/netip"
 	"time"
+
+	"sheaf/tunnel"
 )
 
 // Peer is a snapshot of one peer.
@@ -10,6 +12,8 @@ type Peer struct {
 	Name        string `json:"name"`
 	Fingerprint string `json:"fingerprint"`
 	Endpoint    string `json:"endpoint,omitempty"`
+	// Group names the set of redundant hubs that the peer belongs to.
+	Group string `json:"group,omitempty"`
 	// Dialed is true if this gateway initiated the connection.
 	Dialed bool `json:"dialed"`
 	// Attempts counts the failed connection attempts since the peer was last up.
@@ -46,6 +50,8 @@ type Peer struct {
 	Sent      Traffic       `json:"sent"`
 	Received  Traffic       `json:"received"`
 
+	// Withdrawn is true while the kernel has no routes to this peer because it is absent.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 	// Plain is true while the peer's routes are withdrawn and its traffic bypasses the tunnel.
 	Plain     bool      `json:"plain,omitempty"`
 	Symptoms  Symptoms  `json:"symptoms,omitzero"`
@@ -61,6 +67,9 @@ type Peer struct {
 	// Devices lists the busiest clients first.
 	Devices []Device `json:"devices,omitempty"`
 }
+
+// Standby reports whether the peer is a hub that the site does not need at the moment.
+func (p *Peer) Standby() bool { return p.State == string(tunnel.StateStandby) }
 
 // Cause classifies why a peer is down. It is empty if none of the constants applies.
 type Cause string

@@ -81,6 +81,10 @@ func (d *dialer) answered() bool {
 	return slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.answered })
 }
 
+func (d *dialer) promising() bool {
+	return slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.running() && a.rtt > 0 })
+}
+
 func (d *dialer) nextAttempt() time.Time {
 	if !d.refusal.retry.IsZero() {
 		return d.refusal.retry
@@ -167,6 +171,16 @@ func (d *dialer) reset() {
 	d.stop()
 	clear(d.attempts)
 	d.refusal, d.peerGone = refusal{}, false
+}
+
+// search begins with a sweep, because no address or transport is known to work.
+func (d *dialer) search() {
+	d.window = 0 // The window from an earlier visit would only delay the failover.
+	d.peerGone = true
+	d.pursue(connect)
+	d.sweeps.start(d.now, 0)
+	d.blind.start(d.now, d.capped(d.thrift(minBlindInterval)))
+	d.probes.start(d.now, d.capped(minProbeInterval)+d.path.RTT)
 }
 
 func (d *dialer) stepSearch(conn *watch) {

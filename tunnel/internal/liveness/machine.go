@@ -45,6 +45,8 @@ type Config struct {
 	// Datagram says for each transport whether it runs over UDP.
 	Datagram []bool
 	Metered  bool
+	// WatchInitiators extends the ping for overdue data to peers that cannot be dialed.
+	WatchInitiators bool
 
 	DialTimeout, FallbackDelay, RetryPreferred, KeepAlive time.Duration
 	BackoffMin, BackoffMax                                time.Duration
@@ -286,6 +288,22 @@ func (m *Machine) Reconfigured(now time.Time) {
 	m.now = now
 	m.dialer.reset()
 }
+
+// Search begins to look for a peer that may not be there, so it spends probes before a handshake.
+func (m *Machine) Search(now time.Time) {
+	m.now = now
+	m.dialer.search()
+}
+
+// Recheck reports a hint that a silent connection may work again.
+func (m *Machine) Recheck(now time.Time) {
+	if m.now = now; m.conn != nil {
+		m.conn.prompt()
+	}
+}
+
+// Answered reports whether a handshake is running, and the peer has answered it or a probe before it.
+func (m *Machine) Answered() bool { return m.dialer.promising() }
 
 // An agenda is what the machine's parts share during a step.
 type agenda struct {

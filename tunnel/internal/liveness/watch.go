@@ -93,7 +93,7 @@ func (w *watch) stepUp(o Observation) {
 	switch {
 	case w.due(later(later(o.Heard, o.Data), later(w.pinged, w.since)).Add(idle)):
 		w.ping()
-	case o.CanDial && w.due(w.rhythm.overdue()):
+	case (o.CanDial || w.cfg.WatchInitiators) && w.due(w.rhythm.overdue()):
 		w.rhythm.checked = w.now
 		w.ping()
 	case w.arrivals >= resampleArrivals && w.now.Sub(o.Sampled) >= resampleAfter:

@@ -141,7 +141,7 @@ func (d *doctor) overlap(p netip.Prefix) error {
 		switch {
 		case r.iface != "" && r.iface == d.runningInterface():
 		case r.ours || r.spare && other == p && r.metric > int(d.cfg.TUN.Metric):
-		case other == p && r.onward && d.cfg.TUN.Plain() && netstack.GivesWay(p, r.metric, uint32(d.cfg.TUN.Metric)):
+		case other == p && r.onward && d.cfg.TUN.WithdrawsRoutes() && netstack.GivesWay(p, r.metric, uint32(d.cfg.TUN.Metric)):
 		case other.Addr().Is4() != p.Addr().Is4() || p.Bits() == 0 && other.Bits() != 0:
 		case other.Addr().IsLinkLocalUnicast() || other.Addr().IsMulticast():
 		case other.Bits() >= p.Bits() && p.Contains(other.Addr()):

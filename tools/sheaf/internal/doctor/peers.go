@@ -61,6 +61,12 @@ func (d *doctor) checkPeers(ctx context.Context) {
 
 // checkRunningPeers reports the state of the running gateway's peers.
 func (d *doctor) checkRunningPeers(lookups []lookup) {
+	if d.running.Draining {
+		d.warn("peer", "to accept them again, run: sheaf drain --undo", "this hub is drained and refuses its sites")
+	}
+	if why := d.running.Unhealthy; why != "" {
+		d.fail("peer", "check the servers in [health] and the routes to them", "this hub refuses its sites: %s", why)
+	}
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		at := slices.IndexFunc(d.running.Peers, func(s engine.PeerStatus) bool { return s.Name == p.Name })
@@ -71,6 +77,8 @@ func (d *doctor) checkRunningPeers(lookups []lookup) {
 		switch s := &d.running.Peers[at]; {
 		case len(s.Symptoms.Clones) > 0:
 			d.fail("peer", fixClonedKey, "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
+		case s.Standby():
+			d.ok("peer", "%s is on standby, because another hub of group %s is in use", p.Name, s.Group)
 		case s.Up:
 			d.ok("peer", "%s is up over %s with %s, %s", p.Name, s.Carrier, s.Remote, view.LinkQuality(s.RTT, s.Loss))
 		case lookups[i] != nil && !d.resolve(p, lookups[i]): // resolve has reported the problem.

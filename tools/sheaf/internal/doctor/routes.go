@@ -45,10 +45,11 @@ func (d *doctor) checkRunningInterface() {
 			if err != nil {
 				continue // The running gateway has another version.
 			}
-			if !p.Plain {
+			expected := !p.Plain && !p.Withdrawn
+			if expected {
 				n++
 			}
-			if !p.Plain && !d.net.has(prefix, func(r netEntry) bool { return r.iface == d.runningInterface() }) {
+			if expected && !d.net.has(prefix, func(r netEntry) bool { return r.iface == d.runningInterface() }) {
 				d.fail("routes", fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
 			}
 			if err := d.overlap(prefix); err != nil && !d.configured(prefix) { // checkRoutes covers configured prefixes.

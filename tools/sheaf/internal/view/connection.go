@@ -33,6 +33,8 @@ func peerState(p *engine.PeerStatus) string {
 // downReason explains why a peer is not up.
 func downReason(p *engine.PeerStatus) string {
 	switch {
+	case p.Standby():
+		return "another hub of its group is in use"
 	case p.Error != "":
 		return PeerError(p.Name, p.Error)
 	case p.Endpoint == "":

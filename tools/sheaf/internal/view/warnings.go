@@ -20,7 +20,7 @@ func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, lim
 	all.addGateway(s)
 	for i := range peers {
 		p := &peers[i]
-		if !p.Up && len(peers) > 1 { // The summary of a single peer already has the reason.
+		if !p.Up && !p.Standby() && len(peers) > 1 { // The summary of a single peer already has the reason.
 			down.add("%s is not up: %s", p.Name, Outage(s, p))
 		}
 		degraded.addPeer(p)
@@ -61,6 +61,10 @@ func (l *warnings) addPackets(subject string, n uint64, outcome string) {
 }
 
 func (l *warnings) addGateway(s *engine.Status) {
+	if s.Draining {
+		l.add("this hub is drained and refuses its sites; to end that, run: sheaf drain --undo")
+	}
+	l.addFault("this hub refuses its sites until its health check passes", s.Unhealthy)
 	for _, f := range s.Faults {
 		l.addFault("this host", f)
 	}

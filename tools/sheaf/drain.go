@@ -1,0 +1,43 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+)
+
+// newDrain returns the subcommand that takes a hub out of service.
+func newDrain() *cobra.Command {
+	var control string
+	var undo bool
+	cmd := &cobra.Command{
+		Use:   "drain",
+		Short: "Move this hub's sites to their other hubs",
+		Long: `Take a hub out of service without stopping it. The hub disconnects its sites, refuses
+new connections from them, and fails its readiness check. Each site moves to another
+hub of its group. A site that lists no other hub stays offline until the drain ends.
+Peers that have an endpoint in the hub's configuration are not affected.
+
+The drain ends with --undo, or when the hub restarts. Sites that have moved stay with
+their new hub for as long as it works.`,
+		Example: `  sudo sheaf drain
+  sudo sheaf drain --undo`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := engine.NewClient(control).SetDraining(cmd.Context(), !undo); err != nil {
+				return asked(err, control)
+			}
+			result := "the hub is drained and refuses its sites; to end that, run: sheaf drain --undo"
+			if undo {
+				result = "the hub is no longer drained"
+			}
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), result)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
+	cmd.Flags().BoolVar(&undo, "undo", false, "accept sites again")
+	return cmd
+}

@@ -1,0 +1,67 @@
+package tunnel
+
+import (
+	"errors"
+	"slices"
+	"time"
+)
+
+// A Mode says whether a peer is in use. It lets a program choose among equivalent peers.
+type Mode uint8
+
+const (
+	// ModeActive is the default. The peer is dialed whenever a lane needs a connection.
+	ModeActive Mode = iota
+	// ModePaused starts no probe or handshake for a peer without a connection. The search goes on
+	// from the same point afterwards.
+	ModePaused
+	// ModeStandby ends the peer's connections, accepts none, and sends nothing. A new search
+	// begins afterwards, with probes.
+	ModeStandby
+)
+
+// ErrStandby is what [Peer.Lane] returns once for each class after the peer was put on standby.
+var ErrStandby = errors.New("tunnel: the peer is on standby")
+
+// SetMode changes the peer's mode. It does not wait for the network.
+func (p *Peer) SetMode(mode Mode) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	old := p.mode
+	if p.closed || mode == old {
+		return
+	}
+	switch p.mode = mode; {
+	case mode == ModeStandby:
+		for _, c := range slices.Concat(p.conns.all(), p.waiting) {
+			p.disconnect(c, &ResetError{Reason: ReasonStandby})
+		}
+		for class := range p.classes {
+			p.classes[class].retired = true
+		}
+		p.dialer.stop()
+		p.dialer.setHome(nil)
+		p.journal.attempts, p.journal.deferred = 0, ReasonUnknown
+		p.machine.Reconfigured(time.Now())
+	case old == ModeStandby:
+		p.machine.Search(time.Now())
+	}
+	p.broadcast()
+}
+
+// Recheck pings a connected peer at once, unless an earlier such ping may still be answered.
+func (p *Peer) Recheck() { p.event(p.ctx, func(now time.Time) { p.machine.Recheck(now) }) }
+
+// A phase holds the parts of a peer's status whose changes Config.OnChange reports.
+type phase struct {
+	state    State
+	answered bool
+}
+
+// phase returns the current phase. The caller holds mu.
+func (p *Peer) phase() phase {
+	if p.mode == ModeStandby {
+		return phase{state: StateStandby}
+	}
+	return phase{states[p.machine.State()], p.machine.Answered()}
+}
