@@ -19,6 +19,9 @@ var layers = map[string]string{
 	"e2e/guest": "e2e/order",
 	"e2e/order": "std",
 
+	"internal/quantity": "std",
+	"internal/usertext": "std",
+
 	"tools/":           "tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "tools/pubsub pcap",
@@ -121,7 +124,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "netstack/boundedfile internal/secretfile"
+	anyLayer = "internal/quantity internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"

@@ -103,6 +103,10 @@ var ErrConfig = config.ErrConfig
 // against its directory. A file that other users can write to is refused.
 func LoadConfig(path string) (*Config, error) { return config.Load(path) }
 
+// ReadControlPath returns the control socket that a configuration file selects, without validating
+// its other keys.
+func ReadControlPath(path string) (string, error) { return config.ReadControlPath(path) }
+
 // ParseConfig parses and validates a configuration. Unlike [LoadConfig], it accepts port 0
 // in listen, for programs that ask the gateway which port it was given.
 func ParseConfig(b []byte) (*Config, error) { return config.Parse(b) }

@@ -42,8 +42,8 @@ The slim packages and the container image do not include that program.`,
 	f := cmd.Flags()
 	f.Int("subscribers", 100, "number of subscribers; each receives every message")
 	f.Int("publishers", 20, "number of publishers")
-	f.Duration("interval", time.Second, "time between the messages of one publisher")
-	f.Duration("for", 15*time.Second, "how long to publish")
+	f.Var(cli.Duration(new(time.Duration), time.Second), "interval", "time between the messages of one publisher")
+	f.Var(cli.Duration(new(time.Duration), 15*time.Second), "for", "how long to publish")
 	return cmd
 }
 

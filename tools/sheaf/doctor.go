@@ -42,6 +42,6 @@ Each finding begins with ok, warn or FAIL. The exit code is 0 if no check failed
 	}
 	configFlag(cmd, &o.Config)
 	cmd.Flags().BoolVar(&o.All, "all", false, "list every finding instead of summarising similar ones")
-	cmd.Flags().DurationVar(&o.Timeout, "timeout", doctor.DefaultTimeout, "maximum time to wait for DNS and for the peers")
+	cmd.Flags().Var(cli.Duration(&o.Timeout, doctor.DefaultTimeout), "timeout", "maximum time to wait for DNS and for the peers")
 	return cmd
 }

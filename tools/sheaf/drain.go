@@ -6,11 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
 )
 
 // newDrain returns the subcommand that takes a hub out of service.
 func newDrain() *cobra.Command {
-	var control string
+	var gateway cli.Gateway
 	var undo bool
 	cmd := &cobra.Command{
 		Use:   "drain",
@@ -25,9 +26,9 @@ their new hub for as long as it works.`,
 		Example: `  sudo sheaf drain
   sudo sheaf drain --undo`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := engine.NewClient(control).SetDraining(cmd.Context(), !undo); err != nil {
-				return asked(err, control)
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, _ []string) error {
+			if err := client.SetDraining(cmd.Context(), !undo); err != nil {
+				return err
 			}
 			result := "the hub is drained and refuses its sites; to end that, run: sheaf drain --undo"
 			if undo {
@@ -35,9 +36,9 @@ their new hub for as long as it works.`,
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), result)
 			return err
-		},
+		}),
 	}
-	cmd.Flags().StringVar(&control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
+	gateway.AddFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&undo, "undo", false, "accept sites again")
 	return cmd
 }

@@ -8,11 +8,13 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
@@ -22,7 +24,6 @@ import (
 
 // pingOptions are the options of the subcommand.
 type pingOptions struct {
-	control  string
 	count    int
 	interval time.Duration
 	json     bool
@@ -31,6 +32,7 @@ type pingOptions struct {
 // newPing returns the subcommand that measures the round trips to a peer.
 func newPing() *cobra.Command {
 	var o pingOptions
+	var gateway cli.Gateway
 	cmd := &cobra.Command{
 		Use:   "ping PEER",
 		Short: "Measure the round-trip time to a peer",
@@ -46,7 +48,7 @@ The exit code is 0 if every lane replied at least once, 1 if a lane never replie
 and 2 if the peer is unknown or no gateway is running.`,
 		Example: `  sudo sheaf ping datacentre
   sudo sheaf ping datacentre --count 100 --interval 200ms`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
 			switch {
 			case len(args) != 1:
 				return cli.UsageError(cmd, fmt.Errorf("expected the name of one peer, not %d", len(args)))
@@ -57,21 +59,39 @@ and 2 if the peer is unknown or no gateway is running.`,
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			return o.ping(ctx, args[0], cmd.OutOrStdout())
-		},
+			return o.ping(ctx, client, args[0], cmd.OutOrStdout())
+		}),
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.IntVarP(&o.count, "count", "c", 4, "send `N` requests")
-	f.DurationVarP(&o.interval, "interval", "i", time.Second, "minimum time between requests")
+	f.IntVarP(&o.count, "count", "c", 4, "send `N` requests; -c with a file name means --config")
+	count := f.Lookup("count")
+	count.Value = countOrConfig{count.Value, f}
+	f.VarP(cli.Duration(&o.interval, time.Second), "interval", "i", "minimum time between requests")
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per request")
-	f.StringVar(&o.control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
+	gateway.AddFlags(f)
 	return cmd
 }
 
+// countOrConfig lets -c take a count, as in ping(8), or a configuration, as in the other commands.
+type countOrConfig struct {
+	pflag.Value
+	flags *pflag.FlagSet
+}
+
+func (c countOrConfig) Set(s string) error {
+	if _, err := strconv.ParseInt(s, 0, 64); err == nil {
+		return c.Value.Set(s)
+	}
+	if _, err := os.Stat(s); err != nil {
+		return fmt.Errorf("expected a whole number or a configuration file: %w", err)
+	}
+	return c.flags.Set("config", s)
+}
+
 // ping asks as often as wanted, or until ctx ends, and sums up.
-func (o *pingOptions) ping(ctx context.Context, peer string, w io.Writer) error {
-	client, tick := engine.NewClient(o.control), time.Tick(o.interval)
+func (o *pingOptions) ping(ctx context.Context, client *engine.Client, peer string, w io.Writer) error {
+	tick := time.Tick(o.interval)
 	trips := roundTrips{of: map[string][]time.Duration{}}
 	for {
 		p, err := client.Ping(ctx, peer)
@@ -79,7 +99,7 @@ func (o *pingOptions) ping(ctx context.Context, peer string, w io.Writer) error 
 			break
 		}
 		if err != nil {
-			return asked(err, o.control)
+			return err
 		}
 		if line := trips.add(&p); o.json {
 			err = json.NewEncoder(w).Encode(p)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
@@ -22,7 +23,7 @@ import (
 
 // newPort returns the subcommand that changes the guests' ports of a running gateway.
 func newPort() *cobra.Command {
-	var control string
+	var gateway cli.Gateway
 	cmd := &cobra.Command{
 		Use:   "port",
 		Short: "List, add or remove the VM ports of a running gateway",
@@ -41,28 +42,28 @@ disturbing other ports. The gateway needs a [vm] table. Ports can also be define
 			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
 		},
 	}
-	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
-	cmd.AddCommand(newPortList(&control), newPortAdd(&control), newPortDel(&control))
+	gateway.AddFlags(cmd.PersistentFlags())
+	cmd.AddCommand(newPortList(&gateway), newPortAdd(&gateway), newPortDel(&gateway))
 	return cmd
 }
 
-func newPortList(control *string) *cobra.Command {
+func newPortList(gateway *cli.Gateway) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the VM ports",
 		Long: `List each port with its state, the guest's addresses, its socket and where it was
 defined. "sheaf status --verbose" shows the packet counters.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			ports, err := engine.NewClient(*control).Ports(cmd.Context())
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, _ []string) error {
+			ports, err := client.Ports(cmd.Context())
 			if err != nil {
-				return routeTrouble(err, *control)
+				return err
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(ports)
 			}
 			return listPorts(cmd.OutOrStdout(), ports)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array, like guests.ports in \"sheaf status --json\"")
 	return cmd
@@ -92,7 +93,7 @@ type portOptions struct {
 
 // port returns the port that is asked for.
 func (o *portOptions) port(name, at string) (p engine.VMPort, err error) {
-	p = engine.VMPort{Name: name, At: at, Dial: o.dial, MAC: o.mac, CID: o.cid}
+	p = engine.VMPort{Name: name, At: usertext.Scheme(at), Dial: o.dial, MAC: o.mac, CID: o.cid}
 	for _, s := range o.addresses {
 		a, err := netip.ParseAddr(s)
 		if err != nil || a.Zone() != "" {
@@ -113,7 +114,7 @@ func (o *portOptions) port(name, at string) (p engine.VMPort, err error) {
 	return p, nil
 }
 
-func newPortAdd(control *string) *cobra.Command {
+func newPortAdd(gateway *cli.Gateway) *cobra.Command {
 	var o portOptions
 	cmd := &cobra.Command{
 		Use: "add NAME KIND:PATH", Short: "Add a VM port",
@@ -124,13 +125,13 @@ configuration. KIND is one of:
 PATH is a Unix socket that the gateway creates, accessible only to its own user. The
 socket exists when the command returns. Reusing a name continues that port's counters.`,
 		Args: portArgs(2, "NAME KIND:PATH, such as meter-1 vhost-user:/run/sheaf/meter-1.sock"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
 			p, err := o.port(args[0], args[1])
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
-			if err := engine.NewClient(*control).AddPort(cmd.Context(), p); err != nil {
-				return routeTrouble(err, *control)
+			if err := client.AddPort(cmd.Context(), p); err != nil {
+				return err
 			}
 			if o.save != "" {
 				if err := engine.SavePort(o.save, &p); err != nil {
@@ -139,7 +140,7 @@ socket exists when the command returns. Reusing a name continues that port's cou
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "added port %s at %s\n", display.Escape(p.Name), display.Escape(p.At))
 			return err
-		},
+		}),
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
@@ -151,18 +152,18 @@ socket exists when the command returns. Reusing a name continues that port's cou
 	return cmd
 }
 
-func newPortDel(control *string) *cobra.Command {
+func newPortDel(gateway *cli.Gateway) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
 		Use: "del NAME", Short: "Remove a VM port",
 		Long: `Remove a port and its socket, keeping its counters. Without --save, a configured port
 returns when the gateway restarts or reloads its configuration.`,
 		Args:              portArgs(1, "NAME, such as meter-1"),
-		ValidArgsFunction: completePorts(control),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		ValidArgsFunction: completePorts(gateway),
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
 			name := args[0]
-			if err := engine.NewClient(*control).DelPort(cmd.Context(), name); err != nil {
-				return routeTrouble(err, *control)
+			if err := client.DelPort(cmd.Context(), name); err != nil {
+				return err
 			}
 			if save != "" {
 				if err := engine.ForgetPort(save, name); err != nil {
@@ -171,7 +172,7 @@ returns when the gateway restarts or reloads its configuration.`,
 			}
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "removed port %s\n", display.Escape(name))
 			return err
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&save, "save", "", "also remove the port from `PATH`, a configuration file or port directory")
 	return cmd
@@ -188,14 +189,18 @@ func portArgs(want int, what string) cobra.PositionalArgs {
 }
 
 // completePorts completes the argument with the ports of the gateway.
-func completePorts(control *string) cobra.CompletionFunc {
+func completePorts(gateway *cli.Gateway) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) != 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
+		client, err := gateway.Client()
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		ports, err := engine.NewClient(*control).Ports(ctx)
+		ports, err := client.Ports(ctx)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}

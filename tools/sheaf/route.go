@@ -17,7 +17,7 @@ import (
 
 // newRoute returns the subcommand that changes the routes of a running gateway.
 func newRoute() *cobra.Command {
-	var control string
+	var gateway cli.Gateway
 	cmd := &cobra.Command{
 		Use:   "route",
 		Short: "List, add or remove the routes of a running gateway",
@@ -35,22 +35,22 @@ route for the return path.`,
 			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
 		},
 	}
-	cmd.PersistentFlags().StringVar(&control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
-	cmd.AddCommand(newRouteList(&control), newRouteAdd(&control), newRouteDel(&control))
+	gateway.AddFlags(cmd.PersistentFlags())
+	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteDel(&gateway))
 	return cmd
 }
 
-func newRouteList(control *string) *cobra.Command {
+func newRouteList(gateway *cli.Gateway) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the routes",
 		Long: `List each subnet with its peer. A note marks routes that are missing from the host's
 routing table or are overridden by another route.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			routes, err := engine.NewClient(*control).Routes(cmd.Context())
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, _ []string) error {
+			routes, err := client.Routes(cmd.Context())
 			if err != nil {
-				return asked(err, *control)
+				return err
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(routes)
@@ -71,28 +71,28 @@ routing table or are overridden by another route.`,
 				}
 			}
 			return err
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array of prefix, peer and fault")
 	return cmd
 }
 
-func newRouteAdd(control *string) *cobra.Command {
+func newRouteAdd(gateway *cli.Gateway) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
 		Use: "add SUBNET PEER", Short: "Route a subnet to a peer",
 		Long: `Route a subnet to a peer. Without --save, the route lasts until the gateway stops or
 reloads its configuration.`,
 		Args:              subnetArgs(2, 2, "SUBNET PEER, such as 10.3.0.0/16 plant-7"),
-		ValidArgsFunction: completePeers(control),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		ValidArgsFunction: completePeers(gateway),
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
 			p, err := parseSubnet(args[0])
 			if err != nil {
 				return err
 			}
 			r := engine.Route{Prefix: p, Peer: args[1]}
-			if err := engine.NewClient(*control).AddRoute(cmd.Context(), r); err != nil {
-				return routeTrouble(err, *control)
+			if err := client.AddRoute(cmd.Context(), r); err != nil {
+				return err
 			}
 			if save != "" {
 				if err := engine.SaveRoute(save, r); err != nil {
@@ -101,14 +101,14 @@ reloads its configuration.`,
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is routed to %s\n", r.Prefix, display.Escape(r.Peer))
 			return err
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&save, "save", "", "also add the subnet to the peer in this configuration `FILE`")
 	_ = cmd.MarkFlagFilename("save", "toml") // fails only for a flag that is not there
 	return cmd
 }
 
-func newRouteDel(control *string) *cobra.Command {
+func newRouteDel(gateway *cli.Gateway) *cobra.Command {
 	var save string
 	cmd := &cobra.Command{
 		Use: "del SUBNET [PEER]", Short: "Remove the route for a subnet",
@@ -116,16 +116,15 @@ func newRouteDel(control *string) *cobra.Command {
 Without --save, a configured route returns when the gateway restarts or reloads its
 configuration.`,
 		Args:              subnetArgs(1, 2, "SUBNET [PEER], such as 10.3.0.0/16"),
-		ValidArgsFunction: completePeers(control),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		ValidArgsFunction: completePeers(gateway),
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {
 			p, err := parseSubnet(args[0])
 			if err != nil {
 				return err
 			}
-			client := engine.NewClient(*control)
 			routes, err := client.Routes(cmd.Context())
 			if err != nil {
-				return asked(err, *control)
+				return err
 			}
 			r := engine.Route{Prefix: p}
 			for _, have := range routes {
@@ -140,7 +139,7 @@ configuration.`,
 				return fmt.Errorf("%v is routed to %s, not to %s", p, display.Escape(r.Peer), display.Escape(args[1]))
 			}
 			if err := client.DelRoute(cmd.Context(), r); err != nil {
-				return routeTrouble(err, *control)
+				return err
 			}
 			if save != "" {
 				if err := engine.ForgetRoute(save, r); err != nil {
@@ -149,7 +148,7 @@ configuration.`,
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%v is no longer routed to %s\n", r.Prefix, display.Escape(r.Peer))
 			return err
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&save, "save", "", "also remove the subnet from the peer in this configuration `FILE`")
 	_ = cmd.MarkFlagFilename("save", "toml") // fails only for a flag that is not there
@@ -181,23 +180,19 @@ func parseSubnet(s string) (netip.Prefix, error) {
 	return p, nil
 }
 
-// routeTrouble tells what a gateway answered from that it did not.
-func routeTrouble(err error, control string) error {
-	if errors.Is(err, engine.ErrNotRunning) {
-		return asked(err, control)
-	}
-	return err
-}
-
 // completePeers completes the second argument with the peers of the gateway.
-func completePeers(control *string) cobra.CompletionFunc {
+func completePeers(gateway *cli.Gateway) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) != 1 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
+		client, err := gateway.Client()
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveError
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		s, err := engine.NewClient(*control).Status(ctx)
+		s, err := client.Status(ctx)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveError
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -25,7 +24,6 @@ const watchInterval = time.Second
 
 // statusOptions are the options of the subcommand.
 type statusOptions struct {
-	control     string
 	json, watch bool
 	view.Options
 }
@@ -33,6 +31,7 @@ type statusOptions struct {
 // newStatus returns the subcommand that shows what a running gateway does.
 func newStatus() *cobra.Command {
 	var o statusOptions
+	var gateway cli.Gateway
 	cmd := &cobra.Command{
 		Use:   "status [PEER...]",
 		Short: "Show the state and savings of a running gateway",
@@ -53,7 +52,7 @@ opposite direction. --top, --sort and --events imply --verbose.`,
   sheaf status --verbose plant-7
   sheaf status --top 25 --sort link
   sheaf status --json | jq '.peers[] | {name, up, rtt_ns}'`,
-		RunE: func(cmd *cobra.Command, peers []string) error {
+		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, peers []string) error {
 			o.Peers = peers
 			given := cmd.Flags().Changed
 			if !given("verbose") {
@@ -67,8 +66,8 @@ opposite direction. --top, --sort and --events imply --verbose.`,
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			return showStatus(ctx, &o, cmd.OutOrStdout(), cmd.ErrOrStderr())
-		},
+			return showStatus(ctx, client, &o, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		}),
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
@@ -76,15 +75,15 @@ opposite direction. --top, --sort and --events imply --verbose.`,
 	f.BoolVar(&o.json, "json", false, "print a JSON object; with --watch, one line per second")
 	f.BoolVar(&o.watch, "watch", false, "refresh every second and show current rates, until interrupted")
 	f.IntVar(&o.Top, "top", 10, "show at most `N` rows of peers, guests, topics and devices")
-	f.StringVar(&o.Sort, "sort", "in", "sort tables by `KEY`: "+display.OrList(view.SortKeys))
+	f.Var(cli.Keyword(&o.Sort, "in"), "sort", "sort tables by `KEY`: "+display.OrList(view.SortKeys))
 	f.IntVar(&o.Topics, "events", 0, "show at most `N` rows of topics (default: the value of --top)")
-	f.StringVar(&o.control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
+	gateway.AddFlags(f)
 	return cmd
 }
 
 // showStatus shows the status once, or every second until ctx ends.
-func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer) error {
-	client, to := engine.NewClient(o.control), display.NewScreen(stdout)
+func showStatus(ctx context.Context, client *engine.Client, o *statusOptions, stdout, stderr io.Writer) error {
+	to := display.NewScreen(stdout)
 	var before *engine.Status
 	lost := false
 	for tick := time.Tick(watchInterval); ; {
@@ -104,9 +103,9 @@ func showStatus(ctx context.Context, o *statusOptions, stdout, stderr io.Writer)
 		case ctx.Err() != nil:
 			return nil
 		case before == nil:
-			return asked(err, o.control)
+			return err
 		case !lost: // a gateway that is restarted comes back: the watch goes on
-			cli.PrintError(stderr, asked(err, o.control))
+			cli.PrintError(stderr, cli.Explain(err))
 			lost = true
 		}
 		if !o.watch {
@@ -141,17 +140,4 @@ func (o *statusOptions) show(to *display.Screen, s, before *engine.Status) error
 		return err
 	}
 	return to.Redraw(b.String())
-}
-
-// asked adds to an error of the control socket what to do about it.
-func asked(err error, control string) error {
-	switch {
-	case errors.Is(err, engine.ErrNotRunning):
-		return fmt.Errorf("%w; start one with \"sheaf up\", or name its socket with --control PATH", err)
-	case errors.Is(err, os.ErrPermission):
-		return fmt.Errorf("%w; try sudo", err)
-	case errors.Is(err, engine.ErrControl):
-		return err // The error already names the socket.
-	}
-	return fmt.Errorf("control socket %s: %w", control, err)
 }

@@ -117,7 +117,7 @@ func TestStatusWatch(t *testing.T) {
 	var out, errs logtest.Buffer
 	done := make(chan error, 1)
 	go func() {
-		done <- showStatus(ctx, &statusOptions{control: p.Control, watch: true, Options: view.Options{Top: 10, Topics: 5, Sort: "in"}}, &out, &errs)
+		done <- showStatus(ctx, engine.NewClient(p.Control), &statusOptions{watch: true, Options: view.Options{Top: 10, Topics: 5, Sort: "in"}}, &out, &errs)
 	}()
 	reports := func() int { return strings.Count(out.String(), "sheaf has been up for") }
 	eventually(t, "rates", func() bool { return strings.Contains(out.String(), "packets/s") })
@@ -138,7 +138,7 @@ func TestStatusWatch(t *testing.T) {
 	defer cancel()
 	var lines logtest.Buffer
 	go func() {
-		done <- showStatus(ctx, &statusOptions{control: p.Control, watch: true, json: true}, &lines, &errs)
+		done <- showStatus(ctx, engine.NewClient(p.Control), &statusOptions{watch: true, json: true}, &lines, &errs)
 	}()
 	eventually(t, "two objects", func() bool { return strings.Count(lines.String(), "\n") >= 2 })
 	cancel()

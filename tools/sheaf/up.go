@@ -24,12 +24,9 @@ import (
 	"sheaf/tunnel"
 )
 
-// defaultConfig is where a gateway's configuration is looked for.
-const defaultConfig = "/etc/sheaf/sheaf.toml"
-
 // configFlag adds the flag that names the configuration.
 func configFlag(cmd *cobra.Command, path *string) {
-	cmd.Flags().StringVarP(path, "config", "c", defaultConfig, "configuration `FILE`")
+	cmd.Flags().StringVarP(path, "config", "c", cli.DefaultConfig, "configuration `FILE`")
 	_ = cmd.MarkFlagFilename("config", "toml") // fails only for a flag that is not there
 }
 

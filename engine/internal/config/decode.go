@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"sheaf/internal/usertext"
 )
 
 // maxTables limits an array of tables, because an empty table takes far more memory than text.
@@ -18,6 +22,7 @@ const maxTables = 250_000
 // decode fills the struct that v points to from TOML. Its error starts with a line number. The
 // document is valid up to that line.
 func decode(b []byte, v any) (*document, error) {
+	b = usertext.Decode(b)
 	doc := &document{outline: outline{line: 1, typ: reflect.TypeOf(v).Elem()}}
 	w := walker{doc: doc, line: 1}
 	w.Reset(b)
@@ -32,7 +37,7 @@ func decode(b []byte, v any) (*document, error) {
 			return doc, atLine(w.line, err)
 		}
 	}
-	err := unmarshal(b, v)
+	err := unmarshal(appendEdited(nil, b, 0, len(b), w.edits), v)
 	if e, ok := errors.AsType[*toml.DecodeError](err); ok {
 		return doc, syntaxError(b, e)
 	} else if err != nil {
@@ -40,6 +45,8 @@ func decode(b []byte, v any) (*document, error) {
 	}
 	return doc, nil
 }
+
+var capitalBoolean = regexp.MustCompile(`=\s*(True|TRUE|False|FALSE)\b`)
 
 // syntaxError adds the text of the line and a hint to an error of the TOML decoder.
 func syntaxError(b []byte, e *toml.DecodeError) error {
@@ -51,6 +58,15 @@ func syntaxError(b []byte, e *toml.DecodeError) error {
 	var text []byte
 	for range line {
 		text, b, _ = bytes.Cut(b, []byte("\n"))
+	}
+	// Only the text up to the faulty character counts, because a comment may follow.
+	upTo := text[:min(len(text), column-1+utf8.UTFMax)]
+	if lookalike := usertext.Lookalike(string(upTo)); lookalike != "" {
+		hint = lookalike
+	} else if !utf8.Valid(text) {
+		hint = "save the file as UTF-8"
+	} else if capitalBoolean.Match(text) {
+		hint = "TOML requires true and false in lower case"
 	}
 	return fmt.Errorf("line %d, column %d: %s: %w; %s", line, column, excerpt(text), printable{withoutPosition(e)}, hint)
 }
@@ -78,10 +94,12 @@ func excerpt(b []byte) string {
 }
 
 // A walker builds the outline of a file. On the way it finds unknown keys, wrong brackets and
-// values of the wrong type, and reports them in TOML's terms instead of Go's.
+// values of the wrong type, and reports them in TOML's terms instead of Go's. It also notes the
+// edits that give each value its standard spelling.
 type walker struct {
 	unstable.Parser
 	doc          *document
+	edits        []edit
 	line, offset int // These mark the end of the last key.
 }
 
@@ -108,7 +126,8 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 	if !isTable(table.typ) {
 		return nil, fmt.Errorf("%s: expected %s", table.name, table.expected())
 	}
-	key, typ := lookupKey(table.typ, spelling)
+	f := lookupKey(table.typ, spelling)
+	key, typ := f.key, f.typ
 	if o := table.keys[key]; o != nil {
 		if o.spelling != spelling { // The decoder would let one silently replace the other.
 			return nil, fmt.Errorf("%s is written both as %q and as %q: use %q only", o.name, o.spelling, spelling, key)
@@ -125,7 +144,7 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 	if table.keys == nil {
 		table.keys = map[string]*outline{}
 	}
-	table.keys[key] = &outline{line: w.line, name: name, spelling: spelling, typ: typ}
+	table.keys[key] = &outline{line: w.line, name: name, spelling: spelling, typ: typ, form: f.form}
 	return table.keys[key], nil
 }
 
@@ -174,20 +193,49 @@ func (w *walker) keyValue(table *outline, n *unstable.Node) error {
 	if err != nil {
 		return err
 	}
-	assignment := w.Data()[w.offset : n.Raw.Offset+n.Raw.Length] // This starts at the equals sign.
+	start, end := w.offset, int(n.Raw.Offset+n.Raw.Length)
+	assignment := w.Data()[start:end] // This starts at the equals sign.
 	if err := w.inline(o, n.Value()); err != nil {
 		return err
 	}
 	o.text = string(n.Value().Data)
 	alone := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: o.typ}}))
-	if err = withoutPosition(unmarshal(append([]byte("V"), assignment...), alone.Interface())); err == nil {
+	if err = w.respell(o, n.Value()); err == nil {
+		err = withoutPosition(unmarshal(appendEdited([]byte("V"), w.Data(), start, end, w.edits), alone.Interface()))
+	}
+	if err == nil {
 		if n.Value().Kind != unstable.InlineTable || isTable(o.typ) {
 			return nil
 		}
 	} else if !strings.HasPrefix(err.Error(), "cannot ") { // The decoder's own errors name Go types.
-		return fmt.Errorf("%s %s: %w", o.name, excerpt(assignment), err)
+		return fmt.Errorf("%s %s: %w", o.name, excerpt(assignment), usertext.Explain(err, o.lookalike))
 	}
 	return fmt.Errorf("%s %s: expected %s", o.name, excerpt(assignment), o.expected())
+}
+
+// respell notes the edits for a string, or for the strings of an array.
+func (w *walker) respell(o *outline, value *unstable.Node) error {
+	switch value.Kind {
+	case unstable.Array:
+		for all := value.Children(); all.Next(); {
+			if err := w.respell(o, all.Node()); err != nil {
+				return err
+			}
+		}
+	case unstable.String:
+		text := string(value.Data)
+		if o.lookalike == "" && usertext.Lookalike(text) != "" {
+			o.lookalike = text
+		}
+		literal, err := o.form.literal(text)
+		if err != nil || literal == "" {
+			return err
+		}
+		// A multi-line string keeps its line breaks, so that later lines keep their numbers.
+		literal += strings.Repeat("\n", bytes.Count(w.Raw(value.Raw), []byte("\n")))
+		w.edits = append(w.edits, edit{int(value.Raw.Offset), int(value.Raw.Offset + value.Raw.Length), literal})
+	}
+	return nil
 }
 
 // inline adds the keys of an inline table, or of an array of inline tables.

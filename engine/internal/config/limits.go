@@ -12,7 +12,7 @@ import (
 
 // Queue is the [queue] table, which bounds the packets that wait for a lane's encoder.
 type Queue struct {
-	Bytes int      `toml:"bytes"`
+	Bytes int      `toml:"bytes" input:"size"`
 	Time  Duration `toml:"time"`
 }
 
@@ -32,10 +32,10 @@ func QueueLimits(c *Config) (bytes int, age time.Duration) {
 // Rate limits what a peer may send. The link rate is no such limit, because a frame of 20 bytes
 // can expand to thousands of packets.
 type Rate struct {
-	Packets   int64    `toml:"packets"`   // Packets is per second.
-	Bytes     int64    `toml:"bytes"`     // Bytes is per second, after decoding.
-	Processor float64  `toml:"processor"` // Processor is the number of CPU cores for decoding.
-	Burst     Duration `toml:"burst"`     // Burst is the depth of the token buckets.
+	Packets   int64    `toml:"packets"`            // Packets is per second.
+	Bytes     int64    `toml:"bytes" input:"rate"` // Bytes is per second, after decoding.
+	Processor float64  `toml:"processor"`          // Processor is the number of CPU cores for decoding.
+	Burst     Duration `toml:"burst"`              // Burst is the depth of the token buckets.
 }
 
 // DefaultRate exceeds what one peer can normally carry, and lets a message to 50,000 subscribers
@@ -69,15 +69,15 @@ func (r Rate) check() error {
 
 // Memory is the [memory] table. All values are in bytes.
 type Memory struct {
-	Peer    int64 `toml:"peer"`    // Peer is the budget of each peer.
-	Process int64 `toml:"process"` // Process is a soft limit for the process.
+	Peer    int64 `toml:"peer" input:"size"`    // Peer is the budget of each peer.
+	Process int64 `toml:"process" input:"size"` // Process is a soft limit for the process.
 
-	Connections int64 `toml:"connections"` // Connections is shared by all connections that end in the gateway.
+	Connections int64 `toml:"connections" input:"size"` // Connections is shared by all connections that end in the gateway.
 
 	// Model and History bound the body model and the deduplication history of each lane and
 	// direction. Nil selects the default, and 0 turns the feature off.
-	Model   *int64 `toml:"model"`
-	History *int64 `toml:"history"`
+	Model   *int64 `toml:"model" input:"size"`
+	History *int64 `toml:"history" input:"size"`
 }
 
 // MinMemory is the smallest memory limit that can be configured.

@@ -7,6 +7,9 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/pelletier/go-toml/v2"
+
+	"sheaf/internal/usertext"
 	"sheaf/netstack/boundedfile"
 	"sheaf/netstack/system"
 )
@@ -38,6 +41,26 @@ func Load(path string) (*Config, error) {
 	}
 	c.resolvePaths(path)
 	return c, nil
+}
+
+// ReadControlPath returns the control socket that a configuration file selects. It ignores all
+// other keys, so that a mistake in one of them does not hide a running gateway.
+func ReadControlPath(path string) (string, error) {
+	b, err := readTrusted(path, MaxFileSize)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	var only struct{ Control string }
+	if toml.Unmarshal(usertext.Decode(b), &only) != nil {
+		_, err := decode(b, new(Config)) // This explains the mistake better.
+		return "", fmt.Errorf("%s: %w: %w", path, ErrConfig, err)
+	}
+	if usertext.Keyword(only.Control) == off {
+		return "", fmt.Errorf(`%s has control = "off", so commands cannot reach this gateway`, path)
+	}
+	c := Config{Control: only.Control}
+	c.resolvePaths(path)
+	return ControlPath(&c), nil
 }
 
 // Parse parses and validates a configuration. Its error wraps [ErrConfig] and names the line, the

@@ -8,19 +8,22 @@ import (
 	"strconv"
 	"strings"
 
+	"sheaf/internal/usertext"
 	"sheaf/netstack/boundedfile"
 )
 
 // An outline records where a table or key appears in a file, and what it contains.
 type outline struct {
-	line     int                 // line counts from 1.
-	name     string              // name is the dotted path, such as peer.rate.
-	spelling string              // spelling is the key as it was first written, in any letter case.
-	typ      reflect.Type        // typ is the Go type of the value, without pointers.
-	text     string              // text is the value, if that is a string.
-	keys     map[string]*outline // keys holds the entries of a table.
-	items    []*outline          // items holds the elements of an array of tables.
-	sole     bool                // sole marks an array that is written as one ordinary table.
+	line      int                 // line counts from 1.
+	name      string              // name is the dotted path, such as peer.rate.
+	spelling  string              // spelling is the key as it was first written, in any letter case.
+	typ       reflect.Type        // typ is the Go type of the value, without pointers.
+	form      form                // form selects the other spellings that the value may have.
+	text      string              // text is the value, if that is a string.
+	lookalike string              // lookalike is the first string in the value that has a misleading character.
+	keys      map[string]*outline // keys holds the entries of a table.
+	items     []*outline          // items holds the elements of an array of tables.
+	sole      bool                // sole marks an array that is written as one ordinary table.
 }
 
 // A document is the outline of a whole file, with the warnings about it.
@@ -42,7 +45,7 @@ func (d *document) warnAt(line int, format string, args ...any) {
 // warnf adds a warning that starts with the table and key that it is about.
 func (d *document) warnf(format string, args ...any) {
 	if len(d.warnings) < maxWarnings {
-		d.warnAt(d.lineOf(fmt.Sprintf(format, args...)), format, args...)
+		d.warnAt(d.subjectOf(fmt.Sprintf(format, args...)).line, format, args...)
 	}
 }
 
@@ -50,19 +53,22 @@ func (d *document) warnf(format string, args ...any) {
 // table.
 var subject = regexp.MustCompile(`^[\[\].: ]*(\w+|"(?:[^"\\]|\\.)*")`)
 
-// lineOf returns the line that a message such as `[[peer]] "plant-7": endpoint ...` is about. For a
-// key that the file lacks, it returns the line of the enclosing table.
-func (o *outline) lineOf(message string) int {
+// subjectOf returns the key that a message such as `[[peer]] "plant-7": endpoint ...` is about. For a
+// key that the file lacks, it returns the enclosing table.
+func (o *outline) subjectOf(message string) *outline {
 	if m := subject.FindStringSubmatch(message); m != nil {
 		if next := o.find(m[1]); next != nil {
-			return next.lineOf(message[len(m[0]):])
+			return next.subjectOf(message[len(m[0]):])
 		}
 	}
-	return o.line
+	return o
 }
 
 // locate adds the line number to a validation error.
-func (o *outline) locate(err error) error { return atLine(o.lineOf(err.Error()), err) }
+func (o *outline) locate(err error) error {
+	o = o.subjectOf(err.Error())
+	return atLine(o.line, usertext.Explain(err, o.lookalike))
+}
 
 // find returns a key of a table, or an element of an array of tables by its number (from 1) or
 // quoted name. If names repeat, the last one wins. It returns nil if nothing matches.

@@ -6,48 +6,66 @@ import (
 	"iter"
 	"reflect"
 	"strings"
+	"sync"
 )
 
-// keysOf yields the TOML keys of a struct with their types, without pointers. Other types have no
-// keys.
+// A field describes one key of a table.
+type field struct {
+	key  string
+	typ  reflect.Type // typ is the Go type of the value, without pointers.
+	form form
+}
+
+// schemas caches the result of fieldsOf by type, since a file may hold thousands of equal tables.
+var schemas sync.Map
+
+// fieldsOf returns the keys of a struct. Other types have none.
+func fieldsOf(t reflect.Type) (all []field) {
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	if known, ok := schemas.Load(t); ok {
+		return known.([]field)
+	}
+	for f := range t.Fields() {
+		if f.Type.Kind() == reflect.Pointer {
+			f.Type = f.Type.Elem()
+		}
+		if key := f.Tag.Get("toml"); key != "" && key != "-" {
+			all = append(all, field{key, f.Type, form(f.Tag.Get("input"))})
+		}
+	}
+	schemas.Store(t, all)
+	return all
+}
+
+// keysOf yields the keys of a struct with their types.
 func keysOf(t reflect.Type) iter.Seq2[string, reflect.Type] {
 	return func(yield func(string, reflect.Type) bool) {
-		if t.Kind() != reflect.Struct {
-			return
-		}
-		for _, f := range reflect.VisibleFields(t) {
-			if f.Type.Kind() == reflect.Pointer {
-				f.Type = f.Type.Elem()
-			}
-			if key := f.Tag.Get("toml"); key != "" && key != "-" && !yield(key, f.Type) {
+		for _, f := range fieldsOf(t) {
+			if !yield(f.key, f.typ) {
 				return
 			}
 		}
 	}
 }
 
-// lookupKey returns the standard spelling and the type of a table's key. The type is nil if the
-// key is unknown.
-func lookupKey(table reflect.Type, key string) (string, reflect.Type) {
+// lookupKey finds a table's key in any letter case. The field's type is nil if the key is unknown.
+func lookupKey(table reflect.Type, key string) field {
 	if table.Kind() == reflect.Map {
-		return key, table.Elem()
+		return field{key: key, typ: table.Elem()}
 	}
 	lower := strings.ToLower(key)
-	for k, t := range keysOf(table) {
-		if k == lower {
-			return k, t
+	for _, f := range fieldsOf(table) {
+		if f.key == lower {
+			return f
 		}
 	}
-	return key, nil
+	return field{key: key}
 }
 
 // isTable reports whether a type is written as a [table].
-func isTable(t reflect.Type) bool {
-	for range keysOf(t) {
-		return true
-	}
-	return t.Kind() == reflect.Map
-}
+func isTable(t reflect.Type) bool { return t.Kind() == reflect.Map || len(fieldsOf(t)) > 0 }
 
 // isTableArray reports whether a type is written as an [[array of tables]].
 func isTableArray(t reflect.Type) bool { return t.Kind() == reflect.Slice && isTable(t.Elem()) }
@@ -61,6 +79,8 @@ func (o *outline) expected() string {
 		return fmt.Sprintf("[%s], in single brackets, followed by its keys", o.name)
 	case o.typ == reflect.TypeFor[Duration]():
 		return `a duration like "5ms" or "2s"`
+	case o.form == formSize, o.form == formRate:
+		return `a whole number of bytes, or a size in quotes like "64 MiB"`
 	case zero.Kind() == reflect.Bool:
 		return "true or false, without quotes"
 	case zero.CanInt():

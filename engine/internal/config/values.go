@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"sheaf/internal/quantity"
 )
 
 // Duration is written like "5ms". Set distinguishes an explicit zero from an absent key.
@@ -20,10 +22,10 @@ type Duration struct {
 
 // UnmarshalText parses a duration of up to one hour.
 func (d *Duration) UnmarshalText(b []byte) error {
-	v, err := time.ParseDuration(string(b))
+	v, err := quantity.ParseDuration(string(b))
 	switch {
 	case err != nil:
-		return fmt.Errorf(`%q is not a duration: expected a number with its unit, in quotes, like "5ms" or "2s"`, b)
+		return err
 	case v < 0 || v > time.Hour:
 		return fmt.Errorf("%q is not between 0 and 1h", b)
 	}
@@ -55,7 +57,7 @@ type Prefix struct{ netip.Prefix }
 
 // UnmarshalText parses a prefix or an address.
 func (p *Prefix) UnmarshalText(b []byte) (err error) {
-	p.Prefix, err = parsePrefix(string(b))
+	p.Prefix, err = parsePrefix(strings.TrimSpace(string(b)))
 	return err
 }
 

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/display"
 )
 
@@ -52,6 +55,21 @@ func Execute(root *cobra.Command, args []string, stdin io.Reader, stdout, stderr
 	case errors.As(err, &code):
 		return int(code)
 	}
-	PrintError(stderr, err)
+	PrintError(stderr, explainArgs(err, args))
 	return ExitUnusable
+}
+
+// explainArgs names a misleading character in the command line. Commands that are copied from a
+// document often have one, and the shell then splits them in the wrong places.
+func explainArgs(err error, args []string) error {
+	for _, arg := range args {
+		hint := usertext.Lookalike(arg)
+		if hint == "" || strings.Contains(err.Error(), hint) {
+			continue
+		}
+		if _, missing := os.Stat(arg); missing != nil { // The name of an existing file is as intended.
+			return fmt.Errorf("%w; in the command line, %s", err, hint)
+		}
+	}
+	return err
 }

@@ -5,6 +5,7 @@ package replaycmd
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"sheaf/engine"
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/usertext"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/tools/replay"
@@ -133,23 +135,23 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 	f.BoolVar(&o.json, "json", false, "print one line of JSON per file")
 	f.StringVar(&o.html, "html", "", "also write an HTML report with charts to `FILE`")
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
-	f.Float64Var(&o.rate, "rate", 0, "replay a message log at `N` messages per second instead of its own times")
+	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
 	f.BoolVar(&o.compare, "compare", false, "compare with header compression, zstd streams and a compressing bridge; takes longer")
 	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
 	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests and devices")
-	f.DurationVar(&o.window, "window", 5*time.Millisecond, "maximum batching delay for a message; 0 disables batching")
-	f.DurationVar(&o.quiet, "quiet", time.Millisecond, "idle time that ends a burst; 0 ends it immediately")
-	f.DurationVar(&o.ackWait, "ack-wait", 100*time.Millisecond, "maximum batching delay for an ACK; 0 sends it immediately")
-	f.DurationVar(&o.pingWait, "ping-wait", 100*time.Millisecond, "maximum batching delay for a protocol keepalive; 0 sends it immediately")
+	f.Var(cli.Duration(&o.window, 5*time.Millisecond), "window", "maximum batching delay for a message; 0 disables batching")
+	f.Var(cli.Duration(&o.quiet, time.Millisecond), "quiet", "idle time that ends a burst; 0 ends it immediately")
+	f.Var(cli.Duration(&o.ackWait, 100*time.Millisecond), "ack-wait", "maximum batching delay for an ACK; 0 sends it immediately")
+	f.Var(cli.Duration(&o.pingWait, 100*time.Millisecond), "ping-wait", "maximum batching delay for a protocol keepalive; 0 sends it immediately")
 	o.addFlags(cmd)
 	f.StringVar(&o.broker, "broker", "", "the broker's `ADDR[:PORT]` (default: detected from protocol and port)")
 	f.StringArrayVar(&o.protocols, "protocol", nil, "assign a protocol to a port as `NAME@PORT`, such as mqtt@1884; opaque@PORT disables parsing; repeatable")
 	f.StringArrayVar(&o.keyLogs, "keylog", nil, "read TLS session keys from `FILE` (SSLKEYLOGFILE format, at most 64 MiB); repeatable")
 	f.StringArrayVar(&o.guests, "guests", nil, "read guest names from `FILE`, a configuration or the output of \"sheaf port list --json\" (at most 64 MiB); repeatable")
 	f.StringSliceVar(&o.similarity, "similarity", nil, "match similar messages by this `LIST` of event, name, length and content, or none (default: all)")
-	f.StringVar(&o.compress, "compress", "3", "zstd `LEVEL` for the remaining bytes: 1 to 22, or off")
+	f.Var(cli.Keyword(&o.compress, "3"), "compress", "zstd `LEVEL` for the remaining bytes: 1 to 22, or off")
 	f.StringSliceVar(&o.isolate, "isolate", nil, "compress each prefix in this `LIST` separately; \"flows\" separates every flow")
-	f.IntVar(&o.pad, "pad", 0, "pad frames to a multiple of `BYTES`, a power of two up to 1024")
+	f.Var(cli.Size(&o.pad, 0), "pad", "pad frames to a multiple of `BYTES`, a power of two up to 1024")
 	return cmd
 }
 
@@ -195,7 +197,7 @@ func (o *options) lane() (aggregate.Config, error) {
 		}
 		*d.field = orOff(d.value)
 	}
-	for _, s := range o.protocols {
+	for _, s := range keywords(o.protocols) {
 		b, err := parsers.ParseBinding(s)
 		if err == nil {
 			err = cfg.Registry.Bind(b)
@@ -205,10 +207,10 @@ func (o *options) lane() (aggregate.Config, error) {
 		}
 	}
 	var err error
-	if cfg.Similarity, err = aggregate.ParseSimilarity(o.similarity); err != nil {
+	if cfg.Similarity, err = aggregate.ParseSimilarity(keywords(o.similarity)); err != nil {
 		return cfg, fmt.Errorf("--similarity: %w", err)
 	}
-	if cfg.Isolation, err = aggregate.ParseIsolation(o.isolate); err != nil {
+	if cfg.Isolation, err = aggregate.ParseIsolation(keywords(o.isolate)); err != nil {
 		return cfg, fmt.Errorf("--isolate: %w", err)
 	}
 	if err := wire.CheckPad(o.pad); err != nil {
@@ -216,6 +218,15 @@ func (o *options) lane() (aggregate.Config, error) {
 	}
 	cfg.Compression, err = parseLevel(o.compress)
 	return cfg, err
+}
+
+// keywords returns the standard spelling of each entry of a list.
+func keywords(list []string) []string {
+	list = slices.Clone(list)
+	for i, s := range list {
+		list[i] = usertext.Keyword(s)
+	}
+	return list
 }
 
 // orOff converts a flag's 0, which means off, to the negative value that aggregate.Config expects.

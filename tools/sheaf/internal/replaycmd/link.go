@@ -36,14 +36,14 @@ type linkOptions struct {
 func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&o.path, "config", "c", "", "take defaults from a gateway's configuration `FILE`")
-	f.StringVar(&o.profile, "profile", "", "profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
+	f.Var(cli.Keyword(&o.profile, ""), "profile", "profile `NAME` for --window, --ack-wait, --ping-wait and --keepalive: default or metered")
 	f.StringVar(&o.price, "price", "", "show costs at this `PRICE`, such as \"4 EUR/GB\"")
 	f.StringVar(&o.budget, "budget", "", "compare a 30-day projection with this `BUDGET`, such as \"500 MB/month\"")
-	f.StringVar(&o.carrier, "carrier", "quic", "transport `NAME`: quic, tls or plain")
+	f.Var(cli.Keyword(&o.carrier, "quic"), "carrier", "transport `NAME`: quic, tls or plain")
 	f.BoolVar(&o.ipv6, "ipv6", false, "assume that the transport runs over IPv6")
-	f.DurationVar(&o.rtt, "rtt", 20*time.Millisecond, "round-trip time of the link; a longer one allows fewer thin datagrams")
-	f.DurationVar(&o.keepalive, "keepalive", tunnel.DefaultKeepAlive, "keepalive interval of an idle transport; 0 disables keepalives")
-	f.IntVar(&o.overhead, "carrier-overhead", 0, "replace the transport model with a fixed overhead of `BYTES` per packet of up to 1350 frame bytes")
+	f.Var(cli.Duration(&o.rtt, 20*time.Millisecond), "rtt", "round-trip time of the link; a longer one allows fewer thin datagrams")
+	f.Var(cli.Duration(&o.keepalive, tunnel.DefaultKeepAlive), "keepalive", "keepalive interval of an idle transport; 0 disables keepalives")
+	f.Var(cli.Size(&o.overhead, 0), "carrier-overhead", "replace the transport model with a fixed overhead of `BYTES` per packet of up to 1350 frame bytes")
 	for _, other := range []string{"carrier", "ipv6", "rtt", "keepalive"} {
 		cmd.MarkFlagsMutuallyExclusive("carrier-overhead", other)
 	}

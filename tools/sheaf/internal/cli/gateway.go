@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"sheaf/engine"
+)
+
+// DefaultConfig is the configuration file of a gateway unless -c names another.
+const DefaultConfig = "/etc/sheaf/sheaf.toml"
+
+// Gateway holds the flags that select a running gateway.
+type Gateway struct {
+	flags           *pflag.FlagSet
+	config, control string
+}
+
+// AddFlags adds --config and --control to a set of flags. It also adds -c for --config, unless
+// another flag already has that letter.
+func (g *Gateway) AddFlags(flags *pflag.FlagSet) {
+	g.flags = flags
+	letter := "c"
+	if flags.ShorthandLookup(letter) != nil {
+		letter = ""
+	}
+	flags.StringVarP(&g.config, "config", letter, "", "select the gateway by its configuration `FILE`")
+	flags.StringVar(&g.control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
+	_ = cobra.MarkFlagFilename(flags, "config", "toml") // This fails only for an unknown flag.
+}
+
+// ConfigPath returns the gateway's configuration file.
+func (g *Gateway) ConfigPath() string { return cmp.Or(g.config, DefaultConfig) }
+
+// Client returns a client for the socket that --control names, or else --config. Without either
+// flag it uses the default socket or, if that does not exist, the one in the default configuration.
+func (g *Gateway) Client() (*engine.Client, error) {
+	switch {
+	case g.flags.Changed("control"):
+	case g.config != "":
+		control, err := engine.ReadControlPath(g.config)
+		if err != nil {
+			return nil, ConfigError(err)
+		}
+		g.control = control
+	default:
+		if _, err := os.Stat(g.control); errors.Is(err, fs.ErrNotExist) {
+			if control, err := engine.ReadControlPath(DefaultConfig); err == nil {
+				g.control = control
+			}
+		}
+	}
+	return engine.NewClient(g.control), nil
+}
+
+// RunE adapts a function that needs a client to [cobra.Command.RunE]. It applies [Explain] to the error.
+func (g *Gateway) RunE(run func(*cobra.Command, *engine.Client, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		client, err := g.Client()
+		if err != nil {
+			return err
+		}
+		return Explain(run(cmd, client, args))
+	}
+}
+
+// Explain adds advice to a client's error if the gateway could not be reached. It returns any other
+// error, and nil, unchanged.
+func Explain(err error) error {
+	switch {
+	case errors.Is(err, engine.ErrNotRunning):
+		return fmt.Errorf("%w; start one with \"sheaf up\", or name its socket with --control PATH or its configuration with -c FILE", err)
+	case errors.Is(err, os.ErrPermission):
+		return fmt.Errorf("%w; try sudo", err)
+	}
+	return err
+}
