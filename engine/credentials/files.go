@@ -1,6 +1,7 @@
 package credentials
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -79,5 +80,11 @@ func readFile(path string, private bool) ([]byte, identity, error) {
 	if err != nil {
 		return nil, identity{}, err
 	}
+	if isPEM(b) { // A byte-order mark would hide the block that follows it, also in concatenated files.
+		defer clear(b)
+		b = bytes.ReplaceAll(b, []byte("\ufeff"), nil)
+	}
 	return b, identify(info), nil
 }
+
+func isPEM(b []byte) bool { return bytes.Contains(b, []byte("-----BEGIN")) }

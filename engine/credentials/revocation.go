@@ -42,7 +42,7 @@ type lists map[issuer]*list
 // signed by one of the authorities. Of two of an issuer the newer one counts.
 func parseLists(b []byte, authorities []*x509.Certificate) (lists, error) {
 	ders := [][]byte{b}
-	if bytes.Contains(b, []byte("-----BEGIN")) {
+	if isPEM(b) {
 		ders = nil
 		for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 			if block.Type == "X509 CRL" {

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/sha256"
@@ -64,7 +65,7 @@ func LoadKey(path string) (Key, error) {
 	if len(b) > maxKeyFile {
 		return Key{}, fmt.Errorf("%w: %s is larger than %d bytes", ErrKey, path, maxKeyFile)
 	}
-	block, _ := pem.Decode(b)
+	block, _ := pem.Decode(bytes.TrimPrefix(b, []byte("\ufeff")))
 	switch {
 	case block == nil:
 		return Key{}, fmt.Errorf("%w: %s has no PEM block", ErrKey, path)

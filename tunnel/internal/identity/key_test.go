@@ -97,3 +97,17 @@ func TestKeyIsNotPrinted(t *testing.T) {
 		t.Errorf("inside a struct: %s", s)
 	}
 }
+
+func TestKeyWithByteOrderMark(t *testing.T) {
+	k, path := newKey(t), filepath.Join(t.TempDir(), "key")
+	if err := k.Save(path); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(path)
+	if err := os.WriteFile(path, []byte("\ufeff"+strings.ReplaceAll(string(text), "\n", "\r\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := LoadKey(path); err != nil || got.Fingerprint() != k.Fingerprint() {
+		t.Errorf("%v, %v", got, err)
+	}
+}
