@@ -27,7 +27,7 @@ func fieldsOf(t reflect.Type) (all []field) {
 	if known, ok := schemas.Load(t); ok {
 		return known.([]field)
 	}
-	for f := range t.Fields() {
+	for _, f := range reflect.VisibleFields(t) {
 		if f.Type.Kind() == reflect.Pointer {
 			f.Type = f.Type.Elem()
 		}
