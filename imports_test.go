@@ -45,7 +45,7 @@ var layers = map[string]string{
 	"engine/internal/tlskeys":           "engine/internal/config engine/internal/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":           "engine/internal/config engine/internal/configedit netstack/system",
 	"engine/internal/configedit":        "engine/internal/config engine/internal/status netstack/system",
-	"engine/internal/config":            "engine/internal/limit engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
+	"engine/internal/config":            "engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
 	"engine/internal/lane":              "engine/internal/fairqueue engine/internal/limit engine/internal/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
 	"engine/internal/limit":             "engine/internal/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":           "engine/internal/packet engine/internal/status parsers/ip tunnel",
@@ -56,6 +56,7 @@ var layers = map[string]string{
 	"engine/internal/selector":          "tunnel",
 	"engine/internal/health":            "std",
 	"engine/internal/fairqueue":         "parsers/ip",
+	"engine/internal/prefixmap":         "parsers/ip",
 	"engine/internal/packet":            "parsers/ip",
 	"engine/internal/packet/packettest": "parsers/ip",
 

@@ -143,7 +143,7 @@ var wrongSetUps = []struct {
 		c.a.site.gw.hosts("10.2.0.1 broker.example")
 		c.a.rewrite("192.0.2.2", "broker.example")
 		c.start()
-		c.a.diagnosed("FAIL peer gw2.*routing loop", "from allowed")
+		c.a.diagnosed("warn peer gw2.*is inside allowed", "from allowed")
 	}},
 	{"forward policy of drop", func(c clinic) {
 		c.b.site.gw.run("nft", "table inet filter { chain forward { type filter hook forward priority 0; policy drop; ct state established accept; }; }")

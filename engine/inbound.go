@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/packet"
+	"sheaf/engine/internal/prefixmap"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -21,14 +23,16 @@ import (
 //
 //  1. The lane decodes a frame and calls deliver with its packets.
 //  2. The peer's meter drops the packets that exceed its rate.
-//  3. filter drops those whose source or destination the peer may not use.
-//  4. deliver writes the rest to the local ports, taking turns with other peers.
+//  3. If the peer has a map, the sources are translated.
+//  4. filter drops the packets whose source or destination the peer may not use.
+//  5. deliver writes the rest to the local ports, taking turns with other peers.
 type inbound struct {
-	clock  clock
-	router *router
-	local  *localSide
-	log    *slog.Logger
-	turns  turns
+	clock    clock
+	router   *router
+	local    *localSide
+	log      *slog.Logger
+	turns    turns
+	rejecter rejecter
 }
 
 // deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
@@ -40,6 +44,11 @@ func (in *inbound) deliver(p *peer, class tunnel.Class, packets [][]byte) {
 		p.refused.rate.Add(uint64(excess))
 		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.name, "lane", class, "packets", excess)
 	}
+	if m := p.prefixMap.Load(); m != nil {
+		buf := translationBuffers.Get().(*[]byte)
+		defer translationBuffers.Put(buf)
+		*buf = appendTranslated((*buf)[:0], m, packets[:n])
+	}
 	for chunk := range slices.Chunk(in.filter(now, p, packets[:n]), in.turns.length(now, p)) {
 		if err := in.local.write(chunk); err != nil && !isClosed(err) {
 			in.log.Warn("packets not delivered", "peer", p.name, "packets", len(chunk), "err", err)
@@ -48,6 +57,19 @@ func (in *inbound) deliver(p *peer, class tunnel.Class, packets [][]byte) {
 			runtime.Gosched() // Otherwise this goroutine retakes the port before a waiting one wakes.
 		}
 	}
+}
+
+var translationBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// appendTranslated replaces each packet by a translated copy in dst. The originals belong to the
+// decoder.
+func appendTranslated(dst []byte, m *prefixmap.Map, packets [][]byte) []byte {
+	for i, b := range packets {
+		dst = append(dst, b...)
+		packets[i] = slices.Clip(dst[len(dst)-len(b):])
+		m.Inbound(packets[i])
+	}
+	return dst
 }
 
 // filter returns the permitted packets in order, reusing the slice. It counts the others and logs
@@ -65,9 +87,13 @@ func (in *inbound) filter(now time.Duration, p *peer, packets [][]byte) [][]byte
 			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
 		case !in.destinationAllowed(now, p, &h, dst):
 			p.refused.reach.Add(1)
+			in.rejecter.reject(now, p, &h)
 			message, setting = "packet refused: destination is outside the peer's reach", "reach"
 		default:
 			keep = append(keep, b)
+			if to, ok := netstack.Rejected(&h); ok && p.symptoms.Rejected(now, to) {
+				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.name, "from", dst, "to", to.Addr(), "port", to.Port())
+			}
 			p.symptoms.Observe(now, tunnel.Received, &h)
 			p.devices.Count(monitor.ClientOf(&h, dst), len(b))
 			continue

@@ -130,3 +130,33 @@ func BenchmarkFilter(b *testing.B) {
 		}
 	}
 }
+
+func TestDeliverTranslatesACopy(t *testing.T) {
+	g, out := hub(t, map[string]string{"a": "10.128.1.0/24", "b": "10.128.2.0/24"})
+	p := g.peers.ByName("a")
+	table := &Peer{Allowed: Prefixes{{Prefix: netip.MustParsePrefix("10.128.1.0/24")}}, Map: map[string]string{"192.168.1.0/24": "10.128.1.0/24"}}
+	if err := p.configure(new(Config), table); err != nil {
+		t.Fatal(err)
+	}
+	decoded := packettest.UDP("192.168.1.7", "10.2.0.10")
+	g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{decoded, packettest.UDP("192.168.2.7", "10.2.0.10"), packettest.UDP("192.168.1.7", "10.128.2.7")})
+	if len(out.packets) != 1 || packettest.Header(out.packets[0]).Src().String() != "10.128.1.7" || p.refused.load() != (Refusals{Source: 1, Reach: 1}) {
+		t.Errorf("delivered %x, refused %+v", out.packets, p.refused.load())
+	}
+	if packettest.Header(decoded).Src().String() != "192.168.1.7" {
+		t.Error("the decoder's packet was modified")
+	}
+}
+
+func TestSupernetExcludesLocalSources(t *testing.T) {
+	g, _ := hub(t, map[string]string{"hub": "0.0.0.0/0 ::/0"})
+	g.router.setLocal(g.cfg, netstack.HostNetworks{Routed: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}}, true)
+	for source, want := range map[string]bool{
+		"10.1.1.0": true, "203.0.113.1": true, "fd02::1": true,
+		"10.1.0.255": false, "fd01::1": false, "169.254.0.7": false, "fe80::1": false, "224.0.0.1": false, "::ffff:10.1.0.7": false,
+	} {
+		if got := g.router.belongsTo(netip.MustParseAddr(source), g.peers.ByName("hub")); got != want {
+			t.Errorf("%s belongs to the peer: %v", source, got)
+		}
+	}
+}

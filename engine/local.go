@@ -85,12 +85,16 @@ func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error 
 	return l.openGuests(vm.Host{Log: l.log})
 }
 
-func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (err error) {
-	t := l.cfg.TUN
-	l.tun, err = netstack.OpenTUN(netstack.TUNConfig{
+func tunConfig(t *TUN, own tunnel.Fingerprint) netstack.TUNConfig {
+	return netstack.TUNConfig{
 		Name: t.Name, Addresses: config.List(t.Address), MTU: t.MTU, Offload: t.Offload == nil || *t.Offload,
 		Fallback: configuredFallback(t, own), Metric: uint32(t.Metric), Standby: t.WithdrawsRoutes(),
-	})
+	}
+}
+
+func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (err error) {
+	t := l.cfg.TUN
+	l.tun, err = netstack.OpenTUN(tunConfig(t, own))
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (o *outbound) run(in input) error {
 	}
 }
 
-// route queues one batch. The packets are borrowed until it returns.
+// route queues one batch. The packets are borrowed until it returns, and may be translated in place.
 func (o *outbound) route(from origin, packets ...[]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -108,9 +108,16 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		o.malformed.Add(1)
 		return nil
 	}
+	if tun := o.local.tun; tun != nil && tun.Looped(&h, o.router.isOwn) {
+		o.unroutable.Add(1)
+		return nil
+	}
 	src, dst := h.Src(), h.Dst()
 	route := o.router.peers.ByAddr(dst)
 	if guests := o.local.guests; guests != nil {
+		if from == fromGuests && route != nil && o.router.locate(dst).route == nil {
+			route = nil // A network at this end lies inside the peer's prefix.
+		}
 		switch {
 		case from == fromHost && guests.Spoofed(src):
 			return nil
@@ -133,11 +140,12 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if !enqueue {
 		return nil
 	}
-	if h.Proto == ip.UDP && o.router.locate(src).zone == zoneGateway {
+	if h.Proto == ip.UDP && o.router.isOwn(src) {
 		p.udpFlows.add(now, &h)
 	}
 	p.devices.Count(monitor.ClientOf(&h, src), len(packet))
 	p.symptoms.Observe(now, tunnel.Sent, &h)
+	p.prefixMap.Load().Outbound(packet)
 	return l
 }
 

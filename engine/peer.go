@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
@@ -37,6 +38,9 @@ type peer struct {
 	// icmpReserve is the exception: outbound.mu guards it.
 	icmpReserve limit.Bucket
 
+	// prefixMap holds nil unless the peer's addresses are translated. The lanes carry them untranslated.
+	prefixMap atomic.Pointer[prefixmap.Map]
+
 	// These fields feed the status report.
 	refused   refusals
 	devices   monitor.Devices
@@ -57,6 +61,11 @@ func (p *peer) configure(cfg *Config, table *Peer) error {
 	if err != nil {
 		return err
 	}
+	prefixMap, err := config.PeerMap(table)
+	if err != nil {
+		return err
+	}
+	p.prefixMap.Store(prefixMap)
 	rate := config.PeerRate(cfg, table)
 	p.meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
 	p.budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer), config.Sizes(cfg))

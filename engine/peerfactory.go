@@ -80,7 +80,7 @@ func (f *peerFactory) newLane(p *peer, class tunnel.Class) *lane.Lane {
 	l.Self.Announce = true
 	l.OnHello = func(instance [8]byte) { f.checkForClone(p, instance) }
 	if c := f.tlsKeys.SealConfig(); c != nil {
-		c.Trusted = func(from netip.Addr) bool { return f.router.belongsTo(from, p) }
+		c.Trusted = func(from netip.Addr) bool { return f.router.belongsTo(p.prefixMap.Load().Local(from), p) }
 		l.TLS, l.Hello.Seals = seal.NewTable(*c, 0), true // The lane sizes the table for each epoch.
 	}
 	return lane.New(l)

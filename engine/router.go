@@ -59,7 +59,7 @@ func (r *router) locate(a netip.Addr) location {
 	local := r.local.Load()
 	here, isHere := local.table.Lookup(a)
 	switch route := r.peers.ByAddr(a); {
-	case route != nil && (!isHere || here.zone != zoneGateway && route.Prefix.Bits() >= here.bits):
+	case route != nil && mayClaim(route.Prefix, a) && (!isHere || here.zone != zoneGateway && route.Prefix.Bits() >= here.bits):
 		return location{zonePeers, route.Prefix.Bits(), route}
 	case isHere:
 		return here
@@ -77,6 +77,18 @@ func (r *router) shareOf(a netip.Addr) string {
 	}
 	return ""
 }
+
+// defaultBits is the length below which a prefix counts as a default route or a part of one.
+const defaultBits = 3
+
+// mayClaim reports whether a peer's prefix covers an address that it contains. A default route does
+// not cover link-local, loopback, multicast or IPv4-mapped addresses.
+func mayClaim(p netip.Prefix, a netip.Addr) bool {
+	return p.Bits() >= defaultBits || a.IsGlobalUnicast() && !a.Is4In6()
+}
+
+// isOwn reports whether a is an address of the gateway's host.
+func (r *router) isOwn(a netip.Addr) bool { return r.locate(a).zone == zoneGateway }
 
 // belongsTo reports whether p may use a as a source address.
 func (r *router) belongsTo(a netip.Addr, p *peer) bool { return r.locate(a).route.Allows(p) }

@@ -37,7 +37,13 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.drainer = newDrainer(g.cfg.Health, network, g.peers, g.log)
-	if err := g.openTunnel(network); err != nil {
+	sockets := network
+	if network == nil && g.cfg.TUN != nil && g.local.main == nil {
+		u := newUnderlay()
+		defer func() { u.attach(g.local.tun) }()
+		sockets = u
+	}
+	if err := g.openTunnel(sockets); err != nil {
 		return err
 	}
 	if err := g.openAccount(); err != nil {
@@ -59,6 +65,9 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.enrolment.Configure(g.cfg)
+	for _, warning := range append(config.RoutingWarnings(g.cfg, g.roster.all()), g.routes.faults()...) {
+		g.log.Warn("some packets will not use the tunnel", "why", warning)
+	}
 	if g.roster.faults.Len() > 0 {
 		return nil // The subnets of a peer whose file is bad must stay unreachable.
 	}

@@ -5,6 +5,7 @@ import (
 
 	"sheaf/netstack/internal/packet"
 	"sheaf/netstack/internal/tun"
+	"sheaf/parsers/ip"
 )
 
 // This file and api_linux.go export the parts of the internal packages that users need.
@@ -22,6 +23,10 @@ type (
 	Repair = tun.Repair
 	// An OverlapError reports a conflict with one of the host's routes.
 	OverlapError = tun.OverlapError
+	// An Exemption describes packets that must not enter a [TUN].
+	Exemption = tun.Exemption
+	// A TUNPlan describes routes for [CheckTUN].
+	TUNPlan = tun.Plan
 	// A Host reports this machine's addresses and routes.
 	Host = tun.Host
 	// HostNetworks is a snapshot from a [Host].
@@ -53,6 +58,16 @@ var (
 
 // OpenTUN creates a TUN interface in the network namespace of the calling thread.
 func OpenTUN(cfg TUNConfig) (*TUN, error) { return tun.Open(cfg) }
+
+// CheckTUN returns the error that [OpenTUN] and adding the routes would, without changing the host.
+// It warns of more specific routes of the host that would divert packets.
+func CheckTUN(cfg TUNConfig, plan TUNPlan) (warnings []error, err error) { return tun.Check(cfg, plan) }
+
+// KernelPrefixes returns the prefixes that a [TUN] installs for the given routes.
+func KernelPrefixes(routes ...netip.Prefix) []netip.Prefix { return tun.KernelPrefixes(routes...) }
+
+// IsCatchAll reports whether p is so large that the host is expected to have networks inside it.
+func IsCatchAll(p netip.Prefix) bool { return tun.IsCatchAll(p) }
 
 // OpenHost returns a Host that ignores the routes through except, which may be nil.
 func OpenHost(except *TUN) (*Host, error) { return tun.OpenHost(except) }
@@ -86,6 +101,13 @@ func AppendTooBig(dst, p []byte, mtu int, from netip.Addr) []byte {
 func AppendReset(dst []byte, from, to netip.AddrPort, next uint32) []byte {
 	return packet.AppendReset(dst, from, to, next)
 }
+
+// AppendRejection appends a gateway's answers to the packet p, which its policy denies: an ICMP
+// error, and a TCP reset if p is a SYN. An answer that must not be sent is nil.
+func AppendRejection(dst, p []byte) (report, reset []byte) { return packet.AppendRejection(dst, p) }
+
+// Rejected returns the destination that an ICMP error from [AppendRejection] is about.
+func Rejected(h *ip.Header) (to netip.AddrPort, ok bool) { return packet.Rejected(h) }
 
 // Quoted returns the addresses of the packet that the valid ICMP error p quotes.
 func Quoted(p []byte) (src, dst netip.Addr, ok bool) { return packet.Quoted(p) }

@@ -22,6 +22,7 @@ type wholeStack interface {
 	RemoveAddress(netip.Addr) error
 	Forward(context.Context, ForwardConfig) (io.Closer, error)
 	Terminate(TerminateConfig) (io.Closer, error)
+	Try(ctx context.Context, source netip.Addr, to netip.AddrPort) error
 	Retry()
 	Stats() StackStats
 	Close() error

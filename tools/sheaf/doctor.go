@@ -16,7 +16,7 @@ import (
 func newDoctor() *cobra.Command {
 	var o doctor.Options
 	cmd := &cobra.Command{
-		Use:   "doctor",
+		Use:   "doctor [HOST:PORT]",
 		Short: "Check the host, configuration and peers, and suggest fixes",
 		Long: `Check the configuration, key, interfaces, routes, firewall and peers, and suggest a
 fix for each problem. Nothing is changed.
@@ -25,18 +25,28 @@ If a gateway is running, doctor asks it for the state of its peers. Otherwise do
 makes one connection attempt to each peer with the gateway's key. That can take
 minutes if the link is very slow; --timeout limits the wait.
 
+With HOST:PORT, the running gateway also opens one TCP connection to that server
+through the tunnel, and doctor says where it fails. On the server's own gateway it
+connects directly, and checks the reach setting of each peer.
+
 Each finding begins with ok, warn or FAIL. The exit code is 0 if no check failed,
 1 if one did, and 2 if the command line is invalid.`,
 		Example: `  sudo sheaf doctor
+  sudo sheaf doctor 10.2.0.10:1883
   sheaf doctor -c userspace-clients.toml`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) > 0 {
+				if o.Server, err = doctor.ParseServer(args[0]); err != nil {
+					return cli.UsageError(cmd, err)
+				}
+			}
 			if o.Timeout <= 0 {
 				return cli.UsageError(cmd, fmt.Errorf("--timeout %v: expected more than 0", o.Timeout))
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			_, err := doctor.Run(ctx, o, cmd.OutOrStdout())
+			_, err = doctor.Run(ctx, o, cmd.OutOrStdout())
 			return err
 		},
 	}

@@ -57,7 +57,7 @@ could not start or had to stop.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if check {
-				return checkOnly(path, cmd.OutOrStdout(), cmd.ErrOrStderr())
+				return checkOnly(cmd.Context(), path, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			if refuse {
 				return refuseOnly(path, cmd.OutOrStdout())
@@ -69,7 +69,7 @@ could not start or had to stop.`,
 		},
 	}
 	configFlag(cmd, &path)
-	cmd.Flags().BoolVar(&check, "check", false, "validate the configuration, key and certificates, then exit")
+	cmd.Flags().BoolVar(&check, "check", false, "check the configuration, keys, ports and routes as a start would, then exit")
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "add the unreachable routes for the peers' subnets, then exit; for use at boot")
 	cmd.MarkFlagsMutuallyExclusive("check", "refuse")
 	return cmd
@@ -77,13 +77,17 @@ could not start or had to stop.`,
 
 // checkOnly reads the configuration, and the files of guests' ports that it names. What is
 // wrong with one of those is told, and keeps no gateway from starting.
-func checkOnly(path string, stdout, stderr io.Writer) error {
+func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error {
 	cfg, err := inspectConfig(path)
 	if err != nil {
 		return err
 	}
-	for _, warning := range cfg.Warnings() {
+	warnings, err := engine.Check(ctx, cfg)
+	for _, warning := range append(warnings, cfg.Warnings()...) {
 		fmt.Fprintln(stderr, "sheaf: warning:", display.OneLine(warning))
+	}
+	if err != nil {
+		return upTrouble(err, cfg)
 	}
 	what := display.Count(uint64(len(cfg.Peers)), "peer")
 	if cfg.VM != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 
@@ -25,6 +26,7 @@ const maxRequest = 4 << 10
 type Controller interface {
 	Reporter
 	Ping(ctx context.Context, peer string) (status.Ping, error)
+	Try(ctx context.Context, server netip.AddrPort) status.Trial
 	SetDraining(bool) error
 
 	// InspectRoutes returns the routes, with any fault that the host's routing table shows.
@@ -60,6 +62,7 @@ func controlHandler(g Controller) http.Handler {
 	mux.Handle("GET /status", query(func(*http.Request) (status.Gateway, error) { return g.Status(), nil }))
 	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))
 	mux.Handle("PUT /draining", command(g.SetDraining))
+	mux.Handle("POST /try", trialHandler(g))
 	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))
 	mux.Handle("PUT /routes", command(g.AddRoute))
 	mux.Handle("DELETE /routes", command(g.DelRoute))

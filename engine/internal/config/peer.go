@@ -20,7 +20,7 @@ type Peer struct {
 	Rate        Rate         `toml:"rate"`     // Rate overrides [rate].
 	Memory      int64        `toml:"memory"`   // Memory overrides the peer key of [memory].
 
-	// Map translates subnets at the peer to prefixes in Allowed.
+	// Map translates subnets at the peer, which are its keys, to prefixes in Allowed.
 	Map   map[string]string `toml:"map"`
 	Group string            `toml:"group"` // Group names a set of hubs, of which one is in use at a time.
 }
@@ -78,6 +78,9 @@ func (p *Peer) check() error {
 			return fmt.Errorf("allowed %v is already assigned to a peer: write it once", a.Prefix)
 		}
 		seen[a] = true
+	}
+	if _, err := PeerMap(p); err != nil {
+		return err
 	}
 	if _, err := ParseReach(p.Reach); err != nil {
 		return err

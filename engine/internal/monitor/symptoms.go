@@ -37,6 +37,9 @@ type Symptoms struct {
 	remote    string             // remote is the address of the current instance.
 	clones    []string
 	clonedAt  time.Duration
+
+	rejected   netip.AddrPort
+	rejectedAt time.Duration
 }
 
 // opening reports whether a packet is a SYN or a ping, or the reply to one.
@@ -107,6 +110,26 @@ func (s *Symptoms) SetKey(key tunnel.Fingerprint) {
 	}
 }
 
+// Rejected records that the peer's reach setting denied a destination, which explains its silence.
+// It reports false if that repeats the previous rejection within a second.
+func (s *Symptoms) Rejected(now time.Duration, to netip.AddrPort) (news bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slot := s.slot(now, tunnel.Sent, to.Addr()); slot.Host == to.Addr() {
+		*slot = awaitedHost{}
+	}
+	news = to != s.rejected || now-s.rejectedAt >= time.Second
+	s.rejected, s.rejectedAt = to, now
+	return news
+}
+
+// RejectedSince reports whether the last rejection is about this destination and not older than start.
+func (s *Symptoms) RejectedSince(start time.Duration, to netip.AddrPort) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rejected == to && s.rejectedAt >= start
+}
+
 // Hello records which process instance of the peer connected, and from where. A restarted process never
 // returns, so an earlier instance that does has a clone. Hello then returns the addresses of both,
 // unless clones were seen recently.
@@ -144,6 +167,9 @@ func (s *Symptoms) Status(now time.Duration) status.Symptoms {
 	out := status.Symptoms{Answered: s.answered, SilentHere: silent(tunnel.Received), SilentThere: silent(tunnel.Sent)}
 	if now-s.refusedAt < status.Recent {
 		out.Refused = s.refused
+	}
+	if now-s.rejectedAt < status.Recent {
+		out.Rejected = s.rejected
 	}
 	if now-s.clonedAt < status.Recent {
 		out.Clones = slices.Clone(s.clones)

@@ -202,6 +202,8 @@ type Symptoms struct {
 	SilentThere []SilentHost `json:"silent_there,omitempty"`
 	// Refused is the last packet that was refused.
 	Refused RefusedPacket `json:"refused,omitzero"`
+	// Rejected is the last destination that the peer's reach setting denied. Its port may be zero.
+	Rejected netip.AddrPort `json:"rejected,omitzero"`
 	// Clones holds the addresses of two gateways that both use the peer's key.
 	Clones []string `json:"clones,omitempty"`
 }

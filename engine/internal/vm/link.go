@@ -8,8 +8,8 @@ import (
 	"sheaf/netstack/vhostuser"
 )
 
-// supported returns an error if this build cannot connect virtual machines.
-func supported() error { return nil }
+// Supported returns an error if this build cannot connect virtual machines.
+func Supported() error { return nil }
 
 // link opens the link of a port with a NIC.
 func (o *opener) link(p *config.VMPort) (link.Link, error) {

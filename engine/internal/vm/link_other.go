@@ -9,9 +9,9 @@ import (
 	"sheaf/netstack/link"
 )
 
-// supported returns an error if this build cannot connect virtual machines.
-func supported() error {
+// Supported returns an error if this build cannot connect virtual machines.
+func Supported() error {
 	return errors.New("[vm]: virtual machines require Linux and are not included in the slim build; remove the table")
 }
 
-func (*opener) link(*config.VMPort) (link.Link, error) { return nil, supported() }
+func (*opener) link(*config.VMPort) (link.Link, error) { return nil, Supported() }

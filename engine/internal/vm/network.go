@@ -50,7 +50,7 @@ type Network struct {
 // Open creates the router and the ports of cfg.VM. It fails if a [[vm.port]] cannot be opened, but
 // only reports problems in the port directory through [Network.Status].
 func Open(cfg *config.Config, host Host) (*Network, error) {
-	if err := supported(); err != nil {
+	if err := Supported(); err != nil {
 		return nil, err
 	}
 	v := cfg.VM

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"sheaf/netstack/boundedfile"
 )
 
 // checkAddresses fails if another interface uses one of the addresses or a part of its subnet.
@@ -22,6 +24,9 @@ func (t *Interface) checkAddresses() error {
 		return fmt.Errorf("TUN interface: %w", err)
 	}
 	for _, a := range t.addresses {
+		if a.Addr().Is6() && isIPv6Disabled() {
+			return fmt.Errorf("TUN interface: address %s: %w on this host: %s", a, ErrNoIPv6, enableIPv6)
+		}
 		for i := range have {
 			if ip, ok := netip.AddrFromSlice(have[i].IP); ok && ip.Unmap() == a.Addr() && have[i].LinkIndex != t.index {
 				return fmt.Errorf("TUN interface: address %s: %w by interface %s: choose an unused address", a, ErrInUse, t.deviceName(have[i].LinkIndex))
@@ -35,6 +40,14 @@ func (t *Interface) checkAddresses() error {
 		}
 	}
 	return nil
+}
+
+const enableIPv6 = "set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, or use only IPv4 addresses"
+
+// isIPv6Disabled reports whether new interfaces are known to have no IPv6.
+func isIPv6Disabled() bool {
+	b, _ := boundedfile.Read("/proc/sys/net/ipv6/conf/default/disable_ipv6", 16)
+	return string(b) == "1\n"
 }
 
 // subnet is the route that the kernel makes for an address.
@@ -61,7 +74,7 @@ func (t *Interface) addAddress(a netip.Prefix) error {
 	case errors.Is(err, unix.EEXIST):
 		return fmt.Errorf("TUN interface %s: address %s: %w: choose an unused address", t.name, a, ErrInUse)
 	case a.Addr().Is6() && (errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP)):
-		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): set the sysctl net.ipv6.conf.all.disable_ipv6 to 0, or use only IPv4 addresses", t.name, a, ErrNoIPv6, err)
+		return fmt.Errorf("TUN interface %s: address %s: %w on this host (%w): %s", t.name, a, ErrNoIPv6, err, enableIPv6)
 	case errors.Is(err, unix.EPERM):
 		return errNotPermitted(fmt.Sprintf("TUN interface %s: address %s", t.name, a), err)
 	}

@@ -13,7 +13,7 @@ type Config struct {
 	MTU       int            // The range is 576 (1280 with IPv6) to 65535. Zero selects the default.
 	Fallback  uint32         // If not zero, each route gets a lasting unreachable route with this metric.
 	Metric    uint32         // Zero selects the kernel's default route metric, or the best one with Standby.
-	Standby   bool           // Routes override the host's own, but only while Select wants them.
+	Standby   bool           // Routes override the host's own, but only once SetInstalled asks for them.
 	Offload   bool           // Super-segments are exchanged with the kernel.
 }
 
@@ -81,4 +81,24 @@ func KernelPrefixes(prefixes ...netip.Prefix) (parts []netip.Prefix) {
 		parts = append(parts, netip.PrefixFrom(p.Addr(), 1), netip.PrefixFrom(upper, 1))
 	}
 	return parts
+}
+
+// An Exemption describes packets from this host that must not enter the interface, because they
+// carry the tunnel itself. An invalid address or a zero port matches any.
+type Exemption struct {
+	Proto         uint8 // Proto is the IP protocol number of TCP or UDP.
+	Local, Remote netip.AddrPort
+}
+
+// A Plan describes the routes of an interface for [Check].
+type Plan struct {
+	Routes   []netip.Prefix
+	Optional []netip.Prefix // A failure of one of these routes is only a warning.
+	Replaces string         // Replaces names an interface that will be gone by then, if any.
+}
+
+// IsCatchAll reports whether p is as large as a whole block of private addresses. Such a prefix
+// means "everything else", so the host is expected to have networks inside it.
+func IsCatchAll(p netip.Prefix) bool {
+	return p.Bits() <= 12 || p == netip.PrefixFrom(netip.AddrFrom4([4]byte{192, 168}), 16)
 }

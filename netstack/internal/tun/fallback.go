@@ -42,7 +42,8 @@ func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 
 // DropFallbacks removes stale fallback routes from the network namespace of the calling thread
 // and returns their prefixes. A route is stale if it has this metric and is not in keep, or if
-// it is in keep and has the metric of an earlier key. Removal needs CAP_NET_ADMIN.
+// it is in keep and has the metric of an earlier key. It also removes the policy rules that a
+// crashed gateway has left. Removal needs CAP_NET_ADMIN.
 func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, err error) {
 	kernel, err := openRouteSocket()
 	if err != nil {
@@ -66,7 +67,7 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 		}
 		dropped = append(dropped, r.prefix)
 	}
-	return dropped, nil
+	return dropped, dropStaleBypasses(kernel, routes)
 }
 
 // SetFallback changes Config.Fallback. The interface's own routes stay in place meanwhile.

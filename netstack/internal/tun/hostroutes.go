@@ -106,14 +106,14 @@ func (h *hostRoutes) within(p netip.Prefix) iter.Seq[route] {
 	}
 }
 
-// isSupernet reports whether p is a default route or contains a directly connected network.
+// isSupernet reports whether p is a catch-all or contains a directly connected network.
 func (h *hostRoutes) isSupernet(p netip.Prefix) bool {
 	for r := range h.within(p) {
 		if r.isConnected() {
 			return true
 		}
 	}
-	return p.Bits() < defaultBits
+	return IsCatchAll(p)
 }
 
 // diversion returns a more specific route that takes some of the packets for p. Such routes are

@@ -25,7 +25,15 @@ import (
 // with ErrGone.
 func (t *Interface) Keep(report func(Repair)) {
 	changed := make(chan struct{}, 1)
-	go watchNetlink(t.events, changed, t.concerns)
+	go watchNetlink(t.events, changed, func(m syscall.NetlinkMessage) bool {
+		if t.concernsBypass(m) {
+			signal(t.exempt.stale)
+		}
+		return t.concerns(m)
+	})
+	done := make(chan struct{})
+	defer close(done)
+	go t.keepBypass(done)
 	var backoff backoff
 	var last error
 	timer := time.NewTimer(0) // Something may have changed already.
@@ -43,6 +51,7 @@ func (t *Interface) Keep(report func(Repair)) {
 			if !ok {
 				return
 			}
+			signal(t.exempt.stale) // Messages may have been lost.
 			arm()
 		case <-t.failed:
 			arm()
@@ -137,6 +146,24 @@ func (t *Interface) concerns(m syscall.NetlinkMessage) bool {
 	return false
 }
 
+// concernsBypass reports whether a message may mean that the bypass is out of date.
+func (t *Interface) concernsBypass(m syscall.NetlinkMessage) bool {
+	if !t.exempt.inUse.Load() {
+		return false
+	}
+	switch m.Header.Type {
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		return m.Header.Pid != t.bypass.kernel.port
+	case unix.RTM_NEWRULE:
+		return false
+	case unix.RTM_DELRULE: // Reacting to a rule that setRules has taken back would never end.
+		t.routing.Lock()
+		defer t.routing.Unlock()
+		return !errors.Is(t.exempt.err, errNoPortRules)
+	}
+	return true
+}
+
 // mayReplace reports whether a new route has the prefix and the metric of one of the interface's.
 func (t *Interface) mayReplace(r route) bool {
 	t.routing.Lock()
@@ -205,6 +232,9 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 			subnets = append(subnets, t.subnet(a))
 		}
 	}
+	if t.exempt.err != nil {
+		faults = append(faults, Fault{What: t.exempt.err.Error()})
+	}
 	more, err := t.inspectRoutes(subnets)
 	return append(faults, more...), err
 }
@@ -244,7 +274,7 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 				if at := position[own.key()]; at != 0 {
 					return position[r.key()] < at || r.metric == own.metric && !t.standby
 				}
-				return t.conflicts(r, state)
+				return t.conflicts(r)
 			})
 			if !found {
 				other, found = t.host.diversion(part)

@@ -17,27 +17,23 @@ import (
 type routeState struct {
 	added     bool // The prefix has its fallback route.
 	installed bool // The prefix is routed through the interface.
-	reserved  bool // The host may have a route for the prefix if it gives way.
 }
 
 // AddRoute routes p through the interface and adds its fallback route. More specific routes of the
 // host keep their packets. It returns an *OverlapError if the host has a route for the same prefix,
 // unless that is the default route. Its cost does not depend on the number of routes.
 //
-// With Config.Standby it acts like [Interface.ReserveRoute].
-func (t *Interface) AddRoute(p netip.Prefix) error { return t.add(p, t.standby) }
-
-// ReserveRoute is like [Interface.AddRoute], but leaves the route withdrawn until
-// [Interface.SetInstalled] installs it. The host may have a route for the same prefix if that loses
-// to the interface's.
-func (t *Interface) ReserveRoute(p netip.Prefix) error { return t.add(p, true) }
-
-func (t *Interface) add(p netip.Prefix, reserved bool) (err error) {
+// With Config.Standby the route stays withdrawn until [Interface.SetInstalled] installs it, and the
+// host may have a route for the same prefix that [GivesWay].
+func (t *Interface) AddRoute(p netip.Prefix) (err error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
-	state := routeState{added: true, installed: !reserved, reserved: reserved}
-	if err := t.checkRoute(p, state); err != nil {
+	state := routeState{added: true, installed: !t.standby}
+	if err := t.checkRoute(p); err != nil {
 		return err
+	}
+	if t.exempt.cover(p, t.host.isSupernet(p)) {
+		t.updateBypass()
 	}
 	var created []route
 	defer func() {
@@ -66,7 +62,7 @@ func (t *Interface) add(p netip.Prefix, reserved bool) (err error) {
 }
 
 // checkRoute returns the reason why p cannot be added, if there is one.
-func (t *Interface) checkRoute(p netip.Prefix, state routeState) error {
+func (t *Interface) checkRoute(p netip.Prefix) error {
 	isSubnet := func(a netip.Prefix) bool { return a.Masked() == p && !a.IsSingleIP() }
 	switch {
 	case !p.IsValid() || p.Addr().Is4In6() || p != p.Masked():
@@ -77,7 +73,7 @@ func (t *Interface) checkRoute(p netip.Prefix, state routeState) error {
 		return &OverlapError{Prefix: p, Other: p, Device: t.name}
 	}
 	for _, part := range KernelPrefixes(p) {
-		other, found, err := t.host.findCurrent(part, func(r route) bool { return t.conflicts(r, state) })
+		other, found, err := t.host.findCurrent(part, t.conflicts)
 		if err != nil {
 			return fmt.Errorf("route %s: %w", p, err)
 		}
@@ -89,10 +85,11 @@ func (t *Interface) checkRoute(p netip.Prefix, state routeState) error {
 }
 
 // conflicts reports whether a route of the host competes with the interface's for the same prefix.
-func (t *Interface) conflicts(r route, state routeState) bool {
-	own := t.route(r.prefix).metric
-	givesWay := r.metric > own || t.standby && GivesWay(r.prefix, int(r.metric), t.metric)
-	return !(r.isSpare() && r.metric > own || state.reserved && r.isOnward() && givesWay)
+func (t *Interface) conflicts(r route) bool {
+	if r.isSpare() {
+		return r.metric <= t.metric
+	}
+	return !t.standby || !r.isOnward() || !GivesWay(r.prefix, int(r.metric), t.metric)
 }
 
 func (t *Interface) overlapError(p netip.Prefix, other route) *OverlapError {

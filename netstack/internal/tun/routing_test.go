@@ -60,9 +60,10 @@ func sitePrefix(i int) netip.Prefix {
 
 func TestWithdrawnRouteIsRefused(t *testing.T) {
 	d := openSite(t)
+	d.standby = true
 	for _, p := range nettest.Prefixes("10.2.0.0/24", "fd02::/64") {
 		host := p.Addr().Next().String()
-		must(t, d.ReserveRoute(p))
+		must(t, d.AddRoute(p))
 		wantRoute(t, "refused", host)
 		must(t, d.SetInstalled(p, true), d.SetInstalled(p, true))
 		wantRoute(t, "sheaf0", host)
@@ -79,7 +80,7 @@ func TestWithdrawnRouteIsRefused(t *testing.T) {
 
 func TestKeepFinishesFailedInstall(t *testing.T) {
 	d, p := openSite(t), sitePrefix(0)
-	must(t, d.ReserveRoute(p))
+	must(t, d.AddRoute(p), d.SetInstalled(p, false))
 	keep(t, d)
 	ipCommand(t, "route add 10.128.0.0/24 dev wan")
 	if err := d.SetInstalled(p, true); !errors.Is(err, unix.EEXIST) {
@@ -114,13 +115,14 @@ func TestSupernets(t *testing.T) {
 // A routing daemon changes its routes meanwhile, as it does when there is a second hub.
 func TestRouteChangesListNothing(t *testing.T) {
 	d := openSite(t)
+	d.standby = true
 	daemon := openTestTUN(t, Config{Metric: 20})
 	must(t, d.host.update())
 	const sites = 500
 	before := d.kernel.seq
 	for i := range sites {
 		p := sitePrefix(i)
-		must(t, daemon.AddRoute(p), d.ReserveRoute(p), d.SetInstalled(p, true), d.SetInstalled(p, false))
+		must(t, daemon.AddRoute(p), d.AddRoute(p), d.SetInstalled(p, true), d.SetInstalled(p, false))
 	}
 	whole(t, d, 0)
 	if got := d.kernel.seq - before; got != 3*sites+1 {

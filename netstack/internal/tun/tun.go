@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gaissmai/bart"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -54,6 +55,8 @@ type Interface struct {
 	routes  map[netip.Prefix]routeState
 	kernel  *routeSocket
 	host    hostRoutes
+	exempt  exemptions
+	bypass  bypass
 	closed  bool
 
 	reading sync.Mutex // reading guards reader.
@@ -97,12 +100,14 @@ func newInterface(cfg *Config) (*Interface, error) {
 		index:     noLink,
 		failed:    make(chan struct{}, 1),
 		routes:    make(map[netip.Prefix]routeState),
+		exempt:    exemptions{dormant: new(bart.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
-	var errs [4]error
+	var errs [5]error
 	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)
-	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE, netlinkGroups...)
+	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE, append(netlinkGroups, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)...)
 	t.kernel, errs[2] = openRouteSocket()
 	t.host.events, errs[3] = openRouteSocket(netlinkGroups...)
+	t.bypass.kernel, errs[4] = openRouteSocket()
 	if err := cmp.Or(errs[:]...); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("TUN interface: %w", err)
@@ -142,10 +147,7 @@ func (cfg *Config) check() error {
 }
 
 func (t *Interface) open(cfg *Config) error {
-	if _, err := t.handle.LinkByName(cfg.Name); err == nil {
-		return errNameInUse(cfg.Name)
-	}
-	if err := t.checkAddresses(); err != nil {
+	if err := t.checkHost(cfg.Name); err != nil {
 		return err
 	}
 	fd, err := openDriver(cfg.Name, cfg.Offload)
@@ -168,6 +170,7 @@ func (t *Interface) open(cfg *Config) error {
 		return fmt.Errorf("TUN interface %s: %w", t.name, err)
 	}
 	t.index = t.link.Attrs().Index
+	t.bypass.handle, t.bypass.table = t.handle, bypassTables+uint32(t.index)
 	if err := t.handle.LinkSetMTU(t.link, t.mtu); err != nil {
 		return fmt.Errorf("TUN interface %s: MTU %d: %w", t.name, t.mtu, err)
 	}
@@ -191,14 +194,9 @@ func (t *Interface) open(cfg *Config) error {
 // openDriver creates the interface and returns its file descriptor. wireguard's CreateTUN leaks
 // the descriptor on failure and cannot turn offloads off.
 func openDriver(name string, offload bool) (int, error) {
-	fd, err := unix.Open(tunDriver, unix.O_RDWR|unix.O_CLOEXEC, 0)
-	switch {
-	case err == unix.ENOENT || err == unix.ENODEV || err == unix.ENXIO:
-		return 0, fmt.Errorf("%s: %w (%w): load the module with `modprobe tun`, or pass the device into the container", tunDriver, ErrNoTUN, err)
-	case err == unix.EACCES || err == unix.EPERM:
-		return 0, errNotPermitted(tunDriver, err)
-	case err != nil:
-		return 0, fmt.Errorf("%s: %w", tunDriver, err)
+	fd, err := openClone()
+	if err != nil {
+		return 0, err
 	}
 	ifreq, err := unix.NewIfreq(name)
 	if err == nil {
@@ -220,6 +218,20 @@ func openDriver(name string, offload bool) (int, error) {
 		return 0, errNameInUse(name)
 	}
 	return 0, fmt.Errorf("TUN interface %s: %w", name, err)
+}
+
+// openClone opens the driver without creating an interface.
+func openClone() (int, error) {
+	fd, err := unix.Open(tunDriver, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	switch {
+	case err == unix.ENOENT || err == unix.ENODEV || err == unix.ENXIO:
+		return 0, fmt.Errorf("%s: %w (%w): load the module with `modprobe tun`, or pass the device into the container", tunDriver, ErrNoTUN, err)
+	case err == unix.EACCES || err == unix.EPERM:
+		return 0, errNotPermitted(tunDriver, err)
+	case err != nil:
+		return 0, fmt.Errorf("%s: %w", tunDriver, err)
+	}
+	return fd, nil
 }
 
 func errNotPermitted(what string, err error) error {
@@ -330,6 +342,8 @@ func (t *Interface) Close() error {
 	if t.closed {
 		return nil
 	}
+	t.exempt.listeners, t.exempt.covered = nil, nil
+	t.updateBypass()
 	t.closed = true
 	t.closing.Store(true)
 	clear(t.routes)
@@ -340,6 +354,7 @@ func (t *Interface) Close() error {
 		t.events.Close()
 	}
 	t.kernel.close()
+	t.bypass.kernel.close()
 	t.host.events.close()
 	if t.device == nil {
 		return nil

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/netip"
 	"runtime"
+
+	"sheaf/parsers/ip"
 )
 
 var errNoDevice = fmt.Errorf("%w for %s: [tun] requires Linux; use [[forward]] and [terminate] instead", ErrNoTUN, runtime.GOOS)
@@ -21,10 +23,12 @@ type linuxDevice interface {
 	Read(bufs [][]byte, sizes []int) (int, error)
 	Write(packets [][]byte) error
 	AddRoute(netip.Prefix) error
-	ReserveRoute(netip.Prefix) error
 	SetInstalled(p netip.Prefix, installed bool) error
 	DelRoute(netip.Prefix) error
 	Select(wanted func(netip.Prefix) bool) error
+	Exempt(Exemption)
+	Unexempt(Exemption)
+	Covers(netip.Addr) bool
 	Routes() []netip.Prefix
 	SetFallback(metric uint32) error
 	Keep(report func(Repair))
@@ -35,6 +39,12 @@ type linuxDevice interface {
 
 // Open fails with [ErrNoTUN].
 func Open(Config) (*Interface, error) { return nil, errNoDevice }
+
+// Looped reports false. As an interface method it would move its arguments to the heap.
+func (*Interface) Looped(*ip.Header, func(netip.Addr) bool) bool { return false }
+
+// Check fails with [ErrNoTUN].
+func Check(Config, Plan) ([]error, error) { return nil, errNoDevice }
 
 // PutFallbacks fails with [ErrNoTUN].
 func PutFallbacks(uint32, []netip.Prefix) error { return errNoDevice }

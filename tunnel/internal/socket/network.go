@@ -24,6 +24,11 @@ type Network interface {
 	Source(to net.Addr) netip.Addr
 }
 
+// A udpDialer is a [Network] that needs to know the destination of a new, unconnected socket.
+type udpDialer interface {
+	DialUDP(network string, to netip.AddrPort) (UDPConn, error)
+}
+
 // A UDPConn is a socket as quic-go reads and writes it.
 type UDPConn interface {
 	quic.OOBCapablePacketConn

@@ -63,7 +63,13 @@ func OpenUDP(n Network, to netip.AddrPort, cfg UDPConfig) (*UDP, error) {
 	if to.Addr().Is6() {
 		family = "udp6"
 	}
-	conn, err := n.ListenUDP(family, ":0")
+	var conn UDPConn
+	var err error
+	if d, ok := n.(udpDialer); ok {
+		conn, err = d.DialUDP(family, to)
+	} else {
+		conn, err = n.ListenUDP(family, ":0")
+	}
 	if err != nil {
 		return nil, err
 	}

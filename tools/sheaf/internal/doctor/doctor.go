@@ -22,6 +22,8 @@ type doctor struct {
 	all  bool   // all disables the limit on similar findings.
 	out  io.Writer
 
+	server Server
+
 	// timeout limits the DNS look-ups and test connections. Zero selects DefaultTimeout.
 	timeout time.Duration
 	// redials is how often a test connection is tried again.
@@ -63,6 +65,7 @@ func (d *doctor) run(ctx context.Context) error {
 		d.checkGuests()
 		d.checkPeers(ctx)
 		d.checkSymptoms()
+		d.checkServer(ctx)
 	}
 	d.reportOmitted()
 	if ctx.Err() != nil {
@@ -93,6 +96,7 @@ func (d *doctor) isRunning() bool { return d.running != nil }
 type Options struct {
 	Config string // Config is the path of the configuration file.
 	All    bool   // All prints every finding instead of summarising similar ones.
+	Server Server // Server is tested through the tunnel, unless it is zero.
 
 	// Timeout limits the DNS look-ups and test connections. Zero selects DefaultTimeout.
 	Timeout time.Duration
@@ -101,7 +105,7 @@ type Options struct {
 // Run checks this host and writes the findings to out. It returns the status of the running
 // gateway, or nil if none answered. If a check fails, the error is a [cli.ExitCode].
 func Run(ctx context.Context, o Options, out io.Writer) (*engine.Status, error) {
-	d := &doctor{host: localHost(), path: o.Config, all: o.All, timeout: o.Timeout, out: out}
+	d := &doctor{host: localHost(), path: o.Config, all: o.All, server: o.Server, timeout: o.Timeout, out: out}
 	err := d.run(ctx)
 	return d.running, err
 }

@@ -186,7 +186,7 @@ func TestDoctorHost(t *testing.T) {
 		{"name running", replace("[tun]", "[tun]\nname = \"sheaf7\""), running, "ok interface sheaf7 belongs to the running gateway", ""},
 		{"other name runs", replace("[tun]", "[tun]\nname = \"sheaf8\""), running, "warn interface", "restart"},
 		{"same route", route("10.2.0.0/24", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: interface eth1 already has this prefix", "ip route"},
-		{"route inside", route("10.2.0.128/25", "eth1"), nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: interface eth1 has the more specific route 10.2.0.128/25", "ip route"},
+		{"route inside", route("10.2.0.128/25", "eth1"), nil, "warn routes [[peer]] \"datacentre\": route 10.2.0.0/24: interface eth1 has the more specific route 10.2.0.128/25", "ip route"},
 		{"own route", route("10.2.0.0/24", "sheaf7"), running, "ok routes", ""},
 		{"wider route", route("10.0.0.0/8", "eth1"), nil, "ok routes", ""},
 		{"spare route", func(_ *testing.T, p *fakeHost) {
@@ -194,14 +194,14 @@ func TestDoctorHost(t *testing.T) {
 		}, nil, "ok routes nothing on this host overlaps", ""},
 		{"spare route inside", func(_ *testing.T, p *fakeHost) {
 			p.net.routes = append(p.net.routes, netEntry{prefix: netip.MustParsePrefix("10.2.0.128/25"), spare: true})
-		}, nil, "FAIL routes [[peer]] \"datacentre\": route 10.2.0.0/24: the routing table has the more specific route 10.2.0.128/25", "ip route"},
+		}, nil, "warn routes [[peer]] \"datacentre\": route 10.2.0.0/24: the routing table has the more specific route 10.2.0.128/25", "ip route"},
 		{"in place", func(*testing.T, *fakeHost) {}, running, "ok routes sheaf7 has its addresses and routes to 4 subnets", ""},
 		{"device gone", func(_ *testing.T, p *fakeHost) { p.net.interfaces = p.net.interfaces[:3] }, running, "FAIL interface sheaf7 no longer exists", "restart"},
 		{"device down", func(_ *testing.T, p *fakeHost) { p.net.interfaceByName("sheaf7").up = false }, running, "FAIL interface sheaf7 is down", "NetworkManager"},
 		{"address missing", without("fd99::1/64"), running, "FAIL address fd99::1/64 is missing on interface sheaf7", "the gateway's log"},
 		{"route missing", without("10.2.0.0/24"), running, "FAIL routes 10.2.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
 		{"added route missing", without("10.8.0.0/24"), running, "FAIL routes 10.8.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
-		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "FAIL routes peer datacentre: route 10.8.0.0/24: interface eth1 has the more specific route 10.8.0.128/25", "ip route"},
+		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "warn routes peer datacentre: route 10.8.0.0/24: interface eth1 has the more specific route 10.8.0.128/25", "ip route"},
 		{"fallback to come", func(*testing.T, *fakeHost) {}, nil, "ok fallback after the first sheaf up, packets to the peers' 3 subnets will be refused", ""},
 		{"fallback", func(t *testing.T, p *fakeHost) {
 			for _, f := range []string{"10.2.0.0/24", "10.99.0.2/32", "fd00:2::/64"} {
@@ -216,8 +216,8 @@ func TestDoctorHost(t *testing.T) {
 				fallback(f)(t, p)
 			}
 		}, running, "ok fallback while the gateway is stopped, packets to the peers' 3 subnets are refused", ""},
-		{"all routes", replace("10.2.0.0/24", "0.0.0.0/0"), nil, "FAIL routes", "only the peer's subnets"},
-		{"LAN behind peer", replace("10.2.0.0/24", "10.0.0.0/8"), nil, "FAIL routes", "ip route"},
+		{"all routes", replace("10.2.0.0/24", "0.0.0.0/0"), nil, "ok routes", ""},
+		{"LAN behind peer", replace("10.2.0.0/24", "10.0.0.0/8"), nil, "ok routes", ""},
 		{"own address", replace("10.2.0.0/24", "10.1.0.1"), nil, "warn routes", "both ends"},
 		{"tunnel subnet", replace("10.99.0.2", "10.99.0.0/24"), nil, "FAIL routes [[peer]] \"datacentre\": allowed 10.99.0.0/24 is the subnet of the tunnel", "10.99.0.1/32"},
 		{"address taken", replace("10.99.0.1/24", "10.1.0.1/32"), nil, "FAIL address 10.1.0.1 is already assigned to eth0", "of its own"},

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/gaissmai/bart"
 )
 
 // A host gives access to the operating system. Tests substitute its files and its network.
@@ -68,6 +70,23 @@ type network struct {
 	interfaces []netInterface
 	addresses  []netEntry
 	routes     []netEntry
+
+	index *bart.Table[[]netEntry] // index is built from routes on first use.
+}
+
+// within returns the routes for p and for the prefixes inside it.
+func (n *network) within(p netip.Prefix) (routes []netEntry) {
+	if n.index == nil {
+		n.index = new(bart.Table[[]netEntry])
+		for _, r := range n.routes {
+			same, _ := n.index.Get(r.prefix)
+			n.index.Insert(r.prefix, append(same, r))
+		}
+	}
+	for _, same := range n.index.Subnets(p) {
+		routes = append(routes, same...)
+	}
+	return routes
 }
 
 // A netInterface is a network interface.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -103,7 +104,7 @@ func (d *doctor) checkRoutes() {
 				d.fail("address", "give the tunnel an address of its own", "%v is already assigned to %s", a.Addr(), have.iface)
 			}
 		}
-		if err := d.overlap(a.Masked()); err != nil {
+		if err := d.overlap(a.Masked()); err != nil && (err.Other == err.Prefix || !err.Onward) {
 			d.fail("address", "give the tunnel a subnet that is used nowhere else", "%v: %v", a.Prefix, err)
 		}
 	}
@@ -112,9 +113,7 @@ func (d *doctor) checkRoutes() {
 		p := &d.cfg.Peers[i]
 		for _, a := range p.Allowed {
 			n++
-			if err := d.overlap(a.Prefix); err != nil {
-				d.fail("routes", "check \"ip route\", and list only the peer's subnets in allowed", "[[peer]] %q: %v", p.Name, err)
-			}
+			d.checkOverlap(fmt.Sprintf("[[peer]] %q", p.Name), a.Prefix)
 			for _, t := range d.cfg.TUN.Address {
 				if a.Prefix == t.Masked() {
 					d.fail("routes", fmt.Sprintf("set address to %v/%d, or remove %v from allowed", t.Addr(), t.Addr().BitLen(), a.Prefix),
@@ -122,7 +121,7 @@ func (d *doctor) checkRoutes() {
 				}
 			}
 			for _, have := range d.net.addresses {
-				if have.iface != d.runningInterface() && a.Contains(have.prefix.Addr()) && d.overlap(a.Prefix) == nil {
+				if have.iface != d.runningInterface() && a.Contains(have.prefix.Addr()) && !d.isSupernet(a.Prefix) {
 					d.warn("routes", "check that the address is not used at both ends", "[[peer]] %q: allowed %v contains the local address %v, which will not be tunnelled", p.Name, a.Prefix, have.prefix.Addr())
 				}
 			}
@@ -133,18 +132,37 @@ func (d *doctor) checkRoutes() {
 	}
 }
 
-// overlap returns an error if a host route takes precedence for any part of p. The gateway makes
-// the same check when it adds its routes.
-func (d *doctor) overlap(p netip.Prefix) error {
-	for _, r := range d.net.routes {
+// checkOverlap reports a host route that competes with a peer's prefix or takes some of its packets.
+func (d *doctor) checkOverlap(peer string, p netip.Prefix) {
+	const fix = `check "ip route", and list only the peer's subnets in allowed`
+	for _, part := range netstack.KernelPrefixes(p) {
+		switch err := d.overlap(part); {
+		case err == nil:
+		case err.Other == part:
+			d.fail("routes", fix, "%s: %v", peer, err)
+		case !d.isSupernet(p):
+			d.warn("routes", fix, "%s: %v", peer, err)
+		}
+	}
+}
+
+// isSupernet reports whether p evidently surrounds the host's own networks on purpose.
+func (d *doctor) isSupernet(p netip.Prefix) bool {
+	return netstack.IsCatchAll(p) || slices.ContainsFunc(d.net.addresses, func(a netEntry) bool {
+		return a.iface != d.runningInterface() && !a.prefix.IsSingleIP() && covers(p, a.prefix)
+	})
+}
+
+// overlap describes the least specific host route that takes precedence for any part of p, if any.
+func (d *doctor) overlap(p netip.Prefix) *netstack.OverlapError {
+	for _, r := range d.net.within(p) {
 		other := r.prefix
 		switch {
 		case r.iface != "" && r.iface == d.runningInterface():
 		case r.ours || r.spare && other == p && r.metric > int(d.cfg.TUN.Metric):
 		case other == p && r.onward && d.cfg.TUN.WithdrawsRoutes() && netstack.GivesWay(p, r.metric, uint32(d.cfg.TUN.Metric)):
-		case other.Addr().Is4() != p.Addr().Is4() || p.Bits() == 0 && other.Bits() != 0:
 		case other.Addr().IsLinkLocalUnicast() || other.Addr().IsMulticast():
-		case other.Bits() >= p.Bits() && p.Contains(other.Addr()):
+		default:
 			return &netstack.OverlapError{Prefix: p, Other: other, Device: r.iface, Onward: r.onward, Metric: r.metric}
 		}
 	}

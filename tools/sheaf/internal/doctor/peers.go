@@ -112,22 +112,27 @@ func (d *doctor) lookUp(ctx context.Context) []lookup {
 	return all
 }
 
-// resolve reports whether a peer's endpoint resolves to addresses that are routed outside the
-// tunnel.
+// resolve reports whether a peer's endpoint resolves to addresses that can be dialed.
 func (d *doctor) resolve(p *engine.Peer, found lookup) bool {
 	addresses, err := found()
 	if err != nil {
 		d.fail("peer", d.fixForCause(p.Endpoint, engine.CauseName), "%s: %v", p.Name, err)
 		return false
 	}
-	if d.cfg.TUN == nil {
+	if d.net == nil {
 		return true
 	}
 	for _, a := range addresses {
 		for i := range d.cfg.Peers {
 			for _, allowed := range d.cfg.Peers[i].Allowed {
-				if allowed.Contains(a.Unmap()) {
-					d.fail("peer", "exclude that address from allowed", "%s: endpoint %s is inside allowed %v, which would create a routing loop", p.Name, a.Unmap(), allowed.Prefix)
+				if !allowed.Contains(a.Unmap()) {
+					continue
+				}
+				if !d.isSupernet(allowed.Prefix) {
+					d.warn("peer", "use the peer's outer address as the endpoint, or exclude that address from allowed", "%s: endpoint %s is inside allowed %v, but is dialed outside the tunnel", p.Name, a.Unmap(), allowed.Prefix)
+				}
+				if !d.isRunning() && d.net.has(allowed.Prefix, func(r netEntry) bool { return r.ours }) {
+					d.warn("peer", "start the gateway, or run: sheaf down", "%s was not tested: only the gateway can pass the unreachable route for %v", p.Name, allowed.Prefix)
 					return false
 				}
 			}

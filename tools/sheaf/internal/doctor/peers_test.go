@@ -10,15 +10,14 @@ import (
 	"sheaf/engine"
 )
 
-// TestDoctorLoop finds an endpoint that leads through the tunnel itself.
+// TestDoctorLoop finds an endpoint inside the peer's own subnet.
 func TestDoctorLoop(t *testing.T) {
 	p := newFakeHost(t)
 	p.config = strings.Replace(p.config, "127.0.0.1:9", "10.2.0.1:9", 1)
 	_, d := p.examine(t, nil)
 	var out bytes.Buffer
 	d.out = &out
-	d.checkPeers(t.Context())
-	if !strings.Contains(out.String(), "would create a routing loop") || d.failures != 1 {
+	if !d.resolve(&d.cfg.Peers[0], d.lookUp(t.Context())[0]) || !strings.Contains(out.String(), "is inside allowed 10.2.0.0/24") {
 		t.Error(out.String())
 	}
 }

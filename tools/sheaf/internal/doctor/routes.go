@@ -4,17 +4,24 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"sheaf/engine"
+	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/privilege"
 )
 
 // has reports whether the host has a route for p that satisfies like.
 func (n *network) has(p netip.Prefix, like func(netEntry) bool) bool {
-	return slices.ContainsFunc(n.routes, func(r netEntry) bool { return r.prefix == p && like(r) })
+	for _, part := range netstack.KernelPrefixes(p) {
+		if !slices.ContainsFunc(n.within(part), func(r netEntry) bool { return r.prefix == part && like(r) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // checkRunningInterface checks the running gateway's interface, addresses and routes. The gateway
@@ -38,7 +45,7 @@ func (d *doctor) checkRunningInterface() {
 			d.fail("address", fix, "%v is missing on interface %s", a.Prefix, d.runningInterface())
 		}
 	}
-	n := 0
+	n, configured := 0, d.configured()
 	for _, p := range d.running.Peers {
 		for _, text := range p.Allowed {
 			prefix, err := netip.ParsePrefix(text)
@@ -52,8 +59,8 @@ func (d *doctor) checkRunningInterface() {
 			if expected && !d.net.has(prefix, func(r netEntry) bool { return r.iface == d.runningInterface() }) {
 				d.fail("routes", fix, "%v (peer %s) has no route to interface %s", prefix, display.Escape(p.Name), d.runningInterface())
 			}
-			if err := d.overlap(prefix); err != nil && !d.configured(prefix) { // checkRoutes covers configured prefixes.
-				d.fail("routes", "check \"ip route\"", "peer %s: %v", display.Escape(p.Name), err)
+			if !configured[prefix] { // checkRoutes covers the others.
+				d.checkOverlap("peer "+display.Escape(p.Name), prefix)
 			}
 		}
 	}
@@ -62,16 +69,15 @@ func (d *doctor) checkRunningInterface() {
 	}
 }
 
-// configured reports whether a prefix is in the configuration.
-func (d *doctor) configured(p netip.Prefix) bool {
+// configured returns the prefixes of the configured peers.
+func (d *doctor) configured() map[netip.Prefix]bool {
+	all := make(map[netip.Prefix]bool)
 	for i := range d.cfg.Peers {
 		for _, a := range d.cfg.Peers[i].Allowed {
-			if a.Prefix == p {
-				return true
-			}
+			all[a.Prefix] = true
 		}
 	}
-	return false
+	return all
 }
 
 // checkFallback checks what happens to packets for the peers' subnets while the gateway is
@@ -88,8 +94,9 @@ func (d *doctor) checkFallback() {
 		}
 	}
 	var stale []netip.Prefix
+	needed := d.peerRoutes()
 	for _, r := range d.net.routes {
-		if r.ours && !d.configured(r.prefix) && !d.routedToPeer(r.prefix) {
+		if r.ours && !needed[r.prefix] {
 			stale = append(stale, r.prefix)
 		}
 	}
@@ -154,15 +161,20 @@ func (d *doctor) checkFallbackRoutes() {
 	}
 }
 
-// routedToPeer reports whether the running gateway routes a prefix to a peer.
-func (d *doctor) routedToPeer(p netip.Prefix) bool {
-	if d.running == nil {
-		return false
-	}
-	for _, peer := range d.running.Peers {
-		if slices.Contains(peer.Allowed, p.String()) {
-			return true
+// peerRoutes returns the kernel prefixes of the configured peers and of the running gateway's.
+func (d *doctor) peerRoutes() map[netip.Prefix]bool {
+	all := d.configured()
+	if d.running != nil {
+		for i := range d.running.Peers {
+			for _, text := range d.running.Peers[i].Allowed {
+				if p, err := netip.ParsePrefix(text); err == nil {
+					all[p] = true
+				}
+			}
 		}
 	}
-	return false
+	for _, part := range netstack.KernelPrefixes(slices.Collect(maps.Keys(all))...) {
+		all[part] = true
+	}
+	return all
 }

@@ -55,14 +55,29 @@ func (d *doctor) checkRejectedConnections() {
 	}
 }
 
-// checkRefused reports the last packet that a peer was not permitted to send.
+// checkRefused reports the last packet in each direction that was not permitted.
 func (d *doctor) checkRefused(p *engine.PeerStatus) {
+	if to := p.Symptoms.Rejected; to.IsValid() {
+		d.warn("packets", reachFix(p.Name, to), "%s rejected a packet to %s, which is outside its reach list for this gateway", p.Name, reachEntry(to))
+	}
 	switch r := p.Symptoms.Refused; {
 	case r.Key == "reach":
 		d.warn("packets", fmt.Sprintf("to permit this, add %v to reach in its [[peer]] table and reload", r.To), "%s sent to %v, which is outside its reach list", p.Name, r.To)
 	case r.From.IsValid():
 		d.warn("packets", fmt.Sprintf("if the address belongs to that peer, add the subnet of %v to allowed in its [[peer]] table and reload", r.From), "%s sent from %v, which is outside its allowed list", p.Name, r.From)
 	}
+}
+
+// reachEntry returns the narrowest entry of reach that permits a destination.
+func reachEntry(to netip.AddrPort) string {
+	if to.Port() == 0 {
+		return to.Addr().String()
+	}
+	return to.String()
+}
+
+func reachFix(peer string, to netip.AddrPort) string {
+	return fmt.Sprintf(`on %s, add %q to reach in the [[peer]] table of this gateway and reload; the default is ["local"]`, peer, reachEntry(to))
 }
 
 // checkReturnPath reports hosts whose replies do not return through the tunnel.

@@ -95,6 +95,9 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 		l.addFault(p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))
 	}
 	l.addFault(p.Name+": not using the preferred transport", p.NotPreferred)
+	if to := p.Symptoms.Rejected; to.IsValid() {
+		l.addFault(p.Name, "its reach list for this gateway rejected a packet to "+strings.TrimSuffix(to.String(), ":0"))
+	}
 	l.addPackets(p.Name, p.Refusals.Source, "refused: source outside its allowed list")
 	l.addPackets(p.Name, p.Refusals.Reach, "refused: destination outside its reach list")
 	l.addPackets(p.Name, p.Refusals.Rate, "refused: rate limit exceeded")

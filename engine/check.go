@@ -1,0 +1,177 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+
+	"sheaf/engine/internal/admin"
+	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/userspace"
+	"sheaf/engine/internal/vm"
+	"sheaf/netstack"
+	"sheaf/netstack/system"
+	"sheaf/tunnel"
+)
+
+// Check returns the error with which [New] would fail on this host, and warnings about settings that
+// cannot work. Call [Config.Inspect] first. Check binds the configured sockets briefly, but contacts
+// no peer and changes no route.
+//
+// What a running gateway with the same control socket holds counts as free. A missing permission is
+// only a warning, because the gateway may run as another user.
+func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
+	c := &rehearsal{cfg: cfg}
+	c.peers, _ = InspectPeers(cfg) // A bad file does not stop a gateway.
+	c.warnings = config.RoutingWarnings(cfg, c.peers)
+	c.findRunning(ctx)
+	for _, step := range []func() error{c.control, c.metrics, c.page, c.listen, c.userspace, c.tlsStack, c.guests, c.tun} {
+		switch err := step(); {
+		case err == nil:
+		case errors.Is(err, fs.ErrPermission):
+			c.warnings = append(c.warnings, "this user cannot start the gateway: "+err.Error())
+		case c.hidden && (errors.Is(err, system.EADDRINUSE) || errors.Is(err, netstack.ErrInUse)):
+			c.warnings = append(c.warnings, "unless this gateway is already running: "+err.Error())
+		default:
+			return c.warnings, err
+		}
+	}
+	return c.warnings, nil
+}
+
+// A rehearsal tries the steps of a gateway's set-up that depend on the host.
+type rehearsal struct {
+	cfg      *Config
+	peers    []Peer
+	warnings []string
+	// running is the status of the gateway that the new one would replace, or nil.
+	running *Status
+	// hidden is true if a gateway may be running that cannot be asked.
+	hidden bool
+}
+
+func (c *rehearsal) findRunning(ctx context.Context) {
+	path := config.ControlPath(c.cfg)
+	if c.hidden = path == ""; c.hidden {
+		return
+	}
+	s, err := NewClient(path).Status(ctx)
+	if err == nil {
+		c.running = &s
+	}
+	c.hidden = err != nil && !errors.Is(err, ErrNotRunning)
+}
+
+// unlessOwn drops an error about an address that the running gateway may hold.
+func (c *rehearsal) unlessOwn(err error) error {
+	if c.running != nil && (errors.Is(err, system.EADDRINUSE) || errors.Is(err, netstack.ErrInUse)) {
+		return nil
+	}
+	return err
+}
+
+func (c *rehearsal) control() error {
+	path := config.ControlPath(c.cfg)
+	// Opening the default socket would create its directory for the wrong user.
+	if _, err := os.Lstat(path); c.running != nil || c.hidden || err != nil && path == config.ControlPath(new(Config)) {
+		return nil
+	}
+	return c.admin(admin.Config{Control: path})
+}
+
+func (c *rehearsal) metrics() error { return c.admin(admin.Config{Metrics: c.cfg.Metrics}) }
+func (c *rehearsal) page() error    { return c.admin(admin.Config{Page: c.cfg.PageAddress()}) }
+
+func (c *rehearsal) admin(cfg admin.Config) error {
+	s, err := admin.Listen(cfg)
+	if err != nil {
+		return c.unlessOwn(err)
+	}
+	return s.Close()
+}
+
+// listen opens a tunnel that has no peers.
+func (c *rehearsal) listen() (err error) {
+	tc := tunnel.Config{Listen: c.cfg.Listen, Logger: slog.New(slog.DiscardHandler)}
+	if tc.Listen == "" {
+		return nil
+	}
+	if tc.Key, err = tunnel.LoadKey(c.cfg.Key); err != nil {
+		return err
+	}
+	if tc.Carriers, err = config.Transports(c.cfg); err != nil {
+		return err
+	}
+	t, err := tunnel.New(tc)
+	if err != nil {
+		return c.unlessOwn(err)
+	}
+	return t.Close()
+}
+
+// userspace starts a stack that is connected to nothing.
+func (c *rehearsal) userspace() error {
+	if len(c.cfg.Forward) == 0 && c.cfg.Terminate == nil {
+		return nil
+	}
+	s, err := userspace.NewStack(c.cfg, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if c.running != nil { // Testing a Unix socket would open a connection to the server.
+		return nil
+	}
+	return s.Start(netstack.TerminateConfig{}, nil)
+}
+
+// tlsStack fails if TLS is to be terminated in a build without a TCP/IP stack.
+func (c *rehearsal) tlsStack() error {
+	if len(c.cfg.Upstreams) == 0 && !slices.ContainsFunc(c.cfg.TLS, func(t TLS) bool { return t.Certificate != "" }) {
+		return nil
+	}
+	s, err := netstack.NewStack(netstack.StackConfig{Memory: c.cfg.Memory.Connections})
+	if err != nil {
+		return fmt.Errorf("[[tls]]: %w", err)
+	}
+	return s.Close()
+}
+
+func (c *rehearsal) guests() error {
+	if c.cfg.VM == nil {
+		return nil
+	}
+	return vm.Supported()
+}
+
+func (c *rehearsal) tun() error {
+	if c.cfg.TUN == nil {
+		return nil
+	}
+	var plan netstack.TUNPlan
+	if c.running != nil {
+		plan.Replaces = c.running.Device
+	}
+	isTable := make(map[string]bool)
+	for _, p := range c.cfg.Peers {
+		isTable[p.Name] = true
+		plan.Routes = append(plan.Routes, config.List(p.Allowed)...)
+	}
+	for _, p := range c.peers {
+		if !isTable[p.Name] {
+			plan.Optional = append(plan.Optional, config.List(p.Allowed)...)
+		}
+	}
+	if v := c.cfg.VM; v != nil && v.Host {
+		plan.Routes = append(plan.Routes, config.GuestNetworks(v)...)
+	}
+	warnings, err := netstack.CheckTUN(tunConfig(c.cfg.TUN, tunnel.Fingerprint{}), plan)
+	for _, w := range warnings {
+		c.warnings = append(c.warnings, w.Error())
+	}
+	return err
+}

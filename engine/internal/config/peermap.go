@@ -1,0 +1,45 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"sheaf/engine/internal/prefixmap"
+)
+
+// PeerMap parses a peer's map key. It returns nil if the peer has none.
+func PeerMap(p *Peer) (*prefixmap.Map, error) {
+	if len(p.Map) == 0 {
+		return nil, nil
+	}
+	m := new(prefixmap.Map)
+	for _, remote := range slices.Sorted(maps.Keys(p.Map)) {
+		if err := p.addMapping(m, remote); err != nil {
+			return nil, fmt.Errorf("map: %q = %q: %w", remote, p.Map[remote], err)
+		}
+	}
+	return m, nil
+}
+
+func (p *Peer) addMapping(m *prefixmap.Map, key string) error {
+	remote, remoteErr := parsePrefix(key)
+	local, localErr := parsePrefix(p.Map[key])
+	if err := cmp.Or(remoteErr, localErr); err != nil {
+		return err
+	}
+	if err := m.Add(remote, local); err != nil {
+		return err
+	}
+	if !p.allows(local) {
+		return fmt.Errorf("%v is not in allowed: write the subnet at the site on the left, and list the prefix on the right in allowed", local)
+	}
+	return nil
+}
+
+// allows reports whether one of the peer's subnets contains all of inner.
+func (p *Peer) allows(inner netip.Prefix) bool {
+	return slices.ContainsFunc(p.Allowed, func(a Prefix) bool { return a.Bits() <= inner.Bits() && a.Contains(inner.Addr()) })
+}

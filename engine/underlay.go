@@ -1,0 +1,184 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"sheaf/netstack"
+	"sheaf/netstack/boundedfile"
+	"sheaf/parsers/ip"
+	"sheaf/tunnel"
+)
+
+// underlay is the host's network as the tunnel uses it in TUN mode. It exempts the tunnel's sockets
+// from the tunnel's routes, so a peer's subnets may contain its own outer address or a name server.
+type underlay struct {
+	tunnel.HostNetwork
+	// attached is closed once tun is final. Dialing waits for it.
+	attached chan struct{}
+
+	mu sync.Mutex
+	// tun stays nil if the gateway's set-up fails.
+	tun *netstack.TUN
+	// early holds the listeners that were opened before the interface.
+	early []netstack.Exemption
+}
+
+func newUnderlay() *underlay { return &underlay{attached: make(chan struct{})} }
+
+// attach must be called once, when the interface has its routes. The argument may be nil.
+func (u *underlay) attach(tun *netstack.TUN) {
+	u.mu.Lock()
+	u.tun = tun
+	early := u.early
+	u.mu.Unlock()
+	for _, e := range early {
+		u.exempt(e)
+	}
+	close(u.attached)
+}
+
+func (u *underlay) exempt(e netstack.Exemption) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.tun == nil {
+		u.early = append(u.early, e)
+		return
+	}
+	u.tun.Exempt(e)
+}
+
+func (u *underlay) exemptListener(proto uint8, at net.Addr) {
+	local, _ := netip.ParseAddrPort(at.String())
+	a := local.Addr().WithZone("")
+	if a.IsUnspecified() {
+		a = netip.Addr{}
+	}
+	u.exempt(netstack.Exemption{Proto: proto, Local: netip.AddrPortFrom(a, local.Port())})
+}
+
+// exemptEndpoint covers UDP for every transport, because the tunnel looks routes up with UDP sockets.
+func (u *underlay) exemptEndpoint(proto uint8, to netip.AddrPort) {
+	<-u.attached
+	u.exempt(netstack.Exemption{Proto: ip.UDP, Remote: to})
+	u.exempt(netstack.Exemption{Proto: proto, Remote: to})
+}
+
+func (u *underlay) ListenUDP(network, address string) (tunnel.UDPConn, error) {
+	c, err := u.HostNetwork.ListenUDP(network, address)
+	if err == nil {
+		u.exemptListener(ip.UDP, c.LocalAddr())
+	}
+	return c, err
+}
+
+func (u *underlay) ListenTCP(address string) (tunnel.TCPListener, error) {
+	l, err := u.HostNetwork.ListenTCP(address)
+	if err == nil {
+		u.exemptListener(ip.TCP, l.Addr())
+	}
+	return l, err
+}
+
+func (u *underlay) DialUDP(network string, to netip.AddrPort) (tunnel.UDPConn, error) {
+	u.exemptEndpoint(ip.UDP, to)
+	return u.HostNetwork.ListenUDP(network, ":0")
+}
+
+func (u *underlay) DialTCP(ctx context.Context, address string, mss int) (tunnel.TCPConn, error) {
+	if to, err := netip.ParseAddrPort(address); err == nil {
+		u.exemptEndpoint(ip.TCP, to)
+	}
+	return u.HostNetwork.DialTCP(ctx, address, mss)
+}
+
+// LookupNetIP asks the system's resolver. At the same time it asks each name server in a peer's
+// subnets outside the tunnel, which may be down. The first answer wins.
+func (u *underlay) LookupNetIP(ctx context.Context, network, host string) (_ []netip.Addr, first error) {
+	<-u.attached
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	resolvers := []*net.Resolver{net.DefaultResolver}
+	for _, server := range nameServers(resolverFiles()) {
+		if u.tun != nil && u.tun.Covers(server) {
+			resolvers = append(resolvers, u.directResolver(ctx, netip.AddrPortFrom(server, dnsPort)))
+		}
+	}
+	type answer struct {
+		addrs []netip.Addr
+		err   error
+	}
+	answers := make(chan answer, len(resolvers))
+	for _, r := range resolvers {
+		go func() {
+			addrs, err := r.LookupNetIP(ctx, network, host)
+			answers <- answer{addrs, err}
+		}()
+	}
+	for range resolvers {
+		a := <-answers
+		if a.err == nil {
+			return a.addrs, nil
+		}
+		first = cmp.Or(first, a.err)
+	}
+	return nil, first
+}
+
+// directResolver exempts only its own queries, and only until lookup ends. The queries of other
+// programs stay in the tunnel.
+func (u *underlay) directResolver(lookup context.Context, server netip.AddrPort) *net.Resolver {
+	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		// The exemption needs the source port before the socket connects.
+		local := netip.AddrPortFrom(netip.Addr{}, 1<<15+rand.N[uint16](1<<15))
+		e, d := netstack.Exemption{Proto: ip.UDP, Local: local, Remote: server}, net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(local)}
+		if network == "tcp" {
+			e.Proto, d.LocalAddr = ip.TCP, net.TCPAddrFromAddrPort(local)
+		}
+		u.tun.Exempt(e)
+		context.AfterFunc(lookup, func() { u.tun.Unexempt(e) })
+		return d.DialContext(ctx, network, server.String())
+	}}
+}
+
+const (
+	dnsPort         = 53
+	maxNameServers  = 6 // Further servers are ignored.
+	maxResolverFile = 64 << 10
+)
+
+// resolverFiles returns the files that list the system's name servers, and those behind the local
+// stub resolvers of systemd-resolved, NetworkManager and OpenWrt.
+func resolverFiles() []string {
+	files := []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf"}
+	if _, err := os.Stat("/etc/openwrt_release"); err == nil { // Elsewhere any user could create this file.
+		files = append(files, "/tmp/resolv.conf.d/resolv.conf.auto")
+	}
+	return files
+}
+
+// nameServers returns the servers in files of the format resolv.conf(5), without local stubs. It
+// reads a further file only if those before it name no such server.
+func nameServers(files []string) (servers []netip.Addr) {
+	for _, path := range files {
+		b, _ := boundedfile.Read(path, maxResolverFile) // Most hosts have only one of the files.
+		for line := range strings.Lines(string(b)) {
+			if words := strings.Fields(line); len(words) >= 2 && words[0] == "nameserver" {
+				if a, err := netip.ParseAddr(words[1]); err == nil && !a.IsLoopback() && !slices.Contains(servers, a) {
+					servers = append(servers, a)
+				}
+			}
+		}
+		if len(servers) > 0 {
+			break
+		}
+	}
+	return servers[:min(len(servers), maxNameServers)]
+}

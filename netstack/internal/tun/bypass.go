@@ -1,0 +1,170 @@
+//go:build linux
+
+package tun
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// A bypass routes exempt packets as if the tunnel did not exist. Policy rules send them to a table
+// that holds a copy of the host's own routes.
+//
+// The rules match ports instead of a firewall mark. The kernel then applies them to its reverse
+// path check too, so strict rp_filter works without firewall rules.
+type bypass struct {
+	handle *netlink.Handle
+	// kernel is not the interface's socket, because a Host must notice changes to the copy.
+	kernel *routeSocket
+	table  uint32
+}
+
+const (
+	// bypassTables plus the interface index is the table's number, which reveals a stale table.
+	bypassTables = fallbackProtocol << 24
+	// bypassPriority puts the rules just before that of the main table.
+	bypassPriority = 32765
+)
+
+// apply makes the kernel bypass the tunnel for exactly these exemptions.
+func (b bypass) apply(exemptions []Exemption, isHostRoute func(route) bool) error {
+	listed, err := b.kernel.list()
+	if err != nil {
+		return err
+	}
+	if len(exemptions) == 0 {
+		return errors.Join(b.setRules(nil), b.setRoutes(listed, nil))
+	}
+	// Without a route of the host, the look-up must not continue in the main table.
+	wanted := []route{fallbackRoute(netip.PrefixFrom(netip.IPv4Unspecified(), 0), math.MaxInt32)}
+	if slices.ContainsFunc(listed, func(r route) bool { return r.prefix.Addr().Is6() }) {
+		wanted = append(wanted, fallbackRoute(netip.PrefixFrom(netip.IPv6Unspecified(), 0), math.MaxInt32))
+	}
+	for _, r := range listed {
+		if isHostRoute(r) {
+			wanted = append(wanted, r)
+		}
+	}
+	// A next hop must be reachable before a route can use it.
+	slices.SortStableFunc(wanted, func(x, y route) int { return cmp.Or(cmp.Compare(y.scope, x.scope), y.prefix.Bits()-x.prefix.Bits()) })
+	return errors.Join(b.setRoutes(listed, wanted), b.setRules(exemptions))
+}
+
+// setRoutes makes the table hold copies of the wanted routes, and returns the first error.
+func (b bypass) setRoutes(listed, wanted []route) (first error) {
+	missing := make(map[route]bool, len(wanted))
+	for i := range wanted {
+		wanted[i].table, wanted[i].protocol = b.table, fallbackProtocol
+		missing[wanted[i]] = true
+	}
+	for _, r := range listed {
+		if r.table == b.table && !missing[r] {
+			first = cmp.Or(first, b.kernel.remove(r))
+		}
+		delete(missing, r)
+	}
+	for _, r := range wanted {
+		if !missing[r] {
+			continue
+		}
+		if err := b.kernel.add(r, unix.NLM_F_APPEND); err != nil && !errors.Is(err, unix.EEXIST) {
+			first = cmp.Or(first, fmt.Errorf("copying route %v: %w", r.prefix, err))
+		}
+	}
+	return first
+}
+
+var errNoPortRules = errors.New("this needs Linux 4.17 or later with policy routing; otherwise add a host route for each peer's outer address")
+
+// setRules adds the missing rules, and then removes all others that lead to the table. That
+// includes a new rule whose ports an old kernel has ignored.
+func (b bypass) setRules(exemptions []Exemption) (first error) {
+	var rules []*netlink.Rule
+	for _, e := range exemptions {
+		rules = append(rules, b.rules(e)...)
+	}
+	if len(rules) > 0 {
+		rules = append(rules, b.inertRule())
+	}
+	wanted := make(map[string]bool)
+	for _, r := range rules {
+		switch err := b.handle.RuleAdd(r); {
+		case err == nil, errors.Is(err, unix.EEXIST):
+			wanted[selectorOf(r)] = true
+		case r.Family == netlink.FAMILY_V4 || r.Dst != nil: // A listener's host may lack IPv6.
+			first = cmp.Or(first, fmt.Errorf("adding a policy rule: %w: %w", err, errNoPortRules))
+		}
+	}
+	listed, err := b.handle.RuleList(netlink.FAMILY_ALL)
+	for _, r := range listed {
+		if r.Table != int(b.table) || wanted[selectorOf(&r)] {
+			continue
+		}
+		if first = cmp.Or(first, b.handle.RuleDel(&r)); r.IPProto == 0 {
+			first = errNoPortRules
+		}
+	}
+	return cmp.Or(first, err)
+}
+
+// rules returns a rule for each address family that e can match.
+func (b bypass) rules(e Exemption) (rules []*netlink.Rule) {
+	for _, f := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		if a := cmp.Or(e.Remote.Addr(), e.Local.Addr()); a.IsValid() && family(a) != f {
+			continue
+		}
+		r := netlink.NewRule()
+		r.Family, r.Table, r.Priority, r.IPProto = f, int(b.table), bypassPriority, int(e.Proto)
+		r.IifName = "lo" // This excludes forwarded packets.
+		r.Src, r.Sport = selectEnd(e.Local)
+		r.Dst, r.Dport = selectEnd(e.Remote)
+		rules = append(rules, r)
+	}
+	return rules
+}
+
+// inertRule matches nothing, because the local table comes first. The reverse path check sees ports
+// only if some rule needs them for incoming packets (fib_rule_requires_fldissect in the kernel).
+func (b bypass) inertRule() *netlink.Rule {
+	r := b.rules(Exemption{Proto: unix.IPPROTO_UDP, Remote: netip.MustParseAddrPort("127.0.0.1:0")})[0]
+	r.IifName = ""
+	return r
+}
+
+func selectEnd(end netip.AddrPort) (address *net.IPNet, ports *netlink.RulePortRange) {
+	if a := end.Addr(); a.IsValid() {
+		address = &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
+	}
+	if end.Port() != 0 {
+		ports = netlink.NewRulePortRange(end.Port(), end.Port())
+	}
+	return address, ports
+}
+
+func selectorOf(r *netlink.Rule) string {
+	return fmt.Sprint(r.Family, r.IPProto, r.Src, r.Sport, r.Dst, r.Dport)
+}
+
+// dropStaleBypasses removes the rules and tables that crashed gateways have left in the calling
+// thread's network namespace.
+func dropStaleBypasses(kernel *routeSocket, listed []route) (all error) {
+	handle, seen := new(netlink.Handle), make(map[uint32]bool)
+	for _, r := range listed {
+		if r.table <= bypassTables || r.protocol != fallbackProtocol || seen[r.table] {
+			continue
+		}
+		seen[r.table] = true
+		if _, err := handle.LinkByIndex(int(r.table - bypassTables)); errors.As(err, &netlink.LinkNotFoundError{}) {
+			all = errors.Join(all, bypass{handle, kernel, r.table}.apply(nil, nil))
+		}
+	}
+	return all
+}

@@ -1,0 +1,179 @@
+//go:build linux
+
+package tun
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gaissmai/bart"
+
+	"sheaf/parsers/ip"
+)
+
+// exemptions decides which exemptions need the bypass. On most hosts none does, and the kernel then
+// gets no rules. The interface's routing lock guards the fields that are not atomic.
+type exemptions struct {
+	// listeners have no remote address. They need the bypass once roaming is set, which means that
+	// an added route may contain a peer's outer address.
+	listeners []Exemption
+	roaming   atomic.Bool
+	// covered lists those whose remote address is in an added route, most recently used last.
+	covered []Exemption
+	// dormant holds the others by remote address, in case a route for them is added.
+	dormant      *bart.Table[[]Exemption]
+	dormantCount int
+
+	// guarded is a snapshot of listeners and covered for the packet path.
+	guarded atomic.Pointer[[]Exemption]
+	// inUse is true while the kernel may have rules, and err is the result of the last update.
+	inUse atomic.Bool
+	err   error
+	// stale asks Keep for an update.
+	stale chan struct{}
+}
+
+// Beyond maxCovered the oldest exemption is forgotten, and beyond maxDormant all dormant ones are.
+// A forgotten exemption returns when its peer is dialed again.
+const maxCovered, maxDormant = 256, 1 << 16
+
+// Exempt makes packets follow the host's own routes even if a present or future route of the
+// interface contains their destination. [Interface.Faults] reports a failure.
+func (t *Interface) Exempt(e Exemption) {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.exempt.add(e, t.covers(e.Remote.Addr())) {
+		t.updateBypass()
+	}
+}
+
+// Unexempt ends an exemption for a destination that the interface covers.
+func (t *Interface) Unexempt(e Exemption) {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.exempt.remove(e) {
+		t.updateBypass()
+	}
+}
+
+// Covers reports whether an added route contains a.
+func (t *Interface) Covers(a netip.Addr) bool {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	return t.covers(a)
+}
+
+func (t *Interface) covers(a netip.Addr) bool {
+	for bits := range a.BitLen() + 1 {
+		if p, _ := a.Prefix(bits); t.routes[p].added {
+			return !a.IsLoopback()
+		}
+	}
+	return false
+}
+
+// Looped reports whether a packet from the interface is exempt and must be dropped. That happens
+// when a peer roams into an added route or another program deletes the rules, and Keep then sets
+// up the bypass. isOwn recognises the host's addresses. Looped takes no lock.
+func (t *Interface) Looped(h *ip.Header, isOwn func(netip.Addr) bool) bool {
+	guarded := t.exempt.guarded.Load()
+	if guarded == nil {
+		return false
+	}
+	matches := func(end netip.AddrPort, a netip.Addr, port uint16) bool {
+		return (end.Port() == 0 || end.Port() == port) && (!end.Addr().IsValid() || end.Addr() == a)
+	}
+	src, dst := h.Ports()
+	for _, e := range *guarded {
+		if e.Proto == h.Proto && matches(e.Local, h.Src(), src) && matches(e.Remote, h.Dst(), dst) && isOwn(h.Src()) {
+			t.exempt.roaming.Store(true)
+			signal(t.exempt.stale)
+			return true
+		}
+	}
+	return false
+}
+
+// add records an exemption and reports whether the bypass needs an update.
+func (x *exemptions) add(e Exemption, covered bool) (changed bool) {
+	switch a := e.Remote.Addr(); {
+	case !a.IsValid():
+		x.listeners = append(x.listeners, e)
+		return true
+	case covered:
+		changed = !x.remove(e)
+		x.covered = append(x.covered[max(0, len(x.covered)+1-maxCovered):], e)
+	default:
+		host := netip.PrefixFrom(a, a.BitLen())
+		same, _ := x.dormant.Get(host)
+		if slices.Contains(same, e) {
+			break
+		}
+		if x.dormantCount++; x.dormantCount > maxDormant {
+			x.dormant, x.dormantCount, same = new(bart.Table[[]Exemption]), 1, nil
+		}
+		x.dormant.Insert(host, append(same, e))
+	}
+	return changed
+}
+
+func (x *exemptions) remove(e Exemption) (found bool) {
+	i := slices.Index(x.covered, e)
+	if i >= 0 {
+		x.covered = slices.Delete(x.covered, i, i+1)
+	}
+	return i >= 0
+}
+
+// cover prepares for a new route and reports whether the bypass needs an update.
+func (x *exemptions) cover(p netip.Prefix, supernet bool) (changed bool) {
+	changed = supernet && !x.roaming.Swap(true)
+	for _, same := range x.dormant.Subnets(p) {
+		for _, e := range same {
+			changed = x.add(e, true) || changed
+		}
+	}
+	return changed
+}
+
+// updateBypass applies the exemptions to the kernel. The caller holds the routing lock.
+func (t *Interface) updateBypass() {
+	x := &t.exempt
+	needed := slices.Concat(x.covered, x.listeners)
+	x.guarded.Store(new(needed))
+	if !x.roaming.Load() {
+		needed = x.covered
+	}
+	if t.closed || len(needed) == 0 && !x.inUse.Load() {
+		return
+	}
+	x.inUse.Store(true)
+	if x.err = t.bypass.apply(needed, t.isHostRoute); x.err != nil {
+		x.err = fmt.Errorf("cannot route the tunnel's own packets around %s: %w", t.name, x.err)
+	}
+	x.inUse.Store(len(needed) > 0 || x.err != nil)
+}
+
+// keepBypass follows the host's routes until done is closed, using at most a tenth of a CPU.
+func (t *Interface) keepBypass(done <-chan struct{}) {
+	for rest := time.After(0); ; {
+		select {
+		case <-rest:
+		case <-done:
+			return
+		}
+		select {
+		case <-t.exempt.stale:
+		case <-done:
+			return
+		}
+		t.routing.Lock()
+		began := time.Now()
+		t.updateBypass()
+		t.routing.Unlock()
+		rest = time.After(9 * time.Since(began))
+	}
+}

@@ -1,0 +1,119 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// A Server is a TCP server whose path is to be tested. The zero value means none.
+type Server struct {
+	Host string
+	Port uint16
+}
+
+// ParseServer parses HOST:PORT, which may be written as a URL such as mqtt://HOST:PORT.
+func ParseServer(text string) (Server, error) {
+	address := strings.TrimSpace(text)
+	if _, rest, ok := strings.Cut(address, "://"); ok {
+		address, _, _ = strings.Cut(rest, "/")
+	}
+	host, service, _ := net.SplitHostPort(address)
+	port, err := strconv.ParseUint(service, 10, 16)
+	if err != nil || host == "" || port == 0 {
+		return Server{}, fmt.Errorf("%q: expected HOST:PORT, such as 10.2.0.10:1883 or [fd00:2::10]:1883", text)
+	}
+	return Server{host, uint16(port)}, nil
+}
+
+// maxServerAddresses is how many of a name's addresses are tested.
+const maxServerAddresses = 4
+
+// checkServer asks the running gateway to connect to the server.
+func (d *doctor) checkServer(ctx context.Context) {
+	if d.server == (Server{}) {
+		return
+	}
+	if !d.isRunning() {
+		d.fail("server", "start the gateway, and give doctor access to its control socket", "%s was not tested: no gateway answers", d.server.Host)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, DefaultTimeout))
+	defer cancel()
+	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", d.server.Host)
+	if err != nil {
+		d.fail("server", "correct the name, or use the server's IP address", "%v", err)
+		return
+	}
+	for _, a := range addresses[:min(len(addresses), maxServerAddresses)] {
+		to := d.forwardTarget(netip.AddrPortFrom(a.Unmap(), d.server.Port))
+		switch t, err := engine.NewClient(d.control()).Try(ctx, to); {
+		case ctx.Err() != nil:
+			d.fail("server", "raise --timeout", "the test of %v did not finish in time", to)
+		case err != nil:
+			d.fail("server", "restart the gateway if it runs an older version", "%v was not tested: %v", to, err)
+		default:
+			d.reportTrial(to, &t)
+		}
+	}
+}
+
+// forwardTarget returns the server of the [[forward]] that listens at an address, or that address.
+func (d *doctor) forwardTarget(at netip.AddrPort) netip.AddrPort {
+	for _, f := range d.cfg.Forward {
+		host, port, _ := net.SplitHostPort(strings.TrimPrefix(f.From, "tcp:"))
+		to, err := netip.ParseAddrPort(f.To)
+		if err == nil && port == strconv.Itoa(int(at.Port())) && (host == at.Addr().String() || at.Addr().IsLoopback()) {
+			return to
+		}
+	}
+	return at
+}
+
+func (d *doctor) reportTrial(to netip.AddrPort, t *engine.Trial) {
+	where, next := "from this host, outside the tunnel", ""
+	if t.Peer != "" {
+		where = "through peer " + t.Peer
+		next = fmt.Sprintf("; to see the other end, run on %s: sheaf doctor '%v'", t.Peer, to)
+	}
+	listen := fmt.Sprintf("make the server listen on %v, not only on loopback (mosquitto: listener %d)", t.Server.Addr(), t.Server.Port())
+	switch t.Outcome {
+	case engine.OutcomeConnected:
+		d.ok("server", "%v accepts connections %s (%s)", t.Server, where, display.Duration(t.Took))
+	case engine.OutcomeNoRoute:
+		d.fail("server", "use the address that the server has at the other end, and list its subnet in allowed", "%v is in no peer's allowed list, and peers cannot reach it at this end", to.Addr())
+		return
+	case engine.OutcomePeerDown:
+		d.fail("server", "fix the connection to the peer first", "the tunnel to %v is down: %s", to, cmp.Or(t.Error, "no peer is available"))
+	case engine.OutcomeNoSource:
+		d.warn("server", "test it from a client, or from the other end", "%v was not tested: this gateway has no address to connect from, or passes it on by name", to)
+	case engine.OutcomeDenied:
+		d.fail("server", reachFix(t.Peer, to), "peer %s rejects %v, which is outside its reach list for this gateway", t.Peer, to)
+	case engine.OutcomeRefused:
+		d.fail("server", "start the server, check the port, and "+listen+next, "%v refuses connections %s", t.Server, where)
+	case engine.OutcomeLoopbackOnly:
+		d.fail("server", listen, "the server on port %d listens only on loopback", t.Server.Port())
+	case engine.OutcomeSilent:
+		fix := "check that the server is up and not firewalled"
+		if t.Peer != "" {
+			fix += fmt.Sprintf(", that the peer forwards packets and lists one of %v in allowed, and that the server has a route back", t.From)
+		}
+		d.fail("server", fix+next, "%v does not answer %s", t.Server, where)
+	default:
+		d.fail("server", "check that the server's host is up, and the routes and firewalls before it"+next, "%v is unreachable %s: %s", t.Server, where, t.Error)
+	}
+	say := d.warn
+	if t.Permitted == 0 {
+		say = d.fail
+	}
+	for _, peer := range t.Denied {
+		say("server", fmt.Sprintf("add %q to reach in its [[peer]] table and reload", to), "%v is outside the reach list of peer %s", to, peer)
+	}
+}

@@ -1,0 +1,11 @@
+package tunnel
+
+import "sheaf/tunnel/internal/socket"
+
+// HostNetwork is the operating system's [Network], which is the default. A Network that wraps it
+// can learn the destination of each UDP socket that dials a peer by having the method
+//
+//	DialUDP(network string, to netip.AddrPort) (UDPConn, error)
+//
+// ListenUDP then opens only the listening socket.
+type HostNetwork = socket.Host
