@@ -167,6 +167,9 @@ func (m *Merger) await(now time.Duration, f *flow) {
 		payload: len(g.Spans) > 0,
 		message: mostUrgent(g.Spans),
 	}
+	if t.tcp && !t.payload {
+		t.covered = m.encoder.Covered(&f.Flow, t.ack)
+	}
 	p := m.schedule.classify(now, t, &f.pace)
 	if wait.members == 0 && p.class != parsers.ClassUrgent {
 		wait.expected = m.encoder.Expected(g)

@@ -36,6 +36,7 @@ type traits struct {
 	icmp    bool          // it is of ICMP or ICMPv6
 	tcp     bool          // it is of TCP: without payload it only acknowledges
 	ack     seqnum.Value  // what it acknowledges, where it is of TCP
+	covered int           // covered counts the segments that a bare ACK acknowledges and no frame has yet.
 	old     bool          // it begins before the flow's next byte: a copy, or without payload a probe
 	payload bool          // it has some
 	message parsers.Class // that of its payload (mostUrgent)
@@ -204,7 +205,10 @@ func (s *schedule) bare(now time.Duration, t traits, f *pace) patience {
 	if t.ack == f.acked && now-f.payloadAt < trailSlacks*f.slack {
 		return s.trailing(f)
 	}
-	return s.acknowledgement(now, full, f)
+	// A host answers the segments of one frame with one ACK. Each of them counts, because each
+	// takes a place in the sender's congestion window, which may have as few as busyAcks.
+	blocked := t.covered >= busyAcks && !s.batch.enabled()
+	return s.acknowledgement(now, full || blocked, f)
 }
 
 // acknowledgement returns the patience of one. A flow that acknowledges often, or whole

@@ -3,6 +3,8 @@ package codec
 import (
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
 	"sheaf/engine/aggregate/internal/mix"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
@@ -134,6 +136,17 @@ func (e *Encoder) Unreported() uint64 { return e.rebuilt - e.acked }
 
 // Owing returns how many TCP flows have had payload from the peer since their own last frame.
 func (e *Encoder) Owing() int { return e.views.expected.count }
+
+// Covered returns how many of the peer's last four segments a flow acknowledges with ack for
+// the first time since its last frame.
+func (e *Encoder) Covered(f *Flow, ack seqnum.Value) (n int) {
+	if c := e.context(f.cid); c != nil && seqnum.Value(c.ack).LessThan(ack) {
+		for _, edge := range e.edges(c) {
+			n += b2i(seqnum.Value(edge.end-1).InRange(seqnum.Value(c.ack), ack))
+		}
+	}
+	return n
+}
 
 // Encode appends a control field to control, and the literals beside it to literals.
 // Its flows are known to the peer from then on, and its groups say what they cost.
