@@ -89,7 +89,7 @@ func (e *Encoder) noteMixed(g *Group, s *Span, p *payloadCoding) {
 	if s.trial && s.format != mix.Raw && e.took+s.Literals < (len(s.Body)-s.header())*7/8 {
 		e.trials = 0
 	}
-	e.sizer.Add(uint32(e.now.Milliseconds()), e.took)
+	e.sizer.Add(uint32(e.now.Milliseconds()), len(s.Body), e.took)
 	if p.last {
 		copy(e.suspended[1:], e.suspended[:])
 		e.suspended[0] = suspension{s.Key, g.singleton()}

@@ -126,18 +126,19 @@ func (c *Coder) Len() int { return len(c.buf) - c.kept }
 // apart, a 1 keeps only one value: it is dearer than it should be, and still right.
 func (c *Coder) split(p uint32, v int) int {
 	c.Work++
-	lo, hi := c.lo, c.hi
-	mid := lo + (hi-lo)>>probBits*uint64(p)
+	mid := c.lo + (c.hi-c.lo)>>probBits*uint64(p)
 	if c.reading {
 		v = 0
 		if c.x <= mid {
 			v = 1
 		}
 	}
-	// A branch here would be mispredicted as often as the decision itself.
-	one := -uint64(b2i(v != 0))
-	lo, hi = lo&one|(mid+1)&^one, mid&one|hi&^one
-	if c.lo, c.hi = lo, hi; (lo^hi)>>56 == 0 {
+	if v != 0 {
+		c.hi = mid
+	} else {
+		c.lo = mid + 1
+	}
+	if (c.lo^c.hi)>>56 == 0 {
 		c.shift()
 	}
 	return v

@@ -8,6 +8,12 @@ const (
 	// costUnit is the fixed-point unit of the mean and the volume.
 	costUnit = 4096
 
+	// The tables must at least hold the contexts of a message. Each byte of the mean length, over
+	// about lengthMessages, earns perLength bytes, up to maxByLength.
+	lengthMessages = 8
+	perLength      = 512
+	maxByLength    = 128 << 10
+
 	// The volume loses 1/volumeSteps of itself every volumeStep milliseconds, so it covers about
 	// a minute.
 	volumeStep  = 4000
@@ -21,6 +27,7 @@ const (
 // there is much of it. Tables that are too small raise the output, and so earn their growth.
 type Sizer struct {
 	mean   int64 // mean is a moving average of the output per message.
+	length int64 // length is a moving average of the input per message.
 	volume int64 // volume is the recent output.
 	clock  uint32
 
@@ -29,8 +36,9 @@ type Sizer struct {
 	peak int64
 }
 
-// Add records that a message was coded in cost bytes. The clock is in milliseconds.
-func (s *Sizer) Add(clock uint32, cost int) {
+// Add records that a message of some length was coded in cost bytes. The clock is in milliseconds.
+func (s *Sizer) Add(clock uint32, length, cost int) {
+	s.length += (int64(length) - s.length) / lengthMessages
 	s.mean += (int64(min(cost, maxCost))*costUnit - s.mean) / meanMessages
 	if steps := (clock - s.clock) / volumeStep; steps > 0 {
 		s.volume -= s.volume * int64(min(steps, volumeSteps)) / volumeSteps
@@ -39,7 +47,7 @@ func (s *Sizer) Add(clock uint32, cost int) {
 	s.volume += int64(cost) * costUnit
 	byMean := 2048 * s.mean * (s.mean + 8*costUnit) / (costUnit * costUnit)
 	volume := min(s.volume/costUnit, maxSize)
-	s.peak = max(s.peak-s.peak/shrinkPeriod, byMean, min(volume*volume/128, maxSize))
+	s.peak = max(s.peak-s.peak/shrinkPeriod, byMean, min(s.length*perLength, maxByLength), min(volume*volume/128, maxSize))
 }
 
 // AddReference records the cost of naming a topic, which also uses the tables.
