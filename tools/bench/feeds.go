@@ -33,8 +33,9 @@ type Feed struct {
 	Name   string    `json:"name"`
 	Plain  float64   `json:"plain"`
 	Bridge float64   `json:"bridge"`
-	Bodies float64   `json:"bodies"` // Bodies is the part of Link[0] that codes topics and bodies.
-	Link   []float64 `json:"link"`   // Link has an entry for each of feedWindows.
+	Bodies float64   `json:"bodies"`      // Bodies is the part of Link[0] that codes topics and bodies.
+	Link   []float64 `json:"link"`        // Link has an entry for each of feedWindows.
+	Speed  float64   `json:"encode_mb_s"` // Speed is the MB of topics and bodies encoded per CPU second.
 }
 
 // measureFeeds measures the files in dir whose names contain ".jsonl".
@@ -87,7 +88,31 @@ func (f *Feed) measure(path string) error {
 			}
 		}
 	}
-	return nil
+	f.Speed, err = feedSpeed(messages)
+	return err
+}
+
+// feedSpeed measures the whole encoder, including its work on headers and ACKs.
+func feedSpeed(messages []msglog.Message) (float64, error) {
+	defer oneCore()()
+	t, err := collectTrace(feedPackets(messages, len(messages)).Next)
+	if err != nil {
+		return 0, err
+	}
+	s, err := newSchedule(t.packets, nil)
+	if err != nil {
+		return 0, err
+	}
+	ends, err := s.lanes()
+	if err != nil {
+		return 0, err
+	}
+	size := 0
+	for _, m := range messages {
+		size += len(m.Topic) + len(m.Payload)
+	}
+	c, err := s.runLanes(ends, t.packets, 0, processor())
+	return 1e3 * float64(size) / float64(c.encode), err
 }
 
 func loadFeed(path string) (messages []msglog.Message, err error) {
@@ -150,15 +175,15 @@ func replayFeed(messages []msglog.Message, n int, w time.Duration) (*replay.Repo
 func feedTable(all []Feed) *table {
 	t := &table{
 		title:   "bytes per message of real payloads",
-		heading: []string{"feed", "plain", "bridge", "bodies"},
-		notes:   []string{"bodies: sheaf's bytes for topics and bodies; times: its link bytes with that window"},
+		heading: []string{"feed", "MB/s", "plain", "bridge", "bodies"},
+		notes:   []string{"MB/s: topics and bodies that the whole encoder takes per CPU second", "bodies: sheaf's bytes for topics and bodies; times: its link bytes with that window"},
 	}
 	for _, w := range feedWindows {
 		t.heading = append(t.heading, w.String())
 	}
 	for _, f := range all {
 		row := []string{f.Name}
-		for _, v := range append([]float64{f.Plain, f.Bridge, f.Bodies}, f.Link...) {
+		for _, v := range append([]float64{f.Speed, f.Plain, f.Bridge, f.Bodies}, f.Link...) {
 			row = append(row, fmt.Sprintf("%.1f", v))
 		}
 		t.add(row...)

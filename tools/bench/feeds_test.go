@@ -25,7 +25,7 @@ func TestFeeds(t *testing.T) {
 		t.Fatal(err)
 	}
 	const plain = 52 + 10 + 52 // A segment with one PUBLISH, and its ACK.
-	if f := all[0]; f.Name != "counter" || f.Plain != plain || f.Bodies <= 0 || len(missedFeeds(all)) > 0 {
+	if f := all[0]; f.Name != "counter" || f.Plain != plain || f.Bodies <= 0 || f.Speed <= 0 || len(missedFeeds(all)) > 0 {
 		t.Errorf("got %+v, which misses %q", f, missedFeeds(all))
 	}
 }

@@ -82,11 +82,15 @@ func readTrace(r io.Reader) (*trace, error) {
 	if err != nil {
 		return nil, err
 	}
+	return collectTrace(in.Next)
+}
+
+func collectTrace(next func() (pcap.Packet, error)) (*trace, error) {
 	t := &trace{}
 	c := newCompass()
 	var clock pcap.Clock
 	for {
-		p, err := in.Next()
+		p, err := next()
 		if errors.Is(err, io.EOF) && !errors.As(err, new(*pcap.FileError)) {
 			return t, nil
 		}
