@@ -70,11 +70,11 @@ func wantAtMost(t *testing.T, what string, got, most int) {
 // its own and messages both ways. Idle is with its peer up.
 func TestSlimMemory(t *testing.T) {
 	router, centre := joinRouters(t, "mipsle-slim")
-	conns := router.connect(centre, 1)
+	conns := router.connect(centre, mqttPort, 1)
 	own, qemu := router.resident()
 	wantAtMost(t, fmt.Sprintf("idle, beside %d MB of qemu's", qemu/1e6), own, maxSlimIdle)
 
-	conns = append(conns, router.connect(centre, 999)...)
+	conns = append(conns, router.connect(centre, mqttPort, 999)...)
 	most := 0
 	for round := range 8 {
 		converse(t, conns, round)
@@ -85,11 +85,42 @@ func TestSlimMemory(t *testing.T) {
 		most = max(most, own)
 	}
 	wantAtMost(t, fmt.Sprintf("1,000 connections, beside %d MB of qemu's", qemu/1e6), most, maxSlimBusy)
+
+	for _, c := range []net.Conn{conns[0], router.connect(centre, bulkPort, 1)[0]} {
+		fillLane(t, c)
+	}
+	own, _ = router.resident()
+	wantAtMost(t, "with full models and histories as well", own, maxSlimBusy)
+}
+
+// These ports select the two lanes.
+const mqttPort, bulkPort = "1883", "8000"
+
+// fillLane takes a lane's models and histories to their limits in both directions. Short
+// hexadecimal messages earn the largest model, and 3 MB of long ones fill the history.
+func fillLane(t *testing.T, c net.Conn) {
+	t.Helper()
+	random := rand.NewChaCha8([32]byte{})
+	for _, size := range []int{100, 8000} {
+		for range 200 {
+			noise := make([]byte, size)
+			random.Read(noise)
+			body := fmt.Appendf(nil, "\x00\x04fill%x", noise)
+			want := append(binary.AppendUvarint([]byte{0x30}, uint64(len(body))), body...)
+			if _, err := c.Write(want); err != nil {
+				t.Fatal(err)
+			}
+			got := make([]byte, len(want))
+			if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, want) {
+				t.Fatalf("the echo of %d bytes differs: %v", len(want), err)
+			}
+		}
+	}
 }
 
 func TestARMCarries(t *testing.T) {
 	router, centre := joinRouters(t, "armv7")
-	conns := router.connect(centre, 20)
+	conns := router.connect(centre, mqttPort, 20)
 	for round := range 3 {
 		converse(t, conns, round)
 	}
@@ -189,11 +220,11 @@ func (h *routerHost) inside(n int, f func(i int) error) {
 	}
 }
 
-// connect returns n connections to MQTT's port at the peer, where all is sent back.
-func (h *routerHost) connect(peer *routerHost, n int) (conns []net.Conn) {
+// connect returns n connections to a port at the peer, where all is sent back.
+func (h *routerHost) connect(peer *routerHost, port string, n int) (conns []net.Conn) {
 	var l net.Listener
 	peer.inside(1, func(int) (err error) {
-		l, err = (&net.ListenConfig{KeepAlive: -1}).Listen(h.t.Context(), "tcp4", peer.address+":1883")
+		l, err = (&net.ListenConfig{KeepAlive: -1}).Listen(h.t.Context(), "tcp4", net.JoinHostPort(peer.address, port))
 		return err
 	})
 	defer l.Close()

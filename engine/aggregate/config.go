@@ -57,6 +57,8 @@ type Config struct {
 	Pad int
 	// Limits are those negotiated for the lane. Default wire.DefaultLimits.
 	Limits wire.Limits
+	// SendHistory bounds the history of what this end sends, in bytes. Default Limits.History.
+	SendHistory int
 	// Registry names the protocols. Required by a Merger.
 	Registry *parsers.Registry
 	// TLS has the connections whose records are opened; nil opens none. Both ends of a

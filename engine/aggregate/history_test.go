@@ -85,10 +85,12 @@ func TestImageCrossesOnce(t *testing.T) {
 func TestHistoryIsBounded(t *testing.T) {
 	const size = 256 << 10
 	for n, fits := range map[int]bool{size: true, size * 9 / 8: false} {
-		p, image := newPair(t, withHistory(Config{}, size)), randomImage(n)
-		download(p, 80, image, 1)
-		if again := download(p, 80, image, 2); again < n/20 != fits {
-			t.Errorf("repeating %d bytes takes %d", n, again)
+		for _, cfg := range []Config{withHistory(Config{}, size), {SendHistory: size}} {
+			p, image := newPair(t, cfg), randomImage(n)
+			download(p, 80, image, 1)
+			if again := download(p, 80, image, 2); again < n/20 != fits {
+				t.Errorf("repeating %d bytes takes %d", n, again)
+			}
 		}
 	}
 }

@@ -32,7 +32,7 @@ func NewLane(cfg Config) (*Lane, error) {
 		return nil, errors.Join(ErrConfig, err)
 	}
 	l := &Lane{}
-	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits, Private: cfg.private()}
+	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits, Private: cfg.private(), SendHistory: cfg.SendHistory}
 	if cfg.TLS != nil {
 		coding.Sealer = sealing{cfg.TLS}
 	}

@@ -34,10 +34,11 @@ type copyPlan struct {
 
 // A copySearch is what only the writer needs for the history.
 type copySearch struct {
-	finder dedup.Finder
-	sizer  dedup.Sizer
-	dense  bool          // dense is set if the current frame is searched for short copies.
-	paidAt time.Duration // paidAt is when denseRate has paid for the searches so far.
+	finder    dedup.Finder
+	sizer     dedup.Sizer
+	maxTarget int           // maxTarget bounds the size that sizer asks for.
+	dense     bool          // dense is set if the current frame is searched for short copies.
+	paidAt    time.Duration // paidAt is when denseRate has paid for the searches so far.
 }
 
 // admit reports whether n more bytes may be searched for short copies, and charges for them.
@@ -145,7 +146,7 @@ func (e *Encoder) planCopies(s *Span) {
 	if s.literal && !s.noise && !e.spent() && e.search.admit(e.now, len(s.Body)) {
 		e.copyPlan.copies = e.search.finder.All(&e.history, s.Body)
 	}
-	e.copyPlan.target = e.search.sizer.Target(&e.history, e.now, len(s.Body))
+	e.copyPlan.target = min(e.search.sizer.Target(&e.history, e.now, len(s.Body)), e.search.maxTarget)
 }
 
 // indexBody makes a body searchable after it has been stored.

@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
@@ -17,6 +18,9 @@ type Config struct {
 	Limits     wire.Limits // those negotiated for the lane
 	Sealer     Sealer      // of the Decoder; nil where neither end opens records
 	Private    bool        // of the Encoder: templates share no model of payload
+
+	// SendHistory is the size past which the Encoder does not grow its history. Zero means Limits.History.
+	SendHistory int
 }
 
 // A Sealer makes TLS records of opened payloads, at a reading end. Its errors match
@@ -46,6 +50,7 @@ func New(cfg Config) (*Encoder, *Decoder) {
 		alike: make(map[domainKey]templateNumber), unpaired: make(map[parsers.FlowKey]peerCID),
 	}
 	e.init(cfg.Limits)
+	e.search.maxTarget = cmp.Or(cfg.SendHistory, int(cfg.Limits.History))
 	e.wantPrivate, e.wholeTexts = cfg.Private, cfg.Similarity&ByNothing != 0
 	d := &Decoder{past: past}
 	d.init(cfg.Limits)

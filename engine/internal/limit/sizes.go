@@ -24,3 +24,12 @@ func (s Sizes) Limits(budget int64, class tunnel.Class) wire.Limits {
 	l.History = wire.FloorSize(cmp.Or(s.History, int64(l.History)))
 	return l
 }
+
+// SendHistory returns how much of the negotiated history this build uses for what it sends.
+// A history that was raised above the default is used in full.
+func SendHistory(l wire.Limits) int {
+	if l.History > defaultHistory {
+		return int(l.History)
+	}
+	return min(int(l.History), defaultSendHistory)
+}
