@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sheaf/internal/secretfile"
+	"sheaf/internal/usertext"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -80,9 +81,8 @@ func readFile(path string, private bool) ([]byte, identity, error) {
 	if err != nil {
 		return nil, identity{}, err
 	}
-	if isPEM(b) { // A byte-order mark would hide the block that follows it, also in concatenated files.
-		defer clear(b)
-		b = bytes.ReplaceAll(b, []byte("\ufeff"), nil)
+	if text := usertext.Decode(b); isPEM(text) { // A revocation list in DER must stay as it is.
+		b = text
 	}
 	return b, identify(info), nil
 }

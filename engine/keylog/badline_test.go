@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sheaf/internal/usertext"
 )
 
 // The report has the file, the line number and the cause, and none of the line's text.
@@ -17,8 +19,8 @@ func TestBadLineIsReported(t *testing.T) {
 		strings.Replace(good, "ab", "", 1):      errRandom,
 		good + " " + good:                       errFields,
 		strings.Fields(good)[2]:                 errFields,
-		strings.ReplaceAll(good, " ", "\u00a0"): errNoBreakSpace,
-		"\u201c" + good + "\u201d":              errQuote,
+		strings.ReplaceAll(good, " ", "\u00a0"): usertext.Explain(errFields, "\u00a0"),
+		"\u201c" + good + "\u201d":              usertext.Explain(errFields, "\u201c"),
 		strings.Repeat(good, 30):                errTooLong,
 	} {
 		for _, end := range []string{"\n", "\r\n", "\r"} {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/internal/usertext"
 )
 
 // A label says what a secret is for.
@@ -71,31 +72,25 @@ type entry struct {
 
 // These errors describe a bad line. They never quote it, because it may hold a secret.
 var (
-	errFields       = errors.New("expected a label in capitals, a client random and a secret")
-	errRandom       = errors.New("the client random must have 64 hexadecimal digits")
-	errSecret       = errors.New("the secret must have 96 hexadecimal digits, or in TLS 1.3 either 64 or 96")
-	errNoBreakSpace = errors.New("it contains a no-break space; use an ordinary space")
-	errQuote        = errors.New("it contains a typographic quote; remove it")
-	errUTF16        = errors.New("the file is in UTF-16; save it as UTF-8")
-	errTooLong      = fmt.Errorf("it is longer than %d bytes", maxLine)
+	errFields  = errors.New("expected a label in capitals, a client random and a secret")
+	errRandom  = errors.New("the client random must have 64 hexadecimal digits")
+	errSecret  = errors.New("the secret must have 96 hexadecimal digits, or in TLS 1.3 either 64 or 96")
+	errUTF16   = errors.New("the file is in UTF-16; save it as UTF-8")
+	errTooLong = fmt.Errorf("it is longer than %d bytes", maxLine)
 )
 
 // parseLine reads a line without its end into e (RFC 9850 section 2). It leaves the secret empty
 // for a blank line, a comment or a label that is not needed. The caller clears e in any case.
 func parseLine(line []byte, e *entry) error {
 	// Files that were concatenated can have a byte-order mark on any line.
-	err := parseFields(bytes.TrimPrefix(line, []byte("\ufeff")), e)
+	err := parseFields(bytes.TrimPrefix(line, []byte(usertext.BOM)), e)
 	switch {
 	case err == nil:
 		return nil
-	case bytes.HasPrefix(line, []byte("\xff\xfe")), bytes.HasPrefix(line, []byte("\xfe\xff")):
+	case usertext.IsUTF16(line):
 		return errUTF16
-	case bytes.ContainsAny(line, "\u00a0\u202f"):
-		return errNoBreakSpace
-	case bytes.ContainsAny(line, "‘’“”„"):
-		return errQuote
 	}
-	return err
+	return usertext.Explain(err, string(line))
 }
 
 func parseFields(line []byte, e *entry) error {

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"bytes"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/sha256"
@@ -14,6 +13,7 @@ import (
 	"os"
 
 	"sheaf/internal/secretfile"
+	"sheaf/internal/usertext"
 )
 
 // Key is a gateway's Ed25519 private key. The zero Key is not usable. Printing
@@ -65,10 +65,10 @@ func LoadKey(path string) (Key, error) {
 	if len(b) > maxKeyFile {
 		return Key{}, fmt.Errorf("%w: %s is larger than %d bytes", ErrKey, path, maxKeyFile)
 	}
-	block, _ := pem.Decode(bytes.TrimPrefix(b, []byte("\ufeff")))
+	block, _ := pem.Decode(usertext.Decode(b))
 	switch {
 	case block == nil:
-		return Key{}, fmt.Errorf("%w: %s has no PEM block", ErrKey, path)
+		return Key{}, usertext.Explain(fmt.Errorf("%w: %s has no PEM block", ErrKey, path), string(usertext.Decode(b)))
 	case block.Type != "PRIVATE KEY":
 		return Key{}, fmt.Errorf("%w: %s has a PEM block %q, not \"PRIVATE KEY\"", ErrKey, path, block.Type)
 	}

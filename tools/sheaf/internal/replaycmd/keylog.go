@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"sheaf/engine/keylog"
+	"sheaf/internal/usertext"
 	"sheaf/netstack/boundedfile"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
@@ -34,7 +35,7 @@ func readKeyLogs(files []string) (all keyLogs, err error) {
 		if err != nil {
 			return all, fmt.Errorf("--keylog: %w", err)
 		}
-		all = append(all, keyLog{name, text})
+		all = append(all, keyLog{name, usertext.Decode(text)})
 	}
 	return all, nil
 }
