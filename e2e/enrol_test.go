@@ -73,7 +73,8 @@ func TestEnrolBroker(t *testing.T) {
 	join := "sheaf join " + hub.token
 	branch.wantOutput(join, "unchanged.*10.99.0.1:1883 accepts.*exit 0")
 	branch.wantOutput(join+" -c /etc/second/sheaf.toml", "has been used.*exit 2")
-	hub.sh("sheaf peer remove plant")
+	hub.sh("rm /var/lib/sheaf/peers/plant.toml")
+	hub.await(hub.gateway, "peer removed")
 	branch.wantOutput(join, "was removed.*exit 2")
 }
 
