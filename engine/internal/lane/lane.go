@@ -188,6 +188,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		l.TLS.RestrictSuites(version < wire.SuitesVersion)
 		cfg.TLS = l.TLS
 	}
+	cfg.SendHistory = limit.SendHistory(cfg.Limits)
 	codec, err := aggregate.NewLane(cfg)
 	if err != nil {
 		return nil, err
