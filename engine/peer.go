@@ -37,6 +37,8 @@ type peer struct {
 
 	// icmpReserve is the exception: outbound.mu guards it.
 	icmpReserve limit.Bucket
+	// rejectReserve is guarded by rejecter.mu.
+	rejectReserve limit.Bucket
 
 	// prefixMap holds nil unless the peer's addresses are translated. The lanes carry them untranslated.
 	prefixMap atomic.Pointer[prefixmap.Map]

@@ -29,7 +29,7 @@ func (r *rejecter) reject(now time.Duration, p *peer, h *ip.Header) {
 	if r.limit == nil {
 		r.limit = newICMPLimiter()
 	}
-	if packet.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allow(now, h) {
+	if packet.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allowWith(now, h, &p.rejectReserve) {
 		return
 	}
 	report, reset := netstack.AppendRejection(r.buf[:0], h.Packet)
