@@ -37,7 +37,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
-	"engine":                            "engine/ netstack parsers/ip tunnel tunnel/registry",
+	"engine":                            "engine/ netstack netstack/system parsers/ip tunnel tunnel/registry",
 	"engine/internal/admin":             "engine/internal/config engine/internal/status engine/aggregate/seal engine/page netstack netstack/link netstack/system",
 	"engine/internal/vm":                "engine/internal/config engine/internal/status netstack netstack/ parsers/ip",
 	"engine/internal/userspace":         "engine/internal/config netstack netstack/vsock",
