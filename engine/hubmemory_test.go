@@ -35,13 +35,6 @@ func BenchmarkHubMemory(b *testing.B) {
 		runLightSites(b, dir)
 		return
 	}
-	b.Run("default", func(b *testing.B) { measureHub(b, 0) })
-	for _, kib := range []int{256, 128} {
-		b.Run(fmt.Sprintf("model=%dKiB", kib), func(b *testing.B) { measureHub(b, kib<<10) })
-	}
-}
-
-func measureHub(b *testing.B, modelSize int) {
 	dir, listen := b.TempDir(), porttest.Free(b)
 	hubKey := filepath.Join(dir, "hub.key")
 	hub := newKey(b, hubKey)
@@ -57,7 +50,7 @@ func measureHub(b *testing.B, modelSize int) {
 			b.Fatal(err)
 		}
 	}
-	text := fmt.Appendf(nil, own+"listen = %q\n"+tun+"[memory]\nmodel = %d\n%s", hubKey, listen, modelSize, peers[0])
+	text := fmt.Appendf(nil, own+"listen = %q\n"+tun+"%s", hubKey, listen, peers[0])
 	g, port := startScripted(b, text)
 
 	child := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^$", "-test.bench=^BenchmarkHubMemory$", "-test.benchtime=1x")
