@@ -103,6 +103,9 @@ var ErrConfig = config.ErrConfig
 // against its directory. A file that other users can write to is refused.
 func LoadConfig(path string) (*Config, error) { return config.Load(path) }
 
+// DefaultControlPath returns [DefaultControl], or its equivalent under /var/run if there is no /run.
+func DefaultControlPath() string { return config.DefaultControlPath() }
+
 // ReadControlPath returns the control socket that a configuration file selects, without validating
 // its other keys.
 func ReadControlPath(path string) (string, error) { return config.ReadControlPath(path) }

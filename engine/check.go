@@ -32,6 +32,8 @@ func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
 	for _, step := range []func() error{c.control, c.metrics, c.page, c.listen, c.userspace, c.tlsStack, c.guests, c.tun} {
 		switch err := step(); {
 		case err == nil:
+		case errors.Is(err, ErrControl) && admin.IsStorageFault(err):
+			c.warnings = append(c.warnings, "commands will not reach the gateway: "+err.Error())
 		case errors.Is(err, fs.ErrPermission):
 			c.warnings = append(c.warnings, "this user cannot start the gateway: "+err.Error())
 		case c.hidden && (errors.Is(err, system.EADDRINUSE) || errors.Is(err, netstack.ErrInUse)):

@@ -49,6 +49,7 @@ type Gateway struct {
 	history    monitor.History
 	admin      *admin.Server
 	enrolment  *enrol.Server
+	source     configSource
 	closers    closers
 
 	// reloadMu serialises calls to Reload and guards key.

@@ -79,9 +79,15 @@ func (g *Gateway) openAdmin() error {
 	if err != nil {
 		return err
 	}
-	g.admin, err = admin.Listen(admin.Config{
+	cfg := admin.Config{
 		Control: config.ControlPath(g.cfg), Metrics: g.cfg.Metrics, Page: g.cfg.PageAddress(), PageToken: token,
-	})
+	}
+	g.admin, err = admin.Listen(cfg)
+	if admin.IsStorageFault(err) {
+		g.log.Warn("running without a control socket, so commands cannot reach this gateway; set control to a path on writable storage", "err", err)
+		cfg.Control = ""
+		g.admin, err = admin.Listen(cfg)
+	}
 	if err != nil {
 		return err
 	}

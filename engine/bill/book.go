@@ -1,6 +1,7 @@
 package bill
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -17,9 +18,9 @@ const (
 )
 
 // A Book counts bytes by the month, and keeps them in a file. One goroutine at a time may
-// call Save or Close; Count never waits for those.
+// call Attach, Save or Close; Count never waits for those.
 type Book struct {
-	file    *os.File
+	file    *os.File // file is nil while the book is kept in memory only.
 	saved   record
 	savedAt time.Time
 
@@ -55,6 +56,32 @@ func Open(path string, now time.Time) (*Book, error) {
 	return b, damage
 }
 
+// OpenReadOnly returns a book that counts in memory until [Book.Attach] gives it a file. It starts
+// from the file at path if that can be read, and otherwise from zero.
+func OpenReadOnly(path string, now time.Time) *Book {
+	r, _ := readRecord(path)
+	b := &Book{saved: r, record: r, at: now}
+	b.Count(now, 0)
+	return b
+}
+
+// Attach moves the file of a newly opened book to one from [OpenReadOnly]. The bytes that were
+// counted in memory are kept. The opened book must not be used afterwards.
+func (b *Book) Attach(opened *Book) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if opened.saved.Serial != b.saved.Serial || opened.saved.Current != b.saved.Current {
+		// The count did not start from this file, so this month's growth is added to the file's.
+		growth := b.record.Current.Bytes
+		if b.saved.Current.Name == b.record.Current.Name && opened.saved.Serial > 0 {
+			growth -= min(growth, b.saved.Current.Bytes)
+		}
+		b.record.Current, b.record.Previous = opened.record.Current, cmp.Or(opened.record.Previous, b.record.Previous)
+		b.record.Current.Bytes += growth
+	}
+	b.file, b.saved, b.savedAt = opened.file, opened.saved, opened.savedAt
+}
+
 // Count takes a running total of bytes, which was 0 when the process began, and returns the
 // month so far and the last one before it. While the clock is set back the month stays.
 func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
@@ -74,6 +101,9 @@ func (b *Book) Save() error { return b.save(false) }
 func (b *Book) Close() error { return errors.Join(b.save(true), b.file.Close()) }
 
 func (b *Book) save(last bool) error {
+	if b.file == nil {
+		return errors.New("the month file is not open for writing")
+	}
 	b.mu.Lock()
 	r, now := b.record, b.at
 	b.mu.Unlock()

@@ -152,3 +152,40 @@ func TestFullDisk(t *testing.T) {
 	must(t, b.Save())
 	wantKept(t, path, 2000)
 }
+
+func TestAttachKeepsTheCount(t *testing.T) {
+	may := time.Date(2030, 5, 31, 0, 0, 0, 0, time.UTC)
+	for name, c := range map[string]struct {
+		read, attach string
+		days         int
+		want         uint64
+	}{
+		"writable again":      {"month", "month", 0, 130},
+		"in the next month":   {"month", "month", 1, 10},
+		"mounted late":        {"absent", "month", 0, 130},
+		"moved to a new file": {"month", "new", 0, 130},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			mustOpen := func(path string, now time.Time) *Book {
+				b, err := Open(path, now)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return b
+			}
+			b, now := mustOpen("month", may), may.AddDate(0, 0, c.days)
+			b.Count(may, 100)
+			b.Close()
+			b = OpenReadOnly(c.read, may)
+			b.Count(may, 20)
+			b.Count(now, 25)
+			b.Attach(mustOpen(c.attach, now))
+			b.Count(now, 30)
+			b.Close()
+			if m, err := Read(c.attach, now); err != nil || m.Bytes != c.want {
+				t.Errorf("got %v, %v; want %d bytes", m, err, c.want)
+			}
+		})
+	}
+}

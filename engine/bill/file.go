@@ -103,12 +103,19 @@ func openFile(path string) (*os.File, error) {
 
 // Read returns the month so far, as a book last wrote it to its file.
 func Read(path string, now time.Time) (Month, error) {
-	f, err := os.Open(path)
+	r, err := readRecord(path)
 	if err != nil {
 		return Month{}, err
 	}
-	defer f.Close()
-	r, err := load(f)
 	r.turn(MonthOf(now), 0)
-	return r.Current, err
+	return r.Current, nil
+}
+
+func readRecord(path string) (record, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return record{}, err
+	}
+	defer f.Close()
+	return load(f)
 }

@@ -7,75 +7,88 @@
 package bill
 
 import (
+	"cmp"
 	"fmt"
-	"math"
-	"regexp"
-	"strconv"
-)
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
-// units are those of bytes. Case matters: Mb would be bits.
-var units = map[string]float64{
-	"B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12,
-	"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
-}
-
-const number = `\d{1,12}(?:\.\d{1,12})?`
-
-// The forms are compiled where they are used, once in a run: they hold megabytes of Unicode's letters.
-const (
-	priceForm  = `^(` + number + `) *([\p{L}\p{Sc}]{1,8}) */ *(` + number + `)? *(\pL+)$`
-	budgetForm = `^(` + number + `) *(\pL+) */ *month$`
+	"sheaf/internal/quantity"
 )
 
 // maxBytes is the most that a price or a budget names: a float64 still has each of them.
 const maxBytes = 1e15
 
-// parseBytes returns so many of a unit, or one where amount is empty.
-func parseBytes(amount, unit string) (float64, error) {
-	n, ok := units[unit]
-	if !ok {
-		return 0, fmt.Errorf("%q is not one of the units B, kB, MB, GB, TB, KiB, MiB, GiB, TiB", unit)
+// maxCurrency is the length of the longest currency name, in characters.
+const maxCurrency = 8
+
+// parseVolume parses a size whose number may be left out, as in "GB".
+func parseVolume(s string) (int64, error) {
+	if number, _ := quantity.CutNumber(s); number == "" {
+		s = "1 " + s
 	}
-	if times, err := strconv.ParseFloat(amount, 64); err == nil {
-		n *= times
+	n, err := quantity.ParseSize(s)
+	if err == nil && (n < 1 || n > maxBytes) {
+		err = fmt.Errorf("%s is not between 1 B and 1000 TB", s)
 	}
-	if n < 1 || n > maxBytes {
-		return 0, fmt.Errorf("%s %s is not between 1 B and 1000 TB", amount, unit)
-	}
-	return math.Round(n), nil
+	return n, err
 }
 
-// A Price is written like "4 EUR/GB" or "10 USD/500 MB". The zero value is none.
+// A Price is written like "4 EUR/GB", "$0.09/GB" or "4,50 €/500 MB". The zero value is none.
 type Price struct {
-	Currency string  // as written
-	PerGB    float64 // for 1,000,000,000 bytes
+	Currency string  // Currency is as written, except that a three-letter code is in upper case.
+	PerGB    float64 // PerGB is the price of 1,000,000,000 bytes.
 }
 
 // UnmarshalText parses a price.
 func (p *Price) UnmarshalText(b []byte) error {
-	m := regexp.MustCompile(priceForm).FindStringSubmatch(string(b))
-	if m == nil {
+	money, volume := quantity.CutPer(string(b))
+	number, currency := splitMoney(money)
+	if _, unit := quantity.CutNumber(volume); number == "" || currency == "" || unit == "" {
 		return fmt.Errorf(`%q is not a price like "4 EUR/GB" or "0.5 USD/100 kB"`, b)
 	}
-	bytes, err := parseBytes(m[3], m[4])
-	if err != nil {
+	amount, amountErr := quantity.ParseNumber(number)
+	bytes, volumeErr := parseVolume(volume)
+	if err := cmp.Or(amountErr, volumeErr); err != nil {
 		return fmt.Errorf("price %q: %w", b, err)
 	}
-	money, _ := strconv.ParseFloat(m[1], 64) // a number by its form
-	*p = Price{m[2], money * 1e9 / bytes}
+	*p = Price{currency, amount * 1e9 / float64(bytes)}
 	return nil
 }
 
-// A Budget is the bytes of a month, written like "500 MB/month". The zero value is none.
+// splitMoney separates a number from the currency before or after it. The currency is empty if it
+// is missing or invalid.
+func splitMoney(s string) (number, currency string) {
+	skipCurrency := func(s string) string {
+		return strings.TrimLeftFunc(s, func(r rune) bool { return unicode.In(r, unicode.L, unicode.Sc) })
+	}
+	rest := skipCurrency(s)
+	before := s[:len(s)-len(rest)]
+	number, after := quantity.CutNumber(rest)
+	currency = before + after
+	switch length := utf8.RuneCountInString(currency); {
+	case before != "" && after != "", skipCurrency(after) != "", length > maxCurrency:
+		return number, ""
+	case strings.HasPrefix(rest, ".") && strings.ContainsFunc(before, unicode.IsLetter):
+		return number, "" // In "Rs.50" the point may end an abbreviation.
+	case length == 3 && len(currency) == 3:
+		return number, strings.ToUpper(currency)
+	}
+	return number, currency
+}
+
+// A Budget is the bytes of a month, written like "500 MB" or "500 MB/month". The zero value is none.
 type Budget struct{ Bytes uint64 }
 
 // UnmarshalText parses a budget.
 func (u *Budget) UnmarshalText(b []byte) error {
-	m := regexp.MustCompile(budgetForm).FindStringSubmatch(string(b))
-	if m == nil {
+	volume, period := quantity.CutPer(string(b))
+	monthly := slices.Contains([]string{"", "mo", "month"}, strings.ToLower(period))
+	if number, unit := quantity.CutNumber(volume); number == "" || unit == "" || !monthly {
 		return fmt.Errorf(`%q is not a budget like "500 MB/month" or "1.5 GB/month"`, b)
 	}
-	bytes, err := parseBytes(m[1], m[2])
+	bytes, err := parseVolume(volume)
 	if err != nil {
 		return fmt.Errorf("budget %q: %w", b, err)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // ParseDuration parses what [time.ParseDuration] does, and also spellings such as "25 s", "1min",
-// "1d" and "1 hour 30 minutes". A day has 24 hours. Only zero needs no unit.
+// "1d" and "1 hour 30 minutes". A day has 24 hours and a year 365 days. Only zero needs no unit.
 func ParseDuration(s string) (time.Duration, error) {
 	rest := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(rest); err == nil {
@@ -57,6 +57,8 @@ func durationUnit(name string) time.Duration {
 		return 24 * time.Hour
 	case "w", "week", "weeks":
 		return 7 * 24 * time.Hour
+	case "y", "year", "years":
+		return 365 * 24 * time.Hour
 	}
 	return 0
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf16"
+
+	"sheaf/netstack/boundedfile"
 )
 
 // BOM is the byte-order mark in UTF-8.
@@ -29,6 +31,12 @@ func Decode(b []byte) []byte {
 		b = bytes.ReplaceAll(b, []byte("\n"+BOM), []byte("\n"))
 	}
 	return bytes.TrimPrefix(b, []byte(BOM))
+}
+
+// ReadFile returns the decoded contents of a text file of at most limit bytes.
+func ReadFile(path string, limit int64) ([]byte, error) {
+	b, err := boundedfile.Read(path, limit)
+	return Decode(b), err
 }
 
 // IsUTF16 reports whether b starts with the byte-order mark of UTF-16.

@@ -21,7 +21,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/version"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"
@@ -108,7 +108,7 @@ func (r *bugreport) gather(ctx context.Context) {
 // configuration returns it without comments and secrets. Of a file that is no configuration
 // nobody knows what is secret, so the error quotes nothing of it.
 func (r *bugreport) configuration() (string, error) {
-	b, err := boundedfile.Read(r.path, engine.MaxConfigSize)
+	b, err := usertext.ReadFile(r.path, engine.MaxConfigSize)
 	if err != nil {
 		return "", cli.ConfigError(err)
 	}
@@ -144,7 +144,7 @@ func (r *bugreport) withhold(key string, value any) any {
 			return withheld
 		}
 		if key == "http_token_file" { // which has no shape to be known by
-			token, _ := boundedfile.Read(path, engine.MaxTokenFileSize)
+			token, _ := usertext.ReadFile(path, engine.MaxTokenFileSize)
 			r.secrets = append(r.secrets, string(token))
 		}
 	}

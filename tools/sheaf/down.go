@@ -30,7 +30,7 @@ when the host should no longer be a gateway, and stop the gateway first.`,
 			if cfg.TUN == nil {
 				return fmt.Errorf("%s has no [tun] table, so this gateway creates no routes", path)
 			}
-			control := cmp.Or(cfg.Control, engine.DefaultControl)
+			control := cmp.Or(cfg.Control, engine.DefaultControlPath())
 			if _, err := engine.NewClient(control).Status(cmd.Context()); !errors.Is(err, engine.ErrNotRunning) {
 				return fmt.Errorf("a gateway is running at %s: stop it first, or it will restore the routes", control)
 			}

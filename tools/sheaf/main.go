@@ -31,8 +31,9 @@ func newRoot() *cobra.Command {
 traffic on slow or metered links. One gateway merges similar packets and the other
 rebuilds them byte for byte, so clients and brokers need no changes.`,
 	}
-	root.AddCommand(newUp(), newDown(), newDrain(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
+	root.AddCommand(newUp(), newDown(), newReload(), newDrain(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
 	root.AddCommand(enrolcmd.New()...)
+	addVersionFlag(root)
 	return root
 }

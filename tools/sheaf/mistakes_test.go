@@ -125,7 +125,7 @@ var deviceMistakes = []mistake{
 	{"#end", `reach = ["all"]`, "reach", "local, gateway", 0},
 	{"#end", `rate = { packet = 5 }`, "packet", "did you mean packets?", 0},
 	{"#end", "[peer.rate]\npackets = 5\nbytes = -1", "bytes", "1 or more", 0},
-	{"#end", `memory = "64 MB"`, "memory", "a whole number", 0},
+	{"#end", `memory = "64 Mb"`, "memory", "bits or bytes", 0},
 	{"#end", `window = "5ms"`, "window", "move it above the first table", 0},
 	{"#end", "[memory]\npeer = 64", "peer", "expected bytes", 0},
 	{"#end", "[[tls]]\nserver = ['broker:8883']", "server", "ADDR:PORT", 0},

@@ -45,9 +45,8 @@ program removes them, and deletes them on exit. It leaves unreachable routes for
 peers' subnets, so that their traffic cannot leave the host unencrypted. Remove those
 with "sheaf down", or disable them with fallback = "route".
 
-SIGHUP reloads the key and the configuration without disturbing unchanged peers. The
-log names any changed setting that needs a restart. A SIGHUP during start-up takes
-effect once the gateway is running.
+SIGHUP has the effect of "sheaf reload", and the log shows the result. A SIGHUP during
+start-up takes effect once the gateway is running.
 
 The exit code is 0 after an interrupt or a successful --check, and 2 if the gateway
 could not start or had to stop.`,
@@ -143,6 +142,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 		return upTrouble(err, cfg)
 	}
 	defer func() { _ = g.Close() }()
+	g.SetConfigSource(func() (*engine.Config, error) { return cli.LoadConfig(path) })
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err
@@ -155,18 +155,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 			case <-ctx.Done():
 				return
 			case <-hangup:
-				again, err := cli.LoadConfig(path)
-				if err == nil {
-					err = g.Reload(again)
-				}
-				switch {
-				case errors.Is(err, engine.ErrInPart):
-					log.Warn("the peers were reloaded, but some settings were not applied", "err", err)
-				case err != nil:
-					log.Error("reload failed: peers, keys and routes are unchanged", "err", err)
-				default:
-					log.Info("reloaded", "peers", len(again.Peers), "routes", len(g.Routes()))
-				}
+				_, _ = g.Reread() // The gateway logs the result.
 			}
 		}
 	}()

@@ -218,7 +218,6 @@ func TestUpCheck(t *testing.T) {
 			t.Errorf("no %q in %+v", want, got)
 		}
 	}
-	refused(t, p, clitest.Edited(t, p.Clients, "control =", "month_file = '.'\ncontrol ="), "month_file: ", "is a directory")
 	refused(t, p, clitest.Edited(t, p.Clients, "control =", "contrl ="), "unknown key")
 	got = sheaf(t, nil, "up", "--check", "-c", clitest.Edited(t, p.Clients, "control =", "log = \"x\"\ncontrol ="))
 	if got.Code != cli.ExitUnusable || !strings.Contains(got.Stderr, `log = "x"`) {

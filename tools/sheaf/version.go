@@ -22,10 +22,26 @@ func newVersion() *cobra.Command {
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(version.Get())
 			}
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), "sheaf", version.Get())
-			return err
+			return printVersion(cmd)
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
+}
+
+// addVersionFlag makes --version print the same as "sheaf version". Cobra's own flag would need a
+// template for that, which keeps the linker from dropping unused methods.
+func addVersionFlag(root *cobra.Command) {
+	wanted := root.Flags().BoolP("version", "V", false, "print the version")
+	root.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *wanted {
+			return printVersion(cmd)
+		}
+		return cmd.Help()
+	}
+}
+
+func printVersion(cmd *cobra.Command) error {
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), "sheaf", version.Get())
+	return err
 }

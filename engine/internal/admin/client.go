@@ -23,6 +23,9 @@ import (
 // pingTimeout exceeds the time for which a lane waits for a reply on the slowest supported link.
 const pingTimeout = 3 * time.Minute
 
+// reloadTimeout allows for many thousands of peer files on slow storage.
+const reloadTimeout = 2 * time.Minute
+
 // Client talks to a running gateway through its control socket.
 type Client struct {
 	path string
@@ -32,8 +35,8 @@ type Client struct {
 // ErrNotRunning reports that nothing answers at the control socket.
 var ErrNotRunning = errors.New("no gateway is running")
 
-// defaultSockets holds the current default path of the control socket and the former one.
-var defaultSockets = []string{config.DefaultControl, "/run/sheaf.sock"}
+// defaultSockets holds the current default paths of the control socket and the former one.
+var defaultSockets = []string{config.DefaultControl, config.FallbackControl, "/run/sheaf.sock"}
 
 // NewClient returns a Client for the socket at path. The current and the former default path
 // stand in for each other, so that older gateways and older scripts keep working.
@@ -89,6 +92,13 @@ func (c *Client) Ping(ctx context.Context, peer string) (p status.Ping, err erro
 // SetDraining starts or ends the drain of a hub.
 func (c *Client) SetDraining(ctx context.Context, draining bool) error {
 	return c.do(ctx, http.MethodPut, "/draining", draining, nil)
+}
+
+// Reload makes the gateway read its configuration again, and waits for the result.
+func (c *Client) Reload(ctx context.Context) (r status.Reload, err error) {
+	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
+	defer cancel()
+	return r, c.roundTrip(ctx, http.MethodPost, "/reload", nil, &r)
 }
 
 // Routes returns the gateway's routes.
@@ -152,6 +162,9 @@ func (c *Client) roundTrip(ctx context.Context, method, path string, in, out any
 		return fmt.Errorf("%w at %s (%v)", ErrNotRunning, c.path, errors.Unwrap(err))
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
+		return errors.New("the running gateway is older than this command: restart it to finish the upgrade")
+	}
 	if resp.StatusCode != http.StatusOK {
 		return errors.New(firstLine(resp.Body))
 	}

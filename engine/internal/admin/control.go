@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"syscall"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,6 +29,7 @@ type Controller interface {
 	Ping(ctx context.Context, peer string) (status.Ping, error)
 	Try(ctx context.Context, server netip.AddrPort) status.Trial
 	SetDraining(bool) error
+	Reread() (status.Reload, error)
 
 	// InspectRoutes returns the routes, with any fault that the host's routing table shows.
 	InspectRoutes() []status.Route
@@ -39,11 +41,20 @@ type Controller interface {
 	DelPort(name string) error
 }
 
+// IsStorageFault reports whether [Listen] failed because the control socket's file system is
+// read-only or full. A gateway then runs without the socket.
+func IsStorageFault(err error) bool {
+	return errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOSPC)
+}
+
 // listenControl opens the control socket with mode 0600. It replaces a socket that a dead gateway
 // left behind, but not one that still accepts connections.
 func listenControl(path string) (net.Listener, error) {
-	if path == config.DefaultControl {
-		_ = os.Mkdir(filepath.Dir(path), 0o755) // If this fails, Listen reports the problem.
+	if path == config.DefaultControlPath() {
+		// Listen reports any other failure.
+		if err := os.Mkdir(filepath.Dir(path), 0o755); IsStorageFault(err) {
+			return nil, fmt.Errorf("%w: %w", ErrControl, err)
+		}
 	}
 	l, err := link.Listen(path)
 	switch {
@@ -61,6 +72,7 @@ func controlHandler(g Controller) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /status", query(func(*http.Request) (status.Gateway, error) { return g.Status(), nil }))
 	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))
+	mux.Handle("POST /reload", query(func(*http.Request) (status.Reload, error) { return g.Reread() }))
 	mux.Handle("PUT /draining", command(g.SetDraining))
 	mux.Handle("POST /try", trialHandler(g))
 	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))

@@ -5,9 +5,11 @@ package billing
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"sheaf/engine/bill"
@@ -31,7 +33,7 @@ type Account struct {
 
 	// mu serialises access to the month file and guards the fields below.
 	mu            sync.Mutex
-	path          string
+	path          string // path is empty until a month file is open.
 	warnedPercent uint64 // warnedPercent is the budget threshold that was last logged.
 }
 
@@ -42,7 +44,8 @@ func New(log *slog.Logger, total func() (sent, received uint64)) *Account {
 }
 
 // Configure sets the tariff and opens the month file, unless path is empty. An open month file
-// cannot be exchanged for another.
+// cannot be exchanged for another. If the file cannot be opened, the account warns and counts in
+// memory until a later call succeeds.
 func (a *Account) Configure(tariff bill.Tariff, path string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -55,14 +58,27 @@ func (a *Account) Configure(tariff bill.Tariff, path string) error {
 	}
 	book, err := bill.Open(path, time.Now())
 	if book == nil {
-		return fmt.Errorf("month_file: %w; set it to a file that only this gateway uses, in a writable directory", err)
+		a.countInMemory(path, err)
+		return nil
 	}
 	if err != nil {
 		a.log.Warn("the month file is damaged and was renamed; counting restarts at zero", "err", err)
 	}
 	a.path = path
-	a.book.Store(book)
+	if !a.book.CompareAndSwap(nil, book) {
+		a.book.Load().Attach(book)
+	}
+	a.recordSave(nil)
 	return nil
+}
+
+// countInMemory keeps the count going after the month file could not be opened.
+func (a *Account) countInMemory(path string, cause error) {
+	a.recordSave(fmt.Errorf("%w; set month_file to a writable file that only this gateway uses, and reload", cause))
+	if !errors.Is(cause, syscall.EROFS) && !errors.Is(cause, fs.ErrPermission) {
+		path = "" // The file may hold the count of another gateway.
+	}
+	a.book.CompareAndSwap(nil, bill.OpenReadOnly(path, time.Now()))
 }
 
 // Savings returns the counts of the current day and month. Its plain argument is the size of
@@ -103,7 +119,9 @@ func (a *Account) Update() {
 	if m == nil {
 		return
 	}
-	a.recordSave(a.book.Load().Save())
+	if a.path != "" {
+		a.recordSave(a.book.Load().Save())
+	}
 	var reached uint64
 	for _, percent := range []uint64{80, 100} {
 		if budget := m.Tariff.Budget; budget > 0 && 100*m.Bytes >= percent*budget {
@@ -129,7 +147,7 @@ func (a *Account) recordSave(err error) {
 func (a *Account) Close() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.Month() != nil {
+	if a.path != "" && a.Month() != nil {
 		a.recordSave(a.book.Swap(nil).Close())
 	}
 	return nil

@@ -22,12 +22,12 @@ import (
 type Config struct {
 	Key        string     `toml:"key"` // Key is the path of the private key.
 	Listen     string     `toml:"listen"`
-	Control    string     `toml:"control"`
+	Control    string     `toml:"control" input:"off"`
 	Metrics    string     `toml:"metrics"`
-	Log        string     `toml:"log"`
-	LogFormat  string     `toml:"log_format"`
-	Carrier    []string   `toml:"carrier"` // Carrier lists transports in order of preference.
-	Profile    Profile    `toml:"profile"`
+	Log        string     `toml:"log" input:"keyword"`
+	LogFormat  string     `toml:"log_format" input:"keyword"`
+	Carrier    []string   `toml:"carrier" input:"keyword"` // Carrier lists transports in order of preference.
+	Profile    Profile    `toml:"profile" input:"keyword"`
 	Window     Duration   `toml:"window"`
 	Quiet      Duration   `toml:"quiet"`
 	AckWait    Duration   `toml:"ack_wait"`
@@ -39,11 +39,11 @@ type Config struct {
 	Queue      Queue      `toml:"queue"`
 	Rate       Rate       `toml:"rate"`
 	Memory     Memory     `toml:"memory"`
-	Similarity []string   `toml:"similarity"`
-	Compress   any        `toml:"compress"` // Compress is an int64 zstd level or "off".
-	Isolate    []string   `toml:"isolate"`
-	Pad        int        `toml:"pad"`
-	Protocols  []string   `toml:"protocols"`
+	Similarity []string   `toml:"similarity" input:"keyword"`
+	Compress   any        `toml:"compress" input:"keyword"` // Compress is an int64 zstd level or "off".
+	Isolate    []string   `toml:"isolate" input:"keyword"`
+	Pad        int        `toml:"pad" input:"size"`
+	Protocols  []string   `toml:"protocols" input:"keyword"`
 	TUN        *TUN       `toml:"tun"`
 	Address    Prefixes   `toml:"address"` // Address holds the source addresses of Forward.
 	Peers      []Peer     `toml:"peer"`
@@ -58,10 +58,10 @@ type Config struct {
 	Budget    bill.Budget `toml:"budget"`
 	MonthFile string      `toml:"month_file"`
 
-	StateFile string `toml:"state_file"` // StateFile stores the peers' last addresses.
-	PeersDir  string `toml:"peers_dir"`  // PeersDir holds further peers, one in each file.
+	StateFile string `toml:"state_file" input:"off"` // StateFile stores the peers' last addresses.
+	PeersDir  string `toml:"peers_dir"`              // PeersDir holds further peers, one in each file.
 
-	MetricsDetail string `toml:"metrics_detail"` // MetricsDetail is "peers" or "summary".
+	MetricsDetail string `toml:"metrics_detail" input:"keyword"` // MetricsDetail is "peers" or "summary".
 
 	HTTP          string `toml:"http"`
 	HTTPTokenFile string `toml:"http_token_file"`

@@ -126,7 +126,7 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 	if !isTable(table.typ) {
 		return nil, fmt.Errorf("%s: expected %s", table.name, table.expected())
 	}
-	f := lookupKey(table.typ, spelling)
+	f := table.lookupKey(spelling)
 	key, typ := f.key, f.typ
 	if o := table.keys[key]; o != nil {
 		if o.spelling != spelling { // The decoder would let one silently replace the other.
@@ -136,7 +136,7 @@ func (w *walker) child(table *outline, spelling string) (*outline, error) {
 	}
 	name := strings.TrimPrefix(table.name+"."+key, ".")
 	if typ == nil {
-		return nil, fmt.Errorf("unknown key %q: %s", name, suggest(w.doc.typ, table.typ, key))
+		return nil, usertext.Explain(fmt.Errorf("unknown key %q: %s", name, suggest(w.doc.typ, table.typ, key)), key)
 	}
 	if key != spelling {
 		w.doc.warnAt(w.line, "the spelling %q is deprecated: write %q", spelling, key)

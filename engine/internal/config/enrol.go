@@ -15,12 +15,12 @@ import (
 
 // Enrol is the [enrol] table, which lets sites join with a token.
 type Enrol struct {
-	Directory string     `toml:"directory"` // Directory holds the invitations.
-	Name      string     `toml:"name"`      // Name is what sites call this hub.
-	Endpoint  string     `toml:"endpoint"`  // Endpoint is the address that sites dial.
-	Pool      Prefixes   `toml:"pool"`      // Each site gets one address from each prefix.
-	Routes    Prefixes   `toml:"routes"`    // Routes lists what sites send through the tunnel.
-	Reach     []string   `toml:"reach"`     // Reach becomes the reach key of new peers.
+	Directory string     `toml:"directory"`             // Directory holds the invitations.
+	Name      string     `toml:"name"`                  // Name is what sites call this hub.
+	Endpoint  string     `toml:"endpoint"`              // Endpoint is the address that sites dial.
+	Pool      Prefixes   `toml:"pool"`                  // Each site gets one address from each prefix.
+	Routes    Prefixes   `toml:"routes"`                // Routes lists what sites send through the tunnel.
+	Reach     []string   `toml:"reach" input:"keyword"` // Reach becomes the reach key of new peers.
 	Hubs      []EnrolHub `toml:"hub"`
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sheaf/engine/page"
+	"sheaf/internal/usertext"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -44,9 +45,9 @@ func (c *Config) PageToken() (string, error) {
 		return "", nil
 	}
 	b, err := boundedfile.Read(path, MaxTokenFileSize)
-	token := strings.TrimSpace(string(b))
+	token := strings.TrimSpace(string(usertext.Decode(b)))
 	if err == nil && (len(token) < minTokenLength || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })) {
-		err = fmt.Errorf("expected a token of at least %d ASCII characters without spaces", minTokenLength)
+		err = usertext.Explain(fmt.Errorf("expected a token of at least %d ASCII characters without spaces", minTokenLength), token)
 	}
 	if err != nil {
 		return "", fmt.Errorf("http_token_file = %q: %w; make one with: (umask 077; head -c 24 /dev/urandom | base64 > %s)", path, err, path)

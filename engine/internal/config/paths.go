@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 // These paths are used unless the configuration names others.
 const (
 	DefaultControl   = "/run/sheaf/control"
+	FallbackControl  = "/var/run/sheaf/control"
 	DefaultMonthFile = systemStateDir + "/month"
 	systemStateDir   = "/var/lib/sheaf"
 )
@@ -86,7 +88,16 @@ func ControlPath(c *Config) string {
 	if c.Control == off {
 		return ""
 	}
-	return cmp.Or(c.Control, DefaultControl)
+	return cmp.Or(c.Control, DefaultControlPath())
+}
+
+// DefaultControlPath returns [DefaultControl], or [FallbackControl] on a system without /run, such
+// as OpenWrt 23.05.
+func DefaultControlPath() string {
+	if _, err := os.Stat("/run"); errors.Is(err, os.ErrNotExist) {
+		return FallbackControl
+	}
+	return DefaultControl
 }
 
 // Tariff returns the configured price and budget.

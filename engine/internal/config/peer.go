@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/internal/usertext"
 	"sheaf/tunnel"
 )
 
@@ -14,11 +15,11 @@ import (
 type Peer struct {
 	Name        string       `toml:"name"`
 	Fingerprint Fingerprints `toml:"fingerprint"`
-	Endpoint    string       `toml:"endpoint"` // Endpoint is empty if only the peer dials.
-	Allowed     Prefixes     `toml:"allowed"`  // Allowed lists the peer's subnets.
-	Reach       []string     `toml:"reach"`    // Reach lists the destinations that the peer may send to.
-	Rate        Rate         `toml:"rate"`     // Rate overrides [rate].
-	Memory      int64        `toml:"memory"`   // Memory overrides the peer key of [memory].
+	Endpoint    string       `toml:"endpoint"`              // Endpoint is empty if only the peer dials.
+	Allowed     Prefixes     `toml:"allowed"`               // Allowed lists the peer's subnets.
+	Reach       []string     `toml:"reach" input:"keyword"` // Reach lists the destinations that the peer may send to.
+	Rate        Rate         `toml:"rate"`                  // Rate overrides [rate].
+	Memory      int64        `toml:"memory" input:"size"`   // Memory overrides the peer key of [memory].
 
 	// Map translates subnets at the peer, which are its keys, to prefixes in Allowed.
 	Map   map[string]string `toml:"map"`
@@ -146,7 +147,7 @@ func ParseReach(entries []string) (Reach, error) {
 	r := Reach{Local: entries == nil}
 	keywords := map[string]*bool{"local": &r.Local, "gateway": &r.Gateway, "peers": &r.Peers}
 	for _, s := range entries {
-		if allowed, ok := keywords[s]; ok {
+		if allowed, ok := keywords[usertext.Keyword(s)]; ok {
 			*allowed = true
 		} else if service, err := netip.ParseAddrPort(s); err == nil && service.Port() != 0 {
 			r.Services = append(r.Services, service)

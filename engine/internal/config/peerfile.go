@@ -10,6 +10,8 @@ import (
 	"unicode"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"sheaf/internal/usertext"
 )
 
 const (
@@ -53,6 +55,7 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 	if err := CheckPeerName(name); err != nil {
 		return nil, err
 	}
+	text = usertext.Decode(text)
 	f := peerFile{Version: PeerFileVersion}
 	doc, err := decode(text, &f)
 	if err != nil {

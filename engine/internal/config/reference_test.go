@@ -54,8 +54,10 @@ func collectKeys(keys map[string]string, table reflect.Type, prefix string) {
 		reflect.Bool: "boolean", reflect.Int: "integer", reflect.Int64: "integer", reflect.Uint32: "integer",
 		reflect.Float64: "number", reflect.Slice: "list", reflect.Map: "table", reflect.Interface: "integer or string",
 	}
-	for key, typ := range keysOf(table) {
-		switch {
+	for _, f := range fieldsOf(table) {
+		switch key, typ := f.key, f.typ; {
+		case f.form == formSize, f.form == formRate:
+			keys[prefix+key] = "size"
 		case isTableArray(typ):
 			collectKeys(keys, typ.Elem(), prefix+key+".")
 		case isTable(typ) && typ.Kind() != reflect.Map:

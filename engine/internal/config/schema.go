@@ -51,12 +51,12 @@ func keysOf(t reflect.Type) iter.Seq2[string, reflect.Type] {
 }
 
 // lookupKey finds a table's key in any letter case. The field's type is nil if the key is unknown.
-func lookupKey(table reflect.Type, key string) field {
-	if table.Kind() == reflect.Map {
-		return field{key: key, typ: table.Elem()}
+func (o *outline) lookupKey(key string) field {
+	if o.typ.Kind() == reflect.Map {
+		return field{key, o.typ.Elem(), o.form}
 	}
 	lower := strings.ToLower(key)
-	for _, f := range fieldsOf(table) {
+	for _, f := range fieldsOf(o.typ) {
 		if f.key == lower {
 			return f
 		}

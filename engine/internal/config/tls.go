@@ -25,7 +25,7 @@ type TLS struct {
 	Certificate string   `toml:"certificate"`
 	PrivateKey  string   `toml:"private_key"`
 	ClientCA    string   `toml:"client_ca"`
-	ClientAuth  string   `toml:"client_auth"`
+	ClientAuth  string   `toml:"client_auth" input:"keyword"`
 	CRL         string   `toml:"crl"`
 	ALPN        []string `toml:"alpn"`
 	Proxy       bool     `toml:"proxy"` // Proxy enables PROXY protocol v2.

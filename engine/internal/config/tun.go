@@ -13,9 +13,9 @@ type TUN struct {
 	Address  Prefixes `toml:"address"`
 	MTU      int      `toml:"mtu"`
 	Offload  *bool    `toml:"offload"`
-	Fallback string   `toml:"fallback"`
+	Fallback string   `toml:"fallback" input:"keyword"`
 	Metric   int64    `toml:"metric"`
-	Routes   string   `toml:"routes"`
+	Routes   string   `toml:"routes" input:"keyword"`
 }
 
 // The fallback key decides what happens to packets for a peer when the tunnel cannot carry them.

@@ -13,7 +13,7 @@ import (
 // Forward is a [[forward]] table: a local listener whose connections go through the tunnel. It
 // needs neither a TUN interface nor root.
 type Forward struct {
-	From  string `toml:"from"`
+	From  string `toml:"from" input:"scheme"`
 	To    string `toml:"to"`
 	Proxy bool   `toml:"proxy"` // Proxy enables PROXY protocol v2.
 }
@@ -22,8 +22,8 @@ type Forward struct {
 // gateway, which connects to the servers with ordinary sockets.
 type Terminate struct {
 	Prefixes Prefixes          `toml:"prefixes"`
-	Map      map[string]string `toml:"map"`   // Map redirects ADDR:PORT to another server.
-	Proxy    bool              `toml:"proxy"` // Proxy enables PROXY protocol v2.
+	Map      map[string]string `toml:"map" input:"scheme"` // Map redirects ADDR:PORT to another server.
+	Proxy    bool              `toml:"proxy"`              // Proxy enables PROXY protocol v2.
 }
 
 const vsockScheme = "vsock:"

@@ -14,7 +14,7 @@ import (
 // VMPort is a [[vm.port]] table, which connects one guest's NIC or vsock device.
 type VMPort struct {
 	Name    string   `toml:"name" json:"name"`
-	At      string   `toml:"at" json:"at"`                              // At is KIND:PATH of a Unix socket.
+	At      string   `toml:"at" json:"at" input:"scheme"`               // At is KIND:PATH of a Unix socket.
 	Dial    bool     `toml:"dial" json:"dial,omitempty"`                // Dial means that the hypervisor listens.
 	MAC     string   `toml:"mac" json:"mac,omitempty"`                  // MAC is learned if empty.
 	Address Prefixes `toml:"address" json:"address,omitempty,omitzero"` // Address is leased if empty.

@@ -13,7 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"sheaf/engine/internal/config"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/usertext"
 )
 
 // In a port directory, each port is a file. In a configuration file, a port is a table that is
@@ -108,7 +108,7 @@ func isDirectory(path string) bool {
 
 // readPorts reads a configuration file that has guests.
 func readPorts(path string) ([]byte, *config.Config, error) {
-	b, err := boundedfile.Read(path, config.MaxFileSize)
+	b, err := usertext.ReadFile(path, config.MaxFileSize)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/status"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/usertext"
 )
 
 // Routes are edited in the text, because go-toml loses comments when it encodes a document. Its
@@ -25,7 +25,7 @@ func RemoveRoute(path string, r status.Route) error { return editRoute(path, r, 
 
 // editRoute adds the route to the file, or removes it if want is false.
 func editRoute(path string, r status.Route, want bool) error {
-	b, err := boundedfile.Read(path, config.MaxFileSize)
+	b, err := usertext.ReadFile(path, config.MaxFileSize)
 	if err != nil {
 		return fmt.Errorf("%w: %w", config.ErrConfig, err)
 	}

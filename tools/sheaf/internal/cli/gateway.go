@@ -31,7 +31,7 @@ func (g *Gateway) AddFlags(flags *pflag.FlagSet) {
 		letter = ""
 	}
 	flags.StringVarP(&g.config, "config", letter, "", "select the gateway by its configuration `FILE`")
-	flags.StringVar(&g.control, "control", engine.DefaultControl, "`PATH` of the gateway's control socket")
+	flags.StringVar(&g.control, "control", engine.DefaultControlPath(), "`PATH` of the gateway's control socket")
 	_ = cobra.MarkFlagFilename(flags, "config", "toml") // This fails only for an unknown flag.
 }
 

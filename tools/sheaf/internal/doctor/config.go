@@ -46,7 +46,7 @@ const maxSocketPath = 107
 // control returns the path of the control socket, or "off".
 func (d *doctor) control() string {
 	if d.cfg == nil || d.cfg.Control == "" {
-		return engine.DefaultControl
+		return engine.DefaultControlPath()
 	}
 	return d.cfg.Control
 }

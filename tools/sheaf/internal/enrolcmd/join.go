@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/internal/usertext"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/doctor"
@@ -53,7 +54,7 @@ and 2 after any other error, such as a refused token.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.suffix, "suffix", "", "with a token for several sites, end this site's name in `TEXT` instead of a number")
-	f.DurationVar(&c.timeout, "timeout", defaultTimeout, "maximum time to try to enrol, and then to check the path")
+	f.Var(cli.Duration(&c.timeout, defaultTimeout), "timeout", "maximum time to try to enrol, and then to check the path")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
 	c.bind(cmd, host, c.run)
 	return cmd
@@ -124,7 +125,7 @@ func readToken(cmd *cobra.Command, args []string) (engine.Token, error) {
 	if err != nil {
 		return engine.Token{}, fmt.Errorf("reading the token from standard input: %w", err)
 	}
-	return engine.ParseToken(string(b))
+	return engine.ParseToken(string(usertext.Decode(b)))
 }
 
 // promptToken reads lines until they make up a token or one is empty, because a mail program

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/quantity"
 )
 
 // prefixList is a flag that takes prefixes, repeated or separated by commas.
@@ -37,15 +38,12 @@ func list[T fmt.Stringer](values []T) string {
 	return strings.Join(text, ", ")
 }
 
-// parseLifetime parses a duration that may also be a number of days, weeks or years.
+// parseLifetime parses the lifetime of a token.
 func parseLifetime(text string) (time.Duration, error) {
-	const day, longest = 24 * time.Hour, 10 * 365 * 24 * time.Hour
-	d, _ := time.ParseDuration(text)
-	for suffix, unit := range map[string]time.Duration{"d": day, "w": 7 * day, "y": 365 * day} {
-		number, ok := strings.CutSuffix(text, suffix)
-		if n, err := strconv.ParseFloat(number, 64); ok && err == nil && n > 0 && n*float64(unit) <= float64(longest) {
-			d = time.Duration(n * float64(unit))
-		}
+	const longest = 10 * 365 * 24 * time.Hour
+	d, err := quantity.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("--expires: %w", err)
 	}
 	if d < time.Second || d > longest {
 		return 0, fmt.Errorf("--expires %q: expected 1s to 10y, such as 30m, 24h or 90d", text)

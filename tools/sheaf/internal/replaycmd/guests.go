@@ -1,29 +1,32 @@
 package replaycmd
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/netip"
+	"regexp"
 
 	"sheaf/engine"
-	"sheaf/netstack/boundedfile"
+	"sheaf/internal/usertext"
 	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/display"
 )
+
+// jsonList tells a JSON array of objects from a TOML table header.
+var jsonList = regexp.MustCompile(`^\s*\[\s*[{\]]`)
 
 // readGuests returns guest names by address. Each file is a gateway's configuration or the output
 // of "sheaf port list --json". Only the latter includes leased addresses.
 func readGuests(paths []string) (map[netip.Addr]string, error) {
 	names := make(map[netip.Addr]string)
 	for _, path := range paths {
-		b, err := boundedfile.Read(path, engine.MaxConfigSize)
+		b, err := usertext.ReadFile(path, engine.MaxConfigSize)
 		if err != nil {
 			return nil, fmt.Errorf("--guests: %w", err)
 		}
 		before := len(names)
-		if bytes.HasPrefix(bytes.TrimSpace(b), []byte("[{")) || bytes.Equal(bytes.TrimSpace(b), []byte("[]")) {
+		if jsonList.Match(b) {
 			err = addListed(names, b)
 		} else {
 			err = addConfigured(names, path)
