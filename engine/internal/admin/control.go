@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"syscall"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/status"
