@@ -22,7 +22,7 @@ type browser struct {
 type jsonObject = map[string]any
 
 // WebDriver's codes of keys.
-const keyTab, keyEnter, keyDown = "\ue004", "\ue007", "\ue015"
+const keyBackspace, keyTab, keyEnter, keyUp, keyDown = "\ue003", "\ue004", "\ue007", "\ue013", "\ue015"
 
 // browser starts one in a namespace of processes, all of which end with the test.
 func (n *node) browser() *browser {

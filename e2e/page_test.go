@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/tunnel"
 )
 
 const (
@@ -44,8 +46,8 @@ func TestPageInBrowser(t *testing.T) {
 	}
 
 	pageLoads(b)
-	b.press(keyTab + keyDown) // to the next peer
-	b.shows("gw1 is up 1 of 2 peers up", "Transport tls", "Since", "s ago", "Round trip", " ms", "the peer connected over tls, not quic")
+	pageListsPeers(b)
+	b.shows("gw1 is up", "Transport tls", "Since", "s ago", "Round trip", " ms", "the peer connected over tls, not quic")
 	subs := l.clients().lan.help("subscribe", subscribers{Protocol: "mqtt", Broker: l.brokerAddress(), First: l.clients().host4, Count: 6, Topic: "#"})
 	for _, topic := range []string{"plant/7/temperature", hostileTopic} {
 		l.broker().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.broker().host4, Topic: topic, Rate: 100, For: time.Second}).wait(nil)
@@ -68,7 +70,8 @@ func TestPageInBrowser(t *testing.T) {
 		t.Errorf("in the console: %v; requested: %v", faults, elsewhere)
 	}
 
-	b.press(keyTab + keyEnter)
+	b.eval(`document.getElementById("pause").focus()`, nil)
+	b.press(keyEnter)
 	b.shows("Resume", "Paused.")
 	b.press(keyEnter)
 	broker.terminate()
@@ -85,6 +88,29 @@ func TestPageInBrowser(t *testing.T) {
 	b.press(keyTab + keyEnter)
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
+
+	pageFollowsFleet(b, l.sites[2], all[2])
+}
+
+// pageFollowsFleet shows a hub without peers, and then pages through the peers that it gets.
+func pageFollowsFleet(b *browser, s *site, hub *gateway) {
+	l := s.gw.lab
+	text := fmt.Sprintf("key = 'gw3.key'\ncontrol = %q\nlisten = ':4747'\npeers_dir = 'peers'\nhttp = '0.0.0.0:9477'\nhttp_token_file = 'token'\n[tun]\naddress = '%v/24'\n", hub.control, s.own4)
+	l.orFatal(os.WriteFile(hub.config, []byte(text), 0o600), os.Mkdir(filepath.Join(l.dir, "peers"), 0o755))
+	hub.start()
+	l.waitUp(hub)
+	b.do("/url", jsonObject{"url": fmt.Sprintf("http://%v:9477/", s.wan4)}, nil)
+	b.shows("Enter the token")
+	b.press(pageToken + keyEnter)
+	b.shows("This gateway has no peers yet.")
+	for i := 1; i <= 12; i++ {
+		s.gw.run(sheaf(b.t), "peer", "add", fmt.Sprint("pump-", i), "-c", hub.config,
+			"--fingerprint", tunnel.Fingerprint{byte(i)}.String(), "--allowed", fmt.Sprintf("10.128.%d.0/24", i))
+	}
+	b.shows("0 of 12 peers up", "pump-9 down", "pump-10 down", "1 to 10 of 12")
+	b.shoot("fleet")
+	b.eval(`document.getElementById("next").click()`, nil)
+	b.shows("Ratio pump-11 down", "11 to 12 of 12")
 }
 
 // pageLoads opens the page, and checks how many bytes it loads.
@@ -97,6 +123,18 @@ func pageLoads(b *browser) {
 	if load.Bytes == 0 || load.Bytes > 300e3 {
 		b.t.Errorf("%.0f bytes", load.Bytes)
 	}
+}
+
+// pageListsPeers sorts, filters and searches the peer list with the keyboard, and selects gw1.
+func pageListsPeers(b *browser) {
+	b.shows("1 of 2 peers up", "gw3 down never", "gw1 up", "s ago", "1 to 2 of 2")
+	b.press(keyTab + keyTab + "nobody")
+	b.shows("No peer matches.")
+	b.press(strings.Repeat(keyBackspace, len("nobody")) + keyTab + keyDown)
+	b.shows("gw3 down", "1 to 1 of 1")
+	b.press(keyUp + keyTab + keyEnter) // This clears the state, and sorts by name.
+	b.shows("gw1 up", "gw3 down", "1 to 2 of 2")
+	b.press(strings.Repeat(keyTab, 6) + keyEnter) // The first row follows the six headings.
 }
 
 // pageNumbers returns what "sheaf status" writes of the first peer, as the page has to show it.
@@ -171,7 +209,7 @@ func pageIsRead(b *browser) {
 		has[n.Role.Value+":"+strings.TrimSpace(n.Name.Value)] = true
 	}
 	for _, want := range []string{
-		"RootWebArea:sheaf: gw1 is up", "main:", "status:", "alert:", "combobox:Peer", "button:Pause", "region:Link", "heading:Saved",
+		"RootWebArea:sheaf: gw1 is up", "main:", "status:", "alert:", "searchbox:Search", "combobox:State", "table:Peers", "link:gw3", "button:Pause", "region:Link", "heading:Saved",
 		"term:Last heard", "progressbar:Budget used", "table:Top topics", "columnheader:Delay p99", "rowheader:messages",
 	} {
 		if !has[want] {

@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/peerlist"
 	"sheaf/engine/internal/status"
 	"sheaf/engine/internal/vm"
 	"sheaf/engine/wire"
@@ -160,6 +161,7 @@ type (
 	MonthStatus     = status.Month
 	PeerMemory      = status.PeerMemory
 	PeerStatus      = status.Peer
+	PeerSummary     = status.PeerSummary
 	Ping            = status.Ping
 	PortStatus      = status.Port
 	Refusals        = status.Refusals
@@ -236,6 +238,22 @@ func Limits(budget int64, class tunnel.Class) wire.Limits { return limit.Limits(
 
 // Client talks to a running gateway through its control socket.
 type Client = admin.Client
+
+// These types select what a [Client] asks for.
+type (
+	// Selection limits the peers of a status snapshot.
+	Selection = status.Selection
+	// PeerQuery searches and sorts the peers.
+	PeerQuery = peerlist.Query
+	// PeerList is the result of a PeerQuery.
+	PeerList = peerlist.List
+)
+
+// These lists hold the states and sort keys that a [PeerQuery] accepts.
+var (
+	PeerStates   = peerlist.States
+	PeerSortKeys = peerlist.SortKeys
+)
 
 // NewClient returns a Client for the control socket at path.
 func NewClient(path string) *Client { return admin.NewClient(path) }

@@ -1,9 +1,15 @@
 package engine
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/tunnel"
 )
@@ -11,13 +17,79 @@ import (
 // ErrNoPeersDir reports that a peer file is needed, but the configuration does not set peers_dir.
 var ErrNoPeersDir = peerdir.ErrNone
 
-// CheckPeerName returns an error unless name is valid for a peer that is stored as a file.
-func CheckPeerName(name string) error { return config.CheckPeerName(name) }
-
 // AddPeer writes a peer's file to the peer directory and applies it. Adding an identical peer again
 // does nothing. If the file exists with other settings, the error matches [io/fs.ErrExist]. After
 // any error, the directory and the peers are as they were.
 func (g *Gateway) AddPeer(p Peer) error { return g.roster.add(&p) }
+
+// SavePeer is like [Gateway.AddPeer] for another process than the gateway's, which may lack the
+// permission to write to the directory. It reports whether a running gateway has applied the file.
+// The client may be nil.
+func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied bool, err error) {
+	if err := cmp.Or(checkPeersDir(cfg), config.CheckPeerName(p.Name)); err != nil {
+		return false, err
+	}
+	apply := func(name string) error {
+		present, running, err := syncPeer(ctx, c, name)
+		if applied = present; err == nil && running && !present {
+			err = errors.New("the running gateway does not use this peers_dir: name its configuration with -c FILE, or restart it")
+		}
+		return err
+	}
+	// A running gateway checks for conflicts itself, which saves reading every file here.
+	if _, running, err := syncPeer(ctx, c, p.Name); running && err == nil {
+		err = peerdir.Create(cfg.PeersDir, p, apply)
+		return applied, err
+	}
+	dir, err := inspectPeerDir(cfg)
+	if err == nil {
+		err = dir.Create(p, apply)
+	}
+	return applied, err
+}
+
+// ForgetPeer deletes a peer's file, and reports whether a running gateway has disconnected the peer.
+// The client may be nil.
+func ForgetPeer(ctx context.Context, cfg *Config, c *Client, name string) (applied bool, err error) {
+	if slices.ContainsFunc(cfg.Peers, func(p Peer) bool { return p.Name == name }) {
+		return false, fmt.Errorf(`%s is a [[peer]] table of the configuration: delete it there, and run "sheaf reload"`, name)
+	}
+	if err := checkPeersDir(cfg); err != nil {
+		return false, err
+	}
+	switch err := configedit.RemovePeer(cfg.PeersDir, name); {
+	case errors.Is(err, fs.ErrNotExist):
+		return false, fmt.Errorf("%s has no file for a peer %q", cfg.PeersDir, name)
+	case err != nil:
+		return false, err
+	}
+	present, running, err := syncPeer(ctx, c, name)
+	if err == nil && present {
+		err = errors.New(`it still has the peer from a [[peer]] table or another directory: run "sheaf reload"`)
+	}
+	if err != nil {
+		return false, fmt.Errorf("the file of %s is deleted, but the gateway has not confirmed its removal: %w", name, err)
+	}
+	return running, nil
+}
+
+func checkPeersDir(cfg *Config) error {
+	if cfg.PeersDir == "" {
+		return ErrNoPeersDir
+	}
+	return nil
+}
+
+// syncPeer is like [Client.SyncPeer], but it is no error if no gateway is running.
+func syncPeer(ctx context.Context, c *Client, name string) (present, running bool, err error) {
+	if c == nil {
+		return false, false, nil
+	}
+	if present, err = c.SyncPeer(ctx, name); errors.Is(err, ErrNotRunning) {
+		return false, false, nil
+	}
+	return present, true, err
+}
 
 // InspectPeers returns the peers that a gateway would start with: those of the [[peer]] tables,
 // followed by those of the peer directory. It also returns why any file would be left out.

@@ -29,6 +29,12 @@ type peerSet struct {
 	log     *slog.Logger
 	lanes   sync.WaitGroup
 
+	// sumMu guards former. It is taken before mu, and held while a sum is made, so that a peer is
+	// never counted with a later value than the one that former receives.
+	sumMu sync.Mutex
+	// former holds the counters of removed peers, so that their sum never decreases.
+	former PeerStatus
+
 	// mu guards the fields below.
 	mu sync.Mutex
 	// running is the context of all lanes. It is nil before start and after wait.
@@ -71,15 +77,9 @@ func (s *peerSet) remove(name string) {
 // configure applies the limits of the given peers, which must be registered. It starts the lanes
 // of new peers and stops those of removed ones.
 func (s *peerSet) configure(cfg *Config, peers []Peer) (all error) {
+	s.stopLeaving()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.leaving {
-		if stop := s.stop[p]; stop != nil {
-			stop()
-			delete(s.stop, p)
-		}
-	}
-	s.leaving = nil
 	for i := range peers {
 		p := s.ByName(peers[i].Name)
 		all = errors.Join(all, p.configure(cfg, &peers[i]))
@@ -88,6 +88,46 @@ func (s *peerSet) configure(cfg *Config, peers []Peer) (all error) {
 		}
 	}
 	return all
+}
+
+// stopLeaving stops the lanes of the removed peers, and keeps their counters.
+func (s *peerSet) stopLeaving() {
+	s.sumMu.Lock()
+	defer s.sumMu.Unlock()
+	s.mu.Lock()
+	leaving := s.leaving
+	s.leaving = nil
+	for _, p := range leaving {
+		if stop := s.stop[p]; stop != nil {
+			stop()
+			delete(s.stop, p)
+		}
+	}
+	s.mu.Unlock()
+	addCounters(&s.former, leaving)
+	s.former.Memory = PeerMemory{Ended: s.former.Memory.Ended}
+}
+
+// sum returns the counters of all present and former peers.
+func (s *peerSet) sum() (sum PeerStatus) {
+	s.sumMu.Lock()
+	defer s.sumMu.Unlock()
+	s.mu.Lock()
+	peers := slices.AppendSeq(slices.Clone(s.leaving), maps.Keys(s.active))
+	s.mu.Unlock()
+	sum.Add(&s.former)
+	addCounters(&sum, peers)
+	return sum
+}
+
+func addCounters(sum *PeerStatus, peers []*peer) {
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
+	defer cancel()
+	for _, p := range peers {
+		var s PeerStatus
+		p.reportCounters(&s, ctx.Done())
+		sum.Add(&s)
+	}
 }
 
 // start runs the lanes of all present and future peers until ctx ends.
@@ -122,6 +162,14 @@ func (s *peerSet) runLanes(ctx context.Context, p *peer) {
 	for _, l := range p.lanes {
 		s.lanes.Go(func() { l.Run(ctx) })
 	}
+}
+
+// isActive reports whether the peer's lanes run.
+func (s *peerSet) isActive(p *peer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, ok := s.active[p]
+	return ok
 }
 
 // activePeers returns the peers whose lanes run.

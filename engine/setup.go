@@ -81,6 +81,7 @@ func (g *Gateway) openAdmin() error {
 	}
 	cfg := admin.Config{
 		Control: config.ControlPath(g.cfg), Metrics: g.cfg.Metrics, Page: g.cfg.PageAddress(), PageToken: token,
+		SummaryMetrics: g.cfg.MetricsDetail == config.MetricsSummary,
 	}
 	g.admin, err = admin.Listen(cfg)
 	if admin.IsStorageFault(err) {

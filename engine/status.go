@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -18,6 +17,13 @@ const snapshotTimeout = 100 * time.Millisecond
 
 // Status returns a snapshot of the gateway. A lane that stays busy contributes earlier counters.
 func (g *Gateway) Status() Status {
+	s := g.overview()
+	s.Peers = g.peerStatuses(g.peers.sorted(), false)
+	return s
+}
+
+// overview returns a snapshot without peers.
+func (g *Gateway) overview() Status {
 	totals := g.peers.totals()
 	s := Status{
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.start, Uptime: g.clock.now(),
@@ -36,19 +42,32 @@ func (g *Gateway) Status() Status {
 	if c := g.tunnel.LastUnknown(); time.Since(c.At) < Recent {
 		s.RefusedCall = c
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
-	defer cancel()
-	for _, p := range g.peers.sorted() {
-		ps := p.status(ctx.Done())
-		ps.Withdrawn = g.cfg.TUN.WithdrawsRoutes() && !p.failover.tunnelled.Load()
-		ps.Plain = g.cfg.TUN.Plain() && ps.Withdrawn && !p.failover.spare.Load()
-		for _, prefix := range g.peers.Allowed(p) {
-			ps.Allowed = append(ps.Allowed, prefix.String())
-		}
-		s.Peers = append(s.Peers, ps)
-	}
 	return s
 }
+
+// peerStatuses returns a snapshot of each peer. See [status.Selection] for omitUnusedLanes.
+func (g *Gateway) peerStatuses(peers []*peer, omitUnusedLanes bool) []PeerStatus {
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
+	defer cancel()
+	all := make([]PeerStatus, len(peers))
+	for i, p := range peers {
+		s := &all[i]
+		*s = p.status()
+		if !omitUnusedLanes || g.peers.isActive(p) {
+			p.reportCounters(s, ctx.Done())
+		}
+		s.Symptoms, s.Devices = p.symptoms.Status(g.clock.now()), p.devices.Status()
+		s.Withdrawn = g.cfg.TUN.WithdrawsRoutes() && !p.failover.tunnelled.Load()
+		s.Plain = g.cfg.TUN.Plain() && s.Withdrawn && !p.failover.spare.Load()
+		for _, prefix := range g.peers.Allowed(p) {
+			s.Allowed = append(s.Allowed, prefix.String())
+		}
+	}
+	return all
+}
+
+// maxDescribedPeers is the largest number of peers that [Gateway.Describe] names.
+const maxDescribedPeers = 10
 
 // Describe summarises the gateway in one line.
 func (g *Gateway) Describe() string {
@@ -62,6 +81,9 @@ func (g *Gateway) Describe() string {
 	if g.local.guests != nil {
 		s := g.local.guests.Status()
 		parts = append(parts, plural(len(s.Ports), "VM port")+" in "+config.JoinPrefixes(s.Networks, " and "))
+	}
+	if n := g.peers.Len(); n > maxDescribedPeers {
+		return strings.Join(append(parts, plural(n, "peer")), ", ")
 	}
 	for _, p := range g.peers.sorted() {
 		parts = append(parts, "peer "+p.name+" with "+plural(len(g.peers.Allowed(p)), "route"))
@@ -102,13 +124,3 @@ func (g *Gateway) sample(ctx context.Context) {
 		}
 	}
 }
-
-// controller adds the methods that [admin.Controller] needs beyond the public API.
-type controller struct{ *Gateway }
-
-func (c controller) History() []status.Sample {
-	return c.history.Samples(c.clock.now(), time.Now(), c.totals())
-}
-
-func (c controller) InspectRoutes() []Route { return c.routes.inspect() }
-func (c controller) Ready() error           { return cmp.Or(c.drainer.ready(), c.peers.ready()) }

@@ -38,6 +38,15 @@ var (
 // Handler serves the page at / and, as JSON at /status?peer=NAME, what status returns. Without a
 // token it is for a listener on loopback only.
 func Handler(token string, status func(peer string) any) http.Handler {
+	return Serve(token, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(status(r.URL.Query().Get("peer")))
+	}))
+}
+
+// Serve is like [Handler], but passes each authorised request for /status to a handler, which can
+// then also read the parameters of the peer list.
+func Serve(token string, status http.Handler) http.Handler {
 	style, script := uplot.CSS+css, "/* uPlot: "+uplot.License+"*/"+uplot.JS+js
 	document := strings.NewReplacer("/* style */", style, "/* script */", script).Replace(html)
 	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
@@ -55,8 +64,7 @@ func Handler(token string, status func(peer string) any) http.Handler {
 			http.Error(w, "missing or incorrect token; use the one in http_token_file", http.StatusUnauthorized)
 			return
 		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(status(r.URL.Query().Get("peer")))
+		status.ServeHTTP(w, r)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

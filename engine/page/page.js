@@ -76,20 +76,12 @@ const table = (id, rows) => fill($(id), () => "tr", rows.length ? rows : [["None
 
 // The sections; s is the gateway's status, p the peer's, now the gateway's time.
 
-function showLink(s, p, now) {
-  const names = Object.keys(s.up).sort((a, b) => s.up[a] - s.up[b]);
+function showLink(p, now) {
   const state = `${p.name} ${p.up ? "is up" : p.connected ? "has a fault" : "is down"}`;
-  fill($("peers"), () => "option", names, (option, name) => {
-    option.value = name;
-    write(option, s.up[name] ? name : name + " (down)");
-  });
-  if ($("peers").value !== p.name) $("peers").value = p.name;
-  $("choice").hidden = names.length < 2;
   $("link").classList.toggle("up", p.up);
   document.title = "sheaf: " + state;
   put({
     state,
-    others: names.length > 1 && `${names.filter(name => s.up[name]).length} of ${names.length} peers up`,
     carrier: [p.carrier ?? "none", p.remote ?? p.endpoint],
     since: p.since ? [lasting(now - Date.parse(p.since)), date(p.since)] : "start-up",
     heard: p.heard ? lasting(now - Date.parse(p.heard)) + " ago" : "never",
@@ -150,6 +142,54 @@ function showPeer(s, { allowed, about }) {
     mtu: String(about?.mtu || "unknown"),
     footer: `Bandwidth and savings cover all peers; days and months are in UTC. The other sections cover this peer since the gateway started ${lasting(s.uptime_ns / 1e6)} ago.`,
   });
+}
+
+// The gateway searches, sorts and pages the peer list, so a response stays small for any fleet.
+
+const query = { search: "", state: "", sort: "state", reverse: false, offset: 0, limit: 10 };
+const descending = ["bytes", "savings"]; // These keys list the largest value first.
+
+function showList({ states, matched, offset, peers }, selected, now) {
+  const total = Object.values(states).reduce((a, b) => a + b, 0);
+  $("fleet").hidden = total < 2;
+  // The chosen state stays in the menu when its last peer leaves it.
+  fill($("filter"), () => "option", [...new Set(["", ...Object.keys(states), query.state])].sort(), (option, state) => {
+    option.value = state;
+    write(option, state ? `${state} (${number(states[state] ?? 0)})` : "any");
+  });
+  $("filter").value = query.state;
+  for (const button of $("order").querySelectorAll("button")) {
+    button.parentElement.ariaSort = button.value !== query.sort ? null : descending.includes(query.sort) !== query.reverse ? "descending" : "ascending";
+  }
+  fill($("peers"), () => "tr", peers, (tr, p) => {
+    const cells = [p.name, p.state, p.heard ? lasting(now - Date.parse(p.heard)) + " ago" : "never", p.version ?? "-",
+      size(p.bytes_link), Math.max(p.bytes_plain, p.bytes_link) < minRatioBytes ? "-" : ratio(p.bytes_plain, p.bytes_link)];
+    fill(tr, i => i ? "td" : "th", cells, (cell, text) => cell.tagName === "TD" ? write(cell, text) : fill(cell, () => "a", [text]));
+    Object.assign(tr.querySelector("a"), { href: "#" + encodeURIComponent(p.name), ariaCurrent: p.name === selected ? "true" : null });
+  });
+  query.offset = offset;
+  $("previous").disabled = offset === 0;
+  $("next").disabled = offset + peers.length >= matched;
+  $("previous").hidden = $("next").hidden = matched <= query.limit;
+  put({
+    others: `${number(states.up ?? 0)} of ${number(total)} peers up`,
+    range: matched ? `${number(offset + 1)} to ${number(offset + peers.length)} of ${number(matched)}` : "No peer matches.",
+  });
+}
+
+// refine changes the query and returns to the first page, unless the change names another.
+function refine(change) {
+  Object.assign(query, { offset: 0 }, change);
+  ask();
+}
+
+$("query").onsubmit = event => event.preventDefault();
+$("search").oninput = () => refine({ search: $("search").value });
+$("filter").onchange = () => refine({ state: $("filter").value });
+$("previous").onclick = () => refine({ offset: Math.max(query.offset - query.limit, 0) });
+$("next").onclick = () => refine({ offset: query.offset + query.limit });
+for (const button of $("order").querySelectorAll("button")) {
+  button.onclick = () => refine({ sort: button.value, reverse: button.value === query.sort && !query.reverse });
 }
 
 // The chart shows byte rates from the history that the gateway keeps.
@@ -213,7 +253,7 @@ function notice(why) {
 async function ask() {
   clearTimeout(timer);
   const question = ++questions, token = sessionStorage.token;
-  const answer = await fetch("status?peer=" + location.hash.slice(1), {
+  const answer = await fetch(`status?${new URLSearchParams(query)}&peer=${location.hash.slice(1)}`, {
     headers: token ? { Authorization: "Bearer " + token } : {}, signal: AbortSignal.timeout(requestTimeout),
   }).catch(() => null);
   const s = await answer?.json().catch(() => null);
@@ -228,11 +268,18 @@ async function ask() {
   if (!s?.peers) return notice("The gateway is not responding.");
   const [p] = s.peers;
   $("all").hidden = false;
-  showLink(s, p, timeOf(s));
+  $("all").classList.toggle("empty", !p);
+  put({ empty: !p && 'This gateway has no peers yet. Add one with "sheaf invite" or "sheaf peer add".' });
   showSaved(s);
   showHistory(s);
-  showTraffic(s, p);
-  showPeer(s, p);
+  if (s.list) showList(s.list, p?.name, timeOf(s));
+  if (p) {
+    showLink(p, timeOf(s));
+    showTraffic(s, p);
+    showPeer(s, p);
+  } else {
+    document.title = "sheaf: no peers";
+  }
   if (!last) performance.mark("shown");
   last = s;
   notice(paused ? "Paused." : "");
@@ -249,7 +296,6 @@ $("pause").onclick = () => {
   put({ pause: paused ? "Resume" : "Pause" });
   ask();
 };
-$("peers").onchange = () => location.replace("#" + encodeURIComponent($("peers").value));
 window.onhashchange = ask;
 document.onvisibilitychange = () => paused || ask();
 ask();

@@ -1,5 +1,5 @@
 // Sheaf is a tunnel that reduces the bandwidth of pub-sub traffic on slow or metered links. Each
-// subcommand is defined in a file named after it, here or in internal/enrolcmd or internal/replaycmd.
+// subcommand is defined in a file named after it, here or in a package below internal.
 // See docs/commands.md for the command reference.
 package main
 
@@ -11,6 +11,7 @@ import (
 
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/enrolcmd"
+	"sheaf/tools/sheaf/internal/peercmd"
 	"sheaf/tools/sheaf/internal/replaycmd"
 )
 
@@ -34,6 +35,7 @@ rebuilds them byte for byte, so clients and brokers need no changes.`,
 	root.AddCommand(newUp(), newDown(), newReload(), newDrain(), newStatus(), newRoute(), newPort(), newDoctor(), newKeygen(), replaycmd.New())
 	root.AddCommand(newPing(), newBugreport(), newDemo(), newVersion(), newMan())
 	root.AddCommand(enrolcmd.New()...)
+	root.AddCommand(peercmd.New())
 	addVersionFlag(root)
 	return root
 }

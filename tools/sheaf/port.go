@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -35,12 +34,7 @@ disturbing other ports. The gateway needs a [vm] table. Ports can also be define
   sheaf port add meter-2 stream:/run/sheaf/meter-2.sock --save /etc/sheaf/ports
   sheaf port del meter-1`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.UsageError(cmd, errors.New("expected list, add or del"))
-			}
-			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
-		},
+		RunE: cli.NeedSubcommand("list, add or del"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
 	cmd.AddCommand(newPortList(&gateway), newPortAdd(&gateway), newPortDel(&gateway))
@@ -74,7 +68,7 @@ func listPorts(w io.Writer, ports []engine.PortStatus) error {
 	t := display.NewTable("port", "state", "MAC", "addresses", "socket", "source")
 	for i := range ports {
 		p := &ports[i]
-		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC), display.OrDash(display.Addresses(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
+		t.Add(display.Escape(p.Name), view.PortState(p), display.OrDash(p.MAC), display.OrDash(display.List(p.Addresses)), display.Escape(p.At), display.Escape(p.From))
 	}
 	var b bytes.Buffer
 	t.Write(&b)

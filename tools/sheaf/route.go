@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -28,12 +25,7 @@ route for the return path.`,
   sheaf route add 10.3.0.0/16 plant-7 --save /etc/sheaf/sheaf.toml
   sheaf route del 10.3.0.0/16 --save /etc/sheaf/sheaf.toml`,
 		Args: cobra.ArbitraryArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cli.UsageError(cmd, errors.New("expected list, add or del"))
-			}
-			return cli.UsageError(cmd, fmt.Errorf("unknown command %q: expected list, add or del", args[0]))
-		},
+		RunE: cli.NeedSubcommand("list, add or del"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
 	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteDel(&gateway))
@@ -182,24 +174,10 @@ func parseSubnet(s string) (netip.Prefix, error) {
 
 // completePeers completes the second argument with the peers of the gateway.
 func completePeers(gateway *cli.Gateway) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) != 1 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		client, err := gateway.Client()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveError
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		s, err := client.Status(ctx)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveError
-		}
-		var names []cobra.Completion
-		for _, p := range s.Peers {
-			names = append(names, p.Name)
-		}
-		return names, cobra.ShellCompDirectiveNoFileComp
+		return gateway.CompletePeers(cmd, args, prefix)
 	}
 }

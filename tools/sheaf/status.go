@@ -87,7 +87,7 @@ func showStatus(ctx context.Context, client *engine.Client, o *statusOptions, st
 	var before *engine.Status
 	lost := false
 	for tick := time.Tick(watchInterval); ; {
-		s, err := client.Status(ctx)
+		s, err := client.SelectStatus(ctx, engine.Selection{Peers: o.Peers, OmitUnusedLanes: !o.json && !o.Verbose})
 		switch {
 		case err == nil:
 			if err := o.CheckPeers(&s); err != nil {

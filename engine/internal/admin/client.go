@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/peerlist"
 	"sheaf/engine/internal/status"
 )
 
@@ -78,8 +79,29 @@ func dialControl(ctx context.Context, path string) (net.Conn, error) {
 }
 
 // Status returns the gateway's status.
-func (c *Client) Status(ctx context.Context) (s status.Gateway, err error) {
-	return s, c.do(ctx, http.MethodGet, "/status", nil, &s)
+func (c *Client) Status(ctx context.Context) (status.Gateway, error) {
+	return c.SelectStatus(ctx, status.Selection{})
+}
+
+// SelectStatus is like [Client.Status], but leaves out what the caller does not need. A gateway of
+// an earlier release ignores the selection.
+func (c *Client) SelectStatus(ctx context.Context, sel status.Selection) (s status.Gateway, err error) {
+	v := url.Values{"peer": sel.Peers}
+	if sel.OmitUnusedLanes {
+		v.Set("omit_unused_lanes", "")
+	}
+	return s, c.do(ctx, http.MethodGet, "/status?"+v.Encode(), nil, &s)
+}
+
+// Peers returns a summary of each peer that the query selects.
+func (c *Client) Peers(ctx context.Context, q peerlist.Query) (l peerlist.List, err error) {
+	return l, c.do(ctx, http.MethodGet, "/peers?"+q.Values().Encode(), nil, &l)
+}
+
+// SyncPeer makes the gateway apply a peer's file, or its absence, without waiting for the next poll
+// of the directory. It reports whether the gateway then has a peer of that name.
+func (c *Client) SyncPeer(ctx context.Context, name string) (present bool, err error) {
+	return present, c.do(ctx, http.MethodPost, "/peers/sync?peer="+url.QueryEscape(name), nil, &present)
 }
 
 // Ping measures the round-trip times to a peer. On a slow link this can take minutes.

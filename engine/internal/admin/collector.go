@@ -12,22 +12,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/peerlist"
 	"sheaf/engine/internal/status"
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // slim is true in the slim build, which has neither metrics nor the page.
 const slim = false
 
-func metricsHandler(g Reporter) http.Handler {
+func metricsHandler(g Reporter, summary bool) http.Handler {
 	reg := prometheus.NewRegistry()
-	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &collector{source: g})
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), &collector{source: g, summary: summary})
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
 }
 
 // collector converts status snapshots to Prometheus metrics.
 type collector struct {
 	source Reporter
+	// summary replaces most series of single peers with their sum, which has an empty peer label.
+	summary bool
 
 	mu sync.Mutex
 	// reported holds the last values of transportBytes by label.
@@ -39,13 +43,22 @@ func (*collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements [prometheus.Collector].
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	s, out := c.source.Status(), scrape(ch)
+	s, out := c.source.Overview(), scrape(ch)
 	out.gateway(&s)
-	for i := range s.Peers {
-		out.peer(&s.Peers[i])
-		out.link(&s.Peers[i])
+	out.peerStates(c.source.PeerSummaries(), c.summary)
+	var peers []status.Peer
+	if c.summary {
+		peers = []status.Peer{c.source.PeerSum()}
+	} else {
+		peers, _ = c.source.Peers(status.Selection{}) // Only an unknown name is an error.
 	}
-	c.transportBytes(out, s.Peers)
+	for i := range peers {
+		out.counters(&peers[i])
+		if !c.summary {
+			out.link(&peers[i])
+		}
+	}
+	c.transportBytes(out, peers)
 	for _, u := range s.Upstreams {
 		out.count(upstreamConnections, u.Answered, u.Servers[0], "answered")
 		out.counts(upstreamConnections, u.Failed, u.Servers[0])
@@ -148,16 +161,33 @@ func (out scrape) month(m *status.Month) {
 	}
 }
 
-func (out scrape) peer(p *status.Peer) {
+// peerStates reports the series that every peer has even in summary mode.
+func (out scrape) peerStates(peers []status.PeerSummary, withStandby bool) {
+	counts := map[string]int{}
+	for i := range peers {
+		p := &peers[i]
+		counts[p.State]++
+		out.flag(peerUp, p.State == status.ConditionUp, p.Name)
+		if withStandby && p.State == string(tunnel.StateStandby) {
+			out.gauge(linkState, 1, p.Name, p.State) // The alert on peerUp needs this exception.
+		}
+	}
+	for _, state := range peerlist.States {
+		out.gauge(peerCount, float64(counts[state]), state)
+	}
+}
+
+// counters reports what can be summed over peers.
+func (out scrape) counters(p *status.Peer) {
 	out.counts(peerRefused, map[string]uint64{"source": p.Refusals.Source, "reach": p.Refusals.Reach, "rate": p.Refusals.Rate}, p.Name)
 	out <- prometheus.MustNewConstMetric(peerThrottled, prometheus.CounterValue, p.Throttled.Seconds(), p.Name)
 	out.gauge(peerMemory, float64(p.Memory.Received), p.Name, "received")
 	out.gauge(peerMemory, float64(p.Memory.Sent), p.Name, "sent")
 	out.gauge(peerBudget, float64(p.Memory.Budget), p.Name)
 	out.count(peerMemoryEnded, p.Memory.Ended, p.Name)
-	if p.About != nil {
-		out.gauge(peerClock, p.About.ClockOffset.Seconds(), p.Name)
-	}
+	out.count(datagrams, p.Datagrams.Sent, p.Name, "sent")
+	out.count(datagrams, p.Datagrams.Repeated, p.Name, "repeated")
+	out.count(datagramLosses, p.Datagrams.Losses, p.Name)
 	for direction, t := range directions(p) {
 		out.count(peerPackets, t.Packets, p.Name, direction)
 		out.count(peerFrames, t.Frames, p.Name, direction)
@@ -176,8 +206,8 @@ func (out scrape) peer(p *status.Peer) {
 	}
 }
 
+// link reports what describes a single connection.
 func (out scrape) link(p *status.Peer) {
-	out.flag(peerUp, p.Up, p.Name)
 	out.gauge(linkState, 1, p.Name, p.State)
 	if !p.Up && !p.Standby() {
 		out.gauge(peerDown, 1, p.Name, cmp.Or(string(p.Cause), "other"))
@@ -192,13 +222,15 @@ func (out scrape) link(p *status.Peer) {
 	if !p.NextAttempt.IsZero() {
 		out.gauge(linkNextAttempt, float64(p.NextAttempt.Unix()), p.Name)
 	}
-	out.count(datagrams, p.Datagrams.Sent, p.Name, "sent")
-	out.count(datagrams, p.Datagrams.Repeated, p.Name, "repeated")
-	out.count(datagramLosses, p.Datagrams.Losses, p.Name)
+	if p.About != nil {
+		out.gauge(peerClock, p.About.ClockOffset.Seconds(), p.Name)
+	}
+	for i := range p.Lanes {
+		out.flag(laneUp, p.Lanes[i].Up, p.Name, p.Lanes[i].Class)
+	}
 }
 
 func (out scrape) lane(peer string, l *status.Lane) {
-	out.flag(laneUp, l.Up, peer, l.Class)
 	out.count(laneEpochs, l.Epochs, peer, l.Class)
 	out.count(laneDropped, l.Dropped, peer, l.Class)
 	out.count(laneVerbatim, l.Verbatim, peer, l.Class)

@@ -11,8 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/peerlist"
 	"sheaf/engine/internal/status"
 	"sheaf/netstack/link"
 )
@@ -30,6 +32,8 @@ type Controller interface {
 	Try(ctx context.Context, server netip.AddrPort) status.Trial
 	SetDraining(bool) error
 	Reread() (status.Reload, error)
+	// SyncPeer applies a peer's file, or its absence, and reports whether the peer then exists.
+	SyncPeer(name string) (present bool, err error)
 
 	// InspectRoutes returns the routes, with any fault that the host's routing table shows.
 	InspectRoutes() []status.Route
@@ -70,7 +74,19 @@ func listenControl(path string) (net.Listener, error) {
 
 func controlHandler(g Controller) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /status", query(func(*http.Request) (status.Gateway, error) { return g.Status(), nil }))
+	mux.Handle("GET /status", query(func(r *http.Request) (s status.Gateway, err error) {
+		s, v := g.Overview(), r.URL.Query()
+		s.Peers, err = g.Peers(status.Selection{Peers: v["peer"], OmitUnusedLanes: v.Has("omit_unused_lanes")})
+		return s, err
+	}))
+	mux.Handle("GET /peers", query(func(r *http.Request) (peerlist.List, error) {
+		q, err := peerlist.ParseQuery(r.URL.Query())
+		if err != nil {
+			return peerlist.List{}, err
+		}
+		return q.Apply(g.PeerSummaries(), time.Now()), nil
+	}))
+	mux.Handle("POST /peers/sync", query(func(r *http.Request) (bool, error) { return g.SyncPeer(r.URL.Query().Get("peer")) }))
 	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))
 	mux.Handle("POST /reload", query(func(*http.Request) (status.Reload, error) { return g.Reread() }))
 	mux.Handle("PUT /draining", command(g.SetDraining))

@@ -28,7 +28,13 @@ const (
 
 // Reporter is the read-only view of a gateway, which is all that the page and the metrics get.
 type Reporter interface {
-	Status() status.Gateway
+	// Overview returns a snapshot without peers, and Peers returns the selected ones by name.
+	Overview() status.Gateway
+	Peers(status.Selection) ([]status.Peer, error)
+	// PeerSummaries returns a row for each peer, in any order.
+	PeerSummaries() []status.PeerSummary
+	// PeerSum returns the counters of all present and former peers.
+	PeerSum() status.Peer
 	// History returns samples of the traffic totals, oldest first.
 	History() []status.Sample
 	// Ready returns nil if traffic may be sent to the gateway. Anyone can read the error.
@@ -42,17 +48,19 @@ type Config struct {
 	Page    string
 	// PageToken is the bearer token that the page requires, if any.
 	PageToken string
+	// SummaryMetrics sums most series over all peers.
+	SummaryMetrics bool
 }
 
 // Server owns the listening sockets.
 type Server struct {
 	control, metrics, page net.Listener
-	pageToken              string
+	cfg                    Config
 }
 
 // Listen opens all configured sockets, or none. Requests wait until [Server.Serve] is called.
 func Listen(cfg Config) (*Server, error) {
-	s := &Server{pageToken: cfg.PageToken}
+	s := &Server{cfg: cfg}
 	var err error
 	if cfg.Control != "" {
 		s.control, err = listenControl(cfg.Control)
@@ -97,11 +105,11 @@ func (s *Server) Serve(ctx context.Context, g Controller) {
 		return // This lets the linker drop the page.
 	}
 	if s.metrics != nil {
-		serve(s.metrics, &http.Server{Handler: withProbes(g, "GET /metrics", metricsHandler(g))})
+		serve(s.metrics, &http.Server{Handler: withProbes(g, "GET /metrics", metricsHandler(g, s.cfg.SummaryMetrics))})
 	}
 	if s.page != nil {
 		serve(netutil.LimitListener(s.page, maxViewers), &http.Server{
-			Handler:     withProbes(g, "/", pageHandler(g, s.pageToken)),
+			Handler:     withProbes(g, "/", pageHandler(g, s.cfg.PageToken)),
 			ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: 32 << 10,
 		})
 	}

@@ -8,4 +8,4 @@ import "net/http"
 const slim = true
 
 // metricsHandler is never called, because Listen refuses the address.
-func metricsHandler(Reporter) http.Handler { return http.NotFoundHandler() }
+func metricsHandler(Reporter, bool) http.Handler { return http.NotFoundHandler() }

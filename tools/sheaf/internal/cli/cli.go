@@ -73,3 +73,13 @@ func explainArgs(err error, args []string) error {
 	}
 	return err
 }
+
+// NeedSubcommand returns the [cobra.Command.RunE] of a command that only groups the listed subcommands.
+func NeedSubcommand(expected string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return UsageError(cmd, errors.New("expected "+expected))
+		}
+		return UsageError(cmd, fmt.Errorf("unknown command %q: expected %s", args[0], expected))
+	}
+}

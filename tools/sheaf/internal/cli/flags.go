@@ -3,13 +3,17 @@ package cli
 import (
 	"fmt"
 	"math"
+	"net/netip"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"sheaf/engine"
 	"sheaf/internal/quantity"
 	"sheaf/internal/usertext"
+	"sheaf/tools/sheaf/internal/display"
 )
 
 // Duration returns a flag value that accepts spellings such as "25 s" and "1d". It sets *p to def.
@@ -44,6 +48,24 @@ func Number(p *float64, def float64) pflag.Value {
 // Keyword returns a flag value that stores its argument in lower case. It sets *p to def.
 func Keyword[T ~string](p *T, def T) pflag.Value {
 	return newValue(p, def, "string", func(s string) (T, error) { return T(usertext.Keyword(s)), nil })
+}
+
+// PrefixList is a flag value that takes prefixes, repeated or separated by commas.
+type PrefixList []netip.Prefix
+
+func (l *PrefixList) Type() string { return "prefixes" }
+
+func (l *PrefixList) String() string { return display.List(*l) }
+
+func (l *PrefixList) Set(text string) error {
+	for item := range strings.SplitSeq(text, ",") {
+		var p engine.Prefix
+		if err := p.UnmarshalText([]byte(strings.TrimSpace(item))); err != nil {
+			return err
+		}
+		*l = append(*l, p.Prefix)
+	}
+	return nil
 }
 
 // value adapts a parser to [pflag.Value].

@@ -2,10 +2,13 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -68,6 +71,27 @@ func (g *Gateway) RunE(run func(*cobra.Command, *engine.Client, []string) error)
 		}
 		return Explain(run(cmd, client, args))
 	}
+}
+
+// CompletePeers is a [cobra.CompletionFunc] for the names of the gateway's peers.
+func (g *Gateway) CompletePeers(_ *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	client, err := g.Client()
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveError
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	list, err := client.Peers(ctx, engine.PeerQuery{})
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveError
+	}
+	var names []cobra.Completion
+	for _, p := range list.Peers {
+		if strings.HasPrefix(p.Name, prefix) {
+			names = append(names, p.Name)
+		}
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
 // Explain adds advice to a client's error if the gateway could not be reached. It returns any other

@@ -3,19 +3,19 @@ package display
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/rivo/uniseg"
 )
 
-// Addresses formats a comma-separated list of addresses.
-func Addresses(all []netip.Addr) string {
-	var text []string
-	for _, a := range all {
-		text = append(text, a.String())
+// List formats a comma-separated list of values.
+func List[T fmt.Stringer](values []T) string {
+	text := make([]string, len(values))
+	for i, v := range values {
+		text[i] = v.String()
 	}
 	return strings.Join(text, ", ")
 }

@@ -53,6 +53,10 @@ func Average(bytes float64, things uint64) string {
 	return Size(b)
 }
 
+// MinRatioBytes is how much traffic, with or without sheaf, a summary needs for a ratio. The first
+// few packets have nothing to be merged with, so their ratio does not predict the savings.
+const MinRatioBytes = 10_000
+
 // Ratio compares a bytes without sheaf to b bytes with sheaf, as in "3.5x less".
 func Ratio(a, b float64) string {
 	switch {

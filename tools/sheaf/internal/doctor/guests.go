@@ -78,5 +78,5 @@ func (d *doctor) checkGuest(p *engine.PortStatus) {
 			"%s: %s refused: the source address is not the guest's", p.Name, display.Count(n, "packet"))
 		return
 	}
-	d.ok("guests", "%s is up, %s", p.Name, strings.TrimSuffix("with "+display.Addresses(p.Addresses), "with "))
+	d.ok("guests", "%s is up, %s", p.Name, strings.TrimSuffix("with "+display.List(p.Addresses), "with "))
 }

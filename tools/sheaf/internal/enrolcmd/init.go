@@ -26,7 +26,7 @@ type initCommand struct {
 	target
 	name, listen, endpoint string
 	brokers                []string
-	subnets, pool          prefixList
+	subnets, pool          cli.PrefixList
 	yes                    bool
 }
 
@@ -60,7 +60,7 @@ and LAN routes that remain. Without a terminal and without --yes, it only prints
 
 func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	if c.pool == nil {
-		c.pool = prefixList{netip.MustParsePrefix(defaultPool)}
+		c.pool = cli.PrefixList{netip.MustParsePrefix(defaultPool)}
 	}
 	o := engine.InitOptions{Config: c.config, StateDir: c.host.StateDir(c.config), Name: c.name, Pool: c.pool, Subnets: c.subnets, Attached: c.host.Attached}
 	g := hostsetup.Gateway{Config: c.config, LANs: slices.Clone(c.subnets), Remote: c.pool}

@@ -45,8 +45,8 @@ The token goes to standard output, and the instructions to standard error.`,
   sudo sheaf invite --revoke plant-7`,
 	}
 	f := cmd.Flags()
-	f.Var((*prefixList)(&c.terms.Subnets), "subnet", "`PREFIX` of a LAN at the site; may be repeated")
-	f.Var((*prefixList)(&c.terms.Map), "map", "translate the subnet to a free part of this `PREFIX`; one for each --subnet")
+	f.Var((*cli.PrefixList)(&c.terms.Subnets), "subnet", "`PREFIX` of a LAN at the site; may be repeated")
+	f.Var((*cli.PrefixList)(&c.terms.Map), "map", "translate the subnet to a free part of this `PREFIX`; one for each --subnet")
 	f.StringSliceVar(&c.terms.Reach, "reach", nil, "`DESTINATIONS` that the site may send to (default: reach in [enrol])")
 	f.IntVar(&c.terms.Uses, "uses", 1, "let `N` sites join with the token")
 	f.StringVar(&c.expires, "expires", "24h", "`LIFETIME` of the token, such as 30m or 90d")
@@ -137,7 +137,7 @@ func (c *inviteCommand) writeList(w io.Writer, store engine.InvitationStore) err
 		t := display.NewTable("name", "id", "state", "used", "expires", "subnets", "map")
 		for _, e := range all {
 			t.Add(e.Name, e.ID, string(e.State(time.Now())), fmt.Sprintf("%d of %d", e.Used, e.Uses),
-				e.Expires.Local().Format(timeLayout), display.OrDash(list(e.Subnets)), display.OrDash(list(e.Map)))
+				e.Expires.Local().Format(timeLayout), display.OrDash(display.List(e.Subnets)), display.OrDash(display.List(e.Map)))
 		}
 		t.Write(w)
 	case err == nil:

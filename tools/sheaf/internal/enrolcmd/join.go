@@ -98,12 +98,12 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (*engine.Gra
 		return nil, err
 	}
 	c.reportConfig(w, created)
-	fmt.Fprintf(w, "This site is %s, with the tunnel address %s. It sends %s through the tunnel.\n", g.Name, list(g.Addresses), list(g.Routes))
+	fmt.Fprintf(w, "This site is %s, with the tunnel address %s. It sends %s through the tunnel.\n", g.Name, display.List(g.Addresses), display.List(g.Routes))
 	for i, mapped := range g.Mapped {
 		fmt.Fprintf(w, "The hub sees %v as %v.\n", g.Subnets[i], mapped)
 	}
 	if len(g.Brokers) > 0 {
-		fmt.Fprintf(w, "Clients find the broker at %s.\n", list(g.Brokers))
+		fmt.Fprintf(w, "Clients find the broker at %s.\n", display.List(g.Brokers))
 	}
 	return g, nil
 }

@@ -4,39 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"strconv"
 	"strings"
 	"time"
 
-	"sheaf/engine"
 	"sheaf/internal/quantity"
 )
-
-// prefixList is a flag that takes prefixes, repeated or separated by commas.
-type prefixList []netip.Prefix
-
-func (l *prefixList) Type() string   { return "prefixes" }
-func (l *prefixList) String() string { return list(*l) }
-
-func (l *prefixList) Set(text string) error {
-	for item := range strings.SplitSeq(text, ",") {
-		var p engine.Prefix
-		if err := p.UnmarshalText([]byte(strings.TrimSpace(item))); err != nil {
-			return err
-		}
-		*l = append(*l, p.Prefix)
-	}
-	return nil
-}
-
-func list[T fmt.Stringer](values []T) string {
-	text := make([]string, len(values))
-	for i, v := range values {
-		text[i] = v.String()
-	}
-	return strings.Join(text, ", ")
-}
 
 // parseLifetime parses the lifetime of a token.
 func parseLifetime(text string) (time.Duration, error) {

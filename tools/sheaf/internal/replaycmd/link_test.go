@@ -66,7 +66,7 @@ func TestReplayBill(t *testing.T) {
 
 func TestReplayLinkErrors(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--profile=cheap": "expected default or metered", "--price=4": "not a price like", "--budget=5GB": "not a budget like",
+		"--profile=cheap": "expected default or metered", "--price=4": "not a price like", "--budget=5GB/week": "not a budget like",
 		"--carrier=udp": "expected quic, tls or plain", "--rtt=-1s": "--rtt -1s: expected", "--keepalive=999ms": "expected 1s to",
 		"--config=nowhere": "--config: ", "--carrier-overhead=45 --ipv6": "carrier-overhead",
 	} {

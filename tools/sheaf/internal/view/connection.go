@@ -17,19 +17,6 @@ func PeerError(peer, err string) string {
 	return display.OneLine(strings.ReplaceAll(err, fmt.Sprintf("tunnel: peer %q: ", peer), ""))
 }
 
-// peerState describes a peer in one word. "fault" means that it is connected but a lane is down.
-func peerState(p *engine.PeerStatus) string {
-	switch {
-	case p.Up:
-		return "up"
-	case p.Connected:
-		return "fault"
-	case p.State != "":
-		return p.State
-	}
-	return "down"
-}
-
 // downReason explains why a peer is not up.
 func downReason(p *engine.PeerStatus) string {
 	switch {

@@ -13,7 +13,6 @@ import (
 )
 
 // writeStack writes the non-zero counters of the userspace stack.
-// writeStack writes the non-zero counters of the userspace stack.
 func writeStack(w io.Writer, s *netstack.StackStats) {
 	for _, end := range []struct {
 		name string
@@ -134,7 +133,6 @@ func writeLanes(w io.Writer, p *engine.PeerStatus) {
 }
 
 // laneSums holds the totals of a peer's lanes.
-// laneSums holds the totals of a peer's lanes.
 type laneSums struct {
 	where         map[string]engine.WhereTotal
 	flushes, hits map[string]uint64
@@ -161,7 +159,6 @@ func sumLanes(p *engine.PeerStatus) *laneSums {
 }
 
 // parts returns the number of non-empty parts of the traffic.
-// parts returns the number of non-empty parts of the traffic.
 func (s *laneSums) parts() int {
 	n := 0
 	for _, t := range s.where {
@@ -172,8 +169,6 @@ func (s *laneSums) parts() int {
 	return n
 }
 
-// writeParts divides the sent bytes by purpose. It has no ratios, because transport overhead is a
-// row of its own here, while a ratio always includes it.
 // writeParts divides the sent bytes by purpose. It has no ratios, because transport overhead is a
 // row of its own here, while a ratio always includes it.
 func writeParts(w io.Writer, p *engine.PeerStatus, s *laneSums) {
@@ -198,7 +193,6 @@ func writeParts(w io.Writer, p *engine.PeerStatus, s *laneSums) {
 	t.Write(w)
 }
 
-// WriteAbout writes what a peer has reported about itself, if anything.
 // WriteAbout writes what a peer has reported about itself, if anything.
 func WriteAbout(w io.Writer, a *engine.About) {
 	if a == nil {

@@ -11,7 +11,6 @@ import (
 )
 
 // An EncryptedShare counts how much of the traffic could not be decrypted.
-// An EncryptedShare counts how much of the traffic could not be decrypted.
 type EncryptedShare struct {
 	protocols  []string
 	bytes, all uint64 // Both count bytes of IP packets.
@@ -30,12 +29,10 @@ func (e *EncryptedShare) Add(protocol string, hidden bool, bytes uint64) {
 }
 
 // IsCiphertext reports whether a message type holds encrypted application data.
-// IsCiphertext reports whether a message type holds encrypted application data.
 func IsCiphertext(encrypted bool, message string) bool {
 	return encrypted && message == "application_data"
 }
 
-// WriteEncrypted writes a hint if any traffic could not be decrypted.
 // WriteEncrypted writes a hint if any traffic could not be decrypted.
 func WriteEncrypted(w io.Writer, e EncryptedShare) {
 	if e.bytes == 0 {
@@ -47,7 +44,6 @@ func WriteEncrypted(w io.Writer, e EncryptedShare) {
 	fmt.Fprintln(w, "  Provide session keys with [[tls]], or with --keylog FILE in replay; see docs/tls.md.")
 }
 
-// ProtocolLabel returns a protocol's name for a table, marked if its messages are encrypted.
 // ProtocolLabel returns a protocol's name for a table, marked if its messages are encrypted.
 func ProtocolLabel(protocol string, hidden bool) string {
 	if hidden {
@@ -75,7 +71,6 @@ func writeHints(w io.Writer, p *engine.PeerStatus) {
 	writeOpaque(w, events)
 }
 
-// writeOpaque writes a hint if much of the traffic uses an unknown protocol.
 // writeOpaque writes a hint if much of the traffic uses an unknown protocol.
 func writeOpaque(w io.Writer, events []engine.EventStatus) {
 	var opaque, all uint64

@@ -58,8 +58,8 @@ func stateDuration(s *engine.Status, p *engine.PeerStatus) string {
 // writeConnection writes the state of a single peer.
 func writeConnection(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 	fmt.Fprintln(w)
-	state := peerState(p) + " for " + stateDuration(s, p)
-	if !p.Connected && !p.Up && peerState(p) != "down" { // The duration is that of the whole outage.
+	state := p.Condition() + " for " + stateDuration(s, p)
+	if !p.Connected && !p.Up && p.Condition() != "down" { // The duration is that of the whole outage.
 		state = fmt.Sprintf("down for %s (%s)", stateDuration(s, p), p.State)
 	}
 	writeField(w, "peer", p.Name)
@@ -97,7 +97,7 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 			if p.RTT > 0 {
 				rtt, loss = display.Milliseconds(p.RTT), percent(p.Loss)
 			}
-			row(p, p.Name, peerState(p), stateDuration(s, p), display.OrDash(p.Carrier), rtt, loss)
+			row(p, p.Name, p.Condition(), stateDuration(s, p), display.OrDash(p.Carrier), rtt, loss)
 		case i == limit:
 			row(sumPeers(peers[i:]), OthersLabel(uint64(len(peers)-i), false), "", "", "", "", "")
 		}
@@ -107,16 +107,12 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 	writeField(w, "peers", fmt.Sprintf("%d of %d up", up, len(peers)))
 }
 
-// minRatioBytes is how much traffic, with or without sheaf, the summary needs for a ratio. The first
-// few packets have nothing to be merged with, so their ratio does not predict the savings.
-const minRatioBytes = 10_000
-
 // writeTotals writes the savings of the selected peers, whose sum is all, and the gateway's totals.
 func writeTotals(w io.Writer, s *engine.Status, all *engine.PeerStatus, rates *interval) {
 	both := bothWays(all)
 	writeField(w, "without sheaf", display.Size(float64(both.Bytes)))
 	writeField(w, "with sheaf", display.Size(float64(linkBytes(both))))
-	if max(both.Bytes, linkBytes(both)) < minRatioBytes {
+	if max(both.Bytes, linkBytes(both)) < display.MinRatioBytes {
 		writeField(w, "ratio", "too little traffic so far")
 	} else {
 		writeField(w, "ratio", ratio(both))

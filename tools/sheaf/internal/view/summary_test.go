@@ -7,6 +7,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/display"
 )
 
 func summary(peers ...engine.PeerStatus) string {
@@ -57,7 +58,7 @@ func TestTopicRatioIncludesOverhead(t *testing.T) {
 }
 
 func TestSummaryWaitsForEnoughTraffic(t *testing.T) {
-	for link, want := range map[uint64]string{minRatioBytes - 1: "too little traffic", minRatioBytes: "10x more"} {
+	for link, want := range map[uint64]string{display.MinRatioBytes - 1: "too little traffic", display.MinRatioBytes: "10x more"} {
 		clitest.WantWords(t, summary(engine.PeerStatus{Sent: engine.Traffic{Bytes: 1000, BytesWire: link}}), "ratio "+want)
 	}
 }

@@ -10,7 +10,6 @@ import (
 )
 
 // writeMessages writes the sent messages by type and by topic.
-// writeMessages writes the sent messages by type and by topic.
 func writeMessages(w io.Writer, p *engine.PeerStatus, v *Options) {
 	kinds := sumEvents(p.Lanes, v.Sort, func(e *engine.EventStatus) { e.Event, e.Rest = "", false })
 	writeSums(w, "by type", kinds, len(kinds), false)
@@ -18,8 +17,6 @@ func writeMessages(w io.Writer, p *engine.PeerStatus, v *Options) {
 	writeSums(w, "by topic", events, v.Topics, true)
 }
 
-// sumEvents merges the rows of all lanes that are equal after simplify, which may be nil. It sorts
-// them by one of SortKeys, with the rows of unlisted topics last.
 // sumEvents merges the rows of all lanes that are equal after simplify, which may be nil. It sorts
 // them by one of SortKeys, with the rows of unlisted topics last.
 func sumEvents(lanes []engine.LaneStatus, order string, simplify func(*engine.EventStatus)) []engine.EventStatus {
@@ -59,7 +56,6 @@ func addEvent(sum, e *engine.EventStatus) {
 }
 
 // writeSums writes at most limit rows, and sums the rest in one row.
-// writeSums writes at most limit rows, and sums the rest in one row.
 func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, events bool) {
 	if len(all) == 0 {
 		return
@@ -97,6 +93,5 @@ func writeSums(w io.Writer, title string, all []engine.EventStatus, limit int, e
 	t.Write(w)
 }
 
-// MaxTopicWidth limits the width of a topic in a table, in columns.
 // MaxTopicWidth limits the width of a topic in a table, in columns.
 const MaxTopicWidth = 40

@@ -1,0 +1,202 @@
+// Package peerlist searches, sorts and pages the summaries of a gateway's peers. The status page
+// and "sheaf peer list" both use it, so the same query gives them the same rows.
+package peerlist
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"sheaf/engine/internal/status"
+	"sheaf/internal/usertext"
+	"sheaf/tunnel"
+)
+
+// maxSearch limits the length of a search in bytes, and with it the work for each peer.
+const maxSearch = 512
+
+// States lists the values of [status.PeerSummary.State], with those that need attention first.
+var States = []string{
+	status.ConditionFault, string(tunnel.StateRefused), string(tunnel.StateSilent), string(tunnel.StateDown),
+	string(tunnel.StateConnecting), string(tunnel.StateStandby), status.ConditionUp,
+}
+
+// SortKeys lists the values of [Query.Sort].
+var SortKeys = []string{"name", "state", "seen", "version", "bytes", "savings"}
+
+// orders holds a comparison for each of SortKeys.
+var orders = map[string]func(a, b *status.PeerSummary) int{
+	"name": func(a, b *status.PeerSummary) int { return compareNatural(a.Name, b.Name) },
+	"state": func(a, b *status.PeerSummary) int {
+		return slices.Index(States, a.State) - slices.Index(States, b.State)
+	},
+	"seen":    func(a, b *status.PeerSummary) int { return a.Heard.Compare(b.Heard) },
+	"version": func(a, b *status.PeerSummary) int { return compareNatural(a.Version, b.Version) },
+	"bytes":   func(a, b *status.PeerSummary) int { return cmp.Compare(b.Link, a.Link) },
+	"savings": func(a, b *status.PeerSummary) int { return cmp.Compare(ratio(b), ratio(a)) },
+}
+
+func ratio(p *status.PeerSummary) float64 { return float64(p.Plain) / float64(max(p.Link, 1)) }
+
+// A Query selects and orders peers. The zero Query lists all of them by name.
+type Query struct {
+	// Search holds words that must all match. A word matches a part of a peer's name, version,
+	// fingerprint, remote address or subnets, in any letter case. An IP address matches only the
+	// peer that has it, either in a subnet or as its remote address.
+	Search string
+	// State is empty or one of States.
+	State string
+	// Sort is empty or one of SortKeys. Ties are ordered by name.
+	Sort    string
+	Reverse bool
+	// Offset skips rows, and Limit caps their number unless it is zero.
+	Offset, Limit int
+}
+
+// A List is the result of a query.
+type List struct {
+	// At is the gateway's time when it made the list.
+	At time.Time `json:"at"`
+	// States counts all peers by state, and Matched counts those that the query selects.
+	States  map[string]int `json:"states"`
+	Matched int            `json:"matched"`
+	// Offset is the position of the first row among the selected peers.
+	Offset int                  `json:"offset"`
+	Peers  []status.PeerSummary `json:"peers"`
+}
+
+// Check returns an error unless the query is valid.
+func (q *Query) Check() error {
+	switch {
+	case len(q.Search) > maxSearch:
+		return fmt.Errorf("the search is longer than %d bytes", maxSearch)
+	case q.State != "" && !slices.Contains(States, q.State):
+		return fmt.Errorf("state %q: expected one of %s", q.State, strings.Join(States, ", "))
+	case q.Sort != "" && orders[q.Sort] == nil:
+		return fmt.Errorf("sort %q: expected one of %s", q.Sort, strings.Join(SortKeys, ", "))
+	case q.Offset < 0 || q.Limit < 0:
+		return fmt.Errorf("%d rows: expected 0 or more", min(q.Offset, q.Limit))
+	}
+	return nil
+}
+
+// Values returns the query as URL parameters.
+func (q *Query) Values() url.Values {
+	return url.Values{
+		"search": {q.Search}, "state": {q.State}, "sort": {q.Sort}, "reverse": {strconv.FormatBool(q.Reverse)},
+		"offset": {strconv.Itoa(q.Offset)}, "limit": {strconv.Itoa(q.Limit)},
+	}
+}
+
+// ParseQuery is the inverse of [Query.Values]. Missing parameters take their zero values.
+func ParseQuery(v url.Values) (q Query, err error) {
+	q.Search, q.State, q.Sort = v.Get("search"), usertext.Keyword(v.Get("state")), usertext.Keyword(v.Get("sort"))
+	if q.Reverse, err = strconv.ParseBool(cmp.Or(v.Get("reverse"), "false")); err != nil {
+		return q, fmt.Errorf("reverse %q: expected true or false", v.Get("reverse"))
+	}
+	for name, n := range map[string]*int{"offset": &q.Offset, "limit": &q.Limit} {
+		if *n, err = strconv.Atoi(cmp.Or(v.Get(name), "0")); err != nil {
+			return q, fmt.Errorf("%s %q: expected a number of rows", name, v.Get(name))
+		}
+	}
+	return q, q.Check()
+}
+
+// Apply runs a valid query on peers, which it does not modify. If the offset is past the end, for
+// example because peers were removed, the list starts again from the first row.
+func (q *Query) Apply(peers []status.PeerSummary, now time.Time) List {
+	list := List{At: now, States: map[string]int{}, Peers: []status.PeerSummary{}}
+	terms := parseSearch(q.Search)
+	var rows []*status.PeerSummary
+	for i := range peers {
+		p := &peers[i]
+		list.States[p.State]++
+		if (q.State == "" || q.State == p.State) && matchesAll(p, terms) {
+			rows = append(rows, p)
+		}
+	}
+	order := orders[cmp.Or(q.Sort, "name")]
+	slices.SortFunc(rows, func(a, b *status.PeerSummary) int {
+		switch c := order(a, b); {
+		case c == 0:
+			return compareNatural(a.Name, b.Name)
+		case q.Reverse:
+			return -c
+		default:
+			return c
+		}
+	})
+	if list.Matched = len(rows); q.Offset < len(rows) {
+		list.Offset, rows = q.Offset, rows[q.Offset:]
+	}
+	if q.Limit > 0 {
+		rows = rows[:min(q.Limit, len(rows))]
+	}
+	for _, p := range rows {
+		list.Peers = append(list.Peers, *p)
+	}
+	return list
+}
+
+// A term is one word of a search, in lower case. Its address is valid if the word is one.
+type term struct {
+	text    string
+	address netip.Addr
+}
+
+func parseSearch(search string) (terms []term) {
+	for word := range strings.FieldsSeq(strings.ToLower(search)) {
+		address, _ := netip.ParseAddr(word)
+		terms = append(terms, term{word, address})
+	}
+	return terms
+}
+
+func matchesAll(p *status.PeerSummary, terms []term) bool {
+	return !slices.ContainsFunc(terms, func(t term) bool { return !t.matches(p) })
+}
+
+// minFingerprintPart is the length of one group of a fingerprint. Shorter words would match the
+// fingerprints of unrelated peers by chance.
+const minFingerprintPart = 7
+
+func (t term) matches(p *status.PeerSummary) bool {
+	if t.address.IsValid() {
+		remote, _ := netip.ParseAddrPort(p.Remote)
+		return p.Name == t.text || remote.Addr().Unmap() == t.address ||
+			slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return subnet.Contains(t.address) })
+	}
+	in := func(s string) bool { return strings.Contains(strings.ToLower(s), t.text) }
+	return in(p.Name) || in(p.Version) || in(p.Remote) || len(t.text) >= minFingerprintPart && in(p.Fingerprint) ||
+		slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return in(subnet.String()) })
+}
+
+// compareNatural orders text so that "site-2" comes before "site-10": of two runs of digits, the
+// shorter one is less.
+func compareNatural(a, b string) int {
+	for a != "" && b != "" {
+		n, m := max(countDigits(a), 1), max(countDigits(b), 1)
+		if n != m && isDigit(a[0]) && isDigit(b[0]) {
+			return n - m
+		}
+		if c := strings.Compare(a[:n], b[:m]); c != 0 {
+			return c
+		}
+		a, b = a[n:], b[m:]
+	}
+	return len(a) - len(b)
+}
+
+func countDigits(s string) (n int) {
+	for n < len(s) && isDigit(s[n]) {
+		n++
+	}
+	return n
+}
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }

@@ -1,0 +1,53 @@
+package status
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+)
+
+// PeerSummary is one row of a gateway's peer list. Unlike [Peer], it is cheap enough to produce
+// for every site of a large fleet.
+type PeerSummary struct {
+	Name        string `json:"name"`
+	Fingerprint string `json:"fingerprint"`
+	// State is the result of [Peer.Condition].
+	State string `json:"state"`
+	// Remote is the peer's address on the link, while it is connected.
+	Remote string `json:"remote,omitempty"`
+	// Heard is zero if nothing has arrived from the peer since this gateway started.
+	Heard time.Time `json:"heard,omitzero"`
+	// Version is empty until the peer has reported it.
+	Version string         `json:"version,omitempty"`
+	Allowed []netip.Prefix `json:"allowed"`
+	// Plain counts the original IP packets in both directions. Link counts what the link carried
+	// for them, which excludes tunnel set-up.
+	Plain uint64 `json:"bytes_plain"`
+	Link  uint64 `json:"bytes_link"`
+}
+
+// These are two results of [Peer.Condition]. The others are the states of a connection.
+const (
+	ConditionUp    = "up"
+	ConditionFault = "fault" // The peer is connected, but one of its lanes is down.
+)
+
+// Condition describes the peer in one word.
+func (p *Peer) Condition() string {
+	switch {
+	case p.Up:
+		return ConditionUp
+	case p.Connected:
+		return ConditionFault
+	}
+	return cmp.Or(p.State, "down")
+}
+
+// Selection limits what a snapshot says about peers. The zero Selection includes everything.
+type Selection struct {
+	// Peers names the peers to include. If it is empty, all are included.
+	Peers []string
+	// OmitUnusedLanes leaves out the lanes of peers that have never connected. Their counters are
+	// all zero, and they make up most of the snapshot of a hub whose sites use other hubs.
+	OmitUnusedLanes bool
+}

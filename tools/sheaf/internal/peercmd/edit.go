@@ -1,0 +1,106 @@
+package peercmd
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/cli"
+	"sheaf/tools/sheaf/internal/display"
+)
+
+// notConfirmed ends the message about a change that no running gateway has confirmed.
+const notConfirmed = "No gateway answered; one that uses this directory applies the change by itself."
+
+func newAdd(gateway *cli.Gateway) *cobra.Command {
+	var p engine.Peer
+	var allowed cli.PrefixList
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Write a peer's file and apply it",
+		Long: `Write NAME.toml to the peer directory, and make a running gateway apply it. The flags
+are the keys of a [[peer]] table. If the peer conflicts with another, or its file exists
+with other settings, nothing changes. Adding the same peer again succeeds.
+
+To add a site without copying its fingerprint, use "sheaf invite" instead.`,
+		Example: `  sudo sheaf peer add plant-7 --fingerprint FINGERPRINT --allowed 10.1.0.0/16`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) != 1:
+				return cli.UsageError(cmd, fmt.Errorf("expected one name, not %d", len(args)))
+			case len(p.Fingerprint) == 0 || len(allowed) == 0:
+				return cli.UsageError(cmd, errors.New("a peer needs --fingerprint and --allowed"))
+			}
+			p.Name = args[0]
+			for _, prefix := range allowed {
+				p.Allowed = append(p.Allowed, engine.Prefix{Prefix: prefix})
+			}
+			cfg, client, err := open(gateway)
+			if err != nil {
+				return err
+			}
+			applied, err := engine.SavePeer(cmd.Context(), cfg, client, &p)
+			if err != nil {
+				return cli.Explain(err)
+			}
+			return report(cmd, "Added", p.Name, applied)
+		},
+	}
+	f := cmd.Flags()
+	f.SortFlags = false
+	f.StringSliceVar((*[]string)(&p.Fingerprint), "fingerprint", nil, "`FINGERPRINT` of the peer's key")
+	f.Var(&allowed, "allowed", "`PREFIX` of one of the peer's subnets; may be repeated")
+	f.StringVar(&p.Endpoint, "endpoint", "", "connect to the peer at `HOST:PORT` (default: wait for it)")
+	f.StringSliceVar(&p.Reach, "reach", nil, "`DESTINATIONS` that the peer may send to (default: local)")
+	f.StringToStringVar(&p.Map, "map", nil, "translate a subnet of the peer to an allowed prefix, as `SUBNET=PREFIX`")
+	f.StringVar(&p.Group, "group", "", "`NAME` of the group of hubs that the peer belongs to")
+	return cmd
+}
+
+func newRemove(gateway *cli.Gateway) *cobra.Command {
+	return &cobra.Command{
+		Use: "remove NAME...", Aliases: []string{"del", "rm"}, Short: "Delete a peer's file and disconnect it",
+		Long: `Delete the file of each named peer. A running gateway disconnects the peer at once,
+refuses its key and deletes its routes. Other peers are not disturbed.`,
+		Example:           `  sudo sheaf peer remove plant-7`,
+		ValidArgsFunction: gateway.CompletePeers,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if len(names) == 0 {
+				return cli.UsageError(cmd, errors.New("expected the name of a peer"))
+			}
+			cfg, client, err := open(gateway)
+			if err != nil {
+				return err
+			}
+			var errs []error
+			for _, name := range names { // One misspelt name must not leave the other peers connected.
+				applied, err := engine.ForgetPeer(cmd.Context(), cfg, client, name)
+				if err == nil {
+					err = report(cmd, "Removed", name, applied)
+				}
+				errs = append(errs, cli.Explain(err))
+			}
+			return errors.Join(errs...)
+		},
+	}
+}
+
+// open returns the gateway's configuration and a client, which is nil if it has no control socket.
+func open(gateway *cli.Gateway) (*engine.Config, *engine.Client, error) {
+	cfg, err := cli.LoadConfig(gateway.ConfigPath())
+	if err != nil || cfg.Control == "off" {
+		return cfg, nil, err
+	}
+	client, err := gateway.Client()
+	return cfg, client, err
+}
+
+func report(cmd *cobra.Command, verb, name string, applied bool) error {
+	line := fmt.Sprintf("%s peer %s.", verb, display.Escape(name))
+	if !applied {
+		line += " " + notConfirmed
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), line)
+	return err
+}
