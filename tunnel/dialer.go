@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -153,7 +154,12 @@ func (d *dialer) failed(via Carrier, err error) {
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		via = viaDNS
 	}
-	p.journal.failed(p.cfg.Load().Endpoint, via, err, p.machine.State() != liveness.Connecting)
+	// An attempt is over when nothing else can succeed. A firewall may reject one transport at once,
+	// long before the next one has its answer.
+	untried := slices.ContainsFunc(p.t.cfg.Carriers, func(c Carrier) bool { return c != via && p.journal.causes[c] == nil })
+	state := p.machine.State()
+	over := state != liveness.Connecting && (state == liveness.Refused || via == viaDNS || !untried)
+	p.journal.failed(p.cfg.Load().Endpoint, via, err, over)
 }
 
 // lookup resolves an endpoint and returns its new addresses. The caller must not hold mu.

@@ -2,9 +2,12 @@ package tunnel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,5 +103,34 @@ func TestEndlessHandshakeIsEnded(t *testing.T) {
 		}
 		site.Close()
 		time.Sleep(time.Minute) // The server notices at its next write.
+	})
+}
+
+// A noUDPNetwork rejects UDP at once, as a local firewall does, and leaves TCP unanswered.
+type noUDPNetwork struct{ Network }
+
+func (noUDPNetwork) ListenUDP(string, string) (UDPConn, error) { return nil, os.ErrPermission }
+func (noUDPNetwork) Source(net.Addr) netip.Addr                { return netip.Addr{} }
+
+func (noUDPNetwork) DialTCP(ctx context.Context, _ string, _ int) (TCPConn, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// Doctor and join give up after a number of attempts, so each must have tried every transport.
+func TestAttemptCoversEveryTransport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 10 * time.Second
+		hub := PeerConfig{Name: "hub", Fingerprints: []Fingerprint{{1}}, Endpoint: "127.0.0.1:1"}
+		p := newTunnel(t, Config{Key: newKey(t), Network: noUDPNetwork{}, DialTimeout: timeout, Peers: []PeerConfig{hub}}).Peer("hub")
+		go p.Lane(t.Context(), ClassMessages)
+		time.Sleep(timeout - time.Millisecond)
+		if s := p.Status(); s.Attempts != 0 || !errors.Is(s.LastError, os.ErrPermission) {
+			t.Errorf("while TCP may still answer: %+v", s)
+		}
+		time.Sleep(time.Second)
+		if s := p.Status(); s.Attempts == 0 || !errors.Is(s.LastError, errNoAnswer) {
+			t.Errorf("after TCP has timed out: %+v", s)
+		}
 	})
 }

@@ -50,8 +50,7 @@ func (j *journal) down(err error) {
 // localAddress matches the part of a net.OpError that differs from attempt to attempt.
 var localAddress = regexp.MustCompile(`\S+:\d+->`)
 
-// failed records a failed lookup, probe or handshake. It counts as an attempt unless a
-// handshake is still running.
+// failed records a failed lookup, probe or handshake. If counts is set, it ends an attempt.
 func (j *journal) failed(endpoint string, via Carrier, err error, counts bool) {
 	label := "DNS"
 	if via != viaDNS {

@@ -53,12 +53,12 @@ func TestSignals(t *testing.T) {
 			} {
 				conn.Write(b)
 			}
-			begin := time.Now()
+			// The first request is not answered within the test, and the second one replaces it.
+			conn.Write(socket.AppendEcho(nil, socket.EchoRequest, socket.Echo{Token: own.Token, Delay: time.Hour}))
+			conn.Write([]byte{socket.Keepalive})
+			wantSignal(t, conn, socket.Notify)
 			conn.Write(socket.AppendEcho(nil, socket.EchoRequest, late))
 			wantSignal(t, conn, socket.AppendEcho(nil, socket.EchoReply, late)...)
-			if time.Since(begin) < late.Delay {
-				t.Error("the echo came early")
-			}
 		})
 	}
 }

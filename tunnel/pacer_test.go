@@ -1,6 +1,8 @@
 package tunnel
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,17 +35,25 @@ func TestListenerPacesEpochs(t *testing.T) {
 	eachCarrier(t, func(t *testing.T, c []Carrier) {
 		t.Parallel()
 		p := newPair(t, c, nil)
-		begin := time.Now()
-		for range paceBurst + 2 {
-			p.toB.mu.Lock()
-			p.toB.classes[ClassMessages].pace = pacer{}
-			p.toB.mu.Unlock()
-			p.lanes(t, ClassMessages)
+		p.lanes(t, ClassMessages)
+		p.toA.mu.Lock()
+		p.toA.classes[ClassMessages].pace.full = time.Now().Add(time.Hour)
+		p.toA.mu.Unlock()
+		if _, err := p.toB.Lane(t.Context(), ClassMessages); err != nil {
+			t.Fatal(err)
 		}
-		if took := time.Since(begin); took < 2*paceEvery {
-			t.Errorf("%d epochs in %v", paceBurst+2, took)
-		}
+		wantNoLane(t, p.toA)
 	})
+}
+
+// wantNoLane checks that a peer whose pacer is blocked for an hour yields no lane.
+func wantNoLane(t *testing.T, p *Peer) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), paceEvery)
+	defer cancel()
+	if _, err := p.Lane(ctx, ClassMessages); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the pacer was ignored: %v", err)
+	}
 }
 
 func TestListenerPacesConnections(t *testing.T) {

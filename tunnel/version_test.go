@@ -279,10 +279,13 @@ func TestDecline(t *testing.T) {
 			}
 			a.Decline(why)
 		}
-		begin := time.Now()
-		p.lanes(t, ClassMessages)
-		if took := time.Since(begin); took < declineMin {
-			t.Errorf("the next lane came after %v", took)
+		p.toB.mu.Lock()
+		pace := &p.toB.classes[ClassMessages].pace
+		if pace.pause < declineMin {
+			t.Errorf("the next lane waits for %v", pace.pause)
 		}
+		pace.pause = time.Hour
+		p.toB.mu.Unlock()
+		wantNoLane(t, p.toB)
 	})
 }
