@@ -61,7 +61,7 @@ func (c *rehearsal) findRunning(ctx context.Context) {
 	if c.hidden = path == ""; c.hidden {
 		return
 	}
-	s, err := NewClient(path).Status(ctx)
+	s, err := NewClient(path).SelectStatus(ctx, Selection{OmitUnusedLanes: true})
 	if err == nil {
 		c.running = &s
 	}

@@ -30,7 +30,7 @@ func (g *Gateway) overview() Status {
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
 		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(),
-		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.faults(),
+		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.faults(), PeerFaults: g.roster.faults.List(),
 	}
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	g.local.report(&s)

@@ -269,7 +269,10 @@ async function ask() {
   const [p] = s.peers;
   $("all").hidden = false;
   $("all").classList.toggle("empty", !p);
-  put({ empty: !p && 'This gateway has no peers yet. Add one with "sheaf invite" or "sheaf peer add".' });
+  put({
+    empty: !p && 'This gateway has no peers yet. Add one with "sheaf invite" or "sheaf peer add".',
+    "peer-faults": s.peer_faults && `Not applied: ${s.peer_faults[0]}${s.peer_faults[1] ? '\n"sheaf status" lists more.' : ""}`,
+  });
   showSaved(s);
   showHistory(s);
   if (s.list) showList(s.list, p?.name, timeOf(s));

@@ -23,8 +23,15 @@ groups:
         annotations:
           summary: "The TUN interface is down, or an address or route is missing. See sheaf status."
 
+      - alert: SheafPeerFileIgnored
+        expr: sheaf_peer_file_faults > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A file in the peer directory is not in effect. See sheaf status."
+
       - alert: SheafLaneFlapping
-        expr: increase(sheaf_epochs_total[15m]) > 10
+        expr: increase(sheaf_epochs_total{peer!=""}[15m]) > 10
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -42,13 +49,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.peer }} sends packets that are refused. Check its allowed, reach and rate settings."
+          summary: "{{ or $labels.peer `A peer` }} sends packets that are refused. Check its allowed, reach and rate settings."
 
       - alert: SheafMemoryShort
         expr: increase(sheaf_memory_ended_epochs_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A lane to {{ $labels.peer }} was reset because memory ran low. Check the [memory] settings."
+          summary: "A lane to {{ or $labels.peer `a peer` }} was reset because memory ran low. Check the [memory] settings."
 
       - alert: SheafNothingSaved
         expr: >-
@@ -57,7 +64,7 @@ groups:
         for: 60m
         labels: {severity: info}
         annotations:
-          summary: "The link to {{ $labels.peer }} uses more bytes with sheaf than without. See sheaf status --verbose."
+          summary: "The link to {{ or $labels.peer `all peers` }} uses more bytes with sheaf than without. See sheaf status --verbose."
 
       - alert: SheafBudgetNearlyUsed
         expr: sheaf_month_bytes / sheaf_month_budget_bytes >= 0.8 < 1

@@ -164,3 +164,28 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning, server: s}
             exp_annotations: {summary: "A certificate has less than 14 days left. Renew it."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_peer_file_faults{instance="bad"}', values: '1x9'}
+      - {series: 'sheaf_peer_file_faults{instance="good"}', values: '0x9'}
+    alert_rule_test:
+      - alertname: SheafPeerFileIgnored
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "A file in the peer directory is not in effect. See sheaf status."}
+
+  # Summary metrics have no peer label, and a large fleet starts epochs all the time.
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_epochs_total{instance="good",lane="messages"}', values: '0+50x30'}
+      - {series: 'sheaf_refused_packets_total{instance="bad",reason="reach"}', values: '0+5x30'}
+    alert_rule_test:
+      - alertname: SheafLaneFlapping
+        eval_time: 25m
+      - alertname: SheafPacketsRefused
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, reason: reach}
+            exp_annotations: {summary: "A peer sends packets that are refused. Check its allowed, reach and rate settings."}

@@ -102,3 +102,25 @@ func TestPeerAddNoticesAnotherGateway(t *testing.T) {
 	started(t, clitest.Edited(t, p.Broker, "'peers'", "'"+t.TempDir()+"'"))
 	expectOutput(t, cli.ExitUnusable, "does not use this peers_dir", "peer", "add", "a", "--allowed", "10.8.0.0/16", "--fingerprint", p.Prints[0], "-c", p.Broker)
 }
+
+func TestEveryCommandSeesPeerFiles(t *testing.T) {
+	p, peers := emptyHub(t)
+	expectOutput(t, cli.ExitOK, "Added", "peer", "add", "clients", "--fingerprint", p.Prints[0], "--allowed", "10.99.0.1", "-c", p.Broker)
+	bad := filepath.Join(peers, "bad.toml")
+	clitest.WriteText(t, bad, "alowed = []")
+	expectOutput(t, cli.ExitOK, "is valid: 1 peer", "up", "--check", "-c", p.Broker)
+	expectOutput(t, cli.ExitOK, "will not be applied: "+bad, "up", "--check", "-c", p.Broker)
+	startPair(t, p)
+	expectOutput(t, cli.ExitOK, "warning: not applied: "+bad, "status", "-c", p.Broker)
+	clitest.WantWords(t, sheaf(t, nil, "doctor", "-c", p.Broker).Stdout, "FAIL peer files "+bad, "peer clients ")
+
+	file := filepath.Join(peers, "clients.toml")
+	prepender(t, file)("# Plant 7")
+	before := clitest.ReadText(t, file)
+	expectOutput(t, cli.ExitOK, "is routed", "route", "add", "10.7.0.0/24", "clients", "-c", p.Broker, "--save", p.Broker)
+	clitest.WantWords(t, clitest.ReadText(t, file), "# Plant 7", `'10.99.0.1/32', "10.7.0.0/24"]`)
+	expectOutput(t, cli.ExitOK, "no longer", "route", "del", "10.7.0.0/24", "-c", p.Broker, "--save", p.Broker)
+	if after := clitest.ReadText(t, file); after != before {
+		t.Errorf("%s\nbecame\n%s", before, after)
+	}
+}

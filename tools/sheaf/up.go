@@ -88,7 +88,11 @@ func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error
 	if err != nil {
 		return upTrouble(err, cfg)
 	}
-	what := display.Count(uint64(len(cfg.Peers)), "peer")
+	peers, unused := engine.InspectPeers(cfg)
+	for _, f := range unused {
+		fmt.Fprintln(stderr, "sheaf: warning: will not be applied:", display.OneLine(f.Error()))
+	}
+	what := display.Count(uint64(len(peers)), "peer")
 	if cfg.VM != nil {
 		ports, faults := engine.InspectPorts(cfg)
 		for _, f := range faults {

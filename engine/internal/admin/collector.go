@@ -136,6 +136,7 @@ func (out scrape) gateway(s *status.Gateway) {
 	out.count(linkBytes, s.Link.Received, "received")
 	out.count(unroutable, s.Unroutable)
 	out.gauge(memoryLimit, float64(s.Memory.Limit))
+	out.flag(peerFaults, len(s.PeerFaults) > 0)
 	out.flag(draining, s.Draining)
 	out.flag(unhealthy, s.Unhealthy != "")
 	out.gauge(tunFaults, float64(len(s.Faults)))

@@ -14,6 +14,7 @@ var (
 	unroutable  = metric("unroutable_packets_total", "Packets whose destination is in no peer's subnets.")
 	memoryLimit = metric("memory_limit_bytes", "Soft memory limit of the process, or 0 if there is none.")
 	peerCount   = metric("peers", "Number of peers in each state.", "state")
+	peerFaults  = metric("peer_file_faults", "1 if the peer directory is unreadable or one of its files is not in effect.")
 	draining    = metric("draining", "1 while the hub is drained and refuses its sites.")
 	unhealthy   = metric("unhealthy", "1 while the health check fails and the hub refuses its sites.")
 	tunFaults   = metric("device_faults", "Problems with the state, addresses or routes of the TUN interface.")

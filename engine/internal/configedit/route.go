@@ -3,6 +3,7 @@ package configedit
 import (
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 // "unstable" parser gives the position of each value; go.mod pins the version of that API.
 
 // AddRoute adds a route to its peer's allowed list in a configuration file, unless it is present.
+// If the peer comes from the configuration's peer directory, its file is edited instead.
 func AddRoute(path string, r status.Route) error { return editRoute(path, r, true) }
 
 // RemoveRoute removes a route from its peer's allowed list, if it is present. It refuses to remove
@@ -34,10 +36,46 @@ func editRoute(path string, r status.Route, want bool) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	i := slices.IndexFunc(cfg.Peers, func(p config.Peer) bool { return p.Name == r.Peer })
-	if i < 0 {
+	if i >= 0 {
+		return peerText{path, string(b), i, func(text []byte) (*config.Peer, error) {
+			cfg, err := config.Parse(text)
+			if err != nil {
+				return nil, err
+			}
+			return &cfg.Peers[i], nil
+		}}.edit(r, want)
+	}
+	if cfg.PeersDir == "" || config.CheckPeerName(r.Peer) != nil {
 		return fmt.Errorf("%w: %s has no [[peer]] %q", config.ErrConfig, path, r.Peer)
 	}
-	had := cfg.Peers[i].Allowed
+	if !filepath.IsAbs(cfg.PeersDir) {
+		cfg.PeersDir = filepath.Join(filepath.Dir(path), cfg.PeersDir)
+	}
+	path = config.PeerPath(cfg.PeersDir, r.Peer)
+	if b, err = usertext.ReadFile(path, config.MaxPeerFileSize); err != nil {
+		return fmt.Errorf("%w: %w", config.ErrConfig, err)
+	}
+	return peerText{path, string(b), peerFile, func(text []byte) (*config.Peer, error) { return config.ParsePeer(r.Peer, text) }}.edit(r, want)
+}
+
+// peerFile stands in for the index of a peer whose keys are at the top level of its own file.
+const peerFile = -1
+
+// A peerText locates a peer in the text of a file.
+type peerText struct {
+	path, text string
+	index      int
+	parse      func(text []byte) (*config.Peer, error)
+}
+
+// edit adds the route to the peer's allowed list, or removes it if want is false.
+func (t peerText) edit(r status.Route, want bool) error {
+	path := t.path
+	p, err := t.parse([]byte(t.text))
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	had := p.Allowed
 	if slices.Contains(had, config.Prefix{Prefix: r.Prefix}) == want {
 		return nil
 	}
@@ -48,12 +86,11 @@ func editRoute(path string, r status.Route, want bool) error {
 	if !want {
 		do, more = "remove %q from", -1
 	}
-	text, ok := editAllowed(string(b), i, r.Prefix, want)
+	text, ok := editAllowed(t.text, t.index, r.Prefix, want)
 	if ok {
 		// Parsing the result guards against layouts that the edit does not handle.
-		again, err := config.Parse([]byte(text))
-		ok = err == nil && slices.Contains(again.Peers[i].Allowed, config.Prefix{Prefix: r.Prefix}) == want &&
-			len(again.Peers[i].Allowed) == len(had)+more
+		again, err := t.parse([]byte(text))
+		ok = err == nil && slices.Contains(again.Allowed, config.Prefix{Prefix: r.Prefix}) == want && len(again.Allowed) == len(had)+more
 	}
 	if !ok {
 		return fmt.Errorf("%w: %s: could not "+do+" the allowed list of [[peer]] %q; do it by hand", config.ErrConfig, path, r.Prefix, r.Peer)
@@ -143,7 +180,7 @@ func commaAfter(text string, at int) int {
 func findAllowed(text string, i int) (found allowed, ok bool) {
 	var p unstable.Parser
 	p.Reset([]byte(text))
-	tables, here, root := 0, false, true // here is true in the i-th peer, and root before the first table.
+	tables, here, root := 0, i == peerFile, true // here is true in the i-th peer, and root before the first table.
 	for p.NextExpression() {
 		e := p.Expression()
 		switch {

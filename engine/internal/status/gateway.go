@@ -31,8 +31,10 @@ type Gateway struct {
 	// Unroutable counts packets whose destination is in no peer's subnets.
 	Unroutable uint64 `json:"unroutable"`
 	// Faults describes how the TUN interface and its routes differ from what the gateway set up.
-	Faults []string     `json:"faults,omitempty"`
-	Losses DeviceLosses `json:"device_losses"`
+	Faults []string `json:"faults,omitempty"`
+	// PeerFaults says why files in the peer directory are not in effect. It is cut to 101 entries.
+	PeerFaults []string     `json:"peer_faults,omitempty"`
+	Losses     DeviceLosses `json:"device_losses"`
 	// Joined counts packets that were coalesced before they were written to the TUN interface.
 	Joined uint64 `json:"device_joined"`
 

@@ -23,12 +23,16 @@ func (d *doctor) checkConfig() {
 		d.fail("configuration", "", "%s", strings.TrimPrefix(err.Error(), engine.ErrConfig.Error()+": "))
 		return
 	}
-	d.cfg = cfg
+	peers, faults := engine.InspectPeers(cfg)
+	d.cfg, cfg.Peers = cfg, peers // The checks treat peer files like [[peer]] tables.
 	way := "userspace mode"
 	if cfg.TUN != nil {
 		way = "TUN mode"
 	}
 	d.ok("configuration", "%s: %s, %s", d.path, display.Count(uint64(len(cfg.Peers)), "peer"), way)
+	for _, err := range faults {
+		d.fail("peer files", "correct or delete the file; other peers are not affected", "%v", err)
+	}
 	for _, warning := range cfg.Warnings() {
 		d.warn("configuration", "", "%s", warning)
 	}
@@ -63,7 +67,7 @@ func (d *doctor) checkControl(ctx context.Context) {
 		d.fail("control", "set control to a shorter path", "%s exceeds the limit of %d bytes for a socket path", path, maxSocketPath)
 		return
 	}
-	s, err := engine.NewClient(path).Status(ctx)
+	s, err := engine.NewClient(path).SelectStatus(ctx, engine.Selection{OmitUnusedLanes: true})
 	switch {
 	case err == nil:
 		d.running = &s

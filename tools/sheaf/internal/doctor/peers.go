@@ -67,14 +67,17 @@ func (d *doctor) checkRunningPeers(lookups []lookup) {
 	if why := d.running.Unhealthy; why != "" {
 		d.fail("peer", "check the servers in [health] and the routes to them", "this hub refuses its sites: %s", why)
 	}
+	running := make(map[string]*engine.PeerStatus, len(d.running.Peers))
+	for i := range d.running.Peers {
+		running[d.running.Peers[i].Name] = &d.running.Peers[i]
+	}
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
-		at := slices.IndexFunc(d.running.Peers, func(s engine.PeerStatus) bool { return s.Name == p.Name })
-		if at < 0 {
+		if running[p.Name] == nil {
 			d.warn("peer", "reload the configuration: systemctl reload sheaf, or send SIGHUP", "%s is not among the peers of the running gateway", p.Name)
 			continue
 		}
-		switch s := &d.running.Peers[at]; {
+		switch s := running[p.Name]; {
 		case len(s.Symptoms.Clones) > 0:
 			d.fail("peer", fixClonedKey, "%s has a cloned key: the gateways at %s keep disconnecting each other", p.Name, strings.Join(s.Symptoms.Clones, " and "))
 		case s.Standby():

@@ -16,8 +16,11 @@ type warnings []string
 // writeWarnings writes everything that needs the operator's attention. The groups that grow with
 // the number of peers or guests are each cut to limit lines.
 func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit int) {
-	var all, down, degraded, guests warnings
+	var all, files, down, degraded, guests warnings
 	all.addGateway(s)
+	for _, f := range s.PeerFaults {
+		files.addFault("not applied", f)
+	}
 	for i := range peers {
 		p := &peers[i]
 		if !p.Up && !p.Standby() && len(peers) > 1 { // The summary of a single peer already has the reason.
@@ -28,7 +31,7 @@ func writeWarnings(w io.Writer, s *engine.Status, peers []engine.PeerStatus, lim
 	if s.Guests != nil {
 		guests.addGuests(s.Guests)
 	}
-	for _, group := range []warnings{down, degraded, guests} {
+	for _, group := range []warnings{files, down, degraded, guests} {
 		all = append(all, group[:min(len(group), limit)]...)
 		if len(group) > limit {
 			all.add("%d more not shown; increase --top to list them", len(group)-limit)
