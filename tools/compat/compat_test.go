@@ -16,6 +16,8 @@ type release struct {
 	commit string
 	// basic marks a release with wire version 1 and without TLS, guests, status page or month file.
 	basic bool
+	// coreOnly marks a commit that has a supported wire version, but not all those features.
+	coreOnly bool
 }
 
 var releases = []release{{commit: "5566e05", basic: true}, {commit: "c6558af"}}
@@ -60,6 +62,15 @@ func TestReleases(t *testing.T) {
 				})
 			}
 		})
+	}
+}
+
+// Wire version 4 was never part of a release, but gateways that speak it are supported.
+func TestWireVersion4(t *testing.T) {
+	requireOptIn(t)
+	r := release{commit: "ed3066b", coreOnly: true}
+	for _, line := range checkTraffic(t, compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")) {
+		t.Error("broken:", line)
 	}
 }
 

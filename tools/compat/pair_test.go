@@ -68,7 +68,7 @@ func newPair(t *testing.T, old, next *build, transport string) *pair {
 	listen, server := porttest.Free(t), echoServer(t)
 	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), listen, p.entry))
 	hub := fmt.Sprintf(hubConfig, transport, next.keygen(t, p.path("site.key")), listen, p.metrics, server)
-	if !old.basic && transport != "plain" {
+	if !old.basic && !old.coreOnly && transport != "plain" {
 		writeCredentials(t, p.dir)
 		writeFile(t, p.dir, "keylog", "")
 		hub += fmt.Sprintf(hubFeatures, p.page, server)
