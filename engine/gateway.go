@@ -98,7 +98,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })
-	parts.Go(func() { g.host.watch(running, g.tunnel.NetworkChanged) })
+	parts.Go(func() { g.host.watch(running, g.tunnel) })
 	parts.Go(func() { g.local.maintain(running) })
 	parts.Go(func() { g.failover.run(running) })
 	parts.Go(func() { g.drainer.watch(running) })

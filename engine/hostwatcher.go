@@ -3,9 +3,11 @@ package engine
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 
 	"sheaf/netstack"
+	"sheaf/tunnel"
 )
 
 // hostWatcher keeps the router informed about the host's addresses and routes.
@@ -40,17 +42,22 @@ func newHostWatcher(cfg *Config, tun *netstack.TUN, r *router, tunnelOnHost bool
 	return w, nil
 }
 
-// watch updates the router and calls changed after each change, until ctx ends.
-func (w *hostWatcher) watch(ctx context.Context, changed func()) {
+// watch informs the router and the tunnel of each change, until ctx ends.
+func (w *hostWatcher) watch(ctx context.Context, t *tunnel.Tunnel) {
 	if w.host == nil {
 		return
 	}
 	defer context.AfterFunc(ctx, func() { _ = w.close() })()
+	var own []netip.Prefix
 	w.host.Watch(func(networks netstack.HostNetworks) {
 		if w.required {
 			w.router.setLocal(w.cfg, networks, w.hasTUN)
 		}
-		changed()
+		t.NetworkChanged()
+		if !slices.Equal(own, networks.Own) {
+			own = slices.Clone(networks.Own)
+			t.AddressesChanged()
+		}
 	})
 }
 

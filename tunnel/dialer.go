@@ -81,9 +81,7 @@ func (d *dialer) setHome(s *quicSocket) {
 func (d *dialer) connected(c connection) {
 	d.stop()
 	d.worked = c.info().carrier
-	if d.endpoint != nil {
-		d.sourceChanged(c)
-	}
+	d.sourceChanged(c)
 	if q, ok := c.(*quicConn); ok && q.dialed {
 		d.setHome(q.own)
 	} else {

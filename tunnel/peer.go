@@ -76,7 +76,11 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 	p.cfg.Store(cfg.clone())
 	p.dialer.init(p)
 	t.keyring.Replace(nil, cfg.Fingerprints)
-	if cfg.Endpoint != "" || t.book.Get(p.name).Remote.IsValid() {
+	last := t.book.Get(p.name).Remote
+	if last.IsValid() {
+		t.networks.Add(p.name, last.Addr())
+	}
+	if cfg.Endpoint != "" || last.IsValid() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.activate()

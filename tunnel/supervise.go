@@ -200,8 +200,14 @@ func (p *Peer) Wake() {
 
 // NetworkChanged reports that the host's addresses or routes may have changed. A peer with an
 // endpoint is probed at once if the host now has a new route or source address towards it.
-func (t *Tunnel) NetworkChanged() {
-	for _, p := range t.dialable.all() {
+func (t *Tunnel) NetworkChanged() { checkSources(t.dialable.all()) }
+
+// AddressesChanged is like [Tunnel.NetworkChanged] for the peers that are connected, whichever end
+// dialed. It visits all of them, so a hub calls it only when the host's own addresses have changed.
+func (t *Tunnel) AddressesChanged() { checkSources(t.connected.all()) }
+
+func checkSources(peers []*Peer) {
+	for _, p := range peers {
 		p.event(p.ctx, func(now time.Time) {
 			if p.dialer.sourceChanged(p.conns.first()) {
 				p.machine.RouteChanged(now)

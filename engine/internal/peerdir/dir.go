@@ -25,7 +25,7 @@ const (
 	PollInterval = 250 * time.Millisecond
 	// Editing a file in place does not change its directory, so every file is also checked
 	// periodically. The period is this long for each file, which makes the CPU cost constant.
-	sweepPerFile = 2 * time.Millisecond
+	sweepPerFile = 5 * time.Millisecond
 	minSweep     = time.Second
 	// maxFiles limits the directory. With more files, it counts as unreadable.
 	maxFiles = 250_000

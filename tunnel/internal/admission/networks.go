@@ -66,8 +66,8 @@ func (n *Networks) Classify(from netip.Addr, proven bool) *Entry {
 	e := &Entry{pool: unknownNetwork, source: source{network: networkOf(from)}}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.peers[e.source.network] > 0 {
-		e.pool = knownNetwork
+	if peers := n.peers[e.source.network]; peers > 0 {
+		e.pool, e.neighbours = knownNetwork, peers-1
 	}
 	return e
 }

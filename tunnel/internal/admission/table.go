@@ -35,9 +35,11 @@ const (
 type Limits struct {
 	// Unproven is the size of that pool. Further clients get a Retry (RFC 9000 section 8.1.2).
 	Unproven int
-	// Places is the size of the other pools. Those with tokens grow by two per peer, to maxPlaces.
+	// Places is the size of the other pools. All but that of unknown networks grow with the number of
+	// peers, by at most maxPlaces.
 	Places int
-	// PerSource limits one /32 or /64 or, with tokens, one peer.
+	// PerSource limits one /32 or /64 or, with tokens, one peer. A network gets one more place for
+	// each further peer that is known there, because a whole fleet may be behind one NAT address.
 	PerSource int
 	// Hellos is how many ClientHellos without a token are answered per second.
 	Hellos int
@@ -93,11 +95,13 @@ type source struct {
 
 // An Entry is an unfinished handshake. The table's mutex guards it.
 type Entry struct {
-	pool    pool
-	source  source
-	end     func() // It is nil while the handshake cannot be ended.
-	evicted bool
-	left    bool
+	pool   pool
+	source source
+	// neighbours counts the further peers that are known at the source network.
+	neighbours int
+	end        func() // It is nil while the handshake cannot be ended.
+	evicted    bool
+	left       bool
 }
 
 // NewTable returns an empty table. The function peers returns the number of configured peers.
@@ -136,10 +140,17 @@ func (t *Table) places(e *Entry) int {
 	switch e.pool {
 	case unproven:
 		return t.limits.Unproven
+	case knownNetwork: // One network cannot fill the pool, even with its overhang.
+		return t.limits.Places + min(sourceOverhang*max(t.peers()-1, 0), maxPlaces)
 	case withToken, withTokenAndNetwork:
 		return max(t.limits.Places, min(2*t.peers(), maxPlaces))
 	}
 	return t.limits.Places
+}
+
+// share returns how many places e's source may have.
+func (t *Table) share(e *Entry) int {
+	return t.limits.PerSource + min(e.neighbours, maxPlaces/sourceOverhang)
 }
 
 // Timeout returns the time limit for a handshake that is about to enter.
@@ -147,7 +158,7 @@ func (t *Table) Timeout(e *Entry) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all, sameSource := t.rivals(e)
-	fill := max(float64(len(all))/float64(t.places(e)), float64(len(sameSource))/float64(t.limits.PerSource))
+	fill := max(float64(len(all))/float64(t.places(e)), float64(len(sameSource))/float64(t.share(e)))
 	return HandshakeTimeout - time.Duration(min(max(2*(fill-1), 0), 1)*float64(HandshakeTimeout-crowdedTimeout))
 }
 
@@ -155,7 +166,7 @@ func (t *Table) Timeout(e *Entry) time.Duration {
 func (t *Table) Enter(e *Entry) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if all, sameSource := t.rivals(e); len(all) >= overhang*t.places(e) || len(sameSource) >= sourceOverhang*t.limits.PerSource {
+	if all, sameSource := t.rivals(e); len(all) >= overhang*t.places(e) || len(sameSource) >= sourceOverhang*t.share(e) {
 		t.stats.Busy++
 		return ErrBusy
 	}
@@ -167,7 +178,7 @@ func (t *Table) Enter(e *Entry) error {
 func (t *Table) place(e *Entry) {
 	all, sameSource := t.rivals(e)
 	evicted := func(o *Entry) bool { return o.evicted }
-	if sameSource = slices.DeleteFunc(sameSource, evicted); len(sameSource) >= t.limits.PerSource {
+	if sameSource = slices.DeleteFunc(sameSource, evicted); len(sameSource) >= t.share(e) {
 		t.evict(sameSource[rand.N(len(sameSource))])
 	} else if all = slices.DeleteFunc(all, evicted); len(all) >= t.places(e) {
 		t.evict(all[rand.N(len(all))])
@@ -217,7 +228,7 @@ func (t *Table) Hello(e *Entry, peer string) bool {
 	if e.pool == knownNetwork {
 		to = withTokenAndNetwork
 	}
-	e.pool, e.source, e.evicted = to, source{peer: peer}, false
+	e.pool, e.source, e.neighbours, e.evicted = to, source{peer: peer}, 0, false
 	t.place(e)
 	return true
 }

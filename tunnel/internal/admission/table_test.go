@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -191,5 +192,32 @@ func TestTokens(t *testing.T) {
 	}
 	if good == NewToken(key, identity.Fingerprint{9}).String() {
 		t.Error("two tokens are equal, which lets an observer link them")
+	}
+}
+
+// The sites behind one NAT address return together after a restart, and their handshakes queue up
+// before their tokens are read. That must shorten no deadline, there or elsewhere.
+func TestShareGrowsWithThePeersAtAnAddress(t *testing.T) {
+	const most = maxPlaces / sourceOverhang
+	for sites, share := range map[int]int{1: 16, 100: 115, most + 1: 16 + most, most + 2: 16 + most} {
+		var networks Networks
+		nat, elsewhere := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
+		networks.Add("other", elsewhere)
+		for i := range sites {
+			networks.Add(fmt.Sprint(i), nat)
+		}
+		h := NewTable(DefaultLimits, func() int { return sites + 1 })
+		for i := range sourceOverhang*share + 1 {
+			e := networks.Classify(nat, true)
+			if full := h.Timeout(e) == HandshakeTimeout; full != (i <= share) {
+				t.Fatalf("%d sites: handshake %d has %v", sites, i, h.Timeout(e))
+			}
+			if err := h.Enter(e); (err != nil) != (i == sourceOverhang*share) {
+				t.Fatalf("%d sites: handshake %d: %v", sites, i, err)
+			}
+		}
+		if e := networks.Classify(elsewhere, true); h.Timeout(e) != HandshakeTimeout || h.Enter(e) != nil {
+			t.Errorf("%d sites crowd out another address", sites)
+		}
 	}
 }
