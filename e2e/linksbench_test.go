@@ -46,7 +46,7 @@ func TestBenchLinks(t *testing.T) {
 		newBenchReport(nil, nil, 0).Machine, linksDuration.Seconds(), linksWarmup.Seconds(), linkTable(cells))
 	fmt.Println(table)
 	if *linksPage != "" {
-		if err := replaceLinkTable(*linksPage, table); err != nil {
+		if err := replaceTable(*linksPage, "bench-links", table); err != nil {
 			t.Error(err)
 		}
 	}

@@ -78,23 +78,19 @@ func linkTable(cells []*linkCell) string {
 	return b.String()
 }
 
-const (
-	linkTableBegins = "<!-- make bench-links writes from here -->\n"
-	linkTableEnds   = "<!-- make bench-links writes up to here -->\n"
-)
-
-// replaceLinkTable writes the table between the markers of a page.
-func replaceLinkTable(path, table string) error {
+// replaceTable writes a table between the markers that a page has for a make target.
+func replaceTable(path, target, table string) error {
+	begins, ends := "<!-- make "+target+" writes from here -->\n", "<!-- make "+target+" writes up to here -->\n"
 	page, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	before, rest, _ := strings.Cut(string(page), linkTableBegins)
-	_, after, found := strings.Cut(rest, linkTableEnds)
+	before, rest, _ := strings.Cut(string(page), begins)
+	_, after, found := strings.Cut(rest, ends)
 	if !found {
-		return fmt.Errorf("%s has no %q followed by %q", path, linkTableBegins, linkTableEnds)
+		return fmt.Errorf("%s has no %q followed by %q", path, begins, ends)
 	}
-	return os.WriteFile(path, []byte(before+linkTableBegins+table+"\n"+linkTableEnds+after), 0o644)
+	return os.WriteFile(path, []byte(before+begins+table+"\n"+ends+after), 0o644)
 }
 
 func TestLinkTableNamesMisses(t *testing.T) {

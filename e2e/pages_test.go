@@ -24,6 +24,7 @@ var substitutes = map[string]string{
 	"make test": "make -n test",
 	// The hosts have no systemd: this is what it would do.
 	"systemctl reload sheaf": `eval "$(sed -n 's/^ExecReload=//p' packaging/systemd/sheaf.service)"`,
+	"sheaf doctor HOST:PORT": "sheaf doctor 10.2.0.10:1883",
 	// These record for minutes, or only name an output format.
 	`mosquitto_sub -t '#' -q 1 -F %j -W 300 > site.log`:          recordOne + `-t '#' -q 1 -F %j -W 300 > site.log`,
 	`mosquitto_sub -F %j`:                                        recordOne + `-t '#' -F %j > json.log && sheaf replay json.log`,

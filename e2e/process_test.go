@@ -204,6 +204,7 @@ var roles = map[string]func(args []byte) (result any, err error){
 	"storm":     role(storm),
 	"sink":      role(countDatagrams),
 	"name":      role(name),
+	"fleet":     role(runFleet),
 
 	"besiege":       role(besiege),
 	"call-first":    role(callFirst),

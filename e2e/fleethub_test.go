@@ -1,0 +1,180 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"sheaf/tunnel"
+)
+
+// A fleetHub is a gateway process with many peers, in front of the lab's broker.
+type fleetHub struct {
+	*gateway
+	lab *lab
+	// tables means that the build has no peer directory, and needs [[peer]] tables.
+	tables bool
+	peers  int
+	sites  *helper
+}
+
+// newFleetHub configures a hub for the given number of peers, of which the first withKeys can
+// connect. A program other than "" is the path of an earlier release.
+func newFleetHub(t *testing.T, program string, memoryLimit, peers, withKeys int) *fleetHub {
+	l := newLab(t, 2)
+	s, dir := l.broker(), filepath.Join(l.dir, "peers")
+	h := &fleetHub{lab: l, tables: program != "", gateway: &gateway{
+		site: s, program: program, config: filepath.Join(l.dir, "hub.toml"), control: filepath.Join(l.dir, "hub.sock"),
+		fingerprint: l.saveKey(filepath.Join(l.dir, "hub.key")).String(),
+	}}
+	text := fmt.Sprintf("key = 'hub.key'\ncontrol = %q\nlisten = ':4747'\nmetrics = '127.0.0.1:9474'\nhttp = ':9477'\n", h.control)
+	if !h.tables {
+		text += "peers_dir = 'peers'\nmetrics_detail = 'summary'\n"
+	}
+	text += fmt.Sprintf("[memory]\nprocess = %d\n[tun]\naddress = '%v/24'\n", memoryLimit, s.own4)
+	l.orFatal(os.WriteFile(h.config, []byte(text), 0o600), os.Mkdir(dir, 0o755))
+	for i := range peers {
+		key := absentKey(i)
+		if i < withKeys {
+			key = l.saveKey(siteKeyPath(l.dir, i))
+		}
+		h.writePeer(key)
+	}
+	return h
+}
+
+// absentKey returns the fingerprint of a site that never connects.
+func absentKey(i int) tunnel.Fingerprint {
+	return tunnel.Fingerprint{1, byte(i >> 16), byte(i >> 8), byte(i)}
+}
+
+func (l *lab) saveKey(path string) tunnel.Fingerprint {
+	key, err := tunnel.GenerateKey()
+	l.orFatal(err, key.Save(path))
+	return key.Fingerprint()
+}
+
+// writePeer adds the next site to the hub's files.
+func (h *fleetHub) writePeer(key tunnel.Fingerprint) {
+	name := fmt.Sprint("site-", h.peers)
+	path, text := filepath.Join(h.lab.dir, "peers", name+".toml"), fmt.Sprintf("fingerprint = %q\nallowed = ['%v']\n", key, siteLAN(h.peers))
+	if h.peers++; h.tables {
+		path, text = h.config, fmt.Sprintf("[[peer]]\nname = %q\n%s", name, text)
+	}
+	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	h.lab.orFatal(err)
+	_, err = f.WriteString(text)
+	h.lab.orFatal(err, f.Close())
+}
+
+// awaitLog waits until the hub has written the text.
+func (h *fleetHub) awaitLog(text string) {
+	eventually(h.t, 10*hangGuard, func() string {
+		if !h.running() {
+			h.t.Fatalf("the hub has ended: %v", h.err)
+		}
+		return missingUnless(strings.Contains(h.log.String(), text), "the hub has not logged "+text)
+	})
+}
+
+func (h *fleetHub) startAndWait() {
+	h.start()
+	h.awaitLog("sheaf is up")
+}
+
+// command runs a sheaf command against the hub.
+func (h *fleetHub) command(args ...string) (string, error) {
+	return h.site.gw.try(cmp.Or(h.program, sheaf(h.t)), append(args, "--control", h.control)...)
+}
+
+// addPeer adds a site to the running hub, and returns when it is in effect.
+func (h *fleetHub) addPeer() {
+	key := absentKey(h.peers)
+	if h.tables {
+		h.writePeer(key)
+		h.lab.orFatal(h.cmd.Process.Signal(syscall.SIGHUP))
+		h.awaitLog("reloaded")
+		return
+	}
+	out, err := h.command("peer", "add", fmt.Sprint("site-", h.peers), "-c", h.config, "--fingerprint", key.String(), "--allowed", siteLAN(h.peers).String())
+	if h.peers++; err != nil {
+		h.t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// get requests a path from one of the hub's HTTP ports, without compression.
+func (h *fleetHub) get(portAndPath string) string {
+	transport := &http.Transport{DialContext: h.site.gw.dial(netip.MustParseAddr("127.0.0.1")), DisableCompression: true, DisableKeepAlives: true}
+	resp, err := (&http.Client{Transport: transport, Timeout: hangGuard}).Get("http://127.0.0.1" + portAndPath)
+	h.lab.orFatal(err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if h.lab.orFatal(err); resp.StatusCode != http.StatusOK {
+		h.t.Fatalf("%s: %s", portAndPath, resp.Status)
+	}
+	return string(body)
+}
+
+// heap returns the bytes on the hub's Go heap, including garbage that has not been collected yet.
+func (h *fleetHub) heap() float64 {
+	m := regexp.MustCompile(`(?m)^go_memstats_heap_alloc_bytes (\S+)`).FindStringSubmatch(h.get(":9474/metrics"))
+	n, err := strconv.ParseFloat(m[1], 64)
+	h.lab.orFatal(err)
+	return n
+}
+
+// startFleet starts the broker, and the process of the sites with none of them running yet.
+func (h *fleetHub) startFleet(oneAddress bool) {
+	l := h.lab
+	l.clients().gw.ip(fmt.Sprintf("route add local %v dev lo", fleetLANs), fmt.Sprintf("route add local %v dev lo", fleetWANs))
+	h.site.gw.ip(fmt.Sprintf("route add %v via %v", fleetWANs, l.clients().wan4))
+	h.sites = l.clients().gw.help("fleet", fleetArgs{
+		Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(), HubFingerprint: h.fingerprint, OneAddress: oneAddress,
+	})
+}
+
+// order passes an order to the sites and waits for their report.
+func (h *fleetHub) order(o fleetOrder) (r fleetReport) {
+	h.lab.orFatal(json.NewEncoder(h.sites.stdin).Encode(o))
+	h.sites.waitReady()
+	h.lab.orFatal(json.Unmarshal(h.sites.result, &r))
+	return r
+}
+
+// wanBytes returns the IP bytes that the hub has sent and received on the WAN.
+func (h *fleetHub) wanBytes() float64 {
+	sent, received := h.site.wanCount()
+	return float64(sent.bytes + received.bytes)
+}
+
+// A hub with room for 30 light sites refuses further ones without disturbing the others, and all of
+// those come back after a crash.
+func TestFleet(t *testing.T) {
+	sideBySide(t)
+	const room, limit = 30, 22 << 20
+	h := newFleetHub(t, "", limit, 2*room, 2*room)
+	h.startAndWait()
+	h.startFleet(true)
+	before := h.order(fleetOrder{Sites: room, Talking: true, Wait: hangGuard})
+	h.end(syscall.SIGKILL)
+	restarted := time.Now()
+	h.startAndWait()
+	back := h.order(fleetOrder{Talking: true, Since: restarted, Wait: hangGuard})
+	h.order(fleetOrder{Sites: 2 * room, Talking: true})
+	h.awaitLog("the memory limit is reached")
+	full := h.order(fleetOrder{Talking: true})
+	if before.Up != room || back.Up != room || full.Up != room || full.Epochs != back.Epochs || full.Broken > 0 {
+		t.Errorf("at first %+v\nafter the crash %+v\nwith too many sites %+v", before, back, full)
+	}
+}
