@@ -1,6 +1,7 @@
 # Run `make` to list the targets. Those marked (root) install the Debian packages they need.
 
 GO        ?= go
+PREFIX    ?= /usr/local
 FUZZTIME  ?= 30s
 CAPTURES  ?= ../shared/captures
 FEEDS     ?= ../shared/feeds
@@ -9,7 +10,7 @@ BEFORE    ?= HEAD
 SOAK      ?= 20m
 LAB       := mosquitto mosquitto-clients iproute2 ethtool tcpdump iputils-ping traceroute iperf3 dnsmasq-base nftables frr procps openssl gcc libc6-dev
 OTHERS    := nats-server redis-server rabbitmq-server openvpn
-PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2
+PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-utils groff-base iproute2 openssl mosquitto mosquitto-clients
 TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
 LIVE      ?= -workloads '.*' -scenarios '.*' -page ../docs/benchmarks.md
@@ -20,7 +21,7 @@ LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
 CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
-CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|ManPagesAndCompletions)$$
+CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
 
@@ -28,7 +29,7 @@ CHECK_LIVE    := e2e-core test-packages-core compat
 CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools/checker/... ./tools/demo | grep -Ev '/engine/(aggregate|thin|wire)(/|$$)')
 
 .PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
-.PHONY: packages packagers test-packages test-packages-core test-packages-rest
+.PHONY: install uninstall packages packagers kubernetes-tools test-packages test-packages-core test-packages-rest
 .PHONY: test-cross compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
 
 help: ## List the targets
@@ -38,19 +39,30 @@ build: ## Build static bin/sheaf and bin/sheaf-demo
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(STAMP)' -o bin/sheaf ./tools/sheaf
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/sheaf-demo ./tools/demo
 
+install: ## Install the programs, service and documentation below DESTDIR and PREFIX (/usr/local)
+	@packaging/install.sh install '$(DESTDIR)' '$(PREFIX)'
+
+uninstall: ## Remove what install wrote, and keep the key and the configuration
+	@packaging/install.sh uninstall '$(DESTDIR)' '$(PREFIX)'
+
 packages: ## Build .deb, .rpm and .tar.xz packages for TARGETS in bin/packages
 	GO=$(GO) packaging/build.sh bin/packages $(TARGETS)
 
 packagers:
 	@$(INSTALL) $(PACKAGING)
 
-test-packages: packagers ## Install and run the packages, with qemu-user for other CPUs (root)
+# Debian has no Kubernetes server. Without micromamba, the test looks for the programs on the PATH.
+kubernetes-tools:
+	@[ -x bin/kubernetes/bin/kube-apiserver ] || ! command -v micromamba >/dev/null || \
+		micromamba create -qy -p $(abspath bin/kubernetes) -c conda-forge kubernetes-server kubernetes-client etcd
+
+test-packages: packagers kubernetes-tools ## Install and run the packages, with qemu-user for other CPUs (root)
 	$(LAB_TEST) ./packaging -timeout 0
 
 test-packages-core: packagers ## Install and run only this machine's package (root)
 	$(LAB_TEST) ./packaging -timeout 0 -run '$(CORE_PACKAGES)'
 
-test-packages-rest: packagers
+test-packages-rest: packagers kubernetes-tools
 	$(LAB_TEST) ./packaging -timeout 0 -skip '$(CORE_PACKAGES)'
 
 passt: ## Build bin/passt, which QEMU's -netdev passt starts instead of passt (docs/vm.md)
@@ -66,7 +78,7 @@ test: lint ## Run the linters and all tests that need no lab, and list the skipp
 check: lab-core packagers ## Run what CI runs: test, race, compat and the core end-to-end and package tests (root)
 	@tools/steps.sh '$(CHECK_LIVE)' 'test race'
 
-check-all: lab packagers ## Run every check that `make check` leaves out, and print a summary (root)
+check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
 	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest test-cross'
 
 test-cross: packagers ## Check the codec's golden vectors on arm64 and mipsle under qemu-user (root)
@@ -149,6 +161,12 @@ LINKS ?= -links.page ../docs/benchmarks.md
 bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 10 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
+
+.PHONY: bench-fleet
+FLEET ?= -fleet.page ../docs/capacity.md
+bench-fleet: ## Measure a hub with 1,000 connected sites and 10,000 configured peers; FLEET selects (root, 7 minutes)
+	@$(INSTALL) $(LAB)
+	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 $(FLEET)
 
 soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (root)
 	@$(INSTALL) $(LAB)

@@ -18,21 +18,6 @@ GOBIN=$tools "$go" install -trimpath -ldflags '-s -w' github.com/goreleaser/nfpm
 "$go" build -trimpath -ldflags '-s -w' -o "$tools/sheaf" ./tools/sheaf
 VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
-# documents installs the documentation, which the slim packages omit.
-documents() {
-	local share=$1
-	mkdir -p "$share"/{man/man8,bash-completion/completions,zsh/{vendor-completions,site-functions},fish/vendor_completions.d}
-	"$tools/sheaf" man "$share/man/man8"
-	gzip -9n "$share"/man/man8/*
-	"$tools/sheaf" completion bash >"$share/bash-completion/completions/sheaf"
-	"$tools/sheaf" completion fish >"$share/fish/vendor_completions.d/sheaf.fish"
-	# Debian's zsh looks in the first, the others' in the second.
-	"$tools/sheaf" completion zsh | tee "$share/zsh/vendor-completions/_sheaf" >"$share/zsh/site-functions/_sheaf"
-	install -Dm644 -t "$share/doc/sheaf" README.md SECURITY.md
-	find docs examples/watching engine/wire/SPEC.md -type f -exec install -Dm644 {} "$share/doc/sheaf/{}" \;
-	install -Dm644 -t "$share/doc/sheaf/examples" examples/*.toml
-}
-
 for target; do
 	cpu=${target%-slim}
 	case $cpu in
@@ -46,17 +31,14 @@ for target; do
 	mkdir -p "$root"/{run,var/lib}/sheaf # for the container
 	if [ "$cpu" = "$target" ]; then
 		NAME=sheaf OTHER=sheaf-slim tags= compression=gzip
-		documents "$root/usr/share"
+		packaging/stage.sh "$root" /usr "$tools/sheaf"
 		env GOOS=linux "${for[@]}" "$go" build -trimpath -ldflags '-s -w' -o "$root/usr/bin/sheaf-demo" ./tools/demo
 	else
 		NAME=sheaf-slim OTHER=sheaf tags=slim compression=xz
+		packaging/stage.sh "$root" /usr
 	fi
 	env GOOS=linux "${for[@]}" "$go" build -trimpath -tags "$tags" -o "$root/usr/bin/sheaf" \
 		-ldflags "-s -w -X sheaf/engine/version.commit=$(packaging/commit.sh)" ./tools/sheaf
-	install -Dm644 -t "$root/usr/lib/systemd/system" packaging/systemd/*.service
-	install -Dm644 packaging/systemd/networkd.conf "$root/usr/lib/systemd/networkd.conf.d/50-sheaf.conf"
-	install -Dm644 packaging/systemd/sysusers.conf "$root/usr/lib/sysusers.d/sheaf.conf"
-	install -Dm644 -t "$root/usr/share/doc/sheaf" LICENSE THIRD_PARTY_NOTICES
 
 	file=$out/${NAME}_${VERSION}_$cpu
 	tar -C "$root" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -cJf "$file.tar.xz" usr

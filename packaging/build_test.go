@@ -204,7 +204,7 @@ func TestManPagesAndCompletions(t *testing.T) {
 func TestOneVersion(t *testing.T) {
 	for path, before := range map[string]string{
 		"openwrt/sheaf/Makefile": "PKG_VERSION:=", "Containerfile": "sheaf:", "../docs/install.md": "sheaf_",
-		"kubernetes/clients.yaml": "image: sheaf:", "kubernetes/broker.yaml": "image: sheaf:",
+		"kubernetes/clients.yaml": "image: sheaf:", "kubernetes/broker.yaml": "image: sheaf:", "kubernetes/hubs.yaml": "image: sheaf:",
 	} {
 		contains(t, read(t, path), before+version.Number)
 	}

@@ -1,68 +1,192 @@
 package packaging
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
+
+	"gopkg.in/yaml.v3"
 )
 
-// The two manifests' gateways carry a connection: each in a copy of the image, as its user,
-// with its volumes as the kubelet makes them. They share a network that is theirs alone.
-func TestPodsInTheImage(t *testing.T) {
-	a, work := built(t, runtime.GOARCH), t.TempDir()
-	needNamespaces(t)
-	buildah := func(args ...string) string {
-		return run(t, "buildah", append([]string{"--root", work + "/store", "--runroot", work + "/run", "--storage-driver", "vfs"}, args...)...)
+// A manifest holds what is needed to run a manifest's pod without Kubernetes.
+type manifest struct {
+	Data map[string]string // Data comes from the ConfigMap.
+	Spec struct{ Template struct{ Spec podSpec } }
+}
+
+type podSpec struct {
+	Security struct {
+		User    int `yaml:"runAsUser"`
+		Group   int `yaml:"runAsGroup"`
+		FSGroup int `yaml:"fsGroup"`
+	} `yaml:"securityContext"`
+	Containers []struct {
+		Env   []struct{ Name, Value string }
+		Ports []struct {
+			Name string
+			Port int `yaml:"containerPort"`
+		}
+		Live   probe `yaml:"livenessProbe"`
+		Ready  probe `yaml:"readinessProbe"`
+		Mounts []struct {
+			Name    string
+			Path    string `yaml:"mountPath"`
+			SubPath string `yaml:"subPathExpr"`
+		} `yaml:"volumeMounts"`
 	}
-	buildah("build", "--isolation", "chroot", "-f", "Containerfile", "-t", "sheaf", a.root)
-	contains(t, buildah("inspect", "-f", "{{with .OCIv1.Config}}{{.User}} {{.Entrypoint}} {{.Cmd}}{{end}}", "sheaf"), "65532:65532 [/usr/bin/sheaf] [up]")
+	Volumes []struct {
+		Name   string
+		Secret struct {
+			Mode uint32 `yaml:"defaultMode"`
+		}
+	}
+}
 
-	write(t, work+"/index.html", "from afar")
-	server := background(t, "unshare", "--net", "sh", "-ec",
-		`ip link set lo up; ip address add 10.2.0.10 dev lo; touch "$0/up"; exec busybox httpd -f -p 10.2.0.10:1883 -h "$0"`, work)
-	await(t, "test", "-e", work+"/up")
-	network := shell{"nsenter", "--net", "--target", server, "sh", "-ec"}
-	const get = "timeout 60 busybox wget -Y off -qO- "
+type probe struct {
+	Get struct{ Path, Port string } `yaml:"httpGet"`
+}
 
-	var checks []string
-	for _, end := range []struct{ name, peer, ip string }{{"broker", "clients", "127.0.0.2"}, {"clients", "broker", "127.0.0.3"}} {
-		config, p, err := parseManifest(read(t, "kubernetes/"+end.name+".yaml"))
-		if err != nil {
+// readManifest merges the documents of a file.
+func readManifest(t *testing.T, name string) (m manifest) {
+	dec := yaml.NewDecoder(strings.NewReader(read(t, "kubernetes/"+name+".yaml")))
+	for {
+		if err := dec.Decode(&m); errors.Is(err, io.EOF) {
+			return m
+		} else if err != nil {
 			t.Fatal(err)
 		}
-		root, c := buildah("mount", buildah("from", "--pull-never", "sheaf")), p.Containers[0]
-		at := map[string]string{}
-		for _, m := range c.Mounts {
-			at[m.Name] = root + m.Path
-		}
-		run(t, a.binary, "keygen", work+"/"+end.name)
-		for _, v := range p.Volumes {
-			switch {
-			case v.ConfigMap != nil:
-				path := at[v.Name] + "/sheaf.toml"
-				write(t, path, withPeer(config, run(t, a.binary, "keygen", work+"/"+end.peer)))
-				run(t, "sed", "-i", fmt.Sprintf(`/^metrics/s/":/"%s:/; s/0\.0\.0\.0/%[1]s/`, end.ip), path)
-			case v.Secret.Name != "":
-				run(t, "install", "-D", fmt.Sprintf("-m%o", v.Secret.Mode|0o440), fmt.Sprint("-g", p.Security.FSGroup), work+"/"+end.name, at[v.Name]+"/key")
-			}
-		}
-		sheaf := "env"
-		for _, e := range c.Env {
-			sheaf += " " + e.Name + "=" + e.Value
-		}
-		sheaf += fmt.Sprintf(" chroot --userspec=%d:%d %s /usr/bin/sheaf", p.Security.User, p.Security.Group, root)
-		background(t, append(network, "exec "+sheaf+" up")...)
-		checks = append(checks, sheaf+" status")
-		ports := map[string]int{}
-		for _, port := range c.Ports {
-			ports[port.Name] = port.Port
-		}
-		for _, p := range []probe{c.Live, c.Ready} {
-			checks = append(checks, fmt.Sprintf("%s http://%s:%d%s", get, end.ip, ports[p.Get.Port], p.Get.Path))
+	}
+}
+
+// A node runs pods in copies of the image. They share a network namespace with a web server that
+// stands in for the broker.
+type node struct {
+	shell
+	t           *testing.T
+	work, sheaf string
+}
+
+const wget = "timeout 60 busybox wget -Y off -qO- "
+
+func newNode(t *testing.T) *node {
+	a := built(t, runtime.GOARCH)
+	needNamespaces(t)
+	n := &node{t: t, work: t.TempDir(), sheaf: a.binary}
+	n.buildah("build", "--isolation", "chroot", "-f", "Containerfile", "-t", "sheaf", a.root)
+	contains(t, n.buildah("inspect", "-f", "{{with .OCIv1.Config}}{{.User}} {{.Entrypoint}} {{.Cmd}}{{end}}", "sheaf"), "65532:65532 [/usr/bin/sheaf] [up]")
+	write(t, n.work+"/index.html", "from afar")
+	server := background(t, "unshare", "--net", "sh", "-ec",
+		`ip link set lo up; ip address add 10.2.0.10 dev lo; touch "$0/up"; exec busybox httpd -f -p 10.2.0.10:1883 -h "$0"`, n.work)
+	await(t, "test", "-e", n.work+"/up")
+	n.shell = shell{"nsenter", "--net", "--target", server, "sh", "-ec"}
+	return n
+}
+
+func (n *node) buildah(args ...string) string {
+	return run(n.t, "buildah", append([]string{"--root", n.work + "/store", "--runroot", n.work + "/run", "--storage-driver", "vfs"}, args...)...)
+}
+
+// fingerprint returns the fingerprint of a pod's key, which it creates if necessary.
+func (n *node) fingerprint(pod string) string { return run(n.t, n.sheaf, "keygen", n.work+"/"+pod) }
+
+type pod struct {
+	pid string
+	// sheaf is the command that runs the program in the pod, and live and ready are its probes.
+	sheaf, live, ready string
+	mounts             map[string]string // mounts holds the path of each volume on this machine.
+}
+
+// start runs a pod as its user, with its volumes as the kubelet makes them. It listens only on ip.
+func (n *node) start(m manifest, name, ip, config string) pod {
+	t, spec := n.t, m.Spec.Template.Spec
+	root, c := n.buildah("mount", n.buildah("from", "--pull-never", "sheaf")), spec.Containers[0]
+	p := pod{sheaf: "env", mounts: map[string]string{}}
+	key := ""
+	for _, mount := range c.Mounts {
+		switch p.mounts[mount.Name] = root + mount.Path; {
+		case mount.SubPath == "$(POD_NAME)":
+			key = root + mount.Path
+		case mount.Name == "key":
+			key = root + mount.Path + "/key"
+		default:
+			run(t, "mkdir", "-p", root+mount.Path)
 		}
 	}
-	network.await(t, get+"http://127.0.0.3:1883/ | grep 'from afar'")
-	for _, check := range checks {
-		network.await(t, check)
+	write(t, p.mounts["config"]+"/sheaf.toml", strings.NewReplacer(`= ":`, `= "`+ip+":", "0.0.0.0", ip).Replace(config))
+	n.fingerprint(name)
+	for _, v := range spec.Volumes {
+		if v.Name == "key" {
+			run(t, "install", "-D", fmt.Sprintf("-m%o", v.Secret.Mode|0o440), fmt.Sprint("-g", spec.Security.FSGroup), n.work+"/"+name, key)
+		}
 	}
+	for _, e := range c.Env {
+		p.sheaf += " " + e.Name + "=" + e.Value
+	}
+	p.sheaf += fmt.Sprintf(" chroot --userspec=%d:%d %s /usr/bin/sheaf", spec.Security.User, spec.Security.Group, root)
+	p.pid = background(t, append(n.shell, "exec "+p.sheaf+" up")...)
+	ports := map[string]int{}
+	for _, port := range c.Ports {
+		ports[port.Name] = port.Port
+	}
+	get := func(p probe) string { return fmt.Sprintf("%s http://%s:%d%s", wget, ip, ports[p.Get.Port], p.Get.Path) }
+	p.live, p.ready = get(c.Live), get(c.Ready)
+	return p
+}
+
+func (n *node) awaitReady(pods ...pod) {
+	for _, p := range pods {
+		n.await(n.t, p.live+"; "+p.ready+"; "+p.sheaf+" status")
+	}
+}
+
+// reachesBroker succeeds if a client of the pod at 127.0.0.9 gets an answer through the tunnel.
+const reachesBroker = wget + "http://127.0.0.9:1883/ | grep 'from afar'"
+
+func TestPodsInTheImage(t *testing.T) {
+	n, broker, clients := newNode(t), readManifest(t, "broker"), readManifest(t, "clients")
+	n.awaitReady(
+		n.start(broker, "broker", "127.0.0.1", withPeer(broker.Data["sheaf.toml"], n.fingerprint("clients"))),
+		n.start(clients, "clients", "127.0.0.9", withPeer(clients.Data["sheaf.toml"], n.fingerprint("broker"))),
+	)
+	n.await(t, reachesBroker)
+}
+
+// Hubs start without peers and get one from their ConfigMap. Its site leaves a drained hub, and
+// then one that gets SIGTERM.
+func TestHubPodsInTheImage(t *testing.T) {
+	n, hub, clients := newNode(t), readManifest(t, "hubs"), readManifest(t, "clients")
+	top, rest, _ := strings.Cut(clients.Data["sheaf.toml"], "[[peer]]")
+	hubs := map[string]pod{}
+	for i := range 3 {
+		name, ip := fmt.Sprint("sheaf-hub-", i), fmt.Sprint("127.0.0.", i+1)
+		hubs[name] = n.start(hub, name, ip, hub.Data["sheaf.toml"])
+		top += fmt.Sprintf("[[peer]]\nname = %q\ngroup = 'hubs'\nfingerprint = %q\nendpoint = '%s:4747'\nallowed = ['10.2.0.10']\n", name, n.fingerprint(name), ip)
+	}
+	for _, p := range hubs {
+		n.awaitReady(p)
+		write(t, p.mounts["peers"]+"/..data/site.toml", fmt.Sprintf("fingerprint = %q\nallowed = ['10.99.0.1']\n", n.fingerprint("site")))
+		run(t, "ln", "-s", "..data/site.toml", p.mounts["peers"])
+		n.await(t, p.sheaf+" peer list | grep site")
+	}
+	site := n.start(clients, "site", "127.0.0.9", top+rest[strings.Index(rest, "[[forward]]"):])
+
+	// next waits until the site uses a hub that it has not used before.
+	next := func() pod {
+		names := strings.Join(slices.Collect(maps.Keys(hubs)), "|")
+		up := site.sheaf + " peer list --state up | grep -Eo '" + names + "'"
+		n.await(t, up)
+		n.await(t, reachesBroker)
+		name := n.run(t, up)
+		defer delete(hubs, name)
+		return hubs[name]
+	}
+	first := next()
+	n.run(t, first.sheaf+" drain; "+first.live+"; ! "+first.ready)
+	run(t, "kill", "-TERM", next().pid)
+	n.awaitReady(next(), site)
 }

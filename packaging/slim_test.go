@@ -22,7 +22,7 @@ import (
 
 // What a router has room for, in bytes.
 const (
-	maxSlimPackage = 5_000_000
+	maxSlimPackage = 6_000_000
 	maxSlimIdle    = 24_000_000
 	maxSlimBusy    = 32_000_000
 )

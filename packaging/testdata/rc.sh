@@ -1,5 +1,6 @@
-# rc.sh ROOT PROGRAM stands in for OpenWrt's rc.common: it starts the service that is installed
-# in ROOT, and prints what procd would be told. A file of uci is also a script, of these three:
+# rc.sh ROOT PROGRAM [ACTION] stands in for OpenWrt's rc.common. It runs an action of the service
+# that is installed in ROOT. By default it starts it, and prints what procd would be told.
+# These three functions turn a UCI file into a script.
 config() { current=${2:-cfg$((++sections))}; eval "all_$1=\"\$all_$1 $current\""; }
 option() { eval "uci_${current}_$1=\$2"; }
 list() { eval "uci_${current}_$1=\"\$uci_${current}_$1 \$2\""; }
@@ -13,7 +14,13 @@ procd_open_instance() { :; }
 procd_set_param() { echo "$@"; }
 procd_close_instance() { :; }
 
+# Like procd, this returns before the gateway has ended.
+stop() { [ ! -e "$ROOT/pid" ] || { (sleep 1 && kill "$(cat "$ROOT/pid")") & } }
+
 ROOT=$1
 . "$ROOT/etc/init.d/sheaf"
 PROG=$2 GENERATED=$ROOT$GENERATED
-start_service
+case " start_service $EXTRA_COMMANDS " in
+*" ${3:-start_service} "*) "${3:-start_service}" ;;
+*) exit 2 ;;
+esac

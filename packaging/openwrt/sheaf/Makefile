@@ -39,11 +39,20 @@ define Build/Compile
 endef
 
 define Package/sheaf/install
-	$(INSTALL_DIR) $(1)/usr/bin $(1)/usr/share/doc/sheaf $(1)/etc/init.d $(1)/etc/config $(1)/etc/sheaf
+	$(INSTALL_DIR) $(1)/usr/bin $(1)/usr/share/doc/sheaf $(1)/etc/init.d $(1)/etc/hotplug.d/iface $(1)/etc/config $(1)/etc/sheaf
 	$(INSTALL_BIN) $(PKG_BUILD_DIR)/usr/bin/sheaf $(1)/usr/bin/
 	$(INSTALL_DATA) $(PKG_BUILD_DIR)/usr/share/doc/sheaf/* $(1)/usr/share/doc/sheaf/
 	$(INSTALL_BIN) ./files/sheaf.init $(1)/etc/init.d/sheaf
+	$(INSTALL_BIN) ./files/sheaf-refuse.init $(1)/etc/init.d/sheaf-refuse
+	$(INSTALL_DATA) ./files/sheaf.hotplug $(1)/etc/hotplug.d/iface/10-sheaf
 	$(INSTALL_CONF) ./files/sheaf.config $(1)/etc/config/sheaf
+endef
+
+# An upgrade keeps the unreachable routes, so that nothing leaves unencrypted meanwhile.
+define Package/sheaf/prerm
+#!/bin/sh
+[ -n "$${IPKG_INSTROOT}" ] || [ "$${PKG_UPGRADE}" = 1 ] || /etc/init.d/sheaf down
+exit 0
 endef
 
 $(eval $(call BuildPackage,sheaf))

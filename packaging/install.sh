@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# install.sh install|uninstall DESTDIR PREFIX does the work of `make install` and `make uninstall`.
+set -euo pipefail
+umask 022
+cd "$(dirname "$0")/.."
+action=$1 destdir=$2 prefix=${3%/}
+root=$destdir$prefix
+if [[ $3 != /* ]]; then
+	echo "$0: PREFIX=$3: expected an absolute path" >&2
+	exit 2
+fi
+
+# script NAME ARGUMENT runs one of the packages' scripts, if this is a system-wide installation.
+# systemd looks for units and users only below these two prefixes.
+script() {
+	if [[ -z $destdir && $EUID == 0 && ($prefix == /usr || $prefix == /usr/local) ]]; then
+		PATH=$prefix/bin:$PATH sh packaging/scripts/"$1" "${@:2}"
+	fi
+}
+
+case $action in
+install)
+	# A current build is kept, because Go is often not on the PATH that sudo sets.
+	if [[ ! -x bin/sheaf || ! -x bin/sheaf-demo || -n $(find . \( -name .git -o -path ./bin \) -prune -o -type f -newer bin/sheaf -print -quit) ]]; then
+		make build
+	fi
+	install -Dm755 -t "$root/bin" bin/sheaf bin/sheaf-demo
+	packaging/stage.sh "$destdir" "$prefix" bin/sheaf
+	# A second argument marks an upgrade, which keeps the permissions of the directory.
+	script postinstall configure "$([[ ! -d /etc/sheaf ]] || echo upgrade)"
+	;;
+uninstall)
+	script preremove remove
+	rm -rf "$root"/bin/sheaf{,-demo} "$root"/share/doc/sheaf "$root"/share/man/man8/sheaf{,-*}.8.gz \
+		"$root"/share/{bash-completion/completions/sheaf,fish/vendor_completions.d/sheaf.fish,zsh/{vendor-completions,site-functions}/_sheaf} \
+		"$root"/lib/{systemd/{system/sheaf{,-refuse}.service,networkd.conf.d/50-sheaf.conf},sysusers.d/sheaf.conf}
+	script postremove remove
+	;;
+esac
