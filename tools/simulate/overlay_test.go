@@ -48,7 +48,10 @@ var patches = []patch{
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "@ if b := getg().bubble; b != nil { return b.now }"},
 	// The seed decides among the cases of a select, timers of one moment, and math/rand.
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededRand() % uint64(norder+1)"},
-	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(seededRand())"},
+	// A timer draws once, when it is first set. The runtime draws whenever it puts the timer on its
+	// heap, but whether a stopped timer is still there depends on when the heap was last tidied.
+	{"runtime/time.go", "t.rand = cheaprand()", ""},
+	{"runtime/time.go", `t.trace("modify")`, "@; if t.isFake && t.rand == 0 { t.rand = uint32(seededRand()) | 1 }"},
 	{"math/rand/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededRand"},
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededRand"},
 	// And the order of maps. They draw no numbers: some are made only once in a program.
