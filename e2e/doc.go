@@ -75,6 +75,9 @@
 //	make bench-live LIVE="-scenarios 'tls.*' -rounds 5"
 //	make bench-live LIVE="-workloads 'fan-out-100|bulk' -ways 'sheaf|previous' -previous /usr/bin/sheaf"
 //
+// make bench-fleet measures one hub with many sites (fleetbench_test.go), and writes the table in
+// docs/capacity.md.
+//
 // Counting begins when all clients are connected, so it excludes handshakes but includes
 // what sheaf has to learn about the traffic. CPU time and memory are the sums for the
 // tunnel's processes at both ends. Brokers use their defaults, including Nagle's algorithm

@@ -42,6 +42,9 @@ func ranked(events []Event) []bool {
 			named = append(named, i)
 		}
 	}
+	if len(named) <= MaxEvents {
+		return slices.Repeat([]bool{true}, len(events))
+	}
 	is := make([]bool, len(events))
 	for _, weight := range weights {
 		slices.SortFunc(named, func(i, j int) int { return cmp.Or(cmp.Compare(weight(&events[j]), weight(&events[i])), i-j) })
