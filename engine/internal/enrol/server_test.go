@@ -155,12 +155,12 @@ func TestExpiry(t *testing.T) {
 		token := h.invite(terms("pump", 2, "", ""))
 		time.Sleep(time.Hour - 1)
 		h.wantJoin(token, 1, "{pump-1 [10.99.0.2] []}")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		h.wantRefusal(token, 2, "expired at 2000-01-01T01:00:00Z")
 		time.Sleep(retention)
 		h.invite(terms("a", 1, "", ""))
 		h.wantJoin(token, 1, "{pump-1 [10.99.0.2] []}")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		h.invite(terms("b", 1, "", ""))
 		h.wantRefusal(token, 1, "unknown")
 	})
@@ -264,7 +264,7 @@ func TestFailedAttemptsAreLimited(t *testing.T) {
 		}) {
 			t.Error("other sources are limited too")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		h.wantRefusal(Token{}, 1, "unknown")
 		h.wantRefusal(Token{}, 1, "too many")
 		if limit := &h.server.throttle; limit.bucket(netip.MustParseAddr("fd00::1")) != limit.bucket(netip.MustParseAddr("fd00::2")) {
