@@ -158,11 +158,11 @@ func (h *fleetHub) wanBytes() float64 {
 	return float64(sent.bytes + received.bytes)
 }
 
-// A hub with room for 30 light sites refuses further ones without disturbing the others, and all of
+// A hub with room for 33 light sites refuses further ones without disturbing the others, and all of
 // those come back after a crash.
 func TestFleet(t *testing.T) {
 	sideBySide(t)
-	const room, limit = 30, 22 << 20
+	const room, limit = 33, 24 << 20
 	h := newFleetHub(t, "", limit, 2*room, 2*room)
 	h.startAndWait()
 	h.startFleet(true)
