@@ -18,6 +18,7 @@ import (
 // addresses that the gateway has not seen, or from the stranger's.
 func TestStrangers(t *testing.T) {
 	const tries = 60
+	const natShare = 16 + tries - 1 // An address gets one more place for each further peer there.
 	l := newLab(t, 2)
 	near, far := l.broker(), l.clients()
 	keys, tables := l.morePeers(tries)
@@ -35,14 +36,14 @@ func TestStrangers(t *testing.T) {
 		{"TCP, one address", near, siege{To: to4, First: near.host4, Sources: 1, Idle: 136}, 16},
 		{"TCP, one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200, Idle: 136}, 16},
 		{"TCP, many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Idle: 1000}, 128},
-		{"TCP, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Idle: 136}, 2 * 16},
+		{"TCP, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Idle: 136}, 16 + natShare},
 		{"QUIC, one address", near, siege{To: to4, First: near.host4, Sources: 1}, 32 + 64},
 		{"QUIC, one IPv6 network", near, siege{To: to6, First: near.host6, Sources: 200}, 32 + 64},
 		{"QUIC, many addresses", near, siege{To: to4, First: near.host4, Sources: 200}, 32 + 256},
 		{"QUIC, the peers' addresses spoofed", far, siege{To: to4, First: far.host4, Sources: tries, Spoofed: true}, 32},
-		{"QUIC, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1}, 32 + 2*64},
+		{"QUIC, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1}, 32 + 64 + 4*natShare},
 		{"garbled, many addresses", near, siege{To: to4, First: near.host4, Sources: 200, Garbled: true}, 32 + 256},
-		{"garbled, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Garbled: true}, 32 + 2*64},
+		{"garbled, the peers' NAT", far, siege{To: to4, First: far.host4, Sources: 1, Garbled: true}, 32 + 64 + 4*natShare},
 	} {
 		carrier := tunnel.QUIC
 		if c.Idle > 0 {
