@@ -165,6 +165,10 @@ func TestTargetMetered(t *testing.T) {
 				c := cell{profile: links.Profile{Link: newLink(200*ms, 300e3), NATTimeout: natTimeout}, load: load, duration: 2 * minute}
 				if load.Sparse() {
 					c.duration = time.Hour
+				} else if load.Commands {
+					// The devices answer a fan-out at the same instant, so scheduling decides whether
+					// that takes one frame or two. Only many fan-outs average this out.
+					c.duration = 2000 * load.Interval
 				}
 				standard := s.measure(t, c)
 				c.config = "metered"
