@@ -27,9 +27,11 @@ const (
 	// maxFileSize leaves room for 100,000 peers.
 	maxFileSize = 64 << 20
 
-	// Changes are collected for writeDelay. To spare flash storage, writeBurst writes may
-	// follow one another, and then one every writeInterval.
+	// Changes are collected until they pause for writeDelay, but at most for maxWriteDelay. A fleet
+	// that connects together thus costs one write, which has all of it. To spare flash storage,
+	// writeBurst writes may follow one another, and then one every writeInterval.
 	writeDelay    = time.Second
+	maxWriteDelay = time.Minute
 	writeBurst    = 6
 	writeInterval = 10 * time.Minute
 )
@@ -122,16 +124,31 @@ func (b *Book) Run(ctx context.Context, configured func(peer string) bool) {
 		case <-b.changed:
 		case <-ctx.Done():
 		}
+		b.awaitPause(ctx)
 		select {
-		case <-time.After(max(writes.Reserve().Delay(), writeDelay)):
+		case <-time.After(writes.Reserve().Delay()):
 		case <-ctx.Done():
-			last = true
 		}
+		last = ctx.Err() != nil
 		err := b.save(configured)
 		if err != nil && !failing {
 			b.log.Warn("cannot write the state file; peer addresses will not survive a restart", "path", b.path, "err", err)
 		}
 		failing = err != nil
+	}
+}
+
+// awaitPause returns when the changes have paused or gone on for too long, or when ctx ends.
+func (b *Book) awaitPause(ctx context.Context) {
+	for limit := time.After(maxWriteDelay); ; {
+		select {
+		case <-b.changed:
+			continue
+		case <-time.After(writeDelay):
+		case <-limit:
+		case <-ctx.Done():
+		}
+		return
 	}
 }
 

@@ -3,6 +3,7 @@ package addrbook
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -69,6 +70,27 @@ func TestWritesAreRare(t *testing.T) {
 			want(writeDelay, min(port, writeBurst))
 		}
 		want(writeInterval, writeBurst+1)
+	})
+}
+
+// A site that is missing from the file gets no notification after a crash.
+func TestFleetThatConnectsTogetherIsSavedWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "state")
+		b := Open(path, slog.Default())
+		go b.Run(t.Context(), func(string) bool { return true })
+		saved := func() int { synctest.Wait(); return len(Open(path, slog.Default()).entries) }
+		const gap = 70 * time.Millisecond
+		for i := range 1000 {
+			b.Put(fmt.Sprint(i), at(1))
+			if n := saved(); (n > 0) != (time.Duration(i)*gap > maxWriteDelay) {
+				t.Fatalf("%d of %d sites are saved", n, i+1)
+			}
+			time.Sleep(gap)
+		}
+		if time.Sleep(writeDelay); saved() != 1000 {
+			t.Errorf("%d sites are saved", saved())
+		}
 	})
 }
 
