@@ -33,7 +33,7 @@ type peerSet struct {
 	// never counted with a later value than the one that former receives.
 	sumMu sync.Mutex
 	// former holds the counters of removed peers, so that their sum never decreases.
-	former PeerStatus
+	former peerSum
 
 	// mu guards the fields below.
 	mu sync.Mutex
@@ -104,30 +104,19 @@ func (s *peerSet) stopLeaving() {
 		}
 	}
 	s.mu.Unlock()
-	addCounters(&s.former, leaving)
-	s.former.Memory = PeerMemory{Ended: s.former.Memory.Ended}
+	s.former.add(leaving)
 }
 
 // sum returns the counters of all present and former peers.
-func (s *peerSet) sum() (sum PeerStatus) {
+func (s *peerSet) sum() PeerStatus {
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	s.mu.Lock()
 	peers := slices.AppendSeq(slices.Clone(s.leaving), maps.Keys(s.active))
 	s.mu.Unlock()
-	sum.Add(&s.former)
-	addCounters(&sum, peers)
-	return sum
-}
-
-func addCounters(sum *PeerStatus, peers []*peer) {
-	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
-	defer cancel()
-	for _, p := range peers {
-		var s PeerStatus
-		p.reportCounters(&s, ctx.Done())
-		sum.Add(&s)
-	}
+	sum := s.former.counters()
+	sum.add(peers)
+	return sum.status()
 }
 
 // start runs the lanes of all present and future peers until ctx ends.

@@ -43,13 +43,20 @@ func (p *peer) summary(allowed []netip.Prefix) PeerSummary {
 func (p *peer) reportCounters(s *PeerStatus, timeout <-chan struct{}) {
 	s.Refusals, s.Throttled, s.Memory = p.refused.load(), p.meter.Throttled(), p.budget.Status()
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
-	var frames lane.LinkUsage
-	for _, l := range p.lanes {
-		snapshot := l.Snapshot(timeout)
-		addLane(s, snapshot)
-		frames.Add(snapshot.Link)
+	var lanes [tunnel.NumClasses]*lane.Snapshot
+	for class, l := range p.lanes {
+		lanes[class] = l.Snapshot(timeout)
 	}
-	usage := p.tunnel.Usage()
+	reportTraffic(s, lanes, p.tunnel.Usage())
+}
+
+// reportTraffic adds the counters of the lanes and the transport to s.
+func reportTraffic(s *PeerStatus, lanes [tunnel.NumClasses]*lane.Snapshot, usage tunnel.Usage) {
+	var frames lane.LinkUsage
+	for _, l := range lanes {
+		addLane(s, l)
+		frames.Add(l.Link)
+	}
 	setLinkBytes(&s.Sent, usage[tunnel.Sent], frames.Bytes[tunnel.Sent])
 	setLinkBytes(&s.Received, usage[tunnel.Received], frames.Bytes[tunnel.Received])
 	s.Datagrams = frames.Datagrams

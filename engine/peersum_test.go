@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
@@ -25,6 +28,34 @@ func TestSumKeepsTheCountersOfRemovedPeers(t *testing.T) {
 	after := broker.g.peers.sum()
 	if after.Received.Bytes < before.Received.Bytes || after.Sent.BytesWire < before.Sent.BytesWire || after.Lanes[0].Epochs != 1 || after.Memory != (PeerMemory{}) {
 		t.Errorf("before: %+v\nafter: %+v", before, after)
+	}
+}
+
+// A peer that is added twice must count double, in every field that the metrics report.
+func TestSumAgreesWithStatus(t *testing.T) {
+	clients, broker, address := startPair(t, echoServer(t), "quic")
+	waitUp(t, clients, broker)
+	echo(t, dial(t, address))
+	clients.stop() // The counters stand still from here on.
+	p := clients.g.peers.ByName("broker")
+	p.refused.source.Add(1)
+	p.refused.reach.Add(2)
+	p.refused.rate.Add(3)
+	var one PeerStatus
+	var sum peerSum
+	p.reportCounters(&one, nil)
+	sum.add([]*peer{p})
+	twice := sum.counters()
+	twice.add([]*peer{p})
+	for factor, got := range map[uint64]PeerStatus{1: sum.status(), 2: twice.status()} {
+		scaled := cmp.Comparer(func(a, b uint64) bool { return a == factor*b || b == factor*a })
+		unreported := cmp.Options{
+			cmpopts.IgnoreFields(PeerStatus{}, "Refused", "Memory", "Unsaved"),
+			cmpopts.IgnoreFields(LaneStatus{}, "Up", "Fault", "Ended", "Ends", "Waited", "P50", "P99", "Where", "Events", "DroppedBytes"),
+		}
+		if diff := cmp.Diff(one, got, scaled, unreported); diff != "" || got.Sent.Bytes == 0 {
+			t.Errorf("%d peers:\n%s", factor, diff)
+		}
 	}
 }
 

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -53,54 +51,13 @@ func TestHeaderBytesFallOnlyWhenThePeerIsReplaced(t *testing.T) {
 	}
 }
 
-// fill gives every number in v a different value, so that a sum which misses a field is noticed.
-func fill(v reflect.Value, next *uint64) {
-	*next++
-	switch {
-	case !v.CanSet():
-	case v.CanInt():
-		v.SetInt(int64(*next) * 1e9)
-	case v.CanUint():
-		v.SetUint(*next)
-	case v.Kind() == reflect.Struct:
-		for _, field := range v.Fields() {
-			fill(field, next)
-		}
-	case v.Kind() == reflect.Map:
-		value := reflect.New(v.Type().Elem()).Elem()
-		fill(value, next)
-		v.Set(reflect.MakeMap(v.Type()))
-		v.SetMapIndex(reflect.Zero(v.Type().Key()), value)
-	}
-}
-
-// sumOverPeers parses sheaf's series, and adds those that differ only in the peer.
-func sumOverPeers(text string) map[string]float64 {
-	sums := map[string]float64{}
-	peerLabel := regexp.MustCompile(`peer="[^"]*"`)
-	for _, m := range regexp.MustCompile(`(?m)^(sheaf_.*) (\S+)$`).FindAllStringSubmatch(text, -1) {
-		n, _ := strconv.ParseFloat(m[2], 64)
-		sums[peerLabel.ReplaceAllString(m[1], "")] += n
-	}
-	return sums
-}
-
-func TestSummaryIsTheSumOfAllPeers(t *testing.T) {
-	source, next := new(fixedReporter), uint64(0)
-	for _, name := range []string{"a", "b", "c"} {
-		p := status.Peer{Name: name, State: "standby", Up: name != "c", Lanes: []status.Lane{{Class: "messages"}, {Class: "bulk"}}}
-		for _, v := range []reflect.Value{reflect.ValueOf(&p), reflect.ValueOf(&p.Lanes[0]), reflect.ValueOf(&p.Lanes[1])} {
-			fill(v.Elem(), &next)
-		}
-		source.status.Peers = append(source.status.Peers, p)
-	}
-	text := get(metricsHandler(source, true))
-	summary := sumOverPeers(text)
-	describesOneLink := regexp.MustCompile(`^sheaf_(link_(state|rate)|lane_up)`)
-	for series, want := range sumOverPeers(get(metricsHandler(source, false))) {
-		if got, ok := summary[series]; (!ok || got != want) && !describesOneLink.MatchString(series) {
-			t.Errorf("%s is %v, want %v", series, got, want)
-		}
+func TestSummaryKeepsOnlyTheStateOfEachPeer(t *testing.T) {
+	lanes := []status.Lane{{Class: "messages", Epochs: 7}}
+	text := get(metricsHandler(&fixedReporter{status: status.Gateway{Peers: []status.Peer{
+		{Name: "a", Up: true, Connected: true, Lanes: lanes}, {Name: "b", Up: true, Lanes: lanes}, {Name: "c", State: "standby", Lanes: lanes},
+	}}}, true))
+	if !strings.Contains(text, `sheaf_epochs_total{lane="messages",peer=""} 7`) || strings.Contains(text, "sheaf_lane_up") {
+		t.Error(text)
 	}
 	got := regexp.MustCompile(`(?m)^(.*peer="[abc]"|sheaf_peers.*"up").*`).FindAllString(text, -1)
 	want := []string{

@@ -66,18 +66,24 @@ func (t *Totals) add(o *Totals) {
 // a frame when timeout is closed, its most recently copied counters are used.
 func (l *Lane) Snapshot(timeout <-chan struct{}) *Snapshot {
 	s := new(Snapshot)
+	l.visitTotals(timeout, func(t Totals) { s.add(&t) })
+	s.Status = l.status(&s.Sent)
+	return s
+}
+
+// visitTotals passes the totals of the ended epochs to visit, and then those of the current one.
+// Their maps are borrowed until visit returns, and must not be modified.
+func (l *Lane) visitTotals(timeout <-chan struct{}, visit func(Totals)) {
 	l.mu.Lock()
 	e := l.current
-	s.add(&l.totals)
+	visit(l.totals)
 	l.mu.Unlock()
 	if e != nil {
 		e.recount(timeout)
 		if t := e.counted.Load(); t != nil {
-			s.add(t)
+			visit(*t)
 		}
 	}
-	s.Status = l.status(&s.Sent)
-	return s
 }
 
 // recount refreshes e.counted, and waits for that until timeout is closed.

@@ -7,18 +7,14 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/internal/status"
+	"sheaf/tunnel"
 )
 
 // status describes the lane, given the totals of what it has sent.
 func (l *Lane) status(sent *aggregate.Stats) status.Lane {
-	s := status.Lane{
-		Class: l.Class.String(), Epochs: l.epochs.Load(),
-		Packets: sent.Packets, Waited: sent.Waited, Longest: sent.Longest,
-		P50: min(l.waits.percentile(50), sent.Longest), P99: min(l.waits.percentile(99), sent.Longest), Ends: l.health.history(),
-		Verbatim: sent.Verbatim, Contexts: sent.Contexts, Evicted: sent.Evicted,
-		Messages: map[status.MessageKind]uint64{},
-		Flushes:  map[string]uint64{}, Hits: map[string]uint64{}, Where: map[string]status.WhereTotal{},
-	}
+	s := counterStatus(l.Class, sent)
+	s.Epochs, s.Ends = l.epochs.Load(), l.health.history()
+	s.P50, s.P99 = min(l.waits.percentile(50), sent.Longest), min(l.waits.percentile(99), sent.Longest)
 	s.Dropped, s.DroppedBytes = l.Queue.Drops()
 	if err := l.health.lastError(); err != nil {
 		s.Ended = err.Error()
@@ -27,6 +23,30 @@ func (l *Lane) status(sent *aggregate.Stats) status.Lane {
 		s.Fault = err.Error()
 	} else {
 		s.Up = true
+	}
+	s.Messages = map[status.MessageKind]uint64{}
+	for key, e := range sent.Messages {
+		kind := l.messageKind(key)
+		s.Messages[kind] += e.Messages
+		s.Events = append(s.Events, status.Event{
+			Protocol: kind.Protocol, Encrypted: l.Codec.Registry.Encrypted(key.Protocol), Message: kind.Message, Event: eventText(key.Event), Rest: key.Rest,
+			Messages: e.Messages, BytesIn: e.BytesIn, BytesOut: e.BytesOut,
+		})
+	}
+	s.Events = status.TopEvents(s.Events)
+	return s
+}
+
+func (l *Lane) messageKind(key aggregate.EventKey) status.MessageKind {
+	return status.MessageKind{Protocol: l.Codec.Registry.Name(key.Protocol), Message: l.Codec.Registry.MessageName(key.Protocol, key.Name)}
+}
+
+// counterStatus converts the encoder's counters, apart from those of messages.
+func counterStatus(class tunnel.Class, sent *aggregate.Stats) status.Lane {
+	s := status.Lane{
+		Class: class.String(), Packets: sent.Packets, Waited: sent.Waited, Longest: sent.Longest,
+		Verbatim: sent.Verbatim, Contexts: sent.Contexts, Evicted: sent.Evicted, TLS: tlsStatus(&sent.TLS),
+		Flushes: map[string]uint64{}, Hits: map[string]uint64{}, Where: map[string]status.WhereTotal{},
 	}
 	for _, r := range aggregate.Reasons() {
 		s.Flushes[r.String()] = sent.Flush(r)
@@ -37,17 +57,6 @@ func (l *Lane) status(sent *aggregate.Stats) status.Lane {
 	for p := range aggregate.NumParts {
 		s.Where[p.String()] = status.WhereTotal{BytesIn: sent.In[p], BytesOut: sent.Out[p]}
 	}
-	for k, e := range sent.Messages {
-		s.Events = append(s.Events, status.Event{
-			Protocol: l.Codec.Registry.Name(k.Protocol), Encrypted: l.Codec.Registry.Encrypted(k.Protocol), Message: l.Codec.Registry.MessageName(k.Protocol, k.Name), Event: eventText(k.Event), Rest: k.Rest,
-			Messages: e.Messages, BytesIn: e.BytesIn, BytesOut: e.BytesOut,
-		})
-	}
-	for _, e := range s.Events {
-		s.Messages[status.MessageKind{Protocol: e.Protocol, Message: e.Message}] += e.Messages
-	}
-	s.Events = status.TopEvents(s.Events)
-	s.TLS = tlsStatus(&sent.TLS)
 	return s
 }
 

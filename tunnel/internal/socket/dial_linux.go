@@ -36,7 +36,7 @@ func dialHost(ctx context.Context, address string, mss int) (net.Conn, error) {
 		info, _ := tcpInfo(fd)
 		unix.Close(fd)
 		ip := uint64(ipHeader(remote))
-		failed.usage.add(&Usage{
+		failed.usage.Add(&Usage{
 			Sent:     {Packets: info.Sent, Bytes: info.Sent * (ip + tcpSYN)},
 			Received: {Packets: info.Received, Bytes: info.Received * (ip + tcpHeader)}, // These are resets.
 		})

@@ -36,7 +36,7 @@ func (u *UDP) CountQUIC(remote netip.AddrPort) *QUICCounter {
 func (c *QUICCounter) ChargeTo(a *Account) {
 	c.ledger.mu.Lock()
 	defer c.ledger.mu.Unlock()
-	a.usage.add(c.usage)
+	a.usage.Add(c.usage)
 	c.usage = &a.usage
 }
 

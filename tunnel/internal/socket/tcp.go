@@ -83,7 +83,7 @@ func (l *Ledger) DialTCP(ctx context.Context, n Network, to netip.AddrPort, a *A
 func (c *TCP) ChargeTo(a *Account) {
 	c.ledger.mu.Lock()
 	defer c.ledger.mu.Unlock()
-	a.usage.add(&c.account.usage)
+	a.usage.Add(&c.account.usage)
 	c.account = a
 	if !c.closed {
 		c.ledger.tcp[c] = struct{}{}

@@ -54,7 +54,8 @@ const (
 // Bytes returns the sum of both directions.
 func (u Usage) Bytes() uint64 { return u[Sent].Bytes + u[Received].Bytes }
 
-func (u *Usage) add(o *Usage) {
+// Add adds o to u.
+func (u *Usage) Add(o *Usage) {
 	u[Sent].add(o[Sent])
 	u[Received].add(o[Received])
 }
@@ -132,7 +133,7 @@ func (l *Ledger) Claim(a *Account, remote netip.AddrPort) {
 
 func (l *Ledger) claim(u *Usage, remote netip.AddrPort) {
 	if before := l.unknown[remote]; before != nil {
-		u.add(before)
+		u.Add(before)
 		delete(l.unknown, remote)
 	}
 }

@@ -1,0 +1,46 @@
+package lane
+
+import (
+	"maps"
+
+	"sheaf/engine/internal/status"
+	"sheaf/tunnel"
+)
+
+// A Sum adds up the counters of many lanes. It counts messages by kind instead of by topic, so its
+// size does not depend on the traffic. The zero value is ready to use.
+type Sum struct {
+	totals          Totals
+	epochs, dropped uint64
+	messages        map[status.MessageKind]uint64
+}
+
+// Add adds the counters of a lane. It waits for a busy lane as [Lane.Snapshot] does.
+func (s *Sum) Add(l *Lane, timeout <-chan struct{}) {
+	if s.messages == nil {
+		s.messages = map[status.MessageKind]uint64{}
+	}
+	l.visitTotals(timeout, func(t Totals) {
+		for key, e := range t.Sent.Messages {
+			s.messages[l.messageKind(key)] += e.Messages
+		}
+		t.Sent.Messages = nil
+		s.totals.add(&t)
+	})
+	dropped, _ := l.Queue.Drops()
+	s.epochs, s.dropped = s.epochs+l.epochs.Load(), s.dropped+dropped
+}
+
+// Clone returns an independent copy.
+func (s *Sum) Clone() Sum {
+	c := Sum{epochs: s.epochs, dropped: s.dropped, messages: maps.Clone(s.messages)}
+	c.totals.add(&s.totals)
+	return c
+}
+
+// Snapshot presents the sum as a lane of the given class. It shares memory with s.
+func (s *Sum) Snapshot(class tunnel.Class) *Snapshot {
+	counters := counterStatus(class, &s.totals.Sent)
+	counters.Epochs, counters.Dropped, counters.Messages = s.epochs, s.dropped, s.messages
+	return &Snapshot{s.totals, counters}
+}
