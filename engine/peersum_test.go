@@ -50,7 +50,7 @@ func TestSumAgreesWithStatus(t *testing.T) {
 	for factor, got := range map[uint64]PeerStatus{1: sum.status(), 2: twice.status()} {
 		scaled := cmp.Comparer(func(a, b uint64) bool { return a == factor*b || b == factor*a })
 		unreported := cmp.Options{
-			cmpopts.IgnoreFields(PeerStatus{}, "Refused", "Memory", "Unsaved"),
+			cmpopts.IgnoreFields(PeerStatus{}, "Refused", "Memory", "Unsaved", "Symptoms"),
 			cmpopts.IgnoreFields(LaneStatus{}, "Up", "Fault", "Ended", "Ends", "Waited", "P50", "P99", "Where", "Events", "DroppedBytes"),
 		}
 		if diff := cmp.Diff(one, got, scaled, unreported); diff != "" || got.Sent.Bytes == 0 {
