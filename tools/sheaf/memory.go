@@ -77,7 +77,7 @@ func (p *pacer) collected() {
 	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	debug.SetGCPercent(gcPercent(int64(live[0].Value.Uint64()), p.gateway.Memory().Peak))
+	debug.SetGCPercent(gcPercent(int64(live[0].Value.Uint64()), p.gateway.Memory()))
 	runtime.AddCleanup(new(*pacer), (*pacer).collected, p)
 }
 
@@ -90,11 +90,15 @@ func (p *pacer) stop() {
 	}
 }
 
-// gcPercent returns GOGC for a heap of so many live bytes, where peers have held so many at
-// most. Twice that is taken for theirs, with the carriers' buffers and an epoch that has just
-// ended: it leaves room for a sixteenth of garbage, and the rest for as much as it is.
-func gcPercent(live, peers int64) int {
-	const small = 48 << 20 // a heap may grow to this as it would by default: collecting takes time
-	garbage := max(live-min(2*peers, live)*15/16, small-live)
+// garbagePerPeer is a part of each peer's reservation. Without it, a hub whose sites return together
+// spends a third of its CPU time on collections, because its heap grows in many small steps.
+const garbagePerPeer = 128 << 10
+
+// gcPercent returns GOGC for a heap with the given live bytes. Twice the peers' peak counts as their
+// state, which includes the transports' buffers and an epoch that has just ended. That state leaves
+// room for a sixteenth of garbage, and the rest of the heap for as much as its own size.
+func gcPercent(live int64, peers engine.MemoryStatus) int {
+	const small = 48 << 20 // A heap may grow to this size as it would by default.
+	garbage := max(live-min(2*peers.Peak, live)*15/16+peers.Peers*garbagePerPeer, small-live)
 	return int(min(100*garbage/max(live, 1), mostGarbage))
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"testing"
 	"testing/fstest"
+
+	"sheaf/engine"
 )
 
 func TestAvailableMemory(t *testing.T) {
@@ -25,9 +27,11 @@ func TestAvailableMemory(t *testing.T) {
 }
 
 func TestGCPercent(t *testing.T) {
-	for _, tt := range [][3]int64{{0, 0, 100}, {24, 20, 100}, {40, 35, 20}, {800, 700, 6}, {800, 8, 98}} {
-		if got := gcPercent(tt[0]<<20, tt[1]<<20); int64(got) != tt[2] {
-			t.Errorf("%d MiB, %d of peers: %d, expected %d", tt[0], tt[1], got, tt[2])
+	for _, tt := range []struct{ live, peak, peers, want int64 }{
+		{0, 0, 0, 100}, {24, 20, 1, 100}, {40, 35, 1, 20}, {800, 700, 1, 6}, {800, 8, 1, 98}, {320, 160, 1024, 46},
+	} {
+		if got := gcPercent(tt.live<<20, engine.MemoryStatus{Peak: tt.peak << 20, Peers: tt.peers}); int64(got) != tt.want {
+			t.Errorf("%+v (MiB): got %d", tt, got)
 		}
 	}
 }

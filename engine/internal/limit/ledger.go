@@ -34,7 +34,7 @@ func (l *Ledger) SetLimit(bytes int64) {
 func (l *Ledger) Status() status.Memory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return status.Memory{Held: l.held, Peak: l.peak, Limit: l.limit}
+	return status.Memory{Held: l.held, Peak: l.peak, Limit: l.limit, Peers: l.admitted}
 }
 
 // update records what the running epochs of b hold. The caller holds mu.

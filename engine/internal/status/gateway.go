@@ -88,6 +88,8 @@ type Memory struct {
 	Held  int64 `json:"held"`
 	Peak  int64 `json:"peak"`
 	Limit int64 `json:"limit"` // Limit applies to the whole process. Zero means no limit.
+	// Peers counts the peers for which memory is reserved, because they are or were just connected.
+	Peers int64 `json:"peers"`
 }
 
 // Month reports the cost of all transports in both directions, across restarts.
