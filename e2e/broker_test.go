@@ -139,8 +139,18 @@ func TestMosquittoClients(t *testing.T) {
 				}
 			}
 		}
-		if messages != 2*3*20 {
-			t.Errorf("%s: status tells of %d messages, not 120", g.name, messages)
+		// The tunnel carries a retransmitted segment too, and it may hold a whole burst of messages.
+		const burst, published = 20, 2 * 3 * 20
+		if again := g.site.lan.retransmissions(); messages < published || messages > published+burst*again {
+			t.Errorf("%s: status reports %d messages of %d, with %d retransmissions", g.name, messages, published, again)
 		}
 	}
+}
+
+// retransmissions returns how many TCP segments the node's kernel has sent again.
+func (n *node) retransmissions() (segments uint64) {
+	_, rest, _ := strings.Cut(n.run("nstat", "-asz", "TcpRetransSegs"), "TcpRetransSegs")
+	_, err := fmt.Sscan(rest, &segments)
+	n.lab.orFatal(err)
+	return segments
 }

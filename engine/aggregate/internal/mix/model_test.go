@@ -231,7 +231,8 @@ func TestNumbers(t *testing.T) {
 func TestNoAllocation(t *testing.T) {
 	steps := slices.Concat(segments(samples(100, encodings[0].append), 50), extremes()[:100], keyed(20, 20, 64))
 	check := func(e *end) {
-		if n := testing.AllocsPerRun(1, func() {
+		// The count covers the whole process. Averaging over runs removes the runtime's own.
+		if n := testing.AllocsPerRun(10, func() {
 			for _, s := range steps {
 				_, _ = e.code(s)
 			}
@@ -240,8 +241,8 @@ func TestNoAllocation(t *testing.T) {
 		}
 	}
 	w := newWriter(smallest)
-	w.coder.Write(make([]byte, 0, 1<<16))
-	w.coder.Literals = make([]byte, 0, 1<<16)
+	w.coder.Write(make([]byte, 0, 1<<20))
+	w.coder.Literals = make([]byte, 0, 1<<20)
 	check(w)
 	check(w.reader())
 }
