@@ -22,9 +22,9 @@ var ErrNoPeersDir = peerdir.ErrNone
 // any error, the directory and the peers are as they were.
 func (g *Gateway) AddPeer(p Peer) error { return g.roster.add(&p) }
 
-// SavePeer is like [Gateway.AddPeer] for another process than the gateway's, which may lack the
-// permission to write to the directory. It reports whether a running gateway has applied the file.
-// The client may be nil.
+// SavePeer is like [Gateway.AddPeer], but is called from outside the gateway's process. It writes the
+// file itself, because the gateway may have no write access to the directory. It reports whether a
+// running gateway has applied the file. The client may be nil.
 func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied bool, err error) {
 	if err := cmp.Or(checkPeersDir(cfg), config.CheckPeerName(p.Name)); err != nil {
 		return false, err

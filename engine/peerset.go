@@ -29,8 +29,8 @@ type peerSet struct {
 	log     *slog.Logger
 	lanes   sync.WaitGroup
 
-	// sumMu guards former. It is taken before mu, and held while a sum is made, so that a peer is
-	// never counted with a later value than the one that former receives.
+	// sumMu guards former, and is taken before mu. It is held for a whole sum. Otherwise a sum could
+	// read a peer after former has stored its counters, and the next sum would be smaller.
 	sumMu sync.Mutex
 	// former holds the counters of removed peers, so that their sum never decreases.
 	former peerSum

@@ -35,8 +35,8 @@ const (
 type Limits struct {
 	// Unproven is the size of that pool. Further clients get a Retry (RFC 9000 section 8.1.2).
 	Unproven int
-	// Places is the size of the other pools. All but that of unknown networks grow with the number of
-	// peers, by at most maxPlaces.
+	// Places is the size of the other pools. The pools for known networks and for tokens grow with
+	// the number of peers, by at most maxPlaces.
 	Places int
 	// PerSource limits one /32 or /64 or, with tokens, one peer. A network gets one more place for
 	// each further peer that is known there, because a whole fleet may be behind one NAT address.
