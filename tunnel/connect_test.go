@@ -194,13 +194,7 @@ func TestBothDialConverges(t *testing.T) {
 					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
 				b := newTunnel(t, Config{Key: large, Carriers: c, Listen: portB,
 					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{small.Fingerprint()}, Endpoint: portA}}})
-				var wg sync.WaitGroup
-				for class := range NumClasses {
-					wg.Go(func() {
-						settle(t, a.Peer("b"), b.Peer("a"), class)
-					})
-				}
-				wg.Wait()
+				converge(t, a.Peer("b"), b.Peer("a"))
 				if a.Peer("b").Status().Dialed == b.Peer("a").Status().Dialed {
 					t.Errorf("both ends think the same of who dialed: %+v; %+v", a.Peer("b").Status(), b.Peer("a").Status())
 				}

@@ -35,7 +35,10 @@ type connInfo struct {
 	keys    keys
 	dialed  bool          // This end is the initiator.
 	window  time.Duration // The reconnect window that the listener has sent.
-	since   time.Time     // When the connection was installed. The peer's mutex guards it.
+
+	// The peer's mutex guards the following fields.
+	since   time.Time   // When the connection was installed.
+	dropped *ResetError // Why this end is closing the connection, or nil.
 }
 
 func (c *connInfo) info() *connInfo { return c }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"sync"
 	"testing"
 	"time"
 
@@ -132,11 +131,7 @@ func TestBothDialOverUnlikeCarriers(t *testing.T) {
 					Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{large.Fingerprint()}, Endpoint: portB}}})
 				b := newTunnel(t, Config{Key: large, Carriers: order[QUIC+TLS-smaller], Listen: portB,
 					Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{small.Fingerprint()}, Endpoint: portA}}})
-				var wg sync.WaitGroup
-				for class := range NumClasses {
-					wg.Go(func() { settle(t, a.Peer("b"), b.Peer("a"), class) })
-				}
-				wg.Wait()
+				converge(t, a.Peer("b"), b.Peer("a"))
 				sa, sb := a.Peer("b").Status(), b.Peer("a").Status()
 				if sa.Carrier != sb.Carrier || sa.Dialed == sb.Dialed {
 					t.Errorf("the ends differ: %+v; %+v", sa, sb)

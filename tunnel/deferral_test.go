@@ -22,7 +22,7 @@ func TestDismissedPeerLearnsWhyAndReturns(t *testing.T) {
 			if reset := wantReset(t, a, patience); carrier == QUIC && reset.Reason != ReasonDraining {
 				t.Errorf("the lane ended with %v", reset)
 			}
-			go p.toB.Lane(t.Context(), ClassMessages)
+			keepLane(t, p.toB, ClassMessages)
 			for _, want := range []Deferral{draining, full} {
 				verdict.Store(&want)
 				eventually(t, want.Error(), func() bool {
@@ -40,6 +40,35 @@ func TestDismissedPeerLearnsWhyAndReturns(t *testing.T) {
 				return s.Connected && s.Deferred == ReasonUnknown
 			})
 		})
+	}
+}
+
+// A slowClose is a connection whose close has not reached the network yet.
+type slowClose struct {
+	connection
+	reasons chan error
+}
+
+func (c slowClose) close(why error) { c.reasons <- why }
+
+// A dismissed site opens its next lane at once, and that may arrive before the connection is closed.
+func TestLateLaneKeepsTheReasonForClosing(t *testing.T) {
+	p := newPair(t, []Carrier{QUIC}, nil)
+	_, lane := p.lanes(t, ClassMessages)
+	c, draining := slowClose{lane.conn, make(chan error, 2)}, &Deferral{ReasonDraining, time.Second}
+
+	p.toA.mu.Lock()
+	p.toA.disconnect(c, &ResetError{Reason: draining.Reason, Err: draining})
+	refusal := p.toA.check(c, header{class: ClassMessages, epoch: lane.epoch + 1})
+	p.toA.disconnect(c, &ResetError{Reason: ReasonSuperseded})
+	p.toA.mu.Unlock()
+	p.b.Close()
+
+	if reasonOf(refusal) != ReasonDraining {
+		t.Errorf("the lane is refused with %v", refusal)
+	}
+	if len(c.reasons) != 1 || !errors.Is(<-c.reasons, draining) {
+		t.Error("the connection was not closed once, with the deferral")
 	}
 }
 

@@ -143,23 +143,56 @@ func trySay(from, to *Lane, text string) error {
 	return nil
 }
 
-// settle opens lanes until a pair of them lasts.
-func settle(t testing.TB, pa, pb *Peer, class Class) (a, b *Lane) {
+// keepLane holds a lane of the class until the peer is closed. Like a gateway, it asks for the
+// next lane whenever one ends. It returns the bytes that arrive.
+func keepLane(t testing.TB, p *Peer, class Class) <-chan byte {
+	ctx, received := t.Context(), make(chan byte, 16)
+	go func() {
+		for l, err := p.Lane(ctx, class); err == nil; l, err = p.Lane(ctx, class) {
+			var b [1]byte
+			for _, err := io.ReadFull(l, b[:]); err == nil; _, err = io.ReadFull(l, b[:]) {
+				received <- b[0]
+			}
+		}
+	}()
+	return received
+}
+
+// converge lets two peers dial each other until they agree on a lane for each class. Those lanes
+// must then work in both directions.
+func converge(t testing.TB, pa, pb *Peer) {
 	t.Helper()
-	for range 5 {
-		a, b = talk(t, pa, pb, class)
-		time.Sleep(100 * time.Millisecond)
-		err := trySay(a, b, "still there?")
-		if err == nil {
-			err = trySay(b, a, "yes")
-		}
-		if err == nil {
-			return a, b
-		}
-		t.Logf("not yet: %v", err)
+	var received [NumClasses][2]<-chan byte
+	var lanes [NumClasses][2]*Lane
+	for class := range NumClasses {
+		received[class] = [2]<-chan byte{keepLane(t, pa, class), keepLane(t, pb, class)}
 	}
-	t.Fatal("lanes do not last")
-	return nil, nil
+	eventually(t, "both ends use the same lanes", func() bool {
+		pa.mu.Lock()
+		defer pa.mu.Unlock()
+		pb.mu.Lock()
+		defer pb.mu.Unlock()
+		for class := range NumClasses {
+			a, b := pa.classes[class].active, pb.classes[class].active
+			if a == nil || b == nil || a.epoch != b.epoch || a.conn.info().dialed == b.conn.info().dialed {
+				return false
+			}
+			lanes[class] = [2]*Lane{a, b}
+		}
+		return true
+	})
+	for class := range NumClasses {
+		for end, l := range lanes[class] {
+			if _, err := l.Write([]byte{1}); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case <-received[class][1-end]:
+			case <-time.After(patience):
+				t.Fatalf("the %v lane from end %d carries nothing", class, end)
+			}
+		}
+	}
 }
 
 // talk keeps opening lanes at both ends until a text gets through both ways, as

@@ -223,6 +223,9 @@ func (p *Peer) check(c connection, h header) error {
 	if err := p.checkKeys(c); err != nil {
 		return err
 	}
+	if why := c.info().dropped; why != nil {
+		return why
+	}
 	if !c.info().dialed && !p.conns.has(c) && !slices.Contains(p.waiting, c) {
 		return ReasonSuperseded
 	}
@@ -320,7 +323,10 @@ func (p *Peer) disconnect(c connection, why *ResetError) {
 			}
 		}
 	}
-	p.t.spawn(func() { c.close(why) })
+	if i := c.info(); i.dropped == nil { // Otherwise a later reason could overtake the first.
+		i.dropped = why
+		p.t.spawn(func() { c.close(why) })
+	}
 }
 
 // forget removes a connection from the peer's tables. The caller holds mu.
