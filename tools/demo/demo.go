@@ -23,10 +23,6 @@ import (
 	"sync"
 	"time"
 
-	mqtt "github.com/mochi-mqtt/server/v2"
-	"github.com/mochi-mqtt/server/v2/hooks/auth"
-	"github.com/mochi-mqtt/server/v2/listeners"
-
 	"sheaf/engine"
 	"sheaf/tunnel"
 )
@@ -98,7 +94,7 @@ type demo struct {
 	cfg     Config
 	dir     string
 	begin   time.Time
-	broker  *mqtt.Server
+	broker  *broker
 	relay   *relay
 	ends    [2]*engine.Gateway // beside the clients, beside the broker
 	stop    context.CancelFunc
@@ -111,9 +107,8 @@ const (
 	clientAddress = "10.99.0.1"
 )
 
-func (d *demo) setUp(ctx context.Context) error {
-	at, err := d.startBroker()
-	if err != nil {
+func (d *demo) setUp(ctx context.Context) (err error) {
+	if d.broker, err = startBroker(); err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
 	var prints [2]tunnel.Fingerprint
@@ -142,7 +137,7 @@ allowed = [%q]
 [terminate]
 prefixes = ["10.2.0.0/24"]
 map = { %q = %q }
-`, keys[1], prints[0], clientAddress, brokerAddress, at))
+`, keys[1], prints[0], clientAddress, brokerAddress, d.broker.listener.Addr()))
 	if err != nil {
 		return err
 	}
@@ -172,21 +167,6 @@ to = %q
 // socket is the path of the socket that the clients connect to.
 func (d *demo) socket() string { return filepath.Join(d.dir, "mqtt.sock") }
 
-func (d *demo) startBroker() (net.Addr, error) {
-	d.broker = mqtt.New(&mqtt.Options{Logger: slog.New(slog.DiscardHandler)})
-	if err := d.broker.AddHook(new(auth.AllowHook), nil); err != nil {
-		return nil, err
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	if err := d.broker.AddListener(listeners.NewNet("demo", l)); err != nil {
-		return nil, err
-	}
-	return l.Addr(), d.broker.Serve()
-}
-
 func (d *demo) start(ctx context.Context, i int, text string) error {
 	cfg, err := engine.ParseConfig([]byte(text))
 	if err != nil {
@@ -205,8 +185,7 @@ func (d *demo) waitUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		_, err := os.Stat(d.socket()) // made once the broker has answered
-		up := err == nil
+		up := true
 		for _, g := range d.ends {
 			for _, p := range g.Status().Peers {
 				for _, l := range p.Lanes {
@@ -214,7 +193,7 @@ func (d *demo) waitUp(ctx context.Context) error {
 				}
 			}
 		}
-		if up {
+		if up && d.listening() {
 			return nil
 		}
 		select {
@@ -223,6 +202,16 @@ func (d *demo) waitUp(ctx context.Context) error {
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+}
+
+// listening reports whether the clients' socket accepts connections. The gateway creates it once the
+// broker has answered, and the file appears a moment before it listens.
+func (d *demo) listening() bool {
+	c, err := net.Dial("unix", d.socket())
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
 }
 
 // play has the clients at it, and tells of it each second.
@@ -289,6 +278,6 @@ func (d *demo) close() {
 		d.relay.close()
 	}
 	if d.broker != nil {
-		_ = d.broker.Close()
+		d.broker.close()
 	}
 }
