@@ -284,14 +284,14 @@ func TestTLSFrontHandshakeIsBounded(t *testing.T) {
 
 // Closing in the middle of a handshake waits for nobody, and resets.
 func TestTLSFrontCloseInHandshake(t *testing.T) {
-	ft := newFront(t, echo, nil)
-	c := dial(t, ft.addr)
-	terminator := (*ft.brokers.terminators.Load())[0]
-	waitFor(t, "the connection", func() bool {
-		terminator.mu.Lock()
-		defer terminator.mu.Unlock()
-		return len(terminator.pending) == 1
+	began := make(chan struct{}, 2)
+	ft := newFront(t, echo, func(server *tls.Config, cfg *TLSFrontConfig, _ *TerminateConfig) {
+		cfg.Config = func() *tls.Config { began <- struct{}{}; return server }
 	})
+	<-began // This was the forwarder's probe.
+	c := dial(t, ft.addr)
+	<-began
+	terminator := (*ft.brokers.terminators.Load())[0]
 	closed := make(chan bool)
 	go func() { terminator.Close(); close(closed) }()
 	select {

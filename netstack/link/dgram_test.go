@@ -158,7 +158,7 @@ func TestDgramStrangers(t *testing.T) {
 	}
 	defer nameless.Close()
 	nameless.Write(make([]byte, 62))
-	abstract := bound(t, "@"+filepath.Base(t.TempDir())+t.Name())
+	abstract := bound(t, "@"+own)
 	sendTo(t, abstract, path, make([]byte, 63))
 	sendTo(t, guest, path, make([]byte, 64))
 	if f := <-frames; len(f) != 64 {
