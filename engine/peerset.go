@@ -92,6 +92,12 @@ func (s *peerSet) configure(cfg *Config, peers []Peer) (all error) {
 
 // stopLeaving stops the lanes of the removed peers, and keeps their counters.
 func (s *peerSet) stopLeaving() {
+	s.mu.Lock()
+	none := len(s.leaving) == 0
+	s.mu.Unlock()
+	if none {
+		return // Adding a peer must not wait for a running sum.
+	}
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	s.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -28,6 +29,19 @@ func TestSumKeepsTheCountersOfRemovedPeers(t *testing.T) {
 	after := broker.g.peers.sum()
 	if after.Received.Bytes < before.Received.Bytes || after.Sent.BytesWire < before.Sent.BytesWire || after.Lanes[0].Epochs != 1 || after.Memory != (PeerMemory{}) {
 		t.Errorf("before: %+v\nafter: %+v", before, after)
+	}
+}
+
+func TestAddingPeersDoesNotWaitForASum(t *testing.T) {
+	var s peerSet
+	s.sumMu.Lock()
+	defer s.sumMu.Unlock()
+	done := make(chan error)
+	go func() { done <- s.configure(nil, nil) }()
+	select {
+	case <-done:
+	case <-time.After(hangGuard):
+		t.Fatal("configure waits for the sum")
 	}
 }
 
