@@ -63,7 +63,24 @@ func newNetwork(clients int, rec *recorder) (*network, error) {
 	if n.broker, err = newHost(n.tap, []netip.Addr{brokerHost}, rec.clock); err != nil {
 		return nil, fmt.Errorf("the broker's stack: %w", err)
 	}
+	if rec.loses == 0 {
+		return n, errors.Join(disableRetransmission(n.clients), disableRetransmission(n.broker))
+	}
 	return n, nil
+}
+
+// disableRetransmission is for a cable that loses nothing. Otherwise a busy machine could move the
+// clock past a timer before the sender has processed the acknowledgement.
+func disableRetransmission(s *stack.Stack) error {
+	const longestTimeout = 2 * time.Minute // gVisor allows no more.
+	for _, option := range []tcpip.SettableTransportProtocolOption{
+		new(tcpip.TCPRecovery(0)), new(tcpip.TCPMinRTOOption(longestTimeout)),
+	} {
+		if err := s.SetTransportProtocolOption(tcp.ProtocolNumber, option); err != nil {
+			return errors.New(err.String())
+		}
+	}
+	return nil
 }
 
 // newHost makes a stack with an interface and its addresses.
