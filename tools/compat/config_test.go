@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"net"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/netstack/certtest"
+	"sheaf/netstack/porttest"
 )
 
 var (
@@ -15,6 +17,8 @@ var (
 	optionalKey = regexp.MustCompile(`(?m)^#(\S)`)
 	fileKey     = regexp.MustCompile(`(?m)^(key|certificate|private_key|client_ca|crl|http_token_file|month_file) = .*`)
 	systemDir   = regexp.MustCompile(`/(run|etc|tmp|var)/([\w.-]+/)*`)
+	// The check binds these ports, and another program or test may have the usual ones.
+	boundPort = regexp.MustCompile(`(?m)^(listen|from|metrics|http) = ".*:[1-9]\d*"`)
 )
 
 // writeCredentials creates the files that a configuration can refer to, each named after its key.
@@ -36,6 +40,7 @@ func checkConfig(t *testing.T, old, next *build) (breaks []string) {
 	// compare returns the error of the old release.
 	compare := func(name, text string) error {
 		text = systemDir.ReplaceAllString(fileKey.ReplaceAllString(text, `$1 = "$1"`), "")
+		text = boundPort.ReplaceAllStringFunc(text, func(line string) string { return withFreePort(t, line) })
 		args := []string{"up", "--check", "--config", writeFile(t, dir, "sheaf.toml", text)}
 		if _, err := old.sheaf(args...); err != nil {
 			return err
@@ -61,6 +66,12 @@ func checkConfig(t *testing.T, old, next *build) (breaks []string) {
 		}
 	}
 	return breaks
+}
+
+// withFreePort replaces the port at the end of a quoted address.
+func withFreePort(t *testing.T, line string) string {
+	_, port, _ := net.SplitHostPort(porttest.Free(t))
+	return line[:strings.LastIndex(line, ":")+1] + port + `"`
 }
 
 // variants are edits of testdata/older.toml that the first release accepts.

@@ -2,12 +2,14 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -156,9 +158,12 @@ func TestWrongFiles(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "sheaf.toml")
 	key := func(name string) string { return clitest.NewKey(t, filepath.Join(dir, name)) }
-	prints := strings.NewReplacer("OWN", key("own.key"), "FIRST", key("a.key"), "SECOND", key("b.key"))
+	// The check binds the ports, and another program or test may have the usual ones.
+	_, port, _ := net.SplitHostPort(porttest.Free(t))
+	placeholders := strings.NewReplacer("OWN", key("own.key"), "FIRST", key("a.key"), "SECOND", key("b.key"),
+		`":4747"`, `":`+port+`"`, "tcp::1883", "tcp::"+port)
 	check := func(text string) (code int, stderr string) {
-		clitest.WriteText(t, path, prints.Replace(text))
+		clitest.WriteText(t, path, placeholders.Replace(text))
 		got := sheaf(t, nil, "up", "--check", "-c", path)
 		return got.Code, got.Stderr
 	}
