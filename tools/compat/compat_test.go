@@ -30,7 +30,7 @@ type check struct {
 
 var checks = []check{
 	{"api", checkAPI}, {"fields", checkFields}, {"commands", checkCommands}, {"config", checkConfig},
-	{"outputs", checkOutputs}, {"files", checkFiles}, {"traffic", checkTraffic},
+	{"outputs", checkOutputs}, {"files", checkFiles}, {"traffic", checkTraffic}, {"tls", checkTLS},
 }
 
 // A set holds facts about a build, each of which users may rely on.

@@ -10,6 +10,7 @@
 //	outputs   JSON output, HTTP routes, and metric names, types and labels
 //	files     key and month files, across an upgrade and a rollback
 //	traffic   mixed pairs of gateways, in both roles and over every transport
+//	tls       the same pairs with decrypted TLS, for each source of session keys
 //
 // A deliberate break is listed in testdata/COMMIT.accepted, below the heading of the section of
 // docs/upgrading.md that explains it. A new release is added to the releases table.

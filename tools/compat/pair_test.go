@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -65,7 +66,7 @@ tls = [
 // newPair writes configurations that old understands. Each of the two builds creates one key.
 func newPair(t *testing.T, old, next *build, transport string) *pair {
 	p := &pair{t.TempDir(), porttest.Free(t), porttest.Free(t), porttest.Free(t)}
-	listen, server := porttest.Free(t), echoServer(t)
+	listen, server := porttest.Free(t), echoServer(t, nil)
 	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), listen, p.entry))
 	hub := fmt.Sprintf(hubConfig, transport, next.keygen(t, p.path("site.key")), listen, p.metrics, server)
 	if !old.basic && !old.coreOnly && transport != "plain" {
@@ -93,6 +94,7 @@ type status struct {
 	Peers []struct {
 		Up    bool
 		Error string
+		Lanes []struct{ TLS struct{ Records uint64 } }
 	}
 	Month struct {
 		Bytes    uint64
@@ -154,9 +156,13 @@ func (p *pair) connect(t *testing.T, b *build) (*gateway, error) {
 
 var mismatch = regexp.MustCompile(`version|protocol`)
 
-func echoServer(t *testing.T) string {
+// echoServer returns the address of a server that sends back what it gets. secured may be nil.
+func echoServer(t *testing.T, secured *tls.Config) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+	if secured != nil {
+		l = tls.NewListener(l, secured)
+	}
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
@@ -197,18 +203,26 @@ func publish(address string, payloads ...[]byte) error {
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(hangGuard))
 	for _, payload := range payloads {
-		const typePublish, topic = 0x30, "\x00\x07plant/1"
-		sent := slices.Concat(binary.AppendUvarint([]byte{typePublish}, uint64(len(topic)+len(payload))), []byte(topic), payload)
-		if _, err := c.Write(sent); err != nil {
+		if err := echo(c, payload); err != nil {
 			return err
 		}
-		got := make([]byte, len(sent))
-		if _, err := io.ReadFull(c, got); err != nil {
-			return err
-		}
-		if !bytes.Equal(got, sent) {
-			return errors.New("a message was changed")
-		}
+	}
+	return nil
+}
+
+// echo sends one MQTT message and checks that it returns unchanged.
+func echo(c io.ReadWriter, payload []byte) error {
+	const typePublish, topic = 0x30, "\x00\x07plant/1"
+	sent := slices.Concat(binary.AppendUvarint([]byte{typePublish}, uint64(len(topic)+len(payload))), []byte(topic), payload)
+	if _, err := c.Write(sent); err != nil {
+		return err
+	}
+	got := make([]byte, len(sent))
+	if _, err := io.ReadFull(c, got); err != nil {
+		return err
+	}
+	if !bytes.Equal(got, sent) {
+		return errors.New("a message was changed")
 	}
 	return nil
 }
