@@ -62,6 +62,9 @@ func syntaxError(b []byte, e *toml.DecodeError) error {
 	// Only the text up to the faulty character counts, because a comment may follow.
 	upTo := text[:min(len(text), column-1+utf8.UTFMax)]
 	if lookalike := usertext.Lookalike(string(upTo)); lookalike != "" {
+		if column <= len(text) && text[column-1] >= utf8.RuneSelf { // The decoder names only the first byte.
+			return fmt.Errorf("line %d, column %d: %s: %s", line, column, excerpt(text), lookalike)
+		}
 		hint = lookalike
 	} else if !utf8.Valid(text) {
 		hint = "save the file as UTF-8"

@@ -78,6 +78,8 @@ func TestMisspellingsAreExplained(t *testing.T) {
 		_, err := Parse([]byte("\ufeffqueue.bytes = '''\n1 MB'''\n" + line + "\n" + rest))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 3") {
 			t.Errorf("%q: got %v, want line 3 and %q", line, err, want)
+		} else if strings.ContainsAny(err.Error(), "Ââ") {
+			t.Errorf("%q: the error shows a part of a character: %v", line, err)
 		}
 	}
 }
