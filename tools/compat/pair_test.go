@@ -143,15 +143,22 @@ func (g *gateway) await(t *testing.T, done func(status) bool) status {
 	}
 }
 
-// connect starts the site of a running hub and sends traffic through both. It fails as soon as
-// the site reports that the two versions do not match.
+// connect starts the site of a running hub and sends traffic through both.
 func (p *pair) connect(t *testing.T, b *build) (*gateway, error) {
 	site := p.start(t, b, "site")
-	peer := site.await(t, func(s status) bool { return s.Peers[0].Up || mismatch.MatchString(s.Peers[0].Error) }).Peers[0]
-	if !peer.Up {
-		return site, errors.New(peer.Error)
+	if err := site.awaitPeer(t); err != nil {
+		return site, err
 	}
 	return site, exchange(p.entry)
+}
+
+// awaitPeer waits until the peer is up. It fails as soon as the two versions are reported not to match.
+func (g *gateway) awaitPeer(t *testing.T) error {
+	peer := g.await(t, func(s status) bool { return s.Peers[0].Up || mismatch.MatchString(s.Peers[0].Error) }).Peers[0]
+	if !peer.Up {
+		return errors.New(peer.Error)
+	}
+	return nil
 }
 
 var mismatch = regexp.MustCompile(`version|protocol`)

@@ -50,7 +50,6 @@ func checkTLS(t *testing.T, old, next *build) (breaks []string) {
 			p, client := newTLSPair(t, old, source)
 			hub := p.start(t, builds[0], "hub")
 			site := p.start(t, builds[1], "site")
-			site.await(t, func(s status) bool { return s.Peers[0].Up })
 			for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 				client.MaxVersion = version
 				if err := exchangeDecrypted(t, p.entry, client, hub, site); err != nil {
@@ -95,6 +94,9 @@ func newTLSPair(t *testing.T, b *build, source keySource) (*pair, *tls.Config) {
 // than a handshake has. The first ones may pass before the keys are known.
 func exchangeDecrypted(t *testing.T, address string, client *tls.Config, hub, site *gateway) error {
 	const wantRecords = 10
+	if err := site.awaitPeer(t); err != nil {
+		return err
+	}
 	hubBefore, siteBefore := hub.status(t).decrypted(), site.status(t).decrypted()
 	c, err := tls.DialWithDialer(&net.Dialer{Timeout: hangGuard}, "tcp", address, client)
 	if err != nil {
