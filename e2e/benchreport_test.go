@@ -121,7 +121,7 @@ func (r *benchReport) quote() string {
 		row(name, ", CPU seconds", func(m *cost) float64 { return m.Processor })
 	}
 	row("fan-out-100", ", memory in MB", func(m *cost) float64 { return float64(m.Memory) / 1e6 })
-	return b.String() + r.scenarioTable()
+	return b.String()
 }
 
 // scenarioTable returns the scenarios' figures as Markdown, or nothing if none was run.
@@ -172,10 +172,13 @@ func TestBenchReport(t *testing.T) {
 	if err := os.WriteFile(page, []byte(quoteBegins+"| telemetry-200 |"+quoteEnds+"## Limits\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out.WriteString(r.quotedIn(t, page))
+	quoted := r.quotedIn(t, page)
+	if out.WriteString(quoted); strings.Contains(quoted, "| scenario |") {
+		t.Error("the page repeats the scenarios, which have their own sections there")
+	}
 	for _, want := range []string{
 		"holds  telemetry-200,sheaf: 60.000 bytes", "MISSED bytes: 3.000", "holds  nothing,metered: 0.072 MB",
-		"| telemetry-200 | 327 | | | | | 60.0 (50.0 to 90.0) | |\n", "| bytes | 3.00 (1.00 to 4.00) | 8.00 (7.00 to 9.00) |\n" + quoteEnds,
+		"| telemetry-200 | 327 | | | | | 60.0 (50.0 to 90.0) | |\n", "| bytes | 3.00 (1.00 to 4.00) | 8.00 (7.00 to 9.00) |\n",
 		"| telemetry-200 |", r.Date + " with " + r.Machine, "\n## Limits\n",
 	} {
 		if n := strings.Count(out.String(), want); n != 1 {

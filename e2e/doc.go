@@ -68,7 +68,7 @@
 // make bench-live carries each workload (workload_test.go) over sheaf and its peers
 // (rival_test.go), each pair in a new lab, and repeats the tests that are listed as scenarios
 // (bench_test.go). It prints medians with their range, compares them with the limits in
-// bar_test.go, and writes bin/bench-live.json and the tables in docs/benchmarks.md. With LIVE
+// bar_test.go, and writes bin/bench-live.json and the workloads' table in docs/benchmarks.md. With LIVE
 // it measures a part and leaves the page alone:
 //
 //	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
