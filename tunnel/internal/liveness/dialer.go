@@ -12,6 +12,8 @@ const (
 	stallTrips = 24
 	// maxStall limits that time, because a listener does not wait longer.
 	maxStall = 3 * time.Minute
+	// handshakeBytes is about what a handshake sends in both directions together.
+	handshakeBytes = 8 << 10
 	// rechecks is how many more probes a better path gets before a worse one is taken.
 	rechecks = 4
 	// stableAfter is how long a connection must last to show that its key is not also in use
@@ -61,6 +63,7 @@ type dialer struct {
 	goal     goal
 	primary  Transport // The transport that worked last, which is probed most often.
 	peerGone bool      // The last connection's end showed that the peer is not there.
+	stalled  bool      // An answered handshake has expired since the last connection.
 
 	probes, sweeps, blind schedule
 	recheck               schedule
@@ -112,6 +115,7 @@ func (d *dialer) step(conn *watch, wanted bool) {
 	for t := range Transport(len(d.attempts)) {
 		if d.due(d.attempts[t].expires) {
 			d.do(Action{Op: Expire, Transport: t})
+			d.stalled = d.stalled || d.attempts[t].answered
 			d.failed(t, false)
 		}
 	}
@@ -330,13 +334,21 @@ func (d *dialer) progress(t Transport) {
 	if !a.answered {
 		a.answered, a.ready, a.rtt = true, time.Time{}, max(a.rtt, d.now.Sub(a.started), time.Millisecond)
 	}
-	// A first answer over UDP has waited for a full packet, so it reflects the link's rate.
-	// That to a SYN does not.
-	least := d.cfg.DialTimeout
-	if d.cfg.Datagram[t] {
-		least /= 4
+	a.expires = d.now.Add(max(min(stallTrips*a.rtt, maxStall), d.leastStall(t)))
+}
+
+// leastStall returns how long a handshake may go without progress, however quick its first answer.
+// A first answer over UDP has waited for a full packet, so it reflects the link's rate. That to a
+// SYN does not, so TCP relies on the last connection's path until a handshake has stalled on it.
+func (d *dialer) leastStall(t Transport) time.Duration {
+	switch timeout := d.cfg.DialTimeout; {
+	case d.cfg.Datagram[t]:
+		return timeout / 4
+	case d.path.RTT == 0 || d.stalled:
+		return timeout
+	default:
+		return min(max(stallTrips*d.path.RTT+d.path.TransmitTime(handshakeBytes), timeout/4), timeout)
 	}
-	a.expires = d.now.Add(max(min(stallTrips*a.rtt, maxStall), least))
 }
 
 func (d *dialer) failed(t Transport, refused bool) {
@@ -393,7 +405,7 @@ func (d *dialer) deferred(retryAfter time.Duration) {
 
 func (d *dialer) connected(t Transport) {
 	d.stop()
-	d.primary, d.attempts[t], d.refusal, d.peerGone = t, attempt{}, refusal{}, false
+	d.primary, d.attempts[t], d.refusal, d.peerGone, d.stalled = t, attempt{}, refusal{}, false, false
 	if t > 0 && !d.upgradeAt.After(d.now) {
 		d.postponeUpgrade()
 	}

@@ -363,3 +363,32 @@ func TestFirstRetryKeepsHeadStart(t *testing.T) {
 	s.run(2*sec).wantHandshakes(1, 0)
 	s.run(3*sec).wantHandshakes(0, 1)
 }
+
+// A damaged length field leaves both ends of a TLS handshake waiting for more bytes.
+func TestStalledTCPHandshakeEndsSoonOnAKnownPath(t *testing.T) {
+	for _, c := range []struct {
+		path          estimate.Path
+		first, second time.Duration
+	}{
+		{estimate.Path{RTT: 50 * ms, Rate: 1e6}, 5 * sec, 20 * sec},
+		{estimate.Path{RTT: 50 * ms, Rate: 400}, 20 * sec, 20 * sec},
+		{estimate.Path{}, 20 * sec, 20 * sec},
+	} {
+		s := connectedScript(t, tcp, 0)
+		s.seen.Path = c.path
+		s.run(sec).Disconnected(s.clock, Reset)
+		s.seen.Wanted = true
+		s.react = func(a Action) {
+			if a.Transport == tcp && (a.Op == Probe || a.Op == ProbeAll) {
+				s.Reached(s.clock, tcp, s.clock)
+			} else if a.Transport == tcp && a.Op == Handshake {
+				s.Progress(s.clock, tcp)
+			}
+		}
+		s.run(time.Minute)
+		began, ended := s.times(Handshake, tcp), s.times(Expire, tcp)
+		if first, second := ended[0].Sub(began[0]), ended[1].Sub(began[1]); first != c.first || second != c.second {
+			t.Errorf("path %+v: the handshakes ended after %v and %v", c.path, first, second)
+		}
+	}
+}
