@@ -338,8 +338,9 @@ func (d *dialer) progress(t Transport) {
 }
 
 // leastStall returns how long a handshake may go without progress, however quick its first answer.
-// A first answer over UDP has waited for a full packet, so it reflects the link's rate. That to a
-// SYN does not, so TCP relies on the last connection's path until a handshake has stalled on it.
+// Over UDP the first answer follows a full packet, so its delay reflects the link's rate. The answer
+// to a SYN does not. TCP therefore uses the last connection's path, and gets the full timeout if that
+// path is unknown or a handshake has already stalled.
 func (d *dialer) leastStall(t Transport) time.Duration {
 	switch timeout := d.cfg.DialTimeout; {
 	case d.cfg.Datagram[t]:

@@ -371,6 +371,7 @@ func TestStalledTCPHandshakeEndsSoonOnAKnownPath(t *testing.T) {
 		first, second time.Duration
 	}{
 		{estimate.Path{RTT: 50 * ms, Rate: 1e6}, 5 * sec, 20 * sec},
+		{estimate.Path{RTT: 250 * ms, Rate: 2048}, 6*sec + 4*sec, 20 * sec},
 		{estimate.Path{RTT: 50 * ms, Rate: 400}, 20 * sec, 20 * sec},
 		{estimate.Path{}, 20 * sec, 20 * sec},
 	} {
@@ -389,6 +390,10 @@ func TestStalledTCPHandshakeEndsSoonOnAKnownPath(t *testing.T) {
 		began, ended := s.times(Handshake, tcp), s.times(Expire, tcp)
 		if first, second := ended[0].Sub(began[0]), ended[1].Sub(began[1]); first != c.first || second != c.second {
 			t.Errorf("path %+v: the handshakes ended after %v and %v", c.path, first, second)
+		}
+		s.Connected(s.clock, tcp, true)
+		if got := s.dialer.leastStall(tcp); got != c.first {
+			t.Errorf("path %+v: the limit is %v after the next connection", c.path, got)
 		}
 	}
 }
