@@ -19,6 +19,7 @@ var layers = map[string]string{
 	"e2e/guest": "e2e/order",
 	"e2e/order": "std",
 
+	"internal/durable":  "std",
 	"internal/quantity": "std",
 	"internal/usertext": "std",
 
@@ -114,7 +115,8 @@ var layers = map[string]string{
 	"netstack/virtio/virtiotest":   "netstack/virtio",
 	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
 
-	"internal/secretfile": "std netstack/system",
+	"internal/secretfile":          "std netstack/system",
+	"internal/durable/durabletest": "std",
 
 	"parsers":            "parsers/ip",
 	"parsers/":           "parsers parsers/ip",
@@ -127,7 +129,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "internal/quantity internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "internal/durable internal/quantity internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
