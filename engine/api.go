@@ -200,6 +200,26 @@ const (
 	LossLocal = status.LossLocal
 )
 
+type (
+	// A Trial is the result of [Gateway.Try].
+	Trial = status.Trial
+	// Outcome says where a [Trial] ended.
+	Outcome = status.Outcome
+)
+
+// These are the outcomes of a [Trial].
+const (
+	OutcomeConnected    = status.OutcomeConnected
+	OutcomeNoRoute      = status.OutcomeNoRoute
+	OutcomePeerDown     = status.OutcomePeerDown
+	OutcomeNoSource     = status.OutcomeNoSource
+	OutcomeDenied       = status.OutcomeDenied
+	OutcomeRefused      = status.OutcomeRefused
+	OutcomeLoopbackOnly = status.OutcomeLoopbackOnly
+	OutcomeUnreachable  = status.OutcomeUnreachable
+	OutcomeSilent       = status.OutcomeSilent
+)
+
 // Recent is how long a symptom is reported after it was last seen.
 const Recent = status.Recent
 

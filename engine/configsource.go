@@ -49,7 +49,7 @@ func (g *Gateway) Reread() (ReloadResult, error) {
 	} else {
 		g.log.Info("reloaded", "peers", r.Peers, "routes", r.Routes)
 	}
-	r.Unapplied = append(r.Unapplied, g.roster.faults.List()...)
+	r.Unapplied = append(r.Unapplied, g.roster.Faults()...)
 	if m := g.account.Month(); m != nil && m.Fault != "" {
 		r.Warnings = append(r.Warnings, "monthly usage: "+m.Fault)
 	}

@@ -131,7 +131,7 @@ func TestPrefixes(t *testing.T) {
 	for dst, want := range map[string]string{"10.1.0.1": "a", "10.1.7.1": "b", "10.4.0.1": ""} {
 		got := ""
 		if p := g.peers.ByAddr(netip.MustParseAddr(dst)); p != nil {
-			got = p.NextHop.name
+			got = p.NextHop.Name
 		}
 		if got != want {
 			t.Errorf("%s lies behind %q, expected %q", dst, got, want)
@@ -139,7 +139,7 @@ func TestPrefixes(t *testing.T) {
 	}
 	a := g.peers.ByName("a")
 	g.inbound.deliver(a, tunnel.ClassMessages, [][]byte{packet("10.1.0.1", "10.2.0.1"), packet("10.9.0.1", "10.2.0.1"), {0x45}})
-	if got := a.refused.source.Load(); got != 2 {
+	if got := a.Refused.Source.Load(); got != 2 {
 		t.Errorf("%d packets refused", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/status"
 )
 
@@ -12,39 +13,39 @@ import (
 type controller struct{ *Gateway }
 
 func (c controller) Overview() Status       { return c.overview() }
-func (c controller) PeerSum() PeerStatus    { return c.peers.sum() }
-func (c controller) InspectRoutes() []Route { return c.routes.inspect() }
-func (c controller) Ready() error           { return cmp.Or(c.drainer.ready(), c.peers.ready()) }
+func (c controller) PeerSum() PeerStatus    { return c.peers.Sum() }
+func (c controller) InspectRoutes() []Route { return c.routes.Inspect() }
+func (c controller) Ready() error           { return cmp.Or(c.drainer.Ready(), c.peers.Ready()) }
 
 func (c controller) History() []status.Sample {
-	return c.history.Samples(c.clock.now(), time.Now(), c.totals())
+	return c.history.Samples(c.clock.Now(), time.Now(), c.totals())
 }
 
 func (c controller) Peers(sel status.Selection) ([]PeerStatus, error) {
 	if len(sel.Peers) == 0 {
-		return c.peerStatuses(c.peers.sorted(), sel.OmitUnusedLanes), nil
+		return c.peers.Statuses(c.peers.Sorted(), c.cfg.TUN, sel.OmitUnusedLanes), nil
 	}
-	var peers []*peer
+	var selected []*peers.Peer
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(sel.Peers))) {
-		p, err := c.peers.find(name)
+		p, err := c.peers.Find(name)
 		if err != nil {
 			return nil, err
 		}
-		peers = append(peers, p)
+		selected = append(selected, p)
 	}
-	return c.peerStatuses(peers, sel.OmitUnusedLanes), nil
+	return c.peers.Statuses(selected, c.cfg.TUN, sel.OmitUnusedLanes), nil
 }
 
 func (c controller) PeerSummaries() []PeerSummary {
 	peers := c.peers.All()
 	rows := make([]PeerSummary, len(peers))
 	for i, p := range peers {
-		rows[i] = p.summary(c.peers.Allowed(p))
+		rows[i] = p.Summary(c.peers.Allowed(p))
 	}
 	return rows
 }
 
 func (c controller) SyncPeer(name string) (present bool, err error) {
-	err = c.roster.sync(name)
+	err = c.roster.Sync(name)
 	return c.peers.ByName(name) != nil, err
 }

@@ -7,6 +7,6 @@
 // Load a configuration with [LoadConfig], create a [Gateway] with [New], and call [Gateway.Run].
 // A [Client] controls a gateway that runs in another process.
 //
-// This package holds the two packet paths, the peers and their routes. Everything else is in the
-// packages under internal, whose public names api.go exports. docs/architecture.md lists them.
+// This package holds the wiring and the two packet paths. Everything else is in the packages under
+// internal, whose public names api.go exports. docs/architecture.md lists them.
 package engine

@@ -73,11 +73,11 @@ type enrolRoster struct{ *Gateway }
 
 func (r enrolRoster) NameOf(key tunnel.Fingerprint) string {
 	if p := r.peers.ByKey(key); p != nil {
-		return p.name
+		return p.Name
 	}
 	return ""
 }
 
-func (r enrolRoster) HasName(name string) bool { return r.roster.lookup(name) != nil }
+func (r enrolRoster) HasName(name string) bool { return r.roster.Lookup(name) != nil }
 
 func (r enrolRoster) Overlaps(p netip.Prefix) bool { return r.peers.Overlaps(p) }

@@ -17,19 +17,6 @@ import (
 	"sheaf/tunnel"
 )
 
-func TestBypassWaitsForAChangeOfEpochs(t *testing.T) {
-	var h holdDown
-	for _, step := range []struct {
-		at       int64
-		up, want bool
-	}{{0, false, false}, {1, true, true}, {500, false, true}, {699, true, true}, {700, false, true}, {899, false, true}, {900, false, false}, {901, true, true}} {
-		got, deadline := h.update(time.UnixMilli(step.at), step.up)
-		if got != step.want || deadline.IsZero() != (got == step.up) {
-			t.Errorf("%+v: got %v until %v", step, got, deadline)
-		}
-	}
-}
-
 // A userspaceGroup is a site with the hubs "a" and "b", which terminate its connections.
 type userspaceGroup struct {
 	*site
@@ -129,7 +116,7 @@ func TestReloadChangesAGroup(t *testing.T) {
 		t.Helper()
 		var got []string
 		for r := range u.g.peers.Routes {
-			got = append(got, fmt.Sprint(nextHopName(r), len(r.Sources)))
+			got = append(got, fmt.Sprint(r.NextHop.Name, len(r.Sources)))
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("next hops and numbers of sources: got %v, want %v", got, want)

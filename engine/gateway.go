@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -13,10 +14,15 @@ import (
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/enrol"
+	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/roster"
+	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
+	"sheaf/engine/internal/trial"
 	"sheaf/engine/logs"
 	"sheaf/tunnel"
 )
@@ -27,20 +33,20 @@ type Gateway struct {
 	// cfg is the configuration at start-up. Reload passes changes directly to the parts.
 	cfg   *Config
 	log   *slog.Logger
-	clock clock
+	clock peers.Clock
 
 	local    *localSide
 	outbound *outbound
 	inbound  *inbound
-	router   *router
-	routes   *routeEditor
-	peers    *peerSet
-	roster   *roster
+	router   *routes.Router
+	routes   *routes.Editor
+	peers    *peers.Set
+	roster   *roster.Roster
 	tunnel   *tunnel.Tunnel
 	host     *hostWatcher
-	changes  *peerChanges
-	failover *failover
-	drainer  *drainer
+	changes  *peers.Changes
+	failover *hubs.Failover
+	drainer  *hubs.Drainer
 
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
@@ -56,11 +62,6 @@ type Gateway struct {
 	reloadMu sync.Mutex
 	key      tunnel.Key
 }
-
-// clock measures monotonic time from the gateway's start.
-type clock struct{ start time.Time }
-
-func (c clock) now() time.Duration { return time.Since(c.start) }
 
 // New sets up a gateway: its TUN interface, addresses, routes and sockets. Call [Gateway.Run] to
 // carry packets and [Gateway.Close] to release everything. A [logs.Limiter] limits the log rate.
@@ -78,7 +79,7 @@ func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
 // NewOn is like [New], but uses the given port instead of the configured one and the given network
 // instead of the host's. Either may be nil. The gateway closes the port. The log rate is not limited.
 func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
-	g := &Gateway{cfg: cfg, log: log, clock: clock{time.Now()}, local: newLocalSide(cfg, port, log)}
+	g := &Gateway{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
 	if err := g.setUp(network); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
@@ -93,15 +94,15 @@ func (g *Gateway) Run(ctx context.Context) error {
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var parts sync.WaitGroup
-	g.peers.start(running)
-	parts.Go(func() { g.roster.watch(running) })
+	g.peers.Start(running)
+	parts.Go(func() { g.roster.Watch(running) })
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })
 	parts.Go(func() { g.host.watch(running, g.tunnel) })
 	parts.Go(func() { g.local.maintain(running) })
-	parts.Go(func() { g.failover.run(running) })
-	parts.Go(func() { g.drainer.watch(running) })
+	parts.Go(func() { g.failover.Run(running) })
+	parts.Go(func() { g.drainer.Watch(running) })
 
 	// The ports close before the tunnel, so that the resets of local connections are still read.
 	closePorts := sync.OnceFunc(g.local.closePorts) // A second caller waits for the first.
@@ -118,7 +119,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	closePorts()
 	_ = g.tunnel.Close()
 	parts.Wait()
-	g.peers.wait()
+	g.peers.Wait()
 	return err
 }
 
@@ -141,29 +142,47 @@ func (g *Gateway) SetMemoryLimit(bytes int64) { g.memory.SetLimit(bytes) }
 func (g *Gateway) Probe() {
 	g.outbound.probe()
 	g.local.probe()
-	for _, p := range g.peers.activePeers() {
-		p.probe()
+	for _, p := range g.peers.Active() {
+		p.Probe()
 	}
 }
 
 // Ping measures the round-trip time of each lane to the named peer. It returns an error only if
 // there is no such peer. Lanes that do not reply are reported in the result.
 func (g *Gateway) Ping(ctx context.Context, name string) (Ping, error) {
-	p, err := g.peers.find(name)
+	p, err := g.peers.Find(name)
 	if err != nil {
 		return Ping{}, err
 	}
-	return p.ping(ctx), nil
+	return p.Ping(ctx), nil
+}
+
+// Try tests the path to a TCP server with a connection that carries no data. A server in a peer's
+// subnets is dialed through the tunnel. A server at this end is dialed directly, and is checked
+// against the reach setting of each peer.
+func (g *Gateway) Try(ctx context.Context, server netip.AddrPort) Trial {
+	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Stack: g.local.stack, HasTUN: g.local.tun != nil}
+	return trial.Run(ctx, parts, server)
+}
+
+// SetDraining starts or ends a drain. A draining hub disconnects and refuses all peers without an
+// endpoint, so that they move to their other hubs. A drain outlasts a reload, but not the process.
+func (g *Gateway) SetDraining(draining bool) error {
+	if g.cfg.Listen == "" {
+		return errors.New("this gateway does not listen, so it has no sites to drain: run the command on the hub")
+	}
+	g.drainer.SetDraining(draining)
+	return nil
 }
 
 // Routes returns the routes, sorted by prefix.
-func (g *Gateway) Routes() []Route { return g.routes.list() }
+func (g *Gateway) Routes() []Route { return g.routes.List() }
 
 // AddRoute routes a prefix to a peer and allows the peer to send from it, until the next reload.
-func (g *Gateway) AddRoute(r Route) error { return g.routes.add(r) }
+func (g *Gateway) AddRoute(r Route) error { return g.routes.Add(r) }
 
 // DelRoute removes a route until the next reload. An empty r.Peer matches any peer.
-func (g *Gateway) DelRoute(r Route) error { return g.routes.remove(r) }
+func (g *Gateway) DelRoute(r Route) error { return g.routes.Remove(r) }
 
 var errNoGuests = fmt.Errorf("%w: the gateway's configuration has no [vm] table", ErrPort)
 

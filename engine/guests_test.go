@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/routes"
 	"sheaf/engine/logs/logtest"
 	"sheaf/netstack"
 	"sheaf/tunnel"
@@ -66,7 +67,7 @@ func addGuests(t *testing.T, g *Gateway, host bool) {
 	main := g.local.main
 	t.Cleanup(func() { must(t, g.Close()) })
 	must(t, g.local.openUserspace(g.tlsServers))
-	g.local.main, g.routes.vm = main, g.cfg.VM
+	g.local.main, g.routes = main, routes.NewEditor(g.cfg, g.peers, nil, g.log)
 }
 
 // What comes out of the tunnel goes to guests or to the host by its destination, in order;
@@ -84,8 +85,8 @@ func TestGuestsBesideAPort(t *testing.T) {
 		got = append(got, netip.AddrFrom4([4]byte(p[12:16])).String())
 	}
 	// the router answers about guests that are not there, and is not read here
-	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers.ByName("broker").refused.source.Load() != 2 || g.local.guests.Status().Spoofed != 2 {
-		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers.ByName("broker").refused.source.Load(), g.local.guests.Status().Spoofed)
+	if text := strings.Join(got, " "); text != "10.2.0.1 10.2.0.4" || g.peers.ByName("broker").Refused.Source.Load() != 2 || g.local.guests.Status().Spoofed != 2 {
+		t.Errorf("the host got those of %s, %d refused, %d spoofed", text, g.peers.ByName("broker").Refused.Source.Load(), g.local.guests.Status().Spoofed)
 	}
 	if err := g.AddRoute(Route{Prefix: netip.MustParsePrefix("10.1.0.64/26"), Peer: "broker"}); err == nil || !strings.Contains(err.Error(), "is inside the guest network 10.1.0.0/24 of [vm]") {
 		t.Error(err)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/engine/internal/routes"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -13,7 +14,7 @@ import (
 // hostWatcher keeps the router informed about the host's addresses and routes.
 type hostWatcher struct {
 	cfg    *Config
-	router *router
+	router *routes.Router
 	hasTUN bool
 	// required is true if packets can reach addresses that only the host knows about.
 	required bool
@@ -23,7 +24,7 @@ type hostWatcher struct {
 
 // newHostWatcher gives the router its first view of this end. The tun argument may be nil. The host is
 // also watched for the tunnel's sake if the tunnel uses the host's network.
-func newHostWatcher(cfg *Config, tun *netstack.TUN, r *router, tunnelOnHost bool) (_ *hostWatcher, err error) {
+func newHostWatcher(cfg *Config, tun *netstack.TUN, r *routes.Router, tunnelOnHost bool) (_ *hostWatcher, err error) {
 	w := &hostWatcher{cfg: cfg, router: r, hasTUN: tun != nil}
 	w.required = w.hasTUN || cfg.Terminate != nil && slices.ContainsFunc(cfg.Terminate.Prefixes, func(p Prefix) bool { return !p.IsSingleIP() })
 	var networks netstack.HostNetworks
@@ -38,7 +39,7 @@ func newHostWatcher(cfg *Config, tun *netstack.TUN, r *router, tunnelOnHost bool
 	case tunnelOnHost:
 		w.host, _ = netstack.OpenHost(nil) // Where netlink is forbidden, the tunnel relies on keepalives.
 	}
-	r.setLocal(cfg, networks, w.hasTUN)
+	r.SetLocal(cfg, networks, w.hasTUN)
 	return w, nil
 }
 
@@ -51,7 +52,7 @@ func (w *hostWatcher) watch(ctx context.Context, t *tunnel.Tunnel) {
 	var own []netip.Prefix
 	w.host.Watch(func(networks netstack.HostNetworks) {
 		if w.required {
-			w.router.setLocal(w.cfg, networks, w.hasTUN)
+			w.router.SetLocal(w.cfg, networks, w.hasTUN)
 		}
 		t.NetworkChanged()
 		if !slices.Equal(own, networks.Own) {

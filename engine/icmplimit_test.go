@@ -8,6 +8,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/peers"
 	"sheaf/parsers/ip"
 )
 
@@ -127,10 +128,10 @@ func TestNoReplyToHalfOpenConnections(t *testing.T) {
 
 func TestOneSiteCannotUseUpTheErrorsOfAnother(t *testing.T) {
 	r := newICMPLimiter()
-	var flooded, quiet peer
-	answered := func(p *peer, packets int) (n int) {
+	var flooded, quiet peers.Peer
+	answered := func(p *peers.Peer, packets int) (n int) {
 		for c := range packets {
-			if r.allowWith(0, packettest.Header(syn(c)), &p.icmpReserve) {
+			if r.allowWith(0, packettest.Header(syn(c)), &p.ICMPReserve) {
 				n++
 			}
 		}

@@ -13,7 +13,9 @@ import (
 
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/packet"
+	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/internal/routes"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -27,8 +29,8 @@ import (
 //  4. filter drops the packets whose source or destination the peer may not use.
 //  5. deliver writes the rest to the local ports, taking turns with other peers.
 type inbound struct {
-	clock    clock
-	router   *router
+	clock    peers.Clock
+	router   *routes.Router
 	local    *localSide
 	log      *slog.Logger
 	turns    turns
@@ -37,21 +39,21 @@ type inbound struct {
 
 // deliver handles the packets of one frame. They are borrowed until it returns, and the slice is
 // overwritten.
-func (in *inbound) deliver(p *peer, class tunnel.Class, packets [][]byte) {
-	now := in.clock.now()
-	n := p.meter.Admit(now, class, packets)
+func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) {
+	now := in.clock.Now()
+	n := p.Meter.Admit(now, class, packets)
 	if excess := len(packets) - n; excess > 0 {
-		p.refused.rate.Add(uint64(excess))
-		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.name, "lane", class, "packets", excess)
+		p.Refused.Rate.Add(uint64(excess))
+		in.log.Warn("packets refused: the peer exceeded its rate limit", "peer", p.Name, "lane", class, "packets", excess)
 	}
-	if m := p.prefixMap.Load(); m != nil {
+	if m := p.PrefixMap.Load(); m != nil {
 		buf := translationBuffers.Get().(*[]byte)
 		defer translationBuffers.Put(buf)
 		*buf = appendTranslated((*buf)[:0], m, packets[:n])
 	}
 	for chunk := range slices.Chunk(in.filter(now, p, packets[:n]), in.turns.length(now, p)) {
 		if err := in.local.write(chunk); err != nil && !isClosed(err) {
-			in.log.Warn("packets not delivered", "peer", p.name, "packets", len(chunk), "err", err)
+			in.log.Warn("packets not delivered", "peer", p.Name, "packets", len(chunk), "err", err)
 		}
 		if len(chunk) == sharedTurn {
 			runtime.Gosched() // Otherwise this goroutine retakes the port before a waiting one wakes.
@@ -74,7 +76,7 @@ func appendTranslated(dst []byte, m *prefixmap.Map, packets [][]byte) []byte {
 
 // filter returns the permitted packets in order, reusing the slice. It counts the others and logs
 // the first of them.
-func (in *inbound) filter(now time.Duration, p *peer, packets [][]byte) [][]byte {
+func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) [][]byte {
 	var h ip.Header
 	keep := packets[:0]
 	for i, b := range packets {
@@ -83,43 +85,43 @@ func (in *inbound) filter(now time.Duration, p *peer, packets [][]byte) [][]byte
 		var message, setting string
 		switch {
 		case !in.sourceAllowed(p, &h, src):
-			p.refused.source.Add(1)
+			p.Refused.Source.Add(1)
 			message, setting = "packet refused: source is outside the peer's allowed subnets", "allowed"
 		case !in.destinationAllowed(now, p, &h, dst):
-			p.refused.reach.Add(1)
+			p.Refused.Reach.Add(1)
 			in.rejecter.reject(now, p, &h)
 			message, setting = "packet refused: destination is outside the peer's reach", "reach"
 		default:
 			keep = append(keep, b)
-			if to, ok := netstack.Rejected(&h); ok && p.symptoms.Rejected(now, to) {
-				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.name, "from", dst, "to", to.Addr(), "port", to.Port())
+			if to, ok := netstack.Rejected(&h); ok && p.Symptoms.Rejected(now, to) {
+				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", dst, "to", to.Addr(), "port", to.Port())
 			}
-			p.symptoms.Observe(now, tunnel.Received, &h)
-			p.devices.Count(monitor.ClientOf(&h, dst), len(b))
+			p.Symptoms.Observe(now, tunnel.Received, &h)
+			p.Devices.Count(monitor.ClientOf(&h, dst), len(b))
 			continue
 		}
 		if len(keep) == i {
-			p.symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
+			p.Symptoms.Refused(now, RefusedPacket{Key: setting, From: src, To: dst})
 			_, port := h.Ports()
-			in.log.Warn(message, "peer", p.name, "from", src, "to", dst, "port", port)
+			in.log.Warn(message, "peer", p.Name, "from", src, "to", dst, "port", port)
 		}
 	}
 	return keep
 }
 
 // sourceAllowed enforces the peer's allowed setting.
-func (in *inbound) sourceAllowed(p *peer, h *ip.Header, src netip.Addr) bool {
+func (in *inbound) sourceAllowed(p *peers.Peer, h *ip.Header, src netip.Addr) bool {
 	if h.Version == 0 || in.local.guests != nil && in.local.guests.Spoofed(src) {
 		return false
 	}
-	return in.router.belongsTo(src, p) || in.isRelatedError(p, h)
+	return in.router.BelongsTo(src, p) || in.isRelatedError(p, h)
 }
 
 // destinationAllowed enforces the peer's reach setting. Servers whose TLS the gateway terminates
 // count as local, and the gateway's host may always receive replies to its own requests.
-func (in *inbound) destinationAllowed(now time.Duration, p *peer, h *ip.Header, dst netip.Addr) bool {
-	reach, at := p.reach.Load(), in.router.locate(dst)
-	if at.within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
+func (in *inbound) destinationAllowed(now time.Duration, p *peers.Peer, h *ip.Header, dst netip.Addr) bool {
+	reach, at := p.Reach.Load(), in.router.Locate(dst)
+	if at.Within(reach, dst) || reach.Local && in.local.tlsStack != nil && in.local.tlsStack.Accepts(h.Packet) {
 		return true
 	}
 	_, port := h.Ports()
@@ -128,28 +130,28 @@ func (in *inbound) destinationAllowed(now time.Duration, p *peer, h *ip.Header, 
 			return true
 		}
 	}
-	return at.zone == zoneGateway && (in.isAuxiliary(p, h) || isReply(now, p, h))
+	return at.Zone == routes.ZoneGateway && (in.isAuxiliary(p, h) || isReply(now, p, h))
 }
 
 // isRelatedError reports whether a packet is an ICMP error about a packet that was sent to the peer.
 // Path MTU discovery needs such errors, and they come from routers that nobody lists in allowed.
-func (in *inbound) isRelatedError(p *peer, h *ip.Header) bool {
+func (in *inbound) isRelatedError(p *peers.Peer, h *ip.Header) bool {
 	src, dst, ok := netstack.Quoted(h.Packet)
-	return ok && in.router.belongsTo(dst, p) && !in.router.belongsTo(src, p)
+	return ok && in.router.BelongsTo(dst, p) && !in.router.BelongsTo(src, p)
 }
 
 // isAuxiliary reports whether a packet has no ports and may accompany any permitted flow. That is
 // true of pings, of related ICMP errors, and of later fragments, which are useless without the first.
-func (in *inbound) isAuxiliary(p *peer, h *ip.Header) bool {
+func (in *inbound) isAuxiliary(p *peers.Peer, h *ip.Header) bool {
 	request, reply := packet.Echo(h)
 	return request || reply || h.Fragment == ip.Later || in.isRelatedError(p, h)
 }
 
 // isReply reports whether a packet cannot start a conversation with the gateway's host. For TCP that
 // is any segment with ACK or RST, which no listener accepts (RFC 9293 section 3.10.7.2).
-func isReply(now time.Duration, p *peer, h *ip.Header) bool {
+func isReply(now time.Duration, p *peers.Peer, h *ip.Header) bool {
 	if h.Proto == ip.UDP {
-		return p.udpFlows.hasReverse(now, h)
+		return p.UDPFlows.HasReverse(now, h)
 	}
 	return packet.TCPFlags(h).Intersects(header.TCPFlagAck | header.TCPFlagRst)
 }
@@ -165,12 +167,12 @@ const (
 
 // turns detects whether several peers compete for the local ports.
 type turns struct {
-	last        atomic.Pointer[peer]
+	last        atomic.Pointer[peers.Peer]
 	sharedUntil atomic.Int64
 }
 
 // length records that p is active, and returns how many packets it may write at a time.
-func (t *turns) length(now time.Duration, p *peer) int {
+func (t *turns) length(now time.Duration, p *peers.Peer) int {
 	if last := t.last.Swap(p); last != p && last != nil {
 		t.sharedUntil.Store(int64(now + time.Second))
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/peers"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -20,7 +21,7 @@ func TestRate(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g, out := hub(t, map[string]string{"a": "10.1.0.0/16", "b": "10.3.0.0/16"})
 			for _, p := range g.peers.All() {
-				if err := p.configure(&Config{Rate: Rate{Packets: 5000, Burst: Duration{Duration: time.Second, Set: true}}}, &Peer{Rate: rate}); err != nil {
+				if err := p.Configure(&Config{Rate: Rate{Packets: 5000, Burst: Duration{Duration: time.Second, Set: true}}}, &Peer{Rate: rate}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -29,7 +30,7 @@ func TestRate(t *testing.T) {
 				p := g.peers.ByName(peer)
 				out.packets = nil
 				g.inbound.deliver(p, class, slices.Repeat([][]byte{packettest.UDP(map[string]string{"a": "10.1.0.7", "b": "10.3.0.7"}[peer], "10.2.0.10")}, n))
-				if refused := p.refused.rate.Swap(0); len(out.packets) != want || refused != uint64(n-want) {
+				if refused := p.Refused.Rate.Swap(0); len(out.packets) != want || refused != uint64(n-want) {
 					t.Errorf("%s: %d of %d pass and %d are refused, want %d to pass", name, len(out.packets), n, refused, want)
 				}
 			}
@@ -49,7 +50,7 @@ func TestRate(t *testing.T) {
 // A peer that has the port to itself has long turns.
 func TestTurnsAreShortWhileShared(t *testing.T) {
 	var at turns
-	a, b := &peer{}, &peer{}
+	a, b := &peers.Peer{}, &peers.Peer{}
 	got := [...]int{at.length(0, a), at.length(1, a), at.length(2, b), at.length(time.Second+1, b), at.length(time.Second+2, b)}
 	if got != [...]int{fullTurn, fullTurn, sharedTurn, sharedTurn, fullTurn} {
 		t.Error(got)
@@ -94,10 +95,10 @@ func TestDeliver(t *testing.T) {
 	} {
 		p := g.peers.ByName("broker")
 		out.packets = nil
-		p.refused.source.Store(0)
+		p.Refused.Source.Store(0)
 		g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{tt.packet})
-		if ok := len(out.packets) == 1; ok != tt.ok || p.refused.source.Load() != map[bool]uint64{true: 0, false: 1}[ok] {
-			t.Errorf("%s: delivered %v, %d refused", tt.name, ok, p.refused.source.Load())
+		if ok := len(out.packets) == 1; ok != tt.ok || p.Refused.Source.Load() != map[bool]uint64{true: 0, false: 1}[ok] {
+			t.Errorf("%s: delivered %v, %d refused", tt.name, ok, p.Refused.Source.Load())
 		}
 		if tt.ok && len(out.packets) == 1 && fmt.Sprint(out.packets[0]) != fmt.Sprint(tt.packet) {
 			t.Errorf("%s: changed", tt.name)
@@ -121,7 +122,7 @@ func TestDeliverDoesNotAllocate(t *testing.T) {
 
 func BenchmarkFilter(b *testing.B) {
 	g, _ := hub(b, map[string]string{"plant": "10.1.0.0/16"})
-	g.router.setLocal(g.cfg, aHost, true)
+	g.router.SetLocal(g.cfg, aHost, true)
 	p, packets := g.peers.ByName("plant"), [][]byte{syn(1)}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -135,13 +136,13 @@ func TestDeliverTranslatesACopy(t *testing.T) {
 	g, out := hub(t, map[string]string{"a": "10.128.1.0/24", "b": "10.128.2.0/24"})
 	p := g.peers.ByName("a")
 	table := &Peer{Allowed: Prefixes{{Prefix: netip.MustParsePrefix("10.128.1.0/24")}}, Map: map[string]string{"192.168.1.0/24": "10.128.1.0/24"}}
-	if err := p.configure(new(Config), table); err != nil {
+	if err := p.Configure(new(Config), table); err != nil {
 		t.Fatal(err)
 	}
 	decoded := packettest.UDP("192.168.1.7", "10.2.0.10")
 	g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{decoded, packettest.UDP("192.168.2.7", "10.2.0.10"), packettest.UDP("192.168.1.7", "10.128.2.7")})
-	if len(out.packets) != 1 || packettest.Header(out.packets[0]).Src().String() != "10.128.1.7" || p.refused.load() != (Refusals{Source: 1, Reach: 1}) {
-		t.Errorf("delivered %x, refused %+v", out.packets, p.refused.load())
+	if len(out.packets) != 1 || packettest.Header(out.packets[0]).Src().String() != "10.128.1.7" || p.Refused.Load() != (Refusals{Source: 1, Reach: 1}) {
+		t.Errorf("delivered %x, refused %+v", out.packets, p.Refused.Load())
 	}
 	if packettest.Header(decoded).Src().String() != "192.168.1.7" {
 		t.Error("the decoder's packet was modified")
@@ -150,12 +151,12 @@ func TestDeliverTranslatesACopy(t *testing.T) {
 
 func TestSupernetExcludesLocalSources(t *testing.T) {
 	g, _ := hub(t, map[string]string{"hub": "0.0.0.0/0 ::/0"})
-	g.router.setLocal(g.cfg, netstack.HostNetworks{Routed: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}}, true)
+	g.router.SetLocal(g.cfg, netstack.HostNetworks{Routed: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}}, true)
 	for source, want := range map[string]bool{
 		"10.1.1.0": true, "203.0.113.1": true, "fd02::1": true,
 		"10.1.0.255": false, "fd01::1": false, "169.254.0.7": false, "fe80::1": false, "224.0.0.1": false, "::ffff:10.1.0.7": false,
 	} {
-		if got := g.router.belongsTo(netip.MustParseAddr(source), g.peers.ByName("hub")); got != want {
+		if got := g.router.BelongsTo(netip.MustParseAddr(source), g.peers.ByName("hub")); got != want {
 			t.Errorf("%s belongs to the peer: %v", source, got)
 		}
 	}

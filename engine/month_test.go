@@ -6,9 +6,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-
-	"sheaf/engine/internal/lane"
-	"sheaf/tunnel"
 )
 
 // The month comes with a reload, has all of the link, is shown, and goes on after a restart.
@@ -55,17 +52,4 @@ func TestMonth(t *testing.T) {
 			t.Errorf("%+v after %d bytes", m, sent+received)
 		}
 	})
-}
-
-func TestLinkBytes(t *testing.T) {
-	v := tunnel.Volume{Bytes: 100, Kinds: [...]uint64{1, 2, 3, 4}}
-	for lanes, want := range map[lane.FrameBytes]LinkBytes{
-		{Frames: 30, Reports: 10, Repeated: 20}: {Frames: 30, Headers: 30, Handshakes: 1, Keepalives: 2, Acknowledgements: 13, Retransmissions: 24},
-		{Frames: 91}:                            {Frames: 90, Headers: 0, Handshakes: 1, Keepalives: 2, Acknowledgements: 3, Retransmissions: 4}, // one never left
-	} {
-		var got Traffic
-		if setLinkBytes(&got, v, lanes); got.Link != want {
-			t.Errorf("%+v: %+v", lanes, got.Link)
-		}
-	}
 }

@@ -9,6 +9,8 @@ import (
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -25,8 +27,8 @@ import (
 // A packet between the host and a guest turns around at step 2. A packet that cannot be carried is
 // answered with an ICMP error.
 type outbound struct {
-	clock  clock
-	router *router
+	clock  peers.Clock
+	router *routes.Router
 	local  *localSide
 	// brokerPorts marks the server ports of pub-sub protocols. It does not change.
 	brokerPorts [1 << 16]bool
@@ -56,7 +58,7 @@ const (
 	fromGuests
 )
 
-func newOutbound(c clock, r *router, local *localSide, brokerPorts []uint16) *outbound {
+func newOutbound(c peers.Clock, r *routes.Router, local *localSide, brokerPorts []uint16) *outbound {
 	o := &outbound{clock: c, router: r, local: local, icmpLimit: newICMPLimiter()}
 	for _, port := range brokerPorts {
 		o.brokerPorts[port] = true
@@ -87,7 +89,7 @@ func (o *outbound) run(in input) error {
 func (o *outbound) route(from origin, packets ...[]byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now := o.clock.now()
+	now := o.clock.Now()
 	for _, packet := range packets {
 		if l := o.selectLane(now, from, packet); l != nil {
 			o.batch.Add(l, packet)
@@ -108,14 +110,14 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		o.malformed.Add(1)
 		return nil
 	}
-	if tun := o.local.tun; tun != nil && tun.Looped(&h, o.router.isOwn) {
+	if tun := o.local.tun; tun != nil && tun.Looped(&h, o.router.IsOwn) {
 		o.unroutable.Add(1)
 		return nil
 	}
 	src, dst := h.Src(), h.Dst()
-	route := o.router.peers.ByAddr(dst)
+	route := o.router.PeerRoute(dst)
 	if guests := o.local.guests; guests != nil {
-		if from == fromGuests && route != nil && o.router.locate(dst).route == nil {
+		if from == fromGuests && route != nil && o.router.Locate(dst).Route == nil {
 			route = nil // A network at this end lies inside the peer's prefix.
 		}
 		switch {
@@ -132,20 +134,20 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		return nil
 	}
 	p := route.NextHop
-	l := p.lanes[o.classify(&h)]
+	l := p.Lanes[o.classify(&h)]
 	enqueue, unreachable := l.Admit(now, &h)
 	if unreachable {
-		o.reject(now, &h, &p.icmpReserve)
+		o.reject(now, &h, &p.ICMPReserve)
 	}
 	if !enqueue {
 		return nil
 	}
-	if h.Proto == ip.UDP && o.router.isOwn(src) {
-		p.udpFlows.add(now, &h)
+	if h.Proto == ip.UDP && o.router.IsOwn(src) {
+		p.UDPFlows.Add(now, &h)
 	}
-	p.devices.Count(monitor.ClientOf(&h, src), len(packet))
-	p.symptoms.Observe(now, tunnel.Sent, &h)
-	p.prefixMap.Load().Outbound(packet)
+	p.Devices.Count(monitor.ClientOf(&h, src), len(packet))
+	p.Symptoms.Observe(now, tunnel.Sent, &h)
+	p.PrefixMap.Load().Outbound(packet)
 	return l
 }
 

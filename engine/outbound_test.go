@@ -36,9 +36,9 @@ func TestReadIsSortedByLane(t *testing.T) {
 		port uint16
 		lane *lane.Lane
 	}{
-		{"10.2.0.10", 1883, g.peers.ByName("broker").lanes[tunnel.ClassMessages]},
-		{"10.2.0.10", 443, g.peers.ByName("broker").lanes[tunnel.ClassBulk]},
-		{"10.3.0.10", 1883, g.peers.ByName("other").lanes[tunnel.ClassMessages]},
+		{"10.2.0.10", 1883, g.peers.ByName("broker").Lanes[tunnel.ClassMessages]},
+		{"10.2.0.10", 443, g.peers.ByName("broker").Lanes[tunnel.ClassBulk]},
+		{"10.3.0.10", 1883, g.peers.ByName("other").Lanes[tunnel.ClassMessages]},
 		{"10.9.0.10", 1883, nil},
 	}
 	number := uint32(0)
@@ -78,7 +78,7 @@ func TestReadIsSortedByLane(t *testing.T) {
 
 func TestRouteDoesNotAllocate(t *testing.T) {
 	g, _ := hub(t, map[string]string{"broker": "10.2.0.0/24"})
-	l := g.peers.ByName("broker").lanes[tunnel.ClassMessages]
+	l := g.peers.ByName("broker").Lanes[tunnel.ClassMessages]
 	packets := [][]byte{syn(1), syn(2), syn(3)}
 	var batch []*fairqueue.Packet
 	if n := testing.AllocsPerRun(100, func() {
@@ -109,7 +109,7 @@ func (s *source) Read(bufs [][]byte, sizes []int) (int, error) {
 // No packet is lost or duplicated when two ports are read at once.
 func TestConcurrentInputs(t *testing.T) {
 	g, _ := hub(t, map[string]string{"clients": "10.1.0.0/16"})
-	l := g.peers.ByName("clients").lanes[tunnel.ClassMessages]
+	l := g.peers.ByName("clients").Lanes[tunnel.ClassMessages]
 	var pumps sync.WaitGroup
 	for range 2 {
 		port := &source{left: 2000, packet: packettest.TCP(netip.MustParseAddrPort("10.2.0.10:8883"), netip.MustParseAddrPort("10.1.0.7:40001"))}

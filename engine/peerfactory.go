@@ -12,6 +12,8 @@ import (
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
@@ -24,41 +26,41 @@ type peerFactory struct {
 	codec aggregate.Config
 	// instance is random. It lets peers notice that this gateway has restarted.
 	instance [8]byte
-	clock    clock
+	clock    peers.Clock
 	log      *slog.Logger
 
 	memory  *limit.Ledger
 	tlsKeys *tlskeys.Keys
-	router  *router
+	router  *routes.Router
 	inbound *inbound
 	local   *localSide
-	changes *peerChanges
+	changes *peers.Changes
 }
 
 // newPeer returns a peer whose lanes are not running yet.
-func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peer {
-	p := &peer{name: name, clock: f.clock, tunnel: link, budget: f.memory.NewBudget()}
-	for i := range p.lanes {
-		p.lanes[i] = f.newLane(p, tunnel.Class(i))
+func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
+	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
+	for i := range p.Lanes {
+		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}
 	return p
 }
 
-func (f *peerFactory) newLane(p *peer, class tunnel.Class) *lane.Lane {
+func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	connectionsEndHere := f.local.userspaceMode && f.cfg.VM == nil
 	open := func(ctx context.Context) (lane.Stream, error) {
-		f.changes.add(p) // The previous epoch has ended.
-		return p.tunnel.Lane(ctx, class)
+		f.changes.Add(p) // The previous epoch has ended.
+		return p.Tunnel.Lane(ctx, class)
 	}
 	up := func() {
-		f.changes.add(p)
+		f.changes.Add(p)
 		f.local.laneUp()
 	}
 	l := lane.Config{
-		Peer:       p.name,
+		Peer:       p.Name,
 		Class:      class,
 		Open:       open,
-		Wake:       p.tunnel.Wake,
+		Wake:       p.Tunnel.Wake,
 		Queue:      fairqueue.New(config.QueueLimits(f.cfg)),
 		Deliver:    func(packets [][]byte) { f.inbound.deliver(p, class, packets) },
 		OnUp:       up,
@@ -67,10 +69,10 @@ func (f *peerFactory) newLane(p *peer, class tunnel.Class) *lane.Lane {
 		Codec:      f.codec,
 		StreamOnly: f.cfg.Datagrams != nil && !*f.cfg.Datagrams,
 		Stall:      f.cfg.StallTime(),
-		Mismatch:   &p.mismatch,
-		Meter:      &p.meter,
-		Budget:     p.budget,
-		Clock:      f.clock.now,
+		Mismatch:   &p.Mismatch,
+		Meter:      &p.Meter,
+		Budget:     p.Budget,
+		Clock:      f.clock.Now,
 		Log:        f.log,
 	}
 	l.Hello.Limits = wire.Limits{} // The lane derives its limits from the budget.
@@ -78,22 +80,10 @@ func (f *peerFactory) newLane(p *peer, class tunnel.Class) *lane.Lane {
 		return lane.New(l)
 	}
 	l.Self.Announce = true
-	l.OnHello = func(instance [8]byte) { f.checkForClone(p, instance) }
+	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
 	if c := f.tlsKeys.SealConfig(); c != nil {
-		c.Trusted = func(from netip.Addr) bool { return f.router.belongsTo(p.prefixMap.Load().Local(from), p) }
+		c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }
 		l.TLS, l.Hello.Seals = seal.NewTable(*c, 0), true // The lane sizes the table for each epoch.
 	}
 	return lane.New(l)
-}
-
-// checkForClone warns if a Hello shows that two gateways use the peer's key.
-func (f *peerFactory) checkForClone(p *peer, instance [8]byte) {
-	link := p.tunnel.Status()
-	if link.Remote == nil || instance == [8]byte{} { // The peer has gone, or it is only a diagnostic tool.
-		return
-	}
-	p.symptoms.SetKey(link.Fingerprint)
-	if at := p.symptoms.Hello(f.clock.now(), instance, link.Remote.String()); at != nil {
-		f.log.Warn("cloned key: two gateways keep replacing each other's connection; give each its own key", "peer", p.name, "one", at[0], "other", at[1])
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/peerdir"
+	"sheaf/engine/internal/roster"
 	"sheaf/tunnel"
 )
 
@@ -20,7 +21,7 @@ var ErrNoPeersDir = peerdir.ErrNone
 // AddPeer writes a peer's file to the peer directory and applies it. Adding an identical peer again
 // does nothing. If the file exists with other settings, the error matches [io/fs.ErrExist]. After
 // any error, the directory and the peers are as they were.
-func (g *Gateway) AddPeer(p Peer) error { return g.roster.add(&p) }
+func (g *Gateway) AddPeer(p Peer) error { return g.roster.Add(&p) }
 
 // SavePeer is like [Gateway.AddPeer], but is called from outside the gateway's process. It writes the
 // file itself, because the gateway may have no write access to the directory. It reports whether a
@@ -110,17 +111,5 @@ func inspectPeerDir(cfg *Config) (*peerdir.Dir, error) {
 	if key, err := tunnel.LoadKey(cfg.Key); err == nil {
 		own = key.Fingerprint()
 	}
-	return openPeerDir(cfg, own)
-}
-
-func openPeerDir(cfg *Config, own tunnel.Fingerprint) (*peerdir.Dir, error) {
-	index, err := config.NewPeerIndex(cfg, own)
-	if err != nil {
-		return nil, err
-	}
-	record := config.StatePath(cfg, own)
-	if record != "" {
-		record += ".files"
-	}
-	return peerdir.Open(cfg.PeersDir, record, index), nil
+	return roster.OpenDir(cfg, own)
 }

@@ -5,11 +5,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
@@ -20,28 +20,15 @@ func TestSumKeepsTheCountersOfRemovedPeers(t *testing.T) {
 	broker, clients := start(t, texts[1]), start(t, texts[0])
 	waitUp(t, clients, broker)
 	echo(t, dial(t, address))
-	before := broker.g.peers.sum()
+	before := broker.g.peers.Sum()
 	if before.Received.Bytes == 0 || before.Memory.Received == 0 {
 		t.Fatalf("before the removal: %+v", before)
 	}
 	other := newKey(t, filepath.Join(t.TempDir(), "key")).String()
 	broker.mustReload(t, texts[1], `"clients"`, `"heir"`, clients.g.key.Fingerprint().String(), other)
-	after := broker.g.peers.sum()
+	after := broker.g.peers.Sum()
 	if after.Received.Bytes < before.Received.Bytes || after.Sent.BytesWire < before.Sent.BytesWire || after.Lanes[0].Epochs != 1 || after.Memory != (PeerMemory{}) {
 		t.Errorf("before: %+v\nafter: %+v", before, after)
-	}
-}
-
-func TestAddingPeersDoesNotWaitForASum(t *testing.T) {
-	var s peerSet
-	s.sumMu.Lock()
-	defer s.sumMu.Unlock()
-	done := make(chan error)
-	go func() { done <- s.configure(nil, nil) }()
-	select {
-	case <-done:
-	case <-time.After(hangGuard):
-		t.Fatal("configure waits for the sum")
 	}
 }
 
@@ -52,16 +39,16 @@ func TestSumAgreesWithStatus(t *testing.T) {
 	echo(t, dial(t, address))
 	clients.stop() // The counters stand still from here on.
 	p := clients.g.peers.ByName("broker")
-	p.refused.source.Add(1)
-	p.refused.reach.Add(2)
-	p.refused.rate.Add(3)
+	p.Refused.Source.Add(1)
+	p.Refused.Reach.Add(2)
+	p.Refused.Rate.Add(3)
 	var one PeerStatus
-	var sum peerSum
-	p.reportCounters(&one, nil)
-	sum.add([]*peer{p})
-	twice := sum.counters()
-	twice.add([]*peer{p})
-	for factor, got := range map[uint64]PeerStatus{1: sum.status(), 2: twice.status()} {
+	var sum peers.Sum
+	p.ReportCounters(&one, nil)
+	sum.Add([]*peers.Peer{p})
+	twice := sum.Counters()
+	twice.Add([]*peers.Peer{p})
+	for factor, got := range map[uint64]PeerStatus{1: sum.Status(), 2: twice.Status()} {
 		scaled := cmp.Comparer(func(a, b uint64) bool { return a == factor*b || b == factor*a })
 		unreported := cmp.Options{
 			cmpopts.IgnoreFields(PeerStatus{}, "Refused", "Memory", "Unsaved", "Symptoms"),

@@ -7,6 +7,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/packet"
+	"sheaf/engine/internal/peers"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -23,21 +24,21 @@ type rejecter struct {
 
 // reject sends the peer an ICMP error, which tells its gateway the reason. A SYN also gets a reset,
 // because some hosts ignore ICMP errors while they connect (RFC 5461 section 2).
-func (r *rejecter) reject(now time.Duration, p *peer, h *ip.Header) {
+func (r *rejecter) reject(now time.Duration, p *peers.Peer, h *ip.Header) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.limit == nil {
 		r.limit = newICMPLimiter()
 	}
-	if packet.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allowWith(now, h, &p.rejectReserve) {
+	if packet.TCPFlags(h).Contains(header.TCPFlagRst) || !r.limit.allowWith(now, h, &p.RejectReserve) {
 		return
 	}
 	report, reset := netstack.AppendRejection(r.buf[:0], h.Packet)
 	for _, b := range [][]byte{report, reset} {
 		if b != nil {
 			r.buf = report
-			p.prefixMap.Load().Outbound(b)
-			p.lanes[tunnel.ClassMessages].Enqueue(now, b)
+			p.PrefixMap.Load().Outbound(b)
+			p.Lanes[tunnel.ClassMessages].Enqueue(now, b)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestOnlyTheGatewaysRejectionIsBlamedOnReach(t *testing.T) {
 		gateway, _ := netstack.AppendRejection(nil, sent)
 		for i, want := range []netip.AddrPort{{}, netip.AddrPortFrom(to, 1883)} {
 			g.inbound.deliver(p, tunnel.ClassMessages, [][]byte{firewall, gateway}[i:i+1])
-			if got := p.symptoms.Status(g.clock.now()).Rejected; got != want || len(out.packets) != i+1 {
+			if got := p.Symptoms.Status(g.clock.Now()).Rejected; got != want || len(out.packets) != i+1 {
 				t.Errorf("rejected %v, want %v; %d packets delivered", got, want, len(out.packets))
 			}
 		}

@@ -28,7 +28,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if keyErr != nil {
 		key, keyErr = g.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
 	}
-	applied, err := g.roster.reload(cfg, key)
+	applied, err := g.roster.Reload(cfg, key)
 	if !applied {
 		return err
 	}

@@ -8,6 +8,8 @@ import (
 
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/packet/packettest"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
 )
 
 // A sink is a Port that keeps what is written.
@@ -27,13 +29,13 @@ func (s *sink) Write(packets [][]byte) error {
 func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	t.Helper()
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
-	g := &Gateway{cfg: cfg, log: log, clock: clock{time.Now()}, local: newLocalSide(cfg, out, log)}
+	g := &Gateway{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, out, log)}
 	must(t, g.buildDataPath())
-	g.routes = &routeEditor{peers: g.peers, log: log}
+	g.routes = routes.NewEditor(cfg, g.peers, nil, log)
 	for name, list := range subnets {
-		p := &peer{name: name, budget: g.memory.NewBudget(), lanes: [...]*lane.Lane{idleLane(), idleLane()}}
+		p := &peers.Peer{Name: name, Budget: g.memory.NewBudget(), Lanes: [...]*lane.Lane{idleLane(), idleLane()}}
 		must(t, g.peers.Put(name, nil, p))
-		must(t, p.configure(cfg, &Peer{Reach: []string{"local", "peers"}}))
+		must(t, p.Configure(cfg, &Peer{Reach: []string{"local", "peers"}}))
 		for _, prefix := range prefixList(list) {
 			must(t, g.AddRoute(Route{Prefix: prefix, Peer: name}))
 		}
@@ -53,8 +55,8 @@ func TestSourcesAndNextHop(t *testing.T) {
 	g, _ := hub(t, map[string]string{"a": "", "b": "", "c": "10.2.0.0/16"})
 	a, b, c := g.peers.ByName("a"), g.peers.ByName("b"), g.peers.ByName("c")
 	incoming := packettest.UDP("10.2.0.10", "10.1.0.7")
-	for next, want := range map[*peer]*lane.Lane{a: a.lanes[0], b: b.lanes[0], nil: nil} {
-		must(t, g.peers.SetRoute(peerRoute{Prefix: netip.MustParsePrefix("10.2.0.0/24"), NextHop: next, Sources: []*peer{a, b}}))
+	for next, want := range map[*peers.Peer]*lane.Lane{a: a.Lanes[0], b: b.Lanes[0], nil: nil} {
+		must(t, g.peers.SetRoute(peers.Route{Prefix: netip.MustParsePrefix("10.2.0.0/24"), NextHop: next, Sources: []*peers.Peer{a, b}}))
 		if g.outbound.selectLane(0, fromHost, syn(1)) != want {
 			t.Errorf("wrong lane with routes %v", g.Routes())
 		}

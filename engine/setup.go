@@ -12,8 +12,13 @@ import (
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/hubs"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/roster"
+	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
+	"sheaf/engine/internal/underlay"
 	"sheaf/tunnel"
 )
 
@@ -24,7 +29,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if g.key, err = tunnel.LoadKey(g.cfg.Key); err != nil {
 		return err
 	}
-	if g.roster, err = newRoster(g.cfg, g.key.Fingerprint(), g.log); err != nil {
+	if g.roster, err = roster.New(g.cfg, g.key.Fingerprint(), g.log); err != nil {
 		return err
 	}
 	if err := g.openAdmin(); err != nil {
@@ -36,11 +41,11 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if err := g.buildDataPath(); err != nil {
 		return err
 	}
-	g.drainer = newDrainer(g.cfg.Health, network, g.peers, g.log)
+	g.drainer = hubs.NewDrainer(g.cfg.Health, network, g.peers, g.log)
 	sockets := network
 	if network == nil && g.cfg.TUN != nil && g.local.main == nil {
-		u := newUnderlay()
-		defer func() { u.attach(g.local.tun) }()
+		u := underlay.New()
+		defer func() { u.Attach(g.local.tun) }()
 		sockets = u
 	}
 	if err := g.openTunnel(sockets); err != nil {
@@ -56,19 +61,18 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.closers.push(g.host.close)
-	g.routes = &routeEditor{peers: g.peers, tun: g.local.tun, withdraws: g.cfg.TUN.WithdrawsRoutes(), vm: g.cfg.VM, log: g.log}
-	g.failover = &failover{
-		tun: g.cfg.TUN, site: g.key.Fingerprint(), peers: g.peers, routes: g.routes, changes: g.changes, log: g.log,
-		groups: map[string]*hubGroup{},
-	}
-	if err := g.roster.start(g.tunnel, g.peers, g.routes, g.failover); err != nil {
+	g.routes = routes.NewEditor(g.cfg, g.peers, g.local.tun, g.log)
+	g.failover = hubs.NewFailover(hubs.Config{
+		TUN: g.cfg.TUN, Site: g.key.Fingerprint(), Peers: g.peers, Routes: g.routes, Changes: g.changes, Log: g.log,
+	})
+	if err := g.roster.Start(g.tunnel, g.peers, g.routes, g.failover); err != nil {
 		return err
 	}
 	g.enrolment.Configure(g.cfg)
-	for _, warning := range append(config.RoutingWarnings(g.cfg, g.roster.all()), g.routes.faults()...) {
+	for _, warning := range append(config.RoutingWarnings(g.cfg, g.roster.All()), g.routes.Faults()...) {
 		g.log.Warn("some packets will not use the tunnel", "why", warning)
 	}
-	if g.roster.faults.Len() > 0 {
+	if len(g.roster.Faults()) > 0 {
 		return nil // The subnets of a peer whose file is bad must stay unreachable.
 	}
 	return dropStaleFallbacks(g.local.tun, g.cfg.TUN, g.key.Fingerprint())
@@ -101,7 +105,7 @@ func (g *Gateway) openTLS() (err error) {
 		return err
 	}
 	g.closers.push(g.tlsKeys.Close)
-	owner := func(a netip.Addr) string { return g.router.shareOf(a) } // The router does not exist yet.
+	owner := func(a netip.Addr) string { return g.router.ShareOf(a) } // The router does not exist yet.
 	g.tlsKeys.ShareAmong(owner)
 	g.tlsServers, err = tlsterm.Open(g.cfg, tlsterm.Gateway{KeyLog: g.tlsKeys.Writer, Owner: owner, Log: g.log})
 	return err
@@ -119,32 +123,32 @@ func (g *Gateway) buildDataPath() error {
 	}
 	codec.Pool = aggregate.NewPool(new(sync.Mutex), runtime.GOMAXPROCS(0))
 	g.memory.SetLimit(g.cfg.Memory.Process)
-	registry := new(peerRegistry)
-	g.router = newRouter(registry)
+	registry := new(peers.Registry)
+	g.router = routes.NewRouter(registry)
 	g.outbound = newOutbound(g.clock, g.router, g.local, slices.Concat(protocols.ServerPorts(), g.tlsKeys.ServerPorts()))
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
-	g.changes = newPeerChanges()
+	g.changes = peers.NewChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, clock: g.clock, log: g.log, memory: &g.memory,
 		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes,
 	}
 	rand.Read(factory.instance[:])
-	g.peers = &peerSet{peerRegistry: registry, newPeer: factory.newPeer, log: g.log}
+	g.peers = peers.NewSet(registry, factory.newPeer, g.log)
 	return nil
 }
 
 func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 	tc := tunnel.Config{
-		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: tunnelView{g.peers}, Logger: g.log, Paused: true,
+		Key: g.key, Listen: g.cfg.Listen, Network: network, Registry: g.peers.ForTunnel(), Logger: g.log, Paused: true,
 		KeepAlive: g.cfg.Times().Keepalive, Repeat: g.cfg.Repeat.Duration, Metered: g.cfg.Profile == ProfileMetered,
 		StateFile: config.StatePath(g.cfg, g.key.Fingerprint()), Admit: g.admit,
-		OnChange:        func(link *tunnel.Peer) { g.changes.add(g.peers.ByName(link.Name())) },
+		OnChange:        func(link *tunnel.Peer) { g.changes.Add(g.peers.ByName(link.Name())) },
 		WatchInitiators: g.cfg.TUN.ConnectedRoutes(),
 	}
 	if tc.Carriers, err = config.Transports(g.cfg); err != nil {
 		return err
 	}
-	tc.Peers = config.TunnelPeers(g.roster.all())
+	tc.Peers = config.TunnelPeers(g.roster.All())
 	tc.Enrol = g.openEnrolment()
 	if g.tunnel, err = tunnel.New(tc); err != nil {
 		return err
@@ -156,7 +160,7 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 func (g *Gateway) openAccount() error {
 	g.account = billing.New(g.log, g.tunnel.Total)
 	g.closers.push(func() error {
-		g.account.Savings(time.Now(), g.peers.totals().Plain)
+		g.account.Savings(time.Now(), g.peers.Totals().Plain)
 		return g.account.Close()
 	})
 	return g.account.Configure(g.cfg.Tariff(), g.cfg.MonthPath())

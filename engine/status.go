@@ -11,31 +11,27 @@ import (
 	"sheaf/engine/internal/status"
 )
 
-// snapshotTimeout is how long Status waits in total for lanes that are busy with a frame. Normal
-// frames take a few milliseconds at most, but a peer can send expensive ones.
-const snapshotTimeout = 100 * time.Millisecond
-
 // Status returns a snapshot of the gateway. A lane that stays busy contributes earlier counters.
 func (g *Gateway) Status() Status {
 	s := g.overview()
-	s.Peers = g.peerStatuses(g.peers.sorted(), false)
+	s.Peers = g.peers.Statuses(g.peers.Sorted(), g.cfg.TUN, false)
 	return s
 }
 
 // overview returns a snapshot without peers.
 func (g *Gateway) overview() Status {
-	totals := g.peers.totals()
+	totals := g.peers.Totals()
 	s := Status{
-		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.start, Uptime: g.clock.now(),
+		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.Start, Uptime: g.clock.Now(),
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
 		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(),
-		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.faults(), PeerFaults: g.roster.faults.List(),
+		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.Faults(), PeerFaults: g.roster.Faults(),
 	}
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	g.local.report(&s)
 	g.outbound.report(&s)
-	g.drainer.report(&s)
+	g.drainer.Report(&s)
 	if a := g.Addr(); a != nil {
 		s.Listen = a.String()
 	}
@@ -43,27 +39,6 @@ func (g *Gateway) overview() Status {
 		s.RefusedCall = c
 	}
 	return s
-}
-
-// peerStatuses returns a snapshot of each peer. See [status.Selection] for omitUnusedLanes.
-func (g *Gateway) peerStatuses(peers []*peer, omitUnusedLanes bool) []PeerStatus {
-	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
-	defer cancel()
-	all := make([]PeerStatus, len(peers))
-	for i, p := range peers {
-		s := &all[i]
-		*s = p.status()
-		if !omitUnusedLanes || g.peers.isActive(p) {
-			p.reportCounters(s, ctx.Done())
-		}
-		s.Symptoms, s.Devices = p.symptoms.Status(g.clock.now()), p.devices.Status()
-		s.Withdrawn = g.cfg.TUN.WithdrawsRoutes() && !p.failover.tunnelled.Load()
-		s.Plain = g.cfg.TUN.Plain() && s.Withdrawn && !p.failover.spare.Load()
-		for _, prefix := range g.peers.Allowed(p) {
-			s.Allowed = append(s.Allowed, prefix.String())
-		}
-	}
-	return all
 }
 
 // maxDescribedPeers is the largest number of peers that [Gateway.Describe] names.
@@ -85,8 +60,8 @@ func (g *Gateway) Describe() string {
 	if n := g.peers.Len(); n > maxDescribedPeers {
 		return strings.Join(append(parts, plural(n, "peer")), ", ")
 	}
-	for _, p := range g.peers.sorted() {
-		parts = append(parts, "peer "+p.name+" with "+plural(len(g.peers.Allowed(p)), "route"))
+	for _, p := range g.peers.Sorted() {
+		parts = append(parts, "peer "+p.Name+" with "+plural(len(g.peers.Allowed(p)), "route"))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -100,7 +75,7 @@ func plural(n int, noun string) string {
 
 // totals returns the bytes of all present and former peers.
 func (g *Gateway) totals() status.Totals {
-	t := g.peers.totals()
+	t := g.peers.Totals()
 	sent, received := g.tunnel.Total()
 	t.Link = sent + received
 	return t
@@ -110,12 +85,12 @@ func (g *Gateway) totals() status.Totals {
 func (g *Gateway) sample(ctx context.Context) {
 	for tick := time.Tick(billing.Interval); ; {
 		totals := g.totals()
-		g.history.Add(g.clock.now(), totals)
+		g.history.Add(g.clock.Now(), totals)
 		g.account.Savings(time.Now(), totals.Plain)
 		g.account.Update()
 		g.reclaimMemory()
-		for _, p := range g.peers.activePeers() {
-			p.pollHeard(p.tunnel.Status(), p.tunnel.Usage())
+		for _, p := range g.peers.Active() {
+			p.PollHeard(p.Tunnel.Status(), p.Tunnel.Usage())
 		}
 		select {
 		case <-tick:

@@ -1,4 +1,4 @@
-package engine
+package peers
 
 import (
 	"net/netip"
@@ -15,9 +15,9 @@ const (
 	maxUDPFlows = 4096
 )
 
-// udpFlows remembers the UDP flows from the gateway's host to one peer's subnets, so that replies
+// UDPFlows remembers the UDP flows from the gateway's host to one peer's subnets, so that replies
 // can be let in. The zero value is empty.
-type udpFlows struct {
+type UDPFlows struct {
 	mu                sync.Mutex
 	current, previous map[udpFlow]bool
 	// rotated is when the current generation began.
@@ -31,8 +31,8 @@ func udpFlowOf(h *ip.Header) udpFlow {
 	return udpFlow{netip.AddrPortFrom(h.Src(), src), netip.AddrPortFrom(h.Dst(), dst)}
 }
 
-// add records the flow of an outgoing datagram.
-func (u *udpFlows) add(now time.Duration, h *ip.Header) {
+// Add records the flow of an outgoing datagram.
+func (u *UDPFlows) Add(now time.Duration, h *ip.Header) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.rotate(now)
@@ -42,8 +42,8 @@ func (u *udpFlows) add(now time.Duration, h *ip.Header) {
 	u.current[udpFlowOf(h)] = true
 }
 
-// hasReverse reports whether an incoming datagram answers a recorded flow.
-func (u *udpFlows) hasReverse(now time.Duration, h *ip.Header) bool {
+// HasReverse reports whether an incoming datagram answers a recorded flow.
+func (u *UDPFlows) HasReverse(now time.Duration, h *ip.Header) bool {
 	f := udpFlowOf(h)
 	f.src, f.dst = f.dst, f.src
 	u.mu.Lock()
@@ -53,7 +53,7 @@ func (u *udpFlows) hasReverse(now time.Duration, h *ip.Header) bool {
 }
 
 // rotate starts a new generation if the current one is old or full.
-func (u *udpFlows) rotate(now time.Duration) {
+func (u *UDPFlows) rotate(now time.Duration) {
 	switch age := now - u.rotated; {
 	case age >= 2*udpFlowTime:
 		u.current, u.previous, u.rotated = nil, nil, now

@@ -1,4 +1,5 @@
-package engine
+// Package trial tests the path from a gateway to a TCP server, and reports where it ends.
+package trial
 
 import (
 	"cmp"
@@ -11,28 +12,11 @@ import (
 	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/status"
+	"sheaf/engine/internal/userspace"
 	"sheaf/netstack/system"
-)
-
-type (
-	// A Trial is the result of [Gateway.Try].
-	Trial = status.Trial
-	// Outcome says where a [Trial] ended.
-	Outcome = status.Outcome
-)
-
-// These are the outcomes of a [Trial].
-const (
-	OutcomeConnected    = status.OutcomeConnected
-	OutcomeNoRoute      = status.OutcomeNoRoute
-	OutcomePeerDown     = status.OutcomePeerDown
-	OutcomeNoSource     = status.OutcomeNoSource
-	OutcomeDenied       = status.OutcomeDenied
-	OutcomeRefused      = status.OutcomeRefused
-	OutcomeLoopbackOnly = status.OutcomeLoopbackOnly
-	OutcomeUnreachable  = status.OutcomeUnreachable
-	OutcomeSilent       = status.OutcomeSilent
 )
 
 const (
@@ -43,47 +27,54 @@ const (
 	maxTrialSources = 4
 )
 
-// Try tests the path to a TCP server with a connection that carries no data. A server in a peer's
-// subnets is dialed through the tunnel. A server at this end is dialed directly, and is checked
-// against the reach setting of each peer.
-func (g *Gateway) Try(ctx context.Context, server netip.AddrPort) Trial {
-	t := trial{Trial: Trial{Server: server}, router: g.router, local: g.local}
-	switch route := g.router.locate(server.Addr()).route; {
+// Gateway holds the parts of a gateway that a trial uses.
+type Gateway struct {
+	Config *config.Config
+	Router *routes.Router
+	Peers  *peers.Set
+	// Stack is nil unless the gateway runs in userspace mode.
+	Stack  *userspace.Stack
+	HasTUN bool
+}
+
+// Run tests the path to a server.
+func Run(ctx context.Context, g Gateway, server netip.AddrPort) status.Trial {
+	t := trial{Trial: status.Trial{Server: server}, Gateway: g}
+	switch route := g.Router.Locate(server.Addr()).Route; {
 	case route == nil:
-		t.tryHere(ctx, g.peers.sorted())
+		t.tryHere(ctx)
 	case route.NextHop == nil:
-		t.Outcome = OutcomePeerDown
+		t.Outcome = status.OutcomePeerDown
 	default:
 		t.tryThrough(ctx, route.NextHop)
 	}
 	return t.Trial
 }
 
-// A trial works out one Trial.
+// A trial holds the result while it is worked out.
 type trial struct {
-	Trial
-	router *router
-	local  *localSide
+	status.Trial
+	Gateway
 }
 
 // tryThrough tries each source address in turn, because a peer silently drops packets from those
 // that its allowed setting omits.
-func (t *trial) tryThrough(ctx context.Context, p *peer) {
-	t.Peer, t.Outcome = p.name, OutcomeNoSource
-	start, connect := p.clock.now(), connectFromHost
-	if t.local.stack != nil {
-		connect = t.local.stack.Try
+func (t *trial) tryThrough(ctx context.Context, p *peers.Peer) {
+	t.Peer, t.Outcome = p.Name, status.OutcomeNoSource
+	start, connect := p.Clock.Now(), connectFromHost
+	if t.Stack != nil {
+		connect = t.Stack.Try
 	}
 	for _, source := range t.sources() {
 		t.From = append(t.From, source)
-		t.dial(ctx, connect, source, trialTimeout+4*(p.tunnel.LatestRTT()+t.local.cfg.Times().Window))
-		switch fault := p.fault(); {
-		case t.Outcome == OutcomeConnected:
-		case p.symptoms.RejectedSince(start, t.Server):
-			t.Outcome = OutcomeDenied
+		t.dial(ctx, connect, source, trialTimeout+4*(p.Tunnel.LatestRTT()+t.Config.Times().Window))
+		switch fault := p.Fault(); {
+		case t.Outcome == status.OutcomeConnected:
+		case p.Symptoms.RejectedSince(start, t.Server):
+			t.Outcome = status.OutcomeDenied
 		case fault != nil:
-			t.Outcome, t.Error = OutcomePeerDown, fault.Error()
-		case t.Outcome == OutcomeSilent && ctx.Err() == nil:
+			t.Outcome, t.Error = status.OutcomePeerDown, fault.Error()
+		case t.Outcome == status.OutcomeSilent && ctx.Err() == nil:
 			continue
 		}
 		return
@@ -93,10 +84,10 @@ func (t *trial) tryThrough(ctx context.Context, p *peer) {
 // sources returns the gateway's tunnel addresses, followed in TUN mode by the host's others.
 func (t *trial) sources() (sources []netip.Addr) {
 	var own []netip.Prefix
-	switch cfg := t.local.cfg; {
-	case t.local.stack != nil:
+	switch cfg := t.Config; {
+	case t.Stack != nil:
 		own = config.List(cfg.Address)
-	case t.local.tun != nil:
+	case t.HasTUN:
 		own = config.List(cfg.TUN.Address)
 		others, _ := net.InterfaceAddrs() // The tunnel addresses usually suffice.
 		for _, a := range others {
@@ -114,45 +105,45 @@ func (t *trial) sources() (sources []netip.Addr) {
 }
 
 // tryHere tests the part of the path between this gateway and a server at this end.
-func (t *trial) tryHere(ctx context.Context, peers []*peer) {
+func (t *trial) tryHere(ctx context.Context) {
 	a := t.Server.Addr()
-	at, terminate := t.router.locate(a), t.local.cfg.Terminate
-	terminated := terminate != nil && slices.ContainsFunc(terminate.Prefixes, func(p Prefix) bool { return p.Contains(a) })
-	if a.IsLoopback() || t.local.tun == nil && !terminated {
-		t.Outcome = OutcomeNoRoute
+	at, terminate := t.Router.Locate(a), t.Config.Terminate
+	terminated := terminate != nil && slices.ContainsFunc(terminate.Prefixes, func(p config.Prefix) bool { return p.Contains(a) })
+	if a.IsLoopback() || !t.HasTUN && !terminated {
+		t.Outcome = status.OutcomeNoRoute
 		return
 	}
 	backend, terminatesTLS := t.backend()
-	for _, p := range peers {
-		if reach := p.reach.Load(); reach != nil && (at.within(reach, a) || slices.Contains(reach.Services, t.Server) || reach.Local && terminatesTLS) {
+	for _, p := range t.Peers.Sorted() {
+		if reach := p.Reach.Load(); reach != nil && (at.Within(reach, a) || slices.Contains(reach.Services, t.Server) || reach.Local && terminatesTLS) {
 			t.Permitted++
 		} else {
-			t.Denied = append(t.Denied, p.name)
+			t.Denied = append(t.Denied, p.Name)
 		}
 	}
 	if !backend.IsValid() {
-		t.Outcome = OutcomeNoSource
+		t.Outcome = status.OutcomeNoSource
 		return
 	}
-	if at.zone == zoneOther && t.Permitted == 0 {
-		t.Outcome = OutcomeNoRoute
+	if at.Zone == routes.ZoneOther && t.Permitted == 0 {
+		t.Outcome = status.OutcomeNoRoute
 		return
 	}
 	t.Server = backend
 	t.dial(ctx, connectFromHost, netip.Addr{}, trialTimeout)
 	switch {
-	case t.Outcome == OutcomeConnected:
-	case t.Outcome == OutcomeRefused && listensOnLoopback(ctx, backend):
-		t.Outcome = OutcomeLoopbackOnly
-	case t.Outcome != OutcomeRefused && at.bits == 0 && !terminated && !terminatesTLS:
-		t.Outcome = OutcomeNoRoute // Only the default route leads there.
+	case t.Outcome == status.OutcomeConnected:
+	case t.Outcome == status.OutcomeRefused && listensOnLoopback(ctx, backend):
+		t.Outcome = status.OutcomeLoopbackOnly
+	case t.Outcome != status.OutcomeRefused && at.Bits == 0 && !terminated && !terminatesTLS:
+		t.Outcome = status.OutcomeNoRoute // Only the default route leads there.
 	}
 }
 
 // backend returns where the gateway passes connections to the server. The address is invalid if that
 // is not an IP address.
 func (t *trial) backend() (to netip.AddrPort, terminatesTLS bool) {
-	cfg := t.local.cfg
+	cfg := t.Config
 	for i := range cfg.Upstreams {
 		if u := &cfg.Upstreams[i]; slices.Contains(u.Addresses(), t.Server) {
 			to, _ = netip.ParseAddrPort(u.To)
@@ -185,13 +176,13 @@ func (t *trial) dial(ctx context.Context, connect func(context.Context, netip.Ad
 	t.Took = time.Since(start)
 	switch {
 	case err == nil:
-		t.Outcome = OutcomeConnected
+		t.Outcome = status.OutcomeConnected
 	case errors.Is(err, system.ECONNREFUSED):
-		t.Outcome = OutcomeRefused
+		t.Outcome = status.OutcomeRefused
 	case ctx.Err() != nil || os.IsTimeout(err):
-		t.Outcome = OutcomeSilent
+		t.Outcome = status.OutcomeSilent
 	default:
-		t.Outcome, t.Error = OutcomeUnreachable, cmp.Or(errors.Unwrap(err), err).Error()
+		t.Outcome, t.Error = status.OutcomeUnreachable, cmp.Or(errors.Unwrap(err), err).Error()
 	}
 }
 

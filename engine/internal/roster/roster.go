@@ -1,4 +1,6 @@
-package engine
+// Package roster applies the configured peers to a running gateway, at start-up, at each reload and
+// whenever a peer file changes.
+package roster
 
 import (
 	"context"
@@ -12,52 +14,55 @@ import (
 	"time"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peerdir"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/routes"
 	"sheaf/tunnel"
 )
 
-// roster applies the [[peer]] tables and the peer files to the tunnel, the lanes and the routes.
-type roster struct {
+// Roster applies the [[peer]] tables and the peer files to the tunnel, the lanes and the routes.
+type Roster struct {
 	// path is the peer directory, or empty if there is none.
 	path     string
 	tunnel   *tunnel.Tunnel
-	peers    *peerSet
-	routes   *routeEditor
-	failover *failover
+	peers    *peers.Set
+	routes   *routes.Editor
+	failover *hubs.Failover
 	log      *slog.Logger
 	faults   peerdir.Report
 
 	// mu serialises changes and guards the fields below.
 	mu  sync.Mutex
-	cfg *Config
+	cfg *config.Config
 	dir *peerdir.Dir
 	// unrouted holds the errors of file peers whose routes could not all be installed.
 	unrouted map[string]error
 }
 
-// newRoster reads the peer files. Nothing is applied until start is called.
-func newRoster(cfg *Config, own tunnel.Fingerprint, log *slog.Logger) (*roster, error) {
-	dir, err := openPeerDir(cfg, own)
+// New reads the peer files. Nothing is applied until Start is called.
+func New(cfg *config.Config, own tunnel.Fingerprint, log *slog.Logger) (*Roster, error) {
+	dir, err := OpenDir(cfg, own)
 	if err != nil {
 		return nil, err
 	}
-	return &roster{path: cfg.PeersDir, log: log, cfg: cfg, dir: dir, unrouted: map[string]error{}}, nil
+	return &Roster{path: cfg.PeersDir, log: log, cfg: cfg, dir: dir, unrouted: map[string]error{}}, nil
 }
 
-// all returns the peers of the tables and the files. After start, the caller holds mu.
-func (r *roster) all() []Peer { return slices.Concat(r.cfg.Peers, r.dir.Peers()) }
+// All returns the peers of the tables and the files. After Start, the caller holds mu.
+func (r *Roster) All() []config.Peer { return slices.Concat(r.cfg.Peers, r.dir.Peers()) }
 
-// start configures the peers, which the tunnel must have been created with.
-func (r *roster) start(t *tunnel.Tunnel, peers *peerSet, routes *routeEditor, f *failover) error {
+// Start configures the peers, which the tunnel must have been created with.
+func (r *Roster) Start(t *tunnel.Tunnel, set *peers.Set, editor *routes.Editor, f *hubs.Failover) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tunnel, r.peers, r.routes, r.failover = t, peers, routes, f
-	return r.configure(r.all(), nil)
+	r.tunnel, r.peers, r.routes, r.failover = t, set, editor, f
+	return r.configure(r.All(), nil)
 }
 
-// reload replaces the key and the tables, and reads the files again. If applied is false, nothing
+// Reload replaces the key and the tables, and reads the files again. If applied is false, nothing
 // has changed.
-func (r *roster) reload(cfg *Config, key tunnel.Key) (applied bool, err error) {
+func (r *Roster) Reload(cfg *config.Config, key tunnel.Key) (applied bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	cfg = new(*cfg)
@@ -68,7 +73,7 @@ func (r *roster) reload(cfg *Config, key tunnel.Key) (applied bool, err error) {
 	}
 	r.cfg = cfg
 	r.dir.Reload(index)
-	all := r.all()
+	all := r.All()
 	if err = r.tunnel.Reload(key, config.TunnelPeers(all)); errors.Is(err, tunnel.ErrClosed) {
 		return false, err
 	}
@@ -81,7 +86,7 @@ func (r *roster) reload(cfg *Config, key tunnel.Key) (applied bool, err error) {
 }
 
 // apply changes only the given peers. The caller holds mu.
-func (r *roster) apply(c peerdir.Change) error {
+func (r *Roster) apply(c peerdir.Change) error {
 	names := slices.Clone(c.Remove)
 	for i := range c.Put {
 		names = append(names, c.Put[i].Name)
@@ -100,11 +105,11 @@ func (r *roster) apply(c peerdir.Change) error {
 // configure gives registered peers their limits and routes, and deletes the previous routes that
 // none of them needs. Deleting comes last, so that no packet escapes by another route in between.
 // The errors of file peers are reported as faults instead of being returned. The caller holds mu.
-func (r *roster) configure(peers []Peer, previous []netip.Prefix) error {
-	r.failover.configure(peers)
-	errs := []error{r.peers.configure(r.cfg, peers)}
+func (r *Roster) configure(peers []config.Peer, previous []netip.Prefix) error {
+	r.failover.Configure(peers)
+	errs := []error{r.peers.Configure(r.cfg, peers)}
 	for i := range peers {
-		switch name, err := peers[i].Name, r.routes.put(&peers[i]); {
+		switch name, err := peers[i].Name, r.routes.Put(&peers[i]); {
 		case err == nil:
 		case r.dir.Has(name):
 			r.unrouted[name] = fmt.Errorf("%s: %w", config.PeerPath(r.path, name), err)
@@ -113,11 +118,11 @@ func (r *roster) configure(peers []Peer, previous []netip.Prefix) error {
 		}
 	}
 	r.faults.Set(slices.AppendSeq(r.dir.Faults(), maps.Values(r.unrouted)), r.log)
-	return errors.Join(append(errs, r.routes.prune(previous, peers))...)
+	return errors.Join(append(errs, r.routes.Prune(previous, peers))...)
 }
 
-// watch applies changes in the peer directory until ctx ends.
-func (r *roster) watch(ctx context.Context) {
+// Watch applies changes in the peer directory until ctx ends.
+func (r *Roster) Watch(ctx context.Context) {
 	if r.path == "" {
 		return
 	}
@@ -133,7 +138,7 @@ func (r *roster) watch(ctx context.Context) {
 	}
 }
 
-func (r *roster) poll() {
+func (r *Roster) poll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c, scanned := r.dir.Poll(); scanned {
@@ -143,7 +148,7 @@ func (r *roster) poll() {
 	}
 }
 
-func (r *roster) saveRecord() {
+func (r *Roster) saveRecord() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.dir.SaveRecord(); err != nil {
@@ -151,25 +156,25 @@ func (r *roster) saveRecord() {
 	}
 }
 
-// sync applies the file of one peer, or its absence, without waiting for the next poll.
-func (r *roster) sync(name string) error {
+// Sync applies the file of one peer, or its absence, without waiting for the next poll.
+func (r *Roster) Sync(name string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.syncLocked(name)
 }
 
-func (r *roster) syncLocked(name string) error {
+func (r *Roster) syncLocked(name string) error {
 	if r.path == "" {
-		return ErrNoPeersDir
+		return peerdir.ErrNone
 	}
 	c, err := r.dir.Sync(name)
 	err = errors.Join(err, r.apply(c))
 	return errors.Join(err, r.unrouted[name])
 }
 
-// lookup returns the settings of a peer, which must not be modified, or nil. It reads the peer's
+// Lookup returns the settings of a peer, which must not be modified, or nil. It reads the peer's
 // file first, because another hub may just have written it.
-func (r *roster) lookup(name string) *Peer {
+func (r *Roster) Lookup(name string) *config.Peer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.dir.Lookup(name) == nil {
@@ -178,8 +183,25 @@ func (r *roster) lookup(name string) *Peer {
 	return r.dir.Lookup(name)
 }
 
-func (r *roster) add(p *Peer) error {
+// Faults returns why peer files are not, or not wholly, in effect. It does not wait for a change.
+func (r *Roster) Faults() []string { return r.faults.List() }
+
+// Add writes a peer's file and applies it.
+func (r *Roster) Add(p *config.Peer) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.dir.Create(p, r.syncLocked)
+}
+
+// OpenDir reads the peer directory of the gateway whose key has the fingerprint own.
+func OpenDir(cfg *config.Config, own tunnel.Fingerprint) (*peerdir.Dir, error) {
+	index, err := config.NewPeerIndex(cfg, own)
+	if err != nil {
+		return nil, err
+	}
+	record := config.StatePath(cfg, own)
+	if record != "" {
+		record += ".files"
+	}
+	return peerdir.Open(cfg.PeersDir, record, index), nil
 }

@@ -1,4 +1,4 @@
-package engine
+package peers
 
 import (
 	"cmp"
@@ -12,20 +12,23 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
 )
 
 type (
-	peerRegistry = registry.Registry[tunnel.Fingerprint, *peer]
-	peerRoute    = registry.Route[*peer]
+	// Registry indexes the peers by name, key and address.
+	Registry = registry.Registry[tunnel.Fingerprint, *Peer]
+	// Route leads a prefix to a peer.
+	Route = registry.Route[*Peer]
 )
 
-// peerSet runs the lanes of the peers in the gateway's registry.
-type peerSet struct {
-	*peerRegistry
-	newPeer func(name string, link *tunnel.Peer) *peer
+// Set runs the lanes of the peers in the gateway's registry.
+type Set struct {
+	*Registry
+	newPeer func(name string, link *tunnel.Peer) *Peer
 	log     *slog.Logger
 	lanes   sync.WaitGroup
 
@@ -33,24 +36,29 @@ type peerSet struct {
 	// read a peer after former has stored its counters, and the next sum would be smaller.
 	sumMu sync.Mutex
 	// former holds the counters of removed peers, so that their sum never decreases.
-	former peerSum
+	former Sum
 
 	// mu guards the fields below.
 	mu sync.Mutex
-	// running is the context of all lanes. It is nil before start and after wait.
+	// running is the context of all lanes. It is nil before Start and after Wait.
 	running context.Context
 	// stop ends the lanes of each peer that has been started.
-	stop map[*peer]context.CancelFunc
+	stop map[*Peer]context.CancelFunc
 	// active holds the peers whose lanes run. The others have never been seen, and have no traffic.
-	active map[*peer]struct{}
+	active map[*Peer]struct{}
 	// leaving holds the removed peers whose lanes have not been stopped yet.
-	leaving []*peer
+	leaving []*Peer
 	// removed holds the traffic of former peers, so that the totals never decrease.
 	removed status.Totals
 }
 
+// NewSet returns a set that keeps its peers in r, and creates them with newPeer.
+func NewSet(r *Registry, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
+	return &Set{Registry: r, newPeer: newPeer, log: log}
+}
+
 // put registers a peer or replaces its keys. A new peer carries nothing until it is configured.
-func (s *peerSet) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
+func (s *Set) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
 	p := s.ByName(name)
 	if p == nil {
 		p = s.newPeer(name, link)
@@ -58,9 +66,9 @@ func (s *peerSet) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer)
 	return s.Put(name, keys, p)
 }
 
-// remove unregisters a peer. Its lanes run until configure is called, which lets the tunnel end them
+// remove unregisters a peer. Its lanes run until Configure is called, which lets the tunnel end them
 // first and report to the peer that its key was revoked.
-func (s *peerSet) remove(name string) {
+func (s *Set) remove(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.ByName(name)
@@ -74,24 +82,24 @@ func (s *peerSet) remove(name string) {
 	s.log.Info("peer removed", "peer", name)
 }
 
-// configure applies the limits of the given peers, which must be registered. It starts the lanes
+// Configure applies the limits of the given peers, which must be registered. It starts the lanes
 // of new peers and stops those of removed ones.
-func (s *peerSet) configure(cfg *Config, peers []Peer) (all error) {
+func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	s.stopLeaving()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range peers {
 		p := s.ByName(peers[i].Name)
-		all = errors.Join(all, p.configure(cfg, &peers[i]))
+		all = errors.Join(all, p.Configure(cfg, &peers[i]))
 		if s.startPeer(p) {
-			s.log.Info("peer added", "peer", p.name)
+			s.log.Info("peer added", "peer", p.Name)
 		}
 	}
 	return all
 }
 
 // stopLeaving stops the lanes of the removed peers, and keeps their counters.
-func (s *peerSet) stopLeaving() {
+func (s *Set) stopLeaving() {
 	s.mu.Lock()
 	none := len(s.leaving) == 0
 	s.mu.Unlock()
@@ -110,65 +118,65 @@ func (s *peerSet) stopLeaving() {
 		}
 	}
 	s.mu.Unlock()
-	s.former.add(leaving)
+	s.former.Add(leaving)
 }
 
-// sum returns the counters of all present and former peers.
-func (s *peerSet) sum() PeerStatus {
+// Sum returns the counters of all present and former peers.
+func (s *Set) Sum() status.Peer {
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	s.mu.Lock()
 	peers := slices.AppendSeq(slices.Clone(s.leaving), maps.Keys(s.active))
 	s.mu.Unlock()
-	sum := s.former.counters()
-	sum.add(peers)
-	return sum.status()
+	sum := s.former.Counters()
+	sum.Add(peers)
+	return sum.Status()
 }
 
-// start runs the lanes of all present and future peers until ctx ends.
-func (s *peerSet) start(ctx context.Context) {
+// Start runs the lanes of all present and future peers until ctx ends.
+func (s *Set) Start(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running, s.stop, s.active = ctx, map[*peer]context.CancelFunc{}, map[*peer]struct{}{}
-	for _, p := range s.sorted() {
+	s.running, s.stop, s.active = ctx, map[*Peer]context.CancelFunc{}, map[*Peer]struct{}{}
+	for _, p := range s.Sorted() {
 		s.startPeer(p)
 	}
 }
 
 // startPeer starts a configured peer's lanes once, and reports whether it did. The caller holds mu.
-func (s *peerSet) startPeer(p *peer) bool {
-	if s.running == nil || s.stop[p] != nil || p.reach.Load() == nil {
+func (s *Set) startPeer(p *Peer) bool {
+	if s.running == nil || s.stop[p] != nil || p.Reach.Load() == nil {
 		return false
 	}
 	ctx, stop := context.WithCancel(s.running)
 	s.stop[p] = stop
-	p.tunnel.AfterActive(func() { s.runLanes(ctx, p) })
+	p.Tunnel.AfterActive(func() { s.runLanes(ctx, p) })
 	return true
 }
 
 // runLanes gives a peer its goroutines, unless it has been removed or the gateway has stopped.
-func (s *peerSet) runLanes(ctx context.Context, p *peer) {
+func (s *Set) runLanes(ctx context.Context, p *Peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running == nil || s.ByName(p.name) != p {
+	if s.running == nil || s.ByName(p.Name) != p {
 		return
 	}
 	s.active[p] = struct{}{}
-	for _, l := range p.lanes {
+	for _, l := range p.Lanes {
 		s.lanes.Go(func() { l.Run(ctx) })
 	}
 }
 
 // isActive reports whether the peer's lanes run.
-func (s *peerSet) isActive(p *peer) bool {
+func (s *Set) isActive(p *Peer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, ok := s.active[p]
 	return ok
 }
 
-// activePeers returns the peers whose lanes run.
-func (s *peerSet) activePeers() []*peer {
+// Active returns the peers whose lanes run.
+func (s *Set) Active() []*Peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.active))
@@ -178,8 +186,8 @@ func (s *peerSet) activePeers() []*peer {
 // closed by then, so the lane can finish harmlessly in the background.
 const shutdownTimeout = 500 * time.Millisecond
 
-// wait waits for the lanes to return after their context has ended.
-func (s *peerSet) wait() {
+// Wait waits for the lanes to return after their context has ended.
+func (s *Set) Wait() {
 	s.mu.Lock()
 	s.running = nil
 	s.mu.Unlock()
@@ -194,15 +202,15 @@ func (s *peerSet) wait() {
 	}
 }
 
-// find looks up a name that a user entered.
-func (s *peerSet) find(name string) (*peer, error) {
+// Find looks up a name that a user entered.
+func (s *Set) Find(name string) (*Peer, error) {
 	if p := s.ByName(name); p != nil {
 		return p, nil
 	}
 	const maxListed = 10
 	var names []string
-	for _, p := range s.sorted() {
-		names = append(names, p.name)
+	for _, p := range s.Sorted() {
+		names = append(names, p.Name)
 	}
 	if more := len(names) - maxListed; more > 0 {
 		names = append(names[:maxListed], fmt.Sprintf("and %d more", more))
@@ -210,15 +218,15 @@ func (s *peerSet) find(name string) (*peer, error) {
 	return nil, fmt.Errorf("no peer %q; the gateway has %s", name, cmp.Or(strings.Join(names, ", "), "none"))
 }
 
-// sorted returns the peers by name.
-func (s *peerSet) sorted() []*peer {
+// Sorted returns the peers by name.
+func (s *Set) Sorted() []*Peer {
 	all := s.All()
-	slices.SortFunc(all, func(a, b *peer) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b *Peer) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
-// totals returns the packet bytes and set-up bytes of all present and former peers.
-func (s *peerSet) totals() status.Totals {
+// Totals returns the packet bytes and set-up bytes of all present and former peers.
+func (s *Set) Totals() status.Totals {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.removed
@@ -228,12 +236,12 @@ func (s *peerSet) totals() status.Totals {
 	return t
 }
 
-// ready returns an error if the gateway dials peers and none is up. A gateway that only listens is
+// Ready returns an error if the gateway dials peers and none is up. A gateway that only listens is
 // always ready, because a load balancer would otherwise never send it a peer.
-func (s *peerSet) ready() (err error) {
+func (s *Set) Ready() (err error) {
 	for _, p := range s.All() {
-		switch link := p.tunnel.Status(); {
-		case link.Connected && p.fault() == nil:
+		switch link := p.Tunnel.Status(); {
+		case link.Connected && p.Fault() == nil:
 			return nil
 		case link.Endpoint != "":
 			err = errors.New("no peer is up")
@@ -242,8 +250,10 @@ func (s *peerSet) ready() (err error) {
 	return err
 }
 
-// tunnelView presents the peer set as a [tunnel.Registry], so that the tunnel has no list of its own.
-type tunnelView struct{ set *peerSet }
+// ForTunnel presents the set as a [tunnel.Registry], so that the tunnel has no list of its own.
+func (s *Set) ForTunnel() tunnel.Registry { return tunnelView{s} }
+
+type tunnelView struct{ set *Set }
 
 func (v tunnelView) Put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) error {
 	return v.set.put(name, keys, link)
@@ -258,14 +268,14 @@ func (v tunnelView) All() []*tunnel.Peer {
 	peers := v.set.All()
 	links := make([]*tunnel.Peer, len(peers))
 	for i, p := range peers {
-		links[i] = p.tunnel
+		links[i] = p.Tunnel
 	}
 	return links
 }
 
-func linkOf(p *peer) *tunnel.Peer {
+func linkOf(p *Peer) *tunnel.Peer {
 	if p == nil {
 		return nil
 	}
-	return p.tunnel
+	return p.Tunnel
 }

@@ -1,52 +1,54 @@
-package engine
+package peers
 
 import (
 	"context"
 
 	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
 
-// A peerSum adds up the counters and the memory of many peers, for the summary metrics.
-type peerSum struct {
+// A Sum adds up the counters and the memory of many peers, for the summary metrics.
+type Sum struct {
 	// own holds the fields that belong to neither the transport nor the lanes.
-	own   PeerStatus
+	own   status.Peer
 	usage tunnel.Usage
 	lanes [tunnel.NumClasses]lane.Sum
 }
 
-func (s *peerSum) add(peers []*peer) {
+// Add adds the present values of the given peers.
+func (s *Sum) Add(peers []*Peer) {
 	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
 	for _, p := range peers {
-		refused, memory := p.refused.load(), p.budget.Status()
+		refused, memory := p.Refused.Load(), p.Budget.Status()
 		s.own.Refusals.Source += refused.Source
 		s.own.Refusals.Reach += refused.Reach
 		s.own.Refusals.Rate += refused.Rate
-		s.own.Throttled += p.meter.Throttled()
+		s.own.Throttled += p.Meter.Throttled()
 		s.own.Memory.Received += memory.Received
 		s.own.Memory.Sent += memory.Sent
 		s.own.Memory.Budget += memory.Budget
 		s.own.Memory.Ended += memory.Ended
-		s.usage.Add(new(p.tunnel.Usage()))
-		for class, l := range p.lanes {
+		s.usage.Add(new(p.Tunnel.Usage()))
+		for class, l := range p.Lanes {
 			s.lanes[class].Add(l, ctx.Done())
 		}
 	}
 }
 
-// counters returns an independent copy without the memory that the peers hold.
-func (s *peerSum) counters() *peerSum {
-	c := &peerSum{own: s.own, usage: s.usage}
-	c.own.Memory = PeerMemory{Ended: s.own.Memory.Ended}
+// Counters returns an independent copy without the memory that the peers hold.
+func (s *Sum) Counters() *Sum {
+	c := &Sum{own: s.own, usage: s.usage}
+	c.own.Memory = status.PeerMemory{Ended: s.own.Memory.Ended}
 	for class := range s.lanes {
 		c.lanes[class] = s.lanes[class].Clone()
 	}
 	return c
 }
 
-// status presents the sum as a peer without a name.
-func (s *peerSum) status() PeerStatus {
+// Status presents the sum as a peer without a name.
+func (s *Sum) Status() status.Peer {
 	var lanes [tunnel.NumClasses]*lane.Snapshot
 	for class := range lanes {
 		lanes[class] = s.lanes[class].Snapshot(tunnel.Class(class))

@@ -1,34 +1,36 @@
-package engine
+package peers
 
 import (
+	"context"
 	"net/netip"
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
 
-// status returns a snapshot without what reportCounters adds.
-func (p *peer) status() PeerStatus {
-	link := p.tunnel.Status()
-	s := PeerStatus{
-		Name: p.name, About: p.lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.tunnel.Usage()),
+// status returns a snapshot without what ReportCounters adds.
+func (p *Peer) status() status.Peer {
+	link := p.Tunnel.Status()
+	s := status.Peer{
+		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.PollHeard(link, p.Tunnel.Usage()),
 	}
 	p.reportLink(&s, link)
 	return s
 }
 
-// summary returns the peer's row in the peer list. It never waits for a lane.
-func (p *peer) summary(allowed []netip.Prefix) PeerSummary {
+// Summary returns the peer's row in the peer list. It never waits for a lane.
+func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	s := p.status()
 	var t status.Totals
 	p.addTotals(&t)
-	for _, volume := range p.tunnel.Usage() {
+	for _, volume := range p.Tunnel.Usage() {
 		t.Link += volume.Bytes
 	}
-	row := PeerSummary{
+	row := status.PeerSummary{
 		Name: s.Name, Fingerprint: s.Fingerprint, State: s.Condition(), Remote: s.Remote, Heard: s.Heard, Allowed: allowed,
 		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
 	}
@@ -38,20 +40,20 @@ func (p *peer) summary(allowed []netip.Prefix) PeerSummary {
 	return row
 }
 
-// reportCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when
+// ReportCounters adds the peer's counters and lanes to s. It stops waiting for busy lanes when
 // timeout is closed.
-func (p *peer) reportCounters(s *PeerStatus, timeout <-chan struct{}) {
-	s.Refusals, s.Throttled, s.Memory = p.refused.load(), p.meter.Throttled(), p.budget.Status()
+func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
+	s.Refusals, s.Throttled, s.Memory = p.Refused.Load(), p.Meter.Throttled(), p.Budget.Status()
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
 	var lanes [tunnel.NumClasses]*lane.Snapshot
-	for class, l := range p.lanes {
+	for class, l := range p.Lanes {
 		lanes[class] = l.Snapshot(timeout)
 	}
-	reportTraffic(s, lanes, p.tunnel.Usage())
+	reportTraffic(s, lanes, p.Tunnel.Usage())
 }
 
 // reportTraffic adds the counters of the lanes and the transport to s.
-func reportTraffic(s *PeerStatus, lanes [tunnel.NumClasses]*lane.Snapshot, usage tunnel.Usage) {
+func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot, usage tunnel.Usage) {
 	var frames lane.LinkUsage
 	for _, l := range lanes {
 		addLane(s, l)
@@ -63,7 +65,7 @@ func reportTraffic(s *PeerStatus, lanes [tunnel.NumClasses]*lane.Snapshot, usage
 }
 
 // reportLink adds the state of the connection to s, and the reason if the peer is down.
-func (p *peer) reportLink(s *PeerStatus, link tunnel.PeerStatus) {
+func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
 	s.Fingerprint, s.Endpoint, s.Dialed = link.Fingerprint.String(), link.Endpoint, link.Dialed
 	s.Connected, s.Since, s.Attempts, s.NotPreferred = link.Connected, link.Since, link.Attempts, link.NotPreferred
 	s.State, s.NextAttempt = string(link.State), link.NextAttempt
@@ -72,7 +74,7 @@ func (p *peer) reportLink(s *PeerStatus, link tunnel.PeerStatus) {
 		s.Carrier, s.Remote, s.RTT = link.Carrier.String(), link.Remote.String(), link.RTT
 	}
 	err := link.LastError
-	switch mismatch, fault := p.mismatch.Err(), p.fault(); {
+	switch mismatch, fault := p.Mismatch.Err(), p.Fault(); {
 	case mismatch != nil && link.Attempts == 0:
 		err = mismatch
 	case link.Connected && fault != nil:
@@ -83,38 +85,38 @@ func (p *peer) reportLink(s *PeerStatus, link tunnel.PeerStatus) {
 	if err != nil {
 		s.Error = err.Error()
 	}
-	if g := p.failover.group.Load(); g != nil {
-		s.Group = g.name
+	if g := p.Role.Group.Load(); g != nil {
+		s.Group = g.Name
 	}
 	if !s.Up && !s.Standby() {
 		s.Cause = lane.CauseOf(err)
 	}
 }
 
-// pollHeard updates and returns the time at which the peer was last heard.
-func (p *peer) pollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
+// PollHeard updates and returns the time at which the peer was last heard.
+func (p *Peer) PollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
 	var latest time.Duration
-	for _, l := range p.lanes {
+	for _, l := range p.Lanes {
 		latest = max(latest, l.LastHeard())
 	}
 	var lastFrame time.Time
 	if latest > 0 {
-		lastFrame = p.clock.start.Add(latest)
+		lastFrame = p.Clock.Start.Add(latest)
 	}
 	return p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame)
 }
 
 // addTotals adds the peer's packet bytes and set-up bytes to t.
-func (p *peer) addTotals(t *status.Totals) {
-	for _, l := range p.lanes {
+func (p *Peer) addTotals(t *status.Totals) {
+	for _, l := range p.Lanes {
 		t.Plain += l.PacketBytes()
 	}
-	for _, volume := range p.tunnel.Usage() {
+	for _, volume := range p.Tunnel.Usage() {
 		t.Setup += volume.Kinds[tunnel.Handshakes]
 	}
 }
 
-func addLane(s *PeerStatus, l *lane.Snapshot) {
+func addLane(s *status.Peer, l *lane.Snapshot) {
 	s.Lanes = append(s.Lanes, l.Status)
 	s.Unsaved.Encrypted += l.Sent.Encrypted
 	s.Unsaved.Verbatim += l.Sent.In[aggregate.PartVerbatim]
@@ -130,7 +132,7 @@ func addLane(s *PeerStatus, l *lane.Snapshot) {
 }
 
 // setLinkBytes combines what the transport and the lanes have counted in one direction.
-func setLinkBytes(t *Traffic, transport tunnel.Volume, lanes lane.FrameBytes) {
+func setLinkBytes(t *status.Traffic, transport tunnel.Volume, lanes lane.FrameBytes) {
 	t.BytesWire, t.CarrierPackets = transport.Bytes, transport.Packets
 	rest := transport.Bytes
 	take := func(n uint64) uint64 {
@@ -138,7 +140,7 @@ func setLinkBytes(t *Traffic, transport tunnel.Volume, lanes lane.FrameBytes) {
 		rest -= n
 		return n
 	}
-	t.Link = LinkBytes{
+	t.Link = status.LinkBytes{
 		Handshakes:       take(transport.Kinds[tunnel.Handshakes]),
 		Keepalives:       take(transport.Kinds[tunnel.Keepalives]),
 		Acknowledgements: take(transport.Kinds[tunnel.Acknowledgements] + lanes.Reports),
@@ -147,3 +149,29 @@ func setLinkBytes(t *Traffic, transport tunnel.Volume, lanes lane.FrameBytes) {
 		Headers:          take(transport.Bytes),
 	}
 }
+
+// Statuses returns a snapshot of each peer. The [tun] table may be nil.
+// See [status.Selection] for omitUnusedLanes.
+func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) []status.Peer {
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
+	defer cancel()
+	all := make([]status.Peer, len(peers))
+	for i, p := range peers {
+		s := &all[i]
+		*s = p.status()
+		if !omitUnusedLanes || set.isActive(p) {
+			p.ReportCounters(s, ctx.Done())
+		}
+		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
+		s.Withdrawn = tun.WithdrawsRoutes() && !p.Role.Tunnelled.Load()
+		s.Plain = tun.Plain() && s.Withdrawn && !p.Role.Spare.Load()
+		for _, prefix := range set.Allowed(p) {
+			s.Allowed = append(s.Allowed, prefix.String())
+		}
+	}
+	return all
+}
+
+// snapshotTimeout is how long a report waits in total for lanes that are busy with a frame. Normal
+// frames take a few milliseconds at most, but a peer can send expensive ones.
+const snapshotTimeout = 100 * time.Millisecond

@@ -1,4 +1,5 @@
-package engine
+// Package underlay keeps the tunnel's own sockets out of the tunnel's routes.
+package underlay
 
 import (
 	"cmp"
@@ -17,9 +18,9 @@ import (
 	"sheaf/tunnel"
 )
 
-// underlay is the host's network as the tunnel uses it in TUN mode. It exempts the tunnel's sockets
+// Network is the host's network as the tunnel uses it in TUN mode. It exempts the tunnel's sockets
 // from the tunnel's routes, so a peer's subnets may contain its own outer address or a name server.
-type underlay struct {
+type Network struct {
 	tunnel.HostNetwork
 	// attached is closed once tun is final. Dialing waits for it.
 	attached chan struct{}
@@ -31,10 +32,11 @@ type underlay struct {
 	early []netstack.Exemption
 }
 
-func newUnderlay() *underlay { return &underlay{attached: make(chan struct{})} }
+// New returns a Network whose dials wait until Attach is called.
+func New() *Network { return &Network{attached: make(chan struct{})} }
 
-// attach must be called once, when the interface has its routes. The argument may be nil.
-func (u *underlay) attach(tun *netstack.TUN) {
+// Attach must be called once, when the interface has its routes. The argument may be nil.
+func (u *Network) Attach(tun *netstack.TUN) {
 	u.mu.Lock()
 	u.tun = tun
 	early := u.early
@@ -45,7 +47,7 @@ func (u *underlay) attach(tun *netstack.TUN) {
 	close(u.attached)
 }
 
-func (u *underlay) exempt(e netstack.Exemption) {
+func (u *Network) exempt(e netstack.Exemption) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.tun == nil {
@@ -55,7 +57,7 @@ func (u *underlay) exempt(e netstack.Exemption) {
 	u.tun.Exempt(e)
 }
 
-func (u *underlay) exemptListener(proto uint8, at net.Addr) {
+func (u *Network) exemptListener(proto uint8, at net.Addr) {
 	local, _ := netip.ParseAddrPort(at.String())
 	a := local.Addr().WithZone("")
 	if a.IsUnspecified() {
@@ -65,13 +67,13 @@ func (u *underlay) exemptListener(proto uint8, at net.Addr) {
 }
 
 // exemptEndpoint covers UDP for every transport, because the tunnel looks routes up with UDP sockets.
-func (u *underlay) exemptEndpoint(proto uint8, to netip.AddrPort) {
+func (u *Network) exemptEndpoint(proto uint8, to netip.AddrPort) {
 	<-u.attached
 	u.exempt(netstack.Exemption{Proto: ip.UDP, Remote: to})
 	u.exempt(netstack.Exemption{Proto: proto, Remote: to})
 }
 
-func (u *underlay) ListenUDP(network, address string) (tunnel.UDPConn, error) {
+func (u *Network) ListenUDP(network, address string) (tunnel.UDPConn, error) {
 	c, err := u.HostNetwork.ListenUDP(network, address)
 	if err == nil {
 		u.exemptListener(ip.UDP, c.LocalAddr())
@@ -79,7 +81,7 @@ func (u *underlay) ListenUDP(network, address string) (tunnel.UDPConn, error) {
 	return c, err
 }
 
-func (u *underlay) ListenTCP(address string) (tunnel.TCPListener, error) {
+func (u *Network) ListenTCP(address string) (tunnel.TCPListener, error) {
 	l, err := u.HostNetwork.ListenTCP(address)
 	if err == nil {
 		u.exemptListener(ip.TCP, l.Addr())
@@ -87,12 +89,12 @@ func (u *underlay) ListenTCP(address string) (tunnel.TCPListener, error) {
 	return l, err
 }
 
-func (u *underlay) DialUDP(network string, to netip.AddrPort) (tunnel.UDPConn, error) {
+func (u *Network) DialUDP(network string, to netip.AddrPort) (tunnel.UDPConn, error) {
 	u.exemptEndpoint(ip.UDP, to)
 	return u.HostNetwork.ListenUDP(network, ":0")
 }
 
-func (u *underlay) DialTCP(ctx context.Context, address string, mss int) (tunnel.TCPConn, error) {
+func (u *Network) DialTCP(ctx context.Context, address string, mss int) (tunnel.TCPConn, error) {
 	if to, err := netip.ParseAddrPort(address); err == nil {
 		u.exemptEndpoint(ip.TCP, to)
 	}
@@ -101,7 +103,7 @@ func (u *underlay) DialTCP(ctx context.Context, address string, mss int) (tunnel
 
 // LookupNetIP asks the system's resolver. At the same time it asks each name server in a peer's
 // subnets outside the tunnel, which may be down. The first answer wins.
-func (u *underlay) LookupNetIP(ctx context.Context, network, host string) (_ []netip.Addr, first error) {
+func (u *Network) LookupNetIP(ctx context.Context, network, host string) (_ []netip.Addr, first error) {
 	<-u.attached
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -134,7 +136,7 @@ func (u *underlay) LookupNetIP(ctx context.Context, network, host string) (_ []n
 
 // directResolver exempts only its own queries, and only until lookup ends. The queries of other
 // programs stay in the tunnel.
-func (u *underlay) directResolver(lookup context.Context, server netip.AddrPort) *net.Resolver {
+func (u *Network) directResolver(lookup context.Context, server netip.AddrPort) *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		// The exemption needs the source port before the socket connects.
 		local := netip.AddrPortFrom(netip.Addr{}, 1<<15+rand.N[uint16](1<<15))

@@ -1,4 +1,4 @@
-package engine
+package routes
 
 import (
 	"cmp"
@@ -11,15 +11,17 @@ import (
 	"sync"
 
 	"sheaf/engine/internal/config"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/status"
 	"sheaf/netstack"
 )
 
-// routeEditor changes the routes in the peer registry and in the kernel together.
-type routeEditor struct {
-	peers *peerSet
+// Editor changes the routes in the peer registry and in the kernel together.
+type Editor struct {
+	peers *peers.Set
 	// tun and vm may be nil.
 	tun *netstack.TUN
-	vm  *VM
+	vm  *config.VM
 	log *slog.Logger
 	// withdraws is true if a kernel route exists only while failover wants it for the next hop.
 	withdraws bool
@@ -28,8 +30,13 @@ type routeEditor struct {
 	mu sync.Mutex
 }
 
-// put installs the routes of a registered peer.
-func (e *routeEditor) put(table *Peer) (all error) {
+// NewEditor returns an editor for the routes of a set of peers. The tun argument may be nil.
+func NewEditor(cfg *config.Config, set *peers.Set, tun *netstack.TUN, log *slog.Logger) *Editor {
+	return &Editor{peers: set, tun: tun, vm: cfg.VM, log: log, withdraws: cfg.TUN.WithdrawsRoutes()}
+}
+
+// Put installs the routes of a registered peer.
+func (e *Editor) Put(table *config.Peer) (all error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peers.ByName(table.Name)
@@ -39,9 +46,9 @@ func (e *routeEditor) put(table *Peer) (all error) {
 	return all
 }
 
-// prune takes each candidate from the peers in keep that do not list it, and deletes the routes that
+// Prune takes each candidate from the peers in keep that do not list it, and deletes the routes that
 // are left without a peer.
-func (e *routeEditor) prune(candidates []netip.Prefix, keep []Peer) (all error) {
+func (e *Editor) Prune(candidates []netip.Prefix, keep []config.Peer) (all error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	type claim struct {
@@ -60,7 +67,7 @@ func (e *routeEditor) prune(candidates []netip.Prefix, keep []Peer) (all error) 
 		if route == nil {
 			continue
 		}
-		sources := slices.DeleteFunc(slices.Clone(route.Sources), func(p *peer) bool { return kept[p.name] && !claimed[claim{p.name, prefix}] })
+		sources := slices.DeleteFunc(slices.Clone(route.Sources), func(p *peers.Peer) bool { return kept[p.Name] && !claimed[claim{p.Name, prefix}] })
 		if len(sources) == 0 {
 			all = errors.Join(all, e.uninstall(prefix))
 		} else {
@@ -70,34 +77,35 @@ func (e *routeEditor) prune(candidates []netip.Prefix, keep []Peer) (all error) 
 	return all
 }
 
-// add adds one route. Adding an existing route again restores whatever the kernel has lost.
-func (e *routeEditor) add(r Route) error {
+// Add adds one route. Adding an existing route again restores whatever the kernel has lost.
+func (e *Editor) Add(r status.Route) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !r.Prefix.IsValid() || r.Prefix != r.Prefix.Masked() {
 		return fmt.Errorf("%v is not a network prefix such as 10.2.0.0/24", r.Prefix)
 	}
-	p, err := e.peers.find(r.Peer)
+	p, err := e.peers.Find(r.Peer)
 	if err != nil {
 		return err
 	}
 	switch old := e.peers.Route(r.Prefix); {
 	case old == nil || old.NextHop == nil:
-		for _, hub := range equivalents(p) {
+		for _, hub := range p.Equivalents() {
 			err = cmp.Or(err, e.install(r.Prefix, hub))
 		}
 		if err == nil {
-			e.log.Info("route added", "prefix", r.Prefix, "peer", p.name)
+			e.log.Info("route added", "prefix", r.Prefix, "peer", p.Name)
 		}
 	case !old.Allows(p):
-		err = fmt.Errorf("%v is already routed to peer %q", r.Prefix, old.NextHop.name)
+		err = fmt.Errorf("%v is already routed to peer %q", r.Prefix, old.NextHop.Name)
 	case e.tun != nil:
 		_, err = e.tun.Restore()
 	}
 	return err
 }
 
-func (e *routeEditor) remove(r Route) error {
+// Remove deletes one route. An empty r.Peer matches any peer.
+func (e *Editor) Remove(r status.Route) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.peers.Route(r.Prefix)
@@ -112,9 +120,9 @@ func (e *routeEditor) remove(r Route) error {
 }
 
 // install assigns a prefix to p, and takes it from any peer outside its group. The caller holds mu.
-func (e *routeEditor) install(prefix netip.Prefix, p *peer) error {
+func (e *Editor) install(prefix netip.Prefix, p *peers.Peer) error {
 	old := e.peers.Route(prefix)
-	sources := slices.DeleteFunc(slices.Clone(equivalents(p)), func(hub *peer) bool { return hub != p && !old.Allows(hub) })
+	sources := slices.DeleteFunc(slices.Clone(p.Equivalents()), func(hub *peers.Peer) bool { return hub != p && !old.Allows(hub) })
 	if old.Allows(p) {
 		return e.assign(prefix, sources)
 	}
@@ -137,21 +145,21 @@ func (e *routeEditor) install(prefix netip.Prefix, p *peer) error {
 
 // assign lets sources, which must not be empty, send from a prefix. The selected one among them
 // becomes the next hop. The caller holds mu.
-func (e *routeEditor) assign(prefix netip.Prefix, sources []*peer) error {
-	next := sources[max(0, slices.IndexFunc(sources, func(p *peer) bool { return !p.failover.spare.Load() }))]
+func (e *Editor) assign(prefix netip.Prefix, sources []*peers.Peer) error {
+	next := sources[max(0, slices.IndexFunc(sources, func(p *peers.Peer) bool { return !p.Role.Spare.Load() }))]
 	if old := e.peers.Route(prefix); old == nil || old.NextHop != next || !slices.Equal(old.Sources, sources) {
-		if err := e.peers.SetRoute(peerRoute{Prefix: prefix, NextHop: next, Sources: sources}); err != nil {
+		if err := e.peers.SetRoute(peers.Route{Prefix: prefix, NextHop: next, Sources: sources}); err != nil {
 			return err
 		}
 	}
 	if e.tun == nil || !e.withdraws {
 		return nil
 	}
-	return e.tun.SetInstalled(prefix, next.failover.tunnelled.Load())
+	return e.tun.SetInstalled(prefix, next.Role.Tunnelled.Load())
 }
 
-// refresh applies the decisions of failover to the routes of p.
-func (e *routeEditor) refresh(p *peer) (all error) {
+// Refresh applies the decisions of failover to the routes of p.
+func (e *Editor) Refresh(p *peers.Peer) (all error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, prefix := range e.peers.Allowed(p) {
@@ -163,7 +171,7 @@ func (e *routeEditor) refresh(p *peer) (all error) {
 }
 
 // uninstall deletes a route. The caller holds mu.
-func (e *routeEditor) uninstall(prefix netip.Prefix) error {
+func (e *Editor) uninstall(prefix netip.Prefix) error {
 	if e.tun != nil {
 		if err := e.tun.DelRoute(prefix); err != nil {
 			return err
@@ -173,38 +181,39 @@ func (e *routeEditor) uninstall(prefix netip.Prefix) error {
 	return nil
 }
 
-func nextHopName(r *peerRoute) string {
+func nextHopName(r *peers.Route) string {
 	if r.NextHop == nil {
 		return ""
 	}
-	return r.NextHop.name
+	return r.NextHop.Name
 }
 
-func (e *routeEditor) list() []Route {
-	routes := []Route{}
+// List returns the routes, sorted by prefix.
+func (e *Editor) List() []status.Route {
+	routes := []status.Route{}
 	for r := range e.peers.Routes {
-		routes = append(routes, Route{Prefix: r.Prefix, Peer: nextHopName(r)})
+		routes = append(routes, status.Route{Prefix: r.Prefix, Peer: nextHopName(r)})
 	}
 	return routes
 }
 
-// inspect is like list, but also reports where the kernel disagrees.
-func (e *routeEditor) inspect() []Route {
+// Inspect is like List, but also reports where the kernel disagrees.
+func (e *Editor) Inspect() []status.Route {
 	_, faults := e.kernelFaults()
-	routes := e.list()
+	routes := e.List()
 	for i := range routes {
 		routes[i].Fault = faults[routes[i].Prefix]
 	}
 	return routes
 }
 
-// faults lists the problems of the TUN interface, followed by those of its routes.
-func (e *routeEditor) faults() []string {
+// Faults lists the problems of the TUN interface, followed by those of its routes.
+func (e *Editor) Faults() []string {
 	general, byRoute := e.kernelFaults()
 	return append(general, slices.Sorted(maps.Values(byRoute))...)
 }
 
-func (e *routeEditor) kernelFaults() (general []string, byRoute map[netip.Prefix]string) {
+func (e *Editor) kernelFaults() (general []string, byRoute map[netip.Prefix]string) {
 	if e.tun == nil {
 		return nil, nil
 	}

@@ -1,4 +1,4 @@
-package engine
+package hubs
 
 import (
 	"context"
@@ -12,16 +12,18 @@ import (
 
 	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/health"
+	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/status"
 	"sheaf/tunnel"
 )
 
 // drainRetry is how long a site that finds no other hub waits before it asks again.
 const drainRetry = 5 * time.Second
 
-// drainer keeps the sites away from a hub that is drained or unhealthy. A site is a peer without an
+// Drainer keeps the sites away from a hub that is drained or unhealthy. A site is a peer without an
 // endpoint. Peers that this gateway dials have no other hub to go to, and are left alone.
-type drainer struct {
-	peers *peerSet
+type Drainer struct {
+	peers *peers.Set
 	log   *slog.Logger
 	// check is nil without a [health] table.
 	check *health.Check
@@ -34,9 +36,9 @@ type drainer struct {
 	unhealthy error
 }
 
-// newDrainer returns a drainer whose health check uses the given network, or the host's if it is nil.
-func newDrainer(cfg *Health, network tunnel.Network, peers *peerSet, log *slog.Logger) *drainer {
-	d := &drainer{peers: peers, log: log}
+// NewDrainer returns a Drainer whose health check uses the given network, or the host's if it is nil.
+func NewDrainer(cfg *config.Health, network tunnel.Network, set *peers.Set, log *slog.Logger) *Drainer {
+	d := &Drainer{peers: set, log: log}
 	if cfg == nil {
 		return d
 	}
@@ -51,14 +53,14 @@ func newDrainer(cfg *Health, network tunnel.Network, peers *peerSet, log *slog.L
 	return d
 }
 
-// watch runs the health check until ctx ends.
-func (d *drainer) watch(ctx context.Context) {
+// Watch runs the health check until ctx ends.
+func (d *Drainer) Watch(ctx context.Context) {
 	if d.check != nil {
 		d.check.Run(ctx, d.setHealth)
 	}
 }
 
-func (d *drainer) setHealth(err error) {
+func (d *Drainer) setHealth(err error) {
 	d.mu.Lock()
 	d.checked, d.unhealthy = true, err
 	d.mu.Unlock()
@@ -70,7 +72,8 @@ func (d *drainer) setHealth(err error) {
 	d.dismissSites()
 }
 
-func (d *drainer) setDraining(draining bool) {
+// SetDraining starts or ends a drain.
+func (d *Drainer) SetDraining(draining bool) {
 	d.mu.Lock()
 	d.draining = draining
 	d.mu.Unlock()
@@ -82,25 +85,25 @@ func (d *drainer) setDraining(draining bool) {
 	d.dismissSites()
 }
 
-func (d *drainer) dismissSites() {
+func (d *Drainer) dismissSites() {
 	for _, p := range d.peers.All() {
-		if deferral := d.admit(p.tunnel); deferral != nil {
-			p.tunnel.Dismiss(*deferral)
+		if deferral := d.Admit(p.Tunnel); deferral != nil {
+			p.Tunnel.Dismiss(*deferral)
 		}
 	}
 }
 
-// admit returns why a peer may not be connected now, or nil.
-func (d *drainer) admit(link *tunnel.Peer) *tunnel.Deferral {
-	if reason, ok := errors.AsType[tunnel.Reason](d.ready()); ok && link.Status().Endpoint == "" {
+// Admit returns why a peer may not be connected now, or nil.
+func (d *Drainer) Admit(link *tunnel.Peer) *tunnel.Deferral {
+	if reason, ok := errors.AsType[tunnel.Reason](d.Ready()); ok && link.Status().Endpoint == "" {
 		return &tunnel.Deferral{Reason: reason, RetryAfter: drainRetry}
 	}
 	return nil
 }
 
-// ready returns why the hub should get no new sites, or nil. If the hub refuses them, the error
+// Ready returns why the hub should get no new sites, or nil. If the hub refuses them, the error
 // wraps the [tunnel.Reason].
-func (d *drainer) ready() error {
+func (d *Drainer) Ready() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
@@ -114,21 +117,11 @@ func (d *drainer) ready() error {
 	return nil
 }
 
-// report adds the state to s.
-func (d *drainer) report(s *Status) {
+// Report adds the state to s.
+func (d *Drainer) Report(s *status.Gateway) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s.Draining = d.draining; d.unhealthy != nil {
 		s.Unhealthy = d.unhealthy.Error()
 	}
-}
-
-// SetDraining starts or ends a drain. A draining hub disconnects and refuses all peers without an
-// endpoint, so that they move to their other hubs. A drain outlasts a reload, but not the process.
-func (g *Gateway) SetDraining(draining bool) error {
-	if g.cfg.Listen == "" {
-		return errors.New("this gateway does not listen, so it has no sites to drain: run the command on the hub")
-	}
-	g.drainer.setDraining(draining)
-	return nil
 }
