@@ -23,6 +23,7 @@ func TestScripts(t *testing.T) {
 		{"slow link", 10 * time.Second, []string{"0 UDD: 0 ass", "1000 DDD: 0 aas 22000", "2000 DCD: 0 pas recheck 87000"}},
 		{"move and stay", 0, []string{"0 UDD: 0 ass", "10 DDD: 0 aas 1010", "20 DAD: 0 pas recheck", "30 DUD: 1 sas", "40 UUD: 1 sas", "50 DDD: 1 aas 1050"}},
 		{"own outage", 0, []string{"0 UD: 0 as", "10 DD: 0 aa", "20 DA: 0 pa recheck", "30 UU: 0 as"}},
+		{"both return", 0, []string{"0 DD: 0 as 1000", "1000 DD: 0 aa", "1010 DU: 1 sa", "1020 DD: 1 aa", "1030 UU: 1 sa"}},
 		{"all refuse", 0, []string{"0 RDD: 0 aas 1000", "10 RRD: 0 aaa", "20 RRR: 0 aaa", "30 RRU: 2 ssa"}},
 		{"broken lanes", 0, []string{"0 UD: 0 as", "10 CD: 0 as 5010", "5009 CD: 0 as 5010", "5010 CD: 0 aa", "5020 CU: 1 sa"}},
 	} {
