@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -165,6 +166,32 @@ func TestVersionMismatch(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestMissingHelloIsAMismatchOnlyIfItPersists(t *testing.T) {
+	for closed, warnings := range map[int]int{flaps - 1: 0, flaps: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var log logtest.Buffer
+			b := newBenchWith(t, func(i int, l *Lane) {
+				if i != 0 {
+					return
+				}
+				open, left := l.Open, closed
+				l.Log, l.Open = log.Logger(), func(ctx context.Context) (Stream, error) {
+					if left--; left < 0 {
+						return open(ctx)
+					}
+					w := wirePair(0, 1<<16)
+					return w[0], w[1].Decline(nil)
+				}
+			}, wirePair(0, 1<<16))
+			defer b.stop()
+			time.Sleep(time.Second)
+			if log.Count("level=WARN") != warnings || log.Count("is incompatible") != warnings || b.ends[0].epochs.Load() != 1 {
+				t.Errorf("after %d lanes without a Hello, the log is\n%s", closed, &log)
+			}
+		})
+	}
 }
 
 // The one of the two that is upgraded is heard of at once.

@@ -128,12 +128,12 @@ func (l *Lane) Run(ctx context.Context) {
 		}
 		err = l.runEpoch(ctx, s)
 		l.releaseMemory(err)
-		if isMismatch(err) {
+		repeats := l.health.end(l.Clock(), err)
+		if isMismatch(err, repeats) {
 			_ = s.Decline(err)
 		} else {
 			s.Reset(err)
 		}
-		repeats := l.health.end(l.Clock(), err)
 		if ctx.Err() == nil {
 			l.logEnd(err, repeats)
 		}
@@ -235,7 +235,7 @@ func (l *Lane) retire(e *epoch) {
 func (l *Lane) logEnd(cause error, repeats int) {
 	level, message := slog.LevelInfo, "epoch ended"
 	switch {
-	case isMismatch(cause):
+	case isMismatch(cause, repeats):
 		level, message = slog.LevelDebug, "the peer is incompatible"
 		if l.Mismatch.record(cause) {
 			level = slog.LevelWarn

@@ -7,8 +7,12 @@ import (
 	"sheaf/engine/wire"
 )
 
-// isMismatch reports whether a handshake failed because the two ends are incompatible.
-func isMismatch(why error) bool { return errors.Is(why, wire.ErrHello) || errors.Is(why, ErrNoHello) }
+// isMismatch reports whether the last of some failures in a row shows that the two ends are
+// incompatible. A missing Hello does so only if it persists. It is how wire version 1 declines
+// over TCP, but a restart or a reset on the path looks the same.
+func isMismatch(why error, repeats int) bool {
+	return errors.Is(why, wire.ErrHello) || errors.Is(why, ErrNoHello) && repeats >= flaps
+}
 
 // A Mismatch remembers why a peer is incompatible, so that its lanes log the reason only
 // once. The zero value means that it is compatible.
