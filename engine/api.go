@@ -3,23 +3,24 @@ package engine
 import (
 	"time"
 
-	"sheaf/engine/internal/admin"
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
+	"sheaf/engine/control"
 	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
-	"sheaf/engine/internal/peerlist"
-	"sheaf/engine/internal/status"
 	"sheaf/engine/internal/vm"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
 
-// This file exports the types and functions that are implemented in internal packages.
+// This file exports the types and functions that are implemented in other packages.
 
-// These types make up the configuration.
+// These types make up the configuration. Package [sheaf/engine/config] documents their fields.
 type (
-	// Config is a gateway's configuration file. docs/configuration.md describes every key.
+	// Config is a gateway's configuration file. For its fields and methods, and those of the types
+	// below, see [config.Config] or run "go doc sheaf/engine/config Config".
+	// docs/configuration.md describes every key.
 	Config = config.Config
 	// TUN is the [tun] table.
 	TUN = config.TUN
@@ -140,7 +141,12 @@ func InspectPorts(cfg *Config) ([]VMPort, []*PortFault) { return config.InspectP
 // InspectTLSServer loads the files of a [[tls]] table and returns when its certificate expires.
 func InspectTLSServer(t *TLS) (until time.Time, err error) { return config.InspectTLSServer(t) }
 
+// Status is a snapshot of a gateway. For its fields, see [status.Gateway] or run
+// "go doc sheaf/engine/status Gateway".
+type Status = status.Gateway
+
 // These types make up the result of [Gateway.Status], [Gateway.Ping] and [Gateway.Routes].
+// Package [sheaf/engine/status] documents their fields.
 type (
 	About           = status.About
 	Cause           = status.Cause
@@ -169,7 +175,6 @@ type (
 	Route           = status.Route
 	SecretsStatus   = status.Secrets
 	SilentHost      = status.SilentHost
-	Status          = status.Gateway
 	Symptoms        = status.Symptoms
 	TLSServerStatus = status.TLSServer
 	TLSStatus       = status.TLS
@@ -256,33 +261,34 @@ func CauseOf(err error) Cause { return lane.CauseOf(err) }
 // memory budget in bytes or 0 for the default.
 func Limits(budget int64, class tunnel.Class) wire.Limits { return limit.Limits(budget, class) }
 
-// Client talks to a running gateway through its control socket.
-type Client = admin.Client
+// Client talks to a running gateway through its control socket. For its methods, see
+// [control.Client] or run "go doc sheaf/engine/control Client".
+type Client = control.Client
 
 // These types select what a [Client] asks for.
 type (
 	// Selection limits the peers of a status snapshot.
 	Selection = status.Selection
 	// PeerQuery searches and sorts the peers.
-	PeerQuery = peerlist.Query
+	PeerQuery = status.PeerQuery
 	// PeerList is the result of a PeerQuery.
-	PeerList = peerlist.List
+	PeerList = status.PeerList
 )
 
 // These lists hold the states and sort keys that a [PeerQuery] accepts.
 var (
-	PeerStates   = peerlist.States
-	PeerSortKeys = peerlist.SortKeys
+	PeerStates   = status.PeerStates
+	PeerSortKeys = status.PeerSortKeys
 )
 
 // NewClient returns a Client for the control socket at path.
-func NewClient(path string) *Client { return admin.NewClient(path) }
+func NewClient(path string) *Client { return control.NewClient(path) }
 
 var (
 	// ErrControl reports that the control socket cannot be opened or trusted.
-	ErrControl = admin.ErrControl
+	ErrControl = control.ErrControl
 	// ErrNotRunning reports that nothing answers at the control socket.
-	ErrNotRunning = admin.ErrNotRunning
+	ErrNotRunning = control.ErrNotRunning
 	// ErrPort reports that a VM port cannot be added or removed.
 	ErrPort = vm.ErrPort
 )

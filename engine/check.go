@@ -9,8 +9,8 @@ import (
 	"os"
 	"slices"
 
+	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
-	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
 	"sheaf/netstack"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 // ReloadResult describes a reload that took effect, wholly or in part.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 // controller adds the methods that [admin.Controller] needs beyond the public API.

@@ -7,6 +7,7 @@
 // Load a configuration with [LoadConfig], create a [Gateway] with [New], and call [Gateway.Run].
 // A [Client] controls a gateway that runs in another process.
 //
-// This package holds the wiring and the two packet paths. Everything else is in the packages under
-// internal, whose public names api.go exports. docs/architecture.md lists them.
+// This package holds the wiring and the two packet paths. [Config], [Status] and [Client] are aliases,
+// whose fields and methods are in packages [sheaf/engine/config], [sheaf/engine/status] and
+// [sheaf/engine/control]. docs/architecture.md lists the internal packages.
 package engine

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/enrol"
 	"sheaf/tunnel"
 )

@@ -3,7 +3,7 @@ package engine
 import (
 	"net/netip"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )

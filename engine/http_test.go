@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"testing"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/netstack/porttest"
 )
 

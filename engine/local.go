@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"

@@ -8,7 +8,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"

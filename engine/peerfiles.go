@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/roster"

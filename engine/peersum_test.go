@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 

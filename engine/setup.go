@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
-	"sheaf/engine/internal/config"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/roster"

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"sheaf/engine/config"
 	"sheaf/engine/internal/billing"
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 // Status returns a snapshot of the gateway. A lane that stays busy contributes earlier counters.

@@ -12,8 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/peerlist"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -173,7 +172,7 @@ func (out scrape) peerStates(peers []status.PeerSummary, withStandby bool) {
 			out.gauge(linkState, 1, p.Name, p.State) // The alert on peerUp needs this exception.
 		}
 	}
-	for _, state := range peerlist.States {
+	for _, state := range status.PeerStates {
 		out.gauge(peerCount, float64(counts[state]), state)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 func get(h http.Handler) string {

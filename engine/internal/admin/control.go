@@ -13,14 +13,11 @@ import (
 	"syscall"
 	"time"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/peerlist"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/internal/sockowner"
+	"sheaf/engine/status"
 	"sheaf/netstack/link"
 )
-
-// ErrControl reports that the control socket cannot be opened or trusted.
-var ErrControl = errors.New("control socket")
 
 // maxRequest limits the body of a control request, in bytes. A longer request is refused.
 const maxRequest = 4 << 10
@@ -57,19 +54,19 @@ func listenControl(path string) (net.Listener, error) {
 	if path == config.DefaultControlPath() {
 		// Listen reports any other failure.
 		if err := os.Mkdir(filepath.Dir(path), 0o755); IsStorageFault(err) {
-			return nil, fmt.Errorf("%w: %w", ErrControl, err)
+			return nil, fmt.Errorf("%w: %w", sockowner.ErrControl, err)
 		}
 	}
 	l, err := link.Listen(path)
 	switch {
 	case errors.Is(err, link.ErrInUse):
-		return nil, fmt.Errorf("%w %s: another gateway is running; stop it, or set control to another path", ErrControl, path)
+		return nil, fmt.Errorf("%w %s: another gateway is running; stop it, or set control to another path", sockowner.ErrControl, path)
 	case errors.Is(err, link.ErrOccupied):
-		return nil, fmt.Errorf("%w %s: the path exists and is not a socket", ErrControl, path)
+		return nil, fmt.Errorf("%w %s: the path exists and is not a socket", sockowner.ErrControl, path)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrControl, err)
+		return nil, fmt.Errorf("%w: %w", sockowner.ErrControl, err)
 	}
-	return ownerListener{l}, nil
+	return sockowner.Listener{UnixListener: l}, nil
 }
 
 func controlHandler(g Controller) http.Handler {
@@ -79,10 +76,10 @@ func controlHandler(g Controller) http.Handler {
 		s.Peers, err = g.Peers(status.Selection{Peers: v["peer"], OmitUnusedLanes: v.Has("omit_unused_lanes")})
 		return s, err
 	}))
-	mux.Handle("GET /peers", query(func(r *http.Request) (peerlist.List, error) {
-		q, err := peerlist.ParseQuery(r.URL.Query())
+	mux.Handle("GET /peers", query(func(r *http.Request) (status.PeerList, error) {
+		q, err := status.ParsePeerQuery(r.URL.Query())
 		if err != nil {
-			return peerlist.List{}, err
+			return status.PeerList{}, err
 		}
 		return q.Apply(g.PeerSummaries(), time.Now()), nil
 	}))

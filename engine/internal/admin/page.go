@@ -8,9 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/peerlist"
-	"sheaf/engine/internal/status"
 	"sheaf/engine/page"
+	"sheaf/engine/status"
 )
 
 const (
@@ -26,8 +25,8 @@ const (
 type view struct {
 	status.Gateway
 	// List is present if the request has a limit parameter. Otherwise Up has an entry for every peer.
-	List *peerlist.List  `json:"list,omitempty"`
-	Up   map[string]bool `json:"up,omitzero"`
+	List *status.PeerList `json:"list,omitempty"`
+	Up   map[string]bool  `json:"up,omitzero"`
 	// Events sums the selected peer's topics over all its lanes.
 	Events  []status.Event  `json:"events"`
 	History []status.Sample `json:"history"`
@@ -90,7 +89,7 @@ func selectPeer(peers []status.PeerSummary, name string) string {
 
 // view returns the view that the parameters of a request ask for.
 func (c *viewCache) view(params url.Values) (view, error) {
-	q, err := peerlist.ParseQuery(params)
+	q, err := status.ParsePeerQuery(params)
 	if err != nil {
 		return view{}, err
 	}

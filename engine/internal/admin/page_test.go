@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/parsers"
 )
 

@@ -16,11 +16,11 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 const (
-	// requestTimeout limits how long either side waits for a request or its response.
+	// requestTimeout limits how long reading a request or writing its response may take.
 	requestTimeout = 10 * time.Second
 	// maxViewers limits the connections to the page. Further connections wait.
 	maxViewers = 64

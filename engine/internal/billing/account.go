@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 // Interval is how often the owner of an [Account] should call Savings and Update.

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // CreatePeer writes a peer's file to a directory and reports whether the file is new. It never

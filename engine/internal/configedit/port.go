@@ -12,7 +12,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/internal/usertext"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // What --save writes to a configuration reads as meant, and all else stays; del takes the

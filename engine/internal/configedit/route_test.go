@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

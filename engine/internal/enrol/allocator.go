@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // An allocator chooses a site's name and prefixes. It has no state of its own: whatever no peer

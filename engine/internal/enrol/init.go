@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack/boundedfile"
 )
 

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack/boundedfile"
 	"sheaf/tunnel"
 )

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 

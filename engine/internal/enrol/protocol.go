@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // Requests and replies are JSON. Unknown fields are ignored, and an incompatible change needs a

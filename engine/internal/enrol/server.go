@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 

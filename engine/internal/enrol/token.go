@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unicode"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/tunnel"
 )
 

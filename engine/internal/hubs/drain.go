@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/health"
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
 	"sheaf/tunnel"

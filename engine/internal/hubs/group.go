@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/selector"
 	"sheaf/tunnel"

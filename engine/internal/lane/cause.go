@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/netstack/system"
 	"sheaf/tunnel"

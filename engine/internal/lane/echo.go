@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 )
 

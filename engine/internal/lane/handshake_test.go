@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sheaf/engine/internal/status"
 	"sheaf/engine/logs/logtest"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 const (

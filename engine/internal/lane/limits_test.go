@@ -10,7 +10,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/codec"
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"

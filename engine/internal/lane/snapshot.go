@@ -2,7 +2,7 @@ package lane
 
 import (
 	"sheaf/engine/aggregate"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/engine/thin"
 	"sheaf/tunnel"
 )

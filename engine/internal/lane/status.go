@@ -6,7 +6,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

@@ -3,7 +3,7 @@ package lane
 import (
 	"maps"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"sheaf/engine/aggregate"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 // A Ledger adds up the memory of all running epochs. The zero value has no limit.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/parsers/ip"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 func deviceNumber(i int) netip.Addr {

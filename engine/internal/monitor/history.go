@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 const (

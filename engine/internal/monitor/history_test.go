@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 )
 
 func TestHistoryCoversADayInBoundedSpace(t *testing.T) {

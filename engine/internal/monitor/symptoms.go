@@ -9,7 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/packet"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )

@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/configedit"
 )
 

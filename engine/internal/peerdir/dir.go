@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack/system"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // A version is one text of a peer file. Its peer is nil unless the text is valid.

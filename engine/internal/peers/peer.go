@@ -11,12 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/prefixmap"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
 )

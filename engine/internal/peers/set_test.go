@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"

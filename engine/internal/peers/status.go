@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/lane"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

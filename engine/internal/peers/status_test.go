@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"sheaf/engine/internal/lane"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

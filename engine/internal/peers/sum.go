@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sheaf/engine/internal/lane"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
 

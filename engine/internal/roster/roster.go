@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/peers"

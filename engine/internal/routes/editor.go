@@ -10,9 +10,9 @@ import (
 	"slices"
 	"sync"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gaissmai/bart"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
 	"sheaf/netstack"
 )

@@ -11,9 +11,9 @@ import (
 	"net/netip"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
 	"sheaf/engine/keylog"
+	"sheaf/engine/status"
 	"sheaf/parsers"
 )
 

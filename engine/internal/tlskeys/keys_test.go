@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate/seal"
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/logs/logtest"
 )
 

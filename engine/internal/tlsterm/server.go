@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"sheaf/engine/config"
 	"sheaf/engine/credentials"
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/netstack/system"
 )

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/config"
 	"sheaf/engine/credentials"
-	"sheaf/engine/internal/config"
 	"sheaf/engine/logs/logtest"
 	"sheaf/netstack/certtest"
 )

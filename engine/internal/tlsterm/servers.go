@@ -11,8 +11,8 @@ import (
 	"net/netip"
 	"sync"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"sheaf/engine/credentials"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/netstack/system"
 )

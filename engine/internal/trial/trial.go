@@ -11,11 +11,11 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
-	"sheaf/engine/internal/status"
 	"sheaf/engine/internal/userspace"
+	"sheaf/engine/status"
 	"sheaf/netstack/system"
 )
 

@@ -12,7 +12,7 @@ import (
 	"net"
 	"net/netip"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/netip"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/link"
 	"sheaf/netstack/vsock"

@@ -3,7 +3,7 @@
 package vm
 
 import (
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack/link"
 	"sheaf/netstack/vhostuser"
 )

@@ -5,7 +5,7 @@ package vm
 import (
 	"errors"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/netstack/link"
 )
 

@@ -18,8 +18,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/netstack/firsthop"
 	"sheaf/netstack/vsock"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 	"sheaf/engine/logs/logtest"
 	"sheaf/netstack/link"
 )

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // scanInterval is how often the port directory is scanned. A scan costs one stat call per file.

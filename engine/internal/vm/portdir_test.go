@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/engine/internal/config"
+	"sheaf/engine/config"
 )
 
 // Creating, changing and deleting a file does the same to its port.

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/status"
 	"sheaf/netstack/firsthop"
 )
 

@@ -1,4 +1,6 @@
-// Package config parses and validates a gateway's TOML configuration.
+// Package config parses and validates a gateway's TOML configuration. [Config] has a field for
+// each key, and docs/configuration.md describes their values. Get one from [Load] or [Parse], because
+// package engine expects a validated Config.
 //
 // A file passes through four steps:
 //
@@ -9,6 +11,6 @@
 //
 // A new key needs a tagged field, its validation and a row in docs/configuration.md.
 //
-// Package engine exports these types as aliases, so their exported methods are public API.
-// Operations that only the gateway needs are therefore functions.
+// Programs that embed a gateway need only the types and their methods. The other functions derive
+// the settings of the gateway's parts.
 package config

@@ -30,7 +30,7 @@ func (r referenceRow) config(t *testing.T, value string) *Config {
 
 // readReference returns the documented keys by their dotted names.
 func readReference(t *testing.T) map[string]referenceRow {
-	page, err := os.ReadFile("../../../docs/configuration.md")
+	page, err := os.ReadFile("../../docs/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,7 @@
-package admin
+// Package control is the client of a gateway's control socket. It reads the status of a gateway that
+// runs in another process, and changes its peers, routes and ports. The caller must be root or the
+// gateway's own user.
+package control
 
 import (
 	"bufio"
@@ -10,16 +13,20 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
 	"slices"
 	"syscall"
 	"time"
 
-	"sheaf/engine/internal/config"
-	"sheaf/engine/internal/peerlist"
-	"sheaf/engine/internal/status"
+	"sheaf/engine/config"
+	"sheaf/engine/internal/sockowner"
+	"sheaf/engine/status"
 )
+
+// requestTimeout limits a request that the gateway can answer at once.
+const requestTimeout = 10 * time.Second
 
 // pingTimeout exceeds the time for which a lane waits for a reply on the slowest supported link.
 const pingTimeout = 3 * time.Minute
@@ -32,6 +39,9 @@ type Client struct {
 	path string
 	http http.Client
 }
+
+// ErrControl reports that the control socket cannot be opened or trusted.
+var ErrControl = sockowner.ErrControl
 
 // ErrNotRunning reports that nothing answers at the control socket.
 var ErrNotRunning = errors.New("no gateway is running")
@@ -71,7 +81,7 @@ func dialControl(ctx context.Context, path string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkOwner(c.(*net.UnixConn), path); err != nil {
+	if err := sockowner.Check(c.(*net.UnixConn), path); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -94,7 +104,7 @@ func (c *Client) SelectStatus(ctx context.Context, sel status.Selection) (s stat
 }
 
 // Peers returns a summary of each peer that the query selects.
-func (c *Client) Peers(ctx context.Context, q peerlist.Query) (l peerlist.List, err error) {
+func (c *Client) Peers(ctx context.Context, q status.PeerQuery) (l status.PeerList, err error) {
 	return l, c.do(ctx, http.MethodGet, "/peers?"+q.Values().Encode(), nil, &l)
 }
 
@@ -109,6 +119,11 @@ func (c *Client) Ping(ctx context.Context, peer string) (p status.Ping, err erro
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	return p, c.roundTrip(ctx, http.MethodPost, "/ping?peer="+url.QueryEscape(peer), nil, &p)
+}
+
+// Try makes the gateway test the path to a TCP server. On a slow link this can take minutes.
+func (c *Client) Try(ctx context.Context, server netip.AddrPort) (t status.Trial, err error) {
+	return t, c.roundTrip(ctx, http.MethodPost, "/try?server="+url.QueryEscape(server.String()), nil, &t)
 }
 
 // SetDraining starts or ends the drain of a hub.

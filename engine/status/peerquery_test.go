@@ -1,4 +1,4 @@
-package peerlist
+package status
 
 import (
 	"cmp"
@@ -8,13 +8,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"sheaf/engine/internal/status"
 )
 
 func subnets(s string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(s)} }
 
-var fleet = []status.PeerSummary{
+var fleet = []PeerSummary{
 	{Name: "pump-10", State: "up", Version: "1.10.0", Heard: time.Unix(300, 0), Plain: 900, Link: 300, Allowed: subnets("10.1.10.0/24"), Remote: "[::ffff:192.0.2.1]:4747"},
 	{Name: "pump-2", State: "down", Version: "1.9.2", Heard: time.Unix(100, 0), Plain: 500, Link: 50, Allowed: subnets("10.1.2.0/24")},
 	{Name: "Mill", State: "fault", Version: "1.10.0", Heard: time.Unix(200, 0), Plain: 400, Link: 800, Allowed: subnets("fd00:7::/64"), Remote: "192.0.2.17:99"},
@@ -46,7 +44,7 @@ func TestQueries(t *testing.T) {
 		"state=down&sort=bytes&x=y": "pump-2 pump-1",
 	} {
 		v, _ := url.ParseQuery(params)
-		q, err := ParseQuery(v)
+		q, err := ParsePeerQuery(v)
 		if err != nil {
 			t.Fatalf("%s: %v", params, err)
 		}
@@ -72,15 +70,15 @@ func TestInvalidQueries(t *testing.T) {
 		"search=" + strings.Repeat("a", maxSearch+1): "longer than 512 bytes",
 	} {
 		v, _ := url.ParseQuery(params)
-		if _, err := ParseQuery(v); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := ParsePeerQuery(v); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%.20s: got %v, want %s", params, err, want)
 		}
 	}
 }
 
 func TestEverySortKeyHasAnOrder(t *testing.T) {
-	for _, key := range SortKeys {
-		if orders[key] == nil || len(orders) != len(SortKeys) {
+	for _, key := range PeerSortKeys {
+		if orders[key] == nil || len(orders) != len(PeerSortKeys) {
 			t.Errorf("%s has no order, or an order has no key", key)
 		}
 	}
@@ -90,11 +88,11 @@ func FuzzQuery(f *testing.F) {
 	f.Add("search=pump+10.1.1.1&sort=seen&reverse=true&offset=1&limit=1")
 	f.Fuzz(func(t *testing.T, params string) {
 		v, _ := url.ParseQuery(params)
-		q, err := ParseQuery(v)
+		q, err := ParsePeerQuery(v)
 		if err != nil {
 			return
 		}
-		if again, err := ParseQuery(q.Values()); err != nil || again != q {
+		if again, err := ParsePeerQuery(q.Values()); err != nil || again != q {
 			t.Errorf("%+v became %+v: %v", q, again, err)
 		}
 		if list := q.Apply(fleet, time.Time{}); list.Offset+len(list.Peers) > list.Matched {

@@ -1,6 +1,4 @@
-// Package peerlist searches, sorts and pages the summaries of a gateway's peers. The status page
-// and "sheaf peer list" both use it, so the same query gives them the same rows.
-package peerlist
+package status
 
 import (
 	"cmp"
@@ -12,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"sheaf/engine/internal/status"
 	"sheaf/internal/usertext"
 	"sheaf/tunnel"
 )
@@ -20,65 +17,66 @@ import (
 // maxSearch limits the length of a search in bytes, and with it the work for each peer.
 const maxSearch = 512
 
-// States lists the values of [status.PeerSummary.State], with those that need attention first.
-var States = []string{
-	status.ConditionFault, string(tunnel.StateRefused), string(tunnel.StateSilent), string(tunnel.StateDown),
-	string(tunnel.StateConnecting), string(tunnel.StateStandby), status.ConditionUp,
+// PeerStates lists the values of [PeerSummary.State], with those that need attention first.
+var PeerStates = []string{
+	ConditionFault, string(tunnel.StateRefused), string(tunnel.StateSilent), string(tunnel.StateDown),
+	string(tunnel.StateConnecting), string(tunnel.StateStandby), ConditionUp,
 }
 
-// SortKeys lists the values of [Query.Sort].
-var SortKeys = []string{"name", "state", "seen", "version", "bytes", "savings"}
+// PeerSortKeys lists the values of [PeerQuery.Sort].
+var PeerSortKeys = []string{"name", "state", "seen", "version", "bytes", "savings"}
 
-// orders holds a comparison for each of SortKeys.
-var orders = map[string]func(a, b *status.PeerSummary) int{
-	"name": func(a, b *status.PeerSummary) int { return compareNatural(a.Name, b.Name) },
-	"state": func(a, b *status.PeerSummary) int {
-		return slices.Index(States, a.State) - slices.Index(States, b.State)
+// orders holds a comparison for each of PeerSortKeys.
+var orders = map[string]func(a, b *PeerSummary) int{
+	"name": func(a, b *PeerSummary) int { return compareNatural(a.Name, b.Name) },
+	"state": func(a, b *PeerSummary) int {
+		return slices.Index(PeerStates, a.State) - slices.Index(PeerStates, b.State)
 	},
-	"seen":    func(a, b *status.PeerSummary) int { return a.Heard.Compare(b.Heard) },
-	"version": func(a, b *status.PeerSummary) int { return compareNatural(a.Version, b.Version) },
-	"bytes":   func(a, b *status.PeerSummary) int { return cmp.Compare(b.Link, a.Link) },
-	"savings": func(a, b *status.PeerSummary) int { return cmp.Compare(ratio(b), ratio(a)) },
+	"seen":    func(a, b *PeerSummary) int { return a.Heard.Compare(b.Heard) },
+	"version": func(a, b *PeerSummary) int { return compareNatural(a.Version, b.Version) },
+	"bytes":   func(a, b *PeerSummary) int { return cmp.Compare(b.Link, a.Link) },
+	"savings": func(a, b *PeerSummary) int { return cmp.Compare(ratio(b), ratio(a)) },
 }
 
-func ratio(p *status.PeerSummary) float64 { return float64(p.Plain) / float64(max(p.Link, 1)) }
+func ratio(p *PeerSummary) float64 { return float64(p.Plain) / float64(max(p.Link, 1)) }
 
-// A Query selects and orders peers. The zero Query lists all of them by name.
-type Query struct {
+// A PeerQuery selects and orders peers. The zero PeerQuery lists all of them by name. The
+// status page and "sheaf peer list" both use it, so the same query gives them the same rows.
+type PeerQuery struct {
 	// Search holds words that must all match. A word matches a part of a peer's name, version,
 	// fingerprint, remote address or subnets, in any letter case. An IP address matches only the
 	// peer that has it, either in a subnet or as its remote address.
 	Search string
-	// State is empty or one of States.
+	// State is empty or one of PeerStates.
 	State string
-	// Sort is empty or one of SortKeys. Ties are ordered by name.
+	// Sort is empty or one of PeerSortKeys. Ties are ordered by name.
 	Sort    string
 	Reverse bool
 	// Offset skips rows, and Limit caps their number unless it is zero.
 	Offset, Limit int
 }
 
-// A List is the result of a query.
-type List struct {
+// A PeerList is the result of a query.
+type PeerList struct {
 	// At is the gateway's time when it made the list.
 	At time.Time `json:"at"`
 	// States counts all peers by state, and Matched counts those that the query selects.
 	States  map[string]int `json:"states"`
 	Matched int            `json:"matched"`
 	// Offset is the position of the first row among the selected peers.
-	Offset int                  `json:"offset"`
-	Peers  []status.PeerSummary `json:"peers"`
+	Offset int           `json:"offset"`
+	Peers  []PeerSummary `json:"peers"`
 }
 
 // Check returns an error unless the query is valid.
-func (q *Query) Check() error {
+func (q *PeerQuery) Check() error {
 	switch {
 	case len(q.Search) > maxSearch:
 		return fmt.Errorf("the search is longer than %d bytes", maxSearch)
-	case q.State != "" && !slices.Contains(States, q.State):
-		return fmt.Errorf("state %q: expected one of %s", q.State, strings.Join(States, ", "))
+	case q.State != "" && !slices.Contains(PeerStates, q.State):
+		return fmt.Errorf("state %q: expected one of %s", q.State, strings.Join(PeerStates, ", "))
 	case q.Sort != "" && orders[q.Sort] == nil:
-		return fmt.Errorf("sort %q: expected one of %s", q.Sort, strings.Join(SortKeys, ", "))
+		return fmt.Errorf("sort %q: expected one of %s", q.Sort, strings.Join(PeerSortKeys, ", "))
 	case q.Offset < 0 || q.Limit < 0:
 		return fmt.Errorf("%d rows: expected 0 or more", min(q.Offset, q.Limit))
 	}
@@ -86,15 +84,15 @@ func (q *Query) Check() error {
 }
 
 // Values returns the query as URL parameters.
-func (q *Query) Values() url.Values {
+func (q *PeerQuery) Values() url.Values {
 	return url.Values{
 		"search": {q.Search}, "state": {q.State}, "sort": {q.Sort}, "reverse": {strconv.FormatBool(q.Reverse)},
 		"offset": {strconv.Itoa(q.Offset)}, "limit": {strconv.Itoa(q.Limit)},
 	}
 }
 
-// ParseQuery is the inverse of [Query.Values]. Missing parameters take their zero values.
-func ParseQuery(v url.Values) (q Query, err error) {
+// ParsePeerQuery is the inverse of [PeerQuery.Values]. Missing parameters take their zero values.
+func ParsePeerQuery(v url.Values) (q PeerQuery, err error) {
 	q.Search, q.State, q.Sort = v.Get("search"), usertext.Keyword(v.Get("state")), usertext.Keyword(v.Get("sort"))
 	if q.Reverse, err = strconv.ParseBool(cmp.Or(v.Get("reverse"), "false")); err != nil {
 		return q, fmt.Errorf("reverse %q: expected true or false", v.Get("reverse"))
@@ -109,10 +107,10 @@ func ParseQuery(v url.Values) (q Query, err error) {
 
 // Apply runs a valid query on peers, which it does not modify. If the offset is past the end, for
 // example because peers were removed, the list starts again from the first row.
-func (q *Query) Apply(peers []status.PeerSummary, now time.Time) List {
-	list := List{At: now, States: map[string]int{}, Peers: []status.PeerSummary{}}
+func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
+	list := PeerList{At: now, States: map[string]int{}, Peers: []PeerSummary{}}
 	terms := parseSearch(q.Search)
-	var rows []*status.PeerSummary
+	var rows []*PeerSummary
 	for i := range peers {
 		p := &peers[i]
 		list.States[p.State]++
@@ -121,7 +119,7 @@ func (q *Query) Apply(peers []status.PeerSummary, now time.Time) List {
 		}
 	}
 	order := orders[cmp.Or(q.Sort, "name")]
-	slices.SortFunc(rows, func(a, b *status.PeerSummary) int {
+	slices.SortFunc(rows, func(a, b *PeerSummary) int {
 		switch c := order(a, b); {
 		case c == 0:
 			return compareNatural(a.Name, b.Name)
@@ -157,7 +155,7 @@ func parseSearch(search string) (terms []term) {
 	return terms
 }
 
-func matchesAll(p *status.PeerSummary, terms []term) bool {
+func matchesAll(p *PeerSummary, terms []term) bool {
 	return !slices.ContainsFunc(terms, func(t term) bool { return !t.matches(p) })
 }
 
@@ -165,7 +163,7 @@ func matchesAll(p *status.PeerSummary, terms []term) bool {
 // fingerprints of unrelated peers by chance.
 const minFingerprintPart = 7
 
-func (t term) matches(p *status.PeerSummary) bool {
+func (t term) matches(p *PeerSummary) bool {
 	if t.address.IsValid() {
 		remote, _ := netip.ParseAddrPort(p.Remote)
 		return p.Name == t.text || remote.Addr().Unmap() == t.address ||

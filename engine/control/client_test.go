@@ -1,17 +1,19 @@
-package admin
+package control
 
 import (
 	"net"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"sheaf/netstack/link"
 )
 
 func TestDialFallsBackToFormerSocket(t *testing.T) {
 	dir := t.TempDir()
 	current, former := filepath.Join(dir, "current"), filepath.Join(dir, "former")
 	listen := func(path string) net.Listener {
-		l, err := listenControl(path)
+		l, err := link.Listen(path)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package admin
+package sockowner
 
 import (
 	"fmt"
@@ -24,11 +24,11 @@ func userAt(c *net.UnixConn) (uid int, err error) {
 	return uid, err
 }
 
-// ownerListener admits only root and the gateway's own user, whatever the socket's file mode is.
-type ownerListener struct{ *net.UnixListener }
+// Listener admits only root and the gateway's own user, whatever the socket's file mode is.
+type Listener struct{ *net.UnixListener }
 
 // Accept closes the connections of all other users.
-func (l ownerListener) Accept() (net.Conn, error) {
+func (l Listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.AcceptUnix()
 		if err != nil {
@@ -41,9 +41,9 @@ func (l ownerListener) Accept() (net.Conn, error) {
 	}
 }
 
-// checkOwner verifies that the socket at path is private and that its owner is the one listening.
+// Check verifies that the socket at path is private and that its owner is the one listening.
 // This stops another user from impersonating the gateway by creating the socket first.
-func checkOwner(c *net.UnixConn, path string) error {
+func Check(c *net.UnixConn, path string) error {
 	uid, err := userAt(c)
 	if err != nil {
 		return err
