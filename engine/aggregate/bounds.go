@@ -27,14 +27,14 @@ const (
 
 // fills tells whether the next packet might go past what a frame can hold.
 func (m *Merger) fills() bool {
-	p, l, packets := &m.pending, &m.cfg.Limits, m.schedule.packets
+	p, l, packets := &m.pending, &m.cfg.Limits, m.scheduler.Packets()
 	return packets >= int(l.Packets) || packets >= int(l.Flows) || p.bytes > int(l.Bytes)-wire.MaxPacket ||
 		len(p.store) >= maxStore || len(p.store)+p.beside >= maxContent || p.work >= codec.FullWork
 }
 
 // Content estimates the size of the next frame before compression. Each distinct payload
 // counts once, and each packet as one more byte.
-func (m *Merger) Content() int { return len(m.pending.store) + m.schedule.packets }
+func (m *Merger) Content() int { return len(m.pending.store) + m.scheduler.Packets() }
 
 // fold makes one opaque span of those that a segment has too many.
 func fold(spans []parsers.Span) []parsers.Span {

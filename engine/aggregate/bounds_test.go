@@ -12,14 +12,19 @@ func TestFrameIsFullAtEachOfItsBounds(t *testing.T) {
 	limits := wire.Limits{Flows: 40, Templates: 9, Bodies: 999, Packets: 50, Bytes: wire.MaxPacket + 1000}
 	more := limits
 	more.Flows = 60
+	packets := func(m *Merger, n int) {
+		for range n {
+			m.scheduler.AddUnparsed(0)
+		}
+	}
 	for _, tt := range []struct {
 		name   string
 		limits wire.Limits
 		fill   func(m *Merger, n int)
 		bound  int // the least n at which it is full
 	}{
-		{"flows", limits, func(m *Merger, n int) { m.schedule.packets = n }, 40},
-		{"packets", more, func(m *Merger, n int) { m.schedule.packets = n }, 50},
+		{"flows", limits, packets, 40},
+		{"packets", more, packets, 50},
 		{"bytes, with another packet", limits, func(m *Merger, n int) { m.pending.bytes = n }, 1001},
 		{"bodies", limits, func(m *Merger, n int) { m.pending.store = make([]byte, n) }, maxStore},
 		{"beside bodies", limits, func(m *Merger, n int) { m.pending.beside = n }, maxContent},

@@ -10,7 +10,6 @@
 //	flows.go      whose it is,
 //	isolation.go  with whom it may be compared,
 //	match.go      which group it may join,
-//	patience.go   how long it may wait there, company.go whether that pays,
 //	schedule.go   when the frame goes, and bounds.go how much fits
 //	literals.go   what no model makes shorter is compressed
 //	account.go    what the frame cost, and for what; stats.go

@@ -3,9 +3,8 @@ package aggregate
 import (
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
-
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/internal/schedule"
 	"sheaf/parsers"
 )
 
@@ -14,31 +13,16 @@ import (
 type flow struct {
 	codec.Flow
 	stream  parsers.Stream
-	records *tlsRecords  // nil where there are none to be opened
-	met     bool         // records is set
-	scanned bool         // scanned is set once the flow has had payload, and so may have a scanner.
-	crc     uint32       // over all its packets, those pending too (wire.Digest)
-	next    seqnum.Value // TCP: behind the last byte that it has had; 0 before the first segment
-	index   int          // in flows.all
+	records *tlsRecords // nil where there are none to be opened
+	met     bool        // records is set
+	scanned bool        // scanned is set once the flow has had payload, and so may have a scanner.
+	crc     uint32      // over all its packets, those pending too (wire.Digest)
+	index   int         // in flows.all
 	used    time.Duration
 	frame   uint64      // in which it was last pending, 0 for none
 	group   groupNumber // its last group in that frame
-	pace    pace
-	habits  habits
+	timing  schedule.Flow
 	domain  codec.Domain // of its last segment
-}
-
-// repeats notes a TCP segment of the flow, and tells whether it begins before the next byte.
-func (f *flow) repeats(seg *parsers.Segment) bool {
-	seq := seqnum.Value(seg.Seq)
-	if f.next == 0 || seg.Flags&parsers.FlagSYN != 0 {
-		f.next = seq
-	}
-	old := seq.LessThan(f.next)
-	if end := seq.Add(seqnum.Size(len(seg.Payload()))); f.next.LessThan(end) {
-		f.next = end
-	}
-	return old
 }
 
 // flows are those that the Merger knows. It has as many contexts at the peer as the
@@ -65,7 +49,7 @@ func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 	}
 	f.used = now
 	if f.frame != t.frame {
-		f.frame, f.group, f.pace.inFrame = t.frame, 0, 0
+		f.frame, f.group = t.frame, 0
 	}
 	return f
 }

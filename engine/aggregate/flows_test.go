@@ -79,13 +79,13 @@ func TestFlowBeginsEachFrameAnew(t *testing.T) {
 	key := keyOf(t, ack(1, 5))
 	f := m.flows.get(0, &key)
 	for range 2 {
-		f.group, f.pace.inFrame = 7, 3
-		if m.flows.get(0, &key); f.group != 7 || f.pace.inFrame != 3 {
-			t.Errorf("group %d, %d acknowledgements within a frame", f.group, f.pace.inFrame)
+		f.group = 7
+		if m.flows.get(0, &key); f.group != 7 {
+			t.Errorf("group %d within a frame", f.group)
 		}
 		m.flows.frame++
-		if m.flows.get(0, &key); f.group != 0 || f.pace.inFrame != 0 || f.frame != m.flows.frame {
-			t.Errorf("group %d, %d acknowledgements, frame %d at the start of frame %d", f.group, f.pace.inFrame, f.frame, m.flows.frame)
+		if m.flows.get(0, &key); f.group != 0 || f.frame != m.flows.frame {
+			t.Errorf("group %d, frame %d at the start of frame %d", f.group, f.frame, m.flows.frame)
 		}
 	}
 }

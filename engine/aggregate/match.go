@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/internal/schedule"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
@@ -42,8 +43,8 @@ func (n groupNumber) index() int { return int(n) - 1 }
 
 // A pendingGroup is what the Merger knows of a group beyond what is written.
 type pendingGroup struct {
-	next groupNumber // an older group of the same key
-	wait groupWait
+	next   groupNumber // an older group of the same key
+	timing schedule.Group
 }
 
 // init makes p empty for the first frame.
@@ -117,7 +118,7 @@ func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 	at.Opened, at.Secrets = shape.opened, shape.secrets
 	at.Domain = key.domain
 	n := groupNumber(len(p.list))
-	p.groups = append(p.groups, pendingGroup{next: p.first[key], wait: groupWait{payload: len(m.spans) > 0}})
+	p.groups = append(p.groups, pendingGroup{next: p.first[key]})
 	if shape.secrets == nil {
 		p.first[key] = n
 	}

@@ -283,14 +283,6 @@ func TestGroupIsDescribed(t *testing.T) {
 	}
 }
 
-func TestOnlyGroupsWithPayloadAreLikeOthers(t *testing.T) {
-	m := newMerger(t, Config{})
-	with, without := whole(m, 1, "a"), join(m, 1, codec.TCP4, 0x10, "")
-	if !m.pending.groups[with.index()].wait.payload || m.pending.groups[without.index()].wait.payload {
-		t.Error("the schedule is told otherwise")
-	}
-}
-
 // Nothing of a frame is left in the next one, of few groups or of many.
 func TestFramesBeginEmpty(t *testing.T) {
 	for _, n := range []int{1, 1<<10 + 1} {

@@ -2,17 +2,13 @@ package aggregate
 
 import (
 	"cmp"
-	"math/bits"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip/header"
-	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
-
 	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/internal/schedule"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
 	"sheaf/parsers"
-	"sheaf/parsers/ip"
 )
 
 // A Merger is the writing end of one direction of a lane. Add takes packets in;
@@ -24,16 +20,17 @@ import (
 // It keeps no packet longer than until the next Flush. It is not safe for
 // concurrent use, also not together with the Expander of its lane.
 type Merger struct {
-	cfg      Config
-	encoder  *codec.Encoder
-	decoder  parsers.Decoder
-	literals compressor
-	flows    flows
-	pending  pending
-	schedule schedule
-	stats    Stats
-	account  account
-	domains  codec.Domain // the last that newDomain gave out
+	cfg       Config
+	encoder   *codec.Encoder
+	decoder   parsers.Decoder
+	literals  compressor
+	flows     flows
+	pending   pending
+	scheduler *schedule.Scheduler
+	asked     bool // asked is the result of Asks.
+	stats     Stats
+	account   account
+	domains   codec.Domain // the last that newDomain gave out
 
 	seg     parsers.Segment
 	spans   []parsers.Span
@@ -59,7 +56,7 @@ func (m *Merger) init(cfg Config, enc *codec.Encoder) {
 		limit: int(cfg.Limits.Flows), maxIdle: cfg.MaxIdle,
 	}
 	m.pending.init()
-	m.schedule = newSchedule(cfg)
+	m.scheduler = newScheduler(&cfg)
 	m.account = account{stats: &m.stats, byEvent: cfg.Similarity&ByEvent != 0}
 }
 
@@ -70,7 +67,7 @@ func (m *Merger) init(cfg Config, enc *codec.Encoder) {
 // The error is ErrLength, bare: the packet is not carried, counts as Refused in
 // Stats, and all else goes on. Whatever has the length of a packet is carried.
 func (m *Merger) Add(now time.Duration, packet []byte) error {
-	if m.schedule.full {
+	if m.scheduler.Full() {
 		panic("aggregate: Add to a full frame")
 	}
 	if len(packet) == 0 || len(packet) > wire.MaxPacket {
@@ -88,10 +85,7 @@ func (m *Merger) Add(now time.Duration, packet []byte) error {
 	}
 	p.beside += packetOverhead
 	p.bytes += len(packet)
-	m.schedule.batch.fill(now, m.Content())
-	if m.fills() {
-		m.schedule.fill()
-	}
+	m.scheduler.Grew(m.Content(), m.fills())
 	return nil
 }
 
@@ -147,69 +141,8 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	g := &p.list[f.group.index()]
 	p.work += codec.MostWork(len(packet)-len(seg.Payload())+len(s.secrets), m.spans, len(g.Members) == 0)
 	g.Members = append(g.Members, *mb)
-	m.await(now, f)
+	m.schedule(now, f)
 	return f
-}
-
-// minFullSegment is the default MSS less the most TCP options (RFC 9293 section 3.7.1). A segment
-// of this size without PSH is part of a longer write.
-const minFullSegment = 536 - 40
-
-// await tells the schedule of the newest segment of a flow.
-func (m *Merger) await(now time.Duration, f *flow) {
-	g, wait := &m.pending.list[f.group.index()], &m.pending.groups[f.group.index()].wait
-	t := traits{
-		control: g.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0,
-		icmp:    g.Kind == codec.IP4 && f.Key.Proto == ip.ICMP || g.Kind == codec.IP6 && f.Key.Proto == ip.ICMPv6,
-		tcp:     g.Kind.TCP(),
-		ack:     seqnum.Value(m.seg.Ack),
-		old:     g.Kind.TCP() && f.repeats(&m.seg),
-		payload: len(g.Spans) > 0,
-		message: mostUrgent(g.Spans),
-	}
-	if t.tcp && !t.payload {
-		t.covered = m.encoder.Covered(&f.Flow, t.ack)
-	}
-	p := m.schedule.classify(now, t, &f.pace)
-	if wait.members == 0 && p.class != parsers.ClassUrgent {
-		wait.expected = m.encoder.Expected(g)
-	}
-	m.schedule.add(now, p, wait)
-	switch {
-	case p.class != parsers.ClassData || !t.payload:
-	case t.tcp && !header.TCPFlags(g.Flags).Contains(header.TCPFlagPsh) && len(m.seg.Payload()) >= minFullSegment:
-		m.schedule.expectRest()
-	default:
-		m.schedule.foresee(&f.habits, m.kind(&m.spans[0]))
-	}
-}
-
-// kind returns what tells a flow's habits apart. Where events are not to be compared, the
-// time of a frame does not depend on them either.
-func (m *Merger) kind(s *parsers.Span) uint16 {
-	if m.cfg.Similarity&(ByEvent|ByNothing) == ByEvent {
-		return uint16(s.Key)
-	}
-	return uint16(s.Name)
-}
-
-// mostUrgent returns the class of the span that may wait least. A ping or its answer among
-// messages of another class is a flush, and urgent.
-func mostUrgent(spans []codec.Span) parsers.Class {
-	var classes uint
-	for i := range spans {
-		classes |= 1 << spans[i].Class
-	}
-	const awaited = 1<<parsers.ClassUrgent | 1<<parsers.ClassPing | 1<<parsers.ClassPong
-	switch {
-	case bits.OnesCount(classes) == 1:
-		return spans[0].Class
-	case classes&awaited != 0:
-		return parsers.ClassUrgent
-	case classes&(1<<parsers.ClassData) != 0:
-		return parsers.ClassData
-	}
-	return parsers.ClassAck
 }
 
 // verbatim makes the packet a group of its own.
@@ -227,7 +160,7 @@ func (m *Merger) verbatim(now time.Duration, packet []byte) {
 	})
 	p.groups = append(p.groups, pendingGroup{})
 	p.barrier = groupNumber(len(p.list)) // whose flow it is nobody knows, so its place is among all
-	m.schedule.add(now, patience{class: parsers.ClassData, asks: true}, &p.groups[len(p.groups)-1].wait)
+	m.scheduler.AddUnparsed(now)
 }
 
 // verbatimKey is what packets that are carried as they are have in common: those of one
@@ -235,25 +168,28 @@ func (m *Merger) verbatim(now time.Duration, packet []byte) {
 const verbatimKey = 0x76657262
 
 // Pending returns how many packets wait.
-func (m *Merger) Pending() int { return m.schedule.packets }
+func (m *Merger) Pending() int { return m.scheduler.Packets() }
 
 // Deadline returns when the next Flush is due, and for what reason. It reports
 // false while nothing waits.
-func (m *Merger) Deadline() (at time.Duration, why Reason, ok bool) { return m.schedule.deadline() }
+func (m *Merger) Deadline() (at time.Duration, why Reason, ok bool) {
+	at, reason, ok := m.scheduler.Deadline()
+	return at, Reason(reason), ok
+}
 
 // Batching reports whether the pending packets are being held for further bursts of messages,
 // which happens only with a Window above 25 ms.
-func (m *Merger) Batching() bool { return m.schedule.batch.due.set }
+func (m *Merger) Batching() bool { return m.scheduler.Batching() }
 
 // OnlyResponses reports whether all pending packets are acknowledgements or ping responses
 // whose frame will need no acknowledgement of its own.
-func (m *Merger) OnlyResponses() bool { return !m.schedule.asks }
+func (m *Merger) OnlyResponses() bool { return !m.scheduler.NeedsAck() }
 
 // Flush appends a frame with all that waits to dst, and returns dst as it was
 // where nothing does. The frame can be expanded once, in its order, by the
 // Expander at the other end.
 func (m *Merger) Flush(dst []byte, now time.Duration, why Reason) []byte {
-	if m.schedule.packets == 0 {
+	if m.scheduler.Packets() == 0 {
 		return dst
 	}
 	m.stats.Flushes[why]++
@@ -274,7 +210,7 @@ func (m *Merger) Report(dst []byte, now time.Duration) []byte {
 // Asks reports whether the frame last written has to be acknowledged soon. One that holds
 // only acknowledgements and answers to pings need not: if it is lost, the hosts repeat what
 // it answers.
-func (m *Merger) Asks() bool { return m.schedule.asked }
+func (m *Merger) Asks() bool { return m.asked }
 
 // Unreported returns how many frames of the peer were rebuilt that no frame has
 // told the peer of.
@@ -308,12 +244,12 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 			s.Evicted++
 		}
 	}
-	waited, longest := m.schedule.waits(now)
+	waited, longest := m.scheduler.Waits(now)
 	s.Waited += waited
 	s.Longest = max(s.Longest, longest)
 	m.account.frame(p.list, r.Head, size-len(r.Control), len(literals))
-	m.schedule.batch.measure(m.Content(), size)
-	m.schedule.flushed(now)
+	m.asked = m.scheduler.NeedsAck()
+	m.scheduler.Flushed(now, m.Content(), size)
 	m.flows.frame++
 	p.reset()
 	return dst
@@ -330,7 +266,7 @@ func (m *Merger) learn(d *codec.Decoder) {
 		}
 	}
 	if more := m.encoder.Owing() - owing; more > 0 {
-		m.schedule.called = more
+		m.scheduler.ExpectResponses(more)
 	}
 }
 

@@ -1,353 +1,166 @@
 package aggregate
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
-	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
-
-	"sheaf/parsers"
+	"sheaf/engine/aggregate/codec/codectest"
+	"sheaf/engine/aggregate/internal/schedule"
 )
 
-const us = time.Microsecond
-
-// A timed schedule is told what came in the words of its rules.
-type timed struct {
-	*schedule
-	t *testing.T
-}
-
-// defaults is a schedule with the times of a Config that says nothing.
-func defaults(t *testing.T) timed {
-	return configured(t, Config{})
-}
-
-func configured(t *testing.T, c Config) timed {
-	s := newSchedule(c.withDefaults())
-	return timed{&s, t}
-}
-
-// one is a group of a message that is not known.
-func one() *groupWait { return &groupWait{payload: true} }
-
-// set is a group of a message whose last one went to n flows.
-func set(n int) *groupWait { return &groupWait{payload: true, expected: n} }
-
-func (s timed) data(at time.Duration, g *groupWait) { s.add(at, patience{class: parsers.ClassData}, g) }
-func (s timed) ack(at time.Duration, g *groupWait) {
-	s.add(at, patience{class: parsers.ClassAck, limit: s.ackWait / thinShare}, g)
-}
-func (s timed) urgent(at time.Duration) {
-	s.add(at, patience{class: parsers.ClassUrgent}, &groupWait{})
-}
-func (s timed) copies(n int, at time.Duration, g *groupWait) {
-	for range n {
-		s.data(at, g)
-	}
-}
-
-// due checks when the frame is due, and why.
-func (s timed) due(at time.Duration, why Reason) {
-	s.t.Helper()
-	if got, reason, ok := s.deadline(); !ok || got != at || reason != why {
-		s.t.Errorf("due at %v for %v (%v), expected at %v for %v", got, reason, ok, at, why)
-	}
-}
-
-// goes checks when the frame is due, and why, and has it go.
-func (s timed) goes(at time.Duration, why Reason) {
-	s.t.Helper()
-	s.due(at, why)
-	s.flushed(at)
-}
-
-// class checks how a segment may wait.
-func (s timed) class(at time.Duration, t traits, f *pace, want parsers.Class) {
-	s.t.Helper()
-	if got := s.classify(at, t, f).class; got != want {
-		s.t.Errorf("%+v at %v has class %d, expected %d", t, at, got, want)
-	}
-}
-
-// The example of the comment on schedule.
-func TestTimeline(t *testing.T) {
-	s := defaults(t)
-	message := set(100)
-	s.data(0, message)
-	s.due(5*ms, FlushWindow)
-	s.data(400*us, one())
-	s.due(5*ms, FlushWindow)
-	s.copies(49, 1100*us, message)
-	s.due(3100*us, FlushQuiet)
-	s.data(1200*us, message)
-	s.due(3200*us, FlushQuiet)
-	s.copies(49, 2300*us, message)
-	s.goes(2300*us, FlushComplete)
-	s.urgent(20 * ms)
-	s.goes(20*ms, FlushUrgent)
-	s.urgent(20300 * us)
-	s.due(21*ms, FlushUrgent)
-	s.data(20600*us, one())
-	s.goes(21*ms, FlushUrgent)
-	s.urgent(21200 * us)
-	s.goes(23*ms, FlushUrgent)
-	s.ack(40*ms, &groupWait{})
-	s.due(65*ms, FlushAck)
-	message = one()
-	s.data(50*ms, message)
-	s.due(55*ms, FlushWindow)
-	s.data(50200*us, message)
-	s.due(51200*us, FlushQuiet)
-	s.data(50700*us, message)
-	s.goes(51700*us, FlushQuiet)
-}
-
-func TestControlSegmentIsUrgent(t *testing.T) {
-	s := defaults(t)
-	s.class(0, traits{tcp: true, control: true}, &pace{}, parsers.ClassUrgent)
-	s.class(0, traits{tcp: true, control: true, payload: true, message: parsers.ClassData}, &pace{}, parsers.ClassUrgent)
-}
-
-func TestICMPIsUrgent(t *testing.T) {
-	s := defaults(t)
-	s.class(0, traits{icmp: true, message: parsers.ClassAck}, &pace{}, parsers.ClassUrgent)
-	s.class(0, traits{icmp: true, payload: true, message: parsers.ClassData}, &pace{}, parsers.ClassUrgent)
-}
-
-func TestMessageSaysHowItMayWait(t *testing.T) {
-	s := defaults(t)
-	for _, c := range []parsers.Class{parsers.ClassUrgent, parsers.ClassData, parsers.ClassAck} {
-		s.class(0, traits{tcp: true, payload: true, message: c}, &pace{}, c)
-		s.class(0, traits{payload: true, message: c}, &pace{}, c)
-	}
-}
-
-func TestDatagramWithoutPayloadIsData(t *testing.T) {
-	defaults(t).class(0, traits{message: parsers.ClassAck}, &pace{}, parsers.ClassData)
-}
-
-func TestThinAckWaits(t *testing.T) {
-	s := defaults(t)
-	f := &pace{}
-	for i := range 5 { // each is for a message, and the only one in its frame
-		f.inFrame = 0
-		s.class(time.Duration(i)*ms, traits{tcp: true, message: parsers.ClassAck, ack: seqnum.Value(1 + 100*i)}, f, parsers.ClassAck)
-	}
-	s.ack(10*ms, &groupWait{})
-	s.due(35*ms, FlushAck)
-	s.ack(20*ms, &groupWait{}) // the first counts
-	s.due(35*ms, FlushAck)
-}
-
-func TestBusyFlowsAcksAreData(t *testing.T) {
-	s := defaults(t)
-	bare := traits{tcp: true, message: parsers.ClassAck, ack: 1}
-	f := &pace{}
-	for range 2 { // frames
-		f.inFrame = 0
-		for i := range 6 {
-			want := parsers.ClassAck
-			if i >= 3 {
-				want = parsers.ClassData
+// A sender whose congestion window is full must not wait for the delay of a thin flow's ACK.
+func TestOneAckForManySegmentsIsBusy(t *testing.T) {
+	for segments, want := range map[int]Reason{3: FlushAck, 4: FlushWindow} {
+		ends := newPair(t, Config{}).ends
+		data := segment{Client: 1, Flags: 0x18, Seq: 1<<32 - 20, Payload: []byte("abc")}
+		for now := time.Second; now <= 3*time.Second; now += time.Second {
+			cross := func(from int) {
+				if _, _, err := ends[1-from].Expander.Expand(ends[from].Merger.Flush(nil, now, FlushEnd)); err != nil {
+					t.Fatal(err)
+				}
 			}
-			s.class(0, bare, f, want)
-		}
-	}
-	// messages that acknowledge count with them
-	puback := traits{tcp: true, payload: true, message: parsers.ClassAck}
-	f = &pace{inFrame: 2}
-	s.class(ms, puback, f, parsers.ClassAck)
-	s.class(ms, bare, f, parsers.ClassData)
-	f = &pace{inFrame: 3}
-	s.class(ms, puback, f, parsers.ClassData)
-}
-
-func TestFullSizedAckIsData(t *testing.T) {
-	s := defaults(t)
-	for _, tt := range []struct {
-		last, ack seqnum.Value
-		want      parsers.Class
-	}{
-		{1000, 3400, parsers.ClassData},
-		{1000, 3399, parsers.ClassAck},
-		{1000, 1000, parsers.ClassAck},
-		{1000, 999, parsers.ClassAck}, // came late
-		{0, 2400, parsers.ClassAck},   // none before
-		{1<<32 - 1000, 1400, parsers.ClassData},
-		{1<<32 - 1000, 1399, parsers.ClassAck},
-	} {
-		f := &pace{last: tt.last}
-		s.class(0, traits{tcp: true, ack: tt.ack}, f, tt.want)
-		if f.last != tt.ack {
-			t.Errorf("%d was acknowledged last, %d is remembered", tt.ack, f.last)
+			for range segments {
+				add(t, &ends[0].Merger, now, data.Packet())
+				data.Seq += uint32(len(data.Payload))
+			}
+			cross(0)
+			add(t, &ends[1].Merger, now, segment{Client: 1, Down: true, Flags: 0x10, Ack: data.Seq}.Packet())
+			if _, why, _ := ends[1].Merger.Deadline(); now > time.Second && why != want {
+				t.Errorf("the ACK of %d segments is due for %v, want %v", segments, why, want)
+			}
+			cross(1)
 		}
 	}
 }
 
-func TestFrequentAckMessagesAreData(t *testing.T) {
-	s := defaults(t)
-	puback := traits{tcp: true, payload: true, message: parsers.ClassAck}
-	f := &pace{}
-	const thin = 100 * ms
-	now := ms
-	for _, tt := range []struct {
-		after time.Duration
-		want  parsers.Class
-	}{
-		{0, parsers.ClassAck}, // the first
-		{thin, parsers.ClassAck},
-		{thin - 1, parsers.ClassData},
-		{thin, parsers.ClassAck},
-		{ms, parsers.ClassData},
-		{thin - 1, parsers.ClassData}, // from the last one, whatever it was
-	} {
-		now += tt.after
-		f.inFrame = 0
-		s.class(now, puback, f, tt.want)
+// Two clients ping in one frame, and the host of one repeats its ping meanwhile.
+func TestPingsAndAnswersShareFrames(t *testing.T) {
+	p := newPair(t, Config{})
+	send := func(d int, now time.Duration, client int, seq, ack uint32, payload ...byte) {
+		p.add(d, now, segment{Client: client, Down: d == 1, Flags: 0x10, Seq: seq, Ack: ack, Payload: payload}.Packet())
 	}
-}
-
-func TestNothingIsDueWhereNothingWaits(t *testing.T) {
-	s := defaults(t)
-	check := func() {
+	asks := func(d int, now time.Duration, want bool) {
 		t.Helper()
-		if at, why, ok := s.deadline(); ok {
-			t.Errorf("due at %v for %v", at, why)
+		if p.flush(d, now); p.ends[d].Merger.Asks() != want {
+			t.Errorf("the frame asks: %v", !want)
 		}
 	}
-	check()
-	s.copies(3, ms, set(3))
-	s.urgent(ms)
-	s.ack(ms, &groupWait{})
-	s.fill()
-	s.flushed(2 * ms)
-	check()
-	if s.arrivals != (arrivals{}) {
-		t.Errorf("a new frame begins with %+v", s.arrivals)
+	for d, kind := range []byte{0xc0, 0xd0} {
+		send(d, ms, 1, 1, 1, kind, 0)
+		send(d, ms, 2, 1, 1, kind, 0)
+		asks(d, ms, true)
 	}
-}
-
-func TestFullFrameGoesAtOnce(t *testing.T) {
-	s := defaults(t)
-	s.copies(2, 10*ms, set(3))
-	s.data(11*ms, one())
-	s.fill()
-	s.due(11*ms, FlushFull)
-	s = defaults(t)
-	s.copies(3, 10*ms, set(3))
-	s.urgent(10 * ms)
-	s.fill()
-	s.due(10*ms, FlushFull) // is the reason, whatever else is
-}
-
-func TestUrgentGoesAtOnce(t *testing.T) {
-	s := defaults(t)
-	s.data(10*ms, one())
-	s.ack(11*ms, &groupWait{})
-	s.urgent(12 * ms)
-	s.due(12*ms, FlushUrgent)
-	s.urgent(13 * ms) // the first counts
-	s.due(12*ms, FlushUrgent)
-}
-
-func TestSecondUrgentFrameWaitsAnInterval(t *testing.T) {
-	for _, tt := range []struct{ after, due time.Duration }{
-		{0, ms}, {ms - 1, ms}, {ms, ms}, {ms + 1, ms + 1}, {time.Second, time.Second},
-	} {
-		s := defaults(t)
-		s.urgent(10 * ms)
-		s.goes(10*ms, FlushUrgent)
-		s.urgent(10*ms + tt.after)
-		s.due(10*ms+tt.due, FlushUrgent)
-	}
-	s := defaults(t) // from when the frame went
-	s.urgent(10 * ms)
-	s.flushed(12 * ms)
-	s.urgent(12*ms + us)
-	s.due(13*ms, FlushUrgent)
-	s = defaults(t) // frames without an urgent segment do not count
-	s.data(10*ms, one())
-	s.goes(15*ms, FlushWindow)
-	s.urgent(15*ms + us)
-	s.due(15*ms+us, FlushUrgent)
-}
-
-func TestIntervalDoublesUpToHalfAWindow(t *testing.T) {
-	for _, tt := range []struct {
-		window, interval time.Duration
-		want             []time.Duration
-	}{
-		{5 * ms, ms, []time.Duration{ms, 2 * ms, 2500 * us, 2500 * us}},
-		{8 * ms, ms, []time.Duration{ms, 2 * ms, 4 * ms, 4 * ms}},
-		{20 * ms, 3 * ms, []time.Duration{3 * ms, 6 * ms, 10 * ms, 10 * ms}},
-		{4 * ms, 3 * ms, []time.Duration{3 * ms, 3 * ms, 3 * ms}}, // the least there is
-	} {
-		s := defaults(t)
-		s.window, s.urgentInterval = tt.window, tt.interval
-		now := 10 * ms
-		s.urgent(now)
-		s.goes(now, FlushUrgent)
-		for _, apart := range tt.want {
-			s.urgent(now + us)
-			now += apart
-			s.goes(now, FlushUrgent)
-		}
-	}
-}
-
-func TestPauseEndsABurstOfUrgentFrames(t *testing.T) {
-	for _, tt := range []struct{ pause, next time.Duration }{
-		{7500*us - 1, 2500 * us}, {7500 * us, ms}, // the interval and a window
-	} {
-		s := defaults(t)
-		now := 10 * ms
-		for _, apart := range []time.Duration{0, ms, 2 * ms, 2500 * us} {
-			now += apart
-			s.urgent(now - min(apart, us))
-			s.goes(now, FlushUrgent)
-		}
-		s.urgent(now + tt.pause)
-		now += tt.pause
-		s.goes(now, FlushUrgent)
-		s.urgent(now + us)
-		s.due(now+tt.next, FlushUrgent)
-	}
-}
-
-func TestUrgentWithinTheWindowOutlastsQuiet(t *testing.T) {
-	for _, tt := range []struct {
-		window, due time.Duration
-		why         Reason
-	}{
-		{5 * ms, 14 * ms, FlushUrgent},
-		{4 * ms, 14 * ms, FlushUrgent}, // as the window ends
-		{4*ms - 1, 11 * ms, FlushQuiet},
-	} {
-		s := defaults(t)
-		s.window, s.urgentInterval = tt.window, 4*ms
-		s.urgent(10 * ms)
-		s.goes(10*ms, FlushUrgent)
-		s.copies(2, 10*ms, one())
-		s.urgent(10 * ms)
-		s.due(tt.due, tt.why)
-	}
-}
-
-func TestWaitsAreFromArrival(t *testing.T) {
-	s := defaults(t)
-	check := func(now, all, longest time.Duration) {
+	due := func(d int, want time.Duration, reason Reason) {
 		t.Helper()
-		if a, l := s.waits(now); a != all || l != longest {
-			t.Errorf("waited %v, the longest %v, expected %v and %v", a, l, all, longest)
+		if at, why, ok := p.ends[d].Merger.Deadline(); !ok || at != want || why != reason {
+			t.Errorf("due at %v for %v (%v), want %v for %v", at, why, ok, want, reason)
 		}
 	}
-	check(10*ms, 0, 0) // a frame without packets
-	for range 2 {
-		s.data(11*ms, one())
-		s.ack(12*ms, &groupWait{})
-		s.urgent(15 * ms)
-		check(15*ms, (4+3)*ms, 4*ms)
-		check(17*ms, (6+5+2)*ms, 6*ms)
-		s.flushed(17 * ms)
+	const now = time.Minute
+	send(0, now, 1, 3, 3, 0xc0, 0)
+	send(0, now+50*ms, 2, 3, 3, 0xc0, 0)
+	send(0, now+60*ms, 1, 3, 3, 0xc0, 0)
+	due(0, now+100*ms, FlushPing)
+	asks(0, now+100*ms, true)
+	send(1, now+101*ms, 1, 3, 5, 0xd0, 0)
+	due(1, now+106*ms, FlushPing)
+	send(1, now+102*ms, 2, 3, 5, 0xd0, 0)
+	due(1, now+102*ms, FlushComplete)
+	asks(1, now+102*ms, false)
+	send(0, now+103*ms, 1, 5, 5)
+	due(0, now+253*ms, FlushPing)
+	asks(0, now+253*ms, false)
+}
+
+// A device has some topics in turn, and another device follows the first of them.
+func TestGapsAreLearnedByTopic(t *testing.T) {
+	for _, tt := range []struct {
+		similarity Similarity
+		want       []time.Duration // by topic
+	}{
+		{ByAll, []time.Duration{5 * ms, 0, 0}},
+		{ByAll, []time.Duration{ms, 5 * ms, ms, ms}}, // one too many: each goes by the one before
+		{ByNothing, []time.Duration{0, 5 * ms, 0}},   // topics have no say
+	} {
+		m := newMerger(t, Config{Similarity: tt.similarity})
+		var seq [2]uint32
+		waits := func(now time.Duration, client, topic int) time.Duration {
+			b := codectest.Publish(fmt.Sprint(client, "/", topic), "a", 0)
+			add(t, m, now, segment{Client: client, Flags: 0x18, Seq: seq[client], Payload: b}.Packet())
+			seq[client] += uint32(len(b))
+			at, why, _ := m.Deadline()
+			m.Flush(nil, now, why)
+			return at - now
+		}
+		for i := range 20 {
+			now, topic := time.Duration(i)*time.Second, i%len(tt.want)
+			if got := waits(now, 0, topic); i > 10 && got != tt.want[topic] {
+				t.Errorf("%v: topic %d waits %v", tt, topic, got)
+			}
+			if topic == 0 {
+				waits(now+2*ms, 1, 0)
+			}
+		}
+	}
+}
+
+func TestSegmentsOfOneMessageShareAFrame(t *testing.T) {
+	const minFullSegment = 496
+	for first, want := range map[int]Reason{minFullSegment: FlushWindow, minFullSegment - 1: FlushAlone} {
+		m := newMerger(t, Config{})
+		var seq uint32
+		var now time.Duration
+		send := func(flags uint8, payload []byte) Reason {
+			add(t, m, now, segment{Client: 1, Flags: flags, Seq: seq, Payload: payload}.Packet())
+			seq += uint32(len(payload))
+			_, why, _ := m.Deadline()
+			return why
+		}
+		message := codectest.Publish("a", strings.Repeat("x", 600), 0)
+		for ; now < 10*time.Second; now += time.Second {
+			m.Flush(nil, now, send(0x18, message))
+		}
+		if got := send(0x10, message[:first]); got != want {
+			t.Errorf("the first %d bytes are due for %v, want %v", first, got, want)
+		} else if got == FlushWindow && send(0x18, message[first:]) != FlushAlone {
+			t.Error("the complete message still waits")
+		}
+	}
+}
+
+func TestBatchEndsWhenItFillsAPacket(t *testing.T) {
+	for interval, want := range map[time.Duration]int{
+		5 * ms:  1050,
+		ms / 10: 250 * 17, // A batch is never shorter than a burst.
+	} {
+		m, random := newMerger(t, Config{Window: 2 * time.Second}), rand.NewPCG(1, 2)
+		s, size := segment{Client: 1, Flags: 0x18}, 0
+		for i := range time.Duration(3000) {
+			now := time.Second + i*interval - max(20-i, 0)*40*ms // The first bursts start the batching.
+			if at, why, ok := m.Deadline(); ok && at < now {
+				size = len(m.Flush(nil, at, why))
+			}
+			s.Payload = codectest.Publish("a", fmt.Sprintf("%016x%016x", random.Uint64(), random.Uint64()), 0)
+			add(t, m, now, s.Packet())
+			s.Seq += uint32(len(s.Payload))
+		}
+		if size < want*9/10 || size > want*11/10 {
+			t.Errorf("a message every %v: the last frame has %d bytes, want about %d", interval, size, want)
+		}
+	}
+}
+
+func TestReasonsMatchTheScheduler(t *testing.T) {
+	for from, want := range map[schedule.Reason]Reason{
+		schedule.ReasonWindow: FlushWindow, schedule.ReasonQuiet: FlushQuiet, schedule.ReasonAck: FlushAck,
+		schedule.ReasonUrgent: FlushUrgent, schedule.ReasonComplete: FlushComplete, schedule.ReasonFull: FlushFull,
+		schedule.ReasonAlone: FlushAlone, schedule.ReasonPing: FlushPing,
+	} {
+		if Reason(from) != want {
+			t.Errorf("%v is reported as %v", want, Reason(from))
+		}
 	}
 }

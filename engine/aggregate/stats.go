@@ -13,6 +13,7 @@ import (
 // A Reason is why a frame was written when it was.
 type Reason uint8
 
+// The reasons have the same numbers as those of package schedule.
 const (
 	FlushWindow   Reason = iota // the oldest segment had waited for Window
 	FlushQuiet                  // nothing more came for Quiet

@@ -57,7 +57,7 @@ func TestSetsAreBounded(t *testing.T) {
 		f.Send(message, func(d int, now time.Duration, b []byte) {
 			if m := &p.ends[d].Merger; m.Pending() == 0 {
 				p.add(d, now, b)
-				if got := m.pending.groups[0].wait.expected; got != tt.expected {
+				if got := m.encoder.Expected(&m.pending.list[0]); got != tt.expected {
 					t.Errorf("direction %d: %d are expected of 15 in frames of %d", d, got, tt.packets)
 				}
 			}

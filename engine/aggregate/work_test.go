@@ -88,7 +88,7 @@ func TestHonestFramesAreWithinBudget(t *testing.T) {
 			m := &p.ends[0].Merger
 			for i := range tt.packets {
 				p.add(0, 0, segment{Client: i, Flags: 0x18, Payload: tt.payload(i)}.Packet())
-				if most := m.pending.work; m.schedule.full || i == tt.packets-1 {
+				if most := m.pending.work; m.scheduler.Full() || i == tt.packets-1 {
 					p.flush(0, time.Second)
 					if work := m.encoder.Work(); work != p.ends[1].Expander.decoder.Work() || work > most+1<<21 || most > codec.FullWork+1<<21 {
 						t.Errorf("work of %d, expected %d at most", work, most)

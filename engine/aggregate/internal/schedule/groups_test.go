@@ -1,41 +1,41 @@
-package aggregate
+package schedule
 
 import "testing"
 
 func TestDataWaitsAWindow(t *testing.T) {
 	s := defaults(t)
 	s.data(10*ms, one())
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 	s.data(13*ms, one()) // the first counts
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 }
 
 func TestDataThatNothingIsLikeWaitsAWindow(t *testing.T) {
 	s := defaults(t)
-	acks := &groupWait{expected: 2} // of busy flows; or a packet that is carried as it is
+	acks := &Group{expected: 2} // of busy flows; or a packet that is carried as it is
 	now := 10 * ms
 	for range 10 {
 		for range 5 {
 			s.data(now, acks) // neither a burst nor a set
-			s.due(now+5*ms, FlushWindow)
+			s.due(now+5*ms, ReasonWindow)
 		}
 		s.flushed(now + 5*ms)
 		now += 100 * ms
-		s.data(now, &groupWait{}) // nor a singleton
-		s.goes(now+5*ms, FlushWindow)
+		s.data(now, &Group{}) // nor a singleton
+		s.goes(now+5*ms, ReasonWindow)
 		now += 100 * ms
 	}
 }
 
 func TestAckRidesWithData(t *testing.T) {
 	s := defaults(t)
-	s.ack(10*ms, &groupWait{})
+	s.ack(10*ms, &Group{})
 	s.data(12*ms, one())
-	s.due(17*ms, FlushWindow)
+	s.due(17*ms, ReasonWindow)
 	s = defaults(t)
-	s.ack(10*ms, &groupWait{})
+	s.ack(10*ms, &Group{})
 	s.data(31*ms, one()) // whose window ends later
-	s.due(35*ms, FlushAck)
+	s.due(35*ms, ReasonAck)
 }
 
 func TestWindowBoundsAll(t *testing.T) {
@@ -44,29 +44,29 @@ func TestWindowBoundsAll(t *testing.T) {
 	for at := 10 * ms; at < 14*ms; at += 250 * us {
 		s.data(at, burst)
 	}
-	s.due(14750*us, FlushQuiet)
+	s.due(14750*us, ReasonQuiet)
 	s.data(14*ms, burst)
-	s.due(15*ms, FlushWindow) // which is when quiet ends, too
+	s.due(15*ms, ReasonWindow) // which is when quiet ends, too
 	s.data(14500*us, burst)
 	s.copies(9, 14500*us, known)
-	s.ack(14500*us, &groupWait{})
-	s.due(15*ms, FlushWindow)
+	s.ack(14500*us, &Group{})
+	s.due(15*ms, ReasonWindow)
 }
 
 func TestBurstEndsWithQuiet(t *testing.T) {
 	s := defaults(t)
 	message := one()
 	s.data(10*ms, message)
-	s.due(15*ms, FlushWindow) // no burst yet
+	s.due(15*ms, ReasonWindow) // no burst yet
 	s.data(10*ms, message)
-	s.due(11*ms, FlushQuiet)
+	s.due(11*ms, ReasonQuiet)
 	s.data(10900*us, message)
-	s.due(11900*us, FlushQuiet)
+	s.due(11900*us, ReasonQuiet)
 	s.data(11*ms, one()) // nothing waits for a singleton
-	s.due(12*ms, FlushQuiet)
+	s.due(12*ms, ReasonQuiet)
 	other := one()
 	s.copies(2, 11500*us, other)
-	s.due(12500*us, FlushQuiet)
+	s.due(12500*us, ReasonQuiet)
 }
 
 func TestBurstBesideASetWaitsForTheSet(t *testing.T) {
@@ -74,9 +74,9 @@ func TestBurstBesideASetWaitsForTheSet(t *testing.T) {
 	s.copies(2, 10*ms, one())
 	message := set(10)
 	s.data(10*ms, message)
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 	s.copies(9, 10*ms, message) // nor is a burst complete
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 }
 
 func TestBurstBeginsWithItsSecondSegmentIfThatIsData(t *testing.T) {
@@ -84,13 +84,13 @@ func TestBurstBeginsWithItsSecondSegmentIfThatIsData(t *testing.T) {
 	g := one()
 	s.ack(10*ms, g)
 	s.data(11*ms, g)
-	s.due(12*ms, FlushQuiet)
+	s.due(12*ms, ReasonQuiet)
 	s = defaults(t)
 	g = one()
 	s.data(10*ms, g)
 	s.ack(10*ms, g)
 	s.data(10*ms, g)
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 }
 
 func TestCompleteSetWaitsForNobody(t *testing.T) {
@@ -98,13 +98,13 @@ func TestCompleteSetWaitsForNobody(t *testing.T) {
 		s := defaults(t)
 		message := set(n)
 		s.copies(n-1, 10*ms, message)
-		if _, why, _ := s.deadline(); why == FlushComplete {
+		if _, why, _ := s.Deadline(); why == ReasonComplete {
 			t.Errorf("%d of %d are complete", n-1, n)
 		}
 		s.data(11*ms, message)
-		s.due(11*ms, FlushComplete)
+		s.due(11*ms, ReasonComplete)
 		s.data(12*ms, message) // more than there were
-		s.due(12*ms, FlushComplete)
+		s.due(12*ms, ReasonComplete)
 	}
 }
 
@@ -113,11 +113,11 @@ func TestAllSetsAreWaitedFor(t *testing.T) {
 	a, b := set(3), set(4)
 	s.copies(3, 10*ms, a)
 	s.copies(1, 10*ms, b)
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 	s.data(10*ms, b) // all of one is more than half of it
-	s.due(12*ms, FlushQuiet)
+	s.due(12*ms, ReasonQuiet)
 	s.copies(2, 11*ms, b)
-	s.due(11*ms, FlushComplete)
+	s.due(11*ms, ReasonComplete)
 }
 
 func TestMembersThatOnlyAcknowledgeCountForTheSet(t *testing.T) {
@@ -126,7 +126,7 @@ func TestMembersThatOnlyAcknowledgeCountForTheSet(t *testing.T) {
 	s.data(10*ms, g)
 	s.ack(10*ms, g)
 	s.data(10*ms, g)
-	s.due(10*ms, FlushComplete)
+	s.due(10*ms, ReasonComplete)
 }
 
 func TestSmallSetIsNotWaitedFor(t *testing.T) {
@@ -135,13 +135,13 @@ func TestSmallSetIsNotWaitedFor(t *testing.T) {
 		g := set(expected)
 		for range 3 { // neither complete nor a burst
 			s.data(10*ms, g)
-			s.due(15*ms, FlushWindow)
+			s.due(15*ms, ReasonWindow)
 		}
 		s = defaults(t)
-		g = &groupWait{expected: expected}
+		g = &Group{expected: expected}
 		for range 3 {
 			s.ack(10*ms, g)
-			s.due(35*ms, FlushAck)
+			s.due(35*ms, ReasonAck)
 		}
 	}
 }
@@ -152,12 +152,12 @@ func TestHalfOfAKnownSetWaitsTwiceQuiet(t *testing.T) {
 		message := set(tt.expected)
 		for n := 1; n < tt.half; n++ {
 			s.data(10*ms, message)
-			s.due(15*ms, FlushWindow)
+			s.due(15*ms, ReasonWindow)
 		}
 		s.data(10*ms, message)
-		s.due(12*ms, FlushQuiet)
+		s.due(12*ms, ReasonQuiet)
 		s.data(11*ms, one()) // whatever comes
-		s.due(13*ms, FlushQuiet)
+		s.due(13*ms, ReasonQuiet)
 	}
 }
 
@@ -166,54 +166,54 @@ func TestHalfOfOneSetBesideLessOfAnotherWaitsAWindow(t *testing.T) {
 	a, b := set(10), set(10)
 	s.copies(5, 10*ms, a)
 	s.copies(4, 10*ms, b)
-	s.due(15*ms, FlushWindow)
+	s.due(15*ms, ReasonWindow)
 	s.data(10*ms, b)
-	s.due(12*ms, FlushQuiet)
+	s.due(12*ms, ReasonQuiet)
 }
 
 func TestAcknowledgementsOfAKnownSetWaitForNobody(t *testing.T) {
 	s := defaults(t)
-	acks := &groupWait{expected: 3}
+	acks := &Group{expected: 3}
 	s.ack(10*ms, acks)
 	s.ack(11*ms, acks)
-	s.due(13*ms, FlushQuiet) // half
+	s.due(13*ms, ReasonQuiet) // half
 	s.ack(12*ms, acks)
-	s.due(12*ms, FlushComplete)
-	s.ack(13*ms, &groupWait{}) // nor for another acknowledgement
-	s.due(13*ms, FlushComplete)
+	s.due(12*ms, ReasonComplete)
+	s.ack(13*ms, &Group{}) // nor for another acknowledgement
+	s.due(13*ms, ReasonComplete)
 	s.data(13*ms, one()) // nothing waits for a singleton
-	s.due(13*ms, FlushComplete)
+	s.due(13*ms, ReasonComplete)
 }
 
 func TestAcknowledgementsOfHalfASetWaitTwiceQuiet(t *testing.T) {
 	s := defaults(t)
-	acks := &groupWait{expected: 10}
+	acks := &Group{expected: 10}
 	for range 4 {
 		s.ack(10*ms, acks)
-		s.due(35*ms, FlushAck)
+		s.due(35*ms, ReasonAck)
 	}
 	s.ack(11*ms, acks)
-	s.due(13*ms, FlushQuiet)
+	s.due(13*ms, ReasonQuiet)
 	s.ack(12*ms, acks)
-	s.due(14*ms, FlushQuiet)
-	s.ack(13*ms, &groupWait{}) // of no set
-	s.due(15*ms, FlushQuiet)
+	s.due(14*ms, ReasonQuiet)
+	s.ack(13*ms, &Group{}) // of no set
+	s.due(15*ms, ReasonQuiet)
 	// at most as long as an acknowledgement may wait
 	s.ack(34*ms, acks)
-	s.due(35*ms, FlushAck)
+	s.due(35*ms, ReasonAck)
 }
 
 func TestAcknowledgementsOfASetWaitForData(t *testing.T) {
 	for _, n := range []int{5, 10} {
 		s := defaults(t)
-		acks, message := &groupWait{expected: 10}, set(4)
+		acks, message := &Group{expected: 10}, set(4)
 		for range n {
 			s.ack(10*ms, acks)
 		}
 		s.data(10*ms, message)
-		s.due(15*ms, FlushWindow)
+		s.due(15*ms, ReasonWindow)
 		s.copies(3, 11*ms, message)
-		s.due(11*ms, FlushComplete)
+		s.due(11*ms, ReasonComplete)
 	}
 }
 
@@ -222,18 +222,18 @@ func TestSingletonGoesWithACompleteSet(t *testing.T) {
 	message := set(3)
 	s.copies(2, 10*ms, message)
 	s.data(10*ms, one())
-	s.due(12*ms, FlushQuiet)
+	s.due(12*ms, ReasonQuiet)
 	s.data(11*ms, message)
-	s.due(11*ms, FlushComplete)
+	s.due(11*ms, ReasonComplete)
 }
 
 func TestZeroTimesWaitForNothing(t *testing.T) {
 	for why, come := range map[Reason]func(s timed){
-		FlushWindow: func(s timed) { s.data(10*ms, one()) },
-		FlushAck:    func(s timed) { s.ack(10*ms, &groupWait{}) },
-		FlushUrgent: func(s timed) { s.urgent(10 * ms) },
+		ReasonWindow: func(s timed) { s.data(10*ms, one()) },
+		ReasonAck:    func(s timed) { s.ack(10*ms, &Group{}) },
+		ReasonUrgent: func(s timed) { s.urgent(10 * ms) },
 	} {
-		s := timed{&schedule{}, t}
+		s := timed{New(Config{}), t}
 		for range 3 {
 			come(s)
 			s.goes(10*ms, why)

@@ -1,4 +1,4 @@
-package aggregate
+package schedule
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 )
 
 // Each case is the segments of one flow behind its SYN, on a lane with many pings.
-func TestPatience(t *testing.T) {
+func TestRules(t *testing.T) {
 	const second, minute = time.Second, time.Minute
 	of := func(c parsers.Class) traits { return traits{tcp: true, payload: true, message: c} }
 	bare := func(ack seqnum.Value) traits { return traits{tcp: true, ack: ack} }
@@ -18,16 +18,16 @@ func TestPatience(t *testing.T) {
 	ping, pong, beat := of(parsers.ClassPing), of(parsers.ClassPong), of(parsers.ClassHeartbeat)
 	message, puback := of(parsers.ClassData), of(parsers.ClassAck)
 
-	waits := func(d time.Duration) patience { return patience{parsers.ClassPing, d, true} }
-	trails := func(d time.Duration) patience { return patience{parsers.ClassPing, d, false} }
-	rides := func(d time.Duration) patience { return patience{parsers.ClassAck, d, false} }
-	urgent, data := patience{parsers.ClassUrgent, 0, true}, patience{parsers.ClassData, 0, true}
-	answer, thin := patience{parsers.ClassPong, 5 * ms, false}, rides(25*ms)
+	waits := func(d time.Duration) rule { return rule{parsers.ClassPing, d, true} }
+	trails := func(d time.Duration) rule { return rule{parsers.ClassPing, d, false} }
+	rides := func(d time.Duration) rule { return rule{parsers.ClassAck, d, false} }
+	urgent, data := rule{parsers.ClassUrgent, 0, true}, rule{parsers.ClassData, 0, true}
+	answer, thin := rule{parsers.ClassPong, 5 * ms, false}, rides(25*ms)
 
 	type steps []struct {
 		after time.Duration
 		is    traits
-		want  patience
+		want  rule
 	}
 	for name, tt := range map[string]struct {
 		Config
@@ -52,7 +52,7 @@ func TestPatience(t *testing.T) {
 			{minute, message, data}, {100*ms - 1, ping, urgent}, {100 * ms, ping, waits(5 * ms)}, {ms, pong, urgent},
 		}},
 		"heartbeats":      {Config{}, steps{{minute, beat, waits(100 * ms)}, {0, message, data}, {0, beat, waits(25 * ms)}}},
-		"their answer":    {Config{}, steps{{0, of(parsers.ClassEcho), patience{parsers.ClassPong, 25 * ms, false}}}},
+		"their answer":    {Config{}, steps{{0, of(parsers.ClassEcho), rule{parsers.ClassPong, 25 * ms, false}}}},
 		"TCP's keepalive": {Config{}, steps{{minute, old(bare(1)), trails(100 * ms)}, {second, old(bare(1)), trails(50 * ms)}}},
 		"a steady interval": {Config{}, steps{
 			{0, bare(1), thin}, {450 * ms, bare(2), thin}, {500 * ms, bare(3), rides(50 * ms)},
@@ -64,12 +64,12 @@ func TestPatience(t *testing.T) {
 		}},
 		"any interval, metered": {Config{Metered: true}, steps{{0, bare(1), thin}, {minute, bare(2), rides(100 * ms)}, {50 * ms, bare(3), thin}}},
 	} {
-		s, f, now := configured(t, tt.Config), &pace{}, second
-		s.classify(now, traits{tcp: true, control: true}, f)
+		s, f, now := configured(t, tt.Config), &Flow{}, second
+		s.ruleFor(now, traits{tcp: true, control: true}, f)
 		for i, step := range tt.steps {
 			now += step.after
-			f.inFrame, s.keepalives = 0, company{}
-			if got := s.classify(now, step.is, f); got != step.want {
+			f.acks, s.pingGaps = 0, gapPredictor{}
+			if got := s.ruleFor(now, step.is, f); got != step.want {
 				t.Errorf("%s, segment %d: %+v, expected %+v", name, i, got, step.want)
 			}
 		}
@@ -80,45 +80,11 @@ func TestLonePingDoesNotWaitUntilItIsRepeated(t *testing.T) {
 	for gap, want := range map[time.Duration]time.Duration{1950 * ms: time.Second, 1950*ms + us: 100 * ms} {
 		s := configured(t, Config{PingWait: time.Second})
 		ping := traits{tcp: true, payload: true, message: parsers.ClassPing}
-		f := &pace{payloadAt: 1}
-		first := s.classify(time.Minute, ping, f)
-		s.classify(time.Minute+gap, ping, &pace{payloadAt: 1})
-		if next := s.classify(2*time.Minute, ping, f); first.limit != 100*ms || next.limit != want {
+		f := &Flow{payloadAt: 1}
+		first := s.ruleFor(time.Minute, ping, f)
+		s.ruleFor(time.Minute+gap, ping, &Flow{payloadAt: 1})
+		if next := s.ruleFor(2*time.Minute, ping, f); first.limit != 100*ms || next.limit != want {
 			t.Errorf("%v before another's, pings wait %v and then %v", gap, first.limit, next.limit)
 		}
 	}
-}
-
-// Two clients ping in one frame, and the host of one repeats its ping meanwhile.
-func TestPingsAndAnswersShareFrames(t *testing.T) {
-	p := newPair(t, Config{})
-	send := func(d int, now time.Duration, client int, seq, ack uint32, payload ...byte) {
-		p.add(d, now, segment{Client: client, Down: d == 1, Flags: 0x10, Seq: seq, Ack: ack, Payload: payload}.Packet())
-	}
-	asks := func(d int, now time.Duration, want bool) {
-		t.Helper()
-		if p.flush(d, now); p.ends[d].Merger.Asks() != want {
-			t.Errorf("the frame asks: %v", !want)
-		}
-	}
-	for d, kind := range []byte{0xc0, 0xd0} {
-		send(d, ms, 1, 1, 1, kind, 0)
-		send(d, ms, 2, 1, 1, kind, 0)
-		asks(d, ms, true)
-	}
-	up, down := timed{&p.ends[0].Merger.schedule, t}, timed{&p.ends[1].Merger.schedule, t}
-	const now = time.Minute
-	send(0, now, 1, 3, 3, 0xc0, 0)
-	send(0, now+50*ms, 2, 3, 3, 0xc0, 0)
-	send(0, now+60*ms, 1, 3, 3, 0xc0, 0)
-	up.due(now+100*ms, FlushPing)
-	asks(0, now+100*ms, true)
-	send(1, now+101*ms, 1, 3, 5, 0xd0, 0)
-	down.due(now+106*ms, FlushPing)
-	send(1, now+102*ms, 2, 3, 5, 0xd0, 0)
-	down.due(now+102*ms, FlushComplete)
-	asks(1, now+102*ms, false)
-	send(0, now+103*ms, 1, 5, 5)
-	up.due(now+253*ms, FlushPing)
-	asks(0, now+253*ms, false)
 }

@@ -1,9 +1,9 @@
-package aggregate
+package schedule
 
 import "time"
 
 const (
-	// burstWindow is the longest window that the schedule's ordinary rules use. It is shorter than
+	// burstWindow is the longest window that the ordinary rules use. It is shorter than
 	// a host's delayed ACK, so waiting this long in vain does no harm.
 	burstWindow = 25 * time.Millisecond
 	// maxBurstGap is how many windows a pause counts for in the mean gap. Batching therefore
@@ -53,7 +53,7 @@ func (b *batcher) add(now time.Duration) {
 	}
 	if now >= b.burstEnd {
 		gap := now + burstWindow - b.burstEnd
-		b.meanGap += (min(gap, maxBurstGap*b.window) - b.meanGap) / meanOf
+		b.meanGap += (min(gap, maxBurstGap*b.window) - b.meanGap) / meanSamples
 		b.burstEnd = now + burstWindow
 	}
 	b.limit.by(now + b.window)
@@ -79,17 +79,15 @@ func (b *batcher) fill(now time.Duration, content int) {
 	}
 }
 
-// measure records how well the current frame was compressed, if it has messages.
-func (b *batcher) measure(content, coded int) {
-	if b.limit.set {
-		b.content, b.coded = b.content/2+int64(content), b.coded/2+int64(coded)
-	}
-}
-
 // nextBurst returns the time by which another burst is expected.
 func (b *batcher) nextBurst() time.Duration {
 	return b.burstEnd - burstWindow + b.meanGap + b.meanGap/gapMargin
 }
 
-// flushed begins the next frame.
-func (b *batcher) flushed() { b.limit, b.due = deadline{}, deadline{} }
+// flushed begins the next frame. If the last one had messages, it records how well that was compressed.
+func (b *batcher) flushed(content, coded int) {
+	if b.limit.set {
+		b.content, b.coded = b.content/2+int64(content), b.coded/2+int64(coded)
+	}
+	b.limit, b.due = deadline{}, deadline{}
+}

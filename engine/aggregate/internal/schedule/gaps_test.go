@@ -1,0 +1,86 @@
+package schedule
+
+import (
+	"testing"
+	"time"
+)
+
+// message adds a singleton of a kind, in the flow that has h.
+func (s timed) message(at time.Duration, h *gapHistory, kind uint16) {
+	s.data(at, one())
+	s.predict(h, kind)
+}
+
+// learn has a flow for each phase send once a second, and returns when the next second begins.
+func (s timed) learn(phases ...time.Duration) (now time.Duration, flows []gapHistory) {
+	flows = make([]gapHistory, len(phases))
+	for ; now < 10*time.Second; now += time.Second {
+		for i, phase := range phases {
+			s.message(now+phase, &flows[i], 0)
+			s.flushed(now + phase)
+		}
+	}
+	return now, flows
+}
+
+func TestMessageWaitsOnlyForAnotherWithinTheWindow(t *testing.T) {
+	s := defaults(t)
+	now, f := s.learn(0, 3*ms, 5*ms, 7*ms, 12*ms+us)
+	s.message(now, &f[0], 0)
+	s.due(now+5*ms, ReasonWindow)
+	s.message(now+3*ms, &f[1], 0) // the next comes as the window ends
+	s.due(now+5*ms, ReasonWindow)
+	s.message(now+4*ms, &f[2], 0) // early; its next comes soon, but too late for the first
+	s.goes(now+4*ms, ReasonAlone)
+	s.message(now+7*ms, &f[3], 0)
+	s.goes(now+7*ms, ReasonAlone)
+}
+
+func TestPredictionFollowsTheTraffic(t *testing.T) {
+	s := defaults(t)
+	now, f := s.learn(0)
+	s.message(now, &f[0], 0)
+	s.goes(now, ReasonAlone)
+	s.message(now+2*ms, &gapHistory{}, 0) // a new flow, by the mean
+	s.goes(now+3*ms, ReasonAlone)
+	now += time.Second
+	s.message(now, &f[0], 0)
+	s.goes(now+5*ms, ReasonWindow) // in vain, once
+	now += time.Second
+	s.message(now, &f[0], 0)
+	s.goes(now, ReasonAlone)
+}
+
+func TestMeteredOrBusyLaneWaits(t *testing.T) {
+	s := configured(t, Config{Metered: true})
+	now, f := s.learn(0)
+	s.message(now, &f[0], 0)
+	s.due(now+5*ms, ReasonWindow)
+
+	for gap, busy := range map[time.Duration]bool{2499 * us: true, 2500 * us: false} {
+		s = defaults(t)
+		now, f = s.learn(0)
+		for range 200 {
+			s.message(now, &gapHistory{}, 0)
+			s.flushed(now)
+			now += gap
+		}
+		if s.message(now, &f[0], 0); busy {
+			s.due(now+5*ms, ReasonWindow)
+		} else {
+			s.due(now, ReasonAlone)
+		}
+	}
+}
+
+func TestUnexpectedBurstDoesNotGoOneByOne(t *testing.T) {
+	s := defaults(t)
+	now, f := s.learn(0, 100*ms, 200*ms)
+	s.message(now, &f[0], 0)
+	s.goes(now, ReasonAlone)
+	s.message(now+us, &f[1], 0)
+	s.due(now+ms, ReasonAlone)
+	s.data(now+2*us, set(10)) // and a set is waited for, whatever its first flow has learned
+	s.predict(&f[2], 0)
+	s.due(now+us+5*ms, ReasonWindow)
+}
