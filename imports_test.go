@@ -106,6 +106,10 @@ var layers = map[string]string{
 	"tunnel/wire":               "engine/wire engine/aggregate/model", // It has only deprecated aliases.
 
 	"netstack":                     "netstack/internal/ netstack/system parsers/ip",
+	"netstack/internal/budget":     "std",
+	"netstack/internal/relay":      "netstack/internal/budget",
+	"netstack/internal/stack":      "netstack/internal/budget netstack/internal/packet netstack/internal/relay netstack/system parsers/ip",
+	"netstack/internal/tlsproxy":   "netstack/internal/budget netstack/internal/relay netstack/system",
 	"netstack/internal/nettest":    "parsers/ip",
 	"netstack/internal/packet":     "parsers/ip",
 	"netstack/internal/tun":        "netstack/internal/packet parsers/ip",
@@ -221,6 +225,15 @@ func TestCoreIsPure(t *testing.T) {
 			if matches(pkg, core) && !isTestHelper(pkg) && matches(path, impure) {
 				t.Errorf("%s imports %s", pkg, path)
 			}
+		}
+	}
+}
+
+// The relay must also work where there is no userspace TCP/IP stack, as in the slim build.
+func TestRelayHasNoStack(t *testing.T) {
+	for _, dep := range goList(t, "-deps", "./netstack/internal/relay", "./netstack/internal/tlsproxy") {
+		if matches(dep, "gvisor.dev/") {
+			t.Errorf("the relay imports %s", dep)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	"sheaf/netstack/internal/packet"
+	"sheaf/netstack/internal/relay"
+	"sheaf/netstack/internal/tlsproxy"
 	"sheaf/netstack/internal/tun"
 	"sheaf/parsers/ip"
 )
@@ -34,6 +36,36 @@ type (
 	// Unreachable is the reason given in an ICMP destination unreachable message.
 	Unreachable = packet.Unreachable
 )
+
+type (
+	// A Stream is the tunnel side of a relayed connection. Its methods are TryRead, WaitRead, Send,
+	// CloseWrite, Reset and Close.
+	Stream = relay.Stream
+	// A Request is a client's attempt to connect. Its methods are Addrs, Accept and Refuse.
+	Request = relay.Request
+	// A TLSFront terminates TLS for an unencrypted backend. It may serve several addresses.
+	TLSFront = tlsproxy.Server
+	// TLSFrontConfig describes a [TLSFront] and its backend.
+	TLSFrontConfig = tlsproxy.ServerConfig
+	// TLSFrontStats holds the counters of a [TLSFront].
+	TLSFrontStats = tlsproxy.ServerStats
+	// An Upstream is a server, given by name, to which a Terminator relays the connections for an address.
+	Upstream = tlsproxy.Upstream
+	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.
+	UpstreamClient = tlsproxy.UpstreamClient
+)
+
+// ErrWouldBlock is returned by a [Stream]'s TryRead when no bytes have arrived.
+var ErrWouldBlock = relay.ErrWouldBlock
+
+// These errors are passed to an [Upstream]'s Report function.
+var (
+	ErrUpstreamExpectsTLS = tlsproxy.ErrUpstreamExpectsTLS
+	ErrUpstreamClosed     = tlsproxy.ErrUpstreamClosed
+)
+
+// NewTLSFront returns a TLS server for TerminateConfig.TLS.
+func NewTLSFront(cfg TLSFrontConfig) *TLSFront { return tlsproxy.NewServer(cfg) }
 
 // These are the reasons that [AppendUnreachable] can give.
 const (

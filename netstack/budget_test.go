@@ -15,6 +15,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
+	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/nettest"
 )
 
@@ -64,14 +65,14 @@ func TestMemoryOfStalledConnections(t *testing.T) {
 				}
 				took, s := inUse()-before, r.Stats()
 				t.Logf("%d connections take %d bytes; %+v", n, took, s.Memory)
-				if n < limit/2/connectionCost*9/10 || s.Terminal.Refused != 1 || s.Terminal.Active != int64(n) {
+				if n < limit/2/budget.ConnectionCost*9/10 || s.Terminal.Refused != 1 || s.Terminal.Active != int64(n) {
 					t.Errorf("%d connections: %+v", n, s.Terminal)
 				}
-				if took > limit && !nettest.Race || s.Memory.Held > limit+limit/100 || s.Memory.Share != minShare || first != limit/32 {
+				if took > limit && !nettest.Race || s.Memory.Held > limit+limit/100 || s.Memory.Share != budget.MinShare || first != limit/32 {
 					t.Errorf("past the limit, or the share did not fall from %d", first)
 				}
 				r.terminator.Close()
-				if m := r.Stats().Memory; m.Held != 0 || len(r.memory.accounts) > 0 {
+				if m := r.Stats().Memory; m.Held != 0 || r.ip.Stats().Connections > 0 {
 					t.Errorf("without connections: %+v", m)
 				}
 			})
@@ -84,7 +85,7 @@ func TestBulkBesideStalledReaders(t *testing.T) {
 	var flight [2]int
 	for i, stalled := range []int{0, 500} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, DefaultMemory/8, TerminateConfig{}, talker(chunkSize))
+			r := newRig(t, DefaultMemory/8, TerminateConfig{}, talker(budget.ChunkSize))
 			for n := range stalled + 1 {
 				r.connect(r.client(nettest.Client4, n))
 			}
@@ -109,7 +110,7 @@ func TestGapIsFilledAtTheLeastShare(t *testing.T) {
 		r.connect(c)
 		for i := 20; i >= 0; i-- {
 			if i == 0 {
-				r.memory.admit(DefaultMemory - r.Stats().Memory.Held)
+				r.memory.Admit(DefaultMemory - r.Stats().Memory.Held)
 			}
 			r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck, Seq: uint32(i * 1000), Payload: make([]byte, 1000)}))
 		}
@@ -144,7 +145,7 @@ func TestClosedConnectionCounts(t *testing.T) {
 func TestFullMemory(t *testing.T) {
 	for _, places := range []int{2, 8} {
 		t.Run(fmt.Sprint(places), func(t *testing.T) {
-			clients, brokers := backToBack(t, StackConfig{Memory: int64(places)*connectionCost + 3*closedCost})
+			clients, brokers := backToBack(t, StackConfig{Memory: int64(places)*budget.ConnectionCost + 3*budget.ClosedCost})
 			addr, _ := join(t, clients, brokers, serve(t, echo), TerminateConfig{})
 			var conns []*net.TCPConn
 			for range places {
@@ -192,13 +193,14 @@ func TestHalfOpenLimits(t *testing.T) {
 			if r.send(old.segment(nettest.Segment{Flags: header.TCPFlagAck, Window: 100, Payload: []byte("hello")})); old.got != 5 {
 				t.Error("a connection that is there does not go on")
 			}
-			r.sleep(longestHandshake - time.Millisecond)
+			r.sleep(handshakeTimeout - time.Millisecond)
 			if r.syn(late) || late.reset {
 				t.Errorf("%d places: a SYN past them is answered", places)
 			}
 			r.sleep(time.Millisecond)
 			r.send()
-			if !r.connect(late) || r.Stats().Terminal.Failed != uint64(places) || len(r.terminator.from) > 0 || r.memory.admitted.Load() != 2*connectionCost {
+			connected := r.connect(late)
+			if _, addresses, _ := r.terminator.listener.Pending(); !connected || r.Stats().Terminal.Failed != uint64(places) || addresses > 0 || r.memory.Admitted() != 2*budget.ConnectionCost {
 				t.Errorf("%d places, after the deadline: %+v", places, r.Stats())
 			}
 		})
@@ -209,7 +211,7 @@ func TestConnectionsAndSessionsAreLimited(t *testing.T) {
 	for name, tt := range map[string]struct {
 		memory int64
 		limits Limits
-	}{"number": {limits: Limits{Connections: 2, Sessions: 2}}, "memory": {memory: 2 * (sessionCost + connectionCost)}} {
+	}{"number": {limits: Limits{Connections: 2, Sessions: 2}}, "memory": {memory: 2 * (budget.SessionCost + budget.ConnectionCost)}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, tt.memory, TerminateConfig{Limits: tt.limits}, silent)
 			for port := range 3 {

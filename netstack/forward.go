@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/netstack/internal/budget"
+	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/system"
 )
 
@@ -33,14 +35,14 @@ const (
 // 5 s, until that succeeds. It begins in this state. A health check that connects
 // learns what it would learn beside the server, at the latest the second time.
 type Forwarder struct {
-	cfg     ForwardConfig
-	stack   *Stack
-	door    *door
-	group   group
-	cancel  context.CancelFunc
-	slots   chan struct{} // one element per connection
-	again   chan struct{} // capacity 1: ask To again now
-	running sync.WaitGroup
+	cfg      ForwardConfig
+	stack    *Stack
+	listener *relay.Listener
+	group    relay.Group
+	cancel   context.CancelFunc
+	slots    chan struct{} // one element per connection
+	retry    chan struct{} // capacity 1: ask To again now
+	running  sync.WaitGroup
 }
 
 // Forward listens on cfg.From and connects each connection with cfg.To: end of
@@ -59,22 +61,20 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 	if !s.isSource(cfg.Source, to) {
 		return nil, fmt.Errorf("forward %s: to %s: from %s: %w: the stack needs an address of the same family to connect from", cfg.From, to, cfg.Source, ErrAddress)
 	}
-	if cfg.DialTimeout <= 0 {
-		cfg.DialTimeout = dialTimeout
+	cfg.DialTimeout, cfg.Connections = positiveOr(cfg.DialTimeout, dialTimeout), positiveOr(cfg.Connections, defaultConnections)
+	if cfg.Dial == nil {
+		cfg.Dial = s.Dial
 	}
-	if cfg.Connections <= 0 {
-		cfg.Connections = defaultConnections
-	}
-	d, err := cfg.door(ctx)
+	l, err := cfg.listener(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("forward %s: %w", cfg.From, err)
 	}
-	f := &Forwarder{cfg: cfg, stack: s, door: d, slots: make(chan struct{}, cfg.Connections), again: make(chan struct{}, 1)}
-	f.group.ends, f.group.memory = &s.forwards, s.memory
+	f := &Forwarder{cfg: cfg, stack: s, listener: l, slots: make(chan struct{}, cfg.Connections), retry: make(chan struct{}, 1)}
+	f.group.Counters, f.group.Memory = &s.forwards, s.memory
 	ctx, f.cancel = context.WithCancel(ctx)
-	if err := s.adopt(f); err != nil {
+	if err := s.register(f); err != nil {
 		f.cancel()
-		d.close()
+		l.Close()
 		return nil, fmt.Errorf("forward %s: %w", cfg.From, err)
 	}
 	f.running.Go(func() { f.run(ctx) })
@@ -82,21 +82,9 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 	return f, nil
 }
 
-// door makes the door of a Forwarder.
-func (c *ForwardConfig) door(ctx context.Context) (*door, error) {
-	if c.Listen == nil {
-		return newDoor(ctx, c.From)
-	}
-	l, err := c.Listen(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return newDoorBy(c.Listen, l), nil
-}
-
 // isSource reports whether the stack can connect with to from source.
 func (s *Stack) isSource(source netip.Addr, to netip.AddrPort) bool {
-	return s.owns(source) && source.Is4() == to.Addr().Is4()
+	return s.ip.Owns(source) && source.Is4() == to.Addr().Is4()
 }
 
 // Retry lets the Forwarders whose server did not answer ask again at once: what
@@ -107,7 +95,7 @@ func (s *Stack) Retry() {
 	for c := range s.open {
 		if f, ok := c.(*Forwarder); ok {
 			select {
-			case f.again <- struct{}{}:
+			case f.retry <- struct{}{}:
 			default:
 			}
 		}
@@ -115,15 +103,15 @@ func (s *Stack) Retry() {
 }
 
 // Addr returns where the Forwarder listens, or will.
-func (f *Forwarder) Addr() net.Addr { return f.door.addr() }
+func (f *Forwarder) Addr() net.Addr { return f.listener.Addr() }
 
 // run lets clients in while the server answers, until ctx is done.
 func (f *Forwarder) run(ctx context.Context) {
-	for f.await(ctx) {
-		round, err := f.door.open(ctx)
+	for f.awaitServer(ctx) {
+		generation, err := f.listener.Resume(ctx)
 		if err == nil {
 			f.changed(nil)
-			err = f.accept(ctx, round)
+			err = f.accept(ctx, generation)
 		}
 		if ctx.Err() != nil {
 			return
@@ -137,16 +125,16 @@ func (f *Forwarder) run(ctx context.Context) {
 }
 
 // await returns true once the server answers, and false when ctx is done.
-func (f *Forwarder) await(ctx context.Context) bool {
+func (f *Forwarder) awaitServer(ctx context.Context) bool {
 	for pause := firstProbe; ; pause = min(2*pause, lastProbe) {
 		far, err := f.dial(ctx, f.cfg.Source)
 		if err == nil {
-			far.close()
+			far.Close()
 			return ctx.Err() == nil
 		}
 		select {
 		case <-time.After(pause):
-		case <-f.again:
+		case <-f.retry:
 			pause = firstProbe / 2
 		case <-ctx.Done():
 			return false
@@ -161,25 +149,25 @@ func (f *Forwarder) changed(err error) {
 }
 
 // dial connects with the server.
-func (f *Forwarder) dial(ctx context.Context, source netip.Addr) (*stackEnd, error) {
+func (f *Forwarder) dial(ctx context.Context, source netip.Addr) (Stream, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.DialTimeout, system.ETIMEDOUT)
 	defer cancel()
-	return f.stack.dialStack(ctx, source, f.cfg.To)
+	return f.cfg.Dial(ctx, netip.AddrPortFrom(source, 0), f.cfg.To)
 }
 
 // accept serves clients until the server does not answer one of them, and returns
 // what was said to that one instead.
-func (f *Forwarder) accept(ctx context.Context, round int) error {
+func (f *Forwarder) accept(ctx context.Context, generation int) error {
 	for {
 		select {
 		case f.slots <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		c, err := f.door.accept()
+		c, err := f.listener.Accept()
 		if err != nil {
 			<-f.slots
-			if errors.Is(err, errShut) {
+			if errors.Is(err, relay.ErrPaused) {
 				return err
 			}
 			select { // EMFILE and the like pass
@@ -189,21 +177,16 @@ func (f *Forwarder) accept(ctx context.Context, round int) error {
 			}
 			continue
 		}
-		if !f.stack.forwards.begin() {
-			c.Close()
-			return net.ErrClosed
-		}
 		f.running.Go(func() {
-			defer f.stack.forwards.done()
-			f.connect(ctx, c, round)
+			f.connect(ctx, c, generation)
 			<-f.slots
 		})
 	}
 }
 
-// connect serves one connection, taken in the given round of the door.
-func (f *Forwarder) connect(ctx context.Context, c net.Conn, round int) {
-	socket := newSocketEnd(c)
+// connect serves one connection, taken in the given generation of the door.
+func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
+	socket := relay.NewSocket(c)
 	source := f.cfg.Source
 	if f.cfg.SourceOf != nil {
 		if own := f.cfg.SourceOf(c.RemoteAddr()); own.IsValid() {
@@ -211,32 +194,32 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, round int) {
 		}
 	}
 	if !f.stack.isSource(source, f.cfg.To) { // no fault of the server: the door stays open
-		f.stack.forwards.failed.Add(1)
-		socket.abort()
+		f.stack.forwards.Failed.Add(1)
+		socket.Reset()
 		return
 	}
 	far, err := f.dial(ctx, source)
-	if errors.Is(err, errFull) { // nor is this
-		f.stack.forwards.refused.Add(1)
-		socket.abort()
+	if errors.Is(err, budget.ErrFull) { // nor is this
+		f.stack.forwards.Refused.Add(1)
+		socket.Reset()
 		return
 	}
 	if err != nil {
 		if errors.Is(err, system.ECONNREFUSED) {
-			f.stack.forwards.refused.Add(1)
+			f.stack.forwards.Refused.Add(1)
 		} else {
-			f.stack.forwards.failed.Add(1)
+			f.stack.forwards.Failed.Add(1)
 		}
-		f.door.shut(round, err)
-		socket.abort()
+		f.listener.Pause(generation, err)
+		socket.Reset()
 		return
 	}
 	if f.cfg.ProxyProtocol { // A new connection always has room for the header.
-		if header, err := f.proxyHeader(c.RemoteAddr(), source); err != nil || far.send(header) != nil {
-			far.abort() // splice passes the reset on to the client.
+		if header, err := f.proxyHeader(c.RemoteAddr(), source); err != nil || far.Send(header) != nil {
+			far.Reset() // splice passes the reset on to the client.
 		}
 	}
-	f.group.splice(socket, far)
+	f.group.Splice(socket, relay.StreamEnd{Stream: far})
 }
 
 // proxyHeader returns the PROXY header that identifies a client to the server.
@@ -245,17 +228,17 @@ func (f *Forwarder) proxyHeader(remote net.Addr, source netip.Addr) ([]byte, err
 	if tcp, ok := remote.(*net.TCPAddr); ok {
 		client = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), tcp.AddrPort().Port())
 	}
-	return tcpProxyHeader(client, to).Format()
+	return relay.TCPProxyHeader(client, to).Format()
 }
 
 // Close stops listening, resets the connections and waits for them. The resets
 // of the stack's side go out by its Read, so somebody has to be reading.
 func (f *Forwarder) Close() error {
 	f.cancel()
-	f.door.close()
-	f.group.close()
+	f.listener.Close()
+	f.group.Close()
 	f.running.Wait()
-	f.stack.abandon(f)
+	f.stack.unregister(f)
 	return nil
 }
 

@@ -37,8 +37,8 @@ func step(what, client byte, flags header.TCPFlags, body string) []byte {
 	return append([]byte{what, client, byte(flags), 0, 0, 16, 0, byte(len(body))}, body...)
 }
 
-// mended makes lengths and checksums of a packet right, as far as it is one.
-func mended(p []byte) []byte {
+// withChecksums makes lengths and checksums of a packet right, as far as it is one.
+func withChecksums(p []byte) []byte {
 	switch v4 := header.IPv4(p); {
 	case len(p) >= ip.MinIPv6 && p[0]>>4 == 6:
 		header.IPv6(p).SetPayloadLength(uint16(len(p) - ip.MinIPv6))
@@ -71,17 +71,17 @@ func mended(p []byte) []byte {
 func (c *rawClient) datagram(body []byte) []byte {
 	p := c.segment(nettest.Segment{Payload: body}) // the ports are where UDP has them
 	p[[...]int{9, 6}[familyIndex(c.from.Addr())]] = ip.UDP
-	return mended(p)
+	return withChecksums(p)
 }
 
 // play runs a script against a new stack with few places, and holds its bounds. It returns the
 // counters, and the bytes that clients got over TCP.
 func play(t *testing.T, script []byte) (stats StackStats, got int) {
 	synctest.Test(t, func(t *testing.T) {
-		const memory, pending = 400 << 10, 2
+		const memory, maxPending = 400 << 10, 2
 		secure := netip.AddrPortFrom(nettest.Server4, 8883)
 		r := newRig(t, memory, TerminateConfig{
-			Limits: Limits{Pending: pending, Connections: 3, Sessions: 2},
+			Limits: Limits{Pending: maxPending, Connections: 3, Sessions: 2},
 			TLS:    map[netip.AddrPort]*TLSFront{secure: NewTLSFront(TLSFrontConfig{Config: func() *tls.Config { return new(tls.Config) }})},
 		}, func(c net.Conn) { io.CopyBuffer(c, c, make([]byte, 2048)) })
 		r.client(nettest.Client4, 3).to = secure
@@ -89,15 +89,15 @@ func play(t *testing.T, script []byte) (stats StackStats, got int) {
 			end := min(len(script), 8+int(script[7]))
 			r.step(script[:8], slices.Clone(script[8:end]))
 			script = script[end:]
-			if stats = r.Stats(); stats.Memory.Held > memory*9/8 || len(r.terminator.pending) > pending {
-				t.Fatalf("%d pending, %+v", len(r.terminator.pending), stats)
+			if stats = r.Stats(); stats.Memory.Held > memory*9/8 || pending(r.terminator) > maxPending {
+				t.Fatalf("%d pending, %+v", pending(r.terminator), stats)
 			}
 		}
 		for _, c := range r.clients {
 			got += c.got
 		}
 		r.Close()
-		time.Sleep(2 * reviewClosedEvery)
+		time.Sleep(10 * time.Second) // Closed connections are reviewed every five seconds.
 		if m := r.Stats().Memory; m.Held != 0 {
 			t.Errorf("closed: %+v", m)
 		}
@@ -122,9 +122,9 @@ func (r *rig) step(head, body []byte) {
 		about := back.segment(nettest.Segment{})
 		p := nettest.ICMP(c.from.Addr(), c.to.Addr(), head[2], append([]byte{0, 0, head[4], head[5]}, about...))
 		p[len(p)-len(about)-7] = head[3] // the code
-		r.send(mended(p))
+		r.send(withChecksums(p))
 	case stepPacket:
-		r.send(mended(body))
+		r.send(withChecksums(body))
 	case stepRaw:
 		r.send(body)
 	case stepWait:

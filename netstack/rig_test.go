@@ -76,11 +76,10 @@ func (c *rawClient) segment(s nettest.Segment) []byte {
 // that synctest does not know as waiting, unless they are paused, which they are once they
 // have nothing to do.
 func (r *rig) sleep(d time.Duration) {
-	protocol := r.stack.TransportProtocolInstance(header.TCPProtocolNumber)
-	protocol.Pause()
+	resume := r.ip.PauseTCP()
 	time.Sleep(d)
 	synctest.Wait()
-	protocol.Resume()
+	resume()
 }
 
 // send puts packets into the stack, and tells the clients all that comes of it.
@@ -88,7 +87,7 @@ func (r *rig) send(packets ...[]byte) {
 	r.Input(packets)
 	r.sleep(0)
 	r.sleep(0) // for segments that came while their connection was locked
-	for size := []int{0}; len(r.endpoint.queue) > 0; {
+	for size := []int{0}; r.ip.Stats().Queued > 0; {
 		r.Read([][]byte{r.out}, size)
 		var h ip.Header
 		if h.Parse(r.out[:size[0]]) != nil || h.Proto != ip.TCP || h.Fragment.Part() {
@@ -123,4 +122,10 @@ func (r *rig) connect(c *rawClient) bool {
 		r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck}))
 	}
 	return c.answered
+}
+
+// pending returns how many clients of t are still being set up.
+func pending(t *Terminator) int {
+	n, _, _ := t.listener.Pending()
+	return n
 }

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"testing"
 	"testing/synctest"
+
+	"sheaf/netstack/internal/budget"
 )
 
 // A site with many addresses leaves room for another site, whichever limit it meets.
@@ -19,7 +21,7 @@ func TestOwnersShareSlots(t *testing.T) {
 	}{
 		"pending":     {0, Limits{Pending: slots}, (*rig).syn, [2]int{28, 4}},
 		"connections": {0, Limits{Connections: slots}, (*rig).connect, [2]int{28, 4}},
-		"memory":      {slots * connectionCost, Limits{}, (*rig).connect, [2]int{26, 3}}, // The rig's pipes also hold buffers.
+		"memory":      {slots * budget.ConnectionCost, Limits{}, (*rig).connect, [2]int{26, 3}}, // The rig's pipes also hold buffers.
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			owner := func(a netip.Addr) string { return netip.PrefixFrom(a, 24).Masked().String() }
@@ -36,7 +38,8 @@ func TestOwnersShareSlots(t *testing.T) {
 				t.Errorf("%s: the sites got %v of %d slots", name, admitted, slots)
 			}
 			r.Close()
-			if n := len(r.terminator.connectionShares.held) + len(r.terminator.pendingShares.held); n != 0 {
+			_, _, pendingOwners := r.terminator.listener.Pending()
+			if n := r.terminator.connectionShares.Owners() + pendingOwners; n != 0 {
 				t.Errorf("%s: %d shares were not released", name, n)
 			}
 		})

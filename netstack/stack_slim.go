@@ -24,6 +24,11 @@ type wholeStack interface {
 	Terminate(TerminateConfig) (io.Closer, error)
 	Try(ctx context.Context, source netip.Addr, to netip.AddrPort) error
 	Retry()
+	Listen(ListenConfig) (io.Closer, error)
+	Dial(ctx context.Context, source, server netip.AddrPort) (Stream, error)
+	HasConnection(local, remote netip.AddrPort) bool
+	Serve(Request) bool
+	Splice(a, b Stream)
 	Stats() StackStats
 	Close() error
 }
@@ -32,12 +37,3 @@ type wholeStack interface {
 func NewStack(StackConfig) (*Stack, error) {
 	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the full build")
 }
-
-// A TLSFront has no Stack to serve in.
-type TLSFront struct{}
-
-// NewTLSFront returns one.
-func NewTLSFront(TLSFrontConfig) *TLSFront { return new(TLSFront) }
-
-// Stats returns zeros.
-func (*TLSFront) Stats() TLSFrontStats { return TLSFrontStats{} }

@@ -134,7 +134,7 @@ func owns(s *Stack, addr netip.Addr) bool {
 	if addr.Is6() {
 		p = nettest.ICMP(nettest.Client6, addr, 129, make([]byte, 8))
 	}
-	return h.Parse(p) == nil && s.accepts(&h)
+	return h.Parse(p) == nil && s.ip.Accepts(&h)
 }
 
 func TestStray(t *testing.T) {

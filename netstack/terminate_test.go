@@ -48,7 +48,7 @@ func TestSYN(t *testing.T) {
 				t.Errorf("dialed %s", got)
 			}
 			time.Sleep(20 * time.Millisecond)
-			if len(asked) != 0 || len(s.endpoint.queue) != 0 {
+			if len(asked) != 0 || s.ip.Stats().Queued != 0 {
 				t.Error("answered or dialed again while the server was being dialed")
 			}
 			answer <- tt.err
@@ -98,7 +98,7 @@ func TestDialUnreachable(t *testing.T) {
 	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Client4, 24)}})
 	got := make(chan error, 1)
 	go func() {
-		_, err := s.dialStack(t.Context(), netip.Addr{}, netip.AddrPortFrom(nettest.Server4, 1883))
+		_, err := s.Dial(t.Context(), netip.AddrPort{}, netip.AddrPortFrom(nettest.Server4, 1883))
 		got <- err
 	}()
 	refusal := AppendUnreachable(nil, readOne(t, s), NoHost, nettest.Gateway4)
@@ -194,7 +194,7 @@ func TestUDP(t *testing.T) {
 	if got := s.Stats().Terminal.Opened; got != 1 {
 		t.Errorf("%d sessions, want 1", got)
 	}
-	terminator := (*s.terminators.Load())[0]
+	terminator := s.terminator(nettest.Server4)
 	waitFor(t, "the session to end", func() bool {
 		terminator.mu.Lock()
 		defer terminator.mu.Unlock()

@@ -106,8 +106,8 @@ func TestTLSFrontWaitsWithoutBuffer(t *testing.T) {
 	}
 	waitFor(t, "the connection to wait", func() bool {
 		for _, g := range nettest.Goroutines() {
-			if strings.Contains(g, "(*tlsEnd).receive") && strings.Contains(g, "(*stackEnd).await") {
-				return !strings.Contains(g, "(*stackConn).Read")
+			if strings.Contains(g, "StreamEnd.Receive") && strings.Contains(g, "(*conn).WaitRead") {
+				return !strings.Contains(g, "(*streamConn).Read")
 			}
 		}
 		return false

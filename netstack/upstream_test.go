@@ -2,18 +2,14 @@ package netstack
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/internal/nettest"
@@ -55,7 +51,7 @@ func TestUpstreamCarriesData(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); err != nil {
 			t.Fatalf("a record of one byte: %v", err)
 		}
-		waitFor(t, "the idle connection to hold no chunk", func() bool { return ft.brokers.memory.buffered.Load() == 0 })
+		waitFor(t, "the idle connection to hold no chunk", func() bool { return ft.brokers.memory.Buffered() == 0 })
 		data := make([]byte, 3<<20)
 		rand.Read(data)
 		go func() {
@@ -103,20 +99,5 @@ func TestUpstreamFailures(t *testing.T) {
 		} else if err := <-outcomes; !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("reported %v, want %q", err, test.want)
 		}
-	}
-}
-
-func TestUpstreamHandshakeTimesOut(t *testing.T) {
-	outcome := make(chan error, 1)
-	client, _ := upstreamConfigs(t)
-	u := &Upstream{TLS: func(UpstreamClient) (*tls.Config, error) { return client, nil }, Report: func(err error) { outcome <- err }}
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		silent, _ := net.Pipe()
-		u.establish(ctx, newSocketEnd(silent), UpstreamClient{})
-	})
-	if err := <-outcome; !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
 	}
 }

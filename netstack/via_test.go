@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sheaf/netstack/internal/nettest"
+	"sheaf/netstack/internal/relay"
 )
 
 // A namedConn is a connection that is no socket to look at. It says who made it, and how
@@ -227,19 +228,19 @@ func TestTerminateVia(t *testing.T) {
 	to := netip.AddrPortFrom(nettest.Server4, 1883)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	e, err := clients.dialStack(ctx, netip.Addr{}, to)
+	e, err := clients.Dial(ctx, netip.AddrPort{}, to)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.send([]byte("hello"))
-	e.closeWrite()
-	if c, n, err := e.receive(clients.memory); err != nil || string(c.bytes[:n]) != "hello" {
+	e.Send([]byte("hello"))
+	e.CloseWrite()
+	if c, n, err := (relay.StreamEnd{Stream: e}).Receive(clients.memory); err != nil || string(c.Bytes[:n]) != "hello" {
 		t.Errorf("%v", err)
 	}
-	e.close()
+	e.Close()
 	for _, want := range []unix.Errno{unix.ECONNREFUSED, unix.EHOSTUNREACH} {
 		fault.Store(&want)
-		if _, err := clients.dialStack(ctx, netip.Addr{}, to); !errors.Is(err, want) {
+		if _, err := clients.Dial(ctx, netip.AddrPort{}, to); !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}

@@ -1,0 +1,9 @@
+// Package stack runs gVisor's TCP/IP stack on batches of IP packets.
+//
+// Packets enter by [Stack.Input], which never waits, and leave by [Stack.Read]. [Stack.Listen]
+// accepts connections to any address, and [Stack.Dial] connects from any address. Both produce a
+// relay.Stream, so no gVisor type leaves this package.
+//
+// gVisor has no memory limit across connections. Each connection therefore has an account, which
+// charges its buffers to a shared budget and resizes them to fit.
+package stack

@@ -1,0 +1,209 @@
+package stack
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+	"gvisor.dev/gvisor/pkg/waiter"
+
+	"sheaf/netstack/internal/budget"
+)
+
+// maxInFlight disables gVisor's own limit on handshakes, in favour of ListenConfig.Pending.
+const maxInFlight = 1 << 30
+
+// ListenConfig describes a [Listener]. Only ServeUDP may be omitted.
+type ListenConfig struct {
+	Prefixes []netip.Prefix
+
+	// Pending limits the clients whose connection is not yet set up. One address may have three
+	// quarters of them. Further SYNs are dropped.
+	Pending int
+
+	// Owner groups clients for a fair share of Pending, as in budget.Shares.
+	Owner func(client netip.Addr) string
+
+	// Handshake is how long a client may take to acknowledge the SYN-ACK.
+	Handshake time.Duration
+
+	// ErrorSource returns the source address of an ICMP error about a server.
+	ErrorSource func(server netip.Addr) netip.Addr
+
+	// Serve is called in a new goroutine for each TCP client.
+	Serve func(*Request)
+
+	// ServeUDP is called by Input for the first datagram of a session, and must not block. It
+	// returns nil to drop the datagram, or a function that serves the session in a new goroutine.
+	ServeUDP func(client, server netip.AddrPort) func(net.Conn, error)
+}
+
+// A Listener answers for a set of addresses that the stack does not own.
+type Listener struct {
+	cfg   ListenConfig
+	stack *Stack
+
+	mu        sync.Mutex // mu guards pending and perClient.
+	pending   map[flow]pendingClient
+	perClient map[netip.Addr]int // perClient counts the entries of pending by client address.
+	shares    budget.Shares
+}
+
+// A pendingClient waits for its server or for the end of a handshake.
+type pendingClient struct {
+	owner string
+	quote []byte // An ICMP error would quote this part of its SYN.
+}
+
+// An OverlapError reports that another listener already has some of the addresses.
+type OverlapError struct{ Prefix, Other netip.Prefix }
+
+func (e *OverlapError) Error() string { return fmt.Sprintf("%s overlaps %s", e.Prefix, e.Other) }
+
+// Listen starts to answer for the prefixes. Its only error is an [OverlapError].
+func (s *Stack) Listen(cfg ListenConfig) (*Listener, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := *s.listeners.Load()
+	for _, other := range old {
+		for _, p := range cfg.Prefixes {
+			if i := slices.IndexFunc(other.cfg.Prefixes, p.Overlaps); i >= 0 {
+				return nil, &OverlapError{p, other.cfg.Prefixes[i]}
+			}
+		}
+	}
+	s.useForeignAddresses()
+	l := &Listener{cfg: cfg, stack: s, pending: make(map[flow]pendingClient), perClient: make(map[netip.Addr]int)}
+	list := append(slices.Clone(old), l)
+	s.listeners.Store(&list)
+	return l, nil
+}
+
+// Close stops answering for the prefixes. Open connections receive no further packets.
+func (l *Listener) Close() error {
+	s := l.stack
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := slices.DeleteFunc(slices.Clone(*s.listeners.Load()), func(other *Listener) bool { return other == l })
+	s.listeners.Store(&list)
+	return nil
+}
+
+// Pending returns how many clients are pending, and how many addresses and owners they have.
+func (l *Listener) Pending() (clients, addresses, owners int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pending), len(l.perClient), l.shares.Owners()
+}
+
+// listener returns the listener for addr, or nil.
+func (s *Stack) listener(addr netip.Addr) *Listener {
+	for _, l := range *s.listeners.Load() {
+		for _, p := range l.cfg.Prefixes {
+			if p.Contains(addr) {
+				return l
+			}
+		}
+	}
+	return nil
+}
+
+// addPending reports false if the client is already pending or would exceed a limit.
+func (l *Listener) addPending(f flow, quote []byte) bool {
+	client, limit := f.remote.Addr(), l.cfg.Pending
+	owner := l.cfg.Owner(client)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, repeated := l.pending[f]; repeated || l.perClient[client] >= limit-limit/4 || !l.shares.Take(owner, int64(limit-len(l.pending))) {
+		return false
+	}
+	l.pending[f] = pendingClient{owner, quote}
+	l.perClient[client]++
+	return true
+}
+
+func (l *Listener) removePending(f flow) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.shares.Release(l.pending[f].owner)
+	delete(l.pending, f)
+	client := f.remote.Addr()
+	if l.perClient[client]--; l.perClient[client] <= 0 {
+		delete(l.perClient, client)
+	}
+}
+
+// offerTCP reports whether a segment is a SYN for a listener, and if so starts to serve it.
+func (s *Stack) offerTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bool {
+	segment, f := header.TCP(p.TransportHeader().Slice()), flowOfID(id)
+	l := s.listener(f.local.Addr())
+	if l == nil || len(segment) < header.TCPMinimumSize || segment.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) != header.TCPFlagSyn {
+		return false
+	}
+	if !l.addPending(f, append(slices.Clone(p.NetworkHeader().Slice()), segment...)) {
+		return true // The client will retransmit its SYN.
+	}
+	forwarder := s.fullWindow
+	if s.memory.ReceiveBuffer() < int64(min(firstBuffer, s.buffer)) {
+		forwarder = s.smallWindow
+	}
+	if forwarder.HandlePacket(id, p) {
+		return true
+	}
+	l.removePending(f)
+	return false
+}
+
+// serveTCP is called by gVisor in a new goroutine for each SYN that offerTCP has passed on.
+func (s *Stack) serveTCP(syn *tcp.ForwarderRequest) {
+	f := flowOfID(syn.ID())
+	l := s.listener(f.local.Addr())
+	if l == nil || !s.startHandler() { // The listener or the stack was closed meanwhile.
+		syn.Complete(true)
+		return
+	}
+	defer s.handlers.Done()
+	l.cfg.Serve(&Request{listener: l, flow: f, syn: syn})
+}
+
+// serveUDP is called for a datagram that belongs to no session. If it reports false, gVisor answers
+// with an ICMP port unreachable.
+func (s *Stack) serveUDP(r *udp.ForwarderRequest) bool {
+	f := flowOfID(r.ID())
+	l := s.listener(f.local.Addr())
+	if l == nil || l.cfg.ServeUDP == nil {
+		return false
+	}
+	if !s.startHandler() {
+		return true
+	}
+	serve := l.cfg.ServeUDP(f.remote, f.local)
+	if serve == nil {
+		s.handlers.Done()
+		return true
+	}
+	// The endpoint must exist before Input returns, so that the next datagram finds the session.
+	queue := new(waiter.Queue)
+	ep, err := r.CreateEndpoint(queue)
+	go func() {
+		defer s.handlers.Done()
+		if err != nil {
+			serve(nil, stackError(err))
+			return
+		}
+		serve(gonet.NewUDPConn(queue, ep), nil)
+	}()
+	return true
+}
+
+func flowOfID(id stack.TransportEndpointID) flow {
+	return flow{addrPort(id.LocalAddress, id.LocalPort), addrPort(id.RemoteAddress, id.RemotePort)}
+}

@@ -1,0 +1,353 @@
+package stack
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/icmp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+
+	"sheaf/netstack/internal/budget"
+	"sheaf/netstack/internal/packet"
+	"sheaf/parsers/ip"
+)
+
+const (
+	nicID         = 1
+	firstBuffer   = 1 << 18 // A connection starts with buffers of this many bytes.
+	errorQueue    = 64      // This many ICMP errors can wait for delivery.
+	abortInterval = 10 * time.Millisecond
+
+	// MinBuffer is the smallest value of Config.Buffer.
+	MinBuffer = 1 << 12
+)
+
+// Config describes a stack. All fields must be set.
+type Config struct {
+	MTU    int
+	Queue  int // Writers wait once this many packets are unread.
+	Buffer int // Each direction of a connection holds at most this many bytes.
+	Memory *budget.Budget
+}
+
+// A Stack is a TCP/IP stack with one interface. Its methods may be called concurrently, but only
+// one goroutine may call Read at a time.
+type Stack struct {
+	buffer   int
+	memory   *budget.Budget
+	accounts accounts
+	endpoint *endpoint
+	stack    *stack.Stack
+
+	// A window cannot be taken back once it is offered. While memory is short, SYNs therefore go to
+	// smallWindow, which offers the minimum.
+	fullWindow, smallWindow *tcp.Forwarder
+
+	foreign      sync.Once   // foreign lets gVisor use addresses that are not its own.
+	dialsForeign atomic.Bool // Dial has used such an address as a source.
+
+	mu        sync.Mutex // mu guards closed, and serialises replacements of own and listeners.
+	closed    bool
+	own       atomic.Pointer[map[netip.Addr]bool]
+	listeners atomic.Pointer[[]*Listener]
+	handlers  sync.WaitGroup // handlers counts the goroutines that serve the listeners' clients.
+
+	icmpErrors chan *stack.PacketBuffer
+	delivering sync.WaitGroup // delivering waits for deliverErrors.
+
+	stray atomic.Uint64
+}
+
+// New starts a stack that has no addresses.
+func New(cfg Config) (*Stack, error) {
+	if errEndpointQueues != nil {
+		return nil, fmt.Errorf("this program was built with an unsupported version of gVisor: %w", errEndpointQueues)
+	}
+	s := &Stack{
+		buffer:   cfg.Buffer,
+		memory:   cfg.Memory,
+		accounts: accounts{budget: cfg.Memory, mtu: int64(cfg.MTU), byFlow: make(map[flow]*account)},
+		endpoint: newEndpoint(cfg.MTU, cfg.Queue),
+
+		icmpErrors: make(chan *stack.PacketBuffer, errorQueue),
+		stack: stack.New(stack.Options{
+			NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol, ipv6.NewProtocol},
+			TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol, udp.NewProtocol, icmp.NewProtocol4, icmp.NewProtocol6},
+		}),
+	}
+	s.own.Store(&map[netip.Addr]bool{})
+	s.listeners.Store(&[]*Listener{})
+	s.fullWindow = tcp.NewForwarder(s.stack, min(firstBuffer, s.buffer), maxInFlight, s.serveTCP)
+	s.smallWindow = tcp.NewForwarder(s.stack, budget.MinReceive, maxInFlight, s.serveTCP)
+	s.stack.SetTransportProtocolHandler(tcp.ProtocolNumber, s.strayTCP)
+	s.stack.SetTransportProtocolHandler(udp.ProtocolNumber, udp.NewForwarder(s.stack, s.serveUDP).HandlePacket)
+	if err := s.setUp(); err != nil {
+		s.Close(func() {})
+		return nil, err
+	}
+	s.delivering.Go(s.deliverErrors)
+	return s, nil
+}
+
+func (s *Stack) setUp() error {
+	first := min(firstBuffer, s.buffer)
+	sack := tcpip.TCPSACKEnabled(true)
+	moderate := tcpip.TCPModerateReceiveBufferOption(true)
+	for _, option := range []tcpip.SettableTransportProtocolOption{
+		&sack, &moderate,
+		&tcpip.TCPReceiveBufferSizeRangeOption{Min: MinBuffer, Default: first, Max: s.buffer},
+		&tcpip.TCPSendBufferSizeRangeOption{Min: MinBuffer, Default: first, Max: s.buffer},
+	} {
+		if err := s.stack.SetTransportProtocolOption(tcp.ProtocolNumber, option); err != nil {
+			return fmt.Errorf("stack: %T: %s", option, err)
+		}
+	}
+	if err := s.stack.CreateNIC(nicID, s.endpoint); err != nil {
+		return fmt.Errorf("stack: interface: %s", err)
+	}
+	s.stack.SetRouteTable([]tcpip.Route{
+		{Destination: header.IPv4EmptySubnet, NIC: nicID},
+		{Destination: header.IPv6EmptySubnet, NIC: nicID},
+	})
+	return nil
+}
+
+// AddAddress gives the stack an address of its own.
+func (s *Stack) AddAddress(a netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	address := tcpip.ProtocolAddress{
+		Protocol:          networkProtocol(a),
+		AddressWithPrefix: tcpip.AddrFromSlice(a.AsSlice()).WithPrefix(),
+	}
+	if err := s.stack.AddProtocolAddress(nicID, address, stack.AddressProperties{}); err != nil {
+		return fmt.Errorf("stack: address %s: %s", a, err)
+	}
+	own := maps.Clone(*s.own.Load())
+	own[a] = true
+	s.own.Store(&own)
+	return nil
+}
+
+// RemoveAddress takes an address away that AddAddress gave. Of connections from it no
+// further packet gets in.
+func (s *Stack) RemoveAddress(a netip.Addr) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	own := maps.Clone(*s.own.Load())
+	delete(own, a)
+	s.own.Store(&own)
+	if err := s.stack.RemoveAddress(nicID, tcpip.AddrFromSlice(a.AsSlice())); err != nil {
+		return fmt.Errorf("stack: address %s: %s", a, err)
+	}
+	return nil
+}
+
+// Owns reports whether a is an address of the stack's own.
+func (s *Stack) Owns(a netip.Addr) bool { return (*s.own.Load())[a] }
+
+// Input puts packets that came out of the tunnel into the stack. It does not wait
+// for Read. The packets are borrowed until it returns. Packets that are not for the
+// stack are dropped and counted.
+func (s *Stack) Input(packets [][]byte) {
+	for _, p := range packets {
+		var h ip.Header
+		if h.Parse(p) != nil || !s.Accepts(&h) {
+			s.stray.Add(1)
+			continue
+		}
+		if !s.accounts.hasRoom(&h) {
+			s.endpoint.dropped.Add(1)
+			continue
+		}
+		pb := newPacket(p)
+		if packet.IsError(&h) {
+			select {
+			case s.icmpErrors <- pb:
+				continue
+			default: // too many at once; their cause will bring more
+				s.stray.Add(1)
+			}
+		} else {
+			s.endpoint.deliver(networkProtocol(h.Dst()), pb)
+		}
+		pb.DecRef()
+	}
+}
+
+// deliverErrors puts ICMP errors into the stack. It is a goroutine of its own
+// because they take the lock of their connection, and who holds that may be
+// waiting for Read.
+func (s *Stack) deliverErrors() {
+	for {
+		select {
+		case pb := <-s.icmpErrors:
+			version := header.IPVersion(pb.Data().AsRange().ToSlice())
+			protocol := tcpip.NetworkProtocolNumber(ipv4.ProtocolNumber)
+			if version == header.IPv6Version {
+				protocol = ipv6.ProtocolNumber
+			}
+			s.endpoint.deliver(protocol, pb)
+			pb.DecRef()
+		case <-s.endpoint.closing:
+			return
+		}
+	}
+}
+
+// useForeignAddresses lets gVisor receive for and send from any address. Input still passes it only
+// the packets that Accepts allows.
+func (s *Stack) useForeignAddresses() {
+	s.foreign.Do(func() {
+		s.stack.SetPromiscuousMode(nicID, true)
+		s.stack.SetSpoofing(nicID, true)
+	})
+}
+
+// HasConnection reports whether the stack has state for a TCP connection, including one that is
+// still opening or closing.
+func (s *Stack) HasConnection(local, remote netip.AddrPort) bool {
+	return s.findTCP(flow{local, remote}) != nil
+}
+
+func (s *Stack) findTCP(f flow) stack.TransportEndpoint {
+	local, remote := fullAddress(f.local), fullAddress(f.remote)
+	id := stack.TransportEndpointID{LocalAddress: local.Addr, LocalPort: local.Port, RemoteAddress: remote.Addr, RemotePort: remote.Port}
+	return s.stack.FindTransportEndpoint(networkProtocol(f.local.Addr()), tcp.ProtocolNumber, id, nicID)
+}
+
+// Accepts reports whether a packet is for the stack. For a listener's addresses it takes only TCP,
+// UDP and ICMP errors. Answering a ping would claim that the real server is up, and the stack cannot
+// verify an IPsec Authentication Header for it.
+func (s *Stack) Accepts(h *ip.Header) bool {
+	dst := h.Dst()
+	switch {
+	case s.Owns(dst):
+		return true
+	case h.Authenticated:
+		return false
+	case s.listener(dst) == nil:
+		return s.dialsForeign.Load() && (packet.IsError(h) || h.Proto == ip.TCP && s.findTCP(flowOf(h)) != nil)
+	}
+	switch h.Proto {
+	case ip.TCP, ip.UDP:
+		return true
+	case ip.ICMP, ip.ICMPv6:
+		return !packet.IsEcho(h)
+	}
+	return false
+}
+
+// emit sends a packet that was made outside of the stack. It is dropped if there
+// is no room.
+func (s *Stack) emit(packet []byte) {
+	pb := newPacket(packet)
+	if !s.endpoint.push(pb, false) {
+		pb.DecRef()
+		s.endpoint.dropped.Add(1)
+	}
+}
+
+func newPacket(packet []byte) *stack.PacketBuffer {
+	return stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(packet)})
+}
+
+// Read waits for packets that the stack emits. After Close it returns the remaining packets, which
+// include resets, and then os.ErrClosed.
+func (s *Stack) Read(bufs [][]byte, sizes []int) (int, error) {
+	return s.endpoint.read(bufs, sizes)
+}
+
+// Stats holds the counters of a stack.
+type Stats struct {
+	Stray, Dropped uint64
+	Queued         int // Queued is the number of packets that Read would return.
+	Connections    int // Connections is the number of TCP connections that are not yet closed.
+}
+
+// Stats returns the current counters.
+func (s *Stack) Stats() Stats {
+	s.accounts.mu.RLock()
+	defer s.accounts.mu.RUnlock()
+	return Stats{Stray: s.stray.Load(), Dropped: s.endpoint.dropped.Load(), Queued: len(s.endpoint.queue), Connections: len(s.accounts.byFlow)}
+}
+
+// PauseTCP lets gVisor's TCP goroutines finish their work, and parks them until resume is called.
+// testing/synctest cannot advance time otherwise, because it does not recognise how they sleep.
+func (s *Stack) PauseTCP() (resume func()) {
+	protocol := s.stack.TransportProtocolInstance(tcp.ProtocolNumber)
+	protocol.Pause()
+	return protocol.Resume
+}
+
+// Close shuts the stack down and waits for the listeners' handlers. It must be called only once.
+// It first calls closeUsers, which can still reset connections without waiting for Read.
+func (s *Stack) Close(closeUsers func()) {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	close(s.endpoint.closing) // A blocked writer holds its connection's lock.
+	closeUsers()
+	s.delivering.Wait()
+	s.stack.Close()
+	s.abortHandlers()
+	s.stack.Wait()
+	close(s.endpoint.closed)
+}
+
+// abortHandlers resets connections until all handlers have returned. One pass is not enough,
+// because a handler may start a handshake afterwards, and its client can no longer answer.
+func (s *Stack) abortHandlers() {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.handlers.Wait()
+	}()
+	for {
+		for _, e := range s.stack.RegisteredEndpoints() {
+			e.Abort()
+		}
+		select {
+		case <-done:
+			return
+		case <-time.After(abortInterval):
+		}
+	}
+}
+
+// startHandler adds one to s.handlers. It reports false if the stack is closed.
+func (s *Stack) startHandler() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.handlers.Add(1)
+	}
+	return !s.closed
+}
+
+func networkProtocol(a netip.Addr) tcpip.NetworkProtocolNumber {
+	if a.Is4() {
+		return ipv4.ProtocolNumber
+	}
+	return ipv6.ProtocolNumber
+}
+
+func fullAddress(a netip.AddrPort) tcpip.FullAddress {
+	return tcpip.FullAddress{NIC: nicID, Addr: tcpip.AddrFromSlice(a.Addr().AsSlice()), Port: a.Port()}
+}
+
+func addrPort(a tcpip.Address, port uint16) netip.AddrPort {
+	ip, _ := netip.AddrFromSlice(a.AsSlice())
+	return netip.AddrPortFrom(ip, port)
+}

@@ -1,0 +1,110 @@
+package tlsproxy
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/netstack/internal/relay"
+)
+
+// A Session is a client's connection after the handshake. It carries the decrypted bytes.
+type Session struct {
+	relay.Stream
+	server      *Server
+	conn        *tls.Conn
+	recordLimit int // The client accepts this much data in one record.
+
+	// ProxyHeader must be sent to the backend first. It is nil unless the server has Proxy set.
+	ProxyHeader []byte
+}
+
+// Client describes the other end of the session.
+func (s *Session) Client() UpstreamClient {
+	state := s.conn.ConnectionState()
+	client := UpstreamClient{Protocol: state.NegotiatedProtocol}
+	if len(state.VerifiedChains) > 0 {
+		client.Identity, _ = firstCommonName(state.PeerCertificates[0])
+	}
+	return client
+}
+
+// TryRead implements relay.Stream. crypto/tls keeps an incomplete record until the next call.
+func (s *Session) TryRead(b []byte) (int, error) {
+	n, err := s.conn.Read(b)
+	if n > 0 {
+		return n, nil // crypto/tls repeats a permanent error on the next call.
+	}
+	return 0, err
+}
+
+// Send implements relay.Stream.
+func (s *Session) Send(b []byte) error {
+	for content := range slices.Chunk(b, s.recordLimit) {
+		if _, err := s.conn.Write(content); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CloseWrite implements relay.Stream.
+func (s *Session) CloseWrite() error {
+	if err := s.conn.CloseWrite(); err != nil {
+		return err
+	}
+	return s.Stream.CloseWrite()
+}
+
+// Close implements relay.Stream.
+func (s *Session) Close() {
+	s.Stream.Close()
+	s.server.active.Add(-1)
+}
+
+// A streamConn presents a stream to crypto/tls as a net.Conn. It ignores deadlines, because a
+// connection is ended by Reset, which interrupts blocked calls.
+type streamConn struct {
+	stream         relay.Stream
+	client, server netip.AddrPort
+	handshaking    bool   // During the handshake, Read waits instead of returning ErrWouldBlock.
+	flight         []byte // flight is a copy of the first bytes that the handshake has read.
+}
+
+func (c *streamConn) Read(b []byte) (int, error) {
+	for {
+		n, err := c.stream.TryRead(b)
+		if !c.handshaking {
+			return n, err
+		}
+		c.flight = append(c.flight, b[:min(n, maxHelloFlight-len(c.flight))]...)
+		if !errors.Is(err, relay.ErrWouldBlock) {
+			return n, err
+		}
+		if err := c.stream.WaitRead(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (c *streamConn) Write(b []byte) (int, error) {
+	if err := c.stream.Send(b); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// Close is called by HandshakeContext to interrupt a handshake.
+func (c *streamConn) Close() error {
+	c.stream.Reset()
+	return nil
+}
+
+func (c *streamConn) LocalAddr() net.Addr              { return net.TCPAddrFromAddrPort(c.server) }
+func (c *streamConn) RemoteAddr() net.Addr             { return net.TCPAddrFromAddrPort(c.client) }
+func (c *streamConn) SetDeadline(time.Time) error      { return nil }
+func (c *streamConn) SetReadDeadline(time.Time) error  { return nil }
+func (c *streamConn) SetWriteDeadline(time.Time) error { return nil }

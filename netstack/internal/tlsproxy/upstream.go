@@ -1,0 +1,39 @@
+package tlsproxy
+
+import (
+	"crypto/tls"
+	"errors"
+)
+
+// An Upstream is a server to which a Terminator relays the TCP connections for an address. Its
+// functions may be called concurrently.
+type Upstream struct {
+	// Address is the server's HOST:PORT. A host name is resolved for every connection.
+	Address string
+
+	// TLS returns the settings for one connection. If it is nil, connections are unencrypted.
+	TLS func(UpstreamClient) (*tls.Config, error)
+
+	// Report is called at most once per connection: with nil when the server first sends data, or
+	// with the reason why it never will. It is not called if the client leaves first. It may be nil.
+	Report func(error)
+}
+
+// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. It is zero
+// if the client does not use TLS.
+type UpstreamClient struct {
+	Identity string // Identity is the first common name of the client's verified certificate.
+	Protocol string // Protocol was negotiated with ALPN.
+}
+
+// These errors are passed to [Upstream.Report].
+var (
+	ErrUpstreamExpectsTLS = errors.New("the server expects TLS")
+	ErrUpstreamClosed     = errors.New("the server closed the connection without a reply")
+)
+
+func (u *Upstream) report(err error) {
+	if u.Report != nil {
+		u.Report(err)
+	}
+}

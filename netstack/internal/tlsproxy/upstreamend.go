@@ -1,0 +1,157 @@
+package tlsproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"sheaf/netstack/internal/budget"
+	"sheaf/netstack/internal/relay"
+	"sheaf/netstack/system"
+)
+
+// Dial opens a TCP connection to an upstream.
+func Dial(ctx context.Context, u *Upstream) (*relay.Socket, error) {
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Address)
+	if err != nil {
+		u.report(err)
+		return nil, err
+	}
+	return relay.NewSocket(c), nil
+}
+
+// Establish makes a connection from Dial ready for the client's data. The caller still owns the
+// socket after an error.
+func Establish(ctx context.Context, u *Upstream, socket *relay.Socket, client UpstreamClient) (relay.End, error) {
+	if u.TLS == nil {
+		return &upstreamEnd{End: socket, upstream: u, reacted: make(chan struct{})}, nil
+	}
+	secured := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: socket.Conn}}
+	cfg, err := u.TLS(client)
+	if err == nil {
+		secured.conn = tls.Client(&secured.transport, cfg)
+		err = secured.conn.HandshakeContext(ctx)
+	}
+	if err != nil {
+		u.report(describeClose(err))
+		return nil, err
+	}
+	return &upstreamEnd{End: secured, upstream: u, reacted: make(chan struct{})}, nil
+}
+
+// describeClose gives one name to all the ways in which a server can hang up.
+func describeClose(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, system.ECONNRESET) || errors.Is(err, system.EPIPE) {
+		return ErrUpstreamClosed
+	}
+	return err
+}
+
+// An upstreamEnd reports the server's first reaction. A handshake alone proves little, because a
+// TLS 1.3 server rejects a client certificate only afterwards.
+type upstreamEnd struct {
+	relay.End
+	upstream *Upstream
+	reacted  chan struct{} // It is closed when the first Receive returns.
+	aborted  atomic.Bool
+	waiting  atomic.Bool // The client has sent data, and has not closed its side.
+}
+
+func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
+	c, n, err := e.End.Receive(memory)
+	select {
+	case <-e.reacted:
+		return c, n, err
+	default:
+		defer close(e.reacted)
+	}
+	switch outcome := describeClose(err); {
+	case e.aborted.Load():
+	case err == nil && e.upstream.TLS == nil && isAlertRecord(c.Bytes[:n]):
+		e.upstream.report(ErrUpstreamExpectsTLS)
+	case outcome != ErrUpstreamClosed || e.waiting.Load():
+		e.upstream.report(outcome)
+	}
+	return c, n, err
+}
+
+func (e *upstreamEnd) Send(b []byte) error {
+	e.waiting.Store(true)
+	err := e.End.Send(b)
+	if err != nil {
+		<-e.reacted // The connection is broken, but an alert with the reason may still be unread.
+	}
+	return err
+}
+
+func (e *upstreamEnd) CloseWrite() error {
+	e.waiting.Store(false)
+	return e.End.CloseWrite()
+}
+
+func (e *upstreamEnd) Reset() {
+	e.aborted.Store(true)
+	e.End.Reset()
+}
+
+// isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).
+func isAlertRecord(b []byte) bool {
+	return len(b) == 7 && b[0] == recordAlert && b[1] == 3 && b[3] == 0 && b[4] == 2
+}
+
+// A tlsSocketEnd is a socket on which the gateway is the TLS client.
+type tlsSocketEnd struct {
+	*relay.Socket
+	conn      *tls.Conn
+	transport pausableConn
+	first     [1]byte
+}
+
+// Receive waits for a single byte, so that an idle connection holds no chunk. It then adds
+// whatever crypto/tls has already read from the socket.
+func (e *tlsSocketEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
+	e.transport.paused = false
+	if _, err := io.ReadFull(e.conn, e.first[:]); err != nil {
+		return nil, 0, err
+	}
+	e.transport.paused = true
+	c := memory.Chunk()
+	c.Bytes[0] = e.first[0]
+	n, _ := io.ReadFull(e.conn, c.Bytes[1:]) // crypto/tls repeats a permanent error on the next call.
+	return c, 1 + n, nil
+}
+
+func (e *tlsSocketEnd) Send(b []byte) error {
+	_, err := e.conn.Write(b)
+	return err
+}
+
+func (e *tlsSocketEnd) CloseWrite() error {
+	if err := e.conn.CloseWrite(); err != nil {
+		return err
+	}
+	// The server may have reacted to the close_notify and gone, with data still to be read.
+	_ = e.Socket.CloseWrite()
+	return nil
+}
+
+// A pausableConn fails reads with a temporary error while it is paused.
+type pausableConn struct {
+	net.Conn
+	paused bool
+}
+
+func (c *pausableConn) Read(b []byte) (int, error) {
+	if c.paused {
+		return 0, relay.ErrWouldBlock
+	}
+	return c.Conn.Read(b)
+}
+
+// SetWriteDeadline does nothing. crypto/tls allows a close_notify five seconds, after which the
+// data that is queued for a slow server would be lost in a reset.
+func (c *pausableConn) SetWriteDeadline(time.Time) error { return nil }
