@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"sheaf/internal/durable"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -90,15 +91,23 @@ func store(f *os.File, r record) error {
 	if _, err := f.WriteAt(formatSlot(r), int64(r.Serial%2)*slotSize); err != nil {
 		return err
 	}
-	return f.Sync()
+	return durable.Sync(f)
 }
 
 // openFile opens a book's file for this process alone, and makes it and its folder if need be.
 func openFile(path string) (*os.File, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
-	return openAlone(path)
+	f, err := openAlone(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := durable.SyncParent(path); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
 }
 
 // Read returns the month so far, as a book last wrote it to its file.

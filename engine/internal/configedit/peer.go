@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"sheaf/engine/config"
+	"sheaf/internal/durable"
 )
 
 // CreatePeer writes a peer's file to a directory and reports whether the file is new. It never
@@ -19,7 +19,7 @@ func CreatePeer(directory string, p *config.Peer) (created bool, err error) {
 	}
 	path := config.PeerPath(directory, p.Name)
 	// The file holds no secret, and the gateway may run as another user than the caller.
-	err = writeAtomic(path, text, func(f *os.File) error { return f.Chmod(0o644) }, renameExclusive)
+	err = durable.Create(path, text, durable.Public)
 	switch {
 	case err == nil:
 		return true, nil
@@ -28,7 +28,7 @@ func CreatePeer(directory string, p *config.Peer) (created bool, err error) {
 	case errors.Is(err, fs.ErrExist):
 		return false, fmt.Errorf("%s: %w with other settings: edit it, or remove the peer first", path, fs.ErrExist)
 	}
-	return false, fmt.Errorf("cannot create %s: %w", path, err)
+	return false, err
 }
 
 // describes reports whether a peer file has the same meaning as the marshalled text.
@@ -53,6 +53,5 @@ func RemovePeer(directory, name string) error {
 	if err := config.CheckPeerName(name); err != nil {
 		return err
 	}
-	defer syncDirectory(directory)
-	return os.Remove(config.PeerPath(directory, name))
+	return durable.Remove(config.PeerPath(directory, name))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"sheaf/engine/config"
+	"sheaf/internal/durable"
 	"sheaf/internal/usertext"
 )
 
@@ -75,7 +76,7 @@ func AddPort(path string, p *config.VMPort) error {
 // RemovePort removes a port from a port directory or a configuration file, if it is present.
 func RemovePort(path, name string) error {
 	if isDirectory(path) {
-		err := os.Remove(filepath.Join(path, name+".toml"))
+		err := durable.Remove(filepath.Join(path, name+".toml"))
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
@@ -140,7 +141,7 @@ func savePortFile(path string, p *config.VMPort) error {
 	if err != nil {
 		return err
 	}
-	return writeAtomic(path, []byte(text), func(f *os.File) error { return f.Chmod(0o644) }, renameExclusive)
+	return durable.Create(path, []byte(text), durable.Public)
 }
 
 // withoutPort removes the i-th [[vm.port]] from the text and reports whether it was found.

@@ -1,48 +1,16 @@
 package enrol
 
 import (
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"sheaf/internal/durable"
 	"sheaf/netstack/system"
 	"sheaf/tunnel"
 )
-
-// createFile writes a new file, which appears whole or not at all. It calls permit to set the
-// owner or mode first. If the file exists, the error matches [fs.ErrExist].
-func createFile(dir *os.Root, name string, b []byte, permit func(*os.File) error) error {
-	temporary := temporaryName()
-	f, err := dir.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	defer dir.Remove(temporary)
-	_, err = f.Write(b)
-	if err = errors.Join(err, permit(f), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return publish(dir, temporary, name)
-}
-
-func temporaryName() string { return ".sheaf-" + rand.Text() }
-
-// publish gives a file its final name. Unlike a rename, a link never replaces another file.
-func publish(dir *os.Root, temporary, name string) error {
-	defer syncDir(dir)
-	return dir.Link(temporary, name)
-}
-
-// syncDir makes a directory's entries survive a power failure, where the system supports that.
-func syncDir(dir *os.Root) {
-	if f, err := dir.Open("."); err == nil {
-		_ = f.Sync()
-		f.Close()
-	}
-}
 
 // inheritOwner gives what root has created to the owner of its directory. Root issues
 // invitations, but the gateway that redeems them may run as another user.
@@ -73,10 +41,12 @@ func ensureDir(path string, mode fs.FileMode) (*os.Root, error) {
 	if err = parent.Mkdir(name, mode); err == nil {
 		err = errors.Join(parent.Chmod(name, mode), inheritOwner(parent, func(uid, gid int) error { return parent.Lchown(name, uid, gid) }))
 	}
-	if err != nil && !errors.Is(err, fs.ErrExist) {
+	if err == nil || errors.Is(err, fs.ErrExist) {
+		err = durable.SyncDir(parent)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("creating %s: %w", path, err)
 	}
-	syncDir(parent)
 	return parent.OpenRoot(name)
 }
 
@@ -109,21 +79,13 @@ func (d configDir) ensureKey() (tunnel.Key, error) {
 	if key, err = tunnel.GenerateKey(); err != nil {
 		return key, err
 	}
-	temporary := temporaryName()
-	if err := key.Save(filepath.Join(d.Name(), temporary)); err != nil {
+	if err := key.Save(path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return key, err
-	}
-	defer d.Remove(temporary)
-	if err := publish(d.Root, temporary, keyName); err != nil && !errors.Is(err, fs.ErrExist) {
-		return key, fmt.Errorf("writing %s: %w", path, err)
 	}
 	return tunnel.LoadKey(path) // A concurrent command may have been faster.
 }
 
 // writeConfig creates the configuration file. It holds no secret, and the service must read it.
 func (d configDir) writeConfig(path string, text []byte) error {
-	if err := createFile(d.Root, filepath.Base(path), text, func(f *os.File) error { return f.Chmod(0o644) }); err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
-	}
-	return nil
+	return durable.CreateIn(d.Root, filepath.Base(path), text, durable.Public)
 }

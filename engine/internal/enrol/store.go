@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"sheaf/internal/durable"
 	"sheaf/netstack/boundedfile"
 	"sheaf/tunnel"
 )
@@ -76,7 +77,7 @@ func writeRecord[T any](dir *os.Root, name string, data T) error {
 	if err != nil {
 		return err
 	}
-	return createFile(dir, name, append(b, '\n'), func(f *os.File) error { return inheritOwner(dir, f.Chown) })
+	return durable.CreateIn(dir, name, append(b, '\n'), func(f *os.File) error { return inheritOwner(dir, f.Chown) })
 }
 
 // change applies a durable change to the directory of an existing invitation.
@@ -89,8 +90,7 @@ func (s Store) change(id string, apply func(*os.Root) error) error {
 	if err := apply(dir); err != nil {
 		return fmt.Errorf("writing to %s: %w", dir.Name(), err)
 	}
-	syncDir(dir)
-	return nil
+	return durable.SyncDir(dir)
 }
 
 func (s Store) add(secret secret, inv Invitation) error {

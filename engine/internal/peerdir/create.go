@@ -4,9 +4,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/configedit"
+	"sheaf/internal/durable"
 )
 
 // ErrNone reports that a configuration has no peer directory.
@@ -52,5 +54,5 @@ func makeDirectory(path string) error {
 	if err := os.Mkdir(path, 0o755); err != nil {
 		return err
 	}
-	return os.Chmod(path, 0o755)
+	return errors.Join(os.Chmod(path, 0o755), durable.SyncParent(filepath.Clean(path)))
 }

@@ -11,13 +11,13 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"sheaf/internal/durable"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -166,18 +166,8 @@ func (b *Book) save(configured func(string) bool) error {
 	if err != nil {
 		return err
 	}
-	dir := filepath.Dir(b.path)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(b.path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, "."+filepath.Base(b.path))
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(append(data, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), b.path)
+	return durable.Replace(b.path, append(data, '\n'), nil)
 }

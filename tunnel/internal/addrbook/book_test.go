@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/logs/logtest"
+	"sheaf/internal/durable/durabletest"
 )
 
 const version1 = `{"version":1,"peers":{"hub":{"remote":"[2001:db8::1]:4747","endpoint":"hub.example:4747"},"site":{"remote":"192.0.2.1:9","local":"192.0.2.2"}}}` + "\n"
@@ -145,5 +146,14 @@ func TestFileSizeIsBounded(t *testing.T) {
 		if b.Get("hub").Remote.IsValid() != (excess == 0) || log.Count("WARN") != excess {
 			t.Errorf("%d bytes too many: %v; log: %s", excess, b.entries, log.String())
 		}
+	}
+}
+
+func TestStateFileSurvivesAPowerFailure(t *testing.T) {
+	disk := durabletest.Watch(t, t.TempDir())
+	b := Open(filepath.Join(disk.Dir, "lib/state"), slog.New(slog.DiscardHandler))
+	for port := range uint16(2) {
+		b.Put("hub", at(1+port))
+		disk.Check(func() error { return b.save(func(string) bool { return true }) }, durabletest.Content("lib/state"))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 
+	"sheaf/internal/durable"
 	"sheaf/internal/secretfile"
 	"sheaf/internal/usertext"
 )
@@ -93,22 +94,11 @@ func (k Key) Save(path string) error {
 	if err != nil {
 		return fmt.Errorf("tunnel: save key: %w", err)
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	err = durable.Create(path, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("tunnel: save key: %w; a key is never overwritten: move it away or choose another name", err)
 	}
 	if err != nil {
-		return fmt.Errorf("tunnel: save key: %w", err)
-	}
-	err = pem.Encode(f, &pem.Block{Type: "PRIVATE KEY", Bytes: der})
-	if err == nil {
-		err = f.Sync()
-	}
-	if e := f.Close(); err == nil {
-		err = e
-	}
-	if err != nil {
-		os.Remove(path) // a part of a key is of no use
 		return fmt.Errorf("tunnel: save key: %w", err)
 	}
 	return nil

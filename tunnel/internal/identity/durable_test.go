@@ -1,0 +1,17 @@
+package identity
+
+import (
+	"path/filepath"
+	"testing"
+
+	"sheaf/internal/durable/durabletest"
+)
+
+func TestKeySurvivesAPowerFailure(t *testing.T) {
+	disk := durabletest.Watch(t, t.TempDir())
+	key, err := GenerateKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk.Check(func() error { return key.Save(filepath.Join(disk.Dir, "key")) }, durabletest.Content("key"))
+}
