@@ -87,9 +87,9 @@ func TestChooseLiteral(t *testing.T) {
 		{"random and long", randomOf(600, 4), randomOf(600, 3), Advice{Protocol: 2, noise: true}, nil, true},
 		{"random and long, behind a head", randomOf(800, 4), randomOf(800, 3), Advice{Protocol: 2, noise: true, Split: 100}, nil, true},
 		{"random and long, behind a longer head", randomOf(800, 4), randomOf(800, 3), Advice{Protocol: 2, noise: true, Split: 101}, nil, false},
-		{"after much effort", nil, textOf(100, 3), mqtt, func(c *crowd) { c.effort = maxEffort }, false},
-		{"after too much effort, of no base", nil, textOf(100, 3), mqtt, func(c *crowd) { c.effort = maxEffort + 1 }, true},
-		{"after too much effort, like its base", text, about(text, 990), mqtt, func(c *crowd) { c.effort = maxEffort + 1 }, true},
+		{"after much effort", nil, textOf(100, 3), mqtt, func(c *crowd) { c.editBytes = maxEditBytes }, false},
+		{"after too much effort, of no base", nil, textOf(100, 3), mqtt, func(c *crowd) { c.editBytes = maxEditBytes + 1 }, true},
+		{"after too much effort, like its base", text, about(text, 990), mqtt, func(c *crowd) { c.editBytes = maxEditBytes + 1 }, true},
 		{"after three futile edits", nil, textOf(10, 3), mqtt, func(c *crowd) { c.flows[0].futile = futileAfter }, true},
 		{"after two futile edits", nil, textOf(10, 3), mqtt, func(c *crowd) { c.flows[0].futile = futileAfter - 1 }, false},
 		{"after three futile edits, like its base", text, about(text, 990), mqtt, func(c *crowd) { c.flows[0].futile = futileAfter }, false},
@@ -121,20 +121,20 @@ func TestEffort(t *testing.T) {
 		c.chooseLiteral(g, &Span{template: n, known: true, Body: b, Advice: Advice{Protocol: 2}})
 	}
 	body(textOf(100, 1))
-	if c.effort != 100 {
-		t.Errorf("the effort is %d after 100 bytes", c.effort)
+	if c.editBytes != 100 {
+		t.Errorf("the effort is %d after 100 bytes", c.editBytes)
 	}
 	body(textOf(1000, 1))
-	if c.effort != 100 {
-		t.Errorf("the effort is %d after literals", c.effort)
+	if c.editBytes != 100 {
+		t.Errorf("the effort is %d after literals", c.editBytes)
 	}
 	base := textOf(1000, 2)
 	c.templates.remember(n, base, 0, 1<<20)
 	changed := append(slices.Clone(base[:900]), []byte(strings.Repeat("0", 100))...)
 	var plan model.Plan
 	want := 100 + plan.Make(base, changed, len(changed))
-	if body(changed); c.effort != want || want < 200 {
-		t.Errorf("the effort is %d after 100 bytes and an edit, expected %d", c.effort, want)
+	if body(changed); c.editBytes != want || want < 200 {
+		t.Errorf("the effort is %d after 100 bytes and an edit, expected %d", c.editBytes, want)
 	}
 }
 
@@ -147,10 +147,10 @@ func TestFutileEdits(t *testing.T) {
 	c := newCrowd(t, 2)
 	g := c.group(0)
 	n := c.template
-	trial := func(g *Group, took int) (edit bool) {
+	trial := func(g *Group, codedBytes int) (edit bool) {
 		s := Span{template: n, known: true, Body: textOf(20, 1), depth: -1}
 		s.literal = c.chooseLiteral(g, &s)
-		c.took = took
+		c.codedBytes = codedBytes
 		c.noteBody(g, &s, &payloadCoding{})
 		return !s.literal
 	}
@@ -179,7 +179,7 @@ func TestNoteBody(t *testing.T) {
 	c := newCrowd(t, 1)
 	g := c.group(0)
 	c.topic = 7
-	c.took = 100
+	c.codedBytes = 100
 	c.noteBody(g, &Span{depth: 0}, &payloadCoding{})
 	c.noteBody(g, &Span{depth: -1, literal: true}, &payloadCoding{})
 	if g.Cost.Topics != 0 || c.flows[0].futile != 0 {

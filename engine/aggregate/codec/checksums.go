@@ -1,61 +1,62 @@
 package codec
 
-// sumMode says what the transport checksum is, so that it can mostly be left out.
+// A sumMode says how a transport checksum relates to its packet, so that the checksum itself rarely has to be
+// sent.
 type sumMode uint8
 
 const (
-	sumRight    sumMode = iota // what the bytes compute to
-	sumOther                   // right too, with the other of the two ways to write zero
-	sumPartial                 // the pseudo-header only: the sender left the rest to its network card
-	sumZero                    // zero: none (UDP, RFC 768)
-	sumExplicit                // anything else: 16 bits follow
+	sumCorrect  sumMode = iota // The checksum is correct.
+	sumOther                   // It is correct, but uses the other one's complement zero (0 or 0xffff).
+	sumPartial                 // It covers only the pseudo-header, as checksum offload leaves it.
+	sumZero                    // It is zero, which in UDP means no checksum (RFC 768).
+	sumExplicit                // It has any other value, which is sent in 16 bits.
 	numSumModes
 )
 
-// ipSumMode says what the IPv4 header checksum is: right, but for what a host
-// sends to itself or leaves to its network card, which is mostly one value, 0.
+// An ipSumMode says how an IPv4 header checksum relates to its header. The checksum is normally correct. Hosts
+// leave a constant, usually 0, in packets that they send to themselves or that use checksum offload.
 type ipSumMode uint8
 
 const (
-	ipSumRight    ipSumMode = iota // what the header computes to
-	ipSumSame                      // not right, and as the flow's last one that was not
-	ipSumExplicit                  // anything else: 16 bits follow
+	ipSumCorrect  ipSumMode = iota // The checksum is correct.
+	ipSumSame                      // It is incorrect and equals the flow's previous incorrect checksum.
+	ipSumExplicit                  // It has any other value, which is sent in 16 bits.
 	numIPSumModes
 )
 
 // sums returns both checksum modes as one number.
 func (f *Fields) sums() uint8 { return uint8(numSumModes)*uint8(f.ipSumMode) + uint8(f.sumMode) }
 
-// unresolved marks fields whose checksum mode is still to be found.
+// unresolved is the sumMode of a packet whose checksums the encoder has not classified yet.
 const unresolved sumMode = 0xff
 
-// resolveIP finds the header checksum from its mode or, while encoding, whether
-// it is right; if not, Encoder.chooseSums finds which mode it has.
-func (f *Fields) resolveIP(right uint16) {
+// resolveIP takes the correct IPv4 header checksum. The decoder uses it to fill in the checksum, and the encoder
+// to classify it. Encoder.chooseSums later refines the mode of an incorrect checksum.
+func (f *Fields) resolveIP(correct uint16) {
 	switch {
 	case f.sumMode != unresolved:
-		if f.ipSumMode == ipSumRight {
-			f.ipSum = right
+		if f.ipSumMode == ipSumCorrect {
+			f.ipSum = correct
 		}
-	case f.ipSum == right:
-		f.ipSumMode = ipSumRight
+	case f.ipSum == correct:
+		f.ipSumMode = ipSumCorrect
 	default:
 		f.ipSumMode = ipSumExplicit
 	}
 }
 
-// resolve finds the checksum from its mode or, while encoding, the mode from
-// the checksum.
-func (f *Fields) resolve(right, partial uint16) {
-	other := right
-	if right == 0 || right == 0xffff {
-		other = ^right
+// resolve takes the correct transport checksum and the sum over the pseudo-header. The decoder derives the
+// checksum from its mode, and the encoder derives the mode from the checksum.
+func (f *Fields) resolve(correct, partial uint16) {
+	other := correct
+	if correct == 0 || correct == 0xffff {
+		other = ^correct
 	}
 	switch f.sumMode {
 	case unresolved:
 		switch f.sum {
-		case right:
-			f.sumMode = sumRight
+		case correct:
+			f.sumMode = sumCorrect
 		case other:
 			f.sumMode = sumOther
 		case partial:
@@ -65,8 +66,8 @@ func (f *Fields) resolve(right, partial uint16) {
 		default:
 			f.sumMode = sumExplicit
 		}
-	case sumRight:
-		f.sum = right
+	case sumCorrect:
+		f.sum = correct
 	case sumOther:
 		f.sum = other
 	case sumPartial:
@@ -76,12 +77,12 @@ func (f *Fields) resolve(right, partial uint16) {
 	}
 }
 
-// codeSums codes what the checksums are, not their bytes: a right one is computed again
-// at the far end, from the same packet. Any other costs 16 bits. Both modes of a segment are one number: where neither is as last time
-// the other mostly is not either.
+// codeSums codes the checksum modes of a group's members. The decoder recomputes a predictable checksum from the
+// rebuilt packet, and any other costs 16 bits. The IP and transport modes are coded as one number because they
+// usually change together.
 func (x *codec) codeSums(g *Group) error {
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		mb := &g.Members[i]
 		res[i] = int64(mb.sums()) - int64(mb.context.sums)
 	}

@@ -19,16 +19,16 @@ func TestResolve(t *testing.T) {
 		sum, right, partial uint16
 		mode                sumMode
 	}{
-		{0x1234, 0x1234, 0x5678, sumRight},
+		{0x1234, 0x1234, 0x5678, sumCorrect},
 		{0x5678, 0x1234, 0x5678, sumPartial},
-		{0x1234, 0x1234, 0x1234, sumRight},
+		{0x1234, 0x1234, 0x1234, sumCorrect},
 		{0, 0x1234, 0x5678, sumZero},
 		{0, 0x1234, 0, sumPartial},
 		{0xffff, 0x1234, 0x5678, sumExplicit},
 		{0x1235, 0x1234, 0x5678, sumExplicit},
-		{0, 0, 0x5678, sumRight},
+		{0, 0, 0x5678, sumCorrect},
 		{0xffff, 0, 0x5678, sumOther},
-		{0xffff, 0xffff, 0x5678, sumRight},
+		{0xffff, 0xffff, 0x5678, sumCorrect},
 		{0, 0xffff, 0x5678, sumOther},
 	} {
 		f := Fields{sum: tt.sum, sumMode: unresolved}
@@ -48,13 +48,13 @@ func TestResolve(t *testing.T) {
 // has is found later; once the modes are known it is what they say.
 func TestResolveIP(t *testing.T) {
 	f := Fields{ipSum: 7, sumMode: unresolved, ipSumMode: ipSumSame}
-	if f.resolveIP(7); f.ipSumMode != ipSumRight {
+	if f.resolveIP(7); f.ipSumMode != ipSumCorrect {
 		t.Errorf("a right one has mode %d", f.ipSumMode)
 	}
 	if f.resolveIP(8); f.ipSumMode != ipSumExplicit || f.ipSum != 7 {
 		t.Errorf("a wrong one has mode %d, and is %d", f.ipSumMode, f.ipSum)
 	}
-	f = Fields{ipSum: 7, sumMode: sumRight, ipSumMode: ipSumRight}
+	f = Fields{ipSum: 7, sumMode: sumCorrect, ipSumMode: ipSumCorrect}
 	if f.resolveIP(9); f.ipSum != 9 {
 		t.Errorf("it is %d where 9 is right", f.ipSum)
 	}

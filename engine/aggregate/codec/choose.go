@@ -4,20 +4,20 @@ import (
 	"math/bits"
 )
 
-// What is chosen here, a reader is told or does not need to know: another Encoder may
-// choose otherwise, and its frames are understood as well.
+// This file holds choices that only the Encoder makes. The decoder either reads the result from the frame or does
+// not need it, so these heuristics can change without a new wire version.
 
-// chooseHead chooses what a frame begins with.
+// chooseHead chooses the values of the fields that start a frame.
 func (e *Encoder) chooseHead(f *Frame) head {
 	return head{
-		record: e.past.items.len()+packets(f.Groups) <= min(maxSentItems, 4*int(e.limits.Packets)),
+		record: e.sentLog.items.len()+packets(f.Groups) <= min(maxSentItems, 4*int(e.limits.Packets)),
 		acked:  e.rebuilt,
-		clock:  e.tick(f),
-		pairs:  e.valid(e.pairs),
+		clock:  e.chooseClock(f),
+		pairs:  e.commitPairs(e.pairs),
 	}
 }
 
-// packets returns how many packets some groups have.
+// packets returns the total number of packets in groups.
 func packets(groups []Group) (n int) {
 	for i := range groups {
 		n += max(1, len(groups[i].Members))
@@ -25,10 +25,12 @@ func packets(groups []Group) (n int) {
 	return n
 }
 
-// tick returns what the clock is set to: so that the first TSval of a known flow is
-// exactly as predicted, else by the time.
-func (e *Encoder) tick(f *Frame) uint32 {
-	const far = 1 << 20 // milliseconds, 17 minutes: a TSval farther off says nothing of the time
+// chooseClock returns the frame's value of the millisecond clock from which TCP timestamps are predicted. It picks
+// the value that predicts the first TSval of a known flow exactly. Without such a flow, it advances the clock by
+// the elapsed time.
+func (e *Encoder) chooseClock(f *Frame) uint32 {
+	// A TSval that is more than 2^20 ms (17 minutes) from its prediction says nothing about the time.
+	const far = 1 << 20
 	for i := range f.Groups {
 		for k := range f.Groups[i].Members {
 			mb := &f.Groups[i].Members[k]
@@ -43,7 +45,7 @@ func (e *Encoder) tick(f *Frame) uint32 {
 	return e.clock + uint32((f.Now - e.now).Milliseconds())
 }
 
-// chooseContexts finds the contexts of a group's members, and counts who has none yet.
+// chooseContexts looks up the context of each member's flow, and counts the members whose flow has none yet.
 func (e *Encoder) chooseContexts(g *Group) {
 	e.fresh = 0
 	for i := range g.Members {
@@ -52,13 +54,13 @@ func (e *Encoder) chooseContexts(g *Group) {
 		if mb.fresh = mb.cid.none(); mb.fresh {
 			e.fresh++
 		} else {
-			mb.context = e.contexts[mb.cid.place()]
+			mb.context = e.contexts[mb.cid.index()]
 		}
 	}
 }
 
-// chooseNew chooses the CIDs of those members that are new, in the order in which they
-// will be announced, and finds the other directions of their flows.
+// chooseNew assigns CIDs to the group's new flows in the order in which they will be announced, and looks up the
+// reverse direction of each.
 func (e *Encoder) chooseNew(g *Group) {
 	next := uint32(len(e.contexts))
 	for i := 0; e.fresh > 0; i++ {
@@ -80,30 +82,30 @@ func (e *Encoder) chooseNew(g *Group) {
 	}
 }
 
-// A placing says where in a group a flow is.
-type placing struct {
+// A memberPosition records the last group that a flow was a member of, and its index in that group.
+type memberPosition struct {
 	group groupNumber
-	place uint32
+	index uint32
 }
 
-// chooseMembers chooses the cheaper source for a group of several, finds which of its
-// candidates are members, and puts these in the order in which they will be listed. Of
-// two that cost the same the flows that are expected come first: they are in the order in
-// which their data went out, in which they will have answered, too.
+// chooseMembers chooses the cheapest list of candidate flows from which to select a group's members. It marks the
+// candidates that are members, and sorts the members into the candidates' order. On a tie it prefers the flows
+// that are expected to acknowledge: they are listed in the order in which they received data, and they probably
+// reply in that order too.
 func (e *Encoder) chooseMembers(g *Group) {
-	for len(e.places) < len(e.contexts) {
-		e.places = append(e.places, placing{})
+	for len(e.positions) < len(e.contexts) {
+		e.positions = append(e.positions, memberPosition{})
 	}
 	for i := range g.Members {
 		if mb := &g.Members[i]; !mb.fresh {
-			e.places[mb.cid.place()] = placing{e.group, uint32(i)}
+			e.positions[mb.cid.index()] = memberPosition{e.group, uint32(i)}
 		}
 	}
 	g.source = sourceNone
 	e.present = e.present[:0]
 	if len(*e.set(g)) == 0 && len(g.Spans) > 0 && len(g.Members) >= setMinimum {
-		// The order of a template's first group becomes that of its set. Brokers
-		// mostly send in one order, which then is that of the TSvals too.
+		// Keep the order of a template's first group, because it becomes the order of the template's recipient
+		// set. Most brokers serve subscribers in a fixed order, so the TSvals are then sorted too.
 		return
 	}
 	cost := 4 * len(g.Members)
@@ -120,24 +122,24 @@ func (e *Encoder) chooseMembers(g *Group) {
 	}
 	e.listed = e.candidates(g, g.source, e.listed[:0])
 	for _, cid := range e.listed {
-		e.present = append(e.present, e.placed(cid))
+		e.present = append(e.present, e.inGroup(cid))
 	}
 	e.order(g)
 }
 
-// placed tells whether a flow is in the group at hand.
-func (e *Encoder) placed(c CID) bool {
-	return e.context(c) != nil && e.places[c.place()].group == e.group
+// inGroup reports whether a flow is a member of the current group.
+func (e *Encoder) inGroup(c CID) bool {
+	return e.context(c) != nil && e.positions[c.index()].group == e.group
 }
 
-// sourceCost returns about what it takes to list a group's members from a source, in
-// units of two bits: one for each change between members and others, four for each member
-// that is not there. It reports false where the source has none of them.
+// sourceCost estimates the cost of selecting a group's members from a list of candidates, in units of two bits.
+// Each switch between members and non-members costs one unit, and each member that is missing from the list costs
+// four. ok is false if the list has none of the members.
 func (e *Encoder) sourceCost(g *Group, from memberSource) (cost int, ok bool) {
 	e.listed = e.candidates(g, from, e.listed[:0])
 	hits, turns, last := 0, 0, true
 	for _, cid := range e.listed {
-		there := e.placed(cid)
+		there := e.inGroup(cid)
 		if there {
 			hits++
 		}
@@ -149,17 +151,17 @@ func (e *Encoder) sourceCost(g *Group, from memberSource) (cost int, ok bool) {
 	return 4*(len(g.Members)-hits) + turns, hits > 0
 }
 
-// order sorts the members as the candidates have them, the others behind.
+// order sorts the members into the order of the candidate list. Members that are not candidates go last.
 func (e *Encoder) order(g *Group) {
 	at := 0
 	for i, cid := range e.listed {
 		if !e.present[i] {
 			continue
 		}
-		if from := int(e.places[cid.place()].place); from != at {
+		if from := int(e.positions[cid.index()].index); from != at {
 			other := &g.Members[at]
 			if !other.fresh {
-				e.places[other.cid.place()].place = uint32(from)
+				e.positions[other.cid.index()].index = uint32(from)
 			}
 			g.swap(at, from)
 		}
@@ -167,11 +169,11 @@ func (e *Encoder) order(g *Group) {
 	}
 }
 
-// chooseSums finds what the IPv4 header checksums are that are not right.
+// chooseSums chooses the mode of each incorrect IPv4 header checksum.
 func (e *Encoder) chooseSums(g *Group) {
 	for i := range g.Members {
 		mb := &g.Members[i]
-		if mb.ipSumMode == ipSumRight {
+		if mb.ipSumMode == ipSumCorrect {
 			continue
 		}
 		mb.ipSumMode = ipSumExplicit
@@ -181,8 +183,8 @@ func (e *Encoder) chooseSums(g *Group) {
 	}
 }
 
-// chooseShuffled tells whether the members' TSvals are nearer to the first than each to
-// the one before.
+// chooseShuffled sets g.shuffled if it is cheaper to code each member's TSval relative to the first member's than
+// relative to the previous member's.
 func (e *Encoder) chooseShuffled(g *Group) {
 	g.shuffled = false
 	if !g.Kind.TCP() || len(g.Members) < setMinimum {
@@ -208,7 +210,7 @@ func (e *Encoder) chooseShuffled(g *Group) {
 	g.shuffled = far < near
 }
 
-// halfBits is about what a difference costs, in half bits.
+// halfBits estimates the cost of coding a difference, in half bits.
 func halfBits(d int32) int {
 	if d == 0 {
 		return 0
@@ -216,8 +218,8 @@ func halfBits(d int32) int {
 	return 3 + 2*bits.Len32(uint32(max(d, -d)))
 }
 
-// chooseBody chooses whether a span's body is a copy of a remembered one, an edit, or
-// literals.
+// chooseBody chooses how to code a span's body: as a reference to a stored body, with the body model, or as
+// literal bytes.
 func (e *Encoder) chooseBody(g *Group, s *Span) {
 	s.depth, s.literal = e.templates.at(s.template).find(s.Body), false
 	if s.depth < 0 {
@@ -226,8 +228,8 @@ func (e *Encoder) chooseBody(g *Group, s *Span) {
 	}
 }
 
-// chooseLiteral reports whether a body is left to the literals. Otherwise it prepares the
-// span for the direction's model.
+// chooseLiteral reports whether a body should be sent as literal bytes. If not, it prepares the span for the body
+// model.
 func (e *Encoder) chooseLiteral(g *Group, s *Span) bool {
 	if e.mixes() {
 		return !e.chooseFormat(g, s)
@@ -235,7 +237,7 @@ func (e *Encoder) chooseLiteral(g *Group, s *Span) bool {
 	return e.rejectEdit(g, s)
 }
 
-// noteBody records the outcome of a modelled body for later choices.
+// noteBody records what a modelled body cost, which guides later choices.
 func (e *Encoder) noteBody(g *Group, s *Span, p *payloadCoding) {
 	if s.depth >= 0 || s.literal {
 		return
@@ -248,7 +250,7 @@ func (e *Encoder) noteBody(g *Group, s *Span, p *payloadCoding) {
 	}
 }
 
-// singleton returns the flow of a group of a single segment, nil for another group.
+// singleton returns the flow of a group that has exactly one member, and nil for any other group.
 func (g *Group) singleton() *Flow {
 	if len(g.Members) != 1 {
 		return nil

@@ -195,7 +195,7 @@ func TestPlacedInThisGroup(t *testing.T) {
 		t.Errorf("source %d, present are %v, expected %v", g.source, c.present, want)
 	}
 	c.contexts[2] = nil
-	if c.placed(cidAt(2)) {
+	if c.inGroup(cidAt(2)) {
 		t.Error("a CID without a context is placed")
 	}
 }
@@ -313,7 +313,7 @@ func TestTick(t *testing.T) {
 		a, b := &f.Groups[0].Members[0], &f.Groups[1].Members[0]
 		a.layout, b.layout = stamped, stamped
 		tt.change(c, a, b)
-		if got := c.tick(f); got != tt.want {
+		if got := c.chooseClock(f); got != tt.want {
 			t.Errorf("%s: the clock is set to %d, expected %d", tt.name, got, tt.want)
 		}
 	}
@@ -329,7 +329,7 @@ func TestChooseSums(t *testing.T) {
 	g.Members[1].ipSum, g.Members[1].ipSumMode = 5, ipSumExplicit
 	g.Members[2].ipSum, g.Members[2].ipSumMode = 6, ipSumExplicit
 	c.chooseSums(g)
-	for i, want := range []ipSumMode{ipSumRight, ipSumSame, ipSumExplicit} {
+	for i, want := range []ipSumMode{ipSumCorrect, ipSumSame, ipSumExplicit} {
 		if got := g.Members[i].ipSumMode; got != want {
 			t.Errorf("member %d: mode %d, expected %d", i, got, want)
 		}

@@ -14,8 +14,8 @@ const (
 	fullSegment = 1000
 )
 
-// chooseFormat chooses how the model codes a span. It reports false if the span is better left
-// to the literals.
+// chooseFormat chooses the format in which the context-mixing model codes a span. It reports false if the span
+// should bypass the model and be sent as literal bytes.
 func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 	at := g.offset(s)
 	if s.Encrypted || at >= bulkAfter || len(s.Body) > bulkAfter || !e.mayMix(len(s.Body)) {
@@ -23,7 +23,7 @@ func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 	}
 	header := min(s.Split, len(s.Body))
 	payload, base := s.Body[header:], e.base(s)
-	s.trial = s.noise && likeness(base[min(header, len(base)):], payload) <= len(payload)/8
+	s.trial = s.noise && matchingBytes(base[min(header, len(base)):], payload) <= len(payload)/8
 	if s.trial && (len(payload) > maxTrial || !e.trials.allow()) {
 		s.format = mix.Raw
 		return header > 0 && len(payload) < fullSegment
@@ -37,8 +37,8 @@ func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 	return true
 }
 
-// A payload that looks random may be densely packed, and resemble messages older than its base.
-// The model tries those of up to maxTrial bytes. After failedTrials in a row have saved nothing,
+// A payload that looks random may only be densely packed, and may still resemble older messages. The model
+// therefore tries such payloads of up to maxTrial bytes. After failedTrials attempts in a row have saved nothing,
 // it tries only one in trialInterval.
 const (
 	maxTrial      = 512
@@ -68,13 +68,13 @@ func (g *Group) offset(s *Span) int {
 	return at
 }
 
-// A suspension identifies a message that the model can resume.
+// A suspension identifies a message that may continue in a later segment, where the model can resume it.
 type suspension struct {
 	key    uint64
 	sender *Flow // sender is nil for a group of several members.
 }
 
-// findSuspended returns which suspended message a span continues, or -1.
+// findSuspended returns the index of the suspended message that a span continues, or -1.
 func (e *Encoder) findSuspended(g *Group, s *Span) int {
 	for k, other := range e.suspended {
 		if other.key == s.Key && (other.sender == g.singleton() || other.sender == nil || !g.single) {
@@ -86,26 +86,27 @@ func (e *Encoder) findSuspended(g *Group, s *Span) int {
 
 // noteMixed records what the span cost, and that the model can resume the span's message.
 func (e *Encoder) noteMixed(g *Group, s *Span, p *payloadCoding) {
-	if s.trial && s.format != mix.Raw && e.took+s.Literals < (len(s.Body)-s.header())*7/8 {
+	if s.trial && s.format != mix.Raw && e.codedBytes+s.Literals < (len(s.Body)-s.header())*7/8 {
 		e.trials = 0
 	}
-	e.sizer.Add(uint32(e.now.Milliseconds()), len(s.Body), e.took)
+	e.sizer.Add(uint32(e.now.Milliseconds()), len(s.Body), e.codedBytes)
 	if p.last {
 		copy(e.suspended[1:], e.suspended[:])
 		e.suspended[0] = suspension{s.Key, g.singleton()}
 	}
 }
 
-// chooseNearerBase replaces the base of a new template with one that is cheaper to name,
-// unless that one is much less similar.
+// chooseNearerBase changes the base of a new template, which is the existing template whose body it starts from.
+// It prefers the most recently used template or the sender's previous one, which are cheaper to refer to, unless
+// their bodies are much less similar.
 func (e *Encoder) chooseNearerBase(s *Span, p *payloadCoding) {
 	if s.known || s.base.none() {
 		return
 	}
-	const namingCost = 8 // Naming a template costs about as much as this many matches save.
-	name, best := e.alikeKeys(s)[1], overlap(e.templates.at(s.base).body(0), s.Body)-namingCost
+	const namingCost = 8 // An explicit template number costs about as much as this many matches save.
+	name, best := e.baseKeys(s)[1], overlap(e.templates.at(s.base).body(0), s.Body)-namingCost
 	for _, n := range [...]templateNumber{e.templates.newest, p.previous} {
-		if e.templates.holds(n) && e.notes[n.place()].alike[1] == name {
+		if e.templates.holds(n) && e.notes[n.index()].baseKeys[1] == name {
 			if score := overlap(e.templates.at(n).body(0), s.Body); score >= best {
 				s.base, best = n, score
 			}

@@ -5,66 +5,65 @@ import (
 	"sheaf/engine/aggregate/model"
 )
 
-// maxOverrun is how many bytes past its end a well-formed control field is read.
+// maxOverrun is how many bytes the arithmetic decoder may read past the end of a valid control field.
 const maxOverrun = 8
 
-// A codec is the one syntax of a frame's control field, written down once for both
-// ends, over what they remember. Its coder writes or reads: each of its methods is
-// given a value to write and returns the value written or read, and ignores the given
-// one when it reads. So the ends cannot drift apart by a mistake in one of them; what
-// could still go wrong, a digest over the packets and their order in a flow finds.
+// A codec implements the syntax of a frame's control field once for both the Encoder and the Decoder. Each method
+// of its arithmetic coder takes a value and returns one. When encoding, it writes the argument and returns it.
+// When decoding, it ignores the argument and returns the value read. The two ends therefore run the same code and
+// cannot disagree about the syntax. The frame's digest, which covers the packets and their order within each flow,
+// detects any other divergence.
 //
-// What is below the state is scratch: of a frame, of a group or of one call, never
-// looked at by a later frame.
+// Only state is shared with the peer. The other fields are settings and working storage.
 type codec struct {
 	state
 	coder model.Coder
 
-	items     []item        // of the frame: what it tells the peer's views
-	texts     []byte        // what fills text holes and runs: writing, of the frame; reading, of the group
-	sacks     []sack        // SACK blocks, likewise
-	marks     []groupNumber // by CID: the last group it was listed in
-	residuals []int64       // of a column
-	explicit  []int64       // of a column's members that are none of its ways
-	sacked    []uint32      // members that have SACK blocks
-	listed    []CID         // the candidates for a group's members
-	present   []bool        // which of the candidates are members
-	holes     []Hole        // reading: of the group
-	body      []byte        // reading: the body that was coded last
-	scratch   []byte
-	length    int        // reading: of the control field, in bytes
-	seals     bool       // payloads may be opened ones, and secrets be told
-	sealer    Sealer     // reading; nil where it does not seal
-	mixed     int        // mixed counts the bytes of the frame that the model has coded.
-	took      int        // bytes that the last edit took
-	topic     float64    // writing: bits that the part of it before the message body took
-	plan      model.Plan // writing
-	copyPlan  copyPlan
+	items      []item        // the frame's TCP segments, summarised for predictions in the reverse direction
+	texts      []byte        // per-flow strings and opaque header bytes of the frame (encoder) or group (decoder)
+	sacks      []sack        // SACK blocks of the frame (encoder) or group (decoder)
+	marks      []groupNumber // the last group in which each flow was a member, indexed by CID
+	residuals  []int64       // each member's difference from the prediction of one header field
+	explicit   []int64       // differences of the members whose field matches no predicted value
+	sacked     []uint32      // indexes of the members that have SACK blocks
+	listed     []CID         // the flows that are candidates for membership of the group
+	present    []bool        // which of the candidates are members
+	holes      []Hole        // decoder only: the holes of the current group
+	body       []byte        // decoder only: the most recently decoded body
+	scratch    []byte
+	length     int        // decoder only: the length of the control field in bytes
+	seals      bool       // whether groups may carry decrypted TLS payloads and session keys
+	sealer     Sealer     // decoder only: re-encrypts TLS payloads; nil if seals is false
+	mixed      int        // bytes of the frame that the context-mixing model has coded
+	codedBytes int        // encoded size of the last modelled body
+	topic      float64    // encoder only: bits spent on the message header, including the topic, in that body
+	plan       model.Plan // encoder only: the edits that produce the current body
+	copyPlan   copyPlan
 
-	// Only a writer uses cpu and sizer.
+	// Only the encoder uses cpu and sizer.
 	cpu   cpuBudget
 	sizer mix.Sizer
 
-	wantPrivate bool // writing: the direction is to be private
-	wholeTexts  bool // writing: a text takes nothing of the one before
+	wantPrivate bool // encoder only: each template is to get its own payload model
+	wholeTexts  bool // encoder only: a per-flow string is never predicted from an earlier one
 }
 
-// A head is what a frame begins with.
+// A head holds the fields that start a frame.
 type head struct {
-	record bool   // the frame's changes are kept for the peer to refer to
-	acked  uint64 // frames of the peer that the writer had rebuilt
+	record bool   // whether the peer may use this frame's segments for predictions
+	acked  uint64 // how many of the peer's frames the sender had decoded
 	clock  uint32
 	pairs  []pair
 }
 
-// A pair is two flows that turned out to be the two directions of one conversation.
+// A pair links an outgoing flow to the incoming flow of the same connection.
 type pair struct {
 	own  CID
 	peer peerCID
 }
 
-// codeHead codes whether the peer may refer to the frame, which frames of the peer its
-// writer had rebuilt, and how far the clock moves.
+// codeHead codes whether the peer may refer to this frame, how many of the peer's frames the sender has decoded,
+// and how far the clock advances.
 func (x *codec) codeHead(h *head) {
 	md := &x.models
 	h.record = x.coder.Bool(&md.record, h.record)
@@ -74,8 +73,8 @@ func (x *codec) codeHead(h *head) {
 	h.clock, x.ahead, x.mixed = x.clock, 0, 0
 }
 
-// codePairs codes the pairs that the writer found since its last frame. Both ends have
-// them as pairs from then on.
+// codePairs codes the flows that the encoder has matched with their reverse direction since its last frame, and
+// records each pair in the state.
 func (x *codec) codePairs(h *head) error {
 	md := &x.models
 	if !x.coder.Bool(&md.paired, len(h.pairs) > 0) {
@@ -90,8 +89,8 @@ func (x *codec) codePairs(h *head) error {
 		if i < len(h.pairs) {
 			p = h.pairs[i]
 		}
-		p.own = cidAt(x.coder.Index(p.own.place(), uint32(len(x.contexts))))
-		p.peer = peerCIDAt(x.coder.Index(p.peer.place(), uint32(len(x.views.table))))
+		p.own = cidAt(x.coder.Index(p.own.index(), uint32(len(x.contexts))))
+		p.peer = peerCIDAt(x.coder.Index(p.peer.index(), uint32(len(x.views.table))))
 		if x.context(p.own) == nil || x.viewAt(p.peer) == nil {
 			return invalid("pair of unknown flows")
 		}
@@ -103,8 +102,8 @@ func (x *codec) codePairs(h *head) error {
 // codeMore codes whether another group follows.
 func (x *codec) codeMore(more bool) bool { return x.coder.Bool(&x.models.more, more) }
 
-// codeShape codes what kind of group it is: of its header, with or without payload,
-// of one member or several.
+// codeShape codes a group's basic properties: its header kind and TCP flags, whether it has payload, and whether
+// it has a single member.
 func (x *codec) codeShape(g *Group) error {
 	md := &x.models
 	x.group++
@@ -136,12 +135,12 @@ func (x *codec) codeShape(g *Group) error {
 	return nil
 }
 
-// maxSecrets bounds what one segment tells of secrets, in bytes: two traffic secrets of
-// 48 bytes for each direction, with what is said about them, are half of it.
+// maxSecrets bounds the TLS key material that accompanies one segment, in bytes. Two 48-byte traffic secrets for
+// each direction need half of it, including their metadata.
 const maxSecrets = 512
 
-// codeSecrets codes what the Sealer is told with a segment. It is told once, so nothing
-// of it is remembered.
+// codeSecrets codes the TLS key material that accompanies a segment. Keys are sent only once, so they are neither
+// modelled nor stored in the compression state.
 func (x *codec) codeSecrets(g *Group) error {
 	md := &x.models
 	if !x.coder.Bool(&md.secrets, len(g.Secrets) > 0) {
@@ -157,15 +156,16 @@ func (x *codec) codeSecrets(g *Group) error {
 	for i := range g.Secrets {
 		g.Secrets[i] = byte(x.coder.Bits(uint64(g.Secrets[i]), 8))
 	}
-	return x.fits()
+	return x.checkBounds()
 }
 
-// fits tells whether the control field is long enough for what was read of it so far.
-func (x *codec) fits() error {
+// checkBounds returns an error if decoding has run past the end of the control field or exceeded the frame's work
+// budget.
+func (x *codec) checkBounds() error {
 	if x.coder.Overrun() > maxOverrun {
 		return invalid("control field too short")
 	}
-	return x.affords()
+	return x.checkWork()
 }
 
 func b2i(b bool) int {

@@ -5,11 +5,11 @@ import (
 	"sheaf/parsers"
 )
 
-// columns are the fields of all members of a group. They are coded one after the
-// other, in this order, each as differences from what the contexts predict.
+// columns lists the header fields in the order in which they are coded. A column is one field of all members of a
+// group, coded as differences from each flow's prediction.
 var columns = [...]struct {
 	name string
-	has  func(Kind) bool // whether groups of the kind have it
+	has  func(Kind) bool // has reports whether groups of a kind have the field.
 	code func(*codec, *Group) error
 }{
 	{"layout", all, (*codec).codeLayouts},
@@ -28,8 +28,8 @@ var columns = [...]struct {
 
 func all(Kind) bool { return true }
 
-// columnsOf are the columns that groups of a kind have: asking each column whether it is
-// one of them took 5 % of the time of small groups.
+// columnsOf lists the columns of each kind of group. It is precomputed because calling has for each column took 5
+// % of the time for small groups.
 var columnsOf = func() (of [IP6 + 1][]func(*codec, *Group) error) {
 	for k := range of {
 		for _, c := range columns {
@@ -41,7 +41,7 @@ var columnsOf = func() (of [IP6 + 1][]func(*codec, *Group) error) {
 	return of
 }()
 
-// codeColumns codes the header fields of a group, and what fills its holes.
+// codeColumns codes the header fields of a group's members and the per-flow values in their payloads.
 func (x *codec) codeColumns(g *Group) error {
 	for _, code := range columnsOf[g.Kind] {
 		if err := code(x, g); err != nil {
@@ -51,20 +51,20 @@ func (x *codec) codeColumns(g *Group) error {
 	return nil
 }
 
-// A column's code goes the same way at both ends: differences between the members'
-// values and what is predicted are worked out, where the values are there, coded, and
-// made values again.
+// Each function that codes a column has three steps. The encoder computes the residuals, which are the differences
+// between the members' values and their predictions. Both ends then code the residuals, and both add them to the
+// predictions to obtain the values.
 
-// written returns the members whose values are there: all at the writing end, none at the
-// reading end, which is about to read them.
-func (x *codec) written(g *Group) []Member {
+// knownMembers returns the members whose field values are already known: all of them in the encoder, and none in
+// the decoder.
+func (x *codec) knownMembers(g *Group) []Member {
 	if x.coder.Reading() {
 		return nil
 	}
 	return g.Members
 }
 
-// column returns the scratch for the differences of n members, zeroed.
+// column returns a zeroed buffer for the residuals of n members. It is valid until the next call.
 func (x *codec) column(n int) []int64 {
 	if cap(x.residuals) < n {
 		x.residuals = make([]int64, n, 2*n)
@@ -74,10 +74,10 @@ func (x *codec) column(n int) []int64 {
 	return x.residuals
 }
 
-// codeLabel codes the IPv6 flow label: as last time.
+// codeLabel codes the IPv6 flow label, which is predicted to be unchanged.
 func (x *codec) codeLabel(g *Group) error {
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		mb := &g.Members[i]
 		res[i] = int64(int32(mb.label - mb.context.label))
 	}
@@ -89,9 +89,9 @@ func (x *codec) codeLabel(g *Group) error {
 	return nil
 }
 
-// codeID codes the IPv4 identification: the last one, or one more, as it went last
-// time. A host with a counter of its own for each flow has 7, 8, 9; one that leaves
-// it out has 0, 0, 0 (RFC 6864).
+// codeID codes the IPv4 identification. It is predicted to rise by one if it changed last time, and to stay the
+// same otherwise. This suits hosts with a counter for each flow (7, 8, 9) and hosts that do not use the field (0,
+// 0, 0; RFC 6864).
 func (x *codec) codeID(g *Group) error {
 	res := x.column(len(g.Members))
 	for i := range g.Members {
@@ -101,7 +101,7 @@ func (x *codec) codeID(g *Group) error {
 		} else if x.coder.Bool(&x.models.zeroID, mb.id == 0) {
 			mb.id = 0
 		} else {
-			mb.id = uint16(x.coder.Bits(uint64(mb.id), 16)) // random
+			mb.id = uint16(x.coder.Bits(uint64(mb.id), 16)) // A flow's first value is random.
 		}
 	}
 	x.models.id[g.payload].Code(&x.coder, res)
@@ -115,7 +115,7 @@ func (x *codec) codeID(g *Group) error {
 
 func (f *context) predictID() uint16 { return f.id + f.idStep }
 
-// codeSeq codes the sequence number: where the flow's last segment ended.
+// codeSeq codes the sequence number, which is predicted to be the end of the flow's previous segment.
 func (x *codec) codeSeq(g *Group) error {
 	res := x.column(len(g.Members))
 	for i := range g.Members {
@@ -136,9 +136,8 @@ func (x *codec) codeSeq(g *Group) error {
 	return nil
 }
 
-// predictSeq returns the sequence number expected next. A flow joined in its
-// middle goes on where the other side has acknowledged it: where the peer's last
-// segment had ack 1201, the flow's first here has seq 1201.
+// predictSeq returns a flow's next sequence number, or false if it cannot be predicted. A flow that is first seen
+// in mid-connection is predicted to continue at the last acknowledgement number of the reverse direction.
 func (s *state) predictSeq(f *context) (uint32, bool) {
 	if f.started {
 		return f.end, true
@@ -149,71 +148,71 @@ func (s *state) predictSeq(f *context) (uint32, bool) {
 	return 0, false
 }
 
-// The ways to write an acknowledgement number.
+// These selectors say where an acknowledgement number comes from.
 const (
-	ackEdge  = 0 // to ackEdge+3: where the other side's segments ended, newest first
-	ackSame  = 4 // as last time
-	ackOther = 5 // a difference to last time follows
+	ackEdge  = 0 // 0 to 3 select the end of a recent segment of the reverse direction, newest first.
+	ackSame  = 4 // The number is unchanged.
+	ackOther = 5 // The difference from the previous number follows.
 )
 
-// predictAck returns the acknowledgement number that way means. Where the other side's
-// last segments ended at 900, 800 and 700, the ways are 900, 800, 700, none, and what
-// the flow acknowledged last time: an acknowledgement of every second segment is way 0
-// each time, one that lags behind by a segment way 1 each time.
-func (s *state) predictAck(f *context, way int) (uint32, bool) {
+// predictAck returns the acknowledgement number that a selector stands for, or false if it has no value. If the
+// last segments of the reverse direction ended at 900, 800 and 700, selectors 0 to 4 give 900, 800, 700, nothing,
+// and the flow's previous number. A host that acknowledges every second segment then always uses selector 0, and
+// one that lags by a segment always uses selector 1.
+func (s *state) predictAck(f *context, selector int) (uint32, bool) {
 	v := s.view(f)
 	switch {
-	case way == ackSame:
+	case selector == ackSame:
 		return f.ack, true
 	case v == nil || v.count == 0:
-		return f.ack, way == ackEdge
-	case way < v.count && way < ackSame:
-		return v.edges[way].end, true
+		return f.ack, selector == ackEdge
+	case selector < v.count && selector < ackSame:
+		return v.edges[selector].end, true
 	}
 	return 0, false
 }
 
-// codeAck codes the acknowledgement number: where one of the other side's last segments
-// ended, mostly the newest.
+// codeAck codes the acknowledgement number, which is usually the end of the newest segment in the reverse
+// direction.
 func (x *codec) codeAck(g *Group) error {
-	x.codeWays(len(g.Members), ways{
+	x.codeSelectors(len(g.Members), selectedField{
 		column: &x.models.ack[g.payload], explicit: &x.models.ackOther[g.payload], other: ackOther,
 		field:   func(i int) *uint32 { return &g.Members[i].ack },
-		predict: func(i, way int) (uint32, bool) { return x.predictAck(g.Members[i].context, way) },
+		predict: func(i, selector int) (uint32, bool) { return x.predictAck(g.Members[i].context, selector) },
 		base:    func(i int) uint32 { return g.Members[i].context.ack },
 	})
 	return nil
 }
 
-// ways are the likely values of a field, and what else it is compared with.
-type ways struct {
-	column   *model.Column                        // which way it is, of each member
-	explicit *model.Column                        // differences to base, of those that are none
-	other    int                                  // how many ways there are
-	field    func(i int) *uint32                  // of the i-th member
-	predict  func(i, way int) (v uint32, ok bool) // what a way means; not ok where it means nothing
+// A selectedField describes a header field that has several likely values. A selector is the index of one of them.
+// The functions take the index of a member of the group.
+type selectedField struct {
+	column   *model.Column                             // model for the selectors
+	explicit *model.Column                             // model for the differences from base, used if no selector matches
+	other    int                                       // number of likely values, and the selector that means none of them
+	field    func(i int) *uint32                       // returns the member's field
+	predict  func(i, selector int) (v uint32, ok bool) // returns the selector's value, or false if it has none
 	base     func(i int) uint32
 }
 
-// way returns the first way that fits the i-th member's field, other where none does.
-func (w *ways) way(i int) int {
-	for way := range w.other {
-		if v, ok := w.predict(i, way); ok && v == *w.field(i) {
-			return way
+// selector returns the first selector that matches the i-th member's field, or w.other if none does.
+func (w *selectedField) selector(i int) int {
+	for selector := range w.other {
+		if v, ok := w.predict(i, selector); ok && v == *w.field(i) {
+			return selector
 		}
 	}
 	return w.other
 }
 
-// codeWays codes a field of n members that has several likely values, as which of
-// them it is. What is none of them is a difference to base. So an acknowledgement of
-// the other side's newest segment is way 0, of the one before it way 1, and one in
-// the middle of a segment is way 5 and a difference.
-func (x *codec) codeWays(n int, w ways) {
+// codeSelectors codes a field of n members as the index of one of its likely values. A field that matches none of
+// them is then coded as a difference from w.base. For example, an ACK for the newest segment has selector 0, an
+// ACK for the one before has selector 1, and an ACK for part of a segment has selector 5 and a difference.
+func (x *codec) codeSelectors(n int, w selectedField) {
 	res := x.column(n)
-	if !x.coder.Reading() { // trying all ways takes long
+	if !x.coder.Reading() { // The search is slow, and the decoder does not need it.
 		for i := range res {
-			res[i] = int64(w.way(i))
+			res[i] = int64(w.selector(i))
 		}
 	}
 	w.column.Code(&x.coder, res)
@@ -238,12 +237,12 @@ func (x *codec) codeWays(n int, w ways) {
 	}
 }
 
-// codeWindow codes the receive window: as last time; one that grew grows by the
-// same step again. From behind its SYN on a window is scaled (RFC 7323 section
-// 2.2), and then mostly what the newest other flow's became there.
+// codeWindow codes the receive window. It is predicted to stay the same, or to grow by the same step if it grew
+// last time. Window scaling starts after the SYN (RFC 7323 section 2.2), so the first scaled window is predicted
+// from the last flow that passed that point.
 func (x *codec) codeWindow(g *Group) error {
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		mb := &g.Members[i]
 		res[i] = int64(int16(mb.window - x.predictWindow(mb.context, g.Flags)))
 	}
@@ -255,17 +254,17 @@ func (x *codec) codeWindow(g *Group) error {
 	return nil
 }
 
-// predictWindow returns the receive window expected next: 501 and then 503 predict 505.
+// predictWindow returns a flow's next receive window. For example, 501 and then 503 predict 505.
 func (s *state) predictWindow(f *context, flags uint8) uint16 {
 	switch {
 	case !f.started:
 		return s.freshWindow
-	case f.opened(flags):
+	case f.firstAfterSYN(flags):
 		return s.openWindow
 	default:
 		return f.window + f.step
 	}
 }
 
-// opened tells whether a segment with flags is the first behind the flow's SYN.
-func (f *context) opened(flags uint8) bool { return f.syn && flags&parsers.FlagSYN == 0 }
+// firstAfterSYN reports whether a segment with these flags is the first after the flow's SYN.
+func (f *context) firstAfterSYN(flags uint8) bool { return f.syn && flags&parsers.FlagSYN == 0 }

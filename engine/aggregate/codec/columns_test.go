@@ -150,20 +150,20 @@ func TestCodeSeq(t *testing.T) {
 // The ways of an acknowledgement number are the other side's edges, newest first, and
 // the last one.
 func TestPredictAck(t *testing.T) {
-	type way struct {
+	type selector struct {
 		v  uint32
 		ok bool
 	}
-	no := way{}
+	no := selector{}
 	for _, tt := range []struct {
 		name string
 		view *view
-		want [5]way
+		want [5]selector
 	}{
-		{"no other direction", nil, [5]way{{70, true}, no, no, no, {70, true}}},
-		{"none of its segments", &view{}, [5]way{{70, true}, no, no, no, {70, true}}},
-		{"two", &view{count: 2, edges: [4]edge{{end: 130}, {end: 110}}}, [5]way{{130, true}, {110, true}, no, no, {70, true}}},
-		{"four", &view{count: 4, edges: [4]edge{{end: 130}, {end: 110}, {end: 90}, {end: 80}}}, [5]way{{130, true}, {110, true}, {90, true}, {80, true}, {70, true}}},
+		{"no other direction", nil, [5]selector{{70, true}, no, no, no, {70, true}}},
+		{"none of its segments", &view{}, [5]selector{{70, true}, no, no, no, {70, true}}},
+		{"two", &view{count: 2, edges: [4]edge{{end: 130}, {end: 110}}}, [5]selector{{130, true}, {110, true}, no, no, {70, true}}},
+		{"four", &view{count: 4, edges: [4]edge{{end: 130}, {end: 110}, {end: 90}, {end: 80}}}, [5]selector{{130, true}, {110, true}, {90, true}, {80, true}, {70, true}}},
 	} {
 		p := newTwins(t, 1)
 		if tt.view != nil {
@@ -224,16 +224,16 @@ func TestCodeAck(t *testing.T) {
 // The first way that fits is taken; what is none of them is the number of ways.
 func TestWay(t *testing.T) {
 	field := uint32(0)
-	w := ways{
+	w := selectedField{
 		other: 3,
 		field: func(int) *uint32 { return &field },
-		predict: func(_, way int) (uint32, bool) {
-			return []uint32{5, 7, 7}[way], way > 0
+		predict: func(_, selector int) (uint32, bool) {
+			return []uint32{5, 7, 7}[selector], selector > 0
 		},
 	}
 	for v, want := range map[uint32]int{5: 3, 7: 1, 0: 3} {
-		if field = v; w.way(0) != want {
-			t.Errorf("%d is way %d, expected %d", v, w.way(0), want)
+		if field = v; w.selector(0) != want {
+			t.Errorf("%d is way %d, expected %d", v, w.selector(0), want)
 		}
 	}
 }

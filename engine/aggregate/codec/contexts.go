@@ -5,16 +5,16 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// codeContext codes a new context: its CID, and its addresses and ports as those
-// of the flow in the other direction, turned round, or against the newest. A broker's
-// SYN-ACK so costs a few bits for its whole address, behind the SYN that the peer sent.
+// codeContext announces a new flow by coding its CID, addresses and ports. If the reverse direction is known, the
+// flow refers to it, so the addresses and ports of a SYN-ACK cost only a few bits. Otherwise they are coded as
+// differences from the most recently announced flow.
 func (x *codec) codeContext(kind Kind, mb *Member) error {
 	md := &x.models
-	reuse := x.coder.Bool(&md.reuse, mb.cid.place() < uint32(len(x.contexts)))
+	reuse := x.coder.Bool(&md.reuse, mb.cid.index() < uint32(len(x.contexts)))
 	switch {
 	case reuse:
-		mb.cid = cidAt(x.coder.Index(mb.cid.place(), uint32(len(x.contexts))))
-		if mb.cid.place() >= uint32(len(x.contexts)) || x.marked(mb.cid) {
+		mb.cid = cidAt(x.coder.Index(mb.cid.index(), uint32(len(x.contexts))))
+		if mb.cid.index() >= uint32(len(x.contexts)) || x.marked(mb.cid) {
 			return invalid("context number")
 		}
 	case len(x.contexts) >= int(x.limits.Flows):
@@ -33,7 +33,7 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 		if !p.unpaired.none() && x.coder.Bool(&md.unpaired, mb.reverse == p.unpaired) {
 			mb.reverse = p.unpaired
 		} else {
-			mb.reverse = peerCIDAt(x.coder.Index(mb.reverse.place(), uint32(len(p.table))))
+			mb.reverse = peerCIDAt(x.coder.Index(mb.reverse.index(), uint32(len(p.table))))
 		}
 		v := x.viewAt(mb.reverse)
 		if v == nil {
@@ -51,24 +51,24 @@ func (x *codec) codeContext(kind Kind, mb *Member) error {
 	return nil
 }
 
-// enterContext gives a CID, which is in use or the next one, to a flow.
+// enterContext assigns a CID to a flow. The CID is either the next unused one or is taken from another flow.
 func (x *codec) enterContext(c CID, f *context) {
-	if c.place() < uint32(len(x.contexts)) {
-		if old := x.contexts[c.place()]; x.sealer != nil && old != nil {
+	if c.index() < uint32(len(x.contexts)) {
+		if old := x.contexts[c.index()]; x.sealer != nil && old != nil {
 			x.sealer.Forget(&old.key)
 		}
 		x.forget(c)
-		x.contexts[c.place()] = f
-		x.marks[c.place()] = 0
+		x.contexts[c.index()] = f
+		x.marks[c.index()] = 0
 		return
 	}
 	x.contexts = append(x.contexts, f)
 	x.marks = append(x.marks, 0)
 }
 
-// codeKey codes addresses, ports and protocol against those of the newest flow: behind
-// 10.1.0.7:40312 to 10.2.0.10:1883 the next client, 10.1.0.8:51840, is one byte of a
-// difference of 1, 16 bits of port, and a dozen decisions that the rest is the same.
+// codeKey codes addresses, ports and protocol as differences from the most recently announced flow. For example,
+// if the client 10.1.0.8:51840 follows 10.1.0.7:40312 to the same broker, it costs a difference of 1 in one byte,
+// 16 bits for the port, and a dozen flags for the unchanged parts.
 func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 	md := &x.models
 	old := &x.newest
@@ -98,9 +98,9 @@ func (x *codec) codeKey(kind Kind, key *parsers.FlowKey) {
 	}
 }
 
-// codeAddress codes the bytes of an address, which is the first or the second of
-// its key: against old, of the same length, or as they are where few of them would
-// be the same. A byte that is not costs about ten bits against old.
+// codeAddress codes the source (which = 0) or destination (which = 1) address b as differences from old, which has
+// the same length. A changed byte costs about ten bits, so an address in which most bytes differ is sent
+// uncompressed.
 func (x *codec) codeAddress(which int, old, b []byte) {
 	md := &x.models
 	others := 0

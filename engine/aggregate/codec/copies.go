@@ -8,37 +8,39 @@ import (
 )
 
 const (
-	// minStored is the length from which a modelled body enters the history (SPEC.md 14.3).
+	// minStored is the shortest modelled body that is added to the history, the window of recent payload from
+	// which later bodies can copy (SPEC.md 14.3).
 	minStored = 128
-	// minRepeat is the length from which a message is taken away from the model if it repeats the
-	// history. The model codes shorter repeats in fewer bytes than a distance takes.
+	// minRepeat is the shortest message that bypasses the model when it repeats bytes in the history. The model
+	// codes a shorter repeat in fewer bytes than a copy's distance takes.
 	minRepeat = 256
-	// A body is a repeat if the history shrinks it by repeatRatio.
+	// A body counts as a repeat if copies from the history shrink it by a factor of repeatRatio.
 	repeatRatio = 32
-	// copyCost is about what a copy with a distance takes, in bytes.
+	// copyCost is the approximate encoded size of a copy with an explicit distance, in bytes.
 	copyCost = 5
-	// maxDenseFrame is the size of a frame's bodies up to which short copies are searched for.
+	// maxDenseFrame is the largest total size of a frame's bodies for which the encoder searches for short copies.
 	// A larger frame gives zstd enough context of its own, and zstd is faster.
 	maxDenseFrame = 16 << 10
-	// denseRate limits that search, in bytes per second and as a burst, to a few percent of a CPU.
-	// It then covers all data on a slow link and does not slow down a fast one.
+	// denseRate limits the search for short copies to a few percent of a CPU. It is both the rate in bytes per
+	// second and the burst. The search then covers all data on a slow link and does not slow down a fast one.
 	denseRate = 256 << 10
 )
 
-// A copyPlan says how a body uses the history. A reader knows only store.
+// A copyPlan says which parts of a body are copied from the history, and whether the body is added to it. The
+// decoder sets only store.
 type copyPlan struct {
 	copies []dedup.Copy // copies is borrowed from the Finder until the next body.
 	store  bool         // store is set if the body enters the history.
 	target int          // target is the size to which the history may grow.
 }
 
-// A copySearch is what only the writer needs for the history.
+// A copySearch holds the encoder's state for finding copies in the history.
 type copySearch struct {
 	finder    dedup.Finder
 	sizer     dedup.Sizer
 	maxTarget int           // maxTarget bounds the size that sizer asks for.
 	dense     bool          // dense is set if the current frame is searched for short copies.
-	paidAt    time.Duration // paidAt is when denseRate has paid for the searches so far.
+	paidAt    time.Duration // paidAt is when the bytes searched so far will have drained at denseRate.
 }
 
 // admit reports whether n more bytes may be searched for short copies, and charges for them.
@@ -60,8 +62,8 @@ func (c *copySearch) beginFrame(groups []Group) {
 	c.dense = size <= maxDenseFrame
 }
 
-// hasHistory reports whether the direction keeps a history. A private one does not, because
-// even the distance of a copy would reveal something about other domains.
+// hasHistory reports whether the direction keeps recent payload to copy from. A direction that isolates flows (a
+// private one) does not, because even the distance of a copy would reveal something about other flows.
 func (s *state) hasHistory() bool { return s.limits.History != 0 && !s.private }
 
 // codeLiteral codes a body of at most limit bytes without the body model.
@@ -110,15 +112,15 @@ func (x *codec) storeBody(s *Span) {
 	x.afterLong = x.copyPlan.store && len(s.Body) >= minStored
 }
 
-// findRepeats starts the plan for a new body. It reports whether the history has so much of the
-// body that the model is not needed.
+// findRepeats starts the copy plan for a new body. It reports whether so much of the body can be copied from the
+// history that the model is not needed.
 func (e *Encoder) findRepeats(s *Span) bool {
 	e.copyPlan = copyPlan{}
 	if !e.hasHistory() || s.Encrypted {
 		return false
 	}
 	copies := e.search.finder.Long(&e.history, s.Body)
-	if e.spent() {
+	if e.editBudgetSpent() {
 		copies = nil
 	}
 	novel := len(s.Body)
@@ -133,17 +135,17 @@ func (e *Encoder) findRepeats(s *Span) bool {
 	if novel == 0 && len(copies) == 1 {
 		return true
 	}
-	// The topic is left out, because each device may get the same piece under its own.
+	// The message header is not counted, because each device may receive the same data under its own topic.
 	cost := max(novel-s.Split, 0) + copyCost*len(copies)
 	return cost <= len(s.Body)/repeatRatio && !similar(e.base(s), s.Body)
 }
 
-// planCopies completes the plan once the body's coder has been chosen.
+// planCopies completes the copy plan after the encoder has chosen between literals and the model.
 func (e *Encoder) planCopies(s *Span) {
 	if !e.stores(s) {
 		return
 	}
-	if s.literal && !s.noise && !e.spent() && e.search.admit(e.now, len(s.Body)) {
+	if s.literal && !s.noise && !e.editBudgetSpent() && e.search.admit(e.now, len(s.Body)) {
 		e.copyPlan.copies = e.search.finder.All(&e.history, s.Body)
 	}
 	e.copyPlan.target = min(e.search.sizer.Target(&e.history, e.now, len(s.Body)), e.search.maxTarget)

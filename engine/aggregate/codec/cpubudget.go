@@ -3,13 +3,14 @@ package codec
 import "time"
 
 const (
-	// decisionTime is about what one decision of the model takes on a server's core.
+	// decisionTime is the approximate time that the context-mixing model takes to code one binary decision on a
+	// server's core.
 	decisionTime = 60 * time.Nanosecond
 	// The model may use 1/cpuShare of a core, and cpuBurst beyond that.
 	cpuShare = 4
 	cpuBurst = 250 * time.Millisecond
-	// After it has used more, the model rests until 1/restShare of a core has repaid the burst.
-	// Under lasting overload it therefore takes little time from the fast path.
+	// If the model exceeds that, it is paused until 1/restShare of a core has repaid the excess. Under sustained
+	// overload it therefore takes little CPU time from the faster zstd path.
 	restShare = 16
 )
 
@@ -42,12 +43,12 @@ func (b *cpuBudget) charge(d time.Duration) {
 	b.resting = b.resting || b.debt > cpuBurst
 }
 
-// maxSlowdown is how much slower than decisionTime a CPU is believed to be. A frame that took
-// longer still was interrupted, or spent its time outside the model.
+// maxSlowdown is the largest factor by which a CPU is assumed to be slower than decisionTime. A frame that took
+// even longer was interrupted, or spent its time outside the model.
 const maxSlowdown = 32
 
-// Took reports how long the last Encode took, so that a slow or busy CPU leaves the model
-// for the fast path sooner. Without it the Encoder assumes a server's core.
+// Took reports how long the last Encode took, so that a slow or busy CPU switches from the model to the faster
+// zstd path sooner. Without it the Encoder assumes a server's core.
 func (e *Encoder) Took(d time.Duration) {
 	b := &e.cpu
 	b.charge(max(min(d, maxSlowdown*b.frame)-b.frame, 0))

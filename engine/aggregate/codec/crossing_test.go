@@ -21,7 +21,9 @@ func TestOneDirection(t *testing.T) {
 		}
 		x.flush(0)
 	}
-	kept := func() (frames, items int) { return x.encoder(0).past.sent.len(), x.encoder(0).past.items.len() }
+	kept := func() (frames, items int) {
+		return x.encoder(0).sentLog.unacked.len(), x.encoder(0).sentLog.items.len()
+	}
 	for range 13 {
 		send(30)
 	}

@@ -5,29 +5,28 @@ import (
 	"sheaf/parsers"
 )
 
-// A Decoder is the reading end of one direction of a lane (the decompressor of RFC 5795
-// section 2.1): it makes packets of control fields.
+// A Decoder rebuilds packets from the frames that arrive on a lane. It is the decompressor of RFC 5795 section
+// 2.1.
 type Decoder struct {
 	codec
-	past    *history // of the Encoder beside it
-	sealed  []byte   // scratch: a payload sealed
-	read    Group    // the group at hand
-	payload []byte   // of its spans, where there are several
-	filled  []byte   // scratch: a payload with its holes filled
-	sums    []uint32 // by CID: over the packets of the flow so far (wire.Digest.Add)
+	sentLog *sentLog // shared with this gateway's Encoder
+	sealed  []byte   // buffer for a re-encrypted TLS payload
+	read    Group    // the current group
+	payload []byte   // copies of the current group's bodies, if it has several spans
+	filled  []byte   // buffer for one member's complete payload
+	sums    []uint32 // running CRC of each flow's packets, indexed by CID
 	out     Rebuilt
 }
 
-// A Rebuilt is what a Decoder made of a frame, borrowed until the next Decode.
+// A Rebuilt holds the packets of a decoded frame. It is borrowed until the next Decode.
 type Rebuilt struct {
-	Packets []byte // one behind the other
-	Ends    []int  // where each of them ends
+	Packets []byte // all packets, concatenated
+	Ends    []int  // the offset in Packets at which each packet ends
 	Digest  wire.Digest
 }
 
-// Decode rebuilds the packets of a frame from its control field and its literals, which
-// are borrowed for the call. The error matches ErrFrame; the epoch is over then, and the
-// Decoder is not to be used again.
+// Decode rebuilds the packets of a frame from its control field and its literals, which are borrowed for the call.
+// An error matches ErrFrame. It ends the epoch, and the Decoder must not be used again.
 func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 	c := &d.coder
 	c.Read(control)
@@ -36,7 +35,7 @@ func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 	if err := d.decode(); err != nil {
 		return Rebuilt{}, err
 	}
-	least := leastControl(c.Work, len(d.out.Packets))
+	least := minControl(c.Work, len(d.out.Packets))
 	if len(control) < least || c.Work > MaxWork {
 		return Rebuilt{}, errWork
 	}
@@ -53,7 +52,7 @@ func (d *Decoder) decode() error {
 	var h head
 	before := d.acked
 	d.codeHead(&h)
-	if err := d.past.acknowledge(&d.state, before, h.acked); err != nil {
+	if err := d.sentLog.acknowledge(&d.state, before, h.acked); err != nil {
 		return err
 	}
 	if err := d.codePairs(&h); err != nil {
@@ -62,7 +61,7 @@ func (d *Decoder) decode() error {
 	needed := 0
 	for d.codeMore(false) {
 		g := &d.read
-		clear(g.Members) // or they would keep what has been forgotten
+		clear(g.Members) // Stale pointers would keep evicted state alive.
 		clear(g.Spans)
 		*g = Group{Members: g.Members[:0], Spans: g.Spans[:0], Values: g.Values[:0]}
 		d.texts, d.sacks, d.holes = d.texts[:0], d.sacks[:0], d.holes[:0]
@@ -78,7 +77,7 @@ func (d *Decoder) decode() error {
 	return nil
 }
 
-// decodeGroup reads a group, builds its packets, and learns from it.
+// decodeGroup reads a group, builds its packets, and updates the state.
 func (d *Decoder) decodeGroup(g *Group) error {
 	if err := d.codeShape(g); err != nil {
 		return err
@@ -139,7 +138,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		if p.left -= len(s.Body); p.number > 1 {
 			d.keepBody(s)
 		}
-		if err := d.fits(); err != nil {
+		if err := d.checkBounds(); err != nil {
 			return err
 		}
 	}
@@ -147,16 +146,16 @@ func (d *Decoder) decodeSpans(g *Group) error {
 	return nil
 }
 
-// keepBody copies the body of a span, which a later span of the segment may replace.
+// keepBody copies a span's body, because a later span of the same segment may overwrite its buffer.
 func (d *Decoder) keepBody(s *Span) {
 	at := len(d.payload)
 	d.payload = append(d.payload, s.Body...)
 	s.Body = d.payload[at:]
 }
 
-// buildVerbatim appends a packet that is carried as it is.
+// buildVerbatim appends a packet that was sent without header compression.
 func (d *Decoder) buildVerbatim(g *Group) error {
-	if err := d.fits(); err != nil {
+	if err := d.checkBounds(); err != nil {
 		return err
 	}
 	if g.holes != 0 {
@@ -172,7 +171,7 @@ func (d *Decoder) buildVerbatim(g *Group) error {
 
 // build appends the packets of a group.
 func (d *Decoder) build(g *Group) error {
-	if err := d.fits(); err != nil {
+	if err := d.checkBounds(); err != nil {
 		return err
 	}
 	var filled []byte
@@ -192,7 +191,7 @@ func (d *Decoder) build(g *Group) error {
 			}
 			p = payloadOf(b)
 		}
-		if len(mb.layout.bytes)+len(b) > g.Kind.longest() {
+		if len(mb.layout.bytes)+len(b) > g.Kind.maxPacketLen() {
 			return invalid("packet too long")
 		}
 		start := len(d.out.Packets)
@@ -203,15 +202,15 @@ func (d *Decoder) build(g *Group) error {
 		if err := d.end(); err != nil {
 			return err
 		}
-		if d.sealer != nil && passes(g, b) {
+		if d.sealer != nil && notifiesSealer(g, b) {
 			d.sealer.Passed(&mb.context.key, g.Flags, b)
 		}
 	}
 	return nil
 }
 
-// seal returns a member's payload as its segment has it, borrowed until the next call, of
-// that which the group has.
+// seal passes any TLS keys in the group to the Sealer, and returns a member's original payload. If the group
+// carries decrypted TLS, it re-encrypts filled, and the result is borrowed until the next call.
 func (d *Decoder) seal(g *Group, mb *Member, filled []byte) ([]byte, error) {
 	if len(g.Secrets) > 0 {
 		err := d.sealer.Tell(&mb.context.key, g.Secrets)
@@ -232,30 +231,30 @@ func (d *Decoder) seal(g *Group, mb *Member, filled []byte) ([]byte, error) {
 	return b, nil
 }
 
-// passes says whether a Sealer wants to know of a segment.
-func passes(g *Group, payload []byte) bool {
+// notifiesSealer reports whether Sealer.Passed must be called for a segment.
+func notifiesSealer(g *Group, payload []byte) bool {
 	if !g.Kind.TCP() {
 		return false
 	}
-	const handshake, major = 22, 3 // of a TLS record's head, RFC 8446 section 5.1
+	const handshake, major = 22, 3 // content type and major version in a TLS record header (RFC 8446 section 5.1)
 	return g.Flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0 ||
 		len(payload) > 2 && payload[0] == handshake && payload[1] == major
 }
 
-// sum returns where the checksum over a member's flow is kept, of which a new flow has
-// none yet.
+// sum returns a pointer to the running CRC of a member's flow. It resets the CRC if the flow is new.
 func (d *Decoder) sum(mb *Member) *uint32 {
 	for len(d.sums) < len(d.contexts) {
 		d.sums = append(d.sums, 0)
 	}
-	sum := &d.sums[mb.cid.place()]
+	sum := &d.sums[mb.cid.index()]
 	if mb.fresh {
 		*sum = 0
 	}
 	return sum
 }
 
-// fill returns the payload of member i, borrowed until the next call.
+// fill returns the payload of member i, with that member's values inserted into the shared bodies. It is borrowed
+// until the next call.
 func (d *Decoder) fill(g *Group, i int) []byte {
 	if g.holes == 0 && len(g.Spans) == 1 {
 		return g.Spans[0].Body
@@ -280,7 +279,7 @@ func (d *Decoder) fill(g *Group, i int) []byte {
 	return b
 }
 
-// end notes that a packet is complete.
+// end records the end of a packet and checks the frame's limits.
 func (d *Decoder) end() error {
 	d.out.Ends = append(d.out.Ends, len(d.out.Packets))
 	if len(d.out.Ends) > int(d.limits.Packets) || len(d.out.Packets) > int(d.limits.Bytes) {
@@ -289,12 +288,11 @@ func (d *Decoder) end() error {
 	return nil
 }
 
-// Acked returns how many frames of the Encoder beside it the peer has said it rebuilt.
+// Acked returns how many of this gateway's frames the peer has reported as decoded.
 func (d *Decoder) Acked() uint64 { return d.acked }
 
-// Streams calls yield with each TCP flow that came from the peer, and the sequence
-// number after its last byte, in the order of their contexts. Flows whose
-// connection has ended are among them: nothing in a context says so.
+// Streams calls yield with each TCP flow received from the peer and its next sequence number, in CID order. It
+// includes closed connections, because the state does not record that a connection has ended.
 func (d *Decoder) Streams(yield func(key parsers.FlowKey, next uint32)) {
 	for _, f := range d.contexts {
 		if f != nil && f.started {

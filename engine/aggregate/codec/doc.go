@@ -1,49 +1,57 @@
-// Package codec is the syntax of a frame's control field, over what both ends of one
-// direction of a lane remember. An Encoder writes what a Decoder reads:
+// Package codec encodes groups of similar packets into a frame's control field, and decodes them again. The
+// control field is the arithmetic-coded part of a frame. Payload bytes that bypass the arithmetic coder are called
+// literals and travel beside it. engine/wire/SPEC.md specifies the format.
+//
+// Both ends of one direction of a lane keep the same state, and every frame updates it in the same way:
 //
 //	Encoder                                     Decoder
-//	chooses   which template, which source,
-//	          a copy, an edit or literals,
-//	          what a new flow is called
-//	codes     ------------ the one syntax ----- codes
+//	chooses templates, member order,
+//	body coding and CIDs
+//	writes    ---------- shared syntax -------- reads
 //	                                            builds the packets
-//	learns    ------------ the same ----------- learns
+//	updates   ---------- identical state ------ updates
 //
-// encoder.go and decoder.go have these loops written out: per frame, per group, per
-// span. What they call is in
+// The syntax is implemented once: a model.Coder either writes or reads, and each call returns the value in both
+// cases. Only the Encoder makes choices, so its heuristics can change without a new wire version.
 //
-//	codec.go      the syntax: head, pairs, shape of a group
-//	members.go    who is in a group; contexts.go: those not known yet
-//	spans.go      the payload, as remembered bodies, edits of them, or literals
-//	mixed.go      spans under the context-mixing model; edits.go: in private directions;
-//	              legacy.go: what only wire versions 4 and 5 need
-//	columns.go    the header fields, as differences from their predictions;
-//	layouts.go    what headers have in common, and options.go: what is opaque in them;
-//	sack.go       timestamps.go, checksums.go, values.go: SACK blocks, TSval and TSecr,
-//	              checksums, what fills the holes
-//	learn.go      what both ends then know
+// # Terms
 //
-//	state.go      what both ends remember, and nothing else: state, contexts
-//	templates.go  bodies and who gets them; layouts.go; views.go: the other direction
-//	history.go    what the peer's frames may refer to
+//   - A context is the state of one flow, and a CID is its index.
+//   - A group is a set of packets with similar headers and payloads. Each packet is a member.
+//   - A span is a message or other piece of the payload. Its body is the part that all members
+//     share, and its holes are per-flow fields such as an MQTT packet identifier.
+//   - A template stores the latest bodies of similar spans, such as those of one topic, and the set
+//     of flows that received them.
+//   - A layout is a packet header with its variable fields zeroed.
+//   - A column is one header field of all members, coded as differences from predictions.
+//   - A view is what is known about a flow in the reverse direction.
+//   - A direction is private if its templates share no payload model, which isolates flows.
 //
-//	choose.go     the Encoder's choices; similar.go: which bodies are alike; pairs.go
-//	              choosemixed.go, cpubudget.go: the model or the fast path
+// # Files
 //
-//	header.go     headers into fields, and fields into headers
+// Start with encoder.go and decoder.go, which loop over a frame's groups and spans.
 //
-// The syntax is written once for both ends: a model.Coder writes or reads, and each
-// call returns the value either way. A choice that is not told costs nothing to change:
-// another Encoder may choose otherwise, and is understood.
+//	codec.go      frame head and the basic properties of a group
+//	members.go    the members of a group; contexts.go announces new flows
+//	spans.go      payloads; mixed.go, edits.go, legacy.go and copies.go code their bodies
+//	columns.go    header fields, with layouts.go, options.go, sack.go, timestamps.go
+//	              and checksums.go; values.go codes the contents of holes
+//	learn.go      the state update after a group
 //
-// Every table that both ends have is bounded, and what is remembered names what is in
-// it by its number. Of objects only those may be held past a group that both ends made
-// at the same moment (a context's layout). wire/SPEC.md has all of it for another
-// implementation.
+//	state.go      the shared state, with templates.go and views.go
+//	sentlog.go    sent segments that the peer's frames may refer to
 //
-// The package knows no goroutine, clock, log or I/O, no protocol and no time but what
-// its caller says.
+//	choose.go     the Encoder's heuristics, with similar.go, pairs.go, choosemixed.go
+//	              and cpubudget.go
+//	header.go     parsing and rebuilding of headers
 //
-// Limits: headers of up to 240 bytes; 65,535 spans a segment; 6 holes a span; 4 counters
-// a flow. Memory is bounded by wire.Limits.
+// # Limits
+//
+// Every shared table is bounded by wire.Limits. The state refers to table entries by index. The one exception is a
+// context's pointer to its layout, which both ends create at the same point in a frame.
+//
+// Headers have at most 240 bytes, a segment has at most 2,048 spans, a span has at most 6 holes, and a flow has 4
+// counters that predict their values.
+//
+// The package has no goroutine, clock, log or I/O. It learns about protocols and time only from its caller.
 package codec

@@ -5,10 +5,11 @@ import (
 	"sheaf/parsers"
 )
 
-// This file codes bodies as edits (SPEC.md section 5). Private directions use edits, because
-// their model is small enough for each template to have one. So do the peers of legacy.go.
+// This file codes a body as a list of edits to an earlier body (SPEC.md section 5). Directions that isolate flows
+// use edits, because the edit model is small enough for each template to have its own. Peers of wire versions 4
+// and 5 use edits with one shared model.
 
-// edit codes an edit under p, or under the shared model if p is nil.
+// edit codes an edit with a template's private model p, or with the shared model if p is nil.
 func (x *codec) edit(p *private, dst []byte, e *model.Edit) ([]byte, error) {
 	if p != nil {
 		return p.model.Code(&x.coder, dst, e)
@@ -16,8 +17,8 @@ func (x *codec) edit(p *private, dst []byte, e *model.Edit) ([]byte, error) {
 	return x.legacyModel().Code(&x.coder, dst, e)
 }
 
-// codeEdit codes the bytes of a span, at most limit of them, as an edit of the newest
-// body of its template, or of the template's base.
+// codeEdit codes a span's body of at most limit bytes as an edit of the newest body of its template. A new
+// template uses the body of the template that it is based on.
 func (x *codec) codeEdit(s *Span, limit int) error {
 	e := model.Edit{
 		Base: x.base(s), Body: s.Body, Plan: &x.plan, Split: s.Split, Limit: limit,
@@ -28,21 +29,21 @@ func (x *codec) codeEdit(s *Span, limit int) error {
 	if err != nil {
 		return invalid(err.Error())
 	}
-	x.took, x.topic = x.coder.Len()+len(x.coder.Literals)-before, e.SplitCost
+	x.codedBytes, x.topic = x.coder.Len()+len(x.coder.Literals)-before, e.SplitCost
 	if x.coder.Reading() {
 		x.body, s.Body = b, b
 	}
 	return nil
 }
 
-// codeEditedText codes the text of a hole as an edit of the newest text of its counter.
+// codeEditedText codes a per-flow string as an edit of the newest string with the same counter index.
 func (x *codec) codeEditedText(p *private, t []byte, counter uint8) ([]byte, error) {
 	e := model.Edit{Base: x.newestText[counter], Body: t, Plan: &x.plan, Limit: parsers.MaxHoleText}
 	if p != nil {
 		e.Base = p.texts[counter][:p.lengths[counter]]
 	}
 	if !x.coder.Reading() {
-		if x.wholeTexts || x.spent() {
+		if x.wholeTexts || x.editBudgetSpent() {
 			x.plan.Replace(e.Base, t)
 		} else {
 			x.plan.Make(e.Base, t, len(t))
@@ -65,16 +66,16 @@ const (
 	futileFor   = 15
 )
 
-// maxEffort bounds the new bytes in the edits of a frame, or of a group in a private direction.
-const maxEffort = 4 << 10
+// maxEditBytes bounds the bytes that edits insert in one frame. If flows are isolated, it applies to each group.
+const maxEditBytes = 4 << 10
 
-// rejectEdit reports whether a body is better left to the literals. Otherwise it plans the edit.
+// rejectEdit reports whether a body should be sent as literal bytes. If not, it plans the edit.
 func (e *Encoder) rejectEdit(g *Group, s *Span) bool {
 	body, base := s.Body, e.base(s)
-	if e.similarity&ByNothing != 0 || s.Encrypted || e.spent() {
+	if e.similarity&ByNothing != 0 || s.Encrypted || e.editBudgetSpent() {
 		return true
 	}
-	// An edit would save only the few bytes before the noise.
+	// If the message body is random, an edit would save only the few header bytes before it.
 	if s.noise && len(body) > model.MaxLiterals && s.Split <= len(body)/8 && !similar(base, body) {
 		return true
 	}
@@ -84,27 +85,27 @@ func (e *Encoder) rejectEdit(g *Group, s *Span) bool {
 		}
 		f.futile = futileAfter - 1 // The flow gets one more attempt.
 	}
-	if e.effort <= maxEffort && (len(body) <= model.MaxLiterals && len(base) == 0 || len(body) <= 128) {
-		e.effort += e.plan.Make(base, body, len(body))
+	if e.editBytes <= maxEditBytes && (len(body) <= model.MaxLiterals && len(base) == 0 || len(body) <= 128) {
+		e.editBytes += e.plan.Make(base, body, len(body))
 		return false
 	}
 	long := s.Protocol == parsers.Opaque || len(body) > 4*model.MaxLiterals
-	if len(base) == 0 || long && !similar(base, body) || e.effort > maxEffort {
+	if len(base) == 0 || long && !similar(base, body) || e.editBytes > maxEditBytes {
 		return true
 	}
 	n := e.plan.Make(base, body, model.MaxLiterals)
 	if n > model.MaxLiterals || n > 64 && n > len(body)*3/4 {
 		return true
 	}
-	e.effort += n
+	e.editBytes += n
 	return false
 }
 
-// noteEdit counts a flow's futile edits.
+// noteEdit counts how many of a flow's edits in a row were longer than their bodies.
 func (e *Encoder) noteEdit(g *Group, s *Span) {
 	switch f := g.singleton(); {
 	case f == nil:
-	case e.took <= len(s.Body):
+	case e.codedBytes <= len(s.Body):
 		f.futile = 0
 	default:
 		f.futile++

@@ -12,138 +12,134 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// Config says how a gateway's end of a lane codes.
+// Config configures the Encoder and Decoder at one end of a lane.
 type Config struct {
-	Similarity Similarity  // what makes messages comparable
-	Limits     wire.Limits // those negotiated for the lane
-	Sealer     Sealer      // of the Decoder; nil where neither end opens records
-	Private    bool        // of the Encoder: templates share no model of payload
+	Similarity Similarity  // Similarity selects which messages the Encoder compares with each other.
+	Limits     wire.Limits // Limits are the limits negotiated for the lane.
+	Sealer     Sealer      // Sealer re-encrypts TLS for the Decoder. It is nil if the lane carries no decrypted TLS.
+	Private    bool        // Private gives each of the Encoder's templates its own payload model, to isolate flows.
 
 	// SendHistory is the size past which the Encoder does not grow its history. Zero means Limits.History.
 	SendHistory int
 }
 
-// A Sealer makes TLS records of opened payloads, at a reading end. Its errors match
-// ErrFrame where the peer asked for what it cannot have.
+// A Sealer re-encrypts, for the Decoder, the TLS records that the peer has decrypted. Its errors match ErrFrame if
+// the peer's input is invalid.
 type Sealer interface {
-	// Tell takes in what the peer tells of the secrets of a flow and of its other
-	// direction. The bytes are borrowed, and cleared after the call.
+	// Tell receives the TLS keys that the peer sent for a flow and its reverse direction. The bytes are borrowed,
+	// and are cleared after the call.
 	Tell(key *parsers.FlowKey, secrets []byte) error
-	// Seal appends the payload that a flow's segment had to dst, of the opened one.
-	// Segments come in the order in which the peer's Opener made them.
+	// Seal re-encrypts a segment's decrypted payload and appends the original bytes to dst. Segments arrive in the
+	// order in which the peer decrypted them.
 	Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, error)
-	// Passed is told of each rebuilt TCP segment, sealed or not, whose payload
-	// begins like a TLS handshake, or whose flags say that a connection begins or
-	// ends. The payload is borrowed for the call.
+	// Passed is called for each rebuilt TCP segment that has SYN, FIN or RST set or starts like a TLS handshake
+	// record, whether or not it was re-encrypted. The payload is borrowed for the call.
 	Passed(key *parsers.FlowKey, flags uint8, payload []byte)
-	// Forget says that a flow has given its context to another.
+	// Forget is called when a flow is evicted and its CID is given to another flow.
 	Forget(key *parsers.FlowKey)
 }
 
-// New returns the two halves of one gateway's end of a lane, at the start of an epoch:
-// what codes its own frames, and what decodes the peer's.
+// New returns the Encoder for a gateway's outgoing frames on a lane and the Decoder for its incoming frames, both
+// with the empty state of a new epoch.
 func New(cfg Config) (*Encoder, *Decoder) {
-	past := &history{}
+	sent := &sentLog{}
 	e := &Encoder{
-		past: past, similarity: cfg.Similarity,
-		shapes: make(map[string]*layout), byKey: make(map[domainKey]templateNumber),
-		alike: make(map[domainKey]templateNumber), unpaired: make(map[parsers.FlowKey]peerCID),
+		sentLog: sent, similarity: cfg.Similarity,
+		layoutCache: make(map[string]*layout), byKey: make(map[domainKey]templateNumber),
+		byBaseKey: make(map[domainKey]templateNumber), unpaired: make(map[parsers.FlowKey]peerCID),
 	}
 	e.init(cfg.Limits)
 	e.search.maxTarget = cmp.Or(cfg.SendHistory, int(cfg.Limits.History))
 	e.wantPrivate, e.wholeTexts = cfg.Private, cfg.Similarity&ByNothing != 0
-	d := &Decoder{past: past}
+	d := &Decoder{sentLog: sent}
 	d.init(cfg.Limits)
 	e.seals, d.seals, d.sealer = cfg.Sealer != nil, cfg.Sealer != nil, cfg.Sealer
 	return e, d
 }
 
-// An Encoder is the writing end of one direction of a lane (the compressor of RFC 5795
-// section 2.1): it makes control fields of groups of segments. What it has beside the
-// codec is what it chooses by; its Decoder at the far end never asks for any of it.
+// An Encoder turns groups of segments into the control fields of frames. It is the compressor of RFC 5795 section
+// 2.1. The fields outside codec only guide its choices, and the peer's Decoder has no copy of them.
 type Encoder struct {
 	codec
-	past       *history
+	sentLog    *sentLog
 	similarity Similarity
-	rebuilt    uint64        // frames of the peer that the Decoder beside it has rebuilt
+	rebuilt    uint64        // how many of the peer's frames this gateway has decoded
 	now        time.Duration // when the last frame was written
 
-	// Headers.
-	shapes map[string]*layout // by their bytes
-	header []byte             // scratch: the header of a segment, its fields zeroed
-	member Member             // scratch: a member made of it
-	blocks sack               // scratch: its SACK blocks
-	runs   []run              // scratch: its runs
-	proof  []byte             // scratch: a header rebuilt
+	// These fields serve header compression.
+	layoutCache   map[string]*layout // recently seen layouts, indexed by their bytes
+	header        []byte             // the last dissected header, with its variable fields zeroed
+	member        Member             // the variable fields of that header
+	blocks        sack               // the SACK blocks of that header
+	runs          []run              // the ranges of uninterpreted option bytes in that header
+	rebuiltHeader []byte             // that header rebuilt from its fields, for verification
 
-	// Members.
-	reuse    []CID                       // the frame's
-	fresh    int                         // members of the group at hand that have no CID yet
-	places   []placing                   // by CID
-	unpaired map[parsers.FlowKey]peerCID // the peer's flows whose other direction is not known
+	// These fields serve the choice of CIDs and member order.
+	reuse     []CID                       // the remaining entries of Frame.Reuse
+	fresh     int                         // members of the current group that have no CID yet
+	positions []memberPosition            // indexed by CID
+	unpaired  map[parsers.FlowKey]peerCID // the peer's flows whose reverse direction has not been seen
 	// peakUnpaired is the most entries that unpaired has had. A map does not shrink.
 	peakUnpaired int
-	pairs        []pair // found since the last frame
+	pairs        []pair // pairs of flows that the next frame will announce
 
-	// Templates and bodies.
-	notes  []templateNotes              // by template
-	byKey  map[domainKey]templateNumber // what spans of a key belong to
-	alike  map[domainKey]templateNumber // the newest by name, by length, by both
-	heads  [256]uint64                  // keys of random bytes, seen lately
-	effort int                          // literal bytes of the frame given to the Text model
-	serial uint64                       // the last that a Flow was given
-	search copySearch
+	// These fields serve the choice of templates and body coding.
+	notes     []templateNotes              // indexed by template number
+	byKey     map[domainKey]templateNumber // the template for each span key
+	byBaseKey map[domainKey]templateNumber // the newest template of each message type, length, or both
+	heads     [256]uint64                  // keys derived from the first bytes of recent random payloads
+	editBytes int                          // bytes that the current frame's edits insert
+	serial    uint64                       // the last value assigned to Flow.serial
+	search    copySearch
 
 	trials    trials
 	suspended [mix.MaxSuspended]suspension // The newest is first.
 }
 
-// A Flow is what the Encoder keeps of one direction of a conversation beyond what both
-// ends remember of it. Its zero value, with a key, is a flow that the peer does not
-// know. The caller owns it, and forgets it when it gives its CID to Frame.Reuse.
+// A Flow holds the Encoder's private state for one direction of a connection. A Flow with only Key set has not
+// been announced to the peer yet. The caller owns it, and must discard it after putting its CID in Frame.Reuse.
 type Flow struct {
 	Key    parsers.FlowKey
-	cid    CID     // none until it is announced
-	layout *layout // of its last segment, which may still be pending
-	serial uint64  // what its template is found by where content is no criterion; 0 before
-	futile uint8   // its bodies in a row that were longer as edits, and then left out
+	cid    CID     // none until the flow is announced
+	layout *layout // the layout of its last segment, which may not have been encoded yet
+	serial uint64  // identifies its template if ByContent is off; 0 until assigned
+	futile uint8   // consecutive edits that were longer than their bodies, plus bodies that then skipped editing
 
 	streamed uint16 // streamed counts the bytes of its current run of full segments, up to bulkAfter.
 }
 
-// CID returns the number under which the peer knows the flow; it reports false where it
-// does not.
+// CID returns the number under which the peer knows the flow, or false if the flow has not been announced.
 func (f *Flow) CID() (c CID, announced bool) { return f.cid, !f.cid.none() }
 
-// A Frame is what an Encoder makes a control field of.
+// A Frame is the input of one call to Encode.
 type Frame struct {
-	Now    time.Duration // by the caller's clock
-	Groups []Group       // in the order in which their packets are to come out
-	Reuse  []CID         // what the new flows of the groups are called, in turn; none for a CID that is new as well
+	Now    time.Duration // the time on the caller's clock
+	Groups []Group       // in the order in which the peer is to deliver their packets
+	Reuse  []CID         // the CIDs for the frame's new flows, in order; a zero CID allocates an unused one
 }
 
-// A Result is what an Encoder made of a Frame.
+// A Result is an encoded Frame.
 type Result struct {
-	Control  []byte  // the control field
-	Literals []byte  // what goes beside it
-	Head     float64 // bits of the control field in front of the groups
+	Control  []byte  // the arithmetic-coded control field
+	Literals []byte  // payload bytes that are stored outside the control field
+	Head     float64 // bits of the control field before the first group
 }
 
-// Written returns how many frames there were.
-func (e *Encoder) Written() uint64 { return e.past.frames }
+// Written returns how many frames have been encoded.
+func (e *Encoder) Written() uint64 { return e.sentLog.frames }
 
-// Contexts returns how many CIDs have been given out; the next new one is behind them.
+// Contexts returns how many CIDs have been allocated, which is also the index of the next new one.
 func (e *Encoder) Contexts() int { return len(e.contexts) }
 
-// Unreported returns how many frames of the peer were rebuilt that no frame has told
-// the peer of.
+// Unreported returns how many of the peer's frames have been decoded but not yet acknowledged in a frame.
 func (e *Encoder) Unreported() uint64 { return e.rebuilt - e.acked }
 
-// Owing returns how many TCP flows have had payload from the peer since their own last frame.
+// Owing returns how many TCP flows are expected to send an ACK, because they have received payload from the peer
+// since their last encoded segment.
 func (e *Encoder) Owing() int { return e.views.expected.count }
 
-// Covered returns how many of the peer's last four segments a flow acknowledges with ack for
-// the first time since its last frame.
+// Covered returns how many of the last four segments that a flow received are newly acknowledged by ack, compared
+// with the flow's last encoded segment.
 func (e *Encoder) Covered(f *Flow, ack seqnum.Value) (n int) {
 	if c := e.context(f.cid); c != nil && seqnum.Value(c.ack).LessThan(ack) {
 		for _, edge := range e.edges(c) {
@@ -153,13 +149,13 @@ func (e *Encoder) Covered(f *Flow, ack seqnum.Value) (n int) {
 	return n
 }
 
-// Encode appends a control field to control, and the literals beside it to literals.
-// Its flows are known to the peer from then on, and its groups say what they cost.
+// Encode appends the frame's control field to control and its literal bytes to literals. It assigns CIDs to the
+// frame's new flows, and sets the Cost of each group.
 func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 	c := &e.coder
 	c.Write(control)
 	c.Literals = literals
-	e.items, e.reuse, e.effort = e.items[:0], f.Reuse, 0
+	e.items, e.reuse, e.editBytes = e.items[:0], f.Reuse, 0
 	e.search.beginFrame(f.Groups)
 	e.cpu.beginFrame(f.Now - e.now)
 
@@ -181,24 +177,23 @@ func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 	}
 	e.codeMore(false)
 
-	e.past.frames++
+	e.sentLog.frames++
 	if h.record {
-		e.past.add(e.items)
+		e.sentLog.add(e.items)
 	}
 	e.texts, e.sacks = e.texts[:0], e.sacks[:0]
-	r.Control, r.Literals = e.pay(c.Finish(), len(control), f.Groups), c.Literals
+	r.Control, r.Literals = e.padForWork(c.Finish(), len(control), f.Groups), c.Literals
 	return r
 }
 
-// must panics: an Encoder writes what its own limits allow.
+// must panics on an error. The syntax checks exist for the Decoder, so a failure while encoding is a bug.
 func must(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-// encodeGroup goes the way of Decoder.decodeGroup, and chooses before each step what
-// there is to be coded.
+// encodeGroup has the same steps as Decoder.decodeGroup, and makes the encoder's choices before each.
 func (e *Encoder) encodeGroup(g *Group) {
 	e.chooseContexts(g)
 	must(e.codeShape(g))
@@ -224,11 +219,12 @@ func (e *Encoder) encodeGroup(g *Group) {
 	e.learn(g)
 }
 
-// encodeSpans goes the way of Decoder.decodeSpans. A span may be like the one before it
-// in the same segment, so each is learned before the next is chosen.
+// encodeSpans has the same steps as Decoder.decodeSpans. A span may resemble an earlier span of the same segment,
+// so the state is updated after each.
 func (e *Encoder) encodeSpans(g *Group) {
 	if e.private {
-		e.effort = 0 // there is no Text model to spare, and other groups are to have no say
+		// Isolated groups share no model, and one must not affect how another is coded.
+		e.editBytes = 0
 	}
 	begin := e.coder.Cost()
 	p, err := e.codeSpanCount(g)
@@ -257,12 +253,11 @@ func (e *Encoder) encodeSpans(g *Group) {
 	g.Cost.Bodies = e.coder.Cost() - begin
 }
 
-// Text keeps a text that fills a hole, until the frame has been encoded, and returns
-// what stands for it among a group's values.
+// Text stores a per-flow string until the frame has been encoded, and returns a handle for use in Group.Values.
 func (e *Encoder) Text(b []byte) uint64 { return e.addText(b) }
 
-// Dissect takes the headers of a segment apart. It reports false where no layout can
-// describe them. The key of a fragment is to have no ports.
+// Dissect splits a segment's headers into their constant bytes and their variable fields. It reports false if the
+// headers cannot be compressed. The flow key of a fragment must have no ports.
 func (e *Encoder) Dissect(seg *parsers.Segment) (Kind, bool) {
 	e.member = Member{Fields: Fields{sack: &e.blocks}}
 	h, ok := dissect(seg, e.header, &e.member.Fields)
@@ -283,22 +278,21 @@ func (e *Encoder) Dissect(seg *parsers.Segment) (Kind, bool) {
 	return k, true
 }
 
-// Member makes a member of the segment, of a flow, that Dissect was called with last.
-// flags are its TCP flags, 0 for others. It is borrowed until the next Dissect, and nil
-// unless the header that comes of its fields is the one that the segment has: then
-// nothing of it was kept.
+// Member returns a group member for the segment that was last passed to Dissect. flags are the segment's TCP
+// flags, or 0 for other protocols. The result is borrowed until the next Dissect. Member verifies the header by
+// rebuilding it, and returns nil if the result differs from the original.
 func (e *Encoder) Member(f *Flow, seg *parsers.Segment, flags uint8) *Member {
 	h, mb := e.header, &e.member
 	if l := f.layout; l == nil || string(l.bytes) != string(h) || l.ip != seg.HeaderLen {
-		l = e.shape(h, seg.HeaderLen, seg.Key.Proto)
+		l = e.layoutFor(h, seg.HeaderLen, seg.Key.Proto)
 		if l == nil || l.kind != KindOf(&f.Key) {
 			return nil
 		}
 		f.layout = l
 	}
 	mb.Flow, mb.layout, mb.sumMode = f, f.layout, unresolved
-	e.proof = appendHeader(e.proof[:0], &f.Key, &mb.Fields, flags, payloadOf(seg.Payload()))
-	if string(e.proof) != string(seg.Packet[:len(h)]) {
+	e.rebuiltHeader = appendHeader(e.rebuiltHeader[:0], &f.Key, &mb.Fields, flags, payloadOf(seg.Payload()))
+	if string(e.rebuiltHeader) != string(seg.Packet[:len(h)]) {
 		return nil
 	}
 	if mb.sack = nil; f.layout.sack != 0 {
@@ -308,18 +302,18 @@ func (e *Encoder) Member(f *Flow, seg *parsers.Segment, flags uint8) *Member {
 	return mb
 }
 
-// shape returns the layout for a zeroed header, nil where there cannot be one.
-func (e *Encoder) shape(h []byte, ip int, proto uint8) *layout {
-	if l := e.shapes[string(h)]; l != nil && l.ip == ip && l.proto == proto {
+// layoutFor returns the layout for a header whose variable fields are zeroed, or nil if the header is invalid.
+func (e *Encoder) layoutFor(h []byte, ip int, proto uint8) *layout {
+	if l := e.layoutCache[string(h)]; l != nil && l.ip == ip && l.proto == proto {
 		return l
 	}
 	l, ok := newLayout(h, ip, proto)
 	if !ok {
 		return nil
 	}
-	if len(e.shapes) > 4*maxLayouts {
-		clear(e.shapes)
+	if len(e.layoutCache) > 4*maxLayouts {
+		clear(e.layoutCache)
 	}
-	e.shapes[string(h)] = l
+	e.layoutCache[string(h)] = l
 	return l
 }

@@ -68,23 +68,23 @@ func TestShapesAreShared(t *testing.T) {
 		}
 		return e.header
 	}
-	plain := e.shape(header(), v4Len, ip.TCP)
-	if plain == nil || e.shape(header(), v4Len, ip.TCP) != plain {
+	plain := e.layoutFor(header(), v4Len, ip.TCP)
+	if plain == nil || e.layoutFor(header(), v4Len, ip.TCP) != plain {
 		t.Error("the same header has another layout")
 	}
-	if l := e.shape(header(), v4Len, ip.UDP); l != nil {
+	if l := e.layoutFor(header(), v4Len, ip.UDP); l != nil {
 		t.Errorf("a UDP header of 20 bytes has the layout %v", l)
 	}
-	if l := e.shape(header(), v4Len+tcpLen, ip.TCP); l == nil || l == plain || l.ip != v4Len+tcpLen {
+	if l := e.layoutFor(header(), v4Len+tcpLen, ip.TCP); l == nil || l == plain || l.ip != v4Len+tcpLen {
 		t.Errorf("a header of IP alone has the layout %v", l)
 	}
 	for i := range 4*maxLayouts + 50 {
-		e.shape(header(optionMSS, 4, byte(i>>8), byte(i)), v4Len, ip.TCP)
-		if i == 4*maxLayouts-1 && len(e.shapes) != 4*maxLayouts+1 {
-			t.Errorf("%d layouts are kept, expected %d", len(e.shapes), 4*maxLayouts+1)
+		e.layoutFor(header(optionMSS, 4, byte(i>>8), byte(i)), v4Len, ip.TCP)
+		if i == 4*maxLayouts-1 && len(e.layoutCache) != 4*maxLayouts+1 {
+			t.Errorf("%d layouts are kept, expected %d", len(e.layoutCache), 4*maxLayouts+1)
 		}
 	}
-	if got := len(e.shapes); got != 50 {
+	if got := len(e.layoutCache); got != 50 {
 		t.Errorf("%d layouts are kept, expected 50", got)
 	}
 }

@@ -30,7 +30,7 @@ type exchange struct {
 	registry *parsers.Registry
 	now      time.Duration // of the frames to come
 	late     bool
-	way      [2][]*frame // under way, by direction: 0 is from gateway 0 to gateway 1
+	inFlight [2][]*frame // under way, by direction: 0 is from gateway 0 to gateway 1
 	last     [2]*frame   // the newest that was written
 	count    [2]int      // of frames that arrived
 	bytes    [2]int      // of all that were written, control fields and literals
@@ -121,7 +121,7 @@ func (x *exchange) write(d int) {
 	g.clear()
 	x.last[d] = f
 	x.bytes[d] += f.size()
-	x.way[d] = append(x.way[d], f)
+	x.inFlight[d] = append(x.inFlight[d], f)
 	if !x.late {
 		x.deliver(d)
 	}
@@ -152,11 +152,11 @@ func (x *exchange) run(d int, now time.Duration, packet []byte) {
 // deliver has the oldest frame arrive that is under way from gateway d, if any is.
 func (x *exchange) deliver(d int) {
 	x.t.Helper()
-	if len(x.way[d]) == 0 {
+	if len(x.inFlight[d]) == 0 {
 		return
 	}
-	f := x.way[d][0]
-	x.way[d] = x.way[d][1:]
+	f := x.inFlight[d][0]
+	x.inFlight[d] = x.inFlight[d][1:]
 	x.count[d]++
 	there := x.gateways[1-d]
 	got, err := there.dec.Decode(f.Control, f.Literals)
@@ -228,13 +228,13 @@ func (x *exchange) settle() {
 	x.t.Helper()
 	for d := range x.gateways {
 		x.flush(d)
-		for len(x.way[d]) > 0 {
+		for len(x.inFlight[d]) > 0 {
 			x.deliver(d)
 		}
 	}
 	for d := range x.gateways {
 		x.report(d)
-		for len(x.way[d]) > 0 {
+		for len(x.inFlight[d]) > 0 {
 			x.deliver(d)
 		}
 		x.compare(d)

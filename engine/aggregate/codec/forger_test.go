@@ -176,8 +176,8 @@ func (f *forger) from(g *Group, source memberSource, present ...int) {
 }
 
 // member codes a member by its CID.
-func (f *forger) member(i int, place uint32) {
-	f.group.member(i).cid = cidAt(place)
+func (f *forger) member(i int, index uint32) {
+	f.group.member(i).cid = cidAt(index)
 	_ = f.codeMember(f.group, i)
 }
 

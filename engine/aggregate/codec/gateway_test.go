@@ -199,7 +199,7 @@ func (g *gateway) reuse() (all []CID) {
 			if !announced || f.frame == g.number {
 				continue
 			}
-			if old == nil || f.frame < old.frame || f.frame == old.frame && c.place() < old.cid.place() {
+			if old == nil || f.frame < old.frame || f.frame == old.frame && c.index() < old.cid.index() {
 				old = f
 			}
 		}

@@ -5,97 +5,97 @@ import (
 	"sheaf/parsers"
 )
 
-// A Group is a run of segments merged with one another: they have the same kind
-// of header, the same flags and the same payload, but for holes. A verbatim packet
-// is a group of its own, whose spans are its bytes.
+// A Group is a set of segments that are encoded together. They have the same kind of header, the same TCP flags,
+// and the same payload except for per-flow fields (holes). A verbatim packet is a group without members, whose
+// spans hold the whole packet.
 //
-// An Encoder is given groups; it fills in what it chooses, reorders the members, and
-// says in Cost what the group took. A Decoder has one that it fills anew each time.
+// The caller builds groups for the Encoder, which adds its choices, reorders the members and sets Cost. The
+// Decoder reuses one Group.
 type Group struct {
 	Kind    Kind
 	Flags   uint8 // TCP flags, the byte at offset 13 of the header
 	Members []Member
 	Spans   []Span
-	Values  []uint64 // what fills the holes, member by member: numbers, or see Encoder.Text
-	Cost    Cost     // writing: set by Encode
+	Values  []uint64 // the contents of the holes, member by member: numbers, or handles from Encoder.Text
+	Cost    Cost     // set by Encode
 
-	Domain Domain // writing: of all members, where there is payload
+	Domain Domain // encoder only: the isolation domain of all members, if the group has payload
 
-	// Opened says that the payload is what is in TLS records: the far end's Sealer
-	// makes the members' own records of it. Of TCP segments with payload only.
+	// Opened is set if the payload is decrypted TLS, which the peer's Sealer re-encrypts for each member. It
+	// applies only to TCP segments with payload.
 	Opened bool
-	// Secrets are what the Sealer is told before it: of a group of one TCP segment
-	// only, borrowed from the caller, at most 512 bytes.
+	// Secrets holds up to 512 bytes of TLS keys, which the peer's Sealer receives before the payload. Only a group
+	// of one TCP segment may have them. They are borrowed from the caller.
 	Secrets []byte
 
-	holes    int  // of all spans together
-	payload  int  // 1 where there are spans, else 0
-	single   bool // there is one member
+	holes    int  // total number of holes in all spans
+	payload  int  // 1 if the group has spans and 0 otherwise, for use as an index
+	single   bool // whether the group has exactly one member
 	source   memberSource
-	shuffled bool // TSvals are compared with the first member's, not with the one before
+	shuffled bool // whether TSvals are coded relative to the first member instead of the previous one
 }
 
 // A Member is one segment of a group.
 type Member struct {
-	Flow *Flow // writing: whose segment it is; reading: nil
+	Flow *Flow // the segment's flow; nil in the decoder
 	Fields
-	// Sealed is the length of the payload as it is in the segment, in bytes, where
-	// that of the group is opened.
+	// Sealed is the length of the segment's encrypted payload in bytes. It is used only if Group.Opened is set.
 	Sealed int
 
-	context *context // of the flow, once its CID has been coded
+	context *context // the flow's shared state, set once its CID is known
 	cid     CID
-	reverse peerCID // writing: the flow's other direction, for a fresh one
-	fresh   bool    // its context is announced here
+	reverse peerCID // encoder only: the reverse direction of a new flow
+	fresh   bool    // whether this group announces the flow
 }
 
-// A Span is a run of payload with its holes taken out.
+// A Span is a message or other piece of a payload. Body holds the bytes that all members of the group share, and
+// Holes says where each member inserts its own values.
 type Span struct {
-	Body  []byte // borrowed: writing, from the caller; reading, from the template or the literals
+	Body  []byte // borrowed from the caller (encoder), or from a template or the literals (decoder)
 	Holes []Hole
 	Advice
 
-	key      uint64 // writing: of its template
-	domain   Domain // writing: of its group
+	key      uint64 // encoder only: the key under which its template is indexed
+	domain   Domain // encoder only: the isolation domain of its group
 	template templateNumber
-	known    bool           // the template was there before
-	base     templateNumber // of a new template: whose newest body its first is compared with
-	depth    int            // which of the template's bodies it is again, -1 for none
-	literal  bool           // the body goes beside the control field as it is
-	format   mix.Format     // format is how a writer has the model code the body.
-	trial    bool           // trial is set if the writer doubts that the model can shorten it.
+	known    bool           // whether the template existed before this span
+	base     templateNumber // for a new template: the template whose newest body predicts this one
+	depth    int            // index of an identical body in the template, newest first, or -1
+	literal  bool           // whether the body bypasses the model and is sent as literal bytes
+	format   mix.Format     // encoder only: the format in which the model codes the body
+	trial    bool           // encoder only: whether the body looks random, so the model may not shorten it
 }
 
-// Advice is what the writing end knows about a span beyond its bytes: what it may
-// be compared with, and where it is counted. A Decoder knows nothing of it.
+// Advice describes a span to the Encoder, which uses it to find similar spans, and carries statistics back to the
+// caller. It is not sent to the peer.
 type Advice struct {
-	Key       uint64 // of what is comparable with it (parsers.Span.Key); of a verbatim packet, any
-	Event     []byte // what its message is about, borrowed from the caller; only counted by
-	Split     int    // where its message body begins, in Body
-	At        int    // where it starts inside its message
+	Key       uint64 // equal for comparable spans (parsers.Span.Key); arbitrary for a verbatim packet
+	Event     []byte // the message's topic, used only for statistics; borrowed from the caller
+	Split     int    // the offset in Body at which the message's header ends
+	At        int    // the offset of the span within its message
 	Protocol  parsers.ProtocolID
 	Name      uint8
 	Class     parsers.Class
 	Front     parsers.Front
-	Encrypted bool // not worth a comparison
-	noise     bool // its message body looks random
+	Encrypted bool // whether the span is ciphertext, which is not worth comparing
+	noise     bool // whether the bytes after Split look random
 
-	// Set by Encode.
+	// Encode sets the fields below.
 
-	Template uint32 // number of its template
-	Literals int    // bytes of it that are among the frame's literals
-	Hit      Hit    // how it found what it was compared with; NoHit where it found nothing
+	Template uint32 // the index of the span's template
+	Literals int    // how many of its bytes were sent as literals
+	Hit      Hit    // how a similar span was found, or NoHit
 }
 
-// A Cost is what a group took of the control field, in bits.
+// A Cost is the encoded size of a group.
 type Cost struct {
-	Bits     float64 // all of it
-	Bodies   float64 // its spans
-	Topics   float64 // the part of them before the message bodies
-	Literals int     // bytes of the frame's literals
+	Bits     float64 // bits of the control field for the whole group
+	Bodies   float64 // the part of Bits spent on payload spans
+	Topics   float64 // the part of Bodies spent on message headers, including topics
+	Literals int     // literal bytes outside the control field
 }
 
-// Hit is the criterion by which a span found what it was compared with.
+// A Hit is the criterion by which the Encoder found an earlier span that is similar to a new one.
 type Hit uint8
 
 const (
@@ -105,24 +105,24 @@ const (
 	HitLength
 	HitContent
 	NumHits
-	NoHit   = NumHits     // nothing was found
-	Unasked = NumHits + 1 // nothing was compared: a packet as it is, or a flow's own by setting
+	NoHit   = NumHits     // No similar span was found.
+	Unasked = NumHits + 1 // No search was made, because the packet is verbatim or ByContent is off.
 )
 
 func (h Hit) String() string {
 	return [...]string{"event", "name+length", "name", "length", "content", "none", "unasked"}[h]
 }
 
-// A memberSource says where the candidates for a group's members come from.
+// A memberSource selects the list of candidate flows from which a group's members are picked.
 type memberSource uint8
 
 const (
 	sourceNone     memberSource = iota
-	sourceSet                   // the set of the group's template
+	sourceSet                   // the flows that recently received the group's template
 	sourceExpected              // the flows that are expected to acknowledge
 )
 
-// member returns the i-th member, which is new at a reading end that has i.
+// member returns the i-th member. It appends one if i is the next index, as happens while decoding.
 func (g *Group) member(i int) *Member {
 	if i == len(g.Members) {
 		g.Members = append(g.Members, Member{})
@@ -130,7 +130,7 @@ func (g *Group) member(i int) *Member {
 	return &g.Members[i]
 }
 
-// span returns the i-th span, which is new at a reading end that has i.
+// span returns the i-th span. It appends one if i is the next index, as happens while decoding.
 func (g *Group) span(i int) *Span {
 	if i == len(g.Spans) {
 		g.Spans = append(g.Spans, Span{})
@@ -138,7 +138,7 @@ func (g *Group) span(i int) *Span {
 	return &g.Spans[i]
 }
 
-// CountHoles counts the holes of all spans, once these are there.
+// CountHoles updates the count that Holes returns. It must be called once the spans are complete.
 func (g *Group) CountHoles() {
 	g.holes = 0
 	for i := range g.Spans {
@@ -146,8 +146,7 @@ func (g *Group) CountHoles() {
 	}
 }
 
-// Holes returns how many holes the spans have together: as many values there are for each
-// member.
+// Holes returns the total number of holes in the spans, which is also the number of Values for each member.
 func (g *Group) Holes() int { return g.holes }
 
 // Size returns the payload length of member i in bytes.

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// maxHeader bounds the headers that a layout describes, in bytes: the longest IPv4
-	// and TCP headers are 60 bytes each; what IPv6 extension headers add past
-	// it rides verbatim.
+	// maxHeader bounds the combined length of the IP and transport headers that can be compressed. IPv4 and TCP
+	// headers have at most 60 bytes each, so only IPv6 extension headers can exceed it. Such packets are sent
+	// verbatim.
 	maxHeader = 240
 )
 
-// Where the fields of an IPv4 header are (RFC 791 section 3.1).
+// These are the field offsets of an IPv4 header (RFC 791 section 3.1).
 const (
 	v4Length   = 2
 	v4ID       = 4
@@ -28,7 +28,7 @@ const (
 	v4Len      = 20 // without options
 )
 
-// Where the fields of an IPv6 header are (RFC 8200 section 3).
+// These are the field offsets of an IPv6 header (RFC 8200 section 3).
 const (
 	v6Label  = 0 // in the low 20 bits of four bytes
 	v6Length = 4
@@ -38,7 +38,7 @@ const (
 	v6Len    = 40 // without extension headers
 )
 
-// Where the fields of a TCP header are (RFC 9293 section 3.1).
+// These are the field offsets of a TCP header (RFC 9293 section 3.1).
 const (
 	tcpSrcPort  = 0
 	tcpDstPort  = 2
@@ -52,45 +52,43 @@ const (
 	tcpLen      = 20 // without options
 )
 
-// Where the fields of a UDP header are (RFC 768); its ports are where TCP's are.
+// These are the field offsets of a UDP header (RFC 768). Its ports have the same offsets as TCP's.
 const (
 	udpLength   = 4
 	udpChecksum = 6
 	udpLen      = 8
 )
 
-// A layout is what the headers of a flow's packets have in common and share
-// with other flows: the whole header with every field zeroed that has a column
-// of its own or belongs to the flow (addresses, ports, identification, flow
-// label, lengths, numbers, flags, window, checksums, timestamps), and every byte
-// that is opaque here (options.go).
+// A layout is the constant part of a packet's IP and transport headers, which many flows can share. It is a copy
+// of the headers with the variable fields zeroed: addresses, ports, identification, flow label, lengths, sequence
+// and acknowledgement numbers, flags, window, checksums, timestamps, SACK blocks and the contents of uninterpreted
+// options. The dots below mark zeroed bytes.
 //
 //	IPv4  45 00 .. .. .. .. 40 00 40 06 .. .. .. .. .. .. .. .. .. ..
 //	TCP   .. .. .. .. .. .. .. .. .. .. .. .. 80 .. .. .. .. .. 00 00
 //	      01 01 08 0a .. .. .. .. .. .. .. ..
 //
-// Two layouts are the same where their bytes, ip and proto are. What the two ends
-// remember is a layout's entry in the table (layouts.go), never the object that a
-// packet was first described with.
+// Two layouts are equal if their bytes, ip and proto are equal. The shared state refers only to copies made for
+// the layout table, never to the object that the encoder created while parsing a packet.
 type layout struct {
 	bytes  []byte
 	ip     int          // length of the IP header with extension headers
 	tsval  int          // offset of the TCP timestamps, TSval and TSecr; 0 without
 	sack   int          // offset of the blocks of the SACK option, 0 without
-	blocks int          // of the SACK option
-	kind   Kind         // of the groups its segments can be in
+	blocks int          // number of SACK blocks
+	kind   Kind         // the kind of group that can use the layout
 	proto  uint8        // IP protocol of the transport header
-	number layoutNumber // of an entry; else a hint at where its entry may be
-	used   groupNumber  // of an entry: the last group with a segment of it
+	number layoutNumber // its index in the layout table; outside the table, a hint at where a copy may be
+	used   groupNumber  // in the table: the last group that used it
 	runs   []run
-	opaque int // bytes of the runs together
+	opaque int // total length of runs, the ranges of uninterpreted option bytes
 }
 
 func (l *layout) same(o *layout) bool {
 	return l.ip == o.ip && l.proto == o.proto && string(l.bytes) == string(o.bytes)
 }
 
-// Fields are the header fields that have columns.
+// Fields holds the header fields that vary from packet to packet.
 type Fields struct {
 	layout       *layout
 	seq, ack     uint32
@@ -99,43 +97,42 @@ type Fields struct {
 	label        uint32 // IPv6 flow label
 	id           uint16 // IPv4 identification
 	window       uint16
-	sum          uint16 // the transport checksum as it is
-	ipSum        uint16 // the IPv4 header checksum as it is
+	sum          uint16 // the transport checksum in the packet
+	ipSum        uint16 // the IPv4 header checksum in the packet
 	sumMode      sumMode
 	ipSumMode    ipSumMode
-	opaque       []byte // of the layout's runs; borrowed: writing, from codec.texts; reading, from the context
+	opaque       []byte // uninterpreted option bytes; borrowed from codec.texts (encoder) or the context (decoder)
 }
 
-// Kind is the kind of a group: what header its members have.
+// A Kind says which headers the members of a group have.
 type Kind uint8
 
 const (
-	Verbatim Kind = iota // no header: one packet as it is
+	Verbatim Kind = iota // one packet whose headers are not compressed
 	TCP4
 	TCP6
 	IP4 // UDP and all other protocols over IPv4
-	IP6 // and over IPv6
+	IP6 // UDP and all other protocols over IPv6
 )
 
-// TCP tells whether the header has TCP fields.
+// TCP reports whether the header has TCP fields.
 func (k Kind) TCP() bool { return k == TCP4 || k == TCP6 }
 
 func (k Kind) v4() bool { return k == TCP4 || k == IP4 }
 
 func (k Kind) v6() bool { return k == TCP6 || k == IP6 }
 
-// longest returns how many bytes a packet has at most: its length field has 16
-// bits, which in IPv6 do not count the header (RFC 791 section 3.1, RFC 8200
-// section 3).
-func (k Kind) longest() int {
+// maxPacketLen returns the length of the longest possible packet. The length field has 16 bits, and in IPv6 it
+// excludes the fixed header (RFC 791 section 3.1, RFC 8200 section 3).
+func (k Kind) maxPacketLen() int {
 	if k.v4() {
 		return 1<<16 - 1
 	}
 	return wire.MaxPacket
 }
 
-// KindOf returns the kind of group for a flow's segments. A fragment's key has
-// no ports, and so no TCP flow either.
+// KindOf returns the kind of group for a flow's segments. A fragment's key has no ports, so fragments never have a
+// TCP kind.
 func KindOf(key *parsers.FlowKey) Kind {
 	tcp := key.Proto == ip.TCP && key.SrcPort|key.DstPort != 0
 	switch {
@@ -149,9 +146,8 @@ func KindOf(key *parsers.FlowKey) Kind {
 	return IP6
 }
 
-// dissect fills f from the headers of seg and returns its header with the
-// fields zeroed, in buf. SACK blocks go to where f.sack points. It reports false
-// for headers no layout can describe.
+// dissect copies the variable header fields of seg to f, and its SACK blocks to *f.sack. It returns a copy of the
+// headers in buf with those fields zeroed, or false if the headers cannot be compressed.
 func dissect(seg *parsers.Segment, buf []byte, f *Fields) ([]byte, bool) {
 	n := seg.HeaderLen + seg.TransportLen
 	if n > maxHeader || seg.HeaderLen < v4Len || len(seg.Packet) < n {
@@ -184,7 +180,7 @@ func dissect(seg *parsers.Segment, buf []byte, f *Fields) ([]byte, bool) {
 	return buf, true
 }
 
-// dissectTCP fills f from a TCP header, in which it zeroes the fields.
+// dissectTCP copies the variable fields of the TCP header t to f, and zeroes them in t.
 func (f *Fields) dissectTCP(t []byte) {
 	f.seq, f.ack = binary.BigEndian.Uint32(t[tcpSeq:]), binary.BigEndian.Uint32(t[tcpAck:])
 	f.window = binary.BigEndian.Uint16(t[tcpWindow:])
@@ -201,8 +197,8 @@ func (f *Fields) dissectTCP(t []byte) {
 	}
 }
 
-// newLayout describes the zeroed header b, which it copies. It reports false
-// where b is not one: only a peer can make it so.
+// newLayout returns a layout for a copy of b, a header whose variable fields are zeroed. It reports false if b is
+// not a valid header, which happens only with input from a peer.
 func newLayout(b []byte, ipLen int, proto uint8) (*layout, bool) {
 	if ipLen < v4Len || ipLen > len(b) || len(b) > maxHeader {
 		return nil, false
@@ -236,16 +232,16 @@ func newLayout(b []byte, ipLen int, proto uint8) (*layout, bool) {
 	return l, true
 }
 
-// A payload is what a header says of the bytes behind it.
+// A payload holds the two properties of a packet's payload that its headers depend on.
 type payload struct {
 	len int
-	sum uint16 // checksum of them, not inverted
+	sum uint16 // one's complement sum of the payload, not inverted
 }
 
 func payloadOf(b []byte) payload { return payload{len(b), checksum.Checksum(b, 0)} }
 
-// appendHeader appends the header that f, a flow's key and the TCP flags give
-// to a payload.
+// appendHeader appends the IP and transport headers for a packet with the given flow key, fields, TCP flags and
+// payload.
 func appendHeader(dst []byte, key *parsers.FlowKey, f *Fields, flags uint8, p payload) []byte {
 	l := f.layout
 	at := len(dst)
@@ -271,7 +267,7 @@ func appendHeader(dst []byte, key *parsers.FlowKey, f *Fields, flags uint8, p pa
 	}
 	t := h[l.ip:]
 	if len(t) == 0 {
-		f.sumMode = sumRight // no transport header, no checksum
+		f.sumMode = sumCorrect // There is no transport header and so no checksum.
 		return dst
 	}
 	binary.BigEndian.PutUint16(t[tcpSrcPort:], key.SrcPort)
@@ -284,14 +280,13 @@ func appendHeader(dst []byte, key *parsers.FlowKey, f *Fields, flags uint8, p pa
 	} else {
 		binary.BigEndian.PutUint16(t[udpLength:], uint16(total-l.ip))
 	}
-	right := ^checksum.Combine(checksum.Checksum(t, pseudo), p.sum)
-	f.resolve(right, pseudo)
+	correct := ^checksum.Combine(checksum.Checksum(t, pseudo), p.sum)
+	f.resolve(correct, pseudo)
 	binary.BigEndian.PutUint16(sum, f.sum)
 	return dst
 }
 
-// putTCP fills in the TCP header t of the packet's header h, but for the ports and
-// the checksum.
+// putTCP fills in the TCP header t, which is part of the complete header h, except for the ports and the checksum.
 func (f *Fields) putTCP(h, t []byte, flags uint8) {
 	l := f.layout
 	binary.BigEndian.PutUint32(t[tcpSeq:], f.seq)

@@ -58,21 +58,21 @@ func TestHeaderRebuilds(t *testing.T) {
 		tsval  int // where the timestamps are
 		ip     ipSumMode
 	}{
-		{"TCP", tcp.Packet(), sumRight, 44, ipSumRight},
-		{"SYN", codectest.SYN(), sumRight, 48, ipSumRight},
-		{"IPv6", six.Packet(), sumRight, 64, ipSumRight},
-		{"UDP without checksum", codectest.UDP(), sumZero, 0, ipSumRight},
-		{"ICMP", codectest.ICMP(), sumRight, 0, ipSumRight},
-		{"fragment", codectest.Fragment(), sumRight, 0, ipSumRight},
-		{"wrong checksum", change(tcp.Packet(), func(b []byte) { b[36] ^= 0x5a }), sumExplicit, 44, ipSumRight},
-		{"checksum left to the card", change(tcp.Packet(), partial), sumPartial, 44, ipSumRight},
-		{"the other zero", change(tcp.Packet(), otherZero), sumOther, 44, ipSumRight},
-		{"SACK", codectest.Segment{Client: 1, Flags: 0x10, TSval: 8}.With(codectest.SACKOption([2]uint32{5, 9}, [2]uint32{1, 3})...), sumRight, 44, ipSumRight},
-		{"four blocks", codectest.Segment{Client: 1}.With(codectest.SACKOption(make([][2]uint32, 4)...)...), sumRight, 0, ipSumRight},
-		{"no timestamps", codectest.Segment{Client: 1, Flags: 0x10}.Packet(), sumRight, 0, ipSumRight},
-		{"odd options", change(tcp.Packet(), func(b []byte) { b[40], b[41] = 99, 12; codectest.FixSum(b) }), sumRight, 0, ipSumRight},
-		{"header checksum left to the card", change(tcp.Packet(), func(b []byte) { b[10], b[11] = 0, 0 }), sumRight, 44, ipSumExplicit},
-		{"wrong header checksum", change(codectest.ICMP(), func(b []byte) { b[11] ^= 1 }), sumRight, 0, ipSumExplicit},
+		{"TCP", tcp.Packet(), sumCorrect, 44, ipSumCorrect},
+		{"SYN", codectest.SYN(), sumCorrect, 48, ipSumCorrect},
+		{"IPv6", six.Packet(), sumCorrect, 64, ipSumCorrect},
+		{"UDP without checksum", codectest.UDP(), sumZero, 0, ipSumCorrect},
+		{"ICMP", codectest.ICMP(), sumCorrect, 0, ipSumCorrect},
+		{"fragment", codectest.Fragment(), sumCorrect, 0, ipSumCorrect},
+		{"wrong checksum", change(tcp.Packet(), func(b []byte) { b[36] ^= 0x5a }), sumExplicit, 44, ipSumCorrect},
+		{"checksum left to the card", change(tcp.Packet(), partial), sumPartial, 44, ipSumCorrect},
+		{"the other zero", change(tcp.Packet(), otherZero), sumOther, 44, ipSumCorrect},
+		{"SACK", codectest.Segment{Client: 1, Flags: 0x10, TSval: 8}.With(codectest.SACKOption([2]uint32{5, 9}, [2]uint32{1, 3})...), sumCorrect, 44, ipSumCorrect},
+		{"four blocks", codectest.Segment{Client: 1}.With(codectest.SACKOption(make([][2]uint32, 4)...)...), sumCorrect, 0, ipSumCorrect},
+		{"no timestamps", codectest.Segment{Client: 1, Flags: 0x10}.Packet(), sumCorrect, 0, ipSumCorrect},
+		{"odd options", change(tcp.Packet(), func(b []byte) { b[40], b[41] = 99, 12; codectest.FixSum(b) }), sumCorrect, 0, ipSumCorrect},
+		{"header checksum left to the card", change(tcp.Packet(), func(b []byte) { b[10], b[11] = 0, 0 }), sumCorrect, 44, ipSumExplicit},
+		{"wrong header checksum", change(codectest.ICMP(), func(b []byte) { b[11] ^= 1 }), sumCorrect, 0, ipSumExplicit},
 		{"both wrong", change(tcp.Packet(), func(b []byte) { b[10] ^= 7; b[36] ^= 0x5a }), sumExplicit, 44, ipSumExplicit},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestHeaderRebuilds(t *testing.T) {
 			if f.sumMode != sumExplicit {
 				f.sum = 0
 			}
-			if f.ipSumMode == ipSumRight {
+			if f.ipSumMode == ipSumCorrect {
 				f.ipSum = 0
 			}
 			if got := appendHeader(nil, &seg.Key, f, seg.Flags, payloadOf(seg.Payload())); !bytes.Equal(got, tt.packet[:n]) {
@@ -240,11 +240,11 @@ func TestLayoutSame(t *testing.T) {
 
 func TestKindOf(t *testing.T) {
 	for _, tt := range []struct {
-		key       parsers.FlowKey
-		kind      Kind
-		tcp, v4   bool
-		longest   int
-		described string
+		key          parsers.FlowKey
+		kind         Kind
+		tcp, v4      bool
+		maxPacketLen int
+		described    string
 	}{
 		{parsers.FlowKey{Version: 4, Proto: 6, SrcPort: 1}, TCP4, true, true, 65535, "TCP over IPv4"},
 		{parsers.FlowKey{Version: 4, Proto: 6, DstPort: 1}, TCP4, true, true, 65535, "TCP over IPv4 from port 0"},
@@ -255,8 +255,8 @@ func TestKindOf(t *testing.T) {
 		{parsers.FlowKey{Version: 6, Proto: 17, SrcPort: 1}, IP6, false, false, 65575, "UDP over IPv6"},
 	} {
 		k := KindOf(&tt.key)
-		if k != tt.kind || k.TCP() != tt.tcp || k.v4() != tt.v4 || k.v6() == tt.v4 || k.longest() != tt.longest {
-			t.Errorf("%s: kind %d, TCP %v, IPv4 %v, IPv6 %v, at most %d bytes", tt.described, k, k.TCP(), k.v4(), k.v6(), k.longest())
+		if k != tt.kind || k.TCP() != tt.tcp || k.v4() != tt.v4 || k.v6() == tt.v4 || k.maxPacketLen() != tt.maxPacketLen {
+			t.Errorf("%s: kind %d, TCP %v, IPv4 %v, IPv6 %v, at most %d bytes", tt.described, k, k.TCP(), k.v4(), k.v6(), k.maxPacketLen())
 		}
 	}
 	if Verbatim.TCP() || Verbatim.v4() || Verbatim.v6() {

@@ -2,16 +2,16 @@ package codec
 
 import "sheaf/parsers"
 
-// A Hole is where a body goes on behind a field that belongs to the flow.
+// A Hole marks where a per-flow field, such as an MQTT packet identifier, was cut out of a span's shared body.
 type Hole struct {
-	at      int // in the body without its holes
+	at      int // offset in the body from which all holes have been removed
 	kind    parsers.HoleKind
-	width   uint8 // bytes, for HoleBig; of a HoleMask see withKey
+	width   uint8 // length in bytes for HoleBig; for HoleMask, see withKey
 	counter uint8
 	step    uint8
 }
 
-// HoleOf returns the hole of a span, behind out bytes of holes before it.
+// HoleOf converts a parser's hole. out is the total length of the earlier holes in the same span.
 func HoleOf(h *parsers.Hole, out int) Hole {
 	r := Hole{at: h.Off - out, kind: h.Kind, counter: h.Counter, step: h.Step}
 	switch {
@@ -25,11 +25,11 @@ func HoleOf(h *parsers.Hole, out int) Hole {
 	return r
 }
 
-// withKey is the width of a HoleMask that is the key's own bytes. Less is the
-// phase of a mask that goes on, whose key is the flow's.
+// withKey is the width of a HoleMask that holds the four bytes of a WebSocket masking key. A smaller width means
+// that the flow's previous key still applies, and is the index of the key byte to start with.
 const withKey = 4
 
-// valid tells whether h can be the i-th hole of a span, wherever it is.
+// valid reports whether h is allowed as the i-th hole of a span. It does not check the offset.
 func (h Hole) valid(i int) bool {
 	switch h.kind {
 	case parsers.HoleBig:
@@ -40,13 +40,13 @@ func (h Hole) valid(i int) bool {
 	return true
 }
 
-// textValue stands for a text of n bytes at an offset in codec.texts.
+// textValue packs the offset and length of a string in codec.texts into one value.
 func textValue(at, n int) uint64 { return uint64(at)<<8 | uint64(n) }
 
-// text returns the text that a value stands for.
+// text returns the string that a value from textValue refers to.
 func text(v uint64, texts []byte) []byte { return texts[v>>8 : v>>8+v&0xff] }
 
-// len returns the length of the field that fills h.
+// len returns how many bytes the value v occupies in the hole.
 func (h Hole) len(v uint64) int {
 	switch h.kind {
 	case parsers.HoleBig:
@@ -63,7 +63,7 @@ func (h Hole) len(v uint64) int {
 	return n
 }
 
-// append appends the field that fills h.
+// append appends the bytes of the value v as they appear in the packet.
 func (h Hole) append(dst []byte, v uint64, texts []byte) []byte {
 	if h.kind == parsers.HoleText {
 		return append(dst, text(v, texts)...)
@@ -83,7 +83,7 @@ func (h Hole) append(dst []byte, v uint64, texts []byte) []byte {
 	return dst
 }
 
-// wrap brings a number into what fits the hole.
+// wrap truncates a number to the width of the hole.
 func (h Hole) wrap(v uint64) uint64 {
 	switch {
 	case h.kind == parsers.HoleMask:
@@ -94,8 +94,8 @@ func (h Hole) wrap(v uint64) uint64 {
 	return v
 }
 
-// mask puts the mask of a span with holes on again, if it has one. b is the span
-// with its holes filled, v what fills the first of them.
+// mask reapplies the WebSocket mask of a span, if it has one. The span must have at least one hole. b is the span
+// with its holes filled, and v is the value of the first hole.
 func (s *Span) mask(b []byte, v uint64) {
 	h := s.Holes[0]
 	if h.kind != parsers.HoleMask {

@@ -127,7 +127,7 @@ func TestHostileMembers(t *testing.T) {
 			f.from(f.shape(TCP4, 2, 0), sourceSet, 1, 1, 0, 0, 0)
 			f.models.extra[0].Uint(&f.coder, 1)
 			f.mark(f.ackSet[1].cid)
-			f.member(2, f.ackSet[1].cid.place())
+			f.member(2, f.ackSet[1].cid.index())
 		}},
 	})
 }
@@ -376,7 +376,7 @@ func TestFits(t *testing.T) {
 		for x.coder.Read(make([]byte, 1)); x.coder.Overrun() < n; {
 			x.coder.Bits(0, 1)
 		}
-		err := x.fits()
+		err := x.checkBounds()
 		if x.coder.Overrun() != n {
 			t.Errorf("%d bytes past the end, expected %d", x.coder.Overrun(), n)
 		}

@@ -5,27 +5,25 @@ import (
 	"sheaf/parsers"
 )
 
-// maxLayouts bounds the table of layouts. A lane has as many places as templates, up
-// to this: the captures at hand have 1 to 34 layouts, mirrors of a backbone some
-// hundreds, of which few are in use at a time.
+// maxLayouts bounds the table of header layouts. A lane whose template limit is lower uses that limit instead. The
+// test captures have 1 to 34 layouts. Backbone traces have a few hundred, of which few are in use at a time.
 const maxLayouts = 256
 
-// layouts is the table of the layouts that both ends know, by number; what was used
-// longest ago gives way. A flow goes on with its last layout also when that one has
-// lost its place, and one that comes back gets an entry of its own: so an entry
-// never changes its place, and both ends have the same ones at the same flows.
+// layouts is the table of header layouts that both ends know. When it is full, the least recently used entry is
+// evicted. A flow may keep using its last layout after that eviction, and a layout that is added again gets a new
+// entry. An entry therefore never changes its index, and each flow points to the same entry at both ends.
 type layouts struct {
 	table []*layout
 	max   int
-	last  *layout                            // the one coded last by its number, or entered
-	after [2 * (maxLayouts + 1)]layoutNumber // of the layout that followed last time
+	last  *layout                            // the entry most recently added or selected by index
+	after [2 * (maxLayouts + 1)]layoutNumber // for each entry, the one that replaced it in a flow last time
 }
 
 func (t *layouts) init(limits *wire.Limits) {
 	t.max = min(maxLayouts, int(limits.Templates))
 }
 
-// enter makes an entry for l, used in the group at hand.
+// enter adds a copy of l to the table, marked as used by the given group.
 func (t *layouts) enter(l *layout, group groupNumber) *layout {
 	at := len(t.table)
 	if at < t.max {
@@ -39,7 +37,7 @@ func (t *layouts) enter(l *layout, group groupNumber) *layout {
 	return &e
 }
 
-// oldest returns the place of the layout used longest before a group.
+// oldest returns the index of the least recently used layout. group is the current group.
 func (t *layouts) oldest(group groupNumber) (at int) {
 	for i, l := range t.table {
 		if group-l.used > group-t.table[at].used {
@@ -49,20 +47,20 @@ func (t *layouts) oldest(group groupNumber) (at int) {
 	return at
 }
 
-// at returns the entry of a number, nil where there is none.
+// at returns the entry with number n, or nil if there is none.
 func (t *layouts) at(n layoutNumber) *layout {
-	if n.place() >= uint32(len(t.table)) {
+	if n.index() >= uint32(len(t.table)) {
 		return nil
 	}
-	return t.table[n.place()]
+	return t.table[n.index()]
 }
 
-// guess returns where the number is noted of the layout that followed l last time;
-// l is an entry or nil. first says that the segment opens a connection.
+// guess returns a pointer to the number of the layout that last followed l in a flow. l is a table entry or nil.
+// Segments with SYN set, for which first is true, have separate predictions.
 func (t *layouts) guess(l *layout, first bool) *layoutNumber {
 	i := 0
 	if l != nil {
-		i = 2 * (int(l.number.place()) + 1)
+		i = 2 * (int(l.number.index()) + 1)
 	}
 	if first {
 		i++
@@ -70,8 +68,7 @@ func (t *layouts) guess(l *layout, first bool) *layoutNumber {
 	return &t.after[i]
 }
 
-// orFirst returns n, and for none the number of the table's first entry: that is what
-// is looked at while nothing is noted.
+// orFirst returns n, or the number of the first entry if n is none. The first entry is the default prediction.
 func orFirst(n layoutNumber) layoutNumber {
 	if n.none() {
 		return layoutAt(0)
@@ -79,12 +76,12 @@ func orFirst(n layoutNumber) layoutNumber {
 	return n
 }
 
-// codeLayouts codes the members' layouts: mostly as last time, else one that
-// followed the same layout before, as that of data follows the one of a SYN, else one of
-// the table, else a new one. From then on the members have entries.
+// codeLayouts codes each member's header layout. The options, from cheapest to most expensive, are the flow's
+// previous layout, the layout that followed that one last time (as data headers follow a SYN's), any table entry,
+// and a new layout. Afterwards each member points to the shared entry.
 func (x *codec) codeLayouts(g *Group) error {
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		if mb := &g.Members[i]; mb.context.layout == nil || !mb.layout.same(mb.context.layout) {
 			res[i] = 1
 		}
@@ -104,12 +101,12 @@ func (x *codec) codeLayouts(g *Group) error {
 	return nil
 }
 
-// codeLayout codes the layout of a member that is not its flow's last one. first says
-// that the segment opens a connection.
+// codeLayout codes a member's layout when it differs from the flow's previous one. first is true if the segment
+// has SYN set.
 func (x *codec) codeLayout(mb *Member, first bool) error {
 	md := &x.models
 	t := &x.layouts
-	l := mb.layout // nil at the reading end
+	l := mb.layout // nil in the decoder
 	is := func(e *layout) bool { return l != nil && e != nil && e.same(l) }
 	guess := t.guess(mb.context.layout, first)
 	if next := t.at(orFirst(*guess)); next != nil && x.coder.Bool(&md.layoutNext, is(next)) {
@@ -126,20 +123,20 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 			return err
 		}
 		if len(t.table) == t.max {
-			x.extras += layoutBytes // contexts may keep the one that gives way
+			x.extras += layoutBytes // Contexts may still point to the evicted layout.
 		}
 		mb.layout = t.enter(shape, x.group)
 		shape.number = mb.layout.number
-	} else if mb.layout = t.at(layoutAt(x.coder.Index(hint.place(), uint32(len(t.table))))); mb.layout == nil {
+	} else if mb.layout = t.at(layoutAt(x.coder.Index(hint.index(), uint32(len(t.table))))); mb.layout == nil {
 		return invalid("layout unknown")
 	}
 	t.last = mb.layout
 	*guess = mb.layout.number
-	return x.affords()
+	return x.checkWork()
 }
 
-// codeNewLayout codes the bytes of a layout against those of the last one. l is the
-// one to be written, nil at the reading end.
+// codeNewLayout codes a layout's bytes, each predicted from the last layout that was coded. l is the layout to
+// write, or nil in the decoder.
 func (x *codec) codeNewLayout(l *layout, proto uint8) (*layout, error) {
 	md := &x.models
 	var b, was []byte

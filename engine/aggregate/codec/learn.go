@@ -6,10 +6,9 @@ import (
 	"sheaf/parsers"
 )
 
-// learn brings the contexts and the set that a group belongs to up to date with it. What
-// later decisions of the same group look at has been learned at once, beside the code:
-// contexts and lists of members, templates and bodies, layouts, counters and texts, and
-// the offsets of TSvals.
+// learn updates the members' contexts and the template's recipient set after a group has been coded. State that
+// later parts of the same group depend on was already updated while coding: new contexts, member order, templates,
+// bodies, layouts, hole values and TSval offsets.
 func (x *codec) learn(g *Group) {
 	if g.Kind == Verbatim {
 		return
@@ -20,7 +19,7 @@ func (x *codec) learn(g *Group) {
 		f.layout = mb.layout
 		f.layout.used = x.group
 		f.sums = mb.sums()
-		if mb.ipSumMode != ipSumRight {
+		if mb.ipSumMode != ipSumCorrect {
 			f.ipSum = mb.ipSum
 		}
 		f.clock = x.clock
@@ -41,11 +40,11 @@ func (x *codec) learn(g *Group) {
 		}
 	}
 	x.learnSet(g)
-	x.shed()
+	x.evictExtras()
 }
 
-// learnTCP brings a TCP flow's context up to date with a segment of n bytes of
-// payload, and notes for the peer's views what there is to know of it.
+// learnTCP updates a TCP flow's context after a segment with n bytes of payload. It also records the segment in
+// x.items, from which the reverse direction predicts its headers.
 func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 	f := mb.context
 	end := mb.seq + n
@@ -55,15 +54,15 @@ func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 	if g.Flags&parsers.FlagFIN != 0 {
 		end++
 	}
-	// a retransmission does not take the flow back, a new connection does
+	// A retransmission does not move the flow's end backwards, but a new connection may.
 	if !f.started || g.Flags&parsers.FlagSYN != 0 || !seqnum.Value(end).LessThan(seqnum.Value(f.end)) {
 		f.end = end
 	}
 	x.learnWindow(f, mb.window, g.Flags)
 	if mb.layout.sack != 0 {
-		x.oddity(f).sack = *mb.sack
-	} else if f.odd != nil {
-		f.odd.sack = sack{}
+		x.rareFieldsOf(f).sack = *mb.sack
+	} else if f.rare != nil {
+		f.rare.sack = sack{}
 	}
 	f.syn = g.Flags&parsers.FlagSYN != 0
 	f.ack = mb.ack
@@ -80,13 +79,13 @@ func (x *codec) learnTCP(g *Group, mb *Member, n uint32) {
 	x.views.expected.remove(mb.cid)
 }
 
-// learnWindow notes a flow's receive window, and by how much it grew: what shrinks,
-// as an application that does not read lets it, is expected to stay as it is.
+// learnWindow records a flow's receive window and how much it grew. A window that shrinks, as it does when the
+// application is not reading, is predicted to stay the same.
 func (s *state) learnWindow(f *context, window uint16, flags uint8) {
 	switch {
 	case !f.started:
 		s.freshWindow = window
-	case f.opened(flags):
+	case f.firstAfterSYN(flags):
 		f.step = 0
 		s.openWindow = window
 	default:
@@ -98,7 +97,8 @@ func (s *state) learnWindow(f *context, window uint16, flags uint8) {
 	f.window = window
 }
 
-// learnSet notes who got the newest message of the group's template.
+// learnSet updates the set of flows that receive the group's template. It adds new members, and drops flows that
+// were absent from setMisses groups in a row.
 func (x *codec) learnSet(g *Group) {
 	if len(g.Members) < setMinimum || len(g.Spans) > 0 && !x.templates.holds(g.Spans[0].template) {
 		return
@@ -110,7 +110,7 @@ func (x *codec) learnSet(g *Group) {
 		case x.context(e.cid) == nil:
 			continue
 		case x.marked(e.cid):
-			x.marks[e.cid.place()]-- // it has its place in the set
+			x.marks[e.cid.index()]-- // Unmark the flow, so that the loop below does not add it again.
 			e.misses = 0
 		default:
 			e.misses++

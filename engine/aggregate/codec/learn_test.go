@@ -94,7 +94,7 @@ func TestLearnWindow(t *testing.T) {
 // the other direction of itself.
 func TestLearnTCP(t *testing.T) {
 	e, _ := New(Config{Limits: wire.DefaultLimits})
-	f := &context{odd: &oddities{sack: sack{n: 1}}}
+	f := &context{rare: &rareFields{sack: sack{n: 1}}}
 	e.enterContext(cidAt(0), f)
 	for range 2 {
 		e.views.expected.push(cidAt(0))
@@ -106,7 +106,7 @@ func TestLearnTCP(t *testing.T) {
 		if f.ack != 7 || !f.hasTSval || f.tsecr != 60 || !f.syn || f.window != 9 {
 			t.Errorf("the context is %+v", *f)
 		}
-		if f.odd.sack.n != 0 {
+		if f.rare.sack.n != 0 {
 			t.Error("SACK blocks stay, though the last segment had none")
 		}
 		want := item{
@@ -123,8 +123,8 @@ func TestLearnTCP(t *testing.T) {
 	blocks := sack{n: 1, blocks: [maxBlocks]block{{1, 2}}}
 	mb := Member{context: f, cid: cidAt(0), Fields: Fields{layout: &layout{sack: 44}, seq: 100, tsval: 51, tsecr: 61, sack: &blocks}}
 	e.learnTCP(&Group{Kind: TCP4}, &mb, 0)
-	if f.odd.sack != blocks {
-		t.Errorf("the SACK blocks are %v", f.odd.sack)
+	if f.rare.sack != blocks {
+		t.Errorf("the SACK blocks are %v", f.rare.sack)
 	}
 	if f.tsecr != 60 || f.syn {
 		t.Errorf("a segment without timestamps and SYN: TSecr %d, SYN %t", f.tsecr, f.syn)
@@ -309,7 +309,7 @@ func (c *class) set() string { return cids(c.ackSet) }
 func cids(set []setMember) string {
 	places := []uint32{}
 	for _, m := range set {
-		places = append(places, m.cid.place())
+		places = append(places, m.cid.index())
 	}
 	return fmt.Sprint(slices.Clip(places))
 }

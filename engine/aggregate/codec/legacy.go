@@ -6,8 +6,8 @@ import (
 	"sheaf/engine/aggregate/model"
 )
 
-// This file has what only directions with a Limits.Model of 0 need, as those to peers of wire
-// versions 4 and 5 are: the shared edit model, model.Body with its model.Text.
+// This file holds the shared edit model, model.Body. Only directions whose Limits.Model is 0 need it, such as
+// those to peers of wire versions 4 and 5.
 
 const legacyModelBytes = int(unsafe.Sizeof(model.Body{}))
 

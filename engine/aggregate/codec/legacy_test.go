@@ -35,8 +35,8 @@ func TestFramesForOlderPeersAreUnchanged(t *testing.T) {
 			x.late = true
 			for _, p := range packets {
 				x.run(p.Way, p.At, p.Data)
-				for d := range x.way {
-					for _, f := range x.way[d] {
+				for d := range x.inFlight {
+					for _, f := range x.inFlight[d] {
 						digest.Write(f.Control)
 						digest.Write(f.Literals)
 						x.deliver(d)

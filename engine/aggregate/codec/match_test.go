@@ -171,8 +171,8 @@ func TestTemplatesThatGaveWayAreNotFound(t *testing.T) {
 	j.templates.drop(three.template)
 	j.isNew("the third event", j.ask(g, span(3, 9), "none"))
 	j.isNew("the third name", j.ask(g, span(4, 3), "none"))
-	if len(j.byKey) != 2 || len(j.alike) != 6 {
-		t.Errorf("of two templates %d keys are kept, and %d of what is alike", len(j.byKey), len(j.alike))
+	if len(j.byKey) != 2 || len(j.byBaseKey) != 6 {
+		t.Errorf("of two templates %d keys are kept, and %d of what is alike", len(j.byKey), len(j.byBaseKey))
 	}
 }
 
@@ -193,10 +193,10 @@ func TestNotesOfTemplates(t *testing.T) {
 	for i := range uint64(50) {
 		j.give(g, span(10+i, uint8(i)), strings.Repeat("x", int(i)))
 	}
-	if len(j.byKey) != 3 || len(j.alike) > 9 || len(j.notes) != 3 {
-		t.Errorf("after 50 more: %d keys, %d of what is alike, notes of %d templates", len(j.byKey), len(j.alike), len(j.notes))
+	if len(j.byKey) != 3 || len(j.byBaseKey) > 9 || len(j.notes) != 3 {
+		t.Errorf("after 50 more: %d keys, %d of what is alike, notes of %d templates", len(j.byKey), len(j.byBaseKey), len(j.notes))
 	}
-	if got := j.templateLike(0, 0); !got.none() {
+	if got := j.templateForBase(0, 0); !got.none() {
 		t.Errorf("nothing is alike, and found as %v", got)
 	}
 }

@@ -1,9 +1,8 @@
 package codec
 
-// codeMembers codes who gets a group of several: candidates, with gaps, and then the
-// members that are none of them, one by one. A message for all hundred flows of its
-// template's set takes the source, one decision that all are there, and one that no
-// other is: less than a bit together.
+// codeMembers codes the flows of a group that has several members. It first codes which flows of a candidate list
+// are present, and then lists the remaining members individually. If a message goes to the same hundred
+// subscribers as last time, this takes less than one bit in total.
 func (x *codec) codeMembers(g *Group) error {
 	md := &x.models
 	g.source = memberSource(x.coder.Symbol(md.source[g.payload][:], uint32(g.source)))
@@ -11,7 +10,7 @@ func (x *codec) codeMembers(g *Group) error {
 		return invalid("source of members")
 	}
 	x.listed = x.candidates(g, g.source, x.listed[:0])
-	if n := len(x.listed); n <= cap(x.present) { // writing: as chosen
+	if n := len(x.listed); n <= cap(x.present) { // The encoder has already filled in x.present.
 		x.present = x.present[:n]
 	} else {
 		x.present = make([]bool, n, 2*n)
@@ -42,21 +41,21 @@ func (x *codec) codeMembers(g *Group) error {
 		if err := x.codeMember(g, i); err != nil {
 			return err
 		}
-		if err := x.fits(); err != nil {
+		if err := x.checkBounds(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// listMember makes the i-th member that of a candidate.
+// listMember makes the candidate flow cid the group's i-th member.
 func (x *codec) listMember(g *Group, i int, cid CID) error {
 	mb := g.member(i)
 	f := x.context(cid)
 	if f == nil || KindOf(&f.key) != g.Kind {
 		return invalid("member listed twice, or without a context")
 	}
-	mark := &x.marks[cid.place()]
+	mark := &x.marks[cid.index()]
 	if *mark == x.group {
 		return invalid("member listed twice, or without a context")
 	}
@@ -65,9 +64,8 @@ func (x *codec) listMember(g *Group, i int, cid CID) error {
 	return nil
 }
 
-// codeMember codes the i-th member by its CID, and its context where it is new. The CID
-// is mostly the one that was listed behind the last member's last time: where 4, 9, 2
-// were listed once, 4 and then 9 predict 2.
+// codeMember codes the CID of the i-th member, and announces its flow if that is new. The CID is predicted from
+// the order in which flows were listed before: after the sequence 4, 9, 2 has occurred once, 9 predicts 2.
 func (x *codec) codeMember(g *Group, i int) error {
 	md := &x.models
 	mb := g.member(i)
@@ -81,7 +79,7 @@ func (x *codec) codeMember(g *Group, i int) error {
 		if known && x.coder.Bool(&md.follows[g.payload], last.next[g.payload] == mb.cid) {
 			mb.cid = last.next[g.payload]
 		} else {
-			mb.cid = cidAt(x.coder.Index(mb.cid.place(), uint32(len(x.contexts))))
+			mb.cid = cidAt(x.coder.Index(mb.cid.index(), uint32(len(x.contexts))))
 		}
 	}
 	f := x.context(mb.cid)
@@ -96,7 +94,7 @@ func (x *codec) codeMember(g *Group, i int) error {
 	return nil
 }
 
-// learnMember notes that a flow is listed in the group at hand, and behind which one.
+// learnMember records that flow c is a member of the current group, and that it followed the flow last.
 func (x *codec) learnMember(g *Group, c CID, last *context) {
 	x.mark(c)
 	if last != nil {
@@ -105,12 +103,12 @@ func (x *codec) learnMember(g *Group, c CID, last *context) {
 	x.lastMember[g.payload] = c
 }
 
-// marked tells whether a flow has been listed in the group at hand.
-func (x *codec) marked(c CID) bool { return x.marks[c.place()] == x.group }
+// marked reports whether a flow has been listed in the current group.
+func (x *codec) marked(c CID) bool { return x.marks[c.index()] == x.group }
 
-func (x *codec) mark(c CID) { x.marks[c.place()] = x.group }
+func (x *codec) mark(c CID) { x.marks[c.index()] = x.group }
 
-// candidates appends the CIDs that a source has for a group.
+// candidates appends the CIDs of the flows in the candidate list that from selects.
 func (s *state) candidates(g *Group, from memberSource, dst []CID) []CID {
 	switch from {
 	case sourceSet:
@@ -123,7 +121,7 @@ func (s *state) candidates(g *Group, from memberSource, dst []CID) []CID {
 	return dst
 }
 
-// numCandidates returns how many candidates a source has.
+// numCandidates returns the length of the candidate list that from selects.
 func (s *state) numCandidates(g *Group, from memberSource) int {
 	if from == sourceSet {
 		return len(*s.set(g))

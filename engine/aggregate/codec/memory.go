@@ -10,26 +10,25 @@ import (
 	"sheaf/parsers"
 )
 
-// Memory is counted as it is held: by the capacity of arrays, not by their length (SPEC.md
-// 7.1). Where both ends must agree on the count, since it decides what gives way, capacities
-// are those that room says.
+// Memory is counted by the capacity of slices, not by their length (SPEC.md 7.1). Some counts trigger evictions,
+// so both ends must agree on them. The slices behind those counts get their capacity from sizeClass.
 
 const (
-	// MaxSpans bounds the spans of a segment: three times the shortest messages, of 2 bytes,
-	// that fit an Ethernet frame.
+	// MaxSpans bounds the spans of a segment. It is about three times the number of 2-byte messages, the shortest
+	// possible, that fit in an Ethernet frame.
 	MaxSpans = 1 << 11
-	// MaxValues bounds members times holes of a group. One member always fits.
+	// MaxValues bounds a group's members multiplied by its holes. A single member never exceeds it.
 	MaxValues = 1 << 14
-	// maxFilled bounds a payload with its holes filled, in bytes. An opened one can be longer
-	// than its packet.
+	// maxFilled bounds a member's complete payload, in bytes. A decrypted TLS payload can be longer than its
+	// packet.
 	maxFilled = 2 * wire.MaxPacket
-	// maxPairs bounds the pairs that wait for a frame; further flows do without.
+	// maxPairs bounds the pairs of flows that wait to be announced. Further flows stay unpaired.
 	maxPairs = 1 << 12
 )
 
-// room returns how many bytes are held for n: the next of 16, 24, 32, 48, 64, 96 and so on,
-// each of which Go's allocator gives without rounding.
-func room(n int) int {
+// sizeClass rounds n up to the next of 16, 24, 32, 48, 64, 96 and so on. Go's allocator provides each of these
+// sizes without further rounding.
+func sizeClass(n int) int {
 	if n <= 16 {
 		return 16
 	}
@@ -37,21 +36,21 @@ func room(n int) int {
 	return (n + step - 1) &^ (step - 1)
 }
 
-// grow returns s with room for n elements, and adds to held how many more bytes that takes.
+// grow returns s with capacity for n elements, and adds the increase in bytes to *held.
 func grow[T any](s []T, n int, held *int) []T {
 	if n <= cap(s) {
 		return s
 	}
 	size := int(unsafe.Sizeof(s[0]))
-	larger := append(make([]T, 0, room(n*size)/size), s...)
+	larger := append(make([]T, 0, sizeClass(n*size)/size), s...)
 	*held += Held(larger) - Held(s)
 	return larger
 }
 
-// Held returns the bytes of a slice's array.
+// Held returns the size of a slice's backing array in bytes.
 func Held[T any](s []T) int { return cap(s) * int(unsafe.Sizeof(s[0])) }
 
-// used returns the bytes of a slice's elements.
+// used returns the size of a slice's elements in bytes.
 func used[T any](s []T) int { return len(s) * int(unsafe.Sizeof(s[0])) }
 
 // maxSpareScratch is how many bytes a Decoder keeps for a group's payload beyond twice what
@@ -65,40 +64,41 @@ func (d *Decoder) trimScratch(needed int) {
 	}
 }
 
-// Extras are what only some contexts have, and what can be six times a context's own size:
-// texts, oddities, and a layout that has lost its place. They are bounded together. In bytes:
+// Extras are state that only some flows need: per-flow strings, SACK blocks, uninterpreted options, and a layout
+// that was evicted from its table. They can be six times as large as the context itself, so their total is
+// bounded. The sizes below are in bytes.
 const (
-	textsBytes    = 96  // of a context that has any, beside the texts
-	odditiesBytes = 64  // beside the bytes of runs
-	layoutBytes   = 640 // the largest: the entry, its bytes, its runs
+	textsBytes      = 96  // for a context that has strings, excluding their contents
+	rareFieldsBytes = 64  // excluding the option bytes
+	layoutBytes     = 640 // for the largest layout, including its bytes and runs
 
-	extrasPerFlow = 160 // enough for a consumer tag in each flow and SACK blocks in every other
-	leastExtras   = 1 << 12
+	extrasPerFlow = 160 // enough for a consumer tag in every flow and SACK blocks in every second flow
+	minExtras     = 1 << 12
 )
 
-func maxExtras(l *wire.Limits) int { return leastExtras + extrasPerFlow*int(l.Flows) }
+func maxExtras(l *wire.Limits) int { return minExtras + extrasPerFlow*int(l.Flows) }
 
-// strip takes texts and oddities from a context.
-func (s *state) strip(f *context) {
+// dropExtras frees a context's strings, SACK blocks and option bytes.
+func (s *state) dropExtras(f *context) {
 	if f.texts != nil {
 		s.extras -= textsBytes
 		for _, t := range f.texts {
 			s.extras -= cap(t)
 		}
 	}
-	if f.odd != nil {
-		s.extras -= odditiesBytes + cap(f.odd.opaque)
+	if f.rare != nil {
+		s.extras -= rareFieldsBytes + cap(f.rare.opaque)
 	}
-	f.texts, f.odd = nil, nil
+	f.texts, f.rare = nil, nil
 }
 
-// shed forgets all extras where they are past their bound; flows that go on tell theirs again.
-func (s *state) shed() {
+// evictExtras drops the extras of all flows if their total exceeds the bound. Active flows then send theirs again.
+func (s *state) evictExtras() {
 	if s.extras <= maxExtras(&s.limits) {
 		return
 	}
 	for _, f := range s.contexts {
-		s.strip(f)
+		s.dropExtras(f)
 		if f.layout != nil && s.layouts.at(f.layout.number) != f.layout {
 			f.layout = nil
 		}
@@ -106,14 +106,14 @@ func (s *state) shed() {
 	s.extras = 0
 }
 
-// What is not read off an array, in bytes.
+// These are the sizes, in bytes, of objects whose memory cannot be derived from a slice's capacity.
 const (
 	contextBytes  = int(unsafe.Sizeof(context{}))
-	templateBytes = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, with its holes
-	unpairedBytes = 112                                         // an entry of Encoder.unpaired, in a map that has just grown
-	notesBytes    = 240                                         // those of a template in Encoder.byKey and alike, likewise
+	templateBytes = int(unsafe.Sizeof(template{})+15)&^15 + 160 // as allocated, including its holes
+	unpairedBytes = 112                                         // an entry of Encoder.unpaired, just after the map has grown
+	notesBytes    = 240                                         // a template's entries in the Encoder's two maps, just after they have grown
 
-	// maxIntBytes bounds what the Ints of a direction allocate.
+	// maxIntBytes bounds the memory that a direction's model.Int values allocate.
 	maxIntBytes = 128 << 10
 )
 
@@ -129,7 +129,7 @@ func maxModelBytes(l wire.Limits) int {
 	return mix.Overhead + int(l.Model)
 }
 
-// held returns the bytes that either end holds beside its own struct and the views.
+// held returns the bytes that an Encoder or Decoder holds, excluding its own struct and the table of views.
 func (x *codec) held() int {
 	t := &x.templates
 	return x.modelBytes() + x.history.Held() + x.coder.Allocated() +
@@ -139,40 +139,40 @@ func (x *codec) held() int {
 		Held(x.present) + Held(x.holes) + Held(x.body) + Held(x.scratch) + Held(x.views.expected.nodes)
 }
 
-// Received returns how many bytes the peer's frames make a Decoder and the Encoder beside it
-// hold. It is at most MostReceived.
+// Received returns how many bytes a gateway's Encoder and Decoder hold because of the peer's frames. It is at most
+// MostReceived.
 func Received(e *Encoder, d *Decoder) int {
 	return int(unsafe.Sizeof(*d)) + d.held() + Held(d.sums) + Held(d.sealed) + Held(d.payload) + Held(d.filled) +
 		Held(d.read.Members) + Held(d.read.Spans) + Held(d.read.Values) + Held(d.out.Packets) + Held(d.out.Ends) +
 		Held(e.views.table) + e.peakUnpaired*unpairedBytes + Held(e.pairs)
 }
 
-// Sent returns how many bytes the two hold of this end's own frames.
+// Sent returns how many bytes a gateway's Encoder and Decoder hold because of its own frames.
 func Sent(e *Encoder, d *Decoder) int {
-	return int(unsafe.Sizeof(*e)) + e.held() + Held(e.places) + Held(e.notes) + len(e.notes)*notesBytes + len(e.shapes)*layoutBytes +
-		Held(e.past.sent.all) + Held(e.past.items.all) + Held(d.views.table) +
+	return int(unsafe.Sizeof(*e)) + e.held() + Held(e.positions) + Held(e.notes) + len(e.notes)*notesBytes + len(e.layoutCache)*layoutBytes +
+		Held(e.sentLog.unacked.all) + Held(e.sentLog.items.all) + Held(d.views.table) +
 		e.search.finder.Held()
 }
 
-// MostHeld returns the most bytes that append takes for n elements: it doubles small arrays,
-// and adds a quarter to large ones.
+// MostHeld returns an upper bound on the bytes of a slice that append has grown to n elements. append doubles
+// small slices and adds a quarter to large ones.
 func MostHeld[T any](n int) int {
 	var v T
 	size := int(unsafe.Sizeof(v))
 	return min(3*n*size+16, (n+n/4+192)*size+8<<10)
 }
 
-// MostReceived returns the most that Received can be between frames, under some limits.
+// MostReceived returns an upper bound on Received between frames, under the given limits.
 func MostReceived(l wire.Limits) int {
 	flows, packets, templates := int(l.Flows), int(l.Packets), int(l.Templates)
 	contexts := MostHeld[*context](flows) + flows*contextBytes + maxExtras(&l) + 2*MostHeld[uint32](flows) + MostHeld[expectedNode](flows)
 	views := MostHeld[view](flows) + flows*unpairedBytes + MostHeld[pair](maxPairs)
-	set := room(min(setLimit, packets) * int(unsafe.Sizeof(setMember{})))
-	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // the newest template stays
+	set := sizeClass(min(setLimit, packets) * int(unsafe.Sizeof(setMember{})))
+	bodies := max(int(l.Bodies), templateDepth*maxBody+set+privateBytes) // The newest template is never evicted.
 	tables := MostHeld[*template](templates) + templates*templateBytes + MostHeld[templateNumber](templates) + bodies + set +
 		min(maxLayouts, templates)*layoutBytes + dedup.MaxHeld(int(l.History)) + maxModelBytes(l)
 	members := MostHeld[Member](packets) + MostHeld[item](packets) +
-		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // columns, candidates and ends
+		MostHeld[sack](packets) + 5*MostHeld[int64](packets) // residuals, candidate lists and packet ends
 	payload := MostHeld[Span](MaxSpans) + MostHeld[Hole](MaxSpans*parsers.MaxHoles) + MostHeld[uint64](MaxValues) +
 		MostHeld[byte](min(MaxValues*parsers.MaxHoleText, int(l.Bytes))) + 3*MostHeld[byte](maxFilled)
 	return int(unsafe.Sizeof(Decoder{})) + maxIntBytes + contexts + views + tables + members + payload + MostHeld[byte](int(l.Bytes))

@@ -11,11 +11,11 @@ import (
 // What room says is what the allocator gives, and not much more than was asked for.
 func TestRoom(t *testing.T) {
 	for n, want := range map[int]int{1: 16, 16: 16, 17: 24, 25: 32, 33: 48, 1025: 1536, maxBody: maxBody} {
-		if got := room(n); got != want {
+		if got := sizeClass(n); got != want {
 			t.Errorf("room for %d is %d, expected %d", n, got, want)
 		}
 	}
-	for n := 16; n <= 8*setLimit; n = room(n + 1) {
+	for n := 16; n <= 8*setLimit; n = sizeClass(n + 1) {
 		if got := cap(slices.Grow([]byte(nil), n)); got != n {
 			t.Errorf("%d bytes are allocated for %d", got, n)
 		}
@@ -53,12 +53,12 @@ func TestExtrasAreShed(t *testing.T) {
 	for ttl := range 40 {
 		send(ttl)
 	}
-	for past := range 2 {
+	for excess := range 2 {
 		send(39)
-		d.extras = maxExtras(&d.limits) + past
+		d.extras = maxExtras(&d.limits) + excess
 		x.encoder(0).extras = d.extras
-		if send(39); (d.contexts[1].odd == nil) != (past == 1) {
-			t.Errorf("%d past the bound: %v", past, d.contexts[1].odd)
+		if send(39); (d.contexts[1].rare == nil) != (excess == 1) {
+			t.Errorf("%d past the bound: %v", excess, d.contexts[1].rare)
 		}
 	}
 	if d.contexts[0].layout != nil || d.contexts[1].layout == nil {

@@ -183,7 +183,7 @@ func TestFlowsArePairedOnce(t *testing.T) {
 	}
 	x.send(1, codectest.Segment{Client: 1, Down: true, Flags: 0x10}.Packet())
 	x.send(0, up.Packet())
-	if v := x.encoder(0).views.table; len(v) != 1 || v[0].own.place() != 0 {
+	if v := x.encoder(0).views.table; len(v) != 1 || v[0].own.index() != 0 {
 		t.Errorf("the flow is not in a pair: %+v", v)
 	}
 }

@@ -10,12 +10,12 @@ import (
 
 // This file has the syntax of spans under the context-mixing model (SPEC.md section 15).
 
-// maxMixed bounds the bytes of one frame that the model codes. A mixed decision takes longer
-// than others, so the work budget alone would allow too many.
+// maxMixed bounds the bytes of one frame that the model codes. The model's binary decisions are slower than all
+// others, so the work budget alone would allow too many.
 const maxMixed = 4 * wire.MaxPacket
 
-// mixes reports whether the direction uses the context-mixing model. A private direction
-// does not, because all templates share that model.
+// mixes reports whether the direction uses the context-mixing model. A direction that isolates flows (a private
+// one) does not, because all templates share that model.
 func (s *state) mixes() bool { return s.limits.Model != 0 && !s.private }
 
 // mixer returns the model, which it allocates on first use.
@@ -26,10 +26,10 @@ func (s *state) mixer() *mix.Model {
 	return s.models.mix
 }
 
-// A trail holds the low bytes of the last four template numbers, the newest lowest.
+// A trail holds the low bytes of the last four template numbers, with the newest in the lowest byte.
 type trail uint32
 
-func (t *trail) push(n templateNumber) { *t = *t<<8 | trail(uint8(n.place())) }
+func (t *trail) push(n templateNumber) { *t = *t<<8 | trail(uint8(n.index())) }
 
 // extendTrails records the template of the current span.
 func (s *state) extendTrails(n templateNumber, p *payloadCoding) {
@@ -38,43 +38,43 @@ func (s *state) extendTrails(n templateNumber, p *payloadCoding) {
 	s.trail.push(n)
 }
 
-// These values name the base of a new template.
+// These values identify the base of a new template, which is the existing template whose body it starts from.
 const (
 	baseNone     = iota
 	basePrevious // The template of the sender's previous span.
 	baseNewest   // The template that was used last.
-	baseByPlace  // baseByPlace+k is the template at place k.
+	baseByIndex  // baseByIndex+k is the template at index k.
 )
 
-// codeMixedTemplate is codeTemplate under the model, which predicts a template from the
-// sender's last four.
+// codeMixedTemplate codes a span's template with the context-mixing model, which predicts it from the sender's
+// last four templates.
 func (x *codec) codeMixedTemplate(s *Span, p *payloadCoding, which int) error {
 	guess, isSuccessor := p.previous, p.before != nil && x.templates.holds(*p.before)
 	if isSuccessor {
 		guess = *p.before
 	}
-	previous, older := p.previous.place()<<16, uint32(*p.trail)
+	previous, older := p.previous.index()<<16, uint32(*p.trail)
 	contexts := mix.Contexts{
 		uint32(which<<2 | b2i(isSuccessor)<<1 | b2i(guess.none())),
 		previous, previous | older&0xffff, older, p.sender, previous | uint32(x.trail&0xffff),
 	}
-	// The place of no template is -1, so 0 stands for a new one.
-	v := x.mixer().Number(&x.coder, mix.ForTemplate, &contexts, guess.place()+1, (s.template.place()+1)*uint32(b2i(s.known)))
+	// Templates are coded as their index plus one, and 0 stands for a new template.
+	v := x.mixer().Number(&x.coder, mix.ForTemplate, &contexts, guess.index()+1, (s.template.index()+1)*uint32(b2i(s.known)))
 	if s.known = v != 0; s.known {
 		if s.template = templateAt(v - 1); !x.templates.holds(s.template) {
 			return invalid("template unknown")
 		}
 		return nil
 	}
-	named := [baseByPlace]templateNumber{basePrevious: p.previous, baseNewest: x.templates.newest}
-	v = baseByPlace + s.base.place()
+	named := [baseByIndex]templateNumber{basePrevious: p.previous, baseNewest: x.templates.newest}
+	v = baseByIndex + s.base.index()
 	if i := slices.Index(named[:], s.base); i >= 0 {
 		v = uint32(i)
 	}
-	if v = x.mixer().Number(&x.coder, mix.ForBase, &contexts, basePrevious, v); v < baseByPlace {
+	if v = x.mixer().Number(&x.coder, mix.ForBase, &contexts, basePrevious, v); v < baseByIndex {
 		s.base = named[v]
 	} else {
-		s.base = templateAt(v - baseByPlace)
+		s.base = templateAt(v - baseByIndex)
 	}
 	if v != baseNone && !x.templates.holds(s.base) {
 		return invalid("base of a template unknown")
@@ -89,7 +89,7 @@ const (
 	methodCopy // methodCopy+k is the template's k-th newest body.
 )
 
-// codeMixedMethod is codeMethod under the model.
+// codeMixedMethod uses the context-mixing model to code whether a body is modelled, literal or a stored one.
 func (x *codec) codeMixedMethod(s *Span, t *template) {
 	v := uint32(methodModel)
 	if s.depth >= 0 {
@@ -97,7 +97,7 @@ func (x *codec) codeMixedMethod(s *Span, t *template) {
 	} else if s.literal {
 		v = methodLiteral
 	}
-	id, past := s.template.place()<<16, t.methods
+	id, past := s.template.index()<<16, t.methods
 	contexts := mix.Contexts{
 		uint32(t.count)<<8 | past&0xff, id, id | past&0xff, id*0x9e37 + past, id | x.methods&0xfff, past & 0xffff,
 	}
@@ -119,7 +119,7 @@ func (x *codec) codeMixedBody(s *Span, p *payloadCoding) error {
 	}
 	before := x.coder.Len()
 	b, err := x.codeMessage(&x.body, &msg)
-	s.Body, x.topic, x.took = b, msg.HeaderCost, x.coder.Len()-before
+	s.Body, x.topic, x.codedBytes = b, msg.HeaderCost, x.coder.Len()-before
 	return err
 }
 
@@ -131,8 +131,8 @@ func (s *Span) header() int {
 	return min(s.Split, len(s.Body))
 }
 
-// codeMixedText codes the text of a hole under the model, with the newest text of its counter
-// as the base. A writer that cannot use the model sends literals.
+// codeMixedText codes a per-flow string with the model, predicted from the newest string with the same counter
+// index. If the encoder may not use the model, it sends literal bytes.
 func (x *codec) codeMixedText(t []byte, counter uint8) ([]byte, error) {
 	c, topic := &x.coder, &x.textTopics[counter]
 	if c.Bool(&x.models.literalText, !x.mayMix(len(t))) {
@@ -146,7 +146,7 @@ func (x *codec) codeMixedText(t []byte, counter uint8) ([]byte, error) {
 	return x.codeMessage(&x.scratch, &mix.Message{Topic: topic, Base: x.newestText[counter], Limit: parsers.MaxHoleText, Bytes: t})
 }
 
-// codeMessage runs the model and counts what that costs. A reader's result is stored in buf.
+// codeMessage runs the model and accounts for its CPU time. The decoder stores the result in *buf.
 func (x *codec) codeMessage(buf *[]byte, msg *mix.Message) ([]byte, error) {
 	msg.Target, msg.Limit = x.sizer.Target(), min(msg.Limit, maxMixed-x.mixed)
 	work := x.coder.Work
@@ -163,7 +163,7 @@ func (x *codec) codeMessage(buf *[]byte, msg *mix.Message) ([]byte, error) {
 	return b, nil
 }
 
-// mayMix reports whether a writer may give n more bytes to the model.
+// mayMix reports whether the encoder may give n more bytes to the model.
 func (x *codec) mayMix(n int) bool {
-	return !x.wholeTexts && !x.spent() && x.mixed+n <= maxMixed && x.cpu.allows()
+	return !x.wholeTexts && !x.editBudgetSpent() && x.mixed+n <= maxMixed && x.cpu.allows()
 }

@@ -6,37 +6,37 @@ import (
 	"sheaf/parsers"
 )
 
-// models are the learned probabilities of a frame's decisions. Their zero value
-// is untaught. SPEC.md section 6 has the same list.
+// models holds the adaptive probability models for the fields of a frame, as listed in SPEC.md section 6. Its zero
+// value is untrained. Unless noted, an array of two is indexed by whether the group has payload.
 type models struct {
 	record, more, paired  model.Bit
 	acked, step, pairs    model.Int
-	kinds                 [8][8]model.Bit // by the last kind
-	payload               [8]model.Bit    // by kind
+	kinds                 [8][8]model.Bit // indexed by the previous group's kind
+	payload               [8]model.Bit    // indexed by kind
 	flags                 [2][256]model.Bit
 	single                [2]model.Bit
-	opened                [2]model.Bit // by whether the group is a singleton
+	opened                [2]model.Bit // indexed by whether the group has a single member
 	secrets               model.Bit
 	secretsLen            model.Int
 	count, extra          [2]model.Int
 	source                [2][4]model.Bit
-	members               [3]model.Members // by source
+	members               [3]model.Members // indexed by memberSource
 	fresh, follows        [2]model.Bit
 	reuse                 model.Bit
 	reversed, unpaired    model.Bit
-	keySame               [48]model.Bit // by byte of the addresses; then the ports, the protocol
-	keyBits               [2]model.Bit  // by address
+	keySame               [48]model.Bit // one for each address byte, then the two ports and the protocol
+	keyBits               [2]model.Bit  // source and destination address
 	keyStep               model.Int
-	oneSpan               [2]model.Bit // by whether the group is a singleton, as the next
+	oneSpan               [2]model.Bit // indexed by whether the group has a single member
 	spans                 model.Int
-	templateGuess         [3]model.Bit // and 2 for spans behind the first
+	templateGuess         [3]model.Bit // indexed like oneSpan for the first span, and by 2 for later spans
 	templateNew, based    model.Bit
-	exact                 [2]model.Bit // by whether the template's last span was
+	exact                 [2]model.Bit // indexed by whether the template's last span repeated a stored body
 	depth                 [templateDepth]model.Bit
-	literal               [2]model.Bit // by whether the template has a body
+	literal               [2]model.Bit // indexed by whether the template has a body
 	literalLen, hole      model.Int
-	holesSame             [2]model.Bit // by whether the template has holes
-	body                  *model.Body  // It is allocated on first use, like mix.
+	holesSame             [2]model.Bit // indexed by whether the template has holes
+	body                  *model.Body  // allocated on first use, like mix
 	literalText           model.Bit
 	mix                   *mix.Model
 	layout                [2]model.Column
@@ -46,12 +46,12 @@ type models struct {
 	opaque                [2]model.Column
 	id, label, seq, ack   [2]model.Column
 	window, tsval, tsecr  [2]model.Column
-	scattered             [2]model.Column // TSvals compared with the group's first
+	scattered             [2]model.Column // TSvals that are coded relative to the group's first
 	sums                  [2]model.Column
-	values                [parsers.NumCounters]model.Column // by counter
+	values                [parsers.NumCounters]model.Column // indexed by the hole's counter
 	ackOther, tsecrOther  [2]model.Column
 	shuffled              [2]model.Bit
 	zeroID                model.Bit
-	sackRight, sackLeft   [2]model.Column // of the first block, of the others
+	sackRight, sackLeft   [2]model.Column // the first SACK block and the later ones
 	rightOther, leftOther model.Column
 }

@@ -13,7 +13,7 @@ import (
 // A fakeSealer seals the payloads of flows of which it was told a byte: each byte of a
 // payload has that added to it, and two more follow. It notes what it is called with.
 type fakeSealer struct {
-	odd    int            // ports with this remainder by 2 are opened
+	parity int            // ports with this remainder by 2 are opened
 	secret map[uint16]int // what segments of a client's port are to tell, in how many bytes
 	told   map[parsers.FlowKey][]byte
 	passed []string
@@ -22,12 +22,12 @@ type fakeSealer struct {
 }
 
 func newFakeSealer() *fakeSealer {
-	return &fakeSealer{odd: 1, secret: map[uint16]int{}, told: map[parsers.FlowKey][]byte{}}
+	return &fakeSealer{parity: 1, secret: map[uint16]int{}, told: map[parsers.FlowKey][]byte{}}
 }
 
 func client(key *parsers.FlowKey) uint16 { return max(key.SrcPort, key.DstPort) }
 
-func (s *fakeSealer) opens(key *parsers.FlowKey) bool { return int(client(key))%2 == s.odd }
+func (s *fakeSealer) opens(key *parsers.FlowKey) bool { return int(client(key))%2 == s.parity }
 
 func (s *fakeSealer) tells(seg *parsers.Segment) []byte {
 	n := s.secret[client(&seg.Key)]
@@ -71,7 +71,7 @@ func (s *fakeSealer) Forget(key *parsers.FlowKey) { s.forgot = append(s.forgot, 
 func sealedFanout(x *exchange, s *fakeSealer, n, round int) int {
 	for i := range n {
 		payload := codectest.Publish("plant/7", fmt.Sprint("reading ", round), 0)
-		if port := uint16(40000 + i); int(port)%2 == s.odd {
+		if port := uint16(40000 + i); int(port)%2 == s.parity {
 			payload = s.sealed(port, payload)
 		}
 		x.add(0, codectest.Segment{
@@ -110,7 +110,7 @@ func TestOpenedPayloadsTeachSealedLengths(t *testing.T) {
 	end := uint32(1000 + len(codectest.Publish("plant/7", "reading 0", 0)))
 	for i, c := range x.encoder(0).contexts {
 		want := end
-		if int(c.key.DstPort)%2 == s.odd {
+		if int(c.key.DstPort)%2 == s.parity {
 			want += 2
 		}
 		if c.end != want {
@@ -192,7 +192,7 @@ func TestSealerRefuses(t *testing.T) {
 // that were not sealed; of nothing else, and of no UDP datagram.
 func TestSealerIsToldWhatPasses(t *testing.T) {
 	s := newFakeSealer()
-	s.odd = 2 // nothing is opened
+	s.parity = 2 // nothing is opened
 	x := newExchange(t, Config{Sealer: s})
 	send := func(flags uint8, payload string) {
 		x.send(0, codectest.Segment{Client: 1, Port: 1, Down: true, Flags: flags, Seq: 7, Payload: []byte(payload)}.Packet())

@@ -2,15 +2,13 @@ package codec
 
 import "bytes"
 
-// A run is a range of a header whose bytes are opaque here: IPv4 options, IPv6
-// extension headers, and what is in TCP options that neither a column nor the
-// layout is for. Such are signatures (RFC 2385, RFC 5925) and the numbers of
-// multipath TCP (RFC 8684), which are others in each segment: as a part of the
-// layout they would make each segment a layout of its own. So a layout has zeros
-// in its runs, and their bytes go beside it where they are not the flow's last.
+// A run is a range of header bytes that the codec does not interpret: IPv4 options, IPv6 extension headers, and
+// the contents of unknown TCP options. Some of these change in every segment, such as signatures (RFC 2385, RFC
+// 5925) and multipath TCP sequence numbers (RFC 8684), and would give each segment its own header layout. A layout
+// therefore has zeros in its runs, and their bytes are sent separately whenever they change.
 type run struct{ from, to uint8 }
 
-// The options of TCP that are no runs (RFC 9293 section 3.2, RFC 7323, RFC 2018).
+// These are the TCP option kinds that the codec interprets (RFC 9293 section 3.2, RFC 7323, RFC 2018).
 const (
 	optionEnd        = 0
 	optionNop        = 1
@@ -20,8 +18,8 @@ const (
 	optionTimestamps = 8
 )
 
-// appendRuns appends the runs of header h, whose IP part has ip bytes. It does not
-// look at the bytes in them.
+// appendRuns appends the uninterpreted ranges of the header h, whose IP part has ip bytes. The result does not
+// depend on the bytes in those ranges.
 func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 	fixed := v6Len
 	if h[0]>>4 == 4 {
@@ -39,7 +37,7 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 		case optionNop:
 			i++
 			continue
-		case optionEnd: // what follows is padding
+		case optionEnd: // The rest is padding.
 			return append(dst, run{uint8(i + 1), uint8(len(h))})
 		}
 		n := int(h[i+1])
@@ -67,7 +65,7 @@ func appendRuns(dst []run, h []byte, ip int, tcp bool) []run {
 	return dst
 }
 
-// cut moves the bytes of the runs of h, a header with its fields zeroed, to dst.
+// cut appends the bytes of h's runs to dst, and zeroes them in h.
 func cut(dst, h []byte, runs []run) []byte {
 	for _, r := range runs {
 		dst = append(dst, h[r.from:r.to]...)
@@ -76,19 +74,19 @@ func cut(dst, h []byte, runs []run) []byte {
 	return dst
 }
 
-// paste puts the bytes that cut moved back.
+// paste reverses cut by copying b into the runs of h.
 func paste(h, b []byte, runs []run) {
 	for _, r := range runs {
 		b = b[copy(h[r.from:r.to], b):]
 	}
 }
 
-// options are where the values begin of those options of a TCP header that change
-// from segment to segment; 0 where there is none.
+// options locates the TCP options that change from segment to segment. Each offset is that of the option's value
+// within the TCP header, or 0 if the option is absent.
 type options struct {
-	tsval  int // of the first timestamp option (RFC 7323 section 3.2)
-	sack   int // of the first SACK option with blocks (RFC 2018 section 3)
-	blocks int // of it
+	tsval  int // the first timestamp option (RFC 7323 section 3.2)
+	sack   int // the first SACK option that has blocks (RFC 2018 section 3)
+	blocks int // the number of blocks in that option
 }
 
 func optionsOf(tcp []byte) (o options) {
@@ -115,9 +113,8 @@ func optionsOf(tcp []byte) (o options) {
 	return o
 }
 
-// codeOpaque codes the bytes of the members' runs: those of the flow's last
-// segment, for a flow without any of so many bytes those that came last of all,
-// or else as they are, which never costs more than they do.
+// codeOpaque codes the members' uninterpreted option bytes. They either equal the prediction of predictOpaque or
+// are sent uncompressed, so they never cost more than their length.
 func (x *codec) codeOpaque(g *Group) error {
 	some := false
 	for i := range g.Members {
@@ -127,7 +124,7 @@ func (x *codec) codeOpaque(g *Group) error {
 		return nil
 	}
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		mb := &g.Members[i]
 		if n := mb.layout.opaque; n > 0 && !bytes.Equal(x.predictOpaque(mb.context, n), mb.opaque) {
 			res[i] = 1
@@ -146,19 +143,19 @@ func (x *codec) codeOpaque(g *Group) error {
 			if b == nil {
 				return invalid("options unknown")
 			}
-			o := x.oddity(f)
+			o := x.rareFieldsOf(f)
 			o.opaque = append(grow(o.opaque[:0], n, &x.extras), b...)
 		} else {
-			x.codeOpaqueBits(x.oddity(f), mb.opaque, n)
+			x.codeOpaqueBits(x.rareFieldsOf(f), mb.opaque, n)
 		}
-		mb.opaque, last = f.odd.opaque, f
+		mb.opaque, last = f.rare.opaque, f
 	}
-	x.newestOpaque = append(x.newestOpaque[:0], last.odd.opaque...)
+	x.newestOpaque = append(x.newestOpaque[:0], last.rare.opaque...)
 	return nil
 }
 
-// codeOpaqueBits codes n bytes as they are. b are those to be written.
-func (x *codec) codeOpaqueBits(o *oddities, b []byte, n int) {
+// codeOpaqueBits codes n uncompressed bytes into o.opaque. b holds the bytes to write, and is nil in the decoder.
+func (x *codec) codeOpaqueBits(o *rareFields, b []byte, n int) {
 	o.opaque = grow(o.opaque[:0], n, &x.extras)
 	for k := range n {
 		v := uint64(0)
@@ -169,12 +166,12 @@ func (x *codec) codeOpaqueBits(o *oddities, b []byte, n int) {
 	}
 }
 
-// predictOpaque returns the n bytes that are expected in a flow's runs, nil where
-// there are none.
+// predictOpaque predicts n uninterpreted option bytes. It returns the flow's previous ones if they have that
+// length, or else the most recent ones of any flow if they do, or else nil.
 func (s *state) predictOpaque(f *context, n int) []byte {
 	switch {
-	case f.odd != nil && len(f.odd.opaque) == n:
-		return f.odd.opaque
+	case f.rare != nil && len(f.rare.opaque) == n:
+		return f.rare.opaque
 	case len(s.newestOpaque) == n:
 		return s.newestOpaque
 	}

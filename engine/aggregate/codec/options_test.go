@@ -100,14 +100,14 @@ func TestOptionsOf(t *testing.T) {
 // many bytes as are asked for are a prediction.
 func TestPredictOpaque(t *testing.T) {
 	s := &state{newestOpaque: []byte("newest")}
-	own := &context{odd: &oddities{opaque: []byte("mine")}}
+	own := &context{rare: &rareFields{opaque: []byte("mine")}}
 	for _, tt := range []struct {
 		f    *context
 		n    int
 		want string
-	}{{own, 4, "mine"}, {own, 6, "newest"}, {own, 5, ""}, {&context{}, 6, "newest"}, {&context{}, 4, ""}, {&context{odd: &oddities{}}, 6, "newest"}} {
+	}{{own, 4, "mine"}, {own, 6, "newest"}, {own, 5, ""}, {&context{}, 6, "newest"}, {&context{}, 4, ""}, {&context{rare: &rareFields{}}, 6, "newest"}} {
 		if got := s.predictOpaque(tt.f, tt.n); string(got) != tt.want || (got == nil) != (tt.want == "") {
-			t.Errorf("%d bytes of %v: %q, expected %q", tt.n, tt.f.odd, got, tt.want)
+			t.Errorf("%d bytes of %v: %q, expected %q", tt.n, tt.f.rare, got, tt.want)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestCodeOpaque(t *testing.T) {
 		t.Errorf("the newest are %q", p.r.newestOpaque)
 	}
 	atMost(t, "the same again", p.steady(50, fill("abcdef", "ghijkl"), (*codec).codeOpaque), 0.2)
-	if p.r.contexts[2].odd != nil {
+	if p.r.contexts[2].rare != nil {
 		t.Error("a flow without any has some")
 	}
 	p.both(func(s *state) { s.contexts[2].layout = l })

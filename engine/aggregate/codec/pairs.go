@@ -6,17 +6,16 @@ import (
 	"sheaf/parsers"
 )
 
-// A NewFlow is a flow of the peer's that the last frame announced, and whose other
-// direction the peer did not know.
+// A NewFlow is a flow that the peer announced in its last frame.
 type NewFlow struct {
 	Key  parsers.FlowKey
 	peer peerCID
 }
 
-// Learned takes in what a frame of the peer changed, which the Decoder beside it has
-// just decoded and found to be right. It goes through those new flows of which the
-// caller is to say whether their other direction is here, by Pair or Unpaired: at once,
-// since what comes behind one in the frame may change its answer.
+// Learned updates the Encoder with the frame that d has just decoded, after the caller has verified its digest.
+// The iterator yields the frame's new TCP flows. For each, the caller must call Pair if it knows the reverse
+// direction, and Unpaired if not. It must do so inside the loop, because later segments of the frame may change
+// the result.
 func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 	return func(yield func(NewFlow) bool) {
 		e.rebuilt++
@@ -24,21 +23,21 @@ func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 		for i := range d.items {
 			it := &d.items[i]
 			if it.fresh {
-				e.forgetUnpaired(thePeers(it.cid))
+				e.forgetUnpaired(asPeerCID(it.cid))
 			}
 			e.apply(it)
 			if it.fresh && more {
-				more = yield(NewFlow{it.key, thePeers(it.cid)})
+				more = yield(NewFlow{it.key, asPeerCID(it.cid)})
 			}
 		}
 	}
 }
 
-// Pair notes that a flow of this end's is the other direction of a new flow of the
-// peer's. The next frame tells the peer.
+// Pair records that the outgoing flow f is the reverse direction of the peer's new flow. The next frame announces
+// this to the peer.
 func (e *Encoder) Pair(f *Flow, n NewFlow) {
-	if !e.views.table[n.peer.place()].own.none() {
-		return // the peer knows it
+	if !e.views.table[n.peer.index()].own.none() {
+		return // The peer has already paired the flow.
 	}
 	if c := e.context(f.cid); c != nil && c.reverse.none() && len(e.pairs) < maxPairs {
 		e.pairs = append(e.pairs, pair{f.cid, n.peer})
@@ -47,42 +46,42 @@ func (e *Encoder) Pair(f *Flow, n NewFlow) {
 	e.Unpaired(n)
 }
 
-// Unpaired notes a new flow of the peer's whose other direction is not known.
+// Unpaired records a new flow from the peer whose reverse direction has not been seen yet.
 func (e *Encoder) Unpaired(n NewFlow) {
-	if !e.views.table[n.peer.place()].own.none() {
+	if !e.views.table[n.peer.index()].own.none() {
 		return
 	}
 	e.unpaired[n.Key] = n.peer
 	e.peakUnpaired = max(e.peakUnpaired, len(e.unpaired))
 }
 
-// forgetUnpaired forgets a flow of the peer's that gives its CID to another.
+// forgetUnpaired forgets a flow from the peer when its CID is reused.
 func (e *Encoder) forgetUnpaired(p peerCID) {
 	if v := e.viewAt(p); v != nil && e.unpaired[v.key] == p {
 		delete(e.unpaired, v.key)
 	}
 }
 
-// reverse returns the peer's flow that is the other direction of a new one here.
+// reverse returns the peer's unpaired flow that is the reverse direction of a new outgoing flow, or none.
 func (e *Encoder) reverse(key *parsers.FlowKey) peerCID {
-	back := key.Reverse()
-	peer, ok := e.unpaired[back]
+	suffix := key.Reverse()
+	peer, ok := e.unpaired[suffix]
 	if !ok {
 		return peerCID{}
 	}
-	delete(e.unpaired, back)
-	if v := e.viewAt(peer); v == nil || !v.own.none() || v.key != back {
+	delete(e.unpaired, suffix)
+	if v := e.viewAt(peer); v == nil || !v.own.none() || v.key != suffix {
 		return peerCID{}
 	}
 	return peer
 }
 
-// Each frame begins with the pairs found since the last one (codePairs). Most need
-// none: a flow that answers is announced as the reverse of the one it answers.
+// Each frame starts with the pairs found since the previous frame. Most frames have none, because a flow that
+// replies to another is paired when it is announced.
 
-// valid drops the pairs whose flows have changed since they were found. The others are
-// pairs from now on, so that a flow that was found twice is in one of them only.
-func (e *Encoder) valid(pairs []pair) []pair {
+// commitPairs drops the pairs whose flows have changed since they were found, and returns the others. It applies
+// each to the state immediately, so that a flow that was found twice is paired only once.
+func (e *Encoder) commitPairs(pairs []pair) []pair {
 	keep := pairs[:0]
 	for _, p := range pairs {
 		v, f := e.viewAt(p.peer), e.context(p.own)

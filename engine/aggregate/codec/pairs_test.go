@@ -44,7 +44,7 @@ func TestLearned(t *testing.T) {
 	}
 	var ports []uint16
 	for n := range e.Learned(d) {
-		if got := len(e.views.table); got != int(n.peer.place())+1 {
+		if got := len(e.views.table); got != int(n.peer.index())+1 {
 			t.Errorf("asked about %v with %d views", n.peer, got)
 		}
 		ports = append(ports, n.Key.SrcPort)
@@ -162,11 +162,11 @@ func TestValidPairs(t *testing.T) {
 	} {
 		e := newMeeting(2, 2)
 		tt.change(e)
-		if got := e.valid(slices.Clone(tt.pairs)); !slices.Equal(got, tt.want) {
+		if got := e.commitPairs(slices.Clone(tt.pairs)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, expected %v", tt.name, got, tt.want)
 		}
 		for _, p := range tt.want {
-			if e.contexts[p.own.place()].reverse != p.peer || e.views.table[p.peer.place()].own != p.own {
+			if e.contexts[p.own.index()].reverse != p.peer || e.views.table[p.peer.index()].own != p.own {
 				t.Errorf("%s: %v is no pair", tt.name, p)
 			}
 		}
@@ -176,7 +176,7 @@ func TestValidPairs(t *testing.T) {
 // Pairs go into the next frame, and into no other.
 func TestPairsAreToldOnce(t *testing.T) {
 	e := newMeeting(2, 2)
-	d := &Decoder{past: &history{}}
+	d := &Decoder{sentLog: &sentLog{}}
 	d.init(wire.DefaultLimits)
 	for i := range 2 {
 		d.enterContext(cidAt(uint32(i)), &context{key: keyOf(i)})

@@ -5,39 +5,38 @@ import (
 	"sheaf/parsers"
 )
 
-// Payload is remembered in templates, in the counters and texts of its flow, and in what
-// all flows share: the model of bodies, the columns of holes, the newest texts. In a
-// direction that is private each template has the latter for itself (SPEC.md 5.3). Then a
-// payload meets only those of its template, of that one's base, and of its flow, and which
-// these are the writer alone chooses: the reader knows nothing of domains.
+// This file isolates flows from each other, so that the compressed size of one flow's payload reveals nothing
+// about another's. Payload leaves traces in templates, in its flow's context, and in state that all flows normally
+// share: the body model, the models of hole values and the newest strings. In a private direction each template
+// has its own copy of that shared state (SPEC.md 5.3). A payload is then compared only with those of its flow, its
+// template and that template's base. The encoder alone chooses these, so the decoder knows nothing about domains.
 
-// A Domain is a set of flows whose payloads may be compared with one another. An Encoder
-// never gives a span a template or a base of another domain. 0 is that of all flows where
-// nothing is isolated; any other needs Config.Private.
+// A Domain is a set of flows whose payloads may be compared with one another. An Encoder never gives a span a
+// template or a base from another domain. Without isolation, all flows are in domain 0. Any other value requires
+// Config.Private.
 type Domain uint64
 
-// A domainKey is what a template is found by. The domain is not mixed into the key: hashes
-// can be made to collide.
+// A domainKey is the look-up key of a template. The domain is not hashed into the key, because an attacker could
+// make hashes collide.
 type domainKey struct {
 	domain Domain
 	key    uint64
 }
 
-// privateMark stands before the kind of the first group of a private direction.
+// privateMark precedes the kind of the first group to signal that the direction is private.
 const privateMark Kind = 7
 
-// A private is what a template of a private direction has learned.
+// A private holds a template's own payload model and newest strings, in a direction that isolates flows.
 type private struct {
 	model   model.Private
-	texts   [parsers.NumCounters][parsers.MaxHoleText]byte // the newest, by counter
-	lengths [parsers.NumCounters]uint8                     // of these
+	texts   [parsers.NumCounters][parsers.MaxHoleText]byte // the newest string for each counter index
+	lengths [parsers.NumCounters]uint8                     // the lengths of texts
 }
 
-// privateBytes is what a private counts for among the bytes of bodies: what is allocated
-// for it.
+// privateBytes is the allocated size of a private, which counts towards Limits.Bodies.
 const privateBytes = 1408
 
-// codeKind codes the kind of a group, and before the first one that the direction is private.
+// codeKind codes the kind of a group. Before the first group of a private direction, it codes privateMark.
 func (x *codec) codeKind(k Kind) Kind {
 	nodes := x.models.kinds[x.lastKind][:]
 	first := k
@@ -52,8 +51,8 @@ func (x *codec) codeKind(k Kind) Kind {
 	return Kind(x.coder.Symbol(nodes, uint32(k)))
 }
 
-// newPrivate returns what a new template begins with: a copy of what its base has learned,
-// if it has one. It is nil unless the direction is private.
+// newPrivate returns the model for a new template, which is a copy of its base's model or else untrained. It
+// returns nil unless the direction is private.
 func (s *state) newPrivate(base templateNumber) *private {
 	if !s.private {
 		return nil
@@ -65,8 +64,8 @@ func (s *state) newPrivate(base templateNumber) *private {
 	return p
 }
 
-// privateOf returns what the holes of a span are coded under, nil unless the direction is
-// private. Where its template gave way to a later span of the group, the last one's stands in.
+// privateOf returns the model for a span's holes, or nil unless the direction is private. If a later span of the
+// group has evicted the span's template, the most recently used template takes its place.
 func (s *state) privateOf(sp *Span) *private {
 	if !s.private {
 		return nil
@@ -77,7 +76,8 @@ func (s *state) privateOf(sp *Span) *private {
 	return s.templates.at(sp.template).private
 }
 
-// codeHoleColumn codes the differences of a hole, likewise.
+// codeHoleColumn codes the residuals of one hole for all members, with the model p or, if p is nil, the shared
+// model.
 func (x *codec) codeHoleColumn(p *private, h Hole, res []int64) {
 	if p != nil {
 		p.model.Column(&x.coder, int(h.kind)*parsers.NumCounters+int(h.counter), res)
@@ -86,8 +86,8 @@ func (x *codec) codeHoleColumn(p *private, h Hole, res []int64) {
 	x.models.values[h.counter].Code(&x.coder, res)
 }
 
-// forgetValues forgets what filled the holes of a flow: the next connection of the same
-// addresses and ports may be somebody else's.
+// forgetValues clears a flow's previous hole values, because the next connection with the same addresses and ports
+// may belong to another user.
 func (f *context) forgetValues() {
 	clear(f.counters[:])
 	if f.texts != nil {

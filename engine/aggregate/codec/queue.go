@@ -1,7 +1,6 @@
 package codec
 
-// A queue is a first-in first-out list that keeps its array. Its zero value is
-// empty.
+// A queue is a FIFO that reuses its backing array. Its zero value is empty.
 type queue[T any] struct {
 	all  []T
 	head int
@@ -19,10 +18,10 @@ func (q *queue[T]) push(v ...T) {
 	q.all = append(q.all, v...)
 }
 
-// first returns the oldest n, borrowed until the next push.
+// first returns the oldest n values, borrowed until the next push.
 func (q *queue[T]) first(n int) []T { return q.all[q.head : q.head+n] }
 
-// pop drops the oldest n.
+// pop drops the oldest n values.
 func (q *queue[T]) pop(n int) {
 	clear(q.all[q.head : q.head+n])
 	if q.head += n; q.head == len(q.all) {

@@ -58,7 +58,7 @@ func sacked(t tester, blocks ...block) (*state, *Member) {
 	p := newTwins(t, 1)
 	p.see(0, view{count: 3, edges: [4]edge{{120, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 	f := p.w.contexts[0]
-	new(state).oddity(f).sack = sack{n: 3, blocks: [maxBlocks]block{{100, 110}, {80, 90}, {60, 70}}}
+	new(state).rareFieldsOf(f).sack = sack{n: 3, blocks: [maxBlocks]block{{100, 110}, {80, 90}, {60, 70}}}
 	mb := &Member{context: f, Fields: Fields{ack: 50, sack: &sack{n: len(blocks)}}}
 	copy(mb.sack.blocks[:], blocks)
 	return &p.w.state, mb
@@ -96,12 +96,12 @@ func TestGuessBlock(t *testing.T) {
 }
 
 func TestPredictRight(t *testing.T) {
-	type way struct {
+	type selector struct {
 		v  uint32
 		ok bool
 	}
-	no := way{}
-	for k, want := range map[int][]way{
+	no := selector{}
+	for k, want := range map[int][]selector{
 		0: {{130, true}, {110, true}, {90, true}, no, {110, true}, {50, true}}, // edges, the guess, the acknowledgement
 		1: {{90, true}, {130, true}, {110, true}, {90, true}, no, {50, true}},  // the guess comes first
 	} {
@@ -124,7 +124,7 @@ func TestBaseRight(t *testing.T) {
 	if got := s.baseRight(mb, 0); got != 110 {
 		t.Errorf("%d, the guess is 110", got)
 	}
-	mb.context.odd = nil
+	mb.context.rare = nil
 	if got := s.baseRight(mb, 0); got != 130 {
 		t.Errorf("%d, the newest edge is 130", got)
 	}
@@ -136,9 +136,9 @@ func TestBaseRight(t *testing.T) {
 
 func TestPredictLeft(t *testing.T) {
 	s, mb := sacked(t, block{0, 110})
-	check := func(what string, way int, want uint32, known bool) {
+	check := func(what string, selector int, want uint32, known bool) {
 		t.Helper()
-		if v, ok := s.predictLeft(mb, 0, way); ok != known || ok && v != want {
+		if v, ok := s.predictLeft(mb, 0, selector); ok != known || ok && v != want {
 			t.Errorf("%s: %d, %v; expected %d, %v", what, v, ok, want, known)
 		}
 	}
@@ -150,7 +150,7 @@ func TestPredictLeft(t *testing.T) {
 	check("one too many", leftEnd+3, 0, false)
 	mb.sack.blocks[0].right = 90
 	check("another segment", leftEdge, 85, true)
-	mb.context.odd = nil
+	mb.context.rare = nil
 	check("no guess: as the next", leftGuess, 85, true)
 	mb.sack.blocks[0].right = 91
 	check("no segment ended there", leftEdge, 0, false)
@@ -174,7 +174,7 @@ func TestCodeSacks(t *testing.T) {
 		p.see(0, view{count: 3, edges: [4]edge{{110, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 		p.both(func(s *state) {
 			s.contexts[0].layout = f.layout
-			s.oddity(s.contexts[0]).sack = sack{n: 2, blocks: [maxBlocks]block{{100, 110}, {80, 90}}}
+			s.rareFieldsOf(s.contexts[0]).sack = sack{n: 2, blocks: [maxBlocks]block{{100, 110}, {80, 90}}}
 		})
 		share := func(g *Group) { g.Members[0].ack = 50 }
 		fill := func(g *Group) {

@@ -10,26 +10,26 @@ import (
 	"sheaf/parsers"
 )
 
-// Similarity is the set of criteria by which messages are judged to be alike.
+// Similarity is a set of criteria by which the Encoder finds similar messages.
 type Similarity uint8
 
 const (
-	// ByEvent compares messages of the same name and event.
+	// ByEvent compares messages of the same type and topic.
 	ByEvent Similarity = 1 << iota
-	// ByName compares messages of the same name.
+	// ByName compares messages of the same type, such as PUBLISH.
 	ByName
 	// ByLength compares messages of the same length.
 	ByLength
 	// ByContent compares messages by their bytes.
 	ByContent
-	// ByNothing compares nothing: bodies that are no copies are literals.
+	// ByNothing turns modelling off. A body is sent as literal bytes unless it repeats an earlier one.
 	ByNothing
 
 	// ByAll is the default.
 	ByAll = ByEvent | ByName | ByLength | ByContent
 )
 
-// hit is the criterion by which spans share a template.
+// hit returns the strictest enabled criterion, which decides whether spans share a template.
 func (by Similarity) hit() Hit {
 	switch {
 	case by&ByEvent != 0:
@@ -42,21 +42,20 @@ func (by Similarity) hit() Hit {
 	return HitLength
 }
 
-// templateNotes are what the Encoder knows of a template.
+// templateNotes holds the keys under which the Encoder has indexed a template, so that they can be removed.
 type templateNotes struct {
-	domain Domain
-	key    uint64
-	alike  [3]uint64
+	domain   Domain
+	key      uint64
+	baseKeys [3]uint64
 }
 
-// Which bodies are alike is judged before anything of them is coded. A span belongs to
-// the template of its key: of its protocol, name and event, as the criteria say, such as
-// all PUBLISH of one topic. Where there is none yet, the first body is compared with the
-// newest of its name and length, of its name, or of its length. Bytes of which no
-// protocol knows anything are compared with what begins like them.
+// The Encoder finds similar bodies by key, before it codes them. The key covers the protocol, message type and
+// topic, as far as Similarity enables them, so all PUBLISH messages of one topic share a template. The first body
+// of a new template is predicted from a base: the newest template with the same message type and length, or the
+// same type, or the same length. Payloads of unknown protocols are matched by their first bytes.
 
-// Expected returns how many flows got the last messages like those of a group that is
-// still being filled: as many are expected in it. It is 0 where nothing is known.
+// Expected predicts how many members an incomplete group will have, from the number of flows that received the
+// last similar messages. It returns 0 if there is no prediction.
 func (e *Encoder) Expected(g *Group) int {
 	if len(g.Spans) == 0 {
 		return len(e.ackSet)
@@ -72,18 +71,18 @@ func (e *Encoder) Expected(g *Group) int {
 	return len(e.templates.at(n).set)
 }
 
-// templateOf returns the template that spans of a key belong to.
+// templateOf returns the template for spans with the given key, or none.
 func (e *Encoder) templateOf(d Domain, key uint64) templateNumber {
 	return e.inUse(e.byKey[domainKey{d, key}])
 }
 
-// templateLike returns the newest template of a key of alike.
-func (e *Encoder) templateLike(d Domain, key uint64) templateNumber {
-	return e.inUse(e.alike[domainKey{d, key}])
+// templateForBase returns the newest template that is indexed under a key from baseKeys, or none.
+func (e *Encoder) templateForBase(d Domain, key uint64) templateNumber {
+	return e.inUse(e.byBaseKey[domainKey{d, key}])
 }
 
-// inUse returns the number of a template, none where it gave way and nothing has taken
-// its place. What does so drops the keys under which the one before was found.
+// inUse returns n, or none if that template has been evicted. A stale key cannot lead to a different template,
+// because noteTemplate removes the old keys when a number is reused.
 func (e *Encoder) inUse(n templateNumber) templateNumber {
 	if !e.templates.holds(n) {
 		return templateNumber{}
@@ -91,40 +90,39 @@ func (e *Encoder) inUse(n templateNumber) templateNumber {
 	return n
 }
 
-// noteTemplate notes by what a span's new template is to be found.
+// noteTemplate indexes a span's template if it is new, and removes the keys of the template that had its number.
 func (e *Encoder) noteTemplate(s *Span) {
-	s.Template = s.template.place()
+	s.Template = s.template.index()
 	if s.known {
 		return
 	}
 	n := s.template
-	for int(n.place()) >= len(e.notes) {
+	for int(n.index()) >= len(e.notes) {
 		e.notes = append(e.notes, templateNotes{})
 	}
-	t := &e.notes[n.place()]
+	t := &e.notes[n.index()]
 	if k := (domainKey{t.domain, t.key}); e.byKey[k] == n {
 		delete(e.byKey, k)
 	}
-	for _, k := range t.alike {
-		if k := (domainKey{t.domain, k}); e.alike[k] == n {
-			delete(e.alike, k)
+	for _, k := range t.baseKeys {
+		if k := (domainKey{t.domain, k}); e.byBaseKey[k] == n {
+			delete(e.byBaseKey, k)
 		}
 	}
-	*t = templateNotes{domain: s.domain, key: s.key, alike: e.alikeKeys(s)}
+	*t = templateNotes{domain: s.domain, key: s.key, baseKeys: e.baseKeys(s)}
 	e.byKey[domainKey{s.domain, s.key}] = n
-	for _, k := range t.alike {
+	for _, k := range t.baseKeys {
 		if k != 0 {
-			e.alike[domainKey{s.domain, k}] = n
+			e.byBaseKey[domainKey{s.domain, k}] = n
 		}
 	}
 }
 
-// key returns the key of the template that a span belongs to, by the criteria that are
-// on.
+// key returns the key of a span's template under the enabled similarity criteria.
 func (e *Encoder) key(s *Span) uint64 {
 	by := e.similarity
 	if by&ByEvent != 0 {
-		// the parts of a message that straddles segments are each alike
+		// A message that spans several segments gets a template for each offset.
 		return s.Key + uint64(s.At)*0x9e3779b97f4a7c15
 	}
 	var a, b uint64
@@ -140,17 +138,17 @@ func (e *Encoder) key(s *Span) uint64 {
 	return hashKey(2, a, b)
 }
 
-// nameKey tells spans apart by the name of their message, and whether they begin it.
+// nameKey combines a span's protocol, its message type, and whether it starts the message.
 func (s *Span) nameKey() uint64 {
 	return 1 + uint64(s.Protocol)<<8 + uint64(s.Name)<<16 + uint64(min(s.At, 1))<<32
 }
 
-// chooseTemplate finds the template of a span; where there is none yet, the base for a
-// new one: that of the same name and length, or of the same name, or of the same length.
+// chooseTemplate finds a span's template. If there is none, it looks for an existing template on which to base a
+// new one, preferring the same message type and length, then the same type, then the same length.
 func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 	s.known, s.template, s.base, s.Hit = false, templateNumber{}, templateNumber{}, NoHit
 	s.domain = g.Domain
-	if s.Encrypted { // one template for all of a kind: what it remembers is good for copies only
+	if s.Encrypted { // Only exact repeats can match, so ciphertexts of one message type share a template.
 		s.key = hashKey(8, uint64(s.Protocol)<<8|uint64(s.Name), uint64(min(s.At, 1)))
 		s.template = e.templateOf(s.domain, s.key)
 		s.known = !s.template.none()
@@ -177,17 +175,17 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 			return
 		}
 	}
-	for k, key := range e.alikeKeys(s) {
-		if n := e.templateLike(s.domain, key); !n.none() {
+	for k, key := range e.baseKeys(s) {
+		if n := e.templateForBase(s.domain, key); !n.none() {
 			s.base, s.Hit = n, HitNameLength+Hit(k)
 			return
 		}
 	}
 }
 
-// alikeKeys returns the keys under which a base may be found for a span that has no
-// template: of the same name and length, of the same name, of the same length.
-func (e *Encoder) alikeKeys(s *Span) (keys [3]uint64) {
+// baseKeys returns the keys under which to look for the base of a new template: by message type and length, by
+// type, and by length. A key is 0 if its criterion does not apply.
+func (e *Encoder) baseKeys(s *Span) (keys [3]uint64) {
 	if s.Encrypted || s.noise && s.Protocol == parsers.Opaque {
 		return keys
 	}
@@ -204,27 +202,26 @@ func (e *Encoder) alikeKeys(s *Span) (keys [3]uint64) {
 	return keys
 }
 
-// matchContent sets the key of the template for bytes about which nothing is known, and
-// the base for it where it is new.
+// matchContent sets the template key for a span that cannot be matched by message type, and may choose the base
+// for a new template.
 //
-// Two templates are asked. What begins alike and is of one service shares one: a
-// message that goes to many flows is there from the first copy on, also where the
-// others have a number of their own in it. What a flow sends by itself, as a sensor
-// does, has a template of the flow's: what it sent before is nearer than what others
-// send. The flow's has to be nearer by more than such numbers would make it, or
-// the copies of a message would each be compared with an older one.
+// It considers two templates. The shared one holds payloads that have the same service port and first four bytes.
+// It suits a message that goes to many flows, even if each copy contains a different number. The flow's own
+// template suits a source such as a sensor, whose payload is closer to its previous one than to other flows'. The
+// flow's template must win by a margin that such per-copy numbers cannot explain. Otherwise each copy of a fan-out
+// message would be compared with an older message.
 func (e *Encoder) matchContent(g *Group, s *Span) {
 	if g.Kind == Verbatim {
-		s.key = s.Key // its length
+		s.key = s.Key // The caller derives this key from the packet's length.
 		return
 	}
 	f := g.Members[0].Flow
-	own := uint64(0) // the flow's number; 0 while it has none
+	own := uint64(0) // the flow's CID index, or 0 if it has no CID yet
 	if !f.cid.none() {
-		own = uint64(f.cid.place())
+		own = uint64(f.cid.index())
 	}
 	if e.similarity&ByContent == 0 {
-		if f.serial == 0 { // its CID may have been another flow's
+		if f.serial == 0 { // A CID is no unique key, because another flow may have had it.
 			e.serial++
 			f.serial = e.serial
 		}
@@ -246,7 +243,7 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		return
 	}
 	common := e.templates.at(shared)
-	near := likeness(common.body(0), s.Body)
+	near := matchingBytes(common.body(0), s.Body)
 	margin := 4 + len(s.Body)/16
 	if len(g.Members) > 1 || near+margin >= len(s.Body) || common.find(s.Body) >= 0 {
 		s.Hit = HitContent
@@ -261,16 +258,16 @@ func (e *Encoder) matchContent(g *Group, s *Span) {
 		}
 		return
 	}
-	if likeness(e.templates.at(mine).body(0), s.Body) > near+margin {
+	if matchingBytes(e.templates.at(mine).body(0), s.Body) > near+margin {
 		s.key = key
 	}
 	s.Hit = HitContent
 }
 
-// matchNoise is matchContent for random bytes of a single flow, which begin like others
-// by chance only. They have a template of the flow's, where nothing but their copies
-// is alike; those that begin as others did, and may be copies with a number of
-// their own, share one of that beginning's, whose key the span has.
+// matchNoise does the work of matchContent for a random-looking payload of a single flow. The first bytes of such
+// payloads rarely match, so they normally use the flow's own template, where only exact repeats help. If the first
+// bytes have been seen before, the payload may be a fan-out copy with a per-flow number in it. It then keeps
+// s.key, which selects the template shared by payloads with those first bytes.
 func (e *Encoder) matchNoise(s *Span, flow uint64) {
 	own := hashKey(9, flow, 0)
 	mine, common := e.templateOf(s.domain, own), e.templateOf(s.domain, s.key)
@@ -281,7 +278,7 @@ func (e *Encoder) matchNoise(s *Span, flow uint64) {
 		}
 	}
 	seen := !common.none()
-	if !seen && s.domain == 0 { // which head pushes out which would tell of another domain
+	if !seen && s.domain == 0 { // Evictions from this shared cache would leak information between domains.
 		at := &e.heads[s.key%uint64(len(e.heads))]
 		seen, *at = *at == s.key, s.key
 	}
@@ -293,54 +290,53 @@ func (e *Encoder) matchNoise(s *Span, flow uint64) {
 	}
 }
 
-// likeness returns how many bytes of b are where a has the same, counted from the
-// front up to some place and from the end behind it: what is left are the fields
-// that differ, and one of them may have another length. Of long bodies the ends
-// stand for all.
-func likeness(a, b []byte) int {
-	const most = 512 // at either end
+// matchingBytes estimates how many bytes of b equal the corresponding bytes of a. It aligns the two at their
+// starts up to the best split point and at their ends after it, which allows for one field that changed length.
+// For long bodies it extrapolates from the two ends.
+func matchingBytes(a, b []byte) int {
+	const most = 512 // bytes examined at each end
 	n := min(len(a), len(b))
 	if n == 0 {
 		return 0
 	}
 	if n > 2*most {
-		return (likeness(a[:most], b[:most]) + likeness(a[len(a)-most:], b[len(b)-most:])) * (len(b) / most) / 2
+		return (matchingBytes(a[:most], b[:most]) + matchingBytes(a[len(a)-most:], b[len(b)-most:])) * (len(b) / most) / 2
 	}
 	a0, b0 := a[len(a)-n:], b[len(b)-n:]
-	behind := 0
+	suffix := 0
 	for i := range n {
 		if a0[i] == b0[i] {
-			behind++
+			suffix++
 		}
 	}
-	front, best := 0, behind
+	prefix, best := 0, suffix
 	for i := range n {
 		if a0[i] == b0[i] {
-			behind--
+			suffix--
 		}
 		if a[i] == b[i] {
-			front++
+			prefix++
 		}
-		best = max(best, front+behind)
+		best = max(best, prefix+suffix)
 	}
 	return best
 }
 
-// similar tells whether two bodies share a good part of their bytes, at first sight.
+// similar is a quick test of whether two bodies share a large part of their bytes.
 func similar(a, b []byte) bool {
 	n := min(len(a), len(b))
 	if n == 0 {
 		return false
 	}
-	front := 0
-	for front < n && a[front] == b[front] {
-		front++
+	prefix := 0
+	for prefix < n && a[prefix] == b[prefix] {
+		prefix++
 	}
-	back := 0
-	for back < n-front && a[len(a)-1-back] == b[len(b)-1-back] {
-		back++
+	suffix := 0
+	for suffix < n-prefix && a[len(a)-1-suffix] == b[len(b)-1-suffix] {
+		suffix++
 	}
-	if front+back >= max(len(a), len(b))/4 {
+	if prefix+suffix >= max(len(a), len(b))/4 {
 		return true
 	}
 	if len(a) != len(b) {
@@ -357,8 +353,7 @@ func similar(a, b []byte) bool {
 	return 2*same >= seen
 }
 
-// hashKey mixes what spans are compared by into one number. The first tells apart the
-// purposes of such numbers.
+// hashKey hashes two values into a template key. purpose keeps different kinds of keys apart.
 func hashKey(purpose, a, b uint64) uint64 {
 	var buf [24]byte
 	binary.LittleEndian.PutUint64(buf[:], purpose)

@@ -28,14 +28,14 @@ func TestLikeness(t *testing.T) {
 		{"long and the same at one end", strings.Repeat("x", 1488) + long[:512], long + long[:512], 2512 / 512 * 512 / 2},
 		{"long and unlike", long, strings.Repeat("abcdefghij", 200), 0},
 	} {
-		if got := likeness([]byte(tt.a), []byte(tt.b)); got != tt.want {
+		if got := matchingBytes([]byte(tt.a), []byte(tt.b)); got != tt.want {
 			t.Errorf("%s: %d bytes alike, expected %d", tt.name, got, tt.want)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		a := rapid.SliceOfN(rapid.ByteRange('a', 'c'), 0, 1500).Draw(t, "a")
 		b := rapid.SliceOfN(rapid.ByteRange('a', 'c'), 0, 1500).Draw(t, "b")
-		if got := likeness(a, b); got < 0 || got > len(b) {
+		if got := matchingBytes(a, b); got < 0 || got > len(b) {
 			t.Fatalf("%d of %d bytes alike", got, len(b))
 		}
 	})
@@ -151,7 +151,7 @@ func TestAlikeKeys(t *testing.T) {
 	span := Span{Body: []byte("12345"), Advice: Advice{Protocol: 2, Name: 3}}
 	has := func(by Similarity, s *Span) (keys string) {
 		e := &Encoder{similarity: by}
-		for k, key := range e.alikeKeys(s) {
+		for k, key := range e.baseKeys(s) {
 			if key != 0 {
 				keys += fmt.Sprint(HitNameLength+Hit(k), " ")
 			}
@@ -180,13 +180,13 @@ func TestAlikeKeys(t *testing.T) {
 	e := &Encoder{similarity: ByAll}
 	other := span
 	other.Body = []byte("123456")
-	a, b := e.alikeKeys(&span), e.alikeKeys(&other)
+	a, b := e.baseKeys(&span), e.baseKeys(&other)
 	if a[0] == b[0] || a[1] != b[1] || a[2] == b[2] {
 		t.Error("spans of another length: their keys are not those of another length and the same name")
 	}
 	other = span
 	other.Name = 4
-	b = e.alikeKeys(&other)
+	b = e.baseKeys(&other)
 	if a[0] == b[0] || a[1] == b[1] || a[2] != b[2] {
 		t.Error("spans of another name: their keys are not those of another name and the same length")
 	}

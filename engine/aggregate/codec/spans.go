@@ -8,13 +8,13 @@ import (
 	"sheaf/parsers"
 )
 
-// A payloadCoding is where the codec is in the payload of a group.
+// A payloadCoding tracks progress through the spans of a group's payload.
 type payloadCoding struct {
-	number int             // of spans
-	left   int             // bytes that the packet may still have
-	before *templateNumber // where it is noted what follows what came before; nil for nothing before
+	number int             // the number of spans
+	left   int             // how many more bytes the payload may have
+	before *templateNumber // points to the prediction of the next span's template; nil if there is none
 
-	// The sender is the flow of a single segment. All other groups count as sender 0.
+	// sender is the CID index plus one for a group with a single member, and 0 for all other groups.
 	sender   uint32
 	previous templateNumber // previous is the template of the sender's previous span.
 	trail    *trail
@@ -37,14 +37,14 @@ func (x *codec) codeSpanCount(g *Group) (p payloadCoding, err error) {
 	p.before = x.before(g)
 	p.previous, p.trail = x.lastTemplate, &x.groupTrail
 	if f := g.first(); g.single && f != nil {
-		p.sender, p.previous, p.trail = g.Members[0].cid.place()+1, f.template, &f.trail
+		p.sender, p.previous, p.trail = g.Members[0].cid.index()+1, f.template, &f.trail
 	}
 	return p, nil
 }
 
-// before returns where the template is noted that followed the one before the group:
-// of a single segment, that of the flow's last span; of a group of several, that of the
-// last such group. It returns nil where there was none.
+// before returns a pointer to the prediction of a group's first template, which is the successor recorded in the
+// previous template. For a single segment, the previous template is that of the flow's last span. For a group with
+// several members, it is that of the last such group. The result is nil if there is no previous template.
 func (x *codec) before(g *Group) *templateNumber {
 	if g.single {
 		if f := g.first(); f != nil && x.templates.holds(f.template) {
@@ -56,7 +56,7 @@ func (x *codec) before(g *Group) *templateNumber {
 	return nil
 }
 
-// first returns the context of the first member, nil where there is none.
+// first returns the context of the first member, or nil if the group has no members yet.
 func (g *Group) first() *context {
 	if len(g.Members) == 0 {
 		return nil
@@ -64,10 +64,9 @@ func (g *Group) first() *context {
 	return g.Members[0].context
 }
 
-// codeTemplate codes which template the i-th span belongs to, and of a new one, which
-// other one has the body to begin with, its base. The template is mostly the one that
-// followed what came before last time: a sensor that sends humidity behind temperature
-// does so each time.
+// codeTemplate codes which template the i-th span belongs to. For a new template it codes the base, an existing
+// template whose body predicts the first one. The predicted template is the one that followed the previous
+// template last time, because a sensor that sends humidity after temperature does so every time.
 func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 	md := &x.models
 	s := g.span(i)
@@ -87,12 +86,12 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 	s.known = !x.coder.Bool(&md.templateNew, !s.known)
 	switch {
 	case s.known:
-		s.template = templateAt(x.coder.Index(s.template.place(), size))
+		s.template = templateAt(x.coder.Index(s.template.index(), size))
 		if !x.templates.holds(s.template) {
 			return invalid("template unknown")
 		}
 	case x.coder.Bool(&md.based, !s.base.none()):
-		s.base = templateAt(x.coder.Index(s.base.place(), size))
+		s.base = templateAt(x.coder.Index(s.base.index(), size))
 		if !x.templates.holds(s.base) {
 			return invalid("base of a template unknown")
 		}
@@ -102,8 +101,8 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 	return nil
 }
 
-// enterTemplate makes a span's template the one used last, a new one where it was not
-// known, and notes that it followed what came before.
+// enterTemplate creates a span's template if it is new, marks it as most recently used, and records it as the
+// successor of the previous template.
 func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 	if !s.known {
 		clock, own := x.clock, x.newPrivate(s.base)
@@ -111,7 +110,7 @@ func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 		x.scratch = x.scratch[:0]
 		if !s.base.none() {
 			t := x.templates.at(s.base)
-			x.scratch = append(x.scratch, t.body(0)...) // the base may have to give way
+			x.scratch = append(x.scratch, t.body(0)...) // Copy the body, because take may evict the base.
 			x.coder.Work += len(x.scratch) / copiedPerWork
 			clock, topic = t.clock, t.topic.Fork(s.base == p.previous)
 		}
@@ -131,9 +130,8 @@ func (x *codec) enterTemplate(s *Span, p *payloadCoding) {
 	p.before = &x.templates.at(s.template).next
 }
 
-// base returns what the body of a span is written as an edit of, borrowed until the
-// next call of enterTemplate: the newest body of its template, or of the template's
-// base.
+// base returns the body from which a span is predicted: the newest body of its template, or for a new template the
+// newest body of its base. The result is borrowed until the next call of enterTemplate.
 func (x *codec) base(s *Span) []byte {
 	if t := x.templates.at(s.template); t.count > 0 {
 		return t.body(0)
@@ -144,9 +142,9 @@ func (x *codec) base(s *Span) []byte {
 	return x.scratch
 }
 
-// codeBody codes the bytes of a span: as one of the template's bodies again, which costs
-// a decision or two, as an edit of the newest, or as literals, which go beside the control
-// field. {"t":21.5} behind {"t":21.4} is an edit of one number by 1: some two bits.
+// codeBody codes a span's body in one of three ways. A repeat of one of the template's stored bodies costs one or
+// two binary decisions. A modelled body is predicted from the newest stored one, so {"t":21.5} after {"t":21.4}
+// costs about two bits. A literal body is stored outside the control field.
 func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 	t := x.templates.at(s.template)
 	if x.codeMethod(s, t, p); s.depth >= 0 {
@@ -169,7 +167,7 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 	return nil
 }
 
-// codeMethod codes whether a body is a copy, literal or modelled.
+// codeMethod codes whether a body repeats a stored one, is literal or is modelled.
 func (x *codec) codeMethod(s *Span, t *template, p *payloadCoding) {
 	switch md := &x.models; {
 	case x.mixes():
@@ -190,8 +188,7 @@ func (x *codec) codeModelled(s *Span, p *payloadCoding) error {
 	return x.codeEdit(s, p.left)
 }
 
-// learnBody makes the body of a span the newest of its template, where it is none of
-// those there are.
+// learnBody stores a span's body in its template, unless it is already there or is too long.
 func (x *codec) learnBody(s *Span) {
 	t := x.templates.at(s.template)
 	if t.count > 0 {
@@ -202,7 +199,8 @@ func (x *codec) learnBody(s *Span) {
 	}
 }
 
-// codeHoles codes where a body has holes, mostly where the last one had them.
+// codeHoles codes the positions and types of a span's per-flow fields. They are usually the same as in the
+// template's previous span.
 func (x *codec) codeHoles(s *Span) error {
 	md := &x.models
 	was := x.templates.at(s.template).holes
@@ -230,7 +228,7 @@ func (x *codec) codeHoles(s *Span) error {
 	return s.checkHoles()
 }
 
-// checkHoles tells whether the holes of a span are in its body, in their order.
+// checkHoles returns an error unless a span's holes are valid, in order and inside its body.
 func (s *Span) checkHoles() error {
 	at := 0
 	for i, h := range s.Holes {
@@ -242,21 +240,22 @@ func (s *Span) checkHoles() error {
 	return nil
 }
 
-// learnHoles notes where the newest body of a span's template has holes.
+// learnHoles stores a span's holes in its template.
 func (x *codec) learnHoles(s *Span) {
 	t := x.templates.at(s.template)
 	t.holes = append(t.holes[:0], s.Holes...)
 }
 
-// holdHoles returns a copy of some holes that stays until the group has been built:
-// another span of it may change those of the template.
+// holdHoles returns a copy of holes that is valid until the group's packets have been built. The copy is needed
+// because a later span of the group may overwrite the template's holes.
 func (x *codec) holdHoles(holes []Hole) []Hole {
 	n := len(x.holes)
 	x.holes = append(x.holes, holes...)
 	return x.holes[n:len(x.holes):len(x.holes)]
 }
 
-// learnSpans notes the template of a group of several, by which the next one's is guessed.
+// learnSpans records the first template of a group with several members, which predicts that of the next such
+// group.
 func (x *codec) learnSpans(g *Group) {
 	if !g.single && g.Kind != Verbatim {
 		x.lastTemplate = g.Spans[0].template

@@ -35,7 +35,7 @@ func TestDriftIsSeen(t *testing.T) {
 		"contexts[3].hasTSval":         func(s *state) { s.contexts[3].hasTSval = false },
 		"contexts[3].counters[2]":      func(s *state) { s.contexts[3].counters[2]++ },
 		"contexts[3].texts":            func(s *state) { s.contexts[3].texts = new([4][]byte) },
-		"contexts[3].odd":              func(s *state) { s.oddity(s.contexts[3]) },
+		"contexts[3].rare":             func(s *state) { s.rareFieldsOf(s.contexts[3]) },
 		"contexts[0].layout.number":    func(s *state) { s.contexts[0].layout.number.plus++ },
 		"contexts[3].layout is":        func(s *state) { e := *s.contexts[3].layout; s.contexts[3].layout = &e },
 		"contexts[4] is nil":           func(s *state) { s.contexts[4] = nil },
@@ -90,30 +90,30 @@ func modelWord(s *state) *uint32 {
 // and nothing is called through it.
 func TestStateIsPlain(t *testing.T) {
 	seen := map[reflect.Type]bool{}
-	var look func(way string, of reflect.Type)
-	look = func(way string, of reflect.Type) {
+	var look func(path string, of reflect.Type)
+	look = func(path string, of reflect.Type) {
 		if seen[of] {
 			return
 		}
 		seen[of] = true
 		switch of.Kind() {
 		case reflect.Func, reflect.Interface, reflect.Map, reflect.Chan, reflect.UnsafePointer, reflect.String:
-			t.Errorf("%s is a %v", way, of)
+			t.Errorf("%s is a %v", path, of)
 		case reflect.Pointer:
 			switch of.Elem() {
-			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[oddities](), reflect.TypeFor[private](), reflect.TypeFor[template]():
+			case reflect.TypeFor[context](), reflect.TypeFor[layout](), reflect.TypeFor[rareFields](), reflect.TypeFor[private](), reflect.TypeFor[template]():
 			case reflect.TypeFor[mix.Model](), reflect.TypeFor[model.Body]():
 			default:
 				if of.Elem().Kind() != reflect.Array { // The elements of an array are checked below.
-					t.Errorf("%s points to %v", way, of.Elem())
+					t.Errorf("%s points to %v", path, of.Elem())
 				}
 			}
-			look(way, of.Elem())
+			look(path, of.Elem())
 		case reflect.Slice, reflect.Array:
-			look(way+"[]", of.Elem())
+			look(path+"[]", of.Elem())
 		case reflect.Struct:
 			for i := range of.NumField() {
-				look(way+"."+of.Field(i).Name, of.Field(i).Type)
+				look(path+"."+of.Field(i).Name, of.Field(i).Type)
 			}
 		}
 	}

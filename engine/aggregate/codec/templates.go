@@ -7,52 +7,51 @@ import (
 )
 
 const (
-	// templateDepth is how many bodies a template remembers: copies of one message
-	// can be a round trip apart (30 to 80 ms were measured behind a broker with Nagle
-	// on), in which a topic has up to three newer messages. In the captures of testdata
-	// 2 cost 0.01 % more bytes, 8 save as much.
+	// templateDepth is how many bodies a template stores. Copies of one message can be a round trip apart (30 to
+	// 80 ms behind a broker that uses Nagle's algorithm), and a topic can have three newer messages in that time.
+	// On the test captures, a depth of 2 costs 0.01 % more bytes and 8 saves 0.01 %.
 	templateDepth = 4
-	// maxBody bounds a remembered body, in bytes; longer ones are sent and forgotten. It
-	// bounds memory: 4 and 64 kB change no capture of testdata.
+	// maxBody is the longest body that a template stores, in bytes. It only bounds memory: values of 4 and 64 kB
+	// give the same results on the test captures.
 	maxBody = 1 << 14
 
-	// setMinimum is how many members make a group worth learning. 2 cost 0.01 % more, 6
-	// save 0.1 %, but leave small fan-outs without a set, and so without a complete group.
+	// setMinimum is the fewest members for which a group updates its template's recipient set. A value of 2 costs
+	// 0.01 % more bytes. 6 saves 0.1 %, but the encoder could then not tell when a small fan-out is complete.
 	setMinimum = 3
-	// setMisses is how many absences in a row drop a member from a set: 3 cost 0.06 % more,
-	// 48 save 0.02 %, and would wait four times as long for a client that is gone.
+	// setMisses is how many consecutive absences remove a flow from a recipient set. A value of 3 costs 0.06 %
+	// more bytes. 48 saves 0.02 %, but batching would wait for a departed client four times as often.
 	setMisses = 12
-	// setLimit bounds a set, and what is listed of the flows that are expected; so
-	// does the number of packets in a frame.
+	// setLimit bounds a recipient set and the candidate list of flows that are expected to acknowledge. The limit
+	// on packets per frame bounds them too.
 	setLimit = 1 << 13
 )
 
-// A template remembers comparable spans: the newest bodies, against which the next
-// ones are written, and the flows that get them.
+// A template holds the state for a series of similar spans, such as the messages of one topic. Its newest bodies
+// predict the next one, and its set lists the flows that recently received them.
 type template struct {
-	bodies [templateDepth][]byte // without their holes
+	bodies [templateDepth][]byte // a ring buffer of bodies, without their per-flow fields
 	count  int
 	newest int
-	exact  bool   // its last span was one of them again
-	holes  []Hole // of the newest body
+	exact  bool   // whether its last span repeated a stored body
+	holes  []Hole // the holes of its last span
 	set    []setMember
-	next   templateNumber // of the span that followed in the same flow
-	follow templateNumber // of the group of several that followed
+	next   templateNumber // the template that last followed this one in the same flow
+	follow templateNumber // the template that last followed this one among groups with several members
 	clock  uint32         // when the newest body was coded
-	older  templateNumber // neighbours in order of use
+	older  templateNumber // older and newer link the LRU list
 	newer  templateNumber
 	used   bool
 
 	topic   mix.Topic
 	methods uint32 // methods holds how its last eight bodies were coded, the newest lowest.
 
-	private *private // nil unless the direction is
+	private *private // nil unless the direction isolates flows
 }
 
 // A setMember is a flow that gets a template's messages.
 type setMember struct {
 	cid    CID
-	misses uint8 // groups in a row that it was not in
+	misses uint8 // consecutive groups of the template that did not include the flow
 }
 
 // body returns the k-th newest body.
@@ -60,7 +59,7 @@ func (t *template) body(k int) []byte {
 	return t.bodies[(t.newest+templateDepth-k)%templateDepth]
 }
 
-// find returns which of the newest bodies is the same, -1 when none is.
+// find returns k if body equals the k-th newest body, and -1 if it equals none.
 func (t *template) find(body []byte) int {
 	for k := range t.count {
 		if bytes.Equal(t.body(k), body) {
@@ -70,25 +69,23 @@ func (t *template) find(body []byte) int {
 	return -1
 }
 
-// templates is the table of templates, in order of use. It is bounded in number and
-// in bytes; what was used longest ago gives way.
+// templates is the table of templates. It is bounded in entries and in bytes, and evicts the least recently used.
 type templates struct {
 	table          []*template
-	bytes          int // held for all bodies and sets
+	bytes          int // memory allocated for all bodies and sets
 	oldest, newest templateNumber
 	free           []templateNumber
 }
 
-// at returns the template of a number that the table holds, or held.
-func (t *templates) at(n templateNumber) *template { return t.table[n.place()] }
+// at returns template n, which may have been evicted. n must be inside the table.
+func (t *templates) at(n templateNumber) *template { return t.table[n.index()] }
 
-// holds tells whether n is the number of a template in use.
+// holds reports whether template n is in use.
 func (t *templates) holds(n templateNumber) bool {
-	return n.place() < uint32(len(t.table)) && t.at(n).used
+	return n.index() < uint32(len(t.table)) && t.at(n).used
 }
 
-// take returns the number of an unused template, which it makes by dropping the
-// oldest when there are max already.
+// take allocates a template and returns its number. If max are in use, it evicts the least recently used.
 func (t *templates) take(max int) templateNumber {
 	if n := len(t.free); n > 0 {
 		i := t.free[n-1]
@@ -132,7 +129,7 @@ func (t *templates) unlink(n templateNumber) {
 	}
 }
 
-// touch makes n the template used last.
+// touch marks n as the most recently used template.
 func (t *templates) touch(n templateNumber) {
 	if t.newest != n {
 		t.unlink(n)
@@ -154,8 +151,8 @@ func (t *templates) drop(n templateNumber) {
 	t.free = append(t.free, n)
 }
 
-// remember makes body, which it copies, the newest of template n, the one used last,
-// and keeps the bodies of all other templates together with it below max bytes.
+// remember stores a copy of body as the newest of template n, which must be the most recently used. It then evicts
+// other templates until the table holds at most max bytes.
 func (t *templates) remember(n templateNumber, body []byte, clock uint32, max int) {
 	e := t.at(n)
 	e.newest = (e.newest + 1) % templateDepth
@@ -165,7 +162,7 @@ func (t *templates) remember(n templateNumber, body []byte, clock uint32, max in
 	t.trim(n, max)
 }
 
-// trim drops the templates used longest ago, but not n, until all have max bytes at most.
+// trim evicts the least recently used templates until the table holds at most max bytes or n is the oldest.
 func (t *templates) trim(n templateNumber, max int) {
 	for t.bytes > max && t.oldest != n {
 		t.drop(t.oldest)

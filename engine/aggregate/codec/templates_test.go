@@ -118,7 +118,7 @@ func TestTemplatesGiveWayByNumber(t *testing.T) {
 		t.Errorf("past the limit of 3 there are %q in a table of %d", got, len(s.table))
 	}
 	if d != templateAt(1) {
-		t.Errorf("the new one has the place %d, not that of b", d.place())
+		t.Errorf("the new one has the place %d, not that of b", d.index())
 	}
 	if s.touch(d); s.used(t) != "cad" {
 		t.Errorf("the newest used again changed the order to %q", s.used(t))
@@ -221,7 +221,7 @@ func TestTemplatesAreAList(t *testing.T) {
 			e := list[len(list)-1]
 			body := strings.Repeat("b", rapid.IntRange(1, 40).Draw(rt, "length"))
 			e.turn = (e.turn + 1) % templateDepth
-			e.held[e.turn] = max(e.held[e.turn], room(len(body)))
+			e.held[e.turn] = max(e.held[e.turn], sizeClass(len(body)))
 			e.bodies = append(e.bodies, body)
 			e.bodies = e.bodies[max(0, len(e.bodies)-templateDepth):]
 			s.remember(e.n, []byte(body), 0, bytes)

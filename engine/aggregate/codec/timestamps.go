@@ -1,15 +1,14 @@
 package codec
 
-// codeTSval codes the TSvals (RFC 7323 section 3.2): the flow's last, moved on by the
-// clock. All flows tick together, nearly, so what one is ahead of the clock the
-// next one will be too: a member is compared with the one before. Where a broker
-// shuffles its subscribers for each message, the members of the set are not in
-// the order of time: then all are compared with the first.
+// codeTSval codes the members' TSvals (RFC 7323 section 3.2). A TSval is predicted as the shared clock plus the
+// flow's offset. All senders' clocks run at nearly the same rate, so consecutive members have similar errors, and
+// each error is coded relative to the previous member's. If a broker shuffles its subscribers for each message,
+// the members are not in time order, and each is coded relative to the first instead.
 //
-// With the clock at 100 and offsets of 7000 and 9000, TSvals of 7103 and 9103 are
-// differences of 3 and 0: the first is 3 ahead of the clock, and so is the second.
+// For example, with the clock at 100 and offsets of 7000 and 9000, the TSvals 7103 and 9103 are both 3 ahead of
+// their predictions, and are coded as 3 and 0.
 func (x *codec) codeTSval(g *Group) error {
-	ahead := x.column(len(g.Members)) // of the clock, for those whose last TSval is known
+	ahead := x.column(len(g.Members)) // how far each predictable TSval is ahead of its prediction
 	for i := range g.Members {
 		mb := &g.Members[i]
 		if mb.layout.tsval == 0 {
@@ -28,8 +27,8 @@ func (x *codec) codeTSval(g *Group) error {
 	}
 	last := int32(x.ahead)
 	first := true
-	for i := range x.written(g) {
-		if !g.Members[i].ticks() {
+	for i := range x.knownMembers(g) {
+		if !g.Members[i].predictsTSval() {
 			continue
 		}
 		now := int32(ahead[i])
@@ -43,11 +42,11 @@ func (x *codec) codeTSval(g *Group) error {
 	return nil
 }
 
-// moveOffsets makes TSvals of what they are ahead of the one they are compared with,
-// and corrects the offsets of flows that are wrong many times in a row.
+// moveOffsets computes the members' TSvals from the coded residuals in ahead. It also corrects the offset of any
+// flow whose prediction is repeatedly wrong.
 func (x *codec) moveOffsets(g *Group, ahead []int64) {
 	first := true
-	moved := uint32(0) // offsets of this group so far, which those behind move along with
+	moved := uint32(0) // the sum of the corrections that also apply to the group's later members
 	for i := range g.Members {
 		mb := &g.Members[i]
 		f := mb.context
@@ -58,11 +57,11 @@ func (x *codec) moveOffsets(g *Group, ahead []int64) {
 			f.offset = mb.tsval - x.clock - x.ahead
 			continue
 		}
-		surprise := int32(ahead[i])
-		mb.tsval = x.ahead + uint32(surprise) + f.offset + x.clock
+		residual := int32(ahead[i])
+		mb.tsval = x.ahead + uint32(residual) + f.offset + x.clock
 		if !g.shuffled || first {
-			x.ahead += uint32(surprise)
-			by, all := f.adjust(surprise)
+			x.ahead += uint32(residual)
+			by, all := f.adjust(residual)
 			f.offset += moved + by
 			if all {
 				moved += by
@@ -72,22 +71,21 @@ func (x *codec) moveOffsets(g *Group, ahead []int64) {
 	}
 }
 
-// ticks tells whether a member has a TSval, and one to compare it with.
-func (mb *Member) ticks() bool { return mb.layout.tsval != 0 && mb.context.hasTSval }
+// predictsTSval reports whether a member has a TSval and its flow has an earlier one to predict it from.
+func (mb *Member) predictsTSval() bool { return mb.layout.tsval != 0 && mb.context.hasTSval }
 
-// adjust returns by how much a flow's offset has to move, where its timestamps
-// came out too high, or too low, many times in a row: that is its host's clock or
-// a bad guess at its SYN, and not the moment. Where they did so by the same each
-// time, the members behind it, which are compared with it, have to move as well:
-// else the next one would stand out in its place.
-func (f *context) adjust(surprise int32) (by uint32, all bool) {
+// adjust returns the correction for a flow's TSval offset. A long streak of errors with the same sign indicates
+// clock drift or a poor estimate at the SYN, not jitter. If all errors in the streak were equal, all is true and
+// the group's later members must move too. They are coded relative to this one, so the error would otherwise pass
+// to the next member.
+func (f *context) adjust(residual int32) (by uint32, all bool) {
 	sign := int8(1)
-	if surprise < 0 {
-		sign, surprise = -1, -surprise
+	if residual < 0 {
+		sign, residual = -1, -residual
 	}
-	least := uint16(min(surprise, 1<<16-1))
+	least := uint16(min(residual, 1<<16-1))
 	switch {
-	case surprise == 0:
+	case residual == 0:
 		f.streak = 0
 		return 0, false
 	case f.streak*sign <= 0:
@@ -105,49 +103,49 @@ func (f *context) adjust(surprise int32) (by uint32, all bool) {
 }
 
 const (
-	// maxStreak is how many times in a row is many, maxEven how many times by
-	// the same: moving a whole group for what was chance costs more where hosts tick
-	// unevenly. In the captures of testdata 3 and 8 cost -0.08 and +0.05 % for the one, 5
-	// and 16 -0.13 and +0.1 % for the other.
+	// An offset is corrected after maxStreak errors of the same sign, or after maxEven if they were all equal. The
+	// second case moves the rest of the group too, which is expensive if the streak was only jitter. On the test
+	// captures, a maxStreak of 3 or 8 changes the size by -0.08 % or +0.05 %, and a maxEven of 5 or 16 by -0.13 %
+	// or +0.1 %.
 	maxStreak = 5
 	maxEven   = 8
 )
 
-// The ways to write a TSecr.
+// These selectors say where a TSecr comes from.
 const (
-	tsecrEdge  = 0 // the TSval of the segment acknowledged, or the newest
-	tsecrNew   = 1 // the other side's newest TSval
-	tsecrSame  = 2 // as last time
-	tsecrOlder = 3 // the TSval of the segment before the one acknowledged
-	tsecrOther = 4 // a difference to the newest, or to last time, follows
+	tsecrEdge  = 0 // The TSval of the acknowledged segment, or the newest TSval if the ACK is unchanged.
+	tsecrNew   = 1 // The newest TSval of the reverse direction.
+	tsecrSame  = 2 // The flow's previous TSecr.
+	tsecrOlder = 3 // The TSval of the segment before the acknowledged one.
+	tsecrOther = 4 // A difference follows, from tsecrNew if the reverse direction is known and else from tsecrSame.
 )
 
-// predictTSecr returns the TSecr that way means. Where the other side's last segments
-// ended at 900 with a TSval of 50 and at 800 with 41, an acknowledgement of 900 has a
-// TSecr of 50 (tsecrEdge) or, where the host delayed it, of 41 (tsecrOlder).
-func (s *state) predictTSecr(mb *Member, way int) (uint32, bool) {
+// predictTSecr returns the TSecr that a selector stands for, or false if it has no value. Suppose that the last
+// received segments ended at 900 with TSval 50 and at 800 with TSval 41. An ACK for 900 then echoes 50
+// (tsecrEdge), or 41 (tsecrOlder) if it is a delayed ACK.
+func (s *state) predictTSecr(mb *Member, selector int) (uint32, bool) {
 	f := mb.context
 	v := s.view(f)
-	if way == tsecrSame {
+	if selector == tsecrSame {
 		return f.tsecr, true
 	}
 	if !f.hasTSval && (v == nil || v.count == 0) {
-		return 0, way == tsecrEdge // a SYN has none
+		return 0, selector == tsecrEdge // A SYN has a TSecr of 0.
 	}
 	if v == nil || v.count == 0 {
-		return f.tsecr + s.clock - f.clock, way == tsecrEdge
+		return f.tsecr + s.clock - f.clock, selector == tsecrEdge
 	}
-	if way == tsecrNew {
+	if selector == tsecrNew {
 		return v.tsval, true
 	}
 	if mb.ack == f.ack && f.started {
-		return v.tsval, way == tsecrEdge
+		return v.tsval, selector == tsecrEdge
 	}
 	for k := range v.count {
 		if v.edges[k].end != mb.ack {
 			continue
 		}
-		if way == tsecrOlder {
+		if selector == tsecrOlder {
 			k++
 		}
 		if k < v.count {
@@ -158,14 +156,14 @@ func (s *state) predictTSecr(mb *Member, way int) (uint32, bool) {
 	return 0, false
 }
 
-// codeTSecr codes the TSecrs: mostly the TSval of the segment that is acknowledged.
+// codeTSecr codes the members' TSecrs, which usually echo the TSval of the acknowledged segment.
 func (x *codec) codeTSecr(g *Group) error {
-	x.codeWays(len(g.Members), ways{
+	x.codeSelectors(len(g.Members), selectedField{
 		column: &x.models.tsecr[g.payload], explicit: &x.models.tsecrOther[g.payload], other: tsecrOther,
 		field: func(i int) *uint32 { return &g.Members[i].tsecr },
-		predict: func(i, way int) (uint32, bool) {
+		predict: func(i, selector int) (uint32, bool) {
 			if mb := &g.Members[i]; mb.layout.tsval != 0 {
-				return x.predictTSecr(mb, way)
+				return x.predictTSecr(mb, selector)
 			}
 			return 0, true
 		},

@@ -98,7 +98,7 @@ func TestCodeTSvalFirst(t *testing.T) {
 		t.Error("a segment without timestamps has some")
 	}
 	for i, want := range []bool{true, false, false} {
-		if read.Members[i].ticks() != want {
+		if read.Members[i].predictsTSval() != want {
 			t.Errorf("member %d ticks: %v", i, !want)
 		}
 	}
@@ -186,28 +186,28 @@ func TestAdjust(t *testing.T) {
 
 // The ways of a TSecr: what the other direction's segment said that is acknowledged.
 func TestPredictTSecr(t *testing.T) {
-	type way struct {
+	type selector struct {
 		v  uint32
 		ok bool
 	}
-	no := way{}
+	no := selector{}
 	seen := view{count: 3, tsval: 79, edges: [4]edge{{end: 130, tsval: 77}, {end: 110, tsval: 66}, {end: 90, tsval: 55}}}
 	for _, tt := range []struct {
 		name    string
 		view    *view
 		context context
 		ack     uint32
-		want    [4]way // edge, new, same, older
+		want    [4]selector // edge, new, same, older
 	}{
-		{"a SYN", nil, context{}, 0, [4]way{{0, true}, no, {0, true}, no}},
-		{"no other direction", nil, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]way{{50, true}, no, {40, true}, no}},
-		{"none of its segments", &view{}, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]way{{50, true}, no, {40, true}, no}},
-		{"the newest", &seen, context{hasTSval: true, tsecr: 40, started: true}, 130, [4]way{{77, true}, {79, true}, {40, true}, {66, true}}},
-		{"the one before", &seen, context{hasTSval: true, started: true}, 110, [4]way{{66, true}, {79, true}, {0, true}, {55, true}}},
-		{"the oldest", &seen, context{hasTSval: true, started: true}, 90, [4]way{{55, true}, {79, true}, {0, true}, no}},
-		{"none of them", &seen, context{hasTSval: true, started: true}, 100, [4]way{no, {79, true}, {0, true}, no}},
-		{"nothing new", &seen, context{hasTSval: true, started: true, ack: 110, tsecr: 41}, 110, [4]way{{79, true}, {79, true}, {41, true}, no}},
-		{"the first", &seen, context{ack: 0}, 0, [4]way{no, {79, true}, {0, true}, no}},
+		{"a SYN", nil, context{}, 0, [4]selector{{0, true}, no, {0, true}, no}},
+		{"no other direction", nil, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]selector{{50, true}, no, {40, true}, no}},
+		{"none of its segments", &view{}, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]selector{{50, true}, no, {40, true}, no}},
+		{"the newest", &seen, context{hasTSval: true, tsecr: 40, started: true}, 130, [4]selector{{77, true}, {79, true}, {40, true}, {66, true}}},
+		{"the one before", &seen, context{hasTSval: true, started: true}, 110, [4]selector{{66, true}, {79, true}, {0, true}, {55, true}}},
+		{"the oldest", &seen, context{hasTSval: true, started: true}, 90, [4]selector{{55, true}, {79, true}, {0, true}, no}},
+		{"none of them", &seen, context{hasTSval: true, started: true}, 100, [4]selector{no, {79, true}, {0, true}, no}},
+		{"nothing new", &seen, context{hasTSval: true, started: true, ack: 110, tsecr: 41}, 110, [4]selector{{79, true}, {79, true}, {41, true}, no}},
+		{"the first", &seen, context{ack: 0}, 0, [4]selector{no, {79, true}, {0, true}, no}},
 	} {
 		p := newTwins(t, 1)
 		if tt.view != nil {

@@ -7,8 +7,8 @@ import (
 	"sheaf/parsers"
 )
 
-// codeValues codes what fills the holes: each flow has counters, and texts that
-// are the same again.
+// codeValues codes the contents of each member's holes, the per-flow fields in the payload. Numbers are predicted
+// by the flow's counters, and strings are predicted to repeat.
 func (x *codec) codeValues(g *Group) error {
 	if x.private && g.Flags&parsers.FlagSYN != 0 {
 		for i := range g.Members {
@@ -43,16 +43,15 @@ func (x *codec) codeValues(g *Group) error {
 	return nil
 }
 
-// codeNumbers codes the numbers that fill the k-th hole of each member: the
-// flow's counter, moved on by the hole's step. MQTT packet identifiers 7 and 8
-// predict 9 where the step is 1.
+// codeNumbers codes the number in the k-th hole of each member. The prediction is the flow's previous value plus
+// the hole's step. With a step of 1, the MQTT packet identifier 8 predicts 9.
 func (x *codec) codeNumbers(g *Group, p *private, h Hole, k int) {
 	predict := func(f *context) uint64 { return h.wrap(f.counters[h.counter] + uint64(h.step)) }
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		res[i] = int64(g.Values[i*g.holes+k] - predict(g.Members[i].context))
 		if h.kind == parsers.HoleMask {
-			res[i] = int64(h.wrap(uint64(res[i]))) // a new key is random: no sign to be paid for
+			res[i] = int64(h.wrap(uint64(res[i]))) // Masking keys are random, so a sign would waste a bit.
 		}
 	}
 	x.codeHoleColumn(p, h, res)
@@ -64,11 +63,11 @@ func (x *codec) codeNumbers(g *Group, p *private, h Hole, k int) {
 	}
 }
 
-// codeTexts codes the texts that fill the k-th hole of each member: the flow's
-// last, or else as an edit of the newest of any flow, or of p where there is one.
+// codeTexts codes the string in the k-th hole of each member. A string either repeats the flow's previous one or
+// is predicted from the newest string of any flow. If p is not nil, only that template's strings are used.
 func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 	res := x.column(len(g.Members))
-	for i := range x.written(g) {
+	for i := range x.knownMembers(g) {
 		f := g.Members[i].context
 		if f.texts == nil || !bytes.Equal(f.texts[h.counter], text(g.Values[i*g.holes+k], x.texts)) {
 			res[i] = 1
@@ -98,8 +97,8 @@ func (x *codec) codeTexts(g *Group, p *private, h Hole, k int) error {
 	return nil
 }
 
-// codeText codes a text that is not the flow's last one, which it becomes. v stands
-// for the text to be written.
+// codeText codes a string that differs from the flow's previous one, and stores it in *own. In the encoder, v is
+// the string's handle in x.texts.
 func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error {
 	var t []byte
 	if !x.coder.Reading() {
@@ -120,11 +119,10 @@ func (x *codec) codeText(p *private, own *[]byte, v uint64, counter uint8) error
 	} else {
 		x.newestText[counter] = append(x.newestText[counter][:0], t...)
 	}
-	return x.affords()
+	return x.checkWork()
 }
 
-// addText keeps a text, of the frame that is written or of the group that is read,
-// and returns what stands for it.
+// addText stores a string until the end of the frame (encoder) or group (decoder), and returns its handle.
 func (x *codec) addText(b []byte) uint64 {
 	v := textValue(len(x.texts), len(b))
 	x.texts = append(x.texts, b...)

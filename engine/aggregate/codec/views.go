@@ -2,36 +2,36 @@ package codec
 
 import "sheaf/parsers"
 
-// views is what one direction knows of the other for its predictions: at the
-// writing end what its gateway has rebuilt, at the reading end what its gateway
-// wrote, as of the frame that the writing end says it had rebuilt. So both ends
-// look at the same past (SPEC.md section 4.4).
+// views holds what one direction knows about the flows of the reverse direction, from which it predicts
+// acknowledgements and timestamp echoes. The encoder builds it from the frames that its gateway has decoded. The
+// decoder builds it from the frames that its gateway sent, up to the last one that the peer acknowledged. Both
+// ends therefore see the same segments (SPEC.md section 4.4).
 type views struct {
-	table    []view   // by the peer's CID
-	unpaired peerCID  // the newest flow whose other direction is not known
-	expected expected // the flows that will acknowledge
+	table    []view   // indexed by the peer's CID
+	unpaired peerCID  // the peer's newest flow whose reverse direction is not known
+	expected expected // this direction's flows that are expected to send an ACK
 }
 
-// A view is what is known of a flow of the other direction.
+// A view holds what is known about one TCP flow in the reverse direction.
 type view struct {
 	key    parsers.FlowKey
-	edges  [4]edge // newest first: where its last segments ended
-	count  int     // of edges
+	edges  [4]edge // its last segments, newest first
+	count  int     // the number of valid edges
 	tsval  uint32  // its newest TSval
 	ack    uint32  // its newest acknowledgement number
-	own    CID     // this direction's flow
+	own    CID     // the flow of the same connection in this direction
 	hasAck bool    // ack is valid
 	valid  bool
 }
 
-// An edge is the end of a segment, with where it began and its TSval.
+// An edge records the sequence range and the TSval of a segment.
 type edge struct{ begin, end, tsval uint32 }
 
-// An item is one change of the peer's views: a new flow or a segment.
+// An item summarises one TCP segment, and updates the view of its flow in the reverse direction's state.
 type item struct {
 	key      parsers.FlowKey // key is a copy, so that an item does not keep an evicted context alive.
 	cid      CID
-	reverse  peerCID // a new flow's other direction
+	reverse  peerCID // for a new flow, the reverse direction of its connection
 	begin    uint32
 	end      uint32
 	ack      uint32
@@ -42,35 +42,35 @@ type item struct {
 	hasTSval bool // tsval is valid
 }
 
-// view returns the other direction of a flow, nil while it is not known.
+// view returns the view of a flow's reverse direction, or nil if that is not known.
 func (s *state) view(f *context) *view {
 	if f.reverse.none() {
 		return nil
 	}
-	return &s.views.table[f.reverse.place()]
+	return &s.views.table[f.reverse.index()]
 }
 
-// viewAt returns the view of a peer's CID, nil where there is none.
+// viewAt returns the view for a peer's CID, or nil if there is none.
 func (s *state) viewAt(p peerCID) *view {
-	if p.place() >= uint32(len(s.views.table)) || !s.views.table[p.place()].valid {
+	if p.index() >= uint32(len(s.views.table)) || !s.views.table[p.index()].valid {
 		return nil
 	}
-	return &s.views.table[p.place()]
+	return &s.views.table[p.index()]
 }
 
-// apply changes the views as the peer's frame did.
+// apply updates the views with one segment of the reverse direction.
 func (s *state) apply(it *item) {
-	peer := thePeers(it.cid)
-	for int(peer.place()) >= len(s.views.table) {
+	peer := asPeerCID(it.cid)
+	for int(peer.index()) >= len(s.views.table) {
 		s.views.table = append(s.views.table, view{})
 	}
-	v := &s.views.table[peer.place()]
+	v := &s.views.table[peer.index()]
 	if it.fresh {
 		if f := s.context(v.own); f != nil && f.reverse == peer {
 			f.reverse = peerCID{}
 		}
 		*v = view{key: it.key, valid: true}
-		if own := ours(it.reverse); s.context(own) != nil {
+		if own := asOwnCID(it.reverse); s.context(own) != nil {
 			s.pair(own, peer)
 		} else {
 			s.views.unpaired = peer
@@ -92,17 +92,16 @@ func (s *state) apply(it *item) {
 	}
 }
 
-// pair notes that two flows are the two directions of one conversation.
+// pair records that two flows are the two directions of one connection.
 func (s *state) pair(own CID, peer peerCID) {
 	s.context(own).reverse = peer
-	s.views.table[peer.place()].own = own
+	s.views.table[peer.index()].own = own
 	if s.views.unpaired == peer {
 		s.views.unpaired = peerCID{}
 	}
 }
 
-// edges returns where the last segments of a flow's other direction ended, newest
-// first.
+// edges returns the last segments of a flow's reverse direction, newest first.
 func (s *state) edges(f *context) []edge {
 	v := s.view(f)
 	if v == nil {
@@ -111,10 +110,10 @@ func (s *state) edges(f *context) []edge {
 	return v.edges[:v.count]
 }
 
-// expected lists the flows whose other direction has brought payload since they
-// last had a segment themselves, oldest first: an acknowledgement is expected of them.
+// expected is a linked list of the flows that are expected to send an ACK, oldest first. They have received
+// payload since they last sent a segment.
 type expected struct {
-	nodes      []expectedNode // by CID
+	nodes      []expectedNode // indexed by CID
 	head, tail CID
 	count      int
 }
@@ -125,16 +124,16 @@ type expectedNode struct {
 }
 
 func (e *expected) push(c CID) {
-	for int(c.place()) >= len(e.nodes) {
+	for int(c.index()) >= len(e.nodes) {
 		e.nodes = append(e.nodes, expectedNode{})
 	}
-	n := &e.nodes[c.place()]
+	n := &e.nodes[c.index()]
 	if n.listed {
 		return
 	}
 	*n = expectedNode{prev: e.tail, listed: true}
 	if !e.tail.none() {
-		e.nodes[e.tail.place()].next = c
+		e.nodes[e.tail.index()].next = c
 	} else {
 		e.head = c
 	}
@@ -143,17 +142,17 @@ func (e *expected) push(c CID) {
 }
 
 func (e *expected) remove(c CID) {
-	if int(c.place()) >= len(e.nodes) || !e.nodes[c.place()].listed {
+	if int(c.index()) >= len(e.nodes) || !e.nodes[c.index()].listed {
 		return
 	}
-	n := &e.nodes[c.place()]
+	n := &e.nodes[c.index()]
 	if !n.prev.none() {
-		e.nodes[n.prev.place()].next = n.next
+		e.nodes[n.prev.index()].next = n.next
 	} else {
 		e.head = n.next
 	}
 	if !n.next.none() {
-		e.nodes[n.next.place()].prev = n.prev
+		e.nodes[n.next.index()].prev = n.prev
 	} else {
 		e.tail = n.prev
 	}
@@ -161,9 +160,9 @@ func (e *expected) remove(c CID) {
 	e.count--
 }
 
-// appendTo appends the CIDs listed, oldest first, up to max of them.
+// appendTo appends the listed CIDs, oldest first, until dst has max elements.
 func (e *expected) appendTo(dst []CID, max int) []CID {
-	for at := e.head; !at.none() && len(dst) < max; at = e.nodes[at.place()].next {
+	for at := e.head; !at.none() && len(dst) < max; at = e.nodes[at.index()].next {
 		dst = append(dst, at)
 	}
 	return dst

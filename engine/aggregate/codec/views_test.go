@@ -107,7 +107,7 @@ func TestViewAt(t *testing.T) {
 func TestApplyNewFlow(t *testing.T) {
 	s := twoFlows()
 	key := parsers.FlowKey{SrcPort: 9}
-	s.apply(&item{key: key, cid: cidAt(2), fresh: true, reverse: thePeers(cidAt(1)), end: 5, ack: 7, hasAck: true})
+	s.apply(&item{key: key, cid: cidAt(2), fresh: true, reverse: asPeerCID(cidAt(1)), end: 5, ack: 7, hasAck: true})
 	if len(s.views.table) != 3 || s.views.table[0].valid || !s.views.table[2].valid || s.views.table[2].key != key {
 		t.Fatalf("the views are %+v", s.views.table)
 	}
@@ -129,7 +129,7 @@ func TestApplyNewFlow(t *testing.T) {
 	}
 
 	// a flow of which the peer names what is not known here
-	s.apply(&item{key: other, cid: cidAt(0), fresh: true, reverse: thePeers(cidAt(7))})
+	s.apply(&item{key: other, cid: cidAt(0), fresh: true, reverse: asPeerCID(cidAt(7))})
 	if s.views.unpaired != peerCIDAt(0) {
 		t.Errorf("unpaired is %v", s.views.unpaired)
 	}
@@ -205,7 +205,7 @@ func TestApplyExpects(t *testing.T) {
 	}
 	s.apply(&item{cid: cidAt(5), fresh: true, payload: true})
 	expect("payload of a flow whose other direction is not known")
-	s.apply(&item{cid: cidAt(4), fresh: true, reverse: thePeers(cidAt(1))})
+	s.apply(&item{cid: cidAt(4), fresh: true, reverse: asPeerCID(cidAt(1))})
 	expect("a segment without payload")
 	s.apply(&item{cid: cidAt(4), payload: true})
 	expect("payload", cidAt(1))

@@ -5,76 +5,78 @@ import (
 	"sheaf/parsers"
 )
 
-// A decision that comes as its model has learned costs next to no bits, so the length of a
-// control field does not bound the time that it takes to read. A budget does (SPEC.md 7.2).
-// Work is counted in decisions, of 8 to 25 ns each; what takes time without any is charged
-// as some. Both ends count alike, and a writer pays for what is over with zeros behind its
-// control field: so it is never refused.
+// A well-predicted binary decision costs almost no bits, so the length of a control field does not bound its
+// decoding time. Each frame therefore has a work budget (SPEC.md 7.2). Work is counted in decisions of the
+// arithmetic coder, which take 8 to 25 ns each, and other slow steps are charged as an equivalent number. Both
+// ends count in the same way. An encoder that exceeds the budget raises it by padding the control field with
+// zeros, so its frames are never rejected.
 const (
-	workFree       = 256 // for each frame: its head
-	workPerControl = 64  // for each byte of the control field
-	workPerByte    = 8   // for each byte of the packets; captures need up to 6
+	workFree       = 256 // allowance for each frame, which covers its head
+	workPerControl = 64  // allowance for each byte of the control field
+	workPerByte    = 8   // allowance for each byte of the packets; the test captures need up to 6
 
-	// workBytes is how many bytes of packets count: a frame has more only as copies, which
+	// workBytes bounds the packet bytes that earn an allowance. A frame has more only if it holds copies, which
 	// take no decisions.
 	workBytes = 1 << 18
-	// MaxWork bounds the work of a frame, whatever its length: half of the longest pays for it.
+	// MaxWork bounds the work of any frame. It is the allowance for a control field of half the largest frame
+	// size.
 	MaxWork = workPerControl * wire.MaxFrame / 2
-	// copiedPerWork is how many bytes of a base are copied in the time of a decision.
+	// copiedPerWork is how many bytes of a stored body can be copied in the time of one decision.
 	copiedPerWork = 64
 )
 
-// leastControl returns how many bytes a control field has at least, for its work and the
-// bytes of its packets.
-func leastControl(work, packets int) int {
+// minControl returns the shortest control field that is allowed for a frame with the given work and total packet
+// bytes.
+func minControl(work, packets int) int {
 	over := work - workFree - workPerByte*min(packets, workBytes)
 	return (max(over, 0) + workPerControl - 1) / workPerControl
 }
 
 var errWork = pastLimit("work of a frame")
 
-// affords tells a reader whether the frame could still come out within its budget.
-func (x *codec) affords() error {
-	if w := x.coder.Work; w > workPerByte*workBytes && x.coder.Reading() && (w > MaxWork || leastControl(w, workBytes) > x.length) {
+// checkWork returns an error in the decoder as soon as the frame can no longer finish within its work budget.
+func (x *codec) checkWork() error {
+	if w := x.coder.Work; w > workPerByte*workBytes && x.coder.Reading() && (w > MaxWork || minControl(w, workBytes) > x.length) {
 		return errWork
 	}
 	return nil
 }
 
-// Work returns that of the last frame, as far as it was coded.
+// Work returns the number of binary decisions, or their equivalent, spent on the current or last frame.
 func (x *codec) Work() int { return x.coder.Work }
 
-// An Encoder stays below MaxWork because its caller ends a frame by what the parts of it can
-// come to at most, and because it makes no more edits, whose work nobody knows beforehand,
-// once it has done editWork. A number of n bits takes 2n decisions, and 5 more in a column.
+// Two rules keep an Encoder below MaxWork. Its caller ends a frame when the worst-case work of the segments
+// reaches FullWork. The Encoder also stops modelling bodies, whose work cannot be predicted, once it has done
+// editWork. The worst cases below assume that an n-bit number takes 2n decisions, and 5 more in a column.
 const (
-	// Shape and CID 96, 16 candidates, a key 640, a layout's lengths 48, seven columns 432,
-	// eight edges of SACK blocks 624.
+	// packetWork covers a packet's headers: 96 for the group's properties and the CID, 16 for candidates, 640 for
+	// a flow key, 48 for a layout's lengths, 432 for seven columns and 624 for eight SACK edges.
 	packetWork = 1856
-	// A byte of a layout and of its runs, or of secrets.
+	// headerWork covers one byte of a layout and its options, or of TLS keys.
 	headerWork = 9
-	// Template, length and number of holes 96; a copy of the base.
+	// spanWork is 96 for a span's template, length and number of holes, plus a copy of its base.
 	spanWork = 96 + maxBody/copiedPerWork
-	// Where the hole is 44; a number 134, or what is around a text.
+	// valueWork covers one hole: 44 for its position, and 134 for a number or the overhead of a string.
 	valueWork = 180
-	// A byte of a text, which as a literal would take the place of a byte that pays.
+	// textWork covers one byte of a string. Sent as a literal, that byte takes frame space that the control field
+	// could otherwise have used to raise the budget.
 	textWork = 8 + workPerControl
 
 	editWork = 1 << 21
-	// lastEditWork is for the edit that passes editWork: every other byte of a base can be a
-	// number, of 128 decisions, and no byte of a body takes more than 20.
+	// lastEditWork covers the one edit that crosses editWork. Every second byte of its base can be a number that
+	// takes 128 decisions, and no byte of the new body takes more than 20.
 	lastEditWork = maxBody/2*(128+4) + 20*wire.MaxPacket
-	// pairsWork is for the head.
+	// pairsWork covers the frame's head, including the announced pairs of flows.
 	pairsWork = workFree + 2*20*maxPairs
-	// segmentWork is the most that MostWork returns.
+	// segmentWork is the largest value that MostWork can return.
 	segmentWork = packetWork + headerWork*(maxHeader+maxSecrets) + MaxSpans*(spanWork+parsers.MaxHoles*valueWork) + textWork*wire.MaxPacket
 
-	// FullWork is the sum of MostWork at which a frame takes no more segments.
+	// FullWork is the sum of MostWork at which the caller must stop adding segments to a frame.
 	FullWork = MaxWork - editWork - lastEditWork - pairsWork - segmentWork
 )
 
-// MostWork returns the most work that a segment adds to a frame, edits aside: it has so many
-// bytes of headers and secrets, and these spans, and is the first of its group or not.
+// MostWork returns the worst-case work that a segment adds to a frame, excluding modelled bodies. header is the
+// length of its headers and TLS keys, and first says whether it starts a new group.
 func MostWork(header int, spans []parsers.Span, first bool) int {
 	n := packetWork + headerWork*header
 	if first {
@@ -91,13 +93,13 @@ func MostWork(header int, spans []parsers.Span, first bool) int {
 	return n
 }
 
-// spent tells a writer to make no more edits in this frame.
-func (x *codec) spent() bool { return x.coder.Work > editWork }
+// editBudgetSpent reports whether the encoder must stop modelling bodies in this frame.
+func (x *codec) editBudgetSpent() bool { return x.coder.Work > editWork }
 
-// pay appends zeros to the control field of some groups, which begins at start, until it is
-// long enough for its work.
-func (e *Encoder) pay(control []byte, start int, groups []Group) []byte {
-	lacks := func(packets int) int { return leastControl(e.coder.Work, packets) - (len(control) - start) }
+// padForWork appends zeros to the control field, which begins at control[start], until the frame's work budget
+// covers the work done.
+func (e *Encoder) padForWork(control []byte, start int, groups []Group) []byte {
+	lacks := func(packets int) int { return minControl(e.coder.Work, packets) - (len(control) - start) }
 	packets := 0
 	for i := range groups {
 		g := &groups[i]
@@ -105,7 +107,7 @@ func (e *Encoder) pay(control []byte, start int, groups []Group) []byte {
 			packets += g.Size(0)
 		}
 		for k := range g.Members {
-			if lacks(packets) <= 0 { // nearly always before the first
+			if lacks(packets) <= 0 { // This is nearly always true before the first packet.
 				return control
 			}
 			packets += g.HeaderLen(k) + g.Size(k)

@@ -45,7 +45,7 @@ func (t *tracer) step(name, format string, args ...any) {
 // trace is Encoder.Encode for a frame of groups with members.
 func (t *tracer) trace(f Frame) Result {
 	t.coder.Write(nil)
-	t.coder.Literals, t.items, t.reuse, t.effort = nil, t.items[:0], f.Reuse, 0
+	t.coder.Literals, t.items, t.reuse, t.editBytes = nil, t.items[:0], f.Reuse, 0
 	h := t.chooseHead(&f)
 	clock := t.clock
 	t.codeHead(&h)
@@ -60,8 +60,8 @@ func (t *tracer) trace(f Frame) Result {
 	}
 	t.codeMore(false)
 	t.step("more", "no further group")
-	t.past.frames++
-	t.past.add(t.items)
+	t.sentLog.frames++
+	t.sentLog.add(t.items)
 	t.texts, t.sacks = t.texts[:0], t.sacks[:0]
 	return Result{Control: t.coder.Finish(), Literals: t.coder.Literals}
 }
@@ -84,7 +84,7 @@ func (t *tracer) group(g *Group) {
 		if s.known {
 			what = "number"
 		}
-		t.step("template", "%s %d", what, s.template.place())
+		t.step("template", "%s %d", what, s.template.index())
 		t.chooseBody(g, s)
 		must(t.codeBody(s, &p))
 		t.noteBody(g, s, &p)
@@ -107,7 +107,7 @@ func (t *tracer) group(g *Group) {
 	from := [...]string{"one by one", "the template's set", "the expected list"}[g.source]
 	var who []string
 	for i := range g.Members {
-		name := fmt.Sprint(g.Members[i].cid.place())
+		name := fmt.Sprint(g.Members[i].cid.index())
 		if g.Members[i].fresh {
 			name += " new"
 		}
@@ -147,7 +147,7 @@ func columnOf(name string, g *Group) string {
 		v := any("right")
 		switch name {
 		case "layout":
-			v = fmt.Sprint("number ", mb.layout.number.place())
+			v = fmt.Sprint("number ", mb.layout.number.index())
 		case "IPv4 identification":
 			v = mb.id
 		case "sequence number":
@@ -189,7 +189,7 @@ func (w *worker) carry(d int, packets [][]byte) {
 	f.Result = t.trace(Frame{Now: w.now, Groups: g.groups, Reuse: g.reuse()})
 	size := g.bytes
 	g.clear()
-	w.way[d] = append(w.way[d], f)
+	w.inFlight[d] = append(w.inFlight[d], f)
 	w.deliver(d)
 	w.steps = append(w.steps, t.steps)
 	w.bytes = append(w.bytes, wire.AppendFrame(nil, wire.Frame{Digest: f.digest, Control: f.Control, Literals: f.Literals}))
@@ -285,12 +285,12 @@ func (w *worker) describeState() {
 	w.say("|---|---|---:|---:|---:|---:|---|")
 	for i, f := range s.contexts {
 		w.say("| CID %d | to %v:%d | %d | %d | %d | %d | peer's CID %d |", i, f.key.DstAddr(), f.key.DstPort,
-			f.end, f.ack, f.counters[0], f.offset, f.reverse.place())
+			f.end, f.ack, f.counters[0], f.offset, f.reverse.index())
 	}
 	t := s.templates.table[0]
 	var set []string
 	for _, m := range t.set {
-		set = append(set, fmt.Sprint(m.cid.place()))
+		set = append(set, fmt.Sprint(m.cid.index()))
 	}
 	w.say("\nTemplate 0 has the bodies %q and %q, newest first, and a set: CID %s.", t.body(0), t.body(1), strings.Join(set, ", "))
 	w.say("The digest confirms that the rebuilt packets equal the originals.")

@@ -11,7 +11,8 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// A Captured is a packet of a capture. Its way is 0, up, to the lower port, or 1.
+// A Captured is a packet from a capture. Way is 0 if it goes to the lower port, presumably the server, and 1
+// otherwise.
 type Captured struct {
 	At   time.Duration
 	Way  int
@@ -38,8 +39,8 @@ func Load(t testing.TB, name string, most int) (all []Captured) {
 	return all
 }
 
-// Captures returns the captures of the repository at top and, except with -short, the outside
-// captures that are present.
+// Captures returns the paths of the captures in the repository whose root is top. Without -short, it adds any
+// third-party captures that have been downloaded.
 func Captures(t testing.TB, top string) (all []string) {
 	t.Helper()
 	for _, dir := range []string{"testdata", "testdata/recorded"} {

@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// A Segment is what Packet makes a packet of: TCP between a client and a broker.
+// A Segment describes a TCP segment between a client and a broker.
 type Segment struct {
-	Client, Port int    // the client is 10.1.0.0 + Client, or fd01:: + Client; its port is 40000 + Port
-	Down         bool   // from the broker
-	IPv6         bool   // instead of IPv4
+	Client, Port int    // The client's address is 10.1.0.0 or fd01:: plus Client, and its port is 40000 plus Port.
+	Down         bool   // whether the broker sends it
+	IPv6         bool   // whether it uses IPv6 instead of IPv4
 	Label        uint32 // IPv6: the flow label
 	ID           uint16 // IPv4: the identification
 	Seq, Ack     uint32
 	Flags        uint8
 	Window       uint16
-	TSval, TSecr uint32 // there are no timestamps where both are 0
-	Options      []byte // behind the timestamps, of a length that is a multiple of 4
+	TSval, TSecr uint32 // The timestamp option is omitted if both are 0.
+	Options      []byte // further options, whose length must be a multiple of 4
 	Payload      []byte
 }
 
-// Packet returns the packet, with right checksums.
+// Packet builds the packet, with correct checksums.
 func (s Segment) Packet() []byte {
 	b := s.ip()
 	at := len(b)
@@ -73,19 +73,19 @@ func (s Segment) ip() []byte {
 	return append(append(b, client...), broker...)
 }
 
-// With returns the packet of the segment with other options.
+// With builds the packet with the given options in place of s.Options.
 func (s Segment) With(options ...byte) []byte {
 	s.Options = options
 	return s.Packet()
 }
 
-// FixIP sets the checksum of an IPv4 header right.
+// FixIP recomputes the checksum of an IPv4 header.
 func FixIP(b []byte) {
 	b[10], b[11] = 0, 0
 	binary.BigEndian.PutUint16(b[10:], ^Sum(b[:b[0]&15*4]))
 }
 
-// FixSum sets the TCP checksum of a packet right that has no IPv6 extension headers.
+// FixSum recomputes the TCP checksum of a packet that has no IPv6 extension headers.
 func FixSum(b []byte) {
 	addresses, t := b[8:40], b[40:]
 	if b[0]>>4 == 4 {
@@ -99,8 +99,7 @@ func FixSum(b []byte) {
 	binary.BigEndian.PutUint16(t[16:], ^Sum(append(pseudo, t...)))
 }
 
-// Sum is the sum of the Internet checksum (RFC 1071), written apart from the one
-// under test.
+// Sum returns the one's complement sum of b (RFC 1071). It is independent of the implementation under test.
 func Sum(b []byte) uint16 {
 	n := uint32(0)
 	for i := 0; i+1 < len(b); i += 2 {
@@ -115,7 +114,7 @@ func Sum(b []byte) uint16 {
 	return uint16(n)
 }
 
-// SYN returns the packet that opens a connection, with the options of Linux.
+// SYN returns a SYN with the options that Linux sends.
 func SYN() []byte {
 	return Segment{Client: 9, Flags: 2, Window: 64240, Seq: 77}.With(2, 4, 5, 180, 4, 2, 8, 10, 0, 0, 0, 5, 0, 0, 0, 0, 1, 3, 3, 7)
 }
@@ -155,8 +154,7 @@ func IPv6TCP() []byte {
 	}.Packet()
 }
 
-// SACKOption returns the option with some blocks, each from its first sequence
-// number to the one behind its last, behind two bytes of padding.
+// SACKOption returns two NOPs followed by a SACK option. Each block is given as its left and right edge.
 func SACKOption(blocks ...[2]uint32) []byte {
 	b := []byte{1, 1, 5, byte(2 + 8*len(blocks))}
 	for _, k := range blocks {
@@ -166,7 +164,7 @@ func SACKOption(blocks ...[2]uint32) []byte {
 	return b
 }
 
-// Publish returns an MQTT PUBLISH: QoS 0, or 1 where id is not 0.
+// Publish returns an MQTT PUBLISH with QoS 0 if id is 0, and with QoS 1 otherwise.
 func Publish(topic, body string, id int) []byte {
 	n := 2 + len(topic) + len(body)
 	first := byte(0x30)
@@ -186,12 +184,12 @@ func Publish(topic, body string, id int) []byte {
 // A Fanout is a broker that sends every message to all of its clients, which
 // acknowledge it.
 type Fanout struct {
-	Flows []Segment // from the broker; the last segment of each
+	Flows []Segment // the headers of the broker's next segment to each client
 	Now   time.Duration
 	Round int
 }
 
-// NewFanout returns one with n clients.
+// NewFanout returns a Fanout with n clients.
 func NewFanout(n int) *Fanout {
 	f := &Fanout{Flows: make([]Segment, n)}
 	for i := range f.Flows {
@@ -203,8 +201,8 @@ func NewFanout(n int) *Fanout {
 	return f
 }
 
-// Send emits the next round of messages, 50 ms behind the last one, and the
-// acknowledgements a little later. d is 0 for packets from a client, 1 from the broker.
+// Send emits the next round of messages, 50 ms after the previous one, and their ACKs slightly later. d is 0 for
+// packets from a client and 1 for packets from the broker.
 func (f *Fanout) Send(payload func(i int) []byte, emit func(d int, now time.Duration, packet []byte)) {
 	f.Round++
 	f.Now += 50 * time.Millisecond

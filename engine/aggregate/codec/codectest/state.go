@@ -1,10 +1,9 @@
-// Package codectest compares what the two ends of a direction remember. Only tests
-// import it.
+// Package codectest provides test packets and compares the compression states of an Encoder and a Decoder. Only
+// tests import it.
 //
-// It takes an Encoder and a Decoder as anything that has a field named state, and goes
-// through these by reflection: the package codec need not export what it remembers, and
-// its own tests can import this one. A field that one end alone used would be found here
-// as a difference, so that what the ends share stays plain.
+// It finds the state by reflection, in a field named state. Package codec therefore need not export it, and
+// codec's own tests can import this package. The comparison also catches any field of the state that only one end
+// uses.
 package codectest
 
 import (
@@ -15,11 +14,11 @@ import (
 	"unsafe"
 )
 
-// Differ returns where what an Encoder and its Decoder remember differs first, and
-// how: "state.contexts[3].end is 17, 18 at the reader"; nothing where it is the same.
-// Both are pointers. The writer has to have written no frame that the reader does not
-// have yet, and to have taken in none of the peer's since its last one. The models are
-// much to compare, and can be left out.
+// Differ describes the first difference between the states of an Encoder and the peer's Decoder, such as
+// "state.contexts[3].end is 17, 18 at the reader". It returns "" if they are equal. Both arguments are pointers.
+//
+// The decoder must have received all of the encoder's frames, and the encoder must not have processed a frame from
+// its peer since writing its last one. The probability models are large, and are compared only if models is true.
 func Differ(encoder, decoder any, models bool) string {
 	c := comparison{models: models, twins: map[unsafe.Pointer]unsafe.Pointer{}}
 	if d := c.differ(stateOf(encoder), stateOf(decoder)); d != "" {
@@ -28,7 +27,7 @@ func Differ(encoder, decoder any, models bool) string {
 	return ""
 }
 
-// Size returns how much there is to compare besides the models: contexts and templates.
+// Size returns the number of contexts and templates in the state, which indicates the cost of Differ.
 func Size(encoder any) int {
 	s := stateOf(encoder)
 	return s.FieldByName("contexts").Len() + s.FieldByName("templates").FieldByName("table").Len()
@@ -36,17 +35,17 @@ func Size(encoder any) int {
 
 func stateOf(v any) reflect.Value { return reflect.ValueOf(v).Elem().FieldByName("state") }
 
-// A comparison walks what two ends remember, field by field.
+// A comparison walks two states in parallel, field by field.
 type comparison struct {
-	models bool                              // look at them, too
-	twins  map[unsafe.Pointer]unsafe.Pointer // what was pointed to and is the same
+	models bool                              // whether to compare the probability models
+	twins  map[unsafe.Pointer]unsafe.Pointer // maps each visited pointer of one state to its counterpart
 }
 
-// differ returns the way from a and b to where they differ, and how they do.
+// differ returns the path to the first difference between a and b and a description of it, or "".
 func (c *comparison) differ(a, b reflect.Value) string {
 	p := planOf(a.Type())
 	if p.flat && bytes.Equal(p.bytes(a), p.bytes(b)) {
-		return "" // else which of its parts it is, is found below
+		return "" // Otherwise the code below finds the part that differs.
 	}
 	switch a.Kind() {
 	case reflect.Struct:
@@ -107,27 +106,27 @@ func (c *comparison) differRun(p *plan, r run, a, b reflect.Value) string {
 	return ""
 }
 
-// A plan is what is known of a type before its values are looked at.
+// A plan describes a type's memory layout, so that its values can be compared quickly.
 type plan struct {
-	flat   bool // nothing but numbers without gaps between them, or a slice of such
+	flat   bool // whether it consists of numbers without padding, or is a slice of such a type
 	size   uintptr
 	fields []string
-	runs   []run // of the fields
+	runs   []run // its fields, grouped into runs
 }
 
-// A run is fields of a struct that follow one another without gaps and are flat, or
-// one field that is not.
+// A run is either a sequence of adjacent struct fields that can be compared as raw bytes, or one field that
+// cannot.
 type run struct {
 	first, fields int
 	offset, size  uintptr
 }
 
-// bytes returns those of a run in a struct, borrowed.
+// bytes returns the memory of the run within the struct v, borrowed from v.
 func (r run) bytes(v reflect.Value) []byte {
 	return unsafe.Slice((*byte)(unsafe.Add(v.Addr().UnsafePointer(), r.offset)), r.size)
 }
 
-var plans sync.Map // of reflect.Type: making one takes longer than most comparisons
+var plans sync.Map // caches plans by reflect.Type, because making one takes longer than most comparisons
 
 func planOf(t reflect.Type) *plan {
 	known, ok := plans.Load(t)
@@ -154,7 +153,7 @@ func planOf(t reflect.Type) *plan {
 	return p
 }
 
-// bytes returns those of a value whose type is flat, borrowed.
+// bytes returns the memory of a value that consists only of numbers, borrowed from v.
 func (p *plan) bytes(v reflect.Value) []byte {
 	if v.Kind() == reflect.Slice {
 		return unsafe.Slice((*byte)(v.UnsafePointer()), uintptr(v.Len())*p.size)

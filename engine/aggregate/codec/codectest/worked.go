@@ -2,15 +2,15 @@ package codectest
 
 import "time"
 
-// A Sending is some packets that go in one frame.
+// A Sending holds the packets of one frame.
 type Sending struct {
 	At        time.Duration
-	Direction int // 1 is down, from the broker
+	Direction int // 1 from the broker, 0 to the broker
 	Packets   [][]byte
 }
 
-// Worked is the worked example of the documents: a message to three subscribers, their
-// acknowledgements, and both once more, 50 ms later. The flows are joined in their middle.
+// Worked returns the packets of the worked example in the documentation: a message to three subscribers, their
+// acknowledgements, and the same again 50 ms later. The connections are already established.
 func Worked() []Sending {
 	down := []Segment{
 		{Client: 1, Port: 1, ID: 700, Seq: 1000, Ack: 5000, TSval: 90_000, TSecr: 10_000},

@@ -9,7 +9,7 @@ import (
 )
 
 // write has h know of a frame whose items are new flows of these CIDs.
-func (h *history) write(cids ...uint32) {
+func (h *sentLog) write(cids ...uint32) {
 	h.frames++
 	var items []item
 	for _, c := range cids {
@@ -31,14 +31,14 @@ func (s *state) known() (cids []int) {
 // What the peer acknowledges is applied, in order, once, and dropped; frames behind it
 // wait, and frames that changed nothing are only counted.
 func TestAcknowledgedFramesAreApplied(t *testing.T) {
-	var h history
+	var h sentLog
 	var s state
 	h.write(0, 1)
 	h.write()
 	h.write(3)
 	h.write(1, 4)
-	if h.sent.len() != 3 || h.items.len() != 5 || h.frames != 4 {
-		t.Errorf("%d items of %d frames are kept, of %d", h.items.len(), h.sent.len(), h.frames)
+	if h.unacked.len() != 3 || h.items.len() != 5 || h.frames != 4 {
+		t.Errorf("%d items of %d frames are kept, of %d", h.items.len(), h.unacked.len(), h.frames)
 	}
 	for _, step := range []struct {
 		done, n            uint64
@@ -59,8 +59,8 @@ func TestAcknowledgedFramesAreApplied(t *testing.T) {
 		if got := len(s.known()); got != step.views {
 			t.Errorf("%s: %d views, expected %d", step.what, got, step.views)
 		}
-		if h.sent.len() != step.sent || h.items.len() != step.items {
-			t.Errorf("%s: %d items of %d frames are left", step.what, h.items.len(), h.sent.len())
+		if h.unacked.len() != step.sent || h.items.len() != step.items {
+			t.Errorf("%s: %d items of %d frames are left", step.what, h.items.len(), h.unacked.len())
 		}
 		if step.views > 0 && s.views.unpaired != peerCIDAt(step.unpaired) {
 			t.Errorf("%s: the newest flow is %v", step.what, s.views.unpaired)
@@ -74,14 +74,14 @@ func TestAcknowledgedFramesWereSent(t *testing.T) {
 		done, n uint64
 		valid   bool
 	}{{0, 2, true}, {0, 3, false}, {2, 2, true}, {2, 1, false}, {1, 1 << 63, false}} {
-		h, s := history{}, state{}
+		h, s := sentLog{}, state{}
 		h.write(0)
 		h.write(1)
 		err := h.acknowledge(&s, tt.done, tt.n)
 		if (err == nil) != tt.valid || err != nil && !errors.Is(err, ErrFrame) {
 			t.Errorf("%d frames acknowledged, %d of them before, of 2: %v", tt.n, tt.done, err)
 		}
-		if err != nil && (len(s.known()) != 0 || h.sent.len() != 2) {
+		if err != nil && (len(s.known()) != 0 || h.unacked.len() != 2) {
 			t.Errorf("%d frames acknowledged: something was applied", tt.n)
 		}
 	}
@@ -106,7 +106,7 @@ func TestRecordsAreBounded(t *testing.T) {
 		limits := wire.DefaultLimits
 		limits.Packets = tt.packets
 		e, _ := New(Config{Limits: limits})
-		e.past.items.push(make([]item, tt.kept)...)
+		e.sentLog.items.push(make([]item, tt.kept)...)
 		g := Group{Kind: TCP4, Members: make([]Member, tt.members)}
 		if tt.verbatim {
 			g.Kind = Verbatim
