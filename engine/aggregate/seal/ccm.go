@@ -62,7 +62,7 @@ func (c *ccm) tag(nonce, plaintext, additional []byte) []byte {
 	c.absorb(head[:])
 	c.absorb(plaintext)
 	tag := c.mac[:c.tagLen]
-	c.ctr.xorCCM(tag, tag, nonce, -aes.BlockSize) // The block before the text's encrypts the tag.
+	c.ctr.xorCCM(tag, tag, nonce, -aes.BlockSize) // The keystream block before the plaintext's encrypts the tag.
 	return tag
 }
 

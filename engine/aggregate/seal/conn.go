@@ -7,53 +7,53 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// A Conn is what one gateway knows of a TLS connection: it opens the direction that it
-// sends, and seals the one that it receives.
+// A Conn is one gateway's state for a TLS connection. Out decrypts the direction that the gateway sends to its
+// peer, and In re-encrypts the direction that it receives.
 type Conn struct {
 	Out Opener
 	In  Sealer
 
 	table      *Table
-	key        parsers.FlowKey // of the direction that is sent
-	fromClient bool            // that is the client's
-	index      int             // in table.all
+	key        parsers.FlowKey // the outbound flow
+	fromClient bool            // whether the outbound flow goes from the client to the server
+	index      int             // its index in table.all
 	used       time.Duration
-	sending    bool // the Merger knows the flow
-	receiving  bool // the peer has a context for the other direction
-	closed     bool // nothing more of the direction that is sent is opened
-	over       bool // nothing more comes of the other
-	ended      bool // closed at any time: what the peer says it keeps, it may forget at any moment
+	sending    bool // whether the encoder tracks the outbound flow
+	receiving  bool // whether the decoder tracks the inbound flow
+	outClosed  bool // whether the outbound direction has ended
+	inClosed   bool // whether the inbound direction has ended
+	ended      bool // whether the outbound direction has ever ended, after which the peer may discard the keys that it promised to keep
 
-	weight  weight // as the table has counted it
-	own     bool   // it is held for a flow that is or was sent, and not for the peer
-	crowded bool   // there was no room when it last asked for some
-	removed bool   // from the table
+	usage       usage // its current contribution to table.usage
+	own         bool  // whether its memory is charged to local senders instead of the peer
+	outOfMemory bool  // whether its last request for memory was refused
+	removed     bool  // whether it has been removed from the table
 
 	random, serverRandom       [RandomLen]byte
 	hasRandom, hasServerRandom bool
-	suite                      Suite // 0 until it is known
-	proof                      proof // It is valid once the entry of the Source is bound to this flow.
-	theirs                     [stages]known
-	said                       [stages]saidBefore
-	untold                     bool // some of theirs may have to be told
-	certificates               bool // the server asks the client for one
-	complete                   bool // nothing more can be learnt of the secrets
-	asked                      int
-	counted                    bool // among the connections that were opened
-	refused                    bool // among those with a suite that is not known
+	suite                      Suite // 0 until the suite is known
+	proof                      proof // valid once the key log's entry is bound to this flow
+	inboundKeys                [stages]inboundKey
+	sentKeys                   [stages]sentKey
+	keysPending                bool // whether some of inboundKeys may still have to be sent to the peer
+	certificates               bool // whether the server has requested a client certificate
+	complete                   bool // whether the key log has nothing more to offer
+	lookups                    int
+	counted                    bool // whether it is counted in Stats.Connections
+	refused                    bool // whether it is counted in Stats.Suites as unsupported
 }
 
-// opens says whether the connection may be opened here.
-func (c *Conn) opens() bool { return c.table.allows(&c.key, c.fromClient) }
+// mayDecrypt reports whether the configuration allows the connection to be decrypted.
+func (c *Conn) mayDecrypt() bool { return c.table.allows(&c.key, c.fromClient) }
 
-// trusted says whether the peer may tell of the connection: its end there is one that the
-// peer may send from.
+// trusted reports whether the peer may supply keys for the connection. It may if the remote endpoint has an
+// address that the peer is allowed to send from.
 func (c *Conn) trusted() bool {
 	trusted := c.table.cfg.Trusted
 	return trusted == nil || trusted(c.key.DstAddr())
 }
 
-// TLS13 says whether the connection is known to be of TLS 1.3.
+// TLS13 reports whether the connection is known to use TLS 1.3.
 func (c *Conn) TLS13() bool { return c.suite.TLS13() }
 
 // hello reads the start of a ClientHello if the client sent b, and of a ServerHello if the
@@ -75,7 +75,7 @@ func (c *Conn) hello(b []byte, fromClient bool) {
 	if !ok {
 		return
 	}
-	if retry { // in TLS 1.3, with the suite that is to be (RFC 8446 section 4.1.4)
+	if retry { // A TLS 1.3 HelloRetryRequest already names the final suite (RFC 8446 section 4.1.4).
 		c.suite = Suite(suite)
 		return
 	}
@@ -90,42 +90,44 @@ func (c *Conn) hello(b []byte, fromClient bool) {
 	c.lookUp()
 }
 
-// forget forgets the secrets of the connection before, which had the same ports.
+// forget erases the keys and handshake state, so that a new connection can use the same ports.
 func (c *Conn) forget() {
-	c.Out.unkey()
-	for i := range c.theirs {
-		clear(c.theirs[i].material)
+	c.Out.dropKeys()
+	for i := range c.inboundKeys {
+		clear(c.inboundKeys[i].material)
 	}
-	c.theirs = [stages]known{}
+	c.inboundKeys = [stages]inboundKey{}
 	c.certificates, c.proof = false, proof{}
-	c.hasRandom, c.hasServerRandom, c.suite, c.untold, c.complete, c.asked, c.counted, c.refused = false, false, 0, false, false, 0, false, false
+	c.hasRandom, c.hasServerRandom, c.suite, c.keysPending, c.complete, c.lookups, c.counted, c.refused = false, false, 0, false, false, 0, false, false
 }
 
-// renew begins an epoch: the peer knows nothing.
-func (c *Conn) renew() {
+// beginEpoch resets the connection for a new compression epoch, in which the peer has none of its keys. The
+// inbound keys are kept, so that they can be sent to the peer again.
+func (c *Conn) beginEpoch() {
 	c.sending, c.receiving = false, false
-	c.Out.anew()
+	c.Out.resetPeer()
 	if k := c.In.keys; k != nil {
-		c.theirs[stageHandshake] = known{}
-		c.theirs[c.In.stage] = known{k.Suite(), append([]byte(nil), k.Material()...), c.In.number, false}
+		c.inboundKeys[stageHandshake] = inboundKey{}
+		c.inboundKeys[c.In.stage] = inboundKey{k.Suite(), append([]byte(nil), k.Material()...), c.In.number, false}
 	}
-	for s := range c.theirs {
-		c.theirs[s].told = false
+	for s := range c.inboundKeys {
+		c.inboundKeys[s].sent = false
 	}
-	c.unsay()
-	c.untold = true
+	c.forgetSentKeys()
+	c.keysPending = true
 	c.In.Clear()
 }
 
-// unsay forgets what was said, which the far end does not refer to any more.
-func (c *Conn) unsay() {
-	for i := range c.said {
-		clear(c.said[i].material)
-		c.said[i] = saidBefore{}
+// forgetSentKeys erases the copies of the keys that were sent to the peer, once the peer can no longer refer to
+// them.
+func (c *Conn) forgetSentKeys() {
+	for i := range c.sentKeys {
+		clear(c.sentKeys[i].material)
+		c.sentKeys[i] = sentKey{}
 	}
 }
 
-// count counts an opened record with n bytes of content.
+// count counts a decrypted record with n bytes of content.
 func (c *Conn) count(n int) {
 	s := c.table.stats
 	s.Records++
@@ -136,15 +138,15 @@ func (c *Conn) count(n int) {
 	}
 }
 
-// carried counts protected records that were not opened.
-func (c *Conn) carried(records uint64) {
+// countEncrypted counts records that are sent without decryption, under the most specific reason.
+func (c *Conn) countEncrypted(records uint64) {
 	why := CarriedSecrets
 	switch {
 	case c.suite != 0 && !c.table.supports(c.suite):
 		why = CarriedSuite
-	case c.crowded:
+	case c.outOfMemory:
 		why = CarriedMemory
-	case c.Out.keys.spared(&c.Out):
+	case c.Out.keys.shortFlight(&c.Out):
 		why = CarriedShort
 	case c.Out.keys.any():
 		why = CarriedMismatch
@@ -152,10 +154,10 @@ func (c *Conn) carried(records uint64) {
 	c.table.stats.Carried[why] += records
 }
 
-// Passed counts protected records that somebody else has found in a segment, while it is
-// not known here where records begin.
+// Passed counts encrypted records that the caller's parser found in a segment. It does so only while the Opener
+// has lost the record boundaries and cannot count them itself.
 func (c *Conn) Passed(records uint64) {
 	if c.Out.lost {
-		c.carried(records)
+		c.countEncrypted(records)
 	}
 }

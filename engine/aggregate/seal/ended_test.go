@@ -36,13 +36,13 @@ func TestSecretsGoWithTheConnection(t *testing.T) {
 		c.suite, c.proof = AES128GCM13, proofOf(stageTraffic, material)
 		c.set(stageTraffic, material, material)
 		c.Secrets()
-		said, theirs := c.said[stageTraffic].material, c.theirs[stageTraffic].material
-		if len(said) != 32 || len(theirs) != 32 {
+		sentKeys, inboundKeys := c.sentKeys[stageTraffic].material, c.inboundKeys[stageTraffic].material
+		if len(sentKeys) != 32 || len(inboundKeys) != 32 {
 			t.Fatal("nothing was told")
 		}
 		back := c.key.Reverse()
 		tt.do(c, func(flags uint8) { c.table.Passed(&back, flags, nil) })
-		for what, b := range map[string][]byte{"told": said, "known": theirs} {
+		for what, b := range map[string][]byte{"told": sentKeys, "known": inboundKeys} {
 			if gone := bytes.Equal(b, make([]byte, 32)); gone != tt.gone {
 				t.Errorf("%s: what was %s is overwritten: %v", name, what, gone)
 			}

@@ -5,24 +5,23 @@ import (
 	"encoding/binary"
 )
 
-// Find looks for the number of a whole record, from <= number < to, and says whether one
-// opens it. A number that is wrong costs one block of the cipher in TLS 1.3, one opening
-// in 1.2; the caller bounds how many there are. It allocates once. record is borrowed for
-// the call.
+// Find searches from <= number < to for the sequence number under which a complete record decrypts. Each wrong
+// guess costs one cipher block in TLS 1.3 and a full decryption in TLS 1.2, so the caller must bound the range.
+// Find allocates once, and record is borrowed for the call.
 func Find(k *Keys, record []byte, from, to uint64) (number uint64, ok bool) {
-	var room []byte
+	var buf []byte
 	opens := func(number uint64) bool {
-		if room == nil {
-			room = make([]byte, 0, len(record))
+		if buf == nil {
+			buf = make([]byte, 0, len(record))
 		}
-		_, ok := k.Open(room, record, number)
+		_, ok := k.Open(buf, record, number)
 		return ok
 	}
 	if len(record) < k.Overhead() {
 		return 0, false
 	}
 	if k.explicit > 0 {
-		// Many implementations take the number for the nonce (RFC 5288 section 3 lets them).
+		// Many implementations use the sequence number as the explicit nonce, which RFC 5288 section 3 allows.
 		if n := binary.BigEndian.Uint64(record[HeadLen:]); from <= n && n < to && opens(n) {
 			return n, true
 		}
@@ -35,23 +34,23 @@ func Find(k *Keys, record []byte, from, to uint64) (number uint64, ok bool) {
 	return 0, false
 }
 
-// likely says whether a record could have a number: in TLS 1.3 the inner plaintext ends
-// with a content type and zeros (RFC 8446 section 5.4), and one number in about eighty
-// that are wrong does so, too. Only the last bytes are decrypted for it.
+// likely is a cheap test of whether a record could have the given sequence number. It decrypts only the last
+// block, because a TLS 1.3 plaintext ends with a content type and optional zeros (RFC 8446 section 5.4). About one
+// wrong number in eighty passes.
 func (k *Keys) likely(record []byte, number uint64) bool {
 	if !k.suite.tls13 {
 		return true
 	}
-	const alert, applicationData = 21, 23 // and handshake between them
+	const alert, applicationData = 21, 23 // The handshake type lies between these two.
 	text := record[HeadLen : len(record)-k.tagLen]
 	off := max(0, len(text)-1) / aes.BlockSize * aes.BlockSize
-	var room [aes.BlockSize]byte
-	last := room[:len(text)-off]
+	var buf [aes.BlockSize]byte
+	last := buf[:len(text)-off]
 	k.XOR(last, text[off:], number, nil, off)
 	for i := len(last) - 1; i >= 0; i-- {
 		if last[i] != 0 {
 			return alert <= last[i] && last[i] <= applicationData
 		}
 	}
-	return true // padding goes on before it
+	return true // The whole block may be padding.
 }

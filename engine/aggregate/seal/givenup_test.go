@@ -42,7 +42,7 @@ func TestKeysGivenUpAreOverwritten(t *testing.T) {
 	gone("the one before that", traffic, true)
 	gone("the generation before", second, false)
 
-	s := &Sealer{told: []told{{made(6).Suite(), made(6).Material(), stageTraffic}}, room: o.room}
+	s := &Sealer{received: []receivedKey{{made(6).Suite(), made(6).Material(), stageTraffic}}, scratch: o.scratch}
 	s.take(&reader{b: []byte{0}})
 	taken := s.keys
 	s.update(&reader{})

@@ -13,26 +13,25 @@ const (
 
 	messageHead = 4 // type(1) length(3), RFC 8446 section 4
 
-	// helloSession is where the length of a hello's session id is in its message, behind
-	// version and random (RFC 8446 sections 4.1.2 and 4.1.3).
+	// helloSession is the offset of the session ID's length in a hello message, after the version and the random
+	// (RFC 8446 sections 4.1.2 and 4.1.3).
 	helloSession = messageHead + 2 + RandomLen
-	maxSession   = 32 // bytes
+	maxSession   = 32 // the longest session ID, in bytes
 )
 
-// hello says whether p begins with a record of the handshake's first message (RFC 8446
-// section 4.1).
+// hello reports whether p starts with a record that holds a ClientHello or ServerHello (RFC 8446 section 4.1).
 func hello(p []byte) bool {
 	return len(p) > HeadLen && p[0] == handshake && p[1] == 3 && p[2] <= 3 &&
 		(p[HeadLen] == typeClientHello || p[HeadLen] == typeServerHello)
 }
 
-// messageLen returns the length that a message's head says, without the head.
+// messageLen returns the length field of a handshake message, which excludes the header.
 func messageLen(message []byte) int {
 	return int(message[1])<<16 | int(binary.BigEndian.Uint16(message[2:]))
 }
 
-// helloIn returns the hello of a type in b, which is a record with nothing else, and the
-// hello's session id. Both are borrowed.
+// helloIn returns the hello message of the given type and its session ID, if b is exactly one record that holds
+// only this message. Both results are borrowed from b.
 func helloIn(b []byte, kind byte) (message, session []byte, ok bool) {
 	if len(b) <= HeadLen+helloSession || !hello(b) || b[HeadLen] != kind || len(b) != HeadLen+int(binary.BigEndian.Uint16(b[3:])) {
 		return nil, nil, false
@@ -42,7 +41,7 @@ func helloIn(b []byte, kind byte) (message, session []byte, ok bool) {
 	return message, session, ok && messageLen(message) == len(message)-messageHead
 }
 
-// sessionOf returns the session id of a hello.
+// sessionOf returns the session ID of a hello message.
 func sessionOf(message []byte) (session []byte, ok bool) {
 	if len(message) <= helloSession {
 		return nil, false
@@ -52,13 +51,14 @@ func sessionOf(message []byte) (session []byte, ok bool) {
 	return session[:min(n, len(session))], n <= maxSession && n < len(session)
 }
 
-// AppendHello appends the opened payload of a segment, of the client's direction, to dst: it
-// begins with so many bytes of its own. A payload that is a ClientHello is marked, so that the
-// peer may refer to it. The bytes from at to end, where there are any, are a ticket: where the
-// peer knows it, TicketNamed bytes take its place, and named is true. It reports false where
-// neither is to be said.
+// AppendHello appends the encoded form of a client's payload to dst, and returns the length of the markers that
+// precede the payload's own bytes as prefix.
+//
+// If the payload is a ClientHello, it is marked so that the peer may refer to it by hash. payload[at:end] is a
+// session ticket, unless it is empty. If the peer has seen that ticket, it is replaced by a reference of
+// TicketNamed bytes, and named is true. If neither applies, ok is false and dst is unchanged.
 func (c *Conn) AppendHello(dst, payload []byte, at, end int) (b []byte, prefix int, named, ok bool) {
-	t := &c.table.room.texts
+	t := &c.table.scratch.texts
 	w := writer{b: dst}
 	message, _, marked := helloIn(payload, typeClientHello)
 	if marked = marked && c.fromClient && len(message) <= maxText && !t.taken(message); marked {
@@ -87,22 +87,24 @@ func (c *Conn) AppendHello(dst, payload []byte, at, end int) (b []byte, prefix i
 	return append(w.b, payload[end:]...), prefix, true, true
 }
 
-// TicketNamed is what AppendHello writes in place of a ticket, bytes.
+// TicketNamed is the length in bytes of the reference with which AppendHello replaces a ticket.
 const TicketNamed = 1 + len(textName{}) + 1
 
-// mark notes that what was sealed is a ClientHello, to which this end may refer.
+// mark stores a rebuilt ClientHello, so that this end can refer to it when it sends the ServerHello. It reports
+// false if the payload is not a ClientHello of an allowed size.
 func (s *Sealer) mark(payload []byte) bool {
 	message, _, ok := helloIn(payload, typeClientHello)
 	if !ok || len(message) > maxText {
 		return false
 	}
-	s.room.texts.receive(message)
+	s.scratch.texts.receive(message)
 	s.client = append(s.client[:0:0], message...)
 	return true
 }
 
-// answer writes a ServerHello that answers a ClientHello which the far end has: its session
-// id is that one's (RFC 8446 section 4.1.3). It reports false where it does not.
+// answer writes a ServerHello as a reference to the ClientHello that the peer sent. The session ID is omitted,
+// because it echoes the client's (RFC 8446 section 4.1.3). It reports false and writes nothing if that is not
+// possible.
 func (o *Opener) answer(w *writer, record []byte) bool {
 	c := o.conn
 	message, session, ok := helloIn(record, typeServerHello)
@@ -110,9 +112,9 @@ func (o *Opener) answer(w *writer, record []byte) bool {
 		return false
 	}
 	client := c.In.client
-	c.In.client = nil // it is answered once
+	c.In.client = nil // A ClientHello is answered only once.
 	name := nameOf(client)
-	_, known := o.room.texts.received[name]
+	_, known := o.scratch.texts.received[name]
 	_, _, retry, _ := tls.ServerHello(record)
 	if own, _ := sessionOf(client); !c.TLS13() || !c.table.supports(c.suite) || !known || retry || !bytes.Equal(own, session) {
 		return false
@@ -121,14 +123,15 @@ func (o *Opener) answer(w *writer, record []byte) bool {
 	o.messages.begin(c.suite, client, message)
 	w.item(itemServer)
 	w.b = append(w.b, name[:]...)
-	o.room.record = appendSession(o.room.record[:0], record, nil)
-	w.bytes(o.room.record, Piece{Type: handshake, Plain: true, Start: true})
+	o.scratch.record = appendSession(o.scratch.record[:0], record, nil)
+	w.bytes(o.scratch.record, Piece{Type: handshake, Plain: true, Start: true})
 	return true
 }
 
-// answer appends the ServerHello that comes next.
+// answer reads a ServerHello, restores its session ID from the ClientHello that it refers to, and appends it to
+// dst.
 func (s *Sealer) answer(dst []byte, r *reader) []byte {
-	t := s.room.texts.sent[readName(r)]
+	t := s.scratch.texts.sent[readName(r)]
 	if r.bad || t == nil || len(r.b) < HeadLen {
 		r.bad = true
 		return dst
@@ -146,7 +149,7 @@ func (s *Sealer) answer(dst []byte, r *reader) []byte {
 	return dst
 }
 
-// appendSession appends a record with a hello whose session id is another one.
+// appendSession appends a copy of a hello record with its session ID replaced and its lengths adjusted.
 func appendSession(dst, record, session []byte) []byte {
 	const at = HeadLen + helloSession
 	from, grown := len(dst), len(session)-int(record[at])
@@ -156,6 +159,6 @@ func appendSession(dst, record, session []byte) []byte {
 	dst = append(dst, record[at+1+int(record[at]):]...)
 	b := dst[from:]
 	binary.BigEndian.PutUint16(b[3:], uint16(len(record)-HeadLen+grown))
-	binary.BigEndian.PutUint16(b[HeadLen+2:], uint16(len(record)-HeadLen-messageHead+grown)) // below 2^16, in a record
+	binary.BigEndian.PutUint16(b[HeadLen+2:], uint16(len(record)-HeadLen-messageHead+grown)) // A message within one record is shorter than 2^16.
 	return dst
 }

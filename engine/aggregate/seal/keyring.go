@@ -1,7 +1,7 @@
 package seal
 
-// A stage is what part of a connection keys protect: in TLS 1.3 first the rest of the
-// handshake, then the traffic, in 1.2 the traffic only.
+// A stage is a phase of a connection that has its own keys. TLS 1.3 has handshake keys and then traffic keys. TLS
+// 1.2 has only traffic keys.
 type stage uint8
 
 const (
@@ -10,68 +10,68 @@ const (
 	stages
 )
 
-// A keyring has the keys of one direction of a connection: those in use, and those that
-// are known and will be.
+// A keyring holds the keys for the outbound direction of a connection: those in use, and candidates for later
+// stages. It also tracks the record sequence number, which TLS does not transmit.
 type keyring struct {
-	current *Keys // nil where there are none
-	before  *Keys // those that a KeyUpdate turned into current; nil where none did
-	stage   stage // of current
+	current *Keys // nil if no keys are in use
+	before  *Keys // the keys before the last KeyUpdate, or nil
+	stage   stage // the stage of current
 	number  uint64
-	proven  bool // the last record was opened, or number is certain
+	proven  bool // whether number is certain, usually because the last record decrypted
 	ready   [stages]candidate
-	passed  uint64  // protected records that went by since the stage before ended
-	misses  int     // records that were not opened since one was
-	head    [4]byte // of the handshake message that is passing: type, length(3)
-	had     int     // bytes of head that were there
-	message int     // bytes still to come behind it
+	passed  uint64  // encrypted records that were skipped since the previous stage ended
+	misses  int     // consecutive records that failed to decrypt
+	head    [4]byte // header of the current handshake message: type(1), length(3)
+	had     int     // bytes of head seen so far
+	message int     // bytes of that message's body that are still to come
 }
 
-// A candidate is a set of keys that were not in use yet, and where its records are looked
-// for.
+// A candidate holds keys that are not in use yet, and the state of the search for the sequence number at which
+// they decrypt a record.
 type candidate struct {
-	keys   *Keys  // nil where there is none
-	near   uint64 // a record's number, not long ago
-	hinted bool   // near is known
-	cursor uint64 // where the search goes on
-	tries  int    // records that it was tried on
+	keys   *Keys  // nil if there is no candidate
+	near   uint64 // a recent sequence number
+	hinted bool   // whether near is valid
+	cursor uint64 // the next number for the exhaustive search
+	tries  int    // how many records the keys have been tried on
 }
 
 const (
-	// The search for a record's number: around where it was last heard of, with the
-	// first records and with every so many of those behind; then, of a connection whose
-	// beginning was not seen, upward from 0, some numbers with each record.
+	// A record's sequence number is first sought from searchBehind below a recent number to searchAhead above it.
+	// That is done for the first searchEager records, and then for one in searchLazy. If the start of the
+	// connection was missed, all numbers from 0 to searchEnd are also tried, a few with each record.
 	searchBehind = 64
 	searchAhead  = 1 << 10
 	searchEager  = 16
 	searchLazy   = 64
 	searchEnd    = 1 << 22
 
-	// maxMisses is how many records in a row are tried in vain before nothing more is
-	// tried, once the search is through: what does not fit is of another connection.
+	// maxMisses is how many consecutive records may fail before keys whose search is exhausted are no longer
+	// tried. Such keys belong to another connection.
 	maxMisses = 64
 
-	// uncounted is how many records of the handshake may have gone by unopened before
-	// those of the traffic, which count from 0.
+	// uncounted is how many of the skipped records may have been handshake records, which do not count towards the
+	// traffic keys' sequence number.
 	uncounted = 16
 )
 
-// any says whether there are keys to try.
+// any reports whether there are keys to try.
 func (k *keyring) any() bool {
 	return k.current != nil || k.ready[stageHandshake].keys != nil || k.ready[stageTraffic].keys != nil
 }
 
-// maxSpared is how many records a handshake's flight has at most that is too short to be
-// opened: EncryptedExtensions and Finished, where a session is resumed.
-const maxSpared = 2
+// maxShortFlight is the most records in a handshake flight that is too short to be worth decrypting. A resumed
+// session has two: EncryptedExtensions and Finished.
+const maxShortFlight = 2
 
-// spared says whether the record that went by is not worth the keys of the handshake, which
-// may not even have been told.
-func (k *keyring) spared(o *Opener) bool {
-	return k.current == nil && k.any() && o.counted && k.passed <= maxSpared &&
-		(!o.worth || o.conn.TLS13() && k.ready[stageHandshake].keys == nil)
+// shortFlight reports whether the last record stayed encrypted because its handshake flight is too short to
+// justify sending the handshake keys. The peer may have withheld those keys for the same reason.
+func (k *keyring) shortFlight(o *Opener) bool {
+	return k.current == nil && k.any() && o.counted && k.passed <= maxShortFlight &&
+		(!o.worthDecrypting || o.conn.TLS13() && k.ready[stageHandshake].keys == nil)
 }
 
-// has says whether some material of a stage is among the keys.
+// has reports whether the current keys or the candidate for stage s have the given key material.
 func (k *keyring) has(s stage, material []byte) bool {
 	for _, keys := range []*Keys{k.current, k.ready[s].keys} {
 		if keys != nil && string(keys.Material()) == string(material) {
@@ -81,8 +81,8 @@ func (k *keyring) has(s stage, material []byte) bool {
 	return false
 }
 
-// learn takes in keys of a stage. near is the number of one of its records where hinted
-// says so.
+// learn takes ownership of keys as the candidate for a stage, or erases them if they are not needed. If hinted is
+// true, near is a recent sequence number.
 func (k *keyring) learn(s stage, keys *Keys, near uint64, hinted bool) {
 	if k.current != nil && (s < k.stage || s == k.stage && k.proven) {
 		keys.Clear()
@@ -93,11 +93,12 @@ func (k *keyring) learn(s stage, keys *Keys, near uint64, hinted bool) {
 	k.misses = 0
 }
 
-// open opens a whole record, with whatever keys it takes. They are in use then, and
-// number is the record's. The plaintext is borrowed from the Opener's room.
+// open decrypts a complete record with the current keys, a candidate, or the keys after a missed KeyUpdate. On
+// success, those keys become current and k.number is the record's sequence number. The plaintext is borrowed from
+// o.scratch.
 func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 	if k.current != nil {
-		if inner, ok := o.room.open(k.current, record, k.number); ok {
+		if inner, ok := o.scratch.open(k.current, record, k.number); ok {
 			k.prove()
 			return inner, true
 		}
@@ -105,8 +106,8 @@ func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 	for s := stageHandshake; s < stages; s++ {
 		c := &k.ready[s]
 		// A short handshake flight is not worth decrypting, but it can still verify the keys.
-		short := s == stageHandshake && !o.worth
-		if c.keys == nil || c.through() && k.misses > maxMisses || short && c.usable() {
+		short := s == stageHandshake && !o.worthDecrypting
+		if c.keys == nil || c.exhausted() && k.misses > maxMisses || short && c.usable() {
 			continue
 		}
 		n, ok := c.find(record, k.passed, o.counted)
@@ -115,7 +116,7 @@ func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 		}
 		if ok && !short {
 			k.use(o, s, n)
-			return o.room.open(k.current, record, n)
+			return o.scratch.open(k.current, record, n)
 		}
 	}
 	if k.current == nil || k.proven || k.misses > maxMisses {
@@ -125,12 +126,12 @@ func (k *keyring) open(o *Opener, record []byte) (inner []byte, ok bool) {
 	if n, ok := around.find(record, 0, false); ok {
 		k.number = n
 		k.prove()
-		return o.room.open(k.current, record, n)
+		return o.scratch.open(k.current, record, n)
 	}
 	return k.updated(o, record)
 }
 
-// updated opens a record behind a KeyUpdate that was not seen.
+// updated tries to decrypt a record on the assumption that a KeyUpdate was missed.
 func (k *keyring) updated(o *Opener, record []byte) (inner []byte, ok bool) {
 	next, err := k.current.Next()
 	if err != nil {
@@ -144,11 +145,11 @@ func (k *keyring) updated(o *Opener, record []byte) (inner []byte, ok bool) {
 	k.follow(o, next)
 	k.number = n
 	k.prove()
-	return o.room.open(next, record, n)
+	return o.scratch.open(next, record, n)
 }
 
-// chunk returns how many numbers are tried with a record: some 60 us of them, at 60 ns with
-// AES, at 180 with ChaCha20, and at 400 in TLS 1.2, where only opening the record can tell.
+// chunk returns how many sequence numbers to try for each record, which takes about 60 µs. One attempt takes 60 ns
+// with AES, 180 ns with ChaCha20, and 400 ns in TLS 1.2, where the whole record must be decrypted.
 func (k *Keys) chunk() uint64 {
 	switch {
 	case !k.suite.tls13:
@@ -159,15 +160,15 @@ func (k *Keys) chunk() uint64 {
 	return 1 << 10
 }
 
-// find looks for a record's number. passed is how many protected records have gone by,
-// from the connection's first where counted says so.
+// find searches for a record's sequence number. passed is how many encrypted records were skipped. If counted is
+// true, the connection was seen from its start, so that count is complete.
 func (c *candidate) find(record []byte, passed uint64, counted bool) (uint64, bool) {
 	try := func(from, to uint64) (uint64, bool) { return Find(c.keys, record, from, to) }
 	if n, ok := try(0, 1); ok {
 		return n, true
 	}
 	if counted {
-		c.cursor = searchEnd // there is nothing else to be searched
+		c.cursor = searchEnd // The count is known, so the exhaustive search is not needed.
 		if n, ok := try(passed-min(passed, uncounted), passed+1); ok {
 			return n, true
 		}
@@ -177,7 +178,7 @@ func (c *candidate) find(record []byte, passed uint64, counted bool) (uint64, bo
 			return n, true
 		}
 	}
-	if c.through() {
+	if c.exhausted() {
 		return 0, false
 	}
 	from := c.cursor
@@ -185,8 +186,8 @@ func (c *candidate) find(record []byte, passed uint64, counted bool) (uint64, bo
 	return try(from, c.cursor)
 }
 
-// through says whether the search has come to its end.
-func (c *candidate) through() bool { return c.cursor >= searchEnd }
+// exhausted reports whether the search has tried every sequence number.
+func (c *candidate) exhausted() bool { return c.cursor >= searchEnd }
 
 // usable reports whether the keys may be used before a record has authenticated under them.
 func (c *candidate) usable() bool { return c.keys != nil && !c.keys.unverified }
@@ -197,7 +198,7 @@ func (k *keyring) discard(s stage) {
 	k.ready[s] = candidate{}
 }
 
-// use takes the keys of a stage, for a record's number.
+// use makes the candidate for a stage current, at the given sequence number, and erases all earlier keys.
 func (k *keyring) use(o *Opener, s stage, number uint64) {
 	keys := k.ready[s].keys
 	k.ready[s] = candidate{}
@@ -212,7 +213,7 @@ func (k *keyring) use(o *Opener, s stage, number uint64) {
 	k.prove()
 }
 
-// follow takes the keys behind a KeyUpdate.
+// follow switches to the keys that follow a KeyUpdate.
 func (k *keyring) follow(o *Opener, next *Keys) {
 	k.before.Clear()
 	k.before, k.current, k.number = k.current, next, 0
@@ -220,33 +221,33 @@ func (k *keyring) follow(o *Opener, next *Keys) {
 	o.ring.clear()
 }
 
-// prove notes that the keys and the number are right.
+// prove records that the current keys and sequence number are correct.
 func (k *keyring) prove() { k.proven, k.misses = true, 0 }
 
-// miss notes that they were not.
+// miss records that a record failed to decrypt.
 func (k *keyring) miss() {
 	k.misses++
 	k.proven = false
 }
 
-// pass notes that a protected record went by. Where it was not tried, with its nonce in two
-// segments or some of it sent before, the number of the next one is as certain as ever.
+// pass counts an encrypted record that was not decrypted. It leaves k.proven alone, because some records are never
+// tried, such as those whose nonce is split across segments or that were partly sent before.
 func (k *keyring) pass() {
 	k.passed++
 	k.number++
-	k.had = 0 // what it held of a message is not known
+	k.had = 0 // The position within the handshake messages is now unknown.
 }
 
-// sure says whether a record can be opened of which only the beginning is there: then
-// nothing proves the keys and their number before its end.
-func (k *keyring) sure(o *Opener) bool {
+// certain reports whether the keys and sequence number are known well enough to start decrypting a record whose
+// tag has not arrived. At the start of a connection, it activates the handshake keys.
+func (k *keyring) certain(o *Opener) bool {
 	if c := &k.ready[stageHandshake]; k.current == nil && c.usable() && o.counted && k.passed == 0 {
 		k.use(o, stageHandshake, 0)
 	}
 	return k.current != nil && k.proven
 }
 
-// change notes a ChangeCipherSpec of TLS 1.2, behind which records are counted anew.
+// change handles a TLS 1.2 ChangeCipherSpec, after which sequence numbers start at 0.
 func (k *keyring) change(o *Opener) {
 	k.passed = 0
 	if c := &k.ready[stageTraffic]; c.usable() && k.current == nil {
@@ -254,9 +255,8 @@ func (k *keyring) change(o *Opener) {
 	}
 }
 
-// handshake follows the messages of an opened record of the handshake, or of a part of
-// it, whose end changes the keys (RFC 8446 sections 4.4.4 and 4.6.3). Messages straddle
-// records as they like (section 5.1).
+// handshake scans decrypted TLS 1.3 handshake data, and switches keys at the end of a Finished or KeyUpdate
+// message (RFC 8446 sections 4.4.4 and 4.6.3). Messages may span records (section 5.1).
 func (k *keyring) handshake(o *Opener, b []byte) {
 	const certificateRequest, finished, keyUpdate = 13, 20, 24
 	if !k.current.suite.tls13 {
@@ -293,7 +293,7 @@ func (k *keyring) handshake(o *Opener, b []byte) {
 	}
 }
 
-// end ends the handshake: the traffic's records count from 0.
+// end ends the handshake stage. The traffic keys start at sequence number 0.
 func (k *keyring) end(o *Opener) {
 	k.passed = 0
 	if c := &k.ready[stageTraffic]; c.usable() {
@@ -305,16 +305,16 @@ func (k *keyring) end(o *Opener) {
 	k.current, k.before, k.proven = nil, nil, false
 }
 
-// unheard notes that the far end knows none of the keys.
-func (k *keyring) unheard() {
+// clearFromPeer records that the peer can no longer be assumed to have any of the keys.
+func (k *keyring) clearFromPeer() {
 	for _, keys := range []*Keys{k.current, k.ready[0].keys, k.ready[1].keys} {
 		if keys != nil {
-			keys.heard = false
+			keys.fromPeer = false
 		}
 	}
 }
 
-// clear forgets all keys, and overwrites what can be.
+// clear erases all keys, as far as they can be overwritten.
 func (k *keyring) clear() {
 	for _, keys := range []*Keys{k.current, k.before, k.ready[0].keys, k.ready[1].keys} {
 		keys.Clear()

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// The parts of a record, bytes:
+// These are the sizes of the parts of a record, in bytes:
 //
 //	type(1) version(2) length(2) nonce(NonceLen) ciphertext tag(TagLen)
 const (
@@ -18,45 +18,45 @@ const (
 	TagLen      = 16
 	shortTagLen = 8
 
-	// MaxFragment is what may follow a head at most: RFC 8446 section 5.2 has 256 bytes
-	// beyond the content, TLS 1.2 needs 24 of them.
+	// MaxFragment is the longest record body. RFC 8446 section 5.2 allows 256 bytes beyond the content, and the
+	// AEAD suites of TLS 1.2 need 24.
 	MaxFragment = 1<<14 + 256
 )
 
 var (
-	// ErrSuite says that a cipher suite is not known.
+	// ErrSuite means that a cipher suite is not supported.
 	ErrSuite = errors.New("unsupported cipher suite")
-	// ErrSecret says that a secret has not the length that its suite needs.
+	// ErrSecret means that a secret has the wrong length for its cipher suite.
 	ErrSecret = errors.New("secret has the wrong length for its cipher suite")
-	// ErrNoUpdate says that there are no next keys: TLS 1.2 has no KeyUpdate.
+	// ErrNoUpdate means that keys cannot be updated, because TLS 1.2 has no KeyUpdate.
 	ErrNoUpdate = errors.New("TLS 1.2 has no key update")
 )
 
-// Keys protect the records of one direction of a connection, in TLS 1.3 those of one
-// stage and generation. They are for one goroutine at a time, also where they only open.
+// Keys encrypt and decrypt the records of one direction of a connection. In TLS 1.3 they correspond to one traffic
+// secret. They are not safe for concurrent use, even for decryption.
 type Keys struct {
 	suite    *suite
-	explicit int // bytes of the nonce that stand in each record
+	explicit int // length of the explicit nonce in each record
 	tagLen   int
-	material []byte // owned
-	heard    bool   // the far end told it since the epoch began
-	key      []byte // of ChaCha20, owned; nil in AES
+	material []byte // an owned copy of the input to NewKeys
+	fromPeer bool   // whether the peer sent these keys in this epoch and has kept a copy
+	key      []byte // the ChaCha20 key, owned; nil with AES
 	aead     cipher.AEAD
-	ctr      counterMode // It is unused with ChaCha20.
+	ctr      counterMode // unused with ChaCha20
 	iv       [nonceLen]byte
 
-	unverified bool // The keys come from the Source and may belong to another flow; see verify.go.
+	unverified bool // The keys come from a key log and may belong to another flow; see verify.go.
 	authentic  bool // An outbound record has authenticated under the keys.
 
-	// What the ciphers are handed lies here, since they stand behind interfaces, by
-	// which it would escape.
+	// These buffers are passed to the ciphers through interfaces, so as local variables they would escape to the
+	// heap.
 	nonce [nonceLen]byte
-	aad   [13]byte // RFC 5246 section 6.2.3.3; TLS 1.3 has the first five bytes for it
+	aad   [13]byte // additional data (RFC 5246 section 6.2.3.3); TLS 1.3 uses only five bytes
 }
 
-// NewKeys makes the keys of a suite from their material: in TLS 1.3 the traffic secret
-// (RFC 8446 section 7.3), in 1.2 write key and write IV, see Derive12. material is
-// borrowed for the call. The error is ErrSuite or ErrSecret.
+// NewKeys derives a suite's keys from key material, which is borrowed for the call. In TLS 1.3 the material is the
+// traffic secret (RFC 8446 section 7.3). In TLS 1.2 it is the write key followed by the write IV, as returned by
+// Derive12. The error is ErrSuite or ErrSecret.
 func NewKeys(s Suite, material []byte) (*Keys, error) {
 	p := s.find()
 	switch {
@@ -80,7 +80,7 @@ func NewKeys(s Suite, material []byte) (*Keys, error) {
 	return k, nil
 }
 
-// prepare makes the ciphers of a key, which it owns from then on.
+// prepare creates the ciphers and takes ownership of key.
 func (k *Keys) prepare(key []byte) (err error) {
 	if k.suite.aead == chaCha20Poly1305 {
 		k.key = key
@@ -95,28 +95,26 @@ func (k *Keys) prepare(key []byte) (err error) {
 	} else {
 		k.aead = &ccm{ctr: &k.ctr, tagLen: k.tagLen}
 	}
-	if k.suite.tls13 { // in TLS 1.2 it is the material
+	if k.suite.tls13 { // In TLS 1.2 the key is part of k.material, which is still needed.
 		clear(key)
 	}
 	return err
 }
 
-// Suite returns the suite that the keys are of.
+// Suite returns the keys' cipher suite.
 func (k *Keys) Suite() Suite { return k.suite.number }
 
-// Material returns what NewKeys made the keys from, to be told to the other gateway. It
-// is borrowed until Clear.
+// Material returns the key material that was passed to NewKeys, for sending to the peer. It is borrowed until
+// Clear.
 func (k *Keys) Material() []byte { return k.material }
 
-// NonceLen returns how many bytes of nonce stand in each record: 8 in TLS 1.2 with
-// AES, else none.
+// NonceLen returns the length of the explicit nonce in each record: 8 in TLS 1.2 with AES, and 0 otherwise.
 func (k *Keys) NonceLen() int { return k.explicit }
 
-// Overhead returns by how many bytes a record is longer than its inner plaintext.
+// Overhead returns how many bytes longer a record is than its inner plaintext.
 func (k *Keys) Overhead() int { return HeadLen + k.explicit + k.tagLen }
 
-// Next returns the keys behind a KeyUpdate (RFC 8446 section 7.2). The error is
-// ErrNoUpdate in TLS 1.2.
+// Next returns the keys that follow a KeyUpdate (RFC 8446 section 7.2). In TLS 1.2 it returns ErrNoUpdate.
 func (k *Keys) Next() (*Keys, error) {
 	if !k.suite.tls13 {
 		return nil, ErrNoUpdate
@@ -130,10 +128,9 @@ func (k *Keys) Next() (*Keys, error) {
 	return next, err
 }
 
-// Clear overwrites the secrets and lets go of the ciphers, whose own copies wait for the
-// garbage collector: nothing of the standard library overwrites them. The keys are not
-// to be used any more, but for Suite, the lengths, and Clear itself. It does nothing where
-// there are no keys, nil.
+// Clear overwrites the secrets and releases the ciphers. The standard library cannot overwrite its own copies, so
+// those remain until they are garbage collected. Afterwards only Suite, NonceLen, Overhead and Clear may be
+// called. Clear does nothing if k is nil.
 func (k *Keys) Clear() {
 	if k == nil {
 		return
@@ -145,8 +142,8 @@ func (k *Keys) Clear() {
 	k.material, k.key, k.aead, k.ctr = nil, nil, nil, counterMode{}
 }
 
-// number puts the nonce of a record into k.nonce; explicit may be nil where NonceLen is 0.
-func (k *Keys) number(number uint64, explicit *[explicitLen]byte) {
+// setNonce computes a record's nonce in k.nonce. explicit may be nil if NonceLen is 0.
+func (k *Keys) setNonce(number uint64, explicit *[explicitLen]byte) {
 	k.nonce = k.iv
 	if k.explicit > 0 {
 		copy(k.nonce[saltLen:], explicit[:])

@@ -9,12 +9,14 @@ import (
 	"golang.org/x/crypto/chacha20"
 )
 
-// XOR encrypts or decrypts, without any proof, a piece of a record: dst becomes src with
-// the keystream that the record of a number has from byte off of its inner plaintext on.
-// nonce is as in Seal. dst and src have the same length and are the same bytes or do not
-// overlap; off is at least 0 and the piece ends before MaxFragment.
+// XOR encrypts or decrypts part of a record without authenticating it. It XORs src with the keystream of the
+// record with the given sequence number, starting at byte off of the plaintext, and stores the result in dst.
+// nonce is the explicit nonce, and may be nil if NonceLen is 0.
+//
+// dst and src must have the same length, and must overlap entirely or not at all. The part must lie within the
+// first MaxFragment bytes.
 func (k *Keys) XOR(dst, src []byte, number uint64, nonce *[explicitLen]byte, off int) {
-	k.number(number, nonce)
+	k.setNonce(number, nonce)
 	switch k.suite.aead {
 	case aesGCM:
 		k.ctr.xorGCM(dst, src, k.nonce[:], off)
@@ -60,8 +62,8 @@ func (c *counterMode) xor(dst, src []byte, off int) {
 	}
 }
 
-// xorChaCha20 is the cipher of ChaCha20-Poly1305: the first block keys the tag and the
-// second begins the text (RFC 8439 section 2.8).
+// xorChaCha20 applies the keystream of ChaCha20-Poly1305 from byte off. Block 0 provides the Poly1305 key, so the
+// plaintext starts at block 1 (RFC 8439 section 2.8).
 func (k *Keys) xorChaCha20(dst, src []byte, off int) {
 	const (
 		blockSize = 64
@@ -69,7 +71,7 @@ func (k *Keys) xorChaCha20(dst, src []byte, off int) {
 	)
 	c, err := chacha20.NewUnauthenticatedCipher(k.key, k.nonce[:])
 	if err != nil {
-		panic(err) // of a key or nonce of another length only, which NewKeys rules out
+		panic(err) // Only a wrong key or nonce length fails, and NewKeys rules that out.
 	}
 	c.SetCounter(uint32(off/blockSize) + first)
 	var skipped [blockSize]byte

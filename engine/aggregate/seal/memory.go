@@ -7,57 +7,57 @@ import (
 	"unsafe"
 )
 
-// What a peer makes a Table hold is bounded (engine/wire/SPEC.md 10.4). Both ends of a lane
-// have the same bound and the same connections, so each keeps the other well below it: what
-// there is no room for is carried as it is.
+// The memory that a peer can make a Table hold is bounded (engine/wire/SPEC.md 10.4). Both ends of a lane have the
+// same bound and see the same connections, so a sender can keep its peer well below the bound. It leaves records
+// encrypted if the peer would have no memory for them.
 
-// ErrMemory tells that the peer has made a Table hold more than its bound.
+// ErrMemory means that the peer has made a Table exceed its memory bound.
 var ErrMemory = errors.New("seal: TLS keys and records exceed the memory limit")
 
-// What is not read off an array, in bytes.
+// These are the sizes, in bytes, of objects whose memory cannot be derived from a slice's capacity.
 const (
-	connBytes     = int(unsafe.Sizeof(Conn{})) + 256 // with its entries in the Table
+	connBytes     = int(unsafe.Sizeof(Conn{})) + 256 // including its entries in the Table
 	keysBytes     = 1600                             // Keys with AES-GCM, the largest
 	materialBytes = 128
 	hashBytes     = 256
-	nameBytes     = 48 // in texts.received and order
+	nameBytes     = 48 // a hash in textCache.received and textCache.order
 )
 
-// The shares of the bound.
+// These constants divide the memory bound among its uses.
 const (
-	// keyedBytes are set aside for a connection with keys. It takes 3.7 kB, and 5.3 behind a
-	// KeyUpdate, which leaves a third for the next two.
+	// keyedBytes is reserved for each connection that has keys. Such a connection takes 3.7 kB, or 5.3 kB after a
+	// KeyUpdate, which leaves a third of the bound for the two shares below.
 	keyedBytes = 8 << 10
-	partsShare = 6  // one in so many bytes is for records that straddle segments
-	spareShare = 10 // and for what a Table can do without
+	partsShare = 6  // Records that span segments may use 1/partsShare of the bound.
+	spareShare = 10 // Optional state may use 1/spareShare of the bound.
 )
 
-// A weight is what a connection holds, or all of them, in bytes.
-type weight struct {
-	received int // for the peer
-	spare    int // of these, what could have been done without
-	sent     int // for this end's hosts
-	parts    int // at the peer: the record that is passing
-	keyed    int // keyedBytes where it has keys
+// A usage is the memory held for one connection or a whole Table, in bytes.
+type usage struct {
+	received int // charged to the peer
+	spare    int // the optional part of received
+	sent     int // charged to local senders
+	parts    int // what the peer holds for an incomplete outbound record
+	keyed    int // keyedBytes for each connection that has keys
 }
 
-// Bound bounds what the peer can make the Table hold, in bytes. A new Table has no bound.
+// Bound limits the memory that the peer can make the Table hold, in bytes. A new Table has no bound.
 func (t *Table) Bound(bytes int) { t.bound = bytes }
 
-// Limit changes the number of connections that NewTable was given.
+// Limit changes the maximum number of connections that was passed to NewTable.
 func (t *Table) Limit(connections int) { t.limit = connections }
 
 const noBound = math.MaxInt
 
-// Held returns how many bytes the Table holds for the peer, and for what this end sends.
+// Held returns how many bytes the Table holds on behalf of the peer and of local senders.
 func (t *Table) Held() (received, sent int) {
-	x := &t.room.texts
-	// What waits for a peer that does not acknowledge is held for the peer.
+	x := &t.scratch.texts
+	// A backlog that builds up because the peer does not acknowledge frames is charged to the peer.
 	late := max(len(x.queue)-x.acked-2*maxTexts, 0)*maxText + len(t.resets)*int(unsafe.Sizeof(sentReset{}))
-	return t.weight.received + len(x.order)*nameBytes + late, t.weight.sent + x.bytes + 2*nameBytes*len(x.queue)
+	return t.usage.received + len(x.order)*nameBytes + late, t.usage.sent + x.bytes + 2*nameBytes*len(x.queue)
 }
 
-// Clear forgets all connections. It is for the time between epochs.
+// Clear forgets all connections. It must be called only between epochs.
 func (t *Table) Clear() {
 	for len(t.all) > 0 {
 		t.remove(t.all[0])
@@ -65,9 +65,9 @@ func (t *Table) Clear() {
 	*t = *NewTable(t.cfg, t.limit)
 }
 
-// within tells whether the Table is within its bound, once connections of earlier epochs that
-// were not heard of since have given way.
-func (t *Table) within() error {
+// checkBound returns ErrMemory if the Table exceeds its bound. The first time that happens in an epoch, it evicts
+// the connections that are left over from earlier epochs and checks again.
+func (t *Table) checkBound() error {
 	if held, _ := t.Held(); held <= t.bound {
 		return nil
 	}
@@ -76,36 +76,36 @@ func (t *Table) within() error {
 	}
 	t.swept = true
 	for _, c := range slices.Backward(t.all) {
-		if !c.sending && !c.receiving && !c.hasSaid() {
+		if !c.sending && !c.receiving && !c.hasSentKeys() {
 			t.remove(c)
 		}
 	}
-	return t.within()
+	return t.checkBound()
 }
 
-// spares says whether there is room for what is only useful.
-func (t *Table) spares() bool { return t.weight.spare < t.bound/spareShare }
+// roomForOptional reports whether there is memory for state that only improves compression.
+func (t *Table) roomForOptional() bool { return t.usage.spare < t.bound/spareShare }
 
-// roomForKeys says whether both ends have room for the connection's keys.
+// roomForKeys reports whether both ends have memory for the connection's keys.
 func (c *Conn) roomForKeys() bool {
-	c.crowded = c.weight.keyed == 0 && c.table.weight.keyed > c.table.bound-keyedBytes
-	return !c.crowded
+	c.outOfMemory = c.usage.keyed == 0 && c.table.usage.keyed > c.table.bound-keyedBytes
+	return !c.outOfMemory
 }
 
-// roomForPart says whether the peer has room for another record that straddles segments.
+// roomForPart reports whether the peer has memory for another record that spans segments.
 func (c *Conn) roomForPart() bool {
-	c.crowded = c.table.weight.parts-c.weight.parts > c.table.bound/partsShare
-	return !c.crowded
+	c.outOfMemory = c.table.usage.parts-c.usage.parts > c.table.bound/partsShare
+	return !c.outOfMemory
 }
 
-// weigh counts what the connection holds now.
-func (c *Conn) weigh() {
+// updateUsage recomputes the connection's memory use and updates the Table's total.
+func (c *Conn) updateUsage() {
 	if c.removed {
 		return
 	}
 	in, out := &c.In, &c.Out
-	w := weight{
-		received: cap(in.told) * materialBytes, spare: cap(in.client) + cap(in.part.inner) - in.needs(),
+	w := usage{
+		received: cap(in.received) * materialBytes, spare: cap(in.client) + cap(in.part.inner) - in.partialLen(),
 		sent: cap(out.part.inner) + cap(out.ring.entries)*int(unsafe.Sizeof(ringEntry{})),
 	}
 	for _, k := range [...]*Keys{in.keys, out.keys.current, out.keys.before, out.keys.ready[0].keys, out.keys.ready[1].keys} {
@@ -113,8 +113,8 @@ func (c *Conn) weigh() {
 			w.received += keysBytes
 		}
 	}
-	if w.received > 0 || c.theirs[stageHandshake].material != nil || c.theirs[stageTraffic].material != nil {
-		w.received += 2 * materialBytes // theirs and said
+	if w.received > 0 || c.inboundKeys[stageHandshake].material != nil || c.inboundKeys[stageTraffic].material != nil {
+		w.received += 2 * materialBytes // for inboundKeys and sentKeys
 		w.keyed = keyedBytes
 	}
 	if in.messages.hash != nil {
@@ -125,15 +125,15 @@ func (c *Conn) weigh() {
 	} else {
 		w.spare += connBytes
 	}
-	if out.far.inside {
+	if out.peer.inside {
 		w.parts = out.part.length
 	}
-	w.received += w.spare + in.needs()
-	c.weighs(w)
+	w.received += w.spare + in.partialLen()
+	c.setUsage(w)
 }
 
-func (c *Conn) weighs(w weight) {
-	all, old := &c.table.weight, &c.weight
+func (c *Conn) setUsage(w usage) {
+	all, old := &c.table.usage, &c.usage
 	all.received += w.received - old.received
 	all.spare += w.spare - old.spare
 	all.sent += w.sent - old.sent
@@ -142,18 +142,18 @@ func (c *Conn) weighs(w weight) {
 	*old = w
 }
 
-// needs returns the bytes of the record that is passing.
-func (s *Sealer) needs() int {
+// partialLen returns the plaintext length of the incomplete record, or 0 if there is none.
+func (s *Sealer) partialLen() int {
 	if s.inside {
 		return s.part.length
 	}
 	return 0
 }
 
-// shrink gives up what the Sealer can do without.
+// shrink frees the Sealer's optional memory: the stored ClientHello and spare buffer capacity.
 func (s *Sealer) shrink() {
 	s.client = nil
-	if old, n := s.part.inner, s.needs(); cap(old) > n+n/4 {
+	if old, n := s.part.inner, s.partialLen(); cap(old) > n+n/4 {
 		s.part.inner = append(make([]byte, 0, n), old[:min(len(old), n)]...)
 		clear(old[:cap(old)])
 	}

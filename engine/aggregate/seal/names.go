@@ -1,8 +1,7 @@
 package seal
 
-// otherNames are the names in IANA's registry of suites that cannot be opened and yet are
-// met: those that OpenSSL 3.0 agrees to by default, and others that small devices
-// have.
+// otherNames holds the IANA names of common suites that cannot be decrypted: those that OpenSSL 3.0 accepts by
+// default, and some that small devices use.
 var otherNames = map[Suite]string{
 	0x000A: "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
 	0x002F: "TLS_RSA_WITH_AES_128_CBC_SHA",

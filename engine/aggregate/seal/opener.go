@@ -6,139 +6,136 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 )
 
-// A Piece is an item of an opened payload that has bytes of its own: what leads to them
-// is from From to At, they are from At to To.
+// A Piece locates one run of content in a decrypted payload. The markers that precede it are at [From:At], and the
+// content is at [At:To].
 type Piece struct {
 	From, At, To int
-	Type         byte // content type of what the bytes are of
-	Plain        bool // they are as they are in the segment, head of the record included
-	Protected    bool // they are plain, and encrypted
-	Start        bool // they begin a record
-	Cut          bool // they are not all of the message that they end with
-	Closing      bool // they are no content: what TLS 1.3 has behind it
+	Type         byte // the content type of its record
+	Plain        bool // whether the bytes are unchanged from the segment, including the record header
+	Protected    bool // whether they are Plain and still encrypted
+	Start        bool // whether they start a record
+	Cut          bool // whether the end of their last message was omitted
+	Closing      bool // whether they are the content type and padding that end a TLS 1.3 record
 }
 
-// An Opener opens the records of one direction of a connection, segment by segment, and
-// follows what the Sealer at the far end makes of it. Segments come in the order in which
-// they were captured.
+// An Opener decrypts the records of one direction of a connection, one TCP segment at a time, in the order of
+// capture. It tracks the state of the peer's Sealer, so that it sends only what the Sealer lacks.
 type Opener struct {
-	// Again says that what was opened last had been there before.
+	// Again is set if the last decrypted segment was a retransmission.
 	Again bool
-	// Missed says that content went by that was not opened, since somebody set it to
-	// false.
+	// Missed is set when content passes without being decrypted. The caller resets it.
 	Missed bool
 
-	conn *Conn
-	room *room
+	conn    *Conn
+	scratch *scratch
 
-	// The stream.
-	next    seqnum.Value // sequence number of the byte that comes next
-	started bool         // next is valid
-	counted bool         // the connection's first byte was seen, so its records are counted
-	tls     bool         // records have begun
-	lost    bool         // where a record begins is not known
-	changed bool         // a ChangeCipherSpec passed
-	early   int          // segments before the records, of another protocol
+	// These fields describe the TCP stream.
+	next    seqnum.Value // the next expected sequence number
+	started bool         // whether next is valid
+	counted bool         // whether the stream was seen from its start, so that records can be counted
+	tls     bool         // whether TLS has started
+	lost    bool         // whether the record boundaries are unknown
+	changed bool         // whether a ChangeCipherSpec has been seen
+	early   int          // segments of another protocol seen before TLS started
 
-	// The record that is passing.
+	// These fields describe the current record.
 	kind   byte
-	head   [HeadLen]byte // what was there of it when a segment ended before its head did
-	have   int           // bytes of head
-	rest   int           // bytes still to come
-	inside bool          // it is being opened: part has it
-	gather bool          // it is not, and part.inner has it as it is, to try the keys on
+	head   [HeadLen]byte // its header, which may arrive in several segments
+	have   int           // bytes of an incomplete header seen so far
+	rest   int           // bytes of the record that are still to come
+	inside bool          // whether it spans segments and is being decrypted into part
+	gather bool          // whether its ciphertext is being collected in part.inner, to test the keys on
 	part   part
 
-	ring    ring
-	keys    keyring
-	far     far
-	opened  bool // something of the segment at hand was
-	worth   bool // what is left of a handshake's flight is long enough to open it
-	changes int  // of keys, in the segment at hand
-	secrets entries
+	ring            ring
+	keys            keyring
+	peer            peerSealer
+	opened          bool // whether the current segment must go through the peer's Sealer
+	worthDecrypting bool // whether the rest of the handshake flight is long enough to be worth decrypting
+	changes         int  // key changes in the current segment
+	secrets         entries
 
-	messages transcript // of the server's direction, as the far end has it
-	expected textName   // of the record with the client's Finished, if it was foretold
-	foretold bool
+	messages  transcript // mirrors the peer's hash of the handshake, in the server's direction
+	expected  textName   // the hash of the client's Finished record, if the peer has predicted it
+	predicted bool
 }
 
-// far is what the Opener knows of the Sealer at the far end.
-type far struct {
+// A peerSealer is the Opener's model of the Sealer at the other gateway.
+type peerSealer struct {
 	position
-	keys *Keys // those that it has in use
-	told bool  // it was told keys
-	next int   // the number of those that it is told next
+	keys    *Keys // the keys that it is using
+	hasKeys bool  // whether it has been sent any keys
+	next    int   // the index that it will give to the next keys that it receives
 }
 
 const (
-	// maxBehind is how far behind the expected byte a segment is taken for one that
-	// is sent again (parsers.Stream has the same).
+	// maxBehind is how far before the expected sequence number a segment may start and still count as a
+	// retransmission. parsers.Stream uses the same value.
 	maxBehind = 16 << 20
 
-	// maxEarly is how many segments of another protocol may come before a
-	// connection's records: those of NATS have one, SMTP and IMAP a handful.
+	// maxEarly is how many segments of another protocol may precede TLS on a connection. NATS has one, and SMTP
+	// and IMAP have a few.
 	maxEarly = 32
 
-	// minFlight is how long a single record of the handshake has to be that ends a
-	// segment for it to be opened, in bytes. A Finished is shorter: what is saved of it
-	// is less than the secret takes, unless it follows from the hellos.
+	// minFlight is the shortest handshake record that is decrypted when it is the last in its segment. A lone
+	// Finished is shorter, and decrypting it saves less than sending the secret costs, unless its contents can be
+	// computed from the transcript.
 	minFlight = 256
 
-	// maxTrials bounds how many places of a segment are looked at for the beginning of
-	// a record, where it is not known: wrong ones are one in 2^24.
+	// maxTrials bounds how many possible record starts are tried in a segment when the boundaries are unknown.
+	// Random bytes look like a record header about once in 2^24 positions.
 	maxTrials = 4
 )
 
-// restart begins a connection, whose first byte has a sequence number.
+// restart resets the Opener for a new connection whose first byte has the given sequence number.
 func (o *Opener) restart(first seqnum.Value) {
 	o.Clear()
 	o.started, o.counted, o.next = true, true, first
 }
 
-// anew has the far end told all that it needs, which knows nothing.
-func (o *Opener) anew() {
-	o.far = far{}
+// resetPeer records that the peer's Sealer has lost its state, so that everything it needs is sent again.
+func (o *Opener) resetPeer() {
+	o.peer = peerSealer{}
 	clear(o.secrets.b)
 	o.secrets = entries{}
-	o.foretold = false
-	o.inside = false // its bytes so far are not at the far end
-	o.keys.unheard()
+	o.predicted = false
+	o.inside = false // The peer no longer has the start of the current record.
+	o.keys.clearFromPeer()
 }
 
-// Lost says whether it is not known where records begin, nor whether the stream has any:
-// its beginning was not seen, or bytes are missing.
+// Lost reports whether the record boundaries are unknown, because the start of the stream or some later bytes were
+// missed. The stream may then not be TLS at all.
 func (o *Opener) Lost() bool { return o.lost }
 
-// Clear forgets the connection's keys and its bytes.
+// Clear erases the connection's keys and buffered plaintext.
 func (o *Opener) Clear() {
 	o.keys.clear()
 	clear(o.part.inner[:cap(o.part.inner)])
 	clear(o.secrets.b)
-	*o = Opener{conn: o.conn, room: o.room}
+	*o = Opener{conn: o.conn, scratch: o.scratch}
 }
 
-// unkey forgets the keys, which are of a connection before.
-func (o *Opener) unkey() {
+// dropKeys erases the keys but keeps the position in the TCP stream.
+func (o *Opener) dropKeys() {
 	o.keys.clear()
 	o.ring.clear()
 	o.inside = false
 }
 
-// Open appends what a segment's payload holds to dst, and its pieces to pieces. It
-// reports false where nothing of it can be opened: it is to be carried as it is, and dst is
-// as it was; pieces, unless they are as they were, say what it consists of. seq is the
-// sequence number of its first byte.
+// Open decrypts a segment's payload, whose first byte has the sequence number seq. It appends the result to dst
+// and its parts to pieces. If nothing can be decrypted, it returns dst unchanged and false, and the caller sends
+// the original payload. Any pieces that were appended in that case still describe the payload's records.
 func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []byte) ([]byte, []Piece, bool) {
 	w := writer{b: dst, last: len(dst), pieces: pieces}
 	o.opened, o.Again, o.changes = false, false, 0
-	if o.conn.closed {
+	if o.conn.outClosed {
 		return dst, pieces, false
 	}
 	if !o.started {
 		o.started, o.lost, o.next = true, true, seq
 	}
-	if o.far.next > maxTold/2 && !o.inside {
-		o.far = far{} // keys are told anew before there is no room for more
+	if o.peer.next > maxKeys/2 && !o.inside {
+		o.peer = peerSealer{} // Restart the peer's list of keys before it fills up.
 	}
 	end := seq.Add(seqnum.Size(len(payload)))
 	switch behind := seq.Size(o.next); {
@@ -146,9 +143,9 @@ func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []by
 		o.next = end
 		o.advance(&w, seq, payload)
 	case seq.LessThan(o.next) && behind <= maxBehind && !o.next.LessThan(end):
-		o.again(&w, seq, payload)
+		o.retransmission(&w, seq, payload)
 	case seq.LessThan(o.next) && behind <= maxBehind:
-		w.deaf, seq, payload = true, o.next, payload[behind:]
+		w.passThrough, seq, payload = true, o.next, payload[behind:]
 		o.next = end
 		o.advance(&w, seq, payload)
 	default:
@@ -156,17 +153,17 @@ func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []by
 		o.next = end
 		o.advance(&w, seq, payload)
 	}
-	if o.conn.weigh(); o.opened {
+	if o.conn.updateUsage(); o.opened {
 		return w.b, w.pieces, true
 	}
-	o.messages.stop() // the far end has none of what began with this segment
-	if w.deaf {
+	o.messages.stop() // The segment bypasses the peer's Sealer, so the peer's transcript is incomplete.
+	if w.passThrough {
 		return dst, pieces, false
 	}
 	return dst, w.pieces, false
 }
 
-// lose says that bytes are missing.
+// lose records a gap in the stream, after which the record boundaries are unknown.
 func (o *Opener) lose() {
 	o.lost = true
 	o.have, o.rest, o.inside, o.gather = 0, 0, false, false
@@ -174,7 +171,7 @@ func (o *Opener) lose() {
 	o.messages.stop()
 }
 
-// advance opens bytes in their turn.
+// advance processes bytes that have not been seen before.
 func (o *Opener) advance(w *writer, seq seqnum.Value, p []byte) {
 	if !o.tls && !o.begins(p) {
 		return
@@ -183,7 +180,7 @@ func (o *Opener) advance(w *writer, seq seqnum.Value, p []byte) {
 		n := 0
 		switch {
 		case o.lost:
-			n = o.regain(w, seq, p)
+			n = o.resync(w, seq, p)
 		case o.rest > 0:
 			n = o.pass(w, p)
 		default:
@@ -194,7 +191,7 @@ func (o *Opener) advance(w *writer, seq seqnum.Value, p []byte) {
 	}
 }
 
-// begins says whether the connection's records begin with p, or may have begun before.
+// begins reports whether TLS starts with p, or may have started before the stream was first seen.
 func (o *Opener) begins(p []byte) bool {
 	if hello(p) {
 		o.tls, o.lost = true, false
@@ -210,14 +207,14 @@ func (o *Opener) begins(p []byte) bool {
 	return true
 }
 
-// parseHead returns the type and the length of a record.
+// parseHead returns the content type and body length from a record header, and whether they are valid.
 func parseHead(b []byte) (kind byte, size int, ok bool) {
 	size = int(binary.BigEndian.Uint16(b[3:]))
 	ok = b[0] >= changeCipherSpec && b[0] <= heartbeat && b[1] == 3 && b[2] <= 4 && size <= MaxFragment
 	return b[0], size, ok
 }
 
-// wholeRecords says whether p ends with a record, the first of which has so many bytes left.
+// wholeRecords reports whether p ends at a record boundary. rest is the remaining length of its first record.
 func wholeRecords(p []byte, rest int) bool {
 	for rest < len(p) {
 		p = p[rest:]
@@ -233,13 +230,13 @@ func wholeRecords(p []byte, rest int) bool {
 	return rest == len(p)
 }
 
-// protected says whether records of a type are, here in the stream: in TLS 1.3 those of
-// application data, in 1.2 all behind a ChangeCipherSpec.
+// protected reports whether a record of the given type is encrypted at this point in the stream. In TLS 1.3 that
+// applies to application data, and in TLS 1.2 to everything after a ChangeCipherSpec.
 func (o *Opener) protected(kind byte) bool {
 	return kind == applicationData || !o.conn.suite.TLS13() && (o.changed || o.keys.current != nil)
 }
 
-// begin goes over the beginning of a record, or all of it.
+// begin processes as much of a new record as p holds, and returns the number of bytes consumed.
 func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 	had := o.have
 	if took := copy(o.head[had:], p); had+took < HeadLen {
@@ -254,35 +251,35 @@ func (o *Opener) begin(w *writer, seq seqnum.Value, p []byte) int {
 	if !o.protected(kind) {
 		if had == 0 && kind == handshake {
 			o.conn.hello(p, o.conn.fromClient)
-			if o.rest <= len(p) && !w.deaf && o.answer(w, p[:o.rest]) {
+			if o.rest <= len(p) && !w.passThrough && o.answer(w, p[:o.rest]) {
 				return HeadLen + size
 			}
 		}
 		return o.plain(w, p, true)
 	}
 	o.conn.lookUp()
-	if had == 0 && o.rest <= len(p) && !w.deaf && o.done(w, p[:o.rest]) {
+	if had == 0 && o.rest <= len(p) && !w.passThrough && o.writePredicted(w, p[:o.rest]) {
 		return HeadLen + size
 	}
-	o.worth = o.messages.hash != nil || len(p) >= minFlight || o.rest < len(p) || !wholeRecords(p, o.rest)
+	o.worthDecrypting = o.messages.hash != nil || len(p) >= minFlight || o.rest < len(p) || !wholeRecords(p, o.rest)
 	switch {
-	case w.deaf:
+	case w.passThrough:
 	case o.rest <= len(p):
 		return o.record(w, seq, p, had)
-	case o.keys.sure(o) && o.tellable() && o.keys.current.fits(o.head, had, p) && o.conn.roomForPart():
+	case o.keys.certain(o) && o.canSendKeys() && o.keys.current.fits(o.head, had, p) && o.conn.roomForPart():
 		return o.beginPart(w, p, had)
 	}
-	o.gather = !w.deaf && o.keys.any()
+	o.gather = !w.passThrough && o.keys.any()
 	o.part.inner = append(o.part.inner[:0], o.head[:had]...)
 	return o.plain(w, p, true)
 }
 
-// cut goes over bytes that are a part of a record's head.
+// cut processes the end of a segment that holds only part of a record header.
 func (o *Opener) cut(w *writer, p []byte) int {
 	o.have += len(p)
 	if o.opened && o.have == len(p) {
 		w.item(itemHead)
-		o.far.head = o.have
+		o.peer.head = o.have
 	} else {
 		w.plain(len(p), true)
 	}
@@ -290,27 +287,27 @@ func (o *Opener) cut(w *writer, p []byte) int {
 	return len(p)
 }
 
-// plain goes over the next bytes of a record that is not opened.
+// plain passes the next bytes of the current record through unchanged, and returns their number.
 func (o *Opener) plain(w *writer, p []byte, start bool) int {
 	n := min(o.rest, len(p))
 	o.rest -= n
 	w.plain(n, n == len(p))
 	w.bytes(p[:n], Piece{Type: o.kind, Plain: true, Protected: o.protected(o.kind), Start: start})
-	if o.gather = o.gather && !w.deaf; o.gather {
+	if o.gather = o.gather && !w.passThrough; o.gather {
 		o.part.inner = append(o.part.inner, p[:n]...)
 	}
 	if o.rest > 0 {
 		return n
 	}
 	switch {
-	case o.gather && o.tried():
+	case o.gather && o.tryKeys():
 		o.Missed = true
-		o.conn.carried(1)
+		o.conn.countEncrypted(1)
 	case o.protected(o.kind):
 		o.Missed = true
 		o.messages.stop()
 		o.keys.pass()
-		o.conn.carried(1)
+		o.conn.countEncrypted(1)
 	case o.kind == changeCipherSpec && !o.conn.suite.TLS13():
 		o.changed = true
 		o.keys.change(o)
@@ -318,9 +315,9 @@ func (o *Opener) plain(w *writer, p []byte, start bool) int {
 	return n
 }
 
-// tried tries the keys on a record that was carried as it is, since only its end could have
-// said whether they are right: those behind it are opened then from their beginning on.
-func (o *Opener) tried() bool {
+// tryKeys tests the keys on a record that spanned segments and was passed through, because the keys could not be
+// checked without its tag. If they fit, later records are decrypted from their first segment.
+func (o *Opener) tryKeys() bool {
 	o.gather = false
 	inner, ok := o.keys.open(o, o.part.inner)
 	if !ok {
@@ -338,9 +335,9 @@ func (o *Opener) tried() bool {
 	return true
 }
 
-// regain looks for a record that the keys open, where it is not known where one begins.
-func (o *Opener) regain(w *writer, seq seqnum.Value, p []byte) int {
-	if trials := maxTrials; !w.deaf && o.keys.any() {
+// resync searches p for a record that the keys decrypt, in order to recover the record boundaries.
+func (o *Opener) resync(w *writer, seq seqnum.Value, p []byte) int {
+	if trials := maxTrials; !w.passThrough && o.keys.any() {
 		for i := 0; i+HeadLen+shortTagLen <= len(p) && trials > 0; i++ {
 			kind, size, ok := parseHead(p[i:])
 			if !ok || !o.protected(kind) || p[i+2] != 3 || i+HeadLen+size > len(p) {
@@ -367,33 +364,33 @@ func (o *Opener) regain(w *writer, seq seqnum.Value, p []byte) int {
 	return len(p)
 }
 
-// again opens the records of a segment that was there before, where they are known: a
-// number of them, to their end.
-func (o *Opener) again(w *writer, seq seqnum.Value, p []byte) {
+// retransmission decrypts a retransmitted segment. This succeeds only if the segment consists of complete records,
+// and the first one's sequence number is still known.
+func (o *Opener) retransmission(w *writer, seq seqnum.Value, p []byte) {
 	number, ok := o.ring.find(seq)
 	k := o.keys.current
-	if !ok || k == nil || o.far.keys != k {
+	if !ok || k == nil || o.peer.keys != k {
 		return
 	}
-	had := o.far.position
+	had := o.peer.position
 	w.item(itemNumber | flagOnce)
 	w.number(number, 0)
-	for o.far.number = number; len(p) > 0; o.far.number++ {
+	for o.peer.number = number; len(p) > 0; o.peer.number++ {
 		n := 0
 		if len(p) > HeadLen {
 			n = HeadLen + int(binary.BigEndian.Uint16(p[3:]))
 		}
 		inner, ok := []byte(nil), n > 0 && n <= len(p)
 		if ok {
-			inner, ok = o.room.open(k, p[:n], o.far.number)
+			inner, ok = o.scratch.open(k, p[:n], o.peer.number)
 		}
 		if !ok {
-			o.far.position, w.deaf = had, true
+			o.peer.position, w.passThrough = had, true
 			return
 		}
 		o.write(w, p[:n], inner, n == len(p), 0)
 		p = p[n:]
 	}
 	o.opened, o.Again = true, true
-	o.far.position = had
+	o.peer.position = had
 }

@@ -2,15 +2,15 @@ package seal
 
 import "encoding/binary"
 
-// A part is a record that straddles segments. Its plaintext is kept for its tag.
+// A part is a record that spans TCP segments. Its plaintext is kept until the end, to compute the tag.
 type part struct {
 	head   [3]byte
 	nonce  [explicitLen]byte
-	inner  []byte // of the record so far
-	length int    // of inner in the end
+	inner  []byte // the plaintext so far
+	length int    // the length of the complete plaintext
 	tag    [TagLen]byte
-	tagged int  // bytes of the tag so far
-	wrong  bool // some of them are not the tag's
+	tagged int  // bytes of the tag seen so far
+	wrong  bool // whether any of them differ from the computed tag
 }
 
 // begin starts a record.
@@ -18,42 +18,43 @@ func (p *part) begin(head [3]byte, nonce [explicitLen]byte, length int) {
 	p.head, p.nonce, p.inner, p.length, p.tagged, p.wrong = head, nonce, p.inner[:0], length, 0, false
 }
 
-// add moves bytes of the record into inner, with the keystream applied to them, and
-// returns them; with the last of them the tag is known.
-func (p *part) add(k *Keys, number uint64, b []byte, room *room) []byte {
+// add decrypts the next bytes of the record, appends them to p.inner and returns them. After the last byte it
+// computes the tag.
+func (p *part) add(k *Keys, number uint64, b []byte, scratch *scratch) []byte {
 	at := len(p.inner)
 	p.inner = append(p.inner, b...)
 	k.XOR(p.inner[at:], b, number, &p.nonce, at)
-	p.finish(k, number, at, room)
+	p.finish(k, number, at, scratch)
 	return p.inner[at:]
 }
 
-// finish makes the tag where the plaintext, of which there were at bytes before, is there.
-func (p *part) finish(k *Keys, number uint64, at int, room *room) {
+// finish computes the tag if the plaintext has just become complete. at is its length before the last addition.
+func (p *part) finish(k *Keys, number uint64, at int, scratch *scratch) {
 	if len(p.inner) == p.length && (at < p.length || at == 0) {
-		room.record = k.AppendTag(room.record[:0], p.head, &p.nonce, p.inner, number)
-		copy(p.tag[:], room.record)
+		scratch.record = k.AppendTag(scratch.record[:0], p.head, &p.nonce, p.inner, number)
+		copy(p.tag[:], scratch.record)
 	}
 }
 
-// beginPart opens the beginning of a record that goes on in the next segment.
+// beginPart decrypts the start of a record that continues in the next segment. had bytes of its header were in
+// earlier segments.
 func (o *Opener) beginPart(w *writer, b []byte, had int) int {
 	k := o.keys.current
 	size := int(binary.BigEndian.Uint16(o.head[3:]))
-	all := append(append(o.room.record[:0], o.head[:]...), b[HeadLen-had:]...)
-	o.room.record = all
+	all := append(append(o.scratch.record[:0], o.head[:]...), b[HeadLen-had:]...)
+	o.scratch.record = all
 	o.prepare(w, o.keys.number, had)
 	var nonce [explicitLen]byte
 	copy(nonce[:], all[HeadLen:][:k.NonceLen()])
 	given := o.unexpected(all)
 	o.part.begin([3]byte(o.head[:]), nonce, size-k.NonceLen()-k.tagLen)
-	o.inside, o.far.inside, o.far.head = true, true, 0
+	o.inside, o.peer.inside, o.peer.head = true, true, 0
 	o.messages.stop()
 
-	fields := append(o.room.fields[:0], o.head[0])
+	fields := append(o.scratch.fields[:0], o.head[0])
 	fields = binary.BigEndian.AppendUint16(fields, uint16(o.part.length))
 	fields = append(fields, given...)
-	o.room.fields = fields
+	o.scratch.fields = fields
 	m := byte(itemBegin)
 	if given != nil {
 		m |= flagNonce
@@ -62,25 +63,25 @@ func (o *Opener) beginPart(w *writer, b []byte, had int) int {
 	return HeadLen - had + k.NonceLen() + o.piece(w, m, b[HeadLen-had+k.NonceLen():])
 }
 
-// pass goes over the next bytes of the record that is passing.
+// pass processes the next bytes of a record that started in an earlier segment.
 func (o *Opener) pass(w *writer, p []byte) int {
-	if !o.inside || w.deaf {
+	if !o.inside || w.passThrough {
 		o.inside = false
 		return o.plain(w, p, false)
 	}
 	o.opened = true
-	o.room.fields = o.room.fields[:0]
+	o.scratch.fields = o.scratch.fields[:0]
 	return o.piece(w, itemMore, p)
 }
 
-// piece opens bytes of the record that is passing, and looks at its tag as far as it is in
-// the segment.
+// piece decrypts the next bytes of a record that spans segments, and checks whatever part of the tag is in this
+// segment. m is the item's marker.
 func (o *Opener) piece(w *writer, m byte, b []byte) int {
 	p, k := &o.part, o.keys.current
 	n := min(o.rest, len(b))
 	o.rest -= n
 	text := min(p.length-len(p.inner), n)
-	inner := p.add(k, o.keys.number, b[:text], o.room)
+	inner := p.add(k, o.keys.number, b[:text], o.scratch)
 	tag := b[text:n]
 	wrong := string(tag) != string(p.tag[p.tagged:p.tagged+len(tag)])
 	p.tagged += len(tag)
@@ -93,7 +94,7 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 		m |= flagWrong
 	}
 	w.item(m)
-	w.b = append(w.b, o.room.fields...)
+	w.b = append(w.b, o.scratch.fields...)
 	if m&flagCut != 0 {
 		w.b = append(w.b, byte(p.tagged))
 	}
@@ -107,7 +108,7 @@ func (o *Opener) piece(w *writer, m byte, b []byte) int {
 	return n
 }
 
-// writePiece writes plaintext of the record that is passing.
+// writePiece writes the next plaintext of a record that spans segments.
 func (o *Opener) writePiece(w *writer, inner []byte, start, complete bool) {
 	kind, closing := o.part.head[0], 0
 	if complete && o.keys.current.suite.tls13 {
@@ -122,13 +123,13 @@ func (o *Opener) writePiece(w *writer, inner []byte, start, complete bool) {
 	}
 }
 
-// endPart ends the record that was passing.
+// endPart updates the state after the last byte of a record that spans segments.
 func (o *Opener) endPart() {
-	o.inside, o.far.inside = false, false
+	o.inside, o.peer.inside = false, false
 	o.keys.number++
-	o.far.number = o.keys.number
+	o.peer.number = o.keys.number
 	if o.part.wrong {
-		o.keys.passed++ // The record may belong to the next stage, whose search counts on this.
+		o.keys.passed++ // The record may belong to the next stage, whose search for a sequence number uses this count.
 		o.keys.miss()
 		return
 	}

@@ -2,13 +2,13 @@ package seal
 
 import "encoding/binary"
 
-// Open opens a whole record of the given number, with its head, and appends its inner
-// plaintext to dst: in TLS 1.3 content, content type and zeros as they are
-// (TLSInnerPlaintext, RFC 8446 section 5.2), in 1.2 the content. It returns dst and
-// false when the bytes are no record, or none that these keys protect under that number.
-// Nothing is allocated where dst has room for len(record) bytes. record is borrowed for
-// the call, and may overlap dst's room only where the plaintext comes to lie exactly over
-// the ciphertext.
+// Open decrypts a complete record, including its header, with the given sequence number, and appends the inner
+// plaintext to dst. In TLS 1.3 that includes the content type and padding (TLSInnerPlaintext, RFC 8446 section
+// 5.2). In TLS 1.2 it is just the content. Open returns dst and false if the record is malformed or fails
+// authentication.
+//
+// It does not allocate if dst has spare capacity for len(record) bytes. record is borrowed for the call. It may
+// overlap that capacity only if the plaintext will lie exactly over the ciphertext.
 func (k *Keys) Open(dst, record []byte, number uint64) (inner []byte, ok bool) {
 	begin := HeadLen + k.explicit
 	if len(record) < begin+k.tagLen || len(record) > HeadLen+MaxFragment ||
@@ -17,7 +17,7 @@ func (k *Keys) Open(dst, record []byte, number uint64) (inner []byte, ok bool) {
 	}
 	var explicit [explicitLen]byte
 	copy(explicit[:], record[HeadLen:begin])
-	k.number(number, &explicit)
+	k.setNonce(number, &explicit)
 	aad := k.additional([3]byte(record), number, len(record)-begin-k.tagLen)
 	inner, err := k.aead.Open(dst, k.nonce[:], record[begin:], aad)
 	if err != nil {
@@ -26,25 +26,25 @@ func (k *Keys) Open(dst, record []byte, number uint64) (inner []byte, ok bool) {
 	return inner, true
 }
 
-// Seal is Open's reverse: it appends the record of a number to dst. head is the record's
-// type and version as they stand before its length, nonce what stands behind it, borrowed
-// for the call; nonce may be nil where NonceLen is 0. inner is borrowed for the call, and
-// may overlap dst's room only where the ciphertext comes to lie exactly over it. Nothing
-// is allocated where dst has room for Overhead and inner. The caller bounds inner: beyond
-// MaxFragment less the overhead no receiver takes the record, and Open does not.
+// Seal encrypts inner with the given sequence number and appends the record to dst. head holds the record's type
+// and version. nonce is the explicit nonce, and may be nil if NonceLen is 0. The caller must bound inner, because
+// neither TLS receivers nor Open accept a record body longer than MaxFragment.
+//
+// Seal does not allocate if dst has spare capacity for len(inner) + Overhead bytes. nonce and inner are borrowed
+// for the call. inner may overlap that capacity only if the ciphertext will lie exactly over it.
 func (k *Keys) Seal(dst []byte, head [3]byte, nonce *[explicitLen]byte, inner []byte, number uint64) []byte {
 	dst = append(dst, head[0], head[1], head[2])
 	dst = binary.BigEndian.AppendUint16(dst, uint16(k.explicit+len(inner)+k.tagLen))
 	if k.explicit > 0 {
 		dst = append(dst, nonce[:]...)
 	}
-	k.number(number, nonce)
+	k.setNonce(number, nonce)
 	return k.aead.Seal(dst, k.nonce[:], inner, k.additional(head, number, len(inner)))
 }
 
-// AppendTag appends only the tag of what Seal makes, for a record whose
-// ciphertext went before, in pieces. Parameters are as in Seal, and so is the room that
-// dst needs; what lies in it behind the tag is overwritten.
+// AppendTag appends only the authentication tag of the record that Seal would produce. It is for records whose
+// ciphertext was produced in parts with XOR. It uses as much of dst's spare capacity as Seal does, and overwrites
+// the bytes after the tag.
 func (k *Keys) AppendTag(dst []byte, head [3]byte, nonce *[explicitLen]byte, inner []byte, number uint64) []byte {
 	record := k.Seal(dst, head, nonce, inner, number)
 	tag := record[len(record)-k.tagLen:]
@@ -53,8 +53,8 @@ func (k *Keys) AppendTag(dst []byte, head [3]byte, nonce *[explicitLen]byte, inn
 	return record[:n+k.tagLen]
 }
 
-// additional returns the additional data of a record with n bytes of inner plaintext: in
-// TLS 1.3 the record's head (RFC 8446 section 5.2), in 1.2 its number and a head with the
+// additional returns the AEAD's additional data for a record with n bytes of inner plaintext. In TLS 1.3 it is the
+// record header (RFC 8446 section 5.2). In TLS 1.2 it is the sequence number followed by a header with the
 // plaintext's length (RFC 5246 section 6.2.3.3).
 func (k *Keys) additional(head [3]byte, number uint64, n int) []byte {
 	if k.suite.tls13 {

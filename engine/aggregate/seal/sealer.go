@@ -6,60 +6,58 @@ import (
 	"slices"
 )
 
-// ErrOpened tells that an opened payload is malformed, or needs keys that were never
-// told.
+// ErrOpened means that a decrypted payload from the peer is malformed, or needs keys that the peer never sent.
 var ErrOpened = errors.New("seal: malformed decrypted payload")
 
-// position is where a direction of a connection is among its records, as far as both
-// ends have to agree on it.
+// A position locates a direction within its stream of records. The Opener and the peer's Sealer must agree on it.
 type position struct {
-	number uint64 // of the record that comes next, or is passing
-	offset uint64 // of its explicit nonce from its number
-	head   int    // bytes of it that went before, literally
-	inside bool   // it is passing: part has it
+	number uint64 // the sequence number of the current or next record
+	offset uint64 // the explicit nonce minus the sequence number
+	head   int    // bytes of the record's header that earlier segments passed through
+	inside bool   // whether a record that spans segments is in progress
 }
 
-// told are keys that the peer told; they are derived when they are taken.
-type told struct {
+// A receivedKey is key material from the peer. The keys are derived only when the peer selects it.
+type receivedKey struct {
 	suite    Suite
 	material []byte // owned
 	stage    stage
 }
 
-// A Sealer makes the records of one direction of a connection anew, from its opened
-// payloads in the order in which they were opened. The zero value has no keys.
+// A Sealer re-encrypts the records of one direction of a connection. It must receive the decrypted payloads in the
+// order in which the peer's Opener produced them. The zero value has no keys.
 type Sealer struct {
 	position
-	told  []told // by the number under which the peer told them
-	keys  *Keys  // nil where there are none
-	stage stage  // of keys
-	part  part
-	once  bool // what is sealed was sealed before
+	received []receivedKey // in order of arrival; the peer selects one by its index
+	keys     *Keys         // the keys in use, or nil
+	stage    stage         // the stage of keys
+	part     part
+	once     bool // whether the current payload is a retransmission
 
-	messages transcript // of the handshake, as far as the peer refers to it
-	client   []byte     // the ClientHello that the peer marked, owned; nil for none
-	room     *room      // of its Table
+	messages transcript // the hash of the handshake, from which an omitted Finished is computed
+	client   []byte     // an owned copy of the ClientHello that the peer marked, or nil
+	scratch  *scratch   // shared by all connections of the Table
 }
 
-// Clear forgets all that belongs to the connection.
+// Clear erases all state of the connection.
 func (s *Sealer) Clear() {
-	s.unkey()
-	*s = Sealer{room: s.room}
+	s.dropKeys()
+	*s = Sealer{scratch: s.scratch}
 }
 
-// unkey forgets the keys and what is kept of a record.
-func (s *Sealer) unkey() {
-	for i := range s.told {
-		clear(s.told[i].material)
+// dropKeys erases the keys and any buffered plaintext.
+func (s *Sealer) dropKeys() {
+	for i := range s.received {
+		clear(s.received[i].material)
 	}
 	s.keys.Clear()
 	p := s.part.inner[:cap(s.part.inner)]
 	clear(p)
-	s.position, s.told, s.keys, s.stage, s.part = position{}, nil, nil, 0, part{}
+	s.position, s.received, s.keys, s.stage, s.part = position{}, nil, nil, 0, part{}
 }
 
-// Seal appends the payload that an opened payload stands for to dst. The error matches
-// ErrOpened; the Sealer is not to be used again then.
+// Seal re-encrypts a decrypted payload and appends the segment's original payload to dst. An error matches
+// ErrOpened, and the Sealer must not be used after one.
 func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 	r := reader{b: opened}
 	from := len(dst)
@@ -93,7 +91,7 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 		case kind == itemUpdate && m == itemUpdate:
 			changes++
 			s.update(&r)
-		case m == itemNamed, m == itemDone:
+		case m == itemNamed, m == itemFinished:
 			dst = s.text(dst, &r)
 		case m == itemClient:
 			marked = true
@@ -115,15 +113,15 @@ func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// readName reads the name of a text.
+// readName reads the hash by which the peer refers to a cached ticket or handshake message.
 func readName(r *reader) (name textName) {
 	copy(name[:], r.bytes(len(name)))
 	return name
 }
 
-// text appends a text that this end sent, or foretold.
+// text appends the ticket or predicted Finished record that the peer refers to by hash.
 func (s *Sealer) text(dst []byte, r *reader) []byte {
-	t := s.room.texts.sent[readName(r)]
+	t := s.scratch.texts.sent[readName(r)]
 	if t == nil {
 		r.bad = true
 		return dst
@@ -131,22 +129,22 @@ func (s *Sealer) text(dst []byte, r *reader) []byte {
 	return append(dst, t.bytes...)
 }
 
-// learn takes in what a sealed record had.
+// learn records any session tickets in a re-encrypted record, so that this end can refer to them later.
 func (s *Sealer) learn(kind byte, content []byte) {
 	if kind == handshake && s.stage == stageTraffic && s.keys.suite.tls13 {
-		ticketsIn(content, s.room.texts.receive)
+		ticketsIn(content, s.scratch.texts.receive)
 	}
 }
 
-// maxPayload bounds what is sealed of one opened payload, in bytes: an IP packet is not
-// longer (RFC 791 section 3.1), and padding is two bytes that stand for 16 kB.
+// maxPayload bounds the bytes produced from one decrypted payload. No IP packet is longer (RFC 791 section 3.1),
+// and without a bound, two bytes of padding length could expand to 16 kB in every record.
 const maxPayload = 1<<16 - 1
 
-// maxIdleItems bounds by how many bytes an opened payload is longer than twice the sealed one:
-// items that seal to nothing take time that no packet accounts for.
+// maxIdleItems is how far a decrypted payload may exceed twice the length of the original. Items that produce no
+// output would otherwise use CPU time that no packet is charged for.
 const maxIdleItems = 64
 
-// seek reads the number of the record that comes next.
+// seek reads the next record's sequence number, and how much of its header was in earlier segments.
 func (s *Sealer) seek(r *reader) {
 	s.number = r.uvarint()
 	s.head = int(r.byte())
@@ -154,21 +152,21 @@ func (s *Sealer) seek(r *reader) {
 	r.check(s.head < HeadLen)
 }
 
-// take takes keys that were told.
+// take reads the index of a received key, and switches to it.
 func (s *Sealer) take(r *reader) {
 	i := int(r.byte())
-	if i >= len(s.told) {
+	if i >= len(s.received) {
 		r.bad = true
 		return
 	}
-	keys, err := NewKeys(s.told[i].suite, s.told[i].material)
+	keys, err := NewKeys(s.received[i].suite, s.received[i].material)
 	r.check(err == nil)
 	s.keys.Clear()
-	s.keys, s.stage = keys, s.told[i].stage
+	s.keys, s.stage = keys, s.received[i].stage
 	s.number, s.offset, s.inside = 0, 0, false
 }
 
-// update takes the keys behind those in use.
+// update switches to the keys that follow a KeyUpdate.
 func (s *Sealer) update(r *reader) {
 	if s.keys == nil {
 		r.bad = true
@@ -183,7 +181,7 @@ func (s *Sealer) update(r *reader) {
 	s.keys, s.number = next, 0
 }
 
-// whole seals a record that is in the segment to its end.
+// whole re-encrypts a record that is complete in this segment, apart perhaps from the start of its header.
 func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	if s.keys == nil || s.inside {
 		r.bad = true
@@ -214,8 +212,8 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	}
 	inner := content
 	if s.keys.suite.tls13 {
-		s.room.inner = appendInner(s.room.inner[:0], content, kind, padding)
-		inner, kind = s.room.inner, applicationData
+		s.scratch.inner = appendInner(s.scratch.inner[:0], content, kind, padding)
+		inner, kind = s.scratch.inner, applicationData
 	}
 	if r.check(len(inner) <= maxInner); r.bad {
 		return dst
@@ -227,7 +225,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	return dst
 }
 
-// appendInner appends what a record of TLS 1.3 holds (RFC 8446 section 5.2).
+// appendInner appends a TLS 1.3 inner plaintext: content, type and padding (RFC 8446 section 5.2).
 func appendInner(dst, content []byte, kind byte, padding int) []byte {
 	dst = append(dst, content...)
 	dst = append(dst, kind)
@@ -237,15 +235,15 @@ func appendInner(dst, content []byte, kind byte, padding int) []byte {
 	return dst
 }
 
-// drop takes off what went before of the record that begins at an offset of dst.
+// drop removes the header bytes that earlier segments carried from the record that starts at dst[from].
 func (s *Sealer) drop(dst []byte, from int) []byte {
 	n := copy(dst[from:], dst[from+s.head:])
 	s.head = 0
 	return dst[:from+n]
 }
 
-// explicit returns the explicit nonce of the next record, as it is given or as it is
-// expected: most implementations count.
+// explicit returns the next record's explicit nonce. Most implementations use a counter, so the item includes the
+// nonce only if it differs from that prediction.
 func (s *Sealer) explicit(r *reader, m byte) (nonce [explicitLen]byte) {
 	if s.keys == nil || s.keys.NonceLen() == 0 {
 		r.check(m&flagNonce == 0)
@@ -260,7 +258,7 @@ func (s *Sealer) explicit(r *reader, m byte) (nonce [explicitLen]byte) {
 	return nonce
 }
 
-// begin seals the beginning of a record that goes on in the next segment.
+// begin re-encrypts the start of a record that continues in the next segment.
 func (s *Sealer) begin(dst []byte, r *reader, m byte) []byte {
 	kind := r.byte()
 	n := r.uint16()
@@ -282,7 +280,7 @@ func (s *Sealer) begin(dst []byte, r *reader, m byte) []byte {
 	return s.piece(s.drop(dst, from), r, m)
 }
 
-// more seals the next bytes of a record.
+// more re-encrypts the next bytes of a record that started in an earlier segment.
 func (s *Sealer) more(dst []byte, r *reader, m byte) []byte {
 	if r.check(s.inside && m&flagNonce == 0); r.bad {
 		return dst
@@ -290,8 +288,8 @@ func (s *Sealer) more(dst []byte, r *reader, m byte) []byte {
 	return s.piece(dst, r, m)
 }
 
-// piece seals bytes of the record that is passing, and its tag as far as it is in the
-// segment.
+// piece re-encrypts the next bytes of a record that spans segments, followed by whatever part of the tag is in
+// this segment.
 func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	p := &s.part
 	tagged := s.keys.tagLen
@@ -310,7 +308,7 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	p.inner = append(p.inner, b...)
 	dst = append(dst, b...)
 	s.keys.XOR(dst[len(dst)-len(b):], b, s.number, &p.nonce, at)
-	p.finish(s.keys, s.number, at, s.room)
+	p.finish(s.keys, s.number, at, s.scratch)
 	if len(p.inner) < p.length {
 		r.check(m&(flagCut|flagWrong) == 0)
 		return dst
@@ -331,8 +329,7 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	return dst
 }
 
-// A reader takes an opened payload apart. What is missing makes it bad; it then returns
-// zeros.
+// A reader parses input from the peer. After any error it sets bad, and callers check that once.
 type reader struct {
 	b   []byte
 	bad bool
@@ -375,7 +372,7 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-// rest returns the bytes of a plain item.
+// rest returns the bytes of an itemPlain whose marker is m.
 func (r *reader) rest(m byte) []byte {
 	n := len(r.b)
 	if m&flagSized != 0 {

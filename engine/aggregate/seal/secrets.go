@@ -7,14 +7,13 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// RandomLen is the length of a ClientHello's random, in bytes, by which key logs name
-// connections (RFC 8446 section 4.1.2).
+// RandomLen is the length in bytes of a ClientHello's random (RFC 8446 section 4.1.2), which identifies a
+// connection in a key log.
 const RandomLen = tls.RandomLen
 
-// Secrets are what is known of one connection's secrets. In TLS 1.2 there is a master
-// secret of 48 bytes (RFC 5246 section 8.1), in TLS 1.3 a traffic secret for each
-// direction and stage, of the length of the suite's hash, 32 or 48 bytes (RFC 8446
-// section 7.1). What is not known is empty.
+// Secrets holds a connection's entries from a key log. TLS 1.2 has a 48-byte master secret (RFC 5246 section 8.1).
+// TLS 1.3 has handshake and traffic secrets for each direction, which are as long as the suite's hash: 32 or 48
+// bytes (RFC 8446 section 7.1). Unknown secrets are empty.
 type Secrets struct {
 	Master          []byte // CLIENT_RANDOM in a key log
 	ClientHandshake []byte // CLIENT_HANDSHAKE_TRAFFIC_SECRET
@@ -30,14 +29,14 @@ func (s *Secrets) clear() {
 	}
 }
 
-// A Source is where secrets come from, by the random of a connection's ClientHello. What
-// it returns is the caller's, who clears it, and zero where nothing is known (yet). It
-// may be asked again and again, also by several lanes at once.
+// A Source, such as a key log, looks up a connection's secrets by its client random. The caller owns the result
+// and erases it. The result is empty if the secrets are not known yet. A Source must allow repeated and concurrent
+// calls.
 type Source interface {
 	Secrets(random *[RandomLen]byte) Secrets
 }
 
-// A Forgetter is a Source that is told when a connection is over, and forgets its secrets.
+// A Forgetter is a Source that erases a connection's secrets when it is notified that the connection has ended.
 type Forgetter interface {
 	Forget(random *[RandomLen]byte)
 }
@@ -50,9 +49,13 @@ type Binder interface {
 	Bind(random *[RandomLen]byte, flow parsers.FlowKey) bool
 }
 
-// Config says which connections are opened, and with whose secrets.
+// Config selects the connections to decrypt and the source of their secrets.
 type Config struct {
-	Served  func(server netip.AddrPort) bool // whether connections to a server may be opened
-	Secrets Source                           // nil where only the peer has any
-	Trusted func(from netip.Addr) bool       // whether the peer may send from an address, and tell of its connections; nil for all
+	// Served reports whether connections to a server may be decrypted.
+	Served func(server netip.AddrPort) bool
+	// Secrets is the local source of secrets. It is nil if only the peer has one.
+	Secrets Source
+	// Trusted reports whether the peer may send from an address, and so may supply keys for that address's
+	// connections. If it is nil, all addresses are trusted.
+	Trusted func(from netip.Addr) bool
 }

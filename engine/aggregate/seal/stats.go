@@ -1,16 +1,16 @@
 package seal
 
-// A Carried is a reason for which a protected record is carried as it is.
+// A Carried is a reason for sending a TLS record without decrypting it.
 type Carried uint8
 
-// The reasons.
+// These are the reasons why a record stays encrypted.
 const (
-	CarriedSecrets  Carried = iota // its secrets are not known, or not yet
-	CarriedSuite                   // its cipher suite cannot be opened
-	CarriedMismatch                // the secrets do not fit, or its number was not found
-	CarriedUnnamed                 // its server is not named
-	CarriedShort                   // it ends a handshake whose secret would take more than it saves
-	CarriedMemory                  // the peer's budget has no room for its keys, or for it
+	CarriedSecrets  Carried = iota // The secrets are not known yet.
+	CarriedSuite                   // The cipher suite is not supported.
+	CarriedMismatch                // The secrets do not decrypt it, or its sequence number was not found.
+	CarriedUnnamed                 // The server is not configured for decryption.
+	CarriedShort                   // It is part of a handshake so short that sending the secret would cost more than it saves.
+	CarriedMemory                  // The peer has no memory for the keys or the record.
 	NumCarried
 )
 
@@ -18,16 +18,16 @@ func (c Carried) String() string {
 	return [...]string{"no secrets", "cipher suite", "secrets do not fit", "server not named", "short handshake", "no memory"}[c]
 }
 
-// Stats count what was opened, of the direction that is sent.
+// Stats counts the decryption of outbound records.
 type Stats struct {
-	Connections uint64             // of which a record was opened
-	Records     uint64             // that were opened
-	Bytes       uint64             // of their content
-	Carried     [NumCarried]uint64 // protected records that were not, by why
-	Suites      map[Suite]uint64   // connections with suites that cannot be opened
+	Connections uint64             // connections with at least one decrypted record
+	Records     uint64             // decrypted records
+	Bytes       uint64             // content bytes in those records
+	Carried     [NumCarried]uint64 // records that stayed encrypted, by reason
+	Suites      map[Suite]uint64   // connections with unsupported suites
 }
 
-// Add adds the counts of o to s, which stays independent of it.
+// Add adds the counts of o to s. The two share no memory afterwards.
 func (s *Stats) Add(o *Stats) {
 	s.Connections += o.Connections
 	s.Records += o.Records
@@ -40,8 +40,8 @@ func (s *Stats) Add(o *Stats) {
 	}
 }
 
-// maxSuites bounds how many suites are counted: there are less than 400, and a server
-// may say any number.
+// maxSuites bounds the number of distinct suites that are counted. Fewer than 400 are registered, but a server can
+// send any value.
 const maxSuites = 64
 
 func (s *Stats) suites() map[Suite]uint64 {
@@ -51,7 +51,7 @@ func (s *Stats) suites() map[Suite]uint64 {
 	return s.Suites
 }
 
-// SuiteNames returns Suites by their names, nil where there are none.
+// SuiteNames returns Suites keyed by name, or nil if it is empty.
 func (s *Stats) SuiteNames() map[string]uint64 {
 	if len(s.Suites) == 0 {
 		return nil

@@ -26,7 +26,7 @@ const (
 	ECDSAChaCha20Poly1305 Suite = 0xCCA9
 )
 
-// Suites returns the suites that can be opened and sealed.
+// Suites returns the suites that can be decrypted and re-encrypted.
 func Suites() []Suite {
 	s := make([]Suite, len(suites))
 	for i := range suites {
@@ -35,13 +35,13 @@ func Suites() []Suite {
 	return s
 }
 
-// A suite is what there is to know of a Suite.
+// A suite holds the parameters of a Suite.
 type suite struct {
 	number Suite
-	name   string // that of IANA's registry
+	name   string // the IANA name
 	tls13  bool
 	aead   algorithm
-	keyLen int // bytes
+	keyLen int // in bytes
 	hash   func() hash.Hash
 }
 
@@ -123,7 +123,7 @@ var extendedSuites = []suite{
 	{0xD005, "TLS_ECDHE_PSK_WITH_AES_128_CCM_SHA256", false, aesCCM, 16, sha256.New},
 }
 
-// find returns nil for suites that are not known.
+// find returns the suite's parameters, or nil if it is not supported.
 func (s Suite) find() *suite { return s.findIn(suites) }
 
 func (s Suite) findIn(suites []suite) *suite {
@@ -135,17 +135,17 @@ func (s Suite) findIn(suites []suite) *suite {
 	return nil
 }
 
-// Known says whether records of the suite can be opened and sealed.
+// Known reports whether records of the suite can be decrypted and re-encrypted.
 func (s Suite) Known() bool { return s.find() != nil }
 
-// TLS13 says whether s is a known suite of TLS 1.3.
+// TLS13 reports whether s is a supported TLS 1.3 suite.
 func (s Suite) TLS13() bool {
 	p := s.find()
 	return p != nil && p.tls13
 }
 
-// String returns the name in IANA's registry, of suites that hardly anybody has their
-// number. crypto/tls has more names, and brings the network into the core.
+// String returns the suite's IANA name, or its number if it is rare. crypto/tls knows more names, but importing it
+// would make the codec depend on networking code.
 func (s Suite) String() string {
 	if p := s.find(); p != nil {
 		return p.name
@@ -156,7 +156,7 @@ func (s Suite) String() string {
 	return fmt.Sprintf("0x%04X", uint16(s))
 }
 
-// HashLen returns the length of the suite's hash in bytes, 0 where s is not known.
+// HashLen returns the length of the suite's hash in bytes, or 0 if s is not supported.
 func (s Suite) HashLen() int {
 	p := s.find()
 	if p == nil {
@@ -165,7 +165,7 @@ func (s Suite) HashLen() int {
 	return p.hash().Size()
 }
 
-// SecretLen returns how many bytes of material NewKeys takes, 0 where s is not known.
+// SecretLen returns how many bytes of key material NewKeys takes, or 0 if s is not supported.
 func (s Suite) SecretLen() int {
 	p := s.find()
 	if p == nil {
@@ -174,8 +174,8 @@ func (s Suite) SecretLen() int {
 	return p.secretLen()
 }
 
-// secretLen is the length of the hash in TLS 1.3 (RFC 8446 section 7.1), in 1.2 of the
-// key and the IV.
+// secretLen returns the length of the hash in TLS 1.3 (RFC 8446 section 7.1), and that of the key plus the IV in
+// TLS 1.2.
 func (p *suite) secretLen() int {
 	if p.tls13 {
 		return p.hash().Size()
@@ -183,9 +183,9 @@ func (p *suite) secretLen() int {
 	return p.keyLen + p.ivLen()
 }
 
-// The parts of a nonce, bytes. In TLS 1.2 with AES four are of the connection and
-// eight stand in each record (RFC 5288 section 3); else all twelve are of the connection
-// and the record's number is XORed to them (RFC 8446 section 5.3, RFC 7905 section 2).
+// These are the sizes of a nonce and its parts, in bytes. In TLS 1.2 with AES, four bytes are fixed for the
+// connection and eight are sent in each record (RFC 5288 section 3). Otherwise all twelve are fixed, and are XORed
+// with the sequence number (RFC 8446 section 5.3, RFC 7905 section 2).
 const (
 	nonceLen    = 12
 	saltLen     = 4
@@ -194,7 +194,7 @@ const (
 
 func (p *suite) ivLen() int { return nonceLen - p.explicit() }
 
-// explicit is how many bytes of the nonce stand in each record.
+// explicit returns the length of the explicit nonce in each record.
 func (p *suite) explicit() int {
 	if p.tls13 || p.aead == chaCha20Poly1305 {
 		return 0

@@ -11,31 +11,32 @@ import (
 	"sheaf/parsers"
 )
 
-// A Table has the TLS connections of one lane. It outlives the lane's epochs: after one
-// the connections are opened again without a new handshake, since one of the two ends
-// still has their secrets. It is not safe for concurrent use.
+// A Table holds the TLS connections of one lane. It outlives the lane's compression epochs, so decryption
+// continues after a reset without a new handshake, as long as one gateway still has the secrets. It is not safe
+// for concurrent use.
 type Table struct {
-	cfg   Config
-	limit int // connections
-	conns map[parsers.FlowKey]*Conn
-	all   []*Conn
-	hand  int // index in all of the one that was looked at last for giving way
-	now   time.Duration
-	room  room
-	// refused says that a flow may have no connection, for want of room, so that its end
-	// is not seen.
+	cfg     Config
+	limit   int // the maximum number of connections
+	conns   map[parsers.FlowKey]*Conn
+	all     []*Conn
+	hand    int // the index in all that expire examined last
+	now     time.Duration
+	scratch scratch
+	// refused is set once the table has been too full to add a connection. From then on, a new entry may belong to
+	// a connection whose FIN or RST was missed.
 	refused bool
-	resets  []sentReset // whose frames the peer has not acknowledged, in their order
+	resets  []sentReset // outbound RSTs that the peer has not acknowledged, oldest first
 	stats   *Stats
 
 	restricted bool // The peer supports only baseSuites.
 
-	bound  int    // of what is held for the peer, in bytes (memory.go)
-	weight weight // of all
-	swept  bool   // connections of earlier epochs have given way
+	bound int   // the most bytes that may be held on behalf of the peer
+	usage usage // the total of all connections
+	swept bool  // whether connections left over from earlier epochs have been evicted
 }
 
-// NewTable returns a table of at most limit connections, and of those that the peer opens.
+// NewTable returns a table for up to limit connections. Connections for which the peer sends keys may exceed the
+// limit.
 func NewTable(cfg Config, limit int) *Table {
 	return &Table{cfg: cfg, limit: limit, bound: noBound, conns: make(map[parsers.FlowKey]*Conn), stats: &Stats{}}
 }
@@ -52,22 +53,22 @@ func (t *Table) supports(s Suite) bool {
 	return s.Known()
 }
 
-// Begin begins an epoch, in which the peer knows nothing. What is opened is counted in
-// stats from then on.
+// Begin starts a compression epoch, in which the peer has no keys yet. Decryption is counted in stats from then
+// on.
 func (t *Table) Begin(stats *Stats) {
 	t.stats = stats
-	t.room.texts = texts{}
+	t.scratch.texts = textCache{}
 	t.resets, t.swept = nil, false
 	for _, c := range t.all {
-		c.renew()
-		c.weigh()
+		c.beginEpoch()
+		c.updateUsage()
 	}
 }
 
-// End ends an epoch: the Table lets go of its stats, and so of the lane that they are a part of.
+// End ends an epoch. The Table drops its pointer to stats, which would otherwise keep the old encoder alive.
 func (t *Table) End() { t.stats = &Stats{} }
 
-// server returns the server of a flow, in the client's direction or in the other.
+// server returns the server's address and port for a flow in the given direction.
 func server(key *parsers.FlowKey, fromClient bool) netip.AddrPort {
 	if fromClient {
 		return netip.AddrPortFrom(key.DstAddr(), key.DstPort)
@@ -75,13 +76,13 @@ func server(key *parsers.FlowKey, fromClient bool) netip.AddrPort {
 	return netip.AddrPortFrom(key.SrcAddr(), key.SrcPort)
 }
 
-// allows says whether connections of a flow may be opened.
+// allows reports whether a flow's server is configured for decryption.
 func (t *Table) allows(key *parsers.FlowKey, fromClient bool) bool {
 	return t.cfg.Served != nil && t.cfg.Served(server(key, fromClient))
 }
 
-// Flow returns the connection of a TCP flow that is sent, nil where it is not to be
-// opened. It is the caller's until Drop.
+// Flow returns the connection for an outbound TCP flow, or nil if the flow is not to be decrypted or the table is
+// full. The caller may use the result until it calls Drop.
 func (t *Table) Flow(now time.Duration, key *parsers.FlowKey) *Conn {
 	t.now = now
 	fromClient := t.allows(key, true)
@@ -92,21 +93,19 @@ func (t *Table) Flow(now time.Duration, key *parsers.FlowKey) *Conn {
 	if c != nil {
 		c.sending, c.used = true, now
 		c.own = c.own || len(t.all) <= t.limit
-		c.weigh()
+		c.updateUsage()
 	}
 	return c
 }
 
-// Drop says that the flow that is sent is not known any more: to the peer, if it comes
-// again, it is a new one.
+// Drop is called when the encoder forgets the outbound flow. If the flow returns, the peer treats it as new.
 func (c *Conn) Drop() {
 	c.sending, c.used = false, c.table.now
-	c.Out.anew()
+	c.Out.resetPeer()
 	c.table.release(c)
 }
 
-// get returns the connection of a flow that is sent, a new one where it is not known; nil
-// where there is no room for it.
+// get returns the connection for an outbound flow, adding it if necessary. It returns nil if the table is full.
 func (t *Table) get(key *parsers.FlowKey, fromClient bool) *Conn {
 	if c := t.conns[*key]; c != nil {
 		return c
@@ -119,25 +118,25 @@ func (t *Table) get(key *parsers.FlowKey, fromClient bool) *Conn {
 	return t.add(key, fromClient)
 }
 
-// add adds a connection.
+// add adds a connection without checking the limit.
 func (t *Table) add(key *parsers.FlowKey, fromClient bool) *Conn {
 	c := &Conn{table: t, key: *key, fromClient: fromClient, index: len(t.all), used: t.now, ended: t.refused}
-	c.Out = Opener{conn: c, room: &t.room}
-	c.In.room = &t.room
+	c.Out = Opener{conn: c, scratch: &t.scratch}
+	c.In.scratch = &t.scratch
 	t.conns[*key] = c
 	t.all = append(t.all, c)
 	return c
 }
 
 const (
-	// maxIdle is how long a connection is kept that neither end has a context for:
-	// what a lane takes to come back, and a keepalive.
+	// maxIdle is how long a connection is kept while neither the encoder nor the decoder tracks it. It allows for
+	// the lane to reconnect and for one keepalive interval.
 	maxIdle = 10 * time.Minute
-	// expireSteps is how many are looked at when one is added.
+	// expireSteps is how many connections are checked for expiry each time one is added.
 	expireSteps = 4
 )
 
-// expire forgets a few connections that nobody has used for long.
+// expire checks the next few connections and removes those that have been idle for maxIdle.
 func (t *Table) expire() {
 	for range min(expireSteps, len(t.all)) {
 		t.hand = (t.hand + 1) % len(t.all)
@@ -150,37 +149,37 @@ func (t *Table) expire() {
 	}
 }
 
-// release forgets a connection that neither end has a use for. What was said is kept, as
-// long as any connection: frames that refer to it may be on their way.
+// release removes a connection that neither the encoder nor the decoder tracks. If keys were sent to the peer, the
+// entry keeps only those until it expires, because frames in flight may refer to them.
 func (t *Table) release(c *Conn) {
 	switch {
 	case c.sending || c.receiving:
-	case c.hasSaid():
+	case c.hasSentKeys():
 		c.clear()
 	default:
 		t.remove(c)
 	}
-	c.weigh()
+	c.updateUsage()
 }
 
-func (c *Conn) hasSaid() bool {
-	return c.said[stageHandshake].material != nil || c.said[stageTraffic].material != nil
+func (c *Conn) hasSentKeys() bool {
+	return c.sentKeys[stageHandshake].material != nil || c.sentKeys[stageTraffic].material != nil
 }
 
-// clear forgets all secrets but what was said.
+// clear erases all secrets except the copies of those that were sent to the peer.
 func (c *Conn) clear() {
 	c.Out.Clear()
 	c.In.Clear()
 	c.forget()
-	c.closed = false
+	c.outClosed = false
 }
 
 func (t *Table) remove(c *Conn) {
 	c.clear()
-	c.unsay()
-	c.weighs(weight{})
+	c.forgetSentKeys()
+	c.setUsage(usage{})
 	c.removed = true
-	t.room.clear()
+	t.scratch.clear()
 	delete(t.conns, c.key)
 	last := t.all[len(t.all)-1]
 	t.all[c.index], last.index = last, c.index
@@ -188,11 +187,11 @@ func (t *Table) remove(c *Conn) {
 	t.all = t.all[:len(t.all)-1]
 }
 
-// received returns the connection of a flow that is received, nil where it is not known.
+// received returns the connection for an inbound flow, or nil if there is none.
 func (t *Table) received(key *parsers.FlowKey) *Conn { return t.conns[key.Reverse()] }
 
-// Tell takes in what the peer says of a connection's secrets, with a segment of a flow.
-// The error matches ErrOpened or ErrMemory.
+// Tell processes the keys that the peer sent with a segment of the inbound flow key. An error matches ErrOpened or
+// ErrMemory.
 func (t *Table) Tell(key *parsers.FlowKey, secrets []byte) error {
 	if len(secrets) == 0 {
 		return nil
@@ -200,68 +199,67 @@ func (t *Table) Tell(key *parsers.FlowKey, secrets []byte) error {
 	own := key.Reverse()
 	c := t.conns[own]
 	if c == nil {
-		// The peer opens it, whatever room there is here. It is one of no more than the
-		// peer may have contexts, since Forget follows.
+		// The peer is already decrypting the connection, so it is added even if the table is full. The lane's flow
+		// limit bounds such entries, because Forget removes each when its flow is evicted.
 		t.expire()
-		c = t.add(&own, secrets[0]&tellClient == 0)
+		c = t.add(&own, secrets[0]&entryClient == 0)
 	}
 	c.receiving = true
 	r, suite, entries := reader{b: secrets}, Suite(0), 0
 	for len(r.b) > 0 && !r.bad {
-		if r.b[0] != tellExpected {
+		if r.b[0] != entryFinished {
 			entries++
 		}
 		c.take(&r, &suite)
 		r.check(entries <= maxEntries)
 	}
-	if c.weigh(); r.bad {
+	if c.updateUsage(); r.bad {
 		return fmt.Errorf("%w: secrets", ErrOpened)
 	}
-	return t.within()
+	return t.checkBound()
 }
 
-// Seal appends the payload that a flow's segment had to dst, of the opened one. The error
+// Seal re-encrypts a decrypted payload of an inbound flow, and appends the original payload to dst. An error
 // matches ErrOpened or ErrMemory.
 func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, error) {
 	c := t.received(key)
 	if len(opened) > 0 && opened[0] == itemClient {
-		if own := key.Reverse(); c == nil && t.spares() && t.allows(&own, false) {
+		if own := key.Reverse(); c == nil && t.roomForOptional() && t.allows(&own, false) {
 			c = t.get(&own, false)
 		}
 		if c != nil {
-			c.receiving = true // so that Forget follows
+			c.receiving = true // The entry now lasts until Forget is called.
 		}
 	}
 	if c == nil {
-		s := Sealer{room: &t.room} // a hello may be all that there is
+		s := Sealer{scratch: &t.scratch} // A hello can be rebuilt without any connection state.
 		return s.Seal(dst, opened)
 	}
 	dst, err := c.In.Seal(dst, opened)
-	if !t.spares() {
+	if !t.roomForOptional() {
 		c.In.shrink()
 	}
-	if c.weigh(); err != nil {
+	if c.updateUsage(); err != nil {
 		return nil, err
 	}
-	return dst, t.within()
+	return dst, t.checkBound()
 }
 
-// Written says that what was opened since the last frame is in the frame of a number.
+// Written records the number of the frame that carries everything decrypted since the previous call.
 func (t *Table) Written(frame uint64) {
-	t.room.texts.written(frame)
+	t.scratch.texts.written(frame)
 	for i := len(t.resets) - 1; i >= 0 && t.resets[i].frame == 0; i-- {
 		t.resets[i].frame = frame
 	}
 }
 
-// Acknowledged says that a frame of the peer has been rebuilt, which it wrote when it had
-// rebuilt frames up to n.
+// Acknowledged is called after decoding a frame in which the peer acknowledged this end's frames up to n.
 func (t *Table) Acknowledged(n uint64) {
-	t.room.texts.acknowledged(n)
+	t.scratch.texts.acknowledged(n)
 	done := 0
 	for done < len(t.resets) && t.resets[done].frame != 0 && t.resets[done].frame <= n {
-		if c := t.resets[done].conn; c.closed { // and none has begun on its ports
-			c.over = true
+		if c := t.resets[done].conn; c.outClosed { // Otherwise a new connection has started on the same ports.
+			c.inClosed = true
 			c.wipe()
 		}
 		done++
@@ -269,12 +267,12 @@ func (t *Table) Acknowledged(n uint64) {
 	t.resets = slices.Delete(t.resets, 0, done)
 }
 
-// Passed is told of a segment of a flow, sealed or not, that begins like a handshake, or that
-// begins or ends a connection.
+// Passed observes an inbound segment that starts like a TLS handshake or has SYN, FIN or RST set. It must be
+// called whether or not the segment was re-encrypted.
 func (t *Table) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 	own := key.Reverse()
 	c := t.conns[own]
-	if c == nil && hello(payload) && t.spares() {
+	if c == nil && hello(payload) && t.roomForOptional() {
 		if fromClient := t.allows(&own, true); fromClient || t.allows(&own, false) {
 			c = t.get(&own, fromClient)
 		}
@@ -287,10 +285,10 @@ func (t *Table) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 	}
 	if flags&(parsers.FlagSYN|parsers.FlagFIN|parsers.FlagRST) != 0 {
 		c.In.Clear()
-		c.over = flags&parsers.FlagSYN == 0
+		c.inClosed = flags&parsers.FlagSYN == 0
 	}
 	if flags&parsers.FlagSYN != 0 {
-		c.goesOn()
+		c.reopenInbound()
 	}
 	if flags&parsers.FlagRST != 0 {
 		c.end()
@@ -298,70 +296,70 @@ func (t *Table) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 	c.wipe()
 }
 
-// Forget says that the peer has given the context of a flow to another.
+// Forget is called when the peer evicts an inbound flow from the compression state.
 func (t *Table) Forget(key *parsers.FlowKey) {
 	if c := t.received(key); c != nil {
 		c.receiving, c.used = false, t.now
 		c.In.Clear()
-		c.Out.keys.unheard() // the peer may forget what it said
+		c.Out.keys.clearFromPeer() // The peer may now discard the keys that it sent.
 		t.release(c)
 	}
 }
 
-// Knows says whether keys of a TCP flow, that is sent or received here, are known.
+// Knows reports whether the Table has keys for a TCP flow, which may be outbound or inbound.
 func (t *Table) Knows(key *parsers.FlowKey) bool {
 	if c := t.conns[*key]; c != nil {
 		return c.Out.keys.any()
 	}
 	c := t.received(key)
-	return c != nil && (c.In.keys != nil || c.theirs[stageHandshake].material != nil || c.theirs[stageTraffic].material != nil)
+	return c != nil && (c.In.keys != nil || c.inboundKeys[stageHandshake].material != nil || c.inboundKeys[stageTraffic].material != nil)
 }
 
-// Begin begins a connection, of which a SYN has a sequence number.
+// Begin starts a new connection when an outbound SYN with the sequence number seq is seen.
 func (c *Conn) Begin(seq uint32) {
-	c.closed = false
+	c.outClosed = false
 	c.Out.restart(seqnum.Value(seq).Add(1))
-	c.weigh()
+	c.updateUsage()
 }
 
-// End ends the direction that is sent: nothing more of it is opened.
+// End stops decrypting the outbound direction after a FIN or RST.
 //
-// The other direction may go on, but for a reset: then what the peer has on its way comes
-// before a frame that acknowledges the one with the reset, and nothing behind it.
+// After a FIN, the inbound direction may continue. After an RST, it ends once the peer acknowledges the frame that
+// carried the RST, because any segments that were in flight arrive before that acknowledgement.
 func (c *Conn) End(reset bool) {
 	c.end()
-	if c.wipe(); reset && !c.over {
+	if c.wipe(); reset && !c.inClosed {
 		c.table.resets = append(c.table.resets, sentReset{conn: c})
 	}
 }
 
 func (c *Conn) end() {
 	c.Out.Clear()
-	c.closed, c.ended = true, true
+	c.outClosed, c.ended = true, true
 }
 
-// goesOn notes that the other direction is not over, whatever was said: another connection
-// has begun on its ports, or the peer has forgotten that it ended and opens it.
-func (c *Conn) goesOn() {
-	c.over = false
+// reopenInbound marks the inbound direction as active again. Either a new connection has started on the same
+// ports, or the peer has forgotten that the old one ended and is decrypting it.
+func (c *Conn) reopenInbound() {
+	c.inClosed = false
 	c.table.resets = slices.DeleteFunc(c.table.resets, func(r sentReset) bool { return r.conn == c })
 }
 
-// wipe forgets all secrets, when both directions have ended.
+// wipe erases all secrets if both directions have ended.
 func (c *Conn) wipe() {
-	if c.closed && c.over {
+	if c.outClosed && c.inClosed {
 		c.In.Clear()
 		if s, ok := c.table.cfg.Secrets.(Forgetter); ok && c.proof.valid {
 			s.Forget(&c.random)
 		}
 		c.forget()
-		c.unsay()
+		c.forgetSentKeys()
 	}
-	c.weigh()
+	c.updateUsage()
 }
 
-// A sentReset is a connection that was reset here, and the number of the frame that tells
-// the peer, 0 before it is written.
+// A sentReset records an outbound RST and the number of the frame that carries it, which is 0 until that frame has
+// been written.
 type sentReset struct {
 	conn  *Conn
 	frame uint64

@@ -5,13 +5,12 @@ import (
 	"hash"
 )
 
-// MasterLen is the length of a master secret of TLS 1.2, bytes (RFC 5246 section 8.1).
+// MasterLen is the length of a TLS 1.2 master secret in bytes (RFC 5246 section 8.1).
 const MasterLen = 48
 
-// Derive12 returns the material of both directions' keys from a connection's master
-// secret and the randoms of its hellos, for suites of TLS 1.2 (RFC 5246 section 6.3).
-// What it is given is borrowed for the call, what it returns is the caller's. The error is
-// ErrSuite or ErrSecret.
+// Derive12 derives the key material of both directions of a TLS 1.2 connection from its master secret and hello
+// randoms (RFC 5246 section 6.3). The arguments are borrowed for the call, and the caller owns the results. The
+// error is ErrSuite or ErrSecret.
 func Derive12(s Suite, master, clientRandom, serverRandom []byte) (client, server []byte, err error) {
 	p := s.find()
 	switch {
@@ -23,7 +22,7 @@ func Derive12(s Suite, master, clientRandom, serverRandom []byte) (client, serve
 	seed := append([]byte("key expansion"), serverRandom...)
 	seed = append(seed, clientRandom...)
 	block := prf(p.hash, master, seed, 2*p.secretLen())
-	keys, ivs := block[:2*p.keyLen], block[2*p.keyLen:] // there are no MAC keys in an AEAD
+	keys, ivs := block[:2*p.keyLen], block[2*p.keyLen:] // AEAD suites have no MAC keys.
 	part := func(i int) []byte {
 		m := append(make([]byte, 0, p.secretLen()), keys[i*p.keyLen:(i+1)*p.keyLen]...)
 		return append(m, ivs[i*p.ivLen():(i+1)*p.ivLen()]...)
@@ -33,8 +32,7 @@ func Derive12(s Suite, master, clientRandom, serverRandom []byte) (client, serve
 	return client, server, nil
 }
 
-// prf is P_hash, of which TLS 1.2's PRF consists, length bytes of it (RFC 5246 section
-// 5); the label is the beginning of the seed.
+// prf returns length bytes of P_hash, the TLS 1.2 PRF (RFC 5246 section 5). seed must start with the label.
 func prf(h func() hash.Hash, secret, seed []byte, length int) []byte {
 	mac := hmac.New(h, secret)
 	sum := func(dst []byte, parts ...[]byte) []byte {
@@ -44,7 +42,7 @@ func prf(h func() hash.Hash, secret, seed []byte, length int) []byte {
 		}
 		return mac.Sum(dst)
 	}
-	out := make([]byte, 0, length+mac.Size()) // room, so that no copy of it stays behind
+	out := make([]byte, 0, length+mac.Size()) // Growing the slice would leave a copy of the keys in memory.
 	for a := sum(nil, seed); len(out) < length; a = sum(nil, a) {
 		out = sum(out, a, seed)
 	}

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// traffic returns the write key and write IV of a traffic secret (RFC 8446 section 7.3).
-// They are the caller's.
+// traffic derives the write key and write IV from a traffic secret (RFC 8446 section 7.3). The caller owns the
+// results.
 func (p *suite) traffic(secret []byte) (key, iv []byte, err error) {
 	if key, err = p.expand(secret, "key", p.keyLen); err != nil {
 		return nil, nil, err

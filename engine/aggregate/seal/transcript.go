@@ -7,25 +7,25 @@ import (
 	"hash"
 )
 
-// What a Finished says is determined by the messages before it and by the secret of its
-// direction (RFC 8446 section 4.4.4), so it is made and not sent. The server's is made by the
-// Sealer. The client's is made beside the server, and its name told to the gateway that it
-// passes first: where it comes as it was foretold, that is all that has to be said of it.
+// A Finished message is determined by the earlier handshake messages and its direction's secret (RFC 8446 section
+// 4.4.4), so it can be computed instead of sent. The Sealer computes the server's Finished. The server's gateway
+// predicts the client's Finished and sends its hash to the client's gateway, which replies with only that hash if
+// the real record matches.
 
 const (
 	typeCertificateVerify = 15
 	typeFinished          = 20
 )
 
-// A transcript is the hash of a connection's handshake messages in their order (RFC 8446
-// section 4.4.1), from a ClientHello on that both ends have. The zero value is none.
+// A transcript is the running hash of a connection's handshake messages (RFC 8446 section 4.4.1). It starts with a
+// ClientHello that both gateways have. The zero value is inactive.
 type transcript struct {
-	hash   hash.Hash // nil for none
+	hash   hash.Hash // nil while inactive
 	signed bool      // The server has sent a CertificateVerify, so the handshake uses no pre-shared key.
 }
 
-// begin begins it with the hellos. A suite that is not of TLS 1.3, or not known, begins
-// none.
+// begin starts the transcript with the two hello messages. It stays inactive unless s is a supported TLS 1.3
+// suite.
 func (t *transcript) begin(s Suite, client, server []byte) {
 	t.stop()
 	if p := s.find(); p != nil && p.tls13 {
@@ -35,14 +35,14 @@ func (t *transcript) begin(s Suite, client, server []byte) {
 	}
 }
 
-// stop ends it: something of it is not known at both ends, or nobody needs it any more.
+// stop deactivates the transcript, because one gateway has missed a message or the hash is no longer needed.
 func (t *transcript) stop() { *t = transcript{} }
 
-// appendVerify appends what a Finished behind the messages says, by material of its
-// direction's handshake.
+// appendVerify appends the verify_data of a Finished that follows the hashed messages. material is the sender's
+// handshake secret.
 func (t *transcript) appendVerify(dst []byte, p *suite, material []byte) []byte {
 	key, err := p.expand(material, "finished", t.hash.Size())
-	if err != nil { // not for such a length
+	if err != nil { // HKDF cannot fail for this length.
 		return dst
 	}
 	mac := hmac.New(p.hash, key)
@@ -51,8 +51,8 @@ func (t *transcript) appendVerify(dst []byte, p *suite, material []byte) []byte 
 	return mac.Sum(dst)
 }
 
-// finishedAt returns where content, which is of whole messages, ends with a Finished that
-// says n bytes.
+// finishedAt returns the offset of the Finished in a sequence of complete handshake messages. ok is true only if
+// it is the last message and has n bytes of verify_data.
 func finishedAt(content []byte, n int) (at int, ok bool) {
 	for len(content)-at >= messageHead {
 		size := messageLen(content[at:])
@@ -74,8 +74,8 @@ func hasMessage(content []byte, kind byte) bool {
 	return false
 }
 
-// follow takes the content of an opened record into the transcript, and returns how many
-// bytes at its end the Sealer knows.
+// follow adds a decrypted record to the transcript. It returns how many bytes at the end of the content the peer's
+// Sealer can compute, so that they need not be sent.
 func (o *Opener) follow(inner []byte) (known int) {
 	t, k := &o.messages, &o.keys
 	if t.hash == nil {
@@ -96,22 +96,22 @@ func (o *Opener) follow(inner []byte) (known int) {
 	verify := t.appendVerify(nil, k.current.suite, k.current.material)
 	t.hash.Write(b[at:])
 	if bytes.Equal(verify, b[at+messageHead:]) {
-		o.foretell()
+		o.predictFinished()
 		known = len(verify)
 	}
 	t.stop()
 	return known
 }
 
-// follow takes the content of a record into the transcript, and returns it with what the
-// Finished at its end says, where that was left out.
-func (s *Sealer) follow(r *reader, kind byte, content []byte, left bool) []byte {
+// follow adds a record's content to the transcript and returns it. If omitted is true, the content ends with a
+// Finished header, and follow appends the verify_data.
+func (s *Sealer) follow(r *reader, kind byte, content []byte, omitted bool) []byte {
 	t := &s.messages
 	if t.hash == nil || s.once || kind != handshake || s.stage != stageHandshake {
-		r.check(!left)
+		r.check(!omitted)
 		return content
 	}
-	if !left {
+	if !omitted {
 		t.hash.Write(content)
 		return content
 	}
@@ -121,50 +121,50 @@ func (s *Sealer) follow(r *reader, kind byte, content []byte, left bool) []byte 
 		return content
 	}
 	t.hash.Write(content[:at])
-	s.room.fields = append(s.room.fields[:0], content...)
-	s.room.fields = t.appendVerify(s.room.fields, s.keys.suite, s.keys.material)
+	s.scratch.fields = append(s.scratch.fields[:0], content...)
+	s.scratch.fields = t.appendVerify(s.scratch.fields, s.keys.suite, s.keys.material)
 	t.stop()
-	return s.room.fields
+	return s.scratch.fields
 }
 
-// foretell makes the record with the client's Finished, once the server's is in the
-// transcript, and tells the far end its name. A client that was not asked for a certificate
-// has nothing to send before it but early data; where it sends something else in its place,
-// nothing comes of this.
+// predictFinished computes the record that will hold the client's Finished, and queues its hash for the peer. The
+// server's Finished must already be in the transcript. A client that was not asked for a certificate sends nothing
+// else first, except for early data. A wrong prediction is simply not used.
 //
-// The Finished of a resumed handshake is never predicted. It is the only proof that the
-// ClientHello is not a replay (RFC 8446 section 8), so a gateway that supplied it would let a
-// peer log in as any client whose ClientHello it has recorded.
-func (o *Opener) foretell() {
+// The Finished of a resumed handshake is never predicted. It is the only proof that the ClientHello is not a
+// replay (RFC 8446 section 8), so a gateway that supplied it would let a peer log in as any client whose
+// ClientHello it has recorded.
+func (o *Opener) predictFinished() {
 	c := o.conn
-	theirs := &c.theirs[stageHandshake]
-	if c.fromClient || c.certificates || !o.messages.signed || theirs.material == nil || theirs.suite != o.keys.current.Suite() {
+	inbound := &c.inboundKeys[stageHandshake]
+	if c.fromClient || c.certificates || !o.messages.signed || inbound.material == nil || inbound.suite != o.keys.current.Suite() {
 		return
 	}
-	keys, err := NewKeys(theirs.suite, theirs.material)
+	keys, err := NewKeys(inbound.suite, inbound.material)
 	if err != nil {
 		return
 	}
 	inner := binary.BigEndian.AppendUint32(nil, typeFinished<<24|uint32(o.messages.hash.Size()))
-	inner = o.messages.appendVerify(inner, keys.suite, theirs.material)
+	inner = o.messages.appendVerify(inner, keys.suite, inbound.material)
 	inner = append(inner, handshake)
 	record := keys.Seal(nil, recordHead(applicationData), nil, inner, 0)
 	keys.Clear()
-	name := o.room.texts.send(record)
-	o.secrets.b = append(append(o.secrets.b, tellExpected), name[:]...)
+	name := o.scratch.texts.send(record)
+	o.secrets.b = append(append(o.secrets.b, entryFinished), name[:]...)
 }
 
-// done writes the client's Finished, a record, if it is the one that was foretold.
-func (o *Opener) done(w *writer, record []byte) bool {
-	if !o.foretold || o.keys.current != nil || o.keys.passed > 0 || nameOf(record) != o.expected {
+// writePredicted replaces the client's Finished record with its hash, if the peer predicted exactly this record.
+// It reports whether it did.
+func (o *Opener) writePredicted(w *writer, record []byte) bool {
+	if !o.predicted || o.keys.current != nil || o.keys.passed > 0 || nameOf(record) != o.expected {
 		return false
 	}
-	if _, known := o.room.texts.received[o.expected]; !known {
+	if _, known := o.scratch.texts.received[o.expected]; !known {
 		return false
 	}
 	o.opened, o.Missed, o.rest = true, true, 0
-	o.foretold = false
-	w.item(itemDone)
+	o.predicted = false
+	w.item(itemFinished)
 	w.b = append(w.b, o.expected[:]...)
 	w.bytes(nil, Piece{Type: handshake, Plain: true, Protected: true, Start: true})
 	o.keys.pass()

@@ -2,10 +2,10 @@ package seal
 
 import "crypto/sha256"
 
-// This file decides which secrets from the Source may be sent to the peer.
+// This file decides which secrets from the local key log (the Source) may be sent to the peer.
 //
-// All peers share one Source. It is indexed by the client random, which is public and which
-// a peer can copy into a connection of its own. A successful look-up therefore proves nothing:
+// All peers share one Source. It is indexed by the client random, which is public and which a peer can copy into a
+// connection of its own. A successful look-up therefore proves nothing:
 //
 //  1. At first a Conn takes only the keys of its outbound direction and marks them unverified.
 //     They are tried on whole records and are used for nothing else.
@@ -64,10 +64,10 @@ func (c *Conn) fetch() loggedKeys {
 
 // lookUp checks whether the Source has new secrets for the connection.
 func (c *Conn) lookUp() {
-	if c.complete || c.table.cfg.Secrets == nil || !c.hasRandom || !c.table.supports(c.suite) || !c.opens() || !c.roomForKeys() {
+	if c.complete || c.table.cfg.Secrets == nil || !c.hasRandom || !c.table.supports(c.suite) || !c.mayDecrypt() || !c.roomForKeys() {
 		return
 	}
-	if c.asked++; c.asked > eagerLookups && c.asked%lazyLookups != 0 {
+	if c.lookups++; c.lookups > eagerLookups && c.lookups%lazyLookups != 0 {
 		return
 	}
 	logged := c.fetch()
@@ -96,7 +96,7 @@ func (c *Conn) verify(s stage, keys *Keys) bool {
 // bind claims an entry for this flow and reports whether it succeeded.
 func (c *Conn) bind(logged *loggedKeys, p proof) bool {
 	cfg := &c.table.cfg
-	// A flow that is routed back to the peer it came from has no side that can be believed.
+	// If the peer may also send from the flow's source address, an outbound record proves nothing.
 	if !logged.matches(p) || cfg.Trusted != nil && cfg.Trusted(c.key.SrcAddr()) {
 		return false
 	}
@@ -137,8 +137,8 @@ func (c *Conn) set(s stage, outbound, inbound []byte) {
 			k.learn(s, keys, 0, false)
 		}
 	}
-	if k := &c.theirs[s]; c.proof.valid && k.material == nil && len(inbound) == c.suite.SecretLen() {
-		*k = known{suite: c.suite, material: append([]byte(nil), inbound...)}
-		c.untold = true
+	if k := &c.inboundKeys[s]; c.proof.valid && k.material == nil && len(inbound) == c.suite.SecretLen() {
+		*k = inboundKey{suite: c.suite, material: append([]byte(nil), inbound...)}
+		c.keysPending = true
 	}
 }

@@ -7,19 +7,20 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 )
 
-// record opens a record that p has to its end, but for what was there before.
+// record decrypts a record that ends within p, and returns the number of bytes consumed. had bytes of its header
+// were in earlier segments.
 func (o *Opener) record(w *writer, seq seqnum.Value, p []byte, had int) int {
 	n := o.rest
 	record := p[:n]
 	if had > 0 {
-		o.room.record = append(append(o.room.record[:0], o.head[:had]...), record...)
-		record = o.room.record
+		o.scratch.record = append(append(o.scratch.record[:0], o.head[:had]...), record...)
+		record = o.scratch.record
 	}
 	inner, ok := o.keys.open(o, record)
 	if !ok {
 		o.keys.miss()
 	}
-	if !ok || !o.tellable() {
+	if !ok || !o.canSendKeys() {
 		return o.plain(w, p, had == 0)
 	}
 	o.rest, o.lost = 0, false
@@ -27,22 +28,22 @@ func (o *Opener) record(w *writer, seq seqnum.Value, p []byte, had int) int {
 	o.prepare(w, o.keys.number, had)
 	o.write(w, record, inner, n == len(p), o.follow(inner))
 	o.keys.number++
-	o.far.number, o.far.head = o.keys.number, 0
+	o.peer.number, o.peer.head = o.keys.number, 0
 	o.learn(record[0], inner)
 	return n
 }
 
-// prepare has the Sealer be where a record begins: with the keys in use, at a number,
-// and with so much of the record having gone before.
+// prepare writes the items that bring the peer's Sealer to the start of a record: the current keys, the sequence
+// number, and how many header bytes were in earlier segments.
 func (o *Opener) prepare(w *writer, number uint64, head int) {
 	o.opened = true
-	f := &o.far
+	f := &o.peer
 	if k := o.keys.current; f.keys != k {
 		if o.keys.before != nil && o.keys.before == f.keys {
 			w.item(itemUpdate)
 			f.number = 0
 		} else {
-			o.tell(k)
+			o.sendKeys(k)
 			w.item(itemStage)
 			w.b = append(w.b, byte(f.next))
 			f.next++
@@ -58,17 +59,18 @@ func (o *Opener) prepare(w *writer, number uint64, head int) {
 	}
 }
 
-// tellable says whether the Sealer has the keys in use, or may be told them: with several
-// connections in one segment there is no room for all of theirs.
-func (o *Opener) tellable() bool {
-	k, f := &o.keys, &o.far
+// canSendKeys reports whether the peer's Sealer has the current keys or can still be sent them. A segment that
+// holds several handshakes could exceed the limits on key changes.
+func (o *Opener) canSendKeys() bool {
+	k, f := &o.keys, &o.peer
 	if f.keys != k.current && !o.conn.table.supports(k.current.Suite()) {
 		return false // The peer was downgraded while the connection was open.
 	}
-	return f.keys == k.current || o.changes < maxChanges && (f.keys == k.before && k.before != nil || f.next < maxTold)
+	return f.keys == k.current || o.changes < maxChanges && (f.keys == k.before && k.before != nil || f.next < maxKeys)
 }
 
-// write writes a whole record, without the last bytes of its content that the Sealer knows.
+// write writes a complete record, omitting the last known bytes of its content, which the Sealer can compute. last
+// says whether the record ends the segment.
 func (o *Opener) write(w *writer, record, inner []byte, last bool, known int) {
 	kind, b, padding := record[0], inner, 0
 	if o.keys.current.suite.tls13 {
@@ -95,22 +97,22 @@ func (o *Opener) write(w *writer, record, inner []byte, last bool, known int) {
 	w.bytes(b, Piece{Type: kind, Start: true, Cut: known > 0})
 }
 
-// unexpected returns the explicit nonce of the record that begins b where the Sealer
-// would take another one, and notes that it is given.
+// unexpected returns the explicit nonce of the record at the start of b if the peer's Sealer would predict a
+// different one, and nil otherwise. It updates the prediction.
 func (o *Opener) unexpected(b []byte) []byte {
 	if o.keys.current.NonceLen() == 0 {
 		return nil
 	}
 	nonce := b[HeadLen : HeadLen+explicitLen]
-	offset := binary.BigEndian.Uint64(nonce) - o.far.number
-	if offset == o.far.offset {
+	offset := binary.BigEndian.Uint64(nonce) - o.peer.number
+	if offset == o.peer.offset {
 		return nil
 	}
-	o.far.offset = offset
+	o.peer.offset = offset
 	return nonce
 }
 
-// learn takes in what an opened record says about the keys of those behind it.
+// learn counts a decrypted record, and processes any tickets and key changes in it.
 func (o *Opener) learn(kind byte, inner []byte) {
 	if o.keys.current.suite.tls13 {
 		kind, inner = content(inner)
@@ -120,13 +122,13 @@ func (o *Opener) learn(kind byte, inner []byte) {
 		return
 	}
 	if o.keys.stage == stageTraffic && o.keys.current.suite.tls13 {
-		ticketsIn(inner, func(ticket []byte) { o.room.texts.send(ticket) })
+		ticketsIn(inner, func(ticket []byte) { o.scratch.texts.send(ticket) })
 	}
 	o.keys.handshake(o, inner)
 }
 
-// content returns the type and the content of what a record of TLS 1.3 holds, where
-// there is a type.
+// content splits a TLS 1.3 inner plaintext into its content type and content. It returns 0 and nil if the
+// plaintext is all padding.
 func content(inner []byte) (kind byte, b []byte) {
 	b = bytes.TrimRight(inner, "\x00")
 	if len(b) == 0 {

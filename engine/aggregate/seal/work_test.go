@@ -10,7 +10,7 @@ import (
 
 // A segment has keys derived a few times at most, and few items that seal to nothing.
 func TestWorkOfASegmentIsBounded(t *testing.T) {
-	entry := append([]byte{tellFirst | tellSuite, 0x13, 1}, make([]byte, 32)...)
+	entry := append([]byte{entryFirst | entrySuite, 0x13, 1}, make([]byte, 32)...)
 	for past, want := range []error{nil, ErrOpened} {
 		for name, tt := range map[string]struct{ secrets, opened []byte }{
 			"entries": {bytes.Repeat(entry, maxEntries+past), nil},

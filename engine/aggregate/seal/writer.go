@@ -6,13 +6,13 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 )
 
-// A writer makes an opened payload.
+// A writer builds the decrypted form of a segment's payload as a sequence of items.
 type writer struct {
-	b      []byte
-	last   int // where the last piece ended
-	pieces []Piece
-	run    int  // where the length of the last item is, if it is plain; else 0
-	deaf   bool // nothing is to be opened
+	b           []byte
+	last        int // the offset in b at which the last piece ended
+	pieces      []Piece
+	run         int  // the offset of the last item's length if that item is a sized itemPlain, and 0 otherwise
+	passThrough bool // whether the segment must be sent unchanged, so that only the stream position is tracked
 }
 
 func (w *writer) item(m byte) {
@@ -22,7 +22,8 @@ func (w *writer) item(m byte) {
 
 func (w *writer) uint16(v int) { w.b = binary.BigEndian.AppendUint16(w.b, uint16(v)) }
 
-// sized begins an item that has n bytes, the last ones of the segment or not.
+// sized starts an item of n bytes. The length is omitted if last is true, which means that the item ends the
+// segment.
 func (w *writer) sized(m byte, n int, last bool) {
 	if last {
 		w.item(m)
@@ -32,9 +33,8 @@ func (w *writer) sized(m byte, n int, last bool) {
 	w.uint16(n)
 }
 
-// plain begins an item of n bytes that are not opened, the last ones of the segment or not.
-// Behind another such item it goes on with that: records without a length would make of a
-// segment more than a packet holds.
+// plain starts an item of n unchanged bytes, which end the segment if last is true. Consecutive items of this kind
+// are merged, because the markers for many empty records could make the payload longer than any packet.
 func (w *writer) plain(n int, last bool) {
 	if w.run > 0 {
 		length := w.b[w.run:]
@@ -47,13 +47,13 @@ func (w *writer) plain(n int, last bool) {
 	}
 }
 
-// number writes which record comes next, and how much of it went before.
+// number writes the next record's sequence number, and how many of its header bytes were in earlier segments.
 func (w *writer) number(number uint64, head int) {
 	w.b = binary.AppendUvarint(w.b, number)
 	w.b = append(w.b, byte(head))
 }
 
-// bytes ends an item with its bytes.
+// bytes ends an item with its content, and records it as a Piece.
 func (w *writer) bytes(b []byte, p Piece) {
 	p.From, p.At = w.last, len(w.b)
 	w.b = append(w.b, b...)
@@ -61,8 +61,8 @@ func (w *writer) bytes(b []byte, p Piece) {
 	w.pieces = append(w.pieces, p)
 }
 
-// A ring has the last records of a direction that began a segment or followed in one, by
-// their sequence numbers, for segments that are sent again.
+// A ring maps the TCP sequence numbers of recent records to their TLS sequence numbers, so that retransmitted
+// segments can be decrypted.
 type ring struct {
 	entries []ringEntry
 	oldest  int
@@ -73,8 +73,8 @@ type ringEntry struct {
 	number uint64
 }
 
-// ringSize is how many records are remembered: two windows of ten segments, with some
-// small records in each. It is 512 bytes for a flow that has so many.
+// ringSize is how many records are remembered. It covers two congestion windows of ten segments, some of which
+// hold several small records. A full ring takes 512 bytes.
 const ringSize = 32
 
 func (r *ring) add(seq seqnum.Value, number uint64) {
@@ -95,26 +95,27 @@ func (r *ring) find(seq seqnum.Value) (number uint64, ok bool) {
 	return 0, false
 }
 
-// clear forgets all, where the keys change.
+// clear empties the ring. It is called when the keys change.
 func (r *ring) clear() { r.entries, r.oldest = r.entries[:0], 0 }
 
-// A room is scratch, for all connections of a Table.
-type room struct {
-	inner  []byte // the plaintext of a whole record
-	record []byte // one that lay in two segments, or is only made for its tag
-	fields []byte // of an item
+// A scratch holds the buffers and the ticket cache that all connections of a Table share.
+type scratch struct {
+	inner  []byte // the plaintext of a complete record
+	record []byte // a record that was reassembled from two segments, or encrypted only to obtain its tag
+	fields []byte // the fields of an item that is being built
 
-	texts texts
+	texts textCache
 }
 
-// clear overwrites what was plaintext.
-func (r *room) clear() {
+// clear overwrites the buffers that held plaintext.
+func (r *scratch) clear() {
 	clear(r.inner[:cap(r.inner)])
 	clear(r.record[:cap(r.record)])
 }
 
-// open opens a record; the plaintext is borrowed until the next call.
-func (r *room) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
+// open decrypts a record, and reports false if that fails or a Sealer could not reproduce it. The plaintext is
+// borrowed until the next call.
+func (r *scratch) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 	if !k.begins(record) {
 		return nil, false
 	}
@@ -125,21 +126,22 @@ func (r *room) open(k *Keys, record []byte, number uint64) ([]byte, bool) {
 	r.inner, k.authentic = inner, true
 	if k.suite.tls13 {
 		if kind, _ := content(inner); kind < changeCipherSpec || kind > heartbeat {
-			return nil, false // no content type: nobody would take it
+			return nil, false // No TLS endpoint would accept this content type.
 		}
 	}
 	return inner, len(inner) <= maxInner
 }
 
-// fits says whether a record that has bytes of its head and then p can be opened before
-// its end is there: p is long enough for its nonce, and the Sealer makes such records.
+// fits reports whether decryption of an incomplete record can start. had bytes of its header were in earlier
+// segments, and p holds the next bytes. p must include the explicit nonce, and the Sealer must be able to
+// reproduce the record.
 func (k *Keys) fits(head [HeadLen]byte, had int, p []byte) bool {
 	size := int(binary.BigEndian.Uint16(head[3:])) - k.NonceLen() - k.tagLen
 	return had+len(p) >= HeadLen+k.NonceLen() && size >= 0 && size <= maxInner && k.begins(head[:])
 }
 
-// begins says whether a record begins as those that the Sealer makes. Another type or
-// version is protected as well, but nobody writes it.
+// begins reports whether a record has the type and version that a Sealer would write. Other values could
+// authenticate too, but no implementation sends them.
 func (k *Keys) begins(record []byte) bool {
 	if k.suite.tls13 && record[0] != applicationData {
 		return false

@@ -1,5 +1,5 @@
-// Package sealtest makes TLS connections for tests: what both sides write, with records
-// protected by secrets that are known, and the TCP segments that it comes in.
+// Package sealtest generates synthetic TLS connections for tests. It produces the records of both sides, encrypted
+// with known secrets, and splits them into TCP segments.
 package sealtest
 
 import (
@@ -9,55 +9,55 @@ import (
 	"sheaf/engine/aggregate/seal"
 )
 
-// The sides of a connection.
+// These constants index the two sides of a connection.
 const (
 	Client = 0
 	Server = 1
 )
 
-// A Choose returns a number from 0 to n-1. 0 is the plainest choice.
+// A Choose returns a number from 0 to n-1. Choice 0 always selects the most ordinary behaviour.
 type Choose func(n int) int
 
-// chance is true once in n.
+// chance returns true with a probability of 1/n.
 func (c Choose) chance(n int) bool { return c(n) == n-1 }
 
-// A Flight is what a side writes until the other does.
+// A Flight holds the bytes that one side writes before the other side writes again.
 type Flight struct {
 	Side  int
 	Bytes []byte
 }
 
-// A Conn is a connection that makes records.
+// A Conn generates the records of one TLS connection.
 type Conn struct {
 	Suite   seal.Suite
-	Random  [seal.RandomLen]byte // the client's
+	Random  [seal.RandomLen]byte // the client random
 	Secrets seal.Secrets
 	Flights []Flight
-	Sealed  int  // protected records that the secrets open
-	Early   bool // there is 0-RTT data
-	Odd     bool // now and then it makes what no program makes
+	Sealed  int  // how many encrypted records Secrets can decrypt
+	Early   bool // whether the client sent 0-RTT data
+	Odd     bool // whether to occasionally generate malformed or unusual records
 
 	choose Choose
 	fill   *rand.ChaCha8
 	server [seal.RandomLen]byte
 
-	session  []byte // the client's session id
-	messages []byte // of the handshake so far
+	session  []byte // the client's session ID
+	messages []byte // the handshake transcript so far
 
 	sides [2]side
-	next  [2]uint32 // sequence numbers
+	next  [2]uint32 // each side's next TCP sequence number
 }
 
-// side is how a side protects what it writes.
+// A side holds the encryption state of one direction.
 type side struct {
-	keys   *seal.Keys // nil for plaintext
+	keys   *seal.Keys // nil while records are unencrypted
 	number uint64
-	nonce  int // how explicit nonces are made
+	nonce  int // one of the nonce constants below
 	salt   uint64
 }
 
-// New returns a connection of which nothing was written yet. What it says follows from
-// seed, what kind of records it is from choose.
+// New returns a connection on which nothing has been written. seed determines its secrets and contents, and choose
+// determines the kinds of records.
 func New(suite seal.Suite, seed byte, choose Choose) *Conn {
 	c := &Conn{Suite: suite, choose: choose, fill: rand.NewChaCha8([32]byte{seed, byte(suite)})}
 	c.fill.Read(c.Random[:])
@@ -81,7 +81,7 @@ func (c *Conn) bytes(n int) []byte {
 	return b
 }
 
-// write adds bytes to what a side writes.
+// write appends bytes to a side's output.
 func (c *Conn) write(from int, b []byte) {
 	if n := len(c.Flights); n > 0 && c.Flights[n-1].Side == from {
 		c.Flights[n-1].Bytes = append(c.Flights[n-1].Bytes, b...)
@@ -90,16 +90,16 @@ func (c *Conn) write(from int, b []byte) {
 	c.Flights = append(c.Flights, Flight{from, append([]byte(nil), b...)})
 }
 
-// use has a side protect what it writes from here on.
+// use makes a side encrypt its further records with the given key material.
 func (c *Conn) use(from int, material []byte) {
 	keys, err := seal.NewKeys(c.Suite, material)
 	if err != nil {
-		panic(err) // the material is made for the suite
+		panic(err) // The material always matches the suite.
 	}
 	c.sides[from].keys, c.sides[from].number = keys, 0
 }
 
-// Content types, RFC 8446 section 5.1.
+// These are the record content types (RFC 8446 section 5.1).
 const (
 	changeCipherSpec = 20
 	alert            = 21
@@ -107,10 +107,10 @@ const (
 	applicationData  = 23
 )
 
-// maxContent is what a record holds at most, RFC 8446 section 5.1.
+// maxContent is the most content that a record can hold (RFC 8446 section 5.1).
 const maxContent = 1 << 14
 
-// record writes a record of some content.
+// record writes one record, which is encrypted if the side has keys.
 func (c *Conn) record(from int, kind byte, content []byte) {
 	s := &c.sides[from]
 	version := byte(3)
@@ -145,7 +145,7 @@ func (c *Conn) record(from int, kind byte, content []byte) {
 	c.write(from, b)
 }
 
-// odd returns what a record holds that no program makes.
+// odd returns a malformed version of a record's plaintext or type.
 func (c *Conn) odd(inner []byte, kind byte) ([]byte, byte) {
 	switch c.choose(5) {
 	case 0:
@@ -160,7 +160,7 @@ func (c *Conn) odd(inner []byte, kind byte) ([]byte, byte) {
 	return inner, 20 + byte(c.choose(5))
 }
 
-// How explicit nonces are made.
+// These are the methods by which a side generates explicit nonces.
 const (
 	nonceNumber = iota
 	nonceCounting
@@ -168,7 +168,7 @@ const (
 	nonces
 )
 
-// explicit returns the explicit nonce of the next record, nil where there is none.
+// explicit returns the explicit nonce of the next record, or nil if the suite has none.
 func (s *side) explicit(c *Conn) *[8]byte {
 	if s.keys.NonceLen() == 0 {
 		return nil
@@ -181,7 +181,7 @@ func (s *side) explicit(c *Conn) *[8]byte {
 	return &nonce
 }
 
-// Records writes content in as many records as it takes, at least one.
+// Records writes content in as many records as necessary, and at least one.
 func (c *Conn) Records(from int, kind byte, content []byte) {
 	if kind == handshake {
 		c.messages = append(c.messages, content...)
@@ -189,7 +189,7 @@ func (c *Conn) Records(from int, kind byte, content []byte) {
 	for first := true; first || len(content) > 0; first = false {
 		n := min(len(content), maxContent)
 		if kind == handshake && c.sides[from].keys != nil && n > 1 && c.choose.chance(4) {
-			n = 1 + c.choose(n) // messages straddle records
+			n = 1 + c.choose(n) // Handshake messages may span records.
 		}
 		c.record(from, kind, content[:n])
 		content = content[n:]
@@ -202,7 +202,7 @@ func (c *Conn) Data(from int, content []byte) { c.Records(from, applicationData,
 // Close writes a close_notify.
 func (c *Conn) Close(from int) { c.record(from, alert, []byte{1, 0}) }
 
-// Update writes a KeyUpdate, RFC 8446 section 4.6.3; in TLS 1.2 there is none.
+// Update writes a KeyUpdate (RFC 8446 section 4.6.3). It does nothing in TLS 1.2.
 func (c *Conn) Update(from int) {
 	if !c.Suite.TLS13() {
 		return
@@ -210,16 +210,16 @@ func (c *Conn) Update(from int) {
 	c.record(from, handshake, message(keyUpdate, []byte{0}))
 	next, err := c.sides[from].keys.Next()
 	if err != nil {
-		panic(err) // of TLS 1.2 only
+		panic(err) // Only TLS 1.2 keys fail.
 	}
 	c.sides[from].keys, c.sides[from].number = next, 0
 }
 
-// material returns the material of both directions in TLS 1.2.
+// material returns the TLS 1.2 key material of both directions.
 func (c *Conn) material() (client, server []byte) {
 	client, server, err := seal.Derive12(c.Suite, c.Secrets.Master, c.Random[:], c.server[:])
 	if err != nil {
-		panic(err) // the secret is made for the suite
+		panic(err) // The secret always matches the suite.
 	}
 	return client, server
 }

@@ -11,13 +11,13 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// Port is that of the server.
+// Port is the server's port.
 const Port = 1883
 
-// Served says that all connections to Port may be opened.
+// Served is a seal.Config.Served function that allows decryption of all connections to Port.
 func Served(server netip.AddrPort) bool { return server.Port() == Port }
 
-// Key returns the flow of a side of the connection of a client.
+// Key returns the flow key for one direction of the given client's connection.
 func Key(client uint16, side int) parsers.FlowKey {
 	key := parsers.FlowKey{Version: 4, Proto: ip.TCP, SrcPort: 40000, DstPort: Port}
 	copy(key.Src[:], []byte{10, 1, byte(client >> 8), byte(client)})
@@ -28,43 +28,43 @@ func Key(client uint16, side int) parsers.FlowKey {
 	return key
 }
 
-// A Gateway does with a Table what a lane does: it opens the segments that it sends, and
-// seals those that it receives.
+// A Gateway drives a seal.Table as a lane does. It decrypts the segments that it sends and re-encrypts those that
+// it receives.
 type Gateway struct {
 	Table *seal.Table
 	Now   time.Duration
-	Stats seal.Stats // of the epoch
+	Stats seal.Stats // counts for the current epoch
 	flows map[parsers.FlowKey]*seal.Conn
 }
 
-// NewGateway returns one whose table has room for so many connections.
+// NewGateway returns a Gateway whose table holds up to limit connections.
 func NewGateway(cfg seal.Config, limit int) *Gateway {
 	g := &Gateway{Table: seal.NewTable(cfg, limit)}
 	g.Begin()
 	return g
 }
 
-// Begin begins an epoch.
+// Begin starts a new compression epoch.
 func (g *Gateway) Begin() {
 	g.flows = map[parsers.FlowKey]*seal.Conn{}
 	g.Stats = seal.Stats{}
 	g.Table.Begin(&g.Stats)
 }
 
-// A Message is what one gateway tells the other of a segment.
+// A Message is what one gateway sends to the other for a segment.
 type Message struct {
 	Key     parsers.FlowKey
-	Forget  bool // the flow is not known any more; there is no segment
+	Forget  bool // whether it reports an evicted flow instead of a segment
 	Flags   uint8
 	Seq     uint32
 	Payload []byte
 	Opened  bool
 	Secrets []byte
 	Pieces  []seal.Piece
-	Want    []byte // the payload of the segment
+	Want    []byte // the segment's original payload
 }
 
-// Send opens a segment of a flow.
+// Send decrypts a segment if possible, and returns the message for the other gateway.
 func (g *Gateway) Send(key parsers.FlowKey, s Segment) Message {
 	g.Now += time.Millisecond
 	c, known := g.flows[key]
@@ -108,7 +108,7 @@ func (g *Gateway) Drop(key parsers.FlowKey) Message {
 	return Message{Key: key, Forget: true}
 }
 
-// Receive returns the payload of a segment that the other gateway sent.
+// Receive returns the original payload of a segment from the other gateway.
 func (g *Gateway) Receive(m Message) ([]byte, error) {
 	if m.Forget {
 		g.Table.Forget(&m.Key)

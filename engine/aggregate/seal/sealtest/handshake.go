@@ -12,7 +12,7 @@ import (
 	"sheaf/engine/aggregate/seal"
 )
 
-// Handshake types, RFC 8446 section 4 and RFC 5246 section 7.4.
+// These are the handshake message types (RFC 8446 section 4, RFC 5246 section 7.4).
 const (
 	clientHello        = 1
 	serverHello        = 2
@@ -28,23 +28,23 @@ const (
 	messageHash        = 254
 )
 
-// retryRandom is what a HelloRetryRequest has for a random, RFC 8446 section 4.1.3.
+// retryRandom is the random that marks a HelloRetryRequest (RFC 8446 section 4.1.3).
 var retryRandom = [32]byte{
 	0xCF, 0x21, 0xAD, 0x74, 0xE5, 0x9A, 0x61, 0x11, 0xBE, 0x1D, 0x8C, 0x02, 0x1E, 0x65, 0xB8, 0x91,
 	0xC2, 0xA2, 0x11, 0x16, 0x7A, 0xBB, 0x8C, 0x5E, 0x07, 0x9E, 0x09, 0xE2, 0xC8, 0xA8, 0x33, 0x9C,
 }
 
-// message is a handshake message.
+// message returns a handshake message with the given type and body.
 func message(typ byte, body []byte) []byte {
 	return append([]byte{typ, byte(len(body) >> 16), byte(len(body) >> 8), byte(len(body))}, body...)
 }
 
-// hello is a ClientHello or a ServerHello, with so many bytes of extensions.
+// hello returns a ClientHello or ServerHello with the given number of bytes of extensions.
 func (c *Conn) hello(typ byte, random [32]byte, extensions int) []byte {
 	b := append([]byte{3, 3}, random[:]...)
 	session := c.session
 	if c.Odd && typ == serverHello && c.choose.chance(4) {
-		session = c.bytes(c.choose(33)) // and not the client's
+		session = c.bytes(c.choose(33)) // The server fails to echo the client's session ID.
 	}
 	b = append(append(b, byte(len(session))), session...)
 	if typ == clientHello {
@@ -59,21 +59,20 @@ func (c *Conn) hello(typ byte, random [32]byte, extensions int) []byte {
 	return message(typ, append(b, c.bytes(extensions)...))
 }
 
-// change writes a ChangeCipherSpec, which is never protected here: in TLS 1.2 it is the
-// last record that is not.
+// change writes an unencrypted ChangeCipherSpec. In TLS 1.2 it is a side's last unencrypted record.
 func (c *Conn) change(from int) { c.write(from, []byte{changeCipherSpec, 3, 3, 0, 1, 1}) }
 
-// Handshake writes a handshake of the suite's version.
+// Handshake writes a complete handshake for the suite's TLS version.
 func (c *Conn) Handshake() {
-	if c.choose.chance(6) { // as NATS begins
+	if c.choose.chance(6) { // NATS sends a greeting before TLS starts.
 		c.write(Server, []byte("INFO {\"tls_required\":true}\r\n"))
 	}
 	if c.session = c.bytes(32); c.choose.chance(4) {
-		c.session = nil // as in QUIC's style
+		c.session = nil // Clients without middlebox compatibility send no session ID.
 	}
 	share := 200
 	if c.choose.chance(3) {
-		share = 1700 // one of ML-KEM, longer than a segment
+		share = 1700 // An ML-KEM key share is longer than a segment.
 	}
 	c.Records(Client, handshake, c.hello(clientHello, c.Random, share))
 	if c.Suite.TLS13() {
@@ -83,9 +82,9 @@ func (c *Conn) Handshake() {
 	}
 }
 
-// handshake13 is RFC 8446 section 2, figure 1.
+// handshake13 writes the rest of a TLS 1.3 handshake (RFC 8446 section 2, figure 1).
 func (c *Conn) handshake13() {
-	if c.choose.chance(6) { // 0-RTT, under keys that nobody tells
+	if c.choose.chance(6) { // Send 0-RTT data, whose keys are not logged.
 		c.Early = true
 		c.change(Client)
 		c.use(Client, c.bytes(c.Suite.SecretLen()))
@@ -110,13 +109,13 @@ func (c *Conn) handshake13() {
 	flight := message(encryptedExtension, []byte{0, 0})
 	flight = append(flight, message(certificate, c.bytes(c.choose(4)*1200))...)
 	flight = append(flight, message(certificateVerify, c.bytes(72))...)
-	if c.choose.chance(3) { // the session was resumed
+	if c.choose.chance(3) { // A resumed session has no certificate.
 		flight = flight[:6]
 	}
 	c.Records(Server, handshake, append(flight, c.finished(c.Secrets.ServerHandshake, flight)...))
 	c.use(Server, c.Secrets.ServerTraffic)
 	if c.choose.chance(4) {
-		c.Data(Server, []byte("before the client is done")) // RFC 8446 section 4.4.4 lets it
+		c.Data(Server, []byte("before the client is done")) // RFC 8446 section 4.4.4 allows this.
 	}
 	c.change(Client)
 	c.use(Client, c.Secrets.ClientHandshake)
@@ -127,7 +126,7 @@ func (c *Conn) handshake13() {
 	}
 }
 
-// hash returns the suite's.
+// hash returns a new hash of the kind that the suite uses.
 func (c *Conn) hash() hash.Hash {
 	if c.Suite == seal.AES256GCM13 {
 		return sha512.New384()
@@ -135,8 +134,8 @@ func (c *Conn) hash() hash.Hash {
 	return sha256.New()
 }
 
-// finished is the Finished of a side with a secret, behind what was written and more messages
-// (RFC 8446 section 4.4.4); now and then it is one that nobody would take.
+// finished returns the Finished message for a handshake secret, covering the transcript so far followed by more
+// (RFC 8446 section 4.4.4). Occasionally it returns an invalid one.
 func (c *Conn) finished(secret, more []byte) []byte {
 	all := c.hash()
 	all.Write(c.messages)
@@ -145,7 +144,7 @@ func (c *Conn) finished(secret, more []byte) []byte {
 	label := "\x00" + string(rune(n)) + "\x0etls13 finished\x00"
 	key, err := hkdf.Expand(c.hash, secret, label, n)
 	if err != nil {
-		panic(err) // the length is the hash's
+		panic(err) // HKDF cannot fail for this length.
 	}
 	mac := hmac.New(c.hash, key)
 	mac.Write(all.Sum(nil))
@@ -156,7 +155,7 @@ func (c *Conn) finished(secret, more []byte) []byte {
 	return message(finished, verify)
 }
 
-// handshake12 is RFC 5246 section 7.3, figure 1.
+// handshake12 writes the rest of a TLS 1.2 handshake (RFC 5246 section 7.3, figure 1).
 func (c *Conn) handshake12() {
 	flight := c.hello(serverHello, c.server, 20)
 	flight = append(flight, message(certificate, c.bytes(900))...)

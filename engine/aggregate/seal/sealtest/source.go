@@ -6,7 +6,7 @@ import (
 	"sheaf/engine/aggregate/seal"
 )
 
-// A Log is a Source of secrets. The zero value knows none.
+// A Log is an in-memory key log that implements seal.Source. The zero value is empty.
 type Log struct {
 	Asked   int
 	entries map[[seal.RandomLen]byte]entry
@@ -17,7 +17,7 @@ type entry struct {
 	from    int
 }
 
-// Add has the log know secrets of a connection once it was asked so many times.
+// Add adds a connection's secrets. They stay hidden until the log has been queried from times.
 func (l *Log) Add(random [seal.RandomLen]byte, s seal.Secrets, from int) {
 	if l.entries == nil {
 		l.entries = map[[seal.RandomLen]byte]entry{}
@@ -34,12 +34,12 @@ func (l *Log) Secrets(random *[seal.RandomLen]byte) seal.Secrets {
 	}
 	s := e.secrets
 	for _, b := range []*[]byte{&s.Master, &s.ClientHandshake, &s.ServerHandshake, &s.ClientTraffic, &s.ServerTraffic} {
-		*b = bytes.Clone(*b) // the caller clears them
+		*b = bytes.Clone(*b) // The caller erases the result.
 	}
 	return s
 }
 
-// Spoil returns secrets of which something is wrong.
+// Spoil returns the connection's secrets with some of them missing, wrong or of the wrong length.
 func (c *Conn) Spoil() seal.Secrets {
 	s := c.Secrets
 	all := []*[]byte{&s.Master, &s.ClientHandshake, &s.ServerHandshake, &s.ClientTraffic, &s.ServerTraffic}

@@ -2,7 +2,7 @@ package sealtest
 
 import "fmt"
 
-// Talk writes n things that happen behind a handshake: mostly messages of MQTT's kind.
+// Talk writes n random events after the handshake, most of which are MQTT messages.
 func (c *Conn) Talk(n int) {
 	for i := range n {
 		from := c.choose(2)
@@ -14,7 +14,7 @@ func (c *Conn) Talk(n int) {
 		case 10:
 			c.Data(from, c.bytes(c.choose(5000)))
 		case 11:
-			c.Data(from, c.bytes(c.choose(2*maxContent+1))) // records as long as they may be
+			c.Data(from, c.bytes(c.choose(2*maxContent+1))) // This can fill records to their maximum size.
 		case 12:
 			c.Data(from, nil)
 		case 13:
@@ -29,25 +29,25 @@ func (c *Conn) Talk(n int) {
 	}
 }
 
-// publish is a PUBLISH of MQTT, with so many digits more.
+// publish returns the i-th MQTT PUBLISH, with a number that is padded by more digits.
 func publish(i, more int) []byte {
 	body := fmt.Sprintf(`{"seq":%d,"temp":%0*d}`, i, 1+more, i*i)
 	b := []byte{0x30, byte(2 + 7 + len(body)), 0, 7}
 	return append(append(b, "plant/7"...), body...)
 }
 
-// oddly writes what no program writes there.
+// oddly writes something that is invalid after a handshake.
 func (c *Conn) oddly(from int) {
 	switch c.choose(5) {
 	case 0:
 		c.write(from, c.bytes(1+c.choose(100)))
 	case 1:
-		c.Records(from, handshake, c.hello(clientHello, c.Random, 20)) // protected
+		c.Records(from, handshake, c.hello(clientHello, c.Random, 20)) // an encrypted ClientHello
 	case 2:
 		c.change(from)
 	case 3:
 		c.record(from, handshake, message(finished, nil))
-	case 4: // a hello of another connection, and keys anew
+	case 4: // an unencrypted hello of another connection
 		had := c.sides[from].keys
 		c.sides[from].keys = nil
 		c.Records(from, handshake, c.hello(byte(1+c.choose(2)), [32]byte(c.bytes(32)), 20))

@@ -10,12 +10,11 @@ type Segment struct {
 	Payload []byte
 }
 
-// Segments returns what the connection wrote since the last call, in segments as they pass
-// by a gateway where none is lost: behind a SYN of each side, if begun is set, and before
-// a FIN, if ended is.
+// Segments splits everything written since the last call into TCP segments, in order and without loss. If begun is
+// true, a SYN from each side comes first. If ended is true, a FIN from each side comes last.
 func (c *Conn) Segments(begun, ended bool) (all []Segment) {
 	if begun {
-		c.next = [2]uint32{uint32(c.choose(3)) * 0x7fff_fff0, uint32(c.choose(3)) * 0x7fff_ff00} // two wrap
+		c.next = [2]uint32{uint32(c.choose(3)) * 0x7fff_fff0, uint32(c.choose(3)) * 0x7fff_ff00} // Choice 2 starts just before the sequence numbers wrap.
 		for side := range c.next {
 			all = append(all, Segment{Side: side, Flags: parsers.FlagSYN, Seq: c.next[side]})
 			c.next[side]++
@@ -42,11 +41,11 @@ func (c *Conn) Segments(begun, ended bool) (all []Segment) {
 	return all
 }
 
-// helloCut is what a segment has of a hello at least, where nobody hides it on purpose: its
-// random is in it, and a ServerHello's suite.
+// helloCut is the least that the first segment of a hello holds in ordinary traffic. It includes the random, and a
+// ServerHello's cipher suite.
 const helloCut = 100
 
-// size returns how long a segment is.
+// size chooses the length of a segment.
 func (c *Conn) size() int {
 	switch c.choose(6) {
 	default:
@@ -56,12 +55,11 @@ func (c *Conn) size() int {
 	case 4:
 		return 1 + c.choose(600)
 	case 5:
-		return 1 + c.choose(30000) // several that a host's card put together
+		return 1 + c.choose(30000) // Offloading can merge several segments.
 	}
 }
 
-// Disturb returns segments as they pass by where the network, or somebody in it, does n
-// things to them.
+// Disturb applies n random faults to the segments, such as retransmission, reordering, loss and injection.
 func (c *Conn) Disturb(all []Segment, n int) []Segment {
 	for range n {
 		if len(all) == 0 {
@@ -70,14 +68,14 @@ func (c *Conn) Disturb(all []Segment, n int) []Segment {
 		i := c.choose(len(all))
 		s := all[i]
 		switch c.choose(16) {
-		default: // again, later
+		default: // retransmitted later
 			all = insert(all, i+1+c.choose(min(8, len(all)-i)), s)
-		case 1: // again, cut otherwise
+		case 1: // retransmitted with different boundaries
 			all = insert(all, min(len(all), i+1+c.choose(4)), c.recut(all, i))
-		case 2: // in another order
+		case 2: // reordered
 			j := min(len(all)-1, i+1+c.choose(4))
 			all[i], all[j] = all[j], all[i]
-		case 3: // lost, and never sent again
+		case 3: // lost and never retransmitted
 			all = append(all[:i:i], all[i+1:]...)
 		case 4:
 			s.Payload = c.bytes(1 + c.choose(200))
@@ -89,10 +87,10 @@ func (c *Conn) Disturb(all []Segment, n int) []Segment {
 			flags := [...]uint8{parsers.FlagSYN, parsers.FlagFIN | parsers.FlagACK, parsers.FlagRST}
 			s.Flags, s.Payload = flags[c.choose(len(flags))], nil
 			all = insert(all, i, s)
-		case 7: // the flags with what the segment holds
+		case 7: // SYN, FIN or RST on a segment with payload
 			flags := [...]uint8{parsers.FlagSYN, parsers.FlagFIN | parsers.FlagACK, parsers.FlagRST}
 			all[i].Flags = flags[c.choose(len(flags))]
-		case 8: // ends of it cut off
+		case 8: // truncated at both ends
 			from := c.choose(len(s.Payload) + 1)
 			to := from + c.choose(len(s.Payload)-from+1)
 			all[i].Seq, all[i].Payload = s.Seq+uint32(from), s.Payload[from:to]
@@ -101,8 +99,7 @@ func (c *Conn) Disturb(all []Segment, n int) []Segment {
 	return all
 }
 
-// recut returns what lies around segment i, from inside the one before on its side or from
-// inside it, to somewhere in the one behind it.
+// recut returns a retransmission that starts inside segment i and may extend into the same side's next segment.
 func (c *Conn) recut(all []Segment, i int) Segment {
 	s := all[i]
 	s.Payload = append([]byte(nil), s.Payload...)

@@ -19,7 +19,7 @@ func ticketOf(n int) []byte {
 
 // A receiver knows the newest maxTexts by name, and not one more.
 func TestReceivedTicketsAreBounded(t *testing.T) {
-	var k texts
+	var k textCache
 	for n := range maxTexts {
 		k.receive(ticketOf(n))
 	}
@@ -35,7 +35,7 @@ func TestReceivedTicketsAreBounded(t *testing.T) {
 
 // What one end knows by name the other has, however often tickets are sent.
 func TestTicketsAreCountedAlike(t *testing.T) {
-	var here, there texts
+	var here, there textCache
 	send := func(n int) {
 		here.send(ticketOf(n))
 		here.written(1)
@@ -65,7 +65,7 @@ func TestTicketsAreCountedAlike(t *testing.T) {
 // that may be on their way. Whole frames of others are forgotten.
 func TestSentTicketsStayForThePeer(t *testing.T) {
 	const each = 100 // in a frame
-	var k texts
+	var k textCache
 	frames := maxTexts/each + 3
 	for f := range frames {
 		for n := range each {
@@ -102,7 +102,7 @@ func TestSentTicketsStayForThePeer(t *testing.T) {
 
 // A ticket that was sent twice stays until the second one is forgotten.
 func TestTicketSentTwice(t *testing.T) {
-	var k texts
+	var k textCache
 	k.send(ticketOf(1))
 	k.written(1)
 	k.send(ticketOf(1))
@@ -163,16 +163,16 @@ func TestTicketByName(t *testing.T) {
 	payload := slices.Concat([]byte("before"), ticket, []byte("behind"))
 	here, there := NewTable(Config{}, 1), NewTable(Config{}, 1)
 	conn := here.add(&parsers.FlowKey{}, true)
-	there.room.texts.send(ticket)
+	there.scratch.texts.send(ticket)
 	if _, _, _, ok := conn.AppendHello(nil, payload, 6, 6+len(ticket)); ok {
 		t.Fatal("a ticket that nobody sent goes by name")
 	}
-	here.room.texts.receive(ticket)
+	here.scratch.texts.receive(ticket)
 	opened, prefix, named, ok := conn.AppendHello(nil, payload, 6, 6+len(ticket))
 	if !ok || !named || len(opened) != prefix+6+TicketNamed+6 {
 		t.Fatalf("%v, named %v, %d bytes", ok, named, len(opened))
 	}
-	s := Sealer{room: &there.room}
+	s := Sealer{scratch: &there.scratch}
 	if got, err := s.Seal(nil, opened); err != nil || !bytes.Equal(got, payload) {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -192,7 +192,7 @@ func TestNameThatIsTaken(t *testing.T) {
 		table := NewTable(Config{}, 1)
 		c := table.add(&parsers.FlowKey{}, true)
 		if tt.other != nil {
-			table.room.texts.sent = map[textName]*text{nameOf(hello[HeadLen:]): {bytes: tt.other, times: 1}}
+			table.scratch.texts.sent = map[textName]*text{nameOf(hello[HeadLen:]): {bytes: tt.other, times: 1}}
 		}
 		if _, _, _, ok := c.AppendHello(nil, hello, 0, 0); ok != tt.ok {
 			t.Errorf("taken %s: marked %v", name, ok)

@@ -25,7 +25,7 @@ func telling(t *testing.T) (up, down *Conn) {
 }
 
 // tell has a gateway tell the other what it has to tell, with a segment of its flow.
-func tell(t *testing.T, from, to *Conn) (secrets []byte) {
+func sendKeys(t *testing.T, from, to *Conn) (secrets []byte) {
 	t.Helper()
 	secrets = from.Secrets()
 	if err := to.table.Tell(&from.key, secrets); err != nil {
@@ -43,20 +43,20 @@ func TestTrafficSecretComesLater(t *testing.T) {
 	down.suite, down.certificates = 0x1301, true
 	down.proof = proofOf(stageHandshake, material(2))
 	down.set(stageHandshake, material(2), material(1))
-	tell(t, down, up)
+	sendKeys(t, down, up)
 	if !up.Out.keys.has(stageHandshake, material(1)) {
 		t.Fatal("the client's gateway was not told the handshake secret")
 	}
 	up.Out.keys.use(&up.Out, stageHandshake, 0)
-	up.Out.tell(up.Out.keys.current)
-	tell(t, up, down)
+	up.Out.sendKeys(up.Out.keys.current)
+	sendKeys(t, up, down)
 	down.set(stageTraffic, material(4), material(3))
-	tell(t, down, up)
+	sendKeys(t, down, up)
 	if !up.Out.keys.has(stageTraffic, material(3)) {
 		t.Error("the client's gateway was not told the traffic secret")
 	}
-	down.untold, down.theirs[stageHandshake].told = true, false
-	if secrets := tell(t, down, up); len(secrets) > 0 {
+	down.keysPending, down.inboundKeys[stageHandshake].sent = true, false
+	if secrets := sendKeys(t, down, up); len(secrets) > 0 {
 		t.Error("the client's gateway is told what it told itself")
 	}
 }
