@@ -2,60 +2,55 @@ package model
 
 import "errors"
 
-// Body codes message bodies as edits of other bodies, their bases: what a body has in
-// common with its base costs next to nothing, numbers cost their distance, and the rest
-// is literal bytes: under the Text model, or plain where they look random, which no
-// model makes shorter (SPEC.md section 5). Its zero value is untaught.
+// Body codes a message body as an edit of an earlier one, its base (SPEC.md section 5). Unchanged tokens cost
+// almost nothing, and numbers are coded as differences. New bytes go through the Text model, or are sent
+// uncompressed ("plain") if they look random. The zero value is untrained.
 //
-// Every half second a sensor sends these 69 bytes, each body being the base of the
-// next:
+// For example, a sensor sends these 69 bytes every half second, and each body is the base of the next:
 //
 //	{"sensor":"boiler-7","n":4711,"state":"running","time":1717171717123}
 //
-// The first body costs 61 bytes, without a base. The first edit costs 42 bits, for a
-// counter that went up by 1 and a time that came as the clock says; the tenth costs 1.7,
-// the hundredth 0.17. A time that is a millisecond off costs 12 bits then, and another
-// word in place of "running" 72. TestBodyCost measures it.
+// The first body has no base and costs 61 bytes. If the counter rises by 1 and the time follows the clock, the
+// first edit costs 42 bits, the tenth 1.7 and the hundredth 0.17. After that, a time that is off by a millisecond
+// costs 12 bits, and another word in place of "running" costs 72. TestBodyCost measures these figures.
 type Body struct {
 	text     Text
 	tail     Bit    // whether the body ends where its base does
-	plain    [2]Bit // whether a run of literals is plain, by whether the last one was
+	plain    [2]Bit // whether new bytes are sent uncompressed, indexed by wasPlain
 	wasPlain bool
 }
 
-// An Edit is what one call of Body.Code is about. All of it is borrowed for the call.
+// An Edit holds the arguments of Body.Code. Everything in it is borrowed for the call.
 type Edit struct {
-	Base    []byte // what the body is written as a difference against; empty where nothing is alike
-	Body    []byte // writing; a reading Coder ignores it
-	Plan    *Plan  // writing: made for Base and Body
-	Elapsed int64  // milliseconds since the base was current, by which times in it are moved on
-	Limit   int    // reading: at most so many bytes are appended
+	Base    []byte // the body to start from; empty if there is no similar one
+	Body    []byte // writer only: the body to code
+	Plan    *Plan  // writer only: the plan that was made for Base and Body
+	Elapsed int64  // the age of Base in milliseconds, by which timestamps in it are advanced
+	Limit   int    // reader only: the most bytes that may be appended
 
-	// Split is an offset into Body where its writer wants to know what the bytes before
-	// it cost, such as a topic before a payload: Code sets SplitCost to that, in bits.
-	// At 0 nothing is measured. It says nothing to a reader.
+	// If Split is not 0, a writer's Code sets SplitCost to the bits spent on Body[:Split], which is typically the
+	// topic before the payload. A reader ignores both.
 	Split     int
 	SplitCost float64
 }
 
-// ErrBody tells that a body in a frame does not fit its base or its limit: the
-// frame is malformed, or the two ends do not remember the same.
+// ErrBody means that an edit does not fit its base or exceeds its limit. Either the frame is malformed or the
+// states of the two ends have diverged.
 var ErrBody = errors.New("model: body exceeds its limits")
 
-// MaxLiterals is how many literal bytes of one body a writer should leave to the Text
-// model where the base does not help; more are better left to the frame's literals
-// and zstd, which takes a hundredth of the time. With 256 the frames of bodies to 2 kB
-// (testdata/recorded/mqtt-mixed-50x20) are 11 % longer, with 1024 and more 0.5 % shorter.
+// MaxLiterals is the most new bytes of one body that a writer should code with the Text model. Longer runs are
+// better left to zstd, which takes a hundredth of the time. For bodies of up to 2 kB
+// (testdata/recorded/mqtt-mixed-50x20), a value of 256 makes frames 11 % longer, and 1024 or more makes them 0.5 %
+// shorter.
 const MaxLiterals = 512
 
-// advance returns what is expected of a number that was n so many milliseconds ago.
+// advance predicts the current value of a number that was n, elapsed milliseconds ago.
 func advance(n number, elapsed int64) int64 {
 	if n.frac != 0 || n.padded {
 		return n.value
 	}
-	// Times since 1970 have 10 digits in seconds, 13 in milliseconds and 16 in
-	// microseconds, from 2001 to 2286. What only looks like one costs its difference
-	// from the clock, each time the same: the models get used to it.
+	// From 2001 to 2286, Unix time has 10 digits in seconds, 13 in milliseconds and 16 in microseconds. Other
+	// numbers of those lengths get a steady prediction error, which the models learn.
 	switch n.digits {
 	case 10:
 		return n.value + elapsed/1000
@@ -67,16 +62,16 @@ func advance(n number, elapsed int64) int64 {
 	return n.value
 }
 
-// Code codes a body as an edit of its base. A reading Coder appends the body to
-// dst; a writing Coder returns dst as it was, and needs a Plan. Plain bytes go to the
-// Coder's Literals, or come from there. The error is ErrBody, for a malformed frame.
+// Code codes a body as an edit of its base. A reading Coder appends the body to dst. A writing Coder needs e.Plan,
+// and returns dst unchanged. Uncompressed bytes are stored in the Coder's Literals. The error is ErrBody if the
+// frame is malformed.
 func (m *Body) Code(c *Coder, dst []byte, e *Edit) ([]byte, error) {
-	x := edition{Edit: *e, m: m, fields: m.text.fields[:], tail: &m.tail, c: c}
+	x := editCoder{Edit: *e, m: m, fields: m.text.fields[:], tail: &m.tail, c: c}
 	return x.code(dst, e)
 }
 
-// code is Body.Code, under the models that x has.
-func (x *edition) code(dst []byte, e *Edit) ([]byte, error) {
+// code implements Body.Code and Private.Code with the models in x.
+func (x *editCoder) code(dst []byte, e *Edit) ([]byte, error) {
 	c := x.c
 	x.out, x.start = dst, len(dst)
 	if !c.reading {
@@ -97,7 +92,7 @@ func (x *edition) code(dst []byte, e *Edit) ([]byte, error) {
 		}
 		ok := true
 		switch op.kind {
-		case editSame: // most are, and a call for each costs a reader 5 %
+		case editSame: // This common case is inlined, because a call costs the reader 5 %.
 			text := e.Base[t.at : t.at+t.n]
 			if ok = x.room(t.n); ok && c.reading {
 				x.out = append(x.out, text...)
@@ -123,24 +118,23 @@ func (x *edition) code(dst []byte, e *Edit) ([]byte, error) {
 	return dst, nil
 }
 
-// An edition is one body while it is being coded.
-type edition struct {
-	Edit         // a copy: where the edit itself was kept, each of them would be on the heap
-	m      *Body // for literal bytes; nil where they have no model
+// An editCoder holds the state of one body while it is being coded.
+type editCoder struct {
+	Edit         // a copy, because a pointer would move the caller's Edit to the heap
+	m      *Body // the model for new bytes; nil if they are not modelled
 	fields table
 	tail   *Bit
 	c      *Coder
-	out    []byte // what there is of the body: reading, behind dst; writing, in Body
-	start  int    // where it begins in out
-	at     int    // how much of the base is behind
-	ops    []edit // writing: those to come
+	out    []byte // the body so far: appended to dst (reader), or a prefix of Body (writer)
+	start  int    // the offset in out at which the body starts
+	at     int    // bytes of the base consumed so far
+	ops    []edit // writer only: the remaining edits
 	ctx    bodyContext
 }
 
-// next codes the next edit, without its literal bytes, and returns the token of the
-// base that it is about.
-func (x *edition) next() (op edit, t token) {
-	op.kind = editEnd // a plan leaves the last one out where nothing is left of the base
+// next codes the kind of the next edit, and returns it with the token of the base to which it applies.
+func (x *editCoder) next() (op edit, t token) {
+	op.kind = editEnd // A plan omits the final editEnd if it consumes the whole base.
 	if len(x.ops) > 0 {
 		op, x.ops = x.ops[0], x.ops[1:]
 	}
@@ -165,12 +159,11 @@ func (x *edition) next() (op edit, t token) {
 	return op, t
 }
 
-// room tells whether n more bytes are inside a reader's limit.
-func (x *edition) room(n int) bool { return !x.c.reading || n <= x.Limit-(len(x.out)-x.start) }
+// room reports whether n more bytes fit within the reader's limit.
+func (x *editCoder) room(n int) bool { return !x.c.reading || n <= x.Limit-(len(x.out)-x.start) }
 
-// number codes the number in place of the base's as the difference from what is
-// expected of that.
-func (x *edition) number(t token) bool {
+// number codes the number that replaces the base's token t, as a difference from its prediction.
+func (x *editCoder) number(t token) bool {
 	if t.kind != tokenNumber {
 		return false
 	}
@@ -196,11 +189,11 @@ func (x *edition) number(t token) bool {
 	return true
 }
 
-// literal codes bytes that come before the base's token or in its place.
-func (x *edition) literal(op edit, t token) bool {
+// literal codes new bytes that are inserted before the base's token or replace it.
+func (x *editCoder) literal(op edit, t token) bool {
 	h := x.ctx.hash(t.kind) + uint32(op.kind)<<8
 	n := int(x.fields.number(x.c, h, uint64(op.n)))
-	// an empty insertion would never end
+	// Empty insertions make no progress, so they could repeat forever.
 	if x.c.reading && n < 0 || !x.room(n) || x.c.reading && n == 0 && op.kind == editInsert {
 		return false
 	}
@@ -209,7 +202,7 @@ func (x *edition) literal(op edit, t token) bool {
 	if !x.c.reading {
 		lit = x.Body[before : before+n]
 	}
-	if n >= leastNoise && (x.m == nil || x.m.isPlain(x.c, lit)) {
+	if n >= minNoise && (x.m == nil || x.m.isPlain(x.c, lit)) {
 		var ok bool
 		if lit, ok = x.c.Literal(lit, n); !ok {
 			return false
@@ -229,8 +222,8 @@ func (x *edition) literal(op edit, t token) bool {
 	return true
 }
 
-// bits codes n literal bytes, lit where they are known, without a model.
-func (x *edition) bits(lit []byte, n int) {
+// bits codes n bytes at 8 bits each. lit holds them in the writer.
+func (x *editCoder) bits(lit []byte, n int) {
 	for k := range n {
 		if x.c.reading {
 			x.out = append(x.out, byte(x.c.Bits(0, 8)))
@@ -240,10 +233,10 @@ func (x *edition) bits(lit []byte, n int) {
 	}
 }
 
-// text codes n literal bytes, lit where they are known, under the Text model.
-func (x *edition) text(h uint32, lit []byte, n int) {
+// text codes n bytes with the Text model. lit holds them in the writer.
+func (x *editCoder) text(h uint32, lit []byte, n int) {
 	h += uint32(n) * 0x85ebca6b
-	var last [3]byte // the newest first
+	var last [3]byte // the preceding bytes, newest first
 	body := x.out[x.start:]
 	for k := range min(len(last), len(body)) {
 		last[k] = body[len(body)-1-k]
@@ -268,13 +261,13 @@ func (x *edition) text(h uint32, lit []byte, n int) {
 	}
 }
 
-// isPlain codes whether a run of literals, known to a writer, is plain.
+// isPlain codes whether a run of new bytes is sent uncompressed. lit holds them in the writer.
 func (m *Body) isPlain(c *Coder, lit []byte) bool {
 	m.wasPlain = c.Bool(&m.plain[b2i(m.wasPlain)], !c.reading && Noise(lit))
 	return m.wasPlain
 }
 
-// codeKind codes one of the five kinds other than editSame under ctx.
+// codeKind codes one of the five edit kinds other than editSame, in the context ctx.
 func (t table) codeKind(c *Coder, ctx uint32, kind editKind) editKind {
 	ctx *= 0x2c1b3c6d
 	v := int(kind) - 1
@@ -282,10 +275,10 @@ func (t table) codeKind(c *Coder, ctx uint32, kind editKind) editKind {
 	for i := 2; i >= 0; i-- {
 		node = node<<1 | uint32(c.Bit(t.at(ctx+node), v>>i&1))
 	}
-	return min(editKind(node-8)+1, editEnd) // three bits may say more than the five
+	return min(editKind(node-8)+1, editEnd) // Three bits can exceed the five kinds.
 }
 
-// difference codes a signed number under ctx.
+// difference codes a signed number in the context ctx.
 func (t table) difference(c *Coder, ctx uint32, v int64) int64 {
 	mag := t.number(c, ctx, magnitude(v))
 	if mag == 0 {
@@ -297,19 +290,17 @@ func (t table) difference(c *Coder, ctx uint32, v int64) int64 {
 	return int64(mag)
 }
 
-// bodyContext tells apart the places of a body: by the last word and how many
-// tokens ago it was, or by the offset in the base where words are far between. In
-// {"t":21.5,"n":99} the place of 99 is "two tokens behind n", wherever in the body that
-// is, so that what was learned of a field stays with it when others before it change
-// their length.
+// A bodyContext identifies a field within a body, by the last word and the number of tokens since. If the last
+// word is far back, it uses the offset in the base instead. In {"t":21.5,"n":99}, the 99 is identified as two
+// tokens past "n". The statistics of a field therefore stay with it when earlier fields change length.
 type bodyContext struct {
 	word  uint32   // hash of the last word
-	since uint32   // tokens behind it
+	since uint32   // tokens since that word
 	at    int      // offset in the base
 	last  editKind // the last edit
 }
 
-// hash returns the number of the place, for a token of the base of some kind.
+// hash returns the model context for a token of the given kind at the current position.
 func (x *bodyContext) hash(kind tokenKind) uint32 {
 	h := x.word + x.since*0x45d9f3b
 	if x.since > 15 {
@@ -318,7 +309,7 @@ func (x *bodyContext) hash(kind tokenKind) uint32 {
 	return (h ^ uint32(kind)<<3) * 0x01000193
 }
 
-// pass notes a token of the body. A word is hashed with FNV-1a.
+// pass advances the context past a token. Words are hashed with FNV-1a.
 func (x *bodyContext) pass(kind tokenKind, text []byte) {
 	if kind != tokenWord {
 		x.since++
@@ -331,7 +322,7 @@ func (x *bodyContext) pass(kind tokenKind, text []byte) {
 	x.word, x.since = h, 0
 }
 
-// passAll notes literal bytes.
+// passAll advances the context past all tokens in b.
 func (x *bodyContext) passAll(b []byte) {
 	for len(b) > 0 {
 		kind, n := nextToken(b, 0)

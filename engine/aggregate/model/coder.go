@@ -6,50 +6,41 @@ import (
 	"math/bits"
 )
 
-// A Coder writes or reads the control field of one frame: a sequence of binary
-// decisions, each coded with the probability that its Bit has learned (SPEC.md
-// section 3). Encoding and decoding go through the same calls, so that a
-// frame's syntax is written once and the two sides cannot drift apart: every
-// method takes the value to write and returns the value written or read; a
-// reading Coder ignores the value it is given.
+// A Coder is a binary arithmetic coder that writes or reads the control field of one frame (SPEC.md section 3).
+// The field is a sequence of binary decisions, each coded with a probability from an adaptive model. Every method
+// takes the value to write and returns the value written or read, and a reading Coder ignores the argument. A
+// frame's syntax is therefore implemented once for both directions.
 //
-// A decision costs minus the logarithm of the probability that it was given: 0.014
-// bits where it was expected at 99 %, 6.6 where the other one was. Costs add up to
-// fractions, and only the sum becomes bytes: a frame of 300 decisions that all come as
-// expected has a control field of one or two.
+// A decision costs the negative logarithm of its probability: 0.014 bits for an outcome predicted at 99 %, and 6.6
+// bits for the opposite. Only the total is rounded to bytes, so 300 well-predicted decisions take one or two.
 //
-// A Coder never fails and never reads outside its input: past the end it reads
-// zero bytes, and Overrun tells by how many.
+// A Coder never fails and never reads outside its input. Past the end it reads zeros, which Overrun counts.
 type Coder struct {
-	// Literals are the bytes that go beside the control field: a writer's so far, to
-	// which Literal appends, or what is left of a reader's, borrowed. Write and Read leave
-	// none; whoever has some sets them then.
+	// Literals holds the bytes that bypass the arithmetic coder. A writer's Literal appends to it. In a reader it
+	// is the borrowed, unread remainder. Write and Read set it to nil, so the caller must assign it afterwards.
 	Literals []byte
-	// Work is how many decisions were coded since Write or Read, and what the caller adds
-	// for other work.
+	// Work counts the decisions since Write or Read. The caller may add to it for other work.
 	Work int
 
 	reading bool
-	lo, hi  uint64 // the current interval, both ends inclusive: all that could still follow
-	x       uint64 // reading: the next bytes of input, between lo and hi for well-formed input
-	buf     []byte // writing: the output; reading: the rest of the input, borrowed
-	kept    int    // writing: length of buf at Write
-	over    int    // reading: bytes past the end
+	lo, hi  uint64 // the current interval, including both ends
+	x       uint64 // reader only: the next eight input bytes, which lie between lo and hi in valid input
+	buf     []byte // the output (writer), or the borrowed remainder of the input (reader)
+	kept    int    // writer only: the length of buf when Write was called
+	over    int    // reader only: bytes read past the end
 
 	allocated int
 }
 
-// Allocated returns how many bytes Ints have allocated while they were coded with c.
+// Allocated returns how many bytes Int models have allocated while being used with c.
 func (c *Coder) Allocated() int { return c.allocated }
 
-// Write makes c a writing Coder that appends to dst, which it owns until Finish.
-// Nothing is kept of what c was before.
+// Write resets c as a writer that appends to dst, which it owns until Finish.
 func (c *Coder) Write(dst []byte) {
 	*c = Coder{hi: math.MaxUint64, buf: dst, kept: len(dst), allocated: c.allocated}
 }
 
-// Read makes c a reading Coder over the control field src, borrowed until the last
-// read. Nothing is kept of what c was before.
+// Read resets c as a reader of the control field src, which is borrowed until the last read.
 func (c *Coder) Read(src []byte) {
 	*c = Coder{reading: true, hi: math.MaxUint64, buf: src, allocated: c.allocated}
 	for range 8 {
@@ -57,15 +48,15 @@ func (c *Coder) Read(src []byte) {
 	}
 }
 
-// Reading tells which of the two c is: true after Read, false after Write.
+// Reading returns true after Read and false after Write.
 func (c *Coder) Reading() bool { return c.reading }
 
-// Overrun returns how many bytes were read past the end of the input. A well-formed
-// control field needs up to 8: a reader looks eight bytes ahead, and Finish leaves out
-// zeros. With more, what was read is not what anybody wrote.
+// Overrun returns how many bytes were read past the end of the input. A valid control field needs up to 8, because
+// the reader looks eight bytes ahead and Finish omits trailing zeros. A larger count means that the input is
+// malformed.
 func (c *Coder) Overrun() int { return c.over }
 
-// next returns the next byte of the input, 0 past its end.
+// next returns the next byte of the input, or 0 past its end.
 func (c *Coder) next() byte {
 	if len(c.buf) == 0 {
 		c.over++
@@ -76,8 +67,8 @@ func (c *Coder) next() byte {
 	return b
 }
 
-// tail returns the bytes that end a control field, the first n of v: as few as name
-// a point of the interval with zeros behind them, which the reader supplies.
+// tail returns the final bytes of the control field as the top n bytes of v. They are the shortest prefix that,
+// followed by zeros, lies inside the current interval.
 func (c *Coder) tail() (v uint64, n int) {
 	for v < c.lo {
 		n++
@@ -86,8 +77,8 @@ func (c *Coder) tail() (v uint64, n int) {
 	return v, n
 }
 
-// Finish ends writing and returns dst with the control field appended. What it ends
-// with is as short as it can be, 0 to 8 bytes: a reader goes on with zeros by itself.
+// Finish ends writing and returns dst with the control field appended. It adds between 0 and 8 final bytes, and
+// omits the trailing zeros that a reader supplies itself.
 func (c *Coder) Finish() []byte {
 	v, n := c.tail()
 	for i := range n {
@@ -96,23 +87,22 @@ func (c *Coder) Finish() []byte {
 	return c.buf
 }
 
-// Complete tells whether a reading Coder has come to the end of its input, and the
-// input ends as Finish would end it.
+// Complete reports whether a reading Coder has consumed all its input, and the input ends exactly as Finish would
+// end it.
 func (c *Coder) Complete() bool {
 	v, n := c.tail()
 	return c.x == v && len(c.buf)+8-c.over == n
 }
 
-// Padded is Complete for an input that may have zeros behind what Finish would end it with.
+// Padded is like Complete, but allows extra zeros at the end of the input.
 func (c *Coder) Padded() bool {
 	v, n := c.tail()
 	return c.x == v && len(c.buf)+8-c.over >= n && len(bytes.TrimLeft(c.buf, "\x00")) == 0
 }
 
-// Cost returns what has been written so far, in bits, to a fraction of one, for a
-// writer's statistics. The difference of two calls is the cost of what was written
-// between them. It is the only place here that uses floating point; nothing written
-// depends on it.
+// Cost returns the number of bits written so far, including fractions, for statistics. The difference between two
+// calls is the cost of what was written between them. This is the package's only use of floating point, and the
+// output does not depend on it.
 func (c *Coder) Cost() float64 {
 	return float64(len(c.buf)-c.kept)*8 + 64 - math.Log2(float64(c.hi-c.lo)+1)
 }
@@ -120,10 +110,10 @@ func (c *Coder) Cost() float64 {
 // Len returns the bytes written so far, without those that Finish adds.
 func (c *Coder) Len() int { return len(c.buf) - c.kept }
 
-// split codes one decision whose probability of being 1 is p / 2^22, 0 < p < 2^22: a 1
-// keeps the lower part of the interval, a 0 the upper, and neither is ever empty. Where
-// the ends have come close without sharing their first byte, fewer than 2^22 values
-// apart, a 1 keeps only one value: it is dearer than it should be, and still right.
+// split codes one decision whose probability of being 1 is p / 2^22, with 0 < p < 2^22. A 1 keeps the lower part
+// of the interval and a 0 the upper, and neither part is ever empty. If the interval has fewer than 2^22 values
+// while its ends still differ in their first byte, a 1 keeps only one value. That costs extra bits but is still
+// correct.
 func (c *Coder) split(p uint32, v int) int {
 	c.Work++
 	mid := c.lo + (c.hi-c.lo)>>probBits*uint64(p)
@@ -144,7 +134,7 @@ func (c *Coder) split(p uint32, v int) int {
 	return v
 }
 
-// shift drops the bytes that both ends of the interval have in common.
+// shift moves out the leading bytes that both ends of the interval share.
 func (c *Coder) shift() {
 	for (c.lo^c.hi)>>56 == 0 {
 		if c.reading {
@@ -157,8 +147,7 @@ func (c *Coder) shift() {
 	}
 }
 
-// Bit codes v, 0 or 1, with m's probability, and teaches m. A reading Coder returns
-// what it reads, and so do all that follow.
+// Bit codes v, which is 0 or 1, with m's probability, and then trains m. It returns the value written or read.
 func (c *Coder) Bit(m *Bit, v int) int {
 	v = c.split(m.p(), v)
 	m.update(v)
@@ -177,9 +166,8 @@ func (c *Coder) Bool(m *Bit, v bool) bool {
 	return c.Bit(m, b) != 0
 }
 
-// Bits codes the n low bits of v, 0 <= n <= 64, most significant first, without a model:
-// each costs a bit. They are for what is as good as random, such as the initial
-// sequence number of a connection.
+// Bits codes the n low bits of v, with 0 <= n <= 64, most significant first. It uses no model, so each costs one
+// bit. It suits random values such as a connection's initial sequence number.
 func (c *Coder) Bits(v uint64, n int) uint64 {
 	var out uint64
 	for n--; n >= 0; n-- {
@@ -188,9 +176,9 @@ func (c *Coder) Bits(v uint64, n int) uint64 {
 	return out
 }
 
-// Literal codes n bytes, those of b when writing, beside the control field, each at the
-// cost of a byte there. It returns them, borrowed from b or from Literals, and reports
-// false where a reading Coder has less.
+// Literal codes n bytes outside the arithmetic coder. A writer appends b[:n] to Literals, and a reader takes n
+// bytes from there. The result is borrowed from b or Literals. It reports false if a reader has fewer than n bytes
+// left.
 func (c *Coder) Literal(b []byte, n int) ([]byte, bool) {
 	if !c.reading {
 		c.Literals = append(c.Literals, b[:n]...)
@@ -203,8 +191,8 @@ func (c *Coder) Literal(b []byte, n int) ([]byte, bool) {
 	return b, true
 }
 
-// Index codes v < n, without a model, in as many bits as n-1 has: of 5 templates, in 3.
-// A value read can be n or more only in a malformed frame: the caller looks.
+// Index codes v < n without a model, in as many bits as n-1 has. A malformed frame can yield n or more, so the
+// caller must check the result.
 func (c *Coder) Index(v, n uint32) uint32 {
 	if n <= 1 {
 		return 0

@@ -1,32 +1,30 @@
 package model
 
-// A Column codes one header or body field across the members of a group, as the
-// differences from what was predicted for each member (SPEC.md 3.5). Predictions are
-// good, so that the cheap answers come first: all members are as predicted; all are off
-// by the same; and only then, member by member, whether one is as predicted, off by as
-// much as the last one that was not, or by something else. Its zero value is untaught.
+// A Column codes one field of all packets in a group, as each packet's difference from its prediction (SPEC.md
+// 3.5). Predictions are usually correct, so it tests the cheap cases first: all differences are zero, or all are
+// equal. Otherwise each difference is coded as zero, as a repeat of the last non-zero one, or as a new value. The
+// zero value is untrained.
 //
-// Of a group of 100 members, after 200 groups that were the same way, these cost
+// After 200 similar groups, a group of 100 packets has these costs in bits:
 //
-//	all as predicted                               0.0018 bits
-//	all off by 1                                   0.0073
-//	one of them off by 1, in each group another    8.3, where the least possible is 8.1
-//	the first half off by 7                        7.3
-//	each off by something else below 1024          1002, as much as saying so without a model
+//	all as predicted                          0.0018
+//	all off by 1                              0.0073
+//	one off by 1, a different one each time   8.3 (the entropy is 8.1)
+//	the first half off by 7                   7.3
+//	each off by a random value below 1024     1002 (the same as without a model)
 //
-// and the first one that is off by 1, after 200 groups without, 29. A group of one
-// member asks less: off by 1 costs 0.0055 bits. TestColumnCost measures all of it.
+// The first error of 1 after 200 correct groups costs 29 bits. A group of one packet needs fewer decisions, so a
+// regular error of 1 costs 0.0055 bits. TestColumnCost measures these figures.
 type Column struct {
-	zero  [2]Bit // whether all are as predicted, by last
-	same  [2]Bit // whether all are off by the same, by whether there are more than two
-	hit   [8]Bit // whether a member is as predicted, by which of the last three were
-	again [2]Bit // whether it is off by as much as the last that was off, by whether the one before was as predicted
-	value Int    // by how much, where that is new: never 0
-	last  int    // 1 where the last group was not all as predicted
+	zero  [2]Bit // whether all differences are zero, indexed by last
+	same  [2]Bit // whether all are equal, indexed by whether there are more than two
+	hit   [8]Bit // whether one is zero, indexed by which of the previous three were
+	again [2]Bit // whether it repeats the last non-zero one, indexed by whether the previous one was zero
+	value Int    // a new non-zero difference
+	last  int    // 1 if the previous group had a non-zero difference
 }
 
-// Code codes the differences in place: a reading Coder fills res. Without members
-// nothing is coded.
+// Code writes the differences in res, or fills res when reading. It codes nothing if res is empty.
 func (m *Column) Code(c *Coder, res []int64) {
 	if len(res) == 0 {
 		return

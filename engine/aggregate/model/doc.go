@@ -1,52 +1,41 @@
-// Package model has the arithmetic coder with which a frame's control field is
-// written, and the models that learn how likely its decisions are. wire/SPEC.md
-// sections 3 and 5 have every step; the syntax of the control field, which is a
-// matter of what both ends remember, is codec's.
+// Package model provides the arithmetic coder for a frame's control field, and the adaptive probability models
+// that it uses. Sections 3 and 5 of engine/wire/SPEC.md specify them. Package codec defines the syntax of the
+// control field.
 //
-//	values        -> Coder, writing -> control field, and literals beside it
-//	control field -> Coder, reading -> values
+//	values        -> writing Coder -> control field and literal bytes
+//	control field -> reading Coder -> values
 //
-// A Coder is an arithmetic coder over binary decisions. What is written with it
-// goes through models, which learn how likely each decision is:
+// A Coder codes binary decisions. The models turn values into such decisions and learn their probabilities. The
+// table shows typical costs in bits after about a hundred uses:
 //
-//	Bit      one decision                                      the same again: 0.004 bits
-//	Int      a number                                          7 again: 0.02
-//	Column   a field of all members of a group, as             100 as predicted: 0.002
-//	         differences from a prediction
-//	Members  who of some candidates is a member                all of 100: 0.002
-//	Text     literal bytes; what looks random stays as it      new: 5.5 a byte
-//	         is, among the literals
-//	Body     a message body, as an edit of another one         a counter and a clock: 0.2
+//	Bit      one decision                             the same again: 0.004
+//	Int      a number                                 7 again: 0.02
+//	Column   one field of all packets in a group,     100 as predicted: 0.002
+//	         as differences from predictions
+//	Members  which candidate flows are in a group     all of 100: 0.002
+//	Text     bytes that do not look random            new text: 5.5 per byte
+//	Body     a message, as an edit of an earlier one  a counter and a timestamp: 0.2
 //
-// with what each costs in bits at about the hundredth time. Reading and writing are
-// the same calls on the same models, so that a syntax is written down once, and both
-// ends learn the same: a model has nothing in it that only one end uses. What a
-// writer needs to find a good edit is a Plan of its own. The models' zero value is
-// untaught. Whoever owns a model keeps it for the length of an epoch and gives both
-// ends' models the same calls, in the same order.
+// Writing and reading use the same calls, so both ends train their models identically. A model holds nothing that
+// only one end uses, and the writer keeps its search state in a Plan. The zero value of every model is untrained.
+// The two ends must keep their models for a whole epoch and make the same calls in the same order.
 //
-// Wire version 6 codes most bodies with package internal/mix. Body and Text remain for older
-// peers, and Private for directions whose templates may share no model.
+// Wire version 6 codes most bodies with package internal/mix. Body and Text remain for older peers, and Private
+// for directions that isolate flows from each other.
 //
-// Where a constant's comment says what another value would do to the frames of
-// testdata/recorded, they are the captures at the top of the repository, without
-// the two that are of random bytes (bulk, mqtt-tls): together 345 kB.
+// Comments on constants quote the effect of other values on testdata/recorded. That means the captures in that
+// directory of the repository, except the two of random bytes (bulk and mqtt-tls), 345 kB in total.
 //
-// All arithmetic is on integers, but for Coder.Cost, which only informs. So the
-// same calls give the same bytes on every machine.
-//
-// Everything here is a function of its input: no goroutine, clock, log or I/O,
-// and nothing but the standard library. Nothing allocates once its buffers have
-// grown.
+// All arithmetic except Coder.Cost uses integers, so the same calls produce the same bytes on every machine. The
+// package has no goroutine, clock, log or I/O, and imports only the standard library. It does not allocate once
+// its buffers have grown.
 //
 // Limitations:
-//   - A Coder does not fail. Reading past the end gives zeros: the caller looks
-//     at Overrun before it believes what it has read, and often enough to stop.
-//   - SPEC.md says nothing about which edits a Plan has beyond what a reader needs;
-//     a better search changes no format.
-//   - A model of a reader that met a malformed control field has learned from
-//     it. The epoch is over; the model is not to be used again.
-//   - Text is slow, 0.2 us a byte: it is meant for the few bytes that are new in a
-//     body, and MaxLiterals says how many those are. Bytes that look random to Noise
-//     never go through it.
+//   - A Coder does not fail, and reads zeros past the end of its input. The caller must check
+//     Overrun before it trusts what it has read, and often enough to stop early.
+//   - SPEC.md does not prescribe how a Plan chooses edits, so the search can be improved without
+//     changing the format.
+//   - A malformed control field corrupts the reader's models, which must not be used again.
+//   - Text takes 0.2 µs per byte. It is meant for the few new bytes of a body, up to MaxLiterals.
+//     Bytes that Noise considers random bypass it.
 package model

@@ -5,28 +5,26 @@ import (
 	"unsafe"
 )
 
-// modelled is how many bits below the leading one of a number are learned. Each one
-// more doubles an Int, which has up to 2.1 kB. With 2 the frames of testdata/recorded are
-// 0.8 % longer, with 4 they are 0.5 % shorter; in captures of 20 to 40 s it is 0.2 %
-// and 0.1 %.
+// modelled is how many bits below a number's leading one have adaptive models. Each further bit doubles the size
+// of an Int, which is up to 2.1 kB. On testdata/recorded, 2 makes frames 0.8 % longer and 4 makes them 0.5 %
+// shorter. On captures of 20 to 40 s the figures are 0.2 % and 0.1 %.
 const modelled = 3
 
-// An Int codes numbers: their length in bits in unary, then the bits below the
-// leading one, of which the first three are learned (SPEC.md 3.4). Its zero value is
-// untaught. An Int must not be copied after its first use.
+// An Int is an adaptive model for integers (SPEC.md 3.4). It codes a number's bit length in unary, and then the
+// bits below the leading one, of which only the first three are modelled. The zero value is untrained. An Int must
+// not be copied after its first use.
 //
-// Small numbers and those that come again are cheap: 0 costs 1 bit untaught, 7 costs
-// 6 and 1000 costs 20; at the hundredth time 7 costs 0.02 bits and 1000 costs 6.05,
-// as its last 6 bits are not learned. Numbers below 256 of which none is more likely
-// than another cost 8.04.
+// Small and repeated numbers are cheap. Untrained, 0 costs 1 bit, 7 costs 6 and 1000 costs 20. The hundredth 7
+// costs 0.02 bits, and the hundredth 1000 costs 6.05 because its last 6 bits are not modelled. Uniformly random
+// numbers below 256 cost 8.04 bits.
 type Int struct {
-	// Each array is allocated for the first number that needs it. Many Ints never see one.
+	// Each array is allocated when a number first needs it, which for many Ints is never.
 	short *[shortLengths]lengthBits
 	long  *[65 - shortLengths]lengthBits
-	sign  [2]Bit // whether it is negative, by whether it is above 1
+	sign  [2]Bit // whether the number is negative, indexed by whether its magnitude exceeds 1
 }
 
-// shortLengths covers the numbers of 15 bits.
+// shortLengths covers numbers of up to 15 bits.
 const shortLengths = 16
 
 // lengthBits are the models for one length of number. Bit 0 says whether a number is longer.
@@ -73,7 +71,7 @@ func (m *Int) Uint(c *Coder, v uint64) uint64 {
 	return out
 }
 
-// Int codes v: its magnitude, which of -2^63 is 2^63, then its sign, but of 0.
+// Int codes the magnitude of v, and then its sign unless v is 0. The magnitude of -2^63 is 2^63.
 func (m *Int) Int(c *Coder, v int64) int64 {
 	mag := m.Uint(c, magnitude(v))
 	if mag == 0 {
@@ -82,7 +80,7 @@ func (m *Int) Int(c *Coder, v int64) int64 {
 	return m.signed(c, mag, v < 0)
 }
 
-// nonzero codes v, which is not 0: its magnitude is at least 1, so one less is coded.
+// nonzero codes v, which must not be 0, as its magnitude minus one and its sign.
 func (m *Int) nonzero(c *Coder, v int64) int64 {
 	return m.signed(c, m.Uint(c, magnitude(v)-1)+1, v < 0)
 }
@@ -95,7 +93,7 @@ func (m *Int) signed(c *Coder, mag uint64, negative bool) int64 {
 	return int64(mag)
 }
 
-// magnitude returns how far v is from 0.
+// magnitude returns the absolute value of v.
 func magnitude(v int64) uint64 {
 	if v < 0 {
 		return -uint64(v)

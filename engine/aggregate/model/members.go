@@ -1,20 +1,17 @@
 package model
 
-// Members codes which of a list of candidates are members of a group (SPEC.md 3.7).
-// Its zero value is untaught.
+// Members codes which flows of a candidate list are members of a group (SPEC.md 3.7). The zero value is untrained.
 //
-// Of 100 candidates, after 200 groups that were the same way, it costs 0.0018 bits to
-// say that all are members, and 8.3 that two neighbours are not, since a run of
-// members or of others costs its ends. The first such gap, after 200 groups without
-// one, costs 26. TestMembersCost measures it.
+// With 100 candidates and after 200 similar groups, it costs 0.0018 bits if all are present. A gap of two adjacent
+// candidates costs 8.3 bits, because only the ends of a run are expensive. The first such gap after 200 complete
+// groups costs 26 bits. TestMembersCost measures these figures.
 type Members struct {
-	all  [2]Bit // whether all are, by last
-	bit  [8]Bit // whether a candidate is, by which of the last three are
-	last int    // 1 where all were in the last group
+	all  [2]Bit // whether all candidates are present, indexed by last
+	bit  [8]Bit // whether a candidate is present, indexed by which of the previous three were
+	last int    // 1 if all were present in the previous group
 }
 
-// Code codes present in place: a reading Coder fills it. Without candidates it still
-// says that all are members.
+// Code writes the flags in present, or fills them when reading. An empty list still takes one decision.
 func (m *Members) Code(c *Coder, present []bool) {
 	all := true
 	if !c.reading {

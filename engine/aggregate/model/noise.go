@@ -5,33 +5,32 @@ import (
 	"unicode/utf8"
 )
 
-// leastNoise is how many bytes it takes to look random, and from how many on a Body
-// says whether they are plain (SPEC.md 5.2). With 8, 16 or 24 the frames of
-// testdata/recorded are as long, to 0.05 %.
-const leastNoise = 12
+// minNoise is the shortest run of bytes that can count as random, and so the shortest that a Body may send
+// uncompressed (SPEC.md 5.2). Values of 8, 16 or 24 change the frames of testdata/recorded by at most 0.05 %.
+const minNoise = 12
 
-// Noise tells whether bytes, borrowed for the call, look random, as those of
-// ciphertext and of compressed bodies do: the halves of bytes, of up to 128 of them
-// from all over b, are spread about evenly. One run of random bytes in a hundred is
-// not; a tenth of zeros or a quarter of text is too much. Fewer than 12 bytes, valid
-// UTF-8 and what begins with 12 bytes of ASCII never look random. It only advises a
-// writer, in 0.3 us: no reader asks.
+// Noise reports whether b looks random, as ciphertext and compressed data do. It applies a chi-squared test to the
+// nibbles of up to 128 bytes sampled across b. One random input in a hundred fails the test, and so does input
+// that is a tenth zeros or a quarter text. Input never counts as random if it has fewer than 12 bytes, is valid
+// UTF-8, or starts with 12 ASCII bytes.
+//
+// Noise takes 0.3 µs and borrows b for the call. Only writers use it, so it is not part of the wire format.
 func Noise(b []byte) bool {
 	const (
-		most  = 128 // of b: with 64 or 256 the frames of testdata/recorded are the same
-		limit = 51  // 1 % of chi-squared with 2 * 15 degrees of freedom is above it
+		most  = 128 // sample size; 64 or 256 give the same frames on testdata/recorded
+		limit = 51  // the 99th percentile of chi-squared with 2 * 15 degrees of freedom
 	)
-	if len(b) < leastNoise {
+	if len(b) < minNoise {
 		return false
 	}
 	high := byte(0)
-	for _, c := range b[:leastNoise] {
+	for _, c := range b[:minNoise] {
 		high |= c
 	}
 	if high < 0x80 || utf8.Valid(b) {
 		return false
 	}
-	step := (len(b)-1)/most + 1 | 1 // odd, or only one byte of each field would be seen
+	step := (len(b)-1)/most + 1 | 1 // An even step could sample the same byte of every fixed-size field.
 	var upper, lower [16]int32
 	n := int32(0)
 	for i := 0; i < len(b); i += step {
@@ -46,13 +45,12 @@ func Noise(b []byte) bool {
 	return 16*squares < (limit+2*n)*n
 }
 
-// random tells whether what is left of a body looks random, and what is left of
-// the base neither begins nor ends like it, as it would where only a field is
-// new: then there is nothing to look for. Two bodies of random bytes have none of their
-// first eight in common 97 times in a hundred.
+// random reports whether body looks random and shares neither its start nor its end with base, so that searching
+// for edits is pointless. A shared start or end suggests that only one field is new. Two random bodies differ in
+// all of their first eight bytes 97 % of the time.
 func random(base, body []byte) bool {
 	const ends = 8
-	if len(body) < leastNoise {
+	if len(body) < minNoise {
 		return false
 	}
 	for i := range min(ends, len(base)) {

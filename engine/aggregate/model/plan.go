@@ -2,45 +2,42 @@ package model
 
 import "bytes"
 
-// A Plan is how a writer turns a base into a body, as edits of tokens. A reader has
-// none: how good a plan is changes what a frame costs, and not what it means. Its zero
-// value is empty; it keeps its arrays from one Make to the next.
+// A Plan is the list of token edits with which a writer turns a base into a body. Its quality affects the size of
+// a frame but not its meaning, and readers need none. The zero value is empty, and Make reuses its buffers.
 //
 //	base   {"t":21.5,"state":"running"}
 //	body   {"t":21.4,"state":"idle now"}
-//	edits  {"t": is the same, 21.4 a number for 21.5, ,"state":" the same, idle replaces
-//	       running, a blank and now are inserted, "} is the same
+//	edits  keep {"t":, change 21.5 to 21.4, keep ,"state":", replace running with idle,
+//	       insert " now", keep "}
 type Plan struct {
 	ops      []edit
-	old, new []token // of the base and of the body
+	old, new []token // the tokens of the base and of the body
 	made     bool
-	base     int // the lengths of both, by which a plan for others is told
+	base     int // the lengths of the inputs, to detect use of the plan with other ones
 	body     int
 }
 
-// An editKind says what becomes of a token of the base; SPEC.md 5.2 has their
-// numbers.
+// An editKind says what happens to a token of the base. The values are part of the wire format (SPEC.md 5.2).
 type editKind uint8
 
 const (
-	editSame    editKind = iota // it is a token of the body, too
-	editNumber                  // both tokens are numbers: the difference follows
-	editReplace                 // the base's token gives way to literal bytes
-	editInsert                  // literal bytes before the base's token
-	editDelete                  // the base's token is left out
-	editEnd                     // the body ends here, whatever the base has left
+	editSame    editKind = iota // The token is kept.
+	editNumber                  // The token is a number that changes by a coded difference.
+	editReplace                 // The token is replaced by new bytes.
+	editInsert                  // New bytes are inserted before the token.
+	editDelete                  // The token is dropped.
+	editEnd                     // The body ends, and the rest of the base is dropped.
 )
 
 // An edit is one step from a base to a body.
 type edit struct {
 	kind editKind
-	n    int // literal bytes
+	n    int // the number of new bytes
 }
 
-// Make works out the edits that turn base into body, both borrowed for the call,
-// and returns how many literal bytes they have, without those at the end that look
-// random. It gives up at more than limit of them: it returns what it had by then, and
-// the plan is not made.
+// Make computes the edits that turn base into body, both of which are borrowed for the call. It returns the number
+// of new bytes in the edits, excluding a random-looking tail. If that number exceeds limit, it stops early and
+// Made returns false.
 func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 	p.made, p.base, p.body = false, len(base), len(body)
 	p.ops = p.ops[:0]
@@ -50,7 +47,7 @@ func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 	}
 	p.old = tokens(p.old[:0], base)
 	p.new = tokens(p.new[:0], body)
-	s := planning{Plan: p, base: base, body: body, patience: meetPatience + 2*len(p.new)}
+	s := planner{Plan: p, base: base, body: body, budget: resyncBudget + 2*len(p.new)}
 	for s.i < len(p.old) && s.j < len(p.new) {
 		if s.same(s.i, s.j) {
 			s.step(editSame, 0)
@@ -71,18 +68,17 @@ func (p *Plan) Make(base, body []byte, limit int) (literals int) {
 	return s.literals
 }
 
-// Replace makes the plan that takes nothing of base, for a body that is not empty.
+// Replace makes a plan that ignores base and inserts the whole body, which must not be empty.
 func (p *Plan) Replace(base, body []byte) {
 	p.made, p.base, p.body = true, len(base), len(body)
 	p.ops = append(p.ops[:0], edit{editInsert, len(body)}, edit{editEnd, 0})
 }
 
-// Made tells whether the plan has the edits for the base and the body that Make
-// was last given.
+// Made reports whether the last call of Make or Replace produced a complete plan.
 func (p *Plan) Made() bool { return p.made }
 
-// edits returns the plan for a base and a body. Without one, a frame would be
-// written that says something else: no input leads there, only a wrong call.
+// edits returns the plan's edits. It panics if the plan was not made for these inputs, because the frame would
+// otherwise decode to a different body. Only a programming error can cause that.
 func (p *Plan) edits(base, body []byte) []edit {
 	if p == nil || !p.made || p.base != len(base) || p.body != len(body) {
 		panic("model: a body is written without its plan")
@@ -90,19 +86,18 @@ func (p *Plan) edits(base, body []byte) []edit {
 	return p.ops
 }
 
-// A planning is a Make under way: tokens before i of the base and before j of the
-// body are dealt with.
-type planning struct {
+// A planner holds the state of one call of Make. i and j are the next tokens of the base and the body.
+type planner struct {
 	*Plan
 	base, body []byte
 	i, j       int
-	literals   int // bytes so far
-	lost       int // differences behind which nothing was found to agree
-	patience   int // comparisons that meet may still make
+	literals   int // new bytes so far
+	lost       int // mismatches after which resync found no match
+	budget     int // comparisons that resync may still make
 }
 
-// emit adds an edit; insertions that follow one another are one.
-func (s *planning) emit(kind editKind, n int) {
+// emit adds an edit, and merges consecutive insertions.
+func (s *planner) emit(kind editKind, n int) {
 	s.literals += n
 	if last := len(s.ops) - 1; kind == editInsert && last >= 0 && s.ops[last].kind == editInsert {
 		s.ops[last].n += n
@@ -111,24 +106,23 @@ func (s *planning) emit(kind editKind, n int) {
 	s.ops = append(s.ops, edit{kind, n})
 }
 
-// step adds an edit that deals with a token of each.
-func (s *planning) step(kind editKind, n int) {
+// step adds an edit that consumes one token of the base and one of the body.
+func (s *planner) step(kind editKind, n int) {
 	s.emit(kind, n)
 	s.i++
 	s.j++
 }
 
-// same tells whether a token of the base is the same as one of the body.
-func (s *planning) same(i, j int) bool {
+// same reports whether token i of the base equals token j of the body.
+func (s *planner) same(i, j int) bool {
 	return s.old[i].n == s.new[j].n && bytes.Equal(s.old[i].of(s.base), s.new[j].of(s.body))
 }
 
-// differ adds the edits for tokens that are not the same, up to where base and
-// body agree again.
-func (s *planning) differ() {
+// differ adds the edits for a mismatch, up to the point where base and body match again.
+func (s *planner) differ() {
 	old, new := s.old[s.i], s.new[s.j]
-	numbers := old.kind == tokenNumber && new.kind == tokenNumber && alike(old.of(s.base), new.of(s.body))
-	if numbers && s.goesOn() {
+	numbers := old.kind == tokenNumber && new.kind == tokenNumber && sameFormat(old.of(s.base), new.of(s.body))
+	if numbers && s.nextMatches() {
 		s.step(editNumber, 0)
 		return
 	}
@@ -141,7 +135,7 @@ func (s *planning) differ() {
 			s.j = len(s.new)
 			return
 		}
-		a, b = s.meet()
+		a, b = s.resync()
 	}
 	if a < 0 {
 		s.lost++
@@ -165,9 +159,9 @@ func (s *planning) differ() {
 	}
 }
 
-// goesOn tells whether base and body are alike behind a number: their next
-// tokens are the same, or both are numbers, or both end.
-func (s *planning) goesOn() bool {
+// nextMatches reports whether base and body still line up after the current tokens. They do if the next tokens are
+// equal or are both numbers, or if both inputs end.
+func (s *planner) nextMatches() bool {
 	i, j := s.i+1, s.j+1
 	if i == len(s.old) || j == len(s.new) {
 		return i == len(s.old) && j == len(s.new)
@@ -176,29 +170,26 @@ func (s *planning) goesOn() bool {
 }
 
 const (
-	// meetPatience is how many comparisons meet makes for a plan, besides two for
-	// each token: enough for bodies that are alike, and little for those that are
-	// not. With 500 or 8000 the frames of testdata/recorded are the same, with 100 those
-	// of RabbitMQ are 10 % longer.
-	meetPatience = 2000
-	// meetReach is how many tokens on, in either, meet looks. With 12 the frames of
-	// RabbitMQ are 12 % longer, since its headers come and go; with 48 they are 2 %
-	// shorter, and a difference behind which nothing agrees takes 2,400 comparisons
-	// instead of 624.
-	meetReach = 24
-	// lostLimit is how many differences behind which nothing agrees it takes until
-	// the rest is compared token by token. With 2 the frames of testdata/recorded are
-	// 0.1 % longer, with 32 as long.
+	// resyncBudget is how many comparisons resync may make for one plan, plus two for each token. That is enough
+	// for similar bodies and wastes little on dissimilar ones. On testdata/recorded, 500 and 8000 give the same
+	// frames, and 100 makes RabbitMQ's 10 % longer.
+	resyncBudget = 2000
+	// resyncReach is how many tokens resync looks ahead in each input. A value of 12 makes RabbitMQ's frames 12 %
+	// longer, because its headers vary. 48 makes them 2 % shorter, but a failed search then takes 2,400
+	// comparisons instead of 624.
+	resyncReach = 24
+	// lostLimit is the number of failed searches after which the rest of the body is compared token by token. On
+	// testdata/recorded, 2 makes frames 0.1 % longer and 32 makes no difference.
 	lostLimit = 8
 )
 
-// meet looks for the nearest pair of places, a tokens on in the base and b
-// in the body, from which they agree again: in a token of three bytes, or in two
-// tokens, or up to the end of both. It returns -1 when there is none near.
-func (s *planning) meet() (a, b int) {
-	for sum := 1; sum <= 2*meetReach; sum++ {
-		for a := max(0, sum-meetReach); a <= min(sum, meetReach); a++ {
-			if s.patience--; s.patience < 0 {
+// resync finds the nearest point at which base and body match again, a tokens ahead in the base and b in the body.
+// A match is one token of at least three bytes, two consecutive tokens, or the last token of both. a is -1 if
+// there is none nearby.
+func (s *planner) resync() (a, b int) {
+	for sum := 1; sum <= 2*resyncReach; sum++ {
+		for a := max(0, sum-resyncReach); a <= min(sum, resyncReach); a++ {
+			if s.budget--; s.budget < 0 {
 				return -1, 0
 			}
 			i, j := s.i+a, s.j+sum-a
@@ -214,8 +205,8 @@ func (s *planning) meet() (a, b int) {
 	return -1, 0
 }
 
-// alike tells whether new can be written as old plus a difference.
-func alike(old, new []byte) bool {
+// sameFormat reports whether the number new has the same format as old, so that it can be coded as a difference.
+func sameFormat(old, new []byte) bool {
 	var buf [maxDigits + 2]byte
 	o, n := parseNumber(old), parseNumber(new)
 	return o.frac == n.frac && bytes.Equal(appendLike(buf[:0], n.value, o), new)

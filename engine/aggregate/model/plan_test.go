@@ -97,10 +97,10 @@ func TestPlanBounds(t *testing.T) {
 		base, body string
 		literals   int
 	}{
-		{"reach, in the base", commas[:meetReach] + "abc", "abc", 0},
-		{"past reach, in the base", commas[:meetReach+1] + "abc", "abc", 3},
-		{"reach, in the body", "abc", commas[:meetReach] + "abc", meetReach},
-		{"past reach, in the body", "abc", commas[:meetReach+1] + "abc", meetReach + 1 + 3},
+		{"reach, in the base", commas[:resyncReach] + "abc", "abc", 0},
+		{"past reach, in the base", commas[:resyncReach+1] + "abc", "abc", 3},
+		{"reach, in the body", "abc", commas[:resyncReach] + "abc", resyncReach},
+		{"past reach, in the body", "abc", commas[:resyncReach+1] + "abc", resyncReach + 1 + 3},
 		// abc is in reach after 2 differences, or after 3
 		{"patience", commas[:25] + "abc", colons[:26] + "abc", 26},
 		{"no more patience", commas[:26] + "abc", colons[:27] + "abc", 27 + 3},

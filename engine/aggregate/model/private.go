@@ -1,21 +1,21 @@
 package model
 
-// Private is a model of bodies and numbers that is small enough, 1 kB, for each kind of
-// message to have one, so that what one kind teaches changes nothing of what another costs
-// (SPEC.md 5.3). It learns which tokens stay and how numbers move, as a Body does, and
-// nothing of literal bytes: they cost 8 bits. Its zero value is untaught.
+// Private is a model for bodies and numbers that takes only 1 kB, so that each kind of message can have its own
+// (SPEC.md 5.3). The contents of one kind then cannot affect the compressed size of another. Like Body, it learns
+// which tokens stay the same and how numbers change. It does not model new bytes, which cost 8 bits each. The zero
+// value is untrained.
 type Private struct {
 	fields [256]Bit
 	tail   Bit
 }
 
-// Code is [Body.Code] under this model. All runs of 12 literal bytes and more are plain.
+// Code is like [Body.Code], but always sends runs of 12 or more new bytes uncompressed.
 func (m *Private) Code(c *Coder, dst []byte, e *Edit) ([]byte, error) {
-	x := edition{Edit: *e, fields: m.fields[:], tail: &m.tail, c: c}
+	x := editCoder{Edit: *e, fields: m.fields[:], tail: &m.tail, c: c}
 	return x.code(dst, e)
 }
 
-// Column is [Column.Code] under this model, for the k-th of several columns.
+// Column is like [Column.Code]. k selects one of several independent columns.
 func (m *Private) Column(c *Coder, k int, res []int64) {
 	if len(res) == 0 {
 		return

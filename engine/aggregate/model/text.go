@@ -1,55 +1,50 @@
 package model
 
-// Text is the model for literal bytes, and for the small decisions beside them in a
-// Body: each bit of a byte has its probability mixed from three Bits, found by hashing
-// what came before at three depths, with weights that are learned too (SPEC.md 3.6).
-// All arithmetic is on integers, so that both ends, whatever their machine, know the
-// same. Its zero value is untaught; it takes half a megabyte.
+// Text models the new bytes in an edit, and the small decisions around them (SPEC.md 3.6). The probability of each
+// bit is mixed, with learned weights, from the predictions of three hashed contexts. All arithmetic uses integers,
+// so every machine gets the same result. The zero value is untrained, and takes half a megabyte.
 //
-// A JSON object of 113 bytes under its place and the two bytes before costs 5.5 bits
-// a byte the first time and 0.55 the second: what is new costs most of its size, and
-// once is enough to know it again. TestTextCost measures it.
+// With the position and the two preceding bytes as contexts, a JSON object of 113 bytes costs 5.5 bits per byte
+// the first time and 0.55 the second. TestTextCost measures these figures.
 type Text struct {
-	table   [textBits]Bit               // of bytes, found by the hash of their contexts
-	fields  [textBits]Bit               // of all else, so that bytes do not push it out
-	weights [textSets][textInputs]int32 // less textWeight, so that the zero value is untaught
+	table   [textBits]Bit               // models for bytes, indexed by a hash of their context
+	fields  [textBits]Bit               // models for all other decisions, kept apart so that bytes do not disturb them
+	weights [textSets][textInputs]int32 // stored minus textWeight, so that the zero value is untrained
 }
 
 const (
-	// textBits is how many Bits there are for contexts to share: 256 kB for bytes and as
-	// much for the rest, which a direction of a lane has once. A quarter of that makes
-	// the frames of testdata/recorded 0.7 % longer, four times as much 0.3 % shorter;
-	// most of it is RabbitMQ's, whose headers are long.
+	// textBits is the number of entries in each of Text's two tables, which take 256 kB each. On
+	// testdata/recorded, a quarter of that makes frames 0.7 % longer, and four times as much makes them 0.3 %
+	// shorter. Most of the difference comes from RabbitMQ's long headers.
 	textBits   = 1 << 16
 	textInputs = 3
-	textSets   = 4 // one for the start and one for each kind of byte before
+	textSets   = 4 // weight sets: one for each class of preceding byte, and an unused set 0
 
-	// textWeight is what every input weighs at first, 0.4 in units of 2^-16: three that
-	// say the same are a little surer than each of them. From 0.3 to 0.6 nothing changes
-	// by more than 0.01 %, since weights are learned.
+	// textWeight is the initial weight of each input, 0.4 in units of 2^-16, so three inputs that agree are
+	// slightly more confident than one. The weights adapt, so values from 0.3 to 0.6 change the output by at most
+	// 0.01 %.
 	textWeight = 1 << 16 * 4 / 10
 
-	// textRate is how fast weights are learned. Half of it is as good, twice as much
-	// makes frames 0.1 % longer, and weights that stay as they are 0.3 %.
+	// textRate is the learning rate of the weights. Half this rate is as good. Twice the rate makes frames 0.1 %
+	// longer, and fixed weights make them 0.3 % longer.
 	textRate = 6
 
-	textWeightLimit = 1 << 20 // sixteen times as sure as one input
+	textWeightLimit = 1 << 20 // a weight of 16
 )
 
-// A table has the Bits of contexts other than those of bytes.
+// A table is a hash table of models for decisions other than the bits of new bytes.
 type table []Bit
 
-// at returns the Bit of a context. Contexts may share one; both ends find the same.
+// at returns the model for a context. Collisions are harmless, because they are the same at both ends.
 func (t table) at(ctx uint32) *Bit { return &t[uint64(ctx*0x9e3779b1)*uint64(len(t))>>32] }
 
-// Uint codes an unsigned number whose model belongs to ctx, like Int.Uint, but
-// with four learned bits below the leading one: it is used for lengths and for how far
-// numbers moved, where one place of a body has its own few values.
+// Uint codes an unsigned number in the context ctx. It is like Int.Uint but models four bits below the leading
+// one, because it codes lengths and differences, of which each field has a few typical values.
 func (t *Text) Uint(c *Coder, ctx uint32, v uint64) uint64 {
 	return table(t.fields[:]).number(c, ctx, v)
 }
 
-// number is Text.Uint.
+// number implements Text.Uint for any table.
 func (t table) number(c *Coder, ctx uint32, v uint64) uint64 {
 	ctx *= 0x2545f491
 	n := 0
@@ -70,8 +65,8 @@ func (t table) number(c *Coder, ctx uint32, v uint64) uint64 {
 	return out
 }
 
-// Byte codes one byte under three contexts, numbers that say what the byte depends on,
-// with the mixing weights of a set below 4. Coding takes some 150 ns a byte.
+// Byte codes one byte, predicted from three context hashes. set selects the mixing weights and must be below 4. It
+// takes about 150 ns.
 func (t *Text) Byte(c *Coder, set int, ctx [textInputs]uint32, b byte) byte {
 	w := &t.weights[set]
 	node := uint32(1)
@@ -96,8 +91,8 @@ func (t *Text) Byte(c *Coder, set int, ctx [textInputs]uint32, b byte) byte {
 	return byte(node)
 }
 
-// squash returns 4096 / (1 + e^(-x/256)), between 1 and 4095: the probability, in 12
-// bits, of what is stretched to x. squash(0) is 2047, squash(256) 2994.
+// squash is the logistic function. It returns the 12-bit probability 4096 / (1 + e^(-x/256)), between 1 and 4095.
+// squash(0) is 2047 and squash(256) is 2994.
 func squash(x int32) int32 {
 	if x > 2047 {
 		return 4095
@@ -115,9 +110,8 @@ var squashTable = [33]int32{1, 2, 3, 6, 10, 16, 27, 45, 73, 120, 194, 310, 488, 
 	1546, 2047, 2549, 2994, 3348, 3607, 3785, 3901, 3975, 4022,
 	4050, 4068, 4079, 4085, 4089, 4092, 4093, 4094}
 
-// stretch is the inverse of squash, for a probability of 12 bits. Stretched, what is
-// nearly certain is far from even odds, so that an input that is sure counts for more
-// when inputs are added.
+// stretch is the inverse of squash: it converts a 12-bit probability to a logit. Adding logits gives confident
+// inputs more influence than adding probabilities would.
 func stretch(p uint32) int32 { return int32(stretchTable[p]) }
 
 var stretchTable = func() (t [4096]int16) {

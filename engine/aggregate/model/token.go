@@ -3,20 +3,19 @@ package model
 type tokenKind uint8
 
 const (
-	tokenOther  tokenKind = iota // one byte
-	tokenWord                    // letters, underscores, and all of UTF-8 beyond ASCII
-	tokenNumber                  // digits, and a decimal fraction
+	tokenOther  tokenKind = iota // any other single byte
+	tokenWord                    // letters, underscores and non-ASCII bytes
+	tokenNumber                  // digits, with an optional decimal fraction
 )
 
 const (
-	// maxWord is the length of a token that is a word; longer ones are several tokens,
-	// so that a change in base64 does not cost the whole run. With 16 or 64 the frames
-	// of testdata/recorded are as long, to 0.1 %.
+	// maxWord is the longest word token. Longer words are split, so that one change in base64 data does not
+	// replace the whole run. Values of 16 or 64 change the frames of testdata/recorded by at most 0.1 %.
 	maxWord   = 32
-	maxDigits = 18 // of a token that is a number: as many as fit an int64, whatever they are
+	maxDigits = 18 // the most digits in a number token, so that it always fits an int64
 )
 
-// kindOf tells by a token's first byte what it is.
+// kindOf maps a token's first byte to its kind.
 var kindOf = func() (t [256]tokenKind) {
 	for b := range t {
 		switch {
@@ -29,8 +28,8 @@ var kindOf = func() (t [256]tokenKind) {
 	return t
 }()
 
-// nextToken returns the kind and length of the token at b[i:], which is not
-// empty. What follows a point is a whole number: in a.10.9 the next is a.10.10.
+// nextToken returns the kind and length of the token at b[i:], which must not be empty. A number that follows a
+// point has no fraction, because a dotted name such as a.10.9 is followed by a.10.10.
 func nextToken(b []byte, i int) (tokenKind, int) {
 	dotted := i > 0 && b[i-1] == '.'
 	b = b[i:]
@@ -45,7 +44,7 @@ func nextToken(b []byte, i int) (tokenKind, int) {
 		for n < len(b) && n < maxDigits && kindOf[b[n]] == tokenNumber {
 			n++
 		}
-		// a decimal fraction belongs to the number
+		// A decimal fraction is part of the number.
 		if !dotted && n+1 < len(b) && n < maxDigits && b[n] == '.' && kindOf[b[n+1]] == tokenNumber {
 			digits := n
 			m := n + 1
@@ -59,18 +58,18 @@ func nextToken(b []byte, i int) (tokenKind, int) {
 	return kind, n
 }
 
-// A token is what bodies are compared by: {"t":21.5} has the seven tokens
-// { " t " : 21.5 } (SPEC.md 5.1).
+// A token is the unit in which bodies are compared (SPEC.md 5.1). For example, {"t":21.5} has the seven tokens { "
+// t " : 21.5 }.
 type token struct {
 	kind tokenKind
 	at   int // offset of its first byte
 	n    int // length in bytes
 }
 
-// of returns the token's bytes of those that it was found in.
+// of returns the token's bytes within b, the text in which it was found.
 func (t token) of(b []byte) []byte { return b[t.at : t.at+t.n] }
 
-// tokens appends those of b to dst.
+// tokens appends the tokens of b to dst.
 func tokens(dst []token, b []byte) []token {
 	for i := 0; i < len(b); {
 		kind, n := nextToken(b, i)
@@ -80,16 +79,16 @@ func tokens(dst []token, b []byte) []token {
 	return dst
 }
 
-// A number is a number token taken apart: 021.50 has the value 2150, 2 digits of 5
-// after its point, and is padded.
+// A number is a parsed number token. For example, 021.50 has the value 2150 and 5 digits, of which 2 follow the
+// point, and it is padded.
 type number struct {
 	value  int64 // without the point
 	frac   int   // digits after the point
-	digits int   // digits in all
-	padded bool  // it has zeros in front, and so a width that it keeps
+	digits int   // total digits
+	padded bool  // whether it has leading zeros, and so a fixed width
 }
 
-// parseNumber takes a token apart that is a number.
+// parseNumber parses a number token.
 func parseNumber(b []byte) (n number) {
 	for i, ch := range b {
 		if ch == '.' {
@@ -103,9 +102,8 @@ func parseNumber(b []byte) (n number) {
 	return n
 }
 
-// appendLike appends value in the form of like: as many digits after the point,
-// and as many in all where like has leading zeros. 7 like 021.50 is 000.07, and like
-// 21.50 it is 0.07.
+// appendLike appends value in the format of like, with the same number of decimals and, if like has leading zeros,
+// the same width. For example, 7 becomes 000.07 in the format of 021.50, and 0.07 in that of 21.50.
 func appendLike(dst []byte, value int64, like number) []byte {
 	var buf [maxDigits + 2]byte
 	i := len(buf)

@@ -10,7 +10,8 @@ const (
 	// minLong is the shortest copy that Long returns, unless it is the whole body. In a large
 	// frame, zstd codes shorter repeats faster.
 	minLong = 128
-	// wordLen is the shortest copy that pays for a distance.
+	// wordLen is the shortest copy that saves more than its distance costs. The dense index hashes this many
+	// bytes.
 	wordLen = 8
 
 	// The indexes have one entry for this many bytes of history.
@@ -20,11 +21,11 @@ const (
 	maxWords = 1 << 15
 )
 
-// A Finder searches a writer's History. For each body the writer calls Long, optionally All,
-// and then Index if it has stored the body. The zero value is ready to use.
+// A Finder searches the encoder's History for repeats. For each body, the encoder calls Long, optionally All, and
+// then Index if it has stored the body. The zero value is ready to use.
 //
-// The indexes are hash tables in which the newest entry wins. Every candidate is compared with
-// the history, so a stale entry or a collision can cost bytes but cannot corrupt a body.
+// The indexes are hash tables in which the newest entry wins. Every candidate is compared with the history, so a
+// stale entry or a collision can cost bytes but cannot corrupt a body.
 type Finder struct {
 	anchors []anchor // anchors is a sparse index of the whole history.
 	words   []anchor // words is a dense index of the bodies that were passed to All.
@@ -63,7 +64,8 @@ func (f *Finder) Long(h *History, body []byte) []Copy {
 	return f.long
 }
 
-// resume returns the longest copy that continues a recent body.
+// resume returns the longest copy that starts where a recent body's last copy left off, as the next segment of a
+// repeated download does.
 func resume(h *History, body []byte) (best Copy) {
 	for i, pos := range &h.cursors {
 		if i > 0 && pos == h.cursors[i-1] {
@@ -76,8 +78,8 @@ func resume(h *History, body []byte) (best Copy) {
 	return best
 }
 
-// All adds short copies to those that Long has just found in body. It tries every position,
-// which pays for messages that resemble recent ones. The result is borrowed until the next call.
+// All adds short copies to those that Long has just found in body. It tries every position, which is worthwhile
+// for messages that resemble recent ones. The result is borrowed until the next call.
 func (f *Finder) All(h *History, body []byte) []Copy {
 	f.all, f.dense = f.all[:0], true
 	f.words = grown(f.words, min(h.capacity()/bytesPerWord, maxWords))
@@ -123,7 +125,7 @@ func (f *Finder) Index(h *History, body []byte) {
 		for len(copies) > 0 && copies[0].end() <= int(a.pos) {
 			copies = copies[1:]
 		}
-		// Copied bytes keep their entry, which leads to the whole file and not to this fragment.
+		// Copied bytes keep their old entry, which points into the complete original instead of this fragment.
 		if len(copies) == 0 || int(a.pos) < copies[0].At {
 			*slot(f.anchors, a.hash) = anchor{start + a.pos, a.hash}
 		}
@@ -138,8 +140,8 @@ func (f *Finder) Index(h *History, body []byte) {
 // position returns the newest position that has the given low bits.
 func (w *window) position(low uint32) uint64 { return w.end - uint64(uint32(w.end)-low) }
 
-// extend returns the longest copy within body[floor:] that maps the offset at to the position
-// from. It is empty unless a word matches there.
+// extend grows a match between body[at] and the history position from in both directions, but not below
+// body[floor]. It returns an empty copy if fewer than wordLen bytes match forwards.
 func (w *window) extend(body []byte, floor, at int, from uint64) Copy {
 	n := w.matchForward(body[at:], from)
 	if n < wordLen {

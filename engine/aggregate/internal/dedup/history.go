@@ -43,7 +43,7 @@ func (c Copy) end() int { return c.At + c.Len }
 // source returns the position that the copy would read if it reached the body's offset at.
 func (c Copy) source(at int) uint64 { return c.From + uint64(at-c.At) }
 
-// A History is the state that both ends share. Its methods write or read, as the Coder does.
+// A History holds the recent bodies that both ends share. Its methods encode or decode, depending on the Coder.
 type History struct {
 	window
 	// cursors are the positions at which recent bodies would continue, newest first.
@@ -119,7 +119,8 @@ func (h *History) codeExtent(c *model.Coder, next *Copy, last Copy, n int) error
 	return nil
 }
 
-// codeFirstSource codes the source of a body's first copy. It returns the cursor to replace.
+// codeFirstSource codes the position from which a body's first copy reads. It returns the index of the entry in
+// h.cursors that the body replaces.
 func (h *History) codeFirstSource(c *model.Coder, next *Copy) int {
 	i := slices.Index(h.cursors[:], next.source(0))
 	if !c.Bool(&h.predicted[0], i >= 0) {
@@ -135,7 +136,7 @@ func (h *History) codeDistance(c *model.Coder, next *Copy) {
 	next.From = h.end - h.distance.Uint(c, h.end-next.From)
 }
 
-// codeLiterals moves b to or from the frame's literals.
+// codeLiterals appends b to the frame's literal bytes, or fills b from them when decoding.
 func codeLiterals(c *model.Coder, b []byte) error {
 	literals, ok := c.Literal(b, len(b))
 	if !ok {

@@ -42,7 +42,7 @@ func (w *window) turnPage(grow bool) {
 	w.oldest = (w.oldest + 1) % len(w.pages)
 }
 
-// page borrows the page that has pos, from that position on.
+// page returns the rest of the page that contains pos, borrowed from the window.
 func (w *window) page(pos uint64) []byte {
 	i := w.oldest + int((pos-w.start)/pageSize)
 	if i >= len(w.pages) {
@@ -63,7 +63,8 @@ func (w *window) contains(pos uint64, n int) bool {
 	return pos >= w.start && pos <= w.end && uint64(n) <= w.end-pos
 }
 
-// tail borrows the bytes from pos, which the window must contain, to the end of their page.
+// tail returns the stored bytes from pos to the end of their page, borrowed from the window. The window must
+// contain pos.
 func (w *window) tail(pos uint64) []byte {
 	b := w.page(pos)
 	return b[:min(uint64(len(b)), w.end-pos)]

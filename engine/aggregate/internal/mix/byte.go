@@ -7,7 +7,7 @@ const (
 	numBiases       = int(numModes) * 2 * 8 * 4 * 2
 	numCurveWeights = 2 * 4 * 4
 
-	// maxSlope bounds the logit that a curve contributes.
+	// maxSlope bounds the logit that a numeric forecast contributes to one decision.
 	maxSlope = 8 << 8
 )
 
@@ -53,15 +53,16 @@ type byteMix struct {
 	biases   [numSources]uint32 // These select how much each source's byte counts.
 	weights  uint32
 
-	// The curve covers the values below top, which is 0 without a curve. The forecast of a
-	// binary byte is centre.
+	// The curve is the distribution of a numeric forecast over the values below top. top is 0 if there is no
+	// forecast. For a binary byte, centre is the forecast value.
 	curve       curve
 	curveWeight uint32
 	top         int32
 	centre      int32
 }
 
-// mixByte codes a byte that no gate has confirmed.
+// mixByte codes a byte bit by bit with the mixer. This is the slow path, for bytes that were not predicted
+// reliably.
 func (m *Model) mixByte(coder *model.Coder, c *cursor, p *prediction, v byte) byte {
 	var x byteMix
 	for i := range x.biases {
@@ -112,8 +113,8 @@ func (m *Model) mixBinary(coder *model.Coder, c *cursor, p *prediction, x *byteM
 	topic, field := uint32(p.bytes[fromTopic]), uint32(p.bytes[fromField])
 	shared := hash(c.field, c.offset)
 	place := hash(shared, c.topic)
-	// The bytes that followed in the base identify a field wherever it has moved. In a
-	// little-endian number they are also its magnitude.
+	// The next two bytes of the topic's previous message identify a field even if it has moved. In a little-endian
+	// number they also give its magnitude.
 	s := c.sources[fromTopic]
 	ahead := uint32(m.window.at(s.at+1)) | uint32(m.window.at(s.at+2))<<8
 	x.contexts = Contexts{
@@ -143,13 +144,14 @@ func (m *Model) mixBinary(coder *model.Coder, c *cursor, p *prediction, x *byteM
 	return v
 }
 
-// below returns the curve's mass below a value. Bytes wrap around opposite the forecast.
+// below returns the forecast's probability mass below a value. Byte values wrap around at the point farthest from
+// the forecast.
 func (x *byteMix) below(value int32) int64 {
 	turns := (value - x.centre + 128) >> 8
 	return x.curve.below(min(value, x.top)-turns<<8) + int64(turns)*(1<<31+256<<8)
 }
 
-// mixNibble codes a nibble. The prefix is 0 for a high nibble, and else leaf plus the high one.
+// mixNibble codes a nibble. prefix is 0 for a high nibble, and leaf plus the high nibble for a low one.
 func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree, prefix, v byte) byte {
 	var s selection
 	m.mixer.find(&s, &x.contexts, 0, prefix)

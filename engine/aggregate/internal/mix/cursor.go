@@ -2,10 +2,10 @@ package mix
 
 import "math/bits"
 
-// A source is a position in the window whose byte predicts the next one.
+// A source is a position in the window of earlier messages whose byte predicts the next one.
 type source struct {
 	at   uint32
-	hits uint32 // hits has a bit for each recent prediction, the newest lowest. A 1 was right.
+	hits uint32 // hits has a bit for each recent prediction, the newest lowest. A 1 means correct.
 }
 
 const (
@@ -17,7 +17,7 @@ const (
 
 func (s *source) advance(hit bool) { s.at, s.hits = s.at+1, s.hits<<1|bit(hit) }
 
-// run returns how many predictions in a row were right, up to 32.
+// run returns how many predictions in a row were correct, up to 32.
 func (s *source) run() uint32 { return uint32(bits.TrailingZeros32(^s.hits)) }
 
 // A mode is the kind of bytes that a cursor is in.
@@ -41,8 +41,8 @@ type cursor struct {
 	elapsed  int32
 
 	length       uint32 // length is that of the message's first segment.
-	growth       int32  // growth is how much longer the message is than its base.
-	end, baseEnd uint32 // These are the positions where the two end.
+	growth       int32  // growth is how much longer the message is than its base, the topic's previous message.
+	end, baseEnd uint32 // These are the window positions at which the message and its base end.
 
 	name, path uint32 // These are hashes of the last field name and of the last two.
 	ordinal    uint32 // ordinal counts the delimiters since the name.
@@ -54,7 +54,7 @@ type cursor struct {
 	classes  class              // classes is the union of the classes of its bytes.
 	diverged bool               // diverged reports whether it differs from the topic's previous value.
 	starts   [numSources]uint32 // starts holds where the sources were when it began.
-	tokenKey uint32             // tokenKey selects its gate.
+	tokenKey uint32             // tokenKey selects the gate that counts how often each source predicted it.
 	previous uint32             // previous is a hash of the last token that diverged.
 
 	carry  int8 // carry is what the last binary byte would carry into a little-endian neighbour.
@@ -122,7 +122,7 @@ func (c *cursor) beginToken() {
 	c.token, c.offset, c.classes, c.diverged = 0, 0, 0, false
 }
 
-// slack returns how many more bytes remain of the message than of its base.
+// slack returns how many more bytes remain in this message than in the topic's previous one.
 func (c *cursor) slack(w *window) int32 {
 	return int32(c.end - w.end - (c.baseEnd - c.sources[fromTopic].at))
 }
@@ -173,7 +173,7 @@ func (c *cursor) advanceBinary(w *window, b, old byte) {
 	}
 }
 
-// advanceText is advanceBinary for text.
+// advanceText moves past the text byte b, where the topic's previous message had old.
 func (m *Model) advanceText(c *cursor, b, old byte) {
 	w, kind := &m.window, classOf[b]
 	if kind >= delimiter && c.endsToken(b, old) {

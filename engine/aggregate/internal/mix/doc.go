@@ -1,9 +1,9 @@
 // Package mix is the context-mixing model for message bodies. It needs no schema, and works on
 // JSON, text lines, protobuf, CBOR and packed structs. engine/wire/MODEL.md specifies it.
 //
-// A cursor follows the fields of a message and keeps three sources aligned in a window of
-// earlier messages: the field's previous value in this topic, its previous value in any topic,
-// and the longest recent match. Bytes are coded by the first of these steps that applies:
+// A cursor follows the fields of a message and keeps three sources of predictions aligned in a window of earlier
+// messages: the field's previous value in this topic, its previous value in any topic, and the longest recent
+// match. A decision is one arithmetic-coded bit. Bytes are coded by the first of these steps that applies:
 //
 //  1. One decision confirms a header that has not changed (message.go).
 //  2. One decision confirms a token for which a source has been reliable (token.go).

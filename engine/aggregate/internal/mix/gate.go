@@ -2,8 +2,9 @@ package mix
 
 import "sheaf/engine/aggregate/model"
 
-// A gate counts how often in a row each source was right at one place of a message. Where one
-// is reliable, a single unmixed decision confirms its byte. Most bytes take this path.
+// A gate decides whether a byte can skip the mixer. It counts how many times in a row each of the three prediction
+// sources was correct at one position of a message. If one is reliable, a single cheap decision confirms its byte.
+// Most bytes take this path.
 type gate struct {
 	check uint8
 	runs  [numSources]uint8
@@ -13,17 +14,18 @@ type gate struct {
 type prediction struct {
 	bytes    [numSources]byte
 	runs     [numSources]uint8
-	margin   uint32 // margin is that of a forecast digit, or noDigit.
-	rejected bool   // rejected reports that the gate's byte was wrong.
+	margin   uint32 // margin rates a forecast digit from 0 (uncertain) to 3 (safe), or is noDigit.
+	rejected bool   // rejected is set if a reliable source's byte has already been ruled out.
 }
 
 const noDigit = 4
 
-// A source is reliable after these runs. Longer runs save a few bytes and cost CPU time.
+// A source counts as reliable after this many correct predictions in a row. Higher values save a few bytes and
+// cost CPU time.
 const (
 	reliableToken = 12
 	reliableByte  = 14
-	reliableDigit = 64 // This applies to a forecast digit without margin.
+	reliableDigit = 64 // This applies to a forecast digit whose margin is 0.
 	reliableGuess = 24
 	// At a new gate, a source with a long match starts with a run of headStart.
 	headStart = 10
@@ -48,8 +50,8 @@ func (m *Model) gate(key uint32) (g *gate, isNew bool) {
 	return g, isNew
 }
 
-// byteGate returns the gate of the cursor's place, where the topic's previous message had old.
-// The gates of a token are neighbours, so that they share cache lines.
+// byteGate returns the gate for the cursor's position, where the topic's previous message had old. The gates of
+// one token are adjacent, so that they share cache lines.
 func (m *Model) byteGate(c *cursor, old byte) *gate {
 	state := uint32(c.relation)<<10 | c.sources[fromTopic].hits&1<<9
 	if c.mode == inBinary {
@@ -97,7 +99,7 @@ func (m *Model) codeBinary(coder *model.Coder, c *cursor, b []byte) error {
 	return nil
 }
 
-// codeText is codeBinary for text and headers.
+// codeText writes the text or header bytes b, or reads into b.
 func (m *Model) codeText(coder *model.Coder, c *cursor, b []byte) {
 	for len(b) > 0 {
 		if c.offset == 0 {
@@ -154,7 +156,7 @@ func (m *Model) codeByte(coder *model.Coder, c *cursor, v byte) byte {
 	return v
 }
 
-// confirmOrMix confirms the byte of a reliable source, or else mixes.
+// confirmOrMix codes a byte with one decision if a reliable source predicts it, and with the mixer otherwise.
 func (m *Model) confirmOrMix(coder *model.Coder, c *cursor, g *gate, p *prediction, v byte) byte {
 	best := g.best()
 	if run := g.runs[best]; run >= reliableDigit || run >= reliableByte && (best != fromTopic || p.margin != 0) {

@@ -20,7 +20,7 @@ type Topic struct {
 	inWindow       bool
 }
 
-// A relation says where the message that a Topic refers to came from.
+// A relation says how the message that serves as the prediction is related to the one being coded.
 type relation uint8
 
 const (
@@ -46,7 +46,7 @@ const (
 	Text Format = iota
 	// Binary has fields that are found by their offsets.
 	Binary
-	// Raw goes to the coder's literals. Only the header is modelled.
+	// Raw payloads bypass the model and are sent as literal bytes. Only the header is modelled.
 	Raw
 	// Resume+k continues the k-th newest message that was suspended.
 	Resume
@@ -72,7 +72,7 @@ func Detect(payload []byte) Format {
 // A Message is a message, or the part of one that a segment holds. Its slices are borrowed
 // for the call of Code.
 type Message struct {
-	// Both ends set these fields alike.
+	// The writer and the reader must pass the same values in these fields.
 
 	Topic   *Topic
 	Base    []byte // Base is the topic's newest message.
@@ -155,7 +155,8 @@ func (m *Model) Code(c *model.Coder, buf []byte, msg *Message) ([]byte, error) {
 	return b, nil
 }
 
-// codeHeader codes a header. It is usually that of the base, except for a leading length.
+// codeHeader codes a message's header. It usually equals the previous one, base, except for a leading length
+// field.
 func (m *Model) codeHeader(c *model.Coder, cur *cursor, header, base []byte) {
 	changed := len(header)
 	if cur.relation == sameTopic && len(header) == len(base) && changed > 0 {
@@ -173,7 +174,7 @@ func (m *Model) codeHeader(c *model.Coder, cur *cursor, header, base []byte) {
 	m.window.append(header[changed:])
 }
 
-// codeShape codes the format and the lengths, and returns the topic as the message leaves it.
+// codeShape codes a message's format and lengths, and returns the topic's state after the message.
 func (m *Model) codeShape(c *model.Coder, msg *Message) (Topic, error) {
 	base := msg.Topic
 	kind := uint32(base.relation) | uint32(base.format)<<2

@@ -52,8 +52,8 @@ const (
 // A selection holds the bucket of each context.
 type selection [numContexts]*bucket
 
-// find selects the buckets for a nibble. A new context replaces the less used of two.
-// Buckets that differ only in near share a page of memory.
+// find selects each context's bucket for a nibble. A new context replaces the less used of two candidate buckets.
+// Buckets that differ only in the near argument share a page of memory.
 func (m *mixer) find(s *selection, contexts *Contexts, salt uint32, near byte) {
 	buckets := m.buckets
 	mask := uint32(len(buckets) - 1)
@@ -74,7 +74,7 @@ func (m *mixer) find(s *selection, contexts *Contexts, salt uint32, near byte) {
 			}
 			if b[0] != check {
 				*b = bucket{check}
-				other[1] -= counter(bit(other[1]&15 > 4)) // An idle context loses its place in the end.
+				other[1] -= counter(bit(other[1]&15 > 4)) // Ageing the survivor lets an idle context be evicted eventually.
 				m.vacant = max(m.vacant-1, 0)
 			}
 		}

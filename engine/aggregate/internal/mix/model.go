@@ -100,8 +100,8 @@ func (m *Model) allocate(size int) {
 	m.gates, m.trends = resized(m.gates, size/16), resized(m.trends, size/16)
 }
 
-// resized returns a table of size bytes. Tables are indexed by the low bits of a hash or a
-// position, so two copies of one keep every entry reachable.
+// resized returns a table of size bytes that holds the first half of old, or two copies of it. Tables are indexed
+// by the low bits of a hash or a position, so doubling keeps every entry reachable.
 func resized[T any](old []T, size int) []T {
 	table := make([]T, size/int(unsafe.Sizeof(old[0])))
 	copy(table[copy(table, old):], old)
@@ -111,7 +111,7 @@ func resized[T any](old []T, size int) []T {
 // A Purpose says what a number stands for. Each purpose has its own weights and counters.
 type Purpose uint8
 
-// The exported purposes are for the syntax around a message.
+// The caller uses the exported purposes to code a message's template, that template's base, and the coding method.
 const (
 	ForTemplate Purpose = iota
 	ForBase
@@ -152,8 +152,8 @@ func (m *Model) Number(c *model.Coder, purpose Purpose, contexts *Contexts, gues
 	return out
 }
 
-// codeGuess codes whether a guess is right. It is not mixed while guesses keep being right in
-// the second context.
+// codeGuess codes whether a guess is correct. It skips the mixer if this guess has been reliable under
+// contexts[1].
 func (m *Model) codeGuess(c *model.Coder, purpose Purpose, contexts Contexts, guess uint32, right bool) bool {
 	g, _ := m.gate(hash(contexts[1]+uint32(purpose), guess))
 	if run := g.runs[0]; run >= reliableGuess {

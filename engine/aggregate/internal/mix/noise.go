@@ -2,8 +2,8 @@ package mix
 
 import "sheaf/engine/aggregate/model"
 
-// A binary message may have a key, a nonce or ciphertext between its ordinary fields. Mixing
-// such bytes is slow, saves nothing and evicts useful contexts, so they go to the literals.
+// A binary message may have a key, a nonce or ciphertext between its ordinary fields. Mixing such noise is slow,
+// saves nothing and evicts useful contexts, so it is sent as literal bytes.
 const (
 	// A run of noise may start when all sources have missed exactly noiseMisses bytes. By then
 	// the match source has found the bytes if they are a repeat.
@@ -41,8 +41,8 @@ func (m *Model) codeNoise(coder *model.Coder, c *cursor, b []byte) (n int, err e
 	return n, nil
 }
 
-// noiseLength returns how many bytes of b come before two that the topic's previous message
-// predicts, or 0 if they are few or do not look random.
+// noiseLength returns the length of the random run at the start of b, or 0 if it is too short or does not look
+// random. The run ends where two consecutive bytes match the topic's previous message.
 func (m *Model) noiseLength(c *cursor, b []byte) int {
 	b = b[:min(len(b), maxNoise)]
 	for i, at := 0, c.sources[fromTopic].at; i+1 < len(b); i, at = i+1, at+1 {
@@ -56,7 +56,7 @@ func (m *Model) noiseLength(c *cursor, b []byte) int {
 	return len(b)
 }
 
-// codeRaw moves b to or from the coder's literals.
+// codeRaw appends b to the coder's literal bytes, or fills b from them when reading.
 func codeRaw(coder *model.Coder, b []byte) error {
 	raw, ok := coder.Literal(b, len(b))
 	if !ok {

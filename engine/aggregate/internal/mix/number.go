@@ -49,10 +49,10 @@ type number struct {
 	old         decimal
 	trend       trend
 	forecasts   forecasts
-	rest        int64 // rest is the best forecast less the digits so far.
+	rest        int64 // rest is the best forecast minus the digits coded so far.
 }
 
-// beginNumber forecasts the number that the topic's previous message suggests at the cursor.
+// beginNumber starts forecasting a decimal number, because the topic's previous message has one at the cursor.
 func (m *Model) beginNumber(c *cursor) {
 	n, w := &c.number, &m.window
 	n.old = w.decimal(c.sources[fromTopic].at)
@@ -65,10 +65,10 @@ func (m *Model) beginNumber(c *cursor) {
 	n.rest = n.forecast()
 }
 
-// forecast returns the middle of the interval that the best forecast's digits stand for.
+// forecast returns the best forecast plus half a unit of the last digit, so that truncating it rounds correctly.
 func (n *number) forecast() int64 { return n.forecasts[n.trend.best] + powersOfTen[n.old.last]/2 }
 
-// cause returns how much a number would have changed as a length, a time or a counter.
+// cause returns the expected change of a number, by treating it as a length field, a timestamp or a counter.
 func (c *cursor) cause(old decimal) int64 {
 	switch {
 	case c.mode == inHeader:
@@ -86,8 +86,8 @@ func (n *number) expectsDigit() bool {
 	return n.active && n.place >= 0 && (n.inFraction || n.place >= n.old.point)
 }
 
-// digit returns the digit that comes closest to the forecast, and a margin from 0 to 3 that
-// says how safe it is, given the typical error.
+// digit returns the digit that comes closest to the forecast. The margin, from 0 to 3, says how far the forecast
+// is from the neighbouring digits compared with its typical error.
 func (n *number) digit() (b byte, margin uint32) {
 	unit := powersOfTen[n.place]
 	if n.rest < 0 {

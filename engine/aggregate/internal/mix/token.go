@@ -13,7 +13,7 @@ const maxToken = 64
 // cursor's field. It returns how many bytes of b it has coded, which may be none.
 func (m *Model) codeToken(coder *model.Coder, c *cursor, b []byte) int {
 	w := &m.window
-	// The third byte tells most names apart, whatever quotes precede them.
+	// The third byte distinguishes most field names, whatever quotes precede them.
 	hint := w.at(c.sources[fromTopic].at + 2)
 	if c.ordinal == 0 || classOf[hint] != letter {
 		hint = 0
@@ -61,7 +61,7 @@ func (m *Model) skipToken(c *cursor, token []byte) {
 	m.advanceText(c, last, w.at(c.sources[fromTopic].at-1))
 }
 
-// learnToken records which sources had the token that has just ended.
+// learnToken records which sources predicted the token that has just ended.
 func (m *Model) learnToken(c *cursor) {
 	g, _ := m.gate(c.tokenKey)
 	for i := range c.sources {

@@ -22,7 +22,7 @@ type forecasts [numForecasts]int64
 // A trend records how a numeric field changes, and how well each forecast has done.
 type trend struct {
 	step   int64
-	toMean int64               // toMean is the moving average less the previous value.
+	toMean int64               // toMean is the moving average minus the previous value.
 	errors [numForecasts]int16 // These are moving averages of log2 of the error.
 	check  uint16
 	count  uint8
@@ -30,8 +30,8 @@ type trend struct {
 	_      [2]byte // The size is 32 bytes on every CPU.
 }
 
-// trend returns the entry of a key. A new one starts with the errors of the entry of the key
-// shared, which stands for the same field in all topics.
+// trend returns the entry for key. A new entry inherits its errors from the entry for shared, which stands for the
+// same field in all topics.
 func (m *Model) trend(key, shared uint32) *trend {
 	t := m.trendSlot(key)
 	if t.check != uint16(key>>16) {
@@ -47,7 +47,7 @@ func (m *Model) trend(key, shared uint32) *trend {
 
 func (m *Model) trendSlot(key uint32) *trend { return &m.trends[key&uint32(len(m.trends)-1)] }
 
-// share makes a young trend the starting point for the same field in other topics.
+// share makes a trend that has seen few values the starting point for the same field in other topics.
 func (m *Model) share(t *trend, shared uint32) {
 	if t.count < trendMemory {
 		s := m.trendSlot(shared)
@@ -56,7 +56,8 @@ func (m *Model) share(t *trend, shared uint32) {
 	}
 }
 
-// update records by how much each forecast fell short. An exact one counts as off by floor.
+// update records the error of each forecast. floor is added to each, so that an exact forecast has a finite
+// logarithm.
 func (t *trend) update(misses *forecasts, floor int64) {
 	rate := int32(1<<12) / int32(t.count+1)
 	t.count, t.best = min(t.count+1, trendMemory), 0
@@ -98,7 +99,7 @@ func (t *trend) curve(origin, step int64) curve {
 	return curve{scale(origin), scale(step)}
 }
 
-// below returns the mass below a value, out of 2^31. Every value has some.
+// below returns the probability mass below a value, out of 2^31. No value has a probability of zero.
 func (k curve) below(value int32) int64 {
 	x := k.origin + k.step*int64(value)
 	d := min(max(x, -x), 512<<13)
