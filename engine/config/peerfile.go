@@ -85,7 +85,8 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 	return &f.Peer, nil
 }
 
-// MarshalPeer validates a peer and returns the text of its file.
+// MarshalPeer validates a peer and returns the text of its file. The fingerprint comes last, so a
+// truncated file is invalid. Otherwise it could lose reach or a limit, and grant more.
 func MarshalPeer(p *Peer) ([]byte, error) {
 	if err := CheckPeerName(p.Name); err != nil {
 		return nil, err
@@ -95,11 +96,14 @@ func MarshalPeer(p *Peer) ([]byte, error) {
 	}
 	keys := keysSet(reflect.ValueOf(*p))
 	delete(keys, "name")
+	delete(keys, "fingerprint")
+	last := map[string]any{"fingerprint": p.Fingerprint}
 	if len(p.Fingerprint) == 1 {
-		keys["fingerprint"] = p.Fingerprint[0]
+		last["fingerprint"] = p.Fingerprint[0]
 	}
 	text := bytes.NewBuffer(fmt.Appendf(nil, "version = %d\n", PeerFileVersion))
-	if err := toml.NewEncoder(text).SetTablesInline(true).Encode(keys); err != nil {
+	encoder := toml.NewEncoder(text).SetTablesInline(true)
+	if err := errors.Join(encoder.Encode(keys), encoder.Encode(last)); err != nil {
 		return nil, err
 	}
 	if text.Len() > MaxPeerFileSize {

@@ -20,14 +20,15 @@ import (
 // In a port directory, each port is a file. In a configuration file, a port is a table that is
 // appended or removed without changing any other line.
 
-// A portTable is the TOML form of a port.
+// A portTable is the TOML form of a port. The required key comes last, so that a truncated port is
+// invalid instead of losing its fixed addresses.
 type portTable struct {
 	Name    string   `toml:"name,omitempty"`
-	At      string   `toml:"at"`
 	Dial    bool     `toml:"dial,omitempty"`
 	MAC     string   `toml:"mac,omitempty"`
 	Address []string `toml:"address,omitempty"`
 	CID     uint32   `toml:"cid,omitempty"`
+	At      string   `toml:"at"`
 }
 
 // marshalPort returns a port as TOML. It includes the name if named is true.

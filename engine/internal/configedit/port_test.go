@@ -21,7 +21,7 @@ func TestSavePort(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	added := "\n[[vm.port]]\nname = 'm2'\nat = '" + at + "'\ndial = true\nmac = '52:54:00:00:00:02'\naddress = ['10.1.0.12']\n"
+	added := "\n[[vm.port]]\nname = 'm2'\ndial = true\nmac = '52:54:00:00:00:02'\naddress = ['10.1.0.12']\nat = '" + at + "'\n"
 	if got := readText(t, path); got != before+added {
 		t.Errorf("%s", got)
 	}

@@ -69,6 +69,7 @@ func Init(o InitOptions) (created bool, err error) {
 
 const peersName = "peers"
 
+// hubTemplate ends in a required key, so that a truncated file cannot lose reach and stay valid.
 const hubTemplate = `# Written by "sheaf init". docs/configuration.md describes every key.
 key = %q
 listen = %q
@@ -88,9 +89,9 @@ name = %q
 endpoint = %q
 # Sites get their tunnel addresses from the pool.
 pool = %s
-# Newly invited sites send these prefixes through the tunnel, and may reach these destinations.
-routes = %s
+# Newly invited sites may reach these destinations, and send these prefixes through the tunnel.
 reach = %s
+routes = %s
 `
 
 // render returns the text of a valid configuration.
@@ -110,7 +111,7 @@ func (o *InitOptions) render() ([]byte, error) {
 	}
 	routes, reach := o.access(own)
 	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), tomlList(addresses),
-		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(routes), tomlList(reach))
+		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(reach), tomlList(routes))
 	_, err := config.Parse(text)
 	return text, cmp.Or(err, checkNoLoop(routes, o.Endpoint))
 }
