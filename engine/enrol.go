@@ -80,4 +80,12 @@ func (r enrolRoster) NameOf(key tunnel.Fingerprint) string {
 
 func (r enrolRoster) HasName(name string) bool { return r.roster.Lookup(name) != nil }
 
-func (r enrolRoster) Overlaps(p netip.Prefix) bool { return r.peers.Overlaps(p) }
+func (r enrolRoster) Prefixes(yield func(netip.Prefix, string) bool) {
+	for route := range r.peers.Routes {
+		for _, p := range route.Sources {
+			if !yield(route.Prefix, p.Name) {
+				return
+			}
+		}
+	}
+}

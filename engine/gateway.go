@@ -96,6 +96,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	g.peers.Start(running)
 	parts.Go(func() { g.roster.Watch(running) })
+	parts.Go(func() { g.enrolment.Watch(running) })
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })

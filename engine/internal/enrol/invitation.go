@@ -162,7 +162,7 @@ func (inv *Invitation) checkPeers(peers []config.Peer) error {
 		if inv.Uses == 1 && p.Name == inv.Name {
 			return fmt.Errorf("the peer %s exists: choose another name, or first run: sheaf peer remove %[1]s", p.Name)
 		}
-		if err := checkDisjoint(exclusive, config.List(p.Allowed), "the peer "+p.Name); err != nil {
+		if err := checkDisjoint(exclusive, slices.DeleteFunc(config.List(p.Allowed), isDefaultRoute), "the peer "+p.Name); err != nil {
 			return suggestMap(err)
 		}
 	}

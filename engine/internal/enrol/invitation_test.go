@@ -63,7 +63,7 @@ func TestStoreVersion1(t *testing.T) {
 	dir := h.server.store().path(sampleToken.ID(), "")
 	must(t, os.CopyFS(dir, os.DirFS("testdata/version1")))
 	h.wantRefusal(sampleToken, 1, "was removed")
-	h.wantJoin(sampleToken, 2, "{pump-2 [10.99.0.2] [10.128.0.0/24]}")
+	h.wantJoin(sampleToken, 2, "{pump-2 [10.99.0.3] [10.128.1.0/24]}")
 	h.wantRefusal(sampleToken, 3, "has been used")
 }
 

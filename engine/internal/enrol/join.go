@@ -11,7 +11,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"path/filepath"
-	"slices"
+	"strings"
 	"time"
 
 	"sheaf/engine/config"
@@ -27,6 +27,7 @@ type JoinOptions struct {
 	Suffix string
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
 	Attached []netip.Prefix
+	NoIPv6   bool           // NoIPv6 leaves the IPv6 addresses and routes out of the configuration.
 	Network  tunnel.Network // The default is the host's network.
 	// Retrying, if set, is called with the error of each attempt that will be repeated.
 	Retrying func(error)
@@ -55,17 +56,33 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 	if err != nil {
 		return nil, false, err
 	}
-	if g, err = o.ask(ctx, key); err != nil || repeated {
-		return g, false, err
+	if g, err = o.ask(ctx, key); err != nil {
+		return nil, false, err
+	}
+	// A hub of an older release checks neither the suffix nor the host.
+	if o.Suffix != "" && !strings.HasSuffix(g.Name, "-"+o.Suffix) {
+		return nil, false, errCopiedKey(g.Name)
+	}
+	unfit := o.host().fit(g)
+	if repeated { // The running gateway's own address is no conflict.
+		return g, false, nil
 	}
 	text, err := g.render(o.Token, key)
-	if err = cmp.Or(err, g.checkHost(o.Attached)); err == nil {
+	if err = cmp.Or(unfit, err); err == nil {
 		err = dir.writeConfig(o.Config, text)
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("the hub enrolled this site as %s, but %w; fix that and repeat the command", g.Name, err)
 	}
 	return g, true, nil
+}
+
+func (o *JoinOptions) host() siteHost {
+	h := siteHost{NoIPv6: o.NoIPv6}
+	for _, own := range o.Attached {
+		h.Addresses = append(h.Addresses, own.Addr())
+	}
+	return h
 }
 
 // origin returns the comment by which a repeated join recognises its configuration.
@@ -115,15 +132,18 @@ func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
 	return nil, fmt.Errorf("%w %s: %w", ErrUnreachable, o.Token.Endpoint, cmp.Or(last, ctx.Err()))
 }
 
+// attempt makes one exchange. Only a reply from the owner of the pinned key is final, because any
+// failure before that may come from another server, such as a captive portal.
 func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, retry bool, err error) {
-	t := o.Token
-	message, _ := json.Marshal(request{t.secret[:], o.Suffix}) // This type cannot fail.
+	t, host := o.Token, o.host()
+	host.Addresses = host.Addresses[:min(len(host.Addresses), maxHostAddresses)]
+	message, _ := json.Marshal(request{t.secret[:], o.Suffix, host}) // This type cannot fail.
 	answer, err := tunnel.Enrolment{Key: key, Endpoint: t.Endpoint, Listener: t.Hub, Network: o.Network}.Exchange(ctx, message)
 	switch {
 	case errors.Is(err, tunnel.ErrWrongKey):
-		return nil, false, fmt.Errorf("%s is not the hub that issued the token, or its key has changed: %w", t.Endpoint, err)
+		return nil, true, fmt.Errorf("what answers there is not the hub that issued the token, or its key has changed: %w", err)
 	case errors.Is(err, tunnel.ErrNoEnrolment):
-		return nil, false, fmt.Errorf("%s: %w: restart it with an [enrol] table, or upgrade it", t.Endpoint, tunnel.ErrNoEnrolment)
+		return nil, true, fmt.Errorf("%w: if it is the hub and not a captive portal, restart it with an [enrol] table, or upgrade it", tunnel.ErrNoEnrolment)
 	case err != nil:
 		return nil, true, err
 	}
@@ -132,18 +152,6 @@ func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, re
 		return nil, refused && refusal.Temporary, err
 	}
 	return g, false, checkNoLoop(g.Routes, answer.From.String())
-}
-
-// checkHost returns an error if the grant would take an address or a network from the host.
-func (g *Grant) checkHost(attached []netip.Prefix) error {
-	for _, p := range slices.Concat(g.Routes, hostPrefixes(g.Addresses)) {
-		for _, own := range attached {
-			if p.Contains(own.Addr()) {
-				return fmt.Errorf("its prefix %v conflicts with this host's address %v", p, own)
-			}
-		}
-	}
-	return nil
 }
 
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint

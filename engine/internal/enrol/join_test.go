@@ -51,7 +51,7 @@ func TestJoinCanBeRepeated(t *testing.T) {
 	}
 	o.Attached = prefixes("10.2.0.7/24")
 	_, _, err = Join(t.Context(), o)
-	wantError(t, err, "conflicts with this host's address 10.2.0.7/24")
+	wantError(t, err, "conflicts with this host's address 10.2.0.7")
 	o.Attached = prefixes("10.99.7.7/8") // A cellular address inside the pool does no harm.
 	if _, created, err := Join(t.Context(), o); !created {
 		t.Fatal(err)
@@ -88,11 +88,61 @@ func TestJoinRetriesOnlyWhatMayPass(t *testing.T) {
 	o.Suffix = "a"
 	_, _, err := Join(t.Context(), o)
 	wantError(t, err, "fixes the name plant")
-	o.Token.Hub[0]++
-	_, _, err = Join(t.Context(), o)
-	wantError(t, err, "not the hub that issued the token")
-	_, _, err = Join(t.Context(), newHub(t).listen(nil))
-	wantError(t, err, "[enrol] table")
+}
+
+// A captive portal shows another key, or knows nothing of enrolment. So may a misconfigured hub.
+func TestOnlyThePinnedKeyCanRefuse(t *testing.T) {
+	h := newHub(t)
+	otherKey := h.listen(h.server.Handle)
+	otherKey.Token.Hub[0]++
+	for want, o := range map[string]JoinOptions{"not the hub that issued the token": otherKey, "[enrol] table": newHub(t).listen(nil)} {
+		ctx, giveUp := context.WithCancel(t.Context())
+		o.Retrying = func(error) { giveUp() }
+		_, _, err := Join(ctx, o)
+		if wantError(t, err, want); !errors.Is(err, ErrUnreachable) {
+			t.Errorf("this is final: %v", err)
+		}
+	}
+}
+
+func TestUnfitHostKeepsTheUse(t *testing.T) {
+	h := newHub(t)
+	o := h.listen(h.server.Handle)
+	o.Attached = prefixes("10.2.0.7/24")
+	_, _, err := Join(t.Context(), o)
+	wantError(t, err, "10.2.0.7; the token was not used")
+	o.Attached, o.Config = prefixes("10.99.0.2/30"), filepath.Join(t.TempDir(), "sheaf.toml") // This is another host.
+	if g, _, err := Join(t.Context(), o); err != nil || g.Addresses[0].String() != "10.99.0.3" {
+		t.Errorf("got %v, %v", g, err)
+	}
+}
+
+func TestHostWithoutIPv6(t *testing.T) {
+	join := func(pool string) (*testHub, JoinOptions, error) {
+		hub := hubOptions(t)
+		hub.Pool = prefixes(pool)
+		h := newHubWith(t, hub)
+		o := h.listen(h.server.Handle)
+		o.NoIPv6 = true
+		_, _, err := Join(t.Context(), o)
+		return h, o, err
+	}
+	h, _, err := join("fd99::/64")
+	if wantError(t, err, "needs IPv6"); len(h.peers) > 0 {
+		t.Error("the token was used")
+	}
+	_, o, err := join("10.99.0.0/16 fd99::/64")
+	must(t, err)
+	if text := readText(t, o.Config); strings.Contains(text, "fd99") || !strings.Contains(text, "10.99.0.2/32") {
+		t.Errorf("the site has:\n%s", text)
+	}
+}
+
+func TestSiteNoticesACopiedKeyAtAnOlderHub(t *testing.T) {
+	o := newHub(t).listen(func(netip.Addr, tunnel.Fingerprint, []byte) []byte { return grantWith(`"name":"pump-C"`) })
+	o.Suffix = "D"
+	_, _, err := Join(t.Context(), o)
+	wantError(t, err, "already joined as pump-C")
 }
 
 func TestSiteGetsTheCurrentHubs(t *testing.T) {

@@ -24,6 +24,10 @@ func covers(outer, inner netip.Prefix) bool {
 	return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 }
 
+// isDefaultRoute reports whether a prefix is a default route or one of its halves. A peer that has
+// one does not own the addresses in it.
+func isDefaultRoute(p netip.Prefix) bool { return p.Bits() <= 1 }
+
 // checkDisjoint returns an error if one of the prefixes overlaps one of those that owner has.
 func checkDisjoint(prefixes, taken []netip.Prefix, owner string) error {
 	for _, p := range prefixes {
@@ -50,17 +54,16 @@ func lastAddr(p netip.Prefix) netip.Addr {
 	return netip.AddrFrom16(b).Unmap()
 }
 
-// maxCandidates ends the search in a huge pool that a peer's prefix covers.
-const maxCandidates = 1 << 20
-
-// firstFree returns the lowest prefix of a length in a pool that is not taken.
-func firstFree(pool netip.Prefix, bits int, taken func(netip.Prefix) bool) (netip.Prefix, bool) {
-	for a, n := pool.Addr(), 0; pool.Contains(a) && n < maxCandidates; n++ {
-		p := netip.PrefixFrom(a, bits)
-		if !taken(p) {
-			return p, true
+// firstFree returns the lowest prefix of a length in a pool that overlaps none of the taken ones.
+// It sorts taken.
+func firstFree(pool netip.Prefix, bits int, taken []netip.Prefix) (netip.Prefix, bool) {
+	slices.SortFunc(taken, func(a, b netip.Prefix) int { return a.Masked().Addr().Compare(b.Masked().Addr()) })
+	p := netip.PrefixFrom(pool.Addr(), bits)
+	for _, t := range taken {
+		if t.Overlaps(p) {
+			both := netip.PrefixFrom(p.Addr(), min(bits, t.Bits()))
+			p = netip.PrefixFrom(lastAddr(both).Next(), bits)
 		}
-		a = lastAddr(p).Next()
 	}
-	return netip.Prefix{}, false
+	return p, pool.Contains(p.Addr())
 }

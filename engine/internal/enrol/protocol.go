@@ -17,6 +17,34 @@ import (
 type request struct {
 	Secret []byte `json:"secret"`
 	Suffix string `json:"suffix,omitempty"`
+	siteHost
+}
+
+// A siteHost describes the host of a site, so that the hub can refuse a grant that would not work
+// there before it takes a use.
+type siteHost struct {
+	Addresses []netip.Addr `json:"addresses,omitempty"` // Addresses lists those of its interfaces.
+	NoIPv6    bool         `json:"no_ipv6,omitempty"`
+}
+
+// maxHostAddresses limits the addresses in a request, and thereby its size.
+const maxHostAddresses = 64
+
+// fit removes from a grant what the host cannot use. It returns an error if nothing useful is
+// left, or if the grant would take an address or a network from the host.
+func (h siteHost) fit(g *Grant) error {
+	if h.NoIPv6 {
+		g.dropIPv6()
+		if len(g.Addresses) == 0 || len(g.Routes) == 0 {
+			return errors.New("the tunnel needs IPv6, which is turned off on this host")
+		}
+	}
+	for _, p := range slices.Concat(g.Routes, hostPrefixes(g.Addresses)) {
+		if i := slices.IndexFunc(h.Addresses, p.Contains); i >= 0 {
+			return fmt.Errorf("the tunnel's prefix %v conflicts with this host's address %v", p, h.Addresses[i])
+		}
+	}
+	return nil
 }
 
 // A reply has one of its fields set.
@@ -46,6 +74,12 @@ type Assignment struct {
 	Mapped []netip.Prefix `json:"mapped,omitempty"`
 }
 
+// errCopiedKey is the refusal for a site that asks for another name than its key already has. That
+// happens when devices are made from an image that holds a key.
+func errCopiedKey(name string) error {
+	return refusef("this key has already joined as %s, not with this --suffix; if this host is a copy of another, delete its key file and any configuration beside it, and repeat the command", name)
+}
+
 // A Grant is all that a hub can tell a site. It has no way to name a file or a command.
 type Grant struct {
 	Assignment
@@ -56,6 +90,16 @@ type Grant struct {
 	Transports []string          `json:"transports,omitempty"`
 	Hub        string            `json:"hub"` // Hub is the name of the hub that the token pins.
 	OtherHubs  []config.EnrolHub `json:"other_hubs,omitempty"`
+}
+
+// dropIPv6 removes every IPv6 address and prefix. It leaves the original slices unchanged.
+func (g *Grant) dropIPv6() {
+	is6 := func(p netip.Prefix) bool { return p.Addr().Is6() }
+	for _, list := range []*[]netip.Prefix{&g.Routes, &g.Subnets, &g.Mapped} {
+		*list = slices.DeleteFunc(slices.Clone(*list), is6)
+	}
+	g.Addresses = slices.DeleteFunc(slices.Clone(g.Addresses), netip.Addr.Is6)
+	g.Brokers = slices.DeleteFunc(slices.Clone(g.Brokers), func(b netip.AddrPort) bool { return b.Addr().Is6() })
 }
 
 // maxReason is how many characters of a hub's refusal are shown.
@@ -88,7 +132,7 @@ func (g *Grant) check() error {
 		return errors.New("it has no address or no route")
 	case slices.ContainsFunc(g.Addresses, func(a netip.Addr) bool { return a.Zone() != "" }):
 		return errors.New("an address has a zone")
-	case len(g.Mapped) > 0 && len(g.Mapped) != len(g.Subnets):
+	case len(g.Mapped) > 0 && !slices.EqualFunc(g.Mapped, g.Subnets, func(a, b netip.Prefix) bool { return a.Addr().Is6() == b.Addr().Is6() }):
 		return errors.New("its mapped prefixes do not match its subnets")
 	case len(g.Brokers) > config.MaxEnrolPrefixes || len(g.OtherHubs) > config.MaxEnrolHubs:
 		return errors.New("it has too many brokers or hubs")

@@ -1,12 +1,14 @@
 package enrol
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"hash/maphash"
 	"io/fs"
 	"log/slog"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,8 +23,8 @@ type Roster interface {
 	// NameOf returns the name of the peer that has a key, or "".
 	NameOf(tunnel.Fingerprint) string
 	HasName(string) bool
-	// Overlaps reports whether any address of a prefix belongs to a peer.
-	Overlaps(netip.Prefix) bool
+	// Prefixes yields each prefix that is in effect, with the name of its peer.
+	Prefixes(yield func(netip.Prefix, string) bool)
 	// AddPeer saves a peer durably and applies it, or changes nothing.
 	AddPeer(config.Peer) error
 }
@@ -36,6 +38,7 @@ type Server struct {
 	// mu serialises enrolments, so that no use or address is given out twice.
 	mu       sync.Mutex
 	cfg      *config.Config // It is nil until the gateway is ready.
+	ledger   *ledger        // It is nil until it has been read.
 	throttle throttle
 }
 
@@ -45,6 +48,7 @@ const maxWaiting = 32
 var (
 	errBusy      = &Refusal{Reason: "the hub is busy", Temporary: true}
 	errThrottled = &Refusal{Reason: "too many failed attempts came from this address", Temporary: true}
+	errNoState   = &Refusal{Reason: "the hub cannot tell which addresses are free; see its log", Temporary: true}
 	errUnknown   = refusef("the token is unknown: it was revoked, or expired long ago")
 	errUsed      = refusef("the token has been used; ask for a new one")
 	errRemoved   = refusef("this site joined with the token and was removed afterwards; ask for a new one")
@@ -65,6 +69,9 @@ func (s *Server) Configure(cfg *config.Config) {
 	if s.cfg = cfg; cfg.Enrol == nil {
 		return
 	}
+	if l := s.ledger; l != nil && (l.store != s.store() || l.peersDir != cfg.PeersDir) {
+		s.ledger = nil
+	}
 	all, err := s.store().List()
 	for _, e := range all {
 		for _, key := range e.pending {
@@ -79,6 +86,60 @@ func (s *Server) Configure(cfg *config.Config) {
 }
 
 func (s *Server) store() Store { return Store(s.cfg.Enrol.Directory) }
+
+const (
+	// The ledger is updated this soon after the peer directory has changed.
+	ledgerPoll = time.Second
+	// It is also updated this often, for files that are edited in place and for reloads.
+	ledgerSweep = 10 * time.Minute
+)
+
+// Watch keeps the ledger up to date until ctx ends, so that it learns of peers that come and go
+// between two enrolments. It returns at once if enrolment is not configured.
+func (s *Server) Watch(ctx context.Context) {
+	var seen fs.FileInfo
+	var updated time.Time
+	for tick, first := time.Tick(ledgerPoll), true; ; first = false {
+		s.mu.Lock()
+		enabled := s.cfg.Enrol != nil
+		if enabled {
+			info, _ := os.Stat(s.cfg.PeersDir) // The update reports the error.
+			changed := (info != nil || seen != nil) && !config.Unchanged(seen, info)
+			// The gateway applies a removal within a second, so a change is looked at twice.
+			if changed || time.Since(updated) >= ledgerSweep {
+				_ = s.updateLedger() // It has logged the error.
+				if seen, updated = info, time.Now(); changed {
+					updated = time.Time{}
+				}
+			}
+		}
+		s.mu.Unlock()
+		if first && !enabled { // Adding the table needs a restart.
+			return
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// updateLedger reads the ledger if necessary, and updates it. If that fails, it logs the cause and
+// returns a temporary refusal. The caller holds mu.
+func (s *Server) updateLedger() (err error) {
+	if s.ledger == nil {
+		s.ledger, err = openLedger(s.store(), s.cfg.PeersDir)
+	}
+	if err == nil {
+		err = s.ledger.update(time.Now(), s.roster.Prefixes)
+	}
+	if err != nil {
+		s.log.Error("cannot tell which addresses are free, so no site can join", "err", err)
+		return errNoState
+	}
+	return nil
+}
 
 // Handle is a [tunnel.EnrolHandler].
 func (s *Server) Handle(from netip.Addr, key tunnel.Fingerprint, message []byte) []byte {
@@ -113,7 +174,7 @@ func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) 
 		return nil, errThrottled
 	}
 	grant, err := s.redeem(key, message)
-	if _, refused := errors.AsType[*Refusal](err); refused {
+	if refusal, refused := errors.AsType[*Refusal](err); refused && refusal != errNoState {
 		s.throttle.fail(time.Now(), from)
 	}
 	return grant, err
@@ -122,7 +183,7 @@ func (s *Server) serve(from netip.Addr, key tunnel.Fingerprint, message []byte) 
 // redeem answers a first or a repeated request. The caller holds mu.
 func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) {
 	var req request
-	if json.Unmarshal(message, &req) != nil || len(req.Secret) != len(secret{}) {
+	if json.Unmarshal(message, &req) != nil || len(req.Secret) != len(secret{}) || len(req.Addresses) > maxHostAddresses {
 		return nil, refusef("the request is malformed")
 	}
 	store, id := s.store(), secret(req.Secret).id()
@@ -133,30 +194,57 @@ func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) 
 		return nil, err
 	}
 	a, state, err := store.claimOf(id, key)
+	if err != nil {
+		return nil, err
+	}
 	switch peer := s.roster.NameOf(key); {
-	case err != nil:
-	case state == unclaimed && peer != "":
-		err = refusef("this key already belongs to the peer %s; remove that peer, or move the key away", peer)
-	case state == unclaimed:
-		a, err = s.admit(id, inv, key, req.Suffix)
-	case state == pending && peer != "":
-		err = store.confirm(id, key)
-	case state == pending: // The peer was never saved, and another site may have its addresses by now.
-		if err = store.release(id, key); err == nil {
-			a, err = s.admit(id, inv, key, req.Suffix)
-		}
 	case peer == "":
-		err = errRemoved
+		a, err = s.redeemUnknown(id, inv, key, state, &req)
+	case state == unclaimed:
+		err = refusef("this key already belongs to the peer %s; remove that peer, or move the key away", peer)
+	case state == pending:
+		err = s.confirm(id, key)
 	}
 	if err != nil {
 		return nil, err
 	}
+	if req.Suffix != "" && a.Name != inv.Name+"-"+req.Suffix {
+		return nil, errCopiedKey(a.Name)
+	}
 	return newGrant(s.cfg, &inv, a), nil
+}
+
+// redeemUnknown answers a site whose key no peer in effect has. The caller holds mu.
+func (s *Server) redeemUnknown(id string, inv Invitation, key tunnel.Fingerprint, state claimState, req *request) (a Assignment, err error) {
+	if err := s.updateLedger(); err != nil {
+		return a, err
+	}
+	if name := s.ledger.fileWithKey(key); name != "" {
+		return a, refusef("this key belongs to the peer %s, whose file on the hub is not in effect; see the hub's log", name)
+	}
+	switch state {
+	case joined:
+		return a, errRemoved
+	case pending: // The peer was never saved, and another site may have its addresses by now.
+		if err := s.store().release(id, key); err != nil {
+			return a, err
+		}
+	}
+	return s.admit(id, inv, key, req)
+}
+
+// confirm finishes an enrolment whose peer is in effect. The ledger has the peer before the site
+// learns its addresses. The caller holds mu.
+func (s *Server) confirm(id string, key tunnel.Fingerprint) error {
+	if err := s.updateLedger(); err != nil {
+		return err
+	}
+	return s.store().confirm(id, key)
 }
 
 // admit adds a new site. The use is recorded before the peer, so that no crash can lead to more
 // peers than uses. The caller holds mu.
-func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, suffix string) (a Assignment, err error) {
+func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *request) (a Assignment, err error) {
 	store := s.store()
 	e, err := store.entry(id, inv)
 	if err != nil {
@@ -168,8 +256,11 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, suffix
 	case stateExpired:
 		return a, refusef("the token expired at %s, and the hub's clock shows %s; ask for a new one", inv.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
-	if a, err = (allocator{s.cfg, s.roster}).assign(&e, suffix); err != nil {
+	if a, err = (allocator{s.cfg, s.roster, s.ledger, time.Now()}).assign(&e, req); err != nil {
 		return a, err
+	}
+	if err := req.fit(newGrant(s.cfg, &inv, a)); err != nil {
+		return a, refusef("%v; the token was not used", err)
 	}
 	if err := store.claim(id, key, a); err != nil {
 		return a, err
@@ -177,7 +268,7 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, suffix
 	if err := s.roster.AddPeer(inv.peer(key, a)); err != nil {
 		return a, errors.Join(err, store.release(id, key))
 	}
-	return a, store.confirm(id, key)
+	return a, s.confirm(id, key)
 }
 
 // newGrant combines the fixed terms with the hubs that are configured now, which may be long

@@ -79,8 +79,14 @@ func (h *testHub) HasName(name string) bool {
 	return slices.ContainsFunc(h.peers, func(p config.Peer) bool { return p.Name == name })
 }
 
-func (h *testHub) Overlaps(prefix netip.Prefix) bool {
-	return slices.ContainsFunc(h.peers, func(p config.Peer) bool { return slices.ContainsFunc(config.List(p.Allowed), prefix.Overlaps) })
+func (h *testHub) Prefixes(yield func(netip.Prefix, string) bool) {
+	for _, p := range h.peers {
+		for _, allowed := range p.Allowed {
+			if !yield(allowed.Prefix, p.Name) {
+				return
+			}
+		}
+	}
 }
 
 func (h *testHub) AddPeer(p config.Peer) error {
@@ -106,7 +112,7 @@ func (h *testHub) invite(inv Invitation) Token {
 
 // request sends a token from a numbered site, which has its own key and address.
 func (h *testHub) request(token Token, site byte, suffix string) (*Grant, error) {
-	message, _ := json.Marshal(request{token.secret[:], suffix})
+	message, _ := json.Marshal(request{Secret: token.secret[:], Suffix: suffix})
 	return parseReply(h.server.Handle(netip.AddrFrom4([4]byte{192, 0, 2, site}), tunnel.Fingerprint{site}, message))
 }
 
@@ -190,7 +196,32 @@ func TestFactoryToken(t *testing.T) {
 	h.restart()
 	h.wantRefusal(first, 5, "no tunnel address is left")
 	h.peers = h.peers[1:]
-	h.wantJoin(first, 5, "{pump-4 [10.99.0.2 fd99::2] [10.128.0.0/24 fd80::/64]}")
+	h.wantRefusal(first, 5, "a day after its removal")
+}
+
+func TestCopiedKeyJoinsOnlyOnce(t *testing.T) {
+	h := newHub(t)
+	token := h.invite(factoryTerms())
+	for _, suffix := range []string{"B-C", "B-C", ""} {
+		if g, err := h.request(token, 1, suffix); err != nil || g.Name != "pump-B-C" {
+			t.Fatalf("with the suffix %q: %v, %v", suffix, g, err)
+		}
+	}
+	for _, suffix := range []string{"D", "C"} {
+		_, err := h.request(token, 1, suffix)
+		wantError(t, err, "already joined as pump-B-C")
+	}
+}
+
+func TestHostAddressesAreBounded(t *testing.T) {
+	h := newHub(t)
+	token := h.invite(terms("plant", 1, "", ""))
+	for n, want := range map[int]string{maxHostAddresses: "conflicts", maxHostAddresses + 1: "malformed"} {
+		host := siteHost{Addresses: slices.Repeat([]netip.Addr{netip.MustParseAddr("10.2.0.7")}, n)}
+		message, _ := json.Marshal(request{Secret: token.secret[:], siteHost: host})
+		_, err := parseReply(h.server.Handle(netip.IPv6Loopback(), tunnel.Fingerprint{1}, message))
+		wantError(t, err, want)
+	}
 }
 
 func TestConcurrentJoins(t *testing.T) {

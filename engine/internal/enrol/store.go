@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,12 +22,13 @@ import (
 
 // A Store is the path of a directory of invitations:
 //
+//	assigned                the ledger of every name and prefix that a peer has had
 //	ID/invitation           the terms, and the hash of the secret
 //	ID/FINGERPRINT.pending  a site's assignment, written before its peer file
 //	ID/FINGERPRINT.joined   the same file, renamed once the peer file exists
 //
-// Commands write only invitations, the gateway writes only assignments, and no file is ever
-// modified. They therefore need no lock between them.
+// Commands write only invitations, the gateway writes only the other files, and no file is
+// modified in place. They therefore need no lock between them.
 type Store string
 
 const (
@@ -57,8 +59,8 @@ type storedInvitation struct {
 
 func (s Store) path(id, name string) string { return filepath.Join(string(s), id, name) }
 
-func readRecord[T any](path string) (data T, err error) {
-	b, err := boundedfile.Read(path, maxRecordSize)
+func readRecord[T any](path string, limit int64) (data T, err error) {
+	b, err := boundedfile.Read(path, limit)
 	if err != nil {
 		return data, err
 	}
@@ -72,12 +74,17 @@ func readRecord[T any](path string) (data T, err error) {
 	return data, nil
 }
 
-func writeRecord[T any](dir *os.Root, name string, data T) error {
+func marshalRecord[T any](data T) ([]byte, error) {
 	b, err := json.Marshal(record[T]{storeVersion, data})
+	return append(b, '\n'), err
+}
+
+func writeRecord[T any](dir *os.Root, name string, data T) error {
+	b, err := marshalRecord(data)
 	if err != nil {
 		return err
 	}
-	return durable.CreateIn(dir, name, append(b, '\n'), func(f *os.File) error { return inheritOwner(dir, f.Chown) })
+	return durable.CreateIn(dir, name, b, func(f *os.File) error { return inheritOwner(dir, f.Chown) })
 }
 
 // change applies a durable change to the directory of an existing invitation.
@@ -104,7 +111,7 @@ func (s Store) add(secret secret, inv Invitation) error {
 
 func (s Store) read(id string) (storedInvitation, error) {
 	path := s.path(id, invitationFile)
-	stored, err := readRecord[storedInvitation](path)
+	stored, err := readRecord[storedInvitation](path, maxRecordSize)
 	if err != nil {
 		return stored, err
 	}
@@ -253,11 +260,24 @@ func claimFile(key tunnel.Fingerprint, state claimState) string { return key.Str
 // claimOf returns what an invitation has assigned to a key.
 func (s Store) claimOf(id string, key tunnel.Fingerprint) (Assignment, claimState, error) {
 	for _, state := range []claimState{joined, pending} {
-		if a, err := readRecord[Assignment](s.path(id, claimFile(key, state))); !errors.Is(err, fs.ErrNotExist) {
+		if a, err := readRecord[Assignment](s.path(id, claimFile(key, state)), maxRecordSize); !errors.Is(err, fs.ErrNotExist) {
 			return a, state, err
 		}
 	}
 	return Assignment{}, unclaimed, nil
+}
+
+// assignments yields what the invitations have given to sites. It skips unreadable files, because
+// the peer files have the same facts about every site that has not been removed.
+func (s Store) assignments() iter.Seq[Assignment] {
+	return func(yield func(Assignment) bool) {
+		names, _ := fs.Glob(os.DirFS(string(s)), "*/*"+string(joined)) // The pattern is valid.
+		for _, name := range names {
+			if a, err := readRecord[Assignment](filepath.Join(string(s), name), maxRecordSize); err == nil && !yield(a) {
+				return
+			}
+		}
+	}
 }
 
 // claim takes one use of an invitation for a key.

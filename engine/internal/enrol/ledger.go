@@ -1,0 +1,197 @@
+package enrol
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"sheaf/internal/durable"
+	"sheaf/tunnel"
+)
+
+const (
+	ledgerFile = "assigned"
+	// maxLedgerSize leaves about 500 bytes for each file of the largest peer directory.
+	maxLedgerSize = 128 << 20
+	// maxReleased limits the released names, and the released prefixes. The oldest are forgotten.
+	maxReleased = 100_000
+)
+
+// A ledger records every name and prefix that a peer of the hub has or has had. It follows the
+// peers, so it also covers those that were added by hand. It is not safe for concurrent use.
+type ledger struct {
+	store    Store
+	peersDir string
+	assigned assigned
+	// files holds the last reading of the peer directory.
+	files   map[string]holding
+	unsaved bool
+}
+
+// assigned is the stored part of a ledger. A tunnel address is a prefix of full length.
+type assigned struct {
+	Names    map[string]tenure       `json:"names"`
+	Prefixes map[netip.Prefix]tenure `json:"prefixes"`
+}
+
+// A tenure says which peer last had a name or a prefix, and when it was first found to have
+// given that up.
+type tenure struct {
+	Peer     string    `json:"peer,omitempty"` // It is empty for a name.
+	Released time.Time `json:"released,omitzero"`
+}
+
+func (t tenure) held() bool { return t.Released.IsZero() }
+
+// openLedger reads the ledger of a store, and adds the assignments of the store's invitations.
+// Those are all that a hub without a ledger knows of its removed sites.
+func openLedger(store Store, peersDir string) (*ledger, error) {
+	l := &ledger{store: store, peersDir: peersDir}
+	stored, err := readRecord[assigned](filepath.Join(string(store), ledgerFile), maxLedgerSize)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w; restore that file, or move it away to have it rebuilt", err)
+	}
+	l.assigned = assigned{map[string]tenure{}, map[netip.Prefix]tenure{}}
+	for a := range store.assignments() {
+		for _, p := range slices.Concat(hostPrefixes(a.Addresses), a.Mapped) {
+			l.assigned.Prefixes[p] = tenure{Peer: a.Name}
+		}
+		l.assigned.Names[a.Name] = tenure{}
+	}
+	maps.Copy(l.assigned.Names, stored.Names)
+	maps.Copy(l.assigned.Prefixes, stored.Prefixes)
+	maps.DeleteFunc(l.assigned.Prefixes, func(p netip.Prefix, _ tenure) bool { return !p.IsValid() })
+	l.unsaved = len(l.assigned.Names) != len(stored.Names) || len(l.assigned.Prefixes) != len(stored.Prefixes)
+	return l, nil
+}
+
+// update brings the ledger in line with the peer directory and with the prefixes that are in
+// effect, and saves it. After an error, what is free is not known.
+func (l *ledger) update(now time.Time, inEffect iter.Seq2[netip.Prefix, string]) error {
+	files, err := readHoldings(l.peersDir, l.files)
+	missing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !missing {
+		return err
+	}
+	l.files = files
+	names, prefixes := map[string]tenure{}, map[netip.Prefix]tenure{}
+	var unknown error
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		f := files[name]
+		if before, known := l.assigned.Names[name]; f.err != nil && (!known || !before.held()) {
+			unknown = f.err
+			continue
+		}
+		if !f.guessed {
+			names[name] = tenure{}
+			for _, p := range f.prefixes {
+				prefixes[p] = tenure{Peer: name}
+			}
+		}
+	}
+	for p, name := range inEffect {
+		names[name], prefixes[p] = tenure{}, tenure{Peer: name}
+	}
+	// A peer keeps what it had while its file is invalid, or while the whole directory is away.
+	undecided := func(name string) bool { return missing || files[name].guessed }
+	l.unsaved = follow(l.assigned.Names, names, now, func(name string, _ tenure) bool { return undecided(name) }) || l.unsaved
+	l.unsaved = follow(l.assigned.Prefixes, prefixes, now, func(_ netip.Prefix, t tenure) bool { return undecided(t.Peer) }) || l.unsaved
+	return errors.Join(unknown, l.save())
+}
+
+// follow enters what is held now, and releases the rest unless keep objects. It reports whether
+// the entries have changed.
+func follow[K comparable](entries, held map[K]tenure, now time.Time, keep func(K, tenure) bool) (changed bool) {
+	for k, t := range held {
+		if before, known := entries[k]; !known || before != t {
+			entries[k], changed = t, true
+		}
+	}
+	var released []K
+	for k, t := range entries {
+		if _, stays := held[k]; !stays && t.held() && !keep(k, t) {
+			t.Released = now.UTC().Truncate(time.Second)
+			entries[k], changed = t, true
+		}
+		if !t.held() {
+			released = append(released, k)
+		}
+	}
+	if len(released) > maxReleased {
+		slices.SortFunc(released, func(a, b K) int { return entries[b].Released.Compare(entries[a].Released) })
+		for _, k := range released[maxReleased:] {
+			delete(entries, k)
+		}
+		changed = true
+	}
+	return changed
+}
+
+// save writes the ledger if it has changed.
+func (l *ledger) save() error {
+	if !l.unsaved {
+		return nil
+	}
+	b, err := marshalRecord(l.assigned)
+	if err != nil {
+		return err
+	}
+	if len(b) > maxLedgerSize {
+		return fmt.Errorf("the record of assignments would be larger than %d MiB", maxLedgerSize>>20)
+	}
+	dir, err := ensureDir(string(l.store), 0o700)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	err = durable.ReplaceIn(dir, ledgerFile, b, func(f *os.File) error { return inheritOwner(dir, f.Chown) })
+	l.unsaved = err != nil
+	return err
+}
+
+// hasFile reports whether anything in the peer directory takes a name.
+func (l *ledger) hasFile(name string) bool {
+	_, has := l.files[name]
+	return has
+}
+
+// wasUsed reports whether a peer has or has had a name.
+func (l *ledger) wasUsed(name string) bool {
+	_, used := l.assigned.Names[name]
+	return used || l.hasFile(name)
+}
+
+// fileWithKey returns the name of a peer whose file has a key, or "".
+func (l *ledger) fileWithKey(key tunnel.Fingerprint) string {
+	for name, f := range l.files {
+		if slices.Contains(f.keys, key) {
+			return name
+		}
+	}
+	return ""
+}
+
+// overlapping returns the prefixes that overlap a range and whose tenure matches. The guesses
+// from invalid files count as held, unless they exceed the range, which suggests a wrong guess.
+func (l *ledger) overlapping(within netip.Prefix, match func(tenure) bool) (all []netip.Prefix) {
+	for p, t := range l.assigned.Prefixes {
+		if p.Overlaps(within) && !isDefaultRoute(p) && match(t) {
+			all = append(all, p)
+		}
+	}
+	for name, f := range l.files {
+		for _, p := range f.prefixes {
+			if f.guessed && covers(within, p) && match(tenure{Peer: name}) {
+				all = append(all, p)
+			}
+		}
+	}
+	return all
+}
