@@ -1,12 +1,14 @@
 package compat
 
 import (
+	"fmt"
 	"go/importer"
 	"go/token"
 	"go/types"
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,12 +61,53 @@ func (b *build) loadAPI(t *testing.T) *types.Package {
 	return merged
 }
 
+// matchAliases prepares the types that are defined in one version and aliases in the other, of a
+// type literal or of another module's type. apidiff would report each of them, and each of their
+// uses, as changed. Such an alias is given a defined type, so that its contents are compared.
+func matchAliases(before, after *types.Package) {
+	isDefined := func(o types.Object) bool {
+		named, ok := types.Unalias(o.Type()).(*types.Named)
+		return ok && (named.Obj().Pkg() == before || named.Obj().Pkg() == after)
+	}
+	for _, name := range before.Scope().Names() {
+		old, _ := before.Scope().Lookup(name).(*types.TypeName)
+		next, _ := after.Scope().Lookup(name).(*types.TypeName)
+		switch {
+		case old == nil || next == nil || isDefined(old) == isDefined(next):
+		case isDefined(old):
+			define(next)
+		default:
+			// Only values of a type literal can be assigned to a defined type without a conversion.
+			switch types.Unalias(old.Type()).(type) {
+			case *types.Basic, *types.Named:
+			default:
+				define(old)
+			}
+		}
+	}
+}
+
+// define makes an alias denote a new type with the same contents and methods.
+func define(o *types.TypeName) {
+	alias, ok := o.Type().(*types.Alias)
+	if !ok {
+		return
+	}
+	var methods []*types.Func
+	if named, ok := types.Unalias(alias).(*types.Named); ok {
+		methods = slices.Collect(named.Methods())
+	}
+	*alias = *types.NewAlias(o, types.NewNamed(types.NewTypeName(o.Pos(), o.Pkg(), o.Name(), nil), alias.Underlying(), methods))
+}
+
 // methodPackage matches the package path that apidiff repeats before a method's receiver.
 var methodPackage = regexp.MustCompile(`^sheaf[\w/]*\.`)
 
 func checkAPI(t *testing.T, old, next *build) (breaks []string) {
 	tidy := strings.NewReplacer("merged."+apiPrefix, "", apiPrefix, "", " from ", detail+"from ")
-	for _, c := range apidiff.Changes(old.loadAPI(t), next.loadAPI(t)).Changes {
+	before, after := old.loadAPI(t), next.loadAPI(t)
+	matchAliases(before, after)
+	for _, c := range apidiff.Changes(before, after).Changes {
 		if !c.Compatible {
 			breaks = append(breaks, tidy.Replace(methodPackage.ReplaceAllString(c.Message, "")))
 		}
@@ -98,6 +141,44 @@ func TestAPIFollowsAliases(t *testing.T) {
 			if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 				t.Errorf("%s to %s: got %q, want %q", tt.from, tt.to, got, tt.want)
 			}
+		}
+	}
+}
+
+func TestAPIBetweenAliasAndDefinedType(t *testing.T) {
+	cases := []struct {
+		from, to string
+		broken   bool
+	}{
+		{"= q.S", "struct{ A int }", false},
+		{"= q.S", "q.S", false},
+		{"struct{ A int }", "= q.S", false},
+		{"= func(int)", "func(int)", false},
+		{"func(int)", "= func(int)", false},
+		{"= []string", "[]string", false},
+		{"interface{ N() }", "= interface{ N() }", false},
+		{"int", "= int", false},
+		{"int64; func (T) String() string { return `` }", "= time.Duration", false},
+		{"= q.S", "struct{ B int }", true},
+		{"= func(int)", "func(string)", true},
+		{"= string", "string", true},
+		{"= time.Duration", "time.Duration", true},
+		{"[]string; func (T) M() {}", "= []string", true},
+		{"int64; func (T) M() {}", "= time.Duration", true},
+	}
+	old, next := &build{source: t.TempDir()}, &build{source: t.TempDir()}
+	for i, c := range cases {
+		for b, declaration := range map[*build]string{old: c.from, next: c.to} {
+			writeFile(t, b.source, "go.mod", "module sheaf\ngo 1.26\n")
+			writeFile(t, b.source, fmt.Sprintf("internal/q%d/q.go", i), "package q; type S struct{ A int }")
+			writeFile(t, b.source, fmt.Sprintf("p%d/p.go", i), fmt.Sprintf(
+				`package p; import ("time"; q "sheaf/internal/q%d"); var (_ q.S; _ time.Time); func F(T) []T { return nil }; type T %s`, i, declaration))
+		}
+	}
+	found := strings.Join(checkAPI(t, old, next), "\n")
+	for i, c := range cases {
+		if regexp.MustCompile(fmt.Sprintf(`[pq]%d\.`, i)).MatchString(found) != c.broken {
+			t.Errorf("p%d: from %q to %q, want broken = %v; found:\n%s", i, c.from, c.to, c.broken, found)
 		}
 	}
 }

@@ -18,9 +18,11 @@ type release struct {
 	basic bool
 	// coreOnly marks a commit that has a supported wire version, but not all those features.
 	coreOnly bool
+	// enrols marks a release with enrolment, peer files and a state file.
+	enrols bool
 }
 
-var releases = []release{{commit: "5566e05", basic: true}, {commit: "c6558af"}}
+var releases = []release{{commit: "5566e05", basic: true}, {commit: "c6558af"}, {commit: "789a015", enrols: true}}
 
 // A check returns one line for each way in which next breaks the users of old.
 type check struct {
@@ -30,7 +32,7 @@ type check struct {
 
 var checks = []check{
 	{"api", checkAPI}, {"fields", checkFields}, {"commands", checkCommands}, {"config", checkConfig},
-	{"outputs", checkOutputs}, {"files", checkFiles}, {"traffic", checkTraffic}, {"tls", checkTLS},
+	{"outputs", checkOutputs}, {"files", checkFiles}, {"fleet", checkFleet}, {"traffic", checkTraffic}, {"tls", checkTLS},
 }
 
 // A set holds facts about a build, each of which users may rely on.

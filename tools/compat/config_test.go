@@ -15,7 +15,7 @@ import (
 var (
 	// The examples show optional keys behind a # without a space.
 	optionalKey = regexp.MustCompile(`(?m)^#(\S)`)
-	fileKey     = regexp.MustCompile(`(?m)^(key|certificate|private_key|client_ca|crl|http_token_file|month_file) = .*`)
+	fileKey     = regexp.MustCompile(`(?m)^(key|certificate|private_key|ca|client_ca|crl|http_token_file|month_file) = .*`)
 	systemDir   = regexp.MustCompile(`/(run|etc|tmp|var)/([\w.-]+/)*`)
 	// The check binds these ports, and another program or test may have the usual ones.
 	boundPort = regexp.MustCompile(`(?m)^(listen|from|metrics|http) = ".*:[1-9]\d*"`)
@@ -28,6 +28,9 @@ func writeCredentials(t *testing.T, dir string) {
 	writeFile(t, dir, "certificate", readFile(t, certificate))
 	writeFile(t, dir, "private_key", readFile(t, key))
 	writeFile(t, dir, "client_ca", string(certtest.PEM("CERTIFICATE", ca.Certificate.Raw)))
+	writeFile(t, dir, "ca", string(certtest.PEM("CERTIFICATE", ca.Certificate.Raw)))
+	writeFile(t, dir, "devices/pump.crt", readFile(t, certificate))
+	writeFile(t, dir, "devices/pump.key", readFile(t, key))
 	writeFile(t, dir, "crl", string(ca.Revoke(t, time.Now().Add(time.Hour))))
 	writeFile(t, dir, "http_token_file", strings.Repeat("t", 32))
 }

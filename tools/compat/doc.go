@@ -9,6 +9,7 @@
 //	config    the release's example files, and the older forms in testdata
 //	outputs   JSON output, HTTP routes, and metric names, types and labels
 //	files     key and month files, across an upgrade and a rollback
+//	fleet     state, peer and port files, invitations and tokens across an upgrade, and mixed joins
 //	traffic   mixed pairs of gateways, in both roles and over every transport
 //	tls       the same pairs with decrypted TLS, for each source of session keys
 //

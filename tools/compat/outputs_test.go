@@ -57,7 +57,7 @@ const liveDepth = 2
 // addControl adds the commands of a build that succeed against a gateway, and their JSON fields.
 func addControl(facts set, prefix string, client *build, g *gateway) {
 	for _, command := range []string{
-		"status --json", "ping site --count 1 --json",
+		"status --json", "ping site --count 1 --json", "peer list --json",
 		"route add 10.3.0.0/24 site", "route list", "route list --json", "route del 10.3.0.0/24",
 		"port add extra stream:SOCKET", "port list --json", "port del extra",
 	} {

@@ -32,6 +32,8 @@ type pair struct {
 	dir           string
 	entry         string // entry is where clients connect to the site.
 	metrics, page string // The hub serves these addresses.
+
+	listen, siteFingerprint string
 }
 
 const siteConfig = `key = "site.key"
@@ -65,10 +67,11 @@ tls = [
 
 // newPair writes configurations that old understands. Each of the two builds creates one key.
 func newPair(t *testing.T, old, next *build, transport string) *pair {
-	p := &pair{t.TempDir(), porttest.Free(t), porttest.Free(t), porttest.Free(t)}
-	listen, server := porttest.Free(t), echoServer(t, nil)
-	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), listen, p.entry))
-	hub := fmt.Sprintf(hubConfig, transport, next.keygen(t, p.path("site.key")), listen, p.metrics, server)
+	p := &pair{dir: t.TempDir(), entry: porttest.Free(t), metrics: porttest.Free(t), page: porttest.Free(t), listen: porttest.Free(t)}
+	p.siteFingerprint = next.keygen(t, p.path("site.key"))
+	server := echoServer(t, nil)
+	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), p.listen, p.entry))
+	hub := fmt.Sprintf(hubConfig, transport, p.siteFingerprint, p.listen, p.metrics, server)
 	if !old.basic && !old.coreOnly && transport != "plain" {
 		writeCredentials(t, p.dir)
 		writeFile(t, p.dir, "keylog", "")
@@ -130,7 +133,7 @@ func (g *gateway) await(t *testing.T, done func(status) bool) status {
 	for deadline := time.After(hangGuard); ; {
 		var s status
 		out, err := g.sheaf("status", "--json", "--control", g.control)
-		if json.Unmarshal([]byte(out), &s) == nil && len(s.Peers) == 1 && done(s) {
+		if json.Unmarshal([]byte(out), &s) == nil && len(s.Peers) > 0 && done(s) {
 			return s
 		}
 		select {
