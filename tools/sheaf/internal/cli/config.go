@@ -49,11 +49,14 @@ func NewLogger(w io.Writer, cfg *engine.Config) (*slog.Logger, error) {
 	return slog.New(format.Handler(w, l)), nil
 }
 
+// FixNoConfig says what to do if there is no configuration file.
+const FixNoConfig = `set up a hub with "sheaf init" or a site with "sheaf join TOKEN", or choose another file with -c FILE`
+
 // ConfigError adds a suggested fix to an error from reading the configuration file.
 func ConfigError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%w; create it (see examples/), or choose another file with -c FILE", err)
+		return fmt.Errorf("%w; %s", err, FixNoConfig)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w; run as root, or as its owner", err)
 	}

@@ -11,20 +11,27 @@ import (
 	"sheaf/engine"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
-	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
 )
 
 // checkConfig reads the configuration.
-func (d *doctor) checkConfig() {
+func (d *doctor) checkConfig(ctx context.Context) {
 	cfg, err := cli.LoadConfig(d.path)
+	if _, missing := os.Stat(d.path); errors.Is(missing, fs.ErrNotExist) {
+		d.fail("configuration", cli.FixNoConfig, "%s: no such file, so sheaf is not set up yet", d.path)
+		return
+	}
 	if err != nil {
 		// The error says what to do.
 		d.fail("configuration", "", "%s", strings.TrimPrefix(err.Error(), engine.ErrConfig.Error()+": "))
 		return
 	}
-	peers, faults := engine.InspectPeers(cfg)
-	d.cfg, cfg.Peers = cfg, peers // The checks treat peer files like [[peer]] tables.
+	d.cfg = cfg
+	d.account = d.findAccount(ctx)
+	var peers []engine.Peer
+	var faults []error
+	d.asGateway(func() { peers, faults = engine.InspectPeers(cfg) })
+	cfg.Peers = peers // The checks treat peer files like [[peer]] tables.
 	way := "userspace mode"
 	if cfg.TUN != nil {
 		way = "TUN mode"
@@ -91,6 +98,9 @@ func (d *doctor) checkControl(ctx context.Context) {
 		return
 	}
 	dir := filepath.Dir(path)
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && path == engine.DefaultControlPath() {
+		dir = filepath.Dir(dir) // The gateway creates the default directory.
+	}
 	if err := writable(dir); err != nil {
 		d.fail("control", "run as root, or set control to a path in a writable directory", "cannot create the socket in %s: %v", dir, err)
 		return
@@ -105,6 +115,9 @@ func (d *doctor) checkKey() {
 	}
 	path := d.cfg.Key
 	key, err := tunnel.LoadKey(path)
+	if errors.Is(err, tunnel.ErrOwner) { // The owner may be the gateway's user.
+		d.asGateway(func() { key, err = tunnel.LoadKey(path) })
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		d.fail("key", "sheaf keygen "+path, "%s does not exist", path)
@@ -170,15 +183,4 @@ func writable(dir string) error {
 		return &fs.PathError{Op: "stat", Path: dir, Err: errors.New("not a directory")}
 	}
 	return accessible(dir)
-}
-
-// checkFileAccess checks that the gateway can access its files after dropping privileges.
-func (d *doctor) checkFileAccess() {
-	for _, n := range privilege.DeniedAfterDrop(d.cfg.Needs(d.path)) {
-		say := d.warn
-		if n.Vital {
-			say = d.fail
-		}
-		say("privileges", privilege.Fix, "%s", privilege.Describe(n))
-	}
 }

@@ -30,6 +30,7 @@ type doctor struct {
 	redials int
 
 	cfg          *engine.Config // cfg is nil if the configuration is invalid.
+	account      account        // account is set together with cfg.
 	key          *tunnel.Key    // key is nil if the key cannot be loaded.
 	net          *network       // net is nil if the kernel's tables cannot be read.
 	running      *engine.Status // running is nil unless a gateway answered.
@@ -40,32 +41,59 @@ type doctor struct {
 	err                error // err is the first error from writing to out.
 }
 
-// run performs all checks. It returns exit code 1 as an error if any of them fails.
+// A check examines one subject. Every check needs an entry in the test table checkCases.
+type check struct {
+	name    string
+	applies func() bool // applies is called after the earlier checks have run.
+	run     func()
+}
+
+// checks lists the checks in the order in which they run.
+func (d *doctor) checks(ctx context.Context) []check {
+	always := func() bool { return true }
+	valid := func() bool { return d.cfg != nil }
+	mayUseTUN := func() bool { return d.cfg == nil || d.cfg.TUN != nil }
+	usesTUN := func() bool { return d.cfg != nil && d.cfg.TUN != nil }
+	hasNetwork := func() bool { return d.net != nil }
+	return []check{
+		{"configuration", always, func() { d.checkConfig(ctx) }},
+		{"control", always, func() { d.checkControl(ctx) }},
+		{"key", valid, d.checkKey},
+		{"clock", always, d.checkClock},
+		{"driver", mayUseTUN, d.checkDriver},
+		{"capability", mayUseTUN, d.checkCapability},
+		{"network", usesTUN, d.checkNetwork},
+		{"interface name", hasNetwork, d.checkName},
+		{"routes", hasNetwork, d.checkRoutes},
+		{"running interface", hasNetwork, d.checkRunningInterface},
+		{"fallback", hasNetwork, d.checkFallback},
+		{"forwarding", hasNetwork, d.checkForwarding},
+		{"rp_filter", hasNetwork, d.checkReversePath},
+		{"MTU", hasNetwork, d.checkMTU},
+		{"networkd", usesTUN, d.checkNetworkd},
+		{"forward chains", usesTUN, func() { d.checkFirewall(ctx) }},
+		{"input chains", valid, func() { d.checkInput(ctx) }},
+		{"file access", valid, d.checkFileAccess},
+		{"UDP buffers", valid, d.checkBuffers},
+		{"listen", valid, d.checkListen},
+		{"key logs", valid, d.checkTLS},
+		{"userspace", valid, func() { d.checkUserspace(ctx) }},
+		{"TLS servers", valid, func() { d.checkTLSServers(ctx) }},
+		{"upstreams", valid, func() { d.checkUpstreams(ctx) }},
+		{"guests", valid, d.checkGuests},
+		{"peers", valid, func() { d.checkPeers(ctx) }},
+		{"symptoms", valid, d.checkSymptoms},
+		{"server", valid, func() { d.checkServer(ctx) }},
+	}
+}
+
+// run performs the checks that apply, and ends with a summary. It returns exit code 1 as an error
+// if any of them fails.
 func (d *doctor) run(ctx context.Context) error {
-	d.checkConfig()
-	d.checkControl(ctx)
-	d.checkKey()
-	d.checkClock()
-	if d.cfg == nil || d.cfg.TUN != nil {
-		d.checkDriver()
-		d.checkCapability()
-	}
-	if d.cfg != nil && d.cfg.TUN != nil {
-		d.checkNetwork()
-		d.checkNetworkd()
-		d.checkFirewall(ctx)
-	}
-	if d.cfg != nil {
-		d.checkFileAccess()
-		d.checkBuffers()
-		d.checkListen()
-		d.checkTLS()
-		d.checkUserspace(ctx)
-		d.checkTLSServers(ctx)
-		d.checkGuests()
-		d.checkPeers(ctx)
-		d.checkSymptoms()
-		d.checkServer(ctx)
+	for _, c := range d.checks(ctx) {
+		if c.applies() {
+			c.run()
+		}
 	}
 	d.reportOmitted()
 	if ctx.Err() != nil {

@@ -2,11 +2,14 @@ package doctor
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -17,6 +20,7 @@ import (
 	"sheaf/engine"
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
+	"sheaf/tools/sheaf/internal/privilege"
 )
 
 // deviceConfig is a configuration with a device. %q: key, fingerprint.
@@ -33,15 +37,16 @@ allowed = ["10.2.0.0/24", "10.99.0.2", "fd00:2::/64"]
 
 // A fakeHost is a host made up for doctor, on which all is well.
 type fakeHost struct {
-	dir    string
-	config string // its text
-	host   *host
-	net    *network
+	dir     string
+	config  string // its text
+	host    *host
+	net     *network
+	outputs map[string]string // outputs holds what each installed command prints.
 }
 
 func newFakeHost(t *testing.T) *fakeHost {
 	t.Helper()
-	p := &fakeHost{dir: t.TempDir(), net: &network{
+	p := &fakeHost{dir: t.TempDir(), outputs: map[string]string{}, net: &network{
 		interfaces: []netInterface{{"lo", 65536, true, true}, {"eth0", 1500, true, false}, {"eth1", 9000, false, false}},
 		addresses: []netEntry{
 			{prefix: netip.MustParsePrefix("127.0.0.1/8"), iface: "lo"}, {prefix: netip.MustParsePrefix("10.1.0.1/16"), iface: "eth0"}, {prefix: netip.MustParsePrefix("fe80::1/64"), iface: "eth0"},
@@ -55,6 +60,14 @@ func newFakeHost(t *testing.T) *fakeHost {
 		root:    filepath.Join(p.dir, "root"),
 		network: func() (*network, error) { return p.net, nil },
 		now:     func() time.Time { return time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC) },
+		output: func(_ context.Context, command string) (string, error) {
+			if text, ok := p.outputs[command]; ok {
+				return text, nil
+			}
+			return "", exec.ErrNotFound
+		},
+		listener: privilege.ListenerOf,
+		links:    fakePath{},
 	}
 	p.set(t, tunDriver, "")
 	p.set(t, "/proc/self/status", "Name:\tsheaf\nCapEff:\t0000000000001000\n")
@@ -82,29 +95,29 @@ func (p *fakeHost) set(t *testing.T, path, text string) {
 	}
 }
 
-// examine runs doctor, but for what is beyond the host, and returns what it says.
-func (p *fakeHost) examine(t *testing.T, running *engine.Status) (string, *doctor) {
+// doctor saves the configuration and returns a doctor for it.
+func (p *fakeHost) doctor(t *testing.T, out io.Writer) *doctor {
 	t.Helper()
 	path := filepath.Join(p.dir, "sheaf.toml")
-	if err := os.WriteFile(path, []byte(p.config), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	clitest.WriteText(t, path, p.config)
+	return &doctor{host: p.host, path: path, out: out}
+}
+
+// examine runs the checks that open no connection, and returns their findings.
+func (p *fakeHost) examine(t *testing.T, running *engine.Status) (string, *doctor) {
+	t.Helper()
 	var out bytes.Buffer
-	d := &doctor{host: p.host, path: path, out: &out}
-	d.checkConfig()
-	d.checkControl(t.Context())
-	if running != nil {
-		d.running = running
-	}
-	d.checkKey()
-	d.checkClock()
-	d.checkDriver()
-	d.checkCapability()
-	if d.cfg != nil {
-		d.checkNetwork()
-		d.checkBuffers()
-		d.checkListen()
-		d.checkTLS()
+	d := p.doctor(t, &out)
+	for _, c := range d.checks(t.Context()) {
+		if c.name == "userspace" {
+			break
+		}
+		if c.applies() {
+			c.run()
+		}
+		if c.name == "control" && running != nil {
+			d.running = running
+		}
 	}
 	return out.String(), d
 }

@@ -16,8 +16,8 @@ import (
 	"sheaf/engine"
 )
 
-// The firewall check parses the output of nft and iptables-save, which covers nftables and both
-// iptables backends. It does not evaluate rules. It only looks for rules that mention the tunnel.
+// The firewall checks parse the output of nft and iptables-save, which covers nftables and both
+// iptables backends. In forward chains they only look for rules that mention the tunnel.
 
 // commandTimeout limits how long a firewall command may run.
 const commandTimeout = 30 * time.Second
@@ -38,18 +38,22 @@ func commandOutput(ctx context.Context, command string) (string, error) {
 
 // A chain is a list of a firewall's rules.
 type chain struct {
-	table, name string // table is in command syntax: "inet filter" or "iptables -t filter".
-	forward     bool   // forward is true if the chain is attached to the forward hook.
-	drops       bool   // drops is true if the default policy is to drop.
-	rules       []rule
+	table, name string   // table is in command syntax: "inet filter" or "iptables -t filter".
+	forward     bool     // forward is true if the chain is attached to the forward hook.
+	input       bool     // input is true if the chain is attached to the input hook.
+	drops       bool     // drops is true if the default policy is to drop.
+	lines       []string // lines holds the text of each rule.
 }
 
 // A rule holds the words of a firewall rule, without counters, comments and punctuation.
 type rule []string
 
-var ruleNoise = regexp.MustCompile(`(-m comment --)?comment ("[^"]*"|\S+)|counter( packets \d+ bytes \d+)?|log( prefix "[^"]*")?\s|-j |[",;{}]`)
+// ruleNoise matches the parts of a rule that do not affect a packet.
+var ruleNoise = regexp.MustCompile(`(-m comment --)?comment ("[^"]*"|\S+)|counter( packets \d+ bytes \d+)?|log( prefix "[^"]*")?\s|-j |[";]`)
 
-func parseRule(line string) rule { return strings.Fields(ruleNoise.ReplaceAllString(line, " ")) }
+func parseRule(line string) rule {
+	return strings.FieldsFunc(ruleNoise.ReplaceAllString(line, " "), func(c rune) bool { return strings.ContainsRune(" \t\r\n,{}", c) })
+}
 
 // has reports whether the rule contains any of the words, ignoring case.
 func (r rule) has(words ...string) bool {
@@ -71,9 +75,9 @@ func parseNft(text string) (all []*chain) {
 			all = append(all, c)
 		case c == nil || len(r) == 0:
 		case r[0] == "type":
-			c.forward, c.drops = r.has("forward"), r.has("drop")
+			c.forward, c.input, c.drops = r.has("forward"), r.has("input"), r.has("drop")
 		default:
-			c.rules = append(c.rules, r)
+			c.lines = append(c.lines, line)
 		}
 	}
 	return all
@@ -88,10 +92,10 @@ func parseIptables(program, text string) (all []*chain) {
 		case len(r) == 1 && line[0] == '*':
 			table = program + " -t " + r[0][1:]
 		case len(r) > 1 && line[0] == ':':
-			c := &chain{table: table, name: r[0][1:], forward: r[0] == ":FORWARD", drops: r[1] == "DROP"}
+			c := &chain{table: table, name: r[0][1:], forward: r[0] == ":FORWARD", input: r[0] == ":INPUT", drops: r[1] == "DROP"}
 			all, named[c.name] = append(all, c), c
-		case len(r) > 2 && r[0] == "-A" && named[r[1]] != nil:
-			named[r[1]].rules = append(named[r[1]].rules, r[2:])
+		case len(r) > 2 && strings.HasPrefix(line, "-A ") && len(strings.Fields(line)) > 2 && named[r[1]] != nil:
+			named[r[1]].lines = append(named[r[1]].lines, strings.Join(strings.Fields(line)[2:], " "))
 		}
 	}
 	return all
@@ -110,7 +114,11 @@ type chainWalk struct {
 
 // read walks a chain and returns its first unconditional verdict, or nil if there is none.
 func (p *chainWalk) read(c *chain) rule {
-	for _, r := range c.rules {
+	for _, line := range c.lines {
+		r := parseRule(line)
+		if len(r) == 0 {
+			continue
+		}
 		if r[:1].has("accept", "drop", "reject") {
 			p.others = p.others || r.has("accept")
 			return r
@@ -164,44 +172,63 @@ func (p *chainWalk) names(word string) bool {
 	})
 }
 
+// A ruleset holds the host's firewall chains for some IP versions.
+type ruleset struct {
+	iptables, nft []*chain
+	listed        bool  // listed is true if any program listed its rules.
+	err           error // err is the failure of a program that is installed.
+}
+
+// readRuleset lists the chains that apply to the given IP versions.
+func (h *host) readRuleset(ctx context.Context, v4, v6 bool) (s ruleset) {
+	list := func(command string) string {
+		text, err := h.output(ctx, command)
+		if err != nil && !errors.Is(err, exec.ErrNotFound) {
+			s.err = fmt.Errorf("%s: %w", command, err)
+		}
+		s.listed = s.listed || err == nil
+		return text
+	}
+	viaNft := false // With the nf_tables backend, nft also lists the iptables chains.
+	for i, program := range []string{"iptables", "ip6tables"} {
+		if []bool{v4, v6}[i] {
+			text := list(program + "-save")
+			s.iptables, viaNft = append(s.iptables, parseIptables(program, text)...), viaNft || strings.Contains(text, "(nf_tables)")
+		}
+	}
+	s.nft = slices.DeleteFunc(parseNft(list("nft list ruleset")), func(c *chain) bool {
+		family, _, _ := strings.Cut(c.table, " ")
+		return family != "inet" && (viaNft && (c.name == "FORWARD" || c.name == "INPUT") || !(family == "ip" && v4 || family == "ip6" && v6))
+	})
+	return s
+}
+
+// reportUnblocked reports that no chain in s is at fault, unless the rules could not be read.
+func (d *doctor) reportUnblocked(s ruleset, hook, finding string) {
+	switch {
+	case s.err != nil:
+		d.warn("firewall", "try sudo", "cannot read the %s chains: %v", hook, s.err)
+	case s.listed:
+		d.ok("firewall", "%s", finding)
+	default:
+		d.ok("firewall", "%s chains not checked: neither nft nor iptables-save is installed", hook)
+	}
+}
+
+// saveRules ends the fixes that change the running firewall.
+const saveRules = "; also add these rules to the saved firewall configuration"
+
 // checkFirewall checks whether the host's firewall lets packets be forwarded to and from the tunnel.
 func (d *doctor) checkFirewall(ctx context.Context) {
 	v4, v6 := d.families()
 	if !v4 && !v6 {
 		return
 	}
-	before, listed := d.failures+d.warnings, false
-	var failed error
-	list := func(command string) string {
-		text, err := d.host.output(ctx, command)
-		if err != nil && !errors.Is(err, exec.ErrNotFound) {
-			failed = fmt.Errorf("%s: %w", command, err)
-		}
-		listed = listed || err == nil
-		return text
-	}
-	var chains []*chain
-	viaNft := false // With the nf_tables backend, nft also lists the iptables chains.
-	for i, program := range []string{"iptables", "ip6tables"} {
-		if []bool{v4, v6}[i] {
-			text := list(program + "-save")
-			chains, viaNft = append(chains, parseIptables(program, text)...), viaNft || strings.Contains(text, "(nf_tables)")
-		}
-	}
-	d.checkChains(chains, "%[1]s -I %[2]s -i %[3]s -j ACCEPT && %[1]s -I %[2]s -o %[3]s -j ACCEPT")
-	chains = slices.DeleteFunc(parseNft(list("nft list ruleset")), func(c *chain) bool {
-		family, _, _ := strings.Cut(c.table, " ")
-		return family != "inet" && (viaNft && c.name == "FORWARD" || !(family == "ip" && v4 || family == "ip6" && v6))
-	})
-	d.checkChains(chains, "nft insert rule %[1]s %[2]s iifname %[3]s accept && nft insert rule %[1]s %[2]s oifname %[3]s accept")
-	switch {
-	case d.failures+d.warnings > before:
-	case failed != nil:
-		d.warn("firewall", "try sudo", "cannot read the rules: %v", failed)
-	case listed:
-		d.ok("firewall", "no forward chain appears to block the tunnel")
-	default:
-		d.ok("firewall", "not checked: neither nft nor iptables-save is installed")
+	before, s := d.failures+d.warnings, d.host.readRuleset(ctx, v4, v6)
+	d.checkChains(s.iptables, "%[1]s -I %[2]s -i %[3]s -j ACCEPT && %[1]s -I %[2]s -o %[3]s -j ACCEPT")
+	d.checkChains(s.nft, "nft insert rule %[1]s %[2]s iifname %[3]s accept && nft insert rule %[1]s %[2]s oifname %[3]s accept")
+	if d.failures+d.warnings == before {
+		d.reportUnblocked(s, "forward", "no forward chain appears to block the tunnel")
 	}
 }
 
@@ -224,7 +251,7 @@ func (d *doctor) checkChains(all []*chain, admit string) {
 		if p.others {
 			say = d.warn
 		}
-		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+"; also add these rules to the saved firewall configuration",
+		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+saveRules,
 			"chain %s of %s drops forwarded packets by default and does not allow %s in both directions", c.name, c.table, p.device)
 	}
 }

@@ -21,7 +21,7 @@ func TestDoctorGuests(t *testing.T) {
 		t.Helper()
 		var out bytes.Buffer
 		d := &doctor{host: localHost(), path: config, out: &out, running: running}
-		d.checkConfig()
+		d.checkConfig(t.Context())
 		if d.cfg == nil {
 			t.Fatal(out.String())
 		}

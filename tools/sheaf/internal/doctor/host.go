@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/gaissmai/bart"
+
+	"sheaf/tools/sheaf/internal/privilege"
+	"sheaf/tunnel"
 )
 
 // A host gives access to the operating system. Tests substitute its files and its network.
@@ -18,9 +21,15 @@ type host struct {
 	network func() (*network, error)
 	now     func() time.Time
 	output  func(ctx context.Context, command string) (string, error) // output runs a command line.
+	// listener identifies the process that listens at a Unix socket.
+	listener func(path string) (u privilege.User, pid int, err error)
+	// links opens the connections that test the path to a peer.
+	links pathNetwork
 }
 
-func localHost() *host { return &host{network: readNetwork, now: time.Now, output: commandOutput} }
+func localHost() *host {
+	return &host{network: readNetwork, now: time.Now, output: commandOutput, listener: privilege.ListenerOf, links: tunnel.HostNetwork{}}
+}
 
 // file returns the location of a system file.
 func (h *host) file(path string) string { return filepath.Join("/", h.root, path) }

@@ -53,7 +53,7 @@ func (d *doctor) checkCapability() {
 	}
 }
 
-// checkNetwork runs the checks that depend on the host's interfaces and routes.
+// checkNetwork reads the host's interfaces and routes for the checks that follow.
 func (d *doctor) checkNetwork() {
 	n, err := d.host.network()
 	if err != nil {
@@ -61,13 +61,7 @@ func (d *doctor) checkNetwork() {
 		return
 	}
 	d.net = n
-	d.checkName()
-	d.checkRoutes()
-	d.checkRunningInterface()
-	d.checkFallback()
-	d.checkForwarding()
-	d.checkReversePath()
-	d.checkMTU()
+	d.ok("network", "%s and %s", display.Count(uint64(len(n.interfaces)), "interface"), display.Count(uint64(len(n.routes)), "route"))
 }
 
 // runningInterface returns the name of the running gateway's TUN interface, or "".
@@ -256,10 +250,6 @@ func (d *doctor) checkReversePath() {
 		d.ok("rp_filter", "not strict")
 	}
 }
-
-// quicMTU is the smallest path MTU for QUIC: 1200 bytes (RFC 9000 section 14), the UDP and IP
-// headers, and some margin.
-const quicMTU = 1280
 
 // checkMTU compares the tunnel MTU with the MTUs of the host's interfaces.
 func (d *doctor) checkMTU() {

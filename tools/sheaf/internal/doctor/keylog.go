@@ -64,8 +64,8 @@ func (d *doctor) checkKeyLog(t *engine.TLS) {
 		d.fail("key log", `check the gateway's log; docs/tls.md lists the required permissions`, "the running gateway cannot use the file: %s", known.Fault)
 		return
 	}
-	if owner, err := ownerOf(t.KeyLog); err == nil && !d.isRunning() && os.Geteuid() == 0 && owner != 0 {
-		d.warn("key log", "none if the gateway will run as that user (sheaf.service runs as sheaf); otherwise: chown root "+t.KeyLog, "%s belongs to another user, so a gateway that runs as root cannot read it after dropping privileges", t.KeyLog)
+	if owner, err := ownerOf(t.KeyLog); err == nil && !d.isRunning() && d.account.UID == 0 && owner != 0 {
+		d.warn("key log", "none if the gateway will run as that user; otherwise: chown root "+t.KeyLog, "%s belongs to another user, so a gateway that runs as root cannot read it after dropping privileges", t.KeyLog)
 	}
 	if file.OnDisk {
 		d.warn("key log", "put it on a tmpfs, for example in its own directory under /run", "%s is on a disk, from which deleted session keys can be recovered", t.KeyLog)

@@ -33,7 +33,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	defer cancel()
 	lookups := d.lookUp(ctx)
 	if d.isRunning() {
-		d.checkRunningPeers(lookups)
+		d.checkRunningPeers(ctx, lookups)
 		return
 	}
 	var wanted []tunnel.PeerConfig
@@ -60,7 +60,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 }
 
 // checkRunningPeers reports the state of the running gateway's peers.
-func (d *doctor) checkRunningPeers(lookups []lookup) {
+func (d *doctor) checkRunningPeers(ctx context.Context, lookups []lookup) {
 	if d.running.Draining {
 		d.warn("peer", "to accept them again, run: sheaf drain --undo", "this hub is drained and refuses its sites")
 	}
@@ -70,6 +70,13 @@ func (d *doctor) checkRunningPeers(lookups []lookup) {
 	running := make(map[string]*engine.PeerStatus, len(d.running.Peers))
 	for i := range d.running.Peers {
 		running[d.running.Peers[i].Name] = &d.running.Peers[i]
+	}
+	fixes := make([]chan string, len(d.cfg.Peers)) // The paths to peers that are down are tested concurrently.
+	for i := range d.cfg.Peers {
+		if p, s := &d.cfg.Peers[i], running[d.cfg.Peers[i].Name]; s != nil && !s.Connected && !s.Up && !s.Standby() {
+			fixes[i] = make(chan string, 1)
+			go func() { fixes[i] <- d.fixForOutage(ctx, p.Endpoint, s.Cause) }()
+		}
 	}
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
@@ -94,7 +101,7 @@ func (d *doctor) checkRunningPeers(lookups []lookup) {
 			}
 			d.warn("peer", fix, "%s has not connected", p.Name)
 		default:
-			d.fail("peer", d.fixForCause(p.Endpoint, s.Cause), "%s is down: %s", p.Name, view.Outage(d.running, s))
+			d.fail("peer", <-fixes[i], "%s is down: %s", p.Name, view.Outage(d.running, s))
 		}
 	}
 }
@@ -168,15 +175,15 @@ func (d *doctor) dialPeers(ctx context.Context, peers []tunnel.PeerConfig) {
 
 // dial connects to one peer and returns a function that reports the result.
 func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func() {
-	ctx, cancel := context.WithCancel(ctx)
+	attempt, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { // One attempt tries every transport.
-		for p.Status().Attempts <= d.redials && ctx.Err() == nil {
+		for p.Status().Attempts <= d.redials && attempt.Err() == nil {
 			time.Sleep(pollInterval)
 		}
 		cancel()
 	}()
-	lane, err := p.Lane(ctx, tunnel.ClassMessages)
+	lane, err := p.Lane(attempt, tunnel.ClassMessages)
 	s := p.Status()
 	if err != nil {
 		if s.LastError != nil {
@@ -184,8 +191,9 @@ func (d *doctor) dial(ctx context.Context, p *tunnel.Peer, endpoint string) func
 		} else if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = errors.New("no answer before --timeout expired")
 		}
+		fix := d.fixForOutage(ctx, endpoint, engine.CauseOf(err))
 		return func() {
-			d.fail("peer", d.fixForCause(endpoint, engine.CauseOf(err)), "%s cannot be reached: %s", p.Name(), view.PeerError(p.Name(), err.Error()))
+			d.fail("peer", fix, "%s cannot be reached: %s", p.Name(), view.PeerError(p.Name(), err.Error()))
 		}
 	}
 	remote, carrier := lane.RemoteAddr(), lane.Carrier()

@@ -73,7 +73,7 @@ func TestDoctorManyPeers(t *testing.T) {
 	}
 	for all, lines := range map[bool]int{false: 29, true: 112} {
 		var out bytes.Buffer
-		d := &doctor{cfg: cfg, running: running, all: all, out: &out}
+		d := &doctor{host: &host{links: fakePath{}}, cfg: cfg, running: running, all: all, out: &out}
 		d.checkPeers(t.Context())
 		d.reportOmitted()
 		text := out.String()

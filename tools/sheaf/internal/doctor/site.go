@@ -28,7 +28,7 @@ type Site struct {
 func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 	// The hub has just answered, so a failed attempt most likely means a lost packet.
 	d := &doctor{host: localHost(), path: s.Config, timeout: s.Timeout, redials: 4, out: out}
-	if d.checkConfig(); d.cfg != nil {
+	if d.checkConfig(ctx); d.cfg != nil {
 		d.checkKey()
 		d.awaitHub(ctx, s.Started)
 	}

@@ -34,6 +34,10 @@ func (d *doctor) transports() []tunnel.Carrier {
 
 func (d *doctor) hasQUIC() bool { return slices.Contains(d.transports(), tunnel.QUIC) }
 
+func (d *doctor) hasTCP() bool {
+	return slices.ContainsFunc(d.transports(), func(c tunnel.Carrier) bool { return c != tunnel.QUIC })
+}
+
 // udpBuffer is how many bytes quic-go asks the kernel to hold for its socket.
 const udpBuffer = 7 << 20
 
@@ -66,8 +70,7 @@ func (d *doctor) checkListen() {
 		return
 	}
 	if at := d.cfg.Listen; at != "" {
-		tcp := slices.ContainsFunc(d.transports(), func(c tunnel.Carrier) bool { return c != tunnel.QUIC })
-		if d.canListen("listen", at, tcp, d.hasQUIC()) {
+		if d.canListen("listen", at, d.hasTCP(), d.hasQUIC()) {
 			d.ok("listen", "%s is free", at)
 		}
 	}

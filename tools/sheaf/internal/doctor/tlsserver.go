@@ -15,7 +15,7 @@ import (
 // happens earlier: 30 days before expiry for a 90-day certificate.
 const expiryWarning = 14 * 24 * time.Hour
 
-// checkTLSServers checks the [[tls]] tables that terminate TLS at the gateway, and the upstreams.
+// checkTLSServers checks the [[tls]] tables that terminate TLS at the gateway.
 func (d *doctor) checkTLSServers(ctx context.Context) {
 	for i := range d.cfg.TLS {
 		if t := &d.cfg.TLS[i]; t.Certificate != "" {
@@ -25,7 +25,6 @@ func (d *doctor) checkTLSServers(ctx context.Context) {
 			}
 		}
 	}
-	d.checkUpstreams(ctx)
 }
 
 // checkTLSFiles checks whether a TLS server's files can be used.

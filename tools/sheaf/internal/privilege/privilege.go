@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"syscall"
 
 	"sheaf/engine"
@@ -27,7 +28,7 @@ func Drop(cfg *engine.Config, path string, log *slog.Logger) error {
 	if err := dropCapabilities(keep); err != nil {
 		return fmt.Errorf("dropping privileges: %w", err)
 	}
-	for _, n := range denied(needs) {
+	for _, n := range Denied(needs) {
 		if n.Vital {
 			return fmt.Errorf("%s; %s", Describe(n), Fix)
 		}
@@ -41,10 +42,21 @@ func Drop(cfg *engine.Config, path string, log *slog.Logger) error {
 	return nil
 }
 
-// denied returns the files that the calling thread has no permission to access.
-func denied(needs []engine.Need) (out []engine.Need) {
+// A User holds the credentials with which a gateway opens files.
+type User struct {
+	UID, GID int
+	Groups   []int
+	// Root leads to the gateway's own view of the file system, if it runs in a sandbox.
+	Root string
+}
+
+// IsCurrent reports whether this process runs as the user.
+func (u User) IsCurrent() bool { return u.UID == os.Geteuid() }
+
+// Denied returns the files that the calling thread has no permission to access.
+func Denied(needs []engine.Need) (out []engine.Need) {
 	for _, n := range needs {
-		if errors.Is(system.Access(n.Path, n.Access), syscall.EACCES) {
+		if err := system.Access(n.Path, n.Access); errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EROFS) {
 			out = append(out, n)
 		}
 	}

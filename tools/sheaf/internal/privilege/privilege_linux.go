@@ -2,13 +2,10 @@ package privilege
 
 import (
 	"fmt"
-	"runtime"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 	"kernel.org/pub/linux/libs/security/libcap/psx"
-
-	"sheaf/engine"
 )
 
 // dropCapabilities permanently drops all capabilities outside the mask keep; see capabilities(7).
@@ -39,22 +36,4 @@ func dropCapabilities(keep uint32) error {
 		return fmt.Errorf("capset: %w", e)
 	}
 	return nil
-}
-
-// DeniedAfterDrop returns the files that a running gateway could not access. It tests them on a
-// temporary thread without capabilities.
-func DeniedAfterDrop(needs []engine.Need) []engine.Need {
-	found := make(chan []engine.Need)
-	go func() {
-		runtime.LockOSThread()
-		if unix.Gettid() == unix.Getpid() { // The main thread never exits, and /proc/self describes it.
-			defer runtime.UnlockOSThread()
-			found <- DeniedAfterDrop(needs)
-			return
-		}
-		var none [2]unix.CapUserData
-		_ = unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]) // Dropping capabilities is always permitted.
-		found <- denied(needs)
-	}()
-	return <-found
 }

@@ -2,10 +2,19 @@
 
 package privilege
 
-import "sheaf/engine"
+import "errors"
 
 // dropCapabilities does nothing, because only Linux has capabilities.
 func dropCapabilities(uint32) error { return nil }
 
-// DeniedAfterDrop returns the files that a running gateway could not access.
-func DeniedAfterDrop(needs []engine.Need) []engine.Need { return denied(needs) }
+// ListenerOf is not supported on this system.
+func ListenerOf(string) (u User, pid int, err error) { return u, 0, errors.ErrUnsupported }
+
+// Do calls f. It cannot change the user on this system.
+func (u User) Do(f func()) error {
+	if !u.IsCurrent() {
+		return errors.ErrUnsupported
+	}
+	f()
+	return nil
+}

@@ -1,0 +1,105 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sheaf/engine"
+)
+
+// checkInput checks whether the host's firewall lets peers connect to the listening port.
+func (d *doctor) checkInput(ctx context.Context) {
+	host, service, _ := net.SplitHostPort(d.cfg.Listen)
+	port, _ := strconv.Atoi(service)
+	address, _ := netip.ParseAddr(host)
+	if port == 0 || address.IsLoopback() || host == "localhost" {
+		return
+	}
+	n := d.net
+	if n == nil {
+		if n, _ = d.host.network(); n == nil {
+			n = new(network) // The rules are then read for an unknown interface.
+		}
+	}
+	first := arrival{port: port, v6: address.Is6() && !address.IsUnspecified()}
+	hasAddress := func(v6 bool) bool {
+		return slices.ContainsFunc(n.addresses, func(a netEntry) bool {
+			return a.prefix.Addr().Is6() == v6 && a.prefix.Addr().IsGlobalUnicast() && a.iface != d.runningInterface()
+		})
+	}
+	dualStack := (host == "" || address.IsUnspecified()) && hasAddress(true)
+	if dualStack && !hasAddress(false) {
+		first.v6, dualStack = true, false
+	}
+	if up := n.uplink(); up != nil {
+		first.iface = up.name
+	}
+	if i := slices.IndexFunc(n.addresses, func(a netEntry) bool { return a.prefix.Addr() == address }); i >= 0 {
+		first.iface = n.addresses[i].iface
+	}
+	before, s := d.failures+d.warnings, d.host.readRuleset(ctx, !first.v6, first.v6)
+	d.checkInputChains(s, first, d.awaitsPeers())
+	if dualStack && d.failures+d.warnings == before {
+		first.v6 = true
+		d.checkInputChains(d.host.readRuleset(ctx, false, true), first, false)
+	}
+	if d.failures+d.warnings == before {
+		d.reportUnblocked(s, "input", fmt.Sprintf("no input chain drops all connections to port %d", port))
+	}
+}
+
+// awaitsPeers reports whether the gateway depends on incoming connections.
+func (d *doctor) awaitsPeers() bool {
+	return d.cfg.Enrol != nil || len(d.cfg.Peers) == 0 || slices.ContainsFunc(d.cfg.Peers, func(p engine.Peer) bool { return p.Endpoint == "" })
+}
+
+// checkInputChains reports the chains that drop a for any of the transports. If required is set, it
+// is a failure when no transport can pass on any interface.
+func (d *doctor) checkInputChains(s ruleset, a arrival, required bool) {
+	var protocols []string
+	if d.hasQUIC() {
+		protocols = append(protocols, "udp")
+	}
+	if d.hasTCP() {
+		protocols = append(protocols, "tcp")
+	}
+	all := slices.Concat(s.iptables, s.nft)
+	for _, c := range all {
+		if !c.input {
+			continue
+		}
+		format := "nft insert rule %s %s %s dport %d accept"
+		if slices.Contains(s.iptables, c) {
+			format = "%s -I %s -p %s --dport %d -j ACCEPT"
+		}
+		var blocked, fixes []string
+		everywhere := true
+		for _, a.protocol = range protocols {
+			if !a.isDroppedBy(c, all) {
+				continue
+			}
+			blocked, fixes = append(blocked, strings.ToUpper(a.protocol)), append(fixes, fmt.Sprintf(format, c.table, c.name, a.protocol, a.port))
+			anywhere := a
+			anywhere.iface = ""
+			everywhere = everywhere && anywhere.isDroppedBy(c, all)
+		}
+		if len(blocked) == 0 {
+			continue
+		}
+		say, where := d.warn, ""
+		if a.v6 {
+			where = " over IPv6"
+		}
+		if !everywhere {
+			where += " on " + a.iface
+		} else if required && len(blocked) == len(protocols) {
+			say = d.fail
+		}
+		say("firewall", strings.Join(fixes, " && ")+saveRules, "chain %s of %s drops connections to %s port %d%s", c.name, c.table, strings.Join(blocked, " and "), a.port, where)
+	}
+}

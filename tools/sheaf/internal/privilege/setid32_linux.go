@@ -1,0 +1,8 @@
+//go:build 386 || arm
+
+package privilege
+
+import "golang.org/x/sys/unix"
+
+// On these architectures the original system calls take 16-bit IDs.
+const sysSetresuid, sysSetresgid = unix.SYS_SETRESUID32, unix.SYS_SETRESGID32
