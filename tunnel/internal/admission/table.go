@@ -55,7 +55,9 @@ const (
 	// measured yet. It also applies in a full pool, which eviction bounds. Only handshakes that
 	// cannot be evicted make it shrink, to crowdedTimeout at half of the overhang.
 	HandshakeTimeout = 3 * time.Minute
-	crowdedTimeout   = time.Second
+	// crowdedTimeout still lets a handshake without loss finish on that link, where a flight is
+	// answered after a 10 s round trip and two full packets each way at 4.8 kbit/s.
+	crowdedTimeout = 20 * time.Second
 	// quic-go cannot end a connection whose ClientHello is incomplete, so an evicted one stays
 	// until its deadline. A pool may therefore exceed its size by the factor overhang, and a
 	// source by sourceOverhang. Only at these limits is a newcomer refused.

@@ -107,7 +107,7 @@ func TestDeadlinesShrink(t *testing.T) {
 			c := entryFrom(knownNetwork, i*step)
 			h.Enter(c) // This pool is full of handshakes that can be evicted.
 		}
-		for i, want := range append(slices.Repeat([]time.Duration{180000}, 9), 135250, 90500, 45750, 1000, 1000) {
+		for i, want := range append(slices.Repeat([]time.Duration{180000}, 9), 140000, 100000, 60000, 20000, 20000) {
 			c := entryFrom(unknownNetwork, i*step)
 			c.end = nil
 			if got := h.Timeout(c); got != want*time.Millisecond || h.Timeout(entryFrom(knownNetwork, 0)) != HandshakeTimeout {
