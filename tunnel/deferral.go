@@ -22,13 +22,20 @@ const minRetryAfter, maxRetryAfter = time.Second, time.Hour
 // The peer sends nothing for RetryAfter. It then asks with small key queries, and with ever rarer
 // handshakes, until it is admitted. Peers of earlier releases retry as after any refusal.
 type Deferral struct {
-	// Reason is ReasonFull, ReasonDraining or ReasonUnhealthy.
+	// Reason is ReasonFull, ReasonDraining or ReasonUnhealthy. The tunnel itself sends
+	// ReasonSuperseded while another gateway with the same key is connected.
 	Reason Reason
 	// RetryAfter is rounded to seconds, and limited to between a second and an hour.
 	RetryAfter time.Duration
 }
 
-func (d *Deferral) Error() string { return fmt.Sprintf("%v; retry after %d s", d.Reason, d.seconds()) }
+func (d *Deferral) Error() string {
+	why := d.Reason.String()
+	if d.Reason == ReasonSuperseded {
+		why = "another gateway with this key is connected"
+	}
+	return fmt.Sprintf("%s; retry after %d s", why, d.seconds())
+}
 
 // Unwrap returns the reason.
 func (d *Deferral) Unwrap() error { return d.Reason }

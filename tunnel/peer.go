@@ -47,6 +47,7 @@ type Peer struct {
 	dialer   dialer
 	journal  journal
 	conns    connSet
+	contest  contest
 	waiting  []connection // The peer has dialed these and not yet opened a lane on them.
 	classes  [NumClasses]classState
 	epoch    uint64 // The number of the last lane that this end opened.

@@ -210,8 +210,11 @@ func (c *quicConn) acceptLane(s *quicStream) {
 	}
 	if err == nil {
 		p.mu.Lock()
-		if err = p.install(c, h, c.newLane(s, h)); err != nil && !p.conns.has(c) {
-			p.disconnect(c, &ResetError{Reason: reasonOf(err)})
+		if err = p.checkInbound(c, h); err == nil {
+			err = p.install(c, h, c.newLane(s, h))
+		}
+		if err != nil && !p.conns.has(c) {
+			p.disconnect(c, &ResetError{Reason: reasonOf(err), Err: err})
 		}
 		p.mu.Unlock()
 	}

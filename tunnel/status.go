@@ -16,7 +16,7 @@ const (
 	StateConnecting State = "connecting" // A handshake is in progress.
 	StateUp         State = "up"         // The peer answers.
 	StateSilent     State = "silent"     // The connection is kept, but the peer does not answer.
-	StateRefused    State = "refused"    // The last handshake was refused.
+	StateRefused    State = "refused"    // The peer has proved its key and refused the last handshake.
 	StateStandby    State = "standby"    // The peer is in ModeStandby.
 )
 
@@ -54,6 +54,8 @@ type PeerStatus struct {
 	Deferred Reason
 	// Answered reports that a handshake is running with a peer that has shown to be there.
 	Answered bool
+	// Rival is the address of another gateway with the peer's key that has been told to wait, or nil.
+	Rival net.Addr
 }
 
 // Status returns the current state of the link.
@@ -69,7 +71,7 @@ func (p *Peer) Status() PeerStatus {
 	if c := p.conns.first(); c != nil {
 		i := c.info()
 		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
-		s.Path = p.pathOf(c)
+		s.Path, s.Rival = p.pathOf(c), p.contest.rival(time.Now())
 		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
 	}
 	return s

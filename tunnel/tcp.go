@@ -228,7 +228,7 @@ func (c *tcpConn) acceptLane(window byte) error {
 	c.SetDeadline(time.Time{})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.check(c, h); err != nil {
+	if err := p.checkInbound(c, h); err != nil {
 		return err
 	}
 	l := c.newLane(h)

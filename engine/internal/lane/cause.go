@@ -24,6 +24,9 @@ func CauseOf(err error) status.Cause {
 	if e, ok := errors.AsType[*tunnel.ResetError](err); ok && e.Remote && e.Reason == tunnel.ReasonSuperseded {
 		return status.CauseReplaced
 	}
+	if d, ok := errors.AsType[*tunnel.Deferral](err); ok && d.Reason == tunnel.ReasonSuperseded {
+		return status.CauseReplaced
+	}
 	for _, kind := range []struct {
 		err   error
 		cause status.Cause

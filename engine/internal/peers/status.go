@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"sheaf/engine/aggregate"
@@ -163,6 +164,10 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 			p.ReportCounters(s, ctx.Done())
 		}
 		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
+		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
+			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}
+			slices.Sort(s.Symptoms.Clones)
+		}
 		s.Withdrawn = tun.WithdrawsRoutes() && !p.Role.Tunnelled.Load()
 		s.Plain = tun.Plain() && s.Withdrawn && !p.Role.Spare.Load()
 		for _, prefix := range set.Allowed(p) {

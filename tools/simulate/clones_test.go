@@ -1,0 +1,51 @@
+//go:build linux
+
+package simulate
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"sheaf/engine"
+)
+
+// TestTargetClones runs two gateways with the site's key, and measures what both cost together
+// on the first day. The second and third hour stand for the rest of it.
+func TestTargetClones(t *testing.T) {
+	s := newSimulator(t)
+	for _, transport := range []string{"quic", "tls"} {
+		for _, profile := range []engine.Profile{"default", "metered"} {
+			t.Run(fmt.Sprint(transport, "/", profile), func(t *testing.T) {
+				p := scripted(0, newLink(100*ms, 1e6))
+				p.profile, p.useDNS, p.carriers = profile, true, []string{transport}
+				p.script = func(w *world) {
+					site := w.sites[0]
+					w.awaitConnection()
+					alone := w.megabytesPerDay(time.Hour)
+					original := read(w, &site.process)
+					site.start()
+					first, later := w.megabytesPerDay(time.Hour), w.megabytesPerDay(2*time.Hour)
+					t.Logf("the site alone costs %.2f MB a day", alone)
+					atMost(t, "extra MB a day", (first+23*later)/24-alone, 1)
+					if hub := w.sites[1].status(); !hub.Up || len(hub.Symptoms.Clones) != 2 {
+						t.Errorf("at the hub, up is %v and the clones are %q", hub.Up, hub.Symptoms.Clones)
+					}
+					if clone := read(w, &site.process); !site.status().Up {
+						w.locked(func() { site.process, original = original, clone })
+					}
+					if waiting := original.gateway.Status().Peers[0]; waiting.Cause != engine.CauseReplaced {
+						t.Errorf("the gateway that waits reports %q: %s", waiting.Cause, waiting.Error)
+					}
+					site.stop(true)
+					w.locked(func() { site.process = original })
+					atMost(t, "minutes until the other one takes over", w.awaitConnection().Minutes(), 26)
+					if time.Sleep(30 * minute); w.sites[1].status().Symptoms.Clones != nil {
+						t.Error("the hub still reports clones")
+					}
+				}
+				s.check(t, p)
+			})
+		}
+	}
+}

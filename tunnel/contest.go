@@ -1,0 +1,75 @@
+package tunnel
+
+import (
+	"net"
+	"time"
+
+	"sheaf/tunnel/internal/admission"
+)
+
+const (
+	// freeTakeovers is how often gateways with one key may take the connection back from each
+	// other. Each has then been seen twice, so the program can report both.
+	freeTakeovers = 2
+	// After that, the one without the connection must wait. The pause grows by contestFactor up to
+	// maxContestPause, at which its handshakes cost less than 1 MB a day.
+	minContestPause = 5 * time.Second
+	maxContestPause = 20 * time.Minute
+	contestFactor   = 5
+)
+
+// A contest keeps gateways that share a key from replacing each other's connection without end.
+// A process that has just started always gets the connection, because it has probably replaced
+// the last one. A process that comes back while a later one is connected runs beside that one.
+// The peer's mutex guards a contest.
+type contest struct {
+	holder    [8]byte // The instance that opened the last lane.
+	takeovers int
+	pause     time.Duration
+	waiting   net.Addr  // The address of the gateway that was last told to wait, or nil.
+	due       time.Time // When the gateway that lost last should have come back.
+}
+
+// enter decides about a lane that the peer has opened from an address. It returns a [Deferral] or
+// nil. The argument held says whether a connection that the peer dialed is still answering.
+func (c *contest) enter(now time.Time, h header, from net.Addr, held bool) error {
+	if now.Sub(c.due) > maxContestPause {
+		*c = contest{holder: c.holder}
+	}
+	// A process numbers its lanes, so a higher number than one per class means that it was here before.
+	if held && h.instance != c.holder && h.epoch > uint64(NumClasses) {
+		if c.takeovers == freeTakeovers {
+			c.pause = min(max(contestFactor*c.pause, minContestPause), maxContestPause)
+			c.waiting, c.due = from, now.Add(c.pause*5/4+admission.HandshakeTimeout) // The peer stretches the pause.
+			return &Deferral{Reason: ReasonSuperseded, RetryAfter: c.pause}
+		}
+		c.takeovers, c.due = c.takeovers+1, now
+	}
+	if h.instance != c.holder {
+		c.holder, c.waiting = h.instance, nil
+	}
+	return nil
+}
+
+// rival returns the address of a gateway that is waiting for the connection, or nil.
+func (c *contest) rival(now time.Time) net.Addr {
+	if now.After(c.due) {
+		return nil
+	}
+	return c.waiting
+}
+
+// checkInbound returns the reason why a connection that the peer dialed may not carry the lane
+// with header h. The caller holds mu, and installs the lane if the result is nil.
+func (p *Peer) checkInbound(c connection, h header) error {
+	if err := p.check(c, h); err != nil {
+		return err
+	}
+	now, current := time.Now(), p.conns.first()
+	err := p.contest.enter(now, h, c.RemoteAddr(), current != nil && !current.info().dialed && !p.silent.Load())
+	if err != nil {
+		p.machine.Recheck(now) // If the holder has gone unnoticed, the next attempt succeeds.
+		p.activity.wake()
+	}
+	return err
+}
