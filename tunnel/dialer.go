@@ -282,14 +282,12 @@ func (d *dialer) handshake(carrier Carrier) {
 		}
 		if err != nil {
 			err = dialError(err, p.t.Fingerprint())
-			// Another protocol on one transport's port says nothing about the next transport.
-			foreign := errors.Is(err, ErrProtocol) && int(transport) < len(p.t.cfg.Carriers)-1
 			p.event(attempt, func(now time.Time) {
 				if deferral, ok := errors.AsType[*Deferral](err); ok {
 					p.deferredBy(now, deferral)
 				} else {
 					p.journal.deferred = ReasonUnknown
-					p.machine.Failed(now, transport, isRefusal(err) && !foreign)
+					p.machine.Failed(now, transport, isRefusal(err))
 				}
 				d.handshakeFailed(carrier, err)
 			})

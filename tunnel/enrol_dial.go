@@ -22,6 +22,8 @@ import (
 )
 
 // ErrNoEnrolment reports that a listener has no [EnrolHandler], or is too old to have one.
+// Like [ErrWrongKey] it arises before the listener has proved its key, so a captive portal can
+// cause it too, and a later attempt may succeed.
 var ErrNoEnrolment = errors.New("tunnel: the gateway there does not accept enrolments")
 
 // An Enrolment is the client's side of a request to a listener that does not know its key.

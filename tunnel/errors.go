@@ -177,15 +177,29 @@ func resetOf(err error) *ResetError {
 	return &ResetError{Reason: ReasonLost, Err: err}
 }
 
+// An unprovenError has ended a handshake before the other end proved the peer's key. It may come
+// from a captive portal or any other server on the path, so it is never a refusal.
+type unprovenError struct{ error }
+
+func (e unprovenError) Unwrap() error { return e.error }
+
+func isUnproven(err error) bool { return errors.As(err, new(unprovenError)) }
+
 // dialError says what a failed handshake means to whoever reads the log.
 func dialError(err error, own Fingerprint) error {
+	const portalHint = "check for a captive portal or a proxy on the path"
 	refused := func() error {
+		if isUnproven(err) {
+			return err
+		}
 		return fmt.Errorf("%w: it does not know this gateway's key; its configuration needs the fingerprint %v", ErrRefused, own)
 	}
 	noALPN := func() error {
-		return fmt.Errorf("%w: %w: it does not speak %q; if it is one of yours, upgrade the older of the two", ErrProtocol, ReasonVersion, identity.ALPN)
+		return unprovenError{fmt.Errorf("%w: %w: it does not speak %q; %s, and otherwise upgrade the older gateway", ErrProtocol, ReasonVersion, identity.ALPN, portalHint)}
 	}
 	switch {
+	case errors.Is(err, ErrProtocol) && isUnproven(err):
+		return fmt.Errorf("%w; %s", err, portalHint)
 	case errors.Is(err, ErrWrongKey), errors.Is(err, ErrRefused), errors.Is(err, ErrProtocol):
 		return err
 	}
@@ -215,13 +229,13 @@ func dialError(err error, own Fingerprint) error {
 	return err
 }
 
-// isRefusal reports whether a retry would get the same answer.
+// isRefusal reports whether the peer itself has given an answer that a retry would get again.
 func isRefusal(err error) bool {
 	switch reasonOf(err) {
 	case ReasonShutdown, ReasonLost, ReasonKey, ReasonDuplicate, ReasonSuperseded, ReasonLimit:
 		return false
 	}
-	return errors.Is(err, ErrRefused) || errors.Is(err, ErrWrongKey) || errors.Is(err, ErrProtocol)
+	return !isUnproven(err) && (errors.Is(err, ErrRefused) || errors.Is(err, ErrProtocol))
 }
 
 func isTimeout(err error) bool {

@@ -80,7 +80,7 @@ func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) 
 	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), p.dialer.tlsConfig(&info.keys), conf)
 	if err != nil {
 		closeSocket()
-		return nil, err
+		return nil, unprovenError{err}
 	}
 	c := newQUICConn(info, conn, s.UDP)
 	if err := c.readWelcome(ctx); err != nil {

@@ -58,7 +58,7 @@ func dialTCP(ctx context.Context, p *Peer, carrier Carrier, conn *socket.TCP, pr
 	client := tls.Client(reporting, p.dialer.tlsConfig(&c.keys))
 	if err := client.HandshakeContext(ctx); err != nil {
 		conn.Reset()
-		return nil, err
+		return nil, unprovenError{err}
 	}
 	c.Conn, reporting.progress = client, nil
 	return c, nil

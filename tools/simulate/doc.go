@@ -12,6 +12,7 @@
 //
 //	SEED, SEEDS  the first seed and the number of seeds
 //	MESSAGES     the deliveries in each cell of the link matrix (default 300)
+//	SITES        the size of the fleet in TestTargetBusyHub (default 300)
 //	TRACE        1 prints faults and logs, 2 adds link packets, 3 adds the hosts' packets
 //
 // # What runs
@@ -50,8 +51,8 @@
 //
 // # Limitations
 //
-// Computation takes no virtual time, so overload is not simulated. On the stock runtime, time
-// does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
+// Computation takes no virtual time, so only a queue can stand for overload. On the stock runtime,
+// time does not advance while a goroutine waits for a mutex. Flags such as -race do not reach the
 // overlay build. Functions started by [time.AfterFunc] are not affected by sigstop or clock-jump.
 // gVisor's TCP does not delay ACKs, so the baseline sends more bytes than Linux would. There is no
 // TUN interface, guest or TLS decryption, and the link carries IPv4.

@@ -12,8 +12,12 @@ const (
 	stallTrips = 24
 	// maxStall limits that time, because a listener does not wait longer.
 	maxStall = 3 * time.Minute
+	// maxStalls is the number of stalled handshakes after which that time has stopped growing.
+	maxStalls = 4
 	// handshakeBytes is about what a handshake sends in both directions together.
 	handshakeBytes = 8 << 10
+	// synTimeout is when a kernel first repeats a SYN (RFC 6298 section 2.1).
+	synTimeout = time.Second
 	// rechecks is how many more probes a better path gets before a worse one is taken.
 	rechecks = 4
 	// stableAfter is how long a connection must last to show that its key is not also in use
@@ -63,7 +67,7 @@ type dialer struct {
 	goal     goal
 	primary  Transport // The transport that worked last, which is probed most often.
 	peerGone bool      // The last connection's end showed that the peer is not there.
-	stalled  bool      // An answered handshake has expired since the last connection.
+	stalls   int       // How many answered handshakes have expired since the last connection.
 
 	probes, sweeps, blind schedule
 	recheck               schedule
@@ -115,8 +119,10 @@ func (d *dialer) step(conn *watch, wanted bool) {
 	for t := range Transport(len(d.attempts)) {
 		if d.due(d.attempts[t].expires) {
 			d.do(Action{Op: Expire, Transport: t})
-			d.stalled = d.stalled || d.attempts[t].answered
-			d.failed(t, false)
+			if d.attempts[t].answered {
+				d.stalls = min(d.stalls+1, maxStalls)
+			}
+			d.end(t)
 		}
 	}
 	switch {
@@ -286,11 +292,12 @@ func (d *dialer) startHandshakes() {
 
 func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
 	a := &d.attempts[t]
-	if d.goal == none || d.answered() || !a.ready.IsZero() || sent.Before(a.started) {
+	rtt := max(d.now.Sub(sent), time.Millisecond)
+	corrects := !d.cfg.Datagram[t] && a.rtt >= synTimeout && rtt <= a.rtt/2
+	if d.goal == none || d.answered() || !a.ready.IsZero() && !corrects || sent.Before(a.started) {
 		return false
 	}
-	a.rtt = max(d.now.Sub(sent), time.Millisecond)
-	a.ready = d.now
+	a.rtt, a.ready = rtt, d.now
 	if conn == nil && !d.running() {
 		d.spread()
 	}
@@ -311,6 +318,11 @@ func (d *dialer) reached(t Transport, sent time.Time, conn *watch) bool {
 		a.ready, d.rechecksLeft = d.now.Add(grace), rechecks
 		d.recheckPause = (grace - a.rtt) / (rechecks + 1)
 		d.recheck.start(d.now, d.recheckPause)
+		if !d.cfg.Datagram[t] && rtt >= synTimeout {
+			// The answer may be to a repeated SYN, whose delay is the outage and not the round
+			// trip (RFC 6298 section 3). A quicker answer to another probe corrects the wait.
+			d.do(Action{Op: Probe, Transport: t, Timeout: rtt / 2})
+		}
 	}
 	return true
 }
@@ -334,7 +346,25 @@ func (d *dialer) progress(t Transport) {
 	if !a.answered {
 		a.answered, a.ready, a.rtt = true, time.Time{}, max(a.rtt, d.now.Sub(a.started), time.Millisecond)
 	}
-	a.expires = d.now.Add(max(min(stallTrips*a.rtt, maxStall), d.leastStall(t)))
+	a.expires = d.now.Add(max(d.stallLimit(a.rtt), d.leastStall(t)))
+}
+
+// stallLimit returns how long a handshake may go without progress, given the delay of its first
+// answer. A busy listener's queue inflates that delay and the transport's retransmission timers,
+// which then outlast the queue by far. If the last connection's path was faster, the delay
+// therefore counts only twice. It may be the path that has changed, so each stall doubles that.
+// Half of DialTimeout is always left, so that a growing queue does not waste the listener's work.
+func (d *dialer) stallLimit(firstAnswer time.Duration) time.Duration {
+	limit := min(stallTrips*firstAnswer, maxStall)
+	if d.path.RTT == 0 {
+		return limit
+	}
+	return min(limit, max(d.lastPathStall()+firstAnswer*(2<<d.stalls), d.cfg.DialTimeout/2))
+}
+
+// lastPathStall returns how long a handshake may go without progress on the last connection's path.
+func (d *dialer) lastPathStall() time.Duration {
+	return stallTrips*d.path.RTT + d.path.TransmitTime(handshakeBytes)
 }
 
 // leastStall returns how long a handshake may go without progress, however quick its first answer.
@@ -345,24 +375,33 @@ func (d *dialer) leastStall(t Transport) time.Duration {
 	switch timeout := d.cfg.DialTimeout; {
 	case d.cfg.Datagram[t]:
 		return timeout / 4
-	case d.path.RTT == 0 || d.stalled:
+	case d.path.RTT == 0 || d.stalls > 0:
 		return timeout
 	default:
-		return min(max(stallTrips*d.path.RTT+d.path.TransmitTime(handshakeBytes), timeout/4), timeout)
+		return min(max(d.lastPathStall(), timeout/4), timeout)
 	}
 }
 
 func (d *dialer) failed(t Transport, refused bool) {
-	a := &d.attempts[t]
-	if !a.running() {
-		return
-	}
-	if refused {
+	switch a := &d.attempts[t]; {
+	case !a.running():
+	case refused:
 		d.refused()
-		return
+	case a.answered:
+		// Whoever answered would answer a probe too, and perhaps sooner than the peer at another
+		// address. Only a handshake can tell the two apart.
+		d.end(t)
+		a.ready = d.now
+	default:
+		d.end(t)
 	}
-	if a.rtt > 0 { // The peer was there, so probing will not hold the next handshake back.
-		a.backoff = d.doubled(a.backoff, d.thrift(maxHandshakeInterval))
+}
+
+// end records that a handshake has failed or expired.
+func (d *dialer) end(t Transport) {
+	a := &d.attempts[t]
+	if a.rtt > 0 { // Somebody was there, so probing will not hold the next handshake back.
+		a.backoff = d.retryInterval(a.backoff)
 		a.notBefore = d.now.Add(jitter(a.backoff))
 	}
 	if a.ready.IsZero() {
@@ -406,7 +445,7 @@ func (d *dialer) deferred(retryAfter time.Duration) {
 
 func (d *dialer) connected(t Transport) {
 	d.stop()
-	d.primary, d.attempts[t], d.refusal, d.peerGone, d.stalled = t, attempt{}, refusal{}, false, false
+	d.primary, d.attempts[t], d.refusal, d.peerGone, d.stalls = t, attempt{}, refusal{}, false, 0
 	if t > 0 && !d.upgradeAt.After(d.now) {
 		d.postponeUpgrade()
 	}

@@ -232,7 +232,8 @@ func (m *Machine) Progress(now time.Time, t Transport) {
 	m.dialer.progress(t)
 }
 
-// Failed reports the end of a handshake. A refusal is an answer that a retry would get again.
+// Failed reports the end of a handshake. A refusal comes from an end that has proved the peer's
+// key, and a retry would get it again.
 func (m *Machine) Failed(now time.Time, t Transport, refusal bool) {
 	m.now = now
 	m.dialer.failed(t, refusal && m.conn == nil)

@@ -22,6 +22,9 @@ const (
 	maxRefusedInterval   = 3 * time.Hour
 	maxDeferredInterval  = 5 * time.Minute
 
+	// The pause after a failed handshake doubles until it reaches quickRetries.
+	quickRetries = 2 * time.Second
+
 	// Host traffic may bring wakeBurst probes forward, and then one every wakeInterval.
 	wakeBurst    = 3
 	wakeInterval = 2 * time.Minute
@@ -74,6 +77,12 @@ func (a *agenda) probeInterval(age time.Duration) time.Duration {
 		limit *= 2
 	}
 	return a.capped(min(max(minProbeInterval, age/probeDivisor)+a.path.RTT/2, limit))
+}
+
+// retryInterval returns the pause after one more failed handshake. It soon grows by only a
+// quarter, and is then about a quarter of the time since the first failure.
+func (a *agenda) retryInterval(last time.Duration) time.Duration {
+	return a.doubled(last, min(max(last+last/sweepDivisor, quickRetries), a.thrift(maxHandshakeInterval)))
 }
 
 // doubled returns the backoff after one more failure.

@@ -1,0 +1,162 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quic-go/quic-go/testutils/simnet"
+
+	"sheaf/tools/simulate/links"
+	"sheaf/tunnel"
+)
+
+// A fleet is a hub and many sites, connected over QUIC. They are tunnels without an engine. All
+// packets to the hub share one pipe, whose rate and queue stand for the hub's CPU and socket buffer.
+type fleet struct {
+	mu             sync.Mutex
+	ingress        links.Link
+	toHub, fromHub *pipe
+	sockets        map[string]simnet.PacketReceiver
+	bytes          int
+}
+
+var (
+	fleetHub  = netip.AddrPortFrom(gatewayAddr(1), gatewayPort)
+	fleetLink = links.Link{Delay: 25 * ms, Rate: 1e9, Queue: 1e7}
+)
+
+// A fleetHost is the [tunnel.Network] of one of a fleet's tunnels.
+type fleetHost struct {
+	tunnel.Network
+	*fleet
+	addr    netip.Addr
+	crashed bool // The fleet's mutex guards it.
+}
+
+func (h *fleetHost) Source(net.Addr) netip.Addr { return h.addr }
+
+func (h *fleetHost) ListenUDP(string, string) (tunnel.UDPConn, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	local := fleetHub
+	if h.addr != fleetHub.Addr() {
+		local = netip.AddrPortFrom(h.addr, uint16(1+len(h.sockets)))
+	}
+	return udpConn{simnet.NewSimConn(net.UDPAddrFromAddrPort(local), h)}, nil
+}
+
+// AddNode implements [simnet.Router]. ListenUDP holds the lock.
+func (h *fleetHost) AddNode(addr net.Addr, socket simnet.PacketReceiver) {
+	h.sockets[addr.String()] = socket
+}
+
+// SendPacket implements [simnet.Router].
+func (h *fleetHost) SendPacket(p simnet.Packet) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	pipe, link := h.toHub, h.ingress
+	if h.addr == fleetHub.Addr() {
+		pipe, link = h.fromHub, fleetLink
+	}
+	if socket, size := h.sockets[p.To.String()], (&transit{data: p.Data}).size(); !h.crashed {
+		h.bytes += size
+		pipe.send(link, size, func() { socket.RecvPacket(p) })
+	}
+	return nil
+}
+
+func (f *fleet) start(t *testing.T, addr netip.Addr, cfg tunnel.Config) (*tunnel.Tunnel, *fleetHost) {
+	host := &fleetHost{fleet: f, addr: addr}
+	cfg.Network, cfg.Carriers, cfg.Logger = host, []tunnel.Carrier{tunnel.QUIC}, slog.New(slog.DiscardHandler)
+	tun, err := tunnel.New(cfg)
+	must(err)
+	t.Cleanup(func() { tun.Close() })
+	return tun, host
+}
+
+// holdLane keeps a lane open until the tunnel closes.
+func holdLane(p *tunnel.Peer) {
+	for {
+		l, err := p.Lane(context.Background(), tunnel.ClassMessages)
+		if errors.Is(err, tunnel.ErrClosed) {
+			return
+		}
+		io.Copy(io.Discard, l)
+	}
+}
+
+// crashHub connects the sites and then replaces the hub with one behind the given ingress. It
+// returns the times that the sites took to return, in ascending order, and their mean bytes.
+func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duration, bytes int) {
+	f := &fleet{
+		ingress: fleetLink, sockets: map[string]simnet.PacketReceiver{},
+		toHub: newPipe(t.Context(), rand.New(rand.NewPCG(1, 1))), fromHub: newPipe(t.Context(), rand.New(rand.NewPCG(1, 2))),
+	}
+	keys := make([]tunnel.Key, 1+sites)
+	cfg := tunnel.Config{Listen: fleetHub.String(), StateFile: filepath.Join(t.TempDir(), "state")}
+	for i := range keys {
+		var err error
+		keys[i], err = tunnel.GenerateKey()
+		must(err)
+		cfg.Peers = append(cfg.Peers, tunnel.PeerConfig{Name: fmt.Sprint(i), Fingerprints: []tunnel.Fingerprint{keys[i].Fingerprint()}})
+	}
+	hubAsPeer := cfg.Peers[0]
+	cfg.Key, cfg.Peers, hubAsPeer.Endpoint = keys[0], cfg.Peers[1:], cfg.Listen
+	hub, host := f.start(t, fleetHub.Addr(), cfg)
+	for i, key := range keys[1:] {
+		site, _ := f.start(t, netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}), tunnel.Config{Key: key, Peers: []tunnel.PeerConfig{hubAsPeer}})
+		go holdLane(site.Peer(hubAsPeer.Name))
+		time.Sleep(10 * ms)
+	}
+	time.Sleep(5 * sec)
+
+	f.mu.Lock()
+	host.crashed, f.ingress, f.bytes = true, ingress, 0
+	f.mu.Unlock()
+	hub.Close()
+	hub, _ = f.start(t, fleetHub.Addr(), cfg)
+	began := time.Now()
+	for _, p := range cfg.Peers {
+		for !hub.Peer(p.Name).Status().Connected {
+			if time.Sleep(sec); time.Since(began) > patience {
+				t.Fatalf("site %s has not returned", p.Name)
+			}
+		}
+		times = append(times, hub.Peer(p.Name).Status().Since.Sub(began))
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Sorted(slices.Values(times)), f.bytes / sites
+}
+
+// TestTargetBusyHub measures how soon the last site returns to a hub that has crashed, and that
+// now needs 15 s for their handshakes. It queues their packets for a while and then drops them.
+func TestTargetBusyHub(t *testing.T) {
+	const bytesPerHandshake, busy = 4500, 15
+	newSimulator(t)
+	sites := int(number(t, "SITES", 300))
+	for _, queue := range []time.Duration{sec, 2 * sec} {
+		t.Run(fmt.Sprint("queue-", queue), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				rate := sites * bytesPerHandshake / busy
+				times, bytes := crashHub(t, sites, links.Link{Delay: fleetLink.Delay, Rate: 8 * rate, Queue: rate * int(queue/ms) / 1000})
+				t.Logf("%d sites: half are back after %v, nine tenths after %v; %d bytes each", sites, times[sites/2], times[sites*9/10], bytes)
+				atMost(t, "seconds", times[sites-1].Seconds(), 35)
+			})
+		})
+	}
+}
