@@ -9,7 +9,7 @@ import (
 	"sheaf/engine/aggregate/model"
 )
 
-// textOf and randomOf make bodies of n bytes, of words and of random bytes.
+// textOf returns n random letters, and randomOf returns n random bytes.
 func textOf(n int, seed uint64) []byte {
 	random := rand.New(rand.NewPCG(seed, 1))
 	b := make([]byte, n)
@@ -28,9 +28,9 @@ func randomOf(n int, seed uint64) []byte {
 	return b
 }
 
-// A body is a copy where its template has it, else an edit or literals.
+// A body that its template already stores is coded as a reference. Any other is an edit or literal bytes.
 func TestChooseBody(t *testing.T) {
-	c := newCrowd(t, 1)
+	c := newTestEncoder(t, 1)
 	g := c.group(0)
 	n := c.template
 	for _, b := range []string{"first", "second"} {
@@ -54,10 +54,10 @@ func TestChooseBody(t *testing.T) {
 	}
 }
 
-// Which bodies are better left to the literals than written as edits.
+// Long, random and dissimilar bodies are sent as literal bytes instead of edits.
 func TestChooseLiteral(t *testing.T) {
 	const large = 4 * model.MaxLiterals
-	about := func(base []byte, same int) []byte { // the first so many bytes are the same
+	about := func(base []byte, same int) []byte { // about keeps a prefix of base and replaces the rest.
 		return append(slices.Clone(base[:same]), textOf(len(base)-same, 99)...)
 	}
 	mqtt := Advice{Protocol: 2}
@@ -67,7 +67,7 @@ func TestChooseLiteral(t *testing.T) {
 		base   []byte
 		body   []byte
 		advice Advice
-		change func(c *crowd)
+		change func(c *testEncoder)
 		want   bool
 	}{
 		{"short, of no base", nil, textOf(model.MaxLiterals, 3), mqtt, nil, false},
@@ -76,7 +76,7 @@ func TestChooseLiteral(t *testing.T) {
 		{"short and opaque, unlike its base", text, textOf(128, 3), Advice{}, nil, false},
 		{"longer and opaque, unlike its base", text, textOf(129, 3), Advice{}, nil, true},
 		{"longer and opaque, like its base", text, about(text, 900), Advice{}, nil, false},
-		{"compared with nothing", nil, textOf(10, 3), mqtt, func(c *crowd) { c.similarity = ByNothing }, true},
+		{"compared with nothing", nil, textOf(10, 3), mqtt, func(c *testEncoder) { c.similarity = ByNothing }, true},
 		{"encrypted", nil, textOf(10, 3), Advice{Protocol: 2, Encrypted: true}, nil, true},
 		{"unlike its base", text, textOf(1000, 3), mqtt, nil, true},
 		{"a quarter new", text, about(text, 760), mqtt, nil, false},
@@ -87,14 +87,14 @@ func TestChooseLiteral(t *testing.T) {
 		{"random and long", randomOf(600, 4), randomOf(600, 3), Advice{Protocol: 2, noise: true}, nil, true},
 		{"random and long, behind a head", randomOf(800, 4), randomOf(800, 3), Advice{Protocol: 2, noise: true, Split: 100}, nil, true},
 		{"random and long, behind a longer head", randomOf(800, 4), randomOf(800, 3), Advice{Protocol: 2, noise: true, Split: 101}, nil, false},
-		{"after much effort", nil, textOf(100, 3), mqtt, func(c *crowd) { c.editBytes = maxEditBytes }, false},
-		{"after too much effort, of no base", nil, textOf(100, 3), mqtt, func(c *crowd) { c.editBytes = maxEditBytes + 1 }, true},
-		{"after too much effort, like its base", text, about(text, 990), mqtt, func(c *crowd) { c.editBytes = maxEditBytes + 1 }, true},
-		{"after three futile edits", nil, textOf(10, 3), mqtt, func(c *crowd) { c.flows[0].futile = futileAfter }, true},
-		{"after two futile edits", nil, textOf(10, 3), mqtt, func(c *crowd) { c.flows[0].futile = futileAfter - 1 }, false},
-		{"after three futile edits, like its base", text, about(text, 990), mqtt, func(c *crowd) { c.flows[0].futile = futileAfter }, false},
+		{"after much effort", nil, textOf(100, 3), mqtt, func(c *testEncoder) { c.editBytes = maxEditBytes }, false},
+		{"after too much effort, of no base", nil, textOf(100, 3), mqtt, func(c *testEncoder) { c.editBytes = maxEditBytes + 1 }, true},
+		{"after too much effort, like its base", text, about(text, 990), mqtt, func(c *testEncoder) { c.editBytes = maxEditBytes + 1 }, true},
+		{"after three futile edits", nil, textOf(10, 3), mqtt, func(c *testEncoder) { c.flows[0].futile = futileAfter }, true},
+		{"after two futile edits", nil, textOf(10, 3), mqtt, func(c *testEncoder) { c.flows[0].futile = futileAfter - 1 }, false},
+		{"after three futile edits, like its base", text, about(text, 990), mqtt, func(c *testEncoder) { c.flows[0].futile = futileAfter }, false},
 	} {
-		c := newCrowd(t, 1)
+		c := newTestEncoder(t, 1)
 		g := c.group(0)
 		n := c.template
 		if tt.base != nil {
@@ -112,9 +112,9 @@ func TestChooseLiteral(t *testing.T) {
 	}
 }
 
-// The literal bytes of edits count as the frame's effort, those of literals do not.
-func TestEffort(t *testing.T) {
-	c := newCrowd(t, 1)
+// Bytes that edits insert count towards the frame's edit budget. Literal bodies do not.
+func TestEditBudget(t *testing.T) {
+	c := newTestEncoder(t, 1)
 	g := c.group(0)
 	n := c.template
 	body := func(b []byte) {
@@ -138,13 +138,13 @@ func TestEffort(t *testing.T) {
 	}
 }
 
-// After futileAfter bodies in a row that were longer as edits, futileFor are left to the
-// literals; then one more edit is tried, and if that is futile, the same again.
+// After futileAfter edits in a row that were longer than their bodies, the next futileFor bodies are sent as
+// literals. Then one edit is tried, and the pause repeats if it is too long again.
 func TestFutileEdits(t *testing.T) {
 	if futileAfter != 3 || futileFor != 15 {
 		t.Errorf("edits are futile after %d, for %d", futileAfter, futileFor)
 	}
-	c := newCrowd(t, 2)
+	c := newTestEncoder(t, 2)
 	g := c.group(0)
 	n := c.template
 	trial := func(g *Group, codedBytes int) (edit bool) {
@@ -173,10 +173,9 @@ func TestFutileEdits(t *testing.T) {
 	}
 }
 
-// What is noted of a body: the cost of its edit before the split, and nothing of copies and
-// literals.
+// Only modelled bodies add to the cost of topics and to the count of futile edits.
 func TestNoteBody(t *testing.T) {
-	c := newCrowd(t, 1)
+	c := newTestEncoder(t, 1)
 	g := c.group(0)
 	c.topic = 7
 	c.codedBytes = 100

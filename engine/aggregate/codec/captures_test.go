@@ -7,7 +7,7 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// replay carries the packets of a capture over.
+// replay sends the packets of a capture through two gateways.
 func replay(t *testing.T, cfg Config, all []codectest.Captured) {
 	x := newExchange(t, cfg)
 	for _, c := range all {
@@ -16,8 +16,8 @@ func replay(t *testing.T, cfg Config, all []codectest.Captured) {
 	x.settle()
 }
 
-// Both ends remember the same after every frame of every capture, whether the tables
-// have their own sizes or are always full.
+// Encoder and decoder have the same state after every frame of every capture, both with the default limits and
+// with tables so small that they are always full.
 func TestStatesAgree(t *testing.T) {
 	for i, name := range codectest.Captures(t, "../../..") {
 		t.Run(filepath.Base(name), func(t *testing.T) {

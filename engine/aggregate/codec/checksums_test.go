@@ -12,8 +12,8 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// A mode is found from the checksum, and the checksum from its mode. Where right is one
-// of the two ways to write zero, the other one has a mode as well.
+// A checksum determines its mode, and the mode restores the checksum. The second representation of zero has a mode
+// of its own.
 func TestResolve(t *testing.T) {
 	for _, tt := range []struct {
 		sum, right, partial uint16
@@ -44,8 +44,8 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-// The header checksum is right or explicit to begin with, which of its two other modes it
-// has is found later; once the modes are known it is what they say.
+// The encoder first classifies an IPv4 header checksum as correct or explicit. Once the mode is known, only a
+// correct checksum is recomputed.
 func TestResolveIP(t *testing.T) {
 	f := Fields{ipSum: 7, sumMode: unresolved, ipSumMode: ipSumSame}
 	if f.resolveIP(7); f.ipSumMode != ipSumCorrect {
@@ -64,7 +64,7 @@ func TestResolveIP(t *testing.T) {
 	}
 }
 
-// Both modes are one number, which tells each pair from the others.
+// Every combination of the IP and transport checksum modes has a distinct number.
 func TestSums(t *testing.T) {
 	seen := map[uint8]bool{}
 	for ip := range numIPSumModes {
@@ -79,8 +79,7 @@ func TestSums(t *testing.T) {
 	}
 }
 
-// Checksums as last time take next to nothing, whatever last time was; 16 bits are what
-// each takes that is explicit.
+// An unchanged checksum mode costs almost nothing, and each explicit checksum costs 16 bits.
 func TestCodeSums(t *testing.T) {
 	const n = 20
 	for _, tt := range []struct {
@@ -99,7 +98,7 @@ func TestCodeSums(t *testing.T) {
 		{name: "both explicit", ip: ipSumExplicit, mode: sumExplicit, most: 32*n + 0.2, least: 32 * n},
 		{name: "another mode than last time", mode: sumPartial, otherwas: true, most: 3, least: 1e-3},
 	} {
-		p := newTwins(t, n)
+		p := newCodecPair(t, n)
 		p.both(func(s *state) {
 			for i, f := range s.contexts {
 				f.ipSum = uint16(40000 + i)
@@ -131,11 +130,11 @@ func TestCodeSums(t *testing.T) {
 	}
 }
 
-// There are 15 pairs of modes in IPv4, and without a header checksum 5.
+// The decoder accepts 15 combinations of checksum modes for IPv4, and 5 for IPv6, which has no header checksum.
 func TestCodeSumsIsBounded(t *testing.T) {
 	for kind, last := range map[Kind]int{TCP4: 14, IP4: 14, TCP6: 4, IP6: 4} {
 		for n := range 17 {
-			p := newTwins(t, 1)
+			p := newCodecPair(t, 1)
 			err := p.refused(func(g *Group) {
 				g.Members[0].sumMode, g.Members[0].ipSumMode = sumMode(n%5), ipSumMode(n/5)
 			}, func(x *codec, g *Group) error {
@@ -147,15 +146,15 @@ func TestCodeSumsIsBounded(t *testing.T) {
 			}
 		}
 	}
-	p := newTwins(t, 1)
-	p.w.contexts[0].sums, p.r.contexts[0].sums = 2, 1 // two less is none
+	p := newCodecPair(t, 1)
+	p.w.contexts[0].sums, p.r.contexts[0].sums = 2, 1 // The decoder computes a mode of -1.
 	if err := p.refused(func(*Group) {}, (*codec).codeSums); !errors.Is(err, ErrFrame) {
 		t.Errorf("modes below zero: %v", err)
 	}
 }
 
-// What a host sends to itself has a header checksum of 0, or another value that stays,
-// and a transport checksum that is only begun. It costs no more than right ones do.
+// Loopback and offloaded packets have a constant header checksum and a partial transport checksum. They cost no
+// more than packets with correct checksums.
 func TestOddChecksumsArePredicted(t *testing.T) {
 	cost := func(spoil func(b []byte)) int {
 		x := newExchange(t, Config{})
@@ -178,18 +177,17 @@ func TestOddChecksumsArePredicted(t *testing.T) {
 		"left to the card": func(b []byte) { b[10], b[11] = 0, 0; partial(b) },
 		"one value":        func(b []byte) { b[10], b[11] = 0xde, 0xad },
 	} {
-		if got := cost(spoil); got > right+20 { // a decision each frame, nearly sure
+		if got := cost(spoil); got > right+20 { // Allow for one well-predicted decision per frame.
 			t.Errorf("%s: %d bytes, %d with right checksums", name, got, right)
 		}
 	}
 	n := uint16(0)
-	if got := cost(func(b []byte) { n += 40503; binary.BigEndian.PutUint16(b[10:], n) }); got < right+1500 { // two for each of 800 packets
+	if got := cost(func(b []byte) { n += 40503; binary.BigEndian.PutUint16(b[10:], n) }); got < right+1500 { // Each of 800 packets needs two more bytes.
 		t.Errorf("checksums that cannot be predicted: %d bytes, %d with right ones", got, right)
 	}
 }
 
-// Whatever is in the places of the checksums comes out again, from flow to flow
-// and from one packet of a flow to the next.
+// Arbitrary checksum values survive a round trip, even if they vary between flows and packets.
 func TestAnyChecksumsComeThrough(t *testing.T) {
 	s := codectest.Segment{Client: 1, Flags: 0x18, Window: 9, Seq: 5, Ack: 6, TSval: 8, TSecr: 9, Payload: []byte("payload")}
 	other := s
@@ -197,7 +195,7 @@ func TestAnyChecksumsComeThrough(t *testing.T) {
 	bases := [][]byte{s.Packet(), other.Packet(), codectest.UDP(), codectest.ICMP(), codectest.Fragment(), codectest.IPv6TCP()}
 	rapid.Check(t, func(rt *rapid.T) {
 		x := newExchange(rt, Config{})
-		sums := rapid.SampledFrom([]int{-1, 0, 0xffff, 1, 0x5a5a}) // -1: as it is
+		sums := rapid.SampledFrom([]int{-1, 0, 0xffff, 1, 0x5a5a}) // -1 leaves the checksum correct.
 		for range rapid.IntRange(1, 30).Draw(rt, "packets") {
 			b := bytes.Clone(rapid.SampledFrom(bases).Draw(rt, "base"))
 			at := []int{-1, 36, 26}[map[byte]int{6: 1, 17: 2}[b[9]]]

@@ -12,17 +12,17 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A crowd is an Encoder with flows of one kind, that a test makes groups of.
-type crowd struct {
+// A testEncoder is an Encoder with some TCP flows, from which a test builds groups.
+type testEncoder struct {
 	*Encoder
 	flows    []Flow
-	template templateNumber // of what is sent
+	template templateNumber // the template of every group's span
 }
 
-func newCrowd(t *testing.T, flows int) *crowd {
+func newTestEncoder(t *testing.T, flows int) *testEncoder {
 	t.Helper()
 	e, _ := New(Config{Similarity: ByAll, Limits: withoutModel(wire.DefaultLimits)})
-	c := &crowd{Encoder: e, flows: make([]Flow, flows), template: e.templates.take(9)}
+	c := &testEncoder{Encoder: e, flows: make([]Flow, flows), template: e.templates.take(9)}
 	for i := range c.flows {
 		f := &c.flows[i]
 		f.Key = parsers.FlowKey{SrcPort: uint16(40000 + i), DstPort: 1883, Proto: ip.TCP, Version: 4}
@@ -32,9 +32,9 @@ func newCrowd(t *testing.T, flows int) *crowd {
 	return c
 }
 
-// group makes a group of the flows' segments; each has its flow's number as the value
-// of a hole and its place as sequence number.
-func (c *crowd) group(members ...int) *Group {
+// group returns a group with one segment for each given flow. A member's hole holds its flow's index, and its
+// sequence number is its position in the group.
+func (c *testEncoder) group(members ...int) *Group {
 	g := &Group{Kind: TCP4, Spans: []Span{{
 		Body: []byte("x"), Holes: []Hole{{kind: parsers.HoleDecimal}}, template: c.template,
 	}}}
@@ -48,7 +48,7 @@ func (c *crowd) group(members ...int) *Group {
 	return g
 }
 
-// order returns the flows of a group's members in their order, by their values too.
+// orderOf returns the flows of a group's members in order, and checks that their hole values moved with them.
 func orderOf(t *testing.T, g *Group) string {
 	t.Helper()
 	var order []int
@@ -62,7 +62,7 @@ func orderOf(t *testing.T, g *Group) string {
 	return fmt.Sprint(order)
 }
 
-// members makes what sets are made of.
+// members returns a recipient set with the given CID indexes.
 func members(places ...int) (set []setMember) {
 	for _, p := range places {
 		set = append(set, setMember{cid: cidAt(uint32(p))})
@@ -70,16 +70,15 @@ func members(places ...int) (set []setMember) {
 	return set
 }
 
-// expect has flows expected to acknowledge.
-func (c *crowd) expect(places ...int) {
+// expect adds flows to the list of those that are expected to send an ACK.
+func (c *testEncoder) expect(places ...int) {
 	for _, p := range places {
 		c.views.expected.push(cidAt(uint32(p)))
 	}
 }
 
-// Where the members of a group are listed from, and the order that comes of it: what is
-// cheaper, with 4 for each member that is not there and 1 for each change between those that are and
-// those that are not.
+// The encoder selects members from the cheapest candidate list, and sorts them into its order. A member missing
+// from the list costs 4, and each switch between members and non-members costs 1.
 func TestChooseSourceOfMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
@@ -105,7 +104,7 @@ func TestChooseSourceOfMembers(t *testing.T) {
 		{"a message's first group", []int{2, 0, 1}, nil, []int{1, 2, 0}, sourceNone, "[2 0 1]"},
 		{"its first group of two", []int{2, 0}, nil, []int{0, 2}, sourceExpected, "[0 2]"},
 	} {
-		c := newCrowd(t, 10)
+		c := newTestEncoder(t, 10)
 		g := c.group(tt.group...)
 		c.templates.at(c.template).set = members(tt.set...)
 		c.expect(tt.expected...)
@@ -119,10 +118,10 @@ func TestChooseSourceOfMembers(t *testing.T) {
 	}
 }
 
-// The first group of acknowledgements is listed from those that are expected, though it
-// has no set yet.
+// The first group of ACKs is selected from the flows that are expected to acknowledge, although it has no
+// recipient set yet.
 func TestChooseSourceOfAcknowledgements(t *testing.T) {
-	c := newCrowd(t, 5)
+	c := newTestEncoder(t, 5)
 	g := c.group(2, 0, 1)
 	g.Spans, g.holes = nil, 0
 	c.expect(1, 2, 0, 4)
@@ -135,10 +134,10 @@ func TestChooseSourceOfAcknowledgements(t *testing.T) {
 	}
 }
 
-// Up to 16 candidates for a member are looked at.
+// A candidate list is used only if it has at most 16 entries for each member.
 func TestChooseSourceOfFew(t *testing.T) {
 	for n, want := range map[int]memberSource{32: sourceExpected, 33: sourceNone} {
-		c := newCrowd(t, 40)
+		c := newTestEncoder(t, 40)
 		g := c.group(1, 2)
 		for i := range n {
 			c.expect(i + 1)
@@ -149,8 +148,8 @@ func TestChooseSourceOfFew(t *testing.T) {
 	}
 }
 
-// A source costs a change where its first candidate is none of the members, one for each
-// run's end, and 4 for each member that is not there.
+// A candidate list costs 1 for each switch between members and non-members, including a non-member at the start,
+// and 4 for each member that it lacks.
 func TestSourceCost(t *testing.T) {
 	for _, tt := range []struct {
 		group, set []int
@@ -167,21 +166,20 @@ func TestSourceCost(t *testing.T) {
 		{[]int{0, 1, 2}, []int{3, 4}, 13, false},
 		{[]int{0, 1, 2}, nil, 12, false},
 	} {
-		c := newCrowd(t, 7)
+		c := newTestEncoder(t, 7)
 		g := c.group(tt.group...)
 		g.Spans = nil
 		c.ackSet = members(tt.set...)
-		c.chooseMembers(g) // which finds who is there
+		c.chooseMembers(g) // This records which flows are members.
 		if cost, ok := c.sourceCost(g, sourceSet); cost != tt.want || ok != tt.ok {
 			t.Errorf("%v from %v costs %d (%t), expected %d (%t)", tt.group, tt.set, cost, ok, tt.want, tt.ok)
 		}
 	}
 }
 
-// Members that were in another group before are not taken for members of this one, nor
-// is a new flow for the one that had its CID.
-func TestPlacedInThisGroup(t *testing.T) {
-	c := newCrowd(t, 4)
+// A flow is not mistaken for a member because it was in an earlier group, or because a new member has its old CID.
+func TestInGroup(t *testing.T) {
+	c := newTestEncoder(t, 4)
 	c.ackSet = members(0, 1, 2, 3)
 	g := c.group(0, 1, 2)
 	g.Spans, g.holes = nil, 0
@@ -200,11 +198,10 @@ func TestPlacedInThisGroup(t *testing.T) {
 	}
 }
 
-// Whatever the members and the candidates are, the members come out in the candidates'
-// order, and all others behind.
+// For any members and candidates, the members are sorted into the candidates' order, and the rest go last.
 func TestOrderOfMembers(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	c := newCrowd(t, 12)
+	c := newTestEncoder(t, 12)
 	listed := 0
 	for range 500 {
 		for i := range c.flows {
@@ -247,10 +244,10 @@ func TestOrderOfMembers(t *testing.T) {
 	}
 }
 
-// A new flow is called what the caller says, in turn, or by the next new number; and it
-// is told what its other direction is.
+// New flows take the CIDs that the caller offers, in order, or else the next unused ones. Each is linked to its
+// reverse direction if that is known.
 func TestChooseNew(t *testing.T) {
-	c := newCrowd(t, 5)
+	c := newTestEncoder(t, 5)
 	for i := range c.flows {
 		if i != 1 {
 			c.flows[i].cid = CID{}
@@ -282,27 +279,27 @@ func TestChooseNew(t *testing.T) {
 	}
 }
 
-// The clock is set so that the first TSval of a known flow is as predicted; where
-// there is none that says something of the time, by the caller's.
-func TestTick(t *testing.T) {
+// The shared clock is set so that the first TSval of a known flow is predicted exactly. Without a usable TSval, it
+// follows the caller's clock.
+func TestChooseClock(t *testing.T) {
 	const far = 1 << 20
 	for _, tt := range []struct {
 		name   string
-		change func(c *crowd, first, second *Member)
+		change func(c *testEncoder, first, second *Member)
 		want   uint32
 	}{
-		{"no flow is known", func(c *crowd, a, b *Member) { a.Flow.cid, b.Flow.cid = CID{}, CID{} }, 1250},
-		{"the first", func(c *crowd, a, b *Member) { a.tsval, b.tsval = 507_000, 10 }, 7000},
-		{"back", func(c *crowd, a, b *Member) { a.tsval, b.tsval = 500_990, 10 }, 990},
-		{"the first is not known", func(c *crowd, a, b *Member) { a.Flow.cid = CID{}; b.tsval = 601_300 }, 1300},
-		{"the first had no timestamp", func(c *crowd, a, b *Member) { c.contexts[0].hasTSval = false; b.tsval = 601_300 }, 1300},
-		{"the first has no timestamp", func(c *crowd, a, b *Member) { a.layout = &layout{}; b.tsval = 601_300 }, 1300},
-		{"the first is far ahead", func(c *crowd, a, b *Member) { a.tsval, b.tsval = 501_000+far, 601_300 }, 1300},
-		{"the first is nearly far ahead", func(c *crowd, a, b *Member) { a.tsval, b.tsval = 501_000+far-1, 601_300 }, 1000 + far - 1},
-		{"the first is far behind", func(c *crowd, a, b *Member) { a.tsval, b.tsval = 501_000, 601_300; a.tsval -= far }, 1300},
-		{"all are far", func(c *crowd, a, b *Member) { a.tsval, b.tsval = 501_000+far, 601_000+far }, 1250},
+		{"no flow is known", func(c *testEncoder, a, b *Member) { a.Flow.cid, b.Flow.cid = CID{}, CID{} }, 1250},
+		{"the first", func(c *testEncoder, a, b *Member) { a.tsval, b.tsval = 507_000, 10 }, 7000},
+		{"back", func(c *testEncoder, a, b *Member) { a.tsval, b.tsval = 500_990, 10 }, 990},
+		{"the first is not known", func(c *testEncoder, a, b *Member) { a.Flow.cid = CID{}; b.tsval = 601_300 }, 1300},
+		{"the first had no timestamp", func(c *testEncoder, a, b *Member) { c.contexts[0].hasTSval = false; b.tsval = 601_300 }, 1300},
+		{"the first has no timestamp", func(c *testEncoder, a, b *Member) { a.layout = &layout{}; b.tsval = 601_300 }, 1300},
+		{"the first is far ahead", func(c *testEncoder, a, b *Member) { a.tsval, b.tsval = 501_000+far, 601_300 }, 1300},
+		{"the first is nearly far ahead", func(c *testEncoder, a, b *Member) { a.tsval, b.tsval = 501_000+far-1, 601_300 }, 1000 + far - 1},
+		{"the first is far behind", func(c *testEncoder, a, b *Member) { a.tsval, b.tsval = 501_000, 601_300; a.tsval -= far }, 1300},
+		{"all are far", func(c *testEncoder, a, b *Member) { a.tsval, b.tsval = 501_000+far, 601_000+far }, 1250},
 	} {
-		c := newCrowd(t, 2)
+		c := newTestEncoder(t, 2)
 		c.clock, c.now = 1000, 3*time.Second
 		c.contexts[0].offset, c.contexts[1].offset = 500_000, 600_000
 		stamped := &layout{tsval: 44}
@@ -319,13 +316,12 @@ func TestTick(t *testing.T) {
 	}
 }
 
-// A header checksum that is not right is told in 16 bits, but where it is the flow's
-// last one that was not.
+// An incorrect IPv4 header checksum is sent explicitly, unless it equals the flow's previous incorrect one.
 func TestChooseSums(t *testing.T) {
-	c := newCrowd(t, 1)
+	c := newTestEncoder(t, 1)
 	g := c.group(0, 0, 0)
 	g.Members[0].context.ipSum = 5
-	g.Members[0].ipSum = 5 // and right
+	g.Members[0].ipSum = 5 // This one is correct.
 	g.Members[1].ipSum, g.Members[1].ipSumMode = 5, ipSumExplicit
 	g.Members[2].ipSum, g.Members[2].ipSumMode = 6, ipSumExplicit
 	c.chooseSums(g)
@@ -336,8 +332,7 @@ func TestChooseSums(t *testing.T) {
 	}
 }
 
-// A difference costs nothing where there is none, else 3 half bits and two for each bit
-// that it is long.
+// A difference of zero is free. Any other costs 3 half bits plus 2 for each bit of its magnitude.
 func TestHalfBits(t *testing.T) {
 	for d, want := range map[int32]int{0: 0, 1: 5, -1: 5, 2: 7, 3: 7, -4: 9, 255: 19, 256: 21, -1 << 31: 67} {
 		if got := halfBits(d); got != want {
@@ -346,12 +341,12 @@ func TestHalfBits(t *testing.T) {
 	}
 }
 
-// TSvals are compared with the first where they are nearer to it than each to the one
-// before it. Groups of two are not, nor are others than TCP.
+// TSvals are coded relative to the first member's if that is cheaper than relative to the previous member's. This
+// applies only to TCP groups of three or more.
 func TestChooseShuffled(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		tsvals []int32 // beyond what is predicted by the flow's offset; -1 for no timestamp, -2 for a flow without
+		tsvals []int32 // errors of the predictions; -1 means no timestamp, and -2 a flow without an earlier one
 		want   bool
 	}{
 		{"one after the other", []int32{0, 1, 2, 3, 4}, false},
@@ -363,14 +358,14 @@ func TestChooseShuffled(t *testing.T) {
 		{"without those that have none", []int32{-1, 8, -2, 50, -1, 8}, true},
 		{"only one has any", []int32{-1, 8, -1}, false},
 	} {
-		c := newCrowd(t, len(tt.tsvals))
+		c := newTestEncoder(t, len(tt.tsvals))
 		c.clock = 90_000
 		all := make([]int, len(tt.tsvals))
 		for i := range all {
 			all[i] = i
 		}
 		g := c.group(all...)
-		g.shuffled = true // of an earlier frame
+		g.shuffled = true // A stale value must be overwritten.
 		for i, v := range tt.tsvals {
 			mb := &g.Members[i]
 			mb.context.offset = uint32(i) * 0x30303030
@@ -390,7 +385,7 @@ func TestChooseShuffled(t *testing.T) {
 	}
 }
 
-// Packets are counted by members, and those that are carried as they are by themselves.
+// A group counts one packet for each member, and a verbatim group counts as one.
 func TestPacketsOfGroups(t *testing.T) {
 	groups := []Group{{Members: make([]Member, 3)}, {Kind: Verbatim}, {Members: make([]Member, 1)}}
 	if got := packets(groups); got != 5 {

@@ -6,9 +6,8 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// part has both codecs code something that is no part of a group, and returns the bits
-// that it took.
-func (p *twins) part(rule func(x *codec)) (bits float64) {
+// part runs a rule that needs no group in the encoder and then in the decoder, and returns its cost in bits.
+func (p *codecPair) part(rule func(x *codec)) (bits float64) {
 	p.t.Helper()
 	p.w.coder.Write(nil)
 	rule(&p.w)
@@ -21,10 +20,10 @@ func (p *twins) part(rule func(x *codec)) (bits float64) {
 	return bits
 }
 
-// A head says how many more frames were rebuilt, and by how much the clock moves on from
-// where it is, also across its end; no TSval of the frame is ahead of it yet.
+// A frame's head carries the acknowledgement and the clock as differences, even when the clock wraps around. It
+// resets the frame's TSval error to zero.
 func TestCodeHead(t *testing.T) {
-	p := newTwins(t, 1)
+	p := newCodecPair(t, 1)
 	clock, acked := uint32(1<<32-60), uint64(0)
 	for n := range 80 {
 		want := head{record: n != 40, acked: acked, clock: clock}
@@ -55,15 +54,15 @@ func TestCodeHead(t *testing.T) {
 		}
 		x.codeHead(&got)
 	})
-	if want := clock - 50 - 1000; p.r.clock != want { // a clock may be set back
+	if want := clock - 50 - 1000; p.r.clock != want { // The clock may go backwards.
 		t.Errorf("clock %d, expected %d", p.r.clock, want)
 	}
 }
 
-// A shape has what its kind has: flags only of TCP, payload or none; it is a group of its
-// own number, and the kind of the next one is expected by its.
+// A group's kind, flags, payload and single-member properties survive a round trip. Each group gets a new number,
+// and a repeated shape is cheap.
 func TestCodeShape(t *testing.T) {
-	p := newTwins(t, 2)
+	p := newCodecPair(t, 2)
 	for _, tt := range []struct {
 		g       Group
 		payload int
@@ -99,9 +98,9 @@ func TestCodeShape(t *testing.T) {
 	}
 }
 
-// Whether another group follows takes next to nothing where it is as it was.
+// The flag that announces another group costs almost nothing when it repeats.
 func TestCodeMore(t *testing.T) {
-	p := newTwins(t, 1)
+	p := newCodecPair(t, 1)
 	bits := 0.0
 	for n := range 60 {
 		more := n < 30
@@ -117,7 +116,7 @@ func TestCodeMore(t *testing.T) {
 	atMost(t, "no other one", bits, 1.3)
 }
 
-// An exchange of two members takes what fills their holes along.
+// Swapping two members also swaps their hole values.
 func TestSwap(t *testing.T) {
 	g := &Group{Members: []Member{{cid: cidAt(0)}, {cid: cidAt(1)}, {cid: cidAt(2)}}, Values: []uint64{10, 11, 20, 21, 30, 31}, holes: 2}
 	g.swap(0, 2)
@@ -132,8 +131,7 @@ func TestSwap(t *testing.T) {
 	}
 }
 
-// A reading end that comes to a member or a span makes room for it, and finds again what
-// is there.
+// Group.member and Group.span append an element for the next index, and return existing ones otherwise.
 func TestMemberAndSpan(t *testing.T) {
 	g := &Group{}
 	g.member(0).cid = cidAt(7)
@@ -144,7 +142,7 @@ func TestMemberAndSpan(t *testing.T) {
 	}
 }
 
-// The criteria have names for those who count them.
+// Each Hit has a name for use in statistics.
 func TestHitString(t *testing.T) {
 	for h, want := range map[Hit]string{HitEvent: "event", HitNameLength: "name+length", HitName: "name", HitLength: "length", HitContent: "content", NoHit: "none", Unasked: "unasked"} {
 		if h.String() != want {

@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers"
 )
 
-// Groups of each kind have the columns that their headers have, in one order.
+// Each kind of group codes exactly the fields that its headers have, in a fixed order.
 func TestColumns(t *testing.T) {
 	for kind, want := range map[Kind]string{
 		TCP4: "layout,opaque options,IPv4 identification,sequence number,acknowledgement number,SACK blocks,window,TSval,TSecr,checksums,holes,",
@@ -27,7 +27,7 @@ func TestColumns(t *testing.T) {
 	}
 }
 
-// The scratch of a column is zeroed, whatever the last one left in it.
+// The buffer for a column's residuals is zeroed on every use.
 func TestColumnIsZeroed(t *testing.T) {
 	x := &codec{}
 	for _, n := range []int{5, 3, 5, 20, 4} {
@@ -44,9 +44,9 @@ func TestColumnIsZeroed(t *testing.T) {
 	}
 }
 
-// The flow label is as last time, and a difference of 20 bits else.
+// An unchanged IPv6 flow label is nearly free, and a changed one is coded as a difference.
 func TestCodeLabel(t *testing.T) {
-	p := newTwins(t, 3)
+	p := newCodecPair(t, 3)
 	p.both(func(s *state) {
 		for i, f := range s.contexts {
 			f.label = uint32(0xf0000 + i)
@@ -63,7 +63,7 @@ func TestCodeLabel(t *testing.T) {
 	}
 }
 
-// 7, 8 predict 9; 0, 0 predict 0; and 65535 is followed by 0.
+// The IPv4 identification is predicted to count up or stay constant, and wraps from 65535 to 0.
 func TestPredictID(t *testing.T) {
 	for _, tt := range []struct{ id, step, want uint16 }{{8, 1, 9}, {0, 0, 0}, {65535, 1, 0}} {
 		if got := (&context{id: tt.id, idStep: tt.step}).predictID(); got != tt.want {
@@ -72,9 +72,9 @@ func TestPredictID(t *testing.T) {
 	}
 }
 
-// A new flow's identification is zero, or 16 bits; a known one's is predicted.
+// A new flow's IPv4 identification is either zero or costs 16 bits. A known flow's is predicted.
 func TestCodeID(t *testing.T) {
-	p := newTwins(t, 4)
+	p := newCodecPair(t, 4)
 	p.both(func(s *state) {
 		s.contexts[0].id, s.contexts[0].idStep = 65535, 1
 		s.contexts[1].id = 500
@@ -89,7 +89,7 @@ func TestCodeID(t *testing.T) {
 			t.Errorf("member %d: %d, expected %d", i, got, want)
 		}
 	}
-	known := newTwins(t, 2)
+	known := newCodecPair(t, 2)
 	known.both(func(s *state) { s.contexts[0].id, s.contexts[0].idStep, s.contexts[1].id = 65535, 1, 500 })
 	atMost(t, "as predicted", known.steady(50, fill, (*codec).codeID), 0.1)
 	ids = []uint16{5, 505}
@@ -98,7 +98,7 @@ func TestCodeID(t *testing.T) {
 	if read.Members[0].id != 5 || read.Members[1].id != 505 {
 		t.Errorf("read %d and %d", read.Members[0].id, read.Members[1].id)
 	}
-	zero := newTwins(t, 1)
+	zero := newCodecPair(t, 1)
 	first := func(g *Group) { g.Members[0].fresh = true }
 	for range 50 {
 		_, _, bits = zero.codeShared(func(*Group) {}, first, (*codec).codeID)
@@ -106,10 +106,10 @@ func TestCodeID(t *testing.T) {
 	atMost(t, "a new flow's that is zero", bits, 0.2)
 }
 
-// A flow goes on where it ended; one joined in its middle where the other side has
-// acknowledged it; and of one of which nothing is known nothing is said.
+// A flow's sequence number is predicted from its previous segment, or else from the reverse direction's ACK.
+// Without either there is no prediction.
 func TestPredictSeq(t *testing.T) {
-	p := newTwins(t, 1)
+	p := newCodecPair(t, 1)
 	s, f := &p.w.state, p.w.contexts[0]
 	f.end = 1101
 	if v, ok := s.predictSeq(f); ok {
@@ -129,17 +129,16 @@ func TestPredictSeq(t *testing.T) {
 	}
 }
 
-// A sequence number as predicted takes next to nothing, one of which nothing is known
-// 32 bits.
+// A predicted sequence number costs almost nothing, and an unpredictable one costs 32 bits.
 func TestCodeSeq(t *testing.T) {
-	p := newTwins(t, 2)
+	p := newCodecPair(t, 2)
 	p.both(func(s *state) { s.contexts[0].started, s.contexts[0].end = true, 1<<32-1 })
 	seqs := []uint32{1<<32 - 1, 0xdeadbeef}
 	fill := each(func(i int, mb *Member) { mb.seq = seqs[i] })
 	bits := p.steady(50, fill, (*codec).codeSeq)
 	atLeast(t, "one unknown", bits, 32)
 	atMost(t, "one predicted and one unknown", bits, 32.1)
-	seqs = []uint32{9, 7} // ten on: it wraps
+	seqs = []uint32{9, 7} // The first is 10 ahead of its prediction, and wraps around.
 	_, read, bits := p.code(fill, (*codec).codeSeq)
 	atMost(t, "one ten on", bits, 32+40)
 	if read.Members[0].seq != 9 || read.Members[1].seq != 7 {
@@ -147,25 +146,25 @@ func TestCodeSeq(t *testing.T) {
 	}
 }
 
-// The ways of an acknowledgement number are the other side's edges, newest first, and
-// the last one.
+// The likely acknowledgement numbers are the ends of the last received segments, newest first, and then the flow's
+// previous number.
 func TestPredictAck(t *testing.T) {
-	type selector struct {
+	type prediction struct {
 		v  uint32
 		ok bool
 	}
-	no := selector{}
+	no := prediction{}
 	for _, tt := range []struct {
 		name string
 		view *view
-		want [5]selector
+		want [5]prediction
 	}{
-		{"no other direction", nil, [5]selector{{70, true}, no, no, no, {70, true}}},
-		{"none of its segments", &view{}, [5]selector{{70, true}, no, no, no, {70, true}}},
-		{"two", &view{count: 2, edges: [4]edge{{end: 130}, {end: 110}}}, [5]selector{{130, true}, {110, true}, no, no, {70, true}}},
-		{"four", &view{count: 4, edges: [4]edge{{end: 130}, {end: 110}, {end: 90}, {end: 80}}}, [5]selector{{130, true}, {110, true}, {90, true}, {80, true}, {70, true}}},
+		{"no other direction", nil, [5]prediction{{70, true}, no, no, no, {70, true}}},
+		{"none of its segments", &view{}, [5]prediction{{70, true}, no, no, no, {70, true}}},
+		{"two", &view{count: 2, edges: [4]edge{{end: 130}, {end: 110}}}, [5]prediction{{130, true}, {110, true}, no, no, {70, true}}},
+		{"four", &view{count: 4, edges: [4]edge{{end: 130}, {end: 110}, {end: 90}, {end: 80}}}, [5]prediction{{130, true}, {110, true}, {90, true}, {80, true}, {70, true}}},
 	} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		if tt.view != nil {
 			p.see(0, *tt.view)
 		}
@@ -173,17 +172,17 @@ func TestPredictAck(t *testing.T) {
 		f.ack = 70
 		for i, want := range tt.want {
 			if got, ok := p.w.predictAck(f, i); ok != want.ok || ok && got != want.v {
-				t.Errorf("%s, way %d: %d, %v; expected %v", tt.name, i, got, ok, want)
+				t.Errorf("%s, selector %d: %d, %v; expected %v", tt.name, i, got, ok, want)
 			}
 		}
 	}
 }
 
-// An acknowledgement that is one of the ways takes next to nothing, one in the middle of
-// a segment a difference to the last one.
+// An ACK for the end of a recent segment costs almost nothing. One for part of a segment is coded as a difference
+// from the previous ACK.
 func TestCodeAck(t *testing.T) {
 	code := func(acks ...uint32) (float64, float64) {
-		p := newTwins(t, len(acks))
+		p := newCodecPair(t, len(acks))
 		for i := range acks {
 			p.see(i, view{count: 2, edges: [4]edge{{end: 130}, {end: 110}}})
 		}
@@ -214,15 +213,15 @@ func TestCodeAck(t *testing.T) {
 		_, bits := code(tt.acks...)
 		atMost(t, name, bits, tt.steady)
 	}
-	near, _ := code(71) // one more than the last, to begin with
-	far, _ := code(131) // one more than the newest
+	near, _ := code(71) // This is one more than the previous ACK.
+	far, _ := code(131) // This is one more than the end of the newest segment.
 	if near >= far {
 		t.Errorf("%.1f bits for what is near the last one, %.1f for what is not", near, far)
 	}
 }
 
-// The first way that fits is taken; what is none of them is the number of ways.
-func TestWay(t *testing.T) {
+// The first matching selector is chosen. If none matches, the result is the number of selectors.
+func TestSelector(t *testing.T) {
 	field := uint32(0)
 	w := selectedField{
 		other: 3,
@@ -233,13 +232,13 @@ func TestWay(t *testing.T) {
 	}
 	for v, want := range map[uint32]int{5: 3, 7: 1, 0: 3} {
 		if field = v; w.selector(0) != want {
-			t.Errorf("%d is way %d, expected %d", v, w.selector(0), want)
+			t.Errorf("%d has selector %d, expected %d", v, w.selector(0), want)
 		}
 	}
 }
 
-// 501 and then 503 predict 505; a flow's first window is the newest first one, and its
-// first behind a SYN the newest there.
+// A growing window is predicted to keep growing by the same step. A flow's first window, and its first after the
+// SYN, are predicted from other flows.
 func TestPredictWindow(t *testing.T) {
 	s := &state{freshWindow: 1, openWindow: 2}
 	for name, tt := range map[string]struct {
@@ -260,7 +259,7 @@ func TestPredictWindow(t *testing.T) {
 }
 
 func TestCodeWindow(t *testing.T) {
-	p := newTwins(t, 2)
+	p := newCodecPair(t, 2)
 	p.both(func(s *state) {
 		s.freshWindow = 64240
 		s.contexts[0].started, s.contexts[0].window, s.contexts[0].step = true, 501, 2
@@ -275,8 +274,7 @@ func TestCodeWindow(t *testing.T) {
 	}
 }
 
-// All columns of a group are coded, and none that it does not have: what costs nothing
-// in the steady state of a flow costs nothing together.
+// A segment that repeats the previous one's headers costs about one bit for all fields together.
 func TestCodeColumns(t *testing.T) {
 	for name, s := range map[string]codectest.Segment{
 		"IPv4": {Client: 1, Flags: 0x10, Window: 7, TSval: 9, TSecr: 9}, "IPv6": {IPv6: true, Label: 77, Flags: 0x10, TSval: 9},

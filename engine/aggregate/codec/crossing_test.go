@@ -7,8 +7,8 @@ import (
 	"sheaf/engine/wire"
 )
 
-// Traffic in one direction only: nobody says what was rebuilt, and what is kept to refer
-// to is bounded, at four frames of all their packets.
+// With traffic in only one direction, the peer acknowledges no frames. The log of sent segments must then stop
+// growing at four full frames.
 func TestOneDirection(t *testing.T) {
 	limits := wire.DefaultLimits
 	limits.Packets = 100
@@ -30,7 +30,7 @@ func TestOneDirection(t *testing.T) {
 	if frames, items := kept(); frames != 13 || items != 390 {
 		t.Errorf("%d items of %d frames are kept, expected 390 of 13", items, frames)
 	}
-	send(30) // would be 420
+	send(30) // This would make 420.
 	if frames, items := kept(); frames != 13 || items != 390 {
 		t.Errorf("%d items of %d frames are kept past 400", items, frames)
 	}
@@ -42,7 +42,7 @@ func TestOneDirection(t *testing.T) {
 	if frames, items := kept(); frames != 14 || items != 400 {
 		t.Errorf("%d items of %d frames are kept past the bound", items, frames)
 	}
-	// and the other direction still works when it comes up
+	// The reverse direction still works when it starts.
 	for range 3 {
 		send(1)
 		a := codectest.Segment{Client: 1, Down: true, Flags: 0x10, Window: 5, Ack: s.Seq + 3}
@@ -54,8 +54,8 @@ func TestOneDirection(t *testing.T) {
 	x.settle()
 }
 
-// Both gateways meet a conversation in its middle at the same time, so that neither
-// context names the other: the pair is found, and told, later.
+// Both gateways first see a connection at the same moment, so neither can announce its flow as the reverse of the
+// other's. The two flows are paired in a later frame.
 func TestCrossingContextsArePaired(t *testing.T) {
 	x := newExchange(t, Config{})
 	up := codectest.Segment{Client: 3, Flags: 0x18, Window: 9, Seq: 100, Ack: 5000, TSval: 1, TSecr: 1, Payload: []byte("up")}
@@ -90,9 +90,8 @@ func TestCrossingContextsArePaired(t *testing.T) {
 	x.settle()
 }
 
-// A frame predicts by what the peer's frames that it acknowledges said, not by those
-// that have arrived since: the acknowledgement of a segment that crossed it is dear, that of
-// one that its reader knows to have arrived costs next to nothing.
+// A frame's predictions use only the peer's frames that it acknowledges. The decoder's view of the reverse
+// direction therefore lags behind the encoder's while frames cross, and catches up afterwards.
 func TestPredictionsAreOfWhatIsAcknowledged(t *testing.T) {
 	x := newExchange(t, Config{})
 	down := codectest.Segment{Client: 3, Down: true, Flags: 0x18, Seq: 5000, Ack: 100, Payload: []byte("down")}
@@ -133,8 +132,8 @@ func TestPredictionsAreOfWhatIsAcknowledged(t *testing.T) {
 	x.settle()
 }
 
-// A CID that is given to another flow is no longer its pair's, nor expected, and its
-// context is a new one. What was of another flow is not looked at.
+// Forgetting a flow removes its context, its pairing and its entry in the list of expected ACKs. A view that now
+// belongs to another flow is left alone.
 func TestForget(t *testing.T) {
 	s := twoFlows()
 	s.views.table = make([]view, 2)
@@ -142,7 +141,7 @@ func TestForget(t *testing.T) {
 	s.pair(cidAt(1), peerCIDAt(0))
 	s.views.expected.push(cidAt(0))
 	s.views.expected.push(cidAt(1))
-	s.views.table[0].own = cidAt(7) // which has found another
+	s.views.table[0].own = cidAt(7) // This view has since been paired with another flow.
 	s.forget(cidAt(0))
 	s.forget(cidAt(1))
 	if s.contexts[0] != nil || s.contexts[1] != nil || s.views.expected.count != 0 {
@@ -161,8 +160,7 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// A reused CID is the new flow's from then on: also who was listed in the same group
-// under it before is not taken for it.
+// A reused CID belongs to the new flow, which does not inherit the old flow's membership of the current group.
 func TestEnterContext(t *testing.T) {
 	var x codec
 	a, b, c := &context{}, &context{}, &context{}

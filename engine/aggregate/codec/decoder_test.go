@@ -9,13 +9,13 @@ import (
 	"sheaf/parsers"
 )
 
-// A packet is no longer than its length field can say: in IPv4 with its header, in IPv6
-// without.
+// The decoder rejects a packet that is too long for its length field. The field includes the IP header in IPv4 and
+// excludes it in IPv6.
 func TestPacketTooLong(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		s    codectest.Segment
-		most int // bytes of payload
+		most int // the longest valid payload, in bytes
 	}{
 		{"IPv4", codectest.Segment{Client: 1, Flags: 0x18, Seq: 5}, 65535 - 40},
 		{"IPv6", codectest.Segment{Client: 1, Flags: 0x18, Seq: 5, IPv6: true}, 65535 - 20},
@@ -37,7 +37,7 @@ func TestPacketTooLong(t *testing.T) {
 	}
 }
 
-// An Encoder whose own limits do not allow what it is to write says so at once.
+// must panics with the error that it is given.
 func TestMust(t *testing.T) {
 	must(nil)
 	defer func() {
@@ -48,8 +48,7 @@ func TestMust(t *testing.T) {
 	must(invalid("number of pairs"))
 }
 
-// The TCP flows from the peer go on where their last segment ended. Others, and those of
-// which nothing has come yet, are none.
+// Streams yields each TCP flow from the peer with its next sequence number, and no other flows.
 func TestStreams(t *testing.T) {
 	x := newExchange(t, Config{})
 	a := codectest.Segment{Client: 1, Flags: 0x18, Seq: 5, Payload: []byte("abc")}
@@ -71,8 +70,8 @@ func TestStreams(t *testing.T) {
 	})
 }
 
-// Written, Acked and Unreported count frames: those written here, those of them that the
-// peer has said it rebuilt, and those of the peer that it has not been told of.
+// Written counts sent frames, Acked counts those that the peer has acknowledged, and Unreported counts received
+// frames that have not been acknowledged.
 func TestFramesAreCounted(t *testing.T) {
 	x := newExchange(t, Config{})
 	counts := func(what string, written, acked, unreported uint64) {

@@ -7,7 +7,7 @@ import (
 	"sheaf/engine/wire"
 )
 
-// dissected returns an Encoder that has taken a packet apart, and its flow.
+// dissected calls Dissect on a new Encoder, and returns the Encoder, the packet's flow and the results.
 func dissected(t *testing.T, packet []byte) (e *Encoder, f *Flow, k Kind, ok bool) {
 	e, _ = New(Config{Limits: wire.DefaultLimits})
 	seg := decode(t, packet)
@@ -16,8 +16,7 @@ func dissected(t *testing.T, packet []byte) (e *Encoder, f *Flow, k Kind, ok boo
 	return e, f, k, ok
 }
 
-// An Encoder takes a segment apart, or says that it has no layout for it: as for one that
-// has no TCP header, though it is of TCP.
+// Dissect returns a segment's kind. It fails if the flow key and the presence of a TCP header disagree.
 func TestEncoderDissect(t *testing.T) {
 	for name, tt := range map[string]struct {
 		packet []byte
@@ -35,7 +34,7 @@ func TestEncoderDissect(t *testing.T) {
 	if _, ok := e.Dissect(seg); ok {
 		t.Error("a segment without its TCP header")
 	}
-	seg.Key.SrcPort, seg.Key.DstPort = 0, 0 // as of a fragment
+	seg.Key.SrcPort, seg.Key.DstPort = 0, 0 // A fragment's key has no ports.
 	if k, ok := e.Dissect(seg); !ok || k != IP4 {
 		t.Errorf("a fragment of TCP: kind %d, %v", k, ok)
 	}
@@ -47,7 +46,7 @@ func TestEncoderDissect(t *testing.T) {
 	}
 }
 
-// The blocks of a segment stay as they are when the next one is taken apart.
+// A member's SACK blocks are not overwritten when the next segment is dissected.
 func TestMemberKeepsBlocks(t *testing.T) {
 	e, f, _, _ := dissected(t, codectest.Segment{}.Packet())
 	var members []Member
@@ -67,8 +66,7 @@ func TestMemberKeepsBlocks(t *testing.T) {
 	}
 }
 
-// A segment goes on with the layout of the one before it, and has another where its
-// header is another.
+// Segments share a layout unless the constant parts of their headers differ.
 func TestMemberLayout(t *testing.T) {
 	e, f, _, _ := dissected(t, codectest.Segment{}.Packet())
 	member := func(s codectest.Segment) *layout {

@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// segmentOf returns a packet taken apart.
+// segmentOf returns a parsed packet.
 func segmentOf(t *testing.T, packet []byte) *parsers.Segment {
 	t.Helper()
 	var d parsers.Decoder
@@ -20,8 +20,7 @@ func segmentOf(t *testing.T, packet []byte) *parsers.Segment {
 	return seg
 }
 
-// A segment becomes a member if its header is what its fields make: else nothing of it
-// is kept, and it goes as it is.
+// A segment becomes a member only if its header can be rebuilt exactly. Otherwise the Encoder keeps nothing of it.
 func TestMemberIsProven(t *testing.T) {
 	sack := codectest.SACKOption([2]uint32{10, 20})
 	s := codectest.Segment{Client: 1, Flags: 0x18, Seq: 7, Options: sack, Payload: []byte("x")}
@@ -57,9 +56,9 @@ func TestMemberIsProven(t *testing.T) {
 	}
 }
 
-// Headers with the same bytes share a layout, of one IP length and protocol. What is
-// kept of them is bounded: past 4 times the table's places they are forgotten.
-func TestShapesAreShared(t *testing.T) {
+// Headers with the same constant bytes, IP length and protocol share a layout. The cache of layouts is cleared
+// when it exceeds four times the size of the shared table.
+func TestLayoutsAreShared(t *testing.T) {
 	e, _ := New(Config{Limits: wire.DefaultLimits})
 	header := func(options ...byte) []byte {
 		seg := segmentOf(t, codectest.Segment{Client: 1, Flags: 0x18, Options: options}.Packet())

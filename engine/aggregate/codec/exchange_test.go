@@ -20,23 +20,22 @@ type tester interface {
 	Fatalf(format string, args ...any)
 }
 
-// An exchange is two gateways, and packets that go from each to the other. Packets
-// wait until flush, which makes a frame of them; a frame arrives at once or, late, once
-// deliver is called, so that frames cross. What arrives is compared with what went in,
-// and what the two ends remember with each other.
+// An exchange connects two gateways. Packets wait at a gateway until flush encodes them into a frame. The frame
+// arrives immediately or, if late is set, when deliver is called, so that frames can cross. The exchange checks
+// that the packets are unchanged and that encoder and decoder have the same state.
 type exchange struct {
 	t        tester
 	gateways [2]*gateway
 	registry *parsers.Registry
-	now      time.Duration // of the frames to come
+	now      time.Duration // the time of the next frames
 	late     bool
-	inFlight [2][]*frame // under way, by direction: 0 is from gateway 0 to gateway 1
-	last     [2]*frame   // the newest that was written
-	count    [2]int      // of frames that arrived
-	bytes    [2]int      // of all that were written, control fields and literals
+	inFlight [2][]*frame // undelivered frames by direction; 0 is from gateway 0 to gateway 1
+	last     [2]*frame   // the most recently written frame
+	count    [2]int      // frames delivered
+	bytes    [2]int      // total size of the written control fields and literals
 }
 
-// A frame is what an Encoder made, and what it was made of.
+// A frame holds an Encoder's output together with its input.
 type frame struct {
 	Result
 	groups  []Group // as Encode left them
@@ -44,11 +43,11 @@ type frame struct {
 	digest  wire.Digest
 }
 
-// size returns the bytes of a frame.
+// size returns the length of the control field and the literals.
 func (f *frame) size() int { return len(f.Control) + len(f.Literals) }
 
-// newExchange returns two gateways that know nothing yet. Limits left out are the
-// default ones, and similarity all of it.
+// newExchange returns two gateways with empty state. Zero limits mean the defaults, and zero similarity means
+// ByAll.
 func newExchange(t tester, cfg Config) *exchange {
 	if cfg.Limits == (wire.Limits{}) {
 		cfg.Limits = wire.DefaultLimits
@@ -71,11 +70,11 @@ func newExchange(t tester, cfg Config) *exchange {
 func (x *exchange) encoder(d int) *Encoder { return x.gateways[d].enc }
 func (x *exchange) decoder(d int) *Decoder { return x.gateways[1-d].dec }
 
-// add has a packet wait at gateway d. A frame that has no room for it goes before it.
+// add queues a packet at gateway d. If the current frame is full, it is flushed first.
 func (x *exchange) add(d int, packet []byte) { x.addSpans(d, packet, nil) }
 
-// addSpans is add for a payload that a test takes apart by itself: nil leaves it to the
-// scanners. Spans are about the bytes without a mask.
+// addSpans is like add, but takes the payload's spans instead of running the protocol parsers, unless spans is
+// nil. The spans describe the payload after any WebSocket mask is removed.
 func (x *exchange) addSpans(d int, packet []byte, spans []parsers.Span) {
 	x.t.Helper()
 	g := x.gateways[d]
@@ -99,7 +98,7 @@ func (x *exchange) addSpans(d int, packet []byte, spans []parsers.Span) {
 	g.barrier = len(g.groups)
 }
 
-// flush makes a frame of what waits at gateway d, if anything does.
+// flush encodes the packets queued at gateway d, if there are any.
 func (x *exchange) flush(d int) {
 	x.t.Helper()
 	if len(x.gateways[d].packets) > 0 {
@@ -107,7 +106,7 @@ func (x *exchange) flush(d int) {
 	}
 }
 
-// report makes a frame also where nothing waits: it says what has arrived.
+// report writes a frame even if no packets are queued, in order to acknowledge the peer's frames.
 func (x *exchange) report(d int) {
 	x.t.Helper()
 	x.write(d)
@@ -127,7 +126,7 @@ func (x *exchange) write(d int) {
 	}
 }
 
-// send carries packets over in one frame, which it returns.
+// send encodes packets in one frame and returns it.
 func (x *exchange) send(d int, packets ...[]byte) *frame {
 	x.t.Helper()
 	for _, b := range packets {
@@ -137,7 +136,7 @@ func (x *exchange) send(d int, packets ...[]byte) *frame {
 	return x.last[d]
 }
 
-// run adds a packet that comes at a moment, before which what waited for 5 ms goes.
+// run queues a packet that arrives at the time now, after flushing packets that have waited for 5 ms.
 func (x *exchange) run(d int, now time.Duration, packet []byte) {
 	x.t.Helper()
 	x.now = now
@@ -149,7 +148,7 @@ func (x *exchange) run(d int, now time.Duration, packet []byte) {
 	x.add(d, packet)
 }
 
-// deliver has the oldest frame arrive that is under way from gateway d, if any is.
+// deliver delivers the oldest frame in flight from gateway d, if there is one.
 func (x *exchange) deliver(d int) {
 	x.t.Helper()
 	if len(x.inFlight[d]) == 0 {
@@ -179,7 +178,7 @@ func (x *exchange) deliver(d int) {
 	}
 }
 
-// same checks that the packets came out that went in, each flow's in their order.
+// same checks that the rebuilt packets equal the originals, in the same order within each flow.
 func (x *exchange) same(packets [][]byte, got Rebuilt) {
 	x.t.Helper()
 	if len(got.Ends) != len(packets) {
@@ -201,8 +200,7 @@ func (x *exchange) same(packets [][]byte, got Rebuilt) {
 	}
 }
 
-// flowName is the same for packets whose order matters: those that can be told
-// to be of one flow.
+// flowName returns a key that is equal for packets of the same flow, whose order must be preserved.
 func flowName(b []byte) string {
 	switch {
 	case len(b) >= 24 && b[0]>>4 == 4:
@@ -213,8 +211,8 @@ func flowName(b []byte) string {
 	return ""
 }
 
-// compare checks that both ends of direction d remember the same. That is so whenever
-// the newest frame has arrived, and its writer has taken in none since.
+// compare checks that the encoder and decoder of direction d have the same state. That holds once the newest frame
+// has arrived, unless its sender has received a frame since.
 func (x *exchange) compare(d int) {
 	x.t.Helper()
 	if at := codectest.Differ(x.encoder(d), x.decoder(d), true); at != "" {
@@ -222,8 +220,8 @@ func (x *exchange) compare(d int) {
 	}
 }
 
-// settle has all that waits arrive, tells both gateways so, and compares what all four
-// ends remember then.
+// settle delivers all queued packets and frames, exchanges acknowledgements, and compares the states of both
+// directions.
 func (x *exchange) settle() {
 	x.t.Helper()
 	for d := range x.gateways {
@@ -241,13 +239,12 @@ func (x *exchange) settle() {
 	}
 }
 
-// small are limits under which every table that both ends have has n places, so that
-// it is full at once, evicts, and meets again what it evicted.
+// small returns limits under which every shared table has n entries, so that evictions happen constantly.
 func small(n int) wire.Limits {
 	return wire.Limits{Flows: uint32(n), Templates: uint32(n), Bodies: uint32(60 * n), Packets: uint32(n), Bytes: 2 * wire.MaxPacket}
 }
 
-// context returns what both ends of direction d know of the flow that a packet is of.
+// context returns the shared state of a packet's flow in direction d.
 func (x *exchange) context(d int, packet []byte) *context {
 	x.t.Helper()
 	var seg parsers.Segment

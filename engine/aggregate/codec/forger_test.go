@@ -12,8 +12,8 @@ import (
 	"sheaf/parsers"
 )
 
-// A forger writes frames that no Encoder would, for a Decoder that remembers the same:
-// its methods code what they are told, whether it makes sense or not.
+// A forger writes frames that no Encoder would, for a Decoder with matching state. Its methods code their
+// arguments without validating them.
 type forger struct {
 	*Encoder
 	d     *Decoder
@@ -22,11 +22,11 @@ type forger struct {
 	span  payloadCoding
 }
 
-// flowsKnown is how many contexts a forger's direction has, and views; its sets have
-// all of them. It is no power of two, so that an index can name one past the end.
+// flowsKnown is how many flows a forger's state has in each direction. It is not a power of two, so that a coded
+// index can exceed it.
 const flowsKnown = 5
 
-// newForger returns one at the broker's end, which has sent three topics to all clients.
+// newForger returns a forger at the broker's end, after it has sent three topics to all clients.
 func newForger(t *testing.T, limits wire.Limits, clients int) *forger {
 	t.Helper()
 	x := newExchange(t, Config{Limits: withoutModel(limits)})
@@ -43,7 +43,7 @@ func newForger(t *testing.T, limits wire.Limits, clients int) *forger {
 	return f
 }
 
-// frame has the Decoder read what write codes behind the head.
+// frame codes a frame's head, calls write for the rest, and returns the Decoder's result.
 func (f *forger) frame(write func(f *forger)) (Rebuilt, error) {
 	f.coder.Write(nil)
 	f.codeHead(&f.head)
@@ -51,14 +51,14 @@ func (f *forger) frame(write func(f *forger)) (Rebuilt, error) {
 	return f.d.Decode(f.coder.Finish(), f.coder.Literals)
 }
 
-// shape begins a group.
+// shape starts the frame's first group.
 func (f *forger) shape(kind Kind, members, spans int) *Group {
 	_ = f.codePairs(&f.head)
 	f.head.pairs = nil
 	return f.next(kind, members, spans)
 }
 
-// next begins another group of the frame.
+// next starts a further group.
 func (f *forger) next(kind Kind, members, spans int) *Group {
 	f.codeMore(true)
 	f.group = &Group{Kind: kind, Flags: parsers.FlagACK, Members: make([]Member, members), Spans: make([]Span, spans)}
@@ -78,7 +78,7 @@ func (f *forger) spans(n int) {
 	f.span = payloadCoding{number: n, left: wire.MaxPacket, before: f.before(f.group)}
 }
 
-// begin codes the template of the i-th span, which is one that is known, or a new one.
+// begin codes the template of the i-th span, which is n, or a new one if n is none.
 func (f *forger) begin(i int, n templateNumber) *Span {
 	s := f.group.span(i)
 	s.template, s.known = n, !n.none()
@@ -87,21 +87,21 @@ func (f *forger) begin(i int, n templateNumber) *Span {
 	return s
 }
 
-// literal codes a body that goes beside the control field.
+// literal codes a body of n literal bytes.
 func (f *forger) literal(s *Span, n int) {
 	s.Body, s.depth, s.literal = make([]byte, n), -1, true
 	_ = f.codeBody(s, &payloadCoding{left: math.MaxInt})
 	f.learnBody(s)
 }
 
-// end codes that the span has no holes, and learns it.
+// end codes that the span has no holes, and updates the state.
 func (f *forger) end(s *Span) {
 	_ = f.codeHoles(s)
 	f.learnHoles(s)
 	f.span.left -= len(s.Body)
 }
 
-// verbatim codes a packet of n bytes that goes as it is, in spans of a new template each.
+// verbatim codes an uncompressed packet from spans of the given lengths, each with a new template.
 func (f *forger) verbatim(spans ...int) {
 	f.spans(len(spans))
 	for i, n := range spans {
@@ -111,18 +111,19 @@ func (f *forger) verbatim(spans ...int) {
 	}
 }
 
-// atBoth changes what both ends remember.
+// atBoth applies a change to the states of both the encoder and the decoder.
 func (f *forger) atBoth(change func(s *state)) {
 	change(&f.state)
 	change(&f.d.state)
 }
 
-// learnAtBoth has both ends remember a body of a template of theirs.
+// learnAtBoth stores a body in template n at both ends.
 func (f *forger) learnAtBoth(n templateNumber, body []byte) {
 	f.atBoth(func(s *state) { s.templates.remember(n, body, 0, int(s.limits.Bodies)) })
 }
 
-// refused holds that an error is one of a frame and has a reason.
+// refused checks that err is an ErrFrame with the reason want. If want is empty, it checks for success and equal
+// states.
 func (f *forger) refused(t *testing.T, name string, err error, want string) {
 	t.Helper()
 	switch {
@@ -147,7 +148,7 @@ func (f *forger) nothing() {
 	f.codeMore(false)
 }
 
-// paired codes n pairs, or as many as there are numbers of flows for.
+// paired announces n pairs of flows, followed by the given flow indexes.
 func (f *forger) paired(n uint64, flows ...uint32) {
 	f.coder.Bool(&f.models.paired, true)
 	f.models.pairs.Uint(&f.coder, n)
@@ -156,14 +157,13 @@ func (f *forger) paired(n uint64, flows ...uint32) {
 	}
 }
 
-// fresh codes that the member of a group with payload is new, and whether it has the
-// CID of another flow.
+// fresh codes that a member's flow is new, and whether it reuses another flow's CID.
 func (f *forger) fresh(reuse bool) {
 	f.coder.Bool(&f.models.fresh[f.group.payload], true)
 	f.coder.Bool(&f.models.reuse, reuse)
 }
 
-// from codes where members are listed from, and which of the candidates are members.
+// from codes the group's candidate list, and which of the candidates are members.
 func (f *forger) from(g *Group, source memberSource, present ...int) {
 	f.coder.Symbol(f.models.source[g.payload][:], uint32(source))
 	all := make([]bool, len(present))
@@ -181,14 +181,14 @@ func (f *forger) member(i int, index uint32) {
 	_ = f.codeMember(f.group, i)
 }
 
-// guessed codes whether the first span has the template that followed the one before.
+// guessed codes whether the first span has the predicted template.
 func (f *forger) guessed(yes bool) {
 	if p := &f.span; p.before != nil && f.templates.holds(*p.before) {
 		f.coder.Bool(&f.models.templateGuess[b2i(f.group.single)], yes)
 	}
 }
 
-// copied codes a body that is one of the template's, and no holes.
+// copied codes a reference to one of the template's stored bodies, without holes.
 func (f *forger) copied(s *Span, depth uint32) {
 	t := f.templates.at(s.template)
 	f.coder.Bool(&f.models.exact[b2i(t.exact)], true)
@@ -208,7 +208,7 @@ func (f *forger) edited(s *Span, n int) {
 	f.learnBody(s)
 }
 
-// holes codes a packet of ten bytes with holes, or as many as n says.
+// holes codes a ten-byte packet with the given holes. If n differs from their number, it codes only the count n.
 func (f *forger) holes(n int, holes ...Hole) {
 	f.shape(Verbatim, 0, 1)
 	f.spans(1)
@@ -224,17 +224,17 @@ func (f *forger) holes(n int, holes ...Hole) {
 	f.models.hole.Uint(&f.coder, uint64(n))
 }
 
-// A demand is a frame that asks for something.
-type demand struct {
+// A forgedCase is a handmade frame and the error that it should cause.
+type forgedCase struct {
 	name  string
-	want  string // how the error ends; empty for none
+	want  string // the end of the error message; empty if the frame is valid
 	write func(f *forger)
 }
 
-// holdAgainst has each demand read by a Decoder that knows flowsKnown flows.
-func holdAgainst(t *testing.T, demands []demand) {
+// checkForged gives each frame to a new Decoder that knows flowsKnown flows, and checks the result.
+func checkForged(t *testing.T, cases []forgedCase) {
 	t.Helper()
-	for _, of := range demands {
+	for _, of := range cases {
 		f := newForger(t, wire.DefaultLimits, flowsKnown)
 		_, err := f.frame(of.write)
 		f.refused(t, of.name, err, of.want)

@@ -13,8 +13,7 @@ import (
 	"sheaf/parsers"
 )
 
-// known returns two gateways that have seen a little, always the same, under limits of
-// a few places.
+// known returns two gateways with tables of the given size, after they have exchanged some fixed traffic.
 func known(t tester, places int) *exchange {
 	limits := small(places)
 	limits.Bytes, limits.Model = wire.MaxPacket, uint32(places%2*wire.MinSize)
@@ -27,7 +26,7 @@ func known(t tester, places int) *exchange {
 	return x
 }
 
-// bounded checks that a Decoder holds no more than its limits allow, whatever it was sent.
+// bounded checks that a Decoder's state is within its limits.
 func bounded(t tester, d *Decoder) {
 	t.Helper()
 	l := &d.limits
@@ -64,7 +63,7 @@ func bounded(t tester, d *Decoder) {
 		t.Fatalf("%d bytes of bodies are counted as %d", all, d.templates.bytes)
 	}
 	check("flows that acknowledge", len(d.ackSet), d.setLimit())
-	check("views", len(d.views.table), flows) // of the other direction, whose limits are the same
+	check("views", len(d.views.table), flows) // Views describe the reverse direction, which has the same limits.
 	check("flows that are expected", len(d.views.expected.nodes), flows)
 	check("bytes of opaque options", len(d.newestOpaque), maxHeader)
 	for _, f := range d.contexts {
@@ -84,12 +83,11 @@ func bounded(t tester, d *Decoder) {
 	check("changes to tell the peer's views", len(d.items), 2*packets)
 }
 
-// hostile has gateway 1 of an exchange take in frames that nobody made, up to the first
-// that it refuses.
+// hostile passes arbitrary frames to gateway 1 until it rejects one.
 func hostile(t tester, x *exchange, frames ...[2][]byte) {
 	t.Helper()
 	d, e := x.decoder(0), x.encoder(1)
-	x.late = true // what gateway 1 answers goes nowhere
+	x.late = true // Gateway 1's replies are never delivered.
 	for _, f := range frames {
 		got, err := d.Decode(f[0], f[1])
 		if err != nil && (!errors.Is(err, ErrFrame) || len(got.Packets)+len(got.Ends) > 0) {
@@ -109,8 +107,8 @@ func hostile(t tester, x *exchange, frames ...[2][]byte) {
 	}
 }
 
-// FuzzDecoder: arbitrary control fields and literals are refused, or give packets inside
-// the limits; whatever they ask for, what is remembered of them is bounded.
+// FuzzDecoder checks that arbitrary frames are either rejected or yield packets within the limits, and that the
+// state stays bounded.
 func FuzzDecoder(f *testing.F) {
 	f.Add([]byte{}, []byte{}, []byte{}, uint8(2), false)
 	f.Add([]byte("v\xefA"), []byte("\xefA"), []byte{}, uint8(3), false)
@@ -134,7 +132,7 @@ func FuzzDecoder(f *testing.F) {
 	})
 }
 
-// Frames that were spoilt on their way are refused, or give packets inside the limits.
+// Corrupted frames are either rejected or yield packets within the limits.
 func TestSpoiltFrames(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		x := known(rt, rapid.IntRange(2, 9).Draw(rt, "places"))

@@ -9,8 +9,8 @@ import (
 	"sheaf/parsers"
 )
 
-// A gateway has both halves of an end of the lane, and does what package aggregate
-// does for them: it makes groups of segments, names new flows, and pairs flows.
+// A gateway wraps an Encoder and a Decoder in a minimal version of package aggregate. It groups segments, assigns
+// CIDs and pairs flows.
 type gateway struct {
 	enc    *Encoder
 	dec    *Decoder
@@ -18,38 +18,38 @@ type gateway struct {
 	seg    parsers.Segment
 	flows  map[parsers.FlowKey]*testFlow
 	limits wire.Limits
-	seal   *fakeSealer // nil opens nothing
+	seal   *fakeSealer // nil if nothing is decrypted
 
-	// The frame that is being filled.
-	groups  []Group
-	alike   map[string][]int // groups by what they have in common
-	barrier int              // no group up to this one may be joined
-	number  uint64
-	fresh   int // flows to be announced
-	inFrame int // flows in it
-	packets [][]byte
-	bytes   int
-	digest  wire.Digest
-	since   time.Duration // when the first packet came
+	// The fields below describe the frame that is being filled.
+	groups    []Group
+	byContent map[string][]int // group numbers, indexed by what their members share
+	barrier   int              // new members may join only groups after this one
+	number    uint64
+	fresh     int // flows that the frame will announce
+	inFrame   int // flows that have a segment in the frame
+	packets   [][]byte
+	bytes     int
+	digest    wire.Digest
+	since     time.Duration // when the frame's first packet arrived
 }
 
-// A testFlow is what a gateway knows of a flow.
+// A testFlow is a gateway's state for one flow.
 type testFlow struct {
 	Flow
 	stream parsers.Stream
 	crc    uint32
-	frame  uint64 // in which it is or was last, from 1
-	group  int    // its last group there, from 1
+	frame  uint64 // the last frame that had one of its segments, counted from 1
+	group  int    // its last group in that frame, counted from 1
 }
 
 // clear begins a new frame.
 func (g *gateway) clear() {
-	g.groups, g.alike, g.barrier, g.fresh, g.inFrame = nil, map[string][]int{}, 0, 0, 0
+	g.groups, g.byContent, g.barrier, g.fresh, g.inFrame = nil, map[string][]int{}, 0, 0, 0
 	g.packets, g.bytes, g.digest = nil, 0, 0
 	g.number++
 }
 
-// admit puts a packet into a group. It returns nil for one that goes as it is.
+// admit adds a packet to a group. It returns nil if the packet must be sent verbatim.
 func (g *gateway) admit(packet []byte, spans []parsers.Span, registry *parsers.Registry) *testFlow {
 	seg := &g.seg
 	if g.parser.Decode(packet, seg) != nil {
@@ -85,7 +85,7 @@ func (g *gateway) admit(packet []byte, spans []parsers.Span, registry *parsers.R
 	made := Group{Kind: k, Flags: flags}
 	payload := seg.Payload()
 	if g.seal != nil && k.TCP() {
-		if made.Secrets = g.seal.tells(seg); len(payload) > 0 && g.seal.opens(&seg.Key) {
+		if made.Secrets = g.seal.secretsFor(seg); len(payload) > 0 && g.seal.opens(&seg.Key) {
 			made.Opened, mb.Sealed = true, len(payload)
 			payload = g.seal.open(&seg.Key, payload)
 		}
@@ -100,7 +100,7 @@ func (g *gateway) admit(packet []byte, spans []parsers.Span, registry *parsers.R
 	return f
 }
 
-// unmask returns a payload without the masks of its spans.
+// unmask returns a copy of a payload with its WebSocket masks removed.
 func unmask(spans []parsers.Span, payload []byte) []byte {
 	plain := bytes.Clone(payload)
 	at := 0
@@ -114,8 +114,8 @@ func unmask(spans []parsers.Span, payload []byte) []byte {
 	return plain
 }
 
-// join returns the group that a flow's segment goes to, with its values: the oldest
-// that is alike and behind the flow's last one, or a new one.
+// join returns the group for a segment, after adding its hole values. That is the oldest matching group after the
+// flow's previous one, or else a new group.
 func (g *gateway) join(f *testFlow, made Group, spans []parsers.Span, payload []byte) *Group {
 	key := fmt.Appendf(nil, "%d %d %v %x", made.Kind, made.Flags, made.Opened, made.Secrets)
 	var values []uint64
@@ -146,7 +146,7 @@ func (g *gateway) join(f *testFlow, made Group, spans []parsers.Span, payload []
 	}
 	behind := max(f.group, g.barrier)
 	n := 0
-	for _, old := range g.alike[string(key)] {
+	for _, old := range g.byContent[string(key)] {
 		if old > behind && len(made.Secrets) == 0 {
 			n = old
 			break
@@ -156,7 +156,7 @@ func (g *gateway) join(f *testFlow, made Group, spans []parsers.Span, payload []
 		made.CountHoles()
 		g.groups = append(g.groups, made)
 		n = len(g.groups)
-		g.alike[string(key)] = append(g.alike[string(key)], n)
+		g.byContent[string(key)] = append(g.byContent[string(key)], n)
 	}
 	f.group = n
 	at := &g.groups[n-1]
@@ -164,7 +164,7 @@ func (g *gateway) join(f *testFlow, made Group, spans []parsers.Span, payload []
 	return at
 }
 
-// value returns what stands for a field that fills a hole.
+// value converts the bytes of a per-flow field to its entry in Group.Values.
 func (g *gateway) value(h *parsers.Hole, field []byte) (v uint64) {
 	switch h.Kind {
 	case parsers.HoleText:
@@ -182,9 +182,8 @@ func (g *gateway) value(h *parsers.Hole, field []byte) (v uint64) {
 	return v
 }
 
-// reuse returns what the new flows of the frame are to be called. Where there are as
-// many contexts as there may be, that of the lowest number gives way that is not in the
-// frame and was in none for longest.
+// reuse returns the CIDs for the frame's new flows. At the flow limit it evicts the least recently used flow that
+// is not in the frame, and the lowest CID wins a tie.
 func (g *gateway) reuse() (all []CID) {
 	contexts := g.enc.Contexts()
 	for range g.fresh {

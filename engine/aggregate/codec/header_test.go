@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers"
 )
 
-// decode returns where the parts of a packet begin.
+// decode returns a parsed packet.
 func decode(t tester, packet []byte) *parsers.Segment {
 	t.Helper()
 	var dec parsers.Decoder
@@ -22,7 +22,7 @@ func decode(t tester, packet []byte) *parsers.Segment {
 	return seg
 }
 
-// describe returns the fields of a packet with their layout, and where its parts are.
+// describe returns a packet's header fields, including its layout, and the parsed packet.
 func describe(t tester, packet []byte) (*Fields, *parsers.Segment) {
 	t.Helper()
 	seg := decode(t, packet)
@@ -41,8 +41,8 @@ func describe(t tester, packet []byte) (*Fields, *parsers.Segment) {
 	return f, seg
 }
 
-// A header comes out of its fields as it was, whatever it is of, and out of the modes
-// of its checksums where these say all of them.
+// Every kind of header is rebuilt exactly from its fields. Predictable checksums are rebuilt from their modes
+// alone.
 func TestHeaderRebuilds(t *testing.T) {
 	tcp := codectest.Segment{Client: 1, Flags: 0x18, Window: 9, Seq: 5, Ack: 6, ID: 7, TSval: 8, TSecr: 9, Payload: []byte("payload")}
 	six := tcp
@@ -55,7 +55,7 @@ func TestHeaderRebuilds(t *testing.T) {
 		name   string
 		packet []byte
 		mode   sumMode
-		tsval  int // where the timestamps are
+		tsval  int // the offset of the timestamps
 		ip     ipSumMode
 	}{
 		{"TCP", tcp.Packet(), sumCorrect, 44, ipSumCorrect},
@@ -107,17 +107,17 @@ func pseudo(b []byte) uint16 {
 	return checksum.Combine(checksum.Checksum(b[12:20], 0), checksum.Combine(6, uint16(len(b)-20)))
 }
 
-// partial leaves the checksum of a TCP segment over IPv4 to the network card.
+// partial sets the checksum of a TCP segment over IPv4 as checksum offload leaves it.
 func partial(b []byte) { binary.BigEndian.PutUint16(b[36:], pseudo(b)) }
 
-// otherZero makes the checksum come out as zero, and writes it as ffff.
+// otherZero alters a segment so that its checksum is zero, and writes that as 0xffff.
 func otherZero(b []byte) {
 	b[36], b[37], b[50], b[51] = 0, 0, 0, 0
 	binary.BigEndian.PutUint16(b[50:], ^checksum.Checksum(b[20:], pseudo(b)))
 	b[36], b[37] = 0xff, 0xff
 }
 
-// Each field has what is at its place in the header, and the layout has zeros there.
+// dissect extracts each variable field, and leaves zeros in its place in the layout.
 func TestDissect(t *testing.T) {
 	s := codectest.Segment{
 		Client: 1, Port: 2, ID: 0x0304, Seq: 0x05060708, Ack: 0x090a0b0c, Flags: 0x18, Window: 0x0d0e,
@@ -137,7 +137,7 @@ func TestDissect(t *testing.T) {
 	}
 	s = codectest.Segment{IPv6: true, Label: 0xabcde}
 	b := s.Packet()
-	b[0], b[1] = 0x6f, 0xfa // traffic class ff, which stays
+	b[0], b[1] = 0x6f, 0xfa // The traffic class, 0xff, stays in the layout.
 	f, _ = describe(t, b)
 	want = make([]byte, 60)
 	copy(want, []byte{0x6f, 0xf0, 6: 6, 7: 64, 52: 5 << 4})
@@ -154,8 +154,7 @@ func TestDissect(t *testing.T) {
 	}
 }
 
-// No layout can describe headers that are too long, cut off, or of a transport protocol
-// that has no columns.
+// dissect rejects headers that are too long or truncated, and transport headers other than TCP and UDP.
 func TestDissectRefuses(t *testing.T) {
 	long := func(n int) *parsers.Segment {
 		return &parsers.Segment{Packet: make([]byte, n), HeaderLen: n, Key: parsers.FlowKey{Version: 6, Proto: 59}}
@@ -217,8 +216,7 @@ func TestNewLayoutRefuses(t *testing.T) {
 	}
 }
 
-// Two layouts are the same where their bytes, the length of the IP header and the
-// protocol are.
+// Two layouts are equal if their bytes, IP header lengths and protocols are equal.
 func TestLayoutSame(t *testing.T) {
 	l := layout{bytes: []byte{1, 2}, ip: 20, proto: 6}
 	same := l

@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers"
 )
 
-// A hole is where it is once those before it are taken out, and knows how wide it is.
+// HoleOf makes a hole's offset relative to the body without holes, and records its width.
 func TestHoleOf(t *testing.T) {
 	for _, tt := range []struct {
 		h    parsers.Hole
@@ -26,7 +26,7 @@ func TestHoleOf(t *testing.T) {
 	}
 }
 
-// A number has 1 to 8 bytes; a mask comes first, with a key of four or a phase.
+// A binary number has 1 to 8 bytes. A WebSocket mask must be the first hole, and has a width of at most 4.
 func TestHoleValid(t *testing.T) {
 	for _, tt := range []struct {
 		kind  parsers.HoleKind
@@ -70,8 +70,7 @@ func TestHoleFills(t *testing.T) {
 	}
 }
 
-// A number that does not fit goes on from 0; a decimal one, and one of eight bytes, has
-// no end of its own.
+// Numbers wrap around at the width of their hole. Decimal and eight-byte numbers use all 64 bits.
 func TestWrap(t *testing.T) {
 	for _, tt := range []struct {
 		h       Hole
@@ -92,8 +91,8 @@ func TestWrap(t *testing.T) {
 	}
 }
 
-// A mask begins behind the hole that holds its key, or where it is, in its phase; other
-// holes have none.
+// A WebSocket mask starts after the hole that holds its key. A continued mask starts at its hole, with the
+// recorded key byte. Other holes mask nothing.
 func TestSpanMask(t *testing.T) {
 	key := uint64(0x01020304)
 	for _, tt := range []struct {
@@ -114,8 +113,7 @@ func TestSpanMask(t *testing.T) {
 	}
 }
 
-// The payload of a member is the bodies of all spans, with its own values in their holes,
-// span by span, and masks over them.
+// A member's payload consists of the spans' bodies, with its own values in the holes and any masks applied.
 func TestFill(t *testing.T) {
 	d := &Decoder{}
 	d.texts = []byte("AliceBob")

@@ -13,10 +13,10 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// What a frame asks for is held against what there is: each demand past its bound is
-// refused with its reason, and the one at the bound is not. Here: the number of pairs and their flows, and the kind of a group.
+// The tests in this file check that the decoder rejects each out-of-range value with the right reason, and accepts
+// the value at the limit. This one covers pairs of flows and the kind of a group.
 func TestHostileHead(t *testing.T) {
-	holdAgainst(t, []demand{
+	checkForged(t, []forgedCase{
 		{"no groups", "", (*forger).nothing},
 		{"a pair of each context", "", func(f *forger) {
 			for i := range uint32(flowsKnown) {
@@ -36,9 +36,9 @@ func TestHostileHead(t *testing.T) {
 	})
 }
 
-// What a new flow is called, and what its other direction and its key are.
+// The decoder rejects a new flow with an invalid CID, reverse direction or key.
 func TestHostileContexts(t *testing.T) {
-	holdAgainst(t, []demand{
+	checkForged(t, []forgedCase{
 		{"the CID of no context", "context number", func(f *forger) {
 			f.shape(TCP4, 1, 1)
 			f.fresh(true)
@@ -78,9 +78,9 @@ func TestHostileContexts(t *testing.T) {
 	})
 }
 
-// Who the members of a group are.
+// The decoder rejects invalid lists of members.
 func TestHostileMembers(t *testing.T) {
-	holdAgainst(t, []demand{
+	checkForged(t, []forgedCase{
 		{"no source", "source of members", func(f *forger) { f.from(f.shape(TCP4, 2, 0), 3) }},
 		{"no members", "number of members", func(f *forger) {
 			f.from(f.shape(TCP4, 2, 0), sourceNone)
@@ -132,9 +132,9 @@ func TestHostileMembers(t *testing.T) {
 	})
 }
 
-// How many spans there are, their templates and their bodies.
+// The decoder rejects invalid span counts, templates and bodies.
 func TestHostileSpans(t *testing.T) {
-	holdAgainst(t, []demand{
+	checkForged(t, []forgedCase{
 		{"no spans", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(0) }},
 		{"more spans than bytes", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(MaxSpans + 1) }},
 		{"fewer spans than none", "number of spans", func(f *forger) { f.shape(Verbatim, 0, 1); f.spans(math.MinInt64) }},
@@ -232,9 +232,9 @@ func TestHostileSpans(t *testing.T) {
 	})
 }
 
-// How many holes a body has, and where.
+// The decoder rejects invalid hole counts and positions.
 func TestHostileHoles(t *testing.T) {
-	holdAgainst(t, []demand{
+	checkForged(t, []forgedCase{
 		{"more holes than a span may have", "number of holes", func(f *forger) { f.holes(parsers.MaxHoles + 1) }},
 		{"fewer holes than none", "number of holes", func(f *forger) { f.holes(math.MinInt64) }},
 		{"holes in a packet", "holes in a packet", func(f *forger) { f.holes(1, Hole{at: 5, width: 1}); f.codeMore(false) }},
@@ -259,9 +259,9 @@ func TestHostileHoles(t *testing.T) {
 	})
 }
 
-// How many packets come of a frame, and of how many bytes.
+// The decoder enforces the limits on a frame's packets and bytes.
 func TestHostilePackets(t *testing.T) {
-	holdAgainst(t, []demand{
+	checkForged(t, []forgedCase{
 		{"as many packets as a frame may have", "", func(f *forger) {
 			f.atBoth(func(s *state) { s.limits.Packets = 3 })
 			f.shape(Verbatim, 0, 1)
@@ -301,7 +301,7 @@ func TestHostilePackets(t *testing.T) {
 	})
 }
 
-// Frames of the peer are acknowledged that were written, and no fewer than before.
+// A frame may neither acknowledge frames that were never sent nor take back an acknowledgement.
 func TestHostileAcknowledgement(t *testing.T) {
 	for _, tt := range []struct {
 		more int64
@@ -317,8 +317,7 @@ func TestHostileAcknowledgement(t *testing.T) {
 	}
 }
 
-// Members that are said to be past the end of a frame are refused once there are no
-// bytes for them, not after as many as were said.
+// If a frame claims more members than it holds, decoding stops when the input runs out, not at the claimed count.
 func TestHostileMembersPastTheEnd(t *testing.T) {
 	f := newForger(t, wire.DefaultLimits, 8)
 	f.coder.Write(nil)
@@ -336,9 +335,9 @@ func TestHostileMembersPastTheEnd(t *testing.T) {
 	}
 }
 
-// A member's context is not given to another member.
+// A new flow may not reuse the CID of another member of the same group.
 func TestHostileReuseInAGroup(t *testing.T) {
-	holdAgainst(t, []demand{{"the CID of a member", "context number", func(f *forger) {
+	checkForged(t, []forgedCase{{"the CID of a member", "context number", func(f *forger) {
 		f.from(f.shape(TCP4, 2, 0), sourceNone)
 		f.models.count[0].Uint(&f.coder, 2)
 		f.member(0, 3)
@@ -347,8 +346,7 @@ func TestHostileReuseInAGroup(t *testing.T) {
 	}}})
 }
 
-// A control field that is cut is refused, or that of another frame, which has another
-// digest. One with more behind its end is refused.
+// A truncated control field is either rejected or yields a different digest. One with extra bytes is rejected.
 func TestHostileLength(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18, Seq: 5, Payload: codectest.Publish("a", "body", 0)}
@@ -369,8 +367,8 @@ func TestHostileLength(t *testing.T) {
 	}
 }
 
-// Up to 8 bytes past its end is what a whole control field is read.
-func TestFits(t *testing.T) {
+// The decoder may read at most 8 bytes past the end of a control field.
+func TestCheckBounds(t *testing.T) {
 	for n, want := range map[int]bool{7: true, 8: true, 9: false, 20: false} {
 		var x codec
 		for x.coder.Read(make([]byte, 1)); x.coder.Overrun() < n; {

@@ -12,7 +12,7 @@ import (
 	"sheaf/engine/wire"
 )
 
-// The table has as many places as there are templates, up to maxLayouts.
+// The layout table's size is the limit on templates, capped at maxLayouts.
 func TestLayoutsInit(t *testing.T) {
 	for templates, want := range map[uint32]int{1: 1, 255: 255, 256: 256, 257: 256, 4096: 256} {
 		var l layouts
@@ -22,8 +22,7 @@ func TestLayoutsInit(t *testing.T) {
 	}
 }
 
-// Entries are copies with a number, in the next place or in that of the layout used
-// longest ago.
+// enter stores a copy of a layout in the next free slot, or replaces the least recently used one.
 func TestEnter(t *testing.T) {
 	l := layouts{max: 3}
 	shape := &layout{bytes: []byte{1}}
@@ -40,14 +39,14 @@ func TestEnter(t *testing.T) {
 		t.Errorf("entry %+v instead of the oldest", e)
 	}
 	if all[1].number != layoutAt(1) || len(l.table) != 3 {
-		t.Error("the one that gave way was changed")
+		t.Error("the one that was evicted was changed")
 	}
 	if l.at(layoutAt(3)) != nil || l.at(layoutNumber{}) != nil {
 		t.Error("a number without an entry has one")
 	}
 }
 
-// Which was used longest ago is right also where the number of groups has wrapped.
+// The least recently used layout is found even after the group counter has wrapped around.
 func TestOldest(t *testing.T) {
 	l := layouts{table: []*layout{{used: 3}, {used: 1<<32 - 2}, {used: 1<<32 - 1}}}
 	if got := l.oldest(5); got != 1 {
@@ -63,7 +62,7 @@ func TestOldest(t *testing.T) {
 	}
 }
 
-// What followed a layout is noted for each by itself, and for connections that begin.
+// Each layout has its own prediction of the next layout, and a separate one for SYNs.
 func TestLayoutGuess(t *testing.T) {
 	var l layouts
 	seen := map[*layoutNumber]bool{}
@@ -90,26 +89,26 @@ func TestOrFirst(t *testing.T) {
 	}
 }
 
-// mss returns a layout with a MSS of its own.
+// mss returns a layout whose MSS option has the value n.
 func mss(t tester, n byte) *layout {
 	f, _ := describe(t, codectest.Segment{TSval: 1}.With(2, 4, 0, n))
 	return f.layout
 }
 
-// A layout as last time takes next to nothing; one that followed the same before a bit
-// or two; one from the table its number; and a new one its bytes that differ.
+// An unchanged layout costs almost nothing, and a predicted change costs a bit or two. Any other table entry costs
+// its index, and a new layout costs the bytes that differ.
 func TestCodeLayouts(t *testing.T) {
-	p := newTwins(t, 1)
+	p := newCodecPair(t, 1)
 	use := func(l *layout) func(*Group) { return func(g *Group) { g.Members[0].layout = l } }
 	code := func(what string, l *layout, least, most float64) {
 		t.Helper()
-		// the reader finds its layout by what it reads
+		// The decoder must get the layout from the frame.
 		_, read, bits := p.codeShared(use(l), func(g *Group) { g.Members[0].layout = nil }, func(x *codec, g *Group) error {
 			x.group++
 			if err := x.codeLayouts(g); err != nil {
 				return err
 			}
-			g.Members[0].context.layout, g.Members[0].layout.used = g.Members[0].layout, x.group // as learn does
+			g.Members[0].context.layout, g.Members[0].layout.used = g.Members[0].layout, x.group // codec.learn would do this.
 			return nil
 		})
 		atMost(t, what, bits, most)
@@ -124,7 +123,7 @@ func TestCodeLayouts(t *testing.T) {
 	}
 	code("as last time", same, 0, 0.1)
 	a, b := mss(t, 1), mss(t, 2)
-	code("the first new one", a, 60, 200) // its bytes, of which most are as before
+	code("the first new one", a, 60, 200) // Most of its bytes equal the previous layout's.
 	code("the second", b, 16, 90)
 	code("the first again", a, 0.5, 30)
 	code("the second, which followed", b, 0.2, 12)
@@ -139,7 +138,7 @@ func TestCodeLayouts(t *testing.T) {
 	code("the second, which followed", b, 0, 0.5)
 }
 
-// A peer's layout has to be of the flow's kind and protocol.
+// The decoder rejects a layout that is invalid or does not match the flow's kind and protocol.
 func TestCodeLayoutsRefuses(t *testing.T) {
 	udp, _ := describe(t, codectest.UDP())
 	six, _ := describe(t, codectest.IPv6TCP())
@@ -152,9 +151,9 @@ func TestCodeLayoutsRefuses(t *testing.T) {
 	for name, l := range map[string]*layout{
 		"UDP": udp.layout, "IPv6": six.layout, "of 19 bytes": short, "of more than 240": long, "of IPv5": invalid, "none": nil,
 	} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		if name == "none" {
-			p.r.contexts[0].layout = nil // a new flow cannot go on with its last
+			p.r.contexts[0].layout = nil // A new flow has no previous layout to repeat.
 		}
 		err := p.refused(func(g *Group) {
 			if l != nil {
@@ -172,8 +171,8 @@ func TestCodeLayoutsRefuses(t *testing.T) {
 	}
 }
 
-// headers sends segments of some flows. Each has one of many layouts: they differ in
-// their MSS, which is a part of them. A frame has some of them.
+// headers sends segments, with frame of them in each frame. pick chooses each one's flow and MSS option, and each
+// MSS gives a different layout.
 func headers(x *exchange, flows, segments, frame int, pick func() (flow, header int)) {
 	all := make([]codectest.Segment, flows)
 	for i := range all {
@@ -193,8 +192,8 @@ func headers(x *exchange, flows, segments, frame int, pick func() (flow, header 
 	x.flush(0)
 }
 
-// A layout that lost its place and comes back has another place, at both ends: for
-// the flows that come with it, and not for those that had it before.
+// A layout that is evicted and added again gets a new entry at both ends. Flows that still use the old entry keep
+// it.
 func TestLayoutsComeBack(t *testing.T) {
 	x := newExchange(t, Config{})
 	random := rand.New(rand.NewPCG(3, 4))
@@ -202,7 +201,7 @@ func TestLayoutsComeBack(t *testing.T) {
 	common := rand.NewZipf(random, 1.05, 20, 4*maxLayouts)
 	last := make([]int, flows)
 	headers(x, flows, 6000, 8, func() (int, int) {
-		f := int(common.Uint64()) % flows // some have a segment seldom
+		f := int(common.Uint64()) % flows // Some flows send rarely.
 		if random.IntN(2) == 0 {
 			last[f] = int(common.Uint64())
 		}
@@ -221,9 +220,9 @@ func TestLayoutsComeBack(t *testing.T) {
 	}
 }
 
-// The layout that gives way is the one used longest ago, whether a flow went on
-// with it or took it from the table.
-func TestOldestLayoutGivesWay(t *testing.T) {
+// The least recently used layout is evicted. Repeating a layout and selecting it from the table both count as a
+// use.
+func TestOldestLayoutIsEvicted(t *testing.T) {
 	const n = 4
 	x := newExchange(t, Config{Limits: wire.Limits{Flows: 100, Templates: n, Bodies: 1000, Packets: 10, Bytes: wire.MaxPacket}})
 	script := []struct{ flow, header int }{{0, 0}, {1, 1}, {2, 2}, {3, 3}, {1, 1}, {4, 0}, {5, 4}, {6, 5}}
@@ -233,9 +232,9 @@ func TestOldestLayoutGivesWay(t *testing.T) {
 	for _, l := range x.encoder(0).layouts.table {
 		got[l.bytes[len(l.bytes)-1]] = true
 	}
-	for _, h := range []byte{0, 1, 4, 5} { // and not 2 and 3
+	for _, h := range []byte{0, 1, 4, 5} { // Layouts 2 and 3 were evicted.
 		if !got[h] {
-			t.Errorf("layout %d gave way: %v are left", h, got)
+			t.Errorf("layout %d was evicted: %v are left", h, got)
 		}
 	}
 	if len(got) != n {
@@ -243,8 +242,7 @@ func TestOldestLayoutGivesWay(t *testing.T) {
 	}
 }
 
-// Tables of a few places are full at once, and all that is in them gives way all
-// the time: that costs bytes and nothing else.
+// Packets survive a round trip even when the tables are so small that they evict constantly.
 func TestSmallTables(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		n := rapid.IntRange(2, 8).Draw(rt, "places")

@@ -9,40 +9,39 @@ import (
 	"sheaf/parsers"
 )
 
-// A lesson is one segment for a hand-made context to learn from.
-type lesson struct {
+// A sentSegment describes one segment with which a test updates a flow's context.
+type sentSegment struct {
 	flags uint8
 	seq   uint32
 	n     uint32 // bytes of payload
 }
 
-// The sequence number after a flow's last byte moves on with its segments, also past
-// where the numbers begin again. A SYN and a FIN count as a byte each. A retransmission does
-// not take it back, a new connection does.
+// A flow's next sequence number advances with its segments and wraps around. SYN and FIN count as one byte each. A
+// retransmission does not move it backwards, but a new connection may.
 func TestLearnEnd(t *testing.T) {
 	for _, tt := range []struct {
-		name    string
-		lessons []lesson
-		want    uint32
+		name     string
+		segments []sentSegment
+		want     uint32
 	}{
-		{"payload", []lesson{{parsers.FlagACK, 100, 20}}, 120},
-		{"none", []lesson{{parsers.FlagACK, 100, 0}}, 100},
-		{"SYN", []lesson{{parsers.FlagSYN, 100, 0}}, 101},
-		{"FIN", []lesson{{parsers.FlagFIN, 100, 20}}, 121},
-		{"SYN and FIN", []lesson{{parsers.FlagSYN | parsers.FlagFIN, 100, 20}}, 122},
-		{"one after the other", []lesson{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 120, 5}}, 125},
-		{"a gap", []lesson{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 200, 5}}, 205},
-		{"a retransmission", []lesson{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 120, 5}, {parsers.FlagACK, 100, 20}}, 125},
-		{"a retransmission and more", []lesson{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 100, 30}}, 130},
-		{"a keep-alive", []lesson{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 119, 0}}, 120},
-		{"past the last number", []lesson{{parsers.FlagACK, 1<<32 - 10, 5}, {parsers.FlagACK, 1<<32 - 5, 15}}, 10},
-		{"back past it", []lesson{{parsers.FlagACK, 5, 5}, {parsers.FlagACK, 1<<32 - 5, 5}}, 10},
-		{"a new connection", []lesson{{parsers.FlagACK, 1000, 20}, {parsers.FlagSYN, 100, 0}}, 101},
+		{"payload", []sentSegment{{parsers.FlagACK, 100, 20}}, 120},
+		{"none", []sentSegment{{parsers.FlagACK, 100, 0}}, 100},
+		{"SYN", []sentSegment{{parsers.FlagSYN, 100, 0}}, 101},
+		{"FIN", []sentSegment{{parsers.FlagFIN, 100, 20}}, 121},
+		{"SYN and FIN", []sentSegment{{parsers.FlagSYN | parsers.FlagFIN, 100, 20}}, 122},
+		{"one after the other", []sentSegment{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 120, 5}}, 125},
+		{"a gap", []sentSegment{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 200, 5}}, 205},
+		{"a retransmission", []sentSegment{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 120, 5}, {parsers.FlagACK, 100, 20}}, 125},
+		{"a retransmission and more", []sentSegment{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 100, 30}}, 130},
+		{"a keep-alive", []sentSegment{{parsers.FlagACK, 100, 20}, {parsers.FlagACK, 119, 0}}, 120},
+		{"past the last number", []sentSegment{{parsers.FlagACK, 1<<32 - 10, 5}, {parsers.FlagACK, 1<<32 - 5, 15}}, 10},
+		{"back past it", []sentSegment{{parsers.FlagACK, 5, 5}, {parsers.FlagACK, 1<<32 - 5, 5}}, 10},
+		{"a new connection", []sentSegment{{parsers.FlagACK, 1000, 20}, {parsers.FlagSYN, 100, 0}}, 101},
 	} {
 		e, _ := New(Config{Limits: wire.DefaultLimits})
 		f := &context{}
 		e.enterContext(cidAt(0), f)
-		for _, l := range tt.lessons {
+		for _, l := range tt.segments {
 			g := &Group{Kind: TCP4, Flags: l.flags}
 			mb := Member{context: f, cid: cidAt(0), Fields: Fields{layout: &layout{}, seq: l.seq}}
 			e.learnTCP(g, &mb, l.n)
@@ -53,8 +52,8 @@ func TestLearnEnd(t *testing.T) {
 	}
 }
 
-// A window is expected to grow by what it grew last. One that shrank, by however much,
-// is expected to stay. A SYN's is a value of another scale.
+// A window is predicted to grow by its last increase, and to stay the same after a decrease. The unscaled window
+// of a SYN is not used to predict later ones.
 func TestLearnWindow(t *testing.T) {
 	var s state
 	f := &context{}
@@ -63,9 +62,9 @@ func TestLearnWindow(t *testing.T) {
 		window  uint16
 		flags   uint8
 		step    uint16
-		fresh   uint16 // of the state, afterwards
+		fresh   uint16 // the expected state.freshWindow
 		opened  uint16
-		predict uint16 // of the flow's next segment
+		predict uint16 // the expected prediction for the flow's next segment
 	}{
 		{"the first", 64240, parsers.FlagSYN, 0, 64240, 0, 0},
 		{"behind its SYN", 502, parsers.FlagACK, 0, 64240, 502, 502},
@@ -90,8 +89,7 @@ func TestLearnWindow(t *testing.T) {
 	}
 }
 
-// A TCP segment leaves in its flow's context what the next is predicted by, and tells
-// the other direction of itself.
+// A TCP segment updates its flow's predictions, and produces an item for the reverse direction's state.
 func TestLearnTCP(t *testing.T) {
 	e, _ := New(Config{Limits: wire.DefaultLimits})
 	f := &context{rare: &rareFields{sack: sack{n: 1}}}
@@ -135,104 +133,103 @@ func TestLearnTCP(t *testing.T) {
 	}
 }
 
-// What every kind of segment leaves in its flow's context.
+// Segments of every kind update the IP-level predictions of their flow.
 func TestLearnContexts(t *testing.T) {
 	e, _ := New(Config{Limits: wire.DefaultLimits})
 	f := &context{id: 6}
 	e.enterContext(cidAt(0), f)
 	e.clock, e.group = 77, 5
-	teach := func(kind Kind, fields Fields, spans ...Span) {
+	train := func(kind Kind, fields Fields, spans ...Span) {
 		t.Helper()
 		g := &Group{Kind: kind, Spans: spans, Members: []Member{{context: f, cid: cidAt(0), Fields: fields}}}
 		e.learn(g)
 	}
 	l := &layout{}
-	teach(IP4, Fields{layout: l, id: 7, label: 3, sumMode: sumZero}, Span{template: templateAt(4)}, Span{template: templateAt(5)})
+	train(IP4, Fields{layout: l, id: 7, label: 3, sumMode: sumZero}, Span{template: templateAt(4)}, Span{template: templateAt(5)})
 	if f.layout != l || l.used != 5 || f.clock != 77 || f.sums != uint8(sumZero) || f.template != templateAt(5) {
 		t.Errorf("the context is %+v", *f)
 	}
 	if f.id != 7 || f.idStep != 1 || f.label != 0 {
 		t.Errorf("identification %d, step %d, label %d", f.id, f.idStep, f.label)
 	}
-	teach(IP4, Fields{layout: l, id: 7, ipSum: 3})
+	train(IP4, Fields{layout: l, id: 7, ipSum: 3})
 	if f.idStep != 0 || f.template != templateAt(5) || f.ipSum != 0 {
 		t.Errorf("the same identification: step %d, template %v, header checksum %d", f.idStep, f.template, f.ipSum)
 	}
-	teach(IP6, Fields{layout: l, id: 9, label: 3, ipSum: 4, ipSumMode: ipSumExplicit})
+	train(IP6, Fields{layout: l, id: 9, label: 3, ipSum: 4, ipSumMode: ipSumExplicit})
 	if f.id != 7 || f.label != 3 || f.ipSum != 4 || f.sums != uint8(numSumModes)*2 {
 		t.Errorf("identification %d, label %d, header checksum %d, modes %d", f.id, f.label, f.ipSum, f.sums)
 	}
 	if f.started || len(e.items) != 0 {
 		t.Error("what is not TCP taught numbers of TCP")
 	}
-	teach(Verbatim, Fields{layout: l, id: 50})
+	train(Verbatim, Fields{layout: l, id: 50})
 	if f.id != 7 {
 		t.Error("a packet as it is taught something")
 	}
 }
 
-// A group of setMinimum members makes a set of them, in their order; a smaller one
-// is no lesson.
+// A group of at least setMinimum members creates a recipient set in their order. A smaller group does not.
 func TestLearnSetFromThree(t *testing.T) {
 	if setMinimum != 3 {
 		t.Errorf("setMinimum is %d, SPEC.md section 4.3 says 3", setMinimum)
 	}
 	for n, want := range map[int]string{1: "[]", 2: "[]", 3: "[2 1 0]", 5: "[4 3 2 1 0]"} {
-		c := newClass(t, 8, wire.DefaultLimits)
+		c := newSetTrainer(t, 8, wire.DefaultLimits)
 		var members []int
 		for i := range n {
 			members = append(members, n-1-i)
 		}
-		c.teach(members...)
+		c.train(members...)
 		if got := c.set(); got != want {
 			t.Errorf("the set of a group of %d is %s, expected %s", n, got, want)
 		}
 	}
 }
 
-// A member that stays away setMisses times in a row is dropped; one that comes back
-// before that has its place, and all its misses again.
+// A flow is dropped from a recipient set after setMisses consecutive absences. If it returns earlier, it keeps its
+// position and its count is reset.
 func TestLearnSetMisses(t *testing.T) {
 	if setMisses != 12 {
 		t.Errorf("setMisses is %d, SPEC.md section 4.3 says 12", setMisses)
 	}
-	c := newClass(t, 8, wire.DefaultLimits)
-	c.teach(0, 1, 2, 3)
+	c := newSetTrainer(t, 8, wire.DefaultLimits)
+	c.train(0, 1, 2, 3)
 	for range 2 {
 		for range setMisses - 1 {
-			c.teach(0, 2, 3)
+			c.train(0, 2, 3)
 		}
 		if got := c.set(); got != "[0 1 2 3]" {
 			t.Fatalf("after %d absences the set is %s", setMisses-1, got)
 		}
-		c.teach(3, 2, 1, 0)
+		c.train(3, 2, 1, 0)
 	}
 	for range setMisses {
-		c.teach(0, 2, 3)
+		c.train(0, 2, 3)
 	}
 	if got := c.set(); got != "[0 2 3]" {
 		t.Errorf("after %d absences the set is %s", setMisses, got)
 	}
-	c.teach(1, 2, 4)
+	c.train(1, 2, 4)
 	if got := c.set(); got != "[0 2 3 1 4]" {
 		t.Errorf("new members come behind the others: %s", got)
 	}
 	for range 3 * setMisses {
-		c.teach(0, 1)
+		c.train(0, 1)
 	}
 	if got := c.set(); got != "[0 2 3 1 4]" {
 		t.Errorf("groups of two changed the set: %s", got)
 	}
 }
 
-// A set has at most as many members as a frame has packets, and setLimit. Who is in it
-// stays, who comes past the limit is left out.
+// A recipient set is bounded by setLimit and by the limit on packets per frame. When it is full, existing flows
+// stay and new ones are left out.
 func TestLearnSetLimit(t *testing.T) {
 	limits := wire.DefaultLimits
 	limits.Packets = 4
-	c := newClass(t, 8, limits)
-	c.teach(0, 1, 2, 3, 4, 5)
-	c.teach(5, 4, 3)
+	c := newSetTrainer(t, 8, limits)
+	c.train(0, 1, 2, 3, 4, 5)
+	c.train(5, 4, 3)
 	if got := c.set(); got != "[0 1 2 3]" {
 		t.Errorf("the set is %s with a limit of 4", got)
 	}
@@ -244,27 +241,27 @@ func TestLearnSetLimit(t *testing.T) {
 	}
 }
 
-// A member whose CID has no context any more is dropped.
+// A flow whose context is gone is dropped from the recipient set.
 func TestLearnSetWithoutContexts(t *testing.T) {
-	c := newClass(t, 8, wire.DefaultLimits)
-	c.teach(0, 1, 2, 7)
+	c := newSetTrainer(t, 8, wire.DefaultLimits)
+	c.train(0, 1, 2, 7)
 	c.contexts[7] = nil
-	c.teach(0, 1, 2)
+	c.train(0, 1, 2)
 	if got := c.set(); got != "[0 1 2]" {
 		t.Errorf("the set is %s", got)
 	}
 }
 
-// Acknowledgements have one set, and messages one by their template.
+// Each template has its own recipient set, and groups without payload share one.
 func TestLearnSetByTemplate(t *testing.T) {
-	c := newClass(t, 8, wire.DefaultLimits)
+	c := newSetTrainer(t, 8, wire.DefaultLimits)
 	c.template = c.templates.take(9)
-	c.teach(0, 1, 2)
+	c.train(0, 1, 2)
 	other := c.templates.take(9)
 	c.template = other
-	c.teach(3, 4, 5)
+	c.train(3, 4, 5)
 	c.template = templateNumber{}
-	c.teach(6, 7, 0)
+	c.train(6, 7, 0)
 	got := ""
 	for _, set := range [...][]setMember{c.templates.table[0].set, c.templates.table[1].set, c.ackSet} {
 		got += cids(set)
@@ -274,22 +271,22 @@ func TestLearnSetByTemplate(t *testing.T) {
 	}
 }
 
-// A class teaches an Encoder's state who gets messages of a template, or of none.
-type class struct {
+// A setTrainer updates the recipient set of template, or that of pure ACKs if template is none.
+type setTrainer struct {
 	*Encoder
 	template templateNumber
 }
 
-func newClass(t *testing.T, flows int, limits wire.Limits) *class {
+func newSetTrainer(t *testing.T, flows int, limits wire.Limits) *setTrainer {
 	t.Helper()
 	e, _ := New(Config{Limits: limits})
 	for i := range flows {
 		e.enterContext(cidAt(uint32(i)), &context{})
 	}
-	return &class{Encoder: e}
+	return &setTrainer{Encoder: e}
 }
 
-func (c *class) teach(members ...int) {
+func (c *setTrainer) train(members ...int) {
 	g := &Group{Kind: TCP4}
 	if !c.template.none() {
 		g.Spans = []Span{{template: c.template}}
@@ -303,7 +300,7 @@ func (c *class) teach(members ...int) {
 	c.learnSet(g)
 }
 
-func (c *class) set() string { return cids(c.ackSet) }
+func (c *setTrainer) set() string { return cids(c.ackSet) }
 
 // cids returns "[3 1]" for a set of the CIDs 3 and 1.
 func cids(set []setMember) string {

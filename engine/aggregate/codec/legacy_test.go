@@ -12,7 +12,7 @@ import (
 // legacyLimits are negotiated with a peer of wire version 4 or 5.
 var legacyLimits = wire.Limits{Flows: 1 << 18, Templates: 1 << 12, Bodies: 8 << 20, Packets: 1 << 13, Bytes: 4 << 20}
 
-// withoutModel selects the syntax of spans that older peers and private directions use.
+// withoutModel turns the context-mixing model off, so that bodies are coded as edits, as they are for older peers.
 func withoutModel(l wire.Limits) wire.Limits {
 	l.Model = 0
 	return l

@@ -9,14 +9,13 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// A receiver is the receiving end of a TCP stream that lost some of it.
+// A receiver models the receiving end of a TCP stream with losses.
 type receiver struct {
-	next uint32  // it has all before
-	held []block // behind gaps, the newest first
+	next uint32  // the first missing sequence number
+	held []block // data received after gaps, newest first
 }
 
-// take has a segment arrive, and returns the blocks that the acknowledgement for it
-// has (RFC 2018 section 4, RFC 2883 section 4).
+// take receives a segment and returns the SACK blocks for its ACK (RFC 2018 section 4, RFC 2883 section 4).
 func (r *receiver) take(left, right uint32) []block {
 	b := block{left, right}
 	twice := right <= r.next || slices.ContainsFunc(r.held, func(k block) bool { return k.left <= left && right <= k.right })
@@ -38,16 +37,16 @@ func (r *receiver) take(left, right uint32) []block {
 	if twice {
 		out = slices.Insert(out, 0, block{left, right})
 	}
-	return out[:min(len(out), 3)] // what fits beside a timestamp
+	return out[:min(len(out), 3)] // Three blocks fit beside a timestamp option.
 }
 
 // lossy is a broker that sends to subscribers on a LAN that loses segments.
 type lossy struct {
-	after  float64 // share lost behind the gateways, on the way there and back
-	before float64 // lost before them
-	sacks  bool    // receivers say what they have
+	after  float64 // loss rate between the gateways and the subscribers, in each direction
+	before float64 // loss rate between the broker and the gateways
+	sacks  bool    // whether receivers send SACK blocks
 	random *rand.Rand
-	blocks int // that they said
+	blocks int // how many blocks they have reported
 
 	flows []lossyFlow
 }
@@ -55,13 +54,12 @@ type lossy struct {
 type lossyFlow struct {
 	codectest.Segment
 	receiver
-	again []block // to be sent once more
+	again []block // segments to retransmit
 }
 
 func (l *lossy) lost(rate float64) bool { return l.random.Float64() < rate }
 
-// run sends a segment to each of n subscribers in each round; what was lost comes
-// once more after every third.
+// run sends a segment to each of n subscribers in each round, and retransmits lost ones after every third round.
 func (l *lossy) run(x *exchange, n, rounds int) {
 	l.random = rand.New(rand.NewPCG(7, 8))
 	l.flows = make([]lossyFlow, n)
@@ -118,17 +116,17 @@ func (l *lossy) send(x *exchange, now time.Duration, f *lossyFlow, k block) {
 	}
 	x.run(0, now+100*time.Microsecond, a.Packet())
 	if l.lost(l.after) {
-		f.again = append(f.again, k) // the acknowledgement got lost: it comes twice
+		f.again = append(f.again, k) // The ACK was lost, so the segment will arrive twice.
 	}
 }
 
-// SACK blocks are where segments of the other direction began and ended: they cost
-// bits, and make no layouts.
+// SACK blocks are predicted from the segments of the reverse direction, so they cost little and do not create new
+// layouts.
 func TestSackBlocksCostLittle(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		after, before float64
-		most          float64 // bytes for a block
+		most          float64 // the allowed cost of a block, in bytes
 	}{
 		{"behind the gateways", 0.05, 0, 1.5},
 		{"before the gateways", 0, 0.05, 1.5},

@@ -10,42 +10,42 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A judge has an Encoder find templates for spans, and remembers their bodies.
-type judge struct {
+// A matcher drives an Encoder's search for templates.
+type matcher struct {
 	*Encoder
 	t     *testing.T
 	flows [4]Flow
 }
 
-func newJudge(t *testing.T, by Similarity, templates uint32) *judge {
+func newMatcher(t *testing.T, by Similarity, templates uint32) *matcher {
 	t.Helper()
 	limits := wire.DefaultLimits
 	limits.Templates = templates
 	e, _ := New(Config{Similarity: by, Limits: limits})
-	j := &judge{Encoder: e, t: t}
+	j := &matcher{Encoder: e, t: t}
 	for i := range j.flows {
 		j.flows[i] = Flow{Key: parsers.FlowKey{SrcPort: uint16(40000 + i), DstPort: 1883, Proto: ip.TCP, Version: 4}, cid: cidAt(uint32(10 + i))}
 	}
 	return j
 }
 
-// group is one of some segments, the first of which is a flow's.
-func (j *judge) group(flow, members int) *Group {
+// group returns a group with the given number of members, of which the first belongs to flow.
+func (j *matcher) group(flow, members int) *Group {
 	g := &Group{Kind: TCP4, Members: make([]Member, members)}
 	g.Members[0].Flow = &j.flows[flow]
 	return g
 }
 
-// ask chooses the template of a span that is like another, and has it as body.
-func (j *judge) ask(g *Group, like Span, body string) (s Span) {
+// ask chooses the template for a copy of like that has the given body.
+func (j *matcher) ask(g *Group, like Span, body string) (s Span) {
 	s = like
 	s.Body = []byte(body)
 	j.chooseTemplate(g, &s)
 	return s
 }
 
-// give is ask, and the body is remembered.
-func (j *judge) give(g *Group, like Span, body string) Span {
+// give is like ask, but also stores the body in the template.
+func (j *matcher) give(g *Group, like Span, body string) Span {
 	s := j.ask(g, like, body)
 	j.enterTemplate(&s, &payloadCoding{})
 	j.noteTemplate(&s)
@@ -55,9 +55,9 @@ func (j *judge) give(g *Group, like Span, body string) Span {
 	return s
 }
 
-// is holds what was chosen for a span: a template that is there, of another span; or
-// none, with the base of that.
-func (j *judge) is(what string, got Span, hit Hit, of Span, base bool) {
+// is checks that the span got uses the template of the span of. If base is true, it checks that got needs a new
+// template based on that one.
+func (j *matcher) is(what string, got Span, hit Hit, of Span, base bool) {
 	j.t.Helper()
 	want := of.template
 	found := got.template
@@ -70,18 +70,18 @@ func (j *judge) is(what string, got Span, hit Hit, of Span, base bool) {
 	}
 }
 
-// isNew holds that there is neither a template for a span nor a base for one.
-func (j *judge) isNew(what string, got Span) {
+// isNew checks that neither a template nor a base was found for a span.
+func (j *matcher) isNew(what string, got Span) {
 	j.t.Helper()
 	if got.Hit != NoHit || got.known || !got.template.none() || !got.base.none() {
 		j.t.Errorf("%s: template %v, base %v, by %v; expected none", what, got.template, got.base, got.Hit)
 	}
 }
 
-// A message's template is that of its event. Where there is none, its base is the newest
-// of the same name and length, or else of the same name, or else of the same length.
+// A message uses the template of its topic. Without one, its base is the newest template with the same message
+// type and length, or else the same type, or else the same length.
 func TestChooseTemplateOfAMessage(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	g := j.group(0, 1)
 	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
 
@@ -101,16 +101,16 @@ func TestChooseTemplateOfAMessage(t *testing.T) {
 	j.is("of the same length, the newest", j.ask(g, span(5, 9), "12345"), HitLength, four, true)
 }
 
-// Messages that are compared by less than their event share a template.
+// If topics are not compared, messages share a template by type or length.
 func TestChooseTemplateByCriteria(t *testing.T) {
 	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
 	for _, tt := range []struct {
 		by   Similarity
-		same string // the second, third and fourth span: have they the template of the first
+		same string // whether each of three later spans gets the first one's template
 	}{
 		{ByEvent, "-+-"}, {ByName, "+++"}, {ByLength, "+--"}, {ByName | ByLength, "+--"},
 	} {
-		j := newJudge(t, tt.by, 99)
+		j := newMatcher(t, tt.by, 99)
 		g := j.group(0, 1)
 		one := j.give(g, span(1, 3), "12345")
 		got := ""
@@ -127,10 +127,9 @@ func TestChooseTemplateByCriteria(t *testing.T) {
 	}
 }
 
-// All encrypted spans of a kind have one template, of what was sent before, and are
-// compared with nothing.
+// Encrypted spans of the same protocol and message type share one template, and never get a base.
 func TestChooseTemplateOfEncrypted(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	g := j.group(0, 1)
 	span := Span{Advice: Advice{Key: 5, Protocol: 2, Name: 3, Encrypted: true}}
 	one := j.give(g, span, "12345")
@@ -152,10 +151,10 @@ func TestChooseTemplateOfEncrypted(t *testing.T) {
 	}
 }
 
-// A template that gave way is not found, neither by its event nor as a base; nor is one
-// that has taken its place found by what was said of the old one.
-func TestTemplatesThatGaveWayAreNotFound(t *testing.T) {
-	j := newJudge(t, ByAll, 2)
+// An evicted template is found neither by its topic nor as a base. Its old keys do not lead to the template that
+// replaced it.
+func TestEvictedTemplatesAreNotFound(t *testing.T) {
+	j := newMatcher(t, ByAll, 2)
 	g := j.group(0, 1)
 	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
 	one := j.give(g, span(1, 1), "a")
@@ -176,16 +175,15 @@ func TestTemplatesThatGaveWayAreNotFound(t *testing.T) {
 	}
 }
 
-// What is noted of a template that gives way is dropped with it, but not what has become
-// another template's since.
+// An evicted template's keys are removed, except those that now point to another template.
 func TestNotesOfTemplates(t *testing.T) {
-	j := newJudge(t, ByAll, 3)
+	j := newMatcher(t, ByAll, 3)
 	g := j.group(0, 1)
 	span := func(key uint64, name uint8) Span { return Span{Advice: Advice{Key: key, Protocol: 2, Name: name}} }
 	j.give(g, span(1, 1), "aa")
-	two := j.give(g, span(2, 1), "bb") // of the same name and length
+	two := j.give(g, span(2, 1), "bb") // This has the same type and length.
 	j.give(g, span(3, 3), "c")
-	j.give(g, span(4, 4), "dddd") // in place of the first
+	j.give(g, span(4, 4), "dddd") // This evicts the first.
 	j.is("the name and length of two", j.ask(g, span(9, 1), "xx"), HitNameLength, two, true)
 	if len(j.byKey) != 3 || len(j.notes) != 3 {
 		t.Errorf("%d keys and notes of %d templates", len(j.byKey), len(j.notes))
@@ -201,14 +199,13 @@ func TestNotesOfTemplates(t *testing.T) {
 	}
 }
 
-// Bytes about which nothing is known, while contents are not compared, have a template
-// of their flow's.
+// With ByContent off, the payloads of an unknown protocol get one template for each flow.
 func TestMatchContentOff(t *testing.T) {
-	j := newJudge(t, ByEvent, 99)
+	j := newMatcher(t, ByEvent, 99)
 	one := j.give(j.group(0, 1), Span{}, "hello")
 	j.isNew("another flow", j.ask(j.group(1, 1), Span{}, "hello"))
 	j.is("the same flow", j.ask(j.group(0, 1), Span{}, "what"), Unasked, one, false)
-	// a flow that has no CID yet is not taken for another such
+	// Flows that have no CID yet are kept apart too.
 	j.flows[2].cid, j.flows[3].cid = CID{}, CID{}
 	j.give(j.group(2, 1), Span{}, "hello")
 	j.isNew("no number yet", j.ask(j.group(3, 1), Span{}, "what"))
@@ -216,9 +213,9 @@ func TestMatchContentOff(t *testing.T) {
 	j.isNew("another's number", j.ask(j.group(0, 1), Span{}, "what"))
 }
 
-// Packets that are carried as they are have a template for each key that they are given.
+// Verbatim packets get one template for each key that the caller gives them.
 func TestMatchContentVerbatim(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	g := &Group{Kind: Verbatim}
 	a := Span{Advice: Advice{Key: 5}}
 	one := j.give(g, a, "packet")
@@ -226,9 +223,9 @@ func TestMatchContentVerbatim(t *testing.T) {
 	j.is("another key, as long", j.ask(g, Span{Advice: Advice{Key: 6}}, "locket"), HitNameLength, one, true)
 }
 
-// What begins alike and is of one service shares a template, whichever flow it is of.
+// Unknown payloads with the same first bytes and service port share a template across flows.
 func TestMatchContentShared(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	text := "NOTE 17: the value is 5, as it was yesterday"
 	one := j.give(j.group(0, 1), Span{}, text)
 	if one.Hit != NoHit {
@@ -242,16 +239,16 @@ func TestMatchContentShared(t *testing.T) {
 	j.is("another begin", other, HitNameLength, one, true)
 	j.flows[1].Key.DstPort = 1884
 	j.is("of another service", j.ask(j.group(1, 1), Span{}, text), HitNameLength, one, true)
-	j.flows[1].Key.SrcPort = 1883 // which is the lower one now
+	j.flows[1].Key.SrcPort = 1883 // The lower port counts as the service's.
 	j.is("from that service", j.ask(j.group(1, 1), Span{}, text), HitContent, one, false)
 	j.flows[1].Key.Proto = ip.UDP
 	j.is("of another protocol", j.ask(j.group(1, 1), Span{}, text), HitNameLength, one, true)
 }
 
-// What is unlike the shared template, by more than a number of its own, has one of its
-// flow's: of the first byte and about the length.
+// A payload that differs from the shared template by more than a margin gets a template for its flow, keyed by its
+// first byte and approximate length.
 func TestMatchContentOwn(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	begin := "VALUE "
 	shared := j.give(j.group(0, 1), Span{}, begin+strings.Repeat("a", 74))
 	text := func(same int, c string) string {
@@ -271,9 +268,9 @@ func TestMatchContentOwn(t *testing.T) {
 	}
 	j.is("nearer to the flow's", j.ask(j.group(1, 1), Span{}, text(20, "b")[:79]+"c"), HitContent, mine, false)
 	j.is("of another flow", j.ask(j.group(2, 1), Span{}, text(20, "b")), HitContent, shared, true)
-	// the flow's has to be nearer by more than the margin
+	// The flow's template must win by more than the margin.
 	for _, tt := range []struct {
-		shared, neither int // bytes, of the 54 by which the two differ, that are as in the shared one, and as in neither
+		shared, neither int // determine how many of the 54 differing bytes match the shared template, and how many match neither
 		nearer          int
 		want            Span
 	}{{22, 1, margin + 2, mine}, {22, 0, margin + 1, mine}, {23, 1, margin, shared}, {23, 0, margin - 1, shared}} {
@@ -285,10 +282,9 @@ func TestMatchContentOwn(t *testing.T) {
 	}
 }
 
-// Random bytes of a flow have a template of the flow's, until some begin as others did
-// lately: these share one.
+// Random payloads use their flow's template, unless their first bytes were seen recently. Those share a template.
 func TestMatchNoise(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	noise := func(head string, seed uint32) string {
 		b := []byte(head)
 		for x := seed*2654435761 + 1; len(b) < 200; x = x*1664525 + 1013904223 {
@@ -321,14 +317,14 @@ func TestMatchNoise(t *testing.T) {
 	j.is("a copy with a number of its own", ask(1, noise("\x81abc", 4)[:180]+noise("", 8)[:20]), HitContent, three, false)
 	j.is("unlike, and begins as others did", ask(1, noise("\x81abc", 5)), Unasked, three, false)
 	j.is("similar to the flow's, and begins as others did", ask(1, noise("\x81abc", 2)[:100]+noise("", 7)[:100]), HitContent, two, false)
-	// a group of several is compared with what begins alike
+	// A group of several members always uses the template for its first bytes.
 	s := j.ask(j.group(2, 2), Span{}, noise("\x81abc", 6))
 	j.is("to several flows", s, HitContent, three, false)
 }
 
-// As many are expected in a group as got the last message like it.
+// Expected returns the number of flows that received the last similar message.
 func TestExpectedOfAGroup(t *testing.T) {
-	j := newJudge(t, ByAll, 99)
+	j := newMatcher(t, ByAll, 99)
 	span := Span{Advice: Advice{Key: 1, Protocol: 2, Name: 3}}
 	one := j.give(j.group(0, 1), span, "12345")
 	j.templates.at(one.template).set = make([]setMember, 7)

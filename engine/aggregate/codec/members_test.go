@@ -10,18 +10,17 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// bits returns what write costs, in whole bits, rounded.
+// bits returns the cost of what write codes, rounded to whole bits.
 func (e *Encoder) bits(write func()) int {
 	e.coder.Write(nil)
 	write()
 	return int(e.coder.Cost() + 0.5)
 }
 
-// A single member is listed by its CID; behind the one that it followed last time that
-// costs next to nothing. What follows what is known of segments with payload and of those
-// without, each by itself.
+// A single member's CID costs almost nothing if it follows the same flow as last time. The order is learned
+// separately for segments with and without payload.
 func TestMembersFollow(t *testing.T) {
-	c := newCrowd(t, 8)
+	c := newTestEncoder(t, 8)
 	list := func(flow, payload int) {
 		g := &Group{Kind: TCP4, Members: make([]Member, 1), payload: payload, single: true}
 		g.Members[0].cid = cidAt(uint32(flow))
@@ -62,9 +61,9 @@ func TestMembersFollow(t *testing.T) {
 	}
 }
 
-// Who follows whom is not learned from members that are listed from a source.
+// Members that are selected from a candidate list do not affect the learned order of flows.
 func TestListedMembersDoNotFollow(t *testing.T) {
-	c := newCrowd(t, 4)
+	c := newTestEncoder(t, 4)
 	c.ackSet = members(0, 1, 2)
 	g := c.group(2, 0, 1, 3)
 	g.Spans, g.holes = nil, 0
@@ -90,8 +89,8 @@ func TestListedMembersDoNotFollow(t *testing.T) {
 	}
 }
 
-// A new flow costs least where it is the other direction of the newest one of the peer's.
-// One that is next to the newest of its own direction costs less than one far from it.
+// A new flow is cheapest if it is the reverse of the peer's newest flow. Otherwise it costs less the closer its
+// address is to the previous new flow's.
 func TestNewContextsCost(t *testing.T) {
 	x := newExchange(t, Config{})
 	cost := func(d int, s codectest.Segment) float64 {
@@ -120,7 +119,7 @@ func TestNewContextsCost(t *testing.T) {
 	}
 }
 
-// A flow whose other direction is not the newest unpaired one names it by its number.
+// A new flow can refer by index to a reverse direction that is not the peer's newest flow.
 func TestOlderOtherDirections(t *testing.T) {
 	x := newExchange(t, Config{})
 	for i := range 5 {
@@ -139,12 +138,11 @@ func TestOlderOtherDirections(t *testing.T) {
 	x.settle()
 }
 
-// An address of which more than four fifths of the bytes are not the newest one's is
-// told as it is, in 8 bits each.
+// An address is sent uncompressed if more than four fifths of its bytes differ from the previous flow's.
 func TestAddressesAsTheyAre(t *testing.T) {
 	for _, tt := range []struct{ len, others int }{{4, 3}, {4, 4}, {16, 12}, {16, 13}} {
 		for which := range 2 {
-			c := newCrowd(t, 0)
+			c := newTestEncoder(t, 0)
 			old, b := make([]byte, tt.len), make([]byte, tt.len)
 			for i := range tt.others {
 				b[i] = byte(100 + i)
@@ -158,7 +156,7 @@ func TestAddressesAsTheyAre(t *testing.T) {
 			if asTheyAre := 5*tt.others > 4*tt.len; asTheyAre != (cost == plain) {
 				t.Errorf("%d of %d bytes are others: the address costs %d bits; as it is %d", tt.others, tt.len, cost, plain)
 			}
-			d := newCrowd(t, 0)
+			d := newTestEncoder(t, 0)
 			d.coder.Read(c.coder.Finish())
 			got := make([]byte, tt.len)
 			if d.codeAddress(which, old, got); string(got) != want {
@@ -168,8 +166,8 @@ func TestAddressesAsTheyAre(t *testing.T) {
 	}
 }
 
-// A key comes out as it went in, whatever the newest one is: its version and, for TCP,
-// its protocol are those of the group's kind.
+// A flow key survives a round trip after any other key. Its IP version, and the protocol for TCP, come from the
+// group's kind.
 func TestCodeKey(t *testing.T) {
 	six := parsers.FlowKey{Src: [16]byte{0xfd, 1, 15: 9}, Dst: [16]byte{0xfe, 2, 15: 8}, SrcPort: 5, DstPort: 6, Proto: ip.UDP, Version: 6}
 	four := parsers.FlowKey{Src: [16]byte{10, 1, 2, 3}, Dst: [16]byte{10, 2, 0, 10}, SrcPort: 40000, DstPort: 1883, Proto: ip.TCP, Version: 4}
@@ -177,7 +175,7 @@ func TestCodeKey(t *testing.T) {
 	icmp.Proto, icmp.SrcPort, icmp.DstPort = 1, 0, 0
 	tcp6 := six
 	tcp6.Proto = ip.TCP
-	w, r := newCrowd(t, 0), newCrowd(t, 0)
+	w, r := newTestEncoder(t, 0), newTestEncoder(t, 0)
 	all := []parsers.FlowKey{four, six, icmp, tcp6, four, tcp6, icmp, six}
 	w.coder.Write(nil)
 	for _, key := range all {
@@ -204,7 +202,7 @@ func TestCodeKey(t *testing.T) {
 	}
 }
 
-// There are as many contexts as the limits say, also of both ends of a conversation.
+// Contexts, templates and bodies stay within their limits in both directions.
 func TestContextsAreBounded(t *testing.T) {
 	limits := wire.Limits{Flows: 8, Templates: 3, Bodies: 300, Packets: 64, Bytes: 1 << 17}
 	x := newExchange(t, Config{Limits: limits})

@@ -8,8 +8,8 @@ import (
 	"sheaf/engine/wire"
 )
 
-// What room says is what the allocator gives, and not much more than was asked for.
-func TestRoom(t *testing.T) {
+// sizeClass rounds up only a little, and to sizes that Go's allocator provides exactly.
+func TestSizeClass(t *testing.T) {
 	for n, want := range map[int]int{1: 16, 16: 16, 17: 24, 25: 32, 33: 48, 1025: 1536, maxBody: maxBody} {
 		if got := sizeClass(n); got != want {
 			t.Errorf("room for %d is %d, expected %d", n, got, want)
@@ -22,8 +22,8 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// Sets are bounded together, with the bodies.
-func TestSetsGiveWay(t *testing.T) {
+// Recipient sets count towards the limit on bodies, and cause templates to be evicted.
+func TestSetsCauseEviction(t *testing.T) {
 	const each = 16 + 768 // a body, and 90 members
 	for bodies, want := range map[uint32]int{3 * each: 3, 3*each - 1: 2} {
 		limits := wire.DefaultLimits
@@ -39,8 +39,8 @@ func TestSetsGiveWay(t *testing.T) {
 	}
 }
 
-// Extras stay up to their bound. Past it both ends forget them, and go on.
-func TestExtrasAreShed(t *testing.T) {
+// Optional per-flow state is kept up to its bound. Beyond that, both ends drop it and continue.
+func TestExtrasAreEvicted(t *testing.T) {
 	x := newExchange(t, Config{Limits: small(2)})
 	d := x.decoder(0)
 	send := func(ttl int) {
@@ -67,9 +67,9 @@ func TestExtrasAreShed(t *testing.T) {
 	send(32)
 }
 
-// A peer cannot pile up pairs while nothing is written.
+// A peer cannot make the list of unannounced pairs grow without bound while this end sends no frames.
 func TestPairsAreBounded(t *testing.T) {
-	e := newMeeting(1, 1)
+	e := newUnpaired(1, 1)
 	for range maxPairs + 1 {
 		e.Pair(&Flow{cid: cidAt(0)}, newFlowOf(0))
 	}

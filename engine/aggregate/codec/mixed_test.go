@@ -163,7 +163,7 @@ func TestOverloadLeavesLittleTimeToTheModel(t *testing.T) {
 func TestModelledBytesOfAFrameAreBounded(t *testing.T) {
 	const size = 100
 	for _, excess := range []int{0, 1} {
-		p := newTwins(t, 0)
+		p := newCodecPair(t, 0)
 		message := func() *mix.Message {
 			return &mix.Message{Topic: new(mix.Topic), Bytes: bytes.Repeat([]byte("x"), size), Limit: wire.MaxPacket}
 		}
@@ -209,7 +209,7 @@ func TestHostileMixedSpans(t *testing.T) {
 }
 
 func TestTextsSurviveAChangeOfPath(t *testing.T) {
-	p := newTwins(t, 0)
+	p := newCodecPair(t, 0)
 	for i, resting := range []bool{false, true, true, false} {
 		want := fmt.Appendf(nil, "%064d", i)
 		var written, read []byte

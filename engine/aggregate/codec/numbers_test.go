@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The zero value of a number is none, and is past the end of every table.
+// The zero value of a number is none, and its index is past the end of every table.
 func TestNumberNone(t *testing.T) {
 	var c CID
 	if !c.none() || c.index() != math.MaxUint32 {
@@ -16,8 +16,8 @@ func TestNumberNone(t *testing.T) {
 	}
 }
 
-// Each kind of number is made of a place and gives it back.
-func TestNumberOfAPlace(t *testing.T) {
+// Each number type returns the index from which it was made.
+func TestNumberIndex(t *testing.T) {
 	for _, index := range []uint32{0, 1, 1 << 20} {
 		for kind, got := range map[string]uint32{
 			"CID": cidAt(index).index(), "peer CID": peerCIDAt(index).index(),
@@ -30,7 +30,7 @@ func TestNumberOfAPlace(t *testing.T) {
 	}
 }
 
-// What is a flow's CID in one direction is the other's peer CID, and none stays none.
+// Converting between CID and peerCID preserves the index, including none.
 func TestNumbersOfBothDirections(t *testing.T) {
 	if got := asPeerCID(cidAt(7)); got != peerCIDAt(7) {
 		t.Errorf("the peer's CID is %v", got)

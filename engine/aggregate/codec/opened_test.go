@@ -10,26 +10,26 @@ import (
 	"sheaf/parsers"
 )
 
-// A fakeSealer seals the payloads of flows of which it was told a byte: each byte of a
-// payload has that added to it, and two more follow. It notes what it is called with.
+// A fakeSealer encrypts a payload by adding the client's port to each byte and appending a two-byte tag. It
+// records the calls that it receives.
 type fakeSealer struct {
-	parity int            // ports with this remainder by 2 are opened
-	secret map[uint16]int // what segments of a client's port are to tell, in how many bytes
-	told   map[parsers.FlowKey][]byte
-	passed []string
-	forgot []uint16
-	err    error
+	parity   int            // connections whose client port has this parity are decrypted
+	secret   map[uint16]int // bytes of key material to send with the next segment, by client port
+	received map[parsers.FlowKey][]byte
+	passed   []string
+	forgot   []uint16
+	err      error
 }
 
 func newFakeSealer() *fakeSealer {
-	return &fakeSealer{parity: 1, secret: map[uint16]int{}, told: map[parsers.FlowKey][]byte{}}
+	return &fakeSealer{parity: 1, secret: map[uint16]int{}, received: map[parsers.FlowKey][]byte{}}
 }
 
 func client(key *parsers.FlowKey) uint16 { return max(key.SrcPort, key.DstPort) }
 
 func (s *fakeSealer) opens(key *parsers.FlowKey) bool { return int(client(key))%2 == s.parity }
 
-func (s *fakeSealer) tells(seg *parsers.Segment) []byte {
+func (s *fakeSealer) secretsFor(seg *parsers.Segment) []byte {
 	n := s.secret[client(&seg.Key)]
 	delete(s.secret, client(&seg.Key))
 	return bytes.Repeat([]byte{0xa5}, n)
@@ -52,7 +52,7 @@ func (s *fakeSealer) sealed(port uint16, opened []byte) []byte {
 }
 
 func (s *fakeSealer) Tell(key *parsers.FlowKey, secrets []byte) error {
-	s.told[*key] = bytes.Clone(secrets)
+	s.received[*key] = bytes.Clone(secrets)
 	return s.err
 }
 
@@ -66,8 +66,8 @@ func (s *fakeSealer) Passed(key *parsers.FlowKey, flags uint8, payload []byte) {
 
 func (s *fakeSealer) Forget(key *parsers.FlowKey) { s.forgot = append(s.forgot, client(key)) }
 
-// sealedFanout sends one message of the broker's to n clients, sealed for those whose
-// connections are opened, and returns the size of the frame.
+// sealedFanout sends one message to n clients, encrypted for those whose connections are decrypted, and returns
+// the size of the frame.
 func sealedFanout(x *exchange, s *fakeSealer, n, round int) int {
 	for i := range n {
 		payload := codectest.Publish("plant/7", fmt.Sprint("reading ", round), 0)
@@ -84,8 +84,8 @@ func sealedFanout(x *exchange, s *fakeSealer, n, round int) int {
 	return x.last[0].size()
 }
 
-// Messages to many are merged though each has been sealed for its own connection, and all
-// packets come out as they were: opened ones in one group, the others in another.
+// Copies of a message form one group even though each was encrypted differently. Unencrypted copies form another,
+// and all packets are rebuilt exactly.
 func TestOpenedPayloads(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s})
@@ -101,8 +101,8 @@ func TestOpenedPayloads(t *testing.T) {
 	}
 }
 
-// What an opened group teaches is about the segments as they were: the length is the
-// sealed payload's, or sequence numbers and acknowledgements would be missed.
+// The state advances by the length of the encrypted payload. Otherwise sequence and acknowledgement numbers would
+// be mispredicted.
 func TestOpenedPayloadsTeachSealedLengths(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s})
@@ -119,34 +119,33 @@ func TestOpenedPayloadsTeachSealedLengths(t *testing.T) {
 	}
 }
 
-// Secrets are told once, come before the segment is sealed, are overwritten behind, and of
-// any length up to the bound.
-func TestSecretsAreTold(t *testing.T) {
+// Key material of any length up to the bound reaches the Sealer exactly once.
+func TestSecretsAreSentOnce(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s})
 	for i, n := range []int{1, 53, maxSecrets} {
 		s.secret[uint16(40000+i)] = n
 	}
 	sealedFanout(x, s, 4, 0)
-	for key, b := range s.told {
+	for key, b := range s.received {
 		want := []int{1, 53, maxSecrets}[client(&key)-40000]
 		if len(b) != want || !bytes.Equal(b, bytes.Repeat([]byte{0xa5}, want)) {
-			t.Errorf("port %d was told %d bytes, expected %d", client(&key), len(b), want)
+			t.Errorf("port %d received %d bytes, expected %d", client(&key), len(b), want)
 		}
 	}
-	if len(s.told) != 3 {
-		t.Fatalf("%d flows were told", len(s.told))
+	if len(s.received) != 3 {
+		t.Fatalf("%d flows received secrets", len(s.received))
 	}
 	if g := &x.decoder(0).read; len(g.Secrets) != 0 {
 		t.Error("the last group's secrets are another's")
 	}
-	clear(s.told)
-	if sealedFanout(x, s, 4, 1); len(s.told) > 0 {
-		t.Error("secrets are told again")
+	clear(s.received)
+	if sealedFanout(x, s, 4, 1); len(s.received) > 0 {
+		t.Error("secrets are sent again")
 	}
 }
 
-// A reader overwrites what it was told behind the call that takes it.
+// The decoder erases key material after passing it to the Sealer.
 func TestSecretsAreOverwritten(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s})
@@ -157,7 +156,7 @@ func TestSecretsAreOverwritten(t *testing.T) {
 	}
 }
 
-// More secrets than the bound are a writer's mistake, and a reader refuses them.
+// The encoder panics if it is given more key material than a frame allows.
 func TestTooManySecrets(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s})
@@ -170,7 +169,7 @@ func TestTooManySecrets(t *testing.T) {
 	x.send(0, codectest.Segment{Client: 1, Port: 1, Down: true, Flags: 0x10, Seq: 1}.Packet())
 }
 
-// What a Sealer refuses ends the epoch, in a payload as in secrets.
+// An error from the Sealer, for either a payload or key material, makes the frame invalid.
 func TestSealerRefuses(t *testing.T) {
 	for name, secrets := range map[string]int{"payload": 0, "secrets": 40} {
 		s := newFakeSealer()
@@ -188,11 +187,10 @@ func TestSealerRefuses(t *testing.T) {
 	}
 }
 
-// A Sealer is told of what begins and ends connections, sealed or not, and of handshakes
-// that were not sealed; of nothing else, and of no UDP datagram.
-func TestSealerIsToldWhatPasses(t *testing.T) {
+// Sealer.Passed is called for segments with SYN, FIN or RST and for TLS handshake records, and for no others.
+func TestSealerSeesHandshakesAndEnds(t *testing.T) {
 	s := newFakeSealer()
-	s.parity = 2 // nothing is opened
+	s.parity = 2 // No connection is decrypted.
 	x := newExchange(t, Config{Sealer: s})
 	send := func(flags uint8, payload string) {
 		x.send(0, codectest.Segment{Client: 1, Port: 1, Down: true, Flags: flags, Seq: 7, Payload: []byte(payload)}.Packet())
@@ -213,8 +211,8 @@ func TestSealerIsToldWhatPasses(t *testing.T) {
 	}
 }
 
-// The end of a connection may have the last of its records.
-func TestSealerIsToldOfSealedEnds(t *testing.T) {
+// Sealer.Passed receives the re-encrypted payload of a segment that has both data and FIN.
+func TestSealerSeesEncryptedFIN(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s})
 	payload := s.sealed(40001, codectest.Publish("a", "b", 0))
@@ -224,7 +222,7 @@ func TestSealerIsToldOfSealedEnds(t *testing.T) {
 	}
 }
 
-// A Sealer hears of each flow whose context is given to another.
+// Sealer.Forget is called for each flow whose CID is reused.
 func TestSealerForgets(t *testing.T) {
 	s := newFakeSealer()
 	x := newExchange(t, Config{Sealer: s, Limits: small(2)})

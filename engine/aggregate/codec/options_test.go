@@ -68,7 +68,7 @@ func TestRuns(t *testing.T) {
 	}
 }
 
-// The first timestamps and the first SACK option with blocks have columns of their own.
+// optionsOf finds the first timestamp option and the first SACK option that has blocks.
 func TestOptionsOf(t *testing.T) {
 	ts := func(v byte) []byte { return []byte{8, 10, v, v, v, v, v, v, v, v} }
 	for _, tt := range []struct {
@@ -96,8 +96,8 @@ func TestOptionsOf(t *testing.T) {
 	}
 }
 
-// The flow's own last bytes come before those that were the last of all, and only as
-// many bytes as are asked for are a prediction.
+// Uninterpreted option bytes are predicted from the flow's own previous ones, or else from any flow's. The length
+// must match.
 func TestPredictOpaque(t *testing.T) {
 	s := &state{newestOpaque: []byte("newest")}
 	own := &context{rare: &rareFields{opaque: []byte("mine")}}
@@ -112,7 +112,7 @@ func TestPredictOpaque(t *testing.T) {
 	}
 }
 
-// opaqueLayout returns a layout with n opaque bytes.
+// opaqueLayout returns a layout with n bytes of an unknown TCP option.
 func opaqueLayout(t tester, n int) *layout {
 	option := make([]byte, n+2)
 	option[0], option[1] = 254, byte(n+2)
@@ -120,9 +120,9 @@ func opaqueLayout(t tester, n int) *layout {
 	return f.layout
 }
 
-// Opaque bytes as last time take next to nothing; others what they have.
+// Unchanged option bytes cost almost nothing, and changed ones cost their length.
 func TestCodeOpaque(t *testing.T) {
-	p := newTwins(t, 3)
+	p := newCodecPair(t, 3)
 	l := opaqueLayout(t, 6)
 	p.both(func(s *state) {
 		for _, f := range s.contexts[:2] {
@@ -159,9 +159,9 @@ func TestCodeOpaque(t *testing.T) {
 	}
 }
 
-// A peer that goes on with opaque bytes which nobody has seen is refused.
+// The decoder rejects a frame that repeats option bytes which it has never seen.
 func TestCodeOpaqueUnknown(t *testing.T) {
-	p := newTwins(t, 1)
+	p := newCodecPair(t, 1)
 	p.both(func(s *state) { s.contexts[0].layout = opaqueLayout(t, 6) })
 	p.w.newestOpaque = []byte("abcdef")
 	err := p.refused(func(g *Group) { g.Members[0].opaque = []byte("abcdef") }, (*codec).codeOpaque)
@@ -170,10 +170,10 @@ func TestCodeOpaqueUnknown(t *testing.T) {
 	}
 }
 
-// A changing packet has something in its headers that is another in each one.
+// A changing describes packets in which part of the headers differs every time.
 type changing struct {
 	name  string
-	bytes int // of it
+	bytes int // the length of that part
 	next  func(s codectest.Segment) []byte
 }
 
@@ -214,8 +214,8 @@ func allChanging(r *rand.Rand) []changing {
 	}
 }
 
-// What is another in each segment costs what it has, no more, and does not push
-// out what others have in common: a lone flow's segments, a frame for each.
+// Header bytes that change in every segment cost only their length, and do not create new layouts. The test sends
+// one flow, with a frame for each segment.
 func TestChangingBytesCostThemselves(t *testing.T) {
 	for _, tt := range allChanging(rand.New(rand.NewPCG(1, 2))) {
 		t.Run(tt.name, func(t *testing.T) {
@@ -237,7 +237,7 @@ func TestChangingBytesCostThemselves(t *testing.T) {
 				t.Error("the flow's layout is another")
 			}
 			got := float64(x.bytes[0]) / rounds
-			if limit := float64(tt.bytes) + 2.5; got > limit { // an IPv4 fragment's id, a frame's own bits
+			if limit := float64(tt.bytes) + 2.5; got > limit { // Allow for a fragment's identification and the frame's own overhead.
 				t.Errorf("%.1f bytes a frame, %.1f at most for %d that change", got, limit, tt.bytes)
 			}
 			t.Logf("%.1f bytes a frame for %d that change", got, tt.bytes)
@@ -245,8 +245,7 @@ func TestChangingBytesCostThemselves(t *testing.T) {
 	}
 }
 
-// Options that stay as they are cost nothing, and those of a new flow that are
-// like the last one's neither.
+// Constant options cost nothing, even in a new flow that has the same ones as the previous flow.
 func TestConstantOptionsCostNothing(t *testing.T) {
 	cost := func(options ...byte) int {
 		x := newExchange(t, Config{})
@@ -263,8 +262,7 @@ func TestConstantOptionsCostNothing(t *testing.T) {
 	}
 }
 
-// Members of a group that have runs and such that have none come through
-// together, and so do flows that go from the one to the other.
+// A group may mix members with and without unknown options, and a flow may gain and lose them.
 func TestRunsComeAndGo(t *testing.T) {
 	for _, limits := range []wire.Limits{wire.DefaultLimits, small(3)} {
 		x := newExchange(t, Config{Limits: limits})

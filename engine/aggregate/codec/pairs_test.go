@@ -9,14 +9,14 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// keyOf is the key of a flow to port n, and back its reverse.
+// keyOf returns the key of a flow from port n.
 func keyOf(n int) parsers.FlowKey {
 	return parsers.FlowKey{SrcPort: uint16(n), DstPort: 1883, Proto: ip.TCP, Version: 4}
 }
 
-// newMeeting returns an Encoder with the contexts of some flows, and views of the
-// peer's flows which are their other directions, not paired yet.
-func newMeeting(flows, views int) *Encoder {
+// newUnpaired returns an Encoder that knows some outgoing flows and the peer's reverse flows, but has not paired
+// them.
+func newUnpaired(flows, views int) *Encoder {
 	e, _ := New(Config{Similarity: ByAll, Limits: wire.DefaultLimits})
 	for i := range flows {
 		e.enterContext(cidAt(uint32(i)), &context{key: keyOf(i)})
@@ -31,11 +31,10 @@ func newFlowOf(n int) NewFlow {
 	return NewFlow{Key: keyOf(n).Reverse(), peer: peerCIDAt(uint32(n))}
 }
 
-// What a frame of the peer changed is applied once it has been decoded, and the frame
-// counts as rebuilt. The caller is asked about new flows only, in their order, each after
-// what came before it was applied.
+// Learned applies a decoded frame and counts it. It yields only the new flows, in order, each after all earlier
+// segments have been applied.
 func TestLearned(t *testing.T) {
-	e := newMeeting(2, 0)
+	e := newUnpaired(2, 0)
 	d := &Decoder{}
 	for i, fresh := range []bool{true, true, false, true} {
 		d.items = append(d.items, item{
@@ -70,8 +69,8 @@ func TestLearned(t *testing.T) {
 	}
 }
 
-// A new flow of the peer's is a pair with the flow of this end that is its other
-// direction, if each has none yet; else it may become one later.
+// A new flow from the peer is paired with its reverse direction if both are unpaired. Otherwise it may be kept for
+// later pairing.
 func TestPairOfANewFlow(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
@@ -84,7 +83,7 @@ func TestPairOfANewFlow(t *testing.T) {
 		{"its flow has another", func(e *Encoder, _ *Flow) { e.contexts[1].reverse = peerCIDAt(0) }, 0, true},
 		{"its flow is not announced", func(_ *Encoder, f *Flow) { f.cid = CID{} }, 0, true},
 	} {
-		e := newMeeting(2, 2)
+		e := newUnpaired(2, 2)
 		f := &Flow{cid: cidAt(1)}
 		tt.change(e, f)
 		e.Pair(f, newFlowOf(1))
@@ -95,16 +94,16 @@ func TestPairOfANewFlow(t *testing.T) {
 			t.Errorf("%s: unpaired %v", tt.name, e.unpaired)
 		}
 	}
-	e := newMeeting(2, 2)
+	e := newUnpaired(2, 2)
 	e.views.table[1].own = cidAt(0)
 	if e.Unpaired(newFlowOf(1)); len(e.unpaired) != 0 {
 		t.Error("a flow is unpaired that the peer knows the other direction of")
 	}
 }
 
-// Flows without their other direction are kept until their CID is another's.
+// An unpaired flow from the peer is forgotten when its CID is reused.
 func TestUnpairedAreBounded(t *testing.T) {
-	e, d := newMeeting(0, 0), &Decoder{}
+	e, d := newUnpaired(0, 0), &Decoder{}
 	for i := range 100 {
 		d.items = append(d.items, item{key: keyOf(i), cid: cidAt(uint32(i % 2)), fresh: true})
 	}
@@ -116,7 +115,7 @@ func TestUnpairedAreBounded(t *testing.T) {
 	}
 }
 
-// A new flow finds its other direction once, if that is still what it was.
+// A new outgoing flow finds its reverse direction once, and only if that flow is unchanged and still unpaired.
 func TestReverseOfANewFlow(t *testing.T) {
 	key := keyOf(1)
 	for _, tt := range []struct {
@@ -130,7 +129,7 @@ func TestReverseOfANewFlow(t *testing.T) {
 		{"gone", func(e *Encoder) { e.views.table[1].valid = false }, peerCID{}},
 		{"never there", func(e *Encoder) { clear(e.unpaired) }, peerCID{}},
 	} {
-		e := newMeeting(0, 2)
+		e := newUnpaired(0, 2)
 		e.unpaired[key.Reverse()] = peerCIDAt(1)
 		tt.change(e)
 		if got := e.reverse(&key); got != tt.want {
@@ -142,8 +141,8 @@ func TestReverseOfANewFlow(t *testing.T) {
 	}
 }
 
-// A pair that was found is told if both flows are what they were and have none since.
-func TestValidPairs(t *testing.T) {
+// A pair is announced only if both flows are unchanged and still unpaired.
+func TestCommitPairs(t *testing.T) {
 	one, two := pair{cidAt(0), peerCIDAt(0)}, pair{cidAt(1), peerCIDAt(1)}
 	for _, tt := range []struct {
 		name   string
@@ -160,7 +159,7 @@ func TestValidPairs(t *testing.T) {
 		{"a CID of another flow", func(e *Encoder) { e.contexts[0].key.SrcPort++ }, []pair{one, two}, []pair{two}},
 		{"a view of another flow", func(e *Encoder) { e.views.table[0].key.SrcPort++ }, []pair{one, two}, []pair{two}},
 	} {
-		e := newMeeting(2, 2)
+		e := newUnpaired(2, 2)
 		tt.change(e)
 		if got := e.commitPairs(slices.Clone(tt.pairs)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, expected %v", tt.name, got, tt.want)
@@ -173,9 +172,9 @@ func TestValidPairs(t *testing.T) {
 	}
 }
 
-// Pairs go into the next frame, and into no other.
-func TestPairsAreToldOnce(t *testing.T) {
-	e := newMeeting(2, 2)
+// A pair is announced in the next frame only.
+func TestPairsAreAnnouncedOnce(t *testing.T) {
+	e := newUnpaired(2, 2)
 	d := &Decoder{sentLog: &sentLog{}}
 	d.init(wire.DefaultLimits)
 	for i := range 2 {

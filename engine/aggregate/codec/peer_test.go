@@ -9,8 +9,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// rebuild makes a layout of a header as a peer may send it, and builds the header
-// of a packet from it. It reports whether the layout is valid.
+// rebuild makes a layout from header bytes that a peer could send, and builds a packet header from it. It reports
+// whether the layout is valid.
 func rebuild(h []byte, ip int, proto uint8) (*layout, bool) {
 	l, ok := newLayout(h, ip, proto)
 	if !ok {
@@ -22,12 +22,11 @@ func rebuild(h []byte, ip int, proto uint8) (*layout, bool) {
 	return l, true
 }
 
-// Whatever lengths a peer's layout gives to TCP options, what it makes of them
-// stays inside the header.
+// Offsets derived from a peer's layout stay inside the header, whatever lengths its TCP options claim.
 func TestOptionLengthsOfAPeer(t *testing.T) {
 	for _, kind := range []byte{2, 3, optionSACK, optionTimestamps, 19, 254} {
 		for n := range 256 {
-			for room := 2; room <= 60; room++ { // from the option to the end of the header
+			for room := 2; room <= 60; room++ { // room is the number of bytes from the option to the end of the header.
 				for _, before := range []int{0, 1, 3} {
 					h := append(codectest.Segment{}.Packet()[:40], bytes.Repeat([]byte{optionNop}, before)...)
 					h = append(h, kind, byte(n))
@@ -51,7 +50,7 @@ func TestOptionLengthsOfAPeer(t *testing.T) {
 	}
 }
 
-// A peer's layout has the headers that its kind has.
+// A peer's layout is valid only if its IP and transport headers have possible lengths.
 func TestLayoutsOfAPeer(t *testing.T) {
 	for proto, valid := range map[uint8]func(transport int) bool{
 		ip.TCP: func(n int) bool { return n == 0 || n >= 20 },
@@ -73,7 +72,7 @@ func TestLayoutsOfAPeer(t *testing.T) {
 	}
 }
 
-// FuzzLayout: a layout of a peer is invalid, or a header can be built from it.
+// FuzzLayout checks that a peer's layout is either rejected or can be used to build a header.
 func FuzzLayout(f *testing.F) {
 	for _, b := range somePackets() {
 		if len(b) < v4Len {
@@ -105,7 +104,7 @@ func FuzzLayout(f *testing.F) {
 	})
 }
 
-// somePackets are some of all kinds.
+// somePackets returns sample packets of every kind.
 func somePackets() [][]byte {
 	s := codectest.Segment{Client: 1, Port: 1, Flags: 0x18, Window: 64, Seq: 1000, Ack: 2000, ID: 5, TSval: 100, TSecr: 50}
 	all := [][]byte{

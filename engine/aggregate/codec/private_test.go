@@ -8,13 +8,13 @@ import (
 	"sheaf/parsers"
 )
 
-// The models of templates count among the bodies: a private direction holds no more.
+// Each template's private model counts towards the limit on bodies.
 func TestPrivateModelsAreBounded(t *testing.T) {
 	if n := unsafe.Sizeof(private{}); n > privateBytes {
 		t.Errorf("%d bytes count for %d", n, privateBytes)
 	}
 	for limit, want := range map[uint32]int{0: 1, 3*privateBytes - 1: 2, 3 * privateBytes: 3} {
-		j := newJudge(t, ByAll, 8)
+		j := newMatcher(t, ByAll, 8)
 		j.private, j.limits.Bodies = true, limit
 		for range 20 {
 			j.enterTemplate(&Span{base: j.templates.newest}, &payloadCoding{})
@@ -29,14 +29,14 @@ func TestPrivateModelsAreBounded(t *testing.T) {
 	}
 }
 
-// A direction becomes private once, and only while it has no template without a model.
+// A direction can switch to private models only once, and only before its first template.
 func TestPrivateMark(t *testing.T) {
-	for name, before := range map[string]func(*judge){
-		"first":             func(*judge) {},
-		"again":             func(j *judge) { j.private = true },
-		"behind a template": func(j *judge) { j.give(j.group(0, 1), Span{}, "hello") },
+	for name, before := range map[string]func(*matcher){
+		"first":             func(*matcher) {},
+		"again":             func(j *matcher) { j.private = true },
+		"behind a template": func(j *matcher) { j.give(j.group(0, 1), Span{}, "hello") },
 	} {
-		w, r := newJudge(t, ByAll, 8), newJudge(t, ByAll, 8)
+		w, r := newMatcher(t, ByAll, 8), newMatcher(t, ByAll, 8)
 		w.wantPrivate = true
 		w.coder.Write(nil)
 		must(w.codeShape(&Group{}))
@@ -48,10 +48,10 @@ func TestPrivateMark(t *testing.T) {
 	}
 }
 
-// No span has a template or a base of another domain, also where these give way all the time.
+// A span never gets a template or base from another isolation domain, even with constant evictions.
 func TestTemplatesStayInTheirDomain(t *testing.T) {
 	for places := uint32(2); places <= 8; places++ {
-		j, found := newJudge(t, ByAll, places), 0
+		j, found := newMatcher(t, ByAll, places), 0
 		for n := range uint64(500) {
 			r := hashKey(0, n, 0)
 			g := j.group(int(r&1), 1+int(r>>1&1))

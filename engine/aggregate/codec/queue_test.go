@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A queue gives back what came first, whatever was pushed and popped before.
+// A queue behaves like a slice under any sequence of pushes and pops.
 func TestQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q queue[int]
@@ -30,7 +30,7 @@ func TestQueue(t *testing.T) {
 	})
 }
 
-// A queue that is as long as it was keeps its array: what was popped makes room.
+// A queue of constant length reuses its array.
 func TestQueueKeepsItsArray(t *testing.T) {
 	var q queue[int]
 	q.push(make([]int, 64)...)
@@ -47,7 +47,7 @@ func TestQueueKeepsItsArray(t *testing.T) {
 	}
 }
 
-// What was popped is not held any more, also once the rest has moved to the front.
+// A queue keeps no pointers to popped values, even after it has compacted its array.
 func TestQueueLetsGo(t *testing.T) {
 	var q queue[*int]
 	one := new(int)

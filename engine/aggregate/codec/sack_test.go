@@ -18,7 +18,7 @@ func TestSackBlocks(t *testing.T) {
 	}
 }
 
-// take and put are each other's reverse, and take leaves zeros.
+// take reads SACK blocks and zeroes them, and put writes them back.
 func TestTakeAndPut(t *testing.T) {
 	b := codectest.SACKOption([2]uint32{1, 2}, [2]uint32{3, 1<<32 - 1})[4:]
 	was := bytes.Clone(b)
@@ -34,7 +34,7 @@ func TestTakeAndPut(t *testing.T) {
 	}
 }
 
-// A block is inside another when neither edge is outside, also where numbers wrap.
+// contains compares both edges of a block, and handles wraparound.
 func TestContains(t *testing.T) {
 	s := sack{n: 2, blocks: [maxBlocks]block{{10, 20}, {1<<32 - 5, 5}}}
 	for _, tt := range []struct {
@@ -51,11 +51,11 @@ func TestContains(t *testing.T) {
 	}
 }
 
-// sacked returns a state with one flow, whose last segment had the blocks {100,110},
-// {80,90}, {60,70}, and whose other direction sent segments that ended at 130, 110, 90;
-// and a member of it that acknowledges 50 and has new blocks.
+// sacked returns a state with one flow, and a member of that flow that acknowledges 50 and has the given SACK
+// blocks. The flow last reported {100,110}, {80,90} and {60,70}, and has received segments that ended at 130, 110
+// and 90.
 func sacked(t tester, blocks ...block) (*state, *Member) {
-	p := newTwins(t, 1)
+	p := newCodecPair(t, 1)
 	p.see(0, view{count: 3, edges: [4]edge{{120, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 	f := p.w.contexts[0]
 	new(state).rareFieldsOf(f).sack = sack{n: 3, blocks: [maxBlocks]block{{100, 110}, {80, 90}, {60, 70}}}
@@ -64,8 +64,8 @@ func sacked(t tester, blocks ...block) (*state, *Member) {
 	return &p.w.state, mb
 }
 
-// The block that is likely is the first of the last segment's that is above what is
-// acknowledged and inside none before it.
+// The predicted SACK block is the first previous block that is unacknowledged and is not inside one of the
+// segment's earlier blocks.
 func TestGuessBlock(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -96,29 +96,29 @@ func TestGuessBlock(t *testing.T) {
 }
 
 func TestPredictRight(t *testing.T) {
-	type selector struct {
+	type prediction struct {
 		v  uint32
 		ok bool
 	}
-	no := selector{}
-	for k, want := range map[int][]selector{
-		0: {{130, true}, {110, true}, {90, true}, no, {110, true}, {50, true}}, // edges, the guess, the acknowledgement
-		1: {{90, true}, {130, true}, {110, true}, {90, true}, no, {50, true}},  // the guess comes first
+	no := prediction{}
+	for k, want := range map[int][]prediction{
+		0: {{130, true}, {110, true}, {90, true}, no, {110, true}, {50, true}}, // received segments, the guessed block, the ACK
+		1: {{90, true}, {130, true}, {110, true}, {90, true}, no, {50, true}},  // For later blocks, the guess comes first.
 	} {
 		s, mb := sacked(t, block{100, 110})
 		for i, w := range want {
 			if v, ok := s.predictRight(mb, k, i); ok != w.ok || ok && v != w.v {
-				t.Errorf("block %d, way %d: %d, %v; expected %v", k, i, v, ok, w)
+				t.Errorf("block %d, selector %d: %d, %v; expected %v", k, i, v, ok, w)
 			}
 		}
 	}
 	if rightOther != 6 || leftOther != 6 {
-		t.Error("the numbers of ways have changed")
+		t.Error("the numbers of selectors have changed")
 	}
 }
 
-// What is none of those is compared with the guess, or the newest edge, or what is
-// acknowledged.
+// An unpredicted right edge is coded relative to the guessed block, or else the newest received segment, or else
+// the acknowledgement number.
 func TestBaseRight(t *testing.T) {
 	s, mb := sacked(t)
 	if got := s.baseRight(mb, 0); got != 110 {
@@ -157,8 +157,7 @@ func TestPredictLeft(t *testing.T) {
 	check("nor is there a guess", leftGuess, 0, false)
 }
 
-// Blocks that are where segments began and ended take next to nothing, others what
-// they are away from there.
+// SACK blocks that match segment boundaries cost almost nothing. Others cost their distance from the prediction.
 func TestCodeSacks(t *testing.T) {
 	f, _ := describe(t, codectest.Segment{TSval: 1}.With(codectest.SACKOption(make([][2]uint32, 2)...)...))
 	for _, tt := range []struct {
@@ -170,7 +169,7 @@ func TestCodeSacks(t *testing.T) {
 		{"grown by a segment", [2]block{{100, 130}, {80, 90}}, 0, 0.3},
 		{"of nothing known", [2]block{{1000, 1 << 30}, {5000, 1 << 31}}, 100, 280},
 	} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		p.see(0, view{count: 3, edges: [4]edge{{110, 130, 7}, {100, 110, 6}, {85, 90, 5}}})
 		p.both(func(s *state) {
 			s.contexts[0].layout = f.layout
@@ -198,10 +197,10 @@ func TestCodeSacks(t *testing.T) {
 	}
 }
 
-// Members without blocks are passed over, and those with fewer.
+// Members of one group may have different numbers of SACK blocks, including none.
 func TestCodeSacksOfSome(t *testing.T) {
 	counts := []int{0, 2, 0, 1, 4, 0}
-	p := newTwins(t, len(counts))
+	p := newCodecPair(t, len(counts))
 	for i, n := range counts {
 		f, _ := describe(t, codectest.Segment{}.Packet())
 		if n > 0 {
@@ -225,7 +224,7 @@ func TestCodeSacksOfSome(t *testing.T) {
 	}
 }
 
-// Whatever is in a SACK option, or looks like one, comes through.
+// Any SACK option survives a round trip, including malformed and repeated ones.
 func TestAnySackComesThrough(t *testing.T) {
 	near := rapid.Custom(func(rt *rapid.T) uint32 {
 		return uint32(rapid.SampledFrom([]int{0, 1<<31 - 2, 1 << 32}).Draw(rt, "about") + rapid.IntRange(-3, 3).Draw(rt, "near"))

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers"
 )
 
-// write has h know of a frame whose items are new flows of these CIDs.
+// write logs a frame that announces new flows with the given CIDs.
 func (h *sentLog) write(cids ...uint32) {
 	h.frames++
 	var items []item
@@ -18,7 +18,7 @@ func (h *sentLog) write(cids ...uint32) {
 	h.add(items)
 }
 
-// known returns which CIDs of the peer a state has views of.
+// known returns the peer's CIDs for which the state has a view.
 func (s *state) known() (cids []int) {
 	for i := range s.views.table {
 		if s.views.table[i].valid {
@@ -28,8 +28,8 @@ func (s *state) known() (cids []int) {
 	return cids
 }
 
-// What the peer acknowledges is applied, in order, once, and dropped; frames behind it
-// wait, and frames that changed nothing are only counted.
+// The segments of acknowledged frames are applied once, in order, and then dropped. Later frames stay in the log,
+// and frames without segments are only counted.
 func TestAcknowledgedFramesAreApplied(t *testing.T) {
 	var h sentLog
 	var s state
@@ -68,7 +68,7 @@ func TestAcknowledgedFramesAreApplied(t *testing.T) {
 	}
 }
 
-// Frames that were never sent, or fewer than before, cannot be acknowledged.
+// An acknowledgement may neither cover frames that were never sent nor go backwards.
 func TestAcknowledgedFramesWereSent(t *testing.T) {
 	for _, tt := range []struct {
 		done, n uint64
@@ -87,11 +87,11 @@ func TestAcknowledgedFramesWereSent(t *testing.T) {
 	}
 }
 
-// A frame is recorded while what is kept of others leaves room for its packets.
+// A frame is logged only if the log has room for all its packets.
 func TestRecordsAreBounded(t *testing.T) {
 	for _, tt := range []struct {
 		name           string
-		packets        uint32 // limit of a frame
+		packets        uint32 // the limit on packets per frame
 		kept, members  int
 		verbatim, want bool
 	}{

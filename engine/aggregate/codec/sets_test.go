@@ -8,8 +8,8 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// sets returns the sets of a direction's templates that have any, and of its
-// acknowledgements, by CID, as both ends have them.
+// sets formats the CIDs in a direction's recipient sets: the non-empty ones of its templates, and then that of
+// pure ACKs. It first checks that both ends agree.
 func (x *exchange) sets(d int) (all string) {
 	x.t.Helper()
 	x.compare(d)
@@ -21,7 +21,7 @@ func (x *exchange) sets(d int) (all string) {
 	return all + "," + cids(x.encoder(d).ackSet)
 }
 
-// A known set survives members that stay away for a while, not for good.
+// A flow stays in a recipient set through a short absence, but not a long one.
 func TestSetsAreLearned(t *testing.T) {
 	x := newExchange(t, Config{})
 	f := codectest.NewFanout(12)
@@ -56,8 +56,7 @@ func TestSetsAreLearned(t *testing.T) {
 	}
 }
 
-// A set, and what is listed of those that are expected, have at most as many flows as a
-// frame has packets; the receivers past them are listed one by one.
+// Candidate lists are bounded by the limit on packets per frame. Further recipients are listed individually.
 func TestSetsAreBounded(t *testing.T) {
 	limits := small(4)
 	limits.Flows = 40
@@ -91,8 +90,8 @@ func TestSetsAreBounded(t *testing.T) {
 	}
 }
 
-// The acknowledgements of a message to all are listed from those that are expected, who
-// are expected no more then.
+// The ACKs for a fan-out are selected from the list of flows that are expected to acknowledge, which is empty
+// afterwards.
 func TestAcknowledgementsAreExpected(t *testing.T) {
 	x := newExchange(t, Config{})
 	f := codectest.NewFanout(6)
@@ -118,8 +117,8 @@ func TestAcknowledgementsAreExpected(t *testing.T) {
 	}
 }
 
-// Candidates are the set of the first span's template, or of acknowledgements, or those
-// that are expected.
+// The candidates are the recipient set of the first span's template, that of pure ACKs, or the flows that are
+// expected to acknowledge.
 func TestCandidates(t *testing.T) {
 	var s state
 	s.limits.Packets = 10

@@ -10,7 +10,7 @@ import (
 	"sheaf/parsers"
 )
 
-func TestLikeness(t *testing.T) {
+func TestMatchingBytes(t *testing.T) {
 	long := strings.Repeat("0123456789", 200)
 	for _, tt := range []struct {
 		name, a, b string
@@ -41,8 +41,8 @@ func TestLikeness(t *testing.T) {
 	})
 }
 
-// Two bodies are similar where a quarter is the same at their ends, or half of some
-// bytes of as long ones.
+// Two bodies are similar if their common prefix and suffix make up a quarter, or if they have the same length and
+// half of the sampled bytes match.
 func TestSimilar(t *testing.T) {
 	for _, tt := range []struct {
 		name, a, b string
@@ -70,8 +70,8 @@ func TestSimilar(t *testing.T) {
 	}
 }
 
-// What mix is made of makes another number each.
-func TestMix(t *testing.T) {
+// Each argument of hashKey affects the result.
+func TestHashKey(t *testing.T) {
 	seen := map[uint64]bool{}
 	for purpose := range uint64(3) {
 		for a := range uint64(3) {
@@ -85,8 +85,7 @@ func TestMix(t *testing.T) {
 	}
 }
 
-// The criterion that is reported for a template that was there is the narrowest that is
-// on.
+// An existing template is reported under the strictest enabled criterion.
 func TestSimilarityHit(t *testing.T) {
 	for by, want := range map[Similarity]Hit{
 		ByAll: HitEvent, ByEvent: HitEvent, ByName | ByLength: HitNameLength, ByName: HitName, ByLength: HitLength,
@@ -98,7 +97,7 @@ func TestSimilarityHit(t *testing.T) {
 	}
 }
 
-// Which spans are of one template, by criteria: a template has a key.
+// The enabled similarity criteria decide which spans have the same template key.
 func TestTemplateKeys(t *testing.T) {
 	span := Span{Body: []byte("12345"), Advice: Advice{Key: 77, Protocol: 2, Name: 3}}
 	with := func(change func(*Span)) *Span {
@@ -109,7 +108,7 @@ func TestTemplateKeys(t *testing.T) {
 	others := []struct {
 		name string
 		span *Span
-		same Similarity // the criteria under which it has the same key, each by itself
+		same Similarity // the criteria under each of which its key stays the same
 	}{
 		{"the same", &span, ByEvent | ByName | ByLength | ByContent},
 		{"of another event", with(func(s *Span) { s.Key++ }), ByName | ByLength},
@@ -145,9 +144,9 @@ func TestTemplateKeys(t *testing.T) {
 	}
 }
 
-// Under which keys a base is looked for follows from the criteria that are on. For what
-// is encrypted, and for random bytes of no protocol, there is none.
-func TestAlikeKeys(t *testing.T) {
+// The enabled criteria decide the keys under which a new template's base is sought. Encrypted spans and random
+// bytes of unknown protocols have none.
+func TestBaseKeys(t *testing.T) {
 	span := Span{Body: []byte("12345"), Advice: Advice{Protocol: 2, Name: 3}}
 	has := func(by Similarity, s *Span) (keys string) {
 		e := &Encoder{similarity: by}

@@ -12,10 +12,10 @@ import (
 	"sheaf/parsers"
 )
 
-// Which template comes next is noted with the one before: of a single segment with that
-// of its flow's last span, of a group of several with that of the last such group.
+// The next template is predicted by the previous one: the flow's last for a single segment, and the last
+// multi-member group's for a group with several members.
 func TestTemplateBefore(t *testing.T) {
-	c := newCrowd(t, 2)
+	c := newTestEncoder(t, 2)
 	a, b, dropped := c.templates.take(9), c.templates.take(9), c.templates.take(9)
 	c.templates.drop(dropped)
 	at := c.templates.at
@@ -43,7 +43,7 @@ func TestTemplateBefore(t *testing.T) {
 	}
 }
 
-// What is learned of a group of several is its first template, of others nothing.
+// Only a group with several members sets lastTemplate, to its first span's template.
 func TestLearnSpans(t *testing.T) {
 	spans := []Span{{template: templateAt(4)}, {template: templateAt(5)}}
 	for _, tt := range []struct {
@@ -63,9 +63,9 @@ func TestLearnSpans(t *testing.T) {
 	}
 }
 
-// A span's template becomes the one used last, and what followed the one before.
+// enterTemplate marks a template as most recently used, and as the successor of the previous one.
 func TestEnterTemplate(t *testing.T) {
-	c := newCrowd(t, 0)
+	c := newTestEncoder(t, 0)
 	c.templates, c.limits.Templates = templates{table: make([]*template, 0, 3)}, 3
 	a, b := c.templates.put("a", 3, 100), c.templates.put("bb", 3, 100)
 	c.clock = 700
@@ -76,7 +76,7 @@ func TestEnterTemplate(t *testing.T) {
 		t.Errorf("the newest is %v, behind b comes %v", c.templates.newest, c.templates.at(b).follow)
 	}
 
-	// a new one, of a base: its first body is an edit of the base's, as old as that is
+	// A new template inherits its base's newest body and clock.
 	s := Span{base: a}
 	c.enterTemplate(&s, &p)
 	n := s.template
@@ -97,7 +97,7 @@ func TestEnterTemplate(t *testing.T) {
 		t.Errorf("without a base its body is written against %q", got)
 	}
 
-	// a new one without a base, in place of the one used longest ago
+	// A new template without a base replaces the least recently used one.
 	s = Span{}
 	c.enterTemplate(&s, &payloadCoding{})
 	if s.template != b || c.templates.at(b).clock != 700 || c.templates.at(b).count != 0 {
@@ -107,7 +107,7 @@ func TestEnterTemplate(t *testing.T) {
 		t.Errorf("without a base its body is written against %q", got)
 	}
 
-	// a base that has to give way itself
+	// The base itself may be the template that is evicted.
 	c.templates.touch(n)
 	c.templates.touch(b)
 	s = Span{base: a}
@@ -116,32 +116,31 @@ func TestEnterTemplate(t *testing.T) {
 		t.Errorf("the new one is %v, its body is written against %q", s.template, c.base(&s))
 	}
 
-	// what is noted with a template that gives way stays where it was noted
+	// The successor is recorded even if the previous template has just been evicted.
 	c.templates.touch(b)
 	p = payloadCoding{before: &c.templates.at(n).next}
 	s = Span{}
 	if c.enterTemplate(&s, &p); s.template != n || c.templates.at(n).next != n {
-		t.Errorf("the new one is %v; behind the one that gave way comes %v", s.template, c.templates.at(n).next)
+		t.Errorf("the new one is %v; behind the one that was evicted comes %v", s.template, c.templates.at(n).next)
 	}
 }
 
-// The body of a template that is known is written against its newest one, whatever base
-// there was.
+// A span of an existing template is predicted from that template's newest body, and its base is ignored.
 func TestBaseOfAKnownTemplate(t *testing.T) {
-	c := newCrowd(t, 0)
+	c := newTestEncoder(t, 0)
 	n := c.templates.put("old", 3, 100)
 	c.templates.remember(n, []byte("new"), 0, 100)
 	c.scratch = []byte("base")
 	if got := string(c.base(&Span{template: n, known: true, base: n})); got != "new" {
 		t.Errorf("written against %q", got)
 	}
-	m := c.templates.take(3) // all of whose bodies were too long
+	m := c.templates.take(3) // This is like a template whose bodies were all too long to store.
 	if got := c.base(&Span{template: m, known: true, base: n}); got != nil {
 		t.Errorf("written against %q", got)
 	}
 }
 
-// A template that followed last time costs next to nothing, another one its number.
+// A template that follows in the usual order costs almost nothing, and any other costs its index.
 func TestTemplateGuess(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18}
@@ -177,8 +176,8 @@ func TestTemplateGuess(t *testing.T) {
 	}
 }
 
-// A body of maxBody bytes is remembered, a longer one is not; copies are not remembered
-// again, and are noted.
+// A body of up to maxBody bytes is stored. A repeat of a stored body is not stored again, but sets the template's
+// exact flag.
 func TestLearnBody(t *testing.T) {
 	if maxBody != 1<<14 {
 		t.Errorf("a remembered body has %d bytes, SPEC.md section 6.5 says 16384", maxBody)
@@ -212,8 +211,7 @@ func TestLearnBody(t *testing.T) {
 	}
 }
 
-// A copy costs next to nothing, and the newest least; one that was forgotten is an edit
-// again.
+// A repeat of a stored body costs almost nothing. Once the body has left the template, it is modelled again.
 func TestCopies(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18}
@@ -239,8 +237,7 @@ func TestCopies(t *testing.T) {
 	}
 }
 
-// Whether a body is a copy is told by whether the template's last one was: a template
-// that repeats itself and one that never does cost little each, also in turn.
+// Repeats are predicted for each template, so a constant topic stays cheap when it alternates with a changing one.
 func TestCopiesByTemplate(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18}
@@ -264,8 +261,7 @@ func TestCopiesByTemplate(t *testing.T) {
 	}
 }
 
-// How old a number in a template is counts from when its newest body was coded: a time in
-// milliseconds that goes on costs nothing.
+// A timestamp in a body is predicted from the time since the template's last body, so it costs almost nothing.
 func TestElapsed(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18, TSval: 1000, TSecr: 1}
@@ -282,7 +278,7 @@ func TestElapsed(t *testing.T) {
 	}
 }
 
-// What is left to the literals goes beside the control field, and is counted there.
+// Literal bytes are stored outside the control field, and are counted in the span and the group.
 func TestLiteralsAreCounted(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18, Payload: randomOf(1400, 1)}
@@ -297,8 +293,8 @@ func TestLiteralsAreCounted(t *testing.T) {
 	}
 }
 
-// The bodies of a segment's spans come out as they went in, though a template remembers
-// fewer than the segment has of it, and one span may be a copy of the one before.
+// A segment may hold more messages of one topic than a template stores, and a message may repeat the one before
+// it.
 func TestSpansOfOneTemplate(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18}
@@ -322,8 +318,7 @@ func TestSpansOfOneTemplate(t *testing.T) {
 	}
 }
 
-// The first of two bodies that are edits comes out as it went in: the second is not read
-// over it.
+// Decoding a segment's second modelled body does not overwrite the first.
 func TestTwoEdits(t *testing.T) {
 	x := newExchange(t, Config{})
 	s := codectest.Segment{Client: 1, Flags: 0x18}
@@ -336,9 +331,9 @@ func TestTwoEdits(t *testing.T) {
 	}
 }
 
-// The number of spans costs nothing where it is one, as nearly always.
+// The usual span count of one costs nothing once it has been learned.
 func TestSpanCount(t *testing.T) {
-	c := newCrowd(t, 0)
+	c := newTestEncoder(t, 0)
 	count := func(n int, single bool) int {
 		g := &Group{Spans: make([]Span, n), single: single}
 		return c.bits(func() {
@@ -361,11 +356,10 @@ func TestSpanCount(t *testing.T) {
 	}
 }
 
-// Holes where the template has them cost nothing, others their fields; both ends then
-// have them.
+// Holes that match the template's cost almost nothing. Others are coded in full and stored at both ends.
 func TestHolesOfATemplate(t *testing.T) {
-	w, r := newCrowd(t, 0), newCrowd(t, 0)
-	for _, c := range []*crowd{w, r} {
+	w, r := newTestEncoder(t, 0), newTestEncoder(t, 0)
+	for _, c := range []*testEncoder{w, r} {
 		c.templates.take(9)
 	}
 	body := []byte("a body with holes")
@@ -396,7 +390,7 @@ func TestHolesOfATemplate(t *testing.T) {
 	}
 }
 
-// What a frame says of masks is checked like all else in it.
+// The decoder validates the position and width of a WebSocket mask.
 func TestMaskHolesOfFrames(t *testing.T) {
 	mask := func(width uint8) Hole { return Hole{kind: parsers.HoleMask, width: width} }
 	for i, want := range map[int][]bool{0: {true, true, true, true, true, false}, 1: make([]bool, 6)} {

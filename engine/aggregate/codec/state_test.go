@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/aggregate/model"
 )
 
-// warm returns the two ends of a direction that has seen some frames.
+// warm returns the encoder and decoder of a direction after a few frames.
 func warm(t *testing.T) (*Encoder, *Decoder) {
 	x := newExchange(t, Config{})
 	f := codectest.NewFanout(5)
@@ -22,7 +22,7 @@ func warm(t *testing.T) (*Encoder, *Decoder) {
 	return x.encoder(1), x.decoder(1)
 }
 
-// The comparison sees a change in anything that is remembered, at any depth.
+// codectest.Differ detects a change in any part of the state, at any depth.
 func TestDriftIsSeen(t *testing.T) {
 	e, d := warm(t)
 	if d := codectest.Differ(e, d, true); d != "" {
@@ -80,14 +80,13 @@ func TestDriftIsSeen(t *testing.T) {
 	}
 }
 
-// modelWord returns one word of the deepest table, which package mix does not export.
+// modelWord returns a pointer to one word of an unexported table inside the context-mixing model.
 func modelWord(s *state) *uint32 {
 	v := reflect.ValueOf(s).Elem().FieldByName("models").FieldByName("mix").Elem().FieldByName("window").FieldByName("index").Index(711)
 	return (*uint32)(v.Addr().UnsafePointer())
 }
 
-// What both ends remember is plain data: nothing in it leads to an Encoder or a Decoder,
-// and nothing is called through it.
+// The shared state is plain data. It has no functions or interfaces, and no pointers to an Encoder or Decoder.
 func TestStateIsPlain(t *testing.T) {
 	seen := map[reflect.Type]bool{}
 	var look func(path string, of reflect.Type)

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// used returns the bodies of the templates in use, the newest of each, in their order
-// of use from both ends.
+// used concatenates the newest body of each template, from least to most recently used. It checks that the list is
+// the same in both directions.
 func (t *templates) used(tt testing.TB) (bodies string) {
 	tt.Helper()
 	var forth, back []templateNumber
@@ -32,7 +32,7 @@ func (t *templates) put(body string, max, bytes int) templateNumber {
 	return n
 }
 
-// A template remembers the templateDepth newest bodies, and counts their bytes only.
+// A template stores its templateDepth newest bodies, and only those count as memory.
 func TestTemplateRemembersNewestFirst(t *testing.T) {
 	var s templates
 	n := s.take(4)
@@ -59,8 +59,7 @@ func TestTemplateRemembersNewestFirst(t *testing.T) {
 	}
 }
 
-// The body that is found is the newest of those that are the same; only bodies that
-// are there are looked at.
+// find returns the newest equal body, and ignores unused slots.
 func TestTemplateFindsTheNewest(t *testing.T) {
 	var s templates
 	n := s.take(1)
@@ -87,7 +86,7 @@ func TestTemplateFindsTheNewest(t *testing.T) {
 	}
 }
 
-// A body is copied: what its bytes become later is not remembered.
+// A template stores a copy of a body.
 func TestTemplateCopiesBodies(t *testing.T) {
 	var s templates
 	n := s.take(1)
@@ -99,9 +98,8 @@ func TestTemplateCopiesBodies(t *testing.T) {
 	}
 }
 
-// At the limit in number nothing gives way, past it the template that was used
-// longest ago.
-func TestTemplatesGiveWayByNumber(t *testing.T) {
+// The least recently used template is evicted only when the limit on their number is exceeded.
+func TestTemplatesAreEvictedByNumber(t *testing.T) {
 	var s templates
 	a := s.put("a", 3, 100)
 	s.put("b", 3, 100)
@@ -125,9 +123,9 @@ func TestTemplatesGiveWayByNumber(t *testing.T) {
 	}
 }
 
-// Up to the limit in bytes all bodies stay. Past it templates are dropped, oldest
-// first and as few as will do, but never the one that is written.
-func TestTemplatesGiveWayByBytes(t *testing.T) {
+// When the byte limit is exceeded, as few templates as necessary are evicted, oldest first. The one being written
+// is never evicted.
+func TestTemplatesAreEvictedByBytes(t *testing.T) {
 	var s templates
 	s.put("aaa", 9, 48)
 	s.put("bbb", 9, 48)
@@ -148,8 +146,7 @@ func TestTemplatesGiveWayByBytes(t *testing.T) {
 	}
 }
 
-// What is dropped is forgotten whole, and its place is taken by the next, the last
-// that became free first.
+// An evicted template is cleared completely. The most recently freed slot is reused first.
 func TestDroppedTemplatesAreForgotten(t *testing.T) {
 	var s templates
 	a, b := s.put("a", 9, 100), s.put("bb", 9, 100)
@@ -185,8 +182,7 @@ func TestDroppedTemplatesAreForgotten(t *testing.T) {
 	}
 }
 
-// Whatever is taken, used and remembered, the table is what a list in order of use
-// would be.
+// The table behaves like a simple LRU list under any sequence of operations.
 func TestTemplatesAreAList(t *testing.T) {
 	const places, bytes = 4, 160
 	rapid.Check(t, func(rt *rapid.T) {
@@ -194,7 +190,7 @@ func TestTemplatesAreAList(t *testing.T) {
 		type entry struct {
 			n      templateNumber
 			bodies []string
-			held   [templateDepth]int // by the longest that each place has had
+			held   [templateDepth]int // each buffer's size class, set by the longest body that it has held
 			turn   int
 		}
 		var list []*entry // oldest first

@@ -7,10 +7,9 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// at returns a group's TSvals as offsets from the contexts', which are 1000 times their
-// number, with the clock at 100.
-func clocked(t tester, n int) *twins {
-	p := newTwins(t, n)
+// clocked returns codecs with n flows and the clock at 100. The TSval offset of flow i is 1000 * i.
+func clocked(t tester, n int) *codecPair {
+	p := newCodecPair(t, n)
 	p.both(func(s *state) {
 		s.clock = 100
 		for i, f := range s.contexts {
@@ -20,12 +19,12 @@ func clocked(t tester, n int) *twins {
 	return p
 }
 
-// tsvals fills a group's TSvals with what they are ahead of the clock.
+// tsvals sets each member's TSval the given amount ahead of its prediction.
 func tsvals(ahead ...int) func(*Group) {
 	return each(func(i int, mb *Member) { mb.tsval = uint32(1000*i + 100 + ahead[i]) })
 }
 
-// A member is as far ahead of the clock as the one before it, in the frame.
+// A member's TSval is predicted to be as far ahead of the clock as the previous member's in the frame.
 func TestCodeTSval(t *testing.T) {
 	p := clocked(t, 4)
 	_, read, _ := p.code(tsvals(3, 3, 3, 5), (*codec).codeTSval)
@@ -37,7 +36,7 @@ func TestCodeTSval(t *testing.T) {
 	if p.r.ahead != 5 {
 		t.Errorf("%d ahead of the clock, expected 5", p.r.ahead)
 	}
-	// the next group goes on from there
+	// The next group continues from the last member's error.
 	again := tsvals(5, 5, 5, 5)
 	for range 60 {
 		p.both(func(s *state) { s.ahead = 5 })
@@ -50,8 +49,8 @@ func TestCodeTSval(t *testing.T) {
 	}
 }
 
-// Where the members are not in the order of time all are compared with the first, and
-// no offset moves for what they are apart.
+// If the members are not in time order, their TSvals are coded relative to the first, and only the first can
+// adjust its offset.
 func TestCodeTSvalShuffled(t *testing.T) {
 	p := clocked(t, 4)
 	shuffled := func(g *Group) {
@@ -72,15 +71,15 @@ func TestCodeTSvalShuffled(t *testing.T) {
 			t.Errorf("flow %d: %d surprises", i, f.streak)
 		}
 	}
-	// two members have no such choice
+	// A group of two is never shuffled.
 	p = clocked(t, setMinimum-1)
 	if _, read, _ = p.code(func(g *Group) { tsvals(3, 9)(g); g.shuffled = true }, (*codec).codeTSval); read.shuffled {
 		t.Error("two members are shuffled")
 	}
 }
 
-// A first TSval is 32 bits, and gives the flow its offset from a clock that is as far on
-// as the last member's; a segment without timestamps has none.
+// A flow's first TSval costs 32 bits and sets its offset, allowing for the previous member's error. A segment
+// without timestamps is skipped.
 func TestCodeTSvalFirst(t *testing.T) {
 	p := clocked(t, 3)
 	p.both(func(s *state) {
@@ -104,12 +103,12 @@ func TestCodeTSvalFirst(t *testing.T) {
 	}
 }
 
-// What all members behind one that stands out are compared with moves along with it.
+// When a flow's offset is corrected for a constant error, the later members' offsets move with it.
 func TestMoveOffsets(t *testing.T) {
 	p := clocked(t, 3)
 	p.both(func(s *state) {
 		f := s.contexts[1]
-		f.streak, f.least = maxEven-1, 4 // seven times by 4
+		f.streak, f.least = maxEven-1, 4 // Seven errors of exactly 4 have occurred.
 	})
 	p.code(tsvals(0, 4, 4), (*codec).codeTSval)
 	for i, want := range []uint32{0, 1004, 2004} {
@@ -123,7 +122,7 @@ func TestMoveOffsets(t *testing.T) {
 	p = clocked(t, 3)
 	p.both(func(s *state) {
 		f := s.contexts[1]
-		f.streak, f.least, f.uneven = maxStreak-1, 2, true // four times by 2 and more
+		f.streak, f.least, f.uneven = maxStreak-1, 2, true // Four errors of at least 2 have occurred.
 	})
 	p.code(tsvals(0, 4, 4), (*codec).codeTSval)
 	for i, want := range []uint32{0, 1002, 2000} {
@@ -133,13 +132,13 @@ func TestMoveOffsets(t *testing.T) {
 	}
 }
 
-// An offset moves by the least of five surprises in a row on the same side, or of eight
-// that were all the same: then those behind move as well.
+// An offset moves by the smallest of five consecutive errors of the same sign. If the errors are equal, it takes
+// eight, and the later members move too.
 func TestAdjust(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
-		surprises []int32
-		by        int32 // of the last; no other moves anything
+		residuals []int32
+		by        int32 // the correction after the last error; earlier ones cause none
 		all       bool
 		streak    int8
 	}{
@@ -157,10 +156,10 @@ func TestAdjust(t *testing.T) {
 		{"past what is kept", []int32{1 << 20, 1 << 21, 1 << 22, 1<<31 - 1, 1 << 20}, 1<<16 - 1, true, 0},
 	} {
 		f := &context{}
-		for i, s := range tt.surprises {
+		for i, s := range tt.residuals {
 			by, all := f.adjust(s)
 			want, wantAll := int32(0), false
-			if i == len(tt.surprises)-1 {
+			if i == len(tt.residuals)-1 {
 				want, wantAll = tt.by, tt.all
 			}
 			if tt.name == "past what is kept" {
@@ -184,32 +183,32 @@ func TestAdjust(t *testing.T) {
 	}
 }
 
-// The ways of a TSecr: what the other direction's segment said that is acknowledged.
+// The likely TSecr values are the TSvals of recently received segments, and the flow's previous TSecr.
 func TestPredictTSecr(t *testing.T) {
-	type selector struct {
+	type prediction struct {
 		v  uint32
 		ok bool
 	}
-	no := selector{}
+	no := prediction{}
 	seen := view{count: 3, tsval: 79, edges: [4]edge{{end: 130, tsval: 77}, {end: 110, tsval: 66}, {end: 90, tsval: 55}}}
 	for _, tt := range []struct {
 		name    string
 		view    *view
 		context context
 		ack     uint32
-		want    [4]selector // edge, new, same, older
+		want    [4]prediction // indexed by tsecrEdge, tsecrNew, tsecrSame and tsecrOlder
 	}{
-		{"a SYN", nil, context{}, 0, [4]selector{{0, true}, no, {0, true}, no}},
-		{"no other direction", nil, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]selector{{50, true}, no, {40, true}, no}},
-		{"none of its segments", &view{}, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]selector{{50, true}, no, {40, true}, no}},
-		{"the newest", &seen, context{hasTSval: true, tsecr: 40, started: true}, 130, [4]selector{{77, true}, {79, true}, {40, true}, {66, true}}},
-		{"the one before", &seen, context{hasTSval: true, started: true}, 110, [4]selector{{66, true}, {79, true}, {0, true}, {55, true}}},
-		{"the oldest", &seen, context{hasTSval: true, started: true}, 90, [4]selector{{55, true}, {79, true}, {0, true}, no}},
-		{"none of them", &seen, context{hasTSval: true, started: true}, 100, [4]selector{no, {79, true}, {0, true}, no}},
-		{"nothing new", &seen, context{hasTSval: true, started: true, ack: 110, tsecr: 41}, 110, [4]selector{{79, true}, {79, true}, {41, true}, no}},
-		{"the first", &seen, context{ack: 0}, 0, [4]selector{no, {79, true}, {0, true}, no}},
+		{"a SYN", nil, context{}, 0, [4]prediction{{0, true}, no, {0, true}, no}},
+		{"no other direction", nil, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]prediction{{50, true}, no, {40, true}, no}},
+		{"none of its segments", &view{}, context{hasTSval: true, tsecr: 40, clock: 90}, 0, [4]prediction{{50, true}, no, {40, true}, no}},
+		{"the newest", &seen, context{hasTSval: true, tsecr: 40, started: true}, 130, [4]prediction{{77, true}, {79, true}, {40, true}, {66, true}}},
+		{"the one before", &seen, context{hasTSval: true, started: true}, 110, [4]prediction{{66, true}, {79, true}, {0, true}, {55, true}}},
+		{"the oldest", &seen, context{hasTSval: true, started: true}, 90, [4]prediction{{55, true}, {79, true}, {0, true}, no}},
+		{"none of them", &seen, context{hasTSval: true, started: true}, 100, [4]prediction{no, {79, true}, {0, true}, no}},
+		{"nothing new", &seen, context{hasTSval: true, started: true, ack: 110, tsecr: 41}, 110, [4]prediction{{79, true}, {79, true}, {41, true}, no}},
+		{"the first", &seen, context{ack: 0}, 0, [4]prediction{no, {79, true}, {0, true}, no}},
 	} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		if tt.view != nil {
 			p.see(0, *tt.view)
 		}
@@ -221,14 +220,14 @@ func TestPredictTSecr(t *testing.T) {
 		for i, want := range tt.want {
 			got, ok := s.predictTSecr(&Member{context: f, Fields: Fields{ack: tt.ack}}, i)
 			if ok != want.ok || ok && got != want.v {
-				t.Errorf("%s, way %d: %d, %v; expected %v", tt.name, i, got, ok, want)
+				t.Errorf("%s, selector %d: %d, %v; expected %v", tt.name, i, got, ok, want)
 			}
 		}
 	}
 }
 
-// TSecrs that are one of the ways take next to nothing; others are compared with the
-// newest TSval, or with the last one where none is known.
+// A predicted TSecr costs almost nothing. Any other is coded relative to the newest received TSval, or to the
+// previous TSecr if the reverse direction is unknown.
 func TestCodeTSecr(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
@@ -239,7 +238,7 @@ func TestCodeTSecr(t *testing.T) {
 		{"near the newest", 78, 4, 0},
 		{"far off", 1 << 30, 30, 0},
 	} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		p.see(0, view{count: 1, tsval: 77, edges: [4]edge{{end: 130, tsval: 77}}})
 		p.both(func(s *state) { s.contexts[0].hasTSval, s.contexts[0].started = true, true })
 		var read *Group
@@ -256,15 +255,15 @@ func TestCodeTSecr(t *testing.T) {
 			t.Errorf("%s: %d", tt.name, got)
 		}
 	}
-	// what the difference is to shows in how long it is to begin with
-	p := newTwins(t, 1)
+	// The cost of a first, untrained difference shows which value it is relative to.
+	p := newCodecPair(t, 1)
 	p.both(func(s *state) { s.contexts[0].hasTSval, s.contexts[0].tsecr = true, 1<<30 })
 	_, _, bits := p.code(func(g *Group) { g.Members[0].tsecr = 1<<30 + 1 }, (*codec).codeTSecr)
 	atMost(t, "near the last one", bits, 12)
 	p.see(0, view{tsval: 1 << 29})
 	_, _, bits = p.code(func(g *Group) { g.Members[0].tsecr = 1<<29 + 1 }, (*codec).codeTSecr)
 	atMost(t, "near the newest TSval", bits, 12)
-	// and a segment without timestamps has none
+	// A segment without timestamps costs nothing.
 	p.both(func(s *state) {
 		f, _ := describe(t, codectest.Segment{}.Packet())
 		s.contexts[0].layout = f.layout
@@ -272,7 +271,7 @@ func TestCodeTSecr(t *testing.T) {
 	atMost(t, "none", p.steady(60, func(*Group) {}, (*codec).codeTSecr), 0.2)
 }
 
-// A host whose clock was set stands out for a while, and then costs no more than before.
+// After a host's clock jumps, its timestamps are expensive for a while and then become as cheap as before.
 func TestClocksThatJump(t *testing.T) {
 	for _, jump := range []uint32{7, 1<<32 - 7} {
 		x := newExchange(t, Config{})
@@ -281,7 +280,7 @@ func TestClocksThatJump(t *testing.T) {
 		for round := range 100 {
 			x.now += 50 * ms
 			if round == 60 {
-				f.Flows[11].TSval += jump // the last: else all are compared with the first, and none moves
+				f.Flows[11].TSval += jump // A jump in an earlier flow would make the group shuffled, and no offset would move.
 			}
 			for i := range f.Flows {
 				s := f.Flows[i]

@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers"
 )
 
-// withHoles makes a group's only span have some holes.
+// withHoles returns a function that gives a group one span with the given holes.
 func withHoles(holes ...Hole) func(*Group) {
 	return func(g *Group) {
 		g.Spans = []Span{{Body: []byte("body"), Holes: holes}}
@@ -19,12 +19,12 @@ func withHoles(holes ...Hole) func(*Group) {
 	}
 }
 
-// values fills the holes of a group, member by member.
+// values returns a function that sets a group's hole values, member by member.
 func values(all ...uint64) func(*Group) {
 	return func(g *Group) { g.Values = append([]uint64(nil), all...) }
 }
 
-// A flow's counter moves on by the hole's step, and wraps with the hole.
+// A number in a hole is predicted to advance by the hole's step, and wraps around at its width.
 func TestCodeNumbers(t *testing.T) {
 	const steps = 60
 	big := Hole{kind: parsers.HoleBig, width: 1, counter: 2, step: 1}
@@ -32,7 +32,7 @@ func TestCodeNumbers(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		hole        Hole
-		next        func(n int) uint64 // the value of step n
+		next        func(n int) uint64 // the value in round n
 		least, most float64
 	}{
 		{"counts", big, func(n int) uint64 { return uint64(200+n) % 256 }, 0, 0.1},
@@ -42,7 +42,7 @@ func TestCodeNumbers(t *testing.T) {
 		{"a mask that stays", mask, func(int) uint64 { return 0xffffffff }, 0, 0.1},
 		{"a mask that moves back", mask, func(n int) uint64 { return uint64(uint32(-n)) }, 0, 40},
 	} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		bits := 0.0
 		for n := range steps {
 			var read *Group
@@ -59,9 +59,9 @@ func TestCodeNumbers(t *testing.T) {
 	}
 }
 
-// Each hole of a group is a column of its own, in each of which all members come.
+// Each hole of a group is coded as a separate column across all members.
 func TestCodeValues(t *testing.T) {
-	p := newTwins(t, 3)
+	p := newCodecPair(t, 3)
 	share := func(g *Group) {
 		big := Hole{kind: parsers.HoleBig, width: 2, counter: 1}
 		g.Spans = []Span{
@@ -91,10 +91,10 @@ func TestCodeValues(t *testing.T) {
 	}
 }
 
-// A group has no more values than MaxValues.
+// The decoder rejects a group with more than MaxValues hole values.
 func TestCodeValuesIsBounded(t *testing.T) {
 	for n, want := range map[int]bool{MaxValues: false, MaxValues + 1: true} {
-		p := newTwins(t, 1)
+		p := newCodecPair(t, 1)
 		h := withHoles(slices.Repeat([]Hole{{kind: parsers.HoleBig, width: 1}}, n)...)
 		err := p.refused(func(g *Group) { g.Values = make([]uint64, n) }, func(x *codec, g *Group) error {
 			h(g)
@@ -106,10 +106,10 @@ func TestCodeValuesIsBounded(t *testing.T) {
 	}
 }
 
-// A text that is the flow's last takes next to nothing, another one an edit of the newest
-// of any flow by the same counter.
+// A string that repeats the flow's previous one costs almost nothing. A new one is predicted from the newest
+// string of any flow with the same counter index.
 func TestCodeTexts(t *testing.T) {
-	p := newTwins(t, 2)
+	p := newCodecPair(t, 2)
 	hole := withHoles(Hole{kind: parsers.HoleText, counter: 1})
 	code := func(a, b string) float64 {
 		t.Helper()
@@ -141,17 +141,17 @@ func TestCodeTexts(t *testing.T) {
 	}
 }
 
-// A peer may neither say that a flow goes on with a text it never had nor send an empty one.
+// The decoder rejects a repeat of a string that it never saw, an empty string, and too many bytes of strings.
 func TestCodeTextsRefuses(t *testing.T) {
 	hole := withHoles(Hole{kind: parsers.HoleText, counter: 1})
 	for name, tt := range map[string]struct {
 		text string
-		last string // at the writer only
+		last string // the flow's previous string, known only to the encoder
 		most uint32
 	}{
 		"as last time": {"x", "x", 100}, "empty": {"", "x", 100}, "too many": {strings.Repeat("x", 60), "", 59},
 	} {
-		p := newTwins(t, 2)
+		p := newCodecPair(t, 2)
 		p.r.limits.Bytes = tt.most
 		if tt.last != "" {
 			p.w.contexts[0].texts = &[parsers.NumCounters][]byte{1: []byte(tt.last)}
@@ -177,8 +177,7 @@ func TestAddText(t *testing.T) {
 	}
 }
 
-// A text that is another for each subscriber costs nothing once it is known, nor does
-// a number that each counts by itself.
+// Per-subscriber tags and counters cost almost nothing once they are known.
 func TestTextHoles(t *testing.T) {
 	x := newExchange(t, Config{})
 	f := codectest.NewFanout(40)
@@ -213,7 +212,7 @@ func TestTextHoles(t *testing.T) {
 	if total > 60 {
 		t.Errorf("%d bytes for ten messages to 40 with tags of their own", total)
 	}
-	// and when they change they are learned again
+	// Tags that change are learned again.
 	other := func(i int) string { return "other-" + tag(i) }
 	changed := round(other)
 	if got := round(other); got > 12 || changed < 60 {

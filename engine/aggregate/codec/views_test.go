@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// The list of those that are expected is what a list without doubles would be.
+// The list of expected ACKs behaves like a slice without duplicates.
 func TestExpectedIsAList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var e expected
@@ -35,7 +35,7 @@ func TestExpectedIsAList(t *testing.T) {
 	})
 }
 
-// Who is expected already keeps its place, and who is not is no loss.
+// Pushing a listed flow keeps its position, and removing an unlisted one does nothing.
 func TestExpectedOnce(t *testing.T) {
 	var e expected
 	e.remove(cidAt(5))
@@ -57,12 +57,12 @@ func TestExpectedOnce(t *testing.T) {
 	}
 }
 
-// twoFlows is a state with two contexts.
+// twoFlows returns a state with two contexts.
 func twoFlows() *state {
 	return &state{contexts: []*context{{key: parsers.FlowKey{SrcPort: 100}}, {key: parsers.FlowKey{SrcPort: 101}}}}
 }
 
-// pair makes two flows each other's other direction, and no longer asks for it.
+// pair links two flows in both directions, and clears views.unpaired if it was one of them.
 func TestPair(t *testing.T) {
 	s := twoFlows()
 	s.views.table = make([]view, 3)
@@ -89,7 +89,7 @@ func TestPair(t *testing.T) {
 	}
 }
 
-// viewAt returns the view of a peer's CID that is in use, and none past the table.
+// viewAt returns a view only for a valid entry inside the table.
 func TestViewAt(t *testing.T) {
 	var s state
 	s.views.table = []view{{}, {valid: true}}
@@ -102,8 +102,7 @@ func TestViewAt(t *testing.T) {
 	}
 }
 
-// A new flow's item makes a view of it, in place of what was there, and undoes the pair
-// of the flow before it.
+// A new flow from the peer replaces the view at its CID, and undoes the old flow's pairing.
 func TestApplyNewFlow(t *testing.T) {
 	s := twoFlows()
 	key := parsers.FlowKey{SrcPort: 9}
@@ -128,15 +127,14 @@ func TestApplyNewFlow(t *testing.T) {
 		t.Errorf("unpaired is %v", s.views.unpaired)
 	}
 
-	// a flow of which the peer names what is not known here
+	// The peer names a reverse direction that is unknown here.
 	s.apply(&item{key: other, cid: cidAt(0), fresh: true, reverse: asPeerCID(cidAt(7))})
 	if s.views.unpaired != peerCIDAt(0) {
 		t.Errorf("unpaired is %v", s.views.unpaired)
 	}
 }
 
-// The pair that a new flow undoes is its own only: a context that has found another
-// other direction since keeps it.
+// Reusing a peer's CID does not unpair a flow that has since been paired with a different one.
 func TestApplyKeepsOtherPairs(t *testing.T) {
 	s := twoFlows()
 	for p := range uint32(2) {
@@ -149,14 +147,14 @@ func TestApplyKeepsOtherPairs(t *testing.T) {
 	}
 }
 
-// A view has where the last four segments ended, newest first. One that ends where the
-// newest did is no edge of its own.
+// A view holds the ends of the last four segments, newest first. A segment that ends where the previous one did is
+// not added.
 func TestApplyEdges(t *testing.T) {
 	s := twoFlows()
 	apply := func(begin, end, tsval uint32) {
 		s.apply(&item{key: s.contexts[0].key, cid: cidAt(0), fresh: len(s.views.table) == 0, begin: begin, end: end, tsval: tsval, hasTSval: true})
 	}
-	apply(0, 0, 1) // which ends where an empty view would
+	apply(0, 0, 1) // This end equals the zero value of an empty view.
 	s.contexts[0].reverse = peerCIDAt(0)
 	if got := s.edges(s.contexts[0]); !slices.Equal(got, []edge{{0, 0, 1}}) {
 		t.Errorf("edges %v", got)
@@ -177,7 +175,7 @@ func TestApplyEdges(t *testing.T) {
 	}
 }
 
-// TSval and acknowledgement number are the newest that there were.
+// A view keeps the last valid TSval and acknowledgement number.
 func TestApplyNewestNumbers(t *testing.T) {
 	s := twoFlows()
 	for i, it := range []item{
@@ -194,7 +192,7 @@ func TestApplyNewestNumbers(t *testing.T) {
 	}
 }
 
-// Payload that reaches a flow makes it expected to acknowledge.
+// A paired flow that receives payload is expected to send an ACK.
 func TestApplyExpects(t *testing.T) {
 	s := twoFlows()
 	expect := func(what string, want ...CID) {

@@ -13,9 +13,9 @@ import (
 	"sheaf/engine/wire"
 )
 
-var update = flag.Bool("update", false, "write the worked example into the documents anew")
+var update = flag.Bool("update", false, "rewrite the worked example in the documents")
 
-// worked are the documents that have the example, between two lines of comment.
+// worked lists the documents that include the example between the two markers below.
 var worked = []string{"../../../docs/architecture-example.md", "../../wire/SPEC.md"}
 
 const (
@@ -23,13 +23,13 @@ const (
 	workedEnd   = "<!-- end of the example -->\n"
 )
 
-// A workedStep is one thing that a frame's control field says, and what it cost.
+// A workedStep is one field of a frame's control field, with its cost.
 type workedStep struct {
 	name, value string
 	bits        float64
 }
 
-// A tracer encodes a frame as Encoder.Encode does, and notes each step.
+// A tracer encodes a frame as Encoder.Encode does, and records each step.
 type tracer struct {
 	*Encoder
 	at    float64
@@ -42,7 +42,7 @@ func (t *tracer) step(name, format string, args ...any) {
 	t.at = now
 }
 
-// trace is Encoder.Encode for a frame of groups with members.
+// trace mirrors Encoder.Encode for a frame without verbatim packets.
 func (t *tracer) trace(f Frame) Result {
 	t.coder.Write(nil)
 	t.coder.Literals, t.items, t.reuse, t.editBytes = nil, t.items[:0], f.Reuse, 0
@@ -66,7 +66,7 @@ func (t *tracer) trace(f Frame) Result {
 	return Result{Control: t.coder.Finish(), Literals: t.coder.Literals}
 }
 
-// group is Encoder.encodeGroup for a group of several members with payload.
+// group mirrors Encoder.encodeGroup for a group with several members and payload.
 func (t *tracer) group(g *Group) {
 	t.chooseContexts(g)
 	must(t.codeShape(g))
@@ -139,7 +139,7 @@ func holesOf(holes []Hole) string {
 	return strings.Join(all, "; ")
 }
 
-// columnOf returns what a column says of the members.
+// columnOf formats the members' values of the named header field.
 func columnOf(name string, g *Group) string {
 	var all []string
 	for i := range g.Members {
@@ -168,13 +168,13 @@ func columnOf(name string, g *Group) string {
 	return strings.Join(all, ", ")
 }
 
-// A worker carries the example over, twice: once as it is, once step by step.
+// A worker sends the example step by step and builds its description.
 type worker struct {
 	*exchange
 	out   strings.Builder
 	steps [][]workedStep
 	bytes [][]byte
-	bare  []int // bytes of the packets of each frame
+	bare  []int // the total size of each frame's packets
 }
 
 // carry sends packets in a frame that is encoded step by step, and then decoded.
@@ -196,7 +196,7 @@ func (w *worker) carry(d int, packets [][]byte) {
 	w.bare = append(w.bare, size)
 }
 
-// example makes the example's text, and checks that Encode writes the same frames.
+// example returns the example's text, and checks that Encode writes the same frames.
 func example(t *testing.T) string {
 	plain := newExchange(t, Config{})
 	w := &worker{exchange: newExchange(t, Config{})}
@@ -236,7 +236,7 @@ func (w *worker) describePackets() {
 	w.say("The acknowledgements, %d bytes each, form another group in the opposite direction.", len(codectest.Worked()[1].Packets[0]))
 }
 
-// describeFrames has two frames of one direction beside one another.
+// describeFrames prints a table that compares two frames of one direction.
 func (w *worker) describeFrames(title string, first, second int) {
 	w.say("\n**%s.** %d bytes of packets become a frame of %d, and then %d become %d.\n", title,
 		w.bare[first], len(w.bytes[first]), w.bare[second], len(w.bytes[second]))
@@ -261,7 +261,7 @@ func (w *worker) describeFrames(title string, first, second int) {
 	}
 }
 
-// sayFrame takes a frame without literals apart: length, digest, control field.
+// sayFrame prints the length, digest and control field of a frame without literals.
 func (w *worker) sayFrame(b []byte) {
 	f, n, err := wire.ParseFrame(b)
 	if err != nil || n != len(b) || len(f.Literals) != 0 {
@@ -276,9 +276,9 @@ func (w *worker) sayFrame(b []byte) {
 	}
 }
 
-// describeState says what is remembered of the direction down, at both ends alike.
+// describeState prints the shared state of the downstream direction.
 func (w *worker) describeState() {
-	w.report(1) // says that the acknowledgements have come
+	w.report(1) // This frame acknowledges the subscribers' frames.
 	s := &w.decoder(1).state
 	w.say("\nBoth ends now hold this **state** for the downstream direction:\n")
 	w.say("| context | flow | next seq | ack | counter 0 | TSval - clock | reverse |")
@@ -296,8 +296,7 @@ func (w *worker) describeState() {
 	w.say("The digest confirms that the rebuilt packets equal the originals.")
 }
 
-// The example in the documents is what the code does, step by step, and the steps are
-// those of Encode.
+// The example in the documents matches what the Encoder does, step by step.
 func TestWorkedExample(t *testing.T) {
 	text := example(t)
 	for _, name := range worked {

@@ -20,7 +20,7 @@ const (
 //
 // A decision that never changes costs 1 bit the first time, 0.26 the second, 0.038 the tenth and 0.0036 the
 // hundredth. A different outcome after a thousand repeats costs 13.5 bits. A decision that is 1 once in a hundred
-// times costs 0.079 bits on average, and its entropy is 0.081.
+// times costs about its entropy, 0.081 bits.
 type Bit uint32
 
 // evenOdds is a probability of one half, shifted to its position in a Bit.

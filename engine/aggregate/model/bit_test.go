@@ -7,19 +7,19 @@ import (
 	"testing"
 )
 
-// lessons returns a Bit that was taught some ones and zeros.
-func lessons(s string) (m Bit) {
+// trained returns a Bit that was trained with the ones and zeros in s.
+func trained(s string) (m Bit) {
 	for _, v := range s {
 		m.update(int(v - '0'))
 	}
 	return m
 }
 
-// The values of SPEC.md 3.2.
+// The expected probabilities are those of SPEC.md 3.2.
 func TestBitLearns(t *testing.T) {
 	for _, tt := range []struct {
-		lessons string
-		p       uint32
+		outcomes string
+		p        uint32
 	}{
 		{"", 1 << 21},
 		{"1", 3495231},
@@ -28,18 +28,17 @@ func TestBitLearns(t *testing.T) {
 		{"10", 2097160},
 		{"1101", 3029221},
 	} {
-		m := lessons(tt.lessons)
+		m := trained(tt.outcomes)
 		if m.p() != tt.p {
-			t.Errorf("after %q: probability %d, want %d", tt.lessons, m.p(), tt.p)
+			t.Errorf("after %q: probability %d, want %d", tt.outcomes, m.p(), tt.p)
 		}
-		if n := uint32(m) & (1<<countBits - 1); n != uint32(len(tt.lessons)) {
-			t.Errorf("after %q: taught %d times", tt.lessons, n)
+		if n := uint32(m) & (1<<countBits - 1); n != uint32(len(tt.outcomes)) {
+			t.Errorf("after %q: trained %d times", tt.outcomes, n)
 		}
 	}
 }
 
-// However often it was taught, a Bit stays off the ends, where a surprise would
-// cost without bound.
+// A Bit never reaches a probability of 0 or 1, where the other outcome would have unbounded cost.
 func TestBitEnds(t *testing.T) {
 	for v := range 2 {
 		var m Bit
@@ -54,7 +53,7 @@ func TestBitEnds(t *testing.T) {
 			t.Errorf("after only %d: a surprise costs %.1f bits", v, cost)
 		}
 		if n := uint32(m) & (1<<countBits - 1); n != countLimit {
-			t.Errorf("taught %d times", n)
+			t.Errorf("trained %d times", n)
 		}
 	}
 }
@@ -76,7 +75,7 @@ func TestSymbol(t *testing.T) {
 	}
 }
 
-// What Bit's and Symbol's comments say.
+// TestBitCost checks the costs quoted in the comments on Bit and Symbol.
 func TestBitCost(t *testing.T) {
 	var c Coder
 	cost := func(code func()) float64 {
@@ -105,7 +104,7 @@ func TestBitCost(t *testing.T) {
 	about(t, "one in a hundred", sum/n, 0.081)
 }
 
-// A reader's Bit learns what it reads, as the writer's did.
+// Reading trains a Bit in the same way as writing.
 func TestBitLearnsAtBothEnds(t *testing.T) {
 	var c Coder
 	var w, r Bit

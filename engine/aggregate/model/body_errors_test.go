@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A limit below the body's length is an error and appends nothing.
+// A body that exceeds the reader's limit is an error, and nothing is appended.
 func TestBodyLimit(t *testing.T) {
 	const base, body = `{"t":21.5,"n":99}`, `{"t":21.5,"n":100,"more":"text"}`
 	var c Coder
@@ -24,9 +24,9 @@ func TestBodyLimit(t *testing.T) {
 	}
 }
 
-// What no writer writes is an error, and appends nothing (SPEC.md section 8).
+// Invalid edits are errors, and nothing is appended (SPEC.md section 8).
 func TestBodyErrors(t *testing.T) {
-	// kind says, at the first token of a base, what becomes of it
+	// kind codes an edit kind for the first token of the base.
 	kind := func(m *Body, c *Coder, of tokenKind, kind editKind) (h uint32) {
 		var x bodyContext
 		h = x.hash(of)
@@ -71,7 +71,7 @@ func TestBodyErrors(t *testing.T) {
 			c.Write(nil)
 			m := new(Body)
 			tt.forge(m, &c)
-			c.Bool(&m.tail, true) // so that it would end well
+			c.Bool(&m.tail, true) // End the body properly, so that only the forged edit can fail.
 			c.Read(c.Finish())
 			got, err := new(Body).Code(&c, []byte("dst"), &Edit{Base: []byte(tt.base), Limit: 7})
 			if tt.bad && (err != ErrBody || string(got) != "dst") || !tt.bad && err != nil {
@@ -81,7 +81,7 @@ func TestBodyErrors(t *testing.T) {
 	}
 }
 
-// Plain bytes have to be among the frame's literals, all of them.
+// A reader fails if the frame has fewer literal bytes than an edit needs.
 func TestBodyLacksLiterals(t *testing.T) {
 	body := make([]byte, 40)
 	rand.NewChaCha8([32]byte{9}).Read(body)

@@ -26,7 +26,7 @@ func genBytes(t *rapid.T, label string) []byte {
 	return []byte(rapid.StringOfN(rapid.SampledFrom([]rune("ab1.0 ")), 0, 60, -1).Draw(t, label))
 }
 
-// genPair draws a base and a body that is often like it.
+// genPair draws a base and a body that is usually similar to it.
 func genPair(t *rapid.T) (base, body []byte) {
 	base = genBytes(t, "base")
 	if rapid.IntRange(0, 3).Draw(t, "alike") == 0 {
@@ -46,14 +46,14 @@ func genElapsed(t *rapid.T) int64 {
 	return int64(int32(rapid.Uint32().Draw(t, "elapsed") >> rapid.IntRange(0, 31).Draw(t, "shift")))
 }
 
-// planned returns the edit that turns base into body, as a writer has it.
+// planned returns a writer's Edit, including the plan, that turns base into body.
 func planned(base, body []byte, elapsed int64) *Edit {
 	e := &Edit{Base: base, Body: body, Plan: new(Plan), Elapsed: elapsed}
 	e.Plan.Make(base, body, len(body))
 	return e
 }
 
-// roundTrip codes the body of e and back with the given models.
+// roundTrip writes the body of e with the model w, reads it with r, and compares the results.
 func roundTrip(t tb, w, r *Body, e *Edit) (control []byte) {
 	t.Helper()
 	var c Coder
@@ -109,7 +109,7 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// Any body of any base comes back, also after others have taught the models.
+// Any body survives a round trip against any base, also with trained models.
 func TestBodyRoundTrips(t *testing.T) {
 	w, r := new(Body), new(Body)
 	rapid.Check(t, func(t *rapid.T) {
@@ -136,7 +136,7 @@ func TestBodyRoundTrips(t *testing.T) {
 	})
 }
 
-// The place of a token: the last word and how far it is, or the offset where it is far.
+// A token's context is the last word and the distance from it, or the offset if that word is far back.
 func TestBodyContext(t *testing.T) {
 	at := func(before string, offset int) uint32 {
 		var x bodyContext
@@ -168,8 +168,8 @@ func TestBodyContext(t *testing.T) {
 	}
 }
 
-// From 12 literal bytes on it is said whether they are plain, by whether the last ones
-// were.
+// A run of 12 or more new bytes has a flag that says whether it is uncompressed. The flag is predicted from the
+// previous one.
 func TestBodyPlain(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{6})
 	random := func(n int) []byte {
@@ -185,9 +185,9 @@ func TestBodyPlain(t *testing.T) {
 	want := [2]Bit{}
 	for _, tt := range []struct {
 		body     []byte
-		by       int    // index of the Bit that is taught
-		lessons  string // it then had
-		literals int    // so far
+		by       int    // the index of the Bit that is trained
+		outcomes string // all outcomes that this Bit has seen
+		literals int    // total literal bytes so far
 	}{
 		{random(11), 0, "", 0},
 		{[]byte("twelve bytes"), 0, "0", 0},
@@ -200,15 +200,14 @@ func TestBodyPlain(t *testing.T) {
 		if _, err := m.Code(&c, nil, planned(nil, tt.body, 0)); err != nil {
 			t.Fatal(err)
 		}
-		want[tt.by] = lessons(tt.lessons)
+		want[tt.by] = trained(tt.outcomes)
 		if m.plain != want || len(c.Literals) != tt.literals {
 			t.Errorf("%x: %v, %d literals; want %v, %d", tt.body, m.plain, len(c.Literals), want, tt.literals)
 		}
 	}
 }
 
-// What Body's comment says: a counter and a clock that go on get cheap, what is new is
-// dear.
+// TestBodyCost checks the costs quoted in the comment on Body.
 func TestBodyCost(t *testing.T) {
 	m := new(Body)
 	var c Coder
@@ -233,7 +232,7 @@ func TestBodyCost(t *testing.T) {
 	about(t, "another word", cost(at(301), strings.Replace(at(302), "running", "stopped", 1), 500), 72)
 }
 
-// SplitCost is the part of the cost before Split.
+// SplitCost is the cost of the bytes before Split.
 func TestSplitCost(t *testing.T) {
 	m := new(Body)
 	var c Coder
@@ -247,7 +246,7 @@ func TestSplitCost(t *testing.T) {
 		t.Errorf("%.1f of %.1f bits", e.SplitCost, all)
 	}
 
-	// whole tokens, each of which costs a bit untaught; nothing past the end
+	// The cost covers whole tokens, at one bit each when untrained. It is 0 if Split is past the end.
 	same := []byte("abc,def")
 	for split, want := range []float64{0, 1, 1, 1, 2, 3, 3, 3, 0} {
 		e := planned(same, same, 0)
@@ -274,7 +273,7 @@ func FuzzBody(f *testing.F) {
 		roundTrip(t, w, r, planned(base, body, elapsed))
 		control := roundTrip(t, w, r, planned(body, base, -elapsed))
 		if *r = (Body{}); len(base) > 0 {
-			// Whatever the models make of it, the limit holds.
+			// The limit holds even if the reader's models do not match.
 			var c Coder
 			c.Read(control)
 			got, err := r.Code(&c, nil, &Edit{Base: body, Limit: len(base) - 1})
@@ -346,7 +345,7 @@ func BenchmarkBody(b *testing.B) {
 		}
 	})
 	b.Run("read", func(b *testing.B) {
-		// The reader's models keep up with a writer's, as on a lane.
+		// The reader's models must follow a writer's, as they do on a lane.
 		w, r := Body{}, Body{}
 		dst := make([]byte, 0, 1<<10)
 		const n = 256

@@ -8,13 +8,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Whatever is written is read, by any mix of codecs in one control field, and
-// over several control fields that share their models.
+// checkScripts round-trips a random mix of operations over several control fields that share their models.
 func checkScripts(t *rapid.T) {
-	writing, reading := new(taught).reset(), new(taught).reset()
+	writing, reading := new(modelSet).reset(), new(modelSet).reset()
 	for range rapid.IntRange(1, 4).Draw(t, "fields") {
 		ops := rapid.SliceOfN(genOp, 0, 30).Draw(t, "ops")
-		ops = append(ops, op{verb: "bit", model: 0, v: 0}) // as all control fields end
+		ops = append(ops, op{verb: "bit", model: 0, v: 0}) // Every real control field ends with such a bit.
 		control, literals := writeScript(ops, writing)
 		if n := readScript(t, ops, control, literals, reading); n > 8 {
 			t.Fatalf("%d bytes read past the end", n)
@@ -26,9 +25,9 @@ func TestScripts(t *testing.T) { rapid.Check(t, checkScripts) }
 
 func FuzzCoder(f *testing.F) { f.Fuzz(rapid.MakeFuzz(checkScripts)) }
 
-// Reading what nobody wrote ends, and gives values of the right shape.
+// Reading arbitrary input terminates and yields values in the valid range.
 func TestReadAnything(t *testing.T) {
-	m := new(taught)
+	m := new(modelSet)
 	rapid.Check(t, func(t *rapid.T) {
 		m.reset()
 		var c Coder
@@ -52,12 +51,11 @@ func TestReadAnything(t *testing.T) {
 	})
 }
 
-// No control field that is shorter reads the same (SPEC.md 3.1): the readings
-// of one length that are the same are neighbours, so the longest one below and
-// the one after it tell for all.
+// No shorter control field decodes to the same values (SPEC.md 3.1). Inputs of one length that decode alike form
+// an interval, so it is enough to test each prefix and the value just above it.
 func TestFinishMinimal(t *testing.T) {
-	m := new(taught)
-	// Columns, member lists and bodies can be written in more ways than one.
+	m := new(modelSet)
+	// Columns, member lists and bodies have more than one valid encoding.
 	onlyWay := genOp.Filter(func(o op) bool { return o.verb != "column" && o.verb != "members" && o.verb != "body" })
 	rapid.Check(t, func(t *rapid.T) {
 		ops := append(rapid.SliceOfN(onlyWay, 0, 6).Draw(t, "ops"), op{verb: "bit", model: 0, v: 0})
@@ -80,8 +78,7 @@ func TestFinishMinimal(t *testing.T) {
 	})
 }
 
-// A control field that goes on, or ends early, is not complete even where it reads the
-// same: there is one way to write something.
+// Complete accepts only the exact output of Finish, even if other input decodes to the same values.
 func TestComplete(t *testing.T) {
 	read := func(control []byte) (v uint64, complete bool) {
 		var c Coder
@@ -117,7 +114,7 @@ func TestComplete(t *testing.T) {
 	}
 }
 
-// The output follows what was there, which stays.
+// A writer appends to dst and leaves its contents alone.
 func TestWriteAppends(t *testing.T) {
 	for _, before := range []string{"", "ab", "\x00\x00"} {
 		var c Coder
@@ -145,7 +142,7 @@ func TestNothingCostsNothing(t *testing.T) {
 	}
 }
 
-// What is learned gets cheap, and Cost says so.
+// Repeated decisions become cheap, and Cost reflects that.
 func TestCost(t *testing.T) {
 	var c Coder
 	var m Bit
@@ -170,7 +167,7 @@ func TestCost(t *testing.T) {
 	}
 }
 
-// Literals are handed out in turn, and no more of them than there are.
+// Literal consumes the literal bytes in order, and fails if too few remain.
 func TestLiteral(t *testing.T) {
 	var c Coder
 	c.Write(nil)
@@ -205,7 +202,7 @@ func TestIndexOfOne(t *testing.T) {
 }
 
 func TestCoderAllocates(t *testing.T) {
-	m := new(taught).reset()
+	m := new(modelSet).reset()
 	column := []int64{0, 0, 5, 0, -3}
 	present := []bool{true, false, true, true}
 	buf := make([]byte, 0, 256)
@@ -241,7 +238,7 @@ func BenchmarkBit(b *testing.B) {
 	x := uint32(1)
 	for i := range values {
 		x = x*1664525 + 1013904223
-		values[i] = b2i(x>>24 < 20) // mostly as expected
+		values[i] = b2i(x>>24 < 20) // About 8 % are ones.
 	}
 	var c Coder
 	var m [16]Bit
@@ -269,7 +266,7 @@ func BenchmarkBit(b *testing.B) {
 	})
 }
 
-// about tells where a cost in bits is not what a comment says, to a twentieth.
+// about reports an error if a cost in bits differs by more than 5 % from the documented one.
 func about(t *testing.T, what string, bits, said float64) {
 	t.Helper()
 	if math.Abs(bits-said) > said/20 {

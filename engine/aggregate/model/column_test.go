@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// What Column's comment says.
+// TestColumnCost checks the costs quoted in the comment on Column.
 func TestColumnCost(t *testing.T) {
 	var c Coder
 	source := rand.New(rand.NewChaCha8([32]byte{1}))
@@ -60,8 +60,7 @@ func TestColumnCost(t *testing.T) {
 	about(t, "the first one off by 1", c.Cost(), 29)
 }
 
-// What a column asks, in turn: each question is taught once by each column that asks it
-// once, and no other is.
+// Each pattern of differences trains exactly the expected Bits of a Column.
 func TestColumnQuestions(t *testing.T) {
 	for _, tt := range []struct {
 		rule string
@@ -69,29 +68,29 @@ func TestColumnQuestions(t *testing.T) {
 		want Column
 	}{
 		{"none without members", nil, Column{}},
-		{"as predicted is one question", []int64{0, 0, 0}, Column{zero: [2]Bit{lessons("1"), 0}}},
+		{"as predicted is one question", []int64{0, 0, 0}, Column{zero: [2]Bit{trained("1"), 0}}},
 		{"one member is not asked whether it is like others", []int64{1},
-			Column{zero: [2]Bit{lessons("0"), 0}, last: 1}},
+			Column{zero: [2]Bit{trained("0"), 0}, last: 1}},
 		{"two that are alike are one thing", []int64{1, 1},
-			Column{zero: [2]Bit{lessons("0"), 0}, same: [2]Bit{lessons("1"), 0}, last: 1}},
+			Column{zero: [2]Bit{trained("0"), 0}, same: [2]Bit{trained("1"), 0}, last: 1}},
 		{"three another", []int64{1, 1, 1},
-			Column{zero: [2]Bit{lessons("0"), 0}, same: [2]Bit{0, lessons("1")}, last: 1}},
+			Column{zero: [2]Bit{trained("0"), 0}, same: [2]Bit{0, trained("1")}, last: 1}},
 		{"hits by the three before", []int64{0, 0, 0, 1},
-			Column{zero: [2]Bit{lessons("0"), 0}, same: [2]Bit{0, lessons("0")}, last: 1,
-				hit: [8]Bit{0: lessons("1"), 1: lessons("1"), 3: lessons("1"), 7: lessons("0")}}},
+			Column{zero: [2]Bit{trained("0"), 0}, same: [2]Bit{0, trained("0")}, last: 1,
+				hit: [8]Bit{0: trained("1"), 1: trained("1"), 3: trained("1"), 7: trained("0")}}},
 		{"again, behind one that was not as predicted", []int64{1, 1, 0},
-			Column{zero: [2]Bit{lessons("0"), 0}, same: [2]Bit{0, lessons("0")}, last: 1,
-				hit: [8]Bit{0: lessons("001")}, again: [2]Bit{lessons("1"), 0}}},
+			Column{zero: [2]Bit{trained("0"), 0}, same: [2]Bit{0, trained("0")}, last: 1,
+				hit: [8]Bit{0: trained("001")}, again: [2]Bit{trained("1"), 0}}},
 		{"again, behind one that was", []int64{1, 0, 1},
-			Column{zero: [2]Bit{lessons("0"), 0}, same: [2]Bit{0, lessons("0")}, last: 1,
-				hit: [8]Bit{0: lessons("01"), 1: lessons("0")}, again: [2]Bit{0, lessons("1")}}},
+			Column{zero: [2]Bit{trained("0"), 0}, same: [2]Bit{0, trained("0")}, last: 1,
+				hit: [8]Bit{0: trained("01"), 1: trained("0")}, again: [2]Bit{0, trained("1")}}},
 	} {
 		t.Run(tt.rule, func(t *testing.T) {
 			var m Column
 			var c Coder
 			c.Write(nil)
 			m.Code(&c, slices.Clone(tt.res))
-			m.value = Int{} // has a test of its own
+			m.value = Int{} // Int is tested separately.
 			if m != tt.want {
 				t.Errorf("%d: zero %v, same %v, hit %v, again %v, last %v", tt.res, m.zero, m.same, m.hit, m.again, m.last)
 			}
@@ -117,7 +116,7 @@ func TestColumnEdges(t *testing.T) {
 			c.Read(c.Finish())
 			got := make([]int64, len(res))
 			for i := range got {
-				got[i] = 99 // must not matter
+				got[i] = 99 // A reader must ignore the old contents.
 			}
 			r.Code(&c, got)
 			if !slices.Equal(got, want) {

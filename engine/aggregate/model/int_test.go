@@ -28,7 +28,7 @@ func TestInt(t *testing.T) {
 	}
 }
 
-// What Int's comment says.
+// TestIntCost checks the costs quoted in the comment on Int.
 func TestIntCost(t *testing.T) {
 	var c Coder
 	cost := func(m *Int, v uint64) float64 {
@@ -57,7 +57,7 @@ func TestIntCost(t *testing.T) {
 	}
 }
 
-// The sign of 1 is learned apart from that of larger numbers, and 0 has none.
+// The sign of 1 has a separate model from the signs of larger numbers, and 0 has no sign.
 func TestIntSign(t *testing.T) {
 	var c Coder
 	for _, tt := range []struct {
@@ -65,8 +65,8 @@ func TestIntSign(t *testing.T) {
 		sign [2]Bit
 	}{
 		{0, [2]Bit{}},
-		{1, [2]Bit{lessons("0"), 0}}, {-1, [2]Bit{lessons("1"), 0}},
-		{2, [2]Bit{0, lessons("0")}}, {-9, [2]Bit{0, lessons("1")}},
+		{1, [2]Bit{trained("0"), 0}}, {-1, [2]Bit{trained("1"), 0}},
+		{2, [2]Bit{0, trained("0")}}, {-9, [2]Bit{0, trained("1")}},
 	} {
 		var m Int
 		c.Write(nil)

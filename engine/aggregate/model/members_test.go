@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What Members' comment says.
+// TestMembersCost checks the costs quoted in the comment on Members.
 func TestMembersCost(t *testing.T) {
 	var m Members
 	var c Coder
@@ -27,24 +27,23 @@ func TestMembersCost(t *testing.T) {
 	about(t, "the gap again", cost(200), 8.3)
 }
 
-// Whether all are present is asked by whether they were last time, and each by the
-// three before it.
+// The flag for all candidates is predicted from the previous group, and each candidate from the three before it.
 func TestMembersQuestions(t *testing.T) {
 	var m, want Members
 	var c Coder
 	c.Write(nil)
 	m.Code(&c, []bool{true, true, true, false, true})
-	want.all[0] = lessons("0")
-	want.bit[0], want.bit[1], want.bit[3], want.bit[7], want.bit[6] = lessons("1"), lessons("1"), lessons("1"), lessons("0"), lessons("1")
+	want.all[0] = trained("0")
+	want.bit[0], want.bit[1], want.bit[3], want.bit[7], want.bit[6] = trained("1"), trained("1"), trained("1"), trained("0"), trained("1")
 	if m != want {
-		t.Errorf("not all: taught %v, want %v", m, want)
+		t.Errorf("not all: trained %v, want %v", m, want)
 	}
 	m.Code(&c, []bool{true})
-	want.all[0], want.last = lessons("01"), 1
+	want.all[0], want.last = trained("01"), 1
 	m.Code(&c, []bool{})
-	want.all[1] = lessons("1")
+	want.all[1] = trained("1")
 	if m != want {
-		t.Errorf("all, and all of none: taught %v, want %v", m, want)
+		t.Errorf("all, and all of none: trained %v, want %v", m, want)
 	}
 }
 

@@ -12,8 +12,7 @@ import (
 	"testing"
 )
 
-// TestNoise holds what Noise is for: of random bytes it knows nearly all, of what
-// a model can make shorter it takes nearly nothing for random.
+// TestNoise checks that Noise recognises nearly all random input, and almost no compressible input.
 func TestNoise(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{3})
 	random := rand.New(source)
@@ -51,7 +50,7 @@ func TestNoise(t *testing.T) {
 		w := gzip.NewWriter(&b)
 		w.Write([]byte(hex.EncodeToString(bytesOf(400 + 2*n))))
 		w.Close()
-		return b.Bytes()[200 : 200+n] // behind its tables
+		return b.Bytes()[200 : 200+n] // Skip the Huffman tables.
 	}
 	for _, tt := range []struct {
 		name  string
@@ -67,7 +66,7 @@ func TestNoise(t *testing.T) {
 		{"hexadecimal", func(n int) []byte { return []byte(hex.EncodeToString(bytesOf(n))) }, []int{12, 400}, false},
 		{"base64", func(n int) []byte { return []byte(base64.StdEncoding.EncodeToString(bytesOf(n))) }, []int{12, 400}, false},
 		{"floats", floats, []int{128, 400, 1400}, false},
-		{"numbers", numbers, []int{32, 100, 400, 1400}, false}, // at 400 every fourth byte is of the lowest
+		{"numbers", numbers, []int{32, 100, 400, 1400}, false}, // At 400 bytes, a step of 4 would sample only low bytes.
 		{"zeros", func(n int) []byte { return make([]byte, n) }, []int{12, 1400}, false},
 	} {
 		for _, n := range tt.sizes {
@@ -85,8 +84,7 @@ func TestNoise(t *testing.T) {
 	}
 }
 
-// Random bytes cost what they are and little more, with a base or without,
-// and what is known before them nothing.
+// Random bytes cost little more than their length, with or without a base, and a known prefix adds almost nothing.
 func TestNoiseCost(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{4})
 	w, r := new(Body), new(Body)
@@ -109,7 +107,7 @@ func TestNoiseCost(t *testing.T) {
 		if got, err := r.Code(&c, nil, &Edit{Base: base, Limit: len(body)}); err != nil || !bytes.Equal(got, body) {
 			t.Fatalf("read %x, %v; written %x", got, err, body)
 		}
-		if len(literals) > 0 { // one less is an error
+		if len(literals) > 0 { // A missing literal byte is an error.
 			var x Body
 			c.Read(control)
 			c.Literals = literals[1:]

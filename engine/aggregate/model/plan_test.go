@@ -7,13 +7,12 @@ import (
 	"testing"
 )
 
-// describe returns what a plan does: tokens that stay as they are, and in brackets
-// [#] for a number, [old>new] for a replacement, [+new] for an insertion, [-old] for a
-// deletion and [end].
+// describe formats a plan. Kept tokens appear as they are. The edits appear as [#] for a number, [old>new] for a
+// replacement, [+new] for an insertion, [-old] for a deletion, and [end].
 func describe(p *Plan, base, body string) string {
 	var b strings.Builder
 	old := tokens(nil, []byte(base))
-	done := 0 // of the body
+	done := 0 // bytes of the body consumed
 	take := func(n int) string { done += n; return body[done-n : done] }
 	for _, e := range p.ops {
 		text := ""
@@ -43,9 +42,9 @@ func describe(p *Plan, base, body string) string {
 	return b.String()
 }
 
-// The rules by which a plan is made, one by one.
+// TestPlan has a case for each rule by which edits are chosen.
 func TestPlan(t *testing.T) {
-	// 24 random bytes, none of them ASCII, so that they are one word
+	// These 24 random bytes are all outside ASCII, so they form one word.
 	const noise = "\x92\xe4\xb7\xcb\x85\xfa\xa1\xdd\xf6\x8f\x98\xc3\xae\xd0\xb9\xe2\x81\xcc\x97\xa5\xff\x8a\xd3\xbe"
 	for _, tt := range []struct {
 		rule       string
@@ -88,7 +87,7 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// How far a plan looks for where base and body agree again, and how long.
+// The search for the next match is bounded in distance, in comparisons and in failures.
 func TestPlanBounds(t *testing.T) {
 	commas, colons := strings.Repeat(",", 100), strings.Repeat(";", 100)
 	long := strings.Repeat(".", 2000)
@@ -101,10 +100,10 @@ func TestPlanBounds(t *testing.T) {
 		{"past reach, in the base", commas[:resyncReach+1] + "abc", "abc", 3},
 		{"reach, in the body", "abc", commas[:resyncReach] + "abc", resyncReach},
 		{"past reach, in the body", "abc", commas[:resyncReach+1] + "abc", resyncReach + 1 + 3},
-		// abc is in reach after 2 differences, or after 3
-		{"patience", commas[:25] + "abc", colons[:26] + "abc", 26},
-		{"no more patience", commas[:26] + "abc", colons[:27] + "abc", 27 + 3},
-		// in reach after 7, or after 8; patience grows with the body, and there is enough
+		// abc comes within reach after 2 failed searches, or after 3.
+		{"within the budget", commas[:25] + "abc", colons[:26] + "abc", 26},
+		{"past the budget", commas[:26] + "abc", colons[:27] + "abc", 27 + 3},
+		// Here it takes 7 or 8. The long tail raises the budget of comparisons enough.
 		{"not lost yet", commas[:30] + "abc" + long, colons[:31] + "abc" + long, 31},
 		{"lost", commas[:31] + "abc" + long, colons[:32] + "abc" + long, 32 + 3 + 1},
 	} {
@@ -117,7 +116,7 @@ func TestPlanBounds(t *testing.T) {
 	}
 }
 
-// A plan is given up at the first literal past its limit.
+// Make stops as soon as the new bytes exceed the limit.
 func TestPlanGivenUp(t *testing.T) {
 	const base, body = "a=12345678,b", "a=abcdefgh,c"
 	for limit := range 12 {
@@ -125,7 +124,7 @@ func TestPlanGivenUp(t *testing.T) {
 		literals := p.Make([]byte(base), []byte(body), limit)
 		want := 9
 		if limit < 8 {
-			want = 8 // the second difference is not looked at
+			want = 8 // Make stops before the second difference.
 		}
 		if p.Made() != (limit >= 9) || literals != want {
 			t.Errorf("limit %d: made %v, %d literals", limit, p.Made(), literals)
@@ -133,7 +132,7 @@ func TestPlanGivenUp(t *testing.T) {
 	}
 }
 
-// The plan in Plan's comment.
+// TestPlanExample checks the example in the comment on Plan.
 func TestPlanExample(t *testing.T) {
 	const base, body = `{"t":21.5,"state":"running"}`, `{"t":21.4,"state":"idle now"}`
 	p := new(Plan)
@@ -143,7 +142,7 @@ func TestPlanExample(t *testing.T) {
 	}
 }
 
-// A plan that was used or given up before is as good as a new one.
+// A reused Plan gives the same result as a new one, even after Make has stopped early.
 func TestPlanAgain(t *testing.T) {
 	old, new1, new2 := []byte("alpha,beta 5"), []byte("alpha,gamma 6"), []byte("something else altogether, and longer")
 	want := roundTrip(t, new(Body), new(Body), planned(old, new1, 0))
@@ -177,7 +176,7 @@ func TestPlanAgain(t *testing.T) {
 	}
 }
 
-// A body is not written without its plan: it would come out as another.
+// Writing a body without a matching plan panics, because it would decode to a different body.
 func TestPlanMissing(t *testing.T) {
 	old, body := []byte("alpha,beta 5"), []byte("alpha,gamma 6")
 	made := planned(old, body, 0).Plan

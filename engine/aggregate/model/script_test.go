@@ -8,8 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// An op is one call of a codec: a line of a vector file, or what a property
-// drew. Its text form is, by verb:
+// An op is one call of a model, read from a file of test vectors or drawn at random. Its text forms are:
 //
 //	bit M V                  Coder.Bit with the M-th Bit
 //	bits N V                 Coder.Bits of N bits
@@ -19,10 +18,10 @@ import (
 //	int M V                  Int.Int with the M-th Int
 //	column M V V ...         Column.Code with the M-th Column
 //	members M 1011           Members.Code with the M-th Members
-//	byte SET C C C V         Text.Byte under three contexts
-//	number C V               Text.Uint under a context
+//	byte SET C C C V         Text.Byte with three contexts
+//	number C V               Text.Uint with a context
 //	body MS "old" "new"      Body.Code, MS milliseconds after the base
-//	private ...              a body or a column under the Private
+//	private ...              a body or a column with the Private model
 type op struct {
 	private    bool
 	verb       string
@@ -35,8 +34,8 @@ type op struct {
 	elapsed    int64
 }
 
-// taught holds the models that scripts use, all untaught at first.
-type taught struct {
+// A modelSet holds the models that scripts use. They start untrained.
+type modelSet struct {
 	bits    [8]Bit
 	trees   map[uint64][]Bit
 	ints    [3]Int
@@ -47,16 +46,16 @@ type taught struct {
 	private Private
 }
 
-func (m *taught) reset() *taught {
+func (m *modelSet) reset() *modelSet {
 	if m == nil {
-		m = new(taught)
+		m = new(modelSet)
 	}
-	*m = taught{trees: map[uint64][]Bit{2: make([]Bit, 2), 4: make([]Bit, 4), 8: make([]Bit, 8), 256: make([]Bit, 256)}}
+	*m = modelSet{trees: map[uint64][]Bit{2: make([]Bit, 2), 4: make([]Bit, 4), 8: make([]Bit, 8), 256: make([]Bit, 256)}}
 	return m
 }
 
-// run runs o and returns it with what was read. limit is for bodies.
-func (o op) run(c *Coder, m *taught, limit int) (op, error) {
+// run performs o and returns it with the values that were read. limit bounds the length of a body.
+func (o op) run(c *Coder, m *modelSet, limit int) (op, error) {
 	var err error
 	switch o.verb {
 	case "bit":
@@ -104,7 +103,7 @@ func (o op) run(c *Coder, m *taught, limit int) (op, error) {
 	return o, err
 }
 
-// blank returns o as its reader knows it beforehand: without values.
+// blank returns o without its values, as a reader would start with it.
 func (o op) blank() op {
 	o.v, o.body = 0, nil
 	o.list = make([]int64, len(o.list))
@@ -209,8 +208,8 @@ func parseOp(line string) (o op, err error) {
 	return o, nil
 }
 
-// writeScript returns the control field that ops make, and the literals beside it.
-func writeScript(ops []op, m *taught) (control, literals []byte) {
+// writeScript returns the control field and the literal bytes that ops produce.
+func writeScript(ops []op, m *modelSet) (control, literals []byte) {
 	var c Coder
 	c.Write(nil)
 	for _, o := range ops {
@@ -228,9 +227,8 @@ type tb interface {
 	Fatalf(string, ...any)
 }
 
-// readScript reads ops from control and literals, tells where they come out
-// different, and wants nothing left.
-func readScript(t tb, ops []op, control, literals []byte, m *taught) (overrun int) {
+// readScript checks that control and literals decode to ops, with nothing left over.
+func readScript(t tb, ops []op, control, literals []byte, m *modelSet) (overrun int) {
 	t.Helper()
 	var c Coder
 	c.Read(control)
@@ -253,8 +251,8 @@ func readScript(t tb, ops []op, control, literals []byte, m *taught) (overrun in
 	return c.Overrun()
 }
 
-// same tells whether control reads as ops.
-func same(ops []op, control []byte, m *taught) bool {
+// same reports whether control decodes to ops.
+func same(ops []op, control []byte, m *modelSet) bool {
 	var c Coder
 	c.Read(control)
 	for _, o := range ops {
@@ -266,7 +264,7 @@ func same(ops []op, control []byte, m *taught) bool {
 	return true
 }
 
-// anyNumber draws numbers of all lengths alike.
+// anyNumber draws a number whose bit length is random.
 func anyNumber(t *rapid.T, label string) uint64 {
 	n := rapid.IntRange(0, 64).Draw(t, label+" bits")
 	if n == 0 {
@@ -321,7 +319,7 @@ var genOp = rapid.Custom(func(t *rapid.T) op {
 	case "byte":
 		o.model = rapid.Uint64Range(0, textSets-1).Draw(t, "set")
 		for i := range o.ctx {
-			// few contexts, so that they come again and fall together
+			// Few contexts are used, so that they repeat and collide.
 			o.ctx[i] = rapid.SampledFrom([]uint32{0, 1, 0xffffffff, 0x12345678}).Draw(t, "context")
 		}
 		o.v = uint64(rapid.Byte().Draw(t, "value"))

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// The tables of SPEC.md 3.6: squash is the logistic function, stretch its
-// inverse, and both rise.
+// squash approximates the logistic function and is monotonic (SPEC.md 3.6).
 func TestSquash(t *testing.T) {
 	last := int32(0)
 	for x := int32(-3000); x <= 3000; x++ {
@@ -33,7 +32,7 @@ func TestStretch(t *testing.T) {
 		if x < last || x < -2047 || x > 2047 {
 			t.Fatalf("stretch(%d) = %d after %d", p, x, last)
 		}
-		// the first x at which squash reaches p
+		// x must be the first value at which squash reaches p.
 		if int32(p) <= squash(2047) && (squash(x) < int32(p) || x > -2047 && squash(x-1) >= int32(p)) {
 			t.Errorf("stretch(%d) = %d", p, x)
 		}
@@ -41,8 +40,7 @@ func TestStretch(t *testing.T) {
 	}
 }
 
-// Contexts that fall together, all three onto one Bit, are taught in the same
-// order at both ends.
+// If all three contexts select the same Bit, both ends still train it identically.
 func TestTextCollision(t *testing.T) {
 	w, r := new(Text), new(Text)
 	var c Coder
@@ -64,13 +62,13 @@ func TestTextCollision(t *testing.T) {
 
 const textSample = `{"sensor":"boiler-7","temperature":61.25,"pressure":1.013,"unit":"bar","state":"running","time":1717171717123}`
 
-// sample codes the k-th byte of textSample under its place and the two bytes before.
+// sample codes the k-th byte of textSample, with its position and the two preceding bytes as contexts.
 func sample(c *Coder, m *Text, k int) {
 	const s = textSample
 	m.Byte(c, 1, [3]uint32{uint32(k), uint32(s[max(k-1, 0)]), uint32(s[max(k-2, 0)])}, s[k])
 }
 
-// What Text's comment says.
+// TestTextCost checks the costs quoted in the comment on Text.
 func TestTextCost(t *testing.T) {
 	m := new(Text)
 	var c Coder
@@ -83,14 +81,13 @@ func TestTextCost(t *testing.T) {
 	}
 }
 
-// An input that is right more often comes to weigh more, in its own set only, and no
-// weight goes past its limit.
+// The most accurate input gains weight, only in the selected set, and no weight exceeds its limit.
 func TestTextWeights(t *testing.T) {
 	m := new(Text)
 	var c Coder
 	c.Write(nil)
 	for i := range uint32(2000) {
-		// the first context tells the byte, the second is always the same, the third always new
+		// The first context determines the byte, the second is constant, and the third is always new.
 		m.Byte(&c, 2, [3]uint32{i % 2, 7, i * 977}, "\x00\xff"[i%2])
 	}
 	w := m.weights[2]
@@ -112,19 +109,19 @@ func TestTextWeights(t *testing.T) {
 	}
 }
 
-// What is coded beside bytes leaves their Bits alone, and they its.
+// Bytes and numbers train separate tables.
 func TestTextFields(t *testing.T) {
 	m := new(Text)
 	var c Coder
 	c.Write(nil)
 	m.Uint(&c, 5, 1000)
 	if m.table != [textBits]Bit{} {
-		t.Error("a number taught the model of bytes")
+		t.Error("a number trained the model of bytes")
 	}
 	fields := m.fields
 	m.Byte(&c, 0, [3]uint32{5, 6, 7}, 'x')
 	if m.fields != fields {
-		t.Error("a byte taught the model of numbers")
+		t.Error("a byte trained the model of numbers")
 	}
 }
 

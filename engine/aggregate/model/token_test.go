@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The examples of SPEC.md 5.1.
+// The cases include the examples of SPEC.md 5.1.
 func TestTokens(t *testing.T) {
 	long := strings.Repeat("a", maxWord)
 	digits := strings.Repeat("7", maxDigits)
@@ -104,7 +104,7 @@ func TestAppendLike(t *testing.T) {
 	}
 }
 
-// Every number token takes its own form again.
+// Parsing a number token and formatting it again gives the same bytes.
 func TestNumberForm(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := []byte(rapid.StringMatching(`[0-9]{1,12}(\.[0-9]{1,8})?`).Draw(t, "number"))

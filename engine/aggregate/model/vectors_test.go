@@ -7,8 +7,8 @@ import (
 	"sheaf/engine/wire/wiretest"
 )
 
-// Each vector is a control field of its own: what its operations write to it, all
-// models being untaught, and that they read the same from it.
+// Each vector is a separate control field. Its operations must write exactly those bytes with untrained models,
+// and read the same values back.
 func TestControlVectors(t *testing.T) {
 	for _, file := range []string{"coder.txt", "ints.txt", "columns.txt", "text.txt", "members.txt", "bodies.txt"} {
 		t.Run(file, func(t *testing.T) {
@@ -21,7 +21,7 @@ func TestControlVectors(t *testing.T) {
 					}
 					ops = append(ops, o)
 				}
-				m := new(taught)
+				m := new(modelSet)
 				got, literals := writeScript(ops, m.reset())
 				readScript(t, ops, got, literals, m.reset())
 				if want := v.Bytes(t, "literals"); !bytes.Equal(literals, want) {

@@ -11,8 +11,8 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// TestRecordsOfBrokers holds that every protected record of captures of real brokers comes
-// out byte for byte, with the key logs that the captures bring.
+// TestRecordsOfBrokers checks that every encrypted record in captures of real brokers can be decrypted with the
+// capture's key log and re-encrypted to the same bytes.
 func TestRecordsOfBrokers(t *testing.T) {
 	for _, file := range pcaptest.Present(t, "tls/*") {
 		t.Run(filepath.Base(file), func(t *testing.T) {
@@ -23,13 +23,13 @@ func TestRecordsOfBrokers(t *testing.T) {
 	}
 }
 
-// TestRecordsOfRecorded holds the same of the captures of the repository: with sessions
-// that are resumed, keys that are updated, and segments that are sent again.
+// TestRecordsOfRecorded decrypts and re-encrypts the records in the repository's captures, which include resumed
+// sessions, key updates and retransmissions.
 func TestRecordsOfRecorded(t *testing.T) {
 	updated := false
 	for _, file := range pcaptest.Recorded(t) {
 		if filepath.Ext(strings.TrimSuffix(file, ".gz")) != ".pcapng" {
-			continue // without secrets
+			continue // Only pcapng files hold key logs.
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			seen := reopen(t, file)
@@ -44,7 +44,7 @@ func TestRecordsOfRecorded(t *testing.T) {
 	}
 }
 
-// reopen checks all records of a capture.
+// reopen decrypts and re-encrypts all records of a capture.
 func reopen(t *testing.T, file string) (seen reopened) {
 	t.Helper()
 	segments, keyLog := parsertest.Segments(t, file), string(pcaptest.Load(t, file).KeyLog)
@@ -53,21 +53,21 @@ func reopen(t *testing.T, file string) (seen reopened) {
 	for _, key := range order {
 		up, down := streams[key], streams[key.Reverse()]
 		if !beginsHello(up, 1) || !beginsHello(down, 2) {
-			continue // the other direction
+			continue // Each connection is handled under its client's flow.
 		}
 		ups, downs := streamKeys(t, up, down, keyLog)
 		suite = ups[0].Suite()
-		for _, way := range []reopened{checkStream(t, up, ups), checkStream(t, down, downs)} {
-			seen.protected += way.protected
-			seen.updates += way.updates
+		for _, direction := range []reopened{checkStream(t, up, ups), checkStream(t, down, downs)} {
+			seen.protected += direction.protected
+			seen.updates += direction.updates
 		}
 	}
 	t.Logf("%d records, %d of them update keys, %s", seen.protected, seen.updates, suite)
 	return seen
 }
 
-// assemble returns what each direction of a connection sent, up to the first gap, from its
-// first handshake record on: NATS says a line before it.
+// assemble returns the bytes of each flow, from its first handshake record up to the first gap. It skips the line
+// that NATS sends before TLS.
 func assemble(segments []parsers.Segment) (streams map[parsers.FlowKey][]byte, order []parsers.FlowKey) {
 	streams = map[parsers.FlowKey][]byte{}
 	next := map[parsers.FlowKey]uint32{}

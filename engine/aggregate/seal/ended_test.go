@@ -7,9 +7,9 @@ import (
 	"sheaf/parsers"
 )
 
-// TestSecretsGoWithTheConnection holds that nothing is kept of a connection's secrets when
-// both directions have ended, or one was reset: a reset that is sent counts when the peer
-// has it, since what it sent before comes before that.
+// TestSecretsGoWithTheConnection checks that a connection's secrets are erased after both FINs or an RST. An
+// outbound RST counts only once the peer has acknowledged it, because the peer's earlier segments may still be in
+// flight.
 func TestSecretsGoWithTheConnection(t *testing.T) {
 	const fin, rst, syn = parsers.FlagFIN, parsers.FlagRST, parsers.FlagSYN
 	for name, tt := range map[string]struct {
@@ -31,18 +31,18 @@ func TestSecretsGoWithTheConnection(t *testing.T) {
 		}, false},
 		"or by the peer": {func(c *Conn, passed func(uint8)) { passed(fin); passed(syn); c.End(false) }, false},
 	} {
-		_, c := telling(t)
+		_, c := connPair(t)
 		material := bytes.Repeat([]byte{1}, 32)
 		c.suite, c.proof = AES128GCM13, proofOf(stageTraffic, material)
 		c.set(stageTraffic, material, material)
 		c.Secrets()
 		sentKeys, inboundKeys := c.sentKeys[stageTraffic].material, c.inboundKeys[stageTraffic].material
 		if len(sentKeys) != 32 || len(inboundKeys) != 32 {
-			t.Fatal("nothing was told")
+			t.Fatal("nothing was sent")
 		}
 		back := c.key.Reverse()
 		tt.do(c, func(flags uint8) { c.table.Passed(&back, flags, nil) })
-		for what, b := range map[string][]byte{"told": sentKeys, "known": inboundKeys} {
+		for what, b := range map[string][]byte{"sent": sentKeys, "known": inboundKeys} {
 			if gone := bytes.Equal(b, make([]byte, 32)); gone != tt.gone {
 				t.Errorf("%s: what was %s is overwritten: %v", name, what, gone)
 			}

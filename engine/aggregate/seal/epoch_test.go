@@ -10,9 +10,8 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// TestEpochsEndAnywhere holds that all comes out byte for byte where epochs end at any
-// moment, with gateways killed or not, where flows lose their contexts, and where tables
-// are full.
+// TestEpochsEndAnywhere checks that payloads are rebuilt exactly when epochs end at arbitrary moments, gateways
+// restart, flows are evicted and tables are full.
 func TestEpochsEndAnywhere(t *testing.T) {
 	opened := 0
 	rapid.Check(t, func(t *rapid.T) { opened += epochs(t, chooser(t)) })
@@ -22,7 +21,7 @@ func TestEpochsEndAnywhere(t *testing.T) {
 	}
 }
 
-// epochs returns how many segments were opened.
+// epochs runs one random scenario and returns how many segments were decrypted.
 func epochs(t tester, choose sealtest.Choose) int {
 	t.Helper()
 	l := newLink(t, 2+choose(7), 2+choose(7))
@@ -30,7 +29,7 @@ func epochs(t tester, choose sealtest.Choose) int {
 	for n := range 1 + choose(6) {
 		c := sealtest.New(seal.Suites()[choose(len(seal.Suites()))], byte(n), choose)
 		c.Odd = choose(4) == 3
-		tellSecrets(c, choose, l)
+		logSecrets(c, choose, l)
 		c.Handshake()
 		c.Talk(choose(20))
 		all := c.Segments(true, choose(2) == 1)
@@ -65,24 +64,24 @@ func epochs(t tester, choose sealtest.Choose) int {
 	return l.open
 }
 
-// Connections that once ended an epoch: a gateway was told what the other had wiped, since
-// it had no room to see an end, or it went on with what had ended before it was killed.
+// These seeds are regression cases. In each, a gateway referred to keys that the other had erased, because a full
+// table had hidden the end of a connection or because a closed connection continued after a restart.
 func TestEpochsThatFailed(t *testing.T) {
 	for _, seed := range []uint64{6993, 16428, 46488, 67449, 69232, 89722} {
 		epochs(t, rand.New(rand.NewPCG(seed, 0)).IntN)
 	}
 }
 
-// What ended before a gateway was killed, and goes on behind it, is opened again, and its
-// keys stay until it ends again.
-func TestWhatGoesOnIsNotOver(t *testing.T) {
+// If a closed direction carries data after a gateway restarts, it is decrypted again, and its keys are kept until
+// it closes again.
+func TestClosedDirectionCanResume(t *testing.T) {
 	l, c := newLink(t, 8, 8), sealtest.New(seal.AES128GCM13, 1, plainest)
 	l.logs[1].Add(c.Random, c.Secrets, 0)
 	pass := func(all []sealtest.Segment) (opened bool) {
 		t.Helper()
 		for _, s := range all {
 			l.send(0, s)
-			opened = l.way[s.Side][0].Opened
+			opened = l.inFlight[s.Side][0].Opened
 			l.settle()
 		}
 		return opened
@@ -96,7 +95,7 @@ func TestWhatGoesOnIsNotOver(t *testing.T) {
 	pass(c.Segments(true, false))
 	say(sealtest.Client)
 	ends := c.Segments(false, true)
-	pass(ends[:1]) // the client's
+	pass(ends[:1]) // Only the client's FIN is sent.
 	l.begin(0)
 	say(sealtest.Server)
 	say(sealtest.Client)
@@ -107,9 +106,8 @@ func TestWhatGoesOnIsNotOver(t *testing.T) {
 	say(sealtest.Client)
 }
 
-// TestOpenedAgain holds that a connection is opened again in a new epoch, as long as one
-// of the gateways was not killed: the first segment each way tells the keys, and what
-// comes behind those is opened.
+// TestOpenedAgain checks that decryption resumes in a new epoch as long as one gateway kept its state. The first
+// segment in each direction carries the keys, and later ones are decrypted.
 func TestOpenedAgain(t *testing.T) {
 	for _, suite := range seal.Suites() {
 		for name, killed := range map[string][]int{"none": nil, "clients": {0}, "servers": {1}} {
@@ -122,7 +120,7 @@ func TestOpenedAgain(t *testing.T) {
 	}
 }
 
-// again are how many segments each way may pass before those that are opened.
+// again is how many segments in each direction may stay encrypted at the start of an epoch.
 const again = 2
 
 func openedAgain(t *testing.T, suite seal.Suite, knows int, killed []int) {
@@ -153,7 +151,7 @@ func openedAgain(t *testing.T, suite seal.Suite, knows int, killed []int) {
 			}
 		}
 		l.send(0, s)
-		m := l.way[s.Side][0]
+		m := l.inFlight[s.Side][0]
 		if i >= handshake+2*again && !m.Opened {
 			t.Errorf("segment %d behind the epoch's beginning, of side %d, is not opened", i-handshake, s.Side)
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestFind holds the bounds of the numbers that are looked at, for every suite.
+// TestFind checks, for every suite, that Find searches exactly the given range of sequence numbers.
 func TestFind(t *testing.T) {
 	for _, s := range Suites() {
 		k := newKeys(t, s, 1)
@@ -40,8 +40,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestFindBehindPadding holds that records are found whatever their length is to the
-// cipher's block, and with zeros to more than a block.
+// TestFindBehindPadding checks that Find works for any alignment to the cipher's blocks, and with more than a
+// block of padding.
 func TestFindBehindPadding(t *testing.T) {
 	for _, s := range Suites() {
 		k := newKeys(t, s, 1)
@@ -59,8 +59,8 @@ func TestFindBehindPadding(t *testing.T) {
 	}
 }
 
-// TestFindNonceFirst holds that a nonce in the range is the first number to be tried in
-// TLS 1.2 with AES-GCM, and only there: a million others would take a second.
+// TestFindNonceFirst checks that Find tries a TLS 1.2 record's explicit nonce as its sequence number first.
+// Otherwise this search would never finish.
 func TestFindNonceFirst(t *testing.T) {
 	k := newKeys(t, ECDSAAES128GCM, 1)
 	const number = 1 << 62
@@ -70,9 +70,9 @@ func TestFindNonceFirst(t *testing.T) {
 	}
 }
 
-// TestLikelyIsRare holds what Find's first test is for: few numbers that are wrong pass it.
+// TestLikelyIsRare checks that Find's cheap first test rejects most wrong sequence numbers.
 func TestLikelyIsRare(t *testing.T) {
-	const tried, most = 10000, 10000 / 50 // 3 of 256 are expected
+	const tried, most = 10000, 10000 / 50 // About 3 in 256 should pass.
 	for _, s := range Suites() {
 		if !s.TLS13() {
 			continue
@@ -91,7 +91,7 @@ func TestLikelyIsRare(t *testing.T) {
 	}
 }
 
-// BenchmarkFind is the cost of a number that is wrong.
+// BenchmarkFind measures the cost of trying a wrong sequence number.
 func BenchmarkFind(b *testing.B) {
 	for _, s := range []Suite{AES128GCM13, ChaCha20Poly130513, ECDSAAES128GCM, ECDSAChaCha20Poly1305} {
 		for _, n := range []int{150, 1400} {

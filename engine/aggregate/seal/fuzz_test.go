@@ -10,8 +10,8 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// told is an entry of secrets with a suite, of material that is all zeros.
-func told(flags byte, suite seal.Suite) []byte {
+// keyEntry returns a key entry for a suite, with all-zero key material.
+func keyEntry(flags byte, suite seal.Suite) []byte {
 	b := binary.BigEndian.AppendUint16([]byte{flags | withSuite}, uint16(suite))
 	if flags&reverse != 0 {
 		b = append(b, 0)
@@ -19,20 +19,19 @@ func told(flags byte, suite seal.Suite) []byte {
 	return append(b, make([]byte, suite.SecretLen())...)
 }
 
-// Flags of entries.
+// These are flags of key entries.
 const (
 	reverse   = 1
 	withSuite = 32
 )
 
-// first are flags that tell of the client's direction, and void what was told before.
+// first holds the flags for traffic keys of the client's direction that replace all earlier keys.
 const first = 2 | 4 | 8
 
-// most is what the payload of a packet may have, and a record behind it.
+// most is the longest packet payload plus one more record.
 const most = 1<<16 + seal.HeadLen + seal.MaxFragment
 
-// FuzzSeal holds that of whatever a peer says there come packets or ErrOpened, and no more
-// bytes than a packet and a record have.
+// FuzzSeal checks that any input from a peer yields either ErrOpened or a payload of bounded length.
 func FuzzSeal(f *testing.F) {
 	for i, opened := range grammar {
 		f.Add(uint16(seal.AES128GCM13), []byte(opened.payload), byte(i))
@@ -42,14 +41,14 @@ func FuzzSeal(f *testing.F) {
 		s := seal.Suite(suite)
 		g := sealtest.NewGateway(seal.Config{Served: sealtest.Served}, 2)
 		key := sealtest.Key(0, sealtest.Client)
-		err := g.Table.Tell(&key, told(first, s))
+		err := g.Table.Tell(&key, keyEntry(first, s))
 		if s.Known() != (err == nil) {
 			t.Fatalf("keys of %v: %v", s, err)
 		}
 		if err != nil {
 			return
 		}
-		n := min(int(cut), len(b)) // two payloads, that share a record
+		n := min(int(cut), len(b)) // Split the input, so that a record can span two payloads.
 		var out []byte
 		for _, opened := range [][]byte{b[:n], b[n:]} {
 			if out, err = g.Table.Seal(out[:0], &key, opened); err != nil {
@@ -65,7 +64,7 @@ func FuzzSeal(f *testing.F) {
 	})
 }
 
-// FuzzTell holds that of whatever a peer says about secrets there are keys or ErrOpened.
+// FuzzTell checks that any key entries from a peer are either usable or rejected with ErrOpened.
 func FuzzTell(f *testing.F) {
 	for _, entries := range secrets {
 		f.Add([]byte(entries.secrets))
@@ -89,9 +88,8 @@ func FuzzTell(f *testing.F) {
 	})
 }
 
-// FuzzOpener holds that whatever segments pass they come out as they were. Each is two
-// bytes of length, a byte of what it does with what the connection has to say there, and
-// bytes of its own.
+// FuzzOpener checks that any segments are rebuilt exactly. The input drives the choices of a generated connection,
+// and replaces some of its payloads.
 func FuzzOpener(f *testing.F) {
 	f.Add(uint16(seal.AES128GCM13), []byte{0, 200, 0, 0, 100, 0, 5, 3, 1, 20, 30, 40})
 	f.Add(uint16(seal.RSAAES128GCM), []byte{1, 0, 0, 0, 7, 3, 255, 255, 0, 0, 9, 1, 1, 1})
@@ -128,11 +126,12 @@ func FuzzOpener(f *testing.F) {
 	})
 }
 
-// A hostile peer's padding is two bytes for 16 kB, and 64 kB have many of them.
+// Two bytes of padding length expand to 16 kB, and a hostile payload can repeat them. Seal must fail before it
+// allocates much.
 func TestSealIsBounded(t *testing.T) {
 	g := sealtest.NewGateway(seal.Config{Served: sealtest.Served}, 2)
 	key := sealtest.Key(0, sealtest.Client)
-	if err := g.Table.Tell(&key, told(first, seal.AES128GCM13)); err != nil {
+	if err := g.Table.Tell(&key, keyEntry(first, seal.AES128GCM13)); err != nil {
 		t.Fatal(err)
 	}
 	opened := []byte{5, 0}

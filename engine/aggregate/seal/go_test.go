@@ -21,7 +21,7 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// deadline is what a handshake in memory does not come near to; one that hangs ends.
+// deadline only ends a handshake that hangs. It is far longer than one in memory takes.
 const deadline = 20 * time.Second
 
 // certificate returns a server's certificate for a key.
@@ -30,7 +30,7 @@ func certificate(t *testing.T, key crypto.Signer) gotls.Certificate {
 	return certtest.NewCA(t, "test CA").Issue(t, certtest.Leaf{Hosts: []string{"broker"}, Key: key})
 }
 
-// A tap is a connection that keeps what is written to it.
+// A tap is a connection that records what is written to it.
 type tap struct {
 	net.Conn
 	written []byte
@@ -41,15 +41,15 @@ func (c *tap) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A session is a connection of crypto/tls with itself, whose handshake is done.
+// A session is an established connection between a crypto/tls client and server.
 type session struct {
 	client, server *gotls.Conn
-	up, down       *tap // what the client wrote, and the server
+	up, down       *tap // the output of the client and of the server
 	keyLog         bytes.Buffer
 }
 
-// connect makes a session of a suite. In TLS 1.3 crypto/tls leaves nobody the choice: the
-// server is let see that suite only among those that are offered.
+// connect establishes a session with the given suite. crypto/tls does not let callers choose a TLS 1.3 suite, so
+// the test rewrites the list that the server sees.
 func connect(t *testing.T, s Suite) *session {
 	t.Helper()
 	var key crypto.Signer
@@ -96,7 +96,7 @@ func connect(t *testing.T, s Suite) *session {
 	return c
 }
 
-// say sends a text through the session; what before returns was done before.
+// say sends a text through the session. If before is not nil, it first waits for a result on that channel.
 func (c *session) say(t *testing.T, from, to *gotls.Conn, text string, before chan error) {
 	t.Helper()
 	sent := make(chan error, 1)
@@ -119,7 +119,7 @@ func (c *session) say(t *testing.T, from, to *gotls.Conn, text string, before ch
 	}
 }
 
-// secret returns what the key log says of a label, for a connection.
+// secret returns the key log's secret for a label and client random.
 func secret(t *testing.T, keyLog, label string, random [RandomLen]byte) []byte {
 	t.Helper()
 	for line := range strings.Lines(keyLog) {
@@ -132,13 +132,13 @@ func secret(t *testing.T, keyLog, label string, random [RandomLen]byte) []byte {
 	return nil
 }
 
-// keys returns those of both directions by the stages that follow one another.
+// keys returns the keys of both directions, in the order of their use.
 func (c *session) keys(t *testing.T) (up, down []*Keys) {
 	t.Helper()
 	return streamKeys(t, c.up.written, c.down.written, c.keyLog.String())
 }
 
-// streamKeys returns the keys of what both sides wrote, by stages.
+// streamKeys returns the keys for both directions of a recorded connection, in the order of their use.
 func streamKeys(t *testing.T, fromClient, fromServer []byte, keyLog string) (up, down []*Keys) {
 	t.Helper()
 	client, ok := tls.ClientRandom(fromClient)
@@ -170,23 +170,23 @@ func streamKeys(t *testing.T, fromClient, fromServer []byte, keyLog string) (up,
 	return up, down
 }
 
-// A reopened stream is what checkStream has seen of one.
+// reopened holds what checkStream found in a stream.
 type reopened struct {
-	protected int // records
-	updates   int // of them, those that update the keys
+	protected int // encrypted records
+	updates   int // KeyUpdate records among them
 	inner     []byte
 }
 
-// checkStream opens all protected records of a stream, seals them, and holds that they are
-// the same bytes; so are the pieces of them. In TLS 1.3 they are those of application data
-// (RFC 8446 section 5.2), in 1.2 all behind the ChangeCipherSpec.
+// checkStream decrypts and re-encrypts every encrypted record of a stream, whole and in part, and checks that the
+// bytes are unchanged. In TLS 1.3 these are the application data records (RFC 8446 section 5.2), and in TLS 1.2
+// all records after the ChangeCipherSpec.
 func checkStream(t *testing.T, stream []byte, stages []*Keys) (seen reopened) {
 	t.Helper()
 	k, number, protected := stages[0], uint64(0), false
 	for len(stream) > 0 {
 		r, n, err := tls.Parse(stream)
 		if errors.Is(err, parsers.ErrCut) {
-			return seen // at the end of a capture
+			return seen // A capture may end inside a record.
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -242,8 +242,7 @@ func checkRecord(t *testing.T, k *Keys, record, inner []byte, number uint64) {
 	}
 }
 
-// TestRecordsOfGo holds for every suite that what crypto/tls wrote is opened and sealed
-// again.
+// TestRecordsOfGo decrypts and re-encrypts records from crypto/tls, for each suite that it enables.
 func TestRecordsOfGo(t *testing.T) {
 	for _, s := range suitesOfGo() {
 		t.Run(s.String(), func(t *testing.T) {
@@ -264,8 +263,8 @@ func TestRecordsOfGo(t *testing.T) {
 	}
 }
 
-// TestGoUpdatesKeys holds Next against crypto/tls: KeyUpdates are sealed in the client's
-// name, and the server goes to the next keys of both directions.
+// TestGoUpdatesKeys checks Keys.Next against crypto/tls. It sends KeyUpdates as the client, which make the server
+// update the keys of both directions.
 func TestGoUpdatesKeys(t *testing.T) {
 	for _, s := range suitesOfGo() {
 		if !s.TLS13() {
@@ -277,7 +276,8 @@ func TestGoUpdatesKeys(t *testing.T) {
 			up, down, sent := ups[1], downs[1], uint64(0)
 			go io.Copy(io.Discard, c.up.Conn)
 			for range 3 {
-				// RFC 8446 section 4.6.3: update_requested, and the content type.
+				// This is a KeyUpdate with update_requested (RFC 8446 section 4.6.3), followed by the content
+				// type.
 				records := up.Seal(nil, head, nil, []byte{24, 0, 0, 1, 1, byte(tls.Handshake)}, sent)
 				up = next(t, up)
 				records = up.Seal(records, head, nil, append([]byte("text"), byte(tls.ApplicationData)), 0)
@@ -299,7 +299,7 @@ func next(t *testing.T, k *Keys) *Keys {
 	return n
 }
 
-// echo writes records to the server and has it say the n bytes of them back.
+// echo writes records to the server, and makes it echo their n bytes of content.
 func (c *session) echo(t *testing.T, records []byte, n int) {
 	t.Helper()
 	done := make(chan error, 1)
@@ -319,8 +319,7 @@ func (c *session) echo(t *testing.T, records []byte, n int) {
 	}
 }
 
-// openUpdate opens the server's KeyUpdate and what it echoed behind it, and returns its
-// next keys.
+// openUpdate decrypts the server's KeyUpdate and the echo that follows it, and returns the server's next keys.
 func (c *session) openUpdate(t *testing.T, records []byte, down *Keys) *Keys {
 	t.Helper()
 	_, n, err := tls.Parse(records)

@@ -10,8 +10,8 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// grammar are opened payloads behind keys of TLS 1.3, by the rule that each shows: of
-// which so many bytes come, or -1 where it is malformed. engine/wire/SPEC.md section 10.3.
+// grammar has a decrypted TLS 1.3 payload for each rule of engine/wire/SPEC.md section 10.3. sealed is the length
+// after re-encryption, or -1 if the payload is malformed.
 var grammar = []struct {
 	rule    string
 	payload string
@@ -31,7 +31,7 @@ var grammar = []struct {
 	{"a record without keys", "\x17a", -1},
 	{"the first keys", "\x05\x00\x17a", 5 + 2 + 16},
 	{"keys with a flag", "\x25\x00\x17a", -1},
-	{"keys that were not told", "\x05\x01", -1},
+	{"keys that were not sent", "\x05\x01", -1},
 	{"keys without an index", "\x05", -1},
 	{"an empty record", "\x05\x00\x17", 5 + 1 + 16},
 	{"a record with a length, and another", "\x05\x00\x37\x00\x01a\x17b", 2 * (5 + 2 + 16)},
@@ -91,16 +91,16 @@ var grammar = []struct {
 	{"a ClientHello that is none", "\x08\x00\x16\x03\x03\x00\x04\x01\x00\x00\x00", -1},
 	{"a ClientHello with a flag", "\x28\x00a", -1},
 	{"an answer to a ClientHello that was not sent", "\x0901234567\x16\x03\x03\x00\x04\x02\x00\x00\x00", -1},
-	{"a Finished that was not foretold", "\x0a01234567", -1},
-	{"a foretold Finished whose name is cut", "\x0a0123456", -1},
+	{"a Finished that was not predicted", "\x0a01234567", -1},
+	{"a predicted Finished whose name is cut", "\x0a0123456", -1},
 	{"a Finished that says what nobody knows", "\x05\x00\x96\x14\x00\x00\x20", -1},
 	{"an item of kind 11", "\x0b", -1},
 }
 
-// TestGrammar holds each rule of opened payloads.
+// TestGrammar checks each rule for decrypted payloads.
 func TestGrammar(t *testing.T) {
 	for _, tt := range grammar {
-		g := newTold(t, seal.AES128GCM13)
+		g := newKeyed(t, seal.AES128GCM13)
 		key := sealtest.Key(0, sealtest.Client)
 		before := []byte("before")
 		b, err := g.Table.Seal(before, &key, []byte(tt.payload))
@@ -117,18 +117,18 @@ func TestGrammar(t *testing.T) {
 	}
 }
 
-// newTold returns a gateway that was told keys of the client's direction.
-func newTold(t *testing.T, suite seal.Suite) *sealtest.Gateway {
+// newKeyed returns a gateway that has received keys for the client's direction.
+func newKeyed(t *testing.T, suite seal.Suite) *sealtest.Gateway {
 	t.Helper()
 	g := sealtest.NewGateway(seal.Config{Served: sealtest.Served}, 2)
 	key := sealtest.Key(0, sealtest.Client)
-	if err := g.Table.Tell(&key, told(first, suite)); err != nil {
+	if err := g.Table.Tell(&key, keyEntry(first, suite)); err != nil {
 		t.Fatal(err)
 	}
 	return g
 }
 
-// TestGrammar12 holds the rules that TLS 1.2 with AES-GCM has of its own.
+// TestGrammar12 checks the rules that are specific to TLS 1.2 with AES-GCM.
 func TestGrammar12(t *testing.T) {
 	for _, tt := range []struct {
 		rule, payload string
@@ -141,7 +141,7 @@ func TestGrammar12(t *testing.T) {
 		{"the next keys", "\x05\x00\x06", -1},
 		{"the beginning with a nonce", "\x05\x00\x82\x17\x00\x0312345678ab", 5 + 8 + 2},
 	} {
-		g := newTold(t, seal.RSAAES128GCM)
+		g := newKeyed(t, seal.RSAAES128GCM)
 		key := sealtest.Key(0, sealtest.Client)
 		b, err := g.Table.Seal(nil, &key, []byte(tt.payload))
 		if tt.sealed < 0 && !errors.Is(err, seal.ErrOpened) || tt.sealed >= 0 && (err != nil || len(b) != tt.sealed) {
@@ -150,13 +150,13 @@ func TestGrammar12(t *testing.T) {
 	}
 }
 
-// What is behind a number that is meant once goes on from what was before it, and so does
-// the nonce.
+// After a retransmitted payload, the sequence number, the nonce and any incomplete record continue from their
+// earlier state.
 func TestOnceIsOnce(t *testing.T) {
 	for _, suite := range []seal.Suite{seal.AES128GCM13, seal.RSAAES128GCM} {
 		key := sealtest.Key(0, sealtest.Client)
 		seq := func(payloads ...string) (last []byte) {
-			g := newTold(t, suite)
+			g := newKeyed(t, suite)
 			for _, p := range payloads {
 				var err error
 				if last, err = g.Table.Seal(nil, &key, []byte(p)); err != nil {
@@ -177,37 +177,37 @@ func TestOnceIsOnce(t *testing.T) {
 	}
 }
 
-// secrets are what may be told, by rule. engine/wire/SPEC.md section 10.2.
+// secrets has a list of key entries for each rule of engine/wire/SPEC.md section 10.2.
 var secrets = []struct {
 	rule    string
 	secrets string
 	ok      bool
 }{
 	{"nothing", "", true},
-	{"keys", string(told(first, seal.AES128GCM13)), true},
-	{"keys of the handshake", string(told(2|4, seal.AES256GCM13)), true},
-	{"keys of the other direction", string(told(reverse|4|8, seal.ChaCha20Poly130513)), true},
-	{"those that are kept", string(told(reverse|4|8|16, seal.ChaCha20Poly130513)), true},
-	{"what was told and is kept, and is not", "\x1c", false},
+	{"keys", string(keyEntry(first, seal.AES128GCM13)), true},
+	{"keys of the handshake", string(keyEntry(2|4, seal.AES256GCM13)), true},
+	{"keys of the other direction", string(keyEntry(reverse|4|8, seal.ChaCha20Poly130513)), true},
+	{"those that are kept", string(keyEntry(reverse|4|8|16, seal.ChaCha20Poly130513)), true},
+	{"what was sent and is kept, and is not", "\x1c", false},
 	{"the same with a suite", "\x3c\x13\x01", false},
-	{"another flag", string(told(0x80, seal.AES128GCM13)), false},
-	{"the name of what is foretold", "\x4001234567", true},
+	{"another flag", string(keyEntry(0x80, seal.AES128GCM13)), false},
+	{"the name of what is predicted", "\x4001234567", true},
 	{"a name that is cut", "\x400123456", false},
 	{"a name with another flag", "\x4401234567", false},
-	{"a suite that is not known", string(told(first, 0xC027)), false},
+	{"a suite that is not known", string(keyEntry(first, 0xC027)), false},
 	{"no suite", string(append([]byte{first}, make([]byte, 32)...)), false},
-	{"the suite of the entry before", string(told(first, seal.AES128GCM13)) + "\x0c" + strings.Repeat("k", 32), true},
-	{"material that is too short", string(told(first, seal.AES128GCM13)[:34]), false},
-	{"material that is too long", string(told(first, seal.AES128GCM13)) + "\xff", false},
+	{"the suite of the entry before", string(keyEntry(first, seal.AES128GCM13)) + "\x0c" + strings.Repeat("k", 32), true},
+	{"material that is too short", string(keyEntry(first, seal.AES128GCM13)[:34]), false},
+	{"material that is too long", string(keyEntry(first, seal.AES128GCM13)) + "\xff", false},
 	{"flags only", "\x2e", false},
 	{"half a suite", "\x2e\x13", false},
 	{"no number", "\x2d\x13\x01", false},
-	{"four keys", string(bytes.Repeat(told(4|8, seal.AES128GCM13), 4)), true},
-	{"five keys", string(bytes.Repeat(told(4|8, seal.AES128GCM13), 5)), false},
-	{"five keys, the last of them first", string(bytes.Repeat(told(4|8, seal.AES128GCM13), 4)) + string(told(first, seal.AES128GCM13)), true},
+	{"four keys", string(bytes.Repeat(keyEntry(4|8, seal.AES128GCM13), 4)), true},
+	{"five keys", string(bytes.Repeat(keyEntry(4|8, seal.AES128GCM13), 5)), false},
+	{"five keys, the last of them first", string(bytes.Repeat(keyEntry(4|8, seal.AES128GCM13), 4)) + string(keyEntry(first, seal.AES128GCM13)), true},
 }
 
-// TestSecrets holds each rule of them.
+// TestSecrets checks each rule for key entries.
 func TestSecrets(t *testing.T) {
 	for _, tt := range secrets {
 		g := sealtest.NewGateway(seal.Config{Served: sealtest.Served}, 2)
@@ -219,7 +219,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// Without anything that was told nothing can be sealed.
+// A record cannot be re-encrypted before keys have been received.
 func TestSealNeedsAConnection(t *testing.T) {
 	g := sealtest.NewGateway(seal.Config{Served: sealtest.Served}, 2)
 	key := sealtest.Key(0, sealtest.Client)

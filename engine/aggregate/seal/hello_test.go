@@ -9,8 +9,8 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// handshakes sends a connection's segments one by one, each arriving at once, and returns
-// what was made of them.
+// handshakes sends a connection's segments one at a time, delivers each immediately, and returns the messages
+// between the gateways.
 func handshakes(l *link, c *sealtest.Conn, between func(i int)) (all []sealtest.Message) {
 	l.t.Helper()
 	for i, s := range c.Segments(true, false) {
@@ -18,14 +18,14 @@ func handshakes(l *link, c *sealtest.Conn, between func(i int)) (all []sealtest.
 			between(i)
 		}
 		l.send(0, s)
-		all = append(all, l.way[s.Side][0])
+		all = append(all, l.inFlight[s.Side][0])
 		l.settle()
 	}
 	return all
 }
 
-// newHandshake returns a link whose servers' gateway has the secrets of a connection that
-// has shaken hands.
+// newHandshake returns a link, and a connection that has written its handshake. The server's gateway has the
+// secrets.
 func newHandshake(t *testing.T, choose sealtest.Choose) (*link, *sealtest.Conn) {
 	t.Helper()
 	l := newLink(t, 8, 8)
@@ -35,12 +35,12 @@ func newHandshake(t *testing.T, choose sealtest.Choose) (*link, *sealtest.Conn) 
 	return l, c
 }
 
-// finishedRecord is how long a Finished of SHA-384 is as a record: head, type and length of
-// the message, the hash, content type, tag.
+// finishedRecord is the length of a record that holds a SHA-384 Finished: record header, message header, hash,
+// content type and tag.
 const finishedRecord = 5 + 4 + 48 + 1 + 16
 
-// What follows from a ClientHello that both ends have does not go over the link: the session
-// id in the answer, and what both Finished say.
+// Parts of a handshake that both gateways can derive are not sent: the ServerHello's session ID and the contents
+// of both Finished messages.
 func TestHandshakeFollowsFromItsHello(t *testing.T) {
 	l, c := newHandshake(t, plainest)
 	m := handshakes(l, c, nil)
@@ -52,8 +52,8 @@ func TestHandshakeFollowsFromItsHello(t *testing.T) {
 		t.Errorf("the ClientHello is opened: %v, with %d bytes for %d", hello.Opened, len(hello.Payload), len(hello.Want))
 	}
 	const session, name = 32, 8
-	protected := 5 + 16 + 1 // of one record
-	mark := 1 + 2           // of one item with its length
+	protected := 5 + 16 + 1 // overhead of one encrypted record
+	mark := 1 + 2           // an item's marker and length
 	if want := len(answer.Want) - session + 1 + name - (protected + 48) + 2 + 1 + mark; len(answer.Payload) > want {
 		t.Errorf("the answer takes %d bytes for %d, want %d at most", len(answer.Payload), len(answer.Want), want)
 	}
@@ -65,8 +65,8 @@ func TestHandshakeFollowsFromItsHello(t *testing.T) {
 	}
 }
 
-// A Finished that is not the one foretold goes as it came, and so does one that is foretold
-// where the far end forgot it.
+// The client's Finished is sent in full if it differs from the prediction, or if a gateway has lost the
+// prediction.
 func TestFinishedThatIsNotExpected(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spoil   func(*sealtest.Conn)
@@ -96,8 +96,7 @@ func TestFinishedThatIsNotExpected(t *testing.T) {
 	}
 }
 
-// A server whose answer has a session id of its own, or whose Finished is wrong, is carried
-// with what it says.
+// A ServerHello that does not echo the client's session ID is sent in full.
 func TestAnswerOfItsOwn(t *testing.T) {
 	l, c := newHandshake(t, plainest)
 	answer := c.Flights[1].Bytes
@@ -107,7 +106,7 @@ func TestAnswerOfItsOwn(t *testing.T) {
 	}
 }
 
-// A ClientHello is marked up to a length, since both ends keep it.
+// A ClientHello is cached for later reference only up to a maximum length.
 func TestMarkedClientHelloIsBounded(t *testing.T) {
 	record := func(n int) []byte {
 		b := []byte{22, 3, 1, 0, 0, 1, 0, 0, 0, 3, 3}
@@ -123,12 +122,12 @@ func TestMarkedClientHelloIsBounded(t *testing.T) {
 		l := newLink(t, 8, 8)
 		l.send(0, sealtest.Segment{Side: sealtest.Client, Flags: 2})
 		l.send(0, sealtest.Segment{Side: sealtest.Client, Flags: 16, Seq: 1, Payload: record(tt.n)})
-		if m := l.way[sealtest.Client][1]; m.Opened != tt.ok {
+		if m := l.inFlight[sealtest.Client][1]; m.Opened != tt.ok {
 			t.Errorf("%d bytes are marked: %v", tt.n, m.Opened)
 		}
 		l.settle()
 	}
-	// what a peer marks is bounded as well
+	// The same bound applies to a ClientHello that the peer marks.
 	g := sealtest.NewGateway(seal.Config{Served: sealtest.Served}, 2)
 	key := sealtest.Key(0, sealtest.Client)
 	for n, ok := range map[int]bool{2048: true, 2049: false} {

@@ -22,7 +22,7 @@ func TestSuiteNames(t *testing.T) {
 	}
 }
 
-// Names of suites that cannot be opened are those of crypto/tls, where it has one.
+// The names of unsupported suites match those in crypto/tls.
 func TestOtherNames(t *testing.T) {
 	had := 0
 	for _, s := range append(tls.CipherSuites(), tls.InsecureCipherSuites()...) {
@@ -62,7 +62,7 @@ func TestSuiteLengths(t *testing.T) {
 	}
 }
 
-// TestErrorsHoldNoSecret holds which secrets are refused, and that no error tells them.
+// TestErrorsHoldNoSecret checks that invalid secrets are rejected, and that the errors do not contain them.
 func TestErrorsHoldNoSecret(t *testing.T) {
 	refused := func(name string, err, want error, secret []byte) {
 		t.Helper()
@@ -103,8 +103,8 @@ func TestErrorsHoldNoSecret(t *testing.T) {
 	refused("unknown suite", err, ErrSuite, random)
 }
 
-// TestMaterialIsACopy holds that keys are of what they were made of, also when that is
-// cleared, and can be made again of what they tell.
+// TestMaterialIsACopy checks that keys still work after the caller erases their input, and that Material can
+// recreate them.
 func TestMaterialIsACopy(t *testing.T) {
 	for _, s := range Suites() {
 		material := patterned(s.SecretLen(), 1)
@@ -126,7 +126,7 @@ func TestMaterialIsACopy(t *testing.T) {
 	}
 }
 
-// TestClear holds that nothing of the secret stays in what the keys hold themselves.
+// TestClear checks that Clear erases every copy of the secret that the Keys hold directly.
 func TestClear(t *testing.T) {
 	for _, s := range Suites() {
 		k := newKeys(t, s, 1)

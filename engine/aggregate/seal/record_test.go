@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// patterned returns n bytes that are no others', by a seed.
+// patterned returns n pseudo-random bytes that depend on seed.
 func patterned(n int, seed uint32) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -30,7 +30,7 @@ func newKeys(t testing.TB, s Suite, seed uint32) *Keys {
 
 var head = [3]byte{23, 3, 3}
 
-// TestOpenAndSealDoNotAllocate holds it for all that is done for each record.
+// TestOpenAndSealDoNotAllocate covers every operation that runs for each record.
 func TestOpenAndSealDoNotAllocate(t *testing.T) {
 	for _, s := range Suites() {
 		k, nonce := newKeys(t, s, 1), [8]byte{1}
@@ -51,8 +51,7 @@ func TestOpenAndSealDoNotAllocate(t *testing.T) {
 	}
 }
 
-// TestSealOpens is the round trip of any record under any number, keys of any generation,
-// and of its pieces.
+// TestSealOpens round-trips random records, whole and in parts, with random sequence numbers and key generations.
 func TestSealOpens(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := rapid.SampledFrom(Suites()).Draw(t, "suite")
@@ -103,8 +102,7 @@ func TestSealOpens(t *testing.T) {
 	})
 }
 
-// TestOpenRefuses holds it for each byte of a record, and for what its head says of its
-// length.
+// TestOpenRefuses checks that Open rejects a record with any byte changed, removed or appended.
 func TestOpenRefuses(t *testing.T) {
 	for _, s := range Suites() {
 		k := newKeys(t, s, 1)
@@ -123,7 +121,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// TestOpenBoundsFragment holds the longest record, and the first that is longer.
+// TestOpenBoundsFragment checks that Open accepts the longest valid record and rejects a longer one.
 func TestOpenBoundsFragment(t *testing.T) {
 	for _, s := range Suites() {
 		k := newKeys(t, s, 1)
@@ -137,7 +135,7 @@ func TestOpenBoundsFragment(t *testing.T) {
 	}
 }
 
-// TestInPlace holds that a record is opened and sealed where it stands.
+// TestInPlace checks that a record can be decrypted and re-encrypted in place.
 func TestInPlace(t *testing.T) {
 	for _, s := range Suites() {
 		k, nonce := newKeys(t, s, 1), [8]byte{1}
@@ -153,8 +151,8 @@ func TestInPlace(t *testing.T) {
 	}
 }
 
-// TestAdditionalData12 holds that type and version are of what TLS 1.2 protects, as they
-// stand in the head (RFC 5246 section 6.2.3.3).
+// TestAdditionalData12 checks that TLS 1.2 authenticates the sequence number, type, version and length (RFC 5246
+// section 6.2.3.3).
 func TestAdditionalData12(t *testing.T) {
 	k := newKeys(t, ECDSAAES128GCM, 1)
 	aad := k.additional([3]byte{22, 3, 3}, 0x0102030405060708, 0x090a)
@@ -163,8 +161,8 @@ func TestAdditionalData12(t *testing.T) {
 	}
 }
 
-// FuzzOpen opens any record with keys that fit it or not: what opens is sealed to the same
-// bytes, and its pieces are those of the plaintext.
+// FuzzOpen checks that any record that decrypts is re-encrypted to the same bytes, and that decrypting it in parts
+// gives the same plaintext.
 func FuzzOpen(f *testing.F) {
 	for i, s := range Suites() {
 		k, err := NewKeys(s, patterned(s.SecretLen(), uint32(i)))
@@ -181,7 +179,7 @@ func FuzzOpen(f *testing.F) {
 		nonce := [8]byte(patterned(8, seed))
 		record := b
 		inner, ok := k.Open(nil, record, number)
-		if !ok { // then what it holds is sealed, for what lies behind the proof
+		if !ok { // Encrypt the input instead, to reach the code after authentication.
 			if len(b) > MaxFragment-k.Overhead() {
 				return
 			}
@@ -207,7 +205,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// BenchmarkXOR is the cost of a piece that begins within a block.
+// BenchmarkXOR measures decrypting a part that starts inside a cipher block.
 func BenchmarkXOR(b *testing.B) {
 	for _, s := range []Suite{AES128GCM13, AES256GCM13, ChaCha20Poly130513} {
 		for _, n := range []int{16, 100, 1400} {

@@ -8,11 +8,11 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// plainest chooses the plainest of everything.
+// plainest is a sealtest.Choose that always selects the most ordinary behaviour.
 func plainest(int) int { return 0 }
 
-// Both ends of a bridge between brokers may be named as servers, and each gateway then
-// takes its own side for the client.
+// Both ends of a bridge between brokers may be configured as servers. Each gateway then assumes that its own side
+// is the client, and payloads must still be rebuilt exactly.
 func TestEachEndMayTakeItsOwnForTheClient(t *testing.T) {
 	l := newLink(t, 8, 8)
 	c := sealtest.New(seal.AES128GCM13, 0, plainest)
@@ -29,9 +29,9 @@ func TestEachEndMayTakeItsOwnForTheClient(t *testing.T) {
 	}
 }
 
-// A connection may have more keys than can be told one behind the other, where others
-// follow it on the same ports and no SYN was seen: they are told anew.
-func TestMoreKeysThanCanBeTold(t *testing.T) {
+// If connections reuse the same ports and their SYNs are missed, a flow needs more keys than the peer's list
+// holds. The list is then restarted.
+func TestMoreKeysThanThePeerHolds(t *testing.T) {
 	l := newLink(t, 8, 8)
 	next := [2]uint32{1, 1}
 	for n := range 6 {

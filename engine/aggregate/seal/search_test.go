@@ -7,7 +7,7 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// After a gap of many records the number of the next one is found.
+// Decryption resumes after a gap of many records, because the sequence number is found by search.
 func TestNumberIsFoundBehindAGap(t *testing.T) {
 	const lost = 90
 	for _, suite := range seal.Suites() {
@@ -28,7 +28,7 @@ func TestNumberIsFoundBehindAGap(t *testing.T) {
 			}
 			l.send(0, s)
 			if s.Side == sealtest.Server {
-				opened = l.way[1][0].Opened
+				opened = l.inFlight[1][0].Opened
 			}
 			l.settle()
 		}
@@ -38,8 +38,8 @@ func TestNumberIsFoundBehindAGap(t *testing.T) {
 	}
 }
 
-// BenchmarkSearch is what a segment costs in which a record's number is looked for in vain:
-// with secrets of another connection, and records as short and as long as they are.
+// BenchmarkSearch measures a failed search for a sequence number, using the secrets of another connection, for
+// short and long records.
 func BenchmarkSearch(b *testing.B) {
 	for _, suite := range []seal.Suite{seal.AES128GCM13, seal.ChaCha20Poly130513, seal.RSAAES128GCM, seal.RSAChaCha20Poly1305} {
 		for name, size := range map[string]int{"150 B": 150, "16 kB": 16000} {

@@ -12,16 +12,16 @@ import (
 	"sheaf/engine/aggregate/seal/sealtest"
 )
 
-// A link is two gateways, the clients' and the servers', and what is on its way from each.
+// A link holds the clients' gateway, the servers' gateway, and the messages in flight from each.
 type link struct {
-	t     tester
-	ends  [2]*sealtest.Gateway
-	logs  [2]*sealtest.Log
-	cfg   [2]seal.Config
-	limit [2]int
-	way   [2][]sealtest.Message
-	count int // segments that arrived
-	open  int // of those opened
+	t        tester
+	ends     [2]*sealtest.Gateway
+	logs     [2]*sealtest.Log
+	cfg      [2]seal.Config
+	limit    [2]int
+	inFlight [2][]sealtest.Message
+	count    int // segments delivered
+	open     int // delivered segments that were decrypted
 }
 
 // A tester is a testing.T or a rapid.T.
@@ -30,7 +30,7 @@ type tester interface {
 	Fatalf(format string, args ...any)
 }
 
-// newLink returns a link whose tables have room for so many connections.
+// newLink returns a link whose two tables hold the given numbers of connections.
 func newLink(t tester, clients, servers int) *link {
 	l := &link{t: t, limit: [2]int{clients, servers}}
 	for i := range l.ends {
@@ -41,27 +41,27 @@ func newLink(t tester, clients, servers int) *link {
 	return l
 }
 
-// send has a segment of a client's connection pass a gateway.
+// send passes a segment of a client's connection to the gateway on its side.
 func (l *link) send(client uint16, s sealtest.Segment) {
 	l.t.Helper()
 	m := l.ends[s.Side].Send(sealtest.Key(client, s.Side), s)
 	l.check(m)
-	l.way[s.Side] = append(l.way[s.Side], m)
+	l.inFlight[s.Side] = append(l.inFlight[s.Side], m)
 }
 
-// drop has a gateway forget a flow.
+// drop makes a gateway evict a flow.
 func (l *link) drop(client uint16, side int) {
-	l.way[side] = append(l.way[side], l.ends[side].Drop(sealtest.Key(client, side)))
+	l.inFlight[side] = append(l.inFlight[side], l.ends[side].Drop(sealtest.Key(client, side)))
 }
 
-// arrive has the oldest message from a side arrive.
+// arrive delivers the oldest message from one side, and checks the rebuilt payload.
 func (l *link) arrive(side int) {
 	l.t.Helper()
-	if len(l.way[side]) == 0 {
+	if len(l.inFlight[side]) == 0 {
 		return
 	}
-	m := l.way[side][0]
-	l.way[side] = l.way[side][1:]
+	m := l.inFlight[side][0]
+	l.inFlight[side] = l.inFlight[side][1:]
 	got, err := l.ends[1-side].Receive(m)
 	if err != nil {
 		l.t.Fatalf("segment %d, of side %d, opened %v, of %d bytes: %v", l.count, side, m.Opened, len(m.Want), err)
@@ -79,31 +79,30 @@ func (l *link) arrive(side int) {
 	}
 }
 
-// settle has all messages arrive.
+// settle delivers all messages.
 func (l *link) settle() {
 	l.t.Helper()
-	for side := range l.way {
-		for len(l.way[side]) > 0 {
+	for side := range l.inFlight {
+		for len(l.inFlight[side]) > 0 {
 			l.arrive(side)
 		}
 	}
 }
 
-// begin begins an epoch: what is on its way is lost, and with it the tables of the
-// gateways that were killed.
+// begin starts a new epoch. Messages in flight are lost, and so are the tables of the gateways listed in killed.
 func (l *link) begin(killed ...int) {
 	for _, i := range killed {
 		l.cfg[i] = seal.Config{Served: sealtest.Served, Secrets: l.logs[i]}
 		l.ends[i] = sealtest.NewGateway(l.cfg[i], l.limit[i])
 	}
 	for i := range l.ends {
-		l.way[i] = nil
+		l.inFlight[i] = nil
 		l.ends[i].Begin()
 	}
 }
 
-// check holds what the pieces of an opened payload are: one behind the other, and all of it;
-// and of one that is not opened: plain, and all of it, where something is known of it.
+// check verifies a message's pieces. They must cover a decrypted payload without gaps. If an undecrypted payload
+// has pieces, they must all be Plain and add up to its length.
 func (l *link) check(m sealtest.Message) {
 	l.t.Helper()
 	at := 0
@@ -129,24 +128,22 @@ func (l *link) check(m sealtest.Message) {
 	if m.Opened && at != len(m.Payload) {
 		l.t.Fatalf("pieces end at %d of %d bytes", at, len(m.Payload))
 	}
-	if len(m.Secrets) > 512 { // codec's bound
+	if len(m.Secrets) > 512 { // This is the codec's limit.
 		l.t.Fatalf("%d bytes of secrets", len(m.Secrets))
 	}
 }
 
-// chooser returns choices that follow from one that rapid draws: its own are mostly of the
-// smallest, and a connection has hundreds.
+// chooser returns a generator with a seed drawn by rapid. Direct draws would mostly be small, and a connection
+// needs hundreds.
 func chooser(t *rapid.T) sealtest.Choose {
 	r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 	return r.IntN
 }
 
-// drawSuite draws a suite.
 func drawSuite(t *rapid.T) seal.Suite { return rapid.SampledFrom(seal.Suites()).Draw(t, "suite") }
 
-// TestOpenedSealsToTheSame holds that whatever passes comes out byte for byte: connections
-// of any suite whose secrets are known to both ends, one or none, from the start, late or
-// wrong, disturbed in any way, and one behind the other on the same ports.
+// TestOpenedSealsToTheSame checks that every payload is rebuilt exactly. It varies the suite, which gateways have
+// the secrets, whether those are late or wrong, the network faults, and the reuse of ports.
 func TestOpenedSealsToTheSame(t *testing.T) {
 	opened := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -155,13 +152,13 @@ func TestOpenedSealsToTheSame(t *testing.T) {
 		for n := range 1 + choose(3) {
 			c := sealtest.New(drawSuite(t), byte(n), choose)
 			c.Odd = choose(2) == 1
-			tellSecrets(c, choose, l)
+			logSecrets(c, choose, l)
 			c.Handshake()
 			c.Talk(choose(20))
 			all := c.Disturb(c.Segments(choose(4) < 3, choose(2) == 1), choose(12))
 			for _, s := range all {
 				l.send(0, s)
-				for choose(3) > 0 && len(l.way[0])+len(l.way[1]) > 0 {
+				for choose(3) > 0 && len(l.inFlight[0])+len(l.inFlight[1]) > 0 {
 					l.arrive(choose(2))
 				}
 			}
@@ -175,8 +172,8 @@ func TestOpenedSealsToTheSame(t *testing.T) {
 	}
 }
 
-// tellSecrets has the gateways' logs know a connection's secrets or not.
-func tellSecrets(c *sealtest.Conn, choose sealtest.Choose, l *link) {
+// logSecrets randomly gives each gateway's key log the correct secrets, late ones, wrong ones or none.
+func logSecrets(c *sealtest.Conn, choose sealtest.Choose, l *link) {
 	for i := range l.logs {
 		switch choose(6) {
 		case 0, 3:
@@ -189,10 +186,10 @@ func tellSecrets(c *sealtest.Conn, choose sealtest.Choose, l *link) {
 	}
 }
 
-// TestAllRecordsAreOpened holds that every protected record is opened where nothing is lost
-// and the secrets are there from the start, but for those whose explicit nonce lies in two
-// segments, one in two hundred of a bulk, and only in TLS 1.2, and for handshakes that are
-// too short to be worth it, and for the records that pass before the keys are verified.
+// TestAllRecordsAreOpened checks that every encrypted record is decrypted if nothing is lost and the secrets are
+// known from the start. The exceptions are TLS 1.2 records whose explicit nonce spans two segments (one in 200 of
+// a bulk transfer), handshakes that are too short to be worth it, and records that precede verification of the
+// keys.
 func TestAllRecordsAreOpened(t *testing.T) {
 	// With this seed, traffic records were tried under the handshake's keys and never found again.
 	allRecordsOpened(t, rand.New(rand.NewPCG(0x13fca, 0)).IntN, seal.AES256GCM13)
@@ -202,7 +199,7 @@ func TestAllRecordsAreOpened(t *testing.T) {
 func allRecordsOpened(t tester, choose sealtest.Choose, suite seal.Suite) {
 	l := newLink(t, 8, 8)
 	c := sealtest.New(suite, 0, choose)
-	ignorant := choose(3) // the end that knows nothing, 2 for none
+	ignorant := choose(3) // the gateway without a key log, or 2 if both have one
 	for i := range l.logs {
 		if i != ignorant {
 			l.logs[i].Add(c.Random, c.Secrets, 0)
@@ -215,12 +212,12 @@ func allRecordsOpened(t tester, choose sealtest.Choose, suite seal.Suite) {
 		missed++ // The client's key arrives after its Finished, so its next record may be missed.
 	}
 	if c.Suite.TLS13() {
-		missed = c.Sealed + 2 // and the first of each side's traffic, if it lies in two segments
+		missed = c.Sealed + 2 // Allow for the handshake, and each side's first data record if it spans segments.
 	}
 	c.Talk(20)
 	if c.Early || ignorant == sealtest.Server {
-		// The servers' gateway learns of them when the connection is under way, and finds
-		// its place with the first record that is whole in a segment.
+		// The servers' gateway gets the keys in mid-connection, and can only start at a record that lies within
+		// one segment.
 		missed = c.Sealed
 	}
 	all := c.Segments(true, true)
@@ -234,7 +231,7 @@ func allRecordsOpened(t tester, choose sealtest.Choose, suite seal.Suite) {
 	}
 }
 
-// nonceCuts counts the records whose explicit nonce lies in two segments.
+// nonceCuts counts the records whose explicit nonce spans two segments.
 func nonceCuts(c *sealtest.Conn, all []sealtest.Segment) (n int) {
 	if c.Suite.TLS13() || strings.Contains(c.Suite.String(), "CHACHA20") {
 		return 0

@@ -10,14 +10,14 @@ import (
 	"sheaf/parsers"
 )
 
-// ticketOf returns a ticket that is like no other.
+// ticketOf returns a distinct session ticket for each n.
 func ticketOf(n int) []byte {
 	b := bytes.Repeat([]byte{7}, minText)
 	binary.BigEndian.PutUint64(b, uint64(n))
 	return b
 }
 
-// A receiver knows the newest maxTexts by name, and not one more.
+// A gateway remembers the hashes of exactly the newest maxTexts tickets that it received.
 func TestReceivedTicketsAreBounded(t *testing.T) {
 	var k textCache
 	for n := range maxTexts {
@@ -33,7 +33,7 @@ func TestReceivedTicketsAreBounded(t *testing.T) {
 	}
 }
 
-// What one end knows by name the other has, however often tickets are sent.
+// If the receiver can refer to a ticket, the sender still stores it, however often tickets repeat.
 func TestTicketsAreCountedAlike(t *testing.T) {
 	var here, there textCache
 	send := func(n int) {
@@ -61,10 +61,10 @@ func TestTicketsAreCountedAlike(t *testing.T) {
 	}
 }
 
-// What the peer may name is there: the newest maxTexts of those that it had, and all
-// that may be on their way. Whole frames of others are forgotten.
+// The sender keeps every ticket that the peer may refer to: the newest maxTexts acknowledged ones, and all in
+// flight. Older ones are dropped a whole frame's at a time.
 func TestSentTicketsStayForThePeer(t *testing.T) {
-	const each = 100 // in a frame
+	const each = 100 // tickets per frame
 	var k textCache
 	frames := maxTexts/each + 3
 	for f := range frames {
@@ -73,7 +73,7 @@ func TestSentTicketsStayForThePeer(t *testing.T) {
 		}
 		k.written(uint64(f + 1))
 	}
-	k.send(ticketOf(-1)) // of no frame yet
+	k.send(ticketOf(-1)) // This one is not in a frame yet.
 	has := func(n int) bool { return k.sent[nameOf(ticketOf(n))] != nil }
 	first := func() int {
 		for n := range frames * each {
@@ -85,9 +85,9 @@ func TestSentTicketsStayForThePeer(t *testing.T) {
 	}
 	for _, tt := range []struct{ acked, first int }{
 		{0, 0},
-		{maxTexts / each, 0},      // fewer than the bound
-		{maxTexts/each + 1, 0},    // without the first frame it would be fewer
-		{maxTexts/each + 2, each}, // without it there are as many, and some
+		{maxTexts / each, 0},      // Fewer than maxTexts are acknowledged.
+		{maxTexts/each + 1, 0},    // Dropping the first frame would leave too few.
+		{maxTexts/each + 2, each}, // Now enough remain without it.
 		{maxTexts/each + 3, 2 * each},
 	} {
 		k.acknowledged(uint64(tt.acked))
@@ -100,7 +100,7 @@ func TestSentTicketsStayForThePeer(t *testing.T) {
 	}
 }
 
-// A ticket that was sent twice stays until the second one is forgotten.
+// A ticket that was sent twice is kept until its second occurrence is dropped.
 func TestTicketSentTwice(t *testing.T) {
 	var k textCache
 	k.send(ticketOf(1))
@@ -157,7 +157,7 @@ func TestTicketsInHandshakes(t *testing.T) {
 	}
 }
 
-// Only a ticket that the peer sent goes by name, and comes back as it was.
+// A ticket is replaced by its hash only if the peer sent it, and is then restored exactly.
 func TestTicketByName(t *testing.T) {
 	ticket := ticketOf(1)
 	payload := slices.Concat([]byte("before"), ticket, []byte("behind"))
@@ -176,13 +176,13 @@ func TestTicketByName(t *testing.T) {
 	if got, err := s.Seal(nil, opened); err != nil || !bytes.Equal(got, payload) {
 		t.Errorf("%q, %v", got, err)
 	}
-	there.Begin(new(Stats)) // the peer knows nothing any more
+	there.Begin(new(Stats)) // A new epoch empties the cache.
 	if _, err := s.Seal(nil, opened); err == nil {
 		t.Error("a ticket of an epoch before is known")
 	}
 }
 
-// A ClientHello whose name another text has is not marked.
+// A ClientHello is not cached if a different text has the same hash.
 func TestNameThatIsTaken(t *testing.T) {
 	hello := append([]byte{22, 3, 1, 0, 60, 1, 0, 0, 56, 3, 3}, make([]byte, 54)...)
 	for name, tt := range map[string]struct {

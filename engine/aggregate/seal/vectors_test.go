@@ -17,11 +17,11 @@ func fromHex(t testing.TB, s string) []byte {
 	return b
 }
 
-// counted is the plaintext of the application data in RFC 8448: 0 to 49.
+// counted is the application data in RFC 8448: the bytes 0 to 49.
 const counted = `00 01 02 03 04 05 06 07 08 09 0a 0b 0c 0d 0e 0f 10 11 12 13 14 15 16 17 18 19 1a 1b 1c 1d
 	1e 1f 20 21 22 23 24 25 26 27 28 29 2a 2b 2c 2d 2e 2f 30 31`
 
-// vectors13 are records of RFC 8448 section 3, in TLS_AES_128_GCM_SHA256.
+// vectors13 holds the TLS_AES_128_GCM_SHA256 records of RFC 8448 section 3.
 var vectors13 = []struct {
 	name, secret, key, iv, record, inner string
 	number                               uint64
@@ -55,7 +55,7 @@ var vectors13 = []struct {
 	number: 1,
 }}
 
-// TestRFC8448 holds the key schedule from traffic secrets on and the record layer.
+// TestRFC8448 checks key derivation from traffic secrets, and the record layer, against the RFC's examples.
 func TestRFC8448(t *testing.T) {
 	for _, v := range vectors13 {
 		t.Run(v.name, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestRFC8448(t *testing.T) {
 	}
 }
 
-// TestPRF is the vector for TLS 1.2's PRF with SHA-256 that was sent to the IETF's TLS list,
+// TestPRF checks the TLS 1.2 PRF with SHA-256 against the vector posted to the IETF's TLS list,
 // www.ietf.org/mail-archive/web/tls/current/msg03416.html.
 func TestPRF(t *testing.T) {
 	secret := fromHex(t, "9b be 43 6b a9 40 f0 17 b1 76 52 84 9a 71 db 35")

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers"
 )
 
-// A segment has keys derived a few times at most, and few items that seal to nothing.
+// A peer can request only a few key derivations, and a few items without output, in one segment.
 func TestWorkOfASegmentIsBounded(t *testing.T) {
 	entry := append([]byte{entryFirst | entrySuite, 0x13, 1}, make([]byte, 32)...)
 	for past, want := range []error{nil, ErrOpened} {

@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "rewrite the golden vectors, which needs
 
 const smallest = 16 << 10
 
-// An end is a model with what its caller stores.
+// An end is a writer's or reader's Model, with the topics and previous messages that its caller stores.
 type end struct {
 	model  *Model
 	coder  model.Coder
@@ -130,7 +130,7 @@ func extremes() (steps []step) {
 	return steps
 }
 
-// The vectors hold the wire format. `make test-cross` checks them on other CPUs.
+// The vectors pin the wire format. `make test-cross` checks them on other CPUs.
 func TestGoldenVectors(t *testing.T) {
 	var got []byte
 	record := func(name string, limit int, steps []step) {
@@ -231,7 +231,7 @@ func TestNumbers(t *testing.T) {
 func TestNoAllocation(t *testing.T) {
 	steps := slices.Concat(segments(samples(100, encodings[0].append), 50), extremes()[:100], keyed(20, 20, 64))
 	check := func(e *end) {
-		// The count covers the whole process. Averaging over runs removes the runtime's own.
+		// The count covers the whole process. Averaging over runs removes the runtime's own allocations.
 		if n := testing.AllocsPerRun(10, func() {
 			for _, s := range steps {
 				_, _ = e.code(s)

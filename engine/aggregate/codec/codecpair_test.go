@@ -7,17 +7,15 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// Twins are two codecs that remember the same, one that writes and one that reads, for
-// tests of a single rule of the syntax.
-type twins struct {
+// A codecPair holds a writing and a reading codec with equal state, for testing one rule of the syntax.
+type codecPair struct {
 	t    tester
 	w, r codec
 }
 
-// newTwins returns two codecs with n contexts of TCP over IPv4, whose layout has
-// timestamps.
-func newTwins(t tester, n int) *twins {
-	p := &twins{t: t}
+// newCodecPair returns two codecs with n flows of TCP over IPv4 that use timestamps.
+func newCodecPair(t tester, n int) *codecPair {
+	p := &codecPair{t: t}
 	for _, x := range [...]*codec{&p.w, &p.r} {
 		x.init(wire.DefaultLimits)
 		l := x.layouts.enter(stampedLayout(t), 0)
@@ -36,14 +34,14 @@ func stampedLayout(t tester) *layout {
 	return f.layout
 }
 
-// both changes what both remember.
-func (p *twins) both(change func(s *state)) {
+// both applies a change to both states.
+func (p *codecPair) both(change func(s *state)) {
 	change(&p.w.state)
 	change(&p.r.state)
 }
 
-// see gives the flow of context i another direction with some edges, newest first.
-func (p *twins) see(i int, v view) {
+// see pairs flow i with a reverse direction that has the view v.
+func (p *codecPair) see(i int, v view) {
 	p.both(func(s *state) {
 		for len(s.views.table) <= i {
 			s.views.table = append(s.views.table, view{})
@@ -54,8 +52,8 @@ func (p *twins) see(i int, v view) {
 	})
 }
 
-// group returns a group with a member for each context, all as context and layout have it.
-func (p *twins) group(x *codec) *Group {
+// group returns a group with one member for each flow, using the flow's current layout.
+func (p *codecPair) group(x *codec) *Group {
 	g := &Group{Kind: TCP4, Flags: parsers.FlagACK}
 	for i, f := range x.contexts {
 		g.Members = append(g.Members, Member{context: f, cid: cidAt(uint32(i)), Fields: Fields{layout: f.layout}})
@@ -63,15 +61,16 @@ func (p *twins) group(x *codec) *Group {
 	return g
 }
 
-// code has a rule write a group, which fill has filled, and read it. It returns both
-// groups and the bits that it took, and checks that both remember the same afterwards.
-func (p *twins) code(fill func(g *Group), rule func(*codec, *Group) error) (written, read *Group, bits float64) {
+// code uses rule to write a group that fill has prepared, and to read it back. It returns both groups and the cost
+// in bits, and checks that the states are equal afterwards.
+func (p *codecPair) code(fill func(g *Group), rule func(*codec, *Group) error) (written, read *Group, bits float64) {
 	p.t.Helper()
 	return p.codeShared(fill, nil, rule)
 }
 
-// codeShared is code for a rule at which the reader knows some of the group already.
-func (p *twins) codeShared(fill, share func(g *Group), rule func(*codec, *Group) error) (written, read *Group, bits float64) {
+// codeShared is like code, but first applies share to both groups, to set the parts that the decoder would already
+// know.
+func (p *codecPair) codeShared(fill, share func(g *Group), rule func(*codec, *Group) error) (written, read *Group, bits float64) {
 	p.t.Helper()
 	written, read = p.group(&p.w), p.group(&p.r)
 	if share != nil {
@@ -97,9 +96,8 @@ func (p *twins) codeShared(fill, share func(g *Group), rule func(*codec, *Group)
 	return written, read, bits
 }
 
-// refused has a rule write a group that no writer makes, and returns what the reader
-// says to it. The writer goes on where it would see that itself.
-func (p *twins) refused(fill func(g *Group), rule func(*codec, *Group) error) error {
+// refused writes an invalid group with rule, ignoring the encoder's error, and returns the decoder's error.
+func (p *codecPair) refused(fill func(g *Group), rule func(*codec, *Group) error) error {
 	g := p.group(&p.w)
 	fill(g)
 	p.w.coder.Write(nil)
@@ -108,8 +106,8 @@ func (p *twins) refused(fill func(g *Group), rule func(*codec, *Group) error) er
 	return rule(&p.r, p.group(&p.r))
 }
 
-// steady returns the bits that a rule takes once it has been used n times.
-func (p *twins) steady(n int, fill func(g *Group), rule func(*codec, *Group) error) (bits float64) {
+// steady returns the cost of a rule in bits after it has been trained n times.
+func (p *codecPair) steady(n int, fill func(g *Group), rule func(*codec, *Group) error) (bits float64) {
 	p.t.Helper()
 	for range n + 1 {
 		_, _, bits = p.code(fill, rule)
@@ -117,7 +115,7 @@ func (p *twins) steady(n int, fill func(g *Group), rule func(*codec, *Group) err
 	return bits
 }
 
-// atMost and atLeast check what something takes.
+// atMost and atLeast check a cost in bits.
 func atMost(t tester, what string, bits, most float64) {
 	t.Helper()
 	if bits > most {
@@ -132,7 +130,7 @@ func atLeast(t tester, what string, bits, least float64) {
 	}
 }
 
-// each calls fill for all members of a group.
+// each returns a function that calls fill for every member of a group.
 func each(fill func(i int, mb *Member)) func(*Group) {
 	return func(g *Group) {
 		for i := range g.Members {

@@ -5,10 +5,9 @@ import (
 	"testing"
 )
 
-// Keys that nothing comes back to are overwritten at once, and not when the collector of
-// garbage gets to them: those of the handshake behind it, a candidate that another
-// replaces, and all generations but the last two. What the peer told stays, by its number.
-func TestKeysGivenUpAreOverwritten(t *testing.T) {
+// Keys that are no longer needed are erased immediately instead of being left to the garbage collector. This
+// covers handshake keys after the handshake, replaced candidates, and old generations after a KeyUpdate.
+func TestUnusedKeysAreErased(t *testing.T) {
 	made := func(n byte) *Keys {
 		k, err := NewKeys(AES128GCM13, bytes.Repeat([]byte{n}, 32))
 		if err != nil {
@@ -22,18 +21,18 @@ func TestKeysGivenUpAreOverwritten(t *testing.T) {
 			t.Errorf("%s: overwritten is %v", what, got)
 		}
 	}
-	up, _ := telling(t)
+	up, _ := connPair(t)
 	o := &up.Out
 	k := &o.keys
-	shake, spoilt, traffic := made(1), made(2), made(3)
-	k.learn(stageHandshake, shake, 0, false)
+	handshakeKeys, spoilt, traffic := made(1), made(2), made(3)
+	k.learn(stageHandshake, handshakeKeys, 0, false)
 	k.use(o, stageHandshake, 0)
 	k.learn(stageTraffic, spoilt, 0, false)
 	k.learn(stageTraffic, traffic, 0, false)
 	gone("a candidate that was replaced", spoilt, true)
-	gone("the handshake's, in use", shake, false)
+	gone("the handshake's, in use", handshakeKeys, false)
 	k.use(o, stageTraffic, 0)
-	gone("the handshake's, behind it", shake, true)
+	gone("the handshake's, behind it", handshakeKeys, true)
 	gone("the traffic's", traffic, false)
 	second, third := made(4), made(5)
 	k.follow(o, second)

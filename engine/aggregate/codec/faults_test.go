@@ -13,14 +13,14 @@ import (
 	"sheaf/engine/wire"
 )
 
-// A talk is a connection between a client and the broker, and what may befall it.
-type talk struct {
-	ends [2]codectest.Segment // the next segment of each direction: 0 is from the client
-	sent [2][][]byte          // the last packets of each
+// A connection generates the segments between a client and the broker.
+type connection struct {
+	ends [2]codectest.Segment // the next segment of each direction; 0 is from the client
+	sent [2][][]byte          // the packets sent so far in each direction
 }
 
-func newTalk(client int) *talk {
-	k := &talk{}
+func newConnection(client int) *connection {
+	k := &connection{}
 	for d := range k.ends {
 		k.ends[d] = codectest.Segment{
 			Client: client, Port: client % 3, IPv6: client%4 == 3, Label: uint32(client), Down: d == 1,
@@ -34,13 +34,13 @@ func newTalk(client int) *talk {
 }
 
 // next returns the next packet of direction d.
-func (k *talk) next(rt *rapid.T, d int, round int) []byte {
+func (k *connection) next(rt *rapid.T, d int, round int) []byte {
 	s, back := &k.ends[d], &k.ends[1-d]
 	switch rapid.IntRange(0, 11).Draw(rt, "payload") {
 	case 0, 1, 2, 3:
 		s.Payload = codectest.Publish(fmt.Sprint("topic/", round%3), fmt.Sprintf(`{"n":%d}`, round/3), round%4*s.Client)
 	case 4, 5, 6, 7:
-		s.Payload = nil // it acknowledges
+		s.Payload = nil // a pure ACK
 	case 8:
 		s.Payload = append(codectest.Publish("a", fmt.Sprint(round), 0), codectest.Publish("b", "same", 1+round)...)
 	case 9:
@@ -54,7 +54,7 @@ func (k *talk) next(rt *rapid.T, d int, round int) []byte {
 	case 0:
 		s.Window += uint16(rapid.IntRange(-3, 900).Draw(rt, "window"))
 	case 1:
-		s.Flags, s.Seq, s.Payload = 2, rapid.Uint32().Draw(rt, "seq"), nil // the flow comes back
+		s.Flags, s.Seq, s.Payload = 2, rapid.Uint32().Draw(rt, "seq"), nil // a new connection on the same ports
 	case 2:
 		s.Flags, s.Payload = 0x11, nil
 	case 3:
@@ -80,7 +80,7 @@ func (k *talk) next(rt *rapid.T, d int, round int) []byte {
 	return b
 }
 
-// spoil does to a packet what hosts, cards and networks do, and returns it.
+// spoil randomly corrupts a packet's checksums, contents or length, and returns it.
 func spoil(rt *rapid.T, b []byte) []byte {
 	at := 56
 	if b[0]>>4 == 4 {
@@ -98,15 +98,15 @@ func spoil(rt *rapid.T, b []byte) []byte {
 	case 3:
 		b[len(b)-1] ^= 1
 	case 4:
-		b = b[:len(b)-1] // too short for its length: it goes as it is
+		b = b[:len(b)-1] // A truncated packet is sent verbatim.
 	}
 	return b
 }
 
-// step has one thing happen.
-func step(rt *rapid.T, x *exchange, talks []*talk, round int) {
+// step performs one random action.
+func step(rt *rapid.T, x *exchange, connections []*connection, round int) {
 	d := rapid.IntRange(0, 1).Draw(rt, "direction")
-	k := rapid.SampledFrom(talks).Draw(rt, "talk")
+	k := rapid.SampledFrom(connections).Draw(rt, "talk")
 	switch rapid.IntRange(0, 19).Draw(rt, "step") {
 	case 0:
 		x.flush(d)
@@ -118,18 +118,18 @@ func step(rt *rapid.T, x *exchange, talks []*talk, round int) {
 		x.report(d)
 	case 4:
 		x.now += time.Duration(rapid.IntRange(0, 5000).Draw(rt, "pause")) * ms
-	case 5: // others than TCP, and fragments
+	case 5: // other protocols and fragments
 		x.add(d, rapid.SampledFrom([][]byte{codectest.UDP(), codectest.ICMP(), codectest.Fragment()}).Draw(rt, "other"))
-	case 6, 7: // once more, or late
+	case 6, 7: // a duplicate or delayed packet
 		if n := len(k.sent[d]); n > 0 {
 			x.add(d, k.sent[d][rapid.IntRange(0, n-1).Draw(rt, "again")])
 		}
-	case 8: // overtaken
+	case 8: // reordering
 		a, b := k.next(rt, d, round), k.next(rt, d, round+1)
 		x.add(d, b)
 		x.add(d, a)
-	case 9, 10, 11: // to all
-		for i, k := range talks {
+	case 9, 10, 11: // a segment on every connection
+		for i, k := range connections {
 			b := k.next(rt, d, round)
 			k.sent[d] = append(k.sent[d], b)
 			if x.add(d, b); i%7 == 6 {
@@ -146,10 +146,9 @@ func step(rt *rapid.T, x *exchange, talks []*talk, round int) {
 	}
 }
 
-// Whatever befalls flows and frames, packets come out as they went in, and both ends
-// remember the same: frames that are under way and cross, flows that come back, segments
-// that come twice or late, tables that are full, odd checksums, options that come and go.
-func TestMishaps(t *testing.T) {
+// Packets survive a round trip, and both ends keep the same state, under random faults: crossing frames, reused
+// ports, duplicate and late segments, full tables, bad checksums and changing options.
+func TestRandomFaults(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		limits := wire.DefaultLimits
 		if n := rapid.IntRange(1, 8).Draw(rt, "places"); n > 1 {
@@ -158,23 +157,22 @@ func TestMishaps(t *testing.T) {
 		}
 		x := newExchange(rt, Config{Limits: limits, Similarity: Similarity(rapid.IntRange(0, 31).Draw(rt, "similarity"))})
 		x.late = rapid.Bool().Draw(rt, "late")
-		talks := make([]*talk, rapid.IntRange(1, 12).Draw(rt, "talks"))
-		for i := range talks {
-			talks[i] = newTalk(i)
+		connections := make([]*connection, rapid.IntRange(1, 12).Draw(rt, "talks"))
+		for i := range connections {
+			connections[i] = newConnection(i)
 		}
 		for round := range rapid.IntRange(1, 60).Draw(rt, "steps") {
-			step(rt, x, talks, round)
+			step(rt, x, connections, round)
 		}
 		x.settle()
 	})
 }
 
-// A flow whose other direction is announced again and again, while nothing tells the
-// peer that the two are a pair, is in one pair only: a frame has no more of them than
-// there are contexts.
+// If a flow's reverse direction is announced repeatedly before this end sends a frame, the flow is still paired
+// only once. A frame therefore never has more pairs than there are flows.
 func TestFlowsArePairedOnce(t *testing.T) {
 	limits := small(1)
-	limits.Packets = 10 // as many changes are kept for the peer, and more
+	limits.Packets = 10 // This lets the log of sent segments hold all of them.
 	x := newExchange(t, Config{Limits: limits})
 	up := codectest.Segment{Client: 1, Flags: 0x10}
 	x.send(0, up.Packet())
