@@ -53,7 +53,7 @@ type cursor struct {
 	offset   uint32
 	classes  class              // classes is the union of the classes of its bytes.
 	diverged bool               // diverged reports whether it differs from the topic's previous value.
-	starts   [numSources]uint32 // starts holds where the sources were when it began.
+	starts   [numSources]uint32 // starts holds the sources' positions at the start of the token.
 	tokenKey uint32             // tokenKey selects the gate that counts how often each source predicted it.
 	previous uint32             // previous is a hash of the last token that diverged.
 

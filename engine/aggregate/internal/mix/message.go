@@ -94,7 +94,7 @@ type Message struct {
 // ErrMessage means that a message's format or length is invalid.
 var ErrMessage = errors.New("invalid format or length of a modelled body")
 
-// copiedPerWork is how many bytes are copied in the time of one decision.
+// copiedPerWork is how many bytes can be copied in the time that the arithmetic coder takes for one bit.
 const copiedPerWork = 64
 
 // Code writes or reads a message and returns its bytes. A reader overwrites buf with them,
