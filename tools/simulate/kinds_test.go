@@ -88,6 +88,9 @@ func TestFault(t *testing.T) {
 					p.wait, p.unnoticed = bound.wait, bound.epochs == 1 && !k.outage
 					at := 10*sec + time.Duration(seed)*137*ms%(3*sec)
 					p.faults = []fault{{kind: k, at: at, length: lengths[int(seed/2)%len(lengths)], site: int(seed % 2), strength: 1}}
+					if k.name == "corruption-past-checksum" {
+						p.faults[0].kind = withCorruptionScript(*k)
+					}
 					o := s.check(t, p)
 					worst.waited, worst.latest, worst.epochs = max(worst.waited, o.waited), max(worst.latest, o.latest), max(worst.epochs, o.epochs)
 					struck += o.struck
