@@ -48,7 +48,7 @@ var bounds = map[string][2]bound{
 	"duplication":              {{150 * ms, 1}, {150 * ms, 1}},
 	"jitter":                   {{500 * ms, 1}, {sec, 1}},
 	"corruption":               {{sec, 1}, {3 * sec, 2}},
-	"corruption-past-checksum": {{sec, 1}, {8 * sec, 25}},
+	"corruption-past-checksum": {{sec, 1}, {8 * sec, 9}},
 	"blackout":                 {{2100 * ms, 1}, {3 * sec, 3}},
 	"blackout-one-way":         {{2100 * ms, 1}, {3 * sec, 3}},
 	"address-change":           {{1500 * ms, 1}, {2 * sec, 2}},
