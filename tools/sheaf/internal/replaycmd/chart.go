@@ -5,6 +5,7 @@ package replaycmd
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,7 +115,11 @@ func timelineCharts(t *replay.Timeline) []chart {
 		after.Bars = append(after.Bars, chartMark{X: x, Y: s.BytesWire / t.Step.Seconds(), Text: text})
 	}
 	rate := func(v float64) string { return display.Size(v) + "/s" }
-	before.fit(before.Bars, 5, rate)
-	after.fit(after.Bars, 5, rate)
+	top := 5.0 // Both charts have the same scale, so that their bars can be compared.
+	for _, m := range slices.Concat(before.Bars, after.Bars) {
+		top = max(top, m.Y)
+	}
+	before.fit(before.Bars, top, rate)
+	after.fit(after.Bars, top, rate)
 	return []chart{before, after}
 }

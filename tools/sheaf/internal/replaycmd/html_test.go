@@ -9,9 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"sheaf/tools/replay"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/display"
@@ -86,6 +89,13 @@ func TestHTMLAndLiveRefuse(t *testing.T) {
 	left, _ := os.ReadFile(capture)
 	if _, err := os.Stat(page); err == nil || !bytes.Equal(left, content) {
 		t.Error("a page was left, or the capture changed")
+	}
+}
+
+func TestTrafficChartsShareScale(t *testing.T) {
+	charts := timelineCharts(&replay.Timeline{Step: time.Second, Steps: []replay.Share{{BytesIn: 1000, BytesWire: 200}}})
+	if before, after := charts[0], charts[1]; !slices.Equal(before.YTicks, after.YTicks) || before.Bars[0].Y != 5*after.Bars[0].Y {
+		t.Errorf("got %+v", charts)
 	}
 }
 
