@@ -26,14 +26,17 @@ var substitutes = map[string]string{
 	"systemctl reload sheaf": `eval "$(sed -n 's/^ExecReload=//p' packaging/systemd/sheaf.service)"`,
 	"sheaf doctor HOST:PORT": "sheaf doctor 10.2.0.10:1883",
 	// These record for minutes, or only name an output format.
-	`mosquitto_sub -t '#' -q 1 -F %j -W 300 > site.log`:          recordOne + `-t '#' -q 1 -F %j -W 300 > site.log`,
-	`mosquitto_sub -F %j`:                                        recordOne + `-t '#' -F %j > json.log && sheaf replay json.log`,
-	`mosquitto_sub -v`:                                           recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,
-	`mosquitto_sub -t '#' -F '{"t":%U,"topic":"%t","hex":"%x"}'`: recordOne + `-t '#' -F '{"t":%U,"topic":"%t","hex":"%x"}' > hex.log && sheaf replay hex.log`,
+	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > site.log`: recordOne + `-t '#' -q 1 -R -F %j -W 300 > site.log`,
+	`mosquitto_sub -v`: recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,
+	recordHex:          recordOne + strings.TrimPrefix(recordHex, "mosquitto_sub ") + ` > hex.log && sheaf replay hex.log`,
 }
 
-// recordOne begins a mosquitto_sub command that prints one message from the lab's broker.
-const recordOne = "mosquitto_pub -h 192.0.2.2 -t a/b -m 21.5 -q 1 -r && mosquitto_sub -h 192.0.2.2 -C 1 "
+const recordHex = `mosquitto_sub -t '#' -q 1 -R -F '{"t":%U,"qos":%q,"topic":"%t","hex":"%x"}'`
+
+// recordOne begins a mosquitto_sub command that prints one message from the lab's broker. The
+// message waits in the recorder's session, because a retained one would be left out.
+const recordOne = `mosquitto_sub -h 192.0.2.2 -c -i recorder -q 1 -t '#' -R -E && mosquitto_pub -h 192.0.2.2 -t 'a/"b' -m 21.5 -q 1 && ` +
+	"mosquitto_sub -h 192.0.2.2 -c -i recorder -C 1 "
 
 var (
 	startsGateway  = regexp.MustCompile(`^(sudo )?sheaf up( 2>.*)?$`)

@@ -47,6 +47,8 @@ type Report struct {
 
 	// Synthesised is set by the caller if the packets were made from a message log.
 	Synthesised *Synthesised `json:"synthesised,omitempty"`
+	// LogNotes say what was assumed about that log, and what makes it unreliable.
+	LogNotes []string `json:"log_notes,omitempty"`
 
 	Rows      []Row     `json:"-"` // what Protocols sums up, most bytes first
 	OddPorts  []OddPort `json:"-"` // most bytes first
@@ -60,6 +62,8 @@ type Report struct {
 type Synthesised struct {
 	Messages uint64 `json:"messages"`
 	Clients  uint64 `json:"clients"`
+	// Retained counts the retained messages that were left out. Messages excludes them.
+	Retained uint64 `json:"retained,omitempty"`
 }
 
 // Exact tells whether every packet came out as it went in. Where an Error broke

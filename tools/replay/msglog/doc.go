@@ -3,11 +3,8 @@
 //
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //
-// A log has one message per line, in one of these formats:
-//
-//	{"tst":"2026-01-05T09:00:00.250000+0100","topic":"a/b","payload":"21.5"}   mosquitto_sub -F %j
-//	{"t":0.25,"dev":"pump-1","topic":"a/b","b64":"MjEuNQ=="}                   feed
-//	a/b 21.5                                                                   mosquitto_sub -v
+// A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/replay.md lists the
+// forms. The Reader sorts the messages by time, and leaves out retained ones.
 //
 // # Limits
 //

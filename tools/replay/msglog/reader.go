@@ -1,32 +1,31 @@
 package msglog
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"math"
+	"slices"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
-	encoding "golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"sheaf/tools/replay/msglog/internal/logformat"
 )
 
 const (
-	maxLine       = 16 << 20  // maxLine excludes the line ending.
 	maxTopic      = 1<<16 - 1 // MQTT 3.1.1 section 1.5.3
 	maxClientName = 256
 	maxClients    = 1 << 16
-	maxSeconds    = 1<<32 - 1 // A pcap file cannot hold a later time.
-	// maxStepBack tolerates clock adjustments. An unsorted log would replay as one burst,
-	// which overstates the savings.
+
+	// sortMemory bounds the messages that are held for sorting. Each counts recordOverhead more
+	// than its text. A longer log is sorted in a window that advances by half its size.
+	sortMemory     = 128 << 20
+	recordOverhead = 128
+	// maxStepBack tolerates a clock adjustment that reaches back beyond the window.
 	maxStepBack = 2 * time.Second
 )
 
-// A Message is one line of a log.
+// A Message is one message of a log.
 type Message struct {
 	Time    time.Time
 	Client  string // Client is empty if the log does not name the publisher.
@@ -35,130 +34,137 @@ type Message struct {
 	QoS     uint8
 }
 
-// A Reader reads the messages of a log. The first line decides whether the log is JSON.
+// A Reader reads the messages of a log in the order of their times.
 type Reader struct {
-	lines    *bufio.Scanner
-	line     int
-	rate     float64
-	parse    func(line []byte) (Message, error)
-	messages uint64
-	clients  map[string]bool
-	latest   time.Time
+	decoder *logformat.Decoder
+	rate    float64
+	err     error // err is returned after the last message.
+
+	window       []logformat.Record
+	held, memory int // held is the size of the window, and memory its limit.
+	times        timeline
+
+	messages, retained uint64
+	clients            map[string]bool
 }
 
-// NewReader returns a Reader of UTF-8 text, or of UTF-16 with a byte order mark. A positive
-// rate, in messages per second, replaces the log's times. A log without times requires it.
+// NewReader returns a Reader of UTF-8 or UTF-16 text. A positive rate, in messages per second,
+// replaces the log's times and keeps its order. A log without times requires it.
 func NewReader(r io.Reader, rate float64) *Reader {
-	lines := bufio.NewScanner(decodeText(r))
-	lines.Buffer(nil, maxLine+len("\r\n"))
-	return &Reader{lines: lines, rate: rate, clients: make(map[string]bool)}
+	reader := &Reader{decoder: logformat.NewDecoder(r, !(rate > 0)), rate: rate, memory: sortMemory, clients: make(map[string]bool)}
+	if rate > 0 {
+		reader.memory = 1
+	}
+	return reader
 }
 
-func decodeText(r io.Reader) io.Reader {
-	return transform.NewReader(r, encoding.BOMOverride(transform.Nop))
-}
+// SampleSize is how much of a file's start [IsLog] can use.
+const SampleSize = logformat.SampleSize
+
+// IsLog reports whether a file that begins with head is probably a message log. That includes
+// some logs for which a Reader returns only an error with the remedy.
+func IsLog(head []byte) bool { return logformat.IsLog(head) }
 
 // IsJSON reports whether a file that begins with head is in one of the JSON formats.
-func IsJSON(head []byte) bool {
-	text, _ := io.ReadAll(decodeText(bytes.NewReader(head))) // Invalid text is replaced.
-	return isObject(text)
-}
-
-// isObject distinguishes a JSON object from a topic that begins with a brace.
-func isObject(text []byte) bool {
-	rest, ok := bytes.CutPrefix(bytes.TrimSpace(text), []byte("{"))
-	rest = bytes.TrimSpace(rest)
-	return ok && (len(rest) == 0 || rest[0] == '"')
-}
+func IsJSON(head []byte) bool { return logformat.IsJSON(head) }
 
 // Counts returns how many messages and distinct clients have been read.
 func (r *Reader) Counts() (messages, clients uint64) { return r.messages, uint64(len(r.clients)) }
 
-var errLongLine = fmt.Errorf("longer than %d MiB", maxLine>>20)
+// Buffered returns how many messages have been parsed but not yet returned.
+func (r *Reader) Buffered() int { return len(r.window) }
 
-// Next returns the next message, or io.EOF. Times never decrease. Any other error names the line.
+// Retained returns how many retained messages have been left out. A broker sends them once to a
+// new subscriber, such as the recorder, so they are not part of the traffic.
+func (r *Reader) Retained() uint64 { return r.retained }
+
+// Notes returns sentences for the user about what was assumed, and about what makes the log
+// unreliable. They are complete once Next has returned an error.
+func (r *Reader) Notes() []string { return append(r.decoder.Notes(), r.times.notes()...) }
+
+// Next returns the next message, or io.EOF. Times never decrease. After a bad record, it returns
+// the preceding messages, and then an error that names the line.
 func (r *Reader) Next() (Message, error) {
-	line, err := r.nextLine()
-	if errors.Is(err, io.EOF) {
-		return Message{}, err
+	if r.err == nil && r.held <= r.memory/2 {
+		r.fill()
 	}
-	var m Message
-	if err == nil {
-		m, err = r.message(line)
+	if len(r.window) == 0 {
+		return Message{}, r.end()
+	}
+	rec := r.window[0]
+	r.window[0], r.window, r.held = logformat.Record{}, r.window[1:], r.held-size(rec)
+	at, err := r.sendTime(rec)
+	if err == nil && len(r.clients) == maxClients && !r.clients[rec.Client] {
+		err = fmt.Errorf("more than %d clients", maxClients)
 	}
 	if err != nil {
-		return Message{}, fmt.Errorf("line %d: %w", r.line, err)
+		r.window, r.err = nil, fmt.Errorf("line %d: %w", rec.Line, err)
+		return Message{}, r.err
 	}
 	r.messages++
-	r.clients[m.Client], r.latest = true, m.Time
-	return m, nil
+	r.clients[rec.Client] = true
+	return Message{at, rec.Client, rec.Topic, rec.Payload, rec.QoS}, nil
 }
 
-// nextLine returns the next line that is not blank. It is borrowed until the next call.
-func (r *Reader) nextLine() ([]byte, error) {
-	for {
-		r.line++
-		more := r.lines.Scan()
-		switch line, err := r.lines.Bytes(), r.lines.Err(); {
-		case len(line) > maxLine || errors.Is(err, bufio.ErrTooLong):
-			return nil, errLongLine
+func (r *Reader) end() error {
+	if r.err == io.EOF && r.messages == 0 && r.retained > 0 {
+		return errors.New(`line 1: all messages from here on are retained ones, which are not traffic; record for longer, or remove the field "retain" if they were live`)
+	}
+	return r.err
+}
+
+func size(rec logformat.Record) int {
+	return recordOverhead + len(rec.Client) + len(rec.Topic) + len(rec.Payload)
+}
+
+// fill reads until the window is full, and sorts it.
+func (r *Reader) fill() {
+	for r.err == nil && r.held < r.memory {
+		rec, err := r.decoder.Next()
+		switch {
 		case err != nil:
-			return nil, fmt.Errorf("the file is damaged: %w", err)
-		case !more:
-			return nil, io.EOF
-		case len(bytes.TrimSpace(line)) > 0:
-			return line, nil
+			r.err = err
+		case len(rec.Topic) > maxTopic:
+			r.err = fmt.Errorf("line %d: the topic has %d bytes; the limit is %d", rec.Line, len(rec.Topic), maxTopic)
+		case len(rec.Client) > maxClientName:
+			r.err = fmt.Errorf("line %d: the client name has %d bytes; the limit is %d", rec.Line, len(rec.Client), maxClientName)
+		case rec.Retained:
+			r.retained++
+		default:
+			r.window, r.held = append(r.window, rec), r.held+size(rec)
 		}
 	}
+	if r.rate > 0 || len(r.window) == 0 {
+		return
+	}
+	if r.messages == 0 {
+		r.times.chooseReading(r.window)
+	}
+	if i := slices.IndexFunc(r.window, func(rec logformat.Record) bool { return r.times.of(rec) == logformat.NoReading }); i >= 0 {
+		r.window, r.err = r.window[:i], fmt.Errorf("line %d: the time has another form than the earlier ones; write dates as 2026-01-31", r.window[i].Line)
+	}
+	order := func(a, b logformat.Record) int { return cmp.Compare(r.times.of(a), r.times.of(b)) }
+	if slices.IsSortedFunc(r.window, order) {
+		return
+	}
+	// In a log with the newest message first, messages with the same time are reversed too.
+	if slices.IsSortedFunc(r.window, func(a, b logformat.Record) int { return order(b, a) }) {
+		slices.Reverse(r.window)
+	} else {
+		slices.SortStableFunc(r.window, order)
+	}
+	r.times.sorted = true
 }
 
-func (r *Reader) message(line []byte) (Message, error) {
-	if r.parse == nil {
-		if r.parse = parseVerbose; isObject(line) {
-			r.parse = parseJSON
-		}
+// sendTime returns when to replay the next message.
+func (r *Reader) sendTime(rec logformat.Record) (time.Time, error) {
+	if !(r.rate > 0) {
+		return r.times.advance(rec)
 	}
-	m, err := r.parse(line)
-	switch {
-	case err != nil:
-		return m, err
-	case len(m.Topic) > maxTopic:
-		return m, fmt.Errorf("the topic has %d bytes; the limit is %d", len(m.Topic), maxTopic)
-	case len(m.Client) > maxClientName:
-		return m, fmt.Errorf("the client name has %d bytes; the limit is %d", len(m.Client), maxClientName)
-	case len(r.clients) == maxClients && !r.clients[m.Client]:
-		return m, fmt.Errorf("more than %d clients", maxClients)
+	seconds := float64(r.messages) / r.rate
+	if seconds > logformat.MaxSeconds {
+		return time.Time{}, fmt.Errorf("bad time %g: expected 0 to %d seconds", seconds, uint32(logformat.MaxSeconds))
 	}
-	m.Time, err = r.sendTime(m.Time)
-	return m, err
-}
-
-// sendTime returns when to replay the next message, given its logged time or zero.
-func (r *Reader) sendTime(logged time.Time) (time.Time, error) {
-	switch back := r.latest.Sub(logged); {
-	case r.rate > 0:
-		return fromSeconds(float64(r.messages) / r.rate)
-	case logged.IsZero():
-		return logged, errors.New(`no time: expected "t" or "tst", or a message rate`)
-	case back > maxStepBack:
-		return logged, fmt.Errorf("the time goes back by %v; sort the log by time", back)
-	case back > 0:
-		return r.latest, nil
-	}
-	return logged, nil
-}
-
-// parseVerbose parses a line of "mosquitto_sub -v". The topic ends at the first space.
-func parseVerbose(line []byte) (Message, error) {
-	if isObject(line) {
-		return Message{}, errors.New("found JSON, but the first line was a topic and a payload")
-	}
-	topic, payload, ok := strings.Cut(strings.TrimRight(string(line), "\r"), " ")
-	if !ok || topic == "" || strings.Contains(payload, "\r") || !utf8.ValidString(topic) || strings.ContainsFunc(topic, unicode.IsControl) {
-		return Message{}, fmt.Errorf("expected a topic, a space, a payload and a line feed; for binary or multi-line payloads, %s", recordHex)
-	}
-	if payload == "(null)" { // This is how mosquitto_sub prints an empty payload.
-		payload = ""
-	}
-	return Message{Topic: topic, Payload: []byte(payload)}, nil
+	r.times.unmarked = !rec.Marked
+	return time.UnixMicro(int64(math.Round(seconds * 1e6))).UTC(), nil
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"sheaf/tools/replay/msglog/internal/logformat"
 )
 
 func readAll(r *Reader) (all []Message, err error) {
@@ -40,25 +42,26 @@ var logs = []struct {
 	{"byte order mark", "\ufeff" + feedLine, 0, `10000  a 0 ""`},
 	{"UTF-16", "\xff\xfea\x00 \x00\xe9\x00", 1, `0  a 0 "é"`},
 	{"rate replaces times", feedLine + feedLine, 2, `500  a 0 ""`},
-	{"clock step", feedLine + `{"t":8,"topic":"b","b64":""}`, 0, `10000  b 0 ""`},
+	{"unsorted", feedLine + `{"t":7,"topic":"b","b64":""}`, 0, `10000  a 0 ""`},
+	{"carriage returns", "a 1\rb 2\r", 1, `1000  b 0 "2"`},
 	{"last second", `{"t":4294967295,"topic":"a","b64":""}`, 0, `4294967295000  a`},
 
-	{"unsorted", feedLine + `{"t":7.999,"topic":"a","b64":""}`, 0, "line 2: the time goes back by 2.001s"},
 	{"too late", `{"t":4294967296,"topic":"a","b64":""}`, 0, "line 1: bad time"},
 	{"NaN", `{"t":"NaN","topic":"a","b64":""}`, 0, "line 1: bad time"},
 	{"local date", `{"t":"01/02/2026","topic":"a","b64":""}`, 0, `line 1: bad time "01/02/2026"`},
 	{"no time", "a 1", 0, "line 1: no time"},
-	{"cut", feedLine + "\n" + feedLine[:9], 0, "line 3: expected one JSON object per line"},
-	{"array", feedLine + "[]", 0, "line 2: expected one JSON object per line, not a JSON array"},
+	{"cut", feedLine + "\n" + feedLine[:9], 0, "line 3: the JSON is cut off"},
+	{"array of numbers", feedLine + "[1]", 0, "line 2: expected a JSON object"},
 	{"no topic", `{"t":1,"b64":""}`, 0, `line 1: "topic" is missing`},
-	{"wrong type", `{"topic":1}`, 0, `line 1: "topic" cannot be a JSON number`},
+	{"wrong type", `{"topic":1}`, 0, `line 1: "topic" cannot be 1`},
 	{"QoS", `{"topic":"a","qos":3}`, 0, `line 1: "qos" is 3`},
 	{"no payload", `{"t":1,"topic":"a"}`, 0, "line 1: bad payload: expected"},
 	{"base64", `{"t":1,"topic":"a","b64":"!!"}`, 0, "line 1: bad payload: illegal base64"},
 	{"cut at NUL", `{"tst":1,"topic":"a","payloadlen":3,"payload":"x"}`, 0, `line 1: bad payload: it has 1 bytes, but "payloadlen" is 3`},
-	{"multi-line", "a {\n  \"b\": 1\n}", 1, "line 2: expected a topic"},
-	{"carriage returns", "a 1\rb 2\r", 1, "line 1: expected a topic"},
-	{"title", "my log\n" + feedLine, 1, "line 2: found JSON"},
+	{"multi-line", "a {\n  \"b\": 1\n}", 1, "line 2: expected topic and payload"},
+	{"mixed line endings", "a 1\rb 2\n", 1, "line 1: expected topic and payload"},
+	{"title", "my log\n" + feedLine, 1, "line 1: this looks like JSON below other text"},
+	{"JSON later", strings.Repeat("a 1\n", 6) + feedLine, 1, "line 7: found JSON"},
 }
 
 func TestReader(t *testing.T) {
@@ -89,7 +92,12 @@ func TestBounds(t *testing.T) {
 		log   func(n int) string
 		want  string
 	}{
-		{maxLine, func(n int) string { return "a " + strings.Repeat("x", n-2) + "\r\n" }, "line 1: longer than 16 MiB"},
+		{logformat.MaxRecord, func(n int) string { return "a " + strings.Repeat("x", n-2) + "\r\n" }, "line 1: longer than 16 MiB"},
+		{logformat.MaxRecord, func(n int) string { return "topic,payload\na,\"\n" + strings.Repeat("x", n-5) + `"` }, "line 2: longer than 16 MiB"},
+		{logformat.MaxRecord, func(n int) string { return `{"topic":"a","b64":"` + strings.Repeat("=", n-17) + `"}` }, "line 1: longer than 16 MiB"},
+		{logformat.MaxRecord, func(n int) string { return "[#1] Received on \"a\"\nx\n" + strings.Repeat("x", n-2) }, "line 1: longer than 16 MiB"},
+		{7, func(n int) string { return strings.Repeat("[", n) + feedLine + strings.Repeat("]", n) }, "line 1: the messages are nested more than 7 deep"},
+		{1024, func(n int) string { return "payload,topic\n1,a" + strings.Repeat(",", n-2) }, "line 2: more than 1024 columns"},
 		{maxTopic, func(n int) string { return strings.Repeat("x", n) + " 1" }, "line 1: the topic has 65536 bytes"},
 		{maxClientName, func(n int) string { return from(strings.Repeat("x", n)) }, "line 1: the client name has 257 bytes"},
 		{maxClients, func(n int) string {

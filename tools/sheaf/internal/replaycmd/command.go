@@ -65,10 +65,10 @@ FILE is a pcap or pcapng capture, optionally compressed with gzip or zstd. Use -
 standard input. Each file starts with empty compression state. A packet that was
 captured on several interfaces counts once.
 
-FILE can also be a message log: the output of "mosquitto_sub -F %j", the output of
-"mosquitto_sub -v" together with --rate, or JSON lines with the fields t (seconds),
-dev (client), topic, and b64 or hex (payload). Its packets are synthesised, as MQTT
-over one connection per client.
+FILE can also be a message log: JSON or CSV with a time, a topic and a payload, an
+MQTTX export, or the output of mosquitto_sub or "nats sub". A log without times needs
+--rate. Retained messages are left out. The packets are synthesised, as MQTT over one
+connection per client.
 
 "Without sheaf" counts the original IP packets. "With sheaf" counts the tunnel's IP
 packets, including transport headers, ACKs and keepalives, but not tunnel set-up.
@@ -100,7 +100,7 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
   sheaf replay --html report.html --price "4 EUR/GB" monday.pcap
   sheaf replay --live eth1 --html report.html
   tcpdump -i eth1 -w - tcp port 1884 | sheaf replay --protocol mqtt@1884 -
-  mosquitto_sub -t '#' -F %j -W 300 | sheaf replay --compare -
+  mosquitto_sub -t '#' -R -F %j -W 300 | sheaf replay --compare -
   sheaf replay --keylog /run/keys/broker monday.pcap
   sheaf replay --json *.pcap | jq '.bytes_in / .bytes_wire'`,
 		Args: func(cmd *cobra.Command, args []string) error {

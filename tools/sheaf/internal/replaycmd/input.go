@@ -22,16 +22,18 @@ type input struct {
 const sniffLength = 24
 
 // newInput detects the format of a file. Almost any text resembles the output of
-// "mosquitto_sub -v", so that format is assumed only if a rate was given.
+// "mosquitto_sub -v", so an unlikely log is accepted only if a rate was given.
 func newInput(file io.Reader, rate float64) (*input, error) {
 	content, err := pcap.Decompress(file)
 	if err != nil {
 		return nil, err
 	}
 	head, _ := content.Peek(sniffLength) // The chosen reader reports a short or damaged file.
-	if _, err := pcap.NewReader(bytes.NewReader(head)); errors.Is(err, pcap.ErrFormat) && len(head) > 0 && (rate > 0 || msglog.IsJSON(head)) {
-		log := msglog.NewReader(content, rate)
-		return &input{source: msglog.NewSynthesiser(log.Next), log: log}, nil
+	if _, err := pcap.NewReader(bytes.NewReader(head)); errors.Is(err, pcap.ErrFormat) && len(head) > 0 {
+		if sample, _ := content.Peek(msglog.SampleSize); rate > 0 || msglog.IsLog(sample) {
+			log := msglog.NewReader(content, rate)
+			return &input{source: msglog.NewSynthesiser(log.Next), log: log}, nil
+		}
 	}
 	capture, err := pcap.NewReader(content)
 	if err != nil {
@@ -49,11 +51,21 @@ func (in *input) Next() (pcap.Packet, error) {
 	return p, err
 }
 
-// synthesised describes the message log, or returns nil for a capture.
-func (in *input) synthesised() *replay.Synthesised {
-	if in.log == nil {
-		return nil
+// progress converts the bytes read to the bytes replayed, which are fewer because a log is read
+// ahead for sorting.
+func (in *input) progress(read int64) int64 {
+	if in.log == nil || in.log.Buffered() == 0 {
+		return read
 	}
-	messages, clients := in.log.Counts()
-	return &replay.Synthesised{Messages: messages, Clients: clients}
+	messages, _ := in.log.Counts()
+	return int64(float64(read) * float64(messages) / float64(messages+uint64(in.log.Buffered())))
+}
+
+// describe adds what is known about a message log to its report.
+func (in *input) describe(p *replay.Report) {
+	if in.log != nil {
+		messages, clients := in.log.Counts()
+		p.Synthesised = &replay.Synthesised{Messages: messages, Clients: clients, Retained: in.log.Retained()}
+		p.LogNotes = in.log.Notes()
+	}
 }

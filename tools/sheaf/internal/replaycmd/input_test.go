@@ -9,6 +9,7 @@ import (
 
 func TestMessageLogs(t *testing.T) {
 	const feed = `{"t":0,"dev":"a","topic":"x/y","b64":"MQ=="}` + "\n" + `{"t":3,"dev":"b","topic":"x/y","b64":"Mg=="}` + "\n"
+	const retained = `{"t":0,"topic":"x/z","retain":1,"payload":"3"}`
 	encoder, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -24,11 +25,15 @@ func TestMessageLogs(t *testing.T) {
 		{"verbose", "x/y 1\nx/y 2\n", "--rate 0.001", 0, "in 1000.0 s"},
 		{"highest rate", "x/y 1\n", "--rate 10000", 0, "x/y"},
 		{"capture with a rate", string(classic(101, datagram("one"))), "--rate 1", 0, "all 1 came out identical"},
-		{"no rate", "x/y 1\n", "", 2, "mosquitto_sub -v with --rate"},
+		{"no rate", "x/y 1\n", "", 2, "line 1: no time: give the messages per second with --rate"},
 		{"low rate", feed, "--rate 0.0009", 2, "expected 0.001 to 10000 messages per second"},
 		{"high rate", feed, "--rate 10001", 2, "--rate 10001"},
 		{"NaN", feed, "--rate NaN", 2, "--rate NaN"},
-		{"bad line", feed + "{\n", "", 2, "line 3: expected one JSON object per line"},
+		{"bad line", feed + "{\n", "", 2, "line 3: the JSON is cut off"},
+		{"retained", feed + retained, "", 0, "1 retained message left out"},
+		{"retained in JSON", feed + retained, "--json", 0, `"messages":2,"clients":2,"retained":1}`},
+		{"note", "time;topic;payload\n1767600000000;x/y;1\n", "", 0, "note: the times were read as milliseconds"},
+		{"prose", "Dear reader,\n", "", 2, "neither a pcap nor a pcapng capture"},
 	} {
 		got := sheaf(t, strings.NewReader(c.log), strings.Fields("replay - "+c.flags)...)
 		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) {

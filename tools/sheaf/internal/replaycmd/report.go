@@ -66,6 +66,12 @@ func writeVerdict(w io.Writer, p *replay.Report) {
 	}
 	if s := p.Synthesised; s != nil {
 		fmt.Fprintf(w, "  the packets were synthesised from a log of %s, as MQTT from %s\n", display.Count(s.Messages, "message"), display.Count(s.Clients, "client"))
+		if s.Retained > 0 {
+			fmt.Fprintf(w, "  %s left out: a broker sends those once to each new subscriber\n", display.Count(s.Retained, "retained message"))
+		}
+	}
+	for _, note := range p.LogNotes {
+		fmt.Fprintf(w, "  note: %s\n", note)
 	}
 	if p.Skipped > 0 {
 		fmt.Fprintf(w, "  %s skipped: %s\n", display.Number(p.Skipped), display.Reasons(p.SkipReasons))

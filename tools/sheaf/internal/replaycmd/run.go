@@ -176,7 +176,7 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	cfg.Secrets = secrets
 	bar := newProgress(r.stderr, name, size)
 	defer bar.end()
-	cfg.Progress = func() { bar.at(noted.offset) }
+	cfg.Progress = func() { bar.at(in.progress(noted.offset)) }
 	var out *rebuiltFile
 	if r.opts.out != "" {
 		if out, err = createRebuilt(r.opts.out, file); err != nil {
@@ -191,7 +191,8 @@ func (r *runner) replayFile(name string) (report *replay.Report, err error) {
 	}
 	_, _, err = replayed.Run(in)
 	report = replayed.Report(name, err)
-	report.Secrets, report.Synthesised = secretsOf(secrets), in.synthesised()
+	report.Secrets = secretsOf(secrets)
+	in.describe(report)
 	if noted.err != nil {
 		report.Damage = ""
 		return report, fmt.Errorf("reading stopped after packet %d: %w", in.records, noted.err)
@@ -241,7 +242,7 @@ func (r *runner) open(name string) (io.ReadCloser, int64, error) {
 	return f, -1, nil
 }
 
-const captureFile = "a pcap or pcapng capture, a log with one JSON message per line, or the output of mosquitto_sub -v with --rate"
+const captureFile = "a pcap or pcapng capture, or a message log: JSON, CSV, or the output of nats sub or of mosquitto_sub -v with --rate"
 
 // headerError explains why a capture's header could not be read.
 func headerError(err, reading error) error {

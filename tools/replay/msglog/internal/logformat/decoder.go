@@ -1,0 +1,145 @@
+// Package logformat recognises the format of a message log and parses its records.
+//
+//	bytes -> text -> JSON, table, nats or lines -> fields -> Record
+//
+// The start of the text decides the format. Whatever the text does not state, such as the unit
+// of its times, is reported in a note. A record has at most [MaxRecord] bytes.
+package logformat
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+)
+
+const (
+	// MaxRecord bounds a line, and a record that spans several lines.
+	MaxRecord = 16 << 20
+	// SampleSize is how much of a log decides its format.
+	SampleSize = 64 << 10
+
+	maxNotes = 16
+)
+
+// These are the remedies for logs that lack something.
+const (
+	recordJSON = `record with mosquitto_sub -R -F %j`
+	recordHex  = `record with mosquitto_sub -R -F '{"t":%U,"qos":%q,"topic":"%t","hex":"%x"}'`
+)
+
+// A Record is a message as a log states it.
+type Record struct {
+	Line          int
+	Stamp         Stamp // Stamp is zero if the Decoder ignores times.
+	Client, Topic string
+	Payload       []byte // Payload is owned by the caller.
+	QoS           uint8
+	// Retained marks a stored message that the broker sent because the recorder subscribed.
+	// Marked reports whether the log states that for this record.
+	Retained, Marked bool
+}
+
+// A format parses one kind of log.
+type format interface {
+	// next returns the fields of the next message, or io.EOF.
+	next() (*fields, error)
+}
+
+// A Decoder reads the records of a log.
+type Decoder struct {
+	text   *text
+	format format
+	clock  *clock // clock is nil if times are ignored.
+}
+
+// NewDecoder returns a Decoder. If timed is set, every record needs a valid time.
+func NewDecoder(r io.Reader, timed bool) *Decoder {
+	d := &Decoder{text: newText(r)}
+	if timed {
+		d.clock = &clock{notes: &d.text.notes}
+	}
+	return d
+}
+
+// Notes returns the sentences that say how the log has been interpreted so far.
+func (d *Decoder) Notes() []string { return slices.Clone(d.text.notes) }
+
+// Next returns the next record, or io.EOF. It must not be called again after an error.
+func (d *Decoder) Next() (r Record, err error) {
+	if d.format == nil {
+		if d.format, _, err = detect(d.text); err != nil {
+			return r, fmt.Errorf("line 1: %w", err)
+		}
+	}
+	f, err := d.format.next()
+	if err == io.EOF {
+		return r, err
+	} else if err == nil {
+		r, err = f.record(d.text, d.clock)
+	}
+	if err != nil {
+		return r, fmt.Errorf("line %d: %w", d.text.start, err)
+	}
+	r.Line = d.text.start
+	return r, nil
+}
+
+// IsLog reports whether a file that begins with head is probably a log. That includes the logs
+// for which a Decoder can only explain why it does not read them.
+func IsLog(head []byte) bool {
+	_, likely, _ := detect(newText(bytes.NewReader(head)))
+	return likely
+}
+
+// IsJSON reports whether a file that begins with head is in a JSON format.
+func IsJSON(head []byte) bool { return jsonStart.Match(newText(bytes.NewReader(head)).sample()) }
+
+// unreadable lists the files that are likely to be mistaken for a supported log.
+var unreadable = []struct{ pattern, problem string }{
+	{`^(PK\x03\x04(?s:.*)(xl/|opendocument\.spreadsheet)|\x{fffd}\x{fffd}\x11\x{871})`, "this looks like a spreadsheet; save it as CSV"},
+	{`^(.*\n){1,5}(\[\s*)?\{\s*"`, "this looks like JSON below other text; remove the lines above it"},
+	{`^\s*<(\?xml|root>)`, "this looks like XML; export the messages as JSON or CSV"},
+	{`(?m)^\s*messages:\r?\n\s*- `, "this looks like YAML; export the messages as JSON or CSV"},
+	{`(?m)^(\[.*\] .{1,4} +)?topic: .*, qos: \d|^\[.*\] .{1,4} +payload: `, "this looks like the default output of mqttx sub; record with --output-mode clean"},
+	{`(?m)^Client \S+ (sending CONNECT|received PUBLISH)`, "this looks like the output of mosquitto_sub -d; omit -d and " + recordJSON},
+	{`(?m)^[\dT:-]+: (mosquitto version|New (client )?connect|(Received|Sending) (PUBLISH|PING))`, "this looks like the broker's own log, which has no payloads; " + recordJSON},
+}
+
+// detect chooses the format. Almost any text can be split into topics and payloads, so likely
+// reports whether there is better evidence than that.
+func detect(t *text) (f format, likely bool, err error) {
+	sample := t.sample()
+	if jsonStart.Match(sample) {
+		return &jsonFormat{text: t}, true, nil
+	}
+	lines := sampleLines(sample)
+	if f := detectNATS(t, lines); f != nil {
+		return f, true, nil
+	}
+	table, headerErr := detectTable(t, lines)
+	if table != nil {
+		return table, true, nil
+	}
+	for _, u := range unreadable {
+		if regexp.MustCompile(u.pattern).Match(sample) {
+			return nil, true, errors.New(u.problem)
+		}
+	}
+	if headerErr != nil {
+		return nil, true, headerErr
+	}
+	f, likely = detectLines(t, lines)
+	return f, likely, nil
+}
+
+// notes holds distinct sentences, in the order in which they first applied.
+type notes []string
+
+func (n *notes) add(note string) {
+	if len(*n) < maxNotes && !slices.Contains(*n, note) {
+		*n = append(*n, note)
+	}
+}

@@ -1,0 +1,208 @@
+package logformat
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A role is the meaning of a column or a JSON key.
+type role int
+
+const (
+	roleNone role = iota
+	roleTime
+	roleDate
+	roleTopic
+	roleBase64
+	roleHex
+	rolePayload
+	roleEncoding
+	roleLength
+	roleClient
+	roleQoS
+	roleRetain
+	roleSent
+	roles
+)
+
+// roleNames lists the names of each role. If a record has several, the earlier one counts.
+var roleNames = [roles]string{
+	roleTime: "t tst timestamp ts datetime time createat createdat created receivedat received publishedat publishreceivedat arrived " +
+		"epoch unix elapsed zeitstempel zeit uhrzeit horodatage heure hora",
+	roleDate:     "date day datum fecha",
+	roleTopic:    "topic subject channel routingkey thema sujet tema",
+	roleBase64:   "b64 base64 payloadb64 payloadbase64",
+	roleHex:      "hex payloadhex hexpayload",
+	rolePayload:  "payload message msg body data value content text nutzlast nachricht wert valeur mensaje valor",
+	roleEncoding: "payloadencoding encoding",
+	roleLength:   "payloadlen",
+	roleClient:   "dev clientid client deviceid device publisher fromclientid",
+	roleQoS:      "qos",
+	roleRetain:   "retain retained isretained retainflag",
+	roleSent:     "out direction",
+}
+
+// fillers are the words that do not change the meaning of a name, as in "MQTT topic name".
+var fillers = strings.Fields("mqtt nats message msg name utc local iso in unix epoch level string raw json event received")
+
+var units = map[string]time.Duration{
+	"s": time.Second, "sec": time.Second, "secs": time.Second, "seconds": time.Second,
+	"ms": time.Millisecond, "msec": time.Millisecond, "millis": time.Millisecond, "milliseconds": time.Millisecond,
+	"us": time.Microsecond, "µs": time.Microsecond, "usec": time.Microsecond, "micros": time.Microsecond, "microseconds": time.Microsecond,
+	"ns": time.Nanosecond, "nanos": time.Nanosecond, "nanoseconds": time.Nanosecond,
+	"min": time.Minute, "minutes": time.Minute, "h": time.Hour, "hours": time.Hour,
+}
+
+// A column is a name in a table's header or a JSON key.
+type column struct {
+	name string
+	role role
+	rank int           // The lowest rank counts.
+	unit time.Duration // unit is zero unless the name states the unit of a time.
+}
+
+var word = regexp.MustCompile(`\p{Lu}?[\p{Ll}\d]+|\p{Lu}[\p{Lu}\d]*`)
+
+// parseColumn finds the role of a name, regardless of case, punctuation and fillers.
+func parseColumn(name string) column {
+	const maxName, inexact = 64, 100
+	if len(name) > maxName {
+		return column{}
+	}
+	c := column{name: name}
+	var all, essential string
+	for _, w := range word.FindAllString(name, -1) {
+		w = strings.ToLower(w)
+		if all += w; units[w] != 0 {
+			c.unit = units[w]
+		} else if !slices.Contains(fillers, w) {
+			essential += w
+		}
+	}
+	if essential == "" && c.unit != 0 && c.unit <= time.Second && len(all) > 1 {
+		essential = "elapsed"
+	}
+	for pass, key := range []string{all, essential} {
+		for r, names := range roleNames {
+			if i := slices.Index(strings.Fields(names), key); i >= 0 {
+				c.role, c.rank = role(r), pass*inexact+i
+				return c
+			}
+		}
+	}
+	return c
+}
+
+// A value is the text of a column in one record.
+type value struct {
+	column
+	text    string
+	present bool
+}
+
+// fields holds the values of one record by role.
+type fields struct {
+	values [roles]value
+	// spreadsheet marks a row of a table, whose numbers a spreadsheet may have rewritten.
+	spreadsheet bool
+	// untimed is the advice for a record without a time.
+	untimed string
+}
+
+func (f *fields) set(c column, text string) {
+	if v := &f.values[c.role]; !v.present || c.rank < v.rank {
+		*v = value{c, text, true}
+	}
+}
+
+func (f *fields) has(r role) bool { return f.values[r].present }
+
+func (f *fields) hasPayload() bool { return f.has(rolePayload) || f.has(roleBase64) || f.has(roleHex) }
+
+func (f *fields) keyword(r role) string { return strings.ToLower(strings.TrimSpace(f.values[r].text)) }
+
+// record interprets the fields. The clock is nil if times are ignored.
+func (f *fields) record(t *text, c *clock) (r Record, err error) {
+	// The copies let go of the rest of the line, which may be much longer.
+	r.Client, r.Topic = strings.Clone(strings.TrimSpace(f.values[roleClient].text)), strings.Clone(f.values[roleTopic].text)
+	if t.utf16 {
+		r.Topic = t.restore(r.Topic)
+	}
+	if r.Topic == "" {
+		return r, errors.New(`"topic" is missing or empty; if the log has only payloads, ` + recordJSON)
+	}
+	if text := f.keyword(roleQoS); text != "" {
+		qos, err := parseNumber(strings.TrimSpace(strings.TrimPrefix(text, "qos")))
+		if err != nil || qos != 0 && qos != 1 && qos != 2 {
+			return r, fmt.Errorf(`"qos" is %.40s: expected 0, 1 or 2`, printable(text))
+		}
+		r.QoS = uint8(qos)
+	}
+	if r.Retained, err = f.retained(); err != nil {
+		return r, err
+	}
+	r.Marked = f.has(roleRetain)
+	if r.Payload, err = f.payload(t); err != nil {
+		return r, fmt.Errorf("bad payload: %w", err)
+	}
+	if c != nil && !r.Retained {
+		r.Stamp, err = c.stamp(f)
+	}
+	return r, err
+}
+
+// printable escapes the control characters of a log's text.
+func printable(s string) string {
+	quoted := strconv.Quote(s)
+	return quoted[1 : len(quoted)-1]
+}
+
+func (f *fields) retained() (bool, error) {
+	switch text := f.keyword(roleRetain); text {
+	case "", "0", "0.0", "false", "f", "no", "n", "falsch", "faux", "falso":
+		return false, nil
+	case "1", "1.0", "true", "t", "yes", "y", "wahr", "vrai", "verdadero":
+		// On a message that the recorder published itself, the flag only asks the broker to keep it.
+		return !slices.Contains([]string{"true", "1", "publish", "published", "out", "sent"}, f.keyword(roleSent)), nil
+	default:
+		return false, fmt.Errorf("%q is %.40q: expected true, false, 1 or 0", f.values[roleRetain].name, text)
+	}
+}
+
+func (f *fields) payload(t *text) ([]byte, error) {
+	text, encoding := f.values[rolePayload].text, f.keyword(roleEncoding)
+	switch {
+	case f.has(roleBase64):
+		text, encoding = f.values[roleBase64].text, "base64"
+	case f.has(roleHex):
+		text, encoding = f.values[roleHex].text, "hex"
+	case !f.has(rolePayload):
+		return nil, errors.New(`expected "payload", "b64" or "hex"`)
+	}
+	switch encoding {
+	case "base64":
+		return base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(text), "=\r\n"))
+	case "hex":
+		return hex.DecodeString(strings.Join(strings.Fields(text), ""))
+	}
+	length, err := parseNumber(f.keyword(roleLength))
+	wrongLength := func() bool { return err == nil && length != float64(len(text)) }
+	if wrongLength() || t.utf16 && err != nil {
+		text = t.restore(text)
+	}
+	if !wrongLength() {
+		return []byte(text), nil
+	}
+	remedy := "for binary payloads, " + recordHex
+	if t.utf16 {
+		remedy = "the file is UTF-16, so PowerShell's > has probably changed the text; redirect in cmd.exe, or " + recordHex
+	}
+	return nil, fmt.Errorf(`it has %d bytes, but "payloadlen" is %g; %s`, len(text), length, remedy)
+}

@@ -1,0 +1,340 @@
+package logformat
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sheaf/internal/usertext"
+)
+
+// jsonStart distinguishes JSON from a topic that begins with a brace, and from a time in brackets.
+var jsonStart = regexp.MustCompile(`^\s*((\[\s*)*\{\s*(["']|$)|\[\s*\]?\s*$)`)
+
+const (
+	maxDepth = 8
+	maxKeys  = 1024
+)
+
+// containers are the keys under which an export lists its messages.
+var containers = strings.Fields("messages records rows items results entries events log logs data")
+
+// A jsonFormat reads objects that follow one another, or stand in arrays, or in a container key
+// of another object. It finds the values itself and leaves their contents to encoding/json,
+// because an export may be one value that is larger than the memory.
+type jsonFormat struct {
+	*text
+	open    []byte // open holds the brackets around the current position.
+	size    int    // size counts the bytes of the current object.
+	columns map[string]column
+	// These describe the output of mosquitto_sub -F %J.
+	embedded           bool
+	blank, reformatted int
+	lineHasValue       bool
+}
+
+func (j *jsonFormat) next() (*fields, error) {
+	for {
+		c, err := j.skipSpace()
+		j.start, j.size = j.line, 0
+		inObject := bytes.HasSuffix(j.open, []byte("{"))
+		switch {
+		case err == io.EOF && len(j.open) > 0:
+			return nil, errCut
+		case err == io.EOF:
+			j.noteLosses()
+			return nil, err
+		case err != nil:
+			return nil, err
+		case len(j.open) >= maxDepth:
+			return nil, fmt.Errorf("the messages are nested more than %d deep", maxDepth-1)
+		case inObject || c == '{':
+			if !inObject {
+				j.enter(c)
+			}
+			if f, err := j.object(inObject); f != nil || err != nil {
+				return f, err
+			}
+		case c == '[':
+			j.enter(c)
+		case c == ']' && len(j.open) > 0:
+			j.leave()
+		default:
+			if line, err := j.readLine(); err != nil {
+				return nil, err
+			} else if line != timedOut {
+				return nil, fmt.Errorf("expected a JSON object, not %.40q; remove what is not a message", line)
+			}
+		}
+	}
+}
+
+var errCut = errors.New("the JSON is cut off; remove the incomplete message, or export it again")
+
+func (j *jsonFormat) enter(bracket byte) {
+	j.in.Discard(1)
+	j.open = append(j.open, bracket)
+}
+
+func (j *jsonFormat) leave() {
+	j.in.Discard(1)
+	j.open = j.open[:len(j.open)-1]
+}
+
+// skipSpace returns the next significant byte without consuming it. It also skips commas, and
+// the NULs with which "nats sub --dump=-" separates messages.
+func (j *jsonFormat) skipSpace() (byte, error) {
+	for {
+		b, err := j.in.Peek(len(usertext.BOM))
+		switch {
+		case len(b) == 0:
+			return 0, damaged(err)
+		case string(b) == usertext.BOM:
+			j.in.Discard(len(b))
+			continue
+		case b[0] == '\n':
+			if !j.lineHasValue && len(j.open) == 0 {
+				j.blank++
+			}
+			j.line, j.lineHasValue = j.line+1, false
+		case strings.IndexByte(" \t\r,\x00", b[0]) < 0:
+			j.lineHasValue = true
+			return b[0], nil
+		}
+		j.in.Discard(1)
+	}
+}
+
+// object reads the members of the open object. It returns nil if the object is no message: either
+// it has entered a container, or it has read the members that follow one.
+func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
+	var raw fields
+	for {
+		c, err := j.inside()
+		if err != nil {
+			return nil, err
+		}
+		if c == '}' {
+			if j.leave(); afterContainer {
+				return nil, nil
+			}
+			return j.decode(&raw)
+		}
+		col, err := j.key(c)
+		if err == nil {
+			c, err = j.inside()
+		}
+		if err != nil {
+			return nil, err
+		}
+		if c == '[' && !raw.has(roleTopic) && j.isContainer(col.name) {
+			j.enter(c)
+			return nil, nil
+		}
+		text, ok := j.unescapedTopic(col)
+		if !ok {
+			if text, err = j.value(); err != nil {
+				return nil, err
+			}
+		}
+		raw.set(col, text)
+		if col.name == "packet" { // This is where "mqttx sub" puts the flags.
+			var flags struct{ QoS, Retain json.RawMessage }
+			if json.Unmarshal([]byte(text), &flags) == nil && flags.QoS != nil && flags.Retain != nil {
+				raw.set(j.column("qos"), string(flags.QoS))
+				raw.set(j.column("retain"), string(flags.Retain))
+			}
+		}
+	}
+}
+
+// inside is like skipSpace, where the text must not end.
+func (j *jsonFormat) inside() (byte, error) {
+	c, err := j.skipSpace()
+	if err == io.EOF {
+		err = errCut
+	}
+	return c, err
+}
+
+// key reads a key that begins with c, and its colon.
+func (j *jsonFormat) key(c byte) (column, error) {
+	if c != '"' {
+		return column{}, fmt.Errorf("invalid JSON: expected a key in double quotes, not %q", c)
+	}
+	key, err := j.value()
+	if err == nil {
+		c, err = j.inside()
+	}
+	if err != nil {
+		return column{}, err
+	}
+	if c != ':' {
+		return column{}, fmt.Errorf("invalid JSON: expected a colon after %.40q; if a payload has unescaped quotes, %s", key, recordJSON)
+	}
+	j.in.Discard(1)
+	return j.column(key[1 : len(key)-1]), nil
+}
+
+func (j *jsonFormat) column(key string) column {
+	c, ok := j.columns[key]
+	if !ok {
+		if j.columns == nil || len(j.columns) == maxKeys {
+			j.columns = map[string]column{}
+		}
+		c = parseColumn(key)
+		j.columns[c.name] = c // An overlong key has no name, so it is not kept.
+	}
+	return c
+}
+
+var firstTopic = regexp.MustCompile(`(?i)^\[\s*\{[^\]]*"(topic|subject)"\s*:`)
+
+// isContainer reports whether the array that comes next holds messages, and is not a payload.
+func (j *jsonFormat) isContainer(key string) bool {
+	if key = strings.ToLower(key); key == "messages" || !slices.Contains(containers, key) {
+		return key == "messages"
+	}
+	ahead, _ := j.in.Peek(4 << 10)
+	return firstTopic.Match(ahead)
+}
+
+// unescapedTopic reads a topic that mosquitto_sub has printed with %t before the key "hex", if
+// that is not valid JSON because of a quote or a backslash. It returns a JSON string.
+func (j *jsonFormat) unescapedTopic(c column) (string, bool) {
+	if c.role != roleTopic || len(j.open) > 1 {
+		return "", false
+	}
+	ahead, _ := j.in.Peek(4 << 10)
+	line, _, _ := bytes.Cut(ahead, []byte("\n"))
+	end := bytes.Index(line, []byte(`","hex":"`))
+	if end < 1 || line[0] != '"' || json.Valid(fmt.Appendf(nil, `{"topic":%s"}`, line[:end])) {
+		return "", false
+	}
+	quoted, _ := json.Marshal(string(line[1:end])) // A string always has an encoding.
+	j.in.Discard(end + 1)
+	return string(quoted), true
+}
+
+// value reads one value and checks that it is valid.
+func (j *jsonFormat) value() (string, error) {
+	var b []byte
+	for depth, quoted, escaped := 0, false, false; ; {
+		c, err := j.in.ReadByte()
+		if err == io.EOF {
+			return "", errCut
+		} else if err != nil {
+			return "", damaged(err)
+		}
+		if quoted && c == '\n' || !quoted && depth == 0 && strings.IndexByte(",}] \t\r\n", c) >= 0 {
+			j.in.UnreadByte()
+			break
+		}
+		if j.size++; j.size > MaxRecord {
+			return "", errTooLong
+		}
+		b = append(b, c)
+		switch {
+		case escaped:
+			escaped = false
+		case quoted:
+			quoted, escaped = c != '"', c == '\\'
+		case c == '"':
+			quoted = true
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		case c == '\n':
+			j.line++
+		}
+		if !quoted && depth == 0 && strings.IndexByte(`"}]`, c) >= 0 {
+			break
+		}
+	}
+	if !json.Valid(b) {
+		return "", fmt.Errorf("invalid JSON in %.40q: %w", b, json.Unmarshal(b, new(json.RawMessage)))
+	}
+	return string(b), nil
+}
+
+// decode converts the JSON values of a message to text.
+func (j *jsonFormat) decode(f *fields) (*fields, error) {
+	if topic := f.values[roleTopic]; topic.present && topic.text[0] != '"' && topic.text != "null" {
+		return nil, fmt.Errorf("%q cannot be %.40s: expected a string", topic.name, printable(topic.text))
+	}
+	payload := f.values[rolePayload].text
+	for r := roleNone + 1; r < roles; r++ {
+		switch v := &f.values[r]; {
+		case !v.present:
+		case v.text[0] == '"':
+			var s string
+			json.Unmarshal([]byte(j.toUTF8(v.text)), &s) // The value is a valid string.
+			v.text = s
+		case v.text == "null":
+			v.text, v.present = "", r == rolePayload
+		case r == roleClient && (v.text[0] == '{' || v.text[0] == '['):
+			*v = value{}
+		}
+	}
+	if payload != "" && !f.has(roleBase64) && !f.has(roleHex) {
+		j.decodePayload(f, payload)
+	}
+	return f, nil
+}
+
+// decodePayload handles the payloads that are not simply the text of a JSON string.
+func (j *jsonFormat) decodePayload(f *fields, raw string) {
+	v := &f.values[rolePayload]
+	length, err := strconv.Atoi(f.values[roleLength].text)
+	stated := err == nil
+	if raw[0] == '"' || raw == "null" {
+		// A string may also be shorter because %j cuts it at a NUL, so %J needs other evidence.
+		if stated && length == len(raw) && (j.embedded || raw == "null") {
+			v.text, j.embedded = raw, true
+		} else if strings.EqualFold(f.values[roleTopic].name, "subject") && strings.EqualFold(v.name, "data") && !f.has(roleEncoding) {
+			if _, err := base64.StdEncoding.DecodeString(v.text); err == nil {
+				j.notes.add(`"data" was read as base64 where it is valid, as NATS tools write it`)
+				f.set(column{role: roleEncoding}, "base64")
+			}
+		}
+		return
+	}
+	if strings.Contains(raw, "\n") { // The indentation belongs to the log.
+		var compact bytes.Buffer
+		json.Compact(&compact, []byte(raw)) // The value is valid.
+		v.text = compact.String()
+	}
+	if strings.Contains(raw, `"Buffer"`) { // This is how Node.js writes bytes.
+		var buffer struct {
+			Type string
+			Data []byte
+		}
+		if json.Unmarshal([]byte(raw), &buffer) == nil && buffer.Type == "Buffer" {
+			v.text = string(buffer.Data)
+		}
+	}
+	if j.embedded = j.embedded || stated; stated && length != len(v.text) {
+		if v.text = j.restore(v.text); length != len(v.text) {
+			f.values[roleLength] = value{}
+			j.reformatted++
+		}
+	}
+}
+
+// noteLosses reports what the format %J has done to the payloads.
+func (j *jsonFormat) noteLosses() {
+	if j.embedded && j.blank > 0 {
+		j.notes.add(fmt.Sprintf("the recorder dropped payloads that were not JSON, and left blank lines for %d; %s instead of %%J", j.blank, recordJSON))
+	}
+	if j.reformatted > 0 {
+		j.notes.add(fmt.Sprintf("the recorder reformatted payloads, which changed the size of %d; %s instead of %%J", j.reformatted, recordJSON))
+	}
+}

@@ -1,0 +1,144 @@
+package logformat
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+// separators lists the characters that may stand between the cells of a row.
+const separators = "\t;|,"
+
+const maxColumns = 1024
+
+// A table is CSV with a header row. It does not use encoding/csv, because that neither bounds a
+// row nor reads an unquoted JSON payload, which is what mosquitto_sub -F writes.
+type table struct {
+	*text
+	separator  string
+	headerLine int
+	header     string
+	columns    []column
+	needed     int // needed is the number of cells up to the last one that has a role.
+}
+
+// detectTable looks for a header row. Without one, the error describes a row that came close.
+func detectTable(t *text, lines []string) (*table, error) {
+	const maxTitleRows = 20
+	var closest error
+	for i, line := range lines[:min(len(lines), maxTitleRows+1)] {
+		for _, separator := range separators {
+			tb := &table{text: t, separator: string(separator), headerLine: i + 1, header: line}
+			names, err := splitRow(line, tb.separator, -1, func() (string, error) { return "", io.EOF })
+			if err != nil || len(names) < 2 || strings.Contains(line, `":`) { // That would be a JSON payload.
+				continue
+			}
+			var found fields
+			for _, name := range names {
+				c := parseColumn(strings.TrimSpace(name))
+				if tb.columns = append(tb.columns, c); c.role != roleNone {
+					found.set(c, name)
+					tb.needed = len(tb.columns)
+				}
+			}
+			hasTime := found.has(roleTime) || found.has(roleDate)
+			switch {
+			case found.has(roleTopic) && found.hasPayload():
+				return tb, nil
+			case closest != nil:
+			case slices.Contains(names, "messages") && slices.Contains(names, "clientId"):
+				closest = errors.New("this looks like the CSV of an older MQTTX, with one row for each connection; export JSON instead")
+			case i == 0 && (hasTime || found.has(roleTopic) || found.hasPayload()) && !strings.Contains(names[0], "/"):
+				closest = fmt.Errorf(`this looks like CSV, but its header is %.80q; name the columns "time", "topic" and "payload"`, line)
+			}
+		}
+	}
+	return nil, closest
+}
+
+func (tb *table) next() (*fields, error) {
+	for {
+		line, err := tb.startRecord()
+		if err != nil {
+			return nil, err
+		}
+		if tb.start < tb.headerLine && !strings.HasPrefix(line, "sep=") {
+			tb.notes.add(fmt.Sprintf("the lines above the header in line %d were skipped", tb.headerLine))
+		}
+		if tb.start <= tb.headerLine || line == tb.header || strings.Trim(line, tb.separator+`" `) == "" {
+			continue
+		}
+		rest := -1
+		if last := len(tb.columns) - 1; tb.columns[last].role == rolePayload {
+			rest = last
+		}
+		cells, err := splitRow(line, tb.separator, rest, tb.readLine)
+		if err != nil {
+			return nil, err
+		}
+		if n := len(tb.columns); len(cells) < tb.needed || len(cells) > n && strings.TrimSpace(strings.Join(cells[n:], "")) != "" {
+			return nil, fmt.Errorf("the header has %d columns, but this row has %d; remove rows that are not messages, and quote cells that contain %q", n, len(cells), tb.separator)
+		}
+		f := &fields{spreadsheet: true, untimed: `add a column "time"`}
+		for i, c := range tb.columns[:tb.needed] {
+			if c.role == roleTopic {
+				cells[i] = strings.TrimSpace(cells[i])
+			}
+			if c.role != roleNone {
+				f.set(c, tb.toUTF8(cells[i]))
+			}
+		}
+		return f, nil
+	}
+}
+
+// splitRow splits a row as in RFC 4180, and calls more while a quoted cell continues. The cell with
+// the index rest extends to the end of the line unless it is quoted.
+func splitRow(line, separator string, rest int, more func() (string, error)) (cells []string, err error) {
+	size := len(line)
+	for found := true; found; {
+		if len(cells) == maxColumns {
+			return nil, fmt.Errorf("more than %d columns", maxColumns)
+		}
+		if len(cells) > 0 {
+			line = strings.TrimLeft(line, " ")
+		}
+		var quoted bool
+		if line, quoted = strings.CutPrefix(line, `"`); !quoted {
+			var cell string
+			if cell, after, ok := strings.Cut(line, separator); ok && len(cells) == rest && after != "" {
+				return append(cells, cell+separator+after), nil
+			}
+			cell, line, found = strings.Cut(line, separator)
+			cells = append(cells, cell)
+			continue
+		}
+		var cell strings.Builder
+		for {
+			part, after, closed := strings.Cut(line, `"`)
+			cell.WriteString(part)
+			if !closed {
+				if line, err = more(); err == io.EOF {
+					return nil, errors.New("a quote is never closed; the file may be cut off")
+				} else if err != nil {
+					return nil, err
+				} else if size += len(line) + 1; size > MaxRecord {
+					return nil, errTooLong
+				}
+				cell.WriteByte('\n')
+			} else if line, quoted = strings.CutPrefix(after, `"`); quoted {
+				cell.WriteByte('"')
+			} else {
+				break
+			}
+		}
+		var junk string
+		if junk, line, found = strings.Cut(line, separator); strings.TrimSpace(junk) != "" {
+			return nil, fmt.Errorf("found %.40q after a closing quote; write a quote inside a cell as two quotes", junk)
+		}
+		cells = append(cells, cell.String())
+	}
+	return cells, nil
+}
