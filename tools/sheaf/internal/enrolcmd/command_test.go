@@ -47,16 +47,16 @@ func (h *testHost) sheaf(line string, code int, wants ...string) string {
 
 func TestInitSpellings(t *testing.T) {
 	for flags, wants := range map[string][]string{
-		"":                                       {`endpoint = "192.0.2.2:4747"`, `metrics_detail = "summary"`, "reach = []", "/var/lib/sheaf/peers"},
-		"--broker":                               {`reach = ["10.99.0.1:1883"]`, `routes = ["10.99.0.1/32"]`},
-		"--broker 8883,4222":                     {`reach = ["10.99.0.1:8883", "10.99.0.1:4222"]`},
-		"--broker=localhost:5672":                {`reach = ["10.99.0.1:5672"]`},
-		"--broker 10.2.0.10":                     {`reach = ["10.2.0.10:1883"]`, `routes = ["10.99.0.1/32", "10.2.0.10/32"]`},
-		"--broker --pool fd99::/64":              {`reach = ["[fd99::1]:1883"]`},
-		"--subnet 10.2.0.0/24,fd02::/64":         {`reach = ["10.2.0.0/24", "fd02::/64"]`},
-		"--endpoint gw.example.net:5000":         {`listen = ":5000"`},
-		"--endpoint 2001:db8::1 --listen 5000":   {`endpoint = "[2001:db8::1]:5000"`},
-		"--endpoint a.test:443 --listen [::]:88": {`endpoint = "a.test:443"`, `listen = "[::]:88"`},
+		"--broker=1883":                                   {`endpoint = "192.0.2.2:4747"`, `metrics_detail = "summary"`, "/var/lib/sheaf/peers"},
+		"--broker":                                        {`reach = ["10.99.0.1:1883"]`, `routes = ["10.99.0.1/32"]`},
+		"--broker 8883,4222":                              {`reach = ["10.99.0.1:8883", "10.99.0.1:4222"]`},
+		"--broker=localhost:5672":                         {`reach = ["10.99.0.1:5672"]`},
+		"--broker 10.2.0.10":                              {`reach = ["10.2.0.10:1883"]`, `routes = ["10.99.0.1/32", "10.2.0.10/32"]`},
+		"--broker --pool fd99::/64":                       {`reach = ["[fd99::1]:1883"]`},
+		"--subnet 10.2.0.0/24,fd02::/64":                  {`reach = ["10.2.0.0/24", "fd02::/64"]`},
+		"--broker --endpoint gw.example.net:5000":         {`listen = ":5000"`},
+		"--broker --endpoint 2001:db8::1 --listen 5000":   {`endpoint = "[2001:db8::1]:5000"`},
+		"--broker --endpoint a.test:443 --listen [::]:88": {`endpoint = "a.test:443"`, `listen = "[::]:88"`},
 	} {
 		h := newTestHost(t)
 		h.sheaf("init "+flags, 0)
@@ -66,17 +66,27 @@ func TestInitSpellings(t *testing.T) {
 
 func TestInitMistakesWriteNothing(t *testing.T) {
 	for flags, want := range map[string]string{
-		"hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",
+		"": "add --broker", "hub": "unexpected argument", "--broker=65536": "--broker", "--broker mqtt.test": "IP address", "--subnet lan": "not a prefix",
 		"--subnet 10.2.0.1/24": "did you mean", "--pool 10.2.0.0/16": "--pool", "--pool 10.99.0.0/31": "no room", `--name a"b`: "name",
 		"--endpoint https://a.test": "--endpoint", "--endpoint 0.0.0.0": "that sites dial", "--listen :0": "--listen",
 		"--endpoint " + strings.Repeat("a", 251): "255 bytes", "--endpoint 10.2.0.1 --subnet 10.2.0.0/24": "routing loop",
 	} {
 		h := newTestHost(t)
+		if flags != "" {
+			flags += " --broker=8883"
+		}
 		h.sheaf("init "+flags, 2, want)
 		if files, _ := os.ReadDir(h.Root); len(files) > 0 {
 			t.Errorf("%s left %v", flags, files)
 		}
 	}
+}
+
+func TestInitWithoutIPv6(t *testing.T) {
+	h := newTestHost(t)
+	clitest.Must(t, os.MkdirAll(filepath.Join(h.Root, "proc/sys/net/ipv4"), 0o755))
+	h.sheaf("init --broker --pool 10.99.0.0/16,fd99::/64", 2, "fd99::/64 needs IPv6")
+	h.sheaf("init --broker", 0, "listener 1883 10.99.0.1", "ip_nonlocal_bind")
 }
 
 func TestInitOverwritesNothing(t *testing.T) {
@@ -90,7 +100,7 @@ func TestInitOverwritesNothing(t *testing.T) {
 	h.sheaf("init --broker", 0, "Wrote")
 	h.Attached = append(h.Attached, netip.MustParsePrefix("10.99.0.1/16"))
 	h.sheaf("init --broker", 0, "unchanged")
-	h.sheaf("init", 2, "never overwritten")
+	h.sheaf("init --broker=8883", 2, "never overwritten")
 	if files() != before {
 		t.Error("the key or the configuration has changed")
 	}
@@ -114,7 +124,7 @@ func TestInviteListRevoke(t *testing.T) {
 
 func TestJoinInput(t *testing.T) {
 	hub, site := newTestHost(t), newTestHost(t)
-	hub.sheaf("init --endpoint "+porttest.Free(t), 0)
+	hub.sheaf("init --broker --endpoint "+porttest.Free(t), 0)
 	token := hub.sheaf("invite plant", 0)
 	site.sheaf("join", 2, "empty")
 	site.sheaf("join "+token[:80], 2, "truncated")

@@ -36,11 +36,12 @@ func newInit(host func() *hostsetup.Host) *cobra.Command {
 		Use:   "init",
 		Short: "Set up a hub that sites can join",
 		Long: `Create the key and configuration of a hub, the gateway on the broker's side. Sites
-can reach what --broker and --subnet name, and nothing else. Add sites with
-"sheaf invite". An existing key is used, and no file is overwritten.
+can reach what --broker and --subnet name, and nothing else, so one of them is required.
+Add sites with "sheaf invite". An existing key is used, and no file is overwritten.
 
-init offers to enable IP forwarding and the service, and prints the firewall rules
-and LAN routes that remain. Without a terminal and without --yes, it only prints them.`,
+init offers to enable IP forwarding and the service, and prints the firewall rules,
+broker settings and LAN routes that remain. Without a terminal and without --yes, it
+only prints them.`,
 		Example: `  sudo sheaf init --broker --endpoint gw.example.net
   sudo sheaf init --broker=1883,8883 --yes
   sudo sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net`,
@@ -66,6 +67,12 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	g := hostsetup.Gateway{Config: c.config, LANs: slices.Clone(c.subnets), Remote: c.pool}
 	if err := cmp.Or(c.parseBrokers(args, &o, &g), c.parseAddresses(&o, &g)); err != nil {
 		return cli.UsageError(cmd, err)
+	}
+	if len(o.Brokers)+len(o.Subnets) == 0 {
+		return cli.UsageError(cmd, errors.New("sites could reach nothing: add --broker for a broker on this host, or --subnet PREFIX for a LAN"))
+	}
+	if i := slices.IndexFunc(c.pool, func(p netip.Prefix) bool { return p.Addr().Is6() }); i >= 0 && c.host.LacksIPv6() {
+		return fmt.Errorf("--pool %v needs IPv6, which is turned off on this host", c.pool[i])
 	}
 	created, err := engine.Init(o)
 	if err != nil {
@@ -97,11 +104,14 @@ func (c *initCommand) parseBrokers(args []string, o *engine.InitOptions, g *host
 		a, _ := netip.ParseAddr(host)
 		switch {
 		case err == nil && (host == "" || host == "localhost" || a.IsLoopback() || a.IsUnspecified()):
-			a, g.Brokers = netip.Addr{}, append(g.Brokers, port)
+			a = netip.Addr{}
+			for _, pool := range o.Pool {
+				g.Brokers = append(g.Brokers, netip.AddrPortFrom(pool.Addr().Next(), port))
+			}
 		case !a.IsGlobalUnicast() || a.Zone() != "":
 			return fmt.Errorf("--broker %q: expected a port from 1 to 65535, or an IP address and port", text)
 		case slices.ContainsFunc(c.host.Attached, func(own netip.Prefix) bool { return own.Addr() == a }):
-			g.Brokers = append(g.Brokers, port)
+			g.Brokers = append(g.Brokers, netip.AddrPortFrom(a, port))
 		case !slices.ContainsFunc(g.LANs, func(lan netip.Prefix) bool { return lan.Contains(a) }):
 			g.LANs = append(g.LANs, netip.PrefixFrom(a, a.BitLen()))
 		}
@@ -157,10 +167,7 @@ func (c *initCommand) describe(w io.Writer, o *engine.InitOptions) {
 	for _, b := range o.Brokers {
 		if !b.Addr().IsValid() {
 			at := netip.AddrPortFrom(o.Pool[0].Addr().Next(), b.Port())
-			fmt.Fprintf(w, "Clients will find the broker at %v. It must listen on all addresses, not only on loopback.\n", at)
+			fmt.Fprintf(w, "Clients will find the broker at %v.\n", at)
 		}
-	}
-	if len(o.Brokers)+len(o.Subnets) == 0 {
-		fmt.Fprintln(w, "Without --broker or --subnet, sites can only ping this hub. Extend routes and reach in the file before you invite them.")
 	}
 }

@@ -91,7 +91,7 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (*engine.Gra
 	w := cmd.OutOrStdout()
 	fmt.Fprintf(w, "Joining the hub at %s.\n", token.Endpoint)
 	g, created, err := engine.Join(ctx, engine.JoinOptions{
-		Token: token, Config: c.config, Suffix: c.suffix, Attached: c.host.Attached,
+		Token: token, Config: c.config, Suffix: c.suffix, Attached: c.host.Attached, NoIPv6: c.host.LacksIPv6(),
 		Retrying: func(err error) { fmt.Fprintln(cmd.ErrOrStderr(), "Trying again:", display.OneLine(err.Error())) },
 	})
 	if err != nil {
@@ -99,6 +99,9 @@ func (c *joinCommand) enrol(cmd *cobra.Command, token engine.Token) (*engine.Gra
 	}
 	c.reportConfig(w, created)
 	fmt.Fprintf(w, "This site is %s, with the tunnel address %s. It sends %s through the tunnel.\n", g.Name, display.List(g.Addresses), display.List(g.Routes))
+	if c.host.LacksIPv6() {
+		fmt.Fprintln(w, "IPv6 is turned off on this host, so the tunnel carries only IPv4.")
+	}
 	for i, mapped := range g.Mapped {
 		fmt.Fprintf(w, "The hub sees %v as %v.\n", g.Subnets[i], mapped)
 	}

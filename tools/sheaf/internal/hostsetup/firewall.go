@@ -1,103 +1,182 @@
 package hostsetup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
 	"strings"
 
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// A dialect holds the commands of one firewall.
-type dialect struct {
-	listen  []string // These are formats for the protocol and the port.
-	zone    []string // These are needed before any rule for the TUN interface.
-	broker  []string // These are formats for the port.
-	forward []string
-	commit  []string
+// needs lists what a firewall must let through.
+type needs struct {
+	listen  []string // These are the protocols of port, which is open to everyone.
+	port    uint16
+	brokers []uint16 // These TCP ports are open to the tunnel.
+	lans    []lan    // Packets are forwarded between the tunnel and these.
 }
 
-var (
-	ufw = dialect{
-		listen:  []string{"ufw allow %[2]d/%[1]s"},
-		broker:  []string{"ufw allow in on sheaf0 to any port %d"},
-		forward: []string{"ufw route allow in on sheaf0", "ufw route allow out on sheaf0"},
-	}
-	// In a zone that accepts everything, the peer's reach setting still applies.
-	firewalld = dialect{
-		listen: []string{"firewall-cmd --permanent --add-port=%[2]d/%[1]s"},
-		zone:   []string{"firewall-cmd --permanent --zone=trusted --add-interface=sheaf0"},
-		forward: []string{
-			"firewall-cmd --permanent --new-policy=sheaf",
-			"firewall-cmd --permanent --policy=sheaf --add-ingress-zone=ANY",
-			"firewall-cmd --permanent --policy=sheaf --add-egress-zone=trusted",
-			"firewall-cmd --permanent --policy=sheaf --set-target=ACCEPT",
-		},
-		commit: []string{"firewall-cmd --reload"},
-	}
-	openWrt = dialect{
-		listen: []string{uciSection("sheaf_%[1]s", "rule", "src=wan proto=%[1]s dest_port=%[2]d target=ACCEPT")},
-		zone:   []string{uciSection("sheaf", "zone", "name=sheaf device=sheaf0 input=ACCEPT output=ACCEPT forward=REJECT")},
-		forward: []string{
-			uciSection("sheaf_in", "forwarding", "src=sheaf dest=lan"),
-			uciSection("sheaf_out", "forwarding", "src=lan dest=sheaf"),
-		},
-		commit: []string{"uci commit firewall", "/etc/init.d/firewall reload"},
-	}
-)
-
-func uciSection(name, kind, options string) string {
-	return "uci set firewall." + name + "=" + kind + "; for o in " + options + "; do uci set firewall." + name + ".$o; done"
+// A lan is a prefix with the interface that leads to it. The interface is empty if it is unknown.
+type lan struct {
+	prefix netip.Prefix
+	device string
 }
 
-func (d dialect) commands(g Gateway) (all []string) {
-	for _, format := range d.listen {
-		if g.Listen != 0 {
-			all = append(all, fmt.Sprintf(format, "udp", g.Listen), fmt.Sprintf(format, "tcp", g.Listen))
+// pick returns the word for the LAN's IP version.
+func (l lan) pick(v4, v6 string) string {
+	if l.prefix.Addr().Is4() {
+		return v4
+	}
+	return v6
+}
+
+func (h *Host) needs(g Gateway) needs {
+	n := needs{port: g.Listen}
+	if g.Listen != 0 {
+		n.listen = []string{"udp", "tcp"}
+	}
+	for _, at := range ByPort(g.Brokers) {
+		n.brokers = append(n.brokers, at[0].Port())
+	}
+	for _, prefix := range g.LANs {
+		// The interface is known only if the whole prefix is on its link.
+		devices := []string{""}
+		for _, own := range h.lanAddresses(prefix) {
+			if own.Bits() <= prefix.Bits() {
+				devices = append(devices, h.Interfaces[own.Addr()].Name)
+			}
+		}
+		slices.Sort(devices)
+		if devices = slices.Compact(devices); len(devices) > 1 {
+			devices = devices[1:]
+		}
+		for _, device := range devices {
+			n.lans = append(n.lans, lan{prefix, device})
 		}
 	}
-	if len(g.Brokers) > 0 || len(g.LANs) > 0 {
-		all = append(all, d.zone...)
-	}
-	for _, format := range d.broker {
-		for _, port := range g.Brokers {
-			all = append(all, fmt.Sprintf(format, port))
-		}
-	}
-	if len(g.LANs) > 0 {
-		all = append(all, d.forward...)
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	return append(all, d.commit...)
+	return n
 }
 
-// firewall returns the rules that a gateway needs, for the firewall that the host uses.
+// firewall returns the rules that a gateway needs, for the firewall that the host uses. They let
+// only the LANs into the tunnel, and let the tunnel only into the LANs and the brokers.
 func (h *Host) firewall(ctx context.Context, g Gateway) step {
-	var d dialect
-	heading := "Open this host's firewall"
+	var rules commands
+	n, heading := h.needs(g), "Open this host's firewall"
 	switch {
 	case h.isOpenWrt():
-		d = openWrt
+		rules.addOpenWrt(n)
 	case h.query(ctx, "firewall-cmd --state") == "running":
-		d = firewalld
+		rules.addFirewalld(n, func(device string) string { return h.query(ctx, "firewall-cmd --get-zone-of-interface="+device) })
 	case strings.HasPrefix(h.query(ctx, "env LC_ALL=C ufw status"), "Status: active"):
-		d = ufw
+		rules.addUFW(n)
 	default:
 		heading += ", and add the rules to its saved configuration"
-		d.addNft(h.query(ctx, "nft -j list chains"))
+		rules.addNft(n, h.query(ctx, "nft -j list chains"))
 		for _, program := range []string{"iptables", "ip6tables"} {
-			d.addIptables(program, h.query(ctx, program+"-save"))
+			rules.addIptables(n, program, h.query(ctx, program+"-save"))
 		}
 	}
-	return step{heading, h.asRoot(d.commands(g)...)}
+	return step{heading, h.asRoot(rules...)}
+}
+
+// commands collects command lines.
+type commands []string
+
+func (c *commands) addf(format string, args ...any) { *c = append(*c, fmt.Sprintf(format, args...)) }
+
+// option returns a keyword and its value as words of a command, or "" if the value is empty.
+func option(keyword, value string) string {
+	if value == "" {
+		return ""
+	}
+	return " " + keyword + " " + display.ShellQuote(value)
+}
+
+func (c *commands) addUFW(n needs) {
+	for _, protocol := range n.listen {
+		c.addf("ufw allow %d/%s", n.port, protocol)
+	}
+	for _, port := range n.brokers {
+		c.addf("ufw allow in on sheaf0 to any port %d", port)
+	}
+	for _, l := range n.lans {
+		c.addf("ufw route allow in on sheaf0%s to %v", option("out on", l.device), l.prefix)
+		c.addf("ufw route allow%s out on sheaf0 from %v", option("in on", l.device), l.prefix)
+	}
+}
+
+// addFirewalld gives the tunnel a zone of its own, because a policy for a shared zone such as
+// trusted would also open the other interfaces in it.
+func (c *commands) addFirewalld(n needs, zoneOf func(device string) string) {
+	const change = "firewall-cmd --permanent"
+	for _, protocol := range n.listen {
+		c.addf("%s --add-port=%d/%s", change, n.port, protocol)
+	}
+	if len(n.brokers)+len(n.lans) > 0 {
+		c.addf("%s --new-zone=sheaf", change)
+		c.addf("%s --zone=sheaf --change-interface=sheaf0", change)
+	}
+	for _, port := range n.brokers {
+		c.addf("%s --zone=sheaf --add-port=%d/tcp", change, port)
+	}
+	var zones []string
+	for _, l := range n.lans {
+		zone := ""
+		if l.device != "" {
+			zone = zoneOf(l.device)
+		}
+		zones = append(zones, cmp.Or(zone, "ANY"))
+	}
+	if slices.Sort(zones); slices.Contains(zones, "ANY") { // firewalld allows no other zone beside it.
+		zones = []string{"ANY"}
+	}
+	for _, p := range []struct{ name, tunnel, lan, address string }{{"sheaf-in", "ingress", "egress", "destination"}, {"sheaf-out", "egress", "ingress", "source"}} {
+		if len(n.lans) == 0 {
+			break
+		}
+		policy := change + " --policy=" + p.name
+		c.addf("%s --new-policy=%s", change, p.name)
+		c.addf("%s --add-%s-zone=sheaf", policy, p.tunnel)
+		for _, zone := range slices.Compact(slices.Clone(zones)) {
+			c.addf("%s --add-%s-zone=%s", policy, p.lan, display.ShellQuote(zone))
+		}
+		for _, l := range n.lans {
+			c.addf("%s --add-rich-rule='rule family=%s %s address=%v accept'", policy, l.pick("ipv4", "ipv6"), p.address, l.prefix)
+		}
+	}
+	if len(*c) > 0 {
+		c.addf("firewall-cmd --reload")
+	}
+}
+
+// addOpenWrt gives the tunnel a zone of its own. The peer's reach setting limits its input.
+func (c *commands) addOpenWrt(n needs) {
+	section := func(name, kind, options string) {
+		c.addf("uci set firewall.%[1]s=%[2]s; for o in %[3]s; do uci set firewall.%[1]s.$o; done", name, kind, options)
+	}
+	for _, protocol := range n.listen {
+		section("sheaf_"+protocol, "rule", fmt.Sprintf("src=wan proto=%s dest_port=%d target=ACCEPT", protocol, n.port))
+	}
+	if len(n.brokers)+len(n.lans) > 0 {
+		section("sheaf", "zone", "name=sheaf device=sheaf0 input=ACCEPT output=ACCEPT forward=REJECT")
+	}
+	for i, l := range n.lans {
+		section(fmt.Sprint("sheaf_in", i+1), "rule", fmt.Sprintf("src=sheaf dest=lan dest_ip=%v proto=all target=ACCEPT", l.prefix))
+		section(fmt.Sprint("sheaf_out", i+1), "rule", fmt.Sprintf("src=lan dest=sheaf src_ip=%v proto=all target=ACCEPT", l.prefix))
+	}
+	if len(*c) > 0 {
+		*c = append(*c, "uci commit firewall", "/etc/init.d/firewall reload")
+	}
 }
 
 // addNft adds rules for every filter chain, because a packet must pass all of them. It leaves
 // out the chains of iptables, which have the upper-case name of their hook.
-func (d *dialect) addNft(listing string) {
+func (c *commands) addNft(n needs, listing string) {
 	var list struct {
 		Nftables []struct {
 			Chain struct{ Family, Table, Name, Type, Hook string }
@@ -105,26 +184,49 @@ func (d *dialect) addNft(listing string) {
 	}
 	_ = json.Unmarshal([]byte(listing), &list) // Without nftables there are no chains.
 	for _, item := range list.Nftables {
-		c := item.Chain
-		if c.Type != "filter" || c.Family != "inet" && (c.Family != "ip" && c.Family != "ip6" || c.Name == strings.ToUpper(c.Hook)) {
+		chain := item.Chain
+		if chain.Type != "filter" || chain.Family != "inet" && (chain.Family != "ip" && chain.Family != "ip6" || chain.Name == strings.ToUpper(chain.Hook)) {
 			continue
 		}
-		insert := "nft insert rule " + c.Family + " " + display.ShellQuote(c.Table) + " " + display.ShellQuote(c.Name)
-		switch format := strings.ReplaceAll(insert, "%", "%%"); c.Hook {
+		insert := "nft insert rule " + chain.Family + " " + display.ShellQuote(chain.Table) + " " + display.ShellQuote(chain.Name)
+		switch chain.Hook {
 		case "input":
-			d.listen = append(d.listen, format+" %s dport %d accept")
-			d.broker = append(d.broker, format+" iifname sheaf0 tcp dport %d accept")
+			for _, protocol := range n.listen {
+				c.addf("%s %s dport %d accept", insert, protocol, n.port)
+			}
+			for _, port := range n.brokers {
+				c.addf("%s iifname sheaf0 tcp dport %d accept", insert, port)
+			}
 		case "forward":
-			d.forward = append(d.forward, insert+" iifname sheaf0 accept", insert+" oifname sheaf0 accept")
+			for _, l := range n.lans {
+				family, device := l.pick("ip", "ip6"), l.device
+				if device != "" {
+					device = strconv.Quote(device) // Otherwise nft may take the name for a keyword.
+				}
+				if chain.Family == "inet" || chain.Family == family {
+					c.addf("%s iifname sheaf0%s %s daddr %v accept", insert, option("oifname", device), family, l.prefix)
+					c.addf("%s%s oifname sheaf0 %s saddr %v accept", insert, option("iifname", device), family, l.prefix)
+				}
+			}
 		}
 	}
 }
 
 // addIptables adds rules if the saved rules can discard a packet.
-func (d *dialect) addIptables(program, saved string) {
-	if strings.Contains(saved, " DROP") || strings.Contains(saved, " REJECT") {
-		d.listen = append(d.listen, program+" -I INPUT -p %s --dport %d -j ACCEPT")
-		d.broker = append(d.broker, program+" -I INPUT -i sheaf0 -p tcp --dport %d -j ACCEPT")
-		d.forward = append(d.forward, program+" -I FORWARD -i sheaf0 -j ACCEPT", program+" -I FORWARD -o sheaf0 -j ACCEPT")
+func (c *commands) addIptables(n needs, program, saved string) {
+	if !strings.Contains(saved, " DROP") && !strings.Contains(saved, " REJECT") {
+		return
+	}
+	for _, protocol := range n.listen {
+		c.addf("%s -I INPUT -p %s --dport %d -j ACCEPT", program, protocol, n.port)
+	}
+	for _, port := range n.brokers {
+		c.addf("%s -I INPUT -i sheaf0 -p tcp --dport %d -j ACCEPT", program, port)
+	}
+	for _, l := range n.lans {
+		if l.pick("iptables", "ip6tables") == program {
+			c.addf("%s -I FORWARD -i sheaf0%s -d %v -j ACCEPT", program, option("-o", l.device), l.prefix)
+			c.addf("%s -I FORWARD%s -o sheaf0 -s %v -j ACCEPT", program, option("-i", l.device), l.prefix)
+		}
 	}
 }

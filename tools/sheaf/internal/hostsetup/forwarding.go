@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"sheaf/internal/durable"
 	"sheaf/netstack/boundedfile"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -55,29 +56,40 @@ func (h *Host) forwarding(lans []netip.Prefix) offer {
 	if len(settings) == 0 {
 		return offer{}
 	}
-	var commands []string
-	for _, s := range settings {
-		commands = append(commands, fmt.Sprintf("echo %s | %s", display.ShellQuote(s.String()), h.asRoot("tee -a " + sysctlFile)[0]))
-	}
 	return offer{
 		question: "Enable IP forwarding, now and at boot?",
-		done:     "Enabled IP forwarding in " + sysctlFile + ".",
-		manual:   step{"Enable IP forwarding", append(commands, h.asRoot("sysctl -p "+sysctlFile)...)},
-		apply: func() error {
-			if err := h.applySettings(settings); err != nil {
-				return fmt.Errorf("enabling forwarding: %w", err)
+		manual:   step{"Enable IP forwarding", h.sysctlCommands(settings)},
+		apply: func() (string, error) {
+			var lines []string
+			for _, s := range settings {
+				if err := os.WriteFile(h.file("/proc/sys/"+s.name), []byte(s.value), 0o644); err != nil {
+					return "", fmt.Errorf("enabling forwarding: %w", err)
+				}
+				lines = append(lines, s.String())
 			}
-			return nil
+			// Many appliances have a read-only /etc. Their sites must still work.
+			if err := h.saveSettings(settings); err != nil {
+				return fmt.Sprintf("Enabled IP forwarding, but only until the next reboot: %v. Have this host set %s at boot.", err, strings.Join(lines, " and ")), nil
+			}
+			return "Enabled IP forwarding in " + sysctlFile + ".", nil
 		},
 	}
 }
 
-// applySettings appends the settings that sysctlFile lacks, and passes all to the kernel.
-func (h *Host) applySettings(settings []setting) error {
+// sysctlCommands returns the commands that apply settings now and at boot.
+func (h *Host) sysctlCommands(settings []setting) (all []string) {
+	for _, s := range settings {
+		all = append(all, fmt.Sprintf("echo %s | %s", display.ShellQuote(s.String()), h.asRoot("tee -a " + sysctlFile)[0]))
+	}
+	return append(all, h.asRoot("sysctl -p "+sysctlFile)...)
+}
+
+// saveSettings appends the settings that sysctlFile lacks.
+func (h *Host) saveSettings(settings []setting) error {
 	path := h.file(sysctlFile)
 	have, err := boundedfile.Read(path, maxSysctlSize)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = os.MkdirAll(filepath.Dir(path), 0o755)
+		err = durable.MkdirAll(filepath.Dir(path), 0o755)
 	}
 	if err != nil {
 		return err
@@ -97,13 +109,5 @@ func (h *Host) applySettings(settings []setting) error {
 		return err
 	}
 	_, err = f.Write(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	for _, s := range settings {
-		if err := os.WriteFile(h.file("/proc/sys/"+s.name), []byte(s.value), 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(err, durable.Sync(f), f.Close(), durable.SyncParent(path))
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -20,20 +21,53 @@ type Host struct {
 	Root string // Root is prepended to the paths of system files.
 	// Attached holds the addresses of the interfaces, with their prefix lengths.
 	Attached []netip.Prefix
+	// Interfaces describes the interface of each of those addresses.
+	Interfaces map[netip.Addr]Interface
 	// Run runs a command line, whose words are separated by spaces, and returns its output.
 	Run func(ctx context.Context, command string) (string, error)
 }
 
+// An Interface is a network interface.
+type Interface struct {
+	Name string
+	// PointToPoint means that no LAN is attached, as with a modem or a VPN.
+	PointToPoint bool
+}
+
 // Local returns this machine.
 func Local() *Host {
-	h := &Host{Run: run}
-	addresses, _ := net.InterfaceAddrs() // Without them, conflicts show when the gateway starts.
-	for _, a := range addresses {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
-			h.Attached = append(h.Attached, p)
+	h := &Host{Run: run, Interfaces: map[netip.Addr]Interface{}}
+	interfaces, _ := net.Interfaces() // Without them, conflicts show when the gateway starts.
+	for _, i := range interfaces {
+		addresses, _ := i.Addrs()
+		for _, a := range addresses {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
+				h.Attached = append(h.Attached, p)
+				h.Interfaces[p.Addr()] = Interface{i.Name, i.Flags&net.FlagBroadcast == 0}
+			}
 		}
 	}
 	return h
+}
+
+// LacksIPv6 reports whether a new interface is known to be unable to have an IPv6 address.
+func (h *Host) LacksIPv6() bool {
+	return h.has("/proc/sys/net/ipv4") && !h.has("/proc/sys/net/ipv6") || h.sysctl("net/ipv6/conf/default/disable_ipv6") == "1"
+}
+
+// lanAddresses returns the host's addresses in a LAN, starting with the one whose network is most
+// like the LAN. A modem's network often covers a LAN by accident, so an address outside the LAN
+// counts only if it is a neighbour of a single host.
+func (h *Host) lanAddresses(lan netip.Prefix) (all []netip.Prefix) {
+	for _, own := range h.Attached {
+		inside := lan.Contains(own.Addr()) || lan.IsSingleIP() && own.Contains(lan.Addr())
+		if inside && !own.IsSingleIP() && !h.Interfaces[own.Addr()].PointToPoint {
+			all = append(all, own)
+		}
+	}
+	distance := func(own netip.Prefix) int { return max(own.Bits()-lan.Bits(), lan.Bits()-own.Bits()) }
+	slices.SortStableFunc(all, func(a, b netip.Prefix) int { return distance(a) - distance(b) })
+	return all
 }
 
 func run(ctx context.Context, command string) (string, error) {
@@ -76,18 +110,19 @@ func (h *Host) StateDir(config string) string {
 
 // A Gateway describes what a new gateway needs from its host.
 type Gateway struct {
-	Config  string         // Config is the absolute path of its configuration.
-	Listen  uint16         // Listen is the port on which it accepts peers, or 0.
-	Brokers []uint16       // Brokers lists the host's own ports that peers use.
-	LANs    []netip.Prefix // LANs lists the networks for which it forwards.
-	Remote  []netip.Prefix // Remote lists the prefixes that the LANs must route to it.
+	Config  string           // Config is the absolute path of its configuration.
+	Listen  uint16           // Listen is the port on which it accepts peers, or 0.
+	Brokers []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.
+	LANs    []netip.Prefix   // LANs lists the networks for which it forwards.
+	Remote  []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
 }
 
 // An offer is a change that needs the user's consent. If apply is nil, it is only printed.
 type offer struct {
-	question, done string
-	manual         step
-	apply          func() error
+	question string
+	manual   step
+	// apply makes the change, and returns a report for the user.
+	apply func() (string, error)
 }
 
 // A step is something that is left for the user to do.
@@ -108,9 +143,9 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 	steps := []step{h.firewall(ctx, g)}
 	propose := func(o offer) bool {
 		if o.apply != nil && agree(o.question) {
-			failure := o.apply()
+			report, failure := o.apply()
 			if err = errors.Join(err, failure); failure == nil {
-				fmt.Fprintln(w, o.done)
+				fmt.Fprintln(w, report)
 				return true
 			}
 		}
@@ -118,6 +153,7 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 		return false
 	}
 	propose(h.forwarding(g.LANs))
+	steps = append(steps, h.brokers(g.Brokers)...)
 	started = propose(h.service(ctx, g.Config))
 	for _, s := range steps {
 		s.write(w)
@@ -131,12 +167,9 @@ func (h *Host) WriteRoutes(w io.Writer, lans, remote []netip.Prefix) {
 	for _, lan := range lans {
 		s := step{heading: fmt.Sprintf("Unless this host is the default router of %v, run on that router or on each host", lan)}
 		via := "NEXT_HOP"
-		for _, own := range h.Attached {
-			if own.Overlaps(lan) {
-				via = own.Addr().String()
-			}
-		}
-		if via == "NEXT_HOP" {
+		if own := h.lanAddresses(lan); len(own) > 0 {
+			via = own[0].Addr().String()
+		} else {
 			s.heading = fmt.Sprintf("This host has no address in %v. Run on the routers in between, with their next hop to this host", lan)
 		}
 		for _, p := range remote {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/internal/durable/durabletest"
 	"sheaf/tools/sheaf/internal/clitest"
 )
 
@@ -37,7 +38,7 @@ func newFakeHost(t *testing.T, contents map[string]string) *fakeHost {
 func (h *fakeHost) prepare(t *testing.T, config string, agree bool) (text string, started bool, err error) {
 	var out strings.Builder
 	started, err = h.Prepare(t.Context(), Gateway{
-		Config: config, Listen: 4747, Brokers: []uint16{1883},
+		Config: config, Listen: 4747,
 		LANs:   []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")},
 		Remote: []netip.Prefix{netip.MustParsePrefix("10.99.0.0/16")},
 	}, func(string) bool { return agree }, &out)
@@ -87,18 +88,68 @@ func TestFirewalls(t *testing.T) {
 	for _, contents := range []map[string]string{
 		{"iptables-save": ":INPUT ACCEPT"},
 		{"/etc/openwrt_release": ""},
-		{"firewall-cmd --state": "running"},
+		{"firewall-cmd --state": "running", "firewall-cmd --get-zone-of-interface=lan0": "internal"},
 		{"env LC_ALL=C ufw status": "Status: active"},
-		{"iptables-save": ":INPUT DROP", "nft -j list chains": `{"nftables":[{"metainfo":{}},
+		{"iptables-save": ":INPUT DROP", "ip6tables-save": ":INPUT DROP", "nft -j list chains": `{"nftables":[{"metainfo":{}},
 			{"chain":{"family":"ip","table":"filter","name":"INPUT","type":"filter","hook":"input"}},
 			{"chain":{"family":"ip","table":"nat","name":"in","type":"nat","hook":"input"}},
 			{"chain":{"family":"inet","table":"mine","name":"in","type":"filter","hook":"input"}},
 			{"chain":{"family":"inet","table":"mine","name":"across","type":"filter","hook":"forward"}}]}`},
 	} {
-		g := Gateway{Listen: 4747, Brokers: []uint16{1883}, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
 		h := newFakeHost(t, contents)
-		h.firewall(t.Context(), g).write(&all)
+		h.Interfaces = map[netip.Addr]Interface{h.Attached[0].Addr(): {Name: "lan0"}}
+		hub := Gateway{Listen: 4747, Brokers: []netip.AddrPort{netip.MustParseAddrPort("10.99.0.1:1883")}, LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}}
+		h.firewall(t.Context(), hub).write(&all)
+		routed := Gateway{LANs: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/16"), netip.MustParsePrefix("fd02::/64")}}
+		h.firewall(t.Context(), routed).write(&all)
 		h.firewall(t.Context(), Gateway{}).write(&all) // A site without a LAN needs no rule.
 	}
 	clitest.Golden(t, "firewalls", all.String())
+}
+
+func TestForwardingWithReadOnlyEtc(t *testing.T) {
+	h := newFakeHost(t, map[string]string{"/etc": "", "/proc/sys/net/ipv4/ip_forward": "0\n"}) // Not even root can write below a file.
+	text, _, err := h.prepare(t, "/data/sheaf.toml", true)
+	if err != nil || h.sysctl("net/ipv4/ip_forward") != "1" {
+		t.Errorf("forwarding is off: %v", err)
+	}
+	clitest.WantWords(t, text, "until the next reboot", "net/ipv4/ip_forward=1 at boot")
+}
+
+func TestForwardingSurvivesAPowerFailure(t *testing.T) {
+	h := newFakeHost(t, nil)
+	disk := durabletest.Watch(t, h.Root)
+	clitest.Must(t, h.saveSettings([]setting{{"a", "1"}}))
+	if got := durabletest.Content(sysctlFile)(disk.Crash()); !strings.HasSuffix(got, "a=1\n") {
+		t.Errorf("a power failure leaves %s", got)
+	}
+}
+
+func TestNextHopIsNotTheModem(t *testing.T) {
+	h := newFakeHost(t, nil)
+	h.Attached = nil
+	for _, own := range []string{"10.1.0.1/24", "10.64.3.7/8", "10.1.9.9/32", "10.3.0.9/16"} {
+		h.Attached = append(h.Attached, netip.MustParsePrefix(own))
+	}
+	h.Interfaces = map[netip.Addr]Interface{netip.MustParseAddr("10.3.0.9"): {"ppp0", true}}
+	for lan, want := range map[string]string{
+		"10.1.0.0/24": "10.1.0.1", "10.1.0.0/16": "10.1.0.1", "10.1.0.10/32": "10.1.0.1",
+		"10.1.9.0/24": "NEXT_HOP", "10.2.0.0/24": "NEXT_HOP", "10.3.0.0/16": "NEXT_HOP",
+	} {
+		var out strings.Builder
+		h.WriteRoutes(&out, []netip.Prefix{netip.MustParsePrefix(lan)}, []netip.Prefix{netip.MustParsePrefix("10.99.0.0/16")})
+		clitest.WantWords(t, out.String(), "via "+want)
+	}
+}
+
+func TestLacksIPv6(t *testing.T) {
+	const v4, v6 = "/proc/sys/net/ipv4/ip_forward", "/proc/sys/net/ipv6/conf/default/disable_ipv6"
+	for i, c := range []struct {
+		contents map[string]string
+		want     bool
+	}{{nil, false}, {map[string]string{v4: "0", v6: "0\n"}, false}, {map[string]string{v4: "0", v6: "1\n"}, true}, {map[string]string{v4: "0"}, true}} {
+		if got := newFakeHost(t, c.contents).LacksIPv6(); got != c.want {
+			t.Errorf("host %d: got %v", i, got)
+		}
+	}
 }

@@ -15,15 +15,14 @@ func (h *Host) service(ctx context.Context, config string) offer {
 	}
 	return offer{
 		question: "Start the sheaf service, now and at boot?",
-		done:     "Started the sheaf service and enabled it at boot.",
 		manual:   step{"Start the gateway, now and at boot", h.asRoot(commands...)},
-		apply: func() error {
+		apply: func() (string, error) {
 			for _, c := range commands {
 				if _, err := h.Run(ctx, c); err != nil {
-					return err
+					return "", err
 				}
 			}
-			return nil
+			return "Started the sheaf service and enabled it at boot.", nil
 		},
 	}
 }
