@@ -30,7 +30,7 @@ var layers = map[string]string{
 
 	"tools/replay/msglog/internal/logformat": "",
 
-	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel engine/credentials",
+	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel engine/credentials",
 	"tools/sheaf/internal/replaycmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",

@@ -27,11 +27,28 @@ func (h *freshHost) enrol(line string) string {
 	for _, m := range printedStep.FindAllStringSubmatch(out, -1) {
 		if step := m[1]; strings.Contains(step, "ip route add") {
 			h.lan.sh(step)
+		} else if before, restarts := strings.CutSuffix(step, " && sudo service mosquitto restart"); restarts {
+			h.sh("yes " + brokerPassword + " | head -2 >/run/typed; " + before + " </run/typed")
+			h.restartMosquitto()
 		} else if !startsGateway.MatchString(step) {
 			h.sh(step)
 		}
 	}
 	return out
+}
+
+const brokerPassword = "PASSWORD"
+
+// restartMosquitto runs mosquitto with the host's own configuration, as Debian's service does.
+func (h *freshHost) restartMosquitto() {
+	if h.broker != nil {
+		h.finish(h.broker, true)
+	}
+	h.broker = h.begin("install -d -o mosquitto /run/mosquitto /var/log/mosquitto && exec mosquitto -c /etc/mosquitto/mosquitto.conf")
+	eventually(h.lab.t, time.Minute, func() string {
+		out, err := h.try("mosquitto_pub", "-t", "hello", "-m", "local")
+		return missingUnless(err == nil, out+h.broker.log.String())
+	})
 }
 
 // wantOutput runs a line, which may fail, and checks what it prints.
@@ -78,6 +95,31 @@ func TestEnrolBroker(t *testing.T) {
 	branch.wantOutput(join, "was removed.*exit 2")
 }
 
+func TestEnrolStockMosquitto(t *testing.T) {
+	sideBySide(t)
+	branch, hub := newLab(t, 0).freshGateways()
+	for _, h := range []*freshHost{branch, hub} {
+		h.sh("install " + sheaf(t) + " /usr/bin/sheaf")
+	}
+	hub.restartMosquitto()
+	hub.sh("sheaf init --broker")
+	hub.wantOutput("sheaf doctor", "FAIL +broker.*listener 1883 10.99.0.1")
+	hub.enrol("sheaf init --broker")
+
+	// After a reboot, only the saved settings apply, and the broker starts before the gateway.
+	hub.sh("sysctl -w net.ipv4.ip_nonlocal_bind=0 && sysctl -p /etc/sysctl.d/90-sheaf.conf")
+	hub.restartMosquitto()
+	hub.startGateway("sheaf up")
+	hub.enrol("sheaf invite plant")
+	branch.enrol("sheaf join TOKEN")
+	branch.startGateway("sheaf up")
+	hub.startGateway("sheaf up") // The listener outlasts the interface.
+	branch.wantOutput(echoMessage+"10.99.0.1 -u site -P "+brokerPassword, "returned")
+	branch.wantOutput(echoMessage+"10.99.0.1", "not authorised")
+	branch.wantOutput(echoMessage+"192.0.2.2 -u site -P "+brokerPassword, "Connection refused")
+	hub.wantOutput("sheaf doctor", "ok +broker")
+}
+
 func TestEnrolLANs(t *testing.T) {
 	branch, hub := enrolLab(t, "udp")
 	hub.enrol("sheaf init --subnet 10.2.0.0/24 --endpoint gw.example.net")
@@ -89,5 +131,9 @@ func TestEnrolLANs(t *testing.T) {
 	branch.lan.wantOutput(echoMessage+"10.2.0.10", "returned")
 	branch.wantOutput(echoMessage+"10.2.0.10", "returned")
 	hub.lan.sh("ping -c 1 -w 60 10.128.0.10")
+	// The printed rules keep other networks out of the tunnel, even with a source address of the LAN.
+	branch.run("nft", "table inet seen { chain after { type filter hook postrouting priority 0; iifname wan0 oifname sheaf0 counter; }; }")
+	hub.sh("ip address add 10.1.0.77 dev lo; ip route add 10.2.0.99 via 192.0.2.1; ping -c 3 -w 3 10.2.0.99; ping -c 3 -w 3 -I 10.1.0.77 10.2.0.99; true")
+	branch.wantOutput("nft list table inet seen", "packets 0 ")
 	hub.wantOutput("sheaf invite --list", "pump .* 1 of 2")
 }

@@ -54,6 +54,7 @@ type freshHost struct {
 	root        string   // of the repository
 	holder      *process // of its mount namespace
 	gateway     *process // nil while none runs
+	broker      *process // It is nil until restartMosquitto is called.
 	fingerprint string
 	token       string     // The last one that this host has issued.
 	other       *freshHost // of a gateway: its peer
@@ -292,7 +293,7 @@ func TestPagesEnrolment(t *testing.T) {
 // TestPagesReadme follows the README, where the client and the broker run on the gateways' hosts.
 func TestPagesReadme(t *testing.T) {
 	near, far := pagesLab(t).freshGateways()
-	(&site{lan: far.node, host4: netip.IPv4Unspecified(), host6: netip.IPv6Loopback()}).mosquitto()
+	far.restartMosquitto()
 	followPages(t, map[string][]*freshHost{
 		"": {near}, "the site": {near}, "the hub": {far}, "both hosts": {far, near},
 	}, "README.md")

@@ -140,6 +140,11 @@ var checkCases = map[string]struct {
 		x.set(x.T, "/proc/sys/net/core/rmem_max", fmt.Sprint(either(x, udpBuffer, udpBuffer-1)))
 	}},
 	"listen": {"FAIL listen another program", func(x *trial) { x.top(fmt.Sprintf("listen = %q", x.port())) }},
+	"local brokers": {"FAIL broker sites cannot use 10.99.0.1:1883", func(x *trial) {
+		x.top("listen = ':4747'\npeers_dir = '.'")
+		x.config += "[enrol]\ndirectory = '.'\nendpoint = 'hub.test:4747'\npool = '10.99.0.0/24'\nroutes = '10.99.0.1'\nreach = ['10.99.0.1:1883']\n"
+		x.set(x.T, "/proc/net/tcp", "0: "+either(x, "00000000", "7F00007F")+":075B 00000000:0000 0A\n")
+	}},
 	"key logs": {"warn TLS", func(x *trial) {
 		x.config += fmt.Sprintf("[[tls]]\nserver = [%q]\n", either(x, "10.2.0.10:8883", "10.7.0.10:8883"))
 	}},

@@ -76,6 +76,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"file access", valid, d.checkFileAccess},
 		{"UDP buffers", valid, d.checkBuffers},
 		{"listen", valid, d.checkListen},
+		{"local brokers", usesTUN, d.checkLocalBrokers},
 		{"key logs", valid, d.checkTLS},
 		{"userspace", valid, func() { d.checkUserspace(ctx) }},
 		{"TLS servers", valid, func() { d.checkTLSServers(ctx) }},

@@ -77,7 +77,7 @@ func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
 			conn.Close()
 			d.ok("broker", "%v accepts connections through the tunnel", broker)
 		case errors.Is(err, syscall.ECONNREFUSED):
-			d.warn("broker", `start the broker and let it listen on that address; without a "listener" line, mosquitto listens only on loopback`, "%v refuses connections", broker)
+			d.warn("broker", `run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`, "%v refuses connections", broker)
 		default:
 			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub`, "%v", err)
 		}

@@ -1,0 +1,59 @@
+package doctor
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"sheaf/engine"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/hostsetup"
+)
+
+// checkLocalBrokers checks that a server listens on each of the hub's own ports that new sites may
+// reach. Its advice is that of sheaf init.
+func (d *doctor) checkLocalBrokers() {
+	h := &hostsetup.Host{Root: d.host.root}
+	for _, at := range hostsetup.ByPort(localBrokers(d.cfg)) {
+		listeners, err := h.Listeners(at[0].Port())
+		if err != nil {
+			d.warn("broker", "", "%s was not checked: %v", display.List(at), err)
+			continue
+		}
+		missing := slices.DeleteFunc(slices.Clone(at), listeners.Serve)
+		advice, commands := h.BrokerAdvice(at)
+		fix := advice + ": " + strings.Join(commands, " && ")
+		switch {
+		case len(missing) == 0:
+			d.ok("broker", "a server listens on %s", display.List(at))
+		case len(listeners) == 0: // The broker may be stopped, or behind a NAT rule for a container.
+			d.warn("broker", "start the broker. "+fix, "no server listens on port %d", at[0].Port())
+		case len(missing) < len(at):
+			d.warn("broker", fix, "sites cannot use %s: the server listens only on %s", display.List(missing), display.List(listeners))
+		default:
+			d.fail("broker", fix, "sites cannot use %s: the server listens only on %s", display.List(missing), display.List(listeners))
+		}
+	}
+}
+
+// localBrokers returns the services in the reach of new sites that are on the hub's tunnel
+// addresses. It leaves out those for which the gateway itself terminates TLS.
+func localBrokers(cfg *engine.Config) (all []netip.AddrPort) {
+	if cfg.Enrol == nil || cfg.TUN == nil {
+		return nil
+	}
+	for _, entry := range cfg.Enrol.Reach {
+		at, err := netip.ParseAddrPort(entry)
+		own := slices.ContainsFunc(cfg.TUN.Address, func(p engine.Prefix) bool { return p.Addr() == at.Addr() })
+		terminated := slices.ContainsFunc(cfg.TLS, func(t engine.TLS) bool {
+			return t.Certificate != "" && slices.ContainsFunc(t.Servers, func(server string) bool {
+				s, _ := netip.ParseAddrPort(server)
+				return s == at
+			})
+		})
+		if err == nil && own && !terminated {
+			all = append(all, at)
+		}
+	}
+	return all
+}
