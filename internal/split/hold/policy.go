@@ -1,0 +1,151 @@
+// Package hold decides how long the bytes of a split connection may wait for a frame.
+//
+//	what the host sends                               how long it waits
+//	a message on an urgent topic                      not at all
+//	a message that its sender does not wait for       Window
+//	a message that awaits a reply, or may do so       ConfirmWindow
+//	  if its sender cannot send another meanwhile     a burst
+//	anything else: connects, subscriptions, replies,  a burst
+//	  other protocols' pings, unrecognised bytes
+//	a SYN without data                                25 ms
+//	the DISCONNECT and close of an MQTT client that   30 s
+//	  has no will and receives no messages
+//
+// All of these are limits, because a frame takes along whatever waits. The package has no goroutine,
+// clock or I/O.
+package hold
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"sheaf/internal/split/stream"
+	"sheaf/parsers"
+)
+
+const (
+	// MaxWindow is the longest Window and ConfirmWindow.
+	MaxWindow = 15 * time.Minute
+	// DefaultConfirmWindow limits ConfirmWindow unless that is configured. Some clients resend or
+	// disconnect if a reply takes a second.
+	DefaultConfirmWindow = 200 * time.Millisecond
+	// maxBurst is the longest that anything waits for which a host is waiting.
+	maxBurst = 25 * time.Millisecond
+	// quietClose is how long a close waits that concerns nobody.
+	quietClose = 30 * time.Second
+)
+
+// Settings are a gateway's choices for what it sends.
+type Settings struct {
+	Window, ConfirmWindow time.Duration
+	// Burst is the gateway's ordinary window, which lets the copies of a fan-out share a frame.
+	Burst  time.Duration
+	Urgent []Filter
+}
+
+// A role says what a kind of message is to its sender.
+type role uint8
+
+const (
+	other     role = iota
+	oneWay         // The sender never waits.
+	confirmed      // The sender may wait, and the message does not show whether it does.
+	byQoS          // The first byte of an MQTT PUBLISH shows it.
+	byReplyTo      // A NATS message with a reply subject is a request.
+	continued      // The message is a part of the one before it.
+)
+
+// roles lists the messages that carry users' data, by protocol and name.
+var roles = map[string]map[string]role{
+	"mqtt":    {"PUBLISH": byQoS},
+	"mqtt-ws": {"PUBLISH": confirmed},
+	"nats":    {"PUB": byReplyTo, "HPUB": byReplyTo, "MSG": byReplyTo, "HMSG": byReplyTo},
+	"amqp":    {"basic.publish": confirmed, "basic.deliver": confirmed, "content-header": continued, "content-body": continued},
+	"amqp10":  {"transfer": confirmed},
+	"stomp":   {"SEND": confirmed, "MESSAGE": confirmed},
+	"redis":   {"PUBLISH": confirmed, "SPUBLISH": confirmed, "XADD": confirmed, "message": oneWay, "pmessage": oneWay, "smessage": oneWay},
+	"kafka":   {"Produce": confirmed},
+	"zmtp":    {"MESSAGE": confirmed},
+}
+
+// A Policy applies Settings to the protocols of a registry. It is immutable.
+type Policy struct {
+	settings Settings
+	registry *parsers.Registry
+	roles    [][]role // roles is indexed by protocol and name.
+}
+
+// NewPolicy returns the policy for the given settings.
+func NewPolicy(s Settings, registry *parsers.Registry) *Policy {
+	s.Burst = min(s.Burst, maxBurst)
+	p := &Policy{settings: s, registry: registry}
+	for id, protocol := range registry.Names() {
+		var list []role
+		for _, name := range registry.Protocol(parsers.ProtocolID(id)).MessageNames {
+			list = append(list, roles[protocol][name])
+		}
+		p.roles = append(p.roles, list)
+	}
+	return p
+}
+
+// Settings returns the settings in effect.
+func (p *Policy) Settings() Settings { return p.settings }
+
+// Prompt returns the delivery of anything for which a host may be waiting.
+func (p *Policy) Prompt() stream.Delivery {
+	return stream.Delivery{Wait: p.settings.Burst, Kind: stream.Reply}
+}
+
+// Open returns the delivery of a SYN. It waits for the client's first bytes, which then share its
+// frame. Only protocols in which the server speaks first pay the whole wait.
+func (p *Policy) Open() stream.Delivery { return stream.Delivery{Wait: maxBurst, Kind: stream.Reply} }
+
+// message returns the delivery of the message that span identifies. Its bytes are b.
+func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
+	r := other
+	if list := p.roles[span.Protocol]; int(span.Name) < len(list) {
+		r = list[span.Name]
+	}
+	switch {
+	case r == continued:
+		return previous
+	case r == other, span.Class != parsers.ClassData:
+		return p.Prompt()
+	case slices.ContainsFunc(p.settings.Urgent, func(f Filter) bool { return f.Match(span.Event) }):
+		return stream.Delivery{Kind: stream.Request}
+	case r == byReplyTo && isNATSReply(span.Event):
+		return p.Prompt()
+	case r == oneWay, span.At == 0 && (r == byQoS && b[0]&maskQoS == 0 || r == byReplyTo && !hasReplyTo(b)):
+		return stream.Delivery{Wait: p.settings.Window, Kind: stream.OneWay}
+	}
+	return stream.Delivery{Wait: p.settings.ConfirmWindow, Kind: stream.Request}
+}
+
+// maskQoS selects the QoS in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1.2).
+const maskQoS = 0x06
+
+// isNATSReply reports whether a subject is a requester's inbox or a part of the server's own API.
+func isNATSReply(subject []byte) bool {
+	return bytes.HasPrefix(subject, []byte("_INBOX")) || bytes.HasPrefix(subject, []byte("$"))
+}
+
+// hasReplyTo reports whether the NATS message at the start of b has a reply subject. That is one
+// word more than "PUB subject size". MSG adds a subscription, and the H forms add a header size.
+func hasReplyTo(b []byte) bool {
+	line, _, _ := bytes.Cut(b, []byte("\n"))
+	words, without := 0, 0
+	for word := range bytes.FieldsSeq(line) {
+		if words++; words > 1 {
+			continue
+		}
+		if without = 3; len(word) > len("PUB") {
+			without++
+		}
+		if last := word[len(word)-1]; last == 'G' || last == 'g' {
+			without++
+		}
+	}
+	return words > without
+}

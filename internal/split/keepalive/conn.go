@@ -1,0 +1,308 @@
+// Package keepalive keeps the pings of an MQTT connection off the link in split mode.
+//
+//	client --PINGREQ--> site gateway ~~~~~~ hub gateway --PINGREQ--> broker
+//	       <-PINGRESP--                                 <-PINGRESP--
+//
+// Each gateway follows both directions of the connection with a [Conn]. Once the broker has accepted
+// the client, the gateway beside the client answers its pings, and the one beside the broker pings in
+// its place. Both do so only while the other is known to be alive, and each closes the connection if
+// its own host falls silent. The gateways see the same handshake, so they agree without a message.
+//
+// MQTT 3.1, 3.1.1 and 5 are followed if the connection begins with a CONNECT. Everything else passes
+// unchanged. The package has no goroutine, clock or I/O. Sections are those of MQTT 5.0.
+package keepalive
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+
+	"sheaf/parsers/mqtt"
+)
+
+// Never is later than any reading of the clock.
+const Never time.Duration = math.MaxInt64
+
+// A Host is the kind of host that is beside a gateway.
+type Host uint8
+
+// These are the hosts. The client is the one that opened the connection.
+const (
+	Client Host = iota
+	Broker
+)
+
+const (
+	propertyServerKeepAlive = 0x13
+	propertyReceiveMaximum  = 0x21
+	flagWill                = 0x04 // It is in the connect flags (section 3.1.2.5).
+	flagSessionPresent      = 0x01 // It is in the acknowledge flags (section 3.2.2.1.1).
+	flagDup, maskQoS        = 0x08, 0x06
+
+	// assumedLimit stands for a host's own limit of unacknowledged publishes, which MQTT does not
+	// announce. It is the lowest default of the common asynchronous clients (Paho Java).
+	assumedLimit = 10
+)
+
+var (
+	pingRequest  = []byte{byte(mqtt.PINGREQ) << 4, 0}
+	pingResponse = []byte{byte(mqtt.PINGRESP) << 4, 0}
+)
+
+type state uint8
+
+const (
+	awaitingConnect state = iota
+	awaitingConnack
+	accepted
+	leaving // The client has sent DISCONNECT.
+	ignored // The connection is not followed.
+)
+
+// A Conn follows one connection at one gateway.
+type Conn struct {
+	host  Host
+	state state
+	// sent is the direction from the host at this end, and received is the one towards it.
+	sent, received framer
+	withheld       bool // withheld is set if the host's last byte may have begun a ping.
+
+	version    uint8
+	clientID   string
+	interval   time.Duration // interval is the keepalive, or 0 if there is none.
+	will       bool
+	subscribed bool
+
+	heard, fed time.Duration // These are the times of the last bytes from and to the host.
+	owed       int           // owed counts the pings or answers that the host has yet to get.
+	awaited    bool          // awaited is set while the broker owes an answer to this gateway.
+	pinged     time.Duration
+
+	inFlight, limit int  // These count the host's publishes that await PUBACK or PUBREC.
+	published       bool // published is set once it has sent one that is not marked as a duplicate.
+	resent          int
+}
+
+// New returns a Conn for a connection that has carried nothing yet.
+func New(host Host) Conn {
+	c := Conn{host: host, limit: assumedLimit}
+	c.from(Client).keep = true
+	return c
+}
+
+// from returns the direction in which the given host sends.
+func (c *Conn) from(h Host) *framer {
+	if h == c.host {
+		return &c.sent
+	}
+	return &c.received
+}
+
+// Local reports whether the connection's pings stay off the link.
+func (c *Conn) Local() bool { return c.state == accepted }
+
+// ClientID returns the client identifier, or "" until the CONNECT is complete.
+func (c *Conn) ClientID() string { return c.clientID }
+
+// InFlight returns how many of the host's publishes await a reply.
+func (c *Conn) InFlight() int { return c.inFlight }
+
+// AtLimit reports whether the host probably cannot publish again before it gets a reply.
+func (c *Conn) AtLimit() bool { return c.state != ignored && c.inFlight >= c.limit }
+
+// Resent returns how many publishes the host has repeated on this connection while it awaited a
+// reply. Those that it repeats after reconnecting do not count.
+func (c *Conn) Resent() int { return c.resent }
+
+// LeftQuietly reports whether the client has sent DISCONNECT, and nobody is affected if the broker
+// learns of that late: the client has no will, and receives no messages.
+func (c *Conn) LeftQuietly() bool { return c.state == leaving && !c.will && !c.subscribed }
+
+// FromHost takes bytes that the host has sent. It returns those that must cross the link next, and
+// the rest, for which it must be called again. Both borrow from b.
+func (c *Conn) FromHost(now time.Duration, b []byte) (cross, rest []byte) {
+	c.heard = now
+	ping := pingRequest
+	if c.host == Broker {
+		ping = pingResponse
+	}
+	if c.withheld && len(b) > 0 {
+		if c.withheld = false; b[0] == 0 {
+			c.intercept()
+			return nil, b[1:]
+		}
+		c.follow(now, c.host, ping[:1])
+		return ping[:1], b
+	}
+	n := 0
+	for n < len(b) && c.state != ignored {
+		if c.sent.atBoundary() && c.intercepts() && b[n] == ping[0] {
+			if n+1 == len(b) {
+				c.withheld = true
+				return b[:n], nil
+			}
+			if b[n+1] == 0 {
+				c.intercept()
+				return b[:n], b[n+2:]
+			}
+		}
+		n += c.follow(now, c.host, b[n:])
+	}
+	return b, nil
+}
+
+// intercepts reports whether the host's next ping or answer ends at this gateway. A broker's answer
+// crosses if the client's ping did, which happens before the client's gateway has seen the CONNACK.
+func (c *Conn) intercepts() bool {
+	if c.host == Client {
+		return c.state == accepted
+	}
+	return c.awaited && c.owed == 0
+}
+
+func (c *Conn) intercept() {
+	if c.host == Client {
+		c.owed++
+	}
+	c.awaited = false
+}
+
+// ToHost takes bytes from the link, and returns how many of them the host gets now. That is fewer
+// than len(b) if a ping or an answer must go in between. Call Insert first.
+func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
+	c.fed = now
+	for n < len(b) && c.state != ignored {
+		if n += c.follow(now, 1-c.host, b[n:]); c.owed > 0 && c.received.atBoundary() {
+			return n
+		}
+	}
+	return len(b)
+}
+
+// Insert returns a ping or an answer that the host must get now, or nil. The result is immutable.
+// While the other gateway is not known to be alive, answers wait, as they would on a broken link.
+func (c *Conn) Insert(now time.Duration, alive bool) []byte {
+	if c.owed == 0 || c.state != accepted || !c.received.atBoundary() || !alive && c.host == Client {
+		return nil
+	}
+	if c.owed--; c.host == Client {
+		return pingResponse
+	}
+	c.fed = now
+	return pingRequest
+}
+
+// Deadline returns when Tick must be called, or Never. It also changes when alive does.
+func (c *Conn) Deadline(alive bool) time.Duration {
+	switch {
+	case c.state != accepted || c.interval == 0:
+		return Never
+	case c.host == Client:
+		return c.heard + c.interval*3/2 // [MQTT-3.1.2-22]
+	case c.awaited:
+		return max(c.pinged, c.heard) + c.interval
+	case alive:
+		return min(c.fed, c.heard) + c.interval*3/4
+	}
+	return Never
+}
+
+// Tick runs the timers. It reports whether the host has been silent for too long. The caller then
+// closes the connection without a DISCONNECT, so that the broker publishes the client's will.
+func (c *Conn) Tick(now time.Duration, alive bool) (expired bool) {
+	if now < c.Deadline(alive) {
+		return false
+	}
+	if c.host == Client || c.awaited {
+		return true
+	}
+	c.owed, c.awaited, c.pinged = 1, true, now
+	return false
+}
+
+// Excuse counts the host as heard. The caller uses it while backpressure keeps it from reading.
+func (c *Conn) Excuse(now time.Duration) { c.heard = now }
+
+// follow consumes the bytes of b that belong to the sender's current packet, and returns their number.
+func (c *Conn) follow(now time.Duration, sender Host, b []byte) int {
+	f := c.from(sender)
+	if f.atBoundary() {
+		name := mqtt.Name(b[0] >> 4)
+		switch {
+		case c.state == awaitingConnect && (sender != Client || name != mqtt.CONNECT):
+			c.ignore()
+			return len(b)
+		case c.state == awaitingConnack && sender == Broker:
+			f.keep = name == mqtt.CONNACK // AUTH packets may come first (section 4.12).
+		}
+	}
+	n, ok := f.advance(b)
+	if !ok {
+		c.ignore()
+		return len(b)
+	}
+	if f.atBoundary() {
+		c.complete(now, sender, f)
+	}
+	return n
+}
+
+func (c *Conn) ignore() { *c = Conn{host: c.host, state: ignored} }
+
+// complete notes the packet that f has just finished.
+func (c *Conn) complete(now time.Duration, sender Host, f *framer) {
+	switch name, own := f.name(), sender == c.host; {
+	case f.keep:
+		c.handshake(now, sender, f.take())
+	case name == mqtt.DISCONNECT && sender == Client && c.state == accepted:
+		c.state, c.owed = leaving, 0
+	case name == mqtt.SUBSCRIBE:
+		c.subscribed = true
+	case name == mqtt.PUBLISH:
+		c.subscribed = c.subscribed || sender == Broker
+		if own && f.first&maskQoS != 0 {
+			c.publish(f.first&flagDup != 0)
+		}
+	case (name == mqtt.PUBACK || name == mqtt.PUBREC) && !own:
+		c.inFlight = max(c.inFlight-1, 0)
+	}
+}
+
+func (c *Conn) publish(duplicate bool) {
+	if duplicate && c.published && c.inFlight > 0 {
+		c.resent++
+	}
+	c.published = c.published || !duplicate
+	c.inFlight++
+}
+
+// handshake reads a CONNECT or a CONNACK.
+func (c *Conn) handshake(now time.Duration, sender Host, packet []byte) {
+	m, _, err := mqtt.Parse(packet, c.version)
+	if err != nil {
+		c.ignore()
+		return
+	}
+	for _, f := range m.Fields {
+		switch b := f.Bytes(packet); {
+		case f.Kind == mqtt.FieldReason && b[0] != 0:
+			c.ignore()
+			return
+		case f.Kind == mqtt.FieldConnectFlags:
+			c.will = b[0]&flagWill != 0
+		case f.Kind == mqtt.FieldAckFlags:
+			c.subscribed = c.subscribed || b[0]&flagSessionPresent != 0
+		case f.Kind == mqtt.FieldClientID:
+			c.clientID = string(b)
+		case f.Kind == mqtt.FieldKeepAlive, f.Kind == mqtt.FieldProperty && f.Property == propertyServerKeepAlive:
+			c.interval = time.Duration(binary.BigEndian.Uint16(b)) * time.Second
+		case f.Kind == mqtt.FieldProperty && f.Property == propertyReceiveMaximum && sender != c.host:
+			c.limit = min(c.limit, max(int(binary.BigEndian.Uint16(b)), 1))
+		}
+	}
+	if sender == Client {
+		c.state, c.version = awaitingConnack, m.Version
+		return
+	}
+	c.state, c.heard, c.fed = accepted, now, now
+}

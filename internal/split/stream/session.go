@@ -1,0 +1,303 @@
+package stream
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// MaxStreams is how many streams one end may have opened and not yet forgotten.
+	MaxStreams = 1 << 14
+	// maxAccepted bounds the streams that the peer has opened. It is larger, because this end
+	// remembers a stream until the peer has acknowledged its end.
+	maxAccepted = 2 * MaxStreams
+	// MaxSegment is the most payload of a segment, and so the most that a stream sends in its turn.
+	MaxSegment = 1400
+	// maxSparse is the largest backlog of a stream that may still enter a full link.
+	maxSparse = 576
+	// refusalPause is how long Open fails after the peer has refused a stream for lack of memory.
+	refusalPause = time.Minute
+)
+
+var (
+	// ErrFull means that this end or the peer has no room for another stream.
+	ErrFull = errors.New("no room for another stream")
+	// ErrInUse means that an earlier stream between the same ports has not ended yet.
+	ErrInUse = errors.New("the ports are in use by another stream")
+	// ErrFlood means that the peer has opened more streams than the protocol allows.
+	ErrFlood = errors.New("the peer opened too many streams")
+)
+
+// A Session holds the streams to one peer. It outlives the lane's epochs.
+type Session struct {
+	budget   *Budget
+	streams  map[Key]*Stream
+	accepted int // accepted counts the streams that the peer opened.
+	// serial and peerSerial belong to the newest streams that each end has opened.
+	serial, peerSerial uint32
+	fullUntil          time.Duration
+
+	// A stream with something to send waits in fresh for its first segment, and then takes turns
+	// with the others in backlogged, as in RFC 8290.
+	fresh, backlogged queue
+	// inFlight is ordered by the streams' last frames.
+	inFlight queue
+
+	rtt   time.Duration
+	timer frameTimer
+}
+
+// NewSession returns a session without streams. The budget may be nil. Bytes that fill a datagram
+// wait no longer than burst, which lets the copies of a fan-out join them.
+func NewSession(budget *Budget, burst time.Duration) *Session {
+	return &Session{budget: budget, streams: make(map[Key]*Stream), timer: newFrameTimer(burst)}
+}
+
+// Len returns the number of streams, including those that only wait for an acknowledgement.
+func (ss *Session) Len() int { return len(ss.streams) }
+
+// Settled reports whether the peer has acknowledged everything.
+func (ss *Session) Settled() bool {
+	return ss.idle() && ss.inFlight.first() == nil && ss.timer.answered()
+}
+
+// idle reports whether no stream has anything to send.
+func (ss *Session) idle() bool { return ss.fresh.first() == nil && ss.backlogged.first() == nil }
+
+// Open starts a stream, which can be written to at once.
+func (ss *Session) Open(now time.Duration, key Key, d Delivery) (*Stream, error) {
+	if err := ss.CanOpen(now, key); err != nil {
+		return nil, err
+	}
+	if !ss.budget.admit(Cost) {
+		return nil, ErrFull // Another session has just taken the room.
+	}
+	s := ss.add(key, Cost)
+	s.opener = true
+	ss.submit(now, s, 0, d)
+	return s, nil
+}
+
+// CanOpen returns ErrInUse or ErrFull if Open would. After ErrInUse, the earlier stream's end is
+// sent without further delay, so that a later attempt succeeds.
+func (ss *Session) CanOpen(now time.Duration, key Key) error {
+	if ss.streams[key] != nil {
+		ss.timer.flush(now)
+		return ErrInUse
+	}
+	if now < ss.fullUntil || len(ss.streams)-ss.accepted >= MaxStreams || !ss.budget.admit(Cost) {
+		return ErrFull
+	}
+	ss.budget.release(Cost)
+	return nil
+}
+
+func (ss *Session) add(key Key, reserved int64) *Stream {
+	s := &Stream{session: ss, key: key, reserved: reserved}
+	s.waiting.stream, s.inFlight.stream = s, s
+	s.out.limit, s.out.capacity = InitialWindow, minSendBuffer
+	s.in.limit, s.in.window = InitialWindow, InitialWindow
+	ss.streams[key] = s
+	return s
+}
+
+func (ss *Session) forget(s *Stream) {
+	delete(ss.streams, s.key)
+	if !s.opener {
+		ss.accepted--
+	}
+}
+
+// Receive processes a segment from the peer. If that opens a stream, Receive returns it, and the
+// caller must close it in the end. A segment that is not permitted, or that breaks the protocol,
+// resets its stream. After ErrFlood, the caller must end the session.
+func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stream, error) {
+	if g.IsHeartbeat() {
+		if g.flags&flagPSH != 0 {
+			ss.timer.answer(now)
+		}
+		return nil, nil
+	}
+	if serial := g.seq * isnInverse; g.opens() && int32(serial-ss.peerSerial) > 0 {
+		ss.peerSerial = serial
+		return ss.accept(now, g, permitted)
+	}
+	s := ss.streams[g.Key]
+	if s == nil || g.opens() {
+		return nil, nil // The segment was resent, or it crossed a reset.
+	}
+	if !permitted {
+		s.Reset(now, Delivery{Kind: Reply})
+	}
+	if !s.receive(g) {
+		s.Reset(now, Delivery{Kind: Reply})
+	}
+	if s.detached && g.flags&(flagRST|flagPSH) == flagRST|flagPSH {
+		ss.fullUntil = now + refusalPause
+	}
+	s.settle()
+	return nil, nil
+}
+
+// accept creates the stream that g opens. Its SYN waits for the first data.
+func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Stream, error) {
+	if old := ss.streams[g.Key]; old != nil {
+		old.abandon()
+	}
+	if ss.accepted >= maxAccepted {
+		return nil, ErrFlood
+	}
+	ss.accepted++
+	s := ss.add(g.Key, 0)
+	s.peerISN, s.in.next = g.seq, 1
+	if permitted && ss.budget.admit(Cost) {
+		s.reserved = Cost
+		return s, nil
+	}
+	if permitted {
+		s.Refuse(now)
+	}
+	s.Close(now, Delivery{Kind: Reply})
+	return nil, nil
+}
+
+// submit queues a stream that has something new, of size bytes, to send.
+func (ss *Session) submit(now time.Duration, s *Stream, size int, d Delivery) {
+	ss.enqueue(s)
+	ss.timer.add(now, size, d)
+}
+
+// enqueue lets a stream ride on the next frame.
+func (ss *Session) enqueue(s *Stream) {
+	if s.waiting.queue == nil {
+		ss.fresh.push(&s.waiting)
+	}
+}
+
+// unblock handles a stream whose writer has no room. The peer returns credit by itself once it has
+// the data, but room in the send buffer takes an acknowledgement.
+func (ss *Session) unblock(now time.Duration, s *Stream) {
+	if s.out.written < s.out.limit {
+		ss.timer.flush(now)
+	} else if s.pending() {
+		ss.timer.add(now, 0, Delivery{Kind: Reply})
+	}
+}
+
+// Next appends the next segment to dst, or returns dst unchanged if there is none. The caller puts
+// it into the frame with the given number. With sparseOnly, streams that have a backlog wait.
+func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
+	for {
+		s := ss.fresh.first()
+		if s == nil && !sparseOnly {
+			s = ss.backlogged.first()
+		}
+		switch {
+		case s == nil && !ss.idle():
+			return dst
+		case s == nil:
+			if flags, ok := ss.timer.heartbeat(now, frame); ok {
+				return appendSegment(dst, &Segment{Key: heartbeatKey, flags: flags})
+			}
+			return dst
+		case !s.pending():
+			s.waiting.remove()
+		case sparseOnly && s.out.next > 0 && s.Unsent() > maxSparse:
+			ss.backlogged.push(&s.waiting)
+		default:
+			return ss.send(dst, s, frame)
+		}
+	}
+}
+
+func (ss *Session) send(dst []byte, s *Stream, frame uint64) []byte {
+	if s.opener && s.serial == 0 {
+		ss.serial++
+		s.serial, s.isn = ss.serial, ss.serial*isnFactor
+	}
+	g := s.nextSegment(MaxSegment)
+	s.frame = frame
+	ss.inFlight.push(&s.inFlight)
+	ss.timer.took(len(g.payload))
+	switch {
+	case !s.pending():
+		s.waiting.remove()
+	case s.Unsent() > 0 && len(g.payload) > 0:
+		ss.backlogged.push(&s.waiting)
+	}
+	return appendSegment(dst, &g)
+}
+
+// Deadline returns when the next frame is due, or [Never].
+func (ss *Session) Deadline() time.Duration { return ss.timer.deadline() }
+
+// Flushed records that a frame of size bytes was written, with or without segments. It answers if
+// the peer has asked for an acknowledgement. Flushed reports whether the frame must ask for one.
+func (ss *Session) Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool) {
+	return ss.timer.flushed(now, frame, size, answers, ss.idle())
+}
+
+// Heard records that a frame arrived from the peer, which has decoded the given number of frames.
+func (ss *Session) Heard(now time.Duration, frames uint64, rtt time.Duration) {
+	ss.rtt = rtt
+	ss.timer.heard(now, frames)
+	for s := ss.inFlight.first(); s != nil && s.frame <= frames; s = ss.inFlight.first() {
+		s.inFlight.remove()
+		s.acknowledge(s.out.next)
+		s.settle()
+	}
+}
+
+// LastHeard returns the time of the last call to Heard or Resume.
+func (ss *Session) LastHeard() time.Duration { return ss.timer.heardAt }
+
+// SetHeartbeat makes the session ask for an acknowledgement whenever the peer has been silent for
+// the interval. Zero turns that off.
+func (ss *Session) SetHeartbeat(interval time.Duration) { ss.timer.interval = interval }
+
+// Flush sends everything at once, and asks the peer to do the same.
+func (ss *Session) Flush(now time.Duration) { ss.timer.flush(now) }
+
+// Resume begins a new epoch with the same session at the peer. Everything that is unacknowledged is
+// sent again, and so is the credit.
+func (ss *Session) Resume(now time.Duration) {
+	var again []*Stream
+	for _, q := range [...]*queue{&ss.inFlight, &ss.backlogged, &ss.fresh} {
+		for s := q.first(); s != nil; s = q.first() {
+			s.in.owed = s.in.owed || s.inFlight.queue != nil && !s.PeerClosed()
+			s.out.next = s.out.acked
+			s.inFlight.remove()
+			s.waiting.remove()
+			again = append(again, s)
+		}
+	}
+	// The peer takes a SYN for a duplicate unless it is the newest, so SYNs keep their order.
+	slices.SortStableFunc(again, func(a, b *Stream) int { return cmp.Compare(ss.synOrder(a), ss.synOrder(b)) })
+	for _, s := range again {
+		ss.fresh.push(&s.waiting)
+	}
+	ss.timer.resume(now, len(again) > 0)
+}
+
+// synOrder sorts established streams first, then those whose SYN was sent, and then the new ones.
+func (ss *Session) synOrder(s *Stream) int64 {
+	switch {
+	case !s.opener || s.out.acked > 0:
+		return -1 << 32
+	case s.serial == 0:
+		return 1
+	}
+	return int64(int32(s.serial - ss.serial))
+}
+
+// Reset ends all streams, because the peer has lost its session or will be told of a new one.
+func (ss *Session) Reset() {
+	for _, s := range slices.Collect(maps.Values(ss.streams)) {
+		s.abandon()
+	}
+	ss.serial, ss.peerSerial, ss.fullUntil = 0, 0, 0
+	ss.timer.reset()
+}

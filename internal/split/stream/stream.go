@@ -1,0 +1,378 @@
+package stream
+
+import (
+	"errors"
+	"io"
+	"time"
+)
+
+const (
+	// creditUnit is the granularity of credit, in bytes.
+	creditUnit = 1 << 10
+	// InitialWindow is the credit with which every stream begins, in bytes. It exceeds TCP's
+	// initial window (RFC 6928).
+	InitialWindow = 16 << 10
+	// MaxWindow is the most that a stream buffers in each direction. It fills 50 Mbit/s over a
+	// geostationary satellite.
+	MaxWindow = 4 << 20
+	// minSendBuffer is what a stream may always have unacknowledged.
+	minSendBuffer = 4 << 10
+	// Cost is what every stream reserves from the [Budget].
+	Cost = InitialWindow + minSendBuffer
+)
+
+// ErrReset means that a stream was reset, by either end or by the end of its session.
+var ErrReset = errors.New("the stream was reset")
+
+// A Stream is one TCP connection between the two gateways.
+//
+// Each direction is a sequence of positions. Position 0 is the SYN, and the bytes follow from 1. A
+// FIN and then a reset take one position each, so that both arrive after all data and are resent
+// like data.
+type Stream struct {
+	// Notify, if set, is called when Peek, Room or Err may give a new result. It must not change
+	// the stream or the session.
+	Notify func()
+
+	session *Session
+	key     Key
+	opener  bool
+	serial  uint32 // serial numbers an opener's streams in the order of their first SYN, from 1.
+	// isn and peerISN are the sequence numbers of position 0. That of the acceptor is 0.
+	isn, peerISN uint32
+	reserved     int64 // reserved is what the stream holds of the budget.
+
+	out sendHalf
+	in  receiveHalf
+
+	waiting  link   // waiting is the place among the streams that have something to send.
+	inFlight link   // inFlight is the place among those whose last frame is unacknowledged.
+	frame    uint64 // frame is the number of that frame.
+
+	detached bool // detached is set once nothing more will be sent or received.
+	closed   bool
+}
+
+// A sendHalf is the direction from the local host to the peer.
+type sendHalf struct {
+	data     buffer // data holds the unacknowledged bytes.
+	written  int64  // written counts all bytes.
+	fin, rst bool
+	refused  bool // refused marks the reset as a refusal for lack of memory.
+
+	// These are positions: the first that is unacknowledged, the next to send, and the first
+	// that was never sent.
+	acked, next, unsent int64
+
+	limit    int64 // limit is how many bytes the peer accepts in total.
+	capacity int64 // capacity is how many bytes data may hold.
+}
+
+// end returns the position after the last one that is to be sent.
+func (h *sendHalf) end() int64 {
+	end := 1 + h.written
+	if h.fin {
+		end++
+	}
+	if h.rst {
+		end++
+	}
+	return end
+}
+
+// released returns how many bytes have left data.
+func (h *sendHalf) released() int64 { return h.written - int64(h.data.len()) }
+
+// A receiveHalf is the direction from the peer to the local host.
+type receiveHalf struct {
+	data     buffer // data holds the bytes that the host has not taken.
+	next     int64  // next is the position that is expected.
+	consumed int64  // consumed counts the bytes that the host has taken.
+	fin, rst bool
+
+	window    int64
+	limit     int64         // limit is the credit that segments announce.
+	owed      bool          // owed is set while a new limit has not been sent.
+	exhausted time.Duration // exhausted is when half of the window was last used up, or 0.
+	tunedAt   int64         // tunedAt is what limit was then.
+}
+
+// Key returns the stream's addresses.
+func (s *Stream) Key() Key { return s.key }
+
+// Room returns how many bytes Write accepts now.
+func (s *Stream) Room() int {
+	h := &s.out
+	if s.detached || h.fin || h.rst {
+		return 0
+	}
+	return int(min(h.limit, h.released()+h.capacity) - h.written)
+}
+
+// Unsent returns how many written bytes have not been put into a frame.
+func (s *Stream) Unsent() int {
+	if s.detached {
+		return 0
+	}
+	return int(max(s.out.written+1-max(s.out.next, 1), 0))
+}
+
+// Write copies as much of b as there is room for, and returns that number. If it is short of len(b),
+// everything is sent at once, because only an answer from the peer makes more room.
+func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
+	h := &s.out
+	if s.detached || h.fin || h.rst {
+		return 0
+	}
+	for want := min(h.limit-h.released(), int64(h.data.len()+len(b)), MaxWindow); h.capacity < want && s.grow(h.capacity); {
+		h.capacity *= 2
+	}
+	n := min(len(b), s.Room())
+	if n > 0 {
+		h.data.write(b[:n])
+		h.written += int64(n)
+		s.session.submit(now, s, n, d)
+	}
+	if n < len(b) {
+		s.session.unblock(now, s)
+	}
+	return n
+}
+
+// CloseWrite sends the end of file after all written bytes.
+func (s *Stream) CloseWrite(now time.Duration, d Delivery) {
+	if h := &s.out; !s.detached && !h.fin && !h.rst {
+		h.fin = true
+		s.session.submit(now, s, 0, d)
+	}
+}
+
+// Reset discards what has been received, and resets the peer's end after all written bytes.
+func (s *Stream) Reset(now time.Duration, d Delivery) {
+	s.in.data, s.in.rst, s.in.owed = buffer{}, true, false
+	if h := &s.out; !s.detached && !h.rst {
+		h.rst = true
+		s.session.submit(now, s, 0, d)
+	}
+	s.notify()
+}
+
+// Refuse resets an accepted stream for lack of memory. The peer then opens no streams for a while.
+func (s *Stream) Refuse(now time.Duration) {
+	s.out.refused = !s.out.rst
+	s.Reset(now, Delivery{Kind: Reply})
+}
+
+// Close says that the caller has finished with the stream. What has been written is still delivered.
+// It resets the stream if CloseWrite was not called, or if there are or will be bytes that nobody reads.
+func (s *Stream) Close(now time.Duration, d Delivery) {
+	if !s.out.fin || s.in.data.len() > 0 {
+		s.Reset(now, d)
+	}
+	s.closed, s.in.data, s.Notify = true, buffer{}, nil
+	s.settle()
+}
+
+// Peek returns the received bytes, which are borrowed until the next call into the session. Once
+// there are none and none will follow, it returns io.EOF or ErrReset.
+func (s *Stream) Peek() ([]byte, error) {
+	switch h := &s.in; {
+	case h.data.len() > 0:
+		return h.data.bytes(), nil
+	case h.rst:
+		return nil, ErrReset
+	case h.fin:
+		return nil, io.EOF
+	}
+	return nil, nil
+}
+
+// PeerClosed reports whether the peer will send no more, even if Peek still has bytes.
+func (s *Stream) PeerClosed() bool { return s.in.fin || s.in.rst }
+
+// Err returns ErrReset if nothing that is written can arrive any more.
+func (s *Stream) Err() error {
+	if s.in.rst || s.detached && !s.out.fin {
+		return ErrReset
+	}
+	return nil
+}
+
+// Consume removes the first n bytes that Peek returned, and returns their credit to the peer. The
+// credit rides on the next frame once a quarter of the window is used, and is urgent at a half.
+func (s *Stream) Consume(now time.Duration, n int) {
+	h := &s.in
+	h.data.discard(n)
+	h.consumed += int64(n)
+	if s.detached || h.fin || h.rst {
+		return
+	}
+	switch left := h.limit - h.consumed; {
+	case left <= h.window/2:
+		s.tuneWindow(now)
+		h.owed = true
+		s.session.submit(now, s, 0, Delivery{Kind: Reply})
+	case left <= h.window*3/4:
+		h.owed = true
+		s.session.enqueue(s)
+	}
+}
+
+// tuneWindow doubles the window while half of it lasts less than two round trips, and halves it
+// once it lasts much longer. At most half of it is still promised, so no credit is taken back.
+func (s *Stream) tuneWindow(now time.Duration) {
+	const minInterval, shrinkFactor = 100 * time.Millisecond, 32
+	h := &s.in
+	if h.tunedAt == h.limit {
+		return // The new limit has not been sent yet.
+	}
+	interval := max(2*s.session.rtt, minInterval)
+	switch lasted := now - h.exhausted; {
+	case h.exhausted == 0:
+	case lasted < interval && h.window < MaxWindow && s.grow(h.window):
+		h.window *= 2
+	case lasted > shrinkFactor*interval && h.window > InitialWindow:
+		h.window /= 2
+		s.shrink(h.window)
+	}
+	h.exhausted, h.tunedAt = now, h.limit
+}
+
+func (s *Stream) grow(n int64) bool {
+	if !s.session.budget.grow(n) {
+		return false
+	}
+	s.reserved += n
+	return true
+}
+
+func (s *Stream) shrink(n int64) {
+	s.session.budget.release(n)
+	s.reserved -= n
+}
+
+func (s *Stream) notify() {
+	if s.Notify != nil {
+		s.Notify()
+	}
+}
+
+// pending reports whether the stream has a segment to send.
+func (s *Stream) pending() bool { return s.out.next < s.out.end() || s.in.owed }
+
+// nextSegment returns the next segment, with at most size bytes of payload.
+func (s *Stream) nextSegment(size int) Segment {
+	out, in := &s.out, &s.in
+	g := Segment{Key: s.key, flags: flagACK, seq: s.isn + uint32(out.next), ack: s.peerISN + uint32(in.next)}
+	if in.owed {
+		in.limit, in.owed = max(in.limit, (in.consumed+in.window)/creditUnit*creditUnit), false
+	}
+	g.credit = uint16(in.limit / creditUnit)
+	switch {
+	case out.next == 0 && s.opener:
+		g.flags, g.ack = flagSYN, 0
+		out.next++
+	case out.next == 0:
+		g.flags |= flagSYN
+		out.next++
+	case out.next <= out.written:
+		g.payload = out.data.bytes()[out.next-1-out.released():]
+		g.payload = g.payload[:min(len(g.payload), size)]
+		out.next += int64(len(g.payload))
+	case out.fin && out.next == out.written+1:
+		g.flags |= flagFIN
+		out.next++
+	case out.next < out.end():
+		if g.flags |= flagRST; out.refused {
+			g.flags |= flagPSH
+		}
+		out.next++
+	}
+	out.unsent = max(out.unsent, out.next)
+	return g
+}
+
+// acknowledge records that the peer has everything before a position.
+func (s *Stream) acknowledge(position int64) {
+	h := &s.out
+	if position <= h.acked {
+		return
+	}
+	h.acked, h.next = position, max(h.next, position)
+	h.data.discard(int(min(position-1, h.written) - h.released()))
+	if h.data.len() == 0 && h.capacity > minSendBuffer {
+		s.shrink(h.capacity - minSendBuffer)
+		h.capacity = minSendBuffer
+	}
+	if !s.pending() {
+		s.waiting.remove()
+	}
+	s.notify()
+}
+
+// receive processes a segment of the stream. It returns false if the stream must be reset.
+func (s *Stream) receive(g *Segment) bool {
+	out, in := &s.out, &s.in
+	position := unwrap(g.seq-s.peerISN, in.next)
+	acked := unwrap(g.ack-s.isn, out.acked)
+	if s.opener && in.next == 0 && (g.flags != flagSYN|flagACK || position != 0 || acked < 1 || acked > out.unsent) {
+		return true // The segment belongs to an earlier stream between the same ports.
+	}
+	if position < 0 || position > in.next || acked > out.unsent || g.flags&flagSYN != 0 && (position != 0 || len(g.payload) > 0) {
+		return false
+	}
+	s.acknowledge(acked)
+	out.limit += int64(max(int16(g.credit-uint16(out.limit/creditUnit)), 0)) * creditUnit
+	if old := in.next - position; old < int64(len(g.payload)) {
+		if in.fin || s.closed && !in.rst || position-1+int64(len(g.payload)) > in.limit {
+			return false
+		}
+		if !in.rst {
+			in.data.write(g.payload[old:])
+		}
+		in.next = position + int64(len(g.payload))
+	}
+	switch {
+	case position+int64(len(g.payload)) != in.next: // The flags are those of a duplicate.
+	case g.flags&flagRST != 0:
+		in.rst = true
+		s.detach()
+	case g.flags&flagSYN != 0:
+		in.next++
+	case g.flags&flagFIN != 0 && !in.fin:
+		in.fin, in.owed = true, false
+		in.next++
+	}
+	s.notify()
+	return true
+}
+
+// settle forgets the stream once the peer needs nothing more from it, and releases its memory once
+// the caller has closed it too.
+func (s *Stream) settle() {
+	if h := &s.out; h.acked == h.end() && (h.rst || h.fin && s.in.fin) {
+		s.detach()
+	}
+	if s.detached && s.closed {
+		s.shrink(s.reserved)
+	}
+}
+
+// abandon ends a stream that the peer no longer knows.
+func (s *Stream) abandon() {
+	s.in.rst = s.in.rst || !s.in.fin || !s.out.fin
+	s.detach()
+	s.settle()
+	s.notify()
+}
+
+// detach removes the stream from its session. Received bytes can still be read.
+func (s *Stream) detach() {
+	if s.detached {
+		return
+	}
+	s.detached, s.out.data = true, buffer{}
+	s.waiting.remove()
+	s.inFlight.remove()
+	s.session.forget(s)
+}
