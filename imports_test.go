@@ -41,12 +41,12 @@ var layers = map[string]string{
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
-	"engine":                            "engine/ netstack netstack/system parsers/ip tunnel",
+	"engine":                            "internal/split/hold parsers engine/ netstack netstack/system parsers/ip tunnel",
 	"engine/internal/roster":            "engine/config engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
 	"engine/internal/hubs":              "engine/config engine/internal/health engine/internal/peers engine/internal/routes engine/internal/selector engine/status tunnel",
 	"engine/internal/trial":             "engine/config engine/internal/peers engine/internal/routes engine/status engine/internal/userspace netstack/system",
 	"engine/internal/routes":            "engine/config engine/internal/peers engine/status netstack",
-	"engine/internal/peers":             "engine/config engine/internal/lane engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry",
+	"engine/internal/peers":             "engine/internal/split engine/config engine/internal/lane engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry",
 	"engine/internal/underlay":          "netstack parsers/ip tunnel",
 	"engine/internal/admin":             "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
 	"engine/internal/vm":                "engine/config engine/status netstack netstack/ parsers/ip",
@@ -55,8 +55,8 @@ var layers = map[string]string{
 	"engine/internal/tlskeys":           "engine/config engine/status engine/aggregate/seal engine/keylog parsers",
 	"engine/internal/peerdir":           "engine/config engine/internal/configedit netstack/system",
 	"engine/internal/configedit":        "engine/config engine/status netstack/system",
-	"engine/config":                     "engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
-	"engine/internal/lane":              "engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
+	"engine/config":                     "internal/split/hold engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
+	"engine/internal/lane":              "engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
 	"engine/internal/limit":             "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":           "engine/internal/packet engine/status parsers/ip tunnel",
 	"engine/internal/enrol":             "engine/config netstack/system tunnel",
@@ -129,6 +129,11 @@ var layers = map[string]string{
 	"netstack/virtio/virtiotest":   "netstack/virtio",
 	"netstack/vsock":               "netstack/link netstack/vhostuser netstack/virtio",
 
+	"engine/internal/split":    "engine/internal/packet engine/internal/prefixmap engine/status engine/wire internal/split/ netstack parsers/ip tunnel",
+	"internal/split/hold":      "internal/split/keepalive internal/split/stream parsers parsers/ip",
+	"internal/split/keepalive": "parsers/mqtt",
+	"internal/split/stream":    "",
+
 	"internal/secretfile":          "std netstack/system",
 	"internal/durable/durabletest": "std",
 
@@ -145,7 +150,7 @@ const (
 	// anyLayer lists the leaf packages that need not be named in layers.
 	anyLayer = "internal/durable internal/quantity internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
-	core   = "parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
+	core   = "internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
 )
 

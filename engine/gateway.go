@@ -20,6 +20,7 @@ import (
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/trial"
@@ -47,6 +48,9 @@ type Gateway struct {
 	changes  *peers.Changes
 	failover *hubs.Failover
 	drainer  *hubs.Drainer
+
+	// split is nil without a [split] table.
+	split *split.Proxy
 
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
@@ -91,8 +95,14 @@ func (g *Gateway) Run(ctx context.Context) error {
 	if err := g.tunnel.Start(); err != nil {
 		return err
 	}
-	running, cancel := context.WithCancel(ctx)
-	defer cancel()
+	// Split mode needs the lanes and the ports to deliver what it holds, so they stop after it.
+	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopSplit := g.startSplit()
+	stop := func() {
+		stopSplit()
+		cancel()
+	}
+	defer context.AfterFunc(ctx, stop)()
 	var parts sync.WaitGroup
 	g.peers.Start(running)
 	parts.Go(func() { g.roster.Watch(running) })
@@ -116,7 +126,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	if ctx.Err() != nil && isClosed(err) {
 		err = nil
 	}
-	cancel()
+	stop()
 	closePorts()
 	_ = g.tunnel.Close()
 	parts.Wait()

@@ -24,7 +24,7 @@ import (
 // inbound is the path of a packet from a peer to this end. It runs on the lane's reading goroutine:
 //
 //  1. The lane decodes a frame and calls deliver with its packets.
-//  2. The peer's meter drops the packets that exceed its rate.
+//  2. Split mode takes its segments. The peer's meter drops the other packets if they exceed its rate.
 //  3. If the peer has a map, the sources are translated.
 //  4. filter drops the packets whose source or destination the peer may not use.
 //  5. deliver writes the rest to the local ports, taking turns with other peers.
@@ -41,6 +41,9 @@ type inbound struct {
 // overwritten.
 func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) {
 	now := in.clock.Now()
+	if p.Split != nil && class == tunnel.ClassMessages {
+		packets = in.takeSegments(now, p, packets)
+	}
 	n := p.Meter.Admit(now, class, packets)
 	if excess := len(packets) - n; excess > 0 {
 		p.Refused.Rate.Add(uint64(excess))
@@ -59,6 +62,24 @@ func (in *inbound) deliver(p *peers.Peer, class tunnel.Class, packets [][]byte) 
 			runtime.Gosched() // Otherwise this goroutine retakes the port before a waiting one wakes.
 		}
 	}
+}
+
+// takeSegments gives split mode its segments, and returns the other packets. Segments pass the same
+// filter. They are never dropped for their rate: the lane waits before its next frame instead.
+func (in *inbound) takeSegments(now time.Duration, p *peers.Peer, packets [][]byte) [][]byte {
+	buf := translationBuffers.Get().(*[]byte)
+	defer translationBuffers.Put(buf)
+	others, bytes := p.Split.Receive(now, packets, func(segment []byte) bool {
+		one := [][]byte{segment}
+		if m := p.PrefixMap.Load(); m != nil {
+			*buf = appendTranslated((*buf)[:0], m, one)
+		}
+		return len(in.filter(now, p, one)) == 1
+	})
+	if bytes > 0 {
+		p.Meter.Charge(now, len(packets)-len(others), bytes)
+	}
+	return others
 }
 
 var translationBuffers = sync.Pool{New: func() any { return new([]byte) }}

@@ -11,6 +11,7 @@ import (
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/wire"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -24,12 +25,14 @@ import (
 //  3. route copies the packets into the lanes' queues, locking each queue once per batch.
 //  4. The lane's own goroutine encodes queued packets into frames and writes them to the tunnel.
 //
-// A packet between the host and a guest turns around at step 2. A packet that cannot be carried is
+// At step 2, a packet between the host and a guest turns around, and split mode takes its own. A packet that cannot be carried is
 // answered with an ICMP error.
 type outbound struct {
 	clock  peers.Clock
 	router *routes.Router
 	local  *localSide
+	// split is nil without a [split] table.
+	split *split.Proxy
 	// brokerPorts marks the server ports of pub-sub protocols. It does not change.
 	brokerPorts [1 << 16]bool
 
@@ -68,17 +71,22 @@ func newOutbound(c peers.Clock, r *routes.Router, local *localSide, brokerPorts 
 
 // run routes the packets of one port until reading fails.
 func (o *outbound) run(in input) error {
-	size := in.port.BatchSize()
+	return readPort(in.port, func(packets [][]byte) { o.route(in.from, packets...) })
+}
+
+// readPort passes each batch of a port to handle, which borrows it, until reading fails.
+func readPort(port Port, handle func(packets [][]byte)) error {
+	size := port.BatchSize()
 	bufs, sizes, packets := make([][]byte, size), make([]int, size), make([][]byte, size)
 	for i := range bufs {
 		bufs[i] = make([]byte, wire.MaxPacket)
 	}
 	for {
-		n, err := in.port.Read(bufs, sizes)
+		n, err := port.Read(bufs, sizes)
 		for i := range n {
 			packets[i] = bufs[i][:sizes[i]]
 		}
-		o.route(in.from, packets[:n]...)
+		handle(packets[:n])
 		if err != nil {
 			return fmt.Errorf("read packets: %w", err)
 		}
@@ -134,6 +142,9 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 		return nil
 	}
 	p := route.NextHop
+	if o.split != nil && o.divert(now, &h, p) {
+		return nil
+	}
 	l := p.Lanes[o.classify(&h)]
 	enqueue, unreachable := l.Admit(now, &h)
 	if unreachable {
@@ -149,6 +160,24 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	p.Symptoms.Observe(now, tunnel.Sent, &h)
 	p.PrefixMap.Load().Outbound(packet)
 	return l
+}
+
+// divert reports whether split mode has dealt with a packet. While the peer is unreachable, a new
+// client gets the same ICMP error as in packet mode.
+func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
+	switch verdict := o.split.Divert(now, h, p.Split); verdict {
+	case split.Pass:
+		return false
+	case split.Forged:
+		o.malformed.Add(1)
+	case split.Open, split.Wait:
+		if _, unreachable := p.Lanes[tunnel.ClassMessages].Admit(now, h); unreachable {
+			o.reject(now, h, &p.ICMPReserve)
+		} else if verdict == split.Open {
+			o.split.Input([][]byte{h.Packet})
+		}
+	}
+	return true
 }
 
 // classify puts pub-sub traffic and ICMP on the messages lane, and everything else on the bulk lane.

@@ -14,6 +14,7 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/version"
 	"sheaf/engine/wire"
@@ -35,11 +36,16 @@ type peerFactory struct {
 	inbound *inbound
 	local   *localSide
 	changes *peers.Changes
+	split   *split.Proxy // split is nil without a [split] table.
 }
 
 // newPeer returns a peer whose lanes are not running yet.
 func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
+	if f.split != nil {
+		wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
+		p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake})
+	}
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))
 	}
@@ -79,7 +85,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	if class != tunnel.ClassMessages {
 		return lane.New(l)
 	}
-	l.Self.Announce = true
+	l.Self.Announce, l.Split = true, p.Split
 	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
 	if c := f.tlsKeys.SealConfig(); c != nil {
 		c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }

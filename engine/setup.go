@@ -125,12 +125,17 @@ func (g *Gateway) buildDataPath() error {
 	g.memory.SetLimit(g.cfg.Memory.Process)
 	registry := new(peers.Registry)
 	g.router = routes.NewRouter(registry)
-	g.outbound = newOutbound(g.clock, g.router, g.local, slices.Concat(protocols.ServerPorts(), g.tlsKeys.ServerPorts()))
+	brokerPorts := slices.Concat(protocols.ServerPorts(), g.tlsKeys.ServerPorts())
+	if err := g.openSplit(protocols, brokerPorts); err != nil {
+		return err
+	}
+	g.outbound = newOutbound(g.clock, g.router, g.local, brokerPorts)
+	g.outbound.split = g.split
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
 		cfg: g.cfg, codec: codec, clock: g.clock, log: g.log, memory: &g.memory,
-		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes,
+		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes, split: g.split,
 	}
 	rand.Read(factory.instance[:])
 	g.peers = peers.NewSet(registry, factory.newPeer, g.log)

@@ -3,6 +3,7 @@ package netstack
 import (
 	"net/netip"
 
+	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/packet"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/tlsproxy"
@@ -54,6 +55,9 @@ type (
 	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.
 	UpstreamClient = tlsproxy.UpstreamClient
 )
+
+// ErrFull means that a stack has no memory for another connection.
+var ErrFull = budget.ErrFull
 
 // ErrWouldBlock is returned by a [Stream]'s TryRead when no bytes have arrived.
 var ErrWouldBlock = relay.ErrWouldBlock

@@ -17,6 +17,9 @@ type StackConfig struct {
 	Queue     int            // packets emitted but not yet read before writers wait; 0 is 512
 	Buffer    int            // bytes that a connection holds in each direction at most; 0 is 1 MiB
 	Memory    int64          // bytes that all connections hold together; 0 is DefaultMemory
+
+	// TimeWait is how long the stack remembers a connection that it closed first. Zero selects a minute.
+	TimeWait time.Duration
 }
 
 // StackStats counts since NewStack.

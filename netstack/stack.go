@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/packet"
@@ -50,7 +51,7 @@ func NewStack(cfg StackConfig) (*Stack, error) {
 	buffer := max(positiveOr(cfg.Buffer, defaultBuffer), stack.MinBuffer)
 	s := &Stack{memory: budget.New(positiveOr(cfg.Memory, DefaultMemory), 2*int64(buffer)), open: make(map[io.Closer]bool)}
 	var err error
-	if s.ip, err = stack.New(stack.Config{MTU: cfg.MTU, Queue: positiveOr(cfg.Queue, defaultQueue), Buffer: buffer, Memory: s.memory}); err != nil {
+	if s.ip, err = stack.New(stack.Config{MTU: cfg.MTU, Queue: positiveOr(cfg.Queue, defaultQueue), Buffer: buffer, Memory: s.memory, TimeWait: positiveOr(cfg.TimeWait, time.Minute)}); err != nil {
 		return nil, err
 	}
 	for _, a := range cfg.Addresses {

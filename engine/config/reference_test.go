@@ -49,7 +49,7 @@ func readReference(t *testing.T) map[string]referenceRow {
 
 // collectKeys adds every key that holds a value, with the documentation's name for its type.
 func collectKeys(keys map[string]string, table reflect.Type, prefix string) {
-	byName := map[string]string{"Duration": "duration", "Prefixes": "prefixes", "Fingerprints": "string or list", "Resolvers": "string or list", "Targets": "string or list"}
+	byName := map[string]string{"Duration": "duration", "Prefixes": "prefixes", "Fingerprints": "string or list", "Resolvers": "string or list", "Targets": "string or list", "Strings": "string or list"}
 	byKind := map[reflect.Kind]string{
 		reflect.Bool: "boolean", reflect.Int: "integer", reflect.Int64: "integer", reflect.Uint32: "integer",
 		reflect.Float64: "number", reflect.Slice: "list", reflect.Map: "table", reflect.Interface: "integer or string",

@@ -66,6 +66,8 @@ type Peer struct {
 	Unsaved      Unsaved `json:"unsaved"`
 	// Devices lists the busiest clients first.
 	Devices []Device `json:"devices,omitempty"`
+	// Split is nil unless this gateway has a [split] table.
+	Split *Split `json:"split,omitempty"`
 }
 
 // Standby reports whether the peer is a hub that the site does not need at the moment.

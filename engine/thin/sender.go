@@ -44,9 +44,30 @@ func (d Datagram) size() int { return Overhead + len(d.Payload) }
 // detected even if no frame follows. Write reports whether the peer will acknowledge the
 // packets without having traffic of its own.
 func (e *End) Write(out *Output, now time.Duration, frame []byte, packets int, asks bool) (awaited bool) {
+	if asks {
+		return e.Send(out, now, frame, packets, Ask)
+	}
+	return e.Send(out, now, frame, packets, AskIfOverdue)
+}
+
+// A Request says whether a datagram requests an acknowledgement.
+type Request uint8
+
+const (
+	// NoAsk leaves it to the caller to ask in a later frame.
+	NoAsk Request = iota
+	// AskIfOverdue asks if an earlier datagram has been unacknowledged for a second too long.
+	AskIfOverdue
+	// Ask always asks.
+	Ask
+)
+
+// Send is like Write, for a caller that decides by itself when an acknowledgement is overdue.
+func (e *End) Send(out *Output, now time.Duration, frame []byte, packets int, request Request) (awaited bool) {
 	rtt := e.rtt()
+	overdue := request == AskIfOverdue && len(e.flight) > 0 && now-e.flight[0].at > askAfter+rtt
 	// The peer does not retransmit a delivered stream frame, so its answer must be reliable.
-	asks = asks || e.owed.reliable || len(e.flight) > 0 && now-e.flight[0].at > askAfter+rtt
+	asks := request == Ask || overdue || e.owed.reliable
 	e.owed = pendingAck{}
 	e.written++
 	d := Datagram{Number: e.written}

@@ -30,7 +30,7 @@ type Hello struct {
 // datagrams (section 11).
 const (
 	MinVersion  = 4
-	Version     = 6
+	Version     = 7
 	ThinVersion = 5
 )
 

@@ -85,12 +85,18 @@ func (d *Drainer) SetDraining(draining bool) {
 	d.dismissSites()
 }
 
+// dismissSites disconnects the sites, each after the messages that wait in split mode have crossed.
 func (d *Drainer) dismissSites() {
+	var sites sync.WaitGroup
 	for _, p := range d.peers.All() {
 		if deferral := d.Admit(p.Tunnel); deferral != nil {
-			p.Tunnel.Dismiss(*deferral)
+			sites.Go(func() {
+				p.Split.Drain()
+				p.Tunnel.Dismiss(*deferral)
+			})
 		}
 	}
+	sites.Wait()
 }
 
 // Admit returns why a peer may not be connected now, or nil.

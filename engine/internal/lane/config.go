@@ -10,6 +10,7 @@ import (
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -39,6 +40,8 @@ type Config struct {
 	Wake func()
 	// Queue holds the packets that wait for the encoder.
 	Queue *fairqueue.Queue
+	// Split, if set, offers split mode to the peer and supplies its segments.
+	Split *split.Peer
 	// Deliver receives the peer's packets, which are borrowed for the call.
 	Deliver func([][]byte)
 	// OnHello, if set, receives the peer's process instance after each handshake.

@@ -110,7 +110,7 @@ func (l *Lane) Ping(ctx context.Context) (time.Duration, error) {
 	case e.echoes == nil:
 		return 0, ErrNoEchoes
 	}
-	l.wakeIfDown()
+	l.WakeIfDown()
 	timeout := pingTimeout(e.stream.Path()).Round(time.Second)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%w within %v", errNoReply, timeout))
 	defer cancel()

@@ -34,8 +34,9 @@ type epoch struct {
 
 	mu       sync.Mutex // mu guards the fields below. It is never held during I/O.
 	codec    *aggregate.Lane
-	thin     *thin.End        // thin is nil if datagrams is.
-	echoes   *echoes          // echoes is nil if the peer is too old. The pointer is constant.
+	thin     *thin.End // thin is nil if datagrams is.
+	echoes   *echoes   // echoes is nil if the peer is too old. The pointer is constant.
+	split    splitState
 	path     tunnel.Path      // path is what the writer, which alone sets it, last observed.
 	wakeAt   time.Duration    // wakeAt is when the writer's timer fires.
 	memory   aggregate.Memory // memory is what the budget was last told.

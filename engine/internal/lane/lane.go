@@ -58,14 +58,15 @@ func (l *Lane) Enqueue(now time.Duration, packets ...[]byte) { l.Queue.Put(now, 
 // stall time, the host should get an ICMP error. That does not abort an established TCP
 // connection, so its segments are still queued and can leave as soon as the lane is up.
 func (l *Lane) Admit(now time.Duration, h *ip.Header) (enqueue, unreachable bool) {
-	if !l.wakeIfDown() {
+	if !l.WakeIfDown() {
 		return true, false
 	}
 	unreachable = l.health.downtime(now) > max(l.Stall, time.Duration(l.grace.Load()))
 	return !unreachable || fairqueue.Retains(h), unreachable
 }
 
-func (l *Lane) wakeIfDown() (down bool) {
+// WakeIfDown asks the tunnel to look for the peer if the lane is down, and reports whether it is.
+func (l *Lane) WakeIfDown() (down bool) {
 	if down = l.health.isDown(); down && l.Wake != nil {
 		l.Wake()
 	}
@@ -113,6 +114,7 @@ func (l *Lane) currentEpoch() *epoch {
 
 // Run runs one epoch after another until ctx ends. Queued packets wait for the next epoch.
 func (l *Lane) Run(ctx context.Context) {
+	defer l.Split.Reset()
 	for ctx.Err() == nil {
 		s, err := l.Open(ctx)
 		if errors.Is(err, tunnel.ErrClosed) {
@@ -122,11 +124,13 @@ func (l *Lane) Run(ctx context.Context) {
 			l.health.peerRestarted()
 			l.resetFlows(l.flows.begin(wire.Hello{}))
 			l.releaseMemory(err)
+			l.Split.Reset()
 		}
 		if err != nil {
 			continue // The tunnel paces its own attempts.
 		}
 		err = l.runEpoch(ctx, s)
+		l.Split.End()
 		l.releaseMemory(err)
 		repeats := l.health.end(l.Clock(), err)
 		if isMismatch(err, repeats) {
@@ -200,6 +204,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	if version >= wire.EchoVersion {
 		e.echoes = &echoes{owed: l.Self.Announce, changed: make(chan struct{})}
 	}
+	e.offerSplit(version)
 	return e, nil
 }
 

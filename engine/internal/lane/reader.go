@@ -103,7 +103,10 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	defer e.recover(&err)
 	began := e.lane.Clock()
 	if streamed {
-		if n, err = e.takeEcho(began, b); n == 0 && err == nil && e.thin != nil {
+		if n, err = e.takeOffer(b); n == 0 && err == nil {
+			n, err = e.takeEcho(began, b)
+		}
+		if n == 0 && err == nil && e.thin != nil {
 			n, err = e.thin.Skip(began, b)
 		}
 		if n > 0 || err != nil {
@@ -133,6 +136,9 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 		e.wake()
 	}
 	e.acknowledge(now, e.codec.Merger.Stats().Frames-e.codec.Outstanding())
+	if e.split.agreed {
+		e.lane.Split.Heard(now, e.acked, e.path.RTT)
+	}
 	if e.thin != nil {
 		e.datagrams.Expect(e.thin.Rebuilt(now, len(packets) > 0, e.acked))
 	}

@@ -32,6 +32,10 @@ type writer struct {
 	out            thin.Output
 	batch          []*fairqueue.Packet
 	frame          []byte
+	// segment is the buffer for split mode's segments, and segments counts those in the Merger.
+	segment      []byte
+	segments     int
+	splitBlocked bool // splitBlocked is set if the pacer held segments back.
 	// longestStall is the stall time of the slowest path in this epoch. A peer that sends mostly
 	// datagrams has few round-trip samples, and may still retransmit at that path's pace.
 	longestStall time.Duration
@@ -90,17 +94,29 @@ func (w *writer) encode() (err error) {
 		return err
 	}
 	w.out.Datagrams = w.out.Datagrams[:0]
-	w.out.Stream = w.appendEchoes(w.out.Stream[:0], now, w.lane.Queue.Bytes() > 0)
+	w.out.Stream, w.split.offer = append(w.out.Stream[:0], w.split.offer...), nil
+	w.out.Stream = w.appendEchoes(w.out.Stream, now, w.lane.Queue.Bytes() > 0)
 	if w.thin != nil {
 		w.thin.Repair(&w.out, now)
 	}
-	w.dequeue(now)
-	if at, reason, ok := w.codec.Merger.Deadline(); ok && at <= now {
+	m := &w.codec.Merger
+	grant, before := w.pacer.grant(now, w.path), m.Stats().BytesIn
+	w.dequeue(now, grant)
+	// Segments ride on any frame that costs a datagram anyway. They do not ride on the report for a
+	// stream frame, because that would be answered by the next report, and so on.
+	at, _, ok := m.Deadline()
+	if w.splitBlocked = false; ok && at <= now || min(w.answerAt(), w.splitDeadline()) <= now {
+		w.splitBlocked = w.takeSegments(now, grant)
+	}
+	if at, reason, ok := m.Deadline(); ok && at <= now {
 		w.flush(now, reason)
+	} else if w.segments > 0 {
+		w.flush(now, aggregate.FlushWindow)
 	}
 	if min(w.reportAt, w.answerAt()) <= now {
 		w.flush(now, aggregate.FlushAck)
 	}
+	w.lane.packetBytes.Add(m.Stats().BytesIn - before)
 	w.chargeMemory()
 	return nil
 }
@@ -130,33 +146,43 @@ func stallError(waited time.Duration) error {
 
 // dequeue moves packets from the queue into frames. Copies of a payload hardly count
 // towards a frame's limit, so a fan-out stays together. The caller holds mu.
-func (w *writer) dequeue(now time.Duration) {
+func (w *writer) dequeue(now time.Duration, grant grant) {
 	m, queue := &w.codec.Merger, w.lane.Queue
-	grant, before := w.pacer.grant(now, w.path), m.Stats().BytesIn
 	// Stopping after what is queued now lets the readers have mu under any load.
 	for left := queue.Bytes(); left >= 0 && len(w.out.Stream) < grant.bytes; {
-		limit := grant.frame
-		if w.incompressible {
-			limit = max(grant.bytes-len(w.out.Stream), minFrameLimit/2)
-		}
+		limit := w.contentLimit(grant, len(w.out.Stream))
 		if w.batch = queue.Take(w.batch, now, max(limit-m.Content(), 1), grant.sparseOnly); len(w.batch) == 0 {
 			break
 		}
 		for _, p := range w.batch {
 			left -= len(p.Data)
-			w.merged = max(w.merged, p.At) // The Merger's clock must not run backwards.
-			if m.Add(w.merged, p.Data) == nil {
-				w.arrivals.add(p.At)
-				w.pending += len(p.Data)
-			}
-			if _, reason, ok := m.Deadline(); ok && reason == aggregate.FlushFull || m.Content() >= limit {
-				w.flush(now, aggregate.FlushFull)
-			}
+			w.add(now, p.At, p.Data, limit)
 		}
 		queue.Recycle(w.batch)
 	}
 	w.blocked = (grant.bytes == 0 || grant.sparseOnly) && queue.Bytes() > 0
-	w.lane.packetBytes.Add(m.Stats().BytesIn - before)
+}
+
+// contentLimit returns how much content the next frame may have, after used bytes of the grant.
+func (w *writer) contentLimit(grant grant, used int) int {
+	if w.incompressible {
+		return max(grant.bytes-used, minFrameLimit/2)
+	}
+	return grant.frame
+}
+
+// add gives a packet to the Merger, and ends the frame if its content has reached the limit. The
+// caller holds mu.
+func (w *writer) add(now, arrived time.Duration, packet []byte, limit int) {
+	m := &w.codec.Merger
+	w.merged = max(w.merged, arrived) // The Merger's clock must not run backwards.
+	if m.Add(w.merged, packet) == nil {
+		w.arrivals.add(arrived)
+		w.pending += len(packet)
+	}
+	if _, reason, ok := m.Deadline(); ok && reason == aggregate.FlushFull || m.Content() >= limit {
+		w.flush(now, aggregate.FlushFull)
+	}
 }
 
 // flush adds a frame with the Merger's packets to w.out, or a report if there are none.
@@ -172,17 +198,17 @@ func (w *writer) flush(now time.Duration, reason aggregate.Reason) {
 	} else {
 		w.frame = m.Report(w.frame[:0], now)
 	}
-	if w.thin == nil {
+	if request := w.request(now, packets); w.thin == nil {
 		out.Stream = append(out.Stream, w.frame...)
 	} else {
-		awaited = w.thin.Write(out, now, w.frame, packets, m.Asks())
+		awaited = w.thin.Send(out, now, w.frame, packets, request)
 	}
 	w.countFrame(tunnel.Sent, len(w.frame), packets > 0, len(out.Datagrams) > datagrams)
 	w.arrivals.leave(now, &w.lane.waits)
 	if w.pending >= minFrameLimit/2 {
 		w.incompressible = len(w.frame) > w.pending/2
 	}
-	w.pending, w.reportAt = 0, never
+	w.pending, w.segments, w.reportAt = 0, 0, never
 	if awaited {
 		w.awaited = m.Stats().Frames
 		if !w.stall.running {
@@ -246,7 +272,10 @@ func (w *writer) untilDeadline() time.Duration {
 	if w.stall.running && !w.path.Silent {
 		at = min(at, w.stall.due(w.lane.Stall, w.path))
 	}
-	if w.blocked && !w.path.Silent {
+	if !w.splitBlocked {
+		at = min(at, w.splitDeadline())
+	}
+	if (w.blocked || w.splitBlocked) && !w.path.Silent {
 		at = min(at, w.pacer.retryAt(w.path))
 	}
 	w.wakeAt = at

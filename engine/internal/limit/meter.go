@@ -28,6 +28,8 @@ type Meter struct {
 	rate                Rate
 	packets, bytes, cpu Bucket
 	throttled           time.Duration
+	// resume is when the debt that Charge has left will be paid.
+	resume time.Duration
 }
 
 // SetRate changes the rate. Every field must be positive.
@@ -35,7 +37,7 @@ func (m *Meter) SetRate(r Rate) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r != m.rate {
-		m.rate, m.packets, m.bytes, m.cpu = r, 0, 0, 0
+		m.rate, m.packets, m.bytes, m.cpu, m.resume = r, 0, 0, 0, 0
 	}
 }
 
@@ -70,6 +72,16 @@ func (m *Meter) Admit(now time.Duration, class tunnel.Class, packets [][]byte) i
 	return len(packets)
 }
 
+// Charge charges for packets of split mode, which must not be dropped. If they exceed the rate, the
+// messages lane waits before its next frame instead.
+func (m *Meter) Charge(now time.Duration, packets, bytes int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.packets.spend(now, time.Duration(packets)*time.Second/time.Duration(m.rate.Packets))
+	m.bytes.spend(now, time.Duration(bytes)*time.Second/time.Duration(m.rate.Bytes))
+	m.resume = now + max(m.packets.deficit(now), m.bytes.deficit(now)) - m.rate.Burst
+}
+
 // ChargeCPU charges for a frame that was decoded between start and end.
 func (m *Meter) ChargeCPU(start, end time.Duration) {
 	m.mu.Lock()
@@ -82,6 +94,9 @@ func (m *Meter) Throttle(now time.Duration, class tunnel.Class) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	wait := max(m.cpu.deficit(now)-m.burst(class), 0)
+	if class == tunnel.ClassMessages {
+		wait = max(wait, m.resume-now)
+	}
 	m.throttled += wait
 	return wait
 }

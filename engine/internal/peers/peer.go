@@ -16,6 +16,7 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -29,6 +30,8 @@ type Peer struct {
 	Lanes    [tunnel.NumClasses]*lane.Lane
 	Mismatch lane.Mismatch
 	Role     Role
+	// Split is nil unless the gateway has a [split] table.
+	Split *split.Peer
 
 	// These fields limit what the peer may do. Reach is nil until Configure is called.
 	Reach    atomic.Pointer[config.Reach]
@@ -97,6 +100,9 @@ func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
 	rate := config.PeerRate(cfg, table)
 	p.Meter.SetRate(limit.Rate{Packets: rate.Packets, Bytes: rate.Bytes, CPU: rate.Processor, Burst: rate.Burst.Duration})
 	p.Budget.SetSize(cmp.Or(table.Memory, cfg.Memory.Peer), config.Sizes(cfg))
+	if p.Split != nil {
+		p.Split.SetMemory(cmp.Or(table.Memory, cfg.Memory.Peer, limit.DefaultBudget))
+	}
 	p.Reach.Store(&reach)
 	return nil
 }

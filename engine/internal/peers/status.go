@@ -50,6 +50,7 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 	for class, l := range p.Lanes {
 		lanes[class] = l.Snapshot(timeout)
 	}
+	s.Split = p.Split.Status()
 	reportTraffic(s, lanes, p.Tunnel.Usage())
 }
 
@@ -59,6 +60,10 @@ func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot, usag
 	for _, l := range lanes {
 		addLane(s, l)
 		frames.Add(l.Link)
+	}
+	if s.Split != nil {
+		s.Sent.Bytes += s.Split.AvoidedSent
+		s.Received.Bytes += s.Split.AvoidedReceived
 	}
 	setLinkBytes(&s.Sent, usage[tunnel.Sent], frames.Bytes[tunnel.Sent])
 	setLinkBytes(&s.Received, usage[tunnel.Received], frames.Bytes[tunnel.Received])
@@ -112,6 +117,8 @@ func (p *Peer) addTotals(t *status.Totals) {
 	for _, l := range p.Lanes {
 		t.Plain += l.PacketBytes()
 	}
+	split := p.Split.Counters()
+	t.Plain += split.AvoidedSent + split.AvoidedReceived
 	for _, volume := range p.Tunnel.Usage() {
 		t.Setup += volume.Kinds[tunnel.Handshakes]
 	}

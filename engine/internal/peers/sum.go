@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 
 	"sheaf/engine/internal/lane"
@@ -30,6 +31,7 @@ func (s *Sum) Add(peers []*Peer) {
 		s.own.Memory.Sent += memory.Sent
 		s.own.Memory.Budget += memory.Budget
 		s.own.Memory.Ended += memory.Ended
+		s.addSplit(p.Split.Status())
 		s.usage.Add(new(p.Tunnel.Usage()))
 		for class, l := range p.Lanes {
 			s.lanes[class].Add(l, ctx.Done())
@@ -37,10 +39,25 @@ func (s *Sum) Add(peers []*Peer) {
 	}
 }
 
+func (s *Sum) addSplit(split *status.Split) {
+	if split == nil {
+		return
+	}
+	sum := *cmp.Or(s.own.Split, new(status.Split))
+	sum.Connections += split.Connections
+	sum.LocalKeepalives += split.LocalKeepalives
+	sum.Reserved += split.Reserved
+	sum.Add(split.SplitCounters)
+	s.own.Split = &sum
+}
+
 // Counters returns an independent copy without the memory that the peers hold.
 func (s *Sum) Counters() *Sum {
 	c := &Sum{own: s.own, usage: s.usage}
 	c.own.Memory = status.PeerMemory{Ended: s.own.Memory.Ended}
+	if split := s.own.Split; split != nil {
+		c.own.Split = &status.Split{SplitCounters: split.SplitCounters}
+	}
 	for class := range s.lanes {
 		c.lanes[class] = s.lanes[class].Clone()
 	}

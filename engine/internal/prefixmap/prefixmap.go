@@ -53,14 +53,26 @@ func (m *Map) Local(remote netip.Addr) netip.Addr {
 	if m == nil {
 		return remote
 	}
-	to, ok := m.toLocal.Lookup(remote)
-	if !ok {
-		return remote
+	return translateAddr(&m.toLocal, remote)
+}
+
+// Remote is the reverse of Local.
+func (m *Map) Remote(local netip.Addr) netip.Addr {
+	if m == nil {
+		return local
 	}
-	b := remote.AsSlice()
+	return translateAddr(&m.toRemote, local)
+}
+
+func translateAddr(t *table, a netip.Addr) netip.Addr {
+	to, ok := t.Lookup(a)
+	if !ok {
+		return a
+	}
+	b := a.AsSlice()
 	setPrefix(b, to)
-	local, _ := netip.AddrFromSlice(b)
-	return local
+	a, _ = netip.AddrFromSlice(b)
+	return a
 }
 
 // Inbound translates the source of a packet from the peer in place.

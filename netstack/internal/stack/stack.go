@@ -35,10 +35,11 @@ const (
 
 // Config describes a stack. All fields must be set.
 type Config struct {
-	MTU    int
-	Queue  int // Writers wait once this many packets are unread.
-	Buffer int // Each direction of a connection holds at most this many bytes.
-	Memory *budget.Budget
+	MTU      int
+	Queue    int // Writers wait once this many packets are unread.
+	Buffer   int // Each direction of a connection holds at most this many bytes.
+	Memory   *budget.Budget
+	TimeWait time.Duration
 }
 
 // A Stack is a TCP/IP stack with one interface. Its methods may be called concurrently, but only
@@ -92,7 +93,7 @@ func New(cfg Config) (*Stack, error) {
 	s.smallWindow = tcp.NewForwarder(s.stack, budget.MinReceive, maxInFlight, s.serveTCP)
 	s.stack.SetTransportProtocolHandler(tcp.ProtocolNumber, s.strayTCP)
 	s.stack.SetTransportProtocolHandler(udp.ProtocolNumber, udp.NewForwarder(s.stack, s.serveUDP).HandlePacket)
-	if err := s.setUp(); err != nil {
+	if err := s.setUp(cfg.TimeWait); err != nil {
 		s.Close(func() {})
 		return nil, err
 	}
@@ -100,12 +101,12 @@ func New(cfg Config) (*Stack, error) {
 	return s, nil
 }
 
-func (s *Stack) setUp() error {
+func (s *Stack) setUp(timeWait time.Duration) error {
 	first := min(firstBuffer, s.buffer)
 	sack := tcpip.TCPSACKEnabled(true)
 	moderate := tcpip.TCPModerateReceiveBufferOption(true)
 	for _, option := range []tcpip.SettableTransportProtocolOption{
-		&sack, &moderate,
+		&sack, &moderate, new(tcpip.TCPTimeWaitTimeoutOption(timeWait)),
 		&tcpip.TCPReceiveBufferSizeRangeOption{Min: MinBuffer, Default: first, Max: s.buffer},
 		&tcpip.TCPSendBufferSizeRangeOption{Min: MinBuffer, Default: first, Max: s.buffer},
 	} {

@@ -1,0 +1,260 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/internal/prefixmap"
+	"sheaf/internal/split/hold"
+	"sheaf/netstack"
+	"sheaf/parsers/builtin"
+)
+
+const (
+	ms, sec = time.Millisecond, time.Second
+	delay   = 50 * ms // delay is the link's, in each direction.
+	burst   = 5 * ms
+)
+
+var broker = netip.MustParseAddrPort("10.2.0.10:1883")
+
+// A gateway is one end of a link, without a TCP stack. Tests play the hosts on its conns.
+type gateway struct {
+	*Peer
+	accepted chan *conn
+}
+
+// A link joins two gateways with a lane that loses nothing until its epoch ends.
+type link struct {
+	t         *testing.T
+	start     time.Time
+	site, hub *gateway
+	stop      func()
+	port      uint16
+
+	mu     sync.Mutex
+	frames int
+}
+
+// bubble runs a test in virtual time. The site's windows are 10 s, and the hub has the defaults.
+func bubble(t *testing.T, test func(*testing.T, *link)) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &link{t: t, start: time.Now().Add(-sec)}
+		l.site, l.hub = l.newGateway(10*sec), l.newGateway(burst)
+		l.up()
+		defer func() {
+			l.down()
+			l.site.Reset()
+			l.hub.Reset()
+			time.Sleep(time.Hour) // The hosts' goroutines end with their connections.
+		}()
+		test(t, l)
+	})
+}
+
+func (l *link) now() time.Duration { return time.Since(l.start) }
+
+func (l *link) newGateway(window time.Duration) *gateway {
+	policy := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: window, Burst: burst}, builtin.Registry())
+	x := newProxy(Config{Policy: policy, Heartbeat: time.Minute, Clock: l.now, Log: slog.New(slog.DiscardHandler)}, 1<<30)
+	g := &gateway{accepted: make(chan *conn, 100)}
+	x.connect = func(c *conn, _, _ netip.AddrPort) { g.accepted <- c }
+	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}})
+	g.SetMemory(1 << 30)
+	return g
+}
+
+// A frame is on its way until at.
+type frame struct {
+	at       time.Time
+	segments [][]byte
+	acked    uint64
+	asks     bool
+}
+
+// up begins an epoch.
+func (l *link) up() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var ends sync.WaitGroup
+	toSite, toHub := make(chan frame, 1000), make(chan frame, 1000)
+	siteWake, hubWake := make(chan struct{}, 1), make(chan struct{}, 1)
+	siteOffer, hubOffer := l.site.Offer(), l.hub.Offer()
+	l.site.Begin(hubOffer, func() { signal(siteWake) }, func(error) { cancel() })
+	l.hub.Begin(siteOffer, func() { signal(hubWake) }, func(error) { cancel() })
+	site, hub := l.site.Peer, l.hub.Peer
+	ends.Go(func() { l.run(ctx, site, siteWake, toSite, toHub) })
+	ends.Go(func() { l.run(ctx, hub, hubWake, toHub, toSite) })
+	l.stop = func() {
+		cancel()
+		ends.Wait()
+		site.End()
+		hub.End()
+	}
+}
+
+// down ends the epoch.
+func (l *link) down() { l.stop() }
+
+// run is one end of the lane. Like thin datagrams, it answers a request within 250 ms.
+func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan frame, out chan<- frame) {
+	const never = 1000 * time.Hour
+	var written, decoded uint64
+	var arriving []frame
+	answerAt := never
+	for {
+		now := l.now()
+		for ; len(arriving) > 0 && !time.Now().Before(arriving[0].at); arriving = arriving[1:] {
+			f := arriving[0]
+			if decoded++; f.asks {
+				answerAt = min(answerAt, now+250*ms)
+			}
+			p.Heard(now, f.acked, 2*delay)
+			p.Receive(now, f.segments, func([]byte) bool { return true })
+		}
+		if min(answerAt, p.Deadline()) <= now {
+			f := frame{at: time.Now().Add(delay), acked: decoded}
+			for b := p.Next(nil, now, written+1, false); b != nil; b = p.Next(nil, now, written+1, false) {
+				f.segments = append(f.segments, b)
+			}
+			if len(f.segments) > 0 || answerAt <= now {
+				written++
+				f.asks, answerAt = p.Flushed(now, written, 10, answerAt != never), never
+				out <- f
+				l.mu.Lock()
+				l.frames++
+				l.mu.Unlock()
+			}
+		}
+		sleep := min(answerAt, p.Deadline()) - now
+		if len(arriving) > 0 {
+			sleep = min(sleep, time.Until(arriving[0].at))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case f := <-in:
+			arriving = append(arriving, f)
+		case <-wake:
+		case <-time.After(sleep):
+		}
+	}
+}
+
+// framesDuring returns how many frames cross while f runs.
+func (l *link) framesDuring(f func()) int {
+	l.mu.Lock()
+	before := l.frames
+	l.mu.Unlock()
+	f()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.frames - before
+}
+
+// A host reads everything that a conn gives it, as the relay does.
+type host struct {
+	*conn
+	l *link
+
+	mu     sync.Mutex
+	got    []byte
+	err    error
+	ended  time.Duration
+	answer bool // answer makes the host reply to pings, as a broker does.
+	pings  int
+}
+
+func (l *link) newHost(c *conn, answer bool) *host {
+	h := &host{conn: c, l: l, answer: answer}
+	go h.read()
+	return h
+}
+
+func (h *host) read() {
+	buf := make([]byte, 4096)
+	for {
+		n, err := h.TryRead(buf)
+		if errors.Is(err, netstack.ErrWouldBlock) {
+			_ = h.WaitRead()
+			continue
+		}
+		h.mu.Lock()
+		pinged := h.answer && string(buf[:n]) == ping
+		if pinged {
+			h.pings++
+		} else {
+			h.got = append(h.got, buf[:n]...)
+		}
+		if err != nil {
+			h.err, h.ended = err, h.l.now()
+		}
+		h.mu.Unlock()
+		if pinged {
+			_ = h.Send([]byte(pong))
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (h *host) send(text string) {
+	h.l.t.Helper()
+	if err := h.Send([]byte(text)); err != nil {
+		h.l.t.Fatal(err)
+	}
+}
+
+// want checks what the host has got since the last call, and how its connection has ended.
+func (h *host) want(text string, end error) {
+	h.l.t.Helper()
+	synctest.Wait()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if got := string(h.got); got != text || !errors.Is(h.err, end) {
+		h.l.t.Fatalf("at %v the host has %.80q and %v, want %.80q and %v", h.l.now(), got, h.err, text, end)
+	}
+	h.got = nil
+}
+
+// locked returns a field of the host.
+func locked[T any](h *host, field *T) T {
+	synctest.Wait()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return *field
+}
+
+// hangUp closes the host's side and, once the other side has ended, the connection.
+func (h *host) hangUp() {
+	_ = h.CloseWrite()
+	if locked(h, &h.err) == io.EOF {
+		h.Close()
+	}
+}
+
+// open returns a new client.
+func (l *link) open() *host {
+	l.port++
+	return l.newHost(l.site.open(netip.AddrPortFrom(netip.MustParseAddr("10.1.0.7"), l.port), broker), false)
+}
+
+// connect returns a client and a broker that have exchanged a CONNECT and a CONNACK.
+func (l *link) connect(connect string) (client, server *host) {
+	l.t.Helper()
+	client = l.open()
+	client.send(connect)
+	server = l.newHost(<-l.hub.accepted, true)
+	server.want(connect, nil)
+	server.send(connack)
+	time.Sleep(burst + delay)
+	client.want(connack, nil)
+	return client, server
+}

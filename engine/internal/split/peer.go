@@ -1,0 +1,353 @@
+package split
+
+import (
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/status"
+	"sheaf/engine/wire"
+	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/stream"
+	"sheaf/tunnel"
+)
+
+// retention is how long streams wait for a new epoch. It is about as long as TCP retransmits.
+const retention = 15 * time.Minute
+
+// PeerConfig connects a Peer to the rest of the gateway.
+type PeerConfig struct {
+	Name string
+	// PrefixMap returns the peer's current address translation, or nil.
+	PrefixMap func() *prefixmap.Map
+	// Wake is called, without a lock, when a host sends. It may hasten the end of an outage.
+	Wake func()
+}
+
+// A Peer holds the split connections to one other gateway, across the epochs of its messages lane.
+// The lane calls the methods from Offer to End. All methods are safe for concurrent use. End, Reset,
+// Drain and those that report may be called on a nil Peer.
+type Peer struct {
+	proxy  *Proxy
+	cfg    PeerConfig
+	budget stream.Budget
+
+	mu       sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
+	session  *stream.Session
+	conns    map[*conn]struct{}
+	clients  map[clientKey]*conn // clients has the newest connection of each MQTT client.
+	local    [2]int              // local counts the connections whose pings stay local, by keepalive.Host.
+	counts   status.SplitCounters
+	received uint64 // received counts the bytes that hosts have been given.
+
+	token, peerToken [8]byte
+	// declined says why the last epoch had no split mode. If it is empty and agreed is not set, the
+	// peer has not been heard yet.
+	declined  string
+	agreed    bool
+	heartbeat time.Duration
+	rtt       time.Duration
+	draining  int
+
+	// These two belong to the running epoch. They are nil without one.
+	wakeWriter func()
+	endEpoch   func(error)
+	deadline   time.Duration // deadline is the session's deadline as the writer knows it.
+	expiry     *time.Timer   // expiry runs between epochs.
+}
+
+// A clientKey identifies an MQTT client at a broker.
+type clientKey struct {
+	broker netip.AddrPort
+	id     string
+}
+
+// NewPeer returns the state for one peer. It allocates little until the peer connects.
+func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
+	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*conn]struct{}), clients: make(map[clientKey]*conn)}
+	p.budget.Parent = &x.budget
+	p.session = stream.NewSession(&p.budget, x.cfg.Policy.Settings().Burst)
+	rand.Read(p.token[:])
+	return p
+}
+
+// SetMemory bounds what the peer's streams may buffer, in bytes.
+func (p *Peer) SetMemory(bytes int64) { p.budget.SetLimit(bytes) }
+
+func (p *Peer) now() time.Duration { return p.proxy.cfg.Clock() }
+
+// Offer returns what this end announces at the start of an epoch.
+func (p *Peer) Offer() wire.Offer {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.expiry != nil {
+		p.expiry.Stop()
+		p.expiry = nil
+	}
+	return wire.Offer{Session: p.token, Heartbeat: p.proxy.cfg.Heartbeat}
+}
+
+// Decline records that the peer, which speaks the given wire version, has made no offer.
+func (p *Peer) Decline(version uint8) {
+	why := "the peer has no [split] table"
+	if version < wire.SplitVersion {
+		why = fmt.Sprintf("the peer runs an older release (wire version %d)", version)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if why != p.declined {
+		p.proxy.cfg.Log.Info("using packet mode instead of split mode", "peer", p.cfg.Name, "why", why)
+	}
+	p.reset()
+	p.agreed, p.declined = false, why
+}
+
+// Begin starts split mode in an epoch. The function wake makes the lane's writer ask for the
+// Deadline again, and end ends the epoch. Neither may block.
+func (p *Peer) Begin(theirs wire.Offer, wake func(), end func(error)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if theirs.Session != p.peerToken {
+		if n := len(p.conns); n > 0 {
+			p.proxy.cfg.Log.Info("peer restarted, resetting its split connections", "peer", p.cfg.Name, "connections", n)
+		}
+		p.session.Reset()
+	}
+	now := p.now()
+	p.peerToken, p.agreed, p.declined = theirs.Session, true, ""
+	p.heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, p.proxy.cfg.Heartbeat), wake, end
+	p.session.Resume(now)
+	p.revive(now)
+	p.deadline = stream.Never
+	p.update(now)
+}
+
+// Deadline returns when the next frame is due.
+func (p *Peer) Deadline() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.deadline = p.session.Deadline()
+	return p.deadline
+}
+
+// Next is [stream.Session.Next].
+func (p *Peer) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.session.Next(dst, now, frame, sparseOnly)
+}
+
+// Flushed is [stream.Session.Flushed].
+func (p *Peer) Flushed(now time.Duration, frame uint64, size int, answers bool) (asks bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.session.Flushed(now, frame, size, answers)
+}
+
+// Heard is [stream.Session.Heard].
+func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	wasAlive := p.alive(now)
+	p.rtt = rtt
+	if p.session.Heard(now, frames, rtt); !wasAlive {
+		p.revive(now)
+	}
+}
+
+// End records the end of an epoch or of its handshake. The streams wait for the next one.
+func (p *Peer) End() {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.wakeWriter, p.endEpoch = nil, nil; p.expiry != nil || !p.agreed {
+		return
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(retention, func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.expiry == timer {
+			p.reset()
+		}
+	})
+	p.expiry = timer
+}
+
+// Reset resets all connections. It must be called between epochs.
+func (p *Peer) Reset() {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reset()
+}
+
+// reset ends the session. The next offer tells the peer. The caller holds mu.
+func (p *Peer) reset() {
+	if p.expiry != nil {
+		p.expiry.Stop()
+	}
+	p.expiry, p.agreed = nil, false
+	p.session.Reset()
+	rand.Read(p.token[:])
+}
+
+// Receive consumes the segments among the packets of one frame. It returns the other packets,
+// reusing the slice, and the size of the segments. A stream is reset unless permit allows its segments.
+func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment []byte) bool) (others [][]byte, bytes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.endEpoch == nil {
+		return packets, 0
+	}
+	others = packets[:0]
+	var g stream.Segment
+	for _, b := range packets {
+		if !g.Parse(b) {
+			others = append(others, b)
+			continue
+		}
+		bytes += len(b)
+		s, err := p.session.Receive(now, &g, g.IsHeartbeat() || permit(b))
+		if err != nil {
+			p.endEpoch(fmt.Errorf("%w: %w", tunnel.ReasonLimit, err))
+			p.reset()
+			p.endEpoch = nil
+			return nil, bytes
+		}
+		if s != nil {
+			p.accept(now, s)
+		}
+	}
+	p.update(now)
+	return others, bytes
+}
+
+// accept serves a stream that the peer has opened. The caller holds mu.
+func (p *Peer) accept(now time.Duration, s *stream.Stream) {
+	key := s.Key()
+	client := netip.AddrPortFrom(p.cfg.PrefixMap().Local(key.Remote.Addr()), key.Remote.Port())
+	if c := p.newConn(s, keepalive.Broker); !p.proxy.serveStream(c, client, key.Local) {
+		c.close(now)
+	}
+}
+
+// keyOf returns the key of a stream that this end opens.
+func (p *Peer) keyOf(client, server netip.AddrPort) stream.Key {
+	return stream.Key{Local: client, Remote: netip.AddrPortFrom(p.cfg.PrefixMap().Remote(server.Addr()), server.Port())}
+}
+
+// admit decides on the SYN of a client whose server is covered by split mode. Until the peer has
+// been heard, the client waits, or its connection would stay in packet mode for its whole life.
+func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.update(now)
+	if p.declined != "" {
+		return Pass
+	}
+	switch err := p.session.CanOpen(now, p.keyOf(client, server)); {
+	case !p.agreed, p.draining > 0, err == stream.ErrInUse:
+		return Wait
+	case err != nil:
+		p.counts.Overflowed++
+		p.proxy.cfg.Log.Warn("no memory for another split connection, using packet mode; raise memory.connections or memory.peer at both gateways", "peer", p.cfg.Name)
+		return Pass
+	}
+	return Open
+}
+
+// open returns a new connection to a server behind the peer, or nil.
+func (p *Peer) open(client, server netip.AddrPort) *conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.agreed {
+		return nil
+	}
+	now := p.now()
+	defer p.update(now)
+	s, err := p.session.Open(now, p.keyOf(client, server), p.proxy.cfg.Policy.Open())
+	if err != nil {
+		return nil
+	}
+	return p.newConn(s, keepalive.Client)
+}
+
+// alive reports whether the peer is known to be alive. The caller holds mu.
+func (p *Peer) alive(now time.Duration) bool {
+	return p.agreed && now < p.session.LastHeard()+p.heartbeat*3/2
+}
+
+// revive lets the connections resume their pings and answers. The caller holds mu.
+func (p *Peer) revive(now time.Duration) {
+	for c := range p.conns {
+		if c.mqtt.Local() {
+			c.schedule(now)
+			signal(c.readable)
+		}
+	}
+}
+
+// update follows a change of the session. The caller holds mu.
+func (p *Peer) update(now time.Duration) {
+	switch {
+	case p.local[keepalive.Client] > 0:
+		p.session.SetHeartbeat(p.heartbeat)
+	case p.local[keepalive.Broker] > 0:
+		p.session.SetHeartbeat(p.heartbeat * 5 / 4) // The clients' gateway asks first, and one exchange serves both.
+	default:
+		p.session.SetHeartbeat(0)
+	}
+	if at := p.session.Deadline(); p.wakeWriter != nil && (at < p.deadline || at <= now) {
+		p.deadline = at
+		p.wakeWriter()
+	}
+}
+
+// Status returns the state of split mode, or nil if the gateway has no [split] table.
+func (p *Peer) Status() *status.Split {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := &status.Split{
+		Active: p.agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.local[0] + p.local[1],
+		Reserved: p.budget.Used(), SplitCounters: p.counts,
+	}
+	if p.agreed {
+		s.Heartbeat = p.heartbeat
+	} else if s.Why == "" {
+		s.Why = "the peer has not connected yet"
+	}
+	return s
+}
+
+// Counters returns what has been counted so far.
+func (p *Peer) Counters() status.SplitCounters {
+	if p == nil {
+		return status.SplitCounters{}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.counts
+}
+
+// allConns returns a copy of the connections. The caller holds mu.
+func (p *Peer) allConns() []*conn { return slices.Collect(maps.Keys(p.conns)) }
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,67 @@
+package engine
+
+import (
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/split"
+	"sheaf/internal/split/hold"
+	"sheaf/parsers"
+)
+
+// openSplit starts the proxy of split mode, if the configuration has a [split] table. The ports are
+// those of pub-sub servers.
+func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err error) {
+	if g.cfg.Split == nil {
+		return nil
+	}
+	settings := hold.Settings{Burst: g.cfg.Times().Window}
+	settings.Window, settings.ConfirmWindow = g.cfg.SplitWindows()
+	if settings.Urgent, err = hold.ParseFilters(g.cfg.Split.Urgent); err != nil {
+		return fmt.Errorf("[split]: urgent = %w", err)
+	}
+	cfg := split.Config{
+		Policy: hold.NewPolicy(settings, protocols), Heartbeat: g.cfg.SplitHeartbeat(), Ports: ports,
+		MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer, Clock: g.clock.Now, Log: g.log,
+	}
+	if cfg.Servers, err = config.SplitServers(g.cfg.Split); err != nil {
+		return err
+	}
+	if g.split, err = split.New(cfg); err != nil {
+		return fmt.Errorf("[split]: %w", err)
+	}
+	g.closers.push(g.split.Close)
+	return nil
+}
+
+// splitPeer returns the split connections of a server's next hop, or nil.
+func (g *Gateway) splitPeer(server netip.Addr) *split.Peer {
+	if route := g.peers.ByAddr(server); route != nil && route.NextHop != nil {
+		return route.NextHop.Split
+	}
+	return nil
+}
+
+// startSplit passes the proxy's packets to the hosts, and returns the function that ends that. It first
+// sends the messages that wait and closes the connections. A second caller waits for the first.
+func (g *Gateway) startSplit() (stop func()) {
+	if g.split == nil {
+		return func() {}
+	}
+	var reader sync.WaitGroup
+	reader.Go(func() {
+		// The port fails only when it is closed, and like any router the gateway drops what a link rejects.
+		_ = readPort(g.split, func(packets [][]byte) { _ = g.local.write(packets) })
+	})
+	return sync.OnceFunc(func() {
+		var drains sync.WaitGroup
+		for _, p := range g.peers.Active() {
+			drains.Go(p.Split.Drain)
+		}
+		drains.Wait()
+		_ = g.split.Close()
+		reader.Wait()
+	})
+}

@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// startSplitPair is like startPair, with more configuration for each gateway.
+func startSplitPair(t *testing.T, server net.Addr, carrier, clientsTables, brokerTables string) (clients, broker *site, address string) {
+	t.Helper()
+	texts, address := userspaceTexts(t, server, carrier)
+	broker, clients = start(t, texts[1]+brokerTables), start(t, texts[0]+clientsTables)
+	waitUp(t, clients, broker)
+	return clients, broker, address
+}
+
+// echoAndClose sends data and a half-close, and checks that the same comes back.
+func echoAndClose(t *testing.T, address string, data []byte) {
+	c := dial(t, address)
+	_ = c.SetDeadline(time.Now().Add(hangGuard))
+	go func() {
+		_, _ = c.Write(data)
+		_ = c.(*net.TCPConn).CloseWrite()
+	}()
+	if got, err := io.ReadAll(c); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("got %d of %d bytes, %v", len(got), len(data), err)
+	}
+}
+
+func TestSplitCarriesConnections(t *testing.T) {
+	for _, carrier := range []string{"quic", "tls"} {
+		t.Run(carrier, func(t *testing.T) {
+			clients, broker, address := startSplitPair(t, echoServer(t), carrier, "[split]", "[split]")
+			var all sync.WaitGroup
+			for i := range 11 {
+				data := make([]byte, 1<<(2*i))
+				rand.NewChaCha8([32]byte{byte(i)}).Read(data)
+				all.Go(func() { echoAndClose(t, address, data) })
+			}
+			all.Wait()
+			for _, s := range []*site{clients, broker} {
+				if p := s.g.Status().Peers[0]; !p.Split.Active || p.Split.Opened < 11 || p.Lanes[0].Epochs != 1 {
+					t.Errorf("%+v in %d epochs", p.Split, p.Lanes[0].Epochs)
+				}
+			}
+		})
+	}
+}
+
+func TestSplitNeedsBothGateways(t *testing.T) {
+	for i, tables := range [][2]string{{"[split]", ""}, {"", "[split]"}} {
+		clients, broker, address := startSplitPair(t, echoServer(t), "quic", tables[0], tables[1])
+		echoAndClose(t, address, []byte("in packet mode"))
+		with, without := []*site{clients, broker}[i].g.Status().Peers[0], []*site{broker, clients}[i].g.Status().Peers[0]
+		if s := with.Split; s.Active || s.Opened != 0 || !strings.Contains(s.Why, "no [split] table") || without.Split != nil {
+			t.Errorf("%+v and %+v", s, without.Split)
+		}
+	}
+}
+
+func TestSplitCoversOnlyTheListedServers(t *testing.T) {
+	for server, split := range map[string]bool{"10.2.0.10:1883": true, "10.2.0.11:1883": false} {
+		clients, _, address := startSplitPair(t, echoServer(t), "quic", "[split]\nserver = '"+server+"'", "[split]")
+		echoAndClose(t, address, []byte("hello"))
+		if s := clients.g.Status().Peers[0].Split; (s.Opened > 0) != split {
+			t.Errorf("%s: %+v", server, s)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package status
+
+import "time"
+
+// Split describes split mode between this gateway and one peer.
+type Split struct {
+	// Active is true if both gateways have agreed on split mode. Otherwise Why gives the reason.
+	Active bool   `json:"active"`
+	Why    string `json:"why,omitempty"`
+	// Heartbeat is the shorter of the two gateways' heartbeats.
+	Heartbeat time.Duration `json:"heartbeat_ns,omitempty"`
+	// Connections is the number of split connections that are open, and LocalKeepalives the number
+	// of those whose MQTT pings stay off the link.
+	Connections     int `json:"connections"`
+	LocalKeepalives int `json:"local_keepalives"`
+	// Reserved is the memory that the connections' streams may fill, in bytes.
+	Reserved int64 `json:"reserved_bytes"`
+	SplitCounters
+}
+
+// SplitCounters counts the events of split mode since the peer was added.
+type SplitCounters struct {
+	// Opened counts connections in both directions, and Failed those whose server at this end
+	// refused or did not answer.
+	Opened uint64 `json:"opened"`
+	Failed uint64 `json:"failed"`
+	// Overflowed counts the SYNs that were left to packet mode for lack of memory at either end.
+	Overflowed uint64 `json:"overflowed"`
+	// Expired counts the connections that this gateway closed because their MQTT host fell silent.
+	Expired uint64 `json:"expired"`
+
+	// PingsAnswered counts the pings of clients that this gateway answered, and PingsSent those that
+	// it sent to brokers in their place.
+	PingsAnswered uint64 `json:"pings_answered"`
+	PingsSent     uint64 `json:"pings_sent"`
+
+	// Resent counts the MQTT messages that a host repeated while it waited for their reply. Abandoned
+	// counts the connections that a client closed while this gateway held such messages. Both
+	// suggest that confirm_window is too long.
+	Resent    uint64 `json:"resent"`
+	Abandoned uint64 `json:"abandoned"`
+
+	// AvoidedSent and AvoidedReceived estimate the bytes of the TCP headers, ACKs and pings that never
+	// entered the tunnel. They are included in the peer's Sent.Bytes and Received.Bytes.
+	AvoidedSent     uint64 `json:"avoided_sent_bytes"`
+	AvoidedReceived uint64 `json:"avoided_received_bytes"`
+}
+
+// Add adds o to c.
+func (c *SplitCounters) Add(o SplitCounters) {
+	c.Opened += o.Opened
+	c.Failed += o.Failed
+	c.Overflowed += o.Overflowed
+	c.Expired += o.Expired
+	c.PingsAnswered += o.PingsAnswered
+	c.PingsSent += o.PingsSent
+	c.Resent += o.Resent
+	c.Abandoned += o.Abandoned
+	c.AvoidedSent += o.AvoidedSent
+	c.AvoidedReceived += o.AvoidedReceived
+}

@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+)
+
+// An Offer says that a gateway carries connections in split mode. It is the first thing after the
+// Hello of a messages lane (SPEC.md section 16).
+type Offer struct {
+	// Session is random. It changes whenever the gateway has lost its streams to this peer.
+	Session [8]byte
+	// Heartbeat is how long the gateway lets its peer be silent, in whole seconds from 1 to 65535.
+	Heartbeat time.Duration
+}
+
+const (
+	// SplitVersion is the first version that has split mode.
+	SplitVersion = 7
+
+	markOffer = 5 // No frame is that short.
+	offerLen  = 1 + 8 + 2
+)
+
+// AppendOffer appends o to dst.
+func AppendOffer(dst []byte, o Offer) []byte {
+	dst = append(append(dst, markOffer), o.Session[:]...)
+	return binary.BigEndian.AppendUint16(dst, uint16(o.Heartbeat/time.Second))
+}
+
+// ParseOffer parses the Offer at the start of b and returns its length, or 0 if b begins with
+// something else. The error is ErrShort or matches ErrFrame.
+func ParseOffer(b []byte) (o Offer, n int, err error) {
+	switch {
+	case len(b) > 0 && b[0] != markOffer:
+		return Offer{}, 0, nil
+	case len(b) < offerLen:
+		return Offer{}, 0, ErrShort
+	}
+	o = Offer{Session: [8]byte(b[1:]), Heartbeat: time.Duration(binary.BigEndian.Uint16(b[9:])) * time.Second}
+	if o.Heartbeat == 0 {
+		return Offer{}, 0, fmt.Errorf("%w: the offer of split mode has no heartbeat", ErrFrame)
+	}
+	return o, offerLen, nil
+}
