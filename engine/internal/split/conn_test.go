@@ -42,10 +42,28 @@ func TestIdleClientsShareOneHeartbeat(t *testing.T) {
 			}
 		})
 		site, hub := l.site.Status(), l.hub.Status()
-		if frames != 2*10 || site.PingsAnswered != 63 || site.LocalKeepalives != 3 || hub.PingsSent != 3*28 || hub.Expired != 0 {
+		if frames != 2*9 || site.PingsAnswered != 63 || site.LocalKeepalives != 3 || hub.PingsSent != 3*28 || hub.Expired != 0 {
 			t.Errorf("%d frames in ten minutes; site %+v, hub %+v", frames, site, hub)
 		}
 		servers[0].want("", nil)
+	})
+}
+
+func TestTrafficReplacesTheHeartbeat(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
+		if n := l.framesDuring(func() {
+			for i := range time.Duration(10) {
+				time.Sleep(time.Minute - 100*ms + i%2*sec)
+				server.send(publish1)
+				time.Sleep(100 * ms)
+				client.want(publish1, nil)
+				client.send(puback)
+			}
+			time.Sleep(sec)
+		}); n != 2*10 {
+			t.Errorf("%d frames for ten commands", n)
+		}
 	})
 }
 
