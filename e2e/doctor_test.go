@@ -151,6 +151,26 @@ var wrongSetUps = []struct {
 		c.try()
 		c.follow(c.b.site.gw, c.b.diagnosed("FAIL firewall chain forward of inet filter drops", "nft [^;]*"))
 	}},
+	{"input policy of drop", func(c clinic) {
+		c.b.site.gw.run("nft", "table inet filter { chain input { type filter hook input priority 0; policy drop; ct state established accept; meta l4proto ipv6-icmp accept; }; }")
+		c.follow(c.b.site.gw, c.b.diagnosed("FAIL firewall chain input of inet filter drops connections to UDP and TCP port 4747", "nft [^;]*"))
+	}},
+	{"MTU black hole", func(c clinic) {
+		c.b.site.gw.run("nft", "table inet hole { chain in { type filter hook prerouting priority 0; meta length > 1000 drop; }; }")
+		c.a.site.gw.ip("link set wan0 gso_max_segs 1") // The hook must see single packets.
+		c.start()
+		c.a.diagnosed("FAIL peer gw2 is down", "raise the path MTU.*answers small packets")
+	}},
+	{"another program's rule", func(c clinic) {
+		c.up()
+		c.a.site.gw.ip("route add 10.2.0.0/24 via 192.0.2.2 table 52")
+		c.a.site.gw.ip("rule add pref 5270 from 10.1.0.0/16 lookup 52")
+		eventually(c.t, hangGuard, func() string {
+			s, _ := c.a.status()
+			return missingUnless(len(s.Faults) == 1 && strings.Contains(c.a.log.String(), "traffic bypasses the tunnel"), "no warning in the status and the log")
+		})
+		c.follow(c.a.site.gw, c.a.diagnosed("FAIL ip rules .* to 10.2.0.1 leave by wan0", "ip rule [^;]*"))
+	}},
 	{"no way back at the broker", func(c clinic) {
 		c.b.site.lan.ip("route del default")
 		c.up()
@@ -194,7 +214,7 @@ var wrongSetUps = []struct {
 	}},
 }
 
-// doctor finds each of sixteen wrong set-ups and names the mend, and says that all is well
+// doctor finds each wrong set-up and names the mend, and says that all is well
 // of the right one.
 func TestDoctor(t *testing.T) {
 	sideBySide(t)

@@ -202,11 +202,20 @@ func (l *localSide) maintain(ctx context.Context) {
 	var watchers sync.WaitGroup
 	if l.tun != nil {
 		watchers.Go(func() { l.tun.Keep(l.logRepair) })
+		watchers.Go(func() { l.tun.WatchPolicy(ctx, l.logDetours) })
 	}
 	if l.guests != nil {
 		watchers.Go(func() { l.guests.Watch(ctx) })
 	}
 	watchers.Wait()
+}
+
+func (l *localSide) logDetours(fault string) {
+	if fault == "" {
+		l.log.Info("no policy rule bypasses the tunnel any more")
+		return
+	}
+	l.log.Warn("traffic bypasses the tunnel", "why", fault)
 }
 
 func (l *localSide) logRepair(r netstack.Repair) {

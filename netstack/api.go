@@ -22,6 +22,8 @@ type (
 	TUNStats = tun.Stats
 	// A Fault is a difference between a [TUN] and its configuration.
 	Fault = tun.Fault
+	// A Detour describes packets that a policy rule keeps away from the tunnel.
+	Detour = tun.Detour
 	// A Repair reports what a [TUN] has restored.
 	Repair = tun.Repair
 	// An OverlapError reports a conflict with one of the host's routes.
@@ -94,6 +96,12 @@ var (
 
 // OpenTUN creates a TUN interface in the network namespace of the calling thread.
 func OpenTUN(cfg TUNConfig) (*TUN, error) { return tun.Open(cfg) }
+
+// FindDetours asks the kernel how it would route clients' packets to the prefixes, and reports those
+// that would miss the named interface. untested is true if that cannot be known for some prefix.
+func FindDetours(name string, prefixes []netip.Prefix) (found []Detour, untested bool, err error) {
+	return tun.FindDetours(name, prefixes)
+}
 
 // CheckTUN returns the error that [OpenTUN] and adding the routes would, without changing the host.
 // It warns of more specific routes of the host that would divert packets.

@@ -26,6 +26,7 @@ import (
 func (t *Interface) Keep(report func(Repair)) {
 	changed := make(chan struct{}, 1)
 	go watchNetlink(t.events, changed, func(m syscall.NetlinkMessage) bool {
+		signal(t.policy.stale)
 		if t.concernsBypass(m) {
 			signal(t.exempt.stale)
 		}
@@ -52,6 +53,7 @@ func (t *Interface) Keep(report func(Repair)) {
 				return
 			}
 			signal(t.exempt.stale) // Messages may have been lost.
+			signal(t.policy.stale)
 			arm()
 		case <-t.failed:
 			arm()
@@ -234,6 +236,9 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 	}
 	if t.exempt.err != nil {
 		faults = append(faults, Fault{What: t.exempt.err.Error()})
+	}
+	if detours := t.policy.current(); detours != "" {
+		faults = append(faults, Fault{What: detours})
 	}
 	more, err := t.inspectRoutes(subnets)
 	return append(faults, more...), err

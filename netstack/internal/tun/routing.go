@@ -179,6 +179,7 @@ func (t *Interface) sortedRoutes() []netip.Prefix {
 }
 
 func (t *Interface) putRoute(r route) error {
+	defer signal(t.policy.stale) // Keep does not see the interface's own changes.
 	flags := uint16(unix.NLM_F_EXCL)
 	if t.standby {
 		flags = 0
@@ -193,6 +194,7 @@ func (t *Interface) putRoute(r route) error {
 }
 
 func (t *Interface) dropRoute(r route) error {
+	defer signal(t.policy.stale)
 	if err := t.kernel.remove(r); err != nil {
 		return fmt.Errorf("route %s: interface %s: removing it: %w", r.prefix, t.name, err)
 	}

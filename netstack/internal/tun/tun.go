@@ -59,6 +59,8 @@ type Interface struct {
 	bypass  bypass
 	closed  bool
 
+	policy policyWatch
+
 	reading sync.Mutex // reading guards reader.
 	reader  *tunReader
 
@@ -102,12 +104,13 @@ func newInterface(cfg *Config) (*Interface, error) {
 		routes:    make(map[netip.Prefix]routeState),
 		exempt:    exemptions{dormant: new(bart.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
-	var errs [5]error
+	var errs [6]error
 	t.handle, errs[0] = netlink.NewHandle(unix.NETLINK_ROUTE)
 	t.events, errs[1] = nl.Subscribe(unix.NETLINK_ROUTE, append(netlinkGroups, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)...)
 	t.kernel, errs[2] = openRouteSocket()
 	t.host.events, errs[3] = openRouteSocket(netlinkGroups...)
 	t.bypass.kernel, errs[4] = openRouteSocket()
+	errs[5] = t.policy.open()
 	if err := cmp.Or(errs[:]...); err != nil {
 		t.Close()
 		return nil, fmt.Errorf("TUN interface: %w", err)
@@ -356,6 +359,7 @@ func (t *Interface) Close() error {
 	t.kernel.close()
 	t.bypass.kernel.close()
 	t.host.events.close()
+	t.policy.close()
 	if t.device == nil {
 		return nil
 	}

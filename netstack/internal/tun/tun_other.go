@@ -3,6 +3,7 @@
 package tun
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"runtime"
@@ -32,6 +33,7 @@ type linuxDevice interface {
 	Routes() []netip.Prefix
 	SetFallback(metric uint32) error
 	Keep(report func(Repair))
+	WatchPolicy(ctx context.Context, report func(fault string))
 	Faults() ([]Fault, error)
 	Restore() ([]Fault, error)
 	Close() error
@@ -45,6 +47,9 @@ func (*Interface) Looped(*ip.Header, func(netip.Addr) bool) bool { return false 
 
 // Check fails with [ErrNoTUN].
 func Check(Config, Plan) ([]error, error) { return nil, errNoDevice }
+
+// FindDetours fails with [ErrNoTUN].
+func FindDetours(string, []netip.Prefix) ([]Detour, bool, error) { return nil, false, errNoDevice }
 
 // PutFallbacks fails with [ErrNoTUN].
 func PutFallbacks(uint32, []netip.Prefix) error { return errNoDevice }

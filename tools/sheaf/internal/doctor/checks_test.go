@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
@@ -111,6 +112,12 @@ var checkCases = map[string]struct {
 	"running interface": {"FAIL interface sheaf0 is down", func(x *trial) {
 		x.start()
 		x.net.interfaceByName("sheaf0").up = !x.broken
+	}},
+	"policy rules": {"FAIL ip rules an ip rule overrides the route for 10.2.0.0/24", func(x *trial) {
+		x.start()
+		x.host.detours = func(iface string, prefixes []netip.Prefix) ([]netstack.Detour, bool, error) {
+			return either(x, nil, []netstack.Detour{{Prefix: prefixes[0], Out: "eth1"}}), iface != "sheaf0", nil
+		}
 	}},
 	"fallback": {"warn fallback a leftover", func(x *trial) {
 		x.net.routes = append(x.net.routes, netEntry{prefix: netip.MustParsePrefix(either(x, "10.2.0.0/24", "10.3.0.0/24")), ours: true, spare: true})

@@ -66,6 +66,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"interface name", hasNetwork, d.checkName},
 		{"routes", hasNetwork, d.checkRoutes},
 		{"running interface", hasNetwork, d.checkRunningInterface},
+		{"policy rules", hasNetwork, d.checkPolicy},
 		{"fallback", hasNetwork, d.checkFallback},
 		{"forwarding", hasNetwork, d.checkForwarding},
 		{"rp_filter", hasNetwork, d.checkReversePath},

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/netstack"
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/privilege"
@@ -67,6 +68,7 @@ func newFakeHost(t *testing.T) *fakeHost {
 			return "", exec.ErrNotFound
 		},
 		listener: privilege.ListenerOf,
+		detours:  func(string, []netip.Prefix) ([]netstack.Detour, bool, error) { return nil, false, nil },
 		links:    fakePath{},
 	}
 	p.set(t, tunDriver, "")
@@ -215,6 +217,9 @@ func TestDoctorHost(t *testing.T) {
 		{"route missing", without("10.2.0.0/24"), running, "FAIL routes 10.2.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
 		{"added route missing", without("10.8.0.0/24"), running, "FAIL routes 10.8.0.0/24 (peer datacentre) has no route to interface sheaf7", "the gateway's log"},
 		{"route inside an added one", route("10.8.0.128/25", "eth1"), running, "warn routes peer datacentre: route 10.8.0.0/24: interface eth1 has the more specific route 10.8.0.128/25", "ip route"},
+		{"rules untested", func(_ *testing.T, p *fakeHost) {
+			p.host.detours = func(string, []netip.Prefix) ([]netstack.Detour, bool, error) { return nil, true, nil }
+		}, nil, "warn ip rules other programs have policy rules", "while the gateway is running"},
 		{"fallback to come", func(*testing.T, *fakeHost) {}, nil, "ok fallback after the first sheaf up, packets to the peers' 3 subnets will be refused", ""},
 		{"fallback", func(t *testing.T, p *fakeHost) {
 			for _, f := range []string{"10.2.0.0/24", "10.99.0.2/32", "fd00:2::/64"} {

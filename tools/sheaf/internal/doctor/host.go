@@ -11,6 +11,7 @@ import (
 
 	"github.com/gaissmai/bart"
 
+	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/privilege"
 	"sheaf/tunnel"
 )
@@ -23,12 +24,17 @@ type host struct {
 	output  func(ctx context.Context, command string) (string, error) // output runs a command line.
 	// listener identifies the process that listens at a Unix socket.
 	listener func(path string) (u privilege.User, pid int, err error)
+	// detours finds the prefixes that policy rules keep away from an interface.
+	detours func(iface string, prefixes []netip.Prefix) (found []netstack.Detour, untested bool, err error)
 	// links opens the connections that test the path to a peer.
 	links pathNetwork
 }
 
 func localHost() *host {
-	return &host{network: readNetwork, now: time.Now, output: commandOutput, listener: privilege.ListenerOf, links: tunnel.HostNetwork{}}
+	return &host{
+		network: readNetwork, now: time.Now, output: commandOutput,
+		listener: privilege.ListenerOf, detours: netstack.FindDetours, links: tunnel.HostNetwork{},
+	}
 }
 
 // file returns the location of a system file.

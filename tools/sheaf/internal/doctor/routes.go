@@ -69,6 +69,33 @@ func (d *doctor) checkRunningInterface() {
 	}
 }
 
+// checkPolicy checks that no other program's policy rule overrides the routes to the peers.
+func (d *doctor) checkPolicy() {
+	prefixes := d.configured()
+	if d.isRunning() {
+		clear(prefixes)
+		for _, p := range d.running.Peers {
+			for _, text := range p.Allowed {
+				if prefix, err := netip.ParsePrefix(text); err == nil && !p.Withdrawn {
+					prefixes[prefix] = true
+				}
+			}
+		}
+	}
+	found, untested, err := d.host.detours(d.runningInterface(), slices.SortedFunc(maps.Keys(prefixes), netip.Prefix.Compare))
+	for _, detour := range found {
+		d.fail("ip rules", detour.Fix+"; also add it to the saved network configuration", "%v", detour)
+	}
+	switch {
+	case err != nil:
+		d.warn("ip rules", `check that "ip rule" works for this user`, "%v", err)
+	case untested:
+		d.warn("ip rules", "run doctor again while the gateway is running", "other programs have policy rules, which cannot be tested for subnets that have no route")
+	case len(found) == 0:
+		d.ok("ip rules", "no policy rule diverts unmarked packets from the tunnel")
+	}
+}
+
 // configured returns the prefixes of the configured peers.
 func (d *doctor) configured() map[netip.Prefix]bool {
 	all := make(map[netip.Prefix]bool)

@@ -1,0 +1,33 @@
+package tun
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+// A Detour describes packets that a policy rule (ip-rule(8)) keeps away from the route that the
+// main table has for them.
+type Detour struct {
+	Prefix netip.Prefix // Prefix is the route that is bypassed.
+	To     netip.Addr   // To is an affected address in Prefix.
+	// From and In are the source and the interface of forwarded packets. In is empty for the host's own.
+	From netip.Addr
+	In   string
+	// Out is the interface by which the packets leave. It is empty if they are discarded.
+	Out   string
+	Table uint32
+	// Fix is the command that adds a rule to restore the route.
+	Fix string
+}
+
+// String describes the detour without its fix.
+func (d Detour) String() string {
+	packets := fmt.Sprintf("this host's packets to %v", d.To)
+	if d.In != "" {
+		packets = fmt.Sprintf("packets from %v on %s to %v", d.From, d.In, d.To)
+	}
+	if d.Out == "" {
+		return fmt.Sprintf("an ip rule overrides the route for %v: %s are discarded", d.Prefix, packets)
+	}
+	return fmt.Sprintf("an ip rule overrides the route for %v: %s leave by %s (table %d), outside the tunnel", d.Prefix, packets, d.Out, d.Table)
+}

@@ -1,0 +1,104 @@
+//go:build linux
+
+package tun
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// A policyWatch keeps the result of the last search for detours. A search can take thousands of
+// look-ups, so it has its own sockets and runs without the interface's routing lock.
+type policyWatch struct {
+	stale chan struct{} // stale asks for a new search.
+	fault atomic.Pointer[string]
+
+	mu     sync.Mutex // mu guards the sockets.
+	kernel *routeSocket
+	handle *netlink.Handle
+}
+
+// policyRest is the shortest pause between two searches.
+const policyRest = 250 * time.Millisecond
+
+func (w *policyWatch) open() (err error) {
+	w.stale = make(chan struct{}, 1)
+	if w.kernel, err = openRouteSocket(); err != nil {
+		return err
+	}
+	w.handle, err = netlink.NewHandle(unix.NETLINK_ROUTE)
+	return err
+}
+
+func (w *policyWatch) close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.kernel.close()
+	if w.handle != nil {
+		w.handle.Close()
+	}
+	w.kernel, w.handle = nil, nil
+}
+
+// current returns the description of the detours, or "" if there are none.
+func (w *policyWatch) current() string {
+	if fault := w.fault.Load(); fault != nil {
+		return *fault
+	}
+	return ""
+}
+
+// WatchPolicy searches for a [Detour] around the added routes after each change that
+// [Interface.Keep] sees, until ctx ends. It uses at most a tenth of a CPU. When the result changes,
+// it calls report with a description, which is empty once no detour remains. [Interface.Faults]
+// includes that description.
+func (t *Interface) WatchPolicy(ctx context.Context, report func(fault string)) {
+	for w := &t.policy; ; {
+		began := time.Now()
+		switch fault, err := t.describeDetours(); {
+		case err != nil: // A concurrent change can interrupt a listing.
+			signal(w.stale)
+		case fault != w.current():
+			w.fault.Store(&fault)
+			report(fault)
+		}
+		select {
+		case <-time.After(max(policyRest, 9*time.Since(began))):
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-w.stale:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// describeDetours describes the first detour and counts the others.
+func (t *Interface) describeDetours() (string, error) {
+	prefixes, w := t.Routes(), &t.policy
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.kernel == nil {
+		return w.current(), nil
+	}
+	p, err := readPolicy(w.kernel, w.handle, t.index)
+	if err != nil {
+		return "", err
+	}
+	switch found, _ := p.detours(prefixes); len(found) {
+	case 0:
+		return "", nil
+	case 1:
+		return fmt.Sprintf("%v; run: %s", found[0], found[0].Fix), nil
+	default:
+		return fmt.Sprintf(`%v; %d routes are affected, and "sheaf doctor" prints the rules that restore them`, found[0], len(found)), nil
+	}
+}
