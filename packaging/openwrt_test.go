@@ -23,7 +23,7 @@ func TestOpenWrt(t *testing.T) {
 	}
 	config = strings.Replace(config, "enabled '0'", "enabled '1'", 1)
 	first := start(config)
-	contains(t, first, "command "+sheaf+" up -c "+toml, "respawn")
+	contains(t, first, "command "+sheaf+" up -c "+toml, "respawn", "file "+sheaf)
 
 	if start(config+`config peer
 		option name 'other'
@@ -45,5 +45,12 @@ func TestOpenWrt(t *testing.T) {
 	if out, err := exec.Command("busybox", rc...).CombinedOutput(); err == nil || !strings.Contains(string(out), "nowhere") || read(t, toml) != good {
 		t.Errorf("a wrong option: %v: %s", err, out)
 	}
+
+	write(t, uci, config+"config sheaf main\noption listen '192.0.2.77:4747'\n")
+	if out, err := exec.Command("busybox", rc...).CombinedOutput(); err == nil || !strings.Contains(string(out), "no such address") {
+		t.Errorf("an unassigned address: %v: %s", err, out)
+	}
+	contains(t, run(t, "busybox", append(rc, "boot")...), "up -c "+toml, "respawn")
+
 	contains(t, start(strings.Replace(config, "# option config_file", "option config_file", 1)), "up -c "+root+"/etc/sheaf/sheaf.toml")
 }

@@ -14,13 +14,15 @@ procd_open_instance() { :; }
 procd_set_param() { echo "$@"; }
 procd_close_instance() { :; }
 
+start() { start_service; }
+
 # Like procd, this returns before the gateway has ended.
 stop() { [ ! -e "$ROOT/pid" ] || { (sleep 1 && kill "$(cat "$ROOT/pid")") & } }
 
 ROOT=$1
 . "$ROOT/etc/init.d/sheaf"
 PROG=$2 GENERATED=$ROOT$GENERATED
-case " start_service $EXTRA_COMMANDS " in
+case " start_service boot $EXTRA_COMMANDS " in
 *" ${3:-start_service} "*) "${3:-start_service}" ;;
 *) exit 2 ;;
 esac
