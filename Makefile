@@ -1,6 +1,8 @@
 # Run `make` to list the targets. Those marked (root) install the Debian packages they need.
 
 GO        ?= go
+# Packages use the newest patch release. 1.26.8 can crash on 32-bit systems (golang/go#81037).
+PACKAGE_GO ?= go1.26.12
 PREFIX    ?= /usr/local
 FUZZTIME  ?= 30s
 CAPTURES  ?= ../shared/captures
@@ -46,7 +48,7 @@ uninstall: ## Remove what install wrote, and keep the key and the configuration
 	@packaging/install.sh uninstall '$(DESTDIR)' '$(PREFIX)'
 
 packages: ## Build .deb, .rpm and .tar.xz packages for TARGETS in bin/packages
-	GO=$(GO) packaging/build.sh bin/packages $(TARGETS)
+	GO=$(GO) GOTOOLCHAIN=$(PACKAGE_GO) packaging/build.sh bin/packages $(TARGETS)
 
 packagers:
 	@$(INSTALL) $(PACKAGING)

@@ -3,6 +3,7 @@ package packaging
 import (
 	"debug/buildinfo"
 	"debug/elf"
+	goversion "go/version"
 	"log"
 	"os"
 	"os/exec"
@@ -207,5 +208,14 @@ func TestOneVersion(t *testing.T) {
 		"kubernetes/clients.yaml": "image: sheaf:", "kubernetes/broker.yaml": "image: sheaf:", "kubernetes/hubs.yaml": "image: sheaf:",
 	} {
 		contains(t, read(t, path), before+version.Number)
+	}
+}
+
+// The installed Go may be older, and its runtime then crashes on 32-bit systems.
+func TestPackagesUsePatchedGo(t *testing.T) {
+	t.Chdir("..")
+	_, rest, _ := strings.Cut(run(t, "make", "--no-print-directory", "-n", "packages"), "GOTOOLCHAIN=")
+	if toolchain, _, _ := strings.Cut(rest, " "); goversion.Compare(toolchain, "go1.26.12") < 0 {
+		t.Errorf("packages are built with %q", toolchain)
 	}
 }
