@@ -18,7 +18,7 @@ func (c controller) InspectRoutes() []Route { return c.routes.Inspect() }
 func (c controller) Ready() error           { return cmp.Or(c.drainer.Ready(), c.peers.Ready()) }
 
 func (c controller) History() []status.Sample {
-	return c.history.Samples(c.clock.Now(), time.Now(), c.totals())
+	return c.history.Samples(c.clock.Now(), time.Now(), c.peers.Totals())
 }
 
 func (c controller) Peers(sel status.Selection) ([]PeerStatus, error) {

@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"testing"
 
@@ -65,5 +66,30 @@ func TestPageHistory(t *testing.T) {
 	})
 	if last := view.History[len(view.History)-2]; last.Plain == 0 || before.Link.Setup == 0 || last.Setup < before.Link.Setup || last.Link <= last.Setup {
 		t.Errorf("history %+v after %+v", view.History, before.Link)
+	}
+}
+
+// The page's ratio has the same figures as that of "sheaf status", whatever strangers send.
+func TestPageTotalsMatchStatus(t *testing.T) {
+	t.Parallel()
+	texts, address := userspaceTexts(t, echoServer(t), "quic")
+	broker, clients := start(t, texts[1]), start(t, texts[0])
+	echo(t, dial(t, address))
+	stranger, err := net.Dial("udp", broker.g.Addr().String())
+	must(t, err)
+	defer stranger.Close()
+	_, err = stranger.Write(make([]byte, 1200))
+	must(t, err)
+	echo(t, dial(t, address))
+	for _, site := range []*site{clients, broker} {
+		site.stop()
+		p, history := site.g.Status().Peers[0], controller{site.g}.History()
+		want := status.Totals{
+			Plain: p.Sent.Bytes + p.Received.Bytes, Link: p.Sent.BytesWire + p.Received.BytesWire,
+			Setup: p.Sent.Link.Handshakes + p.Received.Link.Handshakes,
+		}
+		if got := history[len(history)-1].Totals; got != want {
+			t.Errorf("the page has %+v, and status has %+v", got, want)
+		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/billing"
-	"sheaf/engine/status"
 )
 
 // Status returns a snapshot of the gateway. A lane that stays busy contributes earlier counters.
@@ -73,18 +72,10 @@ func plural(n int, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
-// totals returns the bytes of all present and former peers.
-func (g *Gateway) totals() status.Totals {
-	t := g.peers.Totals()
-	sent, received := g.tunnel.Total()
-	t.Link = sent + received
-	return t
-}
-
 // sample updates the figures that depend on time, until ctx ends.
 func (g *Gateway) sample(ctx context.Context) {
 	for tick := time.Tick(billing.Interval); ; {
-		totals := g.totals()
+		totals := g.peers.Totals()
 		g.history.Add(g.clock.Now(), totals)
 		g.account.Savings(time.Now(), totals.Plain)
 		g.account.Update()

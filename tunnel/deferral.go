@@ -110,7 +110,7 @@ func (p *Peer) admit() error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.journal.lastErr = &PeerError{p.name, "accept its connection", d}
+	p.journal.lastErr = &PeerError{p.name, "connection not accepted", d}
 	return d
 }
 

@@ -44,7 +44,7 @@ func (j *journal) down(err error) {
 		j.connected, j.since = false, time.Now()
 		clear(j.causes[:])
 	}
-	j.lastErr = &PeerError{j.peer, "stay connected", err}
+	j.lastErr = &PeerError{j.peer, "disconnected", err}
 }
 
 // localAddress matches the part of a net.OpError that differs from attempt to attempt.

@@ -32,6 +32,9 @@ func TestEachCauseIsLoggedOnce(t *testing.T) {
 	j.up(TLS)
 	fail(QUIC, "while connected", 3)
 	j.down(ReasonLost)
+	if got := j.lastErr.Error(); !strings.HasSuffix(got, ": disconnected: "+ReasonLost.Error()) {
+		t.Errorf("error %q", got)
+	}
 	fail(QUIC, "no answer", 4)
 	fail(QUIC, "cause #", 3+maxLoggedCauses)
 }

@@ -120,7 +120,8 @@ type Route struct {
 type Totals struct {
 	// Plain counts the original IP packets, which is what the link would carry without the tunnel.
 	Plain uint64 `json:"plain"`
-	// Link counts what the link did carry. Setup is the part of it that was spent on connecting.
+	// Link counts what the link did carry for peers, without unauthenticated clients. Setup is the
+	// part of it that was spent on connecting.
 	Link  uint64 `json:"link"`
 	Setup uint64 `json:"setup"`
 }

@@ -108,7 +108,7 @@ func TestEveryCommandSeesPeerFiles(t *testing.T) {
 	expectOutput(t, cli.ExitOK, "Added", "peer", "add", "clients", "--fingerprint", p.Prints[0], "--allowed", "10.99.0.1", "-c", p.Broker)
 	bad := filepath.Join(peers, "bad.toml")
 	clitest.WriteText(t, bad, "alowed = []")
-	expectOutput(t, cli.ExitOK, "is valid: 1 peer", "up", "--check", "-c", p.Broker)
+	expectOutput(t, cli.ExitOK, "can start, but has 1 error in peer or port files; in effect: 1 peer", "up", "--check", "-c", p.Broker)
 	expectOutput(t, cli.ExitOK, "will not be applied: "+bad, "up", "--check", "-c", p.Broker)
 	startPair(t, p)
 	expectOutput(t, cli.ExitOK, "warning: not applied: "+bad, "status", "-c", p.Broker)

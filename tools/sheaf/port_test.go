@@ -89,6 +89,7 @@ func TestCheckPorts(t *testing.T) {
 	check(0, "is valid: 1 peer, 2 guests\n")
 	clitest.WriteText(t, filepath.Join(dir, "ports", "m2.toml"), "at = \"vhost-user:../s/"+strings.Repeat("m", 108)+"\"\n")
 	check(0, "a socket path is limited to 107")
+	check(0, "can start, but has 1 error in peer or port files")
 	clitest.WriteText(t, config, strings.Replace(clitest.ReadText(t, config), "s/m1", "none/m1", 1))
 	check(2, `line 11: [[vm.port]] "m1": at: the socket directory `)
 }

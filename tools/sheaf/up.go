@@ -92,7 +92,7 @@ func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error
 	for _, f := range unused {
 		fmt.Fprintln(stderr, "sheaf: warning: will not be applied:", display.OneLine(f.Error()))
 	}
-	what := display.Count(uint64(len(peers)), "peer")
+	what, skipped := display.Count(uint64(len(peers)), "peer"), len(unused)
 	if cfg.VM != nil {
 		ports, faults := engine.InspectPorts(cfg)
 		for _, f := range faults {
@@ -100,10 +100,15 @@ func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error
 				return engine.Locate(path, fmt.Errorf("[[vm.port]] %q: at: %w; %s", f.Port, f.Err, f.Mend))
 			}
 			cli.PrintError(stderr, f)
+			skipped++
 		}
 		what += ", " + display.Count(uint64(len(ports)), "guest")
 	}
-	_, err = fmt.Fprintf(stdout, "%s is valid: %s\n  profile %s: %v\n%s", path, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), view.DescribeTariff(cfg))
+	verdict := "is valid"
+	if skipped > 0 {
+		verdict = "can start, but has " + display.Count(uint64(skipped), "error") + " in peer or port files; in effect"
+	}
+	_, err = fmt.Fprintf(stdout, "%s %s: %s\n  profile %s: %v\n%s", path, verdict, what, cmp.Or(cfg.Profile, engine.ProfileDefault), cfg.Times(), view.DescribeTariff(cfg))
 	return err
 }
 

@@ -225,7 +225,7 @@ func (s *Set) Sorted() []*Peer {
 	return all
 }
 
-// Totals returns the packet bytes and set-up bytes of all present and former peers.
+// Totals returns the packet, link and set-up bytes of all present and former peers.
 func (s *Set) Totals() status.Totals {
 	s.mu.Lock()
 	defer s.mu.Unlock()

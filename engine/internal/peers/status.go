@@ -28,9 +28,6 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 	s := p.status()
 	var t status.Totals
 	p.addTotals(&t)
-	for _, volume := range p.Tunnel.Usage() {
-		t.Link += volume.Bytes
-	}
 	row := status.PeerSummary{
 		Name: s.Name, Fingerprint: s.Fingerprint, State: s.Condition(), Remote: s.Remote, Heard: s.Heard, Allowed: allowed,
 		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
@@ -112,7 +109,7 @@ func (p *Peer) PollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
 	return p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame)
 }
 
-// addTotals adds the peer's packet bytes and set-up bytes to t.
+// addTotals adds the peer's packet, link and set-up bytes to t.
 func (p *Peer) addTotals(t *status.Totals) {
 	for _, l := range p.Lanes {
 		t.Plain += l.PacketBytes()
@@ -120,6 +117,7 @@ func (p *Peer) addTotals(t *status.Totals) {
 	split := p.Split.Counters()
 	t.Plain += split.AvoidedSent + split.AvoidedReceived
 	for _, volume := range p.Tunnel.Usage() {
+		t.Link += volume.Bytes
 		t.Setup += volume.Kinds[tunnel.Handshakes]
 	}
 }

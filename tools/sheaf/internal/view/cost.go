@@ -53,21 +53,26 @@ func DescribeTariff(cfg *engine.Config) string {
 	return "  " + strings.Join(append(parts, "month_file "+cfg.MonthPath()), ", ") + "\n"
 }
 
-// writeMonth writes the total cost of the link, including set-up.
-func writeMonth(w io.Writer, s *engine.Status) {
+// writeMonth writes the total cost of the link, including set-up. It compares that with the peers'
+// counters only if s holds all peers.
+func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 	link := s.Link.Sent + s.Link.Received
 	var peers engine.Traffic
 	for _, p := range s.Peers {
 		peers = sumTraffic(peers, sumTraffic(p.Sent, p.Received))
 	}
-	if link > peers.BytesWire {
+	if allPeers && link > peers.BytesWire {
 		fmt.Fprintf(w, "  %s exchanged with unauthenticated clients, removed peers or in failed attempts\n", display.Size(float64(link-peers.BytesWire)))
 	}
 	m := s.Month
 	if m == nil {
 		return
 	}
-	fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
+	if allPeers {
+		fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
+	} else {
+		fmt.Fprintf(w, "  since start-up, including set-up, for all peers: %s\n", Priced(link, m.Tariff))
+	}
 	if was := m.Previous; was.Name != "" {
 		fmt.Fprintf(w, "  month %s: %s\n", display.Escape(was.Name), Monthly(was.Bytes, m.Tariff))
 	}

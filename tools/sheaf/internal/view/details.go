@@ -32,7 +32,7 @@ func writeStack(w io.Writer, s *netstack.StackStats) {
 
 // writeDetails writes what --verbose adds to the summary.
 func writeDetails(w io.Writer, s *engine.Status, peers []engine.PeerStatus, rates *interval, v *Options) {
-	writeGateway(w, s)
+	writeGateway(w, s, v)
 	writeGuests(w, s, timeOf(s), v)
 	if len(v.Peers) == 0 && len(peers) > fewPeers {
 		fmt.Fprintf(w, "\ndetails of all %d peers (name a PEER to see only its own)\n", len(peers))
@@ -53,9 +53,9 @@ func writeDetails(w io.Writer, s *engine.Status, peers []engine.PeerStatus, rate
 }
 
 // writeGateway writes the details that belong to no single peer.
-func writeGateway(w io.Writer, s *engine.Status) {
+func writeGateway(w io.Writer, s *engine.Status, v *Options) {
 	fmt.Fprintf(w, "\ngateway started %s\n  fingerprint %s\n", s.Since.Format(time.DateTime), display.Escape(s.Fingerprint))
-	writeMonth(w, s)
+	writeMonth(w, s, len(v.Peers) == 0)
 	writeSaved(w, s)
 	if s.Unroutable > 0 {
 		fmt.Fprintf(w, "  %s had no route to a peer\n", display.Count(s.Unroutable, "packet"))

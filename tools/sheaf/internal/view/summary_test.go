@@ -62,3 +62,20 @@ func TestSummaryWaitsForEnoughTraffic(t *testing.T) {
 		clitest.WantWords(t, summary(engine.PeerStatus{Sent: engine.Traffic{Bytes: 1000, BytesWire: link}}), "ratio "+want)
 	}
 }
+
+// The gateway sends only the selected peer, but its link totals include the others.
+func TestOtherPeersAreNotUnauthenticated(t *testing.T) {
+	s := &engine.Status{
+		Link: engine.LinkTotal{Sent: 9000}, Month: &engine.MonthStatus{},
+		Peers: []engine.PeerStatus{{Name: "a", Sent: engine.Traffic{Bytes: 5000, BytesWire: 1000}}},
+	}
+	for _, selected := range [][]string{nil, {"a"}} {
+		var out strings.Builder
+		WriteStatus(&out, s, nil, &Options{Verbose: true, Top: 10, Peers: selected})
+		for _, figure := range []string{"8.0 kB exchanged with unauthenticated", "; without sheaf 5.0 kB"} {
+			if strings.Contains(out.String(), figure) != (selected == nil) {
+				t.Errorf("peers %v, %q:\n%s", selected, figure, &out)
+			}
+		}
+	}
+}
