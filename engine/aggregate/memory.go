@@ -29,7 +29,7 @@ func (l *Lane) Memory() Memory {
 	p := &m.pending
 	held := Memory{
 		Received: codec.Received(m.encoder, x.decoder) + codec.Held(x.packets),
-		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes + m.flows.scanned*scannerBytes +
+		Sent: codec.Sent(m.encoder, x.decoder) + len(m.flows.all)*flowBytes + m.flows.scanned*(scannerBytes+m.scheduler.FlowBytes()) +
 			len(m.stats.Messages)*eventBytes +
 			codec.Held(p.list) + codec.Held(p.groups) + p.kept + cap(p.store) + cap(p.events) +
 			codec.Held(m.spans) + codec.Held(m.account.shares) + cap(m.control) + cap(m.bodies) + cap(m.literals.buf),

@@ -265,9 +265,7 @@ func (m *Merger) learn(d *codec.Decoder) {
 			m.encoder.Unpaired(n)
 		}
 	}
-	if more := m.encoder.Owing() - owing; more > 0 {
-		m.scheduler.ExpectResponses(more)
-	}
+	m.scheduler.Received(m.encoder.Owing() - owing)
 }
 
 // Stats returns what was counted so far. It is a view: valid until the next

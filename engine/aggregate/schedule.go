@@ -24,7 +24,7 @@ func (m *Merger) schedule(now time.Duration, f *flow) {
 	p := schedule.Packet{
 		ICMP: g.Kind == codec.IP4 && f.Key.Proto == ip.ICMP || g.Kind == codec.IP6 && f.Key.Proto == ip.ICMPv6,
 		TCP:  g.Kind.TCP(), Flags: g.Flags, Seq: seqnum.Value(m.seg.Seq), Ack: seqnum.Value(m.seg.Ack),
-		Len: len(m.seg.Payload()),
+		Len: len(m.seg.Payload()), Messages: len(g.Spans),
 	}
 	for i := range g.Spans {
 		p.Classes = p.Classes.With(g.Spans[i].Class)

@@ -164,3 +164,31 @@ func TestReasonsMatchTheScheduler(t *testing.T) {
 		}
 	}
 }
+
+// The Merger must tell the scheduler of the peer's frames, or it cannot see what released a message.
+func TestMessageReleasedByAResponseIsNotBatched(t *testing.T) {
+	for response, want := range map[bool]time.Duration{true: 25 * ms, false: 2 * time.Second} {
+		p := newPair(t, Config{Window: 2 * time.Second})
+		m, now := &p.ends[0].Merger, time.Second
+		var seq [2]uint32
+		publish := func(client int) {
+			b := codectest.Publish("a", "b", 0)
+			p.add(0, now, segment{Client: client, Flags: 0x18, Seq: seq[client], Payload: b}.Packet())
+			seq[client] += uint32(len(b))
+		}
+		publish(1)
+		for range 20 { // Another client keeps the lane batching.
+			now += 100 * ms
+			publish(0)
+		}
+		p.flush(0, now)
+		if now += 10 * ms; response {
+			p.add(1, now, segment{Client: 1, Down: true, Flags: 0x10, Ack: seq[1]}.Packet())
+			p.flush(1, now)
+		}
+		publish(1)
+		if at, _, _ := m.Deadline(); at-now != want {
+			t.Errorf("response %v: the message waits %v, want %v", response, at-now, want)
+		}
+	}
+}

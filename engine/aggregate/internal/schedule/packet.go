@@ -15,8 +15,9 @@ type Packet struct {
 	Seq, Ack  seqnum.Value
 	Len       int // Len is the length of the payload.
 
-	Classes Classes // Classes holds the classes of the messages in the payload.
-	Topic   uint16  // Topic is a hash of the first message's topic or type.
+	Messages int     // Messages is the number of messages, or parts of them, in the payload.
+	Classes  Classes // Classes holds the classes of the messages in the payload.
+	Topic    uint16  // Topic is a hash of the first message's topic or type.
 
 	// Covered is the number of segments that a pure ACK acknowledges and no frame has acknowledged yet.
 	Covered int
@@ -52,6 +53,7 @@ type Flow struct {
 
 	next         seqnum.Value // next follows the last byte that the flow has sent.
 	lastAck      seqnum.Value // lastAck is the acknowledgement number of the last pure ACK.
+	frameAck     seqnum.Value // frameAck is the value that lastAck had when the current frame began.
 	keepaliveAck seqnum.Value // keepaliveAck is that of the last keepalive, or of its response's ACK.
 
 	payloadAt    time.Duration // payloadAt is the time of the last payload.
@@ -63,6 +65,7 @@ type Flow struct {
 
 	gaps    gapHistory
 	pingGap [1]gapRecord
+	sender  *sender // sender is nil unless the lane batches and the flow has sent a message.
 }
 
 // advance records a TCP segment, and reports whether it begins before the flow's next byte.

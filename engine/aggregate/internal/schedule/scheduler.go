@@ -67,12 +67,14 @@ type Scheduler struct {
 
 	messageGaps, pingGaps gapPredictor
 	batch                 batcher
+	blocks                blockDetector
 }
 
 // New returns a Scheduler. Until it has seen traffic, it assumes that messages come close together
 // and that keepalives do not.
 func New(c Config) *Scheduler {
 	s := &Scheduler{cfg: c, pingGaps: gapPredictor{mean: 2 * c.PingWait}, batch: newBatcher(c.Window)}
+	s.blocks.window = c.Window
 	s.cfg.Window = min(c.Window, burstWindow)
 	return s
 }
@@ -88,6 +90,7 @@ type frame struct {
 	urgent, data deadline // urgent and data are the arrival times of the first packet of each class.
 	acks, pings  deadline // acks and pings are the earliest deadlines of the packets of each class.
 	alone        deadline // alone is set if no further message is expected within the window.
+	blocked      deadline // blocked is the earliest deadline of the packets that a blocked sender depends on.
 	pongs        int
 
 	// allAcked and halfAcked report how much of a known set of receivers has acknowledged.
@@ -127,10 +130,15 @@ func (g *Group) isHalf() bool     { return g.known() && 2*g.members >= g.expecte
 
 // Add records a packet of flow f that has joined group g. The Scheduler may refer to f later.
 func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
+	s.blocks.tick(now)
 	if f.frame != s.frames {
-		f.frame, f.acks = s.frames, 0
+		f.frame, f.acks, f.frameAck = s.frames, 0, f.lastAck
 	}
-	r := s.classify(now, p, f, p.TCP && f.advance(p))
+	old := p.TCP && f.advance(p)
+	r := s.classify(now, p, f, old)
+	if s.batch.enabled() && !old && (r.class == parsers.ClassData || r.class == parsers.ClassAck) {
+		s.unblock(now, p, f)
+	}
 	if g.members == 0 {
 		g.payload = p.Len > 0
 		if r.class != parsers.ClassUrgent {
@@ -144,6 +152,25 @@ func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 		s.frame.alone = deadline{}
 	default:
 		s.predict(&f.gaps, p.Topic)
+	}
+}
+
+// unblock limits the wait of a new message or acknowledgement if a sender depends on it to go on.
+func (s *Scheduler) unblock(now time.Duration, p *Packet, f *Flow) {
+	if p.Len > 0 {
+		if f.sender == nil {
+			f.sender = new(sender)
+		}
+		s.blocks.add(now, f.sender, max(p.Messages, 1))
+	} else if f.frameAck != 0 && f.frameAck.Add(fullAck).LessThanEq(f.lastAck) {
+		s.frame.blocked.by(now + burstWindow) // The peer's host may have filled its TCP window.
+	}
+	switch {
+	case f.sender == nil || !f.sender.exempt(now):
+	case f.sender.exemption.backlog():
+		s.frame.blocked.by(now + backlogWait)
+	default:
+		s.frame.blocked.by(now + burstWindow)
 	}
 }
 
@@ -227,9 +254,22 @@ func (s *Scheduler) Grew(content int, full bool) {
 	s.frame.full = full
 }
 
-// ExpectResponses reports how many flows received payload in the peer's last frame. If those were
+// Received records a frame from the peer that brought payload to a number of flows. If that was
 // pings, the wait for their responses ends when as many have arrived.
-func (s *Scheduler) ExpectResponses(flows int) { s.expectedPongs = flows }
+func (s *Scheduler) Received(flows int) {
+	s.blocks.received()
+	if flows > 0 {
+		s.expectedPongs = flows
+	}
+}
+
+// FlowBytes returns the memory that a Flow with payload takes beyond its own size.
+func (s *Scheduler) FlowBytes() int {
+	if s.batch.enabled() {
+		return senderBytes
+	}
+	return 0
+}
 
 // Packets returns the number of pending packets.
 func (s *Scheduler) Packets() int { return s.frame.packets }
@@ -281,6 +321,9 @@ func (s *Scheduler) Deadline() (at time.Duration, why Reason, ok bool) {
 			by(fr.last+halfQuiet*s.cfg.Quiet, ReasonQuiet)
 		}
 	}
+	if fr.blocked.set {
+		by(fr.blocked.at, ReasonWindow)
+	}
 	if fr.pings.set {
 		by(fr.pings.at, ReasonPing)
 	}
@@ -312,6 +355,7 @@ func (s *Scheduler) Flushed(now time.Duration, content, coded int) {
 		s.spaceUrgentFrames(now)
 	}
 	s.batch.flushed(content, coded)
+	s.blocks.flushed(now)
 	s.frame = frame{}
 	s.frames++
 }
