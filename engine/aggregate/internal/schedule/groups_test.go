@@ -133,9 +133,11 @@ func TestSmallSetIsNotWaitedFor(t *testing.T) {
 	for expected := 1; expected < 3; expected++ {
 		s := defaults(t)
 		g := set(expected)
-		for range 3 { // neither complete nor a burst
+		s.data(10*ms, g)
+		s.due(15*ms, ReasonWindow)
+		for range 2 { // It is never complete, so it ends like a fan-out to unknown receivers.
 			s.data(10*ms, g)
-			s.due(15*ms, ReasonWindow)
+			s.due(11*ms, ReasonQuiet)
 		}
 		s = defaults(t)
 		g = &Group{expected: expected}

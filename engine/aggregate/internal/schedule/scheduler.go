@@ -140,10 +140,7 @@ func (s *Scheduler) Add(now time.Duration, p *Packet, f *Flow, g *Group) {
 		s.unblock(now, p, f)
 	}
 	if g.members == 0 {
-		g.payload = p.Len > 0
-		if r.class != parsers.ClassUrgent {
-			g.expected = p.Expected
-		}
+		g.payload, g.expected = p.Len > 0, p.Expected
 	}
 	s.add(now, r, g)
 	switch {
@@ -218,9 +215,7 @@ func (fr *frame) countCopy(g *Group) {
 		fr.fanouts++
 	case g.members == 2 && !g.known():
 		fr.fanouts++
-		if g.expected == 0 {
-			fr.unknown++
-		}
+		fr.unknown++
 	}
 	if !g.complete && g.isComplete() {
 		g.complete = true
