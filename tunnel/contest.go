@@ -8,6 +8,9 @@ import (
 )
 
 const (
+	// firstLanes is the highest lane number on a process's first connection, where each handshake
+	// and each lane may take one. A process with a higher number has been connected before.
+	firstLanes = 2 * uint64(NumClasses)
 	// freeTakeovers is how often gateways with one key may take the connection back from each
 	// other. Each has then been seen twice, so the program can report both.
 	freeTakeovers = 2
@@ -36,8 +39,7 @@ func (c *contest) enter(now time.Time, h header, from net.Addr, held bool) error
 	if now.Sub(c.due) > maxContestPause {
 		*c = contest{holder: c.holder}
 	}
-	// A process numbers its lanes, so a higher number than one per class means that it was here before.
-	if held && h.instance != c.holder && h.epoch > uint64(NumClasses) {
+	if held && h.instance != c.holder && h.epoch > firstLanes {
 		if c.takeovers == freeTakeovers {
 			c.pause = min(max(contestFactor*c.pause, minContestPause), maxContestPause)
 			c.waiting, c.due = from, now.Add(c.pause*5/4+admission.HandshakeTimeout) // The peer stretches the pause.

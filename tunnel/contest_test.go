@@ -3,30 +3,31 @@ package tunnel
 import (
 	"errors"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 )
 
-// A step is a letter for the instance and a digit for the lane's number. With "!" the connection
+// A step is a letter for the instance and digits for the lane's number. With "!" the connection
 // is silent before that lane, and with "~" a long time passes.
 func TestContest(t *testing.T) {
 	const s = time.Second
 	for steps, want := range map[string]time.Duration{
-		"a1 a2 a3 a4 a5 a6":                 0,
-		"a1 a2 b1 b2 c1 c2 d1 d2 e1 e2":     0,
-		"a1 b1 a3 b3":                       0,
-		"a1 b1 a3 b3 a4":                    5 * s,
-		"a1 b1 a3 b3 a4 b4 a5":              25 * s,
-		"a1 b1 a3 b3 a4 a5 a6 a7":           625 * s,
-		"a1 b1 a3 b3 a4 a5 a6 a7 a8 a9":     maxContestPause,
-		"a1 b1 a3 b3 a4 c2":                 0,
-		"a1 b1 a3 b3 a4 c3":                 25 * s,
-		"a1 b1 a3 b3 a4 a5! a6":             0,
-		"a1 b1 a3 b3 a4 a5! b4":             25 * s,
-		"a1 b1 a3 b3 a4 a5 a6 a7~ b4":       0,
-		"a1 b1 a3 b3 a4 a5 a6 a7~ b4 a8":    5 * s,
-		"a1 b3~ c3~ d3~ e3~ f3~ g3~ h3~ i3": 0,
+		"a1 a2 a5 a6 a7 a8":                 0,
+		"a1 a4 b4 c4 d4 e4 f1":              0,
+		"a1 b1 a5 b5":                       0,
+		"a1 b1 a5 b5 a6":                    5 * s,
+		"a1 b1 a5 b5 a6 b6 a7":              25 * s,
+		"a1 b1 a5 b5 a6 a7 a8 a9":           625 * s,
+		"a1 b1 a5 b5 a6 a7 a8 a9 a10 a11":   maxContestPause,
+		"a1 b1 a5 b5 a6 c2":                 0,
+		"a1 b1 a5 b5 a6 c5":                 25 * s,
+		"a1 b1 a5 b5 a6 a7! a8":             0,
+		"a1 b1 a5 b5 a6 a7! b6":             25 * s,
+		"a1 b1 a5 b5 a6 a7 a8 a9~ b6":       0,
+		"a1 b1 a5 b5 a6 a7 a8 a9~ b6 a10":   5 * s,
+		"a1 b5~ c5~ d5~ e5~ f5~ g5~ h5~ i5": 0,
 	} {
 		var c contest
 		var got time.Duration
@@ -36,7 +37,8 @@ func TestContest(t *testing.T) {
 				now = now.Add(time.Hour)
 			}
 			got = 0
-			err := c.enter(now, header{instance: [8]byte{step[0]}, epoch: uint64(step[1] - '0')}, from, c.holder[0] != 0 && !strings.HasSuffix(step, "!"))
+			number, _ := strconv.Atoi(strings.TrimRight(step[1:], "!~"))
+			err := c.enter(now, header{instance: [8]byte{step[0]}, epoch: uint64(number)}, from, c.holder[0] != 0 && !strings.HasSuffix(step, "!"))
 			if d, ok := errors.AsType[*Deferral](err); ok {
 				got = d.RetryAfter
 			}

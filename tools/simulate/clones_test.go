@@ -49,3 +49,26 @@ func TestTargetClones(t *testing.T) {
 		}
 	}
 }
+
+// The hub still holds the old connection each time, and must not take the new process for a clone.
+func TestTargetCrashLoop(t *testing.T) {
+	s := newSimulator(t)
+	for _, transport := range []string{"quic", "tls"} {
+		p := scripted(0, newLink(100*ms, 1e6))
+		p.carriers = []string{transport}
+		p.script = func(w *world) {
+			w.awaitConnection()
+			var slowest time.Duration
+			for range 12 {
+				w.strike("blackout", 0, 100*ms) // The hub misses the kernel's resets.
+				w.sites[0].stop(true)
+				time.Sleep(200 * ms)
+				w.sites[0].start()
+				slowest = max(slowest, w.awaitConnection())
+				time.Sleep(5 * sec)
+			}
+			atMost(t, "seconds to connect over "+transport, slowest.Seconds(), 2)
+		}
+		s.check(t, p)
+	}
+}

@@ -436,6 +436,9 @@ func (d *dialer) deferred(retryAfter time.Duration) {
 		r.queries.start(d.now, 0)
 	}
 	r.backoff = max(d.doubled(r.backoff, d.thrift(maxDeferredInterval)), retryAfter)
+	if retryAfter >= maxDeferredInterval { // Such a pause is cheap enough as it is.
+		r.backoff = retryAfter
+	}
 	r.quiet = d.now.Add(jitter(retryAfter * 5 / 4))
 	r.retry, r.queries.next, r.notified = r.quiet.Add(r.backoff-retryAfter), r.quiet, false
 	d.stop()

@@ -60,3 +60,15 @@ func TestAnsweredHandshakeIsRetriedWithoutProbes(t *testing.T) {
 		}
 	}
 }
+
+func TestLongDeferralIsNotExtended(t *testing.T) {
+	s := newScript(t).run(sec)
+	s.cfg.Metered = true
+	for range 5 {
+		s.Deferred(s.clock, maxDeferredInterval)
+		s.run(maxDeferredInterval-ms).wantHandshakes(0, 0)
+		if wait := s.NextAttempt().Sub(s.clock); wait > maxDeferredInterval/4+ms {
+			t.Errorf("the next attempt is %v late", wait)
+		}
+	}
+}
