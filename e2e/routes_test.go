@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -131,7 +130,7 @@ func TestFallback(t *testing.T) {
 			if fallback == "route" {
 				return
 			}
-			// A start with fallback = "route", or without the prefix, removes them as well.
+			// A prefix that is removed while the gateway is stopped stays refused, also after a reboot.
 			g.start()
 			l.waitUp(gateways...)
 			if out, err := a.gw.try(sheaf(t), "down", "-c", g.config); err == nil || !strings.Contains(out, "a gateway is running") {
@@ -143,14 +142,36 @@ func TestFallback(t *testing.T) {
 				t.Fatal(err)
 			}
 			other := strings.Replace(string(text), fmt.Sprintf("%q, ", b.net4.String()), "", 1)
-			g.config = filepath.Join(l.dir, "other.toml")
 			if err := os.WriteFile(g.config, []byte(other), 0o600); err != nil || other == string(text) {
 				t.Fatal(err)
 			}
+			wantRefused := func(when string, want bool) {
+				t.Helper()
+				if out := a.gw.run("ip", "route", "show", "proto", "115"); strings.Contains(out, b.net4.String()) != want || !strings.Contains(out, b.own4.String()) {
+					t.Errorf("fallback routes %s:\n%s", when, out)
+				}
+			}
+			a.gw.ip("route flush proto 115")
+			a.gw.run(sheaf(t), "up", "--refuse", "-c", g.config)
+			wantRefused("at boot", true)
+			a.gw.ip("route flush proto 115")
 			g.start()
 			l.waitUp(gateways...)
-			if out := a.gw.run("ip", "route", "show", "proto", "115"); strings.Contains(out, b.net4.String()) || !strings.Contains(out, b.own4.String()) {
-				t.Errorf("fallback routes:\n%s", out)
+			wantRefused("after the start", true)
+
+			route := func(args ...string) string {
+				return a.gw.run(sheaf(t), append([]string{"route", "-c", g.config}, args...)...)
+			}
+			route("release", b.net4.String())
+			wantRefused("after the release", false)
+			route("add", b.net4.String(), g.mustStatus().Peers[0].Name)
+			route("del", b.net4.String())
+			wantRefused("after route del", true)
+			if out := route("refused"); !strings.Contains(out, b.net4.String()+"  removed from ") {
+				t.Errorf("route refused:\n%s", out)
+			}
+			if a.lan.ping(false, b.host4.String()); left() != want {
+				t.Errorf("%d packets for the removed subnet left by the default route", left()-want)
 			}
 		})
 	}

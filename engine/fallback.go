@@ -1,19 +1,25 @@
 package engine
 
 import (
+	"errors"
+	"log/slog"
 	"net/netip"
+	"slices"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/refusal"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
 
 // Fallback routes reject packets for the peers' subnets while the TUN interface does not exist.
-// Without them, those packets would follow the default route unencrypted.
+// Without them, those packets would follow the default route unencrypted. Package refusal
+// keeps such routes for removed subnets too.
 
-// fallbackMetric returns the metric of a gateway's fallback routes. It loses to ordinary routes, and
+// FallbackMetric returns the metric of a gateway's fallback routes. It loses to ordinary routes, and
 // includes 24 bits of the fingerprint so that each gateway recognises its own.
-func fallbackMetric(own tunnel.Fingerprint) uint32 {
+func FallbackMetric(own tunnel.Fingerprint) uint32 {
 	return 0x7F<<24 | uint32(own[0])<<16 | uint32(own[1])<<8 | uint32(own[2])
 }
 
@@ -22,25 +28,70 @@ func configuredFallback(cfg *TUN, own tunnel.Fingerprint) uint32 {
 	if !config.Refuses(cfg) {
 		return 0
 	}
-	return fallbackMetric(own)
+	return FallbackMetric(own)
 }
 
-// dropStaleFallbacks removes the fallback routes of an earlier run that are no longer needed.
-func dropStaleFallbacks(tun *netstack.TUN, cfg *TUN, own tunnel.Fingerprint) error {
+// subnetsPath returns the file in which the gateway records its subnets, or "" for none.
+func subnetsPath(cfg *Config, own tunnel.Fingerprint) string {
+	if state := config.StatePath(cfg, own); state != "" {
+		return state + ".subnets"
+	}
+	return ""
+}
+
+// openGuard reads the subnets of the previous run, if the gateway has fallback routes.
+func (g *Gateway) openGuard() {
+	if g.local.tun == nil || !config.Refuses(g.cfg.TUN) {
+		return
+	}
+	var err error
+	if g.guard, err = refusal.Open(subnetsPath(g.cfg, g.key.Fingerprint()), g.log); err != nil {
+		g.log.Warn("cannot read the record of subnets, so those removed before the last reboot are not refused", "err", err)
+	}
+	g.guard.Configure(g.cfg.Enrol)
+}
+
+// adoptFallbacks hands the fallback routes of an earlier run to the guard, and removes those that
+// are no longer needed. The peers' routes must be installed.
+func (g *Gateway) adoptFallbacks() error {
+	tun := g.local.tun
 	if tun == nil {
 		return nil
 	}
 	var keep []netip.Prefix
-	if config.Refuses(cfg) {
-		keep = tun.Routes()
+	if g.guard != nil {
+		leftovers, err := tun.Fallbacks()
+		if err != nil {
+			return err
+		}
+		g.guard.Start(tun, tun.Routes(), leftovers)
+		keep = append(tun.Routes(), g.guard.Wanted()...)
+		if g.hasBadPeerFile() { // The guard keeps no default route, but that file may have had one.
+			keep = append(keep, slices.DeleteFunc(leftovers, func(p netip.Prefix) bool { return !refusal.IsDefault(p) })...)
+		}
 	}
-	_, err := netstack.DropFallbacks(fallbackMetric(own), keep)
+	_, err := netstack.DropFallbacks(FallbackMetric(g.key.Fingerprint()), keep)
 	return err
 }
 
+func (g *Gateway) hasBadPeerFile() bool { return len(g.roster.Faults()) > 0 }
+
+// RefusedSubnet is a subnet without a peer whose packets the host refuses. For its fields, see
+// [status.RefusedSubnet].
+type RefusedSubnet = status.RefusedSubnet
+
+// RefusedSubnets returns the subnets that were removed within the last day, the enrolment pool and
+// the invitations' map ranges, sorted by prefix. The list is empty unless the gateway has a TUN
+// interface whose fallback is "refuse".
+func (g *Gateway) RefusedSubnets() []RefusedSubnet { return g.guard.List() }
+
+// ReleaseSubnet lets the packets for a refused subnet follow the host's other routes, unencrypted.
+func (g *Gateway) ReleaseSubnet(p netip.Prefix) error { return g.guard.Release(p) }
+
 // Refuse installs the fallback routes of a gateway that is not running yet, so that nothing leaves
-// unencrypted while the host boots. It returns their prefixes. It does nothing unless the
-// configuration has a [tun] table whose fallback is "refuse".
+// unencrypted while the host boots. It returns their prefixes, which are the peers' subnets and the
+// [Gateway.RefusedSubnets]. It does nothing unless the configuration has a [tun] table whose
+// fallback is "refuse".
 func Refuse(cfg *Config) ([]netip.Prefix, error) {
 	if cfg.TUN == nil || !config.Refuses(cfg.TUN) {
 		return nil, nil
@@ -49,20 +100,28 @@ func Refuse(cfg *Config) ([]netip.Prefix, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A bad record or peer file must not leave the other subnets unprotected. The gateway reports both.
+	guard, _ := refusal.Open(subnetsPath(cfg, key.Fingerprint()), slog.New(slog.DiscardHandler))
+	peers, _ := InspectPeers(cfg)
+	guard.Configure(cfg.Enrol)
 	var all []netip.Prefix
-	peers, _ := InspectPeers(cfg) // A bad file must not leave the other subnets unprotected.
 	for i := range peers {
-		all = append(all, config.List(peers[i].Allowed)...)
+		for _, p := range config.List(peers[i].Allowed) {
+			all = append(all, p)
+			guard.Add(p, peers[i].Name)
+		}
 	}
-	return all, netstack.PutFallbacks(fallbackMetric(key.Fingerprint()), all)
+	all = append(all, guard.Wanted()...)
+	return all, netstack.PutFallbacks(FallbackMetric(key.Fingerprint()), all)
 }
 
-// Down removes the fallback routes that a gateway leaves behind, and returns their prefixes.
-// A running gateway installs them again.
+// Down removes the fallback routes that a gateway leaves behind, and returns their prefixes. It also
+// deletes the record of removed subnets. A running gateway installs the routes again.
 func Down(cfg *Config) ([]netip.Prefix, error) {
 	key, err := tunnel.LoadKey(cfg.Key)
 	if err != nil {
 		return nil, err
 	}
-	return netstack.DropFallbacks(fallbackMetric(key.Fingerprint()), nil)
+	dropped, err := netstack.DropFallbacks(FallbackMetric(key.Fingerprint()), nil)
+	return dropped, errors.Join(err, refusal.Delete(subnetsPath(cfg, key.Fingerprint())))
 }

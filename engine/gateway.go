@@ -18,6 +18,7 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/refusal"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/split"
@@ -41,6 +42,7 @@ type Gateway struct {
 	inbound  *inbound
 	router   *routes.Router
 	routes   *routes.Editor
+	guard    *refusal.Guard // It is nil unless the gateway has fallback routes.
 	peers    *peers.Set
 	roster   *roster.Roster
 	tunnel   *tunnel.Tunnel
@@ -107,6 +109,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	g.peers.Start(running)
 	parts.Go(func() { g.roster.Watch(running) })
 	parts.Go(func() { g.enrolment.Watch(running) })
+	parts.Go(func() { g.guard.Run(running, g.hasBadPeerFile) })
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })
@@ -193,6 +196,7 @@ func (g *Gateway) Routes() []Route { return g.routes.List() }
 func (g *Gateway) AddRoute(r Route) error { return g.routes.Add(r) }
 
 // DelRoute removes a route until the next reload. An empty r.Peer matches any peer.
+// The prefix may then be among the [Gateway.RefusedSubnets].
 func (g *Gateway) DelRoute(r Route) error { return g.routes.Remove(r) }
 
 var errNoGuests = fmt.Errorf("%w: the gateway's configuration has no [vm] table", ErrPort)

@@ -67,7 +67,7 @@ func addGuests(t *testing.T, g *Gateway, host bool) {
 	main := g.local.main
 	t.Cleanup(func() { must(t, g.Close()) })
 	must(t, g.local.openUserspace(g.tlsServers))
-	g.local.main, g.routes = main, routes.NewEditor(g.cfg, g.peers, nil, g.log)
+	g.local.main, g.routes = main, routes.NewEditor(g.cfg, g.peers, nil, nil, g.log)
 }
 
 // What comes out of the tunnel goes to guests or to the host by its destination, in order;

@@ -40,6 +40,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 		g.account.Configure(cfg.Tariff(), cfg.MonthPath()),
 	)
 	g.enrolment.Configure(cfg)
+	g.guard.Configure(cfg.Enrol)
 	if g.local.guests != nil && cfg.VM != nil {
 		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
 	}
@@ -52,7 +53,8 @@ func (g *Gateway) Reload(cfg *Config) error {
 	return nil
 }
 
-// setKey records the tunnel's new key and updates the fallback routes, whose metric depends on it.
+// setKey records the tunnel's new key and updates the fallback routes. Their metric and the name of
+// their record depend on it.
 func (g *Gateway) setKey(key tunnel.Key) error {
 	if key.Fingerprint() == g.key.Fingerprint() {
 		return nil
@@ -62,7 +64,8 @@ func (g *Gateway) setKey(key tunnel.Key) error {
 	if g.local.tun == nil {
 		return nil
 	}
-	return g.local.tun.SetFallback(configuredFallback(g.cfg.TUN, key.Fingerprint()))
+	own := key.Fingerprint()
+	return errors.Join(g.local.tun.SetFallback(configuredFallback(g.cfg.TUN, own)), g.guard.Move(subnetsPath(g.cfg, own)))
 }
 
 func logWarnings(log *slog.Logger, cfg *Config) {

@@ -31,7 +31,7 @@ func hub(t testing.TB, subnets map[string]string) (*Gateway, *sink) {
 	out, cfg, log := &sink{}, &Config{}, slog.New(slog.DiscardHandler)
 	g := &Gateway{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, out, log)}
 	must(t, g.buildDataPath())
-	g.routes = routes.NewEditor(cfg, g.peers, nil, log)
+	g.routes = routes.NewEditor(cfg, g.peers, nil, nil, log)
 	for name, list := range subnets {
 		p := &peers.Peer{Name: name, Budget: g.memory.NewBudget(), Lanes: [...]*lane.Lane{idleLane(), idleLane()}}
 		must(t, g.peers.Put(name, nil, p))

@@ -61,7 +61,8 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 		return err
 	}
 	g.closers.push(g.host.close)
-	g.routes = routes.NewEditor(g.cfg, g.peers, g.local.tun, g.log)
+	g.openGuard()
+	g.routes = routes.NewEditor(g.cfg, g.peers, g.local.tun, g.guard, g.log)
 	g.failover = hubs.NewFailover(hubs.Config{
 		TUN: g.cfg.TUN, Site: g.key.Fingerprint(), Peers: g.peers, Routes: g.routes, Changes: g.changes, Log: g.log,
 	})
@@ -72,10 +73,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	for _, warning := range append(config.RoutingWarnings(g.cfg, g.roster.All()), g.routes.Faults()...) {
 		g.log.Warn("some packets will not use the tunnel", "why", warning)
 	}
-	if len(g.roster.Faults()) > 0 {
-		return nil // The subnets of a peer whose file is bad must stay unreachable.
-	}
-	return dropStaleFallbacks(g.local.tun, g.cfg.TUN, g.key.Fingerprint())
+	return g.adoptFallbacks()
 }
 
 func (g *Gateway) openAdmin() error {

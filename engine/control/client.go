@@ -153,6 +153,16 @@ func (c *Client) DelRoute(ctx context.Context, r status.Route) error {
 	return c.do(ctx, http.MethodDelete, "/routes", r, nil)
 }
 
+// RefusedSubnets returns the subnets without a peer whose packets the gateway's host refuses.
+func (c *Client) RefusedSubnets(ctx context.Context) (r []status.RefusedSubnet, err error) {
+	return r, c.do(ctx, http.MethodGet, "/refused", nil, &r)
+}
+
+// ReleaseSubnet lets the packets for a refused subnet follow the host's other routes, unencrypted.
+func (c *Client) ReleaseSubnet(ctx context.Context, p netip.Prefix) error {
+	return c.do(ctx, http.MethodDelete, "/refused", p, nil)
+}
+
 // Ports returns the status of the VM ports.
 func (c *Client) Ports(ctx context.Context) (p []status.Port, err error) {
 	return p, c.do(ctx, http.MethodGet, "/ports", nil, &p)

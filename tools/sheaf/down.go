@@ -18,8 +18,9 @@ func newDown() *cobra.Command {
 		Use:   "down",
 		Short: "Remove the unreachable routes that a stopped gateway leaves",
 		Long: `A stopped gateway leaves unreachable routes for its peers' subnets, so that their
-traffic cannot leave the host unencrypted. This command removes those routes. Use it
-when the host should no longer be a gateway, and stop the gateway first.`,
+traffic cannot leave the host unencrypted. This command removes those routes, and
+releases the subnets of removed peers. Use it when the host should no longer be a
+gateway, and stop the gateway first.`,
 		Example: `  sudo systemctl disable --now sheaf && sudo sheaf down`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -25,10 +25,10 @@ route for the return path.`,
   sheaf route add 10.3.0.0/16 plant-7 --save /etc/sheaf/sheaf.toml
   sheaf route del 10.3.0.0/16 --save /etc/sheaf/sheaf.toml`,
 		Args: cobra.ArbitraryArgs,
-		RunE: cli.NeedSubcommand("list, add or del"),
+		RunE: cli.NeedSubcommand("list, add, del, refused or release"),
 	}
 	gateway.AddFlags(cmd.PersistentFlags())
-	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteDel(&gateway))
+	cmd.AddCommand(newRouteList(&gateway), newRouteAdd(&gateway), newRouteDel(&gateway), newRouteRefused(&gateway), newRouteRelease(&gateway))
 	return cmd
 }
 
@@ -106,7 +106,7 @@ func newRouteDel(gateway *cli.Gateway) *cobra.Command {
 		Use: "del SUBNET [PEER]", Short: "Remove the route for a subnet",
 		Long: `Remove the route for a subnet. If PEER is given, the route must lead to that peer.
 Without --save, a configured route returns when the gateway restarts or reloads its
-configuration.`,
+configuration. The subnet's packets are refused for a day; see "sheaf route refused".`,
 		Args:              subnetArgs(1, 2, "SUBNET [PEER], such as 10.3.0.0/16"),
 		ValidArgsFunction: completePeers(gateway),
 		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, args []string) error {

@@ -43,9 +43,12 @@ func TestRoute(t *testing.T) {
 		{[]string{"add", "ten", "broker"}, 2, "", `"ten" is not a subnet such as 10.2.0.0/24`},
 		{[]string{"add", "10.4.0.0/16"}, 2, "", "1 argument given: expected SUBNET PEER"},
 		{[]string{"del"}, 2, "", "0 arguments given: expected SUBNET [PEER]"},
+		{[]string{"refused"}, 0, "no subnet without a peer is refused\n", ""},
+		{[]string{"refused", "--json"}, 0, "[]\n", ""},
+		{[]string{"release", "10.3.0.0/16"}, 2, "", "10.3.0.0/16 is not a refused subnet"},
 		{[]string{"list", "x"}, 2, "", "x"},
-		{[]string{"show"}, 2, "", `unknown command "show": expected list, add or del`},
-		{nil, 2, "", "expected list, add or del"},
+		{[]string{"show"}, 2, "", `unknown command "show": expected list, add, del, refused or release`},
+		{nil, 2, "", "expected list, add, del, refused or release"},
 	} {
 		got := route(test.args...)
 		if got.Code != test.code || got.Stdout != test.stdout || !strings.Contains(got.Stderr, test.stderr) || (test.stderr == "") != (got.Stderr == "") {

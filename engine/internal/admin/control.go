@@ -36,6 +36,8 @@ type Controller interface {
 	InspectRoutes() []status.Route
 	AddRoute(status.Route) error
 	DelRoute(status.Route) error
+	RefusedSubnets() []status.RefusedSubnet
+	ReleaseSubnet(netip.Prefix) error
 
 	Ports() ([]status.Port, error)
 	AddPort(config.VMPort) error
@@ -91,6 +93,8 @@ func controlHandler(g Controller) http.Handler {
 	mux.Handle("GET /routes", query(func(*http.Request) ([]status.Route, error) { return g.InspectRoutes(), nil }))
 	mux.Handle("PUT /routes", command(g.AddRoute))
 	mux.Handle("DELETE /routes", command(g.DelRoute))
+	mux.Handle("GET /refused", query(func(*http.Request) ([]status.RefusedSubnet, error) { return g.RefusedSubnets(), nil }))
+	mux.Handle("DELETE /refused", command(g.ReleaseSubnet))
 	mux.Handle("GET /ports", query(func(*http.Request) ([]status.Port, error) { return g.Ports() }))
 	mux.Handle("PUT /ports", command(g.AddPort))
 	mux.Handle("DELETE /ports", command(func(p config.VMPort) error { return g.DelPort(p.Name) }))

@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/refusal"
 	"sheaf/engine/status"
 	"sheaf/netstack"
 )
@@ -19,10 +20,11 @@ import (
 // Editor changes the routes in the peer registry and in the kernel together.
 type Editor struct {
 	peers *peers.Set
-	// tun and vm may be nil.
-	tun *netstack.TUN
-	vm  *config.VM
-	log *slog.Logger
+	// tun, guard and vm may be nil.
+	guard *refusal.Guard
+	tun   *netstack.TUN
+	vm    *config.VM
+	log   *slog.Logger
 	// withdraws is true if a kernel route exists only while failover wants it for the next hop.
 	withdraws bool
 
@@ -30,9 +32,9 @@ type Editor struct {
 	mu sync.Mutex
 }
 
-// NewEditor returns an editor for the routes of a set of peers. The tun argument may be nil.
-func NewEditor(cfg *config.Config, set *peers.Set, tun *netstack.TUN, log *slog.Logger) *Editor {
-	return &Editor{peers: set, tun: tun, vm: cfg.VM, log: log, withdraws: cfg.TUN.WithdrawsRoutes()}
+// NewEditor returns an editor for the routes of a set of peers. The tun and guard arguments may be nil.
+func NewEditor(cfg *config.Config, set *peers.Set, tun *netstack.TUN, guard *refusal.Guard, log *slog.Logger) *Editor {
+	return &Editor{peers: set, tun: tun, guard: guard, vm: cfg.VM, log: log, withdraws: cfg.TUN.WithdrawsRoutes()}
 }
 
 // Put installs the routes of a registered peer.
@@ -136,6 +138,7 @@ func (e *Editor) install(prefix netip.Prefix, p *peers.Peer) error {
 			return err
 		}
 	}
+	e.guard.Add(prefix, p.Name)
 	err := e.assign(prefix, sources)
 	if err != nil && e.peers.Route(prefix) == nil { // A reload has just removed the peer.
 		return errors.Join(err, e.uninstall(prefix))
@@ -170,8 +173,9 @@ func (e *Editor) Refresh(p *peers.Peer) (all error) {
 	return all
 }
 
-// uninstall deletes a route. The caller holds mu.
+// uninstall deletes a route, and lets the guard refuse its prefix. The caller holds mu.
 func (e *Editor) uninstall(prefix netip.Prefix) error {
+	e.guard.Remove(prefix)
 	if e.tun != nil {
 		if err := e.tun.DelRoute(prefix); err != nil {
 			return err

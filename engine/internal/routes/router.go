@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/refusal"
 	"sheaf/netstack"
 )
 
@@ -87,13 +88,10 @@ func (r *Router) ShareOf(a netip.Addr) string {
 	return ""
 }
 
-// defaultBits is the length below which a prefix counts as a default route or a part of one.
-const defaultBits = 3
-
 // mayClaim reports whether a peer's prefix covers an address that it contains. A default route does
 // not cover link-local, loopback, multicast or IPv4-mapped addresses.
 func mayClaim(p netip.Prefix, a netip.Addr) bool {
-	return p.Bits() >= defaultBits || a.IsGlobalUnicast() && !a.Is4In6()
+	return !refusal.IsDefault(p) || a.IsGlobalUnicast() && !a.Is4In6()
 }
 
 // IsOwn reports whether a is an address of the gateway's host.

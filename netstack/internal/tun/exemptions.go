@@ -59,7 +59,7 @@ func (t *Interface) Unexempt(e Exemption) {
 	}
 }
 
-// Covers reports whether an added route contains a.
+// Covers reports whether an added route or a refused prefix contains a.
 func (t *Interface) Covers(a netip.Addr) bool {
 	t.routing.Lock()
 	defer t.routing.Unlock()
@@ -68,7 +68,7 @@ func (t *Interface) Covers(a netip.Addr) bool {
 
 func (t *Interface) covers(a netip.Addr) bool {
 	for bits := range a.BitLen() + 1 {
-		if p, _ := a.Prefix(bits); t.routes[p].added {
+		if p, _ := a.Prefix(bits); t.routes[p].added || t.held[p] {
 			return !a.IsLoopback()
 		}
 	}

@@ -5,8 +5,10 @@ package tun
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -70,6 +72,68 @@ func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, 
 	return dropped, dropStaleBypasses(kernel, routes)
 }
 
+// Fallbacks returns the prefixes of the kernel's fallback routes that have the interface's metric,
+// including those of an earlier run.
+func (t *Interface) Fallbacks() (all []netip.Prefix, err error) {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return nil, fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)
+	}
+	routes, err := t.kernel.list()
+	for _, r := range routes {
+		if r.table == unix.RT_TABLE_MAIN && r.isFallback() && r.metric == t.fallback {
+			all = append(all, r.prefix)
+		}
+	}
+	return all, err
+}
+
+// Refuse gives p a fallback route that stays until [Interface.Release], whether or not p is routed
+// through the interface. Exempt packets bypass it. The prefix must not be a default route.
+func (t *Interface) Refuse(p netip.Prefix) error {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	switch {
+	case p.Bits() < 1 || p.Addr().Is4In6() || p != p.Masked():
+		return fmt.Errorf("fallback route %s: %w", p, ErrAddress)
+	case t.closed:
+		return fmt.Errorf("fallback route %s: TUN interface %s: %w", p, t.name, os.ErrClosed)
+	}
+	if err := t.host.update(); err != nil {
+		return fmt.Errorf("fallback route %s: %w", p, err)
+	}
+	if t.exempt.cover(p, t.host.isSupernet(p)) {
+		t.updateBypass()
+	}
+	if _, err := t.putFallback(p); err != nil {
+		return err
+	}
+	t.held[p] = true
+	return nil
+}
+
+// Release undoes [Interface.Refuse]. The fallback route stays if p is an added route.
+func (t *Interface) Release(p netip.Prefix) error {
+	t.routing.Lock()
+	defer t.routing.Unlock()
+	if t.closed {
+		return fmt.Errorf("fallback route %s: TUN interface %s: %w", p, t.name, os.ErrClosed)
+	}
+	if !t.stateOf(p).added {
+		if err := t.dropFallback(p); err != nil {
+			return err
+		}
+	}
+	delete(t.held, p)
+	return nil
+}
+
+// needsFallback reports whether a kernel prefix should have a fallback route.
+func (t *Interface) needsFallback(part netip.Prefix) bool {
+	return t.stateOf(part).added || t.held[part]
+}
+
 // SetFallback changes Config.Fallback. The interface's own routes stay in place meanwhile.
 func (t *Interface) SetFallback(metric uint32) (all error) {
 	t.routing.Lock()
@@ -79,7 +143,7 @@ func (t *Interface) SetFallback(metric uint32) (all error) {
 	}
 	old := t.fallback
 	t.fallback = metric
-	for _, p := range KernelPrefixes(t.sortedRoutes()...) {
+	for _, p := range slices.AppendSeq(KernelPrefixes(t.sortedRoutes()...), maps.Keys(t.held)) {
 		_, err := t.putFallback(p) // The new route comes first, because p may be withdrawn.
 		if err == nil && old != 0 && old != metric {
 			err = t.dropRoute(fallbackRoute(p, old))

@@ -168,3 +168,31 @@ func TestOverlapOfRefusing(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedPrefixKeepsItsFallback(t *testing.T) {
+	nettest.NoLeaks(t)
+	nettest.EnterNamespace(t)
+	const first, second = 0x7F000001, 0x7F000002
+	d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.99.0.1/24", "fd99::1/64"), Fallback: first})
+	want := func(list string, errs ...error) {
+		t.Helper()
+		own, err := d.Fallbacks()
+		if err = errors.Join(append(errs, err)...); err != nil || fmt.Sprint(own) != list {
+			t.Fatalf("got the fallback routes %v and %v, want %s", own, err, list)
+		}
+	}
+	a, b := netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")
+	want("[10.2.0.0/24 fd02::/64]", d.AddRoute(a), d.Refuse(a), d.DelRoute(a), d.Refuse(b))
+	if !d.Covers(a.Addr()) {
+		t.Error("the tunnel's own packets to a refused prefix would not be exempt")
+	}
+	want("[10.2.0.0/24 fd02::/64]", d.SetFallback(second))
+	ipCommand(t, "route flush proto 115")
+	_, err := d.Restore()
+	want("[10.2.0.0/24 fd02::/64]", err)
+	want("[10.2.0.0/24]", d.AddRoute(a), d.Release(a), d.Release(b))
+	want("[]", d.DelRoute(a), PutFallbacks(first, nettest.Prefixes("10.3.0.0/24")))
+	if err := d.Refuse(netip.MustParsePrefix("0.0.0.0/0")); !errors.Is(err, ErrAddress) {
+		t.Errorf("refusing a default route: %v", err)
+	}
+}

@@ -170,7 +170,7 @@ func (t *Interface) concernsBypass(m syscall.NetlinkMessage) bool {
 func (t *Interface) mayReplace(r route) bool {
 	t.routing.Lock()
 	defer t.routing.Unlock()
-	return t.stateOf(r.prefix).added && (r.metric == t.route(r.prefix).metric || r.metric == t.fallback)
+	return t.needsFallback(r.prefix) && (r.metric == t.route(r.prefix).metric || r.metric == t.fallback)
 }
 
 // Faults returns the current faults in a slice that the caller owns. The error wraps ErrGone if
@@ -262,6 +262,11 @@ func (t *Interface) inspectRoutes(subnets []route) (faults []Fault, err error) {
 	}
 	for _, r := range subnets {
 		require(netip.Prefix{}, "route", r)
+	}
+	for p := range t.held {
+		if t.fallback != 0 && !t.stateOf(p).added {
+			require(p, "fallback route", fallbackRoute(p, t.fallback))
+		}
 	}
 	for _, p := range t.sortedRoutes() {
 		state := t.routes[p]

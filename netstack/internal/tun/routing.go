@@ -96,7 +96,8 @@ func (t *Interface) overlapError(p netip.Prefix, other route) *OverlapError {
 	return &OverlapError{Prefix: p, Other: other.prefix, Device: t.deviceName(other.link), Onward: other.isOnward(), Metric: int(other.metric)}
 }
 
-// DelRoute removes a route and its fallback. The error wraps ErrNoRoute if p was never added.
+// DelRoute removes a route, and its fallback unless p is refused. The error wraps ErrNoRoute if p was
+// never added.
 func (t *Interface) DelRoute(p netip.Prefix) (all error) {
 	t.routing.Lock()
 	defer t.routing.Unlock()
@@ -105,7 +106,7 @@ func (t *Interface) DelRoute(p netip.Prefix) (all error) {
 	}
 	delete(t.routes, p)
 	for _, part := range KernelPrefixes(p) {
-		if !t.stateOf(part).added {
+		if !t.needsFallback(part) {
 			all = errors.Join(all, t.dropFallback(part))
 		}
 	}

@@ -53,6 +53,7 @@ type Interface struct {
 	closing atomic.Bool
 	routing sync.Mutex // routing guards this group, fallback and the use of handle.
 	routes  map[netip.Prefix]routeState
+	held    map[netip.Prefix]bool // The prefixes given to Refuse keep a fallback route even if they are not added.
 	kernel  *routeSocket
 	host    hostRoutes
 	exempt  exemptions
@@ -102,6 +103,7 @@ func newInterface(cfg *Config) (*Interface, error) {
 		index:     noLink,
 		failed:    make(chan struct{}, 1),
 		routes:    make(map[netip.Prefix]routeState),
+		held:      make(map[netip.Prefix]bool),
 		exempt:    exemptions{dormant: new(bart.Table[[]Exemption]), stale: make(chan struct{}, 1)},
 	}
 	var errs [6]error

@@ -31,6 +31,9 @@ type linuxDevice interface {
 	Unexempt(Exemption)
 	Covers(netip.Addr) bool
 	Routes() []netip.Prefix
+	Fallbacks() ([]netip.Prefix, error)
+	Refuse(netip.Prefix) error
+	Release(netip.Prefix) error
 	SetFallback(metric uint32) error
 	Keep(report func(Repair))
 	WatchPolicy(ctx context.Context, report func(fault string))

@@ -22,6 +22,7 @@ import (
 	"sheaf/netstack/porttest"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/privilege"
+	"sheaf/tunnel"
 )
 
 // deviceConfig is a configuration with a device. %q: key, fingerprint.
@@ -228,6 +229,14 @@ func TestDoctorHost(t *testing.T) {
 		}, nil, "ok fallback while the gateway is stopped, packets to the peers' 3 subnets are refused", ""},
 		{"fallback missing", fallback("10.2.0.0/24"), running, "warn fallback of the peers' 3 subnets, 2 would be", "the gateway's log"},
 		{"fallback is others", replace("[tun]", "[tun]\nfallback = \"route\""), nil, "ok fallback while the gateway is stopped, packets to the peers' 3 subnets follow the host's other routes", ""},
+		{"removed subnet", func(t *testing.T, p *fakeHost) {
+			key, err := tunnel.LoadKey(filepath.Join(p.dir, "key"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			fallback("10.77.0.0/16")(t, p)
+			p.net.routes[len(p.net.routes)-1].metric = int(engine.FallbackMetric(key.Fingerprint()))
+		}, nil, "ok fallback packets to 1 subnet without a peer, such as 10.77.0.0/16, are refused on purpose", ""},
 		{"stale fallback", fallback("10.77.0.0/16"), nil, "warn fallback a leftover unreachable route blocks 10.77.0.0/16", "ip route del unreachable 10.77.0.0/16 proto 115"},
 		{"fallback of an added route", func(t *testing.T, p *fakeHost) {
 			for _, f := range []string{"10.2.0.0/24", "10.99.0.2/32", "fd00:2::/64", "10.8.0.0/24"} {

@@ -120,12 +120,10 @@ func (d *doctor) checkFallback() {
 			}
 		}
 	}
-	var stale []netip.Prefix
-	needed := d.peerRoutes()
-	for _, r := range d.net.routes {
-		if r.ours && !needed[r.prefix] {
-			stale = append(stale, r.prefix)
-		}
+	deliberate, stale := d.routesWithoutPeer()
+	if len(deliberate) > 0 {
+		d.ok("fallback", `packets to %s without a peer, such as %v, are refused on purpose; see "sheaf route refused"`,
+			display.Count(uint64(len(deliberate)), "subnet"), deliberate[0])
 	}
 	subnets := display.Count(uint64(all), "subnet")
 	switch {
@@ -144,6 +142,26 @@ func (d *doctor) checkFallback() {
 	case d.isRunning() || d.host.capable(privilege.CapNetAdmin):
 		d.ok("fallback", "after the first sheaf up, packets to the peers' %s will be refused while the gateway is stopped", subnets)
 	}
+}
+
+// routesWithoutPeer returns the unreachable routes that belong to no peer. They are deliberate if
+// this gateway maintains them, and otherwise stale. Without the key, it cannot tell and returns none.
+func (d *doctor) routesWithoutPeer() (deliberate, stale []netip.Prefix) {
+	if d.key == nil {
+		return nil, nil
+	}
+	needed, own := d.peerRoutes(), int(engine.FallbackMetric(d.key.Fingerprint()))
+	refuses := !d.cfg.TUN.Plain() && d.cfg.TUN.Fallback != "route"
+	for _, r := range d.net.routes {
+		switch {
+		case !r.ours || needed[r.prefix]:
+		case refuses && r.metric == own:
+			deliberate = append(deliberate, r.prefix)
+		default:
+			stale = append(stale, r.prefix)
+		}
+	}
+	return deliberate, stale
 }
 
 // fallbackRoutes yields each peer subnet with the route that it uses while the peer is down, or a
