@@ -115,7 +115,7 @@ func TestEnrolStockMosquitto(t *testing.T) {
 	branch.startGateway("sheaf up")
 	hub.startGateway("sheaf up") // The listener outlasts the interface.
 	branch.wantOutput(echoMessage+"10.99.0.1 -u site -P "+brokerPassword, "returned")
-	branch.wantOutput(echoMessage+"10.99.0.1", "not authorised")
+	branch.wantOutput(echoMessage+"10.99.0.1", "(?i)not authori[sz]ed")
 	branch.wantOutput(echoMessage+"192.0.2.2 -u site -P "+brokerPassword, "Connection refused")
 	hub.wantOutput("sheaf doctor", "ok +broker")
 }
