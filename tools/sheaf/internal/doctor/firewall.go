@@ -218,6 +218,9 @@ func (d *doctor) reportUnblocked(s ruleset, hook, finding string) {
 // saveRules ends the fixes that change the running firewall.
 const saveRules = "; also add these rules to the saved firewall configuration"
 
+// forEachLAN explains the forward rules. Without a prefix, they would let any network into the tunnel.
+const forEachLAN = ", where LAN is each prefix on this side that uses the tunnel (for IPv6, nft needs ip6 instead of ip)"
+
 // checkFirewall checks whether the host's firewall lets packets be forwarded to and from the tunnel.
 func (d *doctor) checkFirewall(ctx context.Context) {
 	v4, v6 := d.families()
@@ -225,8 +228,8 @@ func (d *doctor) checkFirewall(ctx context.Context) {
 		return
 	}
 	before, s := d.failures+d.warnings, d.host.readRuleset(ctx, v4, v6)
-	d.checkChains(s.iptables, "%[1]s -I %[2]s -i %[3]s -j ACCEPT && %[1]s -I %[2]s -o %[3]s -j ACCEPT")
-	d.checkChains(s.nft, "nft insert rule %[1]s %[2]s iifname %[3]s accept && nft insert rule %[1]s %[2]s oifname %[3]s accept")
+	d.checkChains(s.iptables, "%[1]s -I %[2]s -i %[3]s -d LAN -j ACCEPT && %[1]s -I %[2]s -o %[3]s -s LAN -j ACCEPT")
+	d.checkChains(s.nft, "nft insert rule %[1]s %[2]s iifname %[3]s ip daddr LAN accept && nft insert rule %[1]s %[2]s oifname %[3]s ip saddr LAN accept")
 	if d.failures+d.warnings == before {
 		d.reportUnblocked(s, "forward", "no forward chain appears to block the tunnel")
 	}
@@ -251,7 +254,7 @@ func (d *doctor) checkChains(all []*chain, admit string) {
 		if p.others {
 			say = d.warn
 		}
-		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+saveRules,
+		say("firewall", fmt.Sprintf(admit, c.table, c.name, p.device)+forEachLAN+saveRules,
 			"chain %s of %s drops forwarded packets by default and does not allow %s in both directions", c.name, c.table, p.device)
 	}
 }
