@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -26,7 +29,8 @@ func issuerOf(c *x509.Certificate) issuer {
 
 // A list is what one issuer has revoked.
 type list struct {
-	issuer      string          // its name
+	issuer      string // its name
+	scope       scope
 	from, until time.Time       // until is zero where the list does not say
 	serials     map[string]bool // big-endian
 }
@@ -36,10 +40,10 @@ func (l *list) current(now time.Time) bool {
 }
 
 // lists are those of all issuers.
-type lists map[issuer]*list
+type lists map[issuer][]*list
 
 // parseLists reads revocation lists: one in DER, or any number in PEM. Each must be
-// signed by one of the authorities. Of two of an issuer the newer one counts.
+// signed by one of the authorities. Of two lists with the same issuer and scope, the newer one counts.
 func parseLists(b []byte, authorities []*x509.Certificate) (lists, error) {
 	ders := [][]byte{b}
 	if isPEM(b) {
@@ -56,28 +60,50 @@ func parseLists(b []byte, authorities []*x509.Certificate) (lists, error) {
 	all := make(lists)
 	for _, der := range ders {
 		crl, err := x509.ParseRevocationList(der)
-		if err != nil {
+		switch {
+		case err != nil && isVersion1(der):
+			return nil, errVersion1
+		case err != nil:
 			return nil, fmt.Errorf("no revocation list: %w", err)
 		}
-		for _, e := range crl.Extensions {
-			if e.Critical { // RFC 5280 section 5.2: then it must not be used
-				return nil, fmt.Errorf("the revocation list of %v has a critical extension %v: only complete lists from one issuer are supported", crl.Issuer, e.Id)
-			}
+		covered, err := parseScope(crl)
+		if err != nil {
+			return nil, fmt.Errorf("the revocation list of %v %w", crl.Issuer, err)
 		}
 		by, err := signer(crl, authorities)
 		if err != nil {
 			return nil, err
 		}
-		if old := all[by]; old != nil && !crl.ThisUpdate.After(old.from) {
-			continue
-		}
-		l := &list{issuer: crl.Issuer.String(), from: crl.ThisUpdate, until: crl.NextUpdate, serials: make(map[string]bool)}
+		l := &list{issuer: crl.Issuer.String(), scope: covered, from: crl.ThisUpdate, until: crl.NextUpdate, serials: make(map[string]bool)}
 		for _, e := range crl.RevokedCertificateEntries {
 			l.serials[string(e.SerialNumber.Bytes())] = true
 		}
-		all[by] = l
+		switch i := slices.IndexFunc(all[by], func(old *list) bool { return old.scope.equal(covered) }); {
+		case i < 0:
+			all[by] = append(all[by], l)
+		case l.from.After(all[by][i].from):
+			all[by][i] = l
+		}
 	}
 	return all, nil
+}
+
+// errVersion1 explains a list that crypto/x509 cannot read. OpenSSL writes one unless it has an
+// extension to add, such as the list's number.
+var errVersion1 = errors.New(`the revocation list has version 1, but version 2 is needed: run "echo 01 > crlnumber", ` +
+	`add "crlnumber = crlnumber" to the CA's section of openssl.cnf, and run "openssl ca -gencrl" again`)
+
+// isVersion1 reports whether der is a list without a version field (RFC 5280 section 5.1).
+func isVersion1(der []byte) bool {
+	var crl struct {
+		Content struct {
+			Signature  pkix.AlgorithmIdentifier
+			Issuer     asn1.RawValue
+			ThisUpdate time.Time
+		}
+	}
+	_, err := asn1.Unmarshal(der, &crl)
+	return err == nil
 }
 
 // signer returns which of the authorities signed a list.
@@ -105,26 +131,31 @@ func (l lists) verify(state tls.ConnectionState, now time.Time) error {
 		switch err := l.check(chain, now); {
 		case err == nil:
 			return nil
-		case errors.Is(err, ErrRevoked):
+		case !errors.Is(why, ErrRevoked):
 			why = err
 		}
 	}
 	return why
 }
 
-// check tells whether a chain is good. The certificates between the client's and the last
-// one need no list, but may be revoked.
+// check verifies one chain. The client's own certificate needs a current list that covers it.
+// Intermediate certificates need no list, but may be revoked.
 func (l lists) check(chain []*x509.Certificate, now time.Time) error {
 	for i, c := range chain {
-		by := c // one that is itself in the client CA file stands for itself
-		if i+1 < len(chain) {
-			by = chain[i+1]
+		by := chain[min(i+1, len(chain)-1)] // The last certificate is in the client CA file, and stands for itself.
+		var current, covered bool
+		for _, of := range l[issuerOf(by)] {
+			if of.serials[string(c.SerialNumber.Bytes())] {
+				return fmt.Errorf("%w: serial number %x", ErrRevoked, c.SerialNumber)
+			}
+			current = current || of.current(now)
+			covered = covered || of.current(now) && of.scope.covers(c)
 		}
-		of := l[issuerOf(by)]
 		switch {
-		case of != nil && of.serials[string(c.SerialNumber.Bytes())]:
-			return fmt.Errorf("%w: serial number %x", ErrRevoked, c.SerialNumber)
-		case i == 0 && (of == nil || !of.current(now)):
+		case i > 0 || covered:
+		case current:
+			return fmt.Errorf("%w: the Issuing Distribution Point of its list excludes this certificate, which names the lists %q", ErrNoList, c.CRLDistributionPoints)
+		default:
 			return ErrNoList
 		}
 	}
@@ -133,9 +164,11 @@ func (l lists) check(chain []*x509.Certificate, now time.Time) error {
 
 // outdated returns the name of an issuer whose list is not current, or "".
 func (l lists) outdated(now time.Time) string {
-	for _, of := range l {
-		if !of.current(now) {
-			return of.issuer
+	for _, all := range l {
+		for _, of := range all {
+			if !of.current(now) {
+				return of.issuer
+			}
 		}
 	}
 	return ""

@@ -108,11 +108,11 @@ func TestListOfChain(t *testing.T) {
 		want error
 	}{
 		{"none", lists{}, ErrNoList},
-		{"of the root only", lists{issuerOf(root.Certificate): good}, ErrNoList},
-		{"of the issuer", lists{issuerOf(middle.Certificate): good}, nil},
-		{"of the issuer, with another", lists{issuerOf(middle.Certificate): revokes(8)}, nil},
-		{"the leaf is revoked", lists{issuerOf(middle.Certificate): revokes(7)}, ErrRevoked},
-		{"the issuer is revoked", lists{issuerOf(middle.Certificate): good, issuerOf(root.Certificate): revokes(1)}, ErrRevoked},
+		{"of the root only", lists{issuerOf(root.Certificate): {good}}, ErrNoList},
+		{"of the issuer", lists{issuerOf(middle.Certificate): {good}}, nil},
+		{"of the issuer, with another", lists{issuerOf(middle.Certificate): {revokes(8)}}, nil},
+		{"the leaf is revoked", lists{issuerOf(middle.Certificate): {revokes(7)}}, ErrRevoked},
+		{"the issuer is revoked", lists{issuerOf(middle.Certificate): {good}, issuerOf(root.Certificate): {revokes(1)}}, ErrRevoked},
 	} {
 		if err := tt.have.check(chain, now); !errors.Is(err, tt.want) {
 			t.Errorf("%s: %v, want %v", tt.name, err, tt.want)
@@ -121,10 +121,10 @@ func TestListOfChain(t *testing.T) {
 	// Of several chains one that is good is enough; that one is revoked says more than
 	// that another is not known.
 	state := tls.ConnectionState{PeerCertificates: chain[:1], VerifiedChains: [][]*x509.Certificate{chain, {leaf, root.Certificate}}}
-	if err := (lists{issuerOf(middle.Certificate): revokes(7)}).verify(state, now); !errors.Is(err, ErrRevoked) {
+	if err := (lists{issuerOf(middle.Certificate): {revokes(7)}}).verify(state, now); !errors.Is(err, ErrRevoked) {
 		t.Error(err)
 	}
-	if err := (lists{issuerOf(root.Certificate): good}).verify(state, now); err != nil {
+	if err := (lists{issuerOf(root.Certificate): {good}}).verify(state, now); err != nil {
 		t.Error(err)
 	}
 	if err := (lists{}).verify(tls.ConnectionState{}, now); err != nil {
@@ -142,10 +142,10 @@ func TestParseLists(t *testing.T) {
 	if err != nil || len(all) != 2 {
 		t.Fatalf("%d lists, %v", len(all), err)
 	}
-	if l := all[issuerOf(one.Certificate)]; len(l.serials) != 1 || !l.serials["\x09"] {
+	if l := all[issuerOf(one.Certificate)][0]; len(l.serials) != 1 || !l.serials["\x09"] {
 		t.Errorf("%v", l.serials)
 	}
-	if l := all[issuerOf(two.Certificate)]; !l.serials["\x05"] || l.issuer != "CN=two" {
+	if l := all[issuerOf(two.Certificate)][0]; !l.serials["\x05"] || l.issuer != "CN=two" {
 		t.Errorf("%+v", l)
 	}
 
