@@ -1,6 +1,8 @@
 package netstack
 
 import (
+	"context"
+	"net"
 	"net/netip"
 
 	"sheaf/netstack/internal/budget"
@@ -56,6 +58,9 @@ type (
 	Upstream = tlsproxy.Upstream
 	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.
 	UpstreamClient = tlsproxy.UpstreamClient
+	// A NATSConn wraps the connection beneath a TLS client, as an [Upstream] does. It hides the INFO
+	// line that a NATS server may send before the handshake.
+	NATSConn = tlsproxy.NATSConn
 )
 
 // ErrFull means that a stack has no memory for another connection.
@@ -69,6 +74,12 @@ var (
 	ErrUpstreamExpectsTLS = tlsproxy.ErrUpstreamExpectsTLS
 	ErrUpstreamClosed     = tlsproxy.ErrUpstreamClosed
 )
+
+// DialUpstream opens a TCP connection to HOST:PORT as an [Upstream] does. It tries the host's
+// addresses in parallel, 250 ms apart.
+func DialUpstream(ctx context.Context, address string) (net.Conn, error) {
+	return tlsproxy.Dial(ctx, address)
+}
 
 // NewTLSFront returns a TLS server for TerminateConfig.TLS.
 func NewTLSFront(cfg TLSFrontConfig) *TLSFront { return tlsproxy.NewServer(cfg) }

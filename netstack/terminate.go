@@ -173,7 +173,7 @@ func (t *Terminator) admit(r Request) (ready, release func(), ok bool) {
 // setUp dials the server, answers the request and completes any TLS handshakes. It counts failures.
 func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 	counters := &t.stack.terminals
-	socket, err := t.dial(r.Addrs())
+	backend, err := t.dialBackend(r.Addrs())
 	if err != nil {
 		if errors.Is(err, system.ECONNREFUSED) {
 			counters.Refused.Add(1)
@@ -186,58 +186,70 @@ func (t *Terminator) setUp(r Request) (client, server relay.End, err error) {
 	stream, err := r.Accept()
 	if err != nil {
 		counters.Failed.Add(1)
-		socket.Reset()
+		backend.Reset()
 		return nil, nil, err
 	}
-	if stream, server, err = t.handshake(r, stream, socket); err != nil {
+	// The client's handshake comes first, because its identity can select the certificate for the server.
+	session, err := t.acceptTLS(r, stream, backend)
+	if session != nil {
+		stream = session
+	}
+	if err == nil {
+		if server, err = backend.Establish(t.ctx, session); err != nil {
+			stream.Reset()
+		}
+	}
+	if err != nil {
 		counters.Failed.Add(1)
 		stream.Close()
-		socket.Close()
+		backend.Close()
 		return nil, nil, err
 	}
 	return relay.StreamEnd{Stream: stream}, server, nil
 }
 
-// handshake starts TLS on the sides that use it. The client comes first, because its identity can
-// select the certificate for the server. After an error, the caller closes the returned stream and
-// the socket.
-func (t *Terminator) handshake(r Request, stream Stream, socket *relay.Socket) (Stream, relay.End, error) {
+// acceptTLS performs the client's handshake. The session is nil if the address does not terminate TLS.
+func (t *Terminator) acceptTLS(r Request, stream Stream, b backend) (*tlsproxy.Session, error) {
 	from, to := r.Addrs()
-	var client UpstreamClient
-	if server := t.cfg.TLS[to]; server != nil {
-		ctx, cancel := context.WithTimeoutCause(t.ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
-		defer cancel()
-		session, err := tlsproxy.Accept(ctx, server, stream, from, to)
-		if err != nil {
-			return stream, nil, err
-		}
-		if session.ProxyHeader != nil { // A new connection always has room for the header.
-			if err := socket.Send(session.ProxyHeader); err != nil {
-				return session, nil, err
-			}
-		}
-		stream, client = session, session.Client()
+	server := t.cfg.TLS[to]
+	if server == nil {
+		return nil, nil
 	}
-	upstream := t.cfg.Upstreams[to]
-	if upstream == nil {
-		return stream, socket, nil
-	}
-	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
+	ctx, cancel := context.WithTimeoutCause(t.ctx, t.cfg.Limits.Handshake, system.ETIMEDOUT)
 	defer cancel()
-	end, err := tlsproxy.Establish(ctx, upstream, socket, client)
-	if err != nil {
-		stream.Reset()
+	if upstream, ok := b.(*tlsproxy.Connection); ok {
+		var stop func()
+		stream, stop = upstream.Greet(ctx, stream)
+		defer stop()
 	}
-	return stream, end, err
+	return tlsproxy.Accept(ctx, server, stream, from, to)
 }
 
-// dial connects to the server that stands behind the address that the client asked for.
-func (t *Terminator) dial(client, server netip.AddrPort) (*relay.Socket, error) {
+// A backend is a connection to a server that waits for the client to be ready.
+type backend interface {
+	// Establish returns the end to splice. The session is nil if the client does not use TLS.
+	Establish(context.Context, *tlsproxy.Session) (relay.End, error)
+	Reset()
+	Close()
+}
+
+// A socketBackend is a server that is not an [Upstream].
+type socketBackend struct{ *relay.Socket }
+
+func (b socketBackend) Establish(_ context.Context, session *tlsproxy.Session) (relay.End, error) {
+	if session == nil {
+		return b.Socket, nil
+	}
+	return b.Socket, session.SendProxyHeader(b.Socket)
+}
+
+// dialBackend connects to the server that stands behind the address that the client asked for.
+func (t *Terminator) dialBackend(client, server netip.AddrPort) (backend, error) {
+	if upstream := t.cfg.Upstreams[server]; upstream != nil {
+		return tlsproxy.Connect(t.ctx, upstream, t.cfg.Limits.DialTimeout)
+	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Limits.DialTimeout)
 	defer cancel()
-	if upstream := t.cfg.Upstreams[server]; upstream != nil {
-		return tlsproxy.Dial(ctx, upstream)
-	}
 	tlsServer := t.cfg.TLS[server]
 	var at netip.AddrPort
 	if tlsServer != nil {
@@ -255,7 +267,7 @@ func (t *Terminator) dial(client, server netip.AddrPort) (*relay.Socket, error) 
 			return nil, err
 		}
 	}
-	return relay.NewSocket(c), nil
+	return socketBackend{relay.NewSocket(c)}, nil
 }
 
 // connect dials an address that Map or a TLSFront has chosen.

@@ -98,6 +98,6 @@ func (s *Server) handshake(ctx context.Context, raw *streamConn) (*Session, erro
 	}
 	state := session.conn.ConnectionState()
 	var err error
-	session.ProxyHeader, err = tlsProxyHeader(raw.client, raw.server, &state, leaf)
+	session.proxyHeader, err = tlsProxyHeader(raw.client, raw.server, &state, leaf)
 	return session, err
 }

@@ -16,14 +16,22 @@ type Session struct {
 	relay.Stream
 	server      *Server
 	conn        *tls.Conn
-	recordLimit int // The client accepts this much data in one record.
-
-	// ProxyHeader must be sent to the backend first. It is nil unless the server has Proxy set.
-	ProxyHeader []byte
+	recordLimit int    // The client accepts this much data in one record.
+	proxyHeader []byte // proxyHeader is nil unless the server has Proxy set.
 }
 
-// Client describes the other end of the session.
-func (s *Session) Client() UpstreamClient {
+// SendProxyHeader sends the PROXY header to the backend, if the server is configured to. It does not
+// block, because a new connection always has room for it.
+func (s *Session) SendProxyHeader(backend relay.Sender) error {
+	header := s.proxyHeader
+	if s.proxyHeader = nil; header == nil {
+		return nil
+	}
+	return backend.Send(header)
+}
+
+// client describes the other end of the session.
+func (s *Session) client() UpstreamClient {
 	state := s.conn.ConnectionState()
 	client := UpstreamClient{Protocol: state.NegotiatedProtocol}
 	if len(state.VerifiedChains) > 0 {

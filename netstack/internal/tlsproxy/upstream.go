@@ -3,10 +3,14 @@ package tlsproxy
 import (
 	"crypto/tls"
 	"errors"
+	"time"
 )
 
 // An Upstream is a server to which a Terminator relays the TCP connections for an address. Its
 // functions may be called concurrently.
+//
+// If the server speaks NATS, its first INFO line is adapted to the client's side of the connection.
+// Either side may expect that line before or after its TLS handshake.
 type Upstream struct {
 	// Address is the server's HOST:PORT. A host name is resolved for every connection.
 	Address string
@@ -17,6 +21,10 @@ type Upstream struct {
 	// Report is called at most once per connection: with nil when the server first sends data, or
 	// with the reason why it never will. It is not called if the client leaves first. It may be nil.
 	Report func(error)
+
+	// GreetingDelay is how long a TLS client must be silent to be taken for a NATS client that waits
+	// for INFO. The default is 300 ms. Other clients start their handshake as soon as they are connected.
+	GreetingDelay time.Duration
 }
 
 // An UpstreamClient describes the client on whose behalf an [Upstream] is contacted. It is zero

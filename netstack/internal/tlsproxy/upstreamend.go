@@ -1,7 +1,6 @@
 package tlsproxy
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -13,35 +12,6 @@ import (
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/system"
 )
-
-// Dial opens a TCP connection to an upstream.
-func Dial(ctx context.Context, u *Upstream) (*relay.Socket, error) {
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Address)
-	if err != nil {
-		u.report(err)
-		return nil, err
-	}
-	return relay.NewSocket(c), nil
-}
-
-// Establish makes a connection from Dial ready for the client's data. The caller still owns the
-// socket after an error.
-func Establish(ctx context.Context, u *Upstream, socket *relay.Socket, client UpstreamClient) (relay.End, error) {
-	if u.TLS == nil {
-		return &upstreamEnd{End: socket, upstream: u, reacted: make(chan struct{})}, nil
-	}
-	secured := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: socket.Conn}}
-	cfg, err := u.TLS(client)
-	if err == nil {
-		secured.conn = tls.Client(&secured.transport, cfg)
-		err = secured.conn.HandshakeContext(ctx)
-	}
-	if err != nil {
-		u.report(describeClose(err))
-		return nil, err
-	}
-	return &upstreamEnd{End: secured, upstream: u, reacted: make(chan struct{})}, nil
-}
 
 // describeClose gives one name to all the ways in which a server can hang up.
 func describeClose(err error) error {
@@ -71,7 +41,7 @@ func (e *upstreamEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error)
 	}
 	switch outcome := describeClose(err); {
 	case e.aborted.Load():
-	case err == nil && e.upstream.TLS == nil && isAlertRecord(c.Bytes[:n]):
+	case err == nil && e.upstream.TLS == nil && expectsTLS(c.Bytes[:n]):
 		e.upstream.report(ErrUpstreamExpectsTLS)
 	case outcome != ErrUpstreamClosed || e.waiting.Load():
 		e.upstream.report(outcome)
@@ -98,6 +68,12 @@ func (e *upstreamEnd) Reset() {
 	e.End.Reset()
 }
 
+// expectsTLS reports whether a server's first bytes show that it does not accept unencrypted clients.
+func expectsTLS(b []byte) bool {
+	info, _ := cutInfo(b)
+	return info.requiresTLS() || isAlertRecord(b)
+}
+
 // isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).
 func isAlertRecord(b []byte) bool {
 	return len(b) == 7 && b[0] == recordAlert && b[1] == 3 && b[3] == 0 && b[4] == 2
@@ -109,6 +85,12 @@ type tlsSocketEnd struct {
 	conn      *tls.Conn
 	transport pausableConn
 	first     [1]byte
+}
+
+func newTLSSocketEnd(socket *relay.Socket, raw net.Conn, cfg *tls.Config) *tlsSocketEnd {
+	e := &tlsSocketEnd{Socket: socket, transport: pausableConn{Conn: raw}}
+	e.conn = tls.Client(&e.transport, cfg)
+	return e
 }
 
 // Receive waits for a single byte, so that an idle connection holds no chunk. It then adds

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"net"
 	"strings"
 	"time"
 
@@ -55,14 +54,13 @@ func (d *doctor) checkExpiry(topic, certificate string, until time.Time) {
 
 // checkBackend checks that the unencrypted backend accepts connections.
 func (d *doctor) checkBackend(ctx context.Context, t *engine.TLS) {
-	dialer := net.Dialer{Timeout: dialTimeout}
-	c, err := dialer.DialContext(ctx, "tcp", t.To)
+	c, err := dialUpstream(ctx, t.To, dialTimeout)
 	if err != nil {
 		d.warn("TLS server", "start the server, or correct \"to\" in [[tls]]", "cannot connect to backend %s: %v", t.To, err)
 		return
 	}
 	defer c.Close()
-	if speaksTLS(ctx, c, t.To) {
+	if requiresTLS(ctx, c, t.To) {
 		d.fail("TLS server", `move "to" to an [[upstream]] table, or name an unencrypted listener; see docs/tls.md`,
 			"backend %s expects TLS, but the gateway connects to it without encryption", t.To)
 		return

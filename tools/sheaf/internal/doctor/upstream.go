@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -13,6 +14,7 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/credentials"
+	"sheaf/netstack"
 )
 
 // upstreamTimeout is how long the gateway itself waits for a connection, and for a handshake.
@@ -50,8 +52,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 
 // checkUpstream checks that the gateway and the broker accept each other's certificates.
 func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
-	dialer := net.Dialer{Timeout: upstreamTimeout}
-	c, err := dialer.DialContext(ctx, "tcp", u.To)
+	c, err := dialUpstream(ctx, u.To, upstreamTimeout)
 	if err != nil {
 		d.fail("upstream", `correct "to" in [[upstream]], and check DNS and the firewall`, "cannot connect to %s: %v", u.To, err)
 		return
@@ -66,6 +67,8 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 		d.ok("upstream", "%s has a valid certificate and accepts the handshake", u.To)
 	case verified:
 		d.fail("upstream", "set certificate and private_key in [[upstream]] to a client certificate that the broker accepts", "%s rejects the gateway: %v", u.To, err)
+	case lacksAltName(err):
+		d.fail("upstream", altNameRemedy(settings.ServerName), "%s: %v", u.To, err)
 	case errors.As(err, new(x509.HostnameError)):
 		d.fail("upstream", "set to or server_name in [[upstream]] to a name in the broker's certificate", "%s: %v", u.To, err)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
@@ -73,6 +76,29 @@ func (d *doctor) checkUpstream(ctx context.Context, u *engine.Upstream) {
 	default:
 		d.fail("upstream", `check that "to" in [[upstream]] is a TLS port, and that alpn suits it`, "%s: the TLS handshake failed: %v", u.To, err)
 	}
+}
+
+// lacksAltName reports whether a server's certificate failed because it has no subject alternative
+// name. No setting helps then, because the common name is never compared (RFC 9525 section 2).
+func lacksAltName(err error) bool {
+	mismatch, ok := errors.AsType[x509.HostnameError](err)
+	return ok && len(mismatch.Certificate.DNSNames)+len(mismatch.Certificate.IPAddresses) == 0
+}
+
+func altNameRemedy(host string) string {
+	kind := "DNS"
+	if net.ParseIP(host) != nil {
+		kind = "IP"
+	}
+	return fmt.Sprintf(`the broker's certificate has no subject alternative name; write "subjectAltName = %s:%s" to san.cnf, `+
+		`and issue it again with "-extfile san.cnf" added to "openssl x509 -req"`, kind, host)
+}
+
+// dialUpstream connects as the gateway does.
+func dialUpstream(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return netstack.DialUpstream(ctx, address)
 }
 
 // tryHandshake starts TLS on c. Even after an error, verified reports whether the server's
@@ -90,7 +116,7 @@ func tryHandshake(ctx context.Context, c net.Conn, settings credentials.ClientCo
 		verified = true
 		return nil
 	}
-	secured := tls.Client(c, cfg)
+	secured := tls.Client(&netstack.NATSConn{Conn: c}, cfg)
 	defer secured.Close()
 	c.SetDeadline(time.Now().Add(upstreamTimeout))
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -104,11 +130,13 @@ func tryHandshake(ctx context.Context, c net.Conn, settings credentials.ClientCo
 	return true, nil
 }
 
-// speaksTLS reports whether the server at c answers a ClientHello with a certificate or an alert.
-func speaksTLS(ctx context.Context, c net.Conn, address string) bool {
+// requiresTLS reports whether the server at c answers a ClientHello with a certificate or an alert,
+// and has not announced that it also accepts unencrypted clients.
+func requiresTLS(ctx context.Context, c net.Conn, address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	c.SetDeadline(time.Now().Add(replyWait))
-	err := tls.Client(c, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
+	raw := &netstack.NATSConn{Conn: c}
+	err := tls.Client(raw, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
 	op, _ := errors.AsType[*net.OpError](err)
-	return errors.As(err, new(*tls.CertificateVerificationError)) || op != nil && op.Op == "remote error"
+	return !raw.TLSOptional() && (errors.As(err, new(*tls.CertificateVerificationError)) || op != nil && op.Op == "remote error")
 }

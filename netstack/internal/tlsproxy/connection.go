@@ -1,0 +1,183 @@
+package tlsproxy
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"sheaf/netstack/internal/relay"
+)
+
+const (
+	// maxUnused is how long a connection may have waited for its client and still be used. Servers
+	// allow only a short time for the handshake and the login, such as 2 s in nats-server, and the
+	// client's own handshakes take one to three round trips of the link.
+	maxUnused = 500 * time.Millisecond
+
+	// greetingDelay is the default for Upstream.GreetingDelay.
+	greetingDelay = 300 * time.Millisecond
+)
+
+// A Connection leads to an [Upstream] on behalf of one client. It is opened before the client's SYN
+// is answered, so that a refusal reaches the client. If the client is slow to get ready, the socket
+// is replaced, so that the server's timeouts do not include that time.
+type Connection struct {
+	upstream *Upstream
+	timeout  time.Duration
+	dial     dialFunc
+
+	socket *relay.Socket
+	opened time.Time
+	unread []byte // Greet has read these bytes from the socket.
+
+	greeted bool // The client has received an INFO line.
+	pinned  bool // That line had a nonce for the client to sign, so the socket cannot be replaced.
+}
+
+// Connect opens a connection to an upstream. The timeout applies to each dial and to the handshake.
+func Connect(ctx context.Context, u *Upstream, timeout time.Duration) (*Connection, error) {
+	c := &Connection{upstream: u, timeout: timeout, dial: Dial}
+	if err := c.open(ctx, u.Address); err != nil {
+		u.report(err)
+		return nil, err
+	}
+	return c, nil
+}
+
+// open makes a new socket the current one. After an error, nothing has changed.
+func (c *Connection) open(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	conn, err := c.dial(ctx, address)
+	if err == nil {
+		c.socket, c.opened, c.unread = relay.NewSocket(conn), time.Now(), nil
+	}
+	return err
+}
+
+// refresh replaces a socket that has waited too long by one to the same address.
+func (c *Connection) refresh(ctx context.Context) error {
+	if c.pinned || time.Since(c.opened) <= maxUnused {
+		return nil
+	}
+	c.socket.Close()
+	return c.open(ctx, c.socket.Conn.RemoteAddr().String())
+}
+
+// Reset aborts a connection that was not established.
+func (c *Connection) Reset() { c.socket.Reset() }
+
+// Close closes a connection that was not established.
+func (c *Connection) Close() { c.socket.Close() }
+
+// Greet serves a NATS client that waits for an unencrypted INFO line before it starts TLS. It returns
+// a stream for the handshake. If the client stays silent and the server has sent such a line, the
+// line is passed on. The caller must call stop before it uses the connection again.
+func (c *Connection) Greet(ctx context.Context, client relay.Stream) (_ relay.Stream, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	timer := time.AfterFunc(cmp.Or(c.upstream.GreetingDelay, greetingDelay), func() {
+		defer close(done)
+		c.greet(ctx, client)
+	})
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if !timer.Stop() {
+			<-done
+		}
+	})
+	return watchedStream{client, stop}, stop
+}
+
+func (c *Connection) greet(ctx context.Context, client relay.Stream) {
+	info := c.readInfo(ctx)
+	if info["nonce"] != nil {
+		if c.refresh(ctx) != nil {
+			return // Establish tries again, and reports the error.
+		}
+		info = c.readInfo(ctx)
+	}
+	if info != nil && ctx.Err() == nil {
+		c.greeted, c.pinned = true, info["nonce"] != nil
+		_ = client.Send(info.withoutURLs().line(true)) // The handshake notices a broken stream.
+	}
+}
+
+// readInfo waits for the server's INFO line until ctx ends. It returns nil if there is none.
+func (c *Connection) readInfo(ctx context.Context) natsInfo {
+	conn, interrupted := c.socket.Conn, make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		conn.SetReadDeadline(time.Now())
+		close(interrupted)
+	})
+	c.unread, _ = readInfo(c.unread, conn) // A later read finds the connection broken too.
+	if !stop() {
+		<-interrupted
+		conn.SetReadDeadline(time.Time{})
+	}
+	info, _ := cutInfo(c.unread)
+	return info
+}
+
+// A watchedStream calls spoke before it returns bytes.
+type watchedStream struct {
+	relay.Stream
+	spoke func()
+}
+
+func (s watchedStream) TryRead(b []byte) (int, error) {
+	n, err := s.Stream.TryRead(b)
+	if n > 0 {
+		s.spoke()
+	}
+	return n, err
+}
+
+// Establish makes the connection ready for the client's data, and reports a failure. session is nil
+// if the client does not use TLS. The result owns the connection.
+func (c *Connection) Establish(ctx context.Context, session *Session) (relay.End, error) {
+	end, err := c.establish(ctx, session)
+	if err != nil {
+		c.upstream.report(describeClose(err))
+	}
+	return end, err
+}
+
+func (c *Connection) establish(ctx context.Context, session *Session) (relay.End, error) {
+	if err := c.refresh(ctx); err != nil {
+		return nil, err
+	}
+	var client UpstreamClient
+	if session != nil {
+		client = session.client()
+		if err := session.SendProxyHeader(c.socket); err != nil {
+			return nil, err
+		}
+	}
+	server := &upstreamEnd{End: c.socket, upstream: c.upstream, reacted: make(chan struct{})}
+	end := &infoEnd{End: server, clientTLS: session != nil, drop: c.greeted}
+	if c.upstream.TLS == nil {
+		if expectsTLS(c.unread) {
+			return nil, ErrUpstreamExpectsTLS
+		}
+		end.unread = c.unread
+		return end, nil
+	}
+	cfg, err := c.upstream.TLS(client)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	raw := &NATSConn{Conn: c.socket.Conn, unread: c.unread}
+	secured := newTLSSocketEnd(c.socket, raw, cfg)
+	if err := secured.conn.HandshakeContext(ctx); err != nil {
+		return nil, err
+	}
+	server.End = secured
+	if raw.info != nil {
+		end.unread, raw.info = raw.info.withoutURLs().line(end.clientTLS), nil
+	}
+	return end, nil
+}

@@ -1,0 +1,95 @@
+package tlsproxy
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"time"
+)
+
+// attemptDelay is the time between attempts to connect to a host's addresses (RFC 8305 section 5).
+const attemptDelay = 250 * time.Millisecond
+
+type dialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+// Dial opens a TCP connection to HOST:PORT. It tries the host's addresses in parallel, each
+// attemptDelay after the last. net.Dialer would wait for a dead address for up to half its timeout.
+func Dial(ctx context.Context, address string) (net.Conn, error) {
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	host, port, err := net.SplitHostPort(address)
+	if _, notIP := netip.ParseAddr(host); err != nil || host == "" || notIP == nil {
+		return dial(ctx, address)
+	}
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	return dialFirst(ctx, dial, alternateFamilies(addrs), port)
+}
+
+// alternateFamilies interleaves IPv4 and IPv6 addresses, starting with the family of the first one
+// (RFC 8305 section 4).
+func alternateFamilies(addrs []netip.Addr) (out []netip.Addr) {
+	var preferred, other []netip.Addr
+	for _, a := range addrs {
+		if a = a.Unmap(); a.Is4() == addrs[0].Unmap().Is4() {
+			preferred = append(preferred, a)
+		} else {
+			other = append(other, a)
+		}
+	}
+	for len(preferred) > 0 && len(other) > 0 {
+		out = append(out, preferred[0], other[0])
+		preferred, other = preferred[1:], other[1:]
+	}
+	return append(append(out, preferred...), other...)
+}
+
+// dialFirst returns the first connection that succeeds, or else the first error. A failed attempt
+// starts the next one at once.
+func dialFirst(ctx context.Context, dial dialFunc, addrs []netip.Addr, port string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	results := make(chan result)
+	var winner net.Conn
+	var firstErr error
+	for running := 0; ; {
+		var next <-chan time.Time
+		if len(addrs) > 0 && (ctx.Err() == nil || running == 0 && winner == nil) {
+			address := net.JoinHostPort(addrs[0].String(), port)
+			go func() {
+				c, err := dial(ctx, address)
+				results <- result{c, err}
+			}()
+			addrs, running, next = addrs[1:], running+1, time.After(attemptDelay)
+		}
+		if running == 0 {
+			break
+		}
+		select {
+		case <-next:
+		case r := <-results:
+			running--
+			switch {
+			case r.err != nil:
+				firstErr = cmp.Or(firstErr, r.err)
+			case winner == nil:
+				winner = r.conn
+				cancel()
+			default:
+				r.conn.Close()
+			}
+		}
+	}
+	if winner == nil {
+		return nil, firstErr
+	}
+	return winner, nil
+}
