@@ -7,128 +7,121 @@ import (
 	"time"
 )
 
-// What is said to and by the userspace ends, in any build.
+// This file holds the settings and counters of a Stack. The slim build has them too.
 
-// StackConfig says what a stack is. The zero value is one that has no address
-// and can only Terminate.
+// StackConfig describes a [Stack]. The zero value gives a stack without addresses of its own.
 type StackConfig struct {
-	Addresses []netip.Prefix // its own; it answers for the addresses, not for their subnets
-	MTU       int            // bytes, 1280 to 65535; 0 is DefaultMTU
-	Queue     int            // packets emitted but not yet read before writers wait; 0 is 512
-	Buffer    int            // bytes that a connection holds in each direction at most; 0 is 1 MiB
-	Memory    int64          // bytes that all connections hold together; 0 is DefaultMemory
+	Addresses []netip.Prefix // The stack answers for these addresses, but not for their subnets.
+	MTU       int            // MTU is 1280 to 65535 bytes. The default is DefaultMTU.
+	Queue     int            // Writers wait once this many packets are unread. The default is 512.
+	Buffer    int            // Buffer limits each direction of a connection, in bytes. The default is 1 MiB.
+	Memory    int64          // Memory limits all connections together, in bytes. The default is DefaultMemory.
 
 	// TimeWait is how long the stack remembers a connection that it closed first. Zero selects a minute.
 	TimeWait time.Duration
 }
 
-// StackStats counts since NewStack.
+// StackStats holds the counters of a [Stack].
 type StackStats struct {
-	Stray    uint64      `json:"stray"`     // packets to Write that are not for this stack, or too many ICMP errors
-	Dropped  uint64      `json:"dropped"`   // answers to stray packets for which Queue had no room, segments past a share, and what a closing stack held back
-	Forward  EndStats    `json:"forward"`   // of the Forwarders
-	Terminal EndStats    `json:"terminate"` // of the Terminators
+	// Stray counts incoming packets that were not for the stack, and ICMP errors that overflowed its queue.
+	Stray uint64 `json:"stray"`
+	// Dropped counts incoming segments that exceeded their connection's share of memory, resets and ICMP messages
+	// that did not fit into the output queue, and packets that were unsent at Close.
+	Dropped  uint64      `json:"dropped"`
+	Forward  EndStats    `json:"forward"`   // Forward counts the connections of Forwarders.
+	Terminal EndStats    `json:"terminate"` // Terminal counts the connections of Terminators.
 	Memory   MemoryStats `json:"memory"`
 }
 
-// DefaultMemory is the memory of a stack's connections together where the configuration
-// names none, in bytes.
+// DefaultMemory is the default for StackConfig.Memory, in bytes.
 const DefaultMemory = 512 << 20
 
-// MemoryStats tells of the memory of a stack's connections, in bytes.
+// MemoryStats describes the memory of a stack's connections, in bytes.
 type MemoryStats struct {
 	Limit int64 `json:"limit"`
-	Held  int64 `json:"held"`  // with what is set aside for each, so that it can always move
-	Share int64 `json:"share"` // up to which a direction of a connection takes more now
+	Held  int64 `json:"held"`  // Held includes the minimum that is reserved for each connection.
+	Share int64 `json:"share"` // Share is how much one direction of a connection may buffer now.
 }
 
-// EndStats counts connections, and flows of UDP, since the stack was made.
+// EndStats counts TCP connections and UDP sessions.
 type EndStats struct {
-	Active  int64  `json:"active"`  // open now
-	Opened  uint64 `json:"opened"`  // connected on both sides
-	Refused uint64 `json:"refused"` // the server refused, or the stack's own limit did
-	Failed  uint64 `json:"failed"`  // no answer, no route, or the client gave up
+	Active  int64  `json:"active"`  // Active is the number of open TCP connections.
+	Opened  uint64 `json:"opened"`  // Opened counts those that were connected on both sides.
+	Refused uint64 `json:"refused"` // Refused counts refusals by the server or by one of the stack's limits.
+	Failed  uint64 `json:"failed"`  // Failed counts timeouts, missing routes and failed handshakes.
 }
 
-// ForwardConfig says where to listen and what with to connect those who come.
+// ForwardConfig describes a [Forwarder].
 type ForwardConfig struct {
-	// From is where ordinary programs connect to: tcp:ADDRESS:PORT, with the
-	// address in brackets if IPv6, or unix:PATH. A socket file that nobody listens
-	// on is replaced.
+	// From is where local programs connect: tcp:ADDRESS:PORT, with brackets around an IPv6 address, or unix:PATH.
+	// A stale socket file is replaced.
 	From string
 
-	// Listen, if not nil, opens the listener in place of From, which then only names it in
-	// errors. It is called to find out whether it can, and each time that To answers
-	// again; the listener is closed each time that To does not, and is then to refuse who
-	// comes and reset who waits to be accepted.
+	// Listen optionally opens the listener. From then serves only as its name in errors. Listen is called once as
+	// a check, and again whenever To becomes reachable. The listener is closed whenever To is unreachable, and
+	// must then refuse new connections and reset those in its backlog.
 	Listen func(context.Context) (net.Listener, error)
 
-	// To is whom they are connected with, through the stack and the tunnel.
+	// To is the server at the other end of the tunnel.
 	To netip.AddrPort
 
-	// Source is what they connect from, an address of the stack; the stack's first
-	// one of To's family if it is not valid.
+	// Source is the address of the stack from which connections to the server are made. The default is the stack's
+	// first address of the same family as To.
 	Source netip.Addr
 
-	// SourceOf, if not nil, says what one connection connects from, by who made it: an
-	// address of the stack of To's family, or Source if it is not valid. A connection
-	// for which it is neither is reset.
+	// SourceOf optionally chooses the source address for each client. An invalid result selects Source. If the
+	// result is not an address of the stack in the family of To, the client is reset.
 	SourceOf func(remote net.Addr) netip.Addr
 
 	// Dial opens the tunnel side of each connection, and of each probe of To. The default is
 	// [Stack.Dial]. An error must wrap ECONNREFUSED if the server refused.
 	Dial func(ctx context.Context, source, server netip.AddrPort) (Stream, error)
 
-	// ProxyProtocol puts a PROXY protocol version 2 header before the bytes of each
-	// connection: the client's address and port, and To. A client that did not come by TCP
-	// is told as what it connects from, with port 0. The server must expect it.
+	// ProxyProtocol starts each connection with a PROXY protocol version 2 header, which holds the client's
+	// address and To. A client that did not connect by TCP appears as its source address in the stack, with port
+	// 0. The server must expect the header.
 	ProxyProtocol bool
 
-	// DialTimeout is how long To may take to answer; 0 is 30 s.
+	// DialTimeout is how long To may take to answer. The default is 30 s.
 	DialTimeout time.Duration
 
-	// Connections is how many there are at most, 0 is 16384. Further ones wait in
-	// the listener's backlog.
+	// Connections limits the open connections. Further clients wait in the listener's backlog. The default is
+	// 16384.
 	Connections int
 
-	// Changed, if not nil, is called with nil when To answers and the listener
-	// opens, and with the reason when it closes because To does not. One call ends
-	// before the next begins.
+	// Changed is called with nil when To becomes reachable and the listener opens, and with the reason when the
+	// listener closes again. Calls do not overlap. It may be nil.
 	Changed func(error)
 }
 
-// TerminateConfig says for which addresses a stack stands in, and how it reaches
-// who really has them.
+// TerminateConfig describes the addresses that a [Terminator] answers for, and how it reaches their servers.
 type TerminateConfig struct {
-	// Prefixes are the addresses. They must not overlap those of another
-	// Terminator of the stack.
+	// Prefixes are the addresses that clients connect to. They must not overlap those of another Terminator of the
+	// stack.
 	Prefixes []netip.Prefix
 
-	// Map says where the server for an address is, if not there. The result is
-	// given to Dial.
+	// Map optionally translates the address that a client asked for into the address for Dial.
 	Map func(netip.AddrPort) netip.AddrPort
 
-	// Dial connects with a server; nil is an ordinary socket. The network is tcp
-	// or udp. An error that wraps ECONNREFUSED refuses the client, any other is an
-	// unreachable host. Half-closing needs a CloseWrite method.
+	// Dial connects to a server over "tcp" or "udp". The default opens a socket of the host. If the error wraps
+	// ECONNREFUSED, the client is refused. Any other error is reported as an unreachable host. Half-close works
+	// only if the connection has a CloseWrite method.
 	Dial func(ctx context.Context, network string, server netip.AddrPort) (net.Conn, error)
 
-	// Via are the servers that no address of the host leads to, by what Map makes of
-	// theirs: each is connected with by its function, whose errors are taken as those of
-	// Dial. There is no UDP with them.
+	// Via replaces Dial for servers that have no IP address, such as those on vsock. Its keys are results of Map,
+	// and its errors are treated like those of Dial. These servers get no UDP.
 	Via map[netip.AddrPort]func(ctx context.Context) (net.Conn, error)
 
-	// ProxyProtocol puts a PROXY protocol version 2 header, with the client's
-	// address and the one that it wanted, before the bytes of each connection. The
-	// server must expect it. Connections of TLS have their own header, or none.
+	// ProxyProtocol starts each connection with a PROXY protocol version 2 header, which holds the client's
+	// address and the address that it asked for. The server must expect the header. A TLSFront has its own setting
+	// instead.
 	ProxyProtocol bool
 
-	// TLS are the addresses inside Prefixes where the stack is itself the TLS server, in
-	// front of a plain one. Map is not asked for them.
+	// TLS lists the addresses within Prefixes at which the gateway terminates TLS. Map does not apply to them.
 	TLS map[netip.AddrPort]*TLSFront
 
-	// Upstreams are the addresses inside Prefixes whose TCP connections go to an [Upstream]. It takes
-	// the place of Map, Dial, Via, ProxyProtocol and a TLSFront's To.
+	// Upstreams lists the addresses within Prefixes whose TCP connections go to an [Upstream]. Map, Dial, Via,
+	// ProxyProtocol and a TLSFront's To do not apply to them.
 	Upstreams map[netip.AddrPort]*Upstream
 
 	// Owner names the party that a client belongs to. No party can take more than 7/8 of the pending
@@ -154,12 +147,20 @@ type ListenConfig struct {
 	Limits Limits
 }
 
-// Limits bound what a Terminator holds. The zero value of each is its default.
+// Limits bounds the resources of a [Terminator]. A zero field selects its default.
 type Limits struct {
-	Pending     int           // clients who wait for a server or the end of a handshake; 1024, three quarters of one address, further SYNs are dropped
-	Connections int           // 16384, further clients are refused
-	Sessions    int           // UDP, 128 KiB each; 1024, further datagrams are dropped
-	DialTimeout time.Duration // how long a server may take to answer; 10 s
-	Handshake   time.Duration // how long the handshake of TCP may take, and then that of TLS; 30 s
-	Idle        time.Duration // until a UDP session without datagrams ends; 60 s
+	// Pending limits the clients that wait for their server or for a handshake. One address may have three
+	// quarters of them. Further SYNs are dropped. The default is 1024.
+	Pending int
+	// Connections limits the open TCP connections. Further clients are refused. The default is 16384.
+	Connections int
+	// Sessions limits the UDP sessions, which have 128 KiB of buffers each. The datagrams of further sessions are
+	// dropped. The default is 1024.
+	Sessions int
+	// DialTimeout is how long a server may take to answer. The default is 10 s.
+	DialTimeout time.Duration
+	// Handshake limits the client's TCP handshake, and separately its TLS handshake. The default is 30 s.
+	Handshake time.Duration
+	// Idle is how long a UDP session lasts without datagrams. The default is 60 s.
+	Idle time.Duration
 }

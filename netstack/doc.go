@@ -1,52 +1,47 @@
-// Package netstack is where packets come from and go to at a gateway: the TUN
-// device, and a TCP/IP stack of the gateway's own for what is addressed to it.
+// Package netstack connects a gateway to its local network, through a TUN interface or a userspace
+// TCP/IP stack.
 //
-//	             hosts                                     brokers, clients
-//	               |                                              |
-//	        the kernel's routing                           ordinary sockets
-//	               |                                              |
-//	+--------------+-------------+              +-----------------+----------------+
-//	| TUN   Read       Write     |              | Stack  Forward, Terminate, ping  |
-//	|  split what the            |              |   Read            Write, Input   |
-//	|  kernel coalesced   exact  |              |  what it emits    what is for it |
-//	+------+--------------^------+              +-----+-----------------^----------+
-//	       v              |                           v                 |
-//	                       the engine: batches of IP packets
+//	      hosts                       local clients and servers
+//	        |                                     |
+//	kernel routing table                 sockets of the host
+//	        |                                     |
+//	        |                           Forwarder, Terminator
+//	        |                                     |  Stream
+//	       TUN                                  Stack
+//	        |                                     |
+//	        +-------- batches of IP packets ------+
+//	                           |
+//	                        engine
 //
-// Both are a Port of the engine: packets are read and written in batches, each packet
-// whole, starting with its IP header. Who writes faster than the other side takes, waits;
-// a Stack drops only answers to stray packets for want of room (see endpoint.go).
+// Both [TUN] and [Stack] implement engine.Port. They read and write batches of complete IP packets,
+// and make a writer wait if the reader is slow.
 //
 // # TUN
 //
-// [OpenTUN] creates a TUN interface with its addresses and routes. The implementation is in
-// internal/tun, and ICMP errors and resets are built in internal/packet.
+// [OpenTUN] creates a TUN interface with its addresses and routes.
 //
 // # Stack
 //
-// [NewStack] makes one gVisor stack with one interface. It answers pings to its
-// own addresses. [Stack.Forward] listens on the host and carries connections into
-// the stack, [Stack.Terminate] takes connections that come out of the tunnel for
-// any address inside its prefixes and carries them to a server with ordinary
-// sockets. Both keep end of file, reset and backpressure as they were. This is
-// how a gateway works without root. A [TLSFront] is the TLS server of an address on
-// the way to a plain one. All connections share StackConfig.Memory: budget.go has the rule,
-// account.go what one of them is charged.
+// [NewStack] starts a gVisor stack, which lets a gateway run without privileges. [Stack.Forward]
+// listens on the host and relays connections into the tunnel. [Stack.Terminate] accepts connections
+// from the tunnel for any address in its prefixes, and relays them to servers. On the way, a
+// [TLSFront] can terminate the client's TLS, and an [Upstream] can use TLS towards the server.
+// Half-close, reset and backpressure are preserved. All connections share StackConfig.Memory.
+//
+// The tunnel side of each connection is a [Stream]. Streams normally come from the stack, by
+// [Stack.Dial] and [Stack.Listen]. ForwardConfig.Dial and [Stack.Serve] substitute other streams.
 //
 // # Limits
 //
-// TUN is for Linux only, and the slim build has no Stack. A persistent TUN device made beforehand is
-// not taken over. Forward listens on tcp: and unix: by itself, on anything else by
-// ForwardConfig.Listen. Terminate does not answer pings for the addresses that it stands
-// in for.
+// TUN works only on Linux, and does not take over an existing persistent interface. The slim build
+// has no Stack. A Stack answers pings to its own addresses, but not to those of a Terminator.
 package netstack
 
 import "sheaf/netstack/internal/packet"
 
-// MaxPacket is the greatest length of an IP packet, in bytes: each buffer given
-// to a Read has room for it.
+// MaxPacket is the maximum length of an IP packet. Each buffer passed to Read must have this size.
 const MaxPacket = packet.MaxSize
 
-// DefaultMTU is the MTU in bytes where the configuration names none. It does not
-// depend on the path between the gateways, since lanes are streams.
+// DefaultMTU applies if no MTU is configured. It does not depend on the path between the gateways,
+// because the tunnel carries packets in byte streams.
 const DefaultMTU = packet.DefaultMTU

@@ -20,36 +20,34 @@ import (
 const (
 	dialTimeout        = 30 * time.Second
 	defaultConnections = 16384
-	acceptPause        = 50 * time.Millisecond // before trying again when the host has no descriptors left
+	acceptPause        = 50 * time.Millisecond // A failed accept is retried after this time.
 	firstProbe         = 250 * time.Millisecond
 	lastProbe          = 5 * time.Second
 )
 
-// A Forwarder is a listener of the host whose connections go on through the stack.
+// A Forwarder listens on the host and relays each connection through the tunnel to one server.
 //
-// An ordinary socket cannot leave a SYN unanswered until the far end has been
-// asked: the kernel answers it at once. So the listener is open only while To
-// answers. The first connection that To refuses, or that cannot be made, is
-// reset and closes it; from then on the host refuses connections, as To would,
-// and the Forwarder connects to To by itself, after 250 ms, then ever later up to
-// 5 s, until that succeeds. It begins in this state. A health check that connects
-// learns what it would learn beside the server, at the latest the second time.
+// The kernel accepts a connection before the Forwarder can ask the server. To let clients see that the server is
+// down, the Forwarder therefore listens only while the server is reachable. When a connection to the server fails,
+// its client is reset and the listener is paused, so that the host refuses further clients. A health check thus
+// notices the failure at its second attempt at the latest.
+//
+// While it is paused, the Forwarder probes the server at intervals that grow from 250 ms to 5 s. It starts in this
+// state.
 type Forwarder struct {
 	cfg      ForwardConfig
 	stack    *Stack
 	listener *relay.Listener
 	group    relay.Group
 	cancel   context.CancelFunc
-	slots    chan struct{} // one element per connection
-	retry    chan struct{} // capacity 1: ask To again now
+	slots    chan struct{} // slots holds one element per open connection.
+	retry    chan struct{} // retry asks for an immediate probe. Its capacity is 1.
 	running  sync.WaitGroup
 }
 
-// Forward listens on cfg.From and connects each connection with cfg.To: end of
-// file and resets pass in both directions, and who reads slowly slows the sender
-// down. It goes on until the Forwarder or the stack is closed, or ctx is done.
-// Whether From can be listened on is found out at once; it is then held, but refuses
-// until To answers.
+// Forward starts a [Forwarder], which runs until it or the stack is closed, or ctx ends. Half-close, reset and
+// backpressure pass in both directions. Forward fails at once if it cannot listen on cfg.From, but clients are
+// refused until cfg.To has answered.
 func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, error) {
 	to := cfg.To
 	if !to.IsValid() || to.Port() == 0 || to.Addr().Is4In6() || to.Addr().Zone() != "" {
@@ -82,13 +80,12 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 	return f, nil
 }
 
-// isSource reports whether the stack can connect with to from source.
+// isSource reports whether source is an address of the stack in the same family as to.
 func (s *Stack) isSource(source netip.Addr, to netip.AddrPort) bool {
 	return s.ip.Owns(source) && source.Is4() == to.Addr().Is4()
 }
 
-// Retry lets the Forwarders whose server did not answer ask again at once: what
-// was in the way may be gone.
+// Retry makes the paused Forwarders probe their servers at once, for example because a peer has connected.
 func (s *Stack) Retry() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,10 +99,10 @@ func (s *Stack) Retry() {
 	}
 }
 
-// Addr returns where the Forwarder listens, or will.
+// Addr returns the listener's address, even while it is paused.
 func (f *Forwarder) Addr() net.Addr { return f.listener.Addr() }
 
-// run lets clients in while the server answers, until ctx is done.
+// run alternates between probing the server and accepting clients, until ctx ends.
 func (f *Forwarder) run(ctx context.Context) {
 	for f.awaitServer(ctx) {
 		generation, err := f.listener.Resume(ctx)
@@ -117,14 +114,14 @@ func (f *Forwarder) run(ctx context.Context) {
 			return
 		}
 		f.changed(err)
-		select { // the server was there a moment ago
+		select { // The server has just failed, so wait before probing it.
 		case <-time.After(firstProbe):
 		case <-ctx.Done():
 		}
 	}
 }
 
-// await returns true once the server answers, and false when ctx is done.
+// awaitServer probes the server until it answers. It returns false if ctx ends first.
 func (f *Forwarder) awaitServer(ctx context.Context) bool {
 	for pause := firstProbe; ; pause = min(2*pause, lastProbe) {
 		far, err := f.dial(ctx, f.cfg.Source)
@@ -148,15 +145,13 @@ func (f *Forwarder) changed(err error) {
 	}
 }
 
-// dial connects with the server.
 func (f *Forwarder) dial(ctx context.Context, source netip.Addr) (Stream, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.DialTimeout, system.ETIMEDOUT)
 	defer cancel()
 	return f.cfg.Dial(ctx, netip.AddrPortFrom(source, 0), f.cfg.To)
 }
 
-// accept serves clients until the server does not answer one of them, and returns
-// what was said to that one instead.
+// accept serves clients until the listener is paused, and returns the reason.
 func (f *Forwarder) accept(ctx context.Context, generation int) error {
 	for {
 		select {
@@ -170,7 +165,7 @@ func (f *Forwarder) accept(ctx context.Context, generation int) error {
 			if errors.Is(err, relay.ErrPaused) {
 				return err
 			}
-			select { // EMFILE and the like pass
+			select { // Errors such as EMFILE are temporary.
 			case <-time.After(acceptPause):
 			case <-ctx.Done():
 				return ctx.Err()
@@ -184,7 +179,7 @@ func (f *Forwarder) accept(ctx context.Context, generation int) error {
 	}
 }
 
-// connect serves one connection, taken in the given generation of the door.
+// connect relays one connection, which the listener accepted in the given generation.
 func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
 	socket := relay.NewSocket(c)
 	source := f.cfg.Source
@@ -193,13 +188,13 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
 			source = own
 		}
 	}
-	if !f.stack.isSource(source, f.cfg.To) { // no fault of the server: the door stays open
+	if !f.stack.isSource(source, f.cfg.To) { // This is not the server's fault, so keep listening.
 		f.stack.forwards.Failed.Add(1)
 		socket.Reset()
 		return
 	}
 	far, err := f.dial(ctx, source)
-	if errors.Is(err, budget.ErrFull) { // nor is this
+	if errors.Is(err, budget.ErrFull) { // This is not the server's fault either.
 		f.stack.forwards.Refused.Add(1)
 		socket.Reset()
 		return
@@ -216,7 +211,7 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
 	}
 	if f.cfg.ProxyProtocol { // A new connection always has room for the header.
 		if header, err := f.proxyHeader(c.RemoteAddr(), source); err != nil || far.Send(header) != nil {
-			far.Reset() // splice passes the reset on to the client.
+			far.Reset() // Splice passes the reset on to the client.
 		}
 	}
 	f.group.Splice(socket, relay.StreamEnd{Stream: far})
@@ -231,8 +226,8 @@ func (f *Forwarder) proxyHeader(remote net.Addr, source netip.Addr) ([]byte, err
 	return relay.TCPProxyHeader(client, to).Format()
 }
 
-// Close stops listening, resets the connections and waits for them. The resets
-// of the stack's side go out by its Read, so somebody has to be reading.
+// Close stops listening, resets the connections and waits for them. The resets leave through the stack's Read, so
+// another goroutine must be reading.
 func (f *Forwarder) Close() error {
 	f.cancel()
 	f.listener.Close()

@@ -34,7 +34,7 @@ func (c *ForwardConfig) listener(ctx context.Context) (*relay.Listener, error) {
 	return relay.NewListener(l, open), nil
 }
 
-// listen opens the listener that from names.
+// listen opens a listener for tcp:ADDRESS:PORT or unix:PATH.
 func listen(ctx context.Context, from string) (net.Listener, error) {
 	network, address, ok := strings.Cut(from, ":")
 	var config net.ListenConfig
@@ -54,8 +54,7 @@ func listen(ctx context.Context, from string) (net.Listener, error) {
 	return nil, fmt.Errorf("%w: expected tcp:ADDRESS:PORT or unix:PATH", ErrAddress)
 }
 
-// removeStale removes the socket file that a crash left behind: one that nobody
-// answers on.
+// removeStale removes a socket file on which no program listens, as a crash leaves behind.
 func removeStale(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {

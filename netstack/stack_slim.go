@@ -9,10 +9,10 @@ import (
 	"net/netip"
 )
 
-// A Stack cannot be had in the slim build.
+// A Stack is not available in the slim build. The type exists so that its users still compile.
 type Stack struct{ wholeStack }
 
-// wholeStack is what callers ask of a Stack where there is one.
+// wholeStack lists the methods that a Stack has in the full build.
 type wholeStack interface {
 	BatchSize() int
 	Read(bufs [][]byte, sizes []int) (int, error)
@@ -33,7 +33,7 @@ type wholeStack interface {
 	Close() error
 }
 
-// NewStack fails.
+// NewStack always fails in the slim build.
 func NewStack(StackConfig) (*Stack, error) {
 	return nil, errors.New("the slim build has no [[forward]], [terminate] or TLS server; use [tun], or install the full build")
 }

@@ -79,8 +79,8 @@ func (t *Terminator) endSession(owner string) {
 	t.stack.memory.Release(budget.SessionCost)
 }
 
-// exchange carries datagrams between a client and a server until there have been
-// none for the idle time. Each one to the server begins with header.
+// exchange copies datagrams between a client and a server until the session is idle. It puts header before each
+// datagram to the server.
 func (t *Terminator) exchange(near, far net.Conn, header []byte) {
 	stop := context.AfterFunc(t.ctx, func() { near.Close(); far.Close() })
 	defer stop()
@@ -88,7 +88,7 @@ func (t *Terminator) exchange(near, far net.Conn, header []byte) {
 	defer near.Close()
 	var (
 		start = time.Now()
-		last  atomic.Int64 // when there was a datagram, in nanoseconds since start
+		last  atomic.Int64 // last is the time of the last datagram, in nanoseconds since start.
 		ended atomic.Bool
 	)
 	idle := func() bool { return time.Since(start)-time.Duration(last.Load()) >= t.cfg.Limits.Idle }
@@ -104,12 +104,12 @@ func (t *Terminator) exchange(near, far net.Conn, header []byte) {
 			switch {
 			case err == nil:
 				last.Store(int64(time.Since(start)))
-				dst.Write(c[:len(header)+n]) // what is lost is lost, as datagrams are
-			case errors.Is(err, system.ECONNREFUSED): // an earlier one was; the server may come back
-			case isTimeout(err) && !idle(): // the other direction was busy
+				dst.Write(c[:len(header)+n]) // A failed write counts as packet loss.
+			case errors.Is(err, system.ECONNREFUSED): // The server refused an earlier datagram, but may come back.
+			case isTimeout(err) && !idle(): // The other direction has kept the session alive.
 			default:
 				ended.Store(true)
-				dst.SetReadDeadline(start) // in the past: wakes the other direction
+				dst.SetReadDeadline(start) // A deadline in the past wakes the other direction.
 				return
 			}
 		}

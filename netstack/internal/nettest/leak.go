@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// NoLeaks fails the test if goroutines of this package or of the stack are left
-// when everything that the test closes itself is closed. Call it first.
+// NoLeaks fails the test if goroutines of netstack or gVisor outlive its cleanup. Call it first.
 func NoLeaks(t *testing.T) {
 	before := Goroutines()
 	t.Cleanup(func() {

@@ -22,7 +22,7 @@ var (
 	Gateway6 = netip.MustParseAddr("fd99::2")
 )
 
-// A Segment is a TCP segment to be made.
+// A Segment describes a TCP segment for a test to send.
 type Segment struct {
 	Src, Dst netip.Addr
 	ID       uint16 // IPv4 identification
@@ -115,7 +115,7 @@ func Prefixes(list ...string) []netip.Prefix {
 	return out
 }
 
-// ReadICMP checks an ICMP error with gVisor's views and takes it apart.
+// ReadICMP validates an ICMP error to the test client, and returns its parts.
 func ReadICMP(t *testing.T, p []byte, from netip.Addr) (kind, code byte, quote []byte) {
 	t.Helper()
 	if from.Is4() {

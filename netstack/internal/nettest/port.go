@@ -25,8 +25,7 @@ func Buffers(p Port) ([][]byte, []int) {
 	return bufs, make([]int, len(bufs))
 }
 
-// ReadPackets reads until there are n packets that keep accepts, and returns
-// copies.
+// ReadPackets returns copies of the next n or more packets that keep accepts.
 func ReadPackets(t *testing.T, p Port, n int, keep func([]byte) bool) [][]byte {
 	t.Helper()
 	bufs, sizes := Buffers(p)

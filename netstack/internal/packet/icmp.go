@@ -13,7 +13,8 @@ import (
 // Unreachable is the reason why a packet cannot be delivered.
 type Unreachable uint8
 
-// The reasons, with their codes in RFC 792 and RFC 4443 section 3.1.
+// These are the reasons. Each comment gives the ICMPv4 name and code (RFC 792), and then those of ICMPv6 (RFC 4443
+// section 3.1).
 const (
 	NoRoute    Unreachable = iota // net unreachable, 0; no route to destination, 0
 	NoHost                        // host unreachable, 1; address unreachable, 3
@@ -36,7 +37,7 @@ const (
 	codeTooBig      = 4    // fragmentation needed and DF set, RFC 1191 section 4
 )
 
-// An icmpHead is the header of an ICMP error without its checksum.
+// An icmpHead is the header of an ICMP error, without the checksum.
 type icmpHead struct {
 	kind, code byte
 	rest       uint32
@@ -67,8 +68,8 @@ func AppendTooBig(dst, packet []byte, mtu int, from netip.Addr) []byte {
 	return appendICMPv6(dst, packet, icmpHead{kind: byte(header.ICMPv6PacketTooBig), rest: uint32(mtu)}, from)
 }
 
-// answerable reports whether an error from the address may be sent for packet:
-// RFC 1122 section 3.2.2, RFC 1812 section 4.3.2.7, RFC 4443 section 2.4 (e).
+// answerable reports whether an ICMP error about packet may be sent from the given address (RFC 1122 section
+// 3.2.2, RFC 1812 section 4.3.2.7, RFC 4443 section 2.4 (e)).
 func answerable(packet []byte, from netip.Addr) bool {
 	var h ip.Header
 	if h.Parse(packet) != nil || !from.IsValid() || from.Is4In6() || from.Is4() != (h.Version == 4) || h.Fragment == ip.Later {
@@ -80,15 +81,15 @@ func answerable(packet []byte, from netip.Addr) bool {
 	return isUnicast(h.Dst())
 }
 
-// isUnicast reports whether an address can be that of one host. Broadcast addresses
-// of subnets look like any other from here.
+// isUnicast reports whether an address can belong to a single host. It cannot recognise a subnet's broadcast
+// address, because it does not know the prefix length.
 func isUnicast(a netip.Addr) bool {
 	// 240.0.0.0/4 is reserved, and ends in the limited broadcast address.
 	return !a.IsUnspecified() && !a.IsMulticast() && !(a.Is4() && (a.As4()[0] >= 240 || a.As4()[0] == 0))
 }
 
-// IsError reports whether the packet with the header h is an ICMP error or a
-// redirect. One too short to tell counts as an error.
+// IsError reports whether a packet is an ICMP error or a redirect. An ICMP packet without a type counts as an
+// error.
 func IsError(h *ip.Header) bool {
 	message := h.Payload()
 	switch {
@@ -158,8 +159,7 @@ func IsEcho(h *ip.Header) bool {
 		h.Version == 6 && h.Proto == ip.ICMPv6 && message[0] == byte(header.ICMPv6EchoRequest)
 }
 
-// appendICMPv4 writes the IP header, that of the message, and as much of packet as may
-// be quoted.
+// appendICMPv4 appends an IPv4 packet with an ICMP error that quotes as much of packet as is allowed.
 func appendICMPv4(dst, packet []byte, e icmpHead, from netip.Addr) []byte {
 	quote := packet[:min(len(packet), maxICMPv4-ip.MinIPv4-lenICMP)]
 	n := len(dst)
@@ -179,7 +179,7 @@ func appendICMPv4(dst, packet []byte, e icmpHead, from netip.Addr) []byte {
 	return dst
 }
 
-// appendICMPv6 does the same for IPv6, where the checksum covers the addresses.
+// appendICMPv6 is like appendICMPv4, but the ICMPv6 checksum also covers a pseudo-header.
 func appendICMPv6(dst, packet []byte, e icmpHead, from netip.Addr) []byte {
 	quote := packet[:min(len(packet), maxICMPv6-ip.MinIPv6-lenICMP)]
 	n := len(dst)
@@ -193,7 +193,7 @@ func appendICMPv6(dst, packet []byte, e icmpHead, from netip.Addr) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, e.rest)
 	dst = append(dst, quote...)
 	p := dst[n:]
-	var tail [8]byte // of the pseudo-header, RFC 8200 section 8.1
+	var tail [8]byte // This is the pseudo-header after the addresses (RFC 8200 section 8.1).
 	binary.BigEndian.PutUint32(tail[:], uint32(len(p)-ip.MinIPv6))
 	tail[7] = ip.ICMPv6
 	sum := checksum.Checksum(p[8:ip.MinIPv6], 0)

@@ -7,11 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backlog is how many connections the host completes ahead of accept; the kernel
-// takes net.core.somaxconn where that is less.
+// backlog is how many connections may wait to be accepted. The kernel caps it at net.core.somaxconn.
 const backlog = 4096
 
-// stopListening has the host refuse whoever comes.
+// stopListening makes the host refuse connections. A TCP socket stays bound to its port.
 func (l *Listener) stopListening() {
 	if tcp, ok := l.listener.(*net.TCPListener); ok {
 		_ = onSocket(tcp, func(fd int) error { return unix.Shutdown(fd, unix.SHUT_RD) })
@@ -20,7 +19,7 @@ func (l *Listener) stopListening() {
 	l.listener.Close()
 }
 
-// startListening returns a listener that listens again after stopListening.
+// startListening undoes stopListening, and returns the listener to use from now on.
 func (l *Listener) startListening(ctx context.Context) (net.Listener, error) {
 	if tcp, ok := l.listener.(*net.TCPListener); ok {
 		return tcp, onSocket(tcp, func(fd int) error { return unix.Listen(fd, backlog) })

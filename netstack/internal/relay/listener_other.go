@@ -7,8 +7,8 @@ import (
 	"net"
 )
 
-// stopListening has the host refuse whoever comes. A socket cannot stop listening here.
+// stopListening closes the socket, because only Linux can stop listening on one that stays bound.
 func (l *Listener) stopListening() { l.listener.Close() }
 
-// startListening returns a listener that listens again after stopListening.
+// startListening opens a new listener.
 func (l *Listener) startListening(ctx context.Context) (net.Listener, error) { return l.listen(ctx) }

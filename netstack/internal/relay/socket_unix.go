@@ -22,14 +22,14 @@ func NewSocket(c net.Conn) *Socket {
 	return e
 }
 
-// readUrgentInLine keeps a byte that was sent as urgent (RFC 9293 section 3.8.5)
-// among the others, where the kernel would set the last one apart and drop those
-// before it. The urgency is not carried on, as RFC 6093 allows for.
+// readUrgentInLine keeps TCP urgent data in the stream (RFC 9293 section 3.8.5). By default the kernel takes the
+// last urgent byte out of it, and drops earlier ones. The urgent pointer itself is not relayed, which RFC 6093
+// permits.
 func readUrgentInLine(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_OOBINLINE, 1)
 }
 
-// tryRead reports whether there is something, or never will be.
+// tryRead reads into a new chunk. If the read would block, it returns the chunk and reports false.
 func (e *Socket) tryRead(fd uintptr) bool {
 	e.got = e.memory.Chunk()
 	for {

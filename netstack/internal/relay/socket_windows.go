@@ -5,12 +5,12 @@ import (
 	"syscall"
 )
 
-// NewSocket returns an end that waits with a buffer, as completion ports have it. Urgent
-// bytes stay among the others (RFC 6093).
+// NewSocket returns the end for c, which it owns from now on. The end holds a buffer while it waits, because I/O
+// completion ports require one. TCP urgent data stays in the stream (RFC 6093).
 func NewSocket(c net.Conn) *Socket {
 	if s, ok := c.(syscall.Conn); ok {
 		if raw, err := s.SyscallConn(); err == nil {
-			const oobInline = 0x100 // SO_OOBINLINE of winsock2.h
+			const oobInline = 0x100 // This is SO_OOBINLINE in winsock2.h.
 			_ = raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(syscall.Handle(fd), syscall.SOL_SOCKET, oobInline, 1) })
 		}
 	}

@@ -17,35 +17,37 @@ import (
 // segmentCost is what gVisor allocates for a segment in addition to its bytes.
 const segmentCost = 1 << 10
 
-// How often a connection that nobody writes to is looked at for what it holds no more.
+// While a connection is charged for buffers or is closing, a timer checks at these intervals what gVisor has
+// freed. The longer one applies once only the TIME-WAIT state is left.
 const (
 	reviewEvery       = 250 * time.Millisecond
 	reviewClosedEvery = 5 * time.Second
 )
 
-// An account is what one TCP connection has of a budget, from its SYN until gVisor forgets it.
+// An account tracks the memory that one TCP connection has taken from the budget, from its SYN until gVisor
+// discards its state.
 type account struct {
 	table  *accounts
 	budget *budget.Budget
 	flow   flow
 
-	// mu guards what follows. It is taken after the endpoint's lock, whose holder may wait for
-	// Read, and is never held while waiting: Input takes it.
+	// mu guards the fields below. Take it after the endpoint's lock, whose holder may be waiting for Stack.Read.
+	// Never block while holding it, because Stack.Input takes it.
 	mu       sync.Mutex
-	ep       *tcp.Endpoint // nil until it is connected
+	ep       *tcp.Endpoint // ep is nil until the handshake is complete.
 	queues   queues
 	admitted int64
-	in, out  int64 // of budget.buffered
-	early    int64 // what came while ep was nil
-	wanted   int64 // the receive buffer that gVisor has tuned itself to
+	in, out  int64 // These are the buffer charges for the two directions.
+	early    int64 // early counts the bytes that arrived while ep was nil.
+	wanted   int64 // wanted is the largest receive buffer that gVisor's auto-tuning has chosen.
 
-	writes  []write // not wholly acknowledged, the oldest first
-	written write   // their sum
-	due     bool    // review will be called
+	writes  []write // writes lists those not fully acknowledged, oldest first.
+	written write   // written is the sum of writes.
+	due     bool    // A call to review is scheduled.
 	closed  bool
 }
 
-// A write stays in memory as a whole until its last byte is acknowledged.
+// A write is one call to the endpoint's Write. gVisor keeps all of its memory until the last byte is acknowledged.
 type write struct{ bytes, cost int64 }
 
 // A flow identifies a TCP connection of the stack.
@@ -93,16 +95,16 @@ func (a *account) watch(f flow) {
 	a.flow, a.table.byFlow[f] = f, a
 }
 
-// attach gives the account its endpoint, once that is connected.
+// attach gives the account its endpoint after the handshake.
 func (a *account) attach(ep tcpip.Endpoint) {
-	ep.SocketOptions().SetSendBufferSize(math.MaxInt32, true) // which ends gVisor's tuning of it
+	ep.SocketOptions().SetSendBufferSize(math.MaxInt32, true) // This turns off gVisor's auto-tuning of the send buffer.
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.ep = ep.(*tcp.Endpoint)
 	a.queues = endpointQueues.of(a.ep)
 }
 
-// charge notes what a direction holds now beyond its floor.
+// charge sets the charge for one direction. held is its memory above the floor, and may be negative.
 func (a *account) charge(direction *int64, held int64) {
 	if n := max(0, held); n != *direction {
 		a.budget.Charge(n - *direction)
@@ -110,8 +112,7 @@ func (a *account) charge(direction *int64, held int64) {
 	}
 }
 
-// arrive fits the receive buffer to the share, and tells whether there is room for a packet of
-// n bytes.
+// arrive resizes the receive buffer to the current share, and reports whether a packet of n bytes fits.
 func (a *account) arrive(n int64) bool {
 	share := a.budget.ReceiveBuffer()
 	slack := share + 2*(a.table.mtu+segmentCost)
@@ -120,7 +121,7 @@ func (a *account) arrive(n int64) bool {
 	defer a.mu.Unlock()
 	switch {
 	case a.closed:
-		return true // gVisor answers data with a reset
+		return true // gVisor keeps no data for a closed connection, and answers it with a reset.
 	case a.ep == nil:
 		if a.early+n > slack+budget.MinShare {
 			return false
@@ -132,10 +133,12 @@ func (a *account) arrive(n int64) bool {
 	options := a.ep.SocketOptions()
 	size, used := options.GetReceiveBufferSize(), int64(a.queues.received.Load())
 	a.wanted = max(a.wanted, size)
-	// Never below what it holds: that may be waiting for a gap, whose segment has to get in.
+	// The buffer never shrinks below its contents. They may be waiting for a missing segment, which must still be
+	// accepted.
 	size = max(min(a.wanted, share), min(size, used))
 	options.SetReceiveBufferSize(size, false)
-	// gVisor lets one segment of any length pass the size, and any number without payload.
+	// gVisor does not enforce the size strictly. It accepts one segment of any length beyond it, and any number of
+	// empty segments.
 	if used+n > size+slack {
 		return false
 	}
@@ -144,17 +147,17 @@ func (a *account) arrive(n int64) bool {
 	return true
 }
 
-// consumed notes that the connection was read from.
+// consumed updates the charge after a read.
 func (a *account) consumed() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.charge(&a.in, 2*int64(a.queues.received.Load())-budget.FloorIn)
 }
 
-// writable tells whether the connection may be written to, which then takes all that it is
-// given. If not, its endpoint says when it is worth asking again.
+// writable reports whether the connection may take another write, which gVisor will then accept in full. If not,
+// it arranges for the endpoint to signal the writer after the next acknowledgement.
 func (a *account) writable() bool {
-	a.ep.LockUser() // so that no acknowledgement comes between looking and asking to be told
+	a.ep.LockUser() // No acknowledgement may arrive between the check and the request for a signal.
 	defer a.ep.UnlockUser()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -162,13 +165,14 @@ func (a *account) writable() bool {
 	ok := held < budget.MinShare || held < a.budget.Share() && (unacked < int64(*a.queues.window) || unacked < firstBuffer && !a.budget.Tight())
 	size := int64(math.MaxInt32)
 	if !ok {
-		size = 2 * unacked // gVisor wakes writers below half of it
+		size = 2 * unacked // gVisor wakes writers once less than half of the buffer is used.
 	}
 	a.ep.SocketOptions().SetSendBufferSize(size, false)
 	return ok
 }
 
-// wrote notes a write of n bytes, at least one. A short message takes many times its length.
+// wrote charges for a write of n > 0 bytes. gVisor rounds its buffer up to a power of two and adds overhead per
+// segment, so a short message costs many times its length.
 func (a *account) wrote(n int64) {
 	w := write{n, 1<<bits.Len64(uint64(n-1)) + segmentCost*(1+n/a.table.mtu)}
 	a.mu.Lock()
@@ -179,10 +183,10 @@ func (a *account) wrote(n int64) {
 	a.scheduleReview()
 }
 
-// settle forgets the writes that are acknowledged, and returns the bytes that are not. Both
-// locks are held.
+// settle releases the acknowledged writes, and returns the number of unacknowledged bytes. The caller holds the
+// endpoint's lock and mu.
 func (a *account) settle() (unacked int64) {
-	unacked = max(0, int64(*a.queues.unacked)) // an acknowledged FIN makes it -1
+	unacked = max(0, int64(*a.queues.unacked)) // gVisor's counter is -1 after the FIN is acknowledged.
 	done := 0
 	for _, w := range a.writes {
 		if a.written.bytes-w.bytes < unacked {
@@ -198,7 +202,7 @@ func (a *account) settle() (unacked int64) {
 	return unacked
 }
 
-// scheduleReview sees to a review while there is something to give back. mu is held.
+// scheduleReview starts the timer for review if the account has memory left to release. The caller holds mu.
 func (a *account) scheduleReview() {
 	after := reviewEvery
 	if a.admitted == budget.ClosedCost {
@@ -210,7 +214,7 @@ func (a *account) scheduleReview() {
 	}
 }
 
-// review gives back what the connection holds no more; due tells that scheduleReview asked for it.
+// review releases the memory that gVisor has freed. due is true if the timer made the call.
 func (a *account) review(due bool) {
 	a.ep.LockUser()
 	defer a.ep.UnlockUser()
@@ -228,7 +232,7 @@ func (a *account) review(due bool) {
 	a.scheduleReview()
 }
 
-// keep gives back all but n bytes. mu is held.
+// keep releases all but n bytes of the fixed reservation. The caller holds mu.
 func (a *account) keep(n int64) {
 	a.budget.Release(a.admitted - n)
 	a.admitted = n
@@ -237,8 +241,8 @@ func (a *account) keep(n int64) {
 	}
 }
 
-// close is called once the endpoint is closed, or there will be none. What gVisor has still
-// to deliver goes on counting.
+// close is called after the endpoint is closed, or if none will be created. Data that gVisor still has to deliver
+// stays charged.
 func (a *account) close() {
 	a.table.mu.Lock()
 	if a.table.byFlow[a.flow] == a {

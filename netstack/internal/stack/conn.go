@@ -19,26 +19,24 @@ import (
 	"sheaf/netstack/system"
 )
 
-// keepalive is how long a connection of the stack is silent before it asks
-// whether the other side is still there. Hosts ask for themselves more often
-// where it matters to them, and each question crosses the WAN.
+// keepalive is the idle time before a TCP keepalive probe. It is long because every probe crosses the link, and
+// applications that need quicker detection send their own.
 const keepalive = 10 * time.Minute
 
-// A conn is a TCP connection of the stack. It does what gonet.TCPConn does,
-// and tells a reset from other errors, sends one, and holds no buffer while it
-// waits.
+// A conn is a TCP connection of the stack, and implements relay.Stream. Unlike gonet.TCPConn, it can send a reset,
+// report one, and wait for data without a buffer.
 type conn struct {
 	ep      tcpip.Endpoint
 	queue   *waiter.Queue
 	account *account
 
 	readEntry, writeEntry waiter.Entry
-	readable, writable    chan struct{} // capacity 1
+	readable, writable    chan struct{} // Each has capacity 1.
 
-	reader bytes.Reader  // for send
-	broken chan struct{} // closed by abort
+	reader bytes.Reader  // Send reuses reader to avoid an allocation.
+	broken chan struct{} // Reset closes broken.
 
-	ending  sync.Mutex // guards aborted and closed
+	ending  sync.Mutex // ending guards aborted and closed.
 	aborted bool
 	closed  bool
 }
@@ -82,7 +80,7 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 		terr = ep.Connect(fullAddress(to))
 	}
 	if _, started := terr.(*tcpip.ErrConnectStarted); started {
-		local, _ := ep.GetLocalAddress() // of TCP it does not fail
+		local, _ := ep.GetLocalAddress() // This cannot fail for TCP.
 		a.watch(flow{addrPort(local.Addr, local.Port), to})
 		select {
 		case <-c.writable:
@@ -101,8 +99,6 @@ func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stre
 	return c, nil
 }
 
-// TryRead reads what has come, at most as much as b takes. The error is relay.ErrWouldBlock where
-// nothing has, and io.EOF where nothing more will.
 func (c *conn) TryRead(b []byte) (int, error) {
 	w := tcpip.SliceWriter(b)
 	res, err := c.ep.Read(&w, tcpip.ReadOptions{})
@@ -119,7 +115,6 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	return 0, stackError(err)
 }
 
-// WaitRead waits until it is worth reading again.
 func (c *conn) WaitRead() error {
 	select {
 	case <-c.readable:
@@ -139,7 +134,7 @@ func (c *conn) Send(b []byte) error {
 	}
 	c.reader.Reset(b)
 	n, err := c.ep.Write(&c.reader, tcpip.WriteOptions{})
-	c.reader.Reset(nil) // or a connection that waits would keep its last chunk alive
+	c.reader.Reset(nil) // Otherwise an idle connection would keep its last chunk in memory.
 	if err != nil {
 		return stackError(err)
 	}
@@ -177,7 +172,7 @@ func (c *conn) Close() {
 	c.account.close()
 }
 
-// stackError gives a gVisor error the name that it has on the host.
+// stackError converts a gVisor error to the errno that a socket of the host would return.
 func stackError(err tcpip.Error) error {
 	switch err.(type) {
 	case *tcpip.ErrConnectionRefused:

@@ -10,22 +10,21 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An endpoint is the stack's interface, what gVisor calls a link endpoint: a queue
-// of the packets that the stack emits. gVisor's own channel endpoint drops when it is
-// full; here, who writes waits, so that a slow tunnel slows the sockets down.
+// An endpoint is the stack's network interface, which gVisor calls a link endpoint. It queues the packets that the
+// stack emits. gVisor's own channel endpoint drops packets when it is full. This one blocks the writer, so that a
+// slow tunnel slows the sockets down.
 //
-// What the stack says while a packet is being put into it must not wait, or the
-// two directions of two gateways could wait for each other in a ring. Those are
-// ICMP messages, which are dropped when there is no room, and the resets of
-// reset.go. What caused them is repeated by somebody, and answered then.
+// Replies that are generated within Stack.Input must not block, or two gateways could deadlock on each other's
+// queues. ICMP messages and the resets of stray.go are therefore dropped when the queue is full. Their cause will
+// be retransmitted and answered then.
 type endpoint struct {
 	mtu     uint32
 	queue   chan *stack.PacketBuffer
-	closing chan struct{} // closed: writers no longer wait
-	closed  chan struct{} // closed: nothing more comes
+	closing chan struct{} // Once this is closed, writers no longer block.
+	closed  chan struct{} // Once this is closed, no more packets are queued.
 	dropped atomic.Uint64
 
-	mu         sync.RWMutex // guards dispatcher
+	mu         sync.RWMutex // mu guards dispatcher.
 	dispatcher stack.NetworkDispatcher
 }
 
@@ -40,7 +39,7 @@ func newEndpoint(mtu, queue int) *endpoint {
 	}
 }
 
-// read is Stack.Read. Once the endpoint is closed it gives out what is left.
+// read implements Stack.Read. It drains the queue before it reports that the endpoint is closed.
 func (e *endpoint) read(bufs [][]byte, sizes []int) (int, error) {
 	var p *stack.PacketBuffer
 	select {
@@ -89,7 +88,7 @@ func copyPacket(dst []byte, p *stack.PacketBuffer) int {
 // WritePackets implements stack.LinkWriter.
 func (e *endpoint) WritePackets(packets stack.PacketBufferList) (int, tcpip.Error) {
 	for _, p := range packets.AsSlice() {
-		q := p.Clone() // TCP keeps the original to send it again
+		q := p.Clone() // TCP keeps the original for retransmission.
 		if !e.push(q, !expendable(p)) {
 			q.DecRef()
 			e.dropped.Add(1)
@@ -115,13 +114,12 @@ func (e *endpoint) push(p *stack.PacketBuffer, wait bool) bool {
 	}
 }
 
-// expendable reports whether a packet that the stack emits may be dropped rather
-// than waited for.
+// expendable reports whether an outgoing packet is dropped when the queue is full.
 func expendable(p *stack.PacketBuffer) bool {
 	return p.TransportProtocolNumber != header.TCPProtocolNumber && p.TransportProtocolNumber != header.UDPProtocolNumber
 }
 
-// deliver puts a packet into the stack.
+// deliver passes an incoming packet to gVisor.
 func (e *endpoint) deliver(protocol tcpip.NetworkProtocolNumber, p *stack.PacketBuffer) {
 	e.mu.RLock()
 	d := e.dispatcher
@@ -145,7 +143,7 @@ func (e *endpoint) IsAttached() bool {
 	return e.dispatcher != nil
 }
 
-// The rest of stack.LinkEndpoint: an endpoint without link-layer headers.
+// The remaining methods of stack.LinkEndpoint describe an interface without link-layer headers.
 
 func (e *endpoint) MTU() uint32                                  { return e.mtu }
 func (e *endpoint) SetMTU(uint32)                                {}

@@ -141,8 +141,7 @@ func (s *Stack) AddAddress(a netip.Addr) error {
 	return nil
 }
 
-// RemoveAddress takes an address away that AddAddress gave. Of connections from it no
-// further packet gets in.
+// RemoveAddress undoes AddAddress. The address's connections receive no further packets.
 func (s *Stack) RemoveAddress(a netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,9 +157,8 @@ func (s *Stack) RemoveAddress(a netip.Addr) error {
 // Owns reports whether a is an address of the stack's own.
 func (s *Stack) Owns(a netip.Addr) bool { return (*s.own.Load())[a] }
 
-// Input puts packets that came out of the tunnel into the stack. It does not wait
-// for Read. The packets are borrowed until it returns. Packets that are not for the
-// stack are dropped and counted.
+// Input delivers packets to the stack without waiting for Read. They are borrowed until it returns.
+// Packets that are not for the stack are dropped and counted.
 func (s *Stack) Input(packets [][]byte) {
 	for _, p := range packets {
 		var h ip.Header
@@ -177,7 +175,7 @@ func (s *Stack) Input(packets [][]byte) {
 			select {
 			case s.icmpErrors <- pb:
 				continue
-			default: // too many at once; their cause will bring more
+			default: // The queue is full. A retransmission will cause another error.
 				s.stray.Add(1)
 			}
 		} else {
@@ -187,9 +185,8 @@ func (s *Stack) Input(packets [][]byte) {
 	}
 }
 
-// deliverErrors puts ICMP errors into the stack. It is a goroutine of its own
-// because they take the lock of their connection, and who holds that may be
-// waiting for Read.
+// deliverErrors passes ICMP errors to gVisor. It has its own goroutine because an error takes its
+// connection's lock, whose holder may be waiting for Read.
 func (s *Stack) deliverErrors() {
 	for {
 		select {
@@ -250,8 +247,7 @@ func (s *Stack) Accepts(h *ip.Header) bool {
 	return false
 }
 
-// emit sends a packet that was made outside of the stack. It is dropped if there
-// is no room.
+// emit queues a packet that gVisor did not build. It is dropped if the queue is full.
 func (s *Stack) emit(packet []byte) {
 	pb := newPacket(packet)
 	if !s.endpoint.push(pb, false) {

@@ -7,14 +7,12 @@ import (
 	"sheaf/netstack/internal/packet"
 )
 
-// strayTCP is called for a segment that belongs to no connection: a client's SYN
-// is offered to the Terminator of its address, anything else is reset, so that
-// clients learn of a gateway that has been started anew.
+// strayTCP handles a segment that belongs to no connection. A SYN goes to the listener for its address. Anything
+// else is answered with a reset, so that clients notice that the gateway has restarted.
 //
-// gVisor would send the reset itself, but wait for Read if there is no room for
-// it, with the goroutine that is in Input. Its other resets have a goroutine that
-// may wait, and it is well that they do: one that is lost leaves the other side
-// with half a connection.
+// gVisor could send that reset, but would block Stack.Input while the output queue is full. Its other resets come
+// from goroutines that may block. They must not be dropped, because that would leave the other side with a
+// half-open connection.
 func (s *Stack) strayTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bool {
 	if s.offerTCP(id, p) {
 		return true
@@ -25,13 +23,12 @@ func (s *Stack) strayTCP(id stack.TransportEndpointID, p *stack.PacketBuffer) bo
 	return true
 }
 
-// appendReset appends the packet that answers a segment for which there is no
-// connection, RFC 9293 section 3.10.7.1. It returns nil if none may be sent: the
-// segment is a reset, or not intact.
+// appendReset appends the reset for a segment that has no connection (RFC 9293 section 3.10.7.1). It returns nil
+// if the segment is damaged or is itself a reset.
 func appendReset(dst []byte, id stack.TransportEndpointID, p *stack.PacketBuffer) []byte {
 	segment := header.TCP(p.TransportHeader().Slice())
 	payload := p.Data()
-	// a data offset past the end would have the checksum read there
+	// The data offset is checked first, because IsChecksumValid reads up to it.
 	if len(segment) < header.TCPMinimumSize || int(segment.DataOffset()) > len(segment) || segment.Flags()&header.TCPFlagRst != 0 ||
 		!segment.IsChecksumValid(id.RemoteAddress, id.LocalAddress, payload.Checksum(), uint16(payload.Size())) {
 		return nil

@@ -32,8 +32,8 @@ var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}
 
 var proxyTLSVersions = map[uint16]string{tls.VersionTLS12: "TLSv1.2", tls.VersionTLS13: "TLSv1.3"}
 
-// proxyCiphers are OpenSSL's names of the suites of TLS 1.2, which is what receivers
-// compare with. Those of TLS 1.3 have the same name in both.
+// proxyCiphers holds OpenSSL's names for the TLS 1.2 suites, which receivers of the header expect. Go and OpenSSL
+// use the same names for the TLS 1.3 suites.
 var proxyCiphers = map[uint16]string{
 	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256:       "ECDHE-ECDSA-AES128-GCM-SHA256",
 	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384:       "ECDHE-ECDSA-AES256-GCM-SHA384",
