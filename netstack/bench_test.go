@@ -11,9 +11,8 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// Memory of connections that are open and silent, in the whole process: the two
-// stacks, four sockets in Go's hands, and the goroutines of both splices. The
-// server's goroutine is in it too.
+// BenchmarkIdleConnections measures the whole process's memory per idle connection: two stacks, four sockets, the
+// goroutines of both splices, and the server's goroutine.
 func BenchmarkIdleConnections(b *testing.B) {
 	const n = 2000
 	for b.Loop() {
@@ -44,7 +43,7 @@ func BenchmarkIdleConnections(b *testing.B) {
 	}
 }
 
-// One megabyte from the client to the server and back.
+// BenchmarkEcho sends one megabyte to the server and back.
 func BenchmarkEcho(b *testing.B) {
 	_, _, addr := benchStacks(b)
 	c, err := net.Dial("tcp", addr)

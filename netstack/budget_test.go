@@ -19,11 +19,11 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// inUse returns the bytes of Go's heap and stacks that are alive.
+// inUse returns the live bytes of Go's heap and goroutine stacks.
 func inUse() int64 {
 	var m runtime.MemStats
 	runtime.GC()
-	runtime.GC() // pools go with the second
+	runtime.GC() // Only the second collection empties sync.Pools.
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc + m.StackInuse)
 }
@@ -40,13 +40,13 @@ func talker(length int) func(net.Conn) {
 
 func silent(net.Conn) {}
 
-// Connections that stall in both directions come until one is refused. What they really take
-// is no more than what is counted, and all of it comes back.
+// Connections that stall in both directions are opened until one is refused. Their real memory must stay within
+// the limit, and all of it must be released afterwards.
 func TestMemoryOfStalledConnections(t *testing.T) {
 	const limit = 16 << 20
 	for name, tt := range map[string]struct {
 		length int
-		gap    uint32 // before what the client sends
+		gap    uint32 // If gap is 1, the client's first byte is missing.
 		window uint16
 	}{
 		"short messages": {length: 20}, "just past a power of two": {length: 1025}, "long messages": {length: 30000},
@@ -80,7 +80,7 @@ func TestMemoryOfStalledConnections(t *testing.T) {
 	}
 }
 
-// Readers that stall leave the spare memory to one that reads.
+// Stalled readers leave the spare memory to an active one.
 func TestBulkBesideStalledReaders(t *testing.T) {
 	var flight [2]int
 	for i, stalled := range []int{0, 500} {
@@ -102,7 +102,7 @@ func TestBulkBesideStalledReaders(t *testing.T) {
 	}
 }
 
-// A share that shrinks below what waits behind a gap still lets the gap be filled.
+// A missing segment is still accepted after the share has shrunk below the out-of-order data.
 func TestGapIsFilledAtTheLeastShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 0, TerminateConfig{}, func(c net.Conn) { io.Copy(io.Discard, c) })
@@ -120,7 +120,7 @@ func TestGapIsFilledAtTheLeastShare(t *testing.T) {
 	})
 }
 
-// What a closed connection has still to deliver counts until it is, and all arrives.
+// The unsent data of a closed connection stays charged until it has been delivered.
 func TestClosedConnectionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const length = 100_000
@@ -141,7 +141,7 @@ func TestClosedConnectionCounts(t *testing.T) {
 	})
 }
 
-// With memory for a few connections and no more, those carry every byte; one more is reset.
+// Connections that fill the whole budget still carry all their data. One more is reset.
 func TestFullMemory(t *testing.T) {
 	for _, places := range []int{2, 8} {
 		t.Run(fmt.Sprint(places), func(t *testing.T) {
@@ -171,8 +171,8 @@ func TestFullMemory(t *testing.T) {
 	}
 }
 
-// Clients that never answer the SYN-ACK take Pending places, those of one address not all,
-// and for Handshake only.
+// Clients that never acknowledge the SYN-ACK hold a Pending slot until Handshake expires. One address cannot take
+// all slots.
 func TestHalfOpenLimits(t *testing.T) {
 	for _, places := range []int{2, 4, 8, defaultPending} {
 		synctest.Test(t, func(t *testing.T) {

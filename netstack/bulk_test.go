@@ -21,8 +21,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A kernel socket on one side of the device and a stack behind the other, with a
-// segment size so small that a super-segment has more packets than Read returns.
+// A kernel socket talks to a stack through a TUN interface. The MSS is so small that one offloaded segment splits
+// into more packets than one Read returns.
 func TestTUNBulk(t *testing.T) {
 	nettest.EachMode(t, func(t *testing.T, offload bool) {
 		for _, mss := range []int{0, 88} {
@@ -87,7 +87,7 @@ func bulk(t *testing.T, offload bool, mss int) {
 	}
 }
 
-// checkedPort checks that what is read are finished packets.
+// checkedPort checks that Read returns complete, valid packets.
 type checkedPort struct {
 	nettest.Port
 	t    *testing.T

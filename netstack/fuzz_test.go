@@ -20,15 +20,16 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A script is steps, each of 8 bytes and a body: what, which client, TCP's flags, how far its
-// two numbers are from those that are due, window, words of options, length of the body.
+// A script is a list of steps. Each has an 8-byte header and a body. The header holds the kind of step, the
+// client, the TCP flags, the offsets from the expected sequence and acknowledgement numbers, the window, the
+// number of option words and the body's length.
 const (
 	stepSegment  = iota
-	stepLong     // a segment with its payload many times
-	stepDatagram // of the client
-	stepError    // of ICMP, about what was sent to the client
-	stepPacket   // the body, with its lengths and checksums made right
-	stepRaw      // the body
+	stepLong     // stepLong is a segment whose payload is repeated.
+	stepDatagram // stepDatagram is a UDP datagram from the client.
+	stepError    // stepError is an ICMP error about a segment to the client.
+	stepPacket   // stepPacket is the body, with corrected lengths and checksums.
+	stepRaw      // stepRaw is the unchanged body.
 	stepWait
 	numSteps
 )
@@ -37,7 +38,7 @@ func step(what, client byte, flags header.TCPFlags, body string) []byte {
 	return append([]byte{what, client, byte(flags), 0, 0, 16, 0, byte(len(body))}, body...)
 }
 
-// withChecksums makes lengths and checksums of a packet right, as far as it is one.
+// withChecksums corrects the lengths and checksums of p, as far as it can be parsed.
 func withChecksums(p []byte) []byte {
 	switch v4 := header.IPv4(p); {
 	case len(p) >= ip.MinIPv6 && p[0]>>4 == 6:
@@ -67,15 +68,15 @@ func withChecksums(p []byte) []byte {
 	return p
 }
 
-// datagram returns one of the client, which ends in body.
+// datagram returns a UDP datagram from the client that ends in body.
 func (c *rawClient) datagram(body []byte) []byte {
-	p := c.segment(nettest.Segment{Payload: body}) // the ports are where UDP has them
+	p := c.segment(nettest.Segment{Payload: body}) // TCP and UDP have their ports at the same offsets.
 	p[[...]int{9, 6}[familyIndex(c.from.Addr())]] = ip.UDP
 	return withChecksums(p)
 }
 
-// play runs a script against a new stack with few places, and holds its bounds. It returns the
-// counters, and the bytes that clients got over TCP.
+// play runs a script against a new stack with small limits, and checks that they hold. It returns the counters and
+// the number of TCP bytes that clients received.
 func play(t *testing.T, script []byte) (stats StackStats, got int) {
 	synctest.Test(t, func(t *testing.T) {
 		const memory, maxPending = 400 << 10, 2
@@ -105,7 +106,7 @@ func play(t *testing.T, script []byte) (stats StackStats, got int) {
 	return stats, got
 }
 
-// step takes one of a script.
+// step runs one step of a script.
 func (r *rig) step(head, body []byte) {
 	c := r.client([...]netip.Addr{nettest.Client4, nettest.Client6}[head[1]&1], int(head[1]>>1&3))
 	switch what := head[0] % numSteps; what {
@@ -133,7 +134,7 @@ func (r *rig) step(head, body []byte) {
 	}
 }
 
-// conversation is the script of a client that connects, says hello and goes.
+// conversation returns the script of a client that connects, sends "hello" and closes.
 func conversation(client byte) []byte {
 	const ack = header.TCPFlagAck
 	return slices.Concat(
@@ -155,7 +156,7 @@ func FuzzStack(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) { play(t, script) })
 }
 
-// The target gets to servers and back, and so do most of a seed's neighbours.
+// The seeds of FuzzStack, and most of their one-bit mutations, get a reply from the server.
 func TestFuzzStackReaches(t *testing.T) {
 	for client := range byte(2) {
 		if s, got := play(t, append(conversation(client), step(stepDatagram, client, 0, "")...)); s.Terminal.Opened != 2 || got != len("hello") {

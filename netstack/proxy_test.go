@@ -10,7 +10,7 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// Clients of either family and of none, to servers of either.
+// The header covers IPv4, IPv6 and non-IP clients, with servers of both families.
 func TestForwardProxyHeader(t *testing.T) {
 	four, six := &net.TCPAddr{IP: net.ParseIP("10.1.0.7"), Port: 7}, &net.TCPAddr{IP: net.ParseIP("fe80::7"), Port: 7, Zone: "lan0"}
 	for _, tt := range []struct {

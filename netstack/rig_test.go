@@ -14,8 +14,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A rig is a stack that terminates, under testing/synctest, with servers at pipes and
-// clients that are only segments.
+// A rig runs a Terminator under testing/synctest. Its servers are on pipes, and its clients are hand-made
+// segments.
 type rig struct {
 	*Stack
 	terminator *Terminator
@@ -23,15 +23,15 @@ type rig struct {
 	out        []byte
 }
 
-// A rawClient is what the stack has told a client.
+// A rawClient records what the stack has sent to one client.
 type rawClient struct {
 	from, to        netip.AddrPort
-	seq, ack        uint32 // what the stack expects next; the end of what it has sent in order
+	seq, ack        uint32 // These are the sequence and acknowledgement numbers of the client's next segment.
 	answered, reset bool
 	got             int // bytes
 }
 
-// A pipeEnd is like a socket in that its two directions end one by one.
+// A pipeEnd accepts CloseWrite, so that a half-close does not end both directions.
 type pipeEnd struct{ net.Conn }
 
 func (pipeEnd) CloseWrite() error { return nil }
@@ -53,7 +53,7 @@ func newRig(t *testing.T, memory int64, cfg TerminateConfig, server func(net.Con
 	return r
 }
 
-// client returns the one at an address and a port.
+// client returns the client with the given address and port, and creates it if necessary.
 func (r *rig) client(addr netip.Addr, port int) *rawClient {
 	from, server := netip.AddrPortFrom(addr, uint16(1024+port)), [...]netip.Addr{nettest.Server4, nettest.Server6}[familyIndex(addr)]
 	if r.clients[from] == nil {
@@ -62,7 +62,7 @@ func (r *rig) client(addr netip.Addr, port int) *rawClient {
 	return r.clients[from]
 }
 
-// segment returns a packet of the client; the numbers of s count from those that are due.
+// segment returns a packet from the client. The Seq and Ack of s are relative to the expected ones.
 func (c *rawClient) segment(s nettest.Segment) []byte {
 	s.Src, s.Dst, s.Seq, s.Ack = c.from.Addr(), c.to.Addr(), s.Seq+c.seq, s.Ack+c.ack
 	p, at := s.Bytes(), [...]int{ip.MinIPv4, ip.MinIPv6}[familyIndex(s.Src)]
@@ -72,9 +72,7 @@ func (c *rawClient) segment(s nettest.Segment) []byte {
 	return p
 }
 
-// sleep lets time pass, and all goroutines come to rest. Those of gVisor's TCP wait in a way
-// that synctest does not know as waiting, unless they are paused, which they are once they
-// have nothing to do.
+// sleep advances virtual time, and waits until all goroutines are blocked.
 func (r *rig) sleep(d time.Duration) {
 	resume := r.ip.PauseTCP()
 	time.Sleep(d)
@@ -82,11 +80,11 @@ func (r *rig) sleep(d time.Duration) {
 	resume()
 }
 
-// send puts packets into the stack, and tells the clients all that comes of it.
+// send delivers packets to the stack, and updates the clients with its replies.
 func (r *rig) send(packets ...[]byte) {
 	r.Input(packets)
 	r.sleep(0)
-	r.sleep(0) // for segments that came while their connection was locked
+	r.sleep(0) // This processes segments that arrived while their connection was locked.
 	for size := []int{0}; r.ip.Stats().Queued > 0; {
 		r.Read([][]byte{r.out}, size)
 		var h ip.Header
@@ -110,13 +108,13 @@ func (r *rig) send(packets ...[]byte) {
 	}
 }
 
-// syn tells whether a client's SYN is answered with one.
+// syn sends a client's SYN and reports whether it got a SYN-ACK.
 func (r *rig) syn(c *rawClient) bool {
 	r.send(c.segment(nettest.Segment{Flags: header.TCPFlagSyn, Options: []byte{2, 4, 1460 >> 8, 1460 & 255, 1, 3, 3, 4}}))
 	return c.answered
 }
 
-// connect tells whether a client gets a connection. Its window is shut.
+// connect completes a client's handshake with a zero window, and reports whether it succeeded.
 func (r *rig) connect(c *rawClient) bool {
 	if r.syn(c) {
 		r.send(c.segment(nettest.Segment{Flags: header.TCPFlagAck}))

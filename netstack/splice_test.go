@@ -45,13 +45,12 @@ func serve(t *testing.T, handle func(*net.TCPConn)) netip.AddrPort {
 
 func echo(c *net.TCPConn) { io.Copy(c, c) }
 
-// join lets clients reach a server on loopback as 10.2.0.10:1883 and
-// [fd02::10]:1883, and returns where they have to connect to for either. The
-// server sees nothing of how the Forwarders find out that it answers.
+// join makes a server on loopback reachable as 10.2.0.10:1883 and [fd02::10]:1883, and returns the addresses of
+// the two Forwarders. Their initial probes go to another server.
 func join(t *testing.T, clients, brokers *Stack, server netip.AddrPort, cfg TerminateConfig) (addr4, addr6 string) {
 	t.Helper()
 	var target atomic.Pointer[netip.AddrPort]
-	// It reads: a PROXY header left unread is a reset, after which a Forwarder asks once more.
+	// The server must read. An unread PROXY header would cause a reset, and so another probe.
 	first := serve(t, func(c *net.TCPConn) { io.Copy(io.Discard, c) })
 	target.Store(&first)
 	cfg.Prefixes = []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")}
@@ -73,7 +72,7 @@ func join(t *testing.T, clients, brokers *Stack, server netip.AddrPort, cfg Term
 	return addrs[0], addrs[1]
 }
 
-// forward makes a Forwarder, and a channel of what it says of its server.
+// forward starts a Forwarder, and returns a channel of its calls to Changed.
 func forward(t *testing.T, s *Stack, cfg ForwardConfig) (*Forwarder, chan error) {
 	t.Helper()
 	changed := make(chan error, 100)
@@ -85,7 +84,7 @@ func forward(t *testing.T, s *Stack, cfg ForwardConfig) (*Forwarder, chan error)
 	return f, changed
 }
 
-// next waits for what a Forwarder says next of its server.
+// next waits for a Forwarder's next call to Changed.
 func next(t *testing.T, changed chan error, want error) {
 	t.Helper()
 	select {
@@ -136,7 +135,7 @@ func TestEcho(t *testing.T) {
 	}
 }
 
-// Each side may go on sending after the other has ended.
+// Each side may continue to send after the other has half-closed.
 func TestHalfClose(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{})
 	server := serve(t, func(c *net.TCPConn) {
@@ -210,7 +209,7 @@ func TestResetFromClient(t *testing.T) {
 	}
 }
 
-// A server that does not read holds the client up before much is in between.
+// A server that does not read blocks the client before much data is buffered.
 func TestBackpressure(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{Buffer: 64 << 10, Queue: 16})
 	hold := make(chan bool)
@@ -309,7 +308,7 @@ func TestProxyProtocol(t *testing.T) {
 	}
 }
 
-// deadAddress is one on loopback where nobody listens.
+// deadAddress returns a loopback address on which nothing listens.
 func deadAddress(t *testing.T) netip.AddrPort {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -319,8 +318,7 @@ func deadAddress(t *testing.T) netip.AddrPort {
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// While a server refuses, the Forwarder's host refuses in its place; the one
-// connection that finds out is reset.
+// When a server refuses, the first client is reset, and the Forwarder's host refuses the next ones.
 func TestRefused(t *testing.T) {
 	for _, network := range []string{"tcp", "unix"} {
 		t.Run(network, func(t *testing.T) {
@@ -361,7 +359,7 @@ func TestRefused(t *testing.T) {
 					t.Fatal(err)
 				}
 				target.Store(&dead)
-				if lost, err := call(); err == nil { // else the reset came while Dial looked
+				if lost, err := call(); err == nil { // Otherwise the reset arrived during Dial.
 					lost.SetDeadline(time.Now().Add(time.Minute))
 					if _, err := lost.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) && network == "tcp" || err == nil {
 						t.Errorf("the connection that finds out: %v, want a reset", err)
@@ -378,8 +376,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// Bytes sent as urgent stay in their place, where the kernel takes the last one
-// out and drops those before it.
+// TCP urgent data stays in the stream. By default the kernel would remove it.
 func TestUrgentInLine(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{})
 	got := make(chan string, 1)

@@ -159,7 +159,7 @@ func TestStray(t *testing.T) {
 		t.Error("a ping to a terminated address was taken")
 	}
 	later := nettest.ICMP(nettest.Client4, nettest.Server4, 8, make([]byte, 8))
-	later[7] = 1 // an offset: what looks like the type is not
+	later[7] = 1 // In a later fragment, the first byte is not the ICMP type.
 	header.IPv4(later).SetChecksum(0)
 	header.IPv4(later).SetChecksum(^header.IPv4(later).CalculateChecksum())
 	s.Input([][]byte{later})
@@ -173,7 +173,7 @@ func TestStray(t *testing.T) {
 	if got := s.Stats().Stray; got != 6 {
 		t.Error("an authenticated segment to a terminated address was taken")
 	}
-	// A segment of a connection from before: reset, so that the client notices.
+	// A segment of an unknown connection gets a reset, so that the client notices.
 	s.Input([][]byte{nettest.Segment{Flags: header.TCPFlagAck, Seq: 5, Ack: 9, Payload: []byte("x")}.Bytes()})
 	p := readOne(t, s)
 	if tcp := header.TCP(p[20:]); tcp.Flags()&header.TCPFlagRst == 0 || header.IPv4(p).SourceAddress().String() != nettest.Server4.String() {
@@ -185,7 +185,7 @@ func TestStray(t *testing.T) {
 	}
 }
 
-// Nobody reads: what may not wait does not, and is counted.
+// If nothing reads the stack, Input drops and counts its replies instead of blocking.
 func TestInputDoesNotWait(t *testing.T) {
 	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}, Queue: 4})

@@ -20,8 +20,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A SYN is answered with a reset if the server refuses, with an ICMP error if it
-// does not answer, and by nothing before that.
+// A SYN is not answered until the server has been dialled. It then gets a reset if the server refuses, or an ICMP
+// error if the dial times out.
 func TestSYN(t *testing.T) {
 	nettest.NoLeaks(t)
 	for _, tt := range []struct {
@@ -67,7 +67,7 @@ func TestSYN(t *testing.T) {
 	}
 }
 
-// Closing while a client does not answer the SYN-ACK.
+// Close does not wait for a client that never acknowledges the SYN-ACK.
 func TestCloseInHandshake(t *testing.T) {
 	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
@@ -116,8 +116,7 @@ func TestDialUnreachable(t *testing.T) {
 	}
 }
 
-// Many connections that are reset at once, through a queue that cannot hold all
-// the resets: the servers hear of each.
+// Every reset reaches its server, even if more connections are reset at once than the queue holds.
 func TestResetsArrive(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{Queue: 8})
 	addr, _ := join(t, clients, brokers, serve(t, echo), TerminateConfig{})

@@ -25,23 +25,22 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// A frontTest is a TLSFront between a plain server on loopback and clients on loopback.
-type frontTest struct {
-	front   *TLSFront
-	brokers *Stack
-	ca      *certtest.CA
-	addr    string     // where clients connect to
-	failed  chan error // of handshakes
+// A terminationTest is a TLSFront with clients and an unencrypted backend on loopback.
+type terminationTest struct {
+	tlsServer *TLSFront
+	brokers   *Stack
+	ca        *certtest.CA
+	addr      string     // Clients connect to addr.
+	failed    chan error // failed receives the errors of handshakes.
 
-	server atomic.Pointer[tls.Config] // of the front
+	server atomic.Pointer[tls.Config]
 }
 
-// newFront makes one. change sees the front's configuration, and what the stack stands
-// in for, before they are used.
-func newFront(t *testing.T, handle func(*net.TCPConn), change func(*tls.Config, *TLSFrontConfig, *TerminateConfig)) *frontTest {
+// newTermination starts a terminationTest. change, if not nil, may adjust the settings first.
+func newTermination(t *testing.T, handle func(*net.TCPConn), change func(*tls.Config, *TLSFrontConfig, *TerminateConfig)) *terminationTest {
 	t.Helper()
 	clients, brokers := backToBack(t, StackConfig{})
-	ft := &frontTest{brokers: brokers, ca: certtest.NewCA(t, "an authority"), failed: make(chan error, 100)}
+	ft := &terminationTest{brokers: brokers, ca: certtest.NewCA(t, "an authority"), failed: make(chan error, 100)}
 	server := &tls.Config{Certificates: []tls.Certificate{ft.ca.Issue(t, certtest.Leaf{Name: "broker", Hosts: []string{"broker.test"}})}}
 	ft.server.Store(server)
 	at := netip.AddrPortFrom(nettest.Server4, 1883)
@@ -54,31 +53,31 @@ func newFront(t *testing.T, handle func(*net.TCPConn), change func(*tls.Config, 
 	if change != nil {
 		change(server, &cfg, &terminate)
 	}
-	ft.front = NewTLSFront(cfg)
-	terminate.TLS = map[netip.AddrPort]*TLSFront{at: ft.front}
+	ft.tlsServer = NewTLSFront(cfg)
+	terminate.TLS = map[netip.AddrPort]*TLSFront{at: ft.tlsServer}
 	if _, err := brokers.Terminate(terminate); err != nil {
 		t.Fatal(err)
 	}
 	f, changed := forward(t, clients, ForwardConfig{From: "tcp:127.0.0.1:0", To: at})
 	next(t, changed, nil)
-	<-ft.failed // the connection that found the server
+	<-ft.failed // This was the forwarder's probe.
 	ft.addr = f.Addr().String()
 	return ft
 }
 
-// client returns what a client of the front uses.
-func (ft *frontTest) client() *tls.Config {
+// client returns the TLS settings for a client.
+func (ft *terminationTest) client() *tls.Config {
 	return &tls.Config{ServerName: "broker.test", RootCAs: ft.ca.Pool()}
 }
 
 // dial connects, without a handshake yet.
-func (ft *frontTest) dial(t *testing.T, cfg *tls.Config) (*tls.Conn, *net.TCPConn) {
+func (ft *terminationTest) dial(t *testing.T, cfg *tls.Config) (*tls.Conn, *net.TCPConn) {
 	t.Helper()
 	raw := dial(t, ft.addr)
 	return tls.Client(raw, cfg), raw
 }
 
-// echoOnce sends a word, ends, and wants it back with the end.
+// echoOnce sends a word and half-closes, and expects the word followed by end of file.
 func echoOnce(t *testing.T, c *tls.Conn, word string) {
 	t.Helper()
 	if _, err := io.WriteString(c, word); err != nil {
@@ -92,12 +91,12 @@ func echoOnce(t *testing.T, c *tls.Conn, word string) {
 	}
 }
 
-// Every version and suite that a front has, once over more bytes than the buffers hold.
+// Every supported version and suite carries data. One connection carries more than the buffers hold.
 func TestTLSFrontCarries(t *testing.T) {
 	for _, key := range []string{"ECDSA", "RSA"} {
 		t.Run(key, func(t *testing.T) {
 			var log bytes.Buffer
-			ft := newFront(t, echo, func(server *tls.Config, _ *TLSFrontConfig, _ *TerminateConfig) { server.KeyLogWriter = &log })
+			ft := newTermination(t, echo, func(server *tls.Config, _ *TLSFrontConfig, _ *TerminateConfig) { server.KeyLogWriter = &log })
 			if key == "RSA" {
 				rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 				if err != nil {
@@ -128,8 +127,8 @@ func TestTLSFrontCarries(t *testing.T) {
 					try(100_000, func(cfg *tls.Config) { cfg.MaxVersion, cfg.CipherSuites = tls.VersionTLS12, []uint16{suite.ID} })
 				}
 			}
-			waitFor(t, "all to end", func() bool { return ft.front.Stats().Active == 0 })
-			if s := ft.front.Stats(); s.Opened != opened || opened != 4 || s.Failed != 1 {
+			waitFor(t, "all to end", func() bool { return ft.tlsServer.Stats().Active == 0 })
+			if s := ft.tlsServer.Stats(); s.Opened != opened || opened != 4 || s.Failed != 1 {
 				t.Errorf("%d connections, %+v", opened, s)
 			}
 			if n := strings.Count(log.String(), "CLIENT_RANDOM "); n != 3 || strings.Count(log.String(), "SERVER_TRAFFIC_SECRET_0 ") != 1 {
@@ -139,11 +138,11 @@ func TestTLSFrontCarries(t *testing.T) {
 	}
 }
 
-// A client that comes back goes on with its session.
+// A returning client resumes its session.
 func TestTLSFrontResumes(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		t.Run(tls.VersionName(version), func(t *testing.T) {
-			ft := newFront(t, echo, nil)
+			ft := newTermination(t, echo, nil)
 			cfg := ft.client()
 			cfg.MinVersion, cfg.MaxVersion = version, version
 			cfg.ClientSessionCache = tls.NewLRUClientSessionCache(1)
@@ -154,14 +153,14 @@ func TestTLSFrontResumes(t *testing.T) {
 					t.Errorf("connection %d resumed: %v", i, got)
 				}
 			}
-			if s := ft.front.Stats(); s.Opened != 3 || s.Resumed != 2 {
+			if s := ft.tlsServer.Stats(); s.Opened != 3 || s.Resumed != 2 {
 				t.Errorf("%+v", s)
 			}
 		})
 	}
 }
 
-// A client of a plain server that refuses is refused, and hears nothing of TLS.
+// If the backend refuses, the client is refused before any TLS handshake.
 func TestTLSFrontRefuses(t *testing.T) {
 	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{})
@@ -188,7 +187,7 @@ func TestTLSFrontRefuses(t *testing.T) {
 	}
 }
 
-// Other ports of the same address are carried plainly.
+// Other ports of the same address are relayed without TLS.
 func TestTLSFrontIsOfOnePort(t *testing.T) {
 	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{})
@@ -218,17 +217,16 @@ func TestTLSFrontIsOfOnePort(t *testing.T) {
 	}
 }
 
-// A handshake that fails: the client is told why, the plain server sees an end without a
-// byte, and the front's owner hears of it.
+// After a failed handshake, the client gets an alert, the backend gets no data, and Failed is called.
 func TestTLSFrontHandshakeFails(t *testing.T) {
 	got := make(chan []byte, 10)
-	ft := newFront(t, func(c *net.TCPConn) {
+	ft := newTermination(t, func(c *net.TCPConn) {
 		b, _ := io.ReadAll(c)
 		got <- b
 	}, func(server *tls.Config, _ *TLSFrontConfig, _ *TerminateConfig) {
 		server.ClientAuth = tls.RequireAnyClientCert
 	})
-	<-got // the connection that found the server
+	<-got // This was the forwarder's probe.
 	c, _ := ft.dial(t, ft.client())
 	if _, err := c.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "certificate required") {
 		t.Errorf("the client got %v", err)
@@ -253,10 +251,9 @@ func TestTLSFrontHandshakeFails(t *testing.T) {
 	}
 }
 
-// Who does not shake hands in time is reset, and until then takes one of the places of
-// those who wait.
+// A client that stalls in its handshake holds a Pending slot until it is reset at the timeout.
 func TestTLSFrontHandshakeIsBounded(t *testing.T) {
-	ft := newFront(t, echo, func(_ *tls.Config, _ *TLSFrontConfig, c *TerminateConfig) {
+	ft := newTermination(t, echo, func(_ *tls.Config, _ *TLSFrontConfig, c *TerminateConfig) {
 		c.Limits = Limits{Handshake: 200 * time.Millisecond, Pending: 1}
 	})
 	slow := dial(t, ft.addr)
@@ -266,7 +263,7 @@ func TestTLSFrontHandshakeIsBounded(t *testing.T) {
 	})
 	start := time.Now()
 	c, _ := ft.dial(t, ft.client())
-	echoOnce(t, c, "hello") // once the place is free, and the SYN was sent again
+	echoOnce(t, c, "hello") // This succeeds once the slot is free and the SYN is retransmitted.
 	if waited := time.Since(start); waited < 100*time.Millisecond {
 		t.Errorf("served after %v, beside one that waits", waited)
 	}
@@ -281,10 +278,10 @@ func TestTLSFrontHandshakeIsBounded(t *testing.T) {
 	})
 }
 
-// Closing in the middle of a handshake waits for nobody, and resets.
+// Close resets a client in its handshake, and does not wait for it.
 func TestTLSFrontCloseInHandshake(t *testing.T) {
 	began := make(chan struct{}, 2)
-	ft := newFront(t, echo, func(server *tls.Config, cfg *TLSFrontConfig, _ *TerminateConfig) {
+	ft := newTermination(t, echo, func(server *tls.Config, cfg *TLSFrontConfig, _ *TerminateConfig) {
 		cfg.Config = func() *tls.Config { began <- struct{}{}; return server }
 	})
 	<-began // This was the forwarder's probe.
@@ -303,15 +300,15 @@ func TestTLSFrontCloseInHandshake(t *testing.T) {
 	}
 }
 
-// What a plain server gets of a client with a certificate, over the stack.
+// The backend's PROXY header describes a client that has a certificate.
 func TestTLSFrontProxy(t *testing.T) {
 	got := make(chan []byte, 10)
-	ft := newFront(t, func(c *net.TCPConn) {
+	ft := newTermination(t, func(c *net.TCPConn) {
 		b, _ := io.ReadAll(c)
 		got <- b
 	}, func(server *tls.Config, f *TLSFrontConfig, c *TerminateConfig) {
 		f.Proxy = true
-		c.ProxyProtocol = true // of other connections
+		c.ProxyProtocol = true // This setting must not add a second header.
 		server.NextProtos = []string{"mqtt"}
 	})
 	<-got

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Each side may go on sending after the other has ended.
+// Each side may continue to send after the other has half-closed.
 func TestTLSFrontHalfClose(t *testing.T) {
 	ended := make(chan bool)
-	ft := newFront(t, func(c *net.TCPConn) {
+	ft := newTermination(t, func(c *net.TCPConn) {
 		if b, err := io.ReadAll(c); err == nil && string(b) == "question" {
 			<-ended
 			_, _ = io.WriteString(c, "answer")
@@ -30,10 +30,10 @@ func TestTLSFrontHalfClose(t *testing.T) {
 	if b, err := io.ReadAll(c); err != nil || string(b) != "answer" {
 		t.Errorf("%q, %v", b, err)
 	}
-	waitFor(t, "the end", func() bool { return ft.front.Stats().Active == 0 })
+	waitFor(t, "the end", func() bool { return ft.tlsServer.Stats().Active == 0 })
 
 	got := make(chan []byte, 10)
-	ft = newFront(t, func(c *net.TCPConn) {
+	ft = newTermination(t, func(c *net.TCPConn) {
 		_, _ = io.WriteString(c, "greeting")
 		_ = c.CloseWrite()
 		b, _ := io.ReadAll(c)
@@ -54,14 +54,14 @@ func TestTLSFrontHalfClose(t *testing.T) {
 	}
 }
 
-// A FIN where a record ends is an end of file, inside of a record a fault.
+// A FIN after a complete record is a half-close. A FIN inside a record is an error.
 func TestTLSFrontFIN(t *testing.T) {
 	type end struct {
 		b   []byte
 		err error
 	}
 	got := make(chan end, 10)
-	ft := newFront(t, func(c *net.TCPConn) {
+	ft := newTermination(t, func(c *net.TCPConn) {
 		b, err := io.ReadAll(c)
 		got <- end{b, err}
 	}, nil)
@@ -82,9 +82,9 @@ func TestTLSFrontFIN(t *testing.T) {
 	}
 }
 
-// A record that comes in pieces is waited for without harm to the connection.
+// A record may arrive in several segments.
 func TestTLSFrontRecordInPieces(t *testing.T) {
-	ft := newFront(t, echo, nil)
+	ft := newTermination(t, echo, nil)
 	raw := dial(t, ft.addr)
 	pieces := &slowly{Conn: raw}
 	c := tls.Client(pieces, ft.client())
@@ -95,10 +95,9 @@ func TestTLSFrontRecordInPieces(t *testing.T) {
 	echoOnce(t, c, "a word that comes in pieces")
 }
 
-// A connection that waits holds no chunk: it waits outside of crypto/tls, which would have
-// one to read into.
+// An idle connection holds no chunk, because it waits outside crypto/tls.
 func TestTLSFrontWaitsWithoutBuffer(t *testing.T) {
-	ft := newFront(t, echo, nil)
+	ft := newTermination(t, echo, nil)
 	c, _ := ft.dial(t, ft.client())
 	_, _ = io.WriteString(c, "hello")
 	if _, err := io.ReadFull(c, make([]byte, 5)); err != nil {
@@ -136,7 +135,7 @@ func (s *slowly) Write(b []byte) (int, error) {
 // A client that does not read slows the server down.
 func TestTLSFrontBackpressure(t *testing.T) {
 	stalled := make(chan int, 1)
-	ft := newFront(t, func(c *net.TCPConn) {
+	ft := newTermination(t, func(c *net.TCPConn) {
 		sent, block := 0, make([]byte, 64<<10)
 		for {
 			_ = c.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
@@ -149,7 +148,7 @@ func TestTLSFrontBackpressure(t *testing.T) {
 		}
 	}, nil)
 	select {
-	case <-stalled: // of the connection that found the server
+	case <-stalled: // This was the forwarder's probe.
 	case <-time.After(5 * time.Second):
 		t.Fatal("the first connection goes on")
 	}

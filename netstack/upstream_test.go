@@ -15,11 +15,11 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// newUpstream relays a TLS front to a server, and returns the channel of reported outcomes.
-func newUpstream(t *testing.T, client *tls.Config, handle func(*net.TCPConn)) (*frontTest, chan error) {
+// newUpstream terminates TLS before an upstream, and returns the channel of reported outcomes.
+func newUpstream(t *testing.T, client *tls.Config, handle func(*net.TCPConn)) (*terminationTest, chan error) {
 	outcomes := make(chan error, 16)
-	return newFront(t, handle, func(_ *tls.Config, front *TLSFrontConfig, cfg *TerminateConfig) {
-		u := &Upstream{Address: front.To.String(), Report: func(err error) { outcomes <- err }}
+	return newTermination(t, handle, func(_ *tls.Config, backend *TLSFrontConfig, cfg *TerminateConfig) {
+		u := &Upstream{Address: backend.To.String(), Report: func(err error) { outcomes <- err }}
 		if client != nil {
 			u.TLS = func(UpstreamClient) (*tls.Config, error) { return client, nil }
 		}

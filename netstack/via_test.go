@@ -19,8 +19,7 @@ import (
 	"sheaf/netstack/internal/relay"
 )
 
-// A namedConn is a connection that is no socket to look at. It says who made it, and how
-// often it was waited for.
+// A namedConn hides its file descriptor. Its remote address is a name, and it counts calls to WaitRead.
 type namedConn struct {
 	net.Conn
 	name  namedAddr
@@ -36,7 +35,7 @@ type namedAddr string
 func (a namedAddr) Network() string { return "named" }
 func (a namedAddr) String() string  { return string(a) }
 
-// A namedListener gives those who come the names in turn.
+// A namedListener assigns its names to the accepted connections in turn.
 type namedListener struct {
 	net.Listener
 	names chan namedAddr
@@ -53,8 +52,8 @@ func (l *namedListener) Accept() (net.Conn, error) {
 	return named, nil
 }
 
-// A listener from outside is opened when the server answers and closed when it does not,
-// and each who comes by it connects from an address of his own.
+// A listener from ForwardConfig.Listen is open only while the server is reachable, and SourceOf gives each client
+// its own source address.
 func TestForwardListen(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{})
 	own := netip.MustParseAddr("10.99.0.11")
@@ -146,7 +145,7 @@ func TestForwardListen(t *testing.T) {
 
 func gatewayOf(s *Stack) netip.Addr { return s.first[0] }
 
-// What Listen says when it can't is what Forward says.
+// Forward returns the error of ForwardConfig.Listen.
 func TestForwardListenFails(t *testing.T) {
 	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
@@ -159,7 +158,7 @@ func TestForwardListenFails(t *testing.T) {
 	}
 }
 
-// A stack has the addresses that it was given since, until they are taken away.
+// An added address belongs to the stack until it is removed.
 func TestAddAddress(t *testing.T) {
 	nettest.NoLeaks(t)
 	s := newTestStack(t, StackConfig{Addresses: []netip.Prefix{netip.PrefixFrom(nettest.Gateway4, 24)}})
@@ -185,8 +184,7 @@ func TestAddAddress(t *testing.T) {
 	}
 }
 
-// A server that no address leads to is connected with by its function, behind Map; what
-// that says of it is what a socket would.
+// A Via function is selected by the result of Map, and its errors reach the client like those of a socket.
 func TestTerminateVia(t *testing.T) {
 	clients, brokers := backToBack(t, StackConfig{})
 	path := filepath.Join(t.TempDir(), "s")
@@ -249,7 +247,7 @@ func TestTerminateVia(t *testing.T) {
 	waitFor(t, "a datagram to have no way there", func() bool { return brokers.Stats().Terminal.Failed > failed })
 }
 
-// firstError connects and reads: a reset may come before the client knows that it is connected.
+// firstError connects and reads, because a reset can arrive during either.
 func firstError(addr string) error {
 	c, err := net.Dial("tcp", addr)
 	if err == nil {

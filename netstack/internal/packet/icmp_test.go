@@ -53,7 +53,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-// What is too big is answered with the MTU where RFC 1191 and RFC 4443 have it.
+// The "too big" error has the MTU at the offsets that RFC 1191 and RFC 4443 define.
 func TestTooBig(t *testing.T) {
 	for _, tt := range []struct {
 		from       netip.Addr
@@ -80,7 +80,7 @@ func TestNoICMP(t *testing.T) {
 	addr := netip.MustParseAddr
 	v4 := func(src, dst string) []byte { return nettest.Segment{Src: addr(src), Dst: addr(dst)}.Bytes() }
 	v6 := func(src, dst string) []byte { return nettest.Segment{Src: addr(src), Dst: addr(dst)}.Bytes() }
-	// A packet with one fragment header: offset in units of 8 bytes.
+	// fragment6 returns an IPv6 fragment. The offset is in units of 8 bytes.
 	fragment6 := func(offset uint16) []byte {
 		p := v6("fd01::7", "fd02::10")
 		f := []byte{ip.TCP, 0, byte(offset >> 5), byte(offset<<3) | 1, 0, 0, 0, 1}

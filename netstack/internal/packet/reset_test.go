@@ -10,8 +10,7 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A reset in the name of another host is that host's: its addresses and ports, the
-// number that is expected next, no other flag, and checksums that are right.
+// A reset has the given addresses, ports and sequence number, no other flag, and valid checksums.
 func TestAppendReset(t *testing.T) {
 	for _, tt := range []struct{ from, to string }{
 		{"10.2.0.10:1883", "10.1.0.7:40000"},

@@ -23,7 +23,7 @@ import (
 
 var proxyClient, proxyServer = netip.MustParseAddrPort("10.1.0.7:40001"), netip.MustParseAddrPort("10.2.0.10:8883")
 
-// The header byte for byte, as the specification has it.
+// The header matches the specification byte for byte.
 func TestProxyTLSBytes(t *testing.T) {
 	client := &x509.Certificate{Subject: subjectOf("plc-7")}
 	leaf := &x509.Certificate{SignatureAlgorithm: x509.ECDSAWithSHA256, PublicKey: certtest.NewKey(t).Public()}
@@ -48,7 +48,7 @@ func TestProxyTLSBytes(t *testing.T) {
 	read(t, got)
 }
 
-// read parses a header strictly: nothing of it may be left.
+// read parses a header, and fails if any bytes are left over.
 func read(t *testing.T, b []byte) (*proxyproto.Header, map[proxyproto.PP2Type]string, tlvparse.PP2SSL) {
 	t.Helper()
 	r := bufio.NewReader(bytes.NewReader(b))
@@ -76,7 +76,7 @@ func read(t *testing.T, b []byte) (*proxyproto.Header, map[proxyproto.PP2Type]st
 	return h, values, ssl
 }
 
-// What is not known is left out, and flags tell of the client's certificate.
+// Unknown values are omitted, and the flags describe the client's certificate.
 func TestProxyTLSFlags(t *testing.T) {
 	client := &x509.Certificate{Subject: subjectOf("plc-7")}
 	certificates, chains := []*x509.Certificate{client}, [][]*x509.Certificate{{client}}
