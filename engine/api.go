@@ -228,7 +228,7 @@ const (
 // Recent is how long a symptom is reported after it was last seen.
 const Recent = status.Recent
 
-// Received counts what a lane has decoded.
+// Received counts what a lane has decoded, in the uint64 fields Packets, Bytes, Frames and BytesFrames.
 type Received = lane.Received
 
 // These errors explain why an epoch ended or did not begin.

@@ -9,7 +9,8 @@ import (
 	"sheaf/engine/status"
 )
 
-// ReloadResult describes a reload that took effect, wholly or in part.
+// ReloadResult describes a reload that took effect, wholly or in part. For its fields, see
+// [status.Reload].
 type ReloadResult = status.Reload
 
 // configSource is where a gateway gets its configuration when it is asked to reload.

@@ -9,24 +9,77 @@ import (
 	"sheaf/tunnel"
 )
 
-// These types belong to enrolment, which docs/enrolment.md describes.
+// InitOptions describes a new hub. Its fields are:
+//
+//	Config   string // the path of the file to create
+//	StateDir string // for peers and invitations; the default is beside the configuration
+//	Name, Listen, Endpoint string
+//	Pool     []netip.Prefix   // the tunnel addresses, of which the hub takes the first
+//	Subnets  []netip.Prefix   // the LANs that sites may reach
+//	Brokers  []netip.AddrPort // single services that they may reach; a zero address is the hub's
+//	Attached []netip.Prefix   // the addresses of the host's interfaces
+type InitOptions = enrol.InitOptions
+
+// Invitation holds the terms of a token. Its fields and methods are:
+//
+//	Name    string // the site's name or, with several uses, the start of each name
+//	Uses    int
+//	Expires time.Time
+//	Subnets []netip.Prefix // the site's LANs
+//	Map     []netip.Prefix // empty, or for each subnet a range to translate it into
+//	Routes  []netip.Prefix // Routes and Reach default to the keys of the [enrol] table.
+//	Reach   []string
+//
+//	HubPrefixes() []netip.Prefix // It returns Map, or else Subnets.
+type Invitation = enrol.Invitation
+
+// InvitationStore is the path of a hub's directory of invitations. Its methods are:
+//
+//	List() (entries, error) // Each entry is an Invitation with its ID, Used and State.
+//	Revoke(nameOrID string) (ids []string, err error)
+type InvitationStore = enrol.Store
+
+// Token is what a site needs to enrol. Its fields and methods are:
+//
+//	Hub      tunnel.Fingerprint
+//	Endpoint string
+//
+//	ID() string     // It names the invitation.
+//	Text() string   // It returns the secret text that ParseToken accepts.
+//	String() string // It omits the secret.
+type Token = enrol.Token
+
+// JoinOptions describes a site's enrolment. Its fields are:
+//
+//	Token    Token
+//	Config   string         // the path of the file to create
+//	Suffix   string         // It replaces the number in the name if the token has several uses.
+//	Attached []netip.Prefix // the addresses of the host's interfaces
+//	NoIPv6   bool           // It leaves IPv6 addresses and routes out of the configuration.
+//	Network  tunnel.Network // The default is the host's network.
+//	Retrying func(error)    // If set, it gets the error of each attempt that will be repeated.
+type JoinOptions = enrol.JoinOptions
+
+// Grant is what a hub has given to a site. Its fields are:
+//
+//	Name       string           // the site's name
+//	Addresses  []netip.Addr     // its tunnel addresses
+//	Subnets    []netip.Prefix   // its LANs
+//	Mapped     []netip.Prefix   // the prefixes under which the hub sees them, if they are mapped
+//	Routes     []netip.Prefix   // what it sends to the hubs
+//	Brokers    []netip.AddrPort // the services that it should be able to reach
+//	Transports []string
+//	Hub        string // the name of the hub that the token pins
+//	OtherHubs  []EnrolHub
+type Grant = enrol.Grant
+
+// These tables configure enrolment, which docs/enrolment.md describes. Package
+// [sheaf/engine/config] documents their fields.
 type (
 	// Enrol is the [enrol] table.
 	Enrol = config.Enrol
 	// EnrolHub is an [[enrol.hub]] table.
 	EnrolHub = config.EnrolHub
-	// InitOptions describes a new hub.
-	InitOptions = enrol.InitOptions
-	// Invitation holds the terms of a token.
-	Invitation = enrol.Invitation
-	// InvitationStore lists and revokes a hub's invitations.
-	InvitationStore = enrol.Store
-	// Token is what a site needs to enrol.
-	Token = enrol.Token
-	// JoinOptions describes a site's enrolment.
-	JoinOptions = enrol.JoinOptions
-	// Grant is what a hub has given to a site.
-	Grant = enrol.Grant
 )
 
 // ErrHubUnreachable reports that [Join] ran out of time. Repeating it is safe.

@@ -42,6 +42,14 @@ type (
 	Unreachable = packet.Unreachable
 )
 
+// TLSFrontStats holds the counters of a [TLSFront]. Its fields are:
+//
+//	Active  int64  // open connections
+//	Opened  uint64 // completed handshakes
+//	Resumed uint64 // those that resumed a session
+//	Failed  uint64 // failed handshakes
+type TLSFrontStats = tlsproxy.ServerStats
+
 type (
 	// A Stream is the tunnel side of a relayed connection. Its methods are TryRead, WaitRead, Send,
 	// CloseWrite, Reset and Close.
@@ -52,8 +60,6 @@ type (
 	TLSFront = tlsproxy.Server
 	// TLSFrontConfig describes a [TLSFront] and its backend.
 	TLSFrontConfig = tlsproxy.ServerConfig
-	// TLSFrontStats holds the counters of a [TLSFront].
-	TLSFrontStats = tlsproxy.ServerStats
 	// An Upstream is a server, given by name, to which a Terminator relays the connections for an address.
 	Upstream = tlsproxy.Upstream
 	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.

@@ -10,12 +10,16 @@ import (
 
 // This file exports the names that are implemented in internal packages.
 
-type (
-	// Key is a gateway's Ed25519 private key. Printing it shows only its fingerprint.
-	Key = identity.Key
-	// Fingerprint is the SHA-256 of a gateway's public key. It identifies the gateway.
-	Fingerprint = identity.Fingerprint
-)
+// Key is a gateway's Ed25519 private key. The zero Key is not usable. Its methods are:
+//
+//	Fingerprint() Fingerprint
+//	Save(path string) error // It writes a new file that only its owner can read.
+//	String() string         // Like GoString, it shows only the fingerprint.
+type Key = identity.Key
+
+// Fingerprint is the SHA-256 of a gateway's public key, as a [32]byte. It identifies the gateway.
+// Its String method returns the form that configuration files and [ParseFingerprint] accept.
+type Fingerprint = identity.Fingerprint
 
 // GenerateKey makes a new key from the system's random source.
 func GenerateKey() (Key, error) { return identity.GenerateKey() }
@@ -32,38 +36,112 @@ func ParseFingerprint(s string) (Fingerprint, error) { return identity.ParseFing
 // this process, or "". A key in it may have mode 0440.
 func CredentialsDirectory() string { return identity.CredentialsDirectory() }
 
-type (
-	// A Network provides the tunnel's sockets. If it also has the method LookupNetIP of
-	// net.Resolver, the tunnel resolves endpoints with it.
-	Network = socket.Network
-	// A UDPConn is a UDP socket of a [Network].
-	UDPConn = socket.UDPConn
-	// A TCPListener is a listening TCP socket of a [Network].
-	TCPListener = socket.TCPListener
-	// A TCPConn is a TCP connection of a [Network].
-	TCPConn = socket.TCPConn
-	// TCPInfo holds the kernel's statistics for a [TCPConn].
-	TCPInfo = socket.TCPInfo
+// A Network provides the tunnel's sockets. Addresses are host:port, and errors are those of package
+// net. It is this interface:
+//
+//	ListenUDP(network, address string) (UDPConn, error) // network is "udp", "udp4" or "udp6".
+//	ListenTCP(address string) (TCPListener, error)
+//	DialTCP(ctx context.Context, address string, mss int) (TCPConn, error)
+//	PathMTU(to net.Addr) int       // It returns 0 if the MTU is unknown.
+//	Source(to net.Addr) netip.Addr // It returns the zero address if there is no route.
+//
+// If it also has the method LookupNetIP of net.Resolver, the tunnel resolves endpoints with it.
+type Network = socket.Network
 
-	// Usage holds the IP packets and bytes on the link, indexed by [Direction].
-	Usage = socket.Usage
-	// A Volume is one direction of a [Usage].
-	Volume = socket.Volume
+// A UDPConn is a UDP socket of a [Network]. It is this interface:
+//
+//	quic.OOBCapablePacketConn
+//	SetWriteBuffer(bytes int) error
+//	ReadBatch(ms []ipv4.Message, flags int) (int, error) // It serves both IP versions.
+type UDPConn = socket.UDPConn
+
+// A TCPListener is a listening TCP socket of a [Network]. It is this interface:
+//
+//	AcceptTCP() (TCPConn, error)
+//	Addr() net.Addr
+//	Close() error
+type TCPListener = socket.TCPListener
+
+// A TCPConn is a TCP connection of a [Network]. It is this interface:
+//
+//	net.Conn
+//	CloseWrite() error
+//	SetLinger(seconds int) error
+//	SetKeepAliveConfig(net.KeepAliveConfig) error
+//	Info() (TCPInfo, bool) // It reports false if the system provides no statistics.
+type TCPConn = socket.TCPConn
+
+// TCPInfo holds the kernel's statistics for a [TCPConn]. Its fields are:
+//
+//	Sent, Received           uint64 // all segments
+//	DataSent, DataReceived   uint64 // segments with payload
+//	BytesSent, BytesReceived uint64 // payload; only BytesSent includes duplicates
+//	Resent, BytesResent      uint64 // retransmitted segments and their payload
+//	Disordered               uint64 // segments that arrived after a gap
+//	Unacked                  uint64 // segments in flight
+//	RTT                      time.Duration
+//	Closed                   bool // Both directions have ended.
+//	Timestamps               bool // Segments carry the timestamp option.
+//	ZeroWindow               bool // Data waits for the peer's receive window.
+type TCPInfo = socket.TCPInfo
+
+// Usage holds the IP packets and bytes on the link. It is an array of [Volume], indexed by
+// [Direction]. Its methods are:
+//
+//	Add(other *Usage)
+//	Bytes() uint64 // It sums both directions.
+type Usage = socket.Usage
+
+// A Volume is one direction of a [Usage]. Its fields are:
+//
+//	Packets, Bytes uint64           // Bytes includes the IP headers.
+//	Kinds          [NumKinds]uint64 // the part of Bytes that is overhead, by Kind
+type Volume = socket.Volume
+
+// Path is a snapshot of the path to a peer. A zero field is unknown. Its fields and methods are:
+//
+//	RTT, MinRTT, LatestRTT, RTTVar time.Duration // See RFC 9002 section 5.
+//	Rate     int     // the capacity towards the peer, in bytes per second
+//	Loss     float64 // the fraction of recent packets that were lost
+//	InFlight int     // bytes that are neither acknowledged nor lost
+//	Window   int     // bytes in flight that fill the path without building a queue
+//	Silent   bool    // The peer has stopped answering.
+//
+//	Timeout() time.Duration
+//	TransmitTime(bytes int) time.Duration
+type Path = estimate.Path
+
+// CallStats counts the incoming handshakes of one transport by their result. Its fields are:
+//
+//	HalfOpen   int    // in progress
+//	Accepted   uint64 // proved a peer's key
+//	Refused    uint64 // had an unknown key or protocol
+//	Evicted    uint64 // ended to make room
+//	Busy       uint64 // exceeded a limit
+//	Unfinished uint64 // timed out or were abandoned
+//	Retries    uint64 // QUIC Retry packets, not handshakes
+type CallStats = admission.CallStats
+
+// A RefusedCall is a connection from a gateway whose key is not configured. Its fields are:
+//
+//	At          time.Time
+//	From        string // the IP address, without the port
+//	Fingerprint string // The client has not proved that it owns this key.
+type RefusedCall = admission.RefusedCall
+
+// A Datagram is a thin datagram in clear text. Its fields are:
+//
+//	Number  uint64 // It starts at 1 and must grow, because it is the nonce.
+//	Flags   uint8  // It is at most 0x1f, and is authenticated but not encrypted.
+//	Payload []byte
+type Datagram = datagram.Datagram
+
+type (
+
 	// A Direction is [Sent] or [Received].
 	Direction = socket.Direction
 	// A Kind is the purpose of transport overhead.
 	Kind = socket.Kind
-
-	// Path is a snapshot of the round trip, rate and loss on the path to a peer.
-	Path = estimate.Path
-
-	// CallStats counts the incoming handshakes of one transport by their result.
-	CallStats = admission.CallStats
-	// A RefusedCall is a connection from a gateway whose key is not configured.
-	RefusedCall = admission.RefusedCall
-
-	// A Datagram is a thin datagram in clear text.
-	Datagram = datagram.Datagram
 )
 
 // The directions are those of this gateway.
