@@ -26,6 +26,9 @@ type account struct {
 
 // name returns the user's name, or else its number.
 func (a *account) name() string {
+	if u, err := user.Current(); err == nil && a.IsCurrent() { // Windows has no numeric IDs.
+		return u.Username
+	}
 	id := strconv.Itoa(a.UID)
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username
