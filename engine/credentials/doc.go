@@ -13,9 +13,9 @@
 //
 // With a list, each client's certificate needs a current one of its issuer (RFC 5280
 // section 6.3): who is not known to be good is not let in, as with OpenSSL's CRL_CHECK,
-// which brokers use. Lists are signed by certificates of the client CA file. Indirect and
-// delta lists, and others with critical extensions, are not taken. Connections that are
-// open when a certificate is revoked go on.
+// which brokers use. Lists are signed by certificates of the client CA file. A list with an
+// Issuing Distribution Point covers only the certificates in its scope. Indirect lists, delta
+// lists and other critical extensions are refused. Revocation does not close open connections.
 //
 // # Sessions
 //
