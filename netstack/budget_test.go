@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -148,7 +149,13 @@ func TestFullMemory(t *testing.T) {
 			clients, brokers := backToBack(t, StackConfig{Memory: int64(places)*budget.ConnectionCost + 3*budget.ClosedCost})
 			addr, _ := join(t, clients, brokers, serve(t, echo), TerminateConfig{})
 			var conns []*net.TCPConn
-			for range places {
+			for open := range int64(places) {
+				// A probe that is still closing, or a chunk that is in use, would take the last place.
+				waitFor(t, "the memory to settle", func() bool {
+					return !slices.ContainsFunc([]*Stack{clients, brokers}, func(s *Stack) bool {
+						return s.Stats().Memory.Held > open*budget.ConnectionCost+2*budget.ClosedCost || s.forwards.Active.Load()+s.terminals.Active.Load() != open
+					})
+				})
 				conns = append(conns, dial(t, addr))
 			}
 			waitFor(t, "all to be open", func() bool { return clients.Stats().Forward.Active == int64(places) })
