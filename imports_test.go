@@ -23,7 +23,9 @@ var layers = map[string]string{
 	"internal/quantity": "std",
 	"internal/usertext": "std",
 
-	"tools/":           "tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
+	"internal/testbed/netem": "std",
+
+	"tools/":           "internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "tools/pubsub pcap",
 	"tools/pubsub":     "",

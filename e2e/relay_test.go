@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -11,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sheaf/internal/testbed/netem"
 )
 
 // wire is what the relay role does: it carries frames between two ports, as a
@@ -36,10 +40,10 @@ const maxLate = 100 * time.Millisecond
 // wireCounts is its result.
 type wireCounts struct{ Carried, Lost, Full, Filtered, Thin, OutageBytes int64 }
 
-// A frame waits for its turn.
-type frame struct {
-	due  time.Time
-	data []byte
+// link returns the wire's parameters for the link model.
+func (w *wire) link() netem.Link {
+	queue := int(math.Round(w.Backlog.Seconds() * float64(w.Rate) / 8))
+	return netem.Link{Delay: w.Delay, Jitter: w.Jitter, Rate: w.Rate, Queue: queue, Loss: w.Loss}
 }
 
 func relay(w wire) (*wireCounts, error) {
@@ -52,75 +56,58 @@ func relay(w wire) (*wireCounts, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, way := range [][2]int{{a, b}, {b, a}} {
-		queue := make(chan frame, 1<<16)
-		go w.read(way[0], queue, c)
-		go func() {
-			for f := range queue {
-				sleepUntil(f.due)
-				if luck := rand.Float64(); luck < w.Late+w.Twice {
-					time.AfterFunc(rand.N(maxLate), func() { _, _ = unix.Write(way[1], f.data) })
-					if luck < w.Late {
-						continue
-					}
-				}
-				if _, err := unix.Write(way[1], f.data); err == nil {
-					atomic.AddInt64(&c.Carried, 1)
-				}
-			}
-		}()
-	}
+	go w.forward(a, b, c)
+	go w.forward(b, a, c)
 	sayReady()
 	untilTold()
 	return c, nil
 }
 
-// sleepUntil waits more precisely than a sleep alone on a busy machine.
-func sleepUntil(at time.Time) {
-	if d := time.Until(at); d > 0 {
-		time.Sleep(d)
-	}
-}
+func sleepUntil(at time.Time) { time.Sleep(time.Until(at)) }
 
-// read queues the frames that the wire does not lose.
-func (w *wire) read(fd int, queue chan<- frame, c *wireCounts) {
-	buf := make([]byte, 1<<16)
-	began := time.Now()
-	free := began // when the wire has sent all it took
+// forward passes the frames from one port to the other.
+func (w *wire) forward(from, to int, c *wireCounts) {
+	line := netem.NewLine(context.Background(), rand.New(rand.NewPCG(rand.Uint64(), 0)), 1<<16)
+	buf, link, began := make([]byte, 1<<16), w.link(), time.Now()
 	for {
-		n, err := unix.Read(fd, buf)
+		n, err := unix.Read(from, buf)
 		if err != nil {
 			if err == unix.EINTR || err == unix.ENETDOWN {
 				continue
 			}
 			return
 		}
-		now := time.Now()
 		if isThin(buf[:n]) {
 			atomic.AddInt64(&c.Thin, 1)
 		}
 		switch {
-		case w.isDown(now.Sub(began)):
+		case w.isDown(time.Since(began)):
 			atomic.AddInt64(&c.OutageBytes, int64(n-ethernet))
 			continue
 		case w.NoUDP && isUDP(buf[:n]), w.NoThin && isThin(buf[:n]):
 			atomic.AddInt64(&c.Filtered, 1)
 			continue
-		case w.Loss > 0 && rand.Float64() < w.Loss:
+		}
+		frame := slices.Clone(buf[:n])
+		switch _, err := line.Send(link, n-ethernet, func() { w.deliver(to, frame, c) }); err {
+		case netem.ErrFull:
+			atomic.AddInt64(&c.Full, 1)
+		case netem.ErrLost:
 			atomic.AddInt64(&c.Lost, 1)
-			continue
 		}
-		if free.Before(now) {
-			free = now
+	}
+}
+
+// deliver writes a frame that has crossed the link. It may delay or duplicate the frame.
+func (w *wire) deliver(to int, frame []byte, c *wireCounts) {
+	if luck := rand.Float64(); luck < w.Late+w.Twice {
+		time.AfterFunc(rand.N(maxLate), func() { _, _ = unix.Write(to, frame) })
+		if luck < w.Late {
+			return
 		}
-		if w.Rate > 0 {
-			if free.Sub(now) > w.Backlog {
-				atomic.AddInt64(&c.Full, 1)
-				continue
-			}
-			free = free.Add(time.Duration(n-ethernet) * 8 * time.Second / time.Duration(w.Rate))
-		}
-		queue <- frame{free.Add(w.Delay + rand.N(w.Jitter+1)), append([]byte(nil), buf[:n]...)}
+	}
+	if _, err := unix.Write(to, frame); err == nil {
+		atomic.AddInt64(&c.Carried, 1)
 	}
 }
 

@@ -85,11 +85,11 @@ func TestCrashIsNoticedWithSmallPackets(t *testing.T) {
 func TestCrashOfTheDialingEnd(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
-	p.cfgA.Peers[0].Endpoint = r.front.LocalAddr().String()
+	p.cfgA.Peers[0].Endpoint = r.Addr()
 	gone := newTunnel(t, p.cfgA)
 	a, b := openBoth(t, gone.Peer("b"), p.toA, ClassMessages)
 	say(t, a, b, "x")
-	r.dropAll.Store(true) // its farewell is lost
+	r.Down.Store(true) // its farewell is lost
 	gone.Close()
 	a2, b2 := openBoth(t, p.toB, p.toA, ClassMessages) // the same key calls from elsewhere
 	wantReset(t, b, patience)
@@ -255,15 +255,15 @@ func TestFallbackToTLSAndBack(t *testing.T) {
 func TestMoveToPreferredCarrier(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	r := newRelay(t, p.b.Addr())
-	r.dropAll.Store(true)
+	r.Down.Store(true)
 	r.carryTCP(t, p.cfgB.Listen)
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 	cfg.FallbackDelay, cfg.RetryPreferred, cfg.DialTimeout = 100*time.Millisecond, 300*time.Millisecond, 500*time.Millisecond
 	a := newTunnel(t, cfg).Peer("b")
 	la, lb := openBoth(t, a, p.toA, ClassMessages)
 	say(t, la, lb, "over TLS")
-	r.dropAll.Store(false)
+	r.Down.Store(false)
 	la.SetReadDeadline(time.Now().Add(patience))
 	if _, err := la.Read(make([]byte, 1)); err == nil || err == os.ErrDeadlineExceeded {
 		t.Fatalf("the lane over TLS stays: %v", err)
@@ -278,12 +278,12 @@ func TestAddressChangeKeepsTheLane(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 	a, b := openBoth(t, newTunnel(t, cfg).Peer("b"), p.toA, ClassMessages)
 	say(t, a, b, "before")
 	for i := range 3 {
 		before := b.RemoteAddr().String()
-		r.rebind(t)
+		rebind(t, r)
 		say(t, a, b, "up")
 		say(t, b, a, "down")
 		eventually(t, "the new port is used", func() bool {
@@ -300,7 +300,7 @@ func TestEndpointIsResolvedAnew(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 	tun := newTunnel(t, cfg)
 	a, b := openBoth(t, tun.Peer("b"), p.toA, ClassMessages)
 	say(t, a, b, "before")
@@ -310,7 +310,7 @@ func TestEndpointIsResolvedAnew(t *testing.T) {
 	r.mu.Lock()
 	r.target = moved.Addr().(*net.UDPAddr)
 	r.mu.Unlock()
-	r.rebind(t)
+	rebind(t, r)
 	a, b = talk(t, tun.Peer("b"), moved.Peer("a"), ClassMessages)
 	say(t, a, b, "after")
 }

@@ -152,7 +152,7 @@ func TestUDPBlockedMidSession(t *testing.T) {
 			r := newRelay(t, p.b.Addr())
 			r.carryTCP(t, p.cfgB.Listen)
 			cfg := p.cfgA
-			cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+			cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 			a := newTunnel(t, cfg).Peer("b")
 			la, lb := openBoth(t, a, p.toA, ClassMessages)
 			if la.Carrier() != QUIC {
@@ -166,7 +166,7 @@ func TestUDPBlockedMidSession(t *testing.T) {
 				say(t, from, to, "tick")
 				time.Sleep(100 * time.Millisecond)
 			}
-			r.dropAll.Store(true)
+			r.Down.Store(true)
 			// The lane ends long before the idle timeout, which is beyond patience.
 			for end := time.Now().Add(patience); ; {
 				from.SetWriteDeadline(time.Now().Add(time.Second))
@@ -193,7 +193,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	r := newRelay(t, p.b.Addr())
 	cfg := p.cfgA
-	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}
+	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 	a := newTunnel(t, cfg).Peer("b")
 	la, _ := openBoth(t, a, p.toA, ClassMessages)
 	ln, err := net.Listen("tcp", cfg.Peers[0].Endpoint)
@@ -201,7 +201,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	r.dropAll.Store(true)
+	r.Down.Store(true)
 	la.Write([]byte("tick"))
 
 	ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience))
@@ -220,7 +220,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.dropAll.Store(false)
+	r.Down.Store(false)
 	peer.Write(first)
 	go copyConn(peer, fallback)
 	go copyConn(fallback, peer)
@@ -233,7 +233,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 
 // carryTCP has the relay's port forward TCP too.
 func (r *relay) carryTCP(t testing.TB, target string) {
-	ln, err := net.Listen("tcp", r.front.LocalAddr().String())
+	ln, err := net.Listen("tcp", r.Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/netem"
 	"sheaf/netstack/porttest"
 )
 
@@ -278,134 +279,35 @@ func ownGoroutines() (own []string) {
 	return own
 }
 
-// A relay carries UDP datagrams between the dialing side and the listening one,
-// counts them, can drop the larger ones, and can change the port that the listening
-// side sees.
-type relay struct {
-	front   *net.UDPConn
-	target  *net.UDPAddr
-	client  atomic.Pointer[net.UDPAddr]
-	dropAll atomic.Bool
-	largest atomic.Int64  // UDP payload that passes; 0 for any
-	delay   time.Duration // each way
-
-	mu   sync.Mutex
-	back *net.UDPConn
-
-	upPackets, upBytes, downPackets, downBytes atomic.Int64 // UDP payload
+// newRelay returns a relay without delay or loss in front of target.
+func newRelay(t testing.TB, target net.Addr) *netem.Relay {
+	t.Helper()
+	return newSlowRelay(t, target, netem.Link{})
 }
 
-func newRelay(t testing.TB, target net.Addr) *relay {
+// newSlowRelay returns a relay whose direction to target has the given link.
+func newSlowRelay(t testing.TB, target net.Addr, link netem.Link) *netem.Relay {
 	t.Helper()
-	return newSlowRelay(t, target, 0)
-}
-
-func newSlowRelay(t testing.TB, target net.Addr, delay time.Duration) *relay {
-	t.Helper()
-	front, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort(porttest.Free(t))))
+	r, err := netem.NewRelay(netip.MustParseAddrPort(porttest.Free(t)), target, link, netem.Link{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &relay{front: front, target: target.(*net.UDPAddr), delay: delay}
-	r.rebind(t)
-	var wg sync.WaitGroup
-	up := newDelayLine()
-	wg.Go(func() {
-		defer close(up)
-		b := make([]byte, 1<<16)
-		for {
-			n, from, err := front.ReadFromUDP(b)
-			if err != nil {
-				return
-			}
-			r.client.Store(from)
-			if r.drops(n) {
-				continue
-			}
-			r.upPackets.Add(1)
-			r.upBytes.Add(int64(n))
-			up.send(r.delay, b[:n], func(b []byte) {
-				r.mu.Lock()
-				defer r.mu.Unlock()
-				r.back.Write(b)
-			})
-		}
-	})
-	t.Cleanup(func() {
-		front.Close()
-		r.mu.Lock()
-		r.back.Close()
-		r.mu.Unlock()
-		wg.Wait()
-	})
+	t.Cleanup(r.Close)
 	return r
 }
 
-// drops reports whether a datagram of n bytes does not get through.
-func (r *relay) drops(n int) bool {
-	largest := int(r.largest.Load())
-	return r.dropAll.Load() || largest > 0 && n > largest
-}
-
-// rebind goes on from a new port, as a NAT that has forgotten does.
-func (r *relay) rebind(t testing.TB) {
-	back, err := net.DialUDP("udp", nil, r.target)
-	if err != nil {
+func rebind(t testing.TB, r *netem.Relay) {
+	t.Helper()
+	if err := r.Rebind(); err != nil {
 		t.Fatal(err)
-	}
-	r.mu.Lock()
-	old := r.back
-	r.back = back
-	r.mu.Unlock()
-	if old != nil {
-		old.Close()
-	}
-	down := newDelayLine()
-	go func() {
-		defer close(down)
-		b := make([]byte, 1<<16)
-		for {
-			n, err := back.Read(b)
-			if errors.Is(err, net.ErrClosed) {
-				return
-			}
-			if err != nil || r.drops(n) {
-				continue
-			}
-			r.downPackets.Add(1)
-			r.downBytes.Add(int64(n))
-			down.send(r.delay, b[:n], func(b []byte) { r.front.WriteToUDP(b, r.client.Load()) })
-		}
-	}()
-}
-
-// A delayLine does things in order, each a fixed time after it was asked for.
-type delayLine chan func()
-
-func newDelayLine() delayLine {
-	line := make(delayLine, 1<<12)
-	go func() {
-		for f := range line {
-			f()
-		}
-	}()
-	return line
-}
-
-func (d delayLine) send(delay time.Duration, b []byte, f func([]byte)) {
-	due := time.Now().Add(delay)
-	b = bytes.Clone(b)
-	d <- func() {
-		time.Sleep(time.Until(due))
-		f(b)
 	}
 }
 
 // relayedPair returns a QUIC pair whose packets pass through a relay.
-func relayedPair(t *testing.T) (*pair, *relay) {
+func relayedPair(t *testing.T) (*pair, *netem.Relay) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
-	reload(t, p.a, p.ka, "b", r.front.LocalAddr().String(), p.kb)
+	reload(t, p.a, p.ka, "b", r.Addr(), p.kb)
 	return p, r
 }
 

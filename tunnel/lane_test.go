@@ -208,10 +208,10 @@ func TestResetUnblocksWithoutNetwork(t *testing.T) {
 		Peers: []PeerConfig{{Name: "a", Fingerprints: []Fingerprint{ka.Fingerprint()}}}})
 	r := newRelay(t, b.Addr())
 	a := newTunnel(t, Config{Key: ka, Carriers: []Carrier{QUIC},
-		Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{kb.Fingerprint()}, Endpoint: r.front.LocalAddr().String()}}})
+		Peers: []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{kb.Fingerprint()}, Endpoint: r.Addr()}}})
 	la, lb := openBoth(t, a.Peer("b"), b.Peer("a"), ClassMessages)
 	say(t, la, lb, "x")
-	r.dropAll.Store(true)
+	r.Down.Store(true)
 	errs := make(chan error, 2)
 	go func() { _, err := la.Read(make([]byte, 1)); errs <- err }()
 	go func() { _, err := la.Write(make([]byte, 8<<20)); errs <- err }()
@@ -229,7 +229,7 @@ func TestResetUnblocksWithoutNetwork(t *testing.T) {
 	}
 	// The connection is given up within seconds, and made anew with the network.
 	eventually(t, "disconnected", func() bool { return !a.Peer("b").Status().Connected })
-	r.dropAll.Store(false)
+	r.Down.Store(false)
 	la, lb = talk(t, a.Peer("b"), b.Peer("a"), ClassMessages)
 	say(t, la, lb, "again")
 }

@@ -54,12 +54,12 @@ func TestUsageOfBothEnds(t *testing.T) {
 func TestUsageFollowsPeer(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC}, nil)
 	r := newRelay(t, p.b.Addr())
-	p.cfgA.Peers[0].Endpoint = r.front.LocalAddr().String()
+	p.cfgA.Peers[0].Endpoint = r.Addr()
 	if err := p.a.Reload(p.ka, p.cfgA.Peers); err != nil {
 		t.Fatal(err)
 	}
 	a, b := p.lanes(t, ClassBulk)
-	r.rebind(t)
+	rebind(t, r)
 	pour(t, a, b, 50_000)
 	stranger, err := net.Dial("udp", p.b.Addr().String())
 	if err != nil {

@@ -18,12 +18,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"sheaf/engine"
+	"sheaf/internal/testbed/netem"
 	"sheaf/tunnel"
 )
 
@@ -95,7 +97,7 @@ type demo struct {
 	dir     string
 	begin   time.Time
 	broker  *broker
-	relay   *relay
+	relay   *netem.Relay
 	ends    [2]*engine.Gateway // beside the clients, beside the broker
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -141,7 +143,7 @@ map = { %q = %q }
 	if err != nil {
 		return err
 	}
-	if d.relay, err = newRelay(d.ends[1].Addr()); err != nil {
+	if d.relay, err = netem.NewRelay(netip.MustParseAddrPort("127.0.0.1:0"), d.ends[1].Addr(), netem.Link{}, netem.Link{}); err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
 	err = d.start(run, 0, fmt.Sprintf(`
@@ -157,7 +159,7 @@ allowed = ["10.2.0.0/24"]
 [[forward]]
 from = "unix:%s"
 to = %q
-`, keys[0], clientAddress, prints[1], d.relay.address(), d.socket(), brokerAddress))
+`, keys[0], clientAddress, prints[1], d.relay.Addr(), d.socket(), brokerAddress))
 	if err != nil {
 		return err
 	}
@@ -257,9 +259,9 @@ func (d *demo) figures() Figures {
 		}
 	}
 	if d.relay != nil {
-		f.Crossed = d.relay.up.Load() + d.relay.down.Load()
+		f.Crossed = d.relay.Bytes.Load()
 		f.Crossed -= min(f.Setup, f.Crossed)
-		f.Packets = d.relay.packets.Load()
+		f.Packets = d.relay.Packets.Load()
 	}
 	return f
 }
@@ -275,7 +277,7 @@ func (d *demo) close() {
 		}
 	}
 	if d.relay != nil {
-		d.relay.close()
+		d.relay.Close()
 	}
 	if d.broker != nil {
 		d.broker.close()

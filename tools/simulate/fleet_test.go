@@ -20,16 +20,17 @@ import (
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
+	"sheaf/internal/testbed/netem"
 	"sheaf/tools/simulate/links"
 	"sheaf/tunnel"
 )
 
 // A fleet is a hub and many sites, connected over QUIC. They are tunnels without an engine. All
-// packets to the hub share one pipe, whose rate and queue stand for the hub's CPU and socket buffer.
+// packets to the hub share one line, whose rate and queue stand for the hub's CPU and socket buffer.
 type fleet struct {
 	mu             sync.Mutex
 	ingress        links.Link
-	toHub, fromHub *pipe
+	toHub, fromHub *netem.Line
 	sockets        map[string]simnet.PacketReceiver
 	bytes          int
 }
@@ -68,13 +69,13 @@ func (h *fleetHost) AddNode(addr net.Addr, socket simnet.PacketReceiver) {
 func (h *fleetHost) SendPacket(p simnet.Packet) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	pipe, link := h.toHub, h.ingress
+	line, link := h.toHub, h.ingress
 	if h.addr == fleetHub.Addr() {
-		pipe, link = h.fromHub, fleetLink
+		line, link = h.fromHub, fleetLink
 	}
 	if socket, size := h.sockets[p.To.String()], (&transit{data: p.Data}).size(); !h.crashed {
 		h.bytes += size
-		pipe.send(link, size, func() { socket.RecvPacket(p) })
+		line.Send(link, size, func() { socket.RecvPacket(p) })
 	}
 	return nil
 }
@@ -104,7 +105,8 @@ func holdLane(p *tunnel.Peer) {
 func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duration, bytes int) {
 	f := &fleet{
 		ingress: fleetLink, sockets: map[string]simnet.PacketReceiver{},
-		toHub: newPipe(t.Context(), rand.New(rand.NewPCG(1, 1))), fromHub: newPipe(t.Context(), rand.New(rand.NewPCG(1, 2))),
+		toHub:   netem.NewLine(t.Context(), rand.New(rand.NewPCG(1, 1)), maxInFlight),
+		fromHub: netem.NewLine(t.Context(), rand.New(rand.NewPCG(1, 2)), maxInFlight),
 	}
 	keys := make([]tunnel.Key, 1+sites)
 	cfg := tunnel.Config{Listen: fleetHub.String(), StateFile: filepath.Join(t.TempDir(), "state")}

@@ -15,7 +15,12 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/internal/testbed/netem"
 )
+
+// maxInFlight is the number of packets on a link beyond which it drops.
+const maxInFlight = 4096
 
 // An uplink connects a gateway to the other one. It consists of the gateway's kernel, a NAT,
 // the active faults and the outgoing direction of the link.
@@ -27,7 +32,7 @@ type uplink struct {
 	// The world's mutex guards the remaining fields.
 	outer    netip.Addr // outer is the address that the other gateway sees.
 	nat      nat
-	pipe     *pipe
+	line     *netem.Line
 	random   *rand.Rand                    // random decides which packets a fault hits.
 	sockets  map[int]simnet.PacketReceiver // sockets holds the UDP sockets by port.
 	quicPort int                           // quicPort is the destination of the last QUIC packet.
@@ -40,7 +45,7 @@ func newUplink(ctx context.Context, s *site) *uplink {
 	addr, plan := gatewayAddr(s.number), s.w.plan
 	u := &uplink{
 		site: s, inner: addr, outer: addr, sockets: map[int]simnet.PacketReceiver{}, knownMTU: linkMTU,
-		pipe:   newPipe(ctx, rand.New(rand.NewPCG(plan.seed, uint64(1+s.number)))),
+		line:   netem.NewLine(ctx, rand.New(rand.NewPCG(plan.seed, uint64(1+s.number))), maxInFlight),
 		random: rand.New(rand.NewPCG(plan.seed, uint64(3+s.number))),
 	}
 	if s.number == 0 {
@@ -140,7 +145,7 @@ func (u *uplink) sendLocked(t *transit) {
 	}
 	w.carried += t.size()
 	enter := func() {
-		if delay, ok := u.pipe.send(w.link, t.size(), t.deliver); ok {
+		if delay, err := u.line.Send(w.link, t.size(), t.deliver); err == nil {
 			t.trace(delay.Round(ms).String())
 		} else {
 			t.trace("lost")

@@ -3,46 +3,15 @@
 package links
 
 import (
-	"fmt"
 	"time"
+
+	"sheaf/internal/testbed/netem"
 )
 
-// A Link describes each direction of a symmetric link that keeps packets in order.
-type Link struct {
-	Delay  time.Duration // Delay is the one-way propagation time.
-	Jitter time.Duration // Jitter is the maximum of a uniformly distributed extra delay.
-	Rate   int           // Rate is in bits of IP packets per second.
-	Queue  int           // Queue is the size of the tail-drop buffer in bytes.
-	Loss   float64       // Loss is the probability that a packet is lost.
-}
-
-// RTT returns the longest round trip of the unloaded link, without transmission time.
-func (l Link) RTT() time.Duration { return 2 * (l.Delay + l.Jitter) }
-
-// TransmissionTime returns how long the given number of bytes occupies the link.
-func (l Link) TransmissionTime(bytes int) time.Duration {
-	return time.Duration(bytes) * 8 * time.Second / time.Duration(l.Rate)
-}
-
-// SetupTarget returns the most IP bytes that connecting over the link may take.
-func (l Link) SetupTarget() float64 {
-	if l.RTT() <= 600*ms {
-		return 12e3
-	}
-	return 25e3
-}
-
-// String returns the link's rate, round trip and loss.
-func (l Link) String() string {
-	s := fmt.Sprintf("%g kbit/s, round trip %v", float64(l.Rate)/1000, 2*l.Delay)
-	if l.Jitter > 0 {
-		s += fmt.Sprintf(" to %v", l.RTT())
-	}
-	if l.Loss > 0 {
-		s += fmt.Sprintf(", %.2g %% loss", 100*l.Loss)
-	}
-	return s
-}
+// A Link describes each direction of a symmetric link that keeps packets in order. Its fields are
+// the one-way Delay, the maximum Jitter, the Rate in bits per second, the Queue in bytes, and the
+// probability of Loss.
+type Link = netem.Link
 
 // A Profile is a link together with the conditions on it.
 type Profile struct {

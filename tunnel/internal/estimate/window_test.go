@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/netem"
 )
 
 // A bottleneck is a link with an unlimited buffer. Its rate is in bytes per second.
@@ -17,8 +19,7 @@ type bottleneck struct {
 func saturate(links ...bottleneck) (utilisation float64, queued time.Duration) {
 	var e Estimator
 	var acks []time.Time
-	now, random, acked := time.Unix(1, 0), rand.New(rand.NewPCG(1, 1)), 0
-	idleAt := now
+	now, queue, acked := time.Unix(1, 0), netem.NewQueue(rand.New(rand.NewPCG(1, 1))), 0
 	for _, link := range links {
 		transmit := Path{Rate: link.rate}.TransmitTime(fullPacket)
 		half := 50 * (link.rtt + link.jitter + transmit + targetDelay)
@@ -26,10 +27,10 @@ func saturate(links ...bottleneck) (utilisation float64, queued time.Duration) {
 		for start := now; now.Sub(start) < 2*half; acked++ {
 			// The first packets go one at a time, like a handshake and sparse traffic.
 			for e.Path().InFlight == 0 || acked > 8 && e.Path().InFlight < e.Path().Window {
-				wait := max(idleAt.Sub(now), 0)
-				idleAt = now.Add(wait + transmit)
+				wait := queue.Backlog(now)
+				trip, _ := queue.Send(netem.Link{Delay: link.rtt, Jitter: link.jitter, Rate: 8 * link.rate}, now, fullPacket)
 				e.Sent(now, Packet{Number: int64(len(acks)), Size: fullPacket})
-				acks = append(acks, idleAt.Add(link.rtt+time.Duration(random.Float64()*float64(link.jitter))))
+				acks = append(acks, now.Add(trip))
 				if now.Sub(start) >= half {
 					sent, waited = sent+1, waited+wait
 				}

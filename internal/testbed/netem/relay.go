@@ -1,0 +1,107 @@
+package netem
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	udpOverhead   = 20 + 8 // udpOverhead is the size of the IPv4 and UDP headers.
+	relayInFlight = 4096
+)
+
+// A Relay passes UDP datagrams between one client and a server over an emulated link.
+type Relay struct {
+	// Down makes the relay drop all datagrams while it is true.
+	Down atomic.Bool
+	// Packets and Bytes count the IP packets that entered the link, in both directions.
+	Packets, Bytes atomic.Uint64
+
+	server   *net.UDPAddr
+	listener *net.UDPConn
+	client   atomic.Pointer[netip.AddrPort] // client is the source of the latest datagram.
+	upstream atomic.Pointer[net.UDPConn]    // upstream is connected to the server.
+	toClient Link
+	ctx      context.Context
+	cancel   context.CancelFunc
+	readers  sync.WaitGroup
+}
+
+// NewRelay listens for the client at the given address.
+func NewRelay(listen netip.AddrPort, server net.Addr, toServer, toClient Link) (_ *Relay, err error) {
+	r := &Relay{toClient: toClient}
+	if r.server, _ = server.(*net.UDPAddr); r.server == nil {
+		return nil, errors.New("the server does not listen on UDP")
+	}
+	if r.listener, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(listen)); err != nil {
+		return nil, err
+	}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	if err := r.Rebind(); err != nil {
+		r.cancel()
+		r.listener.Close()
+		return nil, err
+	}
+	r.readers.Go(func() {
+		r.forward(r.listener, toServer, func(b []byte, from netip.AddrPort) {
+			r.client.Store(&from)
+			_, _ = r.upstream.Load().Write(b)
+		})
+	})
+	return r, nil
+}
+
+// Addr returns the address to which the client sends.
+func (r *Relay) Addr() string { return r.listener.LocalAddr().String() }
+
+// Rebind changes the source port that the server sees, as a NAT does after its binding has expired.
+func (r *Relay) Rebind() error {
+	conn, err := net.DialUDP("udp", nil, r.server)
+	if err != nil {
+		return err
+	}
+	if old := r.upstream.Swap(conn); old != nil {
+		old.Close()
+	}
+	r.readers.Go(func() {
+		r.forward(conn, r.toClient, func(b []byte, _ netip.AddrPort) {
+			if to := r.client.Load(); to != nil {
+				_, _ = r.listener.WriteToUDPAddrPort(b, *to)
+			}
+		})
+	})
+	return nil
+}
+
+// forward passes the datagrams from conn over the link until conn is closed.
+func (r *Relay) forward(conn *net.UDPConn, link Link, deliver func(b []byte, from netip.AddrPort)) {
+	line := NewLine(r.ctx, rand.New(rand.NewPCG(rand.Uint64(), 0)), relayInFlight)
+	buf := make([]byte, 1<<16)
+	for {
+		n, from, err := conn.ReadFromUDPAddrPort(buf)
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil || r.Down.Load() { // Other errors report an ICMP message about one datagram.
+			continue
+		}
+		r.Packets.Add(1)
+		r.Bytes.Add(uint64(n + udpOverhead))
+		b := bytes.Clone(buf[:n])
+		_, _ = line.Send(link, n+udpOverhead, func() { deliver(b, from) })
+	}
+}
+
+// Close stops the relay and drops the datagrams in flight.
+func (r *Relay) Close() {
+	r.cancel()
+	r.listener.Close()
+	r.upstream.Load().Close()
+	r.readers.Wait()
+}
