@@ -16,19 +16,20 @@ var layers = map[string]string{
 	"packaging": "",
 	"examples/": "parsers parsers/ip",
 	"e2e":       "",
-	"e2e/guest": "e2e/order",
+	"e2e/guest": "internal/testbed/mqttclient e2e/order",
 	"e2e/order": "std",
 
 	"internal/durable":  "std",
 	"internal/quantity": "std",
 	"internal/usertext": "std",
 
-	"internal/testbed/netem": "std",
+	"internal/testbed/netem":      "std",
+	"internal/testbed/mqttclient": "",
+	"internal/testbed/pubsub":     "internal/testbed/mqttclient",
 
 	"tools/":           "internal/testbed/ tools/ engine engine/ netstack netstack/ tunnel parsers parsers/ pcap",
 	"tools/mkcapture":  "tools/mkcapture/",
-	"tools/mkcapture/": "tools/pubsub pcap",
-	"tools/pubsub":     "",
+	"tools/mkcapture/": "internal/testbed/ pcap",
 
 	"tools/replay/msglog/internal/logformat": "",
 
@@ -251,7 +252,7 @@ func TestRelayHasNoStack(t *testing.T) {
 // A gateway sees all traffic, so it must not link the brokers and clients of the demo and the tests.
 func TestGatewayHasNoBroker(t *testing.T) {
 	pubsub := []string{
-		"sheaf/tools/pubsub", "github.com/mochi-mqtt/", "github.com/eclipse/", "github.com/nats-io/", "github.com/redis/",
+		"sheaf/internal/testbed/", "github.com/mochi-mqtt/", "github.com/eclipse/", "github.com/nats-io/", "github.com/redis/",
 		"github.com/alicebob/", "github.com/rabbitmq/", "github.com/go-stomp/", "github.com/gorilla/",
 	}
 	for _, dep := range goList(t, "-deps", "./tools/sheaf", "./tools/passt") {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/vishvananda/netns"
 
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 // inside calls f on a thread that is in the node's namespace meanwhile: the sockets that it

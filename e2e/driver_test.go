@@ -1,6 +1,6 @@
 package e2e
 
-import "sheaf/tools/pubsub"
+import "sheaf/internal/testbed/pubsub"
 
 // protocolOf returns a protocol by name, and MQTT for none.
 func protocolOf(name string) pubsub.Protocol {

@@ -18,9 +18,10 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/pcap"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 	"sheaf/tools/replay/msglog"
 )
 
@@ -146,7 +147,7 @@ func replayedBytes(t *testing.T, config string, input []byte) float64 {
 
 // connectFeedClient connects a client that sends no pings.
 func (l *lab) connectFeedClient(dial pubsub.DialFunc, name string) mqtt.Client {
-	c, err := pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+l.brokerAddress().String(), dial, name).SetKeepAlive(time.Hour))
+	c, err := mqttclient.Connect(mqttclient.Options("tcp://"+l.brokerAddress().String(), dial, name).SetKeepAlive(time.Hour))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -164,9 +165,7 @@ type feedReceiver struct {
 func (l *lab) receiveFeed() *feedReceiver {
 	r := &feedReceiver{sent: map[[2]string][]time.Time{}}
 	c := l.connectFeedClient(l.broker().lan.dial(l.broker().host4), "receiver")
-	if token := c.Subscribe("#", 0, r.receive); !token.WaitTimeout(hangGuard) || token.Error() != nil {
-		l.t.Fatalf("no SUBACK: %v", token.Error())
-	}
+	l.orFatal(mqttclient.Wait(c.Subscribe("#", 0, r.receive), hangGuard))
 	return r
 }
 

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sheaf/engine"
+	"sheaf/internal/testbed/mqttclient"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -183,17 +184,14 @@ func (f *fleet) runDevice(address netip.Addr) {
 	if err != nil {
 		return
 	}
-	connect := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
-	connect.ProtocolName, connect.ProtocolVersion, connect.CleanSession, connect.ClientIdentifier = "MQTT", 4, true, address.String()
 	go func() {
-		err := connect.Write(c)
+		_, err := c.Write(mqttclient.ConnectPacket(address.String(), true, 0))
 		time.Sleep(rand.N(readingInterval))
 		for n, tick := uint16(1), time.Tick(readingInterval); err == nil; <-tick {
 			if f.talking.Load() {
-				p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
-				p.Qos, p.MessageID, p.TopicName = 1, n, "telemetry/"+address.String()
-				p.Payload = fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+rand.Float64(), 40+rand.N(5), n)
-				err, n = p.Write(c), n+1
+				payload := fmt.Appendf(nil, `{"at":%d,"celsius":%.1f,"humidity":%d,"sequence":%d}`, time.Now().UnixMilli(), 20+rand.Float64(), 40+rand.N(5), n)
+				_, err = c.Write(mqttclient.PublishPacket(n, "telemetry/"+address.String(), payload))
+				n++
 			}
 		}
 	}()

@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
-	"net/url"
 	"os"
 	"regexp"
 	"strconv"
@@ -13,6 +11,8 @@ import (
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/internal/testbed/mqttclient"
 )
 
 // TestHubs makes the hub in use fail in each way, while clients exchange messages at QoS 1. With
@@ -101,18 +101,14 @@ type messageLoop struct {
 
 func (l *hubsLab) startLoop(from, broker netip.Addr) *messageLoop {
 	t, m, topic := l.t, &messageLoop{last: time.Now()}, from.String()
-	options := mqtt.NewClientOptions().AddBroker("tcp://" + netip.AddrPortFrom(broker, 1883).String()).SetAutoReconnect(false)
-	options.SetCustomOpenConnectionFn(func(u *url.URL, _ mqtt.ClientOptions) (net.Conn, error) {
-		return l.clients().lan.dial(from)(t.Context(), "tcp", u.Host)
-	})
-	client := mqtt.NewClient(options)
-	wait := func(token mqtt.Token) {
-		if !token.WaitTimeout(hangGuard) || token.Error() != nil {
-			t.Fatalf("client at %v did not start: %v", from, token.Error())
-		}
+	options := mqttclient.Options("tcp://"+netip.AddrPortFrom(broker, 1883).String(), l.clients().lan.dial(from), "")
+	client, err := mqttclient.Connect(options.SetKeepAlive(30 * time.Second).SetPingTimeout(10 * time.Second))
+	if err == nil {
+		err = mqttclient.Wait(client.Subscribe(topic, 1, m.receive), hangGuard)
 	}
-	wait(client.Connect())
-	wait(client.Subscribe(topic, 1, m.receive))
+	if err != nil {
+		t.Fatalf("client at %v did not start: %v", from, err)
+	}
 	go func() {
 		defer client.Disconnect(0)
 		for n := 0; t.Context().Err() == nil; n++ {

@@ -13,7 +13,7 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/mqttclient"
 	"sheaf/tools/simulate/links"
 )
 
@@ -54,7 +54,7 @@ func connectLinkClients(l *lab, load links.Load) *linkClients {
 }
 
 func (c *linkClients) connect(at *site, from netip.Addr, name string, publishes bool) {
-	options := pubsub.MQTTOptions("tcp://"+c.lab.brokerAddress().String(), at.lan.dial(from), name).
+	options := mqttclient.Options("tcp://"+c.lab.brokerAddress().String(), at.lan.dial(from), name).
 		SetProtocolVersion(4).SetCleanSession(false).SetConnectTimeout(time.Minute).
 		SetConnectRetry(true).SetConnectRetryInterval(time.Second).
 		SetAutoReconnect(true).SetMaxReconnectInterval(time.Second).

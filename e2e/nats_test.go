@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // nats starts nats-server, with JetStream and more arguments.

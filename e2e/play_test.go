@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -14,8 +13,9 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 // playing is what the play role does: it is all clients of a workload, at both sites. It is
@@ -183,7 +183,7 @@ func (p *player) caller(client int) pubsub.Caller {
 // connectMQTT connects a client that has many topics and may both send and get.
 func (p *player) connectMQTT(client int, topics []string) (sendFunc, error) {
 	c := p.caller(client)
-	conn, err := pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+c.Broker.String(), c.Dial, c.Name).
+	conn, err := mqttclient.Connect(mqttclient.Options("tcp://"+c.Broker.String(), c.Dial, c.Name).
 		SetKeepAlive(pingEvery).
 		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.Lost(err) }).
 		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { p.got(subscription{client, m.Topic()}, m.Payload()) }))
@@ -191,8 +191,8 @@ func (p *player) connectMQTT(client int, topics []string) (sendFunc, error) {
 		return nil, err
 	}
 	for _, topic := range topics {
-		if t := conn.Subscribe(topic, c.QoS, nil); !t.WaitTimeout(30*time.Second) || t.Error() != nil {
-			return nil, errors.Join(fmt.Errorf("%s: no SUBACK", c.Name), t.Error())
+		if err := mqttclient.Wait(conn.Subscribe(topic, c.QoS, nil), 30*time.Second); err != nil {
+			return nil, fmt.Errorf("%s: %w", c.Name, err)
 		}
 	}
 	return func(topic string, body []byte) { conn.Publish(topic, c.QoS, false, body) }, nil
@@ -234,15 +234,13 @@ func (p *player) connectIdle(client int, _ []string) (sendFunc, error) {
 	if err != nil {
 		return nil, err
 	}
-	hello := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
-	hello.ProtocolName, hello.ProtocolVersion, hello.CleanSession = "MQTT", 4, true
-	hello.ClientIdentifier, hello.Keepalive = c.Name, uint16(pingEvery.Seconds())
-	if err := errors.Join(hello.Write(conn), readMQTT[*packets.ConnackPacket](conn)); err != nil {
+	_, err = conn.Write(mqttclient.ConnectPacket(c.Name, true, pingEvery))
+	if err := errors.Join(err, mqttclient.Expect[*packets.ConnackPacket](conn)); err != nil {
 		return nil, err
 	}
 	go func() {
 		for {
-			if err := readMQTT[*packets.PingrespPacket](conn); err != nil {
+			if err := mqttclient.Expect[*packets.PingrespPacket](conn); err != nil {
 				c.Lost(err)
 				return
 			}
@@ -254,13 +252,4 @@ func (p *player) connectIdle(client int, _ []string) (sendFunc, error) {
 			c.Lost(err)
 		}
 	}, nil
-}
-
-// readMQTT reads a packet, which has to be a P.
-func readMQTT[P packets.ControlPacket](conn net.Conn) error {
-	packet, err := packets.ReadPacket(conn)
-	if _, ok := packet.(P); err == nil && !ok {
-		return fmt.Errorf("unexpected %v", packet)
-	}
-	return err
 }

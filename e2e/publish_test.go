@@ -1,19 +1,18 @@
 package e2e
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 // publisher is what the publish role does: one client that sends readings at a
@@ -120,15 +119,11 @@ func reportTelemetry(a reporters) (*published, error) {
 		if err != nil {
 			return err
 		}
-		caller := pubsub.Caller{Broker: a.Broker, Dial: dialerFrom(from).DialContext, TLS: config}
-		c, err := pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+a.Broker.String(), func(context.Context, string, string) (net.Conn, error) { return caller.Connect() }, name))
+		caller := pubsub.Caller{Broker: a.Broker, Dial: dialerFrom(from).DialContext, TLS: config, Name: name}
+		c, err := mqttclient.Connect(caller.MQTTOptions())
 		s := &sensor{device: fmt.Sprintf("meter-%05d", 10000+i), value: 20}
 		devices[i] = device{func() error {
-			t := c.Publish(fmt.Sprintf("meters/%05d/reading", 10000+i), 1, false, s.next())
-			if !t.WaitTimeout(10 * time.Second) {
-				return fmt.Errorf("device %d: no PUBACK in 10 s", i)
-			}
-			return t.Error()
+			return mqttclient.Wait(c.Publish(fmt.Sprintf("meters/%05d/reading", 10000+i), 1, false, s.next()), 10*time.Second)
 		}, rand.N(a.Every)}
 		return err
 	})

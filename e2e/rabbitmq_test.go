@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // rabbitmq starts RabbitMQ, which also speaks STOMP. What it writes is in the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"slices"
 	"sync"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
+
+	"sheaf/internal/testbed/mqttclient"
 )
 
 // A reachingWay is a broker and the address from which a client connects to it.
@@ -36,8 +37,7 @@ func (l *lab) firstAnswer(w reachingWay) time.Duration {
 				return
 			}
 			context.AfterFunc(ctx, func() { c.Close() })
-			const connect = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00"
-			if _, err := io.WriteString(c, connect); err == nil && readMQTT[*packets.ConnackPacket](c) == nil {
+			if _, err := c.Write(mqttclient.ConnectPacket("", true, time.Minute)); err == nil && mqttclient.Expect[*packets.ConnackPacket](c) == nil {
 				cancel()
 			}
 		})

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 // subscribers is what the subscribe role does: as many clients as there are

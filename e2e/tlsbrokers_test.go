@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // few is a fan-out that is long enough to be compared.

@@ -18,8 +18,8 @@ import (
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
 
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/netstack/certtest"
-	"sheaf/tools/pubsub"
 )
 
 // fronting returns the tables by which the broker's gateway is the TLS server of the

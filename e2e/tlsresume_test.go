@@ -3,15 +3,15 @@ package e2e
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"net/netip"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 // resuming is what the resume role does: MQTT clients that connect over TLS 1.3, once to
@@ -38,23 +38,19 @@ type visitor struct {
 
 // visit connects, subscribes and leaves.
 func (v *visitor) visit() error {
-	o := pubsub.MQTTOptions("tcp://"+v.Broker.String(), func(context.Context, string, string) (net.Conn, error) {
+	o := mqttclient.Options("tcp://"+v.Broker.String(), func(context.Context, string, string) (net.Conn, error) {
 		conn, err := v.Connect()
 		if err == nil {
 			v.resumed = conn.(*tls.Conn).ConnectionState().DidResume
 		}
 		return conn, err
 	}, v.Name)
-	c, err := pubsub.ConnectMQTT(o)
+	c, err := mqttclient.Connect(o)
 	if err != nil {
 		return err
 	}
 	defer c.Disconnect(0)
-	token := c.Subscribe("plant/line-3/orders", 1, nil)
-	if !token.WaitTimeout(hangGuard) {
-		return fmt.Errorf("%s: no SUBACK", v.Name)
-	}
-	return token.Error()
+	return mqttclient.Wait(c.Subscribe("plant/line-3/orders", 1, nil), hangGuard)
 }
 
 func resumeMany(a resuming) (*resumed, error) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/mqttclient"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 // connects is what the time-connects role does: clients that connect and leave,
@@ -25,7 +25,7 @@ func timeConnects(a connects) (*check.Quantiles, error) {
 	sayReady()
 	for i := range a.Count {
 		begin := time.Now()
-		c, err := pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+a.Broker.String(), dialerFrom(a.From).DialContext, fmt.Sprintf("caller-%d", i)))
+		c, err := mqttclient.Connect(mqttclient.Options("tcp://"+a.Broker.String(), dialerFrom(a.From).DialContext, fmt.Sprintf("caller-%d", i)))
 		if err != nil {
 			return nil, err
 		}

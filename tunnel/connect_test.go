@@ -256,7 +256,7 @@ func TestMoveToPreferredCarrier(t *testing.T) {
 	p := newPair(t, []Carrier{QUIC, TLS}, nil)
 	r := newRelay(t, p.b.Addr())
 	r.Down.Store(true)
-	r.carryTCP(t, p.cfgB.Listen)
+	carryTCP(t, r, p.cfgB.Listen)
 	cfg := p.cfgA
 	cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 	cfg.FallbackDelay, cfg.RetryPreferred, cfg.DialTimeout = 100*time.Millisecond, 300*time.Millisecond, 500*time.Millisecond

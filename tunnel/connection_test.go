@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"sheaf/internal/testbed/netem"
 	"sheaf/netstack/porttest"
 )
 
@@ -150,7 +151,7 @@ func TestUDPBlockedMidSession(t *testing.T) {
 		t.Run(sender+" end sends", func(t *testing.T) {
 			p := newPair(t, []Carrier{QUIC, TLS}, nil)
 			r := newRelay(t, p.b.Addr())
-			r.carryTCP(t, p.cfgB.Listen)
+			carryTCP(t, r, p.cfgB.Listen)
 			cfg := p.cfgA
 			cfg.Peers = []PeerConfig{{Name: "b", Fingerprints: []Fingerprint{p.kb.Fingerprint()}, Endpoint: r.Addr()}}
 			a := newTunnel(t, cfg).Peer("b")
@@ -232,7 +233,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 }
 
 // carryTCP has the relay's port forward TCP too.
-func (r *relay) carryTCP(t testing.TB, target string) {
+func carryTCP(t testing.TB, r *netem.Relay, target string) {
 	ln, err := net.Listen("tcp", r.Addr())
 	if err != nil {
 		t.Fatal(err)

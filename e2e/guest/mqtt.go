@@ -1,12 +1,12 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
 	"net"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +14,7 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"sheaf/e2e/order"
+	"sheaf/internal/testbed/mqttclient"
 )
 
 // A client is an MQTT client and what it got.
@@ -47,26 +48,20 @@ const patience = 60 * time.Second
 
 func connect(a order.Client) (any, error) {
 	c := &client{name: a.Name, topics: map[string]order.Sequence{}}
-	broker := a.Broker.String()
+	broker, dial := a.Broker.String(), new(net.Dialer).DialContext
 	if a.Vsock != 0 {
 		broker = fmt.Sprint("host:", a.Vsock)
+		dial = func(context.Context, string, string) (net.Conn, error) { return dialHost(a.Vsock) }
 	}
-	o := mqtt.NewClientOptions().
-		AddBroker("tcp://" + broker).
-		SetClientID(a.Name).
-		SetKeepAlive(5 * time.Minute). // no traffic of its own beside what is measured
-		SetConnectTimeout(20 * time.Second).
-		SetAutoReconnect(false).
-		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.gone(err) })
-	if a.Vsock != 0 {
-		o.SetCustomOpenConnectionFn(func(*url.URL, mqtt.ClientOptions) (net.Conn, error) { return dialHost(a.Vsock) })
-	}
-	c.Client = mqtt.NewClient(o)
-	if err := done(c.Connect(), "CONNACK"); err != nil {
+	var err error
+	c.Client, err = mqttclient.Connect(mqttclient.Options("tcp://"+broker, dial, a.Name).
+		SetKeepAlive(5 * time.Minute). // Pings would add to the traffic that is measured.
+		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.gone(err) }))
+	if err != nil {
 		return nil, err
 	}
 	if a.Topic != "" {
-		if err := done(c.Subscribe(a.Topic, a.QoS, func(_ mqtt.Client, m mqtt.Message) { c.got(m) }), "SUBACK"); err != nil {
+		if err := mqttclient.Wait(c.Subscribe(a.Topic, a.QoS, func(_ mqtt.Client, m mqtt.Message) { c.got(m) }), patience); err != nil {
 			return nil, err
 		}
 	}
@@ -77,13 +72,6 @@ func connect(a order.Client) (any, error) {
 	}
 	clients.byName[a.Name] = c
 	return nil, nil
-}
-
-func done(t mqtt.Token, what string) error {
-	if !t.WaitTimeout(patience) {
-		return fmt.Errorf("no %s in %v", what, patience)
-	}
-	return t.Error()
 }
 
 func (c *client) gone(err error) {
@@ -137,7 +125,7 @@ func publish(a order.Publish) (any, error) {
 		tokens = append(tokens, c.Publish(a.Topic, a.QoS, false, body))
 	}
 	for _, t := range tokens {
-		if err := done(t, "PUBACK"); err != nil {
+		if err := mqttclient.Wait(t, patience); err != nil {
 			return nil, err
 		}
 	}

@@ -25,8 +25,8 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/testbed/pubsub"
 	"sheaf/tools/checker/check"
-	"sheaf/tools/pubsub"
 )
 
 func main() {

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	paho "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/internal/testbed/mqttclient"
 )
 
 // A fleet is the subscribers and publishers.
@@ -37,19 +38,11 @@ const (
 )
 
 func (f *fleet) client(id string) (paho.Client, error) {
-	o := paho.NewClientOptions().AddBroker("tcp://broker").SetClientID(id).
-		SetAutoReconnect(false).SetOrderMatters(true).SetKeepAlive(30 * time.Second).
-		SetCustomOpenConnectionFn(func(*url.URL, paho.ClientOptions) (net.Conn, error) { return f.dial() })
-	c := paho.NewClient(o)
-	return c, wait(c.Connect())
+	dial := func(context.Context, string, string) (net.Conn, error) { return f.dial() }
+	return mqttclient.Connect(mqttclient.Options("tcp://broker", dial, id).SetKeepAlive(30 * time.Second))
 }
 
-func wait(t paho.Token) error {
-	if !t.WaitTimeout(timeout) {
-		return errors.New("no answer")
-	}
-	return t.Error()
-}
+func wait(t paho.Token) error { return mqttclient.Wait(t, timeout) }
 
 // connect brings all clients up, some at a time.
 func (f *fleet) connect(ctx context.Context) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
 
+	"sheaf/internal/testbed/mqttclient"
 	"sheaf/tunnel"
 )
 
@@ -39,24 +40,15 @@ type session struct {
 // message returns the i-th PUBLISH and its PUBACK.
 func (s *session) message(i int) (publish, ack []byte) {
 	random := rand.New(rand.NewPCG(uint64(s.topic), uint64(i)))
-	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
-	p.Qos, p.MessageID, p.TopicName = 1, uint16(1+i), fmt.Sprintf("plant/%d/state", s.topic)
-	p.Payload = fmt.Appendf(nil, `{"seq":%d,"temperature":%.1f,"state":"running"}`, i, 20+random.NormFloat64())
+	payload := fmt.Appendf(nil, `{"seq":%d,"temperature":%.1f,"state":"running"}`, i, 20+random.NormFloat64())
 	for range s.noise {
-		p.Payload = append(p.Payload, byte(random.Uint32()))
+		payload = append(payload, byte(random.Uint32()))
 	}
-	a := packets.NewControlPacket(packets.Puback).(*packets.PubackPacket)
-	a.MessageID = p.MessageID
-	return encode(p), encode(a)
+	id, topic := uint16(1+i), fmt.Sprintf("plant/%d/state", s.topic)
+	return mqttclient.PublishPacket(id, topic, payload), mqttclient.PubackPacket(id)
 }
 
-func encode(p packets.ControlPacket) []byte {
-	var b bytes.Buffer
-	must(p.Write(&b))
-	return b.Bytes()
-}
-
-var connack = encode(packets.NewControlPacket(packets.Connack))
+var connack = mqttclient.Encode(packets.NewControlPacket(packets.Connack))
 
 // client is the client's end of the session of that number.
 func (w *world) client(number int) {
@@ -68,9 +60,7 @@ func (w *world) client(number int) {
 			continue // a gateway without its peer refuses
 		}
 		defer c.Close()
-		p := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
-		p.ProtocolName, p.ProtocolVersion, p.ClientIdentifier = "MQTT", 4, strconv.Itoa(number)
-		if w.write(c, encode(p)) && w.expect(c, connack) {
+		if w.write(c, mqttclient.ConnectPacket(strconv.Itoa(number), false, 0)) && w.expect(c, connack) {
 			w.talk(c, s, !s.down)
 		}
 		return

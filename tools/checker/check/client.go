@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // A client is a publisher or a subscriber, over all its connections.

@@ -3,11 +3,10 @@ package check
 import (
 	"context"
 	"fmt"
-	"net"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/mqttclient"
 )
 
 // An mqttSession is persistent for a subscriber, and clean for a publisher.
@@ -20,8 +19,7 @@ type mqttSession struct {
 func openMQTT(qos byte) func(connection) (session, error) {
 	return func(c connection) (_ session, err error) {
 		s := &mqttSession{connection: c, qos: qos}
-		dial := func(context.Context, string, string) (net.Conn, error) { return c.Connect() }
-		s.paho, err = pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+c.Broker.String(), dial, c.Name).
+		s.paho, err = mqttclient.Connect(c.MQTTOptions().
 			SetProtocolVersion(4).SetKeepAlive(0).SetCleanSession(!c.resume).
 			SetUsername(c.run.config.User).SetPassword(c.run.config.Password).
 			SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.fail(err) }).
@@ -46,18 +44,9 @@ func (s *mqttSession) got(_ mqtt.Client, m mqtt.Message) {
 	s.deliver(m.Payload(), "")
 }
 
-func await(ctx context.Context, t mqtt.Token) error {
-	select {
-	case <-t.Done():
-		return t.Error()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 func (s *mqttSession) subscribe(ctx context.Context) error {
 	t := s.paho.Subscribe(s.run.topic, s.qos, nil)
-	if err := await(ctx, t); err != nil {
+	if err := mqttclient.Await(ctx, t); err != nil {
 		return err
 	}
 	if code := t.(*mqtt.SubscribeToken).Result()[s.run.topic]; code != s.qos {
@@ -67,7 +56,7 @@ func (s *mqttSession) subscribe(ctx context.Context) error {
 }
 
 func (s *mqttSession) publish(ctx context.Context, body []byte) error {
-	return await(ctx, s.paho.Publish(s.run.topic, s.qos, false, body))
+	return mqttclient.Await(ctx, s.paho.Publish(s.run.topic, s.qos, false, body))
 }
 
 // discard has nothing left to do: a clean session has replaced the persistent one.

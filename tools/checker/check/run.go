@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // A Config says what traffic a run has.

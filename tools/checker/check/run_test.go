@@ -18,7 +18,7 @@ import (
 	"github.com/mochi-mqtt/server/v2/listeners"
 	nats "github.com/nats-io/nats-server/v2/server"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // brokers start one inside the test and return its address. AMQP has none: e2e has RabbitMQ.

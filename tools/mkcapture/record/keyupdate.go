@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // keyUpdates is a fan-out whose clients ask for new keys in turn, each after so many

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // large is a fan-out of few messages that are longer than a segment, the longest longer

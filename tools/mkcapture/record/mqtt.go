@@ -1,35 +1,24 @@
 package record
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"net/netip"
 	"time"
 
 	paho "github.com/eclipse/paho.mqtt.golang"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
 )
 
 const mqttPort = 1883
 
-// connect connects a client of MQTT.
-func connect(c pubsub.Caller) (paho.Client, error) {
-	dial := func(context.Context, string, string) (net.Conn, error) { return c.Connect() }
-	return pubsub.ConnectMQTT(pubsub.MQTTOptions("tcp://"+c.Broker.String(), dial, c.Name))
-}
+func connect(c pubsub.Caller) (paho.Client, error) { return mqttclient.Connect(c.MQTTOptions()) }
 
-// await waits for what paho has begun.
-func await(t paho.Token) error {
-	if !t.WaitTimeout(timeout) {
-		return errors.New("no answer")
-	}
-	return t.Error()
-}
+func await(t paho.Token) error { return mqttclient.Wait(t, timeout) }
 
 // connectAll connects all clients, and calls do for each.
 func (s *stage) connectAll(at netip.AddrPort, do func(i int, c paho.Client) error) ([]paho.Client, error) {

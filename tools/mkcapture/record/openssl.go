@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // An opensslConn is a connection of TLS 1.3 that OpenSSL's s_client has made. Of a client

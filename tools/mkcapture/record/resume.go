@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // resuming keeps a client's session for its next connection. Its key share is of X25519

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"sheaf/tools/pubsub"
+	"sheaf/internal/testbed/pubsub"
 )
 
 // A Workload is traffic to record.

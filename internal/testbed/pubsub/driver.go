@@ -10,6 +10,8 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"sheaf/internal/testbed/mqttclient"
 )
 
 // A Driver is a protocol's own client library at work.
@@ -25,7 +27,7 @@ type Driver interface {
 }
 
 // A DialFunc connects, like DialContext of a net.Dialer.
-type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+type DialFunc = mqttclient.DialFunc
 
 // A Caller is a client before it has a connection.
 type Caller struct {

@@ -1,0 +1,33 @@
+// Package pubsub drives the client library of each protocol through one interface. It is kept for
+// compatibility; the drivers are part of the internal test bed.
+package pubsub
+
+import (
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/internal/testbed/mqttclient"
+	"sheaf/internal/testbed/pubsub"
+)
+
+type (
+	// A Driver subscribes and publishes with a protocol's own client library.
+	Driver = pubsub.Driver
+	// A DialFunc connects, like DialContext of a net.Dialer.
+	DialFunc = pubsub.DialFunc
+	// A Caller holds a client's settings before it connects.
+	Caller = pubsub.Caller
+	// A Protocol is a driver, and the port on which its broker listens.
+	Protocol = pubsub.Protocol
+)
+
+// Protocols lists the drivers by name.
+var Protocols = pubsub.Protocols
+
+// MQTTOptions returns the options of a client that does not reconnect. The broker is a URL, and
+// dial is used if its scheme is tcp.
+func MQTTOptions(broker string, dial DialFunc, id string) *mqtt.ClientOptions {
+	return mqttclient.Options(broker, dial, id)
+}
+
+// ConnectMQTT connects, and waits up to 30 s for the CONNACK.
+func ConnectMQTT(o *mqtt.ClientOptions) (mqtt.Client, error) { return mqttclient.Connect(o) }
