@@ -283,7 +283,7 @@ func TestAddressChangeKeepsTheLane(t *testing.T) {
 	say(t, a, b, "before")
 	for i := range 3 {
 		before := b.RemoteAddr().String()
-		rebind(t, r)
+		rebind(t, r, p.b.Addr())
 		say(t, a, b, "up")
 		say(t, b, a, "down")
 		eventually(t, "the new port is used", func() bool {
@@ -307,10 +307,7 @@ func TestEndpointIsResolvedAnew(t *testing.T) {
 	cfgB := p.cfgB
 	cfgB.Listen = "127.0.0.1:0"
 	moved := newTunnel(t, cfgB)
-	r.mu.Lock()
-	r.target = moved.Addr().(*net.UDPAddr)
-	r.mu.Unlock()
-	rebind(t, r)
+	rebind(t, r, moved.Addr())
 	a, b = talk(t, tun.Peer("b"), moved.Peer("a"), ClassMessages)
 	say(t, a, b, "after")
 }

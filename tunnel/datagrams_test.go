@@ -60,7 +60,7 @@ func TestDatagramsFollowTheConnection(t *testing.T) {
 	a, b := p.lanes(t, ClassMessages)
 	wantDatagram(t, a, b, Datagram{Number: 1})
 	before := b.RemoteAddr().String()
-	rebind(t, r)
+	rebind(t, r, p.b.Addr())
 	eventually(t, "the connection moves", func() bool {
 		say(t, a, b, "here now")
 		return b.RemoteAddr().String() != before

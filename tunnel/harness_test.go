@@ -296,9 +296,9 @@ func newSlowRelay(t testing.TB, target net.Addr, link netem.Link) *netem.Relay {
 	return r
 }
 
-func rebind(t testing.TB, r *netem.Relay) {
+func rebind(t testing.TB, r *netem.Relay, target net.Addr) {
 	t.Helper()
-	if err := r.Rebind(); err != nil {
+	if err := r.Rebind(target); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -59,7 +59,7 @@ func TestUsageFollowsPeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, b := p.lanes(t, ClassBulk)
-	rebind(t, r)
+	rebind(t, r, p.b.Addr())
 	pour(t, a, b, 50_000)
 	stranger, err := net.Dial("udp", p.b.Addr().String())
 	if err != nil {

@@ -96,7 +96,7 @@ func TestRelayCountsAndRebinds(t *testing.T) {
 		return from.String()
 	}
 	before := echo()
-	must(r.Rebind())
+	must(r.Rebind(server.LocalAddr()))
 	if after := echo(); after == before {
 		t.Errorf("the server still sees %s", after)
 	}

@@ -23,7 +23,6 @@ type Relay struct {
 	// Packets and Bytes count the IP packets that entered the link, in both directions.
 	Packets, Bytes atomic.Uint64
 
-	server   *net.UDPAddr
 	listener *net.UDPConn
 	client   atomic.Pointer[netip.AddrPort] // client is the source of the latest datagram.
 	upstream atomic.Pointer[net.UDPConn]    // upstream is connected to the server.
@@ -36,14 +35,11 @@ type Relay struct {
 // NewRelay listens for the client at the given address.
 func NewRelay(listen netip.AddrPort, server net.Addr, toServer, toClient Link) (_ *Relay, err error) {
 	r := &Relay{toClient: toClient}
-	if r.server, _ = server.(*net.UDPAddr); r.server == nil {
-		return nil, errors.New("the server does not listen on UDP")
-	}
 	if r.listener, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(listen)); err != nil {
 		return nil, err
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	if err := r.Rebind(); err != nil {
+	if err := r.Rebind(server); err != nil {
 		r.cancel()
 		r.listener.Close()
 		return nil, err
@@ -60,9 +56,14 @@ func NewRelay(listen netip.AddrPort, server net.Addr, toServer, toClient Link) (
 // Addr returns the address to which the client sends.
 func (r *Relay) Addr() string { return r.listener.LocalAddr().String() }
 
-// Rebind changes the source port that the server sees, as a NAT does after its binding has expired.
-func (r *Relay) Rebind() error {
-	conn, err := net.DialUDP("udp", nil, r.server)
+// Rebind continues from a new source port, as a NAT does after its binding has expired. The server
+// may be the same as before.
+func (r *Relay) Rebind(server net.Addr) error {
+	to, ok := server.(*net.UDPAddr)
+	if !ok {
+		return errors.New("the server does not listen on UDP")
+	}
+	conn, err := net.DialUDP("udp", nil, to)
 	if err != nil {
 		return err
 	}
