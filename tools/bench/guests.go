@@ -2,9 +2,11 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"testing"
 
 	"sheaf/netstack/link"
 )
@@ -62,7 +64,7 @@ func measureGuests(o options) ([]Guest, error) {
 	defer os.RemoveAll(dir)
 	all := make([]Guest, len(guestWays))
 	ways := make([]guestWay, len(guestWays))
-	times := make([][2][]float64, len(guestWays))
+	times, allocs := make([][2][]float64, len(guestWays)), make([][2][]float64, len(guestWays))
 	for i, w := range guestWays {
 		if ways[i], err = w.open(filepath.Join(dir, fmt.Sprint(i))); err != nil {
 			return nil, fmt.Errorf("%s: %w", w.name, err)
@@ -70,43 +72,45 @@ func measureGuests(o options) ([]Guest, error) {
 		defer ways[i].close()
 		all[i] = Guest{Name: w.name, Frames: batches * guestBatch, Passes: passes}
 	}
-	for pass := range passes + 1 { // the first is a warm-up
+	for pass := range passes + 1 { // The first pass is a warm-up.
 		for i := range all {
 			for d := range 2 {
-				each, err := all[i].pass(ways[i], d, batches, clock())
+				r, err := benchmarkRuns(batches, func() error { return ways[i].carry(d) })
 				if err != nil {
 					return nil, fmt.Errorf("%s: %w", all[i].Name, err)
 				}
-				if pass > 0 {
-					times[i][d] = append(times[i][d], each)
+				if frames := float64(r.N * guestBatch); pass > 0 {
+					times[i][d] = append(times[i][d], float64(r.T)/frames)
+					allocs[i][d] = append(allocs[i][d], float64(r.MemAllocs)/frames)
 				}
 			}
 		}
 	}
 	for i := range all {
 		for d := range 2 {
-			all[i].Time[d] = spread(times[i][d])
-			var allocs [3]float64 // the least counts: those of the whole process are among them
-			for k := range allocs {
-				if allocs[k], err = all[i].pass(ways[i], d, batches, mallocs()); err != nil {
-					return nil, err
-				}
-			}
-			all[i].Allocs[d] = spread(allocs[:]).Min
+			// The allocations are those of the whole process, so the lowest count is the truest.
+			all[i].Time[d], all[i].Allocs[d] = spread(times[i][d]), spread(allocs[i][d]).Min
 		}
 	}
 	return all, nil
 }
 
-// pass returns what a gauge shows for each frame.
-func (g *Guest) pass(w guestWay, dir, batches int, gauge gauge) (float64, error) {
-	start := gauge()
-	for range batches {
-		if err := w.carry(dir); err != nil {
-			return 0, err
-		}
+// benchmarkRuns measures n calls of f with [testing.Benchmark].
+func benchmarkRuns(n int, f func() error) (r testing.BenchmarkResult, err error) {
+	testing.Init()
+	benchtime := flag.Lookup("test.benchtime").Value // The testing package has no other way to set it.
+	defer benchtime.Set(benchtime.String())
+	if err := benchtime.Set(fmt.Sprint(n, "x")); err != nil {
+		return r, err
 	}
-	return float64(gauge()-start) / float64(batches*guestBatch), nil
+	r = testing.Benchmark(func(b *testing.B) {
+		for b.Loop() {
+			if err == nil {
+				err = f()
+			}
+		}
+	})
+	return r, err
 }
 
 // A hypervisor is a guest's end of a link, for a batch of frames.

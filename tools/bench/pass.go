@@ -13,7 +13,9 @@ import (
 	"sheaf/engine/aggregate"
 )
 
-// A gauge is what is measured: its reading grows.
+// A gauge returns a growing reading of time or allocations. The codec is measured with gauges and
+// not with [testing.B], because encoding and decoding alternate for each frame and are reported
+// separately. Stopping a benchmark's timer that often would take longer than the frames do.
 type gauge func() uint64
 
 // clock reads nanoseconds.
