@@ -5,33 +5,32 @@ import (
 	"sheaf/parsers"
 )
 
-// An account shares out what frames cost among the parts of the traffic and the
-// messages in them.
+// An account attributes the size of each frame to the parts of the traffic and to topics, for Stats.
 type account struct {
-	stats     *Stats
-	byEvent   bool        // a template is of one event
-	templates []eventNote // where the messages of a template are counted, by its number
-	shares    []share     // of the frame at hand
+	stats *Stats
+	// byEvent is set if each template belongs to one topic, so that templates can cache the look-up.
+	byEvent   bool
+	templates []eventNote // templates is indexed by template number.
+	shares    []share     // shares belongs to the current frame.
 }
 
-// An eventNote says where the spans of a key that begin at a place in their message
-// are counted.
+// An eventNote caches the counters for a template's spans with a given key and offset in their message.
 type eventNote struct {
 	key   uint64
 	at    int
 	event *EventStats
 }
 
-// A share is a part of a frame's literals, of which nobody knows what it costs before
-// all of them are compressed.
+// A share is one span's part of a frame's literals. Its cost is known only after all literals have been compressed
+// together, and is then divided in proportion to bytes.
 type share struct {
 	part  Part
-	event *EventStats // nil where it is of no message
+	event *EventStats // event is nil if the bytes belong to no message.
 	bytes int
 }
 
-// frame counts the groups of a frame, whose control field begins with head bits, and
-// which has extra bytes beyond its control field, literals among them.
+// frame counts a frame. head is the size in bits of the control field's first fields. extra is the number of bytes
+// outside the control field, which includes the compressed literals.
 func (a *account) frame(groups []codec.Group, head float64, extra, literals int) {
 	a.shares = a.shares[:0]
 	a.stats.Out[PartFrames] += head / 8
@@ -53,7 +52,6 @@ func (a *account) frame(groups []codec.Group, head float64, extra, literals int)
 	}
 }
 
-// group counts a group.
 func (a *account) group(g *codec.Group) {
 	s := a.stats
 	all := g.Cost.Bits / 8
@@ -89,7 +87,7 @@ func (a *account) group(g *codec.Group) {
 		s.In[PartTopics] += uint64(before)
 		s.In[PartBodies] += uint64(payload - before)
 	}
-	s.unsaved(g)
+	s.countIncompressible(g)
 	rest := g.Cost.Literals
 	for i := range g.Spans {
 		sp := &g.Spans[i]
@@ -102,11 +100,11 @@ func (a *account) group(g *codec.Group) {
 		a.share(part, e, sp.Literals)
 		rest -= sp.Literals
 	}
-	a.share(PartHeaders, nil, rest) // what fills the holes
+	a.share(PartHeaders, nil, rest) // The rest are the contents of holes.
 }
 
-// unsaved counts the bodies of a group that no comparison made much shorter.
-func (s *Stats) unsaved(g *codec.Group) {
+// countIncompressible counts the bodies of a group that are encrypted or that shrank by less than a quarter.
+func (s *Stats) countIncompressible(g *codec.Group) {
 	length := 0
 	for i := range g.Spans {
 		length += len(g.Spans[i].Body)
@@ -124,7 +122,7 @@ func (s *Stats) unsaved(g *codec.Group) {
 	}
 }
 
-// hits counts by which criteria the spans of a group found what they were compared with.
+// hits counts the criteria by which the spans of a group found their templates.
 func (a *account) hits(g *codec.Group) {
 	for i := range g.Spans {
 		switch h := g.Spans[i].Hit; h {
@@ -137,8 +135,8 @@ func (a *account) hits(g *codec.Group) {
 	}
 }
 
-// event returns where a span is counted. Its template knows, unless that is for more
-// than one event; one that gave way is counted anew.
+// event returns the counters for a span's topic. It uses the template's cache where it can. A topic that was
+// evicted from Stats starts again from zero.
 func (a *account) event(sp *codec.Span) *EventStats {
 	for int(sp.Template) >= len(a.templates) {
 		a.templates = append(a.templates, eventNote{})
@@ -149,16 +147,16 @@ func (a *account) event(sp *codec.Span) *EventStats {
 		return a.stats.event(sp)
 	case n.event == nil || n.key != sp.Key || n.at != sp.At:
 		*n = eventNote{sp.Key, sp.At, a.stats.event(sp)}
-	case n.event.into != nil && sp.At > 0: // only the first part says which event it is
-		return n.event.into
-	case n.event.into != nil:
+	case n.event.mergedInto != nil && sp.At > 0: // Only a message's first span names its topic.
+		return n.event.mergedInto
+	case n.event.mergedInto != nil:
 		n.event = a.stats.event(sp)
 	}
 	return n.event
 }
 
-// event returns where the messages of a span are counted. Only one part
-// of a message says what its event is; the others have the same key.
+// event returns the counters for a span's topic. Only one span of a message names the topic, so the others are
+// looked up by the key that they share with it.
 func (s *Stats) event(sp *codec.Span) *EventStats {
 	if e := s.parts[sp.Key]; e != nil && sp.At > 0 && sp.Front != parsers.FrontResumed {
 		return e
@@ -173,7 +171,7 @@ func (s *Stats) event(sp *codec.Span) *EventStats {
 	return e
 }
 
-// share notes that some bytes of the literals belong to a part.
+// share records that some of the frame's literals belong to a part and a topic.
 func (a *account) share(part Part, event *EventStats, bytes int) {
 	if bytes > 0 {
 		a.shares = append(a.shares, share{part, event, bytes})

@@ -242,7 +242,7 @@ func TestEventThatGaveWayIsCountedAnew(t *testing.T) {
 	a := account{stats: &Stats{}, byEvent: true}
 	old, rest := a.event(spanIn(5, 77, 0, "a")), &EventStats{}
 	a.event(spanIn(6, 77, 1, ""))
-	old.into = rest
+	old.mergedInto = rest
 	delete(a.stats.Messages, EventKey{Protocol: 1, Event: "a"})
 	clear(a.stats.parts)
 	if got := a.event(spanIn(6, 77, 1, "")); got != rest {

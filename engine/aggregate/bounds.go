@@ -8,35 +8,34 @@ import (
 	"sheaf/parsers"
 )
 
-// ErrLength tells that bytes cannot be one IP packet: there are none, or more than
-// wire.MaxPacket, as in a jumbogram (RFC 2675) or a super-segment (BIG TCP).
+// ErrLength reports a packet that is empty or longer than wire.MaxPacket, such as a jumbogram (RFC 2675) or a BIG
+// TCP segment.
 var ErrLength = fmt.Errorf("aggregate: an IP packet has 1 to %d bytes", wire.MaxPacket)
 
-// maxStore bounds the bodies of one frame, which may all become literals.
+// maxStore bounds the message bodies of one frame, which may all become literals.
 const maxStore = wire.MaxFrame / 4
 
 const (
-	// frameOverhead and packetOverhead are how many bytes a frame can be longer than
-	// its packets together, at most, where each packet is unlike all before and of a
-	// flow of its own.
+	// A frame can be longer than its packets by at most frameOverhead bytes, plus packetOverhead for each packet.
+	// That happens if every packet is incompressible and starts a new flow.
 	frameOverhead  = 16
 	packetOverhead = 40
-	// maxContent bounds what a frame can come to: the next packet fits as well.
+	// maxContent is the worst-case frame size that still leaves room for one more packet.
 	maxContent = wire.MaxFrame - wire.MaxPacket - packetOverhead - frameOverhead
 )
 
-// fills tells whether the next packet might go past what a frame can hold.
-func (m *Merger) fills() bool {
+// full reports whether another packet could exceed one of the frame's limits.
+func (m *Merger) full() bool {
 	p, l, packets := &m.pending, &m.cfg.Limits, m.scheduler.Packets()
 	return packets >= int(l.Packets) || packets >= int(l.Flows) || p.bytes > int(l.Bytes)-wire.MaxPacket ||
-		len(p.store) >= maxStore || len(p.store)+p.beside >= maxContent || p.work >= codec.FullWork
+		len(p.store) >= maxStore || len(p.store)+p.overhead >= maxContent || p.work >= codec.FullWork
 }
 
 // Content estimates the size of the next frame before compression. Each distinct payload
 // counts once, and each packet as one more byte.
 func (m *Merger) Content() int { return len(m.pending.store) + m.scheduler.Packets() }
 
-// fold makes one opaque span of those that a segment has too many.
+// fold merges a segment's spans beyond the codec's limit into one opaque span.
 func fold(spans []parsers.Span) []parsers.Span {
 	if len(spans) <= codec.MaxSpans {
 		return spans

@@ -27,15 +27,15 @@ func TestFrameIsFullAtEachOfItsBounds(t *testing.T) {
 		{"packets", more, packets, 50},
 		{"bytes, with another packet", limits, func(m *Merger, n int) { m.pending.bytes = n }, 1001},
 		{"bodies", limits, func(m *Merger, n int) { m.pending.store = make([]byte, n) }, maxStore},
-		{"beside bodies", limits, func(m *Merger, n int) { m.pending.beside = n }, maxContent},
+		{"beside bodies", limits, func(m *Merger, n int) { m.pending.overhead = n }, maxContent},
 		{"bodies and beside", limits, func(m *Merger, n int) {
-			m.pending.store, m.pending.beside = make([]byte, 1000), n-1000
+			m.pending.store, m.pending.overhead = make([]byte, 1000), n-1000
 		}, maxContent},
 	} {
 		for n, full := range map[int]bool{tt.bound - 1: false, tt.bound: true, tt.bound + 1: true} {
 			m := newMerger(t, Config{Limits: tt.limits})
 			tt.fill(m, n)
-			if m.fills() != full {
+			if m.full() != full {
 				t.Errorf("%s: %d, full %v", tt.name, n, !full)
 			}
 		}
@@ -80,17 +80,17 @@ func TestHeadersCountForABound(t *testing.T) {
 	for n := 1; n < 4; n++ {
 		s.Client = n
 		add(t, m, 0, s.Packet())
-		if want := n * (headers + packetOverhead); m.pending.beside != want {
-			t.Errorf("%d bytes beside the bodies of %d packets, expected %d", m.pending.beside, n, want)
+		if want := n * (headers + packetOverhead); m.pending.overhead != want {
+			t.Errorf("%d bytes beside the bodies of %d packets, expected %d", m.pending.overhead, n, want)
 		}
 		if want := n * len(s.Packet()); m.pending.bytes != want {
 			t.Errorf("%d bytes in %d packets, expected %d", m.pending.bytes, n, want)
 		}
 	}
-	beside, b := m.pending.beside, broken(s)
+	beside, b := m.pending.overhead, broken(s)
 	add(t, m, 0, b)
-	if m.pending.beside != beside+packetOverhead || len(m.pending.store) != len(s.Payload)+len(b) {
-		t.Errorf("a packet as it is: %d bytes stored, %d beside", len(m.pending.store), m.pending.beside-beside)
+	if m.pending.overhead != beside+packetOverhead || len(m.pending.store) != len(s.Payload)+len(b) {
+		t.Errorf("a packet as it is: %d bytes stored, %d beside", len(m.pending.store), m.pending.overhead-beside)
 	}
 }
 

@@ -12,66 +12,62 @@ import (
 	"sheaf/parsers"
 )
 
-// Config says how a lane merges. The zero value of every field is its default,
-// and a negative duration or level turns the thing off.
+// Config configures one end of a lane. A zero field selects the default, and a negative duration or level disables
+// the feature.
+//
+// The figures below are link bytes for the captures in testdata, without the encrypted and the bulk one.
 type Config struct {
-	// Window is how long a segment may wait for others like it. Default 5 ms. On the
-	// captures of testdata frames and their carrier take 31 % more bytes with 2 ms,
-	// 10 % less with 10 and 16 % less with 20; segments wait 3.0 ms in the mean with
-	// 2 ms, 3.7 with the default, 4.4 and 5.9. These and the numbers below are
-	// without the encrypted and the bulk capture, in which little is alike.
-	// More than 25 ms of it is used only while further bursts of messages are expected.
+	// Window is how long a message may wait for others. The default is 5 ms, which gives a mean wait of 3.7 ms. 2
+	// ms costs 31 % more bytes (mean wait 3.0 ms), 10 ms saves 10 % (4.4 ms), and 20 ms saves 16 % (5.9 ms). More
+	// than 25 ms is used only while further bursts of messages are expected.
 	Window time.Duration
-	// Quiet ends the wait of a burst in which nothing came for so long.
-	// Default 1 ms. Without it all copies of a burst go one by one, in 3.6 times the
-	// bytes; 2.5 ms saves 1 % of them.
+	// Quiet is the pause that ends a burst. The default is 1 ms. Without it, the copies of a burst are sent one by
+	// one and take 3.6 times the bytes. 2.5 ms saves 1 %.
 	Quiet time.Duration
-	// AckWait is how long a segment that only acknowledges may wait to ride
-	// with others, where its flow keeps a steady interval of ten times as much. That of
-	// another flow waits a quarter of it, unless the flow is busy. Default 100 ms, which
-	// with a host's own delay is below the least retransmission timeout, 200 ms.
+	// AckWait is how long an acknowledgement may wait to share a frame, if its flow has a steady interval of ten
+	// times as much. Other flows wait a quarter of it, unless they are busy. The default is 100 ms. Together with
+	// a host's delayed ACK, that stays below the minimum retransmission timeout of 200 ms.
 	AckWait time.Duration
-	// PingWait is how long a protocol's keepalive may wait for company: a twentieth of the
-	// time for which its flow was silent at most, and never more than 3 s; more than 100 ms only
-	// where another is expected. What acknowledges it waits up to twice as long. Default 100 ms.
+	// PingWait is how long a keepalive may wait to share a frame. The wait is also limited to 3 s, to a twentieth
+	// of the time that the flow was idle, and to 100 ms unless another keepalive is expected. Its acknowledgement
+	// waits up to twice as long. The default is 100 ms.
 	PingWait time.Duration
-	// Metered says that bytes count for more than time: a message waits for its Window
-	// also where no company came for those before it, and any interval counts as steady.
+	// Metered prefers fewer bytes to less delay. A message then waits for Window even if no other is expected, and
+	// every flow's interval counts as steady for AckWait.
 	Metered bool
-	// UrgentInterval is the least time between two frames that are written because
-	// a segment must not wait: the first of a burst of connects goes at once, the
-	// others share frames. As the burst goes on it doubles, up to half of
-	// Window. Default 1 ms; no key of a gateway's configuration sets it.
+	// UrgentInterval is the least time between two frames that are sent for urgent packets. The first connect of a
+	// burst goes at once, and the others share frames. The interval doubles during the burst, up to half of
+	// Window. The default is 1 ms, and a gateway has no key to change it.
 	UrgentInterval time.Duration
-	// MaxIdle is after how long without a segment a context gives way to a new
-	// one. Default 30 minutes.
+	// MaxIdle is how long a flow must be idle before a new flow may take its context, unless the table is full.
+	// The default is 30 minutes.
 	MaxIdle time.Duration
-	// Similarity says what makes messages comparable. Default all of it.
+	// Similarity selects the criteria for finding similar messages. The default is ByAll.
 	Similarity Similarity
-	// Compression is the zstd level for literals, 1 to 22. Default 3. Where it is off,
-	// bytes that are like nothing before go as they are, under no model either.
+	// Compression is the zstd level for literals, from 1 to 22. The default is 3. If it is negative, new bytes are
+	// sent uncompressed, and the shared body model is off too.
 	Compression int
-	// Isolation says whose payloads are never compared. Default nobody's.
+	// Isolation keeps the payloads of different flows from being compared. It is off by default.
 	Isolation Isolation
-	// Pad makes frames a multiple of so many bytes long (wire.CheckPad). Default none.
+	// Pad rounds the size of frames up to a multiple of this many bytes; see wire.CheckPad. It is off by default.
 	Pad int
-	// Limits are those negotiated for the lane. Default wire.DefaultLimits.
+	// Limits are the limits negotiated for the lane. The default is wire.DefaultLimits.
 	Limits wire.Limits
-	// SendHistory bounds the history of what this end sends, in bytes. Default Limits.History.
+	// SendHistory bounds the history of sent data, in bytes. The default is Limits.History.
 	SendHistory int
-	// Registry names the protocols. Required by a Merger.
+	// Registry holds the protocol parsers. It is required.
 	Registry *parsers.Registry
-	// TLS has the connections whose records are opened; nil opens none. Both ends of a
-	// lane have one or neither has. It belongs to the lane, and outlives its epochs.
+	// TLS holds the connections whose records are decrypted, or is nil. Either both ends of a lane have a table or
+	// neither does. The table belongs to one lane and outlives its epochs.
 	TLS *seal.Table
 	// Pool shares zstd coders with other lanes. If it is nil, the lane keeps its own.
 	Pool *Pool
 }
 
-// Similarity is the set of criteria by which messages are judged to be alike.
+// Similarity is a set of criteria for finding similar messages.
 type Similarity = codec.Similarity
 
-// The criteria; see package codec.
+// These are the criteria of a Similarity. Package codec describes them.
 const (
 	ByEvent   = codec.ByEvent
 	ByName    = codec.ByName
@@ -81,8 +77,8 @@ const (
 	ByAll     = codec.ByAll
 )
 
-// ParseSimilarity parses a list of event, name, length and content, or the one word none.
-// A nil list is the default; an empty one has no criterion, and is none.
+// ParseSimilarity parses a list of the words event, name, length and content, or the single word none. A nil list
+// selects the default, and an empty list means none.
 func ParseSimilarity(list []string) (Similarity, error) {
 	if list != nil && len(list) == 0 {
 		return ByNothing, nil
@@ -104,13 +100,13 @@ func ParseSimilarity(list []string) (Similarity, error) {
 	return s, nil
 }
 
-// private tells whether templates need models of their own: the shared one compresses,
-// and compares the content of each message with that of all.
+// private reports whether each template needs a payload model of its own. The shared model compresses every
+// message against all others, which these settings forbid.
 func (c *Config) private() bool {
 	return c.Isolation.on() || c.Compression < 0 || c.Similarity&(ByContent|ByNothing) != ByContent
 }
 
-// Defaults returns what the zero Config means.
+// Defaults returns a Config with every default filled in.
 func Defaults() Config { return Config{}.withDefaults() }
 
 func (c Config) withDefaults() Config {

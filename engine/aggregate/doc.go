@@ -1,36 +1,35 @@
-// Package aggregate is the core: a Merger takes IP packets and writes frames in
-// which what is alike is there once; an Expander takes the frames apart and
-// gives the same packets back, byte for byte. In the words of RFC 5795 (ROHC) a
-// Merger is a compressor and an Expander a decompressor; both ends of a lane have
-// one of each.
+// Package aggregate turns IP packets into compact frames and back. A [Merger] encodes packets, and leaves out
+// whatever the other end can predict. An [Expander] rebuilds them byte for byte. They are the compressor and the
+// decompressor in the terms of RFC 5795, and each end of a lane has one of each in a [Lane].
 //
-//	merger.go     a packet becomes fields and spans, and joins a group
-//	mask.go       with its masks taken off,
-//	trust.go      unless its spans or its header would not come out the same;
-//	flows.go      whose it is,
-//	isolation.go  with whom it may be compared,
-//	match.go      which group it may join,
-//	schedule.go   when the frame goes, and bounds.go how much fits
-//	literals.go   what no model makes shorter is compressed
-//	account.go    what the frame cost, and for what; stats.go
-//	expander.go   frames become packets
+// Steady traffic costs very little, for three reasons. A header field that matches its prediction in all packets
+// of a group takes a fraction of a bit. A group's members are usually the flows that received the topic's last
+// message, or those that are due to acknowledge, so they need not be listed. Each frame also says which of the
+// peer's frames its writer had decoded, so that an ACK can refer to the segment that it acknowledges.
 //
-// What is in a frame is the business of package codec below: it chooses, codes and
-// learns. This package knows time, packets and protocols; codec knows headers, groups
-// and what both ends remember; model, below that, knows probabilities.
+// This package deals with packets and protocols. Package internal/schedule decides when a frame is due, codec
+// encodes groups and keeps the state that both ends share, and model provides the probability models. Start
+// reading at merger.go:
 //
-// Three things make steady traffic cost next to nothing. A field that is as
-// predicted for all members of a group is a fraction of a bit. A group's members
-// are, mostly, all of those that the last message of its kind went to, or all
-// of which an acknowledgement is expected. And predictions reach across directions: each
-// frame says which frames of the peer its writer had rebuilt, so that a segment
-// may refer to the one that it acknowledges.
+//	merger.go     parses a packet, and writes frames
+//	flows.go      finds the packet's flow, and evicts idle ones
+//	tls.go        decrypts TLS records
+//	mask.go       removes WebSocket masks
+//	validate.go   checks the spans that a protocol parser returns
+//	isolation.go  decides which flows may be compared
+//	groups.go     finds a group of equal payloads
+//	schedule.go   describes the packet to the scheduler
+//	bounds.go     decides when a frame is full
+//	literals.go   compresses the bytes that no model covers
+//	account.go    attributes each frame's size, for stats.go
+//	expander.go   decodes frames
 //
-// The package knows no goroutine, clock, log or I/O: time comes in as an
-// argument, and the same packets at the same times give the same frames.
+// The package has no goroutine, clock, log or I/O. Time is an argument, and the same packets at the same times
+// give the same frames.
 //
-// Limits: a packet of more than 65575 bytes is refused. One that says another
-// length than it has is carried as it is; headers longer than 240 bytes likewise. TSvals
-// (RFC 7323) that do not tick in milliseconds are predicted badly. A context is bound to
-// one lane; memory is bounded by wire.Limits and by age.
+// # Limits
+//
+// A packet of more than 65,575 bytes is refused. A packet whose length field is wrong, or whose headers exceed 240
+// bytes, is carried verbatim. TCP timestamps (RFC 7323) that do not tick in milliseconds are predicted badly. A
+// flow's context belongs to one lane. Memory is bounded by wire.Limits and by Config.MaxIdle.
 package aggregate

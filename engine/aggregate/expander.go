@@ -9,38 +9,31 @@ import (
 	"sheaf/parsers"
 )
 
-// ErrFrame tells that a frame asked for what its receiver does not have or will
-// not give: it is malformed, or what the two ends remember has drifted apart. The
-// epoch is over; nothing of the frame was delivered.
+// ErrFrame reports a frame that is malformed or that does not match the receiver's state. None of its packets are
+// delivered, and the epoch is over.
 var ErrFrame = codec.ErrFrame
 
-// ErrLimit tells that a frame asked for more than the limits that both ends agreed
-// on. It matches [ErrFrame].
+// ErrLimit reports a frame that exceeds the negotiated limits. It matches [ErrFrame].
 var ErrLimit = codec.ErrLimit
 
-// ErrDigest tells that the packets of a frame came out other than they went in.
-// It matches [ErrFrame].
+// ErrDigest reports that a frame's rebuilt packets differ from the originals. It matches [ErrFrame].
 var ErrDigest = fmt.Errorf("%w: digest mismatch", ErrFrame)
 
-// An Expander is the reading end of one direction of a lane: it takes frames
-// apart and gives back the packets that went in at the other end, byte for
-// byte. It is not safe for concurrent use, also not together with the Merger of
-// its lane.
+// An Expander decodes the frames of one direction of a lane into the original packets, byte for byte. It must not
+// be used concurrently with itself or with the Merger of its Lane.
 type Expander struct {
 	decoder *codec.Decoder
-	merger  *Merger // of the other direction, which predicts by what is rebuilt here
+	merger  *Merger // merger encodes the other direction, and predicts from the packets decoded here.
 	packets [][]byte
 	broken  error
 }
 
-// Expand takes the frame at the start of b apart and returns its packets and
-// its length n. The packets are borrowed until the next Expand. Frames must come
-// in the order in which they were written, each once.
+// Expand decodes the frame at the start of b, and returns its packets and its length n. The packets are borrowed
+// until the next call. Each frame must be passed exactly once, in the order of writing.
 //
-// The error is wire.ErrShort where b holds only the beginning of a frame: call
-// again with more. With any other error nothing is delivered and the epoch is
-// over: every later call returns the same error, and both ends of the lane have
-// to begin anew.
+// If b holds only part of a frame, the error is wire.ErrShort, and the caller should try again with more. Any
+// other error ends the epoch: no packets are delivered, every later call returns the same error, and both ends
+// must start again with a new Lane.
 func (x *Expander) Expand(b []byte) (packets [][]byte, n int, err error) {
 	if x.broken != nil {
 		return nil, 0, x.broken
@@ -67,7 +60,7 @@ func (x *Expander) expand(f wire.Frame) error {
 	return x.accept(r, f.Digest)
 }
 
-// rebuild makes the packets of a frame.
+// rebuild decompresses a frame's literals and decodes its packets.
 func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
 	if f.Coding == 0 {
 		return x.decoder.Decode(f.Control, f.Literals)
@@ -85,12 +78,12 @@ func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
 	return x.decoder.Decode(f.Control, literals)
 }
 
-// accept hands out packets that have the digest of their frame, and learns from them.
+// accept verifies the digest, collects the packets, and updates the state of the other direction.
 func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 	if r.Digest != digest {
 		return fmt.Errorf("%w: %08x, expected %08x", ErrDigest, r.Digest, digest)
 	}
-	clear(x.packets) // or they would keep an array that has been outgrown
+	clear(x.packets) // Stale entries would keep an outgrown buffer alive.
 	x.packets = x.packets[:0]
 	start := 0
 	for _, end := range r.Ends {
@@ -104,7 +97,7 @@ func (x *Expander) accept(r codec.Rebuilt, digest wire.Digest) error {
 	return nil
 }
 
-// Streams calls yield with each TCP flow that came from the peer, and the sequence
-// number after its last byte, in the order of their contexts. Flows whose
-// connection has ended are among them: nothing in a context says so.
+// Streams calls yield with each TCP flow received from the peer and the sequence number after its last byte, in
+// the order of their contexts. Closed connections are included, because a context does not record the end of its
+// flow.
 func (x *Expander) Streams(yield func(key parsers.FlowKey, next uint32)) { x.decoder.Streams(yield) }

@@ -8,37 +8,36 @@ import (
 	"sheaf/parsers"
 )
 
-// A flow is what the Merger knows of one direction of a conversation: how its
-// payload goes on, how long its segments may wait, and what the Encoder keeps of it.
+// A flow is the Merger's state for one direction of a conversation: that of the encoder, the protocol parser and
+// the scheduler.
 type flow struct {
 	codec.Flow
-	stream  parsers.Stream
-	records *tlsRecords // nil where there are none to be opened
-	met     bool        // records is set
-	scanned bool        // scanned is set once the flow has had payload, and so may have a scanner.
-	crc     uint32      // over all its packets, those pending too (wire.Digest)
-	index   int         // in flows.all
-	used    time.Duration
-	frame   uint64      // in which it was last pending, 0 for none
-	group   groupNumber // its last group in that frame
-	timing  schedule.Flow
-	domain  codec.Domain // of its last segment
+	stream     parsers.Stream
+	records    *tlsRecords // records is nil unless the flow's TLS records may be decrypted.
+	tlsChecked bool        // tlsChecked is set once records has been looked up.
+	scanned    bool        // scanned is set once the flow has had payload, and so may have a scanner.
+	crc        uint32      // crc covers all of the flow's packets, including pending ones; see wire.Digest.
+	index      int         // index is the position in flows.all.
+	used       time.Duration
+	frame      uint64      // frame is the number of the last frame with a packet of the flow, or 0.
+	group      groupNumber // group is the flow's last group in that frame.
+	timing     schedule.Flow
+	domain     codec.Domain // domain is the isolation domain of the last segment.
 }
 
-// flows are those that the Merger knows. It has as many contexts at the peer as the
-// limits allow, and some flows besides that are not announced yet. What was used long
-// ago gives its context to another.
+// flows is the Merger's flow table. It holds at most as many flows as the peer has contexts, plus the new flows of
+// the current frame. A new flow may take the context of an idle one, which is then evicted.
 type flows struct {
 	byKey   map[parsers.FlowKey]*flow
 	all     []*flow
-	hand    int    // index in all of the flow last looked at for giving way
-	frame   uint64 // number of the one that is being filled, from 1
-	limit   int    // contexts
+	hand    int    // hand is the index in all that idle examined last.
+	frame   uint64 // frame is the number of the current frame, starting at 1.
+	limit   int    // limit is the most contexts that the peer keeps.
 	scanned int    // scanned counts the flows that have had payload.
 	maxIdle time.Duration
 }
 
-// get returns a flow, a new one where it is not known.
+// get returns the flow with a key, adding it if necessary, and marks it as used in the current frame.
 func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 	f := t.byKey[*key]
 	if f == nil {
@@ -54,7 +53,7 @@ func (t *flows) get(now time.Duration, key *parsers.FlowKey) *flow {
 	return f
 }
 
-// drop forgets a flow.
+// drop removes a flow from the table.
 func (t *flows) drop(f *flow) {
 	if f.records != nil {
 		f.records.conn.Drop()
@@ -69,22 +68,21 @@ func (t *flows) drop(f *flow) {
 	t.all = t.all[:len(t.all)-1]
 }
 
-// abandon forgets a flow of which nothing is or will be known to the peer.
+// abandon removes a flow if the peer does not know it and it has no pending packet.
 func (t *flows) abandon(f *flow) {
 	if _, announced := f.CID(); !announced && f.group == 0 {
 		t.drop(f)
 	}
 }
 
-// reuse appends what n new flows of the frame are to be called, where the peer has that
-// many contexts: by new numbers, or by those of flows that have been idle for long, which
-// are forgotten.
+// reuse appends one CID for each of the frame's n new flows, given the number of contexts that the peer has. The
+// zero CID asks for a new context. Any other belongs to an idle flow, which is evicted.
 func (t *flows) reuse(dst []codec.CID, n, contexts int, now time.Duration) []codec.CID {
 	for range n {
 		full := contexts >= t.limit
 		old := t.idle()
 		for full && old == nil {
-			old = t.idle() // a frame has no more flows than there are contexts
+			old = t.idle() // This ends, because a frame has no more flows than there are contexts.
 		}
 		if old == nil || !full && now-old.used < t.maxIdle {
 			dst = append(dst, codec.CID{})
@@ -98,11 +96,10 @@ func (t *flows) reuse(dst []codec.CID, n, contexts int, now time.Duration) []cod
 	return dst
 }
 
-// idle returns, of a few flows looked at in turn, the one that was used longest ago
-// and can give way; nil if none of them can. A list in order of use would find the
-// very oldest, and cost each packet two more flows to touch.
+// idle examines the next few flows and returns the least recently used one that can be evicted, or nil. An exact
+// LRU list would make every packet touch two more flows.
 func (t *flows) idle() (oldest *flow) {
-	for range min(sampled, len(t.all)) {
+	for range min(evictionSamples, len(t.all)) {
 		t.hand = (t.hand + 1) % len(t.all)
 		f := t.all[t.hand]
 		_, announced := f.CID()
@@ -113,6 +110,6 @@ func (t *flows) idle() (oldest *flow) {
 	return oldest
 }
 
-// sampled is how many flows idle looks at: of 16 at random the oldest is, on average,
-// among the oldest six in a hundred.
-const sampled = 16
+// evictionSamples is the number of flows that idle examines. On average, the oldest of 16 is among the oldest 6 %
+// of all.
+const evictionSamples = 16

@@ -11,24 +11,22 @@ import (
 	"sheaf/parsers"
 )
 
-// An Isolation divides flows into domains. The payload of one domain is never compared with
-// that of another, so that the size of a frame does not tell whether a guess at it was
-// right: domains share no group, template, model of bytes or numbers, or zstd frame. They
-// share headers, frames, the room in tables, and what is learned of the shape of traffic:
-// how long messages are, and whether they are new, alike or the same within their domain.
+// An Isolation divides flows into domains whose payloads are never compared, so that the size of a frame cannot
+// confirm a guess at another domain's content. Domains share no group, template, payload model or zstd frame. They
+// do share headers, frames, table space, and statistics about the shape of traffic: message lengths, and whether a
+// message is new, similar or repeated within its domain.
 //
-// A packet without ports is a domain by itself: nobody knows whose a fragment is, or whom
-// an ICMP error quotes. The zero value isolates nothing.
+// A packet without ports gets a domain of its own, because the flow of a fragment, or of the packet quoted in an
+// ICMP error, is unknown. The zero value isolates nothing.
 type Isolation struct {
-	// Flows makes each flow a domain, and a new one with each SYN.
+	// Flows gives each flow its own domain, and a new one after each SYN.
 	Flows bool
-	// Prefixes, without Flows: flows are of one domain where the longest of these is the
-	// same for their sources, and for their destinations. Addresses in none count as one
-	// more prefix.
+	// Prefixes applies if Flows is not set. Two flows share a domain if their sources have the same longest
+	// matching prefix, and their destinations do too. Addresses without a match count as one more prefix.
 	Prefixes []netip.Prefix
 }
 
-// ParseIsolation parses a list of prefixes and addresses, or the one word "flows".
+// ParseIsolation parses a list of prefixes and addresses, or the single word "flows".
 func ParseIsolation(list []string) (Isolation, error) {
 	if slices.Equal(list, []string{"flows"}) {
 		return Isolation{Flows: true}, nil
@@ -40,7 +38,7 @@ func ParseIsolation(list []string) (Isolation, error) {
 		if a, notOne := netip.ParseAddr(s); notOne == nil {
 			p, err = a.Prefix(a.BitLen())
 		}
-		if err != nil || p.Addr().Is4In6() { // no packet has such an address
+		if err != nil || p.Addr().Is4In6() { // No packet has an IPv4-mapped address.
 			return Isolation{}, fmt.Errorf("%q: expected a list of prefixes like 10.1.0.0/24, or flows alone", s)
 		}
 		iso.Prefixes = append(iso.Prefixes, p)
@@ -50,7 +48,7 @@ func ParseIsolation(list []string) (Isolation, error) {
 
 func (iso *Isolation) on() bool { return iso.Flows || len(iso.Prefixes) > 0 }
 
-// longest returns the number, from 1, of the longest prefix that has an address; 0 for none.
+// longest returns the position, counted from 1, of the longest prefix that contains a. It returns 0 if none does.
 func (iso *Isolation) longest(a netip.Addr) (n codec.Domain) {
 	bits := -1
 	for i, p := range iso.Prefixes {
@@ -61,7 +59,7 @@ func (iso *Isolation) longest(a netip.Addr) (n codec.Domain) {
 	return n
 }
 
-// domain returns that of a flow's segment with some TCP flags.
+// domain returns the domain of a flow's segment with the given TCP flags.
 func (m *Merger) domain(f *flow, flags uint8) codec.Domain {
 	iso := &m.cfg.Isolation
 	switch {
@@ -74,7 +72,7 @@ func (m *Merger) domain(f *flow, flags uint8) codec.Domain {
 	return f.domain
 }
 
-// newDomain returns a domain that nothing has had, or 0 where nothing is isolated.
+// newDomain returns an unused domain, or 0 if isolation is off.
 func (m *Merger) newDomain() codec.Domain {
 	if m.cfg.Isolation.on() {
 		m.domains++
@@ -82,14 +80,14 @@ func (m *Merger) newDomain() codec.Domain {
 	return m.domains
 }
 
-// Privacy returns what an end of this configuration asks of its peer.
+// Privacy returns the isolation and padding that this configuration requests from the peer.
 func (c *Config) Privacy() wire.Privacy {
 	return wire.Privacy{Isolate: c.Isolation.on(), Flows: c.Isolation.Flows, Pad: c.Pad}
 }
 
-// Grant makes c as strict as a peer asks, so that one end's setting holds for both
-// directions. The peer's prefixes are not known: an end without any of its own isolates
-// each flow, which keeps apart all that any list does.
+// Grant makes c as strict as the peer requests, so that one end's setting protects both directions. The peer's
+// prefixes are unknown. An end without prefixes of its own therefore isolates every flow, which is at least as
+// strict as any list.
 func (c *Config) Grant(p wire.Privacy) {
 	if p.Flows || p.Isolate && !c.Isolation.on() {
 		c.Isolation = Isolation{Flows: true}

@@ -7,19 +7,18 @@ import (
 	"sheaf/engine/wire"
 )
 
-// A Lane is one gateway's end of a lane: the Merger for what it sends and the
-// Expander for what it receives. The two belong together, since each frame may
-// refer to what came the other way.
+// A Lane is one gateway's end of a lane, with a Merger for what it sends and an Expander for what it receives. The
+// two share state, because a frame may refer to packets of the other direction.
 type Lane struct {
 	Merger   Merger
 	Expander Expander
 }
 
-// ErrConfig tells that a Config cannot be used.
+// ErrConfig reports an invalid Config.
 var ErrConfig = errors.New("aggregate: configuration")
 
-// NewLane returns an end of a lane at the start of an epoch. When the epoch
-// ends, both ends begin again with new Lanes. The error matches ErrConfig.
+// NewLane returns one end of a lane at the start of an epoch. Each epoch needs a new Lane at both ends. Any error
+// matches ErrConfig.
 func NewLane(cfg Config) (*Lane, error) {
 	cfg = cfg.withDefaults()
 	if cfg.Registry == nil {
@@ -34,7 +33,7 @@ func NewLane(cfg Config) (*Lane, error) {
 	l := &Lane{}
 	coding := codec.Config{Similarity: cfg.Similarity, Limits: cfg.Limits, Private: cfg.private(), SendHistory: cfg.SendHistory}
 	if cfg.TLS != nil {
-		coding.Sealer = sealing{cfg.TLS}
+		coding.Sealer = sealer{cfg.TLS}
 	}
 	enc, dec := codec.New(coding)
 	l.Merger.init(cfg, enc)
@@ -47,8 +46,7 @@ func NewLane(cfg Config) (*Lane, error) {
 	return l, nil
 }
 
-// Outstanding returns how many frames the Merger has written that the peer has
-// not yet said it rebuilt. It falls as the lane makes progress.
+// Outstanding returns the number of written frames that the peer has not yet acknowledged.
 func (l *Lane) Outstanding() uint64 {
 	return l.Merger.encoder.Written() - l.Expander.decoder.Acked()
 }

@@ -11,24 +11,23 @@ import (
 	"sheaf/engine/wire"
 )
 
-// A compressor compresses the literals of frames.
+// A compressor applies zstd to a frame's literals, which are the payload bytes that bypass the arithmetic coder.
 type compressor struct {
-	level int // of zstd; below 0 for none
+	level int // level is the zstd level, or negative for no compression.
 	pool  *Pool
 	buf   []byte
 	// residue is set if the history has already removed the repeats from the literals.
 	residue bool
 }
 
-// worthwhile is how many bytes of literals are tried: fewer are not made shorter, as
-// the header of a zstd frame alone takes some. 16 change no capture of testdata, 256 cost
-// 0.04 % more.
-const worthwhile = 64
+// minLiterals is the smallest size that is worth compressing, given the header of a zstd frame. On the captures in
+// testdata, 16 changes nothing and 256 costs 0.04 % more.
+const minLiterals = 64
 
-// compress returns the literals of some groups as they are sent, borrowed until the next
-// call. A zstd frame ends where the domain changes, so that none refers to another's bytes.
+// compress returns the groups' literals as they are sent, borrowed until the next call. It starts a new zstd frame
+// wherever the isolation domain changes, so that no domain refers to another's bytes.
 func (c *compressor) compress(literals []byte, groups []codec.Group) ([]byte, wire.Coding) {
-	if c.level < 0 || len(literals) < worthwhile || c.residue && incompressible(literals) {
+	if c.level < 0 || len(literals) < minLiterals || c.residue && incompressible(literals) {
 		return literals, 0
 	}
 	encoder, home := c.pool.encoder(c.level, c.residue)
@@ -64,14 +63,14 @@ func incompressible(literals []byte) bool {
 	return true
 }
 
-// A decompressor does the reverse.
+// A decompressor decompresses the literals of received frames.
 type decompressor struct {
 	zstd *zstd.Decoder
 	buf  []byte
 }
 
-// literalsRoom is for the longest literals and a block more, in bytes. It is taken at once:
-// the zstd decoder would copy all that it has for each of thousands of tiny frames.
+// literalsRoom holds the longest literals and one more zstd block. It is allocated at once, because the zstd
+// decoder would otherwise copy its output for each of thousands of tiny zstd frames.
 const literalsRoom = wire.MaxFrame + 160<<10
 
 // decompress returns the literals of a frame, borrowed until the next call. The error
@@ -86,7 +85,7 @@ func (d *decompressor) decompress(f wire.Frame) ([]byte, error) {
 		d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1),
 			zstd.WithDecoderMaxMemory(wire.MaxFrame), zstd.WithDecoderMaxWindow(wire.MaxFrame))
 		if err != nil {
-			panic(err) // the options are constants
+			panic(err) // The options are constants.
 		}
 	}
 	if d.buf, err = d.zstd.DecodeAll(f.Literals, d.buf[:0]); err != nil {

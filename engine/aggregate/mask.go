@@ -6,17 +6,16 @@ import (
 	"sheaf/parsers"
 )
 
-// unmask makes m.spans, which are those of the payload, such that can be trusted.
-// It returns the payload as they describe it, with its masks taken off: bytes that
-// are masked with another key each time have nothing in common.
+// unmask validates m.spans against the payload, and returns the payload with its WebSocket masks removed. Each
+// masked message has a new key, so equal messages would otherwise look different.
 func (m *Merger) unmask(payload []byte) []byte {
 	m.spans = fold(m.spans)
 	plain := payload
 	if masked(m.spans) {
-		m.plain = appendPlain(m.plain[:0], m.spans, payload)
-		plain = m.plain
+		m.unmasked = appendUnmasked(m.unmasked[:0], m.spans, payload)
+		plain = m.unmasked
 	}
-	m.spans = trust(m.spans, plain)
+	m.spans = validate(m.spans, plain)
 	if !masked(m.spans) {
 		return payload
 	}
@@ -32,7 +31,7 @@ func masked(spans []parsers.Span) bool {
 	return false
 }
 
-// maskOf returns the hole that says how a span is masked, nil where it is not.
+// maskOf returns the hole that describes a span's mask, or nil if the span is not masked.
 func maskOf(s *parsers.Span) *parsers.Hole {
 	if s.NumHoles > 0 && s.Holes[0].Kind == parsers.HoleMask {
 		return &s.Holes[0]
@@ -40,9 +39,8 @@ func maskOf(s *parsers.Span) *parsers.Hole {
 	return nil
 }
 
-// appendPlain appends the payload without the masks of its spans. Those that
-// cannot be trusted stay on.
-func appendPlain(dst []byte, spans []parsers.Span, payload []byte) []byte {
+// appendUnmasked appends the payload with its masks removed. A mask whose description is invalid stays in place.
+func appendUnmasked(dst []byte, spans []parsers.Span, payload []byte) []byte {
 	at := len(dst)
 	dst = append(dst, payload...)
 	for i := range spans {
@@ -51,7 +49,7 @@ func appendPlain(dst []byte, spans []parsers.Span, payload []byte) []byte {
 			break
 		}
 		b := dst[at : at+s.Len]
-		if h := maskOf(s); h != nil && trustMask(h, b) {
+		if h := maskOf(s); h != nil && validMask(h, b) {
 			parsers.MaskInPlace(b[h.Off+h.Len:], h.Key, h.Phase)
 		}
 		at += s.Len
@@ -62,9 +60,8 @@ func appendPlain(dst []byte, spans []parsers.Span, payload []byte) []byte {
 // maskKeyLen is the length of a mask's key in bytes (RFC 6455 section 5.3).
 const maskKeyLen = 4
 
-// trustMask tells whether a hole describes the mask of a span's bytes so that it
-// can be put on again.
-func trustMask(h *parsers.Hole, b []byte) bool {
+// validMask reports whether h describes the mask of the span b correctly, so that the peer can apply it again.
+func validMask(h *parsers.Hole, b []byte) bool {
 	if h.Off < 0 || h.Len != 0 && h.Len != maskKeyLen || h.Off > len(b)-h.Len {
 		return false
 	}

@@ -7,14 +7,13 @@ import (
 	"sheaf/engine/wire"
 )
 
-// Memory is what an end of a lane holds, in bytes: by the capacity of its arrays and maps,
-// not by what is in them.
+// Memory is the memory that one end of a lane holds, in bytes. Arrays and maps count by their capacity.
 type Memory struct {
-	Received int // for the peer's frames; bounded by MostReceived
-	Sent     int // for this end's own, under the same limits; flows and events count by their usual size
+	Received int // Received is the state for the peer's frames. MostReceived bounds it.
+	Sent     int // Sent is the state for this end's frames. Flows and topics count at a typical size.
 }
 
-// What is not read off an array, in bytes. TestMemoryIsCountedAsHeld holds them to the heap.
+// These sizes in bytes are estimates. TestMemoryIsCountedAsHeld checks them against the heap.
 const (
 	zstdReaderBytes = 512 << 10
 	zstdWriterBytes = 2 << 20
@@ -23,7 +22,7 @@ const (
 	eventBytes      = 256
 )
 
-// Memory returns what the lane holds now. It takes the same short time however much that is.
+// Memory returns the lane's current memory use. It takes constant time.
 func (l *Lane) Memory() Memory {
 	m, x := &l.Merger, &l.Expander
 	p := &m.pending
@@ -47,32 +46,31 @@ func (l *Lane) Memory() Memory {
 	return held
 }
 
-// MostReceived returns the most that any peer's frames can make a lane hold under some
-// limits, in bytes; where the lane seals, MostSealed more.
+// MostReceived returns the most bytes that a peer's frames can make a lane hold under the given limits. With TLS
+// decryption, add MostSealed.
 func MostReceived(l wire.Limits) int {
 	return codec.MostReceived(l) + codec.MostHeld[[]byte](int(l.Packets)) + literalsRoom + zstdReaderBytes
 }
 
-// MostSealed returns the bound of what the peer can make a lane hold of TLS connections, in
-// bytes (SPEC.md 10.4).
+// MostSealed returns the most bytes that a peer can make a lane hold for TLS connections (SPEC.md section 10.4).
 func MostSealed(l wire.Limits) int { return 1 << 10 * max(int(l.Flows), 1<<11) }
 
-// maxKept bounds the arrays that groups keep for later frames beyond twice what the last one
-// needed, in bytes: each place of a frame may have had the largest group once.
+// maxKept bounds the bytes of group arrays that are kept for reuse, beyond twice what the last frame needed.
+// Without it, every position in the list could end up as large as the largest group.
 const maxKept = 4 << 20
 
-// arrays returns the bytes of a group's arrays.
-func arrays(g *codec.Group) int {
+// arrayBytes returns the memory of a group's arrays.
+func arrayBytes(g *codec.Group) int {
 	return codec.Held(g.Members) + codec.Held(g.Spans) + codec.Held(g.Values)
 }
 
-// keep counts the arrays of the groups of a frame that was written, and gives up all where
-// they are too many.
+// keep counts the arrays of the frame just written as spare, and releases all spare arrays if they exceed the
+// bound.
 func (p *pending) keep() {
 	needed := 0
 	for i := range p.list {
 		g := &p.list[i]
-		p.kept += arrays(g)
+		p.kept += arrayBytes(g)
 		needed += codec.Held(slices.Clip(g.Members)) + codec.Held(slices.Clip(g.Spans)) + codec.Held(slices.Clip(g.Values))
 	}
 	if p.kept > maxKept+2*needed {

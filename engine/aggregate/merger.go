@@ -11,14 +11,13 @@ import (
 	"sheaf/parsers"
 )
 
-// A Merger is the writing end of one direction of a lane. Add takes packets in;
-// when Deadline has passed, Flush writes them as a frame:
+// A Merger encodes the packets of one direction of a lane into frames. The caller passes packets to Add, and calls
+// Flush once the Deadline has passed:
 //
-//	Add:   packet -> Segment -> fields and spans -> a group of the frame to be
-//	Flush: groups -> control field, literals -> frame
+//	Add:   packet -> header fields and payload spans -> a group of the next frame
+//	Flush: groups -> control field and literals -> frame
 //
-// It keeps no packet longer than until the next Flush. It is not safe for
-// concurrent use, also not together with the Expander of its lane.
+// A Merger must not be used concurrently with itself or with the Expander of its Lane.
 type Merger struct {
 	cfg       Config
 	encoder   *codec.Encoder
@@ -30,18 +29,18 @@ type Merger struct {
 	asked     bool // asked is the result of Asks.
 	stats     Stats
 	account   account
-	domains   codec.Domain // the last that newDomain gave out
+	domains   codec.Domain // domains is the last value that newDomain returned.
 
-	seg     parsers.Segment
-	spans   []parsers.Span
-	plain   []byte       // scratch: a payload without its masks
-	opened  []byte       // scratch: what is in the records of a payload
-	pieces  []seal.Piece // of opened
-	ticket  [2]int       // where one is in the payload at hand, and ends; 0 for none
-	tls     parsers.ProtocolID
-	reuse   []codec.CID
-	control []byte
-	bodies  []byte // the literals of the frame, not compressed
+	seg      parsers.Segment
+	spans    []parsers.Span
+	unmasked []byte       // unmasked is scratch space for a payload without its masks.
+	opened   []byte       // opened is scratch space for a decrypted payload.
+	pieces   []seal.Piece // pieces divides opened by TLS record.
+	ticket   [2]int       // ticket is the start and end of a session ticket in the payload, or zero.
+	tls      parsers.ProtocolID
+	reuse    []codec.CID
+	control  []byte
+	bodies   []byte // bodies holds the frame's literals before compression.
 }
 
 func (m *Merger) init(cfg Config, enc *codec.Encoder) {
@@ -60,12 +59,11 @@ func (m *Merger) init(cfg Config, enc *codec.Encoder) {
 	m.account = account{stats: &m.stats, byEvent: cfg.Similarity&ByEvent != 0}
 }
 
-// Add takes an IP packet, borrowed for the call. Time is whatever clock the
-// caller uses throughout; it must not run backwards. Once Deadline says
-// FlushFull the frame takes no more: an Add before the Flush panics.
+// Add takes an IP packet, which is borrowed for the call. now may come from any clock that does not run backwards.
+// Once Deadline has returned FlushFull, the caller must Flush before it adds another packet, or Add panics.
 //
-// The error is ErrLength, bare: the packet is not carried, counts as Refused in
-// Stats, and all else goes on. Whatever has the length of a packet is carried.
+// The only error is ErrLength, which is not wrapped. The packet is then dropped and counted in Stats.Refused, and
+// the Merger remains usable. Any packet of a valid length is carried, even a malformed one.
 func (m *Merger) Add(now time.Duration, packet []byte) error {
 	if m.scheduler.Full() {
 		panic("aggregate: Add to a full frame")
@@ -83,14 +81,14 @@ func (m *Merger) Add(now time.Duration, packet []byte) error {
 		m.verbatim(now, packet)
 		p.digest.AddVerbatim(packet)
 	}
-	p.beside += packetOverhead
+	p.overhead += packetOverhead
 	p.bytes += len(packet)
-	m.scheduler.Grew(m.Content(), m.fills())
+	m.scheduler.Grew(m.Content(), m.full())
 	return nil
 }
 
-// Protocol returns the protocol that was recognised in a flow, Opaque where none was,
-// or where the flow is not remembered.
+// Protocol returns the protocol that was recognised in a flow. It returns Opaque if there is none or the flow is
+// unknown.
 func (m *Merger) Protocol(key *parsers.FlowKey) parsers.ProtocolID {
 	if f := m.flows.byKey[*key]; f != nil {
 		return f.stream.Protocol()
@@ -98,8 +96,8 @@ func (m *Merger) Protocol(key *parsers.FlowKey) parsers.ProtocolID {
 	return parsers.Opaque
 }
 
-// admit puts the packet into a group, an old one or a new one. It returns whose
-// it is, nil for packets that can only be carried as they are.
+// admit parses a packet, puts it into a group and returns its flow. It returns nil if the packet must be carried
+// verbatim.
 func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	seg := &m.seg
 	if m.decoder.Decode(packet, seg) != nil {
@@ -119,13 +117,13 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 		m.flows.abandon(f)
 		return nil
 	}
-	if !f.met {
-		f.met, f.records = true, m.records(f)
+	if !f.tlsChecked {
+		f.tlsChecked, f.records = true, m.records(f)
 	}
 	p := &m.pending
-	p.beside += len(packet) - len(seg.Payload())
+	p.overhead += len(packet) - len(seg.Payload())
 	if _, announced := f.CID(); !announced && f.group == 0 {
-		p.fresh++
+		p.newFlows++
 	}
 	payload, opened := m.scan(f)
 	s := shape{kind: k, flags: flags, opened: opened, domain: m.domain(f, flags)}
@@ -134,8 +132,8 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	}
 	if f.records != nil {
 		s.secrets = f.records.conn.Secrets()
-		p.beside += len(s.secrets)
-		m.ended(f)
+		p.overhead += len(s.secrets)
+		m.noteClose(f)
 	}
 	f.group = m.group(f, s, m.unmask(payload))
 	g := &p.list[f.group.index()]
@@ -145,33 +143,31 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 	return f
 }
 
-// verbatim makes the packet a group of its own.
+// verbatim adds a packet whose headers cannot be compressed, as a group of its own.
 func (m *Merger) verbatim(now time.Duration, packet []byte) {
 	m.stats.Verbatim++
 	p := &m.pending
 	start := len(p.store)
 	p.store = append(p.store, packet...)
 	p.work += codec.MostWork(0, nil, true)
-	g := p.room(codec.Verbatim, 0)
+	g := p.appendGroup(codec.Verbatim, 0)
 	g.Domain = m.newDomain()
 	g.Spans = append(g.Spans, codec.Span{
 		Body:   p.store[start:len(p.store):len(p.store)],
 		Advice: codec.Advice{Key: verbatimKey ^ uint64(len(packet))},
 	})
 	p.groups = append(p.groups, pendingGroup{})
-	p.barrier = groupNumber(len(p.list)) // whose flow it is nobody knows, so its place is among all
+	p.barrier = groupNumber(len(p.list)) // Its flow is unknown, so no later packet may overtake it.
 	m.scheduler.AddUnparsed(now)
 }
 
-// verbatimKey is what packets that are carried as they are have in common: those of one
-// length are compared with one another.
+// verbatimKey is combined with a verbatim packet's length, so that packets of equal length share a template.
 const verbatimKey = 0x76657262
 
-// Pending returns how many packets wait.
+// Pending returns the number of packets that wait for the next Flush.
 func (m *Merger) Pending() int { return m.scheduler.Packets() }
 
-// Deadline returns when the next Flush is due, and for what reason. It reports
-// false while nothing waits.
+// Deadline returns when the next Flush is due, and why. It reports false if no packet is pending.
 func (m *Merger) Deadline() (at time.Duration, why Reason, ok bool) {
 	at, reason, ok := m.scheduler.Deadline()
 	return at, Reason(reason), ok
@@ -185,9 +181,8 @@ func (m *Merger) Batching() bool { return m.scheduler.Batching() }
 // whose frame will need no acknowledgement of its own.
 func (m *Merger) OnlyResponses() bool { return !m.scheduler.NeedsAck() }
 
-// Flush appends a frame with all that waits to dst, and returns dst as it was
-// where nothing does. The frame can be expanded once, in its order, by the
-// Expander at the other end.
+// Flush appends a frame with all pending packets to dst. If there are none, it returns dst unchanged. The peer's
+// Expander must get every frame once and in order.
 func (m *Merger) Flush(dst []byte, now time.Duration, why Reason) []byte {
 	if m.scheduler.Packets() == 0 {
 		return dst
@@ -200,29 +195,26 @@ func (m *Merger) Flush(dst []byte, now time.Duration, why Reason) []byte {
 // Merger uses the fast path for a while. A caller without a real clock need not call it.
 func (m *Merger) Took(d time.Duration) { m.encoder.Took(d) }
 
-// Report appends a frame that may hold no packet to dst: it tells the peer which
-// of its frames were rebuilt, so that it can see that the lane makes progress
-// where nothing goes back by itself.
+// Report is like Flush, but appends a frame even if no packet is pending. Every frame acknowledges the peer's
+// frames, so a report shows the peer that the lane makes progress when traffic flows only one way.
 func (m *Merger) Report(dst []byte, now time.Duration) []byte {
 	return m.appendFrame(dst, now)
 }
 
-// Asks reports whether the frame last written has to be acknowledged soon. One that holds
-// only acknowledgements and answers to pings need not: if it is lost, the hosts repeat what
-// it answers.
+// Asks reports whether the peer must acknowledge the last frame soon. A frame with only acknowledgements and ping
+// responses needs none: if it is lost, the hosts retransmit what it answers.
 func (m *Merger) Asks() bool { return m.asked }
 
-// Unreported returns how many frames of the peer were rebuilt that no frame has
-// told the peer of.
+// Unreported returns the number of the peer's frames that have been decoded but not yet acknowledged.
 func (m *Merger) Unreported() uint64 { return m.encoder.Unreported() }
 
 func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	p := &m.pending
 	start := len(dst)
-	m.reuse = m.flows.reuse(m.reuse[:0], p.fresh, m.encoder.Contexts(), now)
+	m.reuse = m.flows.reuse(m.reuse[:0], p.newFlows, m.encoder.Contexts(), now)
 	r := m.encoder.Encode(codec.Frame{Now: now, Groups: p.list, Reuse: m.reuse}, m.control[:0], m.bodies[:0])
 	for i := range p.list {
-		clear(p.list[i].Secrets) // told once
+		clear(p.list[i].Secrets) // The keys are sent only once, so this copy can be wiped.
 	}
 	m.control, m.bodies = r.Control, r.Literals
 	literals, coding := m.literals.compress(r.Literals, p.list)
@@ -238,7 +230,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	s.Frames++
 	s.BytesFrames += uint64(len(dst) - start)
 	s.Out[PartPadding] += float64(len(dst) - start - size)
-	s.Contexts += uint64(p.fresh)
+	s.Contexts += uint64(p.newFlows)
 	for _, c := range m.reuse {
 		if c != (codec.CID{}) {
 			s.Evicted++
@@ -255,7 +247,8 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	return dst
 }
 
-// learn takes in what a frame of the peer changed that has just been decoded.
+// learn updates the Merger after a frame from the peer has been decoded. It pairs the peer's new flows with their
+// reverse flows.
 func (m *Merger) learn(d *codec.Decoder) {
 	owing := m.encoder.Owing()
 	for n := range m.encoder.Learned(d) {
@@ -268,6 +261,5 @@ func (m *Merger) learn(d *codec.Decoder) {
 	m.scheduler.Received(m.encoder.Owing() - owing)
 }
 
-// Stats returns what was counted so far. It is a view: valid until the next
-// call of any method.
+// Stats returns the counters. The result is valid until the next call of any method.
 func (m *Merger) Stats() *Stats { return &m.stats }

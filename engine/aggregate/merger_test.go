@@ -244,7 +244,7 @@ func TestFlowIsAnnouncedOnce(t *testing.T) {
 			add(t, m, 0, data(1, "a").Packet())
 			add(t, m, 0, ack(frame, 6).Packet())
 		}
-		if fresh := m.pending.fresh; fresh != []int{2, 0, 1}[frame] {
+		if fresh := m.pending.newFlows; fresh != []int{2, 0, 1}[frame] {
 			t.Errorf("frame %d: %d flows are new", frame, fresh)
 		}
 		m.Flush(nil, 0, FlushEnd)

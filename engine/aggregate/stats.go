@@ -10,20 +10,20 @@ import (
 	"sheaf/parsers"
 )
 
-// A Reason is why a frame was written when it was.
+// A Reason says why a frame was written.
 type Reason uint8
 
 // The reasons have the same numbers as those of package schedule.
 const (
-	FlushWindow   Reason = iota // the oldest segment had waited for Window
-	FlushQuiet                  // nothing more came for Quiet
-	FlushAck                    // an acknowledgement had waited as long as it may
-	FlushUrgent                 // a segment must not wait
-	FlushComplete               // all members of the known sets had come
-	FlushFull                   // the frame could take no more
-	FlushAlone                  // no company was expected for a message
-	FlushPing                   // a keepalive, or what follows one, had waited as long as it may
-	FlushEnd                    // the caller asked
+	FlushWindow   Reason = iota // A message had waited for Window, or a blocked sender was waiting for it.
+	FlushQuiet                  // A burst had paused for Quiet.
+	FlushAck                    // An acknowledgement had reached its maximum delay.
+	FlushUrgent                 // A packet was urgent.
+	FlushComplete               // All expected copies, acknowledgements or ping responses had arrived.
+	FlushFull                   // The frame had reached a size limit.
+	FlushAlone                  // No other message was expected within Window.
+	FlushPing                   // A keepalive, its response or their ACK had reached its maximum delay.
+	FlushEnd                    // The caller had no more packets.
 	numReasons
 )
 
@@ -31,17 +31,17 @@ func (r Reason) String() string {
 	return [...]string{"window", "quiet", "ack", "urgent", "complete", "full", "alone", "ping", "end"}[r]
 }
 
-// A Part is a part of the traffic that costs are told apart by.
+// A Part is a category of traffic whose cost is counted separately.
 type Part uint8
 
 const (
-	PartFrames   Part = iota // what frames themselves take: lengths, digests, clocks
-	PartHeaders              // headers and contexts of segments that carry messages
-	PartAcks                 // segments that only acknowledge, and acknowledgement messages
-	PartTopics               // what comes before the bodies of messages: kinds, lengths, topics
-	PartBodies               // the bodies
-	PartVerbatim             // packets carried as they are
-	PartPadding              // what fills frames up to Config.Pad
+	PartFrames   Part = iota // The framing itself: lengths, digests and clocks.
+	PartHeaders              // The headers and contexts of segments that carry messages.
+	PartAcks                 // Pure ACKs, and messages such as PUBACK.
+	PartTopics               // What precedes a message's body: its type, length and topic.
+	PartBodies               // The bodies of messages.
+	PartVerbatim             // Packets whose headers could not be compressed.
+	PartPadding              // The padding for Config.Pad.
 	NumParts
 )
 
@@ -49,33 +49,35 @@ func (p Part) String() string {
 	return [...]string{"frames", "headers", "acknowledgements", "topics", "bodies", "verbatim", "padding"}[p]
 }
 
-// Stats count what a Merger did. In are bytes of IP packets, Out are bytes on
-// the lane; Out is in fractions, since a byte of a frame belongs to many.
+// Stats holds a Merger's counters. In counts bytes of IP packets, and Out bytes of frames. Out is fractional,
+// because arithmetic coding spreads one byte over several parts.
 type Stats struct {
 	Packets     uint64
-	Verbatim    uint64 // packets carried as they are
-	Refused     uint64 // packets that were not carried, and are not in Packets: see ErrLength
+	Verbatim    uint64 // Verbatim counts the packets whose headers could not be compressed.
+	Refused     uint64 // Refused counts the packets dropped with ErrLength, which are not in Packets.
 	Frames      uint64
 	BytesIn     uint64
 	BytesFrames uint64
-	Contexts    uint64 // announced
-	Evicted     uint64 // contexts that gave way
+	Contexts    uint64 // Contexts counts the flows announced to the peer.
+	Evicted     uint64 // Evicted counts the contexts that were given to another flow.
 	In          [NumParts]uint64
 	Out         [NumParts]float64
 	Flushes     [numReasons]uint64
-	Waited      time.Duration // from Add to the frame, of all packets together
-	Longest     time.Duration // of one of them
+	Waited      time.Duration // Waited is the sum of all packets' times from Add to Flush.
+	Longest     time.Duration // Longest is the longest of those times.
 	Hits        [NumHits]uint64
-	NoHits      uint64 // spans that found nothing to be compared with
-	Encrypted   uint64 // bytes of bodies that are, once for a group
-	Unlike      uint64 // likewise of others that found nothing, went as literals, or cost over three quarters
-	Messages    map[EventKey]*EventStats
-	TLS         seal.Stats // of the records that were opened, and those that were not
+	NoHits      uint64 // NoHits counts the spans for which no similar one was found.
+	Encrypted   uint64 // Encrypted counts the bytes of encrypted bodies, once per group.
+	// Unlike counts the bytes of other bodies that had no similar one, were sent as literals, or shrank by less
+	// than a quarter, also once per group.
+	Unlike   uint64
+	Messages map[EventKey]*EventStats
+	TLS      seal.Stats // TLS counts the records that were and were not decrypted.
 
-	parts map[uint64]*EventStats // by what the parts of a message have in common
+	parts map[uint64]*EventStats // parts finds a topic by the key that a message's spans share.
 }
 
-// Accumulate adds the counts of o to s, which stays independent of it.
+// Accumulate adds the counters of o to s. s keeps no reference to o.
 func (s *Stats) Accumulate(o *Stats) {
 	s.Packets += o.Packets
 	s.Verbatim += o.Verbatim
@@ -106,10 +108,10 @@ func (s *Stats) Accumulate(o *Stats) {
 	}
 }
 
-// Hit is the criterion by which a span found what it was compared with.
+// A Hit is the criterion by which a span found a similar one.
 type Hit = codec.Hit
 
-// The criteria that Stats count by; see package codec.
+// These are the indexes of Stats.Hits. Package codec describes them.
 const (
 	HitEvent      = codec.HitEvent
 	HitNameLength = codec.HitNameLength
@@ -119,10 +121,10 @@ const (
 	NumHits       = codec.NumHits
 )
 
-// Flush returns how many frames were written for a reason.
+// Flush returns the number of frames that were written for a reason.
 func (s *Stats) Flush(r Reason) uint64 { return s.Flushes[r] }
 
-// Reasons are all reasons.
+// Reasons returns every Reason.
 func Reasons() []Reason {
 	r := make([]Reason, numReasons)
 	for i := range r {
@@ -131,21 +133,21 @@ func Reasons() []Reason {
 	return r
 }
 
-// An EventKey is what messages are counted by.
+// An EventKey identifies a topic and message type in Stats.Messages.
 type EventKey struct {
 	Protocol parsers.ProtocolID
 	Name     uint8
-	Event    string // empty for messages without one
-	Rest     bool   // of the events that are not counted apart; Event is empty
+	Event    string // Event is the topic, if the message has one.
+	Rest     bool   // Rest marks the sum of the evicted topics, whose Event is empty.
 }
 
-// EventStats count the messages of an event.
+// EventStats counts the messages of one topic.
 type EventStats struct {
 	Messages uint64
-	BytesIn  uint64  // of the IP packets with the message, shared out among those in it
-	BytesOut float64 // of the frames, likewise
+	BytesIn  uint64  // BytesIn counts bytes of IP packets, divided evenly among each packet's messages.
+	BytesOut float64 // BytesOut counts bytes of frames in the same way.
 
-	into *EventStats // where they are counted since the event gave way; nil before
+	mergedInto *EventStats // mergedInto is the Rest entry that took over the counts, if the topic was evicted.
 }
 
 func (e *EventStats) add(o *EventStats) {
@@ -154,16 +156,15 @@ func (e *EventStats) add(o *EventStats) {
 	e.BytesOut += o.BytesOut
 }
 
-// maxEvents bounds how many events are counted apart, and keptEvents is how many of
-// those are kept when there are more: the heaviest. One that comes back is counted
-// anew, so each that has more than one part in keptEvents of the bytes from then on
-// is among them whenever it began. What gave way is in the Rest of its kind.
+// maxEvents bounds the number of topics that are counted separately. At the bound, the keptEvents topics with the
+// most bytes stay, and the others are added to the Rest of their message type. An evicted topic that returns
+// starts from zero. Any topic with more than 1/keptEvents of the bytes from then on stays, however late it began.
 const (
 	maxEvents  = 1 << 14
 	keptEvents = maxEvents / 2
 )
 
-// of returns where an event is counted, which is new where it was not.
+// of returns the counters for a topic, adding them if necessary.
 func (s *Stats) of(key EventKey) *EventStats {
 	if e := s.Messages[key]; e != nil {
 		return e
@@ -179,7 +180,7 @@ func (s *Stats) of(key EventKey) *EventStats {
 	return e
 }
 
-// prune has all but the heaviest events give way.
+// prune evicts all but the keptEvents topics with the most bytes.
 func (s *Stats) prune() {
 	keys := make([]EventKey, 0, len(s.Messages))
 	for k := range s.Messages {
@@ -187,7 +188,7 @@ func (s *Stats) prune() {
 			keys = append(keys, k)
 		}
 	}
-	slices.SortFunc(keys, func(a, b EventKey) int { // leaving nothing to chance
+	slices.SortFunc(keys, func(a, b EventKey) int { // Ties are broken, so that the result is deterministic.
 		return cmp.Or(cmp.Compare(s.Messages[b].BytesIn, s.Messages[a].BytesIn),
 			cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Event, b.Event))
 	})
@@ -195,7 +196,7 @@ func (s *Stats) prune() {
 		rest := s.of(EventKey{Protocol: k.Protocol, Name: k.Name, Rest: true})
 		e := s.Messages[k]
 		rest.add(e)
-		*e = EventStats{into: rest}
+		*e = EventStats{mergedInto: rest}
 		delete(s.Messages, k)
 	}
 	clear(s.parts)

@@ -131,7 +131,7 @@ func TestLightEventsGiveWay(t *testing.T) {
 	if got, want := len(s.Messages), keptEvents+2+1+1; got != want {
 		t.Errorf("%d events are left, expected %d: the heaviest, two rests, that without event, the new one", got, want)
 	}
-	if len(s.parts) != 0 || light.into == nil || *light != (EventStats{into: light.into}) {
+	if len(s.parts) != 0 || light.mergedInto == nil || *light != (EventStats{mergedInto: light.mergedInto}) {
 		t.Errorf("what gave way is %+v, and known by %d parts", light, len(s.parts))
 	}
 	messages, rest := uint64(0), uint64(0)
@@ -156,7 +156,7 @@ func TestLightEventsGiveWay(t *testing.T) {
 	if a, b := s.Messages[key(keptEvents+keptEvents/2-1)], s.Messages[key(keptEvents/2-1)]; a == nil || b != nil {
 		t.Error("of two that are as heavy the one whose name comes first is to stay")
 	}
-	if e := s.Messages[EventKey{Protocol: 1, Rest: true}]; light.into != e {
+	if e := s.Messages[EventKey{Protocol: 1, Rest: true}]; light.mergedInto != e {
 		t.Error("an event gave way to the rest of another kind")
 	}
 }

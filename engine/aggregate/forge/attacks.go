@@ -14,14 +14,14 @@ import (
 	"sheaf/parsers"
 )
 
-// Attacker returns a Peer for the attacks, which need limits of a gateway's size. Unless they
-// say otherwise they break no rule. sealer is nil where the lane does not seal.
+// Attacker returns a Peer for the attacks in this file, which need limits as large as a gateway's. Their frames
+// are valid unless a method says otherwise. sealer is nil if the lane does not decrypt TLS.
 func Attacker(l wire.Limits, sealer codec.Sealer) *Peer {
 	return New(codec.Config{Similarity: codec.ByEvent | codec.ByNothing, Limits: l, Sealer: sealer})
 }
 
-// Bodies gives each of n templates four bodies of 16 kB, and then four of a byte in their
-// arrays.
+// Bodies gives each of n templates four bodies of 16 kB. It then replaces them with bodies of one byte, which may
+// keep the large arrays alive.
 func (p *Peer) Bodies(n int) {
 	for key := range n {
 		var spans []codec.Span
@@ -61,8 +61,8 @@ func (p *Peer) Model() {
 	}
 }
 
-// Sets gives each of n templates the largest set. Each takes a frame of a few bytes, with as
-// many packets as a frame can have.
+// Sets gives each of n templates the largest possible set of receivers. Each takes a frame of a few bytes that
+// expands to the most packets that a frame can have.
 func (p *Peer) Sets(n int) {
 	g := p.group(span(0, []byte{0}))
 	for i := range int(p.cfg.Limits.Packets) {
@@ -76,8 +76,8 @@ func (p *Peer) Sets(n int) {
 	p.flush()
 }
 
-// Contexts announces n flows from the first on, each in place of one before once all CIDs are
-// taken. Fat ones have the longest texts and options, and a layout of their own.
+// Contexts announces n flows, numbered from first. Once all CIDs are taken, each replaces an earlier flow. If fat
+// is set, each flow has the longest strings and TCP options, and a header layout of its own.
 func (p *Peer) Contexts(first, n int, fat bool) {
 	l := &p.cfg.Limits
 	for end := first + n; first < end; p.flush() {
@@ -96,7 +96,7 @@ func (p *Peer) Contexts(first, n int, fat bool) {
 		for range min(batch, end-first) {
 			b := p.segment(first, options...)
 			if fat {
-				binary.BigEndian.PutUint16(b[38:], uint16(first)) // the urgent pointer
+				binary.BigEndian.PutUint16(b[38:], uint16(first)) // A distinct urgent pointer gives the flow its own layout.
 				codectest.FixSum(b)
 			}
 			p.member(first%int(l.Flows), b, values...)
@@ -107,11 +107,11 @@ func (p *Peer) Contexts(first, n int, fat bool) {
 
 func noise(seed, n int) []byte {
 	b := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)}).Read(b) // never fails
+	_, _ = rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)}).Read(b) // It never fails.
 	return b
 }
 
-// Buffers has the most templates, spans and holes, the most bytes of packets, and the longest
+// Buffers sends frames with the most templates, spans and holes, the most bytes of packets, and the longest
 // literals.
 func (p *Peer) Buffers() {
 	l := &p.cfg.Limits
@@ -136,7 +136,7 @@ func (p *Peer) Buffers() {
 	p.flush()
 }
 
-// Memory fills every table and buffer of the reader.
+// Memory fills every table and buffer of the receiver.
 func (p *Peer) Memory() {
 	l := &p.cfg.Limits
 	flows := int(l.Flows)
@@ -149,8 +149,8 @@ func (p *Peer) Memory() {
 	p.Bodies(int(l.Bodies) >> 15)
 }
 
-// Echoes sends n echo requests of 1,400 random bytes, four from each address: the answers fill
-// the tables of the other direction.
+// Echoes sends n ICMP echo requests of 1,400 random bytes, four from each address. The replies fill the tables of
+// the other direction.
 func (p *Peer) Echoes(n int) {
 	for i := range n {
 		b := append(p.segment(i / 4)[:20], noise(i, 1400)...)
@@ -166,11 +166,12 @@ func (p *Peer) Echoes(n int) {
 	p.flush()
 }
 
-// DecisionsWork is the most work that a packet of Decisions takes, but for the first.
+// DecisionsWork is the most decoding work that a packet of Decisions takes, except for the first.
 const DecisionsWork = 17 * codec.MaxSpans
 
-// Decisions writes a frame of n packets of 40 bytes, each made of thousands of spans without a
-// byte, whose decisions all come as expected. Unless it is paid for it is past the budget.
+// Decisions writes a frame of n packets of 40 bytes, each with thousands of empty spans that are perfectly
+// predicted. The frame therefore takes much work per byte. Unless paid is set, the padding that pays for that work
+// is removed, so the frame exceeds the work budget.
 func (p *Peer) Decisions(n int, paid bool) {
 	spans := slices.Repeat([]codec.Span{span(0, nil, parsers.Hole{Kind: parsers.HoleMask})}, codec.MaxSpans)
 	keys, key := make([]uint64, len(spans)), uint64(0)
@@ -189,14 +190,15 @@ func (p *Peer) Decisions(n int, paid bool) {
 	p.write(f)
 }
 
-// secrets tell keys of both directions, and items take the first of them (SPEC.md section 10).
+// secrets carries TLS keys for both directions, and takeKeys is the item that activates the first of them (SPEC.md
+// section 10).
 var (
 	secrets  = slices.Concat([]byte{2 | 4 | 8 | 32, 0x13, 1}, noise(1, 32), []byte{1 | 4 | 8, 0}, noise(2, 32))
 	takeKeys = []byte{5, 0}
 )
 
-// Records tells the keys of n TLS connections, and begins a record of a length in each. A
-// reader's bound has room for some number of them.
+// Records sends the keys of n TLS connections, and begins a record of the given length in each. The receiver's
+// memory bound has room for only a limited number of them.
 func (p *Peer) Records(n, length int) {
 	for i := range n {
 		g := p.group(span(0, append(slices.Clone(takeKeys), 2, 23, byte(length>>8), byte(length), 0)))

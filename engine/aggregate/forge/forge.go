@@ -1,8 +1,8 @@
 // Package forge writes the frames of a hostile peer. Only tests import it.
 //
-// A [Peer] has an Encoder and none of a Merger's restraint: groups, spans, holes and flows are
-// what it is told, so its frames are well formed and ask for what no traffic would. attacks.go
-// has those that cost a reader most, and grammar.go makes frames of a fuzzer's bytes.
+// A [Peer] drives a codec.Encoder directly, with groups, spans, holes and flows that no Merger would produce. Its
+// frames are well formed, but demand more than real traffic does. attacks.go has the frames that cost a receiver
+// most, and grammar.go builds frames from a fuzzer's input.
 package forge
 
 import (
@@ -17,26 +17,26 @@ import (
 	"sheaf/parsers"
 )
 
-// A Peer writes one direction of a lane for an epoch. Its packets are those of package
-// codectest: from 10.1.0.0/16 to 10.2.0.10.
+// A Peer writes one direction of a lane for one epoch. Its packets come from package codectest, and go from
+// 10.1.0.0/16 to 10.2.0.10.
 type Peer struct {
-	Frames [][]byte // that its attacks have written, in their order
-	Port   uint16   // that their segments go to
+	Frames [][]byte // Frames holds the frames that the attacks have written, in order.
+	Port   uint16   // Port is the destination port of the segments.
 
 	cfg     codec.Config
 	encoder *codec.Encoder
-	decoder *codec.Decoder // of its own frames, for their digests; or of the other end's, see Hear
-	refused bool           // by the decoder
+	decoder *codec.Decoder // decoder computes the digests of this Peer's frames, or serves Hear.
+	refused bool           // refused is set once decoder has rejected a frame.
 	parser  parsers.Decoder
 	slots   map[int]*slot
 	next    codec.Frame
-	groups  int // of all frames
+	groups  int // groups counts the groups of all frames.
 }
 
-// A slot is a CID, and the flow that has it.
+// A slot stands for a CID, and holds the flow that currently has it.
 type slot struct {
 	flow  codec.Flow
-	group int // the last with a member of it
+	group int // group is the number of the last group that the flow was in.
 }
 
 // New returns a Peer at the start of an epoch.
@@ -46,7 +46,7 @@ func New(cfg codec.Config) *Peer {
 	return p
 }
 
-// span returns one of the template of a key.
+// span returns a span for the template with the given key.
 func span(key int, body []byte, holes ...parsers.Hole) codec.Span {
 	s := codec.Span{Body: body, Advice: codec.Advice{Protocol: 1, Key: uint64(key)}}
 	for i := range holes {
@@ -55,15 +55,15 @@ func span(key int, body []byte, holes ...parsers.Hole) codec.Span {
 	return s
 }
 
-// group begins a group, which is a verbatim packet until it has a member.
+// group begins a new group. It is encoded as a verbatim packet unless it gets a member.
 func (p *Peer) group(spans ...codec.Span) *codec.Group {
 	p.groups++
 	p.next.Groups = append(p.next.Groups, codec.Group{Spans: spans})
 	return &p.next.Groups[len(p.next.Groups)-1]
 }
 
-// member adds the headers of a packet to the last group, under the CID of slot n, which a flow
-// that has it gives up. It does nothing where that cannot be written.
+// member adds a packet's headers to the last group, using the CID of slot n and evicting any other flow that has
+// it. It does nothing if the result could not be encoded.
 func (p *Peer) member(n int, packet []byte, values ...uint64) {
 	g := &p.next.Groups[len(p.next.Groups)-1]
 	var seg parsers.Segment
@@ -98,7 +98,7 @@ func (p *Peer) member(n int, packet []byte, values ...uint64) {
 	g.Members, g.Values = append(g.Members, *mb), append(g.Values, values...)
 }
 
-// segment returns an acknowledgement of the n-th flow, which a host answers with a reset.
+// segment returns a pure ACK of flow n, which a host answers with a reset.
 func (p *Peer) segment(n int, options ...byte) []byte {
 	b := codectest.Segment{Client: 256 + n%(1<<14), Port: n >> 14, Flags: parsers.FlagACK, Options: options}.Packet()
 	binary.BigEndian.PutUint16(b[22:], p.Port)
@@ -106,14 +106,14 @@ func (p *Peer) segment(n int, options ...byte) []byte {
 	return b
 }
 
-// encode makes a frame of the groups so far, without a digest.
+// encode returns a frame with the pending groups, without a digest.
 func (p *Peer) encode() wire.Frame {
 	r := p.encoder.Encode(p.next, nil, nil)
 	p.next = codec.Frame{Now: p.next.Now}
 	return wire.Frame{Control: r.Control, Literals: r.Literals}
 }
 
-// write adds a frame to Frames, with the digest that its reader is going to find.
+// write appends a frame to Frames, with the digest that the receiver will compute.
 func (p *Peer) write(f wire.Frame) {
 	if !p.refused {
 		r, err := p.decoder.Decode(f.Control, f.Literals)
@@ -125,7 +125,7 @@ func (p *Peer) write(f wire.Frame) {
 func (p *Peer) flush() { p.write(p.encode()) }
 
 var compressor = sync.OnceValue(func() *zstd.Encoder {
-	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(wire.MaxFrame)) // fails for wrong options only
+	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(wire.MaxFrame)) // The options are constants.
 	return z
 })
 

@@ -11,10 +11,10 @@ import (
 	"sheaf/parsers"
 )
 
-// A Script is a fuzzer's input, read as choices. Behind its end all of them are 0.
+// A Script is a fuzzer's input, read as a sequence of choices. All choices after its end are 0.
 type Script []byte
 
-// Choose returns a number below n, which is 256 at most.
+// Choose returns a number below n, which must be at most 256.
 func (s *Script) Choose(n int) int {
 	if b := s.take(1); len(b) > 0 {
 		return int(b[0]) % n
@@ -22,10 +22,10 @@ func (s *Script) Choose(n int) int {
 	return 0
 }
 
-// rarely is true once in n.
+// rarely returns true for one in n inputs.
 func (s *Script) rarely(n int) bool { return s.Choose(n) == n-1 }
 
-// take returns the next n bytes, or those that are left.
+// take returns the next n bytes, or fewer at the end of the script.
 func (s *Script) take(n int) []byte {
 	n = min(n, len(*s))
 	b := (*s)[:n:n]
@@ -33,8 +33,8 @@ func (s *Script) take(n int) []byte {
 	return b
 }
 
-// spoil returns a copy of b in which a byte is another, the end is another, or there is more.
-func (s *Script) spoil(b []byte) []byte {
+// corrupt returns a copy of b with one byte changed, its end replaced, or more bytes appended.
+func (s *Script) corrupt(b []byte) []byte {
 	b = bytes.Clone(b)
 	at := s.Choose(256) * len(b) / 256
 	switch s.Choose(3) {
@@ -47,14 +47,14 @@ func (s *Script) spoil(b []byte) []byte {
 	return append(b, s.take(s.Choose(32))...)
 }
 
-// Frame returns the next frame, without its digest:
+// Frame returns the next frame, without its digest. It follows this grammar:
 //
-//	frame  = group{1,4}, now and then spoilt
+//	frame  = group{1,4}, occasionally corrupted
 //	group  = span+ | span* [secrets] member+
 //	span   = template, body, hole*
 //	member = CID, headers, a value for each hole
 //
-// It is sound where a reader that took the frames before, all sound, has to take it.
+// If sound is true for this frame and all earlier ones, the receiver must accept it.
 func (p *Peer) Frame(s *Script) (f wire.Frame, sound bool) {
 	p.next.Now += time.Duration(s.Choose(256)) * time.Millisecond
 	sound = true
@@ -73,15 +73,15 @@ func (p *Peer) Frame(s *Script) (f wire.Frame, sound bool) {
 		f = compressed(f)
 	}
 	if s.rarely(8) {
-		f.Control, sound = s.spoil(f.Control), false
+		f.Control, sound = s.corrupt(f.Control), false
 	}
 	if s.rarely(32) {
-		f.Literals, sound = s.spoil(f.Literals), false
+		f.Literals, sound = s.corrupt(f.Literals), false
 	}
 	return f, sound
 }
 
-// anyGroup adds a group of so many members at most.
+// anyGroup adds a random group with no more than most members.
 func (p *Peer) anyGroup(s *Script, most int) *codec.Group {
 	g := p.group()
 	var holes []parsers.Hole
@@ -110,12 +110,12 @@ func (p *Peer) anyGroup(s *Script, most int) *codec.Group {
 	return g
 }
 
-// open makes the payload of a group items of TLS records.
+// open replaces a group's payload with items of the decrypted form of TLS records.
 func open(s *Script, g *codec.Group) {
 	var items []byte
 	if len(g.Members) == 1 && !s.rarely(3) {
 		if g.Secrets, items = secrets, slices.Clone(takeKeys); s.rarely(8) {
-			g.Secrets = s.spoil(secrets)
+			g.Secrets = s.corrupt(secrets)
 		}
 	}
 	all := [][]byte{{0x20, 0, 1, 7}, {0x20 | 23, 0, 1, 7}, {6}, {4, 9, 0}, {0x24, 1, 0}, takeKeys, {2, 23, 0, 3, 7}, {3, 7, 23}, {0x40 | 22, 1, 0, 7}}
@@ -123,7 +123,7 @@ func open(s *Script, g *codec.Group) {
 		items = append(items, all[s.Choose(len(all))]...)
 	}
 	if s.rarely(8) {
-		items = append(s.spoil(items), 0)
+		items = append(s.corrupt(items), 0)
 	}
 	g.Opened, g.Spans, g.Values = true, []codec.Span{span(s.Choose(12), items)}, nil
 }
@@ -154,7 +154,7 @@ func anyHoles(s *Script, body int) (holes []parsers.Hole) {
 	return holes
 }
 
-// anyHeaders returns a packet, mostly of the flow that a slot always has.
+// anyHeaders returns a packet, usually of the slot's regular flow.
 func anyHeaders(s *Script, slot, kind int, flags uint8) []byte {
 	n := s.Choose(256)
 	options := [8][]byte{6: codectest.SACKOption([2]uint32{uint32(n), 300}), 7: {254, 4, byte(n), 0}}[n%8]
@@ -170,8 +170,8 @@ func anyHeaders(s *Script, slot, kind int, flags uint8) []byte {
 	return b
 }
 
-// Hear takes in a frame of the other end, whose literals are not compressed, so that the
-// Peer's frames refer to it. A Peer that hears makes no attacks.
+// Hear decodes a frame from the other end, so that this Peer's frames can refer to it. Its literals must not be
+// compressed. A Peer that uses Hear cannot also run attacks.
 func (p *Peer) Hear(f wire.Frame) error {
 	if _, err := p.decoder.Decode(f.Control, f.Literals); err != nil {
 		return err

@@ -11,75 +11,71 @@ import (
 	"sheaf/parsers"
 )
 
-// pending is what waits for the next Flush: groups of segments, and the bytes that
-// they are made of.
+// pending holds the groups of segments that wait for the next Flush, and their bytes.
 type pending struct {
-	groups  []pendingGroup
-	list    []codec.Group            // what is written of them, by the same index
-	first   map[groupKey]groupNumber // the newest group of a key; see pendingGroup.next
-	barrier groupNumber              // the last group that nothing may overtake
-	fresh   int                      // flows that are not announced yet
-	store   []byte                   // the bodies of all groups, which they borrow
-	events  []byte                   // their events, likewise
-	bytes   int                      // of the packets
-	beside  int                      // that may be sent beside the bodies: headers, what fills holes
-	work    int                      // that they can take at most (codec.MostWork)
-	kept    int                      // bytes of the arrays of groups in list behind its end
-	digest  wire.Digest
+	groups   []pendingGroup
+	list     []codec.Group            // list holds the encoder's part of each group, at the same index.
+	newest   map[groupKey]groupNumber // newest starts the list of groups with each key; see pendingGroup.next.
+	barrier  groupNumber              // barrier is the last group that no later packet may overtake.
+	newFlows int                      // newFlows counts the flows that the peer does not know yet.
+	store    []byte                   // store holds the bodies, which the groups borrow.
+	events   []byte                   // events holds the topics, which the groups borrow.
+	bytes    int                      // bytes is the total size of the packets.
+	overhead int                      // overhead is the worst-case size of all but the bodies.
+	work     int                      // work is the worst-case decoding work; see codec.MostWork.
+	kept     int                      // kept is the size of the spare arrays beyond the length of list.
+	digest   wire.Digest
 }
 
-// A groupKey is what groups are found by: a hash of what their segments have in common,
-// within a domain.
+// A groupKey finds candidate groups for a segment, by a hash of what members have in common within a domain.
 type groupKey struct {
 	domain codec.Domain
 	hash   uint64
 }
 
-// A groupNumber counts the groups of a frame, from 1. Its zero value is none.
+// A groupNumber identifies a group of the frame, counting from 1. Zero means no group.
 type groupNumber int32
 
-// index returns where the group is in pending.groups and pending.list.
+// index returns the group's position in pending.groups and pending.list.
 func (n groupNumber) index() int { return int(n) - 1 }
 
-// A pendingGroup is what the Merger knows of a group beyond what is written.
+// A pendingGroup holds the state of a group that the encoder does not need.
 type pendingGroup struct {
-	next   groupNumber // an older group of the same key
+	next   groupNumber // next is the previous group with the same key.
 	timing schedule.Group
 }
 
-// init makes p empty for the first frame.
 func (p *pending) init() {
-	*p = pending{first: make(map[groupKey]groupNumber)}
+	*p = pending{newest: make(map[groupKey]groupNumber)}
 }
 
-// reset makes p empty for the next frame, and keeps its arrays.
+// reset empties p for the next frame, and keeps its arrays for reuse.
 func (p *pending) reset() {
 	p.keep()
 	*p = pending{
-		groups: p.groups[:0], list: p.list[:0], first: p.first,
+		groups: p.groups[:0], list: p.list[:0], newest: p.newest,
 		store: p.store[:0], events: p.events[:0], kept: p.kept,
 	}
-	if len(p.first) > 1<<10 {
-		p.first = make(map[groupKey]groupNumber) // clearing takes the time of the largest it ever was
+	if len(p.newest) > 1<<10 {
+		p.newest = make(map[groupKey]groupNumber) // Clearing a map takes time in proportion to its largest size.
 	}
-	clear(p.first)
+	clear(p.newest)
 }
 
-// maxSteps bounds the search for a group to join. In the captures of testdata 4 cost
-// 0.05 % more bytes, 64 save none.
+// maxSteps bounds the search for a group to join. On the captures in testdata, 4 costs 0.05 % more bytes and 64
+// saves nothing.
 const maxSteps = 16
 
-// A shape is what the segments of a group have in common beside their payload.
+// A shape is what the segments of a group have in common besides their payload.
 type shape struct {
 	kind    codec.Kind
 	flags   uint8
 	opened  bool
-	domain  codec.Domain // counts only where there is payload
-	secrets []byte       // the segment stays alone with them
+	domain  codec.Domain // domain matters only for segments with payload.
+	secrets []byte       // secrets are TLS keys for the peer. A segment with any gets its own group.
 }
 
-// group finds the group that the segment may join, or makes one. It appends the
-// values of the segment's holes to it.
+// group finds or creates the group for the current segment, and appends the values of the segment's holes to it.
 func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 	p := &m.pending
 	key := groupKey{hash: uint64(shape.kind)<<8 | uint64(shape.flags)}
@@ -97,13 +93,13 @@ func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 	}
 	start := len(p.store)
 	m.storeBodies(payload)
-	p.beside += len(payload) - (len(p.store) - start) // what fills its holes
-	// The newest group of the key comes first. Of those behind the flow's last
-	// segment the oldest is best: it leaves the others to segments still to come.
+	p.overhead += len(payload) - (len(p.store) - start) // The difference is the contents of the holes.
+	// To keep the flow in order, only groups after its last segment qualify. The search runs from newest to
+	// oldest, and the oldest match wins, because it leaves the newer groups open to the flow's next segments.
 	found := groupNumber(0)
-	behind := max(f.group, p.barrier)
+	after := max(f.group, p.barrier)
 	steps := 0
-	for n := p.first[key]; n > behind && steps < maxSteps && shape.secrets == nil; n = p.groups[n.index()].next {
+	for n := p.newest[key]; n > after && steps < maxSteps && shape.secrets == nil; n = p.groups[n.index()].next {
 		if at := &p.list[n.index()]; shape.fits(at) && m.matches(at, p.store[start:]) {
 			found = n
 		}
@@ -114,27 +110,26 @@ func (m *Merger) group(f *flow, shape shape, payload []byte) groupNumber {
 		m.appendValues(&p.list[found.index()], payload)
 		return found
 	}
-	at := p.room(shape.kind, shape.flags)
+	at := p.appendGroup(shape.kind, shape.flags)
 	at.Opened, at.Secrets = shape.opened, shape.secrets
 	at.Domain = key.domain
 	n := groupNumber(len(p.list))
-	p.groups = append(p.groups, pendingGroup{next: p.first[key]})
+	p.groups = append(p.groups, pendingGroup{next: p.newest[key]})
 	if shape.secrets == nil {
-		p.first[key] = n
+		p.newest[key] = n
 	}
 	m.describe(at, start)
 	m.appendValues(at, payload)
 	return n
 }
 
-// fits says whether a group has the shape.
+// fits reports whether a segment of this shape may join g.
 func (s *shape) fits(g *codec.Group) bool {
 	return g.Kind == s.kind && g.Flags == s.flags && g.Opened == s.opened && len(g.Secrets) == 0
 }
 
-// room appends an empty group to the list, with the arrays of one of an earlier
-// frame.
-func (p *pending) room(k codec.Kind, flags uint8) *codec.Group {
+// appendGroup appends an empty group to the list. It reuses the arrays of a group from an earlier frame.
+func (p *pending) appendGroup(k codec.Kind, flags uint8) *codec.Group {
 	n := len(p.list)
 	if n < cap(p.list) {
 		p.list = p.list[:n+1]
@@ -142,7 +137,7 @@ func (p *pending) room(k codec.Kind, flags uint8) *codec.Group {
 		p.list = append(p.list, codec.Group{})
 	}
 	g := &p.list[n]
-	p.kept -= arrays(g)
+	p.kept -= arrayBytes(g)
 	*g = codec.Group{Kind: k, Flags: flags, Members: g.Members[:0], Spans: g.Spans[:0], Values: g.Values[:0]}
 	return g
 }
@@ -164,8 +159,8 @@ func (m *Merger) storeBodies(payload []byte) {
 	}
 }
 
-// matches tells whether the segment whose spans are m.spans and whose stored
-// bodies are b has the payload of g, and g has room for its values.
+// matches reports whether the current segment, whose bodies are b, has the same payload as g apart from the
+// contents of its holes, and whether g has room for those.
 func (m *Merger) matches(g *codec.Group, b []byte) bool {
 	if len(g.Spans) != len(m.spans) || len(g.Values)+g.Holes() > codec.MaxValues {
 		return false
@@ -188,7 +183,7 @@ func (m *Merger) matches(g *codec.Group, b []byte) bool {
 	return len(b) == 0
 }
 
-// describe fills the spans of a new group, whose bodies are stored from start.
+// describe copies m.spans into a new group, whose bodies begin at offset start of the store.
 func (m *Merger) describe(g *codec.Group, start int) {
 	p := &m.pending
 	for i := range m.spans {
@@ -225,7 +220,7 @@ func (m *Merger) describe(g *codec.Group, start int) {
 	g.CountHoles()
 }
 
-// appendValues appends what fills the segment's holes to g.
+// appendValues appends the contents of the current segment's holes to g.
 func (m *Merger) appendValues(g *codec.Group, payload []byte) {
 	if g.Holes() == 0 {
 		return
@@ -241,7 +236,7 @@ func (m *Merger) appendValues(g *codec.Group, payload []byte) {
 				continue
 			}
 			if h.Kind == parsers.HoleMask {
-				g.Values = append(g.Values, uint64(h.Key)) // which need not be in the payload
+				g.Values = append(g.Values, uint64(h.Key)) // The key may have come in an earlier segment.
 				continue
 			}
 			v := uint64(0)

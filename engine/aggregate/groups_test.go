@@ -75,8 +75,8 @@ func TestGroupIsOfOneKindAndOfTheSameFlags(t *testing.T) {
 			next("a", k, flags, span)
 		}
 	}
-	if len(m.pending.first) != 12 { // all with payload have that of the first
-		t.Errorf("%d keys: they do not collide", len(m.pending.first))
+	if len(m.pending.newest) != 12 { // all with payload have that of the first
+		t.Errorf("%d keys: they do not collide", len(m.pending.newest))
 	}
 	joined(t, "the oldest of them", join(m, client+1, codec.TCP4, 0, "a", parsers.Span{Len: 1, Protocol: 1}), 2)
 }
@@ -235,13 +235,13 @@ func TestBodiesAreStoredOnceForAGroup(t *testing.T) {
 	hole := parsers.Hole{Off: 2, Len: 3}
 	for client, beside := range []int{3, 6, 9} {
 		join(m, client, codec.TCP4, 0x18, "ab\x00\x00\x01cd", spanOf(7, hole))
-		if string(p.store) != "abcd" || p.beside != beside {
-			t.Errorf("%q is stored, %d bytes are beside it, expected %d", p.store, p.beside, beside)
+		if string(p.store) != "abcd" || p.overhead != beside {
+			t.Errorf("%q is stored, %d bytes are beside it, expected %d", p.store, p.overhead, beside)
 		}
 	}
 	whole(m, 1, "other")
-	if string(p.store) != "abcdother" || p.beside != 9 {
-		t.Errorf("%q is stored, %d bytes are beside it", p.store, p.beside)
+	if string(p.store) != "abcdother" || p.overhead != 9 {
+		t.Errorf("%q is stored, %d bytes are beside it", p.store, p.overhead)
 	}
 }
 
@@ -293,9 +293,9 @@ func TestFramesBeginEmpty(t *testing.T) {
 		add(t, m, 0, broken(data(1, "x")))
 		m.Flush(nil, 0, FlushEnd)
 		p := &m.pending
-		if len(p.groups)+len(p.list)+len(p.first)+len(p.store)+len(p.events)+p.bytes+p.beside+p.fresh != 0 || p.barrier != 0 || p.digest != 0 {
+		if len(p.groups)+len(p.list)+len(p.newest)+len(p.store)+len(p.events)+p.bytes+p.overhead+p.newFlows != 0 || p.barrier != 0 || p.digest != 0 {
 			t.Errorf("%d groups: left are %d and %d groups, %d keys, %d and %d bytes, counts of %d, %d and %d, barrier %d, digest %x",
-				n, len(p.groups), len(p.list), len(p.first), len(p.store), len(p.events), p.bytes, p.beside, p.fresh, p.barrier, p.digest)
+				n, len(p.groups), len(p.list), len(p.newest), len(p.store), len(p.events), p.bytes, p.overhead, p.newFlows, p.barrier, p.digest)
 		}
 	}
 }

@@ -12,20 +12,19 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// sealing is a Table as the Decoder sees it: what it cannot seal does not fit what is
-// remembered.
-type sealing struct{ *seal.Table }
+// sealer adapts a seal.Table to the codec's Decoder. It reports a failure to re-encrypt as an invalid frame.
+type sealer struct{ *seal.Table }
 
-func (s sealing) Tell(key *parsers.FlowKey, secrets []byte) error {
-	return notSealed(s.Table.Tell(key, secrets))
+func (s sealer) Tell(key *parsers.FlowKey, secrets []byte) error {
+	return frameError(s.Table.Tell(key, secrets))
 }
 
-func (s sealing) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, error) {
+func (s sealer) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, error) {
 	dst, err := s.Table.Seal(dst, key, opened)
-	return dst, notSealed(err)
+	return dst, frameError(err)
 }
 
-func notSealed(err error) error {
+func frameError(err error) error {
 	if errors.Is(err, seal.ErrMemory) {
 		return fmt.Errorf("%w: %w", ErrLimit, err)
 	}
@@ -35,14 +34,14 @@ func notSealed(err error) error {
 	return err
 }
 
-// tlsRecords are what the Merger has of a flow with TLS records that may be opened.
+// tlsRecords is the Merger's state for a flow whose TLS records may be decrypted.
 type tlsRecords struct {
 	conn     *seal.Conn
-	inner    parsers.Stream // of what is in the records
-	messages tls.Dissector  // of the handshake
+	inner    parsers.Stream // inner parses the decrypted application data.
+	messages tls.Dissector  // messages parses the handshake.
 }
 
-// records returns those of a flow that is new, nil where they are not to be opened.
+// records returns the TLS state for a new flow, or nil if the flow is not to be decrypted.
 func (m *Merger) records(f *flow) *tlsRecords {
 	if m.cfg.TLS == nil || f.Key.Proto != ip.TCP {
 		return nil
@@ -53,9 +52,8 @@ func (m *Merger) records(f *flow) *tlsRecords {
 	return nil
 }
 
-// scan finds the spans of the segment at hand, m.seg, in its payload as it is or, where its
-// records can be opened, in what is in them. It returns the payload that the spans are
-// of.
+// scan splits the payload of m.seg into m.spans, after decrypting it if possible. It returns the payload that the
+// spans refer to, and whether that is the decrypted form.
 func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 	seg := &m.seg
 	payload = seg.Payload()
@@ -74,14 +72,14 @@ func (m *Merger) scan(f *flow) (payload []byte, opened bool) {
 	}
 	m.spans = f.stream.Scan(m.cfg.Registry, seg, m.spans[:0])
 	if f.stream.Protocol() == m.tls {
-		m.countCarried(f)
+		m.countEncrypted(f)
 	}
 	return payload, false
 }
 
-// countCarried counts the protected records that begin in the segment at hand, of a server
-// whose connections are not to be opened or of a connection whose records are not found.
-func (m *Merger) countCarried(f *flow) {
+// countEncrypted counts the records that begin in the current segment and stay encrypted, because their server is
+// not configured for decryption or the record boundaries were lost.
+func (m *Merger) countEncrypted(f *flow) {
 	records := uint64(0)
 	for i := range m.spans {
 		if s := &m.spans[i]; s.Encrypted && s.At == 0 && s.Protocol == m.tls {
@@ -95,8 +93,8 @@ func (m *Merger) countCarried(f *flow) {
 	m.stats.TLS.Carried[seal.CarriedUnnamed] += records
 }
 
-// open opens a payload, where it can be, into m.opened. m.spans are those of what it
-// returns, and empty where nothing is known of it.
+// open tries to decrypt a payload into m.opened, and sets m.spans for the bytes that it returns. ok is false if
+// those are the unchanged payload. m.spans is empty if nothing is known about them.
 func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	m.opened, m.pieces, ok = r.conn.Out.Open(m.opened[:0], m.pieces[:0], seqnum.Value(m.seg.Seq), payload)
 	if out := &r.conn.Out; out.Missed {
@@ -110,14 +108,14 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if !ok {
 		b = payload
 	}
-	if !ok && r.conn.Out.Lost() { // nobody knows what it is, so it may be another protocol
+	if !ok && r.conn.Out.Lost() { // The record boundaries are lost, so this may be another protocol.
 		return b, false
 	}
 	at := 0
 	m.ticket = [2]int{}
 	for i := range m.pieces {
 		p := &m.pieces[i]
-		if !ok { // then all of them are plain, one behind the other
+		if !ok { // Nothing was decrypted, so the pieces lie back to back in the payload.
 			p.From, p.At, p.To = at, at, at+p.To-p.At
 		}
 		at = p.To
@@ -126,15 +124,15 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if rest := len(b) - at; rest > 0 && at > 0 {
 		m.spans = append(m.spans, parsers.OpaqueSpan(rest))
 	}
-	// The names of hellos and tickets are those of the whole lane, not of a domain.
+	// References to hellos and tickets are shared by the whole lane, so isolation forbids them.
 	if !ok && len(m.spans) > 0 && !r.conn.Out.Again && !m.cfg.Isolation.on() {
 		return m.hello(r, b)
 	}
 	return b, ok
 }
 
-// hello marks a payload that is a ClientHello, and puts the name of the ticket that is in it
-// in its place, where the peer knows it by name.
+// hello marks a payload that is a ClientHello. If the peer already knows the session ticket in it, hello replaces
+// the ticket with a reference and adjusts the spans.
 func (m *Merger) hello(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	at, end := m.ticket[0], m.ticket[1]
 	opened, prefix, named, ok := r.conn.AppendHello(m.opened[:0], payload, at, end)
@@ -157,7 +155,7 @@ func (m *Merger) hello(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	return m.opened, true
 }
 
-// piece appends the spans of a piece of b, of which the first has what leads to it.
+// piece appends the spans for one piece of b. The markers that precede the piece become part of its first span.
 func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	prefix, at, b := p.At-p.From, p.At, b[p.At:p.To]
 	first := len(m.spans)
@@ -168,7 +166,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 		b = b[head:]
 	}
 	switch {
-	case len(b) == 0 && p.Plain: // a marker is all that there is
+	case len(b) == 0 && p.Plain: // The piece consists only of markers.
 	case p.Closing:
 		m.spans = append(m.spans, parsers.OpaqueSpan(len(b)))
 	case messages:
@@ -183,7 +181,7 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	default:
 		m.spans = r.inner.ScanInner(m.cfg.Registry, &m.seg.Key, b, m.spans)
 	}
-	if p.Cut { // nobody says where the next message begins, but the next record
+	if p.Cut { // The message's end was omitted, so parsing restarts with the next record.
 		r.messages = tls.Dissector{TLS13: r.messages.TLS13}
 	}
 	if prefix == 0 {
@@ -201,8 +199,8 @@ func (m *Merger) piece(r *tlsRecords, p *seal.Piece, b []byte) {
 	}
 }
 
-// ended notes that the segment at hand ends its flow.
-func (m *Merger) ended(f *flow) {
+// noteClose tells the TLS connection if the current segment has FIN or RST.
+func (m *Merger) noteClose(f *flow) {
 	if f.records != nil && m.seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 {
 		f.records.conn.End(m.seg.Flags&parsers.FlagRST != 0)
 	}

@@ -27,7 +27,7 @@ func TestSpansThatAddUpAreTrusted(t *testing.T) {
 		for _, n := range tt.lens {
 			spans = append(spans, spanOf(n))
 		}
-		got := trust(spans, []byte("0123456789"))
+		got := validate(spans, []byte("0123456789"))
 		if trusted := len(got) == len(tt.lens) && got[0].Protocol == 1; trusted != tt.trust {
 			t.Errorf("%s: trusted %v", tt.name, trusted)
 		}
@@ -35,10 +35,10 @@ func TestSpansThatAddUpAreTrusted(t *testing.T) {
 			t.Errorf("%s: %+v, expected one opaque span", tt.name, got)
 		}
 	}
-	if got := trust(nil, nil); len(got) != 0 {
+	if got := validate(nil, nil); len(got) != 0 {
 		t.Errorf("no payload: %+v", got)
 	}
-	if got := trust([]parsers.Span{spanOf(1)}, nil); len(got) != 0 {
+	if got := validate([]parsers.Span{spanOf(1)}, nil); len(got) != 0 {
 		t.Errorf("no payload, and a span: %+v", got)
 	}
 }
@@ -83,7 +83,7 @@ func TestHolesThatCanBeRebuiltAreTrusted(t *testing.T) {
 		{"a mask", payload, []parsers.Hole{of(parsers.HoleMask, 2, 0)}, true},
 		{"a mask that is not the first", payload, []parsers.Hole{big(0, 1), of(parsers.HoleMask, 2, 0)}, false},
 	} {
-		got := trust([]parsers.Span{spanOf(len(tt.payload), tt.holes...)}, []byte(tt.payload))
+		got := validate([]parsers.Span{spanOf(len(tt.payload), tt.holes...)}, []byte(tt.payload))
 		if trusted := got[0].Protocol == 1; trusted != tt.trust {
 			t.Errorf("%s: trusted %v", tt.name, trusted)
 		}
@@ -94,7 +94,7 @@ func TestHolesThatCanBeRebuiltAreTrusted(t *testing.T) {
 		for i := range s.Holes {
 			s.Holes[i] = big(i, 1)
 		}
-		if got := trust([]parsers.Span{s}, []byte(payload)); (got[0].Protocol == 1) != (n == parsers.MaxHoles) {
+		if got := validate([]parsers.Span{s}, []byte(payload)); (got[0].Protocol == 1) != (n == parsers.MaxHoles) {
 			t.Errorf("%d holes are trusted, or not", n)
 		}
 	}
@@ -104,7 +104,7 @@ func TestHolesThatCanBeRebuiltAreTrusted(t *testing.T) {
 func TestHolesAreThoseOfTheirSpan(t *testing.T) {
 	digits := parsers.Hole{Off: 1, Len: 2, Kind: parsers.HoleDecimal}
 	for payload, trusted := range map[string]bool{"a12b34": true, "12ab34": false, "a1234b": false} {
-		got := trust([]parsers.Span{spanOf(3, digits), spanOf(3, digits)}, []byte(payload))
+		got := validate([]parsers.Span{spanOf(3, digits), spanOf(3, digits)}, []byte(payload))
 		if (len(got) == 2) != trusted {
 			t.Errorf("%s: %d spans", payload, len(got))
 		}
@@ -159,7 +159,7 @@ func TestMasksThatCanBePutOnAgainAreTrusted(t *testing.T) {
 		{parsers.Hole{Off: 9, Key: 7}, false},
 		{parsers.Hole{Off: -1, Key: 7}, false},
 	} {
-		if got := trustMask(&tt.hole, b); got != tt.trust {
+		if got := validMask(&tt.hole, b); got != tt.trust {
 			t.Errorf("%+v: trusted %v", tt.hole, got)
 		}
 	}

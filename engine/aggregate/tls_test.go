@@ -327,7 +327,7 @@ func TestSecretsCountForAFrame(t *testing.T) {
 	p := &l.ends[1].Merger.pending
 	secrets := len(p.list[0].Secrets)
 	const header = 20 + 32
-	if most := header + packetOverhead + len(s.Payload) + secrets; secrets < 48 || p.beside+len(p.store) < header+packetOverhead+secrets || p.beside+len(p.store) > most {
-		t.Errorf("%d bytes and %d, with %d of secrets", p.beside, len(p.store), secrets)
+	if most := header + packetOverhead + len(s.Payload) + secrets; secrets < 48 || p.overhead+len(p.store) < header+packetOverhead+secrets || p.overhead+len(p.store) > most {
+		t.Errorf("%d bytes and %d, with %d of secrets", p.overhead, len(p.store), secrets)
 	}
 }

@@ -2,14 +2,14 @@ package aggregate
 
 import "sheaf/parsers"
 
-// trust returns spans where they describe payload truly: their lengths add up,
-// and every hole can be rebuilt from its number. Else it returns one opaque
-// span: a scanner's mistake costs bytes, never correctness.
-func trust(spans []parsers.Span, payload []byte) []parsers.Span {
+// validate returns spans if they describe the payload correctly: their lengths add up, and every hole can be
+// rebuilt from its value. Otherwise it returns one opaque span, so that a parser's mistake costs bytes but never
+// corrupts a packet.
+func validate(spans []parsers.Span, payload []byte) []parsers.Span {
 	rest := payload
 	for i := range spans {
 		s := &spans[i]
-		if s.Len <= 0 || s.Len > len(rest) || !trustHoles(s, rest[:s.Len]) {
+		if s.Len <= 0 || s.Len > len(rest) || !validHoles(s, rest[:s.Len]) {
 			rest = payload
 			spans = spans[:0]
 			break
@@ -22,7 +22,7 @@ func trust(spans []parsers.Span, payload []byte) []parsers.Span {
 	return append(spans[:0], parsers.OpaqueSpan(len(payload)))
 }
 
-func trustHoles(s *parsers.Span, b []byte) bool {
+func validHoles(s *parsers.Span, b []byte) bool {
 	if s.NumHoles > parsers.MaxHoles {
 		return false
 	}
@@ -50,7 +50,7 @@ func trustHoles(s *parsers.Span, b []byte) bool {
 				return false
 			}
 		case parsers.HoleMask:
-			if k > 0 || !trustMask(h, b) {
+			if k > 0 || !validMask(h, b) {
 				return false
 			}
 		default:
