@@ -88,3 +88,44 @@ func TestLonePingDoesNotWaitUntilItIsRepeated(t *testing.T) {
 		}
 	}
 }
+
+func TestMostUrgentClassApplies(t *testing.T) {
+	const data, ack, ping = parsers.ClassData, parsers.ClassAck, parsers.ClassPing
+	for _, c := range []struct{ a, b, want parsers.Class }{
+		{ping, ping, ping}, {data, ack, data}, {data, ping, parsers.ClassUrgent}, {ack, parsers.ClassHeartbeat, ack},
+	} {
+		if got := Classes(0).With(c.a).With(c.b).mostUrgent(); got != c.want {
+			t.Errorf("classes %d and %d give %d, want %d", c.a, c.b, got, c.want)
+		}
+	}
+}
+
+func TestRetransmissionsAreRecognised(t *testing.T) {
+	var f Flow
+	for i, c := range []struct {
+		Packet
+		old bool
+	}{
+		{Packet{Seq: 1<<32 - 5, Len: 10}, false},
+		{Packet{Seq: 1<<32 - 5, Len: 10}, true},
+		{Packet{Seq: 4}, true},
+		{Packet{Seq: 5}, false},
+		{Packet{Seq: 1, Flags: parsers.FlagSYN}, false},
+	} {
+		if old := f.advance(&c.Packet); old != c.old {
+			t.Errorf("segment %d: old is %v", i, old)
+		}
+	}
+}
+
+func TestAcksAreCountedPerFrame(t *testing.T) {
+	s := defaults(t)
+	var f Flow
+	for range 2 {
+		for range busyAcks - 1 {
+			s.Add(ms, &Packet{TCP: true, Ack: 1}, &f, &Group{})
+		}
+		s.due(26*ms, ReasonAck)
+		s.flushed(ms)
+	}
+}

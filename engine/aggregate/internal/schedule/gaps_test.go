@@ -84,3 +84,18 @@ func TestUnexpectedBurstDoesNotGoOneByOne(t *testing.T) {
 	s.predict(&f[2], 0)
 	s.due(now+us+5*ms, ReasonWindow)
 }
+
+func TestEachTopicHasItsOwnGap(t *testing.T) {
+	var g gapPredictor
+	var h gapHistory
+	now := time.Second
+	for round := range 2 {
+		for topic, want := range []time.Duration{ms, 20 * ms, 300 * ms} {
+			gap, learned := g.observe(now, 5*ms, h[:], uint16(topic))
+			if learned != (round == 1) || learned && gap != want {
+				t.Errorf("round %d, topic %d: gap %v, learned %v", round, topic, gap, learned)
+			}
+			now += want
+		}
+	}
+}
