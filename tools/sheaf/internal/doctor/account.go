@@ -22,6 +22,13 @@ type account struct {
 	privilege.User
 	service bool  // service is true if systemd runs the gateway.
 	err     error // err says why the service's user is unknown.
+	// promised lists the directories that systemd will give to the user, with their contents, when it
+	// starts the service.
+	promised []string
+}
+
+func (a *account) isPromised(path string) bool {
+	return slices.ContainsFunc(a.promised, func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") })
 }
 
 // name returns the user's name, or else its number.
@@ -36,7 +43,7 @@ func (a *account) name() string {
 	return id
 }
 
-const showService = "systemctl show -p ExecStart -p MainPID -p User -p Group -p SupplementaryGroups sheaf.service"
+const showService = "systemctl show -p ExecStart -p MainPID -p User -p Group -p SupplementaryGroups -p StateDirectory sheaf.service"
 
 // findAccount returns the user of the running gateway. Without one, it returns the user of the
 // service that would run the configuration, or else the current user.
@@ -53,7 +60,15 @@ func (d *doctor) findAccount(ctx context.Context) account {
 		return account{User: privilege.User{UID: os.Geteuid()}}
 	}
 	u, err := lookUpUser(cmp.Or(unit["User"], "0"), unit["Group"], strings.Fields(unit["SupplementaryGroups"]))
-	return account{User: u, service: true, err: err}
+	a := account{User: u, service: true, err: err}
+	for name := range strings.FieldsSeq(unit["StateDirectory"]) {
+		// systemd changes the contents only if the directory itself has another owner.
+		dir := d.host.file("/var/lib/" + name)
+		if owner, err := ownerOf(dir); err == nil && int(owner) != u.UID {
+			a.promised = append(a.promised, dir)
+		}
+	}
+	return a
 }
 
 // serviceProperties returns the properties of sheaf.service, or nil unless it runs the configuration.
@@ -106,7 +121,7 @@ func lookUpUser(name, group string, more []string) (u privilege.User, err error)
 // asGateway calls f as the gateway's user if that is possible, and as the current user otherwise.
 // checkFileAccess reports if it is not possible.
 func (d *doctor) asGateway(f func()) {
-	if a := &d.account; a.err != nil || a.IsCurrent() || a.Do(f) != nil {
+	if a := &d.account; a.err != nil || a.IsCurrent() || a.isPromised(d.cfg.PeersDir) || a.Do(f) != nil {
 		f()
 	}
 }
@@ -122,7 +137,7 @@ func (d *doctor) checkFileAccess() {
 	if config, _ := filepath.Abs(d.path); a.service { // systemd reads this key, and passes a copy.
 		needs = slices.DeleteFunc(needs, func(n engine.Need) bool {
 			path, _ := filepath.Abs(n.Path)
-			return path == filepath.Join(filepath.Dir(config), "key")
+			return path == filepath.Join(filepath.Dir(config), "key") || a.isPromised(path)
 		})
 	}
 	var denied []engine.Need

@@ -60,6 +60,19 @@ func TestFilesAreCheckedAsTheServiceUser(t *testing.T) {
 	x.wantFinding("file access", "FAIL privileges cannot find the user of sheaf.service")
 }
 
+// Until the service first starts, its state directory belongs to root.
+func TestStateDirectoryBeforeFirstStart(t *testing.T) {
+	x, u := newServiceHub(t)
+	state := x.host.file("/var/lib/sheaf")
+	x.set(t, "/var/lib/sheaf/peers/.keep", "")
+	x.config = strings.Replace(x.config, "'peers'", "'"+state+"/peers'", 1)
+	x.outputs[showService] += "StateDirectory=sheaf\n"
+	x.wantFinding("configuration", "1 peer")
+	x.wantFinding("file access", "ok privileges")
+	clitest.Must(t, os.Chown(state, u.UID, u.GID))
+	x.wantFinding("file access", "FAIL privileges")
+}
+
 func TestServiceOfAnotherConfigurationIsIgnored(t *testing.T) {
 	x, _ := newServiceHub(t)
 	x.outputs[showService] = strings.Replace(x.outputs[showService], "sheaf.toml", "other", 1)
