@@ -3,59 +3,155 @@
 package simulate
 
 import (
+	"flag"
 	"fmt"
-	"path"
+	"os"
 	"slices"
 	"testing"
 )
 
-// A miss is a figure that does not reach its target.
+// A miss is a figure that does not reach its target in one cell.
 type miss struct {
-	tests  string // tests is a pattern for [path.Match].
+	cell   string // cell is the name of the test.
 	figure string
-	worst  float64 // worst is the highest figure that has been measured.
-	bound  float64 // bound is the figure beyond which the test reports a regression.
+	// oneIn says that the figure misses in about one of so many runs, or is always. Figures vary
+	// because of the gateways' jitter and the order of goroutines.
+	oneIn int
+	bound float64 // bound is the figure beyond which the test reports a regression.
 }
 
-// knownMisses lists the figures that miss their targets.
+const always = 0
+
+// knownMisses lists the figures that miss their targets. To check the occasional ones, repeat
+// their tests with -count or SEEDS.
 var knownMisses = []miss{
 	// The figure includes the headers of the packets that hosts send during the recovery, and
-	// the TCP probes that are under way when the link returns.
-	{"TestTargetOutage/iridium/*/*", "extra bytes", 1800, 2500},
-	{"TestTargetOutage/*/*/*", "extra bytes", 1270, 1700},
+	// the TCP probes that are under way when the link returns. It reaches 1,310 bytes, and 2,320
+	// on iridium.
+	{"TestTargetOutage/100ms/5s/from-site", "extra bytes", 10, 1700},
+	{"TestTargetOutage/100ms/20s/from-site", "extra bytes", 200, 1700},
+	{"TestTargetOutage/100ms/20s/from-hub", "extra bytes", 200, 1700},
+	{"TestTargetOutage/100ms/2m0s/from-site", "extra bytes", 100, 1700},
+	{"TestTargetOutage/100ms/2m0s/from-hub", "extra bytes", 10, 1700},
+	{"TestTargetOutage/100ms/10m0s/from-site", "extra bytes", 10, 1700},
+	{"TestTargetOutage/100ms/10m0s/from-hub", "extra bytes", 30, 1700},
+	{"TestTargetOutage/nat/5s/from-site", "extra bytes", 10, 1700},
+	{"TestTargetOutage/nat/20s/from-hub", "extra bytes", 100, 1700},
+	{"TestTargetOutage/nat/2m0s/from-site", "extra bytes", 100, 1700},
+	{"TestTargetOutage/nat/2m0s/from-hub", "extra bytes", 10, 1700},
+	{"TestTargetOutage/nat/10m0s/from-site", "extra bytes", 10, 1700},
+	{"TestTargetOutage/nat/10m0s/from-hub", "extra bytes", 10, 1700},
+	{"TestTargetOutage/iridium/5s/from-site", "extra bytes", 30, 2500},
+	{"TestTargetOutage/iridium/5s/from-hub", "extra bytes", always, 2500},
+	{"TestTargetOutage/iridium/20s/from-site", "extra bytes", 200, 2500},
+	{"TestTargetOutage/iridium/20s/from-hub", "extra bytes", 1, 2500},
+	{"TestTargetOutage/iridium/2m0s/from-site", "extra bytes", 2, 2500},
+	{"TestTargetOutage/iridium/2m0s/from-hub", "extra bytes", 1, 2500},
+	{"TestTargetOutage/iridium/10m0s/from-site", "extra bytes", 2, 2500},
+	{"TestTargetOutage/iridium/10m0s/from-hub", "extra bytes", 1, 2500},
 	// The outage ends before the hub's first retransmission timeout, and the repair then takes
-	// another round trip.
-	{"TestTargetOutage/iridium/5s/*", "seconds to recover", 5.4, 6.5},
-	// Each of 60 outages costs a ping and a retransmission.
-	{"TestTargetMatrix/flap/1x30s", "bytes relative to budget", 1.001, 1.15},
-	// Repeated losses pause thin datagrams, and each frame on the stream costs a QUIC ACK. Most
-	// runs stay below plain.
-	{"TestTargetMatrix/geo3/*", "bytes relative to budget", 1.3, 1.6},
-	// A ping finds the link up to a second after it returns. Here plain's retransmission happens
-	// to come sooner, which makes the target 4.75 s.
-	{"TestTargetMatrix/blip/fan20", "p99 seconds, lower bound", 5.6, 6.5},
-	// In some runs the start of the transfer overflows the link's buffer once. The target is 0.34 s.
-	{"TestTargetAlarms/mqtt-*", "p99 seconds", 0.5, 0.9},
-	// With steady traffic there are no keepalives to save.
-	{"TestTargetMetered/*/*", "bytes relative to default", 1.013, 1.03},
+	// another round trip. That makes up to 6 s.
+	{"TestTargetOutage/iridium/5s/from-hub", "seconds to recover", always, 6.5},
+	// Each of 60 outages costs a ping and a retransmission, which uses up nearly all of the budget.
+	{"TestTargetMatrix/flap/1x30s", "bytes relative to budget", 50, 1.15},
+	// Repeated losses pause thin datagrams, and each frame on the stream costs a QUIC ACK. The
+	// figure reaches 1.3.
+	{"TestTargetMatrix/geo3/1x1s", "bytes relative to budget", 6, 1.6},
+	{"TestTargetMatrix/geo3/5x10s", "bytes relative to budget", 6, 1.6},
+	{"TestTargetMatrix/geo3/20x10s", "bytes relative to budget", 6, 1.6},
+	{"TestTargetMatrix/geo3/cmd", "bytes relative to budget", 50, 1.6},
+	// A ping finds the link up to a second after it returns, which makes up to 5.7 s. If plain's
+	// retransmission happens to come sooner, the target is 4.75 s.
+	{"TestTargetMatrix/blip/fan20", "p99 seconds, lower bound", 5, 6.5},
+	// In some runs the start of the transfer overflows the link's buffer once. The figure then
+	// reaches 0.5 s, and the target is 0.34 s.
+	{"TestTargetAlarms/mqtt-down", "p99 seconds", 50, 0.9},
+	{"TestTargetAlarms/mqtt-up", "p99 seconds", 50, 0.9},
+	{"TestTargetAlarms/mqtt-down-4", "p99 seconds", 50, 0.9},
+	// With steady traffic there are no keepalives to save, and one packet can decide. The figure
+	// reaches 1.013.
+	{"TestTargetMetered/nat-0s/1x1s", "bytes relative to default", 1, 1.03},
+	{"TestTargetMetered/nat-0s/1x30s", "bytes relative to default", always, 1.03},
+	{"TestTargetMetered/nat-0s/5x10s", "bytes relative to default", 10, 1.03},
+	{"TestTargetMetered/nat-0s/20x10s", "bytes relative to default", 4, 1.03},
+	{"TestTargetMetered/nat-0s/cmd", "bytes relative to default", always, 1.03},
+	{"TestTargetMetered/nat-0s/fan20", "bytes relative to default", 4, 1.03},
+	{"TestTargetMetered/nat-30s/1x1s", "bytes relative to default", 1, 1.03},
+	{"TestTargetMetered/nat-30s/5x10s", "bytes relative to default", 10, 1.03},
+	{"TestTargetMetered/nat-30s/20x10s", "bytes relative to default", 4, 1.03},
+	{"TestTargetMetered/nat-30s/fan20", "bytes relative to default", 4, 1.03},
 }
 
-// atMost prints a figure and fails the test if it exceeds its target or, for a known miss,
-// its regression bound.
+// staleAfter returns how many runs in a row must meet the target to show that the miss is gone.
+// By chance, that happens less than once in 400 million times.
+func (m miss) staleAfter() int { return max(20*m.oneIn, 1) }
+
+// metInARow counts for each known miss that has been measured how often it has met its target
+// since it last missed. The tests do not run in parallel.
+var metInARow = map[miss]int{}
+
+// judge records a figure of a known miss, and returns what is wrong with it.
+func (m miss) judge(got, target float64) error {
+	if metInARow[m]++; got > target {
+		metInARow[m] = 0
+	}
+	switch {
+	case !(got <= max(target, m.bound)):
+		return fmt.Errorf("the known miss exceeds its bound of %g", m.bound)
+	case metInARow[m] >= m.staleAfter():
+		return fmt.Errorf("it has met the target %d times in a row; remove it from knownMisses", metInARow[m])
+	}
+	return nil
+}
+
+// atMost prints a figure and fails the test if it exceeds its target. A known miss fails if it
+// exceeds its bound, or if it no longer misses.
 func atMost(t *testing.T, figure string, got, target float64) {
 	t.Helper()
 	line := fmt.Sprintf("%s: %.4g, target %.4g", figure, got, target)
-	var known miss
-	if i := slices.IndexFunc(knownMisses, func(m miss) bool {
-		matches, _ := path.Match(m.tests, t.Name())
-		return matches && m.figure == figure
-	}); i >= 0 && got > target {
-		known = knownMisses[i]
-		line += fmt.Sprintf(" (KNOWN MISS: measured up to %g, bound %g)", known.worst, known.bound)
-	}
-	if got <= max(target, known.bound) {
+	i := slices.IndexFunc(knownMisses, func(m miss) bool { return m.cell == t.Name() && m.figure == figure })
+	switch {
+	case i >= 0:
+		if err := knownMisses[i].judge(got, target); err != nil {
+			t.Errorf("%s: %v", line, err)
+		} else {
+			t.Logf("%s (KNOWN MISS, bound %g)", line, knownMisses[i].bound)
+		}
+	case got <= target:
 		t.Log(line)
-	} else {
+	default:
 		t.Error("MISSED", line)
+	}
+}
+
+// checkMissesExist returns the exit code for a run of the tests that has ended with the given one.
+// If all tests have run, each known miss must have been measured.
+func checkMissesExist(code int) int {
+	filtered := func(name string) bool { return flag.Lookup(name).Value.String() != "" }
+	if code != 0 || len(metInARow) == 0 || slices.ContainsFunc([]string{"test.run", "test.skip"}, filtered) {
+		return code
+	}
+	for _, m := range knownMisses {
+		if _, ok := metInARow[m]; !ok {
+			fmt.Fprintf(os.Stderr, "FAIL: knownMisses lists %q of %s, which no test measures\n", m.figure, m.cell)
+			code = 1
+		}
+	}
+	return code
+}
+
+func TestKnownMissMustStillMiss(t *testing.T) {
+	const target, bound = 1, 2
+	for oneIn, runs := range map[int]int{always: 1, 3: 60} {
+		m := miss{t.Name(), "figure", oneIn, bound}
+		defer delete(metInARow, m)
+		if m.judge(bound+0.1, target) == nil || m.judge(bound, target) != nil {
+			t.Errorf("one in %d: the bound is not %d", oneIn, bound)
+		}
+		for run := 1; run <= runs; run++ {
+			if err := m.judge(target, target); (err != nil) != (run == runs) {
+				t.Errorf("one in %d, run %d: %v", oneIn, run, err)
+			}
+		}
 	}
 }

@@ -152,7 +152,7 @@ func TestMain(m *testing.M) {
 		if os.Getenv("GOGC") == "" {
 			debug.SetGCPercent(400)
 		}
-		os.Exit(m.Run())
+		os.Exit(checkMissesExist(m.Run()))
 	}
 	if err := runSeeded(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
