@@ -11,10 +11,10 @@ import (
 	"sheaf/parsers"
 )
 
-// same tells whether two costs are, but for rounding.
+// same reports whether two costs are equal, apart from rounding.
 func same(a, b float64) bool { return math.Abs(a-b) < 1e-6 }
 
-// parts checks what an account holds of each part.
+// parts checks the bytes that an account attributes to each part.
 func (a *account) parts(t *testing.T, in [NumParts]uint64, out [NumParts]float64) {
 	t.Helper()
 	for i := range NumParts {
@@ -24,7 +24,7 @@ func (a *account) parts(t *testing.T, in [NumParts]uint64, out [NumParts]float64
 	}
 }
 
-// event checks what an account holds of an event.
+// is checks the counters of one topic.
 func (s *Stats) is(t *testing.T, key EventKey, messages, in uint64, out float64) {
 	t.Helper()
 	e := s.Messages[key]
@@ -35,7 +35,7 @@ func (s *Stats) is(t *testing.T, key EventKey, messages, in uint64, out float64)
 	}
 }
 
-// twoClients is a group of the same message to two clients, with 40 bytes of headers each.
+// twoClients returns a group with the same message for two clients, each with 40 bytes of headers.
 func twoClients(t *testing.T, m *Merger, message []byte) *codec.Group {
 	t.Helper()
 	n := len(m.pending.list)
@@ -88,7 +88,7 @@ func TestAcknowledgementsWithAMessageAreNotApart(t *testing.T) {
 	}
 }
 
-// What a scanner says of where a body begins is not trusted.
+// A parser may report a wrong offset for the body.
 func TestTopicsAreNoMoreThanThePayload(t *testing.T) {
 	for split, topics := range map[int]uint64{16: 32, 17: 34, 18: 34, 99: 34} {
 		g := twoClients(t, newMerger(t, Config{}), codectest.Publish("a/b", "0123456789", 0))
@@ -115,8 +115,7 @@ func TestPacketsAsTheyAreAreCountedApart(t *testing.T) {
 	}
 }
 
-// What frames take themselves is what no group has: the head, and what is beyond the
-// control field and the literals.
+// PartFrames counts what belongs to no group: the head of the control field, and the envelope.
 func TestFramesThemselvesCost(t *testing.T) {
 	a := account{stats: &Stats{}}
 	a.frame(nil, 12, 6, 0)
@@ -124,7 +123,7 @@ func TestFramesThemselvesCost(t *testing.T) {
 	a.parts(t, [NumParts]uint64{}, [NumParts]float64{PartFrames: 1.5 + 6 + 0.5 + 7})
 }
 
-// Compressed literals are shared out by how long each was before.
+// Compressed literals are attributed in proportion to their uncompressed sizes.
 func TestLiteralsAreSharedOut(t *testing.T) {
 	m := newMerger(t, Config{})
 	twoClients(t, m, append(codectest.Publish("a", "one", 0), codectest.Publish("b", "two", 0)...))
@@ -181,7 +180,7 @@ func TestHitsAreCounted(t *testing.T) {
 	}
 }
 
-// spanIn is a span of an event in a template, which begins at a place in its message.
+// spanIn returns a span of a topic and template that begins at offset at of its message.
 func spanIn(template uint32, key uint64, at int, event string) *codec.Span {
 	s := &codec.Span{Advice: codec.Advice{Key: key, At: at, Event: []byte(event), Protocol: 1, Template: template}}
 	return s
@@ -196,7 +195,7 @@ func TestTemplateKnowsItsEvent(t *testing.T) {
 	if a.event(spanIn(5, 77, 0, "what nobody looks at")) != first || len(a.stats.Messages) != 1 {
 		t.Error("the template does not know its event")
 	}
-	// a template that is used anew, for another key or for another place in a message
+	// The template is reused for another key, or for another offset in a message.
 	if got := a.event(spanIn(5, 78, 0, "b")); got == first || got != a.stats.Messages[EventKey{Protocol: 1, Event: "b"}] {
 		t.Error("another key is counted as the event before")
 	}
@@ -222,7 +221,7 @@ func TestTemplateOfSeveralEventsKnowsNone(t *testing.T) {
 	}
 }
 
-// Events are counted apart also where messages are compared whatever their event.
+// Topics are counted separately even if similarity ignores them.
 func TestEventsAreCountedWhateverIsCompared(t *testing.T) {
 	for _, by := range []Similarity{ByAll, ByEvent, ByName, ByLength, ByContent, ByNothing} {
 		m := newMerger(t, Config{Similarity: by})
@@ -250,15 +249,14 @@ func TestEventThatGaveWayIsCountedAnew(t *testing.T) {
 	}
 	got := a.event(spanIn(5, 77, 0, "a"))
 	if got == old || got == rest || got != a.stats.Messages[EventKey{Protocol: 1, Event: "a"}] {
-		t.Error("it is not counted anew")
+		t.Error("it is not counted from zero again")
 	}
 	if a.event(spanIn(5, 77, 0, "")) != got {
 		t.Error("the template does not know where")
 	}
 }
 
-// What is counted of the frames of a lane comes to their bytes, whatever is in them, and
-// what came in to that of the packets.
+// The parts add up to the bytes of the frames and of the packets, for any traffic.
 func TestPartsComeToTheWhole(t *testing.T) {
 	p := newPair(t, Config{})
 	f := codectest.NewFanout(20)
@@ -284,7 +282,7 @@ func TestPartsComeToTheWhole(t *testing.T) {
 		if s.BytesFrames != uint64(p.bytes[d]) || s.Frames != uint64(p.count[d]) {
 			t.Errorf("direction %d: %d bytes in %d frames, %d in %d were seen", d, s.BytesFrames, s.Frames, p.bytes[d], p.count[d])
 		}
-		// each control field ends with a byte that is not full
+		// Each control field ends with a partly used byte.
 		if diff := float64(s.BytesFrames) - out; diff < -1 || diff > 1.5*float64(s.Frames) {
 			t.Errorf("direction %d: parts of %.1f bytes out, %d in all, %d frames", d, out, s.BytesFrames, s.Frames)
 		}

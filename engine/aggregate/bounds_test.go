@@ -42,7 +42,7 @@ func TestFrameIsFullAtEachOfItsBounds(t *testing.T) {
 	}
 }
 
-// What is full goes at once and takes no more; the next frame takes as much.
+// A full frame is due at once and takes no more packets. The next frame has the same capacity.
 func TestFullFrameTakesNoMore(t *testing.T) {
 	limits := wire.DefaultLimits
 	limits.Packets = 3
@@ -72,7 +72,7 @@ func TestFullFrameTakesNoMore(t *testing.T) {
 	}
 }
 
-// What waits beside the bodies: headers, and so much for each packet.
+// Headers and a fixed overhead per packet count towards the frame's size limit.
 func TestHeadersCountForABound(t *testing.T) {
 	m := newMerger(t, Config{})
 	s := data(1, "alike")
@@ -98,7 +98,7 @@ func TestOnlyWhatCanBeAPacketIsCarried(t *testing.T) {
 	for n, ok := range map[int]bool{0: false, 1: true, wire.MaxPacket: true, wire.MaxPacket + 1: false} {
 		m := newMerger(t, Config{})
 		err := m.Add(0, make([]byte, n))
-		if ok != (err == nil) || !ok && err != ErrLength { // bare, as Add says
+		if ok != (err == nil) || !ok && err != ErrLength { // Add promises not to wrap the error.
 			t.Errorf("%d bytes: %v", n, err)
 		}
 		s := m.Stats()
@@ -108,8 +108,8 @@ func TestOnlyWhatCanBeAPacketIsCarried(t *testing.T) {
 	}
 }
 
-// A reader takes a frame of as many packets and bytes as its limits allow and none of
-// more, whether they are a group, groups of one or go as they are.
+// An Expander accepts a frame at its limits of packets and bytes, and refuses one beyond them, however the packets
+// are grouped.
 func TestExpanderBoundsFrames(t *testing.T) {
 	const n = 20
 	for name, packet := range map[string]func(client int) []byte{

@@ -10,8 +10,8 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// captures returns those of the project. Those that are shared between checkouts, and
-// all of each, the tests of package codec go through.
+// captures returns the captures in testdata. The tests of package codec also cover the external ones, at full
+// length.
 func captures(t *testing.T) []string {
 	t.Helper()
 	all, err := filepath.Glob("../../testdata/*.pcap*")
@@ -21,34 +21,32 @@ func captures(t *testing.T) []string {
 	return all
 }
 
-// replay carries packets over, under the default limits or with tables of n places.
+// replay sends packets through a lane with the default limits, or with tables of n entries.
 func replay(t *testing.T, n int, all []codectest.Captured) {
 	cfg := Config{}
 	if n > 0 {
 		cfg.Limits = small(n)
 	}
 	p := newPair(t, cfg)
-	p.long = n > 0 // a body is an edit of what there is, which is mostly unlike it
+	p.long = n > 0 // With tiny tables, a body is often coded as an edit of an unrelated one.
 	for _, c := range all {
 		p.run(c.Way, c.At, c.Data)
 	}
 	p.settle(1 << 62)
 }
 
-// Captures of real hosts come through, and the ends remember the same, whether the tables
-// have their own sizes or are always full.
+// Real captures are rebuilt exactly and both ends keep the same state, also when the tables are always full.
 func TestCaptures(t *testing.T) {
 	for i, name := range captures(t) {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			all := codectest.Load(t, name, 8_000)
 			replay(t, 0, all)
-			replay(t, 2+i%7, all[:min(len(all), 2_000)]) // frames of few packets, each compared
+			replay(t, 2+i%7, all[:min(len(all), 2_000)]) // These frames are small, and the state is compared after each.
 		})
 	}
 }
 
-// All captures at once in one lane: hundreds of clients and dozens of protocols, of
-// which many have the same addresses.
+// All captures share one lane, with hundreds of clients and dozens of protocols, and many equal addresses.
 func TestMixedCaptures(t *testing.T) {
 	var all []codectest.Captured
 	for _, name := range captures(t) {

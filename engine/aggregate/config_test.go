@@ -19,7 +19,7 @@ func TestLaneNeedsARegistryAndLimits(t *testing.T) {
 	}
 }
 
-// What a Config leaves out has its default, and what is below zero is turned off.
+// Zero selects the default, and a negative value disables the feature.
 func TestDefaultsOfAConfig(t *testing.T) {
 	c := Config{}.withDefaults()
 	if c.Window != 5*time.Millisecond || c.Quiet != time.Millisecond || c.AckWait != 100*time.Millisecond || c.PingWait != 100*time.Millisecond ||

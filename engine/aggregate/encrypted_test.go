@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// records returns n rounds of TLS records as 20 clients get them, each a packet.
+// records returns n rounds of TLS records for 20 clients, one per packet.
 func records(n int) (list [][]byte) {
 	random := rand.NewChaCha8([32]byte{7})
 	var clients [20]segment
@@ -30,9 +30,8 @@ func records(n int) (list [][]byte) {
 	return list
 }
 
-// Ciphertext costs what it is, and no more than the heads of its records beyond what it
-// costs where nothing is known of it. Nothing is looked for in it, all of it has one
-// template, and the counts of its messages come to what it cost.
+// Recognised ciphertext costs its own size, and at most its record headers more than unrecognised ciphertext. It
+// is not searched for similar bodies, it uses one template, and its statistics add up.
 func TestEncrypted(t *testing.T) {
 	packets := records(60)
 	opaque := builtin.Registry()
@@ -62,7 +61,7 @@ func TestEncrypted(t *testing.T) {
 	if stats.Hits != ([NumHits]uint64{}) || stats.NoHits != uint64(len(packets)) {
 		t.Errorf("hits %v, none %d, of %d packets", stats.Hits, stats.NoHits, len(packets))
 	}
-	if n := codectest.Size(known.ends[0].Merger.encoder) - 20; n != 1 { // beside the contexts
+	if n := codectest.Size(known.ends[0].Merger.encoder) - 20; n != 1 { // The size excludes the contexts.
 		t.Errorf("%d templates", n)
 	}
 	id, _ := builtin.Registry().Lookup("tls")
@@ -79,7 +78,7 @@ func TestEncrypted(t *testing.T) {
 	t.Logf("%d packets, %d of payload: %d in frames, %d where it is opaque", len(packets), payload, known.bytes[0], unknown.bytes[0])
 }
 
-// An encrypted record that comes again at once costs no second copy.
+// An immediate retransmission of an encrypted record is not sent in full again.
 func TestEncryptedAgain(t *testing.T) {
 	p := newPair(t, Config{})
 	packets := records(2)
@@ -125,7 +124,7 @@ func BenchmarkEncrypted(b *testing.B) {
 	}
 }
 
-// Of a message that goes as an edit, the head is not unlike: the count may be a little short.
+// The count may be slightly low, because the header of an edited message does not count as Unlike.
 func TestUnsaved(t *testing.T) {
 	for name, c := range map[string]struct {
 		head              string

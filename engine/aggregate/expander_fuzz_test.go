@@ -17,12 +17,11 @@ import (
 
 var fuzzRegistry = builtin.Registry()
 
-// fuzzGCPercent halves the time of a script, whose 2.6 MB of models would each be a collection.
+// fuzzGCPercent halves the time of a script, whose 2.6 MB of models would otherwise trigger a collection each.
 const fuzzGCPercent = 800
 
-// expandScript has a lane with tables of 2 to 8 places read the frames of a script, with
-// whatever digest they need, and answer some. It returns how many frames with packets were
-// taken, and why the next was not.
+// expandScript feeds a script's frames, with correct digests, to a lane with tables of 2 to 8 entries, and answers
+// some of them. It returns the number of accepted frames with packets, and the error for the next one.
 func expandScript(t tester, s forge.Script) (taken int, err error) {
 	cfg := Config{Registry: fuzzRegistry, Limits: small(2 + s.Choose(7))}
 	theirs := codec.Config{Similarity: ByAll, Private: s.Choose(4) == 3}
@@ -78,15 +77,15 @@ func expandScript(t tester, s forge.Script) (taken int, err error) {
 	return taken, nil
 }
 
-// randomScript returns the n-th of some, of 50 to 500 bytes.
+// randomScript returns script number n, of 50 to 500 bytes.
 func randomScript(n int) []byte {
 	b := make([]byte, 50+n%10*50)
 	_, _ = rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(b)
 	return b
 }
 
-// FuzzExpander: frames that keep the rules are taken, however odd; all others are refused, or
-// stay inside the limits of packets, work and memory.
+// FuzzExpander checks that valid frames are accepted, however unusual. Any other frame must be refused or stay
+// within the limits of packets, work and memory.
 func FuzzExpander(f *testing.F) {
 	defer debug.SetGCPercent(debug.SetGCPercent(fuzzGCPercent))
 	for n := range 40 {
@@ -95,8 +94,7 @@ func FuzzExpander(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) { _, _ = expandScript(t, script) })
 }
 
-// Even inputs that no fuzzer has chosen get past frames with packets, and to many of the
-// checks behind them.
+// Even random scripts must get frames accepted and reach many of the decoder's checks.
 func TestFuzzExpanderReaches(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(fuzzGCPercent))
 	const inputs = 1000

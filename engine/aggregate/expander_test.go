@@ -76,9 +76,9 @@ func TestBrokenFramesEndTheEpoch(t *testing.T) {
 	})
 }
 
-// A frame with anything behind its decisions, or with less, is none.
+// A control field with extra or missing bytes is refused.
 func TestFramesEndWithTheirDecisions(t *testing.T) {
-	noise := string(bytes.Repeat([]byte{0x9c, 0x13, 0xe7, 0x4a, 0xd1}, 30)) // goes beside the control field
+	noise := string(bytes.Repeat([]byte{0x9c, 0x13, 0xe7, 0x4a, 0xd1}, 30)) // These bytes become literals.
 	beside := 0
 	for _, tt := range []struct {
 		name string
@@ -119,7 +119,7 @@ func TestFramesEndWithTheirDecisions(t *testing.T) {
 	}
 }
 
-// Frames come one behind the other, and the packets of each are kept until the next.
+// Expand takes one frame from a buffer of several, and its packets stay valid until the next call.
 func TestExpanderTakesOneFrameAtATime(t *testing.T) {
 	p := newPair(t, Config{})
 	m, x := &p.ends[0].Merger, &p.ends[1].Expander
@@ -148,7 +148,7 @@ func TestExpanderTakesOneFrameAtATime(t *testing.T) {
 	}
 }
 
-// A digest that is not that of the packets is told as what it is.
+// A wrong digest is reported as ErrDigest.
 func TestDigestIsOfThePackets(t *testing.T) {
 	p := newPair(t, Config{})
 	add(t, &p.ends[0].Merger, 0, ack(1, 5).Packet())
@@ -163,7 +163,7 @@ func TestDigestIsOfThePackets(t *testing.T) {
 	}
 }
 
-// The streams of the peer are told with where they are, those of TCP only.
+// Streams reports the peer's TCP flows with their sequence numbers, and no other flows.
 func TestStreamsOfThePeer(t *testing.T) {
 	p := newPair(t, Config{})
 	s := data(1, "alike")

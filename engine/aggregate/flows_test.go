@@ -11,8 +11,8 @@ import (
 	"sheaf/parsers"
 )
 
-// announced returns a Merger and the flows of n clients, which the peer knows and which
-// were used last at 0 s, 1 s, 2 s and so on. The next of them to be looked at is the first.
+// announced returns a Merger with n flows that the peer knows, last used at 0 s, 1 s, 2 s and so on. The next
+// search for an idle flow starts at the first.
 func announced(t *testing.T, n int) (*Merger, []*flow) {
 	t.Helper()
 	m := newMerger(t, Config{})
@@ -46,7 +46,7 @@ func keyOf(t *testing.T, s segment) parsers.FlowKey {
 	return seg.Key
 }
 
-// consistent checks that the table and the list of flows have the same.
+// consistent reports whether the map and the list hold the same flows.
 func (t *flows) consistent() bool {
 	for i, f := range t.all {
 		if f.index != i || t.byKey[f.Key] != f {
@@ -223,7 +223,7 @@ func TestFlowsThatAreNotAnnouncedHaveNothingToGive(t *testing.T) {
 	}
 }
 
-// New flows are called by the CIDs of those that gave way, in the order of the frame.
+// New flows take the CIDs of evicted ones, in their order in the frame.
 func TestNewFlowsTakeTheirNumbersInOrder(t *testing.T) {
 	limits := wire.DefaultLimits
 	limits.Flows = 3
@@ -251,8 +251,7 @@ func TestNewFlowsTakeTheirNumbersInOrder(t *testing.T) {
 	}
 }
 
-// A flow that was forgotten is announced again when it comes back, whether tables are
-// full at once or after a while, and nothing is lost.
+// An evicted flow is announced again when it returns, and no packet is lost.
 func TestFlowsComeBack(t *testing.T) {
 	limits := wire.Limits{Flows: 8, Templates: 3, Bodies: 300, Packets: 64, Bytes: 1 << 17}
 	p := newPair(t, Config{Limits: limits})
@@ -269,7 +268,7 @@ func TestFlowsComeBack(t *testing.T) {
 		if got := len(m.flows.all); got > 8 || !m.flows.consistent() {
 			t.Errorf("%d flows are kept with a limit of 8", got)
 		}
-		// all but the last 8 gave way
+		// All but the last 8 were evicted.
 		if s := m.Stats(); s.Contexts != 25*12 || s.Evicted != s.Contexts-8 {
 			t.Errorf("%d contexts were announced, %d gave way", s.Contexts, s.Evicted)
 		}

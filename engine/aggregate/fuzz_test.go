@@ -11,7 +11,7 @@ import (
 	"sheaf/engine/wire"
 )
 
-// bases are packets that fuzzing starts from.
+// bases returns the packets that fuzzing mutates.
 func bases() [][]byte {
 	tcp := segment{Client: 1, Port: 1, Flags: 0x18, Window: 64, Seq: 1000, Ack: 2000, ID: 5, TSval: 100, TSecr: 50}
 	var out [][]byte
@@ -32,8 +32,7 @@ func bases() [][]byte {
 	out = append(out, codectest.SYN(), codectest.UDP(), codectest.ICMP(), codectest.Fragment(), codectest.IPv6TCP())
 	tcp.Options = codectest.SACKOption([2]uint32{500, 600}, [2]uint32{300, 400})
 	out = append(out, tcp.Packet())
-	// WebSocket, masked, from a flow of its own: whole frames, one with two
-	// messages, and one in three segments.
+	// A masked WebSocket flow has whole frames, one frame with two messages, and one in three segments.
 	two := frame(0x0badcafe, append(codectest.Publish("m/1", "one", 3), codectest.Publish("m/2", "two", 0)...))
 	large := frame(0x12345678, codectest.Publish("m/large", string(make([]byte, 2000)), 9))
 	s := segment{Client: 5, Port: 7, Flags: 0x18, Window: 64, Seq: 5000, Ack: 6000, TSval: 70, TSecr: 80}
@@ -46,14 +45,13 @@ func bases() [][]byte {
 	return out
 }
 
-// play reads a script of packets and moments from data and checks that all of
-// it comes through. Each operation is a byte that says which base packet, one
-// that says which way, when, and how many bytes to change, and those changes. Where
-// frames are late, it also says when one arrives.
+// play reads a script from data and checks that every packet is rebuilt. Each operation has one byte for the base
+// packet, one for the direction, time and number of changes, and then the changes. If late is set, the script also
+// decides when each frame arrives.
 func play(t tester, cfg Config, late bool, data []byte) {
 	p := newPair(t, cfg)
 	p.late = late
-	p.long = true // a script can teach the model of texts what does not come then
+	p.long = true // A script can mistrain the text model.
 	all := bases()
 	now := time.Duration(0)
 	next := func() int {
@@ -128,7 +126,7 @@ func seeds(f *testing.F) {
 	f.Add([]byte{250, 0, 3, 0x45, 0, 0, 255, 0x40, 0})
 }
 
-// FuzzMergeExpand: whatever goes in comes out, under small limits as well.
+// FuzzMergeExpand checks that every packet is rebuilt, also under small limits.
 func FuzzMergeExpand(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -139,7 +137,7 @@ func FuzzMergeExpand(f *testing.F) {
 	})
 }
 
-// Anything that a script can do comes through whatever the configuration.
+// Every script is rebuilt exactly under every configuration.
 func TestAnythingComesThrough(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		cfg := Config{

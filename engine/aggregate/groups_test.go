@@ -10,8 +10,7 @@ import (
 	"sheaf/parsers"
 )
 
-// join puts a segment of a client into a group, and returns which. Those without
-// spans have no payload.
+// join adds a client's segment and returns its group. A segment without spans has no payload.
 func join(m *Merger, client int, k codec.Kind, flags uint8, payload string, spans ...parsers.Span) groupNumber {
 	f := m.flows.get(0, &parsers.FlowKey{Version: 4, SrcPort: uint16(client)})
 	m.spans = append(m.spans[:0], spans...)
@@ -19,14 +18,14 @@ func join(m *Merger, client int, k codec.Kind, flags uint8, payload string, span
 	return f.group
 }
 
-// spanOf is one of n bytes of a message with the same key as all others.
+// spanOf returns a span of n bytes. All such spans have the same key.
 func spanOf(n int, holes ...parsers.Hole) parsers.Span {
 	s := parsers.Span{Len: n, Protocol: 1, Key: 77, NumHoles: len(holes)}
 	copy(s.Holes[:], holes)
 	return s
 }
 
-// whole joins with a segment of one span.
+// whole calls join for a segment with a single span.
 func whole(m *Merger, client int, payload string) groupNumber {
 	return join(m, client, codec.TCP4, 0x18, payload, spanOf(len(payload)))
 }
@@ -47,8 +46,7 @@ func TestSegmentsAlikeShareAGroup(t *testing.T) {
 	}
 }
 
-// collide returns a key of spans with which a segment has the key of another in the
-// table of groups, though its kind and flags are not the same.
+// collide returns a span key that makes two segments of different kinds or flags share a groupKey.
 func collide(k codec.Kind, flags uint8, ofKind codec.Kind, ofFlags uint8) uint64 {
 	const factor = 0x9e3779b97f4a7c15
 	inverse := uint64(factor)
@@ -75,7 +73,7 @@ func TestGroupIsOfOneKindAndOfTheSameFlags(t *testing.T) {
 			next("a", k, flags, span)
 		}
 	}
-	if len(m.pending.newest) != 12 { // all with payload have that of the first
+	if len(m.pending.newest) != 12 { // All segments with payload share the first one's key.
 		t.Errorf("%d keys: they do not collide", len(m.pending.newest))
 	}
 	joined(t, "the oldest of them", join(m, client+1, codec.TCP4, 0, "a", parsers.Span{Len: 1, Protocol: 1}), 2)
@@ -190,7 +188,7 @@ func TestSixteenGroupsAreTried(t *testing.T) {
 	}
 }
 
-// What no protocol names, or nobody can read, is found by its bytes among any number.
+// Opaque and encrypted payloads find their group by a hash of their bytes, however many groups there are.
 func TestBytesNameWhatHasNoKey(t *testing.T) {
 	for name, span := range map[string]parsers.Span{
 		"opaque": {}, "encrypted": {Protocol: 1, Key: 77, Encrypted: true},
@@ -283,7 +281,7 @@ func TestGroupIsDescribed(t *testing.T) {
 	}
 }
 
-// Nothing of a frame is left in the next one, of few groups or of many.
+// No state of a small or large frame is left in the next one.
 func TestFramesBeginEmpty(t *testing.T) {
 	for _, n := range []int{1, 1<<10 + 1} {
 		m := newMerger(t, Config{Limits: wire.Limits{Flows: 4096, Templates: 64, Bodies: 1 << 16, Packets: 4096, Bytes: 1 << 20}})

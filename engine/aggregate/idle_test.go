@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// An idleHost is one end of an MQTT connection that only pings: its next segment.
+// An idleHost is one end of an MQTT connection that only pings. It holds the next segment.
 type idleHost struct {
 	segment
 	epoch uint32 // of its TSvals
@@ -20,8 +20,8 @@ func (h *idleHost) send(p *pair, now time.Duration, payload ...byte) {
 	h.ID++
 }
 
-// idleCost has clients ping once a minute, each at its phase, and hosts answer and
-// acknowledge at once. It returns the bytes for a ping in the fifth minute, in thin datagrams.
+// idleCost makes clients ping once a minute, each at its own phase, with hosts that respond at once. It returns
+// the bytes per ping in the fifth minute, when frames travel as thin datagrams.
 func idleCost(t *testing.T, phases []time.Duration) float64 {
 	const carrier = 45
 	p := newPair(t, Config{})
@@ -67,8 +67,8 @@ func idleCost(t *testing.T, phases []time.Duration) float64 {
 	return float64(p.bytes[0]+p.bytes[1]+carrier*(p.count[0]+p.count[1])) / float64(len(phases))
 }
 
-// Pings cost no more than on a plain link, also where they are spread so that none meets another.
-func TestIdleClientsAreNeverDearer(t *testing.T) {
+// Pings cost no more than without the tunnel, even if no two of them can share a frame.
+func TestIdleClientsNeverCostMore(t *testing.T) {
 	const plain = 54 + 54 + 52
 	for clients, most := range map[int]float64{1: plain, 10: plain, 100: plain, 1000: 0.4 * plain} {
 		r := rand.New(rand.NewPCG(1, 1))

@@ -19,7 +19,7 @@ import (
 	"sheaf/parsers"
 )
 
-// fromRouter is a hideout in packets whose addresses are the same for victim and attacker.
+// fromRouter returns a hideout in packets whose addresses are the same for victim and attacker.
 func fromRouter(name string, change func(packet []byte)) hideout {
 	return hideout{name: name, packet: func(_ *segment, secret string) []byte {
 		b := segment{Payload: []byte(secret)}.Packet()
@@ -38,8 +38,8 @@ var rareHideouts = []hideout{
 	fromRouter("malformed packet", func(b []byte) { b[3]++ }),
 }
 
-// blind holds that what somebody observes depends on a secret where nothing is isolated, and
-// is the same for a right and a wrong guess under each of some isolations.
+// blind checks that an observation depends on the secret without isolation, and is the same for a right and a
+// wrong guess under each given isolation.
 func blind(t *testing.T, observe func(cfg Config, secret, guess string) string, under ...Isolation) {
 	t.Helper()
 	for _, iso := range append(under, Isolation{}) {
@@ -55,8 +55,7 @@ func blind(t *testing.T, observe func(cfg Config, secret, guess string) string, 
 	}
 }
 
-// coded returns the control field and the literals of a frame of some packets, and when it
-// was due.
+// coded returns the control field, the literals and the deadline of a frame with the given packets.
 func coded(t tester, m *Merger, packets ...[]byte) string {
 	for _, b := range packets {
 		add(t, m, 0, b)
@@ -66,8 +65,8 @@ func coded(t tester, m *Merger, packets ...[]byte) string {
 	return fmt.Sprintf("%x %x %v", m.control, m.bodies, at)
 }
 
-// The frame with a guess is the same to the last bit, and goes at the same time, whatever
-// the secret of another domain is: of one flow each, and of a fan-out.
+// The bits and the time of the frame with a guess do not depend on another domain's secret, for single flows and
+// for a fan-out.
 func TestIsolationIsExact(t *testing.T) {
 	for _, h := range slices.Concat(hideouts, rareHideouts) {
 		for _, flows := range []int{1, 3} {
@@ -92,7 +91,7 @@ func TestIsolationIsExact(t *testing.T) {
 	}
 }
 
-// In the frame of the secret, too, the guess takes the same bits and the same literals.
+// The guess also takes the same bits and literals if it shares a frame with the secret.
 func TestIsolationWithinAFrame(t *testing.T) {
 	for _, h := range slices.Concat(hideouts, rareHideouts) {
 		t.Run(h.name, func(t *testing.T) {
@@ -108,7 +107,7 @@ func TestIsolationWithinAFrame(t *testing.T) {
 	}
 }
 
-// Random bytes are found by how they begin, which is not remembered across domains.
+// Random payloads are looked up by their first bytes, which must not work across domains.
 func TestIsolationOfNoise(t *testing.T) {
 	blind(t, func(cfg Config, secret, guess string) string {
 		m := newMerger(t, cfg)
@@ -123,7 +122,7 @@ func TestIsolationOfNoise(t *testing.T) {
 	}, tenants, Isolation{Flows: true})
 }
 
-// Who gets the addresses and ports of a connection that has ended gets nothing of its memory.
+// A new connection with the addresses and ports of a closed one inherits none of its state.
 func TestIsolationOfConnections(t *testing.T) {
 	for _, h := range append(rareHideouts[:1:1], hideouts...) {
 		t.Run(h.name, func(t *testing.T) {
@@ -139,8 +138,7 @@ func TestIsolationOfConnections(t *testing.T) {
 	}
 }
 
-// What is in opened TLS records is of their flow's domain. No hello goes by a name, nor
-// does the ticket in it.
+// Decrypted content belongs to its flow's domain. Hellos and tickets are not replaced by references.
 func TestIsolationInsideTLS(t *testing.T) {
 	blind(t, func(cfg Config, secret, guess string) string {
 		l := newTLSLane(t, cfg, 4)
@@ -244,8 +242,7 @@ func TestGrant(t *testing.T) {
 	}
 }
 
-// Captures of all protocols come through isolated and padded, and the ends remember the
-// same, also with tables that are always full.
+// Captures of all protocols are rebuilt exactly with isolation and padding, also when the tables are always full.
 func TestIsolatedCaptures(t *testing.T) {
 	recorded, _ := filepath.Glob("../../testdata/recorded/[anr]*.pcap*")
 	for i, name := range append(captures(t), recorded...) {
@@ -265,7 +262,7 @@ func TestIsolatedCaptures(t *testing.T) {
 	}
 }
 
-// Padding is counted, and nothing else is counted otherwise for it.
+// Padding is counted as PartPadding, and changes no other counter.
 func TestPaddingIsCounted(t *testing.T) {
 	var s [2]*Stats
 	for i, pad := range []int{0, 256} {

@@ -17,8 +17,7 @@ func body(round int) string {
 	return fmt.Sprintf(`{"seq":%d,"ts":%d,"temp":%d.%02d,"state":"RUN"}`, round, 1795986473880+50*round, 20+round%7, round*13%100)
 }
 
-// What the design promises for the plainest case: a message to all of a hundred
-// subscribers, and their acknowledgements, are a frame each of a few bytes.
+// A message to a hundred subscribers takes one frame of a few bytes, and so do their acknowledgements.
 func TestFanoutCostsLittle(t *testing.T) {
 	p := newPair(t, Config{})
 	f := codectest.NewFanout(100)
@@ -97,13 +96,12 @@ func TestSteadyStateDoesNotAllocate(t *testing.T) {
 	})
 }
 
-// steady holds that carrying what payload makes for each subscriber allocates
-// nothing in the end.
+// steady checks that a fan-out of the given payloads allocates nothing after a warm-up.
 func steady(t *testing.T, payload func(i, round int) []byte) {
 	t.Helper()
 	p := newPair(t, Config{})
 	f := codectest.NewFanout(64)
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector's own are not ours
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // The garbage collector's own allocations must not count.
 	var packets [2][][]byte
 	round := func() {
 		for d := range packets {
@@ -137,7 +135,7 @@ func steady(t *testing.T, payload func(i, round int) []byte) {
 		runtime.ReadMemStats(&after)
 		total += after.Mallocs - before.Mallocs
 	}
-	if total > 2 { // the runtime's own
+	if total > 2 { // The runtime itself may allocate twice.
 		t.Errorf("%d allocations in 50 frames each way", total)
 	}
 }
@@ -164,7 +162,7 @@ func TestMemoryPerFlow(t *testing.T) {
 		p.run(0, now, a.Packet())
 	}
 	p.due(time.Hour)
-	// both gateways' memory together, and two directions of each flow
+	// The heap holds both gateways.
 	if per := float64(heap()-before) / n / 2; per > 1024 {
 		t.Errorf("%.0f bytes for a flow in a gateway", per)
 	} else {
@@ -196,8 +194,8 @@ func TestSimilarity(t *testing.T) {
 	}
 }
 
-// Bodies that end up as literals, after others were considered, leave nothing
-// behind: large ones, unlike their template, between small ones that are alike.
+// Large bodies that fall back to literals must leave no trace in the coding of the small, similar ones between
+// them.
 func TestUnlikeBodies(t *testing.T) {
 	p := newPair(t, Config{})
 	s := segment{Client: 1, Flags: 0x18, Window: 5}
@@ -217,7 +215,7 @@ func TestUnlikeBodies(t *testing.T) {
 	p.due(time.Hour)
 }
 
-// Where nothing goes back by itself, a report tells how far the peer has come.
+// In one-way traffic, a report acknowledges the peer's frames.
 func TestReport(t *testing.T) {
 	p := newPair(t, Config{})
 	s := segment{Client: 1, Flags: 0x18, Window: 5, Payload: []byte("abc")}
@@ -250,8 +248,7 @@ func TestReport(t *testing.T) {
 	p.flush(0, 0)
 }
 
-// The offsets of timestamps, guessed while many flows opened in one frame, are
-// put right in a few rounds: what is left is where the clock ticks.
+// Timestamp offsets that were guessed when many flows opened in one frame are corrected within a few rounds.
 func TestTimestampsAreAligned(t *testing.T) {
 	p := newPair(t, Config{})
 	f := codectest.NewFanout(60)
@@ -277,8 +274,8 @@ func TestTimestampsAreAligned(t *testing.T) {
 	}
 }
 
-// Traffic in one direction only: nobody says what was rebuilt, and what is kept to
-// refer to is bounded. When the other direction comes up, it works.
+// In one-way traffic no frame is acknowledged, and the log of sent segments must stay bounded. The other direction
+// still works when it starts.
 func TestOneDirection(t *testing.T) {
 	limits := small(8) // frames of 8 packets, of which four are kept
 	p := newPair(t, Config{Limits: limits})
@@ -301,9 +298,8 @@ func TestOneDirection(t *testing.T) {
 	p.settle(0)
 }
 
-// Both gateways meet a conversation in its middle at the same time, so that neither
-// context names the other. The pair is found when the frames have crossed, and told:
-// from then on each direction is predicted by the other, as if it had been known.
+// Both gateways first see a connection at the same time, so neither context names its reverse. The flows are
+// paired once the frames have crossed, and then predict each other as usual.
 func TestCrossingContextsArePaired(t *testing.T) {
 	cost := func(cross bool) int {
 		p := newPair(t, Config{})
@@ -319,7 +315,7 @@ func TestCrossingContextsArePaired(t *testing.T) {
 		p.late = false
 		before := 0
 		for i := range 12 {
-			if i == 2 { // the pair was told
+			if i == 2 { // By now the peer knows that the flows are paired.
 				before = p.bytes[0] + p.bytes[1]
 			}
 			up.Seq += 2
@@ -339,11 +335,11 @@ func TestCrossingContextsArePaired(t *testing.T) {
 	}
 }
 
-// A flow of the peer's that is new, whose other direction is announced later, is found.
+// A flow is paired with a reverse flow that the peer announced earlier.
 func TestLaterContextNamesItsOtherDirection(t *testing.T) {
 	cost := func(known bool) int {
 		p := newPair(t, Config{})
-		for client := range 2 { // of which one is the newest
+		for client := range 2 { // The reverse flow is not the newest one.
 			p.add(0, 0, ack(client, 5).Packet())
 		}
 		if known {
@@ -359,9 +355,8 @@ func TestLaterContextNamesItsOtherDirection(t *testing.T) {
 	}
 }
 
-// What nobody knows the protocol of is compared by content: sensors each with what they
-// sent before, and the copies of a message with one another, also where each has a
-// number of its own.
+// Payloads of unknown protocols are compared by content: a sensor's with its previous one, and the copies of a
+// message with each other, even if each has its own number.
 func TestUnknownProtocolsAreComparedByContent(t *testing.T) {
 	const flows, rounds = 20, 12
 	for _, tt := range []struct {

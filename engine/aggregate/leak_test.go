@@ -21,7 +21,7 @@ var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak
 // The clients 10.1.1.1 and 10.1.1.33.
 const victim, attacker = 256 + 1, 256 + 33
 
-// tenants have 16 addresses each, of those that the clients of testdata have too.
+// tenants divides the clients, including those of testdata, into prefixes of 16 addresses.
 var tenants = func() (iso Isolation) {
 	for n := range byte(16) {
 		iso.Prefixes = append(iso.Prefixes, netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 1, 1, 16 * n}), 28))
@@ -32,7 +32,7 @@ var tenants = func() (iso Isolation) {
 // A hideout is a place for a secret of 16 hexadecimal digits.
 type hideout struct {
 	name string
-	// packet makes that of a segment with a secret, or a guess.
+	// packet builds a packet that contains a secret or a guess.
 	packet  func(s *segment, secret string) []byte
 	ownFlow bool // the guess travels in the victim's flow
 }
@@ -51,7 +51,7 @@ func inBody(s *segment, secret string) []byte {
 	return toPort(s, 1883, codectest.Publish("door/open", `{"token":"`+secret+`"}`, 0))
 }
 
-// filler makes a body so long that the first of its kind is left to zstd.
+// filler makes a body long enough that the first of its kind goes to zstd.
 var filler = strings.Repeat("nothing_happened_for_a_long_time ", 17)
 
 var hideouts = []hideout{
@@ -74,8 +74,8 @@ var hideouts = []hideout{
 // An attack guesses at a secret.
 type attack struct {
 	hideout
-	whole bool // all of it; else its ninth character, where eight are known
-	later bool // in a frame behind the secret's; else in the same
+	whole bool // whole guesses the entire secret, instead of the ninth character after eight known ones.
+	later bool // later puts the guess in a frame after the secret's, instead of the same one.
 }
 
 func attacksOn(places []hideout) (all []attack) {
@@ -105,8 +105,8 @@ func (a *attack) draw(r *rand.Rand) (guess, right, wrong string) {
 	return guess, guess[:9] + rest, guess[:8] + string(other) + rest
 }
 
-// try makes the n-th attack on a lane and on its twin, of which one has the secret that is
-// guessed. It returns how many bytes shorter the frame with the guess is there.
+// try runs attack number n on two lanes, of which only one holds the guessed secret. It returns how many bytes
+// shorter the guess's frame is on that lane.
 func (a *attack) try(t tester, twins [2]*Merger, n int, r *rand.Rand) int {
 	guess, right, wrong := a.draw(r)
 	now := time.Duration(n) * time.Second
@@ -136,16 +136,15 @@ func (a *attack) try(t tester, twins [2]*Merger, n int, r *rand.Rand) int {
 // those in which it made a longer one.
 type tally struct{ shorter, longer int }
 
-// leaks tells whether the two differ by more than chance makes them: three standard
-// deviations in the sign test.
+// leaks reports whether the two counts differ by more than three standard deviations in the sign test.
 func (c tally) leaks() bool {
 	return math.Abs(float64(c.shorter-c.longer)) > 3*math.Sqrt(float64(c.shorter+c.longer))
 }
 
-// measureLeak makes each of some attacks on each of so many lanes, with a new secret each time.
+// measureLeak runs each attack on the given number of lanes, with a new secret each time.
 func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
 	cfg.Registry, cfg.Limits = builtin.Registry(), wire.DefaultLimits
-	cfg.Limits.Templates = 128 // enough, and sooner made
+	cfg.Limits.Templates = 128 // A small table is enough, and quicker to create.
 	tallies := make([]tally, len(attacks))
 	r := rand.New(rand.NewPCG(1, 2))
 	var twins [2]*Merger
@@ -156,7 +155,7 @@ func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
 				t.Fatal(err)
 			}
 			if twins[i] = &l.Merger; old != nil {
-				l.Merger.literals = old.literals // takes long to make
+				l.Merger.literals = old.literals // The compressor is expensive to create.
 			}
 		}
 		for n := range attacks {
@@ -189,9 +188,9 @@ var leakSettings = []struct {
 	{"flows", Config{Isolation: Isolation{Flows: true}}, func(a attack) bool { return !a.ownFlow }},
 }
 
-// TestLeak measures what the sizes of frames tell under each setting, and what the setting
-// costs. Each stops what it promises to, every secret leaks without any, and the benchmarks page
-// prints what is measured.
+// TestLeak measures what frame sizes reveal under each setting, and what the setting costs. Each setting must stop
+// the attacks that it promises to, every secret must leak without one, and the benchmarks page must show the
+// results.
 func TestLeak(t *testing.T) {
 	if testing.Short() {
 		t.Skip("short: it makes 6,400 lanes")
@@ -232,7 +231,7 @@ func costRow(t *testing.T, name string) string {
 	row := fmt.Sprintf("| **kB of frames**: %s | for %d |", name, in/1000)
 	for _, s := range leakSettings {
 		p := newPair(t, s.cfg)
-		p.late = true // what the ends remember is compared once
+		p.late = true // The state is compared only once.
 		for _, c := range all {
 			p.run(c.Way, c.At, c.Data)
 			p.deliver(0)

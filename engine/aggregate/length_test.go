@@ -12,7 +12,7 @@ import (
 	"sheaf/engine/wire"
 )
 
-// A lengthField says what the length field of a packet that sized makes holds.
+// A lengthField selects what sized writes into a packet's length field.
 type lengthField int
 
 const (
@@ -23,8 +23,7 @@ const (
 	numLengthFields
 )
 
-// sized returns n bytes that are a packet of TCP or UDP, or the beginning of one,
-// from a client of its own.
+// sized returns a TCP or UDP packet of n bytes from the given client, truncated if n is too small.
 func sized(client, n int, v6, tcp bool, field lengthField) []byte {
 	b := make([]byte, max(n, 80))
 	at, proto, length := 20, byte(17), n
@@ -63,15 +62,14 @@ func sized(client, n int, v6, tcp bool, field lengthField) []byte {
 	return b[:n]
 }
 
-// lengths are those at which something changes, and beyond.
+// lengths lists the boundary cases and their neighbours.
 var lengths = []int{
 	0, 1, 19, 20, 21, 27, 28, 39, 40, 41, 47, 48, 59, 60, 61, 1500, 1 << 14, 65495, 65496, 65515,
 	65534, 65535, 65536, 65537, 65574, 65575, 65576, 65577, 70_000, 1 << 17, 16 << 20,
 }
 
-// Whatever its length and whatever it says that it is, a packet of 1 to 65575
-// bytes comes through, by itself and among its like, and any other is refused and
-// counted. No length is a fault of the lane.
+// A packet of 1 to 65,575 bytes is rebuilt, alone or in a group, whatever its length field says. Any other is
+// refused and counted, and the lane continues.
 func TestLengths(t *testing.T) {
 	for _, window := range []time.Duration{-1, 5 * time.Millisecond} {
 		for _, limits := range []wire.Limits{wire.DefaultLimits, {Flows: 8, Templates: 4, Bodies: 1 << 12, Packets: 8, Bytes: wire.MaxPacket}} {
@@ -103,8 +101,7 @@ func TestLengths(t *testing.T) {
 	}
 }
 
-// offer adds a packet if it has the length of one, and holds that it is refused
-// if it has not.
+// offer adds a packet if its length is valid, and otherwise checks that it is refused.
 func (p *pair) offer(d int, now time.Duration, packet []byte) {
 	p.t.Helper()
 	if len(packet) > 0 && len(packet) <= 65575 {
@@ -118,7 +115,7 @@ func (p *pair) offer(d int, now time.Duration, packet []byte) {
 	}
 }
 
-// What is as long as a packet can be is taken apart like any other.
+// The longest packets are compressed like any other.
 func TestLongestPacketsAreMerged(t *testing.T) {
 	for _, tt := range []struct {
 		n        int
@@ -143,7 +140,7 @@ func TestLongestPacketsAreMerged(t *testing.T) {
 	}
 }
 
-// A frame takes packets as long as it has room for the longest one.
+// A frame takes packets while it has room for one of the maximum length.
 func TestFrameHasRoomForTheLongest(t *testing.T) {
 	for first, full := range map[int]bool{100: false, 101: true} {
 		p := newPair(t, Config{Limits: wire.Limits{Flows: 9, Templates: 9, Bodies: 999, Packets: 9, Bytes: wire.MaxPacket + 100}})
@@ -158,7 +155,7 @@ func TestFrameHasRoomForTheLongest(t *testing.T) {
 	}
 }
 
-// Packets of all lengths, in any order, come through or are refused.
+// Packets of any length, in any order, are either rebuilt or refused.
 func TestAnyLength(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		cfg := Config{Window: time.Duration(rapid.SampledFrom([]int{-1, 5}).Draw(rt, "window")) * time.Millisecond}

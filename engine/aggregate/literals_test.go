@@ -38,7 +38,7 @@ func TestLiteralsAreNotMadeLonger(t *testing.T) {
 	noise := make([]byte, 200)
 	rand.NewChaCha8([32]byte{1}).Read(noise)
 	for length := 100; length < 110; length++ {
-		for n := range 30 { // more and more of them are as before
+		for n := range 30 { // A growing share of the bytes repeats.
 			in := append(bytes.Clone(noise[:length]), noise[:n]...)
 			all := zstdOf(t, in)
 			c := compressor{level: 3, pool: new(Pool)}
@@ -63,7 +63,7 @@ func TestLiteralsAreNotMadeLonger(t *testing.T) {
 	}
 }
 
-// zstdOf compresses as a compressor of level 3 does, whatever comes of it.
+// zstdOf compresses b at level 3, even if the result is longer.
 func zstdOf(t *testing.T, b []byte) []byte {
 	t.Helper()
 	w, err := zstdEncoder()
@@ -130,9 +130,8 @@ func TestExpanderRefusesDamagedLiterals(t *testing.T) {
 	}
 }
 
-// A frame says how its literals are compressed; none is by default 3, and more than
-// zstd has is its most.
-func TestFrameTellsTheCodingOfItsLiterals(t *testing.T) {
+// A frame states the zstd level of its literals. The default is 3, and a level above the maximum is reduced to it.
+func TestFrameStatesTheCodingOfItsLiterals(t *testing.T) {
 	for level, coding := range map[int]wire.Coding{-1: 0, 0: 3, 1: 1, 9: 9, 22: 22, 23: 22} {
 		m := newMerger(t, Config{Compression: level, Similarity: ByNothing})
 		add(t, m, 0, data(1, strings.Repeat("again and ", 20)).Packet())

@@ -14,8 +14,7 @@ import (
 	"sheaf/parsers"
 )
 
-// frame is a WebSocket frame with binary data; masked, as clients send it, where
-// key is not 0.
+// frame returns a binary WebSocket frame. It is masked, as a client's is, unless key is 0.
 func frame(key uint32, data []byte) []byte {
 	b := []byte{0x82, byte(len(data))}
 	if len(data) > 125 {
@@ -29,8 +28,8 @@ func frame(key uint32, data []byte) []byte {
 	return parsers.Mask(binary.BigEndian.AppendUint32(b, key), data, key, 0)
 }
 
-// publishers open a WebSocket, send what payload makes of each in turn, in
-// segments, and return how many bytes of frames a message takes once the first few are known.
+// publishers makes n clients open a WebSocket and send their payloads in turn. It returns the frame bytes per
+// message after warm rounds.
 func publishers(t *testing.T, n, rounds, warm int, payload func(i, round int) []byte) float64 {
 	t.Helper()
 	p := newPair(t, Config{})
@@ -69,7 +68,7 @@ func publishers(t *testing.T, n, rounds, warm int, payload func(i, round int) []
 	return float64(p.bytes[0]-before) / float64(n*(rounds-warm))
 }
 
-// reading is telemetry that looks alike: of a device, with values that move.
+// reading returns a device's telemetry message, whose values change in each round.
 func reading(i, round int) []byte {
 	return codectest.Publish(fmt.Sprintf("site/1/dev/%d/telemetry", i), fmt.Sprintf(
 		`{"dev":"dev-%04d","seq":%d,"t":%d.%d,"bat":%d,"st":"ok"}`, i, round, 20+(i+round)%3, (i*7+round*3)%10, 97-round/20), 1+round)
@@ -103,7 +102,7 @@ func TestMasksCostTheirKeys(t *testing.T) {
 	}
 }
 
-// The second message of a masked frame goes on with the first one's mask.
+// The second message in a masked frame continues the first one's mask.
 func TestMaskGoesOnInTheSegment(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	two := func(key uint32) func(i, round int) []byte {
@@ -118,8 +117,7 @@ func TestMaskGoesOnInTheSegment(t *testing.T) {
 	}
 }
 
-// Whatever segments a masked stream comes in, and whichever are missing, late or
-// there twice, they come through.
+// A masked stream is rebuilt however it is segmented, even with lost, late or duplicated segments.
 func TestMaskedStreamsComeThrough(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newPair(t, Config{})
@@ -160,7 +158,7 @@ func TestMaskedStreamsComeThrough(t *testing.T) {
 	})
 }
 
-// A scanner that is wrong about a mask costs bytes, never correctness.
+// A parser's mistake about a mask costs bytes, but never corrupts a packet.
 func TestTrustMask(t *testing.T) {
 	const key = 0x01020304
 	payload := []byte("ab\x01\x02\x03\x04" + "9876543210")

@@ -19,16 +19,16 @@ import (
 // gatewayLimits are about those of a gateway's lane.
 var gatewayLimits = wire.Limits{Flows: 1 << 14, Templates: 1 << 12, Bodies: 3 << 20, Packets: 1 << 11, Bytes: 1 << 20, Model: 4 << 20, History: 4 << 20}
 
-// heap returns the bytes of all that is reachable.
+// heap returns the size of all reachable objects.
 func heap() int {
 	runtime.GC()
-	runtime.GC() // pools take two
+	runtime.GC() // A sync.Pool is emptied only by the second collection.
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc)
 }
 
-// wantCounted holds what a lane says that it holds to what the heap loses with it.
+// wantCounted compares a lane's reported memory with what the heap loses when the lane is freed.
 func wantCounted(t *testing.T, lane **Lane) {
 	t.Helper()
 	m, with := (*lane).Memory(), heap()
@@ -40,8 +40,7 @@ func wantCounted(t *testing.T, lane **Lane) {
 	}
 }
 
-// Whatever a peer sends, a lane holds no more than it counts, and that is within what its
-// limits stand for.
+// Whatever a peer sends, a lane holds no more than it reports, and reports no more than its limits allow.
 func TestMemoryIsCountedAsHeld(t *testing.T) {
 	flows := int(gatewayLimits.Flows)
 	for _, tt := range []struct {
@@ -87,7 +86,7 @@ func TestMemoryIsCountedAsHeld(t *testing.T) {
 	}
 }
 
-// Ten thousand connections have room under a gateway's limits, and cost what they do without.
+// Ten thousand connections fit within a gateway's limits, and cost no more bytes than without limits.
 func TestTenThousandConnections(t *testing.T) {
 	var bytes [2]int
 	for i, limits := range []wire.Limits{wire.DefaultLimits, gatewayLimits} {
@@ -127,7 +126,7 @@ func TestFlowsWithoutPayloadAreCounted(t *testing.T) {
 	wantCounted(t, &lane)
 }
 
-// A large group in each place of a frame in turn leaves no large array in each.
+// A large group at each position of a frame in turn must not leave a large array at every position.
 func TestGroupsGiveUpTheirArrays(t *testing.T) {
 	lane := newPair(t, Config{}).ends[0]
 	m := &lane.Merger
@@ -145,8 +144,8 @@ func TestGroupsGiveUpTheirArrays(t *testing.T) {
 	wantCounted(t, &lane)
 }
 
-// More TLS connections than there is room for, each in the middle of a long record, end no
-// epoch: some are carried as they are. Those that end make room for others.
+// If TLS connections with unfinished records exceed the memory bound, some stay encrypted and the epoch continues.
+// Closed connections make room for others.
 func TestTLSPastItsBoundIsCarried(t *testing.T) {
 	limits := gatewayLimits
 	limits.Flows = 1 << 11
@@ -179,8 +178,8 @@ func TestTLSPastItsBoundIsCarried(t *testing.T) {
 	}
 }
 
-// The connections of earlier epochs give way to those of a peer that has forgotten them.
-func TestTLSOfEarlierEpochsGivesWay(t *testing.T) {
+// Connections from earlier epochs, which the peer has forgotten, are evicted for new ones.
+func TestTLSOfEarlierEpochsIsEvicted(t *testing.T) {
 	cfg := Config{Limits: gatewayLimits, Registry: fuzzRegistry, TLS: seal.NewTable(seal.Config{}, 0)}
 	cfg.Limits.Flows = 1 << 11
 	for epoch := range uint16(12) {

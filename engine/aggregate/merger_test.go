@@ -23,8 +23,8 @@ func data(client int, body string) segment {
 	return segment{Client: client, Flags: 0x18, Seq: uint32(len(body)), Payload: codectest.Publish("t/"+body, body, 0)}
 }
 
-// A Merger tells the schedule what each segment is: all of its rules begin there.
-func TestScheduleIsToldOfSegments(t *testing.T) {
+// The Merger must describe each kind of segment correctly to the scheduler.
+func TestSegmentsAreDescribedToTheScheduler(t *testing.T) {
 	flag := func(f uint8) []byte { return segment{Client: 1, Flags: f}.Packet() }
 	mqtt := func(b ...byte) []byte { return segment{Client: 1, Flags: 0x18, Payload: b}.Packet() }
 	puback, ping, message := []byte{0x40, 2, 0, 9}, []byte{0xc0, 0}, codectest.Publish("t", "a", 0)
@@ -80,11 +80,10 @@ func TestScheduleIsToldOfSegments(t *testing.T) {
 	}
 }
 
-// fixed sets the checksum of an IPv4 header right.
+// fixed corrects the checksum of an IPv4 header.
 func fixed(b []byte) []byte { codectest.FixIP(b); return b }
 
-// What a flow has acknowledged is known from one frame to the next, but how often only
-// within one.
+// A flow's last acknowledgement number is kept across frames, but its count of ACKs is not.
 func TestFlowsAcknowledgementsOutliveAFrame(t *testing.T) {
 	m := newMerger(t, Config{})
 	for i, want := range []Reason{FlushAck, FlushAck, FlushAck, FlushAck, FlushAck, FlushWindow} {
@@ -96,7 +95,7 @@ func TestFlowsAcknowledgementsOutliveAFrame(t *testing.T) {
 	}
 }
 
-// A Config's times are those of the schedule.
+// The times in Config reach the scheduler.
 func TestTimesAreThoseOfTheConfig(t *testing.T) {
 	syn := segment{Client: 9, Flags: parsers.FlagSYN}.Packet()
 	for _, tt := range []struct {
@@ -126,7 +125,7 @@ func TestTimesAreThoseOfTheConfig(t *testing.T) {
 	}
 }
 
-// knownSet is a fan-out to ten whose set is known.
+// knownSet returns a fan-out to ten subscribers that the lane has already learned.
 func knownSet(t *testing.T) (*pair, *codectest.Fanout) {
 	p := newPair(t, Config{})
 	f := codectest.NewFanout(10)
@@ -137,7 +136,7 @@ func knownSet(t *testing.T) (*pair, *codectest.Fanout) {
 	return p, f
 }
 
-// A group whose members are those of a known set waits for nobody.
+// A frame is due as soon as all members of a known set have arrived.
 func TestComplete(t *testing.T) {
 	p, f := knownSet(t)
 	m := &p.ends[1].Merger
@@ -155,8 +154,8 @@ func TestComplete(t *testing.T) {
 	})
 }
 
-// Within a flow nothing overtakes: a segment never joins a group before that of
-// an earlier segment, nor one before a packet that could be of any flow.
+// A segment never joins a group before that of its flow's previous segment, or before a packet whose flow is
+// unknown.
 func TestOrderWithinFlow(t *testing.T) {
 	p := newPair(t, Config{})
 	a, b := ack(1, 5), ack(2, 5)
@@ -165,7 +164,7 @@ func TestOrderWithinFlow(t *testing.T) {
 		p.add(0, 0, s.Packet())
 	}
 	bad := a.Packet()
-	bad[3]++ // the length is wrong: nobody can tell what it is
+	bad[3]++ // A wrong length makes the packet verbatim.
 	p.add(0, 0, bad)
 	p.add(0, 0, a.Packet())
 	p.flush(0, 0)
@@ -174,7 +173,7 @@ func TestOrderWithinFlow(t *testing.T) {
 	}
 }
 
-// What packets wait is from when they came, each for itself.
+// Each packet's wait is counted from its own arrival.
 func TestWaits(t *testing.T) {
 	l, _ := NewLane(Config{Registry: builtin.Registry()})
 	m := &l.Merger
@@ -191,7 +190,7 @@ func TestWaits(t *testing.T) {
 	}
 }
 
-// The longest wait is that of any frame.
+// Stats.Longest covers all frames.
 func TestLongestWaitIsKept(t *testing.T) {
 	m := newMerger(t, Config{})
 	for i, wait := range []time.Duration{3 * ms, 5 * ms, 4 * ms} {
@@ -235,7 +234,7 @@ func TestFramesAreCountedByTheirReason(t *testing.T) {
 	}
 }
 
-// A new flow is announced once, whatever it has in the frame.
+// A new flow is announced once, however many packets it has in the frame.
 func TestFlowIsAnnouncedOnce(t *testing.T) {
 	m := newMerger(t, Config{})
 	for frame := range 3 {
@@ -254,7 +253,7 @@ func TestFlowIsAnnouncedOnce(t *testing.T) {
 	}
 }
 
-// Fragments of whatever datagrams are one flow: those behind the first have no ports.
+// The fragments of all datagrams form one flow, because only a first fragment has ports.
 func TestFragmentsAreOneFlow(t *testing.T) {
 	p := newPair(t, Config{})
 	first, second, other := codectest.UDP(), codectest.UDP(), codectest.UDP()
@@ -276,7 +275,7 @@ func TestFragmentsAreOneFlow(t *testing.T) {
 	}
 }
 
-// What no layout describes is carried as it is, and is of no flow.
+// A packet whose headers are too long for a layout is carried verbatim, without a flow.
 func TestLongHeadersAreCarriedAsTheyAre(t *testing.T) {
 	for extension, verbatim := range map[int]uint64{240 - 40 - 32: 0, 248 - 40 - 32: 1} {
 		b := codectest.IPv6TCP()
@@ -308,12 +307,11 @@ func TestProtocolOfAFlow(t *testing.T) {
 	}
 }
 
-// Packets that are carried as they are, and of the same length, are compared with one
-// another.
+// Verbatim packets of equal length are compared with each other.
 func TestPacketsAsTheyAreAreComparedByLength(t *testing.T) {
 	p := newPair(t, Config{})
 	for i, n := range []int{50, 90, 50, 90, 50, 90} {
-		b := make([]byte, n) // the same for a length, but for a byte
+		b := make([]byte, n) // Packets of equal length differ in one byte.
 		rand.NewChaCha8([32]byte{byte(n)}).Read(b)
 		b[0], b[n-1] = 0, byte(i)
 		before := p.bytes[0]

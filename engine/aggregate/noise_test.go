@@ -15,7 +15,7 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// datagram makes a UDP packet without a checksum of a segment.
+// datagram converts a segment to a UDP packet without a checksum.
 func datagram(s segment) []byte {
 	s.TSval, s.TSecr = 0, 0
 	b := s.Packet()
@@ -28,8 +28,8 @@ func datagram(s segment) []byte {
 	return b
 }
 
-// noisy returns n packets of random payloads of least to most bytes behind a head,
-// over 20 flows of TCP or UDP, and the bytes of payload.
+// noisy returns n packets in 20 flows, and their total payload. Each payload is head followed by least to most
+// random bytes.
 func noisy(n, least, most int, head string, packet func(segment) []byte) (list [][]byte, payload int) {
 	source := rand.NewChaCha8([32]byte{byte(n), byte(least), byte(most)})
 	random := rand.New(source)
@@ -48,15 +48,14 @@ func noisy(n, least, most int, head string, packet func(segment) []byte) (list [
 	return list, payload
 }
 
-// overhead is what random payloads may cost beyond themselves: so much for each
-// frame, with its digest, lengths and the counters of the headers, and for each
-// packet; and a share, for what does not look random by chance.
+// overhead returns what random payloads may cost beyond their size: a fixed amount per frame and per packet, and 1
+// % for bytes that do not look random by chance.
 func overhead(frames, packets, payload int) int { return 16*frames + 3*packets + payload/100 }
 
-// contextCost is what a new flow costs, at most.
+// contextCost is the most that a new flow costs.
 const contextCost = 24
 
-// TestNoise holds that what looks random, of whatever size, costs what it is.
+// TestNoise checks that random payloads of any size cost little more than their size.
 func TestNoise(t *testing.T) {
 	for name, packet := range map[string]func(segment) []byte{"tcp": segment.Packet, "udp": datagram} {
 		for _, size := range []struct{ least, most int }{{1, 11}, {12, 20}, {20, 60}, {60, 140}, {120, 400}, {400, 1400}, {1, 1400}} {
@@ -80,7 +79,7 @@ func TestNoise(t *testing.T) {
 	}
 }
 
-// The same of any mix of sizes, protocols and flows.
+// TestNoiseMixes checks the same for any mix of sizes, protocols and flows.
 func TestNoiseMixes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		source := rand.NewChaCha8([32]byte{byte(rapid.IntRange(0, 255).Draw(t, "seed"))})
@@ -106,7 +105,7 @@ func TestNoiseMixes(t *testing.T) {
 			}
 			p.flush(0, time.Duration(round)*ms)
 		}
-		// a run in a hundred does not look random, and costs up to a half more
+		// One run in a hundred does not look random, and costs up to half as much again.
 		most := payload + overhead(rounds, packets, payload) + len(flows)*contextCost + 700
 		if p.bytes[0] > most {
 			t.Fatalf("%d bytes for %d of payload in %d packets and %d frames, want at most %d", p.bytes[0], payload, packets, rounds, most)
@@ -114,8 +113,8 @@ func TestNoiseMixes(t *testing.T) {
 	})
 }
 
-// TestNoiseBehind holds that what is known before random bytes is not sent with
-// them, and that bytes that look random only to a model cost no more than they are.
+// TestNoiseBehind checks that a known prefix before random bytes is still compressed, and that bytes which only a
+// model finds random do not grow.
 func TestNoiseBehind(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{6})
 	random := rand.New(source)
@@ -180,8 +179,8 @@ func TestNoiseBehind(t *testing.T) {
 	}
 }
 
-// TestTextAfterNoise holds that a flow of noise, and one of small noise that its
-// edits did no good, costs as little as any other once it sends text.
+// TestTextAfterNoise checks that a flow which has sent random payloads compresses as well as any other once it
+// sends text.
 func TestTextAfterNoise(t *testing.T) {
 	text := func(i int) []byte {
 		return fmt.Appendf(nil, `{"device":"pump-4","state":"running","temp":%d.%d,"n":%d}`, 20+i%3, i*7%10, 1000+i)
@@ -218,8 +217,7 @@ func TestTextAfterNoise(t *testing.T) {
 	}
 }
 
-// TestNoiseKeepsText holds that noise does not drive out what is remembered of
-// others: each would else have a template of its own.
+// TestNoiseKeepsText checks that random payloads do not evict other flows' templates by taking one each.
 func TestNoiseKeepsText(t *testing.T) {
 	limits := wire.DefaultLimits
 	limits.Templates = 256
@@ -247,7 +245,7 @@ func TestNoiseKeepsText(t *testing.T) {
 	}
 }
 
-// Copies of what looks random are found, also where each has a number of its own.
+// Copies of a random payload are found, even if each has its own number.
 func TestNoiseCopies(t *testing.T) {
 	source := rand.NewChaCha8([32]byte{10})
 	p := newPair(t, Config{Registry: parsers.NewRegistry()})
@@ -262,7 +260,7 @@ func TestNoiseCopies(t *testing.T) {
 			s.Payload = append([]byte(nil), body...)
 			binary.BigEndian.PutUint32(s.Payload[300:], uint32(i*7919+round))
 			p.add(0, time.Duration(round)*ms, s.Packet())
-			p.flush(0, time.Duration(round)*ms) // or zstd finds them
+			p.flush(0, time.Duration(round)*ms) // Within one frame, zstd would find the copies.
 			s.Seq += uint32(len(s.Payload))
 			s.ID++
 		}

@@ -8,16 +8,14 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// broken returns the packet of a segment with an IPv4 header that cannot be built
-// again, so that it rides as it is.
+// broken returns a segment's packet with an IPv4 header that cannot be rebuilt, so that it is carried verbatim.
 func broken(s segment) []byte {
 	b := s.Packet()
 	b[2] ^= 0x40 // its length
 	return b
 }
 
-// Segments do not pass what rides as it is, those of its own flow and of others,
-// though they would have joined a group before it.
+// No segment of any flow overtakes a verbatim packet, even if it could have joined an earlier group.
 func TestNothingPassesAVerbatimPacket(t *testing.T) {
 	p := newPair(t, Config{})
 	m := &p.ends[0].Merger
@@ -33,7 +31,7 @@ func TestNothingPassesAVerbatimPacket(t *testing.T) {
 			t.Fatalf("%d packets rode as they are", before)
 		}
 	}
-	// and without one in between they do join
+	// Without a verbatim packet between them, they share a group.
 	for client := range 3 {
 		p.add(0, 0, data(client, "alike at last").Packet())
 	}
@@ -43,9 +41,8 @@ func TestNothingPassesAVerbatimPacket(t *testing.T) {
 	p.flush(0, 0)
 }
 
-// What overtakes on the way through the merger is found at the other end: a
-// segment another of its flow, a segment a packet that rides as it is, and the
-// other way round. Segments of several flows may pass one another.
+// The digest detects reordering within a flow, and between a segment and a verbatim packet. Segments of different
+// flows may overtake each other.
 func TestDigestFindsWhatOvertakes(t *testing.T) {
 	one, other := data(1, "one"), data(2, "other")
 	again := one

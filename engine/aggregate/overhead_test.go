@@ -12,8 +12,7 @@ import (
 	"sheaf/engine/wire"
 )
 
-// hostile draws a packet that is meant to cost much: its header and payload are
-// random, or random in places, and so is who it is from.
+// hostile draws a packet that compresses badly. Its addresses, headers and payload are partly or wholly random.
 func hostile(t *rapid.T) []byte {
 	seed := rapid.Uint64().Draw(t, "seed")
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -75,13 +74,13 @@ func hostile(t *rapid.T) []byte {
 	return b
 }
 
-// Whatever comes, a frame is at most a few bytes longer than what it carries, for
-// each packet: pair.flush holds that in all other tests as well.
+// A frame is at most a few bytes per packet longer than its packets. pair.deliver checks that in all other tests
+// too.
 func TestFramesAreHardlyLonger(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		p := newPair(rt, Config{Window: time.Hour, AckWait: time.Hour, Compression: rapid.IntRange(-1, 3).Draw(rt, "compression")})
 		for range rapid.IntRange(1, 12).Draw(rt, "frames") {
-			if rapid.Bool().Draw(rt, "friendly") { // teaches the models the opposite
+			if rapid.Bool().Draw(rt, "friendly") { // Compressible packets first mistrain the models.
 				for n := range rapid.IntRange(1, 40).Draw(rt, "alike") {
 					s := data(1, "alike")
 					s.Seq += uint32(n)
@@ -97,8 +96,7 @@ func TestFramesAreHardlyLonger(t *testing.T) {
 	})
 }
 
-// Frames stay below the length that a reader accepts, however much the packets'
-// headers take and whatever fills their holes.
+// Frames stay within the receiver's length limit, however large the headers and holes are.
 func TestFramesOfLongHeaders(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	long := codectest.IPv6TCP()

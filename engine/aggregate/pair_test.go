@@ -17,8 +17,8 @@ type tester interface {
 	Fatalf(format string, args ...any)
 }
 
-// A pair is the two ends of a lane, joined without delay, or late: then frames are
-// on their way until deliver is called, and cross those of the other direction.
+// A pair is the two ends of a lane. Frames arrive at once unless late is set. They then stay in transit until
+// deliver is called, and can cross those of the other direction.
 type pair struct {
 	t     tester
 	ends  [2]*Lane
@@ -53,7 +53,7 @@ func newPair(t tester, cfg Config) *pair {
 	return p
 }
 
-// newMerger returns that of a lane whose other end is not there.
+// newMerger returns a Merger whose peer is not used.
 func newMerger(t tester, cfg Config) *Merger {
 	t.Helper()
 	return &newPair(t, cfg).ends[0].Merger
@@ -83,7 +83,7 @@ func (p *pair) add(d int, now time.Duration, packet []byte) {
 	p.sent[d] = append(p.sent[d], append([]byte(nil), packet...))
 }
 
-// flush carries what waits at end d over, or sets it on its way.
+// flush writes the pending packets of end d as a frame, and delivers it unless p.late is set.
 func (p *pair) flush(d int, now time.Duration) {
 	p.t.Helper()
 	p.now = now
@@ -101,9 +101,8 @@ func (p *pair) flush(d int, now time.Duration) {
 	}
 }
 
-// deliver has the oldest frame that is on its way from end d arrive and checks that
-// all comes out as it went in: the same packets and, within a flow, in the same
-// order.
+// deliver decodes the oldest frame in transit from end d. It checks that the packets are unchanged, and in order
+// within each flow.
 func (p *pair) deliver(d int) {
 	p.t.Helper()
 	if len(p.way[d]) == 0 {
@@ -147,7 +146,7 @@ func (p *pair) deliver(d int) {
 	}
 }
 
-// settle has all that waits arrive, and compares what the ends remember then.
+// settle delivers everything that is pending, and compares the state of both ends.
 func (p *pair) settle(now time.Duration) {
 	p.t.Helper()
 	for d := range p.ends {
@@ -161,8 +160,7 @@ func (p *pair) settle(now time.Duration) {
 	}
 }
 
-// report carries a frame without packets over: from then on the reader knows what
-// the writer of direction d has rebuilt.
+// report delivers a frame without packets, which acknowledges the frames that end d has decoded.
 func (p *pair) report(d int) {
 	p.t.Helper()
 	m := &p.ends[d].Merger
@@ -189,8 +187,7 @@ func (p *pair) due(now time.Duration) {
 	}
 }
 
-// flowName is the same for packets whose order matters: those that can be told
-// to be of one flow.
+// flowName returns the same string for packets that must stay in order.
 func flowName(b []byte) string {
 	switch {
 	case len(b) >= 24 && b[0]>>4 == 4:
@@ -201,12 +198,11 @@ func flowName(b []byte) string {
 	return ""
 }
 
-// A segment is what tests make packets of.
+// A segment describes a test packet.
 type segment = codectest.Segment
 
-// same checks that the two ends of direction d remember the same: with every frame
-// where there is little, else as often as it takes about as long as the rest. A drift
-// does not go away again before what drifted gives way.
+// same checks that both ends of direction d have the same state. It checks a small state after every frame, and a
+// large one less often to save time. A difference persists until its entry is evicted.
 func (p *pair) same(d int) {
 	p.t.Helper()
 	if p.count[d]%(1+codectest.Size(p.ends[d].Merger.encoder)/64) == 0 {
@@ -214,7 +210,7 @@ func (p *pair) same(d int) {
 	}
 }
 
-// compare checks that they do, down to the models or without them.
+// compare checks that both ends have the same state, optionally including the probability models.
 func (p *pair) compare(d int, models bool) {
 	p.t.Helper()
 	if at := codectest.Differ(p.ends[d].Merger.encoder, p.ends[1-d].Expander.decoder, models); at != "" {
@@ -222,29 +218,27 @@ func (p *pair) compare(d int, models bool) {
 	}
 }
 
-// small are limits under which every table that both ends share has n places, so
-// that it is full at once, evicts, and meets again what it evicted. A frame has room
-// for as many packets: with less for their bytes it would be full with the first.
+// small returns limits with n entries in every shared table, so that entries are evicted and return all the time.
+// A frame has room for n packets, and for enough bytes not to be full after the first.
 func small(n int) wire.Limits {
 	return wire.Limits{Flows: uint32(n), Templates: uint32(n), Bodies: uint32(60 * n), Packets: uint32(n), Bytes: 2 * wire.MaxPacket}
 }
 
-// roomy is small with room for the models of most templates, where these are private.
+// roomy is like small, but has room for the private models of most templates.
 func roomy(n int) wire.Limits {
 	l := small(n)
 	l.Bodies = uint32(1450 * n)
 	return l
 }
 
-// isolations are none, by prefixes that part the first clients, and of each flow.
+// isolations lists no isolation, prefixes that separate the first clients, and isolation of each flow.
 var isolations = []Isolation{
 	{},
 	{Prefixes: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/29"), netip.MustParsePrefix("10.1.0.2/31")}},
 	{Flows: true},
 }
 
-// newReader returns the reading end of a lane that holds to smaller limits than two
-// ends may agree on.
+// newReader returns an Expander with limits below those that two ends may negotiate.
 func newReader(limits wire.Limits) *Expander {
 	l := &Lane{}
 	cfg := Config{Limits: limits}.withDefaults()

@@ -82,8 +82,8 @@ func TestGapsAreLearnedByTopic(t *testing.T) {
 		want       []time.Duration // by topic
 	}{
 		{ByAll, []time.Duration{5 * ms, 0, 0}},
-		{ByAll, []time.Duration{ms, 5 * ms, ms, ms}}, // one too many: each goes by the one before
-		{ByNothing, []time.Duration{0, 5 * ms, 0}},   // topics have no say
+		{ByAll, []time.Duration{ms, 5 * ms, ms, ms}}, // The history holds three topics, so each is predicted by the previous message.
+		{ByNothing, []time.Duration{0, 5 * ms, 0}},   // Topics are ignored.
 	} {
 		m := newMerger(t, Config{Similarity: tt.similarity})
 		var seq [2]uint32

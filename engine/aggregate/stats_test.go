@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// filled sets every number of a struct or array to n and what follows.
+// filled sets the numbers in a struct or array to consecutive values, starting from n.
 func filled(v reflect.Value, n *int) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -113,8 +113,8 @@ func TestReasonsAndPartsHaveNames(t *testing.T) {
 	}
 }
 
-// The heaviest events stay, and the rest of them is counted by its kind.
-func TestLightEventsGiveWay(t *testing.T) {
+// The topics with the most bytes stay, and the others are summed by message type.
+func TestLightTopicsAreEvicted(t *testing.T) {
 	var s Stats
 	key := func(i int) EventKey { return EventKey{Protocol: parsers.ProtocolID(1 + i%2), Event: fmt.Sprint(i)} }
 	s.of(EventKey{Name: 9}).BytesIn = 1 // one that has no event stays
@@ -125,7 +125,7 @@ func TestLightEventsGiveWay(t *testing.T) {
 	if len(s.Messages) != maxEvents {
 		t.Fatalf("%d events at the bound", len(s.Messages))
 	}
-	light := s.Messages[key(0)] // with that of keptEvents behind it
+	light := s.Messages[key(0)] // This topic ties with topic keptEvents.
 	s.parts = map[uint64]*EventStats{1: light}
 	s.of(EventKey{Event: "new"})
 	if got, want := len(s.Messages), keptEvents+2+1+1; got != want {
@@ -161,7 +161,7 @@ func TestLightEventsGiveWay(t *testing.T) {
 	}
 }
 
-// What has no event is one of each kind, and needs nobody's place.
+// Messages without a topic have one entry per type, which evicts no topic.
 func TestKindsNeedNoPlace(t *testing.T) {
 	var s Stats
 	for i := range maxEvents {
@@ -171,7 +171,7 @@ func TestKindsNeedNoPlace(t *testing.T) {
 	if len(s.Messages) != maxEvents+1 {
 		t.Errorf("%d events, and one without", len(s.Messages))
 	}
-	s = Stats{} // there are more kinds than events that are kept
+	s = Stats{} // There can be more message types than keptEvents.
 	for i := range maxEvents {
 		s.of(EventKey{Protocol: parsers.ProtocolID(i >> 8), Name: uint8(i)})
 	}

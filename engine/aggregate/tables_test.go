@@ -10,8 +10,7 @@ import (
 	"sheaf/engine/aggregate/codec/codectest"
 )
 
-// Tables of a few places are full at once, and all that is in them gives way all
-// the time: that costs bytes and nothing else.
+// Tiny tables evict entries all the time, which costs bytes but loses nothing.
 func TestSmallTables(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		n := rapid.IntRange(2, 8).Draw(rt, "places")
@@ -41,8 +40,7 @@ func TestSmallTables(t *testing.T) {
 	})
 }
 
-// As many flows are expected in a group as a frame has packets at most: those past
-// them are listed one by one.
+// A set of expected flows is no larger than a frame's packet limit. Further flows are listed one by one.
 func TestSetsAreBounded(t *testing.T) {
 	for _, tt := range []struct{ packets, expected int }{{4, 4}, {14, 14}, {15, 15}, {16, 15}} {
 		limits := small(tt.packets)

@@ -15,8 +15,7 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// tlsLane is a lane whose two ends open the TLS connections to codectest's broker, and those
-// connections.
+// A tlsLane is a lane that decrypts the TLS connections to codectest's broker, together with those connections.
 type tlsLane struct {
 	*pair
 	cfg    Config
@@ -46,8 +45,7 @@ func (l *tlsLane) table(i int) *seal.Table {
 	return seal.NewTable(seal.Config{Served: sealtest.Served, Secrets: l.logs[i]}, l.limit)
 }
 
-// begin begins an epoch; what is on its way is lost, and the tables of the gateways that
-// were killed.
+// begin starts a new epoch. Frames in transit are lost, and so are the TLS tables of the killed gateways.
 func (l *tlsLane) begin(killed ...int) {
 	l.t.Helper()
 	l.opened = l.records()
@@ -65,7 +63,7 @@ func (l *tlsLane) begin(killed ...int) {
 	}
 }
 
-// records returns how many were opened.
+// records returns the number of decrypted records.
 func (l *tlsLane) records() uint64 {
 	n := l.opened
 	for _, end := range l.ends {
@@ -76,10 +74,10 @@ func (l *tlsLane) records() uint64 {
 	return n
 }
 
-// maxSegment is how much a packet of send holds at most.
+// maxSegment is the largest payload that send puts in one packet.
 const maxSegment = 1<<16 - 1 - 20 - 32
 
-// send has a segment of a client's connection pass.
+// send passes a segment of a client's connection to the lane.
 func (l *tlsLane) send(client int, s sealtest.Segment) {
 	l.t.Helper()
 	l.time += 50 * time.Microsecond
@@ -93,7 +91,7 @@ func (l *tlsLane) send(client int, s sealtest.Segment) {
 	l.due(l.time)
 }
 
-// due flushes what is due, by its own clock.
+// due flushes the frames that are due.
 func (l *tlsLane) due(now time.Duration) {
 	l.t.Helper()
 	l.pair.due(now)
@@ -106,7 +104,7 @@ func (l *tlsLane) due(now time.Duration) {
 	}
 }
 
-// arrive has all frames arrive that are on their way.
+// arrive delivers all frames in transit.
 func (l *tlsLane) arrive() {
 	l.t.Helper()
 	for d := range l.way {
@@ -116,7 +114,7 @@ func (l *tlsLane) arrive() {
 	}
 }
 
-// pass has segments pass, and all frames arrive at once.
+// pass sends segments and delivers their frames at once.
 func (l *tlsLane) pass(client int, all []sealtest.Segment) {
 	l.t.Helper()
 	for _, s := range all {
@@ -131,9 +129,8 @@ func chooser(t *rapid.T) sealtest.Choose {
 	return rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)).IntN
 }
 
-// TestLanesOpenTLS holds that all packets come out as they were where lanes open TLS:
-// connections of any kind, disturbed, with frames that take their time and cross, epochs
-// that end anywhere, gateways that are killed, and tables and contexts that are few.
+// TestLanesOpenTLS checks that packets are rebuilt exactly when lanes decrypt TLS. It varies the kind of
+// connection, packet faults, frame delays, epoch ends, gateway restarts and table sizes.
 func TestLanesOpenTLS(t *testing.T) {
 	opened := uint64(0)
 	rapid.Check(t, func(t *rapid.T) {
@@ -145,7 +142,7 @@ func TestLanesOpenTLS(t *testing.T) {
 	}
 }
 
-// lanesOpenTLS returns how many records were opened.
+// lanesOpenTLS returns the number of decrypted records.
 func lanesOpenTLS(t tester, choose sealtest.Choose) uint64 {
 	t.Helper()
 	cfg := Config{Isolation: isolations[max(0, choose(6)-3)]}
@@ -199,7 +196,7 @@ func lanesOpenTLS(t tester, choose sealtest.Choose) uint64 {
 	return l.records()
 }
 
-// fanout returns a lane with so many connections of a suite that are under way.
+// fanout returns a lane with n established connections of a cipher suite.
 func fanout(t tester, suite seal.Suite, n int) (*tlsLane, []*sealtest.Conn) {
 	t.Helper()
 	l := newTLSLane(t, Config{}, 2*n)
@@ -214,7 +211,7 @@ func fanout(t tester, suite seal.Suite, n int) (*tlsLane, []*sealtest.Conn) {
 	return l, conns
 }
 
-// say has the server say the same to all, and returns how many bytes of frames it took.
+// say makes the server send the same text on all connections, and returns the bytes of the frames.
 func (l *tlsLane) say(conns []*sealtest.Conn, text string) int {
 	l.t.Helper()
 	before := l.bytes[1]
@@ -228,8 +225,8 @@ func (l *tlsLane) say(conns []*sealtest.Conn, text string) int {
 	return l.bytes[1] - before
 }
 
-// What a server says to many inside TLS is said once, as it is without.
-func TestAlikeInsideTLS(t *testing.T) {
+// A fan-out inside TLS is sent once, as it is without TLS.
+func TestFanoutInsideTLS(t *testing.T) {
 	for _, suite := range seal.Suites() {
 		const n = 20
 		l, conns := fanout(t, suite, n)
@@ -243,8 +240,7 @@ func TestAlikeInsideTLS(t *testing.T) {
 	}
 }
 
-// A new epoch, with one of the gateways killed or none, opens the connections again with
-// the second segment of each.
+// In a new epoch, decryption resumes with each connection's second segment, even if one gateway was restarted.
 func TestNewEpochOpensAgain(t *testing.T) {
 	for _, suite := range seal.Suites() {
 		for name, killed := range map[string][]int{"none": nil, "clients'": {0}, "servers'": {1}} {
@@ -297,8 +293,8 @@ func TestSameTLSSameFrames(t *testing.T) {
 	}
 }
 
-// An opened payload is no longer than a packet: a segment of 64 kB in which plain records of
-// no length lie between protected ones is carried like any other.
+// A decrypted payload must fit in a packet. The test uses a 64 kB segment with empty unencrypted records between
+// encrypted ones.
 func TestOpenedPayloadFitsAPacket(t *testing.T) {
 	l, conns := fanout(t, seal.AES128GCM13, 1)
 	conns[0].Data(sealtest.Server, []byte("a"))
@@ -316,8 +312,7 @@ func TestOpenedPayloadFitsAPacket(t *testing.T) {
 	}
 }
 
-// Secrets count for what a frame holds: with those of thousands of connections it is full
-// sooner.
+// TLS keys count towards a frame's size limit, which matters with thousands of connections.
 func TestSecretsCountForAFrame(t *testing.T) {
 	l, conns := fanout(t, seal.AES256GCM13, 1)
 	l.begin()

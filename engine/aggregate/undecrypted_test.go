@@ -9,9 +9,8 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// Records are counted that are carried as they are though their place in the stream is not
-// known, by why: there are no secrets, or their server is not named, as which those count
-// that find no room in a table.
+// Records that stay encrypted are counted by cause, even if their position in the stream is unknown. Either the
+// keys are missing or the server is not configured, which includes connections that do not fit in the table.
 func TestCarriedRecords(t *testing.T) {
 	for _, tt := range []struct {
 		served bool
@@ -39,8 +38,7 @@ func TestCarriedRecords(t *testing.T) {
 	}
 }
 
-// Connections to a server that is named and of which the beginning was not seen are still
-// of their protocol where they turn out to be without TLS.
+// A connection to a configured TLS server that was joined midway is still parsed if it turns out not to use TLS.
 func TestPlainOfNamedServer(t *testing.T) {
 	cfg := seal.Config{Served: func(netip.AddrPort) bool { return true }}
 	lane, err := NewLane(Config{TLS: seal.NewTable(cfg, 20), Registry: builtin.Registry()})

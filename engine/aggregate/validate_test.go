@@ -43,7 +43,7 @@ func TestSpansThatAddUpAreTrusted(t *testing.T) {
 	}
 }
 
-// A hole is trusted where its bytes come of its number again, and in no other place.
+// A hole is valid only if its bytes can be rebuilt from its value.
 func TestHolesThatCanBeRebuiltAreTrusted(t *testing.T) {
 	const payload = "ab0123456789" + "12345678901234567890" + "x"
 	long := strings.Repeat("t", parsers.MaxHoleText+1)
@@ -100,7 +100,7 @@ func TestHolesThatCanBeRebuiltAreTrusted(t *testing.T) {
 	}
 }
 
-// Each span's holes are looked at in its own bytes.
+// Each span's holes are checked against that span's bytes.
 func TestHolesAreThoseOfTheirSpan(t *testing.T) {
 	digits := parsers.Hole{Off: 1, Len: 2, Kind: parsers.HoleDecimal}
 	for payload, trusted := range map[string]bool{"a12b34": true, "12ab34": false, "a1234b": false} {
@@ -111,7 +111,7 @@ func TestHolesAreThoseOfTheirSpan(t *testing.T) {
 	}
 }
 
-// The masks of several spans are taken off each with its own key.
+// Each span is unmasked with its own key.
 func TestEachSpanHasItsMask(t *testing.T) {
 	payload := []byte("abcd" + "efgh" + "ijkl" + "mn")
 	mask := func(key uint32, phase uint8) parsers.Hole {
@@ -125,7 +125,7 @@ func TestEachSpanHasItsMask(t *testing.T) {
 	if got := m.unmask(payload); string(got) != "abcdefghijklmn" || string(payload) != before || len(m.spans) != 4 {
 		t.Errorf("%q, %d spans, the packet %q", got, len(m.spans), payload)
 	}
-	// what has none, whatever other holes there are or were, is left as it is
+	// A span without a mask is left unchanged, whatever stale holes it has.
 	stale := spanOf(14, mask(0x01020304, 0))
 	stale.NumHoles = 0
 	for _, s := range []parsers.Span{spanOf(14), spanOf(14, parsers.Hole{Off: 1, Len: 2}), stale} {

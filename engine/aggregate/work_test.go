@@ -27,14 +27,14 @@ func decisions(n int, paid bool) wire.Frame {
 	return f
 }
 
-// read returns the work that a new reader does for a frame.
+// read returns the work that a new Expander does for a frame.
 func read(f wire.Frame) (work int, err error) {
 	x := newReader(gatewayLimits)
 	_, _, err = x.Expand(wire.AppendFrame(nil, f))
 	return x.decoder.Work(), err
 }
 
-// A frame is taken with as many zeros as its work needs: not fewer, not more, and nothing else.
+// A frame is accepted only with exactly the zero padding that its work requires.
 func TestWorkIsPaidFor(t *testing.T) {
 	f := decisions(10, true)
 	n := len(f.Control)
@@ -50,8 +50,7 @@ func TestWorkIsPaidFor(t *testing.T) {
 	}
 }
 
-// A reader stops as soon as a frame cannot be within its budget, and no length buys more than
-// MaxWork.
+// The decoder stops as soon as a frame must exceed its budget, and no frame length allows more than MaxWork.
 func TestWorkIsBounded(t *testing.T) {
 	f := decisions(200, false)
 	if work, err := read(f); !errors.Is(err, ErrLimit) || work > 8<<18+64*len(f.Control)+forge.DecisionsWork {
@@ -63,8 +62,8 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 }
 
-// Hosts cannot make their gateway write a frame that its peer refuses: not with the most
-// messages, holes or numbers that packets can have.
+// Hosts cannot make their gateway write a frame that the peer refuses, even with the most messages, holes or
+// numbers per packet.
 func TestHonestFramesAreWithinBudget(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for name, tt := range map[string]struct {
@@ -99,7 +98,7 @@ func TestHonestFramesAreWithinBudget(t *testing.T) {
 	}
 }
 
-// Nor with more KeyUpdates in a segment than a reader derives keys for.
+// The same holds for more KeyUpdates in a segment than the receiver derives keys for.
 func TestKeyUpdatesAreWithinBudget(t *testing.T) {
 	l := newTLSLane(t, Config{}, 1)
 	c := sealtest.New(seal.Suites()[0], 0, func(int) int { return 0 })
@@ -116,7 +115,7 @@ func TestKeyUpdatesAreWithinBudget(t *testing.T) {
 	}
 }
 
-// Thousands of tiny zstd frames behind a long one do not have it copied for each.
+// Thousands of tiny zstd frames after a long one must not cause it to be copied each time.
 func TestSplinteredLiterals(t *testing.T) {
 	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithSingleSegment(true))
 	f := wire.Frame{Coding: 3, Literals: z.EncodeAll(make([]byte, wire.MaxFrame/2), nil)}

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// message adds a singleton of a kind, in the flow that has h.
+// message adds a message without copies to the flow whose history is h.
 func (s timed) message(at time.Duration, h *gapHistory, kind uint16) {
 	s.data(at, one())
 	s.predict(h, kind)
 }
 
-// learn has a flow for each phase send once a second, and returns when the next second begins.
+// learn makes one flow per phase send once a second, and returns the start of the next second.
 func (s timed) learn(phases ...time.Duration) (now time.Duration, flows []gapHistory) {
 	flows = make([]gapHistory, len(phases))
 	for ; now < 10*time.Second; now += time.Second {
@@ -30,7 +30,7 @@ func TestMessageWaitsOnlyForAnotherWithinTheWindow(t *testing.T) {
 	s.due(now+5*ms, ReasonWindow)
 	s.message(now+3*ms, &f[1], 0) // the next comes as the window ends
 	s.due(now+5*ms, ReasonWindow)
-	s.message(now+4*ms, &f[2], 0) // early; its next comes soon, but too late for the first
+	s.message(now+4*ms, &f[2], 0) // This one is early, and its successor would miss the first one's window.
 	s.goes(now+4*ms, ReasonAlone)
 	s.message(now+7*ms, &f[3], 0)
 	s.goes(now+7*ms, ReasonAlone)
@@ -41,11 +41,11 @@ func TestPredictionFollowsTheTraffic(t *testing.T) {
 	now, f := s.learn(0)
 	s.message(now, &f[0], 0)
 	s.goes(now, ReasonAlone)
-	s.message(now+2*ms, &gapHistory{}, 0) // a new flow, by the mean
+	s.message(now+2*ms, &gapHistory{}, 0) // A new flow is predicted by the mean gap.
 	s.goes(now+3*ms, ReasonAlone)
 	now += time.Second
 	s.message(now, &f[0], 0)
-	s.goes(now+5*ms, ReasonWindow) // in vain, once
+	s.goes(now+5*ms, ReasonWindow) // It waits in vain only once.
 	now += time.Second
 	s.message(now, &f[0], 0)
 	s.goes(now, ReasonAlone)
@@ -80,7 +80,7 @@ func TestUnexpectedBurstDoesNotGoOneByOne(t *testing.T) {
 	s.goes(now, ReasonAlone)
 	s.message(now+us, &f[1], 0)
 	s.due(now+ms, ReasonAlone)
-	s.data(now+2*us, set(10)) // and a set is waited for, whatever its first flow has learned
+	s.data(now+2*us, set(10)) // A known set is awaited despite the flow's history.
 	s.predict(&f[2], 0)
 	s.due(now+us+5*ms, ReasonWindow)
 }

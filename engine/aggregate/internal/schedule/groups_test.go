@@ -12,7 +12,7 @@ func TestDataWaitsAWindow(t *testing.T) {
 
 func TestDataThatNothingIsLikeWaitsAWindow(t *testing.T) {
 	s := defaults(t)
-	acks := &Group{expected: 2} // of busy flows; or a packet that is carried as it is
+	acks := &Group{expected: 2} // These could be ACKs of busy flows, or verbatim packets.
 	now := 10 * ms
 	for range 10 {
 		for range 5 {
@@ -181,7 +181,7 @@ func TestAcknowledgementsOfAKnownSetWaitForNobody(t *testing.T) {
 	s.due(13*ms, ReasonQuiet) // half
 	s.ack(12*ms, acks)
 	s.due(12*ms, ReasonComplete)
-	s.ack(13*ms, &Group{}) // nor for another acknowledgement
+	s.ack(13*ms, &Group{}) // An unrelated acknowledgement does not extend the wait.
 	s.due(13*ms, ReasonComplete)
 	s.data(13*ms, one()) // nothing waits for a singleton
 	s.due(13*ms, ReasonComplete)

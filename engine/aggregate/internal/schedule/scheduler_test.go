@@ -52,10 +52,10 @@ func (s timed) ruleFor(at time.Duration, t traits, f *Flow) rule {
 
 func (s timed) flushed(at time.Duration) { s.Flushed(at, 0, 0) }
 
-// one is a group of a message that is not known.
+// one returns a group for a message whose receivers are unknown.
 func one() *Group { return &Group{payload: true} }
 
-// set is a group of a message whose last one went to n flows.
+// set returns a group for a message whose topic last had n receivers.
 func set(n int) *Group { return &Group{payload: true, expected: n} }
 
 func (s timed) data(at time.Duration, g *Group) { s.add(at, rule{class: parsers.ClassData}, g) }
@@ -79,7 +79,7 @@ func (s timed) due(at time.Duration, why Reason) {
 	}
 }
 
-// goes checks when the frame is due, and why, and has it go.
+// goes is like due, and then flushes the frame.
 func (s timed) goes(at time.Duration, why Reason) {
 	s.t.Helper()
 	s.due(at, why)
@@ -178,7 +178,7 @@ func TestBusyFlowsAcksAreData(t *testing.T) {
 			s.class(0, bare, f, want)
 		}
 	}
-	// messages that acknowledge count with them
+	// Messages such as PUBACK count together with pure ACKs.
 	puback := traits{tcp: true, payload: true, message: parsers.ClassAck}
 	f = &Flow{acks: 2}
 	s.class(ms, puback, f, parsers.ClassAck)
@@ -262,7 +262,7 @@ func TestFullFrameGoesAtOnce(t *testing.T) {
 	s.copies(3, 10*ms, set(3))
 	s.urgent(10 * ms)
 	s.Grew(0, true)
-	s.due(10*ms, ReasonFull) // is the reason, whatever else is
+	s.due(10*ms, ReasonFull) // A full frame takes precedence over other reasons.
 }
 
 func TestUrgentGoesAtOnce(t *testing.T) {
@@ -305,7 +305,7 @@ func TestIntervalDoublesUpToHalfAWindow(t *testing.T) {
 		{5 * ms, ms, []time.Duration{ms, 2 * ms, 2500 * us, 2500 * us}},
 		{8 * ms, ms, []time.Duration{ms, 2 * ms, 4 * ms, 4 * ms}},
 		{20 * ms, 3 * ms, []time.Duration{3 * ms, 6 * ms, 10 * ms, 10 * ms}},
-		{4 * ms, 3 * ms, []time.Duration{3 * ms, 3 * ms, 3 * ms}}, // the least there is
+		{4 * ms, 3 * ms, []time.Duration{3 * ms, 3 * ms, 3 * ms}}, // The interval never falls below UrgentInterval.
 	} {
 		s := defaults(t)
 		s.cfg.Window, s.cfg.UrgentInterval = tt.window, tt.interval
