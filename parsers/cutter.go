@@ -5,49 +5,48 @@ import (
 	"math"
 )
 
-// An Outcome is what a Framer says of bytes.
+// An Outcome is the result of a Framer's attempt to parse some bytes.
 type Outcome uint8
 
 const (
-	Complete Outcome = iota // what was looked for is there
-	NeedMore                // more bytes are needed to tell
-	Invalid                 // they are not what should be there
+	Complete Outcome = iota // The header or message is complete.
+	NeedMore                // More bytes are needed to decide.
+	Invalid                 // The bytes are not a valid message.
 )
 
-// A Framer tells where a protocol's messages begin and end, and what they are: all
-// that a Cutter has to know of it. It belongs to one flow and may remember what it
-// learns.
+// A Framer is the protocol-specific part of a Cutter: it finds where messages begin and end, and identifies them.
+// Each flow has its own Framer, which may keep state.
 type Framer interface {
-	// Begin says that a segment is about to be cut, and whether its bytes come out
-	// of their turn. After those the framer gets back the value that it had; what
-	// it points to it has to leave alone.
+	// Begin is called before each segment is scanned. rescan is true for retransmitted bytes. After a rescan the
+	// Cutter restores the Framer's previous value, so during one the Framer must not change anything that it
+	// reaches through a pointer.
 	Begin(again bool)
-	// Front reads the message that b begins with into whole, as if the message
-	// lay in one piece. All of whole but its protocol is zero. Len is to be
-	// the message's size, 0 when that is not known yet; where it is no more than
-	// b has, the message is there and ends as it should. Event may borrow from b.
-	// At NeedMore only Name and Class count, as far as b tells; it is never said of
-	// as many bytes as NewCutter was told of. b is borrowed until Front returns.
+	// Front parses the header of the message at the start of b, including the fields that give its topic. It fills
+	// in whole as if the message were in one segment. On entry, only whole.Protocol is set.
+	//
+	// whole.Len must be the message's size, or 0 if that is not known yet. If b is at least that long, Front must
+	// also check the end of the message, because Rest is not called. whole.Event may borrow from b.
+	//
+	// With NeedMore, only Name and Class are used, and they may be provisional. Front must not return NeedMore
+	// once b has the maxHeader bytes that were passed to NewCutter. b is borrowed until Front returns.
 	Front(b []byte, whole *Span) Outcome
-	// Rest goes on with a message whose front was Complete, of which p holds what
-	// follows its first at bytes. It returns how many bytes of p are the
-	// message's: at NeedMore all of them, at Complete as many as there are to its
-	// end, at Invalid those before the fault. It may set whole.Body where Front
-	// could not.
+	// Rest continues a message for which Front returned Complete. p starts at offset at of the message. n is the
+	// number of bytes of p that belong to the message: all of them with NeedMore, those up to its end with
+	// Complete, and those before the error with Invalid. Rest may set whole.Body if Front could not.
 	Rest(p []byte, at int, whole *Span) (n int, v Outcome)
-	// Resync returns how many bytes of p come before the first message boundary
-	// in it, len(p) when there is none. begin says that p begins a segment, and
-	// budget is what may be spent on looking, in messages; left is what is left.
+	// Resync finds the next message after a loss. It returns the offset of the first message boundary in p, or
+	// len(p) if there is none. begin is true if p starts a segment. budget limits how many candidate messages it
+	// may examine, and left is the unused part of the budget.
 	Resync(p []byte, begin bool, budget int) (n, left int)
 }
 
-// ByValue is the Begin of a Framer that points to nothing.
+// ByValue provides an empty Begin method. Embed it in a Framer that keeps no state behind pointers.
 type ByValue struct{}
 
 // Begin implements Framer.
 func (ByValue) Begin(bool) {}
 
-// Sized is the Rest of protocols whose messages begin with their size.
+// Sized provides the Rest method. Embed it in a Framer whose Front always finds the size of the message.
 type Sized struct{}
 
 // Rest implements Framer.
@@ -58,24 +57,22 @@ func (Sized) Rest(p []byte, at int, whole *Span) (n int, v Outcome) {
 	return len(p), NeedMore
 }
 
-// A Cutter is the Scanner of a protocol that has a Framer, which F is the type of:
-// it cuts a flow into its messages, whatever segments they come in. Beside the
-// message that the flow is in, it remembers at most maxFront bytes of one whose
-// front was cut.
+// A Cutter is a Scanner that splits a TCP flow into messages with a Framer of type F, wherever the segment
+// boundaries fall. If a message's header is split across segments, the Cutter buffers at most maxHeader bytes of
+// it.
 type Cutter[F any, P framerOf[F]] struct {
 	Framer F
 	cutter
 }
 
-// framerOf says that it is *F which implements Framer.
+// framerOf requires that *F implements Framer.
 type framerOf[F any] interface {
 	*F
 	Framer
 }
 
-// NewCutter returns a Cutter at a message boundary, with a Framer that is zero.
-// Of a message maxFront bytes at its beginning are enough for its Front, and each Scan
-// has budget for Resync.
+// NewCutter returns a Cutter that starts at a message boundary, with a zero Framer. maxHeader is the longest
+// prefix of a message that Framer.Front needs. budget is what each Scan may spend in Framer.Resync.
 func NewCutter[F any, P framerOf[F]](id ProtocolID, maxFront, budget uint16) *Cutter[F, P] {
 	return &Cutter[F, P]{cutter: cutter{protocol: id, maxFront: maxFront, budget: budget}}
 }
@@ -105,35 +102,35 @@ func (c *Cutter[F, P]) Rescan(dst []Span, payload []byte) []Span {
 type cutter struct {
 	protocol ProtocolID
 	state    cutterState
-	again    bool // scans bytes out of their turn and keeps none of them
+	again    bool // True during Rescan, which must not buffer any bytes.
 	maxFront uint16
 	budget   uint16
 
-	cut *cutMessage // nil until a message is cut
+	cut *cutMessage // nil until a message is split across segments
 }
 
-// cutterState is where a cutter stands between two calls of Scan.
+// cutterState is a cutter's position in the flow between two calls of Scan.
 type cutterState uint8
 
 const (
-	boundary cutterState = iota // the next byte begins a message
-	inFront                     // inside a message whose front is in carry, not complete
-	inRest                      // inside a message whose front is known
-	lost                        // anywhere
+	boundary cutterState = iota // The next byte starts a message.
+	inFront                     // The message's header is incomplete, and is being buffered.
+	inRest                      // The message's header has been parsed, and more of it follows.
+	lost                        // The position is unknown, so the scanner must resynchronise.
 )
 
-// A cutMessage is a message that straddles segments.
+// A cutMessage is the state of a message that is split across segments.
 type cutMessage struct {
-	whole Span   // without its event
-	at    int    // bytes that were seen
-	carry []byte // owned: those bytes, while the flow is inFront
-	event []byte // owned and never overwritten: the event of the last front that was cut
+	whole Span   // describes the whole message, except for Event
+	at    int    // bytes of the message seen so far
+	carry []byte // owned: the bytes seen so far, while the header is incomplete
+	event []byte // owned and never overwritten: the topic of the last split header
 }
 
 // scan appends the spans of the next bytes of the flow.
 func (c *cutter) scan(fr Framer, dst []Span, p []byte) []Span {
 	budget := int(c.budget)
-	refused := 0 // len(p) where no message began
+	refused := 0 // len(p) at the last position where Front found no message
 	for all := len(p); len(p) > 0; {
 		var n int
 		switch c.state {
@@ -148,7 +145,7 @@ func (c *cutter) scan(fr Framer, dst []Span, p []byte) []Span {
 		case lost:
 			n, budget = fr.Resync(p, len(p) == all, budget)
 			if n == 0 && refused == len(p) {
-				n = 1 // the Framer is of two minds: no message began here
+				n = 1 // Resync chose a position that Front rejected. Skip a byte to make progress.
 			}
 			if n > 0 {
 				dst = append(dst, OpaqueSpan(n))
@@ -162,16 +159,16 @@ func (c *cutter) scan(fr Framer, dst []Span, p []byte) []Span {
 	return dst
 }
 
-// first scans a message from its first byte. It takes no byte, and is lost, when
-// there is no message.
+// first scans a message from its first byte, and returns the number of bytes consumed. If p does not start with a
+// valid message, it consumes nothing and the state becomes lost.
 func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	had := len(dst)
 	dst = append(dst, Span{})
-	sp := &dst[had] // written in place: a Span is large
+	sp := &dst[had] // Filled in place, because a Span is expensive to copy.
 	sp.Protocol = c.protocol
 	n, v := len(p), fr.Front(p, sp)
 	switch {
-	case v == Complete && sp.Len > 0 && sp.Len <= len(p): // what there is most of
+	case v == Complete && sp.Len > 0 && sp.Len <= len(p): // the common case
 		return dst, sp.Len
 	case v == Complete:
 		n, v = fr.Rest(p, 0, sp)
@@ -196,10 +193,10 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	return dst, n
 }
 
-// after is where the flow is when a message was gone on with.
+// stateAfter maps the outcome of Framer.Rest to the cutter's next state.
 var after = [...]cutterState{Complete: boundary, NeedMore: inRest, Invalid: lost}
 
-// keep remembers a message that goes on after its first bytes p.
+// keep saves the state of a message that continues in the next segment. p holds its first bytes.
 func (c *cutter) keep(whole *Span, p []byte) {
 	if c.cut == nil {
 		c.cut = new(cutMessage)
@@ -213,7 +210,7 @@ func (c *cutter) keep(whole *Span, p []byte) {
 	}
 }
 
-// resume goes on with a message whose front was cut.
+// resume continues a message whose header was incomplete at the end of the previous segment.
 func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	m := c.cut
 	m.carry = append(m.carry, p[:min(len(p), int(c.maxFront)-len(m.carry))]...)
@@ -234,8 +231,8 @@ func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	return dst, 0
 }
 
-// detachEvent removes the event from whole and returns a copy. The original may borrow from carry,
-// which the next message in the same segment can overwrite.
+// detachTopic clears whole.Event and returns a copy of it. The original may borrow from carry, which the next
+// message in the same segment can overwrite.
 func (m *cutMessage) detachEvent() []byte {
 	if len(m.whole.Event) == 0 {
 		return nil
@@ -247,7 +244,7 @@ func (m *cutMessage) detachEvent() []byte {
 	return m.event
 }
 
-// rest goes on with a message whose front is known.
+// rest continues a message whose header has been parsed.
 func (c *cutter) rest(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	n, v := fr.Rest(p, c.cut.at, &c.cut.whole)
 	c.state = after[v]
@@ -265,20 +262,20 @@ func (m *cutMessage) take(dst []Span, n int) []Span {
 	return dst
 }
 
-// cutEvent stands in the key for the event of messages whose front is cut: the
-// beginnings of messages are alike, and would be bad templates for whole ones.
+// cutTopic replaces the topic in the key of a span whose header is incomplete. Such fragments resemble each other,
+// but comparing them with whole messages would compress badly.
 var cutEvent = []byte("\n")
 
-// unknown makes sp that of a message of which little more than the name is known.
+// markHeaderCut turns sp into the span of a message whose header is incomplete. Only its name and class are kept.
 func (sp *Span) unknown() {
 	sp.Key = MessageKey(sp.Protocol, sp.Name, cutEvent, len(cutEvent))
 	sp.Front, sp.Event = FrontCut, nil
-	sp.Body = math.MaxInt // not here
+	sp.Body = math.MaxInt // The body starts in a later span.
 	sp.NumHoles = 0
 }
 
-// piece makes sp the span of n bytes of a whole message from its byte at on, but
-// for the event. The two may be the same.
+// piece sets sp to the n bytes of the whole message that start at offset at. It does not set sp.Event. sp may be
+// the same span as whole.
 func (whole *Span) piece(sp *Span, at, n int) {
 	sp.Len = n
 	sp.At = at

@@ -8,8 +8,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// The ways in which a packet can be inconsistent. Decode's errors wrap one of
-// them; they are made once, so that bad packets cost no allocation.
+// Every error from Decode wraps one of these. All errors are preallocated, so that bad packets cause no
+// allocation.
 var (
 	ErrVersion = ip.ErrVersion
 	ErrShort   = ip.ErrShort
@@ -32,8 +32,8 @@ const (
 	lenUDP = 8
 )
 
-// Decode fills seg from an IP packet, which seg borrows. On an error, which says
-// that the packet is not consistent, seg is not valid.
+// Decode fills seg from an IP packet, which seg borrows. It returns an error if the packet is malformed, and seg
+// is then invalid.
 func (d *Decoder) Decode(packet []byte, seg *Segment) error {
 	var h ip.Header
 	if err := h.ParseShallow(packet); err != nil {
@@ -61,8 +61,7 @@ func (d *Decoder) Decode(packet []byte, seg *Segment) error {
 	return d.transport(seg)
 }
 
-// checkTransport finds the end of the TCP or UDP header in b, the rest of the
-// packet.
+// checkTransport validates the TCP or UDP header at the start of b and sets seg.TransportLen.
 func checkTransport(b []byte, seg *Segment) error {
 	switch seg.Key.Proto {
 	case ip.TCP: // RFC 9293, section 3.1
@@ -89,9 +88,8 @@ func checkTransport(b []byte, seg *Segment) error {
 	return nil
 }
 
-// optionsFit says whether a list of IPv4 or TCP options ends where it should.
-// shortest is the least length of an option that has a length; for IPv4 it is one
-// more than RFC 791 asks for, which has no option that is empty.
+// optionsFit reports whether the lengths in a list of IPv4 or TCP options are valid. shortest is the minimum value
+// of a length field. For IPv4 it is 3, one more than RFC 791 requires, because no IPv4 option is empty.
 func optionsFit(b []byte, shortest int) bool {
 	for len(b) > 0 {
 		switch b[0] {

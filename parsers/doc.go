@@ -1,35 +1,34 @@
-// Package parsers looks into IP packets: where the headers end, which flow a
-// packet belongs to, and which pub-sub messages its payload holds.
+// Package parsers inspects IP packets. It finds the end of the headers, the packet's flow, and the pub-sub
+// messages in its payload.
 //
-// How it flows:
+//	packet  -> Decoder.Decode -> Segment   IP is parsed by package ip, TCP and UDP by gopacket
+//	Segment -> Stream.Scan    -> []Span    the messages of one flow, across segment boundaries
 //
-//	packet -> Decoder.Decode -> Segment   IP through package ip, TCP and UDP through gopacket
-//	Segment -> Stream.Scan   -> []Span    messages, per flow, resumable
+// A Decoder validates a packet. The caller carries invalid packets verbatim. A Stream holds the state of one flow:
+// the next sequence number and, once the protocol is recognised, its Scanner. A Registry lists the protocols that
+// can be recognised. Each protocol has its own package, and package builtin registers them.
 //
-// A Decoder checks that a packet is consistent; what is not, its caller carries
-// verbatim. A Stream keeps the little that a flow must remember: the sequence
-// number that comes next and, once a protocol was recognised, its Scanner. A
-// Registry is the table of the protocols that can be recognised; each lives in a
-// package of its own, and package builtin lists them.
+// Most TCP protocols use a Cutter as their Scanner. It follows a message across segments and buffers a split
+// header, while the protocol's Framer parses the message. AMQP 0-9-1, whose messages consist of frames that can be
+// interleaved, and RESP, whose values must be walked from their first byte, have scanners of their own.
 //
-// What scanners of protocols over TCP share, a Cutter does: it follows a message
-// over segments and keeps the bytes of one whose beginning was cut, while the
-// protocol's Framer tells what a message is. AMQP 0-9-1, whose messages are of
-// frames that others may come between, and RESP, whose values are walked through
-// from their first byte, have scanners of their own.
+// The API uses these terms:
+//   - A span is a message, a part of one, or a run of unrecognised (opaque) bytes.
+//   - A message's name is its type, such as PUBLISH, and its event is its topic.
+//   - A message's front is its header, including the fields that give the topic.
+//   - A hole is a per-flow field, such as a packet identifier, that differs between the copies of a message.
 //
-// Spans are advice: a wrong one costs bytes on the link and never correctness.
-// So a Stream guesses where it must (after a gap, in the middle of a
-// connection) and why nothing here reassembles or buffers a payload.
+// Spans are only hints: a wrong span costs bytes on the link, but cannot corrupt a packet. A Stream can therefore
+// guess after a gap or in the middle of a connection, and never has to reassemble a payload.
 //
-// Everything here is a function of its input: no goroutine, clock, log or I/O.
+// The package uses no goroutine, clock, log or I/O.
 //
 // Limitations:
-//   - A Decoder does not look into fragments, tunnels (GRE, IP in IP, VXLAN),
-//     AH or ESP; they are segments without a transport header.
-//   - IPv6 jumbograms, packets without a total length (unfinished segmentation
-//     offload) and packets with trailing bytes are errors.
-//   - A Stream sees one direction. A flow on an unknown port whose messages are
-//     too small to be told from chance stays opaque, whatever its reverse holds.
-//   - Payload that is encrypted or compressed by the protocol is opaque.
+//   - A Decoder does not look into fragments, tunnels (GRE, IP in IP, VXLAN), AH or ESP. They are segments
+//     without a transport header.
+//   - IPv6 jumbograms, packets without a total length (unfinished segmentation offload) and packets with
+//     trailing bytes are errors.
+//   - A Stream sees only one direction. On an unknown port, a flow whose messages are too small to identify
+//     stays opaque, even if the other direction is recognised.
+//   - Payload that the protocol encrypts or compresses is opaque.
 package parsers

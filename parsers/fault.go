@@ -6,19 +6,18 @@ import (
 )
 
 var (
-	// ErrCut says that a message goes on after the bytes that are there.
+	// ErrCut means that the input ends before the message does.
 	ErrCut = errors.New("message is truncated")
-	// ErrMalformed is what every Error is.
+	// ErrMalformed is wrapped by every Error.
 	ErrMalformed = errors.New("malformed message")
 )
 
-// An Error says why bytes are not a message of a protocol, which is their sender's
-// fault.
+// An Error describes why received bytes are not a valid message of a protocol.
 type Error struct {
 	Protocol string
-	Name     string // the message's kind, "" when not even that is known
-	Off      int    // offset in the message, about where it goes wrong
-	Clause   string // of the specification, "" when there is none to name
+	Name     string // the message type, or "" if unknown
+	Off      int    // the approximate offset of the error in the message
+	Clause   string // the violated clause of the specification, or ""
 	What     string
 }
 

@@ -2,14 +2,13 @@ package parsers
 
 import "github.com/cespare/xxhash/v2"
 
-// MaxKeyEvent is how many bytes of an event its key looks at. A scanner that
-// sees an event in pieces need not keep more of it than that.
+// MaxKeyEvent is the number of bytes of a topic that MessageKey hashes. A scanner never has to buffer more of a
+// topic than this.
 const MaxKeyEvent = 256
 
-// MessageKey returns the Span.Key of messages of a kind: a hash over the
-// protocol, the name, and the event's first MaxKeyEvent bytes and its length.
-// eventLen is the length of the whole event, of which event holds at least the
-// first MaxKeyEvent bytes. The result is never 0.
+// MessageKey computes a Span.Key, which is never 0. It hashes the protocol, the message type, the first
+// MaxKeyEvent bytes of the topic and the topic's full length, topicLen. A longer topic may be passed truncated to
+// MaxKeyEvent bytes.
 func MessageKey(id ProtocolID, name uint8, event []byte, eventLen int) uint64 {
 	h := xxhash.Sum64(event[:min(len(event), MaxKeyEvent)])
 	h ^= (uint64(eventLen)<<16 | uint64(id)<<8 | uint64(name)) * 0x9e3779b97f4a7c15

@@ -35,9 +35,9 @@ func RegisterLayer[L any, P DecodingLayer[L]](number int, name string) gopacket.
 	})
 }
 
-// DecodeLayer takes the first message of data for a layer of messages that
-// follow one another: base gets its bytes and those behind it, and m the message.
-// The error is that of parse, which is ErrCut where the message is.
+// DecodeLayer helps to implement DecodeFromBytes for a protocol whose messages follow one another in a stream. It
+// parses the first message of data into m, and sets base.Contents to that message and base.Payload to the
+// remaining bytes. It returns the error of parse, and reports ErrCut to df as truncation.
 func DecodeLayer[M any](base *layers.BaseLayer, m *M, data []byte, df gopacket.DecodeFeedback, parse func([]byte) (M, int, error)) error {
 	parsed, n, err := parse(data)
 	if err != nil {
@@ -52,8 +52,7 @@ func DecodeLayer[M any](base *layers.BaseLayer, m *M, data []byte, df gopacket.D
 	return nil
 }
 
-// NextLayer is the type of the layer behind one whose payload is given: next, or
-// none where there are no bytes.
+// NextLayer returns next, or gopacket.LayerTypeZero if payload is empty.
 func NextLayer(payload []byte, next gopacket.LayerType) gopacket.LayerType {
 	if len(payload) == 0 {
 		return gopacket.LayerTypeZero

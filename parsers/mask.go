@@ -5,9 +5,8 @@ import (
 	"math/bits"
 )
 
-// Mask appends b to dst, each byte of it the exclusive or with a byte of key in
-// turn, beginning with byte phase of it (0 to 3, the most significant first). To
-// mask twice changes nothing. It is the masking of WebSocket (RFC 6455, 5.3).
+// Mask applies WebSocket masking (RFC 6455, 5.3): it appends b to dst, XORed with the repeating four-byte key.
+// phase selects the key byte for b[0], from 0 (most significant) to 3. Masking twice restores the input.
 func Mask(dst, b []byte, key uint32, phase uint8) []byte {
 	n := len(dst)
 	dst = append(dst, b...)

@@ -13,7 +13,7 @@ import (
 // A ProtocolID is a protocol's number in its Registry.
 type ProtocolID uint8
 
-// Opaque is the protocol of bytes about which nothing is known.
+// Opaque is the ProtocolID of unrecognised bytes.
 const Opaque ProtocolID = 0
 
 const opaqueName = "opaque"
@@ -28,53 +28,46 @@ const (
 	// None: the bytes do not begin at a message boundary of the protocol, or
 	// are not of the protocol at all.
 	None Confidence = iota
-	// Weak: the bytes can be of the protocol, and could be by chance. Enough
-	// where the port says so too.
+	// Weak: the bytes fit the protocol, but might do so by chance. This is enough on the protocol's own ports.
 	Weak
-	// Strong: the bytes are of the protocol whatever the port. Reserved for
-	// evidence that other protocols and random bytes do not give.
+	// Strong: the bytes identify the protocol on any port. Other protocols and random bytes must not get this
+	// result.
 	Strong
 )
 
 // A Protocol describes one pub-sub protocol to a Registry.
 type Protocol struct {
 	Name  string   // lower case, as in a binding: "mqtt"
-	Ports []uint16 // well-known ports of the broker
-	// SecurePorts are those where it is spoken inside TLS, for whoever sees what is in
-	// the records. Where it begins with TLS on a port of Ports it need not be here.
+	Ports []uint16 // the broker's well-known ports
+	// SecurePorts are the well-known ports of the protocol over TLS. They apply to decrypted records. A port that
+	// is in Ports and upgrades to TLS need not be listed again.
 	SecurePorts []uint16
-	// UDP says that the protocol runs over UDP, one Scan for each datagram, and
-	// not over TCP.
+	// UDP is true if the protocol runs over UDP instead of TCP. Each datagram is then one call of Scan.
 	UDP bool
-	// Encrypted says that the protocol hides what it carries: of its flows only
-	// headers and acknowledgements can be merged.
+	// Encrypted is true if the payload is ciphertext, so that only headers and ACKs can be compressed.
 	Encrypted bool
 	// MessageNames gives the messages' names by Span.Name: "PUBLISH".
 	MessageNames []string
-	// Content lists the kinds of messages, by Span.Name, that carry what users send
-	// each other though no event can be told of them, or not of all. Of other kinds
-	// those count as such that are about an event.
+	// Content lists the message types, by Span.Name, that carry application data but may have no topic. A message
+	// of any other type counts as application data only if it has a topic.
 	Content []uint8
-	// Probe judges bytes by their content. They are the beginning of a
-	// segment's payload, perhaps in the middle of a connection, in either
-	// direction. Its cost is bounded. The bytes are borrowed until it returns.
+	// Probe rates how well the start of a segment's payload fits the protocol. The segment may be from either
+	// direction and from the middle of a connection. Probe's cost must be bounded, and payload is borrowed until
+	// it returns.
 	Probe func(payload []byte) Confidence
 	// New returns a scanner at a message boundary, for one flow. It sets id on
 	// its spans and hashes it into their keys.
 	New func(id ProtocolID) Scanner
 }
 
-// A Scanner finds the messages of one flow. Every call appends spans whose
-// lengths add up to the payload's, whatever the bytes are. Payloads are borrowed
-// until the next call; a Scanner keeps a bounded number of bytes of its own.
+// A Scanner finds the messages of one flow. For any input, each call appends spans that cover the payload exactly.
+// A payload is borrowed until the next call, and a Scanner buffers only a bounded number of bytes.
 type Scanner interface {
 	// Scan appends the spans of the next bytes of the flow, or of one datagram.
 	Scan(dst []Span, payload []byte) []Span
-	// Rescan appends the spans of bytes out of their turn (retransmitted ones)
-	// and leaves the scanner as it was.
+	// Rescan appends the spans of retransmitted bytes. It does not change the scanner's state.
 	Rescan(dst []Span, payload []byte) []Span
-	// Lost says that bytes are missing before the next Scan, which has to find
-	// a message boundary again.
+	// Lost reports a gap in the flow. The next Scan has to find a message boundary again.
 	Lost()
 }
 
@@ -83,22 +76,21 @@ type Scanner interface {
 type Registry struct {
 	protocols []Protocol // by ProtocolID; the first is opaque
 	tcp, udp  map[uint16]port
-	secure    map[uint16]port // what is inside TLS; never bound
+	secure    map[uint16]port // the protocol inside TLS, by port; Bind does not change it
 }
 
-// A port says which protocol a port stands for.
+// A port holds the protocol that is expected on a port number.
 type port struct {
 	id    ProtocolID
-	bound bool // by configuration, and not by being well known
+	bound bool // true if set by Bind, false for a well-known port
 }
 
 // ErrProtocol is the error of a protocol that cannot be registered.
 var ErrProtocol = errors.New("bad protocol description")
 
-// NewRegistry returns a Registry of the given protocols, numbered from 1 in
-// their order. Where two share a well-known port the first has it. It panics
-// when a description is incomplete or a name is taken: that is a mistake in the
-// program and not in its input.
+// NewRegistry returns a Registry of the given protocols, numbered from 1 in order. If two share a well-known port,
+// the first gets it. NewRegistry panics if a description is incomplete or a name is duplicated, because that is a
+// programming error.
 func NewRegistry(protocols ...Protocol) *Registry {
 	reg := &Registry{
 		protocols: make([]Protocol, 1, len(protocols)+1),
@@ -148,7 +140,7 @@ func (reg *Registry) ports(udp bool) map[uint16]port {
 	return reg.tcp
 }
 
-// Lookup returns the protocol of a name; "opaque" is one.
+// Lookup returns the protocol with the given name, which may be "opaque".
 func (reg *Registry) Lookup(name string) (ProtocolID, bool) {
 	for id := range reg.protocols {
 		if reg.protocols[id].Name == name {
@@ -175,8 +167,7 @@ func (reg *Registry) Name(id ProtocolID) string {
 	return reg.protocols[id].Name
 }
 
-// MessageName returns the name of a message kind, the empty string when the
-// protocol has none of that number.
+// MessageName returns the name of a message type, or "" if the protocol has no such type.
 func (reg *Registry) MessageName(id ProtocolID, name uint8) string {
 	if int(id) >= len(reg.protocols) || int(name) >= len(reg.protocols[id].MessageNames) {
 		return ""
@@ -184,8 +175,8 @@ func (reg *Registry) MessageName(id ProtocolID, name uint8) string {
 	return reg.protocols[id].MessageNames[name]
 }
 
-// Protocol returns a protocol's description, that of Opaque for unknown numbers. Its
-// slices are the Registry's.
+// Protocol returns a protocol's description, or that of Opaque if id is unknown. The slices in it belong to the
+// Registry.
 func (reg *Registry) Protocol(id ProtocolID) Protocol {
 	if int(id) >= len(reg.protocols) {
 		id = Opaque
@@ -193,7 +184,7 @@ func (reg *Registry) Protocol(id ProtocolID) Protocol {
 	return reg.protocols[id]
 }
 
-// Encrypted says whether a protocol hides what it carries.
+// Encrypted reports whether a protocol's payload is ciphertext.
 func (reg *Registry) Encrypted(id ProtocolID) bool {
 	return reg.Protocol(id).Encrypted
 }
@@ -224,9 +215,8 @@ func ParseBinding(s string) (Binding, error) {
 // String returns the text form, NAME@PORT.
 func (b Binding) String() string { return b.Name + "@" + strconv.Itoa(int(b.Port)) }
 
-// Bind makes a port stand for a protocol, before any content is looked at.
-// Binding a port to "opaque" leaves its flows alone, in both TCP and UDP. It
-// must not be called once Streams use the Registry.
+// Bind assigns a protocol to a port, which takes precedence over probing. Binding a port to "opaque" turns parsing
+// off for it, in both TCP and UDP. Bind must not be called once Streams use the Registry.
 func (reg *Registry) Bind(b Binding) error {
 	id, ok := reg.Lookup(b.Name)
 	if !ok {
@@ -241,9 +231,9 @@ func (reg *Registry) Bind(b Binding) error {
 	return nil
 }
 
-// port returns what is known of a flow by its ports. A binding goes before a
-// well-known port, and the destination before the source. inner is for what is inside
-// TLS records.
+// port returns the protocol that a flow's ports suggest. A configured binding takes precedence over a well-known
+// port, and the destination port over the source port. If inner is true, the result applies to the decrypted
+// content of TLS records.
 func (reg *Registry) port(key *FlowKey, inner bool) port {
 	ports := reg.ports(key.Proto == ip.UDP)
 	dst, src := ports[key.DstPort], ports[key.SrcPort]
@@ -256,7 +246,7 @@ func (reg *Registry) port(key *FlowKey, inner bool) port {
 	return src
 }
 
-// inside returns what a TCP port stands for inside TLS, given what it stands for.
+// insideTLS returns the protocol to expect inside TLS on a TCP port. p is the port's ordinary entry.
 func (reg *Registry) inside(p port, number uint16) port {
 	if s, ok := reg.secure[number]; ok && !p.bound {
 		return s
@@ -267,7 +257,7 @@ func (reg *Registry) inside(p port, number uint16) port {
 	return p
 }
 
-// strong returns the protocol whose messages the payload holds beyond doubt.
+// strong returns the first protocol whose Probe rates the payload Strong, or Opaque if none does.
 func (reg *Registry) strong(payload []byte, udp bool) ProtocolID {
 	for id := 1; id < len(reg.protocols); id++ {
 		if p := &reg.protocols[id]; p.UDP == udp && p.Probe(payload) == Strong {
@@ -277,8 +267,7 @@ func (reg *Registry) strong(payload []byte, udp bool) ProtocolID {
 	return Opaque
 }
 
-// ServerPorts returns the ports that are known to be a broker's, by binding or
-// by being well known, in no order.
+// ServerPorts returns the configured and well-known broker ports, in no particular order.
 func (reg *Registry) ServerPorts() []uint16 {
 	var out []uint16
 	for _, ports := range [...]map[uint16]port{reg.tcp, reg.udp} {

@@ -15,14 +15,14 @@ type FlowKey struct {
 	Version          uint8    // 4 or 6
 }
 
-// KeyOf returns the key of the flow to which the packet with the header h belongs.
-// Fragments make flows without ports: but the first have none.
+// KeyOf returns the flow key of the packet with header h. The ports are zero for all fragments, because only the
+// first fragment carries them.
 func KeyOf(h *ip.Header) (k FlowKey) {
 	k.set(h)
 	return k
 }
 
-// set is KeyOf in place: what is written in small pieces is slow to copy at once.
+// set is KeyOf in place. It avoids copying the key right after writing it field by field, which is slow.
 func (k *FlowKey) set(h *ip.Header) {
 	switch b := h.Packet; h.Version {
 	case 4:
@@ -58,11 +58,11 @@ func (k FlowKey) addr(b [16]byte) netip.Addr {
 	return netip.AddrFrom4([4]byte(b[:4]))
 }
 
-// A Segment is one IP packet and where its parts begin. It owns nothing.
+// A Segment is one IP packet with the offsets of its parts. It owns no memory.
 type Segment struct {
 	Packet       []byte // the whole IP packet, borrowed from the caller of Decode
 	Key          FlowKey
-	Fragment     bool // an IPv4 or IPv6 fragment; HeaderLen is valid, the rest is not looked into
+	Fragment     bool // an IPv4 or IPv6 fragment; nothing after the IP header is parsed
 	HeaderLen    int  // IP header with options or extension headers, bytes
 	TransportLen int  // TCP header with options, or 8 for UDP; 0 for any other protocol
 
@@ -71,8 +71,7 @@ type Segment struct {
 	Flags    uint8 // FlagFIN and the others
 }
 
-// The flags of a TCP header that are looked at, of the byte at its offset 13 (RFC 9293
-// section 3.1).
+// These are the TCP flags that sheaf uses, from byte 13 of the header (RFC 9293 section 3.1).
 const (
 	FlagFIN = 1 << iota
 	FlagSYN

@@ -1,87 +1,83 @@
 package parsers
 
-// A Span is a run of payload bytes that a Scanner recognised: a whole message,
-// a part of one (a message that straddles segments), or opaque bytes. Spans are
-// advice: they tell the core what is worth comparing with what. Wrong spans
-// cost bytes on the link, never correctness.
+// A Span is a run of payload bytes that a Scanner found: a whole message, the part of a message that is in one
+// segment, or unrecognised bytes. Spans tell the codec which bytes are worth comparing. They are only hints: a
+// wrong span costs bytes on the link, but cannot corrupt a packet.
 type Span struct {
 	Len       int        // bytes of payload, always > 0
 	At        int        // where the span starts inside its message; 0 at its first byte
 	Protocol  ProtocolID // Opaque when nothing is known
-	Name      uint8      // the message's kind within its protocol; see Registry.MessageName
-	Class     Class      // how the message may wait
-	Encrypted bool       // ciphertext behind Body: like nothing before, and nobody need look
-	Front     Front      // whether the header that names the event is split across spans
-	Event     []byte     // topic, subject, channel, ...; nil when it has none. Borrowed until the next Scan of the same flow.
-	Key       uint64     // names protocol, kind and event together: equal keys mean comparable messages; 0 for opaque
-	Body      int        // offset of the message body inside the span; Len when the body is elsewhere or empty
+	Name      uint8      // the message type within its protocol; see Registry.MessageName
+	Class     Class      // determines how long the message may be delayed for batching
+	Encrypted bool       // the bytes from Body on are ciphertext, so searching for matches is useless
+	Front     Front      // whether the message's header is split across spans
+	Event     []byte     // the topic, subject or channel, or nil; borrowed until the flow's next Scan
+	Key       uint64     // hash of protocol, type and topic; equal keys mean comparable messages; 0 if opaque
+	Body      int        // offset of the message body in the span; Len if the span has no body bytes
 	Holes     [MaxHoles]Hole
 	NumHoles  int
 }
 
-// A Front describes a span's part in the header of its message.
+// A Front reports whether a message's header, which includes its topic, is split across spans, and which part of
+// it a span holds.
 type Front uint8
 
 const (
 	FrontWhole   Front = iota // The header is not split, or it ended before this span.
-	FrontCut                  // The header continues in a later span, so the event is not known yet.
-	FrontResumed              // The header began in an earlier span and ends here. This span has the event.
+	FrontCut                  // The header continues in a later span, so the topic is not known yet.
+	FrontResumed              // The header began in an earlier span and ends here. This span has the topic.
 )
 
-// Identifies reports whether a span at this offset in its message is the one that has the
-// message's name and event. Counting these spans counts each message once.
+// Identifies reports whether a span at this offset in its message is the one that has the message's type and
+// topic. Counting these spans counts each message once.
 func (f Front) Identifies(at int) bool { return f == FrontResumed || f == FrontWhole && at == 0 }
 
-// MaxHoles is how many fields of one span can belong to its flow.
+// MaxHoles is the maximum number of per-flow fields in one span.
 const MaxHoles = 6
 
-// A Hole is a field that belongs to the flow and not to the message: it differs
-// between the copies that subscribers get (an MQTT packet identifier). The core
-// takes it out before it compares bodies, and predicts it per flow.
+// A Hole is a per-flow field: one that differs between the copies of a message that subscribers get, such as an
+// MQTT packet identifier. The codec removes it before comparing bodies, and predicts it per flow.
 //
-// A HoleMask says that the bytes of the span behind it are masked: each is the
-// exclusive or of what is compared with a byte of the key, in turn. The other
-// holes, and what the scanner says of bodies and events, are about the bytes
-// without the mask. It is the first hole of its span.
+// A HoleMask is always the first hole of its span. It means that the rest of the span is XORed with a repeating
+// key, as in WebSocket. The other holes, the body and the topic then describe the unmasked bytes.
 type Hole struct {
 	Off     int      // offset inside the span
 	Len     int      // bytes, 1 to 8 for HoleBig; 1 to MaxHoleDigits for HoleDecimal; 1 to MaxHoleText for HoleText; 4 or 0 for HoleMask
-	Kind    HoleKind // how the bytes make a number
-	Counter uint8    // which of the flow's counters it follows, 0 to NumCounters-1
-	Step    uint8    // what the next value is expected to add: 0 constant, 1 counts up; 0 for HoleText and HoleMask
-	Phase   uint8    // HoleMask of Len 0: which byte of the key the first masked byte has, 0 to 3; else 0
+	Kind    HoleKind // how the field is encoded
+	Counter uint8    // the per-flow counter that predicts the value, 0 to NumCounters-1
+	Step    uint8    // the expected increment per message, 0 or 1; 0 for HoleText and HoleMask
+	Phase   uint8    // for a HoleMask with Len 0, the index of the key byte that masks the first byte; else 0
 	Key     uint32   // HoleMask: the key, its first byte the most significant; else 0
 }
 
 const (
-	MaxHoleText   = 64 // the longest HoleText, bytes
-	MaxHoleDigits = 19 // the longest HoleDecimal: what always fits 64 bits
+	MaxHoleText   = 64 // the longest HoleText, in bytes
+	MaxHoleDigits = 19 // the longest HoleDecimal; 19 digits always fit in 64 bits
 )
 
-// NumCounters is how many counters the core keeps for a flow. Protocols that run
-// over others leave them the last one.
+// NumCounters is the number of counters that the codec keeps per flow to predict holes. A protocol that runs
+// inside another, such as MQTT over WebSocket, must leave the last counter to the outer protocol.
 const NumCounters = 4
 
-// HoleKind says how a hole's bytes make a number.
+// HoleKind is the encoding of a per-flow field.
 type HoleKind uint8
 
 const (
 	HoleBig     HoleKind = iota // unsigned, network byte order
 	HoleDecimal                 // ASCII digits, no sign, no leading zero
-	HoleText                    // any bytes, expected to be the same again (a consumer tag)
-	HoleMask                    // a mask's key, 4 bytes; of no bytes where the key came earlier in the flow
+	HoleText                    // arbitrary bytes that are expected to repeat, such as a consumer tag
+	HoleMask                    // a 4-byte masking key; Len is 0 if the key was in an earlier span
 )
 
-// Class says how long a message may wait to be merged with others (the times
-// themselves belong to the engine).
+// Class determines how long a message may be delayed for batching. The engine sets the actual times.
 type Class uint8
 
 const (
-	ClassData      Class = iota // waits for the window
-	ClassAck                    // only acknowledges: may wait longer, to ride with data
-	ClassUrgent                 // must not wait: connects, errors
-	ClassPing                   // a keepalive: waits longest, where its flow has been silent
-	ClassPong                   // the answer to one: waits for the answers to those that came with it
-	ClassHeartbeat              // a ping that is never a flush: close behind other messages it waits like ClassAck
-	ClassEcho                   // the answer to that, for which nobody waits either
+	ClassData      Class = iota // may wait for the batching window
+	ClassAck                    // an acknowledgement: may wait longer, to share a frame with data
+	ClassUrgent                 // must not wait, such as a connect or an error
+	ClassPing                   // a keepalive: may wait longest, if its flow has been idle
+	ClassPong                   // a keepalive reply: waits for the replies to the pings that arrived in the same batch
+	ClassHeartbeat              // a keepalive that is never used as a flush, so it may wait briefly even on a busy flow
+	ClassEcho                   // the reply to a ClassHeartbeat, which no application is waiting for
 )

@@ -6,36 +6,34 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A Stream is what is remembered of one flow to find the messages in it. Its
-// zero value is ready. It belongs to one goroutine and must not be copied once
-// in use.
+// A Stream holds the parsing state of one flow. Its zero value is ready. It belongs to one goroutine and must not
+// be copied once in use.
 type Stream struct {
 	scanner  Scanner      // nil until a protocol is recognised
-	next     seqnum.Value // sequence number of the byte that comes next
-	wait     uint16       // segments to let pass before the next probe
+	next     seqnum.Value // the next expected sequence number
+	wait     uint16       // segments to skip before the next probe
 	protocol ProtocolID
-	port     port  // what the ports say, once probes is not 0
-	probes   uint8 // probes that failed, up to lastProbe
-	failures uint8 // segments in a row in which the scanner found nothing
+	port     port  // the protocol that the ports suggest; valid once probes is not 0
+	probes   uint8 // counts failed probes, up to lastProbe
+	failures uint8 // consecutive segments in which the scanner found no message
 	started  bool  // next is valid
-	fell     bool  // a scanner was given up: bindings no longer go unchecked
-	inner    bool  // the bytes are those inside TLS records
+	fell     bool  // a scanner was abandoned, so even a configured binding now needs a probe
+	inner    bool  // the stream scans the decrypted content of TLS records
 }
 
 const (
-	// maxFailures is how many segments in a row a scanner may find nothing in.
-	// It is more than a large message has segments after a loss, mostly.
+	// maxFailures is the number of consecutive segments without a message after which the scanner is abandoned.
+	// After a loss, the rest of a large message usually takes fewer segments than this.
 	maxFailures = 32
 
-	// The probes of a flow on a port that says nothing: every segment at first,
-	// then after doubling pauses, which end at maxWait segments.
+	// A flow on an unknown port is probed on every segment at first. After freeProbes failures, the pause between
+	// probes doubles each time, up to maxWait segments.
 	freeProbes = 4
 	lastProbe  = freeProbes + 6
 	maxWait    = 1<<6 - 1
 
-	// maxBehind is how far behind the expected byte a segment is taken for a
-	// retransmission. Further away it is of another connection whose start was
-	// not seen.
+	// maxBehind is how many bytes before the expected sequence number a segment may start and still count as a
+	// retransmission. An older segment is assumed to belong to a new connection whose SYN was missed.
 	maxBehind = 16 << 20
 )
 
@@ -60,7 +58,7 @@ func (st *Stream) Scan(reg *Registry, seg *Segment, dst []Span) []Span {
 	seq := seqnum.Value(seg.Seq)
 	if seg.Flags&FlagSYN != 0 {
 		*st = Stream{started: true}
-		seq = seq.Add(1) // a SYN takes one number, its data follows (RFC 9293, 3.4)
+		seq = seq.Add(1) // A SYN consumes one sequence number (RFC 9293, 3.4).
 		st.next = seq
 	}
 	if !st.started {
@@ -87,8 +85,8 @@ func (st *Stream) Scan(reg *Registry, seg *Segment, dst []Span) []Span {
 	return st.advance(reg, &seg.Key, dst, payload)
 }
 
-// ScanInner is Scan for what a TCP flow carries inside TLS records: bytes that come in
-// their turn. What is not known to the caller it says by Lost.
+// ScanInner is like Scan, for the decrypted content of a flow's TLS records. The bytes must be passed in order,
+// and the caller reports gaps with Lost.
 func (st *Stream) ScanInner(reg *Registry, key *FlowKey, payload []byte, dst []Span) []Span {
 	if len(payload) == 0 {
 		return dst
@@ -105,14 +103,14 @@ func (st *Stream) RescanInner(payload []byte, dst []Span) []Span {
 	return st.again(dst, payload)
 }
 
-// Lost says that bytes are missing before the next ScanInner.
+// Lost reports a gap before the next ScanInner.
 func (st *Stream) Lost() {
 	if st.scanner != nil {
 		st.scanner.Lost()
 	}
 }
 
-// advance scans bytes in their turn.
+// advance scans the next in-order bytes of the flow.
 func (st *Stream) advance(reg *Registry, key *FlowKey, dst []Span, payload []byte) []Span {
 	if st.scanner == nil {
 		st.recognise(reg, key, payload)
@@ -137,7 +135,7 @@ func (st *Stream) advance(reg *Registry, key *FlowKey, dst []Span, payload []byt
 	return dst
 }
 
-// again scans bytes that were seen before.
+// rescan scans retransmitted bytes.
 func (st *Stream) again(dst []Span, payload []byte) []Span {
 	if st.scanner == nil {
 		return appendOpaque(dst, len(payload))
@@ -150,15 +148,14 @@ func (st *Stream) again(dst []Span, payload []byte) []Span {
 	return dst
 }
 
-// recognise looks for the protocol of a flow: by configuration, by content, and
-// by its port where the content agrees.
+// recognise tries to identify the flow's protocol. A configured binding comes first, then a Strong probe of any
+// protocol, and last a Weak probe of the port's protocol.
 func (st *Stream) recognise(reg *Registry, key *FlowKey, payload []byte) {
 	if st.probes == 0 {
 		st.port = reg.port(key, st.inner)
 		st.probes = 1
 	}
-	// Where the port is known every segment is worth a look, since a message may
-	// begin with any.
+	// If the port suggests a protocol, probe every segment for it, because any segment may start a message.
 	hint, fits := st.port.id, None
 	switch {
 	case hint != Opaque:
@@ -193,8 +190,7 @@ func (st *Stream) adopt(reg *Registry, id ProtocolID) {
 	st.failures = 0
 }
 
-// judge says whether spans hold anything but opaque bytes, and whether they
-// cover n bytes exactly.
+// checkSpans reports whether spans include a recognised message, and whether they cover exactly n bytes.
 func judge(spans []Span, n int) (found, exact bool) {
 	sum := 0
 	for i := range spans {
@@ -207,7 +203,7 @@ func judge(spans []Span, n int) (found, exact bool) {
 	return found, sum == n
 }
 
-// appendOpaque appends the span of n bytes about which nothing is known.
+// appendOpaque appends a span of n unrecognised bytes, unless n is 0.
 func appendOpaque(dst []Span, n int) []Span {
 	if n == 0 {
 		return dst
@@ -215,5 +211,5 @@ func appendOpaque(dst []Span, n int) []Span {
 	return append(dst, OpaqueSpan(n))
 }
 
-// OpaqueSpan returns the span of n bytes about which nothing is known.
+// OpaqueSpan returns a span of n unrecognised bytes.
 func OpaqueSpan(n int) Span { return Span{Len: n, Body: 0} }

@@ -5,23 +5,22 @@ import (
 	"math/bits"
 )
 
-// Text protocols are read eight bytes at a time, each of which is looked at in its
-// own part of a word: their words are short, and a call for each byte, or for each
-// of the faster ways of the standard library, costs more than what it does.
+// The functions below search text eight bytes at a time within a uint64 (SWAR). Tokens in text protocols are
+// short, so a call per byte or a call to the standard library's vectorised search would cost more than the search
+// itself.
 const (
-	each  = 0x0101010101010101 // times a byte: that byte in each place
+	each  = 0x0101010101010101 // Multiplying a byte by this repeats it in all eight positions.
 	highs = 0x80 * each
 )
 
-// TokenEnd returns the offset of the first byte of b, from at on, that is less
-// than low, which is at most 0x80, or equal to stop; len(b) when there is none.
+// TokenEnd returns the offset of the first byte in b, from at on, that is less than low or equal to stop. It
+// returns len(b) if there is none. low must be at most 0x80.
 func TokenEnd(b []byte, at int, low, stop byte) int {
 	lows, stops := uint64(low)*each, uint64(stop)*each
 	for ; len(b)-at >= 8; at += 8 {
 		w := binary.LittleEndian.Uint64(b[at:])
 		diff := w ^ stops
-		// What is subtracted borrows from the next byte only where there is one to
-		// be found, and it is the first that counts.
+		// A borrow can set a false bit only above a true match, and only the lowest match is used.
 		if found := ((w-lows)&^w | (diff-each)&^diff) & highs; found != 0 {
 			return at + bits.TrailingZeros64(found)/8
 		}
@@ -32,7 +31,7 @@ func TokenEnd(b []byte, at int, low, stop byte) int {
 	return at
 }
 
-// LowEnd is TokenEnd without a stop; it is small enough to stand where it is called.
+// LowEnd is like TokenEnd without a stop byte. It is small enough to be inlined.
 func LowEnd(b []byte, at int, low byte) int {
 	for ; len(b)-at >= 8; at += 8 {
 		w := binary.LittleEndian.Uint64(b[at:])
@@ -46,8 +45,8 @@ func LowEnd(b []byte, at int, low byte) int {
 	return at
 }
 
-// DecimalEnd returns where the decimal number ends that stands at an offset of b
-// and can be a HoleDecimal; at when there is none.
+// DecimalEnd returns the end of the decimal number at b[at:]. It returns at if there is no number, or if the
+// number has a leading zero or more than MaxHoleDigits digits.
 func DecimalEnd(b []byte, at int) int {
 	end := at
 	for end < len(b) && b[end]-'0' <= 9 {
@@ -59,10 +58,10 @@ func DecimalEnd(b []byte, at int) int {
 	return end
 }
 
-// IsDecimal says whether b can be a HoleDecimal.
+// IsDecimal reports whether b is a decimal number without a leading zero and of at most MaxHoleDigits digits.
 func IsDecimal(b []byte) bool { return len(b) > 0 && DecimalEnd(b, 0) == len(b) }
 
-// Decimal reads a decimal number of at most nine digits, leading zeros among them.
+// Decimal parses a decimal number of at most nine digits, counting leading zeros.
 func Decimal(b []byte) (n int, ok bool) {
 	if len(b) == 0 || len(b) > 9 {
 		return 0, false

@@ -13,13 +13,12 @@ import (
 
 var errDisagree = fmt.Errorf("gopacket decoded different headers: %w", ErrHeader)
 
-// A Decoder takes IP packets apart. The zero value is ready. It belongs to one
-// goroutine and must not be copied once in use.
+// A Decoder parses IP packets. The zero value is ready. It belongs to one goroutine and must not be copied once in
+// use.
 //
-// Package ip reads the IP headers, gopacket TCP and UDP. The Decoder trusts neither
-// the packet nor gopacket, which truncates, pads and accepts what is odd: lengths
-// and options are checked on the bytes first, the fields then come from gopacket's
-// layers, and the two have to agree.
+// Package ip parses the IP headers, and gopacket parses TCP and UDP. Because gopacket truncates, pads and accepts
+// some malformed packets, the Decoder first checks lengths and options itself, and then requires gopacket's result
+// to agree.
 type Decoder struct {
 	tcp              layers.TCP
 	udp              layers.UDP
@@ -39,7 +38,7 @@ func (d *Decoder) init() {
 	d.decoded = make([]gopacket.LayerType, 0, 1)
 }
 
-// transport reads a TCP or UDP header that was checked.
+// transport parses a TCP or UDP header whose lengths have been validated.
 func (d *Decoder) transport(seg *Segment) error {
 	if d.onlyTCP == nil {
 		d.init()
@@ -50,7 +49,7 @@ func (d *Decoder) transport(seg *Segment) error {
 	return d.decode(d.onlyUDP, seg)
 }
 
-// decode has gopacket read a transport header that was checked.
+// decode parses the transport header with gopacket.
 func (d *Decoder) decode(p *gopacket.DecodingLayerParser, seg *Segment) error {
 	if err := p.DecodeLayers(seg.Packet[seg.HeaderLen:], &d.decoded); err != nil {
 		return fmt.Errorf("%w: %w", errDisagree, err)
@@ -61,14 +60,15 @@ func (d *Decoder) decode(p *gopacket.DecodingLayerParser, seg *Segment) error {
 	return nil
 }
 
-// fill copies what gopacket found, and says whether it agrees with the checks.
+// fill copies gopacket's TCP fields into seg. It reports whether gopacket found the same ports and payload length
+// as the Decoder's own checks.
 func (d *Decoder) fill(seg *Segment) bool {
 	src, dst, payload := uint16(d.udp.SrcPort), uint16(d.udp.DstPort), len(d.udp.Payload)
 	if seg.Key.Proto == ip.TCP {
 		src, dst, payload = uint16(d.tcp.SrcPort), uint16(d.tcp.DstPort), len(d.tcp.Payload)
 		seg.Seq = d.tcp.Seq
 		seg.Ack = d.tcp.Ack
-		seg.Flags = d.tcp.Contents[13] // the flags in one byte, which gopacket takes apart
+		seg.Flags = d.tcp.Contents[13] // gopacket offers the flags only as separate booleans.
 	}
 	return src == seg.Key.SrcPort && dst == seg.Key.DstPort && payload == len(seg.Payload())
 }

@@ -14,16 +14,16 @@ const (
 	magicModified = 0xa1b2cd34 // A. Kuznetzov's patch to libpcap for Linux
 )
 
-// classic reads pcap files: draft-ietf-opsawg-pcap, a header of 24 bytes and
-// records of 16 bytes and the captured frame.
+// classic reads pcap files (draft-ietf-opsawg-pcap). A file has a 24-byte header, and each record has a 16-byte
+// header followed by the captured frame.
 type classic struct {
 	src       *source
 	order     binary.ByteOrder
 	link      LinkType
-	bound     uint32 // bytes that a record may hold
-	headerLen int    // of a record: 16 bytes, or 24 in the modified format
-	tick      int64  // nanoseconds in a unit of the fraction of a second
-	swapLens  bool   // the captured and the real length may have changed places
+	bound     uint32 // the largest accepted record, in bytes
+	headerLen int    // the size of a record header: 16 bytes, or 24 in the modified format
+	tick      int64  // nanoseconds per unit of the timestamp's fractional part
+	swapLens  bool   // the captured and original lengths may be swapped
 }
 
 func newClassic(src *source) (*classic, error) {
@@ -52,8 +52,8 @@ func newClassic(src *source) (*classic, error) {
 	// Up to version 2.3 some programs wrote the two lengths the other way round.
 	c.swapLens = minor <= 3
 	c.bound = recordBound(c.order.Uint32(h[16:]))
-	// The upper half holds flags and the length of the frame check sequence,
-	// which comes after the IP packet and so falls away with the padding.
+	// The link type is the lower half of this field. The upper half holds flags and the length of the frame check
+	// sequence, which is not needed because everything after the IP packet is trimmed.
 	c.link = LinkType(c.order.Uint32(h[20:]))
 	if !c.link.Supported() {
 		return nil, &LinkTypeError{LinkType: c.link}
@@ -61,8 +61,7 @@ func newClassic(src *source) (*classic, error) {
 	return c, nil
 }
 
-// matches sets up c for the format that the magic number stands for when read
-// in the given order, and reports whether there is one.
+// matches reports whether magic is a known magic number in the given byte order, and configures c for that format.
 func (c *classic) matches(order binary.ByteOrder, magic []byte) bool {
 	c.order = order
 	switch order.Uint32(magic) {
@@ -82,7 +81,7 @@ func (c *classic) next(number int, rec *record) error {
 	begin := c.src.off
 	h, err := c.src.take(c.headerLen)
 	if err != nil {
-		if err == io.EOF { // take gives it bare, and only before the first byte
+		if err == io.EOF { // take returns a bare io.EOF only if it read nothing, which is a clean end.
 			return err
 		}
 		return c.cut(number, begin, err)

@@ -8,16 +8,16 @@ import (
 // ErrFormat is wrapped by the FileError for input that is not a capture at all.
 var ErrFormat = errors.New("neither a pcap nor a pcapng capture")
 
-// A FileError is damage to the capture file: from its place on nothing can be
-// read. The records before it are good and have been handed out.
+// A FileError reports damage to the capture file. Nothing after the damage can be read. The records before it are
+// valid and have already been returned.
 type FileError struct {
 	Packet int    // number of the record being read, from 1; 0 in the file header
 	Offset int64  // bytes into the (uncompressed) capture where that record or block begins
-	What   string // what is wrong; names the packet where it is about one
-	Err    error  // the cause, nil where What says it all; io.ErrUnexpectedEOF for an early end
+	What   string // a description, which names the packet if one is involved
+	Err    error  // the underlying error, or nil; io.ErrUnexpectedEOF if the file is truncated
 }
 
-// Error returns what is wrong, with its place in the file.
+// Error returns the description and the offset in the file.
 func (e *FileError) Error() string {
 	if e.Err != nil {
 		return fmt.Sprintf("%s (at byte %d): %v", e.What, e.Offset, e.Err)
@@ -28,8 +28,7 @@ func (e *FileError) Error() string {
 // Unwrap returns the cause.
 func (e *FileError) Unwrap() error { return e.Err }
 
-// A LinkTypeError tells that a capture has a link type that this package does
-// not take apart.
+// A LinkTypeError reports a capture whose link type is not supported.
 type LinkTypeError struct {
 	LinkType LinkType
 }

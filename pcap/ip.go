@@ -2,17 +2,15 @@ package pcap
 
 import "encoding/binary"
 
-// The most bytes that an IP packet can have: the length of IPv6 does not count its
-// header (RFC 8200 section 3). What hosts hand their network card in one piece (BIG
-// TCP) and jumbograms (RFC 2675) can be longer, and are skipped with SkipTooLong.
+// These are the maximum sizes of IP packets. The IPv6 length field excludes the header (RFC 8200 section 3). BIG
+// TCP offload packets and jumbograms (RFC 2675) can be longer, and are skipped with SkipTooLong.
 const (
 	MaxIPv4 = 65535
 	MaxIPv6 = 40 + 65535
 )
 
-// trimIP cuts b, which begins with an IP packet, to that packet's length. The
-// rest is Ethernet padding or a frame check sequence. cut says that the capture
-// holds less of the frame than was on the wire. The result is borrowed from b.
+// trimIP trims b to the length of the IP packet at its start, which removes Ethernet padding and the frame check
+// sequence. cut is true if the capture truncated the frame. The result is borrowed from b.
 func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 	if len(b) == 0 {
 		return nil, skipShort
@@ -23,8 +21,8 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 		if header, most = 20, MaxIPv4; len(b) >= header {
 			length = int(binary.BigEndian.Uint16(b[2:]))
 			if length < max(header, int(b[0]&15)*4) {
-				// 0 in a segment yet to be split by the network card (TSO), and
-				// anything in a fuzzed packet: there is no telling where it ends.
+				// The length field is unusable. It is 0 before TCP segmentation offload (TSO), and arbitrary in a
+				// corrupt packet.
 				length = 0
 			}
 		}
@@ -34,7 +32,7 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 			const noNextHeader = 59
 			if length != 0 || b[6] == noNextHeader {
 				length += header
-			} // else a jumbogram (RFC 2675) or, again, a segment yet to be split
+			} // Otherwise this is a jumbogram (RFC 2675) or a TSO packet, whose length is unknown.
 		}
 	default:
 		return nil, SkipBadIP

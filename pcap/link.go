@@ -5,8 +5,8 @@ import (
 	"math/bits"
 )
 
-// skipShort stands for a header that ends before it is complete. Whether the
-// capture or the sender cut it short is for extractIP to tell.
+// skipShort is an internal result for a truncated link-layer header. extractIP turns it into SkipTruncated or
+// SkipBadLinkLayer, depending on whether the capture truncated the frame.
 const skipShort = numSkipReasons
 
 // EtherTypes.
@@ -18,12 +18,12 @@ const (
 	etherMPLSUpstream = 0x8848 // RFC 5332
 	etherPPPoE        = 0x8864 // RFC 2516, session stage
 	etherQinQ         = 0x88a8 // IEEE 802.1ad
-	etherQinQOld      = 0x9100 // the same before there was a standard
+	etherQinQOld      = 0x9100 // pre-standard QinQ
 	etherQinQOld2     = 0x9200
 )
 
-// stripLink returns what begins with the IP packet in a frame of the given link
-// type, borrowed from it, or why there is none.
+// stripLink removes the link-layer headers from a frame. It returns the bytes from the IP header on, borrowed from
+// b, or the reason why there is no IP packet.
 func stripLink(link LinkType, b []byte) ([]byte, SkipReason) {
 	switch link {
 	case LinkEthernet:
@@ -58,7 +58,7 @@ func stripLink(link LinkType, b []byte) ([]byte, SkipReason) {
 	return nil, SkipUnsupportedLink
 }
 
-// stripEthernet: destination (6), source (6), EtherType (2).
+// stripEthernet removes an Ethernet header: destination (6), source (6), EtherType (2).
 func stripEthernet(b []byte) ([]byte, SkipReason) {
 	if len(b) < 14 {
 		return nil, skipShort
@@ -66,8 +66,8 @@ func stripEthernet(b []byte) ([]byte, SkipReason) {
 	return stripEtherType(binary.BigEndian.Uint16(b[12:]), b[14:])
 }
 
-// stripEtherType takes off what may stand between an EtherType and IP, in any
-// order and depth: each round consumes at least four bytes.
+// stripEtherType removes any VLAN, MPLS, PPPoE and LLC headers between an EtherType and the IP packet. The loop
+// ends because each round consumes at least four bytes.
 func stripEtherType(typ uint16, b []byte) ([]byte, SkipReason) {
 	for {
 		switch typ {
@@ -91,9 +91,8 @@ func stripEtherType(typ uint16, b []byte) ([]byte, SkipReason) {
 	}
 }
 
-// stripMPLS takes off labels up to the bottom of the stack. Nothing says what
-// lies below: by convention the first four bits do (RFC 4928 section 3), and a
-// pseudowire begins with 0 (RFC 4385).
+// stripMPLS removes an MPLS label stack. MPLS has no protocol field, so by convention the next four bits give the
+// IP version (RFC 4928 section 3). A pseudowire starts with 0 (RFC 4385).
 func stripMPLS(b []byte) ([]byte, SkipReason) {
 	for {
 		if len(b) < 4 {
@@ -114,13 +113,13 @@ func stripMPLS(b []byte) ([]byte, SkipReason) {
 	return b, SkipNone
 }
 
-// stripLLC: service access points (2) and control (1); SNAP adds an
-// organisation (3) and an EtherType (2) (RFC 1042).
+// stripLLC removes an LLC header: service access points (2) and control (1). SNAP adds an OUI (3) and an EtherType
+// (2) (RFC 1042).
 func stripLLC(b []byte) ([]byte, SkipReason) {
 	if len(b) < 3 {
 		return nil, skipShort
 	}
-	if [3]byte(b) == [3]byte{0x06, 0x06, 0x03} { // IP by its access point
+	if [3]byte(b) == [3]byte{0x06, 0x06, 0x03} { // 0x06 is the service access point of IP.
 		return b[3:], SkipNone
 	}
 	if !isSNAP(b) {
@@ -142,9 +141,9 @@ func stripLLC(b []byte) ([]byte, SkipReason) {
 
 func isSNAP(b []byte) bool { return len(b) >= 3 && [3]byte(b) == [3]byte{0xaa, 0xaa, 0x03} }
 
-// stripLoopback: an address family (4), for NULL in the byte order of the
-// machine that captured, for LOOP in network byte order. Families are small
-// numbers, so the order shows, and files with the wrong one are read too.
+// stripLoopback removes a BSD loopback header, which is an address family (4). NULL uses the capturing host's byte
+// order, and LOOP uses network byte order. Families are small numbers, so the order is detected from the value,
+// even in files that use the wrong one.
 func stripLoopback(b []byte) ([]byte, SkipReason) {
 	if len(b) < 4 {
 		return nil, skipShort
@@ -163,7 +162,7 @@ func stripLoopback(b []byte) ([]byte, SkipReason) {
 	return nil, SkipNotIP
 }
 
-// stripSLL: packet type (2), ARPHRD type (2), address length (2), address (8),
+// stripSLL removes a Linux cooked v1 header: packet type (2), ARPHRD type (2), address length (2), address (8),
 // protocol (2).
 func stripSLL(b []byte) ([]byte, SkipReason) {
 	if len(b) < 16 {
@@ -172,7 +171,7 @@ func stripSLL(b []byte) ([]byte, SkipReason) {
 	return stripCooked(binary.BigEndian.Uint16(b[2:]), binary.BigEndian.Uint16(b[14:]), b[16:])
 }
 
-// stripSLL2: protocol (2), reserved (2), interface index (4), ARPHRD type (2),
+// stripSLL2 removes a Linux cooked v2 header: protocol (2), reserved (2), interface index (4), ARPHRD type (2),
 // packet type (1), address length (1), address (8).
 func stripSLL2(b []byte) ([]byte, SkipReason) {
 	if len(b) < 20 {
@@ -181,8 +180,8 @@ func stripSLL2(b []byte) ([]byte, SkipReason) {
 	return stripCooked(binary.BigEndian.Uint16(b[8:]), binary.BigEndian.Uint16(b), b[20:])
 }
 
-// stripCooked tells what the protocol field means, which depends on the type of
-// the interface and is an EtherType for all but a few.
+// stripCooked continues after a Linux cooked header. Its protocol field is an EtherType, except on a few types of
+// interface.
 func stripCooked(arphrd, proto uint16, b []byte) ([]byte, SkipReason) {
 	const (
 		arphrdFrameRelay = 770

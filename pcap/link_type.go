@@ -10,7 +10,7 @@ import (
 // https://www.tcpdump.org/linktypes.html.
 type LinkType uint16
 
-// The link types that packets can be taken from.
+// These are the supported link types.
 const (
 	LinkNull       LinkType = 0   // BSD loopback, address family in host byte order
 	LinkEthernet   LinkType = 1   // Ethernet II and 802.3
@@ -19,15 +19,15 @@ const (
 	LinkRawOpenBSD LinkType = 14  // raw IP, the same on OpenBSD
 	LinkPPPHDLC    LinkType = 50  // PPP or Cisco's, in HDLC-like framing
 	LinkPPPoE      LinkType = 51  // PPP over Ethernet, without the Ethernet header
-	LinkRaw        LinkType = 101 // raw IP, version told by its first bits
+	LinkRaw        LinkType = 101 // raw IP, either version
 	LinkCiscoHDLC  LinkType = 104 // Cisco's HDLC
 	LinkWiFi       LinkType = 105 // IEEE 802.11
 	LinkFrameRelay LinkType = 107 // Frame Relay, RFC 2427 or Cisco's
 	LinkLoop       LinkType = 108 // OpenBSD loopback, address family in network byte order
 	LinkSLL        LinkType = 113 // Linux cooked capture
 	LinkRadiotap   LinkType = 127 // radiotap, then 802.11
-	LinkUser2      LinkType = 149 // PKTAP, as macOS wrote it before it had a number
-	LinkPPPD       LinkType = 166 // PPP as pppd captures it, a direction for its address
+	LinkUser2      LinkType = 149 // PKTAP, as macOS wrote it before a number was assigned
+	LinkPPPD       LinkType = 166 // PPP as pppd captures it, with a direction in place of the address byte
 	LinkPPI        LinkType = 192 // per-packet information, then another link type
 	LinkPPPDir     LinkType = 204 // a direction, then PPP
 	LinkIPv4       LinkType = 228 // raw IPv4
@@ -41,7 +41,7 @@ var supportedLinks = []LinkType{LinkNull, LinkEthernet, LinkPPP, LinkRawBSD, Lin
 	LinkRaw, LinkCiscoHDLC, LinkWiFi, LinkFrameRelay, LinkLoop, LinkSLL, LinkRadiotap, LinkUser2, LinkPPPD, LinkPPI,
 	LinkPPPDir, LinkIPv4, LinkIPv6, LinkNFLOG, LinkPKTAP, LinkSLL2}
 
-// linkNames covers what we read and what people are likely to bring instead.
+// linkNames names the supported link types and the common unsupported ones.
 var linkNames = map[LinkType]string{
 	LinkNull:       "NULL",
 	LinkEthernet:   "ETHERNET",
@@ -94,7 +94,7 @@ var linkNames = map[LinkType]string{
 	283:            "IEEE802_15_4_TAP",
 }
 
-// Supported reports whether packets can be taken from this link type.
+// Supported reports whether the reader can extract IP packets from this link type.
 func (l LinkType) Supported() bool { return slices.Contains(supportedLinks, l) }
 
 // String returns the number and, where known, the registry's name.

@@ -2,18 +2,18 @@ package pcap
 
 import "time"
 
-// LiveStats tell what the records of a Live do not.
+// LiveStats counts the ways in which a live capture differs from the traffic on the wire.
 type LiveStats struct {
-	// Dropped are packets that found the kernel's buffer full, and are in no record.
+	// Dropped counts the packets that were lost because the kernel's buffer was full.
 	Dropped uint64 `json:"dropped"`
-	// Joined are records longer than the interface's MTU: several packets each, which the
-	// network card was to split or had joined (TSO, GRO). Of "any" they are not counted.
+	// Joined counts the records that are longer than the interface's MTU because of offloading (TSO, GRO). Each
+	// stands for several packets. They are not counted on the "any" interface.
 	Joined uint64 `json:"joined"`
 }
 
-// A Live is a capture of a network interface as packets pass it. Make one with Listen.
+// A Live captures packets from a network interface. Create one with Listen.
 type Live struct {
-	// Idle, where not nil, is called whenever Next has to wait, and then five times a second.
+	// Idle, if not nil, is called when Next starts to wait, and five times a second while it waits.
 	Idle func()
 
 	socket
@@ -25,5 +25,5 @@ type Live struct {
 // Records returns how many records Next has returned, skipped ones included.
 func (l *Live) Records() int { return l.records }
 
-// Span returns when listening began, and when it ended: zero until then.
+// Span returns when the capture started and ended. to is zero while it is running.
 func (l *Live) Span() (from, to time.Time) { return l.from, l.to }

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// liveBuffer is what the kernel is asked to keep for a reader that lags, in bytes. It
-	// takes twice as much, for some 40,000 small packets.
+	// liveBuffer is the requested size of the socket's receive buffer, in bytes. The kernel doubles it, which is
+	// enough for about 40,000 small packets.
 	liveBuffer = 16 << 20
-	// idleMillis is how long Next waits for a packet before it looks up.
+	// idleMillis is how long Next waits for a packet before it checks for cancellation.
 	idleMillis = 200
-	// cookedHeader is the length of LinkSLL2's, in bytes.
+	// cookedHeader is the length of a Linux cooked v2 (SLL2) header, in bytes.
 	cookedHeader = 20
 )
 
@@ -32,7 +32,8 @@ const (
 
 var (
 	takeNone = []unix.SockFilter{{Code: unix.BPF_RET}}
-	// takeOnce leaves out what goes out on a loopback interface, since that comes in too.
+	// dropLoopbackCopies drops outgoing packets on a loopback interface, because they are also captured as
+	// incoming.
 	takeOnce = []unix.SockFilter{
 		{Code: loadWord, K: hardwareType},
 		{Code: jumpEqual, K: unix.ARPHRD_LOOPBACK, Jf: 3},
@@ -51,15 +52,15 @@ type socket struct {
 	frame, control []byte // owned
 }
 
-// Listen captures what passes the interface of a name, both ways and in promiscuous mode, or all
-// interfaces for "any", until ctx ends. It sends nothing. Without CAP_NET_RAW the error is an
-// fs.ErrPermission.
+// Listen captures both directions of the named interface in promiscuous mode, until ctx ends. The name "any"
+// selects all interfaces. Listen sends nothing. Without CAP_NET_RAW, the error is an fs.ErrPermission.
 func Listen(ctx context.Context, name string) (*Live, error) {
 	iface, err := findInterface(name)
 	if err != nil {
 		return nil, err
 	}
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0) // deaf until bound
+	// With protocol 0, the socket receives nothing until it is bound.
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("opening a packet socket: %w", err)
 	}
@@ -73,7 +74,7 @@ func Listen(ctx context.Context, name string) (*Live, error) {
 	return l, nil
 }
 
-// findInterface returns the one of a name, the zero one for "any".
+// findInterface returns the named interface, or the zero Interface for "any".
 func findInterface(name string) (net.Interface, error) {
 	all, err := net.Interfaces()
 	if err != nil || name == "any" {
@@ -95,10 +96,10 @@ func findInterface(name string) (net.Interface, error) {
 
 func (s *socket) bind(index int) error {
 	err := unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, liveBuffer)
-	if err != nil { // without CAP_NET_ADMIN, as much as net.core.rmem_max allows
+	if err != nil { // Without CAP_NET_ADMIN, net.core.rmem_max limits the size.
 		err = unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, liveBuffer)
 	}
-	if err == nil && index != 0 { // for a mirror port; it ends with the socket
+	if err == nil && index != 0 { // A mirror port needs promiscuous mode, which ends when the socket is closed.
 		err = unix.SetsockoptPacketMreq(s.fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_PROMISC})
 	}
 	return errors.Join(err, s.filter(takeOnce),
@@ -110,8 +111,9 @@ func (s *socket) filter(program []unix.SockFilter) error {
 	return unix.SetsockoptSockFprog(s.fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
 
-// Next waits for the next record. Once the context has ended it returns those that the kernel
-// holds by then, and io.EOF. An interface that goes down is waited for; that it was removed is an error.
+// Next waits for the next record. After the context ends, it returns the packets that the kernel has already
+// queued, and then io.EOF. It keeps waiting while the interface is down, and returns an error if the interface is
+// removed.
 func (l *Live) Next() (Packet, error) {
 	for {
 		if l.to.IsZero() && l.ended() != nil {
@@ -136,7 +138,7 @@ func (l *Live) Next() (Packet, error) {
 	}
 }
 
-// wait waits a while for a packet.
+// wait waits up to idleMillis for a packet. It returns an error if the interface was removed.
 func (l *Live) wait() error {
 	if l.Idle != nil {
 		l.Idle()
@@ -151,10 +153,10 @@ func (l *Live) wait() error {
 	return err
 }
 
-// record makes one of the n bytes that were received, as a cooked capture has it.
+// record builds a Packet from the n received bytes, by giving them a Linux cooked v2 header.
 func (l *Live) record(from *unix.SockaddrLinklayer, n int, at time.Time) Packet {
 	frame := l.frame[:min(cookedHeader+n, len(l.frame))]
-	binary.NativeEndian.PutUint16(frame, from.Protocol) // which is in network order
+	binary.NativeEndian.PutUint16(frame, from.Protocol) // Protocol is already in network byte order.
 	binary.BigEndian.PutUint32(frame[4:], uint32(from.Ifindex))
 	binary.BigEndian.PutUint16(frame[8:], from.Hatype)
 	frame[10] = from.Pkttype
@@ -168,9 +170,10 @@ func (l *Live) record(from *unix.SockaddrLinklayer, n int, at time.Time) Packet 
 	return p
 }
 
-// stamp returns when the kernel had a packet, which may be long before it is read.
+// timestamp returns when the kernel received a packet, which may be long before it is read.
 func stamp(control []byte) time.Time {
-	if at := unix.CmsgLen(0); len(control) >= at+int(unsafe.Sizeof(unix.Timespec{})) { // no other message was asked for
+	// The timestamp is the only control message that was requested.
+	if at := unix.CmsgLen(0); len(control) >= at+int(unsafe.Sizeof(unix.Timespec{})) {
 		return time.Unix((*unix.Timespec)(unsafe.Pointer(&control[at])).Unix()).UTC()
 	}
 	return time.Now().UTC()
@@ -179,7 +182,7 @@ func stamp(control []byte) time.Time {
 // Stats returns the counts so far.
 func (l *Live) Stats() LiveStats {
 	if s, err := unix.GetsockoptTpacketStats(l.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
-		l.stats.Dropped += uint64(s.Drops) // since it was last asked
+		l.stats.Dropped += uint64(s.Drops) // Reading the statistics resets them.
 	}
 	return l.stats
 }

@@ -22,7 +22,7 @@ type NgWriter struct {
 	w   *pcapgo.NgWriter // buffered
 }
 
-// NewNgWriter returns an NgWriter to w. What is written is buffered: Flush has to end it.
+// NewNgWriter returns an NgWriter that writes to w. Output is buffered, so call Flush at the end.
 func NewNgWriter(w io.Writer) (*NgWriter, error) {
 	link := pcapgo.NgInterface{LinkType: layers.LinkTypeRaw, SnapLength: recordLimit, TimestampResolution: 9}
 	ng, err := pcapgo.NewNgWriterInterface(w, link, pcapgo.NgWriterOptions{})
@@ -32,14 +32,13 @@ func NewNgWriter(w io.Writer) (*NgWriter, error) {
 	return &NgWriter{out: w, w: ng}, nil
 }
 
-// KeyLog adds lines of a TLS key log, as NSS writes them, in a Decryption Secrets Block.
-// They are to come before the packets that they are for, and are borrowed until KeyLog
-// returns. More than 64 MiB at a time is an error.
+// KeyLog writes lines in NSS key log format as a Decryption Secrets Block. Call it before writing the packets that
+// the keys decrypt. lines is borrowed until KeyLog returns. More than 64 MiB in one call is an error.
 func (w *NgWriter) KeyLog(lines []byte) error {
 	if len(lines) > secretsLimit {
 		return fmt.Errorf("writing secrets of %d bytes: the limit is %d", len(lines), secretsLimit)
 	}
-	if err := w.Flush(); err != nil { // pcapgo knows no such block: it goes around its buffer
+	if err := w.Flush(); err != nil { // pcapgo cannot write this block, so it bypasses pcapgo's buffer.
 		return err
 	}
 	padded := (len(lines) + 3) &^ 3
@@ -59,9 +58,9 @@ func (w *NgWriter) KeyLog(lines []byte) error {
 	return nil
 }
 
-// Write adds an IP packet, captured at t; the bytes are not looked at, and borrowed until
-// Write returns. A t before 1970 or after the year 2262, where nanoseconds of 64 bits end,
-// is an error, and so is a packet of more than 256 KiB.
+// Write adds an IP packet that was captured at t. The packet is not validated, and is borrowed until Write
+// returns. It is an error if the packet exceeds 256 KiB, or if t is outside the years 1970 to 2262, the range of
+// 64-bit nanoseconds.
 func (w *NgWriter) Write(t time.Time, ipPacket []byte) error {
 	if len(ipPacket) > recordLimit {
 		return fmt.Errorf("writing a packet of %d bytes: the limit is %d", len(ipPacket), recordLimit)

@@ -17,7 +17,7 @@ const (
 	blockEnhanced  = 6
 )
 
-// maxInterfaces bounds the table of a section; packets name them with 32 bits.
+// maxInterfaces limits a section's interface table, because the 32-bit interface ID does not.
 const maxInterfaces = 1 << 16
 
 // pcapng reads pcapng files: a sequence of blocks, each of
@@ -28,17 +28,17 @@ const maxInterfaces = 1 << 16
 type pcapng struct {
 	src    *source
 	order  binary.ByteOrder
-	ifaces []ifaceDesc  // of the current section
-	before int          // interfaces of the sections before it
+	ifaces []ifaceDesc  // the interfaces of the current section
+	before int          // the number of interfaces in earlier sections
 	snap   uint32       // the largest snapshot length of the section
-	keyLog func([]byte) // given the TLS secrets of the file; nil: nobody wants them
+	keyLog func([]byte) // receives the file's TLS key logs; if nil, they are skipped
 }
 
-// An ifaceDesc is what an interface description block says.
+// An ifaceDesc is a parsed interface description block.
 type ifaceDesc struct {
 	link    LinkType
 	snapLen uint32 // 0 if there is none
-	units   uint64 // of a timestamp in a second; 0 if finer than we can tell
+	units   uint64 // timestamp units per second; 0 if that does not fit in 64 bits
 	offset  int64  // seconds to add to every timestamp
 	note    string // why packets are skipped, if they are
 }
@@ -55,10 +55,10 @@ func newPcapng(src *source) (*pcapng, error) {
 	return p, nil
 }
 
-// A block is the one being read.
+// A block tracks the progress of reading one pcapng block.
 type block struct {
-	number int   // of the packet that comes next in the file, for errors; 0 in the file header
-	begin  int64 // where it begins, in bytes of the capture
+	number int   // the number of the next packet, for error messages; 0 in the file header
+	begin  int64 // the block's offset in the capture
 	kind   uint32
 	left   uint32 // bytes of the body not yet consumed
 	total  uint32
@@ -68,7 +68,7 @@ func (b *block) damaged(format string, args ...any) error {
 	return &FileError{Packet: b.number, Offset: b.begin, What: fmt.Sprintf(format, args...)}
 }
 
-// cut is the error for a read within the block that failed.
+// cut returns the error for a failed read inside the block.
 func (p *pcapng) cut(b *block, err error) error {
 	within := fmt.Sprintf("a block of type %#x before packet %d", b.kind, b.number)
 	switch {
@@ -80,7 +80,7 @@ func (p *pcapng) cut(b *block, err error) error {
 	return readError(p.src, b.number, b.begin, within, err)
 }
 
-// take consumes n bytes of the block's body. They are borrowed until the next.
+// take consumes n bytes of the block's body. They are borrowed until the next call.
 func (p *pcapng) take(b *block, n uint32) ([]byte, error) {
 	if n > b.left {
 		return nil, b.damaged("a block of type %#x and %d bytes is too short", b.kind, b.total)
@@ -93,14 +93,13 @@ func (p *pcapng) take(b *block, n uint32) ([]byte, error) {
 	return d, nil
 }
 
-// finish consumes the rest of the block and checks the length at its end. It
-// leaves bytes that were taken before as they are.
+// finish consumes the rest of the block and checks its trailing length. The bytes from the last take stay valid.
 func (p *pcapng) finish(b *block) error {
 	if err := p.src.skip(int64(b.left)); err != nil {
 		return p.cut(b, err)
 	}
 	b.left = 0
-	// Peek, since the packet's bytes still lie in the buffer of take.
+	// Use peek, because take would overwrite the packet's bytes.
 	end, err := p.src.peek(4)
 	if err != nil {
 		return p.cut(b, err)
@@ -116,7 +115,7 @@ func (p *pcapng) next(number int, rec *record) error {
 		b := block{number: number, begin: p.src.off}
 		h, err := p.src.take(8)
 		if err != nil {
-			if err == io.EOF { // take gives it bare, and only before the first byte
+			if err == io.EOF { // take returns a bare io.EOF only if it read nothing, which is a clean end.
 				return err
 			}
 			return readError(p.src, number, b.begin, fmt.Sprintf("a block header before packet %d", number), err)
@@ -153,8 +152,7 @@ func (p *pcapng) next(number int, rec *record) error {
 	}
 }
 
-// measure takes in the total length of the block, whose type and length fields
-// have been consumed.
+// setLength validates and stores the block's total length. The type and length fields have already been consumed.
 func (b *block) measure(total uint32) error {
 	if total < 12 || total%4 != 0 {
 		return b.damaged("a block of type %#x before packet %d claims a length of %d", b.kind, b.number, total)
@@ -163,8 +161,8 @@ func (b *block) measure(total uint32) error {
 	return nil
 }
 
-// section reads a section header block whose first eight bytes are consumed;
-// the last four of them are its length, in a byte order yet to be learnt.
+// section reads a section header block, after its first eight bytes. length is the raw length field, whose byte
+// order is not known until the magic has been read.
 func (p *pcapng) section(b block, length [4]byte) error {
 	b.kind = blockSection
 	magic, err := p.src.take(4)
@@ -190,7 +188,7 @@ func (p *pcapng) section(b block, length [4]byte) error {
 	if err != nil {
 		return err
 	}
-	// Section 4.1: minor 2 is the same as 0; readers are to accept no other major.
+	// Section 4.1 requires major version 1. The minor version is ignored, because 2 means the same as 0.
 	if major, minor := p.order.Uint16(v), p.order.Uint16(v[2:]); major != 1 {
 		return b.damaged("version %d.%d of the pcapng format is unknown", major, minor)
 	}
@@ -239,13 +237,13 @@ func (p *pcapng) describe(b *block) error {
 	return nil
 }
 
-// tickRate returns how many units a second has with the given if_tsresol: a
-// negative power of 2 if the highest bit is set, else of 10 (section 4.2). It
-// returns 0 for more than 64 bits can count.
+// tickRate returns the timestamp units per second for an if_tsresol value. The resolution is a negative power of 2
+// if the highest bit is set, and otherwise of 10 (section 4.2). tickRate returns 0 if the result does not fit in
+// 64 bits.
 func tickRate(resol byte) uint64 {
 	exp := resol & 0x7f
 	if resol&0x80 != 0 {
-		return 1 << exp // Go shifts out to 0
+		return 1 << exp // A shift by 64 or more gives 0.
 	}
 	if exp > 19 {
 		return 0
@@ -279,9 +277,8 @@ func (p *pcapng) packet(b *block, rec *record) error {
 	return p.frame(b, capLen, rec)
 }
 
-// simple reads a simple packet block (section 4.4): the length on the wire and
-// the frame, which belongs to the section's first interface and bears no time.
-// How much was captured follows from the snapshot length.
+// simple reads a simple packet block (section 4.4), which holds only the original length and the frame. It belongs
+// to the section's first interface and has no timestamp. The captured length follows from the snapshot length.
 func (p *pcapng) simple(b *block, rec *record) error {
 	h, err := p.take(b, 4)
 	if err != nil {
@@ -295,8 +292,8 @@ func (p *pcapng) simple(b *block, rec *record) error {
 	return p.frame(b, capLen, rec)
 }
 
-// iface sets what the record's interface says about it, and returns its
-// description, or nil if the section has none with that number.
+// iface sets the record's interface number and link type, and returns the interface's description. If the section
+// has no such interface, it marks the record as skipped and returns nil.
 func (p *pcapng) iface(id uint32, rec *record) *ifaceDesc {
 	if uint64(id) >= uint64(len(p.ifaces)) {
 		rec.iface, rec.skip = -1, SkipNoInterface
@@ -310,7 +307,7 @@ func (p *pcapng) iface(id uint32, rec *record) *ifaceDesc {
 	return d
 }
 
-// frame takes the captured bytes.
+// frame reads the captured bytes into rec.
 func (p *pcapng) frame(b *block, capLen uint32, rec *record) error {
 	if bound := recordBound(p.snap); capLen > bound {
 		return absurdLength(b.number, b.begin, capLen, bound)
@@ -323,7 +320,7 @@ func (p *pcapng) frame(b *block, capLen uint32, rec *record) error {
 	return err
 }
 
-// time returns the time of a timestamp in units since 1970.
+// time converts a timestamp, in the interface's units since 1970, to a time.Time.
 func (d *ifaceDesc) time(ticks uint64) time.Time {
 	if d.units == 0 {
 		return time.Time{}

@@ -10,9 +10,9 @@ const (
 	hdlcBroadcast   = 0x8f
 )
 
-// stripHDLC takes off Cisco's framing, address (1), control (1), EtherType (2), or
-// PPP's: the first byte tells them apart, since PPP has no protocols of that
-// number (RFC 1661 section 2).
+// stripHDLC removes a Cisco HDLC header, which is address (1), control (1) and EtherType (2), or a PPP header. The
+// first byte distinguishes them, because no PPP protocol number starts with Cisco's addresses (RFC 1661 section
+// 2).
 func stripHDLC(b []byte) ([]byte, SkipReason) {
 	if len(b) < 4 {
 		return nil, skipShort
@@ -27,8 +27,8 @@ func stripHDLC(b []byte) ([]byte, SkipReason) {
 	return stripEtherType(typ, b[4:])
 }
 
-// stripPPPD is PPP as pppd captures it: the address gave its place to a byte that
-// says which way the frame went, and the control field is there or not.
+// stripPPPD removes a PPP header as pppd captures it. A direction byte replaces the address, and the control field
+// is optional.
 func stripPPPD(b []byte) ([]byte, SkipReason) {
 	if len(b) < 2 {
 		return nil, skipShort
@@ -39,8 +39,8 @@ func stripPPPD(b []byte) ([]byte, SkipReason) {
 	return stripPPP(b[1:])
 }
 
-// stripPPP: address and control, all-stations (1) and 3 (1), unless they are left
-// out (RFC 1661 section 6.6), then a protocol.
+// stripPPP removes a PPP header: address (1) and control (1), which may be omitted (RFC 1661 section 6.6), and the
+// protocol.
 func stripPPP(b []byte) ([]byte, SkipReason) {
 	if len(b) >= 2 && b[0] == hdlcAllStations && b[1] == hdlcControl {
 		b = b[2:]
@@ -48,8 +48,8 @@ func stripPPP(b []byte) ([]byte, SkipReason) {
 	return stripPPPProtocol(b)
 }
 
-// stripPPPProtocol: a protocol of two bytes, or of one where the field is
-// compressed (RFC 1661 section 6.5): the last byte of it is the odd one.
+// stripPPPProtocol removes the PPP protocol field, which has two bytes, or one if it is compressed (RFC 1661
+// section 6.5). Only its last byte is odd.
 func stripPPPProtocol(b []byte) ([]byte, SkipReason) {
 	if len(b) < 2 {
 		return nil, skipShort
@@ -67,8 +67,8 @@ func stripPPPProtocol(b []byte) ([]byte, SkipReason) {
 	return nil, SkipNotIP
 }
 
-// stripPPPoE: version and type (1), code (1), session (2), length (2), then PPP
-// (RFC 2516). The length is not needed: IP has its own.
+// stripPPPoE removes a PPPoE header (RFC 2516): version and type (1), code (1), session (2), length (2), and the
+// PPP protocol. The length is ignored, because IP has its own.
 func stripPPPoE(b []byte) ([]byte, SkipReason) {
 	if len(b) < 8 {
 		return nil, skipShort
@@ -82,9 +82,9 @@ func stripPPPoE(b []byte) ([]byte, SkipReason) {
 	return stripPPPProtocol(b[6:])
 }
 
-// stripFrameRelay: an address of 2 to 4 bytes, whose last is the odd one, then the
-// encapsulation of RFC 2427: control (1), perhaps a byte of padding, and an NLPID
-// (1). Cisco's has an EtherType (2) behind the address.
+// stripFrameRelay removes a Frame Relay header. The address has 2 to 4 bytes, of which only the last is odd. RFC
+// 2427 continues with control (1), optional padding (1) and an NLPID (1). Cisco's variant continues with an
+// EtherType (2).
 func stripFrameRelay(b []byte) ([]byte, SkipReason) {
 	n := 0
 	for n < len(b) && b[n]&1 == 0 {
@@ -115,8 +115,8 @@ func stripFrameRelay(b []byte) ([]byte, SkipReason) {
 	return nil, SkipNotIP
 }
 
-// stripFrameRelaySNAP: an organisation (3) and a type (2); those of 00-80-c2 say
-// which kind of bridged frame follows (RFC 2427 section 4.2).
+// stripFrameRelaySNAP removes a SNAP header: OUI (3) and type (2). With the OUI 00-80-c2, the type gives the kind
+// of bridged frame (RFC 2427 section 4.2).
 func stripFrameRelaySNAP(b []byte) ([]byte, SkipReason) {
 	if len(b) < 5 {
 		return nil, skipShort
@@ -125,7 +125,7 @@ func stripFrameRelaySNAP(b []byte) ([]byte, SkipReason) {
 	switch oui := [3]byte(b); {
 	case oui == [3]byte{} && typ > 1500:
 		return stripEtherType(typ, b[5:])
-	case oui == [3]byte{0, 0x80, 0xc2} && (typ == 1 || typ == 7): // 802.3 with its check sequence, without
+	case oui == [3]byte{0, 0x80, 0xc2} && (typ == 1 || typ == 7): // 802.3 with and without its frame check sequence
 		return stripEthernet(b[5:])
 	}
 	return nil, SkipNotIP

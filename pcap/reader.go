@@ -8,29 +8,30 @@ import (
 )
 
 const (
-	// recordLimit is what a record may hold whatever the capture's snapshot
-	// length says, in bytes. It is the limit of libpcap and Wireshark.
+	// recordLimit is the record size, in bytes, that is accepted regardless of the capture's snapshot length. It
+	// is the limit of libpcap and Wireshark.
 	recordLimit = 256 << 10
-	// snapLimit is up to where a larger snapshot length is believed. Linux
-	// segments of 512 KiB (BIG TCP) and the 512 KiB that macOS writes fit in.
+	// snapLimit caps a larger snapshot length. It leaves room for the 512 KiB segments of Linux BIG TCP and the
+	// 512 KiB snapshot length of macOS.
 	snapLimit = 1 << 20
 )
 
 // A Packet is one record of a capture.
 type Packet struct {
-	Number    int        // of the record in the capture, from 1; skipped ones count
+	Number    int        // the record's position in the capture, from 1, counting skipped records
 	Time      time.Time  // when it was captured, in UTC; zero where the capture does not say
 	Data      []byte     // the IP packet, borrowed until the next Next; nil if skipped
 	Interface int        // number of the interface, from 0 in the order of the capture; -1 if unknown
-	Tap       [24]byte   // what the frame itself tells of where it was captured; see below
+	Tap       [24]byte   // identifies the capture point within Interface; see Blurred
 	WireLen   int64      // bytes that the frame had on the wire, link layer included
 	Skip      SkipReason // why there is no packet in Data; SkipNone if there is
 	Note      string     // more about Skip, such as the link type's name; often empty
 
-	// Of one Interface, frames with a different Tap were captured at different places:
-	// it is the index of the interface in Linux cooked captures v2 and its name in
-	// PKTAP. Cooked captures v1 are Blurred: direction and sender is all that they tell, so
-	// that frames with the same Tap may be of different places too.
+	// Blurred is true if frames with the same Tap may still come from different capture points.
+	//
+	// Frames of one Interface with different Taps always do. Tap is the interface index in Linux cooked v2
+	// captures, and the interface name in PKTAP. Cooked v1 captures record only the direction and the sender, so
+	// they are Blurred.
 	Blurred bool
 }
 
@@ -41,7 +42,7 @@ type record struct {
 	wireLen uint32 // bytes on the wire
 	iface   int
 	link    LinkType
-	skip    SkipReason // set by the format where the frame cannot be read
+	skip    SkipReason // set if the file format already shows that the frame is unusable
 	note    string
 }
 
@@ -60,9 +61,9 @@ type Reader struct {
 	err     error // io.EOF once the end was reached or an error was returned
 }
 
-// NewReader returns a Reader of the capture in r: pcap or pcapng, plain, gzipped or
-// in a zstd stream, which it tells from the first bytes. It reads ahead by up to 64 KiB
-// and never seeks, so r may be a pipe. It does not close r.
+// NewReader returns a Reader for the pcap or pcapng capture in r. It detects the format and any gzip or zstd
+// compression from the first bytes. It reads ahead by up to 64 KiB and never seeks, so r may be a pipe. It does
+// not close r.
 //
 // The error is a *FileError if r is empty, damaged or no capture (then wrapping
 // ErrFormat), and a *LinkTypeError for a classic pcap file of a link type that
@@ -127,9 +128,8 @@ func (r *Reader) Next() (Packet, error) {
 // Records returns how many records Next has returned, skipped ones included.
 func (r *Reader) Records() int { return r.records }
 
-// InputOffset returns how many bytes of the input were consumed so far, as they
-// lie in the file: compressed ones if it is gzipped. Against the size of the
-// file it gives the progress. Decompression runs ahead by up to 64 KiB.
+// InputOffset returns the number of input bytes consumed so far, before decompression. Compare it with the file's
+// size to show progress. Decompression reads ahead by up to 64 KiB.
 func (r *Reader) InputOffset() int64 { return r.src.inputOffset() }
 
 // extractIP returns the IP packet in a captured frame, borrowed from it.
@@ -156,13 +156,14 @@ func recordBound(snapLen uint32) uint32 {
 	return max(recordLimit, min(snapLen, snapLimit))
 }
 
-// absurdLength is the error for a record that claims more than its bound.
+// lengthError returns the error for a record whose length exceeds bound.
 func absurdLength(number int, off int64, claimed, bound uint32) error {
 	return &FileError{Packet: number, Offset: off,
 		What: fmt.Sprintf("packet %d claims %d bytes; the limit is %d", number, claimed, bound)}
 }
 
-// readError is the error for input that ends or fails within what began at off.
+// readError returns the error for a truncated or failed read. within describes the record or block that starts at
+// offset off.
 func readError(src *source, number int, off int64, within string, err error) error {
 	err = unexpected(err)
 	what := "the file ends in the middle of " + within

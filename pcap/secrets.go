@@ -6,17 +6,17 @@ const (
 	blockSecrets = 0x0a
 	// secretsTLS is the type of secrets ("TLSK") that are a TLS key log.
 	secretsTLS = 0x544c534b
-	// secretsLimit is what a block of secrets may hold, in bytes. A connection of TLS 1.3
-	// takes about 1 kB of a key log, so these are the secrets of more connections than a
-	// client has ports; tools write a key log into one block however long it is.
+	// secretsLimit is the largest accepted secrets block, in bytes. Tools write a whole key log into one block,
+	// however long it is. At about 1 kB per TLS 1.3 connection, the limit allows more connections than a client
+	// has ports.
 	secretsLimit = 64 << 20
 )
 
-// KeyLog has use called with each TLS key log that the capture holds, once it is read and
-// before Next returns the packet behind it. Lines are as NSS writes them, one or several,
-// and are borrowed for the call: they are cleared behind it. Key logs are in pcapng only,
-// in Decryption Secrets Blocks, and are to stand before the packets that they are for. A
-// Reader that was not told of a use skips them. To be called before Next.
+// KeyLog registers a function that receives each TLS key log in the capture, before Next returns the packet that
+// follows it. Call KeyLog before the first Next. Without it, key logs are skipped.
+//
+// lines holds one or more lines in NSS key log format. It is borrowed for the call, and zeroed afterwards. Only
+// pcapng has key logs, in Decryption Secrets Blocks, which should precede the packets that they decrypt.
 func (r *Reader) KeyLog(use func(lines []byte)) {
 	if p, ok := r.format.(*pcapng); ok {
 		p.keyLog = use
@@ -49,9 +49,8 @@ func (p *pcapng) secrets(b *block) error {
 	return nil
 }
 
-// takeSecrets consumes n bytes of the block's body into a buffer of their own, which
-// grows with what the file really holds, and is the caller's to clear. Of what it grew
-// out of nothing is left.
+// takeSecrets reads n bytes of the block's body into a new buffer, which the caller must zero. The buffer grows
+// only as data arrives, so a false length cannot force a large allocation. Outgrown buffers are zeroed.
 func (p *pcapng) takeSecrets(b *block, n int) (lines []byte, err error) {
 	for len(lines) < n {
 		have, want := len(lines), min(n, max(2*len(lines), bufferSize))

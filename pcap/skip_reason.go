@@ -9,11 +9,11 @@ const (
 	SkipNone            SkipReason = iota // there is a packet
 	SkipNotIP                             // ARP, LLDP, spanning tree, 802.11 management, ...
 	SkipTruncated                         // fewer bytes were captured than the IP packet has
-	SkipBadLinkLayer                      // the link layer makes no sense, or ends too early
-	SkipBadIP                             // IP by its link layer, but with no usable IP header
-	SkipTooLong                           // a jumbogram, or what a network card was to split: beyond MaxIPv4, MaxIPv6
+	SkipBadLinkLayer                      // the link-layer header is invalid or too short
+	SkipBadIP                             // the link layer announces IP, but the IP header is unusable
+	SkipTooLong                           // a jumbogram or offload packet that exceeds MaxIPv4 or MaxIPv6
 	SkipEncrypted                         // an encrypted 802.11 frame
-	SkipUnassembled                       // an 802.11 fragment or aggregate, which is not taken apart
+	SkipUnassembled                       // an 802.11 fragment or aggregate, which the reader does not unpack
 	SkipUnsupportedLink                   // from an interface of an unsupported link type
 	SkipNoInterface                       // names an interface that the capture does not describe
 

@@ -13,18 +13,17 @@ import (
 
 const bufferSize = 64 << 10
 
-// maxWindow is the largest window of a zstd stream that is read, in bytes: that of
-// zstd --ultra and --long by themselves. So much is allocated only where a stream
-// says that it needs it.
+// maxWindow is the largest accepted zstd window, in bytes. It is the default of zstd --ultra and --long. That much
+// memory is allocated only if the stream requires it.
 const maxWindow = 128 << 20
 
 // A source is the byte stream of a capture, decompressed.
 type source struct {
-	in  counter       // what was taken from the caller's reader
-	raw *bufio.Reader // over in
-	br  *bufio.Reader // the capture: raw itself or over its decompression
+	in  counter       // the caller's reader, with a count of the bytes read
+	raw *bufio.Reader // buffers in
+	br  *bufio.Reader // the decompressed capture; equal to raw if the input is not compressed
 	off int64         // bytes of the capture consumed
-	buf []byte        // what take returned
+	buf []byte        // backs the result of take
 }
 
 // A counter counts the bytes that pass through it.
@@ -57,7 +56,7 @@ func newSource(r io.Reader) (*source, error) {
 	s := &source{in: counter{r: r}}
 	s.raw = bufio.NewReaderSize(&s.in, bufferSize)
 	s.br = s.raw
-	magic, _ := s.raw.Peek(4) // an input too short to tell fails later, as a capture
+	magic, _ := s.raw.Peek(4) // If the input is too short, parsing the capture reports that later.
 	switch {
 	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}): // RFC 1952 section 2.3.1
 		z, err := gzip.NewReader(s.raw)
@@ -66,7 +65,7 @@ func newSource(r io.Reader) (*source, error) {
 		}
 		s.br = bufio.NewReaderSize(z, bufferSize)
 	case bytes.HasPrefix(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}): // RFC 8878 section 3.1.1
-		// One at a time is without goroutines, so there is nothing to close.
+		// With a concurrency of 1, the decoder starts no goroutines and needs no Close.
 		z, err := zstd.NewReader(s.raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 		if err != nil {
 			return nil, fmt.Errorf("zstd: %w", err)
@@ -76,13 +75,12 @@ func newSource(r io.Reader) (*source, error) {
 	return s, nil
 }
 
-// archives are what captures come in that this package does not unpack, by their
-// first bytes.
+// archives lists the magic numbers of unsupported compression formats, so that errors can name them.
 var archives = []struct{ magic, name string }{
 	{"\xfd7zXZ\x00", "xz"}, {"BZh", "bzip2"}, {"\x04\x22\x4d\x18", "lz4"}, {"PK\x03\x04", "zip"}, {"7z\xbc\xaf", "7z"},
 }
 
-// archived returns what a capture is packed with, "" where it is not known.
+// archived returns the name of the input's unsupported compression format, or "" if none matches.
 func (s *source) archived() string {
 	for _, a := range archives {
 		if b, _ := s.peek(len(a.magic)); string(b) == a.magic {
@@ -95,9 +93,8 @@ func (s *source) archived() string {
 // inputOffset returns how much of the caller's input was consumed, in bytes.
 func (s *source) inputOffset() int64 { return s.in.n - int64(s.raw.Buffered()) }
 
-// take consumes n bytes and returns them, borrowed until the next take. The
-// caller has bounded n. The error is io.EOF only if the input ends before the
-// first of them, and io.ErrUnexpectedEOF if it ends among them.
+// take consumes n bytes and returns them, borrowed until the next take. The caller must have bounded n. The error
+// is io.EOF if no bytes were left, and io.ErrUnexpectedEOF if only some were.
 func (s *source) take(n int) ([]byte, error) {
 	if n > cap(s.buf) {
 		s.buf = make([]byte, max(n, 2*cap(s.buf), 4096))
@@ -106,18 +103,18 @@ func (s *source) take(n int) ([]byte, error) {
 	return b, s.fill(b)
 }
 
-// fill consumes as many bytes as b takes; its error is that of take.
+// fill reads exactly len(b) bytes into b. It returns the same errors as take.
 func (s *source) fill(b []byte) error {
 	got, err := io.ReadFull(s.br, b)
 	s.off += int64(got)
 	return err
 }
 
-// peek returns the next n bytes, at most 64 KiB, without consuming them,
-// borrowed until any other call, or fewer of them and an error.
+// peek returns the next n bytes, at most 64 KiB, without consuming them. They are borrowed until the next call on
+// s. It returns an error if it has fewer than n.
 func (s *source) peek(n int) ([]byte, error) { return s.br.Peek(n) }
 
-// skip consumes n bytes unseen.
+// skip discards n bytes.
 func (s *source) skip(n int64) error {
 	for n > 0 {
 		got, err := s.br.Discard(int(min(n, 1<<30))) // Discard takes an int, which may have 32 bits
@@ -130,7 +127,7 @@ func (s *source) skip(n int64) error {
 	return nil
 }
 
-// unexpected turns io.EOF, where more had to come, into io.ErrUnexpectedEOF.
+// unexpected converts io.EOF to io.ErrUnexpectedEOF, and returns other errors unchanged.
 func unexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

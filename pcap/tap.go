@@ -6,8 +6,8 @@ import (
 	"math/bits"
 )
 
-// stripPPI: version (1), flags (1), length of this header with its fields (2),
-// link type of what follows (4), all little-endian.
+// stripPPI removes a Per-Packet Information header: version (1), flags (1), total header length (2) and inner link
+// type (4), all little-endian.
 func stripPPI(b []byte) ([]byte, SkipReason) {
 	if len(b) < 8 {
 		return nil, skipShort
@@ -23,10 +23,9 @@ func headPPI(b []byte) (length, link uint32) {
 	return uint32(binary.LittleEndian.Uint16(b[2:])), binary.LittleEndian.Uint32(b[4:])
 }
 
-// stripPKTAP takes off what macOS puts before a frame: length of this header (4),
-// 1 for a packet (4), link type (4), name of the interface (24) and more, in the
-// byte order of the machine that captured. Lengths are small numbers, so the order
-// shows.
+// stripPKTAP removes a macOS PKTAP header: header length (4), record type (4, which is 1 for a packet), inner link
+// type (4), interface name (24) and more. It uses the capturing host's byte order, which is detected from the
+// length being small.
 func stripPKTAP(b []byte) ([]byte, SkipReason) {
 	const least, packet = 36, 1
 	if len(b) < 12 {
@@ -47,7 +46,7 @@ func headPKTAP(b []byte) (length, kind, link uint32) {
 	return length, kind, link
 }
 
-// innerNote names the link type in a frame that was skipped because of it.
+// innerNote names the unsupported inner link type of a PPI or PKTAP frame.
 func innerNote(outer LinkType, b []byte) string {
 	var link uint32
 	switch outer {
@@ -62,8 +61,8 @@ func innerNote(outer LinkType, b []byte) string {
 	return "link type " + LinkType(link).String()
 }
 
-// tapOf returns what a frame tells of where it was captured, at most 24 bytes,
-// borrowed from it: the index of the interface, direction and sender, its name.
+// tapOf returns up to 24 bytes, borrowed from the frame, that identify where it was captured. They are the
+// interface index in SLL2, the direction and sender in SLL, and the interface name in PKTAP.
 func tapOf(link LinkType, b []byte) []byte {
 	switch {
 	case link == LinkSLL2 && len(b) >= 20:
@@ -76,8 +75,8 @@ func tapOf(link LinkType, b []byte) []byte {
 	return nil
 }
 
-// stripWrapped takes off a header of the given length, at least so many bytes, and
-// what that says to be behind it. Such headers do not come within one another.
+// stripWrapped removes a PPI or PKTAP header of length bytes, which must be at least least, and then the inner
+// link layer. Such headers may not be nested.
 func stripWrapped(b []byte, least, length, link uint32) ([]byte, SkipReason) {
 	switch {
 	case length < least:
@@ -94,9 +93,9 @@ func stripWrapped(b []byte, least, length, link uint32) ([]byte, SkipReason) {
 	return stripLink(LinkType(link), b[length:])
 }
 
-// stripNFLOG takes off what Linux' netfilter puts before a packet: address family
-// (1), version 0 (1), group (2), then attributes, each of a length that counts its
-// head (2), a type (2), and a value, padded to four bytes.
+// stripNFLOG removes a Linux netfilter log header: address family (1), version 0 (1), group (2), and attributes.
+// Each attribute has a length (2) that includes its own header, a type (2), and a value that is padded to four
+// bytes.
 func stripNFLOG(b []byte) ([]byte, SkipReason) {
 	const (
 		inet, inet6 = 2, 10
@@ -109,15 +108,15 @@ func stripNFLOG(b []byte) ([]byte, SkipReason) {
 	if b[1] != 0 {
 		return nil, SkipBadLinkLayer
 	}
-	// Heads are in the byte order of the machine that captured: types are small
-	// numbers, so it shows in the first.
+	// Attribute headers use the capturing host's byte order. Types are small numbers, so the first attribute
+	// reveals it.
 	order := binary.ByteOrder(binary.LittleEndian)
 	if b[6] == 0 {
 		order = binary.BigEndian
 	}
 	typ := uint16(0)
 	if b[0] == inet || b[0] == inet6 {
-		typ = etherIPv4 // either: the packet says which
+		typ = etherIPv4 // This serves for IPv6 too, because the packet gives its own version.
 	}
 	for b = b[4:]; len(b) > 0; {
 		if len(b) < 4 {
@@ -132,7 +131,7 @@ func stripNFLOG(b []byte) ([]byte, SkipReason) {
 		}
 		switch value := b[4:length]; order.Uint16(b[2:]) {
 		case attrHeader:
-			if typ == 0 && len(value) >= 2 { // of a bridge: anything
+			if typ == 0 && len(value) >= 2 { // Other families, such as bridge, can carry any EtherType.
 				typ = binary.BigEndian.Uint16(value)
 			}
 		case attrPayload:

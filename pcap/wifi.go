@@ -16,8 +16,8 @@ const (
 	wifiOrder     = 0x8000 // in a QoS frame: an HT control field is there
 )
 
-// stripRadiotap: version (1), padding (1), length with all fields (2),
-// little-endian; then 802.11.
+// stripRadiotap removes a radiotap header and the 802.11 header after it. Radiotap starts with version (1),
+// padding (1) and total length (2), little-endian.
 func stripRadiotap(b []byte) ([]byte, SkipReason) {
 	if len(b) < 8 {
 		return nil, skipShort

@@ -19,8 +19,8 @@ type Writer struct {
 	w *pcapgo.Writer
 }
 
-// NewWriter returns a Writer to w and writes the file header. Each packet is
-// two small writes: put a bufio.Writer between where w is a file, and flush it.
+// NewWriter returns a Writer to w and writes the file header. Each packet causes two small writes, so wrap a file
+// in a bufio.Writer and flush it at the end.
 func NewWriter(w io.Writer) (*Writer, error) {
 	pw := pcapgo.NewWriterNanos(w)
 	if err := pw.WriteFileHeader(recordLimit, layers.LinkTypeRaw); err != nil {
@@ -29,10 +29,9 @@ func NewWriter(w io.Writer) (*Writer, error) {
 	return &Writer{w: pw}, nil
 }
 
-// Write adds an IP packet, captured at t; the bytes are not looked at, and
-// borrowed until Write returns. The format counts seconds in 32 bits from 1970:
-// a zero t becomes its beginning, any other t outside of it, up to the year
-// 2106, is an error, and so is a packet of more than 256 KiB.
+// Write adds an IP packet that was captured at t. The packet is not validated, and is borrowed until Write
+// returns. A zero t is written as the start of 1970. It is an error if the packet exceeds 256 KiB, or if any other
+// t is outside the years 1970 to 2106, the range of 32-bit seconds.
 func (w *Writer) Write(t time.Time, ipPacket []byte) error {
 	if len(ipPacket) > recordLimit {
 		return fmt.Errorf("writing a packet of %d bytes: the limit is %d", len(ipPacket), recordLimit)

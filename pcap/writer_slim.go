@@ -10,7 +10,7 @@ import (
 
 var errSlim = errors.New("the slim build cannot write captures; use the full build")
 
-// A Writer cannot be had in the slim build.
+// A Writer is a placeholder, because the slim build cannot write captures.
 type Writer struct{}
 
 // NewWriter fails.

@@ -1,37 +1,31 @@
-// Package amqp finds and takes apart the messages of AMQP 0-9-1, which RabbitMQ
-// and its clients speak. AMQP 1.0 is another protocol, in package amqp10.
+// Package amqp parses AMQP 0-9-1, the protocol of RabbitMQ. AMQP 1.0 is a different protocol, in package amqp10.
 //
-// How it flows: parseFront reads the beginning of a frame, as much as tells its
-// kind, length, event and the fields that belong to the flow. Everything else
-// stands on it:
+// parseHeader reads the start of a frame, as far as its type, length, routing key and per-flow fields. Three
+// interfaces build on it:
 //
-//   - Scanner, for the data path: spans for frames that straddle segments, in
-//     any split, without keeping more than a few hundred bytes;
-//   - Parse, for tools and tests: every field of a frame with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show AMQP.
+//   - Scanner finds messages on the data path. It handles any split across segments and buffers less than a
+//     kilobyte.
+//   - Parse returns every field of a frame with its offset, for tools and tests.
+//   - Layer lets any gopacket program display AMQP.
 //
-// A message with content is a method frame, a content header frame and any
-// number of content body frames. The frames of one message that stand back to
-// back in a segment are one span, whose event is the exchange, a slash and the
-// routing key. Every other frame is a message of its own.
+// A message with content consists of a method frame, a content header frame and any number of content body frames.
+// Adjacent frames of one message in a segment form one span. Its topic (Span.Event) is the exchange, a slash and
+// the routing key. Every other frame is a message of its own.
 //
-// Sections are those of the Advanced Message Queuing Protocol Specification,
-// version 0-9-1 of 2008; methods that RabbitMQ added to it are known too.
+// Section numbers refer to the Advanced Message Queuing Protocol Specification, version 0-9-1 of 2008. RabbitMQ's
+// additional methods are supported too.
 //
 // Limitations:
-//   - AMQP 0-8, 0-9 and 0-10 have other preambles and are not recognised by
-//     them; in the middle of a connection 0-8 and 0-9 can be, since most of
-//     their frames are the same.
-//   - Of the messages with content one at a time is followed. Where a flow's
-//     channels take turns within messages, the frames that come after the turn
-//     count as messages of their own, without an event.
-//   - A span has room for six holes, so the channel numbers of the second body
-//     frame and of later ones count as content.
-//   - Holes follow the flow and not the channel: a connection with several busy
-//     channels has its delivery tags predicted worse.
+//   - The protocol headers of AMQP 0-8, 0-9 and 0-10 are not recognised. 0-8 and 0-9 can still be recognised in
+//     the middle of a connection, because most of their frames are the same.
+//   - Only one message with content is tracked at a time. If channels interleave their frames, the remaining
+//     frames of the interrupted message count as separate messages without a topic.
+//   - A span can mark six per-flow fields, so the channel numbers of the second and later body frames count as
+//     content.
+//   - Delivery tags are predicted per flow, not per channel, so they compress worse on a connection with several
+//     busy channels.
 //   - Consumer tags of more than 63 bytes count as content.
-//   - A span that ends before the routing key does has the key of a message
-//     without an event; spans from there on have the message's.
-//   - Frames of more than 256 MiB are not believed, and of those that are no
-//     content bodies not more than 1 MiB.
+//   - A span that ends before the routing key is complete gets the key of a message without a topic. Later spans
+//     get the message's key.
+//   - Content body frames of more than 256 MiB, and other frames of more than 1 MiB, are rejected.
 package amqp

@@ -6,18 +6,18 @@ import (
 	"sheaf/parsers"
 )
 
-// A Field is a place in a frame, with the name that the specification gives it.
-// Strings and tables are without their length.
+// A Field is the position of one field in a frame, with its name from the specification. The extent of a string or
+// table excludes its length prefix.
 type Field struct {
 	Name     string
 	Off, Len int // from the frame's first byte
 }
 
-// Bytes returns the field's bytes in the frame it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the frame that it was parsed from.
 func (f Field) Bytes(frame []byte) []byte { return frame[f.Off : f.Off+f.Len] }
 
-// A Frame is one AMQP frame taken apart. A content header has the fields
-// body-size and property-flags and its properties, a content body has body.
+// A Frame is one parsed AMQP frame. A content header has the fields body-size and property-flags, followed by its
+// properties. A content body has the single field body.
 type Frame struct {
 	Name    Name
 	Channel uint16
@@ -25,7 +25,7 @@ type Frame struct {
 	Fields  []Field
 }
 
-// Field returns the first field of a name, such as "routing-key".
+// Field returns the first field with the given name, such as "routing-key".
 func (f *Frame) Field(name string) (Field, bool) {
 	for _, field := range f.Fields {
 		if field.Name == name {
@@ -35,8 +35,8 @@ func (f *Frame) Field(name string) (Field, bool) {
 	return Field{}, false
 }
 
-// Parse takes apart the frame that b begins with and returns its size. The
-// error is parsers.ErrCut when the frame goes on after b, else a *parsers.Error.
+// Parse parses the frame at the start of b and returns its size. The error is parsers.ErrCut if b ends inside the
+// frame, and otherwise a *parsers.Error.
 func Parse(b []byte) (Frame, int, error) {
 	var f front
 	if bad := parseFront(b, &f); bad != ok {
@@ -82,16 +82,15 @@ func Parse(b []byte) (Frame, int, error) {
 	return Frame{Name: f.name, Channel: f.channel, Length: f.size, Fields: r.fields}, f.size, nil
 }
 
-// A reader walks over a frame and notes its fields. After a fault it stays where
-// it is.
+// A reader parses a frame and records its fields. It stops advancing after the first error.
 type reader struct {
-	b      []byte // without the frame's end
+	b      []byte // the frame without its end octet
 	at     int
 	fields []Field
 	bad    fault
 }
 
-// argument reads a field by how it is written.
+// argument reads one field according to its encoding.
 func (r *reader) argument(a argument) {
 	prefix := 0
 	switch a.kind {
@@ -122,7 +121,7 @@ func (r *reader) argument(a argument) {
 	r.note(a.name, int(n))
 }
 
-// note notes a field of n bytes.
+// note records a field of n bytes and advances past it.
 func (r *reader) note(name string, n int) {
 	if r.bad != ok {
 		return

@@ -12,51 +12,48 @@ const (
 )
 
 const (
-	// preamble is what a client begins with (4.2.2), and what a broker that
-	// speaks no other version answers.
+	// preamble is the protocol header that a client sends first (4.2.2). A broker sends it in reply to a version
+	// that it does not support.
 	preamble = "AMQP\x00\x00\x09\x01"
 
 	frameHead = 7    // type, channel, size
 	frameEnd  = 0xce // the octet after the payload
 	frameRest = frameHead + 1
 
-	methodHead = frameHead + 4  // and class and method
-	headerHead = frameHead + 14 // and class, weight, body size, property flags
+	methodHead = frameHead + 4  // plus class and method
+	headerHead = frameHead + 14 // plus class, weight, body size and property flags
 
-	// maxFrame is the largest frame that is believed, and maxPlain the largest
-	// that is no content body. What clients and brokers agree on is mostly 128
-	// KiB.
+	// maxFrame is the largest accepted content body frame, and maxNonBody the largest accepted frame of any other
+	// type. Clients and brokers usually negotiate 128 KiB.
 	maxFrame = 256 << 20
 	maxPlain = 1 << 20
 
-	// maxFront is more than parseFront ever asks for: a basic.deliver with three
-	// short strings.
+	// maxHeader is an upper bound on the bytes that parseHeader needs: a basic.deliver with three short strings.
 	maxFront = methodHead + 3*256 + 9
 )
 
-// A place is where a field is. Offsets are from the frame's first byte.
+// An extent is the position of a field. Offsets are from the frame's first byte.
 type place struct{ off, len int }
 
 func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
-// A front is what the beginning of a frame tells.
+// A header holds the fields at the start of a frame.
 type front struct {
-	kind    byte // one of the types
+	kind    byte // the frame type, such as typeMethod
 	name    Name
 	channel uint16
 	size    int // bytes of the whole frame
 
 	consumer place // consumer tag with its length, zero when there is none
 	delivery int   // offset of the delivery tag, 0 when there is none
-	exchange place // of methods with content
-	key      place // routing key, of methods with content
-	content  int64 // of a content header: bytes of the content
+	exchange place // set for methods with content
+	key      place // the routing key, set for methods with content
+	content  int64 // the body size that a content header announces
 }
 
-// parseFront reads the beginning of a frame into f, which is zero. It returns short
-// when it needs more bytes, of which maxFront are always enough and the whole frame
-// is too. What it says does not depend on the bytes after those it needs; that the
-// frame's last byte is right is for callers to see.
+// parseHeader parses the start of a frame into hdr, which must be zero. It returns short if it needs more bytes;
+// maxHeader bytes or the whole frame are always enough. Further bytes never change the result. The caller must
+// check the frame's end octet.
 func parseFront(b []byte, f *front) fault {
 	if len(b) == 0 {
 		return short
@@ -107,7 +104,7 @@ func parseFront(b []byte, f *front) fault {
 	return ok
 }
 
-// header reads a content header as far as its property flags (4.2.6.1).
+// contentHeader reads a content header as far as its property flags (4.2.6.1).
 func (f *front) header(b []byte) fault {
 	f.name = ContentHeader
 	if f.size < headerHead+1 {
@@ -127,13 +124,13 @@ func (f *front) header(b []byte) fault {
 		return faultSize
 	}
 	f.content = int64(size)
-	if b[headerHead-1]&3 != 0 { // no property has the last bits
+	if b[headerHead-1]&3 != 0 { // The lowest two flag bits are not assigned to properties.
 		return faultFlags
 	}
 	return ok
 }
 
-// method reads a method frame as far as its event and holes (4.2.4).
+// method reads a method frame as far as its routing key, consumer tag and delivery tag (4.2.4).
 func (f *front) method(b []byte) fault {
 	f.name = Method
 	if f.size < methodHead+1 {
@@ -165,12 +162,12 @@ func (f *front) method(b []byte) fault {
 			return ok
 		}
 		f.delivery = at + f.consumer.len
-		at = f.delivery + 9 // and whether it is delivered again
+		at = f.delivery + 9 // the delivery tag and the redelivered flag
 	case BasicGetOK:
 		f.delivery = at
 		at += 9
 	case BasicPublish:
-		at += 2 // a ticket of 0-9
+		at += 2 // a reserved field, which was the ticket in 0-9
 	case BasicReturn:
 		var text place
 		if bad := f.shortString(b, at+2, &text); bad != ok {

@@ -9,17 +9,16 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It stands for 0-9-1: the port is not in the range.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. Its last digits are the
+// version, 0-9-1, because the port is outside the range.
 const layerNumber = 1091
 
 // LayerTypeAMQP is the gopacket layer type of AMQP.
 var LayerTypeAMQP = parsers.RegisterLayer[Layer](layerNumber, "AMQP")
 
-// A Layer is one AMQP frame as a gopacket layer. A TCP segment with several
-// frames gives as many layers. Frames that straddle segments are decode errors
-// here: gopacket's packets stand alone, and its reassembly is for whoever
-// needs them.
+// A Layer is one AMQP frame as a gopacket layer. A TCP segment with several gives one layer for each. Frames that
+// are split across segments are decode errors, because gopacket decodes each packet on its own. Use its reassembly
+// package for those.
 //
 // To have gopacket.NewPacket find AMQP in TCP, call
 //

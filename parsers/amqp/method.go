@@ -2,9 +2,9 @@ package amqp
 
 import "strings"
 
-// methods is every method with its arguments (1.1 to 1.8 of the specification's
-// reference): a name and how it is written, 1, 2, 4, 8 for that many bytes, s
-// for a short string, l for a long one, t for a table.
+// methods lists every method with its arguments (1.1 to 1.8 of the specification's reference). Each argument is
+// NAME:ENCODING. The encoding is 1, 2, 4 or 8 for that many bytes, s for a short string, l for a long string, or t
+// for a table.
 var methods = [...]struct {
 	class, method uint16
 	name          Name
@@ -33,7 +33,7 @@ var methods = [...]struct {
 	{20, 40, ChannelClose, "channel.close", "reply-code:2 reply-text:s class-id:2 method-id:2"},
 	{20, 41, ChannelCloseOK, "channel.close-ok", ""},
 
-	{30, 10, AccessRequest, "access.request", "realm:s bits:1"}, // of 0-9, which clients still send
+	{30, 10, AccessRequest, "access.request", "realm:s bits:1"}, // from AMQP 0-9, but clients still send it
 	{30, 11, AccessRequestOK, "access.request-ok", "ticket:2"},
 
 	{40, 10, ExchangeDeclare, "exchange.declare", "ticket:2 exchange:s type:s bits:1 arguments:t"},
@@ -106,7 +106,7 @@ var byNumber = func() (list [maxClass + 1]*[maxMethod + 1]Name) {
 	return list
 }()
 
-// methodName returns the name of a method, and Method when there is none.
+// methodName returns the Name for a class and method number, or the generic Method if they are unknown.
 func methodName(class, method uint16) Name {
 	if class <= maxClass && method <= maxMethod && byNumber[class] != nil {
 		if n := byNumber[class][method]; n != 0 {
@@ -130,7 +130,7 @@ func parseArguments(s string) (list []argument) {
 	return list
 }
 
-// arguments is those of every method, by name.
+// arguments holds each method's parsed argument list.
 var arguments = func() (list [numNames][]argument) {
 	for i := range methods {
 		list[methods[i].name] = parseArguments(methods[i].arguments)
@@ -138,7 +138,7 @@ var arguments = func() (list [numNames][]argument) {
 	return list
 }()
 
-// properties is what a content header may hold (4.2.6.1), the first announced by
-// the highest bit of the property flags.
+// properties lists the optional fields of a content header (4.2.6.1), in the order of the property flags from the
+// highest bit down.
 var properties = parseArguments("content-type:s content-encoding:s headers:t delivery-mode:1 priority:1 " +
 	"correlation-id:s reply-to:s expiration:s message-id:s timestamp:8 type:s user-id:s app-id:s cluster-id:s")

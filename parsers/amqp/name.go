@@ -2,15 +2,15 @@ package amqp
 
 import "sheaf/parsers"
 
-// A Name is a message's kind: a method, or a frame that stands by itself.
+// A Name identifies a message type: a method, or another kind of frame.
 type Name uint8
 
-// The frames that are no methods, or stand alone. Where a content header or
-// content body follows its method they all bear the method's name.
+// These name the frames that are not known methods. A content header or body that follows its method gets the
+// method's name instead.
 const (
 	ProtocolHeader Name = iota + 1
 	Heartbeat
-	Method // of a kind that is not known, or not known yet
+	Method // an unknown method, or one whose number has not arrived yet
 	ContentHeader
 	ContentBody
 )
@@ -106,12 +106,12 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// HasContent says whether a content header and body follow the method.
+// HasContent reports whether a content header and body follow the method.
 func (n Name) HasContent() bool {
 	return n == BasicPublish || n == BasicDeliver || n == BasicReturn || n == BasicGetOK
 }
 
-// classes is how messages may wait, by name.
+// classes gives each message type's batching class.
 var classes = func() (list [numNames]parsers.Class) {
 	list[ProtocolHeader] = parsers.ClassUrgent
 	list[Heartbeat] = parsers.ClassHeartbeat
@@ -124,16 +124,16 @@ var classes = func() (list [numNames]parsers.Class) {
 	return list
 }()
 
-// The counters that holes follow. Numbers and texts of a counter do not meet.
+// These select the per-flow counter from which the codec predicts a field. Each counter keeps a number and a text
+// independently.
 const (
-	counterDelivery = 0 // delivery tags, of which each delivery on a channel has the next
-	counterConsumer = 1 // as text the consumer tag, as a number the size of the frame it is in
+	counterDelivery = 0 // delivery tags, which increase by one per delivery on a channel
+	counterConsumer = 1 // the consumer tag as text, and the size of its frame as the number
 	counterAck      = 2 // delivery tags that are acknowledged
 	counterChannel  = 3
 )
 
-// Protocol describes AMQP 0-9-1 to a Registry. Port 5671, AMQP over TLS, is not
-// in it: there is nothing to see.
+// Protocol describes AMQP 0-9-1 to a Registry. Port 5671, AMQP over TLS, applies only to decrypted records.
 func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "amqp",

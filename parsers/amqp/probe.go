@@ -7,23 +7,21 @@ import (
 )
 
 const (
-	// maxGuess is the largest frame that a guess may begin with: a wrong one
-	// takes that many bytes for its body. Brokers allow 128 KiB by themselves.
+	// maxGuess is the largest frame that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes as its body. Brokers allow 128 KiB by default.
 	maxGuess = 256 << 10
 
-	// maxGuessChannel is the largest channel number that a guess may begin with.
+	// maxGuessChannel is the largest channel number that probing and resynchronisation accept.
 	maxGuessChannel = 4095
 
-	// maxChain is how many frames in a row are looked at before they are
-	// believed to go on.
+	// maxChain is the number of consecutive frames that are checked. Any further bytes are assumed to be valid.
 	maxChain = 16
 
-	// resyncBudget bounds the frames that one call of Scan looks at to find a
-	// boundary.
+	// resyncBudget limits the candidate frames that one Scan examines to find a boundary.
 	resyncBudget = 512
 )
 
-// Probe judges whether bytes begin with AMQP frames; see parsers.Protocol.
+// Probe rates how well the start of payload fits AMQP; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	c := weigh(payload, &budget)
@@ -36,9 +34,8 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.Weak
 }
 
-// resync returns how many bytes of p come before the first frame boundary in it,
-// len(p) when there is none. begin says that p begins a segment, which is where
-// frames mostly begin; elsewhere a frame comes behind another's end.
+// resync returns the offset of the first frame boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment, where frames usually start. Other positions are tried only after a frame-end octet.
 func resync(p []byte, begin bool, budget *int) int {
 	for i := 0; i < len(p) && *budget > 0; {
 		if i > 0 || begin {
@@ -56,12 +53,12 @@ func resync(p []byte, begin bool, budget *int) int {
 	return len(p)
 }
 
-// A chain is what can be said of bytes as frames in a row.
+// A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good  bool // nothing speaks against it
-	sure  bool // the first frame is one that nothing else looks like
-	exact bool // the last frame ends where the bytes do
-	whole int  // frames that are wholly there
+	good  bool // no invalid frame was found
+	sure  bool // the first frame cannot be mistaken for another protocol
+	exact bool // the last frame ends exactly at the end of the input
+	whole int  // the number of complete frames
 }
 
 func weigh(b []byte, budget *int) (c chain) {
@@ -76,15 +73,15 @@ func weigh(b []byte, budget *int) (c chain) {
 		case bad != ok && bad != short, f.size > maxGuess+frameRest, f.channel > maxGuessChannel:
 			return chain{}
 		case bad == short && f.size == 0:
-			// Not even the size is there. Of a preamble as much has to be as
-			// tells it from those of other versions.
+			// The frame's size is incomplete. A partial protocol header does not count on its own, because other
+			// AMQP versions start the same way.
 			c.good = c.whole > 0 || f.kind != typePreamble
 			if f.kind != typePreamble && len(b) > 4 && (b[3] != 0 || b[4] > maxGuess>>16) {
 				return chain{}
 			}
 			return c
 		case f.name == Method && (bad == ok || len(b) >= methodHead):
-			return chain{} // it cannot be checked
+			return chain{} // An unknown method cannot be validated.
 		case f.kind == typePreamble && bad == short:
 			c.good = len(b) >= 6
 			return c
@@ -107,5 +104,5 @@ func weigh(b []byte, budget *int) (c chain) {
 	return c
 }
 
-// ends says whether the frame, all of which is in b, ends as it should.
+// ends reports whether the frame has a valid end octet. b must hold the whole frame.
 func (f *front) ends(b []byte) bool { return f.kind == typePreamble || b[f.size-1] == frameEnd }

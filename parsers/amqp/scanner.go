@@ -2,58 +2,57 @@ package amqp
 
 import "sheaf/parsers"
 
-// state is where a Scanner stands between two calls of Scan.
+// state is a Scanner's position in the flow between two calls of Scan.
 type state uint8
 
 const (
-	boundary state = iota // the next byte begins a frame
-	inFront               // inside a frame whose front is in carry, not complete
-	inFrame               // inside a frame whose front is known
-	lost                  // anywhere
+	boundary state = iota // The next byte starts a frame.
+	inFront               // The frame's header is incomplete, and is being buffered.
+	inFrame               // The frame's header has been parsed, and more of it follows.
+	lost                  // The position is unknown, so the scanner must resynchronise.
 )
 
-// A Scanner finds AMQP messages in one flow. It implements parsers.Scanner and
-// remembers, beside the message it is in, at most maxFront bytes of a frame
-// whose beginning was cut, and the events of one payload.
+// A Scanner finds AMQP messages in one flow. It implements parsers.Scanner. It buffers at most maxHeader bytes of
+// a header that is split across segments, and the topics of the current payload.
 type Scanner struct {
 	protocol parsers.ProtocolID
 	state    state
-	frozen   bool // leaves carry and the content alone
-	open     bool // the last span ends here, inside the message that goes on
+	frozen   bool // true during Rescan, which must not overwrite the buffers of Scan
+	open     bool // the last span's message continues, so the next bytes extend that span
 
-	// The frame that the flow is in.
-	follows bool // it belongs to the content
+	// These fields describe the current frame.
+	follows bool // the frame continues the message that is tracked in content
 	kind    byte
 	channel uint16
-	size    int32 // of the whole frame, valid in inFrame
-	seen    int32 // bytes of it that were seen
+	size    int32 // bytes of the whole frame; valid in state inFrame
+	seen    int32 // bytes of the frame seen so far
 
-	// The message that it is of.
+	// These fields describe the message that the current frame belongs to.
 	name    Name
 	key     uint64
-	at      int64 // bytes of it that were seen
-	carries int64 // bytes of content that a content header announces
+	at      int64 // bytes of the message seen so far
+	carries int64 // the body size that the current content header announces
 
 	content content
-	carry   []byte // owned: the bytes seen of a frame in inFront
+	carry   []byte // owned: the bytes seen so far, while the header is incomplete
 	texts   *texts
 }
 
-// A content is a message of which more frames are to come.
+// A content tracks a message whose content header or body frames are still to come.
 type content struct {
 	active  bool
-	header  bool // the content header comes next, else a content body
+	header  bool // true if the content header is next, false if a body frame is
 	name    Name
 	channel uint16
 	key     uint64
-	at      int64 // bytes of the message that were seen
+	at      int64 // bytes of the message seen so far
 	rest    int64 // bytes of content still to come
 }
 
-// texts holds the events of the last payload. All fields are owned.
+// topicBuffers stores the topics that the spans of the last Scan and Rescan borrow. All fields are owned.
 type texts struct {
 	scan, rescan []byte
-	last         []byte // the newest event, nil at the beginning of a payload
+	last         []byte // the newest topic; nil at the start of a payload
 }
 
 // NewScanner returns a scanner at a frame boundary.
@@ -118,13 +117,13 @@ func (s *Scanner) scan(dst []parsers.Span, p []byte) []parsers.Span {
 	return dst
 }
 
-// ends says that the next n bytes do not end the frame, or end it as they should.
+// ends reports false if the next n bytes complete the frame with a wrong end octet.
 func (s *Scanner) ends(p []byte, n int) bool {
 	return s.seen+int32(n) < s.size || s.kind == typePreamble || p[n-1] == frameEnd
 }
 
-// first scans a frame from its first byte. It takes no byte, and is lost, when
-// there is no frame.
+// first scans a frame from its first byte, and returns the number of bytes consumed. If p does not start with a
+// valid frame, it consumes nothing and the state becomes lost.
 func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	var f front
 	s.seen = 0
@@ -144,7 +143,7 @@ func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	return dst, 0
 }
 
-// resume goes on with a frame whose front was cut.
+// resume continues a frame whose header was incomplete at the end of the previous segment.
 func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	s.carry = append(s.carry, p[:min(len(p), maxFront-len(s.carry))]...)
 	var f front
@@ -164,11 +163,11 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	return dst, 0
 }
 
-// cut appends the span of bytes p that end before their frame's front does. b
-// is what was seen of the frame, with them.
+// cut appends the span for p, which ends before its frame's header is complete. b holds all bytes of the frame so
+// far, including p.
 func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 	var f front
-	parseFront(b, &f) // what little it tells
+	parseFront(b, &f) // The partial result may already have the name.
 	s.state = inFront
 	if s.kind = b[0]; s.seen == 0 {
 		c := &s.content
@@ -193,8 +192,7 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 	return dst
 }
 
-// enter makes a frame the one that the flow is in, and returns its event. b
-// holds what was seen of it, from its first byte.
+// enter starts the frame with header hdr and returns its topic. b holds the frame's bytes so far.
 func (s *Scanner) enter(b []byte, f *front) (event []byte) {
 	s.state = inFrame
 	s.kind = f.kind
@@ -205,7 +203,7 @@ func (s *Scanner) enter(b []byte, f *front) (event []byte) {
 	s.follows = false
 	if c.active && c.channel == f.channel {
 		switch {
-		case f.kind == typeMethod: // the content will not come
+		case f.kind == typeMethod: // A new method on this channel aborts the pending content.
 			c.active = false
 		case f.kind == typeHeader && c.header, f.kind == typeBody && !c.header:
 			s.follows = true
@@ -222,7 +220,7 @@ func (s *Scanner) enter(b []byte, f *front) (event []byte) {
 	return event
 }
 
-// event returns the event of an exchange and a routing key.
+// topic returns "exchange/key" in a buffer that the scanner owns.
 func (s *Scanner) event(exchange, key []byte) []byte {
 	t := s.texts
 	if t == nil {
@@ -231,11 +229,11 @@ func (s *Scanner) event(exchange, key []byte) []byte {
 	}
 	n := len(exchange)
 	if e := t.last; len(e) == n+1+len(key) && string(e[:n]) == string(exchange) && string(e[n+1:]) == string(key) {
-		return e // in one payload they are mostly all the same
+		return e // Messages in one payload usually have the same topic.
 	}
 	buf := &t.scan
 	if s.frozen {
-		buf = &t.rescan // a Scan may follow while the event is still borrowed
+		buf = &t.rescan // A separate buffer keeps the topic valid during the next Scan.
 	}
 	from := len(*buf)
 	*buf = append(append(append(*buf, exchange...), '/'), key...)
@@ -243,8 +241,8 @@ func (s *Scanner) event(exchange, key []byte) []byte {
 	return t.last
 }
 
-// take appends the span of the next n bytes of the frame, or adds them to the
-// last one. f is the frame's front where it was completed by them.
+// take appends a span for the next n bytes of the frame, or extends the last span. hdr is the frame's header if
+// these bytes completed it, and otherwise nil.
 func (s *Scanner) take(dst []parsers.Span, n int, f *front, event []byte) []parsers.Span {
 	dst = s.span(dst, n, event)
 	sp := &dst[len(dst)-1]
@@ -262,8 +260,8 @@ func (s *Scanner) take(dst []parsers.Span, n int, f *front, event []byte) []pars
 		}
 		hole(1, 2, parsers.HoleBig, counterChannel, 0)
 		if c := f.consumer; c.len > 0 && c.len <= parsers.MaxHoleText {
-			// The size goes with the tag: else tags of other lengths would
-			// make other messages.
+			// The frame size depends on the tag's length, so it is a per-flow field too. Otherwise, copies of a
+			// message for consumers with tags of different lengths would not match.
 			hole(3, 4, parsers.HoleBig, counterConsumer, 0)
 			hole(c.off, c.len, parsers.HoleText, counterConsumer, 0)
 		}
@@ -284,8 +282,7 @@ func (s *Scanner) take(dst []parsers.Span, n int, f *front, event []byte) []pars
 	return dst
 }
 
-// span appends a span of n bytes of the message, or makes the last one longer
-// where it is of the same message.
+// span appends a span of n bytes, or extends the last span if it belongs to the same message.
 func (s *Scanner) span(dst []parsers.Span, n int, event []byte) []parsers.Span {
 	if s.open {
 		sp := &dst[len(dst)-1]
@@ -296,7 +293,7 @@ func (s *Scanner) span(dst []parsers.Span, n int, event []byte) []parsers.Span {
 		return dst
 	}
 	dst = append(dst, parsers.Span{})
-	sp := &dst[len(dst)-1] // written in place: a Span is large
+	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = n
 	sp.At = int(s.at)
 	sp.Protocol = s.protocol
@@ -308,7 +305,7 @@ func (s *Scanner) span(dst []parsers.Span, n int, event []byte) []parsers.Span {
 	return dst
 }
 
-// finish ends a frame, and with it the message unless there is content to come.
+// finish ends the current frame. It also ends the message, unless content frames are still to come.
 func (s *Scanner) finish() {
 	s.state = boundary
 	c := &s.content

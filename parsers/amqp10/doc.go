@@ -1,37 +1,30 @@
-// Package amqp10 finds and takes apart the frames of AMQP 1.0, which ActiveMQ
-// Artemis, Qpid, Azure Service Bus and, asked for it, RabbitMQ speak. AMQP 0-9-1
-// is another protocol, in package amqp, on the same port.
+// Package amqp10 parses AMQP 1.0, the protocol of ActiveMQ Artemis, Qpid and Azure Service Bus, which RabbitMQ
+// also offers. AMQP 0-9-1 is a different protocol on the same port, in package amqp.
 //
-// How it flows: parseFront reads the beginning of a frame, as much as tells its
-// kind, length, link and the fields that belong to the flow. Everything else
-// stands on it:
+// parseHeader reads the start of a frame, as far as its type, length, link and per-flow fields. Three interfaces
+// build on it:
 //
-//   - Scanner, for the data path: spans for frames that straddle segments, in
-//     any split, without keeping more than a thousand bytes;
-//   - Parse, for tools and tests: every field of a frame with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show AMQP 1.0.
+//   - Scanner finds frames on the data path. It handles any split across segments and buffers at most 1,024
+//     bytes.
+//   - Parse returns every field of a frame with its offset, for tools and tests.
+//   - Layer lets any gopacket program display AMQP 1.0.
 //
-// Each frame is a message and a span. A transfer, flow or detach has the address
-// of its link as its event, which the attach in the same direction has told: a
-// sender's link has the address of its target or, where that has none, of its
-// source; a receiver's the other way round. Links that were attached before the
-// first byte that was seen bear their handle's number, as #3.
+// Each frame is one message and one span. The topic (Span.Event) of a transfer, flow or detach is its link's
+// address, learned from the attach in the same direction. A sender's link uses the target's address, or the
+// source's if that is missing. A receiver's link prefers the source. A link that was attached before scanning
+// began is named after its handle, such as #3.
 //
-// Sections are those of OASIS Advanced Message Queuing Protocol Version 1.0,
-// with the part in front: 2.7.5 is that of part 2 and in part 2.
+// Section numbers refer to OASIS Advanced Message Queuing Protocol Version 1.0. The first digit is the part.
 //
 // Limitations:
-//   - AMQP over WebSocket is another protocol, and so is AMQP 0-10.
-//   - 64 links of a flow are remembered, with addresses of up to 256 bytes.
-//     Others, and those with handles from 64 on that are not remembered, are told
-//     apart by their number only.
-//   - Of an attach the scanner looks at 1,024 bytes. A link whose addresses are
-//     behind them has none.
-//   - A delivery in several transfers is as many messages.
-//   - A performative whose descriptor is a symbol instead of its number is
-//     followed by its frame's length, and not named.
-//   - In the middle of a connection a frame without a performative, which keeps
-//     the connection alive, is no evidence for the protocol, and a boundary in
-//     the middle of a segment is found by a performative only.
-//   - Frames of more than 256 MiB are not believed.
+//   - AMQP over WebSocket and AMQP 0-10 are not supported.
+//   - 64 links are remembered per flow, with addresses of up to 256 bytes. Other links are distinguished only by
+//     their handle, and have no topic if the handle is 64 or more.
+//   - The scanner reads the first 1,024 bytes of an attach. If the addresses come later, the link has none.
+//   - Each transfer of a multi-transfer delivery counts as a message.
+//   - A performative with a symbolic instead of a numeric descriptor is skipped by its frame length, and not
+//     identified.
+//   - In the middle of a connection, an empty keepalive frame does not identify the protocol. In the middle of a
+//     segment, only a frame with a performative is found.
+//   - Frames of more than 256 MiB are rejected.
 package amqp10

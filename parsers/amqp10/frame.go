@@ -2,27 +2,27 @@ package amqp10
 
 import "sheaf/parsers"
 
-// A Field is a place in a frame, with the name that the specification gives it:
-// a field of the performative, or the payload of a transfer.
+// A Field is the position of a performative's field or of a transfer's payload, with its name from the
+// specification.
 type Field struct {
 	Name     string
 	Code     byte // the constructor (1.6), 0 for a payload
-	Off, Len int  // from the frame's first byte; of a list, map or array the elements
+	Off, Len int  // from the frame's first byte; for a list, map or array, they cover the elements
 }
 
-// Bytes returns the field's bytes in the frame it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the frame that it was parsed from.
 func (f Field) Bytes(frame []byte) []byte { return frame[f.Off : f.Off+f.Len] }
 
-// A Frame is one AMQP 1.0 frame, or protocol header, taken apart.
+// A Frame is one parsed AMQP 1.0 frame or protocol header.
 type Frame struct {
 	Name    Name
 	Channel uint16
 	Length  int     // bytes of the whole frame
-	Fields  []Field // without those that are null
-	Address Field   // of an attach: the link's address
+	Fields  []Field // null fields are omitted
+	Address Field   // the link's address, in an attach
 }
 
-// Field returns the field of a name, such as "delivery-tag".
+// Field returns the field with the given name, such as "delivery-tag".
 func (f *Frame) Field(name string) (Field, bool) {
 	for _, field := range f.Fields {
 		if field.Name == name {
@@ -32,8 +32,8 @@ func (f *Frame) Field(name string) (Field, bool) {
 	return Field{}, false
 }
 
-// Parse takes apart the frame that b begins with and returns its size. The
-// error is parsers.ErrCut when the frame goes on after b, else a *parsers.Error.
+// Parse parses the frame at the start of b and returns its size. The error is parsers.ErrCut if b ends inside the
+// frame, and otherwise a *parsers.Error.
 func Parse(b []byte) (Frame, int, error) {
 	var f front
 	if bad := parseFront(b, &f); bad != ok {

@@ -13,8 +13,7 @@ const (
 	typeAMQP = 0
 	typeSASL = 1
 
-	// A preamble (2.2, 5.2.1, 5.3.2) is "AMQP", one of protocolAMQP, TLS and
-	// SASL, and the version.
+	// The protocol header (2.2, 5.2.1, 5.3.2) is "AMQP", a protocol ID for AMQP, TLS or SASL, and the version.
 	preamble      = "AMQP"
 	version       = "\x01\x00\x00"
 	preambleLen   = len(preamble) + 1 + len(version)
@@ -23,23 +22,23 @@ const (
 	protocolSASL  = 3
 	preambleStart = 'A'
 
-	// maxFrame is the largest frame that is believed.
+	// maxFrame is the largest accepted frame.
 	maxFrame = 256 << 20
 
-	// maxFront is how many bytes of a frame are looked at.
+	// maxHeader is the number of bytes at the start of a frame that the scanner examines.
 	maxFront = 1024
 
-	// maxOffset bounds the extended headers that are looked behind. Nobody is
-	// known to send one.
+	// maxOffset is the largest data offset at which the performative is still parsed. No known implementation
+	// sends an extended header.
 	maxOffset = 64
 )
 
-// A place is where a field is. Offsets are from the frame's first byte.
+// An extent is the position of a field. Offsets are from the frame's first byte.
 type place struct{ off, len int }
 
 func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
-// A front is what the beginning of a frame tells.
+// A header holds the fields at the start of a frame.
 type front struct {
 	name     Name
 	preamble bool
@@ -50,19 +49,18 @@ type front struct {
 
 	linked  bool // the frame names a link by its handle
 	handle  uint32
-	address place // of an attach, zero when it tells none
+	address place // the link's address in an attach; zero if it has none
 
-	id    place // of a transfer: delivery-id
-	tag   place // of a transfer: delivery-tag
-	first place // of a disposition: the delivery-ids
+	id    place // the delivery-id of a transfer
+	tag   place // the delivery-tag of a transfer
+	first place // first and last are the delivery-id range of a disposition.
 	last  place
 
 	fields value // the list of fields
 }
 
-// parseFront reads the beginning of a frame into f, which is zero. It returns short
-// when it needs more bytes, of which maxFront are always enough and the whole frame
-// is too. What it says does not depend on the bytes after those it needs.
+// parseHeader parses the start of a frame into hdr, which must be zero. It returns short if it needs more bytes;
+// maxHeader bytes or the whole frame are always enough. Further bytes never change the result.
 func parseFront(b []byte, f *front) fault {
 	if len(b) == 0 {
 		return short
@@ -129,10 +127,10 @@ func parseFront(b []byte, f *front) fault {
 	return f.look(b)
 }
 
-// descriptor reads the descriptor of a performative and returns where it ends, 0
-// where it is a symbol, which may be longer than what is looked at.
+// descriptor reads a performative's descriptor and returns its end. It returns 0 for a symbolic descriptor, which
+// might extend past the examined bytes.
 func (f *front) descriptor(b []byte, at int) (end int, bad fault) {
-	if at+2 <= len(b) && b[at] == codeUlong8 { // nearly always
+	if at+2 <= len(b) && b[at] == codeUlong8 { // the common case
 		f.name = performative(uint64(b[at+1]), f.sasl)
 		return at + 2, ok
 	}
@@ -185,7 +183,7 @@ func (f *front) readPreamble(b []byte) fault {
 	return ok
 }
 
-// look looks for the fields of the performative that matter.
+// readFields extracts the performative's link handle, address and delivery identifiers.
 func (f *front) look(b []byte) fault {
 	if end := f.fields.off + f.fields.len; end <= len(b) && f.quick(b[:end]) {
 		return ok
@@ -200,7 +198,7 @@ func (f *front) lookSlowly(b []byte) fault {
 		if bad := f.attach(&w); bad != short || len(b) < maxFront {
 			return bad
 		}
-		return ok // it is further away than what is looked at
+		return ok // The address is beyond the first maxHeader bytes.
 	case Transfer:
 		f.takeHandle(&w)
 		w.number(&f.id)
@@ -219,7 +217,7 @@ func (f *front) lookSlowly(b []byte) fault {
 		}
 		f.takeHandle(&w)
 		if w.bad == ok && !f.linked {
-			return ok // of the whole session
+			return ok // A flow without a handle applies to the whole session.
 		}
 	case Detach:
 		f.takeHandle(&w)
@@ -277,23 +275,23 @@ func (f *front) takeHandle(w *walk) {
 	}
 }
 
-// A walk goes over the elements of a list. After a fault it stays where it is.
+// A walk iterates over the elements of a list. It stops advancing after the first error.
 type walk struct {
 	b     []byte
 	at    int
 	limit int // where the list ends
-	left  int // elements
+	left  int // elements that remain
 	bad   fault
 }
 
-// next returns the next element; those that are left out are null (1.4).
+// next returns the next element. Omitted trailing elements are null (1.4).
 func (w *walk) next() (v value) {
 	v.code = codeNull
 	if w.bad != ok || w.left == 0 {
 		return v
 	}
 	w.left--
-	if w.at < min(len(w.b), w.limit) { // most are of a few bytes
+	if w.at < min(len(w.b), w.limit) { // the fast path for fixed-width values
 		if n := int(small[w.b[w.at]>>4]); n > 0 && w.at+n <= w.limit {
 			v = value{code: w.b[w.at], off: w.at + 1, len: n - 1, end: w.at + n}
 			w.at += n
@@ -307,15 +305,15 @@ func (w *walk) next() (v value) {
 	return v
 }
 
-// need says that the data of a value has to be there.
+// need sets the error to short unless all data of v is in the buffer.
 func (w *walk) need(v value) {
 	if w.bad == ok && v.end > len(w.b) {
 		w.bad = short
 	}
 }
 
-// number returns the next element, which is an unsigned number or null, and its
-// place.
+// number returns the next element, which must be an unsigned integer or null, and stores an integer's position in
+// p.
 func (w *walk) number(p *place) value {
 	v := w.next()
 	w.need(v)
@@ -330,8 +328,8 @@ func (w *walk) number(p *place) value {
 	return v
 }
 
-// terminus returns the address of the next element, a source or a target (3.5.3,
-// 3.5.4), zero when it has none.
+// terminus reads the next element as a source or target (3.5.3, 3.5.4). It returns the position of its address, or
+// zero if it has none.
 func (w *walk) terminus() (address place) {
 	v := w.next()
 	if w.bad != ok || !v.isList() || v.count == 0 {

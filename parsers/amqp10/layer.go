@@ -9,17 +9,16 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It stands for 1.0: the port is not in the range.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. Its last digits are the
+// version, 1.0, because the port is outside the range.
 const layerNumber = 1100
 
 // LayerTypeAMQP10 is the gopacket layer type of AMQP 1.0.
 var LayerTypeAMQP10 = parsers.RegisterLayer[Layer](layerNumber, "AMQP10")
 
-// A Layer is one AMQP 1.0 frame as a gopacket layer. A TCP segment with several
-// frames gives as many layers. Frames that straddle segments are decode errors
-// here: gopacket's packets stand alone, and its reassembly is for whoever
-// needs them.
+// A Layer is one AMQP 1.0 frame as a gopacket layer. A TCP segment with several gives one layer for each. Frames
+// that are split across segments are decode errors, because gopacket decodes each packet on its own. Use its
+// reassembly package for those.
 //
 // To have gopacket.NewPacket find AMQP 1.0 in TCP, call
 //

@@ -7,15 +7,15 @@ import (
 	"sheaf/parsers"
 )
 
-// maxLinks is how many links of a flow are remembered, and how many of those
-// that are not have an event.
+// maxLinks is the number of links that are remembered per flow. It is also the number of handles that have a
+// fallback topic, such as "#3".
 const maxLinks = 64
 
 // links remembers the addresses of a flow's links.
 type links struct {
 	turn uint32 // counts the calls of Scan
 	list []link
-	next int // which gives way when there are too many
+	next int // index of the last evicted entry; eviction is round-robin
 }
 
 type link struct {
@@ -23,7 +23,7 @@ type link struct {
 	attached bool
 	handle   uint32
 	address  []byte // owned, at most parsers.MaxKeyEvent bytes
-	used     uint32 // the last turn in which address was handed out
+	used     uint32 // the last generation (call of Scan) in which a span borrowed address
 }
 
 func (l *links) find(channel uint16, handle uint32) *link {
@@ -47,13 +47,13 @@ func (l *links) attach(channel uint16, handle uint32, address []byte) {
 		k.address = nil
 	case bytes.Equal(k.address, address):
 	case k.used == l.turn:
-		k.address = bytes.Clone(address) // an event of this turn borrows the old bytes
+		k.address = bytes.Clone(address) // A span of the current Scan still borrows the old bytes.
 	default:
 		k.address = append(k.address[:0], address...)
 	}
 }
 
-// room returns a place for a link.
+// allocate returns a free entry, or evicts one if the table is full.
 func (l *links) room() *link {
 	for i := range l.list {
 		if k := &l.list[i]; !k.attached {
@@ -68,8 +68,8 @@ func (l *links) room() *link {
 	return &l.list[l.next]
 }
 
-// detach forgets a link, end a session's and close all. Their addresses stay as
-// they are for the turn.
+// detach forgets one link, end forgets a session's links, and close forgets all. The address bytes are kept,
+// because spans may still borrow them.
 func (l *links) detach(channel uint16, handle uint32) {
 	if k := l.find(channel, handle); k != nil {
 		k.attached = false
@@ -90,8 +90,8 @@ func (l *links) close() {
 	}
 }
 
-// address returns the address of a link, nil when it is not known. The bytes
-// stay as they are for that turn.
+// address returns a link's address, or nil if it is unknown. The bytes are not overwritten during the given
+// generation (call of Scan).
 func (l *links) address(channel uint16, handle uint32, turn uint32) []byte {
 	if l == nil {
 		return nil
@@ -104,7 +104,7 @@ func (l *links) address(channel uint16, handle uint32, turn uint32) []byte {
 	return k.address
 }
 
-// numbers are the events of links whose address is not known, by handle.
+// handleTopics holds the fallback topics "#0", "#1" and so on, for links whose address is unknown.
 var numbers = func() (list [maxLinks][]byte) {
 	for i := range list {
 		list[i] = strconv.AppendInt([]byte{'#'}, int64(i), 10)

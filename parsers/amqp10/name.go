@@ -2,14 +2,14 @@ package amqp10
 
 import "sheaf/parsers"
 
-// A Name is a message's kind: a performative, or a frame that has none.
+// A Name identifies a frame type: a performative, or a frame without one.
 type Name uint8
 
 // The kinds of frames. The performatives are those of 2.7 and 5.3.3.
 const (
 	ProtocolHeader Name = iota + 1
 	Empty               // keeps the connection alive (2.4.5)
-	Performative        // of a kind that is not known, or not known yet
+	Performative        // an unknown performative, or one whose descriptor has not arrived yet
 	Open
 	Begin
 	Attach
@@ -28,8 +28,7 @@ const (
 	numNames
 )
 
-// performatives is what each kind of frame is called, how its messages may wait
-// and what its fields are, in their order.
+// performatives gives each frame type's name, batching class and field names in wire order.
 var performatives = [numNames]struct {
 	text   string
 	class  parsers.Class
@@ -67,8 +66,7 @@ func (n Name) String() string {
 	return performatives[n].text
 }
 
-// performative returns the kind of a descriptor's number, in an AMQP frame or in
-// a SASL one.
+// performative returns the Name for a numeric descriptor in an AMQP or SASL frame.
 func performative(descriptor uint64, sasl bool) Name {
 	switch {
 	case !sasl && descriptor >= 0x10 && descriptor <= 0x18:
@@ -79,16 +77,15 @@ func performative(descriptor uint64, sasl bool) Name {
 	return Performative
 }
 
-// The counters that holes follow.
+// These select the per-flow counter from which the codec predicts a field.
 const (
-	counterDelivery = 0 // delivery-id, of which each delivery in a session has the next
+	counterDelivery = 0 // delivery-id, which increases by one per delivery in a session
 	counterTag      = 1 // delivery-tag, as a number or as text
 	counterAck      = 2 // delivery-ids in a disposition
 	counterChannel  = 3
 )
 
-// Protocol describes AMQP 1.0 to a Registry. Port 5671, AMQP over TLS, is not in
-// it: there is nothing to see.
+// Protocol describes AMQP 1.0 to a Registry. It does not list port 5671, AMQP over TLS.
 func Protocol() parsers.Protocol {
 	list := make([]string, numNames)
 	for i := range list {

@@ -7,28 +7,26 @@ import (
 )
 
 const (
-	// maxGuess is the largest frame that a guess may begin with: a wrong one
-	// takes that many bytes for its body.
+	// maxGuess is the largest frame that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes as its body.
 	maxGuess = 1 << 20
 
-	// maxChain is how many frames in a row are looked at before they are
-	// believed to go on.
+	// maxChain is the number of consecutive frames that are checked. Any further bytes are assumed to be valid.
 	maxChain = 16
 
-	// resyncBudget bounds the frames that one call of Scan looks at to find a
-	// boundary.
+	// resyncBudget limits the candidate frames that one Scan examines to find a boundary.
 	resyncBudget = 512
 
-	// minGuess is how many bytes of a frame are needed to say anything: its size,
-	// data offset and type, or "AMQP", the protocol and a byte of the version.
+	// minGuess is the minimum number of bytes for judging a frame. They hold its size, data offset and type, or
+	// "AMQP", the protocol ID and the major version.
 	minGuess = 6
 )
 
-// mark is how the descriptors of performatives begin, behind a frame header
-// without an extension.
+// descriptorPrefix starts every performative with a short numeric descriptor. resync searches for it after a frame
+// header without an extension.
 var mark = []byte{codeDescribed, codeUlong8}
 
-// Probe judges whether bytes begin with AMQP 1.0 frames; see parsers.Protocol.
+// Probe rates how well the start of payload fits AMQP 1.0; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	switch c := weigh(payload, &budget); {
@@ -40,9 +38,8 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.Weak
 }
 
-// resync returns how many bytes of p come before the first frame boundary in it,
-// len(p) when there is none. begin says that p begins a segment, which is where
-// frames mostly begin; elsewhere a performative is asked for.
+// resync returns the offset of the first frame boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment, where frames usually start. At other positions, the frame must have a known performative.
 func resync(p []byte, begin bool, budget *int) int {
 	if begin {
 		if c := weigh(p, budget); c.good {
@@ -64,10 +61,10 @@ func resync(p []byte, begin bool, budget *int) int {
 	return len(p)
 }
 
-// A chain is what can be said of bytes as frames in a row.
+// A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good bool // nothing speaks against it
-	sure bool // there is a frame that nothing else looks like
+	good bool // no invalid frame was found
+	sure bool // some frame cannot be mistaken for another protocol
 }
 
 func weigh(b []byte, budget *int) (c chain) {
@@ -88,7 +85,7 @@ func weigh(b []byte, budget *int) (c chain) {
 		case f.name >= Open:
 			c.sure = true
 		case f.name == Performative && bad == ok:
-			return chain{} // it cannot be checked
+			return chain{} // An unknown performative cannot be validated.
 		}
 		c.good = true
 		if bad == short || f.size > len(b) {

@@ -6,9 +6,8 @@ import (
 	"sheaf/parsers"
 )
 
-// quick looks for what look does in the performatives that most traffic is of,
-// in their usual form, up to the end of b. It says whether that is the form, and
-// notes nothing where it is not.
+// readFieldsFast is the fast path of readFields, for transfers, dispositions and flows in their usual encoding. b
+// ends with the field list. For any other frame it returns false and changes nothing.
 func (f *front) quick(b []byte) bool {
 	var p, tag place
 	var n uint32
@@ -59,7 +58,8 @@ func (f *front) quick(b []byte) bool {
 	return false
 }
 
-// quickNumber reads a uint and returns where it ends, 0 when it is none.
+// quickNumber reads a uint, stores its position in p, and returns its value and end. end is 0 if b[at:] does not
+// start with a complete uint.
 func quickNumber(b []byte, at int, p *place) (n uint32, end int) {
 	if at >= len(b) {
 		return 0, 0

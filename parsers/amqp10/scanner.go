@@ -2,9 +2,8 @@ package amqp10
 
 import "sheaf/parsers"
 
-// A Scanner finds AMQP 1.0 frames in one flow. It remembers, beside the frame it
-// is in, at most maxFront bytes of a frame whose beginning was cut, and the
-// addresses of links.
+// A Scanner finds AMQP 1.0 frames in one flow. It remembers the addresses of links, and buffers at most maxHeader
+// bytes of a header that is split across segments.
 type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a frame boundary.
@@ -12,10 +11,10 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
 }
 
-// A framer tells a parsers.Cutter of AMQP 1.0.
+// A framer implements parsers.Framer for AMQP 1.0.
 type framer struct {
 	parsers.Sized
-	frozen bool // leaves links alone
+	frozen bool // true while scanning retransmitted bytes, which must not change links
 	links  *links
 }
 
@@ -63,7 +62,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	return parsers.Complete
 }
 
-// link sets the event of a frame that names a link: the link's address.
+// link sets the topic and key of a frame that names a link. The topic is the link's address.
 func (fr *framer) link(b []byte, f *front, whole *parsers.Span) {
 	var event []byte
 	if f.name == Attach {
@@ -77,7 +76,7 @@ func (fr *framer) link(b []byte, f *front, whole *parsers.Span) {
 	} else if fr.links != nil {
 		turn := fr.links.turn
 		if fr.frozen {
-			turn++ // a Scan may follow while the event is still borrowed
+			turn++ // Protect the topic during the next Scan too, when this span may still be in use.
 		}
 		event = fr.links.address(f.channel, f.handle, turn)
 		if f.name == Detach && !fr.frozen {
@@ -89,7 +88,7 @@ func (fr *framer) link(b []byte, f *front, whole *parsers.Span) {
 			event = numbers[f.handle]
 		} else {
 			h := f.handle
-			number := [5]byte{0, byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)} // no address begins with 0
+			number := [5]byte{0, byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)} // No real address starts with 0, so this cannot collide.
 			whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, number[:], len(number))
 			return
 		}
@@ -98,7 +97,7 @@ func (fr *framer) link(b []byte, f *front, whole *parsers.Span) {
 	whole.Event = event
 }
 
-// addHoles adds the fields of a frame that belong to the flow.
+// addHoles marks the frame's per-flow fields: the channel, delivery-ids and delivery-tag.
 func addHoles(sp *parsers.Span, b []byte, f *front) {
 	add := func(p place, kind parsers.HoleKind, counter, step uint8) {
 		if p.len > 0 {
@@ -117,14 +116,13 @@ func addHoles(sp *parsers.Span, b []byte, f *front) {
 		}
 	case Disposition:
 		add(f.first, parsers.HoleBig, counterAck, 1)
-		add(f.last, parsers.HoleBig, counterAck, 0) // mostly the first is the last
+		add(f.last, parsers.HoleBig, counterAck, 0) // last usually equals first.
 	}
 }
 
-// tagHole returns what of a delivery-tag is the hole. Tags are made by the
-// sending library: decimal numbers (Qpid Proton for Python), numbers in network
-// byte order (Qpid JMS, Artemis, Azure for Go) or in the processor's (Qpid
-// Proton for C++), or something unique (Azure).
+// tagHole returns the part of a delivery-tag that varies, its encoding and its expected increment. The sending
+// library chooses the format: a decimal number (Qpid Proton for Python), a big-endian number (Qpid JMS, Artemis,
+// Azure for Go), a number in host byte order (Qpid Proton for C++), or a unique identifier (Azure).
 func tagHole(p place, tag []byte) (place, parsers.HoleKind, uint8) {
 	switch {
 	case parsers.IsDecimal(tag):
@@ -132,7 +130,7 @@ func tagHole(p place, tag []byte) (place, parsers.HoleKind, uint8) {
 	case len(tag) > 8:
 		return p, parsers.HoleText, 0
 	case len(tag) >= 4 && tag[0] != 0 && tag[len(tag)-1] == 0:
-		p.len = 1 // the low byte of a number turned round, which alone counts up
+		p.len = 1 // In a little-endian number, only the first byte usually changes.
 	}
 	return p, parsers.HoleBig, 1
 }

@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// The constructors of values that are looked into (1.6).
+// These are the type constructors that the parser distinguishes (1.6).
 const (
 	codeDescribed = 0x00
 	codeNull      = 0x40
@@ -29,24 +29,23 @@ const (
 	codeList32    = 0xd0
 )
 
-// maxDepth bounds descriptors that are described themselves.
+// maxDepth limits the nesting of described types.
 const maxDepth = 4
 
-// A value is where a value is: its constructor, and its data without length and
-// count. Offsets are into the bytes it was read from.
+// A value is the constructor and position of an encoded value. The data excludes the size and count fields.
+// Offsets are into the bytes that it was read from.
 type value struct {
 	code  byte
-	off   int // of the data
-	len   int // of the data; of a list, with what its elements take
+	off   int // offset of the data
+	len   int // length of the data, including all elements of a list
 	end   int // where the next value begins
 	count int // elements of a list
 }
 
 func (v value) of(b []byte) []byte { return b[v.off : v.off+v.len] }
 
-// readValue reads the value at an offset (1.2), which has to end at limit at the
-// latest. Its end may lie behind the end of b, and so may its data: that is for
-// callers to see. A described value is returned without its descriptor.
+// readValue reads the value at offset at (1.2), which must not extend past limit. The data may extend past the end
+// of b, which the caller must check. The descriptor of a described value is skipped.
 func readValue(b []byte, at, limit int, v *value) fault {
 	for range maxDepth {
 		if at >= limit {
@@ -58,7 +57,7 @@ func readValue(b []byte, at, limit int, v *value) fault {
 		if b[at] != codeDescribed {
 			return readPlain(b, at, limit, v)
 		}
-		if at+3 < min(len(b), limit) && b[at+1] == codeUlong8 { // nearly always
+		if at+3 < min(len(b), limit) && b[at+1] == codeUlong8 { // the common case
 			at += 3
 			continue
 		}
@@ -71,7 +70,7 @@ func readValue(b []byte, at, limit int, v *value) fault {
 	return faultDescriptor
 }
 
-// readPlainValue reads a value that must not be described.
+// readPlainValue reads a value that must not have a descriptor.
 func readPlainValue(b []byte, at, limit int, v *value) fault {
 	if at >= limit {
 		return faultTooShort
@@ -85,12 +84,11 @@ func readPlainValue(b []byte, at, limit int, v *value) fault {
 	return readPlain(b, at, limit, v)
 }
 
-// small is the size of a value with its constructor, by the constructor's high
-// half, where that says it.
+// fixedWidth gives the size of a fixed-width value, including its constructor, by the constructor's high four
+// bits. It is 0 for other values.
 var small = [16]uint8{4: 1, 5: 2, 6: 3, 7: 5, 8: 9, 9: 17}
 
-// readPlain reads a value by its constructor (1.2.3), of which b has the first
-// byte.
+// readPlain reads a value according to its constructor (1.2.3), b[at], which must be present.
 func readPlain(b []byte, at, limit int, v *value) fault {
 	code := b[at]
 	if n := int(small[code>>4]); n > 0 {
@@ -118,7 +116,7 @@ func readPlain(b []byte, at, limit int, v *value) fault {
 	}
 	at += prefix
 	*v = value{code: code, off: at, len: n, end: at + n}
-	if n > limit-at { // the sum may be past an int of 32 bits
+	if n > limit-at { // at+n could overflow a 32-bit int.
 		return faultTooLong
 	}
 	if code>>4 != 0xc && code>>4 != 0xd {
@@ -148,8 +146,7 @@ func length(b []byte, at, size int) (int, fault) {
 	return int(n), ok
 }
 
-// uint returns a value that is an unsigned number of up to four bytes, or a
-// boolean, or a small ulong.
+// uint returns the value as a number, if it is a uint, a boolean or a small ulong.
 func (v value) uint(b []byte) (n uint32, found bool) {
 	switch v.code {
 	case codeUint0, codeFalse, codeUlong0:

@@ -1,9 +1,7 @@
-// Package builtin lists the protocols that come with the program. A new one is
-// a package beside parsers/mqtt and a line here. It holds no state; every call
-// of Registry returns a table of its own, which its caller may bind ports in.
+// Package builtin lists the protocols that come with sheaf. To add one, create a package next to parsers/mqtt and
+// add a line here. Every call of Registry returns a new table, in which the caller may bind ports.
 //
-// The order gives the protocols their numbers and decides who is asked first
-// about bytes on unknown ports.
+// The order of the list sets the protocols' numbers and the order of probing on unknown ports.
 package builtin
 
 import (
@@ -35,8 +33,8 @@ func Registry() *parsers.Registry {
 		zmtp.Protocol(),
 		kafka.Protocol(),
 		mqttsn.Protocol(),
-		// Mosquitto's usual port, EMQX' and RabbitMQ's. Not 80 and 8080, which are
-		// for bulk as well; the content says it there.
+		// These are the usual ports of Mosquitto, EMQX and RabbitMQ. Ports 80 and 8080 also carry bulk traffic, so
+		// there MQTT is recognised by content only.
 		websocket.Over(mqtt.Protocol(), 9001, 8083, 15675),
 		websocket.Protocol(),
 		tls.Protocol(),

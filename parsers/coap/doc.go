@@ -1,34 +1,28 @@
-// Package coap finds and takes apart the messages of CoAP over UDP, with
-// observation of resources.
+// Package coap parses CoAP over UDP, including resource observation.
 //
-// How it flows: parseFront reads a datagram up to its payload. Everything else
-// stands on it:
+// parseHeader reads a datagram up to its payload. Three interfaces build on it:
 //
-//   - Scanner, for the data path: one span for a datagram, with its event and
-//     the fields that belong to the flow;
-//   - Parse, for tools and tests: every option of a message with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show CoAP.
+//   - Scanner produces one span per datagram on the data path, with its topic and per-flow fields.
+//   - Parse returns every option of a message with its offset, for tools and tests.
+//   - Layer lets any gopacket program display CoAP.
 //
-// A request's event is its path, the Uri-Path options with slashes in between. A
-// notification's is its token, which stands for what is observed; it is not in
-// the key, since each observer of a resource has another and all are told the
-// same. Other responses have none: mostly their tokens are used once.
+// The topic (Span.Event) of a request is its path: the Uri-Path options, joined by slashes. The topic of a
+// notification is its token, which identifies the observation. The token is not part of the span's key, because
+// each observer of a resource has a different token but gets the same content. Other responses have no topic,
+// because their tokens are usually used only once.
 //
-// Fields of the flow are the message ID, which counts up, the token, and the
-// number of a notification (the Observe option), which counts up too.
+// The per-flow fields are the token, the message ID and a notification's sequence number (the Observe option). The
+// last two count up.
 //
-// Sections are those of RFC 7252; RFC 7641 is Observe.
+// Section numbers refer to RFC 7252. RFC 7641 defines Observe.
 //
 // Limitations:
-//   - CoAP over TCP and WebSocket (RFC 8323) is framed in another way and is not
-//     known. With DTLS (port 5684) or OSCORE there is less to see or nothing.
-//   - The number of a notification is as long as its value needs. Where it grows
-//     a byte, so does the body, which is learned again then.
-//   - A flow has one counter for the notifications of all its observations, and
-//     remembers the token that it used last. More than one busy observation
-//     between the same two ports is predicted worse.
-//   - Of a path 256 bytes count, and its length. A longer one is in the key, but
-//     the span has no event.
-//   - On ports that say nothing, CoAP is found by options with text in them: a
-//     path, a query or a host.
+//   - CoAP over TCP and WebSocket (RFC 8323) has different framing and is not supported. DTLS (port 5684) hides
+//     the whole message, and OSCORE hides most of it.
+//   - The Observe option has a variable length. When it grows by a byte, the message's layout changes and the
+//     codec has to learn it again.
+//   - A flow has one counter for all Observe numbers and remembers only the last token. Several busy
+//     observations between the same two ports therefore compress worse.
+//   - The key covers the first 256 bytes of a path and its length. A longer path is not reported as a topic.
+//   - On unknown ports, CoAP is recognised only by options that hold text: a path, query or host.
 package coap

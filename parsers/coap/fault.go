@@ -2,8 +2,8 @@ package coap
 
 import "sheaf/parsers"
 
-// A fault is why bytes are not a message. It is a small number so that the data
-// path allocates no errors.
+// A fault is the reason why bytes are not a valid message. It is an integer, so that the data path allocates no
+// errors.
 type fault uint8
 
 const (

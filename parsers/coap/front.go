@@ -2,7 +2,7 @@ package coap
 
 import "encoding/binary"
 
-// headSize is the fixed header:
+// headerSize is the size of the fixed header:
 //
 //	 0                   1                   2                   3
 //	+---+---+-------+---------------+-------------------------------+
@@ -15,7 +15,7 @@ const maxToken = 8
 // payloadMarker ends the options where there is a payload.
 const payloadMarker = 0xff
 
-// A Type is how a message is sent (4.2, 4.3).
+// A Type is the CoAP message type, which controls reliability (4.2, 4.3).
 type Type uint8
 
 // The types.
@@ -31,12 +31,12 @@ var types = [...]string{"CON", "NON", "ACK", "RST"}
 // String returns the type's abbreviation.
 func (t Type) String() string { return types[t&3] }
 
-// A place is where a field is. Offsets are from the message's first byte.
+// An extent is the position of a field. Offsets are from the message's first byte.
 type place struct{ off, len int }
 
 func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
-// A front is what a message tells before its payload.
+// A header holds the fields that precede a message's payload.
 type front struct {
 	kind    Type
 	code    uint8
@@ -45,16 +45,15 @@ type front struct {
 	options int   // offset of the first option
 	observe place // value of the Observe option; off is 0 when there is none
 	path    place // the first Uri-Path
-	paths   int   // how many there are
-	pathLen int   // bytes of all, with slashes in between
+	paths   int   // the number of Uri-Path options
+	pathLen int   // the length of the whole path, including slashes
 	body    int   // offset of the payload; the message's end when there is none
 }
 
-// request says whether the message asks for something.
+// request reports whether the message's code is a request method.
 func (f *front) request() bool { return f.code>>5 == 0 && f.code != 0 }
 
-// parseFront reads a datagram into f, which is zero. Where there is a fault,
-// f.body is about where.
+// parseHeader parses a datagram into hdr, which must be zero. After an error, hdr.body is its approximate offset.
 func parseFront(b []byte, f *front) fault {
 	if len(b) < headSize {
 		return faultHeader
@@ -124,13 +123,13 @@ func (f *front) empty(b []byte) fault {
 
 // options walks over the options of a message (3.1).
 type options struct {
-	at     int // where the next one begins; behind the last, the payload
+	at     int // offset of the next option or, after the last one, of the payload
 	number int
 	value  place
 	bad    fault
 }
 
-// next reads an option, and says whether there was one.
+// next reads an option, and reports whether there was one.
 func (o *options) next(b []byte) bool {
 	if o.at >= len(b) || o.bad != ok {
 		return false
@@ -170,7 +169,7 @@ func (o *options) next(b []byte) bool {
 	return true
 }
 
-// extended reads a delta or length that goes on in the following bytes.
+// extended reads an option delta or length that continues in extension bytes. n is its four-bit value, 13 or more.
 func extended(b []byte, n, at int) (value, next int, bad fault) {
 	switch {
 	case n == 15:

@@ -9,8 +9,8 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It is 1000 and the last three digits of the protocol's port.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. It is 1000 plus the last
+// three digits of the protocol's port.
 const layerNumber = 1683
 
 // LayerTypeCoAP is the gopacket layer type of CoAP.
@@ -24,7 +24,7 @@ var LayerTypeCoAP = parsers.RegisterLayer[Layer](layerNumber, "CoAP")
 //
 // once, before decoding.
 type Layer struct {
-	layers.BaseLayer // Contents is the message up to its payload, with the marker
+	layers.BaseLayer // Contents is the message up to and including the payload marker
 	Message
 }
 

@@ -2,27 +2,27 @@ package coap
 
 import "encoding/binary"
 
-// An Option is one option of a message: where its value is.
+// An Option is an option's number and the position of its value.
 type Option struct {
 	Number   int
 	Off, Len int // from the message's first byte
 }
 
-// Bytes returns the option's value in the message it is of, which it borrows.
+// Bytes returns the option's value, borrowed from the message that it was parsed from.
 func (o Option) Bytes(message []byte) []byte { return message[o.Off : o.Off+o.Len] }
 
-// A Message is one CoAP message taken apart.
+// A Message is one parsed CoAP message.
 type Message struct {
 	Name     Name
 	Type     Type
 	Code     uint8 // class in the upper three bits
 	ID       uint16
-	TokenLen int // bytes of the token, which follows the four of the header
+	TokenLen int // length of the token, which follows the four-byte header
 	Body     int // offset of the payload; the message's length when there is none
 	Options  []Option
 }
 
-// Option returns the first option of a number.
+// Option returns the first option with the given number.
 func (m *Message) Option(number int) (Option, bool) {
 	for _, o := range m.Options {
 		if o.Number == number {
@@ -32,8 +32,7 @@ func (m *Message) Option(number int) (Option, bool) {
 	return Option{}, false
 }
 
-// Parse takes apart a message, which is the whole of a datagram and ends where b
-// does. The error is a *parsers.Error.
+// Parse parses b, which must be one whole datagram. The error is a *parsers.Error.
 func Parse(b []byte) (Message, error) {
 	var f front
 	if bad := parseFront(b, &f); bad != ok {

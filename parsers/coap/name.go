@@ -2,7 +2,7 @@ package coap
 
 import "sheaf/parsers"
 
-// A Name is a message's kind: the code, and for the empty message the type.
+// A Name identifies a kind of message by its code or, for an empty message, by its type.
 type Name uint8
 
 // The names.
@@ -18,7 +18,7 @@ const (
 	FETCH // RFC 8132
 	PATCH
 	IPATCH
-	Request // of another method
+	Request // any other method
 
 	Content
 	Notification // Content with an Observe option (RFC 7641)
@@ -27,7 +27,7 @@ const (
 	Valid
 	Changed
 	Continue // RFC 7959
-	Success  // of another code
+	Success  // any other 2.xx code
 	ClientError
 	NotFound
 	ServerError
@@ -49,7 +49,7 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// codes gives the names of the codes (12.1), 0 for those of reserved classes.
+// codes maps each code (12.1) to its Name, or to 0 if its class is reserved.
 var codes = func() (list [256]Name) {
 	for code := range list {
 		switch code >> 5 {
@@ -75,8 +75,8 @@ var codes = func() (list [256]Name) {
 	return list
 }()
 
-// The counters that fields follow. Acknowledgements and resets have the message
-// IDs of the other side.
+// These select the per-flow counter from which the codec predicts a field. Acknowledgements and resets have their
+// own, because they carry the other side's message IDs.
 const (
 	counterID      = 0
 	counterToken   = 1
@@ -94,8 +94,7 @@ func (n Name) class() parsers.Class {
 	return parsers.ClassData
 }
 
-// Protocol describes CoAP to a Registry. Port 5684, CoAP over DTLS, is not in
-// it: there is nothing to see.
+// Protocol describes CoAP to a Registry. It does not list port 5684, because CoAP over DTLS is encrypted.
 func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "coap",

@@ -1,6 +1,6 @@
 package coap
 
-// The numbers of the options that are looked at (12.2, RFC 7641).
+// These are the option numbers that the scanner uses (12.2, RFC 7641).
 const (
 	optionObserve = 6
 	optionURIPath = 11
@@ -8,18 +8,18 @@ const (
 	maxOption = 65535
 )
 
-// Where an option stands.
+// These flags say in which messages an option is allowed.
 const (
 	inRequest = 1 << iota
 	inResponse
 )
 
-// An option is what is known of one by its number (5.10).
+// An option holds the rules for one option number (5.10).
 type option struct {
 	name     string
 	min, max int // bytes of the value
 	where    uint8
-	again    bool // may be there more than once
+	again    bool
 	text     bool
 }
 

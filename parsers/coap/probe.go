@@ -2,22 +2,21 @@ package coap
 
 import "sheaf/parsers"
 
-// What speaks for a message: each known option that is where and as long as it
-// should be, and text in those that hold text. Random bytes have next to no
-// chance of that much; text itself has not either, since its characters are
-// options that do not end where it does.
+// The evidence for CoAP is each known option that is allowed in the message and has a valid length, plus the
+// printable bytes in text options. Random bytes almost never reach strongWeight. Nor does ordinary text, whose
+// characters parse as options that do not end with the datagram.
 const (
 	optionWeight = 3
-	maxText      = 8 // bytes of text that count
+	maxText      = 8 // the most bytes of text that add weight
 	minText      = 3
 	strongWeight = 9
 )
 
-// Probe judges whether a datagram is a CoAP message; see parsers.Protocol.
+// Probe rates how well a datagram fits CoAP; see parsers.Protocol.
 func Probe(datagram []byte) parsers.Confidence {
 	var f front
 	if parseFront(datagram, &f) != ok || f.name == Request || f.name == Success {
-		return parsers.None // nobody has those codes yet, other protocols do
+		return parsers.None // These codes are unassigned in CoAP, but other protocols produce them.
 	}
 	if weigh(datagram, &f) < strongWeight || printable(datagram[:f.body]) {
 		return parsers.Weak
@@ -25,7 +24,8 @@ func Probe(datagram []byte) parsers.Confidence {
 	return parsers.Strong
 }
 
-// weigh adds up what speaks for a message, 0 when something speaks against it.
+// weigh returns the total evidence that a message is CoAP, or 0 if an option is implausible or there is too little
+// text.
 func weigh(b []byte, f *front) (weight int) {
 	where := uint8(inResponse)
 	if f.request() {
@@ -54,7 +54,7 @@ func weigh(b []byte, f *front) (weight int) {
 	return weight + min(text, maxText)
 }
 
-// printable says whether bytes are text without control characters.
+// printable reports whether b is printable ASCII.
 func printable(b []byte) bool {
 	for _, c := range b {
 		if c < ' ' || c >= 0x7f {

@@ -2,21 +2,20 @@ package coap
 
 import "sheaf/parsers"
 
-// A Scanner finds the CoAP messages of one flow, of which every datagram is one.
-// It implements parsers.Scanner and remembers nothing but the paths of the last
-// datagram.
+// A Scanner finds the CoAP messages of one flow, one per datagram. It implements parsers.Scanner. Its only state
+// is the path of the last datagram.
 type Scanner struct {
 	protocol parsers.ProtocolID
 
-	// The last event of Scan and of Rescan, where it had to be put together.
-	// Owned, at most parsers.MaxKeyEvent bytes each.
+	// scan and rescan hold the last path that Scan and Rescan joined from several options. They are owned, and
+	// have at most parsers.MaxKeyEvent bytes each.
 	scan, rescan []byte
 }
 
 // NewScanner returns a scanner for one flow.
 func NewScanner(id parsers.ProtocolID) *Scanner { return &Scanner{protocol: id} }
 
-// Lost implements parsers.Scanner. Datagrams stand alone.
+// Lost implements parsers.Scanner. It does nothing, because datagrams are independent.
 func (s *Scanner) Lost() {}
 
 // Rescan implements parsers.Scanner.
@@ -39,13 +38,13 @@ func (s *Scanner) span(dst []parsers.Span, b []byte, buf *[]byte) []parsers.Span
 	}
 	event, n := s.event(b, &f, buf)
 	dst = append(dst, parsers.Span{})
-	sp := &dst[len(dst)-1] // written in place: a Span is large
+	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = len(b)
 	sp.Protocol = s.protocol
 	sp.Name = uint8(f.name)
 	sp.Class = f.name.class()
 	if f.name == Notification {
-		// Observers' tokens differ, what they are told does not.
+		// Observers have different tokens but get the same content, so the key omits the token.
 		sp.Key = parsers.MessageKey(s.protocol, sp.Name, nil, 0)
 	} else {
 		sp.Key = parsers.MessageKey(s.protocol, sp.Name, event, n)
@@ -68,7 +67,8 @@ func (s *Scanner) span(dst []parsers.Span, b []byte, buf *[]byte) []parsers.Span
 	return dst
 }
 
-// event returns the event of a message, as much of it as counts, and its length.
+// topic returns a message's path or notification token, and its full length. A joined path is truncated to
+// parsers.MaxKeyEvent bytes.
 func (s *Scanner) event(b []byte, f *front, buf *[]byte) (event []byte, n int) {
 	switch {
 	case f.name == Notification:
@@ -87,7 +87,7 @@ func (s *Scanner) event(b []byte, f *front, buf *[]byte) (event []byte, n int) {
 	return event, f.pathLen
 }
 
-// appendSome appends as much of p as counts for a key.
+// appendSome appends p to dst, up to a total of parsers.MaxKeyEvent bytes.
 func appendSome(dst, p []byte) []byte {
 	return append(dst, p[:min(len(p), parsers.MaxKeyEvent-len(dst))]...)
 }

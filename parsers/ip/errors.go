@@ -5,8 +5,7 @@ import (
 	"fmt"
 )
 
-// The ways in which headers can be malformed. Errors wrap one of them; they are made
-// once, so that bad packets cost no allocation.
+// Every parse error wraps one of these. All errors are preallocated, so that bad packets cause no allocation.
 var (
 	ErrVersion = errors.New("not an IPv4 or IPv6 packet")
 	ErrShort   = errors.New("packet ends inside a header")

@@ -2,8 +2,8 @@ package ip
 
 import "encoding/binary"
 
-// The extension headers that are gone through, RFC 8200 section 4. Behind others, such
-// as ESP (50) and mobility (135), nothing can be read or nothing comes.
+// These are the extension headers that the parser skips (RFC 8200 section 4). After others, such as ESP (50) and
+// mobility (135), the data is unreadable or absent.
 const (
 	hopByHop       = 0
 	routing        = 43
@@ -12,17 +12,16 @@ const (
 	destination    = 60
 )
 
-// maxExtensions is how many extension headers a packet may have, beside a fragment
-// header. RFC 8200 section 4.1 has five other kinds, each at most once and one of
-// them twice; with more of them a packet is not worth the time.
+// maxExtensions limits the extension headers of a packet, not counting a fragment header. RFC 8200 section 4.1
+// allows five other kinds, one of them twice, so a packet with more is not worth the CPU time.
 const maxExtensions = 8
 
 const (
-	lenExtension = 8  // what each has at least, and a fragment header has
-	minAH        = 12 // without the value that is checked, RFC 4302 section 2
+	lenExtension = 8  // the minimum size of an extension header, and the size of a fragment header
+	minAH        = 12 // the size of AH without its integrity check value, RFC 4302 section 2
 )
 
-// walk goes on from the IPv6 header through the extension headers.
+// walk skips the extension headers that follow the IPv6 header.
 func (h *Header) walk(b []byte, shallow bool) error {
 	for n := 0; ; n++ {
 		switch h.Proto {
@@ -35,7 +34,7 @@ func (h *Header) walk(b []byte, shallow bool) error {
 			if h.Fragment != Whole {
 				return errFragment
 			}
-			n-- // is not counted
+			n-- // The fragment header does not count towards maxExtensions.
 		case authentication:
 			if shallow {
 				return nil
@@ -56,7 +55,7 @@ func (h *Header) walk(b []byte, shallow bool) error {
 	}
 }
 
-// step goes over an extension header, which b begins with.
+// step skips the extension header at the start of b.
 func (h *Header) step(b []byte) error {
 	if len(b) < lenExtension {
 		return errExtension
@@ -67,7 +66,7 @@ func (h *Header) step(b []byte) error {
 		if h.Fragment = fragment(b[3]&1 != 0, binary.BigEndian.Uint16(b[2:])>>3); h.Fragment == Whole {
 			h.Fragment = Atomic
 		}
-	case authentication: // its length counts in words, two of them not
+	case authentication: // Its length field is in 32-bit words, minus 2.
 		if size = (int(b[1]) + 2) * 4; size < minAH {
 			return errAH
 		}

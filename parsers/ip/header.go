@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// The IP protocol numbers that are looked at, of what can follow a Header.
+// These are the IP protocol numbers that sheaf distinguishes.
 const (
 	ICMP   = 1
 	TCP    = 6
@@ -19,42 +19,40 @@ const (
 	MinIPv6 = 40
 )
 
-// A Header is what the headers of an IP packet say, up to where the transport header
-// begins: where things are, while the methods read them there.
+// A Header describes the IP headers of a packet, up to the transport header. Its methods read addresses and ports
+// directly from Packet.
 type Header struct {
 	Packet        []byte // borrowed for as long as the Header is used; nil where Version is 0
-	Len           int    // the IPv4 header with its options, or the IPv6 header with its extension headers, bytes; within the packet
-	Version       uint8  // 4 or 6; 0 when not even the addresses are whole
+	Len           int    // bytes of the IP header, including options or extension headers; at most len(Packet)
+	Version       uint8  // 4 or 6; 0 if the packet has no complete fixed header
 	Proto         uint8  // the IP protocol number of what begins at Len
 	Fragment      Fragment
-	Authenticated bool // an IPv6 authentication header was gone through
+	Authenticated bool // the packet has an IPv6 authentication header, which Len includes
 }
 
 // A Fragment says which part of a datagram a packet is.
 type Fragment uint8
 
 const (
-	Whole  Fragment = iota // all of it
-	Atomic                 // all of it, with a fragment header that says so (RFC 6946)
-	First                  // the first fragment: it has the transport header
-	Later                  // another one, of which nothing says the ports
+	Whole  Fragment = iota // an unfragmented datagram
+	Atomic                 // a complete datagram that has a fragment header (RFC 6946)
+	First                  // the first fragment, which has the transport header
+	Later                  // any other fragment, which has no ports
 )
 
 // Part reports whether other fragments belong to the same datagram.
 func (f Fragment) Part() bool { return f >= First }
 
-// Parse reads the headers of an IP packet, which the Header borrows, up to the
-// transport header; of a later fragment up to what it is a part of. What the packet
-// says of its length is not compared with its bytes: a quote in an ICMP error has less.
+// Parse parses the headers of an IP packet, which the Header borrows. It stops at the transport header or, in a
+// later fragment, at the fragment's data. It does not compare the length field with len(packet), because the
+// packet quoted in an ICMP error is truncated.
 //
-// On an error the packet ends inside the headers, or they are malformed. Packets are
-// routed whatever their addresses are followed by: where Version is not 0, Src, Dst
-// and Total are right all the same. The other fields are 0.
+// It returns an error if the headers are truncated or malformed. If Version is not 0, then Src, Dst and Total are
+// valid even after an error, so the packet can still be routed. The other fields are then 0.
 func (h *Header) Parse(packet []byte) error { return h.parse(packet, false) }
 
-// ParseShallow is Parse, except that it goes no further than behind a fragment
-// header, be it an atomic one, and stops before an authentication header. What lies
-// there is a part of a datagram or signed, and nothing for the codec to take apart.
+// ParseShallow is like Parse, but stops after any fragment header, even an atomic one, and before an
+// authentication header. The codec does not parse fragmented or authenticated data.
 func (h *Header) ParseShallow(packet []byte) error { return h.parse(packet, true) }
 
 func (h *Header) parse(b []byte, shallow bool) error {
@@ -88,8 +86,7 @@ func (h *Header) parse4(b []byte) error {
 	return nil
 }
 
-// parse6 reads an IPv6 header, RFC 8200 section 3, and goes through the extension
-// headers.
+// parse6 reads an IPv6 header, RFC 8200 section 3, and skips the extension headers.
 func (h *Header) parse6(b []byte, shallow bool) error {
 	if len(b) < MinIPv6 {
 		return errIPv6Short
@@ -103,10 +100,10 @@ func (h *Header) parse6(b []byte, shallow bool) error {
 	return err
 }
 
-// Payload returns what begins at Len, of a packet that was read without an error.
+// Payload returns the bytes after the IP headers. It is valid only if parsing succeeded.
 func (h *Header) Payload() []byte { return h.Packet[h.Len:] }
 
-// Src returns the source address, none where Version is 0.
+// Src returns the source address, or the zero Addr if Version is 0.
 func (h *Header) Src() netip.Addr {
 	switch b := h.Packet; h.Version {
 	case 4:
@@ -117,8 +114,8 @@ func (h *Header) Src() netip.Addr {
 	return netip.Addr{}
 }
 
-// Dst returns the destination address, none where Version is 0. A source route may
-// have more to come (RFC 791, RFC 8200 section 4.4).
+// Dst returns the destination address, or the zero Addr if Version is 0. With a source route, this may not be the
+// final destination (RFC 791, RFC 8200 section 4.4).
 func (h *Header) Dst() netip.Addr {
 	switch b := h.Packet; h.Version {
 	case 4:
@@ -129,8 +126,8 @@ func (h *Header) Dst() netip.Addr {
 	return netip.Addr{}
 }
 
-// Total returns the packet's length as its header says, bytes, 0 where Version is 0.
-// It is 40 for a jumbogram, which says its length in an option (RFC 2675).
+// Total returns the packet's length in bytes according to its header, or 0 if Version is 0. It is 40 for a
+// jumbogram, whose real length is in an option (RFC 2675).
 func (h *Header) Total() int {
 	switch b := h.Packet; h.Version {
 	case 4:
@@ -141,8 +138,8 @@ func (h *Header) Total() int {
 	return 0
 }
 
-// Ports returns the ports of TCP and UDP: 0 of others, of a later fragment, and where
-// the packet ends before them.
+// Ports returns the TCP or UDP ports. They are 0 for other protocols, later fragments and packets that end before
+// the ports.
 func (h *Header) Ports() (src, dst uint16) {
 	b := h.Payload()
 	if h.Proto != TCP && h.Proto != UDP || h.Fragment == Later || len(b) < 4 {
@@ -151,7 +148,7 @@ func (h *Header) Ports() (src, dst uint16) {
 	return binary.BigEndian.Uint16(b), binary.BigEndian.Uint16(b[2:])
 }
 
-// fragment returns what the fields of a fragment mean, of a packet that has them.
+// fragment classifies a packet by its more-fragments flag and fragment offset.
 func fragment(more bool, offset uint16) Fragment {
 	switch {
 	case offset != 0:

@@ -3,32 +3,31 @@ package kafka
 import "encoding/binary"
 
 const (
-	headSize     = 4  // of the size that every message begins with
-	responseHead = 8  // and its correlation ID
-	requestHead  = 14 // and API key, version, correlation ID, length of the client ID
+	headSize     = 4  // the size field that starts every message
+	responseHead = 8  // size and correlation ID
+	requestHead  = 14 // size, API key, version, correlation ID and length of the client ID
 
-	// maxMessage is the largest message that is believed. Brokers take 100 MiB by
-	// themselves.
+	// maxMessage is the largest accepted message. Brokers allow 100 MiB by default.
 	maxMessage = 256 << 20
 
-	maxString = 512 // of a client ID or transactional ID
+	maxString = 512 // the longest client ID or transactional ID
 	maxTopic  = 249
-	topicID   = 16 // bytes of a topic's number
+	topicID   = 16 // the size of a topic ID
 
-	// maxFront is more than parseFront ever asks for: a Produce request with both
-	// IDs and a topic, and all numbers written as long as can be.
+	// maxHeader is an upper bound on the bytes that parseHeader needs: a Produce request with a client ID, a
+	// transactional ID and a topic, and with all varints at their longest.
 	maxFront = requestHead + 3*maxString + 4*5 + 6
 )
 
-// The first versions that are written in the compact way, and those that number
-// their topics.
+// These are the first API versions that use the compact encoding, and the first that uses topic IDs instead of
+// names.
 const (
 	produceCompact = 9
 	fetchCompact   = 12
 	topicNumbers   = 13
 )
 
-// A side is which way a flow goes.
+// A side reports whether a flow carries requests or responses.
 type side uint8
 
 const (
@@ -37,12 +36,12 @@ const (
 	responses
 )
 
-// A place is where a field is. Offsets are from the message's first byte.
+// An extent is the position of a field. Offsets are from the message's first byte.
 type place struct{ off, len int }
 
 func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
-// A front is what the beginning of a message tells.
+// A header holds the fields at the start of a message.
 type front struct {
 	side    side
 	name    Name
@@ -55,10 +54,8 @@ type front struct {
 	body    int   // offset of what follows all these
 }
 
-// parseFront reads the beginning of a message into f, which is zero. It returns
-// short when it needs more bytes, of which maxFront are always enough and the
-// whole message is too. What it says does not depend on the bytes after those it
-// needs.
+// parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
+// maxHeader bytes or the whole message are always enough. Further bytes never change the result.
 func parseFront(b []byte, s side, f *front) fault {
 	if len(b) < headSize {
 		if len(b) > 0 && b[0] > maxMessage>>24 {
@@ -91,10 +88,10 @@ func parseFront(b []byte, s side, f *front) fault {
 	return ok
 }
 
-// request reads a request.
+// request parses b as a request.
 func (f *front) request(b []byte) fault {
 	b = b[:min(len(b), f.size)]
-	if len(b) >= headSize+2 { // as soon as it is there
+	if len(b) >= headSize+2 { // Check the API key as soon as it has arrived.
 		key := binary.BigEndian.Uint16(b[headSize:])
 		if key > maxAPI {
 			return faultAPI
@@ -171,8 +168,8 @@ func (f *front) fetch(r *reader) fault {
 	if compact && r.tags() || r.bad != ok {
 		return r.bad
 	}
-	// The replica, how long to wait, for how many bytes, and at most how many,
-	// the isolation, the session and its epoch.
+	// The fixed-size fields, depending on the version, are replica_id, max_wait_ms, min_bytes, max_bytes,
+	// isolation_level, session_id and session_epoch.
 	n := 8
 	if f.version < 15 {
 		n += 4
@@ -202,13 +199,13 @@ func (f *front) fetch(r *reader) fault {
 	case f.version >= 7:
 		f.session = r.at - 8
 	}
-	if n := r.count(compact); n == 0 { // as in the session's last request
+	if n := r.count(compact); n == 0 { // An incremental fetch omits unchanged topics.
 		return r.bad
 	}
 	return f.first(r, compact)
 }
 
-// first reads the first topic of an array.
+// firstTopic reads the first topic name or ID of an array.
 func (f *front) first(r *reader, compact bool) fault {
 	if r.bad != ok {
 		return r.bad
@@ -243,7 +240,7 @@ func (r *reader) topic(compact bool) (place, fault) {
 	return place{r.at - n, n}, ok
 }
 
-// topicBytes are what names of topics are made of.
+// topicBytes marks the characters that are allowed in a topic name.
 var topicBytes = func() (list [256]bool) {
 	for _, c := range []byte("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-") {
 		list[c] = true

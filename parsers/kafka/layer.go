@@ -9,17 +9,16 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It is 1000 and the last digits of the protocol's port.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. It is 1000 plus the last
+// digits of the protocol's port.
 const layerNumber = 1092
 
 // LayerTypeKafka is the gopacket layer type of Kafka.
 var LayerTypeKafka = parsers.RegisterLayer[Layer](layerNumber, "Kafka")
 
-// A Layer is one Kafka request or response as a gopacket layer. A TCP segment
-// with several gives as many layers. Messages that straddle segments are decode
-// errors here: gopacket's packets stand alone, and its reassembly is for whoever
-// needs them.
+// A Layer is one Kafka request or response as a gopacket layer. A TCP segment with several gives one layer for
+// each. Messages that are split across segments are decode errors, because gopacket decodes each packet on its
+// own. Use its reassembly package for those.
 //
 // To have gopacket.NewPacket find Kafka in TCP, call
 //
@@ -30,7 +29,7 @@ type Layer struct {
 	layers.BaseLayer // Contents is the message, Payload what follows it
 	Message
 
-	// FromBroker says that the message is a response; see Parse.
+	// FromBroker is true if the message is known to be a response; see Parse.
 	FromBroker bool
 }
 

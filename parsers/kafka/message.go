@@ -6,27 +6,26 @@ import (
 	"sheaf/parsers"
 )
 
-// A Field is a place in a message.
+// A Field is the position of one field in a message.
 type Field struct {
-	Off, Len int // from the message's first byte; Len is 0 when it is not there
+	Off, Len int // from the message's first byte; Len is 0 if the field is absent
 }
 
-// Bytes returns the field's bytes in the message it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the message that it was parsed from.
 func (f Field) Bytes(message []byte) []byte { return message[f.Off : f.Off+f.Len] }
 
-// A Batch is one record batch, or of old formats one message with what is
-// compressed in it.
+// A Batch is one record batch or, in the older formats, one message, which may wrap compressed messages.
 type Batch struct {
 	Field
 	Magic   uint8 // 2 for a batch, 0 and 1 for messages
 	Codec   uint8 // 0 for none, then gzip, snappy, lz4, zstd
-	Records int   // how many it says it holds; 1 for a message
+	Records int   // the record count from the batch header; 1 for a message
 }
 
-// A Message is one request or response taken apart.
+// A Message is one parsed request or response.
 type Message struct {
 	Name        Name
-	Version     uint16 // of a request
+	Version     uint16 // the API version of a request
 	Correlation uint32
 	Length      int   // bytes of the whole message
 	Client      Field // client ID
@@ -35,9 +34,9 @@ type Message struct {
 	Batches     []Batch
 }
 
-// Parse takes apart the message that b begins with and returns its size. Is it
-// not known whether that is a response, what can be a request is one. The error
-// is parsers.ErrCut when the message goes on after b, else a *parsers.Error.
+// Parse parses the message at the start of b and returns its size. If response is false, the message is parsed as
+// a request if possible, and otherwise as a response. The error is parsers.ErrCut if b ends inside the message,
+// and otherwise a *parsers.Error.
 func Parse(b []byte, response bool) (Message, int, error) {
 	s := unknown
 	if response {
@@ -79,7 +78,7 @@ func (m *Message) partitions(r *reader) {
 	}
 }
 
-// u32n reads the size of bytes that may be missing, and is 0 then.
+// u32n reads the length of a nullable byte array. It returns 0 for null.
 func (r *reader) u32n(compact bool) uint32 {
 	if compact {
 		return max(r.uvarint(), 1) - 1
@@ -90,13 +89,13 @@ func (r *reader) u32n(compact bool) uint32 {
 	return 0
 }
 
-// batches reads the record batches of a partition, from an offset to where r is.
+// batches reads the record batches of one partition, which occupy r.b[at:r.at].
 func (m *Message) batches(r *reader, at int) {
 	const (
 		prefix  = 12 // offset and length
 		magicAt = 16
-		least   = 26 // of a message
-		least2  = 61 // of a batch
+		least   = 26 // the minimum size of an old-format message
+		least2  = 61 // the minimum size of a record batch
 	)
 	for at < r.at {
 		b := r.b[at:r.at]

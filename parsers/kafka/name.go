@@ -2,13 +2,13 @@ package kafka
 
 import "sheaf/parsers"
 
-// A Name is a message's kind: that of a response, or a request's API.
+// A Name identifies a message type: a response, or the API of a request.
 type Name uint8
 
-// The names that are looked at. The name of a request is its API key and apiBase.
+// These are the names that the parser distinguishes. A request's name is apiBase plus its API key.
 const (
 	Response Name = iota + 1
-	Request       // of another API
+	Request       // a request with an unknown API key
 
 	apiBase
 	Produce = apiBase + 0
@@ -25,7 +25,7 @@ const (
 	groupHeartbeat   = apiBase + 68
 )
 
-// maxAPI and maxVersion are more than there are.
+// maxAPI and maxVersion are the highest accepted API key and version. Both leave room for future Kafka releases.
 const (
 	maxAPI     = 99
 	maxVersion = 23
@@ -64,7 +64,7 @@ func apiName(key uint16) Name {
 	return apiBase + Name(key)
 }
 
-// The counters that fields follow.
+// These select the per-flow counter from which the codec predicts a field.
 const (
 	counterCorrelation = 0
 	counterClient      = 1

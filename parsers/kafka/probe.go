@@ -7,32 +7,30 @@ import (
 )
 
 const (
-	// maxGuess is the largest message that a guess may begin with: a wrong one
-	// takes that many bytes for its body.
+	// maxGuess is the largest message that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes as its body.
 	maxGuess = 16 << 20
 
-	// maxChain is how many messages in a row are looked at before they are
-	// believed to go on.
+	// maxChain is the number of consecutive messages that are checked. Any further bytes are assumed to be valid.
 	maxChain = 16
 
-	// resyncBudget bounds the messages that one call of Scan looks at to find a
-	// boundary.
+	// resyncBudget limits the candidate messages that one Scan examines to find a boundary.
 	resyncBudget = 256
 
-	// maxAhead is how far a correlation ID may have gone on behind a loss.
+	// maxAhead is how far the correlation ID may plausibly advance during a loss.
 	maxAhead = 1000
 
-	// What requests must weigh to be believed: in the middle of a segment, and on
-	// any port. They weigh the bytes of their client ID and topic.
+	// These are the minimum weights of evidence for accepting a request in the middle of a segment, and for
+	// recognising Kafka on any port. A request's weight is the length of its client ID plus that of its topic
+	// name.
 	insideWeight = 6
 	strongWeight = 4
 )
 
-// Probe judges whether bytes begin with Kafka messages; see parsers.Protocol.
-// Beyond doubt are requests with text in them that end where the bytes do, one of
-// which is as its API demands: others too (RabbitMQ's streams) have a size, two
-// small numbers, a counter and text. Responses are a size and a number, and whatever
-// they hold.
+// Probe rates how well the start of payload fits Kafka; see parsers.Protocol. Strong needs requests that contain
+// text and end exactly with the payload. One of them must also match its API's schema, because other protocols,
+// such as RabbitMQ streams, have a similar header. Responses are never Strong, because their header is only a size
+// and a number.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	c := weigh(payload, unknown, &budget)
@@ -47,10 +45,9 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.None
 }
 
-// resync returns how many bytes of p come before the first message boundary in
-// it, len(p) when there is none. begin says that p begins a segment, which is
-// where messages mostly begin. Elsewhere requests only are looked for. last is
-// the correlation ID that was seen last.
+// resync returns the offset of the first message boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment, where messages usually start. At other positions, only requests are found. last is the most
+// recent correlation ID.
 func resync(p []byte, s side, last uint32, begin bool, budget *int) int {
 	if begin {
 		switch c := weigh(p, s, budget); {
@@ -65,7 +62,7 @@ func resync(p []byte, s side, last uint32, begin bool, budget *int) int {
 		return len(p)
 	}
 	for i := 1; i+requestHead <= len(p) && *budget > 0; i++ {
-		// A request has these, or it is too large or of no API.
+		// As a cheap filter, require a plausible size, API key and version.
 		if p[i] != 0 || p[i+4] != 0 || p[i+6] != 0 || p[i+5] > maxAPI || p[i+7] > maxVersion {
 			continue
 		}
@@ -76,14 +73,14 @@ func resync(p []byte, s side, last uint32, begin bool, budget *int) int {
 	return len(p)
 }
 
-// A chain is what can be said of bytes as messages in a row.
+// A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good    bool // nothing speaks against it
-	exact   bool // the last message ends where the bytes do
-	typical bool // there is a request that few others could be
+	good    bool // no invalid message was found
+	exact   bool // the last message ends exactly at the end of the input
+	typical bool // some request matches the schema of a common API
 	side    side
-	whole   int // messages that are wholly there
-	weight  int // what speaks for it
+	whole   int // the number of complete messages
+	weight  int // the total evidence for the protocol
 }
 
 func weigh(b []byte, s side, budget *int) (c chain) {
@@ -116,8 +113,8 @@ func weigh(b []byte, s side, budget *int) (c chain) {
 	return c
 }
 
-// typical says whether a whole request is one of those that there are most of, and
-// as they have to be to its end or as far as a topic.
+// typical reports whether a complete request is of a common API and matches its schema, either to the end or as
+// far as a topic or member ID.
 func (f *front) typical(b []byte) bool {
 	r := reader{b: b, at: f.body, size: f.size}
 	switch f.name {
@@ -141,8 +138,8 @@ func (f *front) typical(b []byte) bool {
 	return false
 }
 
-// member says whether a group's name comes next, numbers of so many bytes that are
-// not negative, and the identifier of a member, which a new one does not have.
+// member reports whether the next fields are a group ID, non-negative int32 values that take numbers bytes in
+// total, and a member ID. The member ID is empty for a new member.
 func (r *reader) member(compact bool, numbers int) bool {
 	if compact {
 		r.tags()
@@ -158,20 +155,20 @@ func (r *reader) member(compact bool, numbers int) bool {
 	return r.instance(compact)
 }
 
-// instance says whether a string comes next, which may be empty or missing.
+// instance reads a string, which may be empty or null, and reports whether it is valid.
 func (r *reader) instance(compact bool) bool {
 	_, bad := r.string(r.length(compact))
 	return bad == ok
 }
 
-// text says whether a string comes next that is not empty.
+// text reads a string and reports whether it is valid and not empty.
 func (r *reader) text(compact bool) bool {
 	p, bad := r.string(r.length(compact))
 	return bad == ok && p.len > 0
 }
 
-// software says whether the rest of the request is that of an ApiVersions: the
-// client's program and its version, or nothing in old ones.
+// software reports whether the rest of the request is a valid ApiVersions body. That is the client's software name
+// and version, or nothing before version 3.
 func (r *reader) software(version uint16) bool {
 	if version >= 3 {
 		r.tags()
@@ -184,12 +181,12 @@ func (r *reader) software(version uint16) bool {
 	return r.bad == ok && r.at == r.size
 }
 
-// topics says whether the rest of the request is that of a Metadata: an array of
-// topics, of which the first has a name, or of none and at most a few flags.
+// topics reports whether the rest of the request is a plausible Metadata body: either an array whose first topic
+// has a valid name, or an empty array followed by only a few flags.
 func (r *reader) topics(version uint16) bool {
 	const (
 		compactFrom, numberedFrom = 9, 10
-		flags                     = 4 // at most, with the tags
+		flags                     = 4 // the most bytes of flags and tagged fields
 	)
 	compact := version >= compactFrom
 	if compact {

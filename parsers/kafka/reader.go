@@ -6,16 +6,16 @@ import (
 	"sheaf/parsers"
 )
 
-// A reader walks over a message whose end may be missing. After a fault it stays
-// where it is, and what it reads is 0.
+// A reader parses a message that may be truncated. After the first error it stops advancing, and its methods
+// return 0.
 type reader struct {
-	b    []byte // at most the message
+	b    []byte // the available bytes, never more than the message
 	at   int
 	size int // bytes of the whole message
 	bad  fault
 }
 
-// skip moves on by n bytes, which are there unless it says otherwise.
+// skip advances by n bytes and reports whether they were available.
 func (r *reader) skip(n int) bool {
 	switch {
 	case r.bad != ok:
@@ -58,9 +58,9 @@ func (r *reader) u32() uint32 {
 	return binary.BigEndian.Uint32(r.b[r.at-4:])
 }
 
-// uvarint reads a number of up to 32 bits that is written in groups of seven.
+// uvarint reads an unsigned varint of up to 32 bits.
 func (r *reader) uvarint() uint32 {
-	if r.bad == ok && r.at < len(r.b) && r.b[r.at] < 0x80 { // what there is most of
+	if r.bad == ok && r.at < len(r.b) && r.b[r.at] < 0x80 { // the common case
 		r.at++
 		return uint32(r.b[r.at-1])
 	}
@@ -75,10 +75,10 @@ func (r *reader) uvarint() uint32 {
 	return 0
 }
 
-// tags reads how many tagged fields there are, and says whether there are any.
+// tags reads the number of tagged fields, and reports whether there are any.
 func (r *reader) tags() bool { return r.uvarint() > 0 }
 
-// count reads the size of an array. None has more elements than bytes.
+// count reads the length of an array, and rejects one that has more elements than the message has bytes left.
 func (r *reader) count(compact bool) int {
 	n := uint32(0)
 	if compact {
@@ -92,10 +92,10 @@ func (r *reader) count(compact bool) int {
 	return bounded(n)
 }
 
-// bounded returns a size as an int, which may have 32 bits. One that no message has stays so.
+// bounded converts a size to an int without overflow on 32-bit platforms. An oversized value stays oversized.
 func bounded(n uint32) int { return int(min(n, 2*maxMessage)) }
 
-// length reads the length of a string that may be missing, and is 0 then.
+// length reads the length of a nullable string. It returns 0 for null.
 func (r *reader) length(compact bool) int {
 	if compact {
 		return bounded(max(r.uvarint(), 1) - 1)
@@ -107,7 +107,7 @@ func (r *reader) length(compact bool) int {
 	return int(n)
 }
 
-// string reads a string of n bytes, which is text as far as it is there.
+// string reads a string of n bytes. It rejects control characters even if the string is truncated.
 func (r *reader) string(n int) (place, fault) {
 	switch {
 	case r.bad != ok:

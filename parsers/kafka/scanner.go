@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers"
 )
 
-// A Scanner finds Kafka messages in one flow. It remembers, beside the message it
-// is in, at most maxFront bytes of a message whose beginning was cut.
+// A Scanner finds Kafka messages in one flow. It buffers at most maxHeader bytes of a header that is split across
+// segments.
 type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
@@ -15,15 +15,15 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
 }
 
-// A framer tells a parsers.Cutter of Kafka.
+// A framer implements parsers.Framer for Kafka.
 type framer struct {
 	parsers.Sized
 	side side
 	last uint32 // correlation ID of the last message
 }
 
-// Begin implements parsers.Framer. What comes again was before the last message,
-// mostly not by far.
+// Begin implements parsers.Framer. A retransmitted message usually has a slightly older correlation ID than the
+// last message, so a rescan moves the accepted range back.
 func (fr *framer) Begin(again bool) {
 	if again {
 		fr.last -= maxAhead / 2
@@ -40,7 +40,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 		return parsers.NeedMore
 	default:
 		if fr.side == requests {
-			fr.side = unknown // it may have been taken for that by chance
+			fr.side = unknown // An earlier response may have been mistaken for a request.
 		}
 		return parsers.Invalid
 	}
@@ -66,7 +66,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	return parsers.Complete
 }
 
-// cut says what a message may be whose front is cut.
+// cut sets a provisional name and class for a message whose header is incomplete.
 func (fr *framer) cut(name Name, whole *parsers.Span) {
 	switch {
 	case name != 0:

@@ -6,12 +6,10 @@ import (
 	"sheaf/parsers"
 )
 
-// maxAliases is how many topic aliases of a flow are remembered: those with the
-// numbers 1 to maxAliases, which are the ones that senders begin with.
+// maxAliases is the highest topic alias that is remembered for a flow. Senders assign the low numbers first.
 const maxAliases = 64
 
-// aliases remembers the topics that a version 5 sender has given numbers to
-// (3.3.2.3.4).
+// aliases maps the topic aliases of an MQTT 5 sender to their topics (3.3.2.3.4).
 type aliases struct {
 	turn   uint32  // counts the calls of Scan
 	topics []topic // by alias - 1
@@ -19,7 +17,7 @@ type aliases struct {
 
 type topic struct {
 	text []byte // owned, at most parsers.MaxKeyEvent bytes
-	used uint32 // the last turn in which text was handed out
+	used uint32 // the last generation (call of Scan) in which a span borrowed text
 }
 
 // learn remembers a topic, which it copies.
@@ -35,14 +33,14 @@ func (a *aliases) learn(alias uint16, text []byte) {
 		t.text = nil
 	case bytes.Equal(t.text, text):
 	case t.used == a.turn:
-		t.text = bytes.Clone(text) // an event of this turn borrows the old bytes
+		t.text = bytes.Clone(text) // A span of the current Scan still borrows the old bytes.
 	default:
 		t.text = append(t.text[:0], text...)
 	}
 }
 
-// find returns the topic of an alias, nil when it is not known. The bytes stay
-// as they are for that turn.
+// find returns the topic of an alias, or nil if it is unknown. The bytes are not overwritten during the given
+// generation (call of Scan).
 func (a *aliases) find(alias uint16, turn uint32) []byte {
 	if a == nil || alias == 0 || int(alias) > len(a.topics) {
 		return nil

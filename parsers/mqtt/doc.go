@@ -1,27 +1,24 @@
-// Package mqtt finds and takes apart the messages of MQTT 3.1, 3.1.1 and 5.
+// Package mqtt parses MQTT 3.1, 3.1.1 and 5.
 //
-// How it flows: parseFront reads the beginning of a message, as much as tells
-// its kind, length, topic and packet identifier. Everything else stands on it:
+// parseHeader reads the start of a message, as far as its type, length, topic and packet identifier. Three
+// interfaces build on it:
 //
-//   - Scanner, for the data path: spans for messages that straddle segments, in
-//     any split, without keeping more than a few hundred bytes;
-//   - Parse, for tools and tests: every field of a message with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show MQTT.
+//   - Scanner finds messages on the data path. It handles any split across segments and buffers at most a few
+//     hundred bytes.
+//   - Parse returns every field of a message with its offset, for tools and tests.
+//   - Layer lets any gopacket program display MQTT.
 //
-// Sections are those of the OASIS standards MQTT Version 3.1.1 and 5.0, whose
-// statement numbers mostly agree; "3.1" is the protocol of level 3, MQIsdp.
+// Section numbers refer to the OASIS standards MQTT Version 3.1.1 and 5.0, whose statement numbers mostly agree.
+// "3.1" is protocol level 3, MQIsdp.
 //
 // Limitations:
-//   - MQTT over WebSocket is in package websocket, which scans what is in frames
-//     with this one; MQTT-SN is another protocol.
-//   - The version is known from a CONNECT or CONNACK, or from a message that
-//     only version 5 has. Until then a PUBLISH's properties count as its body.
-//   - 64 topic aliases of a flow are remembered, for topics of up to 256 bytes.
-//     Others, and those set before the first byte that was seen, are told apart
-//     by their number only.
-//   - Of a topic the scanner looks at 256 bytes, and it looks for a topic alias
-//     in the first 64 bytes of properties. The properties of messages with
-//     longer topics count as their body.
-//   - A span that ends before the topic does has the key of a cut one;
-//     spans from there on have the message's.
+//   - MQTT over WebSocket is handled by package websocket, which passes the frames' content to this package.
+//     MQTT-SN is a different protocol.
+//   - The version is learned from a CONNECT or CONNACK, or from a message that only version 5 has. Until then,
+//     the properties of a PUBLISH count as its body.
+//   - Topic aliases 1 to 64 are remembered per flow, for topics of up to 256 bytes. Other aliases, and those set
+//     before scanning began, are distinguished only by their number.
+//   - The scanner reads the first 256 bytes of a topic, and searches the first 64 bytes of properties for a
+//     topic alias. If the topic is longer, the properties count as body.
+//   - A span that ends before the topic is complete gets a placeholder key. Later spans get the message's key.
 package mqtt

@@ -11,16 +11,15 @@ import (
 // maxAliasScan is how many bytes of properties are searched for a topic alias.
 const maxAliasScan = 64
 
-// maxFront is more than parseFront ever asks for: a fixed header, the topic as
-// far as it counts, a packet identifier, and properties.
+// maxHeader is an upper bound on the bytes that parseHeader needs: the fixed header, the hashed part of the topic,
+// a packet identifier and the searched properties.
 const maxFront = 5 + 2 + parsers.MaxKeyEvent + 2 + 4 + maxAliasScan
 
-// A front is what the beginning of a message tells. Offsets are from the
-// message's first byte.
+// A header holds the fields at the start of a message. Offsets are from the message's first byte.
 type front struct {
 	name     Name
 	flags    uint8
-	version  uint8 // the version the message shows itself to be of, else 0
+	version  uint8 // the protocol level that the message implies, or 0
 	fixed    int   // bytes of the fixed header
 	size     int   // bytes of the whole message
 	id       int   // offset of the packet identifier, 0 when there is none
@@ -32,8 +31,8 @@ type front struct {
 
 func (f *front) qos() uint8 { return f.flags >> 1 & 3 }
 
-// firstByte says which first bytes a message can have (2.2, table 2.2). In 3.1 a
-// PUBREL, SUBSCRIBE or UNSUBSCRIBE may be marked as a duplicate.
+// firstByte marks the valid first bytes of a message (2.2, table 2.2). In 3.1, a PUBREL, SUBSCRIBE or UNSUBSCRIBE
+// may have the DUP flag.
 var firstByte = func() (ok [256]bool) {
 	for i := range ok {
 		name, flags := Name(i>>4), i&0x0f
@@ -50,10 +49,9 @@ var firstByte = func() (ok [256]bool) {
 	return ok
 }()
 
-// parseFront reads the beginning of a message into f, which is zero. It returns
-// short when it needs more bytes, of which maxFront are always enough and the
-// whole message is too. What it says does not depend on the bytes after those it
-// needs. version is the flow's, 0 when unknown.
+// parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
+// maxHeader bytes or the whole message are always enough. Further bytes never change the result. version is the
+// flow's protocol level, or 0 if unknown.
 func parseFront(b []byte, version uint8, f *front) fault {
 	if len(b) == 0 {
 		return short
@@ -139,8 +137,7 @@ func parseFront(b []byte, version uint8, f *front) fault {
 	}
 }
 
-// connect reads as far as the protocol level (3.1.2). A bridge may set the
-// level's top bit.
+// connect reads a CONNECT as far as the protocol level (3.1.2). A bridge may set the level's top bit.
 func (f *front) connect(rest []byte, length int) fault {
 	if length < 12 {
 		return faultTooShort
@@ -203,7 +200,7 @@ func (f *front) publish(b []byte, length int, version uint8) fault {
 		return short
 	}
 	if counts < f.topicLen {
-		return ok // the rest is too far away to wait for
+		return ok // The topic is too long to buffer, so the fields after it are not read.
 	}
 	if f.id > 0 {
 		if len(b) < f.id+2 {
@@ -214,7 +211,7 @@ func (f *front) publish(b []byte, length int, version uint8) fault {
 		}
 	}
 	if f.topicLen == 0 && version == 0 {
-		version = 5 // only an alias can stand for a topic (3.3.2.3.4)
+		version = 5 // An empty topic implies a topic alias, and so version 5 (3.3.2.3.4).
 	}
 	if version != 5 {
 		return ok
@@ -239,8 +236,8 @@ func (f *front) publish(b []byte, length int, version uint8) fault {
 	return ok
 }
 
-// identifier reads the packet identifier, which a message of at least least
-// bytes begins with and which is not 0 [MQTT-2.2.1-3].
+// identifier reads the packet identifier at the start of rest, which must not be 0 [MQTT-2.2.1-3]. least is the
+// minimum remaining length for this message type.
 func (f *front) identifier(rest []byte, length, least int) fault {
 	if length < least {
 		return faultTooShort
@@ -256,7 +253,7 @@ func (f *front) identifier(rest []byte, length, least int) fault {
 	return ok
 }
 
-// reason reads a reason code (2.4), which version 5 alone has outside CONNACK.
+// reason reads a reason code (2.4). Outside CONNACK, only version 5 has one.
 func (f *front) reason(rest []byte, version uint8) fault {
 	if version != 0 && version != 5 {
 		return faultTooLong
@@ -282,8 +279,7 @@ func (f *front) reason(rest []byte, version uint8) fault {
 	return ok
 }
 
-// findAlias returns the topic alias among properties that may be cut, 0 when
-// there is none.
+// findAlias returns the topic alias in a list of properties, or 0 if there is none. The list may be truncated.
 func findAlias(b []byte) uint16 {
 	for len(b) > 0 {
 		if b[0] == propTopicAlias && len(b) >= 3 {
@@ -316,8 +312,8 @@ func uvarint(b []byte) (value, n int) {
 	return 0, 0
 }
 
-// validText says whether b is a UTF-8 string without U+0000 [MQTT-1.5.4-1],
-// [MQTT-1.5.4-2], or the beginning of one when it is cut.
+// validText reports whether b is UTF-8 without U+0000 [MQTT-1.5.4-1], [MQTT-1.5.4-2]. If cut is true, b may end in
+// the middle of a character.
 func validText(b []byte, cut bool) bool {
 	if cut {
 		for i := 1; i < utf8.UTFMax && i <= len(b); i++ {

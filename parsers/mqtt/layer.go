@@ -16,10 +16,9 @@ const layerNumber = 1883
 // LayerTypeMQTT is the gopacket layer type of MQTT.
 var LayerTypeMQTT = parsers.RegisterLayer[Layer](layerNumber, "MQTT")
 
-// A Layer is one MQTT message as a gopacket layer. A TCP segment with several
-// messages gives as many layers. Messages that straddle segments are decode
-// errors here: gopacket's packets stand alone, and its reassembly is for whoever
-// needs them.
+// A Layer is one MQTT message as a gopacket layer. A TCP segment with several gives one layer for each. Messages
+// that are split across segments are decode errors, because gopacket decodes each packet on its own. Use its
+// reassembly package for those.
 //
 // To have gopacket.NewPacket find MQTT in TCP, call
 //
@@ -30,7 +29,7 @@ type Layer struct {
 	layers.BaseLayer // Contents is the message, Payload what follows it
 	Message
 
-	// Connection is the protocol level to read by, 0 when unknown; see Parse.
+	// Connection is the connection's protocol level, or 0 if unknown; see Parse.
 	Connection uint8
 }
 

@@ -9,7 +9,7 @@ import (
 // A FieldKind says what a Field of a message is.
 type FieldKind uint8
 
-// The fields. Strings and binary data are without their length.
+// These are the kinds of field. The extent of a string or of binary data excludes its length prefix.
 const (
 	FieldProtocolName FieldKind = iota + 1 // CONNECT
 	FieldLevel
@@ -26,26 +26,26 @@ const (
 	FieldPacketID
 	FieldTopic
 	FieldFilter  // SUBSCRIBE, UNSUBSCRIBE
-	FieldOptions // of the filter before it
+	FieldOptions // the subscription options of the preceding filter
 	FieldProperty
 	FieldPayload
 )
 
-// A Field is a place in a message.
+// A Field is the position of one field in a message.
 type Field struct {
 	Kind     FieldKind
 	Property uint8 // the identifier of a FieldProperty or FieldWillProperty
 	Off, Len int   // from the message's first byte
 }
 
-// Bytes returns the field's bytes in the message it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the message that it was parsed from.
 func (f Field) Bytes(message []byte) []byte { return message[f.Off : f.Off+f.Len] }
 
-// A Message is one MQTT control packet taken apart.
+// A Message is one parsed MQTT control packet.
 type Message struct {
 	Name    Name
-	Flags   uint8 // low half of the first byte
-	Version uint8 // by which the message was read: 3, 4 (which is 3.1.1) or 5
+	Flags   uint8 // the low four bits of the first byte
+	Version uint8 // the protocol level used for parsing: 3, 4 (which is 3.1.1) or 5
 	Length  int   // bytes of the whole message
 	Fields  []Field
 }
@@ -53,13 +53,13 @@ type Message struct {
 // QoS returns the quality of service of a PUBLISH.
 func (m *Message) QoS() uint8 { return m.Flags >> 1 & 3 }
 
-// Dup says whether a PUBLISH is marked as sent before.
+// Dup reports whether a PUBLISH has the DUP flag.
 func (m *Message) Dup() bool { return m.Flags&8 != 0 }
 
-// Retain says whether a PUBLISH is marked as retained.
+// Retain reports whether a PUBLISH is marked as retained.
 func (m *Message) Retain() bool { return m.Flags&1 != 0 }
 
-// Field returns the first field of a kind.
+// Field returns the first field with the given kind.
 func (m *Message) Field(kind FieldKind) (Field, bool) {
 	for _, f := range m.Fields {
 		if f.Kind == kind {
@@ -69,11 +69,10 @@ func (m *Message) Field(kind FieldKind) (Field, bool) {
 	return Field{}, false
 }
 
-// Parse takes apart the message that b begins with and returns its size. version
-// is the connection's protocol level (3, 4, 5), or 0 when it is not known, in
-// which case messages whose form leaves it open are read as 3.1.1, and a
-// SUBSCRIBE or UNSUBSCRIBE that is none as version 5. The error is parsers.ErrCut when
-// the message goes on after b, else a *parsers.Error.
+// Parse parses the message at the start of b and returns its size. version is the connection's protocol level (3,
+// 4 or 5), or 0 if unknown. With 0, an ambiguous message is parsed as 3.1.1, and a SUBSCRIBE or UNSUBSCRIBE that
+// is invalid in 3.1.1 is parsed as version 5. The error is parsers.ErrCut if b ends inside the message, and
+// otherwise a *parsers.Error.
 func Parse(b []byte, version uint8) (Message, int, error) {
 	var f front
 	if bad := parseFront(b, version, &f); bad != ok {
@@ -98,18 +97,16 @@ func Parse(b []byte, version uint8) (Message, int, error) {
 	return Message{Name: f.name, Flags: f.flags, Version: read, Length: f.size, Fields: r.fields}, f.size, nil
 }
 
-// A reader walks over a message and notes its fields. After a fault it stays
-// where it is.
+// A reader parses a message and records its fields. It stops advancing after the first error.
 type reader struct {
 	b      []byte
 	at     int
 	fields []Field
-	quiet  bool // notes no fields
+	quiet  bool // validate only, without recording fields
 	bad    fault
 }
 
-// message reads everything after the fixed header, and returns the version by
-// which it did.
+// message reads everything after the fixed header, and returns the protocol level that it used.
 func (r *reader) message(f *front, version uint8) uint8 {
 	if version != 0 {
 		r.variable(f, version)
@@ -237,15 +234,15 @@ func (r *reader) filters(name Name, v5 bool) {
 		if r.bad != ok {
 			return
 		}
-		// [MQTT-3.8.3-5]; 3.1.1 has but the QoS.
+		// [MQTT-3.8.3-5]. In 3.1.1, the only option is the QoS.
 		if o := r.b[r.at-1]; o&3 == 3 || v5 && (o&0xc0 != 0 || o&0x30 == 0x30) || !v5 && o > 2 {
 			r.bad = faultOptions
 		}
 	}
 }
 
-// reasonAndProperties reads the end of a version 5 message, where either may be
-// left out (3.4.2.1).
+// reasonAndProperties reads the reason code and properties that end a version 5 message. Both are optional
+// (3.4.2.1).
 func (r *reader) reasonAndProperties(name Name) {
 	if r.at < len(r.b) {
 		r.bytes(FieldReason, 1)
@@ -255,7 +252,7 @@ func (r *reader) reasonAndProperties(name Name) {
 	}
 }
 
-// properties reads properties (2.2.2) that stand in the given place.
+// properties reads a property list (2.2.2). place is the message type, which determines the allowed properties.
 func (r *reader) properties(kind FieldKind, place Name) {
 	if r.bad != ok {
 		return
@@ -311,7 +308,7 @@ func (r *reader) note(f Field) {
 	}
 }
 
-// binary reads bytes that have their length in front (1.5.6).
+// binary reads length-prefixed binary data (1.5.6).
 func (r *reader) binary(kind FieldKind) {
 	if r.bad != ok {
 		return

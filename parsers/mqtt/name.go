@@ -2,7 +2,7 @@ package mqtt
 
 import "sheaf/parsers"
 
-// A Name is a message's kind, the control packet type of 2.1.2.
+// A Name is a message's type, the control packet type of 2.1.2.
 type Name uint8
 
 // The control packet types.
@@ -37,16 +37,15 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// The counters that packet identifiers follow. Identifiers that one end of a
-// connection chooses go up in the order in which it sends them; their
-// acknowledgements come back in that order too.
+// These select the per-flow counter from which the codec predicts a packet identifier. A sender's identifiers
+// increase in sending order, and their acknowledgements return in the same order.
 const (
 	counterPublish   = 0
 	counterAck       = 1
 	counterSubscribe = 2
 )
 
-// traits is what a span tells of its kind.
+// traits gives each message type's batching class and the counter that predicts its packet identifier.
 var traits = [16]struct {
 	class   parsers.Class
 	counter uint8
@@ -68,8 +67,7 @@ var traits = [16]struct {
 	AUTH:        {class: parsers.ClassUrgent},
 }
 
-// Protocol describes MQTT to a Registry. Port 8883, MQTT over TLS, is not in it:
-// there is nothing to see.
+// Protocol describes MQTT to a Registry. Port 8883, MQTT over TLS, applies only to decrypted records.
 func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "mqtt",

@@ -3,35 +3,34 @@ package mqtt
 import "sheaf/parsers"
 
 const (
-	// maxGuess is the largest message that a guess may begin with: a wrong one
-	// takes that many bytes for its body.
+	// maxGuess is the largest message that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes as its body.
 	maxGuess = 256 << 10
 
-	// maxChain is how many messages in a row are looked at before they are
-	// believed to go on.
+	// maxChain is the number of consecutive messages that are checked. Any further bytes are assumed to be valid.
 	maxChain = 16
 
-	// resyncBudget bounds the messages that one call of Scan looks at to find a
-	// boundary; one that has much to look at counts for more, by costShift.
+	// resyncBudget limits the candidate messages that one Scan examines to find a boundary. A candidate costs one
+	// extra unit for every 1<<costShift bytes examined.
 	resyncBudget = 512
 	costShift    = 6
 
-	// What a chain of messages must weigh to be believed: in the middle of a
-	// segment, and on any port.
+	// These are the minimum weights of evidence for accepting a message boundary in the middle of a segment, and
+	// for recognising the protocol on any port.
 	insideWeight = 8
 	strongWeight = 10
 
-	exactWeight   = 4 // of ending where the segment does
-	publishWeight = 3 // and one for each of the first eight bytes of its topic
+	exactWeight   = 4 // added if the last message ends exactly at the end of the segment
+	publishWeight = 3 // added per PUBLISH, plus one for each topic byte, up to eight
 	connectWeight = 16
 	connackWeight = 8
-	// A CONNACK without properties is four or five bytes, which PCEP and others
-	// send too: alone it is believed on the port only.
+	// A CONNACK without properties has only four or five bytes, which PCEP and other protocols also send. It
+	// weighs less, so that on its own it is accepted only on an MQTT port.
 	bareWeight = 5
 	bareSize   = 5
 )
 
-// Probe judges whether bytes begin with MQTT messages; see parsers.Protocol.
+// Probe rates how well the start of payload fits MQTT; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	c := weigh(payload, 0, &budget)
@@ -46,9 +45,8 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.None
 }
 
-// resync returns how many bytes of p come before the first message boundary in
-// it, len(p) when there is none. begin says that p begins a segment, which is
-// where messages mostly begin; elsewhere more is asked for.
+// resync returns the offset of the first message boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment. Messages usually start there, so other positions need more evidence.
 func resync(p []byte, version uint8, begin bool, budget *int) int {
 	for i := range p {
 		if !firstByte[p[i]] || !likely(p[i:]) {
@@ -65,23 +63,24 @@ func resync(p []byte, version uint8, begin bool, budget *int) int {
 	return len(p)
 }
 
-// likely rejects, at the cost of two bytes, most of the text and numbers that
-// begin like a PUBLISH: one of less than 256 bytes has a topic of less.
+// likely is a cheap filter that rejects most text and digits that resemble a PUBLISH. If the remaining length fits
+// in one byte, the high byte of the topic length must be 0.
 func likely(p []byte) bool {
 	return Name(p[0]>>4) != PUBLISH || len(p) < 3 || p[1] >= 0x80 || p[2] == 0
 }
 
-// A chain is what can be said of bytes as messages in a row.
+// A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good    bool // nothing speaks against it
-	exact   bool // the last message ends where the bytes do
-	cut     bool // the bytes end before the last message's front does
+	good    bool // no invalid message was found
+	exact   bool // the last message ends exactly at the end of the input
+	cut     bool // the input ends inside the last message's header
 	connect bool // the first message is a CONNECT
-	whole   int  // messages that are wholly there
-	weight  int  // what speaks for it
+	whole   int  // the number of complete messages
+	weight  int  // the total evidence for the protocol
 }
 
-// begins says whether the chain is good enough where a message is expected.
+// begins reports whether there is enough evidence for a position where a message is expected, such as the start of
+// a segment.
 func (c *chain) begins() bool { return c.exact || c.cut || c.weight >= publishWeight }
 
 func weigh(b []byte, version uint8, budget *int) (c chain) {
@@ -121,7 +120,7 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 			c.connect = c.connect || c.whole == 0
 		case CONNACK:
 			switch {
-			case c.whole > 0: // a server begins with it, and has but one
+			case c.whole > 0: // A CONNACK is evidence only as the server's first message.
 			case f.size > bareSize:
 				c.weight += connackWeight
 			default:
@@ -133,7 +132,7 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 			}
 			c.weight += publishWeight + min(f.topicLen, 8)
 		case SUBSCRIBE, UNSUBSCRIBE:
-			if whole { // its topic filters are sound
+			if whole { // Its topic filters have been validated.
 				c.weight += publishWeight + min(f.size-f.body, 8)
 			}
 		case PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK:
@@ -152,15 +151,14 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 	return c
 }
 
-// sound says whether a whole message can be taken apart.
+// wellFormed reports whether a complete message parses without error.
 func sound(message []byte, version uint8, f *front) bool {
 	r := reader{b: message, at: f.fixed, quiet: true}
 	r.message(f, version)
 	return r.bad == ok
 }
 
-// plausible says whether bytes look like a topic that people or programs make
-// up: no control characters and no wildcards.
+// plausible reports whether topic looks like a real topic name, which has no control characters or wildcards.
 func plausible(topic []byte) bool {
 	for _, c := range topic {
 		if c < ' ' || c == 0x7f || c == '+' || c == '#' {

@@ -8,7 +8,7 @@ const (
 	propUser           = 0x26
 )
 
-// propertyKind is how a property's value is written (1.5).
+// propertyKind is the data type of a property's value (1.5).
 type propertyKind uint8
 
 const (
@@ -22,7 +22,7 @@ const (
 	kindPair
 )
 
-// will stands for the will properties, which have a place of their own in 2.2.2.2.
+// will is a pseudo message type for will properties, which the table in 2.2.2.2 lists separately.
 const will = Name(0)
 
 func in(places ...Name) (mask uint16) {
@@ -32,7 +32,7 @@ func in(places ...Name) (mask uint16) {
 	return mask
 }
 
-// properties is table 2-4 of 2.2.2.2: how each is written, and where it may be.
+// properties is table 2-4 of 2.2.2.2: each property's data type, and the message types that may carry it.
 var properties = [0x2b]struct {
 	kind   propertyKind
 	places uint16
@@ -67,8 +67,8 @@ var properties = [0x2b]struct {
 	0x2a: {kindByte, in(CONNACK)},
 }
 
-// propertySize returns the size of the property that b, which is not empty,
-// begins with: its identifier, which is one byte for all there are, and value.
+// propertySize returns the size of the property at the start of b, which must not be empty. The size includes the
+// identifier, which is one byte for all defined properties.
 func propertySize(b []byte) (int, fault) {
 	if int(b[0]) >= len(properties) {
 		return 0, faultPropertyID

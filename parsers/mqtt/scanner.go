@@ -2,9 +2,8 @@ package mqtt
 
 import "sheaf/parsers"
 
-// A Scanner finds MQTT messages in one flow. It remembers, beside the message it
-// is in, at most maxFront bytes of a message whose beginning was cut, and topic
-// aliases.
+// A Scanner finds MQTT messages in one flow. It remembers topic aliases, and buffers at most maxHeader bytes of a
+// header that is split across segments.
 type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
@@ -12,11 +11,11 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
 }
 
-// A framer tells a parsers.Cutter of MQTT.
+// A framer implements parsers.Framer for MQTT.
 type framer struct {
 	parsers.Sized
 	version uint8 // 3, 4, 5, or 0 when unknown
-	frozen  bool  // leaves aliases alone
+	frozen  bool  // true while scanning retransmitted bytes, which must not change aliases
 	aliases *aliases
 }
 
@@ -57,7 +56,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 			return parsers.Complete
 		}
 	} else if f.name == CONNECT {
-		fr.aliases = nil // they last as long as the connection [MQTT-3.3.2-7]
+		fr.aliases = nil // Aliases last only as long as the connection [MQTT-3.3.2-7].
 	}
 	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, f.topicLen)
 	if len(topic) == f.topicLen {
@@ -66,8 +65,8 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	return parsers.Complete
 }
 
-// alias sets the event of a PUBLISH that has a topic alias: the topic is given a
-// number with it, or, when it is empty, had been.
+// alias sets the topic and key of a PUBLISH that has a topic alias. A non-empty topic defines the alias, and an
+// empty one is looked up.
 func (fr *framer) alias(topic []byte, f *front, whole *parsers.Span) {
 	switch {
 	case f.topicLen > 0:
@@ -83,7 +82,7 @@ func (fr *framer) alias(topic []byte, f *front, whole *parsers.Span) {
 	case fr.aliases != nil:
 		turn := fr.aliases.turn
 		if fr.frozen {
-			turn++ // a Scan may follow while the event is still borrowed
+			turn++ // Protect the topic during the next Scan too, when this span may still be in use.
 		}
 		topic = fr.aliases.find(f.alias, turn)
 	}
@@ -92,7 +91,7 @@ func (fr *framer) alias(topic []byte, f *front, whole *parsers.Span) {
 		whole.Event = topic
 		return
 	}
-	number := [3]byte{0, byte(f.alias >> 8), byte(f.alias)} // no topic begins with 0
+	number := [3]byte{0, byte(f.alias >> 8), byte(f.alias)} // No real topic starts with 0, so this cannot collide.
 	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, number[:], len(number))
 }
 

@@ -1,30 +1,24 @@
-// Package mqttsn finds and takes apart the messages of MQTT-SN 1.2, MQTT for
-// sensor networks, over UDP.
+// Package mqttsn parses MQTT-SN 1.2, which is MQTT for sensor networks, over UDP.
 //
-// How it flows: parseFront reads a datagram up to its data. Everything else
-// stands on it:
+// parseHeader reads a datagram up to its data. Three interfaces build on it:
 //
-//   - Scanner, for the data path: one span for a datagram, with its event and
-//     the fields that belong to the flow;
-//   - Parse, for tools and tests: every field of a message with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show MQTT-SN.
+//   - Scanner produces one span per datagram on the data path, with its topic and per-flow fields.
+//   - Parse returns the fields of a message, for tools and tests.
+//   - Layer lets any gopacket program display MQTT-SN.
 //
-// The event of a PUBLISH is its topic ID or its short topic name, two bytes
-// either way; that of a REGISTER, SUBSCRIBE or UNSUBSCRIBE is the topic it names.
-// The field of the flow is the message ID.
+// The topic (Span.Event) of a PUBLISH is its two-byte topic ID or short topic name. That of a REGISTER, SUBSCRIBE
+// or UNSUBSCRIBE is the topic that it names. The only per-flow field is the message ID.
 //
-// A message that a forwarder encapsulated is named as what it is, and its span
-// covers the capsule too.
+// A message that a forwarder has encapsulated is reported as the inner message, and its span includes the
+// encapsulation header.
 //
-// Sections are those of MQTT-SN Protocol Specification, version 1.2.
+// Section numbers refer to the MQTT-SN Protocol Specification, version 1.2.
 //
 // Limitations:
-//   - The specification gives no port. Gateways mostly listen on 1883, 1884 or
-//     10000; the last is other programs' too, and needs a binding.
-//   - Topic IDs are a client's own, other than predefined ones and short names:
-//     the same number can be another topic for another client, and the same
-//     topic has another number. Registrations are not followed.
-//   - On ports that say nothing, MQTT-SN is found by its CONNECT, and by the
-//     REGISTER of a client.
-//   - Version 2.0, which has other fields, and DTLS are other protocols.
+//   - The specification assigns no port. Gateways usually listen on 1883, 1884 or 10000. Other programs also use
+//     10000, so it needs a binding.
+//   - Except for predefined IDs and short names, topic IDs are assigned per client. Registrations are not
+//     tracked, so equal IDs of two clients may be different topics, and one topic may have several IDs.
+//   - On unknown ports, MQTT-SN is recognised only by a CONNECT or a client's REGISTER.
+//   - Version 2.0, which has different fields, and DTLS are not supported.
 package mqttsn

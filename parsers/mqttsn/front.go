@@ -5,8 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// encapsulated is the message type of what forwarders wrap around messages
-// (5.5).
+// encapsulated is the message type of a forwarder's encapsulation header (5.5).
 const encapsulated = 0xfe
 
 // The bits of the flags (5.3.4).
@@ -25,15 +24,15 @@ const (
 	topicShort      = 2
 )
 
-// A place is where a field is. Offsets are from the datagram's first byte.
+// An extent is the position of a field. Offsets are from the datagram's first byte.
 type place struct{ off, len int }
 
 func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
-// A front is what a message tells before its data.
+// A header holds the fields that precede a message's data.
 type front struct {
 	name    Name
-	capsule int   // bytes of the capsule around the message, 0 without one
+	capsule int   // bytes of the forwarder's encapsulation header, or 0
 	flags   uint8 // 0 when there are none
 	topic   int   // offset of the topic ID, 0 when there is none
 	id      int   // offset of the message ID, 0 when there is none
@@ -41,14 +40,14 @@ type front struct {
 	body    int   // offset of the data; the datagram's end when there is none
 }
 
-// parseFront reads a datagram, which is one message, into f, which is zero. Where
-// there is a fault, f.body is about where.
+// parseHeader parses a datagram, which is one message, into hdr, which must be zero. After an error, hdr.body is
+// its approximate offset.
 func parseFront(b []byte, f *front) fault {
 	length, head, bad := lengths(b)
 	if bad != ok {
 		return bad
 	}
-	if b[head] == encapsulated { // the message comes behind the capsule
+	if b[head] == encapsulated { // The message follows the encapsulation header.
 		if length < head+2 || length >= len(b) {
 			return faultCapsule
 		}
@@ -93,7 +92,7 @@ func (f *front) fields(b []byte, at int) fault {
 	switch {
 	case f.name == CONNECT && b[at+1] != 1:
 		return faultProtocol
-	case f.name == DISCONNECT && left != 0 && left != 2: // a duration, or none
+	case f.name == DISCONNECT && left != 0 && left != 2: // The two-byte duration is optional.
 		return faultSize
 	case k.flags != none && f.flags&maskTopicType == maskTopicType:
 		return faultTopicType
@@ -122,8 +121,8 @@ func (f *front) fields(b []byte, at int) fault {
 	return ok
 }
 
-// lengths reads the length of a message (5.2.1) and returns it with the offset of
-// the message type, which is inside b.
+// lengths reads the length field of a message (5.2.1). It also returns the offset of the message type, which is
+// within b.
 func lengths(b []byte) (length, head int, bad fault) {
 	if len(b) < 2 {
 		return 0, 0, faultLength

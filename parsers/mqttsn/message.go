@@ -2,11 +2,11 @@ package mqttsn
 
 import "encoding/binary"
 
-// A Message is one MQTT-SN message taken apart.
+// A Message is one parsed MQTT-SN message.
 type Message struct {
 	Name      Name
-	Forwarded bool   // by a forwarder, in a capsule
-	Flags     uint8  // where there are any
+	Forwarded bool   // a forwarder has encapsulated the message
+	Flags     uint8  // 0 if the message has no flags
 	Topic     uint16 // topic ID, where there is one
 	ID        uint16 // message ID, where there is one
 	Text      string // client ID or topic name
@@ -21,14 +21,13 @@ func (m *Message) QoS() int {
 	return -1
 }
 
-// Dup says whether a PUBLISH or SUBSCRIBE is marked as sent before.
+// Dup reports whether a PUBLISH or SUBSCRIBE has the DUP flag.
 func (m *Message) Dup() bool { return m.Flags&flagDup != 0 }
 
-// Retain says whether a PUBLISH is marked as retained.
+// Retain reports whether a PUBLISH is marked as retained.
 func (m *Message) Retain() bool { return m.Flags&flagRetain != 0 }
 
-// Parse takes apart a message, which is the whole of a datagram and ends where b
-// does. The error is a *parsers.Error.
+// Parse parses b, which must be one whole datagram. The error is a *parsers.Error.
 func Parse(b []byte) (Message, error) {
 	var f front
 	if bad := parseFront(b, &f); bad != ok {

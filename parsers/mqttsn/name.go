@@ -2,7 +2,7 @@ package mqttsn
 
 import "sheaf/parsers"
 
-// A Name is a message's kind: its message type and 1 (5.2.2).
+// A Name identifies a message type. It is the MsgType field plus 1 (5.2.2).
 type Name uint8
 
 // The message types.
@@ -36,25 +36,25 @@ const (
 	WILLMSGRESP   Name = 0x1e
 )
 
-// The counters that message IDs follow. Acknowledgements have those of the other
-// side.
+// These select the per-flow counter from which the codec predicts a message ID. Acknowledgements have their own,
+// because they carry the other side's IDs.
 const (
 	counterPublish   = 0
 	counterAck       = 1
 	counterSubscribe = 2
 )
 
-// A kind is what is known of messages of a name. Offsets are from behind the
-// message type; none is where a field is not there.
+// A kind describes the layout of one message type. Offsets start after the MsgType field, and are none for an
+// absent field.
 type kind struct {
 	name    string
 	flags   int8
 	topic   int8 // topic ID
 	id      int8 // message ID
-	fixed   int8 // bytes before what has no length of its own
+	fixed   int8 // total size of the fixed-size fields
 	rest    rest
 	class   parsers.Class
-	counter uint8 // which the message ID follows
+	counter uint8 // the per-flow counter that predicts the message ID
 }
 
 const none = -1
@@ -65,9 +65,9 @@ type rest uint8
 const (
 	nothing rest = iota
 	data
-	text   // at least a byte
-	client // text that may be missing
-	named  // the topic that the flags tell the type of
+	text   // non-empty text
+	client // an optional client ID
+	named  // a topic name or topic ID, depending on the flags
 )
 
 var kinds = [...]kind{

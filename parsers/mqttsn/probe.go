@@ -2,15 +2,15 @@ package mqttsn
 
 import "sheaf/parsers"
 
-// How much text a CONNECT and a REGISTER must have to be beyond doubt, beside
-// their numbers, which all have to be right.
+// These are the minimum lengths of the client ID in a CONNECT and the topic in a REGISTER for a Strong result. All
+// numeric fields must be valid too.
 const (
 	connectText  = 4
 	registerText = 6
 )
 
-// Probe judges whether a datagram is an MQTT-SN message; see parsers.Protocol.
-// Beyond doubt are a CONNECT, and a REGISTER of a client, whose topic ID is 0.
+// Probe rates how well a datagram fits MQTT-SN; see parsers.Protocol. Only a CONNECT, or a client's REGISTER with
+// topic ID 0, can be Strong.
 func Probe(datagram []byte) parsers.Confidence {
 	var f front
 	if parseFront(datagram, &f) != ok {
@@ -29,7 +29,7 @@ func Probe(datagram []byte) parsers.Confidence {
 	return parsers.Weak
 }
 
-// printable says whether bytes are text without control characters.
+// printable reports whether b is printable ASCII.
 func printable(b []byte) bool {
 	for _, c := range b {
 		if c < ' ' || c >= 0x7f {

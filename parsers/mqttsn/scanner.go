@@ -2,14 +2,14 @@ package mqttsn
 
 import "sheaf/parsers"
 
-// A Scanner finds the MQTT-SN messages of one flow, of which every datagram is
-// one. It implements parsers.Scanner and remembers nothing.
+// A Scanner finds the MQTT-SN messages of one flow, one per datagram. It implements parsers.Scanner and keeps no
+// state.
 type Scanner struct{ protocol parsers.ProtocolID }
 
 // NewScanner returns a scanner for one flow.
 func NewScanner(id parsers.ProtocolID) *Scanner { return &Scanner{protocol: id} }
 
-// Lost implements parsers.Scanner. Datagrams stand alone.
+// Lost implements parsers.Scanner. It does nothing, because datagrams are independent.
 func (s *Scanner) Lost() {}
 
 // Rescan implements parsers.Scanner.
@@ -29,7 +29,7 @@ func (s *Scanner) Scan(dst []parsers.Span, b []byte) []parsers.Span {
 	k := &kinds[f.name]
 	event, n := f.event(b)
 	dst = append(dst, parsers.Span{})
-	sp := &dst[len(dst)-1] // written in place: a Span is large
+	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = len(b)
 	sp.Protocol = s.protocol
 	sp.Name = uint8(f.name)
@@ -37,15 +37,15 @@ func (s *Scanner) Scan(dst []parsers.Span, b []byte) []parsers.Span {
 	sp.Event = event
 	sp.Key = parsers.MessageKey(s.protocol, sp.Name, event, n)
 	sp.Body = f.body
-	// Without a quality of service there is no message ID, and 0 in its place.
+	// At QoS 0 and -1 the message ID is always 0, so it is not a per-flow field.
 	if f.id > 0 && (b[f.id] != 0 || b[f.id+1] != 0) {
 		sp.AddHole(f.id, 2, parsers.HoleBig, k.counter, 1)
 	}
 	return dst
 }
 
-// event returns the event of a message and a length that tells the types of
-// topic IDs apart too.
+// topicKey returns a message's topic and the length to hash with it. The length's high bits hold the type of topic
+// ID, so that different types get different keys.
 func (f *front) event(b []byte) (event []byte, n int) {
 	switch f.name {
 	case PUBLISH:

@@ -1,46 +1,41 @@
-// Package nats finds and takes apart the messages of the NATS client protocol:
-// INFO, CONNECT, PUB, HPUB, SUB, UNSUB, MSG, HMSG, PING, PONG, +OK and -ERR,
-// and what JetStream sends in them.
+// Package nats parses the NATS client protocol: INFO, CONNECT, PUB, HPUB, SUB, UNSUB, MSG, HMSG, PING, PONG, +OK
+// and -ERR, including the JetStream subjects in them.
 //
-// How it flows: parseFront reads a message's control line, as much as tells its
-// kind, length, subject and fields. Everything else stands on it:
+// parseHeader reads a message's control line, which gives its type, length, subject and other fields. Three
+// interfaces build on it:
 //
-//   - Scanner, for the data path: spans for messages that straddle segments, in
-//     any split, without keeping more than a control line;
-//   - Parse, for tools and tests: every field of a message with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show NATS.
+//   - Scanner finds messages on the data path. It handles any split across segments and buffers at most one
+//     control line.
+//   - Parse returns every field of a message with its offset, for tools and tests.
+//   - Layer lets any gopacket program display NATS.
 //
-// A message's event is its subject, with these exceptions, which are made for
-// the sake of comparing messages that differ in whom they go to only:
+// A message's topic (Span.Event) is its subject. The following exceptions let the codec compare messages that
+// differ only in their recipient:
 //
-//   - an inbox (_INBOX.>, or a prefix that begins so) is named by its first
-//     token;
-//   - a JetStream acknowledgement ($JS.ACK.>) is named by its stream. The
-//     consumer and its counters are fields of the flow;
-//   - a SUB or UNSUB has none: subscriptions are mostly each to another subject,
-//     and alike but for it. Subscriptions whose subjects begin with the same token of
-//     several are compared with one another.
+//   - An inbox, which is any subject that starts with _INBOX, is reduced to its first token.
+//   - A JetStream acknowledgement ($JS.ACK.>) is cut off after the stream name. The consumer and its counters
+//     are per-flow fields.
+//   - SUB and UNSUB have no topic, because subscriptions usually differ only in their subject. Subscriptions to
+//     multi-token subjects with the same first token are compared with each other.
 //
-// PING and PONG are keepalives. A client's PING close behind its messages is a flush that
-// somebody waits for: the engine tells so by the time. A server's never is. Who sends in
-// a flow is known from the first operation that only one side has.
+// PING and PONG are keepalives. However, a client's PING right after its messages is a flush that the application
+// waits for, and the engine detects that from the timing. A server's PING is never a flush. A flow's sender is
+// known from the first operation that only one side uses.
 //
-// Fields of the flow are the sid of a MSG, the consumer, consumer sequence and
-// pending count of a JetStream acknowledgement, in a PUB as well as in the reply
-// subject of a MSG, and inboxes where they are the flow's own: the subject of a
-// MSG or SUB and the reply subject of a PUB. The reply subject of a MSG is its
-// requester's and the same for all who get the request, so it is left in the
-// message.
+// The per-flow fields are the sid of a MSG, and the consumer, consumer sequence and pending count of a JetStream
+// acknowledgement subject, whether in a PUB or in the reply subject of a MSG. So are the client's own inboxes: the
+// subject of a MSG or SUB, and the reply subject of a PUB. An inbox in the reply subject of a MSG is not, because
+// it belongs to the requester and is the same for all recipients.
 //
 // Limitations:
-//   - A control line with fields has at most 1024 bytes; INFO, CONNECT and -ERR
-//     may have any length. A message of more than 64 MiB is not one.
-//   - NATS over WebSocket, between servers (RS+, RMSG) and of leaf nodes (LS+,
-//     LMSG) are other protocols; TLS after INFO leaves nothing to see.
-//   - A flow with more than two subscriptions of different numbers shares two
-//     counters among them.
-//   - A span that ends before the control line does has the key of cut lines;
-//     spans from there on have the message's.
-//   - A message that is cut behind its first letter, where that is P or H, has
+//   - A control line with fields may have at most 1024 bytes. INFO, CONNECT and -ERR may have any length.
+//     Payloads of more than 64 MiB are rejected.
+//   - NATS over WebSocket, the route protocol (RS+, RMSG) and the leaf node protocol (LS+, LMSG) are not
+//     supported. After a TLS upgrade, the scanner needs decrypted records.
+//   - All subscriptions of a flow share two counters, so the sids of more than two are predicted worse.
+//   - A span that ends before the control line is complete gets a placeholder key. Later spans get the message's
+//     key.
+//   - If a segment ends after a message's first letter, and that is P or H, the message's type is unknown until
+//     the next segment.
 //     no name until the next segment.
 package nats

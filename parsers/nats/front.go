@@ -7,40 +7,37 @@ import (
 )
 
 const (
-	// maxFront is more than parseFront ever asks for: a control line with fields.
+	// maxHeader is the longest accepted control line with fields, and so the most that parseHeader needs.
 	maxFront = 1024
-	// maxPayload is the largest payload that a server can be told to allow.
+	// maxPayload is the largest payload that a server can be configured to allow.
 	maxPayload = 64 << 20
 	// maxArgs is how many fields an operation has at most.
 	maxArgs = 5
 )
 
-// An arg is a field of a control line: where it is in the message.
+// An arg is the position of one field of a control line.
 type arg struct{ off, len int32 }
 
 func (a arg) of(b []byte) []byte { return b[a.off : a.off+a.len] }
 
-// A front is what the control line of a message tells. Offsets are from the
-// message's first byte.
+// A header holds the parsed control line of a message. Offsets are from the message's first byte.
 type front struct {
 	name    Name
-	size    int // bytes of the whole message, 0 when it ends with a line whose end is not there
-	line    int // bytes of the control line with its end, 0 when that is not there
+	size    int // bytes of the whole message; 0 for an INFO, CONNECT or -ERR whose line is incomplete
+	line    int // bytes of the control line, including its line ending; 0 if it is incomplete
 	body    int // offset of what follows the control line and headers
-	headers int // bytes of the headers
+	headers int // bytes of the NATS/1.0 header block
 
-	args                [1 + maxArgs]arg // fields; the first is none
-	subject, sid, reply uint8            // which of args
+	args                [1 + maxArgs]arg // the fields, from index 1; args[0] stays empty and stands for an absent field
+	subject, sid, reply uint8            // indexes into args
 }
 
-// field returns one of args.
+// field returns the bytes of args[i].
 func (f *front) field(b []byte, i uint8) []byte { return f.args[i].of(b) }
 
-// parseFront reads the control line of a message into f, which is zero. It returns
-// short when it needs more bytes, of which maxFront are always enough and the
-// whole message is too. What it says does not depend on the bytes after those it
-// needs, but for this: where headers and the end of a payload are there, they are
-// looked at.
+// parseHeader parses a message's control line into hdr, which must be zero. It returns short if it needs more
+// bytes; maxHeader bytes or the whole message are always enough. Further bytes matter in only one way: the start
+// of the header block and the payload's final CR LF are validated if b contains them.
 func parseFront(b []byte, f *front) fault {
 	name, n, bad := verb(b)
 	f.name, f.body = name, n
@@ -76,8 +73,8 @@ func parseFront(b []byte, f *front) fault {
 	return f.operation(b, count)
 }
 
-// split finds the fields of a control line, which follow its first n bytes, and the
-// line feed that ends it, if it is there.
+// split finds the fields of a control line, after the verb of n bytes. It returns their number and the offset of
+// the final line feed.
 func (f *front) split(line []byte, n int) (count uint8, end int, bad fault) {
 	for at := n; at < len(line); {
 		switch c := line[at]; {
@@ -108,7 +105,7 @@ func (f *front) split(line []byte, n int) (count uint8, end int, bad fault) {
 	return 0, 0, short
 }
 
-// operation gives the fields of a control line their meaning.
+// operation interprets the fields of a control line according to its verb.
 func (f *front) operation(b []byte, count uint8) fault {
 	least, most := uint8(1), uint8(2) // UNSUB sid [max]
 	switch f.name {
@@ -177,7 +174,7 @@ func (f *front) operation(b []byte, count uint8) fault {
 
 // bare reads an operation that has no fields.
 func (f *front) bare(b []byte, n int) fault {
-	const most = 16 // blanks that anybody would send
+	const most = 16 // the most bytes after the verb, including blanks and the line ending
 	for i := n; i < min(len(b), n+most); i++ {
 		switch {
 		case b[i] == '\n':
@@ -193,8 +190,7 @@ func (f *front) bare(b []byte, n int) fault {
 	return short
 }
 
-// open reads an operation whose line may have any length, so that its end need
-// not be there.
+// unbounded reads INFO, CONNECT or -ERR. Their lines may have any length, so b need not contain the end.
 func (f *front) open(b []byte, n int) fault {
 	at := n
 	for at < len(b) && at < maxFront && blank(b[at]) {
@@ -216,13 +212,12 @@ func (f *front) open(b []byte, n int) fault {
 	return ok
 }
 
-// verb returns the operation that b begins with and its length. Operations may
-// be written in any case.
+// verb returns the operation at the start of b and its length. Operations may be written in any case.
 func verb(b []byte) (Name, int, fault) {
 	if len(b) == 0 {
 		return 0, 0, short
 	}
-	if len(b) >= 4 { // as nearly all are written
+	if len(b) >= 4 { // the fast path for the common verbs in upper case
 		switch string(b[:4]) {
 		case "MSG ":
 			return MSG, 3, ok
@@ -301,7 +296,7 @@ func verb(b []byte) (Name, int, fault) {
 
 func blank(c byte) bool { return c == ' ' || c == '\t' }
 
-// printable says whether b can be a part of a control line, with half of its end.
+// printable reports whether b can be an incomplete control line. It may end with the CR of a CR LF.
 func printable(b []byte) bool {
 	for i, c := range b {
 		if c < ' ' && c != '\t' && !(c == '\r' && i == len(b)-1) {

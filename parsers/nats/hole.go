@@ -6,8 +6,7 @@ import (
 	"sheaf/parsers"
 )
 
-// fields adds the fields of a message that belong to its flow, in the order of
-// their offsets, and returns its event.
+// fields marks a message's per-flow fields in sp, in order of offset, and returns its topic.
 func (f *front) fields(b []byte, sp *parsers.Span) (event []byte) {
 	subject, reply := f.field(b, f.subject), f.field(b, f.reply)
 	switch f.name {
@@ -44,7 +43,7 @@ func (f *front) fields(b []byte, sp *parsers.Span) (event []byte) {
 	return nil
 }
 
-// label returns the part of a subject that names the message.
+// label returns the topic for a subject: the first token of an inbox, and otherwise the whole subject.
 func label(subject []byte) []byte {
 	if isInbox(subject) {
 		if dot := bytes.IndexByte(subject, '.'); dot > 0 {
@@ -54,7 +53,7 @@ func label(subject []byte) []byte {
 	return subject
 }
 
-// addNumber adds a sid, which is mostly a number, else a short text.
+// addNumber marks a sid as a per-flow field. A sid is usually a number, but may be a short text.
 func addNumber(sp *parsers.Span, b []byte, a arg, counter, step uint8) {
 	switch {
 	case parsers.IsDecimal(a.of(b)):
@@ -64,16 +63,16 @@ func addNumber(sp *parsers.Span, b []byte, a arg, counter, step uint8) {
 	}
 }
 
-// isInbox says whether a subject begins like an inbox: with _INBOX, or with a
-// prefix of somebody's own that begins so. It is one when more tokens follow.
+// isInbox reports whether a subject starts with _INBOX, which includes custom inbox prefixes that start that way.
+// The caller checks that more tokens follow.
 func isInbox(s []byte) bool {
 	const prefix = "_INBOX"
 	return len(s) > len(prefix) && s[0] == '_' && string(s[:len(prefix)]) == prefix
 }
 
-// addInbox adds an inbox of the flow's own, if what begins like one is. One that
-// a client makes for all of its requests ends in a token for each of them, which
-// some count up and others draw at random: the latter belongs to the message.
+// addInbox marks the client's own inbox as a per-flow field, unless the subject has only one token. An inbox that
+// is shared by all of a client's requests ends in a per-request token. That token is marked too if it is a number,
+// which is assumed to count up. A random token stays in the body.
 func addInbox(sp *parsers.Span, b []byte, a arg) {
 	s := a.of(b)
 	first := bytes.IndexByte(s, '.')
@@ -96,24 +95,24 @@ func addInbox(sp *parsers.Span, b []byte, a arg) {
 
 const ackPrefix = "$JS.ACK."
 
-// isAck says whether a subject is a JetStream acknowledgement.
+// isAck reports whether a subject is a JetStream acknowledgement.
 func isAck(s []byte) bool {
 	return len(s) > len(ackPrefix) && s[0] == '$' && string(s[:len(ackPrefix)]) == ackPrefix
 }
 
-// addAck adds the fields of a JetStream acknowledgement subject, and returns the
-// part that names it. Its tokens are
+// addAck marks the per-flow fields of a JetStream acknowledgement subject, and returns the subject up to the
+// stream name as its topic. The tokens are
 //
 //	$JS.ACK.[domain.account.]stream.consumer.delivered.stream seq.consumer seq.time.pending[.random]
 //
-// of which the stream sequence and the time are the message's, and the same for
-// every consumer that gets it (ADR-15 of the NATS architecture).
+// The stream sequence and the time are not marked, because they are the same for every consumer of the message
+// (ADR-15 of the NATS architecture).
 func addAck(sp *parsers.Span, b []byte, a arg) (name []byte) {
 	from, end := int(a.off), int(a.off+a.len)
 	b = b[:end]
 	at := from + len(ackPrefix)
 	var k ack
-	if k.read(b, at) != end { // there are not seven tokens
+	if k.read(b, at) != end { // This is not the short form, which has seven tokens after the prefix.
 		if n := bytes.Count(b[at:], []byte{'.'}) + 1; n < 9 || n > 11 {
 			return b[from:]
 		}
@@ -131,15 +130,14 @@ func addAck(sp *parsers.Span, b []byte, a arg) (name []byte) {
 	return b[from:k.stream]
 }
 
-// An ack is where the tokens of a JetStream acknowledgement subject are, from its
-// stream on.
+// An ack holds the token positions of a JetStream acknowledgement subject, from the stream name on.
 type ack struct {
-	stream, consumer int // where they end
+	stream, consumer int // the end offsets of these two tokens
 	numbers          [5]struct{ from, to int }
 }
 
-// read finds the tokens from an offset on, and returns where they end; 0 when they
-// are not what they should be.
+// read finds the tokens from offset at on, and returns the end of the last one. It returns 0 if they do not have
+// the expected form.
 func (k *ack) read(b []byte, at int) (end int) {
 	k.stream = token(b, at)
 	k.consumer = token(b, k.stream+1)
@@ -155,6 +153,5 @@ func (k *ack) read(b []byte, at int) (end int) {
 	return at
 }
 
-// token returns where the token of a subject ends that begins at an offset, and
-// that others follow.
+// token returns the offset of the dot that ends the subject token at b[at:], or len(b).
 func token(b []byte, at int) int { return parsers.TokenEnd(b, at, 0, '.') }

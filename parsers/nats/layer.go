@@ -9,17 +9,16 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It is 1000 and the last three digits of the protocol's port.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. It is 1000 plus the last
+// three digits of the protocol's port.
 const layerNumber = 1222
 
 // LayerTypeNATS is the gopacket layer type of NATS.
 var LayerTypeNATS = parsers.RegisterLayer[Layer](layerNumber, "NATS")
 
-// A Layer is one NATS message as a gopacket layer. A TCP segment with several
-// messages gives as many layers. Messages that straddle segments are decode
-// errors here: gopacket's packets stand alone, and its reassembly is for whoever
-// needs them.
+// A Layer is one NATS message as a gopacket layer. A TCP segment with several gives one layer for each. Messages
+// that are split across segments are decode errors, because gopacket decodes each packet on its own. Use its
+// reassembly package for those.
 //
 // To have gopacket.NewPacket find NATS in TCP, call
 //

@@ -11,7 +11,7 @@ type FieldKind uint8
 
 // The fields.
 const (
-	FieldOptions FieldKind = iota + 1 // the object of an INFO or CONNECT
+	FieldOptions FieldKind = iota + 1 // the JSON object of an INFO or CONNECT
 	FieldError                        // the text of an -ERR
 	FieldSubject
 	FieldSID
@@ -24,23 +24,23 @@ const (
 	FieldPayload
 )
 
-// A Field is a place in a message.
+// A Field is the position of one field in a message.
 type Field struct {
 	Kind     FieldKind
 	Off, Len int // from the message's first byte
 }
 
-// Bytes returns the field's bytes in the message it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the message that it was parsed from.
 func (f Field) Bytes(message []byte) []byte { return message[f.Off : f.Off+f.Len] }
 
-// A Message is one NATS message taken apart.
+// A Message is one parsed NATS message.
 type Message struct {
 	Name   Name
 	Length int // bytes of the whole message
 	Fields []Field
 }
 
-// Field returns the first field of a kind.
+// Field returns the first field with the given kind.
 func (m *Message) Field(kind FieldKind) (Field, bool) {
 	for _, f := range m.Fields {
 		if f.Kind == kind {
@@ -50,7 +50,7 @@ func (m *Message) Field(kind FieldKind) (Field, bool) {
 	return Field{}, false
 }
 
-// Header returns the value of a header, whose name is told in its case.
+// Header returns the value of the header with the given name, which is case-sensitive.
 func (m *Message) Header(message []byte, name string) (Field, bool) {
 	for i, f := range m.Fields[:max(len(m.Fields)-1, 0)] {
 		if f.Kind == FieldHeaderName && string(f.Bytes(message)) == name {
@@ -60,8 +60,8 @@ func (m *Message) Header(message []byte, name string) (Field, bool) {
 	return Field{}, false
 }
 
-// Parse takes apart the message that b begins with and returns its size. The
-// error is parsers.ErrCut when the message goes on after b, else a *parsers.Error.
+// Parse parses the message at the start of b and returns its size. The error is parsers.ErrCut if b ends inside
+// the message, and otherwise a *parsers.Error.
 func Parse(b []byte) (Message, int, error) {
 	var f front
 	if bad := parseFront(b, &f); bad != ok {
@@ -110,8 +110,8 @@ func between(b []byte, left, right arg) arg {
 	return arg{int32(from), int32(len(bytes.TrimRight(rest, " \t\r\n")))}
 }
 
-// headers notes the headers in b[at:end]: a line with the version, lines with a
-// name and a value, and an empty one.
+// headers records the fields of the header block b[at:end]. It consists of a version line, name-value lines and an
+// empty line.
 func (m *Message) headers(b []byte, at, end int) fault {
 	for first := true; at < end; first = false {
 		line := bytes.Index(b[at:end], []byte("\r\n"))

@@ -2,7 +2,7 @@ package nats
 
 import "sheaf/parsers"
 
-// A Name is a message's kind, its operation.
+// A Name is a message's type, its operation.
 type Name uint8
 
 // The operations.
@@ -33,7 +33,7 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// classes say how messages of a kind may wait.
+// classes gives each message type's batching class.
 var classes = [16]parsers.Class{
 	INFO:    parsers.ClassUrgent,
 	CONNECT: parsers.ClassUrgent,
@@ -43,16 +43,16 @@ var classes = [16]parsers.Class{
 	ERR:     parsers.ClassUrgent,
 }
 
-// The counters that numbers follow. The two of sids are told apart by the
-// subject: a flow that has several subscriptions mostly gets along with them.
+// These select the per-flow counter from which the codec predicts a number. A one-bit hash of the subject chooses
+// between the two sid counters, which is usually enough for a flow with several subscriptions.
 const (
 	counterSID      = 0
 	counterOtherSID = 1
-	counterSequence = 2 // of an inbox's replies, or of a JetStream consumer
+	counterSequence = 2 // an inbox's request number, or a JetStream consumer sequence
 	counterPending  = 3
 )
 
-// The counters of texts.
+// These select the per-flow slot from which the codec predicts a text field.
 const (
 	textSID      = 0
 	textInbox    = 1

@@ -7,32 +7,31 @@ import (
 )
 
 const (
-	// maxGuess is the largest message that a guess may begin with: a wrong one
-	// takes that many bytes for its body.
+	// maxGuess is the largest message that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes as its body.
 	maxGuess = 1 << 20
 
-	// maxChain is how many messages in a row are looked at before they are
-	// believed to go on.
+	// maxChain is the number of consecutive messages that are checked. Any further bytes are assumed to be valid.
 	maxChain = 16
 
-	// resyncBudget bounds the messages that one call of Scan looks at to find a
-	// boundary; a long control line counts for more, by costShift.
+	// resyncBudget limits the candidate messages that one Scan examines to find a boundary. A candidate costs one
+	// extra unit for every 1<<costShift bytes of its control line.
 	resyncBudget = 256
 	costShift    = 7
 
-	// What a chain of messages must weigh to be believed: in the middle of a
-	// segment, and on any port.
+	// These are the minimum weights of evidence for accepting a message boundary in the middle of a segment, and
+	// for recognising the protocol on any port.
 	insideWeight = 8
 	strongWeight = 10
 
-	exactWeight   = 4  // of ending where the segment does
-	payloadWeight = 10 // of a payload that ends where its control line says
-	helloWeight   = 16 // of an INFO or CONNECT with the fields of one
-	fieldsWeight  = 5  // of a control line with a subject
-	lightWeight   = 1  // of what other protocols have too, but once
+	exactWeight   = 4  // added if the last message ends exactly at the end of the segment
+	payloadWeight = 10 // added for a payload that ends where its control line says
+	helloWeight   = 16 // added for an INFO or CONNECT with typical JSON fields
+	fieldsWeight  = 5  // added for a control line with a subject
+	lightWeight   = 1  // added at most once, for a message that other protocols also have
 )
 
-// Probe judges whether bytes begin with NATS messages; see parsers.Protocol.
+// Probe rates how well the start of payload fits NATS; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	c := weigh(payload, &budget)
@@ -47,10 +46,8 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.None
 }
 
-// resync returns how many bytes of p come before the first message boundary in
-// it, len(p) when there is none. begin says that p begins a segment, which is
-// where messages mostly begin; elsewhere they follow the end of a line, and more
-// is asked for.
+// resync returns the offset of the first message boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment, where messages usually start. Other positions must follow a line feed, and need more evidence.
 func resync(p []byte, begin bool, budget *int) int {
 	for i := 0; i < len(p); {
 		if (i > 0 || begin) && likely(p[i:]) {
@@ -71,23 +68,24 @@ func resync(p []byte, begin bool, budget *int) int {
 	return len(p)
 }
 
-// likely rejects, at the cost of a few bytes, most of what is no message.
+// likely is a cheap filter that reports whether p can start with a NATS verb.
 func likely(p []byte) bool {
 	_, _, bad := verb(p)
 	return bad != faultVerb
 }
 
-// A chain is what can be said of bytes as messages in a row.
+// A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good   bool // nothing speaks against it
-	exact  bool // the last message ends where the bytes do
-	cut    bool // the bytes end before the last message's control line does
-	proven bool // there is a message that few others could be
-	whole  int  // messages that are wholly there
-	weight int  // what speaks for it
+	good   bool // no invalid message was found
+	exact  bool // the last message ends exactly at the end of the input
+	cut    bool // the input ends inside the last control line
+	proven bool // some message is unlikely to occur in another protocol
+	whole  int  // the number of complete messages
+	weight int  // the total evidence for the protocol
 }
 
-// begins says whether the chain is good enough where a message is expected.
+// begins reports whether there is enough evidence for a position where a message is expected, such as the start of
+// a segment.
 func (c *chain) begins() bool { return c.exact || c.cut || c.weight >= fieldsWeight }
 
 func weigh(b []byte, budget *int) (c chain) {
@@ -143,7 +141,7 @@ func weigh(b []byte, budget *int) (c chain) {
 	return c
 }
 
-// hello says whether the beginning of an object is that of an INFO or CONNECT.
+// hello reports whether b contains a JSON field that is typical of INFO or CONNECT.
 func hello(b []byte) bool {
 	for _, field := range [...]string{`"server_id"`, `"verbose"`, `"pedantic"`, `"max_payload"`} {
 		if bytes.Contains(b, []byte(field)) {

@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers"
 )
 
-// A Scanner finds NATS messages in one flow. It remembers, beside the message it
-// is in, at most maxFront bytes of a message whose control line was cut.
+// A Scanner finds NATS messages in one flow. It buffers at most maxHeader bytes of a control line that is split
+// across segments.
 type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
@@ -15,11 +15,11 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
 }
 
-// A framer tells a parsers.Cutter of NATS.
+// A framer implements parsers.Framer for NATS.
 type framer struct {
 	parsers.ByValue
-	server, client bool // who sends in the flow, as far as is known
-	payload        bool // the message ends with a payload, and so with CR LF
+	server, client bool // the flow's sender; both are false until it is known
+	payload        bool // the current message has a payload, which must end with CR LF
 }
 
 // Front implements parsers.Framer.
@@ -61,7 +61,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 // Rest implements parsers.Framer.
 func (fr *framer) Rest(p []byte, at int, whole *parsers.Span) (n int, v parsers.Outcome) {
 	n = whole.Len - at
-	if whole.Len == 0 { // it ends with its line
+	if whole.Len == 0 { // The message ends at the next line feed.
 		if n = bytes.IndexByte(p, '\n') + 1; n == 0 {
 			return len(p), parsers.NeedMore
 		}
@@ -81,12 +81,11 @@ func (fr *framer) Resync(p []byte, begin bool, budget int) (n, left int) {
 	return n, budget
 }
 
-// ends says whether p can be the end of a payload.
+// ends reports whether p ends with CR LF, or is just the LF.
 func ends(p []byte) bool {
 	return p[len(p)-1] == '\n' && (len(p) < 2 || p[len(p)-2] == '\r')
 }
 
-// root returns the first token of a subject that has several, else nothing: the
-// subscriptions that share it are alike but for a token or two, while those to
-// subjects of one token have each another.
+// root returns the first token of a subject, or nothing if the subject has only one. Subscriptions with the same
+// first token usually differ in only a token or two. Single-token subjects all differ, so they share one key.
 func root(subject []byte) []byte { return subject[:max(bytes.IndexByte(subject, '.'), 0)] }

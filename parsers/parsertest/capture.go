@@ -12,7 +12,8 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// Capture returns the path of an outside capture. It skips the test if the file is missing.
+// Capture returns the path of a capture that is kept outside the repository. It skips the test if the file is
+// missing.
 func Capture(t *testing.T, name string) string {
 	t.Helper()
 	return pcaptest.Outside(t, name)
@@ -42,8 +43,8 @@ func Segments(t *testing.T, path string) (segs []parsers.Segment) {
 	return segs
 }
 
-// Reassemble sorts each connection's TCP segments by sequence number and takes out
-// what was seen before. Connections begin anew at a SYN.
+// Reassemble sorts each connection's TCP segments by sequence number and drops retransmissions. A SYN starts a new
+// connection.
 func Reassemble(segs []parsers.Segment) (sorted []parsers.Segment) {
 	for _, conn := range connections(segs) {
 		slices.SortStableFunc(conn, func(a, b parsers.Segment) int { return int(int32(a.Seq - b.Seq)) })
@@ -62,7 +63,7 @@ func Reassemble(segs []parsers.Segment) (sorted []parsers.Segment) {
 	return sorted
 }
 
-// connections sorts TCP segments by connection and direction.
+// connections groups TCP segments by connection and direction.
 func connections(segs []parsers.Segment) (list [][]parsers.Segment) {
 	newest := map[parsers.FlowKey]int{} // index in list
 	for _, seg := range segs {
@@ -80,8 +81,8 @@ func connections(segs []parsers.Segment) (list [][]parsers.Segment) {
 	return list
 }
 
-// Scan calls span with what each segment is found to hold; the spans have to cover
-// it.
+// Scan scans the segments and calls span for each span. It fails the test unless the spans cover each payload
+// exactly.
 func Scan(t *testing.T, reg *parsers.Registry, segs []parsers.Segment, span func(*parsers.Segment, parsers.Span)) {
 	t.Helper()
 	streams := map[parsers.FlowKey]*parsers.Stream{}
@@ -102,8 +103,8 @@ func Scan(t *testing.T, reg *parsers.Registry, segs []parsers.Segment, span func
 	}
 }
 
-// CapturesOfOthers holds that no other protocol's traffic is taken for a protocol,
-// the captures of which have names that begin with prefix.
+// CapturesOfOthers checks that no capture of another protocol is mistaken for protocol. It skips the protocol's
+// own captures, whose file names start with prefix.
 func CapturesOfOthers(t *testing.T, reg *parsers.Registry, protocol, prefix string) {
 	t.Helper()
 	id, ok := reg.Lookup(protocol)

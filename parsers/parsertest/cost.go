@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers"
 )
 
-// Traffic is what a scanner sees in steady state, by name. Each is scanned again
-// and again as one stream of segments.
+// Traffic holds named samples of steady-state traffic. Each sample is a list of segments, which is scanned
+// repeatedly as one stream.
 type Traffic[B Text] map[string][]B
 
 func (traffic Traffic[B]) payloads(name string) (list [][]byte) {
@@ -17,7 +17,7 @@ func (traffic Traffic[B]) payloads(name string) (list [][]byte) {
 	return list
 }
 
-// NoAllocs holds that scanning traffic allocates nothing.
+// NoAllocs checks that scanning traffic allocates nothing.
 func (traffic Traffic[B]) NoAllocs(t *testing.T, scanner func() parsers.Scanner) {
 	t.Helper()
 	for name := range traffic {
@@ -38,8 +38,7 @@ func (traffic Traffic[B]) NoAllocs(t *testing.T, scanner func() parsers.Scanner)
 	}
 }
 
-// NoAllocsLost holds that looking for a boundary in garbage allocates nothing, nor
-// does probing it.
+// NoAllocsLost checks that resynchronising in garbage and probing it allocate nothing.
 func NoAllocsLost(t *testing.T, s parsers.Scanner, garbage string, probe func([]byte) parsers.Confidence) {
 	t.Helper()
 	spans := make([]parsers.Span, 0, 64)
@@ -53,7 +52,7 @@ func NoAllocsLost(t *testing.T, s parsers.Scanner, garbage string, probe func([]
 	}
 }
 
-// BenchmarkScan is the cost of a span.
+// BenchmarkScan measures the time per span.
 func (traffic Traffic[B]) BenchmarkScan(b *testing.B, scanner func() parsers.Scanner) {
 	for name := range traffic {
 		b.Run(name, func(b *testing.B) {
@@ -73,7 +72,7 @@ func (traffic Traffic[B]) BenchmarkScan(b *testing.B, scanner func() parsers.Sca
 	}
 }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B, scanner func() parsers.Scanner, segments map[string]string) {
 	for name, p := range segments {
 		b.Run(name, func(b *testing.B) {

@@ -1,8 +1,6 @@
-// Package parsertest is what the tests of the protocol packages share: what Parse
-// says of messages that are whole, cut and malformed, what every span has to keep
-// to, the properties of scanners whose input is cut, lost or repeated, the tables of
-// probes and streams, the walk through capture files, and the packets to feed them
-// with. A protocol's tests bring their tables, generators and what is special to it.
+// Package parsertest holds the checks that the tests of all protocol packages share. They cover Parse on whole,
+// truncated and malformed messages, the invariants of spans, scanners under splitting, loss and retransmission,
+// probes, and capture files. Each protocol's tests supply the tables, the generators and any special cases.
 //
 // Only tests import it.
 package parsertest

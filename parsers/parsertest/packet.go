@@ -11,13 +11,13 @@ import (
 	"sheaf/parsers"
 )
 
-// TCPPacket is an IPv4 packet to a TCP port.
+// TCPPacket builds an IPv4 packet to a TCP port.
 func TCPPacket(port uint16, payload string) []byte {
 	tcp := &layers.TCP{SrcPort: 40000, DstPort: layers.TCPPort(port), Seq: 1, Ack: 1, ACK: true, PSH: true, Window: 64}
 	return packet(layers.IPProtocolTCP, tcp, payload)
 }
 
-// UDPPacket is an IPv4 packet to a UDP port.
+// UDPPacket builds an IPv4 packet to a UDP port.
 func UDPPacket(port uint16, payload string) []byte {
 	return packet(layers.IPProtocolUDP, &layers.UDP{SrcPort: 40000, DstPort: layers.UDPPort(port)}, payload)
 }
@@ -38,9 +38,8 @@ func packet(proto layers.IPProtocol, transport interface {
 	return buf.Bytes()
 }
 
-// LayerErrors holds that a cut message and a malformed one are decode errors that
-// say so, and that gopacket hears of the cut. cut is empty where messages are
-// datagrams, which are not cut.
+// LayerErrors checks that a gopacket layer returns the right errors for a truncated and a malformed message, and
+// marks the first as truncated. Pass an empty cut for a datagram protocol, whose messages cannot be truncated.
 func LayerErrors(t *testing.T, layer gopacket.LayerType, cut, malformed string) {
 	t.Helper()
 	if cut != "" {
@@ -55,8 +54,8 @@ func LayerErrors(t *testing.T, layer gopacket.LayerType, cut, malformed string) 
 	}
 }
 
-// LayerParser holds that gopacket decodes all of data into l, again and again, or a
-// payload at its end, and that the layers are of the types that want says.
+// LayerParser checks that a DecodingLayerParser that reuses l consumes all of data, and finds the layer types in
+// want. The last layer may be a gopacket.Payload.
 func LayerParser[P parsers.DecodingLayer[L], L any](t TB, l P, data string, want ...gopacket.LayerType) {
 	t.Helper()
 	var payload gopacket.Payload

@@ -10,8 +10,8 @@ import (
 	"sheaf/parsers"
 )
 
-// Parses holds that parse takes message off the front of bytes, shown as want, and
-// returns what it parsed.
+// Parses checks that parse consumes exactly message when more bytes follow, and that show formats the result as
+// want. It returns the result.
 func Parses[M any, B Text](t TB, parse func([]byte) (M, int, error), show func(M, []byte) string, message B, want string) M {
 	t.Helper()
 	b := append([]byte(message), "what follows"...)
@@ -25,8 +25,7 @@ func Parses[M any, B Text](t TB, parse func([]byte) (M, int, error), show func(M
 	return m
 }
 
-// CutShort holds that parse says of a message that is cut short, anywhere, that it
-// is cut.
+// CutShort checks that parse returns parsers.ErrCut for every proper prefix of message.
 func CutShort[M any, B Text](t TB, parse func([]byte) (M, int, error), message B) {
 	t.Helper()
 	for n := range len(message) {
@@ -36,8 +35,7 @@ func CutShort[M any, B Text](t TB, parse func([]byte) (M, int, error), message B
 	}
 }
 
-// Malformed holds that err is a *parsers.Error that says what is wrong, and returns
-// it.
+// Malformed checks that err is a *parsers.Error with the description what, and returns it.
 func Malformed(t TB, err error, what string) *parsers.Error {
 	t.Helper()
 	var e *parsers.Error
@@ -50,7 +48,7 @@ func Malformed(t TB, err error, what string) *parsers.Error {
 	return e
 }
 
-// Typed holds that err says either that a message is cut or that it is malformed.
+// Typed checks that err wraps exactly one of parsers.ErrCut and parsers.ErrMalformed.
 func Typed(t TB, err error) {
 	t.Helper()
 	if errors.Is(err, parsers.ErrCut) == errors.Is(err, parsers.ErrMalformed) {
@@ -58,8 +56,8 @@ func Typed(t TB, err error) {
 	}
 }
 
-// Names holds that the names of a protocol's messages, from the first to the one
-// before end, are all told, and apart.
+// Names checks that the message types from first up to, but not including, end have distinct, non-empty names, and
+// that end has none.
 func Names[N interface {
 	~uint8
 	fmt.Stringer

@@ -7,14 +7,14 @@ import (
 	"sheaf/parsers"
 )
 
-// Probes are payloads, by name, and how surely they are a protocol's.
+// Probes is a table of payloads and the result that a protocol's probe should give for each.
 type Probes[B Text] []struct {
 	Name    string
 	Payload B
 	Want    parsers.Confidence
 }
 
-// Check holds that probe says of payloads what they are.
+// Check checks that probe gives the expected result for each payload.
 func (probes Probes[B]) Check(t TB, probe func([]byte) parsers.Confidence) {
 	t.Helper()
 	for _, tt := range probes {
@@ -24,9 +24,8 @@ func (probes Probes[B]) Check(t TB, probe func([]byte) parsers.Confidence) {
 	}
 }
 
-// ProbeRandom holds that random bytes are not taken for a protocol, n times. Every
-// other time disguise, if there is one, makes the beginning of the bytes look like
-// something; i is the number of the round.
+// ProbeRandom checks that probe rates none of n random payloads Strong. If disguise is not nil, it edits every
+// second payload to resemble the protocol. i is the index of the payload.
 func ProbeRandom(t *testing.T, n int, probe func([]byte) parsers.Confidence, disguise func(i int, b []byte)) {
 	t.Helper()
 	random := rand.NewChaCha8([32]byte{1})

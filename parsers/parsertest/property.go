@@ -20,8 +20,8 @@ func Pieces[B Text](t *rapid.T, b B) (pieces []B) {
 	return pieces
 }
 
-// AnySplit holds that spans tell the same however a stream is cut. draw draws the
-// stream's messages.
+// AnySplit checks that a scanner finds the same messages however the stream is split into segments. draw generates
+// the stream's messages.
 func (u *Suite[B]) AnySplit(t *testing.T, scanner func() parsers.Scanner, draw func(*rapid.T) []B) {
 	rapid.Check(t, func(t *rapid.T) {
 		list := draw(t)
@@ -34,8 +34,7 @@ func (u *Suite[B]) AnySplit(t *testing.T, scanner func() parsers.Scanner, draw f
 	})
 }
 
-// checkSplit holds that spans of pieces tell the same as those of the whole
-// stream, which is of one message each.
+// checkSplit checks that pieces, the spans of a split stream, agree with whole, which has one span per message.
 func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 	t.Helper()
 	i, end, identified := 0, 0, 0
@@ -64,7 +63,7 @@ func (u *Suite[B]) checkSplit(t TB, whole, pieces []parsers.Span) {
 	}
 }
 
-// checkPiece checks a piece that ends with byte end of its whole message.
+// checkPiece compares the span sp with the span of its whole message. sp ends at offset end of the message.
 func (u *Suite[B]) checkPiece(t TB, sp, whole parsers.Span, end int) {
 	t.Helper()
 	if u.Piece != nil && !u.Piece(sp, whole, end) {
@@ -95,8 +94,8 @@ func (u *Suite[B]) checkPiece(t TB, sp, whole parsers.Span, end int) {
 	}
 }
 
-// checkMask checks the mask of a piece, whose key came before: it has to go on
-// with that of its whole message.
+// checkMask checks a span whose masking key was in an earlier span. It must continue the mask of the whole
+// message, with the right phase.
 func checkMask(t TB, h parsers.Hole, whole parsers.Span) {
 	t.Helper()
 	w := whole.Holes[0]
@@ -105,10 +104,10 @@ func checkMask(t TB, h parsers.Hole, whole parsers.Span) {
 	}
 }
 
-// Loss holds that, whatever segments are missing, come twice or come late, spans
-// cover what there is, and the first message after that which begins a segment is
-// found: the span of m is its, as found says. Messages of which evidence says that
-// the scanner s cannot know them alone are left out.
+// Loss scans a stream with random losses and retransmissions, and checks that the spans cover every segment. It
+// then checks that each message is found when it starts a segment after a loss; found reports whether sp is the
+// right span for m. If evidence is not nil, messages for which it returns false are skipped, because s cannot
+// recognise them on their own.
 func (u *Suite[B]) Loss(t *testing.T, scanner func() parsers.Scanner, draw func(*rapid.T) []B, evidence func(s parsers.Scanner, m B) bool, found func(m B, sp parsers.Span) bool) {
 	rapid.Check(t, func(t *rapid.T) {
 		list := draw(t)
@@ -126,8 +125,8 @@ func (u *Suite[B]) Loss(t *testing.T, scanner func() parsers.Scanner, draw func(
 	})
 }
 
-// Garbage holds that a message about an event is found whole at the end of each
-// stream of pieces, whatever comes before.
+// Garbage checks that each stream ends with one whole span for message, with the given topic, whatever precedes
+// it.
 func (u *Suite[B]) Garbage(t *testing.T, scanner func() parsers.Scanner, message B, event string, streams map[string][]B) {
 	t.Helper()
 	for name, pieces := range streams {
@@ -138,7 +137,7 @@ func (u *Suite[B]) Garbage(t *testing.T, scanner func() parsers.Scanner, message
 	}
 }
 
-// lose scans pieces some of which are missing, come twice or come late.
+// lose scans pieces, randomly dropping some and rescanning others.
 func (u *Suite[B]) lose(t *rapid.T, s parsers.Scanner, pieces []B) {
 	lost := false
 	for _, p := range pieces {
@@ -159,9 +158,9 @@ func (u *Suite[B]) lose(t *rapid.T, s parsers.Scanner, pieces []B) {
 	s.Lost()
 }
 
-// FuzzScan scans b in pieces that lengths are the lengths of: zero is a loss and
-// an odd one is scanned twice. The scanner may carry no more than limit bytes, where
-// carries tells how many they are.
+// FuzzScan scans b in segments of the given lengths. A length of zero simulates a loss, and a segment of odd
+// length is also rescanned. If carries is not nil, it returns the number of bytes that the scanner has buffered,
+// which must not exceed limit.
 func (u *Suite[B]) FuzzScan(t *testing.T, s parsers.Scanner, b B, lengths []byte, carries func() int, limit int) {
 	for i := 0; len(b) > 0; i++ {
 		n := len(b)
@@ -182,13 +181,14 @@ func (u *Suite[B]) FuzzScan(t *testing.T, s parsers.Scanner, b B, lengths []byte
 	}
 }
 
-// whole returns the spans of b when they are of messages.
+// whole scans b in one segment. ok is false if any span is opaque.
 func (u *Suite[B]) whole(t *testing.T, s parsers.Scanner, b B) (spans []parsers.Span, ok bool) {
 	spans = u.ScanAll(t, s, b)
 	return spans, !slices.ContainsFunc(spans, func(sp parsers.Span) bool { return sp.Key == 0 })
 }
 
-// AtBoundary says of scanners whether they take a message for the beginning of one.
+// AtBoundary returns a function that reports whether a scanner is at a message boundary. It finds out by scanning
+// message.
 func AtBoundary[B Text](message B) func(parsers.Scanner) bool {
 	return func(s parsers.Scanner) bool {
 		spans := s.Scan(nil, []byte(message))
@@ -196,8 +196,8 @@ func AtBoundary[B Text](message B) func(parsers.Scanner) bool {
 	}
 }
 
-// FuzzSplit holds that, where b scans as whole messages, it does so when cut. atEnd
-// says whether a scanner is at a boundary.
+// FuzzSplit checks that if b scans as whole messages, it gives the same messages when split at offset at. atEnd
+// reports whether a scanner is at a message boundary.
 func (u *Suite[B]) FuzzSplit(t *testing.T, scanner func() parsers.Scanner, atEnd func(parsers.Scanner) bool, b B, at uint16) {
 	s := scanner()
 	whole, ok := u.whole(t, s, b)
@@ -208,8 +208,8 @@ func (u *Suite[B]) FuzzSplit(t *testing.T, scanner func() parsers.Scanner, atEnd
 	u.checkSplit(t, whole, u.ScanAll(t, scanner(), b[:i], b[i:]))
 }
 
-// FuzzSplitKeys is FuzzSplit for protocols whose bytes can be of other messages
-// when cut: the messages have to end where they did, with the same keys.
+// FuzzSplitKeys is a weaker FuzzSplit, for protocols in which a split can assign bytes to a different message. It
+// checks only that every span that does not end at the split ends where a message did, with the same key.
 func (u *Suite[B]) FuzzSplitKeys(t *testing.T, scanner func() parsers.Scanner, atEnd func(parsers.Scanner) bool, b B, at uint16) {
 	s := scanner()
 	whole, ok := u.whole(t, s, b)

@@ -9,8 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// Shows holds that the spans of pieces, scanned one after another, are shown as
-// want.
+// Shows scans pieces in order and checks that ShowSpans formats their spans as want.
 func (u *Suite[B]) Shows(t TB, s parsers.Scanner, want string, pieces ...B) {
 	t.Helper()
 	if diff := cmp.Diff(want, u.ShowSpans(u.ScanAll(t, s, pieces...), Cat(pieces...))); diff != "" {
@@ -18,16 +17,14 @@ func (u *Suite[B]) Shows(t TB, s parsers.Scanner, want string, pieces ...B) {
 	}
 }
 
-// Streams are streams in pieces, by name, and what their spans are shown as, on
-// lines of their own.
+// Streams is a table of segmented streams and their expected spans, formatted one per line.
 type Streams[B Text] []struct {
 	Name   string
 	Pieces []B
 	Want   string
 }
 
-// Scans holds that the spans of streams are shown as they say, each as a new
-// scanner finds them.
+// Scans checks each stream's spans, using a new scanner for each.
 func (u *Suite[B]) Scans(t *testing.T, scanner func() parsers.Scanner, streams Streams[B]) {
 	for _, tt := range streams {
 		t.Run(tt.Name, func(t *testing.T) {
@@ -36,16 +33,15 @@ func (u *Suite[B]) Scans(t *testing.T, scanner func() parsers.Scanner, streams S
 	}
 }
 
-// AfterLoss are segments that follow a loss, by name, and what their spans are
-// shown as.
+// AfterLoss is a table of segments that follow a loss, and their expected spans.
 type AfterLoss[B Text] []struct {
 	Name    string
 	Segment B
 	Want    string
 }
 
-// Resync holds that a scanner which lost its place behind the bytes before finds in
-// segments what they say, each in the next one.
+// Resync checks recovery from a loss. For each table entry, a new scanner scans before, is told of a gap, and must
+// then find the expected spans in the segment.
 func (u *Suite[B]) Resync(t *testing.T, scanner func() parsers.Scanner, before B, segments AfterLoss[B]) {
 	for _, tt := range segments {
 		t.Run(tt.Name, func(t *testing.T) {
@@ -57,9 +53,9 @@ func (u *Suite[B]) Resync(t *testing.T, scanner func() parsers.Scanner, before B
 	}
 }
 
-// Rescan scans segments, the last of which ends inside a message, and holds that
-// those before it are the same when scanned again, and that nothing scanned again,
-// others included, changes what s goes on with: state returns that, to be compared.
+// Rescan checks the handling of retransmissions. It scans segments, the last of which must end inside a message.
+// Rescanning the earlier segments must give the same spans. No rescan, including those of others, may change the
+// scanner's state, which state returns as a comparable value.
 func (u *Suite[B]) Rescan(t TB, s parsers.Scanner, state func() any, segments []B, others ...B) {
 	t.Helper()
 	whole, cut := segments[:len(segments)-1], segments[len(segments)-1]
@@ -90,7 +86,8 @@ func (u *Suite[B]) rescan(t TB, s parsers.Scanner, p B) []parsers.Span {
 	return spans
 }
 
-// InKey holds that keys of others differ from key, by what the messages differ in.
+// InKey checks that every key in others differs from key. Each is named after the field in which its message
+// differs.
 func InKey(t TB, key uint64, others map[string]uint64) {
 	t.Helper()
 	for name, other := range others {

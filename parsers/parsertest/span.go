@@ -20,32 +20,28 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// A Text is how a protocol's tests write payloads.
+// A Text is the type in which a protocol's tests write payloads.
 type Text interface{ string | []byte }
 
-// A Suite is how the spans of one protocol are checked and shown. Only Name is
-// needed.
+// A Suite configures how one protocol's spans are checked and formatted. Only Name is required.
 type Suite[B Text] struct {
-	// Name tells a message's kind.
+	// Name formats a message type.
 	Name func(uint8) string
-	// Hole tells a hole of a span; field is what is in it, when that is known.
+	// Hole formats a per-flow field. field holds its bytes, if they are known.
 	Hole func(h parsers.Hole, field B) string
-	// Span says whether a span is what the protocol's spans are, besides what
-	// every span has to be.
+	// Span is an additional, protocol-specific check of every span.
 	Span func(parsers.Span) bool
-	// Piece says whether sp can be a piece of whole that ends with its byte end,
-	// besides what every piece has to be.
+	// Piece is an additional check of a span sp that is part of the message whole and ends at its offset end.
 	Piece func(sp, whole parsers.Span, end int) bool
-	// Frames says that a message is of frames: pieces behind its first frame have
-	// bodies of their own, and more holes than there is room for in a span.
+	// Frames is true if a message consists of several frames. Spans after the first frame then have their own body
+	// offsets, and the message may have more than parsers.MaxHoles holes.
 	Frames bool
-	// Datagrams says that no message straddles payloads.
+	// Datagrams is true if messages never cross payload boundaries.
 	Datagrams bool
 }
 
-// TextSuite checks the spans of a protocol whose messages are text: their holes are
-// too, and the first pieces of a message may not know its name yet. name tells a
-// message's kind.
+// TextSuite returns the Suite for a text protocol. Its holes must not be binary numbers, and the first span of a
+// split message may lack the message type. name formats a message type.
 func TextSuite(name func(uint8) string) Suite[string] {
 	return Suite[string]{
 		Name:  name,
@@ -55,15 +51,15 @@ func TextSuite(name func(uint8) string) Suite[string] {
 	}
 }
 
-// Holes says of spans whether all their holes are good.
+// Holes returns a function that reports whether all holes of a span satisfy good.
 func Holes(good func(parsers.Hole) bool) func(parsers.Span) bool {
 	return func(sp parsers.Span) bool {
 		return !slices.ContainsFunc(sp.Holes[:sp.NumHoles], func(h parsers.Hole) bool { return !good(h) })
 	}
 }
 
-// ScanAll scans pieces one after another and checks what every span must keep to.
-// The spans' events are copies.
+// ScanAll scans pieces in order, checks the invariants of every span, and returns the spans with copies of their
+// topics.
 func (u *Suite[B]) ScanAll(t TB, s parsers.Scanner, pieces ...B) (spans []parsers.Span) {
 	t.Helper()
 	for _, p := range pieces {
@@ -77,7 +73,7 @@ func (u *Suite[B]) ScanAll(t TB, s parsers.Scanner, pieces ...B) (spans []parser
 	return spans
 }
 
-// CheckSpans checks the spans of p, which they have to cover.
+// CheckSpans checks that spans are valid and cover p exactly.
 func (u *Suite[B]) CheckSpans(t TB, spans []parsers.Span, p B) {
 	t.Helper()
 	sum := 0
@@ -101,7 +97,7 @@ func (u *Suite[B]) CheckSpans(t TB, spans []parsers.Span, p B) {
 	}
 }
 
-// checkHoles checks the holes of a span of b.
+// checkHoles checks the holes of sp, whose bytes are b.
 func checkHoles(t TB, sp parsers.Span, b string) {
 	t.Helper()
 	at := 0
@@ -134,8 +130,8 @@ func checkHoles(t TB, sp parsers.Span, b string) {
 	}
 }
 
-// ShowSpans writes spans, one a line. They are those of stream, which holes are
-// shown from; it may be empty where Hole does not look at the field.
+// ShowSpans formats spans, one per line. It reads the values of holes from stream, which may be empty if
+// Suite.Hole ignores them.
 func (u *Suite[B]) ShowSpans(spans []parsers.Span, stream B) string {
 	var s strings.Builder
 	for _, sp := range spans {
@@ -164,14 +160,14 @@ func (u *Suite[B]) show(s *strings.Builder, sp parsers.Span, b B) {
 	s.WriteByte('\n')
 }
 
-// Show writes spans as ShowSpans does, without what is in the holes.
+// Show is like ShowSpans, but omits the values of holes.
 func (u *Suite[B]) Show(spans []parsers.Span) string {
 	var unknown B
 	return u.ShowSpans(spans, unknown)
 }
 
-// ShowField tells a hole by what is in it: #COUNTER=TEXT for numbers, with a +
-// where they count up, and @COUNTER=TEXT for texts.
+// ShowField formats a hole as #COUNTER=VALUE for a number, with a leading + if it counts up, or as @COUNTER=VALUE
+// for text.
 func ShowField(h parsers.Hole, field string) string {
 	sign := "#"
 	if h.Kind == parsers.HoleText {

@@ -5,8 +5,8 @@ import "strings"
 // maxCommand is the longest name that is looked up.
 const maxCommand = 32
 
-// commands are the names of the server's commands, in lower case. Subcommands
-// follow their command as a word of their own and are not here.
+// commands maps the lower-case names of the built-in Redis commands to their message types. Subcommands are
+// separate words, and are not listed.
 var commands = func() map[string]Name {
 	m := make(map[string]Name)
 	for _, word := range strings.Fields(`
@@ -38,13 +38,12 @@ var commands = func() map[string]Name {
 	return m
 }()
 
-// command returns the kind of a command, 0 when there is none of that name.
-// Names may be written in any case.
+// command returns the message type of a command name in any case, or 0 if it is unknown.
 func command(word []byte) Name {
 	if len(word) > maxCommand {
 		return 0
 	}
-	switch string(word) { // those that there are many of
+	switch string(word) { // the fast path for the most frequent commands
 	case "PUBLISH", "publish":
 		return PUBLISH
 	case "SPUBLISH", "spublish":
@@ -66,7 +65,7 @@ func command(word []byte) Name {
 	return commands[string(lower[:len(word)])]
 }
 
-// nameable says whether a word could be the name of a command.
+// nameable reports whether a word could be the name of a command.
 func nameable(word []byte) bool {
 	for _, c := range word {
 		if (c|0x20 < 'a' || c|0x20 > 'z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-' {
@@ -76,7 +75,7 @@ func nameable(word []byte) bool {
 	return len(word) > 0 && len(word) <= maxCommand && word[0]|0x20 >= 'a' && word[0]|0x20 <= 'z'
 }
 
-// push returns the kind of a push, 0 when it is any other.
+// push returns the message type of a pub/sub push by its first element, or 0 if it is unknown.
 func push(word []byte) Name {
 	switch string(word) {
 	case "message":
@@ -97,7 +96,7 @@ func push(word []byte) Name {
 		return PUnsubscribed
 	case "sunsubscribe":
 		return SUnsubscribed
-	case "pong": // instead of +PONG while there are subscriptions, in RESP2
+	case "pong": // In RESP2, a subscribed connection gets this instead of +PONG.
 		return Pong
 	}
 	return 0

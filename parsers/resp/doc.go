@@ -1,34 +1,30 @@
-// Package resp finds and takes apart the messages of RESP2 and RESP3, the
-// protocol of Redis and of those who speak like it: commands, as arrays and
-// inline, their replies, and what pub/sub and streams push.
+// Package resp parses RESP2 and RESP3, the protocol of Redis and compatible servers. It covers array and inline
+// commands, their replies, pub/sub pushes and streams.
 //
-// How it flows: a walker finds where a value ends, whatever it is made of, and
-// parseFront reads its first elements, which tell what it is about. Everything
-// else stands on the two:
+// A walker finds the end of any value, and parseHeader reads a value's first elements to find its type and topic.
+// Three interfaces build on them:
 //
-//   - Scanner, for the data path: spans for messages that straddle segments, in
-//     any split, without keeping more than a few hundred bytes;
-//   - Parse, for tools and tests: every element of a message with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show RESP.
+//   - Scanner finds messages on the data path. It handles any split across segments and buffers at most a few
+//     hundred bytes.
+//   - Parse returns every element of a message with its offset, for tools and tests.
+//   - Layer lets any gopacket program display RESP.
 //
-// A message's event is the channel of what has one (PUBLISH, SUBSCRIBE, message,
-// pmessage, ...), the key of what belongs to a stream (XADD, XACK, XREAD and the
-// reply to it), the kind of any other push, and the command of any other
-// command. Other replies have none: they are told apart by their type.
+// The topic (Span.Event) of a pub/sub message (PUBLISH, SUBSCRIBE, message, pmessage, ...) is its channel. That of
+// a stream message (XADD, XACK, XREAD and its reply) is the stream's key. For any other push it is the push's
+// kind, and for any other command it is the command's name. Other replies have no topic, and are distinguished by
+// their type.
 //
-// Fields of the flow are the count that confirms a subscription and the consumer
-// of an XREADGROUP.
+// The per-flow fields are the count in a subscription confirmation and the consumer name in an XREADGROUP.
 //
 // Limitations:
-//   - An array of strings is a command where its first string is the name of one
-//     and the flow has not been seen to hold replies. Commands of modules are
-//     known in flows in which a command of the server's was seen.
-//   - Of a message the first 512 bytes tell what it is about. A channel or key
-//     of more than 256 bytes gives a key but no event.
-//   - Streamed strings and aggregates of RESP3, whose length is "?", are not
-//     understood; no server sends them.
-//   - After a loss in the middle of a large reply the next command or push is
-//     found, or the next segment that begins with a value and ends with one.
-//   - TLS leaves nothing to see, nor does the replication stream after PSYNC,
-//     in the beginning: an RDB file has no line end behind it.
+//   - An array of strings counts as a command if its first string is a command name and the flow is not known to
+//     carry replies. Module commands are recognised only after a built-in command was seen in the flow.
+//   - Only the first 512 bytes of a message are searched for its topic. A channel or key of more than 256 bytes
+//     is hashed into the span's key, but not reported as a topic.
+//   - The streamed strings and aggregates of RESP3, whose length is "?", are not supported. No server sends
+//     them.
+//   - After a loss in the middle of a large reply, scanning resumes at the next command or push, or at the next
+//     segment that consists of whole values.
+//   - The package does not decrypt TLS. The start of the replication stream after PSYNC is opaque, because its
+//     RDB file is not followed by a line ending.
 package resp

@@ -6,29 +6,28 @@ import (
 	"sheaf/parsers"
 )
 
-// maxFront is how far parseFront ever looks.
+// maxHeader is the number of bytes at the start of a message that parseHeader examines.
 const maxFront = 512
 
-// A front is what the beginning of a message tells. Offsets are from the
-// message's first byte.
+// A header describes the start of a message. Offsets are from the message's first byte.
 type front struct {
 	name     Name
 	inline   bool
-	event    int // offset of the event, 0 when there is none
+	event    int // offset of the topic, or 0
 	eventLen int
-	body     int // offset of what follows it
+	body     int // offset of what follows the topic
 	side     side
 	hole     hole
 
-	// How far the elements were found to be whole, 0 when not even the first:
-	// the walker need not go there again.
+	// to is the offset up to which the elements have been validated, or 0. The search for the end of the message
+	// continues from there.
 	to     int
-	left   int // elements still to come there
+	left   int // elements that remain after offset to
 	proofs int
 }
 
-// A hole is a field of the flow: where it is in the message, and what follows. Its
-// len is 0 when there is none.
+// A hole is the position, encoding and predicting counter of a message's per-flow field. len is 0 if the message
+// has none.
 type hole struct {
 	off           int
 	len           uint8
@@ -36,11 +35,9 @@ type hole struct {
 	counter, step uint8
 }
 
-// parseFront reads the beginning of a message into f, which is zero. It returns
-// short when it
-// needs more bytes, of which maxFront are always enough and the whole message is
-// too. What it says does not depend on the bytes after those it needs. from is
-// the side that is known to send in the flow.
+// parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
+// maxHeader bytes or the whole message are always enough. Further bytes never change the result. from is the
+// flow's sender, if known.
 func parseFront(b []byte, from side, f *front) fault {
 	if len(b) == 0 {
 		return short
@@ -79,7 +76,8 @@ func parseFront(b []byte, from side, f *front) fault {
 	return ok
 }
 
-// plain returns the kind of a reply by its type.
+// replyName returns the message type for a RESP type byte. It returns 0 for types that need further parsing, and
+// for inline commands.
 func plain(c byte) Name {
 	switch c {
 	case '-', '!':
@@ -106,7 +104,7 @@ func plain(c byte) Name {
 	return 0
 }
 
-// aggregate reads an array, a push or a map as far as what it is about.
+// aggregate reads an array, a push or a map as far as its topic.
 func (f *front) aggregate(b []byte, from side) fault {
 	h, at, bad := element(b)
 	if bad != ok {
@@ -163,7 +161,7 @@ func (f *front) aggregate(b []byte, from side) fault {
 		return ok
 	}
 	if from != server {
-		if h.n > 1 { // a command's words are all strings
+		if h.n > 1 { // All arguments of a command are bulk strings.
 			switch {
 			case next >= maxFront:
 			case next >= len(b):
@@ -181,7 +179,7 @@ func (f *front) aggregate(b []byte, from side) fault {
 			return f.command(b, next, h.n, COMMAND, word)
 		}
 	}
-	f.side = from // by chance it is a command nobody knows
+	f.side = from // This may be a reply or an unknown command, so it does not reveal the sender.
 	return ok
 }
 
@@ -202,7 +200,7 @@ func (f *front) push(b []byte, at int, name Name) fault {
 	switch {
 	case bad == short:
 		return short
-	case bad != ok: // UNSUBSCRIBE of nothing has a null
+	case bad != ok: // The reply to an UNSUBSCRIBE without subscriptions has a null channel.
 		return ok
 	}
 	if bad = f.about(b, event); bad != ok || f.event == 0 {
@@ -218,7 +216,7 @@ func (f *front) push(b []byte, at int, name Name) fault {
 	return f.payload(b, next)
 }
 
-// payload reads the head of the last element.
+// payload reads the length of the last element, which is the message's body.
 func (f *front) payload(b []byte, at int) fault {
 	s, next, bad := text(b, at)
 	switch bad {
@@ -231,7 +229,8 @@ func (f *front) payload(b []byte, at int) fault {
 	return ok
 }
 
-// pass notes that the element which ends at next is whole, if it is there.
+// validate checks the CR LF of the string that ends at next, and records the progress in hdr. It does nothing if b
+// ends earlier.
 func (f *front) pass(b []byte, next int) fault {
 	if len(b) < next || f.left == 0 {
 		return ok
@@ -245,17 +244,17 @@ func (f *front) pass(b []byte, next int) fault {
 	return ok
 }
 
-// ends says whether a string that ends before next, with its line end, does.
+// ends reports whether the two bytes before next are CR LF.
 func ends(b []byte, next int) bool { return b[next-2] == '\r' && b[next-1] == '\n' }
 
-// count reads the number of subscriptions that confirms one.
+// count reads the number of subscriptions in a subscribe or unsubscribe confirmation.
 func (f *front) count(b []byte, at int) fault {
 	switch {
 	case far(at):
 		return ok
 	case at >= len(b):
 		return short
-	case b[at] == '$': // it is a command in lower case
+	case b[at] == '$': // A string here means that this is a command in lower case, not a confirmation.
 		f.name -= Subscribed - SUBSCRIBE
 		f.side = client
 		return ok
@@ -278,7 +277,7 @@ func (f *front) count(b []byte, at int) fault {
 	return ok
 }
 
-// command reads a command from its second element on. n is how many it has.
+// command reads a command from its second element on. n is the total number of elements.
 func (f *front) command(b []byte, at, n int, name Name, word span) fault {
 	f.name, f.body = name, at
 	if name.ofConnection() {
@@ -314,7 +313,7 @@ func (f *front) command(b []byte, at, n int, name Name, word span) fault {
 	return ok
 }
 
-// read looks for the first stream of an XREAD or XREADGROUP, and the consumer.
+// read finds the first stream key of an XREAD or XREADGROUP, and the consumer name of the latter.
 func (f *front) read(b []byte, at, n int) fault {
 	streams := false
 	for i := 1; i < n; i++ {
@@ -338,7 +337,7 @@ func (f *front) read(b []byte, at, n int) fault {
 			return short
 		}
 		if f.name == XREADGROUP && i == 3 && next-2-(at+1) <= parsers.MaxHoleText {
-			// with its length, which may be another for others
+			// The per-flow field includes the length prefix, because consumer names differ in length.
 			f.hole = hole{at + 1, uint8(next - 2 - (at + 1)), parsers.HoleText, textConsumer, 0}
 		}
 		if bad = f.pass(b, next); bad != ok {
@@ -351,7 +350,8 @@ func (f *front) read(b []byte, at, n int) fault {
 	return ok
 }
 
-// about makes a string the event, when it is there as far as it counts.
+// setTopic makes the string s the topic. It returns short until b has the part that is hashed, and clears the
+// topic if that part extends beyond maxHeader.
 func (f *front) about(b []byte, s span) fault {
 	counts := min(s.len, parsers.MaxKeyEvent)
 	switch {

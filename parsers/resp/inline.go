@@ -2,8 +2,8 @@ package resp
 
 import "bytes"
 
-// line reads an inline command: words with blanks between them, some in quotes,
-// on a line that need not have a carriage return.
+// line reads an inline command: a line of words that are separated by blanks and may be quoted. The carriage
+// return is optional.
 func (f *front) line(b []byte, from side) fault {
 	f.inline = true
 	f.side = client
@@ -44,7 +44,7 @@ func (f *front) line(b []byte, from side) fault {
 	if f.name.ofConnection() {
 		return ok
 	}
-	f.eventLen = n // at offset 0: of the command itself
+	f.eventLen = n // By default the topic is the command name, at offset 0.
 	switch f.name {
 	case COMMAND, XREAD, XREADGROUP:
 		return ok
@@ -52,7 +52,7 @@ func (f *front) line(b []byte, from side) fault {
 	return f.word(b, n)
 }
 
-// word makes the next word of an inline command the event.
+// word makes the next word of an inline command the topic.
 func (f *front) word(b []byte, at int) fault {
 	b = b[:min(len(b), maxFront)]
 	for at < len(b) && (b[at] == ' ' || b[at] == '\t') {

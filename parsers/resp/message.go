@@ -8,27 +8,27 @@ type FieldKind uint8
 // The fields.
 const (
 	FieldHead    FieldKind = iota + 1 // the number of elements of an aggregate
-	FieldElement                      // any string, number or line but these:
+	FieldElement                      // any string, number or line that has no more specific kind
 	FieldWord                         // a command's name, or a push's kind
 	FieldEvent                        // the channel or key
-	FieldPayload                      // of a PUBLISH or a message
-	FieldNull                         // a string or array that RESP2 says is none
+	FieldPayload                      // the payload of a PUBLISH or a pushed message
+	FieldNull                         // a RESP2 null string or null array
 	FieldLine                         // what follows the name of an inline command
 )
 
-// A Field is a place in a message. Strings and numbers are without their type,
-// length and line end.
+// A Field is the position of one element in a message. It excludes the type byte, the length prefix and the line
+// ending.
 type Field struct {
 	Kind     FieldKind
-	Type     byte // by which RESP writes it, '$' for a string; 0 in inline commands
-	Depth    int  // aggregates around it
+	Type     byte // the RESP type byte, such as '$' for a string; 0 in inline commands
+	Depth    int  // the number of enclosing aggregates
 	Off, Len int  // from the message's first byte
 }
 
-// Bytes returns the field's bytes in the message it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the message that it was parsed from.
 func (f Field) Bytes(message []byte) []byte { return message[f.Off : f.Off+f.Len] }
 
-// A Message is one RESP message taken apart.
+// A Message is one parsed RESP message.
 type Message struct {
 	Name   Name
 	Inline bool
@@ -36,7 +36,7 @@ type Message struct {
 	Fields []Field
 }
 
-// Field returns the first field of a kind.
+// Field returns the first field with the given kind.
 func (m *Message) Field(kind FieldKind) (Field, bool) {
 	for _, f := range m.Fields {
 		if f.Kind == kind {
@@ -46,10 +46,9 @@ func (m *Message) Field(kind FieldKind) (Field, bool) {
 	return Field{}, false
 }
 
-// Parse takes apart the message that b begins with and returns its size. It
-// cannot know which side sends: an array of strings is a command when its first
-// is the name of one. The error is parsers.ErrCut when the message goes on after b,
-// else a *parsers.Error.
+// Parse parses the message at the start of b and returns its size. It does not know the sender, so an array of
+// strings counts as a command if its first string is a command name. The error is parsers.ErrCut if b ends inside
+// the message, and otherwise a *parsers.Error.
 func Parse(b []byte) (Message, int, error) {
 	var f front
 	bad := parseFront(b, unknown, &f)
@@ -72,9 +71,9 @@ func Parse(b []byte) (Message, int, error) {
 	return m, n, nil
 }
 
-// list notes the elements of a message that the walker has been over.
+// list records the elements of a message that has already been validated.
 func (m *Message) list(b []byte, f *front) {
-	end := func(from int) int { // of a line
+	end := func(from int) int { // returns the end of the line
 		for i := from; ; i++ {
 			if b[i] == '\n' {
 				if i > from && b[i-1] == '\r' {

@@ -2,13 +2,13 @@ package resp
 
 import "sheaf/parsers"
 
-// A Name is a message's kind.
+// A Name is a message's type.
 type Name uint8
 
-// The kinds: commands are in upper case, pushes in lower case, and
-// other replies are what their type is called.
+// These are the message types. Commands are in upper case and pushes in lower case. Other replies are named after
+// their RESP type.
 const (
-	COMMAND Name = iota + 1 // any but these:
+	COMMAND Name = iota + 1 // any command that is not listed here
 	PUBLISH
 	SPUBLISH
 	SUBSCRIBE
@@ -26,7 +26,7 @@ const (
 	AUTH
 	QUIT
 	RESET
-	Empty // an inline command without a word
+	Empty // an empty inline command
 
 	Msg
 	PMsg
@@ -37,7 +37,7 @@ const (
 	Unsubscribed
 	PUnsubscribed
 	SUnsubscribed
-	Push // any but these
+	Push // any push that is not listed here
 
 	OK
 	Pong
@@ -74,21 +74,20 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// ofConnection says whether commands of the name are about the connection, and so
-// of no event.
+// ofConnection reports whether n is a connection-level command, such as PING or AUTH. These have no topic.
 func (n Name) ofConnection() bool { return n >= PING && n <= RESET }
 
-// classes say how messages of a kind may wait.
+// classes gives each message type's batching class.
 var classes = [64]parsers.Class{
 	PING: parsers.ClassPing, HELLO: parsers.ClassUrgent, AUTH: parsers.ClassUrgent, QUIT: parsers.ClassUrgent,
 	RESET: parsers.ClassUrgent, Empty: parsers.ClassUrgent, Pong: parsers.ClassPong,
 	Failed:  parsers.ClassUrgent,
 	XACK:    parsers.ClassAck,
 	OK:      parsers.ClassAck,
-	Integer: parsers.ClassAck, // of a PUBLISH above all
+	Integer: parsers.ClassAck, // usually the reply to a PUBLISH
 }
 
-// A side says which end of a connection sends in a flow.
+// A side identifies the sender of a flow.
 type side uint8
 
 const (
@@ -97,13 +96,13 @@ const (
 	server
 )
 
-// The counters of numbers, and of texts.
+// These select the per-flow counter from which the codec predicts the subscription count and the consumer name.
 const (
 	counterSubscriptions = 0
 	textConsumer         = 1
 )
 
-// Protocol describes RESP to a Registry, under the name of who made it.
+// Protocol describes RESP to a Registry, under the name "redis".
 func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "redis",

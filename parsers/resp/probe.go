@@ -7,27 +7,26 @@ import (
 )
 
 const (
-	// maxGuess is the largest string that a guess may begin with: a wrong one
-	// takes that many bytes.
+	// maxGuess is the largest string that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes.
 	maxGuess = 4 << 20
 
-	// maxChain is how many messages in a row are looked at before they are
-	// believed to go on.
+	// maxChain is the number of consecutive messages that are checked. Any further bytes are assumed to be valid.
 	maxChain = 16
 
-	// resyncBudget bounds the messages that one call of Scan looks at to find a
-	// boundary; a long one counts for more, by costShift.
+	// resyncBudget limits the candidate messages that one Scan examines to find a boundary. A candidate costs one
+	// extra unit for every 1<<costShift bytes.
 	resyncBudget = 256
 	costShift    = 8
 
-	strongWeight = 10 // of a chain of messages to be believed on any port
-	exactWeight  = 4  // of ending where the segment does
-	namedWeight  = 10 // of a command or push, with the strings it is made of
-	lightWeight  = 2  // of what other protocols have too, but once
-	stringLength = 8  // bytes of a string whose end is no chance
+	strongWeight = 10 // the minimum evidence for recognising RESP on any port
+	exactWeight  = 4  // added if the last message ends exactly at the end of the segment
+	namedWeight  = 10 // added for a command or push with correctly terminated strings
+	lightWeight  = 2  // added at most once, for a message that other protocols also have
+	stringLength = 8  // a correctly terminated string of this length is extra evidence
 )
 
-// Probe judges whether bytes begin with RESP messages; see parsers.Protocol.
+// Probe rates how well the start of payload fits RESP; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	c := weigh(payload, unknown, &budget)
@@ -40,10 +39,9 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.Weak
 }
 
-// resync returns how many bytes of p come before the first message boundary in
-// it, len(p) when there is none. begin says that p begins a segment, which is
-// where messages mostly begin; elsewhere, where elements of a reply look like
-// messages, only commands and pushes are.
+// resync returns the offset of the first message boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment, where messages usually start. At other positions only commands and pushes are accepted,
+// because the elements of a large reply also look like messages.
 func resync(p []byte, from side, begin bool, budget *int) int {
 	for i := 0; i < len(p); {
 		first := begin && i == 0
@@ -65,20 +63,20 @@ func resync(p []byte, from side, begin bool, budget *int) int {
 	return len(p)
 }
 
-// A chain is what can be said of bytes as messages in a row.
+// A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good   bool // nothing speaks against it
-	exact  bool // the last message ends where the bytes do
-	cut    bool // the bytes end before the last message does
-	named  bool // the first message is a command, not inline, or a push
+	good   bool // no invalid message was found
+	exact  bool // the last message ends exactly at the end of the input
+	cut    bool // the input ends inside the last message
+	named  bool // the first message is an array command, a push or a stream reply
 	first  bool // the first message is an aggregate, or +OK
-	whole  int  // messages that are wholly there
-	proofs int  // strings that end where they should
-	weight int  // what speaks for it
+	whole  int  // the number of complete messages
+	proofs int  // bulk strings whose CR LF is where their length says
+	weight int  // the total evidence for the protocol
 }
 
-// begins says whether the chain is good enough where a message is expected. Many
-// small replies in a row are more likely elements of a large one.
+// begins reports whether there is enough evidence for a position where a message is expected, such as the start of
+// a segment. Many small values in a row are more likely to be the elements of one large reply.
 func (c *chain) begins() bool { return c.exact || c.cut && c.whole < maxChain || c.first }
 
 func weigh(b []byte, from side, budget *int) (c chain) {
@@ -142,8 +140,7 @@ func weigh(b []byte, from side, budget *int) (c chain) {
 	return c
 }
 
-// inlineText says whether a line could be typed by somebody, and is not the
-// first of an HTTP request.
+// inlineText reports whether a line is printable and is not an HTTP request line.
 func inlineText(b []byte) bool {
 	for _, c := range b {
 		if c < ' ' && c != '\t' && c != '\r' && c != '\n' {

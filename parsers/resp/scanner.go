@@ -6,35 +6,34 @@ import (
 	"sheaf/parsers"
 )
 
-// state is where a Scanner stands between two calls of Scan.
+// state is a Scanner's position in the flow between two calls of Scan.
 type state uint8
 
 const (
-	boundary state = iota // the next byte begins a message
-	inFront               // inside a message whose beginning is in carry, not enough of it
-	inBody                // inside a message whose front is known
-	lost                  // anywhere
+	boundary state = iota // The next byte starts a message.
+	inFront               // The message's header is incomplete, and is being buffered.
+	inBody                // The message's header has been parsed, and more of it follows.
+	lost                  // The position is unknown, so the scanner must resynchronise.
 )
 
-// A Scanner finds RESP messages in one flow. It implements parsers.Scanner and
-// remembers, beside the message it is in and who sends in the flow, at most
-// maxFront bytes of a message whose beginning was cut.
+// A Scanner finds RESP messages in one flow. It implements parsers.Scanner. It remembers the flow's sender, and
+// buffers at most maxHeader bytes of a header that is split across segments.
 type Scanner struct {
 	protocol parsers.ProtocolID
 	state    state
 	side     side
-	frozen   bool // leaves carry alone
+	frozen   bool // true during Rescan, which must not overwrite carry
 
-	// The message that the flow is in.
+	// These fields describe the current message.
 	name   Name
-	at     int // bytes of it that were seen
+	at     int // bytes of the message seen so far
 	body   int // offset of the body
 	key    uint64
 	hole   hole
 	walker walker
 
-	carry []byte // owned: the bytes seen of a message in inFront
-	event []byte // owned and never overwritten: the event of the last front that was cut
+	carry []byte // owned: the bytes seen so far, while the header is incomplete
+	event []byte // owned and never overwritten: the topic of the last split header
 }
 
 // NewScanner returns a scanner at a message boundary.
@@ -75,8 +74,8 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 	return dst
 }
 
-// first scans a message from its first byte. It takes no byte, and is lost, when
-// there is no message.
+// first scans a message from its first byte, and returns the number of bytes consumed. If p does not start with a
+// valid message, it consumes nothing and the state becomes lost.
 func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	s.at = 0
 	var f front
@@ -102,7 +101,7 @@ func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	return s.span(dst, n, done, event), n
 }
 
-// resume goes on with a message.
+// resume continues a message that began in an earlier segment.
 func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	n, done, bad := s.walker.walk(p)
 	if bad == ok && s.state == inFront {
@@ -110,7 +109,7 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 		var f front
 		switch bad = parseFront(s.carry, s.side, &f); bad {
 		case ok:
-			// The event is copied, because the next message in the segment can overwrite carry.
+			// The topic is copied, because the next message in the segment can overwrite carry.
 			if event := s.enter(s.carry, &f); !bytes.Equal(event, s.event) {
 				s.event = bytes.Clone(event)
 			}
@@ -118,7 +117,7 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 			dst[len(dst)-1].Front = parsers.FrontResumed
 			return dst, n
 		case short:
-			s.body = s.at + n // not here
+			s.body = s.at + n // The body starts in a later span.
 			bad = ok
 		}
 	}
@@ -129,18 +128,16 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	return s.span(dst, n, done, nil), n
 }
 
-// unnamed makes a message the one that the flow is in of which too little was
-// seen.
+// unnamed starts a message whose header is incomplete, with a provisional name from its first byte.
 func (s *Scanner) unnamed(first byte) {
 	s.state = inFront
 	s.name = plain(first)
 	s.key = parsers.MessageKey(s.protocol, uint8(s.name), nil, 0)
-	s.body = 1 << 30 // not here
+	s.body = 1 << 30 // The body starts in a later span.
 	s.hole = hole{}
 }
 
-// enter makes a message the one that the flow is in, and returns its event. b
-// holds what was seen of it, from its first byte.
+// enter starts the message with header hdr and returns its topic. b holds the message's bytes so far.
 func (s *Scanner) enter(b []byte, f *front) []byte {
 	s.state = inBody
 	s.name = f.name
@@ -155,10 +152,10 @@ func (s *Scanner) enter(b []byte, f *front) []byte {
 	return event
 }
 
-// span appends the span of the next n bytes of the message, the last when done.
+// span appends a span for the next n bytes of the message. done is true if they end it.
 func (s *Scanner) span(dst []parsers.Span, n int, done bool, event []byte) []parsers.Span {
 	dst = append(dst, parsers.Span{})
-	sp := &dst[len(dst)-1] // written in place: a Span is large
+	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = n
 	sp.At = s.at
 	sp.Protocol = s.protocol

@@ -2,10 +2,9 @@ package resp
 
 import "bytes"
 
-// stream tells the reply to an XREAD from other aggregates: a stream's key, and
-// an array of entries, each of an identifier and an array of fields. RESP2 has
-// an array of two around key and entries, pairs. left is how many elements the
-// aggregate has.
+// stream checks whether an aggregate is the reply to an XREAD, and if so sets its name and topic. Such a reply has
+// a stream key and an array of entries, each of which is an ID and an array of fields. pairs is true for RESP2,
+// which wraps each key and its entries in a two-element array. left is the aggregate's number of elements.
 func (f *front) stream(b []byte, at, left int, pairs bool) fault {
 	if left < 1 {
 		return ok
@@ -62,18 +61,16 @@ func (f *front) stream(b []byte, at, left int, pairs bool) fault {
 	if !ends(b, keyEnd) || !ends(b, next) {
 		return faultEnd
 	}
-	f.to, f.left, f.proofs = next, left-2, 2 // without key and identifier
+	f.to, f.left, f.proofs = next, left-2, 2 // The key and the ID have been consumed.
 	f.name = Stream
 	f.body = at
 	return f.about(b, key)
 }
 
-// maxID is enough for the head and digits of an entry's identifier, and for the
-// heads of the arrays before it.
+// maxID is enough bytes for an entry's ID, its length prefix and the array headers before it.
 const maxID = 96
 
-// unless returns short when the bytes end where an array is to be told, and ok
-// when it is none.
+// shortIfCut returns short if at is negative, which is how array reports truncated input. Otherwise it returns ok.
 func (f *front) unless(at int) fault {
 	if at < 0 {
 		return short
@@ -81,9 +78,8 @@ func (f *front) unless(at int) fault {
 	return ok
 }
 
-// array reads the head of an array at an offset. It returns its number of
-// elements, negative when there is none, and the offset of the first, negative
-// when more bytes are needed to tell.
+// array reads the array header at b[at:]. It returns the offset of the first element and the number of elements. n
+// is negative if there is no array, and next is negative too if more bytes are needed.
 func array(b []byte, at int) (next, n int) {
 	if at >= len(b) {
 		return -1, -1
@@ -101,11 +97,11 @@ func array(b []byte, at int) (next, n int) {
 	return at + size, h.n
 }
 
-// A span is a string: where it is in the message.
+// An extent is the position of a string in the message.
 type span struct{ off, len int }
 
-// text reads the head of a string at an offset, and returns where it is and
-// where the next element is. One that is too far away to wait for is a fault.
+// text reads the header of the bulk string at b[at:]. It returns the string's position and the offset of the next
+// element. A header that might extend beyond maxHeader is an error.
 func text(b []byte, at int) (s span, next int, bad fault) {
 	switch {
 	case far(at):
@@ -114,7 +110,7 @@ func text(b []byte, at int) (s span, next int, bad fault) {
 		return span{}, 0, short
 	case b[at] != '$':
 		return span{}, 0, faultType
-	case len(b)-at > 3 && b[at+1]-'0' <= 9 && b[at+2] == '\r' && b[at+3] == '\n': // what there is most of
+	case len(b)-at > 3 && b[at+1]-'0' <= 9 && b[at+2] == '\r' && b[at+3] == '\n': // the common case
 		n := int(b[at+1] - '0')
 		return span{at + 4, n}, at + 4 + n + 2, ok
 	}
@@ -128,5 +124,5 @@ func text(b []byte, at int) (s span, next int, bad fault) {
 	return span{at + n, h.n}, at + n + h.n + 2, ok
 }
 
-// far says whether the head of an element may be where parseFront does not look.
+// far reports whether an element header at this offset might extend beyond the maxHeader bytes that are examined.
 func far(at int) bool { return at > maxFront-maxHead }

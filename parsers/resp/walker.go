@@ -3,31 +3,31 @@ package resp
 import "bytes"
 
 const (
-	// maxBulk is the largest string, which is what a server takes by default.
+	// maxBulk is the largest accepted string, which is the default limit of Redis.
 	maxBulk = 512 << 20
 	// maxCount is the most elements of an aggregate.
 	maxCount = 1 << 26
-	// maxHead is the longest line that has to be read as a whole: a type, a
-	// length or number, and the line end.
+	// maxElementHeader is the longest element header that must be buffered: a type byte, a length or number, and
+	// CR LF.
 	maxHead = 40
 )
 
-// A walker finds where a value ends, in pieces. Elements of aggregates are
-// values like others, so that it is enough to count how many are still to come.
+// A walker finds the end of a value incrementally, across segments. It needs no stack for nested aggregates,
+// because it only counts the values that remain.
 type walker struct {
 	left int           // values still to come
-	skip int           // bytes of a string with its line end that are still to come
-	line bool          // in a line, up to its end
-	lax  bool          // which need not have a carriage return
-	cr   bool          // the last byte of the line was one
+	skip int           // bytes of the current string that remain, including its CR LF
+	line bool          // inside a line that runs to the next line feed
+	lax  bool          // the line is an inline command, so the carriage return is optional
+	cr   bool          // the line's last byte so far was a carriage return
 	n    uint8         // bytes in head
-	head [maxHead]byte // what was seen of a value's head that was cut
+	head [maxHead]byte // buffers an element header that is split across segments
 
-	proofs int // strings that ended where they should
+	proofs int // bulk strings whose CR LF was where their length said
 }
 
-// start begins a value, or an inline command, at its first byte: where p is,
-// whose front is f as far as it could be read.
+// start begins walking the value or inline command at the start of p. It skips the elements that hdr has already
+// validated. The results are those of walk.
 func (w *walker) start(p []byte, f *front) (n int, done bool, bad fault) {
 	w.skip, w.n = 0, 0
 	if f.to > 0 {
@@ -42,7 +42,7 @@ func (w *walker) start(p []byte, f *front) (n int, done bool, bad fault) {
 	return w.walk(p)
 }
 
-// inline says whether a message that begins with c is an inline command.
+// inline reports whether a message that begins with c is an inline command.
 func inline(c byte) bool {
 	switch c {
 	case '+', '-', ':', '$', '*', '_', '#', ',', '(', '!', '=', '%', '~', '>', '|':
@@ -51,8 +51,8 @@ func inline(c byte) bool {
 	return true
 }
 
-// walk goes on in p, and returns how many of its bytes belong to the value, and
-// whether it ends there. Lengths and ends are checked as far as they are there.
+// walk continues the value in p. It returns the number of bytes that belong to the value, and whether the value
+// ends there. It validates all lengths and line endings that it passes.
 func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 	for at := 0; ; {
 		switch {
@@ -114,7 +114,7 @@ func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 	}
 }
 
-// take counts the value that h is the head of.
+// take updates the walker's state for the element header h.
 func (w *walker) take(h head) {
 	switch h.kind {
 	case kindLine:
@@ -131,7 +131,7 @@ func (w *walker) take(h head) {
 	}
 }
 
-// text passes over a line whose length is not known.
+// text skips to the end of the current line. whole reports whether p contains that end.
 func (w *walker) text(p []byte) (n int, whole bool, bad fault) {
 	end := bytes.IndexByte(p, '\n')
 	if end < 0 {
@@ -150,26 +150,26 @@ func (w *walker) text(p []byte) (n int, whole bool, bad fault) {
 type kind uint8
 
 const (
-	kindScalar kind = iota // ends with its head
+	kindScalar kind = iota // the header is the whole value
 	kindLine               // text up to the end of a line follows
 	kindBulk
 	kindAggregate
-	kindAttribute // stands before a value and is no value itself
+	kindAttribute // precedes a value, and does not count as one
 )
 
-// A head is the beginning of a value.
+// An elementHeader is the parsed start of a value.
 type head struct {
 	kind kind
-	n    int // bytes of a string, or elements
+	n    int // the length of a string, or the number of elements in an aggregate
 }
 
-// element reads the head of a value and returns its size: a type, and mostly a
-// number and a line end.
+// element parses the header of a value and returns its size. The header is a type byte, usually followed by a
+// number and CR LF.
 func element(p []byte) (h head, n int, bad fault) {
 	if len(p) == 0 {
 		return head{}, 0, short
 	}
-	if c := p[0]; (c == '$' || c == '*') && len(p) > 3 && p[1]-'0' <= 9 { // what there is most of
+	if c := p[0]; (c == '$' || c == '*') && len(p) > 3 && p[1]-'0' <= 9 { // the common case
 		v, at := int(p[1]-'0'), 2
 		for at < 8 && at < len(p) && p[at]-'0' <= 9 {
 			v = v*10 + int(p[at]-'0')
@@ -208,7 +208,7 @@ func element(p []byte) (h head, n int, bad fault) {
 	v := 0
 	from := at
 	for ; at < len(p) && p[at]-'0' <= 9; at++ {
-		if v = min(v, maxBulk/10+1)*10 + int(p[at]-'0'); v > maxBulk { // within an int of 32 bits
+		if v = min(v, maxBulk/10+1)*10 + int(p[at]-'0'); v > maxBulk { // min prevents overflow of a 32-bit int.
 			return head{}, 0, faultLength
 		}
 		if at-from > 10 {
@@ -246,8 +246,8 @@ func element(p []byte) (h head, n int, bad fault) {
 	return head{kindAggregate, v}, n, ok
 }
 
-// scalar says whether b[:end], which is followed by a line feed, is what a type
-// holds; when end is negative the line feed is not there yet.
+// scalar reports whether b is valid content for the type byte kind. end is the offset of the line feed in b, or
+// negative if it has not arrived yet.
 func scalar(kind byte, b []byte, end int) bool {
 	if end >= 0 {
 		if end == 0 || b[end-1] != '\r' {

@@ -1,30 +1,27 @@
-// Package stomp finds and takes apart the frames of STOMP 1.0, 1.1 and 1.2.
+// Package stomp parses STOMP 1.0, 1.1 and 1.2.
 //
-// How it flows: parseFront reads a frame's command and headers, which tell its
-// kind, destination and length. Everything else stands on it:
+// parseHeader reads a frame's command and headers, which give its type, destination and length. Three interfaces
+// build on it:
 //
-//   - Scanner, for the data path: spans for frames that straddle segments, in
-//     any split, without keeping more than a frame's headers;
-//   - Parse, for tools and tests: every header of a frame with its place;
-//   - Layer, a gopacket layer, so that any gopacket program can show STOMP.
+//   - Scanner finds frames on the data path. It handles any split across segments and buffers at most one
+//     frame's headers.
+//   - Parse returns every header of a frame with its offset, for tools and tests.
+//   - Layer lets any gopacket program display STOMP.
 //
-// A frame's event is its destination. Frames end with a NUL, after a body of
-// content-length bytes or, without that header, of any bytes but NUL. Line ends
-// behind the NUL that come with it belong to the frame, since some brokers send
-// one always; those that begin a segment are a heart-beat.
+// A frame's topic (Span.Event) is its destination. A frame ends with a NUL, either after content-length bytes or,
+// without that header, at the first NUL. Line endings that follow the NUL in the same segment belong to the frame,
+// because some brokers always send one. Line endings at the start of a segment are a heart-beat.
 //
-// Fields of the flow are the subscription of a MESSAGE (the id of a SUBSCRIBE),
-// its message-id where that is made for the subscriber (RabbitMQ: subscription,
-// session and number with @@ between them) and not for all who get the message,
-// its ack header, what an ACK or NACK acknowledges, and receipts. Identifiers
-// that end in a number are a text and a counter.
+// The per-flow fields are the subscription ID, the ack header of a MESSAGE, the ID in an ACK or NACK, and
+// receipts. A message-id is a per-flow field only if it is generated per subscriber, as in RabbitMQ, which joins
+// subscription, session and number with @@. An identifier that ends in a number is split into a text and a
+// counter.
 //
 // Limitations:
-//   - A frame whose headers take more than 4096 bytes is not understood.
-//   - Commands may be in lower case, as one client writes them, headers not.
-//   - Headers are read as they are, without taking the escapes of 1.1 back.
-//   - A span that ends before the headers do has the key of a frame without a
-//     destination, and has no name where its first line is cut; spans from there
-//     on have the frame's.
-//   - STOMP over WebSocket is another protocol, and TLS leaves nothing to see.
+//   - A frame whose headers take more than 4096 bytes is rejected.
+//   - Commands may be in lower case, as one client sends them. Header names are case-sensitive.
+//   - The header escapes of STOMP 1.1 are not decoded.
+//   - A span that ends before the headers are complete gets a placeholder key, and has no name if the command
+//     line is incomplete. Later spans get the frame's key.
+//   - STOMP over WebSocket is not supported, and the package does not decrypt TLS.
 package stomp

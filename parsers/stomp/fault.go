@@ -2,8 +2,8 @@ package stomp
 
 import "sheaf/parsers"
 
-// A fault is why bytes are not a frame. It is a small number so that the data
-// path allocates no errors.
+// A fault is the reason why bytes are not a valid frame. It is an integer, so that the data path allocates no
+// errors.
 type fault uint8
 
 const (

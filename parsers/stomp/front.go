@@ -7,26 +7,25 @@ import (
 )
 
 const (
-	// maxFront is more than parseFront ever asks for: a command and headers.
+	// maxHeader limits the size of a frame's command and headers, and so what parseHeader needs.
 	maxFront = 4096
-	// maxBody is the largest content-length that is believed.
+	// maxBody is the largest accepted content-length.
 	maxBody = 256 << 20
 )
 
-// A front is what the command and headers of a frame tell. Offsets are from the
-// frame's first byte.
+// A header summarises a frame's command and header lines. Offsets are from the frame's first byte.
 type front struct {
 	name   Name
 	lower  bool // the command is in lower case
-	count  int  // headers
-	length int  // of the body as a header tells it, -1 when none does
+	count  int  // the number of header lines
+	length int  // the content-length, or -1 if there is none
 	body   int  // offset of the body
 	event  span // the destination
 
-	span *parsers.Span // gets the holes, if there is one
+	span *parsers.Span // if not nil, the per-flow fields are marked in this span
 }
 
-// size returns the bytes of the frame with its NUL, 0 when only the NUL tells.
+// size returns the frame's size including its NUL, or 0 if it has no content-length.
 func (f *front) size() int {
 	if f.length < 0 {
 		return 0
@@ -34,10 +33,8 @@ func (f *front) size() int {
 	return f.body + f.length + 1
 }
 
-// parseFront reads the command and headers of a frame into f, which is zero but for
-// its span. It returns short when it needs more bytes, of which maxFront are always
-// enough and the whole frame is too. What it says does not depend on the bytes
-// after those it needs.
+// parseHeader parses a frame's command and headers into hdr, in which only span may be set. It returns short if it
+// needs more bytes; maxHeader bytes or the whole frame are always enough. Further bytes never change the result.
 func parseFront(b []byte, f *front) fault {
 	name, at, lower, bad := command(b)
 	if bad != ok {
@@ -52,7 +49,7 @@ func parseFront(b []byte, f *front) fault {
 		case at == len(b):
 			return f.cut(b)
 		case b[at] == ':' && at > from:
-		case b[at] == '\r' && at == from && at+1 == len(b): // 1.2
+		case b[at] == '\r' && at == from && at+1 == len(b): // STOMP 1.2 allows CR LF.
 			return f.cut(b)
 		case b[at] == '\r' && at == from && b[at+1] == '\n':
 			f.body = at + 2
@@ -68,7 +65,7 @@ func parseFront(b []byte, f *front) fault {
 		switch {
 		case end == len(b):
 			return f.cut(b)
-		case b[end] == 0: // it would have ended the frame
+		case b[end] == 0: // A NUL would end the frame inside its headers.
 			return faultHeader
 		}
 		v.len = end - v.off
@@ -85,7 +82,7 @@ func parseFront(b []byte, f *front) fault {
 	}
 }
 
-// cut returns the fault of headers that do not end in b.
+// cut returns the result for headers that do not end within b: short, unless they are already invalid or too long.
 func (f *front) cut(b []byte) fault {
 	switch {
 	case bytes.IndexByte(b, 0) >= 0:
@@ -96,7 +93,7 @@ func (f *front) cut(b []byte) fault {
 	return short
 }
 
-// command returns the command that b begins with and the length of its line.
+// command returns the command at the start of b and the length of its line.
 func command(b []byte) (name Name, n int, lower bool, bad fault) {
 	for _, often := range [...]Name{MESSAGE, SEND, ACK} {
 		if n := len(names[often]); n < len(b) && b[n] == '\n' && string(b[:n]) == names[often] {

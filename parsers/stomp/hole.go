@@ -6,12 +6,12 @@ import (
 	"sheaf/parsers"
 )
 
-// A span is a part of a frame: where it is in it.
+// An extent is the position of a field in a frame.
 type span struct{ off, len int }
 
 func (s span) of(b []byte) []byte { return b[s.off : s.off+s.len] }
 
-// addConstant adds an identifier that stays as it is.
+// addConstant marks a per-flow identifier that is expected to repeat.
 func (f *front) addConstant(b []byte, s span, counter uint8) {
 	switch {
 	case f.span == nil:
@@ -22,7 +22,7 @@ func (f *front) addConstant(b []byte, s span, counter uint8) {
 	}
 }
 
-// addCounted adds an identifier that may end in a number which counts up.
+// addCounted marks a per-flow identifier as a constant prefix and, if it ends in digits, a number that counts up.
 func (f *front) addCounted(b []byte, s span, counter uint8) {
 	if f.span == nil {
 		return
@@ -36,7 +36,7 @@ func (f *front) addCounted(b []byte, s span, counter uint8) {
 		at++ // leading zeros belong to the text
 	}
 	if at > parsers.MaxHoleText {
-		return // too long to be worth it, or another every time
+		return // The prefix is too long for a text field, and probably differs every time.
 	}
 	if at > 0 {
 		f.span.AddHole(s.off, at, parsers.HoleText, counter, 0)
@@ -46,7 +46,8 @@ func (f *front) addCounted(b []byte, s span, counter uint8) {
 	}
 }
 
-// header looks for what a header tells of the frame. v is its value.
+// headerLine records a destination or content-length header, and marks identifiers as per-flow fields. v is the
+// header's value.
 func (f *front) header(b, name []byte, v span) fault {
 	switch string(name) {
 	case "destination":
@@ -55,9 +56,9 @@ func (f *front) header(b, name []byte, v span) fault {
 		}
 	case "content-length":
 		if f.length >= 0 {
-			return ok // the first of several counts
+			return ok // If a header is repeated, the first one applies.
 		}
-		for v.len > 0 && b[v.off] == ' ' { // 1.0
+		for v.len > 0 && b[v.off] == ' ' { // STOMP 1.0 clients may pad the value.
 			v.off++
 			v.len--
 		}

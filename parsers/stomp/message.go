@@ -16,19 +16,19 @@ const (
 	FieldBody
 )
 
-// A Field is a place in a frame.
+// A Field is the position of one field in a frame.
 type Field struct {
 	Kind     FieldKind
 	Off, Len int // from the frame's first byte
 }
 
-// Bytes returns the field's bytes in the frame it is of, which it borrows.
+// Bytes returns the field's bytes, borrowed from the frame that it was parsed from.
 func (f Field) Bytes(frame []byte) []byte { return frame[f.Off : f.Off+f.Len] }
 
-// A Message is one STOMP frame, or heart-beats, taken apart.
+// A Message is one parsed STOMP frame, or a run of heart-beats.
 type Message struct {
 	Name   Name
-	Length int // bytes of the whole frame, with the line ends behind its NUL
+	Length int // bytes of the whole frame, including line endings after its NUL
 	Fields []Field
 }
 
@@ -40,7 +40,7 @@ func (m *Message) Body() Field {
 	return Field{Kind: FieldBody}
 }
 
-// Header returns the value of a header: the first, where there are several.
+// Header returns the value of the first header with the given name.
 func (m *Message) Header(frame []byte, name string) (Field, bool) {
 	for i, f := range m.Fields {
 		if f.Kind == FieldHeaderName && string(f.Bytes(frame)) == name {
@@ -50,8 +50,8 @@ func (m *Message) Header(frame []byte, name string) (Field, bool) {
 	return Field{}, false
 }
 
-// Parse takes apart the frame that b begins with and returns its size. The error
-// is parsers.ErrCut when the frame goes on after b, else a *parsers.Error.
+// Parse parses the frame at the start of b and returns its size. The error is parsers.ErrCut if b ends inside the
+// frame, and otherwise a *parsers.Error.
 func Parse(b []byte) (Message, int, error) {
 	if n := lineEnds(b); n > 0 {
 		return Message{Name: HeartBeat, Length: n}, n, nil

@@ -2,10 +2,10 @@ package stomp
 
 import "sheaf/parsers"
 
-// A Name is a frame's kind, its command.
+// A Name is a frame's type, its command.
 type Name uint8
 
-// The commands, and what is sent between frames.
+// These are the commands, and the heart-beat that is sent between frames.
 const (
 	CONNECT Name = iota + 1
 	STOMP        // CONNECT by another name, since 1.1
@@ -38,7 +38,7 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// classes say how frames of a kind may wait.
+// classes gives each frame type's batching class.
 var classes = [32]parsers.Class{
 	CONNECT:    parsers.ClassUrgent,
 	STOMP:      parsers.ClassUrgent,
@@ -51,8 +51,8 @@ var classes = [32]parsers.Class{
 	RECEIPT:    parsers.ClassAck,
 }
 
-// The counters of identifiers: the texts they begin with, and the numbers they
-// end in, have each their own.
+// These select the per-flow counter from which the codec predicts an identifier. Each counter keeps the
+// identifier's text prefix and its number independently.
 const (
 	counterSubscription = 0
 	counterReceipt      = 1

@@ -7,20 +7,19 @@ import (
 )
 
 const (
-	// maxGuess is the largest body that a guess may begin with.
+	// maxGuess is the largest content-length that probing and resynchronisation accept.
 	maxGuess = 4 << 20
 
-	// maxChain is how many frames in a row are looked at before they are believed
-	// to go on.
+	// maxChain is the number of consecutive frames that are checked. Any further bytes are assumed to be valid.
 	maxChain = 8
 
-	// resyncBudget bounds the frames that one call of Scan looks at to find a
-	// boundary; long headers count for more, by costShift.
+	// resyncBudget limits the candidate frames that one Scan examines to find a boundary. A candidate costs one
+	// extra unit for every 1<<costShift bytes of headers.
 	resyncBudget = 128
 	costShift    = 8
 )
 
-// Probe judges whether bytes begin with STOMP frames; see parsers.Protocol.
+// Probe rates how well the start of payload fits STOMP; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxChain
 	c := weigh(payload, &budget)
@@ -33,9 +32,8 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.Weak
 }
 
-// resync returns how many bytes of p come before the first frame boundary in it,
-// len(p) when there is none. begin says that p begins a segment, which is where
-// frames mostly begin; elsewhere they follow a NUL and line ends.
+// resync returns the offset of the first frame boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment, where frames usually start. Other positions are tried only after a NUL.
 func resync(p []byte, begin bool, budget *int) int {
 	for i := 0; i < len(p); {
 		if i > 0 || begin {
@@ -58,11 +56,11 @@ func resync(p []byte, begin bool, budget *int) int {
 	return len(p)
 }
 
-// A chain is what can be said of bytes as frames in a row.
+// A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good   bool // nothing speaks against it
-	proven bool // there is a frame that nothing else could be
-	beats  bool // the bytes are heart-beats and nothing else
+	good   bool // no invalid frame was found
+	proven bool // some frame cannot be mistaken for another protocol
+	beats  bool // the input consists only of heart-beats
 }
 
 func weigh(b []byte, budget *int) (c chain) {
@@ -94,7 +92,7 @@ func weigh(b []byte, budget *int) (c chain) {
 			size = f.body + bytes.IndexByte(b[f.body:], 0) + 1
 		}
 		c.good = true
-		if size == f.body || size > len(b) { // its end is not here
+		if size == f.body || size > len(b) { // The frame continues beyond the input.
 			c.proven = c.proven || typical && !f.lower
 			return c
 		}
@@ -107,8 +105,8 @@ func weigh(b []byte, budget *int) (c chain) {
 	return c
 }
 
-// typical says whether a frame has the headers that its command demands, and
-// that other protocols with such lines do not have.
+// typical reports whether a frame has headers that are characteristic of its STOMP command, and that similar text
+// protocols lack.
 func (f *front) typical(b []byte) bool {
 	has := func(name string) bool { return bytes.Contains(b[:f.body], []byte("\n"+name+":")) }
 	switch f.name {

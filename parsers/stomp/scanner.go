@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers"
 )
 
-// A Scanner finds STOMP frames in one flow. It remembers, beside the frame it is
-// in, at most maxFront bytes of a frame whose headers were cut.
+// A Scanner finds STOMP frames in one flow. It buffers at most maxHeader bytes of headers that are split across
+// segments.
 type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a frame boundary.
@@ -15,11 +15,11 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
 }
 
-// A framer tells a parsers.Cutter of STOMP. Where the frame ends that the flow is
-// in, it tells in Rest: the line ends behind it are a part of its span.
+// A framer implements parsers.Framer for STOMP. It always leaves the end of a frame to Rest, because the span also
+// includes any line endings after the NUL.
 type framer struct {
 	parsers.ByValue
-	size int // of the frame with its NUL, 0 when only the NUL tells
+	size int // the frame's size including its NUL, or 0 if it has no content-length
 	body int // offset of the body
 }
 
@@ -77,7 +77,7 @@ func (fr *framer) Resync(p []byte, begin bool, budget int) (n, left int) {
 	return n, budget
 }
 
-// lineEnds returns how many line ends p begins with, in bytes.
+// lineEnds returns the number of CR and LF bytes at the start of p.
 func lineEnds(p []byte) (n int) {
 	for n < len(p) && (p[n] == '\n' || p[n] == '\r') {
 		n++

@@ -2,31 +2,29 @@ package tls
 
 import "sheaf/parsers"
 
-// Handshake messages are mostly the same for all connections of a server, but for fields
-// that are random: each is a span of its own, that nobody compares with anything, so that
-// what is between them is found again as it is (RFC 8446 section 4, RFC 5246 section 7.4).
+// Handshake messages are nearly the same for all connections to a server, except for their random fields. Each
+// random field gets its own span, which is never compared, so that the constant parts between them match exactly
+// (RFC 8446 section 4, RFC 5246 section 7.4).
 //
 //	ClientHello  01 length(3) 0303 | random | length | session id | suites ... | key share | ...
 
-// A Dissector cuts the handshake messages of one direction into such fields. Its zero value
-// is at the beginning of a message. What does not parse is cut in odd places, and is no
-// worse for it.
+// A Dissector splits the handshake messages of one direction into random and constant spans. Its zero value is at
+// the start of a message. Malformed input is split at arbitrary positions, which does no harm.
 type Dissector struct {
-	TLS13 bool // tickets have the form of TLS 1.3
-	// Ticket is where the last Cut found a ticket with which a client resumes a session,
-	// from its first byte to its end, of the bytes that it was given; 0 and 0 where it
-	// found none that is whole.
+	TLS13 bool // selects the TLS 1.3 format of NewSessionTicket
+	// Ticket is the start and end offset, in the input of the last Cut, of the ticket with which a client resumes
+	// a session. Both are 0 if that input had no complete ticket.
 	Ticket [2]int
 
-	message byte   // its type
-	left    int    // bytes of it behind its head still to come
-	ext     int    // of which are of an extension
-	at      int    // bytes of it that were seen
-	index   byte   // of its next span
-	field   field  // the one that is passing, or passed last
-	rest    int    // bytes of it still to come
-	number  uint32 // its first four bytes
-	behind  int    // bytes of a ticket behind its key's name
+	message byte   // the type of the current message
+	left    int    // bytes of the message body that remain
+	ext     int    // bytes of the current extension that remain
+	at      int    // bytes of the message seen so far
+	index   byte   // the number of the message's next span
+	field   field  // the current field, or the last one between fields
+	rest    int    // bytes of the current field that remain
+	number  uint32 // the field's value, for fields of up to four bytes
+	behind  int    // the length of the ticket after its key name
 }
 
 // Types of handshake messages.
@@ -47,7 +45,7 @@ const (
 	extKeyShare      = 51
 )
 
-// A field is a part of a message that is read at once.
+// A field identifies a part of a handshake message. It is the Dissector's parser state.
 type field uint8
 
 const (
@@ -60,19 +58,19 @@ const (
 	fieldSuitesLen
 	fieldSuites
 	fieldMethodsLen
-	fieldMethods // or, of a server, suite and method
+	fieldMethods // compression methods; in a ServerHello, the suite and the method
 	fieldExtsLen
 	fieldExtHead
-	fieldExt // one that is not random, or the rest of one; from here to fieldTicket12 what an extension has
+	fieldExt // an extension's non-random content; all fields from here to fieldTicket12 are inside an extension
 	fieldSharesLen
 	fieldShareHead
 	fieldShare
 	fieldIdentityHead // the lengths of all identities and of the first
-	fieldIdentity     // and its age
+	fieldIdentity     // a PSK identity and its obfuscated ticket age
 	fieldBinderHead
 	fieldBinder
-	fieldTicket12 // session_ticket
-	fieldLifetime // of a ticket
+	fieldTicket12 // the content of the session_ticket extension
+	fieldLifetime // the lifetime in a NewSessionTicket
 	fieldAge
 	fieldNonceLen
 	fieldNonce
@@ -84,19 +82,19 @@ const (
 	fieldPoint
 	fieldScheme
 	fieldSignature
-	fieldVerify // all of a Finished
+	fieldVerify // the whole body of a Finished
 	fieldRest   // the rest of a message
 	numFields
 )
 
-// random says of which fields nobody can tell what is in them.
+// random marks the fields whose content is unpredictable.
 var random = [numFields]bool{
 	fieldRandom: true, fieldSession: true, fieldShare: true, fieldIdentity: true, fieldBinder: true,
 	fieldTicket12: true, fieldAge: true, fieldTicket: true, fieldPoint: true, fieldSignature: true, fieldVerify: true,
 }
 
-// A step is a field that follows another, and how many bytes it has: so many, or as many
-// as the field before it says in its last byte or its last two.
+// A step gives the next field and its size. bytes is either a fixed size, or len8 or len16 to take the size from
+// the last one or two bytes of the previous field.
 type step struct {
 	field field
 	bytes int
@@ -105,15 +103,15 @@ type step struct {
 const (
 	said1  = -1
 	said2  = -2
-	behind = -3 // as many as are left of a ticket
+	behind = -3 // the rest of the ticket after its key name
 )
 
-// ticketKeyLen is how long the name of the key is that a ticket begins with, the same for all
-// that a server gives out for hours, as RFC 5077 section 4 recommends and OpenSSL does. Where
-// there is none, in crypto/tls, it costs a byte or two to look for one.
+// ticketKeyLen is the length of the key name at the start of a ticket, as RFC 5077 section 4 recommends and
+// OpenSSL implements. The name stays the same for hours, so it is not treated as random. For tickets without one,
+// as in crypto/tls, this costs a byte or two.
 const ticketKeyLen = 16
 
-// steps are the fields that follow always.
+// steps gives the successor of each field whose successor does not depend on the message.
 var steps = [numFields]step{
 	fieldVersion:      {fieldRandom, RandomLen},
 	fieldRandom:       {fieldSessionLen, 1},
@@ -140,11 +138,11 @@ var steps = [numFields]step{
 	fieldScheme:       {fieldSignature, said2},
 }
 
-const ageLen = 4 // behind a ticket's identity, RFC 8446 section 4.2.11
+const ageLen = 4 // the obfuscated_ticket_age after a PSK identity, RFC 8446 section 4.2.11
 
 const handshakeHead = 4 // type(1) length(3), RFC 8446 section 4
 
-// Cut appends the spans of the next bytes of the messages to dst. id is TLS's number.
+// Cut appends the spans of the next handshake bytes to dst. id is the ProtocolID of TLS.
 func (d *Dissector) Cut(id parsers.ProtocolID, b []byte, dst []parsers.Span) []parsers.Span {
 	first, all := len(dst), len(b)
 	d.Ticket = [2]int{}
@@ -169,7 +167,8 @@ func (d *Dissector) Cut(id parsers.ProtocolID, b []byte, dst []parsers.Span) []p
 	return dst
 }
 
-// span appends n bytes of the field: to the span before, where neither is random.
+// span appends a span for n bytes of the current field. If neither the field nor the previous span is random, it
+// extends that span instead.
 func (d *Dissector) span(id parsers.ProtocolID, n int, dst []parsers.Span, first int) []parsers.Span {
 	if last := len(dst) - 1; last >= first && d.at > 0 && !random[d.field] && !dst[last].Encrypted {
 		dst[last].Len += n
@@ -184,7 +183,7 @@ func (d *Dissector) span(id parsers.ProtocolID, n int, dst []parsers.Span, first
 	})
 }
 
-// pass goes over n bytes of the field.
+// advance consumes n bytes of the current field.
 func (d *Dissector) pass(n int) {
 	d.at += n
 	d.rest -= n
@@ -194,8 +193,8 @@ func (d *Dissector) pass(n int) {
 	}
 }
 
-// next finds the field behind the one that has ended. It is empty at most for as often as
-// a message has fields: where the message has ended, the next one's head follows.
+// next moves to the field after the one that has ended. Fields may be empty, but repeated calls always make
+// progress, because the end of a message leads to the next message's header.
 func (d *Dissector) next() {
 	if d.field == fieldHead {
 		d.left = int(d.number & 0xffffff)
@@ -228,7 +227,7 @@ func (d *Dissector) next() {
 	d.enter(s)
 }
 
-// enter begins a field, as far as it is in the message and in the extension.
+// enter starts the field s, and clamps its size to the rest of the message and of the extension.
 func (d *Dissector) enter(s step) {
 	switch s.bytes {
 	case said1:

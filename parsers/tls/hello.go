@@ -5,9 +5,9 @@ import "encoding/binary"
 // RandomLen is the length of a hello's random, bytes (RFC 8446 section 4.1.2).
 const RandomLen = 32
 
-// The parts of a hello that are read here:
+// These offsets follow the layout of a hello:
 //
-//	record's head(5) type(1) length(3) version(2) random(32) ...
+//	record header(5) type(1) length(3) version(2) random(32) ...
 //
 // and in a ServerHello (RFC 8446 section 4.1.3):
 //
@@ -20,22 +20,21 @@ const (
 
 	maxSession = 32 // bytes
 
-	// What the messages have at least behind their type and length: of a ClientHello one
-	// suite and one compression method, of a ServerHello the same without lengths.
+	// These are the minimum body lengths. A ClientHello has at least one cipher suite and one compression method,
+	// each in a length-prefixed list. A ServerHello has exactly one of each.
 	minClientHello = 2 + RandomLen + 1 + 2 + 2 + 1 + 1
 	minServerHello = 2 + RandomLen + 1 + 2 + 1
 )
 
-// retryRandom is the random of a ServerHello that is a HelloRetryRequest: the SHA-256 of
-// that word (RFC 8446 section 4.1.3).
+// retryRandom is the random that marks a ServerHello as a HelloRetryRequest. It is the SHA-256 of
+// "HelloRetryRequest" (RFC 8446 section 4.1.3).
 var retryRandom = [RandomLen]byte{
 	0xCF, 0x21, 0xAD, 0x74, 0xE5, 0x9A, 0x61, 0x11, 0xBE, 0x1D, 0x8C, 0x02, 0x1E, 0x65, 0xB8, 0x91,
 	0xC2, 0xA2, 0x11, 0x16, 0x7A, 0xBB, 0x8C, 0x5E, 0x07, 0x9E, 0x09, 0xE2, 0xC8, 0xA8, 0x33, 0x9C,
 }
 
-// ClientRandom returns the random of the ClientHello that the record begins with which b
-// begins with. b may end anywhere behind the random: with a key share of ML-KEM a
-// ClientHello is longer than a segment.
+// ClientRandom returns the client random, if b starts with a record that starts with a ClientHello. b may end
+// anywhere after the random, because a ClientHello with an ML-KEM key share is longer than a segment.
 func ClientRandom(b []byte) (random [RandomLen]byte, ok bool) {
 	if !isHello(b, clientHelloType, minClientHello) {
 		return random, false
@@ -43,9 +42,9 @@ func ClientRandom(b []byte) (random [RandomLen]byte, ok bool) {
 	return [RandomLen]byte(b[randomAt:]), true
 }
 
-// ServerHello returns the random and the cipher suite of the ServerHello that the record
-// begins with which b begins with, and whether it is a HelloRetryRequest, behind which
-// another ServerHello follows. b may end anywhere behind the suite.
+// ServerHello returns the server random and cipher suite, if b starts with a record that starts with a
+// ServerHello. retry is true for a HelloRetryRequest, after which another ServerHello follows. b may end anywhere
+// after the suite.
 func ServerHello(b []byte) (random [RandomLen]byte, suite uint16, retry, ok bool) {
 	if !isHello(b, serverHelloType, minServerHello) || len(b) <= sessionAt || b[sessionAt] > maxSession {
 		return random, 0, false, false
@@ -58,8 +57,8 @@ func ServerHello(b []byte) (random [RandomLen]byte, suite uint16, retry, ok bool
 	return random, binary.BigEndian.Uint16(b[suiteAt:]), random == retryRandom, true
 }
 
-// isHello says whether b begins with a handshake record with a message of a type and of at
-// least so many bytes, and goes on to the end of its random at least.
+// isHello reports whether b starts with a handshake record whose first message has type typ and a body of at least
+// least bytes. Both b and the record must include the whole random.
 func isHello(b []byte, typ byte, least int) bool {
 	if len(b) < sessionAt {
 		return false
@@ -70,5 +69,5 @@ func isHello(b []byte, typ byte, least int) bool {
 		b[headSize] == typ && length >= least && b[9] == major
 }
 
-// recordEnd returns where the record ends that b begins with.
+// recordEnd returns the total size of the record at the start of b.
 func recordEnd(b []byte) int { return headSize + int(binary.BigEndian.Uint16(b[3:])) }

@@ -9,17 +9,17 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It is 1000 and the port of HTTPS.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. It is 1000 plus the port of
+// HTTPS.
 const layerNumber = 1443
 
-// LayerTypeTLS is the gopacket layer type of TLS. gopacket has one of its own,
-// which fails for all of a segment where a record is cut.
+// LayerTypeTLS is the gopacket layer type of TLS. gopacket's own TLS layer is unsuitable, because it fails for the
+// whole segment if one record is truncated.
 var LayerTypeTLS = parsers.RegisterLayer[Layer](layerNumber, "TLS record")
 
-// A Layer is one TLS record as a gopacket layer. A TCP segment with several gives
-// as many layers. Records that straddle segments are decode errors here: gopacket's
-// packets stand alone, and its reassembly is for whoever needs them.
+// A Layer is one TLS record as a gopacket layer. A TCP segment with several gives one layer for each. Records that
+// are split across segments are decode errors, because gopacket decodes each packet on its own. Use its reassembly
+// package for those.
 //
 // To have gopacket.NewPacket find TLS in TCP, call
 //

@@ -2,7 +2,7 @@ package tls
 
 import "sheaf/parsers"
 
-// A Name is a record's kind: its content type (RFC 8446 section 5.1).
+// A Name is a record's type: its content type (RFC 8446 section 5.1).
 type Name uint8
 
 // The names.
@@ -19,8 +19,7 @@ var names = [...]string{
 	ApplicationData: "application_data", Heartbeat: "heartbeat",
 }
 
-// String returns the name as the RFC writes it, the empty string for numbers that
-// no content type has.
+// String returns the name as the RFC writes it, or "" for an unknown content type.
 func (n Name) String() string {
 	if int(n) >= len(names) {
 		return ""
@@ -28,8 +27,8 @@ func (n Name) String() string {
 	return names[n]
 }
 
-// class returns how a record may wait. All but data is of the beginning or the end
-// of a connection.
+// class returns a record's batching class. Everything except application data is urgent, because it belongs to
+// opening or closing a connection.
 func (n Name) class() parsers.Class {
 	if n == ApplicationData {
 		return parsers.ClassData
@@ -37,9 +36,8 @@ func (n Name) class() parsers.Class {
 	return parsers.ClassUrgent
 }
 
-// ports are those of pub-sub protocols over TLS: MQTT, AMQP, Redis, Kafka, STOMP
-// (two) and XMPP. A gateway carries them with messages and not with bulk, so those
-// of HTTPS are not among them: there the content has to speak for itself.
+// ports are the TLS ports of MQTT, AMQP, Redis, Kafka, STOMP (two) and XMPP. A gateway treats these ports as
+// message traffic rather than bulk, so HTTPS ports are left out. There, TLS is recognised by content only.
 var ports = []uint16{8883, 5671, 6380, 9093, 61614, 61617, 5223}
 
 // Protocol describes TLS to a Registry.

@@ -6,14 +6,13 @@ import (
 	"sheaf/parsers"
 )
 
-// maxChain is how many records in a row are looked at before they are believed to
-// go on: a head is 24 bits of evidence and more.
+// maxChain is the number of consecutive records that are checked. A few are enough, because each valid header is
+// at least 24 bits of evidence.
 const maxChain = 3
 
-// Probe judges whether bytes begin with TLS records; see parsers.Protocol. Beyond
-// doubt are the first messages of a handshake, whole records up to the end of the
-// bytes, and several records in a row. The head of one that is cut is 27 bits of
-// evidence at most, which is enough where the port says so too.
+// Probe rates how well the start of payload fits TLS; see parsers.Protocol. It returns Strong for a ClientHello or
+// ServerHello, for whole records that end exactly with the payload, and for several consecutive records. The
+// header of one truncated record is at most 27 bits of evidence, so it is Weak.
 func Probe(payload []byte) parsers.Confidence {
 	c := follow(payload)
 	switch {
@@ -25,18 +24,18 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.Weak
 }
 
-// A chain is what can be said of bytes as records in a row.
+// A chain is the result of trying to parse bytes as consecutive records.
 type chain struct {
-	whole int  // records that are there to their end
-	open  bool // another begins behind them, whose head is there and whose end is not
-	exact bool // the last ends where the bytes do
+	whole int  // the number of complete records
+	open  bool // they are followed by the valid start of an incomplete record
+	exact bool // the last record ends exactly at the end of the input
 }
 
-// follow reads heads in a row. What comes to something else is no chain.
+// follow parses consecutive record headers. It returns the zero chain if one is invalid.
 func follow(b []byte) (c chain) {
 	for c.whole < maxChain {
 		h, bad := parseHead(b)
-		if bad == short { // nothing speaks against the bytes that are there
+		if bad == short { // The available bytes are valid so far.
 			c.open = len(b) > 2
 			c.exact = len(b) == 0
 			return c
@@ -54,7 +53,7 @@ func follow(b []byte) (c chain) {
 	return c
 }
 
-// sure says whether nothing but TLS looks like that.
+// conclusive reports whether the bytes cannot be mistaken for another protocol.
 func (c *chain) sure(b []byte) bool {
 	switch {
 	case c.whole > 1, c.whole == 1 && (c.open || c.exact):
@@ -63,9 +62,8 @@ func (c *chain) sure(b []byte) bool {
 	return hello(b)
 }
 
-// hello says whether b begins with a ClientHello or a ServerHello (RFC 8446
-// section 4.1): they are the longest records before keys are known, and cut the
-// more for it.
+// hello reports whether b starts with a ClientHello or ServerHello (RFC 8446 section 4.1). These records are long
+// and often split across segments, so they are recognised from their first bytes.
 func hello(b []byte) bool {
 	const (
 		clientHello, serverHello = 1, 2
@@ -75,12 +73,12 @@ func hello(b []byte) bool {
 		b[6] == 0 && b[9] == major && b[10] <= maxMinor
 }
 
-// resync returns how many bytes of p come before the first record boundary in it,
-// len(p) when there is none. The flow is known to be TLS, so a single head is
-// believed where it is of application data; others have to be followed by more.
+// resync returns the offset of the first record boundary in p, or len(p) if there is none. The flow is known to be
+// TLS, so a single header is enough at the start of p, or if it is application data of the flow's version. Any
+// other record must be followed by another header or by the end of p.
 func resync(p []byte, minor byte) int {
 	for i := 0; i+headSize <= len(p); i++ {
-		j := bytes.IndexByte(p[i+1:], major) // the type is before it
+		j := bytes.IndexByte(p[i+1:], major) // The content type is the byte before the major version.
 		if j < 0 {
 			break
 		}

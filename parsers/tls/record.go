@@ -6,25 +6,25 @@ package tls
 const (
 	headSize = 5
 
-	// HeadLen is the length of what each record begins with, bytes (RFC 8446 section 5.1).
+	// HeadLen is the length of a record header, in bytes (RFC 8446 section 5.1).
 	HeadLen = headSize
 
 	// maxFragment is the largest fragment, bytes (RFC 8446 section 5.2).
 	maxFragment = 1<<14 + 256
 
-	major              = 3 // of all versions
+	major              = 3 // the major version byte of every TLS version
 	minMinor, maxMinor = 1, 4
 )
 
-// A head is what a record begins with.
+// A header is a parsed record header.
 type head struct {
-	name  Name // known from the first byte on
+	name  Name // set as soon as the first byte is available
 	minor byte
 	size  int // bytes of the fragment
 }
 
-// parseHead reads a record's head. It returns short when it needs more bytes, of
-// which headSize are always enough. What is wrong is seen as soon as it is there.
+// parseHeader parses a record header. It returns short if it needs more bytes; headerSize bytes are always enough.
+// An invalid byte is reported even if the header is incomplete.
 func parseHead(b []byte) (h head, bad fault) {
 	if len(b) == 0 {
 		return h, short
@@ -54,13 +54,13 @@ func parseHead(b []byte) (h head, bad fault) {
 	return h, h.fits()
 }
 
-// fits says whether the fragment can be of its type (RFC 8446 section 5.1: only
-// application data may be empty).
+// fits checks the fragment's length against its content type. Only application data may be empty (RFC 8446 section
+// 5.1).
 func (h *head) fits() fault {
 	good := true
 	switch h.name {
 	case ChangeCipherSpec:
-		good = h.size == 1 || h.size >= minEncrypted // encrypted where 1.0 to 1.2 change keys anew
+		good = h.size == 1 || h.size >= minEncrypted // It is encrypted during a TLS 1.0 to 1.2 renegotiation.
 	case Alert:
 		good = h.size == 2 || h.size >= minEncrypted
 	case Handshake:
@@ -75,24 +75,23 @@ func (h *head) fits() fault {
 }
 
 const (
-	minEncrypted = 17     // a byte and a tag or MAC of 16
+	minEncrypted = 17     // one byte of content and a 16-byte tag or MAC
 	minHandshake = 4      // type(1) length(3), RFC 8446 section 4
 	minHeartbeat = 3 + 16 // type(1) length(2) padding(16), RFC 6520 section 4
 )
 
-// A Record is one record taken apart.
+// A Record is one parsed record.
 type Record struct {
 	Name    Name
-	Version uint16 // as it is written: 0x0303 in TLS 1.2 and 1.3
-	Length  int    // bytes of the whole
+	Version uint16 // the version on the wire, which is 0x0303 in TLS 1.2 and 1.3
+	Length  int    // total size in bytes
 }
 
-// Fragment returns what the record holds in the bytes of the record, which it
-// borrows.
+// Fragment returns the record's content, borrowed from the bytes that r was parsed from.
 func (r Record) Fragment(record []byte) []byte { return record[headSize:r.Length] }
 
-// Parse takes apart the record that b begins with and returns its size. The error
-// is parsers.ErrCut when it goes on after b, else a *parsers.Error.
+// Parse parses the record at the start of b and returns its size. The error is parsers.ErrCut if b ends too early,
+// and otherwise a *parsers.Error.
 func Parse(b []byte) (Record, int, error) {
 	h, bad := parseHead(b)
 	if bad == ok && headSize+h.size > len(b) {

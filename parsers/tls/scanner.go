@@ -2,32 +2,32 @@ package tls
 
 import "sheaf/parsers"
 
-// state is where a Scanner stands between two calls of Scan.
+// state is a Scanner's position in the flow between two calls of Scan.
 type state uint8
 
 const (
-	boundary state = iota // the next byte begins a record
-	inHead                // inside the head of a record
-	inside                // inside a fragment
-	lost                  // anywhere
+	boundary state = iota // The next byte starts a record.
+	inHead                // inside a record header
+	inside                // inside a record's fragment
+	lost                  // The position is unknown, so the scanner must resynchronise.
 )
 
 // usualMinor is the second byte of the version that TLS 1.2 and 1.3 write.
 const usualMinor = 3
 
-// A Scanner finds TLS records in one flow. It implements parsers.Scanner and keeps
-// no bytes but the head of a record whose beginning was cut.
+// A Scanner finds TLS records in one flow. It implements parsers.Scanner, and buffers only a record header that is
+// split across segments.
 type Scanner struct {
 	protocol parsers.ProtocolID
 	state    state
-	changed  bool // a ChangeCipherSpec was seen: what comes is encrypted
-	minor    byte // of the last record
+	changed  bool // a ChangeCipherSpec was seen, so all later records are encrypted
+	minor    byte // the minor version of the last record
 
-	// The record that the flow is in.
+	// These fields describe the current record.
 	name Name
 	have uint8
-	head [headSize]byte // its first have bytes
-	at   int            // bytes of it that were seen
+	head [headSize]byte // buffers a split header; the first have bytes are valid
+	at   int            // bytes of the record seen so far
 	rest int            // bytes of its fragment still to come
 }
 
@@ -50,7 +50,7 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 		var n int
 		switch s.state {
 		case boundary:
-			s.changed = s.changed || s.name == ChangeCipherSpec // the record before
+			s.changed = s.changed || s.name == ChangeCipherSpec // s.name is still that of the previous record.
 			s.at, s.have = 0, 0
 			dst, n = s.begin(dst, p)
 		case inHead:
@@ -71,8 +71,8 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 	return dst
 }
 
-// begin scans a record whose first have bytes are in head and whose others begin
-// p. It takes no byte, and is lost, when there is no record.
+// begin starts a record, or continues a split header. If the bytes are not a valid record, it consumes nothing and
+// the state becomes lost.
 func (s *Scanner) begin(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	took := copy(s.head[s.have:], p)
 	h, bad := parseHead(s.head[:int(s.have)+took])
@@ -94,8 +94,7 @@ func (s *Scanner) begin(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	return dst, 0
 }
 
-// pass goes over the record's next bytes as far as they are its, and returns how
-// many they are.
+// advance consumes the bytes of p that belong to the current fragment, and returns their number.
 func (s *Scanner) pass(p []byte) (n int) {
 	n = min(s.rest, len(p))
 	if s.rest -= n; s.rest == 0 {
@@ -107,7 +106,7 @@ func (s *Scanner) pass(p []byte) (n int) {
 // span appends the span of the next n bytes of the record.
 func (s *Scanner) span(dst []parsers.Span, n int) []parsers.Span {
 	dst = append(dst, parsers.Span{})
-	sp := &dst[len(dst)-1] // written in place: a Span is large
+	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = n
 	sp.At = s.at
 	sp.Protocol = s.protocol

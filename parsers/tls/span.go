@@ -2,8 +2,9 @@ package tls
 
 import "sheaf/parsers"
 
-// RecordSpan returns the span of n bytes of a record in a payload whose other records are
-// opened. protected says that they are encrypted, start that they are the first.
+// RecordSpan returns a span for n bytes of a record that stays undecrypted, in a payload whose other records are
+// decrypted. protected is true if the bytes are ciphertext, and start is true if they are the first bytes of the
+// record.
 func RecordSpan(id parsers.ProtocolID, contentType uint8, n int, protected, start bool) parsers.Span {
 	sp := parsers.Span{
 		Len: n, Protocol: id, Name: contentType, Class: parsers.ClassUrgent, Encrypted: protected,

@@ -1,40 +1,34 @@
-// Package websocket finds and takes apart the frames of WebSocket (RFC 6455) and,
-// in them, the messages of a protocol that runs over it, as MQTT does.
+// Package websocket parses WebSocket frames (RFC 6455) and the messages of an inner protocol, such as MQTT, that
+// they carry.
 //
-// How it flows: parseHead reads the header of a frame, parseUpgrade the HTTP
-// request or answer that a connection begins with. Everything else stands on them:
+// parseHeader reads a frame header, and parseUpgrade reads the HTTP request or response that starts a connection.
+// Three interfaces build on them:
 //
-//   - Scanner, for the data path: spans for messages that straddle frames and
-//     segments, in any split. Frames are unmasked, and what is in them is scanned
-//     by a scanner of the inner protocol;
-//   - Parse, for tools and tests: a frame's fields and its unmasked bytes;
-//   - Layer, a gopacket layer, so that any gopacket program can show WebSocket.
+//   - Scanner finds messages on the data path, however they are split across frames and segments. It unmasks the
+//     frames and passes their content to the inner protocol's scanner.
+//   - Parse returns a frame's fields and its unmasked payload, for tools and tests.
+//   - Layer lets any gopacket program display WebSocket.
 //
-// There are two kinds of protocols for a Registry. Over(mqtt.Protocol(), ...) is
-// "mqtt-ws": its messages are named as in MQTT, their events are topics, and their
-// classes and holes are those of the inner scan. Protocol() is "websocket", for
-// connections that carry anything else: its messages are TEXT and BINARY, counted
-// whole, however many frames they are in. Both have UPGRADE, CLOSE, PING and PONG
-// beside them, since users look for topics and must not be told that all else is
-// MQTT. Which of the two a connection is says Sec-WebSocket-Protocol ("mqtt" and
-// "mqttv3.1" begin with the inner protocol's name) or, where its beginning was not
-// seen, what is in the frames. Plain HTTP is neither.
+// The package offers two kinds of protocol for a Registry. Over(mqtt.Protocol(), ...) is "mqtt-ws", whose message
+// types, topics, classes and per-flow fields come from the MQTT scanner. Protocol() is "websocket", for
+// connections that carry anything else. Its messages are TEXT and BINARY, each counted once however many frames it
+// has. Both also report UPGRADE, CLOSE, PING and PONG under these names, so that reports do not show them as MQTT.
+// Sec-WebSocket-Protocol decides between the two: "mqtt" and "mqttv3.1" both start with the inner protocol's name.
+// If the upgrade was not seen, the frames' content decides. Ordinary HTTP matches neither.
 //
-// A span has the frame's header and one inner message, or a part of one. In masked
-// frames, which clients send, its first hole is the mask (parsers.HoleMask): the
-// four bytes of the key where they are in the span, else none of its bytes. It
-// follows the last counter, which inner protocols leave alone.
+// A span holds one inner message or part of one, together with any frame header that precedes it. In masked
+// frames, which clients send, the span's first hole is a parsers.HoleMask. It covers the four key bytes if they
+// are in the span, and otherwise has length 0. It uses the last per-flow counter, which inner protocols must leave
+// free.
 //
 // Limitations:
-//   - Compressed messages (permessage-deflate) are told apart, and not looked into.
-//   - WebSocket over HTTP/2 and over TLS is not seen.
-//   - In the middle of a connection "websocket" is recognised by text only, and
-//     "mqtt-ws" by a whole message, unless the port says so.
-//   - A client that does not say that it speaks the inner protocol is taken for
-//     "websocket", against MQTT's rule [MQTT-6.0.0-3].
-//   - Frames of more than 1 GiB, and HTTP heads of more than 64 kB, are not
-//     believed.
-//   - A scanner keeps unmasked bytes, as many as the largest masked segment has.
-//   - Where a segment ends inside a frame's header, that part is named by the
-//     frame's opcode, and the message in it is counted there.
+//   - Compressed messages (permessage-deflate) are delimited, but not decompressed.
+//   - WebSocket over HTTP/2 is not supported, and the package does not decrypt TLS.
+//   - In the middle of a connection on an unknown port, "websocket" is recognised only by text frames, and
+//     "mqtt-ws" only by a whole message.
+//   - A client that does not announce the inner protocol, in violation of [MQTT-6.0.0-3], is classified as
+//     "websocket".
+//   - Frames of more than 1 GiB and HTTP headers of more than 64 KiB are rejected.
+//   - A scanner keeps an unmasking buffer as large as the largest masked segment.
+//   - If a segment ends inside a frame header, that span is named after the frame's opcode.
 package websocket

@@ -4,17 +4,17 @@ import "encoding/binary"
 
 const (
 	flagFin        = 0x80
-	flagCompressed = 0x40 // RSV1, of permessage-deflate (RFC 7692, 6)
+	flagCompressed = 0x40 // RSV1, used by permessage-deflate (RFC 7692, 6)
 	flagReserved   = 0x30
 	flagMasked     = 0x80
 
-	// maxHead is the longest header of a frame: two bytes, a length, a key.
+	// maxHeader is the size of the longest frame header: two bytes, an extended length and a masking key.
 	maxHead = 2 + 8 + 4
-	// maxFrame bounds the frames that are believed.
+	// maxFrame is the largest accepted frame.
 	maxFrame = 1 << 30
 )
 
-// A head is the header of a frame.
+// A header is a parsed frame header.
 type head struct {
 	name       Name
 	fin        bool
@@ -22,15 +22,15 @@ type head struct {
 	masked     bool
 	key        uint32
 	size       int // bytes of the header
-	len        int // bytes behind it
+	len        int // bytes of the payload
 }
 
 var opcodes = [16]Name{0: Continuation, 1: Text, 2: Binary, 8: Close, 9: Ping, 10: Pong}
 
-// control says whether a name is of a control frame.
+// control reports whether n is a control frame.
 func (n Name) control() bool { return n == Close || n == Ping || n == Pong }
 
-// firstByte reads what the first byte of a frame says into h.
+// firstByte parses the flags and opcode in a frame's first byte into h.
 func firstByte(b byte, h *head) fault {
 	*h = head{name: opcodes[b&15], fin: b&flagFin != 0, compressed: b&flagCompressed != 0}
 	switch {
@@ -44,8 +44,8 @@ func firstByte(b byte, h *head) fault {
 	return ok
 }
 
-// parseHead reads the header of a frame (5.2) into h. It returns short when it
-// needs more bytes, of which maxHead are always enough.
+// parseHeader parses a frame header (5.2) into h. It returns short if it needs more bytes; maxHeader bytes are
+// always enough.
 func parseHead(b []byte, h *head) fault {
 	if len(b) == 0 {
 		return short

@@ -9,17 +9,16 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It is 1000 and digits of the protocol's RFC.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. It is 1000 plus the first
+// three digits of the protocol's RFC.
 const layerNumber = 1645
 
 // LayerTypeWebSocket is the gopacket layer type of WebSocket.
 var LayerTypeWebSocket = parsers.RegisterLayer[Layer](layerNumber, "WebSocket")
 
-// A Layer is one WebSocket frame, or the HTTP head before the first, as a gopacket
-// layer. A TCP segment with several gives as many layers. Frames that straddle
-// segments are decode errors here: gopacket's packets stand alone, and its
-// reassembly is for whoever needs them.
+// A Layer is one WebSocket frame, or the HTTP upgrade, as a gopacket layer. A TCP segment with several gives one
+// layer for each. Frames that are split across segments are decode errors, because gopacket decodes each packet on
+// its own. Use its reassembly package for those.
 //
 // To have gopacket.NewPacket find WebSocket in TCP, call
 //

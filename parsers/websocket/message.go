@@ -2,19 +2,19 @@ package websocket
 
 import "sheaf/parsers"
 
-// A Message is one frame, or the HTTP head before the first, taken apart.
+// A Message is one parsed frame, or the HTTP upgrade request or response.
 type Message struct {
 	Name       Name
-	Length     int    // bytes of the whole
+	Length     int    // total size in bytes
 	Fin        bool   // the last frame of its message
 	Compressed bool   // RSV1
-	Masked     bool   // by Key
+	Masked     bool   // the payload is masked with Key
 	Key        uint32 // the first byte is the most significant
-	Body       int    // offset of the payload; Length for an HTTP head
+	Body       int    // offset of the payload; equal to Length for an HTTP upgrade
 }
 
-// Parse takes apart the frame or HTTP head that b begins with and returns its
-// size. The error is parsers.ErrCut when it goes on after b, else a *parsers.Error.
+// Parse parses the frame or HTTP upgrade at the start of b and returns its size. The error is parsers.ErrCut if b
+// ends too early, and otherwise a *parsers.Error.
 func Parse(b []byte) (Message, int, error) {
 	if len(b) > 0 && (b[0] == 'G' || b[0] == 'H') {
 		var u upgrade
@@ -37,8 +37,7 @@ func Parse(b []byte) (Message, int, error) {
 	}, n, nil
 }
 
-// AppendPayload appends the payload of the frame, whose bytes are given, without
-// its mask.
+// AppendPayload appends the unmasked payload to dst. frame must be the bytes that m was parsed from.
 func (m *Message) AppendPayload(dst, frame []byte) []byte {
 	if !m.Masked {
 		return append(dst, frame[m.Body:m.Length]...)

@@ -2,19 +2,18 @@ package websocket
 
 import "sheaf/parsers"
 
-// A Name is the kind of a frame, or of what is there before the first.
+// A Name identifies a frame type, or the HTTP upgrade.
 type Name uint8
 
-// The kinds. In a protocol that runs over WebSocket they are numbered behind its
-// own.
+// These are the names. With an inner protocol, Span.Name numbers them after that protocol's own message types.
 const (
-	Upgrade      Name = iota // the HTTP request or answer
+	Upgrade      Name = iota // the HTTP request or response
 	Text                     // opcode 1
 	Binary                   // opcode 2
 	Close                    // opcode 8
 	Ping                     // opcode 9
 	Pong                     // opcode 10
-	Continuation             // opcode 0; spans have the name of the message that goes on
+	Continuation             // opcode 0; its spans get the name of the message that it continues
 )
 
 var names = [...]string{"UPGRADE", "TEXT", "BINARY", "CLOSE", "PING", "PONG", "CONTINUATION"}
@@ -39,11 +38,10 @@ func (n Name) class() parsers.Class {
 	return parsers.ClassUrgent
 }
 
-// maskCounter is the counter that keys follow.
+// maskCounter is the per-flow counter that the codec uses for masking keys.
 const maskCounter = parsers.NumCounters - 1
 
-// Protocol describes WebSocket that carries anything to a Registry. It has no port
-// of its own.
+// Protocol describes WebSocket with unknown content to a Registry. It has no well-known port.
 func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "websocket",
@@ -54,9 +52,9 @@ func Protocol() parsers.Protocol {
 	}
 }
 
-// Over describes a protocol over WebSocket to a Registry, where it has to come
-// before Protocol. It is called NAME-ws, and ports are the well-known ones of its
-// brokers. The inner protocol must leave the last of parsers.NumCounters alone.
+// Over describes the protocol inner over WebSocket to a Registry, under the name NAME-ws. It must be registered
+// before Protocol. ports are the brokers' well-known ports. The inner protocol must not use the last of the
+// parsers.NumCounters counters.
 func Over(inner parsers.Protocol, ports ...uint16) parsers.Protocol {
 	all := append([]string(nil), inner.MessageNames...)
 	return parsers.Protocol{

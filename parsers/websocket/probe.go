@@ -7,28 +7,26 @@ import (
 )
 
 const (
-	// maxChain is how many frames in a row are looked at before they are believed
-	// to go on.
+	// maxChain is the number of consecutive frames that are checked. Any further bytes are assumed to be valid.
 	maxChain = 8
-	// maxLook is how many bytes of a frame are looked at.
+	// maxLook is the number of bytes of a frame's payload that are examined.
 	maxLook = 512
 
-	// resyncBudget bounds the frames that one call of Scan looks at to find a
-	// boundary.
+	// resyncBudget limits the candidate frames that one Scan examines to find a boundary.
 	resyncBudget = 64
 
-	// What a chain of frames must weigh to be believed: where a segment begins,
-	// inside of one, and on any port.
+	// These are the minimum weights of evidence for accepting a frame boundary at the start of a segment, for
+	// accepting one in the middle, and for recognising the protocol on any port.
 	beginWeight  = 2
 	insideWeight = 8
 	strongWeight = 10
 
-	exactWeight   = 4 // of ending where the segment does
-	maxTextWeight = 8 // of two bytes of text each
+	exactWeight   = 4 // added if the last frame ends exactly at the end of the segment
+	maxTextWeight = 8 // the most that a text frame adds, at one per two bytes
 )
 
-// probe judges whether bytes are of WebSocket, with the inner protocol in it or,
-// where that is nil, with anything; see parsers.Protocol.
+// probe rates how well the start of payload fits WebSocket that carries inner, or that carries anything if inner
+// is nil; see parsers.Protocol.
 func probe(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 	if len(payload) > 0 && (payload[0] == 'G' || payload[0] == 'H') {
 		return probeUpgrade(payload, inner)
@@ -45,8 +43,8 @@ func probe(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 	return parsers.None
 }
 
-// probeUpgrade judges an HTTP head. One that is cut is enough where it says that
-// the inner protocol is meant; what it does not say may come behind.
+// probeUpgrade rates an HTTP upgrade. A truncated one is enough if it already names the inner protocol. It is not
+// enough for generic WebSocket, because a subprotocol might still follow.
 func probeUpgrade(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 	var u upgrade
 	bad := parseUpgrade(payload, &u)
@@ -57,9 +55,8 @@ func probeUpgrade(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 	return parsers.Strong
 }
 
-// resync returns how many bytes of p come before the first place in it where
-// frames begin, len(p) when there is none. begin says that p begins a segment,
-// which is where frames mostly begin; elsewhere more is asked for.
+// resync returns the offset of the first frame boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment. Frames usually start there, so other positions need more evidence.
 func (s *Scanner) resync(p []byte, begin bool, budget *int) int {
 	if begin && (p[0] == 'G' || p[0] == 'H') {
 		var u upgrade
@@ -83,8 +80,8 @@ func (s *Scanner) resync(p []byte, begin bool, budget *int) int {
 	return len(p)
 }
 
-// fits rejects, at the cost of two bytes, most places where no frame begins: one
-// that does is whole, and ends before the bytes do or with them.
+// fits is a cheap filter for frame boundaries in the middle of a segment. It rejects a frame whose 7-bit length
+// extends past the end of p.
 func fits(p []byte) bool {
 	if len(p) < 2 {
 		return false
@@ -93,24 +90,26 @@ func fits(p []byte) bool {
 	return n >= 126 || n <= len(p)-2
 }
 
-// A chain is what can be said of bytes as frames in a row.
+// A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good   bool // nothing speaks against it
-	exact  bool // the last frame ends where the bytes do
-	whole  int  // frames that are wholly there
-	weight int  // what speaks for it
+	good   bool // no invalid frame was found
+	exact  bool // the last frame ends exactly at the end of the input
+	whole  int  // the number of complete frames
+	weight int  // the total evidence for the protocol
 }
 
-// begins says whether the chain is good enough where a frame is expected.
+// begins reports whether there is enough evidence for a position where a frame is expected, such as the start of a
+// segment.
 func (c *chain) begins() bool { return c.good && (c.exact || c.weight >= beginWeight) }
 
-// holds says whether the chain is good enough where nothing is expected.
+// reaches reports whether the evidence reaches the given weight. The frames must also end exactly with the input,
+// or at least two must be complete.
 func (c *chain) holds(weight int) bool {
 	return c.exact && c.weight+exactWeight >= weight || c.whole > 1 && c.good && c.weight >= weight
 }
 
-// weigh looks at bytes as frames. It unmasks behind what is in plain, and leaves
-// that as it was.
+// weigh parses b as consecutive frames and sums the evidence. It uses the spare capacity of *unmasked as scratch
+// space, and leaves its content unchanged.
 func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c chain) {
 	masked := false
 	for len(b) > 0 && c.whole < maxChain {
@@ -128,7 +127,7 @@ func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c cha
 		default:
 			return chain{}
 		}
-		if c.whole > 0 && h.masked != masked { // one end masks, the other does not (5.1)
+		if c.whole > 0 && h.masked != masked { // All frames of one direction are masked, or none is (5.1).
 			return chain{}
 		}
 		masked = h.masked
@@ -157,11 +156,11 @@ func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c cha
 	return c
 }
 
-// weigh says what speaks for a frame, of which data is the beginning without its
-// mask, and whether nothing speaks against it.
+// weigh returns the evidence that one frame provides, and whether the frame is plausible at all. data is the
+// unmasked start of its payload.
 func (h *head) weigh(data []byte, inner *parsers.Protocol) (weight int, fits bool) {
 	switch {
-	case h.name == Close: // a code and text (5.5.1)
+	case h.name == Close: // a status code and a reason (5.5.1)
 		return 1, len(data) == 0 || len(data) >= 2 && data[0]>>4 == 0 && data[0] >= 3
 	case h.name.control():
 		return 1, true
@@ -181,8 +180,8 @@ func (h *head) weigh(data []byte, inner *parsers.Protocol) (weight int, fits boo
 	return 0, true
 }
 
-// text says whether bytes are text without control characters, or the beginning
-// of such when they are cut.
+// text reports whether b is UTF-8 without control characters other than tabs and line endings. If cut is true, b
+// may end in the middle of a character.
 func text(b []byte, cut bool) bool {
 	for len(b) > 0 {
 		c, n := utf8.DecodeRune(b)

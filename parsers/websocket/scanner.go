@@ -2,49 +2,46 @@ package websocket
 
 import "sheaf/parsers"
 
-// state is where a Scanner stands between two calls of Scan.
+// state is a Scanner's position in the flow between two calls of Scan.
 type state uint8
 
 const (
-	boundary  state = iota // the next byte begins a frame, or the connection
-	inUpgrade              // inside an HTTP head
-	inHead                 // inside a frame's header, of which carry has the beginning
-	inFrame                // inside a frame
-	lost                   // anywhere
+	boundary  state = iota // The next byte starts a frame or the HTTP upgrade.
+	inUpgrade              // inside the HTTP upgrade
+	inHead                 // inside a frame header, whose start is buffered in carry
+	inFrame                // inside a frame's payload
+	lost                   // The position is unknown, so the scanner must resynchronise.
 )
 
-// A Scanner finds WebSocket messages in one flow, and the inner protocol's in
-// them. It implements parsers.Scanner. Beside what the inner scanner remembers it
-// keeps the beginning of a header, and the unmasked bytes of a segment.
+// A Scanner finds the WebSocket messages of one flow, and the inner protocol's messages in them. It implements
+// parsers.Scanner. It buffers a split frame header and the unmasked bytes of one segment.
 type Scanner struct {
 	protocol parsers.ProtocolID
 	state    state
-	frozen   bool              // leaves the inner scanner alone
-	newline  bool              // inUpgrade: a line has just ended
+	frozen   bool              // true during Rescan, which must not change the inner scanner
+	newline  bool              // in state inUpgrade: a line has just ended
 	have     uint8             // bytes in carry
-	carry    [maxHead]byte     // the beginning of a header
-	of       *parsers.Protocol // the inner protocol; nil without
-	inner    parsers.Scanner   // nil without
+	carry    [maxHead]byte     // the start of a split frame header
+	of       *parsers.Protocol // nil if there is no inner protocol
+	inner    parsers.Scanner   // nil if there is no inner protocol
 
-	// The frame that the flow is in.
+	// These fields describe the current frame.
 	head
-	passed int // bytes of it that were seen behind its header
-	lead   int // bytes of its header that earlier spans have
+	passed int // payload bytes seen so far
+	lead   int // header bytes that earlier spans cover
 
-	// Messages: of this protocol's own kinds, [1] for what stands between the
-	// frames of another; and of the inner protocol.
-	kind     Name   // Text or Binary, of the last message that is of data
+	// These fields describe the current WebSocket message and the inner message in it.
+	kind     Name   // Text or Binary: the type of the latest data message
 	deflated bool   // that message is compressed
-	at       [2]int // bytes of the message that were seen
-	extra    int    // bytes of headers in the inner message
-	shape    uint64 // what its keys differ by from those of messages with a header
+	at       [2]int // bytes seen of the data message [0], and of a control frame or upgrade [1]
+	extra    int    // bytes of frame headers that the inner message's spans include so far
+	shape    uint64 // midFrameSalt if the inner message began in the middle of a frame, else 0
 
 	plain []byte // owned: the unmasked bytes of the last Scan
-	again []byte // owned: those of the last Rescan, whose spans are valid beside
+	again []byte // owned: the same for the last Rescan, so that the spans of both stay valid
 }
 
-// NewScanner returns a scanner at the beginning of a flow, for what inner is
-// scanned for; nil for nothing.
+// NewScanner returns a scanner for the start of a flow. inner is the protocol that the frames carry, or nil.
 func NewScanner(id parsers.ProtocolID, inner *parsers.Protocol) *Scanner {
 	s := &Scanner{protocol: id, of: inner, kind: Binary}
 	if inner != nil {
@@ -103,12 +100,12 @@ func (s *Scanner) scan(dst []parsers.Span, p []byte) []parsers.Span {
 	return dst
 }
 
-// enter scans from a frame's first byte, or goes on with its header. It takes no
-// byte, and is lost, when there is no frame.
+// enter scans from a frame's first byte, or continues a split header. If the bytes are not a valid frame, it
+// consumes nothing and the state becomes lost.
 func (s *Scanner) enter(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	if s.state == boundary {
 		s.have = 0
-		if p[0] == 'G' || p[0] == 'H' { // no frame begins so
+		if p[0] == 'G' || p[0] == 'H' { // No valid frame starts with these bytes.
 			return s.upgrade(dst, p)
 		}
 	}
@@ -133,12 +130,12 @@ func (s *Scanner) enter(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	return dst, 0
 }
 
-// open begins a frame.
+// startFrame resets the state for a new frame and, unless it is a continuation, for a new message.
 func (s *Scanner) open() {
 	s.passed, s.lead = 0, int(s.have)
 	switch {
 	case s.have > 0:
-		// the spans of its header have begun it
+		// The message was already started with the first part of the split header.
 	case s.name.control():
 		s.at[1] = 0
 	case s.name != Continuation:
@@ -149,7 +146,7 @@ func (s *Scanner) open() {
 	}
 }
 
-// frame scans what p has of the frame, the first front bytes of which are of its
+// frame scans the part of the current frame that is in p. The first headerLen bytes of p belong to the frame
 // header.
 func (s *Scanner) frame(dst []parsers.Span, p []byte, front int) ([]parsers.Span, int) {
 	n := min(len(p), front+s.len-s.passed)
@@ -171,15 +168,15 @@ func (s *Scanner) frame(dst []parsers.Span, p []byte, front int) ([]parsers.Span
 	return dst, n
 }
 
-// own appends the span of the next n bytes of a message of this protocol itself,
-// the first front bytes of which are of a header.
+// outerSpan appends a span of n bytes that is reported as WebSocket rather than as the inner protocol. Its first
+// headerLen bytes are header.
 func (s *Scanner) own(dst []parsers.Span, n, front int) []parsers.Span {
 	dst = append(dst, parsers.Span{Len: n, Body: front})
 	s.describe(&dst[len(dst)-1])
 	return dst
 }
 
-// describe makes a span one of this protocol itself.
+// describe fills in sp as part of the current WebSocket message or control frame.
 func (s *Scanner) describe(sp *parsers.Span) {
 	name, at := s.name, &s.at[0]
 	switch name {
@@ -199,13 +196,12 @@ func (s *Scanner) describe(sp *parsers.Span) {
 	*at += sp.Len
 }
 
-// headless tells keys of messages that do not begin their frame from those that
-// do, and so have its header and its key.
+// midFrameSalt is XORed into the key of an inner message that starts in the middle of a frame. Its span has no
+// frame header or masking key, so it should not be compared with spans that do.
 const headless = 0x9e3779b97f4a7c15
 
-// inside appends the spans of a frame's next bytes, as the inner scanner finds
-// them. The first has the front bytes of the header that come before. more says
-// that another frame follows in the segment.
+// scanInner passes the next payload bytes of a frame to the inner scanner and appends its spans. The first span is
+// extended to cover the headerLen header bytes before data. more is true if another frame follows in the segment.
 func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) []parsers.Span {
 	if s.masked {
 		from := len(s.plain)
@@ -220,7 +216,7 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 	}
 	for i := before; i < len(dst); i++ {
 		sp := &dst[i]
-		begun := 0 // bytes of the frame's header that are of the message, before this span
+		begun := 0 // bytes of this frame's header that an earlier span of the message covers
 		if i == before && s.passed == 0 {
 			begun = s.lead
 		}
@@ -249,7 +245,7 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 		s.at[0] += sp.Len
 		sp.Key ^= s.shape
 		if more && len(sp.Event) > 0 {
-			from := len(s.plain) // what the inner scanner lent may change in the next frame
+			from := len(s.plain) // Copy the topic, because scanning the next frame may overwrite it.
 			s.plain = append(s.plain, sp.Event...)
 			sp.Event = s.plain[from:]
 		}
@@ -257,7 +253,8 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 	return dst
 }
 
-// mask gives the spans of a frame's next bytes their masks.
+// mask inserts a HoleMask as the first hole of each span of a masked frame. The first span starts with headerLen
+// header bytes.
 func (s *Scanner) mask(spans []parsers.Span, front int) {
 	phase := s.passed
 	for i := range spans {
@@ -267,7 +264,7 @@ func (s *Scanner) mask(spans []parsers.Span, front int) {
 		case front >= 4:
 			h.Off, h.Len = front-4, 4
 		case front == sp.Len:
-			return // of a header alone
+			return // The span has no payload to unmask.
 		default:
 			h.Phase = uint8(phase & 3)
 		}
@@ -279,7 +276,7 @@ func (s *Scanner) mask(spans []parsers.Span, front int) {
 	}
 }
 
-// upgrade scans an HTTP head, from its first byte or from where it goes on.
+// upgrade starts or continues scanning the HTTP upgrade, up to its empty line.
 func (s *Scanner) upgrade(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	if s.state == boundary {
 		var u upgrade

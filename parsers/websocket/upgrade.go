@@ -2,18 +2,18 @@ package websocket
 
 import "bytes"
 
-// maxUpgrade bounds the HTTP heads that are believed.
+// maxUpgrade is the longest accepted HTTP header.
 const maxUpgrade = 64 << 10
 
-// An upgrade is the HTTP request or answer that a connection begins with.
+// An upgrade is the HTTP request or response that starts a WebSocket connection.
 type upgrade struct {
-	size      int    // bytes, 0 when its end is not there
-	websocket bool   // it is for WebSocket
-	protocols []byte // what Sec-WebSocket-Protocol says; borrowed
+	size      int    // total size in bytes, or 0 if it is incomplete
+	websocket bool   // it has the field "Upgrade: websocket"
+	protocols []byte // the value of Sec-WebSocket-Protocol; borrowed
 }
 
-// http says whether bytes begin like the head of a request or answer; no frame
-// does. It returns short where they are too few to tell.
+// http checks that b starts like a GET request or a 101 response, which no valid frame does. It returns short if b
+// is too short to decide.
 func http(b []byte) fault {
 	for _, want := range [...]string{"GET /", "HTTP/1.1 101 "} {
 		switch n := min(len(b), len(want)); {
@@ -29,8 +29,8 @@ func http(b []byte) fault {
 	return faultHTTP
 }
 
-// parseUpgrade reads an HTTP head (4.1, 4.2.2) into u. It returns short when its
-// end is not there; u then has what was seen.
+// parseUpgrade parses an HTTP upgrade (4.1, 4.2.2) into u. If it is incomplete, parseUpgrade returns short and u
+// holds the fields so far.
 func parseUpgrade(b []byte, u *upgrade) fault {
 	*u = upgrade{}
 	if bad := http(b); bad != ok {
@@ -59,7 +59,7 @@ func parseUpgrade(b []byte, u *upgrade) fault {
 	return ok
 }
 
-// field takes in a header field that tells something.
+// field records an Upgrade or Sec-WebSocket-Protocol header line, and ignores others.
 func (u *upgrade) field(line []byte) {
 	i := bytes.IndexByte(line, ':')
 	if i < 0 {
@@ -74,7 +74,7 @@ func (u *upgrade) field(line []byte) {
 	}
 }
 
-// speaks says whether one of the protocols begins with a name.
+// hasSubprotocol reports whether one of the listed subprotocols starts with name, ignoring case.
 func (u *upgrade) speaks(name string) bool {
 	for list := u.protocols; len(list) > 0; {
 		token, rest, _ := bytes.Cut(list, []byte(","))

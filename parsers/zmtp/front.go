@@ -17,21 +17,21 @@ const (
 const (
 	maxHead = 9 // flags and a long size
 
-	// The greeting: a signature of ten bytes, the version's two, the mechanism's
-	// twenty, whether it is a server, and 31 bytes of filler.
+	// The greeting consists of a 10-byte signature, a 2-byte version, a 20-byte mechanism, the as-server flag and
+	// 31 bytes of filler.
 	greetingSize  = 64
 	signatureSize = 10
 
-	// maxFrame is the largest frame that is believed.
+	// maxFrame is the largest accepted frame.
 	maxFrame = 256 << 20
 
-	// maxName is the longest name of a command that is believed.
+	// maxName is the longest accepted command name.
 	maxName = 32
 
-	// maxLook is how much of a frame's body is looked at.
+	// maxLook is the number of bytes of a frame's body that are examined.
 	maxLook = 1 + maxName + parsers.MaxKeyEvent
 
-	// maxFront is more than parseFront ever asks for.
+	// maxHeader is an upper bound on the bytes that parseHeader needs.
 	maxFront = maxHead + maxLook
 )
 
@@ -58,8 +58,7 @@ func parseFrame(b []byte) (f frame, bad fault) {
 		f.head, f.size = 2, int(b[1])
 		return f, ok
 	}
-	// The sooner a size that is too large is seen, the fewer bytes are taken for
-	// a frame.
+	// Check the size even if it is incomplete, so that invalid input is rejected as early as possible.
 	n := min(len(b), maxHead)
 	size := uint64(0)
 	for i, c := range b[1:n] {
@@ -75,22 +74,20 @@ func parseFrame(b []byte) (f frame, bad fault) {
 	return f, ok
 }
 
-// A front is what the beginning of a message tells. Offsets are from the
-// message's first byte.
+// A header describes the start of a message. Offsets are from the message's first byte.
 type front struct {
 	name       Name
 	size       int  // bytes of the first frame with its header, or of the greeting
 	more       bool // more frames follow it
-	event      int  // offset of the event
-	eventLen   int  // bytes of the event, 0 when there is none
-	body       int  // offset of what follows the header and the event; of messages with more frames, of the second frame
-	subscriber bool // the sender's socket subscribes
+	event      int  // offset of the topic
+	eventLen   int  // length of the topic, or 0
+	body       int  // offset after the frame header and topic; in a multi-frame message, that of the second frame
+	subscriber bool // the handshake announced a SUB or XSUB socket
 }
 
-// parseFront reads the beginning of a message into f, which is zero. It returns
-// short when it needs more bytes, of which maxFront are always enough and the
-// whole message is too. What it says does not depend on the bytes after those it
-// needs. Where the flow is a subscriber's, messages may be subscriptions.
+// parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
+// maxHeader bytes or the whole message are always enough. Further bytes never change the result. If subscriber is
+// true, a single-frame message may be a ZMTP 3.0 subscription.
 func parseFront(b []byte, subscriber bool, f *front) fault {
 	if len(b) == 0 {
 		return short
@@ -132,7 +129,7 @@ func parseFront(b []byte, subscriber bool, f *front) fault {
 	return f.wait(len(b))
 }
 
-// wait says whether n bytes hold as much of the event as counts.
+// needTopic returns short unless the first n bytes of the message include the part of the topic that is hashed.
 func (f *front) wait(n int) fault {
 	if n < f.event+min(f.eventLen, parsers.MaxKeyEvent) {
 		return short
@@ -140,7 +137,7 @@ func (f *front) wait(n int) fault {
 	return ok
 }
 
-// command reads a command: its name with its length, and data.
+// command reads a command's body, which is a length-prefixed name followed by data.
 func (f *front) command(b []byte, h *frame) fault {
 	f.name = Command
 	if h.size < 2 {
@@ -177,7 +174,7 @@ func (f *front) command(b []byte, h *frame) fault {
 	return ok
 }
 
-// subscribes looks for the type of a socket that subscribes among metadata.
+// subscribes reports whether handshake metadata gives the Socket-Type as SUB or XSUB.
 func subscribes(metadata []byte) bool {
 	const property = "\x0bSocket-Type"
 	i := bytes.Index(metadata, []byte(property))
@@ -194,8 +191,8 @@ func subscribes(metadata []byte) bool {
 	return kind == "SUB" || kind == "XSUB"
 }
 
-// greeting reads a greeting as far as its version. Version 3 is what is known,
-// and whatever comes after it has to be able to speak 3.
+// greeting reads a greeting as far as its major version. It accepts 3 and above, because later versions must be
+// able to fall back to 3.
 func (f *front) greeting(b []byte) fault {
 	f.name = Greeting
 	f.size, f.body = greetingSize, greetingSize

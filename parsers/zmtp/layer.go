@@ -9,17 +9,16 @@ import (
 	"sheaf/parsers"
 )
 
-// layerNumber is from the range 1000 to 1999, which gopacket leaves to
-// applications. It is 1000 and the number of the protocol's RFC.
+// layerNumber is from the range 1000 to 1999, which gopacket leaves to applications. It is 1000 plus the number of
+// the protocol's RFC.
 const layerNumber = 1037
 
 // LayerTypeZMTP is the gopacket layer type of ZMTP.
 var LayerTypeZMTP = parsers.RegisterLayer[Layer](layerNumber, "ZMTP")
 
-// A Layer is one ZMTP greeting, command or message as a gopacket layer. A TCP
-// segment with several gives as many layers. Messages that straddle segments, as
-// greetings do, are decode errors here: gopacket's packets stand alone, and its
-// reassembly is for whoever needs them.
+// A Layer is one ZMTP greeting, command or message as a gopacket layer. A TCP segment with several gives one layer
+// for each. Messages that are split across segments, as greetings usually are, are decode errors, because gopacket
+// decodes each packet on its own. Use its reassembly package for those.
 //
 // To have gopacket.NewPacket find ZMTP in TCP, call
 //
@@ -30,7 +29,7 @@ type Layer struct {
 	layers.BaseLayer // Contents is the message, Payload what follows it
 	Unit
 
-	// Subscriber says that the sender subscribes; see Parse.
+	// Subscriber is true if the sender is a SUB or XSUB socket; see Parse.
 	Subscriber bool
 }
 

@@ -5,23 +5,22 @@ import "sheaf/parsers"
 // A Frame is one frame of a message.
 type Frame struct {
 	Flags    byte
-	Off, Len int // of the body, from the message's first byte
+	Off, Len int // the position of the frame's body, from the message's first byte
 }
 
-// Bytes returns the frame's body in the message it is of, which it borrows.
+// Bytes returns the frame's body, borrowed from the message that it was parsed from.
 func (f Frame) Bytes(message []byte) []byte { return message[f.Off : f.Off+f.Len] }
 
-// A Unit is one greeting, command or message taken apart.
+// A Unit is one parsed greeting, command or message.
 type Unit struct {
 	Name   Name
-	Length int     // bytes of the whole
+	Length int     // total size in bytes
 	Frames []Frame // none for a greeting
 }
 
-// Parse takes apart the greeting, command or message that b begins with and
-// returns its size. subscriber says that the sender is a subscriber, whose
-// messages are subscriptions in 3.0. The error is parsers.ErrCut when it goes on after
-// b, else a *parsers.Error.
+// Parse parses the greeting, command or message at the start of b and returns its size. subscriber is true if the
+// sender is a SUB or XSUB socket, whose messages are subscriptions in ZMTP 3.0. The error is parsers.ErrCut if b
+// ends too early, and otherwise a *parsers.Error.
 func Parse(b []byte, subscriber bool) (Unit, int, error) {
 	var f front
 	if bad := parseFront(b, subscriber, &f); bad != ok {
@@ -52,8 +51,8 @@ func Parse(b []byte, subscriber bool) (Unit, int, error) {
 	return u, at, nil
 }
 
-// goesOn says whether the message goes on after the frame. A command between
-// the frames of a message, as libzmq's heartbeat may be, does not end it.
+// continues reports whether more frames of the message follow this one. A command between the frames of a message,
+// such as a libzmq heartbeat, does not end the message.
 func (h *frame) goesOn(first bool) bool {
 	return h.flags&flagMore != 0 || !first && h.flags&flagCommand != 0
 }

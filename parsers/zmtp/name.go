@@ -2,14 +2,14 @@ package zmtp
 
 import "sheaf/parsers"
 
-// A Name is a message's kind.
+// A Name is a message's type.
 type Name uint8
 
 // The names.
 const (
 	Greeting Name = iota + 1
 	Message
-	Command // of another name
+	Command // any other command
 	Ready
 	Fail // the command ERROR
 	Subscribe
@@ -86,7 +86,7 @@ func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "zmtp",
 		MessageNames: names[:],
-		Content:      []uint8{uint8(Message)}, // of a single frame nobody knows where a topic ends
+		Content:      []uint8{uint8(Message)}, // A single-frame message has no topic, but is application data.
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
 	}

@@ -7,33 +7,32 @@ import (
 )
 
 const (
-	// maxGuess is the largest frame that a guess may begin with: a wrong one
-	// takes that many bytes for its body.
+	// maxGuess is the largest frame that probing and resynchronisation accept. It limits the damage of a false
+	// match, which would swallow that many bytes as its body.
 	maxGuess = 1 << 20
 
-	// maxChain is how many messages in a row are looked at before they are
-	// believed to go on, and maxFrames how many frames of them.
+	// maxChain and maxFrames limit the consecutive messages and frames that are checked. Any messages after
+	// maxChain are assumed to be valid.
 	maxChain  = 16
 	maxFrames = 64
 
-	// resyncBudget bounds the frames that one call of Scan looks at to find a
-	// boundary; a long topic counts for more, by costShift.
+	// resyncBudget limits the candidate frames that one Scan examines to find a boundary. A candidate costs one
+	// extra unit for every 1<<costShift bytes of its topic.
 	resyncBudget = 512
 	costShift    = 6
 
-	// What a chain of messages must weigh to be believed where one is expected,
-	// and in the middle of a segment.
+	// These are the minimum weights of evidence for accepting a message boundary at the start of a segment, and in
+	// the middle of one.
 	beginWeight  = 3
 	insideWeight = 11
 
-	commandWeight = 16 // of a known command
-	nameWeight    = 3  // of a command with a name
-	topicWeight   = 3  // and one for each of the first eight bytes of a topic that is text
+	commandWeight = 16 // added for a known command
+	nameWeight    = 3  // added for an unknown command with a valid name
+	topicWeight   = 3  // added for a printable topic, plus one for each of its bytes, up to eight
 )
 
-// Probe judges whether bytes begin with ZMTP messages; see parsers.Protocol.
-// Beyond doubt are a greeting, and the commands that only ZMTP has; messages are
-// a few small numbers and whatever they carry.
+// Probe rates how well the start of payload fits ZMTP; see parsers.Protocol. Only a greeting or a command that is
+// unique to ZMTP is Strong, because the framing of ordinary messages is just a few small numbers.
 func Probe(payload []byte) parsers.Confidence {
 	budget := maxFrames
 	c := weigh(payload, false, &budget)
@@ -48,9 +47,8 @@ func Probe(payload []byte) parsers.Confidence {
 	return parsers.None
 }
 
-// resync returns how many bytes of p come before the first message boundary in
-// it, len(p) when there is none. begin says that p begins a segment, which is
-// where messages mostly begin; elsewhere more is asked for.
+// resync returns the offset of the first message boundary in p, or len(p) if there is none. begin is true if p
+// starts a segment. Messages usually start there, so other positions need more evidence.
 func resync(p []byte, subscriber, begin bool, budget *int) int {
 	for i := range p {
 		if p[i] > flagCommand|flagLong && p[i] != 0xff {
@@ -67,16 +65,17 @@ func resync(p []byte, subscriber, begin bool, budget *int) int {
 	return len(p)
 }
 
-// A chain is what can be said of bytes as messages in a row.
+// A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good   bool // nothing speaks against it
-	exact  bool // the last message ends where the bytes do
-	sure   bool // the first message is one that nothing else looks like
-	whole  int  // messages that are wholly there
-	weight int  // what speaks for it
+	good   bool // no invalid message was found
+	exact  bool // the last message ends exactly at the end of the input
+	sure   bool // the first message cannot be mistaken for another protocol
+	whole  int  // the number of complete messages
+	weight int  // the total evidence for the protocol
 }
 
-// begins says whether the chain is good enough where a message is expected.
+// begins reports whether there is enough evidence for a position where a message is expected, such as the start of
+// a segment.
 func (c *chain) begins() bool { return c.exact || c.weight >= beginWeight }
 
 func weigh(b []byte, subscriber bool, budget *int) (c chain) {
@@ -120,10 +119,10 @@ func weigh(b []byte, subscriber bool, budget *int) (c chain) {
 	return c
 }
 
-// first weighs the first frame of a message, and says whether it can be one.
+// first adds the evidence of a message's first frame, and reports whether the frame is plausible.
 func (c *chain) first(b []byte, f *front) bool {
 	switch {
-	case f.name > Command: // known by its name, or a subscription
+	case f.name > Command: // a known command, or a 3.0 subscription
 		c.weight += commandWeight
 		if c.whole == 0 {
 			metadata := b[min(len(b), f.body):min(len(b), f.size, f.body+maxLook)]
@@ -133,14 +132,14 @@ func (c *chain) first(b []byte, f *front) bool {
 	case f.name == Command:
 		c.weight += nameWeight
 	case !f.more:
-		return f.size > f.body // zeroes are not messages
+		return f.size > f.body // Reject empty messages, or a run of zero bytes would match.
 	case f.eventLen > 0:
 		c.topic(b[f.event:min(len(b), f.event+f.eventLen)])
 	}
 	return true
 }
 
-// topic weighs a topic, and says whether it is text.
+// topic reports whether b is printable, and if so adds it to the evidence.
 func (c *chain) topic(b []byte) bool {
 	if !text(b) {
 		return false
@@ -149,8 +148,8 @@ func (c *chain) topic(b []byte) bool {
 	return true
 }
 
-// greeting weighs a greeting. What libzmq sends between the signature's ends is
-// a small number.
+// greeting rates a greeting. It expects the signature's padding to be mostly zero, because libzmq puts a small
+// number there.
 func (c *chain) greeting(b []byte) {
 	c.weight = commandWeight
 	c.good = len(b) > 1 && bytes.Count(b[1:min(len(b), 7)], []byte{0}) == min(len(b)-1, 6)
@@ -158,8 +157,8 @@ func (c *chain) greeting(b []byte) {
 	c.exact = len(b) == greetingSize
 }
 
-// message returns the size of the message that b begins with, short when it is
-// cut.
+// message returns the size of the message at the start of b, including all its frames. It returns short if b ends
+// inside the message.
 func message(b []byte, f *front, budget *int) (n int, bad fault) {
 	n = f.size
 	for more := f.more; more; {
@@ -182,7 +181,7 @@ func message(b []byte, f *front, budget *int) (n int, bad fault) {
 	return n, ok
 }
 
-// text says whether bytes look like text that people or programs make up.
+// text reports whether b is not empty and has no control characters.
 func text(b []byte) bool {
 	for _, c := range b {
 		if c < ' ' || c == 0x7f {

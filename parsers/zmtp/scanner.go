@@ -6,11 +6,11 @@ import (
 	"sheaf/parsers"
 )
 
-// nowhere is the offset of a body that is not known yet.
+// unknownOffset is the body offset of a message whose body has not been reached yet.
 const nowhere = math.MaxInt
 
-// A Scanner finds ZMTP messages in one flow. It remembers, beside the message it
-// is in, at most maxFront bytes of a message whose beginning was cut.
+// A Scanner finds ZMTP messages in one flow. It buffers at most maxHeader bytes of a header that is split across
+// segments.
 type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
@@ -18,16 +18,16 @@ func NewScanner(id parsers.ProtocolID) *Scanner {
 	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
 }
 
-// A framer tells a parsers.Cutter of ZMTP.
+// A framer implements parsers.Framer for ZMTP.
 type framer struct {
 	parsers.ByValue
-	subscriber bool // the sender's socket subscribes
+	subscriber bool // the sender is a SUB or XSUB socket
 
-	// The message that the flow is in.
-	more bool          // frames follow the one that the flow is in
-	end  int           // where that one ends, in the message
-	have uint8         // bytes of head, more than none when the flow is in a header
-	head [maxHead]byte // the beginning of a later frame's header
+	// These fields describe the current message.
+	more bool          // more frames follow the current one
+	end  int           // offset in the message at which the current frame ends
+	have uint8         // bytes in head; not 0 while a frame header is incomplete
+	head [maxHead]byte // buffers a split header of any frame after the first
 }
 
 // Front implements parsers.Framer.
@@ -37,7 +37,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	switch bad {
 	case ok:
 	case short:
-		if f.name == 0 { // a header alone is a message's, or by its flags a command's
+		if f.name == 0 { // Until the name has arrived, the flags distinguish a message from a command.
 			f.name = Message
 			if b[0]&flagCommand != 0 {
 				f.name = Command
@@ -54,7 +54,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	fr.more, fr.end, fr.have = f.more, f.size, 0
 	whole.Body = f.body
 	if f.more {
-		whole.Body = nowhere // behind the next frame's header
+		whole.Body = nowhere // The body starts after the next frame's header.
 	} else {
 		whole.Len = f.size
 	}
@@ -70,7 +70,7 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	return parsers.Complete
 }
 
-// Rest implements parsers.Framer. It goes over the frames of a message.
+// Rest implements parsers.Framer. It walks the remaining frames of a message.
 func (fr *framer) Rest(p []byte, at int, whole *parsers.Span) (n int, v parsers.Outcome) {
 	for {
 		if fr.have == 0 {
@@ -83,7 +83,7 @@ func (fr *framer) Rest(p []byte, at int, whole *parsers.Span) (n int, v parsers.
 			}
 			n += left
 		}
-		// A header mostly lies whole before us.
+		// The frame header is usually in one piece, and then needs no copy.
 		var h frame
 		var bad fault
 		took := 0

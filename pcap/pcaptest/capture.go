@@ -12,7 +12,7 @@ import (
 	"sheaf/pcap"
 )
 
-// Unsupported names the outside capture whose link type the reader refuses.
+// Unsupported names the optional capture whose link type the reader refuses.
 const Unsupported = "rtps-decoder-exported-pdu.pcap"
 
 // A Capture is a capture file in memory.

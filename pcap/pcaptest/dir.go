@@ -8,13 +8,12 @@ import (
 	"testing"
 )
 
-// beside is where the captures of others are if CAPTURES names no other folder,
-// seen from the top of the repository.
+// defaultDir is the directory of the outside captures if CAPTURES is not set, relative to the repository root.
 const beside = "../shared/captures"
 
-// Others returns the path of the folder of captures that are not in the
-// repository: CAPTURES in the environment, absolute or from the top of the
-// repository, or ../shared/captures. It skips the test where there is none.
+// Others returns the directory of the captures that are not in the repository. It is the environment variable
+// CAPTURES, either absolute or relative to the repository root, and defaults to ../shared/captures. Others skips
+// the test if the directory is missing.
 func Others(t testing.TB) string {
 	t.Helper()
 	path, missing := others(top(t), os.Getenv("CAPTURES"))
@@ -24,8 +23,8 @@ func Others(t testing.TB) string {
 	return path
 }
 
-// others returns the path of the folder with that name, or says that there is
-// none.
+// others resolves the capture directory name against root. If the directory does not exist, missing is the message
+// for skipping the test.
 func others(top, name string) (path, missing string) {
 	if name == "" {
 		name = beside
@@ -40,13 +39,13 @@ func others(top, name string) (path, missing string) {
 	return path, ""
 }
 
-// Own returns the path of testdata, where the captures are that tests always have.
+// Own returns the path of the repository's testdata directory.
 func Own(t testing.TB) string {
 	t.Helper()
 	return filepath.Join(top(t), "testdata")
 }
 
-// top returns the path of the repository's top.
+// repoRoot returns the root directory of the repository.
 func top(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
