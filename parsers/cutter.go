@@ -20,7 +20,7 @@ type Framer interface {
 	// Begin is called before each segment is scanned. rescan is true for retransmitted bytes. After a rescan the
 	// Cutter restores the Framer's previous value, so during one the Framer must not change anything that it
 	// reaches through a pointer.
-	Begin(again bool)
+	Begin(rescan bool)
 	// Front parses the header of the message at the start of b, including the fields that give its topic. It fills
 	// in whole as if the message were in one segment. On entry, only whole.Protocol is set.
 	//
@@ -73,8 +73,8 @@ type framerOf[F any] interface {
 
 // NewCutter returns a Cutter that starts at a message boundary, with a zero Framer. maxHeader is the longest
 // prefix of a message that Framer.Front needs. budget is what each Scan may spend in Framer.Resync.
-func NewCutter[F any, P framerOf[F]](id ProtocolID, maxFront, budget uint16) *Cutter[F, P] {
-	return &Cutter[F, P]{cutter: cutter{protocol: id, maxFront: maxFront, budget: budget}}
+func NewCutter[F any, P framerOf[F]](id ProtocolID, maxHeader, budget uint16) *Cutter[F, P] {
+	return &Cutter[F, P]{cutter: cutter{protocol: id, maxHeader: maxHeader, budget: budget}}
 }
 
 // Lost implements Scanner.
@@ -90,7 +90,7 @@ func (c *Cutter[F, P]) Scan(dst []Span, payload []byte) []Span {
 // Rescan implements Scanner.
 func (c *Cutter[F, P]) Rescan(dst []Span, payload []byte) []Span {
 	was := *c
-	c.state, c.again = lost, true
+	c.state, c.rescan = lost, true
 	fr := P(&c.Framer)
 	fr.Begin(true)
 	dst = c.scan(fr, dst, payload)
@@ -100,11 +100,11 @@ func (c *Cutter[F, P]) Rescan(dst []Span, payload []byte) []Span {
 
 // A cutter is the part of a Cutter that does not depend on the framer's type.
 type cutter struct {
-	protocol ProtocolID
-	state    cutterState
-	again    bool // True during Rescan, which must not buffer any bytes.
-	maxFront uint16
-	budget   uint16
+	protocol  ProtocolID
+	state     cutterState
+	rescan    bool // True during Rescan, which must not buffer any bytes.
+	maxHeader uint16
+	budget    uint16
 
 	cut *cutMessage // nil until a message is split across segments
 }
@@ -114,7 +114,7 @@ type cutterState uint8
 
 const (
 	boundary cutterState = iota // The next byte starts a message.
-	inFront                     // The message's header is incomplete, and is being buffered.
+	inHeader                    // The message's header is incomplete, and is being buffered.
 	inRest                      // The message's header has been parsed, and more of it follows.
 	lost                        // The position is unknown, so the scanner must resynchronise.
 )
@@ -124,7 +124,7 @@ type cutMessage struct {
 	whole Span   // describes the whole message, except for Event
 	at    int    // bytes of the message seen so far
 	carry []byte // owned: the bytes seen so far, while the header is incomplete
-	event []byte // owned and never overwritten: the topic of the last split header
+	topic []byte // owned and never overwritten: the topic of the last split header
 }
 
 // scan appends the spans of the next bytes of the flow.
@@ -138,7 +138,7 @@ func (c *cutter) scan(fr Framer, dst []Span, p []byte) []Span {
 			if dst, n = c.first(fr, dst, p); n == 0 {
 				refused = len(p)
 			}
-		case inFront:
+		case inHeader:
 			dst, n = c.resume(fr, dst, p)
 		case inRest:
 			dst, n = c.rest(fr, dst, p)
@@ -172,10 +172,10 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		return dst, sp.Len
 	case v == Complete:
 		n, v = fr.Rest(p, 0, sp)
-		c.state = after[v]
+		c.state = stateAfter[v]
 	case v == NeedMore:
-		sp.unknown()
-		c.state = inFront
+		sp.markHeaderCut()
+		c.state = inHeader
 	default:
 		n, c.state = 0, lost
 	}
@@ -186,7 +186,7 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 		sp.Len = n
 		sp.Body = min(sp.Body, n)
 		return dst, n
-	case v == NeedMore && !c.again:
+	case v == NeedMore && !c.rescan:
 		c.keep(sp, p)
 	}
 	sp.piece(sp, 0, n)
@@ -194,7 +194,7 @@ func (c *cutter) first(fr Framer, dst []Span, p []byte) ([]Span, int) {
 }
 
 // stateAfter maps the outcome of Framer.Rest to the cutter's next state.
-var after = [...]cutterState{Complete: boundary, NeedMore: inRest, Invalid: lost}
+var stateAfter = [...]cutterState{Complete: boundary, NeedMore: inRest, Invalid: lost}
 
 // keep saves the state of a message that continues in the next segment. p holds its first bytes.
 func (c *cutter) keep(whole *Span, p []byte) {
@@ -205,7 +205,7 @@ func (c *cutter) keep(whole *Span, p []byte) {
 	m.whole = *whole
 	m.whole.Event = nil
 	m.at = len(p)
-	if c.state == inFront {
+	if c.state == inHeader {
 		m.carry = append(m.carry[:0], p...)
 	}
 }
@@ -213,18 +213,18 @@ func (c *cutter) keep(whole *Span, p []byte) {
 // resume continues a message whose header was incomplete at the end of the previous segment.
 func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	m := c.cut
-	m.carry = append(m.carry, p[:min(len(p), int(c.maxFront)-len(m.carry))]...)
+	m.carry = append(m.carry, p[:min(len(p), int(c.maxHeader)-len(m.carry))]...)
 	m.whole = Span{Protocol: c.protocol}
 	switch fr.Front(m.carry, &m.whole) {
 	case Complete:
-		first, event := len(dst), m.detachEvent()
+		first, topic := len(dst), m.detachTopic()
 		dst, n := c.rest(fr, dst, p)
 		if n > 0 {
-			dst[first].Front, dst[first].Event = FrontResumed, event
+			dst[first].Front, dst[first].Event = FrontResumed, topic
 		}
 		return dst, n
 	case NeedMore:
-		m.whole.unknown()
+		m.whole.markHeaderCut()
 		return m.take(dst, len(p)), len(p)
 	}
 	c.state = lost
@@ -233,21 +233,21 @@ func (c *cutter) resume(fr Framer, dst []Span, p []byte) ([]Span, int) {
 
 // detachTopic clears whole.Event and returns a copy of it. The original may borrow from carry, which the next
 // message in the same segment can overwrite.
-func (m *cutMessage) detachEvent() []byte {
+func (m *cutMessage) detachTopic() []byte {
 	if len(m.whole.Event) == 0 {
 		return nil
 	}
-	if !bytes.Equal(m.event, m.whole.Event) {
-		m.event = bytes.Clone(m.whole.Event)
+	if !bytes.Equal(m.topic, m.whole.Event) {
+		m.topic = bytes.Clone(m.whole.Event)
 	}
 	m.whole.Event = nil
-	return m.event
+	return m.topic
 }
 
 // rest continues a message whose header has been parsed.
 func (c *cutter) rest(fr Framer, dst []Span, p []byte) ([]Span, int) {
 	n, v := fr.Rest(p, c.cut.at, &c.cut.whole)
-	c.state = after[v]
+	c.state = stateAfter[v]
 	if n > 0 {
 		dst = c.cut.take(dst, n)
 	}
@@ -264,11 +264,11 @@ func (m *cutMessage) take(dst []Span, n int) []Span {
 
 // cutTopic replaces the topic in the key of a span whose header is incomplete. Such fragments resemble each other,
 // but comparing them with whole messages would compress badly.
-var cutEvent = []byte("\n")
+var cutTopic = []byte("\n")
 
 // markHeaderCut turns sp into the span of a message whose header is incomplete. Only its name and class are kept.
-func (sp *Span) unknown() {
-	sp.Key = MessageKey(sp.Protocol, sp.Name, cutEvent, len(cutEvent))
+func (sp *Span) markHeaderCut() {
+	sp.Key = MessageKey(sp.Protocol, sp.Name, cutTopic, len(cutTopic))
 	sp.Front, sp.Event = FrontCut, nil
 	sp.Body = math.MaxInt // The body starts in a later span.
 	sp.NumHoles = 0

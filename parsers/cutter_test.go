@@ -8,9 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// lines is a Framer of messages that are a text, a colon and bytes: as many as
-// the text has, or after a text in capitals those up to a full stop. A message
-// begins with a letter.
+// lines is a Framer for a toy protocol. A message is a word, a colon and a body. The body is as long as the word
+// or, if the word is in capitals, runs up to a full stop.
 type lines struct {
 	ByValue
 	toStop bool
@@ -61,8 +60,7 @@ func (fr *lines) Resync(p []byte, begin bool, budget int) (n, left int) {
 
 func newCutter() *Cutter[lines, *lines] { return NewCutter[lines](7, maxLine, 10) }
 
-// TestCutter holds that a flow's spans tell the same however it is cut, and what
-// is scanned out of its turn.
+// TestCutter checks that splitting and rescanning do not change the messages that are found.
 func TestCutter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var flow []byte
@@ -126,12 +124,12 @@ func TestCutterFaults(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		pieces []string
-		opaque []int // bytes, by piece
+		opaque []int // opaque bytes in each piece
 	}{
 		{"no message", []string{"a:1", "?", "a:1"}, []int{0, 1, 0}},
 		{"no message behind one", []string{"a:1?a:1", "a:1"}, []int{4, 0}},
-		{"a front that is too long", []string{"abcdefgh", "a:1"}, []int{8, 0}},
-		{"a front that turns out to be none", []string{"abcdef", "ghi", "a:1"}, []int{0, 0, 0}},
+		{"a header that is too long", []string{"abcdefgh", "a:1"}, []int{8, 0}},
+		{"a header that turns out to be none", []string{"abcdef", "ghi", "a:1"}, []int{0, 0, 0}},
 		{"a rest that is wrong", []string{"A:", "bc!de", "a:1"}, []int{0, 3, 0}},
 		{"a rest that is wrong, in one", []string{"A:bc!de", "a:1"}, []int{3, 0}},
 		{"a rest that is wrong at once", []string{"A:bc", "!!", "a:1"}, []int{0, 2, 0}},
@@ -158,7 +156,7 @@ func TestCutterFaults(t *testing.T) {
 	}
 }
 
-// FuzzCutter scans arbitrary bytes in pieces: spans cover them.
+// FuzzCutter checks that spans cover arbitrary bytes in segments of arbitrary size.
 func FuzzCutter(f *testing.F) {
 	f.Add([]byte("abc:123A:some text.z:1"), byte(3))
 	f.Add([]byte("A:!a:1B:?.a"), byte(1))
@@ -179,16 +177,16 @@ func FuzzCutter(f *testing.F) {
 	})
 }
 
-// twoMinds is a Framer that finds a boundary wherever it looks.
-type twoMinds struct{ lines }
+// inconsistent is a Framer whose Resync reports a boundary everywhere, even where Front finds no message.
+type inconsistent struct{ lines }
 
-func (*twoMinds) Resync([]byte, bool, int) (n, left int) { return 0, 0 }
+func (*inconsistent) Resync([]byte, bool, int) (n, left int) { return 0, 0 }
 
-// TestContradiction holds that a Framer of two minds costs time, and no more.
+// TestContradiction checks that a Cutter makes progress and finds the messages even if Resync and Front disagree.
 func TestContradiction(t *testing.T) {
 	p := []byte("...a:1.b:2")
 	var got []int
-	for _, s := range NewCutter[twoMinds](7, maxLine, 10).Scan(nil, p) {
+	for _, s := range NewCutter[inconsistent](7, maxLine, 10).Scan(nil, p) {
 		got = append(got, s.Len)
 	}
 	if want := []int{1, 1, 1, 3, 1, 3}; !slices.Equal(got, want) {

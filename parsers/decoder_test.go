@@ -94,8 +94,7 @@ func TestDecode(t *testing.T) {
 			if diff := cmp.Diff(tt.want, seg); diff != "" {
 				t.Error(diff)
 			}
-			// Whatever a packet is, one that lacks a byte or has one more is not
-			// consistent.
+			// Every packet becomes invalid if it is truncated or has an extra byte.
 			for n := range tt.packet {
 				if err := d.Decode(tt.packet[:n], &seg); err == nil {
 					t.Fatalf("%d of %d bytes are a packet", n, len(tt.packet))
@@ -155,7 +154,7 @@ func TestDecodeErrors(t *testing.T) {
 	}
 }
 
-// TestDecodeAfterAnything holds that no packet leaves traces in the next one.
+// TestDecodeAfterAnything checks that a bad packet does not affect the decoding of the next one.
 func TestDecodeAfterAnything(t *testing.T) {
 	var d parsers.Decoder
 	for _, before := range bad {

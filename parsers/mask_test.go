@@ -32,7 +32,7 @@ func TestMaskIsByteByByte(t *testing.T) {
 		if !bytes.Equal(got, want) {
 			t.Fatalf("%x, want %x", got, want)
 		}
-		// in two parts, the second with the phase where the first ends
+		// Mask in two parts. The second continues with the phase at which the first ended.
 		at := rapid.IntRange(0, len(b)).Draw(t, "cut")
 		parts := parsers.Mask(parsers.Mask(nil, b[:at], key, phase), b[at:], key, uint8((int(phase)+at)&3))
 		if !bytes.Equal(parts, want) {

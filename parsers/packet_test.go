@@ -25,7 +25,7 @@ func ipv6(next byte, rest []byte) []byte {
 	return append(b, rest...)
 }
 
-// extension is an IPv6 extension header of 8*(1+more) bytes in front of rest.
+// extension builds an IPv6 extension header of 8*(1+more) bytes, followed by rest.
 func extension(next, more byte, rest []byte) []byte {
 	b := make([]byte, 8+8*int(more))
 	b[0], b[1] = next, more

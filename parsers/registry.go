@@ -238,7 +238,7 @@ func (reg *Registry) port(key *FlowKey, inner bool) port {
 	ports := reg.ports(key.Proto == ip.UDP)
 	dst, src := ports[key.DstPort], ports[key.SrcPort]
 	if inner {
-		dst, src = reg.inside(dst, key.DstPort), reg.inside(src, key.SrcPort)
+		dst, src = reg.insideTLS(dst, key.DstPort), reg.insideTLS(src, key.SrcPort)
 	}
 	if dst.bound || (dst.id != Opaque && !src.bound) {
 		return dst
@@ -247,7 +247,7 @@ func (reg *Registry) port(key *FlowKey, inner bool) port {
 }
 
 // insideTLS returns the protocol to expect inside TLS on a TCP port. p is the port's ordinary entry.
-func (reg *Registry) inside(p port, number uint16) port {
+func (reg *Registry) insideTLS(p port, number uint16) port {
 	if s, ok := reg.secure[number]; ok && !p.bound {
 		return s
 	}

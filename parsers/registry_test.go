@@ -15,7 +15,7 @@ func TestParseBinding(t *testing.T) {
 	for _, tt := range []struct {
 		in   string
 		want parsers.Binding
-		err  string // a part of it, empty when there is none
+		err  string // a substring of the expected error; empty for success
 	}{
 		{"mqtt@1884", parsers.Binding{Name: "mqtt", Port: 1884}, ""},
 		{"MQTT@65535", parsers.Binding{Name: "mqtt", Port: 65535}, ""},

@@ -6,7 +6,7 @@ package parsers
 type Span struct {
 	Len       int        // bytes of payload, always > 0
 	At        int        // where the span starts inside its message; 0 at its first byte
-	Protocol  ProtocolID // Opaque when nothing is known
+	Protocol  ProtocolID // Opaque if the bytes are unrecognised
 	Name      uint8      // the message type within its protocol; see Registry.MessageName
 	Class     Class      // determines how long the message may be delayed for batching
 	Encrypted bool       // the bytes from Body on are ciphertext, so searching for matches is useless

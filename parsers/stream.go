@@ -17,7 +17,7 @@ type Stream struct {
 	probes   uint8 // counts failed probes, up to lastProbe
 	failures uint8 // consecutive segments in which the scanner found no message
 	started  bool  // next is valid
-	fell     bool  // a scanner was abandoned, so even a configured binding now needs a probe
+	gaveUp   bool  // a scanner was abandoned, so even a configured binding now needs a probe
 	inner    bool  // the stream scans the decrypted content of TLS records
 }
 
@@ -70,7 +70,7 @@ func (st *Stream) Scan(reg *Registry, seg *Segment, dst []Span) []Span {
 	}
 	if behind := seq.Size(st.next); seq.LessThan(st.next) && behind <= maxBehind {
 		old := min(int(behind), len(payload))
-		dst = st.again(dst, payload[:old])
+		dst = st.rescan(dst, payload[:old])
 		payload = payload[old:]
 		if len(payload) == 0 {
 			return dst
@@ -100,7 +100,7 @@ func (st *Stream) RescanInner(payload []byte, dst []Span) []Span {
 	if len(payload) == 0 {
 		return dst
 	}
-	return st.again(dst, payload)
+	return st.rescan(dst, payload)
 }
 
 // Lost reports a gap before the next ScanInner.
@@ -120,7 +120,7 @@ func (st *Stream) advance(reg *Registry, key *FlowKey, dst []Span, payload []byt
 	}
 	had := len(dst)
 	dst = st.scanner.Scan(dst, payload)
-	found, exact := judge(dst[had:], len(payload))
+	found, exact := checkSpans(dst[had:], len(payload))
 	if !exact {
 		st.scanner.Lost()
 		dst = appendOpaque(dst[:had], len(payload))
@@ -130,19 +130,19 @@ func (st *Stream) advance(reg *Registry, key *FlowKey, dst []Span, payload []byt
 		return dst
 	}
 	if st.failures++; st.failures >= maxFailures {
-		*st = Stream{next: st.next, started: st.started, port: st.port, probes: lastProbe, wait: maxWait, fell: true}
+		*st = Stream{next: st.next, started: st.started, port: st.port, probes: lastProbe, wait: maxWait, gaveUp: true}
 	}
 	return dst
 }
 
 // rescan scans retransmitted bytes.
-func (st *Stream) again(dst []Span, payload []byte) []Span {
+func (st *Stream) rescan(dst []Span, payload []byte) []Span {
 	if st.scanner == nil {
 		return appendOpaque(dst, len(payload))
 	}
 	had := len(dst)
 	dst = st.scanner.Rescan(dst, payload)
-	if _, exact := judge(dst[had:], len(payload)); !exact {
+	if _, exact := checkSpans(dst[had:], len(payload)); !exact {
 		dst = appendOpaque(dst[:had], len(payload))
 	}
 	return dst
@@ -163,7 +163,7 @@ func (st *Stream) recognise(reg *Registry, key *FlowKey, payload []byte) {
 	case st.port.bound:
 		return
 	}
-	if fits == Strong || (hint != Opaque && st.port.bound && (fits != None || !st.fell)) {
+	if fits == Strong || (hint != Opaque && st.port.bound && (fits != None || !st.gaveUp)) {
 		st.adopt(reg, hint)
 		if fits == None {
 			st.scanner.Lost()
@@ -191,7 +191,7 @@ func (st *Stream) adopt(reg *Registry, id ProtocolID) {
 }
 
 // checkSpans reports whether spans include a recognised message, and whether they cover exactly n bytes.
-func judge(spans []Span, n int) (found, exact bool) {
+func checkSpans(spans []Span, n int) (found, exact bool) {
 	sum := 0
 	for i := range spans {
 		if spans[i].Len <= 0 {

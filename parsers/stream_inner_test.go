@@ -13,7 +13,7 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// An inner scans what is in the TLS records of a flow.
+// An inner scans the decrypted content of a TLS flow.
 type inner struct {
 	t   *testing.T
 	reg *parsers.Registry
@@ -21,7 +21,7 @@ type inner struct {
 	st  parsers.Stream
 }
 
-// newInner returns the flow of a client to a port.
+// newInner returns an inner for a client's flow to the given port.
 func newInner(t *testing.T, port uint16, bindings ...string) *inner {
 	t.Helper()
 	reg := parsers.NewRegistry(mqtt.Protocol(), tls.Protocol())
@@ -37,8 +37,8 @@ func newInner(t *testing.T, port uint16, bindings ...string) *inner {
 	return &inner{t: t, reg: reg, key: parsers.FlowKey{SrcPort: 50000, DstPort: port, Proto: ip.TCP, Version: 4}}
 }
 
-// tell writes down spans that are appended to one, of a payload.
-func (f *inner) tell(spans []parsers.Span, payload string) string {
+// format checks that the spans were appended to the sentinel span and cover payload, and returns them as text.
+func (f *inner) format(spans []parsers.Span, payload string) string {
 	f.t.Helper()
 	if len(spans) == 0 || spans[0].Len != 12345 {
 		f.t.Fatal("spans are not appended")
@@ -61,16 +61,15 @@ func (f *inner) tell(spans []parsers.Span, payload string) string {
 
 func (f *inner) scan(payload string) string {
 	f.t.Helper()
-	return f.tell(f.st.ScanInner(f.reg, &f.key, []byte(payload), []parsers.Span{parsers.OpaqueSpan(12345)}), payload)
+	return f.format(f.st.ScanInner(f.reg, &f.key, []byte(payload), []parsers.Span{parsers.OpaqueSpan(12345)}), payload)
 }
 
 func (f *inner) rescan(payload string) string {
 	f.t.Helper()
-	return f.tell(f.st.RescanInner([]byte(payload), []parsers.Span{parsers.OpaqueSpan(12345)}), payload)
+	return f.format(f.st.RescanInner([]byte(payload), []parsers.Span{parsers.OpaqueSpan(12345)}), payload)
 }
 
-// TestStreamInner is a list of what is in records, one each line. A ~ before it says that
-// it was there before, a ! that bytes are missing.
+// TestStreamInner scans decrypted records, one per step. The prefix ~ marks a retransmission, and ! marks a gap.
 func TestStreamInner(t *testing.T) {
 	long := "\x30\x82\x02\x00\x05a/b/c" + strings.Repeat("0", 251) // 261 bytes
 	hello := "\x16\x03\x01\x00\x05\x01\x00\x00\x01\x03"
@@ -117,8 +116,8 @@ func TestStreamInner(t *testing.T) {
 	}
 }
 
-// TestStreamInnerGivesUp holds that the port says what is inside TLS again after a scanner
-// was given up.
+// TestStreamInnerGivesUp checks that the port still selects the protocol inside TLS after a scanner has been
+// abandoned.
 func TestStreamInnerGivesUp(t *testing.T) {
 	f := newInner(t, 8883)
 	f.scan(connect)
@@ -133,8 +132,8 @@ func TestStreamInnerGivesUp(t *testing.T) {
 	}
 }
 
-// TestSecurePorts holds that a port for what is inside TLS says nothing of what is not,
-// and that where two protocols have one the first has it.
+// TestSecurePorts checks that a secure port applies only to decrypted content, and that the first protocol wins if
+// two share one.
 func TestSecurePorts(t *testing.T) {
 	first, second := mqtt.Protocol(), mqtt.Protocol()
 	first.SecurePorts, first.Ports, second.Name = []uint16{700}, nil, "second"

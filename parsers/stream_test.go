@@ -21,7 +21,7 @@ const (
 	puback   = "\x40\x02\x00\x07"
 )
 
-// A flow scans segments of one direction and writes down what was found.
+// A flow scans the segments of one direction and formats the spans as text.
 type flow struct {
 	t    tb
 	reg  *parsers.Registry
@@ -49,7 +49,7 @@ func newFlow(t tb, port uint16, bindings ...string) *flow {
 	return &flow{t: t, reg: reg, port: port}
 }
 
-// datagram is a protocol over UDP: each datagram is a message that begins with D.
+// datagram returns a toy UDP protocol, whose messages start with D.
 func datagram() parsers.Protocol {
 	return parsers.Protocol{
 		Name: "datagram", Ports: []uint16{5683}, UDP: true, MessageNames: []string{"DATA"},
@@ -72,7 +72,7 @@ func (s *dataScanner) Scan(dst []parsers.Span, b []byte) []parsers.Span {
 	switch {
 	case b[0] == 'D':
 		return append(dst, parsers.Span{Len: len(b), Protocol: s.id, Key: 1})
-	case b[0] == '!': // a mistake of a scanner
+	case b[0] == '!': // Simulate a faulty scanner.
 		return append(dst, parsers.Span{Len: len(b) + 1, Protocol: s.id, Key: 1})
 	}
 	return append(dst, parsers.OpaqueSpan(len(b)))
@@ -114,7 +114,7 @@ func (f *flow) segment(seq uint32, flags byte, payload string) string {
 	return f.packet(ipv4(6, nil, tcp(50000, f.port, seq, flags, nil, []byte(payload))))
 }
 
-// TestStream is a list of conversations, a segment each line.
+// TestStream runs scripted flows, with one segment per step.
 func TestStream(t *testing.T) {
 	const syn, ack = 2, 16
 	type step struct {
@@ -240,7 +240,7 @@ func TestStreamDatagrams(t *testing.T) {
 			t.Errorf("%q: %s, want %s", tt[0], got, tt[1])
 		}
 	}
-	// MQTT is not looked for in UDP, nor the other way round.
+	// TCP protocols are not probed in UDP flows, and vice versa.
 	f = newFlow(t, 1883)
 	if got := datagram(1883, publishA); got != "opaque 12" {
 		t.Error(got)
@@ -263,8 +263,8 @@ func TestStreamWithoutTransport(t *testing.T) {
 	}
 }
 
-// TestStreamGivesUp holds that a scanner which finds nothing is dropped, and that
-// the protocol is found again when it comes back.
+// TestStreamGivesUp checks that a scanner which finds no messages is abandoned, and that the protocol is
+// recognised again when valid messages return.
 func TestStreamGivesUp(t *testing.T) {
 	for _, port := range []uint16{1883, 9999} {
 		for _, bindings := range [][]string{nil, {"mqtt@9999"}} {
@@ -300,7 +300,7 @@ func TestStreamGivesUp(t *testing.T) {
 	}
 }
 
-// TestStreamProbesRarely counts the probes of a flow that is of no protocol.
+// TestStreamProbesRarely checks that probing backs off on a flow that matches no protocol.
 func TestStreamProbesRarely(t *testing.T) {
 	probes := 0
 	p := mqtt.Protocol()
@@ -321,8 +321,8 @@ func TestStreamSize(t *testing.T) {
 	}
 }
 
-// TestStreamAnyOrder scans pieces of a stream with loss, repetition and in any
-// order: spans always cover what there is (which flow.packet checks).
+// TestStreamAnyOrder scans a stream with loss, duplication and reordering. flow.packet checks that the spans
+// always cover the payload.
 func TestStreamAnyOrder(t *testing.T) {
 	stream := connect + strings.Repeat(publishA+puback+publishB+pingreq, 30)
 	rapid.Check(t, func(t *rapid.T) {
@@ -354,7 +354,7 @@ func TestStreamDoesNotAllocate(t *testing.T) {
 				t.Fatal(err)
 			}
 			spans = st.Scan(reg, &seg, spans[:0])
-			packet[27] += byte(len(payload)) // the sequence number, now and then out of order
+			packet[27] += byte(len(payload)) // Advance the low byte of the sequence number. Its wraparound causes occasional reordering.
 		}
 		scan()
 		if n := testing.AllocsPerRun(1000, scan); n != 0 {

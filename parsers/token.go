@@ -9,19 +9,19 @@ import (
 // short, so a call per byte or a call to the standard library's vectorised search would cost more than the search
 // itself.
 const (
-	each  = 0x0101010101010101 // Multiplying a byte by this repeats it in all eight positions.
-	highs = 0x80 * each
+	repeatByte = 0x0101010101010101 // Multiplying a byte by this repeats it in all eight positions.
+	highBits   = 0x80 * repeatByte
 )
 
 // TokenEnd returns the offset of the first byte in b, from at on, that is less than low or equal to stop. It
 // returns len(b) if there is none. low must be at most 0x80.
 func TokenEnd(b []byte, at int, low, stop byte) int {
-	lows, stops := uint64(low)*each, uint64(stop)*each
+	lows, stops := uint64(low)*repeatByte, uint64(stop)*repeatByte
 	for ; len(b)-at >= 8; at += 8 {
 		w := binary.LittleEndian.Uint64(b[at:])
 		diff := w ^ stops
 		// A borrow can set a false bit only above a true match, and only the lowest match is used.
-		if found := ((w-lows)&^w | (diff-each)&^diff) & highs; found != 0 {
+		if found := ((w-lows)&^w | (diff-repeatByte)&^diff) & highBits; found != 0 {
 			return at + bits.TrailingZeros64(found)/8
 		}
 	}
@@ -35,7 +35,7 @@ func TokenEnd(b []byte, at int, low, stop byte) int {
 func LowEnd(b []byte, at int, low byte) int {
 	for ; len(b)-at >= 8; at += 8 {
 		w := binary.LittleEndian.Uint64(b[at:])
-		if found := (w - uint64(low)*each) &^ w & highs; found != 0 {
+		if found := (w - uint64(low)*repeatByte) &^ w & highBits; found != 0 {
 			return at + bits.TrailingZeros64(found)/8
 		}
 	}

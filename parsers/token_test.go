@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestTokenEnd holds TokenEnd against a loop over single bytes.
+// TestTokenEnd compares TokenEnd with a simple byte-by-byte loop.
 func TestTokenEnd(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := rapid.SliceOfN(rapid.SampledFrom([]byte("\x00\x01\t\r\n !./09:;@Az\x7f\x80\xa0\xff")), 0, 40).Draw(t, "bytes")
@@ -32,8 +32,7 @@ func TestTokenEnd(t *testing.T) {
 	})
 }
 
-// TestDecimalEnd holds that what is taken for a decimal number can be written again
-// from its value, and that nothing else can.
+// TestDecimalEnd checks that DecimalEnd accepts exactly the numbers that can be reproduced from their value.
 func TestDecimalEnd(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		digits := rapid.StringMatching(`[0-9]{0,21}`).Draw(t, "digits")
@@ -54,7 +53,7 @@ func TestDecimalEnd(t *testing.T) {
 	})
 }
 
-// TestAddHole holds that a span has no more holes than there is room for.
+// TestAddHole checks that holes beyond MaxHoles are ignored.
 func TestAddHole(t *testing.T) {
 	var sp Span
 	for i := range MaxHoles + 2 {

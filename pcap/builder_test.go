@@ -28,7 +28,7 @@ const (
 
 var ip4, ip6 = hexBytes(ip4Hex), hexBytes(ip6Hex)
 
-// at is the time of the packets that the builders write.
+// at is the timestamp that the builders give to packets.
 var at = time.Date(2024, 5, 6, 7, 8, 9, 123456789, time.UTC)
 
 // A classicFile describes the header of a pcap file.
@@ -38,7 +38,7 @@ type classicFile struct {
 	minor  uint16
 	snap   uint32
 	link   LinkType
-	ticks  uint32 // fraction of the second, in the unit that magic stands for
+	ticks  uint32 // the timestamp's fractional part, in the unit that magic selects
 	middle int    // bytes between the lengths and the frame
 }
 
@@ -69,7 +69,7 @@ func (c classicFile) file(frames ...[]byte) []byte {
 	return b
 }
 
-// plain is the usual kind of file.
+// plain describes a little-endian pcap file with nanosecond timestamps.
 func plain(link LinkType) classicFile {
 	return classicFile{order: binary.LittleEndian, magic: magicNano, minor: 4, snap: 65535, link: link, ticks: 123456789}
 }
@@ -140,8 +140,7 @@ func (n ng) simple(frame []byte, wireLen int) []byte {
 	return n.block(blockSimple, append(n.order.AppendUint32(nil, uint32(wireLen)), frame...))
 }
 
-// readAll returns the records of a capture with owned bytes, and the error that
-// ended it, nil at a clean end.
+// readAll returns copies of a capture's records, and the error that ended it, or nil at a clean end.
 func readAll(tb testing.TB, file []byte) ([]Packet, error) {
 	tb.Helper()
 	r, err := NewReader(bytes.NewReader(file))

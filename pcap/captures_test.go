@@ -14,8 +14,8 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// captureRecords is the number of records in captures recorded elsewhere, which
-// lie beside the repository where they are at hand.
+// captureRecords gives the number of records in each of the optional captures that are kept outside the
+// repository.
 var captureRecords = map[string]int{
 	"amqp091-deepflow-pub-consume.pcap":              62,
 	"amqp091-deepflow-publish.pcap":                  22,
@@ -155,7 +155,7 @@ var captureRecords = map[string]int{
 	"zmtp-distsys-pushpull.pcap":                     23,
 }
 
-// captureSkips is what those captures hold besides whole IP packets.
+// captureSkips gives the number of skipped records in those captures, by reason.
 var captureSkips = map[string]map[pcap.SkipReason]int{
 	"amqp10-qpid-hello.pcapng":              {pcap.SkipNotIP: 2},
 	"coap-ndpi-plus-mqtt.pcap":              {pcap.SkipNotIP: 2},

@@ -92,7 +92,7 @@ func (c *classic) next(number int, rec *record) error {
 		capLen, wireLen = wireLen, capLen
 	}
 	if capLen > c.bound {
-		return absurdLength(number, begin, capLen, c.bound)
+		return lengthError(number, begin, capLen, c.bound)
 	}
 	rec.time = time.Unix(int64(sec), int64(frac)*c.tick).UTC()
 	rec.wireLen = wireLen

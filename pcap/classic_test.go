@@ -57,7 +57,7 @@ func TestClassicSwappedLengths(t *testing.T) {
 	}
 }
 
-// The upper half of the link type field tells of a frame check sequence.
+// The upper half of the link type field can announce a frame check sequence.
 func TestClassicFrameCheckSequence(t *testing.T) {
 	frame := hexBytes(macHex, "0800", ip4Hex, "01020304")
 	file := plain(LinkEthernet).file(frame)
@@ -69,7 +69,7 @@ func TestClassicFrameCheckSequence(t *testing.T) {
 }
 
 func TestClassicLargeRecord(t *testing.T) {
-	// A segment yet to be split: IPv4 with a total length of 0.
+	// Before segmentation offload, an IPv4 packet can have a total length of 0.
 	frame := make([]byte, 400<<10)
 	copy(frame, ip4)
 	frame[2], frame[3] = 0, 0

@@ -15,8 +15,8 @@ func TestClock(t *testing.T) {
 		{time.Time{}, 0}, // no time yet
 		{base, 0},
 		{base.Add(time.Second), time.Second},
-		{base.Add(500 * time.Millisecond), time.Second}, // back
-		{base.Add(-time.Hour), time.Second},             // before the first
+		{base.Add(500 * time.Millisecond), time.Second}, // the timestamp goes backwards
+		{base.Add(-time.Hour), time.Second},             // earlier than the first packet
 		{time.Time{}, time.Second},
 		{base.Add(1500 * time.Millisecond), 1500 * time.Millisecond},
 		{base.Add(3 * time.Second), 3 * time.Second},

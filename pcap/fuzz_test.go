@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// FuzzReader holds that any input ends, without a panic, in io.EOF or a typed
-// error, and that packets are at least an IP header long.
+// FuzzReader checks that any input ends, without a panic, in io.EOF or a typed error, and that packets are at
+// least an IP header long.
 func FuzzReader(f *testing.F) {
 	eth := hexBytes(macHex, "88a8 0001 8100 0002 8864 11 00 0007 001a 0021", ip4Hex)
 	mpls := hexBytes(macHex, "8847 00010000 000101ff", ip6Hex)

@@ -208,15 +208,15 @@ func TestLinkTypes(t *testing.T) {
 			if !bytes.Equal(got, tt.want) || skip != tt.skip {
 				t.Errorf("got % x, %v, want % x, %v", got, skip, tt.want, tt.skip)
 			}
-			// With every possible cut the packet is whole or skipped, and what was
-			// broken only by the cut is told apart.
+			// At every snapshot length, the packet must be either whole or skipped, and truncation must be
+			// reported as such.
 			for n := range frame {
 				got, skip := extractIP(tt.link, frame[:n:n], int64(len(frame)))
 				if skip == SkipNone && !bytes.Equal(got, tt.want) {
 					t.Errorf("cut to %d bytes: got % x", n, got)
 				}
 				if skip == SkipNotIP && tt.name == "802.11, QoS, header padded" {
-					continue // the padding cannot be told while less than three bytes follow it
+					continue // Padding cannot be detected until three bytes follow it.
 				}
 				if skip != SkipNone && skip != tt.skip && skip != SkipTruncated {
 					t.Errorf("cut to %d bytes: got %v", n, skip)
@@ -258,7 +258,7 @@ func TestTrimIP(t *testing.T) {
 		name string
 		in   []byte
 		cut  bool
-		want int // bytes of in
+		want int // the expected number of leading bytes of in
 		skip SkipReason
 	}{
 		{"exact", ip4, whole, len(ip4), 0},

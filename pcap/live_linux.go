@@ -31,10 +31,10 @@ const (
 )
 
 var (
-	takeNone = []unix.SockFilter{{Code: unix.BPF_RET}}
+	dropAll = []unix.SockFilter{{Code: unix.BPF_RET}}
 	// dropLoopbackCopies drops outgoing packets on a loopback interface, because they are also captured as
 	// incoming.
-	takeOnce = []unix.SockFilter{
+	dropLoopbackCopies = []unix.SockFilter{
 		{Code: loadWord, K: hardwareType},
 		{Code: jumpEqual, K: unix.ARPHRD_LOOPBACK, Jf: 3},
 		{Code: loadWord, K: packetType},
@@ -102,7 +102,7 @@ func (s *socket) bind(index int) error {
 	if err == nil && index != 0 { // A mirror port needs promiscuous mode, which ends when the socket is closed.
 		err = unix.SetsockoptPacketMreq(s.fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP, &unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_PROMISC})
 	}
-	return errors.Join(err, s.filter(takeOnce),
+	return errors.Join(err, s.filter(dropLoopbackCopies),
 		unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1),
 		unix.Bind(s.fd, &unix.SockaddrLinklayer{Ifindex: index, Protocol: binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})}))
 }
@@ -118,14 +118,14 @@ func (l *Live) Next() (Packet, error) {
 	for {
 		if l.to.IsZero() && l.ended() != nil {
 			l.to = time.Now().UTC()
-			if err := l.filter(takeNone); err != nil {
+			if err := l.filter(dropAll); err != nil {
 				return Packet{}, fmt.Errorf("ending the capture: %w", err)
 			}
 		}
 		n, control, _, from, err := unix.Recvmsg(l.fd, l.frame[cookedHeader:], l.control, unix.MSG_TRUNC)
 		switch link, ok := from.(*unix.SockaddrLinklayer); {
 		case err == nil && ok:
-			return l.record(link, n, stamp(l.control[:control])), nil
+			return l.record(link, n, timestamp(l.control[:control])), nil
 		case err == unix.EAGAIN && !l.to.IsZero():
 			return Packet{}, io.EOF
 		case err == unix.EAGAIN:
@@ -171,7 +171,7 @@ func (l *Live) record(from *unix.SockaddrLinklayer, n int, at time.Time) Packet 
 }
 
 // timestamp returns when the kernel received a packet, which may be long before it is read.
-func stamp(control []byte) time.Time {
+func timestamp(control []byte) time.Time {
 	// The timestamp is the only control message that was requested.
 	if at := unix.CmsgLen(0); len(control) >= at+int(unsafe.Sizeof(unix.Timespec{})) {
 		return time.Unix((*unix.Timespec)(unsafe.Pointer(&control[at])).Unix()).UTC()

@@ -127,7 +127,7 @@ func (p *pcapng) next(number int, rec *record) error {
 			}
 			continue
 		}
-		if err := b.measure(p.order.Uint32(h[4:])); err != nil {
+		if err := b.setLength(p.order.Uint32(h[4:])); err != nil {
 			return err
 		}
 		packet := true
@@ -153,7 +153,7 @@ func (p *pcapng) next(number int, rec *record) error {
 }
 
 // setLength validates and stores the block's total length. The type and length fields have already been consumed.
-func (b *block) measure(total uint32) error {
+func (b *block) setLength(total uint32) error {
 	if total < 12 || total%4 != 0 {
 		return b.damaged("a block of type %#x before packet %d claims a length of %d", b.kind, b.number, total)
 	}
@@ -177,7 +177,7 @@ func (p *pcapng) section(b block, length [4]byte) error {
 	default:
 		return b.damaged("a section header has the byte-order magic % x", magic)
 	}
-	if err := b.measure(p.order.Uint32(length[:])); err != nil {
+	if err := b.setLength(p.order.Uint32(length[:])); err != nil {
 		return err
 	}
 	if b.left < 16 {
@@ -310,7 +310,7 @@ func (p *pcapng) iface(id uint32, rec *record) *ifaceDesc {
 // frame reads the captured bytes into rec.
 func (p *pcapng) frame(b *block, capLen uint32, rec *record) error {
 	if bound := recordBound(p.snap); capLen > bound {
-		return absurdLength(b.number, b.begin, capLen, bound)
+		return lengthError(b.number, b.begin, capLen, bound)
 	}
 	if capLen > b.left {
 		return b.damaged("packet %d claims %d bytes in a block of %d", b.number, capLen, b.total)

@@ -28,7 +28,7 @@ func TestPcapngBlocks(t *testing.T) {
 			eth := hexBytes(macHex, "86dd", ip6Hex)
 			file := join(
 				n.section(),
-				n.block(4, []byte{1, 2, 3}), // name resolution, unlike any that we read
+				n.block(4, []byte{1, 2, 3}), // a name resolution block, which the reader skips
 				n.iface(LinkRaw, 30),
 				n.iface(LinkEthernet, 0),
 				n.iface(252, 0),
@@ -133,7 +133,7 @@ func TestPcapngDamage(t *testing.T) {
 		name    string
 		file    []byte
 		packets int
-		text    string // of the error, without its place
+		text    string // the error's text, without its offset
 		err     error
 	}{
 		{"ends in a packet", join(head, packet, packet[:40]), 1, "the file ends in the middle of packet 2", io.ErrUnexpectedEOF},

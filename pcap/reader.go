@@ -157,7 +157,7 @@ func recordBound(snapLen uint32) uint32 {
 }
 
 // lengthError returns the error for a record whose length exceeds bound.
-func absurdLength(number int, off int64, claimed, bound uint32) error {
+func lengthError(number int, off int64, claimed, bound uint32) error {
 	return &FileError{Packet: number, Offset: off,
 		What: fmt.Sprintf("packet %d claims %d bytes; the limit is %d", number, claimed, bound)}
 }

@@ -61,7 +61,7 @@ func TestReaderGzip(t *testing.T) {
 }
 
 func TestReaderGzipDamage(t *testing.T) {
-	// Bytes that do not compress, or a cut would lose the whole capture.
+	// Use poorly compressible frames, or truncation would lose the whole capture.
 	frames := make([][]byte, 100)
 	for i := range frames {
 		frames[i] = append(append([]byte{}, ip4...), make([]byte, 1000)...)
@@ -129,7 +129,7 @@ func TestReaderNotACapture(t *testing.T) {
 	}
 }
 
-// A failing disk or pipe is told apart from a damaged file.
+// An I/O error must be distinguishable from a damaged file.
 func TestReaderInputFails(t *testing.T) {
 	broken := errors.New("the disk is on fire")
 	file := plain(LinkRaw).file(ip4, ip4)
@@ -181,7 +181,7 @@ func TestReaderInputOffset(t *testing.T) {
 	}
 }
 
-// endless yields a header and then one chunk again and again.
+// endless yields a header and then repeats one chunk forever.
 type endless struct {
 	head, chunk, rest []byte
 }
@@ -221,7 +221,7 @@ func TestReaderAllocations(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		next() // the first record makes the buffer
+		next() // The first record allocates the buffer.
 		if got := testing.AllocsPerRun(1000, next); got != 0 {
 			t.Errorf("%s: %v allocations in a Next, want 0", name, got)
 		}

@@ -25,8 +25,8 @@ func (n ng) secrets(kind uint32, secrets []byte, options ...[]byte) []byte {
 	return n.block(blockSecrets, join(append([][]byte{b}, options...)...))
 }
 
-// keyLogs returns the key logs of a capture, each with the number of the packet that was
-// read with it, and the error that ended the capture, nil at a clean end.
+// keyLogs returns a capture's key logs, the number of the packet that follows each, and the error that ended the
+// capture, or nil at a clean end.
 func keyLogs(t *testing.T, file []byte) (logs []string, at []int, err error) {
 	t.Helper()
 	r, err := NewReader(bytes.NewReader(file))
@@ -45,8 +45,8 @@ func keyLogs(t *testing.T, file []byte) (logs []string, at []int, err error) {
 	}
 }
 
-// Secrets come before the packet behind them, of any section and in its byte order.
-// Secrets of other kinds, and none at all, are nobody's.
+// Key logs are delivered before the following packet, in any section and byte order. Empty blocks and other types
+// of secrets are ignored.
 func TestSecrets(t *testing.T) {
 	long := bytes.Repeat([]byte(keyLine), 3*bufferSize/len(keyLine)) // read in parts
 	var file []byte
@@ -80,7 +80,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// What has been used of a key log is not left in memory.
+// A key log is zeroed after use.
 func TestSecretsAreCleared(t *testing.T) {
 	n := ngLittle
 	file := join(n.section(), n.secrets(secretsTLS, bytes.Repeat([]byte(keyLine), 10_000)))
@@ -111,7 +111,7 @@ func TestSecretsDamage(t *testing.T) {
 		binary.LittleEndian.PutUint32(b[off:], v)
 		return b
 	}
-	// huge is a block that claims to be of the size of its secrets; cut short.
+	// huge builds a truncated block that claims to hold size bytes of secrets.
 	huge := func(size uint32) []byte {
 		b := with(4, size+20)
 		binary.LittleEndian.PutUint32(b[12:], size)
@@ -120,7 +120,7 @@ func TestSecretsDamage(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		file []byte
-		text string // of the error, without its place
+		text string // the error's text, without its offset
 		err  error
 	}{
 		{"ends in secrets", join(head, packet, good[:20]), "the file ends in the middle of a block of type 0xa before packet 2", io.ErrUnexpectedEOF},
@@ -147,7 +147,7 @@ func TestSecretsDamage(t *testing.T) {
 	}
 }
 
-// A block that claims more secrets than the file has takes memory for what it has.
+// A block that claims more secrets than the file contains must allocate only for the bytes that are present.
 func TestSecretsClaimed(t *testing.T) {
 	n := ngLittle
 	b := n.secrets(secretsTLS, make([]byte, 1000))
@@ -165,8 +165,7 @@ func TestSecretsClaimed(t *testing.T) {
 	}
 }
 
-// The header of what an NgWriter writes, with secrets and a packet: section, interface,
-// secrets, packet.
+// An NgWriter writes its blocks in the order section, interface, secrets, packet.
 func TestNgWriterBytes(t *testing.T) {
 	var out bytes.Buffer
 	w, err := NewNgWriter(&out)
@@ -214,7 +213,7 @@ func TestNgWriterBounds(t *testing.T) {
 func TestNgWriterFails(t *testing.T) {
 	w, err := NewNgWriter(&failingWriter{n: 0})
 	if err != nil {
-		t.Fatal(err) // it is buffered
+		t.Fatal(err) // The write is only buffered, so it cannot fail yet.
 	}
 	if err := w.KeyLog(nil); !errors.Is(err, errFull) {
 		t.Errorf("header: got %v", err)

@@ -32,7 +32,7 @@ func stripRadiotap(b []byte) ([]byte, SkipReason) {
 	return stripWiFi(b[length:])
 }
 
-// stripWiFi takes off the 802.11 header of a data frame and the LLC header:
+// stripWiFi removes the 802.11 header of a data frame and the LLC header:
 //
 //	frame control (2) | duration (2) | addresses (18) | sequence (2) |
 //	fourth address (6, between access points) | QoS (2) | HT control (4) | LLC

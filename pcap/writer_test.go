@@ -24,7 +24,7 @@ func TestWriterHeader(t *testing.T) {
 	}
 }
 
-// drawIP draws an IP packet whose length field is right or, for IPv4, zero.
+// drawIP generates an IP packet whose length field is right or, for IPv4, zero.
 func drawIP(t *rapid.T) []byte {
 	body := rapid.SliceOfN(rapid.Byte(), 0, 2000).Draw(t, "body")
 	if rapid.Bool().Draw(t, "IPv6") {

@@ -44,13 +44,13 @@ func Protocol() parsers.Protocol {
 		MessageNames: names[:],
 		Probe:        Probe,
 		New: func(id parsers.ProtocolID) parsers.Scanner {
-			return parsers.NewCutter[framer](id, maxFront, 1)
+			return parsers.NewCutter[framer](id, maxHeader, 1)
 		},
 	}
 }
 
-// maxFront is the longest prefix of a message that Front needs.
-const maxFront = 2 + 1 + 4 + 1 + 255
+// maxHeader is the longest prefix of a message that Front needs.
+const maxHeader = 2 + 1 + 4 + 1 + 255
 
 // A framer finds Feed messages for a parsers.Cutter. It keeps no per-flow state.
 type framer struct {

@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	small := deliver(1, "ctag-app-17", 5, "plant", "line4.temperature", "21.5")
 	large := deliver(1, "ctag-app-17", 5, "plant", "line4.picture", strings.Repeat("x", 3000))
@@ -29,7 +29,7 @@ func TestScanDoesNotAllocate(t *testing.T) {
 
 func BenchmarkScan(b *testing.B) { traffic().BenchmarkScan(b, newScanner) }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"text":  strings.Repeat("0.123,456,789;", 104),

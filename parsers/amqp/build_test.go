@@ -14,7 +14,7 @@ func u16(n int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(n)) }
 func u32(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
 func u64(n int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(n)) }
 
-// str is a short string, long a long one or a table.
+// str encodes a short string, and long encodes a long string or a table.
 func str(s string) []byte  { return append([]byte{byte(len(s))}, s...) }
 func long(s string) []byte { return append(u32(len(s)), s...) }
 
@@ -32,16 +32,16 @@ func method(channel int, name Name, arguments ...[]byte) []byte {
 	panic("no such method")
 }
 
-// header is a content header with a content type and a delivery mode.
-func header(channel, size int) []byte {
+// contentHeader builds a content header frame with a content type and a delivery mode.
+func contentHeader(channel, size int) []byte {
 	return frame(typeHeader, channel, u16(60), u16(0), u64(size), u16(0x9000), str("text/plain"), []byte{2})
 }
 
 func body(channel int, s string) []byte { return frame(typeBody, channel, []byte(s)) }
 
-// contents is a content header and the body in frames of at most 1,000 bytes.
+// contents builds a content header and body frames of at most 1,000 bytes each.
 func contents(channel int, s string) []byte {
-	b := header(channel, len(s))
+	b := contentHeader(channel, len(s))
 	for len(s) > 0 {
 		n := min(len(s), 1000)
 		b = append(b, body(channel, s[:n])...)

@@ -16,11 +16,11 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// A tally is what was found in a capture.
+// A tally counts what the scanners found in a capture.
 type tally struct {
 	spans  map[string]int // by protocol
 	bytes  map[string]int
-	events map[string]int // messages of AMQP with a content, by name and event
+	events map[string]int // AMQP messages with content, by name and topic
 }
 
 func count(t *testing.T, segs []parsers.Segment) tally {
@@ -40,7 +40,7 @@ func count(t *testing.T, segs []parsers.Segment) tally {
 	return out
 }
 
-// TestCapturesReassembled counts messages with segments in order.
+// TestCapturesReassembled counts the messages in captures whose segments have been sorted.
 func TestCapturesReassembled(t *testing.T) {
 	for file, want := range map[string]map[string]int{
 		"amqp091-ndpi-celery.pcap": {
@@ -67,8 +67,8 @@ func TestCapturesReassembled(t *testing.T) {
 	}
 }
 
-// TestCapturesAsTheyCame scans all captures, each packet in its turn: what is not
-// AMQP is not taken for it, and what is one of its versions not for the other.
+// TestCapturesAsTheyCame scans all captures in captured order. It checks that other protocols are not mistaken for
+// AMQP, nor one AMQP version for the other.
 func TestCapturesAsTheyCame(t *testing.T) {
 	for _, file := range parsertest.Captures(t, "*.pcap*", "live/*.pcap", "full/amqp*") {
 		t.Run(filepath.Base(file), func(t *testing.T) {

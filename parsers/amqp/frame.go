@@ -38,30 +38,30 @@ func (f *Frame) Field(name string) (Field, bool) {
 // Parse parses the frame at the start of b and returns its size. The error is parsers.ErrCut if b ends inside the
 // frame, and otherwise a *parsers.Error.
 func Parse(b []byte) (Frame, int, error) {
-	var f front
-	if bad := parseFront(b, &f); bad != ok {
-		return Frame{}, 0, bad.err(f.name, min(frameHead, len(b)))
+	var hdr header
+	if bad := parseHeader(b, &hdr); bad != ok {
+		return Frame{}, 0, bad.err(hdr.name, min(frameHeaderLen, len(b)))
 	}
-	if len(b) < f.size {
+	if len(b) < hdr.size {
 		return Frame{}, 0, parsers.ErrCut
 	}
-	if !f.ends(b) {
-		return Frame{}, 0, faultEnd.err(f.name, f.size-1)
+	if !hdr.ends(b) {
+		return Frame{}, 0, faultEnd.err(hdr.name, hdr.size-1)
 	}
-	r := reader{b: b[:f.size-1], at: frameHead}
-	switch f.kind {
+	r := reader{b: b[:hdr.size-1], at: frameHeaderLen}
+	switch hdr.kind {
 	case typePreamble:
-		r.b, r.at = b[:f.size], f.size
+		r.b, r.at = b[:hdr.size], hdr.size
 	case typeMethod:
-		r.at = methodHead
-		if f.name == Method {
+		r.at = methodHeaderLen
+		if hdr.name == Method {
 			r.note("arguments", len(r.b)-r.at)
 		}
-		for _, a := range arguments[f.name] {
+		for _, a := range arguments[hdr.name] {
 			r.argument(a)
 		}
 	case typeHeader:
-		r.at = frameHead + 4
+		r.at = frameHeaderLen + 4
 		r.note("body-size", 8)
 		flags := binary.BigEndian.Uint16(b[r.at:])
 		r.note("property-flags", 2)
@@ -77,9 +77,9 @@ func Parse(b []byte) (Frame, int, error) {
 		r.bad = faultTooLong
 	}
 	if r.bad != ok {
-		return Frame{}, 0, r.bad.err(f.name, r.at)
+		return Frame{}, 0, r.bad.err(hdr.name, r.at)
 	}
-	return Frame{Name: f.name, Channel: f.channel, Length: f.size, Fields: r.fields}, f.size, nil
+	return Frame{Name: hdr.name, Channel: hdr.channel, Length: hdr.size, Fields: r.fields}, hdr.size, nil
 }
 
 // A reader parses a frame and records its fields. It stops advancing after the first error.

@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in pieces that other arbitrary bytes say the
-// lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes in segments of arbitrary lengths. A length of zero simulates a loss, and a
+// segment of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range frames {
 		f.Add(cat(m.bytes, deliver(1, "tag", 3, "x", "a.b", "body")), []byte{3, 0, 9, 1, 200})
@@ -15,11 +15,11 @@ func FuzzScanner(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b, lengths []byte) {
 		s := NewScanner(testID)
-		suite.FuzzScan(t, s, b, lengths, func() int { return len(s.carry) }, maxFront)
+		suite.FuzzScan(t, s, b, lengths, func() int { return len(s.carry) }, maxHeader)
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range frames {
 		f.Add(cat(m.bytes, m.bytes), uint16(3))
@@ -30,19 +30,18 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that fields lie
-// within their frame.
+// FuzzParse checks that Parse and the scanner agree on lengths and that fields lie within their frame.
 func FuzzParse(f *testing.F) {
 	for _, m := range frames {
 		f.Add(m.bytes)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var fr front
-		bad := parseFront(b, &fr)
-		if bad == short && len(b) >= maxFront {
+		var hdr header
+		bad := parseHeader(b, &hdr)
+		if bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
-		if bad == short && fr.size > 0 && len(b) >= fr.size {
+		if bad == short && hdr.size > 0 && len(b) >= hdr.size {
 			t.Fatal("a whole frame is not enough")
 		}
 		frame, n, err := Parse(b)
@@ -50,11 +49,11 @@ func FuzzParse(f *testing.F) {
 			parsertest.Typed(t, err)
 			return
 		}
-		if bad != ok || n != fr.size || n != frame.Length || n > len(b) {
-			t.Fatalf("n %d, front %d, frame %+v", n, fr.size, frame)
+		if bad != ok || n != hdr.size || n != frame.Length || n > len(b) {
+			t.Fatalf("n %d, header %d, frame %+v", n, hdr.size, frame)
 		}
 		for _, field := range frame.Fields {
-			if field.Off < frameHead || field.Len < 0 || field.Off+field.Len > n-1 {
+			if field.Off < frameHeaderLen || field.Len < 0 || field.Off+field.Len > n-1 {
 				t.Fatalf("field %+v of %d bytes", field, n)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// Any gopacket program can show AMQP once its port has been named.
+// Any gopacket program can show AMQP once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(5672, amqp.LayerTypeAMQP)
 

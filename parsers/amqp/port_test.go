@@ -9,8 +9,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// TestSharedPort holds that on the port that both versions have the content
-// decides, from the preamble on and in the middle of a connection.
+// TestSharedPort checks that the content decides between AMQP 0-9-1 and 1.0 on their shared port, both at the
+// start of a connection and in the middle.
 func TestSharedPort(t *testing.T) {
 	for _, reg := range []*parsers.Registry{
 		parsers.NewRegistry(amqp.Protocol(), amqp10.Protocol()),

@@ -28,7 +28,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case !c.good:
 		return parsers.None
-	case c.sure || c.exact:
+	case c.conclusive || c.exact:
 		return parsers.Strong
 	}
 	return parsers.Weak
@@ -40,7 +40,7 @@ func resync(p []byte, begin bool, budget *int) int {
 	for i := 0; i < len(p) && *budget > 0; {
 		if i > 0 || begin {
 			*budget--
-			if c := weigh(p[i:], budget); c.good && (i == 0 || c.sure || c.whole > 0) {
+			if c := weigh(p[i:], budget); c.good && (i == 0 || c.conclusive || c.whole > 0) {
 				return i
 			}
 		}
@@ -55,10 +55,10 @@ func resync(p []byte, begin bool, budget *int) int {
 
 // A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good  bool // no invalid frame was found
-	sure  bool // the first frame cannot be mistaken for another protocol
-	exact bool // the last frame ends exactly at the end of the input
-	whole int  // the number of complete frames
+	good       bool // no invalid frame was found
+	conclusive bool // the first frame cannot be mistaken for another protocol
+	exact      bool // the last frame ends exactly at the end of the input
+	whole      int  // the number of complete frames
 }
 
 func weigh(b []byte, budget *int) (c chain) {
@@ -67,37 +67,37 @@ func weigh(b []byte, budget *int) (c chain) {
 			return c
 		}
 		*budget--
-		var f front
-		bad := parseFront(b, &f)
+		var hdr header
+		bad := parseHeader(b, &hdr)
 		switch {
-		case bad != ok && bad != short, f.size > maxGuess+frameRest, f.channel > maxGuessChannel:
+		case bad != ok && bad != short, hdr.size > maxGuess+frameOverhead, hdr.channel > maxGuessChannel:
 			return chain{}
-		case bad == short && f.size == 0:
+		case bad == short && hdr.size == 0:
 			// The frame's size is incomplete. A partial protocol header does not count on its own, because other
 			// AMQP versions start the same way.
-			c.good = c.whole > 0 || f.kind != typePreamble
-			if f.kind != typePreamble && len(b) > 4 && (b[3] != 0 || b[4] > maxGuess>>16) {
+			c.good = c.whole > 0 || hdr.kind != typePreamble
+			if hdr.kind != typePreamble && len(b) > 4 && (b[3] != 0 || b[4] > maxGuess>>16) {
 				return chain{}
 			}
 			return c
-		case f.name == Method && (bad == ok || len(b) >= methodHead):
+		case hdr.name == Method && (bad == ok || len(b) >= methodHeaderLen):
 			return chain{} // An unknown method cannot be validated.
-		case f.kind == typePreamble && bad == short:
+		case hdr.kind == typePreamble && bad == short:
 			c.good = len(b) >= 6
 			return c
 		}
 		if c.whole == 0 {
-			c.sure = f.kind == typePreamble || f.kind == typeMethod && f.name != Method || f.kind == typeHeader && bad == ok
+			c.conclusive = hdr.kind == typePreamble || hdr.kind == typeMethod && hdr.name != Method || hdr.kind == typeHeader && bad == ok
 		}
 		c.good = true
-		if bad == short || f.size > len(b) {
+		if bad == short || hdr.size > len(b) {
 			return c
 		}
-		if !f.ends(b) {
+		if !hdr.ends(b) {
 			return chain{}
 		}
 		c.whole++
-		b = b[f.size:]
+		b = b[hdr.size:]
 	}
 	c.good = c.whole > 0
 	c.exact = c.good && len(b) == 0
@@ -105,4 +105,4 @@ func weigh(b []byte, budget *int) (c chain) {
 }
 
 // ends reports whether the frame has a valid end octet. b must hold the whole frame.
-func (f *front) ends(b []byte) bool { return f.kind == typePreamble || b[f.size-1] == frameEnd }
+func (hdr *header) ends(b []byte) bool { return hdr.kind == typePreamble || b[hdr.size-1] == frameEnd }

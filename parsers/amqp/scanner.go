@@ -7,7 +7,7 @@ type state uint8
 
 const (
 	boundary state = iota // The next byte starts a frame.
-	inFront               // The frame's header is incomplete, and is being buffered.
+	inHeader              // The frame's header is incomplete, and is being buffered.
 	inFrame               // The frame's header has been parsed, and more of it follows.
 	lost                  // The position is unknown, so the scanner must resynchronise.
 )
@@ -15,10 +15,10 @@ const (
 // A Scanner finds AMQP messages in one flow. It implements parsers.Scanner. It buffers at most maxHeader bytes of
 // a header that is split across segments, and the topics of the current payload.
 type Scanner struct {
-	protocol parsers.ProtocolID
-	state    state
-	frozen   bool // true during Rescan, which must not overwrite the buffers of Scan
-	open     bool // the last span's message continues, so the next bytes extend that span
+	protocol   parsers.ProtocolID
+	state      state
+	rescanning bool // true during Rescan, which must not overwrite the buffers of Scan
+	open       bool // the last span's message continues, so the next bytes extend that span
 
 	// These fields describe the current frame.
 	follows bool // the frame continues the message that is tracked in content
@@ -28,14 +28,14 @@ type Scanner struct {
 	seen    int32 // bytes of the frame seen so far
 
 	// These fields describe the message that the current frame belongs to.
-	name    Name
-	key     uint64
-	at      int64 // bytes of the message seen so far
-	carries int64 // the body size that the current content header announces
+	name     Name
+	key      uint64
+	at       int64 // bytes of the message seen so far
+	bodySize int64 // the body size that the current content header announces
 
 	content content
 	carry   []byte // owned: the bytes seen so far, while the header is incomplete
-	texts   *texts
+	topics  *topicBuffers
 }
 
 // A content tracks a message whose content header or body frames are still to come.
@@ -50,7 +50,7 @@ type content struct {
 }
 
 // topicBuffers stores the topics that the spans of the last Scan and Rescan borrow. All fields are owned.
-type texts struct {
+type topicBuffers struct {
 	scan, rescan []byte
 	last         []byte // the newest topic; nil at the start of a payload
 }
@@ -67,20 +67,20 @@ func (s *Scanner) Lost() {
 // Rescan implements parsers.Scanner.
 func (s *Scanner) Rescan(dst []parsers.Span, payload []byte) []parsers.Span {
 	c := *s
-	c.frozen = true
+	c.rescanning = true
 	c.Lost()
-	if s.texts != nil {
-		s.texts.rescan, s.texts.last = s.texts.rescan[:0], nil
+	if s.topics != nil {
+		s.topics.rescan, s.topics.last = s.topics.rescan[:0], nil
 	}
 	dst = c.scan(dst, payload)
-	s.texts = c.texts
+	s.topics = c.topics
 	return dst
 }
 
 // Scan implements parsers.Scanner.
 func (s *Scanner) Scan(dst []parsers.Span, payload []byte) []parsers.Span {
-	if s.texts != nil {
-		s.texts.scan, s.texts.last = s.texts.scan[:0], nil
+	if s.topics != nil {
+		s.topics.scan, s.topics.last = s.topics.scan[:0], nil
 	}
 	return s.scan(dst, payload)
 }
@@ -93,7 +93,7 @@ func (s *Scanner) scan(dst []parsers.Span, p []byte) []parsers.Span {
 		switch s.state {
 		case boundary:
 			dst, n = s.first(dst, p)
-		case inFront:
+		case inHeader:
 			dst, n = s.resume(dst, p)
 		case inFrame:
 			if n = min(len(p), int(s.size-s.seen)); s.ends(p, n) {
@@ -125,16 +125,16 @@ func (s *Scanner) ends(p []byte, n int) bool {
 // first scans a frame from its first byte, and returns the number of bytes consumed. If p does not start with a
 // valid frame, it consumes nothing and the state becomes lost.
 func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
-	var f front
+	var hdr header
 	s.seen = 0
-	switch parseFront(p, &f) {
+	switch parseHeader(p, &hdr) {
 	case ok:
-		if n := min(len(p), f.size); f.size > n || f.ends(p) {
-			event := s.enter(p, &f)
-			return s.take(dst, n, &f, event), n
+		if n := min(len(p), hdr.size); hdr.size > n || hdr.ends(p) {
+			topic := s.enter(p, &hdr)
+			return s.take(dst, n, &hdr, topic), n
 		}
 	case short:
-		if !s.frozen {
+		if !s.rescanning {
 			s.carry = append(s.carry[:0], p...)
 		}
 		return s.cut(dst, p, p), len(p)
@@ -145,13 +145,13 @@ func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 
 // resume continues a frame whose header was incomplete at the end of the previous segment.
 func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
-	s.carry = append(s.carry, p[:min(len(p), maxFront-len(s.carry))]...)
-	var f front
-	switch parseFront(s.carry, &f) {
+	s.carry = append(s.carry, p[:min(len(p), maxHeader-len(s.carry))]...)
+	var hdr header
+	switch parseHeader(s.carry, &hdr) {
 	case ok:
-		event := s.enter(s.carry, &f)
-		if n := min(len(p), f.size-int(s.seen)); s.ends(p, n) {
-			if dst = s.take(dst, n, &f, event); !s.follows {
+		topic := s.enter(s.carry, &hdr)
+		if n := min(len(p), hdr.size-int(s.seen)); s.ends(p, n) {
+			if dst = s.take(dst, n, &hdr, topic); !s.follows {
 				dst[len(dst)-1].Front = parsers.FrontResumed
 			}
 			return dst, n
@@ -166,9 +166,9 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 // cut appends the span for p, which ends before its frame's header is complete. b holds all bytes of the frame so
 // far, including p.
 func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
-	var f front
-	parseFront(b, &f) // The partial result may already have the name.
-	s.state = inFront
+	var hdr header
+	parseHeader(b, &hdr) // The partial result may already have the name.
+	s.state = inHeader
 	if s.kind = b[0]; s.seen == 0 {
 		c := &s.content
 		if s.follows = c.active && (s.kind == typeHeader) == c.header && (s.kind == typeBody) == !c.header; s.follows {
@@ -179,8 +179,8 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 	}
 	if !s.follows {
 		s.name = [...]Name{typeMethod: Method, typeHeader: ContentHeader, typeBody: ContentBody, typeHeartbeat: Heartbeat, typePreamble: ProtocolHeader}[s.kind]
-		if f.name != 0 {
-			s.name = f.name
+		if hdr.name != 0 {
+			s.name = hdr.name
 		}
 		s.key = parsers.MessageKey(s.protocol, uint8(s.name), nil, 0)
 	}
@@ -193,46 +193,46 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 }
 
 // enter starts the frame with header hdr and returns its topic. b holds the frame's bytes so far.
-func (s *Scanner) enter(b []byte, f *front) (event []byte) {
+func (s *Scanner) enter(b []byte, hdr *header) (topic []byte) {
 	s.state = inFrame
-	s.kind = f.kind
-	s.channel = f.channel
-	s.size = int32(f.size)
-	s.carries = f.content
+	s.kind = hdr.kind
+	s.channel = hdr.channel
+	s.size = int32(hdr.size)
+	s.bodySize = hdr.content
 	c := &s.content
 	s.follows = false
-	if c.active && c.channel == f.channel {
+	if c.active && c.channel == hdr.channel {
 		switch {
-		case f.kind == typeMethod: // A new method on this channel aborts the pending content.
+		case hdr.kind == typeMethod: // A new method on this channel aborts the pending content.
 			c.active = false
-		case f.kind == typeHeader && c.header, f.kind == typeBody && !c.header:
+		case hdr.kind == typeHeader && c.header, hdr.kind == typeBody && !c.header:
 			s.follows = true
 			s.name, s.key, s.at = c.name, c.key, c.at+int64(s.seen)
 			return nil
 		}
 	}
 	s.open = false
-	s.name, s.at = f.name, int64(s.seen)
-	if f.name.HasContent() {
-		event = s.event(f.exchange.of(b), f.key.of(b))
+	s.name, s.at = hdr.name, int64(s.seen)
+	if hdr.name.HasContent() {
+		topic = s.topic(hdr.exchange.of(b), hdr.key.of(b))
 	}
-	s.key = parsers.MessageKey(s.protocol, uint8(f.name), event, len(event))
-	return event
+	s.key = parsers.MessageKey(s.protocol, uint8(hdr.name), topic, len(topic))
+	return topic
 }
 
 // topic returns "exchange/key" in a buffer that the scanner owns.
-func (s *Scanner) event(exchange, key []byte) []byte {
-	t := s.texts
+func (s *Scanner) topic(exchange, key []byte) []byte {
+	t := s.topics
 	if t == nil {
-		t = new(texts)
-		s.texts = t
+		t = new(topicBuffers)
+		s.topics = t
 	}
 	n := len(exchange)
 	if e := t.last; len(e) == n+1+len(key) && string(e[:n]) == string(exchange) && string(e[n+1:]) == string(key) {
 		return e // Messages in one payload usually have the same topic.
 	}
 	buf := &t.scan
-	if s.frozen {
+	if s.rescanning {
 		buf = &t.rescan // A separate buffer keeps the topic valid during the next Scan.
 	}
 	from := len(*buf)
@@ -243,14 +243,14 @@ func (s *Scanner) event(exchange, key []byte) []byte {
 
 // take appends a span for the next n bytes of the frame, or extends the last span. hdr is the frame's header if
 // these bytes completed it, and otherwise nil.
-func (s *Scanner) take(dst []parsers.Span, n int, f *front, event []byte) []parsers.Span {
-	dst = s.span(dst, n, event)
+func (s *Scanner) take(dst []parsers.Span, n int, hdr *header, topic []byte) []parsers.Span {
+	dst = s.span(dst, n, topic)
 	sp := &dst[len(dst)-1]
 	base := sp.Len - n
-	if at := max(frameHead-int(s.seen), 0); s.kind == typeBody && at < n && sp.Body == sp.Len && s.size > frameRest {
+	if at := max(frameHeaderLen-int(s.seen), 0); s.kind == typeBody && at < n && sp.Body == sp.Len && s.size > frameOverhead {
 		sp.Body = base + at
 	}
-	if f != nil && f.channel != 0 {
+	if hdr != nil && hdr.channel != 0 {
 		from := int(s.seen)
 		to := from + n
 		hole := func(off, n int, kind parsers.HoleKind, counter, step uint8) {
@@ -259,18 +259,18 @@ func (s *Scanner) take(dst []parsers.Span, n int, f *front, event []byte) []pars
 			}
 		}
 		hole(1, 2, parsers.HoleBig, counterChannel, 0)
-		if c := f.consumer; c.len > 0 && c.len <= parsers.MaxHoleText {
+		if c := hdr.consumer; c.len > 0 && c.len <= parsers.MaxHoleText {
 			// The frame size depends on the tag's length, so it is a per-flow field too. Otherwise, copies of a
 			// message for consumers with tags of different lengths would not match.
 			hole(3, 4, parsers.HoleBig, counterConsumer, 0)
 			hole(c.off, c.len, parsers.HoleText, counterConsumer, 0)
 		}
-		if f.delivery > 0 {
+		if hdr.delivery > 0 {
 			counter := uint8(counterDelivery)
-			if classes[f.name] == parsers.ClassAck {
+			if classes[hdr.name] == parsers.ClassAck {
 				counter = counterAck
 			}
-			hole(f.delivery, 8, parsers.HoleBig, counter, 1)
+			hole(hdr.delivery, 8, parsers.HoleBig, counter, 1)
 		}
 	}
 	s.seen += int32(n)
@@ -283,7 +283,7 @@ func (s *Scanner) take(dst []parsers.Span, n int, f *front, event []byte) []pars
 }
 
 // span appends a span of n bytes, or extends the last span if it belongs to the same message.
-func (s *Scanner) span(dst []parsers.Span, n int, event []byte) []parsers.Span {
+func (s *Scanner) span(dst []parsers.Span, n int, topic []byte) []parsers.Span {
 	if s.open {
 		sp := &dst[len(dst)-1]
 		if sp.Body == sp.Len {
@@ -299,7 +299,7 @@ func (s *Scanner) span(dst []parsers.Span, n int, event []byte) []parsers.Span {
 	sp.Protocol = s.protocol
 	sp.Name = uint8(s.name)
 	sp.Class = classes[s.name]
-	sp.Event = event
+	sp.Event = topic
 	sp.Key = s.key
 	sp.Body = n
 	return dst
@@ -316,13 +316,13 @@ func (s *Scanner) finish() {
 			c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, 0
 		}
 	case typeHeader:
-		s.open = s.carries > 0
+		s.open = s.bodySize > 0
 		c.active, c.header = s.open, false
-		c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, s.carries
+		c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, s.bodySize
 	case typeBody:
 		if s.open = s.follows; s.open {
 			c.at = s.at
-			c.rest -= int64(s.size - frameRest)
+			c.rest -= int64(s.size - frameOverhead)
 			c.active = c.rest > 0
 			s.open = c.active
 		}

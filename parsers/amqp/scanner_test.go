@@ -21,7 +21,7 @@ func TestScanFrames(t *testing.T) {
 				t.Fatal(err)
 			}
 			if f.Name.HasContent() {
-				// a method cuts the content short that the one before announced
+				// A second method would abort the content that the first announced, so scan it separately.
 				spans = append(spans[:1], scanAll(t, NewScanner(testID), tt.bytes)...)
 			}
 			if len(spans) != 2 {
@@ -62,8 +62,8 @@ func TestClasses(t *testing.T) {
 	}
 }
 
-// Frames: method of a deliver to "c" of "x" and "k" is 27 bytes, a content
-// header 34, a body 8 and its text.
+// In the expected spans, a deliver method for "c", "x" and "k" has 27 bytes, a content header has 34, and a body
+// frame has 8 plus its text.
 func TestScan(t *testing.T) {
 	one := deliver(1, "c", 5, "x", "k", "hello")
 	two := deliver(2, "c", 9, "x", "k", "other")
@@ -184,8 +184,8 @@ func TestHoleKinds(t *testing.T) {
 	}
 }
 
-// TestCopies holds that what subscribers get of one message is the same but for
-// the holes.
+// TestCopies checks that the subscribers' copies of one message are identical once the per-flow fields are
+// removed.
 func TestCopies(t *testing.T) {
 	rest := func(b []byte) string {
 		spans := NewScanner(testID).Scan(nil, b)
@@ -220,8 +220,7 @@ func TestKeys(t *testing.T) {
 	})
 }
 
-// TestEventsStay holds that events of a Rescan and of the Scan after it do not
-// overwrite one another.
+// TestEventsStay checks that the topics from a Rescan and from the next Scan do not overwrite each other.
 func TestEventsStay(t *testing.T) {
 	s := NewScanner(testID)
 	s.Scan(nil, cat(publish(1, "x", "warm", "1"), publish(1, "x", "up", "1"), publish(1, "x", "now", "1")))
@@ -253,7 +252,7 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no frame is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next frame is found.
 func TestGarbage(t *testing.T) {
 	good := deliver(1, "c", 5, "x", "k", "good")
 	bad := []byte("\x01\x00\x01\x7f\xff\xff\xff garbage")
@@ -262,7 +261,7 @@ func TestGarbage(t *testing.T) {
 	suite.Garbage(t, newScanner, good, "x/k", map[string][][]byte{
 		"own segment":          {good, bad, good},
 		"same segment":         {good, cat(bad, []byte{frameEnd}, good)},
-		"after a cut front":    {good[:3], bad, good},
+		"after a cut header":   {good[:3], bad, good},
 		"without an end":       {good, noEnd, good},
 		"without an end later": {good, noEnd[:15], noEnd[15:], good},
 		"in a content":         {good[:61], bad, good},

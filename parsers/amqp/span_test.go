@@ -12,9 +12,9 @@ const testID = parsertest.ID
 var suite = parsertest.Suite[[]byte]{
 	Name: func(name uint8) string { return Name(name).String() },
 	Hole: func(h parsers.Hole, _ []byte) string { return fmt.Sprintf("%d+%d:%d", h.Off, h.Len, h.Counter) },
-	// Name and class are the message's from where its method is told.
+	// Once the method number has arrived, a span has the message's name and class.
 	Piece: func(sp, whole parsers.Span, end int) bool {
-		return end < methodHead || sp.Name == whole.Name && sp.Class == whole.Class
+		return end < methodHeaderLen || sp.Name == whole.Name && sp.Class == whole.Class
 	},
 	Frames: true,
 }

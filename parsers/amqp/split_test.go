@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws a stream of valid frames, and the messages in it.
+// genStream generates a stream of valid frames, grouped by message.
 func genStream(t *rapid.T) (list [][]byte) {
 	if rapid.Bool().Draw(t, "start") {
 		list = append(list, []byte(preamble))
@@ -35,8 +35,8 @@ func genStream(t *rapid.T) (list [][]byte) {
 			m = cat(method(channel, BasicReturn, u16(312), str("NO_ROUTE"), str("x"), str(key)), contents(channel, text))
 		case 6:
 			m = rapid.SampledFrom(frames).Draw(t, "frame").bytes
-			var f front
-			if parseFront(m, &f); f.name.HasContent() || f.kind == typeHeader {
+			var hdr header
+			if parseHeader(m, &hdr); hdr.name.HasContent() || hdr.kind == typeHeader {
 				continue
 			}
 		}
@@ -45,17 +45,16 @@ func genStream(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	name := func(m []byte) Name {
-		var f front
-		parseFront(m, &f)
-		return f.name
+		var hdr header
+		parseHeader(m, &hdr)
+		return hdr.name
 	}
 	suite.Loss(t, newScanner, genStream,
 		func(_ parsers.Scanner, m []byte) bool { return name(m) != Method },

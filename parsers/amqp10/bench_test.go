@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	small := transfer(1, 0, 77, "\x00\x00\x00\x05", "21.5")
 	large := transfer(1, 0, 77, "77", strings.Repeat("x", 3000))
@@ -23,7 +23,7 @@ func traffic() parsertest.Traffic[[]byte] {
 	}
 }
 
-// linked returns a scanner that saw a link attached.
+// linked returns a scanner that has seen an attach frame.
 func linked() parsers.Scanner {
 	s := newScanner()
 	s.Scan(nil, attach(1, 0, no, "", "plant.line4.temperature"))
@@ -37,7 +37,7 @@ func TestScanDoesNotAllocate(t *testing.T) {
 
 func BenchmarkScan(b *testing.B) { traffic().BenchmarkScan(b, linked) }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"text":  strings.Repeat("0.123,456,789;", 104),

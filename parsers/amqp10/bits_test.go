@@ -2,7 +2,7 @@ package amqp10
 
 import "testing"
 
-// Where an int has 32 bits, the end of these values must not become negative.
+// The end offsets of these values must not overflow a 32-bit int.
 func TestLengthsPast31Bits(t *testing.T) {
 	for _, b := range []string{"\xb0\x7f\xff\xff\xfa", "\xb0\x7f\xff\xff\xff", "\xb0\x80\x00\x00\x00"} {
 		if bad := readPlain([]byte(b), 0, 100, new(value)); bad != faultTooLong {

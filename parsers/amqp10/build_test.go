@@ -13,7 +13,7 @@ var cat = parsertest.Cat[[]byte]
 func u16(n int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(n)) }
 func u32(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
 
-// The values: null, yes and no; num is a uint in as few bytes as can be.
+// These encode null, true and false. num encodes a uint in its shortest form.
 var (
 	null = []byte{codeNull}
 	yes  = []byte{codeTrue}
@@ -51,7 +51,7 @@ func described(code byte, v []byte) []byte {
 
 func frame(kind byte, channel int, parts ...[]byte) []byte {
 	b := cat(parts...)
-	return cat(u32(frameHead+len(b)), []byte{2, kind}, u16(channel), b)
+	return cat(u32(frameHeaderLen+len(b)), []byte{2, kind}, u16(channel), b)
 }
 
 func perform(channel int, name Name, fields ...[]byte) []byte {
@@ -64,12 +64,12 @@ func sasl(name Name, fields ...[]byte) []byte {
 
 func head(protocol byte) []byte { return cat([]byte("AMQP"), []byte{protocol, 1, 0, 0}) }
 
-// data is a message with a body.
+// data builds a data section with the body s.
 func data(s string) []byte {
 	return cat([]byte{codeDescribed, codeUlong8, 0x75, codeBinary32}, u32(len(s)), []byte(s))
 }
 
-// attach attaches a link: the peer sends where receiver is no.
+// attach builds an attach frame. receiver is the encoded role: no for a sender, yes for a receiver.
 func attach(channel, handle int, receiver []byte, source, target string) []byte {
 	terminus := func(code byte, address string) []byte {
 		if address == "" {

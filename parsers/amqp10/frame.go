@@ -35,32 +35,32 @@ func (f *Frame) Field(name string) (Field, bool) {
 // Parse parses the frame at the start of b and returns its size. The error is parsers.ErrCut if b ends inside the
 // frame, and otherwise a *parsers.Error.
 func Parse(b []byte) (Frame, int, error) {
-	var f front
-	if bad := parseFront(b, &f); bad != ok {
-		return Frame{}, 0, bad.err(f.name, min(frameHead, len(b)))
+	var hdr header
+	if bad := parseHeader(b, &hdr); bad != ok {
+		return Frame{}, 0, bad.err(hdr.name, min(frameHeaderLen, len(b)))
 	}
-	if len(b) < f.size {
+	if len(b) < hdr.size {
 		return Frame{}, 0, parsers.ErrCut
 	}
-	b = b[:f.size]
-	out := Frame{Name: f.name, Channel: f.channel, Length: f.size}
-	w := walk{b: b, at: f.fields.off, limit: f.fields.off + f.fields.len, left: f.fields.count}
-	for _, name := range performatives[f.name].fields {
+	b = b[:hdr.size]
+	out := Frame{Name: hdr.name, Channel: hdr.channel, Length: hdr.size}
+	w := walk{b: b, at: hdr.fields.off, limit: hdr.fields.off + hdr.fields.len, left: hdr.fields.count}
+	for _, name := range performatives[hdr.name].fields {
 		if v := w.next(); v.code != codeNull {
 			out.Fields = append(out.Fields, Field{name, v.code, v.off, v.len})
 		}
 	}
-	if w.bad == ok && f.name >= Open && w.at != w.limit {
+	if w.bad == ok && hdr.name >= Open && w.at != w.limit {
 		w.bad = faultTooLong
 	}
 	if w.bad != ok {
-		return Frame{}, 0, w.bad.err(f.name, w.at)
+		return Frame{}, 0, w.bad.err(hdr.name, w.at)
 	}
-	if f.body < f.size {
-		out.Fields = append(out.Fields, Field{Name: "payload", Off: f.body, Len: f.size - f.body})
+	if hdr.body < hdr.size {
+		out.Fields = append(out.Fields, Field{Name: "payload", Off: hdr.body, Len: hdr.size - hdr.body})
 	}
-	if f.address.len > 0 {
-		out.Address = Field{"address", codeString8, f.address.off, f.address.len}
+	if hdr.address.len > 0 {
+		out.Address = Field{"address", codeString8, hdr.address.off, hdr.address.len}
 	}
-	return out, f.size, nil
+	return out, hdr.size, nil
 }

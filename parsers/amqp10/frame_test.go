@@ -112,30 +112,30 @@ func TestParseErrors(t *testing.T) {
 
 func TestNames(t *testing.T) { parsertest.Names(t, ProtocolHeader, numNames) }
 
-// TestQuick holds that the short way sees what the long one does.
+// TestQuick checks that readFieldsFast agrees with readFieldsSlow.
 func TestQuick(t *testing.T) {
 	found := 0
 	for _, tt := range frames {
-		var f, slow front
-		if bad := parseFront(tt.bytes, &f); bad != ok {
+		var hdr, slow header
+		if bad := parseHeader(tt.bytes, &hdr); bad != ok {
 			t.Fatal(bad)
 		}
-		if f.fields.code == 0 {
+		if hdr.fields.code == 0 {
 			continue
 		}
-		slow = front{name: f.name, preamble: f.preamble, sasl: f.sasl, channel: f.channel, size: f.size, body: f.body, fields: f.fields}
+		slow = header{name: hdr.name, preamble: hdr.preamble, sasl: hdr.sasl, channel: hdr.channel, size: hdr.size, body: hdr.body, fields: hdr.fields}
 		fast := slow
-		if bad := slow.lookSlowly(tt.bytes); bad != ok {
+		if bad := slow.readFieldsSlow(tt.bytes); bad != ok {
 			t.Fatal(bad)
 		}
-		if fast.quick(tt.bytes[:f.fields.end]) {
+		if fast.readFieldsFast(tt.bytes[:hdr.fields.end]) {
 			found++
 			if fast != slow {
 				t.Errorf("%s: %+v, want %+v", tt.name, fast, slow)
 			}
 		}
-		if f != slow {
-			t.Errorf("%s: %+v, want %+v", tt.name, f, slow)
+		if hdr != slow {
+			t.Errorf("%s: %+v, want %+v", tt.name, hdr, slow)
 		}
 	}
 	if found < 5 {

@@ -13,9 +13,9 @@ const maxLinks = 64
 
 // links remembers the addresses of a flow's links.
 type links struct {
-	turn uint32 // counts the calls of Scan
-	list []link
-	next int // index of the last evicted entry; eviction is round-robin
+	generation uint32 // counts the calls of Scan
+	list       []link
+	next       int // index of the last evicted entry; eviction is round-robin
 }
 
 type link struct {
@@ -39,14 +39,14 @@ func (l *links) find(channel uint16, handle uint32) *link {
 func (l *links) attach(channel uint16, handle uint32, address []byte) {
 	k := l.find(channel, handle)
 	if k == nil {
-		k = l.room()
+		k = l.allocate()
 	}
 	k.channel, k.handle, k.attached = channel, handle, true
 	switch {
 	case len(address) > parsers.MaxKeyEvent:
 		k.address = nil
 	case bytes.Equal(k.address, address):
-	case k.used == l.turn:
+	case k.used == l.generation:
 		k.address = bytes.Clone(address) // A span of the current Scan still borrows the old bytes.
 	default:
 		k.address = append(k.address[:0], address...)
@@ -54,7 +54,7 @@ func (l *links) attach(channel uint16, handle uint32, address []byte) {
 }
 
 // allocate returns a free entry, or evicts one if the table is full.
-func (l *links) room() *link {
+func (l *links) allocate() *link {
 	for i := range l.list {
 		if k := &l.list[i]; !k.attached {
 			return k
@@ -92,7 +92,7 @@ func (l *links) close() {
 
 // address returns a link's address, or nil if it is unknown. The bytes are not overwritten during the given
 // generation (call of Scan).
-func (l *links) address(channel uint16, handle uint32, turn uint32) []byte {
+func (l *links) address(channel uint16, handle uint32, generation uint32) []byte {
 	if l == nil {
 		return nil
 	}
@@ -100,12 +100,12 @@ func (l *links) address(channel uint16, handle uint32, turn uint32) []byte {
 	if k == nil {
 		return nil
 	}
-	k.used = turn
+	k.used = generation
 	return k.address
 }
 
 // handleTopics holds the fallback topics "#0", "#1" and so on, for links whose address is unknown.
-var numbers = func() (list [maxLinks][]byte) {
+var handleTopics = func() (list [maxLinks][]byte) {
 	for i := range list {
 		list[i] = strconv.AppendInt([]byte{'#'}, int64(i), 10)
 	}

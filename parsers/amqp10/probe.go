@@ -24,7 +24,7 @@ const (
 
 // descriptorPrefix starts every performative with a short numeric descriptor. resync searches for it after a frame
 // header without an extension.
-var mark = []byte{codeDescribed, codeUlong8}
+var descriptorPrefix = []byte{codeDescribed, codeUlong8}
 
 // Probe rates how well the start of payload fits AMQP 1.0; see parsers.Protocol.
 func Probe(payload []byte) parsers.Confidence {
@@ -32,7 +32,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch c := weigh(payload, &budget); {
 	case !c.good:
 		return parsers.None
-	case c.sure:
+	case c.conclusive:
 		return parsers.Strong
 	}
 	return parsers.Weak
@@ -46,15 +46,15 @@ func resync(p []byte, begin bool, budget *int) int {
 			return 0
 		}
 	}
-	for at := frameHead; *budget > 0; {
-		i := bytes.Index(p[min(at, len(p)):], mark)
+	for at := frameHeaderLen; *budget > 0; {
+		i := bytes.Index(p[min(at, len(p)):], descriptorPrefix)
 		if i < 0 {
 			break
 		}
 		at += i + 1
-		if b := p[at-1-frameHead:]; b[4] == frameHead/4 {
-			if c := weigh(b, budget); c.good && c.sure {
-				return at - 1 - frameHead
+		if b := p[at-1-frameHeaderLen:]; b[4] == frameHeaderLen/4 {
+			if c := weigh(b, budget); c.good && c.conclusive {
+				return at - 1 - frameHeaderLen
 			}
 		}
 	}
@@ -63,35 +63,35 @@ func resync(p []byte, begin bool, budget *int) int {
 
 // A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good bool // no invalid frame was found
-	sure bool // some frame cannot be mistaken for another protocol
+	good       bool // no invalid frame was found
+	conclusive bool // some frame cannot be mistaken for another protocol
 }
 
 func weigh(b []byte, budget *int) (c chain) {
 	for whole := 0; len(b) > 0 && whole < maxChain && *budget > 0; whole++ {
 		*budget--
-		var f front
-		bad := parseFront(b, &f)
+		var hdr header
+		bad := parseHeader(b, &hdr)
 		switch {
-		case bad != ok && bad != short, f.size > maxGuess:
+		case bad != ok && bad != short, hdr.size > maxGuess:
 			return chain{}
 		case len(b) < minGuess:
-			c.good = whole > 0 && (b[0] == 0 || f.preamble)
+			c.good = whole > 0 && (b[0] == 0 || hdr.preamble)
 			return c
-		case f.preamble:
-			c.sure = c.sure || bad == ok
-		case b[4] != frameHead/4 || b[5] > typeSASL:
+		case hdr.preamble:
+			c.conclusive = c.conclusive || bad == ok
+		case b[4] != frameHeaderLen/4 || b[5] > typeSASL:
 			return chain{}
-		case f.name >= Open:
-			c.sure = true
-		case f.name == Performative && bad == ok:
+		case hdr.name >= Open:
+			c.conclusive = true
+		case hdr.name == Performative && bad == ok:
 			return chain{} // An unknown performative cannot be validated.
 		}
 		c.good = true
-		if bad == short || f.size > len(b) {
+		if bad == short || hdr.size > len(b) {
 			return c
 		}
-		b = b[f.size:]
+		b = b[hdr.size:]
 	}
 	return c
 }

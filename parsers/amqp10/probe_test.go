@@ -45,7 +45,7 @@ func TestProbe(t *testing.T) {
 }
 
 func TestProbeRandom(t *testing.T) {
-	parsertest.ProbeRandom(t, 400_000, Probe, func(i int, b []byte) { // a length in front, as many protocols have
+	parsertest.ProbeRandom(t, 400_000, Probe, func(i int, b []byte) { // a length prefix, as many protocols have
 		b[0], b[1], b[2], b[4], b[5] = 0, 0, 0, byte(i%4), 0
 	})
 }

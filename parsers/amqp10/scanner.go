@@ -8,32 +8,32 @@ type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a frame boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner {
-	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
+	return parsers.NewCutter[framer](id, maxHeader, resyncBudget)
 }
 
 // A framer implements parsers.Framer for AMQP 1.0.
 type framer struct {
 	parsers.Sized
-	frozen bool // true while scanning retransmitted bytes, which must not change links
-	links  *links
+	rescanning bool // true while scanning retransmitted bytes, which must not change links
+	links      *links
 }
 
 // Begin implements parsers.Framer.
-func (fr *framer) Begin(again bool) {
-	if fr.frozen = again; !again && fr.links != nil {
-		fr.links.turn++
+func (fr *framer) Begin(rescan bool) {
+	if fr.rescanning = rescan; !rescan && fr.links != nil {
+		fr.links.generation++
 	}
 }
 
 // Front implements parsers.Framer.
 func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
-	var f front
-	bad := parseFront(b, &f)
-	if bad == short && f.name == 0 {
-		f.name = Performative
+	var hdr header
+	bad := parseHeader(b, &hdr)
+	if bad == short && hdr.name == 0 {
+		hdr.name = Performative
 	}
-	whole.Name = uint8(f.name)
-	whole.Class = performatives[f.name].class
+	whole.Name = uint8(hdr.name)
+	whole.Class = performatives[hdr.name].class
 	switch bad {
 	case ok:
 	case short:
@@ -41,19 +41,19 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	default:
 		return parsers.Invalid
 	}
-	whole.Len = f.size
-	whole.Body = f.body
-	if f.name >= Open {
-		addHoles(whole, b, &f)
+	whole.Len = hdr.size
+	whole.Body = hdr.body
+	if hdr.name >= Open {
+		addHoles(whole, b, &hdr)
 	}
-	if f.linked {
-		fr.link(b, &f, whole)
+	if hdr.linked {
+		fr.link(b, &hdr, whole)
 		return parsers.Complete
 	}
-	if fr.links != nil && !fr.frozen {
-		switch f.name {
+	if fr.links != nil && !fr.rescanning {
+		switch hdr.name {
 		case End:
-			fr.links.end(f.channel)
+			fr.links.end(hdr.channel)
 		case Open:
 			fr.links.close()
 		}
@@ -63,67 +63,67 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 }
 
 // link sets the topic and key of a frame that names a link. The topic is the link's address.
-func (fr *framer) link(b []byte, f *front, whole *parsers.Span) {
-	var event []byte
-	if f.name == Attach {
-		event = f.address.of(b)
-		if !fr.frozen {
+func (fr *framer) link(b []byte, hdr *header, whole *parsers.Span) {
+	var topic []byte
+	if hdr.name == Attach {
+		topic = hdr.address.of(b)
+		if !fr.rescanning {
 			if fr.links == nil {
-				fr.links = &links{turn: 1}
+				fr.links = &links{generation: 1}
 			}
-			fr.links.attach(f.channel, f.handle, event)
+			fr.links.attach(hdr.channel, hdr.handle, topic)
 		}
 	} else if fr.links != nil {
-		turn := fr.links.turn
-		if fr.frozen {
-			turn++ // Protect the topic during the next Scan too, when this span may still be in use.
+		generation := fr.links.generation
+		if fr.rescanning {
+			generation++ // Protect the topic during the next Scan too, when this span may still be in use.
 		}
-		event = fr.links.address(f.channel, f.handle, turn)
-		if f.name == Detach && !fr.frozen {
-			fr.links.detach(f.channel, f.handle)
+		topic = fr.links.address(hdr.channel, hdr.handle, generation)
+		if hdr.name == Detach && !fr.rescanning {
+			fr.links.detach(hdr.channel, hdr.handle)
 		}
 	}
-	if len(event) == 0 {
-		if event = nil; f.handle < maxLinks {
-			event = numbers[f.handle]
+	if len(topic) == 0 {
+		if topic = nil; hdr.handle < maxLinks {
+			topic = handleTopics[hdr.handle]
 		} else {
-			h := f.handle
+			h := hdr.handle
 			number := [5]byte{0, byte(h >> 24), byte(h >> 16), byte(h >> 8), byte(h)} // No real address starts with 0, so this cannot collide.
 			whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, number[:], len(number))
 			return
 		}
 	}
-	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, event, len(event))
-	whole.Event = event
+	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, len(topic))
+	whole.Event = topic
 }
 
 // addHoles marks the frame's per-flow fields: the channel, delivery-ids and delivery-tag.
-func addHoles(sp *parsers.Span, b []byte, f *front) {
-	add := func(p place, kind parsers.HoleKind, counter, step uint8) {
+func addHoles(sp *parsers.Span, b []byte, hdr *header) {
+	add := func(p extent, kind parsers.HoleKind, counter, step uint8) {
 		if p.len > 0 {
 			sp.AddHole(p.off, p.len, kind, counter, step)
 		}
 	}
-	if !f.sasl {
+	if !hdr.sasl {
 		sp.AddHole(6, 2, parsers.HoleBig, counterChannel, 0)
 	}
-	switch f.name {
+	switch hdr.name {
 	case Transfer:
-		add(f.id, parsers.HoleBig, counterDelivery, 1)
-		if f.tag.len > 0 {
-			p, kind, step := tagHole(f.tag, f.tag.of(b))
+		add(hdr.id, parsers.HoleBig, counterDelivery, 1)
+		if hdr.tag.len > 0 {
+			p, kind, step := tagHole(hdr.tag, hdr.tag.of(b))
 			add(p, kind, counterTag, step)
 		}
 	case Disposition:
-		add(f.first, parsers.HoleBig, counterAck, 1)
-		add(f.last, parsers.HoleBig, counterAck, 0) // last usually equals first.
+		add(hdr.first, parsers.HoleBig, counterAck, 1)
+		add(hdr.last, parsers.HoleBig, counterAck, 0) // last usually equals first.
 	}
 }
 
 // tagHole returns the part of a delivery-tag that varies, its encoding and its expected increment. The sending
 // library chooses the format: a decimal number (Qpid Proton for Python), a big-endian number (Qpid JMS, Artemis,
 // Azure for Go), a number in host byte order (Qpid Proton for C++), or a unique identifier (Azure).
-func tagHole(p place, tag []byte) (place, parsers.HoleKind, uint8) {
+func tagHole(p extent, tag []byte) (extent, parsers.HoleKind, uint8) {
 	switch {
 	case parsers.IsDecimal(tag):
 		return p, parsers.HoleDecimal, 1

@@ -178,7 +178,7 @@ func TestKeys(t *testing.T) {
 
 func TestLinks(t *testing.T) {
 	s := NewScanner(testID)
-	event := func(b []byte) string {
+	topic := func(b []byte) string {
 		spans := scanAll(t, s, b)
 		return string(spans[len(spans)-1].Event)
 	}
@@ -200,38 +200,37 @@ func TestLinks(t *testing.T) {
 		{"a long address", cat(attach(1, 2, no, "", strings.Repeat("x", 200)), use), strings.Repeat("x", 200)},
 		{"without an address", cat(attach(1, 2, no, "", ""), use), "#2"},
 	} {
-		if got := event(tt.bytes); got != tt.want {
+		if got := topic(tt.bytes); got != tt.want {
 			t.Errorf("%s: event %q, want %q", tt.name, got, tt.want)
 		}
 	}
-	// A split attach names its link too.
+	// The address is also learned from an attach that is split across segments.
 	split := attach(1, 2, no, "", "split")
 	scanAll(t, s, split[:20], split[20:30], split[30:])
-	if got := event(use); got != "split" {
+	if got := topic(use); got != "split" {
 		t.Errorf("event %q, want split", got)
 	}
-	// Past the bound the oldest gives way.
+	// Beyond maxLinks, old links are evicted.
 	for i := range 3 * maxLinks {
 		scanAll(t, s, attach(7, i, no, "", "many"))
 	}
 	if n := len(s.Framer.links.list); n != maxLinks {
 		t.Errorf("%d links", n)
 	}
-	if got := event(transfer(7, 3*maxLinks-1, 5, "t", "1")); got != "many" {
+	if got := topic(transfer(7, 3*maxLinks-1, 5, "t", "1")); got != "many" {
 		t.Errorf("event %q of the last link", got)
 	}
 }
 
-// TestLinkEventsStay attaches a link anew while the old one's event is still
-// borrowed.
+// TestLinkEventsStay reattaches a link while a span still borrows its old address.
 func TestLinkEventsStay(t *testing.T) {
 	s := NewScanner(testID)
 	scanAll(t, s, attach(1, 2, no, "", "old"))
 	use := transfer(1, 2, 5, "t", "1")
-	again := s.Rescan(nil, use)
+	rescan := s.Rescan(nil, use)
 	spans := s.Scan(nil, cat(use, perform(1, Detach, num(2)), attach(1, 2, no, "", "new"), use))
-	if string(again[0].Event) != "old" || string(spans[0].Event) != "old" || string(spans[1].Event) != "old" || string(spans[3].Event) != "new" {
-		t.Errorf("events %q, %q, %q, %q", again[0].Event, spans[0].Event, spans[1].Event, spans[3].Event)
+	if string(rescan[0].Event) != "old" || string(spans[0].Event) != "old" || string(spans[1].Event) != "old" || string(spans[3].Event) != "new" {
+		t.Errorf("events %q, %q, %q, %q", rescan[0].Event, spans[0].Event, spans[1].Event, spans[3].Event)
 	}
 }
 
@@ -250,14 +249,14 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no frame is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next frame is found.
 func TestGarbage(t *testing.T) {
 	good := transfer(1, 3, 5, "t", "good")
 	bad := []byte("\x7f\xff\xff\xff garbage")
 	suite.Garbage(t, newScanner, good, "#3", map[string][][]byte{
-		"own segment":       {good, bad, good},
-		"same segment":      {good, cat(bad, good)},
-		"after a cut front": {good[:5], bad, good},
+		"own segment":        {good, bad, good},
+		"same segment":       {good, cat(bad, good)},
+		"after a cut header": {good[:5], bad, good},
 	})
 }
 

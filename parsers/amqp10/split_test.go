@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws a stream of valid frames, and the frames.
+// genStream generates a stream of valid frames.
 func genStream(t *rapid.T) (all [][]byte) {
 	tags := []string{"", "1", "\x01\x00\x00\x00", strings.Repeat("u", 16), strings.Repeat("u", 200)}
 	for range rapid.IntRange(0, 12).Draw(t, "frames") {
@@ -36,17 +36,16 @@ func genStream(t *rapid.T) (all [][]byte) {
 	return all
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	name := func(m []byte) Name {
-		var f front
-		parseFront(m, &f)
-		return f.name
+		var hdr header
+		parseHeader(m, &hdr)
+		return hdr.name
 	}
 	suite.Loss(t, newScanner, genStream,
 		func(_ parsers.Scanner, m []byte) bool { return name(m) != Performative },

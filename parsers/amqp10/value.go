@@ -86,12 +86,12 @@ func readPlainValue(b []byte, at, limit int, v *value) fault {
 
 // fixedWidth gives the size of a fixed-width value, including its constructor, by the constructor's high four
 // bits. It is 0 for other values.
-var small = [16]uint8{4: 1, 5: 2, 6: 3, 7: 5, 8: 9, 9: 17}
+var fixedWidth = [16]uint8{4: 1, 5: 2, 6: 3, 7: 5, 8: 9, 9: 17}
 
 // readPlain reads a value according to its constructor (1.2.3), b[at], which must be present.
 func readPlain(b []byte, at, limit int, v *value) fault {
 	code := b[at]
-	if n := int(small[code>>4]); n > 0 {
+	if n := int(fixedWidth[code>>4]); n > 0 {
 		if at+n > limit {
 			return faultTooLong
 		}

@@ -11,8 +11,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// published is how many PUBLISH messages a capture of other projects has, which is
-// what their README says where nothing else is said.
+// published is the number of PUBLISH messages in each capture from another project. Unless noted, it matches the
+// captures' README.
 var published = map[string]int{
 	"mqtt-zeek-paho-v31.pcap":                  3,
 	"mqtt-ndpi-vlan-v31-v311.pcap":             2,
@@ -45,15 +45,14 @@ var published = map[string]int{
 	"mqtt-deepflow-multi-publish-segment.pcap": 10,
 	"mqtt-suricata-v5-sub-auth.pcap":           0,
 	"mqtt-suricata-v5-unsub-2conn.pcap":        0,
-	"mqtt-suricata-invalid-qos3.pcap":          0, // the README's one has QoS 3, which is no PUBLISH
+	"mqtt-suricata-invalid-qos3.pcap":          0, // The README counts one, but its QoS of 3 is invalid.
 	"mqtt-deepflow-subscribe-only.pcap":        0,
 	"mqtt-deepflow-connect-only.pcap":          0,
 	"coap-ndpi-plus-mqtt.pcap":                 75,
 }
 
-// TestCapturesReassembled counts PUBLISH messages with segments in order, and holds
-// that each has its topic. What the captures of other protocols hold, the tests of
-// those count.
+// TestCapturesReassembled counts the PUBLISH messages in captures whose segments have been sorted, and checks that
+// each has a topic. The other protocols' packages count their own captures.
 func TestCapturesReassembled(t *testing.T) {
 	for file, want := range published {
 		t.Run(file, func(t *testing.T) {
@@ -65,7 +64,7 @@ func TestCapturesReassembled(t *testing.T) {
 				if sp.Protocol != id || sp.At != 0 || sp.Name != uint8(mqtt.PUBLISH) {
 					return
 				}
-				// Where there is no body, the topic may end in the next segment.
+				// If the span has no body, the topic may end in the next segment.
 				if got++; len(sp.Event) == 0 && sp.Body < sp.Len {
 					t.Errorf("no topic: %+v", sp)
 				}
@@ -77,8 +76,8 @@ func TestCapturesReassembled(t *testing.T) {
 	}
 }
 
-// TestCapturesAsTheyCame scans all captures, each packet in its turn: spans
-// cover the payload, and what is not MQTT is not taken for it.
+// TestCapturesAsTheyCame scans all captures in captured order. It checks that spans cover each payload, and that
+// other protocols are not mistaken for MQTT.
 func TestCapturesAsTheyCame(t *testing.T) {
 	reg := builtin.Registry()
 	id, _ := reg.Lookup("mqtt")

@@ -10,14 +10,13 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// A lookalike is how connections or datagrams of a protocol begin that nobody here
-// parses.
+// A lookalike is the start of a connection or datagram of a protocol that has no parser.
 type lookalike struct {
 	name    string
-	payload string // hexadecimal after "x:", else as it is
+	payload string // hexadecimal if it starts with "x:", and otherwise literal
 }
 
-// overTCP are those that are not pub-sub, and pub-sub protocols without a parser.
+// overTCP holds samples of TCP protocols that have no parser, including some pub-sub protocols.
 var overTCP = []lookalike{
 	{"PCEP keepalive", "x:20020004"},
 	{"PCEP open", "x:2001000c 01100008 20 1e 78 00"},
@@ -150,7 +149,7 @@ var overTCP = []lookalike{
 	{"a counter", "x:00000001 00000002 00000003 00000004"},
 }
 
-// overUDP are those that come in datagrams.
+// overUDP holds samples of UDP protocols that have no parser.
 var overUDP = []lookalike{
 	{"DNS", "x:1234 0100 0001 0000 0000 0000 07 6578616d706c65 03 6e6574 00 0001 0001"},
 	{"mDNS", "x:0000 8400 0000 0001 0000 0000 05 706c616e74 05 6c6f63616c 00 0001 8001 00000078 0004 0a000001"},
@@ -201,8 +200,7 @@ func (l *lookalike) bytes(t *testing.T) []byte {
 	return b
 }
 
-// TestLookalikes holds that on ports that say nothing no probe takes what another
-// protocol begins with for its own, whole or cut anywhere.
+// TestLookalikes checks that no probe claims another protocol's sample, or any prefix of it, on an unknown port.
 func TestLookalikes(t *testing.T) {
 	reg := builtin.Registry()
 	for _, list := range []struct {

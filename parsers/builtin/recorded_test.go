@@ -14,8 +14,8 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// messages are what the recorded captures hold, in which each client and each
-// delivery is known: 100 clients connect once, and so on.
+// messages gives the expected message counts of the recorded captures. They follow from how each was recorded: for
+// example, 100 clients connect once each.
 var messages = map[string]map[string]int{
 	"amqp-fanout-100": {
 		"amqp protocol-header": 100, "amqp connection.start": 100, "amqp connection.start-ok": 100, "amqp connection.tune": 100,
@@ -50,13 +50,12 @@ var messages = map[string]map[string]int{
 	"bulk":                          {},
 }
 
-// notTold are the captures with bytes that no protocol is told of: of the download, of what
-// nats-server sends behind its INFO, where TLS begins, and of what comes again.
-var notTold = []string{"bulk", "nats-tls13-fanout-20", "mqtt-tls13-large-3-lossy"}
+// withOpaqueBytes lists the captures that contain unrecognised bytes: a bulk download, the switch to TLS after a
+// NATS INFO, and retransmissions.
+var withOpaqueBytes = []string{"bulk", "nats-tls13-fanout-20", "mqtt-tls13-large-3-lossy"}
 
-// TestRecorded holds that all of these messages are found, each once and whole, and
-// nothing else: no other bytes are opaque, and no protocol's messages are taken for
-// another's.
+// TestRecorded checks that each expected message is found exactly once, that no other message is found, and that
+// bytes are opaque only where expected.
 func TestRecorded(t *testing.T) {
 	for _, path := range pcaptest.Recorded(t) {
 		name, _, _ := strings.Cut(filepath.Base(path), ".")
@@ -77,7 +76,7 @@ func TestRecorded(t *testing.T) {
 			if diff := cmp.Diff(want, found); diff != "" {
 				t.Error(diff)
 			}
-			if !slices.Contains(notTold, name) && opaque > 0 {
+			if !slices.Contains(withOpaqueBytes, name) && opaque > 0 {
 				t.Errorf("%d bytes are opaque", opaque)
 			}
 		})

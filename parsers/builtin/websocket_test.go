@@ -12,8 +12,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// protocolOf returns the name of the protocol that payloads to a port are taken
-// for, one after another in a flow.
+// protocolOf sends payloads to a port as one flow, and returns the name of the recognised protocol.
 func protocolOf(t parsertest.TB, port uint16, payloads ...string) string {
 	t.Helper()
 	reg := builtin.Registry()
@@ -22,7 +21,7 @@ func protocolOf(t parsertest.TB, port uint16, payloads ...string) string {
 	seq := uint32(1)
 	for _, p := range payloads {
 		packet := parsertest.TCPPacket(port, p)
-		binary.BigEndian.PutUint32(packet[24:], seq) // which makes the checksum wrong: nobody looks
+		binary.BigEndian.PutUint32(packet[24:], seq) // This invalidates the checksum, which is not verified.
 		seq += uint32(len(p))
 		var seg parsers.Segment
 		if err := d.Decode(packet, &seg); err != nil {
@@ -33,8 +32,8 @@ func protocolOf(t parsertest.TB, port uint16, payloads ...string) string {
 	return reg.Name(st.Protocol())
 }
 
-// TestWebSocketAmongOthers holds that WebSocket is told from plain HTTP, whatever
-// the port, and MQTT in it from other traffic.
+// TestWebSocketAmongOthers checks that WebSocket is distinguished from ordinary HTTP on any port, and MQTT over
+// WebSocket from other WebSocket traffic.
 func TestWebSocketAmongOthers(t *testing.T) {
 	upgrade := func(protocol string) string {
 		return "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\n" + protocol + "\r\n"
@@ -62,8 +61,8 @@ func TestWebSocketAmongOthers(t *testing.T) {
 	}
 }
 
-// TestFramesAreNotMQTT holds that a frame with a PUBLISH, which begins with the first
-// byte of a SUBSCRIBE, is not taken for one.
+// TestFramesAreNotMQTT checks that a binary WebSocket frame is not mistaken for an MQTT SUBSCRIBE, although both
+// start with 0x82.
 func TestFramesAreNotMQTT(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		topic := rapid.StringMatching(`[a-z0-9/]{1,40}`).Draw(t, "topic")

@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	return parsertest.Traffic[[]byte]{
 		"notification": {notification(1, "\x8d\x43", "\x01\x02", "21.5")},

@@ -16,7 +16,7 @@ type opt struct {
 	value  string
 }
 
-// nibble returns the four bits of a delta or length and the bytes that follow.
+// nibble encodes an option delta or length as four bits and any extension bytes.
 func nibble(n int) (byte, []byte) {
 	switch {
 	case n < 13:
@@ -27,7 +27,7 @@ func nibble(n int) (byte, []byte) {
 	return 14, binary.BigEndian.AppendUint16(nil, uint16(n-269))
 }
 
-// msg is a message; its options are in order of number.
+// msg builds a message. The options must be sorted by number.
 func msg(kind Type, code uint8, id int, token string, body string, list ...opt) []byte {
 	b := []byte{1<<6 | byte(kind)<<4 | byte(len(token)), code, byte(id >> 8), byte(id)}
 	b = append(b, token...)

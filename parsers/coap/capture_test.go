@@ -38,14 +38,14 @@ func TestCaptureWithOtherPorts(t *testing.T) {
 			t.Errorf("CoAP on %v", seg.Key)
 		}
 	})
-	// On port 17500 it is found by its content.
+	// On port 17500, CoAP is recognised by its content.
 	if port != 19 || others == 0 {
 		t.Errorf("%d messages on port 5683, want 19, and %d elsewhere", port, others)
 	}
 	t.Logf("%d messages on port 17500", others)
 }
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for CoAP.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for CoAP.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, parsers.NewRegistry(coap.Protocol()), "coap", "coap-")
 }

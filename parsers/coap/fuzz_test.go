@@ -7,8 +7,8 @@ import (
 	"sheaf/parsers"
 )
 
-// FuzzScanner scans arbitrary bytes as datagrams that other arbitrary bytes say
-// the lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes as datagrams of arbitrary lengths. A length of zero simulates a loss, and a
+// datagram of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, put(1, "to", "1", "a", "b")), []byte{byte(len(m.bytes)), 0})
@@ -20,8 +20,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse, Probe and the scanner agree, and that options lie
-// within their message, in order.
+// FuzzParse checks that Parse, Probe and the scanner agree, and that options lie within their message, in order.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.bytes)
@@ -41,7 +40,7 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		at, number := headSize+m.TokenLen, 0
+		at, number := headerSize+m.TokenLen, 0
 		for _, o := range m.Options {
 			if o.Off <= at || o.Len < 0 || o.Off+o.Len > m.Body || o.Number < number {
 				t.Fatalf("option %+v of %s", o, show(m))

@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// Any gopacket program can show CoAP once its port has been named.
+// Any gopacket program can show CoAP once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterUDPPortLayerType(5683, coap.LayerTypeCoAP)
 

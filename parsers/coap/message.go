@@ -34,12 +34,12 @@ func (m *Message) Option(number int) (Option, bool) {
 
 // Parse parses b, which must be one whole datagram. The error is a *parsers.Error.
 func Parse(b []byte) (Message, error) {
-	var f front
-	if bad := parseFront(b, &f); bad != ok {
-		return Message{}, bad.err(f.body)
+	var hdr header
+	if bad := parseHeader(b, &hdr); bad != ok {
+		return Message{}, bad.err(hdr.body)
 	}
-	m := Message{Name: f.name, Type: f.kind, Code: f.code, ID: binary.BigEndian.Uint16(b[2:]), TokenLen: f.token.len, Body: f.body}
-	for o := (options{at: f.options}); o.next(b); {
+	m := Message{Name: hdr.name, Type: hdr.kind, Code: hdr.code, ID: binary.BigEndian.Uint16(b[2:]), TokenLen: hdr.token.len, Body: hdr.body}
+	for o := (options{at: hdr.options}); o.next(b); {
 		m.Options = append(m.Options, Option{Number: o.number, Off: o.value.off, Len: o.value.len})
 	}
 	return m, nil

@@ -13,7 +13,7 @@ import (
 var messages = []struct {
 	name  string
 	bytes []byte
-	want  string // Parse's message
+	want  string // the formatted result of Parse
 }{
 	{"GET", msg(Confirmable, 1, 0x7d34, "", "", opt{11, "temperature"}), "GET CON 7d34 token 0 body 16 Uri-Path@5+11"},
 	{"GET with all", msg(NonConfirmable, 1, 1, "\x20", "", opt{3, "host"}, opt{6, ""}, opt{7, "\x16\x33"}, opt{11, "a"}, opt{11, "b"}, opt{15, "q=1"}, opt{17, "\x32"}),

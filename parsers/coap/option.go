@@ -16,11 +16,11 @@ const (
 
 // An option holds the rules for one option number (5.10).
 type option struct {
-	name     string
-	min, max int // bytes of the value
-	where    uint8
-	again    bool
-	text     bool
+	name       string
+	min, max   int // bytes of the value
+	where      uint8
+	repeatable bool
+	text       bool
 }
 
 var knownOptions = [...]option{

@@ -14,11 +14,11 @@ const (
 
 // Probe rates how well a datagram fits CoAP; see parsers.Protocol.
 func Probe(datagram []byte) parsers.Confidence {
-	var f front
-	if parseFront(datagram, &f) != ok || f.name == Request || f.name == Success {
+	var hdr header
+	if parseHeader(datagram, &hdr) != ok || hdr.name == Request || hdr.name == Success {
 		return parsers.None // These codes are unassigned in CoAP, but other protocols produce them.
 	}
-	if weigh(datagram, &f) < strongWeight || printable(datagram[:f.body]) {
+	if weigh(datagram, &hdr) < strongWeight || printable(datagram[:hdr.body]) {
 		return parsers.Weak
 	}
 	return parsers.Strong
@@ -26,18 +26,18 @@ func Probe(datagram []byte) parsers.Confidence {
 
 // weigh returns the total evidence that a message is CoAP, or 0 if an option is implausible or there is too little
 // text.
-func weigh(b []byte, f *front) (weight int) {
+func weigh(b []byte, hdr *header) (weight int) {
 	where := uint8(inResponse)
-	if f.request() {
+	if hdr.request() {
 		where = inRequest
 	}
 	text, before := 0, 0
-	for o := (options{at: f.options}); o.next(b); before = o.number {
+	for o := (options{at: hdr.options}); o.next(b); before = o.number {
 		if o.number >= len(knownOptions) {
 			return 0
 		}
 		k := &knownOptions[o.number]
-		if k.where&where == 0 || o.value.len < k.min || o.value.len > k.max || o.number == before && !k.again {
+		if k.where&where == 0 || o.value.len < k.min || o.value.len > k.max || o.number == before && !k.repeatable {
 			return 0
 		}
 		weight += optionWeight

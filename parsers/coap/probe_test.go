@@ -44,7 +44,7 @@ func TestProbeRandom(t *testing.T) {
 		n++
 		return Probe(b[:4+n%60])
 	}
-	parsertest.ProbeRandom(t, 400_000, probe, func(_ int, b []byte) { // as a QUIC packet's first byte is, and some
+	parsertest.ProbeRandom(t, 400_000, probe, func(_ int, b []byte) { // the first bits of many QUIC packets
 		b[0] = 0x40 | b[0]&0x3f
 	})
 }

@@ -32,36 +32,36 @@ func (s *Scanner) span(dst []parsers.Span, b []byte, buf *[]byte) []parsers.Span
 	if len(b) == 0 {
 		return dst
 	}
-	var f front
-	if parseFront(b, &f) != ok {
+	var hdr header
+	if parseHeader(b, &hdr) != ok {
 		return append(dst, parsers.OpaqueSpan(len(b)))
 	}
-	event, n := s.event(b, &f, buf)
+	topic, n := s.topic(b, &hdr, buf)
 	dst = append(dst, parsers.Span{})
 	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = len(b)
 	sp.Protocol = s.protocol
-	sp.Name = uint8(f.name)
-	sp.Class = f.name.class()
-	if f.name == Notification {
+	sp.Name = uint8(hdr.name)
+	sp.Class = hdr.name.class()
+	if hdr.name == Notification {
 		// Observers have different tokens but get the same content, so the key omits the token.
 		sp.Key = parsers.MessageKey(s.protocol, sp.Name, nil, 0)
 	} else {
-		sp.Key = parsers.MessageKey(s.protocol, sp.Name, event, n)
+		sp.Key = parsers.MessageKey(s.protocol, sp.Name, topic, n)
 	}
-	if n > 0 && len(event) == n {
-		sp.Event = event
+	if n > 0 && len(topic) == n {
+		sp.Event = topic
 	}
-	sp.Body = f.body
+	sp.Body = hdr.body
 	id := uint8(counterID)
-	if f.kind >= Acknowledgement {
+	if hdr.kind >= Acknowledgement {
 		id = counterAck
 	}
 	sp.AddHole(2, 2, parsers.HoleBig, id, 1)
-	if f.token.len > 0 {
-		sp.AddHole(f.token.off, f.token.len, parsers.HoleText, counterToken, 0)
+	if hdr.token.len > 0 {
+		sp.AddHole(hdr.token.off, hdr.token.len, parsers.HoleText, counterToken, 0)
 	}
-	if o := f.observe; o.len > 0 && o.len <= 3 && !f.request() {
+	if o := hdr.observe; o.len > 0 && o.len <= 3 && !hdr.request() {
 		sp.AddHole(o.off, o.len, parsers.HoleBig, counterObserve, 1)
 	}
 	return dst
@@ -69,22 +69,22 @@ func (s *Scanner) span(dst []parsers.Span, b []byte, buf *[]byte) []parsers.Span
 
 // topic returns a message's path or notification token, and its full length. A joined path is truncated to
 // parsers.MaxKeyEvent bytes.
-func (s *Scanner) event(b []byte, f *front, buf *[]byte) (event []byte, n int) {
+func (s *Scanner) topic(b []byte, hdr *header, buf *[]byte) (topic []byte, n int) {
 	switch {
-	case f.name == Notification:
-		return f.token.of(b), f.token.len
-	case f.paths == 0 || !f.request():
+	case hdr.name == Notification:
+		return hdr.token.of(b), hdr.token.len
+	case hdr.paths == 0 || !hdr.request():
 		return nil, 0
-	case f.paths == 1:
-		return f.path.of(b), f.pathLen
+	case hdr.paths == 1:
+		return hdr.path.of(b), hdr.pathLen
 	}
-	event = appendSome((*buf)[:0], f.path.of(b))
-	o := options{at: f.path.off + f.path.len, number: optionURIPath}
-	for len(event) < parsers.MaxKeyEvent && o.next(b) && o.number == optionURIPath {
-		event = appendSome(append(event, '/'), o.value.of(b))
+	topic = appendSome((*buf)[:0], hdr.path.of(b))
+	o := options{at: hdr.path.off + hdr.path.len, number: optionURIPath}
+	for len(topic) < parsers.MaxKeyEvent && o.next(b) && o.number == optionURIPath {
+		topic = appendSome(append(topic, '/'), o.value.of(b))
 	}
-	*buf = event
-	return event, f.pathLen
+	*buf = topic
+	return topic, hdr.pathLen
 }
 
 // appendSome appends p to dst, up to a total of parsers.MaxKeyEvent bytes.

@@ -38,8 +38,8 @@ func TestScan(t *testing.T) {
 		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s: %s", tt.name, diff)
 		}
-		if again := strings.TrimSuffix(showSpans(s.Rescan(nil, tt.bytes)), "\n"); again != got {
-			t.Errorf("%s: Rescan says %s", tt.name, again)
+		if rescanned := strings.TrimSuffix(showSpans(s.Rescan(nil, tt.bytes)), "\n"); rescanned != got {
+			t.Errorf("%s: Rescan says %s", tt.name, rescanned)
 		}
 	}
 }
@@ -79,19 +79,18 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestEventsStay holds that an event stays as it is while an older datagram is
-// scanned again.
+// TestEventsStay checks that rescanning an older datagram does not overwrite a borrowed topic.
 func TestEventsStay(t *testing.T) {
 	s := NewScanner(testID)
 	spans := s.Scan(nil, put(1, "", "1", "new", "path"))
-	again := s.Rescan(nil, put(1, "", "1", "old", "path"))
-	if string(spans[0].Event) != "new/path" || string(again[0].Event) != "old/path" {
-		t.Errorf("events %q and %q", spans[0].Event, again[0].Event)
+	rescanned := s.Rescan(nil, put(1, "", "1", "old", "path"))
+	if string(spans[0].Event) != "new/path" || string(rescanned[0].Event) != "old/path" {
+		t.Errorf("events %q and %q", spans[0].Event, rescanned[0].Event)
 	}
 }
 
-// TestAny holds that drawn messages are scanned as Parse takes them apart,
-// whatever else was scanned, lost or scanned again before.
+// TestAny checks that the scanner agrees with Parse on generated messages, whatever was scanned, lost or rescanned
+// before.
 func TestAny(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := NewScanner(testID)

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// v4 returns an IPv4 packet with the bytes of the fragment fields and the rest after
-// the header.
+// v4 builds an IPv4 packet. fields holds its flags and fragment offset, and rest follows the header.
 func v4(proto byte, fields uint16, options, rest []byte) []byte {
 	b := make([]byte, MinIPv4, MinIPv4+len(options)+len(rest))
 	b[0], b[9] = 0x40|byte(5+len(options)/4), proto
@@ -19,7 +18,7 @@ func v4(proto byte, fields uint16, options, rest []byte) []byte {
 	return append(append(b, options...), rest...)
 }
 
-// v6 returns an IPv6 packet of the parts after the header.
+// v6 builds an IPv6 packet in which parts follow the fixed header.
 func v6(next byte, parts ...[]byte) []byte {
 	rest := slices.Concat(parts...)
 	b := make([]byte, MinIPv6)
@@ -39,8 +38,7 @@ func frag(next byte, offset uint16, more byte) []byte {
 	return []byte{next, 77, byte(offset >> 5), byte(offset<<3) | more, 0, 0, 0, 1}
 }
 
-// auth returns an authentication header with a value of so many words, which come
-// after its first three.
+// auth builds an authentication header with words 32-bit words after the three fixed ones.
 func auth(next, words byte) []byte {
 	return append([]byte{next, words + 1}, make([]byte, 10+4*int(words))...)
 }
@@ -56,12 +54,12 @@ var (
 	mostExts = slices.Concat(ext(60, 0), ext(60, 0), ext(60, 0), ext(60, 0), ext(60, 0), ext(60, 0), ext(60, 0))
 )
 
-// A want is what the headers of a packet say, beside addresses and lengths.
+// A want is the expected result of parsing, apart from the addresses and the total length.
 type want struct {
 	proto         uint8
 	fragment      Fragment
 	len           int
-	ported        bool // from 40000 to 1883
+	ported        bool // the ports are 40000 and 1883, rather than 0
 	authenticated bool
 }
 
@@ -139,8 +137,8 @@ func check(t *testing.T, h *Header, packet []byte, want want) {
 	}
 }
 
-// TestParse holds what the headers of each packet say, and that of each a beginning
-// is either malformed or says the same, but for the ports that it lacks.
+// TestParse checks the result for each packet. Every prefix of a packet must either fail or give the same result,
+// except for missing ports.
 func TestParse(t *testing.T) {
 	for _, tt := range whole {
 		t.Run(tt.name, func(t *testing.T) {
@@ -183,8 +181,8 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestMalformed holds what is no header, and that the addresses of what is one in
-// the beginning are read all the same.
+// TestMalformed checks that invalid headers are rejected, and that the addresses are still available if the fixed
+// header is complete.
 func TestMalformed(t *testing.T) {
 	tcp4 := v4(6, 0, nil, ports)
 	for _, tt := range []struct {
@@ -213,7 +211,7 @@ func TestMalformed(t *testing.T) {
 		{"first fragment that ends in its options", v6(44, frag(60, 0, 1), ext(6, 0)[:7]), ErrShort, 6, nil},
 	} {
 		var h Header
-		_ = h.Parse(v6(51, auth(6, 3), ports)) // what was read before leaves no trace
+		_ = h.Parse(v6(51, auth(6, 3), ports)) // An earlier packet must not affect the result.
 		if err := h.Parse(tt.packet); !errors.Is(err, tt.want) {
 			t.Errorf("%s: error %v, want %v", tt.name, err, tt.want)
 		}

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	small := produce(3, 5, "client-1", "sensors.room-1", batch(0, "21.5"))
 	large := produce(3, 5, "client-1", "sensors.room-1", batch(0, strings.Repeat("x", 3000)))
@@ -24,7 +24,7 @@ func traffic() parsertest.Traffic[[]byte] {
 	}
 }
 
-// answers is what a broker sends: a record batch that was fetched, and less.
+// answers returns sample traffic from a broker: a fetched record batch, and a short response.
 func answers() parsertest.Traffic[[]byte] {
 	return parsertest.Traffic[[]byte]{
 		"fetched":  {response(5, "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x4d"+string(batch(0, "21.5")))},
@@ -32,7 +32,7 @@ func answers() parsertest.Traffic[[]byte] {
 	}
 }
 
-// answering returns a scanner of a flow of responses.
+// answering returns a scanner that expects responses.
 func answering() parsers.Scanner {
 	s := NewScanner(testID)
 	s.Framer.side = responses
@@ -50,7 +50,7 @@ func BenchmarkScan(b *testing.B) {
 	answers().BenchmarkScan(b, answering)
 }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"text":  strings.Repeat("0.123,456,789;", 104),

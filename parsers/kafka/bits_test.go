@@ -2,7 +2,7 @@ package kafka
 
 import "testing"
 
-// Where an int has 32 bits, these lengths must not become negative.
+// These lengths must not overflow a 32-bit int.
 func TestLengthsPast31Bits(t *testing.T) {
 	for _, b := range []string{"\x80\x80\x80\x80\x08", "\x81\x80\x80\x80\x08", "\xff\xff\xff\xff\x0f"} {
 		r := reader{b: []byte(b), size: 100}

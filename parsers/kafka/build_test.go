@@ -17,7 +17,7 @@ func str(s string) []byte { return append(u16(len(s)), s...) }
 
 func compactStr(s string) []byte { return append(binary.AppendUvarint(nil, uint64(len(s)+1)), s...) }
 
-// msg is a message with its size.
+// msg builds a message with its size prefix.
 func msg(parts ...[]byte) []byte {
 	b := cat(parts...)
 	return cat(u32(len(b)), b)
@@ -37,7 +37,7 @@ func batch(codec byte, records string) []byte {
 	return cat(head, []byte(records))
 }
 
-// oldMessage is a message of version 0 or 1, the old ones.
+// oldMessage builds a message in the old format, version 0 or 1.
 func oldMessage(magic byte, value string) []byte {
 	head := make([]byte, 26)
 	binary.BigEndian.PutUint32(head[8:], uint32(26-12+len(value)))
@@ -49,7 +49,7 @@ func oldMessage(magic byte, value string) []byte {
 func produce(version, id int, client, topic string, records []byte) []byte {
 	if version >= produceCompact {
 		name := compactStr(topic)
-		if version >= topicNumbers {
+		if version >= firstTopicIDVersion {
 			name = []byte(topic)
 		}
 		return request(0, version, id, client, []byte{0, 0}, u16(0xffff), u32(5000), []byte{2}, name,

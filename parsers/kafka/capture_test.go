@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for Kafka.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for Kafka.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, parsers.NewRegistry(kafka.Protocol()), "kafka", "kafka-")
 }

@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in pieces that other arbitrary bytes say the
-// lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes in segments of arbitrary lengths. A length of zero simulates a loss, and a
+// segment of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, m.bytes), []byte{3, 0, 9, 1, 200}, false)
@@ -22,7 +22,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, m.bytes), uint16(3))
@@ -33,8 +33,7 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that fields lie
-// within their message.
+// FuzzParse checks that Parse and the scanner agree on lengths and that fields lie within their message.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.bytes, false)
@@ -45,12 +44,12 @@ func FuzzParse(f *testing.F) {
 		if answer {
 			s.Framer.side = responses
 		}
-		var fr front
-		bad := parseFront(b, s.Framer.side, &fr)
-		if bad == short && len(b) >= maxFront {
+		var hdr header
+		bad := parseHeader(b, s.Framer.side, &hdr)
+		if bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
-		if bad == short && fr.size > 0 && len(b) >= fr.size {
+		if bad == short && hdr.size > 0 && len(b) >= hdr.size {
 			t.Fatal("a whole message is not enough")
 		}
 		m, n, err := Parse(b, answer)
@@ -58,8 +57,8 @@ func FuzzParse(f *testing.F) {
 			parsertest.Typed(t, err)
 			return
 		}
-		if bad != ok || n != m.Length || n != fr.size || n > len(b) || m.Body > n {
-			t.Fatalf("n %d, front %d, %+v", n, fr.size, m)
+		if bad != ok || n != m.Length || n != hdr.size || n > len(b) || m.Body > n {
+			t.Fatalf("n %d, header %d, %+v", n, hdr.size, m)
 		}
 		for _, field := range []Field{m.Client, m.Topic} {
 			if field.Off < 0 || field.Len < 0 || field.Off+field.Len > m.Body {

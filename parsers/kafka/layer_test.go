@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// Any gopacket program can show Kafka once its port has been named.
+// Any gopacket program can show Kafka once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(9092, kafka.LayerTypeKafka)
 

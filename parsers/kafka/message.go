@@ -30,7 +30,7 @@ type Message struct {
 	Length      int   // bytes of the whole message
 	Client      Field // client ID
 	Topic       Field // the first topic of Produce and Fetch
-	Body        int   // offset of what follows these
+	Body        int   // offset of the first byte after the parsed fields
 	Batches     []Batch
 }
 
@@ -42,24 +42,24 @@ func Parse(b []byte, response bool) (Message, int, error) {
 	if response {
 		s = responses
 	}
-	var f front
-	if bad := parseFront(b, s, &f); bad != ok {
-		return Message{}, 0, bad.err(f.name, f.body)
+	var hdr header
+	if bad := parseHeader(b, s, &hdr); bad != ok {
+		return Message{}, 0, bad.err(hdr.name, hdr.body)
 	}
-	if len(b) < f.size {
+	if len(b) < hdr.size {
 		return Message{}, 0, parsers.ErrCut
 	}
 	m := Message{
-		Name: f.name, Version: f.version, Correlation: binary.BigEndian.Uint32(b[f.id:]), Length: f.size,
-		Client: Field{f.client.off, f.client.len}, Topic: Field{f.topic.off, f.topic.len}, Body: f.body,
+		Name: hdr.name, Version: hdr.version, Correlation: binary.BigEndian.Uint32(b[hdr.id:]), Length: hdr.size,
+		Client: Field{hdr.client.off, hdr.client.len}, Topic: Field{hdr.topic.off, hdr.topic.len}, Body: hdr.body,
 	}
-	if f.name == Produce && f.topic.len > 0 {
-		r := reader{b: b[:f.size], at: f.body, size: f.size}
+	if hdr.name == Produce && hdr.topic.len > 0 {
+		r := reader{b: b[:hdr.size], at: hdr.body, size: hdr.size}
 		if m.partitions(&r); r.bad != ok {
-			return Message{}, 0, r.bad.err(f.name, r.at)
+			return Message{}, 0, r.bad.err(hdr.name, r.at)
 		}
 	}
-	return m, f.size, nil
+	return m, hdr.size, nil
 }
 
 // partitions reads the partitions of a Produce request's first topic.

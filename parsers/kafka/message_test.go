@@ -11,7 +11,7 @@ import (
 var messages = []struct {
 	name  string
 	bytes []byte
-	want  string // Parse's message
+	want  string // the formatted result of Parse
 }{
 	{"Produce 0", produce(0, 5, "c-1", "topic", oldMessage(0, "value")), `Produce v0 id 5 client "c-1" topic "topic" batch 0 codec 0 records 1`},
 	{"Produce 2", produce(2, 5, "", "topic", cat(oldMessage(1, "a"), oldMessage(1, "b"))), `Produce v2 id 5 client "" topic "topic" batch 1 codec 0 records 1 batch 1 codec 0 records 1`},
@@ -78,7 +78,7 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
-// TestNoRequests holds that what is not right in every field is no request.
+// TestNoRequests checks that one invalid field is enough to reject a request.
 func TestNoRequests(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -102,8 +102,8 @@ func TestNoRequests(t *testing.T) {
 		{"isolation", request(1, 4, 1, "c", u32(-1), u32(1), u32(1), u32(1), []byte{2}, u32(1), str("t")), faultNumber},
 		{"endless number", request(0, 9, 1, "c", []byte("\x80\x80\x80\x80\x80\x80")), faultNumber},
 	} {
-		var f front
-		if bad := parseFront(tt.bytes, requests, &f); bad != tt.want {
+		var hdr header
+		if bad := parseHeader(tt.bytes, requests, &hdr); bad != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, faults[bad], faults[tt.want])
 		}
 	}

@@ -54,14 +54,14 @@ func resync(p []byte, s side, last uint32, begin bool, budget *int) int {
 		case !c.good:
 		case c.exact, c.side == requests && c.weight > 0:
 			return 0
-		case s == responses && len(p) >= responseHead && binary.BigEndian.Uint32(p[headSize:])-last-1 < maxAhead:
+		case s == responses && len(p) >= responseHeaderLen && binary.BigEndian.Uint32(p[sizeLen:])-last-1 < maxAhead:
 			return 0
 		}
 	}
 	if s == responses {
 		return len(p)
 	}
-	for i := 1; i+requestHead <= len(p) && *budget > 0; i++ {
+	for i := 1; i+requestHeaderLen <= len(p) && *budget > 0; i++ {
 		// As a cheap filter, require a plausible size, API key and version.
 		if p[i] != 0 || p[i+4] != 0 || p[i+6] != 0 || p[i+5] > maxAPI || p[i+7] > maxVersion {
 			continue
@@ -87,27 +87,27 @@ func weigh(b []byte, s side, budget *int) (c chain) {
 	c.side = s
 	for len(b) > 0 && c.whole < maxChain && *budget > 0 {
 		*budget--
-		var f front
-		bad := parseFront(b, c.side, &f)
+		var hdr header
+		bad := parseHeader(b, c.side, &hdr)
 		switch {
-		case bad != ok && bad != short, f.size > maxGuess:
+		case bad != ok && bad != short, hdr.size > maxGuess:
 			return chain{}
 		case bad == short:
 			c.good = c.whole > 0
 			return c
 		}
-		c.side = f.side
-		c.weight += f.client.len
-		if f.version < topicNumbers {
-			c.weight += f.topic.len
+		c.side = hdr.side
+		c.weight += hdr.client.len
+		if hdr.version < firstTopicIDVersion {
+			c.weight += hdr.topic.len
 		}
 		c.good = true
-		if f.size > len(b) {
+		if hdr.size > len(b) {
 			return c
 		}
-		c.typical = c.typical || c.side == requests && f.typical(b[:f.size])
+		c.typical = c.typical || c.side == requests && hdr.typical(b[:hdr.size])
 		c.whole++
-		b = b[f.size:]
+		b = b[hdr.size:]
 	}
 	c.exact = c.good && len(b) == 0
 	return c
@@ -115,25 +115,25 @@ func weigh(b []byte, s side, budget *int) (c chain) {
 
 // typical reports whether a complete request is of a common API and matches its schema, either to the end or as
 // far as a topic or member ID.
-func (f *front) typical(b []byte) bool {
-	r := reader{b: b, at: f.body, size: f.size}
-	switch f.name {
+func (hdr *header) typical(b []byte) bool {
+	r := reader{b: b, at: hdr.body, size: hdr.size}
+	switch hdr.name {
 	case Produce:
-		return f.topic.len > 0
+		return hdr.topic.len > 0
 	case Fetch:
-		return f.topic.len > 0 || f.session > 0
+		return hdr.topic.len > 0 || hdr.session > 0
 	case apiVersions:
-		return r.software(f.version)
+		return r.software(hdr.version)
 	case metadata:
-		return r.topics(f.version)
+		return r.topics(hdr.version)
 	case joinGroup:
 		times := 4
-		if f.version >= 1 {
+		if hdr.version >= 1 {
 			times = 8
 		}
-		return r.member(f.version >= 6, times) && (f.version < 5 || r.instance(f.version >= 6)) && r.text(f.version >= 6)
+		return r.member(hdr.version >= 6, times) && (hdr.version < 5 || r.instance(hdr.version >= 6)) && r.text(hdr.version >= 6)
 	case heartbeat, syncGroup:
-		return r.member(f.version >= 4, 4)
+		return r.member(hdr.version >= 4, 4)
 	}
 	return false
 }

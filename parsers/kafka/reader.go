@@ -108,19 +108,19 @@ func (r *reader) length(compact bool) int {
 }
 
 // string reads a string of n bytes. It rejects control characters even if the string is truncated.
-func (r *reader) string(n int) (place, fault) {
+func (r *reader) string(n int) (extent, fault) {
 	switch {
 	case r.bad != ok:
-		return place{}, r.bad
+		return extent{}, r.bad
 	case n > maxString:
-		return place{}, faultText
+		return extent{}, faultText
 	}
 	if s := r.b[:min(len(r.b), r.at+n)]; parsers.TokenEnd(s, r.at, ' ', 0x7f) < len(s) {
-		return place{}, faultText
+		return extent{}, faultText
 	}
-	p := place{r.at, n}
+	p := extent{r.at, n}
 	if !r.skip(n) {
-		return place{}, r.bad
+		return extent{}, r.bad
 	}
 	return p, ok
 }

@@ -12,7 +12,7 @@ type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner {
-	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
+	return parsers.NewCutter[framer](id, maxHeader, resyncBudget)
 }
 
 // A framer implements parsers.Framer for Kafka.
@@ -24,19 +24,19 @@ type framer struct {
 
 // Begin implements parsers.Framer. A retransmitted message usually has a slightly older correlation ID than the
 // last message, so a rescan moves the accepted range back.
-func (fr *framer) Begin(again bool) {
-	if again {
+func (fr *framer) Begin(rescan bool) {
+	if rescan {
 		fr.last -= maxAhead / 2
 	}
 }
 
 // Front implements parsers.Framer.
 func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
-	var f front
-	switch parseFront(b, fr.side, &f) {
+	var hdr header
+	switch parseHeader(b, fr.side, &hdr) {
 	case ok:
 	case short:
-		fr.cut(f.name, whole)
+		fr.cut(hdr.name, whole)
 		return parsers.NeedMore
 	default:
 		if fr.side == requests {
@@ -44,22 +44,22 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 		}
 		return parsers.Invalid
 	}
-	fr.side = f.side
-	fr.last = binary.BigEndian.Uint32(b[f.id:])
-	whole.Len = f.size
-	whole.Name = uint8(f.name)
-	whole.Class = f.name.class()
-	whole.Body = f.body
-	topic := f.topic.of(b)
+	fr.side = hdr.side
+	fr.last = binary.BigEndian.Uint32(b[hdr.id:])
+	whole.Len = hdr.size
+	whole.Name = uint8(hdr.name)
+	whole.Class = hdr.name.class()
+	whole.Body = hdr.body
+	topic := hdr.topic.of(b)
 	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, len(topic))
 	if len(topic) > 0 {
 		whole.Event = topic
 	}
-	whole.AddHole(f.id, 4, parsers.HoleBig, counterCorrelation, 1)
-	if c := f.client; c.len > 0 && c.len <= parsers.MaxHoleText {
+	whole.AddHole(hdr.id, 4, parsers.HoleBig, counterCorrelation, 1)
+	if c := hdr.client; c.len > 0 && c.len <= parsers.MaxHoleText {
 		whole.AddHole(c.off, c.len, parsers.HoleText, counterClient, 0)
 	}
-	if at := f.session; at > 0 {
+	if at := hdr.session; at > 0 {
 		whole.AddHole(at, 4, parsers.HoleBig, counterSession, 0)
 		whole.AddHole(at+4, 4, parsers.HoleBig, counterEpoch, 1)
 	}

@@ -112,8 +112,7 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestChance holds that a flow of responses of which the first could be a
-// request is found to be one of responses.
+// TestChance checks that the scanner recovers if the first response of a flow happens to look like a request.
 func TestChance(t *testing.T) {
 	s := NewScanner(testID)
 	like := response(3<<16|5, "\x00\x00\x00\x00\x00\x02ab")

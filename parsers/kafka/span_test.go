@@ -15,7 +15,7 @@ var suite = parsertest.Suite[[]byte]{
 		return fmt.Sprintf("hole %d+%d counter %d", h.Off, h.Len, h.Counter)
 	},
 	Span: parsertest.Holes(func(h parsers.Hole) bool { return h.Kind != parsers.HoleDecimal }),
-	// The key is the message's from where the topic ends.
+	// A span that has the message's key also has its name and class.
 	Piece: func(sp, whole parsers.Span, _ int) bool {
 		return sp.Key != whole.Key || sp.Name == whole.Name && sp.Class == whole.Class
 	},

@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws a stream of valid requests or responses.
+// genStream generates a stream of valid requests or responses.
 func genStream(t *rapid.T) (list [][]byte) {
 	id := rapid.IntRange(0, 1000).Draw(t, "id")
 	client := rapid.SampledFrom([]string{"c-1", "client", strings.Repeat("long", 40)}).Draw(t, "client")
@@ -32,12 +32,11 @@ func genStream(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	suite.Loss(t, newScanner, genStream, nil, func(_ []byte, sp parsers.Span) bool { return sp.Key != 0 })
 }

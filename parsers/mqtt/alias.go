@@ -11,8 +11,8 @@ const maxAliases = 64
 
 // aliases maps the topic aliases of an MQTT 5 sender to their topics (3.3.2.3.4).
 type aliases struct {
-	turn   uint32  // counts the calls of Scan
-	topics []topic // by alias - 1
+	generation uint32  // counts the calls of Scan
+	topics     []topic // by alias - 1
 }
 
 type topic struct {
@@ -32,7 +32,7 @@ func (a *aliases) learn(alias uint16, text []byte) {
 	case len(text) > parsers.MaxKeyEvent:
 		t.text = nil
 	case bytes.Equal(t.text, text):
-	case t.used == a.turn:
+	case t.used == a.generation:
 		t.text = bytes.Clone(text) // A span of the current Scan still borrows the old bytes.
 	default:
 		t.text = append(t.text[:0], text...)
@@ -41,11 +41,11 @@ func (a *aliases) learn(alias uint16, text []byte) {
 
 // find returns the topic of an alias, or nil if it is unknown. The bytes are not overwritten during the given
 // generation (call of Scan).
-func (a *aliases) find(alias uint16, turn uint32) []byte {
+func (a *aliases) find(alias uint16, generation uint32) []byte {
 	if a == nil || alias == 0 || int(alias) > len(a.topics) {
 		return nil
 	}
 	t := &a.topics[alias-1]
-	t.used = turn
+	t.used = generation
 	return t.text
 }

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	small := publish(0, "sensors/room-1/temperature", 0, "21.5")
 	large := publish(1, "sensors/room-1/picture", 9, strings.Repeat("x", 3000))
@@ -22,7 +22,7 @@ func traffic() parsertest.Traffic[[]byte] {
 	}
 }
 
-// aliased is traffic of version 5.
+// aliased returns MQTT 5 traffic that uses a topic alias.
 func aliased() parsertest.Traffic[[]byte] {
 	alias := publish5(1, "", 9, props(topicAlias(5)), "21.5")
 	return parsertest.Traffic[[]byte]{
@@ -30,7 +30,7 @@ func aliased() parsertest.Traffic[[]byte] {
 	}
 }
 
-// version makes scanners of connections of a version.
+// version returns a constructor for scanners that already know the protocol level.
 func version(v uint8) func() parsers.Scanner {
 	return func() parsers.Scanner {
 		s := NewScanner(testID)
@@ -50,7 +50,7 @@ func BenchmarkScan(b *testing.B) {
 	aliased().BenchmarkScan(b, version(5))
 }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"text":  strings.Repeat("0.123,456,789;", 104),

@@ -53,7 +53,7 @@ func connect(version byte) []byte {
 	return msg(0x10, str("MQTT"), []byte{5}, flags, u16(60), props(), str("sensor-1"))
 }
 
-// publish is a PUBLISH of 3.1 or 3.1.1; id is there when qos is not 0.
+// publish builds a 3.1 or 3.1.1 PUBLISH. id is omitted at QoS 0.
 func publish(qos byte, topic string, id int, payload string) []byte {
 	if qos == 0 {
 		return msg(0x30, str(topic), []byte(payload))

@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in pieces that other arbitrary bytes say the
-// lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes in segments of arbitrary lengths. A length of zero simulates a loss, and a
+// segment of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, publish(1, "a/b/c", 3, "body")), []byte{3, 0, 9, 1, 200}, uint8(0))
@@ -20,7 +20,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, m.bytes), uint16(3))
@@ -31,20 +31,19 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that fields lie
-// within their message.
+// FuzzParse checks that Parse and the scanner agree on lengths and that fields lie within their message.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.bytes, m.version)
 	}
 	f.Fuzz(func(t *testing.T, b []byte, version uint8) {
 		version %= 6
-		var fr front
-		bad := parseFront(b, version, &fr)
-		if bad == short && len(b) >= maxFront {
+		var hdr header
+		bad := parseHeader(b, version, &hdr)
+		if bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
-		if bad == short && fr.size > 0 && len(b) >= fr.size {
+		if bad == short && hdr.size > 0 && len(b) >= hdr.size {
 			t.Fatal("a whole message is not enough")
 		}
 		m, n, err := Parse(b, version)
@@ -52,11 +51,11 @@ func FuzzParse(f *testing.F) {
 			parsertest.Typed(t, err)
 			return
 		}
-		if bad != ok || n != fr.size || n != m.Length || n > len(b) {
-			t.Fatalf("n %d, front %d, message %+v", n, fr.size, m)
+		if bad != ok || n != hdr.size || n != m.Length || n > len(b) {
+			t.Fatalf("n %d, header %d, message %+v", n, hdr.size, m)
 		}
 		for _, field := range m.Fields {
-			if field.Off < fr.fixed || field.Len < 0 || field.Off+field.Len > n {
+			if field.Off < hdr.fixed || field.Len < 0 || field.Off+field.Len > n {
 				t.Fatalf("field %+v of %d bytes", field, n)
 			}
 		}

@@ -74,27 +74,27 @@ func (m *Message) Field(kind FieldKind) (Field, bool) {
 // is invalid in 3.1.1 is parsed as version 5. The error is parsers.ErrCut if b ends inside the message, and
 // otherwise a *parsers.Error.
 func Parse(b []byte, version uint8) (Message, int, error) {
-	var f front
-	if bad := parseFront(b, version, &f); bad != ok {
+	var hdr header
+	if bad := parseHeader(b, version, &hdr); bad != ok {
 		name := Name(0)
 		if len(b) > 0 {
 			name = Name(b[0] >> 4)
 		}
-		return Message{}, 0, bad.err(name, f.body)
+		return Message{}, 0, bad.err(name, hdr.body)
 	}
-	if len(b) < f.size {
+	if len(b) < hdr.size {
 		return Message{}, 0, parsers.ErrCut
 	}
-	b = b[:f.size]
-	if f.version != 0 {
-		version = f.version
+	b = b[:hdr.size]
+	if hdr.version != 0 {
+		version = hdr.version
 	}
-	r := reader{b: b, at: f.fixed}
-	read := r.message(&f, version)
+	r := reader{b: b, at: hdr.fixed}
+	read := r.message(&hdr, version)
 	if r.bad != ok {
-		return Message{}, 0, r.bad.err(f.name, r.at)
+		return Message{}, 0, r.bad.err(hdr.name, r.at)
 	}
-	return Message{Name: f.name, Flags: f.flags, Version: read, Length: f.size, Fields: r.fields}, f.size, nil
+	return Message{Name: hdr.name, Flags: hdr.flags, Version: read, Length: hdr.size, Fields: r.fields}, hdr.size, nil
 }
 
 // A reader parses a message and records its fields. It stops advancing after the first error.
@@ -107,32 +107,32 @@ type reader struct {
 }
 
 // message reads everything after the fixed header, and returns the protocol level that it used.
-func (r *reader) message(f *front, version uint8) uint8 {
+func (r *reader) message(hdr *header, version uint8) uint8 {
 	if version != 0 {
-		r.variable(f, version)
+		r.variable(hdr, version)
 		return version
 	}
-	r.variable(f, 4)
-	if r.bad != ok && (f.name == SUBSCRIBE || f.name == UNSUBSCRIBE) {
-		again := reader{b: r.b, at: f.fixed, fields: r.fields[:0], quiet: r.quiet}
-		if again.variable(f, 5); again.bad == ok {
-			*r = again
+	r.variable(hdr, 4)
+	if r.bad != ok && (hdr.name == SUBSCRIBE || hdr.name == UNSUBSCRIBE) {
+		rescan := reader{b: r.b, at: hdr.fixed, fields: r.fields[:0], quiet: r.quiet}
+		if rescan.variable(hdr, 5); rescan.bad == ok {
+			*r = rescan
 			return 5
 		}
 	}
 	return 4
 }
 
-func (r *reader) variable(f *front, version uint8) {
+func (r *reader) variable(hdr *header, version uint8) {
 	v5 := version == 5
-	switch f.name {
+	switch hdr.name {
 	case CONNECT:
 		r.connect(version)
 	case CONNACK: // 3.2
 		r.bytes(FieldAckFlags, 1)
 		r.bytes(FieldReason, 1)
 		if v5 {
-			r.properties(FieldProperty, f.name)
+			r.properties(FieldProperty, hdr.name)
 		}
 	case PUBLISH: // 3.3
 		at := r.at
@@ -140,30 +140,30 @@ func (r *reader) variable(f *front, version uint8) {
 		if r.bad == ok && !noWildcards(r.b[at+2:r.at]) {
 			r.bad = faultTopicWildcard
 		}
-		if f.id > 0 {
+		if hdr.id > 0 {
 			r.identifier()
 		}
 		if v5 {
-			r.properties(FieldProperty, f.name)
+			r.properties(FieldProperty, hdr.name)
 		}
 		r.bytes(FieldPayload, len(r.b)-r.at)
 	case PUBACK, PUBREC, PUBREL, PUBCOMP: // 3.4 to 3.7
 		r.identifier()
 		if v5 {
-			r.reasonAndProperties(f.name)
+			r.reasonAndProperties(hdr.name)
 		}
 	case SUBSCRIBE, UNSUBSCRIBE: // 3.8, 3.10
 		r.identifier()
 		if v5 {
-			r.properties(FieldProperty, f.name)
+			r.properties(FieldProperty, hdr.name)
 		}
-		r.filters(f.name, v5)
+		r.filters(hdr.name, v5)
 	case SUBACK, UNSUBACK: // 3.9, 3.11
 		r.identifier()
 		if v5 {
-			r.properties(FieldProperty, f.name)
+			r.properties(FieldProperty, hdr.name)
 		}
-		for r.bad == ok && r.at < len(r.b) && (v5 || f.name == SUBACK) {
+		for r.bad == ok && r.at < len(r.b) && (v5 || hdr.name == SUBACK) {
 			if c := r.b[r.at]; !v5 && c > 2 && c != 0x80 { // [MQTT-3.9.3-2]
 				r.bad = faultReason
 			}
@@ -171,7 +171,7 @@ func (r *reader) variable(f *front, version uint8) {
 		}
 	case DISCONNECT, AUTH: // 3.14, 3.15
 		if v5 {
-			r.reasonAndProperties(f.name)
+			r.reasonAndProperties(hdr.name)
 		}
 	}
 	if r.bad == ok && r.at != len(r.b) {

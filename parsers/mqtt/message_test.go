@@ -175,7 +175,7 @@ func TestParseErrors(t *testing.T) {
 }
 
 func TestNonMinimalLength(t *testing.T) {
-	// 3.1.1 does not forbid a length in more bytes than it needs.
+	// 3.1.1 allows a remaining length that is encoded in more bytes than necessary.
 	b := []byte{0x40, 0x82, 0x00, 0, 1}
 	if _, n, err := Parse(b, 4); n != 5 || err != nil {
 		t.Errorf("n %d, error %v", n, err)

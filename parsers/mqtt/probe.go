@@ -72,7 +72,7 @@ func likely(p []byte) bool {
 // A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
 	good    bool // no invalid message was found
-	exact   bool // the last message ends exactly at the end of the input
+	exact   bool // the last message ends with the input, or maxChain messages are valid
 	cut     bool // the input ends inside the last message's header
 	connect bool // the first message is a CONNECT
 	whole   int  // the number of complete messages
@@ -90,8 +90,8 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 			return c
 		}
 		*budget--
-		var f front
-		switch parseFront(b, version, &f) {
+		var hdr header
+		switch parseHeader(b, version, &hdr) {
 		case ok:
 		case short:
 			c.cut, c.good = true, true
@@ -99,41 +99,41 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 		default:
 			return chain{}
 		}
-		if f.version != 0 {
-			version = f.version
+		if hdr.version != 0 {
+			version = hdr.version
 		}
-		if f.size > maxGuess || f.name == PUBLISH && f.qos() == 0 && f.flags&8 != 0 { // [MQTT-3.3.1-2]
+		if hdr.size > maxGuess || hdr.name == PUBLISH && hdr.qos() == 0 && hdr.flags&8 != 0 { // [MQTT-3.3.1-2]
 			return chain{}
 		}
-		whole := f.size <= len(b)
-		if f.name == PUBLISH {
-			*budget -= f.topicLen >> costShift
+		whole := hdr.size <= len(b)
+		if hdr.name == PUBLISH {
+			*budget -= hdr.topicLen >> costShift
 		} else if whole {
-			*budget -= f.size >> costShift
+			*budget -= hdr.size >> costShift
 		}
-		if whole && !sound(b[:f.size], version, &f) {
+		if whole && !wellFormed(b[:hdr.size], version, &hdr) {
 			return chain{}
 		}
-		switch f.name {
+		switch hdr.name {
 		case CONNECT:
 			c.weight += connectWeight
 			c.connect = c.connect || c.whole == 0
 		case CONNACK:
 			switch {
 			case c.whole > 0: // A CONNACK is evidence only as the server's first message.
-			case f.size > bareSize:
+			case hdr.size > bareSize:
 				c.weight += connackWeight
 			default:
 				c.weight += bareWeight
 			}
 		case PUBLISH:
-			if !plausible(b[f.topicAt:min(f.topicAt+f.topicLen, len(b))]) {
+			if !plausible(b[hdr.topicAt:min(hdr.topicAt+hdr.topicLen, len(b))]) {
 				return chain{}
 			}
-			c.weight += publishWeight + min(f.topicLen, 8)
+			c.weight += publishWeight + min(hdr.topicLen, 8)
 		case SUBSCRIBE, UNSUBSCRIBE:
 			if whole { // Its topic filters have been validated.
-				c.weight += publishWeight + min(f.size-f.body, 8)
+				c.weight += publishWeight + min(hdr.size-hdr.body, 8)
 			}
 		case PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK:
 			c.weight++
@@ -143,7 +143,7 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 			return c
 		}
 		c.whole++
-		b = b[f.size:]
+		b = b[hdr.size:]
 	}
 	c.good = c.whole > 0
 	c.exact = c.good
@@ -152,9 +152,9 @@ func weigh(b []byte, version uint8, budget *int) (c chain) {
 }
 
 // wellFormed reports whether a complete message parses without error.
-func sound(message []byte, version uint8, f *front) bool {
-	r := reader{b: message, at: f.fixed, quiet: true}
-	r.message(f, version)
+func wellFormed(message []byte, version uint8, hdr *header) bool {
+	r := reader{b: message, at: hdr.fixed, quiet: true}
+	r.message(hdr, version)
 	return r.bad == ok
 }
 

@@ -8,30 +8,30 @@ type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner {
-	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
+	return parsers.NewCutter[framer](id, maxHeader, resyncBudget)
 }
 
 // A framer implements parsers.Framer for MQTT.
 type framer struct {
 	parsers.Sized
-	version uint8 // 3, 4, 5, or 0 when unknown
-	frozen  bool  // true while scanning retransmitted bytes, which must not change aliases
-	aliases *aliases
+	version    uint8 // 3, 4, 5, or 0 when unknown
+	rescanning bool  // true while scanning retransmitted bytes, which must not change aliases
+	aliases    *aliases
 }
 
 // Begin implements parsers.Framer.
-func (fr *framer) Begin(again bool) {
-	if fr.frozen = again; !again && fr.aliases != nil {
-		fr.aliases.turn++
+func (fr *framer) Begin(rescan bool) {
+	if fr.rescanning = rescan; !rescan && fr.aliases != nil {
+		fr.aliases.generation++
 	}
 }
 
 // Front implements parsers.Framer.
 func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
-	var f front
-	bad := parseFront(b, fr.version, &f)
-	t := &traits[f.name&15]
-	whole.Name = uint8(f.name)
+	var hdr header
+	bad := parseHeader(b, fr.version, &hdr)
+	t := &traits[hdr.name&15]
+	whole.Name = uint8(hdr.name)
 	whole.Class = t.class
 	switch bad {
 	case ok:
@@ -40,26 +40,26 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	default:
 		return parsers.Invalid
 	}
-	whole.Len = f.size
-	whole.Body = f.body
-	if f.id > 0 {
-		whole.AddHole(f.id, 2, parsers.HoleBig, t.counter, 1)
+	whole.Len = hdr.size
+	whole.Body = hdr.body
+	if hdr.id > 0 {
+		whole.AddHole(hdr.id, 2, parsers.HoleBig, t.counter, 1)
 	}
-	if f.version != 0 {
-		fr.version = f.version
+	if hdr.version != 0 {
+		fr.version = hdr.version
 	}
 	var topic []byte
-	if f.name == PUBLISH {
-		topic = b[f.topicAt:min(f.topicAt+f.topicLen, len(b))]
-		if f.alias != 0 {
-			fr.alias(topic, &f, whole)
+	if hdr.name == PUBLISH {
+		topic = b[hdr.topicAt:min(hdr.topicAt+hdr.topicLen, len(b))]
+		if hdr.alias != 0 {
+			fr.alias(topic, &hdr, whole)
 			return parsers.Complete
 		}
-	} else if f.name == CONNECT {
+	} else if hdr.name == CONNECT {
 		fr.aliases = nil // Aliases last only as long as the connection [MQTT-3.3.2-7].
 	}
-	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, f.topicLen)
-	if len(topic) == f.topicLen {
+	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, hdr.topicLen)
+	if len(topic) == hdr.topicLen {
 		whole.Event = topic
 	}
 	return parsers.Complete
@@ -67,31 +67,31 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 
 // alias sets the topic and key of a PUBLISH that has a topic alias. A non-empty topic defines the alias, and an
 // empty one is looked up.
-func (fr *framer) alias(topic []byte, f *front, whole *parsers.Span) {
+func (fr *framer) alias(topic []byte, hdr *header, whole *parsers.Span) {
 	switch {
-	case f.topicLen > 0:
-		if !fr.frozen {
+	case hdr.topicLen > 0:
+		if !fr.rescanning {
 			if fr.aliases == nil {
-				fr.aliases = &aliases{turn: 1}
+				fr.aliases = &aliases{generation: 1}
 			}
-			fr.aliases.learn(f.alias, topic)
+			fr.aliases.learn(hdr.alias, topic)
 		}
-		whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, f.topicLen)
+		whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, hdr.topicLen)
 		whole.Event = topic
 		return
 	case fr.aliases != nil:
-		turn := fr.aliases.turn
-		if fr.frozen {
-			turn++ // Protect the topic during the next Scan too, when this span may still be in use.
+		generation := fr.aliases.generation
+		if fr.rescanning {
+			generation++ // Protect the topic during the next Scan too, when this span may still be in use.
 		}
-		topic = fr.aliases.find(f.alias, turn)
+		topic = fr.aliases.find(hdr.alias, generation)
 	}
 	if len(topic) > 0 {
 		whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, len(topic))
 		whole.Event = topic
 		return
 	}
-	number := [3]byte{0, byte(f.alias >> 8), byte(f.alias)} // No real topic starts with 0, so this cannot collide.
+	number := [3]byte{0, byte(hdr.alias >> 8), byte(hdr.alias)} // No real topic starts with 0, so this cannot collide.
 	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, number[:], len(number))
 }
 

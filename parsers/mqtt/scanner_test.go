@@ -126,34 +126,33 @@ func TestAliases(t *testing.T) {
 	if unknown.Key == other.Key || unknown.Key == plain.Key || unknown.Event != nil {
 		t.Errorf("unknown aliases: %+v, %+v", unknown, other)
 	}
-	// A split message gives its topic a number too.
+	// A message that is split across segments can also define an alias.
 	split := publish5(0, "c", 0, props(topicAlias(64)), "1")
 	scanAll(t, s, split[:6], split[6:])
 	if sp := scanAll(t, s, publish5(0, "", 0, props(topicAlias(64)), "1"))[0]; string(sp.Event) != "c" {
 		t.Errorf("event %q, want c", sp.Event)
 	}
-	// Past the bound the number is all there is.
+	// An alias above maxAliases is not remembered.
 	beyond := scanAll(t, s, publish5(0, "d", 0, props(topicAlias(65)), "1"), publish5(0, "", 0, props(topicAlias(65)), "1"))
 	if beyond[1].Event != nil || len(s.Framer.aliases.topics) != maxAliases {
 		t.Errorf("event %q, %d aliases", beyond[1].Event, len(s.Framer.aliases.topics))
 	}
-	// A new connection forgets.
+	// A CONNECT clears the aliases.
 	scanAll(t, s, connect(5))
 	if sp := scanAll(t, s, publish5(0, "", 0, props(topicAlias(2)), "1"))[0]; sp.Event != nil {
 		t.Errorf("event %q after a new CONNECT", sp.Event)
 	}
 }
 
-// TestAliasEventsStay gives an alias a new topic while the old one's event is
-// still borrowed.
+// TestAliasEventsStay redefines an alias while a span still borrows its old topic.
 func TestAliasEventsStay(t *testing.T) {
 	s := NewScanner(testID)
 	scanAll(t, s, connect(5), publish5(0, "old", 0, props(topicAlias(1)), ""))
 	use := publish5(0, "", 0, props(topicAlias(1)), "")
-	again := s.Rescan(nil, use)
+	rescan := s.Rescan(nil, use)
 	spans := s.Scan(nil, cat(use, publish5(0, "new", 0, props(topicAlias(1)), ""), use))
-	if string(again[0].Event) != "old" || string(spans[0].Event) != "old" || string(spans[2].Event) != "new" {
-		t.Errorf("events %q, %q, %q, want old, old, new", again[0].Event, spans[0].Event, spans[2].Event)
+	if string(rescan[0].Event) != "old" || string(spans[0].Event) != "old" || string(spans[2].Event) != "new" {
+		t.Errorf("events %q, %q, %q, want old, old, new", rescan[0].Event, spans[0].Event, spans[2].Event)
 	}
 }
 
@@ -189,14 +188,14 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no message is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next message is found.
 func TestGarbage(t *testing.T) {
 	good := publish(0, "a/b/c", 0, "good")
 	bad := []byte("\x36\x05\x00\x01t\x00\x01") // QoS 3
 	suite.Garbage(t, newScanner, good, "a/b/c", map[string][][]byte{
-		"own segment":       {good, bad, good},
-		"same segment":      {good, cat(bad, good)},
-		"after a cut front": {good[:3], bad, good},
+		"own segment":        {good, bad, good},
+		"same segment":       {good, cat(bad, good)},
+		"after a cut header": {good[:3], bad, good},
 	})
 }
 

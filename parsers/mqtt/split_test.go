@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws a stream of valid messages of one version.
+// genStream generates a stream of valid messages of one version.
 func genStream(t *rapid.T) (list [][]byte) {
 	version := rapid.SampledFrom([]uint8{3, 4, 5}).Draw(t, "version")
 	list = append(list, connect(version))
@@ -47,12 +47,11 @@ func genStream(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	suite.Loss(t, newScanner, genStream, nil, func(m []byte, sp parsers.Span) bool { return Name(sp.Name) == Name(m[0]>>4) })
 }

@@ -6,11 +6,11 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	return parsertest.Traffic[[]byte]{
 		"publish":   {publish(0x20, 7, 6, "21.5")},
-		"forwarded": {capsule("node", publish(0x20, 7, 6, "21.5"))},
+		"forwarded": {encapsulate("node", publish(0x20, 7, 6, "21.5"))},
 		"puback":    {msg(PUBACK, "\x00\x07\x00\x06\x00")},
 		"subscribe": {msg(SUBSCRIBE, "\x20\x00\x08sensors/room-1/#")},
 		"ping":      {msg(PINGREQ, "sensor-1")},

@@ -8,8 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// TestCapturesOfOthers holds that no traffic is taken for MQTT-SN. There is no
-// capture of it among them.
+// TestCapturesOfOthers checks that no capture is mistaken for MQTT-SN. None of them contains it.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, parsers.NewRegistry(mqttsn.Protocol()), "mqttsn", "mqttsn-")
 }

@@ -7,8 +7,8 @@ import (
 	"sheaf/parsers"
 )
 
-// FuzzScanner scans arbitrary bytes as datagrams that other arbitrary bytes say
-// the lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes as datagrams of arbitrary lengths. A length of zero simulates a loss, and a
+// datagram of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.bytes, []byte{byte(len(m.bytes)), 0})
@@ -18,7 +18,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse, Probe and the scanner agree.
+// FuzzParse checks that Parse, Probe and the scanner agree.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.bytes)

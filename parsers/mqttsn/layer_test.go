@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// Any gopacket program can show MQTT-SN once its port has been named.
+// Any gopacket program can show MQTT-SN once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterUDPPortLayerType(1884, mqttsn.LayerTypeMQTTSN)
 

@@ -29,16 +29,16 @@ func (m *Message) Retain() bool { return m.Flags&flagRetain != 0 }
 
 // Parse parses b, which must be one whole datagram. The error is a *parsers.Error.
 func Parse(b []byte) (Message, error) {
-	var f front
-	if bad := parseFront(b, &f); bad != ok {
-		return Message{}, bad.err(f.body)
+	var hdr header
+	if bad := parseHeader(b, &hdr); bad != ok {
+		return Message{}, bad.err(hdr.body)
 	}
-	m := Message{Name: f.name, Forwarded: f.capsule > 0, Flags: f.flags, Text: string(f.text.of(b)), Body: f.body}
-	if f.topic > 0 {
-		m.Topic = binary.BigEndian.Uint16(b[f.topic:])
+	m := Message{Name: hdr.name, Forwarded: hdr.encapLen > 0, Flags: hdr.flags, Text: string(hdr.text.of(b)), Body: hdr.body}
+	if hdr.topic > 0 {
+		m.Topic = binary.BigEndian.Uint16(b[hdr.topic:])
 	}
-	if f.id > 0 {
-		m.ID = binary.BigEndian.Uint16(b[f.id:])
+	if hdr.id > 0 {
+		m.ID = binary.BigEndian.Uint16(b[hdr.id:])
 	}
 	return m, nil
 }

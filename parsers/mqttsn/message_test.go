@@ -13,7 +13,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// msg is a message with its length, as short as can be.
+// msg builds a message with the shortest possible length field.
 func msg(name Name, body string) []byte {
 	if n := len(body) + 2; n < 256 {
 		return append([]byte{byte(n), byte(name - 1)}, body...)
@@ -22,8 +22,8 @@ func msg(name Name, body string) []byte {
 	return append(append(b, byte(name-1)), body...)
 }
 
-// capsule is a message in what a forwarder wraps around it.
-func capsule(node string, message []byte) []byte {
+// encapsulate wraps a message in a forwarder's encapsulation header.
+func encapsulate(node string, message []byte) []byte {
 	b := append([]byte{byte(3 + len(node)), encapsulated, 1}, node...)
 	return append(b, message...)
 }
@@ -35,7 +35,7 @@ func publish(flags byte, topic, id int, body string) []byte {
 var messages = []struct {
 	name  string
 	bytes []byte
-	want  string // Parse's message
+	want  string // the formatted result of Parse
 	event string
 }{
 	{"ADVERTISE", msg(ADVERTISE, "\x01\x03\x84"), "ADVERTISE flags 00 topic 0 id 0 text \"\" body 5", ""},
@@ -52,7 +52,7 @@ var messages = []struct {
 	{"PUBLISH at QoS 0", publish(0, 7, 0, "21.5"), "PUBLISH flags 00 topic 7 id 0 text \"\" body 7", "\x00\x07"},
 	{"PUBLISH at QoS -1", publish(0x62, 0x6162, 0, ""), "PUBLISH flags 62 topic 24930 id 0 text \"\" body 7", "ab"},
 	{"long PUBLISH", publish(0x20, 7, 6, strings.Repeat("x", 300)), "PUBLISH flags 20 topic 7 id 6 text \"\" body 9", "\x00\x07"},
-	{"forwarded PUBLISH", capsule("node", publish(0x20, 7, 6, "21.5")), "PUBLISH flags 20 topic 7 id 6 text \"\" body 14 forwarded", "\x00\x07"},
+	{"forwarded PUBLISH", encapsulate("node", publish(0x20, 7, 6, "21.5")), "PUBLISH flags 20 topic 7 id 6 text \"\" body 14 forwarded", "\x00\x07"},
 	{"PUBACK", msg(PUBACK, "\x00\x07\x00\x06\x00"), "PUBACK flags 00 topic 7 id 6 text \"\" body 7", ""},
 	{"PUBREC", msg(PUBREC, "\x00\x06"), "PUBREC flags 00 topic 0 id 6 text \"\" body 4", ""},
 	{"PUBREL", msg(PUBREL, "\x00\x06"), "PUBREL flags 00 topic 0 id 6 text \"\" body 4", ""},
@@ -126,9 +126,9 @@ func TestMalformed(t *testing.T) {
 		{"protocol 2", "\x07\x04\x00\x02\x00\x01c", faultProtocol},
 		{"topic type", "\x07\x0c\x03\x00\x01\x00\x01", faultTopicType},
 		{"text", "\x07\x0a\x00\x00\x00\x01\xff", faultText},
-		{"capsule of nothing", "\x04\xfe\x01n", faultCapsule},
-		{"capsule without control", "\x02\xfe\x02\x17", faultCapsule},
-		{"capsule in a capsule", "\x04\xfe\x01n\x04\xfe\x01n", faultCapsule},
+		{"capsule of nothing", "\x04\xfe\x01n", faultEncapsulation},
+		{"capsule without control", "\x02\xfe\x02\x17", faultEncapsulation},
+		{"capsule in a capsule", "\x04\xfe\x01n\x04\xfe\x01n", faultEncapsulation},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := Parse([]byte(tt.bytes))

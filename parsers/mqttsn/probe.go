@@ -12,18 +12,18 @@ const (
 // Probe rates how well a datagram fits MQTT-SN; see parsers.Protocol. Only a CONNECT, or a client's REGISTER with
 // topic ID 0, can be Strong.
 func Probe(datagram []byte) parsers.Confidence {
-	var f front
-	if parseFront(datagram, &f) != ok {
+	var hdr header
+	if parseHeader(datagram, &hdr) != ok {
 		return parsers.None
 	}
 	strong := false
-	switch f.name {
+	switch hdr.name {
 	case CONNECT:
-		strong = f.flags&^(flagWill|flagClean) == 0 && f.text.len >= connectText
+		strong = hdr.flags&^(flagWill|flagClean) == 0 && hdr.text.len >= connectText
 	case REGISTER:
-		strong = datagram[f.topic] == 0 && datagram[f.topic+1] == 0 && f.text.len >= registerText
+		strong = datagram[hdr.topic] == 0 && datagram[hdr.topic+1] == 0 && hdr.text.len >= registerText
 	}
-	if strong && printable(f.text.of(datagram)) {
+	if strong && printable(hdr.text.of(datagram)) {
 		return parsers.Strong
 	}
 	return parsers.Weak

@@ -10,7 +10,7 @@ import (
 func TestProbe(t *testing.T) {
 	parsertest.Probes[[]byte]{
 		{"CONNECT", msg(CONNECT, "\x04\x01\x00\x3csensor-1"), parsers.Strong},
-		{"forwarded CONNECT", capsule("node", msg(CONNECT, "\x04\x01\x00\x3csensor-1")), parsers.Strong},
+		{"forwarded CONNECT", encapsulate("node", msg(CONNECT, "\x04\x01\x00\x3csensor-1")), parsers.Strong},
 		{"REGISTER of a client", msg(REGISTER, "\x00\x00\x00\x05sensors/1"), parsers.Strong},
 		{"CONNECT with little text", msg(CONNECT, "\x04\x01\x00\x3cc-1"), parsers.Weak},
 		{"CONNECT with other flags", msg(CONNECT, "\x24\x01\x00\x3csensor-1"), parsers.Weak},
@@ -35,7 +35,7 @@ func TestProbeRandom(t *testing.T) {
 		n++
 		return Probe(b[:8+n%56])
 	}
-	parsertest.ProbeRandom(t, 400_000, probe, func(i int, b []byte) { // right as far as the type
+	parsertest.ProbeRandom(t, 400_000, probe, func(i int, b []byte) { // a valid length and message type
 		b[0], b[1] = byte(8+(i+1)%56), byte(CONNECT-1)
 	})
 }

@@ -22,41 +22,41 @@ func (s *Scanner) Scan(dst []parsers.Span, b []byte) []parsers.Span {
 	if len(b) == 0 {
 		return dst
 	}
-	var f front
-	if parseFront(b, &f) != ok {
+	var hdr header
+	if parseHeader(b, &hdr) != ok {
 		return append(dst, parsers.OpaqueSpan(len(b)))
 	}
-	k := &kinds[f.name]
-	event, n := f.event(b)
+	k := &kinds[hdr.name]
+	topic, n := hdr.topicKey(b)
 	dst = append(dst, parsers.Span{})
 	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = len(b)
 	sp.Protocol = s.protocol
-	sp.Name = uint8(f.name)
+	sp.Name = uint8(hdr.name)
 	sp.Class = k.class
-	sp.Event = event
-	sp.Key = parsers.MessageKey(s.protocol, sp.Name, event, n)
-	sp.Body = f.body
+	sp.Event = topic
+	sp.Key = parsers.MessageKey(s.protocol, sp.Name, topic, n)
+	sp.Body = hdr.body
 	// At QoS 0 and -1 the message ID is always 0, so it is not a per-flow field.
-	if f.id > 0 && (b[f.id] != 0 || b[f.id+1] != 0) {
-		sp.AddHole(f.id, 2, parsers.HoleBig, k.counter, 1)
+	if hdr.id > 0 && (b[hdr.id] != 0 || b[hdr.id+1] != 0) {
+		sp.AddHole(hdr.id, 2, parsers.HoleBig, k.counter, 1)
 	}
 	return dst
 }
 
 // topicKey returns a message's topic and the length to hash with it. The length's high bits hold the type of topic
 // ID, so that different types get different keys.
-func (f *front) event(b []byte) (event []byte, n int) {
-	switch f.name {
+func (hdr *header) topicKey(b []byte) (topic []byte, n int) {
+	switch hdr.name {
 	case PUBLISH:
-		return b[f.topic : f.topic+2], 2 + int(f.flags&maskTopicType)<<16
+		return b[hdr.topic : hdr.topic+2], 2 + int(hdr.flags&maskTopicType)<<16
 	case SUBSCRIBE, UNSUBSCRIBE:
-		if f.text.len == 0 {
-			return b[f.topic : f.topic+2], 2 + topicPredefined<<16
+		if hdr.text.len == 0 {
+			return b[hdr.topic : hdr.topic+2], 2 + topicPredefined<<16
 		}
-		return f.text.of(b), f.text.len
+		return hdr.text.of(b), hdr.text.len
 	case REGISTER:
-		return f.text.of(b), f.text.len
+		return hdr.text.of(b), hdr.text.len
 	}
 	return nil, 0
 }

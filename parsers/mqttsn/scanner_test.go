@@ -44,7 +44,7 @@ func TestScan(t *testing.T) {
 			t.Errorf("%s: Rescan says %+v", tt.name, again)
 		}
 	}
-	hole := NewScanner(testID).Scan(nil, capsule("node", publish(0x20, 7, 6, "21.5")))[0].Holes[0]
+	hole := NewScanner(testID).Scan(nil, encapsulate("node", publish(0x20, 7, 6, "21.5")))[0].Holes[0]
 	if want := (parsers.Hole{Off: 12, Len: 2, Kind: parsers.HoleBig, Counter: counterPublish, Step: 1}); hole != want {
 		t.Errorf("hole %+v, want %+v", hole, want)
 	}
@@ -53,7 +53,7 @@ func TestScan(t *testing.T) {
 func TestKeys(t *testing.T) {
 	key := func(b []byte) uint64 { return NewScanner(testID).Scan(nil, b)[0].Key }
 	a := key(publish(0, 7, 0, "1"))
-	if a != key(publish(0x20, 7, 6, "22")) || a != key(capsule("node", publish(0, 7, 0, "1"))) {
+	if a != key(publish(0x20, 7, 6, "22")) || a != key(encapsulate("node", publish(0, 7, 0, "1"))) {
 		t.Error("QoS, message ID, body or capsule are in the key")
 	}
 	parsertest.InKey(t, a, map[string]uint64{
@@ -64,8 +64,8 @@ func TestKeys(t *testing.T) {
 	})
 }
 
-// TestAny holds that drawn datagrams, whole or cut or lost or changed, are each
-// one span, and those that are messages are found whatever was before.
+// TestAny checks that every datagram gives one span, even if it is truncated or corrupt, and that valid messages
+// are recognised whatever came before.
 func TestAny(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := NewScanner(testID)

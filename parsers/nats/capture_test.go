@@ -10,12 +10,12 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for NATS.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for NATS.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, builtin.Registry(), "nats", "nats")
 }
 
-// TestCaptures counts messages with segments in order, and the distinct events.
+// TestCaptures counts the messages and distinct topics in captures whose segments have been sorted.
 func TestCaptures(t *testing.T) {
 	for file, want := range map[string][2]int{
 		"nats-spicy-simple.pcap":          {4, 1},
@@ -49,7 +49,7 @@ func TestCaptures(t *testing.T) {
 			if n != want[0] || len(events) != want[1] {
 				t.Errorf("%d messages, %d events, want %v: %v", n, len(events), want, events)
 			}
-			if opaque > 10 { // DEADBEEF
+			if opaque > 10 { // One capture contains the stray text DEADBEEF.
 				t.Errorf("%d bytes are opaque", opaque)
 			}
 		})

@@ -6,7 +6,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in arbitrary pieces, some lost, some twice.
+// FuzzScanner scans arbitrary bytes in arbitrary segments, with losses and retransmissions.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add([]byte(m.text+"MSG a.b 1 4\r\nbody\r\n"), []byte{3, 0, 9, 1, 200})
@@ -17,7 +17,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.text+m.text, uint16(3))
@@ -28,16 +28,15 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that fields lie
-// within their message.
+// FuzzParse checks that Parse and the scanner agree on lengths and that fields lie within their message.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add([]byte(m.text))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var fr front
-		bad := parseFront(b, &fr)
-		if bad == short && len(b) >= maxFront {
+		var hdr header
+		bad := parseHeader(b, &hdr)
+		if bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
 		m, n, err := Parse(b)
@@ -45,8 +44,8 @@ func FuzzParse(f *testing.F) {
 			parsertest.Typed(t, err)
 			return
 		}
-		if bad != ok || n != fr.size || n != m.Length || n > len(b) {
-			t.Fatalf("n %d, front %d, message %+v", n, fr.size, m)
+		if bad != ok || n != hdr.size || n != m.Length || n > len(b) {
+			t.Fatalf("n %d, header %d, message %+v", n, hdr.size, m)
 		}
 		for _, field := range m.Fields {
 			if field.Off < 3 || field.Len < 0 || field.Off+field.Len > n {

@@ -7,23 +7,23 @@ import (
 )
 
 // fields marks a message's per-flow fields in sp, in order of offset, and returns its topic.
-func (f *front) fields(b []byte, sp *parsers.Span) (event []byte) {
-	subject, reply := f.field(b, f.subject), f.field(b, f.reply)
-	switch f.name {
+func (hdr *header) fields(b []byte, sp *parsers.Span) (topic []byte) {
+	subject, reply := hdr.field(b, hdr.subject), hdr.field(b, hdr.reply)
+	switch hdr.name {
 	case UNSUB:
-		addNumber(sp, b, f.args[f.sid], counterOtherSID, 1)
+		addNumber(sp, b, hdr.args[hdr.sid], counterOtherSID, 1)
 	case SUB:
 		if isInbox(subject) {
-			addInbox(sp, b, f.args[f.subject])
+			addInbox(sp, b, hdr.args[hdr.subject])
 		}
-		addNumber(sp, b, f.args[f.sid], counterSID, 1)
+		addNumber(sp, b, hdr.args[hdr.sid], counterSID, 1)
 	case PUB, HPUB:
 		if isAck(subject) {
 			sp.Class = parsers.ClassAck
-			return addAck(sp, b, f.args[f.subject])
+			return addAck(sp, b, hdr.args[hdr.subject])
 		}
 		if isInbox(reply) {
-			addInbox(sp, b, f.args[f.reply])
+			addInbox(sp, b, hdr.args[hdr.reply])
 		}
 		return label(subject)
 	case MSG, HMSG:
@@ -32,11 +32,11 @@ func (f *front) fields(b []byte, sp *parsers.Span) (event []byte) {
 			counter = counterOtherSID
 		}
 		if isInbox(subject) {
-			addInbox(sp, b, f.args[f.subject])
+			addInbox(sp, b, hdr.args[hdr.subject])
 		}
-		addNumber(sp, b, f.args[f.sid], counter, 0)
+		addNumber(sp, b, hdr.args[hdr.sid], counter, 0)
 		if isAck(reply) {
-			addAck(sp, b, f.args[f.reply])
+			addAck(sp, b, hdr.args[hdr.reply])
 		}
 		return label(subject)
 	}

@@ -63,43 +63,43 @@ func (m *Message) Header(message []byte, name string) (Field, bool) {
 // Parse parses the message at the start of b and returns its size. The error is parsers.ErrCut if b ends inside
 // the message, and otherwise a *parsers.Error.
 func Parse(b []byte) (Message, int, error) {
-	var f front
-	if bad := parseFront(b, &f); bad != ok {
+	var hdr header
+	if bad := parseHeader(b, &hdr); bad != ok {
 		name, _, _ := verb(b)
-		return Message{}, 0, bad.err(name, f.body)
+		return Message{}, 0, bad.err(name, hdr.body)
 	}
-	if f.size == 0 || len(b) < f.size {
+	if hdr.size == 0 || len(b) < hdr.size {
 		return Message{}, 0, parsers.ErrCut
 	}
-	m := Message{Name: f.name, Length: f.size}
+	m := Message{Name: hdr.name, Length: hdr.size}
 	note := func(kind FieldKind, a arg) {
 		if a.len > 0 {
 			m.Fields = append(m.Fields, Field{kind, int(a.off), int(a.len)})
 		}
 	}
-	text := len(bytes.TrimRight(b[f.body:max(f.line, f.body)], "\r\n"))
-	switch f.name {
+	text := len(bytes.TrimRight(b[hdr.body:max(hdr.line, hdr.body)], "\r\n"))
+	switch hdr.name {
 	case INFO, CONNECT:
-		m.Fields = []Field{{FieldOptions, f.body, text}}
+		m.Fields = []Field{{FieldOptions, hdr.body, text}}
 	case ERR:
-		m.Fields = []Field{{FieldError, f.body, text}}
+		m.Fields = []Field{{FieldError, hdr.body, text}}
 	case SUB:
-		note(FieldSubject, f.args[f.subject])
-		note(FieldQueue, between(b, f.args[f.subject], f.args[f.sid]))
-		note(FieldSID, f.args[f.sid])
+		note(FieldSubject, hdr.args[hdr.subject])
+		note(FieldQueue, between(b, hdr.args[hdr.subject], hdr.args[hdr.sid]))
+		note(FieldSID, hdr.args[hdr.sid])
 	case UNSUB:
-		note(FieldSID, f.args[f.sid])
-		note(FieldMax, between(b, f.args[f.sid], arg{off: int32(f.line)}))
+		note(FieldSID, hdr.args[hdr.sid])
+		note(FieldMax, between(b, hdr.args[hdr.sid], arg{off: int32(hdr.line)}))
 	case PUB, HPUB, MSG, HMSG:
-		note(FieldSubject, f.args[f.subject])
-		note(FieldSID, f.args[f.sid])
-		note(FieldReply, f.args[f.reply])
-		if bad := m.headers(b, f.line, f.body); bad != ok {
-			return Message{}, 0, bad.err(f.name, f.line)
+		note(FieldSubject, hdr.args[hdr.subject])
+		note(FieldSID, hdr.args[hdr.sid])
+		note(FieldReply, hdr.args[hdr.reply])
+		if bad := m.headers(b, hdr.line, hdr.body); bad != ok {
+			return Message{}, 0, bad.err(hdr.name, hdr.line)
 		}
-		m.Fields = append(m.Fields, Field{FieldPayload, f.body, f.size - 2 - f.body})
+		m.Fields = append(m.Fields, Field{FieldPayload, hdr.body, hdr.size - 2 - hdr.body})
 	}
-	return m, f.size, nil
+	return m, hdr.size, nil
 }
 
 // between returns the field between two others.

@@ -86,7 +86,7 @@ func show(m Message, b []byte) string {
 func TestParse(t *testing.T) {
 	for _, tt := range messages {
 		t.Run(tt.name, func(t *testing.T) {
-			if tt.name == "hmsg with a status" { // its sizes are counted here
+			if tt.name == "hmsg with a status" { // The sizes in this message are computed here.
 				head := len("NATS/1.0 503 No Responders \r\n\r\n")
 				tt.text = strings.ReplaceAll(tt.text, "33", fmt.Sprint(head))
 			}
@@ -97,7 +97,7 @@ func TestParse(t *testing.T) {
 			if tt.span == "" {
 				return
 			}
-			// The spans of two in a row are those of one.
+			// The same message twice in a segment gives the same span twice.
 			suite.Shows(t, newScanner(), tt.span+"\n"+tt.span+"\n", tt.text+tt.text)
 		})
 	}

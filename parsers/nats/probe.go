@@ -28,7 +28,7 @@ const (
 	payloadWeight = 10 // added for a payload that ends where its control line says
 	helloWeight   = 16 // added for an INFO or CONNECT with typical JSON fields
 	fieldsWeight  = 5  // added for a control line with a subject
-	lightWeight   = 1  // added at most once, for a message that other protocols also have
+	genericWeight = 1  // added at most once, for a message that other protocols also have
 )
 
 // Probe rates how well the start of payload fits NATS; see parsers.Protocol.
@@ -38,7 +38,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case !c.good:
 		return parsers.None
-	case c.weight >= strongWeight && (c.exact || c.proven):
+	case c.weight >= strongWeight && (c.exact || c.conclusive):
 		return parsers.Strong
 	case c.begins():
 		return parsers.Weak
@@ -55,7 +55,7 @@ func resync(p []byte, begin bool, budget *int) int {
 				break
 			}
 			c := weigh(p[i:], budget)
-			if c.good && (i == 0 && c.begins() || c.weight >= insideWeight && (c.exact || c.proven)) {
+			if c.good && (i == 0 && c.begins() || c.weight >= insideWeight && (c.exact || c.conclusive)) {
 				return i
 			}
 		}
@@ -76,12 +76,12 @@ func likely(p []byte) bool {
 
 // A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good   bool // no invalid message was found
-	exact  bool // the last message ends exactly at the end of the input
-	cut    bool // the input ends inside the last control line
-	proven bool // some message is unlikely to occur in another protocol
-	whole  int  // the number of complete messages
-	weight int  // the total evidence for the protocol
+	good       bool // no invalid message was found
+	exact      bool // the last message ends exactly at the end of the input
+	cut        bool // the input ends inside the last control line
+	conclusive bool // some message is unlikely to occur in another protocol
+	whole      int  // the number of complete messages
+	weight     int  // the total evidence for the protocol
 }
 
 // begins reports whether there is enough evidence for a position where a message is expected, such as the start of
@@ -89,15 +89,15 @@ type chain struct {
 func (c *chain) begins() bool { return c.exact || c.cut || c.weight >= fieldsWeight }
 
 func weigh(b []byte, budget *int) (c chain) {
-	light := false
+	generic := false
 	for len(b) > 0 && c.whole < maxChain {
 		if *budget <= 0 {
 			c.good = c.whole > 0
 			return c
 		}
 		*budget--
-		var f front
-		switch parseFront(b, &f) {
+		var hdr header
+		switch parseHeader(b, &hdr) {
 		case ok:
 		case short:
 			*budget -= len(b) >> costShift
@@ -106,32 +106,32 @@ func weigh(b []byte, budget *int) (c chain) {
 		default:
 			return chain{}
 		}
-		*budget -= f.line >> costShift
-		if f.size > maxGuess {
+		*budget -= hdr.line >> costShift
+		if hdr.size > maxGuess {
 			return chain{}
 		}
-		whole := f.size > 0 && f.size <= len(b)
+		whole := hdr.size > 0 && hdr.size <= len(b)
 		switch {
-		case f.name == INFO || f.name == CONNECT:
-			if hello(b[f.body:min(len(b), f.body+maxFront)]) {
+		case hdr.name == INFO || hdr.name == CONNECT:
+			if hello(b[hdr.body:min(len(b), hdr.body+maxHeader)]) {
 				c.weight += helloWeight
-				c.proven = true
+				c.conclusive = true
 			}
-		case whole && f.size > f.line:
+		case whole && hdr.size > hdr.line:
 			c.weight += payloadWeight
-			c.proven = true
-		case f.subject > 0:
+			c.conclusive = true
+		case hdr.subject > 0:
 			c.weight += fieldsWeight
-		case !light:
-			c.weight += lightWeight
-			light = true
+		case !generic:
+			c.weight += genericWeight
+			generic = true
 		}
 		if !whole {
 			c.good = true
 			return c
 		}
 		c.whole++
-		b = b[f.size:]
+		b = b[hdr.size:]
 	}
 	c.good = c.whole > 0
 	c.exact = c.good && len(b) == 0

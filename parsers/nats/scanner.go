@@ -12,7 +12,7 @@ type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner {
-	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
+	return parsers.NewCutter[framer](id, maxHeader, resyncBudget)
 }
 
 // A framer implements parsers.Framer for NATS.
@@ -24,10 +24,10 @@ type framer struct {
 
 // Front implements parsers.Framer.
 func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
-	var f front
-	bad := parseFront(b, &f)
-	whole.Name = uint8(f.name)
-	whole.Class = classes[f.name]
+	var hdr header
+	bad := parseHeader(b, &hdr)
+	whole.Name = uint8(hdr.name)
+	whole.Class = classes[hdr.name]
 	switch bad {
 	case ok:
 	case short:
@@ -35,25 +35,25 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	default:
 		return parsers.Invalid
 	}
-	whole.Len = f.size
-	whole.Body = f.body
-	fr.payload = f.size > f.line
-	fr.server = fr.server || f.name == INFO || f.name == MSG || f.name == HMSG
-	fr.client = fr.client || f.name == CONNECT || f.name == SUB || f.name == PUB || f.name == HPUB
+	whole.Len = hdr.size
+	whole.Body = hdr.body
+	fr.payload = hdr.size > hdr.line
+	fr.server = fr.server || hdr.name == INFO || hdr.name == MSG || hdr.name == HMSG
+	fr.client = fr.client || hdr.name == CONNECT || hdr.name == SUB || hdr.name == PUB || hdr.name == HPUB
 	switch {
-	case fr.server && f.name == PING:
+	case fr.server && hdr.name == PING:
 		whole.Class = parsers.ClassHeartbeat
-	case fr.client && f.name == PONG:
+	case fr.client && hdr.name == PONG:
 		whole.Class = parsers.ClassEcho
 	}
-	event := f.fields(b, whole)
-	like := event
-	if f.name == SUB {
-		like = root(f.field(b, f.subject))
+	topic := hdr.fields(b, whole)
+	keyTopic := topic
+	if hdr.name == SUB {
+		keyTopic = root(hdr.field(b, hdr.subject))
 	}
-	whole.Key = parsers.MessageKey(whole.Protocol, uint8(f.name), like, len(like))
-	if len(event) > 0 {
-		whole.Event = event
+	whole.Key = parsers.MessageKey(whole.Protocol, uint8(hdr.name), keyTopic, len(keyTopic))
+	if len(topic) > 0 {
+		whole.Event = topic
 	}
 	return parsers.Complete
 }

@@ -125,14 +125,14 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no message is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next message is found.
 func TestGarbage(t *testing.T) {
 	good := "MSG a.b 1 4\r\ngood\r\n"
 	suite.Garbage(t, newScanner, good, "a.b", map[string][]string{
-		"own segment":       {good, "MSG a b c d e f\r\n", good},
-		"same segment":      {good, "MSG a b c d e f\r\n" + good},
-		"after a cut front": {good[:3], "\x00\x01", good},
-		"payload too short": {good[:15], "d\r\n" + good},
+		"own segment":        {good, "MSG a b c d e f\r\n", good},
+		"same segment":       {good, "MSG a b c d e f\r\n" + good},
+		"after a cut header": {good[:3], "\x00\x01", good},
+		"payload too short":  {good[:15], "d\r\n" + good},
 	})
 }
 

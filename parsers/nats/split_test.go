@@ -10,7 +10,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws messages.
+// genStream generates messages.
 func genStream(t *rapid.T) (list []string) {
 	list = append(list, rapid.SampledFrom([]string{info, connect}).Draw(t, "hello"))
 	subjects := []string{"a", "plant.4.alarms", "_INBOX.RC0CSH.17", "_INBOX.RC0CSH", strings.Repeat("long.", 60) + "x", ackTo}
@@ -38,12 +38,11 @@ func genStream(t *rapid.T) (list []string) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	suite.Loss(t, newScanner, genStream, nil, func(m string, sp parsers.Span) bool {
 		name, _, _ := verb([]byte(m))

@@ -12,8 +12,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// parse takes a message off the front of b: its first byte is its length. It does
-// wrong what wrong says.
+// parse returns a parser for messages whose first byte is their length. wrong selects a deliberate bug.
 func parse(wrong string) func(b []byte) (string, int, error) {
 	return func(b []byte) (string, int, error) {
 		switch {
@@ -33,8 +32,7 @@ func parse(wrong string) func(b []byte) (string, int, error) {
 
 var malformed = &parsers.Error{Protocol: "toy", What: "length is 0"}
 
-// A scanner takes each payload for a message, and counts them. Scanning one again,
-// it does wrong what wrong says.
+// A scanner treats each payload as one message and counts them. wrong selects a deliberate bug in Rescan.
 type scanner struct {
 	count int
 	wrong string
@@ -62,13 +60,12 @@ func (s *scanner) Rescan(dst []parsers.Span, b []byte) []parsers.Span {
 
 func (*scanner) Lost() {}
 
-// A name is that of a message, or of none.
+// A name is a message type. Some have an empty or duplicate name on purpose.
 type name uint8
 
 func (n name) String() string { return []string{"A", "B", "", "", "C", "C", ""}[n] }
 
-// TestChecks holds that what protocols' tests share passes what is right and finds
-// out what is wrong.
+// TestChecks checks that the shared checks accept correct parsers and catch faulty ones.
 func TestChecks(t *testing.T) {
 	suite := parsertest.Suite[string]{Name: func(uint8) string { return "M" }}
 	show := func(m string, _ []byte) string { return m }

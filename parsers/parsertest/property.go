@@ -127,11 +127,11 @@ func (u *Suite[B]) Loss(t *testing.T, scanner func() parsers.Scanner, draw func(
 
 // Garbage checks that each stream ends with one whole span for message, with the given topic, whatever precedes
 // it.
-func (u *Suite[B]) Garbage(t *testing.T, scanner func() parsers.Scanner, message B, event string, streams map[string][]B) {
+func (u *Suite[B]) Garbage(t *testing.T, scanner func() parsers.Scanner, message B, topic string, streams map[string][]B) {
 	t.Helper()
 	for name, pieces := range streams {
 		spans := u.ScanAll(t, scanner(), pieces...)
-		if last := spans[len(spans)-1]; string(last.Event) != event || last.Len != len(message) || last.At != 0 {
+		if last := spans[len(spans)-1]; string(last.Event) != topic || last.Len != len(message) || last.At != 0 {
 			t.Errorf("%s:\n%s", name, u.Show(spans))
 		}
 	}

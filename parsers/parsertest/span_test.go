@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// A recorder is a TB that keeps what failed first.
+// A recorder is a TB that records the first failure.
 type recorder struct{ failure string }
 
 func (*recorder) Helper() {}
@@ -24,7 +24,7 @@ func (r *recorder) Fatalf(format string, args ...any) {
 	panic(r)
 }
 
-// failure returns what check failed with first, "" when it did not.
+// failure runs check and returns its first failure message, or "" if it passed.
 func failure(check func(parsertest.TB)) (what string) {
 	r := new(recorder)
 	defer func() {
@@ -37,8 +37,7 @@ func failure(check func(parsertest.TB)) (what string) {
 	return
 }
 
-// TestCheckSpans holds that spans which are wrong are found out: the tests of all
-// protocols rest on it.
+// TestCheckSpans checks that invalid spans are caught, because the tests of all protocols rely on that.
 func TestCheckSpans(t *testing.T) {
 	hole := func(h parsers.Hole) func(*parsers.Span) {
 		return func(sp *parsers.Span) { sp.Holes[0], sp.NumHoles = h, 1 }

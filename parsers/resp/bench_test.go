@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[string] {
 	alarm := `{"seq":7,"ts":1795988128205,"src":"line4/press2","temp":61.19,"press":4.205,"flow":17.03,"rpm":1486}`
 	small := arrayOf("message", "plant:4:alarms", alarm)
@@ -33,7 +33,7 @@ func TestScanDoesNotAllocate(t *testing.T) {
 
 func BenchmarkScan(b *testing.B) { traffic().BenchmarkScan(b, newScanner) }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"text":  "x" + strings.Repeat("0.123,456,789;", 104) + "\x00",

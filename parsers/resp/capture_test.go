@@ -10,22 +10,22 @@ import (
 	"sheaf/parsers/resp"
 )
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for RESP.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for RESP.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, builtin.Registry(), "redis", "redis")
 }
 
-// TestCaptures counts what is published and delivered, and all other messages,
-// with segments in order.
+// TestCaptures counts the published or delivered messages, and all others, in captures whose segments have been
+// sorted.
 func TestCaptures(t *testing.T) {
 	for file, want := range map[string]struct{ published, others, events, opaque int }{
 		"redis-zeek-pubsub-resp2.pcap":       {5, 12, 2, 0},
-		"redis-zeek-inline-almost-resp.pcap": {0, 2, 0, 42}, // neither RESP nor far from it
+		"redis-zeek-inline-almost-resp.pcap": {0, 2, 0, 42}, // almost, but not quite, valid RESP
 		"redis-zeek-attributes.pcap":         {0, 0, 0, 146},
 		"redis-zeek-bulk-loading.pcap":       {0, 2003, 0, 0},
 		"redis-zeek-large.pcap":              {0, 10, 0, 0},
-		"redis-zeek-django-cloud.pcapng":     {0, 158, 0, 928}, // short replies on a port of its own
-		"redis-zeek-stream.pcap":             {3, 5, 1, 0},     // XADDs, which its README does not count
+		"redis-zeek-django-cloud.pcapng":     {0, 158, 0, 928}, // short replies on a non-standard port
+		"redis-zeek-stream.pcap":             {3, 5, 1, 0},     // XADDs, which the captures' README does not count
 		"redis-ndpi-resp.pcap":               {0, 8, 0, 0},
 		"redis-deepflow-get-500k.pcap":       {0, 20, 0, 0},
 		"redis-zeek-django-cache.pcap":       {0, 632, 0, 0},

@@ -6,7 +6,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in arbitrary pieces, some lost, some twice.
+// FuzzScanner scans arbitrary bytes in arbitrary segments, with losses and retransmissions.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add([]byte(m.text+arrayOf("message", "a:b", "body")), []byte{3, 0, 9, 1, 200})
@@ -14,11 +14,11 @@ func FuzzScanner(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b, lengths []byte) {
 		s := NewScanner(testID)
-		suite.FuzzScan(t, s, string(b), lengths, func() int { return len(s.carry) }, maxFront)
+		suite.FuzzScan(t, s, string(b), lengths, func() int { return len(s.carry) }, maxHeader)
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.text+m.text, uint16(3))
@@ -29,19 +29,18 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that fields lie
-// within their message.
+// FuzzParse checks that Parse and the scanner agree on lengths and that fields lie within their message.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add([]byte(m.text))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, from := range []side{unknown, client, server} {
-			var fr front
-			if bad := parseFront(b, from, &fr); bad == short && len(b) >= maxFront {
+			var hdr header
+			if bad := parseHeader(b, from, &hdr); bad == short && len(b) >= maxHeader {
 				t.Fatalf("%d bytes are not enough", len(b))
-			} else if bad == ok && (fr.event+min(fr.eventLen, 256) > len(b) || fr.hole.off+int(fr.hole.len) > len(b)) {
-				t.Fatalf("front %+v of %d bytes", fr, len(b))
+			} else if bad == ok && (hdr.topic+min(hdr.topicLen, 256) > len(b) || hdr.hole.off+int(hdr.hole.len) > len(b)) {
+				t.Fatalf("header %+v of %d bytes", hdr, len(b))
 			}
 		}
 		m, n, err := Parse(b)

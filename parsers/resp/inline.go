@@ -4,14 +4,14 @@ import "bytes"
 
 // line reads an inline command: a line of words that are separated by blanks and may be quoted. The carriage
 // return is optional.
-func (f *front) line(b []byte, from side) fault {
-	f.inline = true
-	f.side = client
+func (hdr *header) line(b []byte, from side) fault {
+	hdr.inline = true
+	hdr.side = client
 	if from == server {
 		return faultType
 	}
 	if b[0] == '\r' || b[0] == '\n' {
-		f.name, f.side = Empty, from
+		hdr.name, hdr.side = Empty, from
 		switch {
 		case b[0] == '\n':
 		case len(b) == 1:
@@ -33,28 +33,28 @@ func (f *front) line(b []byte, from side) fault {
 	case b[n] != ' ' && b[n] != '\t' && b[n] != '\r' && b[n] != '\n':
 		return faultCommand
 	default:
-		if f.name = command(word); f.name == 0 {
+		if hdr.name = command(word); hdr.name == 0 {
 			if from != client {
 				return faultCommand
 			}
-			f.name = COMMAND
+			hdr.name = COMMAND
 		}
 	}
-	f.body = n
-	if f.name.ofConnection() {
+	hdr.body = n
+	if hdr.name.ofConnection() {
 		return ok
 	}
-	f.eventLen = n // By default the topic is the command name, at offset 0.
-	switch f.name {
+	hdr.topicLen = n // By default the topic is the command name, at offset 0.
+	switch hdr.name {
 	case COMMAND, XREAD, XREADGROUP:
 		return ok
 	}
-	return f.word(b, n)
+	return hdr.word(b, n)
 }
 
 // word makes the next word of an inline command the topic.
-func (f *front) word(b []byte, at int) fault {
-	b = b[:min(len(b), maxFront)]
+func (hdr *header) word(b []byte, at int) fault {
+	b = b[:min(len(b), maxHeader)]
 	for at < len(b) && (b[at] == ' ' || b[at] == '\t') {
 		at++
 	}
@@ -65,12 +65,12 @@ func (f *front) word(b []byte, at int) fault {
 		end = bytes.IndexAny(b[at:], string(quote)+"\n")
 	}
 	switch {
-	case end < 0 && len(b) >= maxFront:
+	case end < 0 && len(b) >= maxHeader:
 		return ok
 	case end < 0:
 		return short
 	case end > 0:
-		f.event, f.eventLen, f.body = at, end, at+end
+		hdr.topic, hdr.topicLen, hdr.body = at, end, at+end
 	}
 	return ok
 }

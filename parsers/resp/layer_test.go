@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/resp"
 )
 
-// Any gopacket program can show RESP once its port has been named.
+// Any gopacket program can show RESP once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(6379, resp.LayerTypeRESP)
 

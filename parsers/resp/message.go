@@ -50,8 +50,8 @@ func (m *Message) Field(kind FieldKind) (Field, bool) {
 // strings counts as a command if its first string is a command name. The error is parsers.ErrCut if b ends inside
 // the message, and otherwise a *parsers.Error.
 func Parse(b []byte) (Message, int, error) {
-	var f front
-	bad := parseFront(b, unknown, &f)
+	var hdr header
+	bad := parseHeader(b, unknown, &hdr)
 	if bad != ok && bad != short {
 		return Message{}, 0, bad.err(0)
 	}
@@ -59,20 +59,20 @@ func Parse(b []byte) (Message, int, error) {
 		return Message{}, 0, parsers.ErrCut
 	}
 	var w walker
-	n, done, worse := w.start(b, &f)
-	if worse != ok {
-		return Message{}, 0, worse.err(0)
+	n, done, walkFault := w.start(b, &hdr)
+	if walkFault != ok {
+		return Message{}, 0, walkFault.err(0)
 	}
 	if bad == short || !done {
 		return Message{}, 0, parsers.ErrCut
 	}
-	m := Message{Name: f.name, Inline: f.inline, Length: n}
-	m.list(b[:n], &f)
+	m := Message{Name: hdr.name, Inline: hdr.inline, Length: n}
+	m.list(b[:n], &hdr)
 	return m, n, nil
 }
 
 // list records the elements of a message that has already been validated.
-func (m *Message) list(b []byte, f *front) {
+func (m *Message) list(b []byte, hdr *header) {
 	end := func(from int) int { // returns the end of the line
 		for i := from; ; i++ {
 			if b[i] == '\n' {
@@ -84,17 +84,17 @@ func (m *Message) list(b []byte, f *front) {
 		}
 	}
 	if m.Inline {
-		if f.name != Empty {
+		if hdr.name != Empty {
 			word := 0
 			for b[word] > ' ' {
 				word++
 			}
 			m.Fields = append(m.Fields, Field{Kind: FieldWord, Len: word})
-			if f.event > 0 {
-				m.Fields = append(m.Fields, Field{Kind: FieldEvent, Off: f.event, Len: f.eventLen})
+			if hdr.topic > 0 {
+				m.Fields = append(m.Fields, Field{Kind: FieldEvent, Off: hdr.topic, Len: hdr.topicLen})
 			}
-			if stop := end(f.body); stop > f.body {
-				m.Fields = append(m.Fields, Field{Kind: FieldLine, Off: f.body, Len: stop - f.body})
+			if stop := end(hdr.body); stop > hdr.body {
+				m.Fields = append(m.Fields, Field{Kind: FieldLine, Off: hdr.body, Len: stop - hdr.body})
 			}
 		}
 		return
@@ -124,9 +124,9 @@ func (m *Message) list(b []byte, f *front) {
 		switch {
 		case worded && len(m.Fields) == 1:
 			field.Kind = FieldWord
-		case f.event > 0 && field.Off == f.event:
+		case hdr.topic > 0 && field.Off == hdr.topic:
 			field.Kind = FieldEvent
-		case field.Off == f.body && (m.Name >= PUBLISH && m.Name <= SPUBLISH || m.Name >= Msg && m.Name <= SMsg):
+		case field.Off == hdr.body && (m.Name >= PUBLISH && m.Name <= SPUBLISH || m.Name >= Msg && m.Name <= SMsg):
 			field.Kind = FieldPayload
 		}
 		m.Fields = append(m.Fields, field)

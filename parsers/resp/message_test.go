@@ -10,7 +10,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// array is an array of strings.
+// arrayOf builds an array of bulk strings.
 func arrayOf(words ...string) string {
 	s := fmt.Sprintf("*%d\r\n", len(words))
 	for _, w := range words {
@@ -22,7 +22,7 @@ func arrayOf(words ...string) string {
 // messages holds messages, their elements, and their spans.
 var messages = []struct {
 	name, text string
-	want       string // NAME: [word] {event} (payload) element ..., with types
+	want       string // NAME: [word] {topic} (payload) element ..., with types
 	span       string
 }{
 	{"publish", arrayOf("PUBLISH", "a:b", "hello"), `PUBLISH: *3 [PUBLISH] {a:b} (hello)`, `PUBLISH 0+37 body 30 "a:b"`},
@@ -126,7 +126,7 @@ func TestParse(t *testing.T) {
 			if tt.span == "" {
 				return
 			}
-			// The spans of two in a row are those of one.
+			// The same message twice in a segment gives the same span twice.
 			suite.Shows(t, newScanner(), tt.span+"\n"+tt.span+"\n", tt.text+tt.text)
 		})
 	}

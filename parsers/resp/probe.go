@@ -19,11 +19,11 @@ const (
 	resyncBudget = 256
 	costShift    = 8
 
-	strongWeight = 10 // the minimum evidence for recognising RESP on any port
-	exactWeight  = 4  // added if the last message ends exactly at the end of the segment
-	namedWeight  = 10 // added for a command or push with correctly terminated strings
-	lightWeight  = 2  // added at most once, for a message that other protocols also have
-	stringLength = 8  // a correctly terminated string of this length is extra evidence
+	strongWeight  = 10 // the minimum evidence for recognising RESP on any port
+	exactWeight   = 4  // added if the last message ends exactly at the end of the segment
+	namedWeight   = 10 // added for a command or push with correctly terminated strings
+	genericWeight = 2  // added at most once, for a message that other protocols also have
+	stringLength  = 8  // a correctly terminated string of this length is extra evidence
 )
 
 // Probe rates how well the start of payload fits RESP; see parsers.Protocol.
@@ -33,7 +33,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case !c.good || !c.begins():
 		return parsers.None
-	case c.weight >= strongWeight && (c.exact || c.proofs >= 3):
+	case c.weight >= strongWeight && (c.exact || c.validStrings >= 3):
 		return parsers.Strong
 	}
 	return parsers.Weak
@@ -50,7 +50,7 @@ func resync(p []byte, from side, begin bool, budget *int) int {
 				break
 			}
 			c := weigh(p[i:], from, budget)
-			if c.good && (first && c.begins() || c.named && (c.exact || c.proofs >= 2)) {
+			if c.good && (first && c.begins() || c.named && (c.exact || c.validStrings >= 2)) {
 				return i
 			}
 		}
@@ -65,14 +65,14 @@ func resync(p []byte, from side, begin bool, budget *int) int {
 
 // A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good   bool // no invalid message was found
-	exact  bool // the last message ends exactly at the end of the input
-	cut    bool // the input ends inside the last message
-	named  bool // the first message is an array command, a push or a stream reply
-	first  bool // the first message is an aggregate, or +OK
-	whole  int  // the number of complete messages
-	proofs int  // bulk strings whose CR LF is where their length says
-	weight int  // the total evidence for the protocol
+	good         bool // no invalid message was found
+	exact        bool // the last message ends exactly at the end of the input
+	cut          bool // the input ends inside the last message
+	named        bool // the first message is an array command, a push or a stream reply
+	first        bool // the first message is an aggregate, or +OK
+	whole        int  // the number of complete messages
+	validStrings int  // bulk strings whose CR LF is where their length says
+	weight       int  // the total evidence for the protocol
 }
 
 // begins reports whether there is enough evidence for a position where a message is expected, such as the start of
@@ -80,21 +80,21 @@ type chain struct {
 func (c *chain) begins() bool { return c.exact || c.cut && c.whole < maxChain || c.first }
 
 func weigh(b []byte, from side, budget *int) (c chain) {
-	light, strings := false, 0
+	generic, strings := false, 0
 	for len(b) > 0 && c.whole < maxChain {
 		if *budget <= 0 {
 			c.good = c.whole > 0
 			return c
 		}
 		*budget--
-		var f front
-		bad := parseFront(b, from, &f)
+		var hdr header
+		bad := parseHeader(b, from, &hdr)
 		if bad != ok && bad != short {
 			return chain{}
 		}
 		var w walker
-		n, done, worse := w.start(b, &f)
-		if worse != ok || w.skip > maxGuess {
+		n, done, walkFault := w.start(b, &hdr)
+		if walkFault != ok || w.skip > maxGuess {
 			return chain{}
 		}
 		*budget -= n >> costShift
@@ -102,27 +102,27 @@ func weigh(b []byte, from side, budget *int) (c chain) {
 			c.cut, c.good = true, true
 			return c
 		}
-		from = f.side
-		c.proofs += w.proofs
-		named := !f.inline && (f.side == client || f.name >= Msg && f.name <= Push) || f.name == Stream
+		from = hdr.side
+		c.validStrings += w.validStrings
+		named := !hdr.inline && (hdr.side == client || hdr.name >= Msg && hdr.name <= Push) || hdr.name == Stream
 		if c.whole == 0 {
 			c.named = named
-			c.first = b[0] == '*' || b[0] == '>' || b[0] == '%' || f.name == OK
+			c.first = b[0] == '*' || b[0] == '>' || b[0] == '%' || hdr.name == OK
 		}
 		switch {
-		case named && w.proofs > 0:
+		case named && w.validStrings > 0:
 			c.weight += namedWeight
-		case w.proofs > 0 && strings < 4:
-			strings += w.proofs
-			c.weight += 2 + min(w.proofs, 4)
-			if f.name == Bulk && n-f.body-2 >= stringLength {
+		case w.validStrings > 0 && strings < 4:
+			strings += w.validStrings
+			c.weight += 2 + min(w.validStrings, 4)
+			if hdr.name == Bulk && n-hdr.body-2 >= stringLength {
 				c.weight += 4
 			}
-		case !light && w.proofs == 0:
-			c.weight += lightWeight
-			light = true
+		case !generic && w.validStrings == 0:
+			c.weight += genericWeight
+			generic = true
 		}
-		if f.inline && !inlineText(b[:n]) {
+		if hdr.inline && !inlineText(b[:n]) {
 			return chain{}
 		}
 		if !done {

@@ -11,7 +11,7 @@ type state uint8
 
 const (
 	boundary state = iota // The next byte starts a message.
-	inFront               // The message's header is incomplete, and is being buffered.
+	inHeader              // The message's header is incomplete, and is being buffered.
 	inBody                // The message's header has been parsed, and more of it follows.
 	lost                  // The position is unknown, so the scanner must resynchronise.
 )
@@ -19,10 +19,10 @@ const (
 // A Scanner finds RESP messages in one flow. It implements parsers.Scanner. It remembers the flow's sender, and
 // buffers at most maxHeader bytes of a header that is split across segments.
 type Scanner struct {
-	protocol parsers.ProtocolID
-	state    state
-	side     side
-	frozen   bool // true during Rescan, which must not overwrite carry
+	protocol   parsers.ProtocolID
+	state      state
+	side       side
+	rescanning bool // true during Rescan, which must not overwrite carry
 
 	// These fields describe the current message.
 	name   Name
@@ -33,7 +33,7 @@ type Scanner struct {
 	walker walker
 
 	carry []byte // owned: the bytes seen so far, while the header is incomplete
-	event []byte // owned and never overwritten: the topic of the last split header
+	topic []byte // owned and never overwritten: the topic of the last split header
 }
 
 // NewScanner returns a scanner at a message boundary.
@@ -46,7 +46,7 @@ func (s *Scanner) Lost() { s.state = lost }
 func (s *Scanner) Rescan(dst []parsers.Span, payload []byte) []parsers.Span {
 	c := *s
 	c.state = lost
-	c.frozen = true
+	c.rescanning = true
 	return c.Scan(dst, payload)
 }
 
@@ -58,7 +58,7 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 		switch s.state {
 		case boundary:
 			dst, n = s.first(dst, p)
-		case inFront, inBody:
+		case inHeader, inBody:
 			dst, n = s.resume(dst, p)
 		case lost:
 			n = resync(p, s.side, len(p) == all, &budget)
@@ -78,42 +78,42 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 // valid message, it consumes nothing and the state becomes lost.
 func (s *Scanner) first(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	s.at = 0
-	var f front
-	bad := parseFront(p, s.side, &f)
+	var hdr header
+	bad := parseHeader(p, s.side, &hdr)
 	if bad != ok && bad != short {
 		s.state = lost
 		return dst, 0
 	}
-	n, done, worse := s.walker.start(p, &f)
-	if worse != ok {
+	n, done, walkFault := s.walker.start(p, &hdr)
+	if walkFault != ok {
 		s.state = lost
 		return dst, 0
 	}
-	var event []byte
+	var topic []byte
 	if bad == ok {
-		event = s.enter(p, &f)
+		topic = s.enter(p, &hdr)
 	} else {
 		s.unnamed(p[0])
-		if !s.frozen {
-			s.carry = append(s.carry[:0], p[:min(n, maxFront)]...)
+		if !s.rescanning {
+			s.carry = append(s.carry[:0], p[:min(n, maxHeader)]...)
 		}
 	}
-	return s.span(dst, n, done, event), n
+	return s.span(dst, n, done, topic), n
 }
 
 // resume continues a message that began in an earlier segment.
 func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	n, done, bad := s.walker.walk(p)
-	if bad == ok && s.state == inFront {
-		s.carry = append(s.carry, p[:min(n, maxFront-len(s.carry))]...)
-		var f front
-		switch bad = parseFront(s.carry, s.side, &f); bad {
+	if bad == ok && s.state == inHeader {
+		s.carry = append(s.carry, p[:min(n, maxHeader-len(s.carry))]...)
+		var hdr header
+		switch bad = parseHeader(s.carry, s.side, &hdr); bad {
 		case ok:
 			// The topic is copied, because the next message in the segment can overwrite carry.
-			if event := s.enter(s.carry, &f); !bytes.Equal(event, s.event) {
-				s.event = bytes.Clone(event)
+			if topic := s.enter(s.carry, &hdr); !bytes.Equal(topic, s.topic) {
+				s.topic = bytes.Clone(topic)
 			}
-			dst = s.span(dst, n, done, s.event)
+			dst = s.span(dst, n, done, s.topic)
 			dst[len(dst)-1].Front = parsers.FrontResumed
 			return dst, n
 		case short:
@@ -130,30 +130,30 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 
 // unnamed starts a message whose header is incomplete, with a provisional name from its first byte.
 func (s *Scanner) unnamed(first byte) {
-	s.state = inFront
-	s.name = plain(first)
+	s.state = inHeader
+	s.name = replyName(first)
 	s.key = parsers.MessageKey(s.protocol, uint8(s.name), nil, 0)
 	s.body = 1 << 30 // The body starts in a later span.
 	s.hole = hole{}
 }
 
 // enter starts the message with header hdr and returns its topic. b holds the message's bytes so far.
-func (s *Scanner) enter(b []byte, f *front) []byte {
+func (s *Scanner) enter(b []byte, hdr *header) []byte {
 	s.state = inBody
-	s.name = f.name
-	s.side = f.side
-	s.body = f.body
-	s.hole = f.hole
-	event := b[f.event:min(f.event+f.eventLen, len(b))]
-	s.key = parsers.MessageKey(s.protocol, uint8(f.name), event, f.eventLen)
-	if len(event) < f.eventLen || len(event) == 0 || len(event) > parsers.MaxKeyEvent {
+	s.name = hdr.name
+	s.side = hdr.side
+	s.body = hdr.body
+	s.hole = hdr.hole
+	topic := b[hdr.topic:min(hdr.topic+hdr.topicLen, len(b))]
+	s.key = parsers.MessageKey(s.protocol, uint8(hdr.name), topic, hdr.topicLen)
+	if len(topic) < hdr.topicLen || len(topic) == 0 || len(topic) > parsers.MaxKeyEvent {
 		return nil
 	}
-	return event
+	return topic
 }
 
 // span appends a span for the next n bytes of the message. done is true if they end it.
-func (s *Scanner) span(dst []parsers.Span, n int, done bool, event []byte) []parsers.Span {
+func (s *Scanner) span(dst []parsers.Span, n int, done bool, topic []byte) []parsers.Span {
 	dst = append(dst, parsers.Span{})
 	sp := &dst[len(dst)-1] // Filled in place, because a Span is expensive to copy.
 	sp.Len = n
@@ -161,8 +161,8 @@ func (s *Scanner) span(dst []parsers.Span, n int, done bool, event []byte) []par
 	sp.Protocol = s.protocol
 	sp.Name = uint8(s.name)
 	sp.Class = classes[s.name]
-	sp.Event = event
-	if s.state == inFront && !done {
+	sp.Event = topic
+	if s.state == inHeader && !done {
 		sp.Front = parsers.FrontCut
 	}
 	sp.Key = s.key

@@ -34,7 +34,7 @@ func TestClasses(t *testing.T) {
 	}
 }
 
-// TestSides holds that what an array is depends on who sends it.
+// TestSides checks that the flow's sender decides whether an array is a command or a reply.
 func TestSides(t *testing.T) {
 	for _, tt := range []struct {
 		first, text string
@@ -134,14 +134,14 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no message is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next message is found.
 func TestGarbage(t *testing.T) {
 	good := arrayOf("message", "a:b", "good")
 	suite.Garbage(t, newScanner, good, "a:b", map[string][]string{
-		"own segment":       {good, "*1\r\nx", good},
-		"same segment":      {good, "*1\r\nx\r\n" + good},
-		"after a cut front": {good[:3], "\x00\x01", good},
-		"string too short":  {good[:35], "d\r\n" + good},
+		"own segment":        {good, "*1\r\nx", good},
+		"same segment":       {good, "*1\r\nx\r\n" + good},
+		"after a cut header": {good[:3], "\x00\x01", good},
+		"string too short":   {good[:35], "d\r\n" + good},
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws messages that one side sends.
+// genStream generates messages that one side sends.
 func genStream(t *rapid.T) (list []string) {
 	from := rapid.SampledFrom([]side{client, server}).Draw(t, "side")
 	list = append(list, map[side]string{client: arrayOf("HELLO", "3"), server: "+OK\r\n"}[from])
@@ -34,12 +34,11 @@ func genStream(t *rapid.T) (list []string) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	evidence := func(s parsers.Scanner, m string) bool {
 		return (!inline(m[0]) || s.(*Scanner).side != server) && !strings.Contains(m, "json.x")

@@ -5,14 +5,14 @@ import "bytes"
 // stream checks whether an aggregate is the reply to an XREAD, and if so sets its name and topic. Such a reply has
 // a stream key and an array of entries, each of which is an ID and an array of fields. pairs is true for RESP2,
 // which wraps each key and its entries in a two-element array. left is the aggregate's number of elements.
-func (f *front) stream(b []byte, at, left int, pairs bool) fault {
+func (hdr *header) stream(b []byte, at, left int, pairs bool) fault {
 	if left < 1 {
 		return ok
 	}
 	n := 0
 	if pairs {
 		if at, n = array(b, at); n != 2 {
-			return f.unless(at)
+			return hdr.shortIfCut(at)
 		}
 		left++
 	}
@@ -26,18 +26,18 @@ func (f *front) stream(b []byte, at, left int, pairs bool) fault {
 	if bad != ok {
 		return bad
 	}
-	if keyEnd > maxFront-maxID {
+	if keyEnd > maxHeader-maxID {
 		return ok
 	}
 	if len(b) < keyEnd {
 		return short
 	}
 	if at, n = array(b, keyEnd); n < 1 {
-		return f.unless(at)
+		return hdr.shortIfCut(at)
 	}
 	left += n
 	if at, n = array(b, at); n != 2 {
-		return f.unless(at)
+		return hdr.shortIfCut(at)
 	}
 	if at >= len(b) {
 		return short
@@ -61,17 +61,17 @@ func (f *front) stream(b []byte, at, left int, pairs bool) fault {
 	if !ends(b, keyEnd) || !ends(b, next) {
 		return faultEnd
 	}
-	f.to, f.left, f.proofs = next, left-2, 2 // The key and the ID have been consumed.
-	f.name = Stream
-	f.body = at
-	return f.about(b, key)
+	hdr.to, hdr.left, hdr.validStrings = next, left-2, 2 // The key and the ID have been consumed.
+	hdr.name = Stream
+	hdr.body = at
+	return hdr.setTopic(b, key)
 }
 
 // maxID is enough bytes for an entry's ID, its length prefix and the array headers before it.
 const maxID = 96
 
 // shortIfCut returns short if at is negative, which is how array reports truncated input. Otherwise it returns ok.
-func (f *front) unless(at int) fault {
+func (hdr *header) shortIfCut(at int) fault {
 	if at < 0 {
 		return short
 	}
@@ -98,31 +98,31 @@ func array(b []byte, at int) (next, n int) {
 }
 
 // An extent is the position of a string in the message.
-type span struct{ off, len int }
+type extent struct{ off, len int }
 
 // text reads the header of the bulk string at b[at:]. It returns the string's position and the offset of the next
 // element. A header that might extend beyond maxHeader is an error.
-func text(b []byte, at int) (s span, next int, bad fault) {
+func text(b []byte, at int) (s extent, next int, bad fault) {
 	switch {
 	case far(at):
-		return span{}, 0, faultLength
+		return extent{}, 0, faultLength
 	case at >= len(b):
-		return span{}, 0, short
+		return extent{}, 0, short
 	case b[at] != '$':
-		return span{}, 0, faultType
+		return extent{}, 0, faultType
 	case len(b)-at > 3 && b[at+1]-'0' <= 9 && b[at+2] == '\r' && b[at+3] == '\n': // the common case
 		n := int(b[at+1] - '0')
-		return span{at + 4, n}, at + 4 + n + 2, ok
+		return extent{at + 4, n}, at + 4 + n + 2, ok
 	}
 	h, n, bad := element(b[at:])
 	if bad != ok {
-		return span{}, 0, bad
+		return extent{}, 0, bad
 	}
 	if h.kind != kindBulk {
-		return span{}, 0, faultType // null
+		return extent{}, 0, faultType // null
 	}
-	return span{at + n, h.n}, at + n + h.n + 2, ok
+	return extent{at + n, h.n}, at + n + h.n + 2, ok
 }
 
 // far reports whether an element header at this offset might extend beyond the maxHeader bytes that are examined.
-func far(at int) bool { return at > maxFront-maxHead }
+func far(at int) bool { return at > maxHeader-maxElementHeader }

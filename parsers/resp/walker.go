@@ -9,34 +9,34 @@ const (
 	maxCount = 1 << 26
 	// maxElementHeader is the longest element header that must be buffered: a type byte, a length or number, and
 	// CR LF.
-	maxHead = 40
+	maxElementHeader = 40
 )
 
 // A walker finds the end of a value incrementally, across segments. It needs no stack for nested aggregates,
 // because it only counts the values that remain.
 type walker struct {
-	left int           // values still to come
-	skip int           // bytes of the current string that remain, including its CR LF
-	line bool          // inside a line that runs to the next line feed
-	lax  bool          // the line is an inline command, so the carriage return is optional
-	cr   bool          // the line's last byte so far was a carriage return
-	n    uint8         // bytes in head
-	head [maxHead]byte // buffers an element header that is split across segments
+	left int                    // values still to come
+	skip int                    // bytes of the current string that remain, including its CR LF
+	line bool                   // inside a line that runs to the next line feed
+	lax  bool                   // the line is an inline command, so the carriage return is optional
+	cr   bool                   // the line's last byte so far was a carriage return
+	n    uint8                  // bytes in head
+	head [maxElementHeader]byte // buffers an element header that is split across segments
 
-	proofs int // bulk strings whose CR LF was where their length said
+	validStrings int // bulk strings whose CR LF was where their length said
 }
 
 // start begins walking the value or inline command at the start of p. It skips the elements that hdr has already
 // validated. The results are those of walk.
-func (w *walker) start(p []byte, f *front) (n int, done bool, bad fault) {
+func (w *walker) start(p []byte, hdr *header) (n int, done bool, bad fault) {
 	w.skip, w.n = 0, 0
-	if f.to > 0 {
-		w.left, w.proofs = f.left, f.proofs
+	if hdr.to > 0 {
+		w.left, w.validStrings = hdr.left, hdr.validStrings
 		w.line, w.lax = false, false
-		n, done, bad = w.walk(p[f.to:])
-		return f.to + n, done, bad
+		n, done, bad = w.walk(p[hdr.to:])
+		return hdr.to + n, done, bad
 	}
-	w.left, w.proofs = 1, 0
+	w.left, w.validStrings = 1, 0
 	w.lax = inline(p[0])
 	w.line, w.cr = w.lax, false
 	return w.walk(p)
@@ -69,7 +69,7 @@ func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 			if p[at-1] != '\n' || k > 1 && p[at-2] != '\r' {
 				return 0, false, faultEnd
 			}
-			w.proofs++
+			w.validStrings++
 		case w.left == 0:
 			return at, true, ok
 		case at == len(p):
@@ -115,7 +115,7 @@ func (w *walker) walk(p []byte) (n int, done bool, bad fault) {
 }
 
 // take updates the walker's state for the element header h.
-func (w *walker) take(h head) {
+func (w *walker) take(h elementHeader) {
 	switch h.kind {
 	case kindLine:
 		w.line, w.cr = true, false
@@ -158,16 +158,16 @@ const (
 )
 
 // An elementHeader is the parsed start of a value.
-type head struct {
+type elementHeader struct {
 	kind kind
 	n    int // the length of a string, or the number of elements in an aggregate
 }
 
 // element parses the header of a value and returns its size. The header is a type byte, usually followed by a
 // number and CR LF.
-func element(p []byte) (h head, n int, bad fault) {
+func element(p []byte) (h elementHeader, n int, bad fault) {
 	if len(p) == 0 {
-		return head{}, 0, short
+		return elementHeader{}, 0, short
 	}
 	if c := p[0]; (c == '$' || c == '*') && len(p) > 3 && p[1]-'0' <= 9 { // the common case
 		v, at := int(p[1]-'0'), 2
@@ -177,28 +177,28 @@ func element(p []byte) (h head, n int, bad fault) {
 		}
 		if at+1 < len(p) && p[at] == '\r' && p[at+1] == '\n' {
 			if c == '$' {
-				return head{kindBulk, v}, at + 2, ok
+				return elementHeader{kindBulk, v}, at + 2, ok
 			}
-			return head{kindAggregate, v}, at + 2, ok
+			return elementHeader{kindAggregate, v}, at + 2, ok
 		}
 	}
 	switch p[0] {
 	case '+', '-', '(':
-		return head{kind: kindLine}, 1, ok
+		return elementHeader{kind: kindLine}, 1, ok
 	case '$', '!', '=', '*', '>', '~', '%', '|':
 	case ':', ',', '#', '_':
-		end := bytes.IndexByte(p[:min(len(p), maxHead)], '\n')
+		end := bytes.IndexByte(p[:min(len(p), maxElementHeader)], '\n')
 		switch {
-		case end < 0 && len(p) >= maxHead:
-			return head{}, 0, faultNumber
+		case end < 0 && len(p) >= maxElementHeader:
+			return elementHeader{}, 0, faultNumber
 		case !scalar(p[0], p[1:], end-1):
-			return head{}, 0, faultNumber
+			return elementHeader{}, 0, faultNumber
 		case end < 0:
-			return head{}, 0, short
+			return elementHeader{}, 0, short
 		}
-		return head{}, end + 1, ok
+		return elementHeader{}, end + 1, ok
 	default:
-		return head{}, 0, faultType
+		return elementHeader{}, 0, faultType
 	}
 	at := 1
 	negative := len(p) > 1 && p[1] == '-'
@@ -209,41 +209,41 @@ func element(p []byte) (h head, n int, bad fault) {
 	from := at
 	for ; at < len(p) && p[at]-'0' <= 9; at++ {
 		if v = min(v, maxBulk/10+1)*10 + int(p[at]-'0'); v > maxBulk { // min prevents overflow of a 32-bit int.
-			return head{}, 0, faultLength
+			return elementHeader{}, 0, faultLength
 		}
 		if at-from > 10 {
-			return head{}, 0, faultNumber
+			return elementHeader{}, 0, faultNumber
 		}
 	}
 	switch {
 	case at == len(p):
-		return head{}, 0, short
+		return elementHeader{}, 0, short
 	case p[at] != '\r' || at == from:
-		return head{}, 0, faultNumber
+		return elementHeader{}, 0, faultNumber
 	case at+1 == len(p):
-		return head{}, 0, short
+		return elementHeader{}, 0, short
 	case p[at+1] != '\n':
-		return head{}, 0, faultLine
+		return elementHeader{}, 0, faultLine
 	case negative && (v != 1 || p[0] != '$' && p[0] != '*'):
-		return head{}, 0, faultLength
+		return elementHeader{}, 0, faultLength
 	case negative:
-		return head{}, at + 2, ok // RESP2's null
+		return elementHeader{}, at + 2, ok // RESP2's null
 	}
 	n = at + 2
 	switch p[0] {
 	case '$', '!', '=':
-		return head{kindBulk, v}, n, ok
+		return elementHeader{kindBulk, v}, n, ok
 	}
 	if v > maxCount {
-		return head{}, 0, faultLength
+		return elementHeader{}, 0, faultLength
 	}
 	switch p[0] {
 	case '%':
-		return head{kindAggregate, 2 * v}, n, ok
+		return elementHeader{kindAggregate, 2 * v}, n, ok
 	case '|':
-		return head{kindAttribute, 2 * v}, n, ok
+		return elementHeader{kindAttribute, 2 * v}, n, ok
 	}
-	return head{kindAggregate, v}, n, ok
+	return elementHeader{kindAggregate, v}, n, ok
 }
 
 // scalar reports whether b is valid content for the type byte kind. end is the offset of the line feed in b, or

@@ -11,13 +11,13 @@ import (
 	"sheaf/parsers/stomp"
 )
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for STOMP.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for STOMP.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, builtin.Registry(), "stomp", "stomp")
 }
 
-// TestCaptures counts frames. The capture's one message is there as the SEND and
-// as the MESSAGE, in lower case, that it becomes.
+// TestCaptures counts frames. The capture's one message appears twice: as a SEND, and as the resulting MESSAGE in
+// lower case.
 func TestCaptures(t *testing.T) {
 	reg := builtin.Registry()
 	id, _ := reg.Lookup("stomp")

@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in arbitrary pieces, some lost, some twice.
+// FuzzScanner scans arbitrary bytes in arbitrary segments, with losses and retransmissions.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add([]byte(m.text+"SEND\ndestination:a\n\nbody\x00"), []byte{3, 0, 9, 1, 200})
@@ -18,7 +18,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.text+m.text, uint16(3))
@@ -28,22 +28,21 @@ func FuzzSplit(f *testing.F) {
 		i := min(int(at), len(b))
 		if rest := strings.TrimLeft(b[i:], "\r\n"); len(rest) < len(b[i:]) && i > 0 {
 			scanAll(t, newScanner(), b)
-			return // line ends that begin a segment are a heart-beat, elsewhere not
+			return // Line endings are a heart-beat only at the start of a segment, so splitting changes them.
 		}
 		suite.FuzzSplit(t, newScanner, atBoundary, b, at)
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that fields lie
-// within their message.
+// FuzzParse checks that Parse and the scanner agree on lengths and that fields lie within their message.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add([]byte(m.text))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var fr front
-		bad := parseFront(b, &fr)
-		if bad == short && len(b) >= maxFront {
+		var hdr header
+		bad := parseHeader(b, &hdr)
+		if bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
 		m, n, err := Parse(b)
@@ -51,8 +50,8 @@ func FuzzParse(f *testing.F) {
 			parsertest.Typed(t, err)
 			return
 		}
-		if n != m.Length || n > len(b) || m.Name != HeartBeat && (bad != ok || fr.size() > n) {
-			t.Fatalf("n %d, front %d, message %+v", n, fr.size(), m)
+		if n != m.Length || n > len(b) || m.Name != HeartBeat && (bad != ok || hdr.size() > n) {
+			t.Fatalf("n %d, header %d, message %+v", n, hdr.size(), m)
 		}
 		for _, field := range m.Fields {
 			if field.Off < 4 || field.Len < 0 || field.Off+field.Len > n {

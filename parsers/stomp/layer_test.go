@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/stomp"
 )
 
-// Any gopacket program can show STOMP once its port has been named.
+// Any gopacket program can show STOMP once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(61613, stomp.LayerTypeSTOMP)
 

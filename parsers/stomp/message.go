@@ -56,23 +56,23 @@ func Parse(b []byte) (Message, int, error) {
 	if n := lineEnds(b); n > 0 {
 		return Message{Name: HeartBeat, Length: n}, n, nil
 	}
-	var f front
-	if bad := parseFront(b, &f); bad != ok {
-		return Message{}, 0, bad.err(f.name, f.body)
+	var hdr header
+	if bad := parseHeader(b, &hdr); bad != ok {
+		return Message{}, 0, bad.err(hdr.name, hdr.body)
 	}
-	size := f.size()
+	size := hdr.size()
 	if size == 0 {
-		size = f.body + bytes.IndexByte(b[f.body:], 0) + 1
+		size = hdr.body + bytes.IndexByte(b[hdr.body:], 0) + 1
 	}
 	switch {
-	case size == f.body || size > len(b):
+	case size == hdr.body || size > len(b):
 		return Message{}, 0, parsers.ErrCut
 	case b[size-1] != 0:
-		return Message{}, 0, faultEnd.err(f.name, size-1)
+		return Message{}, 0, faultEnd.err(hdr.name, size-1)
 	}
-	m := Message{Name: f.name}
+	m := Message{Name: hdr.name}
 	at := bytes.IndexByte(b, '\n') + 1
-	for range f.count {
+	for range hdr.count {
 		end := at + bytes.IndexByte(b[at:], '\n')
 		line := bytes.TrimSuffix(b[at:end], []byte("\r"))
 		colon := bytes.IndexByte(line, ':')
@@ -80,7 +80,7 @@ func Parse(b []byte) (Message, int, error) {
 			Field{FieldHeaderValue, at + colon + 1, len(line) - colon - 1})
 		at = end + 1
 	}
-	m.Fields = append(m.Fields, Field{FieldBody, f.body, size - 1 - f.body})
+	m.Fields = append(m.Fields, Field{FieldBody, hdr.body, size - 1 - hdr.body})
 	m.Length = size + lineEnds(b[size:])
 	return m, m.Length, nil
 }

@@ -75,7 +75,7 @@ func TestParse(t *testing.T) {
 				t.Errorf("Length %d, want %d", m.Length, len(tt.text))
 			}
 			parsertest.CutShort(t, Parse, tt.text[:strings.LastIndexByte(tt.text, 0)+1])
-			// The spans of two in a row are those of one.
+			// The same message twice in a segment gives the same span twice.
 			suite.Shows(t, newScanner(), tt.span+"\n"+tt.span+"\n", tt.text+tt.text)
 		})
 	}

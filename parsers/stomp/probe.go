@@ -26,7 +26,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case !c.good:
 		return parsers.None
-	case c.proven:
+	case c.conclusive:
 		return parsers.Strong
 	}
 	return parsers.Weak
@@ -40,7 +40,7 @@ func resync(p []byte, begin bool, budget *int) int {
 			if *budget <= 0 {
 				break
 			}
-			if c := weigh(p[i:], budget); c.good && (i == 0 || c.proven || c.beats) {
+			if c := weigh(p[i:], budget); c.good && (i == 0 || c.conclusive || c.beats) {
 				return i
 			}
 		}
@@ -58,9 +58,9 @@ func resync(p []byte, begin bool, budget *int) int {
 
 // A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
-	good   bool // no invalid frame was found
-	proven bool // some frame cannot be mistaken for another protocol
-	beats  bool // the input consists only of heart-beats
+	good       bool // no invalid frame was found
+	conclusive bool // some frame cannot be mistaken for another protocol
+	beats      bool // the input consists only of heart-beats
 }
 
 func weigh(b []byte, budget *int) (c chain) {
@@ -72,8 +72,8 @@ func weigh(b []byte, budget *int) (c chain) {
 			continue
 		}
 		*budget--
-		var f front
-		switch bad := parseFront(b, &f); bad {
+		var hdr header
+		switch bad := parseHeader(b, &hdr); bad {
 		case ok:
 		case short:
 			*budget -= len(b) >> costShift
@@ -82,24 +82,24 @@ func weigh(b []byte, budget *int) (c chain) {
 		default:
 			return chain{}
 		}
-		*budget -= f.body >> costShift
-		if f.length > maxGuess {
+		*budget -= hdr.body >> costShift
+		if hdr.length > maxGuess {
 			return chain{}
 		}
-		typical := f.typical(b)
-		size := f.size()
+		typical := hdr.typical(b)
+		size := hdr.size()
 		if size == 0 {
-			size = f.body + bytes.IndexByte(b[f.body:], 0) + 1
+			size = hdr.body + bytes.IndexByte(b[hdr.body:], 0) + 1
 		}
 		c.good = true
-		if size == f.body || size > len(b) { // The frame continues beyond the input.
-			c.proven = c.proven || typical && !f.lower
+		if size == hdr.body || size > len(b) { // The frame continues beyond the input.
+			c.conclusive = c.conclusive || typical && !hdr.lower
 			return c
 		}
 		if b[size-1] != 0 {
 			return chain{}
 		}
-		c.proven = c.proven || typical || f.count > 0 && !f.lower
+		c.conclusive = c.conclusive || typical || hdr.count > 0 && !hdr.lower
 		b = b[size:]
 	}
 	return c
@@ -107,17 +107,17 @@ func weigh(b []byte, budget *int) (c chain) {
 
 // typical reports whether a frame has headers that are characteristic of its STOMP command, and that similar text
 // protocols lack.
-func (f *front) typical(b []byte) bool {
-	has := func(name string) bool { return bytes.Contains(b[:f.body], []byte("\n"+name+":")) }
-	switch f.name {
+func (hdr *header) typical(b []byte) bool {
+	has := func(name string) bool { return bytes.Contains(b[:hdr.body], []byte("\n"+name+":")) }
+	switch hdr.name {
 	case CONNECT, STOMP:
 		return has("accept-version") || has("login") || has("heart-beat")
 	case CONNECTED:
 		return has("version") || has("session") || has("heart-beat")
 	case MESSAGE:
-		return f.event.len > 0 && has("message-id")
+		return hdr.topic.len > 0 && has("message-id")
 	case SEND, SUBSCRIBE:
-		return f.event.len > 0
+		return hdr.topic.len > 0
 	case ACK, NACK:
 		return has("id") || has("message-id")
 	case RECEIPT:

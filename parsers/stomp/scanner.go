@@ -12,7 +12,7 @@ type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a frame boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner {
-	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
+	return parsers.NewCutter[framer](id, maxHeader, resyncBudget)
 }
 
 // A framer implements parsers.Framer for STOMP. It always leaves the end of a frame to Rest, because the span also
@@ -32,10 +32,10 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 		whole.Len, whole.Body = n, n
 		return parsers.Complete
 	}
-	f := front{span: whole}
-	bad := parseFront(b, &f)
-	whole.Name = uint8(f.name)
-	whole.Class = classes[f.name]
+	hdr := header{span: whole}
+	bad := parseHeader(b, &hdr)
+	whole.Name = uint8(hdr.name)
+	whole.Class = classes[hdr.name]
 	switch bad {
 	case ok:
 	case short:
@@ -43,12 +43,12 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 	default:
 		return parsers.Invalid
 	}
-	fr.size, fr.body = f.size(), f.body
-	whole.Body = f.body
-	event := f.event.of(b)
-	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, event, len(event))
-	if len(event) > 0 {
-		whole.Event = event
+	fr.size, fr.body = hdr.size(), hdr.body
+	whole.Body = hdr.body
+	topic := hdr.topic.of(b)
+	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, len(topic))
+	if len(topic) > 0 {
+		whole.Event = topic
 	}
 	return parsers.Complete
 }

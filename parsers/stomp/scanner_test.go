@@ -99,14 +99,14 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no frame is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next frame is found.
 func TestGarbage(t *testing.T) {
 	good := "SEND\ndestination:a\ncontent-length:4\n\ngood\x00"
 	suite.Garbage(t, newScanner, good, "a", map[string][]string{
-		"own segment":       {good, "SEND\nx\n\n\x00", good},
-		"same segment":      {good, "SEND\nx\n\n\x00" + good},
-		"after a cut front": {good[:3], "\x00\x01", good},
-		"body too short":    {good[:39], "d\x00\x00" + good},
+		"own segment":        {good, "SEND\nx\n\n\x00", good},
+		"same segment":       {good, "SEND\nx\n\n\x00" + good},
+		"after a cut header": {good[:3], "\x00\x01", good},
+		"body too short":     {good[:39], "d\x00\x00" + good},
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws frames.
+// genStream generates frames.
 func genStream(t *rapid.T) (list []string) {
 	list = append(list, rapid.SampledFrom([]string{messages[0].text, messages[2].text}).Draw(t, "hello"))
 	for range rapid.IntRange(0, 12).Draw(t, "frames") {
@@ -39,12 +39,11 @@ func genStream(t *rapid.T) (list []string) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first frame after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next frame that starts a segment.
 func TestLoss(t *testing.T) {
 	suite.Loss(t, newScanner, genStream, nil, func(m string, sp parsers.Span) bool {
 		name, _, _, _ := command([]byte(m))

@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	large := data(16000)
 	var bulk [][]byte
@@ -29,7 +29,7 @@ func TestScanDoesNotAllocate(t *testing.T) {
 
 func BenchmarkScan(b *testing.B) { traffic().BenchmarkScan(b, newScanner) }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"ciphertext": string(data(1448)[5:]),

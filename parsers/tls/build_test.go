@@ -18,7 +18,7 @@ func record(name Name, fragment string) []byte {
 	return append(b, fragment...)
 }
 
-// version is a record of another version.
+// version overwrites the minor version of the record b.
 func version(minor byte, b []byte) []byte {
 	b[2] = minor
 	return b

@@ -10,9 +10,8 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// TestCaptures holds in which captures of other projects there is TLS, and that it
-// is found in no other. Both have connections whose beginning was not seen, on ports
-// that say nothing.
+// TestCaptures checks that TLS is found in exactly two of the captures from other projects. Both start in the
+// middle of a connection, on an unknown port.
 func TestCaptures(t *testing.T) {
 	reg := parsers.NewRegistry(tls.Protocol())
 	want := map[string]map[string]int{

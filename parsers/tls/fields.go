@@ -16,15 +16,15 @@ type Dissector struct {
 	// a session. Both are 0 if that input had no complete ticket.
 	Ticket [2]int
 
-	message byte   // the type of the current message
-	left    int    // bytes of the message body that remain
-	ext     int    // bytes of the current extension that remain
-	at      int    // bytes of the message seen so far
-	index   byte   // the number of the message's next span
-	field   field  // the current field, or the last one between fields
-	rest    int    // bytes of the current field that remain
-	number  uint32 // the field's value, for fields of up to four bytes
-	behind  int    // the length of the ticket after its key name
+	message    byte   // the type of the current message
+	left       int    // bytes of the message body that remain
+	ext        int    // bytes of the current extension that remain
+	at         int    // bytes of the message seen so far
+	index      byte   // the number of the message's next span
+	field      field  // the current field, or the last one between fields
+	rest       int    // bytes of the current field that remain
+	number     uint32 // the field's value, for fields of up to four bytes
+	ticketRest int    // the length of the ticket after its key name
 }
 
 // Types of handshake messages.
@@ -65,7 +65,7 @@ const (
 	fieldSharesLen
 	fieldShareHead
 	fieldShare
-	fieldIdentityHead // the lengths of all identities and of the first
+	fieldIdentityHead // the length of the PSK identity list, and of its first identity
 	fieldIdentity     // a PSK identity and its obfuscated ticket age
 	fieldBinderHead
 	fieldBinder
@@ -101,9 +101,9 @@ type step struct {
 }
 
 const (
-	said1  = -1
-	said2  = -2
-	behind = -3 // the rest of the ticket after its key name
+	len8       = -1
+	len16      = -2
+	ticketRest = -3 // the rest of the ticket after its key name
 )
 
 // ticketKeyLen is the length of the key name at the start of a ticket, as RFC 5077 section 4 recommends and
@@ -115,27 +115,27 @@ const ticketKeyLen = 16
 var steps = [numFields]step{
 	fieldVersion:      {fieldRandom, RandomLen},
 	fieldRandom:       {fieldSessionLen, 1},
-	fieldSessionLen:   {fieldSession, said1},
-	fieldSuitesLen:    {fieldSuites, said2},
+	fieldSessionLen:   {fieldSession, len8},
+	fieldSuitesLen:    {fieldSuites, len16},
 	fieldSuites:       {fieldMethodsLen, 1},
-	fieldMethodsLen:   {fieldMethods, said1},
+	fieldMethodsLen:   {fieldMethods, len8},
 	fieldMethods:      {fieldExtsLen, 2},
 	fieldExtsLen:      {fieldExtHead, 4},
 	fieldSharesLen:    {fieldShareHead, 4},
-	fieldShareHead:    {fieldShare, said2},
+	fieldShareHead:    {fieldShare, len16},
 	fieldShare:        {fieldShareHead, 4},
-	fieldIdentityHead: {fieldIdentity, said2},
+	fieldIdentityHead: {fieldIdentity, len16},
 	fieldIdentity:     {fieldBinderHead, 3},
-	fieldBinderHead:   {fieldBinder, said1},
+	fieldBinderHead:   {fieldBinder, len8},
 	fieldAge:          {fieldNonceLen, 1},
-	fieldNonceLen:     {fieldNonce, said1},
+	fieldNonceLen:     {fieldNonce, len8},
 	fieldNonce:        {fieldTicketLen, 2},
-	fieldTicketLen:    {fieldTicketKey, said2},
-	fieldTicketKey:    {fieldTicket, behind},
+	fieldTicketLen:    {fieldTicketKey, len16},
+	fieldTicketKey:    {fieldTicket, ticketRest},
 	fieldCurve:        {fieldPointLen, 1},
-	fieldPointLen:     {fieldPoint, said1},
+	fieldPointLen:     {fieldPoint, len8},
 	fieldPoint:        {fieldScheme, 4},
-	fieldScheme:       {fieldSignature, said2},
+	fieldScheme:       {fieldSignature, len16},
 }
 
 const ageLen = 4 // the obfuscated_ticket_age after a PSK identity, RFC 8446 section 4.2.11
@@ -161,7 +161,7 @@ func (d *Dissector) Cut(id parsers.ProtocolID, b []byte, dst []parsers.Span) []p
 		for _, c := range b[:min(n, 4)] {
 			d.number = d.number<<8 | uint32(c)
 		}
-		d.pass(n)
+		d.advance(n)
 		b = b[n:]
 	}
 	return dst
@@ -184,7 +184,7 @@ func (d *Dissector) span(id parsers.ProtocolID, n int, dst []parsers.Span, first
 }
 
 // advance consumes n bytes of the current field.
-func (d *Dissector) pass(n int) {
+func (d *Dissector) advance(n int) {
 	d.at += n
 	d.rest -= n
 	if d.field != fieldHead {
@@ -219,7 +219,7 @@ func (d *Dissector) next() {
 		s = d.extension()
 	case d.ext > 0 && (s.field == fieldNone || d.field == fieldBinder):
 		s = step{fieldExt, d.ext}
-	case d.ext == 0 && d.field >= fieldExt && d.field <= fieldTicket12: // a HelloRetryRequest has a group without a share
+	case d.ext == 0 && d.field >= fieldExt && d.field <= fieldTicket12: // The extension has ended, even if only after the group, as in a HelloRetryRequest.
 		s = step{fieldExtHead, 4}
 	case s.field == fieldNone:
 		s = step{fieldRest, d.left}
@@ -230,20 +230,20 @@ func (d *Dissector) next() {
 // enter starts the field s, and clamps its size to the rest of the message and of the extension.
 func (d *Dissector) enter(s step) {
 	switch s.bytes {
-	case said1:
+	case len8:
 		s.bytes = int(d.number & 0xff)
-	case said2:
+	case len16:
 		s.bytes = int(d.number & 0xffff)
-	case behind:
-		s.bytes = d.behind
+	case ticketRest:
+		s.bytes = d.ticketRest
 	}
 	switch s.field {
 	case fieldIdentity:
 		s.bytes += ageLen
 	case fieldTicketKey:
-		d.behind = s.bytes
+		d.ticketRest = s.bytes
 		s.bytes = min(s.bytes, ticketKeyLen)
-		d.behind -= s.bytes
+		d.ticketRest -= s.bytes
 	}
 	if d.ext > 0 {
 		s.bytes = min(s.bytes, d.ext)

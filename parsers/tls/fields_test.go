@@ -13,7 +13,7 @@ import (
 	"sheaf/parsers"
 )
 
-// shape tells the lengths of spans, random ones with an r before, messages apart by a bar.
+// shape formats the lengths of spans. An r marks a random span, and a bar separates messages.
 func shape(spans []parsers.Span) string {
 	var out strings.Builder
 	for i, sp := range spans {
@@ -31,17 +31,17 @@ func shape(spans []parsers.Span) string {
 	return out.String()
 }
 
-// msg is a handshake message of a type.
+// msg builds a handshake message of the given type.
 func msg(typ byte, parts ...string) string {
 	body := strings.Join(parts, "")
 	return string([]byte{typ, byte(len(body) >> 16), byte(len(body) >> 8), byte(len(body))}) + body
 }
 
-// list puts the length of some parts, in so many bytes, before them.
+// list joins parts and adds a length prefix of the given number of bytes.
 func list(bytes int, parts ...string) string {
 	body := strings.Join(parts, "")
-	head := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
-	return string(head[4-bytes:]) + body
+	header := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
+	return string(header[4-bytes:]) + body
 }
 
 // ext is an extension.
@@ -51,7 +51,7 @@ func ext(kind uint16, parts ...string) string {
 
 var (
 	x25519 = "\x00\x1d" + list(2, strings.Repeat("s", 32))
-	// The hellos as far as their extensions.
+	// These are the hellos up to their extensions.
 	clientBegin  = "\x03\x03" + random32 + list(1, strings.Repeat("i", 32)) + list(2, "\x13\x01\x13\x02") + list(1, "\x00")
 	serverBegin  = "\x03\x03" + random32 + list(1, strings.Repeat("i", 32)) + "\x13\x01\x00"
 	versions     = ext(43, "\x02\x03\x04")
@@ -60,8 +60,8 @@ var (
 	clientLonger = msg(1, clientBegin, list(2, versions, ext(51, list(2, x25519)), ext(0, "name"), preShared))
 )
 
-// TestCutFields holds how messages are cut, also where they have an end of their own or
-// none that is right: the message behind them is found.
+// TestCutFields checks how handshake messages are split into spans. The next message must be found even if the
+// inner lengths of a message are wrong.
 func TestCutFields(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -103,8 +103,7 @@ func TestCutFields(t *testing.T) {
 	}
 }
 
-// TestCutShortMessages holds that a message which ends anywhere, with whatever it still
-// promises, ends there.
+// TestCutShortMessages checks that a message ends where its header says, even if its fields claim more bytes.
 func TestCutShortMessages(t *testing.T) {
 	for _, whole := range []string{
 		clientLonger,
@@ -124,7 +123,7 @@ func TestCutShortMessages(t *testing.T) {
 	}
 }
 
-// TestCutTicket holds where a ticket is found: where it is there to its end.
+// TestCutTicket checks that a ticket is reported only if the input contains all of it.
 func TestCutTicket(t *testing.T) {
 	at := strings.Index(clientLonger, "tttt")
 	var d Dissector
@@ -151,7 +150,7 @@ func TestCutTicket(t *testing.T) {
 	}
 }
 
-// marked returns messages with their random bytes as 1 and the others as 0.
+// marked returns one byte per input byte: 1 if it is in a random span, and otherwise 0.
 func marked(spans []parsers.Span) (out []byte) {
 	for _, sp := range spans {
 		c := byte(0)
@@ -163,8 +162,8 @@ func marked(spans []parsers.Span) (out []byte) {
 	return out
 }
 
-// TestCutAnySplit holds that the same bytes are random however segments and records
-// divide them, and that At goes on.
+// TestCutAnySplit checks that the same bytes are marked as random however the input is split, and that Span.At is
+// continuous.
 func TestCutAnySplit(t *testing.T) {
 	h := newHandshaker(t)
 	var streams [][]byte
@@ -200,8 +199,8 @@ func TestCutAnySplit(t *testing.T) {
 	})
 }
 
-// FuzzDissector holds that arbitrary bytes are cut to their end, the same however they
-// are divided, and that a message behind them is found once theirs has ended.
+// FuzzDissector checks that spans cover arbitrary bytes, that splitting the input does not change the result, and
+// that a following message is found.
 func FuzzDissector(f *testing.F) {
 	for _, b := range []string{clientLonger, msg(2, serverBegin, list(2, ext(51, x25519))), msg(4, "life", "aged", "\x00", list(2, "t"), "\x00\x00"), msg(12, "\x03\x00\x1d", list(1, "point")), msg(14) + msg(16, list(1, "point"))} {
 		f.Add([]byte(b+endFinished), uint16(50), true)

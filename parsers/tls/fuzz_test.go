@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in pieces that other arbitrary bytes say the
-// lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes in segments of arbitrary lengths. A length of zero simulates a loss, and a
+// segment of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, r := range records {
 		if len(r.bytes) < 1000 {
@@ -17,14 +17,14 @@ func FuzzScanner(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b, lengths []byte) {
 		s := NewScanner(testID)
-		suite.FuzzScan(t, s, b, lengths, func() int { return int(s.have) }, headSize)
+		suite.FuzzScan(t, s, b, lengths, func() int { return int(s.have) }, headerSize)
 		if c := Probe(b); c > 2 {
 			t.Fatalf("confidence %d", c)
 		}
 	})
 }
 
-// FuzzSplit holds that a stream which scans as records does so in pieces.
+// FuzzSplit checks that a stream which scans as whole records gives the same records when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, r := range records {
 		if len(r.bytes) < 1000 {
@@ -36,7 +36,7 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree.
+// FuzzParse checks that Parse and the scanner agree.
 func FuzzParse(f *testing.F) {
 	for _, r := range records {
 		if len(r.bytes) < 1000 {
@@ -44,8 +44,8 @@ func FuzzParse(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_, bad := parseHead(b)
-		if bad == short && len(b) >= headSize {
+		_, bad := parseHeader(b)
+		if bad == short && len(b) >= headerSize {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
 		r, n, err := Parse(b)
@@ -53,7 +53,7 @@ func FuzzParse(f *testing.F) {
 			parsertest.Typed(t, err)
 			return
 		}
-		if bad != ok || n != r.Length || n > len(b) || len(r.Fragment(b)) != n-headSize {
+		if bad != ok || n != r.Length || n > len(b) || len(r.Fragment(b)) != n-headerSize {
 			t.Fatalf("n %d, %+v", n, r)
 		}
 		s := NewScanner(testID)

@@ -19,10 +19,10 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// A handshaker makes real handshakes, with Go's TLS. Ed25519 has signatures of one length.
+// A handshaker runs real handshakes with crypto/tls. It uses Ed25519, whose signatures have a fixed length.
 type handshaker struct {
 	t      *testing.T
-	config *cryptotls.Config // of both ends
+	config *cryptotls.Config // shared by client and server
 }
 
 func newHandshaker(t *testing.T) *handshaker {
@@ -40,11 +40,11 @@ func newHandshaker(t *testing.T) *handshaker {
 	}}
 }
 
-// A kind of handshake. Of its second and third connection the messages are looked at.
+// A kind is a variant of the TLS handshake. The tests examine the messages of its second and third connections.
 type kind struct {
 	name string
 	set  func(client, server *cryptotls.Config)
-	quic bool   // all messages of TLS 1.3, which has them in the clear for QUIC's sake
+	quic bool   // use the QUIC API, which exposes all TLS 1.3 messages unencrypted
 	want string // type of each message, and the lengths of its random fields
 }
 
@@ -146,8 +146,7 @@ server 4: TICKET
 `},
 }
 
-// connections returns the messages of two connections of a kind, the client's and the
-// server's of each.
+// connections runs two connections of a kind, and returns the client's and the server's messages of each.
 func (h *handshaker) connections(k *kind) (messages [2][2][]byte) {
 	h.t.Helper()
 	client, server := h.config.Clone(), h.config.Clone()
@@ -159,14 +158,14 @@ func (h *handshaker) connections(k *kind) (messages [2][2][]byte) {
 		run = h.quic
 		client.MinVersion, server.MinVersion = cryptotls.VersionTLS13, cryptotls.VersionTLS13
 	}
-	run(client, server) // a session to resume
+	run(client, server) // This creates a session to resume.
 	for i := range messages {
 		messages[i] = run(client, server)
 	}
 	return messages
 }
 
-// quic makes a handshake as QUIC has it.
+// quic runs a handshake through the QUIC API and returns the messages of both ends.
 func (h *handshaker) quic(client, server *cryptotls.Config) (messages [2][]byte) {
 	h.t.Helper()
 	ends := [2]*cryptotls.QUICConn{
@@ -205,7 +204,7 @@ func (h *handshaker) quic(client, server *cryptotls.Config) (messages [2][]byte)
 	return messages
 }
 
-// pipe makes a handshake over a pipe, and returns what is in the clear of it.
+// pipe runs a handshake over a pipe and returns its unencrypted messages.
 func (h *handshaker) pipe(client, server *cryptotls.Config) (messages [2][]byte) {
 	h.t.Helper()
 	a, b := net.Pipe()
@@ -232,15 +231,15 @@ func (h *handshaker) pipe(client, server *cryptotls.Config) (messages [2][]byte)
 	_, _ = a.Close(), b.Close()
 	for i, tap := range taps {
 		for b := tap.sent.Bytes(); len(b) > 0 && b[0] == byte(Handshake); {
-			n := headSize + int(binary.BigEndian.Uint16(b[3:]))
-			messages[i] = append(messages[i], b[headSize:n]...)
+			n := headerSize + int(binary.BigEndian.Uint16(b[3:]))
+			messages[i] = append(messages[i], b[headerSize:n]...)
 			b = b[n:]
 		}
 	}
 	return messages
 }
 
-// A tap keeps what is written.
+// A tap records what is written to a connection.
 type tap struct {
 	net.Conn
 	sent bytes.Buffer
@@ -251,10 +250,9 @@ func (t *tap) Write(b []byte) (int, error) {
 	return t.Conn.Write(b)
 }
 
-// isTLS13 says whether a kind is.
 func (k *kind) isTLS13() bool { return !strings.HasPrefix(k.name, "TLS 1.2") }
 
-// cutAll cuts messages that come in pieces.
+// cutAll passes pieces to one Dissector and returns all spans.
 func cutAll(t parsertest.TB, tls13 bool, pieces ...[]byte) (spans []parsers.Span) {
 	t.Helper()
 	d := Dissector{TLS13: tls13}
@@ -275,8 +273,8 @@ func cutAll(t parsertest.TB, tls13 bool, pieces ...[]byte) (spans []parsers.Span
 	return spans
 }
 
-// fields tells of each message which type it is and how long its random fields are. One
-// longer than 64 bytes that is no key share is a ticket.
+// fields formats each message's type and the lengths of its random fields. A field of more than 64 bytes that is
+// not a key share counts as a ticket.
 func fields(spans []parsers.Span, b []byte, from string) string {
 	var out strings.Builder
 	for i, sp := range spans {
@@ -297,9 +295,9 @@ func fields(spans []parsers.Span, b []byte, from string) string {
 	return out.String()
 }
 
-// TestCutHandshakes holds which fields of real handshakes are random: those. What is
-// between them is the same in two connections of a kind and has the same keys, each another
-// one; a random field is not the same.
+// TestCutHandshakes checks which fields of real handshakes are marked as random. Across two connections, the
+// random fields must differ, and the other spans must have the same bytes and keys. Within a connection, each of
+// those has a distinct key.
 func TestCutHandshakes(t *testing.T) {
 	h := newHandshaker(t)
 	for _, k := range kinds {
@@ -328,7 +326,7 @@ func TestCutHandshakes(t *testing.T) {
 				keys[sp.Key] = index
 				n := sp.Len
 				if !sp.Encrypted && n > ticketKeyLen && j+1 < len(spans) && index>>8 == typeNewSessionTicket && spans[j+1].Len > 64 {
-					n -= ticketKeyLen // crypto/tls names no key
+					n -= ticketKeyLen // Tickets from crypto/tls have no key name.
 				}
 				same := bytes.Equal(one[at:at+n], other[at:at+n])
 				if same == sp.Encrypted && !bytes.Equal(one[at:at+sp.Len], retryRandom[:]) {

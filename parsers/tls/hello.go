@@ -13,7 +13,7 @@ const RandomLen = 32
 //
 //	... session id length(1) session id(0..32) suite(2)
 const (
-	randomAt  = headSize + 4 + 2
+	randomAt  = headerSize + 4 + 2
 	sessionAt = randomAt + RandomLen
 
 	clientHelloType, serverHelloType = 1, 2
@@ -63,11 +63,11 @@ func isHello(b []byte, typ byte, least int) bool {
 	if len(b) < sessionAt {
 		return false
 	}
-	h, bad := parseHead(b)
+	h, bad := parseHeader(b)
 	length := int(b[6])<<16 | int(b[7])<<8 | int(b[8])
 	return bad == ok && h.name == Handshake && recordEnd(b) >= sessionAt &&
-		b[headSize] == typ && length >= least && b[9] == major
+		b[headerSize] == typ && length >= least && b[9] == major
 }
 
 // recordEnd returns the total size of the record at the start of b.
-func recordEnd(b []byte) int { return headSize + int(binary.BigEndian.Uint16(b[3:])) }
+func recordEnd(b []byte) int { return headerSize + int(binary.BigEndian.Uint16(b[3:])) }

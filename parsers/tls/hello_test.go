@@ -9,7 +9,8 @@ import (
 
 const suiteNumber = 0x1302
 
-// helloOf is a hello of a type, with a random, a session id and what follows it.
+// helloOf builds a record with a hello of type typ. session is the length of its session ID, and tail follows
+// that.
 func helloOf(typ byte, random string, session int, tail string) []byte {
 	body := "\x03\x03" + random + string(rune(session)) + string(bytes.Repeat([]byte{'s'}, session)) + tail
 	n := len(body)
@@ -27,8 +28,8 @@ func TestHelloRetryRandomIsSHA256(t *testing.T) {
 	}
 }
 
-// random32 is a random that no other has.
-var random32 = string(data(RandomLen)[headSize:])
+// random32 is an arbitrary, fixed hello random.
+var random32 = string(data(RandomLen)[headerSize:])
 
 func TestClientRandom(t *testing.T) {
 	hello := helloOf(1, random32, 32, clientTail)
@@ -105,8 +106,8 @@ func TestHelloRetryRequest(t *testing.T) {
 	}
 }
 
-// FuzzHello holds that a hello is read from its first bytes as from all of them, and that
-// what is read stands in it.
+// FuzzHello checks that a sufficient prefix of a hello gives the same result as all of it, and that the returned
+// random occurs in the input.
 func FuzzHello(f *testing.F) {
 	f.Add(helloOf(1, random32, 32, clientTail), 43)
 	f.Add(helloOf(2, random32, 32, serverTail), 78)

@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/tls"
 )
 
-// Any gopacket program can show TLS records once their port has been named.
+// Any gopacket program can show TLS records once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(8883, tls.LayerTypeTLS)
 

@@ -18,7 +18,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case c.whole == 0 && !c.open, len(payload) < 3:
 		return parsers.None
-	case c.sure(payload):
+	case c.conclusive(payload):
 		return parsers.Strong
 	}
 	return parsers.Weak
@@ -34,7 +34,7 @@ type chain struct {
 // follow parses consecutive record headers. It returns the zero chain if one is invalid.
 func follow(b []byte) (c chain) {
 	for c.whole < maxChain {
-		h, bad := parseHead(b)
+		h, bad := parseHeader(b)
 		if bad == short { // The available bytes are valid so far.
 			c.open = len(b) > 2
 			c.exact = len(b) == 0
@@ -43,18 +43,18 @@ func follow(b []byte) (c chain) {
 		if bad != ok {
 			return chain{}
 		}
-		if headSize+h.size > len(b) {
+		if headerSize+h.size > len(b) {
 			c.open = true
 			return c
 		}
 		c.whole++
-		b = b[headSize+h.size:]
+		b = b[headerSize+h.size:]
 	}
 	return c
 }
 
 // conclusive reports whether the bytes cannot be mistaken for another protocol.
-func (c *chain) sure(b []byte) bool {
+func (c *chain) conclusive(b []byte) bool {
 	switch {
 	case c.whole > 1, c.whole == 1 && (c.open || c.exact):
 		return true
@@ -67,7 +67,7 @@ func (c *chain) sure(b []byte) bool {
 func hello(b []byte) bool {
 	const (
 		clientHello, serverHello = 1, 2
-		size                     = headSize + 6
+		size                     = headerSize + 6
 	)
 	return len(b) >= size && Name(b[0]) == Handshake && (b[5] == clientHello || b[5] == serverHello) &&
 		b[6] == 0 && b[9] == major && b[10] <= maxMinor
@@ -77,13 +77,13 @@ func hello(b []byte) bool {
 // TLS, so a single header is enough at the start of p, or if it is application data of the flow's version. Any
 // other record must be followed by another header or by the end of p.
 func resync(p []byte, minor byte) int {
-	for i := 0; i+headSize <= len(p); i++ {
+	for i := 0; i+headerSize <= len(p); i++ {
 		j := bytes.IndexByte(p[i+1:], major) // The content type is the byte before the major version.
 		if j < 0 {
 			break
 		}
 		i += j
-		h, bad := parseHead(p[i:])
+		h, bad := parseHeader(p[i:])
 		if bad != ok {
 			continue
 		}

@@ -35,15 +35,14 @@ func TestProbe(t *testing.T) {
 	}.Check(t, Probe)
 }
 
-// TestProbeRandom holds that not even bytes which begin like a record are taken for
-// TLS where that is all.
+// TestProbeRandom checks that one valid record header followed by random bytes is not rated Strong.
 func TestProbeRandom(t *testing.T) {
 	parsertest.ProbeRandom(t, 500_000, Probe, func(_ int, b []byte) {
 		b[0] = b[0]%5 + 20
 		b[1] = major
 		b[2] = b[2]%4 + 1
 		if b[3] == 0 && int(b[4]) <= len(b) {
-			b[3] = 1 // else it ends where the bytes do, or another follows
+			b[3] = 1 // Make the record longer than the input, so that its end adds no evidence.
 		}
 	})
 }

@@ -4,10 +4,10 @@ package tls
 //
 //	type(1) version(2) length(2) fragment(length)
 const (
-	headSize = 5
+	headerSize = 5
 
 	// HeadLen is the length of a record header, in bytes (RFC 8446 section 5.1).
-	HeadLen = headSize
+	HeadLen = headerSize
 
 	// maxFragment is the largest fragment, bytes (RFC 8446 section 5.2).
 	maxFragment = 1<<14 + 256
@@ -17,7 +17,7 @@ const (
 )
 
 // A header is a parsed record header.
-type head struct {
+type header struct {
 	name  Name // set as soon as the first byte is available
 	minor byte
 	size  int // bytes of the fragment
@@ -25,7 +25,7 @@ type head struct {
 
 // parseHeader parses a record header. It returns short if it needs more bytes; headerSize bytes are always enough.
 // An invalid byte is reported even if the header is incomplete.
-func parseHead(b []byte) (h head, bad fault) {
+func parseHeader(b []byte) (h header, bad fault) {
 	if len(b) == 0 {
 		return h, short
 	}
@@ -44,7 +44,7 @@ func parseHead(b []byte) (h head, bad fault) {
 	if len(b) > 3 && b[3] > maxFragment>>8 {
 		return h, faultLarge
 	}
-	if len(b) < headSize {
+	if len(b) < headerSize {
 		return h, short
 	}
 	h.size = int(b[3])<<8 | int(b[4])
@@ -56,7 +56,7 @@ func parseHead(b []byte) (h head, bad fault) {
 
 // fits checks the fragment's length against its content type. Only application data may be empty (RFC 8446 section
 // 5.1).
-func (h *head) fits() fault {
+func (h *header) fits() fault {
 	good := true
 	switch h.name {
 	case ChangeCipherSpec:
@@ -88,18 +88,18 @@ type Record struct {
 }
 
 // Fragment returns the record's content, borrowed from the bytes that r was parsed from.
-func (r Record) Fragment(record []byte) []byte { return record[headSize:r.Length] }
+func (r Record) Fragment(record []byte) []byte { return record[headerSize:r.Length] }
 
 // Parse parses the record at the start of b and returns its size. The error is parsers.ErrCut if b ends too early,
 // and otherwise a *parsers.Error.
 func Parse(b []byte) (Record, int, error) {
-	h, bad := parseHead(b)
-	if bad == ok && headSize+h.size > len(b) {
+	h, bad := parseHeader(b)
+	if bad == ok && headerSize+h.size > len(b) {
 		bad = short
 	}
 	if bad != ok {
 		return Record{}, 0, bad.err()
 	}
-	r := Record{Name: h.name, Version: major<<8 | uint16(h.minor), Length: headSize + h.size}
+	r := Record{Name: h.name, Version: major<<8 | uint16(h.minor), Length: headerSize + h.size}
 	return r, r.Length, nil
 }

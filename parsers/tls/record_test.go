@@ -41,7 +41,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestMalformed holds that what is wrong is seen as soon as it is there.
+// TestMalformed checks that an invalid header is rejected at its first invalid byte.
 func TestMalformed(t *testing.T) {
 	for _, tt := range []struct {
 		name, bytes string

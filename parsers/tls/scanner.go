@@ -6,10 +6,10 @@ import "sheaf/parsers"
 type state uint8
 
 const (
-	boundary state = iota // The next byte starts a record.
-	inHead                // inside a record header
-	inside                // inside a record's fragment
-	lost                  // The position is unknown, so the scanner must resynchronise.
+	boundary   state = iota // The next byte starts a record.
+	inHeader                // inside a record header
+	inFragment              // inside a record's fragment
+	lost                    // The position is unknown, so the scanner must resynchronise.
 )
 
 // usualMinor is the second byte of the version that TLS 1.2 and 1.3 write.
@@ -18,17 +18,17 @@ const usualMinor = 3
 // A Scanner finds TLS records in one flow. It implements parsers.Scanner, and buffers only a record header that is
 // split across segments.
 type Scanner struct {
-	protocol parsers.ProtocolID
-	state    state
-	changed  bool // a ChangeCipherSpec was seen, so all later records are encrypted
-	minor    byte // the minor version of the last record
+	protocol  parsers.ProtocolID
+	state     state
+	encrypted bool // a ChangeCipherSpec was seen, so all later records are encrypted
+	minor     byte // the minor version of the last record
 
 	// These fields describe the current record.
-	name Name
-	have uint8
-	head [headSize]byte // buffers a split header; the first have bytes are valid
-	at   int            // bytes of the record seen so far
-	rest int            // bytes of its fragment still to come
+	name   Name
+	have   uint8
+	header [headerSize]byte // buffers a split header; the first have bytes are valid
+	at     int              // bytes of the record seen so far
+	rest   int              // bytes of its fragment still to come
 }
 
 // NewScanner returns a scanner at a record boundary.
@@ -50,13 +50,13 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 		var n int
 		switch s.state {
 		case boundary:
-			s.changed = s.changed || s.name == ChangeCipherSpec // s.name is still that of the previous record.
+			s.encrypted = s.encrypted || s.name == ChangeCipherSpec // s.name is still that of the previous record.
 			s.at, s.have = 0, 0
 			dst, n = s.begin(dst, p)
-		case inHead:
+		case inHeader:
 			dst, n = s.begin(dst, p)
-		case inside:
-			n = s.pass(p)
+		case inFragment:
+			n = s.advance(p)
 			dst = s.span(dst, n)
 		case lost:
 			if n = resync(p, s.minor); n > 0 {
@@ -74,18 +74,18 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 // begin starts a record, or continues a split header. If the bytes are not a valid record, it consumes nothing and
 // the state becomes lost.
 func (s *Scanner) begin(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
-	took := copy(s.head[s.have:], p)
-	h, bad := parseHead(s.head[:int(s.have)+took])
+	took := copy(s.header[s.have:], p)
+	h, bad := parseHeader(s.header[:int(s.have)+took])
 	s.name = h.name
 	switch bad {
 	case ok:
-		s.state = inside
+		s.state = inFragment
 		s.minor = h.minor
 		s.rest = h.size
-		n := took + s.pass(p[took:])
+		n := took + s.advance(p[took:])
 		return s.span(dst, n), n
 	case short:
-		s.state = inHead
+		s.state = inHeader
 		s.have += uint8(took)
 		return s.span(dst, took), took
 	}
@@ -95,7 +95,7 @@ func (s *Scanner) begin(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 }
 
 // advance consumes the bytes of p that belong to the current fragment, and returns their number.
-func (s *Scanner) pass(p []byte) (n int) {
+func (s *Scanner) advance(p []byte) (n int) {
 	n = min(s.rest, len(p))
 	if s.rest -= n; s.rest == 0 {
 		s.state = boundary
@@ -113,8 +113,8 @@ func (s *Scanner) span(dst []parsers.Span, n int) []parsers.Span {
 	sp.Name = uint8(s.name)
 	sp.Class = s.name.class()
 	sp.Key = parsers.MessageKey(s.protocol, uint8(s.name), nil, 0)
-	sp.Body = min(max(headSize-s.at, 0), n)
-	sp.Encrypted = s.name == ApplicationData || s.changed
+	sp.Body = min(max(headerSize-s.at, 0), n)
+	sp.Encrypted = s.name == ApplicationData || s.encrypted
 	s.at += n
 	return dst
 }

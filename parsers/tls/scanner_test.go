@@ -23,13 +23,13 @@ func TestScanRecords(t *testing.T) {
 		if tt.want == ApplicationData {
 			class = parsers.ClassData
 		}
-		if Name(sp.Name) != tt.want || sp.At != 0 || sp.Len != len(tt.bytes) || sp.Body != headSize || sp.Class != class || sp.Encrypted != (tt.want == ApplicationData) {
+		if Name(sp.Name) != tt.want || sp.At != 0 || sp.Len != len(tt.bytes) || sp.Body != headerSize || sp.Class != class || sp.Encrypted != (tt.want == ApplicationData) {
 			t.Errorf("%s: span %+v", tt.name, sp)
 		}
 	}
 }
 
-// TestEncrypted holds what is taken for ciphertext in a handshake of TLS 1.2.
+// TestEncrypted checks which records of a TLS 1.2 connection are marked as ciphertext.
 func TestEncrypted(t *testing.T) {
 	var got strings.Builder
 	for _, sp := range scanAll(t, NewScanner(testID), clientHello, cat(serverHello, change, finished), data(90), encryptedAlert, closeNotify) {
@@ -104,15 +104,15 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no record is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next record is found.
 func TestGarbage(t *testing.T) {
 	good, bad := data(90), []byte("garbage")
 	for name, pieces := range map[string][][]byte{
-		"own segment":       {good, bad, good},
-		"same segment":      {good, cat(bad, good)},
-		"after a cut head":  {good[:3], bad, good, good},
-		"after a cut head2": {good[:4], cat([]byte{0xff}, bad), good},
-		"inside a record":   {cat(good[:17], bad), good, good},
+		"own segment":        {good, bad, good},
+		"same segment":       {good, cat(bad, good)},
+		"after a cut header": {good[:3], bad, good, good},
+		"after a cut head2":  {good[:4], cat([]byte{0xff}, bad), good},
+		"inside a record":    {cat(good[:17], bad), good, good},
 	} {
 		spans := scanAll(t, NewScanner(testID), pieces...)
 		if last := spans[len(spans)-1]; Name(last.Name) != ApplicationData || last.Len != len(good) && name != "inside a record" {

@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws the records of one direction of a connection.
+// genStream generates the records of one direction of a connection.
 func genStream(t *rapid.T) (list [][]byte) {
 	list = append(list, rapid.SampledFrom([][]byte{clientHello, serverHello}).Draw(t, "hello"))
 	if rapid.Bool().Draw(t, "change") {
@@ -28,12 +28,11 @@ func genStream(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first record after that which begins a segment
-// is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next record that starts a segment.
 func TestLoss(t *testing.T) {
 	suite.Loss(t, newScanner, genStream, nil, func(m []byte, sp parsers.Span) bool {
 		return Name(sp.Name) == Name(m[0]) && sp.Len == len(m)

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// traffic is what a scanner sees in steady state, by name.
+// traffic returns named samples of steady-state traffic.
 func traffic() parsertest.Traffic[[]byte] {
 	pub := publish("sensors/room-1/temperature", 0, "21.5")
 	small := frame(0x82, pub)
@@ -31,13 +31,13 @@ func TestScanDoesNotAllocate(t *testing.T) {
 	parsertest.NoAllocsLost(t, newScanner(), garbage, Over(inner).Probe)
 	parsertest.NoAllocsLost(t, newBare(), garbage, Protocol().Probe)
 	lost := newScanner()
-	lost.Scan(nil, masked(1, frame(0x82, make([]byte, 4000)))) // makes room for what is unmasked
+	lost.Scan(nil, masked(1, frame(0x82, make([]byte, 4000)))) // Grow the unmasking buffer in advance.
 	parsertest.NoAllocsLost(t, lost, strings.Repeat("\x82\x89abcd0\x07\x00\x01a\x82\x83", 80), func([]byte) parsers.Confidence { return parsers.None })
 }
 
 func BenchmarkScan(b *testing.B) { traffic().BenchmarkScan(b, newScanner) }
 
-// BenchmarkLost is the cost of a segment in which no boundary is found.
+// BenchmarkLost measures the time to search a segment that has no message boundary.
 func BenchmarkLost(b *testing.B) {
 	parsertest.BenchmarkLost(b, newScanner, map[string]string{
 		"text":   strings.Repeat("0.123,456,789;", 104),

@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// The tests build messages from these parts. What is inside is MQTT.
+// The tests build messages from these parts. The inner protocol is MQTT.
 
 var cat = parsertest.Cat[[]byte]
 
@@ -38,7 +38,7 @@ func newBare() parsers.Scanner { return NewScanner(testID, nil) }
 
 func atBoundary(s parsers.Scanner) bool { return s.(*Scanner).state == boundary }
 
-// frame is a frame that a server sends: first is its first byte.
+// frame builds an unmasked frame, as a server sends it, with the given first byte.
 func frame(first byte, data []byte) []byte {
 	b := []byte{first}
 	switch n := len(data); {
@@ -52,10 +52,10 @@ func frame(first byte, data []byte) []byte {
 	return append(b, data...)
 }
 
-// masked is what a client sends: the frame with a key.
+// masked masks the frame b with key, as a client sends it.
 func masked(key uint32, b []byte) []byte {
-	var h head
-	if parseHead(b, &h) != ok {
+	var h header
+	if parseHeader(b, &h) != ok {
 		panic("no frame")
 	}
 	m := append([]byte(nil), b[:h.size]...)
@@ -64,7 +64,7 @@ func masked(key uint32, b []byte) []byte {
 	return parsers.Mask(m, b[h.size:], key, 0)
 }
 
-// publish is an MQTT PUBLISH; id is there when it is not 0.
+// publish builds an MQTT PUBLISH, with QoS 0 if id is 0 and otherwise QoS 1.
 func publish(topic string, id int, body string) []byte {
 	first, n := byte(0x30), 2+len(topic)+len(body)
 	if id > 0 {

@@ -13,7 +13,7 @@ func registry() *parsers.Registry {
 	return parsers.NewRegistry(websocket.Over(mqtt.Protocol(), 8080), websocket.Protocol())
 }
 
-// TestCaptures counts messages, and holds that everything is recognised.
+// TestCaptures counts messages, and checks that everything is recognised.
 func TestCaptures(t *testing.T) {
 	reg := registry()
 	id, _ := reg.Lookup("websocket")
@@ -48,8 +48,7 @@ func TestCaptures(t *testing.T) {
 	}
 }
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for
-// WebSocket.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for WebSocket.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, registry(), "websocket", "ws-")
 	parsertest.CapturesOfOthers(t, registry(), "mqtt-ws", "mqtt-ws-")

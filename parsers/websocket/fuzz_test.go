@@ -7,7 +7,7 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// messages are frames and heads of all kinds.
+// messages returns sample frames and HTTP upgrades.
 func messages() [][]byte {
 	return [][]byte{
 		request("mqtt"), answer("mqtt"),
@@ -18,28 +18,28 @@ func messages() [][]byte {
 	}
 }
 
-// FuzzScanner scans arbitrary bytes in pieces that other arbitrary bytes say the
-// lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes in segments of arbitrary lengths. A length of zero simulates a loss, and a
+// segment of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages() {
 		f.Add(cat(m, m)[:min(2*len(m), 1000)], []byte{3, 0, 9, 1, 200}, true)
 		f.Add(cat(masked(5, frame(0x82, []byte(connect))), m[:min(len(m), 500)]), []byte{40, 1, 2}, false)
 	}
-	f.Fuzz(func(t *testing.T, b, lengths []byte, inside bool) {
+	f.Fuzz(func(t *testing.T, b, lengths []byte, withInner bool) {
 		s := newScanner().(*Scanner)
-		if !inside {
+		if !withInner {
 			s = newBare().(*Scanner)
 		}
 		suite := suite
-		if !inside {
+		if !withInner {
 			suite = bare
 		}
 		largest := len(b)
-		suite.FuzzScan(t, s, b, lengths, func() int { return max(len(s.plain), len(s.again)) }, 2*largest)
+		suite.FuzzScan(t, s, b, lengths, func() int { return max(len(s.unmasked), len(s.rescanUnmasked)) }, 2*largest)
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages() {
 		f.Add(cat(m, m), uint16(3))
@@ -50,14 +50,14 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths.
+// FuzzParse checks that Parse and the scanner agree on lengths.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages() {
 		f.Add(m)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var h head
-		if bad := parseHead(b, &h); bad == short && len(b) >= maxHead {
+		var h header
+		if bad := parseHeader(b, &h); bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
 		m, n, err := Parse(b)
@@ -68,9 +68,9 @@ func FuzzParse(f *testing.F) {
 		if n != m.Length || n > len(b) || m.Body > n || m.Body < 2 {
 			t.Fatalf("n %d of %d, %+v", n, len(b), m)
 		}
-		plain := m.AppendPayload(nil, b[:n])
-		if len(plain) != n-m.Body {
-			t.Fatalf("payload of %d bytes, %+v", len(plain), m)
+		unmasked := m.AppendPayload(nil, b[:n])
+		if len(unmasked) != n-m.Body {
+			t.Fatalf("payload of %d bytes, %+v", len(unmasked), m)
 		}
 		s := NewScanner(testID, nil)
 		spans := s.Scan(nil, b[:n])

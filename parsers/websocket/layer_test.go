@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/websocket"
 )
 
-// Any gopacket program can show WebSocket once its port has been named.
+// Any gopacket program can show WebSocket once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(9001, websocket.LayerTypeWebSocket)
 
@@ -33,8 +33,8 @@ func TestLayerErrors(t *testing.T) {
 
 func TestLayerParser(t *testing.T) {
 	var l websocket.Layer
-	head := "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n\r\n"
-	parsertest.LayerParser(t, &l, head+"\x82\x00\x8a\x01x", websocket.LayerTypeWebSocket, websocket.LayerTypeWebSocket, websocket.LayerTypeWebSocket)
+	header := "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n\r\n"
+	parsertest.LayerParser(t, &l, header+"\x82\x00\x8a\x01x", websocket.LayerTypeWebSocket, websocket.LayerTypeWebSocket, websocket.LayerTypeWebSocket)
 	if l.Name != websocket.Pong {
 		t.Errorf("the last is %v", l.Name)
 	}

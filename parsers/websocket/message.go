@@ -9,7 +9,7 @@ type Message struct {
 	Fin        bool   // the last frame of its message
 	Compressed bool   // RSV1
 	Masked     bool   // the payload is masked with Key
-	Key        uint32 // the first byte is the most significant
+	Key        uint32 // the masking key; its first byte is the most significant
 	Body       int    // offset of the payload; equal to Length for an HTTP upgrade
 }
 
@@ -23,8 +23,8 @@ func Parse(b []byte) (Message, int, error) {
 		}
 		return Message{Name: Upgrade, Length: u.size, Body: u.size}, u.size, nil
 	}
-	var h head
-	if bad := parseHead(b, &h); bad != ok {
+	var h header
+	if bad := parseHeader(b, &h); bad != ok {
 		return Message{}, 0, bad.err()
 	}
 	n := h.size + h.len

@@ -32,10 +32,10 @@ func probe(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 		return probeUpgrade(payload, inner)
 	}
 	budget := maxChain
-	var plain []byte
-	c := weigh(payload, inner, &plain, &budget)
+	var unmasked []byte
+	c := weigh(payload, inner, &unmasked, &budget)
 	switch {
-	case c.holds(strongWeight):
+	case c.reaches(strongWeight):
 		return parsers.Strong
 	case c.begins() && c.weight > 0:
 		return parsers.Weak
@@ -49,7 +49,7 @@ func probeUpgrade(payload []byte, inner *parsers.Protocol) parsers.Confidence {
 	var u upgrade
 	bad := parseUpgrade(payload, &u)
 	switch {
-	case !u.websocket || inner == nil && bad != ok, inner != nil && !u.speaks(inner.Name):
+	case !u.websocket || inner == nil && bad != ok, inner != nil && !u.hasSubprotocol(inner.Name):
 		return parsers.None
 	}
 	return parsers.Strong
@@ -68,12 +68,12 @@ func (s *Scanner) resync(p []byte, begin bool, budget *int) int {
 		if *budget <= 0 {
 			break
 		}
-		var h head
+		var h header
 		if firstByte(p[i], &h) != ok || i > 0 && !fits(p[i:]) {
 			continue
 		}
-		c := weigh(p[i:], s.of, &s.plain, budget)
-		if begin && i == 0 && c.begins() || c.holds(insideWeight) {
+		c := weigh(p[i:], s.innerProtocol, &s.unmasked, budget)
+		if begin && i == 0 && c.begins() || c.reaches(insideWeight) {
 			return i
 		}
 	}
@@ -93,7 +93,7 @@ func fits(p []byte) bool {
 // A chain is the result of trying to parse bytes as consecutive frames.
 type chain struct {
 	good   bool // no invalid frame was found
-	exact  bool // the last frame ends exactly at the end of the input
+	exact  bool // the last frame ends with the input, or maxChain frames are valid
 	whole  int  // the number of complete frames
 	weight int  // the total evidence for the protocol
 }
@@ -104,13 +104,13 @@ func (c *chain) begins() bool { return c.good && (c.exact || c.weight >= beginWe
 
 // reaches reports whether the evidence reaches the given weight. The frames must also end exactly with the input,
 // or at least two must be complete.
-func (c *chain) holds(weight int) bool {
+func (c *chain) reaches(weight int) bool {
 	return c.exact && c.weight+exactWeight >= weight || c.whole > 1 && c.good && c.weight >= weight
 }
 
 // weigh parses b as consecutive frames and sums the evidence. It uses the spare capacity of *unmasked as scratch
 // space, and leaves its content unchanged.
-func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c chain) {
+func weigh(b []byte, inner *parsers.Protocol, unmasked *[]byte, budget *int) (c chain) {
 	masked := false
 	for len(b) > 0 && c.whole < maxChain {
 		if *budget <= 0 {
@@ -118,8 +118,8 @@ func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c cha
 			return c
 		}
 		*budget--
-		var h head
-		switch parseHead(b, &h) {
+		var h header
+		switch parseHeader(b, &h) {
 		case ok:
 		case short:
 			c.good = c.whole > 0
@@ -133,13 +133,13 @@ func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c cha
 		masked = h.masked
 		have := min(h.len, len(b)-h.size)
 		look := b[h.size : h.size+min(have, maxLook)]
-		from := len(*plain)
+		from := len(*unmasked)
 		if masked {
-			*plain = parsers.Mask(*plain, look, h.key, 0)
-			look = (*plain)[from:]
+			*unmasked = parsers.Mask(*unmasked, look, h.key, 0)
+			look = (*unmasked)[from:]
 		}
 		weight, fits := h.weigh(look, inner)
-		*plain = (*plain)[:from]
+		*unmasked = (*unmasked)[:from]
 		if !fits {
 			return chain{}
 		}
@@ -158,7 +158,7 @@ func weigh(b []byte, inner *parsers.Protocol, plain *[]byte, budget *int) (c cha
 
 // weigh returns the evidence that one frame provides, and whether the frame is plausible at all. data is the
 // unmasked start of its payload.
-func (h *head) weigh(data []byte, inner *parsers.Protocol) (weight int, fits bool) {
+func (h *header) weigh(data []byte, inner *parsers.Protocol) (weight int, fits bool) {
 	switch {
 	case h.name == Close: // a status code and a reason (5.5.1)
 		return 1, len(data) == 0 || len(data) >= 2 && data[0]>>4 == 0 && data[0] >= 3

@@ -8,7 +8,7 @@ type state uint8
 const (
 	boundary  state = iota // The next byte starts a frame or the HTTP upgrade.
 	inUpgrade              // inside the HTTP upgrade
-	inHead                 // inside a frame header, whose start is buffered in carry
+	inHeader               // inside a frame header, whose start is buffered in carry
 	inFrame                // inside a frame's payload
 	lost                   // The position is unknown, so the scanner must resynchronise.
 )
@@ -16,34 +16,34 @@ const (
 // A Scanner finds the WebSocket messages of one flow, and the inner protocol's messages in them. It implements
 // parsers.Scanner. It buffers a split frame header and the unmasked bytes of one segment.
 type Scanner struct {
-	protocol parsers.ProtocolID
-	state    state
-	frozen   bool              // true during Rescan, which must not change the inner scanner
-	newline  bool              // in state inUpgrade: a line has just ended
-	have     uint8             // bytes in carry
-	carry    [maxHead]byte     // the start of a split frame header
-	of       *parsers.Protocol // nil if there is no inner protocol
-	inner    parsers.Scanner   // nil if there is no inner protocol
+	protocol      parsers.ProtocolID
+	state         state
+	rescanning    bool              // true during Rescan, which must not change the inner scanner
+	newline       bool              // in state inUpgrade: a line has just ended
+	have          uint8             // bytes in carry
+	carry         [maxHeader]byte   // the start of a split frame header
+	innerProtocol *parsers.Protocol // nil if there is no inner protocol
+	inner         parsers.Scanner   // nil if there is no inner protocol
 
 	// These fields describe the current frame.
-	head
+	header
 	passed int // payload bytes seen so far
 	lead   int // header bytes that earlier spans cover
 
 	// These fields describe the current WebSocket message and the inner message in it.
-	kind     Name   // Text or Binary: the type of the latest data message
-	deflated bool   // that message is compressed
-	at       [2]int // bytes seen of the data message [0], and of a control frame or upgrade [1]
-	extra    int    // bytes of frame headers that the inner message's spans include so far
-	shape    uint64 // midFrameSalt if the inner message began in the middle of a frame, else 0
+	kind        Name   // Text or Binary: the type of the latest data message
+	deflated    bool   // that message is compressed
+	at          [2]int // bytes seen of the data message [0], and of a control frame or upgrade [1]
+	headerBytes int    // bytes of frame headers that the inner message's spans include so far
+	keySalt     uint64 // midFrameSalt if the inner message began in the middle of a frame, else 0
 
-	plain []byte // owned: the unmasked bytes of the last Scan
-	again []byte // owned: the same for the last Rescan, so that the spans of both stay valid
+	unmasked       []byte // owned: the unmasked bytes of the last Scan
+	rescanUnmasked []byte // owned: the same for the last Rescan, so that the spans of both stay valid
 }
 
 // NewScanner returns a scanner for the start of a flow. inner is the protocol that the frames carry, or nil.
 func NewScanner(id parsers.ProtocolID, inner *parsers.Protocol) *Scanner {
-	s := &Scanner{protocol: id, of: inner, kind: Binary}
+	s := &Scanner{protocol: id, innerProtocol: inner, kind: Binary}
 	if inner != nil {
 		s.inner = inner.New(id)
 	}
@@ -53,7 +53,7 @@ func NewScanner(id parsers.ProtocolID, inner *parsers.Protocol) *Scanner {
 // Lost implements parsers.Scanner.
 func (s *Scanner) Lost() {
 	s.state = lost
-	if s.inner != nil && !s.frozen {
+	if s.inner != nil && !s.rescanning {
 		s.inner.Lost()
 	}
 }
@@ -62,16 +62,16 @@ func (s *Scanner) Lost() {
 func (s *Scanner) Rescan(dst []parsers.Span, payload []byte) []parsers.Span {
 	c := *s
 	c.state = lost
-	c.frozen = true
-	c.plain = s.again[:0]
+	c.rescanning = true
+	c.unmasked = s.rescanUnmasked[:0]
 	dst = c.scan(dst, payload)
-	s.again = c.plain
+	s.rescanUnmasked = c.unmasked
 	return dst
 }
 
 // Scan implements parsers.Scanner.
 func (s *Scanner) Scan(dst []parsers.Span, payload []byte) []parsers.Span {
-	s.plain = s.plain[:0]
+	s.unmasked = s.unmasked[:0]
 	return s.scan(dst, payload)
 }
 
@@ -80,7 +80,7 @@ func (s *Scanner) scan(dst []parsers.Span, p []byte) []parsers.Span {
 	for all := len(p); len(p) > 0; {
 		var n int
 		switch s.state {
-		case boundary, inHead:
+		case boundary, inHeader:
 			dst, n = s.enter(dst, p)
 		case inUpgrade:
 			dst, n = s.upgrade(dst, p)
@@ -113,25 +113,25 @@ func (s *Scanner) enter(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	if s.have > 0 {
 		b = s.carry[:int(s.have)+copy(s.carry[s.have:], p)]
 	}
-	switch parseHead(b, &s.head) {
+	switch parseHeader(b, &s.header) {
 	case ok:
-		s.open()
+		s.startFrame()
 		return s.frame(dst, p, s.size-int(s.have))
 	case short:
 		if s.have == 0 {
 			copy(s.carry[:], p)
-			s.open()
+			s.startFrame()
 		}
-		s.state = inHead
+		s.state = inHeader
 		s.have += uint8(len(p))
-		return s.own(dst, len(p), len(p)), len(p)
+		return s.outerSpan(dst, len(p), len(p)), len(p)
 	}
 	s.Lost()
 	return dst, 0
 }
 
 // startFrame resets the state for a new frame and, unless it is a continuation, for a new message.
-func (s *Scanner) open() {
+func (s *Scanner) startFrame() {
 	s.passed, s.lead = 0, int(s.have)
 	switch {
 	case s.have > 0:
@@ -140,7 +140,7 @@ func (s *Scanner) open() {
 		s.at[1] = 0
 	case s.name != Continuation:
 		s.kind, s.at[0] = s.name, 0
-		if s.deflated = s.compressed; s.deflated && s.inner != nil && !s.frozen {
+		if s.deflated = s.compressed; s.deflated && s.inner != nil && !s.rescanning {
 			s.inner.Lost()
 		}
 	}
@@ -148,19 +148,19 @@ func (s *Scanner) open() {
 
 // frame scans the part of the current frame that is in p. The first headerLen bytes of p belong to the frame
 // header.
-func (s *Scanner) frame(dst []parsers.Span, p []byte, front int) ([]parsers.Span, int) {
-	n := min(len(p), front+s.len-s.passed)
+func (s *Scanner) frame(dst []parsers.Span, p []byte, headerLen int) ([]parsers.Span, int) {
+	n := min(len(p), headerLen+s.len-s.passed)
 	before := len(dst)
-	if s.inner == nil || s.deflated || s.name.control() || n == front {
-		dst = s.own(dst, n, front)
+	if s.inner == nil || s.deflated || s.name.control() || n == headerLen {
+		dst = s.outerSpan(dst, n, headerLen)
 	} else {
-		dst = s.inside(dst, p[front:n], front, n < len(p))
+		dst = s.scanInner(dst, p[headerLen:n], headerLen, n < len(p))
 	}
 	if s.masked {
-		s.mask(dst[before:], front)
+		s.mask(dst[before:], headerLen)
 	}
-	s.lead += front
-	s.passed += n - front
+	s.lead += headerLen
+	s.passed += n - headerLen
 	s.state = inFrame
 	if s.passed == s.len {
 		s.state = boundary
@@ -170,8 +170,8 @@ func (s *Scanner) frame(dst []parsers.Span, p []byte, front int) ([]parsers.Span
 
 // outerSpan appends a span of n bytes that is reported as WebSocket rather than as the inner protocol. Its first
 // headerLen bytes are header.
-func (s *Scanner) own(dst []parsers.Span, n, front int) []parsers.Span {
-	dst = append(dst, parsers.Span{Len: n, Body: front})
+func (s *Scanner) outerSpan(dst []parsers.Span, n, headerLen int) []parsers.Span {
+	dst = append(dst, parsers.Span{Len: n, Body: headerLen})
 	s.describe(&dst[len(dst)-1])
 	return dst
 }
@@ -189,8 +189,8 @@ func (s *Scanner) describe(sp *parsers.Span) {
 	sp.Protocol = s.protocol
 	sp.Class = name.class()
 	sp.Name = uint8(name)
-	if s.of != nil {
-		sp.Name += uint8(len(s.of.MessageNames))
+	if s.innerProtocol != nil {
+		sp.Name += uint8(len(s.innerProtocol.MessageNames))
 	}
 	sp.Key = parsers.MessageKey(s.protocol, sp.Name, nil, 0)
 	*at += sp.Len
@@ -198,18 +198,18 @@ func (s *Scanner) describe(sp *parsers.Span) {
 
 // midFrameSalt is XORed into the key of an inner message that starts in the middle of a frame. Its span has no
 // frame header or masking key, so it should not be compared with spans that do.
-const headless = 0x9e3779b97f4a7c15
+const midFrameSalt = 0x9e3779b97f4a7c15
 
 // scanInner passes the next payload bytes of a frame to the inner scanner and appends its spans. The first span is
 // extended to cover the headerLen header bytes before data. more is true if another frame follows in the segment.
-func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) []parsers.Span {
+func (s *Scanner) scanInner(dst []parsers.Span, data []byte, headerLen int, more bool) []parsers.Span {
 	if s.masked {
-		from := len(s.plain)
-		s.plain = parsers.Mask(s.plain, data, s.key, uint8(s.passed&3))
-		data = s.plain[from:]
+		from := len(s.unmasked)
+		s.unmasked = parsers.Mask(s.unmasked, data, s.key, uint8(s.passed&3))
+		data = s.unmasked[from:]
 	}
 	before := len(dst)
-	if s.frozen {
+	if s.rescanning {
 		dst = s.inner.Rescan(dst, data)
 	} else {
 		dst = s.inner.Scan(dst, data)
@@ -221,21 +221,21 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 			begun = s.lead
 		}
 		if sp.At == 0 {
-			s.extra, s.shape = 0, 0
+			s.headerBytes, s.keySalt = 0, 0
 			if i > before || s.passed > 0 {
-				s.shape = headless
+				s.keySalt = midFrameSalt
 			}
 		}
 		if begun > 0 && sp.Front.Identifies(sp.At) {
 			sp.Front = parsers.FrontResumed // The message began with the frame's header.
 		}
-		sp.At += s.extra + begun
+		sp.At += s.headerBytes + begun
 		if i == before {
-			s.extra += begun + front
-			sp.Len += front
-			sp.Body += front
+			s.headerBytes += begun + headerLen
+			sp.Len += headerLen
+			sp.Body += headerLen
 			for k := range sp.Holes[:sp.NumHoles] {
-				sp.Holes[k].Off += front
+				sp.Holes[k].Off += headerLen
 			}
 		}
 		if sp.Protocol == parsers.Opaque {
@@ -243,11 +243,11 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 			continue
 		}
 		s.at[0] += sp.Len
-		sp.Key ^= s.shape
+		sp.Key ^= s.keySalt
 		if more && len(sp.Event) > 0 {
-			from := len(s.plain) // Copy the topic, because scanning the next frame may overwrite it.
-			s.plain = append(s.plain, sp.Event...)
-			sp.Event = s.plain[from:]
+			from := len(s.unmasked) // Copy the topic, because scanning the next frame may overwrite it.
+			s.unmasked = append(s.unmasked, sp.Event...)
+			sp.Event = s.unmasked[from:]
 		}
 	}
 	return dst
@@ -255,15 +255,15 @@ func (s *Scanner) inside(dst []parsers.Span, data []byte, front int, more bool) 
 
 // mask inserts a HoleMask as the first hole of each span of a masked frame. The first span starts with headerLen
 // header bytes.
-func (s *Scanner) mask(spans []parsers.Span, front int) {
+func (s *Scanner) mask(spans []parsers.Span, headerLen int) {
 	phase := s.passed
 	for i := range spans {
 		sp := &spans[i]
-		h := parsers.Hole{Off: front, Kind: parsers.HoleMask, Counter: maskCounter, Key: s.key}
+		h := parsers.Hole{Off: headerLen, Kind: parsers.HoleMask, Counter: maskCounter, Key: s.key}
 		switch {
-		case front >= 4:
-			h.Off, h.Len = front-4, 4
-		case front == sp.Len:
+		case headerLen >= 4:
+			h.Off, h.Len = headerLen-4, 4
+		case headerLen == sp.Len:
 			return // The span has no payload to unmask.
 		default:
 			h.Phase = uint8(phase & 3)
@@ -271,8 +271,8 @@ func (s *Scanner) mask(spans []parsers.Span, front int) {
 		n := min(sp.NumHoles, parsers.MaxHoles-1)
 		copy(sp.Holes[1:], sp.Holes[:n])
 		sp.Holes[0], sp.NumHoles = h, n+1
-		phase += sp.Len - front
-		front = 0
+		phase += sp.Len - headerLen
+		headerLen = 0
 	}
 }
 
@@ -284,7 +284,7 @@ func (s *Scanner) upgrade(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 			s.Lost()
 			return dst, 0
 		}
-		s.head = head{}
+		s.header = header{}
 		s.state, s.newline, s.at[1] = inUpgrade, false, 0
 	}
 	n := 0
@@ -301,7 +301,7 @@ func (s *Scanner) upgrade(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 		}
 		n++
 	}
-	dst = s.own(dst, n, n)
+	dst = s.outerSpan(dst, n, n)
 	if s.at[1] > maxUpgrade {
 		s.Lost()
 	}

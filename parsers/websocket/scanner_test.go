@@ -82,7 +82,7 @@ PUBLISH 0+15 body 11 "a/b" hole 9 counter 0
 	})
 }
 
-// TestClassesAndKeys holds that what is inside says what a message is like.
+// TestClassesAndKeys checks that the inner message determines a span's class and key.
 func TestClassesAndKeys(t *testing.T) {
 	scan := func(b []byte) parsers.Span { return scanAll(t, newScanner(), b)[0] }
 	for name, tt := range map[string]struct {
@@ -108,8 +108,8 @@ func TestClassesAndKeys(t *testing.T) {
 	}
 }
 
-// TestLentEvents holds that the events of a segment stay, whatever its later frames
-// have the inner scanner learn.
+// TestLentEvents checks that a span's topic stays valid when a later frame in the same segment redefines its MQTT
+// alias.
 func TestLentEvents(t *testing.T) {
 	s := newScanner()
 	alias := func(topic, body string) []byte {
@@ -131,16 +131,16 @@ func TestRescan(t *testing.T) {
 	s := NewScanner(testID, &inner)
 	m := masked(99, frame(0x82, publish("x/y", 0, "body")))
 	scanAll(t, s, m, m[:10])
-	before, inside := *s, *s.inner.(*mqtt.Scanner)
-	again := s.Rescan(nil, m)
+	before, innerBefore := *s, *s.inner.(*mqtt.Scanner)
+	rescanned := s.Rescan(nil, m)
 	checkSpans(t, s.Rescan(nil, m[3:]), m[3:])
 	checkSpans(t, s.Rescan(nil, request("mqtt")[:9]), request("mqtt")[:9])
-	if s.state != before.state || s.head != before.head || s.passed != before.passed || s.at != before.at || s.extra != before.extra ||
-		!reflect.DeepEqual(inside, *s.inner.(*mqtt.Scanner)) {
+	if s.state != before.state || s.header != before.header || s.passed != before.passed || s.at != before.at || s.headerBytes != before.headerBytes ||
+		!reflect.DeepEqual(innerBefore, *s.inner.(*mqtt.Scanner)) {
 		t.Errorf("Rescan changed the scanner: %+v, before %+v", *s, before)
 	}
 	rest := s.Scan(nil, m[10:])
-	if got := showSpans(again); got != "PUBLISH 0+17 body 13 \"x/y\" mask 2+4 phase 0\n" {
+	if got := showSpans(rescanned); got != "PUBLISH 0+17 body 13 \"x/y\" mask 2+4 phase 0\n" {
 		t.Error(got)
 	}
 	if got := showSpans(rest); got != "PUBLISH 10+7 body 3 \"x/y\" mask 0+0 phase 0\n" {

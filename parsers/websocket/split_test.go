@@ -9,8 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws the stream of a client or a server, with an MQTT message in each
-// frame of data.
+// genStream generates a client's or server's stream, with an MQTT message in each data frame.
 func genStream(t *rapid.T) (list [][]byte) {
 	client := rapid.Bool().Draw(t, "client")
 	if client {
@@ -40,7 +39,7 @@ func genStream(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// genText draws a stream without an inner protocol.
+// genText generates a stream without an inner protocol.
 func genText(t *rapid.T) (list [][]byte) {
 	list = append(list, request(""))
 	for range rapid.IntRange(0, 12).Draw(t, "messages") {
@@ -53,15 +52,14 @@ func genText(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) {
 	t.Run("inner", func(t *testing.T) { suite.AnySplit(t, newScanner, genStream) })
 	t.Run("bare", func(t *testing.T) { bare.AnySplit(t, newBare, genText) })
 }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	found := func(_ []byte, sp parsers.Span) bool { return sp.Key != 0 }
 	t.Run("inner", func(t *testing.T) { suite.Loss(t, newScanner, genStream, nil, found) })

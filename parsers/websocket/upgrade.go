@@ -75,7 +75,7 @@ func (u *upgrade) field(line []byte) {
 }
 
 // hasSubprotocol reports whether one of the listed subprotocols starts with name, ignoring case.
-func (u *upgrade) speaks(name string) bool {
+func (u *upgrade) hasSubprotocol(name string) bool {
 	for list := u.protocols; len(list) > 0; {
 		token, rest, _ := bytes.Cut(list, []byte(","))
 		token = bytes.TrimSpace(token)

@@ -17,7 +17,7 @@ func raw(flags byte, body string) []byte {
 	return append([]byte{flags, byte(len(body))}, body...)
 }
 
-// message3 is a message of frames.
+// message3 builds a message from the given frames.
 func message3(frames ...string) (b []byte) {
 	for i, f := range frames {
 		flags := byte(flagMore)

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/zmtp"
 )
 
-// TestCaptures counts messages, and holds that everything is recognised.
+// TestCaptures counts messages, and checks that everything is recognised.
 func TestCaptures(t *testing.T) {
 	reg := parsers.NewRegistry(zmtp.Protocol())
 	for file, want := range map[string]int{
@@ -38,7 +38,7 @@ func TestCaptures(t *testing.T) {
 	}
 }
 
-// TestCapturesOfOthers holds that no other protocol's traffic is taken for ZMTP.
+// TestCapturesOfOthers checks that no other protocol's traffic is mistaken for ZMTP.
 func TestCapturesOfOthers(t *testing.T) {
 	parsertest.CapturesOfOthers(t, parsers.NewRegistry(zmtp.Protocol()), "zmtp", "zmtp-")
 }

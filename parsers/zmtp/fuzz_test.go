@@ -6,8 +6,8 @@ import (
 	"sheaf/parsers/parsertest"
 )
 
-// FuzzScanner scans arbitrary bytes in pieces that other arbitrary bytes say the
-// lengths of: zero is a loss and an odd one is scanned twice.
+// FuzzScanner scans arbitrary bytes in segments of arbitrary lengths. A length of zero simulates a loss, and a
+// segment of odd length is also rescanned.
 func FuzzScanner(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, message3("a", "b")), []byte{3, 0, 9, 1, 200}, m.subscriber)
@@ -20,7 +20,7 @@ func FuzzScanner(f *testing.F) {
 	})
 }
 
-// FuzzSplit holds that a stream which scans as messages does so in pieces.
+// FuzzSplit checks that a stream which scans as whole messages gives the same messages when it is split.
 func FuzzSplit(f *testing.F) {
 	for _, m := range messages {
 		f.Add(cat(m.bytes, m.bytes), uint16(3))
@@ -31,19 +31,18 @@ func FuzzSplit(f *testing.F) {
 	})
 }
 
-// FuzzParse holds that Parse and the scanner agree on lengths and that frames lie
-// within their message.
+// FuzzParse checks that Parse and the scanner agree on lengths and that frames lie within their message.
 func FuzzParse(f *testing.F) {
 	for _, m := range messages {
 		f.Add(m.bytes, m.subscriber)
 	}
 	f.Fuzz(func(t *testing.T, b []byte, subscriber bool) {
-		var fr front
-		bad := parseFront(b, subscriber, &fr)
-		if bad == short && len(b) >= maxFront {
+		var hdr header
+		bad := parseHeader(b, subscriber, &hdr)
+		if bad == short && len(b) >= maxHeader {
 			t.Fatalf("%d bytes are not enough", len(b))
 		}
-		if bad == short && fr.size > 0 && len(b) >= fr.size {
+		if bad == short && hdr.size > 0 && len(b) >= hdr.size {
 			t.Fatal("a whole frame is not enough")
 		}
 		u, n, err := Parse(b, subscriber)
@@ -52,7 +51,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if bad != ok || n != u.Length || n > len(b) {
-			t.Fatalf("n %d, front %d, %+v", n, fr.size, u)
+			t.Fatalf("n %d, header %d, %+v", n, hdr.size, u)
 		}
 		at := 0
 		for _, frame := range u.Frames {

@@ -11,7 +11,7 @@ import (
 	"sheaf/parsers/zmtp"
 )
 
-// Any gopacket program can show ZMTP once its port has been named.
+// Any gopacket program can show ZMTP once the layer is registered for its port.
 func ExampleLayer() {
 	layers.RegisterTCPPortLayerType(5556, zmtp.LayerTypeZMTP)
 

@@ -22,17 +22,17 @@ type Unit struct {
 // sender is a SUB or XSUB socket, whose messages are subscriptions in ZMTP 3.0. The error is parsers.ErrCut if b
 // ends too early, and otherwise a *parsers.Error.
 func Parse(b []byte, subscriber bool) (Unit, int, error) {
-	var f front
-	if bad := parseFront(b, subscriber, &f); bad != ok {
+	var hdr header
+	if bad := parseHeader(b, subscriber, &hdr); bad != ok {
 		return Unit{}, 0, bad.err(0)
 	}
-	u := Unit{Name: f.name}
-	if f.name == Greeting {
-		if len(b) < f.size {
+	u := Unit{Name: hdr.name}
+	if hdr.name == Greeting {
+		if len(b) < hdr.size {
 			return Unit{}, 0, parsers.ErrCut
 		}
-		u.Length = f.size
-		return u, f.size, nil
+		u.Length = hdr.size
+		return u, hdr.size, nil
 	}
 	at := 0
 	for more := true; more; {
@@ -45,7 +45,7 @@ func Parse(b []byte, subscriber bool) (Unit, int, error) {
 		}
 		u.Frames = append(u.Frames, Frame{Flags: h.flags, Off: at + h.head, Len: h.size})
 		at += h.head + h.size
-		more = h.goesOn(len(u.Frames) == 1)
+		more = h.continues(len(u.Frames) == 1)
 	}
 	u.Length = at
 	return u, at, nil
@@ -53,6 +53,6 @@ func Parse(b []byte, subscriber bool) (Unit, int, error) {
 
 // continues reports whether more frames of the message follow this one. A command between the frames of a message,
 // such as a libzmq heartbeat, does not end the message.
-func (h *frame) goesOn(first bool) bool {
+func (h *frame) continues(first bool) bool {
 	return h.flags&flagMore != 0 || !first && h.flags&flagCommand != 0
 }

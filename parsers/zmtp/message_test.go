@@ -12,8 +12,8 @@ var messages = []struct {
 	name       string
 	bytes      []byte
 	subscriber bool
-	want       string // Parse's unit
-	event      string
+	want       string // the formatted result of Parse
+	topic      string
 }{
 	{"greeting", greeting("NULL"), false, "GREETING 64", ""},
 	{"READY", ready("PUB"), false, "READY 27 4@2+25", ""},

@@ -39,7 +39,7 @@ func Probe(payload []byte) parsers.Confidence {
 	switch {
 	case !c.good:
 		return parsers.None
-	case c.sure:
+	case c.conclusive:
 		return parsers.Strong
 	case c.begins():
 		return parsers.Weak
@@ -58,7 +58,7 @@ func resync(p []byte, subscriber, begin bool, budget *int) int {
 			break
 		}
 		c := weigh(p[i:], subscriber, budget)
-		if c.good && (begin && i == 0 && c.begins() || c.sure || c.weight >= insideWeight && c.exact) {
+		if c.good && (begin && i == 0 && c.begins() || c.conclusive || c.weight >= insideWeight && c.exact) {
 			return i
 		}
 	}
@@ -67,11 +67,11 @@ func resync(p []byte, subscriber, begin bool, budget *int) int {
 
 // A chain is the result of trying to parse bytes as consecutive messages.
 type chain struct {
-	good   bool // no invalid message was found
-	exact  bool // the last message ends exactly at the end of the input
-	sure   bool // the first message cannot be mistaken for another protocol
-	whole  int  // the number of complete messages
-	weight int  // the total evidence for the protocol
+	good       bool // no invalid message was found
+	exact      bool // the last message ends exactly at the end of the input
+	conclusive bool // the first message cannot be mistaken for another protocol
+	whole      int  // the number of complete messages
+	weight     int  // the total evidence for the protocol
 }
 
 // begins reports whether there is enough evidence for a position where a message is expected, such as the start of
@@ -85,25 +85,25 @@ func weigh(b []byte, subscriber bool, budget *int) (c chain) {
 			return c
 		}
 		*budget--
-		var f front
-		bad := parseFront(b, subscriber, &f)
+		var hdr header
+		bad := parseHeader(b, subscriber, &hdr)
 		switch {
-		case bad != ok && bad != short, f.size > maxGuess+maxHead:
+		case bad != ok && bad != short, hdr.size > maxGuess+maxFrameHeader:
 			return chain{}
-		case f.name == Greeting:
+		case hdr.name == Greeting:
 			c.greeting(b)
 			return c
 		case bad == short:
-			if c.good = c.whole > 0; f.more && c.topic(b[f.event:]) {
+			if c.good = c.whole > 0; hdr.more && c.topic(b[hdr.topic:]) {
 				c.good = true
 			}
 			return c
 		}
-		*budget -= f.eventLen >> costShift
-		if !c.first(b, &f) {
+		*budget -= hdr.topicLen >> costShift
+		if !c.first(b, &hdr) {
 			return chain{}
 		}
-		n, bad := message(b, &f, budget)
+		n, bad := message(b, &hdr, budget)
 		switch {
 		case bad == short:
 			c.good = true
@@ -120,21 +120,21 @@ func weigh(b []byte, subscriber bool, budget *int) (c chain) {
 }
 
 // first adds the evidence of a message's first frame, and reports whether the frame is plausible.
-func (c *chain) first(b []byte, f *front) bool {
+func (c *chain) first(b []byte, hdr *header) bool {
 	switch {
-	case f.name > Command: // a known command, or a 3.0 subscription
+	case hdr.name > Command: // a known command, or a 3.0 subscription
 		c.weight += commandWeight
 		if c.whole == 0 {
-			metadata := b[min(len(b), f.body):min(len(b), f.size, f.body+maxLook)]
-			c.sure = b[0]&flagCommand != 0 && (f.name == Subscribe || f.name == Cancel ||
-				f.name == Ready && bytes.HasPrefix(metadata, []byte("\x0bSocket-Type")))
+			metadata := b[min(len(b), hdr.body):min(len(b), hdr.size, hdr.body+maxLook)]
+			c.conclusive = b[0]&flagCommand != 0 && (hdr.name == Subscribe || hdr.name == Cancel ||
+				hdr.name == Ready && bytes.HasPrefix(metadata, []byte("\x0bSocket-Type")))
 		}
-	case f.name == Command:
+	case hdr.name == Command:
 		c.weight += nameWeight
-	case !f.more:
-		return f.size > f.body // Reject empty messages, or a run of zero bytes would match.
-	case f.eventLen > 0:
-		c.topic(b[f.event:min(len(b), f.event+f.eventLen)])
+	case !hdr.more:
+		return hdr.size > hdr.body // Reject empty messages, or a run of zero bytes would match.
+	case hdr.topicLen > 0:
+		c.topic(b[hdr.topic:min(len(b), hdr.topic+hdr.topicLen)])
 	}
 	return true
 }
@@ -153,15 +153,15 @@ func (c *chain) topic(b []byte) bool {
 func (c *chain) greeting(b []byte) {
 	c.weight = commandWeight
 	c.good = len(b) > 1 && bytes.Count(b[1:min(len(b), 7)], []byte{0}) == min(len(b)-1, 6)
-	c.sure = c.good && len(b) >= signatureSize
+	c.conclusive = c.good && len(b) >= signatureSize
 	c.exact = len(b) == greetingSize
 }
 
 // message returns the size of the message at the start of b, including all its frames. It returns short if b ends
 // inside the message.
-func message(b []byte, f *front, budget *int) (n int, bad fault) {
-	n = f.size
-	for more := f.more; more; {
+func message(b []byte, hdr *header, budget *int) (n int, bad fault) {
+	n = hdr.size
+	for more := hdr.more; more; {
 		if n >= len(b) {
 			return n, short
 		}
@@ -173,7 +173,7 @@ func message(b []byte, f *front, budget *int) (n int, bad fault) {
 			return n, faultSize
 		}
 		n += h.head + h.size
-		more = h.goesOn(false)
+		more = h.continues(false)
 	}
 	if n > len(b) {
 		return n, short

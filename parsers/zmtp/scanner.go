@@ -7,7 +7,7 @@ import (
 )
 
 // unknownOffset is the body offset of a message whose body has not been reached yet.
-const nowhere = math.MaxInt
+const unknownOffset = math.MaxInt
 
 // A Scanner finds ZMTP messages in one flow. It buffers at most maxHeader bytes of a header that is split across
 // segments.
@@ -15,7 +15,7 @@ type Scanner = parsers.Cutter[framer, *framer]
 
 // NewScanner returns a scanner at a message boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner {
-	return parsers.NewCutter[framer](id, maxFront, resyncBudget)
+	return parsers.NewCutter[framer](id, maxHeader, resyncBudget)
 }
 
 // A framer implements parsers.Framer for ZMTP.
@@ -24,48 +24,48 @@ type framer struct {
 	subscriber bool // the sender is a SUB or XSUB socket
 
 	// These fields describe the current message.
-	more bool          // more frames follow the current one
-	end  int           // offset in the message at which the current frame ends
-	have uint8         // bytes in head; not 0 while a frame header is incomplete
-	head [maxHead]byte // buffers a split header of any frame after the first
+	more bool                 // more frames follow the current one
+	end  int                  // offset in the message at which the current frame ends
+	have uint8                // bytes in head; not 0 while a frame header is incomplete
+	head [maxFrameHeader]byte // buffers a split header of any frame after the first
 }
 
 // Front implements parsers.Framer.
 func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
-	var f front
-	bad := parseFront(b, fr.subscriber, &f)
+	var hdr header
+	bad := parseHeader(b, fr.subscriber, &hdr)
 	switch bad {
 	case ok:
 	case short:
-		if f.name == 0 { // Until the name has arrived, the flags distinguish a message from a command.
-			f.name = Message
+		if hdr.name == 0 { // Until the name has arrived, the flags distinguish a message from a command.
+			hdr.name = Message
 			if b[0]&flagCommand != 0 {
-				f.name = Command
+				hdr.name = Command
 			}
 		}
-		whole.Name = uint8(f.name)
-		whole.Class = f.name.class()
+		whole.Name = uint8(hdr.name)
+		whole.Class = hdr.name.class()
 		return parsers.NeedMore
 	default:
 		return parsers.Invalid
 	}
-	whole.Name = uint8(f.name)
-	whole.Class = f.name.class()
-	fr.more, fr.end, fr.have = f.more, f.size, 0
-	whole.Body = f.body
-	if f.more {
-		whole.Body = nowhere // The body starts after the next frame's header.
+	whole.Name = uint8(hdr.name)
+	whole.Class = hdr.name.class()
+	fr.more, fr.end, fr.have = hdr.more, hdr.size, 0
+	whole.Body = hdr.body
+	if hdr.more {
+		whole.Body = unknownOffset // The body starts after the next frame's header.
 	} else {
-		whole.Len = f.size
+		whole.Len = hdr.size
 	}
-	switch f.name {
+	switch hdr.name {
 	case Greeting, Ready, Initiate:
-		fr.subscriber = f.subscriber
+		fr.subscriber = hdr.subscriber
 	}
-	event := b[f.event : f.event+min(f.eventLen, parsers.MaxKeyEvent)]
-	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, event, f.eventLen)
-	if len(event) == f.eventLen && len(event) > 0 {
-		whole.Event = event
+	topic := b[hdr.topic : hdr.topic+min(hdr.topicLen, parsers.MaxKeyEvent)]
+	whole.Key = parsers.MessageKey(whole.Protocol, whole.Name, topic, hdr.topicLen)
+	if len(topic) == hdr.topicLen && len(topic) > 0 {
+		whole.Event = topic
 	}
 	return parsers.Complete
 }
@@ -100,8 +100,8 @@ func (fr *framer) Rest(p []byte, at int, whole *parsers.Span) (n int, v parsers.
 			n += took
 			fr.have = 0
 			fr.end = at + n + h.size
-			fr.more = h.goesOn(false)
-			if whole.Body == nowhere && h.flags&flagCommand == 0 {
+			fr.more = h.continues(false)
+			if whole.Body == unknownOffset && h.flags&flagCommand == 0 {
 				whole.Body = at + n
 			}
 		case short:

@@ -24,7 +24,7 @@ func TestScanMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 		sp := spans[0]
-		if Name(sp.Name) != u.Name || sp.At != 0 || sp.Len != u.Length || string(sp.Event) != tt.event || (sp.Event == nil) != (tt.event == "") {
+		if Name(sp.Name) != u.Name || sp.At != 0 || sp.Len != u.Length || string(sp.Event) != tt.topic || (sp.Event == nil) != (tt.topic == "") {
 			t.Errorf("%s: span %+v of %v", tt.name, sp, u)
 		}
 		want := parsers.ClassUrgent
@@ -108,8 +108,8 @@ func TestKeys(t *testing.T) {
 	})
 }
 
-// TestSubscriber holds that messages are subscriptions where the handshake said
-// so, and until the next one.
+// TestSubscriber checks that messages count as subscriptions after a handshake that announces a subscriber socket,
+// until the next handshake.
 func TestSubscriber(t *testing.T) {
 	s := NewScanner(testID)
 	sub := message3("\x01a")
@@ -142,14 +142,14 @@ func TestResync(t *testing.T) {
 	})
 }
 
-// TestGarbage holds that what is no message is opaque and the next one is found.
+// TestGarbage checks that invalid bytes are reported as opaque, and that the next message is found.
 func TestGarbage(t *testing.T) {
 	good := message3("sports.football", "43")
 	bad := []byte("\x09garbage")
 	suite.Garbage(t, newScanner, good, "sports.football", map[string][][]byte{
 		"own segment":           {good, bad, good},
 		"same segment":          {good, cat(bad, good)},
-		"after a cut front":     {good[:3], bad, good, good},
+		"after a cut header":    {good[:3], bad, good, good},
 		"after the first frame": {good[:17], bad, good},
 		"inside a message":      {cat(good[:17], bad), good},
 	})

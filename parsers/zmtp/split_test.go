@@ -9,7 +9,7 @@ import (
 	"sheaf/parsers"
 )
 
-// genStream draws a stream of valid messages.
+// genStream generates a stream of valid messages.
 func genStream(t *rapid.T) (list [][]byte) {
 	list = append(list, greeting("NULL"), ready(rapid.SampledFrom([]string{"PUB", "SUB"}).Draw(t, "socket")))
 	text := rapid.SampledFrom([]string{"a", "\x01a/b", "\x00weather", strings.Repeat("long", 64), strings.Repeat("t/", 200)})
@@ -30,12 +30,11 @@ func genStream(t *rapid.T) (list [][]byte) {
 	return list
 }
 
-// TestAnySplit holds that spans tell the same however a stream is cut.
+// TestAnySplit checks that the scanner finds the same messages however a stream is split into segments.
 func TestAnySplit(t *testing.T) { suite.AnySplit(t, newScanner, genStream) }
 
-// TestLoss holds that, whatever segments are missing, come twice or come late,
-// spans cover what there is, and the first message after that which begins a
-// segment is found.
+// TestLoss checks that spans cover every segment despite loss and retransmission, and that the scanner recovers at
+// the next message that starts a segment.
 func TestLoss(t *testing.T) {
 	suite.Loss(t, newScanner, genStream, nil, func(_ []byte, sp parsers.Span) bool { return sp.Key != 0 })
 }

@@ -9,14 +9,14 @@ import (
 )
 
 // defaultDir is the directory of the outside captures if CAPTURES is not set, relative to the repository root.
-const beside = "../shared/captures"
+const defaultDir = "../shared/captures"
 
 // Others returns the directory of the captures that are not in the repository. It is the environment variable
 // CAPTURES, either absolute or relative to the repository root, and defaults to ../shared/captures. Others skips
 // the test if the directory is missing.
 func Others(t testing.TB) string {
 	t.Helper()
-	path, missing := others(top(t), os.Getenv("CAPTURES"))
+	path, missing := others(repoRoot(t), os.Getenv("CAPTURES"))
 	if missing != "" {
 		t.Skip(missing)
 	}
@@ -25,13 +25,13 @@ func Others(t testing.TB) string {
 
 // others resolves the capture directory name against root. If the directory does not exist, missing is the message
 // for skipping the test.
-func others(top, name string) (path, missing string) {
+func others(root, name string) (path, missing string) {
 	if name == "" {
-		name = beside
+		name = defaultDir
 	}
 	path = name
 	if !filepath.IsAbs(path) {
-		path = filepath.Join(top, path)
+		path = filepath.Join(root, path)
 	}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return "", "no captures of other projects at " + name + ": CAPTURES=folder names another place"
@@ -42,11 +42,11 @@ func others(top, name string) (path, missing string) {
 // Own returns the path of the repository's testdata directory.
 func Own(t testing.TB) string {
 	t.Helper()
-	return filepath.Join(top(t), "testdata")
+	return filepath.Join(repoRoot(t), "testdata")
 }
 
 // repoRoot returns the root directory of the repository.
-func top(t testing.TB) string {
+func repoRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	if err != nil {

@@ -53,7 +53,7 @@ func Names(t testing.TB, patterns ...string) []string {
 // have subtests, each missing file is reported as a skipped one.
 func Present(t testing.TB, patterns ...string) (files []string) {
 	t.Helper()
-	dir, missing := others(top(t), os.Getenv("CAPTURES"))
+	dir, missing := others(repoRoot(t), os.Getenv("CAPTURES"))
 	for _, name := range Names(t, patterns...) {
 		file := filepath.Join(dir, name)
 		if _, err := os.Stat(file); missing == "" && !errors.Is(err, fs.ErrNotExist) {

@@ -8,63 +8,63 @@ import (
 
 const (
 	// maxHeader limits the size of a frame's command and headers, and so what parseHeader needs.
-	maxFront = 4096
+	maxHeader = 4096
 	// maxBody is the largest accepted content-length.
 	maxBody = 256 << 20
 )
 
 // A header summarises a frame's command and header lines. Offsets are from the frame's first byte.
-type front struct {
+type header struct {
 	name   Name
-	lower  bool // the command is in lower case
-	count  int  // the number of header lines
-	length int  // the content-length, or -1 if there is none
-	body   int  // offset of the body
-	event  span // the destination
+	lower  bool   // the command is in lower case
+	count  int    // the number of header lines
+	length int    // the content-length, or -1 if there is none
+	body   int    // offset of the body
+	topic  extent // the destination
 
 	span *parsers.Span // if not nil, the per-flow fields are marked in this span
 }
 
 // size returns the frame's size including its NUL, or 0 if it has no content-length.
-func (f *front) size() int {
-	if f.length < 0 {
+func (hdr *header) size() int {
+	if hdr.length < 0 {
 		return 0
 	}
-	return f.body + f.length + 1
+	return hdr.body + hdr.length + 1
 }
 
 // parseHeader parses a frame's command and headers into hdr, in which only span may be set. It returns short if it
 // needs more bytes; maxHeader bytes or the whole frame are always enough. Further bytes never change the result.
-func parseFront(b []byte, f *front) fault {
+func parseHeader(b []byte, hdr *header) fault {
 	name, at, lower, bad := command(b)
 	if bad != ok {
 		return bad
 	}
-	f.name, f.lower, f.length, f.body = name, lower, -1, at
-	b = b[:min(len(b), maxFront)]
+	hdr.name, hdr.lower, hdr.length, hdr.body = name, lower, -1, at
+	b = b[:min(len(b), maxHeader)]
 	for {
 		from := at
 		at = parsers.TokenEnd(b, at, ' ', ':')
 		switch {
 		case at == len(b):
-			return f.cut(b)
+			return hdr.cut(b)
 		case b[at] == ':' && at > from:
 		case b[at] == '\r' && at == from && at+1 == len(b): // STOMP 1.2 allows CR LF.
-			return f.cut(b)
+			return hdr.cut(b)
 		case b[at] == '\r' && at == from && b[at+1] == '\n':
-			f.body = at + 2
+			hdr.body = at + 2
 			return ok
 		case b[at] == '\n' && at == from:
-			f.body = at + 1
+			hdr.body = at + 1
 			return ok
 		default:
 			return faultHeader
 		}
-		v := span{off: at + 1}
+		v := extent{off: at + 1}
 		end := parsers.TokenEnd(b, v.off, 1, '\n')
 		switch {
 		case end == len(b):
-			return f.cut(b)
+			return hdr.cut(b)
 		case b[end] == 0: // A NUL would end the frame inside its headers.
 			return faultHeader
 		}
@@ -73,21 +73,21 @@ func parseFront(b []byte, f *front) fault {
 		if v.len > 0 && b[next-2] == '\r' {
 			v.len--
 		}
-		if bad := f.header(b, b[from:at], v); bad != ok {
+		if bad := hdr.headerLine(b, b[from:at], v); bad != ok {
 			return bad
 		}
-		f.count++
+		hdr.count++
 		at = next
-		f.body = at
+		hdr.body = at
 	}
 }
 
 // cut returns the result for headers that do not end within b: short, unless they are already invalid or too long.
-func (f *front) cut(b []byte) fault {
+func (hdr *header) cut(b []byte) fault {
 	switch {
 	case bytes.IndexByte(b, 0) >= 0:
 		return faultHeader
-	case len(b) >= maxFront:
+	case len(b) >= maxHeader:
 		return faultLong
 	}
 	return short

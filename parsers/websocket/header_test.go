@@ -12,7 +12,7 @@ func TestParse(t *testing.T) {
 		name string
 		in   string
 		want Message
-		err  string // a part of it; empty when there is none
+		err  string // a substring of the expected error; empty for success
 	}{
 		// The examples of RFC 6455, 5.7.
 		{"text", "\x81\x05Hello", Message{Name: Text, Length: 7, Fin: true, Body: 2}, ""},

@@ -7,23 +7,23 @@ import (
 )
 
 // maxHeader is the number of bytes at the start of a message that parseHeader examines.
-const maxFront = 512
+const maxHeader = 512
 
 // A header describes the start of a message. Offsets are from the message's first byte.
-type front struct {
+type header struct {
 	name     Name
 	inline   bool
-	event    int // offset of the topic, or 0
-	eventLen int
+	topic    int // offset of the topic, or 0
+	topicLen int
 	body     int // offset of what follows the topic
 	side     side
 	hole     hole
 
 	// to is the offset up to which the elements have been validated, or 0. The search for the end of the message
 	// continues from there.
-	to     int
-	left   int // elements that remain after offset to
-	proofs int
+	to           int
+	left         int // elements that remain after offset to
+	validStrings int
 }
 
 // A hole is the position, encoding and predicting counter of a message's per-flow field. len is 0 if the message
@@ -38,47 +38,47 @@ type hole struct {
 // parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
 // maxHeader bytes or the whole message are always enough. Further bytes never change the result. from is the
 // flow's sender, if known.
-func parseFront(b []byte, from side, f *front) fault {
+func parseHeader(b []byte, from side, hdr *header) fault {
 	if len(b) == 0 {
 		return short
 	}
-	f.side = server
+	hdr.side = server
 	switch b[0] {
 	case '*', '>', '%':
-		return f.aggregate(b, from)
+		return hdr.aggregate(b, from)
 	case '+':
-		f.body = 1
+		hdr.body = 1
 		const longest = len("+PONG\r\n")
 		switch line := b[:min(len(b), longest)]; {
 		case bytes.IndexByte(line, '\n') < 0 && len(line) < longest:
 			return short
 		case bytes.HasPrefix(line, []byte("+OK\r\n")):
-			f.name = OK
+			hdr.name = OK
 		case string(line) == "+PONG\r\n":
-			f.name = Pong
+			hdr.name = Pong
 		default:
-			f.name = Status
+			hdr.name = Status
 		}
 		return ok
 	}
-	f.name = plain(b[0])
-	if f.name == 0 {
-		return f.line(b, from)
+	hdr.name = replyName(b[0])
+	if hdr.name == 0 {
+		return hdr.line(b, from)
 	}
 	h, n, bad := element(b)
 	if bad != ok {
 		return bad
 	}
-	f.body = n
+	hdr.body = n
 	if h.kind == kindScalar {
-		f.body = 1
+		hdr.body = 1
 	}
 	return ok
 }
 
 // replyName returns the message type for a RESP type byte. It returns 0 for types that need further parsing, and
 // for inline commands.
-func plain(c byte) Name {
+func replyName(c byte) Name {
 	switch c {
 	case '-', '!':
 		return Failed
@@ -105,24 +105,24 @@ func plain(c byte) Name {
 }
 
 // aggregate reads an array, a push or a map as far as its topic.
-func (f *front) aggregate(b []byte, from side) fault {
+func (hdr *header) aggregate(b []byte, from side) fault {
 	h, at, bad := element(b)
 	if bad != ok {
 		return bad
 	}
-	f.body = at
+	hdr.body = at
 	switch b[0] {
 	case '%':
-		f.name = Map
-		return f.stream(b, at, h.n, false)
+		hdr.name = Map
+		return hdr.stream(b, at, h.n, false)
 	case '>':
-		f.name = Push
+		hdr.name = Push
 	default:
-		f.name = Array
+		hdr.name = Array
 	}
 	if h.n < 1 || h.kind == kindScalar {
 		if b[0] == '*' {
-			f.side = from // both sides send empty arrays
+			hdr.side = from // both sides send empty arrays
 		}
 		return ok
 	}
@@ -130,7 +130,7 @@ func (f *front) aggregate(b []byte, from side) fault {
 		return short
 	}
 	if b[at] == '*' {
-		return f.stream(b, at, h.n, true)
+		return hdr.stream(b, at, h.n, true)
 	}
 	if b[at] != '$' {
 		return ok
@@ -140,30 +140,30 @@ func (f *front) aggregate(b []byte, from side) fault {
 		return bad
 	}
 	if word.len > maxCommand {
-		f.side = from
+		hdr.side = from
 		return ok
 	}
 	if len(b) < word.off+word.len {
 		return short
 	}
 	w := b[word.off : word.off+word.len]
-	f.left = h.n
-	if bad := f.pass(b, next); bad != ok {
+	hdr.left = h.n
+	if bad := hdr.validate(b, next); bad != ok {
 		return bad
 	}
 	if b[0] == '>' || from != client {
 		if name := push(w); name != 0 && h.n == name.elements() {
-			return f.push(b, next, name)
+			return hdr.push(b, next, name)
 		}
 	}
 	if b[0] == '>' {
-		f.event, f.eventLen, f.body = word.off, word.len, next
+		hdr.topic, hdr.topicLen, hdr.body = word.off, word.len, next
 		return ok
 	}
 	if from != server {
 		if h.n > 1 { // All arguments of a command are bulk strings.
 			switch {
-			case next >= maxFront:
+			case next >= maxHeader:
 			case next >= len(b):
 				return short
 			case b[next] != '$':
@@ -171,31 +171,31 @@ func (f *front) aggregate(b []byte, from side) fault {
 			}
 		}
 		if name := command(w); name != 0 {
-			f.side = client
-			return f.command(b, next, h.n, name, word)
+			hdr.side = client
+			return hdr.command(b, next, h.n, name, word)
 		}
 		if from == client && nameable(w) {
-			f.side = client
-			return f.command(b, next, h.n, COMMAND, word)
+			hdr.side = client
+			return hdr.command(b, next, h.n, COMMAND, word)
 		}
 	}
-	f.side = from // This may be a reply or an unknown command, so it does not reveal the sender.
+	hdr.side = from // This may be a reply or an unknown command, so it does not reveal the sender.
 	return ok
 }
 
 // push reads a push from its second element on.
-func (f *front) push(b []byte, at int, name Name) fault {
-	f.name = name
+func (hdr *header) push(b []byte, at int, name Name) fault {
+	hdr.name = name
 	if name == Pong {
-		f.body = at
+		hdr.body = at
 		return ok
 	}
-	event, next, bad := text(b, at)
+	topic, next, bad := text(b, at)
 	if bad == ok && name == PMsg { // the pattern comes first
-		if bad = f.pass(b, next); bad != ok {
+		if bad = hdr.validate(b, next); bad != ok {
 			return bad
 		}
-		event, next, bad = text(b, next)
+		topic, next, bad = text(b, next)
 	}
 	switch {
 	case bad == short:
@@ -203,26 +203,26 @@ func (f *front) push(b []byte, at int, name Name) fault {
 	case bad != ok: // The reply to an UNSUBSCRIBE without subscriptions has a null channel.
 		return ok
 	}
-	if bad = f.about(b, event); bad != ok || f.event == 0 {
+	if bad = hdr.setTopic(b, topic); bad != ok || hdr.topic == 0 {
 		return bad
 	}
-	f.body = next
+	hdr.body = next
 	if name > SMsg {
-		return f.count(b, next)
+		return hdr.count(b, next)
 	}
-	if bad = f.pass(b, next); bad != ok {
+	if bad = hdr.validate(b, next); bad != ok {
 		return bad
 	}
-	return f.payload(b, next)
+	return hdr.payload(b, next)
 }
 
 // payload reads the length of the last element, which is the message's body.
-func (f *front) payload(b []byte, at int) fault {
+func (hdr *header) payload(b []byte, at int) fault {
 	s, next, bad := text(b, at)
 	switch bad {
 	case ok:
-		f.body = s.off
-		return f.pass(b, next)
+		hdr.body = s.off
+		return hdr.validate(b, next)
 	case short:
 		return short
 	}
@@ -231,16 +231,16 @@ func (f *front) payload(b []byte, at int) fault {
 
 // validate checks the CR LF of the string that ends at next, and records the progress in hdr. It does nothing if b
 // ends earlier.
-func (f *front) pass(b []byte, next int) fault {
-	if len(b) < next || f.left == 0 {
+func (hdr *header) validate(b []byte, next int) fault {
+	if len(b) < next || hdr.left == 0 {
 		return ok
 	}
 	if !ends(b, next) {
 		return faultEnd
 	}
-	f.to = next
-	f.left--
-	f.proofs++
+	hdr.to = next
+	hdr.left--
+	hdr.validStrings++
 	return ok
 }
 
@@ -248,15 +248,15 @@ func (f *front) pass(b []byte, next int) fault {
 func ends(b []byte, next int) bool { return b[next-2] == '\r' && b[next-1] == '\n' }
 
 // count reads the number of subscriptions in a subscribe or unsubscribe confirmation.
-func (f *front) count(b []byte, at int) fault {
+func (hdr *header) count(b []byte, at int) fault {
 	switch {
 	case far(at):
 		return ok
 	case at >= len(b):
 		return short
 	case b[at] == '$': // A string here means that this is a command in lower case, not a confirmation.
-		f.name -= Subscribed - SUBSCRIBE
-		f.side = client
+		hdr.name -= Subscribed - SUBSCRIBE
+		hdr.side = client
 		return ok
 	case b[at] != ':':
 		return ok
@@ -270,51 +270,51 @@ func (f *front) count(b []byte, at int) fault {
 		return ok
 	}
 	step := uint8(1)
-	if f.name >= Unsubscribed {
+	if hdr.name >= Unsubscribed {
 		step = 0
 	}
-	f.hole = hole{at + 1, uint8(len(digits)), parsers.HoleDecimal, counterSubscriptions, step}
+	hdr.hole = hole{at + 1, uint8(len(digits)), parsers.HoleDecimal, counterSubscriptions, step}
 	return ok
 }
 
 // command reads a command from its second element on. n is the total number of elements.
-func (f *front) command(b []byte, at, n int, name Name, word span) fault {
-	f.name, f.body = name, at
+func (hdr *header) command(b []byte, at, n int, name Name, word extent) fault {
+	hdr.name, hdr.body = name, at
 	if name.ofConnection() {
 		return ok
 	}
-	f.event, f.eventLen = word.off, word.len
+	hdr.topic, hdr.topicLen = word.off, word.len
 	switch name {
 	case COMMAND:
 		return ok
 	case XREAD, XREADGROUP:
-		return f.read(b, at, n)
+		return hdr.read(b, at, n)
 	}
 	if n < 2 {
 		return ok
 	}
-	event, next, bad := text(b, at)
+	topic, next, bad := text(b, at)
 	if bad == short {
 		return short
 	}
 	if bad != ok {
 		return ok
 	}
-	if bad = f.about(b, event); bad != ok || f.event == 0 {
+	if bad = hdr.setTopic(b, topic); bad != ok || hdr.topic == 0 {
 		return bad
 	}
-	f.body = next
-	if bad = f.pass(b, next); bad != ok {
+	hdr.body = next
+	if bad = hdr.validate(b, next); bad != ok {
 		return bad
 	}
 	if (name == PUBLISH || name == SPUBLISH) && n == 3 {
-		return f.payload(b, next)
+		return hdr.payload(b, next)
 	}
 	return ok
 }
 
 // read finds the first stream key of an XREAD or XREADGROUP, and the consumer name of the latter.
-func (f *front) read(b []byte, at, n int) fault {
+func (hdr *header) read(b []byte, at, n int) fault {
 	streams := false
 	for i := 1; i < n; i++ {
 		arg, next, bad := text(b, at)
@@ -325,22 +325,22 @@ func (f *front) read(b []byte, at, n int) fault {
 			return ok
 		}
 		if streams {
-			if bad = f.about(b, arg); bad == ok && f.event != 0 {
-				f.body = next
+			if bad = hdr.setTopic(b, arg); bad == ok && hdr.topic != 0 {
+				hdr.body = next
 			}
 			return bad
 		}
-		if next > maxFront {
+		if next > maxHeader {
 			return ok
 		}
 		if len(b) < next {
 			return short
 		}
-		if f.name == XREADGROUP && i == 3 && next-2-(at+1) <= parsers.MaxHoleText {
+		if hdr.name == XREADGROUP && i == 3 && next-2-(at+1) <= parsers.MaxHoleText {
 			// The per-flow field includes the length prefix, because consumer names differ in length.
-			f.hole = hole{at + 1, uint8(next - 2 - (at + 1)), parsers.HoleText, textConsumer, 0}
+			hdr.hole = hole{at + 1, uint8(next - 2 - (at + 1)), parsers.HoleText, textConsumer, 0}
 		}
-		if bad = f.pass(b, next); bad != ok {
+		if bad = hdr.validate(b, next); bad != ok {
 			return bad
 		}
 		const keyword = "STREAMS"
@@ -352,15 +352,15 @@ func (f *front) read(b []byte, at, n int) fault {
 
 // setTopic makes the string s the topic. It returns short until b has the part that is hashed, and clears the
 // topic if that part extends beyond maxHeader.
-func (f *front) about(b []byte, s span) fault {
-	counts := min(s.len, parsers.MaxKeyEvent)
+func (hdr *header) setTopic(b []byte, s extent) fault {
+	needed := min(s.len, parsers.MaxKeyEvent)
 	switch {
-	case s.off+counts > maxFront:
-		f.event, f.eventLen = 0, 0
+	case s.off+needed > maxHeader:
+		hdr.topic, hdr.topicLen = 0, 0
 		return ok
-	case s.off+counts > len(b):
+	case s.off+needed > len(b):
 		return short
 	}
-	f.event, f.eventLen = s.off, s.len
+	hdr.topic, hdr.topicLen = s.off, s.len
 	return ok
 }

@@ -15,7 +15,7 @@ const (
 )
 
 const (
-	maxHead = 9 // flags and a long size
+	maxFrameHeader = 9 // flags and a long size
 
 	// The greeting consists of a 10-byte signature, a 2-byte version, a 20-byte mechanism, the as-server flag and
 	// 31 bytes of filler.
@@ -32,7 +32,7 @@ const (
 	maxLook = 1 + maxName + parsers.MaxKeyEvent
 
 	// maxHeader is an upper bound on the bytes that parseHeader needs.
-	maxFront = maxHead + maxLook
+	maxHeader = maxFrameHeader + maxLook
 )
 
 // A frame is one frame's header.
@@ -59,7 +59,7 @@ func parseFrame(b []byte) (f frame, bad fault) {
 		return f, ok
 	}
 	// Check the size even if it is incomplete, so that invalid input is rejected as early as possible.
-	n := min(len(b), maxHead)
+	n := min(len(b), maxFrameHeader)
 	size := uint64(0)
 	for i, c := range b[1:n] {
 		size |= uint64(c) << (56 - 8*i)
@@ -67,20 +67,20 @@ func parseFrame(b []byte) (f frame, bad fault) {
 	if size > maxFrame {
 		return f, faultSize
 	}
-	if n < maxHead {
+	if n < maxFrameHeader {
 		return f, short
 	}
-	f.head, f.size = maxHead, int(size)
+	f.head, f.size = maxFrameHeader, int(size)
 	return f, ok
 }
 
 // A header describes the start of a message. Offsets are from the message's first byte.
-type front struct {
+type header struct {
 	name       Name
 	size       int  // bytes of the first frame with its header, or of the greeting
 	more       bool // more frames follow it
-	event      int  // offset of the topic
-	eventLen   int  // length of the topic, or 0
+	topic      int  // offset of the topic
+	topicLen   int  // length of the topic, or 0
 	body       int  // offset after the frame header and topic; in a multi-frame message, that of the second frame
 	subscriber bool // the handshake announced a SUB or XSUB socket
 }
@@ -88,58 +88,58 @@ type front struct {
 // parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
 // maxHeader bytes or the whole message are always enough. Further bytes never change the result. If subscriber is
 // true, a single-frame message may be a ZMTP 3.0 subscription.
-func parseFront(b []byte, subscriber bool, f *front) fault {
+func parseHeader(b []byte, subscriber bool, hdr *header) fault {
 	if len(b) == 0 {
 		return short
 	}
 	if b[0] == 0xff {
-		return f.greeting(b)
+		return hdr.greeting(b)
 	}
 	h, bad := parseFrame(b)
 	if bad != ok {
 		return bad
 	}
-	f.size = h.head + h.size
-	f.body = h.head
-	f.more = h.flags&flagMore != 0
-	look := b[h.head:min(len(b), f.size)]
+	hdr.size = h.head + h.size
+	hdr.body = h.head
+	hdr.more = h.flags&flagMore != 0
+	look := b[h.head:min(len(b), hdr.size)]
 	if h.flags&flagCommand != 0 {
-		return f.command(look, &h)
+		return hdr.command(look, &h)
 	}
-	f.name = Message
+	hdr.name = Message
 	switch {
-	case f.more:
-		f.event, f.eventLen, f.body = h.head, h.size, f.size
+	case hdr.more:
+		hdr.topic, hdr.topicLen, hdr.body = h.head, h.size, hdr.size
 	case subscriber && h.size > 0:
 		if len(look) == 0 {
 			return short
 		}
 		switch look[0] {
 		case 0:
-			f.name = Cancel
+			hdr.name = Cancel
 		case 1:
-			f.name = Subscribe
+			hdr.name = Subscribe
 		default:
 			return ok
 		}
-		f.event, f.eventLen, f.body = h.head+1, h.size-1, f.size
+		hdr.topic, hdr.topicLen, hdr.body = h.head+1, h.size-1, hdr.size
 	default:
 		return ok
 	}
-	return f.wait(len(b))
+	return hdr.needTopic(len(b))
 }
 
 // needTopic returns short unless the first n bytes of the message include the part of the topic that is hashed.
-func (f *front) wait(n int) fault {
-	if n < f.event+min(f.eventLen, parsers.MaxKeyEvent) {
+func (hdr *header) needTopic(n int) fault {
+	if n < hdr.topic+min(hdr.topicLen, parsers.MaxKeyEvent) {
 		return short
 	}
 	return ok
 }
 
 // command reads a command's body, which is a length-prefixed name followed by data.
-func (f *front) command(b []byte, h *frame) fault {
-	f.name = Command
+func (hdr *header) command(b []byte, h *frame) fault {
+	hdr.name = Command
 	if h.size < 2 {
 		return faultCommand
 	}
@@ -158,18 +158,18 @@ func (f *front) command(b []byte, h *frame) fault {
 	if len(b) < 1+n {
 		return short
 	}
-	f.name = commandName(b[1 : 1+n])
-	f.body = h.head + 1 + n
-	switch f.name {
+	hdr.name = commandName(b[1 : 1+n])
+	hdr.body = h.head + 1 + n
+	switch hdr.name {
 	case Subscribe, Cancel, Join, Leave:
-		f.event, f.eventLen = f.body, h.size-1-n
-		f.body = f.size
-		return f.wait(h.head + len(b))
+		hdr.topic, hdr.topicLen = hdr.body, h.size-1-n
+		hdr.body = hdr.size
+		return hdr.needTopic(h.head + len(b))
 	case Ready, Initiate:
 		if len(b) < min(h.size, maxLook) {
 			return short
 		}
-		f.subscriber = subscribes(b[1+n : min(h.size, maxLook)])
+		hdr.subscriber = subscribes(b[1+n : min(h.size, maxLook)])
 	}
 	return ok
 }
@@ -193,9 +193,9 @@ func subscribes(metadata []byte) bool {
 
 // greeting reads a greeting as far as its major version. It accepts 3 and above, because later versions must be
 // able to fall back to 3.
-func (f *front) greeting(b []byte) fault {
-	f.name = Greeting
-	f.size, f.body = greetingSize, greetingSize
+func (hdr *header) greeting(b []byte) fault {
+	hdr.name = Greeting
+	hdr.size, hdr.body = greetingSize, greetingSize
 	switch {
 	case len(b) < signatureSize:
 		return short

@@ -9,13 +9,13 @@ const (
 	flagMasked     = 0x80
 
 	// maxHeader is the size of the longest frame header: two bytes, an extended length and a masking key.
-	maxHead = 2 + 8 + 4
+	maxHeader = 2 + 8 + 4
 	// maxFrame is the largest accepted frame.
 	maxFrame = 1 << 30
 )
 
 // A header is a parsed frame header.
-type head struct {
+type header struct {
 	name       Name
 	fin        bool
 	compressed bool
@@ -31,8 +31,8 @@ var opcodes = [16]Name{0: Continuation, 1: Text, 2: Binary, 8: Close, 9: Ping, 1
 func (n Name) control() bool { return n == Close || n == Ping || n == Pong }
 
 // firstByte parses the flags and opcode in a frame's first byte into h.
-func firstByte(b byte, h *head) fault {
-	*h = head{name: opcodes[b&15], fin: b&flagFin != 0, compressed: b&flagCompressed != 0}
+func firstByte(b byte, h *header) fault {
+	*h = header{name: opcodes[b&15], fin: b&flagFin != 0, compressed: b&flagCompressed != 0}
 	switch {
 	case h.name == Upgrade:
 		return faultOpcode
@@ -46,7 +46,7 @@ func firstByte(b byte, h *head) fault {
 
 // parseHeader parses a frame header (5.2) into h. It returns short if it needs more bytes; maxHeader bytes are
 // always enough.
-func parseHead(b []byte, h *head) fault {
+func parseHeader(b []byte, h *header) fault {
 	if len(b) == 0 {
 		return short
 	}

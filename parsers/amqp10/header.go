@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	frameHead = 8 // size, data offset, type, channel
+	frameHeaderLen = 8 // size, data offset, type, channel
 
 	// The types of frames (2.3.1, 5.3.1).
 	typeAMQP = 0
@@ -26,7 +26,7 @@ const (
 	maxFrame = 256 << 20
 
 	// maxHeader is the number of bytes at the start of a frame that the scanner examines.
-	maxFront = 1024
+	maxHeader = 1024
 
 	// maxOffset is the largest data offset at which the performative is still parsed. No known implementation
 	// sends an extended header.
@@ -34,12 +34,12 @@ const (
 )
 
 // An extent is the position of a field. Offsets are from the frame's first byte.
-type place struct{ off, len int }
+type extent struct{ off, len int }
 
-func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
+func (p extent) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
 // A header holds the fields at the start of a frame.
-type front struct {
+type header struct {
 	name     Name
 	preamble bool
 	sasl     bool
@@ -49,93 +49,93 @@ type front struct {
 
 	linked  bool // the frame names a link by its handle
 	handle  uint32
-	address place // the link's address in an attach; zero if it has none
+	address extent // the link's address in an attach; zero if it has none
 
-	id    place // the delivery-id of a transfer
-	tag   place // the delivery-tag of a transfer
-	first place // first and last are the delivery-id range of a disposition.
-	last  place
+	id    extent // the delivery-id of a transfer
+	tag   extent // the delivery-tag of a transfer
+	first extent // first and last are the delivery-id range of a disposition.
+	last  extent
 
 	fields value // the list of fields
 }
 
 // parseHeader parses the start of a frame into hdr, which must be zero. It returns short if it needs more bytes;
 // maxHeader bytes or the whole frame are always enough. Further bytes never change the result.
-func parseFront(b []byte, f *front) fault {
+func parseHeader(b []byte, hdr *header) fault {
 	if len(b) == 0 {
 		return short
 	}
 	if b[0] == preambleStart {
-		return f.readPreamble(b)
+		return hdr.readPreamble(b)
 	}
 	if b[0] > maxFrame>>24 {
 		return faultSize
 	}
-	if len(b) < frameHead {
+	if len(b) < frameHeaderLen {
 		return short
 	}
 	size := binary.BigEndian.Uint32(b)
-	if size < frameHead || size > maxFrame {
+	if size < frameHeaderLen || size > maxFrame {
 		return faultSize
 	}
-	f.size = int(size)
-	f.body = f.size
+	hdr.size = int(size)
+	hdr.body = hdr.size
 	at := int(b[4]) * 4
 	switch {
-	case at < frameHead || at > f.size:
+	case at < frameHeaderLen || at > hdr.size:
 		return faultOffset
 	case b[5] > typeSASL:
 		return faultType
 	}
-	f.sasl = b[5] == typeSASL
-	f.channel = binary.BigEndian.Uint16(b[6:])
-	if at == f.size {
-		f.name = Empty
-		if f.sasl {
+	hdr.sasl = b[5] == typeSASL
+	hdr.channel = binary.BigEndian.Uint16(b[6:])
+	if at == hdr.size {
+		hdr.name = Empty
+		if hdr.sasl {
 			return faultEmpty
 		}
 		return ok
 	}
-	f.name = Performative
+	hdr.name = Performative
 	if at > maxOffset {
 		return ok
 	}
-	b = b[:min(len(b), f.size, maxFront)]
+	b = b[:min(len(b), hdr.size, maxHeader)]
 	if at >= len(b) {
 		return short
 	}
 	if b[at] != codeDescribed {
 		return faultDescriptor
 	}
-	at, bad := f.descriptor(b, at+1)
+	at, bad := hdr.descriptor(b, at+1)
 	if bad != ok || at == 0 {
 		return bad
 	}
-	if bad = readPlainValue(b, at, f.size, &f.fields); bad != ok {
+	if bad = readPlainValue(b, at, hdr.size, &hdr.fields); bad != ok {
 		return bad
 	}
-	if !f.fields.isList() {
+	if !hdr.fields.isList() {
 		return faultList
 	}
-	f.body = f.fields.end
-	if f.name != Transfer && f.body != f.size {
+	hdr.body = hdr.fields.end
+	if hdr.name != Transfer && hdr.body != hdr.size {
 		return faultTooLong // only a transfer has a payload
 	}
-	if f.name != Performative && f.fields.count > len(performatives[f.name].fields) {
+	if hdr.name != Performative && hdr.fields.count > len(performatives[hdr.name].fields) {
 		return faultFields
 	}
-	return f.look(b)
+	return hdr.readFields(b)
 }
 
 // descriptor reads a performative's descriptor and returns its end. It returns 0 for a symbolic descriptor, which
 // might extend past the examined bytes.
-func (f *front) descriptor(b []byte, at int) (end int, bad fault) {
+func (hdr *header) descriptor(b []byte, at int) (end int, bad fault) {
 	if at+2 <= len(b) && b[at] == codeUlong8 { // the common case
-		f.name = performative(uint64(b[at+1]), f.sasl)
+		hdr.name = performative(uint64(b[at+1]), hdr.sasl)
 		return at + 2, ok
 	}
 	var v value
-	if bad := readPlainValue(b, at, f.size, &v); bad != ok {
+	if bad := readPlainValue(b, at, hdr.size, &v); bad != ok {
 		return 0, bad
 	}
 	switch v.code {
@@ -147,7 +147,7 @@ func (f *front) descriptor(b []byte, at int) (end int, bad fault) {
 		for _, c := range v.of(b) {
 			n = n<<8 | uint64(c)
 		}
-		f.name = performative(n, f.sasl)
+		hdr.name = performative(n, hdr.sasl)
 	case codeUlong0:
 	case codeSymbol8, codeSymbol32:
 		return 0, ok
@@ -157,9 +157,9 @@ func (f *front) descriptor(b []byte, at int) (end int, bad fault) {
 	return v.end, ok
 }
 
-func (f *front) readPreamble(b []byte) fault {
-	f.name, f.preamble, f.size = ProtocolHeader, true, preambleLen
-	f.body = f.size
+func (hdr *header) readPreamble(b []byte) fault {
+	hdr.name, hdr.preamble, hdr.size = ProtocolHeader, true, preambleLen
+	hdr.body = hdr.size
 	n := min(len(b), len(preamble))
 	switch {
 	case string(b[:n]) != preamble[:n]:
@@ -184,64 +184,64 @@ func (f *front) readPreamble(b []byte) fault {
 }
 
 // readFields extracts the performative's link handle, address and delivery identifiers.
-func (f *front) look(b []byte) fault {
-	if end := f.fields.off + f.fields.len; end <= len(b) && f.quick(b[:end]) {
+func (hdr *header) readFields(b []byte) fault {
+	if end := hdr.fields.off + hdr.fields.len; end <= len(b) && hdr.readFieldsFast(b[:end]) {
 		return ok
 	}
-	return f.lookSlowly(b)
+	return hdr.readFieldsSlow(b)
 }
 
-func (f *front) lookSlowly(b []byte) fault {
-	w := walk{b: b, at: f.fields.off, limit: f.fields.off + f.fields.len, left: f.fields.count}
-	switch f.name {
+func (hdr *header) readFieldsSlow(b []byte) fault {
+	w := walk{b: b, at: hdr.fields.off, limit: hdr.fields.off + hdr.fields.len, left: hdr.fields.count}
+	switch hdr.name {
 	case Attach:
-		if bad := f.attach(&w); bad != short || len(b) < maxFront {
+		if bad := hdr.attach(&w); bad != short || len(b) < maxHeader {
 			return bad
 		}
 		return ok // The address is beyond the first maxHeader bytes.
 	case Transfer:
-		f.takeHandle(&w)
-		w.number(&f.id)
+		hdr.takeHandle(&w)
+		w.number(&hdr.id)
 		if v := w.next(); w.bad == ok && v.code != codeNull {
 			if !v.isBinary() {
 				return faultField
 			}
 			if v.len <= parsers.MaxHoleText {
 				w.need(v)
-				f.tag = place{v.off, v.len}
+				hdr.tag = extent{v.off, v.len}
 			}
 		}
 	case Flow:
 		for range 4 {
 			w.next()
 		}
-		f.takeHandle(&w)
-		if w.bad == ok && !f.linked {
+		hdr.takeHandle(&w)
+		if w.bad == ok && !hdr.linked {
 			return ok // A flow without a handle applies to the whole session.
 		}
 	case Detach:
-		f.takeHandle(&w)
+		hdr.takeHandle(&w)
 	case Disposition:
 		w.next()
-		if n := w.number(&f.first); w.bad == ok && n.code == codeNull {
+		if n := w.number(&hdr.first); w.bad == ok && n.code == codeNull {
 			return faultFields
 		}
-		w.number(&f.last)
+		w.number(&hdr.last)
 	default:
 		return ok
 	}
-	if w.bad == ok && f.name != Disposition && !f.linked {
+	if w.bad == ok && hdr.name != Disposition && !hdr.linked {
 		return faultFields // the handle is mandatory
 	}
 	return w.bad
 }
 
 // attach looks for a link's handle and its address (2.7.3).
-func (f *front) attach(w *walk) fault {
+func (hdr *header) attach(w *walk) fault {
 	if name := w.next(); w.bad == ok && !name.isText() {
 		return faultField
 	}
-	f.takeHandle(w)
+	hdr.takeHandle(w)
 	role := w.next()
 	w.need(role)
 	for range 2 {
@@ -251,26 +251,26 @@ func (f *front) attach(w *walk) fault {
 	if w.bad != ok {
 		return w.bad
 	}
-	if !f.linked {
+	if !hdr.linked {
 		return faultFields
 	}
 	receiver, _ := role.uint(w.b)
 	if receiver != 0 {
 		source, target = target, source
 	}
-	if f.address = target; target.len == 0 {
-		f.address = source
+	if hdr.address = target; target.len == 0 {
+		hdr.address = source
 	}
 	return ok
 }
 
-func (f *front) takeHandle(w *walk) {
+func (hdr *header) takeHandle(w *walk) {
 	v := w.next()
 	w.need(v)
 	if w.bad != ok || v.code == codeNull {
 		return
 	}
-	if f.handle, f.linked = v.uint(w.b); !f.linked {
+	if hdr.handle, hdr.linked = v.uint(w.b); !hdr.linked {
 		w.bad = faultField
 	}
 }
@@ -292,7 +292,7 @@ func (w *walk) next() (v value) {
 	}
 	w.left--
 	if w.at < min(len(w.b), w.limit) { // the fast path for fixed-width values
-		if n := int(small[w.b[w.at]>>4]); n > 0 && w.at+n <= w.limit {
+		if n := int(fixedWidth[w.b[w.at]>>4]); n > 0 && w.at+n <= w.limit {
 			v = value{code: w.b[w.at], off: w.at + 1, len: n - 1, end: w.at + n}
 			w.at += n
 			return v
@@ -314,7 +314,7 @@ func (w *walk) need(v value) {
 
 // number returns the next element, which must be an unsigned integer or null, and stores an integer's position in
 // p.
-func (w *walk) number(p *place) value {
+func (w *walk) number(p *extent) value {
 	v := w.next()
 	w.need(v)
 	if w.bad != ok || v.code == codeNull {
@@ -324,13 +324,13 @@ func (w *walk) number(p *place) value {
 		w.bad = faultField
 		return v
 	}
-	*p = place{v.off, v.len}
+	*p = extent{v.off, v.len}
 	return v
 }
 
 // terminus reads the next element as a source or target (3.5.3, 3.5.4). It returns the position of its address, or
 // zero if it has none.
-func (w *walk) terminus() (address place) {
+func (w *walk) terminus() (address extent) {
 	v := w.next()
 	if w.bad != ok || !v.isList() || v.count == 0 {
 		return address
@@ -338,7 +338,7 @@ func (w *walk) terminus() (address place) {
 	var a value
 	if w.bad = readValue(w.b, v.off, v.off+v.len, &a); w.bad == ok && a.isText() {
 		w.need(a)
-		address = place{a.off, a.len}
+		address = extent{a.off, a.len}
 	}
 	return address
 }

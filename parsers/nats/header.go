@@ -8,7 +8,7 @@ import (
 
 const (
 	// maxHeader is the longest accepted control line with fields, and so the most that parseHeader needs.
-	maxFront = 1024
+	maxHeader = 1024
 	// maxPayload is the largest payload that a server can be configured to allow.
 	maxPayload = 64 << 20
 	// maxArgs is how many fields an operation has at most.
@@ -21,7 +21,7 @@ type arg struct{ off, len int32 }
 func (a arg) of(b []byte) []byte { return b[a.off : a.off+a.len] }
 
 // A header holds the parsed control line of a message. Offsets are from the message's first byte.
-type front struct {
+type header struct {
 	name    Name
 	size    int // bytes of the whole message; 0 for an INFO, CONNECT or -ERR whose line is incomplete
 	line    int // bytes of the control line, including its line ending; 0 if it is incomplete
@@ -33,25 +33,25 @@ type front struct {
 }
 
 // field returns the bytes of args[i].
-func (f *front) field(b []byte, i uint8) []byte { return f.args[i].of(b) }
+func (hdr *header) field(b []byte, i uint8) []byte { return hdr.args[i].of(b) }
 
 // parseHeader parses a message's control line into hdr, which must be zero. It returns short if it needs more
 // bytes; maxHeader bytes or the whole message are always enough. Further bytes matter in only one way: the start
 // of the header block and the payload's final CR LF are validated if b contains them.
-func parseFront(b []byte, f *front) fault {
+func parseHeader(b []byte, hdr *header) fault {
 	name, n, bad := verb(b)
-	f.name, f.body = name, n
+	hdr.name, hdr.body = name, n
 	if bad != ok {
 		return bad
 	}
 	switch name {
 	case PING, PONG, OK:
-		return f.bare(b, n)
+		return hdr.bare(b, n)
 	case INFO, CONNECT, ERR:
-		return f.open(b, n)
+		return hdr.unbounded(b, n)
 	}
-	line := b[:min(len(b), maxFront)]
-	count, end, bad := f.split(line, n)
+	line := b[:min(len(b), maxHeader)]
+	count, end, bad := hdr.split(line, n)
 	if bad != ok {
 		end = bytes.IndexByte(line, '\n')
 	}
@@ -59,23 +59,23 @@ func parseFront(b []byte, f *front) fault {
 		switch {
 		case !printable(line[n:]):
 			return faultLine
-		case len(b) >= maxFront:
+		case len(b) >= maxHeader:
 			return faultLong
 		}
 		return short
 	}
-	f.line = end + 1
-	f.size = f.line
-	f.body = f.line
+	hdr.line = end + 1
+	hdr.size = hdr.line
+	hdr.body = hdr.line
 	if bad != ok {
 		return bad
 	}
-	return f.operation(b, count)
+	return hdr.operation(b, count)
 }
 
 // split finds the fields of a control line, after the verb of n bytes. It returns their number and the offset of
 // the final line feed.
-func (f *front) split(line []byte, n int) (count uint8, end int, bad fault) {
+func (hdr *header) split(line []byte, n int) (count uint8, end int, bad fault) {
 	for at := n; at < len(line); {
 		switch c := line[at]; {
 		case c > ' ':
@@ -86,7 +86,7 @@ func (f *front) split(line []byte, n int) (count uint8, end int, bad fault) {
 				return 0, 0, faultFields
 			}
 			count++
-			a := &f.args[count]
+			a := &hdr.args[count]
 			from := at
 			at = parsers.LowEnd(line, at, ' '+1)
 			a.off, a.len = int32(from), int32(at-from)
@@ -106,9 +106,9 @@ func (f *front) split(line []byte, n int) (count uint8, end int, bad fault) {
 }
 
 // operation interprets the fields of a control line according to its verb.
-func (f *front) operation(b []byte, count uint8) fault {
+func (hdr *header) operation(b []byte, count uint8) fault {
 	least, most := uint8(1), uint8(2) // UNSUB sid [max]
-	switch f.name {
+	switch hdr.name {
 	case PUB, SUB: // subject [reply] bytes; subject [queue] sid
 		least, most = 2, 3
 	case HPUB, MSG: // subject [reply] header total; subject sid [reply] bytes
@@ -119,33 +119,33 @@ func (f *front) operation(b []byte, count uint8) fault {
 	if count < least || count > most {
 		return faultFields
 	}
-	switch f.name {
+	switch hdr.name {
 	case UNSUB:
-		f.sid = 1
+		hdr.sid = 1
 		if count == 2 {
-			if _, good := parsers.Decimal(f.field(b, 2)); !good {
+			if _, good := parsers.Decimal(hdr.field(b, 2)); !good {
 				return faultNumber
 			}
 		}
 		return ok
 	case SUB:
-		f.subject = 1
-		f.sid = count
+		hdr.subject = 1
+		hdr.sid = count
 		return ok
 	}
 
-	headers := f.name == HPUB || f.name == HMSG
-	f.subject = 1
-	if f.name == MSG || f.name == HMSG {
-		f.sid = 2
+	headers := hdr.name == HPUB || hdr.name == HMSG
+	hdr.subject = 1
+	if hdr.name == MSG || hdr.name == HMSG {
+		hdr.sid = 2
 	}
 	if count == most {
-		f.reply = least
+		hdr.reply = least
 		if headers {
-			f.reply--
+			hdr.reply--
 		}
 	}
-	total, good := parsers.Decimal(f.field(b, count))
+	total, good := parsers.Decimal(hdr.field(b, count))
 	if !good {
 		return faultNumber
 	}
@@ -153,32 +153,32 @@ func (f *front) operation(b []byte, count uint8) fault {
 		return faultSize
 	}
 	if headers {
-		if f.headers, good = parsers.Decimal(f.field(b, count-1)); !good {
+		if hdr.headers, good = parsers.Decimal(hdr.field(b, count-1)); !good {
 			return faultNumber
 		}
-		if f.headers > total {
+		if hdr.headers > total {
 			return faultHeaders
 		}
 		const magic = "NATS/"
-		if have := b[f.line:min(len(b), f.line+min(f.headers, len(magic)))]; string(have) != magic[:len(have)] {
+		if have := b[hdr.line:min(len(b), hdr.line+min(hdr.headers, len(magic)))]; string(have) != magic[:len(have)] {
 			return faultHeaders
 		}
 	}
-	f.size = f.line + total + 2
-	f.body = f.line + f.headers
-	if len(b) >= f.size && (b[f.size-2] != '\r' || b[f.size-1] != '\n') {
+	hdr.size = hdr.line + total + 2
+	hdr.body = hdr.line + hdr.headers
+	if len(b) >= hdr.size && (b[hdr.size-2] != '\r' || b[hdr.size-1] != '\n') {
 		return faultEnd
 	}
 	return ok
 }
 
 // bare reads an operation that has no fields.
-func (f *front) bare(b []byte, n int) fault {
+func (hdr *header) bare(b []byte, n int) fault {
 	const most = 16 // the most bytes after the verb, including blanks and the line ending
 	for i := n; i < min(len(b), n+most); i++ {
 		switch {
 		case b[i] == '\n':
-			f.size, f.line, f.body = i+1, i+1, i+1
+			hdr.size, hdr.line, hdr.body = i+1, i+1, i+1
 			return ok
 		case b[i] != '\r' && !blank(b[i]):
 			return faultVerb
@@ -191,23 +191,23 @@ func (f *front) bare(b []byte, n int) fault {
 }
 
 // unbounded reads INFO, CONNECT or -ERR. Their lines may have any length, so b need not contain the end.
-func (f *front) open(b []byte, n int) fault {
+func (hdr *header) unbounded(b []byte, n int) fault {
 	at := n
-	for at < len(b) && at < maxFront && blank(b[at]) {
+	for at < len(b) && at < maxHeader && blank(b[at]) {
 		at++
 	}
 	switch {
-	case at == len(b) && at < maxFront:
+	case at == len(b) && at < maxHeader:
 		return short
-	case at == n || at == maxFront:
+	case at == n || at == maxHeader:
 		return faultVerb
-	case b[at] < ' ' || f.name != ERR && b[at] != '{':
+	case b[at] < ' ' || hdr.name != ERR && b[at] != '{':
 		return faultLine
 	}
-	f.body = at
+	hdr.body = at
 	if end := bytes.IndexByte(b[at:], '\n'); end >= 0 {
-		f.size = at + end + 1
-		f.line = f.size
+		hdr.size = at + end + 1
+		hdr.line = hdr.size
 	}
 	return ok
 }

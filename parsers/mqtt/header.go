@@ -13,10 +13,10 @@ const maxAliasScan = 64
 
 // maxHeader is an upper bound on the bytes that parseHeader needs: the fixed header, the hashed part of the topic,
 // a packet identifier and the searched properties.
-const maxFront = 5 + 2 + parsers.MaxKeyEvent + 2 + 4 + maxAliasScan
+const maxHeader = 5 + 2 + parsers.MaxKeyEvent + 2 + 4 + maxAliasScan
 
 // A header holds the fields at the start of a message. Offsets are from the message's first byte.
-type front struct {
+type header struct {
 	name     Name
 	flags    uint8
 	version  uint8 // the protocol level that the message implies, or 0
@@ -29,7 +29,7 @@ type front struct {
 	body     int    // offset of what follows the topic, identifier and properties
 }
 
-func (f *front) qos() uint8 { return f.flags >> 1 & 3 }
+func (hdr *header) qos() uint8 { return hdr.flags >> 1 & 3 }
 
 // firstByte marks the valid first bytes of a message (2.2, table 2.2). In 3.1, a PUBREL, SUBSCRIBE or UNSUBSCRIBE
 // may have the DUP flag.
@@ -52,14 +52,14 @@ var firstByte = func() (ok [256]bool) {
 // parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
 // maxHeader bytes or the whole message are always enough. Further bytes never change the result. version is the
 // flow's protocol level, or 0 if unknown.
-func parseFront(b []byte, version uint8, f *front) fault {
+func parseHeader(b []byte, version uint8, hdr *header) fault {
 	if len(b) == 0 {
 		return short
 	}
 	if !firstByte[b[0]] {
 		return faultFirstByte
 	}
-	f.name, f.flags = Name(b[0]>>4), b[0]&0x0f
+	hdr.name, hdr.flags = Name(b[0]>>4), b[0]&0x0f
 	length, n := uvarint(b[1:])
 	switch {
 	case n == 0:
@@ -67,18 +67,18 @@ func parseFront(b []byte, version uint8, f *front) fault {
 	case n < 0:
 		return faultLength
 	}
-	f.fixed = 1 + n
-	f.size = f.fixed + length
-	f.body = f.fixed
-	b = b[:min(len(b), f.size)]
-	rest := b[f.fixed:]
+	hdr.fixed = 1 + n
+	hdr.size = hdr.fixed + length
+	hdr.body = hdr.fixed
+	b = b[:min(len(b), hdr.size)]
+	rest := b[hdr.fixed:]
 
-	switch f.name {
+	switch hdr.name {
 	case PUBLISH:
-		return f.publish(b, length, version)
+		return hdr.publish(b, length, version)
 
 	case CONNECT:
-		return f.connect(rest, length)
+		return hdr.connect(rest, length)
 
 	case CONNACK:
 		if length < 2 {
@@ -90,28 +90,28 @@ func parseFront(b []byte, version uint8, f *front) fault {
 		if rest[0] > 1 {
 			return faultAckFlags
 		}
-		f.version = 4
+		hdr.version = 4
 		if length > 2 {
-			f.version = 5
+			hdr.version = 5
 		}
-		f.body += 2
+		hdr.body += 2
 		return ok
 
 	case PUBACK, PUBREC, PUBREL, PUBCOMP:
-		if bad := f.identifier(rest, length, 2); bad != ok || length == 2 {
+		if bad := hdr.identifier(rest, length, 2); bad != ok || length == 2 {
 			return bad
 		}
-		return f.reason(rest[2:], version)
+		return hdr.reason(rest[2:], version)
 
 	case SUBSCRIBE, UNSUBSCRIBE:
-		return f.identifier(rest, length, 5)
+		return hdr.identifier(rest, length, 5)
 	case SUBACK:
-		return f.identifier(rest, length, 3)
+		return hdr.identifier(rest, length, 3)
 	case UNSUBACK:
 		if length > 2 {
-			f.version = 5
+			hdr.version = 5
 		}
-		return f.identifier(rest, length, 2)
+		return hdr.identifier(rest, length, 2)
 
 	case PINGREQ, PINGRESP:
 		if length != 0 {
@@ -123,22 +123,22 @@ func parseFront(b []byte, version uint8, f *front) fault {
 		if length == 0 {
 			return ok
 		}
-		return f.reason(rest, version)
+		return hdr.reason(rest, version)
 
 	default: // AUTH, version 5 only
 		if version != 0 && version != 5 {
 			return faultVersion
 		}
-		f.version = 5
+		hdr.version = 5
 		if length == 0 {
 			return ok
 		}
-		return f.reason(rest, version)
+		return hdr.reason(rest, version)
 	}
 }
 
 // connect reads a CONNECT as far as the protocol level (3.1.2). A bridge may set the level's top bit.
-func (f *front) connect(rest []byte, length int) fault {
+func (hdr *header) connect(rest []byte, length int) fault {
 	if length < 12 {
 		return faultTooShort
 	}
@@ -168,77 +168,77 @@ func (f *front) connect(rest []byte, length int) fault {
 	default:
 		return faultProtocolName
 	}
-	f.version = level
-	f.body += 2 + nameLen + 4 // level, flags, keep alive
+	hdr.version = level
+	hdr.body += 2 + nameLen + 4 // level, flags, keep alive
 	return ok
 }
 
 // publish reads a PUBLISH (3.3) as far as its topic, identifier and alias.
-func (f *front) publish(b []byte, length int, version uint8) fault {
+func (hdr *header) publish(b []byte, length int, version uint8) fault {
 	if length < 2 {
 		return faultTooShort
 	}
-	if len(b) < f.fixed+2 {
+	if len(b) < hdr.fixed+2 {
 		return short
 	}
-	f.topicAt = f.fixed + 2
-	f.topicLen = int(binary.BigEndian.Uint16(b[f.fixed:]))
-	f.body = f.topicAt + f.topicLen
-	if f.qos() > 0 {
-		f.id = f.body
-		f.body += 2
+	hdr.topicAt = hdr.fixed + 2
+	hdr.topicLen = int(binary.BigEndian.Uint16(b[hdr.fixed:]))
+	hdr.body = hdr.topicAt + hdr.topicLen
+	if hdr.qos() > 0 {
+		hdr.id = hdr.body
+		hdr.body += 2
 	}
-	if f.body > f.size {
+	if hdr.body > hdr.size {
 		return faultTopicLength
 	}
-	counts := min(f.topicLen, parsers.MaxKeyEvent)
-	seen := min(counts, len(b)-f.topicAt)
-	if !validText(b[f.topicAt:f.topicAt+seen], seen < f.topicLen) {
+	needed := min(hdr.topicLen, parsers.MaxKeyEvent)
+	seen := min(needed, len(b)-hdr.topicAt)
+	if !validText(b[hdr.topicAt:hdr.topicAt+seen], seen < hdr.topicLen) {
 		return faultTopicText
 	}
-	if seen < counts {
+	if seen < needed {
 		return short
 	}
-	if counts < f.topicLen {
+	if needed < hdr.topicLen {
 		return ok // The topic is too long to buffer, so the fields after it are not read.
 	}
-	if f.id > 0 {
-		if len(b) < f.id+2 {
+	if hdr.id > 0 {
+		if len(b) < hdr.id+2 {
 			return short
 		}
-		if b[f.id] == 0 && b[f.id+1] == 0 {
+		if b[hdr.id] == 0 && b[hdr.id+1] == 0 {
 			return faultZeroID
 		}
 	}
-	if f.topicLen == 0 && version == 0 {
+	if hdr.topicLen == 0 && version == 0 {
 		version = 5 // An empty topic implies a topic alias, and so version 5 (3.3.2.3.4).
 	}
 	if version != 5 {
 		return ok
 	}
-	f.version = 5
-	properties, n := uvarint(b[f.body:])
+	hdr.version = 5
+	properties, n := uvarint(b[hdr.body:])
 	switch {
-	case n < 0 || n == 0 && len(b) == f.size:
+	case n < 0 || n == 0 && len(b) == hdr.size:
 		return faultPropertyLength
 	case n == 0:
 		return short
 	}
-	at := f.body + n
-	f.body = at + properties
-	if f.body > f.size {
+	at := hdr.body + n
+	hdr.body = at + properties
+	if hdr.body > hdr.size {
 		return faultPropertyLength
 	}
-	if counts = min(properties, maxAliasScan); len(b)-at < counts {
+	if needed = min(properties, maxAliasScan); len(b)-at < needed {
 		return short
 	}
-	f.alias = findAlias(b[at : at+counts])
+	hdr.alias = findAlias(b[at : at+needed])
 	return ok
 }
 
 // identifier reads the packet identifier at the start of rest, which must not be 0 [MQTT-2.2.1-3]. least is the
 // minimum remaining length for this message type.
-func (f *front) identifier(rest []byte, length, least int) fault {
+func (hdr *header) identifier(rest []byte, length, least int) fault {
 	if length < least {
 		return faultTooShort
 	}
@@ -248,22 +248,22 @@ func (f *front) identifier(rest []byte, length, least int) fault {
 	if rest[0] == 0 && rest[1] == 0 {
 		return faultZeroID
 	}
-	f.id = f.fixed
-	f.body = f.fixed + 2
+	hdr.id = hdr.fixed
+	hdr.body = hdr.fixed + 2
 	return ok
 }
 
 // reason reads a reason code (2.4). Outside CONNACK, only version 5 has one.
-func (f *front) reason(rest []byte, version uint8) fault {
+func (hdr *header) reason(rest []byte, version uint8) fault {
 	if version != 0 && version != 5 {
 		return faultTooLong
 	}
 	if len(rest) < 1 {
 		return short
 	}
-	f.version = 5
+	hdr.version = 5
 	good := rest[0] == 0 || rest[0] >= 0x80
-	switch f.name {
+	switch hdr.name {
 	case PUBACK, PUBREC:
 		good = good || rest[0] == 0x10
 	case PUBREL, PUBCOMP:

@@ -25,98 +25,98 @@ const (
 )
 
 // An extent is the position of a field. Offsets are from the datagram's first byte.
-type place struct{ off, len int }
+type extent struct{ off, len int }
 
-func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
+func (p extent) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
 // A header holds the fields that precede a message's data.
-type front struct {
-	name    Name
-	capsule int   // bytes of the forwarder's encapsulation header, or 0
-	flags   uint8 // 0 when there are none
-	topic   int   // offset of the topic ID, 0 when there is none
-	id      int   // offset of the message ID, 0 when there is none
-	text    place // client ID or topic name
-	body    int   // offset of the data; the datagram's end when there is none
+type header struct {
+	name     Name
+	encapLen int    // bytes of the forwarder's encapsulation header, or 0
+	flags    uint8  // 0 when there are none
+	topic    int    // offset of the topic ID, 0 when there is none
+	id       int    // offset of the message ID, 0 when there is none
+	text     extent // client ID or topic name
+	body     int    // offset of the data; the datagram's end when there is none
 }
 
 // parseHeader parses a datagram, which is one message, into hdr, which must be zero. After an error, hdr.body is
 // its approximate offset.
-func parseFront(b []byte, f *front) fault {
+func parseHeader(b []byte, hdr *header) fault {
 	length, head, bad := lengths(b)
 	if bad != ok {
 		return bad
 	}
 	if b[head] == encapsulated { // The message follows the encapsulation header.
 		if length < head+2 || length >= len(b) {
-			return faultCapsule
+			return faultEncapsulation
 		}
-		f.capsule, f.body = length, length
-		if length, head, bad = lengths(b[f.capsule:]); bad != ok {
+		hdr.encapLen, hdr.body = length, length
+		if length, head, bad = lengths(b[hdr.encapLen:]); bad != ok {
 			return bad
 		}
 	}
-	at := f.capsule + head
-	f.body = at + 1
-	if f.capsule+length != len(b) {
+	at := hdr.encapLen + head
+	hdr.body = at + 1
+	if hdr.encapLen+length != len(b) {
 		return faultLength
 	}
 	if b[at] == encapsulated {
-		return faultCapsule
+		return faultEncapsulation
 	}
 	if int(b[at])+1 >= len(kinds) || kinds[b[at]+1].name == "" {
 		return faultType
 	}
-	f.name = Name(b[at] + 1)
-	return f.fields(b, at+1)
+	hdr.name = Name(b[at] + 1)
+	return hdr.fields(b, at+1)
 }
 
 // fields reads what follows the message type.
-func (f *front) fields(b []byte, at int) fault {
-	k := &kinds[f.name]
+func (hdr *header) fields(b []byte, at int) fault {
+	k := &kinds[hdr.name]
 	end := at + int(k.fixed)
 	if end > len(b) || k.rest == nothing && end < len(b) {
 		return faultSize
 	}
-	f.body = end
+	hdr.body = end
 	if k.flags != none {
-		f.flags = b[at]
+		hdr.flags = b[at]
 	}
 	if k.topic != none {
-		f.topic = at + int(k.topic)
+		hdr.topic = at + int(k.topic)
 	}
 	if k.id != none {
-		f.id = at + int(k.id)
+		hdr.id = at + int(k.id)
 	}
 	left := len(b) - end
 	switch {
-	case f.name == CONNECT && b[at+1] != 1:
+	case hdr.name == CONNECT && b[at+1] != 1:
 		return faultProtocol
-	case f.name == DISCONNECT && left != 0 && left != 2: // The two-byte duration is optional.
+	case hdr.name == DISCONNECT && left != 0 && left != 2: // The two-byte duration is optional.
 		return faultSize
-	case k.flags != none && f.flags&maskTopicType == maskTopicType:
+	case k.flags != none && hdr.flags&maskTopicType == maskTopicType:
 		return faultTopicType
 	}
 	switch {
-	case k.rest == text, k.rest == named && f.flags&maskTopicType != topicPredefined:
+	case k.rest == text, k.rest == named && hdr.flags&maskTopicType != topicPredefined:
 		if left == 0 {
 			return faultSize
 		}
-		f.text = place{end, left}
+		hdr.text = extent{end, left}
 	case k.rest == client:
-		f.text = place{end, left}
+		hdr.text = extent{end, left}
 	case k.rest == named:
 		if left != 2 {
 			return faultSize
 		}
-		f.topic = end
-		f.body = len(b)
+		hdr.topic = end
+		hdr.body = len(b)
 	}
-	if f.text.len > 0 {
-		if !utf8.Valid(f.text.of(b)) {
+	if hdr.text.len > 0 {
+		if !utf8.Valid(hdr.text.of(b)) {
 			return faultText
 		}
-		f.body = len(b)
+		hdr.body = len(b)
 	}
 	return ok
 }

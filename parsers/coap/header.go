@@ -8,7 +8,7 @@ import "encoding/binary"
 //	+---+---+-------+---------------+-------------------------------+
 //	|Ver| T |  TKL  |      Code     |          Message ID           |
 //	+---+---+-------+---------------+-------------------------------+
-const headSize = 4
+const headerSize = 4
 
 const maxToken = 8
 
@@ -32,89 +32,89 @@ var types = [...]string{"CON", "NON", "ACK", "RST"}
 func (t Type) String() string { return types[t&3] }
 
 // An extent is the position of a field. Offsets are from the message's first byte.
-type place struct{ off, len int }
+type extent struct{ off, len int }
 
-func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
+func (p extent) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
 // A header holds the fields that precede a message's payload.
-type front struct {
+type header struct {
 	kind    Type
 	code    uint8
 	name    Name
-	token   place
-	options int   // offset of the first option
-	observe place // value of the Observe option; off is 0 when there is none
-	path    place // the first Uri-Path
-	paths   int   // the number of Uri-Path options
-	pathLen int   // the length of the whole path, including slashes
-	body    int   // offset of the payload; the message's end when there is none
+	token   extent
+	options int    // offset of the first option
+	observe extent // value of the Observe option; off is 0 when there is none
+	path    extent // the first Uri-Path
+	paths   int    // the number of Uri-Path options
+	pathLen int    // the length of the whole path, including slashes
+	body    int    // offset of the payload; the message's end when there is none
 }
 
 // request reports whether the message's code is a request method.
-func (f *front) request() bool { return f.code>>5 == 0 && f.code != 0 }
+func (hdr *header) request() bool { return hdr.code>>5 == 0 && hdr.code != 0 }
 
 // parseHeader parses a datagram into hdr, which must be zero. After an error, hdr.body is its approximate offset.
-func parseFront(b []byte, f *front) fault {
-	if len(b) < headSize {
+func parseHeader(b []byte, hdr *header) fault {
+	if len(b) < headerSize {
 		return faultHeader
 	}
 	if b[0]>>6 != 1 {
 		return faultVersion
 	}
-	f.kind = Type(b[0] >> 4 & 3)
-	f.code = b[1]
-	f.token = place{headSize, int(b[0] & 0x0f)}
-	f.name = codes[f.code]
-	f.options = headSize + f.token.len
-	f.body = f.options
+	hdr.kind = Type(b[0] >> 4 & 3)
+	hdr.code = b[1]
+	hdr.token = extent{headerSize, int(b[0] & 0x0f)}
+	hdr.name = codes[hdr.code]
+	hdr.options = headerSize + hdr.token.len
+	hdr.body = hdr.options
 	switch {
-	case f.token.len > maxToken:
+	case hdr.token.len > maxToken:
 		return faultTokenLength
-	case f.code == 0:
-		return f.empty(b)
-	case f.name == 0:
+	case hdr.code == 0:
+		return hdr.empty(b)
+	case hdr.name == 0:
 		return faultCode
-	case f.kind == Reset, f.kind == Acknowledgement && f.request(): // table 1
+	case hdr.kind == Reset, hdr.kind == Acknowledgement && hdr.request(): // table 1
 		return faultType
-	case f.options > len(b):
+	case hdr.options > len(b):
 		return faultToken
 	}
-	o := options{at: f.options}
+	o := options{at: hdr.options}
 	for o.next(b) {
 		switch o.number {
 		case optionObserve:
-			if f.observe.off == 0 {
-				f.observe = o.value
+			if hdr.observe.off == 0 {
+				hdr.observe = o.value
 			}
 		case optionURIPath:
-			if f.paths == 0 {
-				f.path = o.value
+			if hdr.paths == 0 {
+				hdr.path = o.value
 			} else {
-				f.pathLen++
+				hdr.pathLen++
 			}
-			f.paths++
-			f.pathLen += o.value.len
+			hdr.paths++
+			hdr.pathLen += o.value.len
 		}
 	}
-	f.body = o.at
-	if f.observe.off != 0 && f.name == Content {
-		f.name = Notification
+	hdr.body = o.at
+	if hdr.observe.off != 0 && hdr.name == Content {
+		hdr.name = Notification
 	}
 	return o.bad
 }
 
 // empty reads a message of code 0.00, which is four bytes (4.1).
-func (f *front) empty(b []byte) fault {
-	if len(b) != headSize || f.token.len != 0 {
+func (hdr *header) empty(b []byte) fault {
+	if len(b) != headerSize || hdr.token.len != 0 {
 		return faultEmpty
 	}
-	switch f.kind {
+	switch hdr.kind {
 	case Confirmable:
-		f.name = Ping
+		hdr.name = Ping
 	case Acknowledgement:
-		f.name = Ack
+		hdr.name = Ack
 	case Reset:
-		f.name = Rst
+		hdr.name = Rst
 	default: // 4.3
 		return faultType
 	}
@@ -125,7 +125,7 @@ func (f *front) empty(b []byte) fault {
 type options struct {
 	at     int // offset of the next option or, after the last one, of the payload
 	number int
-	value  place
+	value  extent
 	bad    fault
 }
 
@@ -164,7 +164,7 @@ func (o *options) next(b []byte) bool {
 		o.bad = faultOptionLength
 		return false
 	}
-	o.value = place{at, length}
+	o.value = extent{at, length}
 	o.at = at + length
 	return true
 }

@@ -3,9 +3,9 @@ package kafka
 import "encoding/binary"
 
 const (
-	headSize     = 4  // the size field that starts every message
-	responseHead = 8  // size and correlation ID
-	requestHead  = 14 // size, API key, version, correlation ID and length of the client ID
+	sizeLen           = 4  // the size field that starts every message
+	responseHeaderLen = 8  // size and correlation ID
+	requestHeaderLen  = 14 // size, API key, version, correlation ID and length of the client ID
 
 	// maxMessage is the largest accepted message. Brokers allow 100 MiB by default.
 	maxMessage = 256 << 20
@@ -16,15 +16,15 @@ const (
 
 	// maxHeader is an upper bound on the bytes that parseHeader needs: a Produce request with a client ID, a
 	// transactional ID and a topic, and with all varints at their longest.
-	maxFront = requestHead + 3*maxString + 4*5 + 6
+	maxHeader = requestHeaderLen + 3*maxString + 4*5 + 6
 )
 
 // These are the first API versions that use the compact encoding, and the first that uses topic IDs instead of
 // names.
 const (
-	produceCompact = 9
-	fetchCompact   = 12
-	topicNumbers   = 13
+	produceCompact      = 9
+	fetchCompact        = 12
+	firstTopicIDVersion = 13
 )
 
 // A side reports whether a flow carries requests or responses.
@@ -37,110 +37,110 @@ const (
 )
 
 // An extent is the position of a field. Offsets are from the message's first byte.
-type place struct{ off, len int }
+type extent struct{ off, len int }
 
-func (p place) of(b []byte) []byte { return b[p.off : p.off+p.len] }
+func (p extent) of(b []byte) []byte { return b[p.off : p.off+p.len] }
 
 // A header holds the fields at the start of a message.
-type front struct {
+type header struct {
 	side    side
 	name    Name
 	version uint16
-	size    int   // bytes of the whole message
-	id      int   // offset of the correlation ID
-	client  place // client ID, empty when there is none
-	session int   // offset of a Fetch request's session ID and epoch, 0 when there are none
-	topic   place // the first topic, empty when there is none
-	body    int   // offset of what follows all these
+	size    int    // bytes of the whole message
+	id      int    // offset of the correlation ID
+	client  extent // client ID, empty when there is none
+	session int    // offset of a Fetch request's session ID and epoch, 0 when there are none
+	topic   extent // the first topic, empty when there is none
+	body    int    // offset of the first byte after the parsed fields
 }
 
 // parseHeader parses the start of a message into hdr, which must be zero. It returns short if it needs more bytes;
 // maxHeader bytes or the whole message are always enough. Further bytes never change the result.
-func parseFront(b []byte, s side, f *front) fault {
-	if len(b) < headSize {
+func parseHeader(b []byte, s side, hdr *header) fault {
+	if len(b) < sizeLen {
 		if len(b) > 0 && b[0] > maxMessage>>24 {
 			return faultSize
 		}
 		return short
 	}
 	size := binary.BigEndian.Uint32(b)
-	if size < responseHead-headSize || size > maxMessage {
+	if size < responseHeaderLen-sizeLen || size > maxMessage {
 		return faultSize
 	}
-	f.size = headSize + int(size)
+	hdr.size = sizeLen + int(size)
 	if s != responses {
-		bad := f.request(b)
+		bad := hdr.request(b)
 		if s == requests || bad == ok || bad == short {
 			return bad
 		}
-		*f = front{size: f.size}
+		*hdr = header{size: hdr.size}
 	}
-	f.name = Response
-	f.id = headSize
-	f.body = responseHead
+	hdr.name = Response
+	hdr.id = sizeLen
+	hdr.body = responseHeaderLen
 	switch {
-	case len(b) < responseHead:
+	case len(b) < responseHeaderLen:
 		return short
-	case b[f.id] >= 0x80:
+	case b[hdr.id] >= 0x80:
 		return faultCorrelation
 	}
-	f.side = responses
+	hdr.side = responses
 	return ok
 }
 
 // request parses b as a request.
-func (f *front) request(b []byte) fault {
-	b = b[:min(len(b), f.size)]
-	if len(b) >= headSize+2 { // Check the API key as soon as it has arrived.
-		key := binary.BigEndian.Uint16(b[headSize:])
+func (hdr *header) request(b []byte) fault {
+	b = b[:min(len(b), hdr.size)]
+	if len(b) >= sizeLen+2 { // Check the API key as soon as it has arrived.
+		key := binary.BigEndian.Uint16(b[sizeLen:])
 		if key > maxAPI {
 			return faultAPI
 		}
-		f.name = apiName(key)
+		hdr.name = apiName(key)
 	}
-	if len(b) < requestHead {
+	if len(b) < requestHeaderLen {
 		switch {
-		case f.size < requestHead:
+		case hdr.size < requestHeaderLen:
 			return faultTooShort
-		case len(b) >= headSize+4 && binary.BigEndian.Uint16(b[headSize+2:]) > maxVersion:
+		case len(b) >= sizeLen+4 && binary.BigEndian.Uint16(b[sizeLen+2:]) > maxVersion:
 			return faultVersion
 		}
 		return short
 	}
-	f.version = binary.BigEndian.Uint16(b[headSize+2:])
-	f.id = headSize + 4
+	hdr.version = binary.BigEndian.Uint16(b[sizeLen+2:])
+	hdr.id = sizeLen + 4
 	switch {
-	case f.version > maxVersion:
+	case hdr.version > maxVersion:
 		return faultVersion
-	case b[f.id] >= 0x80:
+	case b[hdr.id] >= 0x80:
 		return faultCorrelation
 	}
-	r := reader{b: b, at: requestHead - 2, size: f.size}
+	r := reader{b: b, at: requestHeaderLen - 2, size: hdr.size}
 	var bad fault
-	if f.client, bad = r.string(r.length(false)); bad != ok {
+	if hdr.client, bad = r.string(r.length(false)); bad != ok {
 		return bad
 	}
-	f.side = requests
-	f.body = r.at
-	switch f.name {
+	hdr.side = requests
+	hdr.body = r.at
+	switch hdr.name {
 	case Produce:
-		bad = f.produce(&r)
+		bad = hdr.produce(&r)
 	case Fetch:
-		bad = f.fetch(&r)
+		bad = hdr.fetch(&r)
 	}
-	if bad == ok && r.at <= f.size && r.bad == ok {
-		f.body = r.at
+	if bad == ok && r.at <= hdr.size && r.bad == ok {
+		hdr.body = r.at
 	}
 	return bad
 }
 
 // produce reads a Produce request as far as its first topic.
-func (f *front) produce(r *reader) fault {
-	compact := f.version >= produceCompact
+func (hdr *header) produce(r *reader) fault {
+	compact := hdr.version >= produceCompact
 	if compact && r.tags() || r.bad != ok {
 		return r.bad
 	}
-	if f.version >= 3 {
+	if hdr.version >= 3 {
 		if n := r.length(compact); n > 0 {
 			if _, bad := r.string(n); bad != ok {
 				return bad
@@ -159,85 +159,85 @@ func (f *front) produce(r *reader) fault {
 	if r.bad == ok && n == 0 {
 		return faultCount
 	}
-	return f.first(r, compact)
+	return hdr.firstTopic(r, compact)
 }
 
 // fetch reads a Fetch request as far as its first topic.
-func (f *front) fetch(r *reader) fault {
-	compact := f.version >= fetchCompact
+func (hdr *header) fetch(r *reader) fault {
+	compact := hdr.version >= fetchCompact
 	if compact && r.tags() || r.bad != ok {
 		return r.bad
 	}
 	// The fixed-size fields, depending on the version, are replica_id, max_wait_ms, min_bytes, max_bytes,
 	// isolation_level, session_id and session_epoch.
 	n := 8
-	if f.version < 15 {
+	if hdr.version < 15 {
 		n += 4
 	}
-	if f.version >= 3 {
+	if hdr.version >= 3 {
 		n += 4
 	}
-	if f.version >= 4 {
+	if hdr.version >= 4 {
 		n++
 	}
-	if f.version >= 7 {
+	if hdr.version >= 7 {
 		n += 8
 	}
 	p := r.take(n)
 	if p == nil {
 		return r.bad
 	}
-	if f.version < 15 {
+	if hdr.version < 15 {
 		if replica := binary.BigEndian.Uint32(p); replica > 1<<31-1 && replica < 1<<32-2 {
 			return faultNumber
 		}
 		p = p[4:]
 	}
 	switch {
-	case p[0] >= 0x80, p[4] >= 0x80, f.version >= 3 && p[8] >= 0x80, f.version >= 4 && p[12] > 1:
+	case p[0] >= 0x80, p[4] >= 0x80, hdr.version >= 3 && p[8] >= 0x80, hdr.version >= 4 && p[12] > 1:
 		return faultNumber
-	case f.version >= 7:
-		f.session = r.at - 8
+	case hdr.version >= 7:
+		hdr.session = r.at - 8
 	}
 	if n := r.count(compact); n == 0 { // An incremental fetch omits unchanged topics.
 		return r.bad
 	}
-	return f.first(r, compact)
+	return hdr.firstTopic(r, compact)
 }
 
 // firstTopic reads the first topic name or ID of an array.
-func (f *front) first(r *reader, compact bool) fault {
+func (hdr *header) firstTopic(r *reader, compact bool) fault {
 	if r.bad != ok {
 		return r.bad
 	}
-	if f.version >= topicNumbers {
-		f.topic = place{r.at, topicID}
+	if hdr.version >= firstTopicIDVersion {
+		hdr.topic = extent{r.at, topicID}
 		if r.skip(topicID); r.bad != ok {
-			f.topic = place{}
+			hdr.topic = extent{}
 		}
 		return r.bad
 	}
 	var bad fault
-	f.topic, bad = r.topic(compact)
+	hdr.topic, bad = r.topic(compact)
 	return bad
 }
 
 // topic reads the name of a topic.
-func (r *reader) topic(compact bool) (place, fault) {
+func (r *reader) topic(compact bool) (extent, fault) {
 	n := r.length(compact)
 	if r.bad == ok && (n == 0 || n > maxTopic) {
-		return place{}, faultTopic
+		return extent{}, faultTopic
 	}
 	p := r.take(n)
 	if p == nil {
-		return place{}, r.bad
+		return extent{}, r.bad
 	}
 	for _, c := range p {
 		if !topicBytes[c] {
-			return place{}, faultTopic
+			return extent{}, faultTopic
 		}
 	}
-	return place{r.at - n, n}, ok
+	return extent{r.at - n, n}, ok
 }
 
 // topicBytes marks the characters that are allowed in a topic name.
