@@ -30,7 +30,7 @@ CHECK_LIVE    := e2e-core test-packages-core compat
 # The race detector runs on everything below these folders except the codec, which has no goroutines.
 CONCURRENT = $(shell $(GO) list ./engine/... ./netstack/... ./tunnel/... ./tools/checker/... ./tools/demo | grep -Ev '/engine/(aggregate|thin|wire)(/|$$)')
 
-.PHONY: help build passt preload test race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
+.PHONY: help build passt preload test test-full race lint vuln notices fuzz fuzz-long bench bench-live frames mutants simulate demo e2e soak captures recorded
 .PHONY: install uninstall packages packagers kubernetes-tools test-packages test-packages-core test-packages-rest
 .PHONY: test-cross compat check check-all fuzz-short simulate-exact lab lab-core e2e-core e2e-rest page
 
@@ -74,11 +74,15 @@ preload: ## Build bin/libsheafkeylog.so, which makes OpenSSL programs write a ke
 	@mkdir -p $(dir $(PRELOAD))
 	gcc -shared -fPIC -O2 -Wall -Wextra -Werror -o $(PRELOAD) tools/keylog/preload/keylog.c -ldl
 
-test: lint ## Run the linters and all tests that need no lab, and list the skipped ones
-	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest $(PACKAGES)
+# Both targets skip go test's own vet pass, because lint has run all of go vet.
+test: lint ## Run the linters and the tests that need no lab, with samples of the wide sweeps
+	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off -short $(PACKAGES)
 
-check: lab-core packagers ## Run what CI runs: test, race, compat and the core end-to-end and package tests (root)
-	@tools/steps.sh '$(CHECK_LIVE)' 'test race'
+test-full: lint ## Run the same with every case of the sweeps
+	CAPTURES=$(CAPTURES) $(GO) run ./tools/gotest -vet=off $(PACKAGES)
+
+check: lab-core packagers ## Run what CI runs: test-full, race, compat and the core end-to-end and package tests (root)
+	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
 check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
 	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest test-cross'
@@ -91,7 +95,7 @@ compat: ## Check compatibility with the released commits (needs the git history)
 	COMPAT=1 $(GO) run ./tools/gotest ./tools/compat -count=1 -timeout 30m
 
 race: ## Test the concurrent packages with the race detector
-	$(GO) run ./tools/gotest -race $(CONCURRENT)
+	$(GO) run ./tools/gotest -vet=off -race $(CONCURRENT)
 
 lint: ## Run gofmt, go vet and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }

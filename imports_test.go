@@ -175,14 +175,21 @@ func goList(t *testing.T, args ...string) []string {
 	return strings.Fields(string(out))
 }
 
+// listedGraph caches the result of importGraph.
+var listedGraph map[string][]string
+
 // importGraph returns the import paths of each package, by its directory in this module.
 func importGraph(t *testing.T) map[string][]string {
 	t.Helper()
+	if listedGraph != nil {
+		return listedGraph
+	}
 	graph := map[string][]string{}
 	for _, line := range goList(t, "-f", "{{.ImportPath}}{{range .Imports}},{{.}}{{end}}", "./...") {
 		paths := strings.Split(line, ",")
 		graph[strings.TrimPrefix(paths[0], "sheaf/")] = paths[1:]
 	}
+	listedGraph = graph
 	return graph
 }
 

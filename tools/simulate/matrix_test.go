@@ -83,10 +83,14 @@ func (s *simulator) measure(t *testing.T, c cell) (r links.Result) {
 
 // TestTargetMatrix compares sheaf with plain forwarding for every profile and load. A cell lasts
 // for MESSAGES deliveries. A download is expensive to simulate, so it limits the cell's duration.
+// With -short, each profile runs one load.
 func TestTargetMatrix(t *testing.T) {
 	s, messages := newSimulator(t), time.Duration(number(t, "MESSAGES", 300))
-	for _, profile := range links.Profiles {
-		for _, load := range links.Loads {
+	for i, profile := range links.Profiles {
+		for k, load := range links.Loads {
+			if testing.Short() && k != i%len(links.Loads) {
+				continue
+			}
 			t.Run(profile.Name+"/"+load.Name, func(t *testing.T) {
 				duration := messages * min(load.Interval/time.Duration(load.Devices), 12*sec)
 				if profile.Download {
@@ -169,6 +173,9 @@ func TestTargetMetered(t *testing.T) {
 					// The devices answer a fan-out at the same instant, so scheduling decides whether
 					// that takes one frame or two. Only many fan-outs average this out.
 					c.duration = 2000 * load.Interval
+					if testing.Short() {
+						t.Skip("too slow for -short: make test-full")
+					}
 				}
 				standard := s.measure(t, c)
 				c.config = "metered"

@@ -31,6 +31,9 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 // stop, and from any seed unless one is given.
 func TestSeeds(t *testing.T) {
 	count, first := number(t, "SEEDS", fixedSeeds), uint64(1)
+	if testing.Short() {
+		count = number(t, "SEEDS", fixedSeeds/5)
+	}
 	if count == 0 {
 		first = uint64(rand.Uint32())
 	}

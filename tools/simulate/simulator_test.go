@@ -83,7 +83,11 @@ func (s *simulator) check(t *testing.T, p *plan) outcome {
 }
 
 // seeds returns the seeds that a test runs: SEEDS of them, by default count, starting at SEED.
+// With -short, the default is a fifth of count, but at least two so that both sites have a turn.
 func seeds(t *testing.T, count uint64) []uint64 {
+	if testing.Short() {
+		count = min(count, max(2, count/5))
+	}
 	var list []uint64
 	for i := range cmp.Or(number(t, "SEEDS", 0), count) {
 		list = append(list, number(t, "SEED", 0)+i)
