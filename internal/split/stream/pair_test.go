@@ -1,7 +1,9 @@
 package stream
 
 import (
+	"bytes"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 )
@@ -78,6 +80,8 @@ func (p *pair) send(e *end, segments int, sparseOnly bool) frame {
 		}
 		f.segments, size = append(f.segments, b), size+len(b)-40
 	}
+	// The codec keeps the order of each flow, but not that between flows.
+	slices.SortStableFunc(f.segments, func(a, b []byte) int { return bytes.Compare(b[20:24], a[20:24]) })
 	f.asks, e.asked = e.Flushed(p.now, e.written, size/10, e.asked), false
 	p.other(e).inbox = append(p.other(e).inbox, f)
 	return f

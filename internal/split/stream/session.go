@@ -38,7 +38,10 @@ type Session struct {
 	accepted int // accepted counts the streams that the peer opened.
 	// serial and peerSerial belong to the newest streams that each end has opened.
 	serial, peerSerial uint32
-	fullUntil          time.Duration
+	// priorSerial is what peerSerial was before the current frame. The codec may reorder the SYNs
+	// within a frame, so only those up to this one are duplicates.
+	priorSerial uint32
+	fullUntil   time.Duration
 
 	// A stream with something to send waits in fresh for its first segment, and then takes turns
 	// with the others in backlogged, as in RFC 8290.
@@ -63,6 +66,9 @@ func (ss *Session) Len() int { return len(ss.streams) }
 func (ss *Session) Settled() bool {
 	return ss.idle() && ss.inFlight.first() == nil && ss.timer.answered()
 }
+
+// Unsent reports whether bytes, or the end of a stream, wait for a frame.
+func (ss *Session) Unsent() bool { return ss.timer.due != Never }
 
 // idle reports whether no stream has anything to send.
 func (ss *Session) idle() bool { return ss.fresh.first() == nil && ss.backlogged.first() == nil }
@@ -121,8 +127,10 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 		}
 		return nil, nil
 	}
-	if serial := g.seq * isnInverse; g.opens() && int32(serial-ss.peerSerial) > 0 {
-		ss.peerSerial = serial
+	if serial := g.seq * isnInverse; g.opens() && int32(serial-ss.priorSerial) > 0 {
+		if int32(serial-ss.peerSerial) > 0 {
+			ss.peerSerial = serial
+		}
 		return ss.accept(now, g, permitted)
 	}
 	s := ss.streams[g.Key]
@@ -241,8 +249,9 @@ func (ss *Session) Flushed(now time.Duration, frame uint64, size int, answers bo
 }
 
 // Heard records that a frame arrived from the peer, which has decoded the given number of frames.
+// It must be called before the segments of that frame are received.
 func (ss *Session) Heard(now time.Duration, frames uint64, rtt time.Duration) {
-	ss.rtt = rtt
+	ss.rtt, ss.priorSerial = rtt, ss.peerSerial
 	ss.timer.heard(now, frames)
 	for s := ss.inFlight.first(); s != nil && s.frame <= frames; s = ss.inFlight.first() {
 		s.inFlight.remove()
@@ -274,7 +283,7 @@ func (ss *Session) Resume(now time.Duration) {
 			again = append(again, s)
 		}
 	}
-	// The peer takes a SYN for a duplicate unless it is the newest, so SYNs keep their order.
+	// The peer takes a SYN for a duplicate if an earlier frame had a newer one, so SYNs keep their order.
 	slices.SortStableFunc(again, func(a, b *Stream) int { return cmp.Compare(ss.synOrder(a), ss.synOrder(b)) })
 	for _, s := range again {
 		ss.fresh.push(&s.waiting)
@@ -298,6 +307,6 @@ func (ss *Session) Reset() {
 	for _, s := range slices.Collect(maps.Values(ss.streams)) {
 		s.abandon()
 	}
-	ss.serial, ss.peerSerial, ss.fullUntil = 0, 0, 0
+	ss.serial, ss.peerSerial, ss.priorSerial, ss.fullUntil = 0, 0, 0, 0
 	ss.timer.reset()
 }
