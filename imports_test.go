@@ -31,10 +31,13 @@ var layers = map[string]string{
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
+	"tools/replay":                     "tools/replay/internal/splitmodel internal/split/hold engine/ tunnel parsers parsers/ pcap",
+	"tools/replay/internal/splitmodel": "internal/split/ engine/aggregate parsers parsers/mqtt",
+
 	"tools/replay/msglog/internal/logformat": "",
 
 	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel engine/credentials",
-	"tools/sheaf/internal/replaycmd": "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
+	"tools/sheaf/internal/replaycmd": "internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",

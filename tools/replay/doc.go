@@ -25,6 +25,8 @@
 // what one might use instead; see Rival. With Config.Survey they go through gateways
 // with other windows too, and are counted by device and over time; see Survey.
 //
+// With Config.Split they also go through a model of split mode, for several windows.
+//
 // # Limits
 //
 //   - Frames arrive at once, in order: the link has no delay and loses nothing,

@@ -40,6 +40,7 @@ type cargo struct {
 	size    int  // bytes
 	length  int  // those of them that a datagram leaves out
 	packets int  // in it
+	split   bool // split is set if the sender decides by itself when an acknowledgement is overdue.
 	asks    bool // see aggregate.Merger.Asks
 }
 
@@ -97,7 +98,11 @@ func (l *link) choose(d Direction, now time.Duration, f cargo) (datagram bool, m
 	n := min(max(f.size-f.length, least), thin.MaxPayload+1)
 	l.blank = append(binary.AppendUvarint(l.blank[:0], uint64(n)<<1), make([]byte, n)...)
 	l.out.Datagrams, l.out.Stream = l.out.Datagrams[:0], l.out.Stream[:0]
-	from.Write(&l.out, now, l.blank, f.packets, f.asks)
+	if f.split && !f.asks {
+		from.Send(&l.out, now, l.blank, f.packets, thin.NoAsk)
+	} else {
+		from.Write(&l.out, now, l.blank, f.packets, f.asks)
+	}
 	l.frames[d]++
 	if datagram = len(l.out.Datagrams) > 0; datagram {
 		to.Receive(now, l.out.Datagrams[0])

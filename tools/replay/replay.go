@@ -31,6 +31,8 @@ type Config struct {
 	Compare bool
 	// Survey asks for one in the Report, at eight or nine times the time and the memory.
 	Survey bool
+	// Split, if not nil, asks for a prediction of split mode in the Report.
+	Split *SplitConfig
 	// MaxFlows bounds the flows whose direction is remembered; 1,048,576 where it is 0. At
 	// it, what waits is sent and all are forgotten.
 	MaxFlows int
@@ -101,9 +103,10 @@ type Replay struct {
 	ways   [2]way
 	link   *link
 	rivals []*rival
-	bridge *bridge     // bridge is nil without Config.Compare.
-	survey *survey     // nil where none is asked for
-	ready  []*exchange // whose held packets are to be looked at
+	bridge *bridge      // bridge is nil without Config.Compare.
+	survey *survey      // nil where none is asked for
+	split  *splitTrials // split is nil without Config.Split.
+	ready  []*exchange  // whose held packets are to be looked at
 	sides  *sides
 	now    time.Duration // of the last frame
 	last   time.Duration // of the last packet
@@ -163,6 +166,11 @@ func New(cfg Config) (*Replay, error) {
 			return nil, err
 		}
 	}
+	if cfg.Split != nil {
+		if r.split, err = r.newSplitTrials(); err != nil {
+			return nil, err
+		}
+	}
 	if cfg.Survey {
 		if r.survey, err = newSurvey(cfg); err != nil {
 			return nil, err
@@ -196,6 +204,11 @@ func (r *Replay) Add(at time.Duration, packet []byte) error {
 	w.BytesIn += uint64(len(packet))
 	if r.bridge != nil {
 		if err := r.bridge.add(at, f, packet); err != nil {
+			return err
+		}
+	}
+	if r.split != nil {
+		if err := r.split.add(at, f, packet); err != nil {
 			return err
 		}
 	}
@@ -253,6 +266,9 @@ func (r *Replay) Finish() error {
 	}
 	if r.bridge != nil && err == nil {
 		err = r.bridge.flush(never)
+	}
+	if r.split != nil && err == nil {
+		err = r.split.finish(max(r.last, r.end))
 	}
 	if r.survey != nil && err == nil {
 		err = r.survey.finish(r)

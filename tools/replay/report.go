@@ -45,6 +45,11 @@ type Report struct {
 	Twice        uint64                     `json:"twice"`          // packets replayed that may be such copies, which the capture does not tell
 	Truncated    uint64                     `json:"truncated"`      // of Skipped, packets of which fewer bytes were captured than they have
 
+	// Split predicts split mode for each setting of Config.Split. It is empty if split mode would cover no
+	// connection, or if SplitOmitted says that the capture had more than SplitConfig.MaxPackets.
+	Split        []SplitReport `json:"split,omitempty"`
+	SplitOmitted bool          `json:"split_omitted,omitempty"`
+
 	// Synthesised is set by the caller if the packets were made from a message log.
 	Synthesised *Synthesised `json:"synthesised,omitempty"`
 	// LogNotes say what was assumed about that log, and what makes it unreliable.
@@ -160,6 +165,9 @@ func (r *Replay) Report(file string, err error) *Report {
 	}
 	if r.cfg.Compare {
 		p.Compare = r.compared()
+	}
+	if r.split != nil {
+		r.split.report(p)
 	}
 	p.Rows = r.rows()
 	p.Protocols = protocols(p.Rows)

@@ -41,7 +41,7 @@ type survey struct {
 func newSurvey(cfg Config) (*survey, error) {
 	s := &survey{timeline: Timeline{Step: minStep}}
 	chosen := cfg.window()
-	cfg.Survey, cfg.Compare, cfg.Names, cfg.Rebuilt = false, false, nil, nil
+	cfg.Survey, cfg.Compare, cfg.Split, cfg.Names, cfg.Rebuilt = false, false, nil, nil, nil
 	if cfg.Secrets != nil {
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // no Forgetter: the others may still ask
 	}

@@ -301,10 +301,9 @@ func (p *Peer) revive(now time.Duration) {
 func (p *Peer) update(now time.Duration) {
 	switch {
 	case p.local[keepalive.Client] > 0:
-		// The margin lets traffic with the same period, such as a message a minute, replace the heartbeat.
-		p.session.SetHeartbeat(p.heartbeat + p.heartbeat/16)
+		p.session.SetHeartbeat(keepalive.Heartbeat(keepalive.Client, p.heartbeat))
 	case p.local[keepalive.Broker] > 0:
-		p.session.SetHeartbeat(p.heartbeat * 5 / 4) // The clients' gateway asks first, and one exchange serves both.
+		p.session.SetHeartbeat(keepalive.Heartbeat(keepalive.Broker, p.heartbeat))
 	default:
 		p.session.SetHeartbeat(0)
 	}

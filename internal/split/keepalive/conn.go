@@ -83,6 +83,16 @@ type Conn struct {
 	resent          int
 }
 
+// Heartbeat returns how long a gateway that keeps pings local for such a host lets its peer be silent.
+// The margin lets traffic with the heartbeat's own period, such as a message a minute, replace it. The
+// clients' gateway asks first, so that one exchange serves both.
+func Heartbeat(host Host, heartbeat time.Duration) time.Duration {
+	if host == Client {
+		return heartbeat + heartbeat/16
+	}
+	return heartbeat + heartbeat/4
+}
+
 // New returns a Conn for a connection that has carried nothing yet.
 func New(host Host) Conn {
 	c := Conn{host: host, limit: assumedLimit}

@@ -34,7 +34,7 @@ const (
 type options struct {
 	linkOptions
 	json                   bool
-	compare                bool
+	compare, split         bool
 	html, live             string
 	out                    string
 	events                 int
@@ -88,6 +88,9 @@ from 0 to 100 ms, so it takes about eight times as long.
 --guests adds a table of virtual machines. The bytes of a frame are divided among
 its packets in proportion to their sizes.
 
+The table of modes predicts split mode with windows of up to 60 s at the clients'
+gateway, and with the [split] table of --config. The other tables are for packet mode.
+
 --compare adds the results for header compression alone (an optimistic model of
 ROHC), for one zstd stream per direction, flushed with each frame, and for a model
 of an unencrypted broker bridge that batches and compresses messages.
@@ -137,6 +140,7 @@ capture, 1 if one was not, and 2 if the command line or a file is invalid.`,
 	f.StringVar(&o.live, "live", "", "capture from interface `IFACE` (or \"any\") until interrupted")
 	f.Var(cli.Number(&o.rate, 0), "rate", "replay a message log at `N` messages per second instead of its own times")
 	f.BoolVar(&o.compare, "compare", false, "compare with header compression, zstd streams and a compressing bridge; takes longer")
+	f.BoolVar(&o.split, "split", false, "predict split mode also for a capture of more than 50,000 packets; takes longer")
 	f.StringVar(&o.out, "out", "", "write the rebuilt packets with their delivery times to the pcap `FILE`; gzipped if it ends in .gz")
 	f.IntVar(&o.events, "events", 20, "maximum number of rows of topics, guests and devices")
 	f.Var(cli.Duration(&o.window, 5*time.Millisecond), "window", "maximum batching delay for a message; 0 disables batching")
@@ -163,6 +167,9 @@ func (o *options) config() (replay.Config, error) {
 		return cfg, err
 	}
 	if cfg.Link, err = o.link(); err != nil {
+		return cfg, err
+	}
+	if cfg.Split, err = o.splitConfig(); err != nil {
 		return cfg, err
 	}
 	if o.events < 0 {

@@ -19,6 +19,7 @@ func writeReport(w io.Writer, p *replay.Report, events int) {
 		return
 	}
 	writeDirections(w, p)
+	writeModes(w, p)
 	writeBill(w, p)
 	writeBreakdown(w, p)
 	up, down := p.Directions.Up.TLS, p.Directions.Down.TLS

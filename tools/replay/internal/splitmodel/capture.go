@@ -1,0 +1,139 @@
+package splitmodel
+
+import (
+	"net/netip"
+
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+
+	"sheaf/internal/split/stream"
+	"sheaf/parsers"
+	"sheaf/parsers/mqtt"
+)
+
+// maxConnections bounds the connections that are followed. Further ones stay in packet mode, as they
+// would at a gateway. The rest of a session's streams are for connections that are closing.
+const maxConnections = stream.MaxStreams / 2
+
+// A Capture turns the segments of a capture into what the applications wrote. Several models can
+// share one.
+type Capture struct {
+	registry *parsers.Registry
+	mqtt     parsers.ProtocolID
+	conns    map[stream.Key]*captured
+	spans    []parsers.Span
+	data     []byte
+}
+
+// captured is one TCP connection of the capture.
+type captured struct {
+	key  stream.Key // key is from the viewpoint of the site.
+	ways [2]capturedWay
+	// resumed is set if the connection began before the capture.
+	resumed bool
+	isn     uint32
+}
+
+type capturedWay struct {
+	scanner  parsers.Stream
+	next     seqnum.Value
+	started  bool
+	ended    bool
+	written  int64 // written counts the bytes that would cross the link.
+	missing  int64 // missing counts the bytes of gaps in the capture.
+	messages bool  // messages is set once the host has sent one.
+}
+
+// A Write is something that a host has done with its connection.
+type Write struct {
+	conn *captured
+	from End
+	data []byte // data is borrowed until the next call to Capture.Add.
+	mqtt bool
+	// The host acted only once it had received so many bytes.
+	after    int64
+	fin, rst bool
+}
+
+// NewCapture returns a Capture without connections.
+func NewCapture(registry *parsers.Registry) *Capture {
+	id, _ := registry.Lookup("mqtt")
+	return &Capture{registry: registry, mqtt: id, conns: make(map[stream.Key]*captured)}
+}
+
+// Add takes a TCP segment that a host at the given end has sent. It reports false if the segment
+// stays in packet mode. Retransmissions, bare ACKs and MQTT's pings yield a Write that does nothing.
+func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
+	key := stream.Key{Local: netip.AddrPortFrom(seg.Key.SrcAddr(), seg.Key.SrcPort), Remote: netip.AddrPortFrom(seg.Key.DstAddr(), seg.Key.DstPort)}
+	if from == Hub {
+		key.Local, key.Remote = key.Remote, key.Local
+	}
+	conn, syn, payload := c.conns[key], seg.Flags&parsers.FlagSYN != 0, seg.Payload()
+	if conn != nil && syn && from == Site && conn.isn != seg.Seq {
+		conn = nil // The client uses the same ports again.
+	}
+	if conn == nil {
+		if !syn && len(payload) == 0 {
+			return Write{}, true
+		}
+		if len(c.conns) >= maxConnections {
+			return Write{}, false
+		}
+		conn = &captured{key: key, resumed: !syn, isn: seg.Seq}
+		c.conns[key] = conn
+	}
+	way, w := &conn.ways[from], Write{conn: conn, from: from}
+	seq := seqnum.Value(seg.Seq)
+	if syn {
+		seq++
+	}
+	if !way.started {
+		way.started, way.next = true, seq
+	}
+	if end := seq.Add(seqnum.Size(len(payload))); way.next.LessThan(end) && !way.ended {
+		if seq.LessThan(way.next) {
+			payload = payload[seq.Size(way.next):]
+		} else if seq != way.next {
+			way.scanner.Lost()
+			way.missing += int64(way.next.Size(seq))
+		}
+		way.next = end
+		c.scan(&w, &seg.Key, payload)
+	} else if n := int64(len(payload)); n > 0 && n <= way.missing && !way.ended {
+		// The retransmission probably fills a gap. Its bytes cost about the same out of order.
+		way.missing -= n
+		c.scan(&w, &seg.Key, payload)
+	}
+	w.fin, w.rst = seg.Flags&parsers.FlagFIN != 0 && !way.ended, seg.Flags&parsers.FlagRST != 0
+	if (w.fin || w.rst) && len(w.data) == 0 {
+		w.after = conn.ways[1-from].written
+	}
+	if way.ended = way.ended || w.fin; w.rst || way.ended && conn.ways[1-from].ended {
+		delete(c.conns, key)
+	}
+	return w, true
+}
+
+// scan fills in the data of w, without MQTT's pings.
+//
+// A capture shows a reply right behind its request, but in split mode the request may wait for a
+// window first. Everything but pings and messages is therefore taken for a reaction to all that the
+// other host has sent before. So is a connection's first message, which follows its handshake.
+func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
+	way := &w.conn.ways[w.from]
+	c.spans, c.data = way.scanner.ScanInner(c.registry, key, payload, c.spans[:0]), c.data[:0]
+	for i := range c.spans {
+		span := &c.spans[i]
+		b := payload[:span.Len]
+		payload, w.mqtt = payload[span.Len:], w.mqtt || span.Protocol == c.mqtt
+		if name := mqtt.Name(span.Name); span.Protocol == c.mqtt && (name == mqtt.PINGREQ || name == mqtt.PINGRESP) {
+			continue
+		}
+		message := span.Class == parsers.ClassData && (span.Event != nil || span.At > 0)
+		if len(c.data) == 0 && span.Class != parsers.ClassPing && !(message && way.messages) {
+			w.after = w.conn.ways[1-w.from].written
+		}
+		c.data, way.messages = append(c.data, b...), way.messages || message
+	}
+	w.data = c.data
+	way.written += int64(len(w.data))
+}

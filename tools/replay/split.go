@@ -1,0 +1,170 @@
+package replay
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/seal"
+	"sheaf/internal/split/hold"
+	"sheaf/parsers"
+	"sheaf/parsers/ip"
+	"sheaf/tools/replay/internal/splitmodel"
+)
+
+// SplitConfig asks for a prediction of split mode. The windows are those of the clients' gateway.
+// The broker's gateway has the defaults.
+type SplitConfig struct {
+	// Windows lists the settings to try. Each costs about as much as the replay itself.
+	Windows []SplitWindows
+	// Urgent and Servers are like the keys urgent and server of [split].
+	Urgent  []string
+	Servers []netip.AddrPort
+	// Heartbeat is a minute if it is zero.
+	Heartbeat time.Duration
+	// MaxPackets, unless it is zero, abandons the prediction for a capture with more packets.
+	MaxPackets int
+}
+
+// SplitWindows are the keys window and confirm_window of [split].
+type SplitWindows struct {
+	Window        time.Duration `json:"window_ns"`
+	ConfirmWindow time.Duration `json:"confirm_window_ns"`
+}
+
+// A SplitReport is what a capture would cost in split mode with one setting.
+type SplitReport struct {
+	SplitWindows
+	Carried
+}
+
+// splitTrials runs the capture through split mode once for each setting.
+type splitTrials struct {
+	cfg     SplitConfig
+	capture *splitmodel.Capture
+	models  []*splitmodel.Model
+	links   []splitLink
+	ports   []uint16
+	packets int
+	covered bool // covered is set once a packet has been split.
+	decoder parsers.Decoder
+	segment parsers.Segment
+}
+
+func (r *Replay) newSplitTrials() (*splitTrials, error) {
+	cfg, registry, window := *r.cfg.Split, r.registry(), r.cfg.window()
+	urgent, err := hold.ParseFilters(cfg.Urgent)
+	if err != nil {
+		return nil, fmt.Errorf("urgent topic %w", err)
+	}
+	t := &splitTrials{cfg: cfg, capture: splitmodel.NewCapture(registry), ports: registry.ServerPorts()}
+	hub := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: min(window, hold.DefaultConfirmWindow), Burst: window}, registry)
+	// The main replay may still need the secrets of a connection that a trial has finished with.
+	shared := Replay{cfg: r.cfg, sides: r.sides}
+	if r.cfg.Secrets != nil {
+		shared.cfg.Secrets = struct{ seal.Source }{r.cfg.Secrets}
+	}
+	for _, w := range cfg.Windows {
+		site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: urgent}, registry)
+		link := splitLink{newLink(&r.cfg), r.cfg.Lane.Pad != 0}
+		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), Link: link}
+		for i := range model.Lanes {
+			lane := r.cfg.Lane
+			if r.cfg.Secrets != nil {
+				lane.TLS = shared.table(Direction(i))
+			}
+			if model.Lanes[i], err = aggregate.NewLane(lane); err != nil {
+				return nil, fmt.Errorf("starting a lane: %w", err)
+			}
+		}
+		t.models, t.links = append(t.models, splitmodel.New(model)), append(t.links, link)
+	}
+	return t, nil
+}
+
+// add takes a packet of the given flow, which is borrowed for the call.
+func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
+	if t.packets++; t.abandoned() {
+		t.models, t.links, t.capture = nil, nil, nil
+		return nil
+	}
+	from := splitmodel.End(f.dir)
+	var w splitmodel.Write
+	split := t.covers(f) && t.decoder.Decode(packet, &t.segment) == nil && t.segment.TransportLen > 0
+	if split {
+		w, split = t.capture.Add(from, &t.segment)
+	}
+	t.covered = t.covered || split
+	return t.try(func(m *splitmodel.Model) error {
+		if split {
+			return m.Add(at, w)
+		}
+		return m.AddPacket(at, from, packet)
+	})
+}
+
+func (t *splitTrials) abandoned() bool { return t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets }
+
+// covers reports whether a gateway would split the connection of a flow.
+func (t *splitTrials) covers(f *flow) bool {
+	server := netip.AddrPortFrom(f.key.DstAddr(), f.key.DstPort)
+	if f.dir == Down {
+		server = netip.AddrPortFrom(f.key.SrcAddr(), f.key.SrcPort)
+	}
+	if len(t.cfg.Servers) > 0 {
+		return f.key.Proto == ip.TCP && slices.Contains(t.cfg.Servers, server)
+	}
+	return f.key.Proto == ip.TCP && slices.Contains(t.ports, server.Port())
+}
+
+// finish ends the trials with the capture.
+func (t *splitTrials) finish(end time.Duration) error {
+	err := t.try(func(m *splitmodel.Model) error { return m.Finish(end) })
+	for _, l := range t.links {
+		l.advance(end + l.ackDelay)
+	}
+	return err
+}
+
+func (t *splitTrials) try(step func(*splitmodel.Model) error) error {
+	for i, m := range t.models {
+		if err := step(m); err != nil {
+			return fmt.Errorf("in split mode with a window of %v: %w", t.cfg.Windows[i].Window, err)
+		}
+	}
+	return nil
+}
+
+// report adds the results to p, unless split mode would cover nothing.
+func (t *splitTrials) report(p *Report) {
+	if p.SplitOmitted = t.covered && t.abandoned(); !t.covered {
+		return
+	}
+	for i, l := range t.links {
+		result := SplitReport{t.cfg.Windows[i], l.ways[Up]}
+		result.add(&l.ways[Down])
+		p.Split = append(p.Split, result)
+	}
+}
+
+// A splitLink is a link as a [splitmodel.Link].
+type splitLink struct {
+	*link
+	padded bool
+}
+
+func (l splitLink) Send(from splitmodel.End, now time.Duration, frame []byte, packets int, asks bool) {
+	f := cargo{size: len(frame), packets: packets, asks: asks, split: true}
+	if !l.padded {
+		_, f.length = binary.Uvarint(frame)
+	}
+	l.send(Direction(from), now, f)
+}
+
+func (l splitLink) Due(e splitmodel.End) (answer, report time.Duration) {
+	return l.answerAt(Direction(e)), l.reportAt[e]
+}

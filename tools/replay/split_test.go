@@ -1,0 +1,95 @@
+package replay
+
+import (
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/parsers/builtin"
+	"sheaf/tools/replay/msglog"
+	"sheaf/tunnel"
+)
+
+func splitConfig(windows ...time.Duration) Config {
+	cfg := Config{
+		Lane:  aggregate.Config{Registry: builtin.Registry()},
+		Link:  &Link{Carrier: tunnel.QUIC, RTT: 100 * time.Millisecond, Stall: 2 * time.Second, Datagrams: true},
+		Split: new(SplitConfig),
+	}
+	for _, w := range windows {
+		cfg.Split.Windows = append(cfg.Split.Windows, SplitWindows{w, w})
+	}
+	return cfg
+}
+
+// replaySite replays 600 messages, one a second, which ten devices send in turn.
+func replaySite(t *testing.T, cfg Config, qos byte) *Report {
+	t.Helper()
+	n := 0
+	r, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _, err = r.Run(msglog.NewSynthesiser(func() (msglog.Message, error) {
+		if n++; n > 600 {
+			return msglog.Message{}, io.EOF
+		}
+		device := fmt.Sprint("sensor-", n%10)
+		return msglog.Message{Time: time.Unix(int64(n), 0), Client: device, Topic: "site/" + device, QoS: qos, Payload: fmt.Append(nil, n%7)}, nil
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.Report("site", nil)
+}
+
+func TestSplitDatagrams(t *testing.T) {
+	// Each of the ten connects adds up to four datagrams, and acknowledgements add a few.
+	for qos, want := range [][2]uint64{{600, 60}, {1200, 120}} {
+		p := replaySite(t, splitConfig(5*time.Millisecond, 9500*time.Millisecond), byte(qos))
+		for i, s := range p.Split {
+			if s.CarrierPackets < want[i] || s.CarrierPackets > want[i]+55 || s.BytesWire >= p.BytesWire {
+				t.Errorf("QoS %d: %+v, beside %+v in packet mode", qos, s, p.Carried)
+			}
+		}
+		if len(p.Split) != 2 {
+			t.Fatalf("%d results", len(p.Split))
+		}
+	}
+}
+
+func TestSplitHonoursUrgentTopics(t *testing.T) {
+	cfg := splitConfig(time.Minute)
+	cfg.Split.Urgent = []string{"site/sensor-3"}
+	if n := replaySite(t, cfg, 0).Split[0].CarrierPackets; n < 2*60 || n > 2*60+45 {
+		t.Errorf("%d datagrams for 60 urgent messages", n)
+	}
+}
+
+func TestSplitStopsAtMaxPackets(t *testing.T) {
+	cfg := splitConfig(time.Second)
+	packets := int(replaySite(t, cfg, 0).Packets)
+	for limit, omitted := range map[int]bool{packets: false, packets - 1: true} {
+		cfg.Split.MaxPackets = limit
+		if p := replaySite(t, cfg, 0); p.SplitOmitted != omitted || (len(p.Split) == 0) != omitted {
+			t.Errorf("at most %d of %d packets: %v, %+v", limit, packets, p.SplitOmitted, p.Split)
+		}
+	}
+}
+
+// The model fails if a byte of a capture is left undelivered.
+func TestSplitDeliversEveryCapture(t *testing.T) {
+	covered := 0
+	for _, name := range captures(t) {
+		p := replayFile(t, name, splitConfig(10*time.Second))
+		if p.Error != "" {
+			t.Errorf("%s: %s", name, p.Error)
+		}
+		covered += len(p.Split)
+	}
+	if covered < 5 {
+		t.Errorf("only %d captures were split", covered)
+	}
+}
