@@ -1,6 +1,8 @@
 // Package netstack connects a gateway to its local network, through a TUN interface or a userspace
 // TCP/IP stack.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	      hosts                       local clients and servers
 //	        |                                     |
 //	kernel routing table                 sockets of the host

@@ -1,6 +1,8 @@
 // Package order has what a test asks of a virtual machine that it has booted, and what is
 // answered: a line of JSON each way, over a serial port that the kernel does not write to.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	test  -> guest   {"id":7,"do":"ping","with":{"to":"10.2.0.10","count":20}}
 //	guest -> test    {"id":7,"result":{"sent":20,"got":20}}
 //

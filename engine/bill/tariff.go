@@ -1,6 +1,8 @@
 // Package bill says what a metered link costs: a [Tariff] turns bytes into money, and a
 // [Book] keeps the bytes of the month over restarts.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // Bytes are IP's, of both directions together, and months those of the calendar in UTC. What
 // an operator rounds up, includes or charges beside them is not known here. Nothing is ever
 // refused for what it costs.

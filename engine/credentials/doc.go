@@ -2,6 +2,8 @@
 // its certificate and key, the authorities that sign those of its clients, and what these
 // have revoked. It also remembers sessions. [Client] is the counterpart for outgoing connections.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	certificate, key --+
 //	client CA ---------+--> Credentials.Config: a *tls.Config for the next connection
 //	revocation list ---+         VerifyConnection asks the list, WrapSession the memory

@@ -1,6 +1,8 @@
 // Package keylog holds the secrets of TLS connections, as key logs tell them (RFC 9850,
 // the format of SSLKEYLOGFILE).
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // A Store keeps them by the random of the connection's ClientHello, and is the
 // seal.Source of a gateway. It is fed with text: by Add, from a capture; by its Writer,
 // from a TLS server in this process; and by a Follower, from a file that grows. A

@@ -2,6 +2,8 @@
 // many lines peers, strangers and hosts can cause; a [Writer] keeps a reader that does not
 // read, or a disk that does not answer, from holding up packets. Both say how many lines
 // they left out.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package logs
 
 import (

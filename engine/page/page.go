@@ -1,5 +1,7 @@
 // Package page serves a gateway's status to a browser.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // The page is one document with its script and style, which holds nothing of the gateway. It asks
 // for /status every two seconds, and that is what is guarded: by a bearer token (RFC 6750) or,
 // without one, by the Host header, so that no web site can read it by giving its own name a

@@ -1,6 +1,8 @@
 // Package thin decides which frames of a lane travel in datagrams and which on its stream,
 // and restores their order at the other end (SPEC.md section 11).
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // A small frame on a QUIC stream costs about 60 bytes, plus 50 for the packet that
 // acknowledges it. A thin datagram costs 45 bytes and needs no separate acknowledgement,
 // because every frame reports how many of the peer's frames have been decoded.

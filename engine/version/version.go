@@ -1,5 +1,7 @@
 // Package version tells which build of sheaf this is. That says nothing of whom it can talk
 // to: wire.Version does.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package version
 
 import (

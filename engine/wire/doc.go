@@ -3,6 +3,8 @@
 // beside it has every byte, also of what is in the envelope, which the packages
 // engine/aggregate/codec and engine/aggregate/model write and read.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	Hello -> AppendHello ~~> ParseHello -> Negotiate   once a lane
 //	Frame -> AppendFrame ~~> ParseFrame                from then on
 //

@@ -1,5 +1,7 @@
 // Package boundedfile reads whole files into memory, up to a size limit.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // A regular file that is too large is refused without being read. A pipe or a device has no
 // known size, so it is refused after one byte more than the limit has been read.
 package boundedfile

@@ -1,6 +1,8 @@
 // Package firsthop is the router that virtual machines see behind their NICs: the first hop
 // of their packets, with no interface of the host.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	guest ~ link.Link            Ethernet frames of one guest
 //	          | input            MAC address, then IP source: whose is it      input.go
 //	          |   ARP, NDP       answered                                      arp.go, ndp.go

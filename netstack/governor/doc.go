@@ -1,5 +1,7 @@
 // Package governor fits the Go runtime to a gateway's load.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // A gateway that carries messages sleeps and wakes hundreds of times a second, to work
 // for microseconds. The runtime wakes more threads each time: one that looks for work
 // whenever a goroutine becomes ready, and its monitor, sysmon, which after the first

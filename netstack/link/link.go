@@ -1,5 +1,7 @@
 // Package link has the ends of virtual machines' NICs: each kind carries Ethernet frames
 // between a guest and the gateway in its hypervisor, without an interface of the host.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package link
 
 import "time"

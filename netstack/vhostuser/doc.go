@@ -4,6 +4,8 @@
 // docs/interop/vhost-user.rst, "the protocol" below, devices and rings are those of Virtual I/O
 // Device version 1.2, "virtio 1.2".
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	front end                 front                          Device, as NIC
 //	messages ---- socket ---> memory, rings, eventfds
 //	                          all rings are started  ------> Start(rings)

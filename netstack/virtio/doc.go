@@ -18,4 +18,6 @@
 // Limits: packed rings (section 2.8) and addresses behind an IOMMU are refused. Each of
 // the three parts of a ring lies in one region of the memory; buffers and indirect tables
 // may cross into a region that adjoins. The host is little-endian, as the rings are.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package virtio

@@ -26,4 +26,6 @@
 //
 // Limits: no datagrams and no SOCK_SEQPACKET; guests do not reach one another. A driver's
 // event queue stays with the front end, as with QEMU.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package vsock

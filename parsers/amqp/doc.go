@@ -28,4 +28,6 @@
 //   - A span that ends before the routing key is complete gets the key of a message without a topic. Later spans
 //     get the message's key.
 //   - Content body frames of more than 256 MiB, and other frames of more than 1 MiB, are rejected.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package amqp

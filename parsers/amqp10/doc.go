@@ -27,4 +27,6 @@
 //   - In the middle of a connection, an empty keepalive frame does not identify the protocol. In the middle of a
 //     segment, only a frame with a performative is found.
 //   - Frames of more than 256 MiB are rejected.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package amqp10

@@ -31,4 +31,6 @@
 //   - The raw tokens that follow a SaslHandshake of version 0 are not requests, and stay opaque.
 //   - A span that ends before the topic is complete gets a placeholder key. Later spans get the message's key.
 //   - Messages of more than 256 MiB are rejected.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package kafka

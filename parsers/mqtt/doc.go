@@ -21,4 +21,6 @@
 //   - The scanner reads the first 256 bytes of a topic, and searches the first 64 bytes of properties for a
 //     topic alias. If the topic is longer, the properties count as body.
 //   - A span that ends before the topic is complete gets a placeholder key. Later spans get the message's key.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package mqtt

@@ -21,4 +21,6 @@
 //     tracked, so equal IDs of two clients may be different topics, and one topic may have several IDs.
 //   - On unknown ports, MQTT-SN is recognised only by a CONNECT or a client's REGISTER.
 //   - Version 2.0, which has different fields, and DTLS are not supported.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package mqttsn

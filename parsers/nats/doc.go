@@ -38,4 +38,6 @@
 //   - If a segment ends after a message's first letter, and that is P or H, the message's type is unknown until
 //     the next segment.
 //     no name until the next segment.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package nats

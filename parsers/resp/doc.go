@@ -27,4 +27,6 @@
 //     segment that consists of whole values.
 //   - The package does not decrypt TLS. The start of the replication stream after PSYNC is opaque, because its
 //     RDB file is not followed by a line ending.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package resp

@@ -24,4 +24,6 @@
 //   - A span that ends before the headers are complete gets a placeholder key, and has no name if the command
 //     line is incomplete. Later spans get the frame's key.
 //   - STOMP over WebSocket is not supported, and the package does not decrypt TLS.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package stomp

@@ -26,4 +26,6 @@
 //     until a ChangeCipherSpec is seen. A wrong assumption only costs bytes.
 //   - A single header of a record that is longer than its segment could occur by chance, so it is accepted only
 //     on well-known ports.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package tls

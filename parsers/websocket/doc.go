@@ -31,4 +31,6 @@
 //   - Frames of more than 1 GiB and HTTP headers of more than 64 KiB are rejected.
 //   - A scanner keeps an unmasking buffer as large as the largest masked segment.
 //   - If a segment ends inside a frame header, that span is named after the frame's opcode.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package websocket

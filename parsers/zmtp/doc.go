@@ -24,4 +24,6 @@
 //   - The key covers the first 256 bytes of a topic and its length. A longer topic is not reported.
 //   - A span that ends before the topic is complete gets a placeholder key. Later spans get the message's key.
 //   - Frames of more than 256 MiB are rejected.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package zmtp

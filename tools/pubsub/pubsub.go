@@ -1,5 +1,7 @@
 // Package pubsub drives the client library of each protocol through one interface. It is kept for
 // compatibility; the drivers are part of the internal test bed.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package pubsub
 
 import (

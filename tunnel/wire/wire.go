@@ -1,6 +1,8 @@
 // Package wire keeps the former import path of the wire format working. Its names refer to the
 // current format, not to version 1.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // Deprecated: Use [sheaf/engine/wire] for frames and [sheaf/engine/aggregate/model] for the
 // compression models.
 package wire

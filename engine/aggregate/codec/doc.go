@@ -2,6 +2,8 @@
 // control field is the arithmetic-coded part of a frame. Payload bytes that bypass the arithmetic coder are called
 // literals and travel beside it. engine/wire/SPEC.md specifies the format.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // Both ends of one direction of a lane keep the same state, and every frame updates it in the same way:
 //
 //	Encoder                                     Decoder

@@ -2,6 +2,8 @@
 // that write a part of a frame, which say what bytes come of what values. Each vector
 // cites the section of SPEC.md that it is about, so that a second implementation can
 // be held to the same files.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package wiretest
 
 import (

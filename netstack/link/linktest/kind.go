@@ -2,6 +2,8 @@
 // the Link's and the Status's documentation, and what a gateway needs besides: guests
 // that are killed, gateways that start anew, sockets that are left over.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // A package with a kind runs it as
 //
 //	func TestConformance(t *testing.T) { linktest.Run(t, linktest.Kind{ ... }) }

@@ -2,6 +2,8 @@
 // hypervisor without a machine, by which back ends are tested and measured over a real
 // socket, with shared memory and eventfds. It says what QEMU says, in QEMU's order; and
 // whatever else a test wants to be said.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package vhosttest
 
 import (

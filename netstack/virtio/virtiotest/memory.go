@@ -1,5 +1,7 @@
 // Package virtiotest is the guest's side of split virtqueues in memory: its memory, and a
 // driver, by which devices are tested, fuzzed and measured without a guest.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package virtiotest
 
 import (

@@ -1,6 +1,8 @@
 // Package check finds out whether messages that go through a broker arrive: each at every
 // subscriber, once, in order and as it was sent.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	publishers --> broker --> subscribers        a [Run], over one [Way]
 //	     |                         |
 //	     +------- [History] -------+             hashes and times of all that was sent and came

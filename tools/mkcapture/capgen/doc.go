@@ -2,6 +2,8 @@
 // beside the broker would see them: raw IP packets with their times, always the
 // same for the same Config.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 // A workload runs as an event simulation. Broker and client hosts have clocks,
 // connections have the state that a Linux TCP shows on the wire (initial
 // sequence numbers, timestamp offsets, IP identification, windows, delayed

@@ -2,6 +2,8 @@
 // and without root: both run in this process, and speak through two TCP/IP stacks
 // of gVisor's that a recorded cable joins.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	client libraries -- stack --- cable --- stack -- forward -- broker
 //	10.1.0.1, ...                   |       10.2.0.10           on loopback
 //	                              capture

@@ -1,6 +1,8 @@
 // Package msglog reads logs of pub-sub messages and synthesises the packets that would have
 // carried them, so that traffic can be replayed without a capture.
 //
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
+//
 //	text -> Reader -> Message -> Synthesiser -> pcap.Packet
 //
 // A log is JSON, CSV, or the output of mosquitto_sub or "nats sub". docs/replay.md lists the
