@@ -14,7 +14,7 @@ import (
 // restart, flows are evicted and tables are full.
 func TestEpochsEndAnywhere(t *testing.T) {
 	opened := 0
-	rapid.Check(t, func(t *rapid.T) { opened += epochs(t, chooser(t)) })
+	checkFully(t, func(t *rapid.T) { opened += epochs(t, chooser(t)) })
 	t.Logf("%d segments were opened", opened)
 	if opened < 100 {
 		t.Errorf("%d segments were opened in all", opened)

@@ -133,6 +133,16 @@ func (l *link) check(m sealtest.Message) {
 	}
 }
 
+// checkFully checks at least 100 cases, also with -short. It is for tests that add up their cases.
+func checkFully(t *testing.T, property func(*rapid.T)) {
+	for cases := 0; cases < 100; {
+		rapid.Check(t, func(t *rapid.T) {
+			cases++
+			property(t)
+		})
+	}
+}
+
 // chooser returns a generator with a seed drawn by rapid. Direct draws would mostly be small, and a connection
 // needs hundreds.
 func chooser(t *rapid.T) sealtest.Choose {
@@ -146,7 +156,7 @@ func drawSuite(t *rapid.T) seal.Suite { return rapid.SampledFrom(seal.Suites()).
 // the secrets, whether those are late or wrong, the network faults, and the reuse of ports.
 func TestOpenedSealsToTheSame(t *testing.T) {
 	opened := 0
-	rapid.Check(t, func(t *rapid.T) {
+	checkFully(t, func(t *rapid.T) {
 		choose := chooser(t)
 		l := newLink(t, 8, 8)
 		for n := range 1 + choose(3) {
