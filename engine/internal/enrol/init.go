@@ -29,6 +29,7 @@ type InitOptions struct {
 	Subnets []netip.Prefix // Subnets lists the LANs that sites may reach.
 	// Brokers lists single services that sites may reach. A zero address stands for the hub.
 	Brokers []netip.AddrPort
+	Split   bool // Split turns split mode on, also at the sites that join.
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
 	Attached []netip.Prefix
 }
@@ -81,7 +82,7 @@ metrics_detail = "summary"
 
 [tun]
 address = %s
-
+%s
 [enrol]
 directory = %q
 # Sites know this hub by this name, and dial this address.
@@ -92,6 +93,13 @@ pool = %s
 # Newly invited sites may reach these destinations, and send these prefixes through the tunnel.
 reach = %s
 routes = %s
+`
+
+// splitTable turns split mode on, at a hub or a site.
+const splitTable = `
+# The gateways end the hosts' TCP connections, and only messages cross. docs/split.md explains the windows.
+[split]
+#window = "10s"
 `
 
 // render returns the text of a valid configuration.
@@ -110,7 +118,11 @@ func (o *InitOptions) render() ([]byte, error) {
 		own, addresses = append(own, a), append(addresses, netip.PrefixFrom(a, pool.Bits()))
 	}
 	routes, reach := o.access(own)
-	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), tomlList(addresses),
+	split := ""
+	if o.Split {
+		split = splitTable
+	}
+	text := fmt.Appendf(nil, hubTemplate, keyName, o.Listen, filepath.Join(o.StateDir, peersName), tomlList(addresses), split,
 		filepath.Join(o.StateDir, "invitations"), o.Name, o.Endpoint, tomlList(o.Pool), tomlList(reach), tomlList(routes))
 	_, err := config.Parse(text)
 	return text, cmp.Or(err, checkNoLoop(routes, o.Endpoint))

@@ -162,6 +162,9 @@ func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
 	b = fmt.Appendf(b, "\n[tun]\naddress = %s\n", tomlList(hostPrefixes(g.Addresses)))
+	if g.Split {
+		b = append(b, splitTable...)
+	}
 	first := config.EnrolHub{Name: g.Hub, Fingerprint: config.Fingerprints{t.Hub.String()}, Endpoint: t.Endpoint}
 	for _, hub := range append([]config.EnrolHub{first}, g.OtherHubs...) {
 		b = fmt.Appendf(b, "\n[[peer]]\nname = %q\nfingerprint = %s\nendpoint = %q\nallowed = %s\n",

@@ -159,6 +159,22 @@ func TestSiteGetsTheCurrentHubs(t *testing.T) {
 	}
 }
 
+func TestSiteFollowsTheHubIntoSplitMode(t *testing.T) {
+	for _, split := range []bool{false, true} {
+		options := hubOptions(t)
+		options.Split = split
+		h := newHubWith(t, options)
+		o := h.listen(h.server.Handle)
+		_, _, err := Join(t.Context(), o)
+		must(t, err)
+		site, err := config.Load(o.Config)
+		must(t, err)
+		if (h.cfg.Split != nil) != split || (site.Split != nil) != split {
+			t.Errorf("split=%v: the hub has %v, and the site %v", split, h.cfg.Split, site.Split)
+		}
+	}
+}
+
 // grantWith returns a valid reply in which the given fields are added or replaced.
 func grantWith(fields string) []byte {
 	return []byte(`{"grant":{"name":"a","hub":"b","addresses":["10.99.0.2"],"routes":["10.2.0.0/24"],` + fields + `}}`)

@@ -90,6 +90,8 @@ type Grant struct {
 	Transports []string          `json:"transports,omitempty"`
 	Hub        string            `json:"hub"` // Hub is the name of the hub that the token pins.
 	OtherHubs  []config.EnrolHub `json:"other_hubs,omitempty"`
+	// Split is set if the hub has a [split] table, which the site then gets too.
+	Split bool `json:"split,omitempty"`
 }
 
 // dropIPv6 removes every IPv6 address and prefix. It leaves the original slices unchanged.

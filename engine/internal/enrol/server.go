@@ -274,7 +274,7 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 // newGrant combines the fixed terms with the hubs that are configured now, which may be long
 // after a factory image was made. Its arguments have been validated.
 func newGrant(cfg *config.Config, inv *Invitation, a Assignment) *Grant {
-	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs}
+	g := &Grant{Assignment: a, Subnets: inv.Subnets, Routes: inv.Routes, Hub: cfg.Enrol.HubName(), OtherHubs: cfg.Enrol.Hubs, Split: cfg.Split != nil}
 	reach, _ := config.ParseReach(inv.Reach)
 	g.Brokers = slices.DeleteFunc(reach.Services, func(s netip.AddrPort) bool { return !contains(g.Routes, s.Addr()) })
 	transports, _ := config.Transports(cfg)

@@ -27,7 +27,7 @@ type initCommand struct {
 	name, listen, endpoint string
 	brokers                []string
 	subnets, pool          cli.PrefixList
-	yes                    bool
+	yes, split             bool
 }
 
 func newInit(host func() *hostsetup.Host) *cobra.Command {
@@ -54,6 +54,7 @@ only prints them.`,
 	f.StringVar(&c.listen, "listen", "", "`[ADDR:]PORT` to listen on (default: the endpoint's port, or 4747)")
 	f.Var(&c.pool, "pool", "`PREFIX` for tunnel addresses, one per IP version (default "+defaultPool+")")
 	f.StringVar(&c.name, "name", "hub", "`NAME` by which sites know this hub")
+	f.BoolVar(&c.split, "split", false, "use split mode, here and at the sites that join; it saves most at sites with few devices")
 	f.BoolVarP(&c.yes, "yes", "y", false, yesUsage)
 	c.bind(cmd, host, c.run)
 	return cmd
@@ -63,7 +64,7 @@ func (c *initCommand) run(cmd *cobra.Command, args []string) error {
 	if c.pool == nil {
 		c.pool = cli.PrefixList{netip.MustParsePrefix(defaultPool)}
 	}
-	o := engine.InitOptions{Config: c.config, StateDir: c.host.StateDir(c.config), Name: c.name, Pool: c.pool, Subnets: c.subnets, Attached: c.host.Attached}
+	o := engine.InitOptions{Config: c.config, StateDir: c.host.StateDir(c.config), Name: c.name, Pool: c.pool, Subnets: c.subnets, Split: c.split, Attached: c.host.Attached}
 	g := hostsetup.Gateway{Config: c.config, LANs: slices.Clone(c.subnets), Remote: c.pool}
 	if err := cmp.Or(c.parseBrokers(args, &o, &g), c.parseAddresses(&o, &g)); err != nil {
 		return cli.UsageError(cmd, err)
