@@ -24,7 +24,7 @@ func (g *Gateway) overview() Status {
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.Start, Uptime: g.clock.Now(),
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
-		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(),
+		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(), Estimated: g.split != nil,
 		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.Faults(), PeerFaults: g.roster.Faults(),
 	}
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()

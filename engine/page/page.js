@@ -80,6 +80,7 @@ function showLink(p, now) {
   const state = `${p.name} ${p.up ? "is up" : p.connected ? "has a fault" : "is down"}`;
   $("link").classList.toggle("up", p.up);
   document.title = "sheaf: " + state;
+  showSplit(p.split);
   put({
     state,
     carrier: [p.carrier ?? "none", p.remote ?? p.endpoint],
@@ -90,6 +91,16 @@ function showLink(p, now) {
     fallback: p.not_preferred && "Not using the preferred transport: " + p.not_preferred,
     error: !p.up && (p.error ?? (p.endpoint ? "Connecting." : "Waiting for the peer to connect.")) +
       (p.next_attempt ? `\nNext attempt in ${lasting(Date.parse(p.next_attempt) - now)}.` : ""),
+  });
+}
+
+function showSplit(split) {
+  $("split-row").hidden = !split;
+  if (!split) return;
+  put({
+    split: split.active ? [number(split.connections), split.connections === 1 ? "connection" : "connections"] : "not in use",
+    "split-note": split.why ?? (split.pings_sent > split.pings_answered ?
+      `pings sent in the clients' place: ${number(split.pings_sent)}` : `pings answered locally: ${number(split.pings_answered)}`),
   });
 }
 
@@ -229,7 +240,7 @@ function showHistory(s) {
   $("ratio").classList.toggle("gain", plain > link);
   put({
     ratio: Math.max(plain, link) < minRatioBytes ? ["-", "too little traffic so far"] : ratio(plain, link),
-    "total-plain": size(plain),
+    "total-plain": [size(plain), s.estimated && "estimated"],
     "total-note": `all peers, in the ${lasting(s.uptime_ns / 1e6)} since start-up`,
     "total-link": size(link),
     setup: `plus ${size(setup)} for tunnel set-up`,

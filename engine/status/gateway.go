@@ -44,6 +44,8 @@ type Gateway struct {
 	Month *Month `json:"month,omitempty"`
 	// Saved survives restarts if Month is not nil.
 	Saved bill.Savings `json:"saved,omitzero"`
+	// Estimated is true with a [split] table. The bytes without sheaf are then partly an estimate.
+	Estimated bool `json:"estimated,omitempty"`
 
 	Memory Memory `json:"memory"`
 	// Calls counts incoming connection attempts by transport.

@@ -194,6 +194,9 @@ func (out scrape) counters(p *status.Peer) {
 		out.count(transportPackets, t.CarrierPackets, p.Name, direction)
 		out.counts(peerBytes, map[string]uint64{"ip": t.Bytes, "frames": t.BytesFrames, "wire": t.BytesWire}, p.Name, direction)
 	}
+	if p.Split != nil {
+		out.split(p.Name, p.Split)
+	}
 	messages := map[status.MessageKind]uint64{}
 	for i := range p.Lanes {
 		out.lane(p.Name, &p.Lanes[i])
@@ -206,8 +209,21 @@ func (out scrape) counters(p *status.Peer) {
 	}
 }
 
+func (out scrape) split(peer string, s *status.Split) {
+	out.gauge(splitOpen, float64(s.Connections), peer)
+	out.counts(splitEvents, map[string]uint64{
+		"opened": s.Opened, "failed": s.Failed, "overflowed": s.Overflowed, "expired": s.Expired, "abandoned": s.Abandoned,
+	}, peer)
+	out.counts(splitPings, map[string]uint64{"answered": s.PingsAnswered, "sent": s.PingsSent}, peer)
+	out.count(splitResent, s.Resent, peer)
+	out.counts(splitEstimated, map[string]uint64{"sent": s.AvoidedSent, "received": s.AvoidedReceived}, peer)
+}
+
 // link reports what describes a single connection.
 func (out scrape) link(p *status.Peer) {
+	if p.Split != nil {
+		out.flag(splitActive, p.Split.Active, p.Name)
+	}
 	out.gauge(linkState, 1, p.Name, p.State)
 	if !p.Up && !p.Standby() {
 		out.gauge(peerDown, 1, p.Name, cmp.Or(string(p.Cause), "other"))

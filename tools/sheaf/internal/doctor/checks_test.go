@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/netstack/certtest"
 	"sheaf/netstack/porttest"
@@ -173,6 +174,11 @@ var checkCases = map[string]struct {
 	"peers": {"FAIL peer datacentre is connected, but", func(x *trial) {
 		x.start()
 		x.status.Peers[0].Up = !x.broken
+	}},
+	"split mode": {"warn split mode hosts have repeated 1 message", func(x *trial) {
+		x.config += "\n[split]\n"
+		x.start()
+		x.status.Peers[0].Split = &status.Split{Active: true, SplitCounters: status.SplitCounters{Resent: either[uint64](x, 0, 1)}}
 	}},
 	"symptoms": {"warn return path", func(x *trial) {
 		x.start()

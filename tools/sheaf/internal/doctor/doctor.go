@@ -85,6 +85,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"guests", valid, d.checkGuests},
 		{"peers", valid, func() { d.checkPeers(ctx) }},
 		{"symptoms", valid, d.checkSymptoms},
+		{"split mode", valid, d.checkSplit},
 		{"server", valid, func() { d.checkServer(ctx) }},
 	}
 }

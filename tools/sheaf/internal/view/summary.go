@@ -110,7 +110,10 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 // writeTotals writes the savings of the selected peers, whose sum is all, and the gateway's totals.
 func writeTotals(w io.Writer, s *engine.Status, all *engine.PeerStatus, rates *interval) {
 	both := bothWays(all)
-	writeField(w, "without sheaf", display.Size(float64(both.Bytes)))
+	if all.Split != nil {
+		writeField(w, "split mode", describeSplit(all.Split))
+	}
+	writeField(w, "without sheaf", display.Size(float64(both.Bytes))+estimateMark(all))
 	writeField(w, "with sheaf", display.Size(float64(linkBytes(both))))
 	if max(both.Bytes, linkBytes(both)) < display.MinRatioBytes {
 		writeField(w, "ratio", "too little traffic so far")

@@ -55,6 +55,7 @@ func sumPeers(peers []engine.PeerStatus) *engine.PeerStatus {
 		p := &peers[i]
 		all.Sent, all.Received = sumTraffic(all.Sent, p.Sent), sumTraffic(all.Received, p.Received)
 		all.Lanes, all.Devices = append(all.Lanes, p.Lanes...), append(all.Devices, p.Devices...)
+		sumSplit(&all, p)
 	}
 	return &all
 }

@@ -110,6 +110,7 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 	}
 	l.addPackets(p.Name, dropped, "dropped from the send queue")
 	l.addSuites(p)
+	l.addSplit(p)
 	if p.Throttled > 0 {
 		l.add("%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())
 	}
