@@ -133,9 +133,12 @@ func chooser(t *rapid.T) sealtest.Choose {
 // connection, packet faults, frame delays, epoch ends, gateway restarts and table sizes.
 func TestLanesOpenTLS(t *testing.T) {
 	opened := uint64(0)
-	rapid.Check(t, func(t *rapid.T) {
-		opened += lanesOpenTLS(t, chooser(t))
-	})
+	for cases := 0; cases < 100; { // The bound needs 100 cases, and with -short a check runs fewer.
+		rapid.Check(t, func(t *rapid.T) {
+			cases++
+			opened += lanesOpenTLS(t, chooser(t))
+		})
+	}
 	t.Logf("%d records were opened", opened)
 	if opened < 100 {
 		t.Errorf("%d records were opened in all", opened)
