@@ -180,9 +180,21 @@ func TestConclude(t *testing.T) {
 	}
 }
 
-// TestRun holds that the command runs where there are no captures but those of the
-// repository, and writes what it is asked to.
-func TestRun(t *testing.T) {
+// A commandRun is what one run of the command printed and wrote.
+type commandRun struct {
+	text  string
+	files map[string][]byte
+	Result
+}
+
+var sharedRun *commandRun
+
+// runOnce runs the command on the repository's captures alone. That is slow, so the tests share it.
+func runOnce(t *testing.T) *commandRun {
+	t.Helper()
+	if sharedRun != nil {
+		return sharedRun
+	}
 	recorded, err := filepath.Abs(filepath.Join("..", "..", defaultRecorded))
 	if err != nil {
 		t.Fatal(err)
@@ -193,22 +205,34 @@ func TestRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err, errs.String())
 	}
-	for _, want := range []string{"sizes of the captures in testdata: ", "RabbitMQ, fan-out to 100 ", "over TLS, not decrypted ", "speed: ", "speed of other traffic: ", "telemetry-200", "sealing: "} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, out.String())
+	r := &commandRun{text: out.String(), files: map[string][]byte{}}
+	for _, name := range []string{"out.json", "cpu.prof", "mem.prof"} {
+		if r.files[name], err = os.ReadFile(name); err != nil {
+			t.Fatal(err)
 		}
 	}
-	b, err := os.ReadFile("out.json")
-	if err != nil {
+	if err := json.Unmarshal(r.files["out.json"], &r.Result); err != nil {
 		t.Fatal(err)
 	}
-	var r Result
-	if err := json.Unmarshal(b, &r); err != nil || len(r.Sizes) < 5 || len(r.Speed) < 2 || r.Flows != nil {
-		t.Errorf("%v, %+v", err, r)
+	sharedRun = r
+	return r
+}
+
+// TestRun holds that the command runs where there are no captures but those of the
+// repository, and writes what it is asked to.
+func TestRun(t *testing.T) {
+	r := runOnce(t)
+	for _, want := range []string{"sizes of the captures in testdata: ", "RabbitMQ, fan-out to 100 ", "over TLS, not decrypted ", "speed: ", "speed of other traffic: ", "telemetry-200", "sealing: "} {
+		if !strings.Contains(r.text, want) {
+			t.Errorf("no %q in\n%s", want, r.text)
+		}
 	}
-	for _, name := range []string{"cpu.prof", "mem.prof"} {
-		if fi, err := os.Stat(name); err != nil || fi.Size() == 0 {
-			t.Errorf("%s: %v", name, err)
+	if len(r.Sizes) < 5 || len(r.Speed) < 2 || r.Flows != nil {
+		t.Errorf("%+v", r.Result)
+	}
+	for name, content := range r.files {
+		if len(content) == 0 {
+			t.Errorf("%s is empty", name)
 		}
 	}
 }

@@ -36,9 +36,9 @@ var expectedSizes = map[string]struct{ total, steady float64 }{
 }
 
 func TestRecordedSizes(t *testing.T) {
-	all, err := measureSizes(recorded(filepath.Join("..", "..", defaultRecorded)))
-	if err != nil || len(all) != len(expectedSizes) {
-		t.Fatalf("measured %d captures, want %d: %v", len(all), len(expectedSizes), err)
+	all := runOnce(t).Sizes
+	if len(all) != len(expectedSizes) {
+		t.Fatalf("measured %d captures, want %d", len(all), len(expectedSizes))
 	}
 	limit := func(expected float64) float64 { return 1.03*expected + 0.05 } // The table is rounded.
 	for i := range all {

@@ -18,6 +18,9 @@ func TestWithoutParsers(t *testing.T) {
 
 // TestWithoutParsersLive holds the same of captures of real brokers.
 func TestWithoutParsersLive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short: make test-full")
+	}
 	for _, protocol := range []string{"mqtt-fanoutskew", "mqtt-telemetry", "mqtt-mixed", "nats", "redis", "amqp"} {
 		withoutParsers(t, pcaptest.Present(t, "live/"+protocol+"-*.pcap"))
 	}
