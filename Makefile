@@ -168,6 +168,12 @@ bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
 
+.PHONY: bench-sites
+SITES ?= -sites.page ../docs/benchmarks.md
+bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and split mode; SITES selects (root, 6 minutes)
+	@$(INSTALL) $(LAB)
+	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
+
 .PHONY: bench-fleet
 FLEET ?= -fleet.page ../docs/capacity.md
 bench-fleet: ## Measure a hub with 1,000 connected sites and 10,000 configured peers; FLEET selects (root, 7 minutes)

@@ -42,16 +42,7 @@ type linkResult struct {
 func (r *linkRun) prepare(t *testing.T) {
 	l := newLab(t, 2)
 	r.lab = l
-	for i, s := range l.sites {
-		// The emulated links are point-to-point, so they carry no ARP or neighbour discovery.
-		other := l.sites[1-i]
-		s.gw.ip(fmt.Sprintf("neigh replace %s lladdr %s dev wan0", other.wan4, other.wanDevice().HardwareAddr))
-		s.gw.sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
-		s.lan.ip(fmt.Sprintf("route change default via 172.16.%d.1 src %s congctl cubic", s.number, s.host4))
-		if r.way == "plain" {
-			s.gw.ip(fmt.Sprintf("route add %s via %s", other.net4, other.wan4))
-		}
-	}
+	l.pointToPoint(r.way == "plain")
 	if timeout := r.profile.NATTimeout; timeout > 0 {
 		l.clients().nat(timeout, timeout)
 	}
@@ -60,6 +51,20 @@ func (r *linkRun) prepare(t *testing.T) {
 		r.gateways = l.configure(tunnelOptions{offload: true, top: r.config})
 		r.gateways[1].start()
 		r.gateways[1].awaitControlSocket()
+	}
+}
+
+// pointToPoint keeps ARP and neighbour discovery off the link between two sites, and gives the
+// hosts Linux's default congestion control. With forward, packets cross it without a tunnel.
+func (l *lab) pointToPoint(forward bool) {
+	for i, s := range l.sites {
+		other := l.sites[1-i]
+		s.gw.ip(fmt.Sprintf("neigh replace %s lladdr %s dev wan0", other.wan4, other.wanDevice().HardwareAddr))
+		s.gw.sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
+		s.lan.ip(fmt.Sprintf("route change default via 172.16.%d.1 src %s congctl cubic", s.number, s.host4))
+		if forward {
+			s.gw.ip(fmt.Sprintf("route add %s via %s", other.net4, other.wan4))
+		}
 	}
 }
 
@@ -88,8 +93,8 @@ func (r *linkRun) start() {
 }
 
 // sentBytes returns the IP bytes that both gateways have sent to the link.
-func (r *linkRun) sentBytes() (total int) {
-	for _, s := range r.lab.sites {
+func (l *lab) sentBytes() (total int) {
+	for _, s := range l.sites {
 		sent, _ := s.wanCount()
 		total += int(sent.bytes)
 	}
@@ -103,12 +108,12 @@ func (r *linkRun) measure(clients *linkClients, drain time.Duration) linkResult 
 	var publishing sync.WaitGroup
 	publishing.Go(func() { clients.publish(from.Add(-r.warmup/2), to) })
 	time.Sleep(time.Until(from))
-	before, downloaded := r.sentBytes(), 0
+	before, downloaded := r.lab.sentBytes(), 0
 	if r.profile.Download {
 		downloaded = r.download(to)
 	}
 	time.Sleep(time.Until(to))
-	after := r.sentBytes()
+	after := r.lab.sentBytes()
 	publishing.Wait()
 
 	result := linkResult{Result: clients.deliveries(from)}

@@ -53,16 +53,9 @@ func TestBenchLinks(t *testing.T) {
 }
 
 func selectLinkCells(t *testing.T) (cells []*linkCell) {
-	matches := func(pattern, name string) bool {
-		ok, err := regexp.MatchString("^("+pattern+")$", name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return ok
-	}
 	for _, profile := range links.Profiles {
 		for _, load := range links.Loads {
-			if matches(*linksProfiles, profile.Name) && matches(*linksLoads, load.Name) {
+			if matchesWhole(t, *linksProfiles, profile.Name) && matchesWhole(t, *linksLoads, load.Name) {
 				cells = append(cells, &linkCell{profile: profile, load: load})
 			}
 		}
@@ -70,40 +63,67 @@ func selectLinkCells(t *testing.T) (cells []*linkCell) {
 	return cells
 }
 
-// measureLinkCells runs the cells concurrently. Building and removing labs takes far more CPU
-// time than running them, so neither overlaps with a measurement.
+// matchesWhole reports whether a flag's regular expression matches the whole name.
+func matchesWhole(t *testing.T, pattern, name string) bool {
+	ok, err := regexp.MatchString("^("+pattern+")$", name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ok
+}
+
+// measureLinkCells runs the cells concurrently.
 func measureLinkCells(t *testing.T, cells []*linkCell) {
+	var all []labMeasurement
+	for _, c := range cells {
+		for i, result := range c.results() {
+			r := &linkRun{profile: c.profile, load: c.load, way: linkWays[i], config: *linksConfig, warmup: *linksWarmup, duration: *linksDuration}
+			all = append(all, labMeasurement{c.profile.Name + "/" + c.load.Name + "/" + r.way, r.prepare, r.start, func(t *testing.T) {
+				*result = r.measure(connectLinkClients(r.lab, r.load), time.Minute)
+				if r.way == "sheaf" && len(result.Latencies) < result.Expected {
+					t.Errorf("%d of %d messages arrived", len(result.Latencies), result.Expected)
+				}
+			}})
+		}
+	}
+	measureConcurrently(t, all)
+}
+
+// A labMeasurement is a subtest that builds a lab, starts its tunnel and then mostly sleeps.
+type labMeasurement struct {
+	name    string
+	prepare func(*testing.T)
+	start   func()
+	measure func(*testing.T)
+}
+
+// measureConcurrently runs the measurements concurrently. Building and removing labs takes far more CPU
+// time than running them, so neither overlaps with a measurement.
+func measureConcurrently(t *testing.T, all []labMeasurement) {
 	var prepared, measured, finished sync.WaitGroup
-	prepared.Add(len(cells) * len(linkWays))
-	measured.Add(len(cells) * len(linkWays))
+	prepared.Add(len(all))
+	measured.Add(len(all))
 	cpus := make(chan struct{}, 2*runtime.NumCPU())
 	limited := func(f func()) {
 		cpus <- struct{}{}
 		defer func() { <-cpus }()
 		f()
 	}
-	run := func(c *linkCell, way string, result *linkResult) {
-		donePreparing, doneMeasuring := sync.OnceFunc(prepared.Done), sync.OnceFunc(measured.Done)
-		defer donePreparing() // A lab that fails must not hold up the others.
-		defer doneMeasuring()
-		t.Run(c.profile.Name+"/"+c.load.Name+"/"+way, func(t *testing.T) {
-			r := linkRun{profile: c.profile, load: c.load, way: way, config: *linksConfig, warmup: *linksWarmup, duration: *linksDuration}
-			limited(func() { r.prepare(t) })
-			donePreparing()
-			prepared.Wait()
-			limited(r.start)
-			*result = r.measure(connectLinkClients(r.lab, r.load), time.Minute)
-			if way == "sheaf" && len(result.Latencies) < result.Expected {
-				t.Errorf("%d of %d messages arrived", len(result.Latencies), result.Expected)
-			}
-			doneMeasuring()
-			measured.Wait()
+	for _, m := range all {
+		finished.Go(func() {
+			donePreparing, doneMeasuring := sync.OnceFunc(prepared.Done), sync.OnceFunc(measured.Done)
+			defer donePreparing() // A lab that fails must not hold up the others.
+			defer doneMeasuring()
+			t.Run(m.name, func(t *testing.T) {
+				limited(func() { m.prepare(t) })
+				donePreparing()
+				prepared.Wait()
+				limited(m.start)
+				m.measure(t)
+				doneMeasuring()
+				measured.Wait()
+			})
 		})
-	}
-	for _, c := range cells {
-		for i, result := range c.results() {
-			finished.Go(func() { run(c, linkWays[i], result) })
-		}
 	}
 	finished.Wait()
 }

@@ -1,0 +1,146 @@
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// These are the flags of TestBenchSites.
+var (
+	sitesNames    = flag.String("sites.names", "", "a regular expression that selects sites by their whole name")
+	sitesWays     = flag.String("sites.ways", ".*", "a regular expression that selects among "+strings.Join(siteWayNames[:], ", "))
+	sitesProfile  = flag.String("sites.profile", "metered", "the profile of the gateways")
+	sitesWarmup   = flag.Duration("sites.warmup", 90*time.Second, "the time in which the devices connect")
+	sitesDuration = flag.Duration("sites.duration", 3*time.Minute, "the counted time, in whole minutes")
+	sitesCaptures = flag.String("sites.captures", "", "a folder that receives captures of the link, without a tunnel and in split mode")
+	sitesPage     = flag.String("sites.page", "", "a Markdown page whose table is replaced")
+)
+
+// replayTolerance is the share by which replay may differ from a live run in split mode.
+const replayTolerance = 0.15
+
+// TestBenchSites is make bench-sites. It fails if a message is lost, repeated or reordered, if split
+// mode misses a target, or if replay does not predict it.
+func TestBenchSites(t *testing.T) {
+	if *sitesNames == "" {
+		t.Skip("takes 6 minutes: run it with make bench-sites")
+	}
+	require(t)
+	var rows []*siteRow
+	var all []labMeasurement
+	for _, load := range siteLoads {
+		if !matchesWhole(t, *sitesNames, load.name) {
+			continue
+		}
+		row := &siteRow{load: load}
+		rows = append(rows, row)
+		for way, name := range siteWayNames {
+			if r := (&siteRun{load: load, way: siteWay(way), warmup: *sitesWarmup, duration: *sitesDuration}); matchesWhole(t, *sitesWays, name) {
+				all = append(all, labMeasurement{load.name + "/" + name, r.prepare, r.start, func(t *testing.T) { r.measure(t, row) }})
+			}
+		}
+	}
+	if len(all) == 0 || *sitesWarmup < 10*time.Second || *sitesDuration < time.Minute || *sitesDuration%time.Minute != 0 {
+		t.Fatal("the flags must select a site and a way, a warm-up of at least 10 s, and a duration in whole minutes")
+	}
+	measureConcurrently(t, all)
+	for _, row := range rows {
+		t.Logf("%s: replay of the counted time alone predicts %.1f MB", row.load.name, row.untrained)
+		for _, miss := range row.misses() {
+			t.Errorf("%s: %s", row.load.name, miss)
+		}
+	}
+	values := "generated values"
+	if *benchFeedDir != "" {
+		values = "the Sparkplug feed of [Real payloads](#real-payloads)"
+	}
+	table := fmt.Sprintf("%s\nMeasured on %s, for %.0f s after a warm-up of %.0f s. The PLC sent %s.\n",
+		siteTable(rows), newBenchReport(nil, nil, 0).Machine, sitesDuration.Seconds(), sitesWarmup.Seconds(), values)
+	fmt.Println(table)
+	if *sitesPage != "" {
+		if err := replaceTable(*sitesPage, "bench-sites", table); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A siteRow holds the results of one site, in MB a month. Zero means not measured.
+type siteRow struct {
+	load siteLoad
+	live [len(siteWayNames)]float64
+	// predicted is replay's figure for each setting of split mode. untrained is the same without
+	// the warm-up in the capture.
+	predicted, untrained [2]float64
+}
+
+// deviation returns the share by which replay exceeds the live figure of a setting of split mode.
+func (r *siteRow) deviation(setting int) (share float64, ok bool) {
+	live := r.live[int(siteSplit)+setting]
+	return r.predicted[setting]/live - 1, live > 0 && r.predicted[setting] > 0
+}
+
+// misses describes the targets that were missed.
+func (r *siteRow) misses() (missed []string) {
+	for i, live := range r.live[siteSplit:] {
+		way := siteWayNames[int(siteSplit)+i]
+		if live > r.load.targets[i] {
+			missed = append(missed, fmt.Sprintf("%s costs %.1f MB a month, and the target is %.0f", way, live, r.load.targets[i]))
+		}
+		if share, ok := r.deviation(i); ok && math.Abs(share) > replayTolerance {
+			missed = append(missed, fmt.Sprintf("replay differs from %s by %+.1f %%", way, 100*share))
+		}
+	}
+	return missed
+}
+
+// siteTable formats the rows as Markdown.
+func siteTable(rows []*siteRow) string {
+	var b strings.Builder
+	b.WriteString("| MB a month | plain | mosquitto bridge | packet mode | split mode | split mode, 10 s windows | targets | replay's error |\n")
+	b.WriteString("|---|--:|--:|--:|--:|--:|--:|--:|\n")
+	for _, r := range rows {
+		cells := []string{r.load.title}
+		for _, mb := range r.live {
+			switch {
+			case mb == 0:
+				cells = append(cells, "-")
+			case mb < 99.95:
+				cells = append(cells, fmt.Sprintf("%.1f", mb))
+			default:
+				cells = append(cells, fmt.Sprintf("%.0f", mb))
+			}
+		}
+		errors := []string{"-", "-"}
+		for i := range errors {
+			if share, ok := r.deviation(i); ok {
+				errors[i] = fmt.Sprintf("%+d %%", int(math.Round(100*share)))
+			}
+		}
+		cells = append(cells, fmt.Sprintf("%.0f / %.0f", r.load.targets[0], r.load.targets[1]), strings.Join(errors, " / "))
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
+	}
+	return b.String()
+}
+
+func TestSiteRowNamesMisses(t *testing.T) {
+	for _, c := range []struct {
+		live, predicted [2]float64
+		want            []string
+	}{
+		{live: [2]float64{200, 100}, predicted: [2]float64{229.9, 85.1}},
+		{predicted: [2]float64{1, 1}},
+		{live: [2]float64{200.1, 100}, want: []string{"split costs 200.1 MB a month, and the target is 200"}},
+		{live: [2]float64{200, 100}, predicted: [2]float64{231, 84}, want: []string{"replay differs from split by +15.5 %", "replay differs from split-10s by -16.0 %"}},
+	} {
+		row := siteRow{load: siteLoad{targets: [2]float64{200, 100}}, predicted: c.predicted}
+		copy(row.live[siteSplit:], c.live[:])
+		if got := row.misses(); !slices.Equal(got, c.want) {
+			t.Errorf("%+v: the misses are %q", c, got)
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync"
+	"testing"
+	"time"
+
+	mqtt "github.com/eclipse/paho.mqtt.golang"
+
+	"sheaf/internal/testbed/mqttclient"
+)
+
+// siteClients are the Paho clients of a [siteLoad]: the devices, and an application beside the broker.
+type siteClients struct {
+	lab     *lab
+	load    siteLoad
+	server  netip.AddrPort // server is the address that devices connect to.
+	tls     *tls.Config    // tls is nil unless devices use TLS.
+	sources []messageSource
+	app     mqtt.Client
+	ledger  messageLedger
+}
+
+// connect returns a client that does not reconnect.
+func (c *siteClients) connect(at *site, from netip.Addr, name string, keepalive time.Duration) (mqtt.Client, error) {
+	server, secure := c.server, c.tls
+	if at == c.lab.broker() {
+		server, secure = c.lab.brokerAddress(), nil
+	}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := at.lan.dial(from)(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		_ = conn.(*net.TCPConn).SetKeepAlive(false) // Go turns TCP keepalives on, but devices do not.
+		if secure != nil {
+			conn = tls.Client(conn, secure)
+		}
+		return conn, nil
+	}
+	return mqttclient.Connect(mqttclient.Options("tcp://"+server.String(), dial, name).SetProtocolVersion(4).SetKeepAlive(keepalive).
+		SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { c.ledger.arrived(m.Topic(), m.Payload()) }).
+		SetConnectionLostHandler(func(_ mqtt.Client, err error) { c.ledger.fault("%s lost its connection: %v", name, err) }))
+}
+
+func (c *siteClients) connectDevice(i int) (mqtt.Client, error) {
+	at := c.lab.clients()
+	return c.connect(at, addressAfter(at.host4, i), fmt.Sprintf("works-2-sensor-%02d", i), c.load.keepalive(i))
+}
+
+// publish sends a message, and waits for its PUBACK if it has one.
+func (c *siteClients) publish(client mqtt.Client, qos byte, next messageSource) error {
+	topic, body := next()
+	c.ledger.sent(topic, body)
+	return mqttclient.Wait(client.Publish(topic, qos, false, body), hangGuard)
+}
+
+// train connects the application, and sends as many of the site's messages as a compressor would
+// have seen after some time in service.
+func (c *siteClients) train() {
+	const messages = 400
+	l := c.lab
+	var err error
+	c.app, err = c.connect(l.broker(), l.broker().host4, "app", time.Minute)
+	l.orFatal(err)
+	l.t.Cleanup(func() { c.app.Disconnect(0) })
+	l.orFatal(mqttclient.Wait(c.app.SubscribeMultiple(map[string]byte{"site/#": 0, "spBv1.0/#": 0}, nil), hangGuard))
+	if c.load.idle {
+		return
+	}
+	trainer, err := c.connectDevice(c.load.devices)
+	l.orFatal(err)
+	defer trainer.Disconnect(1000)
+	for i := range messages {
+		l.orFatal(c.publish(trainer, 0, c.sources[i%len(c.sources)]))
+		time.Sleep(10 * time.Millisecond)
+	}
+	eventually(l.t, hangGuard, c.ledger.missing)
+}
+
+// run plays the load from now until end. All devices connect in the first two thirds of the warm-up,
+// and they stay connected until the test ends.
+func (c *siteClients) run(warmup time.Duration, end time.Time) {
+	var all sync.WaitGroup
+	start, random := time.Now(), rand.New(rand.NewPCG(1, 2))
+	for i := range c.load.devices {
+		connectAt := start.Add(time.Duration(random.Float64() * float64(min(c.load.keepalive(i), warmup*2/3))))
+		if c.load.devices == 1 {
+			connectAt = start
+		}
+		first := start.Add(time.Duration(random.Float64() * float64(c.load.interval)))
+		all.Go(func() {
+			if err := c.runDevice(i, connectAt, first, end); err != nil {
+				c.ledger.fault("device %d: %v", i, err)
+			}
+		})
+	}
+	if c.load.idle {
+		all.Wait()
+		n := 0
+		err := c.repeat(start.Add(warmup*9/10), end, func() error {
+			return c.publish(c.app, c.load.qos, func() (string, []byte) {
+				n++
+				return commandTopic(n * 11 % c.load.devices), fmt.Appendf(nil, `{"id":%d,"valve":%q}`, 4000+n, []string{"open", "shut"}[n%2])
+			})
+		})
+		c.lab.orFatal(err)
+	}
+	all.Wait()
+}
+
+func (c *siteClients) runDevice(i int, connectAt, first, end time.Time) error {
+	if c.load.wakes {
+		return c.repeat(first, end, func() error {
+			client, err := c.connectDevice(i)
+			if err != nil {
+				return err
+			}
+			defer client.Disconnect(1000)
+			return c.publish(client, c.load.qos, c.sources[i])
+		})
+	}
+	sleepUntil(connectAt)
+	client, err := c.connectDevice(i)
+	if err != nil {
+		return err
+	}
+	c.lab.t.Cleanup(func() { client.Disconnect(0) })
+	if c.load.idle {
+		return mqttclient.Wait(client.Subscribe(commandTopic(i), c.load.qos, nil), hangGuard)
+	}
+	// A device does not wait for one PUBACK before it sends the next message.
+	var publishing sync.WaitGroup
+	defer publishing.Wait()
+	send := func() error {
+		topic, body := c.sources[i]()
+		c.ledger.sent(topic, body)
+		token := client.Publish(topic, c.load.qos, false, body)
+		publishing.Go(func() {
+			if err := mqttclient.Wait(token, hangGuard); err != nil {
+				c.ledger.fault("device %d: %v", i, err)
+			}
+		})
+		return nil
+	}
+	for first.Before(time.Now()) {
+		first = first.Add(c.load.interval)
+	}
+	_ = send() // A device reports when it has connected.
+	return c.repeat(first, end, send)
+}
+
+// repeat calls f once per interval from first until end, or until it fails.
+func (c *siteClients) repeat(first, end time.Time, f func() error) error {
+	for at := first; at.Before(end); at = at.Add(c.load.interval) {
+		sleepUntil(at)
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A messageLedger checks that each topic's messages arrive once, unchanged and in order.
+type messageLedger struct {
+	mu     sync.Mutex
+	due    map[string][][]byte // due holds the bodies that have yet to arrive, by topic.
+	faults []string
+}
+
+func (l *messageLedger) sent(topic string, body []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.due == nil {
+		l.due = map[string][][]byte{}
+	}
+	l.due[topic] = append(l.due[topic], body)
+}
+
+func (l *messageLedger) arrived(topic string, body []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if due := l.due[topic]; len(due) > 0 && bytes.Equal(due[0], body) {
+		l.due[topic] = due[1:]
+	} else {
+		l.faults = append(l.faults, fmt.Sprintf("%s: %q is not the next message", topic, body))
+	}
+}
+
+func (l *messageLedger) fault(format string, args ...any) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.faults = append(l.faults, fmt.Sprintf(format, args...))
+}
+
+// missing says how many messages have yet to arrive, or returns "".
+func (l *messageLedger) missing() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := 0
+	for _, due := range l.due {
+		n += len(due)
+	}
+	return missingUnless(n == 0, fmt.Sprintf("%d messages have not arrived", n))
+}
+
+// problems returns all that has gone wrong so far.
+func (l *messageLedger) problems() (all []string) {
+	if missing := l.missing(); missing != "" {
+		all = append(all, missing)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return append(all, l.faults...)
+}
+
+func TestMessageLedger(t *testing.T) {
+	for arrivals, ok := range map[string]bool{"ab": true, "a": false, "b": false, "ba": false, "bab": false, "aab": false, "abb": false, "ax": false} {
+		var l messageLedger
+		l.sent("topic", []byte("a"))
+		l.sent("topic", []byte("b"))
+		for _, body := range []byte(arrivals) {
+			l.arrived("topic", []byte{body})
+		}
+		if problems := l.problems(); (len(problems) == 0) != ok {
+			t.Errorf("a and b arrive as %q: the problems are %q", arrivals, problems)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"sheaf/pcap"
+	"sheaf/tools/replay"
+)
+
+// A siteWay is a way to connect a site to its broker.
+type siteWay int
+
+const (
+	sitePlain siteWay = iota
+	siteBridge
+	sitePacket
+	siteSplit
+	siteSplitWindows
+)
+
+var siteWayNames = [...]string{"plain", "bridge", "packet", "split", "split-10s"}
+
+const (
+	siteRTT    = 100 * time.Millisecond
+	siteWindow = 10 * time.Second
+)
+
+// A siteRun measures one load over one way, in a lab of its own.
+type siteRun struct {
+	load             siteLoad
+	way              siteWay
+	warmup, duration time.Duration
+
+	lab      *lab
+	pki      *pki
+	gateways []*gateway
+	capture  *capture
+}
+
+// prepare builds the lab, and starts all that runs beside the broker.
+func (r *siteRun) prepare(t *testing.T) {
+	l := newLab(t, 2)
+	r.lab, r.pki = l, l.newPKI()
+	l.pointToPoint(r.way < sitePacket)
+	l.relay(wire{Delay: siteRTT / 2})
+	l.broker().mosquitto(append(r.pki.listener(l.secureBroker()), "set_tcp_nodelay true")...)
+	if r.way >= sitePacket {
+		r.gateways = l.configure(tunnelOptions{offload: true, top: fmt.Sprintf("profile = %q", *sitesProfile), tables: r.tables()})
+		r.gateways[1].start()
+		r.gateways[1].awaitControlSocket()
+	}
+	if r.way == sitePlain || *sitesCaptures != "" && r.way >= siteSplit {
+		r.capture = l.clients().captureOn("wan0", 1600)
+	}
+}
+
+// tables returns the gateways' [split] and [[tls]] tables.
+func (r *siteRun) tables() map[*site]string {
+	l := r.lab
+	tables := map[*site]string{}
+	site, hub := l.clients(), l.broker()
+	if r.way >= siteSplit {
+		tables[site], tables[hub] = "[split]\n", "[split]\n"
+	}
+	if r.way == siteSplitWindows {
+		tables[site] += fmt.Sprintf("window = %q\nconfirm_window = %[1]q\n", siteWindow)
+	}
+	if r.load.tls {
+		server := fmt.Sprintf("[[tls]]\nserver = [%q]\n", l.secureBroker())
+		terminate := server + fmt.Sprintf("to = %q\ncertificate = %q\nprivate_key = %q\n", l.brokerAddress(), r.pki.path("server.pem"), r.pki.path("server.key"))
+		if r.way == sitePacket {
+			tables[site], tables[hub] = server, terminate
+		} else {
+			tables[site] += terminate
+		}
+	}
+	return tables
+}
+
+// start starts the site's gateway or bridge.
+func (r *siteRun) start() {
+	switch l := r.lab; r.way {
+	case sitePlain:
+	case siteBridge:
+		l.clients().mosquitto(append(r.pki.listener(netip.AddrPortFrom(l.clients().host4, 8883)), "set_tcp_nodelay true",
+			"connection hub", "address "+l.secureBroker().String(), "bridge_cafile "+r.pki.path("ca.pem"), "notifications false",
+			fmt.Sprintf("topic site/# out %d", r.load.qos), fmt.Sprintf("topic spBv1.0/# out %d", r.load.qos), "topic cmd/# in 1")...)
+		eventually(l.t, hangGuard, func() string {
+			// The bridge forwards this once it has connected.
+			_, _ = l.broker().lan.try("mosquitto_pub", "-h", l.broker().host4.String(), "-t", "cmd/ready", "-m", "yes", "-r")
+			out, err := l.clients().lan.try("mosquitto_sub", "-h", l.clients().host4.String(), "-t", "cmd/ready", "-C", "1", "-W", "10")
+			return missingUnless(err == nil, "the bridge has not connected: "+out)
+		})
+	default:
+		r.gateways[0].start()
+		l.waitUp(r.gateways...)
+	}
+}
+
+func (r *siteRun) newClients(t *testing.T) *siteClients {
+	c := &siteClients{lab: r.lab, load: r.load, server: r.lab.brokerAddress()}
+	if r.load.tls {
+		var err error
+		c.server = r.lab.secureBroker()
+		c.tls, err = (&credentials{Authority: r.pki.path("ca.pem")}).config("")
+		r.lab.orFatal(err)
+		c.tls.CurvePreferences = []tls.CurveID{tls.X25519} // Go's post-quantum key share would inflate the handshake.
+	}
+	if r.way == siteBridge {
+		c.server = netip.AddrPortFrom(r.lab.clients().host4, c.server.Port())
+	}
+	for i := range r.load.devices {
+		c.sources = append(c.sources, r.load.source(t, i))
+	}
+	return c
+}
+
+// measure runs the load, and enters the result in the row.
+func (r *siteRun) measure(t *testing.T, row *siteRow) {
+	clients := r.newClients(t)
+	clients.train()
+	from := time.Now().Add(r.warmup)
+	to := from.Add(r.duration)
+	var running sync.WaitGroup
+	running.Go(func() { clients.run(r.warmup, to) })
+	sleepUntil(from)
+	before := r.lab.sentBytes()
+	sleepUntil(to)
+	counted := r.lab.sentBytes() - before
+	running.Wait()
+	for clients.ledger.missing() != "" && time.Since(to) < hangGuard {
+		time.Sleep(250 * time.Millisecond)
+	}
+	time.Sleep(time.Second) // A duplicate would arrive now.
+	if problems := clients.ledger.problems(); len(problems) > 0 {
+		t.Errorf("%d problems, beginning with %q", len(problems), problems[:min(5, len(problems))])
+		return
+	}
+	row.live[r.way] = r.monthly(float64(counted))
+	if r.capture == nil {
+		return
+	}
+	recorded := r.capture.bytes()
+	if *sitesCaptures != "" {
+		name := filepath.Join(*sitesCaptures, r.load.name+"-"+siteWayNames[r.way])
+		r.lab.orFatal(os.WriteFile(name+"-warmup.pcap", cutCapture(t, recorded, time.Time{}, from), 0o644))
+		r.lab.orFatal(os.WriteFile(name+"-whole.pcap", cutCapture(t, recorded, time.Time{}, to), 0o644))
+		r.lab.orFatal(os.WriteFile(name+"-counted.pcap", cutCapture(t, recorded, from, to), 0o644))
+	}
+	if r.way == sitePlain && !r.load.tls { // Replay does not terminate TLS.
+		warmup, whole := predictSplit(t, cutCapture(t, recorded, time.Time{}, from)), predictSplit(t, cutCapture(t, recorded, time.Time{}, to))
+		alone := predictSplit(t, cutCapture(t, recorded, from, to))
+		for i := range row.predicted {
+			row.predicted[i], row.untrained[i] = r.monthly(whole[i]-warmup[i]), r.monthly(alone[i])
+		}
+	}
+}
+
+// monthly converts the bytes of the counted period to MB in 30 days.
+func (r *siteRun) monthly(bytes float64) float64 {
+	return bytes / 1e6 * 30 * 24 / r.duration.Hours()
+}
+
+// cutCapture returns the part of a capture between two times.
+func cutCapture(t *testing.T, capture []byte, from, to time.Time) []byte {
+	in, err := pcap.NewReader(bytes.NewReader(capture))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var part bytes.Buffer
+	out, _ := pcap.NewWriter(&part) // Writing to a buffer does not fail.
+	for {
+		p, err := in.Next()
+		if errors.Is(err, io.EOF) {
+			return part.Bytes()
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if !p.Time.Before(from) && p.Time.Before(to) {
+			_ = out.Write(p.Time, p.Data)
+		}
+	}
+}
+
+// predictSplit returns the link bytes that replay predicts for an empty [split] table, and for siteWindow.
+func predictSplit(t *testing.T, capture []byte) [2]float64 {
+	cmd := exec.Command(sheaf(t), "replay", "--json", "--split", "--profile", *sitesProfile, "--rtt", siteRTT.String(), "-")
+	cmd.Stdin = bytes.NewReader(capture)
+	var report struct{ Split []replay.SplitReport }
+	text, err := cmd.Output()
+	if err == nil {
+		err = json.Unmarshal(text, &report)
+	}
+	long := slices.IndexFunc(report.Split, func(s replay.SplitReport) bool { return s.Window == siteWindow })
+	if err != nil || long < 0 {
+		t.Fatalf("replay did not predict split mode: %v: %s", err, text)
+	}
+	return [2]float64{float64(report.Split[0].BytesWire), float64(report.Split[long].BytesWire)}
+}
