@@ -135,7 +135,7 @@ simulate: ## Simulate faults with exact replay until Ctrl-C, or SEEDS seeds from
 simulate-exact:
 	@$(MAKE) simulate RUN=.
 
-demo: ## Run a broker, 100 subscribers and two gateways (15 seconds)
+demo: ## Show the savings on a fan-out and at an ordinary site (17 seconds)
 	@$(GO) run ./tools/demo
 
 lab-core:

@@ -7,6 +7,8 @@
 //	         ~~~~ QUIC through a relay that counts: the link ~~~~
 //	                 gateway: expander, stack -> broker
 //
+// Further pairs of gateways carry an ordinary site at the same time, in packet mode and in split mode.
+//
 // Every message that a subscriber gets is checked: each of what was published
 // arrives once, in order, with the bytes that were sent; else it exits with 1. Ctrl-C ends
 // it early. It is a program of its own so that no broker is linked into a gateway.
@@ -36,6 +38,12 @@ type Config struct {
 	Interval    time.Duration // between the messages of a publisher; 1 s
 	For         time.Duration // how long to publish; 15 s
 	Progress    func(Figures) // called each second
+
+	// Site puts the subscribers beside the broker and publishes at QoS 0, over gateways with the
+	// metered profile. The figures then leave out the clients' connection set-up.
+	Site bool
+	// Split is the [split] table of the clients' gateway, with its header. Empty means packet mode.
+	Split string
 }
 
 // Figures are where the demo is.
@@ -49,6 +57,7 @@ type Figures struct {
 	Setup     uint64 // Setup counts the link bytes of tunnel set-up, which Crossed excludes.
 	Packets   uint64 // Packets counts all IP packets on the link.
 	InPackets uint64 // of the IP packets that went in
+	Split     uint64 // Split counts the connections that the gateways opened in split mode.
 }
 
 // Run runs the demo and returns the figures at its end. Ending ctx ends the
@@ -65,12 +74,16 @@ func Run(ctx context.Context, cfg Config) (Figures, error) {
 	if err := d.setUp(ctx); err != nil {
 		return Figures{}, err
 	}
+	defer d.fleet.close() // The figures leave out the disconnections.
 	if err := d.play(ctx); err != nil {
 		return d.figures(), err
 	}
 	f := d.figures()
 	if want := f.Published * uint64(cfg.Subscribers); f.Wrong > 0 || f.Delivered != want {
 		return f, fmt.Errorf("%d of %d deliveries were correct, %d wrong", f.Delivered, want, f.Wrong)
+	}
+	if cfg.Split != "" && f.Split == 0 {
+		return f, errors.New("the gateways did not use split mode")
 	}
 	return f, nil
 }
@@ -102,6 +115,7 @@ type demo struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	fleet   fleet
+	before  Figures // before holds the link's counts that the figures leave out.
 }
 
 const (
@@ -127,9 +141,17 @@ func (d *demo) setUp(ctx context.Context) (err error) {
 	}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	d.stop = stop
+	profile, hubSplit := "default", ""
+	if d.cfg.Site {
+		profile = "metered"
+	}
+	if d.cfg.Split != "" {
+		hubSplit = "[split]"
+	}
 	err = d.start(run, 1, fmt.Sprintf(`
 key = %q
 control = "off"
+profile = %q
 listen = "127.0.0.1:0"
 carrier = ["quic"]
 [[peer]]
@@ -139,7 +161,8 @@ allowed = [%q]
 [terminate]
 prefixes = ["10.2.0.0/24"]
 map = { %q = %q }
-`, keys[1], prints[0], clientAddress, brokerAddress, d.broker.listener.Addr()))
+%s
+`, keys[1], profile, prints[0], clientAddress, brokerAddress, d.broker.listener.Addr(), hubSplit))
 	if err != nil {
 		return err
 	}
@@ -149,6 +172,7 @@ map = { %q = %q }
 	err = d.start(run, 0, fmt.Sprintf(`
 key = %q
 control = "off"
+profile = %q
 carrier = ["quic"]
 address = [%q]
 [[peer]]
@@ -159,7 +183,8 @@ allowed = ["10.2.0.0/24"]
 [[forward]]
 from = "unix:%s"
 to = %q
-`, keys[0], clientAddress, prints[1], d.relay.Addr(), d.socket(), brokerAddress))
+%s
+`, keys[0], profile, clientAddress, prints[1], d.relay.Addr(), d.socket(), brokerAddress, d.cfg.Split))
 	if err != nil {
 		return err
 	}
@@ -218,10 +243,17 @@ func (d *demo) listening() bool {
 
 // play has the clients at it, and tells of it each second.
 func (d *demo) play(ctx context.Context) error {
-	d.fleet = fleet{cfg: d.cfg, dial: func() (net.Conn, error) { return net.Dial("unix", d.socket()) }}
-	defer d.fleet.close()
+	tunnelled := func() (net.Conn, error) { return net.Dial("unix", d.socket()) }
+	d.fleet = fleet{cfg: d.cfg, qos: 1, dialPublisher: tunnelled, dialSubscriber: tunnelled}
+	if d.cfg.Site {
+		d.fleet.qos = 0
+		d.fleet.dialSubscriber = func() (net.Conn, error) { return net.Dial("tcp", d.broker.listener.Addr().String()) }
+	}
 	if err := d.fleet.connect(ctx); err != nil {
 		return fmt.Errorf("clients: %w", err)
+	}
+	if d.cfg.Site {
+		d.before = d.figures()
 	}
 	d.begin = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.For)
@@ -256,6 +288,9 @@ func (d *demo) figures() Figures {
 			f.Plain += p.Sent.Bytes
 			f.Setup += p.Sent.Link.Handshakes
 			f.InPackets += p.Sent.Packets
+			if p.Split != nil {
+				f.Split += p.Split.Opened
+			}
 		}
 	}
 	if d.relay != nil {
@@ -263,6 +298,8 @@ func (d *demo) figures() Figures {
 		f.Crossed -= min(f.Setup, f.Crossed)
 		f.Packets = d.relay.Packets.Load()
 	}
+	f.Plain, f.InPackets, f.Packets = f.Plain-d.before.Plain, f.InPackets-d.before.InPackets, f.Packets-d.before.Packets
+	f.Crossed -= min(d.before.Crossed, f.Crossed)
 	return f
 }
 

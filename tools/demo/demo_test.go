@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 )
@@ -30,6 +33,24 @@ func TestDemo(t *testing.T) {
 	}
 	if ctx.Err() == nil {
 		t.Error("no progress was reported")
+	}
+}
+
+// Each mode delivers the site's messages, and split mode carries the connections where it is asked to.
+func TestSite(t *testing.T) {
+	figures, err := startSite(t.Context(), 2*siteInterval)()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, f := range figures {
+		if f.Published == 0 || f.Delivered != f.Published || f.Crossed == 0 || (f.Split > 0) != (siteModes[i].split != "") {
+			t.Errorf("%s: figures %+v", siteModes[i].name, f)
+		}
+	}
+	var out strings.Builder
+	printSite(&out, figures)
+	if want := fmt.Sprintf("%.1f", quotient(figures[0].Plain, figures[0].Delivered)); !regexp.MustCompile(`without sheaf +\d+ +` + want).MatchString(out.String()) {
+		t.Errorf("want %s bytes without sheaf in\n%s", want, &out)
 	}
 }
 

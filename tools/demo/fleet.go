@@ -17,9 +17,11 @@ import (
 // A fleet is the subscribers and publishers.
 type fleet struct {
 	cfg         Config
-	dial        func() (net.Conn, error)
+	qos         byte // qos is that of the publishers.
 	subscribers []*subscriber
 	publishers  []paho.Client
+
+	dialPublisher, dialSubscriber func() (net.Conn, error)
 
 	published, delivered, wrong atomic.Uint64
 }
@@ -37,8 +39,8 @@ const (
 	timeout = 15 * time.Second
 )
 
-func (f *fleet) client(id string) (paho.Client, error) {
-	dial := func(context.Context, string, string) (net.Conn, error) { return f.dial() }
+func connectClient(connect func() (net.Conn, error), id string) (paho.Client, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return connect() }
 	return mqttclient.Connect(mqttclient.Options("tcp://broker", dial, id).SetKeepAlive(30 * time.Second))
 }
 
@@ -63,7 +65,7 @@ func (f *fleet) connect(ctx context.Context) error {
 	for i := range f.subscribers {
 		do(func() (err error) {
 			s := &subscriber{next: make([]uint64, f.cfg.Publishers)}
-			if s.client, err = f.client(fmt.Sprintf("subscriber-%04d", i)); err != nil {
+			if s.client, err = connectClient(f.dialSubscriber, fmt.Sprintf("subscriber-%04d", i)); err != nil {
 				return err
 			}
 			f.subscribers[i] = s
@@ -72,7 +74,7 @@ func (f *fleet) connect(ctx context.Context) error {
 	}
 	for i := range f.publishers {
 		do(func() (err error) {
-			f.publishers[i], err = f.client(fmt.Sprintf("publisher-%04d", i))
+			f.publishers[i], err = connectClient(f.dialPublisher, fmt.Sprintf("publisher-%04d", i))
 			return err
 		})
 	}
@@ -127,7 +129,7 @@ func (f *fleet) publish(ctx context.Context) error {
 				case <-timer.C:
 				}
 				timer.Reset(f.cfg.Interval)
-				if err := wait(c.Publish(fmt.Sprintf(topic, i), 1, false, message(i, n))); err != nil {
+				if err := wait(c.Publish(fmt.Sprintf(topic, i), f.qos, false, message(i, n))); err != nil {
 					errs <- fmt.Errorf("publisher %d: %w", i, err)
 					return
 				}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -50,7 +51,11 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 			end()
 		}
 	}
+	site := startSite(ctx, cfg.For)
 	f, err := Run(ctx, cfg)
+	if err != nil {
+		end()
+	}
 	if f.Published > 0 {
 		fmt.Fprintf(stdout, "\n%d messages published, %d delivered, %d wrong, in %.1f s\n", f.Published, f.Delivered, f.Wrong, f.Elapsed.Seconds())
 		fmt.Fprintf(stdout, "without sheaf: %s in %d packets\nwith sheaf:    %s in %d packets, %.1fx less\ntunnel set-up: %s (not included above)\n",
@@ -60,7 +65,11 @@ func show(ctx context.Context, cfg Config, stdout io.Writer) error {
 				float64(f.Crossed)/float64(f.Delivered), float64(f.Plain)/float64(f.Delivered))
 		}
 	}
-	return err
+	figures, siteErr := site()
+	if err == nil && siteErr == nil {
+		printSite(stdout, figures)
+	}
+	return cmp.Or(err, siteErr)
 }
 
 // size writes a number of bytes.

@@ -26,8 +26,9 @@ func newDemo() *cobra.Command {
 		Use:   "demo",
 		Short: "Show the savings with a local broker, clients and two gateways",
 		Long: `demo runs an MQTT broker, its clients and two gateways on loopback, without root.
-It compares the bytes with and without the tunnel, and exits with 1 if a message
-is lost, duplicated or changed.
+It compares the bytes with and without the tunnel, for a fan-out and for an
+ordinary site in packet mode and split mode. It exits with 1 if a message is lost,
+duplicated or changed.
 
 It starts the program sheaf-demo, from the directory of sheaf or from PATH.
 The slim packages and the container image do not include that program.`,
