@@ -26,16 +26,16 @@ type CA struct {
 	key         crypto.Signer
 }
 
-// A Leaf says what certificate to make. The zero value of each field is its default.
+// A Leaf describes a certificate to issue. Zero fields take their defaults.
 type Leaf struct {
 	Name   string        // common name
-	Hosts  []string      // addresses and names of a server; none: it is a client's
-	Serial int64         // 2
-	Key    crypto.Signer // a new one of ECDSA on P-256
-	Until  time.Time     // in an hour
+	Hosts  []string      // a server's addresses and names; without any, the certificate is for a client only
+	Serial int64         // default: 2
+	Key    crypto.Signer // default: a new ECDSA P-256 key
+	Until  time.Time     // the expiry time; default: in one hour
 }
 
-// NewKey returns a key of ECDSA on P-256.
+// NewKey returns a new ECDSA P-256 key.
 func NewKey(t testing.TB) crypto.Signer {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -57,7 +57,7 @@ func NewCA(t testing.TB, name string) *CA {
 	return &CA{sign(t, template, template, key.Public(), key), key}
 }
 
-// Issue makes a certificate, with its Leaf parsed.
+// Issue returns a certificate signed by ca, with its Leaf field filled in.
 func (ca *CA) Issue(t testing.TB, l Leaf) tls.Certificate {
 	t.Helper()
 	if l.Serial == 0 {
@@ -86,8 +86,7 @@ func (ca *CA) Issue(t testing.TB, l Leaf) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: l.Key, Leaf: leaf}
 }
 
-// Revoke returns the list, in DER, of revoked certificates by their serials, which is to
-// be replaced until next.
+// Revoke returns a DER-encoded revocation list for the serial numbers. next is its NextUpdate time.
 func (ca *CA) Revoke(t testing.TB, next time.Time, serials ...int64) []byte {
 	t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: next}
@@ -102,14 +101,14 @@ func (ca *CA) Revoke(t testing.TB, next time.Time, serials ...int64) []byte {
 	return der
 }
 
-// Pool returns a pool that has the CA.
+// Pool returns a certificate pool that contains only ca.
 func (ca *CA) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Certificate)
 	return pool
 }
 
-// PEM returns blocks of a type, one for each of ders.
+// PEM encodes each of ders as a PEM block of type kind.
 func PEM(kind string, ders ...[]byte) []byte {
 	var out []byte
 	for _, der := range ders {
@@ -118,8 +117,7 @@ func PEM(kind string, ders ...[]byte) []byte {
 	return out
 }
 
-// Write writes a certificate and its key as NAME.crt and NAME.key, of mode 0600, and
-// returns their paths.
+// Write saves a certificate and its key in dir as NAME.crt and NAME.key with mode 0600, and returns their paths.
 func Write(t testing.TB, dir, name string, c tls.Certificate) (certificate, key string) {
 	t.Helper()
 	der, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
@@ -132,8 +130,7 @@ func Write(t testing.TB, dir, name string, c tls.Certificate) (certificate, key 
 	return certificate, key
 }
 
-// WriteFile puts a new file of mode 0600 in the place of path, as who renews certificates
-// does.
+// WriteFile atomically replaces path with a new file of mode 0600, as certificate renewal tools do.
 func WriteFile(t testing.TB, path string, b []byte) {
 	t.Helper()
 	err := os.WriteFile(path+".new", b, 0o600)

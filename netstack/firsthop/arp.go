@@ -9,12 +9,12 @@ import (
 	"github.com/google/gopacket/layers"
 )
 
-const lenARP = 28 // bytes, of Ethernet and IPv4: RFC 826
+const lenARP = 28 // the size of an ARP packet for IPv4 over Ethernet (RFC 826)
 
-// arp takes an ARP packet of the guest (RFC 826). The router answers for all addresses in
-// the guests' prefix but the guest's own, as all that is not the guest is behind it (RFC
-// 1027). It answers probes (RFC 5227 section 2.1.1) as well, but for an address that the
-// guest may have, and has then: so it learns of a conflict before it uses another.
+// arp handles an ARP packet from the guest (RFC 826). The router is an ARP proxy (RFC 1027) for every address in
+// the guest subnet except the guest's own. If the guest probes an address (RFC 5227 section 2.1.1) that it may
+// take, the address is assigned to it without a reply. Other probes are answered, so that the guest sees a
+// conflict before it uses the address.
 func (p *port) arp(b []byte) {
 	if len(b) < lenARP || [6]byte(b) != [6]byte{0, byte(layers.LinkTypeEthernet), 0x08, 0x00, 6, 4} {
 		p.count().malformed.Add(1)
@@ -35,14 +35,14 @@ func (p *port) arp(b []byte) {
 		p.spoofed(spoofARP)
 		return
 	}
-	if operation := binary.BigEndian.Uint16(b[6:]); operation != layers.ARPRequest || !p.standsIn(target) {
-		return // answers and announcements say what is known
+	if operation := binary.BigEndian.Uint16(b[6:]); operation != layers.ARPRequest || !p.proxiesARP(target) {
+		return // Replies and announcements need no answer.
 	}
 	p.answer([6]byte(b[8:]), etherARP, serialize(arpLayer(layers.ARPReply, target, [6]byte(b[8:]), sender)))
 }
 
-// standsIn reports whether the router answers to the guest for an IPv4 address.
-func (p *port) standsIn(a netip.Addr) bool {
+// proxiesARP reports whether the router answers this guest's ARP requests for a.
+func (p *port) proxiesARP(a netip.Addr) bool {
 	to := p.router.lookup(a)
 	switch {
 	case !p.router.prefix4.IsValid() || !p.router.prefix4.Contains(a) || p.identity.Load().owns(a):
@@ -53,7 +53,7 @@ func (p *port) standsIn(a netip.Addr) bool {
 	return true
 }
 
-// arpLayer returns an ARP packet from the router, which speaks for an address.
+// arpLayer returns an ARP packet in which the router gives its own MAC address for sender.
 func arpLayer(operation uint16, sender netip.Addr, to [6]byte, target netip.Addr) *layers.ARP {
 	return &layers.ARP{
 		AddrType: layers.LinkTypeEthernet, Protocol: layers.EthernetTypeIPv4, Operation: operation,
@@ -62,11 +62,11 @@ func arpLayer(operation uint16, sender netip.Addr, to [6]byte, target netip.Addr
 	}
 }
 
-// ask asks for the guest's MAC address by an address of its own. The answer, as each frame
-// of the guest, tells it.
-func (p *port) ask(a netip.Addr) {
+// resolveMAC sends a rate-limited ARP request or neighbour solicitation for the guest's address a. The reply needs
+// no special handling, because the port learns the MAC address from any frame.
+func (p *port) resolveMAC(a netip.Addr) {
 	switch {
-	case !p.asking.Allow():
+	case !p.resolveLimit.Allow():
 	case a.Is4():
 		p.answer(broadcast, etherARP, serialize(arpLayer(layers.ARPRequest, p.router.prefix4.Addr(), [6]byte{}, a)))
 	default:

@@ -30,7 +30,7 @@ func hot(t testing.TB, n int) (r *Router, first *port, frame []byte) {
 }
 
 // giveAll takes what waits for a guest, as send does.
-func (p *port) giveAll(taken []*frame) { p.queue.giveBack(p.queue.take(taken)) }
+func (p *port) giveAll(taken []*frame) { p.queue.release(p.queue.take(taken)) }
 
 // A packet of a known guest and one to it cost no memory.
 func TestHotPathDoesNotAllocate(t *testing.T) {

@@ -8,27 +8,35 @@ import (
 	"sheaf/netstack/link"
 )
 
-// A Config says what a Router is. The zero value but for Addresses is ready for use.
+// A Config configures a Router. Only Addresses is required.
 type Config struct {
-	Addresses []netip.Prefix   // the router's own with the length of the guests' prefixes, at most one IPv4 and one IPv6
-	MTU       int              // bytes of the guests' IP packets, 1280 (576 without IPv6) to link.MaxMTU; 0 is netstack.DefaultMTU
-	DNS       []netip.AddrPort // resolvers that queries to the router go to, the first that answers; none: no DNS
-	Between   bool             // guests reach one another
-	Log       *slog.Logger     // nil: none
+	// Addresses are the router's own addresses, each with the prefix length of the guest subnet. There may be at
+	// most one per address family.
+	Addresses []netip.Prefix
+	// MTU is the largest IP packet on the guests' links, from 1280 (576 without IPv6) to link.MaxMTU bytes. Zero
+	// means netstack.DefaultMTU.
+	MTU int
+	// DNS lists the upstream resolvers for the guests' queries, which are tried in order. If it is empty, the
+	// router does not serve DNS.
+	DNS []netip.AddrPort
+	// Between allows traffic between guests.
+	Between bool
+	// Log may be nil.
+	Log *slog.Logger
 }
 
-// A PortConfig says who the guest behind a port is. Of a family that Addresses leaves out
-// it has what it is leased (IPv4) or claims (IPv6).
+// A PortConfig sets the addresses of a port's guest. If Addresses has no IPv4 address, the guest leases one. If it
+// has no IPv6 address, the guest may choose its own by SLAAC.
 type PortConfig struct {
-	MAC       net.HardwareAddr // nil: that of its first frame, until it is unplugged
-	Addresses []netip.Addr     // within the router's prefixes; nobody else's
+	MAC       net.HardwareAddr // If nil, it is learned from the first frame and kept until Unplug.
+	Addresses []netip.Addr     // They must lie in the guest subnets and be unique to this port.
 }
 
-// A PortStatus tells of a port and its guest.
+// A PortStatus describes a port and its guest.
 type PortStatus struct {
 	Name      string       `json:"name"`
-	MAC       string       `json:"mac,omitempty"`       // "" while it is not known
-	Addresses []netip.Addr `json:"addresses,omitempty"` // what the guest may send from, beside link-local ones
+	MAC       string       `json:"mac,omitempty"`       // It is empty until it is known.
+	Addresses []netip.Addr `json:"addresses,omitempty"` // The guest's permitted sources, apart from link-local ones.
 	Link      link.Status  `json:"link"`
 	Counters  Counters     `json:"counters"`
 }

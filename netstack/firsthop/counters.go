@@ -2,39 +2,39 @@ package firsthop
 
 import "sync/atomic"
 
-// Counters tell what became of the frames of a port's guests and of packets to them. They
-// are kept by the port's name while it is unplugged and plugged in again.
+// Counters record what happened to the traffic from and to a port's guest. They are stored by port name, so they
+// survive unplugging and plugging in again.
 type Counters struct {
 	Received uint64 `json:"received"` // frames from the guest
-	Passed   uint64 `json:"passed"`   // packets of it that went on: out of Read, or to another guest
-	Answered uint64 `json:"answered"` // frames in which the router answered it or told it something
-	Sent     uint64 `json:"sent"`     // packets to it that its queue took
-	Dropped  uint64 `json:"dropped"`  // packets and answers to it that its queue had no room for
+	Passed   uint64 `json:"passed"`   // packets from the guest that were forwarded to Read or to another guest
+	Answered uint64 `json:"answered"` // frames that the router itself generated for the guest
+	Sent     uint64 `json:"sent"`     // forwarded packets that were queued for the guest
+	Dropped  uint64 `json:"dropped"`  // packets and replies for the guest that were dropped because its queue was full
 
-	Spoofed    Spoofed `json:"spoofed"`    // from addresses that are not its own
-	Malformed  uint64  `json:"malformed"`  // no IP packet, ARP or NDP message, or shorter than it says
+	Spoofed    Spoofed `json:"spoofed"`    // frames with a source address that the guest does not own
+	Malformed  uint64  `json:"malformed"`  // invalid or truncated frames, packets and messages
 	VLAN       uint64  `json:"vlan"`       // frames with a VLAN tag
-	Foreign    uint64  `json:"foreign"`    // frames to another MAC address than the router's, or of other protocols
-	Group      uint64  `json:"group"`      // broadcast and multicast that is for nobody here: mDNS, MLD, IGMP and the like
-	Local      uint64  `json:"local"`      // from or to link-local and other addresses that stay where they are
-	Isolated   uint64  `json:"isolated"`   // to another guest, which Config does not allow
-	TooBig     uint64  `json:"too_big"`    // packets longer than the MTU, from and to it
-	Unserved   uint64  `json:"unserved"`   // to the router, which has no such service or no room for one more query
-	Unresolved uint64  `json:"unresolved"` // packets to it while its MAC address was not known
-	Queries    uint64  `json:"queries"`    // for DNS
+	Foreign    uint64  `json:"foreign"`    // frames for a MAC address other than the router's, or with an unknown EtherType
+	Group      uint64  `json:"group"`      // broadcast and multicast that the router does not handle, such as mDNS, MLD and IGMP
+	Local      uint64  `json:"local"`      // packets from or to link-local and other unroutable addresses
+	Isolated   uint64  `json:"isolated"`   // packets to another guest while Config.Between is off
+	TooBig     uint64  `json:"too_big"`    // packets from or to the guest that exceed the MTU
+	Unserved   uint64  `json:"unserved"`   // requests to the router for a service that it lacks or that is at its limit
+	Unresolved uint64  `json:"unresolved"` // packets for the guest that were dropped because its MAC address was unknown
+	Queries    uint64  `json:"queries"`    // DNS queries relayed over UDP
 }
 
-// Spoofed counts what had a source that is not the guest's own, by where it was said.
+// Spoofed counts frames with an address that the guest does not own, by the field that held the address.
 type Spoofed struct {
-	MAC  uint64 `json:"mac"`  // of the frame
-	IPv4 uint64 `json:"ipv4"` // of the packet
+	MAC  uint64 `json:"mac"`  // the Ethernet source address
+	IPv4 uint64 `json:"ipv4"` // the IP source address
 	IPv6 uint64 `json:"ipv6"`
-	ARP  uint64 `json:"arp"`  // sender's addresses
-	NDP  uint64 `json:"ndp"`  // what a message claims; and what only routers send
-	DHCP uint64 `json:"dhcp"` // client's hardware address
+	ARP  uint64 `json:"arp"`  // the sender's MAC or IP address
+	NDP  uint64 `json:"ndp"`  // an address in the message, or a message that only routers may send
+	DHCP uint64 `json:"dhcp"` // the client hardware address or the relay agent address
 }
 
-// counters are Counters while they are counted, by several goroutines.
+// counters is the live form of Counters, which several goroutines update.
 type counters struct {
 	received, passed, answered, sent, dropped                          atomic.Uint64
 	spoofed                                                            [numSpoofs]atomic.Uint64
@@ -42,7 +42,7 @@ type counters struct {
 	unresolved, queries                                                atomic.Uint64
 }
 
-// A spoof is where an address that is not the guest's own was said.
+// A spoof identifies the field of a frame that held a spoofed address.
 type spoof int
 
 const (

@@ -14,15 +14,15 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// leaseTime is how long a guest may use its address without asking. The port keeps it for
-// as long as it is plugged in; after a change of the configuration the guest has the right
-// one when half of this has passed (RFC 2131 section 4.4.5).
+// leaseTime is the lease time given to DHCP clients. The router itself keeps a lease for as long as the port is
+// plugged in. Clients renew after half of this time (RFC 2131 section 4.4.5), and then pick up any change of
+// configuration.
 const leaseTime = time.Hour
 
-const lenUDP = 8 // bytes of the header, RFC 768
+const lenUDP = 8 // the size of a UDP header (RFC 768)
 
-// udpPayload returns what a whole UDP datagram carries, not ok where it is shorter than it
-// says.
+// udpPayload returns the payload of an unfragmented UDP datagram. It fails if the length field is invalid or the
+// datagram is truncated.
 func udpPayload(h *ip.Header) (payload []byte, ok bool) {
 	b := h.Payload()
 	if len(b) < lenUDP {
@@ -35,9 +35,8 @@ func udpPayload(h *ip.Header) (payload []byte, ok bool) {
 	return b[lenUDP:n], true
 }
 
-// dhcp takes a message of the guest's DHCP client: RFC 2131 section 4.3. Where it is
-// broadcast its source does not matter: one that has moved here asks from its old address,
-// and is told so.
+// dhcp handles a message from the guest's DHCP client (RFC 2131 section 4.3). The IP source of a broadcast message
+// is not checked, so that a guest that has moved here can ask from its old address and get a DHCPNAK.
 func (p *port) dhcp(h *ip.Header) {
 	payload, ok := udpPayload(h)
 	var m *dhcpv4.DHCPv4
@@ -56,7 +55,7 @@ func (p *port) dhcp(h *ip.Header) {
 		return
 	}
 	if server := addr(m.ServerIdentifier()); server.IsValid() && server != p.router.prefix4.Addr() {
-		return // it has chosen another one
+		return // The client has selected another server.
 	}
 	switch m.MessageType() {
 	case dhcpv4.MessageTypeDiscover:
@@ -68,15 +67,14 @@ func (p *port) dhcp(h *ip.Header) {
 			p.grant(m, dhcpv4.MessageTypeAck, a)
 		}
 	case dhcpv4.MessageTypeRelease:
-		p.giveUp(addr(m.ClientIPAddr), false)
+		p.releaseLease(addr(m.ClientIPAddr), false)
 	case dhcpv4.MessageTypeDecline:
-		p.giveUp(addr(m.RequestedIPAddress()), true)
+		p.releaseLease(addr(m.RequestedIPAddress()), true)
 	}
 }
 
-// request takes a request: after an offer, after the guest has booted, or to go on with an
-// address (RFC 2131 section 4.3.2). Each is granted where it names what the guest has, or
-// can have.
+// request handles a DHCPREQUEST, whether it follows an offer, follows a reboot or renews a lease (RFC 2131 section
+// 4.3.2). It is granted if the guest owns the requested address or can lease it.
 func (p *port) request(m *dhcpv4.DHCPv4) {
 	wanted := addr(m.RequestedIPAddress())
 	if !wanted.IsValid() {
@@ -93,8 +91,8 @@ func (p *port) request(m *dhcpv4.DHCPv4) {
 	p.reply(m, dhcpv4.MessageTypeNak, netip.Addr{})
 }
 
-// grant answers with an address and all that goes with it. Where there is none left nothing
-// is answered: another server may have one.
+// grant sends an offer or acknowledgement with address a and the network parameters. If a is invalid because no
+// address is free, grant sends nothing, since another server may have one.
 func (p *port) grant(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr) {
 	if !a.IsValid() {
 		p.count().unserved.Add(1)
@@ -110,13 +108,13 @@ func (p *port) grant(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr) {
 	if r.dns != nil {
 		options = append(options, dhcpv4.WithDNS(own))
 	}
-	if m.MessageType() != dhcpv4.MessageTypeInform { // RFC 2131 section 4.3.5
+	if m.MessageType() != dhcpv4.MessageTypeInform { // A reply to DHCPINFORM has no lease (RFC 2131 section 4.3.5).
 		options = append(options, dhcpv4.WithYourIP(a.AsSlice()), dhcpv4.WithLeaseTime(uint32(leaseTime/time.Second)))
 	}
 	p.reply(m, kind, a, options...)
 }
 
-// reply answers a message, where the client takes it: RFC 2131 section 4.1.
+// reply sends the response to m, by unicast or broadcast as RFC 2131 section 4.1 prescribes.
 func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, options ...dhcpv4.Modifier) {
 	own := p.router.prefix4.Addr()
 	answer, err := dhcpv4.New(append([]dhcpv4.Modifier{
@@ -124,7 +122,7 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 		dhcpv4.WithServerIP(net.IPv4zero), dhcpv4.WithOption(dhcpv4.OptServerIdentifier(own.AsSlice())),
 	}, options...)...)
 	if err != nil {
-		return // its random number, which the client's replaces
+		return // Only generating the random transaction ID can fail.
 	}
 	if id := m.GetOneOption(dhcpv4.OptionClientIdentifier); id != nil { // RFC 6842 section 3
 		answer.UpdateOption(dhcpv4.OptGeneric(dhcpv4.OptionClientIdentifier, id))
@@ -135,7 +133,7 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 		dst = netip.Addr{}
 	case client.IsValid():
 		dst = client
-		answer.ClientIPAddr = m.ClientIPAddr // only in ACKs, table 3
+		answer.ClientIPAddr = m.ClientIPAddr // RFC 2131 table 3 echoes ciaddr only in a DHCPACK.
 	case m.IsBroadcast():
 		dst = netip.Addr{}
 	}
@@ -145,7 +143,7 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 	p.answer(to, etherIPv4, datagram(netip.AddrPortFrom(own, dhcpServer), netip.AddrPortFrom(dst, dhcpClient), answer.ToBytes()))
 }
 
-// addr returns an address in a message, not valid where it has none.
+// addr converts an address field of a DHCP message. It returns the zero Addr if the field is absent or 0.0.0.0.
 func addr(b net.IP) netip.Addr {
 	a, ok := netip.AddrFromSlice(b)
 	if a = a.Unmap(); !ok || !a.Is4() || a.IsUnspecified() {

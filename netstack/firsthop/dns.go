@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	portQueries = 32              // under way for a guest: a host asks for a few names at a time, twice each
-	allQueries  = 512             // of all; each has a socket
-	resolverMax = 2 * time.Second // until the next resolver is asked, less than the 5 s after which hosts ask again
+	portQueries     = 32              // outstanding queries per guest; a host looks up a few names at a time, A and AAAA for each
+	allQueries      = 512             // outstanding queries of all guests; each holds a socket
+	resolverTimeout = 2 * time.Second // time per resolver, below the 5 s after which clients retry
 )
 
-// A relay asks resolvers what guests ask the router.
+// A relay forwards the guests' DNS queries to upstream resolvers.
 type relay struct {
 	resolvers []netip.AddrPort
-	slots     chan struct{} // has a place for each query that is under way
+	slots     chan struct{} // a semaphore for outstanding queries and TCP connections
 }
 
 func newRelay(resolvers []netip.AddrPort) *relay {
 	return &relay{resolvers: append([]netip.AddrPort(nil), resolvers...), slots: make(chan struct{}, allQueries)}
 }
 
-// query takes a DNS query of the guest. What there is no room for is dropped, as by any
-// busy server: the guest asks again.
+// query relays a UDP DNS query from the guest. It drops the query if too many are outstanding, as any busy server
+// would, and the guest retries.
 func (p *port) query(h *ip.Header) {
 	payload, ok := udpPayload(h)
 	if !ok || !isQuery(payload) {
@@ -57,14 +57,14 @@ func (p *port) query(h *ip.Header) {
 	query := append([]byte(nil), payload...)
 	p.working.Go(func() {
 		defer func() { <-p.router.dns.slots; <-p.queries }()
-		answer := p.router.dns.ask(p.ctx, query, p.router.mtu-overhead(client.Addr()))
+		answer := p.router.dns.resolve(p.ctx, query, p.router.mtu-overhead(client.Addr()))
 		if p.ctx.Err() == nil && answer != nil {
 			p.answerIP(datagram(router, client, answer))
 		}
 	})
 }
 
-// overhead returns the bytes of the headers of a UDP datagram to an address.
+// overhead returns the size of the IP and UDP headers of a datagram to a.
 func overhead(a netip.Addr) int {
 	if a.Is4() {
 		return ip.MinIPv4 + lenUDP
@@ -72,7 +72,7 @@ func overhead(a netip.Addr) int {
 	return ip.MinIPv6 + lenUDP
 }
 
-// isQuery reports whether a message is a query, of which alone anything is known.
+// isQuery reports whether b is a DNS query with exactly one question. It examines nothing else.
 func isQuery(b []byte) bool {
 	var parser dnsmessage.Parser
 	head, err := parser.Start(b)
@@ -80,12 +80,13 @@ func isQuery(b []byte) bool {
 		return false
 	}
 	questions, err := parser.AllQuestions()
-	return err == nil && len(questions) == 1 // as all servers have it
+	return err == nil && len(questions) == 1 // Servers accept no other count.
 }
 
-// ask asks the resolvers in turn, and returns the first answer, with the query's own number:
-// truncated where it is longer than limit, and a failure where none answers.
-func (r *relay) ask(ctx context.Context, query []byte, limit int) []byte {
+// resolve tries the resolvers in order and returns the first response, with the query's ID restored. A response
+// above limit bytes is replaced by an empty one with the TC bit set. If no resolver responds, resolve returns
+// SERVFAIL.
+func (r *relay) resolve(ctx context.Context, query []byte, limit int) []byte {
 	for _, resolver := range r.resolvers {
 		answer := exchange(ctx, resolver, query, limit+1)
 		if answer == nil {
@@ -93,18 +94,17 @@ func (r *relay) ask(ctx context.Context, query []byte, limit int) []byte {
 		}
 		copy(answer, query[:2])
 		if len(answer) > limit {
-			return bare(answer, func(h *dnsmessage.Header) { h.Truncated = true }) // RFC 2181 section 9
+			return emptyResponse(answer, func(h *dnsmessage.Header) { h.Truncated = true }) // RFC 2181 section 9
 		}
 		return answer
 	}
-	return bare(query, func(h *dnsmessage.Header) { h.RCode = dnsmessage.RCodeServerFailure })
+	return emptyResponse(query, func(h *dnsmessage.Header) { h.RCode = dnsmessage.RCodeServerFailure })
 }
 
-// exchange asks one resolver, from a port and with a number that nobody can guess (RFC 5452
-// section 9), whatever the guest has chosen. It returns the answer or its first room bytes,
-// and nil if there is none.
+// exchange sends query to one resolver. It uses a random source port and ID (RFC 5452 section 9), whatever the
+// guest chose. It returns at most room bytes of the response, or nil if none arrives.
 func exchange(ctx context.Context, resolver netip.AddrPort, query []byte, room int) []byte {
-	ctx, cancel := context.WithTimeout(ctx, resolverMax)
+	ctx, cancel := context.WithTimeout(ctx, resolverTimeout)
 	defer cancel()
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "udp", resolver.String())
@@ -130,8 +130,7 @@ func exchange(ctx context.Context, resolver netip.AddrPort, query []byte, room i
 	}
 }
 
-// answers reports whether a message is the answer to a query: it has its number and
-// question (RFC 5452 section 9.1).
+// answers reports whether b is a response with the same ID and question as query (RFC 5452 section 9.1).
 func answers(b, query []byte) bool {
 	var ask, answer dnsmessage.Parser
 	asked, err := ask.Start(query)
@@ -147,9 +146,9 @@ func answers(b, query []byte) bool {
 	return err == nil && got.Name.String() == want.Name.String() && got.Type == want.Type && got.Class == want.Class
 }
 
-// bare returns a message as an answer with nothing but its question, its header as set has
-// it. It is nil if it has none.
-func bare(b []byte, set func(h *dnsmessage.Header)) []byte {
+// emptyResponse builds a response that has the header and question of message b but no records. set adjusts the
+// header. The result is nil if b has no valid question.
+func emptyResponse(b []byte, set func(h *dnsmessage.Header)) []byte {
 	var parser dnsmessage.Parser
 	head, err := parser.Start(b)
 	if err != nil {

@@ -13,16 +13,15 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// DNS over TCP, which a guest needs after a truncated answer (RFC 7766 section 5). Each port
-// whose guest asks that way has a stack of its own, so that its connections and its memory
-// are no other's.
+// Guests retry over TCP after a truncated DNS response (RFC 7766 section 5). Each port that does so gets its own
+// TCP/IP stack, so that guests do not compete for its connections or memory.
 const (
-	tcpConnections = 8       // of a guest at a time, and as many that wait for a resolver
-	tcpBuffer      = 1 << 16 // bytes of a connection in each direction: the longest message, RFC 1035 section 4.2.2
+	tcpConnections = 8       // the limit per guest on established connections, and also on pending ones
+	tcpBuffer      = 1 << 16 // bytes per connection and direction, enough for the longest message (RFC 1035 section 4.2.2)
 )
 
-// overTCP takes a packet of the guest to the router's DNS port. The first one makes the
-// stack; it is receive's, which closes it at the end.
+// overTCP handles a TCP packet to the router's DNS port. The first such packet creates the port's stack, which the
+// receive goroutine owns and eventually closes.
 func (p *port) overTCP(h *ip.Header) {
 	if p.stack == nil {
 		stack, err := p.newStack()
@@ -37,8 +36,8 @@ func (p *port) overTCP(h *ip.Header) {
 	p.stack.Input([][]byte{h.Packet})
 }
 
-// newStack returns a stack that carries connections to the router's DNS port to resolvers.
-// Where the guests' MTU is less than what it can have their MSS keeps its segments short.
+// newStack returns a stack that relays connections from the router's DNS port to the resolvers. If the guests' MTU
+// is below the stack's minimum, the guest's MSS option keeps the segments small enough.
 func (p *port) newStack() (*netstack.Stack, error) {
 	r := p.router
 	stack, err := netstack.NewStack(netstack.StackConfig{MTU: max(r.mtu, minMTU6), Buffer: tcpBuffer})
@@ -48,13 +47,13 @@ func (p *port) newStack() (*netstack.Stack, error) {
 	var own []netip.Prefix
 	for _, prefix := range []netip.Prefix{r.prefix4, r.prefix6} {
 		if prefix.IsValid() {
-			own = append(own, whole(prefix.Addr()))
+			own = append(own, hostPrefix(prefix.Addr()))
 		}
 	}
 	_, err = stack.Terminate(netstack.TerminateConfig{
 		Prefixes: own,
 		Dial:     r.dns.dialTCP,
-		Limits:   netstack.Limits{Pending: tcpConnections, Connections: tcpConnections, DialTimeout: resolverMax},
+		Limits:   netstack.Limits{Pending: tcpConnections, Connections: tcpConnections, DialTimeout: resolverTimeout},
 	})
 	if err != nil {
 		_ = stack.Close()
@@ -63,7 +62,7 @@ func (p *port) newStack() (*netstack.Stack, error) {
 	return stack, nil
 }
 
-// fromStack gives the guest what its stack says, until that is closed.
+// fromStack sends the stack's output to the guest until the stack is closed.
 func (p *port) fromStack(stack *netstack.Stack) {
 	bufs, sizes := make([][]byte, stack.BatchSize()), make([]int, stack.BatchSize())
 	for i := range bufs {
@@ -80,8 +79,8 @@ func (p *port) fromStack(stack *netstack.Stack) {
 	}
 }
 
-// dialTCP connects with the first resolver that answers, for as long as one of the places for
-// queries is free.
+// dialTCP connects to the first resolver that accepts. The connection occupies one of the relay's query slots, and
+// is refused if none is free.
 func (r *relay) dialTCP(ctx context.Context, _ string, _ netip.AddrPort) (net.Conn, error) {
 	select {
 	case r.slots <- struct{}{}:
@@ -101,7 +100,7 @@ func (r *relay) dialTCP(ctx context.Context, _ string, _ netip.AddrPort) (net.Co
 	return nil, failed
 }
 
-// A slotConn has a place among queries until it is closed.
+// A slotConn releases its query slot when it is closed.
 type slotConn struct {
 	*net.TCPConn
 	free func()

@@ -2,8 +2,7 @@ package firsthop
 
 import "errors"
 
-// The errors of New, Plug and Unplug wrap one of these where one fits, and say what to do
-// about it.
+// New, Plug and Unplug wrap these errors, and add advice on how to fix the problem.
 var (
 	ErrAddress = errors.New("not a usable address")
 	ErrMAC     = errors.New("not a usable MAC address")
@@ -14,7 +13,8 @@ var (
 	ErrFull    = errors.New("too many ports")
 )
 
-// What Write returns of a packet that it refuses; made once, as there may be many.
+// Write returns these errors for packets that it rejects. They are preallocated because there may be many such
+// packets.
 var (
 	errMalformed = errors.New("malformed packet for a guest")
 	errNoGuest   = errors.New("no guest has the destination address")

@@ -10,22 +10,21 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// The flags of an IPv4 header's fragment fields, RFC 791 section 3.1.
+// These masks apply to the flags and fragment offset field of an IPv4 header (RFC 791 section 3.1).
 const (
 	dontFragment  = 0x4000
 	moreFragments = 0x2000
 	offsetMask    = 0x1fff // in units of 8 bytes
 )
 
-// mayFragment reports whether a router may take a packet apart: IPv4 without "don't
-// fragment", whose header was read.
+// mayFragment reports whether h is an IPv4 packet with a valid header and DF clear.
 func mayFragment(h *ip.Header) bool {
 	return h.Version == 4 && h.Len != 0 && binary.BigEndian.Uint16(h.Packet[6:])&dontFragment == 0
 }
 
-// fragment calls emit for each fragment of an IPv4 packet that fits an MTU, in order (RFC
-// 791 section 3.2). Their bytes are borrowed for the call. A later one has those options
-// that say that they are to be copied.
+// fragment splits an IPv4 packet into fragments that fit mtu (RFC 791 section 3.2), and passes them to emit in
+// order. emit borrows each fragment for the call. Fragments after the first carry only the options whose "copied"
+// flag is set.
 func fragment(h *ip.Header, mtu int, emit func(packet []byte)) {
 	fields := binary.BigEndian.Uint16(h.Packet[6:])
 	total := min(h.Total(), len(h.Packet))
@@ -52,15 +51,14 @@ func fragment(h *ip.Header, mtu int, emit func(packet []byte)) {
 	}
 }
 
-// copiedOptions makes the header of the first fragment that of the others, in place: it
-// keeps the options whose type has the bit of those to be copied, and fills up with the
-// end of options (RFC 791 section 3.1).
+// copiedOptions rewrites the first fragment's header in place for use in later fragments. It keeps the options
+// whose "copied" flag is set, and pads with End of Option List (RFC 791 section 3.1).
 func copiedOptions(head []byte) []byte {
 	options := head[ip.MinIPv4:]
 	kept := head[:ip.MinIPv4]
 	for len(options) > 0 && options[0] != 0 {
 		n := 1
-		if options[0] != 1 { // not "no operation", which has no length
+		if options[0] != 1 { // Only the No Operation option lacks a length byte.
 			if len(options) < 2 || options[1] < 2 || int(options[1]) > len(options) {
 				break
 			}

@@ -52,7 +52,7 @@ func (p *port) drain() (frames [][]byte) {
 	for _, f := range taken {
 		frames = append(frames, slices.Clone(f.buf))
 	}
-	p.queue.giveBack(taken)
+	p.queue.release(taken)
 	return frames
 }
 
@@ -230,7 +230,7 @@ func frameProperties(t *rapid.T) {
 		p := s.ports[rapid.IntRange(0, len(s.ports)-1).Draw(t, "port")]
 		s.step(t, p, frames.Draw(t, "frame"))
 		if rapid.IntRange(0, 9).Draw(t, "pause") == 0 {
-			p.claiming = rate.NewLimiter(rate.Every(claimEvery), maxClaims) // as after so long
+			p.claimLimit = rate.NewLimiter(rate.Every(claimEvery), maxClaims) // as after so long
 		}
 		s.own(t)
 	}

@@ -10,11 +10,11 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// The way of a frame from a guest. What is written here is for one goroutine, receive.
+// This file processes frames from a guest. All of it runs on the port's receive goroutine.
 
-// input takes a frame, borrowed until the packet that it returns has been read. That is the
-// IP packet in it where it goes elsewhere, or nil: it has been answered, passed to another
-// guest, or counted and dropped.
+// input handles one frame. If the frame holds an IP packet that should leave through Router.Read, input returns
+// that packet as a slice of frame. It returns nil if it has answered the frame, passed it to another guest, or
+// counted and dropped it.
 func (p *port) input(frame []byte) []byte {
 	count := p.count()
 	count.received.Add(1)
@@ -45,9 +45,9 @@ func (p *port) input(frame []byte) []byte {
 	return nil
 }
 
-// cut returns the IP packet at the beginning of b, without what fills up a short frame. It
-// is not ok if there is none of the frame's kind, or less of it than it says.
-func cut(kind etherType, b []byte) (packet []byte, ok bool) {
+// trimPacket returns the IP packet at the start of b without Ethernet padding. It fails if the packet is truncated
+// or its version does not match the EtherType.
+func trimPacket(kind etherType, b []byte) (packet []byte, ok bool) {
 	least, total := ip.MinIPv4, 0
 	switch {
 	case kind == etherIPv4 && len(b) >= ip.MinIPv4 && b[0]>>4 == 4:
@@ -61,15 +61,15 @@ func cut(kind etherType, b []byte) (packet []byte, ok bool) {
 	return b[:total], true
 }
 
-// packet takes what a frame carries, and returns it where it goes elsewhere. A frame that is
-// not addressed to the router, but to a group, must carry no packet for one host: RFC 1122
-// section 3.3.6.
+// packet handles the IP packet in a frame, and returns it if it should leave through Router.Read. addressed says
+// that the frame was sent to the router's MAC address. If it was a broadcast or multicast frame instead, it must
+// not hold a unicast packet (RFC 1122 section 3.3.6).
 func (p *port) packet(kind etherType, b []byte, addressed bool) []byte {
 	count := p.count()
-	b, ok := cut(kind, b)
+	b, ok := trimPacket(kind, b)
 	var h ip.Header
 	if ok {
-		// Extension headers matter to who gets the packet. It goes there as it is.
+		// An IPv6 packet with bad extension headers is forwarded unchanged, for the receiver to judge.
 		ok = h.Parse(b) == nil || kind == etherIPv6
 	}
 	if !ok {
@@ -77,7 +77,7 @@ func (p *port) packet(kind etherType, b []byte, addressed bool) []byte {
 		return nil
 	}
 	if isDiscovery(&h) {
-		p.discover(&h)
+		p.handleNDP(&h)
 		return nil
 	}
 	to := p.router.lookup(h.Dst())
@@ -91,7 +91,7 @@ func (p *port) packet(kind etherType, b []byte, addressed bool) []byte {
 	case !addressed:
 		count.foreign.Add(1)
 		return nil
-	case !p.from(&h, to):
+	case !p.checkSource(&h, to):
 		return nil
 	case to != nil && to.kind == toRouter:
 		p.local(&h)
@@ -99,7 +99,7 @@ func (p *port) packet(kind etherType, b []byte, addressed bool) []byte {
 	case len(b) > p.router.mtu:
 		count.tooBig.Add(1)
 		if !mayFragment(&h) {
-			p.refuse(&h)
+			p.sendTooBig(&h)
 		}
 		return nil
 	case to == nil:
@@ -110,10 +110,10 @@ func (p *port) packet(kind etherType, b []byte, addressed bool) []byte {
 	return nil
 }
 
-// from says whether a packet with a target may come from its source, and counts it where
-// it may not. Link-local sources are for the router alone, and any is as good as another
-// there: the answer goes to the same guest.
-func (p *port) from(h *ip.Header, to *target) bool {
+// checkSource reports whether the guest may use the packet's source address to reach the target, and counts the
+// packet if not. IPv6 link-local sources may reach only the router. They need no ownership check, because replies
+// go back through the same port.
+func (p *port) checkSource(h *ip.Header, to *target) bool {
 	src := h.Src()
 	if p.identity.Load().owns(src) {
 		return true
@@ -134,8 +134,8 @@ func (p *port) from(h *ip.Header, to *target) bool {
 	return false
 }
 
-// toGuest passes a packet to another guest, where that may be. A guest's packets to its own
-// address are none of ours.
+// toGuest forwards a packet to another guest if Config.Between allows it. It drops packets to the sender's own
+// address.
 func (p *port) toGuest(h *ip.Header, to *port) {
 	switch {
 	case to == p:
@@ -147,11 +147,11 @@ func (p *port) toGuest(h *ip.Header, to *port) {
 		return
 	}
 	p.count().passed.Add(1)
-	to.deliver(h, p.shareOf(to.queue)) // what is too big has been refused before
+	to.deliver(h, p.shareOf(to.queue)) // The caller has already rejected oversized packets.
 }
 
-// shareOf returns what the guest holds of another one's queue. Those of guests that are gone
-// are forgotten with the next new one.
+// shareOf returns this guest's share of another guest's queue. Whenever it creates a share, it also deletes those
+// of closed queues.
 func (p *port) shareOf(q *queue) *share {
 	s := p.shares[q]
 	if s == nil {
@@ -166,16 +166,16 @@ func (p *port) shareOf(q *queue) *share {
 	return s
 }
 
-// unreachable and refuse tell the guest that its packet does not go on.
+// unreachable sends the guest an ICMP Destination Unreachable error about the packet h.
 func (p *port) unreachable(h *ip.Header, reason netstack.Unreachable) {
-	p.complain(h, func(from netip.Addr) []byte { return netstack.AppendUnreachable(nil, h.Packet, reason, from) })
+	p.sendICMPError(h, func(from netip.Addr) []byte { return netstack.AppendUnreachable(nil, h.Packet, reason, from) })
 }
 
-func (p *port) refuse(h *ip.Header) {
-	p.complain(h, func(from netip.Addr) []byte { return netstack.AppendTooBig(nil, h.Packet, p.router.mtu, from) })
+func (p *port) sendTooBig(h *ip.Header) {
+	p.sendICMPError(h, func(from netip.Addr) []byte { return netstack.AppendTooBig(nil, h.Packet, p.router.mtu, from) })
 }
 
-func (p *port) complain(h *ip.Header, build func(from netip.Addr) []byte) {
+func (p *port) sendICMPError(h *ip.Header, build func(from netip.Addr) []byte) {
 	if p.errors.Allow() {
 		p.answerIP(build(p.router.own(h)))
 	}
@@ -193,8 +193,8 @@ func (p *port) answerIP(packet []byte) {
 	p.answer(p.identity.Load().mac, kind, packet)
 }
 
-// group takes a packet to a broadcast or multicast address. DHCP is the only one for the
-// router; neighbour discovery has been taken before.
+// group handles a packet to a broadcast or multicast address. Only DHCP is served here, since the caller has
+// already handled neighbour discovery.
 func (p *port) group(h *ip.Header) {
 	if _, port := h.Ports(); h.Version == 4 && h.Proto == ip.UDP && h.Fragment == ip.Whole && port == dhcpServer && p.router.prefix4.IsValid() {
 		p.dhcp(h)

@@ -280,7 +280,7 @@ func toRouterFrom(mac [6]byte, kind etherType, packet []byte) []byte {
 }
 
 func frameOf(src, dst [6]byte, kind etherType, packet []byte) []byte {
-	head := headOf(dst, kind)
+	head := etherHeader(dst, kind)
 	copy(head[6:], src[:])
 	return append(head[:], packet...)
 }

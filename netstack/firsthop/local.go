@@ -16,16 +16,16 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// The ports that the router serves.
+// These are the UDP and TCP ports of the router's services.
 const (
 	dhcpServer = 67 // RFC 2131 section 4.1
 	dhcpClient = 68
 	dnsPort    = 53 // RFC 1035 section 4.2
 )
 
-// local takes a packet of the guest to the router.
+// local handles a packet from the guest that is addressed to the router itself.
 func (p *port) local(h *ip.Header) {
-	if h.Fragment.Part() || h.Len == 0 { // nothing is put together here; h.Len: malformed
+	if h.Fragment.Part() || h.Len == 0 { // Fragments are not reassembled, and a zero Len marks a malformed header.
 		p.count().unserved.Add(1)
 		return
 	}
@@ -49,8 +49,8 @@ func (p *port) local(h *ip.Header) {
 	}
 }
 
-// appendEchoReply appends the answer to a ping with the header h (RFC 792; RFC 4443 section
-// 4.2), or returns nil if that is none, or a part of one.
+// appendEchoReply appends the reply to the echo request h (RFC 792; RFC 4443 section 4.2). It returns nil if h is
+// not a valid, unfragmented echo request.
 func appendEchoReply(dst []byte, h *ip.Header) []byte {
 	message := h.Payload()
 	if h.Len == 0 || h.Fragment.Part() || len(message) < header.ICMPv4MinimumSize {
@@ -77,8 +77,8 @@ func appendEchoReply(dst []byte, h *ip.Header) []byte {
 	return append(dst, serialize(ipHeader(h.Dst(), h.Src(), protocol, routerTTL), gopacket.Payload(message))...)
 }
 
-// pseudoHeader returns the sum over that of an ICMPv6 message of n bytes, RFC 8200 section
-// 8.1. It is the same both ways.
+// pseudoHeader returns the checksum of the pseudo-header for an ICMPv6 message of n bytes (RFC 8200 section 8.1).
+// Swapping source and destination does not change it, so it also serves for the reply.
 func pseudoHeader(h *ip.Header, n int) uint16 {
 	src, dst := h.Src().As16(), h.Dst().As16()
 	return header.PseudoHeaderChecksum(header.ICMPv6ProtocolNumber, tcpip.AddrFrom16(src), tcpip.AddrFrom16(dst), uint16(n))

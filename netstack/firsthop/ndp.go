@@ -15,27 +15,26 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// Times in router advertisements. Guests that ask are answered at once; the others hear
-// again before what they know runs out, even where two in a row are lost.
+// These parameters apply to router advertisements. Solicitations are answered at once. Periodic advertisements
+// refresh the guests' state before it expires, even if two in a row are lost.
 const (
-	advertiseEvery = 10 * time.Minute   // the default of RFC 4861 section 6.2.1
-	routerLifetime = 3 * advertiseEvery // as there
-	prefixLifetime = 24 * time.Hour     // less than the default of 30 days: prefixes go when a configuration changes
-	prefixFavoured = 4 * time.Hour      // until then new connections use it; 24 advertisements
-	hopLimitNDP    = 255                // RFC 4861 section 7.1: no router has passed it on
+	advertiseEvery  = 10 * time.Minute   // the default of RFC 4861 section 6.2.1
+	routerLifetime  = 3 * advertiseEvery // the default of the same section
+	prefixLifetime  = 24 * time.Hour     // below the default of 30 days, because the configuration can change
+	prefixPreferred = 4 * time.Hour      // the preferred lifetime, which spans 24 advertisements
+	hopLimitNDP     = 255                // proves that no router forwarded the message (RFC 4861 section 7.1)
 )
 
-// isDiscovery reports whether the packet with the header h is a message of neighbour
-// discovery, which no router passes on, or the first fragment of one, which nobody takes
-// (RFC 6980).
+// isDiscovery reports whether h is a neighbour discovery message, which must not be forwarded. It also matches the
+// first fragment of such a message, which must be dropped (RFC 6980).
 func isDiscovery(h *ip.Header) bool {
 	message := h.Payload()
 	return h.Version == 6 && h.Len != 0 && h.Proto == ip.ICMPv6 && h.Fragment != ip.Later && len(message) > 0 &&
 		message[0] >= layers.ICMPv6TypeRouterSolicitation && message[0] <= layers.ICMPv6TypeRedirect
 }
 
-// discover takes a message of the guest: RFC 4861 sections 6.1 and 7.1 say which are valid.
-func (p *port) discover(h *ip.Header) {
+// handleNDP validates a neighbour discovery message from the guest (RFC 4861 sections 6.1 and 7.1) and acts on it.
+func (p *port) handleNDP(h *ip.Header) {
 	if !p.router.prefix6.IsValid() {
 		p.count().unserved.Add(1)
 		return
@@ -59,21 +58,21 @@ func (p *port) discover(h *ip.Header) {
 	}
 	switch m := parsed.(type) {
 	case *ndp.RouterSolicitation:
-		if p.mayDiscover(h.Src()) && p.ownMAC(m.Options) {
+		if p.checkNDPAddress(h.Src()) && p.ownMAC(m.Options) {
 			p.advertiseTo(h.Src())
 		}
 	case *ndp.NeighborSolicitation:
-		p.solicited(h, m)
+		p.handleSolicitation(h, m)
 	case *ndp.NeighborAdvertisement:
-		if p.mayDiscover(h.Src()) && p.ownMAC(m.Options) && m.TargetAddress != h.Src() {
-			p.mayDiscover(m.TargetAddress)
+		if p.checkNDPAddress(h.Src()) && p.ownMAC(m.Options) && m.TargetAddress != h.Src() {
+			p.checkNDPAddress(m.TargetAddress)
 		}
 	}
 }
 
-// mayDiscover says whether a message may speak of an address as the guest's: its own, a
-// link-local one, or none yet. It counts where it may not.
-func (p *port) mayDiscover(a netip.Addr) bool {
+// checkNDPAddress reports whether the guest may present a as its own in an NDP message. The address must be
+// unspecified, link-local, or one that the guest owns or can claim. Any other is counted as spoofed.
+func (p *port) checkNDPAddress(a netip.Addr) bool {
 	if a.IsUnspecified() || a.IsLinkLocalUnicast() && a != routerLocal || p.identity.Load().owns(a) || p.adopt(a) {
 		return true
 	}
@@ -81,8 +80,8 @@ func (p *port) mayDiscover(a netip.Addr) bool {
 	return false
 }
 
-// ownMAC says whether the link-layer addresses in a message are the guest's, and counts it
-// where one is not.
+// ownMAC reports whether all link-layer address options hold the guest's MAC address. If not, it counts the
+// message as spoofed.
 func (p *port) ownMAC(options []ndp.Option) bool {
 	id := p.identity.Load()
 	for _, o := range options {
@@ -94,17 +93,17 @@ func (p *port) ownMAC(options []ndp.Option) bool {
 	return true
 }
 
-// solicited takes a neighbour solicitation. The router answers for its own addresses and,
-// as a proxy, for the guests' prefix. A probe for an address (RFC 4862 section 5.4) that
-// the guest may have makes it the guest's; one that it may not have is answered, so that
-// the guest does not use it.
-func (p *port) solicited(h *ip.Header, m *ndp.NeighborSolicitation) {
+// handleSolicitation answers a neighbour solicitation for the router's own addresses and, as a proxy, for the
+// guest subnet. If the guest runs duplicate address detection (RFC 4862 section 5.4) on an address that it may
+// take, the address is assigned to it without a reply. Other probes are answered, so that the guest does not use
+// the address.
+func (p *port) handleSolicitation(h *ip.Header, m *ndp.NeighborSolicitation) {
 	a, probe := m.TargetAddress, h.Src().IsUnspecified()
 	if a.IsMulticast() {
 		p.count().malformed.Add(1)
 		return
 	}
-	if !p.mayDiscover(h.Src()) || !p.ownMAC(m.Options) {
+	if !p.checkNDPAddress(h.Src()) || !p.ownMAC(m.Options) {
 		return
 	}
 	to := p.router.lookup(a)
@@ -115,7 +114,7 @@ func (p *port) solicited(h *ip.Header, m *ndp.NeighborSolicitation) {
 	}
 	answer := &ndp.NeighborAdvertisement{
 		Router: true, Solicited: !probe, TargetAddress: a,
-		Override: own || probe, // a proxy's does not, RFC 4861 section 7.2.8, but for a conflict
+		Override: own || probe, // A proxy leaves it clear (RFC 4861 section 7.2.8), except to report a conflict.
 		Options:  []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: routerMAC[:]}},
 	}
 	if probe {
@@ -125,9 +124,9 @@ func (p *port) solicited(h *ip.Header, m *ndp.NeighborSolicitation) {
 	p.sendNDP(answer, a, h.Src())
 }
 
-// solicit asks who has an address of the guest.
+// solicit sends a neighbour solicitation for the guest's address a.
 func (p *port) solicit(a netip.Addr) {
-	b, group := a.As16(), netip.MustParseAddr("ff02::1:ff00:0").As16() // RFC 4291 section 2.7.1
+	b, group := a.As16(), netip.MustParseAddr("ff02::1:ff00:0").As16() // the solicited-node group (RFC 4291 section 2.7.1)
 	copy(group[13:], b[13:])
 	p.sendNDP(&ndp.NeighborSolicitation{
 		TargetAddress: a,
@@ -139,7 +138,7 @@ func (p *port) solicit(a netip.Addr) {
 func (p *port) sendNDP(m ndp.Message, src, dst netip.Addr) {
 	message, err := ndp.MarshalMessageChecksum(m, src, dst)
 	if err != nil {
-		return // none that is made here
+		return // The messages that this package builds always marshal.
 	}
 	to := p.identity.Load().mac
 	if dst.IsMulticast() {
@@ -148,10 +147,9 @@ func (p *port) sendNDP(m ndp.Message, src, dst netip.Addr) {
 	p.answer(to, etherIPv6, serialize(ipHeader(src, dst, layers.IPProtocolICMPv6, hopLimitNDP), gopacket.Payload(message)))
 }
 
-// advertiseTo tells the guest of its router (RFC 4861 section 6.2.3), at the address from
-// which it asked or, without one, at that of all nodes. Nothing but the router is on the
-// guest's link, and no address is had by DHCPv6: so the prefix is not on-link, and M and O
-// are off. Hosts make addresses in it where they may claim some.
+// advertiseTo sends a router advertisement (RFC 4861 section 6.2.3) to dst, or to all nodes if dst is unspecified.
+// The prefix is not marked on-link, because the router is the guest's only neighbour. The M and O flags are clear,
+// because there is no DHCPv6. The A flag is set if the guest may use SLAAC.
 func (p *port) advertiseTo(dst netip.Addr) {
 	r := p.router
 	if dst.IsUnspecified() {
@@ -160,26 +158,26 @@ func (p *port) advertiseTo(dst netip.Addr) {
 	p.sendNDP(&ndp.RouterAdvertisement{
 		CurrentHopLimit: routerTTL,
 		RouterLifetime:  routerLifetime,
-		Options:         r.advertised(p.makesAddresses()),
+		Options:         r.advertised(p.usesSLAAC()),
 	}, routerLocal, dst)
 }
 
-// makesAddresses reports whether the guest is to make addresses in the prefix: it may claim
-// them, or has by configuration the one that it would make.
-func (p *port) makesAddresses() bool {
+// usesSLAAC reports whether the guest should autoconfigure addresses. It should if it may claim addresses, or if
+// it is configured with the address that it would derive from its MAC address.
+func (p *port) usesSLAAC() bool {
 	p.router.mu.Lock()
 	defer p.router.mu.Unlock()
 	return p.claims6() || p.router.prefix6.Bits() == 64 && p.known && p.identity.Load().owns(autoconfigured(p.router.prefix6, p.mac))
 }
 
-// advertised returns the options of an advertisement.
+// advertised returns the options of a router advertisement.
 func (r *Router) advertised(autonomous bool) []ndp.Option {
 	options := []ndp.Option{
 		&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: routerMAC[:]},
 		ndp.NewMTU(uint32(r.mtu)),
 		&ndp.PrefixInformation{
 			PrefixLength: uint8(r.prefix6.Bits()), Prefix: r.prefix6.Masked().Addr(), AutonomousAddressConfiguration: autonomous,
-			ValidLifetime: prefixLifetime, PreferredLifetime: prefixFavoured,
+			ValidLifetime: prefixLifetime, PreferredLifetime: prefixPreferred,
 		},
 	}
 	if r.dns != nil {
@@ -188,14 +186,14 @@ func (r *Router) advertised(autonomous bool) []ndp.Option {
 	return options
 }
 
-// tell tells the guest of a port that is new of its router.
-func (p *port) tell() {
+// advertiseUnsolicited sends the guest an unsolicited router advertisement if IPv6 is configured.
+func (p *port) advertiseUnsolicited() {
 	if p.router.prefix6.IsValid() {
 		p.advertiseTo(allNodes)
 	}
 }
 
-// advertise tells all guests again, until the Router is closed.
+// advertise sends periodic router advertisements to all guests until the Router is closed.
 func (r *Router) advertise() {
 	ticker := time.NewTicker(advertiseEvery)
 	defer ticker.Stop()
@@ -206,7 +204,7 @@ func (r *Router) advertise() {
 			return
 		}
 		for _, p := range r.plugged() {
-			p.tell()
+			p.advertiseUnsolicited()
 		}
 	}
 }

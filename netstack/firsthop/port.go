@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	portErrors = 100              // ICMP errors a second to a guest, and at once: RFC 4443 section 2.4 (f)
-	askEvery   = time.Second      // who has an address whose MAC address is not known: RFC 1122 section 2.3.2.1
-	claimEvery = time.Second      // an IPv6 address of a guest, beside maxClaims at once
-	warnEvery  = 10 * time.Second // of the same port
+	portErrors   = 100              // rate per second and burst size of ICMP errors to a guest (RFC 4443 section 2.4 (f))
+	resolveEvery = time.Second      // minimum interval between requests for a guest's MAC address (RFC 1122 section 2.3.2.1)
+	claimEvery   = time.Second      // interval between a guest's IPv6 address claims, after a burst of maxClaims
+	warnEvery    = 10 * time.Second // minimum interval between log warnings about one port
 )
 
-// A port is where a guest is plugged in.
+// A port is the router's end of the link to one guest.
 type port struct {
 	router  *Router
 	name    string
@@ -33,40 +33,40 @@ type port struct {
 	link    link.Link
 	target  target
 	queue   *queue
-	outside share // of queue: what comes by Write
-	own     share // the router's answers
+	outside share // the part of queue used by packets from Router.Write
+	own     share // the part of queue used by the router's own replies
 
 	identity atomic.Pointer[identity]
-	handed   chan struct{} // Read has copied batch
-	batch    [][]byte      // packets to be read, in what receive read; receive's until it is handed off
+	handed   chan struct{} // signals that Router.Read has finished with batch
+	batch    [][]byte      // packets for Router.Read; they point into the receive goroutine's buffers
 	ctx      context.Context
 	cancel   context.CancelFunc
 	working  sync.WaitGroup
 
-	errors   *rate.Limiter // of ICMP to the guest
-	asking   *rate.Limiter
-	claiming *rate.Limiter
-	warning  rate.Sometimes
-	queries  chan struct{}     // has a place for each DNS query that is under way
-	shares   map[*queue]*share // of other guests' queues; receive's
-	stack    *netstack.Stack   // for DNS over TCP, nil until it is used; receive's
+	errors       *rate.Limiter // limits ICMP errors to the guest
+	resolveLimit *rate.Limiter
+	claimLimit   *rate.Limiter
+	warning      rate.Sometimes
+	queries      chan struct{}     // a semaphore for the guest's outstanding DNS queries
+	shares       map[*queue]*share // this guest's use of other guests' queues; only receive uses it
+	stack        *netstack.Stack   // serves DNS over TCP; created on demand, and owned by receive
 
-	// The Router's mu guards the rest.
+	// Router.mu guards the fields below.
 	mac        [6]byte
-	known      bool         // mac
-	configured []netip.Addr // what the guest may have, of a family that is here
-	lease      netip.Addr   // IPv4, not valid without
-	derived    netip.Addr   // IPv6, from its MAC address
-	claims     []netip.Addr // IPv6, oldest first
-	declined   []netip.Addr // IPv4, oldest first
-	out        bool         // unplugged: it gets no address any more
+	known      bool         // whether mac is set
+	configured []netip.Addr // static addresses, which turn off leasing or SLAAC for their family
+	lease      netip.Addr   // the leased IPv4 address, if any
+	derived    netip.Addr   // the SLAAC address derived from mac, if any
+	claims     []netip.Addr // other IPv6 addresses that the guest has claimed, oldest first
+	declined   []netip.Addr // IPv4 addresses that the guest refused with DHCPDECLINE, oldest first
+	unplugged  bool         // set by Unplug, after which the port acquires no more addresses
 }
 
-// An identity is what a guest may send from. It is not changed once it is made.
+// An identity is an immutable snapshot of the source addresses that a guest may use.
 type identity struct {
 	mac       [6]byte
-	known     bool // mac
-	leased    bool // one of the addresses
+	known     bool // whether mac is set
+	leased    bool // whether addresses includes a lease
 	addresses []netip.Addr
 }
 
@@ -75,8 +75,8 @@ func (id *identity) owns(a netip.Addr) bool { return slices.Contains(id.addresse
 func newPort(r *Router, name string, l link.Link) *port {
 	p := &port{
 		router: r, name: name, link: l, queue: newQueue(), handed: make(chan struct{}, 1),
-		errors: rate.NewLimiter(portErrors, portErrors), asking: rate.NewLimiter(rate.Every(askEvery), 1),
-		claiming: rate.NewLimiter(rate.Every(claimEvery), maxClaims), warning: rate.Sometimes{First: 1, Interval: warnEvery},
+		errors: rate.NewLimiter(portErrors, portErrors), resolveLimit: rate.NewLimiter(rate.Every(resolveEvery), 1),
+		claimLimit: rate.NewLimiter(rate.Every(claimEvery), maxClaims), warning: rate.Sometimes{First: 1, Interval: warnEvery},
 		queries: make(chan struct{}, portQueries), shares: make(map[*queue]*share),
 	}
 	p.target = target{kind: toGuest, port: p}
@@ -85,8 +85,8 @@ func newPort(r *Router, name string, l link.Link) *port {
 	return p
 }
 
-// publish makes what is known of the guest what its packets are held against. It is called
-// under the Router's mu.
+// publish stores a new snapshot of the guest's addresses, against which the data path checks packets without
+// locking. The caller must hold Router.mu.
 func (p *port) publish() {
 	id := &identity{mac: p.mac, known: p.known, leased: p.lease.IsValid(), addresses: slices.Clone(p.configured)}
 	for _, a := range []netip.Addr{p.lease, p.derived} {
@@ -107,12 +107,11 @@ func (p *port) status() PortStatus {
 	return s
 }
 
-// count returns the counters of the port's name.
+// count returns the port's counters.
 func (p *port) count() *counters { return &p.record.count }
 
-// receive takes what the guest sends until the link is closed. While packets wait to be
-// read it reads no more, so that a guest that floods fills its own link, and waits for its
-// turn as all do.
+// receive processes frames from the guest until the link is closed. It reads no new batch until Router.Read has
+// consumed the previous one, so a flooding guest fills its own link and gets no more turns than the others.
 func (p *port) receive() {
 	n := p.link.BatchSize()
 	bufs, sizes := make([][]byte, n), make([]int, n)
@@ -133,14 +132,15 @@ func (p *port) receive() {
 				packets = append(packets, packet)
 			}
 		}
-		if len(packets) > 0 && !p.hand(packets) || err != nil {
+		if len(packets) > 0 && !p.handOff(packets) || err != nil {
 			return
 		}
 	}
 }
 
-// hand waits until Read has copied packets, and says whether it has.
-func (p *port) hand(packets [][]byte) bool {
+// handOff offers packets to Router.Read and waits until they have been copied. It returns false if the port closes
+// first.
+func (p *port) handOff(packets [][]byte) bool {
 	p.batch = packets
 	select {
 	case p.router.handoff <- p:
@@ -155,7 +155,7 @@ func (p *port) hand(packets [][]byte) bool {
 	}
 }
 
-// send hands the guest what waits for it until the port is closed.
+// send writes queued frames to the guest until the port is closed.
 func (p *port) send() {
 	n := p.link.BatchSize()
 	taken, frames := make([]*frame, 0, n), make([][]byte, 0, n)
@@ -169,14 +169,14 @@ func (p *port) send() {
 			frames = append(frames, f.buf)
 		}
 		err := p.link.Write(frames)
-		p.queue.giveBack(taken)
+		p.queue.release(taken)
 		if err != nil {
 			return
 		}
 	}
 }
 
-// close ends what the port does, and waits for it.
+// close closes the port's link and waits for its goroutines to exit.
 func (p *port) close() error {
 	p.cancel()
 	p.queue.close()
@@ -185,7 +185,7 @@ func (p *port) close() error {
 	return err
 }
 
-// spoofed counts what had a source that is not the guest's own.
+// spoofed counts a frame with a spoofed address and logs a rate-limited warning.
 func (p *port) spoofed(what spoof) {
 	p.count().spoofed[what].Add(1)
 	p.warning.Do(func() {
@@ -193,12 +193,12 @@ func (p *port) spoofed(what spoof) {
 	})
 }
 
-// answer queues a packet or message for the guest, as the router's.
+// answer queues a frame that the router itself sends to the guest. It ignores an empty packet.
 func (p *port) answer(to [6]byte, kind etherType, packet []byte) {
 	if len(packet) == 0 {
 		return
 	}
-	head := headOf(to, kind)
+	head := etherHeader(to, kind)
 	if !p.queue.put(&head, packet, &p.own) {
 		p.count().dropped.Add(1)
 		return
@@ -206,14 +206,14 @@ func (p *port) answer(to [6]byte, kind etherType, packet []byte) {
 	p.count().answered.Add(1)
 }
 
-// deliver queues a packet for the guest, in fragments where it is longer than the MTU. It
-// returns false where the packet may not be taken apart, so that its sender is to be told.
+// deliver queues a packet for the guest, and fragments it if it exceeds the MTU. It returns false if the packet is
+// too big and must not be fragmented, in which case the caller should send an ICMP error.
 func (p *port) deliver(h *ip.Header, from *share) bool {
 	packet, mtu := h.Packet, p.router.mtu
 	switch id := p.identity.Load(); {
 	case !id.known:
 		p.count().unresolved.Add(1)
-		p.ask(h.Dst())
+		p.resolveMAC(h.Dst())
 	case len(packet) <= mtu:
 		p.enqueue(id, packet, from)
 	case mayFragment(h):
@@ -230,7 +230,7 @@ func (p *port) enqueue(id *identity, packet []byte, from *share) {
 	if packet[0]>>4 == 6 {
 		kind = etherIPv6
 	}
-	head := headOf(id.mac, kind)
+	head := etherHeader(id.mac, kind)
 	if !p.queue.put(&head, packet, from) {
 		p.count().dropped.Add(1)
 		return

@@ -4,22 +4,24 @@ package firsthop
 
 import "sync"
 
-// What waits for a guest. A frame costs what is kept for it: smallFrame bytes, or more
-// where it is longer.
+// These constants size a guest's transmit queue. Each frame is charged for its buffer, which is at least
+// smallFrame bytes.
 const (
-	smallFrame  = 2048                     // bytes: an Ethernet frame with the usual MTU
-	queueMemory = 8 << 20                  // bytes; half of it, which one source may hold, are 2,048 frames: a message to as many connections of a guest at once
-	queueFrames = queueMemory / smallFrame // as a frame costs no less
+	smallFrame = 2048 // bytes, enough for an Ethernet frame with the usual MTU
+	// One sender may hold half of queueMemory. That is 2,048 frames, enough for a burst of one message to each of
+	// as many connections.
+	queueMemory = 8 << 20
+	queueFrames = queueMemory / smallFrame // the most frames that can fit
 )
 
-// A frame is an Ethernet frame in memory of the Router's own.
+// A frame is a queued Ethernet frame in a buffer that the Router owns.
 type frame struct {
-	buf  []byte // its capacity is what it costs
+	buf  []byte // The queue charges for its capacity.
 	from *share
 }
 
-// smallFrames are frames for reuse with room for smallFrame bytes. Longer ones, for MTUs
-// that few use, are made anew each.
+// smallFrames pools frames of smallFrame bytes. Larger frames occur only with unusual MTUs, and are allocated each
+// time.
 var smallFrames = sync.Pool{New: func() any { return &frame{buf: make([]byte, 0, smallFrame)} }}
 
 func newFrame(n int) *frame {
@@ -36,18 +38,17 @@ func (f *frame) free() {
 	}
 }
 
-// A share is what one source holds of a queue: who writes to the Router, another guest,
-// or the router itself.
-type share struct{ held int } // bytes; guarded by the queue's mu
+// A share counts the bytes that one sender holds in a queue. A sender is Router.Write, another guest, or the
+// router itself.
+type share struct{ held int } // guarded by queue.mu
 
-// A queue holds frames for one guest, in order. It never makes who puts wait, and no
-// source may hold more than what is still free (Choudhury and Hahne, Dynamic Queue Length
-// Thresholds for Shared-Memory Packet Switches, 1998). One that floods gets half of the
-// memory, and n of them at most n parts in n+1 while the guest takes frames: so who comes
-// then finds room.
+// A queue is a FIFO of frames for one guest. Senders never block. No sender may hold more memory than remains free
+// (Choudhury and Hahne, Dynamic Queue Length Thresholds for Shared-Memory Packet Switches, 1998). One flooding
+// sender thus gets half of the memory. While the guest keeps receiving, n of them get at most n/(n+1) together,
+// which leaves room for a new sender.
 type queue struct {
 	mu      sync.Mutex
-	filled  sync.Cond // of mu; for take
+	filled  sync.Cond // wakes take; its lock is mu
 	frames  [queueFrames]*frame
 	head, n int
 	free    int // bytes
@@ -60,8 +61,7 @@ func newQueue() *queue {
 	return q
 }
 
-// put appends the frame of head and payload, which are borrowed for the call, and says
-// whether there was room.
+// put queues a copy of head and payload as one frame, and reports whether there was room.
 func (q *queue) put(head *[headLen]byte, payload []byte, from *share) bool {
 	f := newFrame(headLen + len(payload))
 	f.buf = append(append(f.buf, head[:]...), payload...)
@@ -83,9 +83,8 @@ func (q *queue) put(head *[headLen]byte, payload []byte, from *share) bool {
 	return true
 }
 
-// take waits for frames and moves as many as there are and dst has room for. They keep
-// their place in the queue's memory until they are given back. It returns none once the
-// queue is closed.
+// take waits for frames, and moves up to cap(dst) of them into dst. Their memory stays charged to the queue until
+// release is called. take returns no frames once the queue is closed.
 func (q *queue) take(dst []*frame) []*frame {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -104,8 +103,8 @@ func (q *queue) take(dst []*frame) []*frame {
 	return dst
 }
 
-// giveBack frees frames of take.
-func (q *queue) giveBack(frames []*frame) {
+// release frees frames that take returned.
+func (q *queue) release(frames []*frame) {
 	q.mu.Lock()
 	for _, f := range frames {
 		f.from.held -= cap(f.buf)
@@ -118,7 +117,7 @@ func (q *queue) giveBack(frames []*frame) {
 	}
 }
 
-// close ends take, and what is still there is dropped.
+// close unblocks take and abandons the queued frames.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

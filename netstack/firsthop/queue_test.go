@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var testHead = headOf(macA, etherIPv4)
+var testHead = etherHeader(macA, etherIPv4)
 
 // One source gets half of the queue, n sources one part in n+1 each of what there is, to the
 // frame.
@@ -35,7 +35,7 @@ func TestQueueBounds(t *testing.T) {
 	if q.free != free {
 		t.Error("frames that are on their way cost nothing")
 	}
-	if q.giveBack(taken); q.free != free+10*smallFrame || first.held != (queueFrames/2-10)*smallFrame {
+	if q.release(taken); q.free != free+10*smallFrame || first.held != (queueFrames/2-10)*smallFrame {
 		t.Errorf("%d bytes free, %d held", q.free, first.held)
 	}
 	q.close()
@@ -84,12 +84,12 @@ func TestQueueProperties(t *testing.T) {
 				}
 				want = want[1:]
 			}
-			q.giveBack(taken)
+			q.release(taken)
 		}
 		for len(want) > 0 {
 			taken := q.take(make([]*frame, 0, 64))
 			want = want[len(taken):]
-			q.giveBack(taken)
+			q.release(taken)
 		}
 		if q.free != queueMemory || q.n != 0 || sources[0].held+sources[1].held+sources[2].held+sources[3].held != 0 {
 			t.Fatalf("%d bytes of %d are back", q.free, queueMemory)

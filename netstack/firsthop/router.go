@@ -23,59 +23,62 @@ import (
 )
 
 const (
-	batch    = 64   // packets a Read returns at most, as of a netstack.Stack
-	maxPorts = 1024 // more guests than a host runs; each may cost queueMemory, and what its link reads into
-	maxNames = 4096 // whose counters and lease are kept while they are unplugged
-	minMTU   = 576  // bytes, that each host takes (RFC 791 section 3.1)
-	minMTU6  = 1280 // bytes, RFC 8200 section 5
+	batch    = 64   // the most packets per Read, as in netstack.Stack
+	maxPorts = 1024 // more guests than a host runs; each can cost queueMemory plus its read buffers
+	maxNames = 4096 // the most port names whose counters and lease are remembered
+	minMTU   = 576  // the size in bytes that every IPv4 host accepts (RFC 791 section 3.1)
+	minMTU6  = 1280 // the minimum IPv6 MTU (RFC 8200 section 5)
 
-	outsideErrors = 1000 // ICMP errors a second, and at once, to what writes to the Router
-	outsideQueue  = 64   // answers to it that wait for a Read; more are dropped, as asking again is cheap
+	// outsideErrors is the rate per second and the burst size of ICMP errors about packets passed to Write.
+	outsideErrors = 1000
+	// outsideQueue limits the replies to such packets that wait for Read. Further replies are dropped, since the
+	// sender can cheaply retry.
+	outsideQueue = 64
 )
 
-// A Router joins guests to a gateway: an engine.Port whose packets are theirs. Its methods
-// may be called at the same time, except that one goroutine at a time reads.
+// A Router connects guests to a gateway. It implements engine.Port. Its methods are safe for concurrent use,
+// except that only one goroutine may call Read at a time.
 type Router struct {
-	prefix4, prefix6 netip.Prefix // with the router's own address; not valid without
+	prefix4, prefix6 netip.Prefix // the router's address and the subnet length; invalid if the family is unused
 	mtu              int
 	between          bool
 	log              *slog.Logger
-	dns              *relay // nil without
+	dns              *relay // nil if DNS is off
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 	all    sync.WaitGroup
 
-	table   atomic.Pointer[bart.Table[*target]] // replaced as a whole, under mu
-	handoff chan *port                          // ports with packets to be read, each at most once
-	answers chan []byte                         // of the router, to be read
-	errors  *rate.Limiter                       // of ICMP among answers
-	reading reading
+	table   atomic.Pointer[bart.Table[*target]] // copy-on-write; replaced under mu
+	handoff chan *port                          // ports with a batch waiting for Read, each at most once
+	answers chan []byte                         // the router's replies to packets from Write, waiting for Read
+	errors  *rate.Limiter                       // limits the ICMP errors among those replies
+	reading readCursor
 
-	mu      sync.Mutex // guards what follows, and all of a port that says so
+	mu      sync.Mutex // guards the fields below and the address fields of every port
 	closed  bool
 	ports   map[string]*port
 	macs    map[[6]byte]*port
 	names   map[string]*record
-	leased  map[netip.Addr]*record // what unplugged ports had
+	leased  map[netip.Addr]*record // the last leases of unplugged ports
 	unplugs uint64
 }
 
-// reading is what a Read has begun and the next one goes on with.
-type reading struct {
+// A readCursor marks the position in a port's batch at which the next Read continues.
+type readCursor struct {
 	port *port
-	next int // of its batch
+	next int // index into port.batch
 }
 
-// A record is what is kept of a name.
+// A record holds the state of a port name that survives unplugging.
 type record struct {
 	name      string
 	count     counters
-	lease     netip.Addr // the last one
-	unplugged uint64     // a number that grows with each; 0 while it is plugged in
+	lease     netip.Addr // the address that was leased when the port was last unplugged
+	unplugged uint64     // the sequence number of the last Unplug, or 0 while the port is plugged in
 }
 
-// New returns a Router without ports. Close ends it.
+// New returns a Router without ports. The caller must close it.
 func New(cfg Config) (*Router, error) {
 	r := &Router{
 		mtu: cfg.MTU, between: cfg.Between, log: cfg.Log,
@@ -110,7 +113,7 @@ func New(cfg Config) (*Router, error) {
 	return r, nil
 }
 
-// setAddresses takes the router's own addresses, if they are usable.
+// setAddresses validates and stores the router's own addresses.
 func (r *Router) setAddresses(addresses []netip.Prefix) error {
 	if len(addresses) == 0 {
 		return fmt.Errorf("guest router: %w: specify an address with a prefix length, such as 10.1.0.1/24", ErrAddress)
@@ -125,7 +128,7 @@ func (r *Router) setAddresses(addresses []netip.Prefix) error {
 			return fmt.Errorf("guest router: %s: %w: specify a unicast address with a prefix length, such as 10.1.0.1/24", p, ErrAddress)
 		case own.IsValid():
 			return fmt.Errorf("guest router: %s and %s: %w: specify at most one address per family", p, *own, ErrAddress)
-		case a.Is4() && p.Bits() < 31 && (a == p.Masked().Addr() || a == lastOf(p)):
+		case a.Is4() && p.Bits() < 31 && (a == p.Masked().Addr() || a == lastAddr(p)):
 			return fmt.Errorf("guest router: %s: %w: it is the network or broadcast address", p, ErrAddress)
 		}
 		*own = p
@@ -133,8 +136,8 @@ func (r *Router) setAddresses(addresses []netip.Prefix) error {
 	return nil
 }
 
-// Plug adds a port, whose name none has: what comes from l is the guest's. The Router
-// owns l and closes it, at once where Plug fails.
+// Plug adds a port for the guest on link l. The name must be unused. The Router takes ownership of l, and closes
+// it immediately if Plug fails.
 func (r *Router) Plug(name string, l link.Link, cfg PortConfig) error {
 	r.mu.Lock()
 	p, err := r.plug(name, l, cfg)
@@ -142,14 +145,15 @@ func (r *Router) Plug(name string, l link.Link, cfg PortConfig) error {
 		r.mu.Unlock()
 		return errors.Join(fmt.Errorf("port %q: %w", name, err), l.Close())
 	}
-	p.working.Go(p.receive) // before somebody can unplug it, and wait for them
+	// Start the goroutines under mu, so that a concurrent Unplug is sure to wait for them.
+	p.working.Go(p.receive)
 	p.working.Go(p.send)
 	r.mu.Unlock()
-	p.tell()
+	p.advertiseUnsolicited()
 	return nil
 }
 
-// plug makes the port, which does nothing yet. It is called under mu.
+// plug creates and registers a port without starting its goroutines. The caller must hold r.mu.
 func (r *Router) plug(name string, l link.Link, cfg PortConfig) (*port, error) {
 	switch {
 	case r.closed:
@@ -181,8 +185,8 @@ func (r *Router) plug(name string, l link.Link, cfg PortConfig) (*port, error) {
 	return p, nil
 }
 
-// recordOf returns what is kept of a name that is plugged in. What has been unplugged for
-// the longest is forgotten for a new one. It is called under mu.
+// recordOf returns the record for a port that is being plugged in, and creates it if necessary. If the table is
+// full, it evicts the name that has been unplugged the longest. The caller must hold r.mu.
 func (r *Router) recordOf(name string) *record {
 	if old := r.names[name]; old != nil {
 		delete(r.leased, old.lease)
@@ -199,11 +203,11 @@ func (r *Router) recordOf(name string) *record {
 	return rec
 }
 
-// compareUnplugged puts what has been unplugged for the longest first, and what is plugged
-// in last. Of those there are less than maxNames.
+// compareUnplugged orders records by the time of unplugging, oldest first, with plugged-in ports last. Fewer than
+// maxNames ports can be plugged in, so the first record of a full table is always safe to evict.
 func compareUnplugged(a, b *record) int {
 	switch {
-	case a.unplugged-1 < b.unplugged-1: // 0, plugged in, is the greatest
+	case a.unplugged-1 < b.unplugged-1: // Subtracting 1 wraps 0 (plugged in) around to the largest value.
 		return -1
 	case a.unplugged-1 > b.unplugged-1:
 		return 1
@@ -211,8 +215,7 @@ func compareUnplugged(a, b *record) int {
 	return 0
 }
 
-// Unplug takes a port out and closes its link. A Read that begins after it returns none of
-// its guest's packets.
+// Unplug removes a port and closes its link. A Read that starts afterwards returns no packets from that port.
 func (r *Router) Unplug(name string) error {
 	r.mu.Lock()
 	p := r.ports[name]
@@ -221,7 +224,7 @@ func (r *Router) Unplug(name string) error {
 		return fmt.Errorf("port %q: %w", name, ErrUnknown)
 	}
 	delete(r.ports, name)
-	p.out = true
+	p.unplugged = true
 	if p.known {
 		delete(r.macs, p.mac)
 	}
@@ -240,7 +243,7 @@ func (r *Router) Unplug(name string) error {
 	return p.close()
 }
 
-// Ports tells of all ports, sorted by name.
+// Ports returns the status of all ports, sorted by name.
 func (r *Router) Ports() []PortStatus {
 	var all []PortStatus
 	for _, p := range r.plugged() {
@@ -256,7 +259,7 @@ func (r *Router) plugged() []*port {
 	return slices.SortedFunc(maps.Values(r.ports), func(a, b *port) int { return strings.Compare(a.name, b.name) })
 }
 
-// Name returns the name of the port whose guest has an address.
+// Name returns the name of the port whose guest owns address a.
 func (r *Router) Name(a netip.Addr) (string, bool) {
 	if to, _ := r.table.Load().Lookup(a.Unmap()); to != nil && to.kind == toGuest {
 		return to.port.name, true
@@ -267,7 +270,7 @@ func (r *Router) Name(a netip.Addr) (string, bool) {
 // BatchSize is the greatest number of packets that Read returns.
 func (r *Router) BatchSize() int { return batch }
 
-// Close ends the Router: its ports, their links, and Read.
+// Close removes all ports, closes their links and unblocks Read.
 func (r *Router) Close() error {
 	r.mu.Lock()
 	r.closed = true

@@ -9,11 +9,11 @@ import (
 	"sheaf/netstack/link"
 )
 
-// A Router cannot be had in the slim build.
-type Router struct{ wholeRouter }
+// Router is a placeholder, because the slim build does not support virtual machines.
+type Router struct{ routerMethods }
 
-// wholeRouter is what callers ask of a Router where there is one.
-type wholeRouter interface {
+// routerMethods gives the placeholder the methods of the real Router, so that callers compile.
+type routerMethods interface {
 	BatchSize() int
 	Read(bufs [][]byte, sizes []int) (int, error)
 	Write(packets [][]byte) error

@@ -13,22 +13,23 @@ import (
 	"github.com/gaissmai/bart"
 )
 
-// Whose an address is, and who may have it.
+// This file tracks which guest owns each address, and assigns addresses to guests.
 
-// maxClaims is how many IPv6 addresses a guest may have by claiming them. A host that
-// makes temporary addresses (RFC 8981) has one a day, each valid for a week, beside a
-// stable one: 9 with the one that overlaps.
+// maxClaims limits the IPv6 addresses that a guest may claim. A further claim evicts the oldest. A host with
+// temporary addresses (RFC 8981) creates one a day and keeps each for a week. With one overlap and its stable
+// address, it needs 9.
 const maxClaims = 16
 
-// maxDeclined is how many addresses are kept from a port as its guest has found them in
-// use. Nobody but the guest can use them there, so that others may have them.
+// maxDeclined limits how many addresses a port remembers from DHCPDECLINE messages. They are not offered to that
+// port again. Other ports may still get them, because the conflict can only be inside the guest, which is alone on
+// its link.
 const maxDeclined = 8
 
-// A target is where packets to an address go. An address without one is elsewhere: such
-// packets leave by Read.
+// A target is the routing table's entry for a destination address. Packets to an address without an entry leave
+// through Read.
 type target struct {
 	kind kind
-	port *port // of toGuest
+	port *port // set if kind is toGuest
 }
 
 type kind uint8
@@ -37,11 +38,11 @@ const (
 	toGuest kind = iota
 	toRouter
 	toGroup // broadcast and multicast
-	toNone  // what stays where it is, such as link-local addresses, or is no address of a host
+	toNone  // unroutable addresses, such as link-local and reserved ones
 )
 
-// special are the prefixes whose packets never leave a link (RFC 6890), and that of
-// IPv4-mapped addresses (RFC 4291 section 2.5.5.2), which are for no wire.
+// specials lists the prefixes that are never forwarded (RFC 6890), and IPv4-mapped addresses, which must not
+// appear in packets (RFC 4291 section 2.5.5.2).
 var specials = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("169.254.0.0/16"), netip.MustParsePrefix("240.0.0.0/4"),
 	netip.MustParsePrefix("::/127"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("::ffff:0:0/96"),
@@ -55,8 +56,8 @@ func special(a netip.Addr) bool {
 	return slices.ContainsFunc(specials, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// lastOf returns the last address of an IPv4 prefix.
-func lastOf(p netip.Prefix) netip.Addr {
+// lastAddr returns the last address of an IPv4 prefix.
+func lastAddr(p netip.Prefix) netip.Addr {
 	first := p.Masked().Addr().As4()
 	last := binary.BigEndian.Uint32(first[:]) | uint32(uint64(1)<<(32-p.Bits())-1)
 	return addr4(last)
@@ -66,9 +67,9 @@ func addr4(n uint32) netip.Addr {
 	return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, n)))
 }
 
-func whole(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
-// fixedTargets returns a table without guests.
+// fixedTargets returns the initial routing table, which has no guests.
 func (r *Router) fixedTargets() *bart.Table[*target] {
 	t := &bart.Table[*target]{}
 	router, group, none := &target{kind: toRouter}, &target{kind: toGroup}, &target{kind: toNone}
@@ -79,29 +80,29 @@ func (r *Router) fixedTargets() *bart.Table[*target] {
 		t.Insert(p, group)
 	}
 	if p := r.prefix4; p.IsValid() {
-		if p.Bits() < 31 { // RFC 3021
-			t.Insert(whole(p.Masked().Addr()), group) // RFC 1122 section 3.3.6: as broadcast was written once
-			t.Insert(whole(lastOf(p)), group)
+		if p.Bits() < 31 { // A /31 has no broadcast address (RFC 3021).
+			t.Insert(hostPrefix(p.Masked().Addr()), group) // the obsolete form of broadcast (RFC 1122 section 3.3.6)
+			t.Insert(hostPrefix(lastAddr(p)), group)
 		}
-		t.Insert(whole(p.Addr()), router)
+		t.Insert(hostPrefix(p.Addr()), router)
 	}
 	if p := r.prefix6; p.IsValid() {
-		if p.Bits() < 127 { // RFC 6164 section 5.1
-			t.Insert(whole(p.Masked().Addr()), router) // subnet-router anycast, RFC 4291 section 2.6.1
+		if p.Bits() < 127 { // A /127 has no anycast address (RFC 6164 section 5.1).
+			t.Insert(hostPrefix(p.Masked().Addr()), router) // subnet-router anycast, RFC 4291 section 2.6.1
 		}
-		t.Insert(whole(p.Addr()), router)
-		t.Insert(whole(routerLocal), router)
+		t.Insert(hostPrefix(p.Addr()), router)
+		t.Insert(hostPrefix(routerLocal), router)
 	}
 	return t
 }
 
-// lookup returns the target of an address, nil of one elsewhere.
+// lookup returns the routing table's entry for a, or nil if there is none.
 func (r *Router) lookup(a netip.Addr) *target {
 	to, _ := r.table.Load().Lookup(a)
 	return to
 }
 
-// holder returns the port whose guest has an address, nil of another.
+// holder returns the port whose guest owns a, or nil.
 func (r *Router) holder(a netip.Addr) *port {
 	if to := r.lookup(a); to != nil {
 		return to.port
@@ -114,14 +115,14 @@ func (r *Router) inPrefix(a netip.Addr) bool {
 	return r.prefix4.IsValid() && r.prefix4.Contains(a) || r.prefix6.IsValid() && r.prefix6.Contains(a)
 }
 
-// assign and release are called under mu.
+// assign routes a to port p, and release removes that route. Their callers must hold r.mu.
 func (r *Router) assign(a netip.Addr, p *port) {
-	r.table.Store(r.table.Load().InsertPersist(whole(a), &p.target))
+	r.table.Store(r.table.Load().InsertPersist(hostPrefix(a), &p.target))
 }
 
-func (r *Router) release(a netip.Addr) { r.table.Store(r.table.Load().DeletePersist(whole(a))) }
+func (r *Router) release(a netip.Addr) { r.table.Store(r.table.Load().DeletePersist(hostPrefix(a))) }
 
-// checkPort says what is wrong with the configuration of a port. It is called under mu.
+// checkPort validates the configuration of a new port. The caller must hold r.mu.
 func (r *Router) checkPort(cfg PortConfig) error {
 	if cfg.MAC != nil {
 		if err := r.checkMAC(cfg.MAC); err != nil {
@@ -152,18 +153,18 @@ func (r *Router) checkMAC(mac net.HardwareAddr) error {
 	return nil
 }
 
-// hostMAC reports whether a guest can have a MAC address: no group, not nothing, and not
-// the router's.
+// hostMAC reports whether a guest may use mac, which must not be multicast, zero or the router's address.
 func hostMAC(mac [6]byte) bool { return mac[0]&1 == 0 && mac != [6]byte{} && mac != routerMAC }
 
-// learn takes the MAC address of a first frame as the guest's, if it may be.
+// learn makes mac the guest's MAC address and reports success. It fails if the guest already has one, or if mac is
+// invalid or belongs to another port.
 func (p *port) learn(mac [6]byte) bool {
 	if !hostMAC(mac) || p.identity.Load().known {
 		return false
 	}
 	p.router.mu.Lock()
 	defer p.router.mu.Unlock()
-	if p.router.macs[mac] != nil || p.out {
+	if p.router.macs[mac] != nil || p.unplugged {
 		return false
 	}
 	p.setMAC(mac)
@@ -171,8 +172,8 @@ func (p *port) learn(mac [6]byte) bool {
 	return true
 }
 
-// setMAC says what MAC address the guest has, and gives it the IPv6 address that follows
-// from it (RFC 4862 section 5.5.3). It is called under the Router's mu.
+// setMAC records the guest's MAC address. If the guest uses SLAAC, it also reserves the IPv6 address derived from
+// mac (RFC 4862 section 5.5.3). The caller must hold Router.mu.
 func (p *port) setMAC(mac [6]byte) {
 	p.mac, p.known = mac, true
 	p.router.macs[mac] = p
@@ -186,29 +187,27 @@ func (p *port) setMAC(mac [6]byte) {
 	}
 }
 
-// autoconfigured returns the address that a host with a MAC address makes in a prefix of
-// 64 bits: RFC 4291 appendix A.
+// autoconfigured returns the modified EUI-64 address for mac in the /64 prefix p (RFC 4291 appendix A).
 func autoconfigured(p netip.Prefix, mac [6]byte) netip.Addr {
 	a := p.Masked().Addr().As16()
 	copy(a[8:], []byte{mac[0] ^ 2, mac[1], mac[2], 0xff, 0xfe, mac[3], mac[4], mac[5]})
 	return netip.AddrFrom16(a)
 }
 
-// claims6 reports whether the guest may claim IPv6 addresses: it has none by
-// configuration, and hosts can make some in the prefix, whose identifiers have 64 bits.
+// claims6 reports whether the guest may choose its own IPv6 addresses. That requires a /64 prefix, as SLAAC does,
+// and no configured IPv6 address.
 func (p *port) claims6() bool {
 	return p.router.prefix6.IsValid() && p.router.prefix6.Bits() == 64 && !slices.ContainsFunc(p.configured, netip.Addr.Is6)
 }
 
-// leases reports whether the guest's IPv4 address is leased: it has none by configuration.
+// leases reports whether the guest leases its IPv4 address, which it does if none is configured.
 func (p *port) leases() bool {
 	return p.router.prefix4.IsValid() && !slices.ContainsFunc(p.configured, netip.Addr.Is4)
 }
 
-// adopt makes an address the guest's that it sends from, and says whether it is now. An
-// IPv6 address that nobody has is whose who claims it first (RFC 6620), and an IPv4
-// address that nobody has is that of a guest without a lease: it knows it from one of a
-// gateway that was restarted, which keeps none.
+// adopt tries to assign an unowned address to the guest that has started to use it, and reports success. A free
+// IPv6 address goes to the first guest that claims it (RFC 6620). A free IPv4 address becomes the lease of a guest
+// that has none. This restores leases after a gateway restart, since the gateway does not store them.
 func (p *port) adopt(a netip.Addr) bool {
 	r := p.router
 	if !r.inPrefix(a) || r.lookup(a) != nil {
@@ -217,12 +216,12 @@ func (p *port) adopt(a netip.Addr) bool {
 	if a.Is4() {
 		return p.leases() && !p.identity.Load().leased && p.renew(a) == a
 	}
-	if !p.claims6() || !p.claiming.Allow() {
+	if !p.claims6() || !p.claimLimit.Allow() {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.out || r.lookup(a) != nil {
+	if p.unplugged || r.lookup(a) != nil {
 		return false
 	}
 	if len(p.claims) == maxClaims {
@@ -235,8 +234,8 @@ func (p *port) adopt(a netip.Addr) bool {
 	return true
 }
 
-// withdraw takes an address that was not configured from a guest, as another port is to
-// have it. It is called under the Router's mu.
+// withdraw takes a leased or claimed address away from the guest, because another port is configured with it. The
+// caller must hold Router.mu.
 func (p *port) withdraw(a netip.Addr) {
 	p.router.log.Warn("guest address reassigned to the port that has it configured", "port", p.name, "address", a)
 	switch {
@@ -250,9 +249,9 @@ func (p *port) withdraw(a netip.Addr) {
 	p.publish()
 }
 
-// offered returns the guest's IPv4 address, configured or leased; not valid if it has none.
+// offered returns the guest's configured or leased IPv4 address, or the zero Addr if it has none.
 func (p *port) offered() netip.Addr {
-	for _, a := range p.identity.Load().addresses { // configured ones first
+	for _, a := range p.identity.Load().addresses { // Configured addresses come first.
 		if a.Is4() {
 			return a
 		}
@@ -260,13 +259,13 @@ func (p *port) offered() netip.Addr {
 	return netip.Addr{}
 }
 
-// renew returns the guest's IPv4 address, which is a new one where it had none: that which
-// it wants, if it can be had. It is not valid where none is left.
+// renew returns the guest's IPv4 address. If the guest has none, renew leases one, and prefers wanted where
+// possible. It returns the zero Addr if no address is available.
 func (p *port) renew(wanted netip.Addr) netip.Addr {
 	r := p.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if a := p.offered(); a.IsValid() || p.out || !p.leases() {
+	if a := p.offered(); a.IsValid() || p.unplugged || !p.leases() {
 		return a
 	}
 	a := r.choose(p, wanted)
@@ -283,13 +282,13 @@ func (p *port) renew(wanted netip.Addr) netip.Addr {
 	return a
 }
 
-// giveUp takes back the guest's lease, if that is what a is, and keeps it from the guest
-// where it declined it.
-func (p *port) giveUp(a netip.Addr, declined bool) {
+// releaseLease ends the guest's lease if a is the leased address. A declined address is not offered to this guest
+// again.
+func (p *port) releaseLease(a netip.Addr, declined bool) {
 	r := p.router
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.lease != a || !a.IsValid() || p.out {
+	if p.lease != a || !a.IsValid() || p.unplugged {
 		return
 	}
 	p.lease, p.record.lease = netip.Addr{}, netip.Addr{}
@@ -303,9 +302,9 @@ func (p *port) giveUp(a netip.Addr, declined bool) {
 	p.publish()
 }
 
-// choose returns an IPv4 address for a lease: the last one of the port's name, or what the
-// guest wants, or one that follows from the name, so that ports have the same ones after a
-// restart, mostly. What unplugged ports had is taken last. It is called under mu.
+// choose picks a free IPv4 address for a lease. It prefers the previous lease of the port's name, and then the
+// address that the guest asked for. Otherwise it searches from a hash of the name, so that most ports get the same
+// address after a restart. Former leases of unplugged ports are the last resort. The caller must hold r.mu.
 func (r *Router) choose(p *port, wanted netip.Addr) netip.Addr {
 	free := func(a netip.Addr) bool {
 		return r.prefix4.Contains(a) && r.lookup(a) == nil && !slices.Contains(p.declined, a)

@@ -12,30 +12,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// running is the process's governor, or nil: there is one runtime.
+// running is the active governor, or nil. It is global because a process has only one runtime.
 var running atomic.Pointer[governor]
 
 type governor struct {
-	used    func() time.Duration // processor time so far
-	threads func(one bool)       // has goroutines run on one, or on all
+	used    func() time.Duration // returns the process's total CPU time
+	threads func(one bool)       // switches the runtime between one thread and all cores
 	since   time.Time
-	due     atomic.Int64 // the next sample, from since
+	due     atomic.Int64 // when the next sample is due, in nanoseconds after since
 	light   atomic.Bool
 
-	mu   sync.Mutex // of load and idle
+	mu   sync.Mutex // guards load and idle
 	load load
-	idle *time.Timer // a pause after the last sample; sysmon sleeps no longer than until a timer
+	// idle ends the light state when samples stop. It also limits how long sysmon sleeps, since sysmon wakes for
+	// timers.
+	idle *time.Timer
 
-	applying sync.Mutex // of threads
+	applying sync.Mutex // serialises calls to threads
 }
 
-// Start governs the process, whose GOMAXPROCS it owns, until stop is called. It is for a
-// main package, and not to be called again before stop.
-func Start() (stop func()) { return start(processorTime, setThreads) }
+// Start takes control of the process's GOMAXPROCS until stop is called. Only a main package should call it, and
+// not again before stop.
+func Start() (stop func()) { return start(cpuTime, setThreads) }
 
 func start(used func() time.Duration, threads func(one bool)) (stop func()) {
 	g := &governor{used: used, threads: threads, since: time.Now(), load: load{used: used()}}
-	g.idle = time.AfterFunc(pause, func() { g.set(false) })
+	g.idle = time.AfterFunc(idleAfter, func() { g.set(false) })
 	running.Store(g)
 	return func() {
 		running.Store(nil)
@@ -44,9 +46,9 @@ func start(used func() time.Duration, threads func(one bool)) (stop func()) {
 	}
 }
 
-func processorTime() time.Duration {
+func cpuTime() time.Duration {
 	var t unix.Timespec
-	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_PROCESS_CPUTIME_ID, uintptr(unsafe.Pointer(&t)), 0) // every Linux has this clock
+	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_PROCESS_CPUTIME_ID, uintptr(unsafe.Pointer(&t)), 0) // Every Linux has this clock.
 	return time.Duration(t.Nano())
 }
 
@@ -64,7 +66,7 @@ func Light() bool {
 	return g != nil && g.light.Load()
 }
 
-// sample looks at the load, if that is due.
+// sample measures the load and updates the state, if a sample is due.
 func (g *governor) sample() {
 	now := time.Since(g.since)
 	if int64(now) < g.due.Load() || !g.mu.TryLock() {
@@ -75,13 +77,13 @@ func (g *governor) sample() {
 	light := g.load.sample(now, g.used())
 	g.set(light)
 	if light {
-		g.idle.Reset(pause)
+		g.idle.Reset(idleAfter)
 	}
 }
 
 func (g *governor) set(light bool) {
 	if g.light.Swap(light) != light {
-		go g.apply() // it waits for a garbage collection to end, which no packet is to
+		go g.apply() // Changing GOMAXPROCS waits for a running garbage collection, which must not delay a packet.
 	}
 }
 
@@ -91,15 +93,16 @@ func (g *governor) apply() {
 	g.threads(Light())
 }
 
-// Syscall makes a system call with the arguments of read(2), write(2), recvmsg(2) or
-// sendmsg(2) on a descriptor that does not block. What p points to is borrowed for the
-// call. The errno is 0 for success, and never EINTR.
+// Syscall calls read(2), write(2), recvmsg(2) or sendmsg(2) on a non-blocking descriptor. It borrows the memory at
+// p for the call. errno is 0 on success, and is never EINTR.
 func Syscall(trap, fd uintptr, p unsafe.Pointer, arg int) (n int, errno unix.Errno) {
 	raw := false
 	if g := running.Load(); g != nil {
 		was := g.light.Load()
 		g.sample()
-		raw = was && g.light.Load() // a change either way wakes sysmon: to preempt, or to see the timer
+		// After a change of state, make an ordinary call to wake sysmon. It must either resume preemption or
+		// notice the idle timer.
+		raw = was && g.light.Load()
 	}
 	for {
 		var r uintptr

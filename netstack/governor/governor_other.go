@@ -2,5 +2,5 @@
 
 package governor
 
-// Start leaves the runtime as it is.
+// Start does nothing on this operating system.
 func Start() (stop func()) { return func() {} }

@@ -27,8 +27,8 @@ func TestLoad(t *testing.T) {
 		{"more than a burst", 1, step, fair + 1, false},
 		{"nearly made up for", 1, share * burst, 0, false},
 		{"made up for", 1, step, 0, true},
-		{"gaps short of a pause", 3, pause - 1, 0, true},
-		{"lone messages", 2 * steady, pause, 0, false},
+		{"gaps short of a pause", 3, idleAfter - 1, 0, true},
+		{"lone messages", 2 * steady, idleAfter, 0, false},
 		{"two cores for a minute", 2000, step, 2 * step, false},
 		{"remembered", int(maxAhead/fair) - 1, step, 0, false},
 		{"forgotten", 1, step, 0, true},
@@ -77,7 +77,7 @@ func TestStates(t *testing.T) {
 		want("at first", false, 0)
 		p.carry(time.Second, 100*time.Microsecond)
 		want("messages", true, 1)
-		time.Sleep(pause)
+		time.Sleep(idleAfter)
 		want("idle", false, 2)
 		time.Sleep(time.Hour)
 		if got := p.samples.Load(); got != 1+int64(time.Second/sampleEvery) {
@@ -125,8 +125,8 @@ func TestHost(t *testing.T) {
 	setThreads(true)
 	one := runtime.GOMAXPROCS(0)
 	Start()()
-	if got := runtime.GOMAXPROCS(0); one != 1 || got != all || processorTime() <= 0 {
-		t.Errorf("%d threads, then %d of %d; %v of a processor", one, got, all, processorTime())
+	if got := runtime.GOMAXPROCS(0); one != 1 || got != all || cpuTime() <= 0 {
+		t.Errorf("%d threads, then %d of %d; %v of a processor", one, got, all, cpuTime())
 	}
 }
 
@@ -138,12 +138,12 @@ func TestModerator(t *testing.T) {
 		apart          time.Duration
 		held           int
 	}{
-		{"a message behind an acknowledgement", 0, denseReads, 1, 0, 0},
-		{"a burst", 0, 10, 1, dense, 10 - denseReads},
-		{"thinner", 0, 10, 1, dense + 1, 0},
-		{"a burst that has gathered", 0, 10, 3, 3 * dense, 10 - denseReads},
+		{"a message behind an acknowledgement", 0, burstReads, 1, 0, 0},
+		{"a burst", 0, 10, 1, burstGap, 10 - burstReads},
+		{"thinner", 0, 10, 1, burstGap + 1, 0},
+		{"a burst that has gathered", 0, 10, 3, 3 * burstGap, 10 - burstReads},
 		{"each packet waits for the last one's answer", 0, 10, 1, holdOff, 0},
-		{"a heavy load", time.Millisecond, 10, 1, dense, 0},
+		{"a heavy load", time.Millisecond, 10, 1, burstGap, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var p process

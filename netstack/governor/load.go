@@ -5,33 +5,33 @@ package governor
 import "time"
 
 const (
-	// sampleEvery is the least time between samples, of which each is a system call.
+	// sampleEvery is the minimum interval between samples, each of which costs a system call.
 	sampleEvery = 10 * time.Millisecond
-	// pause is after how long without a packet the process is idle.
-	pause = 250 * time.Millisecond
-	// steady is how many samples without a pause make a load: a change of state stops the
-	// world, and is not to come with each lone message.
+	// idleAfter is how long the process must go without a packet to count as idle.
+	idleAfter = 250 * time.Millisecond
+	// steady is how many samples without an idle gap are needed before the load can count as light. Changing state
+	// stops the world, so a lone message must not trigger it.
 	steady = 6
-	// share is the part of a core that a light load takes at most: a third.
+	// A light load uses at most 1/share of a core.
 	share = 3
-	// burst is how far a light load may be ahead of its share. A message to 1,000 subscribers
-	// is within it; a file transfer has all cores after some 20 ms.
+	// burst is how much CPU time a light load may use beyond its share. It covers a message to 1,000 subscribers,
+	// while a file transfer gets all cores after about 20 ms.
 	burst = 10 * time.Millisecond
-	// maxAhead bounds what is remembered of a heavy load: it is forgotten in 1.5 s of none.
+	// maxAhead caps the recorded excess CPU time, so that a heavy load is forgotten after 1.5 s of idleness.
 	maxAhead = 500 * time.Millisecond
 )
 
-// A load is a leaky bucket of processor time.
+// A load is a leaky bucket of CPU time.
 type load struct {
-	at, used time.Duration // of the last sample
-	ahead    time.Duration // of its share
-	samples  int           // since the last pause, up to steady
-	heavy    bool          // ahead has been more than a burst, and not 0 since
+	at, used time.Duration // the elapsed time and the CPU time at the last sample
+	ahead    time.Duration // the bucket's level: CPU time used beyond the share
+	samples  int           // samples since the last idle gap, at most steady
+	heavy    bool          // set when ahead exceeds burst, and cleared when it returns to 0
 }
 
-// sample takes the processor time used until now, and reports whether the load is light.
+// sample records the total CPU time used up to now, and reports whether the load is light.
 func (l *load) sample(now, used time.Duration) bool {
-	if now-l.at >= pause {
+	if now-l.at >= idleAfter {
 		l.samples = 0
 	}
 	l.samples = min(l.samples+1, steady)

@@ -11,43 +11,42 @@ import (
 )
 
 const (
-	// dense is how far the packets of a burst are apart at most, in the mean. A broker's
-	// copies of a message come 10 to 50 us apart, which is about what a wake costs.
-	dense = 100 * time.Microsecond
-	// denseReads is how many such reads in a row are a burst: a message and the
-	// acknowledgement before it are none.
-	denseReads = 2
-	// holdOff is how long packets of a burst gather; the kernel adds up to 50 us.
+	// burstGap is the largest mean interval between the packets of a burst. A broker sends the copies of a message
+	// 10 to 50 us apart, which is about the cost of a wake-up.
+	burstGap = 100 * time.Microsecond
+	// burstReads is how many closely spaced reads in a row make a burst. It is chosen so that an ACK followed by
+	// one message does not count.
+	burstReads = 2
+	// holdOff is how long Gather lets the packets of a burst accumulate. The kernel adds up to 50 us.
 	holdOff = 250 * time.Microsecond
 )
 
-// A Moderator keeps a reader from being woken for each packet of a burst, as interrupt
-// moderation does for a network card. The zero value is ready; it is for one goroutine.
+// A Moderator saves a reader from waking up for each packet of a burst, like interrupt moderation in a network
+// card. The zero value is ready for use. It is not safe for concurrent use.
 type Moderator struct {
 	last  time.Time
-	reads int // dense ones in a row
+	reads int // the number of closely spaced reads in a row
 }
 
-// Got notes a read of n packets.
+// Got records a read of n packets.
 func (m *Moderator) Got(n int) {
 	now := time.Now()
-	if m.reads = min(m.reads+1, denseReads); now.Sub(m.last) > time.Duration(n)*dense {
+	if m.reads = min(m.reads+1, burstReads); now.Sub(m.last) > time.Duration(n)*burstGap {
 		m.reads = 0
 	}
 	m.last = now
 }
 
-// Gather is called when there is nothing to read, before waiting in the runtime's poller.
-// In a burst under a light load it lets the other goroutines do what they have, and then
-// holds the thread for 0.25 ms, and reports so. The poller would wake for each packet,
-// also during a [time.Sleep].
+// Gather should be called when there is nothing to read, before waiting in the runtime's poller. During a burst
+// under light load, it yields to other goroutines, blocks the thread for 0.25 ms and returns true. It avoids
+// [time.Sleep], during which the poller would still wake up for each packet.
 func (m *Moderator) Gather() bool {
-	if m.reads < denseReads || !Light() {
+	if m.reads < burstReads || !Light() {
 		return false
 	}
-	m.reads-- // once for a read
+	m.reads-- // Hold off at most once per read.
 	runtime.Gosched()
 	t := unix.NsecToTimespec(int64(holdOff))
-	_, _, _ = unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&t)), 0, 0) // a signal may cut it short
+	_, _, _ = unix.RawSyscall(unix.SYS_NANOSLEEP, uintptr(unsafe.Pointer(&t)), 0, 0) // A signal may end the sleep early, which is harmless.
 	return true
 }

@@ -14,58 +14,54 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guestSuffix makes of the gateway's path that of the guest's socket, unless another one is
-// named or the guest's first datagram comes from another one.
+// guestSuffix is appended to the gateway's socket path to form the default path of the guest's socket.
 const guestSuffix = ".guest"
 
-// probe is how long the end of a guest may stay unnoticed while nothing is sent to it:
-// each time costs five system calls.
-const probe = time.Second
+// probeInterval is how often Read checks that the guest's socket still exists. Each check costs five system calls.
+const probeInterval = time.Second
 
-// A Dgram is the Link to QEMU's -netdev dgram on unix sockets: each datagram is a frame.
-// The gateway has a socket, QEMU's remote.path, and the guest one of its own, QEMU's
-// local.path. The gateway finds that at Config.Guest, or at Config.Path and ".guest", as
-// soon as it is there, and at any other path by what the guest sends: there a gateway that
-// starts anew cannot reach a guest that is silent. It has to be an absolute path, and the
-// gateway has to be allowed to write to it.
+// A Dgram is a Link to QEMU's -netdev dgram on Unix sockets. Each datagram is one frame.
 //
-// Datagrams have no connection, and a guest that dies says nothing. A guest is there from
-// its first datagram, or from when its socket is found, until nobody has that socket
-// open any more: sending says so at once, and Read looks once in a second. One that
-// started anew at the same path by then is another guest. While a guest is there,
-// datagrams from other sockets are counted as invalid; so are those of sockets without a
-// path, which nothing could be sent to.
+// The gateway owns one socket (QEMU's remote.path) and the guest owns another (local.path). The gateway finds the
+// guest's socket at Config.Guest, by default Config.Path + ".guest", as soon as it exists. It learns any other
+// path from the source of the guest's datagrams, but then a restarted gateway cannot reach the guest until the
+// guest sends. The guest's path must be absolute, and writable by the gateway.
 //
-// The kernel keeps net.unix.max_dgram_qlen datagrams for a socket, 10 unless the host
-// says otherwise, and then the sender waits: QEMU and the gateway wake up for every
-// tenth frame. Higher values help; they are taken over when a socket is made.
+// Datagram sockets do not signal a disconnect. The link is up from the guest's first datagram, or from the
+// discovery of its socket, until no process has that socket open. Write notices this immediately, and Read checks
+// once a second. A new socket at the same path counts as a new guest. While the link is up, datagrams from other
+// sockets are counted as invalid. So are datagrams from sockets without a path, which cannot be answered.
+//
+// The kernel queues net.unix.max_dgram_qlen datagrams per socket, 10 by default, and then blocks the sender. QEMU
+// and the gateway then wake up for every tenth frame. A higher value helps, but applies only to sockets created
+// afterwards.
 type Dgram struct {
-	tally
+	statusTracker
 	config Config
-	conn   *net.UnixConn // at Config.Path; only reads
+	conn   *net.UnixConn // bound to Config.Path, and used only for receiving
 	raw    syscall.RawConn
-	file   os.FileInfo // of Config.Path
-	in     *messages   // Read's own
-	out    *messages   // Write's own
+	file   os.FileInfo // identifies the socket file at Config.Path
+	in     *messages   // used only by Read
+	out    *messages   // used only by Write
 
-	mu     sync.Mutex // guards what follows
-	guest  *corresponding
+	mu     sync.Mutex // guards the fields below
+	guest  *guestSocket
 	closed bool
 }
 
-// A corresponding is a guest's socket, and one of the gateway's that is connected to it.
-// The socket that reads is connected to none: a guest that started anew could not send
-// to it. Being connected costs less for each frame than the path, and EPOLLOUT tells of
-// the guest's room.
-type corresponding struct {
+// A guestSocket is a sending socket that is connected to the guest's socket, together with the identity of the
+// guest's socket file. A connected socket is cheaper per frame than addressing by path, and EPOLLOUT on it shows
+// when the guest has room. The gateway's receiving socket stays unconnected, because a restarted guest could not
+// otherwise send to it.
+type guestSocket struct {
 	path string
 	file os.FileInfo
 	conn *net.UnixConn
 	raw  syscall.RawConn
 }
 
-// OpenDgram makes a Dgram. Config.Dial has to be false: the guest's socket is found by
-// Config.Guest. Errors are those of [Listen].
+// OpenDgram returns a Dgram. Config.Dial must be false, since Config.Guest locates the guest's socket. It returns
+// the same errors as [Listen].
 func OpenDgram(c Config) (*Dgram, error) {
 	if c.Dial {
 		return nil, fmt.Errorf("dgram: %w: this port type cannot dial", ErrPath)
@@ -80,7 +76,7 @@ func OpenDgram(c Config) (*Dgram, error) {
 		return nil, fmt.Errorf("dgram: %w", err)
 	}
 	d := &Dgram{config: c, conn: conn, in: newMessages(unix.SYS_RECVMMSG, batchSize), out: newMessages(unix.SYS_SENDMMSG, batchSize)}
-	_ = conn.SetReadDeadline(time.Now()) // the first Read looks for the guest
+	_ = conn.SetReadDeadline(time.Now()) // Make the first Read probe for the guest.
 	if d.raw, err = conn.SyscallConn(); err == nil {
 		d.file, err = os.Lstat(c.Path)
 	}
@@ -94,7 +90,7 @@ func OpenDgram(c Config) (*Dgram, error) {
 // BatchSize implements Link.
 func (d *Dgram) BatchSize() int { return batchSize }
 
-// Read implements Link. It takes as many datagrams as there are with one system call.
+// Read implements Link. It receives up to BatchSize datagrams with one system call.
 func (d *Dgram) Read(bufs [][]byte, sizes []int) (int, error) {
 	defer d.in.clear()
 	for {
@@ -102,24 +98,25 @@ func (d *Dgram) Read(bufs [][]byte, sizes []int) (int, error) {
 		for _, b := range bufs[:min(len(bufs), batchSize)] {
 			d.in.add(b[:MaxFrame])
 		}
-		n, err := d.in.move(d.raw.Read)
+		n, err := d.in.transfer(d.raw.Read)
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			d.probe()
 		case d.isClosed():
-			return 0, d.ended()
+			return 0, d.closedError()
 		case err != nil:
-			time.Sleep(redial) // the host is out of memory
+			time.Sleep(redial) // The host is probably out of memory.
 		}
-		if n = d.sort(bufs, sizes, n); n > 0 {
+		if n = d.filter(bufs, sizes, n); n > 0 {
 			d.received.Add(uint64(n))
 			return n, nil
 		}
 	}
 }
 
-// sort keeps the guest's frames of n datagrams, and returns how many they are.
-func (d *Dgram) sort(bufs [][]byte, sizes []int, n int) (kept int) {
+// filter moves the guest's valid frames among the first n datagrams to the start of bufs, and returns their
+// number.
+func (d *Dgram) filter(bufs [][]byte, sizes []int, n int) (kept int) {
 	for i := range n {
 		size, whole := d.in.size(i)
 		if !whole || size < MinFrame || !d.isGuest(d.in.name(i)) {
@@ -135,7 +132,7 @@ func (d *Dgram) sort(bufs [][]byte, sizes []int, n int) (kept int) {
 	return kept
 }
 
-// isGuest says whether the socket at path is the guest's, which it may become by that.
+// isGuest reports whether path is the guest's socket. If there is no live guest, it adopts path as the new one.
 func (d *Dgram) isGuest(path []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -148,14 +145,14 @@ func (d *Dgram) isGuest(path []byte) bool {
 	if d.guest != nil && !d.guest.gone() {
 		return false
 	}
-	return d.greet(string(path))
+	return d.attach(string(path))
 }
 
-// greet makes the socket at path the guest's, and returns false if it cannot be reached.
-// d.mu is held.
-func (d *Dgram) greet(path string) bool {
-	d.lose()
-	guest, err := correspond(path)
+// attach replaces the current guest with the socket at path. It returns false if that socket is unreachable. The
+// caller must hold d.mu.
+func (d *Dgram) attach(path string) bool {
+	d.detach()
+	guest, err := dialGuest(path)
 	if err != nil {
 		if !isGone(err) {
 			d.down(fmt.Sprintf("the guest's socket: %v", err))
@@ -167,8 +164,8 @@ func (d *Dgram) greet(path string) bool {
 	return true
 }
 
-// lose forgets the guest, if there is one. d.mu is held.
-func (d *Dgram) lose() {
+// detach disconnects the current guest, if any. The caller must hold d.mu.
+func (d *Dgram) detach() {
 	if d.guest == nil {
 		return
 	}
@@ -177,32 +174,33 @@ func (d *Dgram) lose() {
 	d.down("")
 }
 
-// probe looks whether the guest's socket is still the one that it was.
+// probe looks for a guest if there is none, or checks that the current guest's socket is still alive. It also
+// schedules the next probe.
 func (d *Dgram) probe() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return
 	}
-	_ = d.conn.SetReadDeadline(time.Now().Add(probe))
+	_ = d.conn.SetReadDeadline(time.Now().Add(probeInterval))
 	if d.guest == nil {
 		if d.config.Guest != "" {
-			d.greet(d.config.Guest)
+			d.attach(d.config.Guest)
 		}
 		return
 	}
 	if d.guest.gone() {
-		d.greet(d.guest.path)
+		d.attach(d.guest.path)
 	}
 }
 
-// correspond returns the socket at path, if somebody has it open.
-func correspond(path string) (*corresponding, error) {
+// dialGuest connects to the socket at path. It fails if no process has that socket open.
+func dialGuest(path string) (*guestSocket, error) {
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		return nil, err
 	}
-	c := &corresponding{path: path, conn: conn}
+	c := &guestSocket{path: path, conn: conn}
 	if c.raw, err = conn.SyscallConn(); err == nil {
 		c.file, err = os.Stat(path)
 	}
@@ -213,19 +211,19 @@ func correspond(path string) (*corresponding, error) {
 	return c, nil
 }
 
-// gone says whether nobody has the socket open any more, or another is at its path. The
-// number of a file that was removed may be the next one's, at another time.
-func (c *corresponding) gone() bool {
+// gone reports whether the guest's socket has been closed or replaced. It compares modification times too, because
+// a new file can reuse the inode number of a deleted one.
+func (c *guestSocket) gone() bool {
 	info, err := os.Stat(c.path)
-	return err != nil || !os.SameFile(info, c.file) || !info.ModTime().Equal(c.file.ModTime()) || errors.Is(touch(c.path), unix.ECONNREFUSED)
+	return err != nil || !os.SameFile(info, c.file) || !info.ModTime().Equal(c.file.ModTime()) || errors.Is(probeSocket(c.path), unix.ECONNREFUSED)
 }
 
-// isGone says whether an error of a socket is that nobody has the other one open.
+// isGone reports whether err means that the remote socket is closed or missing.
 func isGone(err error) bool {
 	return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, os.ErrNotExist)
 }
 
-// Write implements Link. It gives the kernel up to BatchSize frames with one system call.
+// Write implements Link. It sends up to BatchSize frames with one system call.
 func (d *Dgram) Write(frames [][]byte) error {
 	defer d.out.clear()
 	for len(frames) > 0 {
@@ -245,39 +243,40 @@ func (d *Dgram) Write(frames [][]byte) error {
 			frames = frames[1:]
 			continue
 		}
-		n, err := d.out.move(guest.raw.Write)
+		n, err := d.out.transfer(guest.raw.Write)
 		d.sent.Add(uint64(n))
 		frames = frames[n:]
 		switch {
 		case err == nil:
 		case errors.Is(err, unix.EMSGSIZE) || errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM):
-			// More than this host's sockets hold: the frame, and not the guest.
+			// The frame is too large for this host's socket buffers. Drop it, but keep the guest.
 			d.dropped.Add(1)
 			frames = frames[1:]
 		default:
-			d.refused(guest)
+			d.writeFailed(guest)
 		}
 	}
 	d.dropped.Add(uint64(len(frames)))
 	if d.isClosed() {
-		return d.ended()
+		return d.closedError()
 	}
 	return nil
 }
 
-// current returns the guest that is there, or nil.
-func (d *Dgram) current() *corresponding {
+// current returns the connected guest, or nil.
+func (d *Dgram) current() *guestSocket {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.guest
 }
 
-// refused notes that guest took a frame no more. If it is there again, that is another.
-func (d *Dgram) refused(guest *corresponding) {
+// writeFailed disconnects guest after a failed send. If a socket is open at the same path again, it is attached as
+// a new guest.
+func (d *Dgram) writeFailed(guest *guestSocket) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.guest == guest {
-		d.greet(guest.path)
+		d.attach(guest.path)
 	}
 }
 
@@ -295,12 +294,13 @@ func (d *Dgram) Close() error {
 		return nil
 	}
 	d.closed = true
-	d.lose()
-	// First the file, as long as nobody can have taken the path for left over.
+	d.detach()
+	// Remove the file before closing the socket. Afterwards, another process could already have replaced it as
+	// stale.
 	if info, err := os.Lstat(d.config.Path); err == nil && os.SameFile(info, d.file) {
 		_ = os.Remove(d.config.Path)
 	}
 	return d.conn.Close()
 }
 
-func (d *Dgram) ended() error { return fmt.Errorf("%s: %w", d.config.Path, os.ErrClosed) }
+func (d *Dgram) closedError() error { return fmt.Errorf("%s: %w", d.config.Path, os.ErrClosed) }

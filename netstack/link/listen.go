@@ -11,8 +11,7 @@ import (
 	"sheaf/netstack/system"
 )
 
-// What can be wrong with the path of a socket. Errors of Listen and of the kinds that
-// are opened wrap one of them where one fits.
+// These errors describe problems with a socket path. Listen and the Open functions wrap them.
 var (
 	ErrInUse    = errors.New("socket is in use by another process")
 	ErrOccupied = errors.New("path is taken by another file")
@@ -20,32 +19,31 @@ var (
 )
 
 const (
-	// maxPath is the longest path of a socket in bytes: sun_path has 108, and a zero
-	// ends it (unix(7)).
+	// maxPath is the longest socket path in bytes. sun_path holds 108, including the terminating zero (unix(7)).
 	maxPath = 107
 
-	// socketMode lets in the gateway's own user and root: who reaches the socket of a
-	// guest is the guest.
+	// socketMode admits only the gateway's user and root, because anyone who can connect to the socket can act as
+	// the guest.
 	socketMode = 0o600
 )
 
-// Listen makes a stream socket at path that listens, for the gateway's own user only
-// (on Linux from its first moment on). A socket that nobody has open any more is replaced; of one
-// that somebody has the error is ErrInUse, and of anything else at path ErrOccupied.
-// Close of the listener takes the file away.
+// Listen creates a listening Unix stream socket at path that only the gateway's user can access. On Linux, the
+// file has that mode from the moment it is created. Listen replaces a stale socket. It returns ErrInUse if a
+// process has the socket open, and ErrOccupied if path is another kind of file. Closing the listener removes the
+// file.
 func Listen(path string) (*net.UnixListener, error) {
-	if err := makeWay(path); err != nil {
+	if err := removeStale(path); err != nil {
 		return nil, err
 	}
-	l, err := listenOwn(path)
+	l, err := listenPrivate(path)
 	if err != nil {
 		return nil, fmt.Errorf("socket: %w", err)
 	}
 	return l.(*net.UnixListener), nil
 }
 
-// makeWay removes a socket at path that nobody has open.
-func makeWay(path string) error {
+// removeStale removes the socket at path if no process has it open. It fails if anything else occupies path.
+func removeStale(path string) error {
 	if err := checkPath(path); err != nil {
 		return err
 	}
@@ -58,7 +56,7 @@ func makeWay(path string) error {
 	case info.Mode().Type() != os.ModeSocket:
 		return fmt.Errorf("socket %s: %w: remove the file, or choose another path", path, ErrOccupied)
 	}
-	switch err := touch(path); {
+	switch err := probeSocket(path); {
 	case errors.Is(err, system.ECONNREFUSED):
 	case err == nil || errors.Is(err, syscall.EPROTOTYPE) || errors.Is(err, syscall.EAGAIN):
 		return fmt.Errorf("socket %s: %w: stop it, or choose another path", path, ErrInUse)
@@ -71,8 +69,8 @@ func makeWay(path string) error {
 	return nil
 }
 
-// checkPath refuses what the kernel would refuse without a reason, and abstract names:
-// those have no mode, and so are anybody's.
+// checkPath rejects paths for which the kernel would give only an obscure error. It also rejects abstract socket
+// names, which have no permissions and so are open to every user.
 func checkPath(path string) error {
 	switch {
 	case path == "" || strings.HasPrefix(path, "@") || strings.Contains(path, "\x00"):

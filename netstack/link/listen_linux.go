@@ -9,18 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenOwn listens at a file of socketMode.
-func listenOwn(path string) (net.Listener, error) {
-	config := net.ListenConfig{Control: ownOnly}
+// listenPrivate listens on a socket whose file is created with socketMode.
+func listenPrivate(path string) (net.Listener, error) {
+	config := net.ListenConfig{Control: ownerOnly}
 	return config.Listen(context.Background(), "unix", path)
 }
 
-// listenPacket is Listen for datagrams. Close does not take its file away.
+// listenPacket is like Listen for a datagram socket. Closing the connection does not remove the file.
 func listenPacket(path string) (*net.UnixConn, error) {
-	if err := makeWay(path); err != nil {
+	if err := removeStale(path); err != nil {
 		return nil, err
 	}
-	config := net.ListenConfig{Control: ownOnly}
+	config := net.ListenConfig{Control: ownerOnly}
 	c, err := config.ListenPacket(context.Background(), "unixgram", path)
 	if err != nil {
 		return nil, fmt.Errorf("socket: %w", err)
@@ -28,10 +28,10 @@ func listenPacket(path string) (*net.UnixConn, error) {
 	return c.(*net.UnixConn), nil
 }
 
-// ownOnly gives a socket that is not bound yet the mode that its file shall have. Linux
-// makes the file with the mode of the socket, less the umask; a umask for that moment
-// would be one for all threads, and a chmod afterwards a moment late.
-func ownOnly(_, _ string, c syscall.RawConn) error {
+// ownerOnly sets socketMode on a socket before it is bound. Linux creates the file with the socket's mode, less
+// the umask. The alternatives are worse: changing the umask affects all threads, and a chmod after bind leaves a
+// gap.
+func ownerOnly(_, _ string, c syscall.RawConn) error {
 	var err error
 	if e := c.Control(func(fd uintptr) { err = unix.Fchmod(int(fd), socketMode) }); e != nil {
 		return e
@@ -39,10 +39,10 @@ func ownOnly(_, _ string, c syscall.RawConn) error {
 	return err
 }
 
-// touch says whether somebody has the socket at path open: ECONNREFUSED is nobody. It
-// calls as a kind of socket that no hypervisor and no gateway has, so that the kernel
-// answers EPROTOTYPE and who listens there sees nothing of it.
-func touch(path string) error {
+// probeSocket tests whether a process has the socket at path open, and returns ECONNREFUSED if none has. It
+// connects with SOCK_SEQPACKET, which neither hypervisors nor gateways use. For a live socket the kernel then
+// returns EPROTOTYPE, and the socket's owner sees no connection.
+func probeSocket(path string) error {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return err

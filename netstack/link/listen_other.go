@@ -9,8 +9,9 @@ import (
 	"runtime"
 )
 
-// listenOwn listens at a file that has socketMode a moment later; Windows goes by its folder.
-func listenOwn(path string) (net.Listener, error) {
+// listenPrivate listens at path and then applies socketMode, which leaves a brief gap. On Windows, the directory's
+// permissions apply instead.
+func listenPrivate(path string) (net.Listener, error) {
 	l, err := net.Listen("unix", path)
 	if err != nil || runtime.GOOS == "windows" {
 		return l, err
@@ -22,8 +23,8 @@ func listenOwn(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// touch says whether somebody has the socket at path open: ECONNREFUSED is nobody.
-func touch(path string) error {
+// probeSocket tests whether a process has the socket at path open. It returns ECONNREFUSED if none has.
+func probeSocket(path string) error {
 	c, err := net.Dial("unix", path)
 	if err != nil {
 		return err
@@ -31,8 +32,8 @@ func touch(path string) error {
 	return c.Close()
 }
 
-// takeOver closes helper: passt is Linux's.
-func takeOver(helper *net.UnixConn) (guest, _ *net.UnixConn, err error) {
+// receiveGuest closes helper and fails, because passt exists only on Linux.
+func receiveGuest(helper *net.UnixConn) (guest, _ *net.UnixConn, err error) {
 	helper.Close()
 	return nil, nil, errors.ErrUnsupported
 }

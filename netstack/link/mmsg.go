@@ -15,17 +15,17 @@ type mmsghdr struct {
 	n   uint32 // bytes received or sent
 }
 
-// messages are what one recvmmsg or sendmmsg moves: a datagram each. Slices and names
-// stay where they are, so that no call allocates.
+// messages holds a batch of datagrams for one recvmmsg or sendmmsg call. Its slices are reused, so that calls do
+// not allocate.
 type messages struct {
 	headers []mmsghdr
 	vectors []unix.Iovec
-	names   []unix.RawSockaddrUnix // of who has sent
-	count   int                    // of headers in use
+	names   []unix.RawSockaddrUnix // the source addresses of received datagrams
+	count   int                    // the number of headers in use
 	flags   int
 	call    uintptr // SYS_RECVMMSG or SYS_SENDMMSG
-	done    int     // of count, after a call
-	err     error   // of the call, but for EAGAIN
+	done    int     // how many datagrams the last call transferred
+	err     error   // the error of the last call, never EAGAIN
 	try     func(fd uintptr) bool
 }
 
@@ -37,11 +37,11 @@ func newMessages(call uintptr, n int) *messages {
 		flags:   unix.MSG_DONTWAIT,
 		call:    call,
 	}
-	m.try = m.once // a method value made anew for each call would be allocated
+	m.try = m.once // Creating the method value for each call would allocate.
 	return m
 }
 
-// add adds a datagram: the bytes that it has, or the room for it.
+// add appends a datagram to send, or a buffer to receive into.
 func (m *messages) add(b []byte) {
 	i := m.count
 	m.count++
@@ -56,15 +56,15 @@ func (m *messages) add(b []byte) {
 	}
 }
 
-// clear forgets the datagrams, and their bytes, which are borrowed.
+// clear empties the batch and drops its references to the borrowed buffers.
 func (m *messages) clear() {
 	clear(m.vectors[:m.count])
 	m.count, m.done, m.err = 0, 0, nil
 }
 
-// move receives or sends, and waits until at least one of the datagrams is done or an
-// error is there. The error is the call's, or that of wait: RawConn's Read or Write.
-func (m *messages) move(wait func(func(fd uintptr) bool) error) (done int, err error) {
+// transfer receives or sends the batch, and blocks until at least one datagram is transferred or an error occurs.
+// wait is the Read or Write method of the socket's RawConn.
+func (m *messages) transfer(wait func(func(fd uintptr) bool) error) (done int, err error) {
 	m.done, m.err = 0, nil
 	if err := wait(m.try); err != nil {
 		return 0, err
@@ -72,7 +72,7 @@ func (m *messages) move(wait func(func(fd uintptr) bool) error) (done int, err e
 	return m.done, m.err
 }
 
-// once makes the system call, and returns false if it is to be made again later.
+// once makes the system call without blocking. It returns false if the socket is not ready.
 func (m *messages) once(fd uintptr) bool {
 	for {
 		n, _, errno := unix.Syscall6(m.call, fd, uintptr(unsafe.Pointer(&m.headers[0])), uintptr(m.count), uintptr(m.flags), 0, 0)
@@ -90,14 +90,14 @@ func (m *messages) once(fd uintptr) bool {
 	}
 }
 
-// size returns how long datagram i is that was received, and whether all of it is there.
+// size returns the length of received datagram i, and whether it arrived without truncation.
 func (m *messages) size(i int) (n int, whole bool) {
 	h := &m.headers[i]
 	return int(h.n), h.msg.Flags&unix.MSG_TRUNC == 0
 }
 
-// name returns the path of the socket that datagram i came from, borrowed until the next
-// one is received there. It is empty if that has none in a file system.
+// name returns the path of the socket that sent datagram i. The result is valid until the next receive. It is
+// empty if the sender is unbound or has an abstract name.
 func (m *messages) name(i int) []byte {
 	const head = unsafe.Offsetof(unix.RawSockaddrUnix{}.Path)
 	length := int(m.headers[i].msg.Namelen) - int(head)
@@ -106,7 +106,7 @@ func (m *messages) name(i int) []byte {
 	}
 	path := unsafe.Slice((*byte)(unsafe.Pointer(&m.names[i].Path)), min(length, len(m.names[i].Path)))
 	for j, c := range path {
-		if c == 0 { // ends a path, and begins an abstract name
+		if c == 0 { // A zero byte ends a path, or starts an abstract name.
 			return path[:j]
 		}
 	}

@@ -12,22 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handTime is how long who connects may take to hand a guest over. The next one waits
-// meanwhile; tools/passt does it at once.
-const handTime = time.Second
+// handoverTimeout limits how long a helper process may take to pass the guest's socket after connecting. Other
+// connections wait meanwhile. tools/passt passes it immediately.
+const handoverTimeout = time.Second
 
-// errHanded tells that who connected has handed over no guest.
-var errHanded = errors.New("no guest socket was received")
+// errNoSocket reports that a helper process connected but passed no usable socket.
+var errNoSocket = errors.New("no guest socket was received")
 
-// OpenPasst makes a Stream for QEMU's -netdev passt, which is there since QEMU 10.1. That
-// one makes a pair of sockets, starts a program with one of them as descriptor 3, and
-// starts it anew when that one ends (net/passt.c). tools/passt is such a program: it
-// hands the descriptor to the gateway over the socket at Config.Path, which listens, in a
-// message of one byte (SCM_RIGHTS of unix(7)), and lives as long as the gateway keeps that
-// connection, since QEMU means to kill it at the end. On the pair it is as with a Stream.
+// OpenPasst returns a Stream for QEMU's -netdev passt, available since QEMU 10.1. QEMU creates a socket pair,
+// starts a helper program with one end as descriptor 3, and restarts the helper if it exits (net/passt.c).
+// tools/passt is such a helper. It connects to the gateway at Config.Path and passes the descriptor in a one-byte
+// message (SCM_RIGHTS, unix(7)). It then stays alive until the gateway closes that connection, because QEMU
+// expects to kill it on exit. The socket pair carries the same framing as any Stream.
 //
-// Guests of -netdev stream, which passt serves on a socket of its own, need no more than
-// [OpenStream].
+// Guests that would reach passt's own socket with -netdev stream need only [OpenStream].
 func OpenPasst(c Config) (*Stream, error) {
 	if c.Dial {
 		return nil, fmt.Errorf("passt: %w: this port type cannot dial", ErrPath)
@@ -36,13 +34,14 @@ func OpenPasst(c Config) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.handed = true
+	s.viaHelper = true
 	return s, nil
 }
 
-// takeOver returns the guest that helper hands over. On error helper is closed.
-func takeOver(helper *net.UnixConn) (guest, _ *net.UnixConn, err error) {
-	guest, err = handedOver(helper)
+// receiveGuest returns the guest socket that the helper process passes, followed by helper itself. It closes
+// helper on error.
+func receiveGuest(helper *net.UnixConn) (guest, _ *net.UnixConn, err error) {
+	guest, err = receiveSocket(helper)
 	if err != nil {
 		helper.Close()
 		return nil, nil, err
@@ -50,22 +49,22 @@ func takeOver(helper *net.UnixConn) (guest, _ *net.UnixConn, err error) {
 	return guest, helper, nil
 }
 
-// handedOver receives one descriptor, of a unix stream socket that is connected.
-func handedOver(helper *net.UnixConn) (*net.UnixConn, error) {
-	_ = helper.SetReadDeadline(time.Now().Add(handTime))
-	space := make([]byte, unix.CmsgSpace(4)) // which has room for two
+// receiveSocket receives exactly one descriptor, which must be a connected Unix stream socket.
+func receiveSocket(helper *net.UnixConn) (*net.UnixConn, error) {
+	_ = helper.SetReadDeadline(time.Now().Add(handoverTimeout))
+	space := make([]byte, unix.CmsgSpace(4)) // Padding leaves room for two descriptors.
 	_, n, _, _, err := helper.ReadMsgUnix(make([]byte, 1), space)
 	if err != nil {
 		return nil, err
 	}
 	files := received(space[:n])
 	defer func() {
-		for _, f := range files { // FileConn has its own
+		for _, f := range files { // FileConn duplicates the descriptor.
 			f.Close()
 		}
 	}()
 	if len(files) != 1 {
-		return nil, errHanded
+		return nil, errNoSocket
 	}
 	c, err := net.FileConn(files[0])
 	if err != nil {
@@ -74,12 +73,12 @@ func handedOver(helper *net.UnixConn) (*net.UnixConn, error) {
 	guest, ok := c.(*net.UnixConn)
 	if !ok || guest.LocalAddr().Network() != "unix" {
 		c.Close()
-		return nil, errHanded
+		return nil, errNoSocket
 	}
 	return guest, nil
 }
 
-// received returns the descriptors in control messages, which the caller closes.
+// received returns the descriptors that the control messages carry. The caller must close them.
 func received(control []byte) (files []*os.File) {
 	messages, err := unix.ParseSocketControlMessage(control)
 	if err != nil {

@@ -1,5 +1,4 @@
 package link
 
-// CheckPath returns what is wrong with the path of a socket that somebody else makes, and
-// that is to be dialled: ErrPath, or nil.
+// CheckPath validates the path of a socket that the gateway will dial. Its error wraps ErrPath.
 func CheckPath(path string) error { return checkPath(path) }

@@ -7,40 +7,39 @@ import (
 )
 
 const (
-	// lengthSize is that of the length before each frame, in bytes, big endian (QEMU's
-	// net/stream_data.c; its net/net.c reads it).
+	// lengthSize is the size in bytes of the big-endian length that precedes each frame. QEMU writes it in
+	// net/stream_data.c and reads it in net/net.c.
 	lengthSize = 4
 
-	// maxLength is the greatest length that a hypervisor has reason to write: QEMU has
-	// buffers of NET_BUFSIZE, 4096 + 65536 bytes, for a frame (include/net/net.h), and
-	// ends a connection with a greater one.
+	// maxLength is the largest length prefix that a working hypervisor sends. It equals QEMU's frame buffer size,
+	// NET_BUFSIZE in include/net/net.h. QEMU itself closes the connection on a larger one.
 	maxLength = 4096 + 65536
 
-	// splitterSize is the room for what is read at a time. It holds the longest frame
-	// and the next one; more is no faster (BenchmarkStream), and each port has it.
+	// splitterSize is the size of a port's read buffer, which holds two frames of maximum size. A larger buffer is
+	// no faster (BenchmarkStream).
 	splitterSize = 2 * (lengthSize + MaxFrame)
 )
 
 var errLength = errors.New("invalid frame length")
 
-// A splitter finds the frames in a stream of bytes, wherever that was cut.
+// A splitter extracts length-prefixed frames from a byte stream that arrives in arbitrary pieces.
 //
-//	buf   | given |  frame, frame, part of a frame  | room |
-//	              start                             end
+//	buf   | consumed |  frame, frame, partial frame  | free |
+//	                 start                           end
 type splitter struct {
 	buf        []byte
 	start, end int
-	skip       int    // bytes yet to come of a frame that is left out
-	invalid    uint64 // frames left out: too short or too long
+	skip       int    // remaining bytes of a frame that is being discarded
+	invalid    uint64 // the number of frames discarded as too short or too long
 }
 
 func newSplitter() *splitter { return &splitter{buf: make([]byte, splitterSize)} }
 
-// reset forgets what is there, for another stream. The count stays.
+// reset discards the buffered bytes in preparation for a new stream. It keeps the invalid count.
 func (s *splitter) reset() { s.start, s.end, s.skip = 0, 0, 0 }
 
-// room returns where to read what comes next to; it is never empty if next has found no
-// other frame.
+// room compacts the buffer and returns its free space for the next read. The result is never empty once next has
+// returned nil.
 func (s *splitter) room() []byte {
 	if s.start > 0 {
 		s.end = copy(s.buf, s.buf[s.start:s.end])
@@ -49,11 +48,11 @@ func (s *splitter) room() []byte {
 	return s.buf[s.end:]
 }
 
-// filled takes n bytes that were read into room.
+// filled records that n bytes were read into the slice that room returned.
 func (s *splitter) filled(n int) { s.end += n }
 
-// next returns a frame, borrowed until room is called, or nil if none is complete. After
-// an error nothing more can be found in this stream.
+// next returns the next complete frame, or nil if there is none. The frame is valid until room is called. An error
+// means that framing is lost and the stream is unusable.
 func (s *splitter) next() ([]byte, error) {
 	for {
 		if s.skip > 0 {

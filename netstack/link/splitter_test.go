@@ -144,7 +144,7 @@ func TestStage(t *testing.T) {
 		}
 	}
 	for written, want := range map[int]int{0: 0, 63: 0, 64: 1, 127: 1, 128: 2} {
-		if n := whole(sized(60, 13, 60), written); n != want {
+		if n := countWritten(sized(60, 13, 60), written); n != want {
 			t.Errorf("%d bytes written: %d frames, want %d", written, n, want)
 		}
 	}

@@ -13,47 +13,44 @@ import (
 )
 
 const (
-	// stagedSize is what Write copies together for one system call. The kernel takes
-	// 208 KiB into a unix socket unless it was set up otherwise (net.core.wmem_default),
-	// and the longest frame has to fit.
+	// stagedSize is the most that Write gathers for one system call. It must hold the longest frame, and stays
+	// below the default send buffer of a Unix socket, 208 KiB (net.core.wmem_default).
 	stagedSize = 128 << 10
 
-	// redial is the least time from one attempt to reach a hypervisor to the next, and
-	// the pause of a socket that cannot accept, for want of descriptors. A guest is back
-	// soon after its hypervisor is, and a port without one costs two system calls.
+	// redial is the minimum interval between attempts to dial a hypervisor. It is also the pause after accept
+	// fails, for example for lack of descriptors. It reconnects a guest quickly, while an idle port costs only two
+	// system calls per interval.
 	redial = 200 * time.Millisecond
 )
 
-// A Stream is the Link to QEMU's -netdev stream on a unix socket: each frame stands
-// behind its length, 4 bytes, big endian.
+// A Stream is a Link to QEMU's -netdev stream on a Unix socket. Each frame is preceded by its length as 4
+// big-endian bytes.
 //
-// A guest is there from its connection's beginning to its end. One guest is served at a
-// time, and met by Read: another one that connects waits until that one's connection
-// ends and all that it sent was read. So a hypervisor that starts anew is not turned
-// away by its own last moments, and during a migration the destination follows.
+// The link is up while a guest is connected. Read accepts the connections and serves one at a time. A second guest
+// waits until the first has disconnected and all its data has been read. A restarting hypervisor is therefore not
+// rejected because of its old connection, and the destination of a migration takes over from the source.
 //
-// A length of 0, and one longer than QEMU's own buffers (69,632), is the guest's fault:
-// nothing after it makes sense, and the connection is ended. Part of a frame at the connection's
-// end is no fault; it is dropped.
+// A length of 0 or above QEMU's buffer size (69,632) is a fault. Framing is then lost, so the connection is
+// closed. A partial frame at the end of a connection is dropped, and is not a fault.
 type Stream struct {
-	tally
-	config   Config
-	listener *net.UnixListener // nil: dials
-	handed   bool              // who connects hands a guest over
-	done     chan struct{}     // closed by Close
-	in       *splitter         // Read's own
-	dialed   time.Time         // Read's own: when it dialed last
-	out      []byte            // Write's own
+	statusTracker
+	config    Config
+	listener  *net.UnixListener // nil if the gateway dials
+	viaHelper bool              // whether connections come from a passt helper, which passes the guest's socket
+	done      chan struct{}     // closed by Close
+	in        *splitter         // used only by Read
+	dialed    time.Time         // the time of the last dial; used only by Read
+	out       []byte            // used only by Write
 
-	mu     sync.Mutex    // guards what follows
-	guest  *net.UnixConn // that Read reads from; nil: nobody is there
-	helper *net.UnixConn // who handed guest over, and lives as long
-	taking bool          // guest takes frames
-	closed bool
+	mu       sync.Mutex    // guards the fields below
+	guest    *net.UnixConn // the current connection, or nil
+	helper   *net.UnixConn // the passt helper's connection, kept open for as long as guest
+	writable bool          // whether guest still accepts frames
+	closed   bool
 }
 
-// OpenStream makes a Stream. It listens at once, or dials with the first Read, until
-// Close. Errors are those of [Listen].
+// OpenStream returns a Stream that listens immediately or, with Config.Dial, starts dialling at the first Read. It
+// returns the same errors as [Listen].
 func OpenStream(c Config) (*Stream, error) {
 	s := &Stream{config: c, done: make(chan struct{}), in: newSplitter(), out: make([]byte, 0, stagedSize)}
 	var err error
@@ -71,8 +68,7 @@ func OpenStream(c Config) (*Stream, error) {
 // BatchSize implements Link.
 func (s *Stream) BatchSize() int { return batchSize }
 
-// Read implements Link. It takes what the socket has with one system call, for several
-// Reads if that were many frames.
+// Read implements Link. One system call fetches all available data, which may be enough for several calls to Read.
 func (s *Stream) Read(bufs [][]byte, sizes []int) (int, error) {
 	for {
 		n, fault := s.split(bufs, sizes)
@@ -80,7 +76,7 @@ func (s *Stream) Read(bufs [][]byte, sizes []int) (int, error) {
 			s.received.Add(uint64(n))
 			return n, nil
 		}
-		guest, err := s.meet()
+		guest, err := s.awaitGuest()
 		if err != nil {
 			return 0, err
 		}
@@ -89,12 +85,12 @@ func (s *Stream) Read(bufs [][]byte, sizes []int) (int, error) {
 			s.in.filled(n)
 		}
 		if fault != nil || err != nil {
-			s.part(guest, fault)
+			s.detach(guest, fault)
 		}
 	}
 }
 
-// split copies frames that are there out. The error is the guest's fault.
+// split copies complete frames from the read buffer to bufs. An error means that the guest sent an invalid length.
 func (s *Stream) split(bufs [][]byte, sizes []int) (n int, err error) {
 	before := s.in.invalid
 	for n < len(bufs) {
@@ -111,31 +107,31 @@ func (s *Stream) split(bufs [][]byte, sizes []int) (n int, err error) {
 	return n, err
 }
 
-// meet returns the guest, and waits for one if there is none.
-func (s *Stream) meet() (*net.UnixConn, error) {
+// awaitGuest returns the current connection, and waits for one if there is none.
+func (s *Stream) awaitGuest() (*net.UnixConn, error) {
 	for {
 		s.mu.Lock()
 		guest, closed := s.guest, s.closed
 		s.mu.Unlock()
 		switch {
 		case closed:
-			return nil, s.ended()
+			return nil, s.closedError()
 		case guest != nil:
 			return guest, nil
 		}
 		guest, err := s.connect()
 		var helper *net.UnixConn
-		if err == nil && s.handed {
-			guest, helper, err = takeOver(guest)
+		if err == nil && s.viaHelper {
+			guest, helper, err = receiveGuest(guest)
 		}
 		if err == nil {
-			s.welcome(guest, helper)
+			s.attach(guest, helper)
 		}
 	}
 }
 
-// connect returns the connection to the next guest. Where there is none, the error comes
-// with a pause behind it.
+// connect makes one attempt to accept or dial a connection. It pauses as needed, so that the caller can retry in a
+// loop.
 func (s *Stream) connect() (*net.UnixConn, error) {
 	if s.listener != nil {
 		c, err := s.listener.AcceptUnix()
@@ -148,7 +144,7 @@ func (s *Stream) connect() (*net.UnixConn, error) {
 	s.dialed = time.Now()
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: s.config.Path, Net: "unix"})
 	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, system.ECONNREFUSED) {
-		s.down(err.Error()) // more than nobody there
+		s.down(err.Error()) // A missing or refusing socket is normal, but any other error is a fault.
 	}
 	return c, err
 }
@@ -164,20 +160,20 @@ func (s *Stream) pause(d time.Duration) {
 	}
 }
 
-// welcome makes guest the one that is there.
-func (s *Stream) welcome(guest, helper *net.UnixConn) {
+// attach makes guest the current connection and marks the link as up.
+func (s *Stream) attach(guest, helper *net.UnixConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		hangUp(guest, helper)
+		closeAll(guest, helper)
 		return
 	}
-	s.guest, s.helper, s.taking = guest, helper, true
+	s.guest, s.helper, s.writable = guest, helper, true
 	s.up()
 }
 
-// hangUp closes connections that are there.
-func hangUp(connections ...*net.UnixConn) {
+// closeAll closes the connections that are not nil.
+func closeAll(connections ...*net.UnixConn) {
 	for _, c := range connections {
 		if c != nil {
 			c.Close()
@@ -185,16 +181,16 @@ func hangUp(connections ...*net.UnixConn) {
 	}
 }
 
-// part ends the connection to guest, of which nothing more is to be read.
-func (s *Stream) part(guest *net.UnixConn, fault error) {
+// detach closes the connection to guest, discards its buffered input and marks the link as down. fault may be nil.
+func (s *Stream) detach(guest *net.UnixConn, fault error) {
 	s.in.reset()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return
 	}
-	hangUp(guest, s.helper)
-	s.guest, s.helper, s.taking = nil, nil, false
+	closeAll(guest, s.helper)
+	s.guest, s.helper, s.writable = nil, nil, false
 	if fault != nil {
 		s.down(fault.Error())
 	} else {
@@ -202,12 +198,11 @@ func (s *Stream) part(guest *net.UnixConn, fault error) {
 	}
 }
 
-// Write implements Link. It copies frames together for one system call, as many as
-// stagedSize has room for.
+// Write implements Link. It gathers up to stagedSize bytes of frames for each system call.
 func (s *Stream) Write(frames [][]byte) error {
 	s.mu.Lock()
 	guest := s.guest
-	if !s.taking {
+	if !s.writable {
 		guest = nil
 	}
 	s.mu.Unlock()
@@ -215,26 +210,26 @@ func (s *Stream) Write(frames [][]byte) error {
 		staged, n := stage(s.out[:0], frames)
 		s.out = staged
 		written, err := guest.Write(staged)
-		sent := whole(frames[:n], written)
+		sent := countWritten(frames[:n], written)
 		s.sent.Add(uint64(sent))
 		s.dropped.Add(uint64(n - sent))
 		frames = frames[n:]
 		if err != nil {
-			s.refused(guest)
+			s.writeFailed(guest)
 			guest = nil
 		}
 	}
 	s.dropped.Add(uint64(len(frames)))
 	select {
 	case <-s.done:
-		return s.ended()
+		return s.closedError()
 	default:
 		return nil
 	}
 }
 
-// stage appends frames behind their lengths to dst while they fit, and returns how many
-// of frames it is done with: it leaves out what is no frame.
+// stage appends length-prefixed frames to dst until its capacity is reached, and skips frames of invalid size. It
+// returns dst and the number of frames consumed.
 func stage(dst []byte, frames [][]byte) ([]byte, int) {
 	for i, f := range frames {
 		if !isFrame(f) {
@@ -249,9 +244,9 @@ func stage(dst []byte, frames [][]byte) ([]byte, int) {
 	return dst, len(frames)
 }
 
-// whole returns how many frames there are in the first written bytes of what stage made
-// of them.
-func whole(frames [][]byte, written int) (n int) {
+// countWritten returns how many frames lie entirely within the first written bytes of the buffer that stage built
+// from them.
+func countWritten(frames [][]byte, written int) (n int) {
 	for _, f := range frames {
 		if !isFrame(f) {
 			continue
@@ -266,15 +261,15 @@ func whole(frames [][]byte, written int) (n int) {
 
 func isFrame(f []byte) bool { return len(f) >= MinFrame && len(f) <= MaxFrame }
 
-// refused notes that guest takes no more frames. What it has sent is still read; nothing
-// can be added to that.
-func (s *Stream) refused(guest *net.UnixConn) {
+// writeFailed stops sending to guest and shuts its socket down. Read still returns the frames that the guest has
+// already sent.
+func (s *Stream) writeFailed(guest *net.UnixConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.guest != guest {
 		return
 	}
-	s.taking = false
+	s.writable = false
 	s.down("")
 	_ = guest.CloseWrite()
 	_ = guest.CloseRead()
@@ -284,18 +279,18 @@ func (s *Stream) refused(guest *net.UnixConn) {
 func (s *Stream) Close() error {
 	s.mu.Lock()
 	guest, helper, closed := s.guest, s.helper, s.closed
-	s.guest, s.helper, s.taking, s.closed = nil, nil, false, true
+	s.guest, s.helper, s.writable, s.closed = nil, nil, false, true
 	s.mu.Unlock()
 	if closed {
 		return nil
 	}
 	close(s.done)
 	s.down("")
-	hangUp(guest, helper)
+	closeAll(guest, helper)
 	if s.listener == nil {
 		return nil
 	}
 	return s.listener.Close()
 }
 
-func (s *Stream) ended() error { return fmt.Errorf("%s: %w", s.config.Path, os.ErrClosed) }
+func (s *Stream) closedError() error { return fmt.Errorf("%s: %w", s.config.Path, os.ErrClosed) }

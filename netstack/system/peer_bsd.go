@@ -4,7 +4,7 @@ package system
 
 import "golang.org/x/sys/unix"
 
-// PeerUser returns the user at the other end of a unix socket (LOCAL_PEERCRED, unix(4)).
+// PeerUser returns the user ID of the process at the other end of a Unix socket (LOCAL_PEERCRED, unix(4)).
 func PeerUser(fd uintptr) (int, error) {
 	who, err := unix.GetsockoptXucred(int(fd), unix.SOL_LOCAL, unix.LOCAL_PEERCRED)
 	if err != nil {

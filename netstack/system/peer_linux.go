@@ -2,7 +2,7 @@ package system
 
 import "golang.org/x/sys/unix"
 
-// PeerUser returns the user at the other end of a unix socket (SO_PEERCRED, unix(7)).
+// PeerUser returns the user ID of the process at the other end of a Unix socket (SO_PEERCRED, unix(7)).
 func PeerUser(fd uintptr) (int, error) {
 	who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The errors of sockets.
+// These are the socket errors as this operating system returns them.
 const (
 	EADDRINUSE    = unix.EADDRINUSE
 	EADDRNOTAVAIL = unix.EADDRNOTAVAIL
@@ -21,8 +21,8 @@ const (
 	ETIMEDOUT     = unix.ETIMEDOUT
 )
 
-// Owner returns the user and the group of a file that package os has told of. Unless ok, it has
-// neither, and its mode says nothing of others.
+// Owner returns the owner and group of a file, given its FileInfo from package os. If ok is false, the file has
+// neither, and its mode does not show who else can access it.
 func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -31,5 +31,5 @@ func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 	return int(s.Uid), int(s.Gid), true
 }
 
-// Access returns why the calling thread may not use a file so, or nil.
+// Access returns an error unless the calling thread has the permissions how (Read, Write, Search) on path.
 func Access(path string, how uint32) error { return unix.Access(path, how) }

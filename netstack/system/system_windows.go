@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// The errors of sockets. Those of these names in package syscall are none that Winsock returns.
+// These are the socket errors as Winsock returns them. The constants of the same names in package syscall never
+// match them.
 const (
 	EADDRINUSE    = windows.WSAEADDRINUSE
 	EADDRNOTAVAIL = windows.WSAEADDRNOTAVAIL
@@ -19,10 +20,10 @@ const (
 	ETIMEDOUT     = windows.WSAETIMEDOUT
 )
 
-// Owner finds none: a file's mode says nothing of others here.
+// Owner always fails on Windows, where a file's mode does not show who else can access it.
 func Owner(fs.FileInfo) (uid, gid int, ok bool) { return 0, 0, false }
 
-// Access returns why a file cannot be found, or nil.
+// Access checks only that path exists, because Windows permissions are not examined.
 func Access(path string, _ uint32) error {
 	_, err := os.Stat(path)
 	return err

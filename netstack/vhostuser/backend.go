@@ -15,48 +15,46 @@ import (
 	"sheaf/netstack/link"
 )
 
-// How long a Backend waits before it tries again, at least and at most: after a failed
-// call to a hypervisor, and after a front end with which it did not get on. The longest leaves
-// room in the 2 seconds within which a port is to be there again; the shortest bounds what
-// a hypervisor that does it wrong again and again costs.
+// These are the bounds of the exponential backoff after a failed dial or a failed session with a front end.
+// maxPause lets a port recover well within its target of 2 seconds. minPause limits the cost of a hypervisor that
+// fails repeatedly.
 const (
 	minPause = 20 * time.Millisecond
 	maxPause = 500 * time.Millisecond
 )
 
-// How much of what front ends and guests bring about is logged: each of them can do it as
-// often as it likes, and the last of it is in Status anyway.
+// Logging is rate-limited, because front ends and guests can cause events as often as they like. Status always
+// shows the latest state.
 const (
-	logEvery = time.Second // on average
-	logBurst = 20          // as when a guest boots, or a gateway with it
+	logEvery = time.Second // the average interval between messages
+	logBurst = 20          // enough for the start of a guest or a gateway
 )
 
-// A Config says where a device is to be had.
+// A Config specifies the socket on which a Backend serves its device.
 type Config struct {
-	Path string       // of the unix socket
-	Dial bool         // the hypervisor listens there, not the gateway
-	Log  *slog.Logger // nil: none
+	Path string       // the path of the Unix socket
+	Dial bool         // whether the hypervisor listens at Path and the gateway dials it
+	Log  *slog.Logger // may be nil
 }
 
-// A Backend serves a Device to one front end after the other.
+// A Backend serves a Device to one front end at a time.
 type Backend struct {
 	config   Config
 	device   Device
 	log      *slog.Logger
 	logging  *rate.Limiter
-	listener *net.UnixListener // nil if it dials
+	listener *net.UnixListener // nil if Config.Dial is set
 	closing  chan struct{}
 	done     chan struct{}
 	once     sync.Once
 
 	mu     sync.Mutex
-	conn   *net.UnixConn // with the front end that is served
+	conn   *net.UnixConn // the connection to the current front end, or nil
 	status link.Status
 }
 
-// Open begins to serve d at the socket of c: one that only the gateway's user may use, or
-// with Dial the hypervisor's, whenever it is there. The error wraps one of the sentinels
-// of package link where one fits.
+// Open starts serving d. It creates a socket that only the gateway's user can access or, with Config.Dial, keeps
+// dialling the hypervisor's socket. Errors about the path wrap the sentinel errors of package link.
 func Open(c Config, d Device) (*Backend, error) {
 	b := &Backend{config: c, device: d, log: c.Log, logging: rate.NewLimiter(rate.Every(logEvery), logBurst), closing: make(chan struct{}), done: make(chan struct{})}
 	if b.log == nil {
@@ -76,8 +74,8 @@ func Open(c Config, d Device) (*Backend, error) {
 	return b, nil
 }
 
-// note logs what happened, unless too much does. err is why, or nil.
-func (b *Backend) note(level slog.Level, what string, err error) {
+// logEvent writes a log message, subject to the rate limit. err is the cause, and may be nil.
+func (b *Backend) logEvent(level slog.Level, what string, err error) {
 	if !b.logging.Allow() {
 		return
 	}
@@ -88,15 +86,15 @@ func (b *Backend) note(level slog.Level, what string, err error) {
 	b.log.Log(context.Background(), level, what, why...)
 }
 
-// Status tells of the guest: Up, Since, Fault and Connects. The counters are the device's.
+// Status returns the fields Up, Since, Fault and Connects. The device must fill in the frame counters.
 func (b *Backend) Status() link.Status {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.status
 }
 
-// Close ends the connection, stops the device and takes the socket away. It returns when
-// all of that is done; closing again does nothing.
+// Close disconnects the front end, stops the device and removes the socket, and waits until that is done. Further
+// calls do nothing.
 func (b *Backend) Close() error {
 	b.once.Do(func() {
 		close(b.closing)
@@ -113,9 +111,8 @@ func (b *Backend) Close() error {
 	return nil
 }
 
-// run serves front ends until Close. A second one at the same time waits in the queue of
-// the listening socket: a hypervisor that was killed and started may call before the end
-// of the first one shows.
+// run serves front ends until Close. A second front end waits in the listen backlog instead of being rejected,
+// because a restarted hypervisor may connect before the end of its old connection is noticed.
 func (b *Backend) run() {
 	defer close(b.done)
 	pause := minPause
@@ -138,7 +135,7 @@ func (b *Backend) run() {
 	}
 }
 
-// connect returns a connection with a front end.
+// connect accepts or dials the next connection to a front end.
 func (b *Backend) connect() (*net.UnixConn, error) {
 	if b.listener != nil {
 		return b.listener.AcceptUnix()
@@ -146,39 +143,41 @@ func (b *Backend) connect() (*net.UnixConn, error) {
 	return net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: b.config.Path})
 }
 
-// serve serves one front end. The error is nil if it went by itself, after the device ran.
+// serve runs a session with one front end. It returns nil if the device came up and the front end later
+// disconnected without a protocol violation.
 func (b *Backend) serve(conn *net.UnixConn) (err error) {
 	connects := b.Status().Connects
-	if err = b.keep(conn); err == nil {
-		b.note(slog.LevelDebug, "front end connected", nil)
-		err = newFront(b.device, b).serve(newSocket(conn), b.refused)
+	if err = b.setConn(conn); err == nil {
+		b.logEvent(slog.LevelDebug, "front end connected", nil)
+		err = newSession(b.device, b).serve(newSocket(conn), b.refused)
 	}
-	b.keep(nil)
+	b.setConn(nil)
 	conn.Close()
-	b.up(false) // now that nothing of it is left
+	b.up(false) // Report this only after all resources of the session have been released.
 	if v := (*violation)(nil); errors.As(err, &v) {
 		b.fault(fmt.Errorf("the front end: %w", v))
 		return err
 	}
-	b.note(slog.LevelDebug, "front end disconnected", err)
+	b.logEvent(slog.LevelDebug, "front end disconnected", err)
 	if b.Status().Connects == connects {
 		return err
 	}
 	return nil
 }
 
-// refused notes what a front end did not get: QEMU starts no NIC whose MTU is refused.
+// refused reports a refused request. It is shown as the fault while the device is down, because QEMU does not
+// start a NIC whose MTU was refused.
 func (b *Backend) refused(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.status.Up {
 		b.status.Fault = "the front end: " + err.Error()
 	}
-	b.note(slog.LevelWarn, "front end request refused", err)
+	b.logEvent(slog.LevelWarn, "front end request refused", err)
 }
 
-// keep makes conn the one that Close closes. The error is os.ErrClosed after Close.
-func (b *Backend) keep(conn *net.UnixConn) error {
+// setConn records conn so that Close can close it. It returns os.ErrClosed if Close has already been called.
+func (b *Backend) setConn(conn *net.UnixConn) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.conn = conn
@@ -190,7 +189,7 @@ func (b *Backend) keep(conn *net.UnixConn) error {
 	}
 }
 
-// up is of frontEvents.
+// up implements sessionEvents.
 func (b *Backend) up(up bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -201,16 +200,16 @@ func (b *Backend) up(up bool) {
 	if up {
 		b.status.Connects++
 		b.status.Fault = ""
-		b.note(slog.LevelInfo, "guest connected", nil)
+		b.logEvent(slog.LevelInfo, "guest connected", nil)
 	} else {
-		b.note(slog.LevelInfo, "guest disconnected", nil)
+		b.logEvent(slog.LevelInfo, "guest disconnected", nil)
 	}
 }
 
-// fault is of frontEvents.
+// fault implements sessionEvents.
 func (b *Backend) fault(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.status.Fault = err.Error()
-	b.note(slog.LevelWarn, "guest disconnected after an error", err)
+	b.logEvent(slog.LevelWarn, "guest disconnected after an error", err)
 }

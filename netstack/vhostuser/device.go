@@ -4,39 +4,42 @@ import (
 	"errors"
 )
 
-// A Direction says which side a queue of a Device carries bytes to.
+// A Direction says which way a Device's queue carries data.
 type Direction bool
 
-// The device writes the buffers of a queue ToGuest, and reads those of one FromGuest.
+// The device writes to the buffers of a ToGuest queue, and reads those of a FromGuest queue.
 const (
 	ToGuest   Direction = false
 	FromGuest Direction = true
 )
 
-// An Offer is what a Device tells front ends. It does not change.
+// An Offer describes a Device to front ends. It must not change.
 type Offer struct {
-	Name     string      // of the kind, for the log
-	Queues   []Direction // by number; all of them are used
-	Features uint64      // bits of the device's own; those of rings, virtio.FeaturesOfRings, go without saying
-	Config   []byte      // its configuration space, at most 256 bytes; borrowed for good. nil: front ends are not offered to read it
-	MTU      int         // the greatest that a front end may tell (NET_SET_MTU), bytes; 0: it cannot tell one
+	Name     string      // the device type, for the log
+	Queues   []Direction // indexed by queue number; the driver must set up all of them
+	Features uint64      // device-specific feature bits; the Backend adds virtio.FeaturesOfRings
+	// Config is the device's configuration space of at most 256 bytes, which the Backend retains. If it is nil,
+	// front ends cannot read one.
+	Config []byte
+	// MTU is the largest value that a front end may set with NET_SET_MTU. Zero disables that request.
+	MTU int
 }
 
-// A Device is what guests see at a Backend. Its methods are called by the Backend, one at a
-// time and never from within a method of a Ring.
+// A Device is the virtio device that a Backend presents to a guest. The Backend calls its methods one at a time,
+// and never from within a method of a Ring.
 type Device interface {
 	Offer() Offer
 
-	// Start says that the guest's driver has set up all queues. features are those that
-	// it took. The rings, one a queue, are the device's until Stop; it must not wait here.
+	// Start is called once the guest's driver has set up all queues, with one ring per queue and the features that
+	// the driver accepted. The device may use the rings until Stop. Start must not block.
 	Start(rings []*Ring, features uint64)
 
-	// Stop says that the rings of the last Start are over: their methods return
-	// ErrStopped, and none of them waits any more. What the guest knew is void.
+	// Stop is called when the rings of the last Start have been stopped. Their methods no longer block, and return
+	// ErrStopped. The device must discard any state that it shared with the guest.
 	Stop()
 }
 
-// What the methods of a Ring return beside errors of their callers.
+// The methods of a Ring return these errors.
 var (
 	ErrStopped  = errors.New("vhost-user: the ring is stopped")
 	ErrDisabled = errors.New("vhost-user: the ring is disabled")

@@ -1,31 +1,29 @@
-// Package vhostuser has the back end of the vhost-user protocol: a hypervisor, the front
-// end, hands over the memory and the rings of one device of a guest through a unix socket,
-// and the gateway serves that device itself. The protocol is QEMU's
-// docs/interop/vhost-user.rst, "the protocol" below, devices and rings are those of Virtual I/O
-// Device version 1.2, "virtio 1.2".
+// Package vhostuser implements the back end of the vhost-user protocol. A hypervisor (the front end) shares a
+// guest's memory and the rings of one virtual device over a Unix socket, and the gateway then serves that device
+// directly. "The protocol" refers to QEMU's docs/interop/vhost-user.rst, and "virtio 1.2" to the Virtual I/O
+// Device specification, version 1.2.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
-//	front end                 front                          Device, as NIC
+//	front end                 session                        Device, such as NIC
 //	messages ---- socket ---> memory, rings, eventfds
-//	                          all rings are started  ------> Start(rings)
+//	                          all rings are set up   ------> Start(rings)
 //	guest                     Ring
-//	kick ------- eventfd ---> Wait                   ------> Do: takes from its queue, gives to it
-//	interrupt <- eventfd ----                        <------ what Do has finished
+//	kick ------- eventfd ---> Wait                   ------> Do: reads or fills the guest's buffers
+//	interrupt <- eventfd ----                        <------ buffers that Do has completed
 //	                          a ring is stopped      ------> Stop()
 //
-// A Backend serves one front end after the other. One that breaks a rule of the protocol
-// loses its connection; a guest that breaks one of its rings has the rings stopped, until
-// its front end starts them anew, as when it reboots. Either way the cause is in Status,
-// and nothing else is harmed: addresses, lengths, indexes and file descriptors are checked
-// before use, and access to memory that the front end took away is an error.
+// A Backend serves one front end at a time, and disconnects one that violates the protocol. If a guest corrupts a
+// ring, all rings of its device stop until the front end restarts them, for example when the guest reboots. In
+// both cases Status reports the cause, and nothing else is affected. Addresses, lengths, indexes and file
+// descriptors are checked before use, and access to memory that the front end has withdrawn returns an error.
 //
-// Whoever of the two comes back finds the other: after a front end has gone the next is
-// waited for, and a back end that comes back goes on where the guest's used ring ends.
+// Either side can restart. A Backend waits for the next front end, and a restarted back end resumes at the index
+// of the guest's used ring.
 //
-// Limits: one queue for each direction of a device, split rings only, no in-band
-// notifications, no IOMMU, no migration. Guest memory is of tmpfs (memfd_create(2) or
-// /dev/shm) or hugetlbfs; Linux from 5.8 on, on little-endian processors. A NIC of which
-// MAC or MTU are configured offers CONFIG, by which crosvm asks for them; QEMU, which
-// knows a NIC's itself, warns of the offer at each start, and is served all the same.
+// Limits: a device has one queue per direction. Packed rings, in-band notifications, an IOMMU and migration are
+// not supported. Guest memory must be on tmpfs (memfd_create(2) or /dev/shm) or hugetlbfs. The host must be
+// little-endian and run Linux 5.8 or later. A NIC with a configured MAC address or MTU offers the CONFIG protocol
+// feature, through which crosvm reads them. QEMU does not use that feature for NICs and warns about it at each
+// start, but works normally.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package vhostuser

@@ -11,36 +11,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// eventName is what /proc calls an eventfd(2).
+// eventName is the target of an eventfd's link in /proc/self/fd.
 const eventName = "anon_inode:[eventfd]"
 
-// one is what signals an eventfd: a 64-bit number to be added, in the host's byte order.
+// one is the value written to signal an eventfd: a 64-bit 1 in host byte order, which is little-endian.
 var one = [8]byte{1}
 
-// An event is an eventfd that the front end has, too: a kick is waited for, a call or an
-// error is signalled. The front end may do to it whatever it likes at any time, as make
-// it block or fill it, and must not be able to hold a goroutine.
+// An event is an eventfd that is shared with the front end. The back end waits on kick events, and signals call
+// and error events. The front end can make the eventfd blocking or fill its counter at any time, and that must not
+// be able to hang a goroutine here.
 type event struct {
 	file *os.File
 	raw  syscall.RawConn
 
 	buf     [8]byte
-	iovs    [][]byte           // buf, in the form of Preadv2
-	consume func(uintptr) bool // prepared, as wait must not allocate
+	iovs    [][]byte           // buf, as Preadv2 takes it
+	consume func(uintptr) bool // created once, so that wait does not allocate
 	post    func(uintptr) bool
 
 	closing atomic.Bool
-	posting atomic.Int32 // goroutines in signal
+	posting atomic.Int32 // the number of goroutines in signal
 }
 
-// newEvent takes fd over, and closes it if it is no eventfd.
+// newEvent takes ownership of fd. It closes fd and fails if it is not a usable eventfd.
 func newEvent(fd int) (*event, error) {
 	name, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", fd))
 	if err == nil && name != eventName {
 		err = fmt.Errorf("the descriptor is %s, not an eventfd", name)
 	}
 	if err == nil {
-		err = unix.SetNonblock(fd, true) // so that Go's poller takes it
+		err = unix.SetNonblock(fd, true) // Go's poller handles only non-blocking files.
 	}
 	if err == nil {
 		err = canDrain(fd)
@@ -57,21 +57,21 @@ func newEvent(fd int) (*event, error) {
 	e.iovs = [][]byte{e.buf[:]}
 	e.consume = func(fd uintptr) bool { return e.drain(int(fd)) }
 	e.post = func(fd uintptr) bool {
-		unix.Write(int(fd), one[:]) // if it is full, whoever waits for it has enough to read
+		unix.Write(int(fd), one[:]) // If the counter is full, the reader has a signal pending anyway.
 		return true
 	}
 	return e, nil
 }
 
-// drain resets the counter, and tells whether it was not 0. The front end shares the
-// file's flags, so that O_NONBLOCK is no promise; RWF_NOWAIT is.
+// drain resets the counter and reports whether it was non-zero. It uses RWF_NOWAIT, because the front end shares
+// the file's flags and could clear O_NONBLOCK.
 func (e *event) drain(fd int) bool {
 	_, err := unix.Preadv2(fd, e.iovs, -1, unix.RWF_NOWAIT)
 	return !errors.Is(err, unix.EAGAIN)
 }
 
-// canDrain returns an error if the kernel cannot do what drain needs. The read is one byte
-// short of what an eventfd gives, and so changes nothing.
+// canDrain returns an error if the kernel does not support RWF_NOWAIT on an eventfd. Its test read is one byte too
+// short, so it fails with EINVAL on a suitable kernel and never changes the counter.
 func canDrain(fd int) error {
 	_, err := unix.Preadv2(fd, [][]byte{make([]byte, len(one)-1)}, -1, unix.RWF_NOWAIT)
 	if errors.Is(err, unix.EINVAL) {
@@ -80,14 +80,14 @@ func canDrain(fd int) error {
 	return fmt.Errorf("non-blocking read of an eventfd (requires Linux 5.8): %w", err)
 }
 
-// wait returns when the eventfd was signalled, interrupted or closed; not which of them.
+// wait blocks until the event is signalled, interrupted or closed. It does not report which.
 func (e *event) wait() {
 	if err := e.raw.Read(e.consume); errors.Is(err, os.ErrDeadlineExceeded) {
 		e.file.SetReadDeadline(time.Time{})
 	}
 }
 
-// interrupt has the wait return that is under way, or else the next one.
+// interrupt makes the current call of wait return, or the next one if there is none.
 func (e *event) interrupt() {
 	e.file.SetReadDeadline(time.Unix(1, 0))
 }
@@ -101,15 +101,15 @@ func (e *event) signal() {
 	}
 }
 
-// close closes the file, and wait and signal return. Of a nil event it does nothing.
+// close closes the eventfd and unblocks wait and signal. e may be nil.
 func (e *event) close() {
 	if e == nil {
 		return
 	}
 	e.closing.Store(true)
 	for e.posting.Load() != 0 {
-		// A write blocks only if the front end has cleared O_NONBLOCK and filled the
-		// counter since; what we read makes room for it.
+		// signal can block only if the front end has cleared O_NONBLOCK and filled the counter. Reading the
+		// counter unblocks it.
 		e.raw.Control(func(fd uintptr) { unix.Preadv2(int(fd), [][]byte{make([]byte, 8)}, -1, unix.RWF_NOWAIT) })
 		time.Sleep(time.Millisecond)
 	}

@@ -20,11 +20,11 @@ func (quiet) up(bool)     {}
 func (quiet) fault(error) {}
 
 // bareNIC returns a NIC without a socket, and a front that serves it.
-func bareNIC() (*NIC, *front) {
+func bareNIC() (*NIC, *session) {
 	n := newNIC()
 	n.offer.Features |= featureMTU
 	n.offer.Config, n.offer.MTU = make([]byte, configLen), testMTU
-	return n, newFront((*nicDevice)(n), quiet{})
+	return n, newSession((*nicDevice)(n), quiet{})
 }
 
 // conversation is what QEMU says until a NIC's rings run, as messages.
@@ -199,7 +199,7 @@ func (s *steps) take(n int) []byte {
 }
 
 // step does what the next bytes say.
-func step(t *testing.T, s *steps, m *virtiotest.Memory, event *vhosttest.Eventfd, n *NIC, device *front) {
+func step(t *testing.T, s *steps, m *virtiotest.Memory, event *vhosttest.Eventfd, n *NIC, device *session) {
 	bufs, sizes := fuzzBufs, fuzzSizes
 	n.reader.bufs, n.reader.sizes, n.reader.n, n.reader.invalid = bufs, sizes, 0, 0
 	n.writer.frames, n.writer.n, n.writer.unfit = fuzzFrames, 0, 0
@@ -232,7 +232,7 @@ func step(t *testing.T, s *steps, m *virtiotest.Memory, event *vhosttest.Eventfd
 	case fault := <-device.faults:
 		device.mu.Lock()
 		if device.rings[fault.number].ring == fault.ring {
-			device.breakDown(fault.err)
+			device.failDevice(fault.err)
 		}
 		device.mu.Unlock()
 	default:
@@ -245,7 +245,7 @@ var (
 )
 
 // deliver hands a message to a front as if it had come by its socket.
-func deliver(t *testing.T, device *front, b []byte, fds []int) {
+func deliver(t *testing.T, device *session, b []byte, fds []int) {
 	h, err := parseHeader(b[:headerLen])
 	must(t, err)
 	message := &message{header: h, payload: b[headerLen:], fds: fds}

@@ -13,18 +13,19 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// A regionInfo is one region of a memory table, as the front end tells it.
+// A regionInfo is one entry of the front end's memory table.
 type regionInfo struct {
 	guest, size, user, offset uint64
 }
 
-// A memory is the guest's memory as one table of the front end has it, mapped here.
+// A memory is the guest's memory, mapped into this process according to one memory table.
 type memory struct {
 	table *virtio.Memory
-	maps  [][]byte // what to unmap
+	maps  [][]byte // the mappings, for unmap
 }
 
-// mapMemory maps a table. fds has the file of each region; they stay the caller's.
+// mapMemory maps the regions of a memory table. fds holds the file of each region, and remains owned by the
+// caller.
 func mapMemory(regions []regionInfo, fds []int) (m *memory, err error) {
 	m = &memory{}
 	defer func() {
@@ -45,8 +46,8 @@ func mapMemory(regions []regionInfo, fds []int) (m *memory, err error) {
 	return m, err
 }
 
-// mapRegion maps what a region has of a file and returns its bytes. The mapping begins and
-// ends at whole blocks, which of hugetlbfs are its pages.
+// mapRegion maps a region of file fd and returns the region's bytes. The mapping is aligned to the file's block
+// size at both ends, which on hugetlbfs is the huge page size.
 func (m *memory) mapRegion(r regionInfo, fd int) ([]byte, error) {
 	block, err := blockOf(fd, r)
 	if err != nil {
@@ -65,13 +66,13 @@ func (m *memory) mapRegion(r regionInfo, fd int) ([]byte, error) {
 	return data[r.offset-start:][:r.size:r.size], nil
 }
 
-// maxRegion is the most bytes of one region, and its greatest offset: a quarter of the
-// 47 bits of address space that a process has on amd64 with four levels of page tables.
+// maxRegion limits a region's size and file offset. It is a quarter of the 47-bit address space of an amd64
+// process with four-level page tables.
 const maxRegion = 1 << 45
 
-// blockOf checks that a file has a region, and returns the size of its blocks: a power of two, at least a page.
-// Only memory will do: to touch a page of another file system may wait for a disk, a
-// server or, with FUSE, for the front end itself.
+// blockOf checks that file fd contains region r, and returns the file's block size, a power of two of at least one
+// page. It accepts only memory-backed file systems. On any other, a page fault could wait for a disk, a server or,
+// with FUSE, the front end itself.
 func blockOf(fd int, r regionInfo) (uint64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd, &fs); err != nil {
@@ -97,7 +98,7 @@ func blockOf(fd int, r regionInfo) (uint64, error) {
 	return block, nil
 }
 
-// unmap gives the memory back; nobody may use it any more. Of a nil memory it does nothing.
+// unmap unmaps the memory, which must no longer be in use. m may be nil.
 func (m *memory) unmap() {
 	if m == nil {
 		return
@@ -108,17 +109,16 @@ func (m *memory) unmap() {
 	m.maps = nil
 }
 
-// A memoryFault is an access to guest memory that the front end has taken away meanwhile,
-// by truncating its file.
+// A memoryFault reports an access to guest memory whose file the front end has truncated.
 type memoryFault struct{ address uintptr }
 
 func (f *memoryFault) Error() string {
 	return "guest memory is no longer accessible: its file was truncated"
 }
 
-// caught is deferred by whoever has debug.SetPanicOnFault on and uses the memory: a fault
-// in it becomes *err, and any other panic goes on.
-func (m *memory) caught(err *error) {
+// recoverFault turns a page fault in guest memory into *err, and lets any other panic continue. Code that accesses
+// guest memory must defer it and turn on debug.SetPanicOnFault.
+func (m *memory) recoverFault(err *error) {
 	p := recover()
 	if p == nil {
 		return
@@ -133,7 +133,7 @@ func (m *memory) caught(err *error) {
 	panic(p)
 }
 
-// has reports whether an address of this process is in the memory.
+// has reports whether address, in this process's address space, lies in the mapped guest memory.
 func (m *memory) has(address uintptr) bool {
 	for _, data := range m.maps {
 		start := uintptr(unsafe.Pointer(unsafe.SliceData(data)))
@@ -144,9 +144,9 @@ func (m *memory) has(address uintptr) bool {
 	return false
 }
 
-// newQueue is virtio.NewQueue, which looks into the memory.
+// newQueue calls virtio.NewQueue, which reads guest memory, with protection against page faults.
 func (m *memory) newQueue(c virtio.QueueConfig) (q *virtio.Queue, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer m.caught(&err)
+	defer m.recoverFault(&err)
 	return virtio.NewQueue(m.table, c)
 }

@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// A request is the number of a message ("Front-end message types" of the protocol).
+// A request is a message type ("Front-end message types" in the protocol).
 type request uint32
 
-// The messages of a front end that are understood. The others belong to features that are not offered.
+// These are the supported requests. All others belong to features that are not offered.
 const (
 	getFeatures         request = 1
 	setFeatures         request = 2
@@ -30,7 +30,7 @@ const (
 	setConfig           request = 25
 )
 
-// requestNames are as the protocol has them, without VHOST_USER_.
+// requestNames holds the protocol's names without the prefix VHOST_USER_.
 var requestNames = map[request]string{
 	getFeatures: "GET_FEATURES", setFeatures: "SET_FEATURES", setOwner: "SET_OWNER", resetOwner: "RESET_OWNER",
 	setMemTable: "SET_MEM_TABLE", setVringNum: "SET_VRING_NUM", setVringAddr: "SET_VRING_ADDR",
@@ -47,7 +47,7 @@ func (r request) String() string {
 	return fmt.Sprintf("message %d", uint32(r))
 }
 
-// Flags of a message's header ("Header" of the protocol).
+// These are the bits of a header's flags field ("Header" in the protocol).
 const (
 	version       = 1
 	versionMask   = 3
@@ -56,7 +56,7 @@ const (
 	flagsKnown    = versionMask | flagReply | flagNeedReply
 )
 
-// Sizes in bytes, and other limits of messages.
+// These are message sizes in bytes, with the fields that they consist of, and other limits.
 const (
 	headerLen       = 12 // request, flags, size
 	u64Len          = 8
@@ -68,23 +68,24 @@ const (
 	maxConfig       = 256
 	maxRegions      = 8
 	maxFDs          = maxRegions
-	maxPayload      = configHeaderLen + maxConfig // the longest, just past a full memory table
+	maxPayload      = configHeaderLen + maxConfig // the longest payload, slightly larger than a full memory table
 )
 
-// The payload of SET_VRING_KICK, SET_VRING_CALL and SET_VRING_ERR is the number of a ring, and a bit if there is no eventfd.
+// The payload of SET_VRING_KICK, SET_VRING_CALL and SET_VRING_ERR holds a ring number, and a bit that is set if no
+// eventfd is attached.
 const (
 	fdRingMask = 0xff
 	fdNone     = 1 << 8
 )
 
-// A header is what each message begins with.
+// A header starts every message.
 type header struct {
 	request request
 	flags   uint32
-	size    uint32 // of what follows
+	size    uint32 // the payload length in bytes
 }
 
-// parseHeader checks the header of a front end's message. b has headerLen bytes.
+// parseHeader parses and validates a request's header. b must hold headerLen bytes.
 func parseHeader(b []byte) (header, error) {
 	h := header{request(binary.LittleEndian.Uint32(b)), binary.LittleEndian.Uint32(b[4:]), binary.LittleEndian.Uint32(b[8:])}
 	switch {
@@ -96,7 +97,7 @@ func parseHeader(b []byte) (header, error) {
 	return h, nil
 }
 
-// appendReply appends the reply to a request. payload is copied.
+// appendReply appends the reply to request r, with the given payload.
 func appendReply(dst []byte, r request, payload []byte) []byte {
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(r))
 	dst = binary.LittleEndian.AppendUint32(dst, version|flagReply)
@@ -104,7 +105,7 @@ func appendReply(dst []byte, r request, payload []byte) []byte {
 	return append(dst, payload...)
 }
 
-// exactly returns an error if a payload has another length than n.
+// exactly returns an error unless payload b is n bytes long.
 func exactly(b []byte, n int) error {
 	if len(b) != n {
 		return fmt.Errorf("%d bytes, not %d", len(b), n)
@@ -119,7 +120,7 @@ func parseU64(b []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// parseState parses the state of a ring: its index and a number.
+// parseState parses a "vring state" payload: a ring's index and a value whose meaning depends on the request.
 func parseState(b []byte) (index, n uint32, err error) {
 	if err := exactly(b, stateLen); err != nil {
 		return 0, 0, err
@@ -132,8 +133,8 @@ func appendState(dst []byte, index, n uint32) []byte {
 	return binary.LittleEndian.AppendUint32(dst, n)
 }
 
-// A ringAddress says where a ring is, by addresses of the front end's own. The last field
-// of the message, where changes of the ring are logged, is for migration.
+// A ringAddress is the payload of SET_VRING_ADDR. It locates a ring's three parts in the front end's address
+// space. The message's last field, the log address, serves only migration and is omitted.
 type ringAddress struct {
 	index, flags      uint32
 	desc, used, avail uint64
@@ -150,7 +151,7 @@ func parseRingAddress(b []byte) (a ringAddress, err error) {
 	}, nil
 }
 
-// parseTable parses a memory table. Room for more regions may follow the last.
+// parseTable parses a memory table. It ignores unused space after the last region.
 func parseTable(b []byte) ([]regionInfo, error) {
 	if len(b) < tableLen {
 		return nil, fmt.Errorf("%d bytes, expected at least %d", len(b), tableLen)
@@ -171,7 +172,7 @@ func parseTable(b []byte) ([]regionInfo, error) {
 	return regions, nil
 }
 
-// parseRingFD parses the payload that goes with an eventfd; none says that there is none.
+// parseRingFD parses the payload of a request that sets an eventfd. none is true if no eventfd is attached.
 func parseRingFD(b []byte) (index uint32, none bool, err error) {
 	v, err := parseU64(b)
 	if err == nil && v&^(fdRingMask|fdNone) != 0 {
@@ -180,7 +181,7 @@ func parseRingFD(b []byte) (index uint32, none bool, err error) {
 	return uint32(v & fdRingMask), v&fdNone != 0, err
 }
 
-// parseConfig parses what part of a configuration space is asked for.
+// parseConfig returns the range of the configuration space that a request refers to.
 func parseConfig(b []byte) (offset, size uint32, err error) {
 	if len(b) < configHeaderLen {
 		return 0, 0, fmt.Errorf("%d bytes, expected at least %d", len(b), configHeaderLen)

@@ -15,16 +15,15 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// Feature bits of a NIC (virtio 1.2 section 5.1.3) that are offered, beside
-// virtio.FeatureMergeable. None of them lets the guest leave work on a packet to the
-// gateway, so that each comes with its own checksum and no longer than the MTU.
+// These virtio-net features (virtio 1.2 section 5.1.3) are offered in addition to virtio.FeatureMergeable. No
+// offloads are offered, so every packet has a complete checksum and fits the MTU.
 const (
-	featureMTU = 1 << 3 // the MTU is in the configuration space
-	featureMAC = 1 << 5 // so is the address
+	featureMTU = 1 << 3 // the configuration space holds the MTU
+	featureMAC = 1 << 5 // the configuration space holds the MAC address
 )
 
-// Parts of a NIC's configuration space (section 5.1.4), up to the last that is of use: address,
-// status, max_virtqueue_pairs and MTU.
+// These offsets refer to the virtio-net configuration space (section 5.1.4). Only its first fields are provided:
+// mac, status, max_virtqueue_pairs and mtu.
 const (
 	configMAC = 0
 	configMTU = 10
@@ -37,8 +36,8 @@ const (
 	transmitQueue = 1
 )
 
-// The header before each frame (section 5.1.6), of virtio.NetHeaderLen bytes: where flags and the
-// kind of segmentation are, and the number of buffers.
+// These are the offsets of flags, gso_type and num_buffers in the header that precedes each frame (section 5.1.6).
+// The header is virtio.NetHeaderLen bytes long.
 const (
 	headerFlags      = 0
 	headerGSO        = 1
@@ -46,23 +45,23 @@ const (
 	flagNeedsPartial = 1 // VIRTIO_NET_HDR_F_NEEDS_CSUM
 )
 
-// batchSize is the most frames that are moved under one lock and with one interrupt. The
-// prototype's guest had 10 frames a kick; 64 is what a burst of fan-out has room in, and some 20 us.
+// batchSize is the most frames transferred under one lock and with one interrupt. A guest was measured at 10
+// frames per kick. 64 leaves room for a fan-out burst, and takes about 20 us.
 const batchSize = 64
 
-// minMTU is the least that the MTU field may have (section 5.1.4.1).
+// minMTU is the smallest valid value of the mtu field (section 5.1.4.1).
 const minMTU = 68
 
-// A NICConfig says where a guest's NIC is to be had, and what the guest is told of it.
+// A NICConfig specifies a NIC's socket and the settings that the NIC reports to the guest.
 type NICConfig struct {
-	Path string           // of the unix socket
-	Dial bool             // the hypervisor listens there, not the gateway
-	MAC  net.HardwareAddr // 6 bytes; nil: the hypervisor knows
-	MTU  int              // bytes of a packet, 68 to link.MaxMTU; 0: the hypervisor knows
-	Log  *slog.Logger     // nil: none
+	Path string           // the path of the Unix socket
+	Dial bool             // whether the hypervisor listens at Path and the gateway dials it
+	MAC  net.HardwareAddr // 6 bytes, or nil to leave it to the hypervisor
+	MTU  int              // 68 to link.MaxMTU bytes, or 0 to leave it to the hypervisor
+	Log  *slog.Logger     // may be nil
 }
 
-// A NIC is a guest's network interface, virtio-net. It is a link.Link.
+// A NIC is a virtio-net device served over vhost-user. It implements link.Link.
 type NIC struct {
 	backend *Backend
 	offer   Offer
@@ -70,9 +69,9 @@ type NIC struct {
 	writer  writer
 
 	mu     sync.Mutex
-	change sync.Cond // of rings and closed
+	change sync.Cond // signals changes of rings and closed
 	rings  []*Ring   // nil while there is no guest
-	merge  bool      // buffers may be merged
+	merge  bool      // whether the driver accepted mergeable receive buffers
 	closed bool
 
 	received, sent, dropped, invalid atomic.Uint64
@@ -80,7 +79,7 @@ type NIC struct {
 
 var _ link.Link = (*NIC)(nil)
 
-// newNIC returns a NIC that no Backend has yet.
+// newNIC returns a NIC that is not yet attached to a Backend.
 func newNIC() *NIC {
 	n := &NIC{offer: Offer{
 		Name:     "virtio-net",
@@ -89,11 +88,11 @@ func newNIC() *NIC {
 	}}
 	n.change.L = &n.mu
 	n.reader.take, n.writer.give = n.reader.takeAll, n.writer.giveAll
-	n.writer.header[headerBuffers] = 1 // of a frame that is not merged (section 5.1.6.4.1)
+	n.writer.header[headerBuffers] = 1 // num_buffers is 1 if buffers are not merged (section 5.1.6.4.1).
 	return n
 }
 
-// OpenNIC makes a NIC. Errors are those of Open, or say what is wrong with c.
+// OpenNIC validates c and starts serving a NIC. It can also return the errors of Open.
 func OpenNIC(c NICConfig) (*NIC, error) {
 	n := newNIC()
 	space := make([]byte, configLen)
@@ -121,7 +120,7 @@ func OpenNIC(c NICConfig) (*NIC, error) {
 	return n, nil
 }
 
-// A nicDevice is a NIC as its Backend has it.
+// A nicDevice implements Device for a NIC, which keeps those methods out of the NIC's API.
 type nicDevice NIC
 
 func (n *nicDevice) Offer() Offer { return n.offer }
@@ -139,8 +138,8 @@ func (n *nicDevice) Stop() {
 	n.rings = nil
 }
 
-// ring returns a ring of the guest that is there, and waits for one with wait; else it is nil
-// while none is. The error is os.ErrClosed after Close.
+// ring returns one of the current guest's rings. If there is no guest, it blocks if wait is set, and otherwise
+// returns nil. It returns os.ErrClosed after Close.
 func (n *NIC) ring(number int, wait bool) (r *Ring, merge bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -156,8 +155,9 @@ func (n *NIC) ring(number int, wait bool) (r *Ring, merge bool, err error) {
 	return n.rings[number], n.merge, nil
 }
 
-// over forgets the guest that one of these rings is of: its Stop is under way.
-func (n *NIC) over(ring *Ring) {
+// dropRings forgets the current rings if the stopped ring is among them. This keeps Read and Write from spinning
+// until Stop is called.
+func (n *NIC) dropRings(ring *Ring) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if slices.Contains(n.rings, ring) {
@@ -165,7 +165,7 @@ func (n *NIC) over(ring *Ring) {
 	}
 }
 
-// Read is of link.Link.
+// Read implements link.Link.
 func (n *NIC) Read(bufs [][]byte, sizes []int) (int, error) {
 	for {
 		ring, _, err := n.ring(transmitQueue, true)
@@ -179,28 +179,28 @@ func (n *NIC) Read(bufs [][]byte, sizes []int) (int, error) {
 		n.received.Add(uint64(r.n))
 		n.invalid.Add(uint64(r.invalid))
 		if r.n > 0 {
-			return r.n, nil // what came before a fault is whole
+			return r.n, nil // Frames read before a guest error are still valid.
 		}
 		if r.invalid == 0 && !errors.Is(err, ErrStopped) {
 			err = ring.Wait()
 		}
 		if errors.Is(err, ErrStopped) {
-			n.over(ring)
+			n.dropRings(ring)
 		}
 	}
 }
 
-// A reader is what a Read is about. It is a part of NIC, so that Do can be given a
-// function that was made once.
+// A reader holds the arguments and results of one Read. It lives in the NIC so that the callback for Ring.Do is
+// allocated only once.
 type reader struct {
 	bufs       [][]byte
 	sizes      []int
 	n, invalid int
 	header     [virtio.NetHeaderLen]byte
-	take       func(*virtio.Queue) error // takeAll
+	take       func(*virtio.Queue) error // the method value of takeAll
 }
 
-// takeAll takes frames until there are no more, or as many as fit, the invalid included.
+// takeAll copies frames from q until it is empty or the batch is full. Invalid frames count towards the batch.
 func (r *reader) takeAll(q *virtio.Queue) error {
 	q.Disarm()
 	for r.n+r.invalid < len(r.bufs) {
@@ -219,8 +219,8 @@ func (r *reader) takeAll(q *virtio.Queue) error {
 	return nil
 }
 
-// Write is of link.Link. A frame that is longer than the driver's buffers, all of a ring if
-// they are mergeable, is dropped.
+// Write implements link.Link. It drops a frame that does not fit the driver's next buffer or, with mergeable
+// buffers, a whole ring of them.
 func (n *NIC) Write(frames [][]byte) error {
 send:
 	for len(frames) > 0 {
@@ -243,7 +243,7 @@ send:
 		}
 		switch {
 		case errors.Is(err, ErrStopped):
-			n.over(ring)
+			n.dropRings(ring)
 		case err != nil:
 			break send
 		}
@@ -252,16 +252,16 @@ send:
 	return nil
 }
 
-// A writer is what a Write is about, as reader.
+// A writer holds the arguments and results of one Write, so that the callback for Ring.Do is allocated only once.
 type writer struct {
 	frames   [][]byte
 	merge    bool
 	n, unfit int
 	header   [virtio.NetHeaderLen]byte
-	give     func(*virtio.Queue) error // giveAll
+	give     func(*virtio.Queue) error // the method value of giveAll
 }
 
-// giveAll gives frames until there is no more room.
+// giveAll copies frames into the guest's receive buffers until either runs out.
 func (w *writer) giveAll(q *virtio.Queue) error {
 	q.Disarm()
 	for _, frame := range w.frames {
@@ -274,7 +274,8 @@ func (w *writer) giveAll(q *virtio.Queue) error {
 	return nil
 }
 
-// giveOne gives one frame, or counts it as one that cannot be given.
+// giveOne copies one frame to the guest, or counts it in w.unfit if it can never fit. ok is false if the guest has
+// no buffer yet.
 func (w *writer) giveOne(q *virtio.Queue, frame []byte) (ok bool, err error) {
 	switch {
 	case len(frame) < link.MinFrame || len(frame) > link.MaxFrame:
@@ -291,17 +292,17 @@ func (w *writer) giveOne(q *virtio.Queue, frame []byte) (ok bool, err error) {
 	return ok, err
 }
 
-// BatchSize is of link.Link.
+// BatchSize implements link.Link.
 func (n *NIC) BatchSize() int { return batchSize }
 
-// Status is of link.Link.
+// Status implements link.Link.
 func (n *NIC) Status() link.Status {
 	s := n.backend.Status()
 	s.Received, s.Sent, s.Dropped, s.Invalid = n.received.Load(), n.sent.Load(), n.dropped.Load(), n.invalid.Load()
 	return s
 }
 
-// Close is of link.Link.
+// Close implements link.Link.
 func (n *NIC) Close() error {
 	n.mu.Lock()
 	n.closed = true

@@ -7,28 +7,26 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// A Ring is one queue of a Device from its Start to its Stop. Do and Wait are for one
-// goroutine at a time; what the front end changes meanwhile, as memory that moves or
-// another eventfd, they take over by themselves.
+// A Ring gives a Device access to one queue between Start and Stop. Only one goroutine at a time may call Do and
+// Wait. Both adapt automatically if the front end remaps the memory or replaces an eventfd.
 type Ring struct {
 	direction Direction
-	failed    func(error) // told of the guest's fault; does not wait
+	failed    func(error) // reports a guest error without blocking
 
 	mu      sync.Mutex
 	queue   *virtio.Queue
-	memory  *memory // of queue
+	memory  *memory // the mapping that queue points into
 	kick    *event
-	call    *event // nil: the driver does not want interrupts
+	call    *event // nil if the driver wants no interrupts
 	enabled bool
-	over    bool
-	fault   bool // queue is of no more use
+	stopped bool
+	fault   bool // set when a guest error has made queue unusable
 }
 
-// Do calls f with the ring's queue, publishes what f has finished of it and interrupts the
-// guest if its driver wants that. f must neither wait nor keep the queue. An error of
-// f is taken for one of the queue, and so of the guest: all rings of the device are
-// stopped. It is ErrStopped when that is so, for whatever reason, and ErrDisabled while
-// the front end has the ring disabled; then f is not called.
+// Do calls f with the ring's queue, publishes the buffers that f completed, and interrupts the guest if its driver
+// asked for that. f must not block or retain the queue. An error from f counts as a guest error, and stops all
+// rings of the device. Do returns ErrStopped if the ring is stopped for any reason. While the front end has the
+// ring disabled, Do returns ErrDisabled without calling f.
 func (r *Ring) Do(f func(*virtio.Queue) error) error {
 	call, err := r.do(f)
 	if call != nil {
@@ -49,7 +47,8 @@ func (r *Ring) do(f func(*virtio.Queue) error) (call *event, err error) {
 	return r.use(f)
 }
 
-// use is do in any state but over. Whoever calls it holds mu, and signals call if that is not nil.
+// use runs f as Do does, even if the ring is disabled. The ring must not be stopped. The caller must hold r.mu,
+// and must signal call after unlocking if it is not nil.
 func (r *Ring) use(f func(*virtio.Queue) error) (call *event, err error) {
 	interrupt, err := r.guarded(f)
 	if err != nil {
@@ -63,19 +62,19 @@ func (r *Ring) use(f func(*virtio.Queue) error) (call *event, err error) {
 	return nil, nil
 }
 
-// guarded calls f and publishes; a fault in the guest's memory is an error.
+// guarded calls f and publishes the completed buffers. It returns a page fault in guest memory as an error.
 func (r *Ring) guarded(f func(*virtio.Queue) error) (interrupt bool, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer r.memory.caught(&err)
+	defer r.memory.recoverFault(&err)
 	if err := f(r.queue); err != nil {
 		return false, err
 	}
 	return r.queue.Publish(), nil
 }
 
-// Wait returns nil when the driver may have made more available since Do. It is ErrStopped
-// when the ring is over. While the front end has the ring disabled it waits for the end of
-// that, and what the guest sends meanwhile it takes and discards ("Ring states" of the protocol).
+// Wait blocks until the driver may have added buffers since the last Do. It returns ErrStopped if the ring is
+// stopped. While the ring is disabled, Wait keeps waiting and discards whatever the guest sends ("Ring states" in
+// the protocol).
 func (r *Ring) Wait() error {
 	for {
 		w, err := r.arm()
@@ -99,20 +98,20 @@ func (r *Ring) Wait() error {
 	}
 }
 
-// A waiting is what a Wait begins with.
-type waiting struct {
-	kick, call    *event // to be waited for; to be signalled before if not nil
-	enabled, more bool   // more: not to be waited for
+// A waitState is a snapshot of the ring that tells Wait what to do after unlocking.
+type waitState struct {
+	kick, call    *event // Wait signals call, unless it is nil, and then waits on kick.
+	enabled, more bool   // more means that buffers are already available, so Wait must not block.
 }
 
-// arm asks the driver for a kick.
-func (r *Ring) arm() (w waiting, err error) {
+// arm asks the driver for a kick. If the ring is disabled, it first discards what the guest has sent.
+func (r *Ring) arm() (w waitState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.alive(); err != nil {
-		return waiting{}, err
+		return waitState{}, err
 	}
-	w = waiting{kick: r.kick, enabled: r.enabled}
+	w = waitState{kick: r.kick, enabled: r.enabled}
 	if !r.enabled && r.direction == ToGuest {
 		return w, nil
 	}
@@ -128,7 +127,7 @@ func (r *Ring) arm() (w waiting, err error) {
 	return w, err
 }
 
-// discardAtOnce is the most that is discarded under the lock of the ring: a few microseconds.
+// discardAtOnce limits the buffers discarded while holding the ring's lock to a few microseconds of work.
 const discardAtOnce = 64
 
 func discard(q *virtio.Queue) error {
@@ -140,26 +139,26 @@ func discard(q *virtio.Queue) error {
 	return nil
 }
 
-// alive returns ErrStopped if the ring is over or at fault. Whoever calls it holds mu.
+// alive returns ErrStopped if the ring is stopped or has failed. The caller must hold r.mu.
 func (r *Ring) alive() error {
-	if r.over || r.fault {
+	if r.stopped || r.fault {
 		return ErrStopped
 	}
 	return nil
 }
 
-// What follows is for the front end.
+// The session calls the methods below in response to the front end's messages.
 
-// stop ends the ring, and returns where it stopped. Do and Wait return.
+// stop stops the ring, unblocks Wait and returns the index of the next buffer.
 func (r *Ring) stop() (base uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.over = true
+	r.stopped = true
 	r.kick.interrupt()
 	return r.queue.Base()
 }
 
-// enable enables or disables the ring. A Wait that is under way returns or goes on accordingly.
+// enable enables or disables the ring, and wakes Wait so that it sees the change.
 func (r *Ring) enable(on bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,15 +166,16 @@ func (r *Ring) enable(on bool) {
 	r.kick.interrupt()
 }
 
-// move has the ring go on with its queue in another mapping of memory.
+// move switches the ring to queue q in a new mapping of guest memory.
 func (r *Ring) move(q *virtio.Queue, m *memory) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.queue, r.memory = q, m
-	r.kick.interrupt() // with another ring the event that it was armed for may be behind it
+	r.kick.interrupt() // Wake Wait to arm the new queue, which may already be past the old event index.
 }
 
-// rewire has the ring use these eventfds. It signals call: what was finished before may not have been told.
+// rewire replaces the ring's eventfds. It signals the new call eventfd, in case the guest missed an earlier
+// interrupt.
 func (r *Ring) rewire(kick, call *event) {
 	r.mu.Lock()
 	old := r.kick

@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A message is one of the front end's. It is valid until the next receive.
+// A message is a request from the front end. It is valid until the next call of receive.
 type message struct {
 	header
 	payload []byte
-	fds     []int // the message's until taken; close closes what was not
+	fds     []int // attached file descriptors, which the message owns until they are taken
 }
 
-// take returns the only file descriptor of the message, which then is the caller's.
+// take passes ownership of the message's file descriptor to the caller. It fails unless there is exactly one.
 func (m *message) take() (int, error) {
 	if len(m.fds) != 1 {
 		return -1, fmt.Errorf("%d file descriptors, not 1", len(m.fds))
@@ -25,7 +25,7 @@ func (m *message) take() (int, error) {
 	return fd, nil
 }
 
-// close closes the file descriptors of which nobody took possession.
+// close closes the file descriptors that have not been taken.
 func (m *message) close() {
 	for _, fd := range m.fds {
 		unix.Close(fd)
@@ -33,11 +33,11 @@ func (m *message) close() {
 	m.fds = nil
 }
 
-// A socket is the connection with a front end. receive and reply are each for one goroutine at a time.
+// A socket is the connection to a front end. Only one goroutine at a time may call receive, and one reply.
 type socket struct {
 	conn *net.UnixConn
 	buf  [maxPayload]byte
-	oob  []byte // room for the file descriptors of one message, and no more
+	oob  []byte // sized for exactly maxFDs file descriptors
 	out  []byte
 }
 
@@ -45,9 +45,9 @@ func newSocket(conn *net.UnixConn) *socket {
 	return &socket{conn: conn, oob: make([]byte, unix.CmsgSpace(maxFDs*4))}
 }
 
-// receive waits for the next message. Its file descriptors come with the first byte of its
-// header; those that come with others are closed by the kernel, as nobody asks for them. The error
-// is io.EOF if the front end has gone between two messages, and a *violation if it broke a rule.
+// receive waits for the next message. It accepts file descriptors only with the first byte of the header. The
+// kernel closes any that arrive later, because those reads have no control buffer. receive returns io.EOF if the
+// front end disconnects between messages, and a *violation for an invalid message.
 func (s *socket) receive() (m message, err error) {
 	defer func() {
 		if err != nil {
@@ -81,7 +81,8 @@ func (s *socket) receive() (m message, err error) {
 	return m, nil
 }
 
-// parseFDs returns the file descriptors of a control message. With an error it returns those that it found.
+// parseFDs returns the file descriptors in control messages. On error it still returns those found so far, so that
+// they can be closed.
 func parseFDs(oob []byte) (fds []int, err error) {
 	all, err := unix.ParseSocketControlMessage(oob)
 	if err != nil {
@@ -100,14 +101,13 @@ func parseFDs(oob []byte) (fds []int, err error) {
 	return fds, nil
 }
 
-// reply sends a reply.
 func (s *socket) reply(r request, payload []byte) error {
 	s.out = appendReply(s.out[:0], r, payload)
 	_, err := s.conn.Write(s.out)
 	return err
 }
 
-// A violation is a breach of the protocol by a front end, which ends its connection.
+// A violation is a protocol error by the front end. It ends the connection.
 type violation struct{ err error }
 
 func (v *violation) Error() string { return v.err.Error() }
@@ -117,7 +117,7 @@ func violate(format string, args ...any) error {
 	return &violation{fmt.Errorf(format, args...)}
 }
 
-// A refusal is of something that a front end may ask for and does not get; it may go on.
+// A refusal is the rejection of a valid request. The connection continues.
 type refusal struct{ err error }
 
 func (r *refusal) Error() string { return r.err.Error() }

@@ -8,16 +8,16 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// vring returns the ring of a number that a front end names.
-func (f *front) vring(index uint32) (*vring, error) {
+// vring returns the ring with the given index, which comes from the front end and may be out of range.
+func (f *session) vring(index uint32) (*vring, error) {
 	if index >= uint32(len(f.rings)) {
 		return nil, fmt.Errorf("ring %d of %d: several queues for a direction are not offered", index, len(f.rings))
 	}
 	return &f.rings[index], nil
 }
 
-// setMemory maps the guest's memory anew. Rings that run go on in the new mapping.
-func (f *front) setMemory(m *message) error {
+// setMemory handles SET_MEM_TABLE. Running rings switch to the new mapping.
+func (f *session) setMemory(m *message) error {
 	regions, err := parseTable(m.payload)
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func (f *front) setMemory(m *message) error {
 		return fmt.Errorf("%d regions with %d files: each must be shared", len(regions), len(m.fds))
 	}
 	mapped, err := mapMemory(regions, m.fds)
-	m.close() // the mappings stay
+	m.close() // The mappings outlive the file descriptors.
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (f *front) setMemory(m *message) error {
 	queues := make([]*virtio.Queue, len(f.rings))
 	for i := range f.rings {
 		if queues[i], err = f.queue(&f.rings[i]); err != nil {
-			f.down() // before its memory goes
+			f.down() // Stop the rings before the old memory is unmapped.
 			return fmt.Errorf("running ring %d: %w", i, err)
 		}
 	}
@@ -49,9 +49,10 @@ func (f *front) setMemory(m *message) error {
 	return nil
 }
 
-// queue returns the device's side of a ring, where the guest's used ring ends.
-func (f *front) queue(v *vring) (q *virtio.Queue, err error) {
-	const descLen, availLen, usedLen = 16, 2, 8 // an element of each; rings have 6 bytes beside them (virtio 1.2 section 2.7)
+// queue returns the device side of ring v, positioned at the index of the guest's used ring.
+func (f *session) queue(v *vring) (q *virtio.Queue, err error) {
+	// These are the element sizes. The available and used rings each have 6 more bytes (virtio 1.2 section 2.7).
+	const descLen, availLen, usedLen = 16, 2, 8
 	c := virtio.QueueConfig{Size: v.size, Features: f.features}
 	for _, part := range []struct {
 		guest *uint64
@@ -65,8 +66,8 @@ func (f *front) queue(v *vring) (q *virtio.Queue, err error) {
 	return f.memory.newQueue(c)
 }
 
-// setState takes SET_VRING_NUM, SET_VRING_BASE or SET_VRING_ENABLE.
-func (f *front) setState(m *message) error {
+// setState handles SET_VRING_NUM, SET_VRING_BASE and SET_VRING_ENABLE.
+func (f *session) setState(m *message) error {
 	index, n, err := parseState(m.payload)
 	if err != nil {
 		return err
@@ -91,21 +92,22 @@ func (f *front) setState(m *message) error {
 	return nil
 }
 
-// enable may come before everything else: QEMU sends it right after the negotiation.
-func (f *front) enable(v *vring, n uint32) error {
+// enable handles SET_VRING_ENABLE. The ring need not be set up yet, because QEMU sends this request right after
+// feature negotiation.
+func (f *session) enable(v *vring, n uint32) error {
 	if n > 1 {
 		return fmt.Errorf("value %d is neither 0 nor 1", n)
 	}
 	v.enabled = n == 1
-	f.reenable()
+	f.applyEnabled()
 	return nil
 }
 
-// enabled reports whether a ring is to be: without protocol features all are.
-func (f *front) enabled(v *vring) bool { return v.enabled || f.features&featureProtocol == 0 }
+// enabled reports whether ring v is enabled. Without protocol features, all rings always are.
+func (f *session) enabled(v *vring) bool { return v.enabled || f.features&featureProtocol == 0 }
 
-// reenable tells rings that run, and whoever asks for the device's state.
-func (f *front) reenable() {
+// applyEnabled passes the enabled flags on to the running rings, and reports the device as up if all are set.
+func (f *session) applyEnabled() {
 	if !f.running {
 		return
 	}
@@ -118,7 +120,7 @@ func (f *front) reenable() {
 	f.events.up(all)
 }
 
-func (f *front) setAddress(payload []byte) error {
+func (f *session) setAddress(payload []byte) error {
 	a, err := parseRingAddress(payload)
 	if err != nil {
 		return err
@@ -136,8 +138,8 @@ func (f *front) setAddress(payload []byte) error {
 	return nil
 }
 
-// setEvent takes SET_VRING_KICK, SET_VRING_CALL or SET_VRING_ERR.
-func (f *front) setEvent(m *message) error {
+// setEvent handles SET_VRING_KICK, SET_VRING_CALL and SET_VRING_ERR.
+func (f *session) setEvent(m *message) error {
 	index, none, err := parseRingFD(m.payload)
 	if err != nil {
 		return err
@@ -169,8 +171,9 @@ func (f *front) setEvent(m *message) error {
 	return nil
 }
 
-// getBase stops a ring, and with it the device, and returns where it stopped.
-func (f *front) getBase(payload []byte) ([]byte, error) {
+// getBase handles GET_VRING_BASE. It stops the ring, and with it the whole device, and returns the ring's next
+// index.
+func (f *session) getBase(payload []byte) ([]byte, error) {
 	index, _, err := parseState(payload)
 	if err != nil {
 		return nil, err
@@ -184,23 +187,24 @@ func (f *front) getBase(payload []byte) ([]byte, error) {
 	return appendState(nil, index, uint32(v.base)), nil
 }
 
-// stop forgets what the front end sends anew when it starts the ring.
+// stop closes the kick and call eventfds, which the front end sends again when it restarts the ring, and clears
+// the error state.
 func (v *vring) stop() {
 	v.kick.close()
 	v.call.close()
 	v.kick, v.call, v.broken = nil, nil, false
 }
 
-// stopAll is for RESET_OWNER, by which Cloud Hypervisor resets a device.
-func (f *front) stopAll() {
+// stopAll handles RESET_OWNER, which Cloud Hypervisor uses to reset a device.
+func (f *session) stopAll() {
 	f.down()
 	for i := range f.rings {
 		f.rings[i].stop()
 	}
 }
 
-// proceed starts the device if all rings have what they need.
-func (f *front) proceed() {
+// startIfReady starts the device once the memory and all rings are set up.
+func (f *session) startIfReady() {
 	if f.running || f.memory == nil {
 		return
 	}
@@ -209,13 +213,13 @@ func (f *front) proceed() {
 			return
 		}
 	}
-	if err := f.begin(); err != nil {
-		f.breakDown(err)
+	if err := f.startDevice(); err != nil {
+		f.failDevice(err)
 	}
 }
 
-// begin starts the device. The error is a fault of the guest.
-func (f *front) begin() error {
+// startDevice creates the rings and starts the device. An error means that the guest's setup is invalid.
+func (f *session) startDevice() error {
 	if f.features&virtio.FeatureVersion1 == 0 {
 		return errors.New("its driver predates virtio 1.0")
 	}
@@ -231,24 +235,24 @@ func (f *front) begin() error {
 	}
 	for i, r := range rings {
 		f.rings[i].ring = r
-		r.rewire(r.kick, r.call) // what the last back end finished may not have been told
+		r.rewire(r.kick, r.call) // Interrupt the guest, in case a previous back end completed buffers without doing so.
 	}
 	f.running = true
 	f.device.Start(rings, f.features)
-	f.reenable()
+	f.applyEnabled()
 	return nil
 }
 
-// A ringFault is what a guest did wrong in a ring.
+// A ringFault is a guest error that was detected in one ring.
 type ringFault struct {
 	number int
 	ring   *Ring
 	err    error
 }
 
-// failed returns what a ring calls when the guest is at fault. Only the first fault of a
-// device is of interest: by it all rings stop.
-func (f *front) failed(number int, ring *Ring) func(error) {
+// failed returns the callback through which a ring reports a guest error. The callback drops the error if one is
+// already pending, since the first one stops all rings.
+func (f *session) failed(number int, ring *Ring) func(error) {
 	return func(err error) {
 		select {
 		case f.faults <- ringFault{number, ring, err}:
@@ -257,8 +261,8 @@ func (f *front) failed(number int, ring *Ring) func(error) {
 	}
 }
 
-// end stops the device, if it runs.
-func (f *front) end() {
+// stopDevice stops the rings and the device, if it is running.
+func (f *session) stopDevice() {
 	if !f.running {
 		return
 	}
@@ -271,14 +275,15 @@ func (f *front) end() {
 	f.device.Stop()
 }
 
-// down is end, and tells of it.
-func (f *front) down() {
-	f.end()
+// down stops the device and reports it as down.
+func (f *session) down() {
+	f.stopDevice()
 	f.events.up(false)
 }
 
-// breakDown stops the device for a fault of the guest, until all rings are started anew.
-func (f *front) breakDown(err error) {
+// failDevice stops the device after a guest error, and signals the error eventfds. The device stays down until the
+// front end has restarted all rings.
+func (f *session) failDevice(err error) {
 	f.down()
 	for i := range f.rings {
 		f.rings[i].broken = true
@@ -289,23 +294,23 @@ func (f *front) breakDown(err error) {
 	f.events.fault(fmt.Errorf("the guest: %w", err))
 }
 
-// watch acts on faults of rings until faults is closed.
-func (f *front) watch() {
+// watch handles guest errors from the rings until f.faults is closed.
+func (f *session) watch() {
 	for fault := range f.faults {
 		f.mu.Lock()
-		if f.rings[fault.number].ring == fault.ring { // and was not stopped meanwhile
-			f.breakDown(fmt.Errorf("ring %d: %w", fault.number, fault.err))
+		if f.rings[fault.number].ring == fault.ring { // Ignore a ring that has been stopped in the meantime.
+			f.failDevice(fmt.Errorf("ring %d: %w", fault.number, fault.err))
 		}
 		f.mu.Unlock()
 	}
 }
 
-// close ends everything that the connection brought, and does not tell of it: the
-// connection itself is left. The rings are over before faults are.
-func (f *front) close() {
+// close releases the session's resources. The caller closes the connection and reports the device as down. The
+// rings are stopped before f.faults is closed, so that none can send on it afterwards.
+func (f *session) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.end()
+	f.stopDevice()
 	for i := range f.rings {
 		v := &f.rings[i]
 		v.stop()

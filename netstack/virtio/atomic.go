@@ -5,13 +5,12 @@ import (
 	"unsafe"
 )
 
-// Fields of a ring that the driver changes meanwhile are loaded and stored here, each once
-// and whole, in one order for all (sync/atomic is sequentially consistent, which are the
-// barriers that virtio 1.2 sections 2.7.7 to 2.7.14 ask for). It has no operations of 16
-// bits. A field of 16 bits, which may be aligned to 2 bytes only, is loaded with the
-// aligned word of 32 bits that it is in.
+// These functions access ring fields that the driver uses concurrently. sync/atomic is sequentially consistent,
+// which provides the memory barriers that virtio 1.2 sections 2.7.7 to 2.7.14 require. It has no 16-bit
+// operations, so a 16-bit field, which may be only 2-byte aligned, is accessed through the aligned 32-bit word
+// that contains it.
 
-// word returns the aligned word around b[offset:offset+2], and by how much the field is shifted in it.
+// word returns the aligned word that contains b[offset:offset+2], and the field's bit position in it.
 func word(b []byte, offset int) (w *uint32, shift uint) {
 	p := unsafe.Pointer(&b[offset])
 	odd := uintptr(p) & 3
@@ -24,21 +23,21 @@ func load16(b []byte, offset int) uint16 {
 	return uint16(atomic.LoadUint32(w) >> shift)
 }
 
-// store16 stores b[offset:offset+2] and leaves the other half of the word to whoever
-// changes it meanwhile. In between the field may be read as 0.
+// store16 stores b[offset:offset+2] without disturbing concurrent writes to the other half of the word. A reader
+// may briefly see the field as 0.
 func store16(b []byte, offset int, v uint16) {
 	w, shift := word(b, offset)
 	atomic.AndUint32(w, ^(uint32(0xffff) << shift))
 	atomic.OrUint32(w, uint32(v)<<shift)
 }
 
-// load64 loads the first word of the aligned b.
+// load64 loads the first 8 bytes of b, which must be aligned.
 func load64(b []byte) uint64 {
 	_ = b[7]
 	return atomic.LoadUint64((*uint64)(unsafe.Pointer(&b[0])))
 }
 
-// load32 and store32 are for the first word of the aligned b.
+// load32 and store32 access the first 4 bytes of b, which must be aligned.
 func load32(b []byte) uint32 {
 	_ = b[3]
 	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&b[0])))

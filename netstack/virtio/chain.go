@@ -9,18 +9,18 @@ import (
 // Flags of a descriptor (virtio 1.2 section 2.7.5).
 const (
 	descNext     = 1 // VIRTQ_DESC_F_NEXT
-	descWrite    = 2 // VIRTQ_DESC_F_WRITE: the device writes
+	descWrite    = 2 // VIRTQ_DESC_F_WRITE: the buffer is device-writable
 	descIndirect = 4 // VIRTQ_DESC_F_INDIRECT
 )
 
 // descLen is the length of a descriptor, in bytes: address 8, length 4, flags 2, next 2.
 const descLen = 16
 
-// maxChain is the most bytes of a chain: half of what virtio 1.2 section 2.7.5.2 allows, so
-// that an int of 32 bits holds it. Messages are shorter by far.
+// maxChain limits the total bytes of a chain. It is half of what virtio 1.2 section 2.7.5.2 allows, so that it
+// fits a 32-bit int. Real messages are far shorter.
 const maxChain = math.MaxInt32
 
-// A descriptor is a copy of one in the guest's memory.
+// A descriptor is a private copy of a descriptor in guest memory.
 type descriptor struct {
 	addr        uint64
 	len         uint32
@@ -31,20 +31,20 @@ func makeDescriptor(addr, rest uint64) descriptor {
 	return descriptor{addr, uint32(rest), uint16(rest >> 32), uint16(rest >> 48)}
 }
 
-// A chain goes through the descriptors of one buffer. Each is loaded once.
+// A chain iterates over the descriptors of one buffer, and loads each only once.
 type chain struct {
 	queue    *Queue
 	indirect bool
-	table    uint64 // the guest's address of the indirect table
-	entries  uint32 // of the table that the chain is in
-	next     uint16 // in that table
-	end      bool   // there is no next
-	left     int    // descriptors that may yet follow
-	total    uint64 // bytes so far
-	flags    uint16 // descWrite or 0: of each descriptor
+	table    uint64 // the guest address of the indirect table
+	entries  uint32 // the number of descriptors in the current table
+	next     uint16 // the index of the next descriptor in the current table
+	end      bool   // set after the last descriptor
+	left     int    // how many more descriptors are allowed
+	total    uint64 // the total length of the descriptors so far
+	flags    uint16 // the direction that every descriptor must have: descWrite or 0
 }
 
-// chain begins at a descriptor of the ring's own table.
+// chain returns an iterator that starts at descriptor head of the ring's main table.
 func (q *Queue) chain(head, flags uint16) chain {
 	return chain{queue: q, entries: uint32(q.size), next: head, left: int(q.size), flags: flags}
 }
@@ -57,7 +57,7 @@ func (c *chain) step() (d descriptor, ok bool, err error) {
 	if d, err = c.load(); err != nil {
 		return d, false, err
 	}
-	for d.flags&descIndirect != 0 { // at most twice: enter refuses a table in a table
+	for d.flags&descIndirect != 0 { // This cannot loop, because enter rejects nested tables.
 		if err := c.enter(d); err != nil {
 			return d, false, err
 		}
@@ -65,8 +65,8 @@ func (c *chain) step() (d descriptor, ok bool, err error) {
 			return d, false, err
 		}
 	}
-	// No longer than the queue's size, in an indirect table too (section 2.7.5.3.1): a
-	// loop ends here.
+	// A chain must not be longer than the queue, even in an indirect table (section 2.7.5.3.1). This check also
+	// catches cycles.
 	if c.left--; c.left < 0 {
 		return d, false, fmt.Errorf("%w: more than %d descriptors", ErrChain, c.queue.size)
 	}
@@ -90,7 +90,7 @@ func (c *chain) load() (descriptor, error) {
 		b := c.queue.desc[descLen*int(c.next):]
 		return makeDescriptor(load64(b), load64(b[8:])), nil
 	}
-	// The table may be anywhere, aligned or not.
+	// An indirect table may be unaligned or span regions, so copy the descriptor out.
 	b := c.queue.entry[:]
 	if err := c.queue.memory.read(b, c.table+descLen*uint64(c.next)); err != nil {
 		return descriptor{}, err
@@ -98,8 +98,8 @@ func (c *chain) load() (descriptor, error) {
 	return makeDescriptor(binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])), nil
 }
 
-// enter goes on in the indirect table that d refers to, whose direction counts for nothing
-// (section 2.7.5.3.2). Descriptors of the ring may come before d, none after it.
+// enter continues the chain in the indirect table that d points to. The direction flag of d is ignored (section
+// 2.7.5.3.2). Ordinary descriptors may precede d, but none may follow it.
 func (c *chain) enter(d descriptor) error {
 	switch {
 	case c.queue.features&FeatureIndirect == 0:

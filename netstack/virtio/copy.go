@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// numBuffers is the offset of num_buffers in a NIC's header, in bytes.
+// numBuffers is the offset of num_buffers in the virtio-net header.
 const numBuffers = NetHeaderLen - 2
 
-// bytes is a message in two parts, of which the begin has been copied.
+// bytes holds the parts of a message's header and payload that remain to be copied.
 type bytes struct{ header, payload []byte }
 
 func (b *bytes) len() int { return len(b.header) + len(b.payload) }
 
-// cut returns the next bytes, at most n and not of both parts.
+// cut consumes and returns up to n bytes of the header or, once that is empty, of the payload.
 func (b *bytes) cut(n uint64) (p []byte) {
 	from := &b.header
 	if len(b.header) == 0 {
@@ -24,10 +24,9 @@ func (b *bytes) cut(n uint64) (p []byte) {
 	return p
 }
 
-// Take copies the next chain of readable buffers out, its first bytes into header and those
-// after them into payload, and finishes it. n is the length of the whole chain: what does
-// not fit, n > len(header)+len(payload), is left out, and what a short one does not fill
-// stays as it was. ok is false if there is none.
+// Take copies the next chain of device-readable buffers into header and then payload, and completes the chain. n
+// is the chain's full length. If it exceeds len(header)+len(payload), the excess is discarded. If it is shorter,
+// the remaining bytes of header and payload are unchanged. ok is false if no chain is available.
 func (q *Queue) Take(header, payload []byte) (n int, ok bool, err error) {
 	if ok, err := q.ready(q.next); !ok {
 		return 0, false, err
@@ -50,7 +49,7 @@ func (q *Queue) Take(header, payload []byte) (n int, ok bool, err error) {
 	}
 }
 
-// take copies what d describes, as far as there is room.
+// take copies as much of buffer d as fits into to, and checks that the rest is mapped.
 func (q *Queue) take(d descriptor, to *bytes) error {
 	for to.len() > 0 && d.len > 0 {
 		p := to.cut(uint64(d.len))
@@ -63,11 +62,11 @@ func (q *Queue) take(d descriptor, to *bytes) error {
 	return q.memory.check(d.addr, uint64(d.len))
 }
 
-// Room returns how many bytes the next chain of writable buffers takes. ok is false if
-// there is none.
+// Room returns the capacity in bytes of the next chain of device-writable buffers. ok is false if no chain is
+// available.
 func (q *Queue) Room() (n int, ok bool, err error) { return q.room(q.next) }
 
-// room returns how many bytes the chain at index takes.
+// room is like Room for the chain at index.
 func (q *Queue) room(index uint16) (n int, ok bool, err error) {
 	if ok, err := q.ready(index); !ok {
 		return 0, false, err
@@ -87,9 +86,9 @@ func (q *Queue) room(index uint16) (n int, ok bool, err error) {
 	}
 }
 
-// Give copies header and payload into the next chain of writable buffers and finishes it.
-// ok is false, and nothing is given, if there is none. A chain that is too small for them
-// stays where it is, and the error is ErrRoom; Room tells beforehand.
+// Give copies header and payload into the next chain of device-writable buffers, and completes the chain. ok is
+// false if no chain is available. If the chain is too small, Give leaves it in place and returns ErrRoom. Use Room
+// to check beforehand.
 func (q *Queue) Give(header, payload []byte) (ok bool, err error) {
 	n, ok, err := q.fit(len(header)+len(payload), 1)
 	if !ok {
@@ -98,10 +97,9 @@ func (q *Queue) Give(header, payload []byte) (ok bool, err error) {
 	return q.fill(bytes{header, payload}, n)
 }
 
-// GiveMerged copies a NIC's header and frame into the next chain of writable buffers, or
-// into as many as they need, and sets num_buffers to their number (virtio 1.2 section
-// 5.1.6.4.1). header is not modified. ok is false, and nothing is given, if there are too
-// few yet. If a ring full of them has too few, the error is ErrRoom.
+// GiveMerged copies a virtio-net header and a frame into as many chains of device-writable buffers as they need.
+// It sets num_buffers in the copy of the header to that number (virtio 1.2 section 5.1.6.4.1). If too few chains
+// are available yet, it copies nothing and ok is false. If even a full ring is too small, it returns ErrRoom.
 func (q *Queue) GiveMerged(header *[NetHeaderLen]byte, frame []byte) (ok bool, err error) {
 	n, ok, err := q.fit(NetHeaderLen+len(frame), q.size)
 	if !ok {
@@ -112,8 +110,8 @@ func (q *Queue) GiveMerged(header *[NetHeaderLen]byte, frame []byte) (ok bool, e
 	return q.fill(bytes{q.header[:], frame}, n)
 }
 
-// fit returns how many chains hold need bytes: at least one, and at most most. ok is false
-// if that many are not there yet.
+// fit returns how many chains, at least one, are required for need bytes. ok is false if they are not all
+// available yet. It returns ErrRoom if the limit of most chains is not enough.
 func (q *Queue) fit(need int, most uint16) (n uint16, ok bool, err error) {
 	for n == 0 || need > 0 {
 		if n == most {
@@ -129,7 +127,8 @@ func (q *Queue) fit(need int, most uint16) (n uint16, ok bool, err error) {
 	return n, true, nil
 }
 
-// fill copies a message into the next n chains, which had room for it, and finishes them.
+// fill copies a message into the next n chains and completes them. It fails if the guest has shrunk them since fit
+// measured them.
 func (q *Queue) fill(from bytes, n uint16) (ok bool, err error) {
 	for ; n > 0; n-- {
 		head, before := q.head(q.next), from.len()
@@ -144,7 +143,7 @@ func (q *Queue) fill(from bytes, n uint16) (ok bool, err error) {
 	return true, nil
 }
 
-// fillChain copies what goes into the chain at head.
+// fillChain copies as much of from as fits into the chain that starts at head.
 func (q *Queue) fillChain(head uint16, from *bytes) error {
 	c := q.chain(head, descWrite)
 	for from.len() > 0 {

@@ -6,37 +6,35 @@ import (
 	"unsafe"
 )
 
-// MaxRegions is the most regions of one Memory: as many as the table of vhost-user holds
-// ("Memory regions description" in the protocol's specification).
+// MaxRegions is the most regions in one Memory. It is the capacity of a vhost-user memory table ("Memory regions
+// description" in that protocol's specification).
 const MaxRegions = 8
 
-// regionAlign is what a region's places and length are multiples of: the alignment of a
-// descriptor table, the greatest that virtio 1.2 section 2.7 asks for. So what is aligned
-// in the guest is aligned here, and the 32-bit word around a 16-bit field of a ring is in
-// the region that the field is in.
+// regionAlign is the required alignment of a region's addresses and length. It equals that of a descriptor table,
+// the strictest in virtio 1.2 section 2.7. Anything that is aligned in the guest is then aligned in this process
+// too, and the 32-bit word around a 16-bit ring field never crosses a region's boundary.
 const regionAlign = 16
 
-// ErrRegions says that a table of regions makes no memory. The hypervisor sent it, not the guest.
+// ErrRegions reports an invalid table of regions. This is the hypervisor's error, not the guest's.
 var ErrRegions = errors.New("virtio: invalid memory region table")
 
-// A Region is a piece of a guest's memory that is mapped here.
+// A Region is a contiguous part of a guest's memory that is mapped into this process.
 type Region struct {
 	Guest uint64 // physical address in the guest
-	User  uint64 // address in the process of the hypervisor, by which vhost-user names rings
-	Data  []byte // the mapping; borrowed for as long as the Memory or a Queue of it is in use
+	User  uint64 // address in the hypervisor's process, which vhost-user uses to locate rings
+	Data  []byte // the mapping, which must stay valid while the Memory or any of its Queues is in use
 }
 
-// A Memory is the memory of one guest. It does not change and may be used from several
-// goroutines; a new table is a new Memory with new Queues.
+// A Memory is the memory of one guest. It is immutable and safe for concurrent use. A new region table requires a
+// new Memory and new Queues.
 type Memory struct {
 	regions []Region
 }
 
-// NewMemory returns the memory that consists of these regions, in any order. Guest, User,
-// the address and the length of Data are multiples of 16. It is an error, ErrRegions, if
-// there are none or more than MaxRegions, if one is empty or reaches the end of an address
-// space, or if two overlap in the guest. In the hypervisor they may overlap: a board can
-// have the same memory at two places.
+// NewMemory returns a Memory made of the regions, which may be in any order. Guest, User, and the address and
+// length of Data must be multiples of 16. There must be 1 to MaxRegions regions. None may be empty, reach the end
+// of an address space, or overlap another in the guest. Otherwise the error wraps ErrRegions. Regions may overlap
+// in the hypervisor, because a board can map the same memory at two addresses.
 func NewMemory(regions []Region) (*Memory, error) {
 	if len(regions) == 0 || len(regions) > MaxRegions {
 		return nil, fmt.Errorf("%w: %d regions", ErrRegions, len(regions))
@@ -61,8 +59,8 @@ func NewMemory(regions []Region) (*Memory, error) {
 	return &Memory{regions: append([]Region(nil), regions...)}, nil
 }
 
-// UserToGuest returns the guest's address of n bytes that the hypervisor has at user.
-// They must lie in one region, or the error is ErrAddress.
+// UserToGuest translates the range of n bytes at hypervisor address user to a guest address. It returns ErrAddress
+// unless the range lies within one region.
 func (m *Memory) UserToGuest(user, n uint64) (guest uint64, err error) {
 	for i := range m.regions {
 		r := &m.regions[i]
@@ -74,9 +72,9 @@ func (m *Memory) UserToGuest(user, n uint64) (guest uint64, err error) {
 	return 0, fmt.Errorf("%w: %d bytes at %#x of the hypervisor", ErrAddress, n, user)
 }
 
-// span returns the bytes from guest on that are in one region, at most n, and none if there are none.
-// Since no region reaches the end of the address space, guest plus their number never
-// wraps.
+// span returns up to n bytes at address guest, stopping at the end of the region. The result is empty if the
+// address is unmapped. Adding its length to guest cannot overflow, because no region reaches the end of the
+// address space.
 func (m *Memory) span(guest, n uint64) []byte {
 	for i := range m.regions {
 		r := &m.regions[i]
@@ -87,7 +85,7 @@ func (m *Memory) span(guest, n uint64) []byte {
 	return nil
 }
 
-// part returns the n bytes at guest, a part of a ring, which lies in one region.
+// part returns the n bytes at guest that hold one part of a ring. They must lie within one region.
 func (m *Memory) part(guest uint64, n int) ([]byte, error) {
 	b := m.span(guest, uint64(n))
 	if len(b) < n {
@@ -96,7 +94,7 @@ func (m *Memory) part(guest uint64, n int) ([]byte, error) {
 	return b[:n:n], nil
 }
 
-// read fills dst from guest on, across regions that adjoin.
+// read fills dst from address guest. The range may span adjacent regions.
 func (m *Memory) read(dst []byte, guest uint64) error {
 	for len(dst) > 0 {
 		b := m.span(guest, uint64(len(dst)))
@@ -109,7 +107,7 @@ func (m *Memory) read(dst []byte, guest uint64) error {
 	return nil
 }
 
-// write copies src to guest, across regions that adjoin.
+// write copies src to address guest. The range may span adjacent regions.
 func (m *Memory) write(guest uint64, src []byte) error {
 	for len(src) > 0 {
 		b := m.span(guest, uint64(len(src)))
@@ -122,7 +120,7 @@ func (m *Memory) write(guest uint64, src []byte) error {
 	return nil
 }
 
-// check returns an error unless n bytes from guest on are all there.
+// check returns an error unless all n bytes at address guest are mapped.
 func (m *Memory) check(guest, n uint64) error {
 	for n > 0 {
 		b := m.span(guest, n)

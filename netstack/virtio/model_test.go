@@ -55,7 +55,7 @@ type model struct {
 	given  []frame  // of done
 	frames []frame  // published and not reaped
 
-	told           bool // the device has published something
+	interrupted    bool // the device has published something
 	dry            int  // how many were shown when the device last had too few of them, or -1
 	device, driver sleeper
 }
@@ -168,8 +168,8 @@ func (m *model) publish(t *rapid.T) {
 	notified := m.q.Publish()
 	m.confined(t, nil)
 	n := len(m.done)
-	if n > 0 && !m.told { // the first interrupt may be more than the driver asked for
-		m.told, m.driver.known = true, false
+	if n > 0 && !m.interrupted { // the first interrupt may be more than the driver asked for
+		m.interrupted, m.driver.known = true, false
 	}
 	if n == 0 {
 		if notified {
@@ -213,7 +213,7 @@ func (m *model) restart(t *rapid.T) {
 	m.shown, m.done, m.given, m.dry = append(m.done, m.shown...), nil, nil, -1
 	m.q.Disarm()
 	m.device = sleeper{disarmed: true}
-	m.told = false
+	m.interrupted = false
 }
 
 // watch and confined are around what the device does: it has written to nothing but its own

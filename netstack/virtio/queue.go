@@ -6,29 +6,30 @@ import (
 	"fmt"
 )
 
-// Feature bits that concern rings (virtio 1.2 chapter 6), and the one of a NIC by which a
-// frame may span buffers (section 5.1.3).
+// These are the feature bits that affect rings (virtio 1.2 chapter 6), and the virtio-net bit that lets a frame
+// span several buffers (section 5.1.3).
 const (
 	FeatureMergeable  = 1 << 15 // VIRTIO_NET_F_MRG_RXBUF: GiveMerged may be used
-	FeatureIndirect   = 1 << 28 // VIRTIO_F_INDIRECT_DESC: descriptors in a table elsewhere
-	FeatureEventIndex = 1 << 29 // VIRTIO_F_EVENT_IDX: notifications are asked for by index
-	FeatureVersion1   = 1 << 32 // VIRTIO_F_VERSION_1: the driver knows virtio 1.0
+	FeatureIndirect   = 1 << 28 // a descriptor may point to a separate descriptor table
+	FeatureEventIndex = 1 << 29 // each side names the index at which it wants to be notified
+	FeatureVersion1   = 1 << 32 // VIRTIO_F_VERSION_1: the driver supports virtio 1.0
 	FeatureAccess     = 1 << 33 // VIRTIO_F_ACCESS_PLATFORM: addresses may be behind an IOMMU
 	FeaturePacked     = 1 << 34 // VIRTIO_F_RING_PACKED
 
-	FeaturesOfRings = FeatureIndirect | FeatureEventIndex | FeatureVersion1 // what a device offers for its rings
+	FeaturesOfRings = FeatureIndirect | FeatureEventIndex | FeatureVersion1 // the ring features that a device should offer
 )
 
-// MaxSize is the greatest size of a ring (virtio 1.2 section 2.7): the highest power of
-// two by which a 16-bit index tells a full ring from an empty one.
+// MaxSize is the largest ring size (virtio 1.2 section 2.7). It is the highest power of two for which 16-bit
+// indexes can distinguish a full ring from an empty one.
 const MaxSize = 32768
 
-// NetHeaderLen is the length of a NIC's struct virtio_net_hdr, of which num_buffers is the
-// last field (virtio 1.2 section 5.1.6), in bytes.
+// NetHeaderLen is the size in bytes of struct virtio_net_hdr, whose last field is num_buffers (virtio 1.2 section
+// 5.1.6).
 const NetHeaderLen = 12
 
-// Layout of the rings, in bytes (virtio 1.2 sections 2.7.6 and 2.7.8): flags and index of
-// 2 each, the elements, and at the end the index at which the other side wants to be notified.
+// These offsets and sizes in bytes describe the available and used rings (virtio 1.2 sections 2.7.6 and 2.7.8).
+// Each ring has 16-bit flags, a 16-bit index, its elements, and finally the event index at which its writer wants
+// to be notified.
 const (
 	ringIndex = 2
 	ringStart = 4
@@ -42,12 +43,12 @@ const (
 	usedNoNotify     = 1 // VIRTQ_USED_F_NO_NOTIFY
 )
 
-// ErrRoom says that buffers are too small for a message. It is no fault: the message may
-// be dropped, and the Queue goes on.
+// ErrRoom reports that a message does not fit the driver's buffers. The Queue remains usable, and the caller may
+// drop the message.
 var ErrRoom = errors.New("virtio: message does not fit into the driver's buffers")
 
-// What is wrong with a ring. Each error of a Queue, but for ErrRoom, is or wraps one of
-// these and is the guest's fault.
+// These errors report an invalid ring, which is the guest's fault. Every error from a Queue except ErrRoom is or
+// wraps one of them.
 var (
 	ErrRing       = errors.New("virtio: not a split ring")
 	ErrAddress    = errors.New("virtio: address outside the guest's memory")
@@ -59,45 +60,43 @@ var (
 	ErrLength     = errors.New("virtio: length of a buffer out of range")
 )
 
-// A QueueConfig says where the driver has put a ring.
+// A QueueConfig gives the size and location of a ring.
 type QueueConfig struct {
-	Size     int    // of the ring, in descriptors: a power of two, at most MaxSize
-	Desc     uint64 // the guest's address of the descriptor table, a multiple of 16
-	Avail    uint64 // of the available ring, a multiple of 2
-	Used     uint64 // of the used ring, a multiple of 4
-	Features uint64 // as negotiated; those that do not concern rings make no difference
+	Size     int    // the number of descriptors: a power of two, at most MaxSize
+	Desc     uint64 // the guest address of the descriptor table, a multiple of 16
+	Avail    uint64 // the guest address of the available ring, a multiple of 2
+	Used     uint64 // the guest address of the used ring, a multiple of 4
+	Features uint64 // the negotiated features; those that do not affect rings are ignored
 }
 
-// A Queue is the device's side of one split virtqueue, from which its device either takes
-// or to which it gives. It is used by one goroutine at a time. Buffers are finished in the
-// order in which the driver made them available. After an error other than ErrRoom it is of
-// no more use: each call that can return an error returns that one.
+// A Queue is the device side of one split virtqueue. A device uses it in one direction, either with Take or with
+// Give, and from one goroutine at a time. Buffers are completed in the order in which the driver made them
+// available. Any error other than ErrRoom is permanent, and all later calls return it.
 type Queue struct {
 	memory   *Memory
 	features uint64
 	size     uint16
-	// The parts of the ring, exactly as long as they are.
+	// These slices of guest memory cover exactly the ring's three parts.
 	desc, avail, used []byte
 
-	next      uint16 // index of the next chain, and of its place in the used ring
-	seen      uint16 // the driver's index when it was last loaded
-	published uint16 // the used index that the driver sees
-	flags     uint16 // of the used ring
-	dry       bool   // the last call wanted more than was there up to seen
-	told      bool   // the driver has been interrupted by this Queue
-	fault     error
-	entry     [descLen]byte      // of an indirect table
-	header    [NetHeaderLen]byte // of a frame
+	next        uint16 // the index of the next chain, in both the available and the used ring
+	seen        uint16 // the available index as last loaded
+	published   uint16 // the used index that the driver sees
+	flags       uint16 // the used ring's flags
+	drained     bool   // whether the last call ran out of available chains
+	interrupted bool   // whether Publish has ever requested an interrupt
+	fault       error
+	entry       [descLen]byte      // scratch space for a descriptor from an indirect table
+	header      [NetHeaderLen]byte // scratch space for GiveMerged
 }
 
-// NewQueue returns the device's side of a ring. It begins at the used index in the guest's
-// memory: since buffers are finished in order, all before it are, whoever finished them,
-// and none after it. So a device that comes back after a crash goes on where it was, and
-// does not need the base that vhost-user sends along (SET_VRING_BASE). What the driver was
-// last told is unknown then, so that the first Publish of something asks for an interrupt.
+// NewQueue returns the device side of a ring. The Queue starts at the used index in guest memory. Buffers are
+// completed in order, so exactly those before that index are complete. A device that restarts after a crash thus
+// resumes where it stopped, without needing vhost-user's SET_VRING_BASE. It cannot know which interrupts the
+// driver has received, so the first Publish with completed buffers always requests one.
 //
-// The error is or wraps ErrRing if the ring is none that a Queue serves, or ErrAddress if
-// a part of it is not in the memory.
+// The error wraps ErrRing if the configuration is not supported, or ErrAddress if a part of the ring lies outside
+// the memory.
 func NewQueue(m *Memory, c QueueConfig) (*Queue, error) {
 	if err := c.check(binary.NativeEndian); err != nil {
 		return nil, err
@@ -118,7 +117,7 @@ func NewQueue(m *Memory, c QueueConfig) (*Queue, error) {
 	return q, nil
 }
 
-// check returns what is wrong with a ring on a host of this byte order.
+// check validates the configuration for a host with the given byte order.
 func (c QueueConfig) check(host binary.ByteOrder) error {
 	switch {
 	case host.Uint16([]byte{1, 0}) != 1:
@@ -135,39 +134,38 @@ func (c QueueConfig) check(host binary.ByteOrder) error {
 	return nil
 }
 
-// Base returns the index of the next chain, which vhost-user asks for when it stops a ring
-// (GET_VRING_BASE).
+// Base returns the index of the next chain, which is the reply to vhost-user's GET_VRING_BASE.
 func (q *Queue) Base() uint16 { return q.next }
 
-// fail ends the Queue.
+// fail makes err the Queue's permanent error, and returns it.
 func (q *Queue) fail(err error) error {
-	q.fault, q.dry = err, false
+	q.fault, q.drained = err, false
 	return err
 }
 
-// ready tells whether a chain is available ahead of the next one, at index.
+// ready reports whether the driver has made the chain at index available. index is q.next or later.
 func (q *Queue) ready(index uint16) (bool, error) {
 	if q.fault != nil {
 		return false, q.fault
 	}
 	if index == q.seen {
 		q.seen = load16(q.avail, ringIndex)
-		// The driver has size buffers to make available, gets none of them back before
-		// they are published, and takes none back itself (section 2.7.6.1).
+		// At most size buffers can be outstanding, since the driver gets none back before they are published. The
+		// driver also must not move its index backwards (section 2.7.6.1).
 		if n := q.seen - q.published; n > q.size || n < index-q.published {
 			return false, q.fail(fmt.Errorf("%w: index %d after %d, published %d", ErrIndex, q.seen, index, q.published))
 		}
 	}
-	q.dry = index == q.seen
-	return !q.dry, nil
+	q.drained = index == q.seen
+	return !q.drained, nil
 }
 
-// head loads the first descriptor's number of the chain at index.
+// head returns the number of the first descriptor of the chain at index.
 func (q *Queue) head(index uint16) uint16 {
 	return load16(q.avail, ringStart+availElem*int(index&(q.size-1)))
 }
 
-// finish puts the next chain, of which n bytes were written, into the used ring.
+// finish adds the next chain to the used ring, with n as the number of bytes written.
 func (q *Queue) finish(head uint16, n uint32) {
 	b := q.used[ringStart+usedElem*int(q.next&(q.size-1)):]
 	binary.LittleEndian.PutUint32(b, uint32(head))
@@ -175,8 +173,8 @@ func (q *Queue) finish(head uint16, n uint32) {
 	q.next++
 }
 
-// Publish shows the driver what was finished since the last Publish, and tells whether it
-// wants an interrupt for it. Call it once a batch, and before waiting.
+// Publish makes the buffers completed since the last Publish visible to the driver, and reports whether the driver
+// wants an interrupt. Call it once per batch, and before waiting.
 func (q *Queue) Publish() (interrupt bool) {
 	if q.next == q.published {
 		return false
@@ -184,24 +182,23 @@ func (q *Queue) Publish() (interrupt bool) {
 	n := q.next - q.published
 	q.published = q.next
 	q.storeUsed()
-	// The driver sets what it wants, and looks for what is used after that: either this
-	// sees what it wants, or the driver what is used.
-	first := !q.told
-	q.told = true
+	// The driver first stores its notification request and then reads the used index, and we do the reverse. At
+	// least one side therefore sees the other's update, and no wake-up is lost.
+	first := !q.interrupted
+	q.interrupted = true
 	if q.features&FeatureEventIndex == 0 {
 		return first || load16(q.avail, 0)&availNoInterrupt == 0
 	}
 	event := load16(q.avail, len(q.avail)-ringEvent)
-	return first || q.next-event-1 < n // vring_need_event: event is among those just published
+	return first || q.next-event-1 < n // As vring_need_event: event is among the indexes just published.
 }
 
-// storeUsed stores flags and index of the used ring, one word of which the device is the
-// only writer.
+// storeUsed stores the used ring's flags and index. They share one word, which only the device writes.
 func (q *Queue) storeUsed() { store32(q.used, uint32(q.flags)|uint32(q.published)<<16) }
 
-// Arm asks the driver for a kick once it makes more available. Call it when Take, Room or
-// Give said that there is not enough, after Publish, and wait for the kick only if more is
-// false: if it is true, more came meanwhile and a kick may not.
+// Arm asks the driver for a kick when it adds buffers. Call it after Publish, once Take, Room or Give has run out
+// of buffers. Wait for the kick only if more is false. If it is true, buffers have arrived in the meantime,
+// possibly without a kick.
 func (q *Queue) Arm() (more bool) {
 	if q.features&FeatureEventIndex != 0 {
 		store16(q.used, len(q.used)-ringEvent, q.seen)
@@ -209,12 +206,11 @@ func (q *Queue) Arm() (more bool) {
 		q.flags = 0
 		q.storeUsed()
 	}
-	return !q.dry || load16(q.avail, ringIndex) != q.seen
+	return !q.drained || load16(q.avail, ringIndex) != q.seen
 }
 
-// Disarm tells the driver that it need not kick, as while the Queue is worked on anyway.
-// It may do so still. With FeatureEventIndex there is nothing to tell: the driver kicks
-// once after an Arm.
+// Disarm tells the driver that it need not kick, typically while the device is processing the queue. The driver
+// may kick anyway. With FeatureEventIndex, Disarm does nothing, because the driver kicks only once per Arm.
 func (q *Queue) Disarm() {
 	if q.features&FeatureEventIndex == 0 {
 		q.flags = usedNoNotify

@@ -8,32 +8,32 @@ import (
 	"strings"
 )
 
-// Context identifiers (virtio 1.2 section 5.10.4, vsock(7)). The numbers below firstCID
-// are the hypervisor, the loopback and the host, and the last one is any.
+// These are context identifiers (virtio 1.2 section 5.10.4, vsock(7)). CIDs 0, 1 and 2 are reserved for the
+// hypervisor, loopback and the host. anyCID is the wildcard.
 const (
 	hostCID  = 2
 	firstCID = 3
 	anyCID   = math.MaxUint32
 )
 
-// maxPort is the greatest port; the number behind it is any (vsock(7), VMADDR_PORT_ANY).
+// maxPort is the highest usable port. The next value is the wildcard VMADDR_PORT_ANY (vsock(7)).
 const maxPort = math.MaxUint32 - 1
 
-// ErrAddress is what an address wraps that cannot be parsed or used.
+// ErrAddress is wrapped by errors about an address that cannot be parsed or used.
 var ErrAddress = errors.New("not a usable vsock address")
 
-// An Addr is one of
+// An Addr is a vsock address in one of these forms:
 //
-//	vsock:PORT         of the host, where guests call
-//	vsock:GUEST:PORT   of a guest: its port's name, or its CID
-//	vsock:/PATH:PORT   of the guest, or of the host for the guest, whose hypervisor has a unix socket at PATH
+//	vsock:PORT         a port of the host, to which guests connect
+//	vsock:GUEST:PORT   a port of a guest, which is identified by its name or CID
+//	vsock:/PATH:PORT   a port reached through the hypervisor's Unix socket at PATH: the guest's
+//	                   when dialling, and the host's when listening
 //
-// The remote address of a connection is one of a guest, with CID and name as far as the
-// Host knows them.
+// A connection's remote address identifies the guest by both CID and name, where the Host knows them.
 type Addr struct {
-	Guest string // a port's name
+	Guest string // the name that was passed to Host.Plug
 	CID   uint32 // 0 if not known
-	Path  string // absolute
+	Path  string // the absolute path of the hypervisor's socket
 	Port  uint32 // 1 to 2^32-2
 }
 
@@ -73,8 +73,7 @@ func ParseAddr(s string) (Addr, error) {
 // Network returns "vsock".
 func (a Addr) Network() string { return "vsock" }
 
-// String returns the address as ParseAddr takes it, with the name where there are name
-// and CID.
+// String formats the address for ParseAddr. If the guest has both a name and a CID, it uses the name.
 func (a Addr) String() string {
 	switch {
 	case a.Path != "":
@@ -87,5 +86,5 @@ func (a Addr) String() string {
 	return fmt.Sprintf("vsock:%d", a.Port)
 }
 
-// isHost reports whether a is where guests of ports and of the kernel call.
+// isHost reports whether a has the form vsock:PORT.
 func (a Addr) isHost() bool { return a.Path == "" && a.Guest == "" && a.CID == 0 }

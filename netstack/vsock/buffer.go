@@ -4,30 +4,29 @@ package vsock
 
 import "sync"
 
-// window is the room that a stream has for what was received and not read, in bytes, and
-// lesserWindow that of one that is opened while more than half of a guest's memory is
-// given away. Both are powers of two. A guest is at most a few scheduling delays away, in
-// which messages of the size that this is for do not fill either; a driver splits what it
-// sends.
+// window is the size of a stream's receive buffer. A stream gets only smallWindow if more than half of the guest's
+// memory budget is in use when it opens. Both are powers of two. They can be small because the round trip to a
+// guest is only a few scheduling delays, in which pub-sub messages do not fill them. The driver splits larger
+// writes.
 const (
-	window       = 16 << 10
-	lesserWindow = 4 << 10
+	window      = 16 << 10
+	smallWindow = 4 << 10
 )
 
 var (
-	windows       = sync.Pool{New: func() any { return new([window]byte) }}
-	lesserWindows = sync.Pool{New: func() any { return new([lesserWindow]byte) }}
+	windows      = sync.Pool{New: func() any { return new([window]byte) }}
+	smallWindows = sync.Pool{New: func() any { return new([smallWindow]byte) }}
 )
 
-// A buffer is a queue of at most size bytes, window or lesserWindow. It holds memory only
-// while it has some.
+// A buffer is a ring buffer of size bytes, where size is window or smallWindow. It holds memory only while it is
+// not empty.
 type buffer struct {
 	size     int
 	ring     []byte
 	start, n int
 }
 
-// write appends b, which fits.
+// write appends b. The caller must ensure that it fits.
 func (q *buffer) write(b []byte) {
 	switch {
 	case len(b) == 0:
@@ -36,14 +35,14 @@ func (q *buffer) write(b []byte) {
 	case q.size == window:
 		q.ring = windows.Get().(*[window]byte)[:]
 	default:
-		q.ring = lesserWindows.Get().(*[lesserWindow]byte)[:]
+		q.ring = smallWindows.Get().(*[smallWindow]byte)[:]
 	}
 	k := copy(q.ring[(q.start+q.n)%q.size:], b)
 	copy(q.ring, b[k:])
 	q.n += len(b)
 }
 
-// read takes bytes out into b.
+// read moves up to len(b) bytes into b.
 func (q *buffer) read(b []byte) (n int) {
 	if q.n == 0 {
 		return 0
@@ -58,13 +57,13 @@ func (q *buffer) read(b []byte) (n int) {
 	return n
 }
 
-// release empties the buffer.
+// release discards the contents and returns the memory to its pool.
 func (q *buffer) release() {
 	switch len(q.ring) {
 	case window:
 		windows.Put((*[window]byte)(q.ring))
-	case lesserWindow:
-		lesserWindows.Put((*[lesserWindow]byte)(q.ring))
+	case smallWindow:
+		smallWindows.Put((*[smallWindow]byte)(q.ring))
 	}
 	*q = buffer{size: q.size}
 }

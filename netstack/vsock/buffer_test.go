@@ -10,7 +10,7 @@ import (
 // A buffer is a queue, also where it wraps, and holds no memory while it is empty.
 func TestBuffer(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		q := buffer{size: rapid.SampledFrom([]int{window, lesserWindow}).Draw(t, "size")}
+		q := buffer{size: rapid.SampledFrom([]int{window, smallWindow}).Draw(t, "size")}
 		var model bytes.Buffer
 		next := byte(0)
 		for range rapid.IntRange(1, 20).Draw(t, "steps") {

@@ -12,26 +12,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxWrite is how much of a Write is under way at a time, in bytes: what a stream counts is 32
-// bits wide.
+// maxWrite is the most bytes of a Write that are handed to a stream at once, because a stream's counters have 32
+// bits.
 const maxWrite = 1 << 30
 
-// A conn is a stream with a guest of a port, as a net.Conn. It has CloseWrite, SetLinger(0)
-// for a Close that resets, and WaitRead, and no deadlines. What it returns are errors of
-// package unix: ECONNRESET when the guest has reset it or has gone, EPIPE when the guest does
-// not receive any more.
+// A conn is a net.Conn for a stream of a vhost-user port. It supports CloseWrite, WaitRead, and SetLinger(0) to
+// make Close send a reset. It does not support deadlines. It returns unix.ECONNRESET if the guest has reset the
+// stream or has gone, and unix.EPIPE if the guest has stopped receiving.
 type conn struct {
 	session       *session
-	stream        *stream // guarded by the port's mu
+	stream        *stream // guarded by port.mu
 	local, remote Addr
-	hard          bool // Close resets; guarded by the port's mu
+	hard          bool // whether Close sends a reset; guarded by port.mu
 
-	writing sync.Mutex // one Write at a time
+	writing sync.Mutex // serialises calls to Write
 }
 
 var _ net.Conn = (*conn)(nil)
 
-// newConn makes a conn of a stream that is about to be held. The port's mu is held.
+// newConn returns a conn for st. The caller must hold port.mu.
 func newConn(s *session, st *stream) *conn {
 	st.changed.L = &s.port.mu
 	return &conn{
@@ -44,8 +43,7 @@ func newConn(s *session, st *stream) *conn {
 func (c *conn) lock()   { c.session.port.mu.Lock() }
 func (c *conn) unlock() { c.session.port.mu.Unlock() }
 
-// awaitOpen waits for the guest's answer to a stream that was dialed. On an error it is
-// closed.
+// awaitOpen waits for the guest to answer a connection request. It closes the stream on error.
 func (c *conn) awaitOpen(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() {
 		c.lock()
@@ -68,7 +66,7 @@ func (c *conn) awaitOpen(ctx context.Context) error {
 	return err
 }
 
-// WaitRead returns when Read would. It holds no buffer meanwhile.
+// WaitRead blocks until Read would not, so that a caller needs no buffer while it waits.
 func (c *conn) WaitRead() {
 	c.lock()
 	defer c.unlock()
@@ -90,11 +88,11 @@ func (c *conn) Read(b []byte) (int, error) {
 	c.waitRead()
 	n, err := c.stream.read(b)
 	c.session.table.ready(c.stream)
-	c.session.say()
+	c.session.wakeSender()
 	return n, err
 }
 
-// Write returns when the driver has taken all of b, as far as the guest gives credit.
+// Write blocks until all of b has been copied to the guest's buffers, which requires credit from the guest.
 func (c *conn) Write(b []byte) (n int, err error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -108,20 +106,20 @@ func (c *conn) Write(b []byte) (n int, err error) {
 	}
 }
 
-// write writes at most maxWrite bytes, and fewer only if the stream is not writable any more.
+// write sends b, which must not exceed maxWrite bytes. It sends less only if the stream stops being writable.
 func (c *conn) write(b []byte) int {
 	s := c.stream
 	before := s.sent
 	s.out = b
 	c.session.table.ready(s)
-	c.session.say()
+	c.session.wakeSender()
 	for len(s.out) > 0 {
 		s.changed.Wait()
 	}
 	return int(s.sent - before)
 }
 
-// CloseWrite ends what is written: the guest reads it, and the end of file behind it.
+// CloseWrite shuts down the sending direction. The guest reads the data written so far, and then EOF.
 func (c *conn) CloseWrite() error {
 	c.lock()
 	defer c.unlock()
@@ -130,12 +128,12 @@ func (c *conn) CloseWrite() error {
 	}
 	c.stream.end(noSend)
 	c.session.table.ready(c.stream)
-	c.session.say()
+	c.session.wakeSender()
 	c.stream.changed.Broadcast()
 	return nil
 }
 
-// SetLinger with 0 has Close reset the stream, as that of net.TCPConn.
+// SetLinger(0) makes Close reset the stream, as for a net.TCPConn.
 func (c *conn) SetLinger(sec int) error {
 	c.lock()
 	defer c.unlock()
@@ -143,7 +141,7 @@ func (c *conn) SetLinger(sec int) error {
 	return nil
 }
 
-// Close ends both directions. What was written is with the driver already.
+// Close shuts down both directions. Data from completed Writes is already in the guest's buffers.
 func (c *conn) Close() error {
 	c.lock()
 	defer c.unlock()
@@ -158,7 +156,7 @@ func (c *conn) Close() error {
 func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
-// SetDeadline returns os.ErrNoDeadline, and so do the other two: Close ends what waits.
+// SetDeadline, SetReadDeadline and SetWriteDeadline return os.ErrNoDeadline. Use Close to unblock a call.
 func (c *conn) SetDeadline(time.Time) error      { return os.ErrNoDeadline }
 func (c *conn) SetReadDeadline(time.Time) error  { return os.ErrNoDeadline }
 func (c *conn) SetWriteDeadline(time.Time) error { return os.ErrNoDeadline }

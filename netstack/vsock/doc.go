@@ -1,31 +1,29 @@
-// Package vsock has the host's side of stream sockets between guests and the gateway in
-// their hypervisor (Virtual I/O Device version 1.2, "virtio 1.2" below, section 5.10;
-// vsock(7)), for guests without a NIC. A Host is whom guests reach as CID 2. They come in
-// one of three ways, and are reached in the same:
+// Package vsock implements the host side of AF_VSOCK stream sockets, so that guests without a NIC can reach the
+// gateway. See vsock(7) and section 5.10 of the Virtual I/O Device specification, version 1.2 ("virtio 1.2").
+// Guests address a Host as CID 2. It accepts and opens connections over three transports:
 //
-//	guest of QEMU ...   rings --- session ---+
-//	                    a port, from Plug    |
-//	guest of vhost-vsock    AF_VSOCK --------+--- Host.Listen, Host.Dial   net.Conn
-//	                    the host's kernel    |
-//	guest of Firecracker,   unix sockets ----+
-//	Cloud Hypervisor        PATH_PORT, PATH
+//	QEMU guest            vhost-user rings -- session --+
+//	                      (a port created by Plug)      |
+//	vhost-vsock guest     the host kernel's AF_VSOCK ---+--- Host.Listen, Host.Dial --- net.Conn
+//	                                                    |
+//	Firecracker or        Unix sockets at PATH ---------+
+//	Cloud Hypervisor      and PATH_PORT
 //
-// A session is what lies between the driver of a guest and its end: its table has the
-// streams, each with what was received and not read, and with what a Write has not handed
-// on yet. The table knows no clock, lock or ring, and each packet is copied out of the
-// guest's memory before it gets there.
+// For a vhost-user port, this package implements the vsock protocol itself. A session lasts from the start of the
+// guest's driver until it stops. The session's table holds the streams, each with its unread input and its pending
+// output. The table is a pure state machine without clocks, locks or rings, and sees only copies of the guest's
+// packets.
 //
-//	packet of the guest --- table.receive ---> stream: bytes, credit, ends
-//	packet to the guest <-- table.next ------- streams with something to say, in turn
+//	packet from the guest --- table.receive ---> stream: data, credit, shutdown flags
+//	packet to the guest   <-- table.next ------- streams with a packet to send, round-robin
 //
-// What a guest can have is bounded: the credit that it is given is at most 32 MiB over all
-// streams, of which it may open 1024 itself; resets of what belongs to no stream wait in
-// a list of 128, and its driver until there is room in that. What it sends against the
-// rules of a stream resets the stream, what it does against those of a ring stops its port,
-// and either harms nothing else.
+// A guest's resources are bounded. Its streams get at most 32 MiB of credit in total, and it may open 1024 streams
+// itself. At most 128 resets for unknown streams are queued, and the guest's ring is not read while that queue is
+// full. A protocol error in a stream resets that stream, and a corrupt ring stops that port. Neither affects
+// anything else.
 //
-// Limits: no datagrams and no SOCK_SEQPACKET; guests do not reach one another. A driver's
-// event queue stays with the front end, as with QEMU.
+// Limits: datagrams and SOCK_SEQPACKET are not supported, and guests cannot reach each other. The device's event
+// queue is left to the front end, as QEMU expects.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package vsock

@@ -25,7 +25,7 @@ func newFuzzedDevice(t *testing.T, m *virtiotest.Memory) *fuzzedDevice {
 	d.host.listeners[1883] = newListener(d.host, 1883)
 	p := &port{host: d.host, name: "meter", cid: testCID}
 	d.session = &session{port: p, table: newTable(testCID, &p.count)}
-	d.session.saying.L, d.session.room.L = &p.mu, &p.mu
+	d.session.sendable.L, d.session.room.L = &p.mu, &p.mu
 	p.session = d.session
 	m.Reset()
 	memory, err := m.Device()
@@ -146,7 +146,7 @@ func (d *fuzzedDevice) check(t *testing.T) {
 			t.Fatalf("%d bytes in a room of %d", s.in.n, s.in.size)
 		}
 	}
-	if tb.memory != memory || memory > memoryOfGuest || tb.calls > maxCalls || len(tb.resets) > maxResets {
+	if tb.memory != memory || memory > memoryOfGuest || tb.calls > maxInbound || len(tb.resets) > maxResets {
 		t.Fatalf("%d bytes are given, %d counted; %d calls, %d resets", memory, tb.memory, tb.calls, len(tb.resets))
 	}
 }

@@ -18,15 +18,15 @@ import (
 	"sheaf/netstack/vhostuser"
 )
 
-// ErrInUse is what errors wrap for what can be had once: a port of the host, a name, a CID.
+// ErrInUse is wrapped by errors about a host port, a name or a CID that is already taken.
 var ErrInUse = errors.New("already in use")
 
-// A Host is whom guests reach by vsock, as CID 2, and by whom they are reached. A gateway
-// has one. Its methods may be called from several goroutines.
+// A Host is the gateway's vsock endpoint, which guests address as CID 2. A gateway has one Host. Its methods are
+// safe for concurrent use.
 //
-// For [[forward]], ForwardConfig.Listen calls Listen, and SourceOf finds the address of the
-// port that Addr.Guest names, or whose CID the Addr has. For [terminate], the functions
-// of TerminateConfig.Via call Dial.
+// For a [[forward]] table, netstack.ForwardConfig.Listen calls Listen, and SourceOf maps the guest's name or CID
+// in the remote Addr to the IP address of its port. For [terminate], the functions in netstack.TerminateConfig.Via
+// call Dial.
 type Host struct {
 	log    *slog.Logger
 	kernel kernel
@@ -37,7 +37,7 @@ type Host struct {
 	listeners map[uint32]*listener
 }
 
-// NewHost returns a Host without ports. It has to be closed. log may be nil.
+// NewHost returns a Host without ports. The caller must close it. log may be nil.
 func NewHost(log *slog.Logger) *Host {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -45,28 +45,28 @@ func NewHost(log *slog.Logger) *Host {
 	return &Host{log: log, kernel: linuxKernel, ports: make(map[string]*port), listeners: make(map[uint32]*listener)}
 }
 
-// A port is the socket device of one guest, and outlives it.
+// A port is the vhost-user socket device of one guest. It persists across restarts of the guest.
 type port struct {
 	host    *Host
 	name    string
 	cid     uint32
 	offer   vhostuser.Offer
-	backend *vhostuser.Backend // guarded by the Host's mu, not nil once Plug is done
-	running sync.WaitGroup     // the goroutines of sessions
+	backend *vhostuser.Backend // set by Plug under Host.mu
+	running sync.WaitGroup     // tracks the goroutines of the port's sessions
 
 	mu      sync.Mutex
 	count   counters
 	session *session // nil while there is no guest
 }
 
-// Plug makes a port. name is what Addr.Guest and the status call the guest. The error
-// wraps ErrAddress, ErrInUse, os.ErrClosed, or what vhostuser.Open says.
+// Plug adds a port. name identifies its guest in Addr.Guest and in the status. The error wraps ErrAddress,
+// ErrInUse, os.ErrClosed or an error from vhostuser.Open.
 func (h *Host) Plug(name string, c PortConfig) error {
 	if c.CID < firstCID || c.CID == anyCID {
 		return fmt.Errorf("vsock port %s: %w: CID %d: a guest CID must be %d to %d", name, ErrAddress, c.CID, firstCID, uint32(anyCID-1))
 	}
 	p := &port{host: h, name: name, cid: c.CID}
-	// Without a feature of the device's own it is one of streams (section 5.10.3).
+	// A device that offers no feature bits supports only stream sockets (virtio 1.2 section 5.10.3).
 	p.offer = vhostuser.Offer{
 		Name:   "virtio-vsock",
 		Queues: []vhostuser.Direction{receiveQueue: vhostuser.ToGuest, transmitQueue: vhostuser.FromGuest},
@@ -91,8 +91,7 @@ func (h *Host) Plug(name string, c PortConfig) error {
 	return nil
 }
 
-// Unplug takes a port away and resets its streams. The error wraps os.ErrNotExist if there
-// is none of that name.
+// Unplug removes a port and resets its streams. The error wraps os.ErrNotExist if there is no such port.
 func (h *Host) Unplug(name string) error {
 	h.mu.Lock()
 	p := h.ports[name]
@@ -110,7 +109,7 @@ func (p *port) close() {
 	p.running.Wait()
 }
 
-// Ports tells of the ports, by name.
+// Ports returns the status of all ports, sorted by name.
 func (h *Host) Ports() []PortStatus {
 	h.mu.Lock()
 	ports := make([]*port, 0, len(h.ports))
@@ -126,7 +125,7 @@ func (h *Host) Ports() []PortStatus {
 	return status
 }
 
-// Port tells of the port of a name; ok is false where there is none.
+// Port returns the status of the named port. ok is false if there is no such port.
 func (h *Host) Port(name string) (s PortStatus, ok bool) {
 	h.mu.Lock()
 	p := h.ports[name]
@@ -151,11 +150,10 @@ func (p *port) status() PortStatus {
 	return s
 }
 
-// Listen listens on an address of the host: on vsock:PORT for guests of ports and, where
-// the kernel has them, those of vhost-vsock; on vsock:/PATH:PORT for the one whose
-// hypervisor has its socket at PATH. Remote addresses are Addrs. While the listener is closed
-// who comes is refused, and Close resets who waits to be accepted. The error
-// wraps ErrAddress or ErrInUse where one fits.
+// Listen accepts connections from guests. On vsock:PORT, it serves all vhost-user ports, and vhost-vsock guests if
+// the kernel supports them. On vsock:/PATH:PORT, it serves the guest whose hypervisor has its socket at PATH.
+// Remote addresses have type Addr. Closing the listener resets unaccepted connections, and later ones are refused.
+// The error wraps ErrAddress or ErrInUse where one applies.
 func (h *Host) Listen(ctx context.Context, a Addr) (net.Listener, error) {
 	switch {
 	case a.Path != "":
@@ -180,7 +178,7 @@ func (h *Host) Listen(ctx context.Context, a Addr) (net.Listener, error) {
 	return l, nil
 }
 
-// forget gives a listener's port back.
+// forget unregisters a closed listener, which frees its port number.
 func (h *Host) forget(l *listener) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -189,7 +187,8 @@ func (h *Host) forget(l *listener) {
 	}
 }
 
-// admit opens a stream that a guest asks for, if somebody listens. The port's mu is held.
+// admit passes a stream that the guest requested to its listener, and returns false if there is none. The caller
+// must hold port.mu.
 func (h *Host) admit(s *session, st *stream) bool {
 	h.mu.Lock()
 	l := h.listeners[st.local]
@@ -201,10 +200,9 @@ func (h *Host) admit(s *session, st *stream) bool {
 	return true
 }
 
-// Dial connects with a port of a guest: of the guest of a port by name or CID, of one of
-// vhost-vsock by CID, or of the one whose hypervisor has a socket at Path. The error
-// wraps unix.ECONNREFUSED if the guest refuses, ErrAddress for an address of the host,
-// and the guest is not there with unix.EHOSTUNREACH.
+// Dial connects to a port of a guest. a identifies a vhost-user guest by name or CID, a vhost-vsock guest by CID,
+// or a hypervisor's socket by Path. The error wraps unix.ECONNREFUSED if the guest refuses, unix.EHOSTUNREACH if
+// the guest is absent, and ErrAddress if a is a host address.
 func (h *Host) Dial(ctx context.Context, a Addr) (net.Conn, error) {
 	if a.isHost() || a.Port == 0 {
 		return nil, fmt.Errorf("%s: %w: expected a guest, as in vsock:GUEST:PORT", a, ErrAddress)
@@ -230,7 +228,7 @@ func (h *Host) dial(ctx context.Context, a Addr) (net.Conn, error) {
 	return h.kernel.dial(ctx, a)
 }
 
-// find returns the port of the guest that a names, or nil.
+// find returns the vhost-user port of the guest that a identifies, or nil.
 func (h *Host) find(a Addr) *port {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -258,7 +256,7 @@ func (p *port) dial(ctx context.Context, to uint32) (net.Conn, error) {
 		return nil, err
 	}
 	c := newConn(s, st)
-	s.say()
+	s.wakeSender()
 	p.mu.Unlock()
 	if err := c.awaitOpen(ctx); err != nil {
 		return nil, err
@@ -266,8 +264,7 @@ func (p *port) dial(ctx context.Context, to uint32) (net.Conn, error) {
 	return c, nil
 }
 
-// Close unplugs all ports and closes all listeners but those of unix sockets. Closing again
-// does nothing.
+// Close unplugs all ports and closes all listeners except those on Unix sockets. Further calls do nothing.
 func (h *Host) Close() error {
 	h.mu.Lock()
 	h.closed = true
@@ -286,7 +283,7 @@ func (h *Host) Close() error {
 	return nil
 }
 
-// Offer, Start and Stop are of vhostuser.Device.
+// Offer, Start and Stop implement vhostuser.Device.
 func (p *port) Offer() vhostuser.Offer { return p.offer }
 
 func (p *port) Start(rings []*vhostuser.Ring, _ uint64) {

@@ -12,7 +12,7 @@ import (
 
 var errSystem = fmt.Errorf("vsock requires Linux, and is not in the slim build: %w", errors.ErrUnsupported)
 
-// A Host has no guests in this build.
+// Host is a placeholder, because this build does not support vsock.
 type Host struct{}
 
 // NewHost returns a Host whose errors wrap [errors.ErrUnsupported].
@@ -24,7 +24,7 @@ func (*Host) Plug(string, PortConfig) error { return errSystem }
 // Unplug fails.
 func (*Host) Unplug(string) error { return errSystem }
 
-// Port does nothing.
+// Port reports that there is no such port.
 func (*Host) Port(string) (PortStatus, bool) { return PortStatus{}, false }
 
 // Listen fails.

@@ -13,20 +13,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hostWait is how long it takes at most until a kernel is noticed that has become a host
-// of vsock: vhost_vsock is loaded with its first guest, which boots meanwhile.
+// hostWait is the interval between attempts to listen while the kernel is not yet a vsock host. It becomes one
+// when vhost_vsock is loaded for the first guest, which then still has to boot.
 const hostWait = 2 * time.Second
 
-// A kernel is the host's AF_VSOCK, by functions since only a host with guests has one.
+// A kernel gives access to the host's AF_VSOCK. It uses function fields so that tests can run on a host without
+// guests.
 type kernel struct {
 	listenAt func(port uint32) (net.Listener, error)
-	dialTo   func(cid, port uint32) (net.Conn, error) // the kernel gives up after 2 s
+	dialTo   func(cid, port uint32) (net.Conn, error) // The kernel times out after 2 s.
 	wait     time.Duration
 }
 
 var linuxKernel = kernel{
-	// Bound to the host's CID, which only a host has: so that a gateway that is itself in
-	// a guest does not serve the host of that one.
+	// Bind to the host's CID, which works only on a vsock host. A gateway that runs inside a guest then does not
+	// accept connections from its own host.
 	listenAt: func(port uint32) (net.Listener, error) {
 		l, err := vsock.ListenContextID(hostCID, port, nil)
 		if err != nil {
@@ -44,7 +45,7 @@ var linuxKernel = kernel{
 	wait: hostWait,
 }
 
-// A kernelConn is a connection with a guest of vhost-vsock.
+// A kernelConn is a connection to a vhost-vsock guest.
 type kernelConn struct {
 	*vsock.Conn
 	remote Addr
@@ -53,7 +54,7 @@ type kernelConn struct {
 // RemoteAddr returns the guest's CID and port as an Addr.
 func (c *kernelConn) RemoteAddr() net.Addr { return c.remote }
 
-func named(c net.Conn) net.Conn {
+func withRemoteAddr(c net.Conn) net.Conn {
 	k, ok := c.(*vsock.Conn)
 	if !ok {
 		return c
@@ -65,18 +66,18 @@ func named(c net.Conn) net.Conn {
 	return &kernelConn{Conn: k, remote: Addr{CID: a.ContextID, Port: a.Port}}
 }
 
-// A kernelListener feeds a listener with what the kernel has for it.
+// A kernelListener passes connections from an AF_VSOCK socket to a listener.
 type kernelListener struct {
 	kernel kernel
 	to     *listener
 	done   chan struct{}
 
 	mu     sync.Mutex
-	socket net.Listener // nil while the kernel is no host
+	socket net.Listener // nil until the kernel is a vsock host
 }
 
-// listen begins to listen in the kernel, as soon as that is a host of vsock. It is nil
-// if the kernel has none at all. Other errors are those of the socket.
+// listen starts listening on AF_VSOCK, either now or as soon as the kernel becomes a vsock host. It returns nil
+// and no error if the kernel has no vsock support.
 func (k kernel) listen(to *listener) (*kernelListener, error) {
 	socket, err := k.listenAt(to.port)
 	switch {
@@ -93,7 +94,7 @@ func (k kernel) listen(to *listener) (*kernelListener, error) {
 	return l, nil
 }
 
-// run accepts until close.
+// run accepts connections until the listener is closed. It pauses after each failure to listen or accept.
 func (l *kernelListener) run() {
 	defer close(l.done)
 	for {
@@ -114,7 +115,7 @@ func (l *kernelListener) run() {
 	}
 }
 
-// accept passes connections on until it fails.
+// accept passes on connections until Accept fails or the listener is closed.
 func (l *kernelListener) accept(socket net.Listener) {
 	for {
 		c, err := socket.Accept()
@@ -122,7 +123,7 @@ func (l *kernelListener) accept(socket net.Listener) {
 			return
 		}
 		select {
-		case l.to.outside <- named(c):
+		case l.to.outside <- withRemoteAddr(c):
 		case <-l.to.done:
 			c.Close()
 			return
@@ -130,7 +131,7 @@ func (l *kernelListener) accept(socket net.Listener) {
 	}
 }
 
-// retry listens if the kernel has become a host.
+// retry tries to listen again, in case the kernel has become a vsock host.
 func (l *kernelListener) retry() {
 	socket, err := l.kernel.listenAt(l.to.port)
 	if err != nil {
@@ -140,13 +141,13 @@ func (l *kernelListener) retry() {
 	defer l.mu.Unlock()
 	l.socket = socket
 	select {
-	case <-l.to.done: // close has not seen it
+	case <-l.to.done: // close may have run before the socket was stored.
 		socket.Close()
 	default:
 	}
 }
 
-// close ends the socket and waits for run. l's listener is closed already.
+// close closes the socket and waits for run to return. l.to must already be closed. l may be nil.
 func (l *kernelListener) close() {
 	if l == nil {
 		return
@@ -159,7 +160,7 @@ func (l *kernelListener) close() {
 	<-l.done
 }
 
-// dial connects with a guest of vhost-vsock.
+// dial connects to a vhost-vsock guest.
 func (k kernel) dial(ctx context.Context, a Addr) (net.Conn, error) {
 	type result struct {
 		c   net.Conn
@@ -179,18 +180,18 @@ func (k kernel) dial(ctx context.Context, a Addr) (net.Conn, error) {
 	select {
 	case r := <-dialed:
 		if r.err != nil {
-			return nil, asHost(r.err)
+			return nil, asTCPError(r.err)
 		}
-		return named(r.c), nil
+		return withRemoteAddr(r.c), nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 }
 
-// asHost says what the kernel says of a guest as a socket of TCP would.
-func asHost(err error) error {
+// asTCPError adds the error that a TCP dial would return in the same situation as the AF_VSOCK error err.
+func asTCPError(err error) error {
 	switch {
-	case errors.Is(err, unix.ECONNRESET): // nobody listens
+	case errors.Is(err, unix.ECONNRESET): // Nothing listens on that port.
 		return errors.Join(unix.ECONNREFUSED, err)
 	case errors.Is(err, unix.ENODEV), errors.Is(err, unix.EAFNOSUPPORT), errors.Is(err, unix.EADDRNOTAVAIL):
 		return errors.Join(unix.EHOSTUNREACH, err)

@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// A listener takes what guests call a port of the host with.
+// A listener accepts connections to one host port, both from vhost-user ports and from the kernel's AF_VSOCK.
 type listener struct {
 	host *Host
 	port uint32
 
 	mu      sync.Mutex
 	closed  bool
-	waiting []*conn       // each one of the calls that its guest may have
-	changed chan struct{} // capacity 1: of waiting
-	outside chan net.Conn // no capacity: from kernel
+	waiting []*conn       // connections from vhost-user ports; maxInbound bounds them per guest
+	changed chan struct{} // signals that waiting is not empty; capacity 1
+	outside chan net.Conn // connections from the kernel; unbuffered
 	done    chan struct{} // closed by Close
 
 	kernel *kernelListener // nil if the kernel has no vsock
@@ -26,7 +26,7 @@ func newListener(h *Host, port uint32) *listener {
 	return &listener{host: h, port: port, changed: make(chan struct{}, 1), outside: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// push has a connection be accepted. It is false, and the connection the caller's, if l is closed.
+// push queues c for Accept. If l is closed, it returns false and the caller still owns c.
 func (l *listener) push(c *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,7 +61,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// pop returns the first that waits, or nil.
+// pop removes and returns the oldest waiting connection, or nil if there is none.
 func (l *listener) pop() (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,7 +74,7 @@ func (l *listener) pop() (net.Conn, error) {
 	c := l.waiting[0]
 	l.waiting[0] = nil
 	if l.waiting = l.waiting[1:]; len(l.waiting) > 0 {
-		l.notify() // whoever else accepts
+		l.notify() // Wake the next goroutine in Accept.
 	}
 	return c, nil
 }
@@ -82,7 +82,7 @@ func (l *listener) pop() (net.Conn, error) {
 // Addr returns the Addr that is listened on.
 func (l *listener) Addr() net.Addr { return Addr{Port: l.port} }
 
-// Close resets who waits to be accepted; from then on guests that call are refused.
+// Close resets the connections that have not been accepted, and makes the host refuse new ones.
 func (l *listener) Close() error {
 	l.mu.Lock()
 	if l.closed {

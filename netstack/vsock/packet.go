@@ -7,37 +7,37 @@ import "encoding/binary"
 // headerLen is the length of struct virtio_vsock_hdr (virtio 1.2 section 5.10.6), in bytes.
 const headerLen = 44
 
-// typeStream is the type of packets of stream sockets (section 5.10.6).
+// typeStream is the packet type of stream sockets (section 5.10.6).
 const typeStream = 1
 
-// Operations of packets (section 5.10.6).
+// These are the values of a packet's op field (section 5.10.6).
 const (
-	opRequest       = 1 // connect
-	opResponse      = 2 // connected
-	opReset         = 3 // refused, broken, or the answer to the end of both directions
-	opShutdown      = 4 // the sender receives or sends no more
-	opData          = 5 // RW: a payload
-	opCreditUpdate  = 6 // only the credit that each header has
+	opRequest       = 1 // opens a stream
+	opResponse      = 2 // accepts an opRequest
+	opReset         = 3 // refuses or aborts a stream, or confirms its full shutdown
+	opShutdown      = 4 // closes one or both directions
+	opData          = 5 // carries payload (VIRTIO_VSOCK_OP_RW)
+	opCreditUpdate  = 6 // carries only the credit fields, which every header has
 	opCreditRequest = 7 // asks for an opCreditUpdate
 )
 
-// Flags of opShutdown (section 5.10.6.5). One that was set stays so.
+// These are the flags of opShutdown (section 5.10.6.5). Once set, a flag stays set.
 const (
 	noReceive = 1 << 0
 	noSend    = 1 << 1
 	noMore    = noReceive | noSend
 )
 
-// A header is the header of a packet.
+// A header is a decoded struct virtio_vsock_hdr.
 type header struct {
 	srcCID, dstCID   uint64
 	srcPort, dstPort uint32
-	length           uint32 // of the payload
-	kind             uint16 // typeStream or unknown
+	length           uint32 // the payload length
+	kind             uint16 // the socket type; only typeStream is supported
 	op               uint16
 	flags            uint32
-	alloc            uint32 // buf_alloc: bytes of payload for which the sender has room in all
-	forwarded        uint32 // fwd_cnt: bytes of payload that have left that room, modulo 2^32
+	alloc            uint32 // buf_alloc: the size of the sender's receive buffer
+	forwarded        uint32 // fwd_cnt: the bytes consumed from that buffer so far, modulo 2^32
 }
 
 // put writes the header into b.

@@ -2,33 +2,32 @@ package vsock
 
 import "sheaf/netstack/link"
 
-// A PortConfig says where the socket device of a guest is to be had.
+// A PortConfig configures the vhost-user socket device of one guest.
 type PortConfig struct {
-	CID  uint32 // the guest's, 3 to 2^32-2
-	Path string // of the unix socket of vhost-user
-	Dial bool   // the hypervisor listens there, not the gateway
+	CID  uint32 // the guest's context identifier, 3 to 2^32-2
+	Path string // the path of the vhost-user socket
+	Dial bool   // whether the hypervisor listens at Path and the gateway dials it
 }
 
-// A PortStatus tells of a port. Counters are since Plug, over all that ran there.
+// A PortStatus describes a port. Its counters are totals over all guests since Plug.
 type PortStatus struct {
 	Name string `json:"name"`
 	CID  uint32 `json:"cid"`
 
-	// Received and Sent are packets, Invalid those of another CID than the guest's.
-	// Nothing is dropped.
+	// Received and Sent count vsock packets. Invalid counts those with a wrong source CID. Dropped is always 0.
 	link.Status
 
 	StreamStatus
 }
 
-// A StreamStatus tells of the streams of a guest without a NIC.
+// A StreamStatus holds the statistics of a guest's vsock streams.
 type StreamStatus struct {
-	Streams    int    `json:"streams"`    // that are open, or about to be or to end
+	Streams    int    `json:"streams"`    // current streams, including those that are opening or closing
 	Calls      uint64 `json:"calls"`      // streams that the guest opened
-	Dials      uint64 `json:"dials"`      // that were opened to it
-	Refused    uint64 `json:"refused"`    // calls where nobody listens, or for which there was no room
-	Violations uint64 `json:"violations"` // streams that were reset for what the guest sent
-	Overdue    uint64 `json:"overdue"`    // and those whose end it did not confirm in time
-	BytesFrom  uint64 `json:"bytes_from"` // payload of streams from the guest
-	BytesTo    uint64 `json:"bytes_to"`   // and to it
+	Dials      uint64 `json:"dials"`      // streams that the host opened
+	Refused    uint64 `json:"refused"`    // requests from the guest that found no listener or hit a limit
+	Violations uint64 `json:"violations"` // streams reset because of a protocol error by the guest
+	Overdue    uint64 `json:"overdue"`    // streams reset because the guest did not confirm their shutdown in time
+	BytesFrom  uint64 `json:"bytes_from"` // payload bytes from the guest
+	BytesTo    uint64 `json:"bytes_to"`   // payload bytes to the guest
 }

@@ -13,64 +13,65 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// The queues of a socket device (virtio 1.2 section 5.10.2) that a back end has; the event
-// queue, 2, is the front end's.
+// These are the queues of a socket device that the back end serves (virtio 1.2 section 5.10.2). The front end
+// handles queue 2, the event queue.
 const (
 	receiveQueue  = 0
 	transmitQueue = 1
 )
 
-// burst is the most packets that are moved under one lock and with one interrupt: some 20
-// us of work, as with a NIC.
+// burst is the most packets transferred under one lock and with one interrupt. As for a NIC, that is about 20 us
+// of work.
 const burst = 64
 
-// What a driver can do wrong beside its rings: a buffer without room for a header and one
-// byte, and one whose header tells of more than there is.
+// These driver errors stop the device: a receive buffer without room for a header and one byte, and a packet that
+// is shorter than its header claims.
 var (
 	errSmall     = errors.New("vsock: receive buffer is too small for a packet")
 	errMalformed = errors.New("vsock: packet is shorter than its header declares")
 )
 
-// A session is one life of a guest's driver, from Start to Stop. Its two goroutines, hear and
-// speak, end with it.
+// A session serves a guest's driver from Device.Start to Device.Stop. It runs two goroutines, receiveLoop and
+// sendLoop.
 //
-// Locks are taken in the order of ring, port, Host, listener.
+// The lock order is ring, port, Host, listener.
 type session struct {
 	port   *port
 	rx, tx *vhostuser.Ring
 
-	// What follows is guarded by the port's mu.
-	table  *table
-	over   bool
-	saying sync.Cond   // the table has something to say, or the session is over
-	room   sync.Cond   // the table is not full, or the session is over
-	timer  *time.Timer // for the first of the ends to be confirmed; nil if there is none
+	// port.mu guards the fields below.
+	table    *table
+	ended    bool
+	sendable sync.Cond   // signalled when the table has a packet to send or the session ends
+	room     sync.Cond   // signalled when the table is no longer full or the session ends
+	timer    *time.Timer // fires at the earliest close timeout; nil if none is pending
 }
 
-// newSession starts the goroutines. Its port's mu is held.
+// newSession creates a session and starts its goroutines. The caller must hold p.mu.
 func newSession(p *port, rings []*vhostuser.Ring) *session {
 	s := &session{port: p, rx: rings[receiveQueue], tx: rings[transmitQueue], table: newTable(p.cid, &p.count)}
-	s.saying.L, s.room.L = &p.mu, &p.mu
-	p.running.Go(s.hear)
-	p.running.Go(s.speak)
+	s.sendable.L, s.room.L = &p.mu, &p.mu
+	p.running.Go(s.receiveLoop)
+	p.running.Go(s.sendLoop)
 	return s
 }
 
-// end resets all streams here; the guest does not hear of it. The port's mu is held.
+// end stops the session and fails all its streams without sending resets to the guest. The caller must hold
+// port.mu.
 func (s *session) end() {
-	s.over = true
+	s.ended = true
 	for _, st := range s.table.clear() {
 		st.changed.Broadcast()
 	}
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	s.saying.Broadcast()
+	s.sendable.Broadcast()
 	s.room.Broadcast()
 }
 
-// hear takes packets from the driver until the session is over.
-func (s *session) hear() {
+// receiveLoop reads packets from the driver until the session ends.
+func (s *session) receiveLoop() {
 	var buf struct {
 		header  [headerLen]byte
 		payload [window]byte
@@ -90,14 +91,14 @@ func (s *session) hear() {
 	}
 }
 
-// take takes at most a burst of packets in, while the table is not full. empty says that
-// the driver has no further ones.
+// take passes up to burst packets from q to the table, and stops early if the table is full. empty reports that q
+// ran out of packets.
 func (s *session) take(q *virtio.Queue, header *[headerLen]byte, payload []byte) (empty bool, err error) {
 	s.port.mu.Lock()
 	defer s.port.mu.Unlock()
-	defer s.say()
+	defer s.wakeSender()
 	for range burst {
-		if s.over || s.table.full() {
+		if s.ended || s.table.full() {
 			return false, nil
 		}
 		n, ok, err := q.Take(header[:], payload)
@@ -123,20 +124,20 @@ func (s *session) take(q *virtio.Queue, header *[headerLen]byte, payload []byte)
 	return false, nil
 }
 
-// awaitRoom waits until the table takes packets. It is false once the session is over.
+// awaitRoom waits until the table is not full. It returns false if the session has ended.
 func (s *session) awaitRoom() bool {
 	s.port.mu.Lock()
 	defer s.port.mu.Unlock()
-	for s.table.full() && !s.over {
+	for s.table.full() && !s.ended {
 		s.room.Wait()
 	}
-	return !s.over
+	return !s.ended
 }
 
-// speak gives packets to the driver until the session is over.
-func (s *session) speak() {
+// sendLoop writes packets to the driver until the session ends.
+func (s *session) sendLoop() {
 	var header [headerLen]byte
-	for s.awaitSay() {
+	for s.awaitPacket() {
 		full := false
 		err := s.rx.Do(func(q *virtio.Queue) (err error) {
 			full, err = s.give(q, &header)
@@ -151,24 +152,22 @@ func (s *session) speak() {
 	}
 }
 
-// awaitSay waits until the table has something to say. It is false once the session is
-// over.
-func (s *session) awaitSay() bool {
+// awaitPacket waits until the table has a packet to send. It returns false if the session has ended.
+func (s *session) awaitPacket() bool {
 	s.port.mu.Lock()
 	defer s.port.mu.Unlock()
-	for !s.over && !s.table.hasSay() {
-		s.saying.Wait()
+	for !s.ended && !s.table.hasPacket() {
+		s.sendable.Wait()
 	}
-	return !s.over
+	return !s.ended
 }
 
-// give gives the driver at most a burst of packets. full says that it has no room for
-// further ones.
+// give copies up to burst packets from the table to q. full reports that q ran out of buffers.
 func (s *session) give(q *virtio.Queue, head *[headerLen]byte) (full bool, err error) {
 	s.port.mu.Lock()
 	defer s.port.mu.Unlock()
 	for range burst {
-		if s.over || !s.table.hasSay() {
+		if s.ended || !s.table.hasPacket() {
 			return false, nil
 		}
 		room, ok, err := q.Room()
@@ -192,27 +191,27 @@ func (s *session) give(q *virtio.Queue, head *[headerLen]byte) (full bool, err e
 	return false, nil
 }
 
-// say has what the table has to say go out. The port's mu is held.
-func (s *session) say() {
-	if s.table.hasSay() {
-		s.saying.Signal()
+// wakeSender wakes sendLoop if the table has a packet to send. The caller must hold port.mu.
+func (s *session) wakeSender() {
+	if s.table.hasPacket() {
+		s.sendable.Signal()
 	}
 }
 
-// close closes a stream for its Conn. The port's mu is held.
+// close closes a conn's stream, and starts the close timer if necessary. The caller must hold port.mu.
 func (s *session) close(st *stream, hard bool) {
 	s.table.close(st, hard, time.Now())
 	if st.phase == closing && s.timer == nil {
-		s.timer = time.AfterFunc(confirmTime, s.expire)
+		s.timer = time.AfterFunc(closeTimeout, s.expire)
 	}
-	s.say()
+	s.wakeSender()
 }
 
-// expire resets the streams whose end was not confirmed in time.
+// expire resets the streams whose close has timed out, and restarts the timer.
 func (s *session) expire() {
 	s.port.mu.Lock()
 	defer s.port.mu.Unlock()
-	if s.over {
+	if s.ended {
 		return
 	}
 	now := time.Now()
@@ -221,8 +220,8 @@ func (s *session) expire() {
 	} else {
 		s.timer.Reset(next.Sub(now))
 	}
-	s.say()
+	s.wakeSender()
 }
 
-// configOf returns the configuration space of a guest's device (section 5.10.4).
+// configOf returns the device's configuration space, which holds only the guest's CID (section 5.10.4).
 func configOf(cid uint32) []byte { return binary.LittleEndian.AppendUint64(nil, uint64(cid)) }

@@ -11,61 +11,61 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A phase is how far a stream is.
+// A phase is a stream's connection state.
 type phase uint8
 
 const (
-	offered    phase = iota // the guest asks for it; admit or refuse comes next
-	connecting              // the guest was asked for it, or is about to be
+	offered    phase = iota // the guest has sent a request, which awaits admit or refuse
+	connecting              // the host's request is queued or awaits the guest's response
 	open
-	closing // both directions have ended here; the guest's reset is to confirm it
-	broken  // a reset is to be sent
+	closing // the host has shut down both directions, and awaits the guest's reset
+	broken  // a reset is waiting to be sent
 	gone    // no longer in the table
 )
 
-// What a stream has to say, beside bytes.
+// A need is a set of control packets that a stream has yet to send.
 type need uint8
 
 const (
 	needRequest need = 1 << iota
 	needResponse
 	needShutdown
-	needCredit // ask for it
-	needUpdate // tell of it
+	needCredit // a credit request
+	needUpdate // a credit update
 )
 
-// A stream is one connection as the host's side sees it.
+// A stream is the host's state of one vsock connection.
 type stream struct {
-	local, peer uint32 // ports
-	call        bool   // the guest asked for it
+	local, peer uint32 // the host's and the guest's port
+	inbound     bool   // whether the guest opened the stream
 	phase       phase
-	held        bool  // by a Conn, which may still read
-	err         error // of Write, and of Read behind the bytes; set once broken or gone
+	held        bool  // whether a conn still refers to the stream and may read from it
+	err         error // set once broken or gone; Write returns it at once, and Read after the buffered data
 
 	in        buffer
-	received  uint32 // bytes, modulo 2^32 like all of these
-	forwarded uint32 // of them, read
-	told      uint32 // forwarded, as the guest knows it
+	received  uint32 // bytes received; all byte counts are modulo 2^32
+	forwarded uint32 // bytes consumed by Read or discarded
+	reported  uint32 // the value of forwarded that was last sent to the guest
 
-	out           []byte // borrowed from a Write: what is left of it; at most maxWrite
+	out           []byte // the unsent rest of the current Write, borrowed; at most maxWrite bytes
 	sent          uint32
 	peerAlloc     uint32
 	peerForwarded uint32
-	asked         bool // for credit, since there was some
+	asked         bool // whether a credit request has been made since credit ran out
 
-	ends     uint32 // noReceive and noSend, of this side
-	peerEnds uint32 // and of the guest
+	ends     uint32 // the host's shutdown flags, noReceive and noSend
+	peerEnds uint32 // the guest's shutdown flags
 	needs    need
 
-	queued     bool // in the table's list of streams with something to say
+	queued     bool // whether the stream is in the table's send queue
 	prev, next *stream
-	deadline   time.Time // of closing
+	deadline   time.Time // when phase closing times out
 
-	changed sync.Cond // for whoever has the table; no part of it
+	changed sync.Cond // wakes the stream's conn; the table itself does not use it
 }
 
-// credit is how many bytes the guest has room for. A guest that takes room back that was
-// in use, or claims to have forwarded what was not sent, has none.
+// credit returns how many more bytes the guest can accept. It is 0 if the guest has shrunk its buffer below the
+// bytes in flight, or claims to have consumed bytes that were never sent.
 func (s *stream) credit() uint32 {
 	used := s.sent - s.peerForwarded
 	if used >= s.peerAlloc {
@@ -74,19 +74,18 @@ func (s *stream) credit() uint32 {
 	return s.peerAlloc - used
 }
 
-// hasSay reports whether the stream has a packet to send.
-func (s *stream) hasSay() bool {
+// hasPacket reports whether the stream has a packet to send.
+func (s *stream) hasPacket() bool {
 	return s.phase == broken || s.phase < broken && s.needs != 0 || s.phase == open && len(s.out) > 0 && s.credit() > 0
 }
 
-// read takes what has come out into b. n is 0 with a nil error if nothing has; the error
-// is io.EOF if nothing more will, and tells otherwise what broke the stream.
+// read moves buffered data into b without blocking. It returns 0 and a nil error if there is none yet. After the
+// last byte it returns io.EOF, or the error that broke the stream.
 func (s *stream) read(b []byte) (n int, err error) {
 	n = s.in.read(b)
 	s.forwarded += uint32(n)
-	// The guest has used half of its credit, or more: that it is there again it should
-	// know before it has none.
-	if s.phase == open && s.peerEnds&noSend == 0 && s.forwarded-s.told >= uint32(s.in.size/2) {
+	// Send a credit update once half of the window has been freed, so that the guest gets it before it runs out.
+	if s.phase == open && s.peerEnds&noSend == 0 && s.forwarded-s.reported >= uint32(s.in.size/2) {
 		s.needs |= needUpdate
 	}
 	switch {
@@ -100,12 +99,12 @@ func (s *stream) read(b []byte) (n int, err error) {
 	return 0, s.err
 }
 
-// readable reports whether read does not say to wait.
+// readable reports whether read would return data or an error.
 func (s *stream) readable() bool {
 	return s.in.n > 0 || s.err != nil || s.peerEnds&noSend != 0 || s.ends&noReceive != 0
 }
 
-// writable returns why nothing more can be written, nil if it can.
+// writable returns nil if the stream accepts data, and otherwise the error for Write.
 func (s *stream) writable() error {
 	switch {
 	case s.ends&noReceive != 0:
@@ -116,7 +115,8 @@ func (s *stream) writable() error {
 	return s.err
 }
 
-// end ends directions of this side. What a Write still has is not sent any more.
+// end shuts down the given directions on the host's side. It discards the unsent or unread data of those
+// directions.
 func (s *stream) end(ends uint32) {
 	if s.ends|ends == s.ends {
 		return
@@ -134,9 +134,8 @@ func (s *stream) end(ends uint32) {
 	}
 }
 
-// pick fills in what the next packet says of the stream: what h has to have beside
-// addresses and credit, and its payload of at most room bytes, borrowed until the packet
-// is given. The stream has something to say.
+// pick builds the stream's next packet, and requires hasPacket to be true. It fills in h except for the addresses
+// and type. It returns at most room bytes of payload, which point into the current Write's buffer.
 func (s *stream) pick(h *header, room int) (payload []byte) {
 	switch {
 	case s.phase == broken:
@@ -160,8 +159,8 @@ func (s *stream) pick(h *header, room int) (payload []byte) {
 	default:
 		h.op = opCreditUpdate
 	}
-	s.needs &^= needUpdate // each header tells of it
-	s.told = s.forwarded
+	s.needs &^= needUpdate // Every header carries the credit fields.
+	s.reported = s.forwarded
 	h.length = uint32(len(payload))
 	h.alloc, h.forwarded = uint32(s.in.size), s.forwarded
 	return payload

@@ -9,77 +9,76 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What one guest may have.
+// These limits apply to each guest.
 const (
-	// memoryOfGuest is the room in bytes that all its streams are given together: 1024
-	// with a window, and 4096 with a lesser one, the subscribers of a broker.
+	// memoryOfGuest limits the total size of a guest's receive buffers. It allows 1024 streams with a full window
+	// and 4096 more with a small one, enough for the subscribers of a broker.
 	memoryOfGuest = 32 << 20
 
-	// maxCalls is how many streams it may have that it asked for itself. Each is a
-	// connection through the tunnel, too, of which a gateway has 16384.
-	maxCalls = 1024
+	// maxInbound limits the streams that the guest opens. Each also becomes a connection through the tunnel, of
+	// which a gateway allows 16384.
+	maxInbound = 1024
 
-	// maxResets is how many resets wait that answer no stream, after which nothing more is
-	// taken from the driver's ring: twice what is taken from it at a time.
+	// maxResets limits the queued resets for unknown streams. At the limit, no more packets are read from the
+	// guest. It is twice the number of packets read in one batch.
 	maxResets = 2 * burst
 
-	// confirmTime is how long a guest may take to confirm the end of a stream, after
-	// which it is reset; 8 s as with Linux (VSOCK_CLOSE_TIMEOUT).
-	confirmTime = 8 * time.Second
+	// closeTimeout is how long a guest may take to confirm a shutdown before the stream is reset. It equals
+	// Linux's VSOCK_CLOSE_TIMEOUT.
+	closeTimeout = 8 * time.Second
 
-	// firstPort is the first of the ports that the host's side calls from, behind those
-	// that services have (RFC 6335 section 6).
+	// firstPort is the lowest source port of connections from the host. It starts the dynamic range (RFC 6335
+	// section 6).
 	firstPort = 49152
 )
 
-// A key is which stream of a guest it is.
+// A key identifies a stream by its host port and guest port.
 type key struct{ local, peer uint32 }
 
-// Counters count what a guest did, since its port was made.
+// counters holds a port's statistics, totalled over all its sessions.
 type counters struct {
 	received, sent      uint64 // packets
-	bytesFrom, bytesTo  uint64 // of payload
-	calls, dials        uint64 // streams that were opened, by the guest and by the host
-	refused             uint64 // calls for which there was nobody or no room
-	stray               uint64 // packets from another CID than the guest's
-	violations, overdue uint64 // streams that were reset for what the guest sent, or did not
+	bytesFrom, bytesTo  uint64 // payload bytes from and to the guest
+	calls, dials        uint64 // streams opened by the guest, and by the host
+	refused             uint64 // requests from the guest that found no listener or hit a limit
+	stray               uint64 // packets whose source CID was not the guest's
+	violations, overdue uint64 // streams reset for a protocol error, and for an unconfirmed shutdown
 }
 
-// A table is the streams between a guest and the host.
+// A table holds the streams between one guest and the host.
 type table struct {
 	cid     uint64
 	count   *counters
 	streams map[key]*stream
-	memory  int // given to streams, and to those that are gone but held
-	calls   int // streams of the guest's asking, or held
+	memory  int // buffer bytes reserved by streams, including removed ones that a conn still holds
+	calls   int // streams opened by the guest, counted in the same way
 	port    uint32
 
-	first, last *stream   // list of those with something to say, in turn
-	closing     []*stream // in the order of their deadlines; some may be gone since
-	resets      []header  // answers to what belongs to no stream
+	first, last *stream   // the send queue: a linked list of streams with a packet to send
+	closing     []*stream // streams awaiting confirmation, by deadline; may include finished ones
+	resets      []header  // queued replies to packets for unknown streams
 }
 
 func newTable(cid uint32, count *counters) *table {
 	return &table{cid: uint64(cid), count: count, streams: make(map[key]*stream), port: firstPort - 1}
 }
 
-// full reports whether no further packet can be received before some are sent.
+// full reports whether the reset queue is full. If so, packets must be sent before any more are received.
 func (t *table) full() bool { return len(t.resets) >= maxResets }
 
-// receive takes in a packet of the guest, for which the table has room: see full. payload
-// is borrowed until it returns; if it is shorter than the header says, it was longer than
-// any stream has room for. s is the stream that the packet is about, or nil; if it is
-// offered, admit or refuse has to follow.
+// receive processes a packet from the guest. The table must not be full. payload is borrowed for the call, and may
+// be truncated if it is too long for any stream's window. receive returns the packet's stream, or nil. If that
+// stream is in phase offered, the caller must call admit or refuse.
 func (t *table) receive(h *header, payload []byte) (s *stream) {
 	t.count.received++
 	if h.srcCID != t.cid {
-		t.count.stray++ // whoever is meant is not there to be answered
+		t.count.stray++ // A reset is pointless, since it would be addressed to the wrong CID.
 		return nil
 	}
 	s = t.streams[key{h.dstPort, h.srcPort}]
 	switch {
 	case h.kind != typeStream || h.dstCID != hostCID || s == nil && h.op != opRequest:
-		t.answer(h)
+		t.queueReset(h)
 		return nil
 	case s == nil:
 		return t.offer(h)
@@ -89,14 +88,14 @@ func (t *table) receive(h *header, payload []byte) (s *stream) {
 		}
 		return s
 	}
-	t.hear(s, h, payload)
+	t.handle(s, h, payload)
 	t.ready(s)
 	return s
 }
 
-// answer answers a packet that belongs to no stream with a reset (section 5.10.6.4), if it
-// is not one.
-func (t *table) answer(h *header) {
+// queueReset answers a packet for an unknown stream with a reset (section 5.10.6.4), unless the packet is itself a
+// reset.
+func (t *table) queueReset(h *header) {
 	if h.op == opReset {
 		return
 	}
@@ -108,27 +107,27 @@ func (t *table) answer(h *header) {
 	})
 }
 
-// offer makes the stream that the guest asks for, if there is room for it.
+// offer creates a stream for the guest's connection request, or refuses the request if a limit is reached.
 func (t *table) offer(h *header) *stream {
-	if t.calls >= maxCalls {
-		t.answer(h)
+	if t.calls >= maxInbound {
+		t.queueReset(h)
 		return nil
 	}
 	s := t.add(key{h.dstPort, h.srcPort})
 	if s == nil {
-		t.answer(h)
+		t.queueReset(h)
 		return nil
 	}
-	s.call, s.peerAlloc, s.peerForwarded = true, h.alloc, h.forwarded
+	s.inbound, s.peerAlloc, s.peerForwarded = true, h.alloc, h.forwarded
 	t.calls++
 	return s
 }
 
-// add makes a stream, unless there is no memory for it.
+// add creates a stream and reserves its buffer. It returns nil if the guest's memory budget is used up.
 func (t *table) add(k key) *stream {
 	size := window
 	if t.memory+window > memoryOfGuest/2 {
-		size = lesserWindow
+		size = smallWindow
 	}
 	if t.memory+size > memoryOfGuest {
 		return nil
@@ -139,25 +138,25 @@ func (t *table) add(k key) *stream {
 	return s
 }
 
-// admit opens a stream that is offered, for a Conn.
+// admit accepts an offered stream on behalf of a conn, and schedules the response.
 func (t *table) admit(s *stream) {
 	t.count.calls++
 	s.phase, s.held, s.needs = open, true, needResponse
 	t.ready(s)
 }
 
-// refuse answers the call that a stream is offered for with a reset, and forgets it.
+// refuse removes an offered stream and answers its request with a reset.
 func (t *table) refuse(s *stream) {
 	t.remove(s)
-	t.answer(&header{
+	t.queueReset(&header{
 		srcCID: t.cid, dstCID: hostCID, srcPort: s.peer, dstPort: s.local, kind: typeStream, op: opRequest,
 	})
 }
 
-// dial makes a stream to a port of the guest, for a Conn. The error is ENOBUFS if there is
-// no room for it.
+// dial creates a stream to a port of the guest on behalf of a conn, and schedules the request. It returns ENOBUFS
+// if the guest's memory budget is used up.
 func (t *table) dial(port uint32) (*stream, error) {
-	for range len(t.streams) + 1 { // one of so many is free
+	for range len(t.streams) + 1 { // That many candidates must include a free source port.
 		if t.port++; t.port > maxPort {
 			t.port = firstPort
 		}
@@ -176,21 +175,22 @@ func (t *table) dial(port uint32) (*stream, error) {
 	return nil, unix.ENOBUFS
 }
 
-// breakOff has a stream reset, with what Read and Write say from then on.
-func (t *table) breakOff(s *stream, err error) {
+// abort schedules a reset of the stream. Read and Write then return err.
+func (t *table) abort(s *stream, err error) {
 	if s.phase >= broken {
 		return
 	}
 	if s.phase == connecting && s.needs&needRequest != 0 {
 		s.err = err
-		t.remove(s) // nothing was said of it
+		t.remove(s) // The request was never sent, so no reset is needed.
 		return
 	}
 	s.phase, s.err, s.out = broken, err, nil
 	t.ready(s)
 }
 
-// close ends both directions of a stream whose Conn is closed, and resets it if hard.
+// close releases a stream when its conn is closed. It shuts down both directions, or resets the stream if hard is
+// set.
 func (t *table) close(s *stream, hard bool, now time.Time) {
 	if !s.held {
 		return
@@ -199,12 +199,12 @@ func (t *table) close(s *stream, hard bool, now time.Time) {
 	s.end(noMore)
 	switch {
 	case s.phase == gone:
-		t.giveBack(s)
+		t.free(s)
 	case hard || s.phase == connecting:
-		t.breakOff(s, unix.ECONNABORTED)
+		t.abort(s, unix.ECONNABORTED)
 	case s.phase == open:
-		s.phase, s.deadline = closing, now.Add(confirmTime)
-		if len(t.closing) > 2*len(t.streams) { // mostly such that are gone
+		s.phase, s.deadline = closing, now.Add(closeTimeout)
+		if len(t.closing) > 2*len(t.streams) { // Most entries are stale, so compact the list.
 			t.closing = slices.DeleteFunc(t.closing, func(s *stream) bool { return s.phase != closing })
 		}
 		t.closing = append(t.closing, s)
@@ -212,8 +212,8 @@ func (t *table) close(s *stream, hard bool, now time.Time) {
 	}
 }
 
-// expire resets streams whose end the guest did not confirm in time, and returns when to
-// look again, zero if there is no need.
+// expire resets the streams whose shutdown the guest has not confirmed in time. It returns the next deadline, or
+// the zero time if there is none.
 func (t *table) expire(now time.Time) (next time.Time) {
 	for len(t.closing) > 0 {
 		s := t.closing[0]
@@ -222,7 +222,7 @@ func (t *table) expire(now time.Time) (next time.Time) {
 				return s.deadline
 			}
 			t.count.overdue++
-			t.breakOff(s, unix.ETIMEDOUT)
+			t.abort(s, unix.ETIMEDOUT)
 		}
 		t.closing[0] = nil
 		t.closing = t.closing[1:]
@@ -240,26 +240,27 @@ func (t *table) remove(s *stream) {
 		s.err = unix.ECONNRESET
 	}
 	if !s.held {
-		t.giveBack(s)
+		t.free(s)
 	}
 }
 
-// giveBack takes back what a stream was given, once it is gone and no Conn has it.
-func (t *table) giveBack(s *stream) {
+// free returns a stream's buffer and quota. It is called once the stream is removed and no conn holds it.
+func (t *table) free(s *stream) {
 	s.in.release()
 	t.memory -= s.in.size
-	if s.call {
+	if s.inbound {
 		t.calls--
 	}
 }
 
-// ready puts a stream into the list if it has something to say.
+// ready adds s to the send queue if it has a packet to send. If s has data but no credit, it also schedules a
+// credit request.
 func (t *table) ready(s *stream) {
 	if s.phase == open && len(s.out) > 0 && s.credit() == 0 && !s.asked {
 		s.asked = true
 		s.needs |= needCredit
 	}
-	if s.queued || !s.hasSay() {
+	if s.queued || !s.hasPacket() {
 		return
 	}
 	s.queued, s.prev = true, t.last
@@ -271,7 +272,7 @@ func (t *table) ready(s *stream) {
 	t.last = s
 }
 
-// unready takes a stream out of that list.
+// unready removes s from the send queue.
 func (t *table) unready(s *stream) {
 	if !s.queued {
 		return
@@ -289,19 +290,19 @@ func (t *table) unready(s *stream) {
 	s.queued, s.prev, s.next = false, nil, nil
 }
 
-// hasSay reports whether next has a packet.
-func (t *table) hasSay() bool {
-	for t.first != nil && !t.first.hasSay() {
+// hasPacket reports whether next would return a packet.
+func (t *table) hasPacket() bool {
+	for t.first != nil && !t.first.hasPacket() {
 		t.unready(t.first)
 	}
 	return t.first != nil || len(t.resets) > 0
 }
 
-// next returns the next packet for the guest, with at most room bytes of payload, at
-// least 1. The payload is borrowed from a Write until the packet is given, s the stream
-// that it is about or nil. ok is false if there is none.
+// next stores the header of the next packet for the guest in h, and returns at most room bytes of payload. room
+// must be at least 1. The payload points into a Write's buffer, so the caller must copy it before that Write can
+// return. s is the packet's stream, or nil. ok is false if there is nothing to send.
 func (t *table) next(room int, h *header) (payload []byte, s *stream, ok bool) {
-	if !t.hasSay() {
+	if !t.hasPacket() {
 		return nil, nil, false
 	}
 	t.count.sent++
@@ -323,7 +324,7 @@ func (t *table) next(room int, h *header) (payload []byte, s *stream, ok bool) {
 	return payload, s, true
 }
 
-// clear ends all streams: the guest has gone.
+// clear removes and returns all streams, after the guest has gone.
 func (t *table) clear() (all []*stream) {
 	for _, s := range t.streams {
 		if s.phase < broken {

@@ -208,7 +208,7 @@ func TestDialPorts(t *testing.T) {
 func TestLimits(t *testing.T) {
 	tb := newTable(testCID, new(counters))
 	var calls []*stream
-	for i := range uint32(maxCalls) {
+	for i := range uint32(maxInbound) {
 		h := packetFrom(opRequest, i+1, 1883)
 		s := tb.receive(&h, nil)
 		if s == nil {
@@ -230,11 +230,11 @@ func TestLimits(t *testing.T) {
 			}
 			break
 		}
-		if s.in.size != lesserWindow {
+		if s.in.size != smallWindow {
 			t.Fatalf("stream %d has a window of %d", n, s.in.size)
 		}
 	}
-	if n != (memoryOfGuest-maxCalls*window)/lesserWindow || tb.memory != memoryOfGuest {
+	if n != (memoryOfGuest-maxInbound*window)/smallWindow || tb.memory != memoryOfGuest {
 		t.Errorf("%d streams are dialed, %d bytes given", n, tb.memory)
 	}
 	said(tb)
@@ -287,14 +287,14 @@ func TestConfirmation(t *testing.T) {
 		if got := said(tb); len(got) != 1 || got[0].op != opShutdown || got[0].flags != noMore {
 			t.Fatalf("%+v", got)
 		}
-		if next := tb.expire(start.Add(confirmTime - 1)); next != start.Add(confirmTime) || len(tb.streams) != 1 {
+		if next := tb.expire(start.Add(closeTimeout - 1)); next != start.Add(closeTimeout) || len(tb.streams) != 1 {
 			t.Errorf("looks again at %v", next)
 		}
 		if confirms {
 			h := packetFrom(opReset, 1000, 1883)
 			tb.receive(&h, nil)
 		}
-		if next := tb.expire(start.Add(confirmTime)); !next.IsZero() {
+		if next := tb.expire(start.Add(closeTimeout)); !next.IsZero() {
 			t.Errorf("looks again at %v", next)
 		}
 		if got := ops(said(tb)); confirms && got != nil || !confirms && !slices.Equal(got, []uint16{opReset}) {
@@ -528,7 +528,7 @@ func TestInterleavings(t *testing.T) {
 			"host reads":   func(t *rapid.T) { hostReads(pick(t), rapid.IntRange(1, 2*window).Draw(t, "n")) },
 			"guest reads":  func(t *rapid.T) { guestReads(pick(t), rapid.IntRange(1, 300).Draw(t, "n")) },
 			"time":         func(t *rapid.T) { tb.expire(start) },
-			"much time":    func(t *rapid.T) { tb.expire(start.Add(confirmTime)) },
+			"much time":    func(t *rapid.T) { tb.expire(start.Add(closeTimeout)) },
 			"host's end":   func(t *rapid.T) { m := pick(t); m.s.end(noSend); tb.ready(m.s) },
 			"host closes":  func(t *rapid.T) { m := pick(t); m.closed = true; tb.close(m.s, false, start) },
 			"host resets":  func(t *rapid.T) { m := pick(t); m.closed = true; tb.close(m.s, true, start) },
@@ -562,7 +562,7 @@ func TestInterleavings(t *testing.T) {
 			tb.close(m.s, false, start)
 		}
 		settle(streams, func() bool { return hear(t, 100) }, hostReads, guestReads)
-		tb.expire(start.Add(confirmTime))
+		tb.expire(start.Add(closeTimeout))
 		for hear(t, 100) {
 		}
 		if len(tb.streams) != 0 || tb.memory != 0 || tb.calls != 0 || tb.first != nil || len(tb.closing) != 0 {

@@ -16,26 +16,27 @@ import (
 	"sheaf/netstack/link"
 )
 
-// The unix form of Firecracker (see its vsock.md) and Cloud Hypervisor: what a guest calls
-// CID 2 with arrives at a socket that the host's side has at PATH_PORT. Who connects to the
-// hypervisor's socket at PATH asks for a port of the guest in a line, and has the stream
-// behind the hypervisor's answer in another.
+// Firecracker (see its vsock.md) and Cloud Hypervisor map vsock to Unix sockets. When the guest connects to CID 2,
+// the hypervisor connects to the host's socket at PATH_PORT. To reach the guest, the host connects to the
+// hypervisor's socket at PATH and sends the line "CONNECT port". The stream's data follows the reply line "OK
+// port".
 
-// maxAnswer is the longest answer in bytes: "OK ", a port of 10 digits and the end of the line.
+// maxAnswer is the length of the longest reply: "OK ", a port of 10 digits and a newline.
 const maxAnswer = 14
 
 var errAnswer = errors.New("unexpected reply from the hypervisor")
 
-// A unixConn is a connection with a guest through its hypervisor's unix sockets.
+// A unixConn is a connection to a guest through its hypervisor's Unix socket.
 type unixConn struct {
 	*net.UnixConn
 	remote Addr
 }
 
-// RemoteAddr returns an Addr with the path; the port of a guest that calls is not known, and 0.
+// RemoteAddr returns an Addr with the hypervisor's path. For an accepted connection, Port is 0 because it is
+// unknown.
 func (c *unixConn) RemoteAddr() net.Addr { return c.remote }
 
-// A unixListener takes what one guest calls a port of the host with.
+// A unixListener accepts one guest's connections to one host port.
 type unixListener struct {
 	*net.UnixListener
 	addr Addr
@@ -66,17 +67,17 @@ func (l *unixListener) Accept() (net.Conn, error) {
 // Addr returns the Addr that is listened on.
 func (l *unixListener) Addr() net.Addr { return l.addr }
 
-// dialUnix connects with a port of the guest whose hypervisor listens at a.Path.
+// dialUnix connects to a port of the guest whose hypervisor listens at a.Path.
 func dialUnix(ctx context.Context, a Addr) (net.Conn, error) {
 	var dialer net.Dialer
 	d, err := dialer.DialContext(ctx, "unix", a.Path)
 	if err != nil {
-		// Without its hypervisor a guest does not refuse: it is not there.
+		// If the hypervisor is down, the guest is unreachable rather than refusing.
 		return nil, fmt.Errorf("%w: %s", unix.EHOSTUNREACH, err)
 	}
 	c := d.(*net.UnixConn)
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
-	err = ask(c, a.Port)
+	err = requestConnect(c, a.Port)
 	if !stop() {
 		err = context.Cause(ctx)
 	}
@@ -87,13 +88,13 @@ func dialUnix(ctx context.Context, a Addr) (net.Conn, error) {
 	return &unixConn{UnixConn: c, remote: a}, nil
 }
 
-// ask asks a hypervisor for a port of its guest. A hypervisor closes the connection if
-// nobody listens there.
-func ask(c *net.UnixConn, port uint32) error {
+// requestConnect sends the CONNECT line and reads the reply. The hypervisor closes the connection if nothing
+// listens on that port in the guest.
+func requestConnect(c *net.UnixConn, port uint32) error {
 	_, err := fmt.Fprintf(c, "CONNECT %d\n", port)
 	var answer []byte
 	for err == nil && len(answer) < maxAnswer {
-		b := make([]byte, 1) // what is behind the line is the guest's
+		b := make([]byte, 1) // Read byte by byte, so as not to consume stream data after the line.
 		if _, err = c.Read(b); err != nil {
 			break
 		}

@@ -22,13 +22,15 @@ import (
 // path check too, so strict rp_filter works without firewall rules.
 type bypass struct {
 	handle *netlink.Handle
-	// kernel is not the interface's socket, because a Host must notice changes to the copy.
+	// kernel is separate from the interface's socket, whose changes are hidden from a Host. A Host must notice
+	// changes to the copied routes.
 	kernel *routeSocket
 	table  uint32
 }
 
 const (
-	// bypassTables plus the interface index is the table's number, which reveals a stale table.
+	// The table's number is bypassTables plus the interface index, so a table whose interface is gone can be
+	// recognised as stale.
 	bypassTables = fallbackProtocol << 24
 	// bypassPriority puts the rules just before that of the main table.
 	bypassPriority = 32765
@@ -43,7 +45,7 @@ func (b bypass) apply(exemptions []Exemption, isHostRoute func(route) bool) erro
 	if len(exemptions) == 0 {
 		return errors.Join(b.setRules(nil), b.setRoutes(listed, nil))
 	}
-	// Without a route of the host, the look-up must not continue in the main table.
+	// If the host has no route, an unreachable default route stops the look-up from continuing in the main table.
 	wanted := []route{fallbackRoute(netip.PrefixFrom(netip.IPv4Unspecified(), 0), math.MaxInt32)}
 	if slices.ContainsFunc(listed, func(r route) bool { return r.prefix.Addr().Is6() }) {
 		wanted = append(wanted, fallbackRoute(netip.PrefixFrom(netip.IPv6Unspecified(), 0), math.MaxInt32))

@@ -17,22 +17,19 @@ const (
 	flagACK = 0x10
 )
 
-// splittable returns how many of the packets, from the first on, may go to the
-// kernel as one super-segment: at least one, and only as many as will come back
-// with the same bytes when the kernel cuts the super-segment apart
-// (inet_gso_segment, ipv6_gso_segment, tcp_gso_segment). wireguard's tun.Write
-// joins more than that, and takes packets out of their order to do so; it is only
-// ever given what is splittable.
+// splittable returns how many leading packets, at least one, may be written as one TCP super-segment. It accepts
+// only packets that the kernel's segmentation (inet_gso_segment, ipv6_gso_segment, tcp_gso_segment) will restore
+// byte for byte. wireguard's tun.Write would join more than that and reorder packets to do so, so it is given only
+// runs that splittable has accepted.
 //
-// The kernel repeats the first packet's headers and for each piece
+// The kernel copies the first packet's headers to each segment, and then:
 //
-//   - adds one to the IPv4 identification;
-//   - sets the lengths and both checksums, as right ones: so they must be right
-//     before, and the TCP checksum neither 0x0000 nor 0xFFFF, which are equally
-//     right;
-//   - moves the sequence number on by the segment size: every piece but the last
-//     has the same payload length;
-//   - clears PSH and FIN on all pieces but the last.
+//   - increments the IPv4 identification;
+//   - recomputes the lengths and both checksums, so the originals must be correct, and the TCP
+//     checksum must not be 0x0000 or 0xFFFF, which are interchangeable;
+//   - advances the sequence number by the segment size, so all segments but the last must have
+//     the same payload length;
+//   - clears PSH and FIN on all segments but the last.
 func splittable(packets [][]byte) int {
 	first := packets[0]
 	at, ok := segmentStart(first)
@@ -61,9 +58,9 @@ func splittable(packets [][]byte) int {
 	return len(packets)
 }
 
-// sameHeaders reports whether p's headers are what the kernel would make of
-// first's for the piece with the given number. Both have passed segmentStart; at
-// is where their TCP header begins, options where first's ends.
+// sameHeaders reports whether p has the headers that the kernel would derive from first for the segment with the
+// given number. Both packets must have passed segmentStart. at is the offset of their TCP headers, and options is
+// the offset at which first's TCP header ends.
 func sameHeaders(first, p []byte, at, options, number int) bool {
 	if len(p) <= options {
 		return false
@@ -85,17 +82,17 @@ func sameHeaders(first, p []byte, at, options, number int) bool {
 		bytes.Equal(a[18:], b[18:]) // urgent pointer, options
 }
 
-// segmentStart returns where the TCP header begins in a packet that the kernel
-// could have cut from a super-segment: no IP options or extension headers, no
-// fragment, lengths and IP checksum right, with payload. The TCP checksum is left
-// to wireguard, which does not join packets where it is wrong.
+// segmentStart returns the offset of the TCP header in p, if the kernel's segmentation could have produced p. Such
+// a packet has payload, correct lengths and a correct IP checksum, and has no IP options, extension headers or
+// fragmentation. The TCP checksum is not verified here, because wireguard does not join packets in which it is
+// wrong.
 func segmentStart(p []byte) (at int, ok bool) {
 	switch {
 	case len(p) >= ip.MinIPv4+minTCP && p[0] == 0x45:
 		at = ip.MinIPv4
 		header := binary.BigEndian.Uint16(p[10:])
 		if p[9] != ip.TCP || int(binary.BigEndian.Uint16(p[2:])) != len(p) ||
-			p[6]&^0x40 != 0 || p[7] != 0 || // anything but "don't fragment"
+			p[6]&^0x40 != 0 || p[7] != 0 || // Only the DF flag may be set.
 			header == 0xFFFF || checksum.Checksum(p[:ip.MinIPv4], 0) != 0xFFFF {
 			return 0, false
 		}

@@ -14,8 +14,9 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// exemptions decides which exemptions need the bypass. On most hosts none does, and the kernel then
-// gets no rules. The interface's routing lock guards the fields that are not atomic.
+// exemptions tracks the tunnel's own flows, and decides which of them need the bypass (policy rules that keep them
+// out of the interface). On most hosts none does, and the kernel then gets no rules. The interface's routing lock
+// guards the fields that are not atomic.
 type exemptions struct {
 	// listeners have no remote address. They need the bypass once roaming is set, which means that
 	// an added route may contain a peer's outer address.
@@ -128,7 +129,8 @@ func (x *exemptions) remove(e Exemption) (found bool) {
 	return i >= 0
 }
 
-// cover prepares for a new route and reports whether the bypass needs an update.
+// cover activates the dormant exemptions inside a new route p, and reports whether the bypass needs an update.
+// supernet says that p is broad enough to contain the outer addresses of roaming peers.
 func (x *exemptions) cover(p netip.Prefix, supernet bool) (changed bool) {
 	changed = supernet && !x.roaming.Swap(true)
 	for _, same := range x.dormant.Subnets(p) {
@@ -157,7 +159,8 @@ func (t *Interface) updateBypass() {
 	x.inUse.Store(len(needed) > 0 || x.err != nil)
 }
 
-// keepBypass follows the host's routes until done is closed, using at most a tenth of a CPU.
+// keepBypass updates the bypass whenever the host's routes change, until done is closed. It uses at most a tenth
+// of a CPU.
 func (t *Interface) keepBypass(done <-chan struct{}) {
 	for rest := time.After(0); ; {
 		select {

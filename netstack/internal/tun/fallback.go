@@ -42,10 +42,10 @@ func PutFallbacks(metric uint32, prefixes []netip.Prefix) error {
 	return nil
 }
 
-// DropFallbacks removes stale fallback routes from the network namespace of the calling thread
-// and returns their prefixes. A route is stale if it has this metric and is not in keep, or if
-// it is in keep and has the metric of an earlier key. It also removes the policy rules that a
-// crashed gateway has left. Removal needs CAP_NET_ADMIN.
+// DropFallbacks removes stale fallback routes from the network namespace of the calling thread and returns their
+// prefixes. A route is stale if it has this metric and is not in keep, or if it is in keep and has another metric,
+// which was derived from an earlier gateway key. It also removes the policy rules that a crashed gateway has left.
+// Removal needs CAP_NET_ADMIN.
 func DropFallbacks(metric uint32, keep []netip.Prefix) (dropped []netip.Prefix, err error) {
 	kernel, err := openRouteSocket()
 	if err != nil {

@@ -23,12 +23,12 @@ type Host struct {
 	kernel *routeSocket // kernel is nil after Close.
 }
 
-// defaultBits is the length below which a route counts as a default route: VPNs write
-// theirs as 0.0.0.0/1 and 128.0.0.0/1, and 2000::/3 is all of the Internet.
+// defaultBits is the prefix length below which a route counts as a default route. VPNs install theirs as 0.0.0.0/1
+// and 128.0.0.0/1, and 2000::/3 covers the whole IPv6 Internet.
 const defaultBits = 8
 
-// OpenHost returns the Host of the calling thread's network namespace. Routes into the
-// device except, which may be nil, are left out, and changing them does not wake Watch.
+// OpenHost returns the Host of the calling thread's network namespace. It ignores routes through the interface
+// except, which may be nil, and changes to those routes do not wake Watch.
 func OpenHost(except *Interface) (*Host, error) {
 	kernel, err := openRouteSocket()
 	if err != nil {

@@ -136,7 +136,7 @@ func signal(c chan<- struct{}) {
 // vanish with an interface or its last address.
 func (t *Interface) concerns(m syscall.NetlinkMessage) bool {
 	switch m.Header.Type {
-	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_DELADDR: // Both have the index at offset 4.
+	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_DELADDR: // Link and address messages both have the interface index at offset 4.
 		return len(m.Data) >= 8 && int(uint32Of(m.Data[4:])) == t.index
 	case unix.RTM_DELROUTE:
 		r, ok := parseRoute(m.Data)
@@ -158,7 +158,7 @@ func (t *Interface) concernsBypass(m syscall.NetlinkMessage) bool {
 		return m.Header.Pid != t.bypass.kernel.port
 	case unix.RTM_NEWRULE:
 		return false
-	case unix.RTM_DELRULE: // Reacting to a rule that setRules has taken back would never end.
+	case unix.RTM_DELRULE: // setRules itself deletes rules that the kernel does not support, and reacting to that would loop.
 		t.routing.Lock()
 		defer t.routing.Unlock()
 		return !errors.Is(t.exempt.err, errNoPortRules)
@@ -226,7 +226,7 @@ func (t *Interface) inspect() (faults []Fault, err error) {
 	if err != nil {
 		return faults, fmt.Errorf("TUN interface %s: listing its addresses: %w", t.name, err)
 	}
-	var subnets []route // The kernel recreates the others when the link or address returns.
+	var subnets []route // These subnet routes are checked. The kernel recreates the others when the link or address returns.
 	for _, a := range t.addresses {
 		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IPNet.String() == a.String() }) {
 			faults = append(faults, Fault{What: fmt.Sprintf("address %s is missing", a), repair: func() error { return t.addAddress(a) }})

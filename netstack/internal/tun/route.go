@@ -118,7 +118,7 @@ func IsFallback(r *netlink.Route) bool { return classOf(r).isFallback() }
 // IsOnward reports whether r leads to a network that is not directly connected.
 func IsOnward(r *netlink.Route) bool { return classOf(r).isOnward() }
 
-// classOf returns a route with the address family, type, protocol and metric of r.
+// classOf converts only the address family, type, protocol and metric of r, which is enough to classify it.
 func classOf(r *netlink.Route) route {
 	zero := netip.IPv4Unspecified()
 	if r.Family == netlink.FAMILY_V6 {

@@ -26,8 +26,8 @@ type routeSocket struct {
 // maxDatagram is the most that the kernel puts into one datagram of a dump.
 const maxDatagram = 32 << 10
 
-// openRouteSocket opens a socket in the calling thread's network namespace. If it joins any groups,
-// it serves only for pending.
+// openRouteSocket opens a socket in the calling thread's network namespace. A socket that joins multicast groups
+// may be used only with pending, not for requests.
 func openRouteSocket(groups ...uint) (*routeSocket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
 	if err != nil {
@@ -106,7 +106,8 @@ func (s *routeSocket) list() (routes []route, err error) {
 	return routes, nil
 }
 
-// request sends a message and waits for its result. It lends each part of a dump to each.
+// request sends a message and waits for its result. It passes each reply message to the function each, which
+// borrows it for the call.
 func (s *routeSocket) request(kind, flags uint16, body []byte, each func([]byte)) (result error) {
 	s.seq++
 	b := binary.NativeEndian.AppendUint32(s.buffer[:0], uint32(unix.SizeofNlMsghdr+len(body)))
@@ -141,7 +142,8 @@ func (s *routeSocket) request(kind, flags uint16, body []byte, each func([]byte)
 	}
 }
 
-// pending lends the queued announcements to each without waiting. It reports false if any were lost.
+// pending passes the queued notifications to the function each, which borrows them, and does not block. It reports
+// false if any were lost.
 func (s *routeSocket) pending(each func(syscall.NetlinkMessage)) (complete bool) {
 	for complete = true; ; {
 		messages, err := s.receive(unix.MSG_DONTWAIT)

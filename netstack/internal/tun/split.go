@@ -51,7 +51,7 @@ func (s *splitter) load(read []byte) bool {
 	if s.size = field(4); s.size == 0 || s.ip.Parse(p) != nil {
 		return false
 	}
-	n := transportHeader(kind, &s.ip) // hdr_len is a hint only
+	n := transportHeader(kind, &s.ip) // The header's hdr_len is only a hint.
 	if n == 0 || s.ip.Len+n >= len(p) {
 		return false
 	}
@@ -59,8 +59,8 @@ func (s *splitter) load(read []byte) bool {
 	return true
 }
 
-// transportHeader returns the length of a super-segment's TCP or UDP header, or 0 where
-// it is not of the gso_type.
+// transportHeader returns the length of a super-segment's TCP or UDP header, or 0 if the protocol does not match
+// the gso_type kind.
 func transportHeader(kind uint8, h *ip.Header) int {
 	switch kind {
 	case unix.VIRTIO_NET_HDR_GSO_UDP_L4:
@@ -75,7 +75,7 @@ func transportHeader(kind uint8, h *ip.Header) int {
 	return 0
 }
 
-// more reports whether there is a packet for next.
+// more reports whether next has another packet to return.
 func (s *splitter) more() bool { return len(s.rest) > 0 }
 
 // next writes a packet to dst, which has room for packet.MaxSize bytes, and returns its length.

@@ -179,8 +179,8 @@ func (t *Interface) open(cfg *Config) error {
 	if err := t.handle.LinkSetMTU(t.link, t.mtu); err != nil {
 		return fmt.Errorf("TUN interface %s: MTU %d: %w", t.name, t.mtu, err)
 	}
-	// The default queue of 500 packets overflows when a bulk transfer starts, and the kernel then
-	// drops messages too. After this queue, each class has its own.
+	// The default queue of 500 packets overflows when a bulk transfer starts, and the kernel then drops pub-sub
+	// messages too. Traffic classes get separate queues only after the gateway has read them.
 	_ = t.handle.LinkSetTxQLen(t.link, queueLength)
 	// A link-local address would only send router solicitations through the tunnel. The call fails
 	// harmlessly on a host without IPv6.
@@ -274,8 +274,8 @@ func (t *Interface) Read(bufs [][]byte, sizes []int) (int, error) {
 	return n, nil
 }
 
-// ended explains why the interface stopped working. wireguard reports it as closed even if
-// another program removed it.
+// ended returns the error for an interface that has stopped working. It distinguishes Close from removal by
+// another program, which wireguard reports in the same way.
 func (t *Interface) ended(err error) error {
 	if t.closing.Load() {
 		return fmt.Errorf("TUN interface %s: %w", t.name, os.ErrClosed)

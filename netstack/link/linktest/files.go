@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A socket that is left over gives way; anything else at the path is an error, and stays.
+// testPath checks that Open replaces a stale socket, but fails and leaves the path alone if anything else is
+// there.
 func testPath(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	p := r.guest()
@@ -22,7 +23,7 @@ func testPath(t *testing.T, k Kind) {
 		t.Errorf("after Close the socket is there: %v", err)
 	}
 	for _, network := range []string{"unix", "unixgram"} {
-		leave(t, network, r.path)
+		leaveStale(t, network, r.path)
 		r.open()
 		r.guest()
 		r.stop()
@@ -39,8 +40,8 @@ func testPath(t *testing.T, k Kind) {
 	}
 }
 
-// leave makes a socket of one who has died.
-func leave(t *testing.T, network, path string) {
+// leaveStale creates a socket file that no process has open, as a crashed process would leave behind.
+func leaveStale(t *testing.T, network, path string) {
 	t.Helper()
 	address := &net.UnixAddr{Name: path, Net: network}
 	if network == "unixgram" {
@@ -59,7 +60,7 @@ func leave(t *testing.T, network, path string) {
 	l.Close()
 }
 
-// Others may not reach the socket, whatever the umask.
+// testMode checks that other users cannot access the socket, whatever the umask.
 func testMode(t *testing.T, k Kind) {
 	for _, umask := range []int{0, 0o022, 0o077} {
 		old := unix.Umask(umask)

@@ -9,10 +9,10 @@ import (
 	"sheaf/netstack/link"
 )
 
-// common are sizes of frames, at the bounds and between them.
+// common lists typical frame sizes and those at the limits.
 var common = []int{link.MinFrame, 15, 42, 60, 61, 160, 1514, 1518, 9014, link.MaxFrame - 1, link.MaxFrame}
 
-// Frames both ways at once, of all sizes, keep their order and are counted.
+// testOrder checks that frames of varying sizes, sent in both directions at once, stay in order and are counted.
 func testOrder(t *testing.T, k Kind) {
 	const n = 3000
 	size := func(i int) int { return 60 + i%1455 }
@@ -111,7 +111,7 @@ func testSizesOut(t *testing.T, k Kind) {
 	}
 }
 
-// More frames than BatchSize, and none, are a Write as well.
+// testBatches checks batches of various sizes, including empty ones and those above BatchSize.
 func testBatches(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	p := r.guest()
@@ -156,7 +156,7 @@ func testBatches(t *testing.T, k Kind) {
 	}
 }
 
-// What Read has filled stays as it is, whatever comes later, and where it is.
+// testReadBorrows checks that a later Read neither changes nor replaces the buffers of an earlier one.
 func testReadBorrows(t *testing.T, k Kind) {
 	path := socketPath(t)
 	l, err := k.Open(path)
@@ -205,7 +205,7 @@ func testReadBorrows(t *testing.T, k Kind) {
 	}
 }
 
-// Frames are as they were when Write returns, and may be changed then.
+// testWriteBorrows checks that Write leaves its frames unmodified, and that the caller may reuse them afterwards.
 func testWriteBorrows(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	p := r.guest()
@@ -226,7 +226,7 @@ func testReadWaits(t *testing.T, k Kind) {
 	select {
 	case f, ok := <-r.frames:
 		t.Fatalf("Read returned without a guest: %x, %v, %v", f, ok, r.err)
-	case <-time.After(moment):
+	case <-time.After(blockTime):
 	}
 	if s := r.link.Status(); s != (link.Status{}) {
 		t.Errorf("status %+v", s)
@@ -246,10 +246,11 @@ func testWriteDrops(t *testing.T, k Kind) {
 	if s := r.link.Status(); s.Dropped != before.Dropped+3 || s.Sent != before.Sent {
 		t.Errorf("after the guest: %+v, before %+v", s, before)
 	}
-	r.guest() // and nothing that was dropped comes now
+	r.guest() // The next guest must not receive the dropped frames.
 }
 
-// flood has Write wait: frames that are more than a guest has room for which takes none.
+// flood starts a Write of more frames than the guest can buffer, and checks that it blocks. done delivers its
+// result.
 func (r *rig) flood() (frames [][]byte, done <-chan error) {
 	for i := range 4000 {
 		frames = append(frames, numbered(i, 1514))
@@ -259,7 +260,7 @@ func (r *rig) flood() (frames [][]byte, done <-chan error) {
 	select {
 	case err := <-ended:
 		r.t.Fatalf("Write did not wait: %v", err)
-	case <-time.After(moment):
+	case <-time.After(blockTime):
 	}
 	return frames, ended
 }
@@ -301,7 +302,7 @@ func testWriteGuestGoes(t *testing.T, k Kind) {
 	r.guest()
 }
 
-// What a guest sends while nobody reads waits there, and so does the guest.
+// testGuestWaits checks that a sending guest is blocked, and loses no frames, while nobody calls Read.
 func testGuestWaits(t *testing.T, k Kind) {
 	const n = 4000
 	path := socketPath(t)
@@ -328,7 +329,7 @@ func testGuestWaits(t *testing.T, k Kind) {
 	select {
 	case err := <-done:
 		t.Fatalf("the guest did not wait: %v", err)
-	case <-time.After(moment):
+	case <-time.After(blockTime):
 	}
 	bufs, sizes := buffers(l.BatchSize())
 	for i := 0; i < n; {

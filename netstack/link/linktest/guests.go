@@ -30,8 +30,8 @@ func testGuests(t *testing.T, k Kind) {
 		if i == 1 {
 			files = descriptors(t)
 		}
-		// A Link that dials has a socket at times, whether anybody listens or not.
-		for deadline := time.Now().Add(patience); i > 1 && descriptors(t) > files; time.Sleep(time.Millisecond) {
+		// A Link that dials opens a socket briefly for each attempt, so wait for the count to settle.
+		for deadline := time.Now().Add(timeout); i > 1 && descriptors(t) > files; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("guest %d: %d descriptors, with guest 1 there were %d", i, descriptors(t), files)
 			}
@@ -48,7 +48,7 @@ func testTorn(t *testing.T, k Kind) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		p.kill()
-		r.expect(numbered(7, 160)) // what was whole is there
+		r.expect(numbered(7, 160)) // The complete frame still arrives.
 		s := r.status(name+": guest down", func(s link.Status) bool { return !s.Up })
 		if s.Fault != "" {
 			t.Errorf("%s: fault %q", name, s.Fault)
@@ -67,8 +67,8 @@ func testRubbish(t *testing.T, k Kind) {
 		if err := send(p.Guest); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		r.expect(numbered(7, 160)) // what was right before it is there
-		// A gateway that dials is soon back, and may be so before anybody looks.
+		r.expect(numbered(7, 160)) // The valid frame before it still arrives.
+		// A gateway that dials may reconnect before the test sees the link down.
 		s := r.status(name+": given up", func(s link.Status) bool { return !s.Up || k.Dials && s.Connects > before.Connects })
 		if !s.Up && s.Fault == "" || !s.Since.After(before.Since) {
 			t.Errorf("%s: status %+v, before %+v", name, s, before)
@@ -92,7 +92,8 @@ func (r *rig) stopGuests() {
 	r.down()
 }
 
-// A second guest neither disturbs the first one nor is heard beside it.
+// testSecond checks that a second guest does not disturb the first, and that its frames are not received
+// meanwhile.
 func testSecond(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	first := r.guest()
@@ -112,7 +113,7 @@ func testSecond(t *testing.T, k Kind) {
 	}
 	for i := range 20 {
 		r.exchange(first, 2*i)
-		time.Sleep(moment / 20)
+		time.Sleep(blockTime / 20)
 	}
 	if s := r.link.Status(); s.Connects != 1 {
 		t.Errorf("status %+v", s)
@@ -143,7 +144,7 @@ func testSecond(t *testing.T, k Kind) {
 	r.exchange(p, 5)
 }
 
-// A gateway that starts anew takes the place of the one that was.
+// testGateway checks that the link works again after each of several gateway restarts.
 func testGateway(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	p := r.guest()
@@ -172,7 +173,7 @@ func testGateway(t *testing.T, k Kind) {
 	}
 }
 
-// Close from elsewhere ends a Read and a Write that wait.
+// testCloseWakes checks that Close unblocks a pending Read and Write.
 func testCloseWakes(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	r.guest()
@@ -182,7 +183,7 @@ func testCloseWakes(t *testing.T, k Kind) {
 			t.Errorf("Close: %v", err)
 		}
 	})
-	r.stop() // which looks at Read
+	r.stop() // stop checks the result of Read.
 	if err := ended(t, done); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Write: %v", err)
 	}
@@ -216,7 +217,7 @@ func testCloseAgain(t *testing.T, k Kind) {
 
 func testCloseAlone(t *testing.T, k Kind) {
 	r := newRig(t, k)
-	time.Sleep(moment) // Read waits for a guest
+	time.Sleep(blockTime) // Let Read block while it waits for a guest.
 	r.stop()
 }
 

@@ -1,14 +1,13 @@
-// Package linktest has what every kind of link.Link must do, as tests: each sentence of
-// the Link's and the Status's documentation, and what a gateway needs besides: guests
-// that are killed, gateways that start anew, sockets that are left over.
+// Package linktest is a conformance suite for implementations of link.Link. It checks the documented behaviour of
+// Link and Status, and recovery from killed guests, gateway restarts and stale sockets.
 //
-// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
-//
-// A package with a kind runs it as
+// A package that implements a Link runs it like this:
 //
 //	func TestConformance(t *testing.T) { linktest.Run(t, linktest.Kind{ ... }) }
 //
-// It uses the umask and the descriptors of the process: no other test runs beside it.
+// The suite changes the process's umask and counts its descriptors, so no other test may run in parallel with it.
+//
+// This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package linktest
 
 import (
@@ -19,51 +18,47 @@ import (
 	"sheaf/netstack/link"
 )
 
-// A Kind is what a suite needs of one kind of Link.
+// A Kind describes one implementation of Link to the suite.
 type Kind struct {
-	// Open makes the Link of a gateway that starts, with a guest's socket at path.
+	// Open creates the gateway's Link, using the socket at path.
 	Open func(path string) (link.Link, error)
 
-	// Start starts a guest whose NIC uses the socket at path. It returns as soon as the
-	// guest is under way: frames that it sends may wait. Each guest is a new one.
+	// Start starts a new guest whose NIC uses the socket at path. It may return before the guest is connected, in
+	// which case Send may block.
 	Start func(path string) (Guest, error)
 
-	// Dials is true where the gateway dials, and the guest makes the socket.
+	// Dials is true if the guest creates the socket and the gateway dials it.
 	Dials bool
 
-	// Silent is true where the end of a guest is seen only by sending to it.
+	// Silent is true if the link detects a dead guest only by sending to it.
 	Silent bool
 
-	// Outlives is true where a guest goes on with a gateway that starts anew without
-	// doing anything for it.
+	// Outlives is true if a running guest keeps working after a gateway restart, without any action of its own.
 	Outlives bool
 
-	// SecondServed is true where a guest that comes while one is there is served when
-	// that one has gone; false where it is turned away.
+	// SecondServed is true if a second guest waits and is served once the first has gone. It is false if a second
+	// guest is rejected.
 	SecondServed bool
 
-	// Rubbish is what no driver sends, for which a guest is given up, by what it is
-	// called.
+	// Rubbish maps test case names to functions that send invalid input, for which the link must disconnect the
+	// guest.
 	Rubbish map[string]func(Guest) error
 
-	// Torn is what a guest may die in the middle of, by what it is called.
+	// Torn maps test case names to functions that leave an operation half done. The suite then kills the guest.
 	Torn map[string]func(Guest) error
 }
 
-// A Guest is a guest's side of a Link: its hypervisor and its driver. Send and Receive
-// may be called at the same time, neither allocates when all goes well, and Kill ends
-// both with an error.
+// A Guest emulates the hypervisor and the driver on the other side of a Link. Send and Receive may run
+// concurrently, and must not allocate when they succeed. Kill makes both return an error.
 type Guest interface {
-	// Send sends one frame, and waits while there is no room for it. It sends what is
-	// too short or too long for a frame, too.
+	// Send sends one frame, and blocks while there is no room for it. It must also send frames of invalid size.
 	Send(frame []byte) error
 
-	// Receive waits for the next frame from the gateway, copies it into buf and returns
-	// its length. It takes what a guest's driver takes: not before it is called may
-	// more be received than a driver would have room for.
+	// Receive waits for the next frame from the gateway, copies it into buf and returns its length. Between calls,
+	// the guest must not buffer more frames than a real driver would.
 	Receive(buf []byte) (int, error)
 
-	// Kill ends the guest as SIGKILL does its hypervisor: without a goodbye.
+	// Kill stops the guest abruptly, as if its hypervisor had received SIGKILL.
 	Kill()
 }
 
@@ -103,20 +98,21 @@ func Run(t *testing.T, k Kind) {
 	}
 }
 
-// A conformance is a test of a Kind.
+// A conformance is one named test of the suite.
 type conformance struct {
 	name string
 	test func(*testing.T, Kind)
 }
 
-// listening are the tests of a gateway's socket.
+// listening holds the tests that apply only if the gateway creates the socket.
 var listening = []conformance{
 	{"a second guest", testSecond},
 	{"what is at the path", testPath},
 	{"mode of the socket", testMode},
 }
 
-// warmUp lets the runtime open what it keeps, its poller, before descriptors are counted.
+// warmUp makes the runtime open its permanent descriptors, such as the poller's, before the leak checks count
+// descriptors.
 func warmUp(t *testing.T, k Kind) {
 	r := newRig(t, k)
 	r.guest()

@@ -6,10 +6,10 @@ import (
 	"sheaf/netstack/link"
 )
 
-// frameSize is that of a short message in TCP over IPv4, as most of a gateway's are.
+// frameSize is the size of a frame with a short message in TCP over IPv4, which is typical for a gateway.
 const frameSize = 160
 
-// testAllocations holds that a frame each way costs no allocation, once all is warm.
+// testAllocations checks that neither direction allocates in the steady state.
 func testAllocations(t *testing.T, k Kind) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
@@ -47,7 +47,7 @@ func testAllocations(t *testing.T, k Kind) {
 			err = firstOf(err, e)
 		}
 	}
-	go func() { _ = g.Send(out[0]) }() // waits for Read, where the gateway comes to the guest
+	go func() { _ = g.Send(out[0]) }() // If the gateway dials, this blocks until the first Read.
 	within(t, "Read", func() { _, err = l.Read(bufs, sizes) })
 	for range 100 {
 		round()
@@ -68,7 +68,7 @@ func firstOf(a, b error) error {
 	return b
 }
 
-// BenchmarkUp measures frames from the guest, a hypervisor that writes one at a time.
+// BenchmarkUp measures the rate of frames from a guest that sends them one at a time.
 func BenchmarkUp(b *testing.B, k Kind) {
 	path := socketPath(b)
 	l, err := k.Open(path)
@@ -100,7 +100,7 @@ func BenchmarkUp(b *testing.B, k Kind) {
 	b.ReportMetric(float64(b.N)/float64(reads), "frames/Read")
 }
 
-// BenchmarkDown measures frames to the guest, in batches.
+// BenchmarkDown measures the rate of frames written to the guest in batches.
 func BenchmarkDown(b *testing.B, k Kind) {
 	r := newRig(b, k)
 	p := r.guest()

@@ -2,5 +2,5 @@
 
 package linktest
 
-// raceEnabled: the race detector allocates.
+// raceEnabled disables allocation tests, because the race detector allocates.
 const raceEnabled = true

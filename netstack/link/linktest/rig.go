@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// patience is how long anything may take that is a matter of milliseconds, on a
-	// machine with other things to do.
-	patience = 20 * time.Second
+	// timeout limits operations that normally take milliseconds. It is generous, to allow for a busy machine.
+	timeout = 20 * time.Second
 
-	// moment is how long something has to last that shall last for ever.
-	moment = 50 * time.Millisecond
+	// blockTime is how long an operation must stay blocked for a test to conclude that it blocks indefinitely.
+	blockTime = 50 * time.Millisecond
 
-	// backlog is how many frames the reader of a rig keeps for the test.
+	// backlog is how many received frames a rig buffers for the test.
 	backlog = 4096
 )
 
-// A rig is a Link that is read as the gateway reads it, at one path.
+// A rig is the test fixture: a Link at a temporary path, with a goroutine that reads it continuously as the
+// gateway does.
 type rig struct {
 	t    testing.TB
 	kind Kind
 	path string
 	link link.Link
 
-	frames chan []byte // as Read gave them; closed when it has ended
-	err    error       // of Read, once frames is closed
+	frames chan []byte // the frames that Read returned; closed when Read fails
+	err    error       // the error from Read, valid once frames is closed
 	alive  []*peer
 }
 
@@ -47,7 +47,7 @@ func newRig(t testing.TB, k Kind) *rig {
 	return r
 }
 
-// open makes the Link, and reads it.
+// open creates the Link and starts reading it.
 func (r *rig) open() {
 	r.t.Helper()
 	l, err := r.kind.Open(r.path)
@@ -76,7 +76,7 @@ func (r *rig) read(l link.Link, frames chan<- []byte) {
 	}
 }
 
-// buffers are what a Read borrows.
+// buffers allocates the arguments for a Read of n frames.
 func buffers(n int) (bufs [][]byte, sizes []int) {
 	for range n {
 		bufs = append(bufs, make([]byte, link.MaxFrame))
@@ -97,7 +97,7 @@ func (r *rig) stop() {
 		r.t.Errorf("Close: %v", err)
 	}
 	within(r.t, "Read after Close", func() {
-		for range r.frames { // what nobody asked for
+		for range r.frames { // Discard the frames that the test did not consume.
 		}
 	})
 	if !errors.Is(r.err, os.ErrClosed) {
@@ -106,7 +106,7 @@ func (r *rig) stop() {
 	r.link = nil
 }
 
-// next returns what the gateway received next.
+// next waits for the next frame that the gateway receives.
 func (r *rig) next() []byte {
 	r.t.Helper()
 	select {
@@ -115,7 +115,7 @@ func (r *rig) next() []byte {
 			r.t.Fatalf("Read ended: %v", r.err)
 		}
 		return f
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		r.t.Fatalf("nothing received; status %+v", r.link.Status())
 	}
 	return nil
@@ -127,7 +127,7 @@ func (r *rig) expect(frame []byte) {
 	same(r.t, r.next(), frame)
 }
 
-// write is the Link's Write, in patience.
+// write calls the Link's Write, and fails the test on an error or timeout.
 func (r *rig) write(frames ...[]byte) {
 	r.t.Helper()
 	within(r.t, "Write", func() {
@@ -137,10 +137,10 @@ func (r *rig) write(frames ...[]byte) {
 	})
 }
 
-// status waits until the Link's status is as ok wants it.
+// status waits until the Link's status satisfies ok, and returns it.
 func (r *rig) status(what string, ok func(link.Status) bool) link.Status {
 	r.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Millisecond) {
 		s := r.link.Status()
 		if ok(s) {
 			return s
@@ -151,7 +151,7 @@ func (r *rig) status(what string, ok func(link.Status) bool) link.Status {
 	}
 }
 
-// A peer is a guest of the rig.
+// A peer wraps a Guest with methods that fail the test on errors.
 type peer struct {
 	Guest
 	t    testing.TB
@@ -190,22 +190,22 @@ func (r *rig) exchange(p *peer, i int) {
 	p.expect(down)
 }
 
-// reach has a guest send until the gateway receives it, and then exchanges frames: for
-// one that cannot know when it is heard.
+// reach makes a guest send probes until the gateway receives one, and then exchanges frames. It is for guests
+// whose first frames may be lost because the link is not up yet.
 func (r *rig) reach(p *peer) {
 	r.t.Helper()
-	knock, before := numbered(1<<21, 60), r.link.Status().Received
+	probe, before := numbered(1<<21, 60), r.link.Status().Received
 	r.status("guest heard", func(s link.Status) bool {
 		if s.Received > before {
 			return true
 		}
-		p.send(knock)
+		p.send(probe)
 		return false
 	})
 	mark := numbered(1<<22, 62)
 	p.send(mark)
 	for f := r.next(); !bytes.Equal(f, mark); f = r.next() {
-		same(r.t, f, knock)
+		same(r.t, f, probe)
 	}
 	r.exchange(p, 1<<20)
 }
@@ -217,7 +217,7 @@ func (r *rig) gone(p *peer) {
 	r.down()
 }
 
-// down waits until the Link has noticed that no guest is there.
+// down waits until the Link has noticed that no guest is connected.
 func (r *rig) down() {
 	r.t.Helper()
 	r.status("guest down", func(s link.Status) bool {
@@ -276,14 +276,14 @@ func same(t testing.TB, got, want []byte) {
 
 func brief(f []byte) string { return fmt.Sprintf("%d bytes %x", len(f), f[:min(len(f), 24)]) }
 
-// within fails the test if f does not return in patience.
+// within fails the test if f does not return before the timeout.
 func within(t testing.TB, what string, f func()) {
 	t.Helper()
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatalf("%s does not return:\n%s", what, strings.Join(goroutines(), "\n\n"))
 	}
 }
@@ -292,7 +292,7 @@ func within(t testing.TB, what string, f func()) {
 func noLeaks(t *testing.T) {
 	routines, files := len(goroutines()), descriptors(t)
 	t.Cleanup(func() {
-		for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 			now := goroutines()
 			if len(now) <= routines && descriptors(t) <= files {
 				return

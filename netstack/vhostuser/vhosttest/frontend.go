@@ -1,7 +1,6 @@
-// Package vhosttest is the front end of the vhost-user protocol and a guest behind it: a
-// hypervisor without a machine, by which back ends are tested and measured over a real
-// socket, with shared memory and eventfds. It says what QEMU says, in QEMU's order; and
-// whatever else a test wants to be said.
+// Package vhosttest emulates a vhost-user front end and its guest, to test and benchmark back ends without a
+// virtual machine. It uses a real socket, shared memory and eventfds. It sends the same messages as QEMU in the
+// same order, and tests can also send arbitrary ones.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package vhosttest
@@ -20,7 +19,7 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// Messages ("Front-end message types" of the protocol), as VhostUserRequest has them.
+// These are the request numbers of the vhost-user protocol (enum VhostUserRequest in QEMU).
 const (
 	GetFeatures         = 1
 	SetFeatures         = 2
@@ -44,7 +43,7 @@ const (
 	SetConfig           = 25
 )
 
-// Features and flags of messages.
+// These are feature bits and message flags.
 const (
 	FeatureProtocol  = 1 << 30 // VHOST_USER_F_PROTOCOL_FEATURES
 	ProtocolReplyAck = 1 << 3
@@ -53,19 +52,19 @@ const (
 	Version          = 1
 	FlagReply        = 1 << 2
 	FlagNeedReply    = 1 << 3
-	NoFD             = 1 << 8 // in the number of a ring
+	NoFD             = 1 << 8 // set in a ring number if no eventfd is attached
 )
 
-// A FrontEnd is a connection with a back end. Its methods may be called from several goroutines.
+// A FrontEnd is a connection to a back end. Its methods are safe for concurrent use.
 type FrontEnd struct {
 	conn    *net.UnixConn
-	mu      sync.Mutex  // of a message and its reply
-	replies chan []byte // with their headers; closed when the connection has ended
+	mu      sync.Mutex  // held from sending a message until its reply arrives
+	replies chan []byte // whole messages, including headers; closed when the connection ends
 	ended   chan struct{}
 }
 
-// unasked is how many replies that nobody waits for are kept.
-const unasked = 16
+// maxPendingReplies is how many unread replies are buffered.
+const maxPendingReplies = 16
 
 // Dial connects to a back end that listens.
 func Dial(path string) (*FrontEnd, error) {
@@ -77,12 +76,12 @@ func Dial(path string) (*FrontEnd, error) {
 }
 
 func newFrontEnd(c *net.UnixConn) *FrontEnd {
-	f := &FrontEnd{conn: c, replies: make(chan []byte, unasked), ended: make(chan struct{})}
+	f := &FrontEnd{conn: c, replies: make(chan []byte, maxPendingReplies), ended: make(chan struct{})}
 	go f.read()
 	return f
 }
 
-// read takes replies until the connection ends.
+// read receives replies until the connection ends.
 func (f *FrontEnd) read() {
 	defer close(f.ended)
 	defer close(f.replies)
@@ -97,7 +96,7 @@ func (f *FrontEnd) read() {
 		}
 		select {
 		case f.replies <- b:
-		default: // they show as replies to what is asked for next
+		default: // Drop it. The unexpected replies in the buffer already make the next Call fail.
 		}
 	}
 }
@@ -121,7 +120,7 @@ func (f *FrontEnd) raw(b []byte, fds ...int) error {
 	return err
 }
 
-// Message returns the bytes of a message of version 1.
+// Message encodes a message with protocol version 1.
 func Message(request, flags uint32, payload []byte) []byte {
 	b := binary.LittleEndian.AppendUint32(nil, request)
 	b = binary.LittleEndian.AppendUint32(b, flags|Version)
@@ -151,7 +150,7 @@ func (f *FrontEnd) Call(request, flags uint32, payload []byte, fds ...int) ([]by
 	return b[12:], nil
 }
 
-// Get sends a message whose reply is a number, and returns that.
+// Get sends a request without payload and returns its 64-bit reply.
 func (f *FrontEnd) Get(request uint32) (uint64, error) {
 	reply, err := f.Call(request, 0, nil)
 	if err != nil {
@@ -163,7 +162,7 @@ func (f *FrontEnd) Get(request uint32) (uint64, error) {
 	return binary.LittleEndian.Uint64(reply), nil
 }
 
-// Acknowledged sends a message and asks for its acknowledgement: nil says that the back end is content.
+// Acknowledged sends a message with FlagNeedReply. It returns a *RefusedError if the back end reports failure.
 func (f *FrontEnd) Acknowledged(request uint32, payload []byte, fds ...int) error {
 	reply, err := f.Call(request, FlagNeedReply, payload, fds...)
 	if err != nil {
@@ -178,7 +177,7 @@ func (f *FrontEnd) Acknowledged(request uint32, payload []byte, fds ...int) erro
 	return nil
 }
 
-// A RefusedError is an acknowledgement that is none.
+// A RefusedError reports a negative acknowledgement.
 type RefusedError struct {
 	Request uint32
 	Result  uint64
@@ -188,7 +187,7 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("vhosttest: message %d has the result %d", e.Request, e.Result)
 }
 
-// Gone waits until the connection has ended. The error is of a reply that nobody asked for.
+// Gone waits until the connection has ended. It returns an error if an unexpected reply is left over.
 func (f *FrontEnd) Gone() error {
 	<-f.ended
 	if b, ok := <-f.replies; ok {
@@ -197,8 +196,8 @@ func (f *FrontEnd) Gone() error {
 	return nil
 }
 
-// Negotiate does what QEMU does with a new back end: it takes the protocol features that
-// are wanted of those offered. The error says which of the virtio features that are needed are not offered.
+// Negotiate performs QEMU's handshake with a new back end, and accepts those of the protocol features that are
+// offered. It fails if any of the virtio features is not offered.
 func (f *FrontEnd) Negotiate(features, protocol uint64) error {
 	offered, err := f.Get(GetFeatures)
 	if err != nil {
@@ -214,18 +213,18 @@ func (f *FrontEnd) Negotiate(features, protocol uint64) error {
 	return errors.Join(f.Send(SetProtocolFeatures, U64(have&protocol)), f.Send(SetOwner, nil))
 }
 
-// U64 is a payload of one number.
+// U64 encodes a payload of one 64-bit number.
 func U64(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
 
-// State is a payload of a ring and a number.
+// State encodes a payload of a ring's index and a value.
 func State(ring, n uint32) []byte {
 	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, ring), n)
 }
 
-// A Region is one of a memory table.
+// A Region is one entry of a memory table.
 type Region struct{ Guest, Size, User, Offset uint64 }
 
-// Table is the payload of SetMemTable.
+// Table encodes the payload of SetMemTable.
 func Table(regions ...Region) []byte {
 	b := State(uint32(len(regions)), 0)
 	for _, r := range regions {
@@ -236,7 +235,7 @@ func Table(regions ...Region) []byte {
 	return b
 }
 
-// TableOf is Table of a guest's memory, with the files that go along.
+// TableOf returns the SetMemTable payload for m, and the file descriptors to send with it.
 func TableOf(m *virtiotest.Memory) (payload []byte, fds []int) {
 	var regions []Region
 	for i, r := range m.Regions() {
@@ -246,7 +245,7 @@ func TableOf(m *virtiotest.Memory) (payload []byte, fds []int) {
 	return Table(regions...), fds
 }
 
-// Address is the payload of SetVringAddr for a ring that is in a guest's memory.
+// Address encodes the payload of SetVringAddr for ring r in memory m.
 func Address(number uint32, m *virtiotest.Memory, r virtiotest.Ring) []byte {
 	b := State(number, 0)
 	for _, guest := range []uint64{r.Config.Desc, r.Config.Used, r.Config.Avail} {
@@ -255,7 +254,7 @@ func Address(number uint32, m *virtiotest.Memory, r virtiotest.Ring) []byte {
 	return binary.LittleEndian.AppendUint64(b, 0)
 }
 
-// user returns the hypervisor's address of what the guest has at an address.
+// user translates a guest physical address to the hypervisor's address space.
 func user(m *virtiotest.Memory, guest uint64) uint64 {
 	for _, r := range m.Regions() {
 		if offset := guest - r.Guest; offset < uint64(len(r.Data)) {
@@ -273,7 +272,7 @@ type Eventfd struct {
 	buf  [8]byte
 }
 
-// NewEventfd makes one.
+// NewEventfd creates a non-blocking eventfd.
 func NewEventfd() (*Eventfd, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
@@ -282,7 +281,7 @@ func NewEventfd() (*Eventfd, error) {
 	return &Eventfd{file: os.NewFile(uintptr(fd), "eventfd")}, nil
 }
 
-// FD returns its number, valid until Close.
+// FD returns the file descriptor, which is valid until Close.
 func (e *Eventfd) FD() (fd int) {
 	raw, err := e.file.SyscallConn()
 	if err != nil {
@@ -292,16 +291,16 @@ func (e *Eventfd) FD() (fd int) {
 	return fd
 }
 
-// Signal adds one.
+// Signal increments the counter.
 func (e *Eventfd) Signal() {
 	e.file.Write(one[:])
 }
 
-// Wait waits until it was signalled, and resets it; the error is os.ErrClosed after Close.
+// Wait blocks until the eventfd is signalled, and resets it. It returns os.ErrClosed after Close.
 func (e *Eventfd) Wait() error {
 	_, err := e.file.Read(e.buf[:])
 	return err
 }
 
-// Close closes it.
+// Close closes the eventfd and unblocks Wait.
 func (e *Eventfd) Close() error { return e.file.Close() }

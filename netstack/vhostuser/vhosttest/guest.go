@@ -18,53 +18,52 @@ const (
 	Transmit = 1
 )
 
-// An Options says what a Guest is like. Its zero value is a guest that takes all features
-// that are offered, as Linux's.
+// Options configures a Guest. With the zero value, the guest accepts all offered features, as Linux does.
 type Options struct {
-	Listen  bool   // the hypervisor listens at the path, and unlinks what is there, as QEMU does
-	Once    bool   // the hypervisor does not call again when its back end has gone
-	Without uint64 // features that the driver does not take
-	Size    int    // of the rings; 0: 256, as QEMU's are
+	Listen  bool   // whether the hypervisor listens at the path, replacing any file there as QEMU does
+	Once    bool   // whether the hypervisor gives up, instead of reconnecting, when it loses the back end
+	Without uint64 // features that the driver does not accept
+	Size    int    // the ring size; the default is QEMU's 256
 }
 
-// ringSize is that of QEMU's NICs.
+// ringSize is the default ring size of QEMU's NICs.
 const ringSize = 256
 
-// mergeSlot is the size of a buffer of a driver that merges them; others have one frame a buffer.
+// mergeSlot is the size of a mergeable receive buffer. Without merging, each buffer holds a frame of maximum size.
 const mergeSlot = 2048
 
-// retry is how long a hypervisor waits before it calls again (reconnect=1 would be a second).
+// retry is the pause before the hypervisor reconnects. QEMU's reconnect=1 would take a second.
 const retry = 5 * time.Millisecond
 
-// A Guest is a guest with a NIC and its hypervisor, which finds its back end again when
-// that has gone. Send and Receive are each for one goroutine at a time.
+// A Guest emulates a virtual machine with one NIC, and a hypervisor that reconnects when it loses the back end.
+// Only one goroutine at a time may call Send, and one Receive.
 type Guest struct {
 	Memory *virtiotest.Memory
 
 	options  Options
-	features uint64 // of its driver
+	features uint64 // the features that the driver accepts
 	path     string
 	listener *net.UnixListener
 	rings    [2]*ring
-	done     chan struct{} // closed when hypervise has ended
+	done     chan struct{} // closed when runHypervisor returns
 	once     sync.Once
 
-	mu     sync.Mutex // of what follows
-	front  *FrontEnd  // nil while there is none
-	ready  bool       // the back end knows the rings
-	killed bool
+	mu       sync.Mutex // guards the fields below
+	frontEnd *FrontEnd  // nil while disconnected
+	ready    bool       // whether the rings have been set up on this connection
+	killed   bool
 }
 
-// A ring is a driver of one queue, and its notifications.
+// A ring is the driver of one queue, with its eventfds.
 type ring struct {
 	mu         sync.Mutex
 	driver     *virtiotest.Driver
 	kick, call *Eventfd
-	dead       bool // its memory is gone
+	dead       bool // set before the guest's memory is unmapped
 	header     [virtio.NetHeaderLen]byte
 }
 
-// Start starts a guest, and does not wait for its back end.
+// Start starts a guest without waiting for it to connect to the back end.
 func Start(path string, o Options) (*Guest, error) {
 	if o.Size == 0 {
 		o.Size = ringSize
@@ -73,16 +72,16 @@ func Start(path string, o Options) (*Guest, error) {
 	if err := g.boot(); err != nil {
 		return nil, errors.Join(err, g.free())
 	}
-	go g.hypervise()
+	go g.runHypervisor()
 	return g, nil
 }
 
-// boot has the driver set its rings up.
+// boot allocates the guest's memory, eventfds and rings, and creates the socket if the hypervisor listens.
 func (g *Guest) boot() (err error) {
 	slots := g.slots()
-	const page, rest = 4096, 1 << 20 // rest: for the rings themselves and tables of descriptors
+	const page, rest = 4096, 1 << 20 // rest is the space for the rings and the indirect descriptor tables.
 	size := (g.options.Size*(slots[0]+slots[1]) + rest) &^ (page - 1)
-	if g.Memory, err = virtiotest.NewMemory(rest, size); err != nil { // two, as of a machine with a hole below 4 GiB
+	if g.Memory, err = virtiotest.NewMemory(rest, size); err != nil { // Use two regions, like a machine with a hole below 4 GiB.
 		return err
 	}
 	for i := range g.rings {
@@ -105,7 +104,8 @@ func (g *Guest) boot() (err error) {
 	return err
 }
 
-// slots are the sizes of the buffers of each ring. What is too long for a frame is sent, too.
+// slots returns the buffer size of each ring. Unmerged buffers are large enough for a frame that is one byte too
+// long.
 func (g *Guest) slots() (slots [2]int) {
 	const frame = virtio.NetHeaderLen + link.MaxFrame + 1
 	slots[Transmit], slots[Receive] = frame, frame
@@ -115,7 +115,7 @@ func (g *Guest) slots() (slots [2]int) {
 	return slots
 }
 
-// probe has the driver set the rings up in memory that is zero.
+// probe sets up both rings in zeroed memory, and posts receive buffers of the given size.
 func (g *Guest) probe(receive int) (err error) {
 	slots := g.slots()
 	slots[Receive] = receive
@@ -130,8 +130,8 @@ func (g *Guest) probe(receive int) (err error) {
 	return nil
 }
 
-// Reboot has the guest start anew, and returns when its driver has set the rings up: the
-// connection stays. No Send or Receive may be under way.
+// Reboot stops the rings and sets them up again on the same connection, as a guest reboot does. It must not run
+// concurrently with Send or Receive.
 func (g *Guest) Reboot() error {
 	f := g.FrontEnd()
 	for i := range g.rings {
@@ -142,35 +142,35 @@ func (g *Guest) Reboot() error {
 	return g.Reset(g.slots()[Receive])
 }
 
-// Reset is a Reboot of which the back end was told, with buffers of so many bytes to
-// receive into.
+// Reset is like Reboot for rings that the caller has already stopped. receive is the size of the new receive
+// buffers.
 func (g *Guest) Reset(receive int) error {
 	g.Memory.Reset()
 	return errors.Join(g.probe(receive), g.start(g.FrontEnd()))
 }
 
-// Plug starts the rings where they are, after they were stopped.
+// Plug restarts stopped rings at their current indexes.
 func (g *Guest) Plug() error { return g.start(g.FrontEnd()) }
 
-// FrontEnd returns the connection with the back end, nil while there is none that has been told of the rings.
+// FrontEnd returns the connection to the back end, or nil until the rings have been set up on one.
 func (g *Guest) FrontEnd() *FrontEnd {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.ready {
 		return nil
 	}
-	return g.front
+	return g.frontEnd
 }
 
-// Driver returns the driver of a ring, for tests that do what no driver does. No Send or
-// Receive may be under way.
+// Driver returns a ring's driver, so that tests can corrupt the ring. It must not be used concurrently with Send
+// or Receive.
 func (g *Guest) Driver(number int) *virtiotest.Driver { return g.rings[number].driver }
 
-// Kick and Call return the notifications of a ring.
+// Kick and Call return a ring's eventfds.
 func (g *Guest) Kick(number int) *Eventfd { return g.rings[number].kick }
 func (g *Guest) Call(number int) *Eventfd { return g.rings[number].call }
 
-// free gives everything back.
+// free closes the eventfds and unmaps the memory.
 func (g *Guest) free() error {
 	var errs []error
 	for _, r := range g.rings {
@@ -182,7 +182,7 @@ func (g *Guest) free() error {
 				errs = append(errs, e.Close())
 			}
 		}
-		r.mu.Lock() // no Send or Receive is under way, and none will be
+		r.mu.Lock() // Wait for a running Send or Receive, and make later ones fail.
 		r.dead = true
 		r.mu.Unlock()
 	}
@@ -192,19 +192,19 @@ func (g *Guest) free() error {
 	return errors.Join(errs...)
 }
 
-// hypervise keeps a connection with a back end until Kill.
-func (g *Guest) hypervise() {
+// runHypervisor keeps the guest connected to a back end until Kill.
+func (g *Guest) runHypervisor() {
 	defer close(g.done)
 	for {
 		f, err := g.connect()
 		if err == nil {
-			err = g.keep(f)
+			err = g.setFrontEnd(f)
 			if err == nil {
 				if g.plug(f) == nil {
 					g.plugged()
 					<-f.ended
 				}
-				err = g.keep(nil)
+				err = g.setFrontEnd(nil)
 			}
 			f.Close()
 		}
@@ -217,7 +217,7 @@ func (g *Guest) hypervise() {
 
 func (g *Guest) connect() (*FrontEnd, error) {
 	if g.listener == nil {
-		if err := g.keep(nil); err != nil {
+		if err := g.setFrontEnd(nil); err != nil {
 			return nil, err
 		}
 		return Dial(g.path)
@@ -229,11 +229,11 @@ func (g *Guest) connect() (*FrontEnd, error) {
 	return newFrontEnd(c), nil
 }
 
-// keep makes f the one that Kill closes. The error after Kill is net.ErrClosed.
-func (g *Guest) keep(f *FrontEnd) error {
+// setFrontEnd records f so that Kill can close it. It returns net.ErrClosed if Kill has already been called.
+func (g *Guest) setFrontEnd(f *FrontEnd) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.front, g.ready = f, false
+	g.frontEnd, g.ready = f, false
 	if g.killed {
 		return net.ErrClosed
 	}
@@ -246,7 +246,7 @@ func (g *Guest) plugged() {
 	g.ready = true
 }
 
-// plug negotiates with a back end and starts the rings where they are.
+// plug negotiates with a new back end and starts the rings at their current indexes.
 func (g *Guest) plug(f *FrontEnd) error {
 	if err := f.Negotiate(g.features, ProtocolReplyAck); err != nil {
 		return err
@@ -264,7 +264,7 @@ func (g *Guest) plug(f *FrontEnd) error {
 	return g.start(f)
 }
 
-// start says what a driver that is ready has set up.
+// start sends the features, memory table and ring settings, as QEMU does once the driver is ready.
 func (g *Guest) start(f *FrontEnd) error {
 	if err := f.Send(SetFeatures, U64(g.features|FeatureProtocol)); err != nil {
 		return err
@@ -289,7 +289,7 @@ func (g *Guest) start(f *FrontEnd) error {
 	return nil
 }
 
-// Send is of linktest.Guest.
+// Send implements linktest.Guest.
 func (g *Guest) Send(frame []byte) error {
 	r := g.rings[Transmit]
 	r.mu.Lock()
@@ -308,11 +308,11 @@ func (g *Guest) Send(frame []byte) error {
 			}
 		}
 	}
-	r.show()
+	r.publish()
 	return nil
 }
 
-// reap takes back what the device has finished.
+// reap reclaims the buffers that the device has completed, and reports whether there were any.
 func (r *ring) reap() (done bool, err error) {
 	for {
 		_, ok, err := r.driver.Reap()
@@ -323,7 +323,7 @@ func (r *ring) reap() (done bool, err error) {
 	}
 }
 
-// wait waits until the device has finished something.
+// wait blocks until the device may have completed a buffer.
 func (r *ring) wait() error {
 	if r.driver.Arm() {
 		return nil
@@ -332,14 +332,14 @@ func (r *ring) wait() error {
 	return r.call.Wait()
 }
 
-// show kicks if the device wants that.
-func (r *ring) show() {
+// publish makes the new buffers visible to the device, and kicks it if it asked for that.
+func (r *ring) publish() {
 	if r.driver.Kick() {
 		r.kick.Signal()
 	}
 }
 
-// Receive is of linktest.Guest.
+// Receive implements linktest.Guest.
 func (g *Guest) Receive(buf []byte) (int, error) {
 	r := g.rings[Receive]
 	r.mu.Lock()
@@ -353,7 +353,7 @@ func (g *Guest) Receive(buf []byte) (int, error) {
 			n := copy(buf, frame)
 			for r.driver.Post(g.slots()[Receive]) {
 			}
-			r.show()
+			r.publish()
 			return n, nil
 		}
 		if err := r.wait(); err != nil {
@@ -363,17 +363,17 @@ func (g *Guest) Receive(buf []byte) (int, error) {
 	return 0, net.ErrClosed
 }
 
-// Kill ends the guest as SIGKILL ends its hypervisor.
+// Kill stops the guest abruptly, as if its hypervisor had received SIGKILL.
 func (g *Guest) Kill() {
 	g.once.Do(func() {
 		g.mu.Lock()
 		g.killed = true
-		if g.front != nil {
-			g.front.Close()
+		if g.frontEnd != nil {
+			g.frontEnd.Close()
 		}
 		g.mu.Unlock()
 		if g.listener != nil {
-			g.listener.SetUnlinkOnClose(false) // a killed QEMU leaves its socket
+			g.listener.SetUnlinkOnClose(false) // A killed QEMU leaves its socket file behind.
 			g.listener.Close()
 		}
 		<-g.done

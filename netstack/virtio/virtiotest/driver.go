@@ -7,35 +7,34 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// MaxParts is the most descriptors of an indirect table of a Driver.
+// MaxParts is the most descriptors that a Driver puts in an indirect table.
 const MaxParts = 16
 
-// A Driver is the driver's side of one ring that keeps the rules, and an error tells where
-// the device did not. It is used by one goroutine at a time, which may run beside the
-// device's. It allocates nothing in the steady state.
+// A Driver is a well-behaved driver for one ring. It returns an error when the device breaks a rule. Only one
+// goroutine at a time may use it, but the device may run concurrently. It does not allocate in the steady state.
 //
-// Each descriptor of the ring has a slot of memory of its own. The parts of a buffer lie
-// each in the slot of its descriptor, or, with FeatureIndirect, one after the other in the slot of
-// the one descriptor that refers to them.
+// Each descriptor has its own fixed area of guest memory, called a slot. Each part of a buffer is stored in the
+// slot of its descriptor. With FeatureIndirect, all parts are stored consecutively in the slot of the one
+// descriptor that points to their table.
 type Driver struct {
 	Ring
 	slot   int
-	slots  uint64 // guest's address of the slots
-	tables uint64 // of the indirect tables, MaxParts descriptors each; 0: none
+	slots  uint64 // the guest address of the first slot
+	tables uint64 // the guest address of the indirect tables, each of MaxParts descriptors, or 0
 
-	free    []uint16 // descriptors, the next one at the end
-	sizes   []int    // by descriptor: of its part
-	next    []uint16 // by descriptor: of the same buffer, or itself at the end
-	pending []uint16 // by available index: the heads that the device has
+	free    []uint16 // a stack of free descriptors
+	sizes   []int    // the length of each descriptor's data
+	next    []uint16 // each descriptor's successor in its chain; the last one points to itself
+	pending []uint16 // the heads of outstanding chains, by available index
 
-	avail uint16 // index of the next buffer
-	shown uint16 // the available index that the device sees
-	used  uint16 // index of the next finished buffer
-	bytes []byte // of the last Reap
-	frame []byte // of the last ReapFrame
+	avail     uint16 // index of the next buffer
+	published uint16 // the available index that the device sees
+	used      uint16 // index of the next completed buffer
+	bytes     []byte // the result of the last Reap
+	frame     []byte // the result of the last ReapFrame
 }
 
-// NewDriver sets a ring up in m, with a slot of so many bytes for each descriptor.
+// NewDriver allocates a ring in m, with slot bytes of buffer space for each descriptor.
 func NewDriver(m *Memory, size, slot int, features uint64) (*Driver, error) {
 	r, err := NewRing(m, size, features)
 	if err != nil {
@@ -44,7 +43,7 @@ func NewDriver(m *Memory, size, slot int, features uint64) (*Driver, error) {
 	return r.NewDriver(slot)
 }
 
-// NewDriver returns a driver of the ring, which goes on at the used index in memory.
+// NewDriver returns a driver for r that starts at the used index in memory.
 func (r Ring) NewDriver(slot int) (*Driver, error) {
 	size := r.Config.Size
 	d := &Driver{
@@ -69,22 +68,21 @@ func (r Ring) NewDriver(slot int) (*Driver, error) {
 
 // StartAt sets both indexes of a ring that neither side has used yet.
 func (d *Driver) StartAt(index uint16) {
-	d.avail, d.shown, d.used = index, index, index
+	d.avail, d.published, d.used = index, index, index
 	d.SetAvailIndex(index)
 	d.SetUsedIndex(index)
 	d.SetUsedEvent(index)
 }
 
-// Send makes the concatenation of parts available to be read, each part one descriptor. It
-// is false if there are not enough descriptors free; no chain is longer than the ring (virtio
-// 1.2 section 2.7.5.3.1). A part that does not fit into a slot
-// is the caller's fault, and a panic.
+// Send adds a device-readable buffer with one descriptor for each part. It returns false if too few descriptors
+// are free, which is always so for a chain longer than the ring (virtio 1.2 section 2.7.5.3.1). It panics if a
+// part does not fit its slot.
 func (d *Driver) Send(parts ...[]byte) bool {
 	return d.add(len(parts), 0, func(i int) int { return len(parts[i]) }, func(i int, at uint64) { d.Memory.Write(at, parts[i]) })
 }
 
-// Post makes a buffer available to be written, of one descriptor for each size. It is
-// false if there are not enough descriptors free.
+// Post adds a device-writable buffer with one descriptor for each size. It returns false if too few descriptors
+// are free.
 func (d *Driver) Post(sizes ...int) bool {
 	return d.add(len(sizes), Write, func(i int) int { return sizes[i] }, func(int, uint64) {})
 }
@@ -154,14 +152,14 @@ func (d *Driver) offer(head uint16) {
 	d.avail++
 }
 
-// Kick shows the device what was made available since the last Kick, and tells whether it
-// wants a kick for it.
+// Kick makes the buffers added since the last Kick visible to the device, and reports whether the device wants to
+// be notified.
 func (d *Driver) Kick() bool {
-	if d.avail == d.shown {
+	if d.avail == d.published {
 		return false
 	}
-	n := d.avail - d.shown
-	d.shown = d.avail
+	n := d.avail - d.published
+	d.published = d.avail
 	d.SetAvailIndex(d.avail)
 	if d.Config.Features&virtio.FeatureEventIndex != 0 {
 		return d.avail-d.AvailEvent()-1 < n
@@ -172,13 +170,13 @@ func (d *Driver) Kick() bool {
 // Free returns how many descriptors are free.
 func (d *Driver) Free() int { return len(d.free) }
 
-// Reap takes the next buffer that the device has finished, and returns the bytes that it
-// wrote, borrowed until the next Reap. ok is false if there is none. The error says how
-// the device broke the ring, after which the Driver is of no more use.
+// Reap reclaims the next completed buffer and returns the bytes that the device wrote to it. They are valid until
+// the next Reap. ok is false if no buffer is complete. An error means that the device corrupted the ring, and
+// leaves the Driver unusable.
 func (d *Driver) Reap() (p []byte, ok bool, err error) {
 	n := d.UsedIndex() - d.used
-	if int(n) > int(d.shown-d.used) {
-		return nil, false, fmt.Errorf("virtiotest: %d buffers finished of %d", n, d.shown-d.used)
+	if int(n) > int(d.published-d.used) {
+		return nil, false, fmt.Errorf("virtiotest: %d buffers finished of %d", n, d.published-d.used)
 	}
 	if n == 0 {
 		return nil, false, nil
@@ -205,8 +203,8 @@ func (d *Driver) Reap() (p []byte, ok bool, err error) {
 	return d.bytes, true, nil
 }
 
-// ReapFrame takes the next frame that a NIC's receive queue has finished, which with
-// FeatureMergeable may span buffers, without its header. It is borrowed until the next ReapFrame.
+// ReapFrame returns the next frame from a NIC's receive queue, without its header. With FeatureMergeable, the
+// frame may span several buffers. It is valid until the next ReapFrame.
 func (d *Driver) ReapFrame() (frame []byte, ok bool, err error) {
 	p, ok, err := d.Reap()
 	if !ok {
@@ -221,7 +219,7 @@ func (d *Driver) ReapFrame() (frame []byte, ok bool, err error) {
 	}
 	d.frame = append(d.frame[:0], p[virtio.NetHeaderLen:]...)
 	for ; n > 1; n-- {
-		// All of a frame are shown together (virtio 1.2 section 5.1.6.4.1).
+		// The device must publish all buffers of a frame together (virtio 1.2 section 5.1.6.4.1).
 		p, ok, err := d.Reap()
 		if err != nil {
 			return nil, false, err
@@ -234,8 +232,8 @@ func (d *Driver) ReapFrame() (frame []byte, ok bool, err error) {
 	return d.frame, true, nil
 }
 
-// Arm asks the device for an interrupt once it finishes more. more tells that it has
-// meanwhile, and an interrupt for it may not come.
+// Arm asks the device for an interrupt when it completes a buffer. more is true if one is already complete, in
+// which case the interrupt may never come.
 func (d *Driver) Arm() (more bool) {
 	if d.Config.Features&virtio.FeatureEventIndex != 0 {
 		d.SetUsedEvent(d.used)

@@ -1,5 +1,5 @@
-// Package virtiotest is the guest's side of split virtqueues in memory: its memory, and a
-// driver, by which devices are tested, fuzzed and measured without a guest.
+// Package virtiotest emulates the guest side of split virtqueues: guest memory and a driver. It is used to test,
+// fuzz and benchmark devices without a virtual machine.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package virtiotest
@@ -15,18 +15,16 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// Origin is the guest's address of the first region: not 0, so that an address that was
-// forgotten shows.
+// Origin is the guest address of the first region. It is not 0, so that an address left unset is invalid.
 const Origin = 0x10_0000
 
-// A Memory is the memory of a guest that is not there: files of shared memory, one a region,
-// mapped here between pages that nobody may touch. Who reads or writes outside a region
-// ends the program.
+// A Memory is emulated guest memory. Each region is a shared memory file that is mapped between two guard pages,
+// so an access outside a region crashes the program.
 type Memory struct {
 	regions []virtio.Region
 	files   []*os.File
 	maps    []mapping
-	used    uint64 // bytes from Origin on that Alloc has given out
+	used    uint64 // the number of bytes from Origin that Alloc has handed out
 }
 
 // A mapping is a reserved range of addresses: guard page, region, guard page.
@@ -35,8 +33,8 @@ type mapping struct {
 	size uintptr
 }
 
-// NewMemory returns zeroed memory of regions of these sizes in bytes, multiples of a page,
-// which adjoin one another in the guest from Origin on.
+// NewMemory returns zeroed memory with one region of each size. The sizes must be multiples of the page size. In
+// the guest's address space, the regions are contiguous from Origin.
 func NewMemory(sizes ...int) (*Memory, error) {
 	m := &Memory{}
 	guest := uint64(Origin)
@@ -54,7 +52,7 @@ func (m *Memory) add(guest uint64, size int) error {
 	if size <= 0 || size%page != 0 {
 		return fmt.Errorf("no multiple of a page of %d bytes", page)
 	}
-	// Front ends must not be able to take away what is mapped; QEMU seals its memory so, too.
+	// Seal the file against shrinking, as QEMU does, so that mapped pages cannot be taken away.
 	fd, err := unix.MemfdCreate("guest", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
 		return err
@@ -83,17 +81,16 @@ func (m *Memory) add(guest uint64, size int) error {
 	return nil
 }
 
-// Regions returns the regions, mapped here; User is the address of the mapping.
+// Regions returns the regions. Their User field is the address of the mapping in this process.
 func (m *Memory) Regions() []virtio.Region { return m.regions }
 
-// Files returns the file of each region, which begins at offset 0. Close closes them.
+// Files returns the file of each region. Every region starts at file offset 0. Close closes the files.
 func (m *Memory) Files() []*os.File { return m.files }
 
 // Device returns the memory as a device sees it.
 func (m *Memory) Device() (*virtio.Memory, error) { return virtio.NewMemory(m.regions) }
 
-// Alloc returns the guest's address of n bytes, a multiple of align, that nobody has yet. They
-// may lie in two regions.
+// Alloc reserves n bytes with the given alignment and returns their guest address. The range may span regions.
 func (m *Memory) Alloc(n, align int) (guest uint64, err error) {
 	start := (m.used + uint64(align) - 1) / uint64(align) * uint64(align)
 	if start+uint64(n) > m.size() {
@@ -103,7 +100,7 @@ func (m *Memory) Alloc(n, align int) (guest uint64, err error) {
 	return Origin + start, nil
 }
 
-// Reset zeroes the memory and takes back all that was allocated, as when a guest restarts.
+// Reset zeroes the memory and frees all allocations, as when a guest restarts.
 func (m *Memory) Reset() {
 	for _, r := range m.regions {
 		clear(r.Data)
@@ -118,8 +115,8 @@ func (m *Memory) size() (n uint64) {
 	return n
 }
 
-// At returns the bytes from guest on that lie in one region, at most n, and none where no memory is. They
-// are the memory itself, valid until Close.
+// At returns up to n bytes at address guest, stopping at the end of the region, or nil if the address is unmapped.
+// The result aliases guest memory and is valid until Close.
 func (m *Memory) At(guest uint64, n int) []byte {
 	for _, r := range m.regions {
 		if offset := guest - r.Guest; offset < uint64(len(r.Data)) {
@@ -129,7 +126,7 @@ func (m *Memory) At(guest uint64, n int) []byte {
 	return nil
 }
 
-// Write copies p to guest, into regions that adjoin, as far as there is memory.
+// Write copies p to address guest, across regions, and stops at the end of the memory.
 func (m *Memory) Write(guest uint64, p []byte) {
 	for len(p) > 0 {
 		n := copy(m.At(guest, len(p)), p)
@@ -140,7 +137,7 @@ func (m *Memory) Write(guest uint64, p []byte) {
 	}
 }
 
-// AppendRead appends n bytes from guest on, as far as there is memory.
+// AppendRead appends n bytes from address guest to dst, or fewer if the memory ends first.
 func (m *Memory) AppendRead(dst []byte, guest uint64, n int) []byte {
 	for n > 0 {
 		b := m.At(guest, n)

@@ -26,18 +26,18 @@ const (
 	eventLen  = 2
 )
 
-// Lengths of a ring's parts, in bytes.
+// availLen and usedLen return the sizes in bytes of the available and used rings.
 func availLen(size int) int { return elemsAt + AvailElem*size + eventLen }
 func usedLen(size int) int  { return elemsAt + UsedElem*size + eventLen }
 
-// A Descriptor is one that a driver writes, right or wrong.
+// A Descriptor is a virtqueue descriptor. Tests may give it invalid values.
 type Descriptor struct {
 	Addr        uint64
 	Len         uint32
 	Flags, Next uint16
 }
 
-// Put writes d to guest.
+// Put writes d at address guest.
 func (d Descriptor) Put(m *Memory, guest uint64) {
 	var b [DescLen]byte
 	binary.LittleEndian.PutUint64(b[:], d.Addr)
@@ -47,7 +47,7 @@ func (d Descriptor) Put(m *Memory, guest uint64) {
 	m.Write(guest, b[:])
 }
 
-// A Ring is a split virtqueue in a Memory, of which each field can be written, right or wrong.
+// A Ring gives raw access to every field of a split virtqueue in a Memory, without any validation.
 type Ring struct {
 	Memory *Memory
 	Config virtio.QueueConfig
@@ -67,12 +67,12 @@ func NewRing(m *Memory, size int, features uint64) (Ring, error) {
 	return r, err
 }
 
-// SetDescriptor writes descriptor i of the ring's own table.
+// SetDescriptor writes descriptor i of the ring's main table.
 func (r Ring) SetDescriptor(i int, d Descriptor) {
 	d.Put(r.Memory, r.Config.Desc+DescLen*uint64(i))
 }
 
-// SetAvail writes the element of the available ring that index is at.
+// SetAvail stores head in the available ring at index, modulo the ring size.
 func (r Ring) SetAvail(index, head uint16) {
 	at := int(index) & (r.Config.Size - 1)
 	store16(r.avail(), elemsAt+AvailElem*at, head)
@@ -84,13 +84,13 @@ func (r Ring) SetAvailIndex(index uint16) { store16(r.avail(), indexAt, index) }
 func (r Ring) UsedIndex() uint16          { return load16(r.used(), indexAt) }
 func (r Ring) SetUsedIndex(index uint16)  { store16(r.used(), indexAt, index) }
 
-// Used returns the element of the used ring that index is at.
+// Used returns the used ring's element at index, modulo the ring size.
 func (r Ring) Used(index uint16) (id, n uint32) {
 	b := r.used()[elemsAt+UsedElem*(int(index)&(r.Config.Size-1)):]
 	return binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
 }
 
-// SetNoInterrupt sets the flag of the available ring (virtio 1.2 section 2.7.7).
+// SetNoInterrupt sets or clears VIRTQ_AVAIL_F_NO_INTERRUPT (virtio 1.2 section 2.7.7).
 func (r Ring) SetNoInterrupt(on bool) {
 	var flags uint16
 	if on {
@@ -99,16 +99,16 @@ func (r Ring) SetNoInterrupt(on bool) {
 	store16(r.avail(), flagsAt, flags)
 }
 
-// NoNotify loads the flag of the used ring (virtio 1.2 section 2.7.10).
+// NoNotify reports whether the device has set VIRTQ_USED_F_NO_NOTIFY (virtio 1.2 section 2.7.10).
 func (r Ring) NoNotify() bool { return load16(r.used(), flagsAt)&1 != 0 }
 
-// SetUsedEvent stores at which used index the driver wants an interrupt.
+// SetUsedEvent stores the used index at which the driver wants an interrupt.
 func (r Ring) SetUsedEvent(index uint16) {
 	b := r.avail()
 	store16(b, len(b)-eventLen, index)
 }
 
-// AvailEvent loads at which available index the device wants a kick.
+// AvailEvent returns the available index at which the device wants a kick.
 func (r Ring) AvailEvent() uint16 {
 	b := r.used()
 	return load16(b, len(b)-eventLen)
@@ -117,14 +117,14 @@ func (r Ring) AvailEvent() uint16 {
 func (r Ring) avail() []byte { return r.Memory.At(r.Config.Avail, availLen(r.Config.Size)) }
 func (r Ring) used() []byte  { return r.Memory.At(r.Config.Used, usedLen(r.Config.Size)) }
 
-// load16 loads a field with the aligned word around it, since sync/atomic has no 16 bits.
+// load16 loads a field through the aligned word that contains it, since sync/atomic has no 16-bit operations.
 func load16(b []byte, offset int) uint16 {
 	w, shift := word(b, offset)
 	return uint16(atomic.LoadUint32(w) >> shift)
 }
 
-// store16 changes one half of a word. The driver is the only writer of the other, if
-// anybody is.
+// store16 changes one half of a word. The read-modify-write is safe because the device never writes the other
+// half.
 func store16(b []byte, offset int, v uint16) {
 	w, shift := word(b, offset)
 	atomic.StoreUint32(w, atomic.LoadUint32(w)&^(0xffff<<shift)|uint32(v)<<shift)

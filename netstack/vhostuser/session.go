@@ -10,63 +10,63 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// featureProtocol is VHOST_USER_F_PROTOCOL_FEATURES: the front end may negotiate protocol
-// features, and rings begin disabled. QEMU 7.2 leaves a NIC dead without it.
+// featureProtocol is VHOST_USER_F_PROTOCOL_FEATURES. It lets the front end negotiate protocol features, and makes
+// rings start out disabled. Without it, a NIC in QEMU 7.2 passes no traffic.
 const featureProtocol = 1 << 30
 
-// Protocol features that are offered ("Protocol features" of the protocol).
+// These are the protocol features that a Backend can offer ("Protocol features" in the protocol).
 const (
-	protocolReplyAck = 1 << 3 // a reply to each message that asks for one
+	protocolReplyAck = 1 << 3 // messages are acknowledged on request
 	protocolMTU      = 1 << 4 // NET_SET_MTU
 	protocolConfig   = 1 << 9 // GET_CONFIG
 )
 
-// A vring is what a front end has said of one queue.
+// A vring holds the front end's settings for one queue.
 type vring struct {
 	size            int
 	address         ringAddress
 	addressed       bool
-	kick, call, err *event // nil: none
+	kick, call, err *event // nil if not set
 	enabled         bool
 	base            uint16
-	broken          bool  // the guest's fault; until the front end stops it
-	ring            *Ring // while all run
+	broken          bool  // set after a guest error, until the front end stops the ring
+	ring            *Ring // nil unless the device is running
 }
 
-// A front is one connection with a front end. Its state changes under mu: by messages, and
-// when a guest is found at fault.
-type front struct {
+// A session is the state of one connection to a front end. Messages from the front end and errors in the guest's
+// rings change it, both under mu.
+type session struct {
 	offer  Offer
 	device Device
-	events frontEvents
-	faults chan ringFault // noticed in methods of rings
+	events sessionEvents
+	faults chan ringFault // guest errors that the rings' methods have detected
 
 	mu       sync.Mutex
-	features uint64 // taken by the driver
-	protocol uint64 // taken by the front end
+	features uint64 // the virtio features that the driver accepted
+	protocol uint64 // the protocol features that the front end accepted
 	memory   *memory
 	rings    []vring
-	running  bool // between Start and Stop
+	running  bool // true between Device.Start and Device.Stop
 }
 
-// frontEvents are what a front tells about, with mu held.
-type frontEvents interface {
-	up(bool)     // whether the device runs with all rings enabled
-	fault(error) // why it does not any more
+// sessionEvents receives a session's state changes. Its methods are called with session.mu held.
+type sessionEvents interface {
+	up(bool)     // reports whether the device is running with all rings enabled
+	fault(error) // reports the error that stopped the device
 }
 
-func newFront(d Device, events frontEvents) *front {
+func newSession(d Device, events sessionEvents) *session {
 	offer := d.Offer()
-	return &front{
+	return &session{
 		offer: offer, device: d, events: events,
 		faults: make(chan ringFault, 1),
 		rings:  make([]vring, len(offer.Queues)),
 	}
 }
 
-// serve acts on what the front end sends until it goes or breaks a rule, or the connection
-// is closed. Without a fault of the front end the error is io.EOF or that of the socket.
-func (f *front) serve(s *socket, refused func(error)) error {
+// serve handles messages until the connection ends or the front end violates the protocol. It returns a *violation
+// in the latter case, and otherwise io.EOF or the socket's error. It passes refused requests to refused.
+func (f *session) serve(s *socket, refused func(error)) error {
 	watching := make(chan struct{})
 	go func() {
 		defer close(watching)
@@ -86,7 +86,7 @@ func (f *front) serve(s *socket, refused func(error)) error {
 		if reply == nil && m.flags&flagNeedReply != 0 && f.acknowledges() {
 			reply = appendU64(0)
 			if err != nil {
-				reply = appendU64(1) // any number but 0 will do
+				reply = appendU64(1) // Any non-zero value means failure.
 			}
 		}
 		if r := (*refusal)(nil); errors.As(err, &r) {
@@ -102,20 +102,20 @@ func (f *front) serve(s *socket, refused func(error)) error {
 	}
 }
 
-// acknowledges reports whether the front end took REPLY_ACK.
-func (f *front) acknowledges() bool {
+// acknowledges reports whether the front end negotiated REPLY_ACK.
+func (f *session) acknowledges() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.protocol&protocolReplyAck != 0
 }
 
-// virtioFeatures are what GET_FEATURES offers.
-func (f *front) virtioFeatures() uint64 {
+// virtioFeatures returns the reply to GET_FEATURES.
+func (f *session) virtioFeatures() uint64 {
 	return f.offer.Features | virtio.FeaturesOfRings | featureProtocol
 }
 
-// protocolFeatures are what GET_PROTOCOL_FEATURES offers.
-func (f *front) protocolFeatures() uint64 {
+// protocolFeatures returns the reply to GET_PROTOCOL_FEATURES.
+func (f *session) protocolFeatures() uint64 {
 	p := uint64(protocolReplyAck)
 	if f.offer.MTU > 0 {
 		p |= protocolMTU
@@ -126,9 +126,9 @@ func (f *front) protocolFeatures() uint64 {
 	return p
 }
 
-// handle acts on a message and returns the payload of its reply, nil if it has none of its
-// own. It takes the file descriptors that it keeps out of m.
-func (f *front) handle(m *message) (reply []byte, err error) {
+// handle executes a request and returns the payload of its reply, or nil if the request defines none. It removes
+// the file descriptors that it keeps from m. Its error is a *refusal or a *violation.
+func (f *session) handle(m *message) (reply []byte, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	reply, err = f.dispatch(m)
@@ -136,7 +136,7 @@ func (f *front) handle(m *message) (reply []byte, err error) {
 		err = fmt.Errorf("%d file descriptors are too many for this request", len(m.fds))
 	}
 	if err == nil {
-		f.proceed()
+		f.startIfReady()
 		return reply, nil
 	}
 	err = fmt.Errorf("%v: %w", m.request, err)
@@ -146,7 +146,7 @@ func (f *front) handle(m *message) (reply []byte, err error) {
 	return nil, &violation{err}
 }
 
-func (f *front) dispatch(m *message) (reply []byte, err error) {
+func (f *session) dispatch(m *message) (reply []byte, err error) {
 	switch m.request {
 	case getFeatures:
 		return appendU64(f.virtioFeatures()), exactly(m.payload, 0)
@@ -183,8 +183,8 @@ func (f *front) dispatch(m *message) (reply []byte, err error) {
 
 func appendU64(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
 
-// setFeatures takes what the driver and the front end took of the features.
-func (f *front) setFeatures(payload []byte) error {
+// setFeatures handles SET_FEATURES, which lists the features that the driver and the front end accepted.
+func (f *session) setFeatures(payload []byte) error {
 	v, err := parseU64(payload)
 	if err != nil {
 		return err
@@ -199,7 +199,7 @@ func (f *front) setFeatures(payload []byte) error {
 	return nil
 }
 
-// featureName says what the first of some features is, if a front end may think that it is usual.
+// featureName describes the lowest bit of features for an error message, if it is a commonly requested feature.
 func featureName(features uint64) string {
 	switch first := features & -features; {
 	case first == virtio.FeaturePacked:
@@ -216,7 +216,7 @@ func featureName(features uint64) string {
 	return ""
 }
 
-func (f *front) setProtocolFeatures(payload []byte) error {
+func (f *session) setProtocolFeatures(payload []byte) error {
 	v, err := parseU64(payload)
 	if err != nil {
 		return err
@@ -228,7 +228,7 @@ func (f *front) setProtocolFeatures(payload []byte) error {
 	return nil
 }
 
-func (f *front) setMTU(payload []byte) error {
+func (f *session) setMTU(payload []byte) error {
 	v, err := parseU64(payload)
 	switch {
 	case err != nil:
@@ -241,9 +241,9 @@ func (f *front) setMTU(payload []byte) error {
 	return nil
 }
 
-// getConfig returns a part of the configuration space, behind a copy of what it asks for. Beyond its
-// end there are zeros, as the front end's may have later fields.
-func (f *front) getConfig(payload []byte) ([]byte, error) {
+// getConfig handles GET_CONFIG. The reply is the request's header followed by the requested part of the
+// configuration space. Bytes beyond the end read as zero, because the front end may know a newer, longer layout.
+func (f *session) getConfig(payload []byte) ([]byte, error) {
 	offset, size, err := parseConfig(payload)
 	if err == nil && f.protocol&protocolConfig == 0 {
 		err = errors.New("the request needs a feature that was not negotiated")

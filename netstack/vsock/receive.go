@@ -4,8 +4,8 @@ package vsock
 
 import "golang.org/x/sys/unix"
 
-// hear takes in a packet of a stream that is neither broken nor gone.
-func (t *table) hear(s *stream, h *header, payload []byte) {
+// handle processes a packet for a stream that is neither broken nor gone.
+func (t *table) handle(s *stream, h *header, payload []byte) {
 	s.peerAlloc, s.peerForwarded = h.alloc, h.forwarded
 	if s.credit() > 0 {
 		s.asked = false
@@ -22,11 +22,11 @@ func (t *table) hear(s *stream, h *header, payload []byte) {
 			s.needs |= needShutdown
 		}
 	case opReset:
-		t.hearReset(s)
+		t.handleReset(s)
 	case opShutdown:
-		t.hearShutdown(s, h.flags)
+		t.handleShutdown(s, h.flags)
 	case opData:
-		t.hearData(s, h, payload)
+		t.handleData(s, h, payload)
 	case opCreditUpdate:
 	case opCreditRequest:
 		s.needs |= needUpdate
@@ -35,7 +35,7 @@ func (t *table) hear(s *stream, h *header, payload []byte) {
 	}
 }
 
-func (t *table) hearReset(s *stream) {
+func (t *table) handleReset(s *stream) {
 	switch s.phase {
 	case connecting:
 		s.err = unix.ECONNREFUSED
@@ -45,7 +45,7 @@ func (t *table) hearReset(s *stream) {
 	t.remove(s)
 }
 
-func (t *table) hearShutdown(s *stream, flags uint32) {
+func (t *table) handleShutdown(s *stream, flags uint32) {
 	if s.phase == connecting {
 		t.violate(s)
 		return
@@ -55,17 +55,17 @@ func (t *table) hearShutdown(s *stream, flags uint32) {
 		s.out = nil
 	}
 	if s.peerEnds == noMore {
-		// The guest waits for a reset, which is no fault of anybody: what has come can
-		// still be read.
-		t.breakOff(s, unix.EPIPE)
+		// The guest expects a reset to confirm its shutdown. This is a normal close, and buffered data can still
+		// be read.
+		t.abort(s, unix.EPIPE)
 	}
 }
 
-func (t *table) hearData(s *stream, h *header, payload []byte) {
+func (t *table) handleData(s *stream, h *header, payload []byte) {
 	switch {
 	case s.phase == connecting || s.peerEnds&noSend != 0 || int64(h.length) > int64(s.in.size)-int64(s.received-s.forwarded):
 		t.violate(s)
-	case s.ends&noReceive != 0: // on its way when the guest was told
+	case s.ends&noReceive != 0: // Discard data that crossed our shutdown in flight.
 		s.received += h.length
 		s.forwarded += h.length
 	default:
@@ -75,8 +75,8 @@ func (t *table) hearData(s *stream, h *header, payload []byte) {
 	}
 }
 
-// violate resets a stream whose rules the guest broke.
+// violate resets a stream after a protocol error by the guest.
 func (t *table) violate(s *stream) {
 	t.count.violations++
-	t.breakOff(s, unix.ECONNRESET)
+	t.abort(s, unix.ECONNRESET)
 }

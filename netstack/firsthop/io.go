@@ -10,8 +10,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// Read waits for packets of guests to elsewhere, and answers of the router to elsewhere, as
-// an engine.Port does. Ports with packets take turns, a batch of their link each.
+// Read implements engine.Port. It waits for the guests' outbound packets and for the router's replies to packets
+// passed to Write. Ports take turns of one batch each.
 func (r *Router) Read(bufs [][]byte, sizes []int) (int, error) {
 	n := 0
 	for n < len(bufs) {
@@ -31,8 +31,8 @@ func (r *Router) Read(bufs [][]byte, sizes []int) (int, error) {
 	return n, nil
 }
 
-// next finds what is to be read: an answer, or a port that is reading then. It waits for it
-// if it is to.
+// next either returns one of the router's replies, or points r.reading at a port that has a batch ready. If there
+// is neither, it blocks only if wait is set.
 func (r *Router) next(wait bool) (packet []byte, err error) {
 	if r.ctx.Err() != nil {
 		return nil, os.ErrClosed
@@ -57,8 +57,8 @@ func (r *Router) next(wait bool) (packet []byte, err error) {
 	}
 }
 
-// take copies packets of the port that is reading into bufs from n on, and returns how many
-// are there then. What is left is for the next time, unless the port was taken out.
+// take copies packets from the current port's batch to bufs[n:], and returns the new number of filled buffers.
+// Packets that do not fit remain for the next Read, unless the port has been unplugged.
 func (r *Router) take(bufs [][]byte, sizes []int, n int) int {
 	p := r.reading.port
 	for n < len(bufs) && r.reading.next < len(p.batch) && p.ctx.Err() == nil {
@@ -69,14 +69,14 @@ func (r *Router) take(bufs [][]byte, sizes []int, n int) int {
 	if r.reading.next < len(p.batch) && p.ctx.Err() == nil {
 		return n
 	}
-	r.reading = reading{}
-	p.handed <- struct{}{} // has room: it was handed off once
+	r.reading = readCursor{}
+	p.handed <- struct{}{} // This never blocks: there is one buffered signal per handoff.
 	return n
 }
 
-// Write hands packets to guests by their destination. It does not wait: what a guest has
-// no room for is dropped and counted. What is for no guest is refused, and answered with
-// an ICMP error that Read returns, as pings to the router are.
+// Write delivers packets to the guests that own their destination addresses. It never blocks: if a guest's queue
+// is full, the packet is dropped and counted. A packet that is for no guest makes Write return an error. ICMP
+// errors about such packets, and replies to pings to the router, are returned by Read.
 func (r *Router) Write(packets [][]byte) error {
 	if r.ctx.Err() != nil {
 		return os.ErrClosed
@@ -92,7 +92,7 @@ func (r *Router) Write(packets [][]byte) error {
 
 func (r *Router) forward(packet []byte) error {
 	var h ip.Header
-	_ = h.Parse(packet) // whatever follows the addresses is carried
+	_ = h.Parse(packet) // Only the addresses matter here, so errors in later headers are ignored.
 	if h.Version == 0 {
 		return errMalformed
 	}
@@ -114,7 +114,7 @@ func (r *Router) forward(packet []byte) error {
 	return nil
 }
 
-// atRouter answers a ping to the router from outside, which is all that it may ask.
+// atRouter handles a packet from Write that is addressed to the router. Only pings are answered.
 func (r *Router) atRouter(h *ip.Header) error {
 	echo := appendEchoReply(nil, h)
 	if echo == nil {
@@ -124,7 +124,7 @@ func (r *Router) atRouter(h *ip.Header) error {
 	return nil
 }
 
-// reply puts a packet among those to be read, if there is one and room for it.
+// reply queues a packet for Read. It drops the packet if it is empty or the queue is full.
 func (r *Router) reply(packet []byte) {
 	if len(packet) == 0 {
 		return
@@ -135,7 +135,7 @@ func (r *Router) reply(packet []byte) {
 	}
 }
 
-// own returns the router's address of a packet's family; not valid without.
+// own returns the router's address in the packet's address family, or the zero Addr if it has none.
 func (r *Router) own(h *ip.Header) netip.Addr {
 	if h.Version == 4 {
 		return r.prefix4.Addr()
