@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// The frames are written out: Ethernet head, then the ARP packet of RFC 826.
+// Test frames are written in hex: the Ethernet header, then the ARP packet (RFC 826).
 const (
 	arpHead = "0001 0800 06 04 "
 	fromA   = "52540012340a "
@@ -77,8 +77,8 @@ func TestARP(t *testing.T) {
 	}
 }
 
-// A guest whose address is leased gets, without DHCP, the one that it probes for (RFC 5227),
-// if nobody has it; and no second one.
+// A guest without a configured address can take a free one by probing for it (RFC 5227), without DHCP. It cannot
+// take a second one.
 func TestProbeTakesAnAddress(t *testing.T) {
 	probe := func(target string) []byte {
 		return unhex(toAll + fromA + "0806" + arpHead + "0001" + fromA + "00000000" + zeroMAC + target)
@@ -92,7 +92,7 @@ func TestProbeTakesAnAddress(t *testing.T) {
 			answered int
 			has      string
 		}{
-			{"0a01000c", 1, ""}, // b's
+			{"0a01000c", 1, ""}, // This is guest b's address.
 			{"0a01000b", 0, "10.1.0.11 "},
 			{"0a01000b", 0, "10.1.0.11 "},
 			{"0a010063", 1, "10.1.0.11 "},
@@ -106,8 +106,8 @@ func TestProbeTakesAnAddress(t *testing.T) {
 	})
 }
 
-// The router asks for the MAC address of a guest that has not been heard of, once a second.
-func TestAsk(t *testing.T) {
+// While a guest's MAC address is unknown, the router asks for it at most once a second.
+func TestResolveMAC(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		w := l.plug("a", PortConfig{Addresses: testGuest})
 		for _, tt := range []struct{ packet, question []byte }{

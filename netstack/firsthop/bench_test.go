@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// hot returns a Router with n guests by configuration, whose ports do nothing by themselves,
-// and a frame of the first one, of as many bytes as a small message has.
+// hot returns a Router with n configured guests whose port goroutines are not running. It also returns the first
+// port, and a frame from its guest with the size of a small message.
 func hot(t testing.TB, n int) (r *Router, first *port, frame []byte) {
 	t.Helper()
 	r, err := New(Config{Addresses: testPrefixes, Between: true})
@@ -17,7 +17,7 @@ func hot(t testing.TB, n int) (r *Router, first *port, frame []byte) {
 	for i := range n {
 		mac := [6]byte{0x52, 0x54, 0, 0, 0, byte(i)}
 		r.mu.Lock()
-		p, err := r.plug(string(rune('a'+i)), newWire(), PortConfig{MAC: mac[:], Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 1, 0, byte(20 + i)}), nth(i)}})
+		p, err := r.plug(string(rune('a'+i)), newFakeLink(), PortConfig{MAC: mac[:], Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 1, 0, byte(20 + i)}), nth(i)}})
 		r.mu.Unlock()
 		if err != nil {
 			t.Fatal(err)
@@ -29,10 +29,10 @@ func hot(t testing.TB, n int) (r *Router, first *port, frame []byte) {
 	return r, first, ipFrame([6]byte{0x52, 0x54}, udp(netip.MustParseAddr("10.1.0.20"), far4, 160-14-28))
 }
 
-// giveAll takes what waits for a guest, as send does.
+// giveAll empties the guest's queue, as send does.
 func (p *port) giveAll(taken []*frame) { p.queue.release(p.queue.take(taken)) }
 
-// A packet of a known guest and one to it cost no memory.
+// Forwarding a packet from or to a known guest does not allocate.
 func TestHotPathDoesNotAllocate(t *testing.T) {
 	if raceEnabled {
 		t.Skip("under the race detector a sync.Pool forgets by chance")
@@ -66,8 +66,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 
 var ipSpoofed = ipFrame([6]byte{0x52, 0x54}, udp(netip.MustParseAddr("10.9.0.20"), far4, 100))
 
-// BenchmarkFromGuest is what a frame of 160 bytes costs from where its link has put it to
-// where Read copies it.
+// BenchmarkFromGuest measures the processing of a 160-byte frame, from the link's buffer up to the copy in Read.
 func BenchmarkFromGuest(b *testing.B) {
 	_, p, frame := hot(b, 8)
 	frame6 := ipFrame([6]byte{0x52, 0x54}, udp(nth(0), far6, 160-14-48))
@@ -83,7 +82,7 @@ func BenchmarkFromGuest(b *testing.B) {
 	}
 }
 
-// BenchmarkToGuest is what such a packet costs from Write to its link, the queue included.
+// BenchmarkToGuest measures the path of a 160-byte frame from Write through the queue to the link.
 func BenchmarkToGuest(b *testing.B) {
 	r, p, _ := hot(b, 8)
 	taken := make([]*frame, 0, 16)

@@ -12,15 +12,15 @@ import (
 
 func nth(i int) netip.Addr { return netip.MustParseAddr(fmt.Sprintf("fd01::1:%x", i)) }
 
-// dad returns the frame in which a guest probes for an address: RFC 4862 section 5.4.2.
+// dad returns a duplicate address detection probe for a (RFC 4862 section 5.4.2).
 func dad(mac [6]byte, a netip.Addr) []byte {
 	hex := fmt.Sprintf("%x", a.AsSlice())
 	group, to := solicitedNode(hex)
 	return set6(ipFrame(mac, icmp6(255, hexZero, group, ns(hex))), unhex(to))
 }
 
-// An IPv6 address that a guest makes is its own as soon as it probes for it, or sends from it,
-// and nobody else's then: who comes second is told.
+// A guest owns a free IPv6 address as soon as it probes for it or sends from it. A second guest that probes for
+// the address is told of the conflict.
 func TestClaim(t *testing.T) {
 	for name, claim := range map[string]func(mac [6]byte, a netip.Addr) []byte{
 		"by a probe": dad,
@@ -60,8 +60,7 @@ func TestClaim(t *testing.T) {
 	}
 }
 
-// The address that follows from a MAC address is kept for its port, from when it is known,
-// by configuration or not.
+// The EUI-64 address of a guest is reserved as soon as its MAC address is configured or learned.
 func TestAutoconfiguredAddressIsKept(t *testing.T) {
 	a, b := netip.MustParseAddr("fd01::5054:ff:fe12:340a"), netip.MustParseAddr("fd01::5054:ff:fe12:340b")
 	inLab(t, Config{}, func(l *lab) {
@@ -75,7 +74,7 @@ func TestAutoconfiguredAddressIsKept(t *testing.T) {
 		}
 		c := l.plug("c", PortConfig{})
 		c.send(ipFrame(macB2, udp(nth(1), far6, 0)))
-		for i := range 2 * maxClaims { // it claims others, and keeps it
+		for i := range 2 * maxClaims { // Claiming other addresses does not evict it.
 			c.send(ipFrame(macB2, udp(nth(i), far6, 0)))
 			time.Sleep(claimEvery)
 		}
@@ -85,9 +84,8 @@ func TestAutoconfiguredAddressIsKept(t *testing.T) {
 	})
 }
 
-// As many addresses as a guest may claim, at once and then one a second; the oldest goes for
-// one more.
-func TestMostClaims(t *testing.T) {
+// A guest may claim maxClaims addresses at once, and then one a second. Each further claim evicts the oldest.
+func TestClaimLimit(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a := l.plug("a", PortConfig{MAC: macA[:]})
 		send := func(i int) string {
@@ -119,7 +117,7 @@ func TestMostClaims(t *testing.T) {
 	})
 }
 
-// Link-local addresses are on the guest's own link: two guests may have the same one.
+// Link-local addresses are scoped to a port, so two guests may use the same one.
 func TestLinkLocalIsOfEachLink(t *testing.T) {
 	inLab(t, Config{Between: true}, func(l *lab) {
 		a, b := l.two()

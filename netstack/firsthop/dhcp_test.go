@@ -18,7 +18,7 @@ var (
 	everyone = netip.MustParseAddrPort("255.255.255.255:67")
 )
 
-// A dhcpMessage is one of a client, without what it leaves out.
+// A dhcpMessage describes a client's message. Empty fields are omitted.
 type dhcpMessage struct {
 	kind              dhcpv4.MessageType
 	mac               [6]byte
@@ -52,13 +52,13 @@ func (m dhcpMessage) bytes() []byte {
 	return d.ToBytes()
 }
 
-// frame returns the message as it is broadcast.
+// frame returns the message in a broadcast frame.
 func (m dhcpMessage) frame() []byte {
 	return set6(ipFrame(m.mac, datagram(anyone, everyone, m.bytes())), broadcast[:])
 }
 
-// said returns what a frame of the router's says, in a line: kind, address, where to.
-func said(t *testing.T, frame []byte) string {
+// summarizeDHCP describes the router's DHCP reply in one line: its type, the address and the destination.
+func summarizeDHCP(t *testing.T, frame []byte) string {
 	t.Helper()
 	if frame == nil {
 		return ""
@@ -80,16 +80,16 @@ func said(t *testing.T, frame []byte) string {
 	return strings.TrimSpace(fmt.Sprint(d.MessageType(), " ", d.YourIPAddr, " ", to))
 }
 
-// dhcp sends a message and returns what was said.
+// dhcp sends a message from the named guest and returns a summary of the reply.
 func (l *lab) dhcp(name string, m dhcpMessage) string {
 	l.t.Helper()
-	w := l.wires[name]
+	w := l.links[name]
 	w.send(m.frame())
 	synctest.Wait()
-	return said(l.t, only(l.t, w.take()))
+	return summarizeDHCP(l.t, only(l.t, w.take()))
 }
 
-// An offer to the last byte: RFC 2131 figure 1, and the options in order of their numbers.
+// An offer matches RFC 2131 figure 1 byte for byte, with its options in numerical order.
 func TestOffer(t *testing.T) {
 	resolver := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.53:53")}
 	inLab(t, Config{DNS: resolver}, func(l *lab) {
@@ -145,14 +145,14 @@ func TestDHCP(t *testing.T) {
 	}
 }
 
-// Renewing goes to the router's own address, and is answered there.
+// A renewal is unicast to the router's address, and is answered.
 func TestRenew(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, _ := l.two()
 		m := dhcpMessage{kind: dhcpv4.MessageTypeRequest, mac: macA, client: "10.1.0.11"}.bytes()
 		a.send(ipFrame(macA, datagram(netip.AddrPortFrom(a4, 68), netip.AddrPortFrom(router4, 67), m)))
 		synctest.Wait()
-		if got := said(t, only(t, a.take())); got != "ACK 10.1.0.11 to 10.1.0.11" {
+		if got := summarizeDHCP(t, only(t, a.take())); got != "ACK 10.1.0.11 to 10.1.0.11" {
 			t.Errorf("%q", got)
 		}
 	})
@@ -197,7 +197,7 @@ func TestDHCPRefuses(t *testing.T) {
 	})
 }
 
-// A client's identifier comes back (RFC 6842).
+// The reply echoes the client identifier (RFC 6842).
 func TestClientIdentifier(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, _ := l.two()

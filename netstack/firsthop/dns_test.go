@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// query returns a question for the address of a name.
+// dnsQuery returns a query for the address of name.
 func dnsQuery(id uint16, name string) []byte {
 	m := dnsmessage.Message{
 		Header:    dnsmessage.Header{ID: id, RecursionDesired: true},
@@ -26,7 +26,7 @@ func dnsQuery(id uint16, name string) []byte {
 	return b
 }
 
-// A resolver answers what it is asked by a function, on a socket of loopback.
+// resolver starts a UDP DNS server on loopback that passes each query to answer.
 func resolver(t *testing.T, answer func(query []byte, reply func([]byte))) netip.AddrPort {
 	t.Helper()
 	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
@@ -49,7 +49,7 @@ func resolver(t *testing.T, answer func(query []byte, reply func([]byte))) netip
 	return conn.LocalAddr().(*net.UDPAddr).AddrPort()
 }
 
-// answerOf returns an answer to a query, of so many addresses.
+// answerOf returns a response to query with the given number of address records.
 func answerOf(query []byte, records int) []byte {
 	var m dnsmessage.Message
 	if err := m.Unpack(query); err != nil {
@@ -69,8 +69,8 @@ func answerOf(query []byte, records int) []byte {
 	return b
 }
 
-// A dnsLab is a Router over real sockets, outside of a bubble, with the guest a.
-func dnsLab(t *testing.T, resolvers ...netip.AddrPort) (*lab, *wire) {
+// dnsLab returns a Router with the guest "a". It uses real sockets, so it runs outside synctest.
+func dnsLab(t *testing.T, resolvers ...netip.AddrPort) (*lab, *fakeLink) {
 	t.Helper()
 	r, err := New(Config{Addresses: testPrefixes, DNS: resolvers})
 	if err != nil {
@@ -81,15 +81,15 @@ func dnsLab(t *testing.T, resolvers ...netip.AddrPort) (*lab, *wire) {
 			t.Error(err)
 		}
 	})
-	l, w := &lab{t: t, Router: r}, newWire()
+	l, w := &lab{t: t, Router: r}, newFakeLink()
 	if err := r.Plug("a", w, PortConfig{MAC: macA[:], Addresses: testGuest}); err != nil {
 		t.Fatal(err)
 	}
 	return l, w
 }
 
-// wait returns the next frame that the guest is given which is not an advertisement.
-func (w *wire) wait(t *testing.T) []byte {
+// wait returns the next frame for the guest that is not a router advertisement.
+func (w *fakeLink) wait(t *testing.T) []byte {
 	t.Helper()
 	for range 1000 {
 		w.mu.Lock()
@@ -109,7 +109,7 @@ func (w *wire) wait(t *testing.T) []byte {
 }
 
 func TestDNS(t *testing.T) {
-	var own atomic.Int32 // times that the resolver was asked with the guest's number
+	var own atomic.Int32 // counts upstream queries that kept the guest's ID
 	server := resolver(t, func(q []byte, reply func([]byte)) {
 		id := binary.BigEndian.Uint16(q)
 		if id == 7 {
@@ -118,7 +118,7 @@ func TestDNS(t *testing.T) {
 		other := answerOf(dnsQuery(id, "other.example."), 1)
 		wrong := answerOf(q, 1)
 		wrong[0] ^= 1
-		for _, b := range [][]byte{nil, []byte("rubbish"), q, other, wrong, answerOf(q, 2)} { // all but the last are not the answer
+		for _, b := range [][]byte{nil, []byte("rubbish"), q, other, wrong, answerOf(q, 2)} { // Only the last one is a valid response.
 			reply(b)
 		}
 	})
@@ -132,19 +132,19 @@ func TestDNS(t *testing.T) {
 			t.Errorf("%v: %x, want %x", pair, got, want)
 		}
 	}
-	if own.Load() == 3 { // by chance, one time in 2^48
+	if own.Load() == 3 { // A random ID matches three times with probability 2^-48.
 		t.Error("the resolver is asked with the guest's number")
 	}
 }
 
-// The next resolver is asked when one does not answer, and if none does the guest is told.
+// If a resolver does not respond, the next one is tried. If none does, the guest gets SERVFAIL.
 func TestDNSResolversInTurn(t *testing.T) {
 	closed := resolver(t, func([]byte, func([]byte)) {})
 	gone, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuses := gone.LocalAddr().(*net.UDPAddr).AddrPort() // with an ICMP error
+	refuses := gone.LocalAddr().(*net.UDPAddr).AddrPort() // The closed port replies with an ICMP error.
 	gone.Close()
 	good := resolver(t, func(q []byte, reply func([]byte)) { reply(answerOf(q, 1)) })
 	client, router := netip.AddrPortFrom(a4, 4000), netip.AddrPortFrom(router4, 53)
@@ -164,8 +164,8 @@ func TestDNSResolversInTurn(t *testing.T) {
 	}
 }
 
-// An answer as long as fits comes whole, a longer one truncated, and so one that the resolver
-// has truncated.
+// A response that just fits the MTU is passed on whole. A longer one is truncated, and one that the resolver
+// truncated stays so.
 func TestDNSTruncation(t *testing.T) {
 	const fits = 1500 - 28
 	q := dnsQuery(7, "broker.example.")
@@ -193,11 +193,10 @@ func TestDNSTruncation(t *testing.T) {
 	}
 }
 
-// What is no query is not relayed, and of a guest's queries so many at a time, which another
-// one's do not count against.
+// Invalid queries are not relayed. Outstanding queries are limited per guest, independently of other guests.
 func TestDNSBounds(t *testing.T) {
 	l, w := dnsLab(t, resolver(t, func([]byte, func([]byte)) {}))
-	other := newWire()
+	other := newFakeLink()
 	if err := l.Plug("b", other, PortConfig{MAC: macB[:], Addresses: []netip.Addr{b4}}); err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +219,7 @@ func TestDNSBounds(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if err := l.Unplug("a"); err != nil { // does not wait for resolvers
+	if err := l.Unplug("a"); err != nil { // Unplug must not wait for the resolvers.
 		t.Fatal(err)
 	}
 	if n := len(l.dns.slots); n > 1 {
@@ -228,7 +227,7 @@ func TestDNSBounds(t *testing.T) {
 	}
 }
 
-// All guests' queries together are bounded, too.
+// Outstanding queries are also limited in total.
 func TestDNSBoundOfAll(t *testing.T) {
 	l, w := dnsLab(t, netip.MustParseAddrPort("127.0.0.1:9"))
 	for range allQueries {

@@ -24,8 +24,7 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// tcpResolver answers queries over TCP on loopback with as many addresses as fill 4 kB, and
-// returns its address.
+// tcpResolver starts a TCP DNS server on loopback whose responses are about 4 kB, and returns its address.
 func tcpResolver(t *testing.T) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -59,14 +58,14 @@ func tcpResolver(t *testing.T) netip.AddrPort {
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// A tcpGuest is a guest with gVisor's TCP/IP.
+// A tcpGuest is a guest that runs gVisor's TCP/IP stack.
 type tcpGuest struct {
 	stack *stack.Stack
 	to    tcpip.FullAddress
 	proto tcpip.NetworkProtocolNumber
 }
 
-func newTCPGuest(t *testing.T, w *wire, own, router netip.Addr) *tcpGuest {
+func newTCPGuest(t *testing.T, w *fakeLink, own, router netip.Addr) *tcpGuest {
 	t.Helper()
 	g := &tcpGuest{proto: ipv4.ProtocolNumber}
 	all := header.IPv4EmptySubnet
@@ -114,8 +113,8 @@ func newTCPGuest(t *testing.T, w *wire, own, router netip.Addr) *tcpGuest {
 	return g
 }
 
-// ask sends a query over a connection and returns how long the answer was, and an error where
-// there was no connection.
+// ask sends a query over a new connection and returns the length of the response. It returns an error if it cannot
+// connect.
 func (g *tcpGuest) ask(t *testing.T) (n int, c net.Conn, err error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -141,11 +140,10 @@ func (g *tcpGuest) ask(t *testing.T) (n int, c net.Conn, err error) {
 	return len(answer), c, nil
 }
 
-// A long answer comes over TCP, both families; a guest has so many connections, and what it
-// holds is given back.
+// A long response arrives over TCP. A guest's connections are limited, and closing them frees their slots.
 func TestDNSOverTCP(t *testing.T) {
 	want := len(answerOf(dnsQuery(7, "broker.example."), 200))
-	l, w := dnsLab(t, netip.MustParseAddrPort("127.0.0.1:9"), tcpResolver(t)) // nobody listens at the first
+	l, w := dnsLab(t, netip.MustParseAddrPort("127.0.0.1:9"), tcpResolver(t)) // Nothing listens at the first address.
 	g := newTCPGuest(t, w, a4, router4)
 	var open []net.Conn
 	for i := range tcpConnections {

@@ -21,8 +21,8 @@ func fragments(t interface{ Fatal(...any) }, packet []byte, mtu int) (all [][]by
 	return all
 }
 
-// A packet of 1,500 bytes for an MTU of 600, to the byte, with one option that is to be
-// copied and two that are not.
+// This checks the exact fragments of a 1,500-byte packet for an MTU of 600. One of its three options has the
+// "copied" flag.
 func TestFragment(t *testing.T) {
 	options := []byte{7, 7, 4, 0, 0, 0, 0, 1, 0x94, 4, 0, 0} // record route, no operation, router alert
 	data := make([]byte, 1500-32)
@@ -45,8 +45,7 @@ func TestFragment(t *testing.T) {
 	}
 }
 
-// Fragments, of a whole packet or of a fragment, fit, and are what they come from when they
-// are put together.
+// Fragments of a packet, or of another fragment, fit the MTU and reassemble to the original.
 func TestFragmentProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mtu := rapid.IntRange(minMTU, 2000).Draw(t, "mtu")
@@ -76,7 +75,7 @@ func TestFragmentProperties(t *testing.T) {
 	})
 }
 
-// A packet that may be fragmented is, on its way to a guest.
+// An oversized packet for a guest is fragmented if DF is clear.
 func TestFragmentsToGuest(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, _ := l.two()

@@ -10,7 +10,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// A checksum that computes to 0 is sent as 0xffff, and all are right.
+// UDP checksums are correct, and one that computes to 0 is sent as 0xffff.
 func TestDatagramChecksum(t *testing.T) {
 	for _, pair := range [][2]netip.Addr{{router4, a4}, {router6, a6}} {
 		src, dst := pair[0], pair[1]

@@ -13,24 +13,24 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A still is a Router whose ports do nothing by themselves: frames are put into them and what
-// comes of them is looked at, one at a time.
-type still struct {
+// A steppedRouter is a Router whose port goroutines are not running. A test feeds it one frame at a time and
+// inspects the result.
+type steppedRouter struct {
 	*Router
 	ports []*port
 }
 
-// newStill returns a Router with a guest with addresses by configuration, one whose are
-// leased and claimed, and one of which nothing is known.
-func newStill(t interface{ Fatal(...any) }, between bool) *still {
+// newSteppedRouter returns a Router with three guests: one with configured addresses, one that leases and claims
+// its addresses, and one whose MAC address is also unknown.
+func newSteppedRouter(t interface{ Fatal(...any) }, between bool) *steppedRouter {
 	r, err := New(Config{Addresses: testPrefixes, Between: between})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &still{Router: r}
+	s := &steppedRouter{Router: r}
 	for i, cfg := range []PortConfig{{MAC: macA[:], Addresses: testGuest}, {MAC: macB[:]}, {}} {
 		r.mu.Lock()
-		p, err := r.plug(fmt.Sprint(i), newWire(), cfg)
+		p, err := r.plug(fmt.Sprint(i), newFakeLink(), cfg)
 		r.mu.Unlock()
 		if err != nil {
 			t.Fatal(err)
@@ -40,7 +40,7 @@ func newStill(t interface{ Fatal(...any) }, between bool) *still {
 	return s
 }
 
-// drain returns the frames that wait for a guest.
+// drain returns the frames that are queued for a guest.
 func (p *port) drain() (frames [][]byte) {
 	p.queue.mu.Lock()
 	waiting := p.queue.n
@@ -56,10 +56,9 @@ func (p *port) drain() (frames [][]byte) {
 	return frames
 }
 
-// step puts a frame into a port and holds what must be so, whatever the frame: what leaves or
-// reaches another guest is from an address that is the sender's alone, and is cut from its
-// frame; at most one answer comes; each frame counts once.
-func (s *still) step(t interface{ Fatalf(string, ...any) }, p *port, frame []byte) {
+// step feeds a frame to a port and checks the invariants. A forwarded packet is a slice of the frame and has a
+// source address that only the sender owns. The router sends at most one reply, and counts the frame at most once.
+func (s *steppedRouter) step(t interface{ Fatalf(string, ...any) }, p *port, frame []byte) {
 	before := p.count().read()
 	packet := p.input(slices.Clone(frame))
 	after := p.count().read()
@@ -70,11 +69,11 @@ func (s *still) step(t interface{ Fatalf(string, ...any) }, p *port, frame []byt
 	for _, q := range s.ports {
 		for _, f := range q.drain() {
 			if q == p && [6]byte(f[6:]) == routerMAC && after.Answered == before.Answered+1 {
-				before.Answered++ // this is it
+				before.Answered++
 				continue
 			}
 			if q == p || [6]byte(f) != q.identity.Load().mac {
-				if q.identity.Load().known { // else it is asked who it is
+				if q.identity.Load().known { // Otherwise the router sends a request for the MAC address.
 					t.Fatalf("port %s got %x of %x", q.name, f, frame)
 				}
 				continue
@@ -96,14 +95,14 @@ func (s *still) step(t interface{ Fatalf(string, ...any) }, p *port, frame []byt
 	}
 }
 
-// total sums what a frame of a guest is counted as, one of which it must be at most.
+// total sums the counters of a frame's possible outcomes, of which at most one may apply.
 func total(c Counters) uint64 {
 	return c.Passed + c.Spoofed.MAC + c.Spoofed.IPv4 + c.Spoofed.IPv6 + c.Spoofed.ARP + c.Spoofed.NDP + c.Spoofed.DHCP +
 		c.Malformed + c.VLAN + c.Foreign + c.Group + c.Local + c.Isolated + c.TooBig + c.Unserved + c.Queries
 }
 
-// check holds what is so of a packet that passed.
-func (s *still) check(t interface{ Fatalf(string, ...any) }, p *port, b, frame []byte) {
+// check verifies a packet that was forwarded.
+func (s *steppedRouter) check(t interface{ Fatalf(string, ...any) }, p *port, b, frame []byte) {
 	var h ip.Header
 	_ = h.Parse(b)
 	src, dst := h.Src(), h.Dst()
@@ -122,8 +121,8 @@ func (s *still) check(t interface{ Fatalf(string, ...any) }, p *port, b, frame [
 	}
 }
 
-// own checks that all addresses are one port's, and that bounds hold.
-func (s *still) own(t interface{ Fatalf(string, ...any) }) {
+// own checks that each address belongs to exactly one port, and that the limits on addresses hold.
+func (s *steppedRouter) own(t interface{ Fatalf(string, ...any) }) {
 	for _, p := range s.ports {
 		id := p.identity.Load()
 		for _, a := range id.addresses {
@@ -137,7 +136,7 @@ func (s *still) own(t interface{ Fatalf(string, ...any) }) {
 	}
 }
 
-// seeds are frames of each kind.
+// seeds returns frames of every kind.
 func seeds() [][]byte {
 	all := [][]byte{
 		ipFrame(macA, udp(a4, far4, 10)), ipFrame(macA, udp(a6, far6, 10)), ipFrame(macA, udp(b4, far4, 0)), ipFrame(macA, udp(a4, b4, 0)),
@@ -162,9 +161,8 @@ func seeds() [][]byte {
 	return all
 }
 
-// Any frame of a guest, in any state, neither panics nor passes with an address that is not
-// the guest's, and brings at most one answer. Input is a sequence of frames, each after a
-// byte that says of which port it is and two of its length.
+// No frame may cause a panic, be forwarded with a spoofed address, or get more than one reply. The input is a
+// sequence of frames, each preceded by one byte for its port and two for its length.
 func FuzzFrame(f *testing.F) {
 	script := func(port byte, frames ...[]byte) (b []byte) {
 		for _, frame := range frames {
@@ -179,7 +177,7 @@ func FuzzFrame(f *testing.F) {
 	}
 	f.Add(slices.Concat(script(0, seeds()...), script(1, seeds()...), script(2, seeds()...)), true)
 	f.Fuzz(func(t *testing.T, b []byte, between bool) {
-		s := newStill(t, between)
+		s := newSteppedRouter(t, between)
 		defer s.Close()
 		for len(b) >= 3 {
 			p, n := s.ports[int(b[0])%len(s.ports)], min(int(b[1])<<8|int(b[2]), len(b)-3)
@@ -190,11 +188,11 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// Frames of all kinds, from any address of anybody, in any order and at any time.
+// The invariants hold for random sequences of all kinds of frames, from any guest's addresses.
 func TestFrameProperties(t *testing.T) { rapid.Check(t, frameProperties) }
 
 func frameProperties(t *rapid.T) {
-	s := newStill(t, rapid.Bool().Draw(t, "between"))
+	s := newSteppedRouter(t, rapid.Bool().Draw(t, "between"))
 	defer s.Close()
 	macs := [][6]byte{macA, macB, macB2, routerMAC, broadcast}
 	var addresses []netip.Addr
@@ -230,13 +228,13 @@ func frameProperties(t *rapid.T) {
 		p := s.ports[rapid.IntRange(0, len(s.ports)-1).Draw(t, "port")]
 		s.step(t, p, frames.Draw(t, "frame"))
 		if rapid.IntRange(0, 9).Draw(t, "pause") == 0 {
-			p.claimLimit = rate.NewLimiter(rate.Every(claimEvery), maxClaims) // as after so long
+			p.claimLimit = rate.NewLimiter(rate.Every(claimEvery), maxClaims) // Refill the limiter, as if time had passed.
 		}
 		s.own(t)
 	}
 }
 
-// arpFrame returns an ARP packet of a guest with its own MAC address.
+// arpFrame returns an ARP frame from the guest with the given MAC address.
 func arpFrame(mac [6]byte, operation uint16, sender, target netip.Addr) []byte {
 	a := arpLayer(operation, sender, [6]byte{}, target)
 	a.SourceHwAddress = mac[:]

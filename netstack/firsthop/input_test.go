@@ -14,22 +14,21 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// packet6 returns an IPv6 packet of a next header and what follows.
+// packet6 returns an IPv6 packet with the given next header and payload.
 func packet6(src, dst netip.Addr, next byte, rest ...byte) []byte {
 	p := slices.Concat([]byte{0x60, 0, 0, 0, 0, 0, next, 64}, src.AsSlice(), dst.AsSlice(), rest)
 	binary.BigEndian.PutUint16(p[4:], uint16(len(rest)))
 	return p
 }
 
-// packet4 returns an IPv4 packet of a protocol with the fragment fields and options.
+// packet4 returns an IPv4 packet with the given protocol, fragment fields, options and payload.
 func packet4(src, dst netip.Addr, proto byte, fields uint16, options []byte, rest ...byte) []byte {
 	p := slices.Concat([]byte{0x40 | byte(5+len(options)/4), 0, 0, 0, 0, 7, byte(fields >> 8), byte(fields), 64, proto, 0, 0}, src.AsSlice(), dst.AsSlice(), options, rest)
 	binary.BigEndian.PutUint16(p[2:], uint16(len(p)))
 	return p
 }
 
-// Packets of a guest to elsewhere leave to the last byte as they are in the frame, whatever
-// follows their addresses.
+// Read returns a guest's outbound packets byte for byte, whatever follows their addresses.
 func TestPacketsLeave(t *testing.T) {
 	ports := []byte{0x9c, 0x40, 0x07, 0x5b, 0, 12, 0, 0, 1, 2, 3, 4}
 	ext := []byte{17, 0, 1, 4, 0, 0, 0, 0}
@@ -82,7 +81,7 @@ func set(p []byte, at int, value byte) []byte {
 	return p
 }
 
-// What does not leave is counted for what it is, and only some of it is answered.
+// Each packet that is not forwarded is counted under its reason, and only some get a reply.
 func TestGuards(t *testing.T) {
 	addr := netip.MustParseAddr
 	group := func(mac string, p []byte) []byte { return set6(ipFrame(macA, p), unhex(mac)) }
@@ -184,13 +183,13 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// set6 changes the destination of a frame.
+// set6 replaces a frame's destination MAC address.
 func set6(frame, mac []byte) []byte {
 	copy(frame, mac)
 	return frame
 }
 
-// What the router answers packets with that do not go on, to the last byte.
+// This checks the exact bytes of the ICMP errors that the router sends to guests.
 func TestErrorsToGuest(t *testing.T) {
 	long4, long6 := udp(a4, far4, 1501-28), udp(a6, far6, 1501-48)
 	for _, tt := range []struct {
@@ -221,11 +220,11 @@ func TestErrorsToGuest(t *testing.T) {
 	}
 }
 
-// A guest gets so many errors a second, and another guest its own.
+// ICMP errors are rate-limited separately for each guest.
 func TestErrorsAreBounded(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, b := l.two()
-		flood := func(w *wire, p []byte) int {
+		flood := func(w *fakeLink, p []byte) int {
 			for range portErrors + 50 {
 				w.send(p)
 			}
@@ -245,7 +244,7 @@ func TestErrorsAreBounded(t *testing.T) {
 	})
 }
 
-// The router answers pings to each of its addresses, and to nobody else's.
+// The router answers pings to its own addresses only.
 func TestPing(t *testing.T) {
 	ping6 := func(src, dst string) []byte { return icmp6(64, src, dst, "80000000 0007 0001"+"0102030405") }
 	pong6 := func(src, dst string) []byte { return icmp6(64, src, dst, "81000000 0007 0001"+"0102030405") }
@@ -281,7 +280,7 @@ func TestPing(t *testing.T) {
 	}
 }
 
-// With Between a packet goes from guest to guest as it is, and does not leave.
+// With Config.Between, a packet goes from guest to guest unmodified, and Read does not return it.
 func TestBetween(t *testing.T) {
 	inLab(t, Config{Between: true}, func(l *lab) {
 		a, b := l.two()
@@ -308,8 +307,8 @@ func TestBetween(t *testing.T) {
 	})
 }
 
-// A guest's MAC address is that of its first frame, if a host can have it and no other port
-// does, and then no other.
+// A port learns the source MAC address of its first frame, if that is a valid unicast address that no other port
+// has. It then rejects all others.
 func TestMACAddressIsLearned(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		l.plug("b", PortConfig{MAC: macB[:]})
@@ -323,7 +322,7 @@ func TestMACAddressIsLearned(t *testing.T) {
 			{routerMAC, "spoofed.mac=1"},
 			{macB, "spoofed.mac=1"},
 			{macA, "passed=1"},
-			{macB2, "spoofed.mac=1"}, // it has changed it
+			{macB2, "spoofed.mac=1"}, // The guest has changed its MAC address.
 			{macA, "passed=1"},
 		} {
 			if d := l.changed("a", func() { a.send(ipFrame(tt.mac, udp(a4, far4, 0))) }); d != tt.changed {
@@ -340,20 +339,19 @@ func TestMACAddressIsLearned(t *testing.T) {
 	})
 }
 
-// A foreign address is refused in whatever the frame carries it, and nothing of it passes:
-// each guest against each other's addresses.
-func TestNobodyPosesAsAnother(t *testing.T) {
+// No guest can use another guest's addresses, in any field of a frame.
+func TestNoGuestSpoofsAnother(t *testing.T) {
 	inLab(t, Config{Between: true}, func(l *lab) {
 		const guests = 8
-		macs, addresses, wires := make([][6]byte, guests), make([]netip.Addr, guests), make([]*wire, guests)
+		macs, addresses, links := make([][6]byte, guests), make([]netip.Addr, guests), make([]*fakeLink, guests)
 		for i := range guests {
 			macs[i], addresses[i] = [6]byte{0x52, 0x54, 0, 0, 0, byte(i)}, netip.AddrFrom4([4]byte{10, 1, 0, byte(20 + i)})
-			wires[i] = l.plug(fmt.Sprint(i), PortConfig{MAC: macs[i][:], Addresses: addresses[i : i+1]})
+			links[i] = l.plug(fmt.Sprint(i), PortConfig{MAC: macs[i][:], Addresses: addresses[i : i+1]})
 		}
 		for i := range guests {
 			for j := range guests {
 				for k := range guests {
-					wires[i].send(ipFrame(macs[j], udp(addresses[k], far4, i)))
+					links[i].send(ipFrame(macs[j], udp(addresses[k], far4, i)))
 				}
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"sheaf/netstack"
 )
 
-// What is written goes to the guest that has the address, and is refused where none has it.
+// Write delivers a packet to the guest that owns its destination, and rejects it if there is none.
 func TestWrite(t *testing.T) {
 	addr := netip.MustParseAddr
 	nobody := udp(far4, addr("10.1.0.99"), 0)
@@ -76,7 +76,7 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// What goes back to who writes is bounded, in a second and while nobody reads.
+// ICMP errors about written packets are rate-limited, and their queue is bounded while nobody reads.
 func TestErrorsToElsewhereAreBounded(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		packet := [][]byte{udp(far4, netip.MustParseAddr("10.1.0.99"), 0)}
@@ -89,7 +89,7 @@ func TestErrorsToElsewhereAreBounded(t *testing.T) {
 			t.Errorf("%d errors at once, want %d", n, outsideErrors)
 		}
 		time.Sleep(time.Second)
-		for range outsideErrors { // the reader does not come in between, or does
+		for range outsideErrors { // The reader may or may not run between these writes.
 			_ = l.Write(packet)
 		}
 		if n := len(l.left()); n < outsideQueue || n > outsideErrors {
@@ -121,7 +121,7 @@ func TestClosed(t *testing.T) {
 		if _, err := l.Read(make([][]byte, 1), make([]int, 1)); !errors.Is(err, os.ErrClosed) {
 			t.Errorf("read: %v", err)
 		}
-		w := newWire()
+		w := newFakeLink()
 		if err := l.Plug("c", w, PortConfig{}); !errors.Is(err, os.ErrClosed) || !w.closed {
 			t.Errorf("plug: %v", err)
 		}
@@ -131,7 +131,7 @@ func TestClosed(t *testing.T) {
 	})
 }
 
-// readOnce is one Read with room for so many packets.
+// readOnce calls Read once with room for the given number of packets.
 func readOnce(t *testing.T, r *Router, room int) (packets [][]byte) {
 	t.Helper()
 	bufs, sizes := make([][]byte, room), make([]int, room)
@@ -148,8 +148,8 @@ func readOnce(t *testing.T, r *Router, room int) (packets [][]byte) {
 	return packets
 }
 
-// quietly runs a test with a Router that the test reads itself.
-func quietly(t *testing.T, cfg Config, test func(l *lab)) {
+// withoutReader runs a test in which the test itself calls Router.Read.
+func withoutReader(t *testing.T, cfg Config, test func(l *lab)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		cfg.Addresses = testPrefixes
@@ -157,40 +157,40 @@ func quietly(t *testing.T, cfg Config, test func(l *lab)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		test(&lab{t: t, Router: r, wires: make(map[string]*wire)})
+		test(&lab{t: t, Router: r, links: make(map[string]*fakeLink)})
 		if err := r.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// crowd plugs in guests with addresses by configuration: 10.1.0.20 and on.
-func (l *lab) crowd(n int) (wires []*wire, macs [][6]byte, addresses []netip.Addr) {
+// plugMany plugs in n guests with configured addresses from 10.1.0.20 upwards.
+func (l *lab) plugMany(n int) (links []*fakeLink, macs [][6]byte, addresses []netip.Addr) {
 	for i := range n {
 		macs = append(macs, [6]byte{0x52, 0x54, 0, 0, 0, byte(i)})
 		addresses = append(addresses, netip.AddrFrom4([4]byte{10, 1, 0, byte(20 + i)}))
-		wires = append(wires, l.plug(string(rune('a'+i)), PortConfig{MAC: macs[i][:], Addresses: addresses[i : i+1]}))
+		links = append(links, l.plug(string(rune('a'+i)), PortConfig{MAC: macs[i][:], Addresses: addresses[i : i+1]}))
 	}
-	return wires, macs, addresses
+	return links, macs, addresses
 }
 
-// A guest that floods gets one batch a round, as each that has something; its own link holds
-// the rest. Of two to eight guests all but one flood, and the one passes within a round.
+// Each guest with packets gets one batch per round, and a flooding guest's excess stays in its own link. Among two
+// to eight guests, all but one flood, and that one's packet is read within a round.
 func TestFloodedReadIsFair(t *testing.T) {
 	for guests := 2; guests <= 8; guests++ {
-		quietly(t, Config{}, func(l *lab) {
-			wires, macs, addresses := l.crowd(guests)
+		withoutReader(t, Config{}, func(l *lab) {
+			links, macs, addresses := l.plugMany(guests)
 			const flood = 1000
 			for i := range guests - 1 {
-				wires[i].send(slices.Repeat([][]byte{ipFrame(macs[i], udp(addresses[i], far4, i))}, flood)...)
+				links[i].send(slices.Repeat([][]byte{ipFrame(macs[i], udp(addresses[i], far4, i))}, flood)...)
 			}
 			synctest.Wait()
 			last := guests - 1
-			wires[last].send(ipFrame(macs[last], udp(addresses[last], far4, last)))
+			links[last].send(ipFrame(macs[last], udp(addresses[last], far4, last)))
 			synctest.Wait()
 			counts := make([]int, guests)
 			for n := 0; n < guests*16; {
-				packets := readOnce(t, l.Router, 24) // half of a batch is left for the next
+				packets := readOnce(t, l.Router, 24) // This leaves half a batch for the next Read.
 				for _, p := range packets {
 					counts[len(p)-28]++
 				}
@@ -221,12 +221,12 @@ func sum(counts []int) (n int) {
 	return n
 }
 
-// Packets of a guest keep their order, however little a Read takes.
+// A guest's packets stay in order, however few each Read takes.
 func TestReadKeepsOrder(t *testing.T) {
-	quietly(t, Config{}, func(l *lab) {
-		wires, macs, addresses := l.crowd(1)
+	withoutReader(t, Config{}, func(l *lab) {
+		links, macs, addresses := l.plugMany(1)
 		for i := range 100 {
-			wires[0].send(ipFrame(macs[0], udp(addresses[0], far4, i)))
+			links[0].send(ipFrame(macs[0], udp(addresses[0], far4, i)))
 		}
 		for next := 0; next < 100; {
 			for _, p := range readOnce(t, l.Router, 1+next%7) {
@@ -240,12 +240,12 @@ func TestReadKeepsOrder(t *testing.T) {
 	})
 }
 
-// Once a port is taken out, what of its guest was not yet read is gone.
+// Unplug discards the guest's packets that have not been read yet.
 func TestUnplugWhileRead(t *testing.T) {
-	quietly(t, Config{}, func(l *lab) {
-		wires, macs, addresses := l.crowd(2)
+	withoutReader(t, Config{}, func(l *lab) {
+		links, macs, addresses := l.plugMany(2)
 		for i := range 40 {
-			wires[0].send(ipFrame(macs[0], udp(addresses[0], far4, i)))
+			links[0].send(ipFrame(macs[0], udp(addresses[0], far4, i)))
 			synctest.Wait()
 		}
 		readOnce(t, l.Router, 1) // The first frame came alone. The others form the next batch.
@@ -256,7 +256,7 @@ func TestUnplugWhileRead(t *testing.T) {
 		if err := l.Unplug("a"); err != nil {
 			t.Fatal(err)
 		}
-		wires[1].send(ipFrame(macs[1], udp(addresses[1], far4, 777)))
+		links[1].send(ipFrame(macs[1], udp(addresses[1], far4, 777)))
 		synctest.Wait()
 		if packets := readOnce(t, l.Router, batch); len(packets) != 1 || len(packets[0]) != 777+28 {
 			t.Errorf("%d packets", len(packets))
@@ -264,7 +264,7 @@ func TestUnplugWhileRead(t *testing.T) {
 	})
 }
 
-// A guest that takes nothing holds up nobody, and what it has no room for is counted.
+// A guest that stops receiving does not block others, and packets that overflow its queue are counted.
 func TestStuckGuestHarmsNobody(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, b := l.two()
@@ -279,11 +279,11 @@ func TestStuckGuestHarmsNobody(t *testing.T) {
 		if n := len(b.take()); n != packets {
 			t.Errorf("%d packets to the other guest, want %d", n, packets)
 		}
-		const most = queueFrames / 2 // one source's
+		const most = queueFrames / 2 // the share of a single sender
 		if c := l.counters("a"); c.Sent != most || c.Dropped != packets-most {
 			t.Errorf("%d queued and %d dropped, want %d and %d", c.Sent, c.Dropped, most, packets-most)
 		}
-		// Its own questions do not keep the packets out, nor they its answers.
+		// The router's replies have their own share of the queue, separate from forwarded packets.
 		if d := l.changed("a", func() {
 			a.send(unhex(toAll + fromA + "0806" + arpHead + "0001" + fromA + "0a01000b" + zeroMAC + "0a010001"))
 		}); d != "answered=1" {
@@ -304,32 +304,31 @@ func TestStuckGuestHarmsNobody(t *testing.T) {
 	})
 }
 
-// Guests that flood another one do not keep others' packets from it, nor those from
-// elsewhere.
+// Guests that flood another guest do not crowd out packets from other guests or from Write.
 func TestFloodedGuest(t *testing.T) {
 	inLab(t, Config{Between: true}, func(l *lab) {
 		const guests = 8
-		wires, macs, addresses := l.crowd(guests)
-		wires[0].setStuck(true)
+		links, macs, addresses := l.plugMany(guests)
+		links[0].setStuck(true)
 		for i := 1; i < guests-1; i++ {
 			for range 2 * queueFrames {
-				wires[i].send(ipFrame(macs[i], udp(addresses[i], addresses[0], 0)))
+				links[i].send(ipFrame(macs[i], udp(addresses[i], addresses[0], 0)))
 			}
 			synctest.Wait()
 		}
-		if d := l.changed("a", func() { wires[guests-1].send(ipFrame(macs[guests-1], udp(addresses[guests-1], addresses[0], 0))) }); d != "sent=1" {
+		if d := l.changed("a", func() { links[guests-1].send(ipFrame(macs[guests-1], udp(addresses[guests-1], addresses[0], 0))) }); d != "sent=1" {
 			t.Errorf("a packet of a guest that does not flood: %s", d)
 		}
 		if d := l.changed("a", func() { _ = l.Write([][]byte{udp(far4, addresses[0], 0)}) }); d != "sent=1" {
 			t.Errorf("a packet from elsewhere: %s", d)
 		}
-		if d := l.changed("b", func() { wires[2].send(ipFrame(macs[2], udp(addresses[2], addresses[1], 0))) }); d != "sent=1" {
+		if d := l.changed("b", func() { links[2].send(ipFrame(macs[2], udp(addresses[2], addresses[1], 0))) }); d != "sent=1" {
 			t.Errorf("a packet of one that floods to another guest: %s", d)
 		}
-		wires[0].setStuck(false)
+		links[0].setStuck(false)
 		synctest.Wait()
 		var between int
-		for _, f := range wires[0].take() {
+		for _, f := range links[0].take() {
 			if f[headLen+12] == 10 && f[headLen+15] >= 21 {
 				between++
 			}
@@ -340,8 +339,8 @@ func TestFloodedGuest(t *testing.T) {
 	})
 }
 
-// What a guest holds of the queue of one that is gone is forgotten.
-func TestSharesOfThoseGone(t *testing.T) {
+// A guest's share of another guest's queue is deleted after that guest is unplugged.
+func TestSharesOfUnpluggedGuests(t *testing.T) {
 	inLab(t, Config{Between: true}, func(l *lab) {
 		a, _ := l.two()
 		for range 5 {

@@ -17,24 +17,24 @@ import (
 	"sheaf/netstack/link"
 )
 
-// A wire is a link.Link in memory, and the guest's side of it.
-type wire struct {
+// A fakeLink is an in-memory link.Link, with methods for the guest's side.
+type fakeLink struct {
 	mu      sync.Mutex
 	changed sync.Cond
-	sent    [][]byte // by the guest, not yet read
-	got     [][]byte // what it was given
-	stuck   bool     // the guest takes nothing
+	sent    [][]byte // frames from the guest that have not been read
+	got     [][]byte // frames written to the guest
+	stuck   bool     // whether the guest has stopped receiving
 	closed  bool
 	batch   int
 }
 
-func newWire() *wire {
-	w := &wire{batch: 16}
+func newFakeLink() *fakeLink {
+	w := &fakeLink{batch: 16}
 	w.changed.L = &w.mu
 	return w
 }
 
-func (w *wire) Read(bufs [][]byte, sizes []int) (int, error) {
+func (w *fakeLink) Read(bufs [][]byte, sizes []int) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.sent) == 0 && !w.closed {
@@ -51,7 +51,7 @@ func (w *wire) Read(bufs [][]byte, sizes []int) (int, error) {
 	return n, nil
 }
 
-func (w *wire) Write(frames [][]byte) error {
+func (w *fakeLink) Write(frames [][]byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.stuck && !w.closed {
@@ -66,10 +66,10 @@ func (w *wire) Write(frames [][]byte) error {
 	return nil
 }
 
-func (w *wire) BatchSize() int      { return w.batch }
-func (w *wire) Status() link.Status { return link.Status{Up: true} }
+func (w *fakeLink) BatchSize() int      { return w.batch }
+func (w *fakeLink) Status() link.Status { return link.Status{Up: true} }
 
-func (w *wire) Close() error {
+func (w *fakeLink) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
@@ -77,16 +77,16 @@ func (w *wire) Close() error {
 	return nil
 }
 
-// send sends frames of the guest.
-func (w *wire) send(frames ...[]byte) {
+// send sends frames from the guest.
+func (w *fakeLink) send(frames ...[]byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent = append(w.sent, frames...)
 	w.changed.Broadcast()
 }
 
-// take returns what the guest was given since the last time.
-func (w *wire) take() [][]byte {
+// take returns the frames written to the guest since the last call.
+func (w *fakeLink) take() [][]byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	got := w.got
@@ -94,19 +94,19 @@ func (w *wire) take() [][]byte {
 	return got
 }
 
-func (w *wire) setStuck(stuck bool) {
+func (w *fakeLink) setStuck(stuck bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stuck = stuck
 	w.changed.Broadcast()
 }
 
-// A lab is a Router with guests, whose packets to elsewhere are kept. It lives in a bubble
-// of synctest, where settle waits until all has been done.
+// A lab is the test fixture: a Router with guests, and a reader that records their outbound packets. It normally
+// runs under synctest.
 type lab struct {
 	t *testing.T
 	*Router
-	wires map[string]*wire
+	links map[string]*fakeLink
 	mu    sync.Mutex
 	out   [][]byte
 }
@@ -124,8 +124,7 @@ var (
 	far6         = netip.MustParseAddr("fd02::10")
 )
 
-// inLab runs a test with a Router, and two guests where their ports are wanted: a and b with
-// addresses by configuration, or others that the test plugs in.
+// inLab runs test under synctest with a new Router. The test adds guests with plug or two.
 func inLab(t *testing.T, cfg Config, test func(l *lab)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -136,7 +135,7 @@ func inLab(t *testing.T, cfg Config, test func(l *lab)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := &lab{t: t, Router: r, wires: make(map[string]*wire)}
+		l := &lab{t: t, Router: r, links: make(map[string]*fakeLink)}
 		var reading sync.WaitGroup
 		reading.Go(l.read)
 		test(l)
@@ -168,25 +167,25 @@ func (l *lab) read() {
 	}
 }
 
-// plug plugs a guest in, whose first advertisement is taken off.
-func (l *lab) plug(name string, cfg PortConfig) *wire {
+// plug plugs in a guest and discards the initial router advertisement.
+func (l *lab) plug(name string, cfg PortConfig) *fakeLink {
 	l.t.Helper()
-	w := newWire()
+	w := newFakeLink()
 	if err := l.Plug(name, w, cfg); err != nil {
 		l.t.Fatal(err)
 	}
 	synctest.Wait()
 	w.take()
-	l.wires[name] = w
+	l.links[name] = w
 	return w
 }
 
-// two plugs in the guests a and b.
-func (l *lab) two() (a, b *wire) {
+// two plugs in the guests "a" and "b" with configured addresses.
+func (l *lab) two() (a, b *fakeLink) {
 	return l.plug("a", PortConfig{MAC: macA[:], Addresses: []netip.Addr{a4, a6}}), l.plug("b", PortConfig{MAC: macB[:], Addresses: []netip.Addr{b4, b6}})
 }
 
-// left returns the packets that left since the last time, once all is quiet.
+// left waits until the Router is idle, and returns the packets that Read returned since the last call.
 func (l *lab) left() [][]byte {
 	synctest.Wait()
 	l.mu.Lock()
@@ -215,7 +214,7 @@ func (l *lab) addresses(name string) string {
 	return "no port"
 }
 
-// changed says which counters of a port a step changes, and by how much, beside received.
+// changed runs step and describes how the port's counters changed, apart from Received.
 func (l *lab) changed(name string, step func()) string {
 	before := l.counters(name)
 	step()
@@ -253,7 +252,7 @@ func flat(c Counters) map[string]float64 {
 	return all
 }
 
-// unhex returns bytes of a frame that is written out with spaces.
+// unhex decodes hex digits and ignores white space.
 func unhex(s string) []byte {
 	b, err := hex.DecodeString(strings.Join(strings.Fields(s), ""))
 	if err != nil {
@@ -262,7 +261,7 @@ func unhex(s string) []byte {
 	return b
 }
 
-// only returns the one frame among frames, nil if there is none.
+// only returns the single element of frames, or nil if it is empty.
 func only(t *testing.T, frames [][]byte) []byte {
 	t.Helper()
 	if len(frames) > 1 {
@@ -274,7 +273,7 @@ func only(t *testing.T, frames [][]byte) []byte {
 	return frames[0]
 }
 
-// toRouterFrom returns a frame of a guest to the router.
+// toRouterFrom returns a frame from a guest to the router.
 func toRouterFrom(mac [6]byte, kind etherType, packet []byte) []byte {
 	return frameOf(mac, routerMAC, kind, packet)
 }
@@ -285,7 +284,7 @@ func frameOf(src, dst [6]byte, kind etherType, packet []byte) []byte {
 	return append(head[:], packet...)
 }
 
-// ipFrame returns a frame of a guest to the router with an IP packet.
+// ipFrame wraps an IP packet in a frame from a guest to the router.
 func ipFrame(mac [6]byte, packet []byte) []byte {
 	if packet[0]>>4 == 4 {
 		return toRouterFrom(mac, etherIPv4, packet)
@@ -293,7 +292,7 @@ func ipFrame(mac [6]byte, packet []byte) []byte {
 	return toRouterFrom(mac, etherIPv6, packet)
 }
 
-// udp returns a packet with a datagram from port 40000 to 1883.
+// udp returns a UDP packet from port 40000 to port 1883.
 func udp(src, dst netip.Addr, payload int) []byte {
 	return datagram(netip.AddrPortFrom(src, 40000), netip.AddrPortFrom(dst, 1883), make([]byte, payload))
 }

@@ -14,8 +14,7 @@ func discover(mac [6]byte, requested string) dhcpMessage {
 	return dhcpMessage{kind: dhcpv4.MessageTypeDiscover, mac: mac, requested: requested}
 }
 
-// A leased address is the guest's from the offer on: others may not have it, and it may send
-// from no other.
+// A guest owns a leased address from the offer onwards. No other guest can get it, and the guest can use no other.
 func TestLease(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, b := l.plug("a", PortConfig{MAC: macA[:]}), l.plug("b", PortConfig{MAC: macB[:]})
@@ -34,21 +33,21 @@ func TestLease(t *testing.T) {
 		if name, _ := l.Name(a4); name != "a" {
 			t.Errorf("it is %q's", name)
 		}
-		// It is released, and b gets it in its turn.
+		// After a releases the address, b can get it.
 		l.dhcp("a", dhcpMessage{kind: dhcpv4.MessageTypeRelease, mac: macA, client: "10.1.0.11", server: "10.1.0.1"})
 		l.dhcp("b", dhcpMessage{kind: dhcpv4.MessageTypeRelease, mac: macB, client: strings.Fields(l.addresses("b"))[0], server: "10.1.0.1"})
 		if got := l.dhcp("b", discover(macB, "10.1.0.11")); got != "OFFER 10.1.0.11 to 10.1.0.11" {
 			t.Errorf("after a released it: %s", got)
 		}
-		// a would go on with it, and is told that it may not.
+		// When a then asks for its old address, it gets a NAK.
 		if got := l.dhcp("a", dhcpMessage{kind: dhcpv4.MessageTypeRequest, mac: macA, requested: "10.1.0.11"}); got != "NAK 0.0.0.0 to 255.255.255.255 broadcast" {
 			t.Errorf("a, after a boot: %s", got)
 		}
 	})
 }
 
-// The same name gets the same address after a restart of the gateway, without anything kept,
-// and another one in the same place.
+// A lease is derived from the port's name, so the port gets the same address after a gateway restart without
+// stored state.
 func TestLeaseFollowsFromTheName(t *testing.T) {
 	var first string
 	for i := range 3 {
@@ -65,7 +64,7 @@ func TestLeaseFollowsFromTheName(t *testing.T) {
 	}
 }
 
-// What an unplugged port had is kept for its name while others do not need it.
+// An unplugged port's lease stays reserved for its name until other ports need it.
 func TestLeaseIsKeptByName(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		l.plug("a", PortConfig{MAC: macA[:]})
@@ -84,7 +83,7 @@ func TestLeaseIsKeptByName(t *testing.T) {
 	})
 }
 
-// A prefix with room for five guests beside the router: six of them, and one that goes.
+// Six guests compete for a subnet with room for five, and then one is unplugged.
 func TestLeasesFull(t *testing.T) {
 	inLab(t, Config{Addresses: []netip.Prefix{netip.MustParsePrefix("10.1.0.1/29")}}, func(l *lab) {
 		seen := make(map[string]bool)
@@ -113,7 +112,7 @@ func TestLeasesFull(t *testing.T) {
 		if err := l.Unplug("3"); err != nil {
 			t.Fatal(err)
 		}
-		had := l.dhcp("5", discover(mac(5), "")) // it is kept for 3, but there is no other
+		had := l.dhcp("5", discover(mac(5), "")) // The address is reserved for port 3, but no other is free.
 		if !seen[had] {
 			t.Errorf("when one has gone: %q", had)
 		}
@@ -125,8 +124,8 @@ func TestLeasesFull(t *testing.T) {
 	})
 }
 
-// A declined address is not offered to the same guest again, until it has declined so many;
-// others may have it.
+// A declined address is not offered to the same guest again until maxDeclined others displace it. Other guests may
+// get it.
 func TestDecline(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		l.plug("a", PortConfig{MAC: macA[:]})
@@ -155,8 +154,7 @@ func TestDecline(t *testing.T) {
 	})
 }
 
-// A guest that does not know of a restart of the gateway goes on with its address, one of
-// them, if it is nobody's and in the prefix.
+// After a gateway restart, a guest may keep using one address that is free and in the subnet.
 func TestAddressIsAdopted(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a := l.plug("a", PortConfig{MAC: macA[:]})
@@ -164,10 +162,10 @@ func TestAddressIsAdopted(t *testing.T) {
 		for _, tt := range []struct{ src, changed string }{
 			{"10.9.0.7", "spoofed.ipv4=1"},  // not in the prefix
 			{"10.1.0.1", "spoofed.ipv4=1"},  // the router's
-			{"10.1.0.12", "spoofed.ipv4=1"}, // c's by configuration
+			{"10.1.0.12", "spoofed.ipv4=1"}, // configured for guest c
 			{"10.1.0.255", "spoofed.ipv4=1"},
 			{"10.1.0.77", "passed=1"},
-			{"10.1.0.78", "spoofed.ipv4=1"}, // it has one
+			{"10.1.0.78", "spoofed.ipv4=1"}, // The guest already has a lease.
 			{"10.1.0.77", "passed=1"},
 		} {
 			if d := l.changed("a", func() { a.send(ipFrame(macA, udp(netip.MustParseAddr(tt.src), far4, 0))) }); d != tt.changed {
@@ -180,7 +178,7 @@ func TestAddressIsAdopted(t *testing.T) {
 	})
 }
 
-// An address that a configuration gives to another port is taken from who had it.
+// Configuring a port with an address takes that address from the guest that had leased it.
 func TestConfigurationTakesALease(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a := l.plug("a", PortConfig{MAC: macA[:]})

@@ -16,7 +16,7 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// Addresses as they are in packets.
+// These are addresses in hex, as they appear in packets.
 const (
 	hexA      = "fd010000000000000000000000000011"
 	hexB      = "fd010000000000000000000000000012"
@@ -30,7 +30,7 @@ const (
 	nodesMAC  = "333300000001 "
 )
 
-// icmp6 returns an IPv6 packet with a message, whose checksum is filled in.
+// icmp6 returns an IPv6 packet with an ICMPv6 message, and fills in the checksum.
 func icmp6(hop byte, src, dst, message string) []byte {
 	m := unhex(message)
 	p := unhex("60000000 0000 3a 00" + src + dst)
@@ -60,7 +60,7 @@ const (
 	ourTLLA = "0201" + sheaf
 )
 
-// solicitedNode returns the group in which an address is asked for, and its MAC address.
+// solicitedNode returns the solicited-node multicast group of target, and the group's MAC address.
 func solicitedNode(target string) (group, mac string) {
 	return "ff0200000000000000000001ff" + target[26:], "3333ff" + target[26:]
 }
@@ -137,8 +137,7 @@ func TestNDP(t *testing.T) {
 	}
 }
 
-// advertisement returns the frame in which the router tells of itself, whose checksum is
-// written out.
+// advertisement returns the expected router advertisement frame. sum is its checksum in hex.
 func advertisement(mac, dst, sum, flags string, options ...string) []byte {
 	tail := strings.Join(options, "")
 	length := fmt.Sprintf("%04x", 16+8+8+32+len(strings.Join(strings.Fields(tail), ""))/2)
@@ -179,7 +178,7 @@ func TestRouterAdvertisement(t *testing.T) {
 	}
 }
 
-// Hosts cannot make addresses in a prefix that is not of 64 bits.
+// SLAAC is not offered for a prefix that is not a /64.
 func TestRouterAdvertisementOfShortPrefix(t *testing.T) {
 	inLab(t, Config{Addresses: []netip.Prefix{netip.MustParsePrefix("fd01::1/80")}}, func(l *lab) {
 		a := l.plug("a", PortConfig{MAC: macA[:]})
@@ -195,11 +194,11 @@ func TestRouterAdvertisementOfShortPrefix(t *testing.T) {
 	})
 }
 
-// A port that is new is told, and all are told again before what they know runs out, whether
-// their MAC address is known or not.
+// A new port gets a router advertisement at once. All ports get further ones before the lifetime expires, even if
+// their MAC address is unknown.
 func TestRouterAdvertisesByItself(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
-		w := newWire()
+		w := newFakeLink()
 		if err := l.Plug("a", w, PortConfig{}); err != nil {
 			t.Fatal(err)
 		}
@@ -222,7 +221,7 @@ func TestRouterAdvertisesByItself(t *testing.T) {
 	}
 }
 
-// Without an IPv6 address there is no router for IPv6.
+// A router without an IPv6 address does not take part in neighbour discovery.
 func TestNoIPv6(t *testing.T) {
 	inLab(t, Config{Addresses: testPrefixes[:1]}, func(l *lab) {
 		a := l.plug("a", PortConfig{MAC: macA[:]})

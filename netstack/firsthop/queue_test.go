@@ -9,8 +9,7 @@ import (
 
 var testHead = etherHeader(macA, etherIPv4)
 
-// One source gets half of the queue, n sources one part in n+1 each of what there is, to the
-// frame.
+// One sender gets exactly half of the queue, and each of n senders gets 1/(n+1) of it.
 func TestQueueBounds(t *testing.T) {
 	q := newQueue()
 	fill := func(payload []byte, from *share) (n int) {
@@ -44,8 +43,8 @@ func TestQueueBounds(t *testing.T) {
 	}
 }
 
-// While nothing is taken, each new source finds half of what the last one left, so that
-// eleven find room after one another. No number of them goes past the memory.
+// While the guest receives nothing, each new sender gets half of the remaining space, so eleven senders in a row
+// find room. No number of senders exceeds queueMemory.
 func TestQueueRoomForEachSource(t *testing.T) {
 	q := newQueue()
 	for i := range maxPorts {
@@ -54,7 +53,7 @@ func TestQueueRoomForEachSource(t *testing.T) {
 		for q.put(&testHead, nil, from) {
 			n++
 		}
-		if i < 11 && n != queueFrames>>(i+1) { // 2^12 frames halve so often
+		if i < 11 && n != queueFrames>>(i+1) { // 2^12 frames can be halved that often.
 			t.Fatalf("source %d finds room for %d frames", i, n)
 		}
 	}
@@ -63,7 +62,7 @@ func TestQueueRoomForEachSource(t *testing.T) {
 	}
 }
 
-// A queue hands out what was put into it, in order, and all memory comes back.
+// A queue returns its frames in order, and recovers all of their memory.
 func TestQueueProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := newQueue()

@@ -2,5 +2,5 @@
 
 package firsthop
 
-// raceEnabled: under the detector a sync.Pool forgets by chance.
+// raceEnabled disables allocation tests, because sync.Pool drops items at random under the race detector.
 const raceEnabled = true

@@ -81,7 +81,7 @@ func TestPlug(t *testing.T) {
 			{"c", PortConfig{Addresses: []netip.Addr{{}}}, ErrAddress},
 			{"c", PortConfig{Addresses: append(addr("10.1.0.9"), addr("10.1.0.9")...)}, ErrAddress},
 		} {
-			w := newWire()
+			w := newFakeLink()
 			if err := l.Plug(tt.name, w, tt.cfg); !errors.Is(err, tt.want) {
 				t.Errorf("%q %+v: error %v, want %v", tt.name, tt.cfg, err, tt.want)
 			}
@@ -98,7 +98,7 @@ func TestPlug(t *testing.T) {
 	})
 }
 
-// A name's counters outlast its port, and so do they of a port that replaces it.
+// Counters survive Unplug, and continue on a new port of the same name.
 func TestCountersAreKeptByName(t *testing.T) {
 	inLab(t, Config{}, func(l *lab) {
 		a, _ := l.two()
@@ -145,31 +145,31 @@ func TestName(t *testing.T) {
 	})
 }
 
-// As many ports as there may be, and one more.
-func TestMostPorts(t *testing.T) {
+// Plug accepts maxPorts ports and rejects one more.
+func TestPortLimit(t *testing.T) {
 	inLab(t, Config{Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/16")}}, func(l *lab) {
 		for i := range maxPorts {
-			w := newWire()
-			w.batch = 1 // for the memory
+			w := newFakeLink()
+			w.batch = 1 // Keep the read buffers small.
 			if err := l.Plug(fmt.Sprint(i), w, PortConfig{}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := l.Plug("more", newWire(), PortConfig{}); !errors.Is(err, ErrFull) {
+		if err := l.Plug("more", newFakeLink(), PortConfig{}); !errors.Is(err, ErrFull) {
 			t.Errorf("one more: %v", err)
 		}
 		if err := l.Unplug("7"); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.Plug("more", newWire(), PortConfig{}); err != nil {
+		if err := l.Plug("more", newFakeLink(), PortConfig{}); err != nil {
 			t.Errorf("in the place of another: %v", err)
 		}
 	})
 }
 
-// Names that have been unplugged for the longest are forgotten for new ones, and those that
-// are plugged in are not.
-func TestMostNames(t *testing.T) {
+// When the name table is full, the names that were unplugged longest ago are evicted, and plugged-in ones never
+// are.
+func TestNameLimit(t *testing.T) {
 	inLab(t, Config{Addresses: []netip.Prefix{netip.MustParsePrefix("10.1.0.1/24")}}, func(l *lab) {
 		w := l.plug("stays", PortConfig{})
 		w.send([]byte("short"))
@@ -182,7 +182,7 @@ func TestMostNames(t *testing.T) {
 		next := 0
 		fill := func(until int) {
 			for ; next < until; next++ {
-				w := newWire()
+				w := newFakeLink()
 				w.batch = 1
 				name := fmt.Sprint(next)
 				if err := l.Plug(name, w, PortConfig{}); err != nil {
@@ -207,8 +207,8 @@ func TestMostNames(t *testing.T) {
 	})
 }
 
-// Ports come and go while guests send and are sent to, and somebody looks on.
-func TestAtTheSameTime(t *testing.T) {
+// Ports are plugged and unplugged concurrently with traffic in both directions and with status queries.
+func TestConcurrentUse(t *testing.T) {
 	inLab(t, Config{Between: true}, func(l *lab) {
 		const guests, rounds = 4, 50
 		addresses := make([]netip.Addr, guests)
@@ -220,7 +220,7 @@ func TestAtTheSameTime(t *testing.T) {
 			all.Go(func() {
 				mac := [6]byte{0x52, 0x54, 0, 0, 0, byte(i)}
 				for range rounds {
-					w := newWire()
+					w := newFakeLink()
 					if err := l.Plug(fmt.Sprint(i), w, PortConfig{MAC: mac[:], Addresses: addresses[i : i+1]}); err != nil {
 						t.Error(err)
 						return
@@ -245,7 +245,7 @@ func TestAtTheSameTime(t *testing.T) {
 		}
 		all.Wait()
 		far := 0
-		for _, p := range l.left() { // beside those to guests that were away, and errors
+		for _, p := range l.left() { // These may include packets to unplugged guests, and ICMP errors.
 			if netip.AddrFrom4([4]byte(p[12:])) != router4 && netip.AddrFrom4([4]byte(p[16:])) == far4 {
 				far++
 			}

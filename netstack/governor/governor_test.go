@@ -42,7 +42,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// A process is what a governor sees of one, and does to it.
+// A process is a fake of the CPU clock and thread setting that a governor uses.
 type process struct {
 	used, samples, changes atomic.Int64
 	one                    atomic.Bool
@@ -54,7 +54,7 @@ func (p *process) start() (stop func()) {
 		func(one bool) { p.changes.Add(1); p.one.Store(one) })
 }
 
-// carry makes a call each millisecond, with so much work.
+// carry makes a system call every millisecond for length, each after using work of CPU time.
 func (p *process) carry(length, work time.Duration) {
 	for range length / time.Millisecond {
 		time.Sleep(time.Millisecond)
@@ -94,7 +94,7 @@ func TestStates(t *testing.T) {
 	})
 }
 
-// Calls have the same results in both states.
+// Syscall returns the same results in both states.
 func TestSyscall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var pipe [2]int
@@ -133,7 +133,7 @@ func TestHost(t *testing.T) {
 func TestModerator(t *testing.T) {
 	for _, c := range []struct {
 		name           string
-		work           time.Duration // a millisecond
+		work           time.Duration // CPU time per millisecond
 		reads, packets int
 		apart          time.Duration
 		held           int
@@ -154,7 +154,7 @@ func TestModerator(t *testing.T) {
 			for range c.reads {
 				time.Sleep(c.apart)
 				m.Got(c.packets)
-				for range 2 { // the poller may wake a reader for nothing
+				for range 2 { // The poller may wake a reader spuriously.
 					if m.Gather() {
 						held++
 					}

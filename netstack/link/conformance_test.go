@@ -13,7 +13,7 @@ import (
 	"sheaf/netstack/link/linktest"
 )
 
-// A streamGuest is QEMU with -netdev stream.
+// A streamGuest emulates QEMU with -netdev stream.
 type streamGuest struct {
 	listener *net.UnixListener // server=on
 
@@ -25,7 +25,7 @@ type streamGuest struct {
 	in  *bufio.Reader
 }
 
-// dialStream starts QEMU with server=off.
+// dialStream starts an emulated QEMU with server=off.
 func dialStream(path string) (linktest.Guest, error) {
 	g := &streamGuest{in: bufio.NewReaderSize(nil, 1<<16)}
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path, Net: "unix"})
@@ -37,7 +37,7 @@ func dialStream(path string) (linktest.Guest, error) {
 	return g, nil
 }
 
-// serveStream starts QEMU with server=on. It unlinks what is at the path, as QEMU does.
+// serveStream starts an emulated QEMU with server=on. Like QEMU, it first unlinks the path.
 func serveStream(path string) (linktest.Guest, error) {
 	os.Remove(path)
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
@@ -47,7 +47,7 @@ func serveStream(path string) (linktest.Guest, error) {
 	return &streamGuest{listener: l, in: bufio.NewReaderSize(nil, 1<<16)}, nil
 }
 
-// link returns the connection, and waits for one where QEMU listens and has none.
+// link returns the current connection. With server=on, it accepts one if there is none.
 func (g *streamGuest) link() (*net.UnixConn, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -66,7 +66,7 @@ func (g *streamGuest) link() (*net.UnixConn, error) {
 	return c, nil
 }
 
-// lost drops a connection that has ended, so that QEMU with server=on has another.
+// lost discards a broken connection, so that a guest with server=on accepts a new one.
 func (g *streamGuest) lost(c *net.UnixConn, err error) error {
 	if g.listener == nil {
 		return err
@@ -117,7 +117,7 @@ func (g *streamGuest) Receive(buf []byte) (int, error) {
 
 func (g *streamGuest) Kill() {
 	if g.listener != nil {
-		g.listener.SetUnlinkOnClose(false) // a killed QEMU leaves its socket
+		g.listener.SetUnlinkOnClose(false) // A killed QEMU leaves its socket file behind.
 		g.listener.Close()
 	}
 	g.mu.Lock()
@@ -128,7 +128,7 @@ func (g *streamGuest) Kill() {
 	}
 }
 
-// raw sends bytes as they are.
+// raw returns a function that sends b without framing.
 func raw(b ...byte) func(linktest.Guest) error {
 	return func(g linktest.Guest) error {
 		c, err := g.(*streamGuest).link()

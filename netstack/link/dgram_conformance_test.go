@@ -12,7 +12,7 @@ import (
 	"sheaf/netstack/link/linktest"
 )
 
-// A dgramGuest is QEMU with -netdev dgram: its socket is connected to nobody.
+// A dgramGuest emulates QEMU with -netdev dgram, whose socket is not connected.
 type dgramGuest struct {
 	conn  *net.UnixConn
 	raw   syscall.RawConn
@@ -22,8 +22,8 @@ type dgramGuest struct {
 	try   func(fd uintptr) bool
 }
 
-// bindDgram starts QEMU. It unlinks what is at its own path, as QEMU does; a second one
-// has another path.
+// bindDgram starts an emulated QEMU. Like QEMU, it unlinks its own path first. A second concurrent guest uses
+// another path.
 func bindDgram(path string) (linktest.Guest, error) {
 	own := path + ".guest"
 	if c, err := net.Dial("unixgram", own); err == nil {
@@ -50,14 +50,14 @@ func (g *dgramGuest) Send(frame []byte) error {
 		return err
 	}
 	if g.err == unix.ECONNREFUSED || g.err == unix.ENOENT {
-		return nil // no gateway: QEMU drops the frame
+		return nil // Without a gateway, QEMU drops the frame.
 	}
 	return g.err
 }
 
 func (g *dgramGuest) Receive(buf []byte) (int, error) { return g.conn.Read(buf) }
 
-func (g *dgramGuest) Kill() { g.conn.Close() } // the file stays
+func (g *dgramGuest) Kill() { g.conn.Close() } // The socket file stays.
 
 func dgram() linktest.Kind {
 	return linktest.Kind{

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// openDgram returns a Dgram that is read, and the paths of its socket and of a guest's.
+// openDgram returns a Dgram, the paths of its socket and of a guest's, and the frames that a background reader
+// receives.
 func openDgram(t *testing.T, guest bool) (d *Dgram, path, own string, frames chan []byte) {
 	t.Helper()
 	path, own = filepath.Join(t.TempDir(), "gw"), filepath.Join(t.TempDir(), "vm")
@@ -78,14 +79,13 @@ func awaitStatus(t *testing.T, d *Dgram, what string, ok func(Status) bool) Stat
 	}
 }
 
-// The end of a guest to which nothing is sent, and one that started anew at its path, are
-// found all the same.
+// The link notices that a guest has gone or has restarted at the same path, even if nothing is sent to it.
 func TestDgramLooksForTheGuest(t *testing.T) {
 	d, path, own, _ := openDgram(t, false)
 	first := bound(t, own)
 	sendTo(t, first, path, make([]byte, 60))
 	awaitStatus(t, d, "up", func(s Status) bool { return s.Up })
-	second := bound(t, own) // the first one has its socket open, and no path
+	second := bound(t, own) // The first socket stays open but loses its path.
 	awaitStatus(t, d, "another", func(s Status) bool { return s.Up && s.Connects == 2 })
 	if err := d.Write([][]byte{make([]byte, 60)}); err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestDgramLooksForTheGuest(t *testing.T) {
 	}
 }
 
-// A guest that starts anew between two frames gets the second one, whoever looks when.
+// Write reaches a guest that has just restarted, without waiting for the next probe.
 func TestDgramAnotherGuestAtOnce(t *testing.T) {
 	path, own := filepath.Join(t.TempDir(), "gw"), filepath.Join(t.TempDir(), "vm")
 	d, err := OpenDgram(Config{Path: path})
@@ -128,7 +128,7 @@ func TestDgramAnotherGuestAtOnce(t *testing.T) {
 	}
 }
 
-// A guest whose socket is where it is looked for is there before it has sent.
+// The link comes up before the guest sends, if the guest's socket is at the expected path.
 func TestDgramKnownGuest(t *testing.T) {
 	d, _, own, _ := openDgram(t, true)
 	for i := range 2 {
@@ -144,14 +144,14 @@ func TestDgramKnownGuest(t *testing.T) {
 	}
 }
 
-// Who is not the guest is not heard, nor answered.
-func TestDgramStrangers(t *testing.T) {
+// Sockets other than the guest's can neither send nor receive frames.
+func TestDgramIgnoresOtherSockets(t *testing.T) {
 	d, path, own, frames := openDgram(t, false)
 	guest := bound(t, own)
 	sendTo(t, guest, path, make([]byte, 60))
 	<-frames
-	stranger := bound(t, own+"2")
-	sendTo(t, stranger, path, make([]byte, 61))
+	other := bound(t, own+"2")
+	sendTo(t, other, path, make([]byte, 61))
 	nameless, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
@@ -169,8 +169,7 @@ func TestDgramStrangers(t *testing.T) {
 	}
 }
 
-// With strangers and rubbish between a guest's frames in one system call, those keep their
-// order.
+// A guest's frames stay in order when one batch also holds invalid datagrams and those of other sockets.
 func TestDgramMixed(t *testing.T) {
 	path, own := filepath.Join(t.TempDir(), "gw"), filepath.Join(t.TempDir(), "vm")
 	d, err := OpenDgram(Config{Path: path})
@@ -178,9 +177,9 @@ func TestDgramMixed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	guest, stranger := bound(t, own), bound(t, own+"2")
+	guest, other := bound(t, own), bound(t, own+"2")
 	sendTo(t, guest, path, make([]byte, 60))
-	sendTo(t, stranger, path, make([]byte, 61))
+	sendTo(t, other, path, make([]byte, 61))
 	sendTo(t, guest, path, nil)
 	sendTo(t, guest, path, make([]byte, MaxFrame+1))
 	sendTo(t, guest, path, []byte("a frame of twenty-six bytes"))
@@ -197,7 +196,7 @@ func TestDgramMixed(t *testing.T) {
 	}
 }
 
-// A guest that can be heard and not answered is a fault that status tells.
+// The status reports a fault if the guest can send but its socket is unreachable.
 func TestDgramUnreachableGuest(t *testing.T) {
 	d, path, own, frames := openDgram(t, false)
 	guest := bound(t, own)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listeners are both ways to make a socket, by what they are called.
+// listeners maps each socket type to the function that creates it.
 var listeners = map[string]func(path string) (interface{ Close() error }, error){
 	"stream": func(path string) (interface{ Close() error }, error) { return Listen(path) },
 	"dgram":  func(path string) (interface{ Close() error }, error) { return listenPacket(path) },
@@ -68,8 +68,8 @@ func TestListenWhatIsThere(t *testing.T) {
 	}
 }
 
-// Whoever listens at a path sees nothing of another who tries to.
-func TestListenDoesNotCall(t *testing.T) {
+// The check for a live socket is invisible to the process that listens on it.
+func TestListenProbeIsInvisible(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := Listen(path)
 	if err != nil {
@@ -115,7 +115,7 @@ func TestListenPaths(t *testing.T) {
 	}
 }
 
-// Not even for a moment others may use the socket, whatever the umask.
+// The socket is never accessible to other users, even briefly, whatever the umask.
 func TestListenModeFromTheFirstMoment(t *testing.T) {
 	old := unix.Umask(0)
 	defer unix.Umask(old)
@@ -127,7 +127,7 @@ func TestListenModeFromTheFirstMoment(t *testing.T) {
 			for last := false; !last; {
 				select {
 				case <-stop:
-					last = true // The socket exists now, so at least one look finds it.
+					last = true // The socket exists now, so at least one check sees it.
 				default:
 				}
 				if info, err := os.Lstat(path); err == nil {
@@ -163,7 +163,7 @@ func stale(t *testing.T, path, network string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.Close() // leaves the file
+		c.Close() // This leaves the socket file behind.
 		return
 	}
 	l, err := net.ListenUnix(network, &net.UnixAddr{Name: path, Net: network})

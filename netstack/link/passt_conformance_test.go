@@ -12,7 +12,7 @@ import (
 	"sheaf/netstack/link/linktest"
 )
 
-// A handedGuest is QEMU with -netdev passt, and the program that it has started.
+// A handedGuest emulates QEMU with -netdev passt, and the helper process that it starts.
 type handedGuest struct {
 	*streamGuest
 	helper *net.UnixConn
@@ -23,7 +23,7 @@ func (g *handedGuest) Kill() {
 	g.helper.Close()
 }
 
-// handStream does what QEMU and tools/passt do.
+// handStream creates a socket pair and passes one end to the gateway, as QEMU and tools/passt do.
 func handStream(path string) (linktest.Guest, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -54,8 +54,8 @@ func TestPasst(t *testing.T) {
 	linktest.Run(t, k)
 }
 
-// Who hands over nothing, or something else than a guest's socket, is let go, and the
-// next one is served.
+// A helper that passes nothing, or anything but a connected stream socket, is disconnected. The next one is
+// served.
 func TestPasstHandsOver(t *testing.T) {
 	path := t.TempDir() + "/port"
 	l, err := link.OpenPasst(link.Config{Path: path})
@@ -115,8 +115,7 @@ func TestPasstHandsOver(t *testing.T) {
 			t.Errorf("who handed over nothing read %d, %v", n, err)
 		}
 	}
-	// New are the silent one's, and of the guest four: its own end and its program's, and
-	// the gateway's of both.
+	// Five descriptors are new: the silent helper's, and both ends of the guest's connection and of its helper's.
 	if now := descriptors(t); now != before+5 {
 		t.Errorf("%d descriptors before, %d now", before, now)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// wired returns frames as they stand in a stream.
+// wired encodes frames with their length prefixes.
 func wired(frames ...[]byte) (b []byte) {
 	for _, f := range frames {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(f)))
@@ -16,8 +16,7 @@ func wired(frames ...[]byte) (b []byte) {
 	return b
 }
 
-// split feeds a splitter what a socket gives, at most some bytes at a time as cuts has
-// them, over and over.
+// split feeds input to a splitter in pieces whose sizes cycle through cuts.
 func split(input []byte, cuts []byte) (frames [][]byte, invalid uint64, err error) {
 	s := newSplitter()
 	for i := 0; ; i++ {
@@ -47,7 +46,7 @@ func split(input []byte, cuts []byte) (frames [][]byte, invalid uint64, err erro
 	}
 }
 
-// reference finds the same in one piece, in plain words.
+// reference is a simple implementation of the splitter that sees the whole input at once.
 func reference(input []byte) (frames [][]byte, invalid uint64, fault bool) {
 	for len(input) >= 4 {
 		length := int64(binary.BigEndian.Uint32(input))
@@ -96,7 +95,7 @@ func FuzzSplitter(f *testing.F) {
 	})
 }
 
-// A length at each bound, and past it.
+// This tests frame lengths at and just past each limit.
 func TestSplitterBounds(t *testing.T) {
 	for _, c := range []struct {
 		length  int
@@ -120,7 +119,7 @@ func TestSplitterBounds(t *testing.T) {
 	}
 }
 
-// Write leaves out what is no frame, and stops where there is no room.
+// stage skips frames of invalid size, and stops when its buffer is full.
 func TestStage(t *testing.T) {
 	sized := func(sizes ...int) (frames [][]byte) {
 		for _, n := range sizes {

@@ -23,7 +23,7 @@ func openStream(t *testing.T, dial bool) (*Stream, string) {
 	return s, path
 }
 
-func call(t *testing.T, path string) *net.UnixConn {
+func dialStreamSocket(t *testing.T, path string) *net.UnixConn {
 	t.Helper()
 	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
@@ -33,7 +33,7 @@ func call(t *testing.T, path string) *net.UnixConn {
 	return c
 }
 
-// read returns the length of the one frame that a Read gives.
+// read calls Read for one frame and returns its length.
 func read(t *testing.T, s *Stream) int {
 	t.Helper()
 	sizes := []int{0}
@@ -43,11 +43,11 @@ func read(t *testing.T, s *Stream) int {
 	return sizes[0]
 }
 
-// A guest that takes no frames has gone: what it had sent is read, and its connection is
-// ended, so that the next one is served.
+// If writing to a guest fails, the frames that it already sent are still read. Its connection is then closed, and
+// the next guest is served.
 func TestStreamGuestThatTakesNothing(t *testing.T) {
 	s, path := openStream(t, false)
-	guest := call(t, path)
+	guest := dialStreamSocket(t, path)
 	guest.Write(wired(make([]byte, 60), make([]byte, 61)))
 	if n := read(t, s); n != 60 {
 		t.Fatalf("read %d bytes", n)
@@ -62,7 +62,7 @@ func TestStreamGuestThatTakesNothing(t *testing.T) {
 	if _, err := guest.Write(wired(make([]byte, 62))); !errors.Is(err, syscall.EPIPE) {
 		t.Errorf("the guest's frame afterwards: %v", err)
 	}
-	next := call(t, path)
+	next := dialStreamSocket(t, path)
 	next.Write(wired(make([]byte, 63)))
 	if n := read(t, s); n != 61 {
 		t.Errorf("read %d bytes", n)
@@ -75,10 +75,10 @@ func TestStreamGuestThatTakesNothing(t *testing.T) {
 	}
 }
 
-// The connection of a guest at fault is ended.
+// A guest that sends an invalid length is disconnected.
 func TestStreamFaultEndsConnection(t *testing.T) {
 	s, path := openStream(t, false)
-	guest := call(t, path)
+	guest := dialStreamSocket(t, path)
 	guest.Write(binary.BigEndian.AppendUint32(nil, maxLength+1))
 	done := make(chan struct{})
 	go func() {
@@ -96,7 +96,7 @@ func TestStreamFaultEndsConnection(t *testing.T) {
 	}
 }
 
-// Why a hypervisor cannot be reached is in the status, but that it is not there.
+// The status reports why dialling failed, unless the hypervisor is simply not running.
 func TestStreamDialFault(t *testing.T) {
 	s, path := openStream(t, true)
 	done := make(chan struct{})
@@ -104,7 +104,7 @@ func TestStreamDialFault(t *testing.T) {
 		defer close(done)
 		s.Read([][]byte{make([]byte, MaxFrame)}, []int{0})
 	}()
-	time.Sleep(redial + redial/2) // dialed twice
+	time.Sleep(redial + redial/2) // Wait for two attempts.
 	if st := s.Status(); st.Up || st.Fault != "" {
 		t.Errorf("nobody there: %+v", st)
 	}
@@ -125,7 +125,7 @@ func TestStreamDialFault(t *testing.T) {
 	<-done
 }
 
-// A hypervisor that lets go at once is not called more often than one that is not there.
+// A hypervisor that disconnects immediately is not dialled more often than one that is absent.
 func TestStreamDialPauses(t *testing.T) {
 	s, path := openStream(t, true)
 	l, err := net.Listen("unix", path)

@@ -10,28 +10,28 @@ import (
 	"sheaf/netstack/vhostuser/vhosttest"
 )
 
-// A text is what was logged.
-type text struct {
+// A logBuffer collects log output. It is safe for concurrent use.
+type logBuffer struct {
 	mu sync.Mutex
 	b  strings.Builder
 }
 
-func (l *text) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-func (l *text) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
-// The log has the cause of what happened, and not as often as a guest can bring it about.
+// The log names the cause of each event, and is rate-limited.
 func TestLog(t *testing.T) {
 	noLeaks(t)
-	log := &text{}
+	log := &logBuffer{}
 	path := filepath.Join(t.TempDir(), "s")
 	n, err := OpenNIC(NICConfig{Path: path, MTU: testMTU, Log: slog.New(slog.NewTextHandler(log, nil))})
 	must(t, err)

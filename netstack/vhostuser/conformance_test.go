@@ -12,7 +12,7 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// kind is vhost-user with a driver that does not take these features.
+// kind describes a vhost-user link whose driver does not accept the features in without.
 func kind(dial bool, without uint64) linktest.Kind {
 	return linktest.Kind{
 		Open: func(path string) (link.Link, error) {
@@ -59,8 +59,8 @@ func kind(dial bool, without uint64) linktest.Kind {
 	}
 }
 
-// settled does something when the gateway has taken what was sent: what is in the ring of
-// a guest that dies, or that breaks it, is lost.
+// settled delays an action until the gateway has read all sent frames. Frames still in the ring would be lost when
+// the guest dies or corrupts it.
 func settled(do func(*vhosttest.Guest) error) func(linktest.Guest) error {
 	return func(g linktest.Guest) error {
 		guest := g.(*vhosttest.Guest)
@@ -72,7 +72,7 @@ func settled(do func(*vhosttest.Guest) error) func(linktest.Guest) error {
 	}
 }
 
-// broken writes something into the transmit ring, and kicks.
+// broken returns an action that corrupts the transmit ring with write, and then kicks.
 func broken(write func(*virtiotest.Driver)) func(linktest.Guest) error {
 	return settled(func(g *vhosttest.Guest) error {
 		write(g.Driver(vhosttest.Transmit))

@@ -13,22 +13,22 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// quiet is a front's events that nobody looks at.
-type quiet struct{}
+// noEvents is a sessionEvents that ignores all events.
+type noEvents struct{}
 
-func (quiet) up(bool)     {}
-func (quiet) fault(error) {}
+func (noEvents) up(bool)     {}
+func (noEvents) fault(error) {}
 
-// bareNIC returns a NIC without a socket, and a front that serves it.
+// bareNIC returns a NIC without a socket, and a session that serves it.
 func bareNIC() (*NIC, *session) {
 	n := newNIC()
 	n.offer.Features |= featureMTU
 	n.offer.Config, n.offer.MTU = make([]byte, configLen), testMTU
-	return n, newSession((*nicDevice)(n), quiet{})
+	return n, newSession((*nicDevice)(n), noEvents{})
 }
 
-// conversation is what QEMU says until a NIC's rings run, as messages.
-func conversation(m *virtiotest.Memory, rings [2]virtiotest.Ring) (all [][]byte) {
+// setupMessages returns the messages that QEMU sends to start a NIC's rings.
+func setupMessages(m *virtiotest.Memory, rings [2]virtiotest.Ring) (all [][]byte) {
 	say := func(request uint32, payload []byte) {
 		all = append(all, vhosttest.Message(request, vhosttest.FlagNeedReply, payload))
 	}
@@ -48,7 +48,7 @@ func conversation(m *virtiotest.Memory, rings [2]virtiotest.Ring) (all [][]byte)
 	return all
 }
 
-// machine makes a guest's memory with two small rings in it.
+// machine creates guest memory with two small rings.
 func machine(t testing.TB) (m *virtiotest.Memory, rings [2]virtiotest.Ring) {
 	t.Helper()
 	m, err := virtiotest.NewMemory(1<<13, 1<<13)
@@ -61,7 +61,7 @@ func machine(t testing.TB) (m *virtiotest.Memory, rings [2]virtiotest.Ring) {
 	return m, rings
 }
 
-// files returns copies of as many descriptors as a message is to have, of the kinds that fit.
+// files returns n duplicated descriptors of the kind that the message expects.
 func files(t testing.TB, m *virtiotest.Memory, event *vhosttest.Eventfd, message []byte, n int) (fds []int) {
 	for i := range n {
 		from := event.FD()
@@ -75,12 +75,12 @@ func files(t testing.TB, m *virtiotest.Memory, event *vhosttest.Eventfd, message
 	return fds
 }
 
-// FuzzFrontEnd is a connection with whatever is sent into it: pieces of a byte for the number
-// of descriptors, two for a length, and so many bytes. It ends, and leaves nothing behind.
+// FuzzFrontEnd sends arbitrary data over a connection, and checks that the session ends without leaks. Each piece
+// of input has one byte for the number of descriptors, two for a length, and that many bytes of data.
 func FuzzFrontEnd(f *testing.F) {
 	m, rings := machine(f)
 	var whole []byte
-	for _, message := range conversation(m, rings) {
+	for _, message := range setupMessages(m, rings) {
 		fds := map[byte]byte{vhosttest.SetMemTable: 2, vhosttest.SetVringKick: 1, vhosttest.SetVringCall: 1}[message[0]]
 		piece := binary.LittleEndian.AppendUint16([]byte{fds}, uint16(len(message)))
 		piece = append(piece, message...)
@@ -102,7 +102,7 @@ func FuzzFrontEnd(f *testing.F) {
 			there.Close()
 		}()
 		drained := make(chan struct{})
-		go func() { // its replies
+		go func() { // Discard the replies.
 			defer close(drained)
 			buf := make([]byte, 4096)
 			for {
@@ -122,7 +122,7 @@ func FuzzFrontEnd(f *testing.F) {
 				unix.Close(fd)
 			}
 			if err != nil {
-				break // it was given up
+				break // The back end has disconnected.
 			}
 		}
 		here.CloseWrite()
@@ -156,9 +156,8 @@ func descriptors(t testing.TB) int {
 	return len(names)
 }
 
-// FuzzDevice is a NIC whose rings run, under a guest that writes into its memory what it
-// likes and a front end that says what it likes. Each step is a byte that says which, and
-// what it takes of the rest.
+// FuzzDevice runs a NIC whose guest writes arbitrary bytes to its memory, and whose front end sends arbitrary
+// messages. Each step of the input is an opcode byte followed by its operands.
 func FuzzDevice(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 1, 2, 3})
 	f.Add([]byte{4, 4, 4, 1, 5, 5, 2, 1, 3, 2})
@@ -170,7 +169,7 @@ func FuzzDevice(f *testing.F) {
 		before := descriptors(t)
 		m, rings := machine(t)
 		n, device := bareNIC()
-		for _, message := range conversation(m, rings) {
+		for _, message := range setupMessages(m, rings) {
 			fds := map[byte]int{vhosttest.SetMemTable: 2, vhosttest.SetVringKick: 1, vhosttest.SetVringCall: 1}[message[0]]
 			deliver(t, device, message, files(t, m, event, message, fds))
 		}
@@ -189,7 +188,7 @@ func FuzzDevice(f *testing.F) {
 	})
 }
 
-// steps are bytes that are taken, and zeros behind them.
+// steps is the remaining fuzz input. Reading past its end yields zeros.
 type steps struct{ b []byte }
 
 func (s *steps) take(n int) []byte {
@@ -198,16 +197,16 @@ func (s *steps) take(n int) []byte {
 	return out
 }
 
-// step does what the next bytes say.
+// step executes the next step of the input.
 func step(t *testing.T, s *steps, m *virtiotest.Memory, event *vhosttest.Eventfd, n *NIC, device *session) {
 	bufs, sizes := fuzzBufs, fuzzSizes
 	n.reader.bufs, n.reader.sizes, n.reader.n, n.reader.invalid = bufs, sizes, 0, 0
 	n.writer.frames, n.writer.n, n.writer.unfit = fuzzFrames, 0, 0
 	switch op := s.take(1)[0] % 7; op {
-	case 0, 4, 5: // the guest writes: a few bytes anywhere, or into a ring's indexes
+	case 0, 4, 5: // The guest writes a few bytes anywhere, or to a ring's indexes.
 		at := uint64(binary.LittleEndian.Uint16(s.take(2))) % (1 << 14)
 		if op != 0 {
-			at %= 512 // where the rings are
+			at %= 512 // The rings lie in this range.
 		}
 		m.Write(virtiotest.Origin+at, s.take(1+int(s.take(1)[0])%24))
 	case 1:
@@ -244,7 +243,7 @@ var (
 	fuzzFrames          = [][]byte{frame(60, 1), frame(1514, 2), frame(4000, 3)}
 )
 
-// deliver hands a message to a front as if it had come by its socket.
+// deliver passes a message to a session, bypassing the socket.
 func deliver(t *testing.T, device *session, b []byte, fds []int) {
 	h, err := parseHeader(b[:headerLen])
 	must(t, err)

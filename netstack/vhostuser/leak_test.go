@@ -9,20 +9,19 @@ import (
 	"time"
 )
 
-// patience is how long anything may take that is a matter of milliseconds, on a machine
-// with other things to do.
-const patience = 20 * time.Second
+// testTimeout limits operations that normally take milliseconds. It is generous, to allow for a busy machine.
+const testTimeout = 20 * time.Second
 
 // noLeaks fails the test if it leaves goroutines, descriptors or mappings behind. Call it first.
 func noLeaks(t testing.TB) {
 	t.Helper()
 	warm(t)
 	runtime.GC()
-	percent := debug.SetGCPercent(-1) // which would close files that nobody closes
+	percent := debug.SetGCPercent(-1) // Finalizers would close leaked files and hide the leak.
 	before := count(t)
 	t.Cleanup(func() {
 		defer debug.SetGCPercent(percent)
-		for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
 			now := count(t)
 			if now.goroutines <= before.goroutines && now.files <= before.files && now.mappings <= before.mappings {
 				return
@@ -36,7 +35,7 @@ func noLeaks(t testing.TB) {
 	})
 }
 
-// held is what a process has.
+// held counts the resources of the process.
 type held struct{ goroutines, files, mappings int }
 
 func count(t testing.TB) (h held) {
@@ -58,7 +57,7 @@ func count(t testing.TB) (h held) {
 	return h
 }
 
-// warm lets the runtime open what it keeps, its poller.
+// warm makes the runtime open its poller, whose descriptors it never closes.
 func warm(t testing.TB) {
 	r, w, err := os.Pipe()
 	if err != nil {

@@ -47,7 +47,7 @@ func TestNICConfig(t *testing.T) {
 	}
 }
 
-// Packets that the guest leaves unfinished were not offered to be finished, and go no further.
+// Packets that request an offload are dropped as invalid, because no offload was offered.
 func TestOffloadsAreInvalid(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -59,7 +59,7 @@ func TestOffloadsAreInvalid(t *testing.T) {
 	}
 	send(headerFlags, flagNeedsPartial)
 	send(headerGSO, 1)   // VIRTIO_NET_HDR_GSO_TCPV4
-	send(headerFlags, 2) // VIRTIO_NET_HDR_F_DATA_VALID, which asks for nothing
+	send(headerFlags, 2) // VIRTIO_NET_HDR_F_DATA_VALID, which requests no offload
 	d.Kick()
 	g.Kick(vhosttest.Transmit).Signal()
 	r.expect(frame(60, 2))
@@ -68,7 +68,7 @@ func TestOffloadsAreInvalid(t *testing.T) {
 	}
 }
 
-// More invalid frames than a Read takes are no reason to wait for one more kick.
+// After a full batch of invalid frames, Read continues without waiting for another kick.
 func TestManyInvalid(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -85,8 +85,8 @@ func TestManyInvalid(t *testing.T) {
 	}
 }
 
-// A driver that does not merge buffers gets frames that fit into one, with the number of
-// buffers set, and the others are dropped.
+// Without mergeable buffers, frames that fit one buffer are delivered with num_buffers set, and larger ones are
+// dropped.
 func TestWithoutMerging(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{Without: virtio.FeatureMergeable})
@@ -107,14 +107,14 @@ func TestWithoutMerging(t *testing.T) {
 	}
 }
 
-// While the hypervisor that is to be called is not there, the NIC waits, and finds it later.
+// A NIC that dials keeps trying until the hypervisor appears.
 func TestDialLater(t *testing.T) {
 	noLeaks(t)
 	path := filepath.Join(t.TempDir(), "s")
 	n, err := OpenNIC(NICConfig{Path: path, Dial: true})
 	must(t, err)
 	defer n.Close()
-	time.Sleep(300 * time.Millisecond) // some pauses
+	time.Sleep(300 * time.Millisecond) // Let several attempts fail.
 	g, err := vhosttest.Start(path, vhosttest.Options{Listen: true})
 	must(t, err)
 	defer g.Kill()
@@ -125,7 +125,7 @@ func TestDialLater(t *testing.T) {
 	}
 }
 
-// A path that cannot be a socket's is an error also where the hypervisor makes it.
+// An invalid socket path is rejected even if the hypervisor is to create the socket.
 func TestDialPath(t *testing.T) {
 	if n, err := OpenNIC(NICConfig{Path: strings.Repeat("x", 200), Dial: true}); err == nil {
 		n.Close()

@@ -19,12 +19,12 @@ var testMAC = net.HardwareAddr{0x52, 0x54, 0, 0x12, 0x34, 1}
 
 const testMTU = 1400
 
-// A rig is a NIC that is read as a gateway reads it.
+// A rig is the test fixture: a NIC with a goroutine that reads it continuously, as the gateway does.
 type rig struct {
 	t      testing.TB
 	path   string
 	nic    *NIC
-	frames chan []byte // as Read gave them
+	frames chan []byte // the frames that Read returned
 }
 
 func newRig(t testing.TB) *rig {
@@ -56,7 +56,7 @@ func newRig(t testing.TB) *rig {
 	return r
 }
 
-// buffers are what a Read borrows.
+// buffers allocates the arguments for a Read.
 func buffers() (bufs [][]byte, sizes []int) {
 	for range batchSize {
 		bufs = append(bufs, make([]byte, link.MaxFrame))
@@ -64,7 +64,7 @@ func buffers() (bufs [][]byte, sizes []int) {
 	return bufs, make([]int, batchSize)
 }
 
-// dial connects a front end that says nothing yet.
+// dial connects a front end without sending any message.
 func (r *rig) dial() *vhosttest.FrontEnd {
 	r.t.Helper()
 	f, err := vhosttest.Dial(r.path)
@@ -87,10 +87,10 @@ func (r *rig) guest(o vhosttest.Options) *vhosttest.Guest {
 	return g
 }
 
-// until waits until the NIC's status is as ok wants it.
+// until waits until the NIC's status satisfies ok.
 func (r *rig) until(what string, ok func(link.Status) bool) link.Status {
 	r.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(time.Millisecond) {
 		s := r.nic.Status()
 		if ok(s) {
 			return s
@@ -101,7 +101,7 @@ func (r *rig) until(what string, ok func(link.Status) bool) link.Status {
 	}
 }
 
-// fault waits until a fault is in the status, with these words in it.
+// fault waits until the status reports a fault, and checks that it contains words.
 func (r *rig) fault(words ...string) {
 	r.t.Helper()
 	s := r.until("fault", func(s link.Status) bool { return s.Fault != "" && !s.Up })
@@ -134,12 +134,12 @@ func (r *rig) expect(want []byte) {
 		if !bytes.Equal(f, want) {
 			r.t.Fatalf("a frame of %d bytes %.20x, want %d bytes %.20x", len(f), f, len(want), want)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		r.t.Fatalf("no frame: %+v", r.nic.Status())
 	}
 }
 
-// nothing fails the test if a frame comes from the guest.
+// nothing fails the test if a frame arrives from the guest.
 func (r *rig) nothing() {
 	r.t.Helper()
 	select {
@@ -149,7 +149,7 @@ func (r *rig) nothing() {
 	}
 }
 
-// receive waits for the guest's next frame.
+// receive checks that the next frame delivered to the guest is want.
 func receive(t testing.TB, g *vhosttest.Guest, want []byte) {
 	t.Helper()
 	buf := make([]byte, link.MaxFrame)
@@ -161,19 +161,19 @@ func receive(t testing.TB, g *vhosttest.Guest, want []byte) {
 	}
 }
 
-// within fails the test if f does not return in patience.
+// within fails the test if f does not return within testTimeout.
 func within(t testing.TB, what string, f func()) {
 	t.Helper()
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatalf("%s does not return", what)
 	}
 }
 
-// frame returns one of n bytes that depend on i.
+// frame returns a frame of n bytes whose contents depend on i.
 func frame(n, i int) []byte {
 	f := make([]byte, n)
 	for j := range f {
@@ -182,7 +182,7 @@ func frame(n, i int) []byte {
 	return f
 }
 
-// memfd returns the descriptor of a file in memory of so many bytes, which the test closes.
+// memfd returns a memory file of the given size, which is closed when the test ends.
 func memfd(t testing.TB, size int) int {
 	t.Helper()
 	fd, err := unix.MemfdCreate("test", unix.MFD_CLOEXEC)
@@ -196,7 +196,7 @@ func memfd(t testing.TB, size int) int {
 	return fd
 }
 
-// eventfd is memfd of an eventfd.
+// eventfd returns an eventfd that is closed when the test ends.
 func eventfd(t testing.TB) int {
 	t.Helper()
 	e, err := vhosttest.NewEventfd()
@@ -207,7 +207,7 @@ func eventfd(t testing.TB) int {
 	return e.FD()
 }
 
-// open is memfd of any file.
+// open returns a descriptor for path that is closed when the test ends.
 func open(t testing.TB, path string) int {
 	t.Helper()
 	f, err := os.Open(path)

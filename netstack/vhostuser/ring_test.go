@@ -22,7 +22,7 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// base stops a ring and returns where.
+// base stops a ring with GET_VRING_BASE and returns its index.
 func base(t *testing.T, f *vhosttest.FrontEnd, ring uint32) uint32 {
 	t.Helper()
 	reply, err := f.Call(vhosttest.GetVringBase, 0, vhosttest.State(ring, 0))
@@ -32,8 +32,8 @@ func base(t *testing.T, f *vhosttest.FrontEnd, ring uint32) uint32 {
 	return binary.LittleEndian.Uint32(reply[4:])
 }
 
-// GET_VRING_BASE stops the device, and says where; the rings go on there.
-func TestStopAndGoOn(t *testing.T) {
+// GET_VRING_BASE stops the device and returns the index at which the rings later resume.
+func TestStopAndResume(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
 	for range 3 {
@@ -55,14 +55,14 @@ func TestStopAndGoOn(t *testing.T) {
 		t.Errorf("ring 1 stopped at %d, want 3", b)
 	}
 	must(t, g.Plug())
-	r.expect(frame(60, 9)) // which nobody kicked for since
+	r.expect(frame(60, 9)) // This frame arrives without a new kick.
 	r.exchange(g)
 	if s := r.nic.Status(); s.Connects != 2 {
 		t.Errorf("status %+v", s)
 	}
 }
 
-// A guest reboots: its rings begin anew, on the same connection.
+// After a guest reboot, the rings restart on the same connection.
 func TestReboot(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -89,7 +89,7 @@ func TestResetOwner(t *testing.T) {
 	r.expect(frame(60, 9))
 }
 
-// What is sent into a disabled ring is discarded, and nothing is received by one.
+// A disabled ring discards what the guest sends, and delivers nothing to the guest.
 func TestDisabled(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -101,7 +101,7 @@ func TestDisabled(t *testing.T) {
 	}
 	enable(vhosttest.Transmit, 0)
 	r.until("down", func(s link.Status) bool { return !s.Up })
-	for i := range 3 * ringSizeOf(g) { // which needs the ring to be drained
+	for i := range 3 * ringSizeOf(g) { // This completes only if the ring is being drained.
 		within(t, "Send", func() { must(t, g.Send(frame(60, i))) })
 	}
 	r.nothing()
@@ -139,7 +139,7 @@ func TestDisabledWakes(t *testing.T) {
 	}
 }
 
-// A memory table that comes while rings run moves them.
+// Running rings switch to a new memory table.
 func TestMemoryMoves(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -157,7 +157,7 @@ func TestMemoryMoves(t *testing.T) {
 	}
 }
 
-// While rings run only a table that has them will do.
+// A new memory table is rejected if it does not contain the running rings.
 func TestMemoryWithoutRings(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{Once: true})
@@ -168,7 +168,7 @@ func TestMemoryWithoutRings(t *testing.T) {
 	r.exchange(r.guest(vhosttest.Options{}))
 }
 
-// While a ring runs neither size nor base nor address may change, and the same address is no change.
+// The size, base and address of a running ring cannot change. Setting the same address again is allowed.
 func TestRunningIsFixed(t *testing.T) {
 	for name, m := range map[string]struct {
 		request uint32
@@ -193,7 +193,7 @@ func TestRunningIsFixed(t *testing.T) {
 	}
 }
 
-// Each SET_VRING_CALL is answered by a signal, and a new eventfd takes the old one's place.
+// Each SET_VRING_CALL signals its eventfd once, and a new eventfd replaces the old one.
 func TestEventfdsAreReplaced(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -213,13 +213,13 @@ func TestEventfdsAreReplaced(t *testing.T) {
 	must(t, err)
 	defer kick.Close()
 	must(t, f.Acknowledged(vhosttest.SetVringKick, vhosttest.U64(vhosttest.Transmit), kick.FD()))
-	must(t, g.Send(frame(60, 2))) // kicks the old one
+	must(t, g.Send(frame(60, 2))) // This kicks the old eventfd.
 	kick.Signal()
 	r.expect(frame(60, 2))
 }
 
-// A guest that breaks a ring has its rings stopped, and an error signalled; the connection
-// stays, and a reboot mends it.
+// If a guest corrupts a ring, its rings stop and the error eventfd is signalled. The connection stays open, and a
+// reboot recovers.
 func TestGuestsFault(t *testing.T) {
 	for number, name := range []string{vhosttest.Receive: "receive", vhosttest.Transmit: "transmit"} {
 		t.Run(name, func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestGuestsFault(t *testing.T) {
 			d.SetAvailIndex(d.AvailIndex() + uint16(ringSizeOf(g)) + 1)
 			g.Kick(number).Signal()
 			within(t, "Write", func() {
-				for r.nic.Status().Up { // which looks at its ring when it has frames
+				for r.nic.Status().Up { // The NIC reads the receive ring only when it has frames to deliver.
 					must(t, r.nic.Write([][]byte{frame(60, 1)}))
 				}
 			})
@@ -250,7 +250,7 @@ func TestGuestsFault(t *testing.T) {
 	}
 }
 
-// A driver from before virtio 1.0 is not served, which the status says.
+// A driver that predates virtio 1.0 is rejected, and the status says why.
 func TestLegacyDriver(t *testing.T) {
 	r := newRig(t)
 	g, err := vhosttest.Start(r.path, vhosttest.Options{Without: virtio.FeatureVersion1})
@@ -259,14 +259,14 @@ func TestLegacyDriver(t *testing.T) {
 	r.fault("the guest: its driver predates virtio 1.0")
 }
 
-// Rings that are not where rings may be are the guest's fault.
+// An invalid ring address is reported as the guest's error.
 func TestRingAddress(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
 	f := g.FrontEnd()
 	base(t, f, 0)
 	address := vhosttest.Address(0, g.Memory, g.Driver(0).Ring)
-	binary.LittleEndian.PutUint64(address[8:], 8) // of the descriptors
+	binary.LittleEndian.PutUint64(address[8:], 8) // the address of the descriptor table
 	must(t, f.Send(vhosttest.SetVringAddr, address), f.Send(vhosttest.SetVringKick, vhosttest.U64(0), g.Kick(0).FD()))
 	r.fault("the guest: ring 0: ", virtio.ErrAddress.Error())
 	base(t, f, 0)
@@ -275,8 +275,8 @@ func TestRingAddress(t *testing.T) {
 	r.exchange(g)
 }
 
-// Memory that the front end truncates under running rings is a fault and no signal that
-// ends the process.
+// If the front end truncates the memory of running rings, the port reports a fault and the process survives the
+// SIGBUS.
 func TestTruncatedMemory(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{Once: true})
@@ -284,7 +284,7 @@ func TestTruncatedMemory(t *testing.T) {
 	f := g.FrontEnd()
 	base(t, f, 0)
 	base(t, f, 1)
-	// The guest's memory once more, in files that may shrink.
+	// Copy the guest's memory into files that are not sealed against shrinking.
 	table, fds := vhosttest.TableOf(g.Memory)
 	for i, region := range g.Memory.Regions() {
 		fds[i] = memfd(t, len(region.Data))
@@ -302,7 +302,7 @@ func TestTruncatedMemory(t *testing.T) {
 	}
 	g.Kick(vhosttest.Transmit).Signal()
 	r.fault("the guest: ring ", "its file was truncated")
-	// A ring that is started in such memory is one, too.
+	// Starting a ring in truncated memory is also a fault.
 	base(t, f, 0)
 	base(t, f, 1)
 	for i := range fds {
@@ -315,7 +315,7 @@ func TestTruncatedMemory(t *testing.T) {
 	r.exchange(r.guest(vhosttest.Options{}))
 }
 
-// Panics that are not of the guest's memory are nobody's fault but ours.
+// Panics other than faults in guest memory are not recovered.
 func TestOtherPanics(t *testing.T) {
 	m, err := virtiotest.NewMemory(4096)
 	must(t, err)
@@ -334,7 +334,7 @@ func TestOtherPanics(t *testing.T) {
 	ring.Do(func(*virtio.Queue) error { panic("ours") })
 }
 
-// A front end that has its eventfd block, and fills it, cannot hold the gateway.
+// A front end cannot hang the gateway by making its call eventfd blocking and filling it.
 func TestBlockingCall(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})
@@ -360,8 +360,8 @@ func TestBlockingCall(t *testing.T) {
 	must(t, unix.SetNonblock(fd, true))
 }
 
-// Where the call comes before the kick, as from Cloud Hypervisor, the start signals it:
-// what a back end before this one finished may not have been told.
+// Cloud Hypervisor sets the call eventfd before the kick. Starting the device must still signal it, in case a
+// previous back end completed buffers without an interrupt.
 func TestCallBeforeKick(t *testing.T) {
 	r := newRig(t)
 	g := r.guest(vhosttest.Options{})

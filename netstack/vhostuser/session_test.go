@@ -12,7 +12,7 @@ import (
 	"sheaf/netstack/vhostuser/vhosttest"
 )
 
-// What is offered: rings of virtio 1, and nothing by which packets would not be whole.
+// The NIC offers the virtio 1 ring features and no offloads.
 func TestOffer(t *testing.T) {
 	f := newRig(t).dial()
 	features, err := f.Get(vhosttest.GetFeatures)
@@ -26,7 +26,7 @@ func TestOffer(t *testing.T) {
 	}
 }
 
-// negotiated returns a front end that took all protocol features.
+// negotiated returns a front end that has accepted all protocol features.
 func (r *rig) negotiated() *vhosttest.FrontEnd {
 	r.t.Helper()
 	f := r.dial()
@@ -36,7 +36,7 @@ func (r *rig) negotiated() *vhosttest.FrontEnd {
 	return f
 }
 
-// A part of the configuration space, behind a copy of what was asked for.
+// GET_CONFIG returns the request's header followed by the requested part of the configuration space.
 func TestConfigSpace(t *testing.T) {
 	f := newRig(t).negotiated()
 	space := make([]byte, maxConfig)
@@ -52,14 +52,14 @@ func TestConfigSpace(t *testing.T) {
 	}
 }
 
-// configOf is the payload of GET_CONFIG and SET_CONFIG.
+// configOf encodes the payload of GET_CONFIG and SET_CONFIG.
 func configOf(offset, size uint32) []byte {
 	b := vhosttest.State(offset, size)
 	b = binary.LittleEndian.AppendUint32(b, 0)
 	return append(b, make([]byte, size)...)
 }
 
-// What is refused is refused in the acknowledgement, and the connection stays.
+// A refused request gets a negative acknowledgement, and the connection stays open.
 func TestRefusals(t *testing.T) {
 	r := newRig(t)
 	f := r.negotiated()
@@ -82,7 +82,7 @@ func TestRefusals(t *testing.T) {
 			r.fault("the front end: ", request(c.request).String())
 		}
 	}
-	if err := f.Send(vhosttest.NetSetMTU, vhosttest.U64(testMTU+1)); err != nil { // and no reply is asked for
+	if err := f.Send(vhosttest.NetSetMTU, vhosttest.U64(testMTU+1)); err != nil { // This message asks for no reply.
 		t.Fatal(err)
 	}
 	if _, err := f.Get(vhosttest.GetFeatures); err != nil {
@@ -90,7 +90,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// Without REPLY_ACK nothing is acknowledged, whoever asks for it.
+// Unless REPLY_ACK was negotiated, no message is acknowledged, even on request.
 func TestNoReplyAck(t *testing.T) {
 	f := newRig(t).dial()
 	if err := f.Negotiate(0, 0); err != nil {
@@ -99,13 +99,13 @@ func TestNoReplyAck(t *testing.T) {
 	if err := f.Raw(vhosttest.Message(vhosttest.SetOwner, vhosttest.FlagNeedReply, nil)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Get(vhosttest.GetFeatures); err != nil { // which sees the next reply
+	if _, err := f.Get(vhosttest.GetFeatures); err != nil { // This would receive any stray acknowledgement.
 		t.Error(err)
 	}
 }
 
-// A front end that breaks a rule loses its connection and nothing else, with the rule in
-// the status; what it sent along is closed, as newRig looks at.
+// A protocol violation ends only that connection, and the status names it. newRig checks that the descriptors sent
+// with the message are closed.
 func TestViolations(t *testing.T) {
 	u64, state, table := vhosttest.U64, vhosttest.State, vhosttest.Table
 	type say struct {
@@ -201,7 +201,7 @@ func TestViolations(t *testing.T) {
 	}
 }
 
-// sealed returns memory that cannot be written.
+// sealed returns a memory file that is sealed against writing.
 func sealed(t *testing.T, size int) int {
 	fd, err := unix.MemfdCreate("test", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
@@ -217,7 +217,7 @@ func sealed(t *testing.T, size int) int {
 	return fd
 }
 
-// A violation that is to be acknowledged is, before the connection ends.
+// A violating message that asks for a reply gets a negative acknowledgement before the connection ends.
 func TestViolationAcknowledged(t *testing.T) {
 	f := newRig(t).negotiated()
 	if err := f.Acknowledged(vhosttest.SetMemTable, vhosttest.Table()); !errors.As(err, new(*vhosttest.RefusedError)) {
@@ -226,8 +226,8 @@ func TestViolationAcknowledged(t *testing.T) {
 	within(t, "the end of the connection", func() { f.Gone() })
 }
 
-// Features that were not taken cannot be used.
-func TestNotTaken(t *testing.T) {
+// Features that were not negotiated cannot be used.
+func TestNotNegotiated(t *testing.T) {
 	for _, m := range []struct {
 		request uint32
 		payload []byte
@@ -242,7 +242,7 @@ func TestNotTaken(t *testing.T) {
 	}
 }
 
-// A device that says nothing of itself does not offer to be asked.
+// A NIC without a configured MAC address or MTU does not offer the features that expose them.
 func TestNothingConfigured(t *testing.T) {
 	noLeaks(t)
 	path := t.TempDir() + "/s"
@@ -266,7 +266,7 @@ func TestNothingConfigured(t *testing.T) {
 	}
 }
 
-// Headers that are none, and front ends that go in the middle of a message.
+// This tests invalid headers, and front ends that disconnect in the middle of a message.
 func TestHeaders(t *testing.T) {
 	for name, c := range map[string]struct {
 		bytes []byte
@@ -298,8 +298,8 @@ func TestHeaders(t *testing.T) {
 	}
 }
 
-// A message may come byte by byte; descriptors come with the first.
-func TestSlowly(t *testing.T) {
+// A message may arrive byte by byte. Only descriptors sent with its first byte are accepted.
+func TestMessageByteByByte(t *testing.T) {
 	r := newRig(t)
 	f := r.negotiated()
 	for _, b := range [][]byte{
@@ -311,7 +311,7 @@ func TestSlowly(t *testing.T) {
 			if i == 0 {
 				fds = []int{eventfd(t)}
 			} else if i == 1 || i == len(b)-1 {
-				fds = []int{eventfd(t), eventfd(t)} // that nobody takes
+				fds = []int{eventfd(t), eventfd(t)} // These arrive too late, and must not leak.
 			}
 			if err := f.Raw(b[i:i+1], fds...); err != nil {
 				t.Fatal(err)

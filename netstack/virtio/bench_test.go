@@ -7,13 +7,13 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// A small publish with its headers, as the guests of this gateway send them.
+// benchFrame is the size of a typical guest frame: a small publish with its headers.
 const benchFrame = 160
 
-// A batch of frames between two looks at the ring, as many as a NIC's port takes at once.
+// benchBatch equals the batch size of a vhost-user NIC.
 const benchBatch = 64
 
-// newPair returns both sides of a ring in memory of its own.
+// newPair returns the driver and device sides of a ring in new memory.
 func newPair(t testing.TB, size, slot int, features uint64) (*virtiotest.Driver, *virtio.Queue) {
 	t.Helper()
 	m := newMemory(t, 8<<20)
@@ -49,7 +49,7 @@ func newQueue(t testing.TB, r virtiotest.Ring) *virtio.Queue {
 	return q
 }
 
-// send brings n frames from the driver to the device, in one batch.
+// send transfers one batch of n frames from the driver to the device.
 func send(t testing.TB, d *virtiotest.Driver, q *virtio.Queue, n int) {
 	var header [virtio.NetHeaderLen]byte
 	var frame, got [benchFrame]byte
@@ -74,7 +74,7 @@ func send(t testing.TB, d *virtiotest.Driver, q *virtio.Queue, n int) {
 	}
 }
 
-// receive brings n frames from the device to the driver, in one batch.
+// receive transfers one batch of n frames from the device to the driver.
 func receive(t testing.TB, d *virtiotest.Driver, q *virtio.Queue, n int) {
 	var header [virtio.NetHeaderLen]byte
 	var frame [benchFrame]byte
@@ -98,7 +98,7 @@ func receive(t testing.TB, d *virtiotest.Driver, q *virtio.Queue, n int) {
 	}
 }
 
-// BenchmarkRings is a frame through driver and device, both of them on one core.
+// BenchmarkRings measures the cost of a frame to driver and device together, on one core.
 func BenchmarkRings(b *testing.B) {
 	features := uint64(virtio.FeaturesOfRings | virtio.FeatureMergeable)
 	for name, way := range map[string]func(testing.TB, *virtiotest.Driver, *virtio.Queue, int){"take": send, "give": receive} {
@@ -115,7 +115,7 @@ func BenchmarkRings(b *testing.B) {
 	}
 }
 
-// No frame allocates, in neither direction.
+// Transferring frames does not allocate in either direction.
 func TestFramesDoNotAllocate(t *testing.T) {
 	features := uint64(virtio.FeaturesOfRings | virtio.FeatureMergeable)
 	for name, way := range map[string]func(testing.TB, *virtiotest.Driver, *virtio.Queue, int){"take": send, "give": receive} {

@@ -9,31 +9,31 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// chainTest is a chain of readable buffers. Each is tried in the other direction, too.
+// A chainTest describes a chain of device-readable buffers. Each is also run with the directions reversed.
 type chainTest struct {
 	name  string
-	table []virtiotest.Descriptor // of the ring, of size 4
-	other []virtiotest.Descriptor // a table at data, for indirect descriptors
+	table []virtiotest.Descriptor // the ring's main table, of size 4
+	other []virtiotest.Descriptor // an indirect table, placed at chainTable
 	want  error
 	n     int
 }
 
-// The addresses of chainTests: the second table, and buffers.
+// These are the guest addresses of a chainTest's indirect table and buffers.
 const (
 	chainTable = virtiotest.Origin + 4*page
 	chainData  = virtiotest.Origin + 8*page
-	chainEnd   = virtiotest.Origin + 16*page // of the memory
+	chainEnd   = virtiotest.Origin + 16*page // the end of guest memory
 )
 
-// desc is one descriptor.
+// desc builds a descriptor.
 func desc(addr uint64, n uint32, flags, next uint16) virtiotest.Descriptor {
 	return virtiotest.Descriptor{Addr: addr, Len: n, Flags: flags, Next: next}
 }
 
 func one(d virtiotest.Descriptor) []virtiotest.Descriptor { return []virtiotest.Descriptor{d} }
 
-// Each rule of a chain that holds without indirect descriptors (virtio 1.2 section 2.7.5),
-// at its bound and past it.
+// directChains tests each rule for chains without indirect descriptors (virtio 1.2 section 2.7.5), at and past its
+// limit.
 var directChains = []chainTest{
 	{"one", one(desc(chainData, 10, 0, 9)), nil, nil, 10},
 	{"no bytes", one(desc(chainData, 0, 0, 0)), nil, virtio.ErrLength, 0},
@@ -59,7 +59,7 @@ var directChains = []chainTest{
 	}, nil, virtio.ErrLength, 0},
 }
 
-// And those of indirect descriptors (section 2.7.5.3).
+// indirectChains does the same for indirect descriptors (section 2.7.5.3).
 var indirectChains = []chainTest{
 	{"a table of one", one(desc(chainTable, 16, indirect, 9)), one(desc(chainData, 10, 0, 9)), nil, 10},
 	{"a table whose reference has a direction", one(desc(chainTable, 16, indirect|write, 0)), one(desc(chainData, 10, 0, 0)), nil, 10},
@@ -83,7 +83,7 @@ var indirectChains = []chainTest{
 	{"no bytes", one(desc(chainTable, 16, indirect, 0)), one(desc(chainData, 0, 0, 0)), virtio.ErrLength, 0},
 }
 
-// run takes or gives the chain; in the second case, readable and writable change places.
+// run calls Take on the chain or, if writable is set, reverses the descriptors' directions and fills it.
 func (c chainTest) run(t *testing.T, features uint64, writable bool) (n int, err error) {
 	t.Helper()
 	m := newMemory(t, 8*page, 8*page)
@@ -133,7 +133,7 @@ func TestChains(t *testing.T) {
 	}
 }
 
-// An indirect table may lie anywhere, also across two regions and not aligned.
+// An indirect table may be unaligned and may span two regions.
 func TestIndirectTableAnywhere(t *testing.T) {
 	m := newMemory(t, 8*page, 8*page)
 	r, err := virtiotest.NewRing(m, 4, virtio.FeatureIndirect)
@@ -153,7 +153,7 @@ func TestIndirectTableAnywhere(t *testing.T) {
 	}
 }
 
-// A head is a descriptor of the ring.
+// A chain's head must be an index within the descriptor table.
 func TestHeadIsBounded(t *testing.T) {
 	for head, want := range map[uint16]error{3: nil, 4: virtio.ErrDescriptor, 65535: virtio.ErrDescriptor} {
 		r, data := newRing(t, 4, 0)
@@ -165,7 +165,7 @@ func TestHeadIsBounded(t *testing.T) {
 	}
 }
 
-// The longest loop that a guest can make ends, in each kind of table.
+// A descriptor cycle of maximum length is detected, in both the main and an indirect table.
 func TestLongestLoopEnds(t *testing.T) {
 	r, data := newRing(t, virtio.MaxSize, virtio.FeatureIndirect)
 	for i := range virtio.MaxSize {

@@ -8,8 +8,8 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// Take splits a chain between header and payload, however the driver has cut it, says how
-// long a chain is of which only a part fits, and leaves the rest of a buffer as it was.
+// Take splits a chain between header and payload wherever its descriptor boundaries are. It reports the full
+// length of a chain that does not fit, and leaves unused buffer space unchanged.
 func TestTakeSplits(t *testing.T) {
 	message := []byte("headerpayload")
 	for _, parts := range [][]int{{13}, {6, 7}, {1, 12}, {5, 2, 6}, {12, 1}, {3, 4, 5, 1}} {
@@ -39,7 +39,7 @@ func TestTakeSplits(t *testing.T) {
 	}
 }
 
-// What does not fit must be in the guest's memory nevertheless.
+// The part of a chain that Take discards must still lie in guest memory.
 func TestTakeChecksWhatItLeavesOut(t *testing.T) {
 	for n, fine := range map[int]bool{4 * page: true, 4*page + 1: false} {
 		r, _ := newRing(t, 4, 0)
@@ -50,8 +50,8 @@ func TestTakeChecksWhatItLeavesOut(t *testing.T) {
 	}
 }
 
-// Give fills a chain from its begin, however it is cut, tells the driver how much it wrote,
-// and leaves the rest alone. A chain that is too small stays for a shorter message.
+// Give fills a chain from the start wherever its descriptor boundaries are, reports the length written, and leaves
+// the rest unchanged. A chain that is too small remains available for a shorter message.
 func TestGiveFits(t *testing.T) {
 	message := []byte("headerpayload")
 	for _, parts := range [][]int{{13}, {6, 7}, {1, 12}, {5, 2, 7}, {20}, {3, 4, 5, 2}} {
@@ -88,7 +88,7 @@ func TestGiveFits(t *testing.T) {
 	}
 }
 
-// An empty message takes a chain as any other.
+// An empty message still consumes a chain.
 func TestGiveNothing(t *testing.T) {
 	r, data := newRing(t, 4, 0)
 	q := newQueue(t, r)
@@ -101,16 +101,16 @@ func TestGiveNothing(t *testing.T) {
 	}
 }
 
-// mergeTest is a frame of so many bytes for buffers of these sizes.
+// A mergeTest gives a frame of some length to buffers of the listed sizes.
 type mergeTest struct {
 	buffers []int
 	frame   int
-	used    []int // what is written into each; nil: does not fit
+	used    []int // the bytes written to each buffer, or nil if the frame does not fit
 	want    error
 }
 
-// A frame takes as many buffers as it needs, all but the last to the full, and none if
-// there are too few. With the ring full of them it never fits.
+// GiveMerged uses as many buffers as the frame needs and fills all but the last. It uses none if there are too
+// few, and returns ErrRoom if a full ring is not enough.
 func TestGiveMerged(t *testing.T) {
 	for _, test := range []mergeTest{
 		{[]int{100}, 88, []int{100}, nil},
@@ -122,7 +122,7 @@ func TestGiveMerged(t *testing.T) {
 		{[]int{12, 1, 1, 1}, 3, []int{12, 1, 1, 1}, nil},
 		{[]int{12, 1, 1, 1}, 4, nil, virtio.ErrRoom},
 		{[]int{12, 1, 1}, 4, nil, nil},
-		{[]int{1, 1, 9, 20}, 5, []int{1, 1, 9, 6}, nil}, // a header in pieces
+		{[]int{1, 1, 9, 20}, 5, []int{1, 1, 9, 6}, nil}, // The header spans several buffers.
 		{[]int{12}, 0, []int{12}, nil},
 		{[]int{11, 1}, 0, []int{11, 1}, nil},
 		{nil, 10, nil, nil},
@@ -161,8 +161,8 @@ func TestGiveMerged(t *testing.T) {
 	}
 }
 
-// A ring that is full of buffers, some of which are finished and not shown yet, may get
-// more of them: no reason to drop a frame.
+// A frame is not dropped while the ring is full of completed but unpublished buffers, because the driver can still
+// add more.
 func TestGiveMergedWaitsForWhatIsNotPublished(t *testing.T) {
 	r, data := newRing(t, 4, virtio.FeatureMergeable)
 	q := newQueue(t, r)
@@ -185,7 +185,7 @@ func TestGiveMergedWaitsForWhatIsNotPublished(t *testing.T) {
 	}
 }
 
-// A frame may take all buffers of the greatest ring, of one byte each.
+// A frame may use every buffer of the largest ring, at one byte each.
 func TestGiveMergedSmallest(t *testing.T) {
 	r, data := newRing(t, virtio.MaxSize, virtio.FeatureMergeable)
 	q := newQueue(t, r)
@@ -206,13 +206,12 @@ func TestGiveMergedSmallest(t *testing.T) {
 	}
 }
 
-// A chain that lost room between the look and the copy is the guest's fault, and nothing is
-// written outside of it. Here, of two buffers the second is in the memory of the first's
-// descriptor: the copy itself makes it shorter.
+// A chain that shrinks between being measured and being filled is a guest error, and nothing is written outside
+// it. Here the first buffer overlaps the second one's descriptor, so the copy itself shrinks the chain.
 func TestGiveMergedIntoItsOwnDescriptors(t *testing.T) {
 	r, data := newRing(t, 4, virtio.FeatureMergeable)
 	q := newQueue(t, r)
-	r.SetDescriptor(0, desc(r.Config.Desc+16+8, 20, write, 0)) // over the length of descriptor 1
+	r.SetDescriptor(0, desc(r.Config.Desc+16+8, 20, write, 0)) // This buffer covers the length of descriptor 1.
 	r.SetDescriptor(1, desc(data, 20, write, 0))
 	offer(r, 0, 1)
 	frame := make([]byte, 28)

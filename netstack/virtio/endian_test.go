@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A host whose words are not those of the rings refuses them.
+// Rings are little-endian, so a big-endian host rejects them.
 func TestBigEndianHostIsRefused(t *testing.T) {
 	c := QueueConfig{Size: 1}
 	if err := c.check(binary.LittleEndian); err != nil {

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// A hostileLimit is far more than a program takes, and means that a step does not end.
+// hostileLimit is far longer than any program takes. Exceeding it means that a step hangs.
 const hostileLimit = time.Minute
 
-// hostileSeeds are programs that get far, by what they are about.
+// hostileSeeds are fuzz programs that reach deep states, named after what they exercise.
 var hostileSeeds = map[string][]byte{
 	"taken, published, waited for": {
 		0x12, 0x7f,
@@ -75,9 +75,8 @@ var hostileSeeds = map[string][]byte{
 	},
 }
 
-// FuzzHostileRing runs a guest that breaks each rule there is, also at the very time that
-// the device looks: nothing panics, nothing outside the guest's memory is touched, nothing
-// in it is written that the guest has not lent, and each step ends.
+// FuzzHostileRing runs a guest that breaks the ring's rules, even while the device is reading it. The device must
+// not panic or hang, access anything outside guest memory, or write outside the buffers that the guest offered.
 func FuzzHostileRing(f *testing.F) {
 	for _, program := range hostileSeeds {
 		f.Add(program)
@@ -90,7 +89,7 @@ func FuzzHostileRing(f *testing.F) {
 	})
 }
 
-// The seeds reach what they are about.
+// Each seed program runs through the same checks as the fuzzer's input.
 func TestHostileSeeds(t *testing.T) {
 	m := hostileMemory(t)
 	for name, program := range hostileSeeds {
@@ -98,7 +97,7 @@ func TestHostileSeeds(t *testing.T) {
 	}
 }
 
-// Hostile guests leave nothing behind: a device of theirs is as large as any other.
+// Hostile guests do not make the device's memory use grow.
 func TestHostileRingsDoNotGrow(t *testing.T) {
 	m := hostileMemory(t)
 	random := rand.New(rand.NewPCG(1, 2))

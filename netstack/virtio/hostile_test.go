@@ -11,30 +11,29 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// A hostile is a guest that writes what a program says into its memory and its ring, and
-// the device beside it, which the program runs too. What the device does is held against
-// the oracle, but for while the guest writes at the very time.
+// A hostile interprets a fuzz program that drives both a misbehaving guest and the device. The device's behaviour
+// is compared with the oracle (a simple reference implementation), except while the guest writes concurrently.
 //
-// The memory is of two regions that adjoin, the ring at the begin of the first, and one
-// that stands alone. Around each are pages that end the test when they are touched.
+// The memory has two adjacent regions, with the ring at the start of the first, and one isolated region. Guard
+// pages around each crash the test on an access out of bounds.
 type hostile struct {
 	t        testing.TB
 	program  []byte
 	ring     virtiotest.Ring
-	data     uint64 // memory that no ring is in
+	data     uint64 // the address of memory that holds no ring
 	q        *virtio.Queue
 	fault    error
 	before   snapshot
-	scribble func() // ends the writing at the same time
+	scribble func() // stops the concurrent writer; nil if none is running
 
-	// Of the oracle's queue.
+	// These are the oracle's copies of the queue's indexes.
 	next, seen, published uint16
 }
 
-// hostileSteps is the most steps of a program: more add time and no new states.
+// hostileSteps limits the length of a program. More steps add time but no new states.
 const hostileSteps = 200
 
-// hostileMemory returns the memory that programs run in, one after the other.
+// hostileMemory returns guest memory that successive programs can reuse.
 func hostileMemory(t testing.TB) *virtiotest.Memory {
 	m := newMemory(t, 2*page, page, page)
 	m.Regions()[2].Guest += 16 * page
@@ -82,15 +81,15 @@ func (h *hostile) byte() (b byte) {
 	return b
 }
 
-// The steps of programs. Operands follow, a byte each.
+// These are the opcodes of a program. The comments list their operands.
 const (
-	stepDescriptor = iota // index, descriptor: one of the ring's own
-	stepTable             // address, descriptor: one anywhere
+	stepDescriptor = iota // index, descriptor: writes to the main table
+	stepTable             // address, descriptor: writes anywhere
 	stepAvail             // index, head
-	stepIndex             // by how much the available index moves
+	stepIndex             // the amount to add to the available index
 	stepUsedIndex         // the used index
-	stepEvent             // where, and whether, the driver wants an interrupt
-	stepWrite             // address, value: a byte anywhere
+	stepEvent             // the event index and the no-interrupt flag
+	stepWrite             // address, value: writes one byte anywhere
 	stepTake              // lengths of header and payload
 	stepRoom
 	stepGive   // lengths of header and payload
@@ -99,13 +98,13 @@ const (
 	stepArm
 	stepDisarm
 	stepRestart
-	stepScribble // address, two words, written in turn until
+	stepScribble // address, two words: starts writing them alternately in the background
 	stepQuiet
-	stepOffer // kind, number, address and length of each: a chain that is nearly right
+	stepOffer // kind, count, and each buffer's address and length: offers a nearly valid chain
 	stepKinds
 )
 
-// step does the next step. One that writes nothing is the device's.
+// step executes the next step, either a write by the guest or a call by the device.
 func (h *hostile) step() {
 	switch h.byte() % stepKinds {
 	case stepDescriptor:
@@ -153,8 +152,8 @@ func (h *hostile) step() {
 	}
 }
 
-// offer makes a chain of a few descriptors available, which keeps the rules but for where its
-// buffers are and how long it is. A guest at fault begins anew with it.
+// offer makes a short chain available that is valid except perhaps for its buffers' addresses and its length. If
+// the queue has failed, offer first restarts it.
 func (h *hostile) offer() {
 	if h.fault != nil && h.scribble == nil {
 		h.ring.SetUsedIndex(h.ring.AvailIndex())
@@ -181,7 +180,7 @@ func (h *hostile) offer() {
 	h.ring.SetAvailIndex(index + 1)
 }
 
-// address returns one near a place that is worth it.
+// address returns an address near a boundary or another interesting location.
 func (h *hostile) address() uint64 {
 	regions := h.ring.Memory.Regions()
 	alone := regions[2].Guest
@@ -207,7 +206,7 @@ func (h *hostile) descriptor() virtiotest.Descriptor {
 	return d
 }
 
-// word returns half of a descriptor.
+// word returns a value for one 8-byte half of a descriptor.
 func (h *hostile) word() uint64 {
 	if h.byte()&1 == 0 {
 		return h.address()
@@ -216,7 +215,7 @@ func (h *hostile) word() uint64 {
 	return uint64(d.Len) | uint64(d.Flags)<<32 | uint64(d.Next)<<48
 }
 
-// scribbleAt writes two words in turn, over and over, until quiet.
+// scribbleAt starts a goroutine that alternately writes two words to addr, until quiet is called.
 func (h *hostile) scribbleAt(addr, one, other uint64) {
 	b := h.ring.Memory.At(addr&^7, 8)
 	if len(b) < 8 {
@@ -246,7 +245,7 @@ func (h *hostile) quiet() {
 	if h.scribble != nil {
 		h.scribble()
 		h.scribble = nil
-		// The oracle has missed what the device has seen meanwhile.
+		// The oracle could not follow the device during the concurrent writes.
 		h.restart()
 	}
 }

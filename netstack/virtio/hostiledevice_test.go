@@ -9,11 +9,11 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// blind tells that the oracle does not follow.
+// blind reports whether the oracle cannot predict the device, because of concurrent writes or an earlier error.
 func (h *hostile) blind() bool { return h.scribble != nil || h.fault != nil }
 
-// watch and confined are around what the device does: it has written to nothing but its own
-// part of the ring and these segments.
+// watch takes a snapshot of memory before a device call. confined then checks that the device wrote only to the
+// used ring and the given segments.
 func (h *hostile) watch() {
 	if !h.blind() {
 		h.before.take(h.ring)
@@ -29,13 +29,13 @@ func (h *hostile) confined(segments []segment) {
 	}
 }
 
-// faults are all that a device may say of its guest.
+// faults lists all errors that a guest can cause.
 var faults = []error{
 	virtio.ErrAddress, virtio.ErrIndex, virtio.ErrDescriptor, virtio.ErrIndirect,
 	virtio.ErrChain, virtio.ErrDirection, virtio.ErrLength,
 }
 
-// result holds an error against what was to be expected: a fault, or none; and that it stays.
+// result checks that err is a guest error exactly if wantFault is set, and that an earlier error persists.
 func (h *hostile) result(err error, wantFault bool) {
 	if h.fault != nil {
 		if err != h.fault {
@@ -58,7 +58,7 @@ func (h *hostile) result(err error, wantFault bool) {
 	h.t.Fatalf("a fault that is none: %v", err)
 }
 
-// expect returns what the oracle finds at index: the chain that is ready there, or a fault.
+// expect returns the oracle's prediction for index: the available chain, no chain, or a guest error.
 func (h *hostile) expect(index uint16, writable bool) (segments, tables []segment, ok, fault bool) {
 	if index == h.seen {
 		h.seen = h.ring.AvailIndex()
@@ -73,7 +73,7 @@ func (h *hostile) expect(index uint16, writable bool) (segments, tables []segmen
 	return segments, tables, ok, !ok
 }
 
-// padded returns n bytes and a check that nothing around them is written.
+// padded returns a buffer of n bytes, and a function that checks that the bytes around it are untouched.
 func (h *hostile) padded(n int) (b []byte, check func()) {
 	const pad = 64
 	whole := bytes.Repeat([]byte{0xa5}, n+2*pad)
@@ -120,7 +120,7 @@ func (h *hostile) take(nHeader, nPayload int) {
 	}
 }
 
-// contents returns what is in segments, at most n bytes.
+// contents returns up to n bytes of guest memory from segments.
 func (h *hostile) contents(segments []segment, n int) (p []byte) {
 	for _, s := range segments {
 		p = h.ring.Memory.AppendRead(p, s.addr, min(int(s.n), n-len(p)))
@@ -146,8 +146,8 @@ func (h *hostile) room() {
 	}
 }
 
-// expectGive returns what the oracle expects of a message of n bytes: its buffers, and all the
-// descriptors of theirs.
+// expectGive returns the oracle's prediction for a message of n bytes: the buffers that it fills, and the
+// locations of their descriptors.
 func (h *hostile) expectGive(n int, merged bool) (segments, tables []segment, buffers int, err error, fault bool) {
 	for buffers == 0 || length(segments) < n {
 		if buffers == 1 && !merged || buffers == h.ring.Config.Size {
@@ -174,8 +174,7 @@ func (h *hostile) give(nHeader, nPayload int, merged bool) {
 	var wantFault bool
 	if !h.blind() {
 		segments, tables, buffers, wantErr, wantFault = h.expectGive(len(message), merged)
-		// A guest that has the message written over its ring, or twice to one place, gets
-		// what it asked for; the oracle does not follow there.
+		// If the buffers overlap the ring or each other, the oracle cannot predict the result.
 		size := uint64(h.ring.Config.Size)
 		tables = append(tables, segment{h.ring.Config.Avail, 6 + 2*size}, segment{h.ring.Config.Used, 6 + 8*size})
 	}

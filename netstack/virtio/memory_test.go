@@ -10,14 +10,14 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// aligned returns n bytes at a multiple of 16, and plus bytes further.
+// aligned returns n bytes that start plus bytes after a 16-byte boundary.
 func aligned(n, plus int) []byte {
 	b := make([]byte, n+plus+16)
 	skip := -int(uintptr(unsafe.Pointer(&b[0]))) & 15
 	return b[skip+plus:][:n:n]
 }
 
-// Each rule of a table of regions, at its bound and past it.
+// This tests each rule for region tables, at and past its limit.
 func TestRegions(t *testing.T) {
 	region := func(guest, user uint64, n int) virtio.Region {
 		return virtio.Region{Guest: guest, User: user, Data: aligned(n, 0)}
@@ -62,7 +62,7 @@ func TestRegions(t *testing.T) {
 	}
 }
 
-// The caller's slice of regions is its own again after NewMemory.
+// The caller may modify its slice of regions after NewMemory.
 func TestRegionsAreCopied(t *testing.T) {
 	regions := []virtio.Region{{Guest: 32, User: 64, Data: aligned(32, 0)}}
 	m, err := virtio.NewMemory(regions)
@@ -75,7 +75,7 @@ func TestRegionsAreCopied(t *testing.T) {
 	}
 }
 
-// An address of the hypervisor is found if all its bytes are in one region.
+// A hypervisor address range is translated only if it lies within one region.
 func TestUserToGuest(t *testing.T) {
 	m, err := virtio.NewMemory([]virtio.Region{
 		{Guest: 0x1000, User: 0x50, Data: aligned(32, 0)},
@@ -109,8 +109,8 @@ func TestUserToGuest(t *testing.T) {
 	}
 }
 
-// A buffer that crosses regions is copied whole, in both directions, and is a fault where
-// the second region does not adjoin.
+// A buffer that spans adjacent regions is copied whole in both directions. A gap between the regions is a guest
+// error.
 func TestBuffersAcrossRegions(t *testing.T) {
 	sent := []byte("over the border")
 	for _, hole := range []bool{false, true} {

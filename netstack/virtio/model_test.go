@@ -11,17 +11,16 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// Of a model: bytes of a descriptor's slot, the most of a frame, which may need a few, and
-// the most buffers at once, for the sake of time: TestLaps fills the greatest ring.
+// These limit the model: the size of a descriptor's slot, the largest frame (which may need several slots), and
+// the number of outstanding buffers. The last keeps the test fast, and TestLaps covers full rings.
 const (
 	modelSlot  = 64
 	modelFrame = 300
 	modelFill  = 300
 )
 
-// What the driver puts in comes out of the device, and the other way, in order and byte
-// for byte, whatever is called when; nothing else in the guest's memory changes; who
-// may sleep is woken, and who need not be is not.
+// In any sequence of calls, data passes between driver and device unchanged and in order, and no other guest
+// memory changes. A side that may be waiting is notified, and one that need not be is not.
 func TestModel(t *testing.T) {
 	for _, size := range []int{1, 2, 4, 8, 256, virtio.MaxSize} {
 		t.Run(fmt.Sprint("size ", size), func(t *testing.T) {
@@ -37,7 +36,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// A model is what is to be expected of a driver and a device.
+// A model tracks the expected state of a driver and a device.
 type model struct {
 	memory *virtiotest.Memory
 	d      *virtiotest.Driver
@@ -47,40 +46,40 @@ type model struct {
 	merge  bool // FeatureMergeable
 	before snapshot
 
-	// Buffers from the oldest on: what is in them, or zeros for their room.
-	hidden [][]byte // not shown to the device
-	shown  [][]byte // shown and not taken or given
-	done   [][]byte // taken or given, and not published
+	// These list the buffers, oldest first. A device-writable buffer is represented by zeros of its capacity.
+	hidden [][]byte // added, but not yet visible to the device
+	shown  [][]byte // visible to the device, but not yet completed
+	done   [][]byte // completed, but not yet published
 	used   int      // published and not reaped
-	given  []frame  // of done
+	given  []frame  // the frames in done
 	frames []frame  // published and not reaped
 
 	interrupted    bool // the device has published something
-	dry            int  // how many were shown when the device last had too few of them, or -1
+	dry            int  // len(shown) when the device last ran out of buffers, or -1
 	device, driver sleeper
 }
 
-// A frame is one for the guest, in so many buffers.
+// A frame is a frame for the guest, with the number of buffers that it occupies.
 type frame struct {
 	bytes   []byte
 	buffers int
 }
 
-// A sleeper is one side as the other's notifications find it.
+// A sleeper models whether one side of the ring expects a notification from the other.
 type sleeper struct {
-	asleep   bool // it waits, and the other side has done nothing yet
-	disarmed bool // it has said that it need not be notified, without FeatureEventIndex
-	armed    bool // it has asked once, and nothing has passed since
-	known    bool // it has asked at all: what is in fresh memory says nothing
-	passed   int  // buffers since it asked
+	asleep   bool // it is waiting, and the other side has made no progress since
+	disarmed bool // it has turned notifications off (only without FeatureEventIndex)
+	armed    bool // it has requested a notification, and no buffer has passed since
+	known    bool // it has made a request at some time; zeroed memory does not count
+	passed   int  // the number of buffers since its last request
 }
 
 func (s *sleeper) arm(more bool) { *s = sleeper{asleep: !more, armed: true, known: true} }
 
 func (s *sleeper) disarm() { s.asleep, s.disarmed = false, true }
 
-// progress checks whether the other side, which has made progress, was right to notify.
-// An index that the other side has long passed comes round again after 65,536 buffers.
+// progress checks that the other side, having advanced by n buffers, notified exactly when it should. An old event
+// index matches again after 65,536 buffers.
 func (s *sleeper) progress(t *rapid.T, n int, events, notified bool) {
 	s.passed += n
 	switch {
@@ -107,7 +106,7 @@ func newModel(t *rapid.T, size int) *model {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { memory.Close() })
-	// An available ring need not be aligned to the words that its fields are loaded with.
+	// An available ring needs only 2-byte alignment, although its fields are loaded as 32-bit words.
 	ring, err := virtiotest.NewRing(memory, size, features)
 	if err != nil {
 		t.Fatal(err)
@@ -132,11 +131,11 @@ func newModel(t *rapid.T, size int) *model {
 	}
 	m := &model{memory: memory, d: d, q: q, dry: -1, random: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "bytes"), 0))}
 	m.events, m.merge = features&virtio.FeatureEventIndex != 0, features&virtio.FeatureMergeable != 0
-	q.Disarm() // one who sleeps must have said so
+	q.Disarm() // The device must call Arm before it may wait.
 	return m
 }
 
-// with adds what is done in either direction.
+// with adds the actions that are common to both directions.
 func (m *model) with(actions map[string]func(*rapid.T)) map[string]func(*rapid.T) {
 	for name, f := range map[string]func(*rapid.T){
 		"kick": m.kick, "publish": m.publish,
@@ -168,7 +167,7 @@ func (m *model) publish(t *rapid.T) {
 	notified := m.q.Publish()
 	m.confined(t, nil)
 	n := len(m.done)
-	if n > 0 && !m.interrupted { // the first interrupt may be more than the driver asked for
+	if n > 0 && !m.interrupted { // The first interrupt is sent even if the driver did not ask for it.
 		m.interrupted, m.driver.known = true, false
 	}
 	if n == 0 {
@@ -200,8 +199,8 @@ func (m *model) driverWaits(t *rapid.T) {
 	m.driver.arm(more)
 }
 
-// restart is the device's, which dies without having published what it has finished. The
-// next one finishes that again.
+// restart simulates a device that crashes before publishing its completed buffers. The new device completes them
+// again.
 func (m *model) restart(t *rapid.T) {
 	device, err := m.memory.Device()
 	if err != nil {
@@ -216,8 +215,8 @@ func (m *model) restart(t *rapid.T) {
 	m.interrupted = false
 }
 
-// watch and confined are around what the device does: it has written to nothing but its own
-// part of the ring and these segments. In large rings that takes too long to tell.
+// watch takes a snapshot of memory before a device call. confined then checks that the device wrote only to the
+// used ring and the given segments. Both skip large rings, for speed.
 func (m *model) watch() {
 	if m.d.Config.Size <= 8 {
 		m.before.take(m.d.Ring)

@@ -7,21 +7,21 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// An interrupt is due if the index that the driver waits for is among those published at
-// once, also where the index wraps; without FeatureEventIndex, unless the flag is set.
+// Publish requests an interrupt if the driver's event index is among the published indexes, even across a
+// wrap-around. Without FeatureEventIndex, it does so unless the driver set the no-interrupt flag.
 func TestInterrupts(t *testing.T) {
 	for _, test := range []struct {
 		features  uint64
 		quiet     bool // VIRTQ_AVAIL_F_NO_INTERRUPT
 		start     uint16
-		event     int // used_event, from start on
+		event     int // used_event, relative to the starting index
 		n         int // chains published at once
 		interrupt bool
 	}{
 		{0, false, 0, 0, 1, true},
 		{0, true, 0, 0, 1, false},
 		{0, true, 0, 0, 4, false},
-		{0, false, 0, 1000, 1, true}, // used_event counts for nothing
+		{0, false, 0, 1000, 1, true}, // used_event is ignored.
 		{virtio.FeatureEventIndex, true, 0, 0, 1, true},
 		{virtio.FeatureEventIndex, false, 0, 1, 1, false},
 		{virtio.FeatureEventIndex, false, 0, 1, 2, true},
@@ -50,7 +50,7 @@ func TestInterrupts(t *testing.T) {
 			}
 		}
 		take(1)
-		q.Publish() // the first is an interrupt in any case
+		q.Publish() // The first Publish always interrupts.
 		r.SetNoInterrupt(test.quiet)
 		r.SetUsedEvent(test.start + uint16(test.event))
 		take(test.n)
@@ -63,7 +63,7 @@ func TestInterrupts(t *testing.T) {
 	}
 }
 
-// Arm says so if something came after the last look, and asks for a kick from there on.
+// Arm reports buffers that arrived after the queue was last found empty, and requests a kick for later ones.
 func TestArm(t *testing.T) {
 	for _, features := range []uint64{0, virtio.FeatureEventIndex} {
 		r, data := newRing(t, 8, features)
@@ -112,7 +112,7 @@ func TestArm(t *testing.T) {
 	}
 }
 
-// Arm and Disarm show nothing that is not published.
+// Arm and Disarm do not publish completed buffers.
 func TestArmDoesNotPublish(t *testing.T) {
 	for _, features := range []uint64{0, virtio.FeatureEventIndex} {
 		r, data := newRing(t, 4, features)
@@ -129,7 +129,7 @@ func TestArmDoesNotPublish(t *testing.T) {
 	}
 }
 
-// A device that needs more buffers than there are waits for more, not for those.
+// If the available buffers are too few for a frame, Arm waits for additional ones.
 func TestArmAfterTooFew(t *testing.T) {
 	r, data := newRing(t, 4, virtio.FeatureMergeable)
 	q := newQueue(t, r)
@@ -151,7 +151,7 @@ func TestArmAfterTooFew(t *testing.T) {
 	}
 }
 
-// What a device before this one told the driver is told anew: here, that it need not kick.
+// A restarted device overrides its predecessor's request not to be kicked.
 func TestArmAfterRestart(t *testing.T) {
 	r, _ := newRing(t, 4, 0)
 	newQueue(t, r).Disarm()
@@ -164,7 +164,7 @@ func TestArmAfterRestart(t *testing.T) {
 	}
 }
 
-// The fields after a ring's end, which share a word with its last field, are left alone.
+// Arm does not modify the bytes after the ring that share a word with its last field.
 func TestArmKeepsItsNeighbour(t *testing.T) {
 	r, _ := newRing(t, 4, virtio.FeatureEventIndex)
 	behind := r.Memory.At(r.Config.Used+6+8*4, 2)
@@ -181,8 +181,7 @@ func TestArmKeepsItsNeighbour(t *testing.T) {
 	}
 }
 
-// Neither side sleeps while the other has something for it that it was not told of: both
-// run at once, wait whenever they may, and notify only when they are to.
+// No wake-up is lost when driver and device run concurrently, wait whenever they can, and notify only on request.
 func TestNoWakeupIsLost(t *testing.T) {
 	const messages = 20000
 	for _, size := range []int{1, 2, 8, 256} {

@@ -9,12 +9,12 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// A segment is a piece of a guest's memory.
+// A segment is a range of guest memory.
 type segment struct{ addr, n uint64 }
 
-// oracleChain reads the chain at head as the specification has it, slowly and with no
-// regard for a guest that writes meanwhile. ok is false if the guest has broken a rule.
-// tables are the descriptors themselves.
+// oracleChain is a simple reference implementation that reads the chain at head according to the specification. It
+// assumes no concurrent writes. segments are the buffers, and tables are the locations of the descriptors. ok is
+// false if the chain is invalid.
 func oracleChain(r virtiotest.Ring, head uint16, writable bool) (segments, tables []segment, ok bool) {
 	table, entries, index, inside := r.Config.Desc, uint32(r.Config.Size), head, false
 	var total uint64
@@ -52,7 +52,7 @@ func oracleChain(r virtiotest.Ring, head uint16, writable bool) (segments, table
 	}
 }
 
-// oracleMapped tells whether all bytes of a piece are in the memory.
+// oracleMapped reports whether all n bytes at addr lie in guest memory.
 func oracleMapped(m *virtiotest.Memory, addr, n uint64) bool {
 	for n > 0 {
 		b := m.At(addr, int(n))
@@ -64,7 +64,7 @@ func oracleMapped(m *virtiotest.Memory, addr, n uint64) bool {
 	return true
 }
 
-// overlap tells whether any of a is where any of b is, but for itself.
+// overlap reports whether a segment of a overlaps a segment of b other than itself.
 func overlap(a, b []segment) bool {
 	for i := range a {
 		for j := range b {
@@ -90,7 +90,7 @@ func oracleHead(r virtiotest.Ring, index uint16) uint16 {
 	return binary.LittleEndian.Uint16(r.Memory.At(r.Config.Avail+4+2*at, 2))
 }
 
-// A snapshot is a guest's memory before a device does something.
+// A snapshot is a copy of guest memory from before a device call.
 type snapshot struct {
 	ring   virtiotest.Ring
 	before [][]byte
@@ -106,8 +106,7 @@ func (s *snapshot) take(r virtiotest.Ring) {
 	}
 }
 
-// strayed returns the first address that has changed and is neither in the used ring nor in
-// a segment.
+// strayed returns the first changed address that lies outside the used ring and the segments.
 func (s *snapshot) strayed(segments []segment) (addr uint64, ok bool) {
 	used := segment{s.ring.Config.Used, uint64(6 + 8*s.ring.Config.Size)}
 	segments = append(segments, used)

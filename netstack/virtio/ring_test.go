@@ -16,11 +16,11 @@ const (
 
 const page = 4096
 
-// newRing returns a ring in the first of two regions that adjoin, and the address of memory
-// of a page's length behind it.
+// newRing returns a ring in the first of two adjacent regions, and the address of free memory after it, at least
+// one page.
 func newRing(t testing.TB, size int, features uint64) (r virtiotest.Ring, data uint64) {
 	t.Helper()
-	ring := (26*size/page + 1) * page // 16 bytes of table, 2 and 8 of rings for each, and a few more
+	ring := (26*size/page + 1) * page // Each entry needs 16 + 2 + 8 bytes, and the rings a few more.
 	r, err := virtiotest.NewRing(newMemory(t, ring+2*page, 4*page), size, features)
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func newRing(t testing.TB, size int, features uint64) (r virtiotest.Ring, data u
 	return r, data
 }
 
-// chainOf returns a chain of one buffer of n bytes, cut in so many equal parts.
+// chainOf returns a chain of consecutive buffers at addr, with one descriptor for each length in parts.
 func chainOf(flags uint16, addr uint64, parts ...int) (c []virtiotest.Descriptor) {
 	for i, n := range parts {
 		d := virtiotest.Descriptor{Addr: addr, Len: uint32(n), Flags: flags}
@@ -46,7 +46,7 @@ func chainOf(flags uint16, addr uint64, parts ...int) (c []virtiotest.Descriptor
 	return c
 }
 
-// give writes the chain to the begin of the table and makes one more buffer available.
+// give writes chain at the start of the descriptor table and makes it available.
 func give(r virtiotest.Ring, chain []virtiotest.Descriptor) {
 	for i, d := range chain {
 		r.SetDescriptor(i, d)
@@ -63,7 +63,7 @@ func offer(r virtiotest.Ring, heads ...uint16) {
 	r.SetAvailIndex(index + uint16(len(heads)))
 }
 
-// Each rule of a ring's place, at its bound and past it.
+// This tests each rule for a ring's size and location, at and past its limit.
 func TestRingPlaces(t *testing.T) {
 	whole := uint64(virtiotest.Origin + 16*page)
 	for _, test := range []struct {
@@ -110,8 +110,8 @@ func TestRingPlaces(t *testing.T) {
 	}
 }
 
-// The greatest ring works, at each of its places.
-func TestGreatestRing(t *testing.T) {
+// A ring of the maximum size works at every index.
+func TestLargestRing(t *testing.T) {
 	r, data := newRing(t, virtio.MaxSize, 0)
 	q := newQueue(t, r)
 	last := uint16(virtio.MaxSize - 1)
@@ -136,13 +136,13 @@ func TestGreatestRing(t *testing.T) {
 	}
 }
 
-// The index of the available ring is at most the ring's size ahead of what the driver has
-// seen to be finished, and does not go back.
+// The available index may be at most the ring's size ahead of the published used index, and must not move
+// backwards.
 func TestAvailableIndexIsBounded(t *testing.T) {
 	const start = 0xfffd // so that the index wraps
 	for _, test := range []struct {
 		name                string
-		take, publish, then int // chains taken of 4; of them published; the index after that, from start on
+		take, publish, then int // how many of 4 chains are taken and published, and the next available index relative to start
 		want                error
 	}{
 		{"full", 0, 0, 4, nil},
@@ -180,9 +180,9 @@ func TestAvailableIndexIsBounded(t *testing.T) {
 	}
 }
 
-// A device that is there again begins at the used index, finishes what the driver has not
-// got back, and asks for an interrupt, though the driver wants none for long.
-func TestNewQueueGoesOnAtTheUsedIndex(t *testing.T) {
+// A restarted device resumes at the used index and completes the unpublished buffers again. It requests an
+// interrupt even if the driver's event index is far ahead.
+func TestNewQueueResumesAtTheUsedIndex(t *testing.T) {
 	for _, features := range []uint64{0, virtio.FeatureEventIndex} {
 		r, data := newRing(t, 4, features)
 		r.SetUsedIndex(65535)
@@ -206,7 +206,7 @@ func TestNewQueueGoesOnAtTheUsedIndex(t *testing.T) {
 		if !q.Publish() {
 			t.Error("no interrupt for the first")
 		}
-		// This one goes without having shown that it is through with the third.
+		// This device stops after taking the third chain, without publishing it.
 		if _, ok, err := q.Take(nil, nil); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
@@ -229,7 +229,7 @@ func TestNewQueueGoesOnAtTheUsedIndex(t *testing.T) {
 	}
 }
 
-// Nothing is shown to the driver before Publish, and then all of it.
+// The driver sees no completed buffer before Publish, and all of them afterwards.
 func TestPublishShowsABatch(t *testing.T) {
 	r, data := newRing(t, 4, 0)
 	q := newQueue(t, r)
@@ -251,7 +251,7 @@ func TestPublishShowsABatch(t *testing.T) {
 	}
 }
 
-// After a fault each call says so again and changes nothing.
+// After a guest error, every call returns that error and changes nothing.
 func TestFaultStays(t *testing.T) {
 	r, data := newRing(t, 4, 0)
 	q := newQueue(t, r)
@@ -261,7 +261,7 @@ func TestFaultStays(t *testing.T) {
 	if !errors.Is(fault, virtio.ErrDescriptor) {
 		t.Fatal(fault)
 	}
-	r.SetAvail(0, 0) // the guest mends it
+	r.SetAvail(0, 0) // The guest repairs the ring.
 	_, ok1, err1 := q.Take(nil, nil)
 	_, ok2, err2 := q.Room()
 	ok3, err3 := q.Give(nil, nil)

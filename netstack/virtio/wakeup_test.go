@@ -11,12 +11,11 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// wakeups are the notifications between a driver and a device, as eventfds: a second one
-// before the first was taken is no second one.
+// wakeups carries the notifications between a driver and a device. As with eventfds, pending signals coalesce.
 type wakeups struct {
 	kick, interrupt chan struct{}
-	failed          chan struct{} // closed when one side gave up,
-	once            sync.Once     // once
+	failed          chan struct{} // closed when either side fails
+	once            sync.Once     // guards the closing of failed
 }
 
 var errLost = errors.New("nothing came for a minute: a wakeup is lost")
@@ -54,7 +53,7 @@ func (w *wakeups) device(q *virtio.Queue, n int) error {
 			}
 			i++
 			if i%3 != 0 && i < n {
-				continue // small batches: more to notify of
+				continue // Small batches cause more notifications.
 			}
 		}
 		if q.Publish() {
@@ -71,7 +70,7 @@ func (w *wakeups) device(q *virtio.Queue, n int) error {
 	return nil
 }
 
-// driver sends n numbered messages and waits until all are finished.
+// driver sends n numbered messages and waits until all are completed.
 func (w *wakeups) driver(d *virtiotest.Driver, n int) error {
 	var b [8]byte
 	for sent, finished := 0, 0; finished < n; {

@@ -7,19 +7,19 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A buffer is a queue, also where it wraps, and holds no memory while it is empty.
+// A buffer is a FIFO even when it wraps around, and holds no memory while it is empty.
 func TestBuffer(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := buffer{size: rapid.SampledFrom([]int{window, smallWindow}).Draw(t, "size")}
 		var model bytes.Buffer
 		next := byte(0)
 		for range rapid.IntRange(1, 20).Draw(t, "steps") {
-			// In thirds, so that what is drawn passes the end of the ring soon.
+			// Use multiples of a third of the size, so that the ring wraps early.
 			third := rapid.IntRange(0, 3)
 			in := make([]byte, min(third.Draw(t, "in")*q.size/3, q.size-q.n))
 			for i := range in {
 				in[i] = next
-				next = (next + 1) % 251 // no divisor of the sizes
+				next = (next + 1) % 251 // 251 does not divide the buffer sizes.
 			}
 			q.write(in)
 			model.Write(in)

@@ -7,8 +7,8 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// A fuzzedDevice is a port without a socket: its session's steps are done one by one, so
-// that an input does the same each time.
+// A fuzzedDevice is a port without a socket or goroutines. The test runs its session step by step, so that each
+// input is deterministic.
 type fuzzedDevice struct {
 	host    *Host
 	session *session
@@ -43,11 +43,11 @@ func newFuzzedDevice(t *testing.T, m *virtiotest.Memory) *fuzzedDevice {
 	return d
 }
 
-// step does what op says, and returns a fault of the guest.
+// step executes one operation, and returns any error that would stop the device.
 func (d *fuzzedDevice) step(op byte, arg [4]byte) (fault error) {
 	tx, rx := d.drivers[transmitQueue], d.drivers[receiveQueue]
 	switch op % 8 {
-	case 0, 1: // a packet, mostly of a stream that is there
+	case 0, 1: // Send a packet, usually for an existing stream.
 		h := packetFrom(uint16(arg[0]%10), uint32(arg[1]%4), 1883)
 		if arg[1]&0x80 != 0 && len(d.conns) > 0 {
 			c := d.conns[int(arg[1])%len(d.conns)]
@@ -55,7 +55,7 @@ func (d *fuzzedDevice) step(op byte, arg [4]byte) (fault error) {
 		}
 		h.flags, h.alloc, h.forwarded = uint32(arg[2]), uint32(arg[2])<<8, uint32(arg[3]>>4)
 		h.length = min(uint32(arg[3])*uint32(arg[3]), window)
-		if arg[0]&0xE0 == 0xE0 { // and now and then anything
+		if arg[0]&0xE0 == 0xE0 { // Occasionally make it arbitrary.
 			h.srcCID, h.dstCID, h.kind = uint64(arg[1]), uint64(arg[2]), uint16(arg[3])
 			h.length = uint32(arg[3]) << arg[2]
 		}
@@ -66,9 +66,9 @@ func (d *fuzzedDevice) step(op byte, arg [4]byte) (fault error) {
 			}
 		}
 		tx.Send(d.packet[:headerLen+min(int(h.length), window)])
-	case 2: // a buffer of any size
+	case 2: // Post a receive buffer of any size.
 		rx.Post(min(max(int(arg[0])<<(arg[1]%8), 1), headerLen+window))
-	case 3: // a descriptor that is anything
+	case 3: // Write an arbitrary descriptor.
 		tx.SetDescriptor(int(arg[0]%8), virtiotest.Descriptor{Addr: virtiotest.Origin + uint64(arg[1])<<12, Len: uint32(arg[2]), Flags: uint16(arg[3])})
 	case 4:
 		tx.Kick()
@@ -101,7 +101,7 @@ func (d *fuzzedDevice) dialOrAccept(arg [4]byte) {
 	}
 }
 
-// use does with a connection what does not wait.
+// use performs a non-blocking operation on a connection.
 func (d *fuzzedDevice) use(arg [4]byte) {
 	if len(d.conns) == 0 {
 		return
@@ -127,7 +127,7 @@ func (d *fuzzedDevice) use(arg [4]byte) {
 	}
 }
 
-// check checks what holds at any time.
+// check verifies the table's invariants.
 func (d *fuzzedDevice) check(t *testing.T) {
 	tb := d.session.table
 	memory := 0
@@ -151,9 +151,8 @@ func (d *fuzzedDevice) check(t *testing.T) {
 	}
 }
 
-// Whatever a guest does to its rings and writes into its packets, while the host's side
-// uses what it accepted and dialed: no crash, no more than a guest may have, and nothing
-// is left of it when it has gone.
+// The guest corrupts its rings and packets while the host accepts, dials and uses connections. Nothing may crash,
+// the guest's limits must hold, and no state may remain after the guest has gone.
 func FuzzDevice(f *testing.F) {
 	f.Add([]byte{0, 1, 0, 255, 0, 4, 0, 0, 0, 0, 2, 255, 4, 0, 0, 5, 0, 0, 0, 0, 6, 0, 0, 0, 0, 0, 5, 0x80, 255, 20, 4, 0, 0, 0, 0, 7, 0, 0, 255, 7})
 	f.Add([]byte{6, 1, 9, 0, 0, 2, 255, 4, 0, 0, 2, 255, 4, 0, 0, 5, 0, 0, 0, 0, 0, 2, 0x80, 255, 0, 4, 0, 0, 0, 0, 7, 0, 1, 255, 4, 5, 0, 0, 0, 0, 7, 0, 3, 0, 0, 5, 0, 0, 0, 0})
@@ -169,7 +168,7 @@ func FuzzDevice(f *testing.F) {
 			fault := d.step(script[0], [4]byte(script[1:5]))
 			d.check(t)
 			if fault != nil {
-				break // the back end stops the device
+				break // The back end would stop the device here.
 			}
 			script = script[5:]
 		}

@@ -21,14 +21,13 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// patience is how long anything may take that is a matter of milliseconds, on a machine
-// with other things to do.
-const patience = 20 * time.Second
+// testTimeout limits operations that normally take milliseconds. It is generous, to allow for a busy machine.
+const testTimeout = 20 * time.Second
 
 // noLeaks fails the test if it leaves goroutines or descriptors behind. Call it first.
 func noLeaks(t testing.TB) {
 	t.Helper()
-	r, w, err := os.Pipe() // the runtime opens its poller, and keeps it
+	r, w, err := os.Pipe() // Make the runtime open its poller, which it never closes.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +36,7 @@ func noLeaks(t testing.TB) {
 	w.Close()
 	before := held(t)
 	t.Cleanup(func() {
-		for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+		for deadline := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
 			now := held(t)
 			if now[0] <= before[0] && now[1] <= before[1] {
 				return
@@ -51,7 +50,7 @@ func noLeaks(t testing.TB) {
 	})
 }
 
-// held counts goroutines of these packages, and descriptors.
+// held returns the number of goroutines in these packages, and of open descriptors.
 func held(t testing.TB) (n [2]int) {
 	buf := make([]byte, 4<<20)
 	for _, g := range strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
@@ -69,22 +68,21 @@ func held(t testing.TB) (n [2]int) {
 
 func waitFor(t testing.TB, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !done(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("waited in vain for %s", what)
 		}
 	}
 }
 
-// guestSize is the size of a test guest's rings, and guestSlot that of a buffer: as Linux's
-// 4 KiB of payload behind a header.
+// guestSize is the size of a test guest's rings. guestSlot is the size of a buffer: a header and 4 KiB of payload,
+// as in Linux.
 const (
 	guestSize = 32
 	guestSlot = headerLen + 4096
 )
 
-// A testGuest is a guest with a socket device whose driver keeps the rules, and the
-// hypervisor that it is in.
+// A testGuest emulates a hypervisor and a guest with a well-behaved vsock driver.
 type testGuest struct {
 	t      testing.TB
 	path   string
@@ -98,8 +96,8 @@ type testGuest struct {
 	changed sync.Cond
 	conns   map[key]*guestConn
 	listens map[uint32]chan *guestConn
-	last    uint32 // port that it called from
-	slot    int    // of a receive buffer
+	last    uint32 // the last source port that it used
+	slot    int    // the size of a receive buffer
 	dead    bool
 }
 
@@ -109,7 +107,7 @@ type guestRing struct {
 	kick, call *vhosttest.Eventfd
 }
 
-// bootGuest starts a guest behind the socket at path.
+// bootGuest starts a guest that connects to the vhost-user socket at path.
 func bootGuest(t testing.TB, path string, cid uint32) *testGuest {
 	t.Helper()
 	g := newGuest(t, path, cid, guestSlot)
@@ -117,7 +115,7 @@ func bootGuest(t testing.TB, path string, cid uint32) *testGuest {
 	return g
 }
 
-// newGuest is bootGuest without what receives.
+// newGuest is like bootGuest, but does not start the goroutine that receives packets.
 func newGuest(t testing.TB, path string, cid uint32, slot int) *testGuest {
 	t.Helper()
 	g := &testGuest{t: t, path: path, cid: uint64(cid), conns: make(map[key]*guestConn), listens: make(map[uint32]chan *guestConn), last: 1023, slot: slot}
@@ -188,7 +186,7 @@ func (g *testGuest) plug() error {
 	return nil
 }
 
-// kill ends the guest as SIGKILL ends its hypervisor.
+// kill stops the guest abruptly, as if its hypervisor had received SIGKILL.
 func (g *testGuest) kill() {
 	g.mu.Lock()
 	if g.dead {
@@ -278,10 +276,10 @@ func (g *testGuest) receive() (h header, payload []byte, err error) {
 	}
 }
 
-// A guestConn is a stream in the guest.
+// A guestConn is the guest's end of a stream.
 type guestConn struct {
 	g                             *testGuest
-	key                           key // of the guest's side: peer is the host's port
+	key                           key // seen from the guest, so peer is the host's port
 	opened, eof, closed, reset    bool
 	in                            []byte
 	sent, forwarded               uint32
@@ -297,7 +295,7 @@ func (c *guestConn) header(op uint16) header {
 	}
 }
 
-// run hears packets until the guest is dead.
+// run handles packets from the host until the guest is killed.
 func (g *testGuest) run() {
 	for {
 		h, payload, err := g.receive()
@@ -307,7 +305,7 @@ func (g *testGuest) run() {
 			}
 			return
 		}
-		for _, answer := range g.hear(h, payload) {
+		for _, answer := range g.handle(h, payload) {
 			if err := g.send(answer, nil); err != nil {
 				return
 			}
@@ -315,7 +313,7 @@ func (g *testGuest) run() {
 	}
 }
 
-func (g *testGuest) hear(h header, payload []byte) (answers []header) {
+func (g *testGuest) handle(h header, payload []byte) (answers []header) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	defer g.changed.Broadcast()
@@ -387,7 +385,7 @@ func (g *testGuest) dial(port uint32) (*guestConn, error) {
 	return c, nil
 }
 
-// listen accepts streams of the host.
+// listen accepts streams from the host on a port.
 func (g *testGuest) listen(port uint32) chan *guestConn {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -440,7 +438,7 @@ func (c *guestConn) Read(b []byte) (int, error) {
 	return n, g.send(h, nil)
 }
 
-// shutdown ends directions.
+// shutdown shuts down the directions given by flags.
 func (c *guestConn) shutdown(flags uint32) error {
 	c.g.mu.Lock()
 	h := c.header(opShutdown)
@@ -455,7 +453,7 @@ func (c *guestConn) isReset() bool {
 	return c.reset
 }
 
-// plugged returns a Host with one guest at a port "meter", and one that listens at 1883.
+// plugged returns a Host, its listener on vsock port 1883, and a guest on the port named "meter".
 func plugged(t testing.TB) (*Host, net.Listener, *testGuest) {
 	t.Helper()
 	h := NewHost(nil)

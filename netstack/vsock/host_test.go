@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// both returns the two ends of a stream that the guest has opened.
+// both opens a stream from the guest and returns its two ends.
 func both(t testing.TB, l net.Listener, g *testGuest) (net.Conn, *guestConn) {
 	t.Helper()
 	gc, err := g.dial(1883)
@@ -37,9 +37,8 @@ func closeWrite(t testing.TB, c net.Conn) {
 	}
 }
 
-// A guest calls the host: megabytes in both directions at once, and the end of each behind
-// its bytes.
-func TestGuestCalls(t *testing.T) {
+// A stream opened by the guest carries megabytes in both directions at once, each followed by EOF.
+func TestGuestConnects(t *testing.T) {
 	noLeaks(t)
 	h, l, g := plugged(t)
 	c, gc := both(t, l, g)
@@ -62,7 +61,7 @@ func TestGuestCalls(t *testing.T) {
 
 const exchanged = 3 << 20
 
-// exchange sends exchanged bytes in both directions at once.
+// exchange sends test data in both directions at once and checks it.
 func exchange(t *testing.T, c net.Conn, gc *guestConn) {
 	t.Helper()
 	sent := make([]byte, exchanged)
@@ -100,8 +99,8 @@ func exchange(t *testing.T, c net.Conn, gc *guestConn) {
 	}
 }
 
-// The host calls a guest, by the port's name or the CID.
-func TestHostCalls(t *testing.T) {
+// The host can dial a guest by its port's name or by its CID.
+func TestHostConnects(t *testing.T) {
 	noLeaks(t)
 	h, _, g := plugged(t)
 	accepted := g.listen(8883)
@@ -136,7 +135,7 @@ func TestHostCalls(t *testing.T) {
 	}
 }
 
-// A guest that does not answer a call is not waited for longer than the caller wants to.
+// Dial returns when its context ends, if the guest does not respond.
 func TestDialGivesUp(t *testing.T) {
 	noLeaks(t)
 	h := NewHost(nil)
@@ -145,7 +144,7 @@ func TestDialGivesUp(t *testing.T) {
 	if err := h.Plug("meter", PortConfig{CID: testCID, Path: path}); err != nil {
 		t.Fatal(err)
 	}
-	g := newGuest(t, path, testCID, guestSlot) // nobody hears
+	g := newGuest(t, path, testCID, guestSlot) // This guest reads no packets.
 	waitFor(t, "the guest", func() bool { return h.Ports()[0].Up })
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 20*time.Millisecond, unix.ETIMEDOUT)
 	defer cancel()
@@ -160,8 +159,7 @@ func TestDialGivesUp(t *testing.T) {
 	waitFor(t, "the stream to be gone", func() bool { return h.Ports()[0].Streams == 0 })
 }
 
-// Nobody listens; the listener is closed and opened again: who waits is reset, who comes
-// meanwhile refused.
+// Closing a listener resets unaccepted connections. New ones are refused until the port is listened on again.
 func TestListener(t *testing.T) {
 	noLeaks(t)
 	h, l, g := plugged(t)
@@ -203,7 +201,7 @@ func TestListener(t *testing.T) {
 	}
 }
 
-// Resets pass in both directions, as does the guest's end of receiving, and wake who waits.
+// Resets in both directions, and the guest's receive shutdown, reach the other side and unblock its calls.
 func TestResets(t *testing.T) {
 	noLeaks(t)
 	_, l, g := plugged(t)
@@ -241,8 +239,7 @@ func TestResets(t *testing.T) {
 	}
 }
 
-// A guest that is killed resets its streams and nobody else's, and the next that comes
-// finds the port.
+// Killing a guest resets only its own streams, and the next guest can use the port.
 func TestGuestGone(t *testing.T) {
 	noLeaks(t)
 	h, l, g := plugged(t)
@@ -315,7 +312,7 @@ func TestPlug(t *testing.T) {
 	}
 }
 
-// What a guest writes that is no packet stops its device, which says why, until it is started anew.
+// A malformed packet stops the guest's device until it restarts, and the status says why.
 func TestFaults(t *testing.T) {
 	for name, harm := range map[string]func(*testGuest){
 		"a payload that is not there": func(g *testGuest) {
@@ -355,9 +352,9 @@ func TestFaults(t *testing.T) {
 	})
 }
 
-// A guest that does not take what it is sent is not heard either once much is to be said
-// to it, and goes on where it stopped.
-func TestGuestDoesNotTake(t *testing.T) {
+// If a guest stops receiving, the host stops reading its packets once the reset queue is full. Both directions
+// resume without loss when the guest receives again.
+func TestGuestStopsReceiving(t *testing.T) {
 	noLeaks(t)
 	h := NewHost(nil)
 	defer h.Close()

@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A testKernel is a host's AF_VSOCK, with TCP on loopback in place of guests: there are
-// hosts whose kernel has none, and no guest can be had that needs no hypervisor.
+// A testKernel fakes the host's AF_VSOCK with TCP on loopback. Some kernels lack vsock, and a real guest would
+// need a hypervisor.
 type testKernel struct {
-	mu       sync.Mutex
-	why      error // listenAt fails
-	asked    int
-	listener net.Listener
-	why2     error // dialTo fails
-	dialed   chan uint32
+	mu        sync.Mutex
+	listenErr error // the error that listenAt returns
+	asked     int
+	listener  net.Listener
+	dialErr   error // the error that dialTo returns
+	dialed    chan uint32
 }
 
 func (k *testKernel) host(t *testing.T) *Host {
@@ -34,8 +34,8 @@ func (k *testKernel) listenAt(uint32) (net.Listener, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.asked++
-	if k.why != nil {
-		return nil, &net.OpError{Op: "listen", Err: k.why}
+	if k.listenErr != nil {
+		return nil, &net.OpError{Op: "listen", Err: k.listenErr}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	k.listener = l
@@ -44,7 +44,7 @@ func (k *testKernel) listenAt(uint32) (net.Listener, error) {
 
 func (k *testKernel) dialTo(uint32, uint32) (net.Conn, error) {
 	k.mu.Lock()
-	why := k.why2
+	why := k.dialErr
 	k.mu.Unlock()
 	if why == errLate {
 		<-k.dialed
@@ -61,7 +61,7 @@ var errLate = errors.New("late")
 func (k *testKernel) set(why error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.why = why
+	k.listenErr = why
 }
 
 func (k *testKernel) times() int {
@@ -70,10 +70,10 @@ func (k *testKernel) times() int {
 	return k.asked
 }
 
-// A kernel that becomes a host while a port is listened at is listened in from then on.
+// If the kernel becomes a vsock host after Listen, the listener starts accepting its connections.
 func TestKernelBecomesHost(t *testing.T) {
 	noLeaks(t)
-	k := &testKernel{why: unix.EADDRNOTAVAIL}
+	k := &testKernel{listenErr: unix.EADDRNOTAVAIL}
 	h := k.host(t)
 	l := listenAt(t, h, "vsock:1883")
 	waitFor(t, "it to be asked again", func() bool { return k.times() > 2 })
@@ -109,10 +109,10 @@ func TestKernelBecomesHost(t *testing.T) {
 	}
 }
 
-// A kernel without vsock is not asked again; what else is wrong with the port is said.
+// Listen does not retry on a kernel without vsock, and returns the kernel's other errors.
 func TestKernelListenFails(t *testing.T) {
 	noLeaks(t)
-	k := &testKernel{why: unix.EAFNOSUPPORT}
+	k := &testKernel{listenErr: unix.EAFNOSUPPORT}
 	h := k.host(t)
 	l := listenAt(t, h, "vsock:1883")
 	time.Sleep(5 * time.Millisecond)
@@ -127,11 +127,10 @@ func TestKernelListenFails(t *testing.T) {
 		}
 	}
 	k.set(unix.EAFNOSUPPORT)
-	listenAt(t, h, "vsock:80") // the failures have left it free
+	listenAt(t, h, "vsock:80") // The failed attempts have left the port free.
 }
 
-// What the kernel says of a guest is said as a socket of TCP would, and who has given up
-// gets no connection.
+// Dial maps the kernel's errors to those of TCP, and closes a connection that completes after it was cancelled.
 func TestKernelDial(t *testing.T) {
 	noLeaks(t)
 	k := &testKernel{dialed: make(chan uint32)}
@@ -147,21 +146,21 @@ func TestKernelDial(t *testing.T) {
 		unix.ECONNRESET: unix.ECONNREFUSED, unix.ENODEV: unix.EHOSTUNREACH, unix.EAFNOSUPPORT: unix.EHOSTUNREACH,
 		unix.EADDRNOTAVAIL: unix.EHOSTUNREACH, unix.ETIMEDOUT: unix.ETIMEDOUT,
 	} {
-		k.why2 = why
+		k.dialErr = why
 		if _, err := h.Dial(t.Context(), to); !errors.Is(err, want) {
 			t.Errorf("%v: %v", why, err)
 		}
 	}
-	k.why2 = errLate
+	k.dialErr = errLate
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 10*time.Millisecond, unix.ETIMEDOUT)
 	defer cancel()
 	if _, err := h.Dial(ctx, to); !errors.Is(err, unix.ETIMEDOUT) {
 		t.Error(err)
 	}
-	k.dialed <- 0 // its connection is closed, or a descriptor is left
+	k.dialed <- 0 // The leak check fails unless the late connection is closed.
 }
 
-// This kernel, whatever it has, is asked for the host's CID only.
+// This uses the real kernel, with or without vsock support, and only the host's own CID.
 func TestLinuxKernel(t *testing.T) {
 	noLeaks(t)
 	h := NewHost(nil)

@@ -18,13 +18,13 @@ const testCID = 7
 
 var start = time.Unix(1000, 0)
 
-// packetFrom is a packet of the guest.
+// packetFrom returns the header of a packet from the guest.
 func packetFrom(op uint16, guest, host uint32) header {
 	return header{srcCID: testCID, dstCID: hostCID, srcPort: guest, dstPort: host, kind: typeStream, op: op, alloc: 1 << 16}
 }
 
-// said takes all packets that a table has.
-func said(t *table) (all []header) {
+// drainPackets returns the headers of all packets that the table has to send.
+func drainPackets(t *table) (all []header) {
 	for {
 		var h header
 		if _, _, ok := t.next(4096, &h); !ok {
@@ -51,7 +51,7 @@ func opened(t *testing.T) (*table, *stream) {
 		t.Fatalf("%+v", s)
 	}
 	tb.admit(s)
-	if got := ops(said(tb)); !slices.Equal(got, []uint16{opResponse}) {
+	if got := ops(drainPackets(tb)); !slices.Equal(got, []uint16{opResponse}) {
 		t.Fatalf("a call is answered by %v", got)
 	}
 	return tb, s
@@ -70,8 +70,8 @@ func TestHeaderRoundTrip(t *testing.T) {
 	}
 }
 
-// What belongs to no stream is answered by a reset of its type, but for a reset, and for
-// what comes from another guest's CID.
+// A packet for an unknown stream is answered by a reset with the same socket type. Resets, and packets with a
+// wrong source CID, get no answer.
 func TestAnswers(t *testing.T) {
 	for name, c := range map[string]struct {
 		change  func(*header)
@@ -92,7 +92,7 @@ func TestAnswers(t *testing.T) {
 		if s := tb.receive(&h, nil); s != nil {
 			t.Errorf("%s: a stream", name)
 		}
-		all := said(tb)
+		all := drainPackets(tb)
 		if len(all) != c.answers {
 			t.Errorf("%s: %+v", name, all)
 		}
@@ -107,7 +107,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// What breaks a rule of a stream resets it.
+// A protocol error resets its stream.
 func TestViolations(t *testing.T) {
 	for name, run := range map[string][]func(*header){
 		"no such operation": {func(h *header) { h.op = 8 }},
@@ -133,7 +133,7 @@ func TestViolations(t *testing.T) {
 				t.Errorf("%s: step %d: broken: %v", name, i, got)
 			}
 		}
-		if got := ops(said(tb)); !slices.Equal(got, []uint16{opReset}) || tb.count.violations != 1 {
+		if got := ops(drainPackets(tb)); !slices.Equal(got, []uint16{opReset}) || tb.count.violations != 1 {
 			t.Errorf("%s: answered by %v, %d counted", name, got, tb.count.violations)
 		}
 		if err := s.writable(); !errors.Is(err, unix.ECONNRESET) {
@@ -145,7 +145,7 @@ func TestViolations(t *testing.T) {
 	}
 }
 
-// A guest that is answered for what it was not asked loses the stream that is dialed.
+// This tests how a dialled stream handles each possible reply from the guest.
 func TestDialed(t *testing.T) {
 	for name, c := range map[string]struct {
 		op   uint16
@@ -164,7 +164,7 @@ func TestDialed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.asks {
-			if got := said(tb); len(got) != 1 || got[0].op != opRequest || got[0].dstPort != 1883 || got[0].alloc != window {
+			if got := drainPackets(tb); len(got) != 1 || got[0].op != opRequest || got[0].dstPort != 1883 || got[0].alloc != window {
 				t.Fatalf("%+v", got)
 			}
 		}
@@ -174,14 +174,14 @@ func TestDialed(t *testing.T) {
 			t.Errorf("%s: %v, phase %d", name, s.err, s.phase)
 		}
 		tb.close(s, true, start)
-		said(tb)
+		drainPackets(tb)
 		if len(tb.streams) != 0 || tb.memory != 0 {
 			t.Errorf("%s: %d streams, %d bytes are left", name, len(tb.streams), tb.memory)
 		}
 	}
 }
 
-// Local ports are told apart by the guest's port only, and wrap.
+// A source port need only be unique per guest port, and source ports wrap around.
 func TestDialPorts(t *testing.T) {
 	tb := newTable(testCID, new(counters))
 	tb.port = maxPort - 1
@@ -203,8 +203,8 @@ func TestDialPorts(t *testing.T) {
 	}
 }
 
-// Streams that the guest opens are at most maxCalls, and of all no more than there is
-// memory for; those that are gone but held by a Conn count, and are given back with it.
+// The guest may open at most maxInbound streams, and all streams together are limited by memoryOfGuest. A removed
+// stream counts until its conn is closed.
 func TestLimits(t *testing.T) {
 	tb := newTable(testCID, new(counters))
 	var calls []*stream
@@ -237,8 +237,8 @@ func TestLimits(t *testing.T) {
 	if n != (memoryOfGuest-maxInbound*window)/smallWindow || tb.memory != memoryOfGuest {
 		t.Errorf("%d streams are dialed, %d bytes given", n, tb.memory)
 	}
-	said(tb)
-	// The guest breaks one off, whose Conn still reads: nothing is given back yet.
+	drainPackets(tb)
+	// The guest resets a stream whose conn is still open, so nothing is freed yet.
 	h = packetFrom(opReset, 1, 1883)
 	tb.receive(&h, nil)
 	h = packetFrom(opRequest, 1<<20, 1883)
@@ -251,8 +251,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// Resets that answer no stream are bounded by who asks full first; streams that come and go
-// leave nothing in the lists.
+// The reset queue stays bounded if the caller respects full. Closed streams do not accumulate in the table's
+// lists.
 func TestBoundedLists(t *testing.T) {
 	tb := newTable(testCID, new(counters))
 	n := 0
@@ -260,14 +260,14 @@ func TestBoundedLists(t *testing.T) {
 		h := packetFrom(opData, uint32(n+1), 1883)
 		tb.receive(&h, nil)
 	}
-	if n != maxResets || len(said(tb)) != n || tb.full() {
+	if n != maxResets || len(drainPackets(tb)) != n || tb.full() {
 		t.Errorf("full after %d", n)
 	}
 	for i := range uint32(1000) {
 		h := packetFrom(opRequest, i+1, 1883)
 		s := tb.receive(&h, nil)
 		tb.admit(s)
-		tb.close(s, false, start) // waits for its end to be confirmed
+		tb.close(s, false, start) // The stream now awaits the guest's confirmation.
 		h.op = opReset
 		tb.receive(&h, nil)
 	}
@@ -279,12 +279,13 @@ func TestBoundedLists(t *testing.T) {
 	}
 }
 
-// The end of a stream is told, and the guest resets it; one that does not in time is reset.
+// Close sends a shutdown, which the guest confirms with a reset. Without that, the host resets the stream after
+// closeTimeout.
 func TestConfirmation(t *testing.T) {
 	for _, confirms := range []bool{true, false} {
 		tb, s := opened(t)
 		tb.close(s, false, start)
-		if got := said(tb); len(got) != 1 || got[0].op != opShutdown || got[0].flags != noMore {
+		if got := drainPackets(tb); len(got) != 1 || got[0].op != opShutdown || got[0].flags != noMore {
 			t.Fatalf("%+v", got)
 		}
 		if next := tb.expire(start.Add(closeTimeout - 1)); next != start.Add(closeTimeout) || len(tb.streams) != 1 {
@@ -297,7 +298,7 @@ func TestConfirmation(t *testing.T) {
 		if next := tb.expire(start.Add(closeTimeout)); !next.IsZero() {
 			t.Errorf("looks again at %v", next)
 		}
-		if got := ops(said(tb)); confirms && got != nil || !confirms && !slices.Equal(got, []uint16{opReset}) {
+		if got := ops(drainPackets(tb)); confirms && got != nil || !confirms && !slices.Equal(got, []uint16{opReset}) {
 			t.Errorf("confirmed %v: says %v", confirms, got)
 		}
 		if want := map[bool]uint64{true: 0, false: 1}[confirms]; tb.count.overdue != want || len(tb.streams) != 0 || tb.memory != 0 {
@@ -306,19 +307,18 @@ func TestConfirmation(t *testing.T) {
 	}
 }
 
-// A guest that ends both directions gets the reset that it waits for at once, and what it
-// sent before is read.
+// A guest that shuts down both directions gets its reset immediately, and its earlier data can still be read.
 func TestGuestEnds(t *testing.T) {
 	tb, s := opened(t)
 	h := packetFrom(opData, 1000, 1883)
 	h.length = 5
 	tb.receive(&h, []byte("hello"))
-	for _, flags := range []uint32{noReceive, noSend} { // a flag that was set stays so
+	for _, flags := range []uint32{noReceive, noSend} { // The flags accumulate.
 		h = packetFrom(opShutdown, 1000, 1883)
 		h.flags = flags
 		tb.receive(&h, nil)
 	}
-	if got := ops(said(tb)); !slices.Equal(got, []uint16{opReset}) || len(tb.streams) != 0 {
+	if got := ops(drainPackets(tb)); !slices.Equal(got, []uint16{opReset}) || len(tb.streams) != 0 {
 		t.Errorf("says %v", got)
 	}
 	b := make([]byte, 10)
@@ -333,8 +333,8 @@ func TestGuestEnds(t *testing.T) {
 	}
 }
 
-// A guest that has no credit left is told once half of it is there again, or when it asks;
-// the host's side asks once when it has none.
+// The host sends a credit update when half of the window has been freed, or on request. It sends one credit
+// request when it runs out itself.
 func TestCredit(t *testing.T) {
 	tb, s := opened(t)
 	h := packetFrom(opData, 1000, 1883)
@@ -342,55 +342,55 @@ func TestCredit(t *testing.T) {
 	tb.receive(&h, make([]byte, window))
 	s.read(make([]byte, window/2-1))
 	tb.ready(s)
-	if got := said(tb); got != nil {
+	if got := drainPackets(tb); got != nil {
 		t.Errorf("told too early: %+v", got)
 	}
 	s.read(make([]byte, 1))
 	tb.ready(s)
-	if got := said(tb); len(got) != 1 || got[0].op != opCreditUpdate || got[0].forwarded != window/2 || got[0].alloc != window {
+	if got := drainPackets(tb); len(got) != 1 || got[0].op != opCreditUpdate || got[0].forwarded != window/2 || got[0].alloc != window {
 		t.Errorf("%+v", got)
 	}
 	h = packetFrom(opCreditRequest, 1000, 1883)
 	h.alloc = 100
 	tb.receive(&h, nil)
-	if got := ops(said(tb)); !slices.Equal(got, []uint16{opCreditUpdate}) {
+	if got := ops(drainPackets(tb)); !slices.Equal(got, []uint16{opCreditUpdate}) {
 		t.Errorf("asked: %v", got)
 	}
 	s.out = make([]byte, 150)
 	tb.ready(s)
-	if got := said(tb); len(got) != 2 || got[0].length != 100 || got[1].op != opCreditRequest {
+	if got := drainPackets(tb); len(got) != 2 || got[0].length != 100 || got[1].op != opCreditRequest {
 		t.Errorf("%+v", got)
 	}
 	for _, forged := range []header{{alloc: 0}, {alloc: 50}, {alloc: 1 << 16, forwarded: 101}} {
 		h = packetFrom(opCreditUpdate, 1000, 1883)
 		h.alloc, h.forwarded = forged.alloc, forged.forwarded
 		tb.receive(&h, nil)
-		if got := said(tb); got != nil {
+		if got := drainPackets(tb); got != nil {
 			t.Errorf("sent without credit: %+v", got)
 		}
 	}
 	h = packetFrom(opCreditUpdate, 1000, 1883)
 	h.alloc, h.forwarded = 100, 30
 	tb.receive(&h, nil)
-	if got := said(tb); len(got) != 2 || got[0].length != 30 || got[1].op != opCreditRequest {
+	if got := drainPackets(tb); len(got) != 2 || got[0].length != 30 || got[1].op != opCreditRequest {
 		t.Errorf("%+v", got)
 	}
 }
 
-// A modelStream is a guest's end of a stream, and what both applications did.
+// A modelStream models the guest's end of a stream, and records what both applications wrote and read.
 type modelStream struct {
 	s            *stream
 	guest, local uint32
-	open         bool // for the guest: answered
+	open         bool // whether the guest has received the response
 
 	toHost, toGuest     []byte // as written
 	gotHost, gotGuest   []byte // as read
-	sent, forwarded     uint32 // of the guest
+	sent, forwarded     uint32 // the guest's byte counters
 	hostAlloc, hostForw uint32
-	held                []byte // at the guest, not read
+	held                []byte // received by the guest, but not yet read
 	alloc               uint32
-	ends, hostEnds      uint32 // of the guest, and as told to it
-	reset               bool   // by either
+	ends, hostEnds      uint32 // the guest's shutdown flags, and those that it has received from the host
+	reset               bool   // whether either side has reset the stream
 	closed              bool   // the host's application closed it
 }
 
@@ -400,8 +400,8 @@ func (m *modelStream) header(op uint16) header {
 	return h
 }
 
-// Whatever order the two sides do what they may in, bytes arrive in order, no side is sent
-// more than it has room for, and in the end nothing is left.
+// In any interleaving of valid operations, data arrives in order, neither side exceeds the other's credit, and no
+// state remains at the end.
 func TestInterleavings(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tb := newTable(testCID, new(counters))
@@ -410,7 +410,7 @@ func TestInterleavings(t *testing.T) {
 		data := func(n int) (b []byte) {
 			for range n {
 				b = append(b, next)
-				next = (next + 1) % 251 // no divisor of the windows
+				next = (next + 1) % 251 // 251 does not divide the window sizes.
 			}
 			return b
 		}
@@ -427,7 +427,7 @@ func TestInterleavings(t *testing.T) {
 				t.Fatalf("%d bytes are held", m.s.in.n)
 			}
 		}
-		hear := func(t *rapid.T, room int) bool {
+		deliver := func(t *rapid.T, room int) bool {
 			var h header
 			payload, s, ok := tb.next(room, &h)
 			if !ok {
@@ -435,7 +435,7 @@ func TestInterleavings(t *testing.T) {
 			}
 			i := slices.IndexFunc(streams, func(m *modelStream) bool { return m.s == s })
 			if i < 0 {
-				return true // of a stream that is forgotten
+				return true // The packet is for a stream that the model has dropped.
 			}
 			m := streams[i]
 			m.hostAlloc, m.hostForw = h.alloc, h.forwarded
@@ -524,7 +524,7 @@ func TestInterleavings(t *testing.T) {
 				m.toGuest = append(m.toGuest, m.s.out...)
 				tb.ready(m.s)
 			},
-			"guest hears":  func(t *rapid.T) { hear(t, rapid.IntRange(1, 200).Draw(t, "room")) },
+			"guest hears":  func(t *rapid.T) { deliver(t, rapid.IntRange(1, 200).Draw(t, "room")) },
 			"host reads":   func(t *rapid.T) { hostReads(pick(t), rapid.IntRange(1, 2*window).Draw(t, "n")) },
 			"guest reads":  func(t *rapid.T) { guestReads(pick(t), rapid.IntRange(1, 300).Draw(t, "n")) },
 			"time":         func(t *rapid.T) { tb.expire(start) },
@@ -550,7 +550,7 @@ func TestInterleavings(t *testing.T) {
 			},
 		}
 		t.Repeat(actions)
-		settle(streams, func() bool { return hear(t, 100) }, hostReads, guestReads)
+		settle(streams, func() bool { return deliver(t, 100) }, hostReads, guestReads)
 		for _, m := range streams {
 			whole := !m.reset && !m.closed && m.s.err == nil && m.ends == 0
 			if whole && (!bytes.Equal(m.gotHost, m.toHost) || m.s.ends == 0 && !bytes.Equal(m.gotGuest, m.toGuest)) {
@@ -561,9 +561,9 @@ func TestInterleavings(t *testing.T) {
 			}
 			tb.close(m.s, false, start)
 		}
-		settle(streams, func() bool { return hear(t, 100) }, hostReads, guestReads)
+		settle(streams, func() bool { return deliver(t, 100) }, hostReads, guestReads)
 		tb.expire(start.Add(closeTimeout))
-		for hear(t, 100) {
+		for deliver(t, 100) {
 		}
 		if len(tb.streams) != 0 || tb.memory != 0 || tb.calls != 0 || tb.first != nil || len(tb.closing) != 0 {
 			t.Fatalf("%d streams (%v), %d bytes, %d calls are left", len(tb.streams), maps.Keys(tb.streams), tb.memory, tb.calls)
@@ -571,14 +571,14 @@ func TestInterleavings(t *testing.T) {
 	})
 }
 
-// settle has both sides read until there is nothing more.
-func settle(streams []*modelStream, hear func() bool, hostReads, guestReads func(*modelStream, int)) {
+// settle lets both sides read until no more data moves.
+func settle(streams []*modelStream, deliver func() bool, hostReads, guestReads func(*modelStream, int)) {
 	for {
 		before := 0
 		for _, m := range streams {
 			before += len(m.gotHost) + len(m.gotGuest)
 		}
-		for hear() {
+		for deliver() {
 		}
 		after := 0
 		for _, m := range streams {

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A guest's call arrives at PATH_PORT, which only the gateway's user reaches; its end passes
-// by itself.
+// A guest's connection arrives at the socket PATH_PORT, which only the gateway's user can access. A half-close is
+// passed on.
 func TestListenUnix(t *testing.T) {
 	noLeaks(t)
 	h := NewHost(nil)
@@ -62,8 +62,8 @@ func TestListenUnix(t *testing.T) {
 	}
 }
 
-// hypervisor serves a socket as one of Firecracker's with answer, and returns its path. What
-// it was asked for goes to asked.
+// hypervisor starts a fake Firecracker socket that replies with answer, and returns its path. It sends each
+// request line to asked.
 func hypervisor(t *testing.T, answer string, asked chan string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "v.sock")
@@ -92,8 +92,7 @@ func hypervisor(t *testing.T, answer string, asked chan string) string {
 	return path
 }
 
-// The host's call is asked for in a line and answered in one; all behind that is the
-// guest's.
+// Dial sends one request line and reads one reply line. Everything after that is stream data.
 func TestDialUnix(t *testing.T) {
 	noLeaks(t)
 	h := NewHost(nil)
@@ -110,7 +109,7 @@ func TestDialUnix(t *testing.T) {
 		"OK wait":                     unix.ETIMEDOUT,
 	} {
 		path := hypervisor(t, answer, asked)
-		ctx, cancel := context.WithTimeoutCause(t.Context(), patience, unix.ETIMEDOUT)
+		ctx, cancel := context.WithTimeoutCause(t.Context(), testTimeout, unix.ETIMEDOUT)
 		if want == unix.ETIMEDOUT {
 			ctx, cancel = context.WithTimeoutCause(t.Context(), 20*time.Millisecond, unix.ETIMEDOUT)
 		}
@@ -133,7 +132,7 @@ func TestDialUnix(t *testing.T) {
 		}
 		c.Close()
 	}
-	// A hypervisor that is not there is no guest that refuses.
+	// A missing hypervisor makes the guest unreachable, not refusing.
 	path := filepath.Join(t.TempDir(), "v.sock")
 	if _, err := h.Dial(t.Context(), Addr{Path: path, Port: 1}); !errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("without a socket: %v", err)

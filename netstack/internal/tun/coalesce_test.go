@@ -9,8 +9,7 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// segments returns n segments of one flow, each with size bytes, as a host sends
-// them one after the other.
+// segments returns n consecutive TCP segments of one flow, each with size bytes of payload.
 func segments(n, size int, change func(i int, s *nettest.Segment)) [][]byte {
 	packets := make([][]byte, n)
 	for i := range packets {
@@ -26,8 +25,7 @@ func segments(n, size int, change func(i int, s *nettest.Segment)) [][]byte {
 	return packets
 }
 
-// Each rule of splittable, with one packet of four that breaks it: how many may
-// still go together.
+// In each case, one of four packets breaks a rule of splittable. The test checks how many can still be joined.
 func TestSplittable(t *testing.T) {
 	second := func(change func(s *nettest.Segment)) func(int, *nettest.Segment) {
 		return func(i int, s *nettest.Segment) {
@@ -117,7 +115,7 @@ func FuzzSplittable(f *testing.F) {
 	})
 }
 
-// What it costs to find out that packets may go to the kernel together.
+// BenchmarkSplittable measures the check that packets can be joined.
 func BenchmarkSplittable(b *testing.B) {
 	packets := segments(40, 1448, nil)
 	for b.Loop() {

@@ -18,13 +18,13 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// forServer keeps router solicitations and the like out.
+// forServer filters out router solicitations and other background traffic.
 func forServer(p []byte) bool {
 	var h ip.Header
 	return h.Parse(p) == nil && (h.Dst() == nettest.Server4 || h.Dst() == nettest.Server6)
 }
 
-// What a program sends with its own IP header is what Read returns.
+// Read returns a packet from a raw socket byte for byte.
 func TestTUNReadExact(t *testing.T) {
 	nettest.EachMode(t, func(t *testing.T, offload bool) {
 		nettest.EnterNamespace(t)
@@ -38,7 +38,7 @@ func TestTUNReadExact(t *testing.T) {
 		}
 		defer unix.Close(raw)
 		ping := nettest.ICMP(netip.MustParseAddr("10.99.0.1"), nettest.Server4, 8, bytes.Repeat([]byte("ping"), 300))
-		binary.BigEndian.PutUint16(ping[4:], 777) // the kernel would fill in zero
+		binary.BigEndian.PutUint16(ping[4:], 777) // The kernel would replace an ID of zero.
 		header.IPv4(ping).SetChecksum(0)
 		header.IPv4(ping).SetChecksum(^header.IPv4(ping).CalculateChecksum())
 		wrong := nettest.Segment{Src: netip.MustParseAddr("10.99.0.1"), Dst: nettest.Server4, ID: 3, Payload: []byte("TCP checksum wrong")}.Bytes()
@@ -57,8 +57,8 @@ func TestTUNReadExact(t *testing.T) {
 	})
 }
 
-// Packets written to one device are routed out of another, where nothing is
-// offloaded, and come out with only the hop count changed:
+// Packets written to one interface are forwarded to another without offloads, and come out with only the hop limit
+// changed:
 //
 //	Write -> in (offload or not) -> kernel forwarding -> out (no offload) -> Read
 func TestTUNWriteExact(t *testing.T) {
@@ -78,7 +78,7 @@ func TestTUNWriteExact(t *testing.T) {
 		add := func(packets ...[]byte) { sent = append(sent, packets...) }
 		add(segments(10, 1000, nil)...) // may be joined
 		add(segments(10, 1000, v6)...)
-		add(segments(4, 1000, func(i int, s *nettest.Segment) { s.ID = 0 })...) // may not, each for its reason
+		add(segments(4, 1000, func(i int, s *nettest.Segment) { s.ID = 0 })...) // Each of the following runs breaks one rule for joining.
 		add(segments(4, 1000, func(i int, s *nettest.Segment) { s.Seq = uint32(9000 - 1000*i) })...)
 		add(segments(4, 1000, func(i int, s *nettest.Segment) { s.Window += uint16(i) })...)
 		add(segments(3, 700, func(i int, s *nettest.Segment) {
@@ -90,7 +90,7 @@ func TestTUNWriteExact(t *testing.T) {
 		damaged[1][len(damaged[1])-1]++ // the TCP checksum is wrong now
 		add(damaged...)
 		add(bytes.Clone(segments(1, 8, nil)[0]), nettest.ICMP(nettest.Client4, nettest.Server4, 8, make([]byte, 64)), nettest.ICMP(nettest.Client6, nettest.Server6, 128, make([]byte, 64)))
-		zero := segments(5, 900, nil) // checksums 0x0000 and 0xFFFF are both right: keep either
+		zero := segments(5, 900, nil) // The checksums 0x0000 and 0xFFFF are equivalent, and both must be preserved.
 		for _, p := range zero[1:3] {
 			makeZeroSum(p)
 		}
@@ -129,7 +129,7 @@ func makeZeroSum(p []byte) {
 	nettest.SetTCPChecksum(p, header.IPv4MinimumSize)
 }
 
-// oneHopOn returns what a router makes of a packet.
+// oneHopOn returns the packet as it would be after one router.
 func oneHopOn(p []byte) []byte {
 	p = bytes.Clone(p)
 	if p[0]>>4 == 6 {
@@ -155,7 +155,7 @@ func TestTUNWriteRefused(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "packet 1 of 3, 40 bytes") {
 			t.Errorf("error %v", err)
 		}
-		if got := d.Stats().Refused; got != 2 && got != 1 { // the kernel takes an empty write for nothing
+		if got := d.Stats().Refused; got != 2 && got != 1 { // The kernel may accept an empty write without an error.
 			t.Errorf("%d refused", got)
 		}
 		answer := nettest.ReadPackets(t, d, 1, func(p []byte) bool { var h ip.Header; return h.Parse(p) == nil && h.Dst() == nettest.Client4 })[0]
@@ -177,7 +177,7 @@ func TestTUNAllocations(t *testing.T) {
 			t.Fatal(err)
 		}
 		pings := [][]byte{nettest.ICMP(nettest.Client4, netip.MustParseAddr("10.99.0.1"), 8, make([]byte, 20))}
-		others := segments(20, 1000, nil) // to nobody
+		others := segments(20, 1000, nil) // No socket receives these.
 		bufs, sizes := nettest.Buffers(d)
 		var failed error
 		got := testing.AllocsPerRun(50, func() {
@@ -227,7 +227,7 @@ func TestTUNCloseWakesRead(t *testing.T) {
 	})
 }
 
-// Somebody removes the device under a Read.
+// A blocked Read fails when another program removes the interface.
 func TestTUNRemoved(t *testing.T) {
 	nettest.EachMode(t, func(t *testing.T, offload bool) {
 		nettest.EnterNamespace(t)

@@ -57,7 +57,7 @@ func TestBypass(t *testing.T) {
 		ipCommand(t, step[0])
 		awaitRoute(t, step[1], toHub)
 	}
-	whole(t, d, 0)
+	awaitNoFaults(t, d, 0)
 	must(t, d.Close())
 	wantNoBypass(t)
 }

@@ -37,7 +37,7 @@ func TestFallback(t *testing.T) {
 	nettest.EnterNamespace(t)
 	const metric, others = 0x7F000001, 0x7FFFFFFF
 	cfg := Config{Addresses: nettest.Prefixes("10.99.0.1/24", "fd99::1/64"), Fallback: metric}
-	// Where a connection to an address would lead, or why to nowhere.
+	// leads returns the interface that the kernel chooses for an address, or the reason why there is none.
 	leads := func(to string) string {
 		t.Helper()
 		r, err := netlink.RouteGet(netip.MustParseAddr(to).AsSlice())
@@ -57,12 +57,12 @@ func TestFallback(t *testing.T) {
 			t.Errorf("10.2.0.10: %s, want %s; fd02::10: %s, want %s", got4, v4, got6, v6)
 		}
 	}
-	// The host's own way to everywhere.
+	// Give the host its own default routes.
 	clear := openTestTUN(t, Config{Name: "clear", Addresses: nettest.Prefixes("10.5.0.1/24", "fd05::1/64")})
 	ipCommand(t, "route add default dev clear", "-6 route add default dev clear")
 	wantLeads("clear", "clear")
 
-	for range 2 { // as at boot, and again
+	for range 2 { // The second call must be harmless.
 		if err := PutFallbacks(metric, nettest.Prefixes("10.2.0.0/24", "fd02::/64")); err != nil {
 			t.Fatal(err)
 		}
@@ -87,12 +87,12 @@ func TestFallback(t *testing.T) {
 		t.Errorf("another address: %s", got)
 	}
 
-	// A longer prefix and a better metric of the host's win.
+	// A host route with a longer prefix or a better metric wins.
 	ipCommand(t, "route add 10.2.0.10/32 dev clear", "-6 route add fd02::/64 dev clear metric 5000")
 	wantLeads("clear", "clear")
 	ipCommand(t, "route del 10.2.0.10/32 dev clear", "-6 route del fd02::/64 dev clear")
 
-	// Another start finds them, and another gateway's are no obstacle.
+	// A restarted gateway adopts its fallback routes, and those of another gateway do not conflict.
 	d = openTestTUN(t, cfg)
 	if err := PutFallbacks(others, nettest.Prefixes("10.2.0.128/25")); err != nil {
 		t.Fatal(err)
@@ -134,8 +134,7 @@ func TestFallback(t *testing.T) {
 	clear.Close()
 }
 
-// A route that cannot be added leaves no fallback, and does not take one that was
-// there.
+// A failed AddRoute leaves no new fallback route behind, and does not remove an existing one.
 func TestFallbackOfNoRoute(t *testing.T) {
 	nettest.NoLeaks(t)
 	nettest.EnterNamespace(t)
@@ -155,7 +154,8 @@ func TestFallbackOfNoRoute(t *testing.T) {
 	}
 }
 
-// Routes that the user wrote for the same purpose are no obstacle.
+// An unreachable or blackhole route that the user added conflicts only if its metric would beat the tunnel's
+// route.
 func TestOverlapOfRefusing(t *testing.T) {
 	nettest.EnterNamespace(t)
 	d := openTestTUN(t, Config{Addresses: nettest.Prefixes("10.99.0.1/24", "fd99::1/64")})

@@ -9,8 +9,8 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// A Host tells own addresses from networks, leaves default routes and the gateway's own
-// device out, and follows changes.
+// A Host separates local addresses from routed networks, ignores default routes and the gateway's own interface,
+// and reports changes.
 func TestHost(t *testing.T) {
 	nettest.NoLeaks(t)
 	nettest.EnterNamespace(t)

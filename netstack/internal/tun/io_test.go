@@ -17,8 +17,8 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// What waits in the device takes as few reads as hold it, and comes finished and in order, also
-// where a batch ends inside a super-segment.
+// Queued packets are read in as few batches as possible, in order and with complete checksums, even if a batch
+// ends inside a super-segment.
 func TestTUNReadsBatches(t *testing.T) {
 	nettest.EachMode(t, func(t *testing.T, offload bool) {
 		nettest.EnterNamespace(t)
@@ -50,7 +50,7 @@ func TestTUNReadsBatches(t *testing.T) {
 	})
 }
 
-// sendNumbers sends n datagrams of one byte, so many together in a super-segment.
+// sendNumbers sends n one-byte datagrams, in super-segments of together datagrams each.
 func sendNumbers(t *testing.T, to netip.Addr, n, together int) (sent []byte) {
 	t.Helper()
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
@@ -74,7 +74,7 @@ func sendNumbers(t *testing.T, to netip.Addr, n, together int) (sent []byte) {
 	return sent
 }
 
-// checkedUDP returns the payload of a datagram, whose lengths and checksums have to be right.
+// checkedUDP verifies a datagram's lengths and checksums, and returns its payload.
 func checkedUDP(t *testing.T, p []byte) []byte {
 	t.Helper()
 	var h ip.Header

@@ -18,8 +18,8 @@ import (
 	"sheaf/netstack/internal/nettest"
 )
 
-// ipCommand runs lines of ip(8) in the test's namespace: a child has that of the
-// thread that starts it.
+// ipCommand runs ip(8) commands in the test's network namespace, which a child process inherits from the calling
+// thread.
 func ipCommand(t *testing.T, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
@@ -44,8 +44,8 @@ func keep(t *testing.T, d *Interface) <-chan Repair {
 	return reports
 }
 
-// whole waits until nothing is amiss with a device.
-func whole(t *testing.T, d *Interface, limit time.Duration) {
+// awaitNoFaults waits until the interface has no faults.
+func awaitNoFaults(t *testing.T, d *Interface, limit time.Duration) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
 		faults, err := d.Faults()
@@ -61,7 +61,7 @@ func whole(t *testing.T, d *Interface, limit time.Duration) {
 func TestKeep(t *testing.T) {
 	for _, tt := range []struct {
 		damage []string
-		gone   string // what a fault or more say
+		gone   string // text expected in at least one fault
 	}{
 		{[]string{"link set sheaf0 down"}, "the interface is down; address fd99::1/64 is missing; route 10.2.0.0/24 is missing; route fd02::/64 is missing"},
 		{[]string{"link set sheaf0 down", "link set sheaf0 up"}, "address fd99::1/64 is missing; route 10.2.0.0/24 is missing; route fd02::/64 is missing"},
@@ -89,10 +89,10 @@ func TestKeep(t *testing.T) {
 			if got := strings.Join(gone, "; "); got != tt.gone || err != nil {
 				t.Errorf("faults %s, %v\nwant   %s", got, err, tt.gone)
 			}
-			reports := keep(t, d) // begins with what was done before
-			whole(t, d, time.Second)
+			reports := keep(t, d) // Keep first repairs the damage done before it started.
+			awaitNoFaults(t, d, time.Second)
 			ipCommand(t, tt.damage...)
-			whole(t, d, 2*time.Second)
+			awaitNoFaults(t, d, 2*time.Second)
 			for range 2 {
 				if r := <-reports; r.Err != nil || len(r.Mended) == 0 || r.Pause < firstPause {
 					t.Errorf("%+v", r)
@@ -109,7 +109,7 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// What is not the device's to mend it names and leaves.
+// Faults that the interface cannot repair are reported and left alone.
 func TestKeepLeaves(t *testing.T) {
 	nettest.NoLeaks(t)
 	nettest.EnterNamespace(t)
@@ -140,10 +140,10 @@ func TestKeepLeaves(t *testing.T) {
 		t.Errorf("faults %q, %v\nwant   %q", got, err, want)
 	}
 	ipCommand(t, "route del 10.3.0.0/24 dev other", "route del 10.2.0.128/25 dev other")
-	whole(t, d, 2*time.Second)
+	awaitNoFaults(t, d, 2*time.Second)
 }
 
-// A device that is gone, or is in another namespace, ends the reads.
+// Read fails if the interface is removed or moved to another namespace.
 func TestKeepGone(t *testing.T) {
 	for _, how := range []string{"link del sheaf0", "link set sheaf0 netns "} {
 		t.Run(how, func(t *testing.T) {
@@ -187,7 +187,7 @@ func TestKeepGone(t *testing.T) {
 	}
 }
 
-// Messages that the kernel had no room for may have told of damage.
+// Lost netlink messages count as a change, because they may have reported damage.
 func TestKeepLosesNothing(t *testing.T) {
 	nettest.NoLeaks(t)
 	nettest.EnterNamespace(t)
@@ -230,11 +230,11 @@ func TestKeepLosesNothing(t *testing.T) {
 		t.Error("what was lost does not count")
 	}
 	d.Close()
-	for range changed { // until it is closed
+	for range changed { // Wait until the channel is closed.
 	}
 }
 
-// ipCommandFast adds a route to the device other.
+// ipCommandFast adds a route through the interface "other", without starting a process.
 func ipCommandFast(t *testing.T, i int) {
 	t.Helper()
 	link, err := netlink.LinkByName("other")
@@ -253,7 +253,7 @@ func TestBackoff(t *testing.T) {
 		t.Errorf("the first repair after %v", got)
 	}
 	var waits []time.Duration
-	for range 10 { // somebody breaks it again at once
+	for range 10 { // Another program undoes each repair immediately.
 		p.repaired(now)
 		d := p.delay(now)
 		waits = append(waits, d)
@@ -274,7 +274,7 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
-// A route of the host's for the same prefix stands by if it gives way, and only then.
+// In standby mode, the host may keep a route for the same prefix only if it has lower precedence.
 func TestStandby(t *testing.T) {
 	for _, c := range []struct {
 		prefix, old string

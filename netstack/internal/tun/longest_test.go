@@ -13,15 +13,15 @@ import (
 	"sheaf/netstack/internal/packet"
 )
 
-// The longest packet passes a device both ways. A longer one the kernel does not
-// give, and Write refuses it, counts it and goes on.
+// A packet of maximum size passes in both directions. The kernel delivers no longer one, and Write rejects and
+// counts it and then continues.
 func TestTUNLongest(t *testing.T) {
 	nettest.EachMode(t, func(t *testing.T, offload bool) {
 		nettest.EnterNamespace(t)
 		d := openTestTUN(t, Config{MTU: packet.MaxSize, Offload: offload, Addresses: nettest.Prefixes("10.99.0.1/24")})
 		ofLength := func(length int) []byte {
 			p := nettest.Segment{Src: nettest.Client4, Dst: nettest.Server4, Payload: make([]byte, length-40)}.Bytes()
-			p[9] = 253 // of no protocol, so that nobody joins or checks it
+			p[9] = 253 // Use an experimental protocol, so that nothing joins or checks the packet.
 			binary.BigEndian.PutUint16(p[2:], uint16(length))
 			return p
 		}
@@ -42,7 +42,7 @@ func TestTUNLongest(t *testing.T) {
 		if err := unix.Sendto(raw, long, 0, to); err != nil {
 			t.Fatal(err)
 		}
-		// Before it IPv6 may have announced itself.
+		// Skip any IPv6 announcements that came first.
 		if got := nettest.ReadPackets(t, d, 1, func(p []byte) bool { return len(p) > 1000 })[0]; !bytes.Equal(got, long) {
 			t.Errorf("read %d bytes, or others", len(got))
 		}
@@ -51,7 +51,7 @@ func TestTUNLongest(t *testing.T) {
 		}
 		err = d.Write([][]byte{nil, append(long, 0)[:packet.MaxSize+1], ofLength(100)})
 		if got := d.Stats().Refused; err == nil || got != map[bool]uint64{true: 2, false: 1}[offload] {
-			t.Errorf("%d refused, %v", got, err) // without offload the kernel takes the longer one, and drops it
+			t.Errorf("%d refused, %v", got, err) // Without offloads, the kernel accepts the oversized packet and then drops it.
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"sheaf/netstack/internal/packet"
 )
 
-// offloaded returns a read of a packet whose checksum is not finished.
+// offloaded prefixes packet with a virtio header that requests checksum completion, as a read would return it.
 func offloaded(kind uint8, size, start, at uint16, packet []byte) []byte {
 	b, _ := binary.Append([]byte{unix.VIRTIO_NET_HDR_F_NEEDS_CSUM, kind}, binary.NativeEndian, []uint16{0, size, start, at})
 	return append(b, packet...)
@@ -53,7 +53,7 @@ func TestSplitTCP(t *testing.T) {
 	}
 }
 
-// A checksum that computes to zero is 0xFFFF in UDP alone.
+// A checksum that computes to zero is sent as 0xFFFF only in UDP.
 func TestFinishZeroChecksum(t *testing.T) {
 	for at, want := range map[int]uint16{udpChecksumAt: 0xFFFF, header.TCPChecksumOffset: 0} {
 		segment := append(make([]byte, minTCP), 0xFF, 0xFF)
@@ -63,7 +63,7 @@ func TestFinishZeroChecksum(t *testing.T) {
 	}
 }
 
-// Whatever is read, there are packets or a refusal.
+// Any input is either split into packets or rejected.
 func FuzzSplit(f *testing.F) {
 	const none, tcp, udp = unix.VIRTIO_NET_HDR_GSO_NONE, unix.VIRTIO_NET_HDR_GSO_TCPV4, unix.VIRTIO_NET_HDR_GSO_UDP_L4
 	p := nettest.Segment{Payload: []byte("ab")}.Bytes()

@@ -99,8 +99,7 @@ func TestOpenTUN(t *testing.T) {
 	}
 }
 
-// kernelRoutes lists the routes of a device, without those that IPv6 makes for
-// every device.
+// kernelRoutes lists an interface's routes, except those that IPv6 adds to every interface.
 func kernelRoutes(t *testing.T, link netlink.Link) string {
 	t.Helper()
 	routes, err := netlink.RouteList(link, netlink.FAMILY_ALL)
@@ -194,7 +193,7 @@ func TestOverlap(t *testing.T) {
 		{"10.6.0.0/16", "10.6.0.0/16"},
 		{"0.0.0.0/0", "0.0.0.0/1"},
 		{"fd05::/48", ""},
-		{"10.6.7.0/24", ""}, // inside: the longer one wins
+		{"10.6.7.0/24", ""}, // A longer prefix inside the host's route wins.
 		{"10.5.0.128/25", ""},
 		{"10.2.0.0/24", ""},
 		{"fd02::/64", ""},

@@ -26,7 +26,7 @@ func newTestDriver(t *testing.T, features uint64) *Driver {
 	return d
 }
 
-// finish is what a device does, right or wrong: it puts elements into the used ring.
+// finish plays the device by appending elements, which may be invalid, to the used ring.
 func finish(d *Driver, elements ...[2]uint32) {
 	index := d.UsedIndex()
 	for _, e := range elements {
@@ -38,11 +38,11 @@ func finish(d *Driver, elements ...[2]uint32) {
 	d.SetUsedIndex(index)
 }
 
-// A driver tells each way in which a device can break the ring.
-func TestDriverTellsOfADevice(t *testing.T) {
+// The driver detects each way in which a device can corrupt the ring.
+func TestDriverDetectsCorruptRing(t *testing.T) {
 	for _, test := range []struct {
 		name     string
-		elements [][2]uint32 // of the two buffers 0 and 1, of 20 bytes each
+		elements [][2]uint32 // used elements for buffers 0 and 1, which hold 20 bytes each
 		want     string
 	}{
 		{"as it should be", [][2]uint32{{0, 20}, {1, 3}}, ""},
@@ -75,8 +75,8 @@ func TestDriverTellsOfADevice(t *testing.T) {
 	}
 }
 
-// It does not take a frame whose header is wrong, or a part of one.
-func TestDriverTellsOfFrames(t *testing.T) {
+// The driver rejects a frame with an invalid header or missing buffers.
+func TestDriverRejectsBadFrames(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		features uint64
@@ -107,7 +107,7 @@ func TestDriverTellsOfFrames(t *testing.T) {
 	}
 }
 
-// A byte before or behind a region cannot be touched.
+// Accessing the byte before or after a region faults.
 func TestMemoryIsGuarded(t *testing.T) {
 	m, err := NewMemory(os.Getpagesize(), os.Getpagesize())
 	if err != nil {
@@ -130,7 +130,7 @@ func TestMemoryIsGuarded(t *testing.T) {
 	}
 }
 
-// The memory can be mapped by others, who see the same, and not be made shorter under them.
+// Another mapping of the memory's file sees the same bytes, and the file cannot be shrunk.
 func TestMemoryIsShared(t *testing.T) {
 	m, err := NewMemory(os.Getpagesize())
 	if err != nil {
@@ -147,7 +147,7 @@ func TestMemoryIsShared(t *testing.T) {
 	}
 }
 
-// Memory is pages, and what is allocated is in it.
+// Region sizes must be whole pages, and allocations stay within the memory.
 func TestMemoryBounds(t *testing.T) {
 	for _, size := range []int{0, -1, 1, os.Getpagesize() + 1} {
 		if _, err := NewMemory(size); err == nil {

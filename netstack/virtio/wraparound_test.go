@@ -10,8 +10,8 @@ import (
 	"sheaf/netstack/virtio/virtiotest"
 )
 
-// Rings of each size go round more than once, full each time and over the index's end at
-// 65,535, with each combination of features, in both directions.
+// Full rings of each size wrap around several times and cross index 65,535, with every combination of features and
+// in both directions.
 func TestLaps(t *testing.T) {
 	for _, size := range []int{1, 2, 4, 8, 256, virtio.MaxSize} {
 		for combination := range uint64(8) {
@@ -34,7 +34,7 @@ func TestLaps(t *testing.T) {
 	}
 }
 
-// laps is how often a ring goes round.
+// laps is how often each ring wraps around.
 const laps = 3
 
 func sendLaps(t *testing.T, d *virtiotest.Driver, q *virtio.Queue) {
@@ -99,7 +99,7 @@ func receiveLaps(t *testing.T, d *virtiotest.Driver, q *virtio.Queue) {
 	}
 }
 
-// reapAll takes back what there is, after which all descriptors are free.
+// reapAll reclaims all completed buffers, which must free all descriptors.
 func reapAll(t *testing.T, d *virtiotest.Driver) {
 	for {
 		_, ok, err := d.Reap()

@@ -8,7 +8,7 @@ import (
 	"sheaf/netstack/virtio"
 )
 
-// message returns n bytes that no other message has.
+// message returns n random bytes.
 func (m *model) message(n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -86,14 +86,14 @@ func (m *model) take(t *rapid.T) {
 	m.finish(1)
 }
 
-// looked notes whether the device found enough.
+// looked records whether the device found enough buffers.
 func (m *model) looked(enough bool) {
 	if m.dry = len(m.shown); enough {
 		m.dry = -1
 	}
 }
 
-// finish is of the next n buffers.
+// finish marks the next n buffers as completed.
 func (m *model) finish(n int) {
 	m.done = append(m.done, m.shown[:n]...)
 	m.shown = m.shown[n:]
@@ -115,7 +115,7 @@ func (m *model) giveAll(t *rapid.T) {
 	}
 }
 
-// giveOne gives a frame and tells whether there was room for it.
+// giveOne gives a frame of n bytes and reports whether there was room for it.
 func (m *model) giveOne(t *rapid.T, n int) bool {
 	header, bytes := [virtio.NetHeaderLen]byte{numBuffers: 1}, m.message(n)
 	need, buffers := len(header)+n, 0
@@ -158,7 +158,7 @@ func (m *model) giveOne(t *rapid.T, n int) bool {
 	return true
 }
 
-// numBuffers is where a NIC's header has the number of buffers.
+// numBuffers is the offset of num_buffers in the virtio-net header.
 const numBuffers = virtio.NetHeaderLen - 2
 
 func (m *model) reap(t *rapid.T) {
