@@ -99,7 +99,13 @@ func (g *Gateway) openAdmin() error {
 }
 
 func (g *Gateway) openTLS() (err error) {
-	if g.tlsKeys, err = tlskeys.Open(g.cfg.TLS, g.log); err != nil {
+	tables := slices.Clone(g.cfg.TLS)
+	for i, t := range tables {
+		if g.cfg.SiteTLSBackend(&t).IsValid() { // Its records cross only in packet mode, with the peer's keys.
+			tables[i] = TLS{Servers: t.Servers}
+		}
+	}
+	if g.tlsKeys, err = tlskeys.Open(tables, g.log); err != nil {
 		return err
 	}
 	g.closers.push(g.tlsKeys.Close)

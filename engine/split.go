@@ -8,6 +8,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/split"
 	"sheaf/internal/split/hold"
+	"sheaf/netstack"
 	"sheaf/parsers"
 )
 
@@ -26,6 +27,10 @@ func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err er
 		Policy: hold.NewPolicy(settings, protocols), Heartbeat: g.cfg.SplitHeartbeat(), Ports: ports,
 		MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer, Clock: g.clock.Now, Log: g.log,
 	}
+	cfg.TLS = make(map[netip.AddrPort]split.Termination)
+	g.tlsServers.EachAtSite(func(server, to netip.AddrPort, front *netstack.TLSFront) {
+		cfg.TLS[server] = split.Termination{Front: front, To: to}
+	})
 	if cfg.Servers, err = config.SplitServers(g.cfg.Split); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ package netstack
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,11 @@ import (
 	"slices"
 	"time"
 
+	"sheaf/netstack/internal/budget"
+	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/internal/stack"
+	"sheaf/netstack/internal/tlsproxy"
+	"sheaf/netstack/system"
 )
 
 const (
@@ -33,6 +38,38 @@ func (s *Stack) Listen(cfg ListenConfig) (io.Closer, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// ServeTLS answers a request of [Stack.Listen], terminates the client's TLS, and relays the decrypted
+// bytes until the connection or ctx ends. It calls open for the backend, normally after the handshake,
+// with a stream that serves only to reset the client. The front's To and Proxy do not apply.
+func (s *Stack) ServeTLS(ctx context.Context, r Request, front *TLSFront, open func(client Stream) (Stream, error)) {
+	if !s.memory.Admit(budget.TLSCost) {
+		r.Refuse(system.ECONNREFUSED)
+		return
+	}
+	defer s.memory.Release(budget.TLSCost)
+	ready, ok := reserve(r)
+	if !ok {
+		r.Refuse(system.ECONNREFUSED)
+		return
+	}
+	client, err := r.Accept()
+	if err != nil {
+		ready()
+		return
+	}
+	backend := &tlsproxy.LateBackend{Open: func() (Stream, error) { return open(client) }, Memory: s.memory}
+	from, to := r.Addrs()
+	handshake, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, system.ETIMEDOUT)
+	session, err := backend.Accept(handshake, front, client, from, to)
+	cancel()
+	if ready(); err != nil {
+		client.Close()
+		return
+	}
+	defer context.AfterFunc(ctx, backend.Reset)()
+	relay.Splice(relay.StreamEnd{Stream: session}, backend, s.memory)
 }
 
 // listen completes cfg with the limits and the defaults, and starts a listener.

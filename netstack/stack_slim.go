@@ -28,6 +28,7 @@ type wholeStack interface {
 	Dial(ctx context.Context, source, server netip.AddrPort) (Stream, error)
 	HasConnection(local, remote netip.AddrPort) bool
 	Serve(Request) bool
+	ServeTLS(context.Context, Request, *TLSFront, func(Stream) (Stream, error))
 	Splice(a, b Stream)
 	Stats() StackStats
 	Close() error

@@ -115,10 +115,12 @@ func (s *Stack) terminator(addr netip.Addr) *Terminator {
 	return nil
 }
 
-// A reserver is a request whose memory and backlog slot can be held during set-up, as those of the
-// stack can.
-type reserver interface {
-	Reserve() (ready func(), ok bool)
+// reserve holds the memory and the backlog slot of one of the stack's requests until ready is called.
+func reserve(r Request) (ready func(), ok bool) {
+	if r, ok := r.(*stack.Request); ok {
+		return r.Reserve()
+	}
+	return func() {}, true
 }
 
 // serve relays one connection until it ends.
@@ -161,11 +163,8 @@ func (t *Terminator) admit(r Request) (ready, release func(), ok bool) {
 		memory.Release(tlsCost)
 		t.connectionShares.Release(owner)
 	}
-	ready, ok = func() {}, true
-	if r, can := r.(reserver); can {
-		if ready, ok = r.Reserve(); !ok {
-			release()
-		}
+	if ready, ok = reserve(r); !ok {
+		release()
 	}
 	return ready, release, ok
 }

@@ -63,10 +63,14 @@ func (c *Config) checkTLS() error {
 			}
 			named[s] = true
 		}
-		if t.Certificate != "" {
-			if err := c.checkTerminationRoute(servers); err != nil {
-				return fmt.Errorf("[[tls]] %d: %w", i+1, err)
-			}
+		var err error
+		if c.isSiteTLS(t) {
+			err = c.checkSiteTLS(t)
+		} else if t.Certificate != "" {
+			err = c.checkTerminationRoute(servers)
+		}
+		if err != nil {
+			return fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
 		if t.KeyLog != "" && logs[t.KeyLog] {
 			return fmt.Errorf("[[tls]] %d: keylog %s appears twice: name all servers that write it in one table", i+1, t.KeyLog)
@@ -133,6 +137,9 @@ func (c *Config) checkTerminationRoute(servers []netip.AddrPort) error {
 		return nil
 	}
 	for _, s := range servers {
+		if c.Split == nil && c.behindPeer(s.Addr()) {
+			return fmt.Errorf("server %v is not covered by [terminate]: add it to prefixes, or add [split] to terminate TLS for a server behind a peer", s)
+		}
 		if c.Terminate == nil || !c.Terminate.Prefixes.contains(s.Addr()) {
 			return fmt.Errorf("server %v is not covered by [terminate]: add it to prefixes, or use [tun]", s)
 		}

@@ -41,6 +41,8 @@ type Config struct {
 	// Servers lists the servers whose clients are split. If it is empty, Ports does.
 	Servers []netip.AddrPort
 	Ports   []uint16
+	// TLS lists more servers, whose clients' TLS this gateway terminates.
+	TLS map[netip.AddrPort]Termination
 
 	MTU    int
 	Memory int64 // Memory bounds all connections together, in bytes. Zero selects the default.
@@ -49,6 +51,12 @@ type Config struct {
 	Route func(server netip.Addr) *Peer
 	Clock func() time.Duration
 	Log   *slog.Logger
+}
+
+// A Termination decrypts the connections to one server, and names the server that gets their bytes.
+type Termination struct {
+	Front *netstack.TLSFront
+	To    netip.AddrPort
 }
 
 // A Proxy holds the split connections of a gateway. It is a port: the gateway reads the packets
@@ -128,7 +136,14 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return Taken
 	case h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass
-	case !x.covers(server):
+	}
+	if t, ok := x.cfg.TLS[server]; ok {
+		// Without split mode the client's packets cross as they are, still encrypted.
+		server, p = t.To, x.cfg.Route(t.To.Addr())
+	} else if !x.covers(server) {
+		return Pass
+	}
+	if p == nil {
 		return Pass
 	}
 	return p.admit(now, client, server)
@@ -163,20 +178,38 @@ func (x *Proxy) covers(server netip.AddrPort) bool {
 // serveClient completes a client's connection without asking the server, and relays it.
 func (x *Proxy) serveClient(r netstack.Request) {
 	client, server := r.Addrs()
+	if t, ok := x.cfg.TLS[server]; ok {
+		x.ServeTLS(x.ctx, r, t.Front, func(host netstack.Stream) (netstack.Stream, error) {
+			c := x.open(client, t.To)
+			if c == nil {
+				return nil, errNoStream
+			}
+			c.attach(host)
+			return c, nil
+		})
+		return
+	}
 	host, err := r.Accept()
 	if err != nil {
 		return
 	}
-	var c *conn
-	if p := x.cfg.Route(server.Addr()); p != nil {
-		c = p.open(client, server)
-	}
+	c := x.open(client, server)
 	if c == nil {
 		host.Reset()
 		host.Close()
 		return
 	}
 	x.relay(c, host)
+}
+
+var errNoStream = errors.New("split mode cannot carry another connection")
+
+// open returns a new connection to a server behind a peer, or nil.
+func (x *Proxy) open(client, server netip.AddrPort) *conn {
+	if p := x.cfg.Route(server.Addr()); p != nil {
+		return p.open(client, server)
+	}
+	return nil
 }
 
 // serveStream connects a stream that the peer has opened to its server, in a goroutine of its own.

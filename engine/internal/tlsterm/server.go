@@ -28,6 +28,7 @@ const warnInterval = 10 * time.Second
 type server struct {
 	addrs       []netip.AddrPort
 	backend     string
+	remote      netip.AddrPort // remote is the backend if that is behind a peer.
 	credentials *credentials.Credentials
 	front       *netstack.TLSFront
 	log         *slog.Logger
@@ -37,19 +38,24 @@ type server struct {
 	failed map[string]uint64 // failed counts handshakes by reason. It is guarded by mu.
 }
 
-func openServer(t *config.TLS, g Gateway) (s *server, err error) {
-	s = &server{log: g.Log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
+func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err error) {
+	s = &server{backend: t.To, remote: remote, log: g.Log, failed: make(map[string]uint64), warn: rate.Sometimes{First: 1, Interval: warnInterval}}
 	if s.addrs, err = config.TLSServers(t); err != nil {
 		return nil, err
 	}
 	cfg := config.TLSCredentials(t)
-	cfg.KeyLog, cfg.Owner, cfg.Changed = g.KeyLog(), g.Owner, s.logReload
+	if cfg.Changed = s.logReload; !s.atSite() { // At the site, no record enters the tunnel, and no client is a peer's.
+		cfg.KeyLog, cfg.Owner = g.KeyLog(), g.Owner
+	}
 	if s.credentials, err = credentials.Open(cfg); err != nil {
 		return nil, err
 	}
 	s.front = netstack.NewTLSFront(netstack.TLSFrontConfig{Config: s.credentials.Config, Proxy: t.Proxy, Failed: s.countFailure})
 	return s, nil
 }
+
+// atSite reports whether the clients are at this end of the tunnel.
+func (s *server) atSite() bool { return s.remote.IsValid() }
 
 func (s *server) logReload(err error) {
 	if err != nil {

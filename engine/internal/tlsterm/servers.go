@@ -40,12 +40,12 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 		if t.Certificate == "" {
 			continue
 		}
-		s, err := openServer(t, g)
+		s, err := openServer(t, cfg.SiteTLSBackend(t), g)
 		if err != nil {
 			return Servers{}, fmt.Errorf("[[tls]] %d: %w", i+1, err)
 		}
 		all.servers = append(all.servers, s)
-		if t.To != "" {
+		if t.To != "" && !s.atSite() {
 			all.upstreams = append(all.upstreams, newUpstream(s.addrs, t.To, nil, g.Log))
 		}
 	}
@@ -58,6 +58,9 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	}
 	relays := all.TerminateConfig().Upstreams
 	for _, s := range all.servers {
+		if s.atSite() {
+			continue
+		}
 		for _, a := range s.addrs {
 			if relays[a] == nil {
 				return Servers{}, fmt.Errorf("[[tls]]: server %v has no backend", a)
@@ -68,7 +71,18 @@ func Open(cfg *config.Config, g Gateway) (Servers, error) {
 	return all, nil
 }
 
-// Empty reports whether there is no address to serve.
+// EachAtSite calls f for each address behind a peer whose TLS is terminated for split mode.
+func (all Servers) EachAtSite(f func(server, to netip.AddrPort, front *netstack.TLSFront)) {
+	for _, s := range all.servers {
+		for _, a := range s.addrs {
+			if s.atSite() {
+				f(a, s.remote, s.front)
+			}
+		}
+	}
+}
+
+// Empty reports whether there is no address to serve for the peers' clients.
 func (all Servers) Empty() bool { return len(all.upstreams) == 0 }
 
 // TerminateConfig returns settings with which a stack serves the addresses. It sets no prefixes.
@@ -78,7 +92,9 @@ func (all Servers) TerminateConfig() netstack.TerminateConfig {
 	}
 	for _, s := range all.servers {
 		for _, a := range s.addrs {
-			cfg.TLS[a] = s.front
+			if !s.atSite() {
+				cfg.TLS[a] = s.front
+			}
 		}
 	}
 	for _, u := range all.upstreams {

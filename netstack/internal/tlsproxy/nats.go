@@ -136,10 +136,10 @@ func (e *infoEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 	return e.End.Receive(memory)
 }
 
-// examine receives the server's first bytes. It waits for the rest of a line only after the whole
+// readStart receives the server's first bytes. It waits for the rest of a line only after the whole
 // prefix, so that it cannot hold up another protocol's short reply.
-func (e *infoEnd) examine(memory *budget.Budget) {
-	for len(e.unread) == 0 || len(e.unread) >= len(infoPrefix) && isPartialInfo(e.unread) {
+func (e *infoEnd) readStart(memory *budget.Budget) {
+	for e.err == nil && (len(e.unread) == 0 || len(e.unread) >= len(infoPrefix) && isPartialInfo(e.unread)) {
 		c, n, err := e.End.Receive(memory)
 		if err != nil {
 			e.err = err
@@ -148,6 +148,11 @@ func (e *infoEnd) examine(memory *budget.Budget) {
 		e.unread = append(e.unread, c.Bytes[:n]...)
 		memory.Put(c)
 	}
+}
+
+// examine corrects or drops the INFO line, if the stream starts with one.
+func (e *infoEnd) examine(memory *budget.Budget) {
+	e.readStart(memory)
 	switch info, rest := cutInfo(e.unread); {
 	case info == nil:
 	case e.drop:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -19,7 +20,9 @@ func (d *doctor) checkTLSServers(ctx context.Context) {
 	for i := range d.cfg.TLS {
 		if t := &d.cfg.TLS[i]; t.Certificate != "" {
 			d.checkTLSFiles(t)
-			if t.To != "" {
+			if to := d.cfg.SiteTLSBackend(t); to.IsValid() {
+				d.checkSiteTLS(to)
+			} else if t.To != "" {
 				d.checkBackend(ctx, t)
 			}
 		}
@@ -49,6 +52,24 @@ func (d *doctor) checkExpiry(topic, certificate string, until time.Time) {
 		d.warn(topic, "renew it", "%s expires on %s", certificate, date)
 	default:
 		d.ok(topic, "%s is valid until %s", certificate, date)
+	}
+}
+
+// checkSiteTLS checks that split mode can carry the decrypted bytes to a backend behind a peer. A
+// connection would prove nothing about the backend, because this gateway accepts it at once.
+func (d *doctor) checkSiteTLS(to netip.AddrPort) {
+	if !d.isRunning() {
+		return
+	}
+	name := d.peerOf(to.Addr())
+	for i := range d.running.Peers {
+		switch p := &d.running.Peers[i]; {
+		case p.Name != name || p.Split == nil:
+		case p.Split.Active:
+			d.ok("TLS server", "%s has agreed to split mode, which carries the decrypted bytes; backend %s was not tested", name, to)
+		default:
+			d.warn("TLS server", "connect "+name+", and add [split] to its configuration", "TLS is not terminated here for %s, because %s", to, p.Split.Why)
+		}
 	}
 }
 
