@@ -1,11 +1,12 @@
-// Package pubsub drives the client library of each protocol through one interface. It is kept for
-// compatibility; the drivers are part of the internal test bed.
+// Package pubsub drives the client library of each protocol through one interface. The drivers are
+// part of the internal test bed.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 package pubsub
 
 import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/nats-io/nats.go"
 
 	"sheaf/internal/testbed/mqttclient"
 	"sheaf/internal/testbed/pubsub"
@@ -22,6 +23,13 @@ type (
 	Protocol = pubsub.Protocol
 )
 
+const (
+	// Exchange is the AMQP exchange to which the drivers publish.
+	Exchange = pubsub.Exchange
+	// Stream is the JetStream stream to which they publish.
+	Stream = pubsub.Stream
+)
+
 // Protocols lists the drivers by name.
 var Protocols = pubsub.Protocols
 
@@ -33,3 +41,8 @@ func MQTTOptions(broker string, dial DialFunc, id string) *mqtt.ClientOptions {
 
 // ConnectMQTT connects, and waits up to 30 s for the CONNACK.
 func ConnectMQTT(o *mqtt.ClientOptions) (mqtt.Client, error) { return mqttclient.Connect(o) }
+
+// ConnectNATS connects, and does not reconnect when the connection breaks.
+func ConnectNATS(c Caller, more ...nats.Option) (*nats.Conn, error) {
+	return pubsub.ConnectNATS(c, more...)
+}
