@@ -71,7 +71,7 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 	for _, w := range cfg.Windows {
 		site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: urgent}, registry)
 		link := splitLink{newLink(&r.cfg), r.cfg.Lane.Pad != 0}
-		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), Link: link}
+		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), RTT: link.RTT, Link: link}
 		for i := range model.Lanes {
 			lane := r.cfg.Lane
 			if r.cfg.Secrets != nil {

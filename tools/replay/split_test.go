@@ -93,3 +93,23 @@ func TestSplitDeliversEveryCapture(t *testing.T) {
 		t.Errorf("only %d captures were split", covered)
 	}
 }
+
+// The captures are three minutes of make bench-sites without a tunnel, taken at the site on a link with
+// a round trip of 100 ms. The expected datagrams are those of live gateways under the same load.
+func TestSplitOfLongLink(t *testing.T) {
+	p := replayFile(t, "testdata/reconnecting-100ms.pcap.zst", splitConfig(20*time.Millisecond, 10*time.Second))
+	for i, live := range []float64{126, 69} {
+		if got := float64(p.Split[i].CarrierPackets); got < 0.85*live || got > 1.15*live {
+			t.Errorf("window %v: %.0f datagrams, and %.0f live", p.Split[i].Window, got, live)
+		}
+	}
+}
+
+// Thirty idle connections that began before the capture need no frames to open. Three commands and
+// their replies cross, with a few acknowledgements and heartbeats.
+func TestSplitOfEstablishedConnections(t *testing.T) {
+	p := replayFile(t, "testdata/idle-100ms.pcap.zst", splitConfig(20*time.Millisecond))
+	if n := p.Split[0].CarrierPackets; n < 6 || n > 16 {
+		t.Errorf("%d datagrams", n)
+	}
+}

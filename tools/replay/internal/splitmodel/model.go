@@ -3,9 +3,12 @@
 // A [Capture] reassembles what the hosts wrote. A [Model] gives that to the gateways' own streams,
 // windows and codec, and its link counts the frames.
 //
-// Limitations: frames arrive at once, and hosts read at once. A host reacts to a reply as soon as it
-// has it, but the times of its messages are those of the capture. MQTT's pings never cross, even on
-// a connection that a gateway would not follow.
+// The site's frames take the whole round trip, and the hub's arrive at once. A capture at the site has
+// the broker's replies one round trip after their requests, so they are known when they are needed.
+//
+// Limitations: hosts read at once. A host reacts to a reply as soon as it has it, but the times of its
+// messages are those of the capture. MQTT's pings never cross, even on a connection that a gateway
+// would not follow.
 package splitmodel
 
 import (
@@ -29,6 +32,9 @@ const Site, Hub End = 0, 1
 // maxQueued bounds the bytes of reactions that wait for their cause. Beyond it, hosts do not wait.
 const maxQueued = 16 << 20
 
+// maxInFlight bounds the frames on their way to the hub. Beyond it, the oldest arrives early.
+const maxInFlight = 1024
+
 // A Link carries frames and says when the transport wants one.
 type Link interface {
 	// Send takes a frame with so many packets, which is borrowed for the call.
@@ -42,6 +48,7 @@ type Config struct {
 	Lanes     [2]*aggregate.Lane
 	Policies  [2]*hold.Policy
 	Heartbeat time.Duration
+	RTT       time.Duration
 	Link      Link
 }
 
@@ -51,25 +58,34 @@ type Model struct {
 	sessions [2]*stream.Session
 	segments [2]int // segments counts those in each Merger.
 	conns    map[*captured]*conn
-	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not reached the hub.
+	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
+	inFlight []frame              // inFlight has the site's frames that have not reached the hub.
 	ready    []*conn              // ready has the connections whose hosts may be able to act.
 	mqtt     int                  // mqtt counts the open connections of that protocol.
 	queued   int
 	draining bool
 	now      time.Duration
 
-	frame, segment []byte
+	segment []byte
+}
+
+// A frame is on its way to the other end.
+type frame struct {
+	data    []byte // data is owned.
+	packets int
+	asks    bool
+	arrives time.Duration
 }
 
 // A conn is one connection, with a host at each end.
 type conn struct {
-	captured    *captured
-	hosts       [2]host
-	ready, mqtt bool
+	captured            *captured
+	hosts               [2]host
+	opened, ready, mqtt bool
 }
 
 type host struct {
-	stream    *stream.Stream // stream is nil at the hub until the SYN has arrived.
+	stream    *stream.Stream // stream is nil until this end has sent or received the SYN.
 	flow      hold.Flow
 	keepalive keepalive.Conn
 	queue     []Write // queue holds what the host has yet to do. Its data is owned.
@@ -104,15 +120,19 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	}
 	c := m.conns[w.conn]
 	if c == nil {
-		var err error
-		if c, err = m.open(w.conn); err != nil {
-			return err
-		}
+		c = &conn{captured: w.conn}
+		c.hosts[Site].keepalive, c.hosts[Hub].keepalive = keepalive.New(keepalive.Client), keepalive.New(keepalive.Broker)
+		m.conns[w.conn] = c
 	}
 	if w.mqtt && !c.mqtt {
 		m.followMQTT(c)
 	}
 	if len(w.data) > 0 || w.fin || w.rst {
+		if !c.opened {
+			if err := m.open(c, w.from); err != nil {
+				return err
+			}
+		}
 		w.data = bytes.Clone(w.data)
 		if m.queued += len(w.data); m.queued > maxQueued {
 			w.after = 0
@@ -123,29 +143,42 @@ func (m *Model) Add(at time.Duration, w Write) error {
 	return nil
 }
 
-// open returns a new connection. If an earlier one still has its ports, a real client would repeat its
-// SYN a second later. The model gives it the next port instead.
-func (m *Model) open(captured *captured) (*conn, error) {
-	site, key := m.sessions[Site], captured.key
-	for site.CanOpen(m.now, key) == stream.ErrInUse {
+// open opens the stream of a connection for its first write. The SYN is not sent at its captured time,
+// because a client of split mode does not wait a round trip between its SYN and its data. A connection
+// that began before the capture needs no frame to open, so its SYN rides with that write, from either end.
+//
+// If an earlier connection still has the ports, a real client would repeat its SYN a second later. The
+// model gives it the next port instead.
+func (m *Model) open(c *conn, writer End) error {
+	e, key, delivery := Site, c.captured.key, m.cfg.Policies[Site].Open()
+	if c.captured.resumed {
+		e, delivery = writer, stream.Delivery{Wait: hold.MaxWindow, Kind: stream.OneWay}
+	}
+	own := func() stream.Key {
+		if e == Hub {
+			return reverse(key)
+		}
+		return key
+	}
+	for m.sessions[e].CanOpen(m.now, own()) == stream.ErrInUse {
 		key.Local = netip.AddrPortFrom(key.Local.Addr(), key.Local.Port()+1)
 	}
-	if site.CanOpen(m.now, key) == stream.ErrFull {
-		site.Flush(m.now)
+	if m.sessions[e].CanOpen(m.now, own()) == stream.ErrFull {
+		m.sessions[e].Flush(m.now)
 		if err := m.drain(); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	s, err := site.Open(m.now, key, m.cfg.Policies[Site].Open())
+	s, err := m.sessions[e].Open(m.now, own(), delivery)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	c := &conn{captured: captured}
-	c.hosts[Site].keepalive, c.hosts[Hub].keepalive = keepalive.New(keepalive.Client), keepalive.New(keepalive.Broker)
-	m.conns[captured], m.byKey[key] = c, c
-	m.attach(c, Site, s)
-	return c, nil
+	c.opened, m.byKey[own()] = true, c
+	m.attach(c, e, s)
+	return nil
 }
+
+func reverse(key stream.Key) stream.Key { return stream.Key{Local: key.Remote, Remote: key.Local} }
 
 func (m *Model) attach(c *conn, e End, s *stream.Stream) {
 	h := &c.hosts[e]
@@ -239,6 +272,13 @@ func (m *Model) Advance(to time.Duration) error {
 		if hub := m.deadline(Hub); hub < at {
 			next, at = Hub, hub
 		}
+		if len(m.inFlight) > 0 && m.inFlight[0].arrives <= at && m.inFlight[0].arrives < to {
+			m.now = max(m.now, m.inFlight[0].arrives)
+			if err := m.land(len(m.inFlight) - 1); err != nil {
+				return err
+			}
+			continue
+		}
 		if at >= to {
 			m.now = max(m.now, to)
 			return nil
@@ -262,7 +302,7 @@ func (m *Model) Finish(at time.Duration) error {
 	if m.queued > 0 {
 		return fmt.Errorf("%d bytes were not delivered", m.queued)
 	}
-	return m.Advance(m.now + time.Second) // The last frames are acknowledged.
+	return m.Advance(m.now + m.cfg.RTT + time.Second) // The last frames are acknowledged.
 }
 
 // drain sends frames without waiting, until the hosts have nothing more to say.
@@ -270,6 +310,9 @@ func (m *Model) drain() error {
 	m.draining = true
 	defer func() { m.draining = false }()
 	for e := Site; ; e = 1 - e {
+		if err := m.land(0); err != nil {
+			return err
+		}
 		if m.runHosts(); !m.sessions[Site].Unsent() && !m.sessions[Hub].Unsent() {
 			return nil
 		}
@@ -281,8 +324,16 @@ func (m *Model) drain() error {
 	}
 }
 
+// due is Link.Due. The link learns of a frame when it arrives, so a frame in flight may have answered already.
+func (m *Model) due(e End) (answer, report time.Duration) {
+	if e == Site && len(m.inFlight) > 0 {
+		return stream.Never, stream.Never
+	}
+	return m.cfg.Link.Due(e)
+}
+
 func (m *Model) deadline(e End) time.Duration {
-	answer, report := m.cfg.Link.Due(e)
+	answer, report := m.due(e)
 	at := min(answer, report, m.sessions[e].Deadline())
 	if due, _, ok := m.cfg.Lanes[e].Merger.Deadline(); ok {
 		at = min(at, due)
@@ -293,7 +344,7 @@ func (m *Model) deadline(e End) time.Duration {
 // write sends an end's frame, as a lane's writer does.
 func (m *Model) write(e End) error {
 	merger := &m.cfg.Lanes[e].Merger
-	answer, report := m.cfg.Link.Due(e)
+	answer, report := m.due(e)
 	if due, _, ok := merger.Deadline(); report > m.now || m.draining || ok && due <= m.now || min(answer, m.sessions[e].Deadline()) <= m.now {
 		for {
 			if m.segment = m.sessions[e].Next(m.segment[:0], m.now, merger.Stats().Frames+1, false); len(m.segment) == 0 {
@@ -305,7 +356,7 @@ func (m *Model) write(e End) error {
 			}
 		}
 	}
-	if answer, report = m.cfg.Link.Due(e); merger.Pending() == 0 && min(answer, report) > m.now {
+	if answer, report = m.due(e); merger.Pending() == 0 && min(answer, report) > m.now {
 		return nil
 	}
 	return m.flush(e)
@@ -322,21 +373,39 @@ func (m *Model) add(e End, packet []byte) error {
 	return nil
 }
 
-// flush sends a frame, and gives its segments to the other end.
+// flush sends a frame.
 func (m *Model) flush(e End) error {
-	merger, far, peer := &m.cfg.Lanes[e].Merger, m.cfg.Lanes[1-e], m.sessions[1-e]
-	pending := merger.Pending()
-	m.frame = merger.Report(m.frame[:0], m.now)
-	answer, _ := m.cfg.Link.Due(e)
-	asks := m.sessions[e].Flushed(m.now, merger.Stats().Frames, len(m.frame), answer != stream.Never)
-	m.cfg.Link.Send(e, m.now, m.frame, pending, asks || pending > m.segments[e] && merger.Asks())
-	m.segments[e] = 0
-
-	packets, _, err := far.Expander.Expand(m.frame)
-	if err != nil {
-		return fmt.Errorf("frame %d could not be decoded: %w", merger.Stats().Frames, err)
+	merger := &m.cfg.Lanes[e].Merger
+	f := frame{packets: merger.Pending(), arrives: m.now + m.cfg.RTT}
+	f.data = merger.Report(nil, m.now)
+	answer, _ := m.due(e)
+	f.asks = m.sessions[e].Flushed(m.now, merger.Stats().Frames, len(f.data), answer != stream.Never) || f.packets > m.segments[e] && merger.Asks()
+	if m.segments[e] = 0; e == Hub {
+		return m.receive(Hub, f)
 	}
-	peer.Heard(m.now, far.Merger.Stats().Frames-far.Outstanding(), 0)
+	m.inFlight = append(m.inFlight, f)
+	return m.land(maxInFlight)
+}
+
+// land delivers the site's oldest frames until no more than keep are in flight.
+func (m *Model) land(keep int) error {
+	for ; len(m.inFlight) > keep; m.inFlight = m.inFlight[1:] {
+		if err := m.receive(Site, m.inFlight[0]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// receive counts a frame that an end has sent, and gives its segments to the other end.
+func (m *Model) receive(from End, f frame) error {
+	far, peer := m.cfg.Lanes[1-from], m.sessions[1-from]
+	m.cfg.Link.Send(from, m.now, f.data, f.packets, f.asks)
+	packets, _, err := far.Expander.Expand(f.data)
+	if err != nil {
+		return fmt.Errorf("a frame could not be decoded: %w", err)
+	}
+	peer.Heard(m.now, far.Merger.Stats().Frames-far.Outstanding(), m.cfg.RTT)
 	var g stream.Segment
 	for _, b := range packets {
 		if !g.Parse(b) {
@@ -346,8 +415,8 @@ func (m *Model) flush(e End) error {
 		if err != nil {
 			return err
 		}
-		if key := (stream.Key{Local: g.Key.Remote, Remote: g.Key.Local}); s != nil && m.byKey[key] != nil {
-			m.attach(m.byKey[key], Hub, s)
+		if key := reverse(g.Key); s != nil && m.byKey[key] != nil {
+			m.attach(m.byKey[key], 1-from, s)
 			delete(m.byKey, key)
 		}
 	}
