@@ -75,6 +75,9 @@
 //	make bench-live LIVE="-scenarios 'tls.*' -rounds 5"
 //	make bench-live LIVE="-workloads 'fan-out-100|bulk' -ways 'sheaf|previous' -previous /usr/bin/sheaf"
 //
+// make bench-sites measures the monthly bytes of ordinary sites (sitesbench_test.go), and writes the
+// first table in docs/benchmarks.md.
+//
 // make bench-fleet measures one hub with many sites (fleetbench_test.go), and writes the table in
 // docs/capacity.md.
 //

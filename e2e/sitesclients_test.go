@@ -95,7 +95,8 @@ func (c *siteClients) run(warmup time.Duration, end time.Time) {
 		if c.load.devices == 1 {
 			connectAt = start
 		}
-		first := start.Add(time.Duration(random.Float64() * float64(c.load.interval)))
+		// Each device has a slot of its own in the interval, because a chance cluster would favour windows.
+		first := start.Add(time.Duration((float64(i) + random.Float64()) / float64(c.load.devices) * float64(c.load.interval)))
 		all.Go(func() {
 			if err := c.runDevice(i, connectAt, first, end); err != nil {
 				c.ledger.fault("device %d: %v", i, err)

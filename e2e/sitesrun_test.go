@@ -55,6 +55,7 @@ func (r *siteRun) prepare(t *testing.T) {
 	l := newLab(t, 2)
 	r.lab, r.pki = l, l.newPKI()
 	l.pointToPoint(r.way < sitePacket)
+	l.wan.sysctl("net.ipv6.conf.all.disable_ipv6=1") // Its router solicitations would be captured.
 	l.relay(wire{Delay: siteRTT / 2})
 	l.broker().mosquitto(append(r.pki.listener(l.secureBroker()), "set_tcp_nodelay true")...)
 	if r.way >= sitePacket {
