@@ -347,13 +347,14 @@ func (s *Stream) receive(g *Segment) bool {
 	return true
 }
 
-// settle forgets the stream once the peer needs nothing more from it, and releases its memory once
-// the caller has closed it too.
+// settle forgets the stream once the peer needs nothing more from it. It releases the memory once the
+// caller has closed the stream and no bytes remain. That cannot wait for the acknowledgement of a FIN
+// or a reset, because on an idle link the frame that carries it may never come.
 func (s *Stream) settle() {
 	if h := &s.out; h.acked == h.end() && (h.rst || h.fin && s.in.fin) {
 		s.detach()
 	}
-	if s.detached && s.closed {
+	if s.closed && s.out.data.len() == 0 {
 		s.shrink(s.reserved)
 	}
 }

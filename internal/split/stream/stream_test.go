@@ -117,6 +117,26 @@ func TestWindowFollowsTheRate(t *testing.T) {
 	}
 }
 
+func TestClosedStreamReservesMemoryOnlyForItsBytes(t *testing.T) {
+	p := newPair(t)
+	client, server := p.connect(1)
+	client.Write(p.now, []byte("last"), prompt)
+	client.CloseWrite(p.now, prompt)
+	client.Close(p.now, prompt)
+	p.pass(p.site)
+	if used := p.site.budget.Used(); used != Cost {
+		t.Errorf("%d bytes are reserved for unacknowledged data", used)
+	}
+	p.wantRead(server, "last", io.EOF)
+	server.CloseWrite(p.now, prompt)
+	server.Close(p.now, prompt)
+	if f := p.pass(p.hub); f.asks || p.site.budget.Used() != 0 || p.hub.budget.Used() != 0 {
+		t.Errorf("%d and %d bytes are reserved after a last frame that asks: %v", p.site.budget.Used(), p.hub.budget.Used(), f.asks)
+	}
+	p.settle()
+	p.wantNothingHeld()
+}
+
 func TestTransfersLeaveRoomForNewStreams(t *testing.T) {
 	p := newPair(t)
 	const limit = 20 * Cost
