@@ -11,6 +11,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
+	"sheaf/engine/internal/probe"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
 	"sheaf/netstack"
@@ -120,7 +121,7 @@ func (c *rehearsal) userspace() error {
 	if len(c.cfg.Forward) == 0 && c.cfg.Terminate == nil {
 		return nil
 	}
-	s, err := userspace.NewStack(c.cfg, slog.New(slog.DiscardHandler))
+	s, err := userspace.NewStack(c.cfg, new(probe.Prober), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

@@ -175,7 +175,7 @@ func (g *Gateway) Ping(ctx context.Context, name string) (Ping, error) {
 // subnets is dialed through the tunnel. A server at this end is dialed directly, and is checked
 // against the reach setting of each peer.
 func (g *Gateway) Try(ctx context.Context, server netip.AddrPort) Trial {
-	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Stack: g.local.stack, HasTUN: g.local.tun != nil}
+	parts := trial.Gateway{Config: g.cfg, Router: g.router, Peers: g.peers, Prober: &g.local.prober, Stack: g.local.stack, HasTUN: g.local.tun != nil}
 	return trial.Run(ctx, parts, server)
 }
 

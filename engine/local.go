@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/probe"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
@@ -60,6 +61,9 @@ type localSide struct {
 	// writeMu serialises writes to main and guests. A TUN interface alone takes concurrent writes,
 	// so its writers share the lock, and only probe waits for them.
 	writeMu sync.RWMutex
+
+	// prober knows the connections with which this end tests servers.
+	prober probe.Prober
 }
 
 // newLocalSide takes ownership of port, which replaces all configured ports unless it is nil.
@@ -110,7 +114,7 @@ func (l *localSide) openTUN(servers tlsterm.Servers, own tunnel.Fingerprint) (er
 }
 
 func (l *localSide) openUserspace(servers tlsterm.Servers) (err error) {
-	if l.stack, err = userspace.NewStack(l.cfg, l.log); err != nil {
+	if l.stack, err = userspace.NewStack(l.cfg, &l.prober, l.log); err != nil {
 		return err
 	}
 	l.main = l.stack.Stack

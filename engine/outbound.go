@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -163,7 +164,7 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 }
 
 // divert reports whether split mode has dealt with a packet. While the peer is unreachable, a new
-// client gets the same ICMP error as in packet mode.
+// client gets the same ICMP error as in packet mode. The gateway's own probes are never split.
 func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 	switch verdict := o.split.Divert(now, h, p.Split); verdict {
 	case split.Pass:
@@ -171,6 +172,9 @@ func (o *outbound) divert(now time.Duration, h *ip.Header, p *peers.Peer) bool {
 	case split.Forged:
 		o.malformed.Add(1)
 	case split.Open, split.Wait:
+		if port, _ := h.Ports(); o.local.prober.IsSource(netip.AddrPortFrom(h.Src(), port)) {
+			return false
+		}
 		if _, unreachable := p.Lanes[tunnel.ClassMessages].Admit(now, h); unreachable {
 			o.reject(now, h, &p.ICMPReserve)
 		} else if verdict == split.Open {

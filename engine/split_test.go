@@ -2,13 +2,18 @@ package engine
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"sheaf/netstack/porttest"
+	"sheaf/netstack/system"
 )
 
 // startSplitPair is like startPair, with more configuration for each gateway.
@@ -70,6 +75,50 @@ func TestSplitCoversOnlyTheListedServers(t *testing.T) {
 		echoAndClose(t, address, []byte("hello"))
 		if s := clients.g.Status().Peers[0].Split; (s.Opened > 0) != split {
 			t.Errorf("%s: %+v", server, s)
+		}
+	}
+}
+
+// The handshake of a split connection ends at the site, so it must not count as the server's answer.
+func TestSplitDoesNotHideThatAServerIsDown(t *testing.T) {
+	at, server := porttest.Free(t), netip.MustParseAddrPort("10.2.0.10:1883")
+	clients, _, address := startSplitPair(t, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(at)), "quic", "[split]", "[split]")
+	wantOutcome := func(want Outcome) {
+		t.Helper()
+		if got := clients.g.Try(t.Context(), server); got.Outcome != want {
+			t.Fatalf("got %+v, want %s", got, want)
+		}
+	}
+	for !clients.g.Status().Peers[0].Split.Active {
+		time.Sleep(time.Millisecond)
+	}
+	wantOutcome(OutcomeRefused)
+	if c, err := net.Dial("tcp", address); err == nil {
+		c.Close()
+		t.Fatal("the forward listens although its server is down")
+	}
+
+	listener, err := net.Listen("tcp", at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	wantOutcome(OutcomeConnected)
+	dial(t, address)
+
+	listener.Close()
+	for deadline := time.Now().Add(hangGuard); ; {
+		c, err := net.Dial("tcp", address)
+		if errors.Is(err, system.ECONNREFUSED) {
+			break
+		}
+		if err == nil {
+			_ = c.SetDeadline(deadline)
+			_, _ = c.Read(make([]byte, 1)) // The reset ends this.
+			c.Close()
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("the forward still listens after its server has gone")
 		}
 	}
 }

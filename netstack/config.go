@@ -77,6 +77,10 @@ type ForwardConfig struct {
 	// [Stack.Dial]. An error must wrap ECONNREFUSED if the server refused.
 	Dial func(ctx context.Context, source, server netip.AddrPort) (Stream, error)
 
+	// Probe optionally tests To in place of Dial. It is for a Dial that may succeed before the server has
+	// answered. It also runs when a connection breaks before the server has sent anything.
+	Probe func(ctx context.Context, source netip.Addr, server netip.AddrPort) error
+
 	// ProxyProtocol starts each connection with a PROXY protocol version 2 header, which holds the client's
 	// address and To. A client that did not connect by TCP appears as its source address in the stack, with port
 	// 0. The server must expect the header.

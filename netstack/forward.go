@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sheaf/netstack/internal/budget"
@@ -43,6 +44,8 @@ type Forwarder struct {
 	slots    chan struct{} // slots holds one element per open connection.
 	retry    chan struct{} // retry asks for an immediate probe. Its capacity is 1.
 	running  sync.WaitGroup
+
+	rechecking sync.Mutex
 }
 
 // Forward starts a [Forwarder], which runs until it or the stack is closed, or ctx ends. Half-close, reset and
@@ -124,9 +127,7 @@ func (f *Forwarder) run(ctx context.Context) {
 // awaitServer probes the server until it answers. It returns false if ctx ends first.
 func (f *Forwarder) awaitServer(ctx context.Context) bool {
 	for pause := firstProbe; ; pause = min(2*pause, lastProbe) {
-		far, err := f.dial(ctx, f.cfg.Source)
-		if err == nil {
-			far.Close()
+		if f.probe(ctx) == nil {
 			return ctx.Err() == nil
 		}
 		select {
@@ -136,6 +137,31 @@ func (f *Forwarder) awaitServer(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		}
+	}
+}
+
+// probe tests whether the server accepts connections.
+func (f *Forwarder) probe(ctx context.Context) error {
+	if f.cfg.Probe != nil {
+		ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.DialTimeout, system.ETIMEDOUT)
+		defer cancel()
+		return f.cfg.Probe(ctx, f.cfg.Source, f.cfg.To)
+	}
+	far, err := f.dial(ctx, f.cfg.Source)
+	if err == nil {
+		far.Close()
+	}
+	return err
+}
+
+// recheck pauses the listener if the server is down. It does nothing while another recheck runs.
+func (f *Forwarder) recheck(ctx context.Context, generation int) {
+	if !f.rechecking.TryLock() {
+		return
+	}
+	defer f.rechecking.Unlock()
+	if err := f.probe(ctx); err != nil && !errors.Is(err, budget.ErrFull) {
+		f.listener.Pause(generation, err)
 	}
 }
 
@@ -214,7 +240,42 @@ func (f *Forwarder) connect(ctx context.Context, c net.Conn, generation int) {
 			far.Reset() // Splice passes the reset on to the client.
 		}
 	}
-	f.group.Splice(socket, relay.StreamEnd{Stream: far})
+	watched := &watchedStream{Stream: far}
+	f.group.Splice(socket, relay.StreamEnd{Stream: watched})
+	if f.cfg.Probe != nil && watched.refused.Load() {
+		f.recheck(ctx, generation)
+	}
+}
+
+// A watchedStream notices if the other side breaks the connection before it has sent anything.
+type watchedStream struct {
+	Stream
+	// decided is set by the first bytes, error or Reset. If that was an error, refused is set too.
+	decided, refused atomic.Bool
+}
+
+func (s *watchedStream) TryRead(b []byte) (int, error) {
+	n, err := s.Stream.TryRead(b)
+	if n > 0 || err == io.EOF {
+		s.decided.Store(true)
+	}
+	return n, s.note(err)
+}
+
+func (s *watchedStream) WaitRead() error     { return s.note(s.Stream.WaitRead()) }
+func (s *watchedStream) Send(b []byte) error { return s.note(s.Stream.Send(b)) }
+func (s *watchedStream) CloseWrite() error   { return s.note(s.Stream.CloseWrite()) }
+
+func (s *watchedStream) Reset() {
+	s.decided.Store(true)
+	s.Stream.Reset()
+}
+
+func (s *watchedStream) note(err error) error {
+	if err != nil && !errors.Is(err, relay.ErrWouldBlock) && !s.decided.Swap(true) {
+		s.refused.Store(true)
+	}
+	return err
 }
 
 // proxyHeader returns the PROXY header that identifies a client to the server.

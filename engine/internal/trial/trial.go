@@ -13,6 +13,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/peers"
+	"sheaf/engine/internal/probe"
 	"sheaf/engine/internal/routes"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/status"
@@ -32,6 +33,7 @@ type Gateway struct {
 	Config *config.Config
 	Router *routes.Router
 	Peers  *peers.Set
+	Prober *probe.Prober
 	// Stack is nil unless the gateway runs in userspace mode.
 	Stack  *userspace.Stack
 	HasTUN bool
@@ -63,11 +65,13 @@ func (t *trial) tryThrough(ctx context.Context, p *peers.Peer) {
 	t.Peer, t.Outcome = p.Name, status.OutcomeNoSource
 	start, connect := p.Clock.Now(), connectFromHost
 	if t.Stack != nil {
-		connect = t.Stack.Try
+		connect = t.Stack.Connect
 	}
 	for _, source := range t.sources() {
 		t.From = append(t.From, source)
-		t.dial(ctx, connect, source, trialTimeout+4*(p.Tunnel.LatestRTT()+t.Config.Times().Window))
+		t.dial(ctx, trialTimeout+4*(p.Tunnel.LatestRTT()+t.Config.Times().Window), func(ctx context.Context) error {
+			return t.Prober.Run(ctx, t.Config, connect, source, t.Server)
+		})
 		switch fault := p.Fault(); {
 		case t.Outcome == status.OutcomeConnected:
 		case p.Symptoms.RejectedSince(start, t.Server):
@@ -130,7 +134,7 @@ func (t *trial) tryHere(ctx context.Context) {
 		return
 	}
 	t.Server = backend
-	t.dial(ctx, connectFromHost, netip.Addr{}, trialTimeout)
+	t.dial(ctx, trialTimeout, func(ctx context.Context) error { return connectFromHost(ctx, netip.AddrPort{}, backend) })
 	switch {
 	case t.Outcome == status.OutcomeConnected:
 	case t.Outcome == status.OutcomeRefused && listensOnLoopback(ctx, backend):
@@ -168,11 +172,11 @@ func (t *trial) backend() (to netip.AddrPort, terminatesTLS bool) {
 }
 
 // dial makes one attempt and records its outcome.
-func (t *trial) dial(ctx context.Context, connect func(context.Context, netip.Addr, netip.AddrPort) error, source netip.Addr, timeout time.Duration) {
+func (t *trial) dial(ctx context.Context, timeout time.Duration, connect func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	start := time.Now()
-	err := connect(ctx, source, t.Server)
+	err := connect(ctx)
 	t.Took = time.Since(start)
 	switch {
 	case err == nil:
@@ -186,8 +190,8 @@ func (t *trial) dial(ctx context.Context, connect func(context.Context, netip.Ad
 	}
 }
 
-func connectFromHost(ctx context.Context, source netip.Addr, to netip.AddrPort) error {
-	d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))}
+func connectFromHost(ctx context.Context, source, to netip.AddrPort) error {
+	d := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(source)}
 	c, err := d.DialContext(ctx, "tcp", to.String())
 	if err == nil {
 		c.Close()
@@ -205,6 +209,6 @@ func listensOnLoopback(ctx context.Context, server netip.AddrPort) bool {
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	return slices.ContainsFunc([]netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, func(a netip.Addr) bool {
-		return connectFromHost(ctx, netip.Addr{}, netip.AddrPortFrom(a, server.Port())) == nil
+		return connectFromHost(ctx, netip.AddrPort{}, netip.AddrPortFrom(a, server.Port())) == nil
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"net/netip"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/probe"
 	"sheaf/netstack"
 	"sheaf/netstack/vsock"
 )
@@ -23,20 +24,21 @@ type Stack struct {
 	// Vsock is nil unless the configuration needs vsock.
 	Vsock *vsock.Host
 
-	cfg *config.Config
-	log *slog.Logger
+	cfg    *config.Config
+	prober *probe.Prober
+	log    *slog.Logger
 }
 
 // GuestSource returns the IPv4 or IPv6 source address of the vsock guest at a port, if it has one.
 type GuestSource func(port string, is4 bool) netip.Addr
 
 // NewStack returns a stack that accepts no connections until Start is called.
-func NewStack(cfg *config.Config, log *slog.Logger) (*Stack, error) {
+func NewStack(cfg *config.Config, prober *probe.Prober, log *slog.Logger) (*Stack, error) {
 	stack, err := netstack.NewStack(netstack.StackConfig{Addresses: config.List(cfg.Address), Memory: cfg.Memory.Connections})
 	if err != nil {
 		return nil, err
 	}
-	s := &Stack{Stack: stack, cfg: cfg, log: log}
+	s := &Stack{Stack: stack, cfg: cfg, prober: prober, log: log}
 	if config.NeedsVsock(cfg) {
 		s.Vsock = vsock.NewHost(log)
 	}
@@ -93,6 +95,11 @@ func (s *Stack) forward(f config.Forward, source GuestSource) error {
 		return err
 	}
 	cfg := netstack.ForwardConfig{From: f.From, To: to, ProxyProtocol: f.Proxy, Changed: func(err error) { s.logServer(f, err) }}
+	if s.cfg.Split != nil {
+		cfg.Probe = func(ctx context.Context, source netip.Addr, server netip.AddrPort) error {
+			return s.prober.Run(ctx, s.cfg, s.Connect, source, server)
+		}
+	}
 	if isVsock {
 		cfg.Listen = func(ctx context.Context) (net.Listener, error) { return s.Vsock.Listen(ctx, from) }
 		cfg.SourceOf = func(remote net.Addr) netip.Addr {
@@ -103,6 +110,15 @@ func (s *Stack) forward(f config.Forward, source GuestSource) error {
 		}
 	}
 	_, err = s.Forward(context.Background(), cfg)
+	return err
+}
+
+// Connect opens a connection through the stack and closes it at once.
+func (s *Stack) Connect(ctx context.Context, source, server netip.AddrPort) error {
+	c, err := s.Dial(ctx, source, server)
+	if err == nil {
+		c.Close()
+	}
 	return err
 }
 

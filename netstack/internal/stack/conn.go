@@ -185,6 +185,8 @@ func stackError(err tcpip.Error) error {
 		return system.EHOSTUNREACH
 	case *tcpip.ErrNetworkUnreachable:
 		return system.ENETUNREACH
+	case *tcpip.ErrPortInUse:
+		return system.EADDRINUSE
 	case *tcpip.ErrNoPortAvailable:
 		return system.EADDRNOTAVAIL
 	}
