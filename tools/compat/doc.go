@@ -13,6 +13,8 @@
 //	traffic   mixed pairs of gateways, in both roles and over every transport
 //	tls       the same pairs with decrypted TLS, for each source of session keys
 //
+// A separate test checks that a gateway with a [split] table uses packet mode with an older release.
+//
 // A deliberate break is listed in testdata/COMMIT.accepted, below the heading of the section of
 // docs/upgrading.md that explains it. A new release is added to the releases table.
 //

@@ -98,6 +98,11 @@ type status struct {
 		Up    bool
 		Error string
 		Lanes []struct{ TLS struct{ Records uint64 } }
+		Split struct {
+			Active bool
+			Why    string
+			Opened uint64
+		}
 	}
 	Month struct {
 		Bytes    uint64
