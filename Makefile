@@ -22,7 +22,7 @@ INSTALL   := tools/apt-install.sh
 LAB_TEST   = E2E=1 $(GO) run ./tools/gotest -count=1 -v
 
 # The end-to-end and package tests that `make check` runs. `make check-all` runs the others.
-CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
+CORE_E2E      := ^Test(Exact|MosquittoClients|Restart|KillBoth|SlowLossyLink|Split|NothingLeftBehind|Commands|DeviceIsKept|Fallback|TLSExact|TLSFront|GuestsHost|PageInBrowser)$$
 CORE_PACKAGES := ^Test(Debian|Exposure|MakeBuild|PackagedDocumentation|ManPagesAndCompletions)$$
 VECTORS       := -count=1 -run Vectors ./engine/aggregate/internal/mix ./engine/aggregate/model
 CHECK_LIVE    := e2e-core test-packages-core compat
@@ -148,7 +148,7 @@ lab: lab-core
 e2e: lab ## Test with real clients and brokers in network namespaces; E2EFLAGS='-run NAME' selects (root)
 	$(LAB_TEST) ./e2e -timeout 55m $(E2EFLAGS)
 
-e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, TLS, one guest and the page (root)
+e2e-core: lab-core ## Run only the end-to-end tests of exactness, restart, routes, split mode, TLS, one guest and the page (root)
 	$(LAB_TEST) ./e2e -timeout 20m -run '$(CORE_E2E)'
 
 e2e-rest: lab
