@@ -60,7 +60,10 @@ func (g *Gateway) startSplit() (stop func()) {
 		// The port fails only when it is closed, and like any router the gateway drops what a link rejects.
 		_ = readPort(g.split, func(packets [][]byte) { _ = g.local.write(packets) })
 	})
-	return sync.OnceFunc(func() {
+	stopping, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		<-stopping
 		var drains sync.WaitGroup
 		for _, p := range g.peers.Active() {
 			drains.Go(p.Split.Drain)
@@ -68,5 +71,10 @@ func (g *Gateway) startSplit() (stop func()) {
 		drains.Wait()
 		_ = g.split.Close()
 		reader.Wait()
-	})
+	}()
+	begin := sync.OnceFunc(func() { close(stopping) })
+	return func() {
+		begin()
+		<-stopped
+	}
 }
