@@ -75,8 +75,8 @@ type Conn struct {
 
 	heard, fed time.Duration // These are the times of the last bytes from and to the host.
 	owed       int           // owed counts the pings or answers that the host has yet to get.
-	awaited    bool          // awaited is set while the broker owes an answer to this gateway.
-	pinged     time.Duration
+	awaited    int           // awaited counts the answers that the broker owes to this gateway.
+	pinged     time.Duration // pinged is when the last ping became due or was inserted.
 
 	inFlight, limit int  // These count the host's publishes that await PUBACK or PUBREC.
 	published       bool // published is set once it has sent one that is not marked as a duplicate.
@@ -167,14 +167,15 @@ func (c *Conn) intercepts() bool {
 	if c.host == Client {
 		return c.state == accepted
 	}
-	return c.awaited && c.owed == 0
+	return c.awaited > 0
 }
 
 func (c *Conn) intercept() {
 	if c.host == Client {
 		c.owed++
+	} else {
+		c.awaited--
 	}
-	c.awaited = false
 }
 
 // ToHost takes bytes from the link, and returns how many of them the host gets now. That is fewer
@@ -198,21 +199,40 @@ func (c *Conn) Insert(now time.Duration, alive bool) []byte {
 	if c.owed--; c.host == Client {
 		return pingResponse
 	}
-	c.fed = now
+	c.fed, c.pinged = now, now
+	c.awaited++
 	return pingRequest
 }
 
 // Deadline returns when Tick must be called, or Never. It also changes when alive does.
 func (c *Conn) Deadline(alive bool) time.Duration {
-	switch {
-	case c.state != accepted || c.interval == 0:
+	if c.state != accepted || c.interval == 0 {
 		return Never
+	}
+	return min(c.expiresAt(), c.pingAt(alive))
+}
+
+// expiresAt returns when the host has been silent for too long.
+func (c *Conn) expiresAt() time.Duration {
+	switch {
 	case c.host == Client:
 		return c.heard + c.interval*3/2 // [MQTT-3.1.2-22]
-	case c.awaited:
+	case c.owed > 0: // The ping waits for the end of a packet, which may be long on a slow link.
+		return max(c.pinged, c.heard, c.fed) + c.interval*3/2
+	case c.awaited > 0:
 		return max(c.pinged, c.heard) + c.interval
-	case alive:
+	}
+	return Never
+}
+
+// pingAt returns when the broker needs the next ping.
+func (c *Conn) pingAt(alive bool) time.Duration {
+	switch {
+	case c.host == Client, !alive, c.owed > 0:
+	case c.awaited == 0:
 		return min(c.fed, c.heard) + c.interval*3/4
+	case c.heard > c.pinged: // The answer waits behind messages, but the broker's keepalive runs on.
+		return c.fed + c.interval*3/4
 	}
 	return Never
 }
@@ -223,10 +243,10 @@ func (c *Conn) Tick(now time.Duration, alive bool) (expired bool) {
 	if now < c.Deadline(alive) {
 		return false
 	}
-	if c.host == Client || c.awaited {
+	if now >= c.expiresAt() {
 		return true
 	}
-	c.owed, c.awaited, c.pinged = 1, true, now
+	c.owed, c.pinged = 1, now
 	return false
 }
 

@@ -159,8 +159,37 @@ func TestHubPingsTheBroker(t *testing.T) {
 	if crossed := send(hub, at, publish0+pong+pong); crossed != publish0+pong {
 		t.Errorf("%q crossed", crossed)
 	}
-	if hub.Tick(2*at, true) || hub.Tick(2*at+keepalive60-1, true) || !hub.Tick(2*at+keepalive60, true) {
+	if hub.Tick(2*at, true) || deliver(hub, 2*at, true, "") != ping || hub.Tick(2*at+keepalive60-1, true) || !hub.Tick(2*at+keepalive60, true) {
 		t.Error("a silent broker does not expire one keepalive after the ping")
+	}
+}
+
+// The broker's answer waits behind messages for which the link has no room.
+func TestHubKeepsPingingWhileAnswersWait(t *testing.T) {
+	_, hub := handshake(connect, connack)
+	const pings, step = 4, keepalive60 * 3 / 4
+	for at := step; at <= pings*step; at += step {
+		if hub.Tick(at, true) || deliver(hub, at, true, "") != ping {
+			t.Fatalf("no ping at %v", at)
+		}
+		hub.Excuse(at + time.Second)
+	}
+	if crossed := send(hub, pings*step, publish0+strings.Repeat(pong, pings+1)); crossed != publish0+pong {
+		t.Errorf("%q crossed", crossed)
+	}
+}
+
+// A ping cannot go out in the middle of a long message, so the broker owes no answer yet.
+func TestBrokerIsNotBlamedForAPingThatWaits(t *testing.T) {
+	_, hub := handshake(connect, connack)
+	var at time.Duration
+	for i := range len(publish0) - 1 {
+		if at += keepalive60; deliver(hub, at, true, publish0[i:i+1]) != publish0[i:i+1] || hub.Tick(at, true) {
+			t.Fatalf("the connection ended or changed at byte %d", i)
+		}
+	}
+	if hub.Tick(at+keepalive60*3/2-1, true) || !hub.Tick(at+keepalive60*3/2, true) {
+		t.Error("the connection does not expire 1.5 keepalives after the message stalled")
 	}
 }
 
