@@ -106,7 +106,8 @@ func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
 	if d.Kind == OneWay {
 		t.longest = max(t.longest, d.Wait)
 	}
-	if int64(t.bytes)*t.coded > fullBatch*t.content {
+	// The overhead of a few small frames does not mean that a batch would grow in the codec.
+	if int64(t.bytes)*min(t.coded, t.content) > fullBatch*t.content {
 		t.due = min(t.due, now+t.burst)
 	}
 }
