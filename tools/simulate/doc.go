@@ -41,6 +41,15 @@
 // The tests named TestTarget also compare measured figures with targets. misses_test.go lists
 // the figures that miss their target, each with a bound against regression.
 //
+// # Split mode
+//
+// The tests named TestSplit run the same faults and link profiles with a [split] table, with default
+// and with long windows. They check messages instead of packets. The clients ping, publish or receive
+// at QoS 0 and 1, and end by DISCONNECT, reset or silence. The broker enforces keepalives. It is a
+// finding if a message is lost, repeated, reordered or late, if a PUBACK precedes its message, or if
+// a will is published without a reason, late or never. Only a gateway that stops, or an outage of
+// more than half a heartbeat, may break a connection.
+//
 // # Exact replay
 //
 // A seed determines the link, the traffic and the faults. On the stock runtime, the order of

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/tools/simulate/links"
 	"sheaf/tunnel"
 )
@@ -25,6 +26,9 @@ type plan struct {
 	profile  engine.Profile
 	nat      nat          // before the caller
 	script   func(*world) // runs beside sessions and faults, or nil
+
+	split     *config.Split               // split is the table of both gateways, or nil for packet mode.
+	configure func(*site, *engine.Config) // configure, if set, changes a gateway's configuration.
 
 	plain      bool // plain forwards the hosts' packets over the link without gateways.
 	useDNS     bool // useDNS configures the hub's endpoint by name.

@@ -30,8 +30,9 @@ type process struct {
 	gateway *engine.Gateway
 	cancel  context.CancelFunc
 	exited  chan struct{}
-	device  chan []byte // packets for it to read
-	closed  bool        // the device is
+	device  chan []byte   // packets for it to read
+	traffic chan struct{} // traffic wakes the workers of the splitStack.
+	closed  bool          // the device is
 	sockets []io.Closer
 	killed  bool // nothing that it does has an effect
 }
@@ -49,6 +50,7 @@ func (p *process) Read(bufs [][]byte, sizes []int) (n int, err error) {
 		}
 		sizes[n] = copy(bufs[n], packet)
 	}
+	p.noteTraffic()
 	return n, nil
 }
 
@@ -56,6 +58,7 @@ func (p *process) Write(packets [][]byte) error {
 	if read(p.site.w, &p.closed) {
 		return os.ErrClosed
 	}
+	defer p.noteTraffic()
 	for _, packet := range packets {
 		if bug := p.site.w.plan.bug; bug != nil {
 			bug(p.site, slices.Clone(packet))

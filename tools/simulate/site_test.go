@@ -84,7 +84,10 @@ func (s *site) config() *engine.Config {
 	if s.number == 1 || plan.bothCall {
 		c.Listen = fmt.Sprint(":", gatewayPort)
 	}
-	c.Peers = []engine.Peer{peer}
+	c.Peers, c.Split = []engine.Peer{peer}, plan.split
+	if plan.configure != nil {
+		plan.configure(s, c)
+	}
 	return c
 }
 
@@ -95,9 +98,12 @@ func (s *site) start() {
 		defer sched.enter(0)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{site: s, cancel: cancel, exited: make(chan struct{}), device: make(chan []byte, deviceQueue)}
+	p := &process{site: s, cancel: cancel, exited: make(chan struct{}), device: make(chan []byte, deviceQueue), traffic: make(chan struct{}, 1)}
 	g, err := engine.NewOn(s.config(), slog.New(p), p, p)
 	must(err)
+	if s.w.plan.split != nil && !exact {
+		go splitStackOf(g).run(ctx, p.traffic)
+	}
 	s.w.locked(func() { p.gateway, s.process = g, p })
 	go func() {
 		defer close(p.exited)
@@ -113,8 +119,8 @@ const stopTime = 2 * time.Second
 
 // stop ends the gateway, as SIGKILL does or as SIGTERM.
 func (s *site) stop(kill bool) {
-	var p *process
-	s.w.locked(func() { p, s.process = s.process, nil })
+	p := read(s.w, &s.process)
+	defer s.w.locked(func() { s.process = nil }) // A gateway that drains still gets its hosts' packets.
 	if kill {
 		p.kill()
 		p.cancel()
@@ -122,10 +128,14 @@ func (s *site) stop(kill bool) {
 	}
 	p.cancel()
 	defer p.kill()
+	limit := stopTime
+	if s.w.plan.split != nil {
+		limit += 8 * max(read(s.w, &s.w.link).RTT(), p.gateway.Status().Peers[0].RTT) // It first delivers what waits.
+	}
 	select {
 	case <-p.exited:
-	case <-time.After(stopTime):
-		s.w.find(leftover, "%s has not stopped within %v", s.name, stopTime)
+	case <-time.After(limit):
+		s.w.find(leftover, "%s has not stopped within %v", s.name, limit)
 	}
 }
 
@@ -146,7 +156,9 @@ func (s *site) toGatewayLocked(packet []byte) {
 	if verbose >= traceHosts {
 		s.w.note("%s takes %s", s.name, describe(packet))
 	}
-	s.ledger.in(s.w.now(), packet)
+	if s.w.plan.split == nil {
+		s.ledger.in(s.w.now(), packet)
+	}
 	if s.w.plan.plain {
 		s.uplink.sendLocked(&transit{data: packet, tcp: true, deliver: func() { s.other().fromGateway(packet) }})
 	} else if p := s.process; p != nil && !p.closed && len(p.device) < deviceQueue {
@@ -165,8 +177,10 @@ func (s *site) fromGateway(packet []byte) {
 	w.measureLocked()
 	if src, _, ok := netstack.Quoted(packet); ok && src == hostAddr(s.number, src.Is6()) {
 		w.refused++ // the gateway's own: it has no way for what the host sent
-	} else if broken := s.other().ledger.out(packet); broken != "" {
-		w.findLocked(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])
+	} else if w.plan.split == nil { // Split mode promises messages, not packets.
+		if broken := s.other().ledger.out(packet); broken != "" {
+			w.findLocked(broken, "%s hands out %x", s.name, packet[:min(len(packet), 80)])
+		}
 	}
 	w.mu.Unlock()
 	if !isProbe(packet) {

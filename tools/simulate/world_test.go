@@ -66,14 +66,16 @@ type world struct {
 	// It is never held during a call into a gateway or a TCP stack.
 	mu sync.Mutex
 	outcome
-	link      links.Link
-	digest    *xxhash.Digest
-	sessions  []session
-	active    []*fault
-	pending   int           // pending counts the faults that have not ended.
-	calm      time.Duration // calm is the last time at which a fault began or the path was cut.
-	unread    time.Duration // unread is when the slow reader resumes.
-	dnsSilent bool
+	link        links.Link
+	digest      *xxhash.Digest
+	sessions    []session
+	connections []*connection // connections has those of the devices in split mode.
+	active      []*fault
+	past        []fault       // past has the faults that have ended, with the times at which they took effect.
+	pending     int           // pending counts the faults that have not ended.
+	calm        time.Duration // calm is the last time at which a fault began or the path was cut.
+	unread      time.Duration // unread is when the slow reader resumes.
+	dnsSilent   bool
 }
 
 // verbose is the trace level. Each level includes the ones before it.
@@ -149,6 +151,7 @@ func (w *world) inflict(f *fault) {
 		defer func() { <-w.process }()
 	}
 	w.note("BEGIN %v", f)
+	began := w.now()
 	w.locked(func() {
 		w.measureLocked()
 		if w.active = append(w.active, f); !f.mild {
@@ -169,6 +172,7 @@ func (w *world) inflict(f *fault) {
 		w.measureLocked()
 		w.active = slices.DeleteFunc(w.active, func(o *fault) bool { return o == f })
 		w.pending--
+		w.past = append(w.past, fault{f.kind, began, w.now() - began, f.site, f.strength})
 	})
 }
 
@@ -245,7 +249,9 @@ func (w *world) run() {
 		s.start()
 	}
 	for _, port := range ports {
-		go w.serve(w.sites[w.plan.broker].hosts.listen(port, func(io.Closer) {}))
+		if w.plan.split == nil {
+			go w.serve(w.sites[w.plan.broker].hosts.listen(port, func(io.Closer) {}))
+		}
 	}
 	for i := range w.sessions {
 		go w.client(i)

@@ -1,0 +1,80 @@
+//go:build linux
+
+package simulate
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sheaf/engine"
+)
+
+// A splitStack is the TCP stack in which a gateway ends split connections. Its idle workers would
+// keep virtual time from advancing, so they are paused as those of a host are (see runTCP). The
+// gateway does not export the stack, and the simulator finds it by reflection.
+type splitStack struct {
+	tcp    interface{ PauseTCP() (resume func()) }
+	mu     *sync.Mutex // While mu is held, the stack cannot begin to close.
+	closed *atomic.Bool
+}
+
+// field returns a pointer to a field, which may be unexported, of the struct that v refers to.
+func field(v reflect.Value, name string) reflect.Value {
+	for v.Kind() != reflect.Struct {
+		v = v.Elem()
+	}
+	f := v.FieldByName(name)
+	if !f.IsValid() {
+		panic(fmt.Sprintf("%v has no field %s: adapt splitStackOf", v.Type(), name))
+	}
+	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer())
+}
+
+func splitStackOf(g *engine.Gateway) splitStack {
+	stack := field(field(reflect.ValueOf(g), "split"), "Stack")
+	return splitStack{
+		tcp:    field(stack, "ip").Elem().Interface().(interface{ PauseTCP() func() }),
+		mu:     field(stack, "mu").Interface().(*sync.Mutex),
+		closed: field(stack, "closed").Interface().(*atomic.Bool),
+	}
+}
+
+// run lets the workers process their queues after each signal on traffic. Once ctx is cancelled it
+// polls, because the stack can finish closing only after its workers have been resumed for good.
+func (s splitStack) run(ctx context.Context, traffic <-chan struct{}) {
+	resume := func() {}
+	step := func() (open bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if resume(); s.closed.Load() {
+			return false
+		}
+		resume = s.tcp.PauseTCP()
+		return true
+	}
+	for stopping, poll := ctx.Done(), (<-chan time.Time)(nil); step(); {
+		// A segment for a socket that is in use right now reaches a worker only after that call.
+		if time.Sleep(time.Nanosecond); !step() {
+			return
+		}
+		select {
+		case <-traffic:
+			time.Sleep(time.Nanosecond) // The gateway passes the packets to its stack meanwhile.
+		case <-stopping:
+			stopping, poll = nil, time.Tick(10*ms)
+		case <-poll:
+		}
+	}
+}
+
+// noteTraffic signals that the gateway has exchanged packets with its hosts.
+func (p *process) noteTraffic() {
+	select {
+	case p.traffic <- struct{}{}:
+	default:
+	}
+}
