@@ -17,6 +17,7 @@ import (
 //	Pool     []netip.Prefix   // the tunnel addresses, of which the hub takes the first
 //	Subnets  []netip.Prefix   // the LANs that sites may reach
 //	Brokers  []netip.AddrPort // single services that they may reach; a zero address is the hub's
+//	Split    bool             // turns split mode on, also at the sites that join
 //	Attached []netip.Prefix   // the addresses of the host's interfaces
 type InitOptions = enrol.InitOptions
 
@@ -71,6 +72,7 @@ type JoinOptions = enrol.JoinOptions
 //	Transports []string
 //	Hub        string // the name of the hub that the token pins
 //	OtherHubs  []EnrolHub
+//	Split      bool // set if the hub has a [split] table, which the site then gets too
 type Grant = enrol.Grant
 
 // These tables configure enrolment, which docs/enrolment.md describes. Package

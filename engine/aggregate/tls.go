@@ -124,7 +124,8 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	if rest := len(b) - at; rest > 0 && at > 0 {
 		m.spans = append(m.spans, parsers.OpaqueSpan(rest))
 	}
-	// References to hellos and tickets are shared by the whole lane, so isolation forbids them.
+	// A ClientHello can refer to a session ticket that the lane has already carried. All flows share those
+	// references, so they are not used when flows must be compressed in isolation.
 	if !ok && len(m.spans) > 0 && !r.conn.Out.Again && !m.cfg.Isolation.on() {
 		return m.hello(r, b)
 	}

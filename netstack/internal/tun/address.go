@@ -33,7 +33,8 @@ func (t *Interface) checkAddresses() error {
 			}
 		}
 		for r := range t.host.within(a.Masked()) {
-			// A routing daemon may have learnt the tunnel addresses of sites from another hub.
+			// Other routes inside the subnet are no conflict. A routing daemon may have learnt the tunnel
+			// addresses of sites from another hub.
 			if r.prefix == a.Masked() && !r.isSpare() || r.isConnected() {
 				return fmt.Errorf("TUN interface: address %s: %w", a, &OverlapError{Prefix: a.Masked(), Other: r.prefix, Device: t.deviceName(r.link)})
 			}

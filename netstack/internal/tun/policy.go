@@ -271,7 +271,7 @@ func prefixOfNet(n *net.IPNet) netip.Prefix {
 // lookUp returns the route that the kernel selects for a packet, as "ip route get" does.
 func (s *routeSocket) lookUp(to netip.Addr, f flow) (r route, err error) {
 	var flags uint32
-	if to.Is4() { // IPv6 always reports the table.
+	if to.Is4() { // For IPv4, the kernel names the routing table of its answer only on request.
 		flags = unix.RTM_F_LOOKUP_TABLE
 	}
 	m := []byte{byte(family(to)), byte(to.BitLen()), byte(f.from.BitLen()), 0, 0, 0, 0, 0}
