@@ -73,7 +73,7 @@ func TestOwnFaultEndsTheEpoch(t *testing.T) {
 		e.mu.Lock()
 		e.codec.Merger = aggregate.Merger{} // as broken as can be
 		e.mu.Unlock()
-		b.send(0, "lost")
+		b.send(0, "queued")
 		time.Sleep(5 * time.Second)
 		why := b.ends[0].health.lastError()
 		if !errors.Is(why, ErrOwn) {
@@ -81,7 +81,7 @@ func TestOwnFaultEndsTheEpoch(t *testing.T) {
 		}
 		b.send(0, "after")
 		time.Sleep(time.Second)
-		if got := fmt.Sprint(b.received(1)); got != "[after]" {
+		if got := fmt.Sprint(b.received(1)); got != "[queued after]" {
 			t.Errorf("arrived: %s", got)
 		}
 	})
