@@ -21,7 +21,9 @@ var (
 	sitesPage     = flag.String("sites.page", "", "a Markdown page whose table is replaced")
 )
 
-// replayTolerance is the share by which replay may differ from a live run in split mode.
+// replayTolerance is the share by which replay may differ from a live run in split mode. It applies
+// without the transport's keepalives. Replay sends those at a fixed interval, because it cannot know
+// the site's NAT, while a live gateway tests the NAT in its first minutes and then sends fewer.
 const replayTolerance = 0.15
 
 // TestBenchSites is make bench-sites. It fails if a message is lost, repeated or reordered, if split
@@ -50,7 +52,8 @@ func TestBenchSites(t *testing.T) {
 	}
 	measureConcurrently(t, all)
 	for _, row := range rows {
-		t.Logf("%s: replay of the counted time alone predicts %.1f MB", row.load.name, row.untrained)
+		t.Logf("%s: split mode, {MB, of which keepalives}: live %.1f, replay %.1f, replay without the warm-up %.1f",
+			row.load.name, row.live[siteSplit:], row.predicted, row.untrained)
 		for _, miss := range row.misses() {
 			t.Errorf("%s: %s", row.load.name, miss)
 		}
@@ -72,26 +75,27 @@ func TestBenchSites(t *testing.T) {
 // A siteRow holds the results of one site, in MB a month. Zero means not measured.
 type siteRow struct {
 	load siteLoad
-	live [len(siteWayNames)]float64
+	live [len(siteWayNames)]linkVolume
 	// predicted is replay's figure for each setting of split mode. untrained is the same without
 	// the warm-up in the capture.
-	predicted, untrained [2]float64
+	predicted, untrained [2]linkVolume
 }
 
-// deviation returns the share by which replay exceeds the live figure of a setting of split mode.
-func (r *siteRow) deviation(setting int) (share float64, ok bool) {
-	live := r.live[int(siteSplit)+setting]
-	return r.predicted[setting]/live - 1, live > 0 && r.predicted[setting] > 0
+// deviation returns the shares by which replay exceeds the live figure of a setting of split mode,
+// in total and without keepalives.
+func (r *siteRow) deviation(setting int) (total, rest float64, ok bool) {
+	live, predicted := r.live[int(siteSplit)+setting], r.predicted[setting]
+	return predicted.total/live.total - 1, (predicted.total-predicted.keepalives)/(live.total-live.keepalives) - 1, live.total > 0 && predicted.total > 0
 }
 
 // misses describes the targets that were missed.
 func (r *siteRow) misses() (missed []string) {
 	for i, live := range r.live[siteSplit:] {
 		way := siteWayNames[int(siteSplit)+i]
-		if live > r.load.targets[i] {
-			missed = append(missed, fmt.Sprintf("%s costs %.1f MB a month, and the target is %.0f", way, live, r.load.targets[i]))
+		if live.total > r.load.targets[i] {
+			missed = append(missed, fmt.Sprintf("%s costs %.1f MB a month, and the target is %.0f", way, live.total, r.load.targets[i]))
 		}
-		if share, ok := r.deviation(i); ok && math.Abs(share) > replayTolerance {
+		if _, share, ok := r.deviation(i); ok && math.Abs(share) > replayTolerance {
 			missed = append(missed, fmt.Sprintf("replay differs from %s by %+.1f %%", way, 100*share))
 		}
 	}
@@ -105,8 +109,8 @@ func siteTable(rows []*siteRow) string {
 	b.WriteString("|---|--:|--:|--:|--:|--:|--:|--:|\n")
 	for _, r := range rows {
 		cells := []string{r.load.title}
-		for _, mb := range r.live {
-			switch {
+		for _, v := range r.live {
+			switch mb := v.total; {
 			case mb == 0:
 				cells = append(cells, "-")
 			case mb < 99.95:
@@ -117,7 +121,7 @@ func siteTable(rows []*siteRow) string {
 		}
 		errors := []string{"-", "-"}
 		for i := range errors {
-			if share, ok := r.deviation(i); ok {
+			if share, _, ok := r.deviation(i); ok {
 				errors[i] = fmt.Sprintf("%+d %%", int(math.Round(100*share)))
 			}
 		}
@@ -128,14 +132,17 @@ func siteTable(rows []*siteRow) string {
 }
 
 func TestSiteRowNamesMisses(t *testing.T) {
+	type settings = [2]linkVolume
+	atTarget := settings{{200, 0}, {100, 0}}
 	for _, c := range []struct {
-		live, predicted [2]float64
+		live, predicted settings
 		want            []string
 	}{
-		{live: [2]float64{200, 100}, predicted: [2]float64{229.9, 85.1}},
-		{predicted: [2]float64{1, 1}},
-		{live: [2]float64{200.1, 100}, want: []string{"split costs 200.1 MB a month, and the target is 200"}},
-		{live: [2]float64{200, 100}, predicted: [2]float64{231, 84}, want: []string{"replay differs from split by +15.5 %", "replay differs from split-10s by -16.0 %"}},
+		{live: atTarget, predicted: settings{{229.9, 0}, {85.1, 0}}},
+		{live: settings{{200, 100}, {100, 0}}, predicted: settings{{100, 0}, {200, 100}}},
+		{predicted: atTarget},
+		{live: settings{{200.1, 1}, {100, 0}}, want: []string{"split costs 200.1 MB a month, and the target is 200"}},
+		{live: atTarget, predicted: settings{{231, 0}, {84, 0}}, want: []string{"replay differs from split by +15.5 %", "replay differs from split-10s by -16.0 %"}},
 	} {
 		row := siteRow{load: siteLoad{targets: [2]float64{200, 100}}, predicted: c.predicted}
 		copy(row.live[siteSplit:], c.live[:])

@@ -138,9 +138,9 @@ func (r *siteRun) measure(t *testing.T, row *siteRow) {
 	var running sync.WaitGroup
 	running.Go(func() { clients.run(r.warmup, to) })
 	sleepUntil(from)
-	before := r.lab.sentBytes()
+	before := r.sent()
 	sleepUntil(to)
-	counted := r.lab.sentBytes() - before
+	counted := r.sent().sub(before)
 	running.Wait()
 	for clients.ledger.missing() != "" && time.Since(to) < hangGuard {
 		time.Sleep(250 * time.Millisecond)
@@ -150,7 +150,7 @@ func (r *siteRun) measure(t *testing.T, row *siteRow) {
 		t.Errorf("%d problems, beginning with %q", len(problems), problems[:min(5, len(problems))])
 		return
 	}
-	row.live[r.way] = r.monthly(float64(counted))
+	row.live[r.way] = r.monthly(counted)
 	if r.capture == nil {
 		return
 	}
@@ -165,14 +165,35 @@ func (r *siteRun) measure(t *testing.T, row *siteRow) {
 		warmup, whole := predictSplit(t, cutCapture(t, recorded, time.Time{}, from)), predictSplit(t, cutCapture(t, recorded, time.Time{}, to))
 		alone := predictSplit(t, cutCapture(t, recorded, from, to))
 		for i := range row.predicted {
-			row.predicted[i], row.untrained[i] = r.monthly(whole[i]-warmup[i]), r.monthly(alone[i])
+			row.predicted[i], row.untrained[i] = r.monthly(whole[i].sub(warmup[i])), r.monthly(alone[i])
 		}
 	}
 }
 
+// A linkVolume is the traffic of both directions, in bytes or in MB a month.
+type linkVolume struct {
+	total float64
+	// keepalives is the part that holds the NAT mapping open, or tests how long that lasts.
+	keepalives float64
+}
+
+func (v linkVolume) sub(o linkVolume) linkVolume {
+	return linkVolume{v.total - o.total, v.keepalives - o.keepalives}
+}
+
+// sent returns the bytes that have crossed the link.
+func (r *siteRun) sent() linkVolume {
+	v := linkVolume{total: float64(r.lab.sentBytes())}
+	for _, g := range r.gateways {
+		v.keepalives += float64(g.mustStatus().Peers[0].Sent.Link.Keepalives)
+	}
+	return v
+}
+
 // monthly converts the bytes of the counted period to MB in 30 days.
-func (r *siteRun) monthly(bytes float64) float64 {
-	return bytes / 1e6 * 30 * 24 / r.duration.Hours()
+func (r *siteRun) monthly(v linkVolume) linkVolume {
+	scale := 30 * 24 / r.duration.Hours() / 1e6
+	return linkVolume{v.total * scale, v.keepalives * scale}
 }
 
 // cutCapture returns the part of a capture between two times.
@@ -197,7 +218,7 @@ func cutCapture(t *testing.T, capture []byte, from, to time.Time) []byte {
 }
 
 // predictSplit returns the link bytes that replay predicts for an empty [split] table, and for siteWindow.
-func predictSplit(t *testing.T, capture []byte) [2]float64 {
+func predictSplit(t *testing.T, capture []byte) (predicted [2]linkVolume) {
 	cmd := exec.Command(sheaf(t), "replay", "--json", "--split", "--profile", *sitesProfile, "--rtt", siteRTT.String(), "-")
 	cmd.Stdin = bytes.NewReader(capture)
 	var report struct{ Split []replay.SplitReport }
@@ -209,5 +230,8 @@ func predictSplit(t *testing.T, capture []byte) [2]float64 {
 	if err != nil || long < 0 {
 		t.Fatalf("replay did not predict split mode: %v: %s", err, text)
 	}
-	return [2]float64{float64(report.Split[0].BytesWire), float64(report.Split[long].BytesWire)}
+	for i, s := range []replay.SplitReport{report.Split[0], report.Split[long]} {
+		predicted[i] = linkVolume{float64(s.BytesWire), float64(s.BytesKeepalives)}
+	}
+	return predicted
 }
