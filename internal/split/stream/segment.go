@@ -60,7 +60,7 @@ func (g *Segment) Parse(packet []byte) bool {
 		tcp = packet[header.IPv4MinimumSize:]
 	case n >= header.IPv6MinimumSize+header.TCPMinimumSize && packet[0]>>4 == header.IPv6Version:
 		h := header.IPv6(packet)
-		if packet[hopLimit6] != 0 || h.TransportProtocol() != header.TCPProtocolNumber {
+		if packet[hopLimit6] != 0 || h.NextHeader() != uint8(header.TCPProtocolNumber) {
 			return false
 		}
 		src, dst = netip.AddrFrom16([16]byte(h.SourceAddressSlice())), netip.AddrFrom16([16]byte(h.DestinationAddressSlice()))
