@@ -269,7 +269,7 @@ func TestSiteChecksPassAndObject(t *testing.T) {
 			t.Errorf("broken=%v: %s", broken, &out)
 		}
 		d.running = x.status
-		broker := either(x, x.serve("tcp", "127.0.0.1:0", nil, nil), porttest.Free(t))
+		broker := x.serve("tcp", "127.0.0.1:0", nil, nil) // Like split mode, it accepts whatever the real broker does.
 		d.checkBrokers(t.Context(), []netip.AddrPort{netip.MustParseAddrPort(broker)})
 		clitest.WantWords(t, out.String(), either(x, "ok broker", "warn broker"))
 	}

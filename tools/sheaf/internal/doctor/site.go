@@ -1,13 +1,12 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"slices"
-	"syscall"
 	"time"
 
 	"sheaf/engine"
@@ -64,22 +63,20 @@ func (d *doctor) awaitHub(ctx context.Context, started bool) {
 	}
 }
 
-// checkBrokers connects to each broker. A broker that is down is no fault of the site's set-up.
+// checkBrokers has the gateway connect to each broker. A connection of doctor's own would always
+// succeed in split mode. A broker that is down is no fault of the site's set-up.
 func (d *doctor) checkBrokers(ctx context.Context, brokers []netip.AddrPort) {
-	// A few retransmissions fit into this time, which is short where the link is fast.
-	dialer := net.Dialer{Timeout: 10 * time.Second}
-	for i := range d.running.Peers {
-		dialer.Timeout = max(dialer.Timeout, 10*d.running.Peers[i].RTT)
-	}
+	client := engine.NewClient(d.control())
 	for _, broker := range brokers {
-		switch conn, err := dialer.DialContext(ctx, "tcp", broker.String()); {
-		case err == nil:
-			conn.Close()
+		switch t, err := client.Try(ctx, broker); {
+		case err != nil:
+			d.warn("broker", fmt.Sprintf("run: sheaf doctor '%v'", broker), "%v was not tested: %v", broker, err)
+		case t.Outcome == engine.OutcomeConnected:
 			d.ok("broker", "%v accepts connections through the tunnel", broker)
-		case errors.Is(err, syscall.ECONNREFUSED):
+		case t.Outcome == engine.OutcomeRefused:
 			d.warn("broker", `run "sheaf doctor" on the hub; without a "listener" line, mosquitto listens only on loopback`, "%v refuses connections", broker)
 		default:
-			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub`, "%v", err)
+			d.warn("broker", `add the firewall rules and routes that "sheaf init" printed on the hub`, "%v cannot be reached: %s", broker, cmp.Or(t.Error, "it does not answer"))
 		}
 	}
 }
