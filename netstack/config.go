@@ -73,10 +73,6 @@ type ForwardConfig struct {
 	// result is not an address of the stack in the family of To, the client is reset.
 	SourceOf func(remote net.Addr) netip.Addr
 
-	// Dial opens the tunnel side of each connection, and of each probe of To. The default is
-	// [Stack.Dial]. An error must wrap ECONNREFUSED if the server refused.
-	Dial func(ctx context.Context, source, server netip.AddrPort) (Stream, error)
-
 	// Probe optionally tests To in place of Dial. It is for a Dial that may succeed before the server has
 	// answered. It also runs when a connection breaks before the server has sent anything.
 	Probe func(ctx context.Context, source netip.Addr, server netip.AddrPort) error

@@ -30,8 +30,8 @@
 // [TLSFront] can terminate the client's TLS, and an [Upstream] can use TLS towards the server.
 // Half-close, reset and backpressure are preserved. All connections share StackConfig.Memory.
 //
-// The tunnel side of each connection is a [Stream]. Streams normally come from the stack, by
-// [Stack.Dial] and [Stack.Listen]. ForwardConfig.Dial and [Stack.Serve] substitute other streams.
+// The tunnel side of each connection is a [Stream]. Streams come from
+// [Stack.Dial] and [Stack.Listen].
 //
 // # Limits
 //

@@ -63,9 +63,6 @@ func (s *Stack) Forward(ctx context.Context, cfg ForwardConfig) (*Forwarder, err
 		return nil, fmt.Errorf("forward %s: to %s: from %s: %w: the stack needs an address of the same family to connect from", cfg.From, to, cfg.Source, ErrAddress)
 	}
 	cfg.DialTimeout, cfg.Connections = positiveOr(cfg.DialTimeout, dialTimeout), positiveOr(cfg.Connections, defaultConnections)
-	if cfg.Dial == nil {
-		cfg.Dial = s.Dial
-	}
 	l, err := cfg.listener(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("forward %s: %w", cfg.From, err)
@@ -174,7 +171,7 @@ func (f *Forwarder) changed(err error) {
 func (f *Forwarder) dial(ctx context.Context, source netip.Addr) (Stream, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.cfg.DialTimeout, system.ETIMEDOUT)
 	defer cancel()
-	return f.cfg.Dial(ctx, netip.AddrPortFrom(source, 0), f.cfg.To)
+	return f.stack.Dial(ctx, netip.AddrPortFrom(source, 0), f.cfg.To)
 }
 
 // accept serves clients until the listener is paused, and returns the reason.

@@ -27,7 +27,6 @@ type wholeStack interface {
 	Listen(ListenConfig) (io.Closer, error)
 	Dial(ctx context.Context, source, server netip.AddrPort) (Stream, error)
 	HasConnection(local, remote netip.AddrPort) bool
-	Serve(Request) bool
 	ServeTLS(context.Context, Request, *TLSFront, func(Stream) (Stream, error))
 	Splice(a, b Stream)
 	Stats() StackStats

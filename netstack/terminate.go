@@ -92,29 +92,6 @@ func (cfg *TerminateConfig) covers(a netip.Addr) bool {
 	return slices.ContainsFunc(cfg.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// Serve relays a connection that did not arrive as packets, as the Terminator for its address
-// would, and returns when it has ended. If no Terminator has the address, Serve reports false and
-// leaves the request unanswered. The caller must bound the number and memory of its streams.
-func (s *Stack) Serve(r Request) bool {
-	_, server := r.Addrs()
-	t := s.terminator(server.Addr())
-	if t != nil {
-		t.serve(r)
-	}
-	return t != nil
-}
-
-func (s *Stack) terminator(addr netip.Addr) *Terminator {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.open {
-		if t, ok := c.(*Terminator); ok && t.cfg.covers(addr) {
-			return t
-		}
-	}
-	return nil
-}
-
 // reserve holds the memory and the backlog slot of one of the stack's requests until ready is called.
 func reserve(r Request) (ready func(), ok bool) {
 	if r, ok := r.(*stack.Request); ok {

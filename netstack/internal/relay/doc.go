@@ -4,6 +4,6 @@
 // Each connection is an [End]. [Socket] is the end for a socket of the host, and [StreamEnd] is the
 // end for a [Stream], which is the tunnel side of a connection. An idle end holds no buffer.
 //
-// The package does not know what carries a stream. Streams come from a [DialFunc] or from a
-// [Request], which the gVisor stack implements and other transports can implement too.
+// The package does not know what carries a stream. The gVisor stack and split mode both
+// provide them.
 package relay

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -39,10 +38,6 @@ type Sender interface {
 	// It is called once, and only Reset may follow it.
 	Close()
 }
-
-// A DialFunc opens a stream. A source port of 0 lets it choose one. The error wraps ECONNREFUSED if
-// the server refused.
-type DialFunc func(ctx context.Context, source, server netip.AddrPort) (Stream, error)
 
 // A Request is a client's attempt to connect. It must be answered once, by Accept or Refuse.
 type Request interface {

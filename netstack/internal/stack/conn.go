@@ -53,7 +53,7 @@ func newConn(ep tcpip.Endpoint, queue *waiter.Queue, a *account) *conn {
 	return c
 }
 
-// Dial implements relay.DialFunc. The source need not be an address of the stack. If it is not
+// Dial opens a TCP connection. The source need not be an address of the stack. If it is not
 // valid, the stack chooses one.
 func (s *Stack) Dial(ctx context.Context, source, to netip.AddrPort) (relay.Stream, error) {
 	if source.IsValid() && !s.Owns(source.Addr()) {
