@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/probe"
+	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/userspace"
 	"sheaf/engine/internal/vm"
 	"sheaf/netstack"
@@ -30,7 +31,7 @@ func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
 	c.peers, _ = InspectPeers(cfg) // A bad file does not stop a gateway.
 	c.warnings = config.RoutingWarnings(cfg, c.peers)
 	c.findRunning(ctx)
-	for _, step := range []func() error{c.control, c.metrics, c.page, c.listen, c.userspace, c.tlsStack, c.guests, c.tun} {
+	for _, step := range []func() error{c.control, c.metrics, c.page, c.listen, c.userspace, c.tlsStack, c.redirect, c.guests, c.tun} {
 		switch err := step(); {
 		case err == nil:
 		case errors.Is(err, ErrControl) && admin.IsStorageFault(err):
@@ -142,6 +143,20 @@ func (c *rehearsal) tlsStack() error {
 		return fmt.Errorf("[[tls]]: %w", err)
 	}
 	return s.Close()
+}
+
+func (c *rehearsal) redirect() error {
+	if lacksRedirect(c.cfg) {
+		c.warnings = append(c.warnings, "traffic will use packet mode: "+whyRedirect)
+	}
+	if c.cfg.Split == nil || c.cfg.Split.Redirect == 0 {
+		return nil
+	}
+	l, err := split.ListenRedirected(uint16(c.cfg.Split.Redirect))
+	if err != nil {
+		return c.unlessOwn(fmt.Errorf("[split]: %w", err))
+	}
+	return l.Close()
 }
 
 func (c *rehearsal) guests() error {

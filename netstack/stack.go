@@ -20,6 +20,9 @@ import (
 	"sheaf/netstack/internal/stack"
 )
 
+// HasStack reports whether this build has a [Stack]. The slim build does not.
+const HasStack = true
+
 const (
 	stackBatch    = 64      // packets per Read
 	defaultQueue  = 512     // packets

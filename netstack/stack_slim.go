@@ -9,6 +9,9 @@ import (
 	"net/netip"
 )
 
+// HasStack reports whether this build has a [Stack].
+const HasStack = false
+
 // A Stack is not available in the slim build. The type exists so that its users still compile.
 type Stack struct{ wholeStack }
 

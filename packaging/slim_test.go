@@ -136,12 +136,22 @@ type routerHost struct {
 	ns, dir, fingerprint string
 	wan, address         string
 	pid                  int
+	// subnets is added to the allowed list of the peer, and address6 to the TUN interface.
+	subnets, address6 string
 }
 
 func (h *routerHost) path(name string) string { return filepath.Join(h.dir, name) }
 
 // joinRouters starts a gateway of a target, and one of this machine's that it calls.
 func joinRouters(t *testing.T, target string) (router, centre *routerHost) {
+	router, centre = newRouters(t, target)
+	centre.start(router, "")
+	router.start(centre, fmt.Sprintf("endpoint = '%s:4747'", centre.wan))
+	return router, centre
+}
+
+// newRouters is like joinRouters, but starts no gateway.
+func newRouters(t *testing.T, target string) (router, centre *routerHost) {
 	router, centre = &routerHost{artifacts: built(t, target)}, &routerHost{artifacts: built(t, runtime.GOARCH)}
 	for i, h := range []*routerHost{router, centre} {
 		h.t, h.dir, h.ns = t, t.TempDir(), fmt.Sprintf("router-%d-%s-%d", os.Getpid(), target, i)
@@ -151,8 +161,6 @@ func joinRouters(t *testing.T, target string) (router, centre *routerHost) {
 		t.Cleanup(func() { run(t, "ip", "netns", "del", h.ns) })
 	}
 	run(t, "ip", "-n", router.ns, "link", "add", "wan", "type", "veth", "peer", "name", "wan", "netns", centre.ns)
-	centre.start(router, "")
-	router.start(centre, fmt.Sprintf("endpoint = '%s:4747'", centre.wan))
 	return router, centre
 }
 
@@ -165,14 +173,14 @@ control = %q
 listen = ":4747"
 stall = "1m" # an emulator on a busy machine
 [tun]
-address = ["%s/24"]
+address = ["%s/24", %s]
 [[peer]]
 name = "peer"
 fingerprint = %q
-allowed = [%q]
-reach = ["gateway"]
+allowed = [%q, %s]
+reach = ["gateway", "local"]
 %s
-`, h.path("sock"), h.address, peer.fingerprint, peer.address, endpoint))
+`, h.path("sock"), h.address, h.address6, peer.fingerprint, peer.address, peer.subnets, endpoint))
 	var log bytes.Buffer
 	cmd := exec.Command("ip", slices.Concat([]string{"netns", "exec", h.ns}, h.emulator, []string{h.binary, "up", "-c", h.path("sheaf.toml")})...)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("QEMU_GUEST_BASE=%#x", guestBase))

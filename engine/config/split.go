@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"strings"
 	"time"
@@ -26,6 +27,8 @@ type Split struct {
 	Servers Strings `toml:"server"`
 	// Heartbeat is how long the other gateway may be silent before it is asked for a sign of life.
 	Heartbeat Duration `toml:"heartbeat"`
+	// Redirect is the local port to which a firewall rule redirects clients. The slim build needs it.
+	Redirect int `toml:"redirect"`
 }
 
 // Strings is written as one string or a list.
@@ -80,6 +83,10 @@ func (c *Config) checkSplit() error {
 		return fmt.Errorf("[split]: confirm_window = %q: expected at most 15m", s.ConfirmWindow.Duration)
 	case heartbeat < time.Second || heartbeat%time.Second != 0:
 		return fmt.Errorf("[split]: heartbeat = %q: expected whole seconds, from 1s to 1h", heartbeat)
+	case s.Redirect < 0 || s.Redirect > math.MaxUint16:
+		return fmt.Errorf("[split]: redirect = %d: expected a port from 1 to 65535", s.Redirect)
+	case s.Redirect != 0 && c.TUN == nil:
+		return errors.New("[split]: redirect needs [tun]: remove it, because split mode works without it here")
 	case len(s.Urgent) > maxUrgent:
 		return fmt.Errorf("[split]: urgent lists %d filters: expected at most %d; use wildcards", len(s.Urgent), maxUrgent)
 	}

@@ -31,7 +31,7 @@ type conn struct {
 	flow   hold.Flow
 	mqtt   keepalive.Conn
 	meter  meter
-	host   netstack.Stream // host is nil until the connection is relayed.
+	host   resetter // host is nil until the connection is relayed.
 
 	readable, writable chan struct{}
 	timer              *time.Timer
@@ -54,6 +54,9 @@ type conn struct {
 	deadline    time.Duration
 	connect     []byte
 }
+
+// A resetter is the host's side of a connection, in the stack or a socket.
+type resetter interface{ Reset() }
 
 // newConn registers a connection. The caller holds mu.
 func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
@@ -104,7 +107,7 @@ func (c *conn) streamChanged() {
 }
 
 // attach names the host's connection, which is then reset together with c.
-func (c *conn) attach(host netstack.Stream) {
+func (c *conn) attach(host resetter) {
 	c.lock()
 	defer c.unlock()
 	c.host = host

@@ -7,6 +7,7 @@
 //	 3. The peer's proxy connects to the server from the client's own address and port.
 //
 // The stack exchanges packets with the gateway's local ports, so a host can be behind any of them.
+// The slim build has no stack, and uses the host's sockets instead (sockets.go).
 //
 // This package has the locks, goroutines and timers. The decisions are made without them, in the
 // packages below sheaf/internal/split: stream for delivery and credit, hold for the windows, and

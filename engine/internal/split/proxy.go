@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -44,11 +45,18 @@ type Config struct {
 	// TLS lists more servers, whose clients' TLS this gateway terminates.
 	TLS map[netip.AddrPort]Termination
 
+	// Redirect is the port to which a firewall rule redirects clients, or 0.
+	Redirect uint16
+	// NoStack makes the proxy use only the host's sockets. It is not a port then.
+	NoStack bool
+
 	MTU    int
 	Memory int64 // Memory bounds all connections together, in bytes. Zero selects the default.
 
 	// Route returns the peer behind which a server is, or nil.
 	Route func(server netip.Addr) *Peer
+	// IsOwn reports whether an address is this host's.
+	IsOwn func(netip.Addr) bool
 	Clock func() time.Duration
 	Log   *slog.Logger
 }
@@ -62,32 +70,48 @@ type Termination struct {
 // A Proxy holds the split connections of a gateway. It is a port: the gateway reads the packets
 // that it sends to the hosts.
 type Proxy struct {
-	*netstack.Stack
+	*netstack.Stack // Stack is nil with Config.NoStack.
+	sockets         *netstack.SocketRelay
+	redirected      *net.TCPListener // redirected is nil without Config.Redirect.
+	missedRule      sync.Once
+
 	cfg    Config
 	budget stream.Budget
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
 
-	ctx     context.Context
-	cancel  context.CancelFunc
-	mu      sync.Mutex // mu orders the start of a dial with Close.
-	dialled sync.WaitGroup
+	ctx    context.Context
+	cancel context.CancelFunc
+	mu     sync.Mutex // mu orders the start of a relay with Close.
+	relays sync.WaitGroup
 }
 
 // New starts a proxy.
-func New(cfg Config) (*Proxy, error) {
+func New(cfg Config) (_ *Proxy, err error) {
 	memory := cmp.Or(cfg.Memory, netstack.DefaultMemory)
-	stack, err := netstack.NewStack(netstack.StackConfig{MTU: max(cfg.MTU, minMTU), Memory: memory - memory/streamShare, TimeWait: timeWait})
-	if err != nil {
-		return nil, err
-	}
 	x := newProxy(cfg, memory/streamShare)
-	x.Stack, x.connect = stack, x.connectServer
-	everything := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
-	if _, err := stack.Listen(netstack.ListenConfig{Prefixes: everything, Serve: x.serveClient}); err != nil {
+	memory -= memory / streamShare
+	x.sockets, x.connect = netstack.NewSocketRelay(memory), x.connectSocket
+	if !cfg.NoStack {
+		err = x.openStack(memory)
+	}
+	if err == nil && cfg.Redirect != 0 {
+		x.redirected, err = ListenRedirected(cfg.Redirect)
+	}
+	if err != nil {
 		return nil, errors.Join(err, x.Close())
 	}
 	return x, nil
+}
+
+func (x *Proxy) openStack(memory int64) (err error) {
+	if x.Stack, err = netstack.NewStack(netstack.StackConfig{MTU: max(x.cfg.MTU, minMTU), Memory: memory, TimeWait: timeWait}); err != nil {
+		return err
+	}
+	x.connect = x.connectServer
+	everything := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	_, err = x.Listen(netstack.ListenConfig{Prefixes: everything, Serve: x.serveClient})
+	return err
 }
 
 func newProxy(cfg Config, streamMemory int64) *Proxy {
@@ -98,12 +122,17 @@ func newProxy(cfg Config, streamMemory int64) *Proxy {
 }
 
 // Close resets all connections to the hosts.
-func (x *Proxy) Close() error {
+func (x *Proxy) Close() (err error) {
 	x.mu.Lock()
 	x.cancel()
 	x.mu.Unlock()
-	err := x.Stack.Close()
-	x.dialled.Wait()
+	if x.redirected != nil {
+		_ = x.redirected.Close() // Only a second call fails.
+	}
+	if x.Stack != nil {
+		err = x.Stack.Close()
+	}
+	x.relays.Wait()
 	return err
 }
 
@@ -131,7 +160,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return Pass
 	case new(stream.Segment).Parse(h.Packet):
 		return Forged
-	case x.HasConnection(server, client):
+	case x.Stack != nil && x.HasConnection(server, client):
 		x.Input([][]byte{h.Packet})
 		return Taken
 	case h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
@@ -143,8 +172,11 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	} else if !x.covers(server) {
 		return Pass
 	}
-	if p == nil {
+	switch {
+	case p == nil:
 		return Pass
+	case x.Stack == nil:
+		return x.passUnredirected(client, server)
 	}
 	return p.admit(now, client, server)
 }
@@ -215,12 +247,17 @@ func (x *Proxy) open(client, server netip.AddrPort) *conn {
 // serveStream connects a stream that the peer has opened to its server, in a goroutine of its own.
 // It reports false if the proxy is closed.
 func (x *Proxy) serveStream(c *conn, client, server netip.AddrPort) bool {
+	return x.start(func() { x.connect(c, client, server) })
+}
+
+// start runs a relay in a goroutine for which Close waits. It reports false if the proxy is closed.
+func (x *Proxy) start(relay func()) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.ctx.Err() != nil {
 		return false
 	}
-	x.dialled.Go(func() { x.connect(c, client, server) })
+	x.relays.Go(relay)
 	return true
 }
 

@@ -1,0 +1,35 @@
+package split
+
+import (
+	"encoding/binary"
+	"errors"
+	"net"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// originalDestination returns the address that a client asked for before netfilter redirected it.
+func originalDestination(c *net.TCPConn, is4 bool) (server netip.AddrPort, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return server, err
+	}
+	// Package unix has no getter for a socket address. These two have results that are large enough.
+	// IP6T_SO_ORIGINAL_DST has the same value as SO_ORIGINAL_DST.
+	closed := raw.Control(func(fd uintptr) {
+		if is4 {
+			var m *unix.IPv6Mreq
+			if m, err = unix.GetsockoptIPv6Mreq(int(fd), unix.SOL_IP, unix.SO_ORIGINAL_DST); err == nil {
+				server = netip.AddrPortFrom(netip.AddrFrom4([4]byte(m.Multiaddr[4:8])), binary.BigEndian.Uint16(m.Multiaddr[2:]))
+			}
+			return
+		}
+		var info *unix.IPv6MTUInfo
+		if info, err = unix.GetsockoptIPv6MTUInfo(int(fd), unix.SOL_IPV6, unix.SO_ORIGINAL_DST); err == nil {
+			port := binary.BigEndian.Uint16(binary.NativeEndian.AppendUint16(nil, info.Addr.Port))
+			server = netip.AddrPortFrom(netip.AddrFrom16(info.Addr.Addr), port)
+		}
+	})
+	return server, errors.Join(closed, err)
+}

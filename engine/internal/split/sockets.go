@@ -1,0 +1,174 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"sheaf/netstack"
+)
+
+// Without a stack, connections end in the host's sockets. A firewall rule redirects the clients to a
+// local port, and the peer's streams are connected from the host's own address.
+
+const (
+	// agreementTimeout is how long a redirected client waits for split mode before it uses packet mode.
+	agreementTimeout = 3 * time.Second
+	// retryInterval paces that wait, and the attempts to accept after an error such as EMFILE.
+	retryInterval = 50 * time.Millisecond
+)
+
+var (
+	errNotBehindPeer = errors.New("its server is not behind a peer")
+	errOwnClient     = errors.New("it comes from this host and would be redirected again; redirect only in the prerouting hook")
+	errNotCovered    = errors.New("[split] does not cover the server")
+)
+
+// ListenRedirected opens the port to which a firewall rule redirects clients, on all addresses.
+func ListenRedirected(port uint16) (*net.TCPListener, error) {
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // Such a socket does not report its original destination.
+	l, err := config.Listen(context.Background(), "tcp", fmt.Sprintf(":%d", port))
+	if err != nil {
+		return nil, fmt.Errorf("redirect = %d: %w", port, err)
+	}
+	return l.(*net.TCPListener), nil
+}
+
+// AcceptRedirected serves the redirected clients, if there is a port for them, until the proxy is closed.
+func (x *Proxy) AcceptRedirected() {
+	for x.redirected != nil && x.ctx.Err() == nil {
+		c, err := x.redirected.AcceptTCP()
+		if err != nil {
+			x.pause()
+			continue
+		}
+		host := netstack.NewSocket(c)
+		started := x.start(func() {
+			if err := x.serveRedirected(c, host); err != nil {
+				x.cfg.Log.Warn("redirected connection failed", "from", c.RemoteAddr(), "err", err)
+				host.Reset()
+			}
+		})
+		if !started {
+			host.Reset()
+		}
+	}
+}
+
+func (x *Proxy) pause() {
+	select {
+	case <-time.After(retryInterval):
+	case <-x.ctx.Done():
+	}
+}
+
+// serveRedirected relays a client as a stream if it can, and otherwise through a second socket, whose
+// packets the host routes like any others.
+func (x *Proxy) serveRedirected(c *net.TCPConn, host *netstack.Socket) error {
+	if !x.sockets.Admit() {
+		return netstack.ErrFull
+	}
+	defer x.sockets.Release()
+	defer context.AfterFunc(x.ctx, host.Reset)()
+	from, _ := c.RemoteAddr().(*net.TCPAddr)
+	client := netip.AddrPortFrom(from.AddrPort().Addr().Unmap().WithZone(""), from.AddrPort().Port())
+	server, err := originalDestination(c, client.Addr().Is4())
+	if err != nil {
+		return fmt.Errorf("no rule has redirected it: %w", err)
+	}
+	// A client that connects to the port directly has this host as its server.
+	if x.cfg.IsOwn(server.Addr()) || server.Addr().IsLoopback() || x.cfg.Route(server.Addr()) == nil {
+		return errNotBehindPeer
+	}
+	if stream := x.awaitStream(client, server); stream != nil {
+		x.relaySocket(stream, host)
+		return nil
+	}
+	if x.cfg.IsOwn(client.Addr()) {
+		return errOwnClient
+	}
+	far, err := x.dialSocket(server)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(x.ctx, far.Reset)()
+	x.sockets.SpliceSockets(host, far)
+	return nil
+}
+
+// awaitStream opens a stream for a redirected client. It returns nil if the client must use packet mode.
+func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
+	for end := x.cfg.Clock() + agreementTimeout; x.covers(server) && x.cfg.Clock() < end && x.ctx.Err() == nil; x.pause() {
+		p := x.cfg.Route(server.Addr())
+		if p == nil {
+			return nil
+		}
+		p.cfg.Wake()
+		switch verdict := p.admit(x.cfg.Clock(), client, server); {
+		case verdict == Pass:
+			return nil
+		case verdict == Open && p.inEpoch():
+			return p.open(client, server)
+		}
+	}
+	return nil
+}
+
+// inEpoch reports whether the lane carries streams now.
+func (p *Peer) inEpoch() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.endEpoch != nil
+}
+
+// connectSocket is connectServer without a stack. A connection from the host itself bypasses the
+// firewall rules for the tunnel, so the peer gets one only to a server that split mode covers.
+func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
+	var host *netstack.Socket
+	var err error
+	switch a := server.Addr(); {
+	case !x.covers(server) || !a.IsGlobalUnicast() || a.Is4In6():
+		err = errNotCovered
+	case !x.sockets.Admit():
+		err = netstack.ErrFull
+	default:
+		defer x.sockets.Release()
+		host, err = x.dialSocket(server)
+	}
+	if err != nil {
+		x.cfg.Log.Warn("split connection failed", "peer", c.peer.cfg.Name, "from", client, "to", server, "err", err)
+		c.fail(err)
+		return
+	}
+	defer context.AfterFunc(x.ctx, host.Reset)()
+	x.relaySocket(c, host)
+}
+
+func (x *Proxy) dialSocket(server netip.AddrPort) (*netstack.Socket, error) {
+	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: -1} // TCP keepalives could cross a metered link.
+	c, err := dialer.DialContext(x.ctx, "tcp", server.String())
+	if err != nil {
+		return nil, err
+	}
+	return netstack.NewSocket(c), nil
+}
+
+func (x *Proxy) relaySocket(c *conn, host *netstack.Socket) {
+	c.attach(host)
+	defer context.AfterFunc(x.ctx, c.Reset)()
+	x.sockets.Splice(host, c)
+}
+
+// passUnredirected leaves a client's SYN to packet mode, and reports the first that a rule has missed.
+func (x *Proxy) passUnredirected(client, server netip.AddrPort) Verdict {
+	if !x.cfg.IsOwn(client.Addr()) {
+		x.missedRule.Do(func() {
+			x.cfg.Log.Warn("a client uses packet mode because no firewall rule redirects it; see docs/split.md", "from", client, "to", server, "redirect", x.cfg.Redirect)
+		})
+	}
+	return Pass
+}

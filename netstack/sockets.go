@@ -1,0 +1,34 @@
+package netstack
+
+import (
+	"net"
+
+	"sheaf/netstack/internal/budget"
+	"sheaf/netstack/internal/relay"
+)
+
+// A Socket is a connection of the host, as one end of a relay. Its Reset method may be called at any time.
+type Socket = relay.Socket
+
+// NewSocket returns the end for c, which it owns from now on.
+func NewSocket(c net.Conn) *Socket { return relay.NewSocket(c) }
+
+// A SocketRelay relays the host's sockets without a [Stack], so the slim build has it too.
+type SocketRelay struct{ memory *budget.Budget }
+
+// NewSocketRelay returns a relay whose connections may use this many bytes together.
+func NewSocketRelay(memory int64) *SocketRelay { return &SocketRelay{budget.New(memory, memory)} }
+
+// Admit reserves the memory of one connection until Release, and reports whether there was room.
+func (r *SocketRelay) Admit() bool { return r.memory.Admit(budget.ConnectionCost) }
+
+// Release returns what Admit has reserved.
+func (r *SocketRelay) Release() { r.memory.Release(budget.ConnectionCost) }
+
+// Splice is like [Stack.Splice].
+func (r *SocketRelay) Splice(a *Socket, b Stream) {
+	relay.Splice(a, relay.StreamEnd{Stream: b}, r.memory)
+}
+
+// SpliceSockets is like Splice for two sockets.
+func (r *SocketRelay) SpliceSockets(a, b *Socket) { relay.Splice(a, b, r.memory) }

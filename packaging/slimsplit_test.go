@@ -1,0 +1,153 @@
+package packaging
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"sheaf/engine/status"
+)
+
+// redirectRules are those of docs/split.md.
+const redirectRules = `table inet sheaf_split {
+	chain clients {
+		type nat hook prerouting priority dstnat;
+		iifname "br-lan" ip daddr 10.2.0.0/24 tcp dport 1883 redirect to :4748
+		iifname "br-lan" ip6 daddr fd00:2::/64 tcp dport 1883 redirect to :4748
+	}
+}`
+
+// outputRules would also redirect the gateway's own connections.
+const outputRules = `table inet wrong {
+	chain own {
+		type nat hook output priority -100;
+		tcp dport 1883 redirect to :4748
+	}
+}`
+
+// A device behind a slim gateway reaches a broker over IPv4 and IPv6, whatever is missing for split mode.
+//
+//	device ---- router (slim) ==== centre
+//	10.3.0.2    10.1.0.1           10.2.0.1
+func TestSlimSplit(t *testing.T) {
+	const redirect, device, gateway = "[split]\nredirect = 4748", "10.3.0.2 fd00:3::2", "10.1.0.1 fd00:1::1"
+	for _, test := range []struct {
+		name, site, hub, rules string
+		seen                   string // seen lists the sources that the broker sees.
+		streams                uint64
+	}{
+		{"split", redirect, "[split]", redirectRules, device, 2},
+		{"no key", "[split]", "[split]", "", device, 0},
+		{"no rule", redirect, "[split]", "", device, 0},
+		{"hub declines", redirect, "", redirectRules, gateway, 0},
+		{"rule would loop", redirect, "", redirectRules + "\n" + outputRules, " ", 0},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			router, centre, lan := startSlimSite(t, test.site, test.hub, test.rules)
+			centre.reportSources(mqttPort)
+			if seen := lan.ask("10.2.0.1:1883") + " " + lan.ask("[fd00:2::1]:1883"); seen != test.seen {
+				t.Errorf("the broker saw %q, want %q", seen, test.seen)
+			}
+			if got := router.streams(); got != test.streams {
+				t.Errorf("%d split connections, want %d", got, test.streams)
+			}
+			if test.streams == 0 {
+				return
+			}
+			if seen := lan.ask("10.3.0.1:4748"); seen != "" {
+				t.Errorf("a connection to the port itself reached a server as %s", seen)
+			}
+		})
+	}
+}
+
+func TestSlimSplitServesOnlyCoveredServers(t *testing.T) {
+	router, centre, _ := startSlimSite(t, "[split]\nredirect = 4748", "[split]\nserver = ['10.1.0.1:1883', '10.1.0.1:8000']", "")
+	for port, want := range map[string]string{mqttPort: router.address, bulkPort: ""} {
+		router.reportSources(port)
+		if seen := centre.ask(net.JoinHostPort(router.address, port)); seen != want {
+			t.Errorf("port %s: the server saw %q, want %q", port, seen, want)
+		}
+	}
+}
+
+func startSlimSite(t *testing.T, siteTables, hubTables, rules string) (router, centre, lan *routerHost) {
+	router, centre = newRouters(t, runtime.GOARCH+"-slim")
+	router.address6, router.subnets = "'fd00:1::1/64'", "'fd00:1::1', '10.3.0.0/24', 'fd00:3::/64'"
+	centre.address6, centre.subnets = "'fd00:2::1/64'", "'fd00:2::1'"
+	lan = &routerHost{t: t, ns: router.ns + "-lan"}
+	run(t, "ip", "netns", "add", lan.ns)
+	t.Cleanup(func() { run(t, "ip", "netns", "del", lan.ns) })
+	write(t, router.path("rules"), rules+"\n")
+	run(t, "ip", "netns", "exec", router.ns, "sh", "-ec", fmt.Sprintf(`
+		for f in ipv4/ip_forward ipv6/conf/all/forwarding; do echo 1 >/proc/sys/net/$f; done
+		echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad
+		ip link set lo up; ip link add br-lan up type veth peer name eth0 netns %s
+		ip address add 10.3.0.1/24 dev br-lan; ip address add fd00:3::1/64 dev br-lan nodad
+		nft -f %s`, lan.ns, router.path("rules")))
+	run(t, "ip", "netns", "exec", lan.ns, "sh", "-ec", `
+		ip link set eth0 up; ip address add 10.3.0.2/24 dev eth0; ip address add fd00:3::2/64 dev eth0 nodad
+		ip route add default via 10.3.0.1; ip route add default via fd00:3::1`)
+	run(t, "ip", "-n", centre.ns, "link", "set", "lo", "up") // Go detects IPv6 on that interface.
+	centre.start(router, hubTables)
+	router.start(centre, fmt.Sprintf("endpoint = '%s:4747'\n%s", centre.wan, siteTables))
+	await(t, "sh", "-c", `"$0" status --json --control "$1" | grep '"up": *true'`, centre.binary, router.path("sock"))
+	return router, centre, lan
+}
+
+// reportSources starts a server that answers each client's half-close with the client's address.
+func (h *routerHost) reportSources(port string) {
+	h.inside(1, func(int) error {
+		l, err := net.Listen("tcp", ":"+port)
+		if err != nil {
+			return err
+		}
+		h.t.Cleanup(func() { l.Close() })
+		go func() {
+			for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+				if b, _ := io.ReadAll(c); string(b) == "who?" {
+					fmt.Fprint(c, c.RemoteAddr().(*net.TCPAddr).IP)
+				}
+				c.Close()
+			}
+		}()
+		return nil
+	})
+}
+
+// ask returns the answer of a server from reportSources, or "" if the connection is reset.
+func (h *routerHost) ask(server string) string {
+	var answer []byte
+	h.inside(1, func(int) error {
+		c, err := net.DialTimeout("tcp", server, time.Minute)
+		if err == nil {
+			defer c.Close()
+			c.SetDeadline(time.Now().Add(time.Minute))
+			io.WriteString(c, "who?")
+			c.(*net.TCPConn).CloseWrite()
+			answer, err = io.ReadAll(c)
+		}
+		if err != nil && strings.Contains(err.Error(), "reset") {
+			return nil
+		}
+		return err
+	})
+	return string(answer)
+}
+
+// streams returns how many split connections the gateway has had.
+func (h *routerHost) streams() uint64 {
+	var s struct{ Peers []status.Peer }
+	if err := json.Unmarshal([]byte(run(h.t, h.binary, "status", "--json", "--control", h.path("sock"))), &s); err != nil {
+		h.t.Fatal(err)
+	}
+	if split := s.Peers[0].Split; split != nil {
+		return split.Opened
+	}
+	return 0
+}
