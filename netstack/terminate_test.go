@@ -239,3 +239,15 @@ func TestTerminateConfig(t *testing.T) {
 		t.Errorf("after Close: %v", err)
 	}
 }
+
+// terminator returns the Terminator that has the address, or nil.
+func (s *Stack) terminator(addr netip.Addr) *Terminator {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.open {
+		if t, ok := c.(*Terminator); ok && t.cfg.covers(addr) {
+			return t
+		}
+	}
+	return nil
+}

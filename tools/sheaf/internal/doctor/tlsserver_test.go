@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/netstack/certtest"
 )
 
@@ -64,5 +66,20 @@ func TestDoctorTLSServer(t *testing.T) {
 	d.checkTLSServers(t.Context())
 	if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, "warn TLS server cannot connect to backend 127.0.0.1:1") {
 		t.Errorf("%q", text)
+	}
+}
+
+func TestSiteTLS(t *testing.T) {
+	cfg := &engine.Config{Peers: []engine.Peer{{Name: "hub", Allowed: []engine.Prefix{{Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}}}
+	for want, split := range map[string]status.Split{
+		"backend 10.2.0.10:1883 was not tested":                   {Active: true},
+		"not terminated here for 10.2.0.10:1883, because of this": {Why: "of this"},
+	} {
+		var out bytes.Buffer
+		d := &doctor{cfg: cfg, out: &out, running: &engine.Status{Peers: []status.Peer{{Name: "hub", Split: &split}}}}
+		d.checkSiteTLS(netip.MustParseAddrPort("10.2.0.10:1883"))
+		if text := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(text, want) || strings.HasPrefix(text, "ok") != split.Active {
+			t.Errorf("%q lacks %q", text, want)
+		}
 	}
 }
