@@ -73,7 +73,7 @@ type ForwardConfig struct {
 	// result is not an address of the stack in the family of To, the client is reset.
 	SourceOf func(remote net.Addr) netip.Addr
 
-	// Probe optionally tests To in place of Dial. It is for a Dial that may succeed before the server has
+	// Probe optionally tests To in place of an ordinary connection, for when that may succeed before the server has
 	// answered. It also runs when a connection breaks before the server has sent anything.
 	Probe func(ctx context.Context, source netip.Addr, server netip.AddrPort) error
 

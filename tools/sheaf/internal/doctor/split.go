@@ -15,7 +15,10 @@ func (d *doctor) checkSplit() {
 		p := &d.running.Peers[i]
 		s := p.Split
 		switch {
-		case s == nil || !s.Active && !p.Up:
+		case s == nil:
+			d.warn("split mode", "restart it if the table is new; the slim build also needs redirect, see docs/split.md", "the gateway does not apply its [split] table")
+			return
+		case !s.Active && !p.Up:
 			continue
 		case !s.Active:
 			d.warn("split mode", "upgrade that gateway if necessary, add a [split] table to its configuration, and restart it", "%s uses packet mode: %s", p.Name, s.Why)
