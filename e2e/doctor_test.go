@@ -149,7 +149,11 @@ var wrongSetUps = []struct {
 		c.b.site.gw.run("nft", "table inet filter { chain forward { type filter hook forward priority 0; policy drop; ct state established accept; }; }")
 		c.up()
 		c.try()
-		c.follow(c.b.site.gw, c.b.diagnosed("FAIL firewall chain forward of inet filter drops", "nft [^;]*"))
+		// The fix leaves the prefixes of the LAN for the user to fill in.
+		rules := c.b.diagnosed("FAIL firewall chain forward of inet filter drops", "nft [^,]*")
+		v4 := strings.ReplaceAll(rules, "LAN", c.b.site.net4.String())
+		v6 := strings.NewReplacer("LAN", c.b.site.net6.String(), " ip ", " ip6 ").Replace(rules)
+		c.follow(c.b.site.gw, v4+" && "+v6)
 	}},
 	{"input policy of drop", func(c clinic) {
 		c.b.site.gw.run("nft", "table inet filter { chain input { type filter hook input priority 0; policy drop; ct state established accept; meta l4proto ipv6-icmp accept; }; }")

@@ -25,11 +25,16 @@ var substitutes = map[string]string{
 	// The hosts have no systemd: this is what it would do.
 	"systemctl reload sheaf": `eval "$(sed -n 's/^ExecReload=//p' packaging/systemd/sheaf.service)"`,
 	"sheaf doctor HOST:PORT": "sheaf doctor 10.2.0.10:1883",
+	// These need a subnet that was removed.
+	"sudo sheaf route release 10.3.0.0/24": releaseRemoved,
+	"sudo sheaf route release SUBNET":      releaseRemoved,
 	// These record for minutes, or only name an output format.
 	`mosquitto_sub -t '#' -q 1 -R -F %j -W 300 > site.log`: recordOne + `-t '#' -q 1 -R -F %j -W 300 > site.log`,
 	`mosquitto_sub -v`: recordOne + `-t '#' -v > text.log && sheaf replay --rate 1 text.log`,
 	recordHex:          recordOne + strings.TrimPrefix(recordHex, "mosquitto_sub ") + ` > hex.log && sheaf replay hex.log`,
 }
+
+const releaseRemoved = "sudo sheaf route add 10.3.0.0/24 datacentre && sudo sheaf route del 10.3.0.0/24 && sudo sheaf route release 10.3.0.0/24"
 
 const recordHex = `mosquitto_sub -t '#' -q 1 -R -F '{"t":%U,"qos":%q,"topic":"%t","hex":"%x"}'`
 

@@ -152,7 +152,9 @@ func (g *gateway) changeRoutes(peer *site, round int) {
 		}
 		eventually(t, hangGuard, func() string {
 			out := g.site.gw.run("ip", "route", "show", subnet.String())
-			return missingUnless((out != "") == (i == 0), "not reloaded: "+out)
+			// A subnet that no peer has any more keeps an unreachable route.
+			routed := strings.Contains(out, "dev sheaf0")
+			return missingUnless(out != "" && routed == (i == 0), "not reloaded: "+out)
 		})
 	}
 }
