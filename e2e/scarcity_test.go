@@ -74,7 +74,8 @@ func TestFullDisk(t *testing.T) {
 		if out, err := save("10.7.0.0/24"); err == nil || !bytes.Contains(out, []byte("was not saved")) || !bytes.Contains(out, []byte("no space left")) {
 			t.Errorf("--save: %v: %s", err, out)
 		}
-		if files, _ := os.ReadDir(there); read("gw1.toml") != before || len(files) != 3 {
+		// The files are the configuration, the key, the log and the record of the subnets.
+		if files, _ := os.ReadDir(there); read("gw1.toml") != before || len(files) != 4 || !strings.HasSuffix(files[3].Name(), ".subnets") {
 			t.Errorf("--save leaves %v, and\n%s", files, read("gw1.toml"))
 		}
 		l.orFatal(g.cmd.Process.Signal(syscall.SIGHUP)) // which it logs
