@@ -1,0 +1,70 @@
+package liveness
+
+import (
+	"slices"
+	"time"
+)
+
+// A refusal is the state after the peer has rejected a handshake.
+type refusal struct {
+	backoff  time.Duration // It is zero unless the last answer was a refusal.
+	retry    time.Time     // No handshake starts before this time, unless it is zero.
+	quiet    time.Time     // The peer has asked not to be contacted before this time.
+	queries  schedule
+	notified bool // A notification has already cut this pause short.
+}
+
+// refused pauses all transports. The endpoint is resolved again, in case another server has
+// taken over the peer's address.
+func (d *dialer) refused() {
+	r := &d.refusal
+	if r.backoff == 0 {
+		r.queries.start(d.now, minProbeInterval)
+	}
+	r.backoff = d.doubled(d.thrift(2*r.backoff), maxRefusedInterval)
+	r.retry = d.now.Add(jitter(r.backoff))
+	d.stop()
+	d.do(Action{Op: Resolve})
+	d.peerGone = false
+}
+
+// deferred pauses like refused, but stays quiet for the time that the peer has asked for. That
+// time is stretched at random, so that sites that were turned away together return apart.
+func (d *dialer) deferred(retryAfter time.Duration) {
+	r := &d.refusal
+	if r.quiet.IsZero() {
+		r.backoff = 0
+		r.queries.start(d.now, 0)
+	}
+	r.backoff = max(d.doubled(r.backoff, d.thrift(maxDeferredInterval)), retryAfter)
+	if retryAfter >= maxDeferredInterval { // Such a pause is cheap enough as it is.
+		r.backoff = retryAfter
+	}
+	r.quiet = d.now.Add(jitter(retryAfter * 5 / 4))
+	r.retry, r.queries.next, r.notified = r.quiet.Add(r.backoff-retryAfter), r.quiet, false
+	d.stop()
+	d.do(Action{Op: Resolve})
+	d.peerGone = false
+}
+
+func (d *dialer) stepRefused() {
+	r := &d.refusal
+	if d.due(r.retry) {
+		r.retry, r.notified = time.Time{}, false
+		d.stop()
+	} else if t := slices.Index(d.cfg.Datagram, true); t >= 0 && !r.notified && d.due(r.queries.next) {
+		d.do(Action{Op: QueryKey, Transport: Transport(t), Timeout: d.cfg.DialTimeout})
+		r.queries.advance(d.now, 2*d.probeInterval(r.queries.age(d.now)))
+	}
+}
+
+func (d *dialer) notified(t Transport) {
+	if r := &d.refusal; r.retry.IsZero() {
+		if !d.attempts[t].running() {
+			d.reached(t, d.now.Add(-d.path.RTT), nil)
+		}
+	} else if !r.notified && !d.now.Before(r.quiet) {
+		r.retry, r.notified, d.primary = time.Time{}, true, t
+		d.stop()
+	}
+}
