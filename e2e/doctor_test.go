@@ -218,8 +218,7 @@ var wrongSetUps = []struct {
 	}},
 }
 
-// doctor finds each wrong set-up and names the mend, and says that all is well
-// of the right one.
+// Doctor finds each wrong set-up and names its fix. It passes a correct set-up.
 func TestDoctor(t *testing.T) {
 	sideBySide(t)
 	examine := func(name string, run func(clinic)) {

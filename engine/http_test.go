@@ -69,16 +69,16 @@ func TestPageHistory(t *testing.T) {
 	}
 }
 
-// The page's ratio has the same figures as that of "sheaf status", whatever strangers send.
+// The page's ratio has the same figures as that of "sheaf status", whatever unauthenticated hosts send.
 func TestPageTotalsMatchStatus(t *testing.T) {
 	t.Parallel()
 	texts, address := userspaceTexts(t, echoServer(t), "quic")
 	broker, clients := start(t, texts[1]), start(t, texts[0])
 	echo(t, dial(t, address))
-	stranger, err := net.Dial("udp", broker.g.Addr().String())
+	outsider, err := net.Dial("udp", broker.g.Addr().String())
 	must(t, err)
-	defer stranger.Close()
-	_, err = stranger.Write(make([]byte, 1200))
+	defer outsider.Close()
+	_, err = outsider.Write(make([]byte, 1200))
 	must(t, err)
 	echo(t, dial(t, address))
 	for _, site := range []*site{clients, broker} {
