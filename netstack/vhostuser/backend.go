@@ -153,11 +153,12 @@ func (b *Backend) serve(conn *net.UnixConn) (err error) {
 	}
 	b.setConn(nil)
 	conn.Close()
-	b.up(false) // Report this only after all resources of the session have been released.
+	// The device is reported as down only now that all resources of the session have been released.
 	if v := (*violation)(nil); errors.As(err, &v) {
 		b.fault(fmt.Errorf("the front end: %w", v))
 		return err
 	}
+	b.up(false)
 	b.logEvent(slog.LevelDebug, "front end disconnected", err)
 	if b.Status().Connects == connects {
 		return err
@@ -193,6 +194,11 @@ func (b *Backend) setConn(conn *net.UnixConn) error {
 func (b *Backend) up(up bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.setUp(up)
+}
+
+// setUp records whether the device is up. The caller holds b.mu.
+func (b *Backend) setUp(up bool) {
 	if up == b.status.Up {
 		return
 	}
@@ -206,10 +212,11 @@ func (b *Backend) up(up bool) {
 	}
 }
 
-// fault implements sessionEvents.
+// fault implements sessionEvents. The state and its cause change together, so that Status never shows one alone.
 func (b *Backend) fault(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.setUp(false)
 	b.status.Fault = err.Error()
 	b.logEvent(slog.LevelWarn, "guest disconnected after an error", err)
 }

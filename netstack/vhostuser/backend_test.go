@@ -1,12 +1,14 @@
 package vhostuser
 
 import (
+	"errors"
 	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
+	"sheaf/netstack/link"
 	"sheaf/netstack/vhostuser/vhosttest"
 )
 
@@ -48,5 +50,32 @@ func TestLog(t *testing.T) {
 	const want = "NET_SET_MTU: MTU 1401 exceeds 1400"
 	if n := strings.Count(log.String(), want); n < 1 || n > 10*logBurst {
 		t.Errorf("%q is in the log %d times:\n%.500s", want, n, log)
+	}
+}
+
+// A statusRecorder records the Backend's status after each event, which is when another goroutine can read it.
+type statusRecorder struct {
+	backend *Backend
+	seen    []link.Status
+}
+
+func (r *statusRecorder) up(up bool) {
+	r.backend.up(up)
+	r.seen = append(r.seen, r.backend.Status())
+}
+
+func (r *statusRecorder) fault(err error) {
+	r.backend.fault(err)
+	r.seen = append(r.seen, r.backend.Status())
+}
+
+// A device that a guest error has stopped is never shown as down without that error.
+func TestDownWithItsFault(t *testing.T) {
+	r := newRig(t)
+	r.nic.backend.up(true)
+	events := &statusRecorder{backend: r.nic.backend}
+	newSession((*nicDevice)(newNIC()), events).failDevice(errors.New("a bad index"))
+	if s := events.seen[0]; s.Up || s.Fault != "the guest: a bad index" {
+		t.Errorf("the first status after the error is %+v", s)
 	}
 }

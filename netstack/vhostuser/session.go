@@ -52,7 +52,7 @@ type session struct {
 // sessionEvents receives a session's state changes. Its methods are called with session.mu held.
 type sessionEvents interface {
 	up(bool)     // reports whether the device is running with all rings enabled
-	fault(error) // reports the error that stopped the device
+	fault(error) // reports that the device is down, and the error that stopped it
 }
 
 func newSession(d Device, events sessionEvents) *session {

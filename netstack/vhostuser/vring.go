@@ -284,7 +284,7 @@ func (f *session) down() {
 // failDevice stops the device after a guest error, and signals the error eventfds. The device stays down until the
 // front end has restarted all rings.
 func (f *session) failDevice(err error) {
-	f.down()
+	f.stopDevice()
 	for i := range f.rings {
 		f.rings[i].broken = true
 		if e := f.rings[i].err; e != nil {
