@@ -13,10 +13,10 @@ import (
 // openRouter makes a gateway with clients on lan and a second uplink, vpn.
 func openRouter(t *testing.T, prefix netip.Prefix) *Interface {
 	nettest.EnterNamespace(t)
-	setSysctl(t, "net/ipv4/ip_forward", "1")
-	setSysctl(t, "net/ipv4/conf/all/rp_filter", "0")
-	setSysctl(t, "net/ipv4/conf/default/rp_filter", "0")
-	setSysctl(t, "net/ipv6/conf/all/forwarding", "1")
+	setSysctl(t, "ipv4/ip_forward", "1")
+	setSysctl(t, "ipv4/conf/all/rp_filter", "0")
+	setSysctl(t, "ipv4/conf/default/rp_filter", "0")
+	setSysctl(t, "ipv6/conf/all/forwarding", "1")
 	ipCommand(t, "link add lan type veth peer name vpn", "link set lan up", "link set vpn up",
 		"addr add 10.1.0.1/24 dev lan", "addr add fd01::1/64 dev lan nodad", "addr add 203.0.113.2/24 dev vpn",
 		"route add default dev vpn table 52", "-6 route add default dev vpn table 52", "route add 10.2.0.10 dev vpn table 53")

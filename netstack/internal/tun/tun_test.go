@@ -33,7 +33,15 @@ func openTestTUN(t *testing.T, cfg Config) *Interface {
 // setSysctl sets a sysctl of the test's namespace.
 func setSysctl(t *testing.T, name, value string) {
 	t.Helper()
-	if err := os.WriteFile("/proc/sys/net/"+name, []byte(value), 0); err != nil {
+	family, _, _ := strings.Cut(name, "/")
+	if _, err := os.Stat("/proc/sys/net/" + family); family == "ipv6" && err != nil {
+		t.Skip("needs a kernel with IPv6")
+	}
+	err := os.WriteFile("/proc/sys/net/"+name, []byte(value), 0)
+	if errors.Is(err, os.ErrNotExist) {
+		t.Fatal(err)
+	}
+	if err != nil {
 		t.Skipf("needs to set net/%s in a namespace: %v", name, err)
 	}
 }
