@@ -1,0 +1,108 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// operationsPage is tested section by section, because each task needs its own set-up and checks.
+const operationsPage = "docs/operations.md"
+
+// pageSection returns the text below a heading, up to the next heading of the same or a higher
+// level. It returns "" if there is no such heading.
+func pageSection(page, heading string) string {
+	var text strings.Builder
+	level, fenced := 0, false
+	for line := range strings.Lines(page) {
+		if strings.HasPrefix(line, "```") {
+			fenced = !fenced
+		}
+		marks, title, _ := strings.Cut(strings.TrimSpace(line), " ")
+		isHeading := !fenced && marks != "" && strings.Trim(marks, "#") == ""
+		switch {
+		case level == 0 && isHeading && title == heading:
+			level = len(marks)
+		case level > 0 && isHeading && len(marks) <= level:
+			return text.String()
+		case level > 0:
+			text.WriteString(line)
+		}
+	}
+	return text.String()
+}
+
+func TestPageSection(t *testing.T) {
+	const inner = "```sh\n# on the hub\nb\n```\n### C\nc\n"
+	for heading, want := range map[string]string{"B": inner, "C": "c\n", "D": "d\n", "on the hub": ""} {
+		if got := pageSection("# A\na\n## B\n"+inner+"## D\nd\n", heading); got != want {
+			t.Errorf("section %s is %q, want %q", heading, got, want)
+		}
+	}
+}
+
+// operationSteps returns the commands of a section of the operations page, including inline ones.
+// A test that has to act or check between them passes them to followSteps in parts.
+func operationSteps(t *testing.T, heading string) []instruction {
+	t.Helper()
+	steps := instructions(pageSection(repositoryFile(t, operationsPage), heading))
+	if len(steps) == 0 {
+		t.Fatalf("%s has no section %q with commands", operationsPage, heading)
+	}
+	return steps
+}
+
+// cutSteps splits steps after the first one that contains a text.
+func cutSteps(t *testing.T, steps []instruction, text string) (through, rest []instruction) {
+	t.Helper()
+	i := slices.IndexFunc(steps, func(in instruction) bool { return strings.Contains(in.text, text) })
+	if i < 0 {
+		t.Fatalf("no step has %q: %q", text, steps)
+	}
+	return steps[:i+1], steps[i+1:]
+}
+
+// followSteps runs commands on the hosts that they name, and returns all their output. The test
+// ends at the first one that fails.
+func followSteps(t *testing.T, hosts map[string][]*freshHost, steps []instruction) (output string) {
+	t.Helper()
+	for _, in := range steps {
+		if hosts[in.on] == nil {
+			t.Fatalf("unknown host %q for %q", in.on, in.text)
+		}
+		for _, h := range hosts[in.on] {
+			out := h.follow(in.text)
+			if t.Logf("%s$ %.100s\n%.1000s", h.name, in.text, out); t.Failed() {
+				t.FailNow()
+			}
+			output += out
+		}
+	}
+	return output
+}
+
+// operationsLab returns the hosts of the getting-started guide in the state in which it leaves
+// them: the site plant-7 is connected to the hub. A command that names no host runs on the hub.
+func operationsLab(t *testing.T) map[string][]*freshHost {
+	sideBySide(t)
+	hosts := newLab(t, 0).freshHosts()
+	hosts[""] = hosts["the hub"]
+	followSteps(t, hosts, []instruction{
+		{"install " + sheaf(t) + " /usr/bin/sheaf", "both gateways"},
+		{"sheaf init --endpoint gw.example.net --subnet 10.2.0.0/24 --yes", "the hub"},
+		{"sheaf up", "the hub"},
+		{"sheaf invite plant-7 --subnet 10.1.0.0/16", "the hub"},
+		{"sheaf join TOKEN --yes", "the site"},
+		{"sheaf up", "the site"},
+	})
+	return hosts
+}
+
+// TestOperationsLab checks the state from which the tests of the operations page start.
+func TestOperationsLab(t *testing.T) {
+	hosts := operationsLab(t)
+	through, rest := cutSteps(t, []instruction{{"sheaf peer list", ""}, {echoMessage + "10.2.0.10", "a client"}}, "peer list")
+	if out := followSteps(t, hosts, through) + followSteps(t, hosts, rest); !strings.Contains(out, "plant-7") || !strings.HasSuffix(out, "returned\n") {
+		t.Errorf("the hosts printed:\n%s", out)
+	}
+}
