@@ -158,7 +158,7 @@ page: ## Test the status page in Chromium; SHOTS=folder keeps screenshots (root)
 	@$(INSTALL) $(LAB) $(BROWSER_PACKAGES)
 	E2E_SHOTS=$(abspath $(SHOTS)) $(LAB_TEST) ./e2e -run '^TestPageInBrowser$$'
 
-bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE selects (root, 2 hours)
+bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other tunnels; LIVE=-speed selects CPU time (root, 2 hours)
 	@mkdir -p bin
 	E2E=1 $(GO) test ./e2e -count=1 -v -timeout 0 -run '^TestBenchLive$$' -args -json ../bin/bench-live.json -feeds=$(realpath $(FEEDS)) $(LIVE)
 

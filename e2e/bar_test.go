@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -15,27 +16,48 @@ type bar struct {
 	most float64
 }
 
-// A figure is a number made of a cost, and of another rival's where it names one.
+// A figure is a number made of a cost, and of another cell's cost where it names one.
 type figure struct {
 	what    string
-	against string
+	against cell                         // An empty Workload stands for the bar's own.
 	of      func(m, other *cost) float64 // NaN if the measurement is too short for it
 }
 
 var (
-	bytesEach     = figure{"bytes per message", "", func(m, _ *cost) float64 { return m.Each }}
-	megabytesADay = figure{"MB a day", "", func(m, _ *cost) float64 { return m.aDay() }}
-	ofPlain       = figure{"of plain's bytes", "plain", func(m, plain *cost) float64 { return m.inFull() / plain.inFull() }}
-	anyMinute     = figure{"of plain's bytes and the keepalive, in the worst minute", "plain", worstMinute}
-	ofWireguard   = figure{"of wireguard-go's CPU time", "wireguard-go", func(m, wg *cost) float64 { return m.Processor / wg.Processor }}
+	bytesEach      = figure{"bytes per message", cell{}, func(m, _ *cost) float64 { return m.Each }}
+	megabytesADay  = figure{"MB a day", cell{}, func(m, _ *cost) float64 { return m.aDay() }}
+	ofPlain        = figure{"of plain's bytes", cell{Rival: "plain"}, func(m, plain *cost) float64 { return m.inFull() / plain.inFull() }}
+	anyMinute      = figure{"of plain's bytes and the keepalive, in the worst minute", cell{Rival: "plain"}, worstMinute}
+	ofWireguard    = figure{"of wireguard-go's CPU time", cell{Rival: "wireguard-go"}, func(m, wg *cost) float64 { return m.Processor / wg.Processor }}
+	timesWireguard = figure{"of wireguard-go's time per byte", cell{Rival: "wireguard-go"}, func(m, wg *cost) float64 { return wg.megabits() / m.megabits() }}
 )
+
+// ofWorkload compares sheaf's bytes per message with those under another workload.
+func ofWorkload(name string) figure {
+	return figure{"of the bytes per message of " + name, cell{Workload: name, Rival: "sheaf"}, func(m, other *cost) float64 { return m.Each / other.Each }}
+}
+
+// other returns the cell that the bar compares with. Its Rival is empty if there is none.
+func (b bar) other() cell {
+	return cell{Workload: cmp.Or(b.against.Workload, b.workload), Rival: b.against.Rival}
+}
+
+// needs reports whether the bar is judged by measurements of the cell.
+func (b bar) needs(c cell) bool {
+	c = cell{Workload: c.Workload, Rival: c.Rival}
+	return c == b.other() || c == cell{Workload: b.workload, Rival: b.rival}
+}
+
+// speedBars are the bars that depend on how much CPU time sheaf needs.
+var speedBars = []bar{
+	{"cpu-fan-out-100", "sheaf", ofWireguard, 0.5},
+}
 
 // bars are all that make bench-live judges.
 var bars = func() []bar {
 	all := []bar{
 		{"fan-out-10", "sheaf", bytesEach, 13},
 		{"fan-out-100", "sheaf", bytesEach, 1.4},
-		{"fan-out-100", "sheaf", ofWireguard, 0.5},
 		{"control-200", "sheaf", bytesEach, 18},
 		{"telemetry-200", "sheaf", bytesEach, 60},
 		{"telemetry-10", "sheaf", ofPlain, 0.75},
@@ -50,7 +72,7 @@ var bars = func() []bar {
 			all = append(all, bar{w.name, "sheaf", anyMinute, 1}, bar{w.name, "metered", anyMinute, 1})
 		}
 	}
-	return all
+	return append(all, speedBars...)
 }()
 
 // inFull returns the bytes of a sparse workload's full length, for which its bars are set. A
@@ -100,13 +122,13 @@ func (r ruling) String() string {
 // bar for the worst minute applies.
 func rulings(costs []*cost) (all []ruling) {
 	for _, b := range bars {
-		others := runsOf(costs, b.workload, b.against)
+		others := runsOf(costs, b.other().Workload, b.other().Rival)
 		for _, runs := range groupBy(runsOf(costs, b.workload, b.rival), func(m *cost) string { return m.cell.String() }) {
-			if b.against != "" && len(others) < len(runs) || runs[0].delay > 0 && b.what != anyMinute.what {
+			if b.against.Rival != "" && len(others) < len(runs) || runs[0].delay > 0 && b.what != anyMinute.what {
 				continue
 			}
 			got := spreadOf(runs, func(m *cost) float64 {
-				if b.against == "" {
+				if b.against.Rival == "" {
 					return b.of(m, nil)
 				}
 				return b.of(m, others[slices.Index(runs, m)]) // The peer's run of the same round.

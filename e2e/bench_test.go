@@ -19,6 +19,7 @@ var (
 	benchWorkloads = flag.String("workloads", "", "bench-live: a regular expression for whole names of workloads")
 	benchWays      = flag.String("ways", "", "bench-live: the same for ways; without it all, but metered only where traffic is sparse")
 	benchScenarios = flag.String("scenarios", "", "bench-live: a regular expression for whole names of scenarios")
+	benchSpeed     = flag.Bool("speed", false, "bench-live: measure only what the limits for CPU time, throughput and high rates need")
 	benchRounds    = flag.Int("rounds", 3, "bench-live: how often each measurement is repeated")
 	benchLength    = flag.Duration("length", 0, "bench-live: of each measurement, in whole seconds, in place of the workload's own")
 	benchRTT       = flag.Duration("rtt", 0, "bench-live: round-trip time of the WAN")
@@ -30,7 +31,7 @@ var (
 )
 
 // benchmarking reports whether this process runs make bench-live.
-func benchmarking() bool { return *benchWorkloads != "" || *benchScenarios != "" }
+func benchmarking() bool { return *benchWorkloads != "" || *benchScenarios != "" || *benchSpeed }
 
 // scenarios are the tests whose samples make bench-live reports.
 var scenarios = map[string]func(*testing.T){
@@ -44,7 +45,7 @@ var scenarios = map[string]func(*testing.T){
 	"tls-termination": TestTLSFrontBesidePlain, "tls-termination-resumption": TestTLSFrontResumption,
 	"hostile-peer": TestHostilePeer, "hostile-host": TestHostileHost, "unauthenticated": TestStrangers,
 	"guests": TestGuests, "guest-rate": TestGuestPace, "page": TestPageInBrowser, "ping": benchPingsAndConnects,
-	"feeds": benchFeeds, "windows": benchWindows,
+	"feeds": benchFeeds, "windows": benchWindows, hubCPUScenario: benchHubCPU,
 }
 
 // chosen reports whether the pattern matches all of the name.
@@ -58,6 +59,8 @@ func chosenCells() (busy, sparse []cell) {
 		for _, r := range rivals {
 			c := cell{w.name, r.name, *benchLength, *benchRTT / 2, *benchConfig, *benchCaptures}
 			switch {
+			case *benchSpeed && slices.ContainsFunc(speedBars, func(b bar) bool { return b.needs(c) }):
+				busy = append(busy, c)
 			case !chosen(*benchWorkloads, w.name), !chosen(cmp.Or(*benchWays, ".*"), r.name), !r.carries(w):
 			case w.sparse():
 				sparse = append(sparse, c)
@@ -89,7 +92,7 @@ func TestBenchLive(t *testing.T) {
 				costs = append(costs, measureTogether(t, []cell{c})...)
 			}
 			for _, name := range slices.Sorted(maps.Keys(scenarios)) {
-				if chosen(*benchScenarios, name) {
+				if chosen(*benchScenarios, name) || *benchSpeed && name == hubCPUScenario {
 					t.Run(name, scenarios[name])
 				}
 			}

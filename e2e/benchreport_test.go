@@ -107,15 +107,15 @@ func (r *benchReport) quote() string {
 		b.WriteString("\n")
 	}
 	for _, w := range workloads {
-		if w.protocol != "" {
+		if w.protocol != "" && !w.offloads {
 			row(w.name, "", func(m *cost) float64 { return m.Each })
 		}
 	}
 	fmt.Fprintf(b, "| **other figures** |%s\n", strings.Repeat(" |", len(rivals)))
 	row("nothing", " connected, MB a day", (*cost).aDay)
 	row("bulk", ", bytes per kB", func(m *cost) float64 { return m.Each })
-	row("bulk", ", Mbit/s", func(m *cost) float64 { return float64(m.Delivered) * 8 / 1000 / m.Seconds })
-	for _, name := range []string{"fan-out-100", "telemetry-200"} {
+	row("throughput", ", Mbit/s", (*cost).megabits)
+	for _, name := range []string{"cpu-fan-out-100", "cpu-telemetry-200"} {
 		row(name, ", p50 in ms", func(m *cost) float64 { return m.P50 })
 		row(name, ", p99 in ms", func(m *cost) float64 { return m.P99 })
 		row(name, ", CPU seconds", func(m *cost) float64 { return m.Processor })

@@ -43,7 +43,7 @@ type cost struct {
 	BytesDown   uint64  `json:"bytes_down"`
 	PacketsUp   uint64  `json:"packets_up"`
 	PacketsDown uint64  `json:"packets_down"`
-	Each        float64 `json:"bytes_per_delivery,omitempty"` // both ways
+	Each        float64 `json:"bytes_per_delivery,omitempty"` // This counts both ways. It is zero with offloads.
 	P50         float64 `json:"p50_ms,omitempty"`             // from publisher to subscriber, or from ping to answer
 	P99         float64 `json:"p99_ms,omitempty"`
 	Processor   float64 `json:"processor_seconds"` // of the rival's processes together
@@ -57,8 +57,11 @@ func (c *cost) bytes() float64 { return float64(c.BytesUp + c.BytesDown) }
 // aDay returns the megabytes that a day of the same would take.
 func (c *cost) aDay() float64 { return c.bytes() / c.Seconds * 86400 / 1e6 }
 
+// megabits returns the rate of a bulk transfer in Mbit/s.
+func (c *cost) megabits() float64 { return float64(c.Delivered) * 8 / 1000 / c.Seconds }
+
 func (c *cost) String() string {
-	return fmt.Sprintf("%v: %d delivered in %.0f s; up %d packets %d bytes, down %d packets %d bytes: %.2f bytes each; p50 %.2f ms, p99 %.2f ms; %.2f processor seconds",
+	return fmt.Sprintf("%v: %d delivered in %.0f s; up %d packets %d bytes, down %d packets %d bytes: %.2f bytes each; p50 %.2f ms, p99 %.2f ms; %.3f CPU seconds",
 		c.cell, c.Delivered, c.Seconds, c.PacketsUp, c.BytesUp, c.PacketsDown, c.BytesDown, c.Each, c.P50, c.P99, c.Processor)
 }
 
@@ -91,6 +94,9 @@ func (c cell) build(t *testing.T) *lab {
 	defer building.Unlock()
 	l := newLab(t, 2)
 	l.hush()
+	if workloadNamed(c.Workload).offloads {
+		l.enableOffloads()
+	}
 	if c.delay > 0 {
 		l.relay(wire{Delay: c.delay})
 	}
@@ -181,7 +187,7 @@ func (c cell) run(t *testing.T) *cost {
 		t.Error(tail(strings.Join(p.Faults, "\n"), 5))
 	}
 	m.P50, m.P99 = ms(p.Latency.P50), ms(p.Latency.P99)
-	if m.Delivered += p.Latency.N; m.Delivered > 0 {
+	if m.Delivered += p.Latency.N; m.Delivered > 0 && !w.offloads {
 		m.Each = m.bytes() / float64(m.Delivered)
 	}
 	t.Log(m)

@@ -300,6 +300,21 @@ func (n *node) plain(device string) {
 	n.run("ethtool", "-K", device, "tso", "off", "gso", "off", "gro", "off", "tx", "off", "rx", "off")
 }
 
+// enableOffloads gives every interface the offloads that a real NIC has. The interfaces'
+// counters then no longer show the packets that would be on a cable.
+func (l *lab) enableOffloads() {
+	l.t.Helper()
+	enable := func(n *node, device string) {
+		n.run("ethtool", "-K", device, "tso", "on", "gso", "on", "gro", "on", "tx", "on", "rx", "on")
+	}
+	for _, s := range l.sites {
+		enable(s.gw, "wan0")
+		enable(s.gw, "lan0")
+		enable(s.lan, "eth0")
+		enable(l.wan, s.port)
+	}
+}
+
 // A count is of IP packets at an interface.
 type count struct{ packets, bytes uint64 }
 

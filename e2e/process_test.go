@@ -15,6 +15,7 @@ import (
 	"time"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"golang.org/x/sys/unix"
 
 	"sheaf/engine/logs/logtest"
 )
@@ -267,18 +268,14 @@ func (p *process) memory() int {
 	return 0
 }
 
-// processor returns how much processor time the process took.
+// processor returns the CPU time of all the process's threads. It reads the process's CPU clock
+// (clock_getcpuclockid(3)), because /proc/PID/stat is rounded to ticks of 10 ms.
 func (p *process) processor() time.Duration {
 	p.t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
-	if err != nil {
-		p.t.Fatal(err)
+	const schedulerClock = 2 // This is the kernel's CPUCLOCK_SCHED.
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^p.cmd.Process.Pid<<3|schedulerClock), &used); err != nil {
+		p.t.Fatalf("the CPU clock of %s: %v", p.name, err)
 	}
-	_, rest, _ := strings.Cut(string(b), ") ")
-	fields := strings.Fields(rest) // from the third of proc(5) on
-	var user, system int64
-	if _, err := fmt.Sscan(fields[11]+" "+fields[12], &user, &system); err != nil {
-		p.t.Fatal(err)
-	}
-	return time.Duration(user+system) * 10 * time.Millisecond // 100 ticks a second
+	return time.Duration(used.Nano())
 }

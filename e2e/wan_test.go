@@ -133,7 +133,11 @@ func TestBrokerAddressChange(t *testing.T) {
 }
 
 // Messages arrive intact beside a bulk transfer that runs as fast as the machine allows.
-func TestBulk(t *testing.T) { newLab(t, 2).compareBulk() }
+func TestBulk(t *testing.T) {
+	l := newLab(t, 2)
+	l.enableOffloads()
+	l.compareBulk()
+}
 
 // Messages arrive intact beside a bulk transfer that fills the link's queue.
 func TestBulkOnNarrowLink(t *testing.T) {

@@ -18,6 +18,9 @@ type workload struct {
 	feeds    func(*rand.Rand) []feed // may be nil
 	idle     int                     // MQTT clients that only ping
 	bulk     bool                    // one TCP stream towards the clients, as fast as it goes
+	// offloads turns the NICs' offloads on, as real hosts have them. Such a workload measures CPU
+	// time or throughput, and not bytes.
+	offloads bool
 }
 
 // workloads are all, in the order in which they are measured and printed.
@@ -33,6 +36,12 @@ var workloads = []workload{
 	{name: "control-200", protocol: "mqtt", length: 20 * time.Second, feeds: commandsAndStatus},
 	{name: "telemetry-200", protocol: "mqtt", length: 20 * time.Second, qos: 1, feeds: readings(200, 2*time.Second)},
 	{name: "bulk", length: 5 * time.Second, bulk: true},
+	{name: "rate-3000", protocol: "mqtt", length: 5 * time.Second, feeds: readings(200, 200*time.Second/3000)},
+	{name: "rate-6000", protocol: "mqtt", length: 5 * time.Second, feeds: readings(200, 200*time.Second/6000)},
+	{name: "rate-12000", protocol: "mqtt", length: 5 * time.Second, feeds: readings(200, 200*time.Second/12000)},
+	{name: "cpu-fan-out-100", protocol: "mqtt", length: 10 * time.Second, feeds: alarms("plant/4/alarms", 100), offloads: true},
+	{name: "cpu-telemetry-200", protocol: "mqtt", length: 20 * time.Second, qos: 1, feeds: readings(200, 2*time.Second), offloads: true},
+	{name: "throughput", length: 5 * time.Second, bulk: true, offloads: true},
 	{name: "telemetry-20", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(20, 10*time.Second)},
 	{name: "telemetry-10", protocol: "mqtt", length: sparseLength, qos: 1, feeds: readings(10, 5*time.Second)},
 	{name: "idle-1000", protocol: "mqtt", length: sparseLength, idle: 1000},
