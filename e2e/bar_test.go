@@ -51,6 +51,10 @@ func (b bar) needs(c cell) bool {
 // speedBars are the bars that depend on how much CPU time sheaf needs.
 var speedBars = []bar{
 	{"cpu-fan-out-100", "sheaf", ofWireguard, 0.5},
+	{"cpu-telemetry-200", "sheaf", ofWireguard, 0.8},
+	{"throughput", "sheaf", timesWireguard, 1 / 0.6},
+	{"rate-12000", "sheaf", ofWorkload("rate-6000"), 2},
+	{"rate-6000", "sheaf", ofWorkload("rate-3000"), 2}, // The bar above also holds if both rates compress badly.
 }
 
 // bars are all that make bench-live judges.
@@ -215,6 +219,14 @@ func TestRulings(t *testing.T) {
 	}
 	if r := rulings([]*cost{pings("sheaf", 120, 0, 0)}); r != nil {
 		t.Errorf("without plain: %v", r)
+	}
+	rate := func(workload string, each float64) *cost {
+		return &cost{cell: cell{Workload: workload, Rival: "sheaf"}, Each: each}
+	}
+	for each, want := range map[float64]bool{8: true, 8.1: false} {
+		if r := rulings([]*cost{rate("rate-6000", 4), rate("rate-12000", each)}); len(r) != 1 || r[0].Holds != want {
+			t.Errorf("%v bytes at twice the rate: %v", each, r)
+		}
 	}
 	for _, b := range bars {
 		if !rivalNamed(b.rival).carries(workloadNamed(b.workload)) {
