@@ -42,6 +42,8 @@ type Gateway struct {
 	Link LinkTotal `json:"link"`
 	// Month is nil unless price, budget or month_file is configured.
 	Month *Month `json:"month,omitempty"`
+	// Bills sums the peers' monthly bills. It is nil only in the report of an older gateway.
+	Bills *Bills `json:"bills,omitempty"`
 	// Saved survives restarts if Month is not nil.
 	Saved bill.Savings `json:"saved,omitzero"`
 	// Estimated is true with a [split] table. The bytes without sheaf are then partly an estimate.
@@ -99,12 +101,14 @@ type Memory struct {
 type Month struct {
 	Tariff bill.Tariff `json:"tariff"`
 	MonthCost
+	// Forecast is the expected cost at the end of the month. It is zero while the clock is wrong.
+	Forecast bill.Cost `json:"forecast,omitzero"`
 	Previous MonthCost `json:"previous,omitzero"`
 	// Fault explains why the count is not being saved or may be wrong.
 	Fault string `json:"fault,omitempty"`
 }
 
-// MonthCost is the cost of one calendar month in UTC, with a name such as 2026-12.
+// MonthCost is the cost of one billing month, which is named as in [Bill].
 type MonthCost struct {
 	Name string `json:"name"`
 	bill.Cost

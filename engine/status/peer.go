@@ -59,8 +59,11 @@ type Peer struct {
 
 	// About is nil until the peer has described itself, which wire version 4 never does.
 	About *About `json:"about,omitempty"`
-	// Heard is when anything last arrived. On an idle link it may be up to 5 s too early.
+	// Heard is when anything last arrived, also before a restart. On an idle link it may be up to 5 s too early.
 	Heard time.Time `json:"heard,omitzero"`
+	// Bill covers the current billing month. PreviousBill is zero until a month has ended.
+	Bill         Bill `json:"bill,omitzero"`
+	PreviousBill Bill `json:"previous_bill,omitzero"`
 	// NotPreferred explains why the preferred transport is not in use.
 	NotPreferred string  `json:"not_preferred,omitempty"`
 	Unsaved      Unsaved `json:"unsaved"`

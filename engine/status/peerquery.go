@@ -24,9 +24,9 @@ var PeerStates = []string{
 }
 
 // PeerSortKeys lists the values of [PeerQuery.Sort].
-var PeerSortKeys = []string{"name", "state", "seen", "version", "bytes", "savings"}
+var PeerSortKeys = []string{"name", "state", "seen", "version", "bytes", "savings", "month", "saved", "cost", "forecast", "budget"}
 
-// orders holds a comparison for each of PeerSortKeys.
+// orders holds a comparison for each of PeerSortKeys that billOrders lacks.
 var orders = map[string]func(a, b *PeerSummary) int{
 	"name": func(a, b *PeerSummary) int { return compareNatural(a.Name, b.Name) },
 	"state": func(a, b *PeerSummary) int {
@@ -36,6 +36,26 @@ var orders = map[string]func(a, b *PeerSummary) int{
 	"version": func(a, b *PeerSummary) int { return compareNatural(a.Version, b.Version) },
 	"bytes":   func(a, b *PeerSummary) int { return cmp.Compare(b.Link, a.Link) },
 	"savings": func(a, b *PeerSummary) int { return cmp.Compare(ratio(b), ratio(a)) },
+}
+
+// billOrders holds the comparisons of bills. Each puts the highest figure first.
+var billOrders = map[string]func(a, b *Bill) int{
+	"month":    func(a, b *Bill) int { return cmp.Compare(b.Link, a.Link) },
+	"saved":    func(a, b *Bill) int { return cmp.Compare(b.Saved, a.Saved) },
+	"forecast": func(a, b *Bill) int { return cmp.Compare(b.Forecast, a.Forecast) },
+	"budget":   func(a, b *Bill) int { return cmp.Compare(budgetShare(b), budgetShare(a)) },
+	"cost": func(a, b *Bill) int { // Currencies cannot be compared, so each forms a group.
+		return cmp.Or(strings.Compare(b.Currency, a.Currency), cmp.Compare(b.Cost, a.Cost))
+	},
+}
+
+// budgetShare returns the forecast as a fraction of the budget. Without a budget it is negative,
+// so that such peers come last.
+func budgetShare(b *Bill) float64 {
+	if b.Budget == 0 {
+		return -1
+	}
+	return float64(b.Forecast) / float64(b.Budget)
 }
 
 func ratio(p *PeerSummary) float64 { return float64(p.Plain) / float64(max(p.Link, 1)) }
@@ -49,6 +69,12 @@ type PeerQuery struct {
 	Search string
 	// State is empty or one of PeerStates.
 	State string
+	// OverBudget selects only the peers whose forecast exceeds their budget.
+	OverBudget bool
+	// Previous makes OverBudget, Removed and Sort use the previous month's bills.
+	Previous bool
+	// Removed also lists the former peers that have a bill, in the state [StateRemoved].
+	Removed bool
 	// Sort is empty or one of PeerSortKeys. Ties are ordered by name.
 	Sort    string
 	Reverse bool
@@ -66,7 +92,20 @@ type PeerList struct {
 	// Offset is the position of the first row among the selected peers.
 	Offset int           `json:"offset"`
 	Peers  []PeerSummary `json:"peers"`
+	// Bills sums the bills of all peers, whatever the query. An older gateway omits it.
+	Bills *Bills `json:"bills,omitempty"`
 }
+
+// BillOf returns the peer's bill for the month that the query is about.
+func (q *PeerQuery) BillOf(p *PeerSummary) *Bill {
+	if q.Previous {
+		return &p.PreviousBill
+	}
+	return &p.Bill
+}
+
+// SortsByBill reports whether Sort names a figure of the bill.
+func (q *PeerQuery) SortsByBill() bool { return billOrders[q.Sort] != nil }
 
 // Check returns an error unless the query is valid.
 func (q *PeerQuery) Check() error {
@@ -75,7 +114,7 @@ func (q *PeerQuery) Check() error {
 		return fmt.Errorf("the search is longer than %d bytes", maxSearch)
 	case q.State != "" && !slices.Contains(PeerStates, q.State):
 		return fmt.Errorf("state %q: expected one of %s", q.State, strings.Join(PeerStates, ", "))
-	case q.Sort != "" && orders[q.Sort] == nil:
+	case q.Sort != "" && !slices.Contains(PeerSortKeys, q.Sort):
 		return fmt.Errorf("sort %q: expected one of %s", q.Sort, strings.Join(PeerSortKeys, ", "))
 	case q.Offset < 0 || q.Limit < 0:
 		return fmt.Errorf("%d rows: expected 0 or more", min(q.Offset, q.Limit))
@@ -88,14 +127,17 @@ func (q *PeerQuery) Values() url.Values {
 	return url.Values{
 		"search": {q.Search}, "state": {q.State}, "sort": {q.Sort}, "reverse": {strconv.FormatBool(q.Reverse)},
 		"offset": {strconv.Itoa(q.Offset)}, "limit": {strconv.Itoa(q.Limit)},
+		"over_budget": {strconv.FormatBool(q.OverBudget)}, "previous": {strconv.FormatBool(q.Previous)}, "removed": {strconv.FormatBool(q.Removed)},
 	}
 }
 
 // ParsePeerQuery is the inverse of [PeerQuery.Values]. Missing parameters take their zero values.
 func ParsePeerQuery(v url.Values) (q PeerQuery, err error) {
 	q.Search, q.State, q.Sort = v.Get("search"), usertext.Keyword(v.Get("state")), usertext.Keyword(v.Get("sort"))
-	if q.Reverse, err = strconv.ParseBool(cmp.Or(v.Get("reverse"), "false")); err != nil {
-		return q, fmt.Errorf("reverse %q: expected true or false", v.Get("reverse"))
+	for name, flag := range map[string]*bool{"reverse": &q.Reverse, "over_budget": &q.OverBudget, "previous": &q.Previous, "removed": &q.Removed} {
+		if *flag, err = strconv.ParseBool(cmp.Or(v.Get(name), "false")); err != nil {
+			return q, fmt.Errorf("%s %q: expected true or false", name, v.Get(name))
+		}
 	}
 	for name, n := range map[string]*int{"offset": &q.Offset, "limit": &q.Limit} {
 		if *n, err = strconv.Atoi(cmp.Or(v.Get(name), "0")); err != nil {
@@ -113,12 +155,18 @@ func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
 	var rows []*PeerSummary
 	for i := range peers {
 		p := &peers[i]
+		if p.State == StateRemoved && (!q.Removed || q.BillOf(p).Link == 0) {
+			continue
+		}
 		list.States[p.State]++
-		if (q.State == "" || q.State == p.State) && matchesAll(p, terms) {
+		if (q.State == "" || q.State == p.State) && (!q.OverBudget || q.BillOf(p).OverBudget) && matchesAll(p, terms) {
 			rows = append(rows, p)
 		}
 	}
 	order := orders[cmp.Or(q.Sort, "name")]
+	if byBill := billOrders[q.Sort]; byBill != nil {
+		order = func(a, b *PeerSummary) int { return byBill(q.BillOf(a), q.BillOf(b)) }
+	}
 	slices.SortFunc(rows, func(a, b *PeerSummary) int {
 		switch c := order(a, b); {
 		case c == 0:

@@ -78,7 +78,7 @@ func TestInvalidQueries(t *testing.T) {
 
 func TestEverySortKeyHasAnOrder(t *testing.T) {
 	for _, key := range PeerSortKeys {
-		if orders[key] == nil || len(orders) != len(PeerSortKeys) {
+		if (orders[key] == nil) == (billOrders[key] == nil) || len(orders)+len(billOrders) != len(PeerSortKeys) {
 			t.Errorf("%s has no order, or an order has no key", key)
 		}
 	}

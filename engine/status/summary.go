@@ -15,7 +15,7 @@ type PeerSummary struct {
 	State string `json:"state"`
 	// Remote is the peer's address on the link, while it is connected.
 	Remote string `json:"remote,omitempty"`
-	// Heard is zero if nothing has arrived from the peer since this gateway started.
+	// Heard is zero if nothing has ever arrived from the peer.
 	Heard time.Time `json:"heard,omitzero"`
 	// Version is empty until the peer has reported it.
 	Version string         `json:"version,omitempty"`
@@ -24,6 +24,9 @@ type PeerSummary struct {
 	// for them, which excludes tunnel set-up.
 	Plain uint64 `json:"bytes_plain"`
 	Link  uint64 `json:"bytes_link"`
+	// Bill covers the current billing month. PreviousBill is zero until a month has ended.
+	Bill         Bill `json:"bill,omitzero"`
+	PreviousBill Bill `json:"previous_bill,omitzero"`
 }
 
 // These are two results of [Peer.Condition]. The others are the states of a connection.
@@ -31,6 +34,9 @@ const (
 	ConditionUp    = "up"
 	ConditionFault = "fault" // The peer is connected, but one of its lanes is down.
 )
+
+// StateRemoved is the state of a former peer that is listed for its bill.
+const StateRemoved = "removed"
 
 // Condition describes the peer in one word.
 func (p *Peer) Condition() string {

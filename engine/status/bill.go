@@ -1,0 +1,67 @@
+package status
+
+import (
+	"time"
+
+	"sheaf/engine/bill"
+)
+
+// Bill is one peer's usage in one billing month. It survives restarts.
+type Bill struct {
+	// Month names the billing month: 2026-12 for a calendar month, and otherwise its first day, such
+	// as 2026-12-15. It is empty while the gateway's clock has never been set.
+	Month string `json:"month"`
+	Usage
+	// Tariff is the peer's price and budget. Either may be missing.
+	bill.Tariff
+	// Cost and ForecastCost are Link and Forecast at the peer's price, or zero without one.
+	Cost         float64 `json:"cost"`
+	ForecastCost float64 `json:"forecast_cost"`
+	// OverBudget is true if the peer has a budget and Forecast exceeds it.
+	OverBudget bool `json:"over_budget"`
+}
+
+// Usage counts the bytes of a billing month in both directions.
+type Usage struct {
+	// Link counts the IP bytes on the link, including headers, handshakes and keepalives.
+	Link uint64 `json:"bytes_link"`
+	// Plain counts the original IP packets. Saved is Plain minus Link, and may be negative.
+	Plain uint64 `json:"bytes_plain"`
+	Saved int64  `json:"bytes_saved"`
+	// Forecast is what Link is expected to be at the end of the month. It equals Link for a month
+	// that has ended, and for a peer that has been removed.
+	Forecast uint64 `json:"forecast_bytes"`
+	// Early is true while Forecast rests on less than a day of traffic. It is then a low estimate.
+	Early bool `json:"forecast_early,omitempty"`
+}
+
+// Bills sums the bills of all peers, including those that have been removed.
+type Bills struct {
+	Current FleetBill `json:"current"`
+	// Previous is zero until a billing month has ended.
+	Previous FleetBill `json:"previous,omitzero"`
+	// Fault explains why the bills are not being saved or may be wrong.
+	Fault string `json:"fault,omitempty"`
+}
+
+// FleetBill is the sum of the peers' bills for one billing month.
+type FleetBill struct {
+	// Month is as in [Bill]. The month lasts from Start until End, which are midnights in UTC.
+	Month string    `json:"month"`
+	Start time.Time `json:"start,omitzero"`
+	End   time.Time `json:"end,omitzero"`
+	// Since is when counting began. It is later than Start if the bills cover only a part of the month.
+	Since time.Time `json:"since,omitzero"`
+	Usage
+	// Costs has one entry for each currency, in alphabetical order. It omits peers without a price.
+	Costs []FleetCost `json:"costs,omitempty"`
+	// OverBudget counts the peers whose forecast exceeds their budget.
+	OverBudget int `json:"over_budget"`
+}
+
+// FleetCost sums the costs of the peers whose price is in one currency.
+type FleetCost struct {
+	Currency     string  `json:"currency"`
+	Cost         float64 `json:"cost"`
+	ForecastCost float64 `json:"forecast_cost"`
+}
