@@ -16,6 +16,7 @@ PACKAGING := debootstrap systemd-container rpm buildah busybox qemu-user xz-util
 TARGETS   ?= $(foreach a,amd64 arm64 armv7 mipsle,$(a) $(a)-slim)
 STAMP      = -X sheaf/engine/version.commit=$(shell packaging/commit.sh)
 LIVE      ?= -workloads '.*' -scenarios '.*' -page ../docs/benchmarks.md
+BENCH     ?= -page docs/benchmarks.md
 PRELOAD   ?= bin/libsheafkeylog.so
 BROWSER_PACKAGES := chromium chromium-driver fonts-dejavu-core
 INSTALL   := tools/apt-install.sh
@@ -121,7 +122,13 @@ fuzz-long: ## Fuzz the decoder, network stack and parsers for 10 million executi
 	@FUZZTIME=300000x GO=$(GO) ./tools/fuzz.sh '^./parsers/.* FuzzScanner$$'
 
 bench: ## Measure compression and speed on recorded captures, and on the message logs in FEEDS
-	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES)) -feeds=$(realpath $(FEEDS))
+	$(GO) run ./tools/bench $(if $(wildcard $(CAPTURES)/full),-captures $(CAPTURES)) -feeds=$(realpath $(FEEDS)) $(BENCH)
+
+.PHONY: figures
+figures: ## Redraw the charts, and refresh the tables in the docs, from the benchmarks' files in docs/data
+	@$(INSTALL) gnuplot-nox
+	gnuplot tools/bench/charts.gp
+	$(GO) test . -count=1 -run TestDocsFigures -figures
 
 frames: ## Check that the working tree encodes the same frames as the commit BEFORE (3 minutes)
 	@CAPTURES=$(CAPTURES) GO=$(GO) ./tools/frames.sh $(BEFORE)
@@ -175,7 +182,7 @@ bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and s
 	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchSites$$' -args -sites.names '.*' -feeds=$(realpath $(FEEDS)) $(SITES)
 
 .PHONY: bench-fleet
-FLEET ?= -fleet.page ../docs/capacity.md
+FLEET ?= -fleet.page ../docs/benchmarks.md
 bench-fleet: ## Measure a hub with 1,000 connected sites and 10,000 configured peers; FLEET selects (root, 7 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 $(FLEET)
@@ -187,6 +194,6 @@ soak: ## Run gateways for SOAK (20 minutes) and check that they leak nothing (ro
 captures: ## Regenerate the simulated captures in testdata
 	$(GO) run ./tools/mkcapture -dir testdata
 
-recorded: ## Record testdata/recorded again and update its table in docs/benchmarks.md (4 minutes)
+recorded: ## Record testdata/recorded again and update its figures in docs/data (4 minutes)
 	$(GO) run ./tools/mkcapture -record testdata/recorded
 	$(GO) run ./tools/bench -only sizes -page docs/benchmarks.md

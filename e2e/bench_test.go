@@ -27,7 +27,7 @@ var (
 	benchCaptures  = flag.String("captures", "", "bench-live: a folder to keep captures of both LANs and the WAN in")
 	benchPrevious  = flag.String("previous", "", "bench-live: the absolute path of another build of sheaf, measured as the way previous")
 	benchJSON      = flag.String("json", "", "bench-live: a file to write the report to")
-	benchPage      = flag.String("page", "", "bench-live: a Markdown page whose tables are updated")
+	benchPage      = flag.String("page", "", "bench-live: a Markdown page whose data files and tables are updated")
 )
 
 // benchmarking reports whether this process runs make bench-live.
@@ -111,11 +111,8 @@ func TestBenchLive(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if *benchPage != "" {
-		if err := os.WriteFile(*benchPage, []byte(r.quotedIn(t, *benchPage)), 0o644); err != nil {
-			t.Error(err)
-		}
-	}
+	publishTable(t, r.workloadTable(), *benchPage, "workloads")
+	publishTable(t, r.scenarioTable(), *benchPage, "scenarios")
 	if slices.ContainsFunc(r.Bars, func(b ruling) bool { return !b.Holds }) {
 		t.Error("a median exceeds its limit")
 	}

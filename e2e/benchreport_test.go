@@ -1,17 +1,14 @@
 package e2e
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
-	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 	"text/tabwriter"
 	"time"
+
+	"sheaf/internal/testbed/results"
 )
 
 // A benchReport is what make bench-live found.
@@ -33,16 +30,7 @@ type summary struct {
 
 // newBenchReport reports costs that were measured here and now.
 func newBenchReport(costs []*cost, observed []sample, rtt time.Duration) *benchReport {
-	find := func(path, pattern string) string {
-		b, _ := os.ReadFile(path) // or nothing is found
-		if m := regexp.MustCompile(pattern).FindSubmatch(b); m != nil {
-			return string(m[1])
-		}
-		return ""
-	}
-	machine := fmt.Sprintf("%d cores of %s, Linux %s, %s", runtime.NumCPU(), cmp.Or(find("/proc/cpuinfo", `model name\s*: (.*)`), runtime.GOARCH),
-		find("/proc/sys/kernel/osrelease", `^(\d+\.\d+)`), runtime.Version())
-	r := &benchReport{Machine: machine, Date: time.Now().UTC().Format(time.DateOnly), RTT: ms(rtt), Costs: costs, Bars: rulings(costs)}
+	r := &benchReport{Machine: results.Machine(), Date: time.Now().UTC().Format(time.DateOnly), RTT: ms(rtt), Costs: costs, Bars: rulings(costs)}
 	for _, runs := range groupBy(observed, func(s sample) string { return s.what }) {
 		value := spreadOf(runs, func(s sample) float64 { return s.value })
 		r.Scenarios = append(r.Scenarios, summary{runs[0].what, value, spreadOf(runs, func(s sample) float64 { return s.baseline })})
@@ -53,17 +41,12 @@ func newBenchReport(costs []*cost, observed []sample, rtt time.Duration) *benchR
 	return r
 }
 
-// rounded gives a figure with three digits, or two decimals; 0 is one that there is none of.
+// rounded formats a figure. Zero stands for one that does not exist.
 func rounded(v float64) string {
-	switch {
-	case v == 0:
+	if v == 0 {
 		return "-"
-	case v < 10:
-		return fmt.Sprintf("%.2f", v)
-	case v < 100:
-		return fmt.Sprintf("%.1f", v)
 	}
-	return fmt.Sprintf("%.0f", v)
+	return results.Figure(v)
 }
 
 // print writes the table, and of each bar whether it holds.
@@ -82,80 +65,74 @@ func (r *benchReport) print(out io.Writer) {
 		fmt.Fprintln(w)
 	}
 	w.Flush()
-	fmt.Fprintln(out, r.scenarioTable())
+	if len(r.Scenarios) > 0 {
+		fmt.Fprintf(out, "\nThe baseline runs without the tunnel, unless the row names another.\n\n%v\n", r.scenarioTable())
+	}
 	for _, b := range r.Bars {
 		fmt.Fprintln(out, map[bool]string{true: "holds ", false: "MISSED"}[b.Holds], b)
 	}
 }
 
-// quote returns what the benchmark page has of the report: all bytes, and the other figures of a few workloads.
-func (r *benchReport) quote() string {
-	b := &strings.Builder{}
-	fmt.Fprintf(b, "Measured on %s with %s. Figures are medians, with their range in parentheses.\n\n| IP bytes per delivered message, both directions |", r.Date, r.Machine)
-	for _, v := range rivals {
-		fmt.Fprintf(b, " %s |", v.name)
+// setSpread stores a median, and its range in a column of its own if the rounds differ.
+func setSpread(table *results.Table, row, column string, s spread) {
+	if s == (spread{}) {
+		return
 	}
-	fmt.Fprintf(b, "\n|---|%s\n", strings.Repeat("---:|", len(rivals)))
-	row := func(workload, unit string, of func(*cost) float64) {
-		fmt.Fprintf(b, "| %s%s |", workload, unit)
-		for _, v := range rivals {
-			if runs := runsOf(r.Costs, workload, v.name); runs != nil {
-				b.WriteString(" " + spreadOf(runs, of).String())
-			}
-			b.WriteString(" |")
-		}
-		b.WriteString("\n")
+	table.Set(row, column, rounded(s.Median))
+	if rounded(s.Min) != rounded(s.Max) {
+		table.Set(row, column+", range", rounded(s.Min)+" to "+rounded(s.Max))
 	}
+}
+
+// workloadTable returns a row for each figure of a workload, and a column for each way.
+func (r *benchReport) workloadTable() *results.Table {
+	table := &results.Table{}
 	for _, w := range workloads {
-		if w.protocol != "" && !w.offloads {
-			row(w.name, "", func(m *cost) float64 { return m.Each })
+		row := func(unit string, of func(*cost) float64) {
+			for _, v := range rivals {
+				if runs := runsOf(r.Costs, w.name, v.name); runs != nil {
+					setSpread(table, w.name+", "+unit, v.name, spreadOf(runs, of))
+				}
+			}
+		}
+		switch {
+		case w.bulk && w.offloads:
+			row("Mbit/s", (*cost).megabits)
+		case w.bulk:
+			row("bytes per kB", func(m *cost) float64 { return m.Each })
+		case w.offloads:
+			row("p50 in ms", func(m *cost) float64 { return m.P50 })
+			row("p99 in ms", func(m *cost) float64 { return m.P99 })
+			row("CPU seconds", func(m *cost) float64 { return m.Processor })
+			row("memory in MB", func(m *cost) float64 { return float64(m.Memory) / 1e6 })
+		case w.protocol == "":
+			row("MB a day", (*cost).aDay)
+		default:
+			row("bytes", func(m *cost) float64 { return m.Each })
 		}
 	}
-	fmt.Fprintf(b, "| **other figures** |%s\n", strings.Repeat(" |", len(rivals)))
-	row("nothing", " connected, MB a day", (*cost).aDay)
-	row("bulk", ", bytes per kB", func(m *cost) float64 { return m.Each })
-	row("throughput", ", Mbit/s", (*cost).megabits)
-	for _, name := range []string{"cpu-fan-out-100", "cpu-telemetry-200"} {
-		row(name, ", p50 in ms", func(m *cost) float64 { return m.P50 })
-		row(name, ", p99 in ms", func(m *cost) float64 { return m.P99 })
-		row(name, ", CPU seconds", func(m *cost) float64 { return m.Processor })
-	}
-	row("fan-out-100", ", memory in MB", func(m *cost) float64 { return float64(m.Memory) / 1e6 })
-	return b.String()
+	return table
 }
 
-// scenarioTable returns the scenarios' figures as Markdown, or nothing if none was run.
-func (r *benchReport) scenarioTable() string {
-	if len(r.Scenarios) == 0 {
-		return ""
-	}
-	b := &strings.Builder{}
-	b.WriteString("\nThe baseline runs without the tunnel, unless the row names another.\n\n| scenario | sheaf | baseline |\n|---|---:|---:|\n")
+// scenarioTable returns a row for each figure of the scenarios.
+func (r *benchReport) scenarioTable() *results.Table {
+	table := &results.Table{}
 	for _, s := range r.Scenarios {
-		fmt.Fprintf(b, "| %s | %v | %v |\n", s.What, s.Sheaf, s.Baseline)
+		setSpread(table, s.What, "sheaf", s.Sheaf)
+		setSpread(table, s.What, "baseline", s.Baseline)
 	}
-	return b.String()
+	return table
 }
 
-// The lines of the benchmark page between which the quote is.
-const (
-	quoteBegins = "<!-- make bench-live writes from here -->\n"
-	quoteEnds   = "\n<!-- to here -->\n"
-)
-
-// quotedIn returns the page in a file, with the report in the place of the one that it has.
-func (r *benchReport) quotedIn(t *testing.T, path string) string {
+// publishTable stores a benchmark's table beside a page, unless the page's path is empty.
+func publishTable(t *testing.T, table *results.Table, page, name string) {
 	t.Helper()
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
+	if page == "" {
+		return
 	}
-	before, rest, _ := strings.Cut(string(page), quoteBegins)
-	_, behind, found := strings.Cut(rest, quoteEnds)
-	if !found {
-		t.Fatalf("%s has no %q followed by %q", path, quoteBegins, quoteEnds)
+	if err := table.Publish(page, name); err != nil {
+		t.Error(err)
 	}
-	return before + quoteBegins + r.quote() + quoteEnds + behind
 }
 
 func TestBenchReport(t *testing.T) {
@@ -168,18 +145,14 @@ func TestBenchReport(t *testing.T) {
 	}, []sample{{"bytes", 1, 7, 2}, {"bytes", 3, 8, 2}, {"bytes", 4, 9, 2}}, 0)
 	var out strings.Builder
 	r.print(&out)
-	page := filepath.Join(t.TempDir(), "benchmarks.md")
-	if err := os.WriteFile(page, []byte(quoteBegins+"| telemetry-200 |"+quoteEnds+"## Limits\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	quoted := r.quotedIn(t, page)
-	if out.WriteString(quoted); strings.Contains(quoted, "| scenario |") {
-		t.Error("the page repeats the scenarios, which have their own sections there")
-	}
+	out.Write(r.workloadTable().CSV())
 	for _, want := range []string{
 		"holds  telemetry-200,sheaf: 60.000 bytes", "MISSED bytes: 3.000", "holds  nothing,metered: 0.072 MB",
-		"| telemetry-200 | 327 | | | | | 60.0 (50.0 to 90.0) | |\n", "| bytes | 3.00 (1.00 to 4.00) | 8.00 (7.00 to 9.00) |\n",
-		"| telemetry-200 |", r.Date + " with " + r.Machine, "\n## Limits\n",
+		"| bytes | 3.00 | 1.00 to 4.00 | 8.00 | 7.00 to 9.00 |\n", r.Machine + "; " + r.Date,
+		`name,plain,sheaf,"sheaf, range",metered
+"telemetry-200, bytes",327,60.0,50.0 to 90.0,
+"nothing, MB a day",,,,0.07
+`,
 	} {
 		if n := strings.Count(out.String(), want); n != 1 {
 			t.Errorf("%q is there %d times", want, n)

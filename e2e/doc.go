@@ -68,18 +68,31 @@
 // make bench-live carries each workload (workload_test.go) over sheaf and its peers
 // (rival_test.go), each pair in a new lab, and repeats the tests that are listed as scenarios
 // (bench_test.go). It prints medians with their range, compares them with the limits in
-// bar_test.go, and writes bin/bench-live.json and the workloads' table in docs/benchmarks.md. With LIVE
-// it measures a part and leaves the page alone:
+// bar_test.go, and writes bin/bench-live.json and its files in docs/data. With LIVE it measures
+// a part, and leaves those files alone unless LIVE includes -page ../docs/benchmarks.md:
 //
 //	make bench-live LIVE="-workloads 'idle-.*' -ways 'plain|metered' -length 2m -rtt 600ms"
 //	make bench-live LIVE="-scenarios 'tls.*' -rounds 5"
 //	make bench-live LIVE="-workloads 'fan-out-100|bulk' -ways 'sheaf|previous' -previous /usr/bin/sheaf"
 //
-// make bench-sites measures the monthly bytes of ordinary sites (sitesbench_test.go), and writes the
-// first table in docs/benchmarks.md.
+// make bench-sites measures the monthly bytes of ordinary sites (sitesbench_test.go), make bench-links
+// measures slow links (linksbench_test.go), and make bench-fleet measures one hub with many sites
+// (fleetbench_test.go). Each writes its file in docs/data, and the tables that quote it. SITES, LINKS
+// and FLEET select a part in the same way:
 //
-// make bench-fleet measures one hub with many sites (fleetbench_test.go), and writes the table in
-// docs/capacity.md.
+//	make bench-sites SITES="-sites.names 'plc|idle30' -sites.duration 20m"
+//	make bench-links LINKS="-links.profiles 'geo.*' -links.loads 5x10s -links.duration 20m"
+//	make bench-fleet FLEET="-previous /usr/bin/sheaf -fleet.sites 100 -fleet.peers 1000"
+//
+// make bench-sites fails if a message is lost, repeated or reordered, if split mode exceeds a limit,
+// or if replay is off by more than 15 % apart from keepalives. The column "missed" of make bench-links
+// names the limits that sheaf exceeded (linksreport_test.go):
+//
+//   - delivery: a message did not arrive.
+//   - p99: the p99 latency exceeds 1.25 times plain's plus 50 ms. Parentheses mean that the excess is
+//     within sampling error.
+//   - bytes: sheaf sent more than plain. For the loads 1x30s and cmd, set-up and keepalives are allowed
+//     on top.
 //
 // Counting begins when all clients are connected, so it excludes handshakes but includes
 // what sheaf has to learn about the traffic. CPU time and memory are the sums for the

@@ -4,16 +4,17 @@ import (
 	"flag"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/results"
 )
 
 var (
 	fleetSites = flag.Int("fleet.sites", 0, "bench-fleet: the number of connected sites")
 	fleetPeers = flag.Int("fleet.peers", 10_000, "bench-fleet: the largest number of configured peers")
-	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose table is replaced")
+	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
 )
 
 // manifestMemory is the limit that a gateway derives from the 1 GiB of its unit or manifest.
@@ -21,26 +22,15 @@ const manifestMemory = 1 << 30 / 10 * 9
 
 // A fleetTable has a row for each measurement, and a column for each build.
 type fleetTable struct {
-	t      *testing.T
-	rows   [][]string // Each row has its name, its target, and then the results.
-	builds []string
+	results.Table
+	t     *testing.T
+	build string // build names the column that is being measured.
 }
 
 func (f *fleetTable) add(name, target, format string, args ...any) {
-	i := slices.IndexFunc(f.rows, func(row []string) bool { return row[0] == name })
-	if i < 0 {
-		i, f.rows = len(f.rows), append(f.rows, []string{name, target})
-	}
-	f.rows[i] = append(f.rows[i], fmt.Sprintf(format, args...))
-	f.t.Logf("%s: %s", name, fmt.Sprintf(format, args...))
-}
-
-func (f *fleetTable) String() string {
-	text := "| measurement | target | " + strings.Join(f.builds, " | ") + " |\n|---|---|" + strings.Repeat("---|", len(f.builds)) + "\n"
-	for _, row := range f.rows {
-		text += "| " + strings.Join(row, " | ") + " |\n"
-	}
-	return text
+	f.Set(name, "target", target)
+	f.Set(name, f.build, fmt.Sprintf(format, args...))
+	f.t.Logf("%s: %s", name, f.Get(name, f.build))
 }
 
 func secondsFor(f func()) float64 {
@@ -66,7 +56,7 @@ func TestBenchFleet(t *testing.T) {
 		if build.name == "previous" && build.program == "" {
 			continue
 		}
-		table.builds = append(table.builds, build.name)
+		table.build = build.name
 		for _, peers := range []int{*fleetPeers / 10, *fleetPeers} {
 			t.Run("configured", func(t *testing.T) { benchConfigured(newFleetHub(t, build.program, 0, peers, 0), table) })
 		}
@@ -84,10 +74,8 @@ func TestBenchFleet(t *testing.T) {
 		})
 	}
 	fmt.Printf("\n%v\n", table)
-	if *fleetPage != "" && !t.Failed() {
-		if err := replaceTable(*fleetPage, "bench-fleet", table.String()); err != nil {
-			t.Fatal(err)
-		}
+	if !t.Failed() {
+		publishTable(t, &table.Table, *fleetPage, "fleet")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/results"
 	"sheaf/tools/simulate/links"
 )
 
@@ -21,7 +22,7 @@ var (
 	linksDuration = flag.Duration("links.duration", 3*time.Minute, "the length of each measurement")
 	linksJobs     = flag.Int("links.jobs", 60, "the number of cells that run at once; each has three labs")
 	linksConfig   = flag.String("links.config", "", "extra lines for the top of sheaf's configuration")
-	linksPage     = flag.String("links.page", "", "a Markdown page whose table is replaced")
+	linksPage     = flag.String("links.page", "", "a Markdown page whose data file and tables are updated")
 )
 
 // TestBenchLinks is make bench-links. It reports the cells that miss a target in its table, and
@@ -42,14 +43,9 @@ func TestBenchLinks(t *testing.T) {
 			measureLinkCells(t, batch)
 		}
 	}
-	table := fmt.Sprintf("Measured on %s. Each cell ran for %.0f s after a warm-up of %.0f s.\n\n%s",
-		newBenchReport(nil, nil, 0).Machine, linksDuration.Seconds(), linksWarmup.Seconds(), linkTable(cells))
-	fmt.Println(table)
-	if *linksPage != "" {
-		if err := replaceTable(*linksPage, "bench-links", table); err != nil {
-			t.Error(err)
-		}
-	}
+	table := linkTable(cells)
+	fmt.Printf("Measured on %s. Each cell ran for %.0f s after a warm-up of %.0f s.\n\n%v\n", results.Machine(), linksDuration.Seconds(), linksWarmup.Seconds(), table)
+	publishTable(t, table, *linksPage, "links")
 }
 
 func selectLinkCells(t *testing.T) (cells []*linkCell) {

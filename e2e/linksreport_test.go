@@ -1,15 +1,14 @@
 package e2e
 
 import (
-	"fmt"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"sheaf/internal/testbed/results"
 	"sheaf/tools/simulate/links"
 )
 
@@ -47,50 +46,32 @@ func (c *linkCell) misses() (missed []string) {
 	return missed
 }
 
-// linkTable formats the cells as Markdown.
-func linkTable(cells []*linkCell) string {
-	var b strings.Builder
-	b.WriteString("| link | load | ready, s | delivered | kB an hour | p50, s | p99, s | reconnections | missed |\n")
-	b.WriteString("|---|---|--:|--:|--:|--:|--:|--:|---|\n")
+// linkTable returns a row for each cell, and a column for each figure of each way.
+func linkTable(cells []*linkCell) *results.Table {
+	table := &results.Table{}
 	for _, c := range cells {
-		column := func(decimals int, figure func(*linkResult) float64) string {
-			var parts []string
-			for _, r := range c.results() {
-				if v := figure(r); r.Expected == 0 || math.IsInf(v, 0) {
-					parts = append(parts, "-")
-				} else {
-					parts = append(parts, strconv.FormatFloat(v, 'f', decimals, 64))
+		row := c.profile.Name + ", " + c.load.Name
+		column := func(name string, decimals int, figure func(*linkResult) float64) {
+			for i, r := range c.results() {
+				if v := figure(r); r.Expected > 0 && !math.IsInf(v, 0) {
+					table.Set(row, name+", "+linkWays[i], strconv.FormatFloat(v, 'f', decimals, 64))
 				}
 			}
-			return strings.Join(parts, " / ")
 		}
-		volume := column(0, func(r *linkResult) float64 { return r.BytesPerHour() / 1e3 })
 		if c.profile.Download {
-			volume = "download: " + column(0, func(r *linkResult) float64 { return float64(r.Downloaded) * 8e-3 / r.Duration.Seconds() }) + " kbit/s"
+			column("kbit/s", 0, func(r *linkResult) float64 { return float64(r.Downloaded) * 8e-3 / r.Duration.Seconds() })
+		} else {
+			column("kB an hour", 0, func(r *linkResult) float64 { return r.BytesPerHour() / 1e3 })
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s of %d | %s | %s | %s | %d | %s |\n", c.profile.Name, c.load.Name,
-			column(1, func(r *linkResult) float64 { return r.connected }),
-			column(0, func(r *linkResult) float64 { return float64(len(r.Latencies)) }), c.sheaf.Expected, volume,
-			column(2, func(r *linkResult) float64 { return r.Quantile(0.5) }),
-			column(2, func(r *linkResult) float64 { return r.Quantile(0.99) }),
-			c.sheaf.reconnects, strings.Join(c.misses(), ", "))
+		column("ready in s", 1, func(r *linkResult) float64 { return r.connected })
+		column("p50 in s", 2, func(r *linkResult) float64 { return r.Quantile(0.5) })
+		column("p99 in s", 2, func(r *linkResult) float64 { return r.Quantile(0.99) })
+		column("delivered", 0, func(r *linkResult) float64 { return float64(len(r.Latencies)) })
+		table.Set(row, "sent", strconv.Itoa(c.sheaf.Expected))
+		table.Set(row, "reconnections", strconv.FormatUint(c.sheaf.reconnects, 10))
+		table.Set(row, "missed", strings.Join(c.misses(), ", "))
 	}
-	return b.String()
-}
-
-// replaceTable writes a table between the markers that a page has for a make target.
-func replaceTable(path, target, table string) error {
-	begins, ends := "<!-- make "+target+" writes from here -->\n", "<!-- make "+target+" writes up to here -->\n"
-	page, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	before, rest, _ := strings.Cut(string(page), begins)
-	_, after, found := strings.Cut(rest, ends)
-	if !found {
-		return fmt.Errorf("%s has no %q followed by %q", path, begins, ends)
-	}
-	return os.WriteFile(path, []byte(before+begins+table+"\n"+ends+after), 0o644)
+	return table
 }
 
 func TestLinkTableNamesMisses(t *testing.T) {
@@ -104,8 +85,8 @@ func TestLinkTableNamesMisses(t *testing.T) {
 		"delivery, p99": result(1000),
 		"not measured":  {},
 	} {
-		table := linkTable([]*linkCell{{load: links.Load{Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
-		if !strings.HasSuffix(table, "| "+want+" |\n") {
+		table := linkTable([]*linkCell{{profile: links.Profile{Name: "link"}, load: links.Load{Name: "load", Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
+		if table.Get("link, load", "missed") != want {
 			t.Errorf("want the misses %q in\n%s", want, table)
 		}
 	}

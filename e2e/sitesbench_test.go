@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/internal/testbed/results"
 )
 
 // These are the flags of TestBenchSites.
@@ -18,7 +20,7 @@ var (
 	sitesWarmup   = flag.Duration("sites.warmup", 90*time.Second, "the time in which the devices connect")
 	sitesDuration = flag.Duration("sites.duration", 3*time.Minute, "the counted time, in whole minutes")
 	sitesCaptures = flag.String("sites.captures", "", "a folder that receives captures of the link, without a tunnel and in split mode")
-	sitesPage     = flag.String("sites.page", "", "a Markdown page whose table is replaced")
+	sitesPage     = flag.String("sites.page", "", "a Markdown page whose data file and tables are updated")
 )
 
 // replayTolerance is the share by which replay may differ from a live run in split mode. It applies
@@ -58,18 +60,9 @@ func TestBenchSites(t *testing.T) {
 			t.Errorf("%s: %s", row.load.name, miss)
 		}
 	}
-	values := "generated values"
-	if *benchFeedDir != "" {
-		values = "the Sparkplug feed of [Real payloads](#real-payloads)"
-	}
-	table := fmt.Sprintf("%s\nMeasured on %s, for %.0f s after a warm-up of %.0f s. The PLC sent %s.\n",
-		siteTable(rows), newBenchReport(nil, nil, 0).Machine, sitesDuration.Seconds(), sitesWarmup.Seconds(), values)
-	fmt.Println(table)
-	if *sitesPage != "" {
-		if err := replaceTable(*sitesPage, "bench-sites", table); err != nil {
-			t.Error(err)
-		}
-	}
+	table := siteTable(rows)
+	fmt.Printf("MB a month, measured on %s for %.0f s after a warm-up of %.0f s.\n\n%v\n", results.Machine(), sitesDuration.Seconds(), sitesWarmup.Seconds(), table)
+	publishTable(t, table, *sitesPage, "sites")
 }
 
 // A siteRow holds the results of one site, in MB a month. Zero means not measured.
@@ -102,33 +95,26 @@ func (r *siteRow) misses() (missed []string) {
 	return missed
 }
 
-// siteTable formats the rows as Markdown.
-func siteTable(rows []*siteRow) string {
-	var b strings.Builder
-	b.WriteString("| MB a month | plain | mosquitto bridge | packet mode | split mode | split mode, 10 s windows | targets | replay's error |\n")
-	b.WriteString("|---|--:|--:|--:|--:|--:|--:|--:|\n")
+// siteColumns are the headings of the ways, in the order of siteWayNames.
+var siteColumns = [len(siteWayNames)]string{"plain", "mosquitto bridge", "packet mode", "split mode", "split with 10 s windows"}
+
+// siteTable returns a row for each site.
+func siteTable(rows []*siteRow) *results.Table {
+	table := &results.Table{}
 	for _, r := range rows {
-		cells := []string{r.load.title}
-		for _, v := range r.live {
-			switch mb := v.total; {
-			case mb == 0:
-				cells = append(cells, "-")
-			case mb < 99.95:
-				cells = append(cells, fmt.Sprintf("%.1f", mb))
-			default:
-				cells = append(cells, fmt.Sprintf("%.0f", mb))
+		for way, v := range r.live {
+			if v.total > 0 {
+				table.Set(r.load.title, siteColumns[way], results.Figure(v.total))
 			}
 		}
-		errors := []string{"-", "-"}
-		for i := range errors {
+		for i, column := range siteColumns[siteSplit:] {
+			table.Set(r.load.title, "limit for "+column, fmt.Sprintf("%.0f", r.load.targets[i]))
 			if share, _, ok := r.deviation(i); ok {
-				errors[i] = fmt.Sprintf("%+d %%", int(math.Round(100*share)))
+				table.Set(r.load.title, "replay's error in % for "+column, fmt.Sprint(int(math.Round(100*share))))
 			}
 		}
-		cells = append(cells, fmt.Sprintf("%.0f / %.0f", r.load.targets[0], r.load.targets[1]), strings.Join(errors, " / "))
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 	}
-	return b.String()
+	return table
 }
 
 func TestSiteRowNamesMisses(t *testing.T) {

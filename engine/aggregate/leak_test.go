@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"math"
@@ -13,10 +14,11 @@ import (
 
 	"sheaf/engine/aggregate/codec/codectest"
 	"sheaf/engine/wire"
+	"sheaf/internal/testbed/results"
 	"sheaf/parsers/builtin"
 )
 
-var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak into the benchmarks page")
+var rewriteLeaks = flag.Bool("update-leaks", false, "write the table of TestLeak to docs/data; then run make figures")
 
 // The clients 10.1.1.1 and 10.1.1.33.
 const victim, attacker = 256 + 1, 256 + 33
@@ -167,7 +169,7 @@ func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
 	return tallies
 }
 
-// leakSettings are the columns of the benchmarks page's table, each with the attacks that it
+// leakSettings are the columns of the published table, each with the attacks that it
 // promises to stop.
 var leakSettings = []struct {
 	name  string
@@ -189,7 +191,7 @@ var leakSettings = []struct {
 }
 
 // TestLeak measures what frame sizes reveal under each setting, and what the setting costs. Each setting must stop
-// the attacks that it promises to, every secret must leak without one, and the benchmarks page must show the
+// the attacks that it promises to, every secret must leak without one, and the data file must hold the
 // results.
 func TestLeak(t *testing.T) {
 	if testing.Short() {
@@ -198,13 +200,8 @@ func TestLeak(t *testing.T) {
 	t.Parallel()
 	const lanes = 400
 	attacks := attacksOn(hideouts)
-	rows := []string{"| secret | guess |", "|---|---|"}
-	for n := 0; n < len(attacks); n += 2 {
-		rows = append(rows, fmt.Sprintf("| %s | %s |", attacks[n].name, []string{"character", "whole"}[b2i(attacks[n].whole)]))
-	}
+	table := &results.Table{}
 	for i, s := range leakSettings {
-		rows[0] += " " + s.name + " |"
-		rows[1] += "---:|"
 		for n, c := range measureLeak(t, s.cfg, attacks, lanes) {
 			a, cell := attacks[n], "-"
 			if i == 0 && (a.whole || a.later) && !c.leaks() || s.stops != nil && s.stops(a) && c.leaks() {
@@ -213,22 +210,26 @@ func TestLeak(t *testing.T) {
 			if c.leaks() {
 				cell = fmt.Sprint(100 * max(c.shorter-c.longer, c.longer-c.shorter) / lanes)
 			}
-			rows[2+n/2] += " " + cell + []string{" /", " |"}[n%2]
+			row := a.name + ", " + []string{"character", "whole"}[b2i(a.whole)]
+			if a.later {
+				cell = table.Get(row, s.name) + " / " + cell
+			}
+			table.Set(row, s.name, cell)
 		}
 	}
 	for _, name := range []string{"fanout-100", "telemetry-40", "mixed-20"} {
-		rows = append(rows, costRow(t, name))
+		addCosts(t, table, name)
 	}
-	checkPublished(t, strings.Join(rows, "\n")+"\n")
+	checkPublished(t, table.CSV())
 }
 
-// costRow returns the bytes of frames that a capture takes under each setting.
-func costRow(t *testing.T, name string) string {
+// addCosts adds a row with the bytes of frames that a capture takes under each setting.
+func addCosts(t *testing.T, table *results.Table, name string) {
 	all, in := codectest.Load(t, "../../testdata/"+name+".pcap.gz", math.MaxInt), 0
 	for _, c := range all {
 		in += len(c.Data)
 	}
-	row := fmt.Sprintf("| **kB of frames**: %s | for %d |", name, in/1000)
+	row := fmt.Sprintf("kB of frames for the %d kB of %s", in/1000, name)
 	for _, s := range leakSettings {
 		p := newPair(t, s.cfg)
 		p.late = true // The state is compared only once.
@@ -238,25 +239,19 @@ func costRow(t *testing.T, name string) string {
 			p.deliver(1)
 		}
 		p.settle(all[len(all)-1].At)
-		row += fmt.Sprintf(" %.1f |", float64(p.bytes[0]+p.bytes[1])/1000)
+		table.Set(row, s.name, fmt.Sprintf("%.1f", float64(p.bytes[0]+p.bytes[1])/1000))
 	}
-	return row
 }
 
-// checkPublished checks that the benchmarks page has the table.
-func checkPublished(t *testing.T, table string) {
-	const path, begin = "../../docs/benchmarks.md", "<!-- go test ./engine/aggregate -run TestLeak -update-leaks -->\n"
-	page, err := os.ReadFile(path)
-	before, rest, found := strings.Cut(string(page), begin)
-	printed, after, _ := strings.Cut(rest, "\n\n")
-	switch {
-	case err != nil || !found:
-		t.Fatalf("no table in the benchmarks page: %v\n%s", err, table)
-	case *rewriteLeaks:
-		if err := os.WriteFile(path, []byte(before+begin+table+"\n"+after), 0o644); err != nil {
+// checkPublished checks that the data file holds the table. The figures are the same on every machine.
+func checkPublished(t *testing.T, table []byte) {
+	const path = "../../docs/data/side-channel.csv"
+	if *rewriteLeaks {
+		if err := os.WriteFile(path, table, 0o644); err != nil {
 			t.Fatal(err)
 		}
-	case printed+"\n" != table:
-		t.Errorf("the benchmarks page has\n%s\nmeasured is (-update-leaks writes it)\n%s", printed, table)
+	}
+	if stored, err := os.ReadFile(path); !bytes.Equal(stored, table) {
+		t.Errorf("%s has (%v)\n%s\nmeasured is (-update-leaks writes it)\n%s", path, err, stored, table)
 	}
 }

@@ -30,7 +30,7 @@
 // of garbage counts too.
 //
 // The sizes in docs/benchmarks.md are those of the captures in testdata, which are the
-// same everywhere; with -page they are written there. Captures of real brokers
+// same everywhere; -page stores them in docs/data. Captures of real brokers
 // have a table of their own, where there are any. What speed is measured with is
 // simulated otherwise.
 //
@@ -93,7 +93,7 @@ type options struct {
 	captures   string // directory of captures of real brokers; empty for none
 	feeds      string // directory of message logs; empty for none
 	recorded   string // directory of the repository's recorded captures
-	page       string // file to write the table of sizes to; empty for none
+	page       string // The page whose data files and tables are updated. It may be empty.
 	short      bool
 	check      bool
 	only       []string
@@ -150,7 +150,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	captures := flags.String("captures", "", "measure captures of real brokers in `DIR` too (default "+defaultCaptures+" where that exists)")
 	flags.StringVar(&o.feeds, "feeds", "", "measure the message logs `DIR`/*.jsonl* too")
 	flags.StringVar(&o.recorded, "recorded", defaultRecorded, "`DIR` of the recorded captures")
-	flags.StringVar(&o.page, "page", "", "update the table of sizes in `FILE`, such as docs/benchmarks.md")
+	flags.StringVar(&o.page, "page", "", "update the data files and tables of the page `FILE`, such as docs/benchmarks.md")
 	flags.StringVar(&o.page, "readme", "", "deprecated name of -page")
 	flags.BoolVar(&o.short, "short", false, "take less time: leave out the largest captures and flow numbers, repeat less")
 	flags.BoolVar(&o.check, "check", false, "exit with 1 when a size, the allocations or the memory miss their targets")
@@ -211,6 +211,11 @@ func measure(o options, w io.Writer) (*Result, error) {
 			return nil, err
 		}
 		feedTable(r.Feeds).write(w)
+		if o.page != "" {
+			if err := publishFeeds(o.page, r.Feeds); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if slices.Contains(o.only, "sizes") {
 		if r.Sizes, err = measureSizes(recorded(o.recorded)); err != nil {
@@ -218,7 +223,7 @@ func measure(o options, w io.Writer) (*Result, error) {
 		}
 		sizeTable("the captures in testdata", r.Sizes).write(w)
 		if o.page != "" {
-			if err := writePage(o.page, r.Sizes); err != nil {
+			if err := publishSizes(o.page, r.Sizes); err != nil {
 				return nil, err
 			}
 		}

@@ -2,47 +2,35 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"strings"
+
+	"sheaf/internal/testbed/results"
 )
 
-// pageHeading begins the benchmark page's table of sizes.
-const pageHeading = "| capture | plain | zstd -3 | zstd -19 | sheaf | set-up excluded |\n|---|---:|---:|---:|---:|---:|\n"
-
-// pageRows are the rows of the benchmark page's table.
-func pageRows(all []Size) []string {
-	var rows []string
+// publishSizes stores the bytes per message of the recorded captures beside a page.
+func publishSizes(page string, all []Size) error {
+	t := &results.Table{}
 	for i := range all {
-		cells := all[i].figures()
-		cells[3] = "**" + cells[3] + "**"
-		rows = append(rows, fmt.Sprintf("| %s | %s |", all[i].Name, strings.Join(cells, " | ")))
+		columns := []string{"plain", "zstd -3", "zstd -19", "sheaf", "sheaf without set-up"}
+		for j, text := range all[i].figures() {
+			t.Set(all[i].Name, columns[j], text)
+		}
 	}
-	return rows
+	return t.Publish(page, "captures")
 }
 
-// splitPage returns what is before the rows of the benchmark page's table, those, and what
-// is behind them.
-func splitPage(page string) (before string, rows []string, behind string, err error) {
-	before, behind, found := strings.Cut(page, pageHeading)
-	if !found {
-		return "", nil, "", fmt.Errorf("no table that begins with\n%s", pageHeading)
+// publishFeeds stores the bytes per message of the message logs beside a page.
+func publishFeeds(page string, all []Feed) error {
+	t := &results.Table{}
+	for _, f := range all {
+		t.Set(f.Name, "plain", figure(f.Plain))
+		t.Set(f.Name, "compressing bridge", figure(f.Bridge))
+		t.Set(f.Name, "sheaf", figure(f.Link[0]))
+		t.Set(f.Name, "reduction", fmt.Sprintf("%.1f", f.Plain/f.Link[0]))
+		t.Set(f.Name, "of which topic and body", figure(f.Bodies))
+		for i, w := range feedWindows[1:] {
+			t.Set(f.Name, w.String()+" window", figure(f.Link[1+i]))
+		}
+		t.Set(f.Name, "MB/s", fmt.Sprintf("%.1f", f.Speed))
 	}
-	for strings.HasPrefix(behind, "|") {
-		row, rest, _ := strings.Cut(behind, "\n")
-		rows, behind = append(rows, row), rest
-	}
-	return before + pageHeading, rows, behind, nil
-}
-
-// writePage writes the rows into a file in the place of those that it has.
-func writePage(name string, all []Size) error {
-	page, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	before, _, behind, err := splitPage(string(page))
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return os.WriteFile(name, []byte(before+strings.Join(pageRows(all), "\n")+"\n"+behind), 0o644)
+	return t.Publish(page, "feeds")
 }

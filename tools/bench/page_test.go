@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -52,27 +53,23 @@ func TestRecordedSizes(t *testing.T) {
 	}
 }
 
-func TestWritePage(t *testing.T) {
+func TestPublish(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "benchmarks.md")
-	page := "before\n" + pageHeading + "| old | 1 |\n| older | 2 |\n\nbehind\n"
-	if err := os.WriteFile(name, []byte(page), 0o644); err != nil {
+	if err := os.WriteFile(name, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	all := []Size{{Name: "new", Plain: 240.4, Zstd3: 99.96, Zstd19: 50, Sheaf: 1.04, Steady: 0.96}}
-	if err := writePage(name, all); err != nil {
+	if err := errors.Join(
+		publishSizes(name, []Size{{Name: "new", Plain: 240.4, Zstd3: 99.96, Zstd19: 50, Sheaf: 1.04, Steady: 0.96}}),
+		publishFeeds(name, []Feed{{Name: "ais", Plain: 140, Bridge: 44.3, Bodies: 16, Link: []float64{40, 33, 23, 19, 18, 17}, Speed: 2.5}}),
+	); err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := "before\n" + pageHeading + "| new | 240 | 100 | 50.0 | **1.0** | 1.0 |\n\nbehind\n"; string(got) != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
-	}
-	if err := os.WriteFile(name, []byte("nothing\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := writePage(name, all); err == nil || !strings.Contains(err.Error(), pageHeading) {
-		t.Errorf("a page without the table: %v", err)
+	for file, want := range map[string]string{
+		"captures.csv": "\nnew,240,100,50.0,1.0,1.0,",
+		"feeds.csv":    "\nais,140,44.3,40.0,3.5,16.0,33.0,23.0,19.0,18.0,17.0,2.5,",
+	} {
+		if got, err := os.ReadFile(filepath.Join(filepath.Dir(name), "data", file)); !strings.Contains(string(got), want) {
+			t.Errorf("%s lacks %q: %v\n%s", file, want, err, got)
+		}
 	}
 }
