@@ -88,7 +88,7 @@ func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	total = max(total, b.total) // of two callers either may come first
-	b.record.turn(MonthOf(now), max(now.Sub(b.at), 0))
+	b.record.turn(b.record.Day.MonthOf(now), max(now.Sub(b.at), 0))
 	b.record.Current.Bytes += total - b.total
 	b.total, b.at = total, now
 	return b.record.Current, b.record.Previous

@@ -116,7 +116,7 @@ func Read(path string, now time.Time) (Month, error) {
 	if err != nil {
 		return Month{}, err
 	}
-	r.turn(MonthOf(now), 0)
+	r.turn(r.Day.MonthOf(now), 0)
 	return r.Current, nil
 }
 

@@ -27,6 +27,7 @@ type record struct {
 	Previous Month         `json:"previous,omitzero"`
 	Behind   time.Duration `json:"behind_ns,omitempty"` // for how long the clock has shown a month before Current
 	Savings  Savings       `json:"savings,omitzero"`
+	Day      Day           `json:"billing_day,omitempty"`
 }
 
 // turn takes the record to the month that the clock shows, so long after the last look.
@@ -42,10 +43,15 @@ func (r *record) turn(month string, passed time.Duration) {
 		if r.Behind += passed; r.Behind < believeAfter {
 			return
 		}
-		if r.Current.Name = month; r.Previous.Name >= month {
-			r.Current.Bytes += r.Previous.Bytes
-			r.Previous = Month{}
-		}
+		r.rename(month)
 	}
 	r.Behind = 0
+}
+
+// rename gives the current month another name. It takes in the previous month unless that began earlier.
+func (r *record) rename(month string) {
+	if r.Current.Name = month; r.Previous.Name >= month {
+		r.Current.Bytes += r.Previous.Bytes
+		r.Previous = Month{}
+	}
 }

@@ -3,7 +3,7 @@
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
-// Bytes are IP's, of both directions together, and months those of the calendar in UTC. What
+// Bytes are IP's, of both directions together, and months begin on a [Day] in UTC. What
 // an operator rounds up, includes or charges beside them is not known here. Nothing is ever
 // refused for what it costs.
 package bill
@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -55,8 +56,19 @@ func (p *Price) UnmarshalText(b []byte) error {
 	if err := cmp.Or(amountErr, volumeErr); err != nil {
 		return fmt.Errorf("price %q: %w", b, err)
 	}
-	*p = Price{currency, amount * 1e9 / float64(bytes)}
+	if bytes != 1e9 { // A price per GB must survive MarshalText without rounding.
+		amount = amount * 1e9 / float64(bytes)
+	}
+	*p = Price{currency, amount}
 	return nil
+}
+
+// MarshalText formats a price for UnmarshalText. The zero value has no text.
+func (p Price) MarshalText() ([]byte, error) {
+	if p == (Price{}) {
+		return nil, nil
+	}
+	return fmt.Appendf(nil, "%s %s/GB", strconv.FormatFloat(p.PerGB, 'f', -1, 64), p.Currency), nil
 }
 
 // splitMoney separates a number from the currency before or after it. The currency is empty if it
@@ -96,6 +108,18 @@ func (u *Budget) UnmarshalText(b []byte) error {
 	}
 	u.Bytes = uint64(bytes)
 	return nil
+}
+
+// MarshalText formats a budget in the largest unit that divides it. The zero value has no text.
+func (u Budget) MarshalText() ([]byte, error) {
+	if u.Bytes == 0 {
+		return nil, nil
+	}
+	n, units := u.Bytes, []string{"B", "kB", "MB", "GB"}
+	for len(units) > 1 && n%1000 == 0 {
+		n, units = n/1000, units[1:]
+	}
+	return fmt.Appendf(nil, "%d %s/month", n, units[0]), nil
 }
 
 // A Tariff is a price and a budget, either of which may be missing.

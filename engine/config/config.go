@@ -59,6 +59,9 @@ type Config struct {
 	Budget    bill.Budget `toml:"budget"`
 	MonthFile string      `toml:"month_file"`
 
+	PeerBudget bill.Budget `toml:"peer_budget"` // PeerBudget applies to each peer without a budget of its own.
+	BillingDay *bill.Day   `toml:"billing_day"`
+
 	StateFile string `toml:"state_file" input:"off"` // StateFile stores the peers' last addresses.
 	PeersDir  string `toml:"peers_dir"`              // PeersDir holds further peers, one in each file.
 
@@ -73,6 +76,7 @@ type Config struct {
 	KeyOriginal os.FileInfo `toml:"-"`
 
 	stateDir string // stateDir is empty unless the configuration was read from a file.
+	baseName string // baseName is that file's name, without directory and extension.
 	warnings []string
 }
 
@@ -118,6 +122,9 @@ func (c *Config) checkGeneral() error {
 	}
 	if d := c.MetricsDetail; d != "" && d != MetricsPeers && d != MetricsSummary {
 		return fmt.Errorf("metrics_detail = %q: expected %s or %s", d, MetricsPeers, MetricsSummary)
+	}
+	if d := c.BillingDay; d != nil && (*d < 1 || *d > 31) {
+		return fmt.Errorf("billing_day = %d: expected a day of the month from 1 to 31", *d)
 	}
 	var level slog.Level
 	if c.Log != "" && level.UnmarshalText([]byte(c.Log)) != nil {

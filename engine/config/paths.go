@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"sheaf/engine/bill"
@@ -49,7 +50,9 @@ func (c *Config) resolvePaths(file string) {
 	if c.VM != nil {
 		c.VM.resolve(dir)
 	}
-	c.stateDir = stateDirFor(dir)
+	if c.stateDir = stateDirFor(dir); c.stateDir != "" {
+		c.baseName = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
+	}
 }
 
 // stateDirFor returns the state directory for a configuration file in dir. A system-wide
@@ -81,6 +84,20 @@ func StatePath(c *Config, own tunnel.Fingerprint) string {
 	}
 	id, _, _ := strings.Cut(own.String(), "-")
 	return filepath.Join(dir, "peers-"+id+".state")
+}
+
+// BillsPath returns the file that keeps the peers' bills, or "" for none. It lies beside the state
+// file or the month file. It is named after the configuration file, so that gateways can share a
+// directory and the bills outlast a change of key.
+func BillsPath(c *Config) string {
+	beside := cmp.Or(StatePath(c, tunnel.Fingerprint{}), c.MonthPath())
+	// A site has nobody to bill unless it is told to, and its storage may be flash memory.
+	wanted := c.Listen != "" || c.PeersDir != "" || c.PeerBudget != (bill.Budget{}) ||
+		slices.ContainsFunc(c.Peers, func(p Peer) bool { return !bill.NewTariff(p.Price, p.Budget).IsZero() })
+	if beside == "" || !wanted {
+		return ""
+	}
+	return filepath.Join(filepath.Dir(beside), cmp.Or(c.baseName, filepath.Base(cmp.Or(c.MonthPath(), beside)))+".bills")
 }
 
 // ControlPath returns the path of the control socket, or "" if it is turned off.

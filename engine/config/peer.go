@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"sheaf/engine/bill"
 	"sheaf/internal/usertext"
 	"sheaf/tunnel"
 )
@@ -24,6 +25,11 @@ type Peer struct {
 	// Map translates subnets at the peer, which are its keys, to prefixes in Allowed.
 	Map   map[string]string `toml:"map"`
 	Group string            `toml:"group"` // Group names a set of hubs, of which one is in use at a time.
+
+	// Price and Budget override the top-level price and peer_budget. The since tag holds the first
+	// version of peer files that has the key.
+	Price  bill.Price  `toml:"price" since:"2"`
+	Budget bill.Budget `toml:"budget" since:"2"`
 }
 
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"reflect"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -15,8 +16,12 @@ import (
 )
 
 const (
-	// PeerFileVersion is the format of peer files. A file without a version key has version 1.
+	// PeerFileVersion is the format of peer files that every release reads, and that of a file
+	// without a version key.
 	PeerFileVersion = 1
+	// newestPeerFile is the latest format. Its keys are accepted whatever version a file states,
+	// because users add them to files that "sheaf join" wrote.
+	newestPeerFile = 2
 	// MaxPeerFileSize is the size limit of a peer file in bytes.
 	MaxPeerFileSize = 64 << 10
 
@@ -63,8 +68,8 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 		_ = toml.Unmarshal(text, &struct{ Version *int }{&f.Version})
 	}
 	switch {
-	case f.Version > PeerFileVersion:
-		return nil, fmt.Errorf("version = %d: this release reads peer files of version %d: upgrade sheaf", f.Version, PeerFileVersion)
+	case f.Version > newestPeerFile:
+		return nil, fmt.Errorf("version = %d: this release reads peer files up to version %d: upgrade sheaf", f.Version, newestPeerFile)
 	case err != nil && bytes.Contains(text, []byte("[[peer]]")):
 		return nil, fmt.Errorf("%w; a peer file has no [[peer]] header", err)
 	case err != nil:
@@ -72,7 +77,7 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 	case len(doc.keys) == 0:
 		return nil, ErrEmptyPeerFile
 	case f.Version < 1:
-		err = fmt.Errorf("version = %d: expected %d", f.Version, PeerFileVersion)
+		err = fmt.Errorf("version = %d: expected %d to %d", f.Version, PeerFileVersion, newestPeerFile)
 	case f.Name != "" && f.Name != name:
 		err = fmt.Errorf("name = %q: remove the key, or rename the file to %s", f.Name, f.Name+FileSuffix)
 	default:
@@ -101,7 +106,7 @@ func MarshalPeer(p *Peer) ([]byte, error) {
 	if len(p.Fingerprint) == 1 {
 		last["fingerprint"] = p.Fingerprint[0]
 	}
-	text := bytes.NewBuffer(fmt.Appendf(nil, "version = %d\n", PeerFileVersion))
+	text := bytes.NewBuffer(fmt.Appendf(nil, "version = %d\n", oldestFormat(p)))
 	encoder := toml.NewEncoder(text).SetTablesInline(true)
 	if err := errors.Join(encoder.Encode(keys), encoder.Encode(last)); err != nil {
 		return nil, err
@@ -110,6 +115,18 @@ func MarshalPeer(p *Peer) ([]byte, error) {
 		return nil, fmt.Errorf("the peer's file would be larger than the limit of %d KiB", MaxPeerFileSize>>10)
 	}
 	return text.Bytes(), nil
+}
+
+// oldestFormat returns the first version of peer files that has all the keys that p sets. Older
+// releases then read the file if they can, and otherwise ask for an upgrade.
+func oldestFormat(p *Peer) int {
+	version := PeerFileVersion
+	for field, v := range reflect.ValueOf(*p).Fields() {
+		if since, err := strconv.Atoi(field.Tag.Get("since")); err == nil && !v.IsZero() {
+			version = max(version, since)
+		}
+	}
+	return version
 }
 
 // keysSet returns the keys of a table that differ from their defaults. Unlike the encoder's

@@ -16,6 +16,7 @@ func NeedRestart(a, b *Config) (keys []string) {
 		c.Key, c.Peers, c.Rate, c.Memory.Peer = "", nil, Rate{}, 0
 		c.Memory.Model, c.Memory.History = nil, nil
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
+		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
 		if c.VM != nil {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil

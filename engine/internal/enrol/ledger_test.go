@@ -52,7 +52,7 @@ func TestEveryPeerFileKeepsWhatItNames(t *testing.T) {
 		"unknown key":   valid + `raech = ["10.128.0.0/16", "10.99.0.3"]`,
 		"misspelt":      strings.Replace(valid, "allowed", "alowed", 1) + `reach = ["10.0.0.0/8"]`,
 		"syntax":        "allowed = [\n\"10.128.0.0/24\"\n10.99.0.2\n",
-		"later version": "version = 2\n" + valid,
+		"later version": "version = 3\n" + valid,
 		"commented out": "#" + strings.ReplaceAll(valid, "\n", "\n#"),
 		"too large":     valid + strings.Repeat("x", config.MaxPeerFileSize),
 	} {
