@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/enrol"
@@ -30,6 +31,7 @@ type InitOptions = enrol.InitOptions
 //	Map     []netip.Prefix // empty, or for each subnet a range to translate it into
 //	Routes  []netip.Prefix // Routes and Reach default to the keys of the [enrol] table.
 //	Reach   []string
+//	Replaces Fingerprints // the keys that a token from [InviteReplacement] revokes
 //
 //	HubPrefixes() []netip.Prefix // It returns Map, or else Subnets.
 type Invitation = enrol.Invitation
@@ -54,11 +56,13 @@ type Token = enrol.Token
 //
 //	Token    Token
 //	Config   string         // the path of the file to create
+//	Endpoint string         // If set, it is dialled and saved instead of the token's.
 //	Suffix   string         // It replaces the number in the name if the token has several uses.
 //	Attached []netip.Prefix // the addresses of the host's interfaces
 //	NoIPv6   bool           // It leaves IPv6 addresses and routes out of the configuration.
 //	Network  tunnel.Network // The default is the host's network.
 //	Retrying func(error)    // If set, it gets the error of each attempt that will be repeated.
+//	Updated  func(previous string, changes []string) // If set, it is told of edits to an existing file, and of its copy.
 type JoinOptions = enrol.JoinOptions
 
 // Grant is what a hub has given to a site. Its fields are:
@@ -97,6 +101,13 @@ func Invite(cfg *Config, attached []netip.Prefix, inv Invitation) (Token, error)
 	return enrol.Invite(cfg, peers, attached, inv)
 }
 
+// InviteReplacement returns a token with which new hardware takes over a peer of the peer
+// directory. Using the token revokes the peer's keys, and changes nothing else in its file.
+func InviteReplacement(cfg *Config, name string, expires time.Time) (Token, error) {
+	peers, _ := InspectPeers(cfg)
+	return enrol.InviteReplacement(cfg, peers, name, expires)
+}
+
 // Invitations returns the store of a hub's invitations.
 func Invitations(cfg *Config) (InvitationStore, error) {
 	if cfg.Enrol == nil {
@@ -108,8 +119,9 @@ func Invitations(cfg *Config) (InvitationStore, error) {
 // ParseToken parses the text of a token. It ignores case, white space and quotes.
 func ParseToken(text string) (Token, error) { return enrol.ParseToken(text) }
 
-// Join enrols a site and creates its key and configuration. It overwrites nothing, retries until
-// ctx ends, and can be repeated with the same token.
+// Join enrols a site and creates its key and configuration. It retries until ctx ends, and can be
+// repeated with the same token. With a new token from the same hub, it updates the configuration
+// that it wrote earlier, and keeps local edits. It overwrites no other file.
 func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error) {
 	return enrol.Join(ctx, o)
 }
@@ -134,6 +146,12 @@ func (r enrolRoster) NameOf(key tunnel.Fingerprint) string {
 }
 
 func (r enrolRoster) HasName(name string) bool { return r.roster.Lookup(name) != nil }
+
+func (r enrolRoster) FilePeer(name string) (*Peer, error) { return r.roster.FilePeer(name) }
+
+func (r enrolRoster) ReplaceKey(p *Peer, key tunnel.Fingerprint) error {
+	return r.roster.ReplaceKey(p, key)
+}
 
 func (r enrolRoster) Prefixes(yield func(netip.Prefix, string) bool) {
 	for route := range r.peers.Routes {

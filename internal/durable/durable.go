@@ -62,6 +62,18 @@ func ReplaceIn(dir Dir, name string, b []byte, permit Permit) error {
 	return write(dir, name, b, permit, dir.Rename)
 }
 
+// ReplaceIf is like [Replace], but changes nothing if check returns an error. It calls check after
+// the slow part of the write, to leave other writers as little time as possible.
+func ReplaceIf(path string, b []byte, permit Permit, check func() error) error {
+	dir, name := split(path)
+	return write(dir, name, b, permit, func(from, to string) error {
+		if err := check(); err != nil {
+			return err
+		}
+		return dir.Rename(from, to)
+	})
+}
+
 // Remove deletes a file.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil {

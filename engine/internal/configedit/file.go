@@ -3,7 +3,9 @@
 package configedit
 
 import (
+	"cmp"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -11,9 +13,9 @@ import (
 	"sheaf/netstack/system"
 )
 
-// replaceFile replaces the contents of a file. It preserves the owner, group, mode and access
+// Replace replaces the contents of a file. It preserves the owner, group, mode and access
 // control list, and any symbolic link to the file.
-func replaceFile(path string, b []byte) error {
+func Replace(path string, b []byte) error {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err
@@ -23,16 +25,26 @@ func replaceFile(path string, b []byte) error {
 		return err
 	}
 	return durable.Replace(path, b, func(f *os.File) error {
-		if uid, gid, ok := system.Owner(info); ok {
-			if err := f.Chown(uid, gid); err != nil {
-				return fmt.Errorf("cannot preserve the owner of %s: %w", path, err)
-			}
-		}
-		if err := copyACL(f, path); err != nil {
-			return fmt.Errorf("cannot preserve the access control list of %s: %w", path, err)
-		}
-		return f.Chmod(info.Mode().Perm())
+		return cmp.Or(copyOwner(f, path, info), copyPermissions(f, path, info))
 	})
+}
+
+// copyOwner gives f the owner and group of the file at path.
+func copyOwner(f *os.File, path string, info fs.FileInfo) error {
+	if uid, gid, ok := system.Owner(info); ok {
+		if err := f.Chown(uid, gid); err != nil {
+			return fmt.Errorf("cannot preserve the owner of %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+// copyPermissions gives f the access control list and mode of the file at path.
+func copyPermissions(f *os.File, path string, info fs.FileInfo) error {
+	if err := copyACL(f, path); err != nil {
+		return fmt.Errorf("cannot preserve the access control list of %s: %w", path, err)
+	}
+	return f.Chmod(info.Mode().Perm())
 }
 
 // WriteState atomically writes a file that only the gateway's user can read.

@@ -71,7 +71,7 @@ func AddPort(path string, p *config.VMPort) error {
 	if err != nil || len(again.VM.Ports) != len(cfg.VM.Ports)+1 || !again.VM.Ports[len(cfg.VM.Ports)].Same(p) {
 		return fmt.Errorf("%w: %s: could not add [[vm.port]] %q; do it by hand", config.ErrConfig, path, p.Name)
 	}
-	return replaceFile(path, []byte(text))
+	return Replace(path, []byte(text))
 }
 
 // RemovePort removes a port from a port directory or a configuration file, if it is present.
@@ -99,7 +99,7 @@ func RemovePort(path, name string) error {
 	if !ok {
 		return fmt.Errorf("%w: %s: could not remove [[vm.port]] %q; do it by hand", config.ErrConfig, path, name)
 	}
-	return replaceFile(path, []byte(text))
+	return Replace(path, []byte(text))
 }
 
 // isDirectory reports whether path is a directory.

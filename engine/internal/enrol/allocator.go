@@ -78,11 +78,15 @@ func (al allocator) explainQuarantine(within netip.Prefix) string {
 	return "; what a removed site had becomes free a day after its removal"
 }
 
+func errFixedName(name string) error {
+	return refusef("this token fixes the name %s; omit --suffix", name)
+}
+
 func (al allocator) name(e *Entry, suffix string) (string, error) {
 	name := e.Name
 	switch {
 	case e.Uses == 1 && suffix != "":
-		return "", refusef("this token fixes the name %s; omit --suffix", name)
+		return "", errFixedName(name)
 	case suffix != "":
 		name += "-" + suffix
 	case e.Uses > 1:

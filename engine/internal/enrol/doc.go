@@ -7,6 +7,8 @@
 //     peer, and replies with a [Grant].
 //  5. Join validates the grant and writes the site's configuration.
 //
+// [InviteReplacement] issues a token with which new hardware takes over an existing peer.
+//
 // The hub recognises a site by its key, so either end may crash at any step and the site can
 // repeat the request. Only the hub's clock is used. docs/enrolment.md describes the formats.
 //

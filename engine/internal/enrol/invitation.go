@@ -28,6 +28,9 @@ type Invitation struct {
 	// Routes and Reach default to the keys of the [enrol] table.
 	Routes []netip.Prefix `json:"routes"`
 	Reach  []string       `json:"reach"`
+
+	// Replaces is set only by InviteReplacement. It holds the keys that the peer had then.
+	Replaces config.Fingerprints `json:"replaces,omitempty"`
 }
 
 const (
@@ -41,6 +44,9 @@ var ErrNotConfigured = errors.New(`the configuration has no [enrol] table: creat
 
 func (inv *Invitation) check() error {
 	_, err := config.ParseReach(inv.Reach)
+	if err == nil && inv.isReplacement() {
+		_, err = inv.Replaces.Parse()
+	}
 	err = cmp.Or(err, config.CheckPeerName(inv.Name), config.CheckEnrolPrefixes("--subnet", inv.Subnets), config.CheckEnrolPrefixes("--map", inv.Map))
 	switch {
 	case err != nil:
@@ -118,17 +124,29 @@ func Invite(cfg *config.Config, peers []config.Peer, attached []netip.Prefix, in
 	if inv.Reach == nil {
 		inv.Reach = e.Reach
 	}
+	inv.Replaces = nil
+	if err := cmp.Or(inv.check(), checkNoLoop(inv.Routes, e.Endpoint)); err != nil {
+		return Token{}, err
+	}
+	if err := cmp.Or(inv.checkHub(e, attached), inv.checkPeers(peers)); err != nil {
+		return Token{}, err
+	}
+	return inv.issue(cfg)
+}
+
+// issue saves a valid invitation unless it conflicts with another, and returns its token.
+func (inv *Invitation) issue(cfg *config.Config) (Token, error) {
 	key, err := tunnel.LoadKey(cfg.Key)
-	if err = cmp.Or(inv.check(), checkNoLoop(inv.Routes, e.Endpoint), err); err != nil {
+	if err != nil {
 		return Token{}, err
 	}
-	store := Store(e.Directory)
-	if err := cmp.Or(inv.checkHub(e, attached), inv.checkPeers(peers), inv.checkOthers(store.sweep(time.Now()))); err != nil {
+	store := Store(cfg.Enrol.Directory)
+	if err := inv.checkOthers(store.sweep(time.Now())); err != nil {
 		return Token{}, err
 	}
-	t := Token{Hub: key.Fingerprint(), Endpoint: e.Endpoint}
+	t := Token{Hub: key.Fingerprint(), Endpoint: cfg.Enrol.Endpoint}
 	rand.Read(t.secret[:])
-	if err := store.add(t.secret, inv); err != nil {
+	if err := store.add(t.secret, *inv); err != nil {
 		return Token{}, fmt.Errorf("saving the invitation: %w", err)
 	}
 	return t, nil
@@ -160,7 +178,7 @@ func (inv *Invitation) checkPeers(peers []config.Peer) error {
 	for i := range peers {
 		p := &peers[i]
 		if inv.Uses == 1 && p.Name == inv.Name {
-			return fmt.Errorf("the peer %s exists: choose another name, or first run: sheaf peer remove %[1]s", p.Name)
+			return fmt.Errorf("the peer %s exists: choose another name, use --replace for new hardware, or first run: sheaf peer remove %[1]s", p.Name)
 		}
 		if err := checkDisjoint(exclusive, slices.DeleteFunc(config.List(p.Allowed), isDefaultRoute), "the peer "+p.Name); err != nil {
 			return suggestMap(err)

@@ -72,7 +72,7 @@ func TestBadInvitationAffectsNoOther(t *testing.T) {
 	store, good, bad := h.server.store(), h.invite(terms("good", 1, "", "")), h.invite(terms("bad", 1, "", ""))
 	for want, text := range map[string]string{
 		"unexpected end": strings.Repeat(" ", maxRecordSize), "limit": strings.Repeat(" ", maxRecordSize+1),
-		"version 2": `{"version":2,"data":[]}`, "--uses 0": `{"version":1,"data":{"name":"a"}}`,
+		"version 3": `{"version":3,"data":[]}`, "content of version 1": `{"version":2,"data":{"name":"a","uses":1}}`, "--uses 0": `{"version":1,"data":{"name":"a"}}`,
 	} {
 		must(t, os.WriteFile(store.path(bad.ID(), invitationFile), []byte(text), 0o600))
 		all, err := store.List()

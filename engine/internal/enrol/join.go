@@ -1,21 +1,18 @@
 package enrol
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"net/netip"
-	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/netstack/boundedfile"
 	"sheaf/tunnel"
 )
 
@@ -23,6 +20,8 @@ import (
 type JoinOptions struct {
 	Token  Token
 	Config string // Config is the path of the file to create.
+	// Endpoint, if set, is dialled and saved instead of the token's. The hub's key stays pinned.
+	Endpoint string
 	// Suffix replaces the number in the site's name if the token has several uses.
 	Suffix string
 	// Attached holds the addresses of the host's interfaces, with their prefix lengths.
@@ -31,6 +30,9 @@ type JoinOptions struct {
 	Network  tunnel.Network // The default is the host's network.
 	// Retrying, if set, is called with the error of each attempt that will be repeated.
 	Retrying func(error)
+	// Updated, if set, is called after Join has edited an existing configuration. It gets the path
+	// of a copy of the previous text, and a description of each changed setting.
+	Updated func(previous string, changes []string)
 }
 
 // ErrUnreachable reports that an enrolment ran out of time. Repeating it is safe.
@@ -40,12 +42,21 @@ var ErrUnreachable = errors.New("cannot enrol at the hub")
 const minPause, maxPause = time.Second, time.Minute
 
 // Join enrols a site and creates its key and configuration. It retries until ctx ends. If an
-// earlier Join with the same token wrote the configuration, it keeps the file with any edits.
+// earlier Join at the same hub wrote the configuration, it changes only what the hub now assigns
+// differently, and keeps all other edits.
 func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error) {
 	// Local problems come first, so that they do not use up the token.
-	repeated, err := o.isRepeated()
+	if o.Endpoint != "" {
+		if err := config.CheckPublicEndpoint(o.Endpoint); err != nil {
+			return nil, false, err
+		}
+	}
+	earlier, err := o.readEarlier()
 	if err != nil {
 		return nil, false, err
+	}
+	if earlier != nil { // The running gateway's own address is no conflict.
+		o.Attached = slices.DeleteFunc(slices.Clone(o.Attached), func(p netip.Prefix) bool { return slices.Contains(earlier.addresses(), p.Addr()) })
 	}
 	dir, err := openConfigDir(o.Config)
 	if err != nil {
@@ -63,18 +74,26 @@ func Join(ctx context.Context, o JoinOptions) (g *Grant, created bool, err error
 	if o.Suffix != "" && !strings.HasSuffix(g.Name, "-"+o.Suffix) {
 		return nil, false, errCopiedKey(g.Name)
 	}
-	unfit := o.host().fit(g)
-	if repeated { // The running gateway's own address is no conflict.
-		return g, false, nil
-	}
-	text, err := g.render(o.Token, key)
-	if err = cmp.Or(unfit, err); err == nil {
-		err = dir.writeConfig(o.Config, text)
+	switch err = o.host().fit(g); {
+	case earlier != nil && (earlier.repeated || err == nil):
+		err = o.update(g, key)
+	case err == nil:
+		var text []byte
+		if text, err = g.render(o.dialled(), key); err == nil {
+			err = dir.writeConfig(o.Config, text)
+		}
 	}
 	if err != nil {
 		return nil, false, fmt.Errorf("the hub enrolled this site as %s, but %w; fix that and repeat the command", g.Name, err)
 	}
-	return g, true, nil
+	return g, earlier == nil, nil
+}
+
+// dialled returns the token with the endpoint that is in use.
+func (o *JoinOptions) dialled() Token {
+	t := o.Token
+	t.Endpoint = cmp.Or(o.Endpoint, t.Endpoint)
+	return t
 }
 
 func (o *JoinOptions) host() siteHost {
@@ -88,25 +107,6 @@ func (o *JoinOptions) host() siteHost {
 // origin returns the comment by which a repeated join recognises its configuration.
 func origin(t Token, key tunnel.Key) []byte {
 	return fmt.Appendf(nil, `# Written by "sheaf join" for invitation %s and key %.15s.`, t.ID(), key.Fingerprint())
-}
-
-// isRepeated reports whether the configuration exists. That is an error unless it was written
-// for this token and for the key beside it.
-func (o *JoinOptions) isRepeated() (bool, error) {
-	have, err := boundedfile.Read(o.Config, config.MaxFileSize)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	} else if err != nil {
-		return false, err
-	}
-	key, err := tunnel.LoadKey(filepath.Join(filepath.Dir(o.Config), keyName))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
-	}
-	if !bytes.Contains(have, origin(o.Token, key)) {
-		return false, fmt.Errorf("%s exists and is never overwritten: move it away, or choose another file with -c; the token was not used", o.Config)
-	}
-	return true, nil
 }
 
 // ask repeats the request until the hub gives a final answer.
@@ -129,13 +129,13 @@ func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
 		case <-ctx.Done():
 		}
 	}
-	return nil, fmt.Errorf("%w %s: %w", ErrUnreachable, o.Token.Endpoint, cmp.Or(last, ctx.Err()))
+	return nil, fmt.Errorf("%w %s: %w", ErrUnreachable, o.dialled().Endpoint, cmp.Or(last, ctx.Err()))
 }
 
 // attempt makes one exchange. Only a reply from the owner of the pinned key is final, because any
 // failure before that may come from another server, such as a captive portal.
 func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, retry bool, err error) {
-	t, host := o.Token, o.host()
+	t, host := o.dialled(), o.host()
 	host.Addresses = host.Addresses[:min(len(host.Addresses), maxHostAddresses)]
 	message, _ := json.Marshal(request{t.secret[:], o.Suffix, host}) // This type cannot fail.
 	answer, err := tunnel.Enrolment{Key: key, Endpoint: t.Endpoint, Listener: t.Hub, Network: o.Network}.Exchange(ctx, message)
@@ -173,12 +173,20 @@ func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
 			b = append(b, "group = \"hubs\"\n"...)
 		}
 	}
-	cfg, err := config.Parse(b)
+	if err := checkSite(b, key); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// checkSite validates the text of a site's configuration.
+func checkSite(text []byte, key tunnel.Key) error {
+	cfg, err := config.Parse(text)
 	if err == nil {
 		_, err = config.NewPeerIndex(cfg, key.Fingerprint())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its settings are invalid: %w", err)
+		return fmt.Errorf("its settings are invalid: %w", err)
 	}
-	return b, nil
+	return nil
 }

@@ -70,6 +70,8 @@ func TestJoinCanBeRepeated(t *testing.T) {
 
 	other := o
 	other.Token.secret[0]++
+	other.Token.Hub[0]++
+	other.Token.Endpoint = "127.0.0.1:1"
 	_, _, err = Join(t.Context(), other)
 	wantError(t, err, "never overwritten")
 	must(t, os.Remove(cfg.Key))

@@ -27,6 +27,11 @@ type Roster interface {
 	Prefixes(yield func(netip.Prefix, string) bool)
 	// AddPeer saves a peer durably and applies it, or changes nothing.
 	AddPeer(config.Peer) error
+	// FilePeer returns the peer that a file defines now, or nil. It is an error if the file's text
+	// is not in effect.
+	FilePeer(name string) (*config.Peer, error)
+	// ReplaceKey durably gives a peer from FilePeer one new key and revokes its others, or changes nothing.
+	ReplaceKey(*config.Peer, tunnel.Fingerprint) error
 }
 
 // A Server redeems tokens at the hub.
@@ -51,7 +56,7 @@ var (
 	errNoState   = &Refusal{Reason: "the hub cannot tell which addresses are free; see its log", Temporary: true}
 	errUnknown   = refusef("the token is unknown: it was revoked, or expired long ago")
 	errUsed      = refusef("the token has been used; ask for a new one")
-	errRemoved   = refusef("this site joined with the token and was removed afterwards; ask for a new one")
+	errRemoved   = refusef("this site joined with the token and was removed or replaced afterwards; ask for a new one")
 	errDisabled  = refusef("enrolment has been turned off")
 	errInternal  = refusef("the hub could not save the site; see its log, then repeat the command")
 )
@@ -200,7 +205,9 @@ func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) 
 	switch peer := s.roster.NameOf(key); {
 	case peer == "":
 		a, err = s.redeemUnknown(id, inv, key, state, &req)
-	case state == unclaimed:
+	case state == unclaimed && inv.isReplacement() && peer == inv.Name:
+		err = errOldHardware
+	case state == unclaimed, !s.stands(&inv, a, peer):
 		err = refusef("this key already belongs to the peer %s; remove that peer, or move the key away", peer)
 	case state == pending:
 		err = s.confirm(id, key)
@@ -211,7 +218,25 @@ func (s *Server) redeem(key tunnel.Fingerprint, message []byte) (*Grant, error) 
 	if req.Suffix != "" && a.Name != inv.Name+"-"+req.Suffix {
 		return nil, errCopiedKey(a.Name)
 	}
+	if inv.isReplacement() {
+		_, g, err := s.takeover(&inv)
+		return g, err
+	}
 	return newGrant(s.cfg, &inv, a), nil
+}
+
+// stands reports whether what an invitation has assigned to a key still describes the key's peer.
+// It does not if the site has since joined with another token. The caller holds mu.
+func (s *Server) stands(inv *Invitation, a Assignment, peer string) bool {
+	if inv.isReplacement() { // Its grant follows the peer's file.
+		return peer == inv.Name
+	}
+	for p, name := range s.roster.Prefixes {
+		if name == peer && p.IsSingleIP() && slices.Contains(a.Addresses, p.Addr()) {
+			return true
+		}
+	}
+	return false
 }
 
 // redeemUnknown answers a site whose key no peer in effect has. The caller holds mu.
@@ -242,8 +267,7 @@ func (s *Server) confirm(id string, key tunnel.Fingerprint) error {
 	return s.store().confirm(id, key)
 }
 
-// admit adds a new site. The use is recorded before the peer, so that no crash can lead to more
-// peers than uses. The caller holds mu.
+// admit adds a new site, or lets it replace a peer. The caller holds mu.
 func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *request) (a Assignment, err error) {
 	store := s.store()
 	e, err := store.entry(id, inv)
@@ -256,20 +280,31 @@ func (s *Server) admit(id string, inv Invitation, key tunnel.Fingerprint, req *r
 	case stateExpired:
 		return a, refusef("the token expired at %s, and the hub's clock shows %s; ask for a new one", inv.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
+	if inv.isReplacement() {
+		return s.replace(id, &inv, key, req)
+	}
 	if a, err = (allocator{s.cfg, s.roster, s.ledger, time.Now()}).assign(&e, req); err != nil {
 		return a, err
 	}
 	if err := req.fit(newGrant(s.cfg, &inv, a)); err != nil {
-		return a, refusef("%v; the token was not used", err)
+		return a, refuseUnused(err)
 	}
-	if err := store.claim(id, key, a); err != nil {
-		return a, err
-	}
-	if err := s.roster.AddPeer(inv.peer(key, a)); err != nil {
-		return a, errors.Join(err, store.release(id, key))
-	}
-	return a, s.confirm(id, key)
+	return a, s.commit(id, key, a, func() error { return s.roster.AddPeer(inv.peer(key, a)) })
 }
+
+// commit takes a use of an invitation, and calls save to put the site's key into effect. The use is
+// recorded first, so that no crash can lead to more keys than uses. The caller holds mu.
+func (s *Server) commit(id string, key tunnel.Fingerprint, a Assignment, save func() error) error {
+	if err := s.store().claim(id, key, a); err != nil {
+		return err
+	}
+	if err := save(); err != nil {
+		return errors.Join(err, s.store().release(id, key))
+	}
+	return s.confirm(id, key)
+}
+
+func refuseUnused(cause error) *Refusal { return refusef("%v; the token was not used", cause) }
 
 // newGrant combines the fixed terms with the hubs that are configured now, which may be long
 // after a factory image was made. Its arguments have been validated.

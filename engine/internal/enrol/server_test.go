@@ -40,7 +40,7 @@ type testHub struct {
 	cfg    *config.Config
 	server *Server
 	peers  []config.Peer
-	// onAdd, if set, replaces the next call of AddPeer.
+	// onAdd, if set, replaces the next call of AddPeer or ReplaceKey.
 	onAdd func(config.Peer) error
 }
 
@@ -69,7 +69,7 @@ func (h *testHub) restart() {
 }
 
 func (h *testHub) NameOf(key tunnel.Fingerprint) string {
-	if i := slices.IndexFunc(h.peers, func(p config.Peer) bool { return p.Fingerprint[0] == key.String() }); i >= 0 {
+	if i := slices.IndexFunc(h.peers, func(p config.Peer) bool { return slices.Contains(p.Fingerprint, key.String()) }); i >= 0 {
 		return h.peers[i].Name
 	}
 	return ""
@@ -97,6 +97,24 @@ func (h *testHub) AddPeer(p config.Peer) error {
 	_, err := config.MarshalPeer(&p)
 	h.peers = append(h.peers, p)
 	return err
+}
+
+func (h *testHub) FilePeer(name string) (*config.Peer, error) {
+	if i := slices.IndexFunc(h.peers, func(p config.Peer) bool { return p.Name == name }); i >= 0 {
+		return &h.peers[i], nil
+	}
+	return nil, nil
+}
+
+func (h *testHub) ReplaceKey(p *config.Peer, key tunnel.Fingerprint) error {
+	next := *p
+	next.Fingerprint = config.Fingerprints{key.String()}
+	if add := h.onAdd; add != nil {
+		h.onAdd = nil
+		return add(next)
+	}
+	*p = next
+	return nil
 }
 
 func terms(name string, uses int, subnets, mapped string) Invitation {
@@ -242,7 +260,7 @@ func TestConcurrentJoins(t *testing.T) {
 func (h *testHub) crash(token Token, saved bool) {
 	h.onAdd = func(p config.Peer) error {
 		if saved {
-			h.peers = append(h.peers, p)
+			h.peers = append(slices.DeleteFunc(h.peers, func(old config.Peer) bool { return old.Name == p.Name }), p)
 		}
 		runtime.Goexit()
 		return nil

@@ -32,7 +32,11 @@ import (
 type Store string
 
 const (
-	storeVersion   = 1
+	storeVersion = 1
+	// replacementVersion is the version of the terms of a replacement, and of no other file.
+	// Release 0.1.0 would otherwise take them for those of a new site.
+	replacementVersion = 2
+
 	maxRecordSize  = 64 << 10
 	invitationFile = "invitation"
 )
@@ -65,17 +69,28 @@ func readRecord[T any](path string, limit int64) (data T, err error) {
 		return data, err
 	}
 	var r record[json.RawMessage]
-	if err = json.Unmarshal(b, &r); err == nil && r.Version != storeVersion {
-		err = fmt.Errorf("it has version %d, and this program reads version %d", r.Version, storeVersion)
+	if err = json.Unmarshal(b, &r); err == nil && (r.Version < storeVersion || r.Version > replacementVersion) {
+		err = fmt.Errorf("it has version %d, and this program reads versions up to %d", r.Version, replacementVersion)
 	}
-	if err = cmp.Or(err, json.Unmarshal(r.Data, &data)); err != nil {
+	if err = cmp.Or(err, json.Unmarshal(r.Data, &data)); err == nil && r.Version != versionOf(data) {
+		err = fmt.Errorf("it has version %d, but the content of version %d", r.Version, versionOf(data))
+	}
+	if err != nil {
 		return data, fmt.Errorf("reading %s: %w", path, err)
 	}
 	return data, nil
 }
 
+// versionOf returns the oldest version that can hold the data.
+func versionOf[T any](data T) int {
+	if inv, ok := any(data).(storedInvitation); ok && inv.isReplacement() {
+		return replacementVersion
+	}
+	return storeVersion
+}
+
 func marshalRecord[T any](data T) ([]byte, error) {
-	b, err := json.Marshal(record[T]{storeVersion, data})
+	b, err := json.Marshal(record[T]{versionOf(data), data})
 	return append(b, '\n'), err
 }
 

@@ -3,6 +3,7 @@
 package roster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/peers"
@@ -191,6 +193,35 @@ func (r *Roster) Add(p *config.Peer) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.dir.Create(p, r.syncLocked)
+}
+
+// FilePeer reads the file of a peer and returns its settings, which must not be modified. They are
+// nil if no file defines the peer. It is an error if the file's text is not in effect.
+func (r *Roster) FilePeer(name string) (*config.Peer, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c, err := r.dir.Sync(name)
+	if err = errors.Join(err, r.apply(c)); err != nil || !r.dir.Has(name) {
+		return nil, err
+	}
+	return r.dir.Lookup(name), nil
+}
+
+// ReplaceKey makes key the only one in the file of a peer that FilePeer has returned, and ends the
+// connections of its other keys. After an error, the file and the peer are as they were.
+func (r *Roster) ReplaceKey(p *config.Peer, key tunnel.Fingerprint) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	undo, err := configedit.ReplaceKey(r.path, p, key)
+	if err != nil {
+		return err
+	}
+	// A route that cannot be installed is no reason to keep the old key.
+	err = r.syncLocked(p.Name)
+	if now := r.dir.Lookup(p.Name); now != nil && slices.Contains(config.TunnelPeer(now).Fingerprints, key) {
+		return nil
+	}
+	return errors.Join(cmp.Or(err, configedit.ErrChanged), undo(), r.syncLocked(p.Name))
 }
 
 // OpenDir reads the peer directory of the gateway whose key has the fingerprint own.

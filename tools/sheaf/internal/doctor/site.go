@@ -18,6 +18,8 @@ type Site struct {
 	Config  string
 	Timeout time.Duration
 	Started bool // Started means that the gateway has been told to start.
+	// Outdated means that a running gateway has an earlier configuration.
+	Outdated bool
 	// Brokers lists the TCP services that should answer through the tunnel.
 	Brokers []netip.AddrPort
 }
@@ -27,11 +29,16 @@ type Site struct {
 func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 	// The hub has just answered, so a failed attempt most likely means a lost packet.
 	d := &doctor{host: localHost(), path: s.Config, timeout: s.Timeout, redials: 4, out: out}
+	outdated := false
 	if d.checkConfig(ctx); d.cfg != nil {
 		d.checkKey()
-		d.awaitHub(ctx, s.Started)
+		if outdated = s.Outdated && d.answers(ctx); outdated {
+			d.warn("peer", `restart the gateway, then run "sheaf doctor"`, "not tested: the gateway is still running with the previous settings")
+		} else {
+			d.awaitHub(ctx, s.Started)
+		}
 	}
-	if d.failures == 0 {
+	if d.failures == 0 && !outdated {
 		d.checkPeers(ctx)
 	}
 	if d.failures == 0 && d.isRunning() {
@@ -41,6 +48,12 @@ func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 		return cli.ExitCode(cli.ExitFailing)
 	}
 	return d.err
+}
+
+// answers reports whether a gateway is running at the configured control socket.
+func (d *doctor) answers(ctx context.Context) bool {
+	_, err := engine.NewClient(d.control()).Status(ctx)
+	return err == nil
 }
 
 // awaitHub gives a gateway that is running or starting the time to connect.

@@ -2,6 +2,7 @@ package enrolcmd
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/netip"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tunnel"
 )
 
 // A testHost has an empty file system and no programs.
@@ -120,6 +122,31 @@ func TestInviteListRevoke(t *testing.T) {
 	h.sheaf("invite", 2, "one name")
 	h.sheaf("invite a --reach all", 2, "reach")
 	h.sheaf("invite --list", 0, "no invitations")
+}
+
+func TestInviteReplace(t *testing.T) {
+	h := newTestHost(t)
+	h.sheaf("init --broker", 0)
+	h.sheaf("invite --replace plant", 2, "no peer plant")
+	peer := fmt.Sprintf("fingerprint = %q\nallowed = '10.99.0.2'", tunnel.Fingerprint{1})
+	clitest.Must(t, os.WriteFile(filepath.Join(h.Root, "var/lib/sheaf/peers/plant.toml"), []byte(peer), 0o644))
+	h.sheaf("invite plant", 2, "use --replace")
+	h.sheaf("invite --replace plant --subnet 10.1.0.0/16", 2, "replace", "subnet")
+	h.sheaf("invite plant --replace --expires 30d", 0, "sheaf1_", "old key keeps working")
+	h.sheaf("invite --list", 0, "plant", "open", "replacement")
+	h.sheaf("invite --list --json", 0, `"replaces":["`+tunnel.Fingerprint{1}.String())
+	h.sheaf("invite --revoke plant", 0, "Revoked")
+}
+
+func TestOverrideEndpoint(t *testing.T) {
+	for text, want := range map[string]string{
+		"b.test": "b.test:443", "b.test:88": "b.test:88", ":88": "a.test:88", "88": "a.test:88", " 192.0.2.1 ": "192.0.2.1:443",
+		"2001:db8::1": "[2001:db8::1]:443", "[2001:db8::1]:88": "[2001:db8::1]:88", "": "", "b.test:0": "", "https://b.test": "",
+	} {
+		if got, err := overrideEndpoint("a.test:443", text); got != want || (err == nil) != (want != "") {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
+	}
 }
 
 func TestJoinInput(t *testing.T) {

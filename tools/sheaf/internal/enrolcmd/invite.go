@@ -24,6 +24,7 @@ type inviteCommand struct {
 	terms              engine.Invitation
 	expires            string
 	list, revoke, json bool
+	replace            bool
 }
 
 func newInvite(host func() *hostsetup.Host) *cobra.Command {
@@ -38,9 +39,13 @@ stores only its hash, so it cannot be printed again.
 With --uses, the sites are named NAME-1, NAME-2 and so on. If they have a subnet,
 --map must name a range in which each site's copy of it gets its own prefix.
 
+With --replace, new hardware takes over the peer NAME with its addresses and settings.
+The peer's key works until the token is used, and is revoked then.
+
 The token goes to standard output, and the instructions to standard error.`,
 		Example: `  sudo sheaf invite plant-7 --subnet 10.1.0.0/16
   sudo sheaf invite pump --uses 200 --expires 90d --subnet 192.168.1.0/24 --map 10.128.0.0/16
+  sudo sheaf invite --replace plant-7
   sudo sheaf invite --list
   sudo sheaf invite --revoke plant-7`,
 	}
@@ -50,12 +55,14 @@ The token goes to standard output, and the instructions to standard error.`,
 	f.StringSliceVar(&c.terms.Reach, "reach", nil, "`DESTINATIONS` that the site may send to (default: reach in [enrol])")
 	f.IntVar(&c.terms.Uses, "uses", 1, "let `N` sites join with the token")
 	f.StringVar(&c.expires, "expires", "24h", "`LIFETIME` of the token, such as 30m or 90d")
+	f.BoolVar(&c.replace, "replace", false, "let new hardware take over the existing peer of this name")
 	f.BoolVar(&c.list, "list", false, "list the invitations instead")
 	f.BoolVar(&c.json, "json", false, "with --list, print one line of JSON per invitation")
 	f.BoolVar(&c.revoke, "revoke", false, "delete the invitations with this name or ID; sites that have joined stay")
-	for _, term := range []string{"subnet", "map", "reach", "uses", "expires"} {
-		cmd.MarkFlagsMutuallyExclusive("list", "revoke", term)
+	for _, term := range []string{"subnet", "map", "reach", "uses"} {
+		cmd.MarkFlagsMutuallyExclusive("list", "revoke", "replace", term)
 	}
+	cmd.MarkFlagsMutuallyExclusive("list", "revoke", "expires")
 	c.bind(cmd, host, c.run)
 	return cmd
 }
@@ -97,7 +104,12 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 		return cli.UsageError(cmd, err)
 	}
 	c.terms.Expires = time.Now().Add(lifetime).Round(time.Second)
-	token, err := engine.Invite(cfg, c.host.Attached, c.terms)
+	var token engine.Token
+	if c.replace {
+		token, err = engine.InviteReplacement(cfg, c.terms.Name, c.terms.Expires)
+	} else {
+		token, err = engine.Invite(cfg, c.host.Attached, c.terms)
+	}
 	if err != nil {
 		return err
 	}
@@ -106,6 +118,12 @@ func (c *inviteCommand) issue(cmd *cobra.Command, cfg *engine.Config, store engi
 		return errors.Join(fmt.Errorf("writing the token to standard output: %w", err), revokeErr)
 	}
 	w := cmd.ErrOrStderr()
+	if c.replace {
+		fmt.Fprintf(w, "\nThis token lets new hardware join as %s at %s until %s. Keep it secret.\n"+
+			"The old key keeps working until the token is used, and is revoked then.\nOn the new hardware, run: sudo sheaf join TOKEN\n",
+			c.terms.Name, token.Endpoint, c.terms.Expires.Format(timeLayout))
+		return nil
+	}
 	fmt.Fprintf(w, "\nThis token lets %s join at %s until %s. Keep it secret.\nOn the site, run: sudo sheaf join TOKEN\n",
 		display.Count(uint64(c.terms.Uses), "site"), token.Endpoint, c.terms.Expires.Format(timeLayout))
 	c.host.WriteRoutes(w, c.hubLANs(cfg.Enrol), c.terms.HubPrefixes())
@@ -134,10 +152,14 @@ func (c *inviteCommand) writeList(w io.Writer, store engine.InvitationStore) err
 			}
 		}
 	case len(all) > 0:
-		t := display.NewTable("name", "id", "state", "used", "expires", "subnets", "map")
+		t := display.NewTable("name", "id", "state", "used", "expires", "subnets", "map", "kind")
 		for _, e := range all {
+			kind := "new site"
+			if len(e.Replaces) > 0 {
+				kind = "replacement"
+			}
 			t.Add(e.Name, e.ID, string(e.State(time.Now())), fmt.Sprintf("%d of %d", e.Used, e.Uses),
-				e.Expires.Local().Format(timeLayout), display.OrDash(display.List(e.Subnets)), display.OrDash(display.List(e.Map)))
+				e.Expires.Local().Format(timeLayout), display.OrDash(display.List(e.Subnets)), display.OrDash(display.List(e.Map)), kind)
 		}
 		t.Write(w)
 	case err == nil:

@@ -1,6 +1,7 @@
 package enrolcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -39,6 +40,19 @@ func splitAddress(text string, defaultPort uint16) (host string, port uint16, er
 		return "", 0, errors.New("expected a host, a port from 1 to 65535, or HOST:PORT")
 	}
 	return host, uint16(n), nil
+}
+
+// overrideEndpoint replaces the host, the port or both in a valid endpoint.
+func overrideEndpoint(endpoint, text string) (string, error) {
+	oldHost, oldPort, _ := splitAddress(endpoint, 0)
+	host, port, err := splitAddress(text, oldPort)
+	if err == nil && strings.TrimSpace(text) == "" {
+		err = errors.New("expected a host, a port or HOST:PORT")
+	}
+	if err != nil {
+		return "", fmt.Errorf("--endpoint %q: %w", text, err)
+	}
+	return joinAddress(cmp.Or(host, oldHost), port), nil
 }
 
 func joinAddress(host string, port uint16) string { return net.JoinHostPort(host, fmt.Sprint(port)) }

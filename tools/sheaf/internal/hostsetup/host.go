@@ -115,6 +115,7 @@ type Gateway struct {
 	Brokers []netip.AddrPort // Brokers lists the host's own addresses and ports that peers use.
 	LANs    []netip.Prefix   // LANs lists the networks for which it forwards.
 	Remote  []netip.Prefix   // Remote lists the prefixes that the LANs must route to it.
+	Changed bool             // Changed means that it may be running with an earlier configuration.
 }
 
 // An offer is a change that needs the user's consent. If apply is nil, it is only printed.
@@ -154,7 +155,7 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 	}
 	propose(h.forwarding(g.LANs))
 	steps = append(steps, h.brokers(g.Brokers)...)
-	started = propose(h.service(ctx, g.Config))
+	started = propose(h.service(ctx, g))
 	for _, s := range steps {
 		s.write(w)
 	}

@@ -8,10 +8,14 @@ import (
 )
 
 // service offers to start the packaged service, or says how to run the gateway without it.
-func (h *Host) service(ctx context.Context, config string) offer {
-	commands := h.serviceCommands(ctx, config)
+func (h *Host) service(ctx context.Context, g Gateway) offer {
+	commands := h.serviceCommands(ctx, g.Config)
 	if commands == nil {
-		return offer{manual: step{"Start the gateway, unless it is running", []string{h.Command("up", config)}}}
+		heading := "Start the gateway, unless it is running"
+		if g.Changed {
+			heading = "Stop the gateway if it is running, and start it again"
+		}
+		return offer{manual: step{heading, []string{h.Command("up", g.Config)}}}
 	}
 	return offer{
 		question: "Start the sheaf service, now and at boot?",

@@ -1,0 +1,152 @@
+package enrol
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sheaf/engine/config"
+	"sheaf/tunnel"
+)
+
+// A testSite has joined a hub over loopback.
+type testSite struct {
+	*testHub
+	JoinOptions
+}
+
+func newSite(t *testing.T) *testSite {
+	h := newHub(t)
+	s := &testSite{h, h.listen(h.server.Handle)}
+	s.join()
+	return s
+}
+
+// join returns the changes that Join reports.
+func (s *testSite) join() (changes string) {
+	s.t.Helper()
+	before, _ := os.ReadFile(s.Config)
+	s.Updated = func(previous string, all []string) {
+		if changes = fmt.Sprint(all); readText(s.t, previous) != string(before) {
+			s.t.Errorf("%s is not the previous file", previous)
+		}
+	}
+	_, created, err := Join(s.t.Context(), s.JoinOptions)
+	if must(s.t, err); created != (before == nil) {
+		s.t.Errorf("created is %v", created)
+	}
+	return changes
+}
+
+func (s *testSite) edit(pairs ...string) string {
+	text := strings.NewReplacer(pairs...).Replace(readText(s.t, s.Config))
+	must(s.t, os.WriteFile(s.Config, []byte(text), 0o644))
+	return text
+}
+
+// reinvite removes the site, and returns its previous token.
+func (s *testSite) reinvite() (previous Token) {
+	s.peers = nil
+	previous, s.Token = s.Token, s.invite(terms("plant", 1, "10.1.0.0/16", ""))
+	return previous
+}
+
+func TestRejoinKeepsEdits(t *testing.T) {
+	s := newSite(t)
+	s.edit("\n[tun]\n", "profile = 'metered' # by hand\n[tun]\nmtu = 1300\n", `"10.2.0.0/24"]`, "\n  '10.7.0.0/24', # archive\n]")
+	s.Attached = prefixes("10.99.0.2/32") // The gateway is running.
+	first := s.reinvite()
+	want := strings.NewReplacer(first.ID(), s.Token.ID(), "10.99.0.2", "10.99.0.3", "'10.7.0.0/24'", `'10.7.0.0/24', "10.2.0.0/24"`).Replace(readText(t, s.Config))
+	if changes := s.join(); changes != "[address is now 10.99.0.3/32 instead of 10.99.0.2/32 allowed now also has 10.2.0.0/24]" {
+		t.Errorf("the changes are %s", changes)
+	}
+	if changes := s.join(); changes != "" {
+		t.Errorf("repeating it changes %s", changes)
+	}
+	s.Token = first
+	_, _, err := Join(t.Context(), s.JoinOptions)
+	if wantError(t, err, "already belongs to the peer plant"); readText(t, s.Config) != want {
+		t.Errorf("the site has:\n%s\nwant:\n%s", readText(t, s.Config), want)
+	}
+}
+
+func TestRejoinWithANewKey(t *testing.T) {
+	s := newSite(t)
+	s.Token, s.Attached = s.replacement(), prefixes("10.99.0.2/32")
+	path := filepath.Join(filepath.Dir(s.Config), keyName)
+	must(t, os.Remove(path))
+	if changes := s.join(); changes != "[]" {
+		t.Errorf("the changes are %s", changes)
+	}
+	key, err := tunnel.LoadKey(path)
+	if must(t, err); s.NameOf(key.Fingerprint()) != "plant" {
+		t.Errorf("the hub has %v", s.peers)
+	}
+}
+
+func TestRejoinAHubWithANewKey(t *testing.T) {
+	s := newSite(t)
+	s.edit(s.Token.Hub.String(), keyOf(7))
+	s.reinvite()
+	if changes := s.join(); !strings.Contains(changes, "fingerprint is now "+s.Token.Hub.String()) || strings.Contains(readText(t, s.Config), keyOf(7)) {
+		t.Errorf("the changes are %s", changes)
+	}
+}
+
+func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
+	s := newSite(t)
+	text := readText(t, s.Config)
+	s.Token = s.invite(terms("other", 1, "", ""))
+	_, _, err := Join(t.Context(), s.JoinOptions)
+	if wantError(t, err, "already belongs to the peer plant"); readText(t, s.Config) != text {
+		t.Error("a refused join has changed the file")
+	}
+	s.peers = nil
+	for want, pairs := range map[string][]string{
+		"join did not write it":   {"# Written", "#"},
+		"it is invalid":           {"[tun]", "[tun"},
+		"does not use the key":    {`"key"`, `"other"`},
+		"it is for another hub":   {s.Token.Hub.String(), keyOf(7), s.Token.Endpoint, "gw2.example.net:4747"},
+		"not where join wrote it": {"[tun]\naddress", "tun.address"},
+	} {
+		must(t, os.WriteFile(s.Config, []byte(text), 0o644))
+		edited := s.edit(pairs...)
+		_, _, err := Join(t.Context(), s.JoinOptions)
+		if wantError(t, err, want); readText(t, s.Config) != edited || len(s.peers) > 0 {
+			t.Errorf("%s: the file or the hub has changed", want)
+		}
+	}
+}
+
+func TestJoinAtAnotherEndpoint(t *testing.T) {
+	h := newHub(t)
+	s := &testSite{h, h.listen(h.server.Handle)}
+	const moved = "127.0.0.1:1"
+	s.Token.Endpoint, s.Endpoint = moved, "a\"b:1"
+	_, _, err := Join(t.Context(), s.JoinOptions)
+	wantError(t, err, "expected the HOST:PORT")
+	s.Endpoint = h.cfg.Enrol.Endpoint
+	s.join()
+	s.edit(s.Endpoint, moved)
+	if changes := s.join(); changes != "[endpoint is now "+s.Endpoint+" instead of "+moved+"]" {
+		t.Errorf("the changes are %s", changes)
+	}
+	cfg, err := config.Load(s.Config)
+	if must(t, err); cfg.Peers[0].Endpoint != s.Endpoint {
+		t.Errorf("the site dials %s", cfg.Peers[0].Endpoint)
+	}
+}
+
+// A hub that is restored from before a join has the token unused, and may assign another address.
+func TestRepeatedJoinAtARestoredHub(t *testing.T) {
+	s := newSite(t)
+	key, err := tunnel.ParseFingerprint(s.peers[0].Fingerprint[0])
+	must(t, err)
+	must(t, os.Remove(s.server.store().path(s.Token.ID(), claimFile(key, joined))))
+	s.peers = nil
+	if changes := s.join(); changes != "[address is now 10.99.0.3/32 instead of 10.99.0.2/32]" {
+		t.Errorf("the changes are %s", changes)
+	}
+}
