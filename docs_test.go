@@ -2,7 +2,6 @@ package sheaf
 
 import (
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -61,11 +60,10 @@ func rows(t *testing.T, page, heading string) map[string][]string {
 	return out
 }
 
-// TestDocsProtocols checks the protocol tables against the registry.
+// TestDocsProtocols checks the protocol table against the registry.
 func TestDocsProtocols(t *testing.T) {
 	page := read(t, "docs", "protocols.md")
-	about := rows(t, page, "| protocol | versions | over | ports | topic | per-flow fields | recognised on any port by | not parsed |")
-	messages := rows(t, page, "| protocol | messages |")
+	about := rows(t, page, "| protocol | versions | over | ports | topic | not parsed |")
 	reg := builtin.Registry()
 	for id, name := range reg.Names() {
 		if parsers.ProtocolID(id) == parsers.Opaque {
@@ -85,39 +83,29 @@ func TestDocsProtocols(t *testing.T) {
 			}
 			ports += strconv.Itoa(int(n))
 		}
-		if row := about[name]; len(row) != 8 {
-			t.Errorf("docs/protocols.md: %s has %d cells, want 8", name, len(row))
+		if row := about[name]; len(row) != 6 {
+			t.Errorf("docs/protocols.md: %s has %d cells, want 6", name, len(row))
 		} else if row[2] != over || row[3] != ports {
 			t.Errorf("docs/protocols.md: %s is over %s on ports %s, want %s on %s", name, row[2], row[3], over, ports)
 		}
-		var names []string
-		for _, m := range p.MessageNames {
-			if m != "" {
-				names = append(names, "`"+m+"`")
-			}
-		}
-		if row := messages[name]; len(row) != 2 {
-			t.Errorf("docs/protocols.md: no messages of %s", name)
-		} else if diff := cmp.Diff(strings.Join(names, ", "), row[1]); diff != "" {
-			t.Errorf("docs/protocols.md: messages of %s:\n%s", name, diff)
-		}
 		delete(about, name)
-		delete(messages, name)
 	}
 	for name := range about {
 		t.Errorf("docs/protocols.md: there is no protocol %s", name)
-	}
-	for name := range messages {
-		t.Errorf("docs/protocols.md: messages of %s, which is no protocol", name)
 	}
 }
 
 // TestDocsNames checks that the tables of flush reasons, byte categories and metrics list
 // exactly the names that the program uses.
 func TestDocsNames(t *testing.T) {
-	check := func(page, heading string, want []string) {
+	// check compares the quoted names in one column of a table.
+	check := func(page, heading string, column int, want []string) {
 		t.Helper()
-		got := slices.Sorted(maps.Keys(rows(t, read(t, "docs", page), heading)))
+		var got []string
+		for _, row := range rows(t, read(t, "docs", page), heading) {
+			got = append(got, strings.Split(strings.ReplaceAll(row[column], "`", ""), ", ")...)
+		}
+		slices.Sort(got)
 		slices.Sort(want)
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("docs/%s: table %s (-program +page):\n%s", page, heading, diff)
@@ -127,16 +115,16 @@ func TestDocsNames(t *testing.T) {
 	for _, r := range aggregate.Reasons() {
 		reasons = append(reasons, r.String())
 	}
-	check("tuning.md", "| reason | the frame was sent because |", reasons)
+	check("tuning.md", "| reason | the frame was sent because |", 0, reasons)
 	parts := []string{"carrier"}
 	for p := range aggregate.NumParts {
 		parts = append(parts, p.String())
 	}
-	check("monitoring.md", "| part | contents |", parts)
+	check("monitoring.md", "| part | contents |", 0, parts)
 	for _, m := range regexp.MustCompile(`= metric\("(\w+)"`).FindAllStringSubmatch(read(t, "engine", "internal", "admin", "metrics.go"), -1) {
-		metrics = append(metrics, "sheaf_"+m[1])
+		metrics = append(metrics, m[1])
 	}
-	check("metrics.md", "| metric | labels | meaning |", metrics)
+	check("monitoring.md", "| area | metrics |", 1, metrics)
 	for h := range aggregate.NumHits {
 		if !strings.Contains(read(t, "docs", "monitoring.md"), "`"+h.String()+"`") {
 			t.Errorf("docs/monitoring.md does not explain %s", h)
@@ -159,8 +147,8 @@ func TestDocsLimits(t *testing.T) {
 	row("packets per frame", m.Packets, b.Packets)
 	row("packet data per frame, KiB", m.Bytes>>10, b.Bytes>>10)
 	row("packet size, bytes", wire.MaxPacket, wire.MaxPacket)
-	if diff := cmp.Diff(want, rows(t, read(t, "docs", "limits.md"), "| limit | messages lane | bulk lane |")); diff != "" {
-		t.Errorf("docs/limits.md (-program +page):\n%s", diff)
+	if diff := cmp.Diff(want, rows(t, read(t, "docs", "guarantees.md"), "| limit | messages lane | bulk lane |")); diff != "" {
+		t.Errorf("docs/guarantees.md (-program +page):\n%s", diff)
 	}
 }
 
@@ -171,27 +159,6 @@ func thousands(n uint32) string {
 		s = s[:i] + "," + s[i:]
 	}
 	return s
-}
-
-// TestDocsCode checks that the protocol tutorial shows all of feed.go, and only real
-// excerpts of its tests.
-func TestDocsCode(t *testing.T) {
-	page := read(t, "docs", "add-a-protocol.md")
-	blocks := map[string][]string{}
-	for _, m := range regexp.MustCompile("(?s)```go (\\S*)\n(.*?)```\n").FindAllStringSubmatch(page, -1) {
-		blocks[m[1]] = append(blocks[m[1]], m[2])
-	}
-	if strings.Count(page, "```") != 2*(len(blocks["feed.go"])+len(blocks["feed_test.go"])) {
-		t.Error("docs/add-a-protocol.md: a code block does not name its file")
-	}
-	if diff := cmp.Diff(read(t, "examples", "feed", "feed.go"), strings.Join(blocks["feed.go"], "\n")); diff != "" {
-		t.Errorf("docs/add-a-protocol.md does not show examples/feed/feed.go:\n%s", diff)
-	}
-	for _, b := range blocks["feed_test.go"] {
-		if !strings.Contains(read(t, "examples", "feed", "feed_test.go"), b) {
-			t.Errorf("docs/add-a-protocol.md: not in examples/feed/feed_test.go:\n%s", b)
-		}
-	}
 }
 
 // TestDocsSnippets checks that TOML blocks are well-formed and use only existing keys. Most

@@ -30,13 +30,13 @@ func promtool(t *testing.T, args ...string) {
 	}
 }
 
-// Each alert has a test and a row in the page, and its metrics are in the page's reference, which
-// is checked against the program.
+// Each alert has a test and is listed in the manual. So are its metrics, and that list is checked
+// against the program.
 func TestAlertsAreKnown(t *testing.T) {
-	for path, names := range map[string]string{watching("alerts_test.yml"): `Sheaf\w+`, "../docs/metrics.md": `Sheaf\w+|sheaf_\w+`} {
+	for path, names := range map[string]string{watching("alerts_test.yml"): `Sheaf\w+`, "../docs/monitoring.md": `Sheaf\w+|sheaf_\w+`} {
 		text := watchingText(t, path)
 		for _, name := range regexp.MustCompile(names).FindAllString(watchingText(t, watching("alerts.yml")), -1) {
-			if !regexp.MustCompile(name + `\b`).MatchString(text) {
+			if !regexp.MustCompile(strings.Replace(name, "sheaf_", "`", 1) + `\b`).MatchString(text) {
 				t.Errorf("%s is not in %s", name, path)
 			}
 		}

@@ -20,12 +20,13 @@
 //     cannot be combined with the other two.
 //
 // QUIC and TLS authenticate both ends by the SHA-256 of their Ed25519 public keys. There is
-// no certificate authority, 0-RTT or resumption. [Tunnel.Reload] changes keys and peers.
+// no certificate authority or 0-RTT, and no resumption, because a ticket costs as many bytes as
+// the two small certificates that it replaces. [Tunnel.Reload] changes keys and peers.
 //
 // # Outages
 //
 // An outage does not end a lane. The peer becomes [StateSilent] and is probed with small
-// packets until it answers. docs/connections.md describes the states and their timers.
+// packets until it answers. Package internal/liveness describes the states and their timers.
 //
 // # Internal packages
 //

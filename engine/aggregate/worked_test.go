@@ -15,7 +15,7 @@ import (
 // A Merger makes the frames of the worked example out of its packets, and an Expander
 // the packets out of the frames.
 func TestWorkedExample(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/architecture-example.md")
+	doc, err := os.ReadFile("../wire/SPEC.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestWorkedExample(t *testing.T) {
 		want := "length" + hex.EncodeToString(frame[:head-4]) + "digest" + hex.EncodeToString(frame[head-4:head]) +
 			"control" + hex.EncodeToString(frame[head:])
 		if !strings.Contains(said, want) {
-			t.Errorf("frame %d is %x, which docs/architecture-example.md does not say", i+1, frame)
+			t.Errorf("frame %d is %x, which SPEC.md does not say", i+1, frame)
 		}
 		packets, _, err := x.Expand(frame)
 		if err != nil || len(packets) != len(s.Packets) {

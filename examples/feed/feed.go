@@ -11,6 +11,30 @@
 //
 // where length counts the bytes that follow it. Each subscriber has its own
 // increasing serial numbers.
+//
+// # Writing a parser
+//
+// [Protocol] gives the registry a name, the broker's ports, the message names, a probe
+// and a scanner. Set UDP for a datagram protocol, where each datagram is one call to
+// Scan, and Encrypted if the payload is ciphertext. A message's class determines its
+// batching delay.
+//
+// A scanner must find messages wherever TCP splits them, and recover after a loss.
+// [parsers.Cutter] does that, given a framer whose Front method parses one header.
+// Front returns NeedMore if it needs more bytes, and Invalid as soon as they cannot be
+// a message. It must not allocate, and must need only a bounded prefix. If messages do
+// not start with their length, the framer implements Rest, as in parsers/nats.
+//
+// Front fills in a span. Messages with the same Key are compared with each other, and
+// Event is the topic shown in reports. A hole is a field that differs per flow, such
+// as the serial number. It is removed before bodies are compared, and predicted from
+// one of the flow's four counters.
+//
+// [Probe] examines the start of any segment. Strong identifies the protocol on every
+// port, so return it only for bytes that nothing else resembles.
+//
+// In feed_test.go, package parsertest checks the rules that all parsers must follow.
+// lane_test.go checks that a fan-out arrives intact, and costs less with the parser.
 package feed
 
 import (

@@ -1,4 +1,4 @@
-# Prometheus alerting rules. They expect a scrape job named "sheaf"; see docs/metrics.md.
+# Prometheus alerting rules. They expect a scrape job named "sheaf"; see docs/monitoring.md.
 groups:
   - name: sheaf
     rules:

@@ -1,5 +1,5 @@
 # The broker's gateway. In this example the broker's Service has the cluster IP 10.2.0.10.
-# It runs in userspace mode and meets the "restricted" Pod Security Standard; see docs/kubernetes.md.
+# It runs in userspace mode and meets the "restricted" Pod Security Standard; see docs/install.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

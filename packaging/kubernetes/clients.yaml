@@ -1,5 +1,5 @@
 # The clients' gateway. Clients connect to sheaf-clients:1883 instead of the broker.
-# It runs in userspace mode and meets the "restricted" Pod Security Standard; see docs/kubernetes.md.
+# It runs in userspace mode and meets the "restricted" Pod Security Standard; see docs/install.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,5 +1,5 @@
 # Three redundant hubs in front of a broker whose Service has the cluster IP 10.2.0.10.
-# They run in userspace mode and meet the "restricted" Pod Security Standard; see docs/kubernetes.md.
+# They run in userspace mode and meet the "restricted" Pod Security Standard; see docs/install.md.
 #
 # A hub terminates its sites' TCP connections. When its pod ends, the sites move to the other
 # hubs, and their clients must reconnect.

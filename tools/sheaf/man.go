@@ -49,7 +49,7 @@ func writeManPages(folder string, cmd *cobra.Command) error {
 			return err
 		}
 	}
-	also := ".I /usr/share/doc/sheaf/docs/commands.md"
+	also := ".I /usr/share/doc/sheaf/README.md"
 	if cmd.HasParent() {
 		also = ".BR " + roff(manName(cmd.Parent())) + " (8),\n" + also
 	}

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,11 +12,9 @@ import (
 	"sheaf/engine/wire"
 )
 
-var update = flag.Bool("update", false, "rewrite the worked example in the documents")
+var update = flag.Bool("update", false, "rewrite the worked example in the specification")
 
-// worked lists the documents that include the example between the two markers below.
-var worked = []string{"../../../docs/architecture-example.md", "../../wire/SPEC.md"}
-
+// The specification includes the example between these two markers.
 const (
 	workedBegin = "<!-- The worked example: go test ./engine/aggregate/codec -run TestWorkedExample -update -->\n"
 	workedEnd   = "<!-- end of the example -->\n"
@@ -296,27 +293,23 @@ func (w *worker) describeState() {
 	w.say("The digest confirms that the rebuilt packets equal the originals.")
 }
 
-// The example in the documents matches what the Encoder does, step by step.
+// The example in the specification matches what the Encoder does, step by step.
 func TestWorkedExample(t *testing.T) {
-	text := example(t)
-	for _, name := range worked {
-		t.Run(filepath.Base(name), func(t *testing.T) {
-			b, err := os.ReadFile(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			before, rest, ok := strings.Cut(string(b), workedBegin)
-			have, after, ok2 := strings.Cut(rest, workedEnd)
-			if !ok || !ok2 {
-				t.Fatalf("no place for the example, between %q and %q", workedBegin, workedEnd)
-			}
-			if *update {
-				if err := os.WriteFile(name, []byte(before+workedBegin+text+workedEnd+after), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if have != text {
-				t.Errorf("the example is out of date; it is now\n%s", text)
-			}
-		})
+	const spec = "../../wire/SPEC.md"
+	b, err := os.ReadFile(spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, ok := strings.Cut(string(b), workedBegin)
+	have, after, ok2 := strings.Cut(rest, workedEnd)
+	if !ok || !ok2 {
+		t.Fatalf("no place for the example, between %q and %q", workedBegin, workedEnd)
+	}
+	if text := example(t); *update {
+		if err := os.WriteFile(spec, []byte(before+workedBegin+text+workedEnd+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if have != text {
+		t.Errorf("the example is out of date; it is now\n%s", text)
 	}
 }

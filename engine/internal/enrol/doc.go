@@ -10,7 +10,14 @@
 // [InviteReplacement] issues a token with which new hardware takes over an existing peer.
 //
 // The hub recognises a site by its key, so either end may crash at any step and the site can
-// repeat the request. Only the hub's clock is used. docs/enrolment.md describes the formats.
+// repeat the request. Only the hub's clock is used.
+//
+// The site connects to the hub's ordinary port over QUIC or TLS 1.3, with its new key and the ALPN
+// protocol "sheaf-enrol/1". It sends one request and gets one reply, each at most 16 KiB of JSON after
+// a two-byte length; protocol.go has the fields. The hub admits one site at a time. It takes a use by
+// writing a pending claim, writes and applies the peer file, updates the ledger, confirms the claim,
+// and replies. Once the peer exists, a repeated request succeeds even if the token has expired.
+// [Token] and [Store] describe their formats.
 //
 // One gateway at a time may serve a store. Joined sites use TUN mode.
 package enrol

@@ -1,18 +1,3 @@
-// Package liveness is the connection state machine for one peer. It decides when to probe,
-// when to start or cancel a handshake, and when a peer counts as silent. It has no socket,
-// goroutine or clock: events and observations go in, and actions come out.
-//
-//	        probe answered            handshake done
-//	Down -----------------> Connecting -------------> Up <------------+
-//	 ^ ^                     |  |  ^                  | no ACK        |
-//	 | +------- failed ------+  v  | retry            v               | ACK
-//	 |                         Refused             Suspect -----------+
-//	 |                                                | no answer     |
-//	 |      closed, reset, or silent for an hour      v               |
-//	 +--------------------------------------------- Silent -----------+
-//
-// A silent connection is kept. It is replaced only if the peer answers a probe over another
-// path while the connection still does not answer. docs/connections.md describes the timers.
 package liveness
 
 import (

@@ -1,0 +1,63 @@
+// Package liveness is the connection state machine for one peer. It decides when to probe,
+// when to start or cancel a handshake, and when a peer counts as silent. It has no socket,
+// goroutine or clock: events and observations go in, and actions come out.
+//
+//	        probe answered            handshake done
+//	Down -----------------> Connecting -------------> Up <------------+
+//	 ^ ^                     |  |  ^                  | no ACK        |
+//	 | +------- failed ------+  v  | retry            v               | ACK
+//	 |                         Refused             Suspect -----------+
+//	 |                                                | no answer     |
+//	 |      closed, reset, or silent for an hour      v               |
+//	 +--------------------------------------------- Silent -----------+
+//
+// A ping is a small authenticated packet on the connection. A probe needs no connection: it is a
+// one-byte UDP signal or a TCP SYN. A sweep resolves the endpoint and probes every address over
+// every transport, from a new port. Signals are not authenticated, so they only prompt exchanges,
+// and never prove that a peer is alive.
+//
+// # Timeouts
+//
+// T is the probe timeout of RFC 9002 for the measured round trip, plus the link time of up to two
+// packets in flight. It is at least 375 ms.
+//
+//   - Up becomes Suspect after at most 1.5 T without an acknowledgement.
+//   - Suspect becomes Silent after 2 T, and at least T + 1 s. It takes up to three times as long
+//     while packets still arrive.
+//   - A silent connection is kept. It is replaced only if it stays silent for 3 T after the peer has
+//     answered a probe over another path.
+//   - A handshake gets 20 s for its first answer, which covers a 10 s round trip at 4.8 kbit/s. It
+//     has stalled after 24 times the delay of that answer without progress, between 5 s and 3 minutes.
+//
+// A transport runs one handshake at a time, and none starts while another makes progress.
+//
+// # Pauses
+//
+// The pauses limit the bytes that an absent peer costs. Each is shortened by up to a fifth at random.
+//
+//	attempt                     pause                           longest  metered
+//	ping or probe               a twelfth of the outage         28 s     56 s after an hour
+//	sweep                       a quarter of the outage         5 min    30 min
+//	handshake after a failure   doubles to 2 s, then +25 %      30 min   3 h
+//	handshake without a probe   doubles from 1 min              30 min   3 h
+//	handshake after a refusal   fourfold from 250 ms            3 h      3 h
+//	preferred transport         doubles from 10 s               5 min    5 min
+//
+// Host traffic brings the next probe forward, and a new route or source address causes one at once.
+// A refused initiator sends key queries over UDP, which the listener answers once it lists the key.
+// An answer from a server that has not proved the pinned key, such as a captive portal, is an
+// ordinary failure and not a refusal.
+//
+// # Restarts and address changes
+//
+// A listener answers a keepalive from an unknown address with a one-byte notification. The initiator
+// then pings. That either moves the connection to the new address, or brings a stateless reset
+// (RFC 9000 section 10.3) followed by a new handshake. A restarted listener also notifies the
+// addresses in its state file, for 5 minutes.
+//
+// # Limits
+//
+// An answered handshake is not restarted until it has stalled, which can take tens of seconds at a
+// busy hub. If the process is suspended, the pause counts as a round trip, and timeouts are longer
+// until new samples arrive.
+package liveness
