@@ -45,7 +45,7 @@ var scenarios = map[string]func(*testing.T){
 	"tls-termination": TestTLSFrontBesidePlain, "tls-termination-resumption": TestTLSFrontResumption,
 	"hostile-peer": TestHostilePeer, "hostile-host": TestHostileHost, "unauthenticated": TestStrangers,
 	"guests": TestGuests, "guest-rate": TestGuestPace, "page": TestPageInBrowser, "ping": benchPingsAndConnects,
-	"feeds": benchFeeds, "windows": benchWindows, hubCPUScenario: benchHubCPU,
+	"hubs": TestHubs, "feeds": benchFeeds, "windows": benchWindows, hubCPUScenario: benchHubCPU,
 }
 
 // chosen reports whether the pattern matches all of the name.

@@ -3,8 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"regexp"
 	"strconv"
 	"sync"
 	"testing"
@@ -15,8 +13,7 @@ import (
 	"sheaf/internal/testbed/mqttclient"
 )
 
-// TestHubs makes the hub in use fail in each way, while clients exchange messages at QoS 1. With
-// E2E_HUBS_PAGE=FILE it writes the pauses to the table in that page.
+// TestHubs makes the hub in use fail in each way, while clients exchange messages at QoS 1.
 func TestHubs(t *testing.T) {
 	sideBySide(t)
 	l := newHubsLab(t)
@@ -46,7 +43,7 @@ func TestHubs(t *testing.T) {
 	} {
 		catchUp()
 		event.fail(hub)
-		recordPause(t, event.name, catchUp())
+		observeTime(t, "pause after "+event.name, catchUp(), 0)
 		event.repair(hub)
 		previous := hub
 		if hub = l.settle(); hub == previous {
@@ -71,22 +68,6 @@ func TestHubs(t *testing.T) {
 		if g.log.Count("cloned key")+g.log.Count("another program") > 0 {
 			t.Errorf("%s logged a false alarm", g.name)
 		}
-	}
-}
-
-func recordPause(t *testing.T, event string, pause time.Duration) {
-	t.Logf("%s: messages paused for %.1f s", event, pause.Seconds())
-	path := os.Getenv("E2E_HUBS_PAGE")
-	if path == "" {
-		return
-	}
-	page, err := os.ReadFile(path)
-	row := regexp.MustCompile(`(?m)^(\| ` + event + ` \|.*\|)[^|]*\|$`)
-	if err != nil || !row.Match(page) {
-		t.Fatalf("%s has no row for %s (%v)", path, event, err)
-	}
-	if err := os.WriteFile(path, row.ReplaceAll(page, fmt.Appendf(nil, "$1 %.1f s |", pause.Seconds())), 0o644); err != nil {
-		t.Fatal(err)
 	}
 }
 
