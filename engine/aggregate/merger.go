@@ -26,7 +26,8 @@ type Merger struct {
 	flows     flows
 	pending   pending
 	scheduler *schedule.Scheduler
-	asked     bool // asked is the result of Asks.
+	asked     bool          // asked is the result of Asks.
+	late      time.Duration // late is the argument of SetLate.
 	stats     Stats
 	account   account
 	domains   codec.Domain // domains is the last value that newDomain returned.
@@ -191,8 +192,16 @@ func (m *Merger) Flush(dst []byte, now time.Duration, why Reason) []byte {
 	return m.appendFrame(dst, now)
 }
 
-// Took reports how long the last Flush took. If the body model takes too much CPU time, the
-// Merger uses the fast path for a while. A caller without a real clock need not call it.
+// maxLate is how much more than a window delivery may be behind before the body model has to save CPU time.
+const maxLate = 20 * time.Millisecond
+
+// SetLate reports how far delivery is behind for lack of CPU time at either end. The further it is, the more
+// messages of the next frames take the fast path instead of the body model. A negative value means that the
+// frames would have to wait that long for the link anyway.
+func (m *Merger) SetLate(d time.Duration) { m.late = d }
+
+// Took reports how long the last Flush took. A caller with a real clock calls both Took and SetLate. Otherwise the
+// Merger estimates the times for a server's core.
 func (m *Merger) Took(d time.Duration) { m.encoder.Took(d) }
 
 // Report is like Flush, but appends a frame even if no packet is pending. Every frame acknowledges the peer's
@@ -212,7 +221,7 @@ func (m *Merger) appendFrame(dst []byte, now time.Duration) []byte {
 	p := &m.pending
 	start := len(dst)
 	m.reuse = m.flows.reuse(m.reuse[:0], p.newFlows, m.encoder.Contexts(), now)
-	r := m.encoder.Encode(codec.Frame{Now: now, Groups: p.list, Reuse: m.reuse}, m.control[:0], m.bodies[:0])
+	r := m.encoder.Encode(codec.Frame{Now: now, Groups: p.list, Reuse: m.reuse, Slack: m.cfg.Window + maxLate - m.late}, m.control[:0], m.bodies[:0])
 	for i := range p.list {
 		clear(p.list[i].Secrets) // The keys are sent only once, so this copy can be wiped.
 	}

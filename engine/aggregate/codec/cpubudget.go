@@ -6,51 +6,66 @@ const (
 	// decisionTime is the approximate time that the context-mixing model takes to code one binary decision on a
 	// server's core.
 	decisionTime = 60 * time.Nanosecond
-	// The model may use 1/cpuShare of a core, and cpuBurst beyond that.
-	cpuShare = 4
-	cpuBurst = 250 * time.Millisecond
-	// If the model exceeds that, it is paused until 1/restShare of a core has repaid the excess. Under sustained
-	// overload it therefore takes little CPU time from the faster zstd path.
-	restShare = 16
+	// maxSlowdown is the largest factor by which a CPU is assumed to be slower than that.
+	maxSlowdown = 128
+	// A frame that took more than maxSurprise times its estimate was interrupted, or spent its time outside the
+	// model.
+	maxSurprise = 4
+	// The measured speed is averaged over about speedMemory of the model's time.
+	speedMemory = 2 * time.Millisecond
+
+	// The model may delay delivery by cpuBurst. It regains that allowance at 1/cpuShare of a core, or at
+	// 1/lateShare while delivery is late, so that a sustained overload leaves the CPU to the faster zstd path.
+	cpuBurst  = 250 * time.Millisecond
+	cpuShare  = 4
+	lateShare = 16
+
+	// peerSlowdown is the inverse of the share of a core in which a peer decodes by default.
+	peerSlowdown = 2
 )
 
-// A cpuBudget decides whether there is CPU time for the model. Its zero value has a full burst.
+// A cpuBudget decides for each message whether there is CPU time for the model. The model may use any time that
+// delays nothing, which is the slack of a frame. Only the time beyond that is rationed. Under overload, the model
+// therefore codes as many messages as the CPU has time for. The zero value has a full burst.
 type cpuBudget struct {
-	debt    time.Duration
-	frame   time.Duration // frame is the estimate for the current frame.
-	resting bool
+	slack time.Duration // slack is what remains of the current frame's.
+	debt  time.Duration // debt is the time used beyond the slack and not yet regained.
+	frame time.Duration // frame is the model's time in the current frame.
+
+	measured bool          // measured is set once the caller has timed a frame.
+	slower   time.Duration // slower is how much longer than decisionTime a decision takes.
+	backlog  time.Duration // backlog estimates how late the peer is, if the caller measures nothing.
 }
 
-// beginFrame credits the time since the previous frame.
-func (b *cpuBudget) beginFrame(elapsed time.Duration) {
-	share := time.Duration(cpuShare)
-	if b.resting {
-		share = restShare
+// beginFrame sets the frame's slack and credits the time since the previous frame.
+func (b *cpuBudget) beginFrame(elapsed, slack time.Duration) {
+	if elapsed = max(elapsed, 0); !b.measured {
+		b.backlog = max(b.backlog+peerSlowdown*b.frame-elapsed, 0)
+		slack -= b.backlog
 	}
-	b.debt, b.frame = max(b.debt-max(elapsed, 0)/share, 0), 0
-	b.resting = b.resting && b.debt > 0
+	share := time.Duration(cpuShare)
+	if slack < 0 {
+		share = lateShare
+	}
+	b.slack, b.debt, b.frame = max(slack, 0), max(b.debt-elapsed/share, 0), 0
 }
 
-func (b *cpuBudget) allows() bool { return !b.resting }
+func (b *cpuBudget) allows() bool { return b.slack > 0 || b.debt < cpuBurst }
 
 func (b *cpuBudget) spend(decisions int) {
-	b.frame += time.Duration(decisions) * decisionTime
-	b.charge(time.Duration(decisions) * decisionTime)
+	d := time.Duration(decisions) * (decisionTime + b.slower)
+	free := min(d, b.slack)
+	b.frame, b.slack, b.debt = b.frame+d, b.slack-free, b.debt+d-free
 }
 
-func (b *cpuBudget) charge(d time.Duration) {
-	b.debt += d
-	b.resting = b.resting || b.debt > cpuBurst
-}
-
-// maxSlowdown is the largest factor by which a CPU is assumed to be slower than decisionTime. A frame that took
-// even longer was interrupted, or spent its time outside the model.
-const maxSlowdown = 32
-
-// Took reports how long the last Encode took, so that a slow or busy CPU switches from the model to the faster
-// zstd path sooner. Without it the Encoder assumes a server's core.
+// Took reports how long the last Encode took, from which the Encoder learns the speed of its CPU. Without it the
+// Encoder assumes a server's core at both ends.
 func (e *Encoder) Took(d time.Duration) {
 	b := &e.cpu
-	b.charge(max(min(d, maxSlowdown*b.frame)-b.frame, 0))
-	b.frame = 0
+	if b.measured = true; b.frame > 0 {
+		was := decisionTime + b.slower
+		each := min(max(d/time.Duration(e.coder.Work), decisionTime), maxSurprise*was, maxSlowdown*decisionTime)
+		weight := b.frame * each / was
+		b.slower += (each - was) * weight / (weight + speedMemory)
+	}
 }

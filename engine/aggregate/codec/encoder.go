@@ -116,6 +116,7 @@ type Frame struct {
 	Now    time.Duration // the time on the caller's clock
 	Groups []Group       // in the order in which the peer is to deliver their packets
 	Reuse  []CID         // the CIDs for the frame's new flows, in order; a zero CID allocates an unused one
+	Slack  time.Duration // how long encoding may take without delaying delivery; negative if that is late already
 }
 
 // A Result is an encoded Frame.
@@ -157,7 +158,7 @@ func (e *Encoder) Encode(f Frame, control, literals []byte) Result {
 	c.Literals = literals
 	e.items, e.reuse, e.editBytes = e.items[:0], f.Reuse, 0
 	e.search.beginFrame(f.Groups)
-	e.cpu.beginFrame(f.Now - e.now)
+	e.cpu.beginFrame(f.Now-e.now, f.Slack)
 
 	h := e.chooseHead(&f)
 	e.codeHead(&h)

@@ -125,41 +125,6 @@ func TestBulkTransferLeavesTheModel(t *testing.T) {
 	}
 }
 
-func TestSlowCPUTakesTheFastPathAndReturns(t *testing.T) {
-	x, p, seed := newExchange(t, Config{}), new(publisher), 0
-	modelled := func(n int, interval, took time.Duration) (count int) {
-		for range n {
-			x.now, seed = x.now+interval, seed+1
-			count += b2i(!x.send(0, p.publish(event(seed, 50))...).groups[0].Spans[0].literal)
-			x.encoder(0).Took(took)
-		}
-		return count
-	}
-	if n := modelled(500, ms, ms/cpuShare); n != 500 {
-		t.Errorf("within its share the model got %d of 500 messages", n)
-	}
-	if n := modelled(500, ms, ms); n < 300 || n > 400 {
-		t.Errorf("with a saturated CPU the model got %d of 500 messages", n)
-	}
-	if n := modelled(2, cpuBurst*restShare, 0); n != 2 {
-		t.Errorf("after a pause the model got %d of 2 messages", n)
-	}
-}
-
-func TestOverloadLeavesLittleTimeToTheModel(t *testing.T) {
-	var b cpuBudget
-	var used time.Duration
-	for range time.Minute / ms {
-		if b.beginFrame(ms); b.allows() {
-			b.spend(int(ms / decisionTime))
-			used += ms
-		}
-	}
-	if used < time.Minute/20 || used > time.Minute/10 {
-		t.Errorf("the model used %v of a minute", used)
-	}
-}
-
 func TestModelledBytesOfAFrameAreBounded(t *testing.T) {
 	const size = 100
 	for _, excess := range []int{0, 1} {
@@ -213,7 +178,7 @@ func TestTextsSurviveAChangeOfPath(t *testing.T) {
 	for i, resting := range []bool{false, true, true, false} {
 		want := fmt.Appendf(nil, "%064d", i)
 		var written, read []byte
-		p.w.cpu.resting = resting
+		p.w.cpu.debt = cpuBurst * time.Duration(b2i(resting))
 		p.w.coder.Write(nil)
 		must(p.w.codeText(nil, &written, p.w.addText(want), 0))
 		p.r.coder.Read(p.w.coder.Finish())

@@ -42,6 +42,7 @@ type epoch struct {
 	memory   aggregate.Memory // memory is what the budget was last told.
 	received Received
 	link     LinkUsage
+	lag      lag
 
 	reportAt time.Duration // reportAt is when the peer's stream frames need a report, or never.
 	awaited  uint64        // awaited is the last frame that the peer must acknowledge.
@@ -75,6 +76,7 @@ func (e *epoch) acknowledge(now time.Duration, frames uint64) {
 		e.stall.restart(now)
 	}
 	e.acked = frames
+	e.lag.acknowledged(now, frames, e.path.RTT)
 }
 
 // postponeStall restarts the wait for an acknowledgement that has a reason to be late.

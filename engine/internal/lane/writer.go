@@ -101,6 +101,7 @@ func (w *writer) encode() (err error) {
 	}
 	m := &w.codec.Merger
 	grant, before := w.pacer.grant(now, w.path), m.Stats().BytesIn
+	w.lag.beginTurn(now, w.blocked || w.splitBlocked, w.path.RTT)
 	w.dequeue(now, grant)
 	// Segments ride on any frame that costs a datagram anyway. They do not ride on the report for a
 	// stream frame, because that would be answered by the next report, and so on.
@@ -193,8 +194,11 @@ func (w *writer) flush(now time.Duration, reason aggregate.Reason) {
 	awaited := packets > 0
 	if awaited {
 		start := w.lane.Clock()
+		m.SetLate(w.lag.late(start))
 		w.frame = m.Flush(w.frame[:0], now, reason)
-		m.Took(w.lane.Clock() - start)
+		end := w.lane.Clock()
+		m.Took(end - start)
+		w.lag.encoded(end, m.Stats().Frames)
 	} else {
 		w.frame = m.Report(w.frame[:0], now)
 	}
