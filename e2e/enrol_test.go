@@ -26,7 +26,7 @@ func (h *freshHost) enrol(line string) string {
 	}
 	for _, m := range printedStep.FindAllStringSubmatch(out, -1) {
 		if step := m[1]; strings.Contains(step, "ip route add") {
-			h.lan.sh(step)
+			h.lan.sh(strings.Replace(step, "route add", "route replace", 1)) // It may be there from an earlier join.
 		} else if before, restarts := strings.CutSuffix(step, " && sudo service mosquitto restart"); restarts {
 			h.sh("yes " + brokerPassword + " | head -2 >/run/typed; " + before + " </run/typed")
 			h.restartMosquitto()

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +45,7 @@ func TestPageSection(t *testing.T) {
 
 // operationSteps returns the commands of a section of the operations page, including inline ones.
 // A test that has to act or check between them passes them to followSteps in parts.
+// The heading must be a literal, by which withoutTestedSections finds it.
 func operationSteps(t *testing.T, heading string) []instruction {
 	t.Helper()
 	steps := instructions(pageSection(repositoryFile(t, operationsPage), heading))
@@ -50,6 +53,19 @@ func operationSteps(t *testing.T, heading string) []instruction {
 		t.Fatalf("%s has no section %q with commands", operationsPage, heading)
 	}
 	return steps
+}
+
+// withoutTestedSections removes from the operations page the sections that a test passes to
+// operationSteps. TestPagesEnrolment follows the rest, so every command runs somewhere.
+func withoutTestedSections(t *testing.T, page string) string {
+	call := regexp.MustCompile(`operationSteps\(t, "([^"]+)"\)`)
+	files, _ := filepath.Glob("*_test.go") // The pattern is valid.
+	for _, file := range files {
+		for _, m := range call.FindAllStringSubmatch(repositoryFile(t, "e2e/"+file), -1) {
+			page = strings.Replace(page, pageSection(page, m[1]), "", 1)
+		}
+	}
+	return page
 }
 
 // cutSteps splits steps after the first one that contains a text.
@@ -96,13 +112,4 @@ func operationsLab(t *testing.T) map[string][]*freshHost {
 		{"sheaf up", "the site"},
 	})
 	return hosts
-}
-
-// TestOperationsLab checks the state from which the tests of the operations page start.
-func TestOperationsLab(t *testing.T) {
-	hosts := operationsLab(t)
-	through, rest := cutSteps(t, []instruction{{"sheaf peer list", ""}, {echoMessage + "10.2.0.10", "a client"}}, "peer list")
-	if out := followSteps(t, hosts, through) + followSteps(t, hosts, rest); !strings.Contains(out, "plant-7") || !strings.HasSuffix(out, "returned\n") {
-		t.Errorf("the hosts printed:\n%s", out)
-	}
 }

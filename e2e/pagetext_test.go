@@ -64,7 +64,11 @@ func repositoryFile(t *testing.T, path string) string {
 // pagesInstructions returns the commands of the given pages.
 func pagesInstructions(t *testing.T, paths ...string) (all []instruction) {
 	for _, path := range paths {
-		found := instructions(repositoryFile(t, path))
+		page := repositoryFile(t, path)
+		if path == operationsPage {
+			page = withoutTestedSections(t, page)
+		}
+		found := instructions(page)
 		if len(found) == 0 {
 			t.Errorf("%s has no commands", path)
 		}
