@@ -75,6 +75,36 @@ func checkFleet(t *testing.T, old, next *build) (breaks []string) {
 	return breaks
 }
 
+// A hub that was rolled back to 789a015 must not take a replacement for the invitation of a new
+// site. New hardware with that release can use the token.
+func TestReplacementWithAnEarlierRelease(t *testing.T) {
+	requireOptIn(t)
+	r := release{commit: "789a015", enrols: true}
+	old, next := compile(t, r, checkout(t, r.commit)), compile(t, release{}, "../..")
+	f := newFleet(t, old, next)
+	join, file := f.joiner(t, old), f.path("peers/pump-1.toml")
+	hub := f.start(t, old, "hub")
+	must(t, join("old"))
+	before := readFile(t, file)
+	var err error
+	f.token, err = next.sheaf("invite", "--replace", "pump-1", "-c", f.path("hub.toml"))
+	must(t, err)
+
+	// Without the peer, nothing but the invitation's version can stop the old hub.
+	_, err = old.sheaf("peer", "remove", "pump-1", "-c", f.path("hub.toml"))
+	must(t, err)
+	if err := join("new"); err == nil || !strings.Contains(err.Error(), "the hub refused") {
+		t.Fatalf("at the old hub: %v", err)
+	}
+	hub.stop()
+	writeFile(t, f.dir, "peers/pump-1.toml", before)
+	f.start(t, next, "hub")
+	must(t, join("new"))
+	if after := readFile(t, file); !strings.Contains(after, next.keygen(t, f.path("new/key"))) || !strings.Contains(readFile(t, f.path("new/sheaf.toml")), "10.98.0.1/32") {
+		t.Errorf("the hub has:\n%s\nand the site:\n%s", after, readFile(t, f.path("new/sheaf.toml")))
+	}
+}
+
 // newFleet lets old write a peer file for the pair's site, and an invitation.
 func newFleet(t *testing.T, old, next *build) *fleet {
 	f := &fleet{pair: newPair(t, old, next, "quic")}
