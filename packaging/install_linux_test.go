@@ -36,6 +36,9 @@ func TestPackagedDocumentation(t *testing.T) {
 	dir := t.TempDir()
 	run(t, "dpkg-deb", "-x", built(t, runtime.GOARCH).deb, dir)
 	checkLinks(t, dir+"/usr/share/doc/sheaf")
+	if source := run(t, "env", "-C", dir, "find", "-name", "*.go", "-o", "-name", "*test*"); source != "" {
+		t.Errorf("the package has source or tests:\n%s", source)
+	}
 }
 
 // A clone is installed and then deleted. What remains must carry MQTT without the source or Go.

@@ -25,19 +25,30 @@ gzip -9nf "$share"/man/man8/sheaf{,-*}.8
 # Debian's zsh looks in the first directory, and that of other systems in the second.
 "$sheaf" completion zsh | tee "$share/zsh/vendor-completions/_sheaf" >"$share/zsh/site-functions/_sheaf"
 
-# document PATH installs a file or directory, and whatever its Markdown files link to.
+# shipped PATH lists the files at or below PATH that are neither Go source nor tests.
+shipped() {
+	find "$1" -type f ! -name '*.go' ! -name '*_test.*' ! -path '*testdata/*' ! -path '*test/*'
+}
+
+# document PATH installs a file or directory, and whatever its Markdown files link to. A link to
+# something that is not shipped becomes text that names its path in the source.
 declare -A installed
 document() {
-	local file link
+	local file link target
 	while read -r file; do
 		[ -z "${installed[$file]:-}" ] || continue
 		installed[$file]=1
 		install -Dm644 "$file" "$share/doc/sheaf/$file"
 		[[ $file == *.md ]] || continue
 		while read -r link; do
-			document "$(realpath -s --relative-to=. "$(dirname "$file")/${link:2}")"
-		done < <(grep -oP '\]\([\w./-]+(?=[)#])' "$file")
-	done < <(find "$1" -type f)
+			target=$(realpath -s --relative-to=. "$(dirname "$file")/$link")
+			if [ -n "$(shipped "$target")" ]; then
+				document "$target"
+			else
+				sed -zEi "s|\[([^][]*)\]\(${link//./\\.}(#[^)]*)?\)|\1 (\`$target\` in the source)|g" "$share/doc/sheaf/$file"
+			fi
+		done < <(grep -oP '\]\(\K[\w./-]+(?=[)#])' "$file" | sort -u)
+	done < <(shipped "$1")
 }
 document README.md
 document examples
