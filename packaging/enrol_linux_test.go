@@ -42,6 +42,20 @@ func TestEnrolment(t *testing.T) {
 	hub.run(t, "systemctl restart sheaf; sheaf status | grep plant")
 	site.await(t, carries)
 
+	// The service can replace the key in a file that root owns, although it may not change owners.
+	token = hub.run(t, "chown root: /var/lib/sheaf/peers/plant.toml; umask 077; sheaf invite --replace plant")
+	// That token also outlasts a restore on a host where the service's user has another ID.
+	hub.run(t, `systemctl stop sheaf; tar -C / -czf /srv/backup etc/sheaf var/lib/sheaf
+		dpkg --purge sheaf; rm -r /etc/sheaf; userdel sheaf; useradd --system --user-group --uid 777 sheaf; dpkg -i /sheaf.deb
+		tar -C / -xzf /srv/backup; systemctl enable --now sheaf`)
+	site.await(t, carries)
+	contains(t, site.run(t, "systemctl stop sheaf; rm /etc/sheaf/*; sheaf join --yes "+token), "This site is plant,", "10.99.0.1:1883 accepts")
+
+	// A site that joins again gets its new address by a restart of the service.
+	token = hub.run(t, "sheaf peer remove plant >&2; sheaf invite plant")
+	contains(t, site.run(t, "sheaf join --yes "+token), "address is now 10.99.0.3/32", "10.99.0.1:1883 accepts")
+	site.await(t, carries)
+
 	// This invitation precedes the service's first start, so systemd has to hand it over.
 	token = hub.run(t, "systemctl stop sheaf; rm -r /var/lib/sheaf /etc/sheaf/*; sheaf init --broker >&2; sheaf invite router; systemctl start sheaf")
 	site.run(t, "dpkg -r sheaf; rm -r /etc/sheaf")
