@@ -3,17 +3,22 @@ package compat
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"sheaf/engine/version"
 )
 
 // A release describes a published commit. The zero values describe the working tree.
 type release struct {
 	commit string
+	// version is the number that the release reports, or empty if it has no version command.
+	version string
 	// basic marks a release with wire version 1 and without TLS, guests, status page or month file.
 	basic bool
 	// coreOnly marks a commit that has a supported wire version, but not all those features.
@@ -22,7 +27,26 @@ type release struct {
 	enrols bool
 }
 
-var releases = []release{{commit: "5566e05", basic: true}, {commit: "c6558af"}, {commit: "789a015", enrols: true}}
+var releases = []release{
+	{commit: "5566e05", basic: true},
+	{commit: "c6558af", version: "0.1.0"},
+	{commit: "789a015", version: "0.1.0", enrols: true},
+}
+
+// A package manager upgrades only to a higher version.
+func TestVersionIsNew(t *testing.T) {
+	parse := func(text string) []int {
+		n := make([]int, 3)
+		_, err := fmt.Sscanf(text+"\n", "%d.%d.%d\n", &n[0], &n[1], &n[2])
+		must(t, err)
+		return n
+	}
+	for _, r := range releases {
+		if r.version != "" && slices.Compare(parse(version.Number), parse(r.version)) <= 0 {
+			t.Errorf("release %s has version %s: raise version.Number, which is %s", r.commit, r.version, version.Number)
+		}
+	}
+}
 
 // A check returns one line for each way in which next breaks the users of old.
 type check struct {
@@ -49,6 +73,9 @@ func TestReleases(t *testing.T) {
 	for _, r := range releases {
 		t.Run(r.commit, func(t *testing.T) {
 			old, accepted := compile(t, r, checkout(t, r.commit)), acceptedBreaks(t, r.commit)
+			if out, err := old.sheaf("version"); (err == nil) != (r.version != "") || err == nil && !strings.Contains(out, " "+r.version+",") {
+				t.Errorf("the release is listed with version %q, but prints %q, %v", r.version, out, err)
+			}
 			for _, c := range checks {
 				t.Run(c.name, func(t *testing.T) {
 					found := set{}
