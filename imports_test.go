@@ -21,6 +21,7 @@ var layers = map[string]string{
 
 	"internal/durable":  "std",
 	"internal/quantity": "std",
+	"internal/rawcall":  "std",
 	"internal/usertext": "std",
 
 	"internal/testbed/netem":      "std",
@@ -157,7 +158,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "internal/durable internal/quantity internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "internal/durable internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"

@@ -8,11 +8,15 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/rawcall"
 	"sheaf/tunnel"
 )
 
 // The read buffer starts at minRead bytes and doubles whenever a read fills it.
 const minRead, maxRead = 2 << 10, 64 << 10
+
+// worstByteTime is about the CPU time that the decoder's work limit allows for a byte of a frame.
+const worstByteTime = 500 * time.Nanosecond
 
 // readStream decodes and delivers the stream's frames until the stream or ctx ends.
 func (e *epoch) readStream(ctx context.Context) error {
@@ -101,6 +105,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer e.recover(&err)
+	rawcall.Worked(time.Duration(len(b)) * worstByteTime) // A long frame must be preemptible from its start.
 	began := e.lane.Clock()
 	if streamed {
 		if n, err = e.takeOffer(b); n == 0 && err == nil {
@@ -117,6 +122,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	packets, n, err = e.codec.Expander.Expand(b)
 	now := e.lane.Clock()
 	e.lane.Meter.ChargeCPU(began, now)
+	rawcall.Worked(now - began)
 	e.chargeMemory()
 	if err != nil {
 		return packets, n, err

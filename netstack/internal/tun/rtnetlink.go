@@ -115,7 +115,7 @@ func (s *routeSocket) request(kind, flags uint16, body []byte, each func([]byte)
 	b = binary.NativeEndian.AppendUint16(b, unix.NLM_F_REQUEST|flags)
 	b = binary.NativeEndian.AppendUint32(b, s.seq)
 	b = binary.NativeEndian.AppendUint32(b, s.port)
-	if _, err := uninterrupted(unix.Write, uintptr(s.fd), append(b, body...)); err != nil {
+	if err := s.send(append(b, body...)); err != nil {
 		return err
 	}
 	for {
@@ -202,4 +202,13 @@ func uint32Of(b []byte) uint32 {
 		return 0
 	}
 	return binary.NativeEndian.Uint32(b)
+}
+
+// send writes a message, and repeats a write that a signal has interrupted.
+func (s *routeSocket) send(message []byte) error {
+	for {
+		if _, err := unix.Write(s.fd, message); err != unix.EINTR {
+			return err
+		}
+	}
 }

@@ -1,0 +1,129 @@
+package socket
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/net/ipv4"
+	"golang.org/x/sys/unix"
+)
+
+func listenHost(t *testing.T, network, address string) UDPConn {
+	t.Helper()
+	c, err := Host{}.ListenUDP(network, address)
+	if errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.EAFNOSUPPORT) {
+		t.Skipf("the host has no IPv6: %v", err)
+	}
+	must(t, err)
+	t.Cleanup(func() { c.Close() })
+	must(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
+	return c
+}
+
+func newMessages(n int) []ipv4.Message {
+	ms := make([]ipv4.Message, n)
+	for i := range ms {
+		ms[i] = ipv4.Message{Buffers: [][]byte{make([]byte, MaxPayload)}, OOB: make([]byte, 128)}
+	}
+	return ms
+}
+
+// exchange has two clients take turns in sending to a server, which answers each packet.
+func exchange(t *testing.T, server UDPConn, clientNetwork, host string) {
+	to := net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(host), AddrPort(server.LocalAddr()).Port()))
+	address := net.JoinHostPort(host, "0")
+	clients := []UDPConn{listenHost(t, clientNetwork, address), listenHost(t, clientNetwork, address)}
+	const packets = 2*readBatch + 1
+	for i := range packets {
+		_, _, err := clients[i/2%2].WriteMsgUDP([]byte{byte(i)}, nil, to)
+		must(t, err)
+	}
+	ms, answer := newMessages(packets), newMessages(1)
+	for got := 0; got < packets; {
+		n, err := server.ReadBatch(ms, 0)
+		must(t, err)
+		for _, m := range ms[:n] {
+			payload := m.Buffers[0][:m.N]
+			client := clients[payload[0]/2%2]
+			if want := netip.AddrPortFrom(IP(to), AddrPort(client.LocalAddr()).Port()); AddrPort(m.Addr) != want {
+				t.Fatalf("packet %d came from %v, want %v", payload[0], m.Addr, want)
+			}
+			_, _, err := server.WriteMsgUDP(payload, nil, m.Addr.(*net.UDPAddr))
+			must(t, err)
+			_, err = client.ReadBatch(answer, 0)
+			must(t, err)
+			if a := answer[0]; string(a.Buffers[0][:a.N]) != string(payload) || AddrPort(a.Addr) != AddrPort(to) {
+				t.Fatalf("the answer to %x is %x from %v", payload, a.Buffers[0][:a.N], a.Addr)
+			}
+		}
+		got += n
+	}
+}
+
+func TestHostUDPAddresses(t *testing.T) {
+	for _, c := range []struct{ server, listen, client, host string }{
+		{"udp4", "127.0.0.1:0", "udp4", "127.0.0.1"},
+		{"udp", "127.0.0.1:0", "udp4", "127.0.0.1"},
+		{"udp4", ":0", "udp4", "127.0.0.1"},
+		{"udp", ":0", "udp4", "127.0.0.1"},
+		{"udp", ":0", "udp6", "::1"},
+		{"udp6", "[::1]:0", "udp6", "::1"},
+	} {
+		t.Run(c.server+" "+c.listen+" from "+c.host, func(t *testing.T) { exchange(t, listenHost(t, c.server, c.listen), c.client, c.host) })
+	}
+}
+
+// A link-local sender has its interface's name as its zone, like the endpoint that it is compared with.
+func TestHostUDPZone(t *testing.T) {
+	runtime.LockOSThread() // The thread ends with the test.
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Skipf("needs root for a network namespace: %v", err)
+	}
+	lo, err := netlink.LinkByName("lo")
+	must(t, err)
+	must(t, netlink.LinkSetUp(lo))
+	address := &netlink.Addr{IPNet: &net.IPNet{IP: net.ParseIP("fe80::1"), Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD}
+	if err := netlink.AddrAdd(lo, address); err != nil {
+		t.Skipf("the host has no IPv6: %v", err)
+	}
+	// The kernel adds this route by itself, but in the background.
+	own := &net.IPNet{IP: address.IP, Mask: net.CIDRMask(128, 128)}
+	must(t, netlink.RouteReplace(&netlink.Route{Dst: own, LinkIndex: lo.Attrs().Index, Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}))
+	exchange(t, listenHost(t, "udp6", ":0"), "udp6", "fe80::1%lo")
+}
+
+func TestHostUDPErrors(t *testing.T) {
+	c := listenHost(t, "udp4", "127.0.0.1:0")
+	if _, _, err := c.WriteMsgUDP(make([]byte, 1<<16), nil, c.LocalAddr().(*net.UDPAddr)); !errors.Is(err, unix.EMSGSIZE) {
+		t.Errorf("an oversized datagram: %v", err)
+	}
+	if _, _, err := c.WriteMsgUDP(nil, nil, &net.UDPAddr{IP: net.IPv6loopback, Port: 9}); err == nil {
+		t.Error("an IPv4 socket sent to an IPv6 address")
+	}
+	must(t, c.SetReadDeadline(time.Now()))
+	if _, err := c.ReadBatch(newMessages(1), 0); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("after the deadline: %v", err)
+	}
+	c.Close()
+	if _, err := c.ReadBatch(newMessages(1), 0); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("after Close: %v", err)
+	}
+}
+
+func TestHostUDPDoesNotAllocate(t *testing.T) {
+	c, ms, payload := listenHost(t, "udp4", "127.0.0.1:0"), newMessages(readBatch), []byte("x")
+	self := c.LocalAddr().(*net.UDPAddr)
+	// The race detector makes a pool drop a quarter of its entries, which rounds down to zero.
+	if n := testing.AllocsPerRun(500, func() {
+		_, _, _ = c.WriteMsgUDP(payload, nil, self)
+		_, _ = c.ReadBatch(ms, 0)
+	}); n > 0 {
+		t.Errorf("%v allocations per packet", n)
+	}
+}
