@@ -151,7 +151,14 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 		return upTrouble(err, cfg)
 	}
 	defer func() { _ = g.Close() }()
-	g.SetConfigSource(func() (*engine.Config, error) { return cli.LoadConfig(path) })
+	setThreads(cfg) // The gateway has sized its pools for all cores, which a reload may need.
+	g.SetConfigSource(func() (*engine.Config, error) {
+		next, err := cli.LoadConfig(path)
+		if err == nil && !oneThreadSuffices(next) { // A reload that fails must not take threads away.
+			setThreads(next)
+		}
+		return next, err
+	})
 	defer limitMemory(g)()
 	if err := ready(cfg, path, log); err != nil {
 		return err
