@@ -6,8 +6,9 @@
 //
 // The monitor also preempts goroutines and polls the network while every thread is busy. If it
 // slept through a flood, the flood's goroutine could keep its thread for a minute. This package
-// therefore adds up the work of the process, and wakes the monitor after every few milliseconds of
-// it. [Syscall] counts itself. A loop that can run for long without a system call uses [Worked].
+// therefore adds up the work of the process, and wakes the monitor if a few milliseconds of it pass
+// without [Waiting]. [Syscall] counts itself. A loop that can run for long without a system call
+// uses [Worked].
 //
-// Only Linux has Syscall. On other systems Worked does nothing.
+// Other systems than Linux have only Worked, which does nothing there.
 package rawcall

@@ -11,10 +11,10 @@ const (
 	// wakeEvery is the work after which the monitor is woken. It is half of the runtime's time slice.
 	wakeEvery = 5 * time.Millisecond
 	// callWork is about what a packet costs, with its system call.
-	callWork = 20 * time.Microsecond
+	callWork = 10 * time.Microsecond
 )
 
-// work is the sum of all reported work in nanoseconds.
+// work is the work since the last call of Waiting, in nanoseconds.
 var work atomic.Uint64
 
 // Worked reports that the caller has used about d of CPU time.
@@ -23,6 +23,11 @@ func Worked(d time.Duration) {
 		_, _, _ = syscall.Syscall(syscall.SYS_GETPID, 0, 0, 0) // Any ordinary call wakes the monitor.
 	}
 }
+
+// Waiting reports that the caller is about to wait in the runtime's poller, which resets the sum of
+// work. A flood cannot abuse that: the caller continues only after the network has been polled, so
+// every other descriptor is served too.
+func Waiting() { work.Store(0) }
 
 // Syscall makes the call trap(fd, p, n, 0, 0), which fits read, write, sendmsg and recvmmsg. The
 // descriptor must be non-blocking. A call that a signal has interrupted is repeated.

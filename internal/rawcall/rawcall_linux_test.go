@@ -29,6 +29,9 @@ func alarm(t *testing.T, after time.Duration) (wait func()) {
 	return func() {
 		_ = conn.Read(func(fd uintptr) bool {
 			_, err := Read(fd, make([]byte, 8))
+			if err == unix.EAGAIN {
+				Waiting()
+			}
 			return err != unix.EAGAIN
 		})
 	}
