@@ -45,7 +45,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
 	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine",
-	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/cli tools/sheaf/internal/display engine",
+	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",
 
@@ -56,7 +56,7 @@ var layers = map[string]string{
 	"engine/internal/probe":             "engine/config netstack/system",
 	"engine/internal/routes":            "engine/config engine/internal/peers engine/internal/refusal engine/status netstack",
 	"engine/internal/refusal":           "engine/config engine/internal/enrol engine/status",
-	"engine/internal/peers":             "engine/internal/split engine/config engine/internal/lane engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry",
+	"engine/internal/peers":             "engine/bill engine/internal/billing engine/internal/split engine/config engine/internal/lane engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry",
 	"engine/internal/underlay":          "netstack parsers/ip tunnel",
 	"engine/internal/admin":             "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
 	"engine/internal/vm":                "engine/config engine/status netstack netstack/ parsers/ip",

@@ -273,6 +273,8 @@ type (
 	PeerQuery = status.PeerQuery
 	// PeerList is the result of a PeerQuery.
 	PeerList = status.PeerList
+	// FleetBill is the sum of the peers' bills for one month.
+	FleetBill = status.FleetBill
 )
 
 // These lists hold the states and sort keys that a [PeerQuery] accepts.
@@ -292,3 +294,6 @@ var (
 	// ErrPort reports that a VM port cannot be added or removed.
 	ErrPort = vm.ErrPort
 )
+
+// StateRemoved is the state of a former peer that is listed for its bill.
+const StateRemoved = status.StateRemoved

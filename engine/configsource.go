@@ -51,8 +51,12 @@ func (g *Gateway) Reread() (ReloadResult, error) {
 		g.log.Info("reloaded", "peers", r.Peers, "routes", r.Routes)
 	}
 	r.Unapplied = append(r.Unapplied, g.roster.Faults()...)
-	if m := g.account.Month(); m != nil && m.Fault != "" {
+	bills := g.peers.Bills.Bills()
+	if m := g.account.Month(&bills.Current); m != nil && m.Fault != "" {
 		r.Warnings = append(r.Warnings, "monthly usage: "+m.Fault)
+	}
+	if bills.Fault != "" {
+		r.Warnings = append(r.Warnings, "the peers' bills: "+bills.Fault)
 	}
 	return r, nil
 }

@@ -45,6 +45,8 @@ func (c controller) PeerSummaries() []PeerSummary {
 	return rows
 }
 
+func (c controller) RemovedPeers() []PeerSummary { return c.peers.Bills.Removed() }
+
 func (c controller) SyncPeer(name string) (present bool, err error) {
 	err = c.roster.Sync(name)
 	return c.peers.ByName(name) != nil, err

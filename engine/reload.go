@@ -37,7 +37,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 		keyErr,
 		config.CheckCredential(g.cfg, cfg),
 		g.setKey(key),
-		g.account.Configure(cfg.Tariff(), cfg.MonthPath()),
+		g.configureBilling(cfg),
 	)
 	g.enrolment.Configure(cfg)
 	g.guard.Configure(cfg.Enrol)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/bill"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
@@ -170,7 +171,19 @@ func (g *Gateway) openAccount() error {
 	g.account = billing.New(g.log, g.tunnel.Total)
 	g.closers.push(func() error {
 		g.account.Savings(time.Now(), g.peers.Totals().Plain)
+		g.peers.PollHeard()
+		g.peers.Bills.Close()
 		return g.account.Close()
 	})
-	return g.account.Configure(g.cfg.Tariff(), g.cfg.MonthPath())
+	return g.configureBilling(g.cfg)
+}
+
+// configureBilling applies the billing day and the gateway's own tariff, and opens the files.
+func (g *Gateway) configureBilling(cfg *Config) error {
+	day := bill.Day(1)
+	if cfg.BillingDay != nil {
+		day = *cfg.BillingDay
+	}
+	g.peers.Bills.Configure(day, config.BillsPath(cfg), time.Now())
+	return g.account.Configure(cfg.Tariff(), day, cfg.MonthPath())
 }

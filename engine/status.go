@@ -20,11 +20,12 @@ func (g *Gateway) Status() Status {
 // overview returns a snapshot without peers.
 func (g *Gateway) overview() Status {
 	totals := g.peers.Totals()
+	bills := g.peers.Bills.Bills()
 	s := Status{
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.Start, Uptime: g.clock.Now(),
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
-		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(), Estimated: g.split != nil,
+		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(&bills.Current), Bills: bills, Estimated: g.split != nil,
 		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.Faults(), PeerFaults: g.roster.Faults(),
 	}
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()
@@ -78,11 +79,10 @@ func (g *Gateway) sample(ctx context.Context) {
 		totals := g.peers.Totals()
 		g.history.Add(g.clock.Now(), totals)
 		g.account.Savings(time.Now(), totals.Plain)
-		g.account.Update()
+		g.peers.PollHeard()
+		g.peers.Bills.Update(time.Now(), g.clock.Now())
+		g.account.Update(&g.peers.Bills.Bills().Current)
 		g.reclaimMemory()
-		for _, p := range g.peers.Active() {
-			p.PollHeard(p.Tunnel.Status(), p.Tunnel.Usage())
-		}
 		select {
 		case <-tick:
 		case <-ctx.Done():

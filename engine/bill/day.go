@@ -32,7 +32,7 @@ func (d Day) MonthOf(t time.Time) string {
 }
 
 // ClockIsSet reports whether t is late enough to come from a clock that has been set.
-func ClockIsSet(t time.Time) bool { return MonthOf(t) >= firstMonth }
+func ClockIsSet(t time.Time) bool { return t.UTC().Year() >= firstYear }
 
 // SetDay changes the billing day. The bytes of a month cannot be divided afterwards, so a count
 // that began before the new month's start becomes the previous month. Later counts are kept.

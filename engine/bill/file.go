@@ -99,7 +99,7 @@ func openFile(path string) (*os.File, error) {
 	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
-	f, err := openAlone(path)
+	f, err := durable.OpenAlone(path)
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,8 @@ type Month struct {
 }
 
 const (
-	// firstMonth is the earliest that a clock can show which was ever set.
-	firstMonth = "2026-01"
+	// firstYear and firstMonth are the earliest that a clock can show which was ever set.
+	firstYear, firstMonth = 2026, "2026-01"
 	// believeAfter is for how long a clock has to show an earlier month until it is taken to be
 	// right, and to have been wrong before. Hosts without a battery start in the past.
 	believeAfter = 24 * time.Hour

@@ -32,6 +32,7 @@ type Usage struct {
 	// that has ended, and for a peer that has been removed.
 	Forecast uint64 `json:"forecast_bytes"`
 	// Early is true while Forecast rests on less than a day of traffic. It is then a low estimate.
+	// For a sum, this must hold for more than a tenth of the bytes.
 	Early bool `json:"forecast_early,omitempty"`
 }
 
@@ -46,7 +47,7 @@ type Bills struct {
 
 // FleetBill is the sum of the peers' bills for one billing month.
 type FleetBill struct {
-	// Month is as in [Bill]. The month lasts from Start until End, which are midnights in UTC.
+	// Month is as in [Bill]. The month lasts from Start until End.
 	Month string    `json:"month"`
 	Start time.Time `json:"start,omitzero"`
 	End   time.Time `json:"end,omitzero"`

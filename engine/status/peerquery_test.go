@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sheaf/engine/bill"
 )
 
 func subnets(s string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(s)} }
@@ -111,4 +113,34 @@ func FuzzCompareNatural(f *testing.F) {
 			t.Errorf("%q, %q and %q are not ordered consistently", a, b, c)
 		}
 	})
+}
+
+func TestQueriesOnBills(t *testing.T) {
+	of := func(link uint64, saved int64, forecast, budget uint64, cost float64, currency string) Bill {
+		return Bill{
+			Usage: Usage{Link: link, Saved: saved, Forecast: forecast}, Tariff: bill.Tariff{Currency: currency, Budget: budget},
+			Cost: cost, OverBudget: budget > 0 && forecast > budget,
+		}
+	}
+	peers := []PeerSummary{
+		{Name: "a", Bill: of(10, -5, 90, 0, 0, ""), PreviousBill: of(9, 0, 9, 8, 0, "")},
+		{Name: "b", Bill: of(30, 1, 40, 80, 1, "EUR")},
+		{Name: "c", Bill: of(20, 7, 30, 20, 2, "EUR")},
+		{Name: "gone", State: StateRemoved, PreviousBill: of(50, 0, 50, 0, 0, "")},
+	}
+	for params, want := range map[string]string{
+		"sort=month": "b c a", "sort=saved": "c b a", "sort=forecast": "a b c", "sort=budget": "c b a", "sort=cost": "c b a",
+		"over_budget=1": "c", "over_budget=1&previous=1": "a",
+		"removed=1": "a b c", "previous=1": "a b c", "removed=1&previous=1&sort=month": "gone a b c",
+	} {
+		v, _ := url.ParseQuery(params)
+		q, err := ParsePeerQuery(v)
+		var names []string
+		for _, p := range q.Apply(peers, time.Time{}).Peers {
+			names = append(names, p.Name)
+		}
+		if got := strings.Join(names, " "); got != want || err != nil {
+			t.Errorf("%s: got %q, %v; want %q", params, got, err, want)
+		}
+	}
 }

@@ -66,6 +66,20 @@ groups:
         annotations:
           summary: "The link to {{ or $labels.peer `all peers` }} uses more bytes with sheaf than without. See sheaf status --verbose."
 
+      - alert: SheafPeerOverBudget
+        expr: sheaf_bill_over_budget == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} is forecast to exceed its monthly budget. Run sheaf peer list --over-budget."
+
+      - alert: SheafForecastOverBudget
+        expr: sheaf_month_forecast_bytes > (sheaf_month_budget_bytes > sheaf_month_bytes)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The gateway's traffic is forecast to exceed its monthly budget."
+
       - alert: SheafBudgetNearlyUsed
         expr: sheaf_month_bytes / sheaf_month_budget_bytes >= 0.8 < 1
         labels: {severity: warning}
@@ -83,7 +97,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The monthly byte count cannot be saved, or the clock was set back. See sheaf status."
+          summary: "The monthly counts cannot be saved, or the clock is wrong. See sheaf status."
 
       - alert: SheafClocksDiffer
         expr: abs(sheaf_peer_clock_offset_seconds) > 60

@@ -121,6 +121,42 @@ tests:
           - exp_labels: {instance: bad, severity: critical}
             exp_annotations: {summary: "This month's budget is used up."}
 
+  # The second hub has summary metrics, in which only the peers over budget have a bill series.
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_bill_bytes{instance="peers",peer="bad"}', values: '80x20'}
+      - {series: 'sheaf_bill_bytes{instance="peers",peer="good"}', values: '10x20'}
+      - {series: 'sheaf_bill_over_budget{instance="peers",peer="bad"}', values: '1x20'}
+      - {series: 'sheaf_bill_over_budget{instance="peers",peer="brief"}', values: '1x10 stale'}
+      - {series: 'sheaf_bill_bytes{instance="summary"}', values: '90x20'}
+      - {series: 'sheaf_bill_over_budget{instance="summary",peer="bad"}', values: '1x20'}
+    alert_rule_test:
+      - alertname: SheafPeerOverBudget
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {instance: peers, peer: bad, severity: warning}
+            exp_annotations: {summary: "bad is forecast to exceed its monthly budget. Run sheaf peer list --over-budget."}
+          - exp_labels: {instance: summary, peer: bad, severity: warning}
+            exp_annotations: {summary: "bad is forecast to exceed its monthly budget. Run sheaf peer list --over-budget."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'sheaf_month_forecast_bytes{instance="bad"}', values: '101x20'}
+      - {series: 'sheaf_month_forecast_bytes{instance="good"}', values: '100x20'}
+      - {series: 'sheaf_month_forecast_bytes{instance="used"}', values: '200x20'}
+      - {series: 'sheaf_month_bytes{instance="bad"}', values: '10x20'}
+      - {series: 'sheaf_month_bytes{instance="good"}', values: '10x20'}
+      - {series: 'sheaf_month_bytes{instance="used"}', values: '100x20'}
+      - {series: 'sheaf_month_budget_bytes{instance="bad"}', values: '100x20'}
+      - {series: 'sheaf_month_budget_bytes{instance="good"}', values: '100x20'}
+      - {series: 'sheaf_month_budget_bytes{instance="used"}', values: '100x20'}
+    alert_rule_test:
+      - alertname: SheafForecastOverBudget
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The gateway's traffic is forecast to exceed its monthly budget."}
+
   - interval: 1m
     input_series:
       - {series: 'sheaf_month_faults{instance="bad"}', values: '1x20'}
@@ -130,7 +166,7 @@ tests:
         eval_time: 16m
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning}
-            exp_annotations: {summary: "The monthly byte count cannot be saved, or the clock was set back. See sheaf status."}
+            exp_annotations: {summary: "The monthly counts cannot be saved, or the clock is wrong. See sheaf status."}
 
   - interval: 1m
     input_series:

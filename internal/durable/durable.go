@@ -19,6 +19,9 @@ import (
 // instead of [os.File.Sync], because package durabletest replaces it to learn what would survive.
 var Sync = (*os.File).Sync
 
+// ErrInUse reports that [OpenAlone] found a file locked.
+var ErrInUse = errors.New("in use by another gateway")
+
 // A Permit sets the owner or mode of a new file before the file gets its name. A nil Permit leaves
 // the file readable only by its owner.
 type Permit func(*os.File) error

@@ -44,7 +44,9 @@ func (*collector) Describe(chan<- *prometheus.Desc) {}
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	s, out := c.source.Overview(), scrape(ch)
 	out.gateway(&s)
-	out.peerStates(c.source.PeerSummaries(), c.summary)
+	rows := c.source.PeerSummaries()
+	out.peerStates(rows, c.summary)
+	out.bills(rows, s.Bills, c.summary)
 	var peers []status.Peer
 	if c.summary {
 		peers = []status.Peer{c.source.PeerSum()}
@@ -136,6 +138,7 @@ func (out scrape) gateway(s *status.Gateway) {
 	out.count(unroutable, s.Unroutable)
 	out.gauge(memoryLimit, float64(s.Memory.Limit))
 	out.flag(peerFaults, len(s.PeerFaults) > 0)
+	out.flag(monthFaults, s.Month != nil && s.Month.Fault != "" || s.Bills != nil && s.Bills.Fault != "")
 	out.flag(draining, s.Draining)
 	out.flag(unhealthy, s.Unhealthy != "")
 	out.gauge(tunFaults, float64(len(s.Faults)))
@@ -152,13 +155,48 @@ func (out scrape) gateway(s *status.Gateway) {
 
 func (out scrape) month(m *status.Month) {
 	out.gauge(monthBytes, float64(m.Bytes))
-	out.flag(monthFaults, m.Fault != "")
+	if m.Forecast.Bytes > 0 {
+		out.gauge(monthForecast, float64(m.Forecast.Bytes))
+	}
 	if m.Tariff.Budget > 0 {
 		out.gauge(monthBudget, float64(m.Tariff.Budget))
 	}
 	if m.Tariff.Currency != "" {
 		out.gauge(monthCost, m.Money, m.Tariff.Currency)
 	}
+}
+
+// bills reports each peer's bill or, in summary mode, their sum. The peers that are over budget are
+// named in both modes, so that one alert rule serves both.
+func (out scrape) bills(peers []status.PeerSummary, all *status.Bills, summary bool) {
+	for i := range peers {
+		name, b := peers[i].Name, &peers[i].Bill
+		if b.OverBudget {
+			out.gauge(billOverBudget, 1, name)
+		}
+		if summary {
+			continue
+		}
+		out.usage(name, &b.Usage)
+		if b.Budget > 0 {
+			out.gauge(billBudget, float64(b.Budget), name)
+		}
+		if b.Currency != "" {
+			out.gauge(billCost, b.Cost, name, b.Currency)
+		}
+	}
+	if summary && all != nil {
+		out.usage("", &all.Current.Usage)
+		for _, c := range all.Current.Costs {
+			out.gauge(billCost, c.Cost, "", c.Currency)
+		}
+	}
+}
+
+func (out scrape) usage(peer string, u *status.Usage) {
+	out.gauge(billBytes, float64(u.Link), peer)
+	out.gauge(billSaved, float64(u.Saved), peer)
+	out.gauge(billForecast, float64(u.Forecast), peer)
 }
 
 // peerStates reports the series that every peer has even in summary mode.

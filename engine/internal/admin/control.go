@@ -31,6 +31,8 @@ type Controller interface {
 	Reread() (status.Reload, error)
 	// SyncPeer applies a peer's file, or its absence, and reports whether the peer then exists.
 	SyncPeer(name string) (present bool, err error)
+	// RemovedPeers returns a row for each former peer that still has a bill.
+	RemovedPeers() []status.PeerSummary
 
 	// InspectRoutes returns the routes, with any fault that the host's routing table shows.
 	InspectRoutes() []status.Route
@@ -83,7 +85,13 @@ func controlHandler(g Controller) http.Handler {
 		if err != nil {
 			return status.PeerList{}, err
 		}
-		return q.Apply(g.PeerSummaries(), time.Now()), nil
+		rows := g.PeerSummaries()
+		if q.Removed {
+			rows = append(rows, g.RemovedPeers()...)
+		}
+		list := q.Apply(rows, time.Now())
+		list.Bills = g.Overview().Bills
+		return list, nil
 	}))
 	mux.Handle("POST /peers/sync", query(func(r *http.Request) (bool, error) { return g.SyncPeer(r.URL.Query().Get("peer")) }))
 	mux.Handle("POST /ping", query(func(r *http.Request) (status.Ping, error) { return g.Ping(r.Context(), r.URL.Query().Get("peer")) }))

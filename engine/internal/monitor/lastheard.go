@@ -27,5 +27,9 @@ func (h *LastHeard) Poll(link tunnel.PeerStatus, packets uint64, lastFrame time.
 	}
 	h.last = slices.MaxFunc(candidates, time.Time.Compare)
 	h.packets, h.polled = max(h.packets, packets), time.Now()
-	return h.last
+	if h.last.IsZero() {
+		return h.last
+	}
+	// The monotonic clock gives the age, which stays right if the wall clock has been set since.
+	return h.polled.Add(h.last.Sub(h.polled))
 }

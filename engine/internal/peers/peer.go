@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
@@ -51,6 +52,10 @@ type Peer struct {
 	Devices   monitor.Devices
 	Symptoms  monitor.Symptoms
 	lastHeard monitor.LastHeard
+
+	// bills is the set's ledger, whose lock guards billMeter.
+	bills     *billing.Ledger
+	billMeter billing.Meter
 }
 
 // Role is what failover has decided for one peer.

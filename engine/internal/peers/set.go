@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/billing"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
@@ -28,6 +29,9 @@ type (
 // Set runs the lanes of the peers in the gateway's registry.
 type Set struct {
 	*Registry
+	// Bills has a bill for each configured peer. Every look at a peer's totals updates it.
+	Bills *billing.Ledger
+
 	newPeer func(name string, link *tunnel.Peer) *Peer
 	log     *slog.Logger
 	lanes   sync.WaitGroup
@@ -54,7 +58,7 @@ type Set struct {
 
 // NewSet returns a set that keeps its peers in r, and creates them with newPeer.
 func NewSet(r *Registry, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
-	return &Set{Registry: r, newPeer: newPeer, log: log}
+	return &Set{Registry: r, Bills: billing.NewLedger(log), newPeer: newPeer, log: log}
 }
 
 // put registers a peer or replaces its keys. A new peer carries nothing until it is configured.
@@ -62,6 +66,7 @@ func (s *Set) put(name string, keys []tunnel.Fingerprint, link *tunnel.Peer) err
 	p := s.ByName(name)
 	if p == nil {
 		p = s.newPeer(name, link)
+		p.bills = s.Bills
 	}
 	return s.Put(name, keys, p)
 }
@@ -79,15 +84,17 @@ func (s *Set) remove(name string) {
 	delete(s.active, p)
 	s.leaving = append(s.leaving, p)
 	p.addTotals(&s.removed)
+	s.Bills.Remove(name)
 	s.log.Info("peer removed", "peer", name)
 }
 
-// Configure applies the limits of the given peers, which must be registered. It starts the lanes
+// Configure applies the limits and tariffs of the given peers, which must be registered. It starts the lanes
 // of new peers and stops those of removed ones.
 func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	s.stopLeaving()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.registerBills(cfg, peers)
 	for i := range peers {
 		p := s.ByName(peers[i].Name)
 		all = errors.Join(all, p.Configure(cfg, &peers[i]))
@@ -119,6 +126,9 @@ func (s *Set) stopLeaving() {
 	}
 	s.mu.Unlock()
 	s.former.Add(leaving)
+	for _, p := range leaving {
+		p.addTotals(new(status.Totals)) // This bills the disconnection.
+	}
 }
 
 // Sum returns the counters of all present and former peers.

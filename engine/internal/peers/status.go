@@ -17,7 +17,7 @@ import (
 func (p *Peer) status() status.Peer {
 	link := p.Tunnel.Status()
 	s := status.Peer{
-		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.PollHeard(link, p.Tunnel.Usage()),
+		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.Tunnel.Usage()),
 	}
 	p.reportLink(&s, link)
 	return s
@@ -32,6 +32,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 		Name: s.Name, Fingerprint: s.Fingerprint, State: s.Condition(), Remote: s.Remote, Heard: s.Heard, Allowed: allowed,
 		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
 	}
+	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
 	if s.About != nil {
 		row.Version = s.About.Program
 	}
@@ -96,8 +97,8 @@ func (p *Peer) reportLink(s *status.Peer, link tunnel.PeerStatus) {
 	}
 }
 
-// PollHeard updates and returns the time at which the peer was last heard.
-func (p *Peer) PollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
+// pollHeard updates and returns the time at which the peer was last heard.
+func (p *Peer) pollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
 	var latest time.Duration
 	for _, l := range p.Lanes {
 		latest = max(latest, l.LastHeard())
@@ -106,11 +107,12 @@ func (p *Peer) PollHeard(link tunnel.PeerStatus, usage tunnel.Usage) time.Time {
 	if latest > 0 {
 		lastFrame = p.Clock.Start.Add(latest)
 	}
-	return p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame)
+	return p.bills.Hear(&p.billMeter, p.lastHeard.Poll(link, usage[tunnel.Received].Packets, lastFrame))
 }
 
-// addTotals adds the peer's packet, link and set-up bytes to t.
+// addTotals adds the peer's packet, link and set-up bytes to t, and brings its bill up to date.
 func (p *Peer) addTotals(t *status.Totals) {
+	before := *t
 	for _, l := range p.Lanes {
 		t.Plain += l.PacketBytes()
 	}
@@ -120,6 +122,7 @@ func (p *Peer) addTotals(t *status.Totals) {
 		t.Link += volume.Bytes
 		t.Setup += volume.Kinds[tunnel.Handshakes]
 	}
+	p.bills.Count(&p.billMeter, t.Plain-before.Plain, t.Link-before.Link)
 }
 
 func addLane(s *status.Peer, l *lane.Snapshot) {
@@ -168,6 +171,7 @@ func (set *Set) Statuses(peers []*Peer, tun *config.TUN, omitUnusedLanes bool) [
 		if !omitUnusedLanes || set.isActive(p) {
 			p.ReportCounters(s, ctx.Done())
 		}
+		s.Bill, s.PreviousBill = p.bills.BillsOf(&p.billMeter)
 		s.Symptoms, s.Devices = p.Symptoms.Status(p.Clock.Now()), p.Devices.Status()
 		if link := p.Tunnel.Status(); link.Rival != nil { // A clone that waits sends no more Hellos.
 			s.Symptoms.Clones = []string{link.Remote.String(), link.Rival.String()}

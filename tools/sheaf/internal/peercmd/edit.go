@@ -55,6 +55,8 @@ To add a site without copying its fingerprint, use "sheaf invite" instead.`,
 	f.StringSliceVar(&p.Reach, "reach", nil, "`DESTINATIONS` that the peer may send to (default: local)")
 	f.StringToStringVar(&p.Map, "map", nil, "translate a subnet of the peer to an allowed prefix, as `SUBNET=PREFIX`")
 	f.StringVar(&p.Group, "group", "", "`NAME` of the group of hubs that the peer belongs to")
+	f.TextVar(&p.Budget, "budget", p.Budget, "the peer's monthly `BUDGET`, such as \"500 MB\"")
+	f.TextVar(&p.Price, "price", p.Price, "`PRICE` on the peer's bill, such as \"4 EUR/GB\"")
 	return cmd
 }
 

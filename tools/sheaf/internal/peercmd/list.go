@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,7 +19,7 @@ import (
 
 func newList(gateway *cli.Gateway) *cobra.Command {
 	var q engine.PeerQuery
-	var asJSON bool
+	var asJSON, asCSV, bills bool
 	cmd := &cobra.Command{
 		Use: "list [SEARCH...]", Aliases: []string{"ls"}, Short: "Search and sort the peers of a running gateway",
 		Long: `List each peer with its state, when it was last seen, its version, its subnets, and the
@@ -28,26 +29,52 @@ Every word of SEARCH must occur in the peer's name, version, fingerprint, remote
 or subnets. An IP address finds the peer whose subnets contain it, or that connects from it.
 
 --sort lists first: problems (state), the longest silence (seen), the oldest version
-(version), the most bytes with sheaf (bytes), or the best ratio (savings).`,
+(version), the most bytes with sheaf (bytes), or the best ratio (savings).
+
+--bill shows the billing month's figures instead, which survive restarts, and includes
+removed peers that had traffic. The other sort keys imply it, and list first the most
+link bytes (month), bytes saved (saved), cost, forecast, or forecast per budget (budget).`,
 		Example: `  sudo sheaf peer list
   sudo sheaf peer list pump --state down --sort seen
   sudo sheaf peer list --sort bytes --top 20
+  sudo sheaf peer list --last-month --csv
   sudo sheaf peer list 10.128.7.12`,
 		RunE: gateway.RunE(func(cmd *cobra.Command, client *engine.Client, words []string) error {
 			q.Search = strings.Join(words, " ")
 			if err := q.Check(); err != nil {
 				return cli.UsageError(cmd, err)
+			} else if asJSON && asCSV {
+				return cli.UsageError(cmd, errors.New("choose either --json or --csv"))
 			}
+			bills = bills || asCSV || q.Previous || q.OverBudget || q.SortsByBill()
+			q.Removed = bills
 			list, err := client.Peers(cmd.Context(), q)
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
+			switch {
+			case !bills:
+			case list.Bills == nil:
+				return errors.New("the running gateway is an older release that keeps no bills: restart it")
+			case q.Previous && list.Bills.Previous.Month == "":
+				return errors.New("no billing month has ended yet: leave out --last-month")
+			case list.Bills.Fault != "":
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the peers' bills:", display.OneLine(list.Bills.Fault))
 			}
 			var text bytes.Buffer
-			writeList(&text, &list)
-			_, err = text.WriteTo(cmd.OutOrStdout())
+			out := cmd.OutOrStdout()
+			switch {
+			case asJSON:
+				return json.NewEncoder(out).Encode(list)
+			case asCSV:
+				writeCSV(&text, &list, &q)
+				out = display.Raw(out) // The fields are escaped, and a byte-order mark must not be.
+			case bills:
+				writeBills(&text, &list, &q)
+			default:
+				writeList(&text, &list)
+			}
+			_, err = text.WriteTo(out)
 			return err
 		}),
 	}
@@ -57,31 +84,47 @@ or subnets. An IP address finds the peer whose subnets contain it, or that conne
 	f.Var(cli.Keyword(&q.Sort, "name"), "sort", "sort by `KEY`: "+display.OrList(engine.PeerSortKeys))
 	f.BoolVarP(&q.Reverse, "reverse", "r", false, "reverse the order")
 	f.IntVar(&q.Limit, "top", 0, "show at most `N` peers (default: all)")
+	f.BoolVar(&bills, "bill", false, "show this month's bills")
+	f.BoolVar(&q.Previous, "last-month", false, "show the previous month's bills")
+	f.BoolVar(&q.OverBudget, "over-budget", false, "show only the bills whose forecast exceeds the budget")
+	f.BoolVar(&asCSV, "csv", false, "print the bills as CSV")
 	f.BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
 }
 
-// writeList writes a row for each listed peer, and a line that counts all peers by state.
+// writeList writes a row for each listed peer, with its traffic since the gateway started.
 func writeList(w io.Writer, list *engine.PeerList) {
 	t := display.NewTable("peer", "state", "last seen", "version", "subnets", "\twithout sheaf", "\twith sheaf", "\tratio")
 	for i := range list.Peers {
 		p := &list.Peers[i]
-		seen, ratio := "never", "-"
-		if !p.Heard.IsZero() {
-			seen = display.Duration(max(list.At.Sub(p.Heard), 0)) + " ago"
-		}
+		seen, ratio := lastSeen(list, p), "-"
 		if max(p.Plain, p.Link) >= display.MinRatioBytes {
 			ratio = display.Ratio(float64(p.Plain), float64(p.Link))
 		}
 		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.List(p.Allowed), display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
 	}
+	writeTable(w, t, list)
+	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
+		fmt.Fprintf(w, "  %s over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
+	}
+}
+
+func lastSeen(list *engine.PeerList, p *engine.PeerSummary) string {
+	if p.Heard.IsZero() {
+		return "never"
+	}
+	return display.Duration(max(list.At.Sub(p.Heard), 0)) + " ago"
+}
+
+// writeTable writes the rows of a list, and a line that counts all peers by state.
+func writeTable(w io.Writer, t *display.Table, list *engine.PeerList) {
 	if len(t.Rows) > 0 {
 		t.Write(w)
 		fmt.Fprintln(w)
 	}
 	total := 0
 	var states []string
-	for _, state := range slices.Backward(engine.PeerStates) {
+	for _, state := range slices.Backward(append([]string{engine.StateRemoved}, engine.PeerStates...)) {
 		if n := list.States[state]; n > 0 {
 			total, states = total+n, append(states, display.Number(uint64(n))+" "+state)
 		}

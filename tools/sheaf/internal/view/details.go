@@ -86,8 +86,9 @@ func writePeer(w io.Writer, p *engine.PeerStatus, v *Options) {
 	}
 	WriteAbout(w, p.About)
 	if !p.Heard.IsZero() {
-		fmt.Fprintf(w, "  last heard %s\n", p.Heard.Format(time.DateTime))
+		fmt.Fprintf(w, "  last heard %s\n", p.Heard.Local().Format(time.DateTime))
 	}
+	writeBill(w, p)
 	if u := p.Unsaved; u != (engine.Unsaved{}) {
 		fmt.Fprintf(w, "  could not be merged: %s encrypted, %s verbatim, %s unique\n",
 			display.Size(float64(u.Encrypted)), display.Size(float64(u.Verbatim)), display.Size(float64(u.Unlike)))

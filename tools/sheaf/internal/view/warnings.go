@@ -76,6 +76,10 @@ func (l *warnings) addGateway(s *engine.Status) {
 	l.addPackets("TUN interface", s.Losses.Untaken, "rejected by the kernel")
 	if s.Month != nil {
 		l.addFault("monthly usage", s.Month.Fault)
+		l.addForecast("monthly usage", s.Month.Forecast.Bytes, s.Month.Tariff.Budget)
+	}
+	if s.Bills != nil {
+		l.addFault("the peers' bills", s.Bills.Fault)
 	}
 	for _, t := range s.TLSServers {
 		l.addFault("TLS server "+strings.Join(t.Servers, ", "), t.Fault)
@@ -97,6 +101,7 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 	if at := p.Symptoms.Clones; len(at) > 0 {
 		l.addFault(p.Name, "its key is cloned: in use at "+strings.Join(at, " and "))
 	}
+	l.addForecast(p.Name, p.Bill.Forecast, p.Bill.Budget)
 	l.addFault(p.Name+": not using the preferred transport", p.NotPreferred)
 	if to := p.Symptoms.Rejected; to.IsValid() {
 		l.addFault(p.Name, "its reach list for this gateway rejected a packet to "+strings.TrimSuffix(to.String(), ":0"))

@@ -1,4 +1,4 @@
-package bill
+package durable
 
 import (
 	"fmt"
@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// openAlone opens or makes a regular file, unless another process has it open by openAlone.
-func openAlone(path string) (*os.File, error) {
+// OpenAlone opens or makes a regular file, unless another process has it open by OpenAlone.
+func OpenAlone(path string) (*os.File, error) {
 	const sharingViolation = syscall.Errno(32) // ERROR_SHARING_VIOLATION of winerror.h
 	name, err := syscall.UTF16PtrFromString(path)
 	if err != nil {
@@ -17,7 +17,7 @@ func openAlone(path string) (*os.File, error) {
 		syscall.OPEN_ALWAYS, syscall.FILE_FLAG_OPEN_REPARSE_POINT, 0)
 	switch {
 	case err == sharingViolation:
-		return nil, fmt.Errorf("%s is in use by another gateway", path)
+		return nil, fmt.Errorf("%s is %w", path, ErrInUse)
 	case err != nil:
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}

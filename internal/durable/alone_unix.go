@@ -1,6 +1,6 @@
 //go:build unix
 
-package bill
+package durable
 
 import (
 	"errors"
@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// openAlone opens or makes a regular file, unless another process has it open by openAlone.
-func openAlone(path string) (*os.File, error) {
+// OpenAlone opens or makes a regular file, unless another process has it open by OpenAlone.
+func OpenAlone(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, err
@@ -21,7 +21,7 @@ func openAlone(path string) (*os.File, error) {
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
 		f.Close()
-		return nil, fmt.Errorf("%s is in use by another gateway", path)
+		return nil, fmt.Errorf("%s is %w", path, ErrInUse)
 	}
 	return f, nil
 }

@@ -1,0 +1,87 @@
+package peercmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"sheaf/engine"
+	"sheaf/internal/usertext"
+	"sheaf/tools/sheaf/internal/display"
+	"sheaf/tools/sheaf/internal/view"
+)
+
+// writeBills writes the bill of each listed peer, and the sum of all bills.
+func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
+	t := display.NewTable("peer", "state", "last seen", "\twith sheaf", "\tsaved", "\tcost", "\tforecast", "\tbudget", "")
+	total, early := &list.Bills.Current, false
+	if q.Previous {
+		total = &list.Bills.Previous
+	}
+	for i := range list.Peers {
+		p := &list.Peers[i]
+		b := q.BillOf(p)
+		cost, forecast, budget, note := "-", "-", "-", ""
+		if b.Currency != "" {
+			cost = view.Money(b.Cost, b.Tariff)
+		}
+		if !q.Previous {
+			forecast = display.Size(float64(b.Forecast))
+		}
+		if b.Early {
+			forecast, early = forecast+"+", true
+		}
+		if b.Budget > 0 {
+			budget = display.Size(float64(b.Budget))
+		}
+		if b.OverBudget {
+			note = "over budget"
+		}
+		t.Add(p.Name, p.State, lastSeen(list, p), display.Size(float64(b.Link)), view.SignedSize(b.Saved), cost, forecast, budget, note)
+	}
+	writeTable(w, t, list)
+	view.WriteFleetBill(w, total, q.Previous)
+	if early {
+		fmt.Fprintln(w, "  + marks a low estimate from less than a day of traffic")
+	}
+}
+
+const csvHeader = "peer,state,last_seen,month,bytes_link,bytes_plain,bytes_saved,forecast_bytes,forecast_early," +
+	"budget_bytes,over_budget,price_per_gb,cost,forecast_cost,currency\n"
+
+// writeCSV writes a record for each listed peer. Only the name needs quoting.
+func writeCSV(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
+	if slices.ContainsFunc(list.Peers, func(p engine.PeerSummary) bool { return !isASCII(p.Name + q.BillOf(&p).Currency) }) {
+		fmt.Fprint(w, usertext.BOM) // Without it, Excel assumes a legacy encoding.
+	}
+	fmt.Fprint(w, csvHeader)
+	for i := range list.Peers {
+		p := &list.Peers[i]
+		b := q.BillOf(p)
+		seen, budget, money := "", "", ",,,"
+		if !p.Heard.IsZero() {
+			seen = p.Heard.UTC().Format(time.RFC3339)
+		}
+		if b.Budget > 0 {
+			budget = strconv.FormatUint(b.Budget, 10)
+		}
+		if b.Currency != "" {
+			money = strings.Join([]string{decimal(b.PerGB), decimal(b.Cost), decimal(b.ForecastCost), display.Escape(b.Currency)}, ",")
+		}
+		fmt.Fprintf(w, "%s,%s,%s,%s,%d,%d,%d,%d,%t,%s,%t,%s\n", usertext.CSVField(display.Escape(p.Name)), display.Escape(p.State),
+			seen, display.Escape(b.Month), b.Link, b.Plain, b.Saved, b.Forecast, b.Early, budget, b.OverBudget, money)
+	}
+}
+
+// decimal formats an amount with up to six decimals, and never with an exponent.
+func decimal(amount float64) string {
+	whole, fraction, _ := strings.Cut(strconv.FormatFloat(amount, 'f', 6, 64), ".")
+	return whole + "." + cmp.Or(strings.TrimRight(fraction, "0"), "0")
+}
+
+func isASCII(s string) bool { return utf8.RuneCountInString(s) == len(s) }
