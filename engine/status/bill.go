@@ -21,6 +21,10 @@ type Bill struct {
 	OverBudget bool `json:"over_budget"`
 }
 
+// IsZero reports whether there is no bill. It hides the method of Tariff, which would make package
+// json omit every bill without a price or a budget.
+func (b Bill) IsZero() bool { return b == Bill{} }
+
 // Usage counts the bytes of a billing month in both directions.
 type Usage struct {
 	// Link counts the IP bytes on the link, including headers, handshakes and keepalives.

@@ -111,7 +111,9 @@ type status struct {
 	Saved struct {
 		Month struct {
 			Name  string
+			Since string
 			Plain uint64 `json:"bytes_plain"`
+			Link  uint64 `json:"bytes_link"`
 		}
 	}
 }

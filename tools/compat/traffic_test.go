@@ -39,7 +39,7 @@ func checkFiles(t *testing.T, old, next *build) (breaks []string) {
 		if total(after) < total(before) {
 			breaks = append(breaks, step.name+": month total lost")
 		}
-		if a, b := after.Saved.Month, before.Saved.Month; !old.basic && a.Name == b.Name && a.Plain < b.Plain {
+		if a, b := after.Saved.Month, before.Saved.Month; !old.basic && a.Name == b.Name && (a.Plain < b.Plain || a.Link < b.Link || a.Since != b.Since) {
 			breaks = append(breaks, step.name+": savings lost")
 		}
 		site, err := p.connect(t, step.build)

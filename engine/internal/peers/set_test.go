@@ -45,7 +45,7 @@ func TestRemovedPeerIsReleased(t *testing.T) {
 }
 
 func TestAddingPeersDoesNotWaitForASum(t *testing.T) {
-	var s Set
+	s := NewSet(new(Registry), nil, nil)
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	done := make(chan error)
