@@ -118,7 +118,7 @@ func (in *inbound) filter(now time.Duration, p *peers.Peer, packets [][]byte) []
 				in.log.Warn("packet rejected by the peer: its reach setting for this gateway excludes the destination", "peer", p.Name, "from", dst, "to", to.Addr(), "port", to.Port())
 			}
 			p.Symptoms.Observe(now, tunnel.Received, &h)
-			p.Devices.Count(monitor.ClientOf(&h, dst), len(b))
+			p.Devices.Count(monitor.ClientOf(&h, dst), tunnel.Received, len(b))
 			continue
 		}
 		if len(keep) == i {

@@ -157,7 +157,7 @@ func (o *outbound) selectLane(now time.Duration, from origin, packet []byte) *la
 	if h.Proto == ip.UDP && o.router.IsOwn(src) {
 		p.UDPFlows.Add(now, &h)
 	}
-	p.Devices.Count(monitor.ClientOf(&h, src), len(packet))
+	p.Devices.Count(monitor.ClientOf(&h, src), tunnel.Sent, len(packet))
 	p.Symptoms.Observe(now, tunnel.Sent, &h)
 	p.PrefixMap.Load().Outbound(packet)
 	return l

@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/config"
+	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
@@ -25,6 +26,7 @@ import (
 type peerFactory struct {
 	cfg   *Config
 	codec aggregate.Config
+	rules *advice.Rules
 	// instance is random. It lets peers notice that this gateway has restarted.
 	instance [8]byte
 	clock    peers.Clock
@@ -85,7 +87,8 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 	if class != tunnel.ClassMessages {
 		return lane.New(l)
 	}
-	l.Self.Announce, l.Split = true, p.Split
+	l.Self.Announce, l.Split, l.OnSegment = true, p.Split, p.CountSegment
+	l.Advisor = advice.New(f.rules, p.LinkBytes)
 	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
 	if c := f.tlsKeys.SealConfig(); c != nil {
 		c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }

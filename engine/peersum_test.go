@@ -52,7 +52,7 @@ func TestSumAgreesWithStatus(t *testing.T) {
 		scaled := cmp.Comparer(func(a, b uint64) bool { return a == factor*b || b == factor*a })
 		unreported := cmp.Options{
 			cmpopts.IgnoreFields(PeerStatus{}, "Refused", "Memory", "Unsaved", "Symptoms"),
-			cmpopts.IgnoreFields(LaneStatus{}, "Up", "Fault", "Ended", "Ends", "Waited", "P50", "P99", "Where", "Events", "DroppedBytes"),
+			cmpopts.IgnoreFields(LaneStatus{}, "Up", "Fault", "Ended", "Ends", "Waited", "P50", "P99", "Where", "Events", "ReceivedEvents", "DroppedBytes"),
 		}
 		if diff := cmp.Diff(one, got, scaled, unreported); diff != "" || got.Sent.Bytes == 0 {
 			t.Errorf("%d peers:\n%s", factor, diff)

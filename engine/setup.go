@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/bill"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
+	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peers"
@@ -139,7 +140,7 @@ func (g *Gateway) buildDataPath() error {
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
-		cfg: g.cfg, codec: codec, clock: g.clock, log: g.log, memory: &g.memory,
+		cfg: g.cfg, codec: codec, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,
 		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes, split: g.split,
 	}
 	rand.Read(factory.instance[:])

@@ -3,6 +3,7 @@ package parsers
 import (
 	"bytes"
 	"math"
+	"unsafe"
 )
 
 // An Outcome is the result of a Framer's attempt to parse some bytes.
@@ -79,6 +80,17 @@ func NewCutter[F any, P framerOf[F]](id ProtocolID, maxHeader, budget uint16) *C
 
 // Lost implements Scanner.
 func (c *Cutter[F, P]) Lost() { c.state = lost }
+
+// Held returns the bytes that the buffers of the Cutter and its Framer occupy.
+func (c *Cutter[F, P]) Held() (n int) {
+	if m := c.cut; m != nil {
+		n = int(unsafe.Sizeof(*m)) + cap(m.carry) + cap(m.topic)
+	}
+	if h, ok := any(P(&c.Framer)).(holder); ok {
+		n += h.Held()
+	}
+	return n
+}
 
 // Scan implements Scanner.
 func (c *Cutter[F, P]) Scan(dst []Span, payload []byte) []Span {

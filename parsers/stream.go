@@ -40,6 +40,27 @@ const (
 // Protocol returns the protocol that was recognised, Opaque until then.
 func (st *Stream) Protocol() ProtocolID { return st.protocol }
 
+// A holder is a Scanner or a Framer that has buffers.
+type holder interface {
+	// Held returns the bytes that the buffers occupy.
+	Held() int
+}
+
+// scannerBytes is about the size of a scanner without its buffers.
+const scannerBytes = 128
+
+// Held estimates the bytes of memory that the flow's scanner occupies. That includes its buffers if it has a
+// method Held, as the built-in ones have.
+func (st *Stream) Held() int {
+	if h, ok := st.scanner.(holder); ok {
+		return scannerBytes + h.Held()
+	}
+	if st.scanner == nil {
+		return 0
+	}
+	return scannerBytes
+}
+
 // Scan appends the spans of a segment's payload to dst; their lengths add up to
 // the payload's. Segments come in the order in which they were captured. The
 // spans borrow from seg.Packet and from the Stream, until its next Scan.

@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"math"
+
 	"sheaf/engine/aggregate/codec"
 	"sheaf/parsers"
 )
@@ -12,6 +14,8 @@ type account struct {
 	byEvent   bool
 	templates []eventNote // templates is indexed by template number.
 	shares    []share     // shares belongs to the current frame.
+	// perByte is the part of the current frame's link packets that each byte of its groups bears.
+	perByte float64
 }
 
 // An eventNote caches the counters for a template's spans with a given key and offset in their message.
@@ -34,6 +38,14 @@ type share struct {
 func (a *account) frame(groups []codec.Group, head float64, extra, literals int) {
 	a.shares = a.shares[:0]
 	a.stats.Out[PartFrames] += head / 8
+	content := float64(literals)
+	for i := range groups {
+		content += groups[i].Cost.Bits / 8
+	}
+	if content > 0 {
+		packets := LinkPackets(content)
+		a.stats.LinkPackets, a.perByte = a.stats.LinkPackets+packets, packets/content
+	}
 	for i := range groups {
 		a.group(&groups[i])
 	}
@@ -47,9 +59,18 @@ func (a *account) frame(groups []codec.Group, head float64, extra, literals int)
 		bytes := float64(literals) * float64(s.bytes) / float64(all)
 		a.stats.Out[s.part] += bytes
 		if s.event != nil {
-			s.event.BytesOut += bytes
+			a.charge(s.event, bytes)
 		}
 	}
+}
+
+// LinkPackets estimates how many packets the link needs for a frame with so many bytes of content.
+func LinkPackets(content float64) float64 { return math.Ceil(content / 1200) }
+
+// charge adds bytes of the current frame to a topic.
+func (a *account) charge(e *EventStats, bytes float64) {
+	e.BytesOut += bytes
+	e.LinkPackets += bytes * a.perByte
 }
 
 func (a *account) group(g *codec.Group) {
@@ -88,15 +109,20 @@ func (a *account) group(g *codec.Group) {
 		s.In[PartBodies] += uint64(payload - before)
 	}
 	s.countIncompressible(g)
-	rest := g.Cost.Literals
+	// Each span bears its own bytes, and an equal part of those that belong to none.
+	rest, commonIn, commonOut := g.Cost.Literals, headers+payload, all
+	for i := range g.Spans {
+		commonIn -= len(g.Spans[i].Body) * len(g.Members)
+		commonOut -= float64(g.Spans[i].Bits) / 8
+	}
 	for i := range g.Spans {
 		sp := &g.Spans[i]
 		e := a.event(sp)
 		if sp.Front.Identifies(sp.At) {
 			e.Messages += uint64(len(g.Members))
 		}
-		e.BytesIn += uint64(headers+payload) / uint64(len(g.Spans))
-		e.BytesOut += all / float64(len(g.Spans))
+		e.BytesIn += uint64(max(len(sp.Body)*len(g.Members)+commonIn/len(g.Spans), 0))
+		a.charge(e, float64(sp.Bits)/8+commonOut/float64(len(g.Spans)))
 		a.share(part, e, sp.Literals)
 		rest -= sp.Literals
 	}

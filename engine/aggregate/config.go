@@ -62,6 +62,17 @@ type Config struct {
 	TLS *seal.Table
 	// Pool shares zstd coders with other lanes. If it is nil, the lane keeps its own.
 	Pool *Pool
+	// Observer, if set, is told what the lane carries.
+	Observer Observer
+}
+
+// An Observer keeps statistics of a lane. All arguments are borrowed for the call, and must not be modified.
+type Observer interface {
+	// Sending is called by Add for a packet that is neither verbatim nor a copy of another in its frame. The
+	// spans describe the payload, which may be decrypted.
+	Sending(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool)
+	// Received is called by Expand for each packet. Each byte of literals has cost literalCost bytes in the frame.
+	Received(a *codec.Arrival, literalCost float64)
 }
 
 // Similarity is a set of criteria for finding similar messages.

@@ -26,6 +26,8 @@ type Expander struct {
 	merger  *Merger // merger encodes the other direction, and predicts from the packets decoded here.
 	packets [][]byte
 	broken  error
+
+	literalCost float64 // literalCost is the size of the current frame's literals after and before compression.
 }
 
 // Expand decodes the frame at the start of b, and returns its packets and its length n. The packets are borrowed
@@ -62,7 +64,7 @@ func (x *Expander) expand(f wire.Frame) error {
 
 // rebuild decompresses a frame's literals and decodes its packets.
 func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
-	if f.Coding == 0 {
+	if x.literalCost = 1; f.Coding == 0 {
 		return x.decoder.Decode(f.Control, f.Literals)
 	}
 	pool := x.merger.literals.pool
@@ -75,6 +77,7 @@ func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
 		return codec.Rebuilt{}, err
 	}
 	defer pool.decoders.put(pool, d) // A decompressor that has failed is not lent to another lane.
+	x.literalCost = float64(len(f.Literals)) / float64(max(len(literals), 1))
 	return x.decoder.Decode(f.Control, literals)
 }
 

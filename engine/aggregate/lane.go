@@ -41,6 +41,9 @@ func NewLane(cfg Config) (*Lane, error) {
 		cfg.TLS.Bound(MostSealed(cfg.Limits))
 		cfg.TLS.Begin(&l.Merger.stats.TLS)
 	}
+	if o := cfg.Observer; o != nil {
+		dec.OnArrival = func(a *codec.Arrival) { o.Received(a, l.Expander.literalCost) }
+	}
 	l.Expander.decoder = dec
 	l.Expander.merger = &l.Merger
 	return l, nil

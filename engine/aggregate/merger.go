@@ -136,8 +136,12 @@ func (m *Merger) admit(now time.Duration, packet []byte) *flow {
 		p.overhead += len(s.secrets)
 		m.noteClose(f)
 	}
-	f.group = m.group(f, s, m.unmask(payload))
+	payload = m.unmask(payload)
+	f.group = m.group(f, s, payload)
 	g := &p.list[f.group.index()]
+	if o := m.cfg.Observer; o != nil && len(g.Members) == 0 {
+		o.Sending(seg, payload, m.spans, opened)
+	}
 	p.work += codec.MostWork(len(packet)-len(seg.Payload())+len(s.secrets), m.spans, len(g.Members) == 0)
 	g.Members = append(g.Members, *mb)
 	m.schedule(now, f)

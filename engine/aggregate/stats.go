@@ -58,8 +58,9 @@ type Stats struct {
 	Frames      uint64
 	BytesIn     uint64
 	BytesFrames uint64
-	Contexts    uint64 // Contexts counts the flows announced to the peer.
-	Evicted     uint64 // Evicted counts the contexts that were given to another flow.
+	LinkPackets float64 // LinkPackets estimates the link's packets for the frames that are not empty.
+	Contexts    uint64  // Contexts counts the flows announced to the peer.
+	Evicted     uint64  // Evicted counts the contexts that were given to another flow.
 	In          [NumParts]uint64
 	Out         [NumParts]float64
 	Flushes     [numReasons]uint64
@@ -85,6 +86,7 @@ func (s *Stats) Accumulate(o *Stats) {
 	s.Frames += o.Frames
 	s.BytesIn += o.BytesIn
 	s.BytesFrames += o.BytesFrames
+	s.LinkPackets += o.LinkPackets
 	s.Contexts += o.Contexts
 	s.Evicted += o.Evicted
 	s.NoHits += o.NoHits
@@ -144,8 +146,10 @@ type EventKey struct {
 // EventStats counts the messages of one topic.
 type EventStats struct {
 	Messages uint64
-	BytesIn  uint64  // BytesIn counts bytes of IP packets, divided evenly among each packet's messages.
+	BytesIn  uint64  // BytesIn counts bytes of IP packets. A packet's messages share its headers evenly.
 	BytesOut float64 // BytesOut counts bytes of frames in the same way.
+	// LinkPackets is its share of Stats.LinkPackets. Those of a frame are divided by BytesOut.
+	LinkPackets float64
 
 	mergedInto *EventStats // mergedInto is the Rest entry that took over the counts, if the topic was evicted.
 }
@@ -154,6 +158,7 @@ func (e *EventStats) add(o *EventStats) {
 	e.Messages += o.Messages
 	e.BytesIn += o.BytesIn
 	e.BytesOut += o.BytesOut
+	e.LinkPackets += o.LinkPackets
 }
 
 // maxEvents bounds the number of topics that are counted separately. At the bound, the keptEvents topics with the

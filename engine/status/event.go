@@ -21,6 +21,19 @@ type Event struct {
 	Messages uint64  `json:"messages"`
 	BytesIn  uint64  `json:"bytes_in"`
 	BytesOut float64 `json:"bytes_out"`
+	// LinkPackets is the topic's share of the packets that carried its frames. BytesLink is BytesOut
+	// plus the overhead of those packets.
+	LinkPackets float64 `json:"link_packets"`
+	BytesLink   float64 `json:"bytes_link"`
+}
+
+// Add adds the counts of o to e.
+func (e *Event) Add(o *Event) {
+	e.Messages += o.Messages
+	e.BytesIn += o.BytesIn
+	e.BytesOut += o.BytesOut
+	e.LinkPackets += o.LinkPackets
+	e.BytesLink += o.BytesLink
 }
 
 // MaxEvents is how many topics a [Lane] lists for each sort order.
@@ -32,6 +45,7 @@ var weights = [...]func(*Event) float64{
 	func(e *Event) float64 { return e.BytesOut },
 	func(e *Event) float64 { return float64(e.BytesIn) - e.BytesOut },
 	func(e *Event) float64 { return float64(e.Messages) },
+	func(e *Event) float64 { return e.LinkPackets },
 }
 
 // ranked reports for each topic whether it is among the first MaxEvents in any sort order.
@@ -81,10 +95,7 @@ func TopEvents(events []Event) []Event {
 			rest[kind] = at
 			out = append(out, Event{Protocol: e.Protocol, Encrypted: e.Encrypted, Message: e.Message, Rest: true})
 		}
-		sum := &out[at]
-		sum.Messages += e.Messages
-		sum.BytesIn += e.BytesIn
-		sum.BytesOut += e.BytesOut
+		out[at].Add(&e)
 	}
 	return out
 }

@@ -2,7 +2,7 @@ package status
 
 import "time"
 
-// Lane is a snapshot of one lane. Its counters cover the sending direction.
+// Lane is a snapshot of one lane. Its counters cover the sending direction, unless a field says otherwise.
 type Lane struct {
 	Class string `json:"class"`
 	// Up is true if an epoch is running and the lane is not flapping. Otherwise Fault says why not.
@@ -33,6 +33,8 @@ type Lane struct {
 	// Events lists the topics with the most bytes first.
 	Events []Event `json:"events"`
 
+	// ReceivedEvents is the same for the other direction.
+	ReceivedEvents []Event `json:"received_events,omitempty"`
 	// Messages counts the messages of all topics, listed or not.
 	Messages map[MessageKind]uint64 `json:"-"`
 }

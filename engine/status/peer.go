@@ -69,6 +69,8 @@ type Peer struct {
 	Unsaved      Unsaved `json:"unsaved"`
 	// Devices lists the busiest clients first.
 	Devices []Device `json:"devices,omitempty"`
+	// Advice lists the settings that would cut the link's bytes markedly.
+	Advice []Advice `json:"advice,omitempty"`
 	// Split is nil unless this gateway has a [split] table.
 	Split *Split `json:"split,omitempty"`
 }
@@ -166,6 +168,26 @@ type Device struct {
 	Address netip.Addr `json:"address,omitzero"`
 	Packets uint64     `json:"packets"`
 	Bytes   uint64     `json:"bytes"`
+	// BytesSent and BytesReceived divide Bytes into what was sent to the peer and received from it.
+	BytesSent     uint64 `json:"bytes_sent"`
+	BytesReceived uint64 `json:"bytes_received"`
+}
+
+// Advice estimates what a change of settings would have saved of a peer's recent link bytes.
+type Advice struct {
+	// Setting is "split", "window" or "tls".
+	Setting string `json:"setting"`
+	// Where names the gateway to change: "both", "peer" or "here".
+	Where string `json:"where"`
+	// Saving is a fraction from 0 to 1. If it depends on content that the gateway cannot see, it
+	// is the least to expect, and MostSaving is the most.
+	Saving     float64 `json:"saving"`
+	MostSaving float64 `json:"most_saving,omitempty"`
+	// BytesLink is what the link carried in both directions in the last Period, without tunnel set-up.
+	BytesLink uint64        `json:"bytes_link"`
+	Period    time.Duration `json:"period_ns"`
+	// Text gives the change, the estimate and the side effects in a few sentences.
+	Text string `json:"text"`
 }
 
 // About is what a peer has reported about itself.

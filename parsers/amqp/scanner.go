@@ -58,6 +58,14 @@ type topicBuffers struct {
 // NewScanner returns a scanner at a frame boundary.
 func NewScanner(id parsers.ProtocolID) *Scanner { return &Scanner{protocol: id} }
 
+// Held returns the bytes that the scanner's buffers occupy.
+func (s *Scanner) Held() int {
+	if t := s.topics; t != nil {
+		return cap(s.carry) + cap(t.scan) + cap(t.rescan)
+	}
+	return cap(s.carry)
+}
+
 // Lost implements parsers.Scanner.
 func (s *Scanner) Lost() {
 	s.state = lost

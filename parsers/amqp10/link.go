@@ -111,3 +111,15 @@ var handleTopics = func() (list [maxLinks][]byte) {
 	}
 	return list
 }()
+
+// Held returns the bytes that the links occupy.
+func (f *framer) Held() (n int) {
+	const entryBytes = 48
+	if l := f.links; l != nil {
+		n = (1 + cap(l.list)) * entryBytes
+		for i := range l.list {
+			n += cap(l.list[i].address)
+		}
+	}
+	return n
+}

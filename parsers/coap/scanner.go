@@ -91,3 +91,6 @@ func (s *Scanner) topic(b []byte, hdr *header, buf *[]byte) (topic []byte, n int
 func appendSome(dst, p []byte) []byte {
 	return append(dst, p[:min(len(p), parsers.MaxKeyEvent-len(dst))]...)
 }
+
+// Held returns the bytes that the scanner's buffers occupy.
+func (s *Scanner) Held() int { return cap(s.scan) + cap(s.rescan) }

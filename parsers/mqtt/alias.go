@@ -49,3 +49,15 @@ func (a *aliases) find(alias uint16, generation uint32) []byte {
 	t.used = generation
 	return t.text
 }
+
+// Held returns the bytes that the aliases occupy.
+func (f *framer) Held() (n int) {
+	const entryBytes = 32
+	if a := f.aliases; a != nil {
+		n = (1 + cap(a.topics)) * entryBytes
+		for i := range a.topics {
+			n += cap(a.topics[i].text)
+		}
+	}
+	return n
+}

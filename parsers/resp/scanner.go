@@ -178,3 +178,6 @@ func (s *Scanner) span(dst []parsers.Span, n int, done bool, topic []byte) []par
 	}
 	return dst
 }
+
+// Held returns the bytes that the scanner's buffers occupy.
+func (s *Scanner) Held() int { return cap(s.carry) + cap(s.topic) }

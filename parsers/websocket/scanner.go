@@ -50,6 +50,15 @@ func NewScanner(id parsers.ProtocolID, inner *parsers.Protocol) *Scanner {
 	return s
 }
 
+// Held returns the bytes that the scanner's buffers occupy.
+func (s *Scanner) Held() int {
+	n := cap(s.unmasked) + cap(s.rescanUnmasked)
+	if inner, ok := s.inner.(interface{ Held() int }); ok {
+		n += inner.Held()
+	}
+	return n
+}
+
 // Lost implements parsers.Scanner.
 func (s *Scanner) Lost() {
 	s.state = lost

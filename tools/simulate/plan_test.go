@@ -31,6 +31,7 @@ type plan struct {
 	configure func(*site, *engine.Config) // configure, if set, changes a gateway's configuration.
 
 	plain      bool // plain forwards the hosts' packets over the link without gateways.
+	ownBroker  bool // ownBroker leaves the broker's ports to the script, as split mode does.
 	useDNS     bool // useDNS configures the hub's endpoint by name.
 	linuxHosts bool // linuxHosts gives hosts CUBIC, large windows and Linux's retransmission limits.
 

@@ -249,7 +249,7 @@ func (w *world) run() {
 		s.start()
 	}
 	for _, port := range ports {
-		if w.plan.split == nil {
+		if w.plan.split == nil && !w.plan.ownBroker {
 			go w.serve(w.sites[w.plan.broker].hosts.listen(port, func(io.Closer) {}))
 		}
 	}

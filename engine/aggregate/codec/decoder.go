@@ -16,6 +16,11 @@ type Decoder struct {
 	filled  []byte   // buffer for one member's complete payload
 	sums    []uint32 // running CRC of each flow's packets, indexed by CID
 	out     Rebuilt
+
+	// OnArrival, if set, is called for each packet.
+	OnArrival func(*Arrival)
+	arrival   Arrival
+	reported  Cost // reported holds the coder's position and its unread literals at the end of the last group.
 }
 
 // A Rebuilt holds the packets of a decoded frame. It is borrowed until the next Decode.
@@ -45,6 +50,7 @@ func (d *Decoder) Decode(control, literals []byte) (Rebuilt, error) {
 	// The caller may share the buffer of the literals, so nothing here must keep it alive.
 	c.Literals = nil
 	clear(d.read.Spans)
+	d.arrival = Arrival{}
 	return d.out, nil
 }
 
@@ -59,6 +65,7 @@ func (d *Decoder) decode() error {
 		return err
 	}
 	needed := 0
+	d.reported = Cost{Bits: d.coder.Cost(), Literals: len(d.coder.Literals)}
 	for d.codeMore(false) {
 		g := &d.read
 		clear(g.Members) // Stale pointers would keep evicted state alive.
@@ -118,6 +125,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		return err
 	}
 	d.payload = d.payload[:0]
+	meter := d.meterSpans(p.number)
 	for i := range p.number {
 		if err := d.codeTemplate(g, &p, i); err != nil {
 			return err
@@ -132,6 +140,7 @@ func (d *Decoder) decodeSpans(g *Group) error {
 			return err
 		}
 		d.learnHoles(s)
+		meter.end(s)
 		if len(s.Body)+len(s.Holes) == 0 {
 			return invalid("empty span")
 		}
@@ -166,6 +175,7 @@ func (d *Decoder) buildVerbatim(g *Group) error {
 		d.out.Packets = append(d.out.Packets, g.Spans[i].Body...)
 	}
 	d.out.Digest.AddVerbatim(d.out.Packets[start:])
+	d.report(g, 0, start, nil)
 	return d.end()
 }
 
@@ -202,6 +212,7 @@ func (d *Decoder) build(g *Group) error {
 		if err := d.end(); err != nil {
 			return err
 		}
+		d.report(g, i, start, filled)
 		if d.sealer != nil && notifiesSealer(g, b) {
 			d.sealer.Passed(&mb.context.key, g.Flags, b)
 		}

@@ -230,6 +230,7 @@ func (e *Encoder) encodeSpans(g *Group) {
 	begin := e.coder.Cost()
 	p, err := e.codeSpanCount(g)
 	must(err)
+	meter := e.meterSpans(p.number)
 	for i := range g.Spans {
 		s := &g.Spans[i]
 		e.chooseTemplate(g, s)
@@ -248,6 +249,7 @@ func (e *Encoder) encodeSpans(g *Group) {
 		e.learnBody(s)
 		must(e.codeHoles(s))
 		e.learnHoles(s)
+		meter.end(s)
 		p.left -= len(s.Body)
 	}
 	e.learnSpans(g)

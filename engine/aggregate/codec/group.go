@@ -2,6 +2,7 @@ package codec
 
 import (
 	"sheaf/engine/aggregate/internal/mix"
+	"sheaf/engine/aggregate/model"
 	"sheaf/parsers"
 )
 
@@ -64,6 +65,8 @@ type Span struct {
 	literal  bool           // whether the body bypasses the model and is sent as literal bytes
 	format   mix.Format     // encoder only: the format in which the model codes the body
 	trial    bool           // encoder only: whether the body looks random, so the model may not shorten it
+
+	firstHole int32 // the index of its first hole among those of its group
 }
 
 // Advice describes a span to the Encoder, which uses it to find similar spans, and carries statistics back to the
@@ -85,6 +88,8 @@ type Advice struct {
 	Template uint32 // the index of the span's template
 	Literals int    // how many of its bytes were sent as literals
 	Hit      Hit    // how a similar span was found, or NoHit
+	// Bits is its part of the control field. It is measured only if its group has several spans.
+	Bits float32
 }
 
 // A Cost is the encoded size of a group.
@@ -93,6 +98,28 @@ type Cost struct {
 	Bodies   float64 // the part of Bits spent on payload spans
 	Topics   float64 // the part of Bodies spent on message headers, including topics
 	Literals int     // literal bytes outside the control field
+}
+
+// A spanMeter sets the Bits of a group's spans. Its zero value does nothing.
+type spanMeter struct {
+	coder *model.Coder
+	at    float64
+}
+
+// meterSpans returns the meter for a group whose n spans are about to be coded.
+func (x *codec) meterSpans(n int) spanMeter {
+	if n == 1 {
+		return spanMeter{}
+	}
+	return spanMeter{&x.coder, x.coder.Cost()}
+}
+
+// end is called after each span.
+func (m *spanMeter) end(s *Span) {
+	if m.coder != nil {
+		now := m.coder.Cost()
+		s.Bits, m.at = float32(now-m.at), now
+	}
 }
 
 // A Hit is the criterion by which the Encoder found an earlier span that is similar to a new one.
@@ -142,6 +169,7 @@ func (g *Group) span(i int) *Span {
 func (g *Group) CountHoles() {
 	g.holes = 0
 	for i := range g.Spans {
+		g.Spans[i].firstHole = int32(g.holes)
 		g.holes += len(g.Spans[i].Holes)
 	}
 }

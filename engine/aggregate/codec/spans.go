@@ -163,7 +163,8 @@ func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 		return err
 	}
 	x.storeBody(s)
-	s.Literals = len(x.coder.Literals) - before
+	after := len(x.coder.Literals) // A writer's literals grow, and a reader's shrink.
+	s.Literals = max(after-before, before-after)
 	return nil
 }
 

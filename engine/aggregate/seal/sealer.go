@@ -61,6 +61,7 @@ func (s *Sealer) dropKeys() {
 func (s *Sealer) Seal(dst, opened []byte) ([]byte, error) {
 	r := reader{b: opened}
 	from := len(dst)
+	s.scratch.data = s.scratch.data[:0]
 	marked, changes := false, 0
 	var before position
 	for len(r.b) > 0 {
@@ -133,6 +134,19 @@ func (s *Sealer) text(dst []byte, r *reader) []byte {
 func (s *Sealer) learn(kind byte, content []byte) {
 	if kind == handshake && s.stage == stageTraffic && s.keys.suite.tls13 {
 		ticketsIn(content, s.scratch.texts.receive)
+	}
+}
+
+// An Extent locates application data in a decrypted payload.
+type Extent struct {
+	Len   int
+	After int // After is the number of bytes that follow it in the payload.
+}
+
+// noteData records where a record's content is, if it is application data that has not been seen before.
+func (s *Sealer) noteData(kind byte, length, after int) {
+	if kind == applicationData && length > 0 && !s.once {
+		s.scratch.data = append(s.scratch.data, Extent{length, after})
 	}
 }
 
@@ -209,6 +223,7 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 	kind := m & itemKind
 	if content = s.follow(r, kind, content, verify); !s.once {
 		s.learn(kind, content)
+		s.noteData(kind, len(content), len(r.b))
 	}
 	inner := content
 	if s.keys.suite.tls13 {
@@ -309,6 +324,16 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 	dst = append(dst, b...)
 	s.keys.XOR(dst[len(dst)-len(b):], b, s.number, &p.nonce, at)
 	p.finish(s.keys, s.number, at, s.scratch)
+	kind, data := p.head[0], len(b)
+	switch tls13 := s.keys.suite.tls13; {
+	case tls13 && len(p.inner) == p.length:
+		var all []byte
+		kind, all = content(p.inner)
+		data = max(len(all)-at, 0)
+	case tls13 && s.stage != stageTraffic: // The type is at the record's end, so the stage has to tell.
+		kind = handshake
+	}
+	s.noteData(kind, data, len(r.b)+len(b)-data)
 	if len(p.inner) < p.length {
 		r.check(m&(flagCut|flagWrong) == 0)
 		return dst

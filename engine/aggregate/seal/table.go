@@ -245,6 +245,10 @@ func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, e
 	return dst, t.checkBound()
 }
 
+// Data returns the extents of new application data in the payload of the last Seal. They are borrowed until the
+// next one.
+func (t *Table) Data() []Extent { return t.scratch.data }
+
 // Written records the number of the frame that carries everything decrypted since the previous call.
 func (t *Table) Written(frame uint64) {
 	t.scratch.texts.written(frame)

@@ -104,6 +104,7 @@ type scratch struct {
 	record []byte // a record that was reassembled from two segments, or encrypted only to obtain its tag
 	fields []byte // the fields of an item that is being built
 
+	data  []Extent // the application data in the payload that was last re-encrypted
 	texts textCache
 }
 

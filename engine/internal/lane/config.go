@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/split"
@@ -42,6 +43,10 @@ type Config struct {
 	Queue *fairqueue.Queue
 	// Split, if set, offers split mode to the peer and supplies its segments.
 	Split *split.Peer
+	// OnSegment is called with each segment that Split has supplied, which is borrowed for the call.
+	OnSegment func([]byte)
+	// Advisor, if set, is told about each frame.
+	Advisor *advice.Advisor
 	// Deliver receives the peer's packets, which are borrowed for the call.
 	Deliver func([][]byte)
 	// OnHello, if set, receives the peer's process instance after each handshake.

@@ -34,6 +34,7 @@ type epoch struct {
 
 	mu       sync.Mutex // mu guards the fields below. It is never held during I/O.
 	codec    *aggregate.Lane
+	observer *observer
 	thin     *thin.End // thin is nil if datagrams is.
 	echoes   *echoes   // echoes is nil if the peer is too old. The pointer is constant.
 	split    splitState
@@ -91,7 +92,7 @@ func (e *epoch) postponeStall() {
 // chargeMemory reports a change in memory use to the budget. The caller holds mu.
 func (e *epoch) chargeMemory() {
 	l, m := e.lane, e.codec.Memory()
-	m.Received += int(e.buffered.Load()) + l.flows.held()
+	m.Received += int(e.buffered.Load()) + l.flows.held() + e.observer.held()
 	m.Sent += l.Queue.Memory()
 	if m != e.memory {
 		e.memory = m

@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/topics"
 	"sheaf/engine/wire"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
@@ -37,6 +38,7 @@ type Lane struct {
 
 	health      health
 	waits       waits
+	topics      topics.Counter
 	reply       atomic.Pointer[reply]
 	epochs      atomic.Uint64
 	packetBytes atomic.Uint64
@@ -181,6 +183,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	}
 	if theirs.Instance != l.flows.instance {
 		l.health.peerRestarted()
+		l.Advisor.Restart()
 	}
 	l.resetFlows(l.flows.begin(theirs))
 
@@ -193,11 +196,14 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		cfg.TLS = l.TLS
 	}
 	cfg.SendHistory = limit.SendHistory(cfg.Limits)
+	observer := newObserver(l, &cfg)
+	cfg.Observer = observer
 	codec, err := aggregate.NewLane(cfg)
 	if err != nil {
 		return nil, err
 	}
 	e := newEpoch(l, s, codec)
+	e.observer = observer
 	if datagrams != nil && version >= wire.ThinVersion {
 		e.useDatagrams(datagrams, cfg.Pad != 0)
 	}
@@ -283,6 +289,6 @@ func (l *Lane) releaseMemory(cause error) {
 		l.TLS.End()
 		retained.Received, retained.Sent = l.TLS.Held()
 	}
-	retained.Received += l.flows.held()
+	retained.Received += l.flows.held() + l.topics.Held()
 	l.Budget.Finish(l.Class, retained)
 }

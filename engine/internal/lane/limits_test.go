@@ -12,6 +12,7 @@ import (
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/topics"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
 )
@@ -32,7 +33,7 @@ func TestLimitsFitTheBudget(t *testing.T) {
 				if err := l.Check(); err != nil {
 					t.Fatal(err)
 				}
-				most += int64(aggregate.MostReceived(l) + int(l.Flows)*streamBytes + codec.MostHeld[byte](wire.MaxFrame+3<<16))
+				most += int64(aggregate.MostReceived(l) + int(l.Flows)*streamBytes + topics.MostHeld(int(l.Flows)) + codec.MostHeld[byte](wire.MaxFrame+3<<16))
 			}
 			if most > budget {
 				t.Errorf("%d bytes under a budget of %d", most, budget)

@@ -128,6 +128,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 		return packets, n, err
 	}
 	e.countFrame(tunnel.Received, n, len(packets) > 0, !streamed)
+	e.endFrame(now, tunnel.Received, n, len(packets))
 	e.received.Frames++
 	e.received.BytesFrames += uint64(n)
 	e.received.Packets += uint64(len(packets))

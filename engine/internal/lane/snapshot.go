@@ -2,6 +2,7 @@ package lane
 
 import (
 	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/topics"
 	"sheaf/engine/status"
 	"sheaf/engine/thin"
 	"sheaf/tunnel"
@@ -11,6 +12,8 @@ import (
 type Snapshot struct {
 	Totals
 	Status status.Lane
+	// Content sums what the topics of each tunnel.Direction are a part of. It has no framing.
+	Content [2]topics.Total
 }
 
 // Totals are counters summed over epochs.
@@ -68,6 +71,9 @@ func (l *Lane) Snapshot(timeout <-chan struct{}) *Snapshot {
 	s := new(Snapshot)
 	l.visitTotals(timeout, func(t Totals) { s.add(&t) })
 	s.Status = l.status(&s.Sent)
+	received, total := l.topics.Snapshot()
+	s.Status.ReceivedEvents, s.Content[tunnel.Received] = l.events(received), total
+	s.Content[tunnel.Sent] = topics.SentTotal(&s.Sent)
 	return s
 }
 

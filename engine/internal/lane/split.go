@@ -77,6 +77,7 @@ func (w *writer) takeSegments(now time.Duration, grant grant) (blocked bool) {
 			w.thin.UseStream() // A datagram could overtake the offer.
 		}
 		w.split.streamed, w.segments = true, w.segments+1
+		w.lane.OnSegment(w.segment)
 		w.add(now, now, w.segment, w.contentLimit(grant, len(w.out.Stream)-start))
 	}
 	return grant.bytes == 0

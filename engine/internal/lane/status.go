@@ -26,15 +26,22 @@ func (l *Lane) status(sent *aggregate.Stats) status.Lane {
 	}
 	s.Messages = map[status.MessageKind]uint64{}
 	for key, e := range sent.Messages {
+		s.Messages[l.messageKind(key)] += e.Messages
+	}
+	s.Events = l.events(sent.Messages)
+	return s
+}
+
+// events returns the highest-ranking topics.
+func (l *Lane) events(all map[aggregate.EventKey]*aggregate.EventStats) (list []status.Event) {
+	for key, e := range all {
 		kind := l.messageKind(key)
-		s.Messages[kind] += e.Messages
-		s.Events = append(s.Events, status.Event{
+		list = append(list, status.Event{
 			Protocol: kind.Protocol, Encrypted: l.Codec.Registry.Encrypted(key.Protocol), Message: kind.Message, Event: eventText(key.Event), Rest: key.Rest,
-			Messages: e.Messages, BytesIn: e.BytesIn, BytesOut: e.BytesOut,
+			Messages: e.Messages, BytesIn: e.BytesIn, BytesOut: e.BytesOut, LinkPackets: e.LinkPackets,
 		})
 	}
-	s.Events = status.TopEvents(s.Events)
-	return s
+	return status.TopEvents(list)
 }
 
 func (l *Lane) messageKind(key aggregate.EventKey) status.MessageKind {

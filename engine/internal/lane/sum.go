@@ -42,5 +42,5 @@ func (s *Sum) Clone() Sum {
 func (s *Sum) Snapshot(class tunnel.Class) *Snapshot {
 	counters := counterStatus(class, &s.totals.Sent)
 	counters.Epochs, counters.Dropped, counters.Messages = s.epochs, s.dropped, s.messages
-	return &Snapshot{s.totals, counters}
+	return &Snapshot{Totals: s.totals, Status: counters}
 }

@@ -208,6 +208,7 @@ func (w *writer) flush(now time.Duration, reason aggregate.Reason) {
 		awaited = w.thin.Send(out, now, w.frame, packets, request)
 	}
 	w.countFrame(tunnel.Sent, len(w.frame), packets > 0, len(out.Datagrams) > datagrams)
+	w.endFrame(now, tunnel.Sent, len(w.frame), packets)
 	w.arrivals.leave(now, &w.lane.waits)
 	if w.pending >= minFrameLimit/2 {
 		w.incompressible = len(w.frame) > w.pending/2

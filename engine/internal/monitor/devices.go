@@ -8,73 +8,67 @@ import (
 
 	"sheaf/engine/status"
 	"sheaf/parsers/ip"
+	"sheaf/tunnel"
 )
 
 const (
-	maxDevices       = 2048 // This many clients per peer are counted, in less than 200 kB.
+	maxDevices       = 2048 // This many clients per peer are counted, in about 200 kB.
 	maxStatusDevices = 100  // This many are reported.
 )
 
 // Devices counts a peer's traffic by client. The counts are exact until the table is full. After that
-// it keeps the heaviest clients, using a variant of the Misra-Gries algorithm: each packet of an
-// unlisted client is charged to the next slot in turn, and takes over a slot that has no credit left.
+// it keeps the [Heaviest] clients.
 type Devices struct {
 	limit int // limit is the number of slots. Zero means maxDevices.
 
-	mu    sync.Mutex
-	index map[[16]byte]int32 // The values index slots.
-	slots []deviceSlot
-	hand  int
-	all   status.Device
+	mu      sync.Mutex
+	clients Heaviest[[16]byte, deviceCounts]
+	all     deviceCounts
 }
 
-type deviceSlot struct {
-	address                [16]byte
-	packets, bytes, credit uint64
+type deviceCounts struct {
+	packets uint64
+	bytes   [2]uint64 // bytes is indexed by tunnel.Direction.
+}
+
+func (c *deviceCounts) status(address netip.Addr) status.Device {
+	sent, received := c.bytes[tunnel.Sent], c.bytes[tunnel.Received]
+	return status.Device{Address: address, Packets: c.packets, Bytes: sent + received, BytesSent: sent, BytesReceived: received}
 }
 
 // Count adds one packet of a client.
-func (d *Devices) Count(client netip.Addr, length int) {
-	address, n := client.As16(), uint64(length)
+func (d *Devices) Count(client netip.Addr, direction tunnel.Direction, length int) {
+	n := uint64(length)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.all.Packets++
-	d.all.Bytes += n
-	if i, ok := d.index[address]; ok {
-		p := &d.slots[i]
-		p.packets, p.bytes, p.credit = p.packets+1, p.bytes+n, p.credit+n
-		return
+	d.all.packets++
+	d.all.bytes[direction] += n
+	if c, admitted := d.clients.Charge(client.As16(), n, cmp.Or(d.limit, maxDevices)); c != nil {
+		if admitted {
+			*c = deviceCounts{}
+		}
+		c.packets++
+		c.bytes[direction] += n
 	}
-	if d.index == nil {
-		d.index = make(map[[16]byte]int32)
-	}
-	if len(d.slots) < cmp.Or(d.limit, maxDevices) {
-		d.index[address] = int32(len(d.slots))
-		d.slots = append(d.slots, deviceSlot{address, 1, n, n})
-		return
-	}
-	d.hand = (d.hand + 1) % len(d.slots)
-	p := &d.slots[d.hand]
-	if p.credit >= n {
-		p.credit -= n
-		return
-	}
-	delete(d.index, p.address)
-	d.index[address], *p = int32(d.hand), deviceSlot{address, 1, n, n}
 }
 
 // Status lists the clients with the most bytes, followed by one row for all others.
 func (d *Devices) Status() (list []status.Device) {
 	d.mu.Lock()
-	slots, rest := slices.Clone(d.slots), d.all
+	rest := d.all.status(netip.Addr{})
+	for address, c := range d.clients.All {
+		list = append(list, c.status(netip.AddrFrom16(address).Unmap()))
+	}
 	d.mu.Unlock()
-	slices.SortFunc(slots, func(a, b deviceSlot) int {
-		return cmp.Or(cmp.Compare(b.bytes, a.bytes), slices.Compare(a.address[:], b.address[:]))
+	slices.SortFunc(list, func(a, b status.Device) int {
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), a.Address.Compare(b.Address))
 	})
-	for _, p := range slots[:min(len(slots), maxStatusDevices)] {
-		list = append(list, status.Device{Address: netip.AddrFrom16(p.address).Unmap(), Packets: p.packets, Bytes: p.bytes})
-		rest.Packets -= p.packets
-		rest.Bytes -= p.bytes
+	list = slices.Clone(list[:min(len(list), maxStatusDevices)])
+	for _, p := range list {
+		rest.Packets -= p.Packets
+		rest.Bytes -= p.Bytes
+		rest.BytesSent -= p.BytesSent
+		rest.BytesReceived -= p.BytesReceived
 	}
 	if rest.Packets > 0 {
 		list = append(list, rest)

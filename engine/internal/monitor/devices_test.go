@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sheaf/engine/status"
+	"sheaf/tunnel"
 )
 
 func deviceNumber(i int) netip.Addr {
@@ -17,12 +18,12 @@ func TestDevices(t *testing.T) {
 	for _, limit := range []int{2, 3, 8, maxStatusDevices, maxStatusDevices + 1, maxDevices} {
 		d := Devices{limit: limit % maxDevices}
 		for i := range 2 * limit {
-			d.Count(deviceNumber(i/2), 50)
+			d.Count(deviceNumber(i/2), tunnel.Direction(i%2), 40+i%2*20)
 		}
 		for i, got := range d.Status() {
-			want := status.Device{Address: deviceNumber(i), Packets: 2, Bytes: 100}
+			want := status.Device{Address: deviceNumber(i), Packets: 2, Bytes: 100, BytesSent: 40, BytesReceived: 60}
 			if rest := uint64(limit - i); i == maxStatusDevices {
-				want = status.Device{Packets: 2 * rest, Bytes: 100 * rest}
+				want = status.Device{Packets: 2 * rest, Bytes: 100 * rest, BytesSent: 40 * rest, BytesReceived: 60 * rest}
 			}
 			if got != want {
 				t.Fatalf("%d slots: %v, want %v", limit, got, want)
@@ -30,15 +31,15 @@ func TestDevices(t *testing.T) {
 		}
 		heavy := netip.IPv6Loopback()
 		for i := range 20000 {
-			d.Count(deviceNumber(limit+i), 50)
-			d.Count(heavy, 60)
+			d.Count(deviceNumber(limit+i), tunnel.Sent, 50)
+			d.Count(heavy, tunnel.Received, 60)
 		}
 		list, sum := d.Status(), 0
 		for _, s := range list {
 			sum += int(s.Bytes)
 		}
-		if list[0].Address != heavy || list[0].Packets < 18000 || sum != 100*limit+110*20000 || len(d.index) != limit {
-			t.Errorf("%d slots: %v first, %d bytes, %d known", limit, list[0], sum, len(d.index))
+		if list[0].Address != heavy || list[0].Packets < 18000 || sum != 100*limit+110*20000 || len(d.clients.index) != limit {
+			t.Errorf("%d slots: %v first, %d bytes, %d known", limit, list[0], sum, len(d.clients.index))
 		}
 	}
 }
@@ -49,7 +50,7 @@ func BenchmarkDevices(b *testing.B) {
 			b.ReportAllocs()
 			var d Devices
 			for i := 0; b.Loop(); i++ {
-				d.Count(deviceNumber(i%n), 100)
+				d.Count(deviceNumber(i%n), tunnel.Sent, 100)
 			}
 		})
 	}

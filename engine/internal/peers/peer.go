@@ -19,6 +19,7 @@ import (
 	"sheaf/engine/internal/prefixmap"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
+	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
@@ -110,6 +111,19 @@ func (p *Peer) Configure(cfg *config.Config, table *config.Peer) error {
 	}
 	p.Reach.Store(&reach)
 	return nil
+}
+
+// CountSegment counts a segment of split mode that is sent to the peer as its client's traffic.
+func (p *Peer) CountSegment(segment []byte) {
+	var h ip.Header
+	_ = h.Parse(segment) // The gateway has built it.
+	client := monitor.ClientOf(&h, h.Src())
+	if client == h.Dst() {
+		client = p.PrefixMap.Load().Local(client)
+	}
+	if !client.IsUnspecified() { // A heartbeat belongs to no client.
+		p.Devices.Count(client, tunnel.Sent, len(segment))
+	}
 }
 
 // Fault returns why a lane is down, or nil if all lanes are up.

@@ -50,6 +50,36 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 	}
 	s.Split = p.Split.Status()
 	reportTraffic(s, lanes, p.Tunnel.Usage())
+	chargeTopics(s, lanes)
+	s.Advice = p.Lanes[tunnel.ClassMessages].Advisor.Advice(p.Clock.Now())
+}
+
+// chargeTopics divides the overhead of the frames among the topics, by their shares of the link's
+// packets. A small message that travels alone costs far more than its bytes.
+func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot) {
+	var perPacket [2]float64
+	for d, link := range [...]status.LinkBytes{tunnel.Sent: s.Sent.Link, tunnel.Received: s.Received.Link} {
+		overhead, packets := float64(link.Frames+link.Headers+link.Retransmissions), 0.0
+		for _, l := range lanes {
+			overhead, packets = overhead-l.Content[d].Bytes, packets+l.Content[d].LinkPackets
+		}
+		perPacket[d] = max(overhead, 0) / max(packets, 1)
+	}
+	for i := range s.Lanes {
+		for d, events := range [...][]status.Event{tunnel.Sent: s.Lanes[i].Events, tunnel.Received: s.Lanes[i].ReceivedEvents} {
+			for k := range events {
+				events[k].BytesLink = events[k].BytesOut + events[k].LinkPackets*perPacket[d]
+			}
+		}
+	}
+}
+
+// LinkBytes returns what the link has carried in both directions, without tunnel set-up.
+func (p *Peer) LinkBytes() (n uint64) {
+	for _, volume := range p.Tunnel.Usage() {
+		n += volume.Bytes - min(volume.Kinds[tunnel.Handshakes], volume.Bytes)
+	}
+	return n
 }
 
 // reportTraffic adds the counters of the lanes and the transport to s.

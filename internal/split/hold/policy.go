@@ -102,6 +102,11 @@ func (p *Policy) Prompt() stream.Delivery {
 // frame. Only protocols in which the server speaks first pay the whole wait.
 func (p *Policy) Open() stream.Delivery { return stream.Delivery{Wait: maxBurst, Kind: stream.Reply} }
 
+// Kind returns the kind of a span whose bytes are b, without regard to the rest of its flow.
+func (p *Policy) Kind(span *parsers.Span, b []byte) stream.Kind {
+	return p.message(span, b, stream.Delivery{Kind: stream.Request}).Kind
+}
+
 // message returns the delivery of the message that span identifies. Its bytes are b.
 func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery) stream.Delivery {
 	r := other

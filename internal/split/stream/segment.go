@@ -45,6 +45,14 @@ func (g *Segment) IsHeartbeat() bool { return g.Key == heartbeatKey }
 // opens reports whether the segment is the first of a stream.
 func (g *Segment) opens() bool { return g.flags == flagSYN }
 
+// IsSegment reports whether a valid IP packet has the hop limit of a segment.
+func IsSegment(packet []byte) bool {
+	if packet[0]>>4 == header.IPv6Version {
+		return packet[hopLimit6] == 0
+	}
+	return header.IPv4(packet).TTL() == 0
+}
+
 // Parse reports whether a packet from the peer is a segment. The segment borrows the packet.
 // Checksums are not verified, because the frame's digest has covered the packet.
 func (g *Segment) Parse(packet []byte) bool {

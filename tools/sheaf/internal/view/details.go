@@ -110,7 +110,8 @@ func writeContents(w io.Writer, p *engine.PeerStatus, v *Options) {
 	if sent.parts() > 0 {
 		writeParts(w, p, sent)
 	}
-	writeMessages(w, p, v)
+	writeMessages(w, "sent", sent.events, v)
+	writeMessages(w, "received", sent.received, v)
 	writeDevices(w, p.Devices, v)
 	if p.Sent.Frames > 0 {
 		fmt.Fprintln(w, "\n  flush reasons:", display.Counts(sent.flushes))
@@ -138,6 +139,7 @@ type laneSums struct {
 	where         map[string]engine.WhereTotal
 	flushes, hits map[string]uint64
 	events        []engine.EventStatus
+	received      []engine.EventStatus
 }
 
 func sumLanes(p *engine.PeerStatus) *laneSums {
@@ -154,7 +156,7 @@ func sumLanes(p *engine.PeerStatus) *laneSums {
 		for k, n := range l.Hits {
 			s.hits[k] += n
 		}
-		s.events = append(s.events, l.Events...)
+		s.events, s.received = append(s.events, l.Events...), append(s.received, l.ReceivedEvents...)
 	}
 	return s
 }

@@ -11,23 +11,52 @@ import (
 
 // writeDevices writes the traffic of each client in both directions.
 func writeDevices(w io.Writer, devices []engine.DeviceStatus, v *Options) {
-	var rows []Portion
-	at, all := map[netip.Addr]int{}, uint64(0)
+	var rows []engine.DeviceStatus
+	var all, others engine.DeviceStatus
+	at := map[netip.Addr]int{}
 	for _, d := range devices {
-		if _, met := at[d.Address]; !met { // A client can appear under several peers.
-			address, _ := d.Address.MarshalText() // The row of unlisted clients has no address.
-			at[d.Address] = len(rows)
-			rows = append(rows, Portion{Name: string(address)})
+		addDevice(&all, d)
+		i, met := at[d.Address] // A client can appear under several peers.
+		switch {
+		case !d.Address.IsValid(): // The row of unlisted clients has no address.
+			addDevice(&others, d)
+		case met:
+			addDevice(&rows[i], d)
+		default:
+			at[d.Address], rows = len(rows), append(rows, d)
 		}
-		rows[at[d.Address]].Add(Portion{Count: d.Packets, In: d.Bytes})
-		all += d.Bytes
 	}
-	if all == 0 {
+	if all.Bytes == 0 {
 		return
 	}
-	t := display.NewTable("by device", "\tpackets", "\twithout sheaf", "\tshare")
-	for _, r := range Top(ranked(rows, v.Sort, func(p *Portion) Portion { return *p }), v.Top) {
-		t.Add(r.Name, display.Number(r.Count), display.Size(float64(r.In)), fmt.Sprintf("%.1f%%", 100*float64(r.In)/float64(all)))
+	t := display.NewTable("by device", "\tpackets", "\twithout sheaf", "\tsent", "\treceived", "\tshare")
+	row := func(name string, d engine.DeviceStatus) {
+		sent, received := display.Size(float64(d.BytesSent)), display.Size(float64(d.BytesReceived))
+		if d.BytesSent+d.BytesReceived != d.Bytes { // The gateway is of an older release.
+			sent, received = "-", "-"
+		}
+		t.Add(name, display.Number(d.Packets), display.Size(float64(d.Bytes)), sent, received, fmt.Sprintf("%.1f%%", 100*float64(d.Bytes)/float64(all.Bytes)))
+	}
+	rows = ranked(rows, v.Sort, func(d *engine.DeviceStatus) Portion {
+		return Portion{Name: d.Address.String(), Count: d.Packets, In: d.Bytes}
+	})
+	shown, unlisted := min(v.Top, len(rows)), others.Packets > 0
+	for i, d := range rows {
+		if i < shown {
+			row(d.Address.String(), d)
+		} else {
+			addDevice(&others, d)
+		}
+	}
+	if others.Packets > 0 {
+		row(OthersLabel(uint64(len(rows)-shown), unlisted), others)
 	}
 	t.Write(w)
+}
+
+func addDevice(sum *engine.DeviceStatus, d engine.DeviceStatus) {
+	sum.Packets += d.Packets
+	sum.Bytes += d.Bytes
+	sum.BytesSent += d.BytesSent
+	sum.BytesReceived += d.BytesReceived
 }

@@ -58,10 +58,33 @@ const (
 	MinOpaqueShare = 0.3
 )
 
-// writeHints explains low savings that the configuration could improve.
-func writeHints(w io.Writer, p *engine.PeerStatus) {
+// writeAdvice writes at most limit pieces of advice, with the peers in the given order. It reports
+// whether one of them is about TLS.
+func writeAdvice(w io.Writer, peers []engine.PeerStatus, limit int) (tls bool) {
+	n := 0
+	for i := range peers {
+		for _, a := range peers[i].Advice {
+			if n++; n > limit {
+				continue
+			}
+			tls = tls || a.Setting == "tls"
+			fmt.Fprintf(w, "\n  advice for %s, from %s on the link in the last %s:\n", display.Escape(peers[i].Name), display.Size(float64(a.BytesLink)), display.Duration(a.Period))
+			for sentence := range strings.SplitAfterSeq(display.Escape(a.Text), ". ") {
+				fmt.Fprintln(w, "   ", strings.TrimSpace(sentence))
+			}
+		}
+	}
+	if n > limit {
+		fmt.Fprintf(w, "\n  advice: %d more; name a PEER to see its own\n", n-limit)
+	}
+	return tls
+}
+
+// writeHints explains low savings that the configuration could improve. Advice about TLS replaces
+// the hint about it.
+func writeHints(w io.Writer, p *engine.PeerStatus, tlsAdvice bool) {
 	events := sumLanes(p).events
-	if !AllDecrypted(lanesTLS(p)...) {
+	if !tlsAdvice && !AllDecrypted(lanesTLS(p)...) {
 		var share EncryptedShare
 		for _, e := range events {
 			share.Add(e.Protocol, IsCiphertext(e.Encrypted, e.Message), e.BytesIn)

@@ -51,7 +51,7 @@ func TestCrowdedStatus(t *testing.T) {
 		{100, 60, &Options{Top: 10}, []string{"peers 80 of 100 up", "guests 0 of 1000 up"}},
 		{100, 116, optionsWithTopics(10), []string{"ratio site99 up", "(90 more) 4.0 MB", "peers 80 of 100 up", "site95 is not up: no answer",
 			"10 more not shown", "site99: 99 packets dropped", "mqtt PUBLISH 1,638,400", "hint: 25% of the traffic", "socket vm999", "(990 more)",
-			"share 10.1.0.99 100 9.9 kB 1.0%", "(all others) 99,000"}},
+			"share 10.1.0.99 100 9.9 kB - - 1.0%", "(all others) 99,000"}},
 		{100, 56, &Options{Verbose: true, Top: 1, Topics: 1, Sort: "link"}, []string{"ratio site0 down", "(99 more)", "t/0/99"}},
 		{100, 90, &Options{Verbose: true, Top: 10, Sort: "name", Peers: []string{"site7"}}, []string{"site7: subnets", "::/0, (990 more)", "mqtt PUBLISH 16,384", "socket vm0", "share 10.1.0.0 1"}},
 		{fewPeers, 220, optionsWithTopics(10), []string{"site2: subnets"}},

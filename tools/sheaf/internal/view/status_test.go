@@ -2,12 +2,14 @@ package view
 
 import (
 	"bytes"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
 	"sheaf/engine"
 	"sheaf/engine/bill"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/clitest"
 )
@@ -72,6 +74,11 @@ func sampleStatus(seconds uint64) *engine.Status {
 					Link: engine.LinkBytes{Frames: 100 * n, Headers: 30 * n, Handshakes: n, Keepalives: 2 * n, Acknowledgements: 8 * n, Retransmissions: 4 * n}},
 				Received: engine.Traffic{Packets: 10 * n, Bytes: 600 * n, Frames: n, BytesFrames: 20 * n, BytesWire: 65 * n,
 					Link: engine.LinkBytes{Frames: 20 * n, Headers: 45 * n}},
+				Devices: []engine.DeviceStatus{{Address: netip.MustParseAddr("10.1.0.7"), Packets: 30 * n, Bytes: 4600 * n, BytesSent: 4000 * n, BytesReceived: 600 * n}},
+				Advice: []status.Advice{{
+					Setting: "split", BytesLink: 750_000, Period: time.Hour,
+					Text: "Split mode would save an estimated 41% of the link's bytes. Add a [split] table at both gateways.",
+				}},
 				Datagrams: engine.DatagramStatus{Sent: 7000, Repeated: 5, Losses: 2},
 				Lanes: []engine.LaneStatus{
 					{
@@ -93,6 +100,9 @@ func sampleStatus(seconds uint64) *engine.Status {
 							{Protocol: "mqtt", Message: "PUBLISH", Event: "a/\x1b[2J\xff\n" + strings.Repeat("long", 20) + "/end", Messages: 12, BytesIn: 1500, BytesOut: 700},
 							{Protocol: "mqtt", Message: "PINGRESP", Messages: 4, BytesIn: 216, BytesOut: 10},
 							{Protocol: "nats", Message: "MSG", Event: "orders.eu", Messages: 1, BytesIn: 99, BytesOut: 40},
+						},
+						ReceivedEvents: []engine.EventStatus{
+							{Protocol: "mqtt", Message: "PUBLISH", Event: "plant/7/\x1b[2Jstate", Messages: n, BytesIn: 100 * n, BytesOut: 5 * float64(n), BytesLink: 55 * float64(n)},
 						},
 					},
 					{

@@ -33,7 +33,7 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 	}
 	writeTotals(w, s, all, rates)
 	writeWarnings(w, s, peers, v.Top)
-	writeHints(w, all)
+	writeHints(w, all, writeAdvice(w, peers, v.Top))
 	if v.Verbose {
 		for i := range peers {
 			addOverhead(&peers[i])

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -18,20 +19,21 @@ func linkBytes(t engine.Traffic) uint64 { return t.BytesWire - min(t.Link.Handsh
 // ratio formats the savings ratio of some traffic.
 func ratio(t engine.Traffic) string { return display.Ratio(float64(t.Bytes), float64(linkBytes(t))) }
 
-// addOverhead charges each topic its share of framing and transport overhead, as replay does.
-// It replaces the slices that it changes, so p may be a shallow copy.
+// addOverhead sets the link bytes of the topics if the gateway is of an older release, which does not
+// report them. It replaces the slices that it changes, so p may be a shallow copy.
 func addOverhead(p *engine.PeerStatus) {
 	content := float64(p.Sent.BytesFrames) - sumLanes(p).where[aggregate.PartFrames.String()].BytesOut
-	if content <= 0 {
-		return
+	factor := 1.0
+	if content > 0 {
+		factor = float64(linkBytes(p.Sent)) / content
 	}
-	factor := float64(linkBytes(p.Sent)) / content
 	p.Lanes = slices.Clone(p.Lanes)
 	for i := range p.Lanes {
 		l := &p.Lanes[i]
 		l.Events = slices.Clone(l.Events)
 		for j := range l.Events {
-			l.Events[j].BytesOut *= factor
+			e := &l.Events[j]
+			e.BytesLink = cmp.Or(e.BytesLink, e.BytesOut*factor)
 		}
 	}
 }

@@ -1,0 +1,58 @@
+package lane
+
+import (
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/internal/advice"
+	"sheaf/engine/internal/topics"
+	"sheaf/parsers"
+	"sheaf/tunnel"
+)
+
+// An observer passes an epoch's packets to the lane's topic counter and advisor. The epoch's mu guards it.
+type observer struct {
+	scanner *topics.Scanner
+	advisor *advice.Advisor // advisor may be nil.
+	frames  [2]advice.Frame // frames describes the current frame of each tunnel.Direction.
+}
+
+func newObserver(l *Lane, cfg *aggregate.Config) *observer {
+	o := &observer{scanner: topics.NewScanner(&l.topics, cfg.Registry, cfg.TLS), advisor: l.Advisor}
+	if o.advisor != nil {
+		o.scanner.OnSpans = func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
+			o.advisor.Rules().Add(&o.frames[tunnel.Received], seg, payload, spans, decrypted)
+		}
+	}
+	return o
+}
+
+// Sending implements [aggregate.Observer].
+func (o *observer) Sending(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
+	if o.advisor != nil {
+		o.advisor.Rules().Add(&o.frames[tunnel.Sent], seg, payload, spans, decrypted)
+	}
+}
+
+// Received implements [aggregate.Observer].
+func (o *observer) Received(a *codec.Arrival, literalCost float64) { o.scanner.Add(a, literalCost) }
+
+// held returns the memory in use, in bytes.
+func (o *observer) held() int { return o.scanner.Held() }
+
+// endFrame completes the statistics of a frame of n bytes. The caller holds mu.
+func (e *epoch) endFrame(now time.Duration, d tunnel.Direction, n, packets int) {
+	o := e.observer
+	if d == tunnel.Received {
+		e.lane.topics.EndFrame()
+	}
+	if o.advisor != nil {
+		o.frames[d].Size, o.frames[d].IsReport = n, packets == 0
+		o.advisor.Add(now, d, o.frames[d], advice.Link{
+			Overhead: e.overhead, RTT: e.path.RTT, ReportDelay: reportDelay(e.lane.Stall, e.path),
+			Thin: e.thin != nil && !e.lane.StreamOnly, Split: e.split.agreed,
+		})
+		o.frames[d] = advice.Frame{}
+	}
+}

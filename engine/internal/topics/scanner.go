@@ -1,0 +1,186 @@
+package topics
+
+import (
+	"sync"
+
+	"sheaf/engine/aggregate/codec"
+	"sheaf/engine/aggregate/seal"
+	"sheaf/parsers"
+	"sheaf/parsers/ip"
+)
+
+const (
+	// maxFlowBytes bounds the parsers' state, which suffices for about 1,000 flows. Further flows share
+	// a parser that remembers nothing, so their topic aliases and long messages are not followed.
+	maxFlowBytes = 224 << 10
+	flowBytes    = 80
+	// roomForFlow is left free when a flow is added, so that the flows can grow.
+	roomForFlow = maxFlowBytes / 16
+	// maxScan is how many bytes are parsed at a time. It bounds the list of spans.
+	maxScan = 4 << 10
+)
+
+// MostHeld returns the most bytes that a peer can make a Scanner and its Counter hold, given the
+// lane's limit on flows.
+func MostHeld(flows int) int {
+	return maxTopics*(rowBytes+parsers.MaxKeyEvent) + maxKinds*rowBytes + maxFlowBytes + codec.MostHeld[*flow](flows)
+}
+
+// spanLists are shared by all lanes, because a span is large and a lane is mostly idle.
+var spanLists = sync.Pool{New: func() any { return new([]parsers.Span) }}
+
+// A Scanner finds the messages in the packets of one epoch. It must not be used concurrently.
+type Scanner struct {
+	// OnSpans, if set, is called with the spans of the first packet of each group, in one or more
+	// parts. All arguments are borrowed for the call.
+	OnSpans func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool)
+
+	counter  *Counter
+	registry *parsers.Registry
+	tls      *seal.Table
+
+	flows    []*flow // flows is indexed by the codec's contexts. An entry is nil until its flow has payload.
+	shared   flow
+	flowsUse int // flowsUse sums the flows' held.
+	part     parsers.Segment
+	packet   packet
+}
+
+type flow struct {
+	outer parsers.Stream
+	inner parsers.Stream // inner parses decrypted data.
+	held  int
+}
+
+// NewScanner returns a Scanner that counts in c. The table is that of the epoch's codec, and may be nil.
+func NewScanner(c *Counter, registry *parsers.Registry, tls *seal.Table) *Scanner {
+	return &Scanner{counter: c, registry: registry, tls: tls}
+}
+
+// Held returns the bytes of memory that the Scanner and its Counter use.
+func (s *Scanner) Held() int { return s.counter.Held() + s.flowsUse + codec.Held(s.flows) }
+
+// Add counts a packet. Each byte of literals has cost literalCost bytes in its frame.
+func (s *Scanner) Add(a *codec.Arrival, literalCost float64) {
+	g, seg := a.Group, &a.Segment
+	if a.Fresh || seg.Flags&parsers.FlagSYN != 0 {
+		s.forget(a.Flow)
+	}
+	if a.Member > 0 && len(a.Payload) == 0 && seg.Flags&(parsers.FlagFIN|parsers.FlagRST) == 0 {
+		return
+	}
+	cost := g.Cost.Bits/8 + float64(g.Cost.Literals)*literalCost
+	s.counter.mu.Lock()
+	defer s.counter.mu.Unlock()
+	if a.Member == 0 {
+		s.counter.content += cost
+	}
+	if len(a.Payload) > 0 {
+		s.packet.begin(a, cost, literalCost)
+		s.scan(a)
+		s.packet = packet{}
+	} else {
+		s.report(a, nil, nil)
+	}
+	if seg.Flags&(parsers.FlagFIN|parsers.FlagRST) != 0 {
+		s.forget(a.Flow)
+	}
+}
+
+func (s *Scanner) report(a *codec.Arrival, payload []byte, spans []parsers.Span) {
+	if s.OnSpans != nil && a.Member == 0 {
+		s.OnSpans(&a.Segment, payload, spans, a.Group.Opened)
+	}
+}
+
+// scan counts the messages of a packet with payload.
+func (s *Scanner) scan(a *codec.Arrival) {
+	f, spans := s.flow(a.Flow), spanLists.Get().(*[]parsers.Span)
+	switch {
+	case !a.Group.Opened:
+		s.scanRange(a, f, spans, 0, len(a.Payload))
+	case len(s.tls.Data()) == 0: // The packet holds a handshake, an alert or a retransmission.
+		protocol, _ := s.registry.Lookup("tls")
+		*spans = append((*spans)[:0], parsers.Span{Len: len(a.Payload), At: 1, Protocol: protocol, Key: parsers.MessageKey(protocol, 0, nil, 0)})
+		s.count(a, *spans, 0, len(a.Payload))
+	default:
+		for _, data := range s.tls.Data() {
+			end := len(a.Payload) - data.After
+			s.scanRange(a, f, spans, end-data.Len, end)
+		}
+	}
+	spanLists.Put(spans)
+	held := flowBytes + f.outer.Held() + f.inner.Held()
+	if f == &s.shared {
+		if held > roomForFlow {
+			s.shared = flow{}
+		}
+		return
+	}
+	if s.flowsUse, f.held = s.flowsUse+held-f.held, held; s.flowsUse > maxFlowBytes-roomForFlow {
+		s.forget(a.Flow)
+	}
+}
+
+// scanRange counts the messages in a part of the payload.
+func (s *Scanner) scanRange(a *codec.Arrival, f *flow, spans *[]parsers.Span, from, to int) {
+	seg, stream := &a.Segment, &f.outer
+	if a.Group.Opened {
+		stream = &f.inner
+	}
+	for end := from; from < to; from = end {
+		end = min(from+maxScan, to)
+		switch b := a.Payload[from:end]; {
+		case seg.Key.Proto != ip.TCP && (f == &s.shared || from > 0):
+			*spans = append((*spans)[:0], parsers.OpaqueSpan(len(b)))
+		case f == &s.shared && stream.Protocol() != parsers.Opaque:
+			*spans = stream.RescanInner(b, (*spans)[:0])
+		case a.Group.Opened:
+			*spans = stream.ScanInner(s.registry, &seg.Key, b, (*spans)[:0])
+		default:
+			// A Stream skips the headers without reading them, so any bytes can stand for them.
+			s.part = *seg
+			s.part.Packet, s.part.Seq = seg.Packet[from:seg.HeaderLen+seg.TransportLen+end], seg.Seq+uint32(from)
+			if from > 0 {
+				s.part.Flags = 0
+			}
+			*spans = stream.Scan(s.registry, &s.part, (*spans)[:0])
+			s.part.Packet = nil
+		}
+		s.count(a, *spans, from, end)
+	}
+}
+
+// count adds the spans of a part of the payload.
+func (s *Scanner) count(a *codec.Arrival, spans []parsers.Span, from, to int) {
+	s.report(a, a.Payload[from:to], spans)
+	for i := range spans {
+		span := &spans[i]
+		from += span.Len
+		in, out := s.packet.take(from)
+		s.counter.add(span, in, out)
+		span.Event = nil // The pool must not keep a packet alive.
+	}
+}
+
+// flow returns the state of a flow, or the shared state if there is no room for it.
+func (s *Scanner) flow(i int) *flow {
+	if i < len(s.flows) && s.flows[i] != nil {
+		return s.flows[i]
+	}
+	if s.flowsUse > maxFlowBytes-2*roomForFlow {
+		return &s.shared
+	}
+	for len(s.flows) <= i {
+		s.flows = append(s.flows, nil)
+	}
+	s.flows[i] = new(flow)
+	return s.flows[i]
+}
+
+func (s *Scanner) forget(i int) {
+	if i < len(s.flows) && s.flows[i] != nil {
+		s.flowsUse -= s.flows[i].held
+		s.flows[i] = nil
+	}
+}
