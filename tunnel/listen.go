@@ -110,7 +110,7 @@ func listenerTLS() *tls.Config {
 func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	offered, name := hello.SupportedProtos, ""
 	if token, ok := admission.TokenIn(offered); ok {
-		_, in.hinted = token.Hint(in.identity.Fingerprint)
+		in.identity, in.hinted = expectedBy(token, in.identity)
 		if p := in.t.peerByToken(token); p != nil {
 			if name = p.name; p.inbound.Tokens() < 1 {
 				return nil, in.refuse(admission.ErrBusy)
@@ -142,6 +142,20 @@ func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		}
 		return nil
 	}), nil
+}
+
+// expectedBy returns the current or previous key that a token was made for. If the token has a hint
+// for none of them, it returns the current key and false.
+func expectedBy(token admission.Token, id *identity.Identity) (*identity.Identity, bool) {
+	if _, ok := token.Hint(id.Fingerprint); ok {
+		return id, true
+	}
+	for _, previous := range id.Previous {
+		if _, ok := token.Hint(previous.Fingerprint); ok {
+			return previous, true
+		}
+	}
+	return id, false
 }
 
 // acceptTCP accepts connections until the listener closes. An error most likely means that

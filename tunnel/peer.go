@@ -213,7 +213,7 @@ func (p *Peer) checkKeys(c connection) error {
 	if p.mode == ModeStandby {
 		return ReasonStandby
 	}
-	if k := c.info().keys; k.own != p.t.Fingerprint() || !slices.Contains(p.cfg.Load().Fingerprints, k.peer) {
+	if k := c.info().keys; !p.t.identity.Load().Has(k.own) || !slices.Contains(p.cfg.Load().Fingerprints, k.peer) {
 		return ReasonKey
 	}
 	return nil
@@ -378,12 +378,14 @@ func (p *Peer) logLevel() slog.Level {
 }
 
 // reconfigure applies new settings or a new key of this gateway. It ends the connections
-// whose keys are no longer valid, and lets the peer be dialed without delay.
-func (p *Peer) reconfigure(cfg PeerConfig) {
+// whose keys are no longer valid or have just been replaced, and lets the peer be dialed without delay.
+func (p *Peer) reconfigure(cfg PeerConfig, rekeyed bool) {
 	p.mu.Lock()
 	old := p.cfg.Swap(cfg.clone())
 	p.t.keyring.Replace(old.Fingerprints, cfg.Fingerprints)
-	revoked := slices.DeleteFunc(slices.Concat(p.conns.all(), p.waiting), func(c connection) bool { return p.checkKeys(c) == nil })
+	revoked := slices.DeleteFunc(slices.Concat(p.conns.all(), p.waiting), func(c connection) bool {
+		return p.checkKeys(c) == nil && (!rekeyed || c.info().keys.own == p.t.Fingerprint())
+	})
 	for _, c := range revoked {
 		p.disconnect(c, &ResetError{Reason: ReasonKey})
 	}

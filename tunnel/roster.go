@@ -38,7 +38,8 @@ func (t *Tunnel) peerByKey(key Fingerprint) (*Peer, error) {
 
 // peerByToken returns the peer that an admission token stands for, or nil.
 func (t *Tunnel) peerByToken(token admission.Token) *Peer {
-	if key, ok := t.keyring.Find(token, t.Fingerprint()); ok {
+	id, _ := expectedBy(token, t.identity.Load())
+	if key, ok := t.keyring.Find(token, id.Fingerprint); ok {
 		return t.peers.ByKey(key)
 	}
 	return nil
@@ -50,7 +51,8 @@ func (t *Tunnel) peerByToken(token admission.Token) *Peer {
 // A peer that keeps its name keeps its *[Peer]. It also keeps its connection, provided that
 // its key is still listed and this gateway's key is the same. A new endpoint applies from the
 // next attempt on. Other connections have ended with [ReasonKey] when Reload returns, and
-// running handshakes cannot bring them back. [Peer.Lane] of a removed peer returns [ErrClosed].
+// running handshakes cannot bring them back. Further keys in the file that key was loaded from are
+// presented to the peers that list one of them first. [Peer.Lane] of a removed peer returns [ErrClosed].
 func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 	if err := (Config{Key: key, Peers: peers, Listen: t.cfg.Listen}).checkPeers(); err != nil {
 		return err
@@ -74,6 +76,11 @@ func (t *Tunnel) Reload(key Key, peers []PeerConfig) error {
 		}
 	}
 	err = t.update(peers, remove, rekeyed)
+	if !rekeyed && slices.ContainsFunc(old.Previous, func(p *identity.Identity) bool { return !id.Has(p.Fingerprint) }) {
+		for _, p := range t.peers.All() {
+			p.reconfigure(*p.cfg.Load(), false)
+		}
+	}
 	if rekeyed && t.udp != nil && t.isStarted() {
 		err = errors.Join(err, t.udp.start(id))
 	}
@@ -139,7 +146,7 @@ func (t *Tunnel) putPeer(cfg PeerConfig, rekeyed bool) error {
 	if p == nil {
 		p = newPeer(t, cfg)
 	} else if rekeyed || !cfg.equal(p.cfg.Load()) {
-		p.reconfigure(cfg)
+		p.reconfigure(cfg, rekeyed)
 	}
 	return t.peers.Put(cfg.Name, cfg.Fingerprints, p)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -66,6 +67,45 @@ func TestKeyRotation(t *testing.T) {
 		wantFailure(t, newTunnel(t, Config{Key: p.ka, Carriers: c, Peers: []PeerConfig{*p.toB.cfg.Load()}}).Peer("b"), ErrRefused)
 		say(t, b, a, "the old ones are gone")
 	})
+}
+
+// joinKeys returns the key of a file that holds several.
+func joinKeys(t *testing.T, keys ...Key) Key {
+	t.Helper()
+	var text []byte
+	for _, k := range keys {
+		path := filepath.Join(t.TempDir(), "key")
+		saveErr := k.Save(path)
+		b, err := os.ReadFile(path)
+		if text = append(text, b...); err != nil {
+			t.Fatal(saveErr, err)
+		}
+	}
+	path := filepath.Join(t.TempDir(), "key")
+	writeErr := os.WriteFile(path, text, 0o600)
+	joined, err := LoadKey(path)
+	if err != nil {
+		t.Fatal(writeErr, err)
+	}
+	return joined
+}
+
+func TestListenerPresentsTheKeyThatIsExpected(t *testing.T) {
+	for _, carrier := range []Carrier{QUIC, TLS} {
+		p, next := newPair(t, []Carrier{carrier}, nil), newKey(t)
+		reload(t, p.b, joinKeys(t, next, p.kb), "a", "", p.ka)
+		for _, expected := range []Key{next, p.kb} {
+			reload(t, p.a, p.ka, "b", p.cfgB.Listen, expected)
+			talk(t, p.toB, p.toA, ClassMessages)
+			if got := p.toB.Status().Fingerprint; got != expected.Fingerprint() {
+				t.Errorf("%v: the listener presents %v, want %v", carrier, got, expected)
+			}
+		}
+		_, b := talk(t, p.toB, p.toA, ClassMessages)
+		reload(t, p.b, next, "a", "", p.ka)
+		wantEnded(t, b, ReasonKey)
+		wantFailure(t, p.toB, ErrWrongKey)
+	}
 }
 
 func TestWithdrawnKeyEndsAtOnce(t *testing.T) {

@@ -170,7 +170,7 @@ func (c *tcpConn) authenticate(in *incoming) (err error) {
 	} else {
 		server := tls.Server(c.Conn, listenerTLS())
 		if err = server.HandshakeContext(context.WithValue(context.Background(), incomingKey{}, in)); err == nil {
-			c.Conn = server
+			c.Conn, c.keys.own = server, in.identity.Fingerprint // The ClientHello has chosen the key.
 			c.keys.peer, err = identity.PeerFingerprint(server.ConnectionState())
 		} else if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
 			err = fmt.Errorf("%w: %w", ErrProtocol, err)

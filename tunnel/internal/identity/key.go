@@ -19,7 +19,11 @@ import (
 
 // Key is a gateway's Ed25519 private key. The zero Key is not usable. Printing
 // one shows its fingerprint only.
-type Key struct{ private ed25519.PrivateKey }
+type Key struct {
+	private ed25519.PrivateKey
+	// previous holds the further keys of its file.
+	previous []Key
+}
 
 // GenerateKey makes a new key from the system's random source.
 func GenerateKey() (Key, error) {
@@ -27,7 +31,7 @@ func GenerateKey() (Key, error) {
 	if err != nil {
 		return Key{}, fmt.Errorf("tunnel: generate key: %w", err)
 	}
-	return Key{private}, nil
+	return Key{private: private}, nil
 }
 
 // maxKeyFile is the largest key file read, in bytes; a real one has 119.
@@ -39,7 +43,7 @@ const maxKeyFile = 16 << 10
 func CredentialsDirectory() string { return secretfile.CredentialsDirectory() }
 
 // LoadKey reads a PKCS #8 key from a PEM file. It refuses a file that another user owns or
-// can read.
+// can read. Further keys in the file are previous ones; see [Identity.Previous].
 func LoadKey(path string) (Key, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -66,7 +70,7 @@ func LoadKey(path string) (Key, error) {
 	if len(b) > maxKeyFile {
 		return Key{}, fmt.Errorf("%w: %s is larger than %d bytes", ErrKey, path, maxKeyFile)
 	}
-	block, _ := pem.Decode(usertext.Decode(b))
+	block, rest := pem.Decode(usertext.Decode(b))
 	switch {
 	case block == nil:
 		return Key{}, usertext.Explain(fmt.Errorf("%w: %s has no PEM block", ErrKey, path), string(usertext.Decode(b)))
@@ -81,7 +85,18 @@ func LoadKey(path string) (Key, error) {
 	if !ok {
 		return Key{}, fmt.Errorf("%w: %s has a key of type %T", ErrKey, path, parsed)
 	}
-	return Key{private}, nil
+	return Key{private, previousKeys(rest)}, nil
+}
+
+// previousKeys returns the Ed25519 keys in PEM text. It skips anything else, as earlier releases did.
+func previousKeys(text []byte) (keys []Key) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes)
+		if private, ok := parsed.(ed25519.PrivateKey); ok {
+			keys = append(keys, Key{private: private})
+		}
+	}
+	return keys
 }
 
 // Save writes the key to a new file of mode 0600. An existing file is never

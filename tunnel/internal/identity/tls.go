@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"time"
 )
 
@@ -31,6 +32,8 @@ const ALPN = "sheaf/1"
 type Identity struct {
 	Key         Key
 	Fingerprint Fingerprint
+	// Previous holds the keys that a listener still presents to the peers that ask for them.
+	Previous    []*Identity
 	certificate tls.Certificate
 }
 
@@ -46,7 +49,20 @@ func New(k Key) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("tunnel: certificate: %w", err)
 	}
-	return &Identity{k, k.Fingerprint(), tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k.private}}, nil
+	id := &Identity{Key: k, Fingerprint: k.Fingerprint(), certificate: tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k.private}}
+	for _, key := range k.previous {
+		previous, err := New(key)
+		if err != nil {
+			return nil, err
+		}
+		id.Previous = append(id.Previous, previous)
+	}
+	return id, nil
+}
+
+// Has reports whether a fingerprint is that of the key or of a previous one.
+func (id *Identity) Has(f Fingerprint) bool {
+	return f == id.Fingerprint || slices.ContainsFunc(id.Previous, func(p *Identity) bool { return f == p.Fingerprint })
 }
 
 // Secret returns a secret for one purpose that depends only on the key, and so survives
