@@ -38,7 +38,7 @@ var layers = map[string]string{
 
 	"tools/replay/msglog/internal/logformat": "",
 
-	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/keylog netstack netstack/system tunnel engine/credentials",
+	"tools/sheaf/internal/doctor":    "tools/sheaf/internal/hostsetup tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/privilege tools/sheaf/internal/view engine engine/status engine/keylog netstack netstack/system tunnel engine/credentials",
 	"tools/sheaf/internal/replaycmd": "internal/split/hold tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view tools/replay tools/replay/msglog engine engine/ parsers parsers/builtin pcap tunnel",
 	"tools/sheaf/internal/view":      "tools/sheaf/internal/display tools/replay engine engine/ netstack tunnel",
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
@@ -51,12 +51,13 @@ var layers = map[string]string{
 
 	"engine":                            "internal/split/hold parsers engine/ netstack netstack/system parsers/ip tunnel",
 	"engine/internal/roster":            "engine/config engine/internal/configedit engine/internal/hubs engine/internal/peerdir engine/internal/peers engine/internal/routes tunnel",
+	"engine/internal/settings":          "engine/config engine/status engine/wire tunnel",
 	"engine/internal/hubs":              "engine/config engine/internal/health engine/internal/peers engine/internal/routes engine/internal/selector engine/status tunnel",
 	"engine/internal/trial":             "engine/config engine/internal/peers engine/internal/probe engine/internal/routes engine/status engine/internal/userspace netstack/system",
 	"engine/internal/probe":             "engine/config netstack/system",
 	"engine/internal/routes":            "engine/config engine/internal/peers engine/internal/refusal engine/status netstack",
 	"engine/internal/refusal":           "engine/config engine/internal/enrol engine/status",
-	"engine/internal/peers":             "engine/bill engine/internal/billing engine/internal/split engine/config engine/internal/lane engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry",
+	"engine/internal/peers":             "engine/bill engine/internal/billing engine/internal/settings engine/internal/split engine/config engine/internal/lane engine/internal/limit engine/internal/monitor engine/internal/prefixmap engine/status engine/aggregate parsers/ip tunnel tunnel/registry",
 	"engine/internal/underlay":          "netstack parsers/ip tunnel",
 	"engine/internal/admin":             "engine/config engine/internal/sockowner engine/status engine/aggregate/seal engine/page netstack netstack/link netstack/system tunnel",
 	"engine/internal/vm":                "engine/config engine/status netstack netstack/ parsers/ip",
@@ -66,7 +67,7 @@ var layers = map[string]string{
 	"engine/internal/peerdir":           "engine/config engine/internal/configedit netstack/system",
 	"engine/internal/configedit":        "engine/config engine/status netstack/system tunnel",
 	"engine/config":                     "internal/split/hold engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
-	"engine/internal/lane":              "engine/internal/advice engine/internal/topics engine/aggregate/codec engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
+	"engine/internal/lane":              "engine/internal/settings engine/internal/advice engine/internal/topics engine/aggregate/codec engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
 	"engine/internal/advice":            "engine/status internal/split/ parsers parsers/ip tunnel",
 	"engine/internal/topics":            "engine/internal/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
 	"engine/internal/limit":             "engine/status engine/aggregate engine/wire tunnel",

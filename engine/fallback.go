@@ -102,6 +102,7 @@ func Refuse(cfg *Config) ([]netip.Prefix, error) {
 	}
 	// A bad record or peer file must not leave the other subnets unprotected. The gateway reports both.
 	guard, _ := refusal.Open(subnetsPath(cfg, key.Fingerprint()), slog.New(slog.DiscardHandler))
+	cfg, _ = WithHubSettings(cfg)
 	peers, _ := InspectPeers(cfg)
 	guard.Configure(cfg.Enrol)
 	var all []netip.Prefix

@@ -9,8 +9,10 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/admin"
 	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/enrol"
@@ -21,21 +23,24 @@ import (
 	"sheaf/engine/internal/refusal"
 	"sheaf/engine/internal/roster"
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/internal/tlskeys"
 	"sheaf/engine/internal/tlsterm"
 	"sheaf/engine/internal/trial"
 	"sheaf/engine/logs"
+	"sheaf/parsers"
 	"sheaf/tunnel"
 )
 
 // Gateway connects a port to the lanes of its peers. It only wires its parts together: each part
 // owns its state and its lock.
 type Gateway struct {
-	// cfg is the configuration at start-up. Reload passes changes directly to the parts.
-	cfg   *Config
-	log   *slog.Logger
-	clock peers.Clock
+	// own is the configuration at start-up, and cfg adds the hub's stored settings to it. Reload passes
+	// changes directly to the parts.
+	own, cfg *Config
+	log      *slog.Logger
+	clock    peers.Clock
 
 	local    *localSide
 	outbound *outbound
@@ -51,8 +56,12 @@ type Gateway struct {
 	failover *hubs.Failover
 	drainer  *hubs.Drainer
 
-	// split is nil without a [split] table.
-	split *split.Proxy
+	// split is nil without a [split] table or settings_from.
+	split     *split.Proxy
+	protocols *parsers.Registry
+	// site is nil without settings_from. It stores the delays that the hub has set in timing.
+	site   *settings.Site
+	timing atomic.Pointer[aggregate.Config]
 
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
@@ -64,7 +73,7 @@ type Gateway struct {
 	source     configSource
 	closers    closers
 
-	// reloadMu serialises calls to Reload and guards key.
+	// reloadMu serialises calls to Reload, and guards key and site.
 	reloadMu sync.Mutex
 	key      tunnel.Key
 }
@@ -85,7 +94,7 @@ func New(cfg *Config, log *slog.Logger) (*Gateway, error) {
 // NewOn is like [New], but uses the given port instead of the configured one and the given network
 // instead of the host's. Either may be nil. The gateway closes the port. The log rate is not limited.
 func NewOn(cfg *Config, log *slog.Logger, port Port, network tunnel.Network) (*Gateway, error) {
-	g := &Gateway{cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
+	g := &Gateway{own: cfg, cfg: cfg, log: log, clock: peers.Clock{Start: time.Now()}, local: newLocalSide(cfg, port, log)}
 	if err := g.setUp(network); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
@@ -99,8 +108,9 @@ func (g *Gateway) Run(ctx context.Context) error {
 	}
 	// Split mode needs the lanes and the ports to deliver what it holds, so they stop after it.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopSplit := g.startSplit()
+	stopSplit, stopSite := g.startSplit(), g.startSite()
 	stop := func() {
+		stopSite()
 		stopSplit()
 		cancel()
 	}

@@ -32,7 +32,7 @@ type outbound struct {
 	clock  peers.Clock
 	router *routes.Router
 	local  *localSide
-	// split is nil without a [split] table.
+	// split is nil unless split mode can be on.
 	split *split.Proxy
 	// brokerPorts marks the server ports of pub-sub protocols. It does not change.
 	brokerPorts [1 << 16]bool

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine/aggregate"
@@ -24,9 +25,10 @@ import (
 
 // peerFactory creates peers, and connects their lanes to the tunnel and to the inbound path.
 type peerFactory struct {
-	cfg   *Config
-	codec aggregate.Config
-	rules *advice.Rules
+	cfg    *Config
+	codec  aggregate.Config
+	timing *atomic.Pointer[aggregate.Config]
+	rules  *advice.Rules
 	// instance is random. It lets peers notice that this gateway has restarted.
 	instance [8]byte
 	clock    peers.Clock
@@ -38,7 +40,7 @@ type peerFactory struct {
 	inbound *inbound
 	local   *localSide
 	changes *peers.Changes
-	split   *split.Proxy // split is nil without a [split] table.
+	split   *split.Proxy // split is nil unless split mode can be on.
 }
 
 // newPeer returns a peer whose lanes are not running yet.
@@ -75,6 +77,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		Hello:      lane.NewHello(f.instance, connectionsEndHere),
 		Self:       lane.Identity{Program: version.Get().Short(), MTU: config.MTU(f.cfg), Wall: time.Now},
 		Codec:      f.codec,
+		Timing:     f.timing,
 		StreamOnly: f.cfg.Datagrams != nil && !*f.cfg.Datagrams,
 		Stall:      f.cfg.StallTime(),
 		Mismatch:   &p.Mismatch,
@@ -88,7 +91,7 @@ func (f *peerFactory) newLane(p *peers.Peer, class tunnel.Class) *lane.Lane {
 		return lane.New(l)
 	}
 	l.Self.Announce, l.Split, l.OnSegment = true, p.Split, p.CountSegment
-	l.Advisor = advice.New(f.rules, p.LinkBytes)
+	l.Advisor, l.Settings = advice.New(f.rules, p.LinkBytes), &p.Settings
 	l.OnHello = func(instance [8]byte) { p.CheckForClone(instance, f.log) }
 	if c := f.tlsKeys.SealConfig(); c != nil {
 		c.Trusted = func(from netip.Addr) bool { return f.router.BelongsTo(p.PrefixMap.Load().Local(from), p) }

@@ -28,7 +28,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if keyErr != nil {
 		key, keyErr = g.key, fmt.Errorf("the gateway keeps its current key: %w", keyErr)
 	}
-	applied, err := g.roster.Reload(cfg, key)
+	applied, err := g.reloadPeers(cfg, key)
 	if !applied {
 		return err
 	}
@@ -44,7 +44,7 @@ func (g *Gateway) Reload(cfg *Config) error {
 	if g.local.guests != nil && cfg.VM != nil {
 		err = errors.Join(err, g.local.guests.Reload(cfg.VM.Ports))
 	}
-	if keys := config.NeedRestart(g.cfg, cfg); len(keys) > 0 {
+	if keys := config.NeedRestart(g.own, cfg); len(keys) > 0 {
 		err = errors.Join(err, fmt.Errorf("restart the gateway to change %s", strings.Join(keys, ", ")))
 	}
 	if err != nil {

@@ -31,6 +31,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	if g.key, err = tunnel.LoadKey(g.cfg.Key); err != nil {
 		return err
 	}
+	g.openSite()
 	if g.roster, err = roster.New(g.cfg, g.key.Fingerprint(), g.log); err != nil {
 		return err
 	}
@@ -68,7 +69,7 @@ func (g *Gateway) setUp(network tunnel.Network) (err error) {
 	g.failover = hubs.NewFailover(hubs.Config{
 		TUN: g.cfg.TUN, Site: g.key.Fingerprint(), Peers: g.peers, Routes: g.routes, Changes: g.changes, Log: g.log,
 	})
-	if err := g.roster.Start(g.tunnel, g.peers, g.routes, g.failover); err != nil {
+	if err := g.startRoster(); err != nil {
 		return err
 	}
 	g.enrolment.Configure(g.cfg)
@@ -140,7 +141,7 @@ func (g *Gateway) buildDataPath() error {
 	g.inbound = &inbound{clock: g.clock, router: g.router, local: g.local, log: g.log}
 	g.changes = peers.NewChanges()
 	factory := &peerFactory{
-		cfg: g.cfg, codec: codec, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,
+		cfg: g.cfg, codec: codec, timing: &g.timing, rules: advice.NewRules(codec.Registry), clock: g.clock, log: g.log, memory: &g.memory,
 		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes, split: g.split,
 	}
 	rand.Read(factory.instance[:])

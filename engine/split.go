@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	"sheaf/internal/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers"
+	"sheaf/tunnel"
 )
 
 const whyRedirect = "the slim build needs redirect in [split], and a firewall rule; see docs/split.md"
@@ -20,10 +22,10 @@ func lacksRedirect(cfg *Config) bool {
 	return !netstack.HasStack && cfg.Split != nil && cfg.Split.Redirect == 0
 }
 
-// openSplit starts the proxy of split mode, if the configuration has a [split] table. The ports are
-// those of pub-sub servers.
+// openSplit creates the proxy of split mode, if the configuration has a [split] table or the hub may
+// send one. The ports are those of pub-sub servers.
 func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err error) {
-	if g.cfg.Split == nil {
+	if g.cfg.Split == nil && g.site == nil {
 		return nil
 	}
 	terminated := make(map[netip.AddrPort]split.Termination)
@@ -37,24 +39,53 @@ func (g *Gateway) openSplit(protocols *parsers.Registry, ports []uint16) (err er
 		g.log.Warn("using packet mode instead of split mode", "why", whyRedirect)
 		return nil
 	}
-	settings := hold.Settings{Burst: g.cfg.Times().Window}
-	settings.Window, settings.ConfirmWindow = g.cfg.SplitWindows()
-	if settings.Urgent, err = hold.ParseFilters(g.cfg.Split.Urgent); err != nil {
-		return fmt.Errorf("[split]: urgent = %w", err)
+	g.split = split.New(split.Config{
+		Ports: ports, TLS: terminated, MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer,
+		Redirect: uint16(cmp.Or(g.cfg.Split, new(config.Split)).Redirect), NoStack: !netstack.HasStack,
+		IsOwn: g.router.IsOwn, Clock: g.clock.Now, Log: g.log,
+	})
+	g.closers.push(g.split.Close)
+	g.protocols = protocols
+	return g.configureSplit(g.cfg)
+}
+
+// configureSplit applies a [split] table, or its absence, to the proxy if there is one.
+func (g *Gateway) configureSplit(cfg *Config) error {
+	if g.split == nil {
+		return nil
 	}
-	cfg := split.Config{
-		Policy: hold.NewPolicy(settings, protocols), Heartbeat: g.cfg.SplitHeartbeat(), Ports: ports, TLS: terminated,
-		MTU: config.MTU(g.cfg), Memory: g.cfg.Memory.Connections, Route: g.splitPeer, Clock: g.clock.Now, Log: g.log,
-		Redirect: uint16(g.cfg.Split.Redirect), NoStack: !netstack.HasStack, IsOwn: g.router.IsOwn,
-	}
-	if cfg.Servers, err = config.SplitServers(g.cfg.Split); err != nil {
+	options, err := splitOptions(cfg, g.protocols)
+	if err != nil {
 		return err
 	}
-	if g.split, err = split.New(cfg); err != nil {
+	renew, err := g.split.Configure(options)
+	if err != nil {
 		return fmt.Errorf("[split]: %w", err)
 	}
-	g.closers.push(g.split.Close)
+	if !renew || g.peers == nil {
+		return nil
+	}
+	for _, p := range g.peers.Active() {
+		if options == nil {
+			p.Split.Drain()
+		}
+		p.Lanes[tunnel.ClassMessages].Renew()
+	}
 	return nil
+}
+
+// splitOptions returns nil without a [split] table.
+func splitOptions(cfg *Config, protocols *parsers.Registry) (_ *split.Options, err error) {
+	if cfg.Split == nil {
+		return nil, nil
+	}
+	settings := hold.Settings{Burst: cfg.Times().Window}
+	settings.Window, settings.ConfirmWindow = cfg.SplitWindows()
+	if settings.Urgent, err = hold.ParseFilters(cfg.Split.Urgent); err != nil {
+		return nil, fmt.Errorf("[split]: urgent = %w", err)
+	}
+	servers, err := config.SplitServers(cfg.Split)
+	return &split.Options{Policy: hold.NewPolicy(settings, protocols), Heartbeat: cfg.SplitHeartbeat(), Servers: servers}, err
 }
 
 // splitPeer returns the split connections of a server's next hop, or nil.
@@ -71,15 +102,22 @@ func (g *Gateway) startSplit() (stop func()) {
 	if g.split == nil {
 		return func() {}
 	}
+	stopping, stopped := make(chan struct{}), make(chan struct{})
 	var reader sync.WaitGroup
-	reader.Go(g.split.AcceptRedirected)
-	if netstack.HasStack {
-		reader.Go(func() {
+	reader.Go(func() {
+		select {
+		case <-g.split.Started():
+		case <-stopping:
+		}
+		if !g.split.HasStarted() {
+			return
+		}
+		reader.Go(g.split.AcceptRedirected)
+		if netstack.HasStack {
 			// The port fails only when it is closed, and like any router the gateway drops what a link rejects.
 			_ = readPort(g.split, func(packets [][]byte) { _ = g.local.write(packets) })
-		})
-	}
-	stopping, stopped := make(chan struct{}), make(chan struct{})
+		}
+	})
 	go func() {
 		defer close(stopped)
 		<-stopping

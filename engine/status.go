@@ -25,7 +25,8 @@ func (g *Gateway) overview() Status {
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.Start, Uptime: g.clock.Now(),
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
-		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(&bills.Current), Bills: bills, Estimated: g.split != nil,
+		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(&bills.Current), Bills: bills,
+		Estimated: g.split.HasStarted(), Settings: g.site.Status(),
 		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.Faults(), PeerFaults: g.roster.Faults(),
 	}
 	s.Link.Sent, s.Link.Received = g.tunnel.Total()

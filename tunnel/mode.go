@@ -49,6 +49,28 @@ func (p *Peer) SetMode(mode Mode) {
 	p.broadcast()
 }
 
+// Reconnect ends the peer's connections, so that the next lane needs a new one.
+func (p *Peer) Reconnect() {
+	p.event(p.ctx, func(time.Time) {
+		for _, c := range slices.Concat(p.conns.all(), p.waiting) {
+			p.disconnect(c, &ResetError{Reason: ReasonClosed})
+		}
+		p.dialer.stop()
+		p.dialer.setHome(nil)
+		p.machine.Reconfigured(time.Now())
+	})
+}
+
+// SetMetered changes [Config.Metered]. Pauses that have begun keep their length.
+func (t *Tunnel) SetMetered(metered bool) {
+	t.reloading.Lock()
+	defer t.reloading.Unlock()
+	t.metered = metered
+	for _, p := range t.peers.All() {
+		p.event(p.ctx, func(time.Time) { p.machine.SetMetered(metered) })
+	}
+}
+
 // Recheck pings a connected peer at once, unless an earlier such ping may still be answered.
 func (p *Peer) Recheck() { p.event(p.ctx, func(now time.Time) { p.machine.Recheck(now) }) }
 

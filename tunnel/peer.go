@@ -70,6 +70,7 @@ func newPeer(t *Tunnel, cfg PeerConfig) *Peer {
 		journal: journal{log: t.cfg.Logger, peer: cfg.Name},
 	}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
+	p.machine.SetMetered(t.metered)
 	p.activity.init()
 	for class := range p.pathChanged {
 		p.pathChanged[class] = make(chan struct{}, 1)

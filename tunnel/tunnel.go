@@ -23,6 +23,7 @@ type Tunnel struct {
 
 	reloading sync.Mutex // It serialises changes to identity and peers.
 	identity  atomic.Pointer[identity.Identity]
+	metered   bool // It replaces cfg.Metered, and reloading guards it.
 	peers     Registry
 	keyring   *admission.Keyring
 	started   chan struct{} // Start closes it.
@@ -52,7 +53,7 @@ func New(cfg Config) (*Tunnel, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tunnel{cfg: cfg, ledger: socket.NewLedger(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
+	t := &Tunnel{cfg: cfg, metered: cfg.Metered, ledger: socket.NewLedger(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
 	if t.peers = cfg.Registry; t.peers == nil {
 		t.peers = new(registry.Registry[Fingerprint, *Peer])
 	}

@@ -11,11 +11,19 @@ import (
 	"sheaf/parsers/ip"
 )
 
-func newScheduler(c *Config) *schedule.Scheduler {
-	return schedule.New(schedule.Config{
+func newScheduler(c *Config) *schedule.Scheduler { return schedule.New(c.timing()) }
+
+// Retime takes Window, Quiet, AckWait, PingWait, UrgentInterval and Metered from c. No packet may be pending.
+func (m *Merger) Retime(c Config) {
+	c = c.withDefaults()
+	m.scheduler.Configure(c.timing())
+}
+
+func (c *Config) timing() schedule.Config {
+	return schedule.Config{
 		Window: c.Window, Quiet: c.Quiet, AckWait: c.AckWait, PingWait: c.PingWait,
 		UrgentInterval: c.UrgentInterval, Metered: c.Metered,
-	})
+	}
 }
 
 // schedule describes the current segment to the scheduler, once it has joined the group f.group.

@@ -72,6 +72,13 @@ type Config struct {
 
 	Enrol *Enrol `toml:"enrol"`
 
+	// Sites holds the settings that this gateway sends to its sites.
+	Sites *Sites `toml:"sites"`
+	// SettingsFrom names the peer or group whose settings this gateway accepts.
+	SettingsFrom string `toml:"settings_from"`
+	// SettingsReplace says which lists of its tables they may replace: "hubs", the default, and "routes".
+	SettingsReplace []string `toml:"settings_replace" input:"keyword"`
+
 	// KeyOriginal describes the configured key file if Key is a service manager's copy of it.
 	KeyOriginal os.FileInfo `toml:"-"`
 
@@ -89,7 +96,7 @@ const (
 // check validates the values. Each error starts with the table and key that it is about, so that
 // [outline.locate] can find the line.
 func (c *Config) check() error {
-	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams, c.checkHealth, c.checkSplit} {
+	for _, check := range []func() error{c.checkGeneral, c.checkHTTP, c.Profile.Check, c.Rate.check, c.Memory.check, c.checkPeers, c.checkUserspace, c.checkTUN, c.checkVM, c.checkTLS, c.checkUpstreams, c.checkHealth, c.checkSplit, c.checkSites, c.checkConsent} {
 		if err := check(); err != nil {
 			return err
 		}

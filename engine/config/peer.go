@@ -30,6 +30,7 @@ type Peer struct {
 	// version of peer files that has the key.
 	Price  bill.Price  `toml:"price" since:"2"`
 	Budget bill.Budget `toml:"budget" since:"2"`
+	Site   *Sites      `toml:"site" since:"2"` // Site overrides [sites].
 }
 
 // checkPeers validates the [[peer]] tables and checks that they do not conflict.
@@ -92,7 +93,7 @@ func (p *Peer) check() error {
 	if _, err := ParseReach(p.Reach); err != nil {
 		return err
 	}
-	return cmp.Or(p.Rate.check(), checkMemory("memory", p.Memory))
+	return cmp.Or(p.Rate.check(), checkMemory("memory", p.Memory), p.Site.Check("site"))
 }
 
 // TunnelPeer returns the tunnel's settings for a valid peer.

@@ -140,6 +140,8 @@ func keysSet(table reflect.Value) map[string]any {
 			keys[key] = fmt.Sprint(v)
 		case v.Kind() == reflect.Struct && isTable(field.Type):
 			keys[key] = keysSet(v)
+		case v.Kind() == reflect.Pointer && isTable(field.Type.Elem()):
+			keys[key] = keysSet(v.Elem())
 		default:
 			keys[key] = v.Interface()
 		}

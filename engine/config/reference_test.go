@@ -58,6 +58,8 @@ func collectKeys(keys map[string]string, table reflect.Type, prefix string) {
 		switch key, typ := f.key, f.typ; {
 		case f.form == formSize, f.form == formRate:
 			keys[prefix+key] = "size"
+		case prefix+key == "peer.site": // It has the keys of [sites].
+			keys[prefix+key] = "table"
 		case isTableArray(typ):
 			collectKeys(keys, typ.Elem(), prefix+key+".")
 		case isTable(typ) && typ.Kind() != reflect.Map:

@@ -17,6 +17,7 @@ func NeedRestart(a, b *Config) (keys []string) {
 		c.Memory.Model, c.Memory.History = nil, nil
 		c.Price, c.Budget, c.MonthFile = bill.Price{}, bill.Budget{}, ""
 		c.PeerBudget, c.BillingDay = bill.Budget{}, nil
+		c.Sites, c.SettingsReplace = nil, nil
 		if c.VM != nil {
 			c.VM = new(*c.VM)
 			c.VM.Ports = nil

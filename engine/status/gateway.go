@@ -49,6 +49,9 @@ type Gateway struct {
 	// Estimated is true with a [split] table. The bytes without sheaf are then partly an estimate.
 	Estimated bool `json:"estimated,omitempty"`
 
+	// Settings is nil unless this gateway has received settings from a hub.
+	Settings *Settings `json:"settings,omitempty"`
+
 	Memory Memory `json:"memory"`
 	// Calls counts incoming connection attempts by transport.
 	Calls map[string]tunnel.CallStats `json:"calls,omitempty"`

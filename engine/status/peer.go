@@ -73,6 +73,8 @@ type Peer struct {
 	Advice []Advice `json:"advice,omitempty"`
 	// Split is nil unless this gateway has a [split] table.
 	Split *Split `json:"split,omitempty"`
+	// Settings is nil unless this gateway has settings for the peer.
+	Settings *Settings `json:"settings,omitempty"`
 }
 
 // Standby reports whether the peer is a hub that the site does not need at the moment.

@@ -65,7 +65,8 @@ func ratio(p *PeerSummary) float64 { return float64(p.Plain) / float64(max(p.Lin
 type PeerQuery struct {
 	// Search holds words that must all match. A word matches a part of a peer's name, version,
 	// fingerprint, remote address or subnets, in any letter case. An IP address matches only the
-	// peer that has it, either in a subnet or as its remote address.
+	// peer that has it, either in a subnet or as its remote address. A [SettingsState] also matches the
+	// peers that have it.
 	Search string
 	// State is empty or one of PeerStates.
 	State string
@@ -92,6 +93,8 @@ type PeerList struct {
 	// Offset is the position of the first row among the selected peers.
 	Offset int           `json:"offset"`
 	Peers  []PeerSummary `json:"peers"`
+	// Settings counts all peers for which the gateway has settings, by the state of those.
+	Settings map[SettingsState]int `json:"settings,omitempty"`
 	// Bills sums the bills of all peers, whatever the query. An older gateway omits it.
 	Bills *Bills `json:"bills,omitempty"`
 }
@@ -159,6 +162,12 @@ func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
 			continue
 		}
 		list.States[p.State]++
+		if p.Settings != nil {
+			if list.Settings == nil {
+				list.Settings = map[SettingsState]int{}
+			}
+			list.Settings[p.Settings.State]++
+		}
 		if (q.State == "" || q.State == p.State) && (!q.OverBudget || q.BillOf(p).OverBudget) && matchesAll(p, terms) {
 			rows = append(rows, p)
 		}
@@ -218,7 +227,7 @@ func (t term) matches(p *PeerSummary) bool {
 			slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return subnet.Contains(t.address) })
 	}
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), t.text) }
-	return in(p.Name) || in(p.Version) || in(p.Remote) || len(t.text) >= minFingerprintPart && in(p.Fingerprint) ||
+	return p.Settings != nil && string(p.Settings.State) == t.text || in(p.Name) || in(p.Version) || in(p.Remote) || len(t.text) >= minFingerprintPart && in(p.Fingerprint) ||
 		slices.ContainsFunc(p.Allowed, func(subnet netip.Prefix) bool { return in(subnet.String()) })
 }
 

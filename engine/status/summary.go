@@ -24,6 +24,8 @@ type PeerSummary struct {
 	// for them, which excludes tunnel set-up.
 	Plain uint64 `json:"bytes_plain"`
 	Link  uint64 `json:"bytes_link"`
+	// Settings is nil unless this gateway has settings for the peer.
+	Settings *Settings `json:"settings,omitempty"`
 	// Bill covers the current billing month. PreviousBill is zero until a month has ended.
 	Bill         Bill `json:"bill,omitzero"`
 	PreviousBill Bill `json:"previous_bill,omitzero"`

@@ -81,6 +81,9 @@ func checkOnly(ctx context.Context, path string, stdout, stderr io.Writer) error
 	if err != nil {
 		return err
 	}
+	if cfg, err = engine.WithHubSettings(cfg); err != nil {
+		fmt.Fprintln(stderr, "sheaf: warning: the hub's stored settings will not be used:", display.OneLine(err.Error()))
+	}
 	warnings, err := engine.Check(ctx, cfg)
 	for _, warning := range append(warnings, cfg.Warnings()...) {
 		fmt.Fprintln(stderr, "sheaf: warning:", display.OneLine(warning))

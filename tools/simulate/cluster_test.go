@@ -92,10 +92,15 @@ func (c *cluster) newMember(n byte) *member {
 	return m
 }
 
-func (m *member) start(settings string) {
+func (m *member) config(settings string) *engine.Config {
 	cfg, err := engine.ParseConfig(fmt.Appendf(nil, "key = %q\ncontrol = 'off'\ncarrier = ['quic']\ntun.address = '10.99.0.1/24'\n%s", m.keyFile, settings))
 	must(err)
-	m.Gateway, err = engine.NewOn(cfg, m.c.log.Logger().With(slog.Any("at", m.addr)), m, m)
+	return cfg
+}
+
+func (m *member) start(settings string) {
+	var err error
+	m.Gateway, err = engine.NewOn(m.config(settings), m.c.log.Logger().With(slog.Any("at", m.addr)), m, m)
 	must(err)
 	go func() {
 		must(errors.Join(m.Run(m.ctx), m.Gateway.Close()))
@@ -198,7 +203,7 @@ func (m *member) SendPacket(p simnet.Packet) error {
 	c.mu.Lock()
 	socket, arrival := c.sockets[p.To.String()], time.Now().Add(c.delay)
 	c.mu.Unlock()
-	if !m.wanDown.Load() && !to.wanDown.Load() {
+	if socket != nil && !m.wanDown.Load() && !to.wanDown.Load() {
 		m.uplink <- func() {
 			time.Sleep(time.Until(arrival))
 			socket.RecvPacket(p)

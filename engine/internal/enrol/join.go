@@ -154,6 +154,12 @@ func (o *JoinOptions) attempt(ctx context.Context, key tunnel.Key) (g *Grant, re
 	return g, false, checkNoLoop(g.Routes, answer.From.String())
 }
 
+// consent lets the hub change what it has chosen at enrolment.
+const consent = `# The hub may change this site's hubs, routes, batching and split mode. Other keys in this file win.
+settings_from = %q
+settings_replace = ["hubs", "routes"]
+`
+
 // render returns the site's configuration for a valid grant. The pinned key and the endpoint
 // come from the token.
 func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
@@ -161,6 +167,7 @@ func (g *Grant) render(t Token, key tunnel.Key) ([]byte, error) {
 	if len(g.Transports) > 0 {
 		b = fmt.Appendf(b, "carrier = %s\n", tomlList(g.Transports))
 	}
+	b = fmt.Appendf(b, consent, g.Hub)
 	b = fmt.Appendf(b, "\n[tun]\naddress = %s\n", tomlList(hostPrefixes(g.Addresses)))
 	if g.Split {
 		b = append(b, splitTable...)

@@ -230,7 +230,7 @@ func FuzzReply(f *testing.F) {
 	for fields := range badGrants {
 		f.Add(grantWith(fields))
 	}
-	allowed := []string{"#", "key", "carrier", "[tun]", "address", "[[peer]]", "name", "fingerprint", "endpoint", "allowed", "group"}
+	allowed := []string{"#", "key", "carrier", "settings_from", "settings_replace", "[tun]", "address", "[[peer]]", "name", "fingerprint", "endpoint", "allowed", "group"}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		g, err := parseReply(b)
 		if err != nil {

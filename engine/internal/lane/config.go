@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"sheaf/engine/aggregate"
@@ -11,6 +12,7 @@ import (
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/fairqueue"
 	"sheaf/engine/internal/limit"
+	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/wire"
 	"sheaf/tunnel"
@@ -47,6 +49,8 @@ type Config struct {
 	OnSegment func([]byte)
 	// Advisor, if set, is told about each frame.
 	Advisor *advice.Advisor
+	// Settings, if set, exchanges notes with the peer.
+	Settings *settings.Link
 	// Deliver receives the peer's packets, which are borrowed for the call.
 	Deliver func([][]byte)
 	// OnHello, if set, receives the peer's process instance after each handshake.
@@ -58,6 +62,8 @@ type Config struct {
 	Hello wire.Hello
 	Self  Identity
 	Codec aggregate.Config
+	// Timing, if set and not empty, replaces the delays of Codec from the next frame on.
+	Timing *atomic.Pointer[aggregate.Config]
 	// TLS holds the connections that are decrypted for compression. It may be nil.
 	TLS *seal.Table
 	// StreamOnly stops this end from sending thin datagrams.

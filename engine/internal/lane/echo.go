@@ -80,6 +80,7 @@ func (e *epoch) takeEcho(now time.Duration, b []byte) (int, error) {
 	case n == 0:
 	case echo.Reply:
 		e.lane.reply.Store(&reply{echo, now - e.path.RTT/2})
+		e.lane.Settings.Introduced()
 		if echo.ID > s.answered && echo.ID <= s.requested {
 			close(s.changed)
 			s.answered, s.changed = echo.ID, make(chan struct{})

@@ -37,6 +37,7 @@ type epoch struct {
 	observer *observer
 	thin     *thin.End // thin is nil if datagrams is.
 	echoes   *echoes   // echoes is nil if the peer is too old. The pointer is constant.
+	notes    bool      // notes is set if the lane and the peer have them. It is constant.
 	split    splitState
 	path     tunnel.Path      // path is what the writer, which alone sets it, last observed.
 	wakeAt   time.Duration    // wakeAt is when the writer's timer fires.

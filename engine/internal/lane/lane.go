@@ -48,6 +48,7 @@ type Lane struct {
 	mu      sync.Mutex // mu is taken after epoch.mu.
 	totals  Totals     // totals covers the epochs that have ended.
 	current *epoch     // current is nil between epochs.
+	stream  Stream     // stream is that of the current epoch or of its handshake, or nil.
 }
 
 // New returns a lane that queues packets until Run is called.
@@ -108,6 +109,24 @@ func (l *Lane) Probe() {
 	}
 }
 
+// errRenewed ends an epoch whose offer is out of date.
+var errRenewed = fmt.Errorf("the settings have changed: %w", tunnel.ReasonClosed)
+
+// Renew ends the current epoch, so that the next one makes a new offer of split mode.
+func (l *Lane) Renew() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stream != nil {
+		l.stream.Reset(errRenewed)
+	}
+}
+
+func (l *Lane) setStream(s Stream) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stream = s
+}
+
 func (l *Lane) currentEpoch() *epoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,6 +152,7 @@ func (l *Lane) Run(ctx context.Context) {
 		}
 		err = l.runEpoch(ctx, s)
 		l.Split.End()
+		l.Settings.End()
 		l.releaseMemory(err)
 		repeats := l.health.end(l.Clock(), err)
 		if isMismatch(err, repeats) {
@@ -151,6 +171,8 @@ func (l *Lane) runEpoch(ctx context.Context, s Stream) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(ctx, func() { s.Reset(context.Cause(ctx)) })()
+	l.setStream(s)
+	defer l.setStream(nil)
 	e, err := l.negotiate(s)
 	if err != nil {
 		return err
@@ -211,6 +233,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		e.echoes = &echoes{owed: l.Self.Announce, changed: make(chan struct{})}
 	}
 	e.offerSplit(version)
+	e.beginNotes(version)
 	return e, nil
 }
 

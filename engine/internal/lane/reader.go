@@ -111,6 +111,9 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 		if n, err = e.takeOffer(b); n == 0 && err == nil {
 			n, err = e.takeEcho(began, b)
 		}
+		if n == 0 && err == nil {
+			n, err = e.takeNote(b)
+		}
 		if n == 0 && err == nil && e.thin != nil {
 			n, err = e.thin.Skip(began, b)
 		}

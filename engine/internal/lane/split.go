@@ -14,6 +14,7 @@ import (
 // splitState is an epoch's part in split mode.
 type splitState struct {
 	offer    []byte // offer is this end's offer, until the writer has taken it.
+	offered  bool   // offered is set if this end makes an offer.
 	awaited  bool   // awaited is set until the start of the peer's stream has been read.
 	agreed   bool   // agreed is set once both ends have offered.
 	streamed bool   // streamed is set once a frame with segments has followed the offer on the stream.
@@ -24,8 +25,10 @@ func (e *epoch) offerSplit(version uint8) {
 	l := e.lane
 	e.split.awaited = version >= wire.SplitVersion && l.Class == tunnel.ClassMessages
 	switch {
-	case l.Split == nil:
+	case !l.Split.Enabled():
+		l.Split.Reset()
 	case e.split.awaited:
+		e.split.offered = true
 		e.split.offer = wire.AppendOffer(nil, l.Split.Offer())
 	default:
 		l.Split.Decline(version)
@@ -43,7 +46,7 @@ func (e *epoch) takeOffer(b []byte) (int, error) {
 		return 0, err
 	}
 	switch e.split.awaited = false; {
-	case e.lane.Split == nil:
+	case !e.split.offered:
 	case n == 0:
 		e.lane.Split.Decline(wire.SplitVersion)
 	default:

@@ -28,6 +28,7 @@ type writer struct {
 	// incompressible is set if the last large frame saved little. The next one will probably
 	// be as large as its content, so it must not exceed the room on the path.
 	incompressible bool
+	timing         *aggregate.Config // timing is the last value of Config.Timing that was applied.
 	arrivals       arrivals
 	out            thin.Output
 	batch          []*fairqueue.Packet
@@ -95,7 +96,7 @@ func (w *writer) encode() (err error) {
 	}
 	w.out.Datagrams = w.out.Datagrams[:0]
 	w.out.Stream, w.split.offer = append(w.out.Stream[:0], w.split.offer...), nil
-	w.out.Stream = w.appendEchoes(w.out.Stream, now, w.lane.Queue.Bytes() > 0)
+	w.out.Stream = w.appendEchoes(w.appendNotes(w.out.Stream), now, w.lane.Queue.Bytes() > 0)
 	if w.thin != nil {
 		w.thin.Repair(&w.out, now)
 	}
@@ -176,6 +177,10 @@ func (w *writer) contentLimit(grant grant, used int) int {
 // caller holds mu.
 func (w *writer) add(now, arrived time.Duration, packet []byte, limit int) {
 	m := &w.codec.Merger
+	if timing := w.lane.Timing; timing != nil && m.Pending() == 0 && timing.Load() != w.timing {
+		w.timing = timing.Load()
+		m.Retime(*w.timing)
+	}
 	w.merged = max(w.merged, arrived) // The Merger's clock must not run backwards.
 	if m.Add(w.merged, packet) == nil {
 		w.arrivals.add(arrived)

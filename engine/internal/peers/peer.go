@@ -17,6 +17,7 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/monitor"
 	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/internal/settings"
 	"sheaf/engine/internal/split"
 	"sheaf/engine/status"
 	"sheaf/parsers/ip"
@@ -32,7 +33,8 @@ type Peer struct {
 	Lanes    [tunnel.NumClasses]*lane.Lane
 	Mismatch lane.Mismatch
 	Role     Role
-	// Split is nil unless the gateway has a [split] table.
+	Settings settings.Link
+	// Split is nil unless split mode can be on.
 	Split *split.Peer
 
 	// These fields limit what the peer may do. Reach is nil until Configure is called.

@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 	"sheaf/tunnel/registry"
@@ -95,8 +96,13 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.registerBills(cfg, peers)
+	fleet := settings.Encode(cfg.Sites, nil)
 	for i := range peers {
-		p := s.ByName(peers[i].Name)
+		p, document := s.ByName(peers[i].Name), fleet
+		if own := peers[i].Site; own != nil {
+			document = settings.Encode(cfg.Sites, own)
+		}
+		p.Settings.Offer(document)
 		all = errors.Join(all, p.Configure(cfg, &peers[i]))
 		if s.startPeer(p) {
 			s.log.Info("peer added", "peer", p.Name)

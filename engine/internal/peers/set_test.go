@@ -49,7 +49,7 @@ func TestAddingPeersDoesNotWaitForASum(t *testing.T) {
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	done := make(chan error)
-	go func() { done <- s.Configure(nil, nil) }()
+	go func() { done <- s.Configure(new(config.Config), nil) }()
 	select {
 	case <-done:
 	case <-time.After(2 * time.Minute):

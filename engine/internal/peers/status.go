@@ -20,6 +20,7 @@ func (p *Peer) status() status.Peer {
 		Name: p.Name, About: p.Lanes[tunnel.ClassMessages].About(), Heard: p.pollHeard(link, p.Tunnel.Usage()),
 	}
 	p.reportLink(&s, link)
+	s.Settings = p.Settings.Status()
 	return s
 }
 
@@ -33,6 +34,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 		Plain: t.Plain, Link: t.Link - min(t.Setup, t.Link),
 	}
 	row.Bill, row.PreviousBill = p.bills.BillsOf(&p.billMeter)
+	row.Settings = s.Settings
 	if s.About != nil {
 		row.Version = s.About.Program
 	}

@@ -41,7 +41,7 @@ func (p *Prober) IsSource(source netip.AddrPort) bool {
 // Run tests with connect whether a server accepts connections. If this gateway terminates the
 // server's TLS, the test goes to the backend, because only that is behind the peer.
 func (p *Prober) Run(ctx context.Context, cfg *config.Config, connect ConnectFunc, source netip.Addr, server netip.AddrPort) (err error) {
-	if cfg.Split == nil {
+	if cfg.Split == nil && cfg.SettingsFrom == "" { // The hub can turn split mode on at any time.
 		return connect(ctx, netip.AddrPortFrom(source, 0), server)
 	}
 	server = backend(cfg, server)

@@ -61,7 +61,7 @@ type resetter interface{ Reset() }
 // newConn registers a connection. The caller holds mu.
 func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
 	c := &conn{
-		peer: p, side: side, stream: s, flow: p.proxy.cfg.Policy.NewFlow(s.Key()), mqtt: keepalive.New(side),
+		peer: p, side: side, stream: s, flow: p.proxy.policy().NewFlow(s.Key()), mqtt: keepalive.New(side),
 		readable: make(chan struct{}, 1), writable: make(chan struct{}, 1), timerAt: stream.Never,
 	}
 	s.Notify = c.streamChanged
@@ -181,6 +181,7 @@ func (c *conn) Send(b []byte) error {
 		}
 		c.meter.data(&p.counts, now, sent)
 		c.meter.join(&p.counts, c.stream.Unsent() > 0)
+		c.flow.SetPolicy(c.peer.proxy.policy())
 		delivery := c.flow.Delivery(now, cross, &c.mqtt)
 		for c.identify(now); c.side == keepalive.Client && c.awaitsPredecessor(now); {
 			now = c.block()
@@ -285,7 +286,7 @@ func (c *conn) close(now time.Duration) {
 // broker that looks like a client that went away without a DISCONNECT, so it publishes the will.
 func (c *conn) shutDown(now time.Duration) {
 	c.stopping = true
-	c.stream.CloseWrite(now, c.peer.proxy.cfg.Policy.Prompt())
+	c.stream.CloseWrite(now, c.peer.proxy.policy().Prompt())
 	if c.resetAt == 0 {
 		c.resetAt = max(now, 1)
 	}

@@ -63,7 +63,10 @@ func (l *link) now() time.Duration { return time.Since(l.start) }
 
 func (l *link) newGateway(window time.Duration) *gateway {
 	policy := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: window, Burst: burst}, builtin.Registry())
-	x := newProxy(Config{Policy: policy, Heartbeat: time.Minute, Clock: l.now, Log: slog.New(slog.DiscardHandler)}, 1<<30)
+	x := newProxy(Config{Clock: l.now, Log: slog.New(slog.DiscardHandler)}, 1<<30)
+	x.options.Store(&Options{Policy: policy, Heartbeat: time.Minute})
+	x.enabled.Store(true)
+	close(x.started)
 	g := &gateway{accepted: make(chan *conn, 100)}
 	x.connect = func(c *conn, _, _ netip.AddrPort) { g.accepted <- c }
 	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}})

@@ -71,7 +71,7 @@ type clientKey struct {
 func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
 	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*conn]struct{}), clients: make(map[clientKey]*conn)}
 	p.budget.Parent = &x.budget
-	p.session = stream.NewSession(&p.budget, x.cfg.Policy.Settings().Burst)
+	p.session = stream.NewSession(&p.budget, 0) // Begin sets the burst.
 	rand.Read(p.token[:])
 	return p
 }
@@ -89,7 +89,7 @@ func (p *Peer) Offer() wire.Offer {
 		p.expiry.Stop()
 		p.expiry = nil
 	}
-	return wire.Offer{Session: p.token, Heartbeat: p.proxy.cfg.Heartbeat}
+	return wire.Offer{Session: p.token, Heartbeat: p.proxy.options.Load().Heartbeat}
 }
 
 // Decline records that the peer, which speaks the given wire version, has made no offer.
@@ -118,9 +118,10 @@ func (p *Peer) Begin(theirs wire.Offer, wake func(), end func(error)) {
 		}
 		p.session.Reset()
 	}
-	now := p.now()
+	now, o := p.now(), p.proxy.options.Load()
+	p.session.SetBurst(o.Policy.Settings().Burst)
 	p.peerToken, p.agreed, p.declined = theirs.Session, true, ""
-	p.heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, p.proxy.cfg.Heartbeat), wake, end
+	p.heartbeat, p.wakeWriter, p.endEpoch = min(theirs.Heartbeat, o.Heartbeat), wake, end
 	p.session.Resume(now)
 	p.revive(now)
 	p.deadline = stream.Never
@@ -275,7 +276,7 @@ func (p *Peer) open(client, server netip.AddrPort) *conn {
 	}
 	now := p.now()
 	defer p.update(now)
-	s, err := p.session.Open(now, p.keyOf(client, server), p.proxy.cfg.Policy.Open())
+	s, err := p.session.Open(now, p.keyOf(client, server), p.proxy.policy().Open())
 	if err != nil {
 		return nil
 	}
@@ -313,9 +314,9 @@ func (p *Peer) update(now time.Duration) {
 	}
 }
 
-// Status returns the state of split mode, or nil if the gateway has no [split] table.
+// Status returns the state of split mode, or nil if that has never been on.
 func (p *Peer) Status() *status.Split {
-	if p == nil {
+	if p == nil || !p.proxy.HasStarted() {
 		return nil
 	}
 	p.mu.Lock()
@@ -324,7 +325,9 @@ func (p *Peer) Status() *status.Split {
 		Active: p.agreed, Why: p.declined, Connections: len(p.conns), LocalKeepalives: p.local[0] + p.local[1],
 		Reserved: p.budget.Used(), SplitCounters: p.counts,
 	}
-	if p.agreed {
+	if !p.Enabled() {
+		s.Active, s.Why = false, "the hub has turned it off"
+	} else if p.agreed {
 		s.Heartbeat = p.heartbeat
 	} else if s.Why == "" {
 		s.Why = "the peer has not connected yet"

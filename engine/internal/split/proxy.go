@@ -9,12 +9,12 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 
 	"sheaf/engine/internal/packet"
-	"sheaf/internal/split/hold"
 	"sheaf/internal/split/stream"
 	"sheaf/netstack"
 	"sheaf/parsers/ip"
@@ -37,11 +37,8 @@ const (
 
 // Config describes split mode at one gateway.
 type Config struct {
-	Policy    *hold.Policy
-	Heartbeat time.Duration
-	// Servers lists the servers whose clients are split. If it is empty, Ports does.
-	Servers []netip.AddrPort
-	Ports   []uint16
+	// Ports lists the ports of pub-sub servers.
+	Ports []uint16
 	// TLS lists more servers, whose clients' TLS this gateway terminates.
 	TLS map[netip.AddrPort]Termination
 
@@ -75,6 +72,10 @@ type Proxy struct {
 	redirected      *net.TCPListener // redirected is nil without Config.Redirect.
 	missedRule      sync.Once
 
+	options atomic.Pointer[Options] // options is nil until started is closed.
+	enabled atomic.Bool
+	started chan struct{}
+
 	cfg    Config
 	budget stream.Budget
 	// connect relays a stream that the peer has opened to its server, or fails it.
@@ -86,22 +87,23 @@ type Proxy struct {
 	relays sync.WaitGroup
 }
 
-// New starts a proxy.
-func New(cfg Config) (_ *Proxy, err error) {
-	memory := cmp.Or(cfg.Memory, netstack.DefaultMemory)
-	x := newProxy(cfg, memory/streamShare)
-	memory -= memory / streamShare
+// New returns a proxy that is off. It opens nothing until [Proxy.Configure] turns it on.
+func New(cfg Config) *Proxy {
+	cfg.Memory = cmp.Or(cfg.Memory, netstack.DefaultMemory)
+	return newProxy(cfg, cfg.Memory/streamShare)
+}
+
+// openHostSide opens the stack and the socket in which the hosts' connections end.
+func (x *Proxy) openHostSide() (err error) {
+	memory := x.cfg.Memory - x.cfg.Memory/streamShare
 	x.sockets, x.connect = netstack.NewSocketRelay(memory), x.connectSocket
-	if !cfg.NoStack {
+	if !x.cfg.NoStack {
 		err = x.openStack(memory)
 	}
-	if err == nil && cfg.Redirect != 0 {
-		x.redirected, err = ListenRedirected(cfg.Redirect)
+	if err == nil && x.cfg.Redirect != 0 {
+		x.redirected, err = ListenRedirected(x.cfg.Redirect)
 	}
-	if err != nil {
-		return nil, errors.Join(err, x.Close())
-	}
-	return x, nil
+	return err
 }
 
 func (x *Proxy) openStack(memory int64) (err error) {
@@ -115,7 +117,7 @@ func (x *Proxy) openStack(memory int64) (err error) {
 }
 
 func newProxy(cfg Config, streamMemory int64) *Proxy {
-	x := &Proxy{cfg: cfg}
+	x := &Proxy{cfg: cfg, started: make(chan struct{})}
 	x.budget.SetLimit(streamMemory)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
@@ -154,6 +156,9 @@ const (
 
 // Divert decides on a host's packet whose next hop is the peer p. The packet is borrowed.
 func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
+	if !x.HasStarted() {
+		return Pass
+	}
 	client, server, ok := connectionOf(h)
 	switch {
 	case !ok:
@@ -163,7 +168,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	case x.Stack != nil && x.HasConnection(server, client):
 		x.Input([][]byte{h.Packet})
 		return Taken
-	case h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
+	case !x.enabled.Load(), h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
 		return Pass
 	}
 	if t, ok := x.cfg.TLS[server]; ok {
@@ -201,8 +206,8 @@ func connectionOf(h *ip.Header) (from, to netip.AddrPort, ok bool) {
 }
 
 func (x *Proxy) covers(server netip.AddrPort) bool {
-	if len(x.cfg.Servers) > 0 {
-		return slices.Contains(x.cfg.Servers, server)
+	if servers := x.options.Load().Servers; len(servers) > 0 {
+		return slices.Contains(servers, server)
 	}
 	return slices.Contains(x.cfg.Ports, server.Port())
 }

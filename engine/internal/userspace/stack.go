@@ -95,7 +95,7 @@ func (s *Stack) forward(f config.Forward, source GuestSource) error {
 		return err
 	}
 	cfg := netstack.ForwardConfig{From: f.From, To: to, ProxyProtocol: f.Proxy, Changed: func(err error) { s.logServer(f, err) }}
-	if s.cfg.Split != nil {
+	if s.cfg.Split != nil || s.cfg.SettingsFrom != "" {
 		cfg.Probe = func(ctx context.Context, source netip.Addr, server netip.AddrPort) error {
 			return s.prober.Run(ctx, s.cfg, s.Connect, source, server)
 		}

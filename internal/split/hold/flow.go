@@ -30,6 +30,9 @@ func (p *Policy) NewFlow(key stream.Key) Flow {
 	return Flow{policy: p, key: parsers.FlowKey{Proto: ip.TCP, SrcPort: key.Local.Port(), DstPort: key.Remote.Port()}, current: p.Prompt()}
 }
 
+// SetPolicy applies another policy for the same registry to the host's next bytes.
+func (f *Flow) SetPolicy(p *Policy) { f.policy = p }
+
 // Received records that the host has been given bytes from the link.
 func (f *Flow) Received(now time.Duration) {
 	if f.awaiting {

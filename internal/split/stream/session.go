@@ -59,6 +59,9 @@ func NewSession(budget *Budget, burst time.Duration) *Session {
 	return &Session{budget: budget, streams: make(map[Key]*Stream), timer: newFrameTimer(burst)}
 }
 
+// SetBurst changes the burst that NewSession was given.
+func (s *Session) SetBurst(burst time.Duration) { s.timer.burst = burst }
+
 // Len returns the number of streams, including those that only wait for an acknowledgement.
 func (ss *Session) Len() int { return len(ss.streams) }
 

@@ -275,6 +275,9 @@ func (m *Machine) Reconfigured(now time.Time) {
 	m.dialer.reset()
 }
 
+// SetMetered changes Config.Metered.
+func (m *Machine) SetMetered(metered bool) { m.cfg.Metered = metered }
+
 // Search begins to look for a peer that may not be there, so it spends probes before a handshake.
 func (m *Machine) Search(now time.Time) {
 	m.now = now

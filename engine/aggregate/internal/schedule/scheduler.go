@@ -73,10 +73,15 @@ type Scheduler struct {
 // New returns a Scheduler. Until it has seen traffic, it assumes that messages come close together
 // and that keepalives do not.
 func New(c Config) *Scheduler {
-	s := &Scheduler{cfg: c, pingGaps: gapPredictor{mean: 2 * c.PingWait}, batch: newBatcher(c.Window)}
-	s.blocks.window = c.Window
-	s.cfg.Window = min(c.Window, burstWindow)
+	s := &Scheduler{pingGaps: gapPredictor{mean: 2 * c.PingWait}}
+	s.Configure(c)
 	return s
+}
+
+// Configure changes the limits between two frames.
+func (s *Scheduler) Configure(c Config) {
+	s.cfg, s.batch, s.blocks.window = c, newBatcher(c.Window), c.Window
+	s.cfg.Window = min(c.Window, burstWindow)
 }
 
 // A frame summarises the packets that have arrived since the last flush.

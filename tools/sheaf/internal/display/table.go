@@ -25,6 +25,14 @@ func (t *Table) Add(cells ...string) {
 	t.Rows = append(t.Rows, row)
 }
 
+// AddColumn appends a column. The function cell returns its text for a row, which may be untrusted.
+func (t *Table) AddColumn(heading string, cell func(row int) string) {
+	t.heading = append(t.heading, heading)
+	for i := range t.Rows {
+		t.Rows[i] = append(t.Rows[i], Escape(cell(i)))
+	}
+}
+
 // Write writes the table with an empty line before it.
 func (t *Table) Write(w io.Writer) {
 	rows := [][]string{make([]string, len(t.heading))}

@@ -175,6 +175,10 @@ var checkCases = map[string]struct {
 		x.start()
 		x.status.Peers[0].Up = !x.broken
 	}},
+	"settings": {"warn hub settings", func(x *trial) {
+		x.start()
+		x.status.Settings = &status.Settings{State: either(x, status.SettingsCurrent, status.SettingsFellBack)}
+	}},
 	"split mode": {"warn split mode hosts have repeated 1 message", func(x *trial) {
 		x.config += "\n[split]\n"
 		x.start()

@@ -30,13 +30,20 @@ func (d *doctor) checkConfig(ctx context.Context) {
 	d.account = d.findAccount(ctx)
 	var peers []engine.Peer
 	var faults []error
-	d.asGateway(func() { peers, faults = engine.InspectPeers(cfg) })
+	d.asGateway(func() {
+		cfg, err = engine.WithHubSettings(cfg)
+		peers, faults = engine.InspectPeers(cfg)
+	})
+	d.cfg = cfg
 	cfg.Peers = peers // The checks treat peer files like [[peer]] tables.
 	way := "userspace mode"
 	if cfg.TUN != nil {
 		way = "TUN mode"
 	}
 	d.ok("configuration", "%s: %s, %s", d.path, display.Count(uint64(len(cfg.Peers)), "peer"), way)
+	if err != nil {
+		d.warn("hub settings", "correct the cause, or delete the file", "the stored settings are not used: %v", err)
+	}
 	for _, err := range faults {
 		d.fail("peer files", "correct or delete the file; other peers are not affected", "%v", err)
 	}

@@ -86,6 +86,7 @@ func (d *doctor) checks(ctx context.Context) []check {
 		{"peers", valid, func() { d.checkPeers(ctx) }},
 		{"symptoms", valid, d.checkSymptoms},
 		{"split mode", valid, d.checkSplit},
+		{"settings", valid, d.checkSettings},
 		{"server", valid, func() { d.checkServer(ctx) }},
 	}
 }

@@ -27,6 +27,7 @@ bytes without and with sheaf since the gateway started.
 
 Every word of SEARCH must occur in the peer's name, version, fingerprint, remote address
 or subnets. An IP address finds the peer whose subnets contain it, or that connects from it.
+A state of the hub's settings, such as behind or fell-back, finds the sites that have it.
 
 --sort lists first: problems (state), the longest silence (seen), the oldest version
 (version), the most bytes with sheaf (bytes), or the best ratio (savings).
@@ -103,7 +104,9 @@ func writeList(w io.Writer, list *engine.PeerList) {
 		}
 		t.Add(p.Name, p.State, seen, cmp.Or(p.Version, "-"), display.List(p.Allowed), display.Size(float64(p.Plain)), display.Size(float64(p.Link)), ratio)
 	}
+	addSettings(t, list)
 	writeTable(w, t, list)
+	writeSettings(w, list)
 	if list.Bills != nil && list.Bills.Current.OverBudget > 0 {
 		fmt.Fprintf(w, "  %s over budget; see --over-budget\n", display.Count(uint64(list.Bills.Current.OverBudget), "peer"))
 	}

@@ -31,6 +31,7 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 	} else {
 		writePeers(w, s, peers, max(v.Top, len(v.Peers)))
 	}
+	writeSettings(w, "hub settings", s.Settings)
 	writeTotals(w, s, all, rates)
 	writeWarnings(w, s, peers, v.Top)
 	writeHints(w, all, writeAdvice(w, peers, v.Top))
@@ -76,6 +77,7 @@ func writeConnection(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 	if p.RTT > 0 {
 		writeField(w, "link", LinkQuality(p.RTT, p.Loss))
 	}
+	writeSettings(w, "site settings", p.Settings)
 }
 
 // writePeers writes a row for each of the first limit peers, and sums the rest in one row.

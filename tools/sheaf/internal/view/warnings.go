@@ -68,6 +68,7 @@ func (l *warnings) addGateway(s *engine.Status) {
 		l.add("this hub is drained and refuses its sites; to end that, run: sheaf drain --undo")
 	}
 	l.addFault("this hub refuses its sites until its health check passes", s.Unhealthy)
+	l.addFault("this site", SettingsTrouble(s.Settings))
 	for _, f := range s.Faults {
 		l.addFault("this host", f)
 	}
@@ -116,6 +117,7 @@ func (l *warnings) addPeer(p *engine.PeerStatus) {
 	l.addPackets(p.Name, dropped, "dropped from the send queue")
 	l.addSuites(p)
 	l.addSplit(p)
+	l.addFault(p.Name, SettingsTrouble(p.Settings))
 	if p.Throttled > 0 {
 		l.add("%s: throttled for %.1f s for exceeding its share of CPU time", p.Name, p.Throttled.Seconds())
 	}

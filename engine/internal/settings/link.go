@@ -1,0 +1,205 @@
+package settings
+
+import (
+	"bytes"
+	"fmt"
+	"sync"
+
+	"sheaf/engine/status"
+	"sheaf/engine/wire"
+)
+
+// A Link exchanges notes with one peer, as its hub, as its site, or as neither. The messages lane calls
+// the methods from Begin to End. The zero value is ready, and is safe for concurrent use.
+type Link struct {
+	mu sync.Mutex // mu is taken after the epoch's lock and the site's, and before the tunnel's.
+	// wakeWriter is nil unless an epoch with notes runs.
+	wakeWriter func()
+	// running is set during an epoch, and accepted once the peer has written in it. reconnect clears both.
+	running, accepted bool
+
+	// These fields serve a hub.
+	offered  *Document
+	heard    report               // heard is the site's last report, if silence is empty.
+	silence  status.SettingsState // silence is why the site has not reported in its last epoch.
+	seen     bool                 // seen is set once heard or silence is known.
+	reported bool                 // reported is set once the site has reported in this epoch.
+	hashed   bool                 // hashed is set once this epoch has had the hub's hash.
+	sent     ID                   // sent is the document that the site has yet to report on.
+
+	// These fields serve a site.
+	wakeSite   func() // wakeSite is nil unless the peer may send settings.
+	own        report
+	ownWritten bool
+	inbox      inbox
+}
+
+// An inbox holds the last things that a hub has sent.
+type inbox struct {
+	hash     ID
+	document *Document
+}
+
+// Offer sets the settings that this gateway has for the peer. They may be nil.
+func (l *Link) Offer(d *Document) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if d.ID() != l.offered.ID() {
+		l.offered = d
+		call(l.wakeWriter)
+	}
+}
+
+// Status says what has become of the offered settings. It returns nil if there are none.
+func (l *Link) Status() *status.Settings {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := status.Settings{State: l.silence, ID: l.offered.ID().String()}
+	switch {
+	case l.offered == nil:
+		return nil
+	case !l.seen:
+		s.State = status.SettingsUnknown
+	case l.silence != "":
+	case l.heard.id != l.offered.id:
+		s.State = status.SettingsBehind
+	default:
+		return l.heard.status()
+	}
+	return &s
+}
+
+// Begin starts an epoch of a wire version. The function wake makes the writer call AppendNotes, and must
+// not block.
+func (l *Link) Begin(version uint8, wake func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running, l.accepted = true, false
+	l.reported, l.hashed, l.sent, l.ownWritten = false, false, ID{}, false
+	if version >= wire.NoteVersion {
+		l.wakeWriter = wake
+		return
+	}
+	l.seen, l.silence, l.accepted = true, status.SettingsTooOld, true
+	call(l.wakeSite)
+}
+
+// AppendNotes appends the notes that are due.
+func (l *Link) AppendNotes(dst []byte) []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.wakeWriter == nil {
+		return dst
+	}
+	if l.wakeSite != nil && !l.ownWritten {
+		l.ownWritten = true
+		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.own)})
+	}
+	switch d := l.offered; {
+	case d == nil:
+	case l.reported && l.heard.id != d.id && l.sent != d.id:
+		l.sent, l.hashed = d.id, true
+		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteSettings, Body: d.text})
+	case !l.hashed:
+		l.hashed = true
+		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteHash, Body: d.id[:]})
+	}
+	return dst
+}
+
+// Receive handles a note, which is borrowed. The error matches [wire.ErrFrame].
+func (l *Link) Receive(n wire.Note) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case n.Kind == wire.NoteReport:
+		r, err := parseReport(n.Body)
+		if err != nil {
+			return err
+		}
+		if r.id == l.sent {
+			l.sent = ID{}
+		}
+		l.heard, l.seen, l.silence, l.reported = r, true, "", true
+		call(l.wakeWriter)
+	case n.Kind == wire.NoteHash && len(n.Body) != len(ID{}):
+		return fmt.Errorf("%w: a hash of settings has %d bytes", wire.ErrFrame, len(n.Body))
+	case l.wakeSite == nil:
+	case n.Kind == wire.NoteHash:
+		l.inbox.hash = ID(n.Body)
+		l.wakeSite()
+	case n.Kind == wire.NoteSettings:
+		l.inbox.document = newDocument(bytes.Clone(n.Body))
+		l.wakeSite()
+	}
+	return nil
+}
+
+// Introduced records an echo reply. The first of an epoch follows the report of a site that consents.
+// The link may be nil.
+func (l *Link) Introduced() {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.wakeWriter != nil && !l.reported {
+		l.seen, l.silence = true, status.SettingsNoConsent
+	}
+	if l.running && !l.accepted {
+		l.accepted = true
+		call(l.wakeSite)
+	}
+}
+
+// End records the end of an epoch. The link may be nil.
+func (l *Link) End() {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.wakeWriter, l.running, l.accepted = nil, false, false
+}
+
+// follow lets the peer send settings, or ends that if wake is nil, and sets the site's report to it.
+func (l *Link) follow(wake func(), r report) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.wakeSite = wake; r != l.own {
+		l.own, l.ownWritten = r, false
+	}
+	if !l.ownWritten {
+		call(l.wakeWriter)
+	}
+}
+
+// take empties the inbox.
+func (l *Link) take() (in inbox) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	in, l.inbox = l.inbox, inbox{}
+	return in
+}
+
+// isAccepted reports whether the peer has accepted this gateway since the last call of reconnect.
+func (l *Link) isAccepted() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.accepted
+}
+
+// reconnect calls a function that ends the peer's connections. The lock keeps an epoch of those from
+// being taken for one of the next connection, and the reverse.
+func (l *Link) reconnect(disconnect func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	disconnect()
+	l.running, l.accepted, l.inbox = false, false, inbox{}
+}
+
+func call(f func()) {
+	if f != nil {
+		f()
+	}
+}

@@ -1,0 +1,111 @@
+package settings
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"sheaf/engine/status"
+	"sheaf/engine/wire"
+)
+
+// carry passes the notes that are due to the other end, and returns their size.
+func carry(t *testing.T, from, to *Link) int {
+	t.Helper()
+	all := from.AppendNotes(nil)
+	for b := all; len(b) > 0; {
+		note, n, err := wire.ParseNote(b)
+		if err = errors.Join(err, to.Receive(note)); err != nil {
+			t.Fatal(err)
+		}
+		b = b[n:]
+	}
+	return len(all)
+}
+
+func wantState(t *testing.T, hub *Link, want status.SettingsState) {
+	t.Helper()
+	if got := hub.Status().State; got != want {
+		t.Errorf("the state is %s, want %s", got, want)
+	}
+}
+
+func TestLink(t *testing.T) {
+	var hub, site Link
+	wake, d := func() {}, serial(1, "")
+	connect := func(version uint8) (bytes int) {
+		hub.End()
+		site.End()
+		hub.Begin(version, wake)
+		site.Begin(version, wake)
+		bytes = carry(t, &hub, &site) + carry(t, &site, &hub)
+		hub.Introduced()
+		return bytes + carry(t, &hub, &site) + carry(t, &site, &hub)
+	}
+	if n := connect(wire.Version); n != 0 || hub.Status() != nil {
+		t.Errorf("gateways without settings exchange %d bytes", n)
+	}
+	hub.Offer(d)
+	wantState(t, &hub, status.SettingsNoConsent)
+	site.follow(wake, report{})
+	if n := connect(wire.NoteVersion - 1); n != 0 {
+		t.Errorf("an older peer gets %d bytes", n)
+	}
+	wantState(t, &hub, status.SettingsTooOld)
+
+	connect(wire.Version)
+	wantState(t, &hub, status.SettingsBehind)
+	if site.take().document.ID() != d.ID() || carry(t, &hub, &site) != 0 {
+		t.Error("the document was not sent exactly once")
+	}
+	site.follow(wake, report{id: d.ID()})
+	carry(t, &site, &hub)
+	wantState(t, &hub, status.SettingsCurrent)
+	if n := connect(wire.Version); n != 26 || site.take() != (inbox{hash: d.ID()}) {
+		t.Errorf("unchanged settings cost %d bytes", n)
+	}
+
+	site.follow(wake, report{}) // The site has forgotten them.
+	if carry(t, &site, &hub); carry(t, &hub, &site) == 0 {
+		t.Error("the document was not sent again")
+	}
+}
+
+func TestOnlyANewEpochConfirms(t *testing.T) {
+	var l Link
+	l.Begin(wire.Version, func() {})
+	l.reconnect(func() {})
+	if l.Introduced(); l.isAccepted() {
+		t.Error("the old connection counts")
+	}
+	if l.Begin(wire.Version, func() {}); l.isAccepted() {
+		t.Error("a Hello counts")
+	}
+	if l.Introduced(); !l.isAccepted() {
+		t.Error("the new connection does not count")
+	}
+}
+
+func TestNoteLengths(t *testing.T) {
+	for _, test := range []struct {
+		kind  wire.NoteKind
+		size  int
+		valid bool
+	}{
+		{wire.NoteHash, 7, false}, {wire.NoteHash, 8, true}, {wire.NoteHash, 9, false}, {9, 3, true},
+		{wire.NoteReport, 9, false}, {wire.NoteReport, 10, true}, {wire.NoteReport, 310, true}, {wire.NoteReport, 311, false},
+	} {
+		if err := new(Link).Receive(wire.Note{Kind: test.kind, Body: make([]byte, test.size)}); errors.Is(err, wire.ErrFrame) == test.valid {
+			t.Errorf("%+v: %v", test, err)
+		}
+	}
+}
+
+func FuzzReport(f *testing.F) {
+	f.Add(appendReport(nil, report{phase: 200, kept: 255, why: "\x1b[2J\n" + strings.Repeat("é", 200)}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if r, err := parseReport(b); err == nil && (r.status().State == "" || strings.ContainsAny(r.why, "\x1b\n") || len(r.why) > maxWhy) {
+			t.Errorf("%+v", r)
+		}
+	})
+}

@@ -1,0 +1,226 @@
+package settings
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"sheaf/engine/config"
+)
+
+// A Host describes the machine of a site.
+type Host struct {
+	// Addresses lists the addresses of its interfaces, if the gateway installs routes on it.
+	Addresses []netip.Addr
+	// HasStack is false in the slim build, whose split mode needs a local firewall rule.
+	HasStack bool
+}
+
+// A keySet holds the keys for which a site has kept its own value. Bit i stands for keyNames[i].
+type keySet uint8
+
+const (
+	keyHubs keySet = 1 << iota
+	keyRoutes
+	keyProfile
+	keyWindow
+	keyQuiet
+	keyAckWait
+	keyPingWait
+	keySplit
+)
+
+var keyNames = [...]string{"hub", "routes", "profile", "window", "quiet", "ack_wait", "ping_wait", "split"}
+
+func (k keySet) names() (all []string) {
+	for i, name := range keyNames {
+		if k&(1<<i) != 0 {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+// A merged is a site's configuration with the settings of its hub.
+type merged struct {
+	*config.Config
+	// hubs holds the tables of the peers that may send settings.
+	hubs []config.Peer
+	kept keySet
+}
+
+// merge adds a hub's valid settings to a site's configuration, which it does not modify.
+func merge(local *config.Config, s *config.Sites, host Host) merged {
+	m := merged{Config: new(*local)}
+	m.Profile = pick(&m.kept, keyProfile, local.Profile, s.Profile)
+	m.Window = pick(&m.kept, keyWindow, local.Window, s.Window)
+	m.Quiet = pick(&m.kept, keyQuiet, local.Quiet, s.Quiet)
+	m.AckWait = pick(&m.kept, keyAckWait, local.AckWait, s.AckWait)
+	m.PingWait = pick(&m.kept, keyPingWait, local.PingWait, s.PingWait)
+	m.mergeSplit(s.Split, host)
+
+	own, others := localHubs(local)
+	m.mergeHubs(own, s.Hubs)
+	m.mergeRoutes(s.Routes, others, host)
+	m.Peers = slices.Concat(m.hubs, others)
+	return m
+}
+
+// pick returns the local value if it is set, and otherwise the hub's.
+func pick[T comparable](kept *keySet, key keySet, local, hub T) T {
+	var unset T
+	if local != unset && hub != unset && local != hub {
+		*kept |= key
+	}
+	return cmp.Or(local, hub)
+}
+
+func pickList(kept *keySet, key keySet, local, hub config.Strings) config.Strings {
+	if local != nil && hub != nil && !slices.Equal(local, hub) {
+		*kept |= key
+	}
+	return firstList(local, hub)
+}
+
+func (m *merged) mergeSplit(hub *config.SiteSplit, host Host) {
+	// A [split] table can change where a [[tls]] table decrypts, so only the site may add one beside it.
+	terminatesTLS := slices.ContainsFunc(m.TLS, func(t config.TLS) bool { return t.Certificate != "" })
+	switch {
+	case hub == nil:
+	case !*hub.Enabled:
+		if m.Split != nil {
+			m.kept |= keySplit
+		}
+	case m.Split == nil && terminatesTLS, !host.HasStack && (m.Split == nil || m.Split.Redirect == 0):
+		m.kept |= keySplit
+	default:
+		t := new(*cmp.Or(m.Split, new(config.Split)))
+		t.Window = pick(&m.kept, keySplit, t.Window, hub.Window)
+		t.ConfirmWindow = pick(&m.kept, keySplit, t.ConfirmWindow, hub.ConfirmWindow)
+		t.Heartbeat = pick(&m.kept, keySplit, t.Heartbeat, hub.Heartbeat)
+		t.Urgent = pickList(&m.kept, keySplit, t.Urgent, hub.Urgent)
+		t.Servers = pickList(&m.kept, keySplit, t.Servers, hub.Servers)
+		m.Split = t
+	}
+}
+
+// localHubs separates the tables that settings_from names, with the rest of their group, from the others.
+func localHubs(c *config.Config) (hubs, others []config.Peer) {
+	group := c.SettingsFrom
+	if p := byName(c.Peers, c.SettingsFrom); p != nil {
+		group = p.Group
+	}
+	for _, p := range c.Peers {
+		if p.Name == c.SettingsFrom || p.Group != "" && p.Group == group {
+			hubs = append(hubs, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	return hubs, others
+}
+
+func byName(peers []config.Peer, name string) *config.Peer {
+	if i := slices.IndexFunc(peers, func(p config.Peer) bool { return p.Name == name }); i >= 0 {
+		return &peers[i]
+	}
+	return nil
+}
+
+// replaces reports whether the site lets the hub's list of hubs or routes replace its own.
+func (m *merged) replaces(list string) bool {
+	return slices.Contains(firstList(m.SettingsReplace, []string{"hubs"}), list)
+}
+
+// mergeHubs gives each listed hub a table. The other keys, such as reach, come from the local table of
+// that name, or else from the first.
+func (m *merged) mergeHubs(own []config.Peer, listed []config.EnrolHub) {
+	for _, hub := range listed {
+		p := *cmp.Or(byName(own, hub.Name), &own[0])
+		p.Name, p.Fingerprint, p.Endpoint = hub.Name, hub.Fingerprint, hub.Endpoint
+		if len(listed) > 1 {
+			p.Group = cmp.Or(p.Group, m.SettingsFrom)
+		}
+		m.hubs = append(m.hubs, p)
+	}
+	if len(listed) > 0 && m.replaces("hubs") {
+		return
+	}
+	if len(listed) > 0 && !slices.Equal(addressesOf(m.hubs), addressesOf(own)) {
+		m.kept |= keyHubs
+	}
+	m.hubs = own
+}
+
+// addressOf returns a text that changes when a site must connect to the hub again.
+func addressOf(hub *config.Peer) string {
+	return strings.Join(append([]string{hub.Name, hub.Endpoint}, canonical(hub.Fingerprint)...), " ")
+}
+
+func addressesOf(hubs []config.Peer) (all []string) {
+	for i := range hubs {
+		all = append(all, addressOf(&hubs[i]))
+	}
+	slices.Sort(all)
+	return all
+}
+
+// mergeRoutes gives the hubs the listed routes. It leaves out those that would take something away from
+// this site, so that one such conflict does not keep the other settings from it.
+func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer, host Host) {
+	hasIPv6 := len(host.Addresses) == 0 || slices.ContainsFunc(host.Addresses, netip.Addr.Is6)
+	var usable config.Prefixes
+	for _, route := range listed {
+		switch {
+		case route.Addr().Is6() && !hasIPv6:
+		case !hasRoute(m.hubs, route) && m.conflicts(route.Prefix, others, host):
+			m.kept |= keyRoutes
+		default:
+			usable = append(usable, route)
+		}
+	}
+	for i := range m.hubs {
+		p, allowed := &m.hubs[i], slices.Clone(usable)
+		for _, own := range p.Allowed {
+			// A map needs its prefixes in allowed.
+			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !m.replaces("routes")) {
+				if allowed = append(allowed, own); len(listed) > 0 {
+					m.kept |= keyRoutes
+				}
+			}
+		}
+		p.Allowed = allowed
+	}
+}
+
+func hasRoute(peers []config.Peer, route config.Prefix) bool {
+	return slices.ContainsFunc(peers, func(p config.Peer) bool { return slices.Contains(p.Allowed, route) })
+}
+
+// conflicts reports whether a route contains an address of the host or a hub's endpoint, or overlaps a
+// prefix of this end or of another peer.
+func (m *merged) conflicts(route netip.Prefix, others []config.Peer, host Host) bool {
+	addresses := slices.Clone(host.Addresses)
+	if m.TUN != nil { // The tunnel's own network may be a route.
+		addresses = slices.DeleteFunc(addresses, func(a netip.Addr) bool {
+			return slices.ContainsFunc(m.TUN.Address, func(p config.Prefix) bool { return p.Addr() == a })
+		})
+	}
+	for _, hub := range m.hubs {
+		if a, err := netip.ParseAddrPort(hub.Endpoint); err == nil {
+			addresses = append(addresses, a.Addr().Unmap())
+		}
+	}
+	var taken []netip.Prefix
+	if m.VM != nil {
+		taken = config.GuestNetworks(m.VM)
+	}
+	if m.Terminate != nil {
+		taken = append(taken, config.List(m.Terminate.Prefixes)...)
+	}
+	for _, p := range others {
+		taken = append(taken, config.List(p.Allowed)...)
+	}
+	return slices.ContainsFunc(addresses, route.Contains) || slices.ContainsFunc(taken, route.Overlaps)
+}

@@ -1,0 +1,110 @@
+package settings
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"sheaf/engine/config"
+	"sheaf/internal/durable"
+	"sheaf/netstack/boundedfile"
+	"sheaf/tunnel"
+)
+
+const (
+	recordVersion = 1
+	// maxRecord has room for two documents in which every byte is escaped.
+	maxRecord = 1 << 20
+)
+
+// A record is the file in which a site keeps its hub's settings. The documents are strings, so that
+// their hashes do not change.
+type record struct {
+	Version int `json:"version"`
+	// Local is the hash of the hubs in the site's own file when the record was written.
+	Local  string `json:"local"`
+	Source string `json:"source,omitempty"`
+	Good   string `json:"good,omitempty"`
+	// Next holds settings that have not been confirmed. Why is empty while they are tried.
+	Next string `json:"next,omitempty"`
+	Why  string `json:"why,omitempty"`
+}
+
+// recordPath returns the file of a site's record, or "" if the gateway has no state directory. The name
+// has the site's tunnel address, which tells gateways apart and outlasts a change of key.
+func recordPath(c *config.Config) string {
+	if c.StateFile != "" {
+		return c.StateFile + ".settings"
+	}
+	state := config.StatePath(c, tunnel.Fingerprint{})
+	if state == "" {
+		return ""
+	}
+	dir, addresses := filepath.Dir(state), c.Address
+	if _, err := os.Stat("/etc/openwrt_release"); err == nil && strings.HasPrefix(dir, "/var/") {
+		dir = "/etc/sheaf" // OpenWrt keeps /var in memory.
+	}
+	if c.TUN != nil {
+		addresses = c.TUN.Address
+	} else if len(addresses) == 0 && c.VM != nil {
+		addresses = c.VM.Address
+	}
+	name := "site"
+	if len(addresses) > 0 {
+		name += "-" + strings.ReplaceAll(addresses[0].Addr().String(), ":", "_")
+	}
+	return filepath.Join(dir, name+".settings")
+}
+
+// loadRecord returns the zero record if there is no file.
+func loadRecord(path string) (r record, err error) {
+	b, err := boundedfile.Read(path, maxRecord)
+	if errors.Is(err, fs.ErrNotExist) {
+		return record{}, nil
+	} else if err != nil {
+		return record{}, err
+	}
+	if r, err = parseRecord(b); err != nil {
+		return record{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return r, nil
+}
+
+func parseRecord(b []byte) (r record, err error) {
+	if err = json.Unmarshal(b, &r); r.Version != recordVersion && (err == nil || r.Version != 0) {
+		return record{}, fmt.Errorf("it has format %d, and this release reads format %d", r.Version, recordVersion)
+	} else if err != nil {
+		return record{}, err
+	}
+	_, err = documentOf(r.Good).decode()
+	return r, err
+}
+
+func (r record) save(path string) error {
+	if path == "" {
+		return errors.New("the gateway has no state directory: set state_file")
+	}
+	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	b, _ := json.Marshal(r) // This type cannot fail.
+	return durable.Replace(path, append(b, '\n'), durable.Public)
+}
+
+func documentOf(text string) *Document {
+	if text == "" {
+		return nil
+	}
+	return newDocument([]byte(text))
+}
+
+func textOf(d *Document) string {
+	if d == nil {
+		return ""
+	}
+	return string(d.text)
+}

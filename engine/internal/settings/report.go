@@ -1,0 +1,59 @@
+package settings
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"sheaf/engine/status"
+	"sheaf/engine/wire"
+)
+
+// A report is what a site says about one document.
+type report struct {
+	id    ID
+	phase phase
+	kept  keySet
+	why   string
+}
+
+const (
+	reportHeader = len(ID{}) + 2
+	// maxWhy limits the reason in a report, in bytes.
+	maxWhy = 300
+)
+
+func appendReport(dst []byte, r report) []byte {
+	dst = append(append(dst, r.id[:]...), byte(r.phase), byte(r.kept))
+	return append(dst, r.why[:min(len(r.why), maxWhy)]...)
+}
+
+// parseReport parses the report of an untrusted site. The error matches [wire.ErrFrame].
+func parseReport(b []byte) (report, error) {
+	if len(b) < reportHeader || len(b) > reportHeader+maxWhy {
+		return report{}, fmt.Errorf("%w: a report on settings has %d bytes", wire.ErrFrame, len(b))
+	}
+	return report{id: ID(b), phase: phase(b[reportHeader-2]), kept: keySet(b[reportHeader-1]), why: printable(string(b[reportHeader:]))}, nil
+}
+
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
+			return '?'
+		}
+		return r
+	}, text)
+}
+
+var states = [...]status.SettingsState{
+	phaseCurrent: status.SettingsCurrent, phaseTrying: status.SettingsTrying, phaseFellBack: status.SettingsFellBack,
+	phaseRefused: status.SettingsRefused, phaseHeld: status.SettingsOtherHub,
+}
+
+func (r report) status() *status.Settings {
+	s := &status.Settings{State: status.SettingsUnknown, ID: r.id.String(), Why: r.why, Local: r.kept.names()}
+	if int(r.phase) < len(states) {
+		s.State = states[r.phase]
+	}
+	return s
+}

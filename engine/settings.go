@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"reflect"
+	"sync"
+
+	"sheaf/engine/config"
+	"sheaf/engine/internal/settings"
+	"sheaf/netstack"
+	"sheaf/tunnel"
+)
+
+// WithHubSettings returns the configuration with which a site would start: its own, with the settings
+// that it has stored from its hub. Without settings_from, or after an error, that is cfg itself.
+func WithHubSettings(cfg *Config) (*Config, error) {
+	if cfg.SettingsFrom == "" {
+		return cfg, nil
+	}
+	site, err := settings.Open(cfg, describeHost(cfg.TUN != nil), slog.New(slog.DiscardHandler))
+	if err != nil {
+		return cfg, err
+	}
+	return site.Config(), nil
+}
+
+// describeHost returns a function that describes this machine. Its addresses matter only if the gateway
+// installs routes.
+func describeHost(routes bool) func() settings.Host {
+	return func() settings.Host {
+		host := settings.Host{HasStack: netstack.HasStack}
+		if !routes {
+			return host
+		}
+		all, _ := net.InterfaceAddrs() // Adding a route checks for the worst conflicts again.
+		for _, a := range all {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				host.Addresses = append(host.Addresses, p.Addr())
+			}
+		}
+		return host
+	}
+}
+
+// openSite adds the stored settings of the hub to the configuration, if the gateway accepts any.
+func (g *Gateway) openSite() {
+	if g.own.SettingsFrom == "" {
+		return
+	}
+	var err error
+	if g.site, err = settings.Open(g.own, describeHost(g.own.TUN != nil && g.local.main == nil), g.log); err != nil {
+		g.log.Warn("starting without the hub's stored settings", "err", err)
+	}
+	g.cfg = g.site.Config()
+	g.local.cfg = g.cfg
+}
+
+// startRoster applies the peers. A route from the hub that the host now rejects must not keep the site
+// from starting, because only the hub can withdraw it.
+func (g *Gateway) startRoster() error {
+	err := g.roster.Start(g.tunnel, g.peers, g.routes, g.failover)
+	if g.site == nil {
+		return err
+	}
+	g.site.Start(siteGateway{g})
+	if err != nil && g.site.Status() != nil {
+		g.log.Error("cannot install all routes", "err", err)
+		return nil
+	}
+	return err
+}
+
+// startSite follows the hub's settings, and returns the function that ends that and waits for it.
+func (g *Gateway) startSite() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var site sync.WaitGroup
+	if g.site != nil {
+		site.Go(func() { g.site.Run(ctx, &g.reloadMu) })
+	}
+	return func() {
+		cancel()
+		site.Wait()
+	}
+}
+
+// reloadPeers gives the roster a new configuration of the gateway's own. The caller holds reloadMu.
+func (g *Gateway) reloadPeers(cfg *Config, key tunnel.Key) (applied bool, err error) {
+	if g.site == nil {
+		return g.roster.Reload(cfg, key)
+	}
+	if cfg.SettingsFrom != g.own.SettingsFrom {
+		return false, errors.New("restart the gateway to change settings_from")
+	}
+	// These keys need a restart, so the hub's settings must not carry them into effect.
+	c, own := new(*cfg), g.own
+	c.Profile, c.Split, c.TLS, c.TUN = own.Profile, own.Split, own.TLS, own.TUN
+	c.Window, c.Quiet, c.AckWait, c.PingWait = own.Window, own.Quiet, own.AckWait, own.PingWait
+	g.site.Reload(c, func(merged *Config) bool {
+		applied, err = g.roster.Reload(merged, key)
+		return applied
+	})
+	return applied, err
+}
+
+// siteGateway implements [settings.Gateway]. The caller holds reloadMu.
+type siteGateway struct{ *Gateway }
+
+func (g siteGateway) Hub(name string) (*settings.Link, *tunnel.Peer) {
+	if p := g.peers.ByName(name); p != nil {
+		return &p.Settings, p.Tunnel
+	}
+	return nil, nil
+}
+
+func (g siteGateway) Apply(cfg *Config) (err error) {
+	if !reflect.DeepEqual(cfg.Peers, g.site.Config().Peers) { // A reload would undo "sheaf route add".
+		var applied bool
+		if applied, err = g.roster.Reload(cfg, g.key); !applied {
+			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
+		}
+	}
+	timing, _ := config.Lane(cfg, nil) // This was validated earlier.
+	g.timing.Store(&timing)
+	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
+	return errors.Join(err, g.configureSplit(cfg))
+}

@@ -1,0 +1,52 @@
+package wire
+
+import (
+	"encoding/binary"
+)
+
+// A Note stands between the frames of the messages lane, and concerns the settings that a hub gives
+// to a site (SPEC.md section 17). The compression state does not depend on it.
+type Note struct {
+	Kind NoteKind
+	Body []byte // Body is borrowed: by AppendNote for the call, and by ParseNote from its input.
+}
+
+// A NoteKind says what the body of a note is. A reader skips the kinds that it does not know.
+type NoteKind uint8
+
+const (
+	NoteHash     NoteKind = iota // The hub names the settings that it has for the site.
+	NoteSettings                 // The hub sends them.
+	NoteReport                   // The site says what has become of them.
+)
+
+const (
+	// NoteVersion is the first version that has notes.
+	NoteVersion = 7
+	// MaxNote is the size of the largest body in bytes.
+	MaxNote = 1<<16 - 1
+
+	markNote   = 6 // No frame is that short.
+	noteHeader = 1 + 1 + 2
+)
+
+// AppendNote appends n to dst. The body must not exceed MaxNote.
+func AppendNote(dst []byte, n Note) []byte {
+	dst = binary.BigEndian.AppendUint16(append(dst, markNote, byte(n.Kind)), uint16(len(n.Body)))
+	return append(dst, n.Body...)
+}
+
+// ParseNote parses the Note at the start of b and returns its length, or 0 if b begins with
+// something else. The only error is ErrShort.
+func ParseNote(b []byte) (note Note, n int, err error) {
+	switch {
+	case len(b) > 0 && b[0] != markNote:
+		return Note{}, 0, nil
+	case len(b) < noteHeader:
+		return Note{}, 0, ErrShort
+	}
+	if n = noteHeader + int(binary.BigEndian.Uint16(b[2:])); len(b) < n {
+		return Note{}, 0, ErrShort
+	}
+	return Note{Kind: NoteKind(b[1]), Body: b[noteHeader:n]}, n, nil
+}
