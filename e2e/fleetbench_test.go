@@ -1,19 +1,24 @@
 package e2e
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"sheaf/engine"
+	"sheaf/engine/status"
 	"sheaf/internal/testbed/results"
 )
 
 var (
 	fleetSites = flag.Int("fleet.sites", 0, "bench-fleet: the number of connected sites")
 	fleetPeers = flag.Int("fleet.peers", 10_000, "bench-fleet: the largest number of configured peers")
+	fleetOnly  = flag.String("fleet.only", "", "bench-fleet: the only part to run: configured, connected, settings or nat")
 	fleetPage  = flag.String("fleet.page", "", "bench-fleet: a Markdown page whose data file and tables are updated")
 )
 
@@ -52,19 +57,27 @@ func TestBenchFleet(t *testing.T) {
 	require(t)
 	sheaf(t)
 	table := &fleetTable{t: t}
+	run := func(part string, f func(*testing.T)) {
+		if *fleetOnly == "" || *fleetOnly == part {
+			t.Run(part, f)
+		}
+	}
 	for _, build := range []struct{ name, program string }{{"measured", ""}, {"previous", *benchPrevious}} {
 		if build.name == "previous" && build.program == "" {
 			continue
 		}
 		table.build = build.name
 		for _, peers := range []int{*fleetPeers / 10, *fleetPeers} {
-			t.Run("configured", func(t *testing.T) { benchConfigured(newFleetHub(t, build.program, 0, peers, 0), table) })
+			run("configured", func(t *testing.T) { benchConfigured(newFleetHub(t, build.program, 0, peers, 0), table) })
 		}
 		n := *fleetSites
-		t.Run("connected", func(t *testing.T) {
+		run("connected", func(t *testing.T) {
 			benchConnected(newFleetHub(t, build.program, manifestMemory, 3*n/2, 3*n/2), n, table)
 		})
-		t.Run("nat", func(t *testing.T) {
+		if build.program == "" {
+			run("settings", func(t *testing.T) { benchSettings(newFleetHub(t, "", manifestMemory, n, n), table) })
+		}
+		run("nat", func(t *testing.T) {
 			h := newFleetHub(t, build.program, manifestMemory, n, n)
 			h.startAndWait()
 			h.startFleet(true)
@@ -138,6 +151,54 @@ func benchConnected(h *fleetHub, n int, table *fleetTable) {
 	all, later := h.order(fleetOrder{Talking: true}), h.order(fleetOrder{Talking: true, Since: full})
 	table.add(fmt.Sprintf("sites admitted in 1 GiB, of %d", h.peers), "1200", "%d, in %.0f MB", all.Up, float64(h.memory())/1e6)
 	table.add("connected sites that the others disturbed", "0", "%d", max(before.Up-(all.Up-later.Up), int(all.Epochs-later.Epochs-before.Epochs)))
+}
+
+// benchSettings measures from a reload of the hub until all its sites have reported that they use new
+// settings. The sites are silent, so that all bytes on the link count.
+func benchSettings(h *fleetHub, table *fleetTable) {
+	base, err := os.ReadFile(h.config)
+	h.lab.orFatal(err)
+	h.managed = true
+	write := func(keys string, address int) {
+		h.lab.orFatal(os.WriteFile(h.config, fmt.Appendf(slices.Clone(base), "[sites]\n%s\n[[sites.hub]]\nname = 'hub'\nendpoint = '%v:4747'\nfingerprint = %q\n",
+			keys, addressAfter(h.site.wan4, address), h.fingerprint), 0o600))
+	}
+	await := func() {
+		eventually(h.t, 2*hangGuard, func() string {
+			time.Sleep(200 * time.Millisecond)
+			var list engine.PeerList
+			out, _ := h.command("peer", "list", "--json", "--top", "1")
+			err := json.Unmarshal([]byte(out), &list)
+			return missingUnless(list.Settings[status.SettingsCurrent] == h.peers, fmt.Sprint(list.Settings, err))
+		})
+	}
+	change := func(name, target, keys string, address int) (seconds, each float64) {
+		time.Sleep(3 * time.Second) // The link falls quiet.
+		write(keys, address)
+		before := h.wanBytes()
+		seconds = secondsFor(func() {
+			if out, err := h.command("reload"); err != nil {
+				h.t.Fatalf("%v: %s", err, out)
+			}
+			await()
+		})
+		time.Sleep(2 * time.Second) // The last acknowledgements arrive.
+		each = (h.wanBytes() - before) / 1e3 / float64(h.peers)
+		table.add(fmt.Sprintf("%d sites: %s", h.peers, name), target, "%.1f s, %.2f kB each", seconds, each)
+		return seconds, each
+	}
+	write("", 0)
+	h.startAndWait()
+	h.startFleet(false)
+	h.order(fleetOrder{Sites: h.peers, Wait: hangGuard})
+	await()
+	keys := fmt.Sprintf("routes = ['%v', '10.3.0.0/24']\nprofile = 'metered'\nwindow = '50ms'", h.site.net4)
+	if seconds, each := change("new routes and batching from the hub", "60 s, 1 kB each", keys, 0); seconds > 60 || each >= 1 {
+		h.t.Error("the change of settings misses its target")
+	}
+	const moved = 100
+	h.site.gw.ip(fmt.Sprintf("addr add %v/24 dev wan0", addressAfter(h.site.wan4, moved)))
+	change("a new address of the hub, with the handshake", "", keys, moved)
 }
 
 // benchRestart measures from the end of the hub's process until the last site has connected again.

@@ -25,8 +25,10 @@ type fleetHub struct {
 	lab *lab
 	// tables means that the build has no peer directory, and needs [[peer]] tables.
 	tables bool
-	peers  int
-	sites  *helper
+	// managed means that the sites accept the hub's settings.
+	managed bool
+	peers   int
+	sites   *helper
 }
 
 // newFleetHub configures a hub for the given number of peers, of which the first withKeys can
@@ -140,7 +142,7 @@ func (h *fleetHub) startFleet(oneAddress bool) {
 	l.clients().gw.ip(fmt.Sprintf("route add local %v dev lo", fleetLANs), fmt.Sprintf("route add local %v dev lo", fleetWANs))
 	h.site.gw.ip(fmt.Sprintf("route add %v via %v", fleetWANs, l.clients().wan4))
 	h.sites = l.clients().gw.help("fleet", fleetArgs{
-		Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(), HubFingerprint: h.fingerprint, OneAddress: oneAddress,
+		Dir: l.dir, Hub: netip.AddrPortFrom(h.site.wan4, 4747), Broker: h.site.mosquitto(), HubFingerprint: h.fingerprint, OneAddress: oneAddress, Managed: h.managed,
 	})
 }
 

@@ -62,6 +62,7 @@ type fleetArgs struct {
 	Hub, Broker    netip.AddrPort
 	HubFingerprint string
 	OneAddress     bool // OneAddress puts all sites behind one NAT address.
+	Managed        bool // Managed makes the sites accept and store the hub's settings.
 }
 
 // A fleetOrder is a line of the role's input. The role answers it with a [fleetReport].
@@ -218,6 +219,9 @@ func (s *fleetSite) start(i int) error {
 	cfg, err := engine.ParseConfig(fmt.Appendf(nil, text, siteKeyPath(f.Dir, i), f.HubFingerprint, f.Hub, f.Broker.Addr(), siteLAN(i)))
 	if err != nil {
 		return err
+	}
+	if f.Managed {
+		cfg.SettingsFrom, cfg.StateFile = "hub", siteKeyPath(f.Dir, i)+".state"
 	}
 	if s.gateway, err = engine.NewOn(cfg, slog.New(slog.DiscardHandler), s, s); err != nil {
 		return err

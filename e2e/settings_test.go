@@ -1,0 +1,212 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"sheaf/engine"
+)
+
+const settingsSection = "Change settings on every site"
+
+// A settingsLab adds a second site to the operations lab. The hub has the page's [sites] table.
+//
+//	client -- plant-7 --+-- hub -- broker
+//	             pump --+
+type settingsLab struct {
+	*lab
+	hosts            map[string][]*freshHost
+	hub, plant, pump *freshHost
+	// rest holds the page's commands after the first change.
+	rest []instruction
+}
+
+func newSettingsLab(t *testing.T) *settingsLab {
+	hosts := operationsLab(t)
+	l := &settingsLab{lab: hosts["the hub"][0].lab, hosts: hosts, hub: hosts["the hub"][0], plant: hosts["the site"][0]}
+	l.pump = l.addHost("pump", 3)
+	l.pump.other = l.hub
+	l.hub.enrol("sheaf invite pump")
+	l.pump.enrol("sheaf join TOKEN --yes")
+	l.pump.startGateway("sheaf up")
+	first, rest := cutSteps(t, operationSteps(t, settingsSection), "peer list")
+	followSteps(t, hosts, first)
+	l.rest = rest
+	l.awaitState(l.hub, "plant-7", "current")
+	l.awaitState(l.hub, "pump", "current")
+	return l
+}
+
+// addHost connects a host with sheaf to the WAN, at 192.0.2.n.
+func (l *settingsLab) addHost(name string, n int) *freshHost {
+	h := l.freshHost(name)
+	h.other = new(freshHost)
+	h.ip("link add wan0 type veth peer name to-"+name+" netns "+l.wan.ns, "link set wan0 up", fmt.Sprintf("addr add 192.0.2.%d/24 dev wan0", n))
+	l.wan.ip("link set to-" + name + " master br0 up")
+	h.sh("install " + sheaf(l.t) + " /usr/bin/sheaf")
+	return h
+}
+
+func (h *freshHost) status() (s engine.Status) {
+	h.lab.orFatal(json.Unmarshal([]byte(h.sh("sheaf status --json || true")), &s))
+	return s
+}
+
+// awaitState waits until "sheaf peer list" shows a state of a site's settings.
+func (l *settingsLab) awaitState(hub *freshHost, site, state string) {
+	l.t.Helper()
+	eventually(l.t, hangGuard, func() string {
+		for line := range strings.Lines(hub.sh("sheaf peer list " + site)) {
+			if words := strings.Fields(line); len(words) > 0 && words[0] == site && words[len(words)-1] == state {
+				return ""
+			}
+		}
+		return site + " is not " + state + ":\n" + hub.sh("sheaf peer list")
+	})
+}
+
+// withPumpOffline makes a change while one site has no link, and waits until both sites have it.
+// Meanwhile the hub must show that site in the given state.
+func (l *settingsLab) withPumpOffline(absent string, change func()) {
+	l.t.Helper()
+	l.wan.ip("link set to-pump nomaster")
+	change()
+	l.awaitState(l.hub, "plant-7", "current")
+	l.awaitState(l.hub, "pump", absent)
+	l.wan.ip("link set to-pump master br0")
+	l.awaitState(l.hub, "pump", "current")
+}
+
+func (l *settingsLab) edit(script string) {
+	l.hub.sh("sed -i '" + script + "' /etc/sheaf/sheaf.toml && sheaf reload")
+}
+
+// wantMessages checks that both sites exchange a message with a broker.
+func (l *settingsLab) wantMessages(broker string) {
+	l.t.Helper()
+	for _, h := range []*freshHost{l.plant, l.pump} {
+		h.wantOutput(echoMessage+broker, "returned")
+	}
+}
+
+// watch subscribes at the broker from the first site's LAN, and returns a function that checks that the
+// subscriber's one connection still works.
+func (l *settingsLab) watch() (check func()) {
+	broker := netip.MustParseAddrPort("10.2.0.10:1883")
+	c := l.plant.lan.paho("watcher", netip.MustParseAddr("10.1.0.10"), broker, nil)
+	c.subscribe("news")
+	first := c.local
+	return func() {
+		l.t.Helper()
+		l.hub.lan.sh("mosquitto_pub -h 10.2.0.10 -q 1 -t news -m still")
+		if c.want("still"); c.local != first {
+			l.t.Error("the client had to connect again")
+		}
+	}
+}
+
+func TestSettingsMoveTheHub(t *testing.T) {
+	l := newSettingsLab(t)
+	check := l.watch()
+	l.withPumpOffline("behind", func() {
+		l.hub.ip("addr add 192.0.2.9/24 dev wan0")
+		l.edit("s/gw.example.net/192.0.2.9/")
+	})
+	l.hub.run("nft", "table ip moved { chain in { type filter hook input priority -1; ip daddr 192.0.2.2 drop; }; }")
+	check()
+	l.pump.startGateway("sheaf up") // It has stored the address.
+	l.wantMessages("10.2.0.10")
+	l.pump.wantOutput("sheaf doctor", "ok +hub settings.*exit 0")
+}
+
+func TestSettingsRotateTheKey(t *testing.T) {
+	l := newSettingsLab(t)
+	check, old := l.watch(), l.hub.status().Fingerprint
+	rotate, retire := cutSteps(t, l.rest, "sheaf reload")
+	l.withPumpOffline("behind", func() { followSteps(t, l.hosts, rotate) })
+	followSteps(t, l.hosts, retire)
+	l.hub.wantOutput("grep -c BEGIN /etc/sheaf/key", "^1\n")
+	check()
+	l.pump.startGateway("sheaf up")
+	l.wantMessages("10.2.0.10")
+	if key := l.hub.status().Fingerprint; key == old || l.pump.status().Peers[0].Fingerprint != key {
+		t.Error("the old key is still in use")
+	}
+}
+
+func TestSettingsAddAHub(t *testing.T) {
+	l := newSettingsLab(t)
+	second := l.addHost("second", 4)
+	second.ip("link add lan0 type veth peer name eth1 netns "+l.hub.lan.ns, "link set lan0 up", "addr add 10.4.0.1/24 dev lan0", "route add 10.2.0.0/24 via 10.4.0.10")
+	l.hub.lan.ip("link set eth1 up", "addr add 10.4.0.10/24 dev eth1")
+	second.sysctl("net.ipv4.ip_forward=1")
+	second.run("nft", "table ip lan { chain out { type nat hook postrouting priority 100; oifname lan0 masquerade; }; }")
+	key := strings.TrimSpace(second.sh("mkdir -p /etc/sheaf /var/lib/sheaf && sheaf keygen /etc/sheaf/key 2>/dev/null"))
+	l.withPumpOffline("behind", func() {
+		l.hub.sh(fmt.Sprintf(`printf '[[sites.hub]]\nname = "second"\nendpoint = "192.0.2.4:4747"\nfingerprint = %q\n' >>/etc/sheaf/sheaf.toml`, key))
+		l.hub.sh("cp -r /etc/sheaf/sheaf.toml /var/lib/sheaf/peers " + l.dir)
+		second.sh("cd " + l.dir + " && cp sheaf.toml /etc/sheaf && cp -r peers /var/lib/sheaf")
+		second.startGateway("sheaf up")
+		l.hub.sh("sheaf reload")
+	})
+	l.hub.stopGateway()
+	l.awaitState(second, "plant-7", "current")
+	l.awaitState(second, "pump", "current")
+	l.wantMessages("10.2.0.10")
+}
+
+func TestSettingsAddASubnet(t *testing.T) {
+	l := newSettingsLab(t)
+	check := l.watch()
+	l.hub.ip("addr add 10.3.0.1/24 dev lan0")
+	l.hub.lan.ip("addr add 10.3.0.10/24 dev eth0")
+	l.hub.lan.await(l.hub.lan.begin(`printf 'listener 1883 10.3.0.10\nallow_anonymous true\n' >/run/m.conf; exec mosquitto -c /run/m.conf`), "running")
+	l.hub.run("nft", "insert rule inet filter forward ip daddr 10.3.0.0/24 accept; insert rule inet filter forward ip saddr 10.3.0.0/24 accept")
+	l.withPumpOffline("behind", func() {
+		l.hub.sh(`sed -i '/^reach/s|]|, "10.3.0.0/24"]|' /var/lib/sheaf/peers/*.toml`)
+		l.edit(`/^routes/s|]|, "10.3.0.0/24"]|`)
+	})
+	l.wantMessages("10.3.0.10")
+	check()
+
+	// A route that would take the first site's LAN from it reaches only the other.
+	l.hub.sh(`echo 'site.routes = ["10.2.0.0/24", "10.1.0.0/24"]' | tee -a /var/lib/sheaf/peers/*.toml && sheaf reload`)
+	l.awaitState(l.hub, "plant-7", "routes)")
+	l.awaitState(l.hub, "pump", "current")
+	l.plant.wantOutput("ip route show 10.1.0.0/24", "^exit 0")
+	l.pump.wantOutput("ip route show 10.1.0.0/24", "sheaf0")
+	check()
+}
+
+func TestSettingsEnableSplitMode(t *testing.T) {
+	l := newSettingsLab(t)
+	check := l.watch()
+	l.withPumpOffline("unknown", func() {
+		l.hub.sh(`printf '[split]\n[sites.split]\nwindow = "2s"\n' >>/etc/sheaf/sheaf.toml`)
+		l.hub.startGateway("sheaf up")
+	})
+	l.wantMessages("10.2.0.10")
+	for _, h := range []*freshHost{l.plant, l.pump} {
+		if s := h.status().Peers[0].Split; s == nil || !s.Active || s.Opened == 0 {
+			t.Errorf("%s has %+v", h.name, s)
+		}
+	}
+	check()
+}
+
+func TestSettingsMistypedEndpoint(t *testing.T) {
+	l := newSettingsLab(t)
+	check := l.watch()
+	l.wan.ip("link set to-pump nomaster")
+	l.edit("s/gw.example.net/192.0.2.22/")
+	l.awaitState(l.hub, "plant-7", "fell-back")
+	l.hub.wantOutput("sheaf peer list fell-back", "1 behind, 1 fell-back.*plant-7: no hub was reached.*192.0.2.22")
+	l.plant.wantOutput("sheaf status", "warning: this site: returned to the previous settings")
+	l.plant.wantOutput("sheaf doctor", "(?i)warn\\w* +hub settings")
+	check()
+	l.withPumpOffline("current", func() { l.edit("s/192.0.2.22/gw.example.net/") })
+	l.wantMessages("10.2.0.10")
+}
