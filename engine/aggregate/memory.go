@@ -46,6 +46,11 @@ func (l *Lane) Memory() Memory {
 	return held
 }
 
+// SetSpare sets the size in bytes up to which this end has memory to spare for the body model of each direction.
+// The next frame tells the peer. A model grows to the smaller of the two ends' sizes even if its traffic is light,
+// and shrinks again when that size falls. The default is 0.
+func (l *Lane) SetSpare(bytes int) { l.Merger.encoder.SetSpare(bytes) }
+
 // MostReceived returns the most bytes that a peer's frames can make a lane hold under the given limits. With TLS
 // decryption, add MostSealed.
 func MostReceived(l wire.Limits) int {

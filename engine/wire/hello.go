@@ -48,6 +48,10 @@ type Limits struct {
 	// literals may grow. Each is a power of two from MinSize to MaxSize, or 0 to do without.
 	// If both are 0, as they are with an older peer, frames are those of version 5.
 	Model, History uint32
+
+	// Version6 is set by Negotiate if there is a body model and the common version is 6. The model and the head
+	// of a frame are then those of that version (SPEC.md section 15). It is not part of a Hello.
+	Version6 bool
 }
 
 // Absolute limits, whatever a peer proposes: what a lane could hold of a peer's is
@@ -172,6 +176,7 @@ func Negotiate(here, there Hello) (version uint8, limits Limits, err error) {
 	}
 	l, other := here.packedLimits().unpack(version), there.packedLimits().unpack(version)
 	l.Model, l.History = min(l.Model, other.Model), min(l.History, other.History)
+	l.Version6 = version == SizesVersion && l.Model != 0
 	theirs := other.fields()
 	for i, v := range l.fields() {
 		*v = min(*v, *theirs[i])

@@ -45,3 +45,13 @@ func TestInvalidSizes(t *testing.T) {
 		}
 	}
 }
+
+func TestVersion6IsNegotiated(t *testing.T) {
+	for _, version := range []uint8{5, 6, Version} {
+		theirs := helloWithSizes(MinSize, 0)
+		theirs.Max, theirs.Limits.Version6 = version, true
+		if _, got, err := Negotiate(helloWithSizes(MinSize, 0), theirs); err != nil || got.Version6 != (version == 6) {
+			t.Errorf("version %d: got %+v, %v", version, got, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/wire"
 	"sheaf/parsers/builtin"
 )
 
@@ -28,6 +29,7 @@ func newLanes(known secrets) (ends [2]*aggregate.Lane, err error) {
 		if err != nil {
 			return ends, err
 		}
+		ends[i].SetSpare(int(wire.DefaultLimits.Model))
 	}
 	return ends, nil
 }

@@ -131,6 +131,15 @@ type way struct {
 	batchEnd time.Duration // batchEnd is when the latest batch was sent.
 }
 
+// newLane returns one end of a lane on a gateway that has memory to spare.
+func newLane(cfg aggregate.Config) (*aggregate.Lane, error) {
+	l, err := aggregate.NewLane(cfg)
+	if err == nil {
+		l.SetSpare(int(cfg.Limits.Model))
+	}
+	return l, err
+}
+
 // New returns a Replay at the start of a lane's life. The gateways agree on a
 // version and on limits as live ones do.
 func New(cfg Config) (*Replay, error) {
@@ -154,7 +163,7 @@ func New(cfg Config) (*Replay, error) {
 			r.tables[i] = r.table(Direction(i))
 			lane.TLS = r.tables[i]
 		}
-		if r.ends[i], err = aggregate.NewLane(lane); err != nil {
+		if r.ends[i], err = newLane(lane); err != nil {
 			return nil, fmt.Errorf("starting a lane: %w", err)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/internal/split/hold"
 	"sheaf/parsers"
@@ -77,7 +76,7 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 			if r.cfg.Secrets != nil {
 				lane.TLS = shared.table(Direction(i))
 			}
-			if model.Lanes[i], err = aggregate.NewLane(lane); err != nil {
+			if model.Lanes[i], err = newLane(lane); err != nil {
 				return nil, fmt.Errorf("starting a lane: %w", err)
 			}
 		}

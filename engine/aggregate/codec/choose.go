@@ -13,6 +13,7 @@ func (e *Encoder) chooseHead(f *Frame) head {
 		record: e.sentLog.items.len()+packets(f.Groups) <= min(maxSentItems, 4*int(e.limits.Packets)),
 		acked:  e.rebuilt,
 		clock:  e.chooseClock(f),
+		spare:  e.ownSpare,
 		pairs:  e.commitPairs(e.pairs),
 	}
 }

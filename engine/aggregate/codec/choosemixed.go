@@ -1,7 +1,10 @@
 package codec
 
 import (
+	"math/bits"
+
 	"sheaf/engine/aggregate/internal/mix"
+	"sheaf/engine/wire"
 	"sheaf/parsers"
 )
 
@@ -35,6 +38,23 @@ func (e *Encoder) chooseFormat(g *Group, s *Span) bool {
 		}
 	}
 	return true
+}
+
+// spareBits is the width of a spareClass on the wire.
+const spareBits = 4
+
+// spareClass returns 0 for less than wire.MinSize bytes, and one more for each doubling.
+func spareClass(bytes int) uint8 {
+	return uint8(bits.Len32(wire.FloorSize(int64(bytes)) / wire.MinSize))
+}
+
+// SetSpare sets the size in bytes up to which this end has memory to spare for the model of each direction.
+func (e *Encoder) SetSpare(bytes int) { e.ownSpare = spareClass(min(bytes, int(e.limits.Model))) }
+
+// modelTarget returns the size that the model's tables should have. They grow beyond what the traffic justifies
+// only as far as both ends have memory to spare, because the peer must hold a copy.
+func (x *codec) modelTarget() int {
+	return max(x.sizer.Target(), 1<<min(x.ownSpare, x.peerSpare)/2*wire.MinSize)
 }
 
 // A payload that looks random may only be densely packed, and may still resemble older messages. The model

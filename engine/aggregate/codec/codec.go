@@ -40,9 +40,10 @@ type codec struct {
 	plan       model.Plan // encoder only: the edits that produce the current body
 	copyPlan   copyPlan
 
-	// Only the encoder uses cpu and sizer.
-	cpu   cpuBudget
-	sizer mix.Sizer
+	// Only the encoder uses these.
+	cpu                 cpuBudget
+	sizer               mix.Sizer
+	ownSpare, peerSpare uint8 // ownSpare and peerSpare are the spareClass of each end.
 
 	wantPrivate bool // encoder only: each template is to get its own payload model
 	wholeTexts  bool // encoder only: a per-flow string is never predicted from an earlier one
@@ -53,6 +54,7 @@ type head struct {
 	record bool   // whether the peer may use this frame's segments for predictions
 	acked  uint64 // how many of the peer's frames the sender had decoded
 	clock  uint32
+	spare  uint8 // the sender's spareClass
 	pairs  []pair
 }
 
@@ -63,7 +65,7 @@ type pair struct {
 }
 
 // codeHead codes whether the peer may refer to this frame, how many of the peer's frames the sender has decoded,
-// and how far the clock advances.
+// how far the clock advances, and any change in the sender's spare memory.
 func (x *codec) codeHead(h *head) {
 	md := &x.models
 	h.record = x.coder.Bool(&md.record, h.record)
@@ -71,6 +73,9 @@ func (x *codec) codeHead(h *head) {
 	x.acked = h.acked
 	x.clock += uint32(md.step.Int(&x.coder, int64(int32(h.clock-x.clock))))
 	h.clock, x.ahead, x.mixed = x.clock, 0, 0
+	if x.limits.Model != 0 && !x.limits.Version6 && x.coder.Bool(&md.spare, h.spare != x.spare) {
+		x.spare = uint8(x.coder.Bits(uint64(h.spare), spareBits))
+	}
 }
 
 // codePairs codes the flows that the encoder has matched with their reverse direction since its last frame, and

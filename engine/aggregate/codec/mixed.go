@@ -148,7 +148,7 @@ func (x *codec) codeMixedText(t []byte, counter uint8) ([]byte, error) {
 
 // codeMessage runs the model and accounts for its CPU time. The decoder stores the result in *buf.
 func (x *codec) codeMessage(buf *[]byte, msg *mix.Message) ([]byte, error) {
-	msg.Target, msg.Limit = x.sizer.Target(), min(msg.Limit, maxMixed-x.mixed)
+	msg.Target, msg.Limit = x.modelTarget(), min(msg.Limit, maxMixed-x.mixed)
 	work := x.coder.Work
 	b, err := x.mixer().Code(&x.coder, *buf, msg)
 	if err != nil {

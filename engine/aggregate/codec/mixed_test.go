@@ -125,6 +125,44 @@ func TestBulkTransferLeavesTheModel(t *testing.T) {
 	}
 }
 
+func TestModelGrowsOnlyIfBothEndsHaveMemoryToSpare(t *testing.T) {
+	const small, large = 64 << 10, 256 << 10
+	version6 := wire.DefaultLimits
+	version6.Version6 = true
+	for name, tt := range map[string]struct {
+		limits           wire.Limits
+		sender, receiver int
+		want             int
+	}{
+		"both":              {wire.DefaultLimits, large, 2*large - 1, large},
+		"only the sender":   {wire.DefaultLimits, large, 0, small},
+		"only the receiver": {wire.DefaultLimits, 0, wire.MaxSize, small},
+		"an older peer":     {version6, large, large, small},
+	} {
+		x, p, random := newExchange(t, Config{Limits: tt.limits}), new(publisher), rand.New(rand.NewPCG(1, 2))
+		run := func(messages int) int {
+			x.send(1, codectest.Segment{Down: true, Flags: 0x10}.Packet())
+			for range messages / 16 {
+				var packets [][]byte
+				for range 16 {
+					packets = append(packets, p.publish(fmt.Sprintf(`{"a":%d,"b":%d}`, random.IntN(500), random.IntN(500)))...)
+				}
+				x.now += time.Minute
+				x.send(0, packets...)
+			}
+			return x.decoder(0).modelBytes() - mix.Overhead
+		}
+		x.encoder(0).SetSpare(tt.sender)
+		x.encoder(1).SetSpare(tt.receiver)
+		if got := run(512); got > tt.want || got <= small && tt.want > small {
+			t.Errorf("%s: the model has %d bytes, want %d", name, got, tt.want)
+		}
+		if x.encoder(1).SetSpare(0); tt.want > small && run(2048) > small {
+			t.Errorf("%s: the model does not shrink", name)
+		}
+	}
+}
+
 func TestModelledBytesOfAFrameAreBounded(t *testing.T) {
 	const size = 100
 	for _, excess := range []int{0, 1} {

@@ -10,6 +10,7 @@ import (
 // value is untrained. Unless noted, an array of two is indexed by whether the group has payload.
 type models struct {
 	record, more, paired  model.Bit
+	spare                 model.Bit
 	acked, step, pairs    model.Int
 	kinds                 [8][8]model.Bit // indexed by the previous group's kind
 	payload               [8]model.Bit    // indexed by kind

@@ -19,6 +19,7 @@ type NewFlow struct {
 func (e *Encoder) Learned(d *Decoder) iter.Seq[NewFlow] {
 	return func(yield func(NewFlow) bool) {
 		e.rebuilt++
+		e.peerSpare = d.spare
 		more := true
 		for i := range d.items {
 			it := &d.items[i]

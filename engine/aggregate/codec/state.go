@@ -63,6 +63,7 @@ type state struct {
 	clock        uint32          // predicts TSvals; in milliseconds, advanced by each frame
 	ahead        uint32          // how far the frame's previous TSval was ahead of clock
 	acked        uint64          // how many of the peer's frames the last frame acknowledged
+	spare        uint8           // the sender's last announced spareClass
 	newest       parsers.FlowKey // the key of the most recently announced flow
 	freshWindow  uint16          // the receive window in the first segment of the newest TCP flow
 	openWindow   uint16          // the receive window in the latest segment that followed a SYN

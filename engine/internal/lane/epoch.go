@@ -42,6 +42,7 @@ type epoch struct {
 	path     tunnel.Path      // path is what the writer, which alone sets it, last observed.
 	wakeAt   time.Duration    // wakeAt is when the writer's timer fires.
 	memory   aggregate.Memory // memory is what the budget was last told.
+	spareAt  time.Duration    // spareAt is when the budget is next asked for spare memory.
 	received Received
 	link     LinkUsage
 	lag      lag
@@ -98,6 +99,17 @@ func (e *epoch) chargeMemory() {
 	if m != e.memory {
 		e.memory = m
 		l.Budget.Hold(l.Class, m)
+	}
+}
+
+// spareInterval keeps the ledger's lock, which all peers share, out of most frames.
+const spareInterval = time.Second
+
+// updateSpare tells the codec how much memory there is to spare. The caller holds mu.
+func (e *epoch) updateSpare(now time.Duration) {
+	if now >= e.spareAt && e.lane.Class == tunnel.ClassMessages {
+		e.spareAt = now + spareInterval
+		e.codec.SetSpare(e.lane.Budget.Spare())
 	}
 }
 

@@ -94,6 +94,7 @@ func (w *writer) encode() (err error) {
 	if err := w.checkStall(now); err != nil {
 		return err
 	}
+	w.updateSpare(now)
 	w.out.Datagrams = w.out.Datagrams[:0]
 	w.out.Stream, w.split.offer = append(w.out.Stream[:0], w.split.offer...), nil
 	w.out.Stream = w.appendEchoes(w.appendNotes(w.out.Stream), now, w.lane.Queue.Bytes() > 0)

@@ -16,6 +16,7 @@ type Ledger struct {
 
 	admitted  int64 // admitted counts the peers with a reservation.
 	committed int64 // committed is held plus their transports and unused reservations.
+	lent      int64 // lent is the sum of the budgets' loans.
 	// idle has the admitted peers without an epoch, with their deadlines once Expire has seen them.
 	idle map[*Budget]time.Duration
 }
@@ -53,11 +54,11 @@ func (l *Ledger) update(b *Budget) {
 	if l.running[b] = held; held == 0 {
 		delete(l.running, b)
 	}
-	l.committed -= b.committed
+	l.committed, l.lent = l.committed-b.committed, l.lent-b.loan()
 	if b.committed = held; b.admitted {
 		b.committed = max(held+transportBytes, reservedBytes)
 	}
-	l.committed += b.committed
+	l.committed, l.lent = l.committed+b.committed, l.lent+b.loan()
 	if !b.admitted || held > 0 {
 		delete(l.idle, b)
 	} else if _, listed := l.idle[b]; !listed {

@@ -22,9 +22,9 @@ const (
 
 // A Sizer chooses the size of the encoder's model. The zero value is ready to use.
 //
-// Any traffic fills the tables eventually, but doubling them saves only about a tenth of the model's output. That
-// is worth the memory if the output is a large part of each packet, or if there is a lot of it. Tables that are
-// too small increase the output, which makes them grow.
+// Any traffic fills the tables eventually, but doubling them saves only about a tenth of the model's output. Where
+// memory is scarce, that is worth it only if the output is a large part of each packet, or if there is a lot of
+// it. Tables that are too small increase the output, which makes them grow.
 type Sizer struct {
 	mean   int64 // mean is a moving average of the output per message.
 	length int64 // length is a moving average of the input per message.

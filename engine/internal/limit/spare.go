@@ -1,0 +1,30 @@
+package limit
+
+import "cmp"
+
+const (
+	// 1/poolShare of the limit is lent to body models that are larger than their traffic justifies. Idle peers
+	// cannot return it, so it is small enough that a hub with 1 GiB still admits 1,200 sites.
+	poolShare = 16
+	// nominalLimit sizes the pool of a process without a limit.
+	nominalLimit = 1 << 30
+	// maxLoan is the most that one peer takes from the pool, whatever it holds.
+	maxLoan = 2 * defaultModel
+)
+
+// loan returns how much of the pool a peer uses, which is what it holds beyond a reservation.
+func (b *Budget) loan() int64 { return min(max(b.committed-reservedBytes, 0), maxLoan) }
+
+// Spare returns the size in bytes to which each of the two models of the peer's message lane may grow
+// without need. It falls as peers connect and memory fills.
+func (b *Budget) Spare() int {
+	l := b.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	limit := cmp.Or(l.limit, nominalLimit)
+	if l.committed > limit/2 {
+		return 0
+	}
+	pool, peers := limit/poolShare, max(l.admitted, int64(len(l.running)), 1)
+	return int(max(min(maxLoan, pool/peers, b.loan()+(pool-l.lent)/peers), 0) / 2)
+}

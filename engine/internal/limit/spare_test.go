@@ -1,0 +1,47 @@
+package limit
+
+import (
+	"testing"
+
+	"sheaf/engine/aggregate"
+)
+
+// connect admits a site that holds some bytes beyond a light one. It returns nil if there is no room.
+func connect(t *testing.T, l *Ledger, extra func(*Budget) int) *Budget {
+	b := l.NewBudget()
+	if !b.Admit() {
+		return nil
+	}
+	b.Begin(0, func(err error) { t.Error(err) })
+	b.Hold(0, aggregate.Memory{Sent: reservedBytes - transportBytes + extra(b)})
+	return b
+}
+
+func TestSpareMemoryCostsNoAdmissions(t *testing.T) {
+	l := &Ledger{limit: 1 << 30}
+	greedy := func(b *Budget) int { return 2 * b.Spare() } // It never gives anything back.
+	first := connect(t, l, greedy)
+	if got := first.Spare(); got != defaultModel {
+		t.Errorf("a lone site may have %d bytes, want %d", got, defaultModel)
+	}
+	for connect(t, l, greedy) != nil {
+	}
+	if l.admitted < 1200 || l.lent > l.limit/poolShare || first.Spare() != 0 {
+		t.Errorf("%d sites have borrowed %d bytes, and %d are to spare", l.admitted, l.lent, first.Spare())
+	}
+}
+
+func TestOnePeerCannotEmptyThePool(t *testing.T) {
+	l := &Ledger{limit: 1 << 30}
+	light := connect(t, l, func(*Budget) int { return 0 })
+	heavy := connect(t, l, func(*Budget) int { return 2 * DefaultBudget })
+	if light.Spare() != defaultModel || heavy.Spare() != defaultModel {
+		t.Errorf("the light peer may have %d bytes and the heavy one %d", light.Spare(), heavy.Spare())
+	}
+	if l.SetLimit(2*l.committed - 2); light.Spare() != 0 {
+		t.Error("memory is to spare although half of it is in use")
+	}
+	if heavy.Finish(0, aggregate.Memory{}); l.lent != 0 {
+		t.Errorf("%d bytes are still lent", l.lent)
+	}
+}
