@@ -72,6 +72,18 @@ func checkFleet(t *testing.T, old, next *build) (breaks []string) {
 	if after := f.inventory(t, next); len(after.Peers) != len(before.Peers)+1 || after.Invitation.Used != 2 {
 		check("the last use of an invitation", fmt.Errorf("the hub has %+v", after))
 	}
+
+	// The old release reads a new peer file, unless it has a newer key. It then asks for an upgrade.
+	for i, flags := range [][]string{nil, {"--budget", "5 MB"}} {
+		name := fmt.Sprint("added", i)
+		add := []string{"peer", "add", name, "-c", f.path("hub.toml"), "--allowed", fmt.Sprint("10.97.0.", i), "--fingerprint", next.keygen(t, f.path(name+".key"))}
+		_, err := next.sheaf(append(add, flags...)...)
+		must(t, err)
+		out, _ := run(t.Context(), "", "sh", "-c", `"$0" up --check -c "$1" 2>&1 | grep -F "$2"`, old.program, f.path("hub.toml"), name+".toml")
+		if flags == nil && out != "" || flags != nil && !strings.Contains(out, "upgrade sheaf") {
+			check("a new peer file at an old hub", fmt.Errorf("with %q: %q", flags, out))
+		}
+	}
 	return breaks
 }
 
