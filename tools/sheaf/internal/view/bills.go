@@ -28,6 +28,14 @@ func atLeast(early bool) string {
 	return ""
 }
 
+// countedSince qualifies bills that cover only a part of their month.
+func countedSince(f *engine.FleetBill) string {
+	if !f.Since.After(f.Start) {
+		return ""
+	}
+	return "; counted since " + f.Since.UTC().Format("2006-01-02 15:04") + " UTC"
+}
+
 // WriteFleetBill writes the sum of all peers' bills. A month that has ended has no forecast.
 func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 	used, forecast := display.Size(float64(f.Link)), display.Size(float64(f.Forecast))
@@ -35,10 +43,7 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 		used += ", " + Money(c.Cost, bill.Tariff{Currency: c.Currency})
 		forecast += ", " + Money(c.ForecastCost, bill.Tariff{Currency: c.Currency})
 	}
-	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s", display.Escape(cmp.Or(f.Month, "unknown")), used, SignedSize(f.Saved))
-	if f.Since.After(f.Start) {
-		fmt.Fprintf(w, "; counted since %s UTC", f.Since.UTC().Format("2006-01-02 15:04"))
-	}
+	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, SignedSize(f.Saved), countedSince(f))
 	if !ended && !f.End.IsZero() {
 		fmt.Fprintf(w, "\n  forecast until %s: %s%s", f.End.UTC().Format(time.DateOnly), atLeast(f.Early), forecast)
 	}
@@ -49,12 +54,16 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 }
 
 // writeBill writes a peer's bills for this month and the previous one.
-func writeBill(w io.Writer, p *engine.PeerStatus) {
+func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
+	if s.Bills == nil {
+		return
+	}
 	if b := &p.Bill; b.Link > 0 && b.Month != "" {
-		fmt.Fprintf(w, "  bill for %s: %s; forecast %s%s\n", display.Escape(b.Month), Monthly(b.Link, b.Tariff), atLeast(b.Early), Priced(b.Forecast, b.Tariff))
+		fmt.Fprintf(w, "  bill for %s: %s%s; forecast %s%s\n",
+			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current), atLeast(b.Early), Priced(b.Forecast, b.Tariff))
 	}
 	if b := &p.PreviousBill; b.Link > 0 {
-		fmt.Fprintf(w, "  bill for %s: %s\n", display.Escape(b.Month), Monthly(b.Link, b.Tariff))
+		fmt.Fprintf(w, "  bill for %s: %s%s\n", display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Previous))
 	}
 }
 

@@ -43,7 +43,7 @@ func writeDetails(w io.Writer, s *engine.Status, peers []engine.PeerStatus, rate
 	}
 	for i := range peers {
 		p := &peers[i]
-		writePeer(w, p, v)
+		writePeer(w, s, p, v)
 		writeTraffic(w, p, rates)
 		writeLink(w, p)
 		writeLanes(w, p)
@@ -76,7 +76,7 @@ func writeGateway(w io.Writer, s *engine.Status, v *Options) {
 }
 
 // writePeer writes the details of a peer that are in no table.
-func writePeer(w io.Writer, p *engine.PeerStatus, v *Options) {
+func writePeer(w io.Writer, s *engine.Status, p *engine.PeerStatus, v *Options) {
 	fmt.Fprintf(w, "\n%s: subnets %s\n", display.Escape(p.Name), cmp.Or(v.list(p.Allowed), "none"))
 	if p.Remote != "" {
 		fmt.Fprintf(w, "  remote address %s\n", display.Escape(p.Remote))
@@ -88,7 +88,7 @@ func writePeer(w io.Writer, p *engine.PeerStatus, v *Options) {
 	if !p.Heard.IsZero() {
 		fmt.Fprintf(w, "  last heard %s\n", p.Heard.Local().Format(time.DateTime))
 	}
-	writeBill(w, p)
+	writeBill(w, s, p)
 	if u := p.Unsaved; u != (engine.Unsaved{}) {
 		fmt.Fprintf(w, "  could not be merged: %s encrypted, %s verbatim, %s unique\n",
 			display.Size(float64(u.Encrypted)), display.Size(float64(u.Verbatim)), display.Size(float64(u.Unlike)))
