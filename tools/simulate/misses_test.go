@@ -128,7 +128,7 @@ func atMost(t *testing.T, figure string, got, target float64) {
 // If all tests have run, each known miss must have been measured.
 func checkMissesExist(code int) int {
 	filtered := func(name string) bool { return flag.Lookup(name).Value.String() != "" }
-	if code != 0 || len(metInARow) == 0 || slices.ContainsFunc([]string{"test.run", "test.skip"}, filtered) {
+	if code != 0 || len(metInARow) == 0 || testing.Short() || slices.ContainsFunc([]string{"test.run", "test.skip"}, filtered) {
 		return code
 	}
 	for _, m := range knownMisses {
