@@ -117,6 +117,7 @@ var layers = map[string]string{
 	"tunnel/internal/identity":  "",
 	"tunnel/internal/liveness":  "tunnel/internal/estimate",
 	"tunnel/internal/quicmon":   "tunnel/internal/estimate tunnel/internal/socket",
+	"tunnel/internal/transfer":  "tunnel/internal/datagram tunnel/internal/estimate tunnel/internal/socket",
 	"tunnel/internal/socket":    "netstack/system",
 	"tunnel/wire":               "engine/wire engine/aggregate/model", // It has only deprecated aliases.
 

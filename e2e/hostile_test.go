@@ -102,8 +102,11 @@ func beHostile(a hostile) (any, error) {
 		go func() {
 			for ctx.Err() == nil {
 				if l, err := t.Peer("peer").Lane(ctx, class); err == nil {
+					_, _ = l.Write(epochs[class][:format.HelloLen])
+					_, _ = io.CopyN(io.Discard, l, format.HelloLen)
+					l.EnableTransfers(false)
 					go func() {
-						_, _ = l.Write(epochs[class])
+						_, _ = l.Write(epochs[class][format.HelloLen:])
 						time.Sleep(attacks[a.Attack].hold)
 						_, _ = l.Write([]byte{2, 0}) // a frame too short for its digest
 					}()

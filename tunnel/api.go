@@ -105,9 +105,11 @@ type Volume = socket.Volume
 //	Loss     float64 // the fraction of recent packets that were lost
 //	InFlight int     // bytes that are neither acknowledged nor lost
 //	Window   int     // bytes in flight that fill the path without building a queue
+//	Pace     int     // the rate at which to fill the window, in bytes per second
 //	Silent   bool    // The peer has stopped answering.
 //
 //	Timeout() time.Duration
+//	ReceiptInterval() time.Duration
 //	TransmitTime(bytes int) time.Duration
 type Path = estimate.Path
 

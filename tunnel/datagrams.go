@@ -7,6 +7,7 @@ import (
 
 	"sheaf/tunnel/internal/datagram"
 	"sheaf/tunnel/internal/socket"
+	"sheaf/tunnel/internal/transfer"
 )
 
 // Datagrams sends and receives a lane's thin datagrams (SPEC.md 11.1). They may be lost or
@@ -29,21 +30,36 @@ func (l *Lane) Datagrams() *Datagrams {
 	return l.datagrams
 }
 
-func (c *quicConn) newDatagrams(stream quic.StreamID) *Datagrams {
+// session returns what the keys of a lane's datagrams are derived from.
+func (c *quicConn) session(stream quic.StreamID) datagram.Session {
 	state := c.ConnectionState().TLS
-	session := datagram.Session{Export: state.ExportKeyingMaterial, Suite: state.CipherSuite, Stream: uint64(stream)}
-	return &Datagrams{c, datagram.NewChannel(session, c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
+	return datagram.Session{Export: state.ExportKeyingMaterial, Suite: state.CipherSuite, Stream: uint64(stream)}
 }
 
-// receiveDatagram runs on the socket's reader. The packet is borrowed until it returns.
+func (c *quicConn) newDatagrams(stream quic.StreamID) *Datagrams {
+	return &Datagrams{c, datagram.NewChannel(c.session(stream), c.dialed), socket.FromSource(c.source()), make(chan Datagram, DatagramWindow)}
+}
+
+// isSealed reports whether a packet that is not QUIC belongs to a lane. The others are signals.
+func isSealed(packet []byte) bool {
+	_, ok := transfer.Lane(packet)
+	return ok || packet[0] <= datagram.MaxFlags
+}
+
+// receiveDatagram takes a sealed packet, which is borrowed until it returns. It runs on the
+// socket's reader.
 func (c *quicConn) receiveDatagram(packet []byte) {
+	if class, ok := transfer.Lane(packet); ok {
+		c.receiveTransfer(class, packet)
+		return
+	}
 	d := c.datagrams.Load()
 	if d == nil {
 		return
 	}
 	switch g, err := d.channel.Open(packet); err {
 	case datagram.ErrDuplicate:
-		c.monitor.Counter.Duplicate(len(packet))
+		c.monitor.Counter.Classify(socket.Received, socket.Retransmissions, len(packet))
 	case nil:
 		c.peer.activity.dataArrived()
 		select {

@@ -13,7 +13,8 @@
 // # Transports
 //
 //   - QUIC uses one connection per peer and one stream per lane. Messages precede bulk data
-//     in every packet, and have [Datagrams] beside their stream.
+//     in every packet, and have [Datagrams] beside their stream. After [Lane.EnableTransfers],
+//     large writes travel beside the stream too.
 //   - TLS 1.3 over TCP uses one connection per lane. It is the fallback for networks that
 //     drop UDP, and the lanes move back when QUIC answers again.
 //   - Plain TCP has no encryption or authentication, and is for use inside another VPN. It
@@ -36,14 +37,15 @@
 //	socket     sockets, signals and byte counting
 //	identity   keys, fingerprints and the TLS configuration
 //	admission  limits on unauthenticated handshakes
-//	datagram   encryption of thin datagrams
+//	datagram   encryption of the datagrams beside QUIC
+//	transfer   reliable delivery of large writes in such datagrams
 //	addrbook   resolved endpoints and the state file
 //
 // # Limitations
 //
 //   - [Lane.Write] blocks once about one packet is unsent over QUIC, or 32 KiB over TCP on
 //     Linux. Unread bytes are bounded by 4 MiB per lane and 6 MiB per QUIC connection, and
-//     by the kernel's buffers over TCP.
+//     by the kernel's buffers over TCP. Transfers add up to 4 MiB per lane.
 //   - Each transport admits 128 handshakes from unknown networks, 16 per /32 or /64, and as
 //     many from the networks of peers. Those with a peer's token have their own places. A
 //     random one is evicted for a newcomer; see [CallStats].

@@ -14,7 +14,6 @@ import (
 
 	"sheaf/tunnel/internal/addrbook"
 	"sheaf/tunnel/internal/admission"
-	"sheaf/tunnel/internal/datagram"
 	"sheaf/tunnel/internal/identity"
 	"sheaf/tunnel/internal/quicmon"
 	"sheaf/tunnel/internal/socket"
@@ -198,15 +197,15 @@ func (l *udpListener) unindex(r *inboundConn) {
 
 // receive handles a packet that is not QUIC. It runs on the socket's reader and never blocks.
 func (l *udpListener) receive(b, oob []byte, from netip.AddrPort) {
-	thin := b[0] <= datagram.MaxFlags
+	sealed := isSealed(b)
 	_, echo := socket.ParseEchoRequest(b)
 	switch {
-	case thin || len(b) == 1 && b[0] == socket.Keepalive:
+	case sealed || len(b) == 1 && b[0] == socket.Keepalive:
 		l.mu.Lock()
 		c := l.byAddr[from]
 		l.mu.Unlock()
 		if c != nil {
-			if thin {
+			if sealed {
 				c.receiveDatagram(b)
 			}
 			return

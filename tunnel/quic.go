@@ -16,6 +16,7 @@ import (
 	"sheaf/tunnel/internal/liveness"
 	"sheaf/tunnel/internal/quicmon"
 	"sheaf/tunnel/internal/socket"
+	"sheaf/tunnel/internal/transfer"
 )
 
 const (
@@ -57,8 +58,9 @@ type quicConn struct {
 	own       *quicSocket // It is nil if the connection uses the listening socket.
 	monitor   *quicmon.Monitor
 	echoToken socket.EchoToken
-	datagrams atomic.Pointer[Datagrams] // They belong to the newest lane that asked for them.
-	binding   bindingSocket             // Only the supervisor uses it.
+	datagrams atomic.Pointer[Datagrams]                   // They belong to the newest lane that asked for them.
+	transfers [NumClasses]atomic.Pointer[transfer.Stream] // They belong to the newest lanes.
+	binding   bindingSocket                               // Only the supervisor uses it.
 }
 
 // A bindingSocket is the second socket from which NAT binding lifetimes are tested.
@@ -252,10 +254,14 @@ func (c *quicConn) newLane(s *quicStream, h header) *Lane {
 // A quicStream is a lane's stream.
 type quicStream struct {
 	*quic.Stream
-	writing sync.Mutex // quic-go does not allow Close during a Write.
+	writing  sync.Mutex                      // quic-go does not allow Close during a Write.
+	transfer atomic.Pointer[transfer.Stream] // It is nil until Lane.EnableTransfers.
 }
 
 func (s *quicStream) Write(p []byte) (int, error) {
+	if t := s.transfer.Load(); t != nil {
+		return t.Write(p)
+	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.Stream.Write(p)
@@ -264,6 +270,10 @@ func (s *quicStream) Write(p []byte) (int, error) {
 // close finishes the stream and asks the peer to stop sending (RFC 9000 section 3.5).
 func (s *quicStream) close(why Reason) error {
 	s.CancelRead(quic.StreamErrorCode(why))
+	if t := s.transfer.Load(); t != nil {
+		t.Close(func() { s.Stream.Close() })
+		return nil
+	}
 	s.SetWriteDeadline(time.Now()) // This unblocks Write.
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -282,4 +292,7 @@ func (s *quicStream) stopped() Reason {
 func (s *quicStream) abort(why Reason) {
 	s.CancelRead(quic.StreamErrorCode(why))
 	s.CancelWrite(quic.StreamErrorCode(why))
+	if t := s.transfer.Load(); t != nil {
+		t.Abort()
+	}
 }

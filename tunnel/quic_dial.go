@@ -15,7 +15,6 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"sheaf/tunnel/internal/datagram"
 	"sheaf/tunnel/internal/quicmon"
 	"sheaf/tunnel/internal/socket"
 )
@@ -44,7 +43,7 @@ func (s *quicSocket) receive(b, _ []byte, from netip.AddrPort) {
 	p, c := s.peer, s.conn.Load()
 	switch {
 	case c == nil || from != s.to:
-	case b[0] <= datagram.MaxFlags:
+	case isSealed(b):
 		c.receiveDatagram(b)
 	case b[0] == socket.EchoReply:
 		c.monitor.Release()

@@ -93,6 +93,10 @@ var ErrHello = errors.New("wire: negotiation with the peer failed")
 // SuitesVersion is the first version that has TLS suites with CCM or without ECDHE.
 const SuitesVersion = 6
 
+// TransferVersion is the first version in which transfers travel beside the QUIC stream (SPEC.md
+// section 18).
+const TransferVersion = 7
+
 // Versions are those of this specification that an end speaks, inclusive.
 type Versions struct{ Min, Max uint8 }
 

@@ -1,10 +1,10 @@
--- A Wireshark dissector for the traffic between two sheaf gateways, wire versions 4 to 6.
+-- A Wireshark dissector for the traffic between two sheaf gateways, wire versions 4 to 7.
 -- docs/troubleshooting.md explains its use. Section numbers refer to engine/wire/SPEC.md.
 --
 --   TCP  plain ---------------------------> lane: opening, hello, then frames, marks and echoes
 --        TLS, decrypted by Wireshark -----> lane
 --   UDP  QUIC, decrypted by Wireshark ----> lane, one for each stream
---        thin datagrams and signals: headers only
+--        thin datagrams, chunks, receipts and signals: headers only
 
 local sheaf = Proto("sheaf", "sheaf")
 local decrypted = Proto("sheaf_lane", "sheaf inside QUIC or TLS")
@@ -55,6 +55,8 @@ field("bool", "thin.whole", "Has length and padding", 8, nil, 0x04)
 field("uint8", "thin.counter", "Number of the frame, modulo 256")
 field("bytes", "thin.sealed", "Encrypted frame")
 field("bytes", "thin.tag", "Tag")
+field("uint8", "transfer.class", "Class", base.DEC, { [0] = "messages", [1] = "bulk" }, 0x01)
+field("uint24", "transfer.number", "Offset of the chunk or number of the receipt, modulo 2^24")
 field("uint8", "signal.type", "Signal", base.HEX, SIGNALS)
 field("bytes", "signal.token", "Token")
 field("uint16", "signal.delay", "Delay, in half seconds")
@@ -201,6 +203,8 @@ local function over_udp(tvb, pinfo, tree)
 		return quic:call(tvb, pinfo, tree)
 	elseif first < 0x20 and n >= 18 then -- section 11.1
 		unit = { "Thin datagram", { 1, "thin.whole", "thin.literals", "thin.asks" }, { 1, "thin.counter" }, { n - 18, "thin.sealed" }, { 16, "thin.tag" } }
+	elseif first >= 0x28 and first <= 0x2b and n > 20 then -- section 18
+		unit = { first < 0x2a and "Chunk" or "Receipt", { 1, "transfer.class" }, { 3, "transfer.number" }, { n - 4 } }
 	elseif SIGNALS[first] and first < 0x22 and n == 1 then -- section 12
 		unit = { SIGNALS[first], { 1, "signal.type" } }
 	elseif SIGNALS[first] and first >= 0x22 and n == 7 then
@@ -234,14 +238,54 @@ local function receive(s, offset, bytes)
 	end
 end
 
+local function new_stream() return { shown = 0, held = "", wanted = 1, early = {}, completed = {} } end
+
+-- record returns the offset and length of the record that starts text, whether it is a repair, and
+-- the length of its header (section 18.1). It returns nil if the header is incomplete.
+local function record(text, cursor)
+	local first, b = text:byte(), ByteArray.new(text:sub(1, 21), true):tvb("sheaf record")
+	if first > 0 and first < 255 then return cursor, first, false, 1 end
+	local v, k = varint(b, 1)
+	if v and first == 255 then return cursor, v, false, 1 + k end
+	local n, j = varint(b, 1 + (k or b:len()))
+	if n then return v, math.floor(n / 2), n % 2 == 1, 1 + k + j end
+end
+
+-- unwrap moves the contiguous bytes of a QUIC stream to its lane s. They are records after the
+-- opening, if the Hellos of both directions allow version 7.
+local function unwrap(s, other, opening)
+	local raw = s.raw
+	local function move(offset, n)
+		receive(s, offset, raw.held:sub(1, n))
+		raw.held, raw.shown = raw.held:sub(n + 1), raw.shown + n
+	end
+	if raw.shown < opening then
+		s.version = s.version or raw.held:byte(opening - length_of(HELLO_UNIT) + #HELLO + 2 - raw.shown)
+		s.cursor, s.left = 0, 0
+		move(raw.shown, math.min(#raw.held, opening - raw.shown))
+	end
+	if math.min(s.version or 0, other and other.version or 0) < 7 then return move(raw.shown, #raw.held) end
+	while #raw.held > 0 do
+		if s.left == 0 then
+			local offset, n, repair, k = record(raw.held, s.cursor)
+			if not offset then return end
+			s.at, s.left, s.cursor = offset, n, repair and s.cursor or offset + n
+			raw.held, raw.shown = raw.held:sub(k + 1), raw.shown + k
+		end
+		local n = math.min(s.left, #raw.held)
+		move(opening + s.at, n)
+		s.at, s.left = s.at + n, s.left - n
+	end
+end
+
 -- over_quic dissects a STREAM frame. Wireshark 4.0 does not reassemble streams, so this does.
 -- It caches the result for each frame, because Wireshark revisits packets in any order.
 local function over_quic(tvb, pinfo, tree)
 	local id = latest(quic_stream)
 	if not id then return end -- This pass has no fields; a later one does.
-	local key = table.concat({ latest(quic_connection), tostring(id), tostring(from_caller) }, " ")
-	streams[key] = streams[key] or { shown = 0, held = "", wanted = 1, early = {}, completed = {} }
-	local s, offset = streams[key], latest(quic_has_offset) and latest(quic_offset):tonumber() or 0
+	local function key(direction) return table.concat({ latest(quic_connection), tostring(id), tostring(direction) }, " ") end
+	local s, offset = streams[key(from_caller)] or new_stream(), latest(quic_has_offset) and latest(quic_offset):tonumber() or 0
+	streams[key(from_caller)], s.raw = s, s.raw or new_stream()
 	local function dissect(at, bytes)
 		local opening = at == 0 and (from_caller and HEADER or id:tonumber() % 4 == 3 and WELCOME) -- RFC 9000 section 2.1
 		return units(opening, ByteArray.new(bytes, true):tvb("sheaf lane"), pinfo, tree)
@@ -249,7 +293,12 @@ local function over_quic(tvb, pinfo, tree)
 	local place = pinfo.number .. " " .. offset
 	local done = s.completed[place]
 	if done then return done.bytes ~= "" and dissect(done.at, done.bytes) end
-	receive(s, offset, tvb:bytes():raw())
+	if id:tonumber() % 4 == 3 then
+		receive(s, offset, tvb:bytes():raw())
+	else
+		receive(s.raw, offset, tvb:bytes():raw())
+		unwrap(s, streams[key(not from_caller)], length_of(HELLO_UNIT) + (from_caller and length_of(HEADER) or 0))
+	end
 	done = { at = s.shown, bytes = "" }
 	s.completed[place] = done
 	if #s.held >= s.wanted then

@@ -145,7 +145,7 @@ func (u *uplink) sendLocked(t *transit) {
 	}
 	w.carried += t.size()
 	enter := func() {
-		if delay, err := u.line.Send(w.link, t.size(), t.deliver); err == nil {
+		if delay, err := u.line.Send(u.linkLocked(), t.size(), t.deliver); err == nil {
 			t.trace(delay.Round(ms).String())
 		} else {
 			t.trace("lost")
@@ -158,6 +158,15 @@ func (u *uplink) sendLocked(t *transit) {
 			time.AfterFunc(t.delay, func() { w.locked(enter) })
 		}
 	}
+}
+
+// linkLocked returns the link in this direction.
+func (u *uplink) linkLocked() netem.Link {
+	w := u.site.w
+	if u.site.number == 0 {
+		return w.link.Narrowed(w.plan.uplinkRate)
+	}
+	return w.link
 }
 
 // reportMTULocked acts as a router that answers an oversized packet with ICMP (RFC 1191).

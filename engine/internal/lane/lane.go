@@ -229,6 +229,9 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 	if datagrams != nil && version >= wire.ThinVersion {
 		e.useDatagrams(datagrams, cfg.Pad != 0)
 	}
+	if t, ok := s.(*tunnel.Lane); ok && version >= wire.TransferVersion {
+		t.EnableTransfers(l.StreamOnly)
+	}
 	if version >= wire.EchoVersion {
 		e.echoes = &echoes{owed: l.Self.Announce, changed: make(chan struct{})}
 	}

@@ -13,6 +13,9 @@ const (
 	// minFrameLimit leaves room for the copies of one full-sized packet, so that a fan-out
 	// merges even on the slowest link.
 	minFrameLimit = 2000
+	// largeFrame is a size at which neither a frame nor the ACKs for it gain anything by waiting.
+	// The hosts' TCP would only have to keep more in flight.
+	largeFrame = 48 << 10
 )
 
 // A grant says what may move from the queue to the transport now.
@@ -60,11 +63,19 @@ func (pc *pacer) grant(now time.Duration, p tunnel.Path) grant {
 	return grant{}
 }
 
+// ackSpacing returns the least time between two frames that only acknowledge a transfer. The
+// hosts' ACKs can fill a thin return path, and a frame costs about the same for one ACK as for
+// twenty. The frames therefore wait about as long as they would in the link's queue.
+func ackSpacing(p tunnel.Path) time.Duration { return min(max(p.RTT-p.MinRTT, 0), p.ReceiptInterval()) }
+
 // frameLimit returns how many bytes the path carries in frameTime.
 func frameLimit(p tunnel.Path) int {
 	rate := float64(p.Rate)
 	if p.Window > 0 && p.RTT > 0 {
 		rate = float64(p.Window) / p.RTT.Seconds()
+	}
+	if p.Pace > 0 {
+		rate = min(rate, float64(p.Pace))
 	}
 	if rate == 0 {
 		return wire.MaxFrame

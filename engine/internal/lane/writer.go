@@ -21,10 +21,12 @@ import (
 //  4. sleep waits for packets, acknowledgements or the next deadline.
 type writer struct {
 	*epoch
-	pacer   pacer
-	blocked bool          // blocked is set if the pacer held packets back.
-	merged  time.Duration // merged is the latest arrival time given to the Merger.
-	pending int           // pending is the size of the Merger's packets.
+	pacer    pacer
+	blocked  bool          // blocked is set if the pacer held packets back.
+	merged   time.Duration // merged is the latest arrival time given to the Merger.
+	pending  int           // pending is the size of the Merger's packets.
+	flushed  time.Duration // flushed is when the last frame was built.
+	answered uint64        // answered is the size of all frames that had been received by then.
 	// incompressible is set if the last large frame saved little. The next one will probably
 	// be as large as its content, so it must not exceed the room on the path.
 	incompressible bool
@@ -107,11 +109,11 @@ func (w *writer) encode() (err error) {
 	w.dequeue(now, grant)
 	// Segments ride on any frame that costs a datagram anyway. They do not ride on the report for a
 	// stream frame, because that would be answered by the next report, and so on.
-	at, _, ok := m.Deadline()
+	at, _, ok := w.frameDeadline()
 	if w.splitBlocked = false; ok && at <= now || min(w.answerAt(), w.splitDeadline()) <= now {
 		w.splitBlocked = w.takeSegments(now, grant)
 	}
-	if at, reason, ok := m.Deadline(); ok && at <= now {
+	if at, reason, ok := w.frameDeadline(); ok && at <= now {
 		w.flush(now, reason)
 	} else if w.segments > 0 {
 		w.flush(now, aggregate.FlushWindow)
@@ -122,6 +124,20 @@ func (w *writer) encode() (err error) {
 	w.lane.packetBytes.Add(m.Stats().BytesIn - before)
 	w.chargeMemory()
 	return nil
+}
+
+// frameDeadline returns when the Merger's packets are due. The caller holds mu.
+func (w *writer) frameDeadline() (at time.Duration, why aggregate.Reason, ok bool) {
+	m := &w.codec.Merger
+	at, why, ok = m.Deadline()
+	switch unanswered := w.received.BytesFrames - w.answered; {
+	case !ok:
+	case w.incompressible && m.Content() >= largeFrame, m.OnlyResponses() && unanswered >= largeFrame:
+		at = w.flushed
+	case m.OnlyResponses() && unanswered >= minFrameLimit/2:
+		at = max(at, w.flushed+ackSpacing(w.path))
+	}
+	return at, why, ok
 }
 
 // checkStall runs the stall timer. The caller holds mu.
@@ -151,19 +167,31 @@ func stallError(waited time.Duration) error {
 // towards a frame's limit, so a fan-out stays together. The caller holds mu.
 func (w *writer) dequeue(now time.Duration, grant grant) {
 	m, queue := &w.codec.Merger, w.lane.Queue
+	if w.incompressible && queue.Bytes() > grant.frame && grant.bytes > 0 && !grant.sparseOnly {
+		// A frame is decoded when its last byte has arrived, so sparse flows go ahead of a transfer's frame.
+		if w.take(now, grant.frame, true) > 0 && m.Pending() > 0 && !m.OnlyResponses() && !m.Batching() {
+			w.flush(now, aggregate.FlushFull)
+		}
+	}
 	// Stopping after what is queued now lets the readers have mu under any load.
 	for left := queue.Bytes(); left >= 0 && len(w.out.Stream) < grant.bytes; {
-		limit := w.contentLimit(grant, len(w.out.Stream))
-		if w.batch = queue.Take(w.batch, now, max(limit-m.Content(), 1), grant.sparseOnly); len(w.batch) == 0 {
+		taken := w.take(now, w.contentLimit(grant, len(w.out.Stream)), grant.sparseOnly)
+		if left -= taken; taken == 0 {
 			break
 		}
-		for _, p := range w.batch {
-			left -= len(p.Data)
-			w.add(now, p.At, p.Data, limit)
-		}
-		queue.Recycle(w.batch)
 	}
 	w.blocked = (grant.bytes == 0 || grant.sparseOnly) && queue.Bytes() > 0
+}
+
+// take encodes queued packets until the frame reaches a limit, and returns their size. The caller holds mu.
+func (w *writer) take(now time.Duration, limit int, sparseOnly bool) (taken int) {
+	w.batch = w.lane.Queue.Take(w.batch, now, max(limit-w.codec.Merger.Content(), 1), sparseOnly)
+	for _, p := range w.batch {
+		taken += len(p.Data)
+		w.add(now, p.At, p.Data, limit)
+	}
+	w.lane.Queue.Recycle(w.batch)
+	return taken
 }
 
 // contentLimit returns how much content the next frame may have, after used bytes of the grant.
@@ -220,6 +248,7 @@ func (w *writer) flush(now time.Duration, reason aggregate.Reason) {
 		w.incompressible = len(w.frame) > w.pending/2
 	}
 	w.pending, w.segments, w.reportAt = 0, 0, never
+	w.flushed, w.answered = now, w.received.BytesFrames
 	if awaited {
 		w.awaited = m.Stats().Frames
 		if !w.stall.running {
@@ -277,7 +306,7 @@ func (w *writer) untilDeadline() time.Duration {
 	defer w.mu.Unlock()
 	now := w.lane.Clock()
 	at := min(now+maxSleep, w.reportAt, w.datagramDeadline())
-	if due, _, ok := w.codec.Merger.Deadline(); ok {
+	if due, _, ok := w.frameDeadline(); ok {
 		at = min(at, due)
 	}
 	if w.stall.running && !w.path.Silent {

@@ -33,6 +33,15 @@ func (l Link) TransmissionTime(bytes int) time.Duration {
 	return time.Duration(bytes) * 8 * time.Second / time.Duration(l.Rate)
 }
 
+// Narrowed returns the return path of an asymmetric link: it has the given rate and a queue of
+// one second, or at least two packets. A rate of zero leaves the link as it is.
+func (l Link) Narrowed(rate int) Link {
+	if rate > 0 {
+		l.Rate, l.Queue = rate, max(rate/8, 3000)
+	}
+	return l
+}
+
 // SetupTarget returns the most IP bytes that connecting over the link may take.
 func (l Link) SetupTarget() float64 {
 	if l.RTT() <= 600*time.Millisecond {

@@ -22,18 +22,32 @@ type Profile struct {
 	NATTimeout time.Duration // NATTimeout is the UDP idle timeout of the site's NAT, or zero for no NAT.
 	Outage     time.Duration // Outage is how long the link is down in each minute.
 	Download   bool          // Download adds a TCP transfer to the site that runs as fast as it can.
+	Uplink     int           // Uplink is the rate from the site in bits per second, or zero if it is that of Link.
 }
 
 const ms = time.Millisecond
 
 var (
-	lteM     = Link{Delay: 100 * ms, Rate: 300e3, Queue: 32e3, Loss: 0.02}
-	cellular = Link{Delay: 50 * ms, Rate: 1e6, Queue: 128e3}
+	lteM      = Link{Delay: 100 * ms, Rate: 300e3, Queue: 32e3, Loss: 0.02}
+	broadband = Link{Delay: 150 * ms, Rate: 4e6, Queue: 250e3}
+	cellular  = Link{Delay: 50 * ms, Rate: 1e6, Queue: 128e3}
 )
 
 func geostationary(loss float64) Link {
 	return Link{Delay: 300 * ms, Rate: 2e6, Queue: 150e3, Loss: loss}
 }
+
+var geoBulk = Profile{Name: "geo-bulk", Link: geostationary(0.01), Download: true}
+
+// Downloads lists the links on which a download must reach [DownloadTarget].
+var Downloads = []Profile{
+	geoBulk,
+	{Name: "thin64", Link: broadband, Uplink: 64e3, Download: true},
+	{Name: "thin24", Link: broadband, Uplink: 24e3, Download: true},
+}
+
+// DownloadTarget is the lowest acceptable rate of a download, relative to plain forwarding.
+const DownloadTarget = 0.85
 
 // Profiles lists the links of the matrix.
 var Profiles = []Profile{
@@ -44,7 +58,7 @@ var Profiles = []Profile{
 	{Name: "nbiot-good", Link: Link{Delay: 750 * ms, Jitter: 500 * ms, Rate: 20e3, Queue: 16e3}},
 	{Name: "geo1", Link: geostationary(0.01)},
 	{Name: "geo3", Link: geostationary(0.03)},
-	{Name: "geo-bulk", Link: geostationary(0.01), Download: true},
+	geoBulk,
 	{Name: "iridium", Link: Link{Delay: 750 * ms, Rate: 22e3, Queue: 16e3}},
 	{Name: "radio", Link: Link{Delay: 50 * ms, Rate: 9600, Queue: 16e3}},
 	{Name: "flap", Link: cellular, Outage: 20 * time.Second},

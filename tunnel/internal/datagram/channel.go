@@ -15,16 +15,16 @@ import (
 
 const (
 	// The header is a byte of flags and the lowest byte of the number.
-	headerLen, tagLen = 2, 16
+	headerLen = 2
 	// MaxPayload is the largest payload of a datagram.
-	MaxPayload = socket.MaxPayload - headerLen - tagLen
+	MaxPayload = socket.MaxPayload - headerLen - TagLen
 	// MaxFlags is the highest first byte. Signals and QUIC packets start with a higher one.
 	MaxFlags = 0x1f
 	// Window is how many numbers are accepted, starting with the expected one.
 	Window = 64
-	// maxForged is the number of authentication failures after which a channel accepts nothing
-	// more (RFC 9001 section 6.6).
-	maxForged = 1 << 36
+	// With phaseBits, each key seals 1/128 of the packets that RFC 9001 section 6.6 allows.
+	phaseBits     = 16
+	exporterLabel = "EXPORTER-sheaf-thin-datagram"
 )
 
 var (
@@ -58,19 +58,18 @@ type Session struct {
 type Channel struct {
 	expected atomic.Uint64
 
-	sealing keys
+	sealing *Cipher
 	last    uint64
 	packet  []byte
 
-	opening keys
+	opening *Cipher
 	seen    [Window]uint64
-	forged  uint64
 	plain   []byte
 }
 
 // NewChannel returns the initiator's or the listener's end.
 func NewChannel(s Session, initiator bool) *Channel {
-	c := &Channel{sealing: keys{Session: s, fromInitiator: initiator}, opening: keys{Session: s, fromInitiator: !initiator}}
+	c := &Channel{sealing: NewCipher(s, exporterLabel, phaseBits, initiator), opening: NewCipher(s, exporterLabel, phaseBits, !initiator)}
 	c.Expect(1)
 	return c
 }
@@ -84,7 +83,8 @@ func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
 		return nil, fmt.Errorf("%w: number %d after %d, flags %#x, %d bytes", ErrInvalid, g.Number, c.last, g.Flags, len(g.Payload))
 	}
 	c.last = g.Number
-	if c.packet, err = c.sealing.seal(c.packet[:0], g); err != nil {
+	header := append(c.packet[:0], g.Flags, byte(g.Number))
+	if c.packet, err = c.sealing.Seal(header, header, g.Payload, g.Number); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return c.packet, nil
@@ -92,7 +92,7 @@ func (c *Channel) Seal(g Datagram) (packet []byte, err error) {
 
 // Open returns the datagram in a borrowed packet. The caller owns its payload.
 func (c *Channel) Open(packet []byte) (Datagram, error) {
-	if len(packet) < headerLen+tagLen || len(packet) > socket.MaxPayload || c.forged >= maxForged {
+	if len(packet) < headerLen+TagLen || len(packet) > socket.MaxPayload {
 		return Datagram{}, ErrInvalid
 	}
 	expected := c.expected.Load()
@@ -100,9 +100,8 @@ func (c *Channel) Open(packet []byte) (Datagram, error) {
 	if number-expected >= Window || c.seen[number%Window] == number {
 		return Datagram{}, ErrDuplicate
 	}
-	plain, err := c.opening.open(c.plain[:0], packet, number)
+	plain, err := c.opening.Open(c.plain[:0], packet[:headerLen], packet[headerLen:], number)
 	if err != nil {
-		c.forged++
 		return Datagram{}, ErrInvalid
 	}
 	c.plain, c.seen[number%Window] = plain, number

@@ -17,7 +17,7 @@ func channel(connection string, stream uint64, initiator bool) *Channel {
 }
 
 func sealed(t *testing.T, from *Channel, number uint64) []byte {
-	packet, err := from.sealing.seal(nil, Datagram{number, 1, []byte("payload")})
+	packet, err := from.sealing.Seal([]byte{1, byte(number)}, []byte{1, byte(number)}, []byte("payload"), number)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestDatagramsAreTakenOnce(t *testing.T) {
 		}
 	}
 	b.Expect(1 << 40)
-	b.forged = maxForged - 1
+	b.opening.forged = maxForged - 1
 	if !b.accepts(sealed(t, a, 1<<40)) || b.accepts(sealed(t, b, 1<<40+1)) || b.accepts(sealed(t, a, 1<<40+1)) {
 		t.Error("the last forgery is not where taking ends")
 	}
@@ -80,10 +80,10 @@ func TestDatagramVectors(t *testing.T) {
 		tls.TLS_AES_128_GCM_SHA256:       "01028e99e2a4848477e5311958b3736b4c0fde57975542",
 		tls.TLS_CHACHA20_POLY1305_SHA256: "01021ea4ea23625ad218730cb123dc0794c8d9573a76de",
 	} {
-		keys := channel("", 4, true).sealing
-		keys.Suite = suite
-		keys.seal(nil, Datagram{Number: 1}) // of a phase whose place the next one takes
-		got, err := keys.seal(nil, Datagram{0x20102, 1, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
+		c := channel("", 4, true)
+		c.sealing.session.Suite = suite
+		c.Seal(Datagram{Number: 1}) // of a phase whose place the next one takes
+		got, err := c.Seal(Datagram{0x20102, 1, []byte{0x11, 0x22, 0x33, 0x44, 0xaa}})
 		if err != nil || hex.EncodeToString(got) != want {
 			t.Errorf("%s: %x, %v", tls.CipherSuiteName(suite), got, err)
 		}

@@ -53,11 +53,15 @@ type Estimator struct {
 	history   []record
 	awaiting  time.Time
 	sampled   time.Time
+	confirmed time.Time
 	outageEnd time.Time
 	delivered int64
 	rate      rateFilter
 	window    window
 	judged    int // The number of packets in the loss average, up to lossWindow.
+
+	returnQueue time.Duration // It is what the last Delivery reported, at returnAt.
+	returnAt    time.Time
 
 	stuckSize   int // No packet of this size has arrived during the last stuckRounds.
 	stuckRounds int
@@ -72,6 +76,9 @@ func (e *Estimator) Awaiting() time.Time { return e.awaiting }
 
 // Sampled returns when the round trip was last measured.
 func (e *Estimator) Sampled() time.Time { return e.sampled }
+
+// Confirmed returns when the packet that was last acknowledged had been sent.
+func (e *Estimator) Confirmed() time.Time { return e.confirmed }
 
 // BlackHole reports whether the path drops large packets and delivers small ones. Delay
 // and outages cannot cause this, because only acknowledgements count as evidence.
@@ -123,7 +130,7 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 		kept++
 	}
 	e.discard(kept, end)
-	e.path.Window = e.window.limit(e.path.Rate)
+	e.publishWindow()
 	e.compareSizes(largestArrived, largestMissing)
 	if progress {
 		e.awaiting = time.Time{}
@@ -132,6 +139,11 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 		}
 	}
 	return progress
+}
+
+func (e *Estimator) publishWindow() {
+	e.path.Window = e.window.limit(e.path.Rate)
+	e.path.Pace = e.window.pace(e.path)
 }
 
 // discard removes history[from:to] by moving the shorter side.
@@ -159,7 +171,9 @@ func (e *Estimator) land(r *record) bool {
 func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
 	e.judge(0)
 	e.delivered += int64(r.Size)
-	e.window.arrived(now, r, max(now.Sub(r.sent)-min(ack.Delay, maxAckDelay), time.Microsecond))
+	e.window.round.bytes += r.Size
+	e.confirmed = r.sent
+	e.window.arrived(now, r, e.forward(now, max(now.Sub(r.sent)-min(ack.Delay, maxAckDelay), time.Microsecond)))
 	if r.Number != ack.Largest {
 		return
 	}

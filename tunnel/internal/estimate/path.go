@@ -25,6 +25,8 @@ type Path struct {
 	// Window is how many bytes in flight fill the path without building a queue. A sender
 	// that stays below it can still reorder its backlog.
 	Window int
+	// Pace is the rate at which a sender should fill the window, in bytes per second.
+	Pace int
 	// Silent reports that the peer has stopped answering. Its lanes stay open.
 	Silent bool
 }
@@ -52,4 +54,12 @@ func (p Path) TransmitTime(bytes int) time.Duration {
 		return 0
 	}
 	return time.Duration(bytes) * time.Second / time.Duration(p.Rate)
+}
+
+// ReceiptInterval returns the least time between the acknowledgements of a transfer. Four per
+// round trip keep the sender's window moving, and need little of the return path. If they still
+// fill it, the queue that exceeds the sender's own slows them down.
+func (p Path) ReceiptInterval() time.Duration {
+	rtt := max(p.RTT, p.LatestRTT)
+	return min(max(rtt/4, rtt-p.MinRTT-targetDelay, time.Millisecond), 100*time.Millisecond)
 }

@@ -1,6 +1,9 @@
 package estimate
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// fullPacket is the size of a full QUIC packet over IPv6.
@@ -21,6 +24,10 @@ const (
 	// drainRounds limits a drain. Sparse traffic ignores the window and can keep the path
 	// from ever being empty.
 	drainRounds = 2
+	// gentleRounds is how many round trips without a queue let a transfer double its rate again.
+	gentleRounds = 12
+	// Loss is heavy above one byte in heavyLoss.
+	heavyLoss = 16
 )
 
 // A window finds how many bytes in flight fill the path without building a queue. It only
@@ -35,12 +42,16 @@ type window struct {
 	tested  bool
 	base    time.Duration // base is the round trip without a queue of our own.
 	caution int           // caution slows growth after a queue was seen.
+	gentle  int           // gentle is for how many more rounds a transfer counts as close to the link's rate.
+	ceiling int           // ceiling is a little below the size that last caused heavy loss. Growth is slow around it.
+	shrunk  bool          // shrunk is set if the last round's losses reduced the size.
 	round   round
 
 	jitter   time.Duration    // jitter is the mean difference between unloaded round trips.
 	unloaded [2]time.Duration // unloaded is the latest of them, for small and large packets.
 
 	rate       float64 // rate is the smoothed throughput in bytes per second.
+	lastRate   float64 // lastRate is that of the last round alone.
 	bestRate   float64 // bestRate is its highest recent value.
 	draining   bool
 	sinceDrain int // sinceDrain counts rounds since the last drain began.
@@ -50,6 +61,11 @@ type window struct {
 type round struct {
 	start          time.Time
 	samples, bytes int
+	lost           int           // lost counts the bytes of datagrams beside QUIC, which reacts to its own losses.
+	paced          bool          // paced is set if such datagrams were acknowledged.
+	most           time.Duration // most is the longest of their round trips.
+	excess         time.Duration // excess is by how much that exceeds the shortest of the path.
+	wait           time.Duration // wait is how long their acknowledgements were held and queued.
 	least, sum     time.Duration
 	peak           int // peak is the most bytes in flight.
 }
@@ -66,7 +82,20 @@ func (w *window) limit(rate int) int {
 	return w.size
 }
 
-// arrived processes the acknowledgement of one packet.
+// pace returns the value of Path.Pace. Close to the link's rate, the window is spread over the
+// whole time until its acknowledgement, so that there are no bursts for a buffer to take.
+func (w *window) pace(p Path) int {
+	if p.RTT == 0 {
+		return 0
+	}
+	spread := p.RTT / 2
+	if w.gentle > 0 {
+		spread = p.LatestRTT + p.ReceiptInterval()
+	}
+	return int(min(max(float64(w.size)/spread.Seconds(), 1), math.MaxInt32))
+}
+
+// arrived processes a round-trip sample. The caller has added the delivered bytes to the round.
 func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	r := &w.round
 	if w.size == 0 {
@@ -79,7 +108,6 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 		r.least = rtt
 	}
 	r.samples, r.sum, r.peak = r.samples+1, r.sum+rtt, max(r.peak, p.ahead+p.Size)
-	r.bytes += p.Size
 	if !p.sent.Before(r.start) {
 		w.adjust(*r, now.Sub(r.start))
 		*r = round{start: now}
@@ -110,6 +138,10 @@ func (w *window) adjust(r round, length time.Duration) {
 		clear(w.unloaded[:])
 		w.sinceDrain = maxDrainInterval
 	}
+	if r.paced && r.samples >= 3 {
+		// A handshake on a thin uplink looks like jitter. Real jitter also shows under load.
+		w.jitter = min(w.jitter, r.excess/2)
+	}
 	w.base = min(w.base, mean+w.noise())
 	w.sinceDrain++
 	if w.draining && w.sinceDrain > drainRounds {
@@ -120,17 +152,30 @@ func (w *window) adjust(r round, length time.Duration) {
 		return // A window that was not used has not been tested (RFC 7661).
 	}
 	used := float64(min(w.size, r.peak))
-	w.rate += (float64(r.bytes)/max(length, mean).Seconds() - w.rate) / 4
+	rate := float64(r.bytes) / max(length, mean).Seconds()
+	capacity := max(rate, w.lastRate)
+	w.rate, w.lastRate = w.rate+(rate-w.rate)/4, rate
 	w.tested, w.bestRate = true, max(w.bestRate, w.rate)
 	target := max(targetDelay, w.noise())
+	if w.shrunk { // This round's packets were sent before the reduction.
+		w.shrunk = false
+		return
+	}
+	if scale := w.afterLoss(r); scale < 1 {
+		w.size = max(int(used*max(scale, 0.5)), fullPacket)
+		w.caution, w.gentle, w.shrunk = cautionRounds, gentleRounds, true
+		return
+	}
 	delay := mean
-	if w.caution == 0 || w.sinceDrain < drainInterval/2 {
+	if (w.caution == 0 || w.sinceDrain < drainInterval/2) && (!r.paced || w.gentle == 0) {
 		delay = r.least // A window that opens quickly sends a burst, which queues briefly on any link.
 	}
 	if delay < w.base+target/2 {
 		w.caution = max(w.caution-1, 0)
 		grown := used + max(used/float64(int(1)<<w.caution), fullPacket/2)
-		if queued := mean - w.base; queued > target {
+		if r.paced {
+			grown = min(grown, w.pacedGrowth(r, used))
+		} else if queued := mean - w.base; queued > target {
 			// The time that a burst took to drain shows how much the path can hold.
 			grown = min(grown, float64(r.peak)/2*float64(w.base+target)/float64(queued))
 		}
@@ -138,13 +183,54 @@ func (w *window) adjust(r round, length time.Duration) {
 		return
 	}
 	w.caution = cautionRounds
-	scale := min(float64(w.base+target)/float64(delay), 2)
-	// A change shows only in the round after next, so full steps would oscillate. A large
-	// excess is still removed at once.
-	scale = min((1+scale)/2, 1.25*scale)
-	w.size = min(max(int(used*scale)+fullPacket/4, fullPacket), maxWindow)
+	var size float64
+	if r.paced {
+		// The link was busy, so a transfer's delivery rate is its capacity.
+		size, w.gentle = capacity*(w.base+r.wait+target).Seconds(), gentleRounds
+	} else {
+		scale := min(float64(w.base+target)/float64(delay), 2)
+		// A change shows only in the round after next, so full steps would oscillate. A large
+		// excess is still removed at once.
+		size = used * min((1+scale)/2, 1.25*scale)
+	}
+	w.size = min(max(int(size)+fullPacket/4, fullPacket), maxWindow)
 	starved := w.rate < w.bestRate*3/4 && delay > w.base+target
 	if starved && w.sinceDrain >= drainInterval || w.sinceDrain >= maxDrainInterval {
 		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
 	}
+}
+
+// afterLoss returns the factor by which a round's losses shrink the window. Light loss without a
+// queue is taken for noise on the link. With a queue, the buffer may be shorter than targetDelay, so
+// the queue is removed. Heavy loss is congestion in any case, as at a policer.
+func (w *window) afterLoss(r round) float64 {
+	scale := 1.0
+	if r.lost > 0 && r.least > w.base+w.noise()+targetDelay/4 {
+		scale = float64(w.base) / float64(r.least)
+	}
+	if r.lost > max(r.bytes/heavyLoss, 2*fullPacket) {
+		delivered := float64(r.bytes) / float64(r.bytes+r.lost)
+		if scale = min(scale, 0.85*delivered); w.gentle > 0 { // A burst overflows a buffer sooner.
+			w.ceiling = int(0.95 * delivered * float64(r.peak))
+		}
+	}
+	return scale
+}
+
+// pacedGrowth returns the largest size after a round of a transfer without a standing queue. The
+// first sign of a queue ends the doubling, as in HyStart++ (RFC 9406), because a step shows only
+// in the round after next.
+func (w *window) pacedGrowth(r round, used float64) float64 {
+	nearCeiling := w.size < w.ceiling*9/8
+	queued := r.most > w.base+w.noise()+targetDelay/2 && used > initialWindow/2 // QUIC sends less as one burst.
+	if w.gentle = max(w.gentle-1, 0); nearCeiling || queued {
+		w.gentle = gentleRounds
+	}
+	switch {
+	case nearCeiling:
+		return max(float64(w.ceiling), used+max(used/64, fullPacket/2))
+	case w.gentle > 0:
+		return used * 5 / 4
+	}
+	return 2 * used
 }

@@ -89,6 +89,38 @@ func (m *Monitor) Snapshot() Snapshot {
 	return Snapshot{e.Path(), e.Awaiting(), m.heard, e.Sampled(), e.BlackHole() || m.releases > maxReleases}
 }
 
+// Estimates returns the path, and the size of quic-go's congestion window.
+func (m *Monitor) Estimates() (_ estimate.Path, quicWindow int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.estimator.Path(), m.gate.metrics.CongestionWindow
+}
+
+// AckedSince reports whether a QUIC packet that was sent at t or later has been acknowledged.
+func (m *Monitor) AckedSince(t time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.estimator.Confirmed().Before(t)
+}
+
+// Launch records a datagram that is sent beside QUIC.
+func (m *Monitor) Launch(now time.Time, size int) estimate.Flight {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.estimator.Launch(now, size)
+}
+
+// Settle records the fate of such datagrams.
+func (m *Monitor) Settle(now time.Time, d estimate.Delivery) {
+	m.mu.Lock()
+	m.estimator.Settle(now, d)
+	report := m.report
+	m.mu.Unlock()
+	if report != nil {
+		report(Acked)
+	}
+}
+
 // Suspend withholds all retransmissions until the next acknowledgement arrives.
 func (m *Monitor) Suspend() {
 	m.mu.Lock()

@@ -94,11 +94,11 @@ func (c *QUICCounter) Dropped(e *qlog.PacketDropped) {
 	}
 }
 
-// Duplicate classifies a thin datagram that had arrived before.
-func (c *QUICCounter) Duplicate(size int) {
+// Classify classifies a datagram that travelled beside QUIC.
+func (c *QUICCounter) Classify(d Direction, k Kind, size int) {
 	c.ledger.mu.Lock()
 	defer c.ledger.mu.Unlock()
-	c.whole(Received, Retransmissions, size)
+	c.whole(d, k, size)
 }
 
 // alone reports whether a packet fills its datagram. Otherwise the socket has already

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,16 +46,17 @@ type UDPConfig struct {
 type UDP struct {
 	UDPConn
 	diversions
-	cfg         UDPConfig
-	opened      time.Time
-	lastSent    atomic.Int64 // In nanoseconds since opened.
-	repeats     atomic.Int64
-	established atomic.Bool
+	cfg          UDPConfig
+	opened       time.Time
+	lastSent     atomic.Int64 // In nanoseconds since opened.
+	repeats      atomic.Int64
+	established  atomic.Bool
+	segmentation func() []byte // It returns the result of segmentControl.
 }
 
 // NewUDP takes over a socket.
 func NewUDP(conn UDPConn, cfg UDPConfig) *UDP {
-	return &UDP{UDPConn: conn, cfg: cfg, opened: time.Now()}
+	return &UDP{UDPConn: conn, cfg: cfg, opened: time.Now(), segmentation: sync.OnceValue(func() []byte { return segmentControl(conn) })}
 }
 
 // OpenUDP opens a socket on a free port for talking to one address.

@@ -1,0 +1,72 @@
+package estimate
+
+import "time"
+
+// A Flight is a datagram that was sent beside QUIC. Its sender keeps it until its fate is known.
+type Flight struct {
+	sent        time.Time
+	size, ahead int
+	delivered   int64
+}
+
+// Sent returns when the datagram left, or the zero time for the zero value.
+func (f Flight) Sent() time.Time { return f.sent }
+
+// A Tally counts flights.
+type Tally struct{ packets, bytes int }
+
+// Add counts a flight.
+func (t *Tally) Add(f Flight) { t.packets, t.bytes = t.packets+1, t.bytes+f.size }
+
+// A Delivery reports the fate of flights.
+type Delivery struct {
+	Arrived, Lost Tally
+	Abandoned     Tally // The fate of these will not be known.
+	// Newest is the flight that arrived last, and RTT is its round trip or zero.
+	Newest Flight
+	RTT    time.Duration
+	// ReturnQueue is the part of RTT that the acknowledgement spent in a queue.
+	ReturnQueue time.Duration
+}
+
+// Launch records a datagram whose IP packet has the given size.
+func (e *Estimator) Launch(now time.Time, size int) Flight {
+	f := Flight{now, size, e.path.InFlight, e.delivered}
+	e.path.InFlight += size
+	return f
+}
+
+// Settle takes flights off the path.
+func (e *Estimator) Settle(now time.Time, d Delivery) {
+	e.path.InFlight -= d.Arrived.bytes + d.Lost.bytes + d.Abandoned.bytes
+	e.delivered += int64(d.Arrived.bytes)
+	e.window.round.bytes += d.Arrived.bytes
+	if d.RTT == 0 {
+		d.Lost = Tally{} // Nothing sent after them has arrived, which suggests an outage.
+	}
+	e.window.round.lost += d.Lost.bytes
+	packets := d.Arrived.packets + d.Lost.packets
+	for range min(packets, lossWindow) {
+		e.judge(float64(d.Lost.packets) / float64(packets))
+	}
+	if f := d.Newest; d.RTT > 0 {
+		e.sample(now, d.RTT)
+		e.returnQueue, e.returnAt = d.ReturnQueue, now
+		r, rtt := &e.window.round, e.forward(now, d.RTT)
+		r.paced, r.most, r.wait = true, max(r.most, rtt), d.ReturnQueue+e.path.ReceiptInterval()
+		r.excess = max(r.excess, rtt-e.path.MinRTT)
+		e.window.arrived(now, record{Packet: Packet{Size: f.size}, sent: f.sent, ahead: f.ahead}, rtt)
+		e.rate.add(int(e.delivered-f.delivered), f.size, now.Sub(f.sent))
+		e.path.Rate = e.rate.estimate(e.path.MinRTT)
+		e.publishWindow()
+	}
+}
+
+// forward returns a round trip without the queue on the return path, if that was measured recently.
+// Sending less would not shorten that queue by much.
+func (e *Estimator) forward(now time.Time, rtt time.Duration) time.Duration {
+	if now.Sub(e.returnAt) > e.path.Timeout() {
+		return rtt
+	}
+	return max(rtt-e.returnQueue, min(rtt, e.path.MinRTT))
+}

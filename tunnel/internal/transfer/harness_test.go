@@ -1,0 +1,256 @@
+package transfer
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha512"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"sheaf/internal/testbed/netem"
+	"sheaf/tunnel/internal/datagram"
+	"sheaf/tunnel/internal/estimate"
+	"sheaf/tunnel/internal/socket"
+)
+
+const (
+	ms          = time.Millisecond
+	testHeaders = 28
+)
+
+// An end is a Stream with a model of its QUIC connection and of the link towards its peer. The
+// model of QUIC takes the link's delay, and neither loses nor queues anything.
+type end struct {
+	*Stream
+	peer  *end
+	acked chan struct{}
+
+	mu        sync.Mutex
+	link      netem.Link
+	datagrams *netem.Line
+	stream    *netem.Line
+	// fault, if set, returns the extra delay of each copy of a datagram.
+	fault     func(packet []byte) []time.Duration
+	estimator estimate.Estimator
+	packets   int64
+	sent      [Receipt + 1]int // sent counts the IP bytes of each kind.
+	streamed  int              // streamed counts the bytes written to the QUIC stream.
+	waits     []time.Duration  // waits has the time of each chunk in the link's queue.
+
+	unread   []byte
+	finished bool
+	deadline time.Time
+	readable chan struct{}
+}
+
+// newPair returns two connected ends that have measured the path. It runs in a synctest bubble.
+func newPair(t *testing.T, forward, back netem.Link, seed uint64) (a, b *end) {
+	ctx, cancel := context.WithCancel(context.Background())
+	session := datagram.Session{Export: func(label string, context []byte, n int) ([]byte, error) {
+		sum := sha512.Sum512(fmt.Append(nil, label, context))
+		return sum[:n], nil
+	}}
+	newEnd := func(link netem.Link, initiator bool) *end {
+		seed++
+		e := &end{
+			link: link, acked: make(chan struct{}, 1), readable: make(chan struct{}, 1),
+			datagrams: netem.NewLine(ctx, rand.New(rand.NewPCG(seed, 0)), 1<<13),
+			stream:    netem.NewLine(ctx, rand.New(rand.NewPCG(seed, 1)), 1<<13),
+		}
+		e.Stream = New(Config{Stream: quicModel{e}, Path: e, Session: session, Initiator: initiator, Headers: testHeaders, Send: e.send})
+		return e
+	}
+	a, b = newEnd(forward, true), newEnd(back, false)
+	a.peer, b.peer = b, a
+	t.Cleanup(func() {
+		a.Abort()
+		b.Abort()
+		time.Sleep(time.Minute)
+		cancel()
+	})
+	for _, e := range []*end{a, b} {
+		e.carry(0, func() {})
+	}
+	time.Sleep(time.Second + forward.RTT() + back.RTT())
+	return a, b
+}
+
+func (e *end) locked(f func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	f()
+}
+
+func notify(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+func (e *end) send(datagrams []byte, k Kind) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for packet := range slices.Chunk(bytes.Clone(datagrams), socket.MaxPayload) {
+		size, delays := len(packet)+testHeaders, []time.Duration{0}
+		if e.sent[k] += size; e.fault != nil {
+			delays = e.fault(packet)
+		}
+		trip, err := e.datagrams.Send(e.link, size, func() {
+			for _, d := range delays {
+				if d == 0 {
+					e.peer.Receive(packet)
+				} else {
+					time.AfterFunc(d, func() { e.peer.Receive(packet) })
+				}
+			}
+		})
+		if err == nil && k != Receipt {
+			e.waits = append(e.waits, trip-e.link.Delay-e.link.TransmissionTime(size))
+		}
+	}
+}
+
+// carry sends a QUIC packet, which is acknowledged when it has arrived.
+func (e *end) carry(size int, arrive func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.packets++
+	number := e.packets
+	e.streamed += size
+	e.estimator.Sent(time.Now(), estimate.Packet{Number: number, Size: size + 60})
+	_, _ = e.stream.Send(netem.Link{Delay: e.link.Delay}, size, func() {
+		e.peer.locked(arrive)
+		notify(e.peer.readable)
+		e.peer.locked(func() {
+			_, _ = e.peer.stream.Send(netem.Link{Delay: e.peer.link.Delay + e.peer.link.TransmissionTime(55)}, 0, func() {
+				e.locked(func() {
+					e.estimator.Acked(time.Now(), estimate.Ack{Largest: number, Covers: func(int64) bool { return true }})
+				})
+				notify(e.acked)
+			})
+		})
+	})
+}
+
+func (e *end) Estimates() (p estimate.Path, quicWindow int) {
+	e.locked(func() { p = e.estimator.Path() })
+	return p, 32 * socket.MaxPayload
+}
+
+func (e *end) AckedSince(t time.Time) (acked bool) {
+	e.locked(func() { acked = !e.estimator.Confirmed().Before(t) })
+	return acked
+}
+
+func (e *end) Launch(now time.Time, size int) (f estimate.Flight) {
+	e.locked(func() { f = e.estimator.Launch(now, size) })
+	return f
+}
+
+func (e *end) Settle(now time.Time, d estimate.Delivery) {
+	e.locked(func() { e.estimator.Settle(now, d) })
+	notify(e.acked)
+}
+
+// close ends the stream behind what was written.
+func (e *end) close() { e.Close(func() { e.carry(0, func() { e.peer.finished = true }) }) }
+
+// writeFrames writes b as a lane does, in frames of 25 ms while the window has room.
+func (e *end) writeFrames(b []byte) error {
+	for len(b) > 0 {
+		p, _ := e.Estimates()
+		if p.InFlight >= p.Window {
+			<-e.acked
+			continue
+		}
+		n, err := e.Write(b[:min(len(b), max(min(p.Window-p.InFlight, p.Window*int(25*ms)/int(p.RTT)), 1500))])
+		if b = b[n:]; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+type quicModel struct{ *end }
+
+func (q quicModel) Write(p []byte) (int, error) {
+	for b := range slices.Chunk(bytes.Clone(p), maxChunk) {
+		q.carry(len(b), func() { q.peer.unread = append(q.peer.unread, b...) })
+	}
+	return len(p), nil
+}
+
+// TryWriteAll has the flow control of a small window.
+func (q quicModel) TryWriteAll(p []byte) error {
+	var unread int
+	if q.peer.locked(func() { unread = len(q.peer.unread) }); unread > 64<<10 {
+		return quic.ErrWouldBlock
+	}
+	_, err := q.Write(p)
+	return err
+}
+
+func (q quicModel) Read(p []byte) (int, error) {
+	for {
+		q.mu.Lock()
+		n, finished, deadline := 0, q.finished, q.deadline
+		expired := !deadline.IsZero() && !time.Now().Before(deadline)
+		if !expired {
+			n = copy(p, q.unread)
+			q.unread = q.unread[n:]
+		}
+		q.mu.Unlock()
+		switch {
+		case expired:
+			return 0, os.ErrDeadlineExceeded
+		case n > 0:
+			return n, nil
+		case finished:
+			return 0, io.EOF
+		}
+		var timeout <-chan time.Time
+		if !deadline.IsZero() {
+			timeout = time.After(time.Until(deadline))
+		}
+		select {
+		case <-q.readable:
+		case <-timeout:
+		}
+	}
+}
+
+func (q quicModel) SetReadDeadline(t time.Time) error {
+	q.locked(func() { q.deadline = t })
+	notify(q.readable)
+	return nil
+}
+
+func (quicModel) SetWriteDeadline(time.Time) error { return nil }
+
+func noise(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return b
+}
+
+// expect reads in the background. The function that it returns waits until want has arrived.
+func (e *end) expect(t *testing.T, want []byte) (wait func()) {
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		_ = e.SetReadDeadline(time.Now().Add(time.Hour))
+		got := make([]byte, len(want))
+		if n, err := io.ReadFull(e, got); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("read %d of %d bytes, equal: %v, error: %v", n, len(want), bytes.Equal(got, want), err)
+		}
+	})
+	return reading.Wait
+}

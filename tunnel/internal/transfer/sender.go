@@ -1,0 +1,264 @@
+package transfer
+
+import (
+	"slices"
+	"time"
+
+	"sheaf/tunnel/internal/estimate"
+)
+
+const (
+	// maxChunks bounds the chunks that are outstanding. Full ones reach the credit first.
+	maxChunks = 4096
+	// maxProbes is how many probes may cross without a datagram before the stream takes over.
+	maxProbes = 2
+	// The stream then carries everything for a pause, which doubles until a chunk arrives again.
+	minPause, maxPause = 10 * time.Second, 10 * time.Minute
+	// burstTime is how far a sender may run ahead of its pace, since timers are no more exact.
+	burstTime = 2 * time.Millisecond
+	// reorderDivisor lets a chunk be overtaken by an eighth of a round trip (RFC 9002 section 6.1.2).
+	reorderDivisor = 8
+)
+
+// A chunk is a part of the stream that travels in one datagram. Its bounds never change, because
+// its offset is the nonce.
+type chunk struct {
+	span
+	flight estimate.Flight
+	state  chunkState
+}
+
+type chunkState uint8
+
+const (
+	waiting chunkState = iota // It is new or was lost.
+	flying
+	settled // It has arrived, or the QUIC stream has taken it.
+)
+
+// A sender decides what is sent when, and on which channel. It has no clock or lock.
+type sender struct {
+	path    Path
+	headers int // headers is the size of the IP and UDP headers.
+
+	written int64   // written counts the bytes that were accepted.
+	read    int64   // read is how many of them the peer is known to have read.
+	chunks  []chunk // chunks ascend, and start with the first that is not settled.
+	data    buffer  // data holds their bytes.
+	waiting int     // waiting counts the chunks in that state, and none is before chunks[next].
+	next    int
+	paced   time.Time // paced is when the next chunk may leave.
+
+	records []byte // records is what waits for the QUIC stream. It is owned.
+	cursor  int64
+
+	progress  time.Time // progress is when the timeout last started.
+	probed    time.Time // probed is when the unanswered probe was sent, or zero.
+	probes    int       // probes counts those since a chunk last arrived.
+	probeSent time.Time // probeSent is when the last probe was sent, answered or not.
+	pause     time.Duration
+	paused    time.Time // paused is when the pause ends.
+	returns   returnPath
+}
+
+// room returns how many bytes may be accepted as a record, and as chunks. A record needs no
+// credit, because QUIC has its own. It must still fit into the peer's buffer behind a lost chunk.
+func (s *sender) room() (asRecord, asChunks int64) {
+	asRecord = maxOffset
+	if len(s.chunks) > 0 {
+		asRecord = creditLimit(s.chunks[0].from) - s.written
+	}
+	return asRecord, min(creditLimit(s.read)-s.written, int64(maxChunks-len(s.chunks))*maxChunk)
+}
+
+// addRecord accepts bytes for the QUIC stream. With ask, the peer answers with a receipt.
+func (s *sender) addRecord(b []byte, ask bool) {
+	r := record{span{s.written, s.written + int64(len(b))}, ask}
+	s.records = append(appendRecord(s.records, r, s.cursor), b...)
+	if s.written = r.to; !ask {
+		s.cursor = r.to
+	}
+}
+
+// addChunks accepts bytes for datagrams.
+func (s *sender) addChunks(now time.Time, b []byte) {
+	if len(s.chunks) == 0 {
+		s.progress = now
+		s.data.release(s.written, true)
+	}
+	s.data.write(s.written, b)
+	for end := s.written + int64(len(b)); s.written < end; s.waiting++ {
+		next := span{s.written, min(s.written+maxChunk, end)}
+		s.chunks, s.written = append(s.chunks, chunk{span: next}), next.to
+	}
+}
+
+// launch returns the next chunk that is due, and counts it as sent. The pace is in bytes per second.
+func (s *sender) launch(now time.Time, pace int) (_ span, again, ok bool) {
+	if s.waiting == 0 || !s.probed.IsZero() || s.paced.After(now.Add(burstTime)) {
+		return span{}, false, false
+	}
+	for s.chunks[s.next].state != waiting {
+		s.next++
+	}
+	c := &s.chunks[s.next]
+	size := s.headers + overhead + c.len()
+	if s.waiting == len(s.chunks) {
+		s.progress = now
+	}
+	if now.After(s.paced) {
+		s.paced = now
+	}
+	s.paced = s.paced.Add(time.Duration(size) * time.Second / time.Duration(pace))
+	again = !c.flight.Sent().IsZero()
+	c.state, c.flight = flying, s.path.Launch(now, size)
+	s.waiting--
+	return c.span, again, true
+}
+
+// receive processes a receipt.
+func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
+	if r.read > s.written {
+		return
+	}
+	s.read = max(s.read, r.read)
+	d := estimate.Delivery{ReturnQueue: s.returns.queue(now, r.clock)}
+	held := r.held
+	for i := range s.chunks {
+		c := &s.chunks[i]
+		for len(held) > 0 && held[0].to < c.to {
+			held = held[1:]
+		}
+		if c.to > r.read && len(held) == 0 {
+			break
+		}
+		if c.state == settled || c.flight.Sent().IsZero() || c.to > r.read && c.from < held[0].from {
+			continue
+		}
+		if c.state == flying {
+			d.Arrived.Add(c.flight)
+			// An answer that comes too soon is for an earlier copy of the chunk.
+			if rtt := now.Sub(c.flight.Sent()) - r.delay; c.from == r.newest && rtt >= p.MinRTT/2 {
+				d.Newest, d.RTT = c.flight, max(rtt, time.Microsecond)
+			}
+		}
+		s.settle(c)
+		s.progress, s.probed, s.probes, s.pause = now, time.Time{}, 0, 0
+	}
+
+	var overtaken time.Time // Chunks that were sent before this time are lost.
+	if d.RTT > 0 {
+		overtaken = d.Newest.Sent().Add(-max(d.RTT/reorderDivisor, time.Millisecond))
+	}
+	if r.probed && s.probeSent.After(overtaken) {
+		overtaken, s.progress, s.probed = s.probeSent, now, time.Time{}
+	}
+	for i := range s.chunks {
+		c := &s.chunks[i]
+		if len(r.held) == maxReported && c.from >= r.held[maxReported-1].to {
+			break // The receipt had no room for the rest.
+		}
+		if c.state == flying && c.flight.Sent().Before(overtaken) {
+			d.Lost.Add(c.flight)
+			c.state, s.waiting, s.next = waiting, s.waiting+1, min(s.next, i)
+		}
+	}
+	s.trim()
+	s.path.Settle(now, d)
+}
+
+func (s *sender) settle(c *chunk) {
+	if c.state == waiting {
+		s.waiting--
+	}
+	c.state = settled
+}
+
+// trim forgets the chunks at the front that are settled.
+func (s *sender) trim() {
+	n := slices.IndexFunc(s.chunks, func(c chunk) bool { return c.state != settled })
+	if n < 0 {
+		s.chunks, s.next = nil, 0
+		s.data.release(s.written, true)
+		return
+	}
+	s.chunks, s.next = s.chunks[n:], max(s.next-n, 0)
+	s.data.release(s.chunks[0].from, false)
+}
+
+// expiry returns when a receipt is overdue. It applies while there are chunks.
+func (s *sender) expiry(p estimate.Path) time.Time {
+	return s.progress.Add(p.Timeout() + p.ReceiptInterval() + p.TransmitTime(2*maxChunk))
+}
+
+// expire handles an overdue receipt. It sends a probe unless QUIC is still trying to deliver the last.
+func (s *sender) expire(now time.Time) {
+	s.progress = now
+	if !s.probed.IsZero() && !s.path.AckedSince(s.probed) {
+		return
+	}
+	if s.probes++; s.probes > maxProbes {
+		s.pause = min(max(2*s.pause, minPause), maxPause)
+		s.paused, s.probes = now.Add(s.pause), 0
+		s.repair(now, len(s.chunks))
+		return
+	}
+	s.probed, s.probeSent = now, now
+	s.repair(now, 1)
+}
+
+// repair hands the first n chunks over to the QUIC stream.
+func (s *sender) repair(now time.Time, n int) {
+	var d estimate.Delivery
+	for i := range s.chunks[:n] {
+		c := &s.chunks[i]
+		if c.state == flying {
+			d.Abandoned.Add(c.flight)
+		}
+		if c.state != settled {
+			s.records = s.data.appendSpan(appendRecord(s.records, record{c.span, true}, s.cursor), c.span)
+			s.settle(c)
+		}
+	}
+	if s.trim(); len(s.chunks) == 0 {
+		s.probed = time.Time{}
+	}
+	s.path.Settle(now, d)
+}
+
+// abandon drops all chunks and records.
+func (s *sender) abandon(now time.Time) {
+	var d estimate.Delivery
+	for _, c := range s.chunks {
+		if c.state == flying {
+			d.Abandoned.Add(c.flight)
+		}
+	}
+	s.chunks, s.waiting, s.records = nil, 0, nil
+	s.trim()
+	s.path.Settle(now, d)
+}
+
+// A returnPath measures how long receipts wait in a queue, from the peer's clock in them. The
+// window would otherwise take a full return path for a queue of its own.
+type returnPath struct {
+	at    time.Time
+	clock uint16
+	delay time.Duration // delay is how much longer the last receipt took than the quickest.
+}
+
+const (
+	// driftDivisor lets the peer's clock be slow by 0.1 %.
+	driftDivisor = 1000
+	// maxReceiptGap is the longest pause over which a receipt's clock can be followed.
+	maxReceiptGap = 1 << 14 * clockUnit
+)
+
+func (p *returnPath) queue(now time.Time, clock uint16) time.Duration {
+	here, there := now.Sub(p.at), time.Duration(int16(clock-p.clock))*clockUnit
+	p.at, p.clock, p.delay = now, clock, max(p.delay+here-there-here/driftDivisor, 0)
+	if here > maxReceiptGap {
+		p.delay = 0
+	}
+	return max(p.delay-clockUnit, 0)
+}

@@ -1,0 +1,60 @@
+package tunnel
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+// Both lanes carry a transfer at once, and each ends behind its last byte.
+func TestTransfers(t *testing.T) {
+	data := make([]byte, 1<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	for _, carrier := range []Carrier{QUIC, TLS} {
+		p, results := newPair(t, []Carrier{carrier}, nil), make(chan error, 2*NumClasses)
+		for class := range NumClasses {
+			from, to := p.lanes(t, class)
+			say(t, from, to, "hello")
+			say(t, to, from, "hello")
+			if class == ClassBulk {
+				from, to = to, from
+			}
+			from.EnableTransfers(false)
+			to.EnableTransfers(false)
+			go func() {
+				_, err := from.Write(data)
+				results <- errors.Join(err, from.Close())
+			}()
+			go func() {
+				_ = to.SetReadDeadline(time.Now().Add(time.Minute))
+				got, err := io.ReadAll(to)
+				if err == nil && !bytes.Equal(got, data) {
+					err = errors.New("other bytes arrived")
+				}
+				results <- err
+			}()
+		}
+		for range cap(results) {
+			if err := <-results; err != nil {
+				t.Errorf("%v: %v", carrier, err)
+			}
+		}
+	}
+}
+
+func TestInvalidRecordResetsTheLane(t *testing.T) {
+	a, b := newPair(t, []Carrier{QUIC}, nil).lanes(t, ClassBulk)
+	say(t, a, b, "hello")
+	b.EnableTransfers(false)
+	if _, err := a.Write([]byte{0xff, 0}); err != nil { // It is a record without bytes.
+		t.Fatal(err)
+	}
+	for _, l := range []*Lane{b, a} {
+		if reset := wantReset(t, l, time.Minute); reset.Reason != ReasonProtocol {
+			t.Errorf("the lane ended with %v", reset)
+		}
+	}
+}
