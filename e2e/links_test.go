@@ -80,7 +80,7 @@ func (r *linkRun) start() {
 	link := r.profile.Link
 	r.endRelay = r.lab.countingRelay(wire{
 		Delay: link.Delay, Jitter: link.Jitter, Loss: link.Loss, Rate: link.Rate, Backlog: link.TransmissionTime(link.Queue),
-		Outages: r.profile.Outages(r.warmup, r.warmup+r.duration), OutageLength: r.profile.Outage,
+		Uplink: r.profile.Uplink, Outages: r.profile.Outages(r.warmup, r.warmup+r.duration), OutageLength: r.profile.Outage,
 	})
 	r.began = time.Now()
 	switch r.way {

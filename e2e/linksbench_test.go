@@ -26,7 +26,7 @@ var (
 )
 
 // TestBenchLinks is make bench-links. It reports the cells that miss a target in its table, and
-// fails if sheaf does not deliver every message.
+// fails if sheaf does not deliver every message or misses the target for downloads.
 func TestBenchLinks(t *testing.T) {
 	if *linksProfiles == "" {
 		t.Skip("takes 10 minutes: run it with make bench-links")
@@ -43,16 +43,34 @@ func TestBenchLinks(t *testing.T) {
 			measureLinkCells(t, batch)
 		}
 	}
+	cells = medianRounds(cells)
+	for _, c := range cells {
+		if slices.Contains(c.misses(), "download") {
+			t.Errorf("%s: the download reached %.2f of plain forwarding, want %.2f", c.profile.Name, c.downloadRatio(), links.DownloadTarget)
+		}
+	}
 	table := linkTable(cells)
 	fmt.Printf("Measured on %s. Each cell ran for %.0f s after a warm-up of %.0f s.\n\n%v\n", results.Machine(), linksDuration.Seconds(), linksWarmup.Seconds(), table)
 	publishTable(t, table, *linksPage, "links")
 }
 
+// downloadRounds is how often each of links.Downloads is measured, each time in labs of its own.
+const downloadRounds = 3
+
+// selectLinkCells returns the matrix, followed by the rounds of each download with the first load.
 func selectLinkCells(t *testing.T) (cells []*linkCell) {
+	loads := slices.DeleteFunc(slices.Clone(links.Loads), func(l links.Load) bool { return !matchesWhole(t, *linksLoads, l.Name) })
 	for _, profile := range links.Profiles {
-		for _, load := range links.Loads {
-			if matchesWhole(t, *linksProfiles, profile.Name) && matchesWhole(t, *linksLoads, load.Name) {
+		for i, load := range loads {
+			if matchesWhole(t, *linksProfiles, profile.Name) && (i > 0 || !slices.Contains(links.Downloads, profile)) {
 				cells = append(cells, &linkCell{profile: profile, load: load})
+			}
+		}
+	}
+	for _, profile := range links.Downloads {
+		for range downloadRounds {
+			if matchesWhole(t, *linksProfiles, profile.Name) && len(loads) > 0 {
+				cells = append(cells, &linkCell{profile: profile, load: loads[0]})
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -17,6 +18,29 @@ type linkCell struct {
 	profile                 links.Profile
 	load                    links.Load
 	plain, wireguard, sheaf linkResult
+	ratios                  []string // ratios has the download ratio of each round, if the cell was repeated.
+}
+
+func (c *linkCell) downloadRatio() float64 {
+	return float64(c.sheaf.Downloaded) / float64(c.plain.Downloaded)
+}
+
+// medianRounds replaces each run of equal cells by the one with the median download ratio.
+func medianRounds(cells []*linkCell) (medians []*linkCell) {
+	for len(cells) > 0 {
+		n := 1
+		for n < len(cells) && cells[n].profile == cells[0].profile && cells[n].load == cells[0].load {
+			n++
+		}
+		median := slices.SortedFunc(slices.Values(cells[:n]), func(a, b *linkCell) int { return cmp.Compare(a.downloadRatio(), b.downloadRatio()) })[n/2]
+		for _, c := range cells[:n] {
+			if n > 1 {
+				median.ratios = append(median.ratios, strconv.FormatFloat(c.downloadRatio(), 'f', 2, 64))
+			}
+		}
+		medians, cells = append(medians, median), cells[n:]
+	}
+	return medians
 }
 
 // results returns the cell's results in the order of linkWays.
@@ -43,6 +67,9 @@ func (c *linkCell) misses() (missed []string) {
 	if !c.profile.Download && c.sheaf.BytesPerHour() > budget {
 		missed = append(missed, "bytes")
 	}
+	if slices.Contains(links.Downloads, c.profile) && c.downloadRatio() < links.DownloadTarget {
+		missed = append(missed, "download")
+	}
 	return missed
 }
 
@@ -62,6 +89,9 @@ func linkTable(cells []*linkCell) *results.Table {
 			column("kbit/s", 0, func(r *linkResult) float64 { return float64(r.Downloaded) * 8e-3 / r.Duration.Seconds() })
 		} else {
 			column("kB an hour", 0, func(r *linkResult) float64 { return r.BytesPerHour() / 1e3 })
+		}
+		if c.ratios != nil {
+			table.Set(row, "rate against plain, by round", strings.Join(c.ratios, " "))
 		}
 		column("ready in s", 1, func(r *linkResult) float64 { return r.connected })
 		column("p50 in s", 2, func(r *linkResult) float64 { return r.Quantile(0.5) })
@@ -87,6 +117,22 @@ func TestLinkTableNamesMisses(t *testing.T) {
 	} {
 		table := linkTable([]*linkCell{{profile: links.Profile{Name: "link"}, load: links.Load{Name: "load", Devices: 5}, plain: plain, wireguard: plain, sheaf: sheaf}})
 		if table.Get("link, load", "missed") != want {
+			t.Errorf("want the misses %q in\n%s", want, table)
+		}
+	}
+}
+
+func TestLinkTableJudgesTheMedianDownload(t *testing.T) {
+	result := func(downloaded int) linkResult {
+		return linkResult{Result: links.Result{Downloaded: downloaded, Duration: time.Second, Expected: 1, Latencies: []time.Duration{time.Second}}}
+	}
+	for median, want := range map[int]string{850: "", 849: "download"} {
+		var rounds []*linkCell
+		for _, downloaded := range []int{median, 2000, 100} {
+			rounds = append(rounds, &linkCell{profile: links.Downloads[0], load: links.Loads[0], plain: result(1000), wireguard: result(1000), sheaf: result(downloaded)})
+		}
+		table, row := linkTable(medianRounds(rounds)), "geo-bulk, 1x1s"
+		if table.Get(row, "missed") != want || table.Get(row, "rate against plain, by round") != "0.85 2.00 0.10" {
 			t.Errorf("want the misses %q in\n%s", want, table)
 		}
 	}

@@ -30,6 +30,7 @@ type wire struct {
 	NoUDP   bool
 	NoThin  bool // thin datagrams do not pass
 
+	Uplink       int             // Uplink is the rate from A to B, or zero if it is Rate.
 	Jitter       time.Duration   // Jitter is the maximum extra delay. Frames stay in order.
 	Outages      []time.Duration // Outages lists when the link goes down, from the relay's start.
 	OutageLength time.Duration
@@ -56,8 +57,8 @@ func relay(w wire) (*wireCounts, error) {
 	if err != nil {
 		return nil, err
 	}
-	go w.forward(a, b, c)
-	go w.forward(b, a, c)
+	go w.forward(a, b, w.link().Narrowed(w.Uplink), c)
+	go w.forward(b, a, w.link(), c)
 	sayReady()
 	untilTold()
 	return c, nil
@@ -66,9 +67,9 @@ func relay(w wire) (*wireCounts, error) {
 func sleepUntil(at time.Time) { time.Sleep(time.Until(at)) }
 
 // forward passes the frames from one port to the other.
-func (w *wire) forward(from, to int, c *wireCounts) {
+func (w *wire) forward(from, to int, link netem.Link, c *wireCounts) {
 	line := netem.NewLine(context.Background(), rand.New(rand.NewPCG(rand.Uint64(), 0)), 1<<16)
-	buf, link, began := make([]byte, 1<<16), w.link(), time.Now()
+	buf, began := make([]byte, 1<<16), time.Now()
 	for {
 		n, err := unix.Read(from, buf)
 		if err != nil {
