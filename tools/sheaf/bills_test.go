@@ -28,7 +28,7 @@ func TestPeerListShowsBills(t *testing.T) {
 	peer(cli.ExitOK, "\n\"'007\",up,", "list", "--csv")
 	peer(cli.ExitUnusable, "either --json or --csv", "list", "--csv", "--json")
 	expectOutput(t, cli.ExitOK, "warning: 007: the month's forecast of", "status", "-c", p.Broker)
-	expectOutput(t, cli.ExitOK, "of the budget of 1.0 kB; counted since ", "status", "007", "-c", p.Broker)
+	expectOutput(t, cli.ExitOK, "of the budget of 1.0 kB; counted since ", "status", "007", "--verbose", "-c", p.Broker)
 	if csv := sheaf(t, nil, "peer", "list", "--csv", "-c", p.Broker).Stdout; !strings.HasPrefix(csv, "\ufeffpeer,state,") || !strings.HasSuffix(csv, ",€\n") {
 		t.Errorf("%q", csv)
 	}
