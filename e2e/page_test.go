@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,17 +16,19 @@ import (
 const (
 	pageURL      = "http://127.0.0.1:9477/"
 	pageToken    = "0123456789abcdef"
+	uplinkTopic  = "meter/7/<b>power</b>"
 	hostileTopic = "<img src=//192.0.2.9/x onerror=alert(1)>"
 )
 
-// The browser is on the broker's gateway. Of its peers gw1 cannot use UDP, and gw3 never comes.
+// The browser is on the broker's gateway. Of its peers gw1 cannot use UDP and exceeds its budget
+// by connecting, and gw3 never comes.
 func TestPageInBrowser(t *testing.T) {
 	sideBySide(t)
 	l := newLab(t, 3)
 	all := l.configure(tunnelOptions{offload: true, top: `stall = "20s"`})
 	clients, broker := all[0], all[1]
 	for g, top := range map[*gateway]string{
-		broker:  "http = ':9477'\nmetrics = '127.0.0.1:9474'\nprice = '0.4 EUR/MB'\nbudget = '1 MB/month'\nmonth_file = 'month'\n",
+		broker:  "http = ':9477'\nmetrics = '127.0.0.1:9474'\nprice = '0.4 EUR/MB'\nbudget = '1 MB/month'\npeer_budget = '5 kB/month'\nmonth_file = 'month'\n",
 		clients: "http = '0.0.0.0:9477'\nhttp_token_file = 'token'\n",
 	} {
 		text, err := os.ReadFile(g.config)
@@ -53,15 +56,16 @@ func TestPageInBrowser(t *testing.T) {
 		l.broker().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.broker().host4, Topic: topic, Rate: 100, For: time.Second}).wait(nil)
 	}
 	subs.finish(nil)
-	b.shows(hostileTopic, "Top devices", l.clients().host4.String())
+	l.clients().lan.help("publish", publisher{Protocol: "mqtt", Broker: l.brokerAddress(), From: l.clients().host4, Topic: uplinkTopic, Rate: 100, For: time.Second}).wait(nil)
+	b.shows("Over budget:", "Top topics from the peer", uplinkTopic, "Top topics to the peer", hostileTopic, "Top devices", l.clients().host4.String())
 	eventually(t, hangGuard, func() string {
 		time.Sleep(500 * time.Millisecond)
-		return b.lacks(pageNumbers(broker)...)
+		_, site := pageNumbers(broker)
+		return b.lacks(site...)
 	})
-	// The chart has rates, which come from the history that the gateway keeps.
-	b.shows("B/s with sheaf")
-	pageLooks(b)
-	pageIsRead(b)
+	pageLooks(b, "site")
+	pageIsRead(b, "RootWebArea:sheaf: gw1 is up", "link:All peers", "region:Link", "term:Last heard", "progressbar:The peer's budget used",
+		"table:Top topics from the peer", "columnheader:Delay p99", "rowheader:messages")
 	var faults []any // what the policy refuses is among them
 	var elsewhere []string
 	b.do("/se/log", jsonObject{"type": "browser"}, &faults)
@@ -69,6 +73,7 @@ func TestPageInBrowser(t *testing.T) {
 	if len(faults)+len(elsewhere) > 0 {
 		t.Errorf("in the console: %v; requested: %v", faults, elsewhere)
 	}
+	pageNavigates(b, broker)
 
 	b.eval(`document.getElementById("pause").focus()`, nil)
 	b.press(keyEnter)
@@ -77,14 +82,14 @@ func TestPageInBrowser(t *testing.T) {
 	broker.terminate()
 	b.shows("The gateway is not responding. Showing data from", hostileTopic)
 	broker.start()
-	b.shows("Pause Bandwidth", "Link gw1 is up", "None yet")
+	b.shows("Pause All peers", "Link gw1 is up", "None yet")
 
 	b.do("/url", jsonObject{"url": fmt.Sprintf("http://%v:9477/", l.clients().wan4)}, nil)
 	b.shows("Enter the token")
 	b.press("x" + keyEnter)
 	b.shows("The token is incorrect.")
 	b.press(pageToken + keyEnter)
-	b.shows("gw2 is up", "Not using the preferred transport: quic: no answer")
+	b.shows("Pause Bandwidth", "B/s with sheaf", "gw2 is up", "Not using the preferred transport: quic: no answer")
 	b.press(keyTab + keyEnter)
 	b.shows("Why epochs ended", strings.Join(strings.Fields(clients.mustStatus().Peers[0].Lanes[0].Ends[0].Why), " "), "messages lane")
 	b.shoot("epochs")
@@ -103,21 +108,24 @@ func pageFollowsFleet(b *browser, s *site, hub *gateway) {
 	b.shows("Enter the token")
 	b.press(pageToken + keyEnter)
 	b.shows("This gateway has no peers yet.")
-	for i := 1; i <= 12; i++ {
+	for i := 1; i <= 27; i++ {
 		s.gw.run(sheaf(b.t), "peer", "add", fmt.Sprint("pump-", i), "-c", hub.config,
 			"--fingerprint", tunnel.Fingerprint{byte(i)}.String(), "--allowed", fmt.Sprintf("10.128.%d.0/24", i))
 	}
-	b.shows("0 of 12 peers up", "pump-9 down", "pump-10 down", "1 to 10 of 12")
+	b.shows("Peers up 0 of 27", "Down or failing 27", "List all", "pump-9 down", "pump-10 down", "1 to 25 of 27")
 	b.shoot("fleet")
 	b.eval(`document.getElementById("next").click()`, nil)
-	b.shows("Ratio pump-11 down", "11 to 12 of 12")
+	b.shows("Version pump-26 down", "26 to 27 of 27")
 }
 
-// pageLoads opens the page, and checks how many bytes it loads.
+// pageLoads opens the page, which shows the fleet, and checks how many bytes it loads.
 func pageLoads(b *browser) {
 	var load struct{ Bytes, Milliseconds float64 }
 	b.do("/url", jsonObject{"url": pageURL}, nil)
-	b.shows("gw3 is down", "Last heard never", "Waiting for the peer to connect.")
+	b.shows("Peers up 1 of 2", "Down or failing 1 gw3 never seen", "Over budget by forecast 1 gw1", "Billing month", "Forecast")
+	if b.lacks("Top topics") == "" {
+		b.t.Error("the fleet's view shows a peer's topics")
+	}
 	b.eval(`{bytes: performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0), milliseconds: performance.getEntriesByName("shown")[0].startTime}`, &load)
 	observe(b.t, sample{what: "page load, ms", value: load.Milliseconds})
 	if load.Bytes == 0 || load.Bytes > 300e3 {
@@ -127,18 +135,49 @@ func pageLoads(b *browser) {
 
 // pageListsPeers sorts, filters and searches the peer list with the keyboard, and selects gw1.
 func pageListsPeers(b *browser) {
-	b.shows("1 of 2 peers up", "gw3 down never", "gw1 up", "s ago", "1 to 2 of 2")
-	b.press(keyTab + keyTab + "nobody")
+	b.shows("Version gw3 down never", "gw1 up", "s ago", "1 to 2 of 2")
+	b.press(strings.Repeat(keyTab, 4) + "nobody") // The search follows the pause button and the two peers that need attention.
 	b.shows("No peer matches.")
 	b.press(strings.Repeat(keyBackspace, len("nobody")) + keyTab + keyDown)
-	b.shows("gw3 down", "1 to 1 of 1")
+	b.shows("Version gw3 down", "1 to 1 of 1")
 	b.press(keyUp + keyTab + keyEnter) // This clears the state, and sorts by name.
-	b.shows("gw1 up", "gw3 down", "1 to 2 of 2")
-	b.press(strings.Repeat(keyTab, 6) + keyEnter) // The first row follows the six headings.
+	b.shows("Version gw1 up", "gw3 down", "1 to 2 of 2")
+	b.press(strings.Repeat(keyTab, 9) + keyEnter) // The first row follows the nine headings.
 }
 
-// pageNumbers returns what "sheaf status" writes of the first peer, as the page has to show it.
-func pageNumbers(g *gateway) (want []string) {
+// pageNavigates starts in the view of gw1, and ends there. Each view has its own URL.
+func pageNavigates(b *browser, hub *gateway) {
+	b.eval(`document.getElementById("back").focus()`, nil)
+	b.press(keyEnter)
+	b.shows("Over budget by forecast 1 gw1", "% of 5.0 kB", "Version gw1 up over budget", "gw3 down") // The order by name has stayed.
+	eventually(b.t, hangGuard, func() string {
+		time.Sleep(500 * time.Millisecond)
+		fleet, _ := pageNumbers(hub)
+		return b.lacks(fleet...)
+	})
+	b.shows("B/s with sheaf") // The chart has rates, which come from the history that the gateway keeps.
+	pageLooks(b, "fleet")
+	pageIsRead(b, "RootWebArea:sheaf: 1 of 2 peers up", "searchbox:Search", "combobox:State", "table:Peers", "link:gw3", "region:Down or failing",
+		"heading:Saved", "progressbar:Budget used")
+	for hash, want := range map[string][]string{
+		"#gw3":               {"gw3 is down", "Last heard never", "Waiting for the peer to connect."},
+		"#?over_budget=true": {"Version gw1 up over budget", "1 to 1 of 1"},
+		"#?sort=nonsense":    {"Version gw3 down", "1 to 2 of 2"},
+		"#%3Cb%3E%&limit=x":  {`no peer named "<b>%&limit=x"`, "Peers up"},
+	} {
+		b.do("/url", jsonObject{"url": "about:blank"}, nil)
+		b.do("/url", jsonObject{"url": pageURL + hash}, nil)
+		b.shows(want...)
+	}
+	b.do("/se/log", jsonObject{"type": "browser"}, nil) // The invalid query is in the console.
+	b.do("/url", jsonObject{"url": pageURL + "#gw1"}, nil)
+	b.shows("gw1 is up")
+}
+
+// pageNumbers returns what "sheaf status" writes, as the page has to show it for the fleet and for
+// the first peer. The other peer has no traffic.
+func pageNumbers(g *gateway) (fleet, site []string) {
+	var want []string
 	text := strings.Join(strings.Fields(g.site.gw.run(sheaf(g.t), "status", "--verbose", "--control", g.control)), " ")
 	copies := func(pattern string, templates ...string) { // # is a number and its unit
 		re := regexp.MustCompile(strings.ReplaceAll(pattern, "#", `([\d.]+ \w+)`))
@@ -153,28 +192,31 @@ func pageNumbers(g *gateway) (want []string) {
 	s := g.mustStatus()
 	p := s.Peers[0]
 	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
-	want = append(want, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
+	totals := slices.Clone(want)
 	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
 		copies(`saved today: #, #; this month: #, #`, "Today $1 $2", "This month $3 $4")
 	}
 	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "Spent this month $1 $2 $3")
-	copies(`# encrypted, # verbatim, # unique`, "Encrypted $1", "Verbatim $2", "Unique $3")
-	copies(`PUBLISH (plant/7/temperature) (\S+) # # # (\S+ less)`, "$1 mqtt PUBLISH $2 $3 $4 $6")
+	fleet, want = want, append(totals, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
+	for _, topic := range []string{uplinkTopic, "plant/7/temperature"} {
+		copies(`PUBLISH (`+topic+`) (\S+) # # # (\S+ (?:less|more))`, "$1 mqtt PUBLISH $2 $3 $4 $6")
+	}
 	for _, d := range p.Devices {
-		if d.Packets < 1000 && d.Bytes >= 1000 {
-			want = append(want, fmt.Sprintf("%v %d %.1f kB", d.Address, d.Packets, float64(d.Bytes)/1000))
+		if d.Packets < 1000 && min(d.BytesReceived, d.BytesSent) >= 1000 {
+			want = append(want, fmt.Sprintf("%v %d %.1f kB %.1f kB", d.Address, d.Packets, float64(d.BytesReceived)/1000, float64(d.BytesSent)/1000))
 		}
 	}
+	copies(`# encrypted, # verbatim, # unique`, "Encrypted $1", "Verbatim $2", "Unique $3")
 	copies(`messages lane: p50 #, p99 #`, fmt.Sprintf("messages $1 $2 %d %d", p.Lanes[0].Dropped, p.Lanes[0].Epochs))
 	want = append(want, "Routes "+strings.Join(p.Allowed, " "))
 	if p.About == nil {
-		return []string{"what the peer has not told yet"}
+		return fleet, []string{"what the peer has not told yet"}
 	}
-	return append(want, "Version "+p.About.Program, "Clock", fmt.Sprint("MTU ", p.About.MTU))
+	return fleet, append(want, "Version "+p.About.Program, "Clock", fmt.Sprint("MTU ", p.About.MTU))
 }
 
 // pageLooks holds that nothing sticks out, and all text has a contrast of 4.5 (WCAG 2.2, 1.4.10 and 1.4.3).
-func pageLooks(b *browser) {
+func pageLooks(b *browser, view string) {
 	for _, width := range []int{320, 1200} {
 		b.devtools("Emulation.setDeviceMetricsOverride", jsonObject{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 		for _, scheme := range []string{"light", "dark"} {
@@ -191,15 +233,15 @@ func pageLooks(b *browser) {
 				return {width: document.documentElement.scrollWidth + out, ground: ground(document.body), contrast: Math.min(...ratios.map(r => Math.max(r, 1 / r)))};
 			})()`, &got)
 			if got.Width > width || got.Contrast < 4.5 || (got.Ground < 0.5) != (scheme == "dark") {
-				b.t.Errorf("%s, %d wide: %+v", scheme, width, got)
+				b.t.Errorf("%s, %s, %d wide: %+v", view, scheme, width, got)
 			}
-			b.shoot(fmt.Sprint(scheme, width))
+			b.shoot(fmt.Sprint(view, "-", scheme, width))
 		}
 	}
 }
 
 // pageIsRead holds what a screen reader is given.
-func pageIsRead(b *browser) {
+func pageIsRead(b *browser, wants ...string) {
 	var tree struct {
 		Nodes []struct{ Role, Name struct{ Value string } }
 	}
@@ -208,10 +250,7 @@ func pageIsRead(b *browser) {
 	for _, n := range tree.Nodes {
 		has[n.Role.Value+":"+strings.TrimSpace(n.Name.Value)] = true
 	}
-	for _, want := range []string{
-		"RootWebArea:sheaf: gw1 is up", "main:", "status:", "alert:", "searchbox:Search", "combobox:State", "table:Peers", "link:gw3", "button:Pause", "region:Link", "heading:Saved",
-		"term:Last heard", "progressbar:Budget used", "table:Top topics", "columnheader:Delay p99", "rowheader:messages",
-	} {
+	for _, want := range append(wants, "main:", "status:", "alert:", "button:Pause") {
 		if !has[want] {
 			b.t.Errorf("the accessibility tree has no %q", want)
 		}

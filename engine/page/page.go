@@ -33,8 +33,15 @@ var (
 	html string
 	//go:embed page.css
 	css string
+	// The script is one module, which these parts form in this order.
+	//go:embed text.js
+	textJS string
+	//go:embed peer.js
+	peerJS string
+	//go:embed fleet.js
+	fleetJS string
 	//go:embed page.js
-	js string
+	pageJS string
 )
 
 // Handler serves the page at / and, as JSON at /status?peer=NAME, what status returns. Without a
@@ -49,7 +56,7 @@ func Handler(token string, status func(peer string) any) http.Handler {
 // Serve is like [Handler], but passes each authorised request for /status to a handler, which can
 // then also read the parameters of the peer list.
 func Serve(token string, status http.Handler) http.Handler {
-	style, script := uplot.CSS+css, "/* uPlot: "+uplot.License+"*/"+uplot.JS+js
+	style, script := uplot.CSS+css, "/* uPlot: "+uplot.License+"*/"+uplot.JS+textJS+peerJS+fleetJS+pageJS
 	document := strings.NewReplacer("/* style */", style, "/* script */", script).Replace(html)
 	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 		"require-trusted-types-for 'script'; style-src " + hash(style) + "; script-src " + hash(script)

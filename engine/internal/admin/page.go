@@ -10,6 +10,7 @@ import (
 
 	"sheaf/engine/page"
 	"sheaf/engine/status"
+	"sheaf/tunnel"
 )
 
 const (
@@ -17,19 +18,64 @@ const (
 	snapshotLifetime = time.Second
 	// viewRows is how many topics and how many devices the page lists.
 	viewRows = 10
+	// attentionRows is how many peers that are down, and how many over budget, the fleet's view names.
+	attentionRows = 5
 	// maxListRows limits the rows of the peer list in one response.
 	maxListRows = 100
 )
 
-// view is what the page shows at one time: one peer in detail, and a part of the peer list.
+// view is what the page shows at one time. With the parameter fleet=true, that is either the peer
+// that the request names or the fleet with a part of the peer list. A gateway's only peer needs no
+// name. Without the parameter, the view has both the list and some peer.
 type view struct {
 	status.Gateway
 	// List is present if the request has a limit parameter. Otherwise Up has an entry for every peer.
-	List *status.PeerList `json:"list,omitempty"`
-	Up   map[string]bool  `json:"up,omitzero"`
-	// Events sums the selected peer's topics over all its lanes.
-	Events  []status.Event  `json:"events"`
-	History []status.Sample `json:"history"`
+	List  *status.PeerList `json:"list,omitempty"`
+	Up    map[string]bool  `json:"up,omitzero"`
+	Fleet *fleet           `json:"fleet,omitempty"`
+	// Events and ReceivedEvents sum the selected peer's topics over its lanes, most expensive first.
+	Events         []status.Event  `json:"events"`
+	ReceivedEvents []status.Event  `json:"received_events,omitempty"`
+	History        []status.Sample `json:"history"`
+}
+
+// fleet counts the peers, and names the first of those that need attention.
+type fleet struct {
+	Peers int `json:"peers"`
+	// Down counts the peers that are neither up nor on standby. Those seen last come first.
+	Down      int                  `json:"down"`
+	DownPeers []status.PeerSummary `json:"down_peers,omitempty"`
+	// OverBudget counts the peers whose forecast exceeds their budget. The furthest over come first.
+	OverBudget      int                  `json:"over_budget"`
+	OverBudgetPeers []status.PeerSummary `json:"over_budget_peers,omitempty"`
+}
+
+func newFleet(peers []status.PeerSummary) *fleet {
+	var down, over []*status.PeerSummary
+	for i := range peers {
+		p := &peers[i]
+		if p.State != status.ConditionUp && p.State != string(tunnel.StateStandby) {
+			down = append(down, p)
+		}
+		if p.Bill.OverBudget {
+			over = append(over, p)
+		}
+	}
+	excess := func(p *status.PeerSummary) float64 { return float64(p.Bill.Forecast) / float64(p.Bill.Budget) }
+	return &fleet{
+		Peers: len(peers), Down: len(down), OverBudget: len(over),
+		DownPeers:       first(down, func(a, b *status.PeerSummary) int { return b.Heard.Compare(a.Heard) }),
+		OverBudgetPeers: first(over, func(a, b *status.PeerSummary) int { return cmp.Compare(excess(b), excess(a)) }),
+	}
+}
+
+// first sorts peers, with ties by name, and returns copies of the first attentionRows.
+func first(peers []*status.PeerSummary, order func(a, b *status.PeerSummary) int) (rows []status.PeerSummary) {
+	slices.SortFunc(peers, func(a, b *status.PeerSummary) int { return cmp.Or(order(a, b), cmp.Compare(a.Name, b.Name)) })
+	for _, p := range peers[:min(len(peers), attentionRows)] {
+		rows = append(rows, *p)
+	}
+	return rows
 }
 
 // viewCache builds views from a shared snapshot.
@@ -50,17 +96,22 @@ func pageHandler(g Reporter, token string) http.Handler {
 }
 
 // load returns the snapshot with the selected peer, and the summaries of all peers. Viewers share
-// them, so the caller must not modify what they refer to.
-func (c *viewCache) load(name string) (view, []status.PeerSummary) {
+// them, so the caller must not modify what they refer to. If exact is set, no other peer of several
+// takes the place of the named one.
+func (c *viewCache) load(name string, exact bool) (view, []status.PeerSummary) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.taken) >= snapshotLifetime {
 		c.snapshot = view{Gateway: c.source.Overview(), History: c.source.History()}
 		c.summaries, c.details, c.taken = c.source.PeerSummaries(), map[string][]status.Peer{}, time.Now()
+		c.snapshot.Fleet = newFleet(c.summaries)
 	}
 	v := c.snapshot
-	if len(c.summaries) > 0 {
-		name = selectPeer(c.summaries, name)
+	if len(c.summaries) == 0 {
+		return v, nil
+	}
+	if selected := selectPeer(c.summaries, name); selected == name || !exact || len(c.summaries) == 1 {
+		name = selected
 		if _, ok := c.details[name]; !ok {
 			// The peer may just have been removed. The view then has none.
 			c.details[name], _ = c.source.Peers(status.Selection{Peers: []string{name}})
@@ -93,11 +144,17 @@ func (c *viewCache) view(params url.Values) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	v, summaries := c.load(params.Get("peer"))
-	if q.Limit > 0 {
+	eitherOr := params.Get("fleet") == "true"
+	v, summaries := c.load(params.Get("peer"), eitherOr)
+	switch {
+	case eitherOr && len(v.Peers) > 0:
+		if v.Fleet = (&fleet{Peers: len(summaries)}); len(summaries) > 1 {
+			v.History = nil // It covers all peers.
+		}
+	case q.Limit > 0:
 		q.Limit = min(q.Limit, maxListRows)
 		v.List = new(q.Apply(summaries, v.Since.Add(v.Uptime)))
-	} else {
+	default:
 		v.Up = make(map[string]bool, len(summaries))
 		for i := range summaries {
 			v.Up[summaries[i].Name] = summaries[i].State == status.ConditionUp
@@ -106,35 +163,39 @@ func (c *viewCache) view(params url.Values) (view, error) {
 	if v.Guests = nil; len(v.Peers) == 0 {
 		v.Peers = []status.Peer{}
 	} else {
-		v.showPeer(v.Peers[0])
+		v.showPeer(v.Peers[0], eitherOr)
 	}
 	return v, nil
 }
 
-// showPeer makes p the view's only peer, with its busiest topics and devices.
-func (v *view) showPeer(p status.Peer) {
+// showPeer makes p the view's only peer, with its most expensive topics and busiest devices. Messages
+// without a topic, such as encrypted ones, have rows only if nameless is set.
+func (v *view) showPeer(p status.Peer, nameless bool) {
 	p.Lanes, p.Devices = slices.Clone(p.Lanes), p.Devices[:min(len(p.Devices), viewRows)]
+	var sent, received []status.Event
 	for i := range p.Lanes {
-		for _, e := range p.Lanes[i].Events {
-			v.addEvent(e)
-		}
-		p.Lanes[i].Events = nil
+		l := &p.Lanes[i]
+		sent, received = append(sent, l.Events...), append(received, l.ReceivedEvents...)
+		l.Events, l.ReceivedEvents = nil, nil
 	}
-	slices.SortStableFunc(v.Events, func(a, b status.Event) int { return cmp.Compare(b.BytesIn, a.BytesIn) })
-	v.Peers, v.Events = []status.Peer{p}, v.Events[:min(len(v.Events), viewRows)]
+	v.Peers, v.Events, v.ReceivedEvents = []status.Peer{p}, topEvents(sent, nameless), topEvents(received, nameless)
 }
 
-// addEvent adds one row of a lane, unless the row has no topic.
-func (v *view) addEvent(e status.Event) {
-	for i := range v.Events {
-		if sum := &v.Events[i]; sum.Event == e.Event && sum.Protocol == e.Protocol && sum.Message == e.Message {
-			sum.Messages += e.Messages
-			sum.BytesIn += e.BytesIn
-			sum.BytesOut += e.BytesOut
-			return
+// topEvents merges the rows of several lanes, and returns the viewRows that cost most on the link.
+func topEvents(rows []status.Event, nameless bool) (top []status.Event) {
+	for _, e := range rows {
+		i := slices.IndexFunc(top, func(sum status.Event) bool {
+			return sum.Event == e.Event && sum.Protocol == e.Protocol && sum.Message == e.Message && sum.Rest == e.Rest
+		})
+		switch {
+		case i >= 0:
+			top[i].Add(&e)
+		case e.Event != "" || nameless:
+			top = append(top, e)
 		}
 	}
-	if e.Event != "" {
-		v.Events = append(v.Events, e)
-	}
+	slices.SortStableFunc(top, func(a, b status.Event) int {
+		return cmp.Or(cmp.Compare(b.BytesLink, a.BytesLink), cmp.Compare(b.BytesIn, a.BytesIn))
+	})
+	return top[:min(len(top), viewRows)]
 }

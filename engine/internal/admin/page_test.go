@@ -35,7 +35,7 @@ func (r *fixedReporter) Peers(sel status.Selection) ([]status.Peer, error) {
 
 func (r *fixedReporter) PeerSummaries() (rows []status.PeerSummary) {
 	for _, p := range slices.Backward(r.status.Peers) {
-		rows = append(rows, status.PeerSummary{Name: p.Name, State: p.Condition()})
+		rows = append(rows, status.PeerSummary{Name: p.Name, State: p.Condition(), Heard: p.Heard, Bill: p.Bill})
 	}
 	return rows
 }
@@ -88,6 +88,53 @@ func TestViewOfLargeFleetIsSmall(t *testing.T) {
 		if err != nil || len(b) > 15e3 || len(v.List.Peers) != rows || v.List.Peers[0].Name != "site-9000" || v.List.States["up"] != 9999 {
 			t.Errorf("limit %d: %v, %d bytes: %.1000s", limit, err, len(b), b)
 		}
+	}
+}
+
+func names(rows []status.PeerSummary) (all []string) {
+	for _, p := range rows {
+		all = append(all, p.Name)
+	}
+	return all
+}
+
+// The page gets either the fleet or the peer that it names. Neither grows with the fleet.
+func TestFleetAndPeerViews(t *testing.T) {
+	var s status.Gateway
+	for i := range 10_000 {
+		p := status.Peer{Name: fmt.Sprint("site-", i), Up: i%1000 > 1, Heard: time.Unix(int64(i), 0)}
+		if i%1000 == 1 {
+			p.State = "standby"
+		}
+		p.Bill.Budget, p.Bill.Forecast, p.Bill.OverBudget = uint64(1+i), 7, i < 6
+		s.Peers = append(s.Peers, p)
+	}
+	s.Peers[7].Lanes = []status.Lane{{ReceivedEvents: []status.Event{
+		{Event: "large", BytesIn: 900, BytesLink: 10}, {Protocol: "tls", BytesIn: 50, BytesLink: 50}, {Event: "frequent", BytesIn: 100, BytesLink: 90},
+	}}}
+	cache := viewCache{source: &fixedReporter{status: s}}
+	ask := func(peer string) view {
+		v, err := cache.view(url.Values{"fleet": {"true"}, "limit": {"25"}, "peer": {peer}})
+		if b, _ := json.Marshal(v); err != nil || len(b) > 15e3 {
+			t.Fatalf("%q: %v, %d bytes", peer, err, len(b))
+		}
+		return v
+	}
+	for _, peer := range []string{"", "gone"} {
+		v := ask(peer)
+		f := v.Fleet
+		got := fmt.Sprint(len(v.Peers), len(v.List.Peers), f.Peers, f.Down, names(f.DownPeers), f.OverBudget, names(f.OverBudgetPeers))
+		if want := "0 25 10000 10 [site-9000 site-8000 site-7000 site-6000 site-5000] 6 [site-0 site-1 site-2 site-3 site-4]"; got != want {
+			t.Errorf("%q: %s, want %s", peer, got, want)
+		}
+	}
+	v := ask("site-7")
+	if e := v.ReceivedEvents; v.Peers[0].Name != "site-7" || v.List != nil || v.Fleet.Peers != 10_000 || len(e) != 3 || e[0].Event != "frequent" || e[1].Protocol != "tls" {
+		t.Errorf("%+v", v)
+	}
+	cache = viewCache{source: &fixedReporter{status: status.Gateway{Peers: s.Peers[:1]}}}
+	if v := ask(""); len(v.Peers) != 1 || v.Fleet.Peers != 1 {
+		t.Errorf("the only peer: %+v", v)
 	}
 }
 

@@ -180,7 +180,7 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 		if saving := (base - cost(split)) / whole; saving >= minSaving {
 			add("split", "both", "Split mode", saving, 0, "Add a [split] table at both gateways.")
 		}
-		base, mode = min(base, cost(split)), "split mode with "
+		base, mode = min(base, cost(split)), "split mode and "
 	}
 	for _, w := range [...]struct {
 		model       int
@@ -188,8 +188,9 @@ func (a *Advisor) Advice(now time.Duration) (list []status.Advice) {
 	}{{windowAtPeer, "peer", "the peer"}, {windowHere, "here", "this gateway"}} {
 		// The window must also save markedly on what split mode alone would leave.
 		if base-cost(w.model) >= minSaving*(whole-cost(present)+base) {
-			add("window", w.where, fmt.Sprintf("Using %swindow = %q in [split] at %s", mode, window, w.name), (cost(present)-cost(w.model))/whole, 0,
-				"Messages that nobody waits for, such as QoS 0, would be up to 10 s late. Urgent topics would save nothing.")
+			add("window", w.where, fmt.Sprintf("Using %sa longer window at %s", mode, w.name), (cost(present)-cost(w.model))/whole, 0,
+				fmt.Sprintf("Set window = %q in its [split] table. Messages that nobody waits for, such as QoS 0, are then up to that late. "+
+					"The estimate assumes that no topic is urgent.", window))
 		}
 	}
 	// Decryption also lets the copies of a fan-out share their packets.

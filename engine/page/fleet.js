@@ -1,0 +1,119 @@
+
+// These functions show the fleet. The gateway searches, sorts and pages the peer list, so a response stays small.
+
+const listRows = 25;
+const defaults = { search: "", state: "", over_budget: "", sort: "state", reverse: "", offset: "0" };
+const descending = ["savings", "month", "cost", "forecast", "budget"]; // These keys list the largest value first.
+const overBudget = "over budget"; // The menu of states has this entry too.
+// These states of a site's settings need no attention.
+const settled = ["current", "unknown", "no-consent", "too-old"];
+
+// query selects the rows of the list. It is a part of the fleet's URL, and is kept while a peer is shown.
+let query = { ...defaults };
+
+const peerURL = name => "#" + encodeURIComponent(name);
+
+// fleetURL cannot be mistaken for a peer's, in which a question mark is escaped.
+function fleetURL(q) {
+  const parameters = new URLSearchParams(Object.entries(q).filter(([key, value]) => value !== defaults[key])).toString();
+  return parameters ? "#?" + parameters : "#";
+}
+
+// readURL returns the name of the peer that the URL selects. Otherwise it reads the query, and returns "".
+function readURL() {
+  const hash = location.hash.slice(1);
+  if (hash && !hash.startsWith("?")) return new URLSearchParams("name=" + hash.replace(/[&+]/g, encodeURIComponent)).get("name");
+  const parameters = new URLSearchParams(hash);
+  query = Object.fromEntries(Object.entries(defaults).map(([key, value]) => [key, parameters.get(key) ?? value]));
+  return "";
+}
+
+// linkTo makes an element hold a link to a peer.
+function linkTo(element, name) {
+  fill(element, () => "a", [name]);
+  element.firstElementChild.href = peerURL(name);
+}
+
+// showAttention fills the card of the peers that are down or over budget. all is the query that lists them.
+function showAttention(id, count, peers, all, describe) {
+  $(id).classList.toggle("alarm", count > 0);
+  put({ [id + "-count"]: number(count) });
+  fill($(id + "-list"), () => "li", peers ?? [], (li, p) =>
+    fill(li, () => "span", [0, 1], (span, i) => i ? write(span, describe(p)) : linkTo(span, p.name)));
+  Object.assign($(id + "-more"), { hidden: count <= (peers ?? []).length, href: fleetURL({ ...defaults, ...all }) });
+}
+
+function showFleet({ fleet, list }, now) {
+  const up = list.states.up ?? 0, counts = (all, skip) => Object.entries(all ?? {}).filter(([state]) => !skip.includes(state));
+  const behind = counts(list.settings, settled);
+  document.title = `sheaf: ${number(up)} of ${number(fleet.peers)} peers up`;
+  put({
+    "up-count": [number(up), `of ${number(fleet.peers)}`],
+    "up-note": counts(list.states, ["up"]).map(([state, n]) => `${number(n)} ${state}`).join("\n"),
+  });
+  $("up-share").value = up / fleet.peers;
+  fill($("behind"), () => "a", behind, (a, [state, n]) => {
+    write(a, `Settings ${state}: ${number(n)}`);
+    a.href = fleetURL({ ...defaults, search: state });
+  });
+  showAttention("down", fleet.down, fleet.down_peers, { sort: "state" }, p => p.heard ? "seen " + ago(p.heard, now) : "never seen");
+  showAttention("over", fleet.over_budget, fleet.over_budget_peers, { over_budget: "true", sort: "budget" },
+    p => `${share(p.bill.forecast_bytes, p.bill.budget_bytes)} of ${size(p.bill.budget_bytes)}`);
+  showList(list, fleet.over_budget, now);
+}
+
+function showBadges(ul, badges) {
+  fill(ul, () => "li", badges, (li, [text, state]) => {
+    write(li, text);
+    li.dataset.state = state;
+  });
+}
+
+function showRow(tr, p, now) {
+  const bill = p.bill ?? {}, known = !!p.bill?.month;
+  const badges = [[p.state, p.state], bill.over_budget && [overBudget, "warning"], p.settings && !settled.includes(p.settings.state) && ["settings " + p.settings.state, "warning"]];
+  const texts = [ago(p.heard, now), known ? size(bill.bytes_link) : "-", known ? size(bill.forecast_bytes) : "-",
+    bill.budget_bytes ? share(bill.forecast_bytes, bill.budget_bytes) : "-", amount(bill.cost, bill.currency) || "-",
+    Math.max(p.bytes_plain, p.bytes_link) < minRatioBytes ? "-" : ratio(p.bytes_plain, p.bytes_link), p.version ?? "-"];
+  fill(tr, i => i ? "td" : "th", [
+    cell => linkTo(cell, p.name),
+    cell => fill(cell, () => "ul", [badges.filter(Boolean)], showBadges),
+    ...texts.map(text => cell => write(cell, text)),
+  ], (cell, show) => show(cell));
+}
+
+function showList({ states, matched, offset, peers }, over, now) {
+  // The chosen entry stays in the menu when its last peer leaves it.
+  const chosen = query.over_budget ? overBudget : query.state, counts = { ...states, ...over && { [overBudget]: over } };
+  fill($("filter"), () => "option", [...new Set(["", ...Object.keys(counts), chosen])].sort(), (option, state) => {
+    option.value = state;
+    write(option, state ? `${state} (${number(counts[state] ?? 0)})` : "any");
+  });
+  $("filter").value = chosen;
+  if ($("search").value !== query.search) $("search").value = query.search;
+  for (const button of $("order").querySelectorAll("button")) {
+    button.parentElement.ariaSort = button.value !== query.sort ? null : descending.includes(query.sort) !== !!query.reverse ? "descending" : "ascending";
+  }
+  fill($("peers"), () => "tr", peers, (tr, p) => showRow(tr, p, now));
+  $("previous").onclick = () => refine({ offset: String(Math.max(offset - listRows, 0)) });
+  $("next").onclick = () => refine({ offset: String(offset + listRows) });
+  $("previous").disabled = offset === 0;
+  $("next").disabled = offset + peers.length >= matched;
+  $("previous").hidden = $("next").hidden = matched <= listRows;
+  put({ range: matched ? `${number(offset + 1)} to ${number(offset + peers.length)} of ${number(matched)}` : "No peer matches." });
+}
+
+// refine changes the query and returns to the first page, unless the change names another.
+function refine(change) {
+  history.replaceState(null, "", fleetURL({ ...query, offset: "0", ...change }));
+  if (change.offset) $("list").scrollIntoView();
+  ask();
+}
+
+$("query").onsubmit = event => event.preventDefault();
+$("search").oninput = () => refine({ search: $("search").value });
+$("filter").onchange = ({ target: { value } }) => refine(value === overBudget ? { state: "", over_budget: "true" } : { state: value, over_budget: "" });
+for (const button of $("order").querySelectorAll("button")) {
+  button.onclick = () => refine({ sort: button.value, reverse: button.value === query.sort && !query.reverse ? "true" : "" });
+}
+for (const id of ["down-more", "over-more", "behind"]) $(id).onclick = () => $("list").scrollIntoView();

@@ -1,0 +1,96 @@
+
+// These functions show one peer, p. The gateway's time is now.
+
+function showLink(p, now) {
+  const standby = !p.connected && p.state === "standby";
+  const state = `${p.name} ${p.up ? "is up" : p.connected ? "has a fault" : standby ? "is on standby" : "is down"}`;
+  $("link").dataset.state = p.up ? "up" : standby ? "standby" : "down";
+  document.title = "sheaf: " + state;
+  showSplit(p.split);
+  showSettings(p.settings);
+  put({
+    state,
+    carrier: [p.carrier ?? "none", p.remote ?? p.endpoint],
+    since: p.since ? [lasting(now - Date.parse(p.since)), date(p.since)] : "start-up",
+    heard: ago(p.heard, now),
+    rtt: p.rtt_ns ? milliseconds(p.rtt_ns) : "unknown",
+    loss: p.rtt_ns ? fixed(100 * (p.loss ?? 0), 1) + "%" : "unknown",
+    fallback: p.not_preferred && "Not using the preferred transport: " + p.not_preferred,
+    error: !p.up && !standby && (p.error ?? (p.endpoint ? "Connecting." : "Waiting for the peer to connect.")) +
+      (p.next_attempt ? `\nNext attempt in ${lasting(Date.parse(p.next_attempt) - now)}.` : ""),
+  });
+}
+
+function showSplit(split) {
+  $("split-row").hidden = !split;
+  if (!split) return;
+  put({
+    split: split.active ? [number(split.connections), split.connections === 1 ? "connection" : "connections"] : "not in use",
+    "split-note": split.why ?? (split.pings_sent > split.pings_answered ?
+      `pings sent in the clients' place: ${number(split.pings_sent)}` : `pings answered locally: ${number(split.pings_answered)}`),
+  });
+}
+
+// settingsNotes explains the states of the settings that a hub has for a site.
+const settingsNotes = {
+  "trying": "The site is connecting with them.",
+  "behind": "The site has not received them.",
+  "fell-back": "The site reached no hub with them, and uses its previous ones.",
+  "refused": "The site cannot apply or store them.",
+  "other-hub": "The site keeps those of another hub.",
+  "no-consent": "The site does not take settings from this hub.",
+  "too-old": "The site's release takes no settings.",
+  "unknown": "The site has not connected since start-up.",
+};
+
+function showSettings(settings) {
+  $("settings-row").hidden = !settings;
+  if (settings) put({ settings: settings.state, "settings-note": [settingsNotes[settings.state], settings.why].filter(Boolean).join("\n") });
+}
+
+function showAdvice({ advice = [] }) {
+  $("advice").hidden = !advice.length;
+  if (!advice.length) return;
+  fill($("advice-list"), () => "li", advice.map(a => a.text.split(/(?<=\.) (.*)/s, 2)));
+  put({ "advice-note": `The estimates rest on this peer's last ${lasting(advice[0].period_ns / 1e6)}, in which the link carried ${size(advice[0].bytes_link)}.` });
+}
+
+const purposes = {
+  frames: "Frames", headers: "Their packet headers", acknowledgements: "Acknowledgements",
+  keepalives: "Keepalives", retransmissions: "Retransmissions", handshakes: "Tunnel set-up",
+};
+
+function showTraffic(s, p) {
+  for (const [why, n] of Object.entries(p.unsaved)) {
+    put({ [why]: [size(n), n && `${fixed(100 * n / p.sent.bytes, 1)}% of all sent`] });
+  }
+  for (const [id, events] of Object.entries({ "received-events": s.received_events, events: s.events })) {
+    table(id, (events ?? []).map(e => [[e.event || (e.rest ? "(all other topics)" : "(no topic)"), `${e.protocol}${e.encrypted ? " (encrypted)" : ""} ${e.message}`.trim()],
+      number(e.messages), size(e.bytes_in), size(e.bytes_link), ratio(e.bytes_in, e.bytes_link)]));
+  }
+  table("devices", (p.devices ?? []).map(d => [d.address ?? "all others", number(d.packets), size(d.bytes_received), size(d.bytes_sent)]));
+  table("purposes", Object.entries(purposes).map(([key, name]) => [name, size(p.received.link[key]), size(p.sent.link[key])]));
+  table("lanes", p.lanes.map(l => [[l.class, !l.up && "down"], milliseconds(l.wait_p50_ns), milliseconds(l.wait_p99_ns), number(l.dropped), number(l.epochs)]));
+  list("ends", p.lanes.flatMap(l => (l.ends ?? []).map(e => ({ ...e, lane: l.class })))
+    .sort((a, b) => Date.parse(b.at) - Date.parse(a.at))
+    .map(e => [e.why, `${e.lane} lane, ${date(e.at)}, after ${lasting(e.lasted_ns / 1e6)}`]));
+  const { source, reach, rate } = p.refusals;
+  put({ refused: p.refused && `Packets refused: ${number(source)} from outside the peer's subnets, ${number(reach)} outside its reach list, ${number(rate)} over its rate limit.` });
+}
+
+function showDetails({ allowed, about }) {
+  const offset = (about?.clock_offset_ns ?? 0) / 1e6, apart = Math.abs(offset);
+  list("routes", allowed ?? []);
+  put({
+    version: about?.program || "unknown",
+    clock: !about ? "unknown" : apart < 1000 ? ["agrees", "within a second"] : `${lasting(apart)} ${offset > 0 ? "ahead" : "behind"}`,
+    mtu: String(about?.mtu || "unknown"),
+  });
+}
+
+function showPeer(s, p, now) {
+  showLink(p, now);
+  showAdvice(p);
+  showTraffic(s, p);
+  showDetails(p);
+}

@@ -1,0 +1,76 @@
+
+const minRatioBytes = 10000; // This is the threshold of "sheaf status".
+
+// Numbers are written as "sheaf status" writes them. Go rounds an exact half to even.
+
+function fixed(x, decimals) {
+  const half = x * 2 ** (decimals + 1) % 2 === 1, scale = 10 ** decimals;
+  return (half ? 2 * Math.round(x * scale / 2) / scale : x).toFixed(decimals);
+}
+
+function size(n) {
+  if (n < 0) return "-" + size(-n);
+  if (n < 999.5) return fixed(n, 0) + " B";
+  for (const unit of ["kB", "MB", "GB", "TB"]) {
+    if ((n /= 1000) < 999.95 || unit === "TB") return `${fixed(n, 1)} ${unit}`;
+  }
+}
+
+function ratio(plain, link) {
+  if (!(plain > 0 && link > 0)) return "-";
+  if (Math.abs(plain / link - 1) < 0.005) return "the same";
+  const factor = Math.max(plain / link, link / plain);
+  return `${factor < 9.95 ? fixed(factor, 1) : Math.round(factor)}x ${plain > link ? "less" : "more"}`;
+}
+
+function amount(n, currency) {
+  if (!currency) return "";
+  if (n < 0) return "-" + amount(-n, currency);
+  let decimals = 2;
+  while (decimals < 6 && n > 0 && n < 10 ** (1 - decimals)) decimals++;
+  return `${fixed(n, decimals)} ${currency}`;
+}
+
+const money = (bytes, tariff) => amount((tariff.price_per_gb ?? 0) * bytes / 1e9, tariff.currency);
+
+function lasting(ms) {
+  const whole = seconds => Math.floor(Math.max(ms, 0) / 1000 / seconds);
+  if (!whole(60)) return `${whole(1)} s`;
+  if (!whole(3600)) return `${whole(60)} min ${whole(1) % 60} s`;
+  if (!whole(86400)) return `${whole(3600)} h ${whole(60) % 60} min`;
+  return `${whole(86400)} d ${whole(3600) % 24} h`;
+}
+
+const number = n => String(n).replace(/\B(?=(\d{3})+$)/g, ",");
+const share = (bytes, budget) => number(Math.floor(100 * bytes / budget)) + "%";
+const ago = (time, now) => time ? lasting(now - Date.parse(time)) + " ago" : "never";
+const milliseconds = ns => fixed(ns / 1e6, 1) + " ms";
+const date = time => uPlot.fmtDate("{YYYY}-{MM}-{DD} {HH}:{mm}:{ss}")(new Date(time));
+
+// printable shows what would be invisible, or turn the text around.
+const printable = text => text.replace(/[^\P{C}\n]/gu, c => `\\u{${c.codePointAt(0).toString(16)}}`);
+
+// Only what has changed is touched, so that focus, selection and a screen reader's place stay.
+
+const $ = id => document.getElementById(id);
+
+// write gives an element a text, or [a text, a note beside it].
+function write(element, value) {
+  const [text, note] = [value].flat().map(part => printable(part || ""));
+  if (element.textContent === (note ? `${text} ${note}` : text)) return;
+  element.textContent = text;
+  if (note) element.append(" ", Object.assign(document.createElement("small"), { textContent: note }));
+}
+
+function put(values) {
+  for (const id in values) write($(id), values[id]);
+}
+
+// fill gives an element a child for each item; tag names it by its index.
+function fill(parent, tag, items, each = write) {
+  while (parent.children.length > items.length) parent.lastElementChild.remove();
+  items.forEach((item, i) => each(parent.children[i] ?? parent.appendChild(document.createElement(tag(i))), item));
+}
+
+const list = (id, items) => fill($(id), () => "li", items.length ? items : ["None"]);
+const table = (id, rows) => fill($(id), () => "tr", rows.length ? rows : [["None yet"]], (tr, cells) => fill(tr, i => i ? "td" : "th", cells));
