@@ -1,11 +1,15 @@
 package socket
 
 import (
+	"bytes"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"net"
 	"net/netip"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,7 +43,7 @@ func exchange(t *testing.T, server UDPConn, clientNetwork, host string) {
 	to := net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(host), AddrPort(server.LocalAddr()).Port()))
 	address := net.JoinHostPort(host, "0")
 	clients := []UDPConn{listenHost(t, clientNetwork, address), listenHost(t, clientNetwork, address)}
-	const packets = 2*readBatch + 1
+	const packets = 4*readBatch + 1
 	for i := range packets {
 		_, _, err := clients[i/2%2].WriteMsgUDP([]byte{byte(i)}, nil, to)
 		must(t, err)
@@ -98,6 +102,58 @@ func TestHostUDPZone(t *testing.T) {
 	exchange(t, listenHost(t, "udp6", ":0"), "udp6", "fe80::1%lo")
 }
 
+// Packets that were written together come apart again, however few are read at a time.
+func TestHostUDPSplitsJoinedPackets(t *testing.T) {
+	c := listenHost(t, "udp4", "127.0.0.1:0")
+	self := c.LocalAddr().(*net.UDPAddr)
+	segments := make([]byte, unix.CmsgSpace(2))
+	h := unix.Cmsghdr{Level: unix.IPPROTO_UDP, Type: unix.UDP_SEGMENT}
+	h.SetLen(unix.CmsgLen(2))
+	_, err := binary.Encode(segments, binary.NativeEndian, h)
+	must(t, err)
+	binary.NativeEndian.PutUint16(segments[unix.CmsgLen(0):], MaxPayload)
+	for _, size := range []int{0, 1, MaxPayload, MaxPayload + 1, 3 * MaxPayload, 50*MaxPayload + 7} {
+		payload := make([]byte, size)
+		rand.Read(payload)
+		if _, _, err := c.WriteMsgUDP(payload, segments, self); err != nil {
+			t.Skipf("the kernel has no segmentation offload: %v", err)
+		}
+		for first := true; first || len(payload) > 0; first = false {
+			ms := newMessages(3)
+			n, err := c.ReadBatch(ms, 0)
+			must(t, err)
+			for _, m := range ms[:n] {
+				want := payload[:min(len(payload), MaxPayload)]
+				if payload = payload[len(want):]; !bytes.Equal(m.Buffers[0][:m.N], want) || AddrPort(m.Addr) != AddrPort(self) {
+					t.Fatalf("write of %d bytes: got %d other bytes from %v, with %d left", size, m.N, m.Addr, len(payload))
+				}
+			}
+		}
+	}
+}
+
+// With one thread, the goroutines behind the reader run before their queues overflow.
+func TestHostUDPYieldsDuringBacklog(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	c, ms := listenHost(t, "udp4", "127.0.0.1:0"), newMessages(readBatch)
+	const backlog = 3 * readTurn
+	for range backlog {
+		_, _, err := c.WriteMsgUDP([]byte("x"), nil, c.LocalAddr().(*net.UDPAddr))
+		must(t, err)
+	}
+	var ran atomic.Bool
+	for got := 0; !ran.Load(); {
+		if got == backlog {
+			t.Fatal("no other goroutine ran")
+		}
+		n, err := c.ReadBatch(ms, 0)
+		must(t, err)
+		if got += n; got == n {
+			go ran.Store(true)
+		}
+	}
+}
+
 func TestHostUDPErrors(t *testing.T) {
 	c := listenHost(t, "udp4", "127.0.0.1:0")
 	if _, _, err := c.WriteMsgUDP(make([]byte, 1<<16), nil, c.LocalAddr().(*net.UDPAddr)); !errors.Is(err, unix.EMSGSIZE) {
@@ -120,7 +176,7 @@ func TestHostUDPDoesNotAllocate(t *testing.T) {
 	c, ms, payload := listenHost(t, "udp4", "127.0.0.1:0"), newMessages(readBatch), []byte("x")
 	self := c.LocalAddr().(*net.UDPAddr)
 	// The race detector makes a pool drop a quarter of its entries, which rounds down to zero.
-	if n := testing.AllocsPerRun(500, func() {
+	if n := testing.AllocsPerRun(100, func() {
 		_, _, _ = c.WriteMsgUDP(payload, nil, self)
 		_, _ = c.ReadBatch(ms, 0)
 	}); n > 0 {

@@ -39,15 +39,32 @@ func withoutTrafficClass(oob []byte) []byte {
 // segmentSize returns the size of the packets into which the kernel will cut a write
 // (UDP_SEGMENT in udp(7)), or 0.
 func segmentSize(oob []byte) int {
+	if data := udpControl(oob, unix.UDP_SEGMENT); len(data) >= 2 {
+		return int(binary.NativeEndian.Uint16(data))
+	}
+	return 0
+}
+
+// joinedSize returns the size of the packets that the kernel has joined for one read (UDP_GRO in
+// udp(7)), or 0.
+func joinedSize(oob []byte) int {
+	if data := udpControl(oob, unix.UDP_GRO); len(data) >= 4 {
+		return int(binary.NativeEndian.Uint32(data))
+	}
+	return 0
+}
+
+// udpControl returns the data of UDP's control message of a type, or nil.
+func udpControl(oob []byte, typ int32) []byte {
 	for len(oob) >= unix.SizeofCmsghdr {
 		h, data, rest, err := unix.ParseOneSocketControlMessage(oob)
 		if err != nil {
 			break
 		}
-		if h.Level == unix.IPPROTO_UDP && h.Type == unix.UDP_SEGMENT && len(data) >= 2 {
-			return int(binary.NativeEndian.Uint16(data))
+		if h.Level == unix.IPPROTO_UDP && h.Type == typ {
+			return data
 		}
 		oob = rest
 	}
-	return 0
+	return nil
 }

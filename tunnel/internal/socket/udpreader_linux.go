@@ -1,0 +1,120 @@
+package socket
+
+import (
+	"cmp"
+	"net"
+	"os"
+	"runtime"
+	"sync"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/net/ipv4"
+	"golang.org/x/sys/unix"
+
+	"sheaf/internal/rawcall"
+)
+
+const (
+	// readBatch is the most datagrams that one system call reads.
+	readBatch = 4
+	// readTurn is how many packets are read before other goroutines get the thread. quic-go drops
+	// what exceeds a connection's queue of 256 packets, and the socket's buffer holds far more.
+	readTurn = 64
+)
+
+// An mmsghdr is one entry of the array that recvmmsg(2) fills.
+type mmsghdr struct {
+	unix.Msghdr
+	size uint32
+}
+
+// A udpBatch holds the arguments and the results of recvmmsg. A datagram may consist of several
+// packets of one sender, which the kernel has joined.
+type udpBatch struct {
+	headers  [readBatch]mmsghdr
+	vectors  [readBatch]unix.Iovec
+	names    [readBatch]sockaddr
+	senders  [readBatch]*net.UDPAddr
+	controls [readBatch][128]byte
+	payloads [readBatch][1 << 16]byte
+}
+
+// udpBatches lends batches to the sockets that have data, so an idle socket needs none.
+var udpBatches = sync.Pool{New: func() any { return new(udpBatch) }}
+
+// A udpReader reads a socket in batches, and hands out their packets.
+type udpReader struct {
+	try     func(fd uintptr) bool // try caches receive, because creating a method value allocates.
+	joining bool                  // joining is set once the kernel has been asked to join packets.
+	err     error
+
+	batch        *udpBatch // batch is nil when all packets have been taken.
+	count        int       // count is the number of datagrams in batch.
+	next, offset int       // These locate the next packet.
+	streak       int       // streak counts the packets since the reader last gave up its thread.
+
+	// The last sender is kept, so that a run of its packets allocates only once.
+	lastName sockaddr
+	last     *net.UDPAddr
+}
+
+// fill waits for the next batch.
+func (r *udpReader) fill(conn syscall.RawConn) error {
+	if err := conn.Read(r.try); err != nil {
+		return err
+	}
+	return os.NewSyscallError("recvmmsg", r.err)
+}
+
+// receive returns false if there was no datagram, which makes the RawConn wait.
+func (r *udpReader) receive(fd uintptr) bool {
+	if !r.joining {
+		r.joining = true
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_UDP, unix.UDP_GRO, 1) // Linux has it since 5.0.
+	}
+	b := udpBatches.Get().(*udpBatch)
+	for i := range readBatch {
+		setMessage(&b.headers[i].Msghdr, &b.names[i], &b.vectors[i], b.payloads[i][:], b.controls[i][:])
+	}
+	if r.count, r.err = rawcall.Syscall(unix.SYS_RECVMMSG, fd, unsafe.Pointer(&b.headers), readBatch); r.err != nil {
+		udpBatches.Put(b)
+		if r.err == unix.EAGAIN {
+			r.streak = 0
+			rawcall.Waiting()
+		}
+		return r.err != unix.EAGAIN
+	}
+	for i := range r.count {
+		if r.last == nil || b.names[i] != r.lastName {
+			r.lastName, r.last = b.names[i], b.names[i].udpAddr(fd)
+		}
+		b.senders[i] = r.last
+	}
+	r.batch, r.next, r.offset = b, 0, 0
+	return true
+}
+
+// take copies packets from the batch into ms, and returns their number. Like the kernel, it
+// truncates a packet that exceeds its buffer.
+func (r *udpReader) take(ms []ipv4.Message) (n int) {
+	if r.streak >= readTurn {
+		r.streak = 0
+		runtime.Gosched()
+	}
+	b := r.batch
+	for ; n < len(ms) && r.next < r.count; n++ {
+		h, m := &b.headers[r.next], &ms[n]
+		oob, packet := b.controls[r.next][:h.Controllen], b.payloads[r.next][r.offset:h.size]
+		packet = packet[:min(len(packet), cmp.Or(joinedSize(oob), len(packet)))]
+		m.N, m.NN, m.Addr = copy(m.Buffers[0], packet), copy(m.OOB, oob), b.senders[r.next]
+		if r.offset += len(packet); r.offset == int(h.size) {
+			r.next, r.offset = r.next+1, 0
+		}
+	}
+	if r.streak += n; r.next == r.count {
+		udpBatches.Put(b)
+		r.batch = nil
+	}
+	return n
+}
