@@ -32,9 +32,10 @@ func loneMessageCPU(t *testing.T, program string) time.Duration {
 	h.lab.enableOffloads()
 	h.startAndWait()
 	h.startFleet(false)
-	if r := h.order(fleetOrder{Sites: hubCPUSites, Talking: true, Wait: hangGuard}); r.Up != hubCPUSites {
+	if r := h.order(fleetOrder{Sites: hubCPUSites, Wait: hangGuard}); r.Up != hubCPUSites {
 		t.Fatalf("only %d of %d sites are up", r.Up, hubCPUSites)
 	}
+	h.order(fleetOrder{Talking: true})
 	time.Sleep(2 * readingInterval)
 	first, cpu := h.order(fleetOrder{Talking: true}), h.processor()
 	time.Sleep(readingInterval)
