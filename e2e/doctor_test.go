@@ -9,16 +9,19 @@ import (
 	"time"
 )
 
+// noProblems matches the summary of a run without warnings or failures.
+const noProblems = "(?:all checks passed|no problems found)"
+
 // diagnosed waits until doctor has a line that begins like a pattern, in which one space
-// stands for many, and under it a mend with another pattern. It returns what matched that.
-func (g *gateway) diagnosed(line, mend string) (matched string) {
+// stands for many, and under it a fix with another pattern. It returns what matched that.
+func (g *gateway) diagnosed(line, fix string) (matched string) {
 	t := g.site.gw.lab.t
 	t.Helper()
 	pattern := "(?m)^" + strings.ReplaceAll(line, " ", " +")
-	if mend != "" {
+	if fix != "" {
 		pattern += ".*\n +fix: .*?"
 	}
-	want := regexp.MustCompile(pattern + "(" + mend + ")")
+	want := regexp.MustCompile(pattern + "(" + fix + ")")
 	eventually(t, hangGuard, func() string {
 		out, err := g.site.gw.try(sheaf(t), "doctor", "-c", g.config)
 		m := want.FindStringSubmatch(out)
@@ -26,7 +29,7 @@ func (g *gateway) diagnosed(line, mend string) (matched string) {
 			time.Sleep(300 * time.Millisecond) // a look takes the processor
 			return "doctor does not say " + want.String() + "\n" + out
 		}
-		if (err != nil) != strings.Contains(out, "FAIL") || mend != "" && strings.Contains(out, "all checks passed") {
+		if (err != nil) != strings.Contains(out, "FAIL") || fix != "" && regexp.MustCompile(noProblems).MatchString(out) {
 			t.Errorf("doctor: %v\n%s", err, out)
 		}
 		t.Log(m[0])
@@ -66,11 +69,11 @@ func (c clinic) try() { c.a.site.lan.ping(false, "-W", "0.2", c.b.site.host4.Str
 func (c clinic) well() {
 	c.waitUp(c.a, c.b)
 	c.connection(c.a.site.host4, c.b.site.host4)
-	c.a.diagnosed("all checks passed", "")
-	c.b.diagnosed("all checks passed", "")
+	c.a.diagnosed(noProblems, "")
+	c.b.diagnosed(noProblems, "")
 }
 
-// follow runs a mend as doctor wrote it, after which all is well.
+// follow runs a fix as doctor wrote it, after which all is well.
 func (c clinic) follow(n *node, command string) {
 	n.run("sh", "-c", command)
 	if c.a.process == nil {

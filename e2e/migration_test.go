@@ -141,11 +141,11 @@ func TestMigration(t *testing.T) {
 			if c.rpFilter == 1 {
 				a.diagnosed("FAIL rp_filter strict on wan0", "rp_filter=2")
 			} else {
-				a.diagnosed("all checks passed", "")
+				a.diagnosed(noProblems, "")
 			}
 			for _, m := range []struct {
-				name       string
-				harm, mend func()
+				name         string
+				harm, repair func()
 			}{
 				{"the caller stopped", a.terminate, a.start},
 				{"the listener stopped", b.terminate, b.start},
@@ -155,7 +155,7 @@ func TestMigration(t *testing.T) {
 			} {
 				m.harm()
 				plain(m.name)
-				m.mend()
+				m.repair()
 				tunnelled("after " + m.name)
 			}
 			a.terminate()

@@ -78,7 +78,7 @@ func TestVersions(t *testing.T) {
 	for _, test := range []struct {
 		strange int // which of the two
 		version uint8
-		mend    string
+		fix     string
 	}{{1, format.Version + 1, "upgrade sheaf on this host"}, {0, format.MinVersion - 1, "upgrade sheaf on the peer"}} {
 		t.Run(fmt.Sprintf("version %d at gateway %d", test.version, 1+test.strange), func(t *testing.T) {
 			l := newLab(t, 2)
@@ -103,7 +103,7 @@ func TestVersions(t *testing.T) {
 			})
 			g.site.lan.awaitUnreachable(other.site.host4)
 			out, err := g.sheaf("doctor", "-c", g.config)
-			if err == nil || !strings.Contains(out, versions) || !strings.Contains(out, test.mend) {
+			if err == nil || !strings.Contains(out, versions) || !strings.Contains(out, test.fix) {
 				t.Errorf("doctor: %v\n%s", err, out)
 			}
 			if log := g.log.String(); strings.Count(log, "level=WARN") != 1 || !strings.Contains(log, versions) {

@@ -29,7 +29,7 @@ With HOST:PORT, the running gateway also opens one TCP connection to that server
 through the tunnel, and doctor says where it fails. On the server's own gateway it
 connects directly, and checks the reach setting of each peer.
 
-Each finding begins with ok, warn or FAIL. The exit code is 0 if no check failed,
+Each finding begins with ok, skip, warn or FAIL. The exit code is 0 if no check failed,
 1 if one did, and 2 if the command line is invalid.`,
 		Example: `  sudo sheaf doctor
   sudo sheaf doctor 10.2.0.10:1883

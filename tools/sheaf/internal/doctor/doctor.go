@@ -38,6 +38,7 @@ type doctor struct {
 
 	kinds              []findingKind // kinds is ordered by first occurrence.
 	warnings, failures uint64
+	skipped            uint64
 	err                error // err is the first error from writing to out.
 }
 
@@ -108,6 +109,8 @@ func (d *doctor) run(ctx context.Context) error {
 		d.printf("\n%s and %s\n", display.Count(d.failures, "failure"), display.Count(d.warnings, "warning"))
 	case d.warnings > 0:
 		d.printf("\nno failures, %s\n", display.Count(d.warnings, "warning"))
+	case d.skipped > 0:
+		d.printf("\nno problems found, %s skipped\n", display.Count(d.skipped, "check"))
 	default:
 		d.printf("\nall checks passed\n")
 	}

@@ -268,7 +268,7 @@ func TestDoctorHost(t *testing.T) {
 		{"large MTU", replace("[tun]", "[tun]\nmtu = 9000"), nil, "warn MTU tunnel MTU 9000 is larger", "set mtu in [tun] to 1500"},
 		{"small MTU", replace("[tun]", "[tun]\nmtu = 1400"), nil, "warn MTU tunnel MTU 1400 is smaller than MTU 1500 of eth0", "remove mtu"},
 		{"narrow path", func(_ *testing.T, p *fakeHost) { p.net.interfaces[1].mtu = 1200 }, nil, "warn MTU uplink eth0 has MTU 1200", "tls"},
-		{"no default route", func(_ *testing.T, p *fakeHost) { p.net.routes = nil }, nil, "ok MTU", ""},
+		{"no default route", func(_ *testing.T, p *fakeHost) { p.net.routes = nil }, nil, "skip MTU", ""},
 		{"no netlink", func(_ *testing.T, p *fakeHost) {
 			p.host.network = func() (*network, error) { return nil, errors.New("not today") }
 		}, nil, "warn network", "ip route"},

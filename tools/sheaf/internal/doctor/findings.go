@@ -60,6 +60,12 @@ func (d *doctor) ok(about, format string, args ...any) {
 	d.report("ok", about, "", format, args...)
 }
 
+// skip reports a check that could not be made, although nothing is wrong.
+func (d *doctor) skip(about, format string, args ...any) {
+	d.skipped++
+	d.report("skip", about, "", format, args...)
+}
+
 // warn reports a possible problem that may be intentional.
 func (d *doctor) warn(about, fix, format string, args ...any) {
 	d.warnings++

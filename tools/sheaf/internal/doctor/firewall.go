@@ -211,7 +211,7 @@ func (d *doctor) reportUnblocked(s ruleset, hook, finding string) {
 	case s.listed:
 		d.ok("firewall", "%s", finding)
 	default:
-		d.ok("firewall", "%s chains not checked: neither nft nor iptables-save is installed", hook)
+		d.skip("firewall", "%s chains not checked: neither nft nor iptables-save is installed", hook)
 	}
 }
 

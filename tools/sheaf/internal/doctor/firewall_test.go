@@ -22,7 +22,7 @@ func TestDoctorFirewall(t *testing.T) {
 		listed         map[string]string
 		severity, text string
 	}{
-		{nil, "ok", "not checked"},
+		{nil, "skip", "not checked"},
 		{map[string]string{"nft list ruleset": ""}, "warn", "try sudo"},
 		{nft("accept", "", "drop"), "ok", ""},
 		{nft("drop", "", both), "FAIL", "nft insert rule inet fw pass oifname sheaf0 ip saddr LAN accept"},

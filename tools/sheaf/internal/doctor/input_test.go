@@ -41,7 +41,7 @@ func TestInputChains(t *testing.T) {
 		outputs map[string]string
 		want    string
 	}{
-		{nil, "ok firewall input chains not checked"},
+		{nil, "skip firewall input chains not checked"},
 		{nftInput("accept", nftServer, "drop"), open},
 		{nftInput("drop", nftServer, ""), closed + " nft insert rule inet fw in udp dport 4747 accept && nft insert rule inet fw in tcp dport 4747 accept;"},
 		{nftInput("drop", nftServer+"meta l4proto { tcp, udp } th dport 4747 accept", ""), open},

@@ -259,7 +259,7 @@ func (d *doctor) checkMTU() {
 	}
 	up := d.net.uplink()
 	if up == nil {
-		d.ok("MTU", "tunnel MTU %d; there is no default route to compare it with", mtu)
+		d.skip("MTU", "tunnel MTU %d; there is no default route to compare it with", mtu)
 		return
 	}
 	if up.mtu < quicMTU && d.hasQUIC() {

@@ -40,7 +40,7 @@ func (d *doctor) checkPeers(ctx context.Context) {
 	for i := range d.cfg.Peers {
 		p := &d.cfg.Peers[i]
 		if lookups[i] == nil {
-			d.ok("peer", "%s initiates the connection, so it cannot be tested from this end", p.Name)
+			d.skip("peer", "%s initiates the connection, so it cannot be tested from this end", p.Name)
 			continue
 		}
 		prints, err := p.Fingerprint.Parse()

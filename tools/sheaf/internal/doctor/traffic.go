@@ -29,7 +29,7 @@ func (d *doctor) checkSymptoms() {
 	switch {
 	case d.warnings > before || d.cfg.TUN == nil:
 	case answered == 0:
-		d.ok("return path", "not tested yet: connect or ping through the tunnel, then run doctor again")
+		d.skip("return path", "not tested yet: connect or ping through the tunnel, then run doctor again")
 	default:
 		d.ok("return path", "hosts answer through the tunnel")
 	}
