@@ -86,7 +86,7 @@ check: lab-core packagers ## Run what CI runs: test-full, race, compat and the c
 	@tools/steps.sh '$(CHECK_LIVE)' 'test-full race'
 
 check-all: lab packagers kubernetes-tools ## Run every check that `make check` leaves out, and print a summary (root)
-	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln' 'test-packages-rest test-cross'
+	@NICE=19 tools/steps.sh 'e2e-rest fuzz-short simulate-exact vuln vet-slim' 'test-packages-rest test-cross'
 
 test-cross: packagers ## Check the codec's golden vectors on arm64 and mipsle under qemu-user (root)
 	GOARCH=arm64 $(GO) test -exec qemu-aarch64 $(VECTORS)
@@ -102,6 +102,10 @@ lint: ## Run gofmt, go vet and staticcheck
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo 'not gofmt-ed:'; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet $(PACKAGES)
 	$(GO) tool staticcheck $(PACKAGES)
+
+.PHONY: vet-slim
+vet-slim:
+	$(GO) vet -tags slim $(PACKAGES)
 
 vuln: ## Run govulncheck on the shipped programs, if its database is reachable
 	@$(GO) run ./tools/vuln ./tools/sheaf ./tools/demo ./tools/passt
