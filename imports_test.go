@@ -72,7 +72,7 @@ var layers = map[string]string{
 	"engine/internal/topics":            "engine/internal/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
 	"engine/internal/limit":             "engine/status engine/aggregate engine/wire tunnel",
 	"engine/internal/monitor":           "engine/internal/packet engine/status parsers/ip tunnel",
-	"engine/internal/enrol":             "engine/config engine/internal/configedit netstack/system tunnel",
+	"engine/internal/enrol":             "engine/config engine/internal/configedit engine/internal/settings netstack/system tunnel",
 	"engine/internal/billing":           "engine/status engine/bill",
 	"engine/status":                     "engine/bill netstack netstack/firsthop netstack/link netstack/vsock tunnel",
 	"engine/control":                    "engine/config engine/internal/sockowner engine/status",

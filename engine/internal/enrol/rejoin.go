@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/configedit"
+	"sheaf/engine/internal/settings"
 	"sheaf/internal/durable"
 	"sheaf/internal/usertext"
 	"sheaf/tunnel"
@@ -76,11 +78,8 @@ func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
 	if c.cfg.Key != keyName && c.cfg.Key != keyPath {
 		return fmt.Errorf("it does not use the key %s", keyPath)
 	}
-	c.hub = slices.IndexFunc(c.cfg.Peers, func(p config.Peer) bool { return pins(&p, o.Token) })
-	if c.hub < 0 { // The hub may have a new key.
-		c.hub = slices.IndexFunc(c.cfg.Peers, func(p config.Peer) bool {
-			return p.Endpoint != "" && (p.Endpoint == o.Token.Endpoint || p.Endpoint == o.Endpoint)
-		})
+	if c.hub = o.findHub(c.cfg.Peers); c.hub < 0 && o.findHub(currentHubs(o.Config)) >= 0 {
+		c.hub = slices.IndexFunc(c.cfg.Peers, func(p config.Peer) bool { return p.Name == c.cfg.SettingsFrom })
 	}
 	if c.hub < 0 {
 		return errors.New("it is for another hub")
@@ -89,6 +88,27 @@ func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
 	trial.set(c.addressTable(), "address", nil, "")
 	trial.set(configedit.PeerTable(c.hub), "endpoint", nil, "")
 	return trial.err
+}
+
+// findHub returns the index of the peer that has the token's key, or else its endpoint, or -1.
+func (o *JoinOptions) findHub(peers []config.Peer) int {
+	if i := slices.IndexFunc(peers, func(p config.Peer) bool { return pins(&p, o.Token) }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(peers, func(p config.Peer) bool {
+		return p.Endpoint != "" && (p.Endpoint == o.Token.Endpoint || p.Endpoint == o.Endpoint)
+	})
+}
+
+// currentHubs returns a site's peers according to the settings that its hub has sent, or nil. The hub
+// may have changed both its address and its key since the site's file was written.
+func currentHubs(path string) []config.Peer {
+	cfg, err := config.Load(path)
+	if err != nil || cfg.SettingsFrom == "" {
+		return nil
+	}
+	site, _ := settings.Open(cfg, func() settings.Host { return settings.Host{} }, slog.New(slog.DiscardHandler))
+	return site.Config().Peers // After an error, these are the file's.
 }
 
 func pins(p *config.Peer, t Token) bool {

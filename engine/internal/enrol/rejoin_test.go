@@ -1,6 +1,7 @@
 package enrol
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -91,6 +92,20 @@ func TestRejoinAHubWithANewKey(t *testing.T) {
 	s.edit(s.Token.Hub.String(), keyOf(7))
 	s.reinvite()
 	if changes := s.join(); !strings.Contains(changes, "fingerprint is now "+s.Token.Hub.String()) || strings.Contains(readText(t, s.Config), keyOf(7)) {
+		t.Errorf("the changes are %s", changes)
+	}
+}
+
+func TestRejoinAHubThatHasMovedTheSite(t *testing.T) {
+	s := newSite(t)
+	const first = "gw1.example.net:4747"
+	s.edit(s.Token.Hub.String(), keyOf(7), s.Token.Endpoint, first)
+	local := sha256.Sum256([]byte("hub " + first + " " + keyOf(7)))
+	moved := fmt.Sprintf(`{"version":1,"hubs":[{"name":"hub","fingerprint":["%v"],"endpoint":%q}]}`, s.Token.Hub, s.Token.Endpoint)
+	record := fmt.Appendf(nil, `{"version":1,"local":"%x","good":%q}`, local[:8], moved)
+	must(t, os.WriteFile(filepath.Join(filepath.Dir(s.Config), "site-10.99.0.2.settings"), record, 0o644))
+	s.reinvite()
+	if changes := s.join(); !strings.Contains(changes, "instead of "+first) || !strings.Contains(changes, "instead of "+keyOf(7)) {
 		t.Errorf("the changes are %s", changes)
 	}
 }
