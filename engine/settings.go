@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"reflect"
+	"slices"
 	"sync"
 
 	"sheaf/engine/config"
@@ -119,6 +120,9 @@ func (g siteGateway) Hub(name string) (*settings.Link, *tunnel.Peer) {
 
 func (g siteGateway) Apply(cfg *Config) (err error) {
 	if !reflect.DeepEqual(cfg.Peers, g.site.Config().Peers) { // A reload would undo "sheaf route add".
+		if err := displacedPeerFile(g.site.Config(), cfg); err != nil {
+			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
+		}
 		var applied bool
 		if applied, err = g.roster.Reload(cfg, g.key); !applied {
 			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
@@ -128,4 +132,17 @@ func (g siteGateway) Apply(cfg *Config) (err error) {
 	g.timing.Store(&timing)
 	g.tunnel.SetMetered(cfg.Profile == ProfileMetered)
 	return errors.Join(err, g.configureSplit(cfg))
+}
+
+// displacedPeerFile returns the fault of a peer file that only the next configuration conflicts with. A
+// reload would let the hubs' tables win against it.
+func displacedPeerFile(current, next *Config) error {
+	_, known := InspectPeers(current)
+	_, faults := InspectPeers(next)
+	for _, fault := range faults {
+		if !slices.ContainsFunc(known, func(err error) bool { return err.Error() == fault.Error() }) {
+			return fault
+		}
+	}
+	return nil
 }

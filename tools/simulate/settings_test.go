@@ -234,6 +234,21 @@ func TestSettingsThatCannotBeStoredAreRefused(t *testing.T) {
 	})
 }
 
+func TestSettingsCannotDisplaceTheSitesOtherPeers(t *testing.T) {
+	dir := t.TempDir()
+	other := fmt.Appendf(nil, "endpoint = '192.0.2.4:1'\nallowed = '10.5.0.0/24'\nfingerprint = %q", tunnel.Fingerprint{1})
+	must(os.WriteFile(filepath.Join(dir, "other.toml"), other, 0o600))
+	runManaged(t, consent+fmt.Sprintf("peers_dir = %q", dir), func(c *managed) {
+		c.send("[sites]\nroutes = '10.5.0.0/24'", 0)
+		if why := c.want(0, status.SettingsRefused).Why; !strings.Contains(why, "other.toml") {
+			t.Errorf("the reason is %q", why)
+		}
+		if routes := c.site.Routes(); routes[1].Peer != "other" {
+			t.Errorf("the site has the routes %v", routes)
+		}
+	})
+}
+
 // Each hub sends the site to the other.
 func TestSettingsOfTwoHubsDoNotFlap(t *testing.T) {
 	runManaged(t, consent, func(c *managed) {

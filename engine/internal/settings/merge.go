@@ -100,7 +100,11 @@ func (m *merged) mergeSplit(hub *config.SiteSplit, host Host) {
 		t.ConfirmWindow = pick(&m.kept, keySplit, t.ConfirmWindow, hub.ConfirmWindow)
 		t.Heartbeat = pick(&m.kept, keySplit, t.Heartbeat, hub.Heartbeat)
 		t.Urgent = pickList(&m.kept, keySplit, t.Urgent, hub.Urgent)
-		t.Servers = pickList(&m.kept, keySplit, t.Servers, hub.Servers)
+		if host.HasStack {
+			t.Servers = pickList(&m.kept, keySplit, t.Servers, hub.Servers)
+		} else if hub.Servers != nil && !slices.Equal(t.Servers, hub.Servers) {
+			m.kept |= keySplit // The slim build lets its peer reach these servers past the firewall.
+		}
 		m.Split = t
 	}
 }

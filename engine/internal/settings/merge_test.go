@@ -80,4 +80,8 @@ func TestMerge(t *testing.T) {
 	if got := describe(merge(siteConfig("", ""), must(hubDocument("[sites.split]").decode()), Host{})); got != "[split] 5ms"+own {
 		t.Errorf("the slim build has %s", got)
 	}
+	m := merge(siteConfig("split.redirect = 4748", ""), must(hubDocument("split = { window = '9s', server = '10.1.0.9:22' }").decode()), Host{})
+	if got := describe(m); got != "[split] 5ms split 9s 200ms []"+own || m.Split.Servers != nil {
+		t.Errorf("the slim build has %s for the servers %q", got, m.Split.Servers)
+	}
 }
