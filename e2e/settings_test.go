@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,6 +89,9 @@ func (l *settingsLab) edit(script string) {
 func (l *settingsLab) wantMessages(broker string) {
 	l.t.Helper()
 	for _, h := range []*freshHost{l.plant, l.pump} {
+		eventually(l.t, hangGuard, func() string {
+			return missingUnless(slices.ContainsFunc(h.status().Peers, func(p engine.PeerStatus) bool { return p.Up }), h.name+" has no hub")
+		})
 		h.wantOutput(echoMessage+broker, "returned")
 	}
 }

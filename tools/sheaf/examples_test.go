@@ -32,7 +32,7 @@ func keysOf(t reflect.Type, under string, add func(string)) {
 		for inner.Kind() == reflect.Pointer || inner.Kind() == reflect.Slice {
 			inner = inner.Elem()
 		}
-		if inner.Kind() == reflect.Struct {
+		if inner.Kind() == reflect.Struct && name != "peer.site" { // That has the keys of [sites].
 			keysOf(inner, name+".", add)
 		}
 	}

@@ -294,7 +294,7 @@ func TestSettingsRotateTheKeyOfAnAbsentSite(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		c.site.wanDown.Store(false)
-		time.Sleep(2 * minute)
+		time.Sleep(6 * minute) // The new key cannot reset the old connection, so it may take the next sweep.
 		c.want(0, status.SettingsCurrent)
 		must(os.WriteFile(hub.keyFile, key, 0o600))
 		c.send(c.list(0), 0)
