@@ -165,7 +165,7 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 	}
 	await := func() {
 		eventually(h.t, 2*hangGuard, func() string {
-			time.Sleep(200 * time.Millisecond)
+			time.Sleep(time.Second)
 			var list engine.PeerList
 			out, _ := h.command("peer", "list", "--json", "--top", "1")
 			err := json.Unmarshal([]byte(out), &list)
@@ -173,7 +173,7 @@ func benchSettings(h *fleetHub, table *fleetTable) {
 		})
 	}
 	change := func(name, target, keys string, address int) (seconds, each float64) {
-		time.Sleep(3 * time.Second) // The link falls quiet.
+		time.Sleep(15 * time.Second) // Sites that fell back to TCP return to QUIC, and the link falls quiet.
 		write(keys, address)
 		before := h.wanBytes()
 		seconds = secondsFor(func() {

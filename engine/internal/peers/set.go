@@ -96,13 +96,14 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.registerBills(cfg, peers)
+	var rollout settings.Rollout
 	fleet := settings.Encode(cfg.Sites, nil)
 	for i := range peers {
 		p, document := s.ByName(peers[i].Name), fleet
 		if own := peers[i].Site; own != nil {
 			document = settings.Encode(cfg.Sites, own)
 		}
-		p.Settings.Offer(document)
+		rollout.Offer(&p.Settings, document)
 		all = errors.Join(all, p.Configure(cfg, &peers[i]))
 		if s.startPeer(p) {
 			s.log.Info("peer added", "peer", p.Name)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"sync"
+	"time"
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
@@ -20,6 +21,7 @@ type Link struct {
 
 	// These fields serve a hub.
 	offered  *Document
+	waiting  bool                 // waiting is set until it is this site's turn in a Rollout.
 	heard    report               // heard is the site's last report, if silence is empty.
 	silence  status.SettingsState // silence is why the site has not reported in its last epoch.
 	seen     bool                 // seen is set once heard or silence is known.
@@ -40,12 +42,37 @@ type inbox struct {
 	document *Document
 }
 
-// Offer sets the settings that this gateway has for the peer. They may be nil.
-func (l *Link) Offer(d *Document) {
+// A Rollout offers settings to many peers. The zero value is ready.
+type Rollout struct{ delay time.Duration }
+
+// rolloutInterval spaces the connected sites. New settings may make each of them connect again, and a hub
+// that had all their handshakes at once would answer too late for their trials.
+const rolloutInterval = 25 * time.Millisecond
+
+// Offer sets the settings that this gateway has for a link's peer. They may be nil.
+func (r *Rollout) Offer(l *Link, d *Document) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if d.ID() != l.offered.ID() {
-		l.offered = d
+	if d.ID() == l.offered.ID() {
+		return
+	}
+	l.offered, l.waiting = d, l.reported && l.wakeWriter != nil && r.delay > 0
+	if l.waiting {
+		time.AfterFunc(r.delay, func() { l.release(d) })
+	} else {
+		call(l.wakeWriter)
+	}
+	if l.reported && l.wakeWriter != nil {
+		r.delay += rolloutInterval
+	}
+}
+
+// release ends the wait of a document, unless another has replaced it.
+func (l *Link) release(d *Document) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.offered == d {
+		l.waiting = false
 		call(l.wakeWriter)
 	}
 }
@@ -74,7 +101,7 @@ func (l *Link) Status() *status.Settings {
 func (l *Link) Begin(version uint8, wake func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.running, l.accepted = true, false
+	l.running, l.accepted, l.waiting = true, false, false
 	l.reported, l.hashed, l.sent, l.ownWritten = false, false, ID{}, false
 	if version >= wire.NoteVersion {
 		l.wakeWriter = wake
@@ -96,7 +123,7 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.own)})
 	}
 	switch d := l.offered; {
-	case d == nil:
+	case d == nil, l.waiting:
 	case l.reported && l.heard.id != d.id && l.sent != d.id:
 		l.sent, l.hashed = d.id, true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteSettings, Body: d.text})

@@ -2,8 +2,11 @@ package settings
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
@@ -45,7 +48,7 @@ func TestLink(t *testing.T) {
 	if n := connect(wire.Version); n != 0 || hub.Status() != nil {
 		t.Errorf("gateways without settings exchange %d bytes", n)
 	}
-	hub.Offer(d)
+	new(Rollout).Offer(&hub, d)
 	wantState(t, &hub, status.SettingsNoConsent)
 	site.follow(wake, report{})
 	if n := connect(wire.NoteVersion - 1); n != 0 {
@@ -69,6 +72,33 @@ func TestLink(t *testing.T) {
 	if carry(t, &site, &hub); carry(t, &hub, &site) == 0 {
 		t.Error("the document was not sent again")
 	}
+}
+
+func TestRolloutSpacesOnlyConnectedSites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Rollout
+		links := make([]Link, 5)
+		for i := range links {
+			if l := &links[i]; i != 1 {
+				l.Begin(wire.Version, func() {})
+				must(0, l.Receive(wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, report{})}))
+			}
+			r.Offer(&links[i], serial(1, ""))
+		}
+		links[4].Begin(wire.Version, func() {}) // A site that connects does not wait.
+		for _, want := range [][]int{{0, 4}, {2}, {3}, nil} {
+			synctest.Wait()
+			var got []int
+			for i := range links {
+				if len(links[i].AppendNotes(nil)) > 0 {
+					got = append(got, i)
+				}
+			}
+			if time.Sleep(rolloutInterval); !slices.Equal(got, want) {
+				t.Errorf("the sites %v get notes, want %v", got, want)
+			}
+		}
+	})
 }
 
 func TestOnlyANewEpochConfirms(t *testing.T) {
