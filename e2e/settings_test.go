@@ -11,8 +11,6 @@ import (
 	"sheaf/engine"
 )
 
-const settingsSection = "Change settings on every site"
-
 // A settingsLab adds a second site to the operations lab. The hub has the page's [sites] table.
 //
 //	client -- plant-7 --+-- hub -- broker
@@ -33,7 +31,7 @@ func newSettingsLab(t *testing.T) *settingsLab {
 	l.hub.enrol("sheaf invite pump")
 	l.pump.enrol("sheaf join TOKEN --yes")
 	l.pump.startGateway("sheaf up")
-	first, rest := cutSteps(t, operationSteps(t, settingsSection), "peer list")
+	first, rest := cutSteps(t, operationSteps(t, "Change settings on every site"), "peer list")
 	followSteps(t, hosts, first)
 	l.rest = rest
 	l.awaitState(l.hub, "plant-7", "current")
