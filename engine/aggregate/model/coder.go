@@ -101,14 +101,10 @@ func (c *Coder) Padded() bool {
 }
 
 // Cost returns the number of bits written so far, including fractions, for statistics. The difference between two
-// calls is the cost of what was written or read between them. In a reader, only that difference has a meaning. This
-// is the package's only use of floating point, and the output does not depend on it.
+// calls is the cost of what was written between them. This is the package's only use of floating point, and the
+// output does not depend on it.
 func (c *Coder) Cost() float64 {
-	n := len(c.buf) - c.kept
-	if c.reading {
-		n = c.over - len(c.buf)
-	}
-	return float64(n)*8 + 64 - math.Log2(float64(c.hi-c.lo)+1)
+	return float64(len(c.buf)-c.kept)*8 + 64 - math.Log2(float64(c.hi-c.lo)+1)
 }
 
 // Len returns the bytes written so far, without those that Finish adds.
@@ -127,12 +123,12 @@ func (c *Coder) split(p uint32, v int) int {
 			v = 1
 		}
 	}
+	// The outcome of a mixed decision is hard to predict, so these assignments compile without a branch.
+	lo, hi := mid+1, c.hi
 	if v != 0 {
-		c.hi = mid
-	} else {
-		c.lo = mid + 1
+		lo, hi = c.lo, mid
 	}
-	if (c.lo^c.hi)>>56 == 0 {
+	if c.lo, c.hi = lo, hi; (lo^hi)>>56 == 0 {
 		c.shift()
 	}
 	return v

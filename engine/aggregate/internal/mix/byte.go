@@ -64,23 +64,43 @@ type byteMix struct {
 // mixByte codes a byte bit by bit with the mixer. This is the slow path, for bytes that were not predicted
 // reliably.
 func (m *Model) mixByte(coder *model.Coder, c *cursor, p *prediction, v byte) byte {
-	var x byteMix
-	for i := range x.biases {
-		s := &c.sources[i]
-		recent := s.hits&1 + bit(s.hits&7 == 7) + bit(s.hits&0xffff == 0xffff)
-		x.biases[i] = uint32(c.mode)<<7 | bit(p.rejected)<<6 | uint32(runClass[p.runs[i]])<<3 | recent<<1
+	if coder.Reading() {
+		v = p.bytes[fromTopic] // A reader ignores v, except as a hint for prefetching.
+	} else {
+		m.window.prefetch(c.matchKey(c.recent<<8 | uint64(v)))
 	}
-	x.weights = (uint32(c.mode)*3 + max(2*bit(p.rejected), bit(p.margin != noDigit))) * 8
 	if c.mode == inBinary {
-		return m.mixBinary(coder, c, p, &x, v)
+		return m.mixBinary(coder, c, p, v)
 	}
-	x.contexts = c.textContexts(&m.window, p)
+	if !m.version6 && c.inEncodedData() {
+		place := hash(hash(c.field, c.offset), min(c.end-m.window.end, 40))
+		return m.mixLight(coder, c, p, place, hash(c.field, uint32(c.recent)&0xff), v)
+	}
+	x := byteMix{contexts: c.textContexts(&m.window, p)}
+	m.begin(&x, c, p, v)
 	high := m.mixNibble(coder, p, &x, textTree, 0, v>>4)
 	if n := &c.number; high == '0'>>4 && n.expectsDigit() && n.trend.count > 0 {
 		x.curve, x.top = n.trend.curve(-n.rest, powersOfTen[n.place]), 10
 		x.curveWeight = min(uint32(n.trend.count)/3, 3)<<2 | p.margin&3
 	}
 	return high<<4 | m.mixNibble(coder, p, &x, balancedTree, leaf+high, v&15)
+}
+
+// begin salts the contexts and selects the biases and weights for a byte, which is probably v.
+func (m *Model) begin(x *byteMix, c *cursor, p *prediction, v byte) {
+	x.contexts.salt(0)
+	m.mixer.prefetch(x.contexts[:], leaf+v>>4)
+	for i := range x.biases {
+		x.biases[i] = c.bias(p, i)
+	}
+	x.weights = (uint32(c.mode)*3 + max(2*bit(p.rejected), bit(p.margin != noDigit))) * 8
+}
+
+// bias selects how much a source's byte counts, by the source's record. The result is even.
+func (c *cursor) bias(p *prediction, source int) uint32 {
+	hits := c.sources[source].hits
+	recent := hits&1 + bit(hits&7 == 7) + bit(hits&0xffff == 0xffff)
+	return uint32(c.mode)<<7 | bit(p.rejected)<<6 | uint32(runClass[p.runs[source]])<<3 | recent<<1
 }
 
 // textContexts returns the contexts of a byte of text or of a header.
@@ -104,38 +124,51 @@ func (c *cursor) textContexts(w *window, p *prediction) Contexts {
 	return contexts
 }
 
+// binaryContexts returns the contexts of a binary byte at a place in its topic.
+func (c *cursor) binaryContexts(w *window, p *prediction, place uint32) Contexts {
+	topic, s := uint32(p.bytes[fromTopic]), c.sources[fromTopic]
+	// The next two bytes of the topic's previous message identify a field even if it has moved. In a little-endian
+	// number they also give its magnitude.
+	ahead := uint32(w.at(s.at+1)) | uint32(w.at(s.at+2))<<8
+	return Contexts{
+		hash(place, topic|uint32(c.carry)<<8),
+		hash(ahead, c.topic),
+		place,
+		hash(c.offset, uint32(p.bytes[fromField])),
+		uint32(c.recent)&0xffff | 1<<16,
+		hash(topic, s.hits&15),
+	}
+}
+
 // mixBinary treats each byte as a number modulo 256, in units of 1/byteUnit.
-func (m *Model) mixBinary(coder *model.Coder, c *cursor, p *prediction, x *byteMix, v byte) byte {
+func (m *Model) mixBinary(coder *model.Coder, c *cursor, p *prediction, v byte) byte {
 	const (
 		byteUnit = 256
 		maxError = 12 << 8 // A forecast that is typically off by 16 is not worth its time.
+		// A byte counts as noisy if all forecasts are typically off by 8, after noisyCount values.
+		noisyError = 11 << 8
+		noisyCount = 8
 	)
 	topic, field := uint32(p.bytes[fromTopic]), uint32(p.bytes[fromField])
 	shared := hash(c.field, c.offset)
 	place := hash(shared, c.topic)
-	// The next two bytes of the topic's previous message identify a field even if it has moved. In a little-endian
-	// number they also give its magnitude.
-	s := c.sources[fromTopic]
-	ahead := uint32(m.window.at(s.at+1)) | uint32(m.window.at(s.at+2))<<8
-	x.contexts = Contexts{
-		hash(place, topic|uint32(c.carry)<<8),
-		hash(ahead, c.topic),
-		place,
-		hash(c.offset, field),
-		uint32(c.recent)&0xffff | 1<<16,
-		hash(topic, s.hits&15),
-	}
 	t := m.trend(place, shared)
 	old := int64(topic) * byteUnit
 	f := forecasts{old, old + t.step, old + t.toMean, old + int64(c.carry)*byteUnit, int64(field) * byteUnit}
-	if t.count > 0 && t.errors[t.best] < maxError {
-		centre := int64(uint16(f[t.best] + byteUnit/2))
-		x.curve, x.top, x.centre = t.curve(-centre, byteUnit), 256, int32(centre/byteUnit)
-		x.curveWeight = 16 | min(uint32(t.count)/3, 3)<<2 | uint32(min(max(t.errors[t.best]>>9-2, 0), 3))
-		x.weights += 8 * bit(!p.rejected)
+	if !m.version6 && t.count >= noisyCount && t.errors[t.best] >= noisyError {
+		v = m.mixLight(coder, c, p, place, uint32(c.recent)&0xffff|1<<16, v)
+	} else {
+		x := byteMix{contexts: c.binaryContexts(&m.window, p, place)}
+		m.begin(&x, c, p, v)
+		if t.count > 0 && t.errors[t.best] < maxError {
+			centre := int64(uint16(f[t.best] + byteUnit/2))
+			x.curve, x.top, x.centre = t.curve(-centre, byteUnit), 256, int32(centre/byteUnit)
+			x.curveWeight = 16 | min(uint32(t.count)/3, 3)<<2 | uint32(min(max(t.errors[t.best]>>9-2, 0), 3))
+			x.weights += 8 * bit(!p.rejected)
+		}
+		high := m.mixNibble(coder, p, &x, balancedTree, 0, v>>4)
+		v = high<<4 | m.mixNibble(coder, p, &x, balancedTree, leaf+high, v&15)
 	}
-	high := m.mixNibble(coder, p, x, balancedTree, 0, v>>4)
-	v = high<<4 | m.mixNibble(coder, p, x, balancedTree, leaf+high, v&15)
 	for i := range f {
 		f[i] = int64(int16(int64(v)*byteUnit - f[i]))
 	}
@@ -154,21 +187,13 @@ func (x *byteMix) below(value int32) int64 {
 // mixNibble codes a nibble. prefix is 0 for a high nibble, and leaf plus the high nibble for a low one.
 func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree, prefix, v byte) byte {
 	var s selection
-	m.mixer.find(&s, &x.contexts, 0, prefix)
+	m.mixer.findSalted(&s, &x.contexts, prefix)
 	isLow := uint32(prefix / leaf)
 
-	// A source votes for its byte until a decision rules that byte out.
 	var votes [numSources]*[16]int8
 	var biases [numSources]*int32
 	for i, b := range p.bytes {
-		switch biases[i] = &m.sourceBias[i][x.biases[i]|isLow]; prefix {
-		case 0:
-			votes[i] = &t.sides[b>>4]
-		case leaf + b>>4:
-			votes[i] = &t.sides[b&15]
-		default:
-			votes[i] = &noVotes
-		}
+		votes[i], biases[i] = t.votes(b, prefix), &m.sourceBias[i][x.biases[i]|isLow]
 	}
 
 	// The values that remain possible are those from first to first+width.
@@ -204,6 +229,18 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 		node = t.children[node][y&1]
 	}
 	return node - leaf
+}
+
+// votes returns the vote at each node of a source that predicts b. The source abstains once a decision has ruled
+// that byte out.
+func (t *tree) votes(b, prefix byte) *[16]int8 {
+	switch prefix {
+	case 0:
+		return &t.sides[b>>4]
+	case leaf + b>>4:
+		return &t.sides[b&15]
+	}
+	return &noVotes
 }
 
 var noVotes [16]int8

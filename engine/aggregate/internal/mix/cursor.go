@@ -135,14 +135,19 @@ const (
 	trustedMatch = 16
 )
 
+// matchKey returns the key under which a match of the recent bytes is looked up.
+func (c *cursor) matchKey(recent uint64) uint32 {
+	context := recent << (64 - 8*textMatch)
+	if c.mode == inBinary {
+		context = recent << (64 - 8*binaryMatch)
+	}
+	return hash(uint32(context>>32), uint32(context))
+}
+
 // followMatch moves the match source to the last occurrence of the newest bytes, if that is a
 // longer match than the current one.
 func (c *cursor) followMatch(w *window) {
-	context := c.recent << (64 - 8*textMatch)
-	if c.mode == inBinary {
-		context = c.recent << (64 - 8*binaryMatch)
-	}
-	at, ok := w.mark(hash(uint32(context>>32), uint32(context)))
+	at, ok := w.mark(c.matchKey(c.recent))
 	if s := &c.sources[fromMatch]; ok && s.run() < trustedMatch && at != s.at {
 		if n := w.matchLength(at, 24); n > s.run()+uint32(bits.OnesCount32(s.hits))/4 {
 			*s = source{at: at, hits: 1<<n - 1}

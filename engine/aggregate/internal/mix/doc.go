@@ -9,7 +9,8 @@
 //  2. One decision confirms a token for which a source has been reliable (token.go).
 //  3. One decision confirms a byte in the same way (gate.go).
 //  4. Each bit is coded with a probability that is mixed from six hashed contexts, the
-//     sources' votes and a numeric forecast (byte.go, mixer.go, number.go, trend.go).
+//     sources' votes and a numeric forecast (byte.go, mixer.go, number.go, trend.go). Bytes that are mostly
+//     random get a quicker mixer with two contexts (light.go).
 //
 // The first three steps make the model fast, and the fourth compresses what is new. Random runs
 // in a binary message bypass them all (noise.go).

@@ -23,10 +23,11 @@ const noDigit = 4
 // A source counts as reliable after this many correct predictions in a row. Higher values save a few bytes and
 // cost CPU time.
 const (
-	reliableToken = 12
-	reliableByte  = 14
-	reliableDigit = 64 // This applies to a forecast digit whose margin is 0.
-	reliableGuess = 24
+	reliableToken  = 12
+	reliableByte   = 14
+	reliableDigit  = 64 // This applies to a forecast digit whose margin is 0.
+	reliableAgreed = 3  // This applies if all sources predict the same byte.
+	reliableGuess  = 24
 	// At a new gate, a source with a long match starts with a run of headStart.
 	headStart = 10
 )
@@ -159,9 +160,14 @@ func (m *Model) codeByte(coder *model.Coder, c *cursor, v byte) byte {
 // confirmOrMix codes a byte with one decision if a reliable source predicts it, and with the mixer otherwise.
 func (m *Model) confirmOrMix(coder *model.Coder, c *cursor, g *gate, p *prediction, v byte) byte {
 	best := g.best()
-	if run := g.runs[best]; run >= reliableDigit || run >= reliableByte && (best != fromTopic || p.margin != 0) {
-		guess := p.bytes[best]
-		agreement := bit(guess == p.bytes[fromTopic])<<2 | bit(guess == p.bytes[fromField])<<1 | bit(guess == p.bytes[fromMatch])
+	guess, reliable := p.bytes[best], uint8(reliableByte)
+	agreement := bit(guess == p.bytes[fromTopic])<<2 | bit(guess == p.bytes[fromField])<<1 | bit(guess == p.bytes[fromMatch])
+	if best == fromTopic && p.margin == 0 {
+		reliable = reliableDigit
+	} else if agreement == 7 && !m.version6 {
+		reliable = reliableAgreed
+	}
+	if run := g.runs[best]; run >= reliable {
 		if coder.Bool(&m.gateBits[c.mode][p.margin][runClass[run]][agreement][bit(c.diverged)], v == guess) {
 			return guess
 		}

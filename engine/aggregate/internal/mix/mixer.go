@@ -1,6 +1,10 @@
 package mix
 
-import "sheaf/engine/aggregate/model"
+import (
+	"runtime"
+
+	"sheaf/engine/aggregate/model"
+)
 
 // Contexts are the hashes under which a symbol is predicted.
 type Contexts [numContexts]uint32
@@ -52,34 +56,68 @@ const (
 // A selection holds the bucket of each context.
 type selection [numContexts]*bucket
 
-// find selects each context's bucket for a nibble. A new context replaces the less used of two candidate buckets.
-// Buckets that differ only in the near argument share a page of memory.
-func (m *mixer) find(s *selection, contexts *Contexts, salt uint32, near byte) {
+// salt turns the contexts into hashes that differ for each position and kind of symbol.
+func (c *Contexts) salt(kind uint32) {
+	for i := range c {
+		c[i] = hash(c[i], kind<<3+uint32(i))
+	}
+}
+
+// find selects each context's bucket for a kind of symbol.
+func (m *mixer) find(s *selection, contexts Contexts, kind uint32) {
+	contexts.salt(kind)
+	m.findSalted(s, &contexts, 0)
+}
+
+// findSalted selects the bucket of each hash. Buckets that differ only in the near argument share a page of memory.
+func (m *mixer) findSalted(s *selection, hashes *Contexts, near byte) {
 	buckets := m.buckets
 	mask := uint32(len(buckets) - 1)
 	// The first loop has no branch that depends on memory, so its cache misses overlap.
-	var hashes Contexts
 	var checks [numContexts]counter
-	for i := range contexts {
-		hashes[i] = hash(contexts[i], salt<<3+uint32(i)) ^ uint32(near)<<1
-		checks[i] = buckets[hashes[i]&mask][0]
+	for i, h := range hashes {
+		s[i] = &buckets[(h^uint32(near)<<1)&mask]
+		checks[i] = s[i][0]
 	}
-	for i := range hashes {
-		h := hashes[i]
-		b, check := &buckets[h&mask], counter(h>>16)
-		if checks[i] != check {
-			other := &buckets[h&mask^1]
-			if other[0] == check || other[1]&15 < b[1]&15 {
-				b, other = other, b
-			}
-			if b[0] != check {
-				*b = bucket{check}
-				other[1] -= counter(bit(other[1]&15 > 4)) // Ageing the survivor lets an idle context be evicted eventually.
-				m.vacant = max(m.vacant-1, 0)
-			}
+	for i, h := range hashes {
+		if checks[i] != counter(h>>16) {
+			s[i] = m.claim(h ^ uint32(near)<<1)
 		}
-		s[i] = b
 	}
+}
+
+// prefetch loads buckets that will be needed soon, so that their cache misses overlap with others. Waiting for
+// memory is otherwise the largest part of the model's time.
+func (m *mixer) prefetch(hashes []uint32, near byte) {
+	var sum counter
+	for _, h := range hashes {
+		sum += m.buckets[(h^uint32(near)<<1)&uint32(len(m.buckets)-1)][0]
+	}
+	runtime.KeepAlive(sum)
+}
+
+// claim returns the bucket of a hash that was not found in its first candidate. A new context replaces the less
+// used of the two.
+func (m *mixer) claim(h uint32) *bucket {
+	at, check := h&uint32(len(m.buckets)-1), counter(h>>16)
+	b, other := &m.buckets[at], &m.buckets[at^1]
+	if other[0] == check || other[1]&15 < b[1]&15 {
+		b, other = other, b
+	}
+	if b[0] != check {
+		*b = bucket{check}
+		other[1] -= counter(bit(other[1]&15 > 4)) // Ageing the survivor lets an idle context be evicted eventually.
+		m.vacant = max(m.vacant-1, 0)
+	}
+	return b
+}
+
+// bucket is like findSalted for a single hash.
+func (m *mixer) bucket(h uint32) *bucket {
+	if b := &m.buckets[h&uint32(len(m.buckets)-1)]; b[0] == counter(h>>16) {
+		return b
+	}
+	return m.claim(h)
 }
 
 // code codes the decision y at a node of the selected buckets. The caller's own prediction

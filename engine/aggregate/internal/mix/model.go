@@ -23,10 +23,12 @@ const (
 // and make the same calls in the same order.
 type Model struct {
 	size, limit    int
+	version6       bool
 	messages       uint32
 	grows, shrinks model.Bit
 
 	mixer  mixer
+	light  lightMixer
 	window window
 	gates  []gate
 	trends []trend
@@ -48,9 +50,11 @@ type Model struct {
 	suspensions uint32
 }
 
-// New returns a model whose tables may grow to limit bytes, a power of two of at least 16 KiB.
-func New(limit int) *Model {
-	m := &Model{limit: min(limit, maxSize)}
+// New returns a model whose tables may grow to limit bytes, a power of two of at least 16 KiB. The model of
+// wire version 6 lacks two short cuts: the light mixer, and the trust in sources that agree.
+func New(limit int, version6 bool) *Model {
+	m := &Model{limit: min(limit, maxSize), version6: version6}
+	m.light.init()
 	m.allocate(min(initialSize, limit))
 	m.mixer.vacant = len(m.mixer.buckets) / 2
 	for i := range m.byteWeights {
@@ -132,7 +136,7 @@ func (m *Model) Number(c *model.Coder, purpose Purpose, contexts *Contexts, gues
 		return guess
 	}
 	// The number of octal digits follows in unary, and then the digits.
-	m.mixer.find(&s, contexts, prefix|1, 0)
+	m.mixer.find(&s, *contexts, prefix|1)
 	digits, want := uint32(1), uint32(bits.Len32(v)+2)/3
 	for ; digits < 6; digits++ {
 		if y, _ := m.mixer.code(c, &s, &w[1], digits, 0, bit(want > digits)); y == 0 {
@@ -141,7 +145,7 @@ func (m *Model) Number(c *model.Coder, purpose Purpose, contexts *Contexts, gues
 	}
 	out := uint32(0)
 	for left := digits; left > 0; left-- {
-		m.mixer.find(&s, contexts, prefix|digits<<21|left<<18|out, 0)
+		m.mixer.find(&s, *contexts, prefix|digits<<21|left<<18|out)
 		node := uint32(1)
 		for i := range uint32(3) {
 			y, _ := m.mixer.code(c, &s, &w[1], node, 0, v>>(3*left-1-i)&1)
@@ -163,7 +167,7 @@ func (m *Model) codeGuess(c *model.Coder, purpose Purpose, contexts Contexts, gu
 			contexts[i] += guess * 0x85ebca6b
 		}
 		var s selection
-		m.mixer.find(&s, &contexts, uint32(purpose+1)<<24, 0)
+		m.mixer.find(&s, contexts, uint32(purpose+1)<<24)
 		y, _ := m.mixer.code(c, &s, &m.numberWeights[purpose][0], 1, 0, bit(right))
 		right = y == 1
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"testing"
 	"unsafe"
 
@@ -30,15 +31,17 @@ type end struct {
 	buf    []byte
 }
 
-func newWriter(limit int) *end {
-	e := &end{model: New(limit)}
+func newWriter(limit int) *end { return writerOf(New(limit, false)) }
+
+func writerOf(m *Model) *end {
+	e := &end{model: m}
 	e.coder.Write(nil)
 	return e
 }
 
 // reader finishes a writer and returns a reader of its output.
 func (e *end) reader() *end {
-	r := &end{model: New(e.model.limit)}
+	r := &end{model: New(e.model.limit, e.model.version6)}
 	r.coder.Read(e.coder.Finish())
 	r.coder.Literals = e.coder.Literals
 	return r
@@ -75,7 +78,11 @@ func segments(messages [][]byte, size int) (steps []step) {
 // roundTrip checks that a reader gets the same messages and state, and returns the writer.
 func roundTrip(t *testing.T, limit int, steps []step) *end {
 	t.Helper()
-	w := newWriter(limit)
+	return roundTripOf(t, newWriter(limit), steps)
+}
+
+func roundTripOf(t *testing.T, w *end, steps []step) *end {
+	t.Helper()
 	for _, s := range steps {
 		if _, err := w.code(s); err != nil {
 			t.Fatal(err)
@@ -100,6 +107,22 @@ func TestCostIsNearTheEntropy(t *testing.T) {
 		t.Logf("%s: %.2f bytes per message", e.name, cost)
 		if cost > e.budget {
 			t.Errorf("%s: %.2f bytes per message, want at most %.2f", e.name, cost, e.budget)
+		}
+	}
+}
+
+func TestRandomBytesTakeTheLightMixer(t *testing.T) {
+	for _, format := range []Format{Text, Binary} {
+		steps := resizing(2000, maxSize, maxSize)
+		for i := range steps {
+			s := &steps[i]
+			s.Bytes, s.Limit, s.Format = append([]byte("x1"), s.Bytes...), 10, format
+		}
+		light, full := roundTrip(t, maxSize, steps), roundTripOf(t, writerOf(New(maxSize, true)), steps)
+		// Fewer contexts claim fewer buckets, so the tables grow less.
+		if light.model.size > full.model.size/2 || light.coder.Len() > full.coder.Len()*102/100 {
+			t.Errorf("format %d: %d bytes with tables of %d, and in version 6 %d with %d",
+				format, light.coder.Len(), light.model.size, full.coder.Len(), full.model.size)
 		}
 	}
 }
@@ -130,11 +153,21 @@ func extremes() (steps []step) {
 	return steps
 }
 
+// appendEncoded writes a reading in base 36 and in hexadecimal, behind a field that rarely changes.
+func appendEncoded(b []byte, r reading) []byte {
+	return fmt.Appendf(b, "rate=%d,id=%s,sum=%x", r.sequence/5, strconv.FormatUint(r.time*uint64(r.level), 36), hash(r.noise, r.level))
+}
+
 // The vectors pin the wire format. `make test-cross` checks them on other CPUs.
 func TestGoldenVectors(t *testing.T) {
+	checkVectors(t, "testdata/vectors.txt", true)
+	checkVectors(t, "testdata/vectors7.txt", false)
+}
+
+func checkVectors(t *testing.T, path string, version6 bool) {
 	var got []byte
 	record := func(name string, limit int, steps []step) {
-		w := newWriter(limit)
+		w := writerOf(New(limit, version6))
 		for _, s := range steps {
 			if _, err := w.code(s); err != nil {
 				t.Fatal(err)
@@ -142,7 +175,7 @@ func TestGoldenVectors(t *testing.T) {
 		}
 		b := w.coder.Finish()
 		got = fmt.Appendf(got, "%s limit=%d length=%d sha256=%x\n", name, limit, len(b), sha256.Sum256(b))
-		roundTrip(t, limit, steps)
+		roundTripOf(t, writerOf(New(limit, version6)), steps)
 	}
 	for _, e := range encodings {
 		record(e.name, 1<<20, segments(samples(1000, e.append), 200))
@@ -150,9 +183,11 @@ func TestGoldenVectors(t *testing.T) {
 	}
 	record("extremes", 1<<20, extremes())
 	record("resized", 1<<20, resizing(3*shrinkPeriod, 1<<18, 1))
+	if !version6 {
+		record("encoded", 1<<20, segments(samples(1000, appendEncoded), 200))
+	}
 	record("noise", 1<<20, keyed(100, 100, 64))
-	const path = "testdata/vectors.txt"
-	if *update {
+	if *update && !version6 {
 		if err := os.WriteFile(path, got, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -287,7 +322,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(w.coder.Finish())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		const limit = 300
-		r := &end{model: New(4 * smallest)}
+		r := &end{model: New(4*smallest, false)}
 		r.coder.Read(data)
 		r.coder.Literals = data
 		for i := range 100 {

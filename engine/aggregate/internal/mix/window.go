@@ -1,6 +1,11 @@
 package mix
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+	"runtime"
+)
 
 // A window holds the newest bytes in a ring, and an index of positions in it. A position
 // that has been overwritten yields a poor prediction, which is the same at both ends.
@@ -34,9 +39,18 @@ func (w *window) mark(key uint32) (previous uint32, ok bool) {
 	return w.end - (w.end-old)&positionMask, old^key <= positionMask
 }
 
+// prefetch loads the entry that mark will need for a key.
+func (w *window) prefetch(key uint32) { runtime.KeepAlive(w.index[key&uint32(len(w.index)-1)]) }
+
 // matchLength returns how many bytes before a position equal the newest ones, up to limit.
 func (w *window) matchLength(position, limit uint32) uint32 {
-	n := uint32(0)
+	n, mask := uint32(0), uint32(len(w.bytes)-1)
+	if a, b := position&mask, w.end&mask; a >= 8 && b >= 8 { // Most matches end within one word.
+		differ := binary.LittleEndian.Uint64(w.bytes[a-8:]) ^ binary.LittleEndian.Uint64(w.bytes[b-8:])
+		if n = min(uint32(bits.LeadingZeros64(differ))/8, limit); differ != 0 {
+			return n
+		}
+	}
 	for n < limit && w.at(position-1-n) == w.at(w.end-1-n) {
 		n++
 	}
