@@ -87,7 +87,7 @@ func TestFramesEndWithTheirDecisions(t *testing.T) {
 	}{
 		{"as it was", func(*wire.Frame) bool { return true }, true},
 		{"control and a zero", func(f *wire.Frame) bool { f.Control = append(f.Control, 0); return true }, false},
-		{"control and a byte", func(f *wire.Frame) bool { f.Control = append(f.Control, 0xff); return true }, false},
+		{"control and a byte", func(f *wire.Frame) bool { f.Control = append(f.Control, 1); return true }, false},
 		{"control and more than is read ahead", func(f *wire.Frame) bool { f.Control = append(f.Control, make([]byte, 40)...); return true }, false},
 		{"control less a byte", func(f *wire.Frame) bool { f.Control = f.Control[:len(f.Control)-1]; return true }, false},
 		{"the last bit of control", func(f *wire.Frame) bool { f.Control[len(f.Control)-1] ^= 1; return true }, false},
