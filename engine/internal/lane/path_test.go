@@ -214,3 +214,36 @@ func TestDatagramsResumeAfterOutages(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeFrameOfATransferDoesNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBenchWith(t, func(_ int, l *Lane) { l.Codec.Metered = true }, wirePair(0, 1<<20))
+		defer b.stop()
+		noise := random(3 * largeFrame)
+		// arrives reports whether so many bytes of noise arrive without any delay.
+		arrives := func(size int) bool {
+			time.Sleep(time.Second)
+			var packets [][]byte
+			for range size / 1024 {
+				packets, noise = append(packets, udpPacket(0, 4000, noise[:1024])), noise[1024:]
+			}
+			before := len(b.received(1))
+			b.ends[0].Enqueue(b.clock(0), packets...)
+			synctest.Wait()
+			return len(b.received(1)) == before+len(packets)
+		}
+		arrives(4 << 10)
+		if below, at := arrives(largeFrame-1024), arrives(largeFrame); below || !at {
+			t.Errorf("a frame left at once below the size: %v, and at it: %v", below, at)
+		}
+	})
+}
+
+func TestAckSpacingFollowsTheQueue(t *testing.T) {
+	const ms = time.Millisecond
+	for rtt, want := range map[time.Duration]time.Duration{290 * ms: 0, 300 * ms: 0, 340 * ms: 40 * ms, 2000 * ms: 100 * ms} {
+		if got := ackSpacing(tunnel.Path{RTT: rtt, MinRTT: 300 * ms}); got != want {
+			t.Errorf("with a round trip of %v the spacing is %v, want %v", rtt, got, want)
+		}
+	}
+}
