@@ -26,6 +26,8 @@ const (
 	drainRounds = 2
 	// gentleRounds is how many round trips without a queue let a transfer double its rate again.
 	gentleRounds = 12
+	// hintRounds is the same after a queue that did not last, which a busy host can also cause.
+	hintRounds = 8
 	// Loss is heavy above one byte in heavyLoss.
 	heavyLoss = 16
 )
@@ -167,7 +169,7 @@ func (w *window) adjust(r round, length time.Duration) {
 		return
 	}
 	delay := mean
-	if (w.caution == 0 || w.sinceDrain < drainInterval/2) && (!r.paced || w.gentle == 0) {
+	if w.caution == 0 || w.sinceDrain < drainInterval/2 || r.paced {
 		delay = r.least // A window that opens quickly sends a burst, which queues briefly on any link.
 	}
 	if delay < w.base+target/2 {
@@ -218,12 +220,16 @@ func (w *window) afterLoss(r round) float64 {
 }
 
 // pacedGrowth returns the largest size after a round of a transfer without a standing queue. The
-// first sign of a queue ends the doubling, as in HyStart++ (RFC 9406), because a step shows only
+// first sign of a queue suspends the doubling, as in HyStart++ (RFC 9406), because a step shows only
 // in the round after next.
 func (w *window) pacedGrowth(r round, used float64) float64 {
 	nearCeiling := w.size < w.ceiling*9/8
-	queued := r.most > w.base+w.noise()+targetDelay/2 && used > initialWindow/2 // QUIC sends less as one burst.
-	if w.gentle = max(w.gentle-1, 0); nearCeiling || queued {
+	idle := w.base + w.noise()
+	queued := r.most > idle+targetDelay/2 && r.sum/time.Duration(r.samples) > idle+targetDelay/4
+	if queued && used > initialWindow/2 { // QUIC sends less as one burst.
+		w.gentle = max(w.gentle, hintRounds+1)
+	}
+	if w.gentle = max(w.gentle-1, 0); nearCeiling {
 		w.gentle = gentleRounds
 	}
 	switch {

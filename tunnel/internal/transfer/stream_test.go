@@ -228,3 +228,25 @@ func TestDatagramsCountOnceAndOnlyAtThePeer(t *testing.T) {
 		}
 	})
 }
+
+// A busy host or a radio link holds packets back now and then. That must not end the ramp-up.
+func TestStallsAreNotAQueue(t *testing.T) {
+	var total time.Duration
+	const runs = 4
+	for seed := range uint64(runs) {
+		synctest.Test(t, func(t *testing.T) {
+			link := netem.Link{Delay: 150 * ms, Rate: 4e6, Queue: 250e3}
+			a, b := newPair(t, link, link, seed)
+			random := rand.New(rand.NewPCG(seed, 0))
+			for at := time.Duration(0); at < 30*time.Second; at += time.Duration(20+random.IntN(300)) * ms {
+				stall := time.Duration(random.IntN(60)) * ms
+				time.AfterFunc(at, func() { a.locked(func() { a.link.Delay = link.Delay + stall }) })
+				time.AfterFunc(at+10*ms, func() { a.locked(func() { a.link.Delay = link.Delay }) })
+			}
+			total += transfer(t, a, b, 3e6)
+		})
+	}
+	if t.Logf("mean time %v", total/runs); total/runs > 8300*ms {
+		t.Error("want at most 8.3 s; the link alone takes 6.3 s")
+	}
+}
