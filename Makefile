@@ -175,7 +175,7 @@ bench-live: lab ## Measure bytes, latency, throughput and CPU time beside other 
 
 .PHONY: bench-links
 LINKS ?= -links.page ../docs/benchmarks.md
-bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 10 minutes)
+bench-links: ## Compare sheaf, plain forwarding and wireguard-go on slow links (root, 25 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -timeout 0 -run '^TestBenchLinks$$' -args -links.profiles '.*' $(LINKS)
 

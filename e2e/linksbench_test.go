@@ -29,16 +29,15 @@ var (
 // fails if sheaf does not deliver every message or misses the target for downloads.
 func TestBenchLinks(t *testing.T) {
 	if *linksProfiles == "" {
-		t.Skip("takes 10 minutes: run it with make bench-links")
+		t.Skip("takes 25 minutes: run it with make bench-links")
 	}
 	require(t)
 	cells := selectLinkCells(t)
 	if len(cells) == 0 || *linksJobs < 1 || *linksDuration < time.Minute {
 		t.Fatal("the flags must select at least one cell, one job and a duration of one minute")
 	}
-	// Downloads use most of the CPU time, so they run apart from the other cells.
-	for _, download := range []bool{false, true} {
-		group := slices.DeleteFunc(slices.Clone(cells), func(c *linkCell) bool { return c.profile.Download != download })
+	for phase := range 2 + downloadRounds {
+		group := slices.DeleteFunc(slices.Clone(cells), func(c *linkCell) bool { return c.phase() != phase })
 		for batch := range slices.Chunk(group, *linksJobs) {
 			measureLinkCells(t, batch)
 		}
@@ -68,13 +67,22 @@ func selectLinkCells(t *testing.T) (cells []*linkCell) {
 		}
 	}
 	for _, profile := range links.Downloads {
-		for range downloadRounds {
+		for round := range downloadRounds {
 			if matchesWhole(t, *linksProfiles, profile.Name) && len(loads) > 0 {
-				cells = append(cells, &linkCell{profile: profile, load: loads[0]})
+				cells = append(cells, &linkCell{profile: profile, load: loads[0], round: round + 1})
 			}
 		}
 	}
 	return cells
+}
+
+// phase numbers the groups of cells that run together. Downloads use most of the CPU time, so they
+// run apart from the other cells, and their rounds follow one another.
+func (c *linkCell) phase() int {
+	if !c.profile.Download {
+		return 0
+	}
+	return 1 + c.round
 }
 
 // matchesWhole reports whether a flag's regular expression matches the whole name.

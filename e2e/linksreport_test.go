@@ -18,6 +18,7 @@ type linkCell struct {
 	profile                 links.Profile
 	load                    links.Load
 	plain, wireguard, sheaf linkResult
+	round                   int      // round counts from 1 in a cell that is repeated, and is otherwise zero.
 	ratios                  []string // ratios has the download ratio of each round, if the cell was repeated.
 }
 
