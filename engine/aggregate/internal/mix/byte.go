@@ -67,7 +67,7 @@ func (m *Model) mixByte(coder *model.Coder, c *cursor, p *prediction, v byte) by
 	if coder.Reading() {
 		v = p.bytes[fromTopic] // A reader ignores v, except as a hint for prefetching.
 	} else {
-		m.window.prefetch(c.matchKey(c.recent<<8 | uint64(v)))
+		p.loaded += m.window.prefetch(c.matchKey(c.recent<<8 | uint64(v)))
 	}
 	if c.mode == inBinary {
 		return m.mixBinary(coder, c, p, v)
@@ -89,7 +89,7 @@ func (m *Model) mixByte(coder *model.Coder, c *cursor, p *prediction, v byte) by
 // begin salts the contexts and selects the biases and weights for a byte, which is probably v.
 func (m *Model) begin(x *byteMix, c *cursor, p *prediction, v byte) {
 	x.contexts.salt(0)
-	m.mixer.prefetch(x.contexts[:], leaf+v>>4)
+	p.loaded += m.mixer.prefetch(x.contexts[:], leaf+v>>4)
 	for i := range x.biases {
 		x.biases[i] = c.bias(p, i)
 	}

@@ -16,6 +16,7 @@ type prediction struct {
 	runs     [numSources]uint8
 	margin   uint32 // margin rates a forecast digit from 0 (uncertain) to 3 (safe), or is noDigit.
 	rejected bool   // rejected is set if a reliable source's byte has already been ruled out.
+	loaded   uint32 // loaded receives what is prefetched, so that the compiler keeps those loads.
 }
 
 const noDigit = 4

@@ -1,10 +1,6 @@
 package mix
 
-import (
-	"runtime"
-
-	"sheaf/engine/aggregate/model"
-)
+import "sheaf/engine/aggregate/model"
 
 // Contexts are the hashes under which a symbol is predicted.
 type Contexts [numContexts]uint32
@@ -88,12 +84,11 @@ func (m *mixer) findSalted(s *selection, hashes *Contexts, near byte) {
 
 // prefetch loads buckets that will be needed soon, so that their cache misses overlap with others. Waiting for
 // memory is otherwise the largest part of the model's time.
-func (m *mixer) prefetch(hashes []uint32, near byte) {
-	var sum counter
+func (m *mixer) prefetch(hashes []uint32, near byte) (sum uint32) {
 	for _, h := range hashes {
-		sum += m.buckets[(h^uint32(near)<<1)&uint32(len(m.buckets)-1)][0]
+		sum += uint32(m.buckets[(h^uint32(near)<<1)&uint32(len(m.buckets)-1)][0])
 	}
-	runtime.KeepAlive(sum)
+	return sum
 }
 
 // claim returns the bucket of a hash that was not found in its first candidate. A new context replaces the less

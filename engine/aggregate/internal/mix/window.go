@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/bits"
-	"runtime"
 )
 
 // A window holds the newest bytes in a ring, and an index of positions in it. A position
@@ -40,7 +39,7 @@ func (w *window) mark(key uint32) (previous uint32, ok bool) {
 }
 
 // prefetch loads the entry that mark will need for a key.
-func (w *window) prefetch(key uint32) { runtime.KeepAlive(w.index[key&uint32(len(w.index)-1)]) }
+func (w *window) prefetch(key uint32) uint32 { return w.index[key&uint32(len(w.index)-1)] }
 
 // matchLength returns how many bytes before a position equal the newest ones, up to limit.
 func (w *window) matchLength(position, limit uint32) uint32 {
