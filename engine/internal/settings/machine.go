@@ -14,9 +14,9 @@ const (
 )
 
 const (
-	// A trial lasts minPatience plus patienceTrips round trips. That is several times what a look-up,
+	// A trial lasts minTrial plus trialTrips round trips. That is several times what a look-up,
 	// a change of transport and a handshake take.
-	minPatience, patienceTrips = 30 * time.Second, 24
+	minTrial, trialTrips = 30 * time.Second, 24
 	// A trial may last maxExtension times as long while a hub is in the middle of a handshake.
 	maxExtension = 4
 	// slowestRTT is assumed until a round trip has been measured.
@@ -120,7 +120,7 @@ func (m *machine) step(now time.Time, o observation) {
 		m.good, m.next = m.next, nil
 		m.enter(now, phaseCurrent, "")
 	case m.phase == phaseTrying:
-		if age >= maxExtension*m.patience() || age >= m.patience() && !o.answered {
+		if age >= maxExtension*m.trialTime() || age >= m.trialTime() && !o.answered {
 			m.enter(now, phaseFellBack, o.failure)
 		}
 	case !now.Before(m.retryAt()):
@@ -133,11 +133,11 @@ func (m *machine) step(now time.Time, o observation) {
 	}
 }
 
-func (m *machine) patience() time.Duration {
+func (m *machine) trialTime() time.Duration {
 	if m.rtt == 0 {
-		return minPatience + patienceTrips*slowestRTT
+		return minTrial + trialTrips*slowestRTT
 	}
-	return minPatience + patienceTrips*m.rtt
+	return minTrial + trialTrips*m.rtt
 }
 
 // retryAt returns when settings that have failed are tried again.
@@ -150,5 +150,5 @@ func (m *machine) retryAt() time.Time {
 	if m.lastUp.After(down) {
 		down = m.lastUp
 	}
-	return down.Add(min(maxExtension*m.patience()<<min(m.searches, maxShift), maxAlternation))
+	return down.Add(min(maxExtension*m.trialTime()<<min(m.searches, maxShift), maxAlternation))
 }
