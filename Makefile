@@ -187,7 +187,7 @@ bench-sites: ## Measure the monthly bytes of ordinary sites in packet mode and s
 
 .PHONY: bench-fleet
 FLEET ?= -fleet.page ../docs/benchmarks.md
-bench-fleet: ## Measure a hub with 1,000 connected sites and 10,000 configured peers; FLEET selects (root, 7 minutes)
+bench-fleet: ## Measure a hub with 1,000 connected sites and 10,000 configured peers; FLEET selects (root, 9 minutes)
 	@$(INSTALL) $(LAB)
 	cd e2e && E2E=1 $(GO) test -v -timeout 0 -run '^TestBenchFleet$$' -args -fleet.sites 1000 $(FLEET)
 

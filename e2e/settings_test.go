@@ -209,6 +209,6 @@ func TestSettingsMistypedEndpoint(t *testing.T) {
 	l.plant.wantOutput("sheaf status", "warning: this site: returned to the previous settings")
 	l.plant.wantOutput("sheaf doctor", "(?i)warn\\w* +hub settings")
 	check()
-	l.withPumpOffline("current", func() { l.edit("s/192.0.2.22/gw.example.net/") })
+	l.withPumpOffline("behind", func() { l.edit("s/192.0.2.22/gw.example.net/") })
 	l.wantMessages("10.2.0.10")
 }

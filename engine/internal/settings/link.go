@@ -88,7 +88,7 @@ func (l *Link) Status() *status.Settings {
 	case !l.seen:
 		s.State = status.SettingsUnknown
 	case l.silence != "":
-	case l.heard.id != l.offered.id:
+	case l.heard.id != l.offered.id, l.sent != ID{}:
 		s.State = status.SettingsBehind
 	default:
 		return l.heard.status()
@@ -124,7 +124,7 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 	}
 	switch d := l.offered; {
 	case d == nil, l.waiting:
-	case l.reported && l.heard.id != d.id && l.sent != d.id:
+	case l.reported && l.sent != d.id && (l.heard.id != d.id || l.sent != ID{}): // One in flight must be undone too.
 		l.sent, l.hashed = d.id, true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteSettings, Body: d.text})
 	case !l.hashed:
@@ -156,7 +156,10 @@ func (l *Link) Receive(n wire.Note) error {
 		l.inbox.hash = ID(n.Body)
 		l.wakeSite()
 	case n.Kind == wire.NoteSettings:
-		l.inbox.document = newDocument(bytes.Clone(n.Body))
+		if l.inbox.document = newDocument(bytes.Clone(n.Body)); l.inbox.document.id == l.own.id {
+			l.ownWritten = false // The hub waits for a report, although nothing changes.
+			call(l.wakeWriter)
+		}
 		l.wakeSite()
 	}
 	return nil

@@ -68,6 +68,17 @@ func TestLink(t *testing.T) {
 		t.Errorf("unchanged settings cost %d bytes", n)
 	}
 
+	// A change is reverted while it waits in the stream to a site that is offline.
+	new(Rollout).Offer(&hub, serial(2, ""))
+	carry(t, &hub, &site)
+	new(Rollout).Offer(&hub, d)
+	wantState(t, &hub, status.SettingsBehind)
+	if carry(t, &hub, &site); site.take().document.ID() != d.ID() {
+		t.Error("the site is left with the reverted change")
+	}
+	carry(t, &site, &hub)
+	wantState(t, &hub, status.SettingsCurrent)
+
 	site.follow(wake, report{}) // The site has forgotten them.
 	if carry(t, &site, &hub); carry(t, &hub, &site) == 0 {
 		t.Error("the document was not sent again")

@@ -274,7 +274,7 @@ func (s *Site) observe() (o observation) {
 		o.answered = o.answered || t.Answered || t.Connected
 		why := hub.Endpoint + ": no answer"
 		if t.Attempts > 0 && t.LastError != nil {
-			why = strings.TrimPrefix(t.LastError.Error(), "tunnel: ")
+			why = strings.ReplaceAll(strings.TrimPrefix(t.LastError.Error(), "tunnel: "), "\n", "; ")
 		}
 		failures = append(failures, why)
 	})
