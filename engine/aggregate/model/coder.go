@@ -101,10 +101,14 @@ func (c *Coder) Padded() bool {
 }
 
 // Cost returns the number of bits written so far, including fractions, for statistics. The difference between two
-// calls is the cost of what was written between them. This is the package's only use of floating point, and the
-// output does not depend on it.
+// calls is the cost of what was written or read between them. In a reader, only that difference has a meaning. This
+// is the package's only use of floating point, and the output does not depend on it.
 func (c *Coder) Cost() float64 {
-	return float64(len(c.buf)-c.kept)*8 + 64 - math.Log2(float64(c.hi-c.lo)+1)
+	n := len(c.buf) - c.kept
+	if c.reading {
+		n = c.over - len(c.buf)
+	}
+	return float64(n)*8 + 64 - math.Log2(float64(c.hi-c.lo)+1)
 }
 
 // Len returns the bytes written so far, without those that Finish adds.
