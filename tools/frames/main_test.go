@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/wire"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/pcap/pcaptest"
@@ -141,6 +142,7 @@ func TestSums(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	lane.SetSpare(int(wire.DefaultLimits.Model))
 	packet := datagram(up, "question")
 	if err := lane.Merger.Add(0, packet); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/wire"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 )
@@ -63,6 +64,7 @@ func newPair(edit func(*aggregate.Config)) (*pair, error) {
 		if p.ends[i], err = aggregate.NewLane(cfg); err != nil {
 			return nil, fmt.Errorf("starting a lane: %w", err)
 		}
+		p.ends[i].SetSpare(int(wire.DefaultLimits.Model)) // Replay assumes this much spare memory too.
 	}
 	return p, nil
 }
