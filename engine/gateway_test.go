@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -244,8 +245,9 @@ func TestWrongFramesAreToldAtBothEnds(t *testing.T) {
 				})
 			}
 			waitUp(t, sites[:]...)
-			if _, err := (<-streams[0]).Write(test.frame); err != nil {
-				t.Fatal(err)
+			// The peer's reset can arrive before Write has returned.
+			if n, err := (<-streams[0]).Write(test.frame); err != nil && !errors.As(err, new(*tunnel.ResetError)) {
+				t.Fatal(n, err)
 			}
 			for i, want := range []string{"reset by the peer: " + test.want.String(), "invalid data from the peer: " + test.want.String()} {
 				for deadline := time.Now().Add(hangGuard); logs[i].Count(want) == 0; time.Sleep(5 * time.Millisecond) {
