@@ -9,26 +9,40 @@ import (
 	"sheaf/tunnel/internal/liveness"
 )
 
-// pollInterval is how often a busy connection is observed. Waking the supervisor for every
-// packet would cost more CPU time than the packet itself.
-const pollInterval = 250 * time.Millisecond
+const (
+	// pollDelay is how long after traffic a connection is observed. Waking the supervisor for every
+	// packet would cost more CPU time than the packet itself. The state machine's shortest timeout is
+	// longer, and counts from the time of the traffic.
+	pollDelay = 250 * time.Millisecond
+	// Polls are put off to the next multiple of pollSlot, so that a hub wakes once for many peers.
+	pollSlot = 25 * time.Millisecond
+)
 
 // activity carries signs of traffic from the data path to the supervisor without a lock.
 type activity struct {
 	woken chan struct{}
-	busy  atomic.Bool // There has been traffic since the last poll.
+	poll  *time.Timer
+	busy  atomic.Bool // A poll is pending.
+	eager atomic.Bool // The link is not up, so traffic is news that must not wait for the poll.
 	start time.Time
 	data  atomic.Int64 // When lane data last arrived, in nanoseconds since start.
 }
 
-func (a *activity) init() { a.woken, a.start = make(chan struct{}, 1), time.Now() }
+func (a *activity) init() {
+	a.woken, a.poll, a.start = make(chan struct{}, 1), time.NewTimer(pollDelay), time.Now()
+	a.poll.Stop()
+}
 
 // wake makes the supervisor step the state machine.
 func (a *activity) wake() { notify(a.woken) }
 
-// traffic wakes the supervisor unless a poll is already pending.
+// traffic schedules a poll unless one is already pending.
 func (a *activity) traffic() {
-	if !a.busy.Load() && !a.busy.Swap(true) {
+	if a.busy.Load() || a.busy.Swap(true) {
+		return
+	}
+	a.poll.Reset(pollDelay + pollSlot - time.Duration(time.Now().UnixNano())%pollSlot)
+	if a.eager.Load() {
 		a.wake()
 	}
 }
@@ -79,24 +93,19 @@ func (p *Peer) supervise() {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var poll <-chan time.Time
 	for {
 		select {
 		case <-p.ctx.Done():
 			return
 		case <-p.activity.woken:
 		case <-timer.C:
-		case <-poll:
-			poll = nil
+		case <-p.activity.poll.C:
 			p.activity.busy.Store(false)
 		}
 		if deadline := p.step(); deadline.IsZero() {
 			timer.Stop()
 		} else {
 			timer.Reset(time.Until(deadline))
-		}
-		if poll == nil && p.activity.busy.Load() {
-			poll = time.After(pollInterval)
 		}
 	}
 }
@@ -109,6 +118,7 @@ func (p *Peer) step() (deadline time.Time) {
 	_, o.Wanted = p.wanted()
 	actions, deadline := p.machine.Step(time.Now(), o)
 	p.setSilent(p.machine.State() == liveness.Silent)
+	p.activity.eager.Store(p.machine.State() != liveness.Up)
 	actions = slices.DeleteFunc(actions, p.dialer.act)
 	conns := p.conns.all()
 	changed := p.phase() != p.reported
