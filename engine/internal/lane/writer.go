@@ -44,13 +44,10 @@ type writer struct {
 	longestStall time.Duration
 }
 
-// maxSleep is arbitrary, because an idle writer is woken when there is work.
-const maxSleep = time.Hour
-
 // write runs the writer until ctx ends, the stream fails or the peer stalls.
 func (e *epoch) write(ctx context.Context) error {
 	w := &writer{epoch: e, pacer: pacer{class: e.lane.Class}}
-	timer := time.NewTimer(maxSleep)
+	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
 		w.observe()
@@ -289,23 +286,28 @@ func (w *writer) send() error {
 }
 
 func (w *writer) sleep(ctx context.Context, timer *time.Timer) {
-	timer.Reset(w.untilDeadline())
+	// An idle writer has no timer. Bringing one forward makes the runtime scan all timers of its
+	// thread, and a hub has thousands.
+	var due <-chan time.Time
+	if wait, ok := w.untilDeadline(); ok {
+		timer.Reset(wait)
+		due = timer.C
+	}
 	select {
 	case <-ctx.Done():
 	case <-w.lane.Queue.Ready():
 	case <-w.stream.PathChanged():
 		w.pacer.acknowledged()
 	case <-w.woken:
-	case <-timer.C:
+	case <-due:
 	}
 }
 
-// untilDeadline returns how long the writer may sleep.
-func (w *writer) untilDeadline() time.Duration {
+// untilDeadline returns how long the writer may sleep. It reports false if there is no limit.
+func (w *writer) untilDeadline() (time.Duration, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	now := w.lane.Clock()
-	at := min(now+maxSleep, w.reportAt, w.datagramDeadline())
+	at := min(w.reportAt, w.datagramDeadline())
 	if due, _, ok := w.frameDeadline(); ok {
 		at = min(at, due)
 	}
@@ -319,5 +321,5 @@ func (w *writer) untilDeadline() time.Duration {
 		at = min(at, w.pacer.retryAt(w.path))
 	}
 	w.wakeAt = at
-	return at - now
+	return at - w.lane.Clock(), at != never
 }
