@@ -15,6 +15,9 @@ func (b *buffer) bytes() []byte { return b.array[b.start:] }
 
 func (b *buffer) len() int { return len(b.array) - b.start }
 
+// small reports whether the buffer holds no more memory than an empty one may.
+func (b *buffer) small() bool { return cap(b.array) <= maxIdleBuffer }
+
 func (b *buffer) write(p []byte) {
 	if n := b.len(); len(b.array)+len(p) > cap(b.array) && b.start >= n/4 {
 		b.array, b.start = b.array[:copy(b.array, b.bytes())], 0
@@ -27,7 +30,7 @@ func (b *buffer) discard(n int) {
 	if b.start += n; b.len() > 0 {
 		return
 	}
-	if b.array, b.start = b.array[:0], 0; cap(b.array) > maxIdleBuffer {
+	if b.array, b.start = b.array[:0], 0; !b.small() {
 		b.array = nil
 	}
 }

@@ -348,14 +348,15 @@ func (s *Stream) receive(g *Segment) bool {
 }
 
 // settle forgets the stream once the peer needs nothing more from it. It releases the memory once the
-// caller has closed the stream and no bytes remain. That cannot wait for the acknowledgement of a FIN
-// or a reset, because on an idle link the frame that carries it may never come.
+// caller has closed the stream and its buffer is no larger than an idle one. That cannot wait for the
+// acknowledgement of the last frame, because on an idle link it may never come.
 func (s *Stream) settle() {
 	if h := &s.out; h.acked == h.end() && (h.rst || h.fin && s.in.fin) {
 		s.detach()
 	}
-	if s.closed && s.out.data.len() == 0 {
+	if s.closed && s.out.data.small() {
 		s.shrink(s.reserved)
+		s.out.capacity = 0
 	}
 }
 

@@ -117,17 +117,20 @@ func TestWindowFollowsTheRate(t *testing.T) {
 	}
 }
 
-func TestClosedStreamReservesMemoryOnlyForItsBytes(t *testing.T) {
+// The server's last bytes, such as a TLS close_notify, travel in a frame that nothing acknowledges.
+func TestClosedStreamReservesMemoryOnlyForALargeBuffer(t *testing.T) {
 	p := newPair(t)
 	client, server := p.connect(1)
-	client.Write(p.now, []byte("last"), prompt)
+	large := strings.Repeat("x", maxIdleBuffer+1)
+	client.Write(p.now, []byte(large), prompt)
 	client.CloseWrite(p.now, prompt)
 	client.Close(p.now, prompt)
 	p.pass(p.site)
 	if used := p.site.budget.Used(); used != Cost {
 		t.Errorf("%d bytes are reserved for unacknowledged data", used)
 	}
-	p.wantRead(server, "last", io.EOF)
+	p.wantRead(server, large, io.EOF)
+	server.Write(p.now, []byte(large[1:]), prompt)
 	server.CloseWrite(p.now, prompt)
 	server.Close(p.now, prompt)
 	if f := p.pass(p.hub); f.asks || p.site.budget.Used() != 0 || p.hub.budget.Used() != 0 {
