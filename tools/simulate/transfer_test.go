@@ -53,6 +53,34 @@ func TestTargetTransfer(t *testing.T) {
 	}
 }
 
+// On the slowest links one chunk occupies the link for two seconds, and a round trip can be as long
+// as the sender's first pause. Plain forwarding is simulated here too.
+func TestTargetTransferOnSlowLinks(t *testing.T) {
+	const start, size = 200 * sec, 200e3
+	s := newSimulator(t)
+	for _, profile := range extremeLinks[:2] {
+		t.Run(profile.Name, func(t *testing.T) {
+			download := func(plain bool) (seconds, bytes float64) {
+				p := scripted(number(t, "SEED", 0), profile.Link)
+				p.plain, p.link.Loss = plain, 0.03
+				p.sessions = []session{{class: tunnel.ClassBulk, down: true, every: start, messages: 1, noise: size}}
+				p.script = func(w *world) {
+					w.sleepUntil(start - ms)
+					before := read(w, &w.offered)
+					w.await("the download", time.Hour, w.sessionsEnded)
+					seconds, bytes = w.deliveries(w.sessions, 0, time.Hour).Quantile(1), float64(read(w, &w.offered)-before)
+				}
+				s.check(t, p)
+				return seconds, bytes
+			}
+			plain, _ := download(true)
+			seconds, bytes := download(false)
+			atMost(t, "seconds", seconds, plain/links.DownloadTarget)
+			atMost(t, "link bytes per byte", bytes/size, 1.5)
+		})
+	}
+}
+
 // A fault in the middle of a transfer keeps within the bounds that it has for light traffic, plus the
 // time to repeat what was in flight.
 func TestFaultDuringTransfer(t *testing.T) {

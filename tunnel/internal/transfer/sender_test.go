@@ -1,0 +1,66 @@
+package transfer
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestSenderBoundsItsChunks(t *testing.T) {
+	s := sender{path: new(end)}
+	for i := range maxChunks {
+		if _, room := s.room(); room <= 0 {
+			t.Fatalf("there is no room for chunk %d", i)
+		}
+		s.addChunks(time.Time{}, []byte{0})
+	}
+	if _, room := s.room(); room != 0 {
+		t.Errorf("%d chunks leave room for %d bytes", len(s.chunks), room)
+	}
+}
+
+// A full receipt says nothing about the chunks beyond its last span, so they do not count as lost.
+func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
+	const chunks = 2*maxReported + 10
+	for spans, wantLost := range map[int64]int{maxReported - 1: chunks - (maxReported - 1), maxReported: maxReported, maxReported + 1: maxReported} {
+		path, now := new(end), time.Unix(1, 0)
+		s, r := sender{path: path}, receiver{probed: true}
+		for i := range int64(chunks) {
+			now = now.Add(time.Second)
+			s.addChunks(now, []byte{0})
+			s.launch(now, 1e6)
+			if i%2 == 1 && i < 2*spans {
+				r.addChunk(now, i, []byte{0})
+			}
+		}
+		s.probeSent = now.Add(time.Second)
+		p, _ := path.Estimates()
+		if s.receive(now.Add(2*time.Second), r.receipt(now, 0), p); s.waiting != wantLost {
+			t.Errorf("with %d spans, %d chunks count as lost, want %d", spans, s.waiting, wantLost)
+		}
+	}
+}
+
+func TestPauseDoublesUpToItsLimit(t *testing.T) {
+	s, now := sender{path: new(end)}, time.Unix(1, 0)
+	var pauses []time.Duration
+	for range 8 {
+		s.addChunks(now, []byte{0})
+		s.probes = maxProbes
+		s.expire(now)
+		pauses = append(pauses, s.paused.Sub(now))
+	}
+	want := []time.Duration{minPause, 2 * minPause, 4 * minPause, 8 * minPause, 16 * minPause, 32 * minPause, maxPause, maxPause}
+	if !slices.Equal(pauses, want) {
+		t.Errorf("got %v, want %v", pauses, want)
+	}
+}
+
+func TestReturnQueueIsForgottenAfterAGap(t *testing.T) {
+	for gap, remembered := range map[time.Duration]bool{maxReceiptGap: true, maxReceiptGap + clockUnit: false} {
+		p := returnPath{at: time.Unix(1, 0), delay: time.Second}
+		if queue := p.queue(p.at.Add(gap), uint16(gap/clockUnit)); (queue > 0) != remembered {
+			t.Errorf("after %v the queue is %v", gap, queue)
+		}
+	}
+}
