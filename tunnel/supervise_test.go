@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -72,4 +73,36 @@ func TestPeerWithIdleTimeout(t *testing.T) {
 	reload(t, p.a, p.ka, "b", ln.Addr().String(), p.kb)
 	c, expiry := dial(t, p.toB, QUIC), time.Now().Add(timeout)
 	eventually(t, "a packet after the timeout", func() bool { return c.observe().Heard.After(expiry) })
+}
+
+func TestTrafficIsPolledOnceOnAGrid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		for _, at := range []time.Duration{0, pollSlot - 1, pollSlot} {
+			var a activity
+			a.init()
+			time.Sleep(time.Until(start.Add(at)))
+			a.traffic()
+			time.AfterFunc(pollDelay/2, a.traffic)
+			go func() {
+				want := (at + pollSlot).Truncate(pollSlot) + pollDelay
+				if got := (<-a.poll.C).Sub(start); got != want || len(a.woken) > 0 {
+					t.Errorf("traffic at %v caused %d wake-ups and a poll at %v, want only a poll at %v", at, len(a.woken), got, want)
+				}
+			}()
+		}
+		time.Sleep(2 * pollDelay)
+	})
+}
+
+func TestTrafficOnALinkInDoubtWakesOncePerPoll(t *testing.T) {
+	var a activity
+	a.init()
+	a.eager.Store(true)
+	for i, want := range []int{1, 0} {
+		if a.traffic(); len(a.woken) != want {
+			t.Errorf("packet %d caused %d wake-ups, want %d", i, len(a.woken), want)
+		}
+		a.woken = make(chan struct{}, 1)
+	}
 }
