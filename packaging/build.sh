@@ -34,7 +34,8 @@ for target; do
 		packaging/stage.sh "$root" /usr "$tools/sheaf"
 		env GOOS=linux "${for[@]}" "$go" build -trimpath -ldflags '-s -w' -o "$root/usr/bin/sheaf-demo" ./tools/demo
 	else
-		NAME=sheaf-slim OTHER=sheaf tags=slim compression=xz
+		# The slim build uses HTTP only on its control socket, which needs no HTTP/2.
+		NAME=sheaf-slim OTHER=sheaf tags=slim,nethttpomithttp2 compression=xz
 		packaging/stage.sh "$root" /usr
 	fi
 	env GOOS=linux "${for[@]}" "$go" build -trimpath -tags "$tags" -o "$root/usr/bin/sheaf" \
