@@ -26,6 +26,8 @@ const (
 	aheadShare = 0.8
 	// windowTolerance is the factor by which a window may cost more than a shorter one.
 	windowTolerance = 1.02
+	// feedPasses is how often the encoder is timed. A pass is short, and its time varies twofold.
+	feedPasses = 5
 )
 
 // A Feed holds the bytes per message of a message log, without connection set-up and keepalives.
@@ -103,16 +105,23 @@ func feedSpeed(messages []msglog.Message) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	ends, err := s.lanes()
-	if err != nil {
-		return 0, err
-	}
 	size := 0
 	for _, m := range messages {
 		size += len(m.Topic) + len(m.Payload)
 	}
-	c, err := s.runLanes(ends, t.packets, 0, processor())
-	return 1e3 * float64(size) / float64(c.encode), err
+	var speeds []float64
+	for range feedPasses {
+		ends, err := s.lanes()
+		if err != nil {
+			return 0, err
+		}
+		c, err := s.runLanes(ends, t.packets, 0, processor())
+		if err != nil {
+			return 0, err
+		}
+		speeds = append(speeds, 1e3*float64(size)/float64(c.encode))
+	}
+	return spread(speeds).Median, nil
 }
 
 func loadFeed(path string) (messages []msglog.Message, err error) {
@@ -176,7 +185,7 @@ func feedTable(all []Feed) *table {
 	t := &table{
 		title:   "bytes per message of real payloads",
 		heading: []string{"feed", "MB/s", "plain", "bridge", "bodies"},
-		notes:   []string{"MB/s: topics and bodies that the whole encoder takes per CPU second", "bodies: sheaf's bytes for topics and bodies; times: its link bytes with that window"},
+		notes:   []string{"MB/s: topics and bodies that the whole encoder takes per CPU second, at the median", "bodies: sheaf's bytes for topics and bodies; times: its link bytes with that window"},
 	}
 	for _, w := range feedWindows {
 		t.heading = append(t.heading, w.String())
