@@ -64,7 +64,7 @@ func TestManyConnections(t *testing.T) {
 	gateways := l.tunnel(tunnelOptions{offload: true, top: longQueue})
 	a := connections{Broker: l.brokerAddress(), First: addressAfter(l.clients().host4, 256), Sources: 1000, Count: 10_000}
 	h := l.clients().lan.help("connect", a)
-	const most = 67.6 // MiB; 52 is typical.
+	const most = 78.0 // MiB; 60 is typical, of which 26 to 32 are the program file.
 	for _, g := range gateways {
 		mb := float64(g.memory()) / (1 << 20)
 		t.Logf("%s: %.1f MB resident of %.1f", g.site.gw.name, mb, most)
