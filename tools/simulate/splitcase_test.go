@@ -80,6 +80,10 @@ func TestSplitUrgentMessageOvertakesATransfer(t *testing.T) {
 		t.Run(fmt.Sprint("down=", down), func(t *testing.T) {
 			// The transfer of 300 kB takes about 40 s, and the link's queue holds 2 s of it.
 			overBothTransports(t, newLink(200*ms, 64e3), func(t *testing.T, s *simulator, p *splitPlan) {
+				if p.carriers[0] == "tls" {
+					// gVisor's TCP recovers from an overflow so slowly that it would halve the link's rate.
+					p.link.Queue = socketBuffer * 5 / 4
+				}
 				p.slack, p.devices = minute, []device{
 					steadyDevice(device{name: "transfer", down: down, qos: 1, noise: 30e3, every: sec}, 15*sec+ms),
 					steadyDevice(device{name: "alarm", down: down, topic: urgentTopic, every: 1700 * ms}, 35*sec),
@@ -90,7 +94,7 @@ func TestSplitUrgentMessageOvertakesATransfer(t *testing.T) {
 				t.Logf("the transfer was up to %v behind, and an alarm took up to %v", behind.Round(ms), took.Round(ms))
 				limit := sec
 				if p.carriers[0] == "tls" { // gVisor lacks TCP_NOTSENT_LOWAT, so the socket's buffer is ahead too.
-					limit = time.Duration(8*(socketBuffer+p.link.Queue)) * sec / time.Duration(p.link.Rate)
+					limit = p.link.TransmissionTime(socketBuffer)
 				}
 				if behind < 20*sec || took > limit {
 					t.Errorf("want at least 20 s and at most %v", limit)
