@@ -93,7 +93,7 @@ func startSlimSite(t *testing.T, siteTables, hubTables, rules string) (router, c
 	run(t, "ip", "netns", "exec", lan.ns, "sh", "-ec", `
 		ip link set eth0 up; ip address add 10.3.0.2/24 dev eth0; ip address add fd00:3::2/64 dev eth0 nodad
 		ip route add default via 10.3.0.1; ip route add default via fd00:3::1`)
-	run(t, "ip", "-n", centre.ns, "link", "set", "lo", "up") // Go detects IPv6 on that interface.
+	run(t, "ip", "-n", centre.ns, "link", "set", "lo", "up") // The gateway detects IPv6 on that interface.
 	centre.start(router, hubTables)
 	router.start(centre, fmt.Sprintf("endpoint = '%s:4747'\n%s", centre.wan, siteTables))
 	await(t, "sh", "-c", `"$0" status --json --control "$1" | grep '"up": *true'`, centre.binary, router.path("sock"))
@@ -101,9 +101,11 @@ func startSlimSite(t *testing.T, siteTables, hubTables, rules string) (router, c
 }
 
 // reportSources starts a server that answers each client's half-close with the client's address.
+//
+// Each family has its own listener. Package net tests for IPv6 once, in whichever namespace comes first.
 func (h *routerHost) reportSources(port string) {
-	h.inside(1, func(int) error {
-		l, err := net.Listen("tcp", ":"+port)
+	h.inside(2, func(i int) error {
+		l, err := net.Listen([]string{"tcp4", "tcp6"}[i], ":"+port)
 		if err != nil {
 			return err
 		}
