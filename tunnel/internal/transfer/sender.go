@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"sheaf/tunnel/internal/estimate"
@@ -36,6 +37,14 @@ const (
 	settled // It has arrived, or the QUIC stream has taken it.
 )
 
+// A recordBuffer holds the largest record. A lane has one only while it writes, and keeps a buffer of
+// its own for records of up to smallRecord bytes.
+type recordBuffer = [maxRecordHeader + maxRecord]byte
+
+const smallRecord = 2 << 10
+
+var freeRecords = sync.Pool{New: func() any { return new(recordBuffer) }}
+
 // A sender decides what is sent when, and on which channel. It has no clock or lock.
 type sender struct {
 	path    Path
@@ -49,7 +58,8 @@ type sender struct {
 	next    int
 	paced   time.Time // paced is when the next chunk may leave.
 
-	records []byte // records is what waits for the QUIC stream. It is owned.
+	records []byte        // records is what waits for the QUIC stream. It is owned.
+	large   *recordBuffer // large, if set, was taken from freeRecords to hold them.
 	cursor  int64
 
 	progress  time.Time // progress is when the timeout last started.
@@ -73,10 +83,29 @@ func (s *sender) room() (asRecord, asChunks int64) {
 
 // addRecord accepts bytes for the QUIC stream. With ask, the peer answers with a receipt.
 func (s *sender) addRecord(b []byte, ask bool) {
+	if len(s.records) == 0 && len(b) > smallRecord {
+		s.large = freeRecords.Get().(*recordBuffer)
+		s.records = s.large[:0]
+	}
 	r := record{span{s.written, s.written + int64(len(b))}, ask}
 	s.records = append(appendRecord(s.records, r, s.cursor), b...)
 	if s.written = r.to; !ask {
 		s.cursor = r.to
+	}
+}
+
+// wrote removes the first n bytes of the records, which the QUIC stream has taken.
+func (s *sender) wrote(n int) {
+	if n < len(s.records) {
+		s.records = s.records[n:]
+		return
+	}
+	if s.records = s.records[:0]; s.large != nil || cap(s.records) > 2*smallRecord {
+		s.records = nil
+	}
+	if s.large != nil {
+		freeRecords.Put(s.large)
+		s.large = nil
 	}
 }
 

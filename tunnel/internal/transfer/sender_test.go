@@ -64,3 +64,17 @@ func TestReturnQueueIsForgottenAfterAGap(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsDoNotAllocate(t *testing.T) {
+	for _, size := range []int{1, smallRecord, smallRecord + 1, maxRecord} {
+		s, b := sender{}, make([]byte, size)
+		// The race detector makes the pool drop a quarter of its items, which the mean rounds away.
+		allocations := testing.AllocsPerRun(100, func() {
+			s.addRecord(b, false)
+			s.wrote(len(s.records))
+		})
+		if allocations > 0 || s.large != nil || cap(s.records) > 2*smallRecord {
+			t.Errorf("a record of %d bytes takes %v allocations, and leaves a buffer of %d", size, allocations, cap(s.records))
+		}
+	}
+}

@@ -144,21 +144,12 @@ func (w *writer) writeRecords() error {
 	n, err := w.cfg.Stream.Write(records)
 	w.mu.Lock()
 	w.writing = false
-	w.wrote(n)
+	w.out.wrote(n)
 	if w.finish != nil {
 		w.offerRecords()
 		w.schedule()
 	}
 	return err
-}
-
-// wrote removes n bytes from the records. It keeps only a small buffer. The caller holds mu.
-func (w *writer) wrote(n int) {
-	if records := w.out.records; n < len(records) {
-		w.out.records = records[n:]
-	} else if w.out.records = records[:0]; cap(records) > 2*socket.MaxPayload {
-		w.out.records = nil
-	}
 }
 
 // offerRecords gives the QUIC stream what it takes without waiting. The caller holds mu.
@@ -174,7 +165,7 @@ func (w *writer) offerRecords() {
 			w.fail(err)
 			return
 		}
-		w.wrote(n)
+		w.out.wrote(n)
 	}
 	if w.finish != nil {
 		w.finish()
