@@ -3,4 +3,4 @@
 package main
 
 // mostGarbage is the highest GOGC that the pacer sets: a router is short of memory.
-const mostGarbage = 25
+const mostGarbage = 10
