@@ -18,6 +18,13 @@ GOBIN=$tools "$go" install -trimpath -ldflags '-s -w' github.com/goreleaser/nfpm
 "$go" build -trimpath -ldflags '-s -w' -o "$tools/sheaf" ./tools/sheaf
 VERSION=$("$tools/sheaf" version | tr -d , | cut -d ' ' -f 2)
 
+# These packages handle no packets. Without inlining in them, the slim program is 0.5 MB smaller.
+small=()
+for pattern in sheaf/tools/... sheaf/engine/{config,internal/{enrol,settings,billing,configedit}} \
+	net/http/... crypto/x509 encoding/{json,asn1} github.com/{spf13,pelletier,vishvananda}/...; do
+	small+=("-gcflags=$pattern=-l")
+done
+
 for target; do
 	cpu=${target%-slim}
 	case $cpu in
@@ -30,15 +37,15 @@ for target; do
 	rm -rf "$root"
 	mkdir -p "$root"/{run,var/lib}/sheaf # for the container
 	if [ "$cpu" = "$target" ]; then
-		NAME=sheaf OTHER=sheaf-slim tags= compression=gzip
+		NAME=sheaf OTHER=sheaf-slim flags=() compression=gzip
 		packaging/stage.sh "$root" /usr "$tools/sheaf"
 		env GOOS=linux "${for[@]}" "$go" build -trimpath -ldflags '-s -w' -o "$root/usr/bin/sheaf-demo" ./tools/demo
 	else
 		# The slim build uses HTTP only on its control socket, which needs no HTTP/2.
-		NAME=sheaf-slim OTHER=sheaf tags=slim,nethttpomithttp2 compression=xz
+		NAME=sheaf-slim OTHER=sheaf flags=(-tags slim,nethttpomithttp2 "${small[@]}") compression=xz
 		packaging/stage.sh "$root" /usr
 	fi
-	env GOOS=linux "${for[@]}" "$go" build -trimpath -tags "$tags" -o "$root/usr/bin/sheaf" \
+	env GOOS=linux "${for[@]}" "$go" build -trimpath "${flags[@]}" -o "$root/usr/bin/sheaf" \
 		-ldflags "-s -w -X sheaf/engine/version.commit=$(packaging/commit.sh)" ./tools/sheaf
 
 	file=$out/${NAME}_${VERSION}_$cpu
