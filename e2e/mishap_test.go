@@ -84,11 +84,14 @@ func (l *lab) bystander(g *gateway) (end func()) {
 	}
 }
 
-// blackout cuts the clients' site off the WAN for a time.
-func (l *lab) blackout(length time.Duration) {
+// blackout cuts the clients' site off the WAN for a time. It returns the last moment at which
+// no packet can have crossed.
+func (l *lab) blackout(length time.Duration) (end time.Time) {
 	l.wan.ip("link set " + l.clients().port + " nomaster")
 	time.Sleep(length)
+	end = time.Now()
 	l.wan.ip("link set " + l.clients().port + " master br0")
+	return end
 }
 
 // deafen has a site's gateway get no IP packet from the WAN for a time.

@@ -116,8 +116,7 @@ func TestReconnectStorm(t *testing.T) {
 	l.tunnel(tunnelOptions{offload: true})
 	a := storming{Ways: l.besides(), Clients: 1000}
 	h := l.clients().lan.help("storm", a)
-	l.blackout(30 * time.Second)
-	back := time.Now()
+	back := l.blackout(30 * time.Second)
 	fmt.Fprintln(h.stdin, back.UnixNano())
 	var s stormed
 	h.finish(&s)
