@@ -84,8 +84,8 @@ func (l *lab) bystander(g *gateway) (end func()) {
 	}
 }
 
-// blackout cuts the clients' site off the WAN for a time. It returns the last moment at which
-// no packet can have crossed.
+// blackout cuts the clients' site off the WAN for a time. It returns the time just before
+// the link is restored.
 func (l *lab) blackout(length time.Duration) (end time.Time) {
 	l.wan.ip("link set " + l.clients().port + " nomaster")
 	time.Sleep(length)

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// pollDelay is how long after traffic a connection is observed. Waking the supervisor for every
-	// packet would cost more CPU time than the packet itself. The state machine's shortest timeout is
-	// longer, and counts from the time of the traffic.
+	// The supervisor observes a connection pollDelay after traffic. Waking it for every packet would
+	// cost more CPU time than the packet itself. The delay postpones no timeout, because the shortest
+	// one is longer and starts when the packet is sent.
 	pollDelay = 250 * time.Millisecond
 	// Polls are put off to the next multiple of pollSlot, so that a hub wakes once for many peers.
 	pollSlot = 25 * time.Millisecond
@@ -23,7 +23,7 @@ type activity struct {
 	woken chan struct{}
 	poll  *time.Timer
 	busy  atomic.Bool // A poll is pending.
-	eager atomic.Bool // The link is not up, so traffic is news that must not wait for the poll.
+	eager atomic.Bool // The link is not up, so traffic also wakes the supervisor at once.
 	start time.Time
 	data  atomic.Int64 // When lane data last arrived, in nanoseconds since start.
 }

@@ -78,7 +78,7 @@ func TestSplitRepairsLossesWithinRoundTrips(t *testing.T) {
 func TestSplitUrgentMessageOvertakesATransfer(t *testing.T) {
 	for _, down := range []bool{false, true} {
 		t.Run(fmt.Sprint("down=", down), func(t *testing.T) {
-			// The transfer of 300 kB takes about 40 s, and the link's queue holds 2 s of it.
+			// The transfer of 300 kB takes about 40 s, and the link's queue holds 2 s of it, or 5 s over TLS.
 			overBothTransports(t, newLink(200*ms, 64e3), func(t *testing.T, s *simulator, p *splitPlan) {
 				if p.carriers[0] == "tls" {
 					// gVisor's TCP recovers from an overflow so slowly that it would halve the link's rate.

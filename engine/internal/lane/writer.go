@@ -286,8 +286,8 @@ func (w *writer) send() error {
 }
 
 func (w *writer) sleep(ctx context.Context, timer *time.Timer) {
-	// An idle writer has no timer. Bringing one forward makes the runtime scan all timers of its
-	// thread, and a hub has thousands.
+	// An idle writer leaves its timer unset. Resetting a pending timer to an earlier time makes the
+	// runtime scan all timers of its thread, and a hub has thousands.
 	var due <-chan time.Time
 	if wait, ok := w.untilDeadline(); ok {
 		timer.Reset(wait)
