@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pires/go-proxyproto"
@@ -255,28 +256,36 @@ func TestTLSFrontHandshakeFails(t *testing.T) {
 
 // A client that stalls in its handshake holds a Pending slot until it is reset at the timeout.
 func TestTLSFrontHandshakeIsBounded(t *testing.T) {
-	ft := newTermination(t, echo, func(_ *tls.Config, _ *TLSFrontConfig, c *TerminateConfig) {
-		c.Limits = Limits{Handshake: 200 * time.Millisecond, Pending: 1}
-	})
-	slow := dial(t, ft.addr)
-	terminator := ft.brokers.terminator(nettest.Server4)
-	waitFor(t, "the slow client's connection", func() bool {
-		return pending(terminator) == 1
-	})
-	start := time.Now()
-	c, _ := ft.dial(t, ft.client())
-	echoOnce(t, c, "hello") // This succeeds once the slot is free and the SYN is retransmitted.
-	if waited := time.Since(start); waited < 100*time.Millisecond {
-		t.Errorf("served after %v, beside one that waits", waited)
-	}
-	if _, err := slow.Read(make([]byte, 1)); !errors.Is(err, unix.ECONNRESET) {
-		t.Errorf("the slow client got %v", err)
-	}
-	if err := <-ft.failed; !errors.Is(err, unix.ETIMEDOUT) {
-		t.Error(err)
-	}
-	waitFor(t, "the places to be free", func() bool {
-		return pending(terminator) == 0
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 5 * time.Second
+		failed := make(chan error, 2)
+		front := NewTLSFront(TLSFrontConfig{
+			Config: func() *tls.Config { return new(tls.Config) },
+			Failed: func(_ netip.AddrPort, err error) { failed <- err },
+		})
+		r := newRig(t, 0, TerminateConfig{
+			Limits: Limits{Handshake: timeout, Pending: 1},
+			TLS:    map[netip.AddrPort]*TLSFront{netip.AddrPortFrom(nettest.Server4, 1883): front},
+		}, func(net.Conn) {})
+		stalled, second := r.client(nettest.Client4, 1), r.client(nettest.Client4, 2)
+		if !r.connect(stalled) {
+			t.Fatal("the first client got no SYN-ACK")
+		}
+		r.sleep(timeout - time.Millisecond)
+		if r.syn(second) || stalled.reset || len(failed) > 0 {
+			t.Fatalf("before the timeout: second client answered %v, first reset %v, %d failures", second.answered, stalled.reset, len(failed))
+		}
+		r.sleep(time.Millisecond)
+		r.send()
+		if n := pending(r.terminator); !stalled.reset || len(failed) != 1 || n != 0 {
+			t.Fatalf("at the timeout: reset %v, %d failures, %d pending", stalled.reset, len(failed), n)
+		}
+		if err := <-failed; !errors.Is(err, unix.ETIMEDOUT) {
+			t.Errorf("the handshake failed with %v", err)
+		}
+		if !r.connect(second) {
+			t.Error("the second client got no SYN-ACK after the timeout")
+		}
 	})
 }
 
