@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -74,17 +75,31 @@ func testExact(t *testing.T, offload bool) {
 
 // captureBoth starts captures on both TUN interfaces. It lengthens their queues so that the
 // kernel drops nothing that a capture has seen, however late a gateway reads.
-func (l *lab) captureBoth(size int) (captures [2]*capture) {
+func (l *lab) captureBoth(size int) (captures [2]tunCapture) {
 	for i, s := range l.sites {
 		s.gw.ip("link set sheaf0 txqueuelen 32000")
-		captures[i] = s.capture(size)
+		drops := s.tunDrops()
+		captures[i] = tunCapture{s.capture(size), drops}
 	}
 	return captures
 }
 
+// A tunCapture is a capture of a TUN interface.
+type tunCapture struct {
+	*capture
+	// drops is the interface's counter before the capture. It need not be zero: the kernel drops
+	// what it sends while the queue is resized, such as a new interface's multicast reports.
+	drops string
+}
+
+// tunDrops returns the counter of packets that the kernel dropped instead of passing them to the gateway.
+func (s *site) tunDrops() string {
+	return strings.TrimSpace(s.gw.run("cat", "/sys/class/net/sheaf0/statistics/tx_dropped"))
+}
+
 // captured stops all traffic and ends both captures. For each direction it returns the
 // packets that entered one gateway and those that left the other.
-func (l *lab) captured(gateways []*gateway, captures [2]*capture) (up, down [2]map[flow][][]byte) {
+func (l *lab) captured(gateways []*gateway, captures [2]tunCapture) (up, down [2]map[flow][][]byte) {
 	l.t.Helper()
 	for _, s := range l.sites {
 		s.gw.run("nft", "table inet stop { chain out { type filter hook postrouting priority 0; oifname sheaf0 drop; }; }")
@@ -98,9 +113,9 @@ func (l *lab) captured(gateways []*gateway, captures [2]*capture) (up, down [2]m
 		last = sent
 		return missingUnless(drained, fmt.Sprintf("sent %d packets, received %d", sent, received))
 	})
-	for _, s := range l.sites {
-		if drops := s.gw.run("cat", "/sys/class/net/sheaf0/statistics/tx_dropped"); drops != "0\n" {
-			l.t.Fatalf("the TUN interface on %s dropped packets: %s", s.gw.name, drops)
+	for i, s := range l.sites {
+		if before, after := captures[i].drops, s.tunDrops(); after != before {
+			l.t.Fatalf("the TUN interface on %s dropped packets: its counter went from %s to %s", s.gw.name, before, after)
 		}
 	}
 	a, b, atA, atB := l.clients(), l.broker(), captures[0].stop(), captures[1].stop()
