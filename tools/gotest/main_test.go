@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -95,6 +96,25 @@ func TestFailure(t *testing.T) {
 	}
 	if strings.Contains(out.String(), "unheard") {
 		t.Errorf("what a test said that passed is there:\n%s", out.String())
+	}
+}
+
+// With -v, a failed test's first messages are repeated right below its result.
+func TestVerboseFailure(t *testing.T) {
+	module(t, map[string]string{"m_test.go": `package m; import "testing"
+func TestFine(t *testing.T) { t.Log("unheard") }
+func TestWrong(t *testing.T) { for i := 0; i < 16; i++ { t.Errorf("fault %d\nits details", i) } }`})
+	var out, errs strings.Builder
+	if code, err := run([]string{"-v", "."}, &out, &errs); code != 1 || err != nil {
+		t.Errorf("exit code %d, %v", code, err)
+	}
+	var want strings.Builder
+	for i := range maxRecalled {
+		fmt.Fprintf(&want, "    TestWrong: m_test.go:3: fault %d\n", i)
+	}
+	_, after, _ := strings.Cut(out.String(), "--- FAIL: TestWrong")
+	if _, after, _ = strings.Cut(after, "\n"); !strings.HasPrefix(after, want.String()+"FAIL\n") {
+		t.Errorf("below the result:\n%s", after)
 	}
 }
 

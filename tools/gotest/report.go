@@ -81,6 +81,7 @@ func (r *report) take(e event) {
 		r.skipped[reason(r.said[t])]++
 	case "fail":
 		r.show(t)
+		r.recall(t)
 	case "pass":
 	default:
 		return
@@ -113,6 +114,21 @@ func (r *report) show(t test) {
 		if !strings.HasPrefix(line, "=== ") {
 			fmt.Fprint(r.out, line)
 		}
+	}
+}
+
+// maxRecalled is how many messages of a failed test are repeated.
+const maxRecalled = 15
+
+// recall repeats the first line of a failed test's first messages below its result. With -v they
+// are mixed with the output of other tests, and often followed by long logs.
+func (r *report) recall(t test) {
+	if !r.verbose {
+		return
+	}
+	messages := slices.DeleteFunc(slices.Clone(r.said[t]), func(line string) bool { return !logged.MatchString(line) })
+	for _, line := range messages[:min(len(messages), maxRecalled)] {
+		fmt.Fprintf(r.out, "    %s: %s\n", t.name, strings.TrimSpace(line))
 	}
 }
 
