@@ -98,6 +98,7 @@ func (r *siteRun) start() {
 	case siteBridge:
 		l.clients().mosquitto(append(r.pki.listener(netip.AddrPortFrom(l.clients().host4, 8883)), "set_tcp_nodelay true",
 			"connection hub", "address "+l.secureBroker().String(), "bridge_cafile "+r.pki.path("ca.pem"), "notifications false",
+			"keepalive_interval 600", // With the default of 60 s, it pings in some runs just before each command.
 			fmt.Sprintf("topic site/# out %d", r.load.qos), fmt.Sprintf("topic spBv1.0/# out %d", r.load.qos), "topic cmd/# in 1")...)
 		eventually(l.t, hangGuard, func() string {
 			// The bridge forwards this once it has connected.
