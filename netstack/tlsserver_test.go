@@ -289,6 +289,17 @@ func TestTLSFrontHandshakeIsBounded(t *testing.T) {
 	})
 }
 
+// A completed handshake frees its Pending slot while the connection stays open.
+func TestTLSFrontHandshakeFreesItsSlot(t *testing.T) {
+	ft := newTermination(t, echo, nil)
+	c, _ := ft.dial(t, ft.client())
+	if err := c.Handshake(); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, "the slot to be free", func() bool { return pending(ft.brokers.terminator(nettest.Server4)) == 0 })
+	echoOnce(t, c, "hello")
+}
+
 // Close resets a client in its handshake, and does not wait for it.
 func TestTLSFrontCloseInHandshake(t *testing.T) {
 	began := make(chan struct{}, 2)
