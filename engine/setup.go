@@ -145,7 +145,7 @@ func (g *Gateway) buildDataPath() error {
 		tlsKeys: g.tlsKeys, router: g.router, inbound: g.inbound, local: g.local, changes: g.changes, split: g.split,
 	}
 	rand.Read(factory.instance[:])
-	g.peers = peers.NewSet(registry, factory.newPeer, g.log)
+	g.peers = peers.NewSet(registry, &g.memory, factory.newPeer, g.log)
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (b *Budget) Admit() bool {
 	l := b.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if b.committed == 0 && l.limit > 0 && l.committed > 0 && l.committed+reservedBytes > l.limit/16*11 {
+	if b.committed == 0 && l.limit > 0 && l.committed > 0 && l.committed+reservedBytes > admissible(l.limit) {
 		return false
 	}
 	if !b.admitted {
@@ -42,6 +42,9 @@ func (b *Budget) Admit() bool {
 	l.update(b)
 	return true
 }
+
+// admissible returns the part of a memory limit that reservations may fill.
+func admissible(limit int64) int64 { return limit / 16 * 11 }
 
 // Expire releases the reservations of peers that have had no epoch for reservationTime. It must be
 // called regularly, and visits only those peers.

@@ -14,6 +14,7 @@ type Ledger struct {
 	limit, held, peak int64
 	running           map[*Budget]int64 // running has the bytes held by each peer with an epoch.
 
+	peers     int64 // peers counts the configured peers, whether or not they are connected.
 	admitted  int64 // admitted counts the peers with a reservation.
 	committed int64 // committed is held plus their transports and unused reservations.
 	lent      int64 // lent is the sum of the budgets' loans.
@@ -29,6 +30,13 @@ func (l *Ledger) SetLimit(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.limit = bytes
+}
+
+// SetPeers sets the number of configured peers. The memory that they need to connect is never lent to others.
+func (l *Ledger) SetPeers(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.peers = int64(n)
 }
 
 // Status returns the current totals.

@@ -3,8 +3,8 @@ package limit
 import "cmp"
 
 const (
-	// 1/poolShare of the limit is lent to body models that are larger than their traffic justifies. Idle peers
-	// cannot return it, so it is small enough that a hub with 1 GiB still admits 1,200 sites.
+	// At most 1/poolShare of the limit is lent to body models that are larger than their traffic justifies. Idle peers
+	// cannot return it, so it is small enough that a running hub with 1 GiB can still be given 1,200 sites.
 	poolShare = 16
 	// nominalLimit sizes the pool of a process without a limit.
 	nominalLimit = 1 << 30
@@ -25,6 +25,8 @@ func (b *Budget) Spare() int {
 	if l.committed > limit/2 {
 		return 0
 	}
-	pool, peers := limit/poolShare, max(l.admitted, int64(len(l.running)), 1)
+	// Without the second term, the first sites to connect after a restart would borrow the places of the last.
+	pool := min(limit/poolShare, admissible(limit)-l.peers*reservedBytes)
+	peers := max(l.admitted, int64(len(l.running)), 1)
 	return int(max(min(maxLoan, pool/peers, b.loan()+(pool-l.lent)/peers), 0) / 2)
 }

@@ -17,14 +17,34 @@ func connect(t *testing.T, l *Ledger, extra func(*Budget) int) *Budget {
 	return b
 }
 
-func TestSpareMemoryCostsNoAdmissions(t *testing.T) {
+// greedy takes all the memory that is offered, and never gives anything back.
+func greedy(b *Budget) int { return 2 * b.Spare() }
+
+// After a restart, the first sites to come back must not borrow the places of the last.
+func TestLoansLeaveRoomForConfiguredPeers(t *testing.T) {
+	for limit, room := range map[int64]int{24 << 20: 33, 1 << 30: 1408} {
+		for _, peers := range []int{1, room / 2, room * 19 / 20, room - 1, room, room + 1, 2 * room} {
+			l := &Ledger{limit: limit}
+			l.SetPeers(peers)
+			admitted := 0
+			for admitted < peers && connect(t, l, greedy) != nil {
+				admitted++
+			}
+			if admitted != min(peers, room) || (l.lent > 0) != (peers < room) {
+				t.Errorf("with room for %d, %d of %d sites are admitted and have borrowed %d bytes", room, admitted, peers, l.lent)
+			}
+		}
+	}
+}
+
+func TestLoansLeaveRoomForAddedPeers(t *testing.T) {
 	l := &Ledger{limit: 1 << 30}
-	greedy := func(b *Budget) int { return 2 * b.Spare() } // It never gives anything back.
 	first := connect(t, l, greedy)
 	if got := first.Spare(); got != defaultModel {
 		t.Errorf("a lone site may have %d bytes, want %d", got, defaultModel)
 	}
-	for connect(t, l, greedy) != nil {
+	for peers := 2; connect(t, l, greedy) != nil; peers++ {
+		l.SetPeers(peers + 1)
 	}
 	if l.admitted < 1200 || l.lent > l.limit/poolShare || first.Spare() != 0 {
 		t.Errorf("%d sites have borrowed %d bytes, and %d are to spare", l.admitted, l.lent, first.Spare())

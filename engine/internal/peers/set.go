@@ -14,6 +14,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/settings"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
@@ -33,6 +34,7 @@ type Set struct {
 	// Bills has a bill for each configured peer. Every look at a peer's totals updates it.
 	Bills *billing.Ledger
 
+	memory  *limit.Ledger
 	newPeer func(name string, link *tunnel.Peer) *Peer
 	log     *slog.Logger
 	lanes   sync.WaitGroup
@@ -57,9 +59,9 @@ type Set struct {
 	removed status.Totals
 }
 
-// NewSet returns a set that keeps its peers in r, and creates them with newPeer.
-func NewSet(r *Registry, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
-	return &Set{Registry: r, Bills: billing.NewLedger(log), newPeer: newPeer, log: log}
+// NewSet returns a set that keeps its peers in r, creates them with newPeer, and reports their number to memory.
+func NewSet(r *Registry, memory *limit.Ledger, newPeer func(name string, link *tunnel.Peer) *Peer, log *slog.Logger) *Set {
+	return &Set{Registry: r, Bills: billing.NewLedger(log), memory: memory, newPeer: newPeer, log: log}
 }
 
 // put registers a peer or replaces its keys. A new peer carries nothing until it is configured.
@@ -95,6 +97,7 @@ func (s *Set) Configure(cfg *config.Config, peers []config.Peer) (all error) {
 	s.stopLeaving()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.memory.SetPeers(s.Len())
 	s.registerBills(cfg, peers)
 	var rollout settings.Rollout
 	fleet := settings.Encode(cfg.Sites, nil)

@@ -14,8 +14,9 @@ import (
 
 func TestRemovedPeerIsReleased(t *testing.T) {
 	var memory limit.Ledger
+	memory.SetLimit(1 << 20) // This has room for one peer.
 	log := slog.New(slog.DiscardHandler)
-	s := NewSet(new(Registry), func(name string, link *tunnel.Peer) *Peer {
+	s := NewSet(new(Registry), &memory, func(name string, link *tunnel.Peer) *Peer {
 		p := &Peer{Name: name, Tunnel: link, Budget: memory.NewBudget()}
 		for i := range p.Lanes {
 			p.Lanes[i] = lane.New(lane.Config{Queue: fairqueue.New(1<<10, time.Hour)})
@@ -36,16 +37,22 @@ func TestRemovedPeerIsReleased(t *testing.T) {
 	if err := s.Configure(new(config.Config), tables); err != nil || len(s.stop) != 2 {
 		t.Fatalf("%d peers were started: %v", len(s.stop), err)
 	}
+	if spare := s.ByName("b").Budget.Spare(); spare != 0 {
+		t.Errorf("%d bytes are to spare although a configured peer has no room", spare)
+	}
 	if err := tun.Update(nil, []string{"a"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Configure(new(config.Config), nil); err != nil || len(s.stop) != 1 || len(s.leaving) != 0 {
 		t.Errorf("the lanes of %d peers were kept, want 1: %v", len(s.stop)+len(s.leaving), err)
 	}
+	if s.ByName("b").Budget.Spare() == 0 {
+		t.Error("memory is still kept for the removed peer")
+	}
 }
 
 func TestAddingPeersDoesNotWaitForASum(t *testing.T) {
-	s := NewSet(new(Registry), nil, nil)
+	s := NewSet(new(Registry), new(limit.Ledger), nil, nil)
 	s.sumMu.Lock()
 	defer s.sumMu.Unlock()
 	done := make(chan error)
