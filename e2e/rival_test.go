@@ -117,6 +117,7 @@ func (l *lab) mosquittoBridge(c cell) []*process {
 	lines := []string{
 		"listener 1883 " + nearBroker.String(), "allow_anonymous true", "user root", "max_queued_messages 0",
 		"connection site", "address " + l.brokerAddress().String(), "cleansession true", "notifications false",
+		"keepalive_interval 600", // Its own pings are all that it sends for idle clients.
 	}
 	for _, f := range w.allFeeds() {
 		direction := "out"
