@@ -14,10 +14,10 @@ type Ledger struct {
 	limit, held, peak int64
 	running           map[*Budget]int64 // running has the bytes held by each peer with an epoch.
 
-	peers     int64 // peers counts the configured peers, whether or not they are connected.
-	admitted  int64 // admitted counts the peers with a reservation.
-	committed int64 // committed is held plus their transports and unused reservations.
-	lent      int64 // lent is the sum of the budgets' loans.
+	configured int64 // configured counts all peers, whether or not they are connected.
+	admitted   int64 // admitted counts the peers with a reservation.
+	committed  int64 // committed is held plus their transports and unused reservations.
+	lent       int64 // lent is the sum of the budgets' loans.
 	// idle has the admitted peers without an epoch, with their deadlines once Expire has seen them.
 	idle map[*Budget]time.Duration
 }
@@ -36,7 +36,7 @@ func (l *Ledger) SetLimit(bytes int64) {
 func (l *Ledger) SetPeers(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.peers = int64(n)
+	l.configured = int64(n)
 }
 
 // Status returns the current totals.

@@ -4,7 +4,7 @@ import "cmp"
 
 const (
 	// At most 1/poolShare of the limit is lent to body models that are larger than their traffic justifies. Idle peers
-	// cannot return it, so it is small enough that a running hub with 1 GiB can still be given 1,200 sites.
+	// cannot return a loan, so the share is small: peers that are configured later cannot use it.
 	poolShare = 16
 	// nominalLimit sizes the pool of a process without a limit.
 	nominalLimit = 1 << 30
@@ -25,8 +25,9 @@ func (b *Budget) Spare() int {
 	if l.committed > limit/2 {
 		return 0
 	}
-	// Without the second term, the first sites to connect after a restart would borrow the places of the last.
-	pool := min(limit/poolShare, admissible(limit)-l.peers*reservedBytes)
+	// The pool leaves a reservation for every configured peer. Otherwise the first peers to connect after a restart
+	// could borrow the memory that the last ones need to be admitted.
+	pool := min(limit/poolShare, admissible(limit)-l.configured*reservedBytes)
 	peers := max(l.admitted, int64(len(l.running)), 1)
 	return int(max(min(maxLoan, pool/peers, b.loan()+(pool-l.lent)/peers), 0) / 2)
 }
