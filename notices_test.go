@@ -48,7 +48,8 @@ func TestThirdPartyNotices(t *testing.T) {
 	var order []string
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		text := strings.Trim(strings.ReplaceAll(texts[name], "\r", ""), "\n")
-		if names[text] = append(names[text], name); len(names[text]) == 1 {
+		names[text] = append(names[text], name)
+		if len(names[text]) == 1 {
 			order = append(order, text)
 		}
 	}

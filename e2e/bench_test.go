@@ -99,7 +99,8 @@ func TestBenchLive(t *testing.T) {
 			observed = append(observed, takeSamples(t)...)
 		})
 	}
-	if costs = append(costs, measureTogether(t, sparse)...); len(costs)+len(observed) == 0 {
+	costs = append(costs, measureTogether(t, sparse)...)
+	if len(costs)+len(observed) == 0 {
 		t.Fatal("nothing was measured")
 	}
 

@@ -126,7 +126,8 @@ func flowOf(p []byte) (f flow, at int) {
 	var h, shallow ip.Header
 	if h.Parse(p) == nil && shallow.ParseShallow(p) == nil {
 		f.protocol, f.shown = h.Proto, shallow.Proto
-		if f.part = h.Fragment; f.part.Part() {
+		f.part = h.Fragment
+		if f.part.Part() {
 			f.part = ip.First // and all others
 		} else {
 			f.sport, f.dport = h.Ports()
@@ -161,7 +162,8 @@ func wantSame(t *testing.T, what string, near, far map[flow][][]byte) {
 			if i < len(got) && bytes.Equal(got[i], p) {
 				continue
 			}
-			if wrong++; wrong > 5 {
+			wrong++
+			if wrong > 5 {
 				break
 			}
 			if i >= len(got) {

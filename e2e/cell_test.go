@@ -187,7 +187,8 @@ func (c cell) run(t *testing.T) *cost {
 		t.Error(tail(strings.Join(p.Faults, "\n"), 5))
 	}
 	m.P50, m.P99 = ms(p.Latency.P50), ms(p.Latency.P99)
-	if m.Delivered += p.Latency.N; m.Delivered > 0 && !w.offloads {
+	m.Delivered += p.Latency.N
+	if m.Delivered > 0 && !w.offloads {
 		m.Each = m.bytes() / float64(m.Delivered)
 	}
 	t.Log(m)

@@ -71,7 +71,8 @@ func (l *lab) saveKey(path string) tunnel.Fingerprint {
 func (h *fleetHub) writePeer(key tunnel.Fingerprint) {
 	name := fmt.Sprint("site-", h.peers)
 	path, text := filepath.Join(h.lab.dir, "peers", name+".toml"), fmt.Sprintf("fingerprint = %q\nallowed = ['%v']\n", key, siteLAN(h.peers))
-	if h.peers++; h.tables {
+	h.peers++
+	if h.tables {
 		path, text = h.config, fmt.Sprintf("[[peer]]\nname = %q\n%s", name, text)
 	}
 	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
@@ -110,7 +111,8 @@ func (h *fleetHub) addPeer() {
 		return
 	}
 	out, err := h.command("peer", "add", fmt.Sprint("site-", h.peers), "-c", h.config, "--fingerprint", key.String(), "--allowed", siteLAN(h.peers).String())
-	if h.peers++; err != nil {
+	h.peers++
+	if err != nil {
 		h.t.Fatalf("%v: %s", err, out)
 	}
 }
@@ -122,7 +124,8 @@ func (h *fleetHub) get(portAndPath string) string {
 	h.lab.orFatal(err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if h.lab.orFatal(err); resp.StatusCode != http.StatusOK {
+	h.lab.orFatal(err)
+	if resp.StatusCode != http.StatusOK {
 		h.t.Fatalf("%s: %s", portAndPath, resp.Status)
 	}
 	return string(body)

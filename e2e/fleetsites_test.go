@@ -228,7 +228,8 @@ func (s *fleetSite) start(i int) error {
 	}
 	go s.gateway.Run(context.Background())
 	for range 40 {
-		if time.Sleep(50 * time.Millisecond); s.gateway.Status().Peers[0].Up {
+		time.Sleep(50 * time.Millisecond)
+		if s.gateway.Status().Peers[0].Up {
 			for d := range devicesPerSite {
 				go f.runDevice(fleetAddress(fleetLANs, i<<siteLANBits+1+d))
 			}

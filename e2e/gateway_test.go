@@ -25,7 +25,8 @@ var program struct {
 func sheaf(t *testing.T) string {
 	t.Helper()
 	program.once.Do(func() {
-		if program.path = os.Getenv("E2E_SHEAF"); program.path != "" {
+		program.path = os.Getenv("E2E_SHEAF")
+		if program.path != "" {
 			return
 		}
 		dir, err := os.MkdirTemp("", namespaces+"bin")
@@ -33,7 +34,8 @@ func sheaf(t *testing.T) string {
 			program.err = err
 			return
 		}
-		if program.err = os.Chmod(dir, 0o755); program.err != nil { // for a gateway that is not root
+		program.err = os.Chmod(dir, 0o755) // for a gateway that is not root
+		if program.err != nil {
 			return
 		}
 		program.path = filepath.Join(dir, "sheaf")

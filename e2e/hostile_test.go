@@ -210,7 +210,8 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 		if !strings.Contains(metrics, "sheaf_memory_bytes") {
 			t.Fatalf("no metrics, but %s", metrics)
 		}
-		if struck = struck || attacks[attack].struck(&s.Peers[0]); !struck && time.Since(began) > hangGuard {
+		struck = struck || attacks[attack].struck(&s.Peers[0])
+		if !struck && time.Since(began) > hangGuard {
 			t.Fatalf("the attack came to nothing: %+v", s.Peers[0])
 		}
 	}
@@ -241,7 +242,8 @@ func (l *lab) withstand(attack int, g, honest *gateway) {
 		{"packets on the LAN", packets, cmp.Or(attacks[attack].rate, 100_000)*(took+1) + float64(len(times))}, // with the burst, and a start before the clock's
 		{"lines of log", float64(lines), 60},
 	} {
-		if report += fmt.Sprintf("; %.2f %s", m.got, m.what); m.got > m.most {
+		report += fmt.Sprintf("; %.2f %s", m.got, m.what)
+		if m.got > m.most {
 			t.Errorf("%.2f %s, %.0f at most", m.got, m.what, m.most)
 		}
 	}

@@ -46,7 +46,8 @@ func TestHubs(t *testing.T) {
 		observeTime(t, "pause after "+event.name, catchUp(), 0)
 		event.repair(hub)
 		previous := hub
-		if hub = l.settle(); hub == previous {
+		hub = l.settle()
+		if hub == previous {
 			t.Fatalf("%s: the site still uses %s", event.name, hub.name)
 		}
 	}
@@ -61,7 +62,8 @@ func TestHubs(t *testing.T) {
 	if l.leaked() {
 		t.Error("packets left unencrypted")
 	}
-	if _, _ = l.router.try("ping", "-c1", "-W0.2", "10.200.0.1"); !l.leaked() {
+	_, _ = l.router.try("ping", "-c1", "-W0.2", "10.200.0.1")
+	if !l.leaked() {
 		t.Error("the WAN does not count unencrypted packets")
 	}
 	for _, g := range append(l.hubs[:], l.site) {

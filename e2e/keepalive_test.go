@@ -58,7 +58,8 @@ func TestNothingConnected(t *testing.T) {
 		for _, s := range p.lab.sites {
 			s.gw.sysctl("net.ipv6.conf.wan0.disable_ipv6=1")
 		}
-		if p.lab.hush(); p.nat > 0 {
+		p.lab.hush()
+		if p.nat > 0 {
 			p.lab.clients().nat(30*time.Second/faster+late, p.nat/faster+late)
 		}
 		keepalive := (&engine.Config{Profile: p.profile}).Times().Keepalive / faster
@@ -72,7 +73,8 @@ func TestNothingConnected(t *testing.T) {
 		time.Sleep(length - time.Since(p.began))
 		n := bytes(p.lab) - p.before
 		day := float64(n) / 1e6 * 24 / (length * faster).Hours()
-		if t.Logf("%s, NAT of %v: %d bytes, %.3f MB a day", p.profile, p.nat, n, day); day > p.most+repeated {
+		t.Logf("%s, NAT of %v: %d bytes, %.3f MB a day", p.profile, p.nat, n, day)
+		if day > p.most+repeated {
 			t.Errorf("more than %v", p.most)
 		}
 		p.lab.broker().lan.run("ping", "-c1", "-W5", p.lab.clients().host4.String())

@@ -70,7 +70,8 @@ func converse(t *testing.T, ends []net.Conn, text string, begins [2]bool) {
 			}
 		})
 	}
-	if all.Wait(); t.Failed() {
+	all.Wait()
+	if t.Failed() {
 		t.FailNow()
 	}
 }

@@ -88,7 +88,8 @@ func followSteps(t *testing.T, hosts map[string][]*freshHost, steps []instructio
 		}
 		for _, h := range hosts[in.on] {
 			out := h.follow(in.text)
-			if t.Logf("%s$ %.100s\n%.1000s", h.name, in.text, out); t.Failed() {
+			t.Logf("%s$ %.100s\n%.1000s", h.name, in.text, out)
+			if t.Failed() {
 				t.FailNow()
 			}
 			output += out

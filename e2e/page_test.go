@@ -43,7 +43,8 @@ func TestPageInBrowser(t *testing.T) {
 	l.waitUp(clients)
 	for _, url := range []string{pageURL + "healthz", "http://127.0.0.1:9474/healthz", "http://127.0.0.1:9474/readyz"} {
 		resp, err := b.client.Get(url)
-		if l.orFatal(err); resp.Body.Close() != nil || resp.StatusCode != 200 {
+		l.orFatal(err)
+		if resp.Body.Close() != nil || resp.StatusCode != 200 {
 			t.Errorf("%s: %s", url, resp.Status)
 		}
 	}

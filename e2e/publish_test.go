@@ -144,7 +144,8 @@ func reportTelemetry(a reporters) (*published, error) {
 				sent := time.Now()
 				err := d.publish()
 				mu.Lock()
-				if p.Sent++; err != nil {
+				p.Sent++
+				if err != nil {
 					p.Failed++
 				}
 				took = append(took, time.Since(sent))

@@ -170,7 +170,8 @@ func TestFallback(t *testing.T) {
 			if out := route("refused"); !strings.Contains(out, b.net4.String()+"  removed from ") {
 				t.Errorf("route refused:\n%s", out)
 			}
-			if a.lan.ping(false, b.host4.String()); left() != want {
+			a.lan.ping(false, b.host4.String())
+			if left() != want {
 				t.Errorf("%d packets for the removed subnet left by the default route", left()-want)
 			}
 		})

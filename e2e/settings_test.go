@@ -104,7 +104,8 @@ func (l *settingsLab) watch() (check func()) {
 	return func() {
 		l.t.Helper()
 		l.hub.lan.sh("mosquitto_pub -h 10.2.0.10 -q 1 -t news -m still")
-		if c.want("still"); c.local != first {
+		c.want("still")
+		if c.local != first {
 			l.t.Error("the client had to connect again")
 		}
 	}

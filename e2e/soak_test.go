@@ -79,7 +79,8 @@ func TestSoak(t *testing.T) {
 	staying.finish()
 	wantFaultless(t, third.Finish(time.Minute))
 	n := evicted() - before
-	if t.Logf("%d rounds, %d flows evicted", rounds, n); n < uint64(100*rounds) {
+	t.Logf("%d rounds, %d flows evicted", rounds, n)
+	if n < uint64(100*rounds) {
 		t.Error("too few evictions")
 	}
 	for i, g := range lasting {
@@ -90,7 +91,8 @@ func TestSoak(t *testing.T) {
 		}
 		for _, f := range flat {
 			early, late, grew := f.growth(held[i][f.metric])
-			if t.Logf("%s: %s: %.0f, then %.0f", g.name, f.metric, early, late); grew {
+			t.Logf("%s: %s: %.0f, then %.0f", g.name, f.metric, early, late)
+			if grew {
 				t.Errorf("%s: %s is not flat: %.0f", g.name, f.metric, held[i][f.metric])
 			}
 		}

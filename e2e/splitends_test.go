@@ -42,7 +42,8 @@ func TestSplitEnds(t *testing.T) {
 			if c.ipv6 {
 				p.from, p.server = l.clients().host6, netip.AddrPortFrom(l.broker().host6, 1883)
 			}
-			if p.entry = p.server; c.forward {
+			p.entry = p.server
+			if c.forward {
 				p.entry = netip.MustParseAddrPort("127.0.0.1:1883")
 				p.client, p.from = l.clients().gw, p.entry.Addr()
 				o.ports[l.clients()] = fmt.Sprintf("address = %q\n[[forward]]\nfrom = \"tcp:%s\"\nto = %q\n", l.clients().own4, p.entry, p.server)

@@ -46,7 +46,8 @@ var guestModules = []string{
 func guestImage(t *testing.T) image {
 	t.Helper()
 	images.once.Do(func() {
-		if images.dir, images.err = os.MkdirTemp("", namespaces+"image"); images.err == nil {
+		images.dir, images.err = os.MkdirTemp("", namespaces+"image")
+		if images.err == nil {
 			images.image, images.err = makeImage(images.dir)
 		}
 	})

@@ -60,7 +60,8 @@ type rehearsal struct {
 
 func (c *rehearsal) findRunning(ctx context.Context) {
 	path := config.ControlPath(c.cfg)
-	if c.hidden = path == ""; c.hidden {
+	c.hidden = path == ""
+	if c.hidden {
 		return
 	}
 	s, err := NewClient(path).SelectStatus(ctx, Selection{OmitUnusedLanes: true})

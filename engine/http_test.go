@@ -19,7 +19,8 @@ func TestProbes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp.Body.Close(); resp.StatusCode != code {
+		resp.Body.Close()
+		if resp.StatusCode != code {
 			t.Errorf("%s: %s", path, resp.Status)
 		}
 	}

@@ -32,7 +32,8 @@ func SavePeer(ctx context.Context, cfg *Config, c *Client, p *Peer) (applied boo
 	}
 	apply := func(name string) error {
 		present, running, err := syncPeer(ctx, c, name)
-		if applied = present; err == nil && running && !present {
+		applied = present
+		if err == nil && running && !present {
 			err = errors.New("the running gateway does not use this peers_dir: name its configuration with -c FILE, or restart it")
 		}
 		return err

@@ -124,7 +124,8 @@ func (g siteGateway) Apply(cfg *Config) (err error) {
 			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
 		}
 		var applied bool
-		if applied, err = g.roster.Reload(cfg, g.key); !applied {
+		applied, err = g.roster.Reload(cfg, g.key)
+		if !applied {
 			return fmt.Errorf("%w: %w", settings.ErrUnchanged, err)
 		}
 	}

@@ -64,7 +64,8 @@ func (s *Stack) ServeTLS(ctx context.Context, r Request, front *TLSFront, open f
 	handshake, cancel := context.WithTimeoutCause(ctx, handshakeTimeout, system.ETIMEDOUT)
 	session, err := backend.Accept(handshake, front, client, from, to)
 	cancel()
-	if ready(); err != nil {
+	ready()
+	if err != nil {
 		client.Close()
 		return
 	}

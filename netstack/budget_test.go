@@ -199,7 +199,8 @@ func TestHalfOpenLimits(t *testing.T) {
 			if one, other := flood(nettest.Client4), flood(nettest.Client4.Next()); one != places-places/4 || one+other != places {
 				t.Errorf("of %d places one address has %d, another %d", places, one, other)
 			}
-			if r.send(old.segment(nettest.Segment{Flags: header.TCPFlagAck, Window: 100, Payload: []byte("hello")})); old.got != 5 {
+			r.send(old.segment(nettest.Segment{Flags: header.TCPFlagAck, Window: 100, Payload: []byte("hello")}))
+			if old.got != 5 {
 				t.Error("a connection that is there does not go on")
 			}
 			r.sleep(handshakeTimeout - time.Millisecond)

@@ -92,7 +92,8 @@ func play(t *testing.T, script []byte) (stats StackStats, got int) {
 			end := min(len(script), 8+int(script[7]))
 			r.step(script[:8], slices.Clone(script[8:end]))
 			script = script[end:]
-			if stats = r.Stats(); stats.Memory.Held > memory*9/8 || pending(r.terminator) > maxPending {
+			stats = r.Stats()
+			if stats.Memory.Held > memory*9/8 || pending(r.terminator) > maxPending {
 				t.Fatalf("%d pending, %+v", pending(r.terminator), stats)
 			}
 		}

@@ -108,7 +108,8 @@ func (n *node) start(m manifest, name, ip, config string) pod {
 	p := pod{sheaf: "env", mounts: map[string]string{}}
 	key := ""
 	for _, mount := range c.Mounts {
-		switch p.mounts[mount.Name] = root + mount.Path; {
+		p.mounts[mount.Name] = root + mount.Path
+		switch {
 		case mount.SubPath == "$(POD_NAME)":
 			key = root + mount.Path
 		case mount.Name == "key":

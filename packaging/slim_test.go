@@ -63,7 +63,8 @@ func TestSlimRefuses(t *testing.T) {
 
 func wantAtMost(t *testing.T, what string, got, most int) {
 	t.Helper()
-	if t.Logf("%s: %.2f MB", what, float64(got)/1e6); got > most {
+	t.Logf("%s: %.2f MB", what, float64(got)/1e6)
+	if got > most {
 		t.Errorf("%s: %d bytes, more than %d", what, got, most)
 	}
 }
@@ -197,7 +198,8 @@ reach = ["gateway", "local"]
 	h.pid = cmd.Process.Pid
 	t.Cleanup(func() {
 		cmd.Process.Kill()
-		if cmd.Wait(); t.Failed() {
+		cmd.Wait()
+		if t.Failed() {
 			t.Logf("%s:\n%s", h.ns, &log)
 		}
 	})

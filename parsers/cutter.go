@@ -147,7 +147,8 @@ func (c *cutter) scan(fr Framer, dst []Span, p []byte) []Span {
 		var n int
 		switch c.state {
 		case boundary:
-			if dst, n = c.first(fr, dst, p); n == 0 {
+			dst, n = c.first(fr, dst, p)
+			if n == 0 {
 				refused = len(p)
 			}
 		case inHeader:
@@ -300,7 +301,8 @@ func (whole *Span) piece(sp *Span, at, n int) {
 	sp.Body = min(max(whole.Body-at, 0), n)
 	holes := 0
 	for _, h := range whole.Holes[:whole.NumHoles] {
-		if h.Off -= at; h.Off >= 0 && h.Off+h.Len <= n {
+		h.Off -= at
+		if h.Off >= 0 && h.Off+h.Len <= n {
 			sp.Holes[holes] = h
 			holes++
 		}

@@ -26,7 +26,8 @@ func (fr *lines) Front(b []byte, whole *Span) Outcome {
 	case colon < 0:
 		return NeedMore
 	}
-	if fr.toStop = b[0] < 'a'; !fr.toStop {
+	fr.toStop = b[0] < 'a'
+	if !fr.toStop {
 		whole.Len = 2*colon + 1
 	}
 	whole.Body = colon + 1
@@ -102,7 +103,8 @@ func TestCutter(t *testing.T) {
 						t.Fatalf("%+v of %+v", sp, w)
 					}
 				}
-				if seen += sp.Len; seen == w.Len {
+				seen += sp.Len
+				if seen == w.Len {
 					if sp.Key != w.Key || sp.Body != max(w.Body-sp.At, 0) && sp.Body != sp.Len {
 						t.Fatalf("%+v at the end of %+v", sp, w)
 					}

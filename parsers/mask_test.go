@@ -38,7 +38,8 @@ func TestMaskIsByteByByte(t *testing.T) {
 		if !bytes.Equal(parts, want) {
 			t.Fatalf("in parts %x, want %x", parts, want)
 		}
-		if parsers.MaskInPlace(got, key, phase); !bytes.Equal(got, b) {
+		parsers.MaskInPlace(got, key, phase)
+		if !bytes.Equal(got, b) {
 			t.Fatalf("twice %x, want %x", got, b)
 		}
 	})

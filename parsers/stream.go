@@ -150,7 +150,8 @@ func (st *Stream) advance(reg *Registry, key *FlowKey, dst []Span, payload []byt
 		st.failures = 0
 		return dst
 	}
-	if st.failures++; st.failures >= maxFailures {
+	st.failures++
+	if st.failures >= maxFailures {
 		*st = Stream{next: st.next, started: st.started, port: st.port, probes: lastProbe, wait: maxWait, gaveUp: true}
 	}
 	return dst
@@ -196,9 +197,12 @@ func (st *Stream) recognise(reg *Registry, key *FlowKey, payload []byte) {
 	} else if id := reg.strong(payload, key.Proto == ip.UDP); id != Opaque {
 		st.adopt(reg, id)
 		return
-	} else if st.probes++; st.probes > freeProbes {
-		st.probes = min(st.probes, lastProbe)
-		st.wait = 1<<(st.probes-freeProbes) - 1
+	} else {
+		st.probes++
+		if st.probes > freeProbes {
+			st.probes = min(st.probes, lastProbe)
+			st.wait = 1<<(st.probes-freeProbes) - 1
+		}
 	}
 	if fits == Weak {
 		st.adopt(reg, hint)

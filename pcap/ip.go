@@ -18,7 +18,8 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 	var length, header, most int
 	switch b[0] >> 4 {
 	case 4:
-		if header, most = 20, MaxIPv4; len(b) >= header {
+		header, most = 20, MaxIPv4
+		if len(b) >= header {
 			length = int(binary.BigEndian.Uint16(b[2:]))
 			if length < max(header, int(b[0]&15)*4) {
 				// The length field is unusable. It is 0 before TCP segmentation offload (TSO), and arbitrary in a
@@ -27,7 +28,8 @@ func trimIP(b []byte, cut bool) ([]byte, SkipReason) {
 			}
 		}
 	case 6:
-		if header, most = 40, MaxIPv6; len(b) >= header {
+		header, most = 40, MaxIPv6
+		if len(b) >= header {
 			length = int(binary.BigEndian.Uint16(b[4:]))
 			const noNextHeader = 59
 			if length != 0 || b[6] == noNextHeader {

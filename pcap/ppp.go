@@ -103,7 +103,8 @@ func stripFrameRelay(b []byte) ([]byte, SkipReason) {
 		}
 		return nil, SkipNotIP
 	}
-	if b = b[1:]; b[0] == 0 {
+	b = b[1:]
+	if b[0] == 0 {
 		b = b[1:]
 	}
 	switch b[0] {

@@ -105,7 +105,8 @@ type failingWriter struct{ n int }
 var errFull = errors.New("no space left")
 
 func (f *failingWriter) Write(p []byte) (int, error) {
-	if f.n--; f.n < 0 {
+	f.n--
+	if f.n < 0 {
 		return 0, errFull
 	}
 	return len(p), nil

@@ -62,7 +62,8 @@ func (d *dialer) setEndpoint(hostPort string) {
 	p := d.peer
 	d.setHome(nil)
 	p.t.dialable.set(p, hostPort != "")
-	if d.endpoint = nil; hostPort != "" {
+	d.endpoint = nil
+	if hostPort != "" {
 		d.endpoint = addrbook.NewEndpoint(hostPort, p.t.book.Get(p.name))
 		for _, a := range d.endpoint.Addresses() {
 			p.t.networks.Add(p.name, a.Addr())
@@ -186,10 +187,12 @@ func (d *dialer) resolve() {
 	p.t.spawn(func() {
 		added, err := d.lookup(p.ctx, e)
 		p.event(p.ctx, func(time.Time) {
-			if d.resolving = false; e != d.endpoint {
+			d.resolving = false
+			if e != d.endpoint {
 				return
 			}
-			if p.journal.causes[viaDNS] = nil; err != nil {
+			p.journal.causes[viaDNS] = nil
+			if err != nil {
 				d.failed(viaDNS, err)
 			}
 			if search.Err() != nil {

@@ -25,7 +25,8 @@ func TestReconnectWindowGrowsWithTheFleet(t *testing.T) {
 			if got := a.conn.info().window; got != seconds*time.Second || p.b.connected.len() != connected+1 {
 				t.Errorf("%v with %d sites: a window of %v", carrier, connected, got)
 			}
-			if p.b.Close(); p.b.connected.len() != connected {
+			p.b.Close()
+			if p.b.connected.len() != connected {
 				t.Error("a peer that has left still counts")
 			}
 		}

@@ -33,7 +33,8 @@ func readHeader(r io.Reader) (h header, err error) {
 	if err := checkVersion(b[0]); err != nil {
 		return header{}, err
 	}
-	if h.class = Class(b[1]); h.class >= NumClasses {
+	h.class = Class(b[1])
+	if h.class >= NumClasses {
 		return header{}, fmt.Errorf("%w: lane of class %d: %w", ErrProtocol, b[1], ReasonProtocol)
 	}
 	copy(h.instance[:], b[2:])

@@ -57,7 +57,8 @@ func (j *journal) failed(endpoint string, via Carrier, err error, counts bool) {
 		label = via.String()
 	}
 	err = fmt.Errorf("%s: %w", label, err)
-	if j.causes[via] = err; j.connected {
+	j.causes[via] = err
+	if j.connected {
 		return
 	}
 	if counts {

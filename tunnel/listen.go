@@ -112,7 +112,8 @@ func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if token, ok := admission.TokenIn(offered); ok {
 		in.identity, in.hinted = expectedBy(token, in.identity)
 		if p := in.t.peerByToken(token); p != nil {
-			if name = p.name; p.inbound.Tokens() < 1 {
+			name = p.name
+			if p.inbound.Tokens() < 1 {
 				return nil, in.refuse(admission.ErrBusy)
 			}
 		}

@@ -155,7 +155,8 @@ func (l *udpListener) serve(conn *quic.Conn) {
 	}
 	record := &inboundConn{conn: c}
 	c.monitor.Report(func(events quicmon.Events) {
-		if c.report(events); events&quicmon.Moved != 0 {
+		c.report(events)
+		if events&quicmon.Moved != 0 {
 			l.index(record)
 			p.remember(c)
 			c.signal(socket.Notify) // Behind a NAT the peer cannot see that its binding is new.

@@ -80,7 +80,8 @@ func TestOneEchoIsPendingPerConnection(t *testing.T) {
 	if timers[0].Stop() {
 		t.Error("the first echo is still pending")
 	}
-	if p.b.Close(); timers[1].Stop() {
+	p.b.Close()
+	if timers[1].Stop() {
 		t.Error("an echo has outlived its connection")
 	}
 }

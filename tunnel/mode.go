@@ -31,7 +31,8 @@ func (p *Peer) SetMode(mode Mode) {
 	if p.closed || mode == old {
 		return
 	}
-	switch p.mode = mode; {
+	p.mode = mode
+	switch {
 	case mode == ModeStandby:
 		for _, c := range slices.Concat(p.conns.all(), p.waiting) {
 			p.disconnect(c, &ResetError{Reason: ReasonStandby})

@@ -337,7 +337,8 @@ func (p *Peer) forget(c connection, err error) {
 	if !p.conns.has(c) {
 		return
 	}
-	if p.conns.remove(c); p.conns.first() == nil {
+	p.conns.remove(c)
+	if p.conns.first() == nil {
 		p.silent.Store(false)
 		p.t.connected.set(p, false)
 		p.journal.down(err)

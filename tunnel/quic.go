@@ -159,7 +159,8 @@ func (c *quicConn) openBinding() {
 	}
 	b.ctx, b.close = context.WithCancel(c.Context())
 	udp, err := c.peer.openUDP(socket.AddrPort(c.RemoteAddr()), nil)
-	if b.udp = udp; err == nil {
+	b.udp = udp
+	if err == nil {
 		context.AfterFunc(b.ctx, func() { udp.Close() })
 	}
 }

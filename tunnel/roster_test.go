@@ -77,7 +77,8 @@ func joinKeys(t *testing.T, keys ...Key) Key {
 		path := filepath.Join(t.TempDir(), "key")
 		saveErr := k.Save(path)
 		b, err := os.ReadFile(path)
-		if text = append(text, b...); err != nil {
+		text = append(text, b...)
+		if err != nil {
 			t.Fatal(saveErr, err)
 		}
 	}

@@ -67,7 +67,8 @@ func notify(c chan<- struct{}) {
 func (p *Peer) AfterActive(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.onActive = append(p.onActive, f); p.active {
+	p.onActive = append(p.onActive, f)
+	if p.active {
 		p.activate()
 	}
 }

@@ -29,7 +29,8 @@ func TestSourceChanges(t *testing.T) {
 		source  netip.Addr
 		changed bool
 	}{{first, true}, {first, false}, {second, true}, {netip.Addr{}, false}, {second, true}} {
-		if host.source = c.source; p.toB.dialer.sourceChanged(nil) != c.changed {
+		host.source = c.source
+		if p.toB.dialer.sourceChanged(nil) != c.changed {
 			t.Errorf("step %d: changed is not %v", i, c.changed)
 		}
 	}
@@ -100,7 +101,8 @@ func TestTrafficOnALinkInDoubtWakesOncePerPoll(t *testing.T) {
 	a.init()
 	a.eager.Store(true)
 	for i, want := range []int{1, 0} {
-		if a.traffic(); len(a.woken) != want {
+		a.traffic()
+		if len(a.woken) != want {
 			t.Errorf("packet %d caused %d wake-ups, want %d", i, len(a.woken), want)
 		}
 		a.woken = make(chan struct{}, 1)

@@ -77,7 +77,8 @@ func (m *tcpMonitor) act(a liveness.Action) {
 		m.tcp.SetKeepAliveConfig(m.keepalive)
 	// On some systems each change restarts the timer, so the last one must have had its time.
 	case a.Op == liveness.Ping && m.poll(true) && time.Since(m.pinged) > 2*minKeepalive:
-		if m.pinged = time.Now(); !m.suspended {
+		m.pinged = time.Now()
+		if !m.suspended {
 			soon.Interval = max(minKeepalive, m.last.Path.RTT)
 		}
 		m.tcp.SetKeepAliveConfig(soon)
@@ -95,7 +96,8 @@ func (m *tcpMonitor) poll(sending bool) bool {
 	}
 	if info.Received != m.received {
 		m.received, o.Heard, o.Awaiting = info.Received, now, time.Time{}
-		if m.suspended = false; !m.pinged.IsZero() {
+		m.suspended = false
+		if !m.pinged.IsZero() {
 			m.pinged = time.Time{}
 			m.tcp.SetKeepAliveConfig(m.keepalive)
 		}

@@ -26,14 +26,16 @@ func (l *Lane) EnableTransfers(streamOnly bool) {
 		Class: uint8(l.class), Headers: socket.UDPHeaders(socket.IP(c.RemoteAddr())), StreamOnly: streamOnly,
 		Send: func(datagrams []byte, k transfer.Kind) {
 			c.socket.SendBatch(socket.Packet{Payload: datagrams, OOB: source, To: c.RemoteAddr().(*net.UDPAddr)})
-			if c.classify(socket.Sent, k, len(datagrams)); k == transfer.Receipt {
+			c.classify(socket.Sent, k, len(datagrams))
+			if k == transfer.Receipt {
 				c.resample()
 			}
 		},
 	})
 	l.peer.mu.Lock()
 	defer l.peer.mu.Unlock()
-	if s.transfer.Store(t); l.ended.Load() == nil {
+	s.transfer.Store(t)
+	if l.ended.Load() == nil {
 		c.transfers[l.class].Store(t)
 	}
 }

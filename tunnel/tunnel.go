@@ -54,7 +54,8 @@ func New(cfg Config) (*Tunnel, error) {
 		return nil, err
 	}
 	t := &Tunnel{cfg: cfg, metered: cfg.Metered, ledger: socket.NewLedger(), book: addrbook.Open(cfg.StateFile, cfg.Logger), handshakes: map[Carrier]*admission.Table{}}
-	if t.peers = cfg.Registry; t.peers == nil {
+	t.peers = cfg.Registry
+	if t.peers == nil {
 		t.peers = new(registry.Registry[Fingerprint, *Peer])
 	}
 	t.keyring, t.started = admission.NewKeyring(), make(chan struct{})

@@ -114,7 +114,8 @@ func (p *pinger) note(seq int) {
 		return
 	}
 	p.got[seq] = true
-	if p.took = append(p.took, time.Since(p.sent[seq])); len(p.took) == 1 {
+	p.took = append(p.took, time.Since(p.sent[seq]))
+	if len(p.took) == 1 {
 		p.when = time.Now()
 		close(p.one)
 	}

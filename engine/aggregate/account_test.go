@@ -155,7 +155,8 @@ func TestNothingIsSharedWhereThereAreNoLiterals(t *testing.T) {
 	a := account{stats: &Stats{}}
 	for n, shares := range map[int]int{-1: 0, 0: 0, 1: 1} {
 		a.shares = nil
-		if a.share(PartBodies, nil, n); len(a.shares) != shares {
+		a.share(PartBodies, nil, n)
+		if len(a.shares) != shares {
 			t.Errorf("%d bytes: %d shares", n, len(a.shares))
 		}
 	}

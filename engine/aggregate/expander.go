@@ -64,7 +64,8 @@ func (x *Expander) expand(f wire.Frame) error {
 
 // rebuild decompresses a frame's literals and decodes its packets.
 func (x *Expander) rebuild(f wire.Frame) (codec.Rebuilt, error) {
-	if x.literalCost = 1; f.Coding == 0 {
+	x.literalCost = 1
+	if f.Coding == 0 {
 		return x.decoder.Decode(f.Control, f.Literals)
 	}
 	pool := x.merger.literals.pool

@@ -80,11 +80,13 @@ func TestFlowBeginsEachFrameAnew(t *testing.T) {
 	f := m.flows.get(0, &key)
 	for range 2 {
 		f.group = 7
-		if m.flows.get(0, &key); f.group != 7 {
+		m.flows.get(0, &key)
+		if f.group != 7 {
 			t.Errorf("group %d within a frame", f.group)
 		}
 		m.flows.frame++
-		if m.flows.get(0, &key); f.group != 0 || f.frame != m.flows.frame {
+		m.flows.get(0, &key)
+		if f.group != 0 || f.frame != m.flows.frame {
 			t.Errorf("group %d, frame %d at the start of frame %d", f.group, f.frame, m.flows.frame)
 		}
 	}

@@ -44,7 +44,8 @@ func idleCost(t *testing.T, phases []time.Duration) float64 {
 			p.deliver(d)
 			for _, i := range awaited[d] {
 				from, to := &hosts[i][d], &hosts[i][1-d]
-				if to.Ack, to.TSecr = from.Seq, from.TSval; to.Down {
+				to.Ack, to.TSecr = from.Seq, from.TSval
+				if to.Down {
 					to.send(p, now, 0xd0, 0)
 					awaited[1] = append(awaited[1], i)
 				} else {

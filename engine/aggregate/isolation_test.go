@@ -156,7 +156,8 @@ func TestIsolationInsideTLS(t *testing.T) {
 			l.pass(client, all[hello+1:])
 			before := l.records()
 			c.Data(sealtest.Server, codectest.Publish("door/open", text, 0))
-			if l.pass(client, c.Segments(false, false)); l.records() != before+1 {
+			l.pass(client, c.Segments(false, false))
+			if l.records() != before+1 {
 				t.Fatal("the record was not opened")
 			}
 		}
@@ -236,7 +237,8 @@ func TestGrant(t *testing.T) {
 		{Config{Pad: 16}, Config{Pad: 64}, Config{Pad: 64}},
 		{Config{Pad: 64}, Config{}, Config{Pad: 64}},
 	} {
-		if tt.here.Grant(tt.there.Privacy()); !reflect.DeepEqual(tt.here, tt.want) {
+		tt.here.Grant(tt.there.Privacy())
+		if !reflect.DeepEqual(tt.here, tt.want) {
 			t.Errorf("case %d: %+v", i, tt.here)
 		}
 	}
@@ -252,7 +254,8 @@ func TestIsolatedCaptures(t *testing.T) {
 				p := newPair(t, Config{Limits: limits, Pad: 32, Isolation: []Isolation{tenants, {Flows: true}}[(i+k)%2]})
 				p.long = k > 0
 				for _, c := range all {
-					if p.run(c.Way, c.At, c.Data); len(p.frame)%32 != 0 {
+					p.run(c.Way, c.At, c.Data)
+					if len(p.frame)%32 != 0 {
 						t.Fatalf("a frame of %d bytes", len(p.frame))
 					}
 				}
@@ -272,7 +275,8 @@ func TestPaddingIsCounted(t *testing.T) {
 		s[i] = m.Stats()
 	}
 	want := s[0].Out
-	if want[PartPadding] += float64(512 - s[0].BytesFrames); s[1].BytesFrames != 512 || s[1].Out != want {
+	want[PartPadding] += float64(512 - s[0].BytesFrames)
+	if s[1].BytesFrames != 512 || s[1].Out != want {
 		t.Errorf("%d bytes: %v, expected 512: %v", s[1].BytesFrames, s[1].Out, want)
 	}
 }

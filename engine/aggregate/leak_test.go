@@ -156,7 +156,8 @@ func measureLeak(t tester, cfg Config, attacks []attack, lanes int) []tally {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if twins[i] = &l.Merger; old != nil {
+			twins[i] = &l.Merger
+			if old != nil {
 				l.Merger.literals = old.literals // The compressor is expensive to create.
 			}
 		}

@@ -104,7 +104,8 @@ func TestTenThousandConnections(t *testing.T) {
 		wantCounted(t, &p.ends[1])
 		runtime.KeepAlive(p)
 	}
-	if t.Logf("40,000 packets take %d bytes, and %d under the widest limits", bytes[1], bytes[0]); bytes[1] > bytes[0]*5/4+1000 {
+	t.Logf("40,000 packets take %d bytes, and %d under the widest limits", bytes[1], bytes[0])
+	if bytes[1] > bytes[0]*5/4+1000 {
 		t.Error("too many")
 	}
 }
@@ -116,7 +117,8 @@ func TestFlowsWithoutPayloadAreCounted(t *testing.T) {
 	add(t, m, 0, segment{Port: 1, Flags: 0x18, Payload: codectest.Publish("a", "b", 0)}.Packet())
 	before := m.flows.scanned
 	for i := range 3 * int(gatewayLimits.Flows) {
-		if add(t, m, time.Duration(1+i), segment{Client: i, Flags: 0x10}.Packet()); i%512 == 511 {
+		add(t, m, time.Duration(1+i), segment{Client: i, Flags: 0x10}.Packet())
+		if i%512 == 511 {
 			m.Flush(nil, time.Duration(1+i), FlushEnd)
 		}
 	}
@@ -137,7 +139,8 @@ func TestGroupsGiveUpTheirArrays(t *testing.T) {
 		for i := range 1000 {
 			add(t, m, 0, segment{Client: i, Flags: 0x10}.Packet())
 		}
-		if m.Flush(nil, 0, FlushEnd); m.pending.kept > maxKept+1<<18 {
+		m.Flush(nil, 0, FlushEnd)
+		if m.pending.kept > maxKept+1<<18 {
 			t.Fatalf("%d bytes are kept", m.pending.kept)
 		}
 	}
@@ -217,7 +220,8 @@ func TestLightSiteMemory(t *testing.T) {
 			m, with := p.ends[i].Memory(), heap()
 			p.ends[i] = nil
 			held := with - heap()
-			if t.Logf("%d messages: %d bytes on the heap, %+v counted", tt.messages, held, m); max(held, m.Received+m.Sent) > tt.limit {
+			t.Logf("%d messages: %d bytes on the heap, %+v counted", tt.messages, held, m)
+			if max(held, m.Received+m.Sent) > tt.limit {
 				t.Errorf("want at most %d", tt.limit)
 			}
 		}

@@ -284,7 +284,8 @@ func BenchmarkNoise(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					l.Merger.Add(time.Duration(i)*time.Millisecond/20, packets[i%len(packets)])
-					if i++; i%20 == 0 {
+					i++
+					if i%20 == 0 {
 						frame = l.Merger.Flush(frame[:0], time.Duration(i)*time.Millisecond/20, FlushQuiet)
 						bytes += len(frame)
 					}

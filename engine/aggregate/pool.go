@@ -30,10 +30,12 @@ func NewPool(mu Locker, size int) *Pool { return &Pool{mu: mu, size: size} }
 // encoder lends an encoder, which the caller returns to home.
 func (p *Pool) encoder(level int, residue bool) (e *zstd.Encoder, home *freeList[zstd.Encoder]) {
 	speed := min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression) // A higher one would stall the lane.
-	if home = &p.encoders[speed]; residue {
+	home = &p.encoders[speed]
+	if residue {
 		home = &p.residueEncoders[speed]
 	}
-	if e = home.get(p); e != nil {
+	e = home.get(p)
+	if e != nil {
 		return e, home
 	}
 	options := []zstd.EOption{

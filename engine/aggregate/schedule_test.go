@@ -44,7 +44,8 @@ func TestPingsAndAnswersShareFrames(t *testing.T) {
 	}
 	asks := func(d int, now time.Duration, want bool) {
 		t.Helper()
-		if p.flush(d, now); p.ends[d].Merger.Asks() != want {
+		p.flush(d, now)
+		if p.ends[d].Merger.Asks() != want {
 			t.Errorf("the frame asks: %v", !want)
 		}
 	}
@@ -182,7 +183,8 @@ func TestMessageReleasedByAResponseIsNotBatched(t *testing.T) {
 			publish(0)
 		}
 		p.flush(0, now)
-		if now += 10 * ms; response {
+		now += 10 * ms
+		if response {
 			p.add(1, now, segment{Client: 1, Down: true, Flags: 0x10, Ack: seq[1]}.Packet())
 			p.flush(1, now)
 		}

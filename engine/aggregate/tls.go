@@ -137,7 +137,8 @@ func (m *Merger) open(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 func (m *Merger) hello(r *tlsRecords, payload []byte) (b []byte, ok bool) {
 	at, end := m.ticket[0], m.ticket[1]
 	opened, prefix, named, ok := r.conn.AppendHello(m.opened[:0], payload, at, end)
-	if m.opened = opened; !ok {
+	m.opened = opened
+	if !ok {
 		return payload, false
 	}
 	m.spans[0].Len += prefix

@@ -190,7 +190,8 @@ func lanesOpenTLS(t tester, choose sealtest.Choose) uint64 {
 				continue
 			}
 			l.send(client, streams[client][0])
-			if streams[client] = streams[client][1:]; len(streams[client]) == 0 {
+			streams[client] = streams[client][1:]
+			if len(streams[client]) == 0 {
 				left--
 			}
 		}

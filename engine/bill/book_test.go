@@ -51,7 +51,8 @@ func TestWhenItIsWritten(t *testing.T) {
 	} {
 		b.Count(may.Add(c.after), c.total)
 		must(t, b.Save())
-		if wantKept(t, path, c.kept); b.saved.Serial != c.writes {
+		wantKept(t, path, c.kept)
+		if b.saved.Serial != c.writes {
 			t.Errorf("%+v: %d writes", c, b.saved.Serial)
 		}
 	}

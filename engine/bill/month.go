@@ -40,7 +40,8 @@ func (r *record) turn(month string, passed time.Duration) {
 	case month < firstMonth:
 		return
 	case month < r.Current.Name:
-		if r.Behind += passed; r.Behind < believeAfter {
+		r.Behind += passed
+		if r.Behind < believeAfter {
 			return
 		}
 		r.rename(month)
@@ -50,7 +51,8 @@ func (r *record) turn(month string, passed time.Duration) {
 
 // rename gives the current month another name. It takes in the previous month unless that began earlier.
 func (r *record) rename(month string) {
-	if r.Current.Name = month; r.Previous.Name >= month {
+	r.Current.Name = month
+	if r.Previous.Name >= month {
 		r.Current.Bytes += r.Previous.Bytes
 		r.Previous = Month{}
 	}

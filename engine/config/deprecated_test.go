@@ -52,7 +52,8 @@ prefixes = "10.1.0.0/24"
 		if w := got.Warnings(); len(w) != 1 || !strings.HasPrefix(w[0], tt.warning) {
 			t.Errorf("warnings %q, want %q", w, tt.warning)
 		}
-		if got.warnings = nil; !reflect.DeepEqual(got, want) {
+		got.warnings = nil
+		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", tt.deprecated, got, want)
 		}
 	}

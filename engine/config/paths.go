@@ -50,7 +50,8 @@ func (c *Config) resolvePaths(file string) {
 	if c.VM != nil {
 		c.VM.resolve(dir)
 	}
-	if c.stateDir = stateDirFor(dir); c.stateDir != "" {
+	c.stateDir = stateDirFor(dir)
+	if c.stateDir != "" {
 		c.baseName = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	}
 }

@@ -105,7 +105,8 @@ func JoinPrefixes(all []netip.Prefix, separator string) string {
 // oneOrMore parses a TOML value that is a T or an array of T.
 func oneOrMore[T any](b []byte) ([]T, error) {
 	doc := append([]byte("v = "), b...)
-	if b = bytes.TrimSpace(b); len(b) > 0 && b[0] == '[' {
+	b = bytes.TrimSpace(b)
+	if len(b) > 0 && b[0] == '[' {
 		var list struct{ V []T }
 		err := toml.Unmarshal(doc, &list)
 		return list.V, withoutPosition(err)

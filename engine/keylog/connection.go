@@ -22,7 +22,8 @@ type connection struct {
 
 // add stores the secret of a line, unless it may belong to another handshake.
 func (c *connection) add(e *entry, ordered bool) {
-	if c.frozen = c.frozen || c.conflicts(e, ordered); !c.frozen {
+	c.frozen = c.frozen || c.conflicts(e, ordered)
+	if !c.frozen {
 		c.secrets[e.label] = e.secret
 	}
 }

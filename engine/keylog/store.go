@@ -121,7 +121,8 @@ func (s *Store) addLine(b []byte, ok bool, from source) {
 	defer s.mu.Unlock()
 	switch {
 	case err != nil:
-		if s.stats.Bad++; s.firstBadLine == "" {
+		s.stats.Bad++
+		if s.firstBadLine == "" {
 			s.firstBadLine = fmt.Sprintf("%s: %s: %v", from.name, from.lines.position(), err)
 		}
 	case e.secret.n > 0:

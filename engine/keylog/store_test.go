@@ -271,7 +271,8 @@ func TestKeysSurviveAnotherOwnersFlood(t *testing.T) {
 	s := NewStore(8)
 	s.Owner = func(flow parsers.FlowKey) string { return []string{"quiet", "busy"}[min(flow.SrcPort, 1)] }
 	for n := range 100 {
-		if s.Add([]byte(tls12(n))); n%2 == 0 {
+		s.Add([]byte(tls12(n)))
+		if n%2 == 0 {
 			s.Bind(random(n), parsers.FlowKey{SrcPort: uint16(n)})
 		}
 	}

@@ -186,7 +186,8 @@ func (q *PeerQuery) Apply(peers []PeerSummary, now time.Time) PeerList {
 			return c
 		}
 	})
-	if list.Matched = len(rows); q.Offset < len(rows) {
+	list.Matched = len(rows)
+	if q.Offset < len(rows) {
 		list.Offset, rows = q.Offset, rows[q.Offset:]
 	}
 	if q.Limit > 0 {

@@ -95,7 +95,8 @@ func TestBounds(t *testing.T) {
 		for ; n < 200 && l.a.write(test.size, true); n++ {
 			l.run(test.every)
 		}
-		if l.run(10 * ms); n != test.want || len(l.b.arrived) != len(l.a.frames) {
+		l.run(10 * ms)
+		if n != test.want || len(l.b.arrived) != len(l.a.frames) {
 			t.Errorf("%s: %d datagrams, want %d; %d of %d frames came", name, n, test.want, len(l.b.arrived), len(l.a.frames))
 		}
 	}
@@ -109,7 +110,8 @@ func TestBusyLaneStaysOnTheStream(t *testing.T) {
 		}
 		l.run(20 * ms)
 	}
-	if l.run(150 * ms); !l.a.write(500, true) {
+	l.run(150 * ms)
+	if !l.a.write(500, true) {
 		t.Error("no datagram once the lane is quiet")
 	}
 }
@@ -135,7 +137,8 @@ func TestCrowdsShunALossyPath(t *testing.T) {
 				t.Errorf("%s: in datagrams: few %v, many %v", name, few, many)
 			}
 		}
-		if l.run(2 * time.Second); !l.a.write(report+manyPackets, true) || !l.b.write(report+manyPackets, true) {
+		l.run(2 * time.Second)
+		if !l.a.write(report+manyPackets, true) || !l.b.write(report+manyPackets, true) {
 			t.Errorf("%s: still lossMemory", name)
 		}
 	}

@@ -150,7 +150,8 @@ func (s *sender) lackedAt() time.Duration {
 func (e *End) unansweredAt() time.Duration {
 	size := 0
 	for _, s := range e.flight {
-		if size += s.size(); s.Flags&flagAsks != 0 {
+		size += s.size()
+		if s.Flags&flagAsks != 0 {
 			margin := grace
 			if e.cfg.Margin != nil {
 				margin = max(margin, e.cfg.Margin(size))

@@ -55,7 +55,8 @@ func ParseEcho(b []byte) (e Echo, n int, err error) {
 	case b[replyLen-1] > MaxProgram:
 		return Echo{}, 0, fmt.Errorf("%w: version string of %d bytes is too long", ErrFrame, b[replyLen-1])
 	}
-	if n = replyLen + int(b[replyLen-1]); len(b) < n {
+	n = replyLen + int(b[replyLen-1])
+	if len(b) < n {
 		return Echo{}, 0, ErrShort
 	}
 	return Echo{

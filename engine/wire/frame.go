@@ -70,7 +70,8 @@ func AppendFrame(dst []byte, f Frame) []byte {
 func ParseFrame(b []byte) (f Frame, n int, err error) {
 	pad := 0
 	for ; len(b) > 0 && b[0] == 0; b = b[1:] {
-		if pad++; pad == MaxPad {
+		pad++
+		if pad == MaxPad {
 			return Frame{}, 0, fmt.Errorf("%w: %d bytes of padding", ErrFrame, pad)
 		}
 	}

@@ -132,11 +132,13 @@ func TestDigest(t *testing.T) {
 		t.Errorf("32 zeros: %#x, flow %#x", d, flow)
 	}
 	d = 0
-	if d.AddVerbatim(ones); d != 0x62a8ab43 {
+	d.AddVerbatim(ones)
+	if d != 0x62a8ab43 {
 		t.Errorf("32 ones: %#x", d)
 	}
 	d = 0xffffffff
-	if d.Add(0, []byte("123456789")); d != Digest(crc32.Checksum([]byte("123456789"), castagnoli))-1 {
+	d.Add(0, []byte("123456789"))
+	if d != Digest(crc32.Checksum([]byte("123456789"), castagnoli))-1 {
 		t.Errorf("the sum does not wrap: %#x", d)
 	}
 }

@@ -45,7 +45,8 @@ func ParseNote(b []byte) (note Note, n int, err error) {
 	case len(b) < noteHeader:
 		return Note{}, 0, ErrShort
 	}
-	if n = noteHeader + int(binary.BigEndian.Uint16(b[2:])); len(b) < n {
+	n = noteHeader + int(binary.BigEndian.Uint16(b[2:]))
+	if len(b) < n {
 		return Note{}, 0, ErrShort
 	}
 	return Note{Kind: NoteKind(b[1]), Body: b[noteHeader:n]}, n, nil

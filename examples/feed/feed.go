@@ -116,7 +116,8 @@ func (framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 		if len(b) < 8 {
 			return parsers.NeedMore
 		}
-		if whole.Body = 8 + int(b[7]); whole.Body > size {
+		whole.Body = 8 + int(b[7])
+		if whole.Body > size {
 			return parsers.Invalid
 		}
 		if len(b) < whole.Body {

@@ -81,7 +81,8 @@ func scale(number string, unit int64, smallest string) (*big.Int, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n.Mul(n, big.NewRat(unit, 1)); n.Sign() > 0 && n.Cmp(big.NewRat(1, 1)) < 0 {
+	n.Mul(n, big.NewRat(unit, 1))
+	if n.Sign() > 0 && n.Cmp(big.NewRat(1, 1)) < 0 {
 		return nil, fmt.Errorf("the value must be 0 or at least %s, not between them", smallest)
 	}
 	n.Add(n, big.NewRat(1, 2))

@@ -146,7 +146,8 @@ func (p *port) reply(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, a netip.Addr, op
 // addr converts an address field of a DHCP message. It returns the zero Addr if the field is absent or 0.0.0.0.
 func addr(b net.IP) netip.Addr {
 	a, ok := netip.AddrFromSlice(b)
-	if a = a.Unmap(); !ok || !a.Is4() || a.IsUnspecified() {
+	a = a.Unmap()
+	if !ok || !a.Is4() || a.IsUnspecified() {
 		return netip.Addr{}
 	}
 	return a

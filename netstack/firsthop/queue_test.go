@@ -36,7 +36,8 @@ func TestQueueBounds(t *testing.T) {
 	if q.free != free {
 		t.Error("frames that are on their way cost nothing")
 	}
-	if q.release(taken); q.free != free+10*smallFrame || first.held != (queueFrames/2-10)*smallFrame {
+	q.release(taken)
+	if q.free != free+10*smallFrame || first.held != (queueFrames/2-10)*smallFrame {
 		t.Errorf("%d bytes free, %d held", q.free, first.held)
 	}
 	q.close()

@@ -31,7 +31,8 @@ type Moderator struct {
 // Got records a read of n packets.
 func (m *Moderator) Got(n int) {
 	now := time.Now()
-	if m.reads = min(m.reads+1, burstReads); now.Sub(m.last) > time.Duration(n)*burstGap {
+	m.reads = min(m.reads+1, burstReads)
+	if now.Sub(m.last) > time.Duration(n)*burstGap {
 		m.reads = 0
 	}
 	m.last = now

@@ -107,7 +107,8 @@ func (d *Dgram) Read(bufs [][]byte, sizes []int) (int, error) {
 		case err != nil:
 			time.Sleep(redial) // The host is probably out of memory.
 		}
-		if n = d.filter(bufs, sizes, n); n > 0 {
+		n = d.filter(bufs, sizes, n)
+		if n > 0 {
 			d.received.Add(uint64(n))
 			return n, nil
 		}

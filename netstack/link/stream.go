@@ -95,7 +95,8 @@ func (s *Stream) split(bufs [][]byte, sizes []int) (n int, err error) {
 	before := s.in.invalid
 	for n < len(bufs) {
 		var frame []byte
-		if frame, err = s.in.next(); frame == nil {
+		frame, err = s.in.next()
+		if frame == nil {
 			break
 		}
 		sizes[n] = copy(bufs[n], frame)
@@ -251,7 +252,8 @@ func countWritten(frames [][]byte, written int) (n int) {
 		if !isFrame(f) {
 			continue
 		}
-		if written -= lengthSize + len(f); written < 0 {
+		written -= lengthSize + len(f)
+		if written < 0 {
 			break
 		}
 		n++

@@ -67,7 +67,8 @@ func (c *chain) step() (d descriptor, ok bool, err error) {
 	}
 	// A chain must not be longer than the queue, even in an indirect table (section 2.7.5.3.1). This check also
 	// catches cycles.
-	if c.left--; c.left < 0 {
+	c.left--
+	if c.left < 0 {
 		return d, false, fmt.Errorf("%w: more than %d descriptors", ErrChain, c.queue.size)
 	}
 	c.total += uint64(d.len)

@@ -195,7 +195,8 @@ func (h *hostile) give(nHeader, nPayload int, merged bool) {
 		return
 	}
 	if overlap(segments, tables) || overlap(segments, segments) {
-		if h.fault = err; err == nil {
+		h.fault = err
+		if err == nil {
 			h.restart()
 		}
 		return
@@ -223,7 +224,8 @@ func (h *hostile) publish() {
 	if h.blind() {
 		return
 	}
-	if h.published = h.next; h.next != h.q.Base() {
+	h.published = h.next
+	if h.next != h.q.Base() {
 		h.t.Fatalf("at %d instead of %d", h.q.Base(), h.next)
 	}
 }

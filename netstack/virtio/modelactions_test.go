@@ -76,7 +76,8 @@ func (m *model) take(t *rapid.T) {
 	if err != nil || ok != (len(m.shown) > 0) {
 		t.Fatal(n, ok, err)
 	}
-	if m.looked(ok); !ok {
+	m.looked(ok)
+	if !ok {
 		return
 	}
 	got := append(header[:min(n, 12)], payload[:max(n-12, 0)]...)
@@ -88,7 +89,8 @@ func (m *model) take(t *rapid.T) {
 
 // looked records whether the device found enough buffers.
 func (m *model) looked(enough bool) {
-	if m.dry = len(m.shown); enough {
+	m.dry = len(m.shown)
+	if enough {
 		m.dry = -1
 	}
 }
@@ -148,7 +150,8 @@ func (m *model) giveOne(t *rapid.T, n int) bool {
 	if err != want || ok != (need <= 0) {
 		t.Fatalf("%v, %v; %d buffers, %d bytes left", ok, err, buffers, need)
 	}
-	if m.looked(ok || err != nil); !ok {
+	m.looked(ok || err != nil)
+	if !ok {
 		m.confined(t, nil)
 		return false
 	}

@@ -51,7 +51,8 @@ func (q *buffer) read(b []byte) (n int) {
 	n = copy(b, q.ring[q.start:])
 	n += copy(b[n:], q.ring)
 	q.start = (q.start + n) % q.size
-	if q.n -= n; q.n == 0 {
+	q.n -= n
+	if q.n == 0 {
 		q.release()
 	}
 	return n

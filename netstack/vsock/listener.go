@@ -73,7 +73,8 @@ func (l *listener) pop() (net.Conn, error) {
 	}
 	c := l.waiting[0]
 	l.waiting[0] = nil
-	if l.waiting = l.waiting[1:]; len(l.waiting) > 0 {
+	l.waiting = l.waiting[1:]
+	if len(l.waiting) > 0 {
 		l.notify() // Wake the next goroutine in Accept.
 	}
 	return c, nil

@@ -157,7 +157,8 @@ func (t *table) refuse(s *stream) {
 // if the guest's memory budget is used up.
 func (t *table) dial(port uint32) (*stream, error) {
 	for range len(t.streams) + 1 { // That many candidates must include a free source port.
-		if t.port++; t.port > maxPort {
+		t.port++
+		if t.port > maxPort {
 			t.port = firstPort
 		}
 		k := key{t.port, port}

@@ -200,7 +200,8 @@ func TestDialPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got = append(got, s.local); !slices.Equal(got, []uint32{maxPort, firstPort, firstPort + 1, firstPort + 2}) {
+	got = append(got, s.local)
+	if !slices.Equal(got, []uint32{maxPort, firstPort, firstPort + 1, firstPort + 2}) {
 		t.Errorf("called from %d", got)
 	}
 }
@@ -450,7 +451,8 @@ func TestInterleavings(t *testing.T) {
 			case opReset:
 				m.reset = true
 			case opShutdown:
-				if m.hostEnds |= h.flags; m.hostEnds == noMore {
+				m.hostEnds |= h.flags
+				if m.hostEnds == noMore {
 					m.reset = true
 					send(m, m.header(opReset), nil)
 				}

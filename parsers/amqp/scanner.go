@@ -104,7 +104,8 @@ func (s *Scanner) scan(dst []parsers.Span, p []byte) []parsers.Span {
 		case inHeader:
 			dst, n = s.resume(dst, p)
 		case inFrame:
-			if n = min(len(p), int(s.size-s.seen)); s.ends(p, n) {
+			n = min(len(p), int(s.size-s.seen))
+			if s.ends(p, n) {
 				dst = s.take(dst, n, nil, nil)
 			} else {
 				s.Lost()
@@ -159,7 +160,8 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	case ok:
 		topic := s.enter(s.carry, &hdr)
 		if n := min(len(p), hdr.size-int(s.seen)); s.ends(p, n) {
-			if dst = s.take(dst, n, &hdr, topic); !s.follows {
+			dst = s.take(dst, n, &hdr, topic)
+			if !s.follows {
 				dst[len(dst)-1].Front = parsers.FrontResumed
 			}
 			return dst, n
@@ -177,9 +179,11 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 	var hdr header
 	parseHeader(b, &hdr) // The partial result may already have the name.
 	s.state = inHeader
-	if s.kind = b[0]; s.seen == 0 {
+	s.kind = b[0]
+	if s.seen == 0 {
 		c := &s.content
-		if s.follows = c.active && (s.kind == typeHeader) == c.header && (s.kind == typeBody) == !c.header; s.follows {
+		s.follows = c.active && (s.kind == typeHeader) == c.header && (s.kind == typeBody) == !c.header
+		if s.follows {
 			s.name, s.key, s.at = c.name, c.key, c.at
 		} else {
 			s.at, s.open = 0, false
@@ -192,7 +196,8 @@ func (s *Scanner) cut(dst []parsers.Span, b, p []byte) []parsers.Span {
 		}
 		s.key = parsers.MessageKey(s.protocol, uint8(s.name), nil, 0)
 	}
-	if dst = s.span(dst, len(p), nil); !s.follows {
+	dst = s.span(dst, len(p), nil)
+	if !s.follows {
 		dst[len(dst)-1].Front = parsers.FrontCut
 	}
 	s.seen += int32(len(p))
@@ -319,7 +324,8 @@ func (s *Scanner) finish() {
 	c := &s.content
 	switch s.kind {
 	case typeMethod:
-		if s.open = s.name.HasContent(); s.open {
+		s.open = s.name.HasContent()
+		if s.open {
 			c.active, c.header = true, true
 			c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, 0
 		}
@@ -328,7 +334,8 @@ func (s *Scanner) finish() {
 		c.active, c.header = s.open, false
 		c.name, c.channel, c.key, c.at, c.rest = s.name, s.channel, s.key, s.at, s.bodySize
 	case typeBody:
-		if s.open = s.follows; s.open {
+		s.open = s.follows
+		if s.open {
 			c.at = s.at
 			c.rest -= int64(s.size - frameOverhead)
 			c.active = c.rest > 0

@@ -36,7 +36,8 @@ func genStream(t *rapid.T) (list [][]byte) {
 		case 6:
 			m = rapid.SampledFrom(frames).Draw(t, "frame").bytes
 			var hdr header
-			if parseHeader(m, &hdr); hdr.name.HasContent() || hdr.kind == typeHeader {
+			parseHeader(m, &hdr)
+			if hdr.name.HasContent() || hdr.kind == typeHeader {
 				continue
 			}
 		}

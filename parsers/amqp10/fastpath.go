@@ -15,13 +15,16 @@ func (hdr *header) readFieldsFast(b []byte) bool {
 	switch {
 	case hdr.name == Transfer && hdr.fields.count >= 3:
 		var id extent
-		if n, at = quickNumber(b, at, &p); at == 0 {
+		n, at = quickNumber(b, at, &p)
+		if at == 0 {
 			return false
 		}
-		if _, at = quickNumber(b, at, &id); at == 0 || at+2 > len(b) || b[at] != codeBinary8 {
+		_, at = quickNumber(b, at, &id)
+		if at == 0 || at+2 > len(b) || b[at] != codeBinary8 {
 			return false
 		}
-		if tag = (extent{at + 2, int(b[at+1])}); tag.off+tag.len > len(b) {
+		tag = (extent{at + 2, int(b[at+1])})
+		if tag.off+tag.len > len(b) {
 			return false
 		}
 		if tag.len <= parsers.MaxHoleText {
@@ -35,11 +38,13 @@ func (hdr *header) readFieldsFast(b []byte) bool {
 		if at >= len(b) || b[at] != codeTrue && b[at] != codeFalse {
 			return false
 		}
-		if _, at = quickNumber(b, at+1, &first); at == 0 || at >= len(b) {
+		_, at = quickNumber(b, at+1, &first)
+		if at == 0 || at >= len(b) {
 			return false
 		}
 		if b[at] != codeNull {
-			if _, at = quickNumber(b, at, &last); at == 0 {
+			_, at = quickNumber(b, at, &last)
+			if at == 0 {
 				return false
 			}
 		}
@@ -48,7 +53,8 @@ func (hdr *header) readFieldsFast(b []byte) bool {
 
 	case hdr.name == Flow && hdr.fields.count >= 5:
 		for range 5 {
-			if n, at = quickNumber(b, at, &p); at == 0 {
+			n, at = quickNumber(b, at, &p)
+			if at == 0 {
 				return false
 			}
 		}

@@ -111,7 +111,8 @@ func parseHeader(b []byte, hdr *header) fault {
 	if bad != ok || at == 0 {
 		return bad
 	}
-	if bad = readPlainValue(b, at, hdr.size, &hdr.fields); bad != ok {
+	bad = readPlainValue(b, at, hdr.size, &hdr.fields)
+	if bad != ok {
 		return bad
 	}
 	if !hdr.fields.isList() {
@@ -258,7 +259,8 @@ func (hdr *header) attach(w *walk) fault {
 	if receiver != 0 {
 		source, target = target, source
 	}
-	if hdr.address = target; target.len == 0 {
+	hdr.address = target
+	if target.len == 0 {
 		hdr.address = source
 	}
 	return ok
@@ -270,7 +272,8 @@ func (hdr *header) takeHandle(w *walk) {
 	if w.bad != ok || v.code == codeNull {
 		return
 	}
-	if hdr.handle, hdr.linked = v.uint(w.b); !hdr.linked {
+	hdr.handle, hdr.linked = v.uint(w.b)
+	if !hdr.linked {
 		w.bad = faultField
 	}
 }
@@ -298,7 +301,8 @@ func (w *walk) next() (v value) {
 			return v
 		}
 	}
-	if w.bad = readValue(w.b, w.at, w.limit, &v); w.bad != ok {
+	w.bad = readValue(w.b, w.at, w.limit, &v)
+	if w.bad != ok {
 		return value{code: codeNull}
 	}
 	w.at = v.end
@@ -336,7 +340,8 @@ func (w *walk) terminus() (address extent) {
 		return address
 	}
 	var a value
-	if w.bad = readValue(w.b, v.off, v.off+v.len, &a); w.bad == ok && a.isText() {
+	w.bad = readValue(w.b, v.off, v.off+v.len, &a)
+	if w.bad == ok && a.isText() {
 		w.need(a)
 		address = extent{a.off, a.len}
 	}

@@ -20,7 +20,8 @@ type framer struct {
 
 // Begin implements parsers.Framer.
 func (fr *framer) Begin(rescan bool) {
-	if fr.rescanning = rescan; !rescan && fr.links != nil {
+	fr.rescanning = rescan
+	if !rescan && fr.links != nil {
 		fr.links.generation++
 	}
 }
@@ -84,7 +85,8 @@ func (fr *framer) link(b []byte, hdr *header, whole *parsers.Span) {
 		}
 	}
 	if len(topic) == 0 {
-		if topic = nil; hdr.handle < maxLinks {
+		topic = nil
+		if hdr.handle < maxLinks {
 			topic = handleTopics[hdr.handle]
 		} else {
 			h := hdr.handle

@@ -65,7 +65,8 @@ func TestCapturesReassembled(t *testing.T) {
 					return
 				}
 				// If the span has no body, the topic may end in the next segment.
-				if got++; len(sp.Event) == 0 && sp.Body < sp.Len {
+				got++
+				if len(sp.Event) == 0 && sp.Body < sp.Len {
 					t.Errorf("no topic: %+v", sp)
 				}
 			})

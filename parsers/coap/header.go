@@ -146,12 +146,14 @@ func (o *options) next(b []byte) bool {
 	at := o.at + 1
 	delta, length := int(first>>4), int(first&0x0f)
 	if delta > 12 {
-		if delta, at, o.bad = extended(b, delta, at); o.bad != ok {
+		delta, at, o.bad = extended(b, delta, at)
+		if o.bad != ok {
 			return false
 		}
 	}
 	if length > 12 {
-		if length, at, o.bad = extended(b, length, at); o.bad != ok {
+		length, at, o.bad = extended(b, length, at)
+		if o.bad != ok {
 			return false
 		}
 	}

@@ -40,7 +40,8 @@ func TestLayerParser(t *testing.T) {
 		"\x60\x45\x00\x05\xffbody": {coap.LayerTypeCoAP, gopacket.LayerTypePayload},
 	} {
 		var l coap.Layer
-		if parsertest.LayerParser(t, &l, data, want...); l.ID != 5 {
+		parsertest.LayerParser(t, &l, data, want...)
+		if l.ID != 5 {
 			t.Errorf("%q: ID %d", data, l.ID)
 		}
 	}

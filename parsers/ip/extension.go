@@ -63,11 +63,13 @@ func (h *Header) step(b []byte) error {
 	size := lenExtension
 	switch h.Proto {
 	case fragmentHeader:
-		if h.Fragment = fragment(b[3]&1 != 0, binary.BigEndian.Uint16(b[2:])>>3); h.Fragment == Whole {
+		h.Fragment = fragment(b[3]&1 != 0, binary.BigEndian.Uint16(b[2:])>>3)
+		if h.Fragment == Whole {
 			h.Fragment = Atomic
 		}
 	case authentication: // Its length field is in 32-bit words, minus 2.
-		if size = (int(b[1]) + 2) * 4; size < minAH {
+		size = (int(b[1]) + 2) * 4
+		if size < minAH {
 			return errAH
 		}
 	default:

@@ -12,7 +12,8 @@ func TestLengthsPast31Bits(t *testing.T) {
 		r = reader{b: []byte("\x02\x00\x00\x00\x00" + b), size: 100}
 		var m Message
 		m.Version = produceCompact
-		if m.partitions(&r); r.bad != faultTooShort {
+		m.partitions(&r)
+		if r.bad != faultTooShort {
 			t.Errorf("a partition of %x: %v", b, r.bad)
 		}
 	}

@@ -117,7 +117,8 @@ func (hdr *header) request(b []byte) fault {
 	}
 	r := reader{b: b, at: requestHeaderLen - 2, size: hdr.size}
 	var bad fault
-	if hdr.client, bad = r.string(r.length(false)); bad != ok {
+	hdr.client, bad = r.string(r.length(false))
+	if bad != ok {
 		return bad
 	}
 	hdr.side = requests
@@ -212,7 +213,8 @@ func (hdr *header) firstTopic(r *reader, compact bool) fault {
 	}
 	if hdr.version >= firstTopicIDVersion {
 		hdr.topic = extent{r.at, topicID}
-		if r.skip(topicID); r.bad != ok {
+		r.skip(topicID)
+		if r.bad != ok {
 			hdr.topic = extent{}
 		}
 		return r.bad

@@ -55,7 +55,8 @@ func Parse(b []byte, response bool) (Message, int, error) {
 	}
 	if hdr.name == Produce && hdr.topic.len > 0 {
 		r := reader{b: b[:hdr.size], at: hdr.body, size: hdr.size}
-		if m.partitions(&r); r.bad != ok {
+		m.partitions(&r)
+		if r.bad != ok {
 			return Message{}, 0, r.bad.err(hdr.name, r.at)
 		}
 	}

@@ -67,7 +67,8 @@ func (r *reader) uvarint() uint32 {
 	v := uint32(0)
 	for shift := 0; shift < 35; shift += 7 {
 		c := r.u8()
-		if v |= uint32(c&0x7f) << shift; c < 0x80 {
+		v |= uint32(c&0x7f) << shift
+		if c < 0x80 {
 			return v
 		}
 	}
@@ -83,8 +84,11 @@ func (r *reader) count(compact bool) int {
 	n := uint32(0)
 	if compact {
 		n = max(r.uvarint(), 1) - 1
-	} else if n = r.u32(); n == 1<<32-1 {
-		n = 0
+	} else {
+		n = r.u32()
+		if n == 1<<32-1 {
+			n = 0
+		}
 	}
 	if r.bad == ok && int64(n) > int64(r.size-r.at) {
 		r.bad = faultCount

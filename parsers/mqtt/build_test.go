@@ -18,7 +18,8 @@ func str(s string) []byte { return append(u16(len(s)), s...) }
 func varint(n int) (b []byte) {
 	for {
 		c := byte(n & 0x7f)
-		if n >>= 7; n > 0 {
+		n >>= 7
+		if n > 0 {
 			b = append(b, c|0x80)
 			continue
 		}

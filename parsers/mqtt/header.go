@@ -229,7 +229,8 @@ func (hdr *header) publish(b []byte, length int, version uint8) fault {
 	if hdr.body > hdr.size {
 		return faultPropertyLength
 	}
-	if needed = min(properties, maxAliasScan); len(b)-at < needed {
+	needed = min(properties, maxAliasScan)
+	if len(b)-at < needed {
 		return short
 	}
 	hdr.alias = findAlias(b[at : at+needed])

@@ -115,7 +115,8 @@ func (r *reader) message(hdr *header, version uint8) uint8 {
 	r.variable(hdr, 4)
 	if r.bad != ok && (hdr.name == SUBSCRIBE || hdr.name == UNSUBSCRIBE) {
 		rescan := reader{b: r.b, at: hdr.fixed, fields: r.fields[:0], quiet: r.quiet}
-		if rescan.variable(hdr, 5); rescan.bad == ok {
+		rescan.variable(hdr, 5)
+		if rescan.bad == ok {
 			*r = rescan
 			return 5
 		}

@@ -21,7 +21,8 @@ type framer struct {
 
 // Begin implements parsers.Framer.
 func (fr *framer) Begin(rescan bool) {
-	if fr.rescanning = rescan; !rescan && fr.aliases != nil {
+	fr.rescanning = rescan
+	if !rescan && fr.aliases != nil {
 		fr.aliases.generation++
 	}
 }

@@ -52,7 +52,8 @@ func parseHeader(b []byte, hdr *header) fault {
 			return faultEncapsulation
 		}
 		hdr.encapLen, hdr.body = length, length
-		if length, head, bad = lengths(b[hdr.encapLen:]); bad != ok {
+		length, head, bad = lengths(b[hdr.encapLen:])
+		if bad != ok {
 			return bad
 		}
 	}

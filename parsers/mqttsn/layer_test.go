@@ -39,7 +39,8 @@ func TestLayerParser(t *testing.T) {
 		"\x0b\x0c\x20\x00\x07\x00\x05body": {mqttsn.LayerTypeMQTTSN, gopacket.LayerTypePayload},
 	} {
 		var l mqttsn.Layer
-		if parsertest.LayerParser(t, &l, data, want...); l.ID != 5 {
+		parsertest.LayerParser(t, &l, data, want...)
+		if l.ID != 5 {
 			t.Errorf("%q: ID %d", data, l.ID)
 		}
 	}

@@ -153,7 +153,8 @@ func (hdr *header) operation(b []byte, count uint8) fault {
 		return faultSize
 	}
 	if headers {
-		if hdr.headers, good = parsers.Decimal(hdr.field(b, count-1)); !good {
+		hdr.headers, good = parsers.Decimal(hdr.field(b, count-1))
+		if !good {
 			return faultNumber
 		}
 		if hdr.headers > total {

@@ -145,7 +145,8 @@ func (k *ack) read(b []byte, at int) (end int) {
 	for i := range k.numbers {
 		n := &k.numbers[i]
 		n.from = at + 1
-		if at = parsers.DecimalEnd(b, n.from); at == n.from || b[n.from-1] != '.' {
+		at = parsers.DecimalEnd(b, n.from)
+		if at == n.from || b[n.from-1] != '.' {
 			return 0
 		}
 		n.to = at

@@ -62,7 +62,8 @@ func (fr *framer) Front(b []byte, whole *parsers.Span) parsers.Outcome {
 func (fr *framer) Rest(p []byte, at int, whole *parsers.Span) (n int, v parsers.Outcome) {
 	n = whole.Len - at
 	if whole.Len == 0 { // The message ends at the next line feed.
-		if n = bytes.IndexByte(p, '\n') + 1; n == 0 {
+		n = bytes.IndexByte(p, '\n') + 1
+		if n == 0 {
 			return len(p), parsers.NeedMore
 		}
 	}

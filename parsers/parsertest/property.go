@@ -165,7 +165,8 @@ func (u *Suite[B]) FuzzScan(t *testing.T, s parsers.Scanner, b B, lengths []byte
 	for i := 0; len(b) > 0; i++ {
 		n := len(b)
 		if i < len(lengths) {
-			if n = min(int(lengths[i]), n); n == 0 {
+			n = min(int(lengths[i]), n)
+			if n == 0 {
 				s.Lost()
 				continue
 			}
@@ -225,7 +226,8 @@ func (u *Suite[B]) FuzzSplitKeys(t *testing.T, scanner func() parsers.Scanner, a
 	i := min(int(at), len(b))
 	n = 0
 	for _, sp := range u.ScanAll(t, scanner(), b[:i], b[i:]) {
-		if n += sp.Len; n != i && ends[n] != sp.Key {
+		n += sp.Len
+		if n != i && ends[n] != sp.Key {
 			t.Fatalf("cut at %d: span %+v ends at %d, keys %v", i, sp, n, ends)
 		}
 	}

@@ -81,7 +81,8 @@ func (u *Suite[B]) CheckSpans(t TB, spans []parsers.Span, p B) {
 		if sp.Len <= 0 || sp.At < 0 || sp.Body < 0 || sp.Body > sp.Len || sp.NumHoles < 0 || sp.NumHoles > parsers.MaxHoles {
 			t.Fatalf("span out of bounds: %+v", sp)
 		}
-		if sum += sp.Len; sum > len(p) {
+		sum += sp.Len
+		if sum > len(p) {
 			t.Fatalf("spans cover %d of %d bytes", sum, len(p))
 		}
 		if (sp.Protocol == parsers.Opaque) != (sp.Key == 0) {

@@ -192,7 +192,8 @@ func (hdr *header) push(b []byte, at int, name Name) fault {
 	}
 	topic, next, bad := text(b, at)
 	if bad == ok && name == PMsg { // the pattern comes first
-		if bad = hdr.validate(b, next); bad != ok {
+		bad = hdr.validate(b, next)
+		if bad != ok {
 			return bad
 		}
 		topic, next, bad = text(b, next)
@@ -203,14 +204,16 @@ func (hdr *header) push(b []byte, at int, name Name) fault {
 	case bad != ok: // The reply to an UNSUBSCRIBE without subscriptions has a null channel.
 		return ok
 	}
-	if bad = hdr.setTopic(b, topic); bad != ok || hdr.topic == 0 {
+	bad = hdr.setTopic(b, topic)
+	if bad != ok || hdr.topic == 0 {
 		return bad
 	}
 	hdr.body = next
 	if name > SMsg {
 		return hdr.count(b, next)
 	}
-	if bad = hdr.validate(b, next); bad != ok {
+	bad = hdr.validate(b, next)
+	if bad != ok {
 		return bad
 	}
 	return hdr.payload(b, next)
@@ -300,11 +303,13 @@ func (hdr *header) command(b []byte, at, n int, name Name, word extent) fault {
 	if bad != ok {
 		return ok
 	}
-	if bad = hdr.setTopic(b, topic); bad != ok || hdr.topic == 0 {
+	bad = hdr.setTopic(b, topic)
+	if bad != ok || hdr.topic == 0 {
 		return bad
 	}
 	hdr.body = next
-	if bad = hdr.validate(b, next); bad != ok {
+	bad = hdr.validate(b, next)
+	if bad != ok {
 		return bad
 	}
 	if (name == PUBLISH || name == SPUBLISH) && n == 3 {
@@ -325,7 +330,8 @@ func (hdr *header) read(b []byte, at, n int) fault {
 			return ok
 		}
 		if streams {
-			if bad = hdr.setTopic(b, arg); bad == ok && hdr.topic != 0 {
+			bad = hdr.setTopic(b, arg)
+			if bad == ok && hdr.topic != 0 {
 				hdr.body = next
 			}
 			return bad
@@ -340,7 +346,8 @@ func (hdr *header) read(b []byte, at, n int) fault {
 			// The per-flow field includes the length prefix, because consumer names differ in length.
 			hdr.hole = hole{at + 1, uint8(next - 2 - (at + 1)), parsers.HoleText, textConsumer, 0}
 		}
-		if bad = hdr.validate(b, next); bad != ok {
+		bad = hdr.validate(b, next)
+		if bad != ok {
 			return bad
 		}
 		const keyword = "STREAMS"

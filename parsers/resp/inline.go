@@ -33,7 +33,8 @@ func (hdr *header) line(b []byte, from side) fault {
 	case b[n] != ' ' && b[n] != '\t' && b[n] != '\r' && b[n] != '\n':
 		return faultCommand
 	default:
-		if hdr.name = command(word); hdr.name == 0 {
+		hdr.name = command(word)
+		if hdr.name == 0 {
 			if from != client {
 				return faultCommand
 			}

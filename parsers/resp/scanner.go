@@ -107,7 +107,8 @@ func (s *Scanner) resume(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 	if bad == ok && s.state == inHeader {
 		s.carry = append(s.carry, p[:min(n, maxHeader-len(s.carry))]...)
 		var hdr header
-		switch bad = parseHeader(s.carry, s.side, &hdr); bad {
+		bad = parseHeader(s.carry, s.side, &hdr)
+		switch bad {
 		case ok:
 			// The topic is copied, because the next message in the segment can overwrite carry.
 			if topic := s.enter(s.carry, &hdr); !bytes.Equal(topic, s.topic) {

@@ -11,7 +11,8 @@ func (hdr *header) stream(b []byte, at, left int, pairs bool) fault {
 	}
 	n := 0
 	if pairs {
-		if at, n = array(b, at); n != 2 {
+		at, n = array(b, at)
+		if n != 2 {
 			return hdr.shortIfCut(at)
 		}
 		left++
@@ -32,11 +33,13 @@ func (hdr *header) stream(b []byte, at, left int, pairs bool) fault {
 	if len(b) < keyEnd {
 		return short
 	}
-	if at, n = array(b, keyEnd); n < 1 {
+	at, n = array(b, keyEnd)
+	if n < 1 {
 		return hdr.shortIfCut(at)
 	}
 	left += n
-	if at, n = array(b, at); n != 2 {
+	at, n = array(b, at)
+	if n != 2 {
 		return hdr.shortIfCut(at)
 	}
 	if at >= len(b) {

@@ -208,7 +208,8 @@ func element(p []byte) (h elementHeader, n int, bad fault) {
 	v := 0
 	from := at
 	for ; at < len(p) && p[at]-'0' <= 9; at++ {
-		if v = min(v, maxBulk/10+1)*10 + int(p[at]-'0'); v > maxBulk { // min prevents overflow of a 32-bit int.
+		v = min(v, maxBulk/10+1)*10 + int(p[at]-'0') // min prevents overflow of a 32-bit int.
+		if v > maxBulk {
 			return elementHeader{}, 0, faultLength
 		}
 		if at-from > 10 {

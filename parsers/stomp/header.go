@@ -107,7 +107,8 @@ func command(b []byte) (name Name, n int, lower bool, bad fault) {
 		if end > 0 && word[end-1] == '\r' {
 			word = word[:end-1]
 		}
-		if name = lookup(word); name != 0 {
+		name = lookup(word)
+		if name != 0 {
 			return name, end + 1, false, ok
 		}
 	}
@@ -132,7 +133,8 @@ func command(b []byte) (name Name, n int, lower bool, bad fault) {
 		word = upper[:len(word)]
 	}
 	if end >= 0 {
-		if name = lookup(word); name == 0 {
+		name = lookup(word)
+		if name == 0 {
 			return 0, 0, false, faultCommand
 		}
 		return name, end + 1, lower, ok

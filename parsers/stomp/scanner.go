@@ -58,7 +58,8 @@ func (fr *framer) Rest(p []byte, at int, _ *parsers.Span) (n int, v parsers.Outc
 	n = fr.size - at
 	if fr.size == 0 {
 		from := min(max(fr.body-at, 0), len(p))
-		if n = from + bytes.IndexByte(p[from:], 0) + 1; n == from {
+		n = from + bytes.IndexByte(p[from:], 0) + 1
+		if n == from {
 			return len(p), parsers.NeedMore
 		}
 	}

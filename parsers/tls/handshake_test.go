@@ -317,7 +317,8 @@ func TestCutHandshakes(t *testing.T) {
 					t.Errorf("%s: %s: span %+v, in another connection %+v", k.name, from, sp, again[j])
 					break
 				}
-				if index++; sp.At == 0 {
+				index++
+				if sp.At == 0 {
 					index = int(one[at]) << 8
 				}
 				if of, met := keys[sp.Key]; met && of != index {

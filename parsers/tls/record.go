@@ -37,7 +37,8 @@ func parseHeader(b []byte) (h header, bad fault) {
 		return h, faultVersion
 	}
 	if len(b) > 2 {
-		if h.minor = b[2]; h.minor < minMinor || h.minor > maxMinor {
+		h.minor = b[2]
+		if h.minor < minMinor || h.minor > maxMinor {
 			return h, faultVersion
 		}
 	}

@@ -59,7 +59,8 @@ func (s *Scanner) Scan(dst []parsers.Span, p []byte) []parsers.Span {
 			n = s.advance(p)
 			dst = s.span(dst, n)
 		case lost:
-			if n = resync(p, s.minor); n > 0 {
+			n = resync(p, s.minor)
+			if n > 0 {
 				dst = append(dst, parsers.OpaqueSpan(n))
 			}
 			if n < len(p) {
@@ -97,7 +98,8 @@ func (s *Scanner) begin(dst []parsers.Span, p []byte) ([]parsers.Span, int) {
 // advance consumes the bytes of p that belong to the current fragment, and returns their number.
 func (s *Scanner) advance(p []byte) (n int) {
 	n = min(s.rest, len(p))
-	if s.rest -= n; s.rest == 0 {
+	s.rest -= n
+	if s.rest == 0 {
 		s.state = boundary
 	}
 	return n

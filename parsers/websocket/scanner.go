@@ -149,7 +149,8 @@ func (s *Scanner) startFrame() {
 		s.at[1] = 0
 	case s.name != Continuation:
 		s.kind, s.at[0] = s.name, 0
-		if s.deflated = s.compressed; s.deflated && s.inner != nil && !s.rescanning {
+		s.deflated = s.compressed
+		if s.deflated && s.inner != nil && !s.rescanning {
 			s.inner.Lost()
 		}
 	}

@@ -94,7 +94,8 @@ func weigh(b []byte, subscriber bool, budget *int) (c chain) {
 			c.greeting(b)
 			return c
 		case bad == short:
-			if c.good = c.whole > 0; hdr.more && c.topic(b[hdr.topic:]) {
+			c.good = c.whole > 0
+			if hdr.more && c.topic(b[hdr.topic:]) {
 				c.good = true
 			}
 			return c
@@ -169,7 +170,8 @@ func message(b []byte, hdr *header, budget *int) (n int, bad fault) {
 		if bad != ok {
 			return n, bad
 		}
-		if *budget--; *budget < 0 || h.size > maxGuess {
+		*budget--
+		if *budget < 0 || h.size > maxGuess {
 			return n, faultSize
 		}
 		n += h.head + h.size

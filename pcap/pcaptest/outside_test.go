@@ -29,7 +29,8 @@ func TestChangedFolder(t *testing.T) {
 	if got, want := Present(r, "mqtt-*"), []string{Outside(r, known[0])}; !slices.Equal(got, want) || r.skipped {
 		t.Errorf("got %q and skipped=%v, want %q", got, r.skipped, want)
 	}
-	if Outside(r, known[1]); !r.skipped {
+	Outside(r, known[1])
+	if !r.skipped {
 		t.Error("a missing capture did not skip the test")
 	}
 }

@@ -135,7 +135,8 @@ func (t *trace) payloads() (share, length float64) {
 	var seg parsers.Segment
 	packets, some, fromBroker, bytes := 0, 0, 0, 0
 	for p := range t.packets {
-		if packets++; packets <= t.warmUp() || decoder.Decode(p.data, &seg) != nil || len(seg.Payload()) == 0 {
+		packets++
+		if packets <= t.warmUp() || decoder.Decode(p.data, &seg) != nil || len(seg.Payload()) == 0 {
 			continue
 		}
 		some++

@@ -81,7 +81,8 @@ func secured(t *trace, suite seal.Suite) (*trace, secrets, error) {
 	var decoder parsers.Decoder
 	n := 0
 	for p := range t.packets {
-		if n++; decoder.Decode(p.data, &s.seg) != nil || s.seg.Key.Proto != ip.TCP || s.seg.Key.Version != 4 {
+		n++
+		if decoder.Decode(p.data, &s.seg) != nil || s.seg.Key.Proto != ip.TCP || s.seg.Key.Version != 4 {
 			return nil, nil, fmt.Errorf("packet %d is not TCP over IPv4", n)
 		}
 		if err := s.packet(&p); err != nil {

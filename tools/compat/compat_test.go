@@ -81,7 +81,8 @@ func TestReleases(t *testing.T) {
 					found := set{}
 					for _, line := range c.run(t, old, tree) {
 						id, _, _ := strings.Cut(line, detail)
-						if found[id] = true; !accepted[c.name][id] {
+						found[id] = true
+						if !accepted[c.name][id] {
 							t.Errorf("broken: %s %s", c.name, line)
 						}
 					}
@@ -117,7 +118,8 @@ func acceptedBreaks(t *testing.T, commit string) map[string]set {
 		switch name, id, _ := strings.Cut(strings.TrimSpace(line), " "); {
 		case name == "" || name == "#":
 		case name == "###":
-			if section = id; !strings.Contains(guide, "\n### "+section+"\n") {
+			section = id
+			if !strings.Contains(guide, "\n### "+section+"\n") {
 				t.Errorf("docs/upgrading.md has no section %q", section)
 			}
 		case section == "" || accepted[name] == nil:

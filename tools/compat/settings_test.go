@@ -17,7 +17,8 @@ func TestSettingsWithAnEarlierRelease(t *testing.T) {
 		_, err := p.connect(t, old)
 		must(t, err)
 		text, err := hub.sheaf("peer", "list", "--control", hub.control)
-		if must(t, err); !strings.Contains(text, "settings: 1 too-old") {
+		must(t, err)
+		if !strings.Contains(text, "settings: 1 too-old") {
 			t.Errorf("the list does not say that the site is too old:\n%s", text)
 		}
 	})

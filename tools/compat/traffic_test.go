@@ -44,7 +44,8 @@ func checkFiles(t *testing.T, old, next *build) (breaks []string) {
 		}
 		site, err := p.connect(t, step.build)
 		must(t, err)
-		if before = hub.status(t); !old.basic && total(before) == 0 {
+		before = hub.status(t)
+		if !old.basic && total(before) == 0 {
 			t.Fatal("the hub counted no bytes")
 		}
 		site.stop()

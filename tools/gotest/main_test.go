@@ -113,7 +113,8 @@ func TestWrong(t *testing.T) { for i := 0; i < 16; i++ { t.Errorf("fault %d\nits
 		fmt.Fprintf(&want, "    TestWrong: m_test.go:3: fault %d\n", i)
 	}
 	_, after, _ := strings.Cut(out.String(), "--- FAIL: TestWrong")
-	if _, after, _ = strings.Cut(after, "\n"); !strings.HasPrefix(after, want.String()+"FAIL\n") {
+	_, after, _ = strings.Cut(after, "\n")
+	if !strings.HasPrefix(after, want.String()+"FAIL\n") {
 		t.Errorf("below the result:\n%s", after)
 	}
 }

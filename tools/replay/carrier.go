@@ -65,7 +65,8 @@ type acker struct {
 // came notes a segment, and reports whether it is acknowledged at once.
 func (a *acker) came(now time.Duration) bool {
 	const pause, quickAcks = 200 * time.Millisecond, 16
-	if a.quick--; now-a.cameAt > pause {
+	a.quick--
+	if now-a.cameAt > pause {
 		a.quick = quickAcks
 	}
 	a.cameAt = now
@@ -79,7 +80,8 @@ func newCarrier(cfg *Config) carrier {
 	}
 	c.Link, c.overhead = *cfg.Link, cfg.Link.Carrier.Overhead()
 	c.ack, c.ackDelay = quicAck, quicAckDelay
-	if c.tcp = c.Carrier != tunnel.QUIC; c.tcp {
+	c.tcp = c.Carrier != tunnel.QUIC
+	if c.tcp {
 		c.ack, c.ackDelay, c.payload, c.Repeat = tcpAck, tcpAckDelay, tcpPayload, false
 	}
 	return c

@@ -102,7 +102,8 @@ func TestCopiesAreBounded(t *testing.T) {
 	if !see(2, 0) {
 		t.Error("the oldest was forgotten too soon")
 	}
-	if see(1, maxSightings); see(2, 0) {
+	see(1, maxSightings)
+	if see(2, 0) {
 		t.Error("the oldest is still remembered")
 	}
 	for n := range uint32(3 * maxSightings) {

@@ -98,7 +98,8 @@ func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
 		if x.asking[d] && e.flow.key.Proto == ip.TCP {
 			x.senders[d].awaits, x.senders[d].waited = true, waited
 		}
-		if x.asking[d] = false; len(x.held) > 0 {
+		x.asking[d] = false
+		if len(x.held) > 0 {
 			r.ready = append(r.ready, x)
 		}
 	}

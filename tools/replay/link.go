@@ -104,7 +104,8 @@ func (l *link) choose(d Direction, now time.Duration, f cargo) (datagram bool, m
 		from.Write(&l.out, now, l.blank, f.packets, f.asks)
 	}
 	l.frames[d]++
-	if datagram = len(l.out.Datagrams) > 0; datagram {
+	datagram = len(l.out.Datagrams) > 0
+	if datagram {
 		to.Receive(now, l.out.Datagrams[0])
 		_, _ = to.Next() // neither this nor Skip fails on what an End wrote
 	}

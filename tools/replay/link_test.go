@@ -38,7 +38,8 @@ func TestLink(t *testing.T) {
 		c.change(cfg.Link)
 		l := newLink(&cfg)
 		l.send(Up, 0, cargo{size: c.size, length: 1, packets: 1, asks: true})
-		if l.advance(c.silence); l.ways != [2]Carried{c.up, c.down} || l.dueAt(Down) != c.due {
+		l.advance(c.silence)
+		if l.ways != [2]Carried{c.up, c.down} || l.dueAt(Down) != c.due {
 			t.Errorf("%s: %+v, due at %v", name, l.ways, l.dueAt(Down))
 		}
 	}
@@ -83,7 +84,8 @@ func TestCopiesOfHosts(t *testing.T) {
 		if got := s.answered(5); got != want {
 			t.Errorf("%d copies in %v, want %d", got, delay, want)
 		}
-		if s.awaits = true; s.answered(5) >= max(want, 1) {
+		s.awaits = true
+		if s.answered(5) >= max(want, 1) {
 			t.Errorf("the host has not learned of %v", delay)
 		}
 	}

@@ -302,7 +302,8 @@ func (r *Replay) drain(at time.Duration) (err error) {
 // too. What is due first goes first.
 func (r *Replay) advance(at time.Duration, inclusive bool) error {
 	for r.fault == nil {
-		if r.fault = r.release(); r.fault != nil {
+		r.fault = r.release()
+		if r.fault != nil {
 			break
 		}
 		next, dir, why := at, -1, aggregate.FlushEnd

@@ -47,7 +47,8 @@ type resent struct{ estimated, captured, charged uint64 }
 // charges reports whether copies that were estimated count. They do not where the capture has a
 // quarter as many itself: it was made behind gateways.
 func (r *resent) charges(copies uint64) bool {
-	if r.estimated += copies; copies == 0 || 4*r.captured >= r.estimated {
+	r.estimated += copies
+	if copies == 0 || 4*r.captured >= r.estimated {
 		return false
 	}
 	r.charged += copies

@@ -39,7 +39,8 @@ func (r *Replay) Run(in Source) (records, skipped uint64, err error) {
 		if err != nil {
 			return records, skipped, errors.Join(r.Finish(), err)
 		}
-		if records++; r.cfg.Progress != nil && records%progressEvery == 0 {
+		records++
+		if r.cfg.Progress != nil && records%progressEvery == 0 {
 			r.cfg.Progress()
 		}
 		at, why := r.admit(&clock, &p)
@@ -64,7 +65,8 @@ const maxReasons = 32
 // admit returns when a record is replayed, or else why it is not.
 func (r *Replay) admit(clock *pcap.Clock, p *pcap.Packet) (at time.Duration, why string) {
 	if p.Skip == pcap.SkipNone {
-		if at = clock.At(p.Time); r.copies.seen(at, p) {
+		at = clock.At(p.Time)
+		if r.copies.seen(at, p) {
 			why = copied
 		}
 		return at, why

@@ -87,7 +87,8 @@ func TestSides(t *testing.T) {
 					}
 				}
 			}
-			if s.forget(); len(s.flows) != 0 {
+			s.forget()
+			if len(s.flows) != 0 {
 				t.Error("flows were not forgotten")
 			}
 		})

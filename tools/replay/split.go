@@ -87,7 +87,8 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 
 // add takes a packet of the given flow, which is borrowed for the call.
 func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
-	if t.packets++; t.abandoned() {
+	t.packets++
+	if t.abandoned() {
 		t.models, t.links, t.capture = nil, nil, nil
 		return nil
 	}
@@ -140,7 +141,8 @@ func (t *splitTrials) try(step func(*splitmodel.Model) error) error {
 
 // report adds the results to p, unless split mode would cover nothing.
 func (t *splitTrials) report(p *Report) {
-	if p.SplitOmitted = t.covered && t.abandoned(); !t.covered {
+	p.SplitOmitted = t.covered && t.abandoned()
+	if !t.covered {
 		return
 	}
 	for i, l := range t.links {

@@ -33,7 +33,8 @@ func replaySite(t *testing.T, cfg Config, qos byte) *Report {
 		t.Fatal(err)
 	}
 	_, _, err = r.Run(msglog.NewSynthesiser(func() (msglog.Message, error) {
-		if n++; n > 600 {
+		n++
+		if n > 600 {
 			return msglog.Message{}, io.EOF
 		}
 		device := fmt.Sprint("sensor-", n%10)

@@ -46,7 +46,8 @@ func newSurvey(cfg Config) (*survey, error) {
 		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // no Forgetter: the others may still ask
 	}
 	for _, ms := range surveyMillis {
-		if cfg.Lane.Window = cmp.Or(ms*time.Millisecond, -1); cfg.window() == chosen {
+		cfg.Lane.Window = cmp.Or(ms*time.Millisecond, -1)
+		if cfg.window() == chosen {
 			continue
 		}
 		trial, err := New(cfg)

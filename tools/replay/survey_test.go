@@ -94,7 +94,8 @@ func TestSilenceCounts(t *testing.T) {
 			t.Errorf("step %d of %v: %+v", i, line.Step, s)
 		}
 	}
-	if r.survey.trials[0].note("packet 1 up was lost"); r.Report("", nil).Exact() {
+	r.survey.trials[0].note("packet 1 up was lost")
+	if r.Report("", nil).Exact() {
 		t.Error("a difference with another window is not told")
 	}
 }
@@ -105,7 +106,8 @@ func TestTimelineIsBounded(t *testing.T) {
 		at    time.Duration
 		steps int
 	}{{maxSteps*minStep - 1, maxSteps}, {maxSteps * minStep, maxSteps/2 + 1}, {never, 69}} {
-		if line.at(c.at).BytesIn++; len(line.Steps) != c.steps {
+		line.at(c.at).BytesIn++
+		if len(line.Steps) != c.steps {
 			t.Errorf("%d steps at %v, want %d", len(line.Steps), c.at, c.steps)
 		}
 	}

@@ -33,7 +33,8 @@ func TestLongerWindowNeverCostsMore(t *testing.T) {
 		for _, millis := range []time.Duration{5, 20, 50, 200, 500, 1000, 2000} {
 			cfg := Config{Link: usualLink(), Lane: aggregate.Config{Window: millis * time.Millisecond, Registry: builtin.Registry()}}
 			cost := float64(replayLog(t, cfg, log.String(), 0).BytesWire)
-			if costs, least = append(costs, cost), min(least, cost); cost > 1.02*least {
+			costs, least = append(costs, cost), min(least, cost)
+			if cost > 1.02*least {
 				t.Errorf("%+v: the cost rises at %v: %v", c, cfg.Lane.Window, costs)
 			}
 		}

@@ -173,7 +173,8 @@ func TestStatusCountsAllMessages(t *testing.T) {
 	got := sheaf(t, nil, "status", "broker", "--top", "2", "--sort", "link", "--control", p.Control)
 	var kind int // more where segments were sent again
 	_, row, _ := strings.Cut(got.Stdout, "PUBLISH")
-	if fmt.Sscan(strings.ReplaceAll(row, ",", ""), &kind); kind < 3000 || strings.Count(got.Stdout, "plant/") != 2*2 { // Each direction has two rows.
+	fmt.Sscan(strings.ReplaceAll(row, ",", ""), &kind)
+	if kind < 3000 || strings.Count(got.Stdout, "plant/") != 2*2 { // Each direction has two rows.
 		t.Errorf("%+v", got)
 	}
 }

@@ -42,7 +42,8 @@ func TestSetThreads(t *testing.T) {
 		want     int
 	}{{"3", site, 3}, {"3", hub, 3}, {"", site, 1}, {"", hub, all}} {
 		t.Setenv("GOMAXPROCS", step.variable)
-		if setThreads(step.cfg); runtime.GOMAXPROCS(0) != step.want {
+		setThreads(step.cfg)
+		if runtime.GOMAXPROCS(0) != step.want {
 			t.Errorf("%+v: got %d threads", step, runtime.GOMAXPROCS(0))
 		}
 	}

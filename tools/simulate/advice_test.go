@@ -58,7 +58,8 @@ func billOf(t *testing.T, s *simulator, p *plan, traffic func(*world)) (b bill) 
 // billOfDevices runs devices in packet mode, or in split mode with a window at one of the gateways.
 func billOfDevices(t *testing.T, s *simulator, carrier string, devices []device, split bool, windowAt int) bill {
 	p := scripted(0, newLink(100*ms, 1e6))
-	if p.carriers = []string{carrier}; split {
+	p.carriers = []string{carrier}
+	if split {
 		p.split = new(config.Split)
 		p.configure = func(s *site, c *engine.Config) {
 			if s.number == windowAt {

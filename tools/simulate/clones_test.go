@@ -40,7 +40,8 @@ func TestTargetClones(t *testing.T) {
 					site.stop(true)
 					w.locked(func() { site.process = original })
 					atMost(t, "minutes until the other one takes over", w.awaitConnection().Minutes(), 26)
-					if time.Sleep(30 * minute); w.sites[1].status().Symptoms.Clones != nil {
+					time.Sleep(30 * minute)
+					if w.sites[1].status().Symptoms.Clones != nil {
 						t.Error("the hub still reports clones")
 					}
 				}

@@ -32,7 +32,8 @@ func TestTargetConnect(t *testing.T) {
 	s, seen := newSimulator(t), map[links.Link]bool{}
 	for _, profile := range slices.Concat(links.Profiles, extremeLinks) {
 		link := profile.Link
-		if link.Loss = 0; seen[link] {
+		link.Loss = 0
+		if seen[link] {
 			continue
 		}
 		seen[link] = true

@@ -147,7 +147,8 @@ func (e *mqttEnd) receiveLocked(packet packets.ControlPacket) {
 	case *packets.PublishPacket:
 		i := len(e.receivedAt)
 		ok = e.client == e.down && i < len(e.sentAt) && bytes.Equal(mqttclient.Encode(p), mqttclient.Encode(e.message(i)))
-		if e.receivedAt = append(e.receivedAt, w.now()); p.Qos > 0 {
+		e.receivedAt = append(e.receivedAt, w.now())
+		if p.Qos > 0 {
 			e.sendLocked(&packets.PubackPacket{FixedHeader: packets.FixedHeader{MessageType: packets.Puback}, MessageID: p.MessageID})
 		}
 	case *packets.PubackPacket:
@@ -175,7 +176,8 @@ func (w *world) runDevice(d *device) {
 	for w.sleepUntil(d.begin); w.now() < d.until; {
 		ctx, cancel := context.WithTimeout(w.ctx, 10*sec)
 		conn, err := w.sites[1-w.plan.broker].hosts.dial(ctx, server, 0)
-		if cancel(); err != nil || w.runConnection(d, conn) != nil {
+		cancel()
+		if err != nil || w.runConnection(d, conn) != nil {
 			time.Sleep(sec)
 		}
 	}
@@ -198,7 +200,8 @@ func (w *world) runConnection(d *device, conn tunnel.TCPConn) error {
 	})
 	conn.SetReadDeadline(time.Now().Add(connectTimeout))
 	err := mqttclient.Expect[*packets.ConnackPacket](conn)
-	if conn.SetReadDeadline(time.Time{}); err == nil {
+	conn.SetReadDeadline(time.Time{})
+	if err == nil {
 		w.locked(func() { c.lastSent = w.now() })
 		go e.publish()
 		go func() { fail(e.readAsClient()) }()
@@ -244,7 +247,8 @@ func (e *mqttEnd) keepAlive() (err error) {
 		}
 		w.locked(func() {
 			awaits := e.qos > 0 && !e.down && len(e.ackedAt) < len(e.sentAt) || e.down && len(e.receivedAt) < len(e.sentAt)
-			switch done = w.now() >= e.until && !awaits; {
+			done = w.now() >= e.until && !awaits
+			switch {
 			case done || w.now() < next:
 			case e.pings > 0 && !(e.slow && w.now() < w.unread+e.keepalive):
 				err = errNoAnswer
@@ -306,7 +310,8 @@ func (w *world) serveDevice(conn tunnel.TCPConn) {
 			if _, left := p.(*packets.DisconnectPacket); left || err != nil {
 				w.closeAtBrokerLocked(c, err)
 			}
-			if open = c.closedAt == 0; open {
+			open = c.closedAt == 0
+			if open {
 				e.receiveLocked(p)
 			}
 		})

@@ -134,7 +134,8 @@ func crashHub(t *testing.T, sites int, ingress links.Link) (times []time.Duratio
 	began := time.Now()
 	for _, p := range cfg.Peers {
 		for !hub.Peer(p.Name).Status().Connected {
-			if time.Sleep(sec); time.Since(began) > patience {
+			time.Sleep(sec)
+			if time.Since(began) > patience {
 				t.Fatalf("site %s has not returned", p.Name)
 			}
 		}

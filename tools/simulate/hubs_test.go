@@ -52,14 +52,16 @@ func TestHubFailoverTimes(t *testing.T) {
 					c := newCluster(t, 40*ms, engine.ProfileDefault)
 					first := c.active()
 					pause := c.exchange(24*sec, unprompted, func() { test.fail(first) })
-					if t.Log(pause); pause > test.target {
+					t.Log(pause)
+					if pause > test.target {
 						t.Errorf("traffic paused for %v, want at most %v", pause, test.target)
 					}
 					second := c.active()
 					first.wanDown.Store(false)
 					first.lanDown.Store(false)
 					must(first.SetDraining(false))
-					if time.Sleep(10 * minute); second == first || c.active() != second {
+					time.Sleep(10 * minute)
+					if second == first || c.active() != second {
 						t.Error("the site did not move exactly once")
 					}
 				})
@@ -75,11 +77,13 @@ func TestHubsOnStandbyCostNothing(t *testing.T) {
 			active := c.active()
 			spent := func() int64 { return c.site.linkBytes.Load() - active.linkBytes.Load() }
 			atStart := spent()
-			if time.Sleep(time.Hour); atStart > most || spent() != atStart {
+			time.Sleep(time.Hour)
+			if atStart > most || spent() != atStart {
 				t.Errorf("round trip %v: the other hubs cost %d bytes at the start, and %d later", rtt, atStart, spent()-atStart)
 			}
 			must(active.SetDraining(true))
-			if time.Sleep(sec + 6*rtt); c.active() == active {
+			time.Sleep(sec + 6*rtt)
+			if c.active() == active {
 				t.Errorf("round trip %v: the site has not moved", rtt)
 			}
 		})
@@ -96,7 +100,8 @@ func TestHubIsKeptThroughOutagesOfTheSite(t *testing.T) {
 				c.site.send(0)
 				time.Sleep(outage)
 				c.site.wanDown.Store(false)
-				if time.Sleep(minute); c.active() != hub || hub.Status().Peers[0].Lanes[0].Epochs != 1 {
+				time.Sleep(minute)
+				if c.active() != hub || hub.Status().Peers[0].Lanes[0].Epochs != 1 {
 					t.Fatalf("round trip %v: an outage of %v lost the compression state", rtt, outage)
 				}
 			}
@@ -110,7 +115,8 @@ func TestHubIsReplacedForAnIdleSite(t *testing.T) {
 		c := newCluster(t, 40*ms, engine.ProfileDefault)
 		first := c.active()
 		first.wanDown.Store(true)
-		if time.Sleep(9*new(engine.Config).Times().Keepalive + 5*sec); c.active() == first {
+		time.Sleep(9*new(engine.Config).Times().Keepalive + 5*sec)
+		if c.active() == first {
 			t.Error("the site has not moved")
 		}
 	})
@@ -126,11 +132,13 @@ func TestHubsAllUnhealthy(t *testing.T) {
 		before := c.site.linkBytes.Load()
 		time.Sleep(time.Hour)
 		perHub := (c.site.linkBytes.Load() - before) / int64(len(c.hubs))
-		if t.Log(before, perHub); perHub > 25e3 {
+		t.Log(before, perHub)
+		if perHub > 25e3 {
 			t.Errorf("waiting costs %d bytes per hub and hour", perHub)
 		}
 		c.hubs[1].lanDown.Store(false)
-		if time.Sleep(2 * minute); c.active() != c.hubs[1] {
+		time.Sleep(2 * minute)
+		if c.active() != c.hubs[1] {
 			t.Error("the site has not found the hub that recovered")
 		}
 	})

@@ -144,7 +144,8 @@ func TestFaultWhileIdle(t *testing.T) {
 				w.strike(c.kind, 1, c.length)
 				time.Sleep(c.during)
 				took := w.crossing(c.from)
-				if t.Log(took); took > c.most {
+				t.Log(took)
+				if took > c.most {
 					t.Errorf("more than %v", c.most)
 				}
 			})
@@ -167,7 +168,8 @@ func TestVanishedPeer(t *testing.T) {
 						s.sendProbe()
 					}
 					w.watch(within, func() bool { return !s.status().Up })
-					if t.Log(w.now() - begin); w.now()-begin >= within {
+					t.Log(w.now() - begin)
+					if w.now()-begin >= within {
 						t.Errorf("not noticed within %v", within)
 					}
 					time.Sleep(within)

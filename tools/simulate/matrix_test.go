@@ -40,7 +40,8 @@ func (w *world) deliveries(sessions []session, from, to time.Duration) (r links.
 			if s.due(i) < from || s.due(i) >= to {
 				continue
 			}
-			if r.Expected++; i < len(s.latencies) {
+			r.Expected++
+			if i < len(s.latencies) {
 				r.Latencies = append(r.Latencies, s.latencies[i])
 			}
 		}

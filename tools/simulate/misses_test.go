@@ -92,7 +92,8 @@ var metInARow = map[miss]int{}
 
 // judge records a figure of a known miss, and returns what is wrong with it.
 func (m miss) judge(got, target float64) error {
-	if metInARow[m]++; got > target {
+	metInARow[m]++
+	if got > target {
 		metInARow[m] = 0
 	}
 	switch {

@@ -19,7 +19,8 @@ func TestGuaranteesHaveTheBounds(t *testing.T) {
 		quic, tls := bounds[k.name][0], bounds[k.name][1]
 		cells := fmt.Sprintf("| %g / %g s | %d / %d |", quic.wait.Seconds(), tls.wait.Seconds(), quic.epochs-1, tls.epochs-1)
 		_, row, _ := strings.Cut(string(page), "`"+k.name+"`")
-		if row, _, _ = strings.Cut(row, "\n"); !strings.HasSuffix(row, cells) {
+		row, _, _ = strings.Cut(row, "\n")
+		if !strings.HasSuffix(row, cells) {
 			t.Errorf("docs/guarantees.md: the row for %s must end in %s", k.name, cells)
 		}
 	}

@@ -84,7 +84,8 @@ func mixed(seed uint64) *plan {
 	p.wait = 8*sec + 20*p.link.RTT()
 	p.idle = 30 * sec // with nothing to send, it finds out by its keepalive
 	choice, first := slices.Clone(kinds), time.Duration(0)
-	if p.unnoticed = r.IntN(10) == 0 && p.link.RTT() <= 50*ms; p.unnoticed {
+	p.unnoticed = r.IntN(10) == 0 && p.link.RTT() <= 50*ms
+	if p.unnoticed {
 		choice = slices.DeleteFunc(choice, func(k *kind) bool { return !k.mild })
 		p.wait, p.idle, p.bothCall, first = 2*sec, 0, false, connected
 	}

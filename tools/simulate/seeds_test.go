@@ -50,7 +50,8 @@ func TestSeeds(t *testing.T) {
 		all.packets += o.packets
 		all.waited = max(all.waited, o.waited)
 		all.hash ^= o.hash
-		if last = n == count || ctx.Err() != nil; last || n%500 == 0 {
+		last = n == count || ctx.Err() != nil
+		if last || n%500 == 0 {
 			t.Logf("seeds %d to %d: %d with findings; %v simulated, %d packets, longest standstill %v, trace %016x",
 				first, seed, failed, all.elapsed.Round(time.Second), all.packets, all.waited.Round(ms), all.hash)
 		}

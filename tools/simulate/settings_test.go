@@ -33,7 +33,8 @@ func runManaged(t *testing.T, keys string, test func(*managed)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &managed{&cluster{t: t, delay: 20 * ms, sockets: map[string]simnet.PacketReceiver{}}, filepath.Join(t.TempDir(), "state")}
 		t.Cleanup(func() {
-			if time.Sleep(minute); t.Failed() {
+			time.Sleep(minute)
+			if t.Failed() {
 				t.Logf("log:\n%s", &c.log)
 			}
 		})
@@ -118,7 +119,8 @@ func TestSettingsApplyWithinTheEpoch(t *testing.T) {
 	runManaged(t, consent+"settings_replace = ['routes']\nquiet = '2ms'", func(c *managed) {
 		before, bytes := c.latency(), c.site.linkBytes.Load()
 		c.send("[sites]\nroutes = ['10.1.0.0/24', '10.3.0.0/24']\nprofile = 'metered'\nquiet = '9ms'\n"+c.list(0), 0)
-		if bytes = c.site.linkBytes.Load() - bytes; bytes >= 1000 {
+		bytes = c.site.linkBytes.Load() - bytes
+		if bytes >= 1000 {
 			t.Errorf("the change cost %d bytes", bytes)
 		}
 		if local := c.want(0, status.SettingsCurrent).Local; !slices.Equal(local, []string{"quiet"}) {
@@ -195,7 +197,8 @@ func TestSettingsFallBack(t *testing.T) {
 				}
 				c.wantRoutes("10.1.0.0/16 10.3.0.0/24")
 				c.site.restart(c.siteText(consent, 0))
-				if time.Sleep(10 * sec); c.want(0, status.SettingsFellBack).Why != why {
+				time.Sleep(10 * sec)
+				if c.want(0, status.SettingsFellBack).Why != why {
 					t.Error("the restart lost the reason")
 				}
 				c.send("[sites]\nroutes = '10.4.0.0/24'\n"+c.list(0), 0)
@@ -298,7 +301,8 @@ func TestSettingsRotateTheKeyOfAnAbsentSite(t *testing.T) {
 		c.want(0, status.SettingsCurrent)
 		must(os.WriteFile(hub.keyFile, key, 0o600))
 		c.send(c.list(0), 0)
-		if c.want(0, status.SettingsCurrent); c.site.Status().Peers[0].Fingerprint != next.key.String() {
+		c.want(0, status.SettingsCurrent)
+		if c.site.Status().Peers[0].Fingerprint != next.key.String() {
 			t.Error("the site uses the old key")
 		}
 	})
@@ -382,7 +386,8 @@ func (w *world) changeEndpoints(t *testing.T, dir, transport string, lossy bool)
 		for got != step.want && (lossy || got != status.SettingsFellBack) && w.now() < began+3*time.Hour && sleep(w.ctx, 2*sec) {
 			got = gateways[1].Status().Peers[0].Settings.State
 		}
-		if t.Logf("%s: %s after %v", step.endpoint, got, w.now()-began); got != step.want {
+		t.Logf("%s: %s after %v", step.endpoint, got, w.now()-began)
+		if got != step.want {
 			t.Errorf("want %s", step.want)
 		}
 	}

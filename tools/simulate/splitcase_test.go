@@ -131,7 +131,8 @@ func TestSplitSurvivesNewEpochs(t *testing.T) {
 		// Each block moves the gateways to the other transport, and its end lets the next one move them back.
 		const blocks, length = 3, 10 * sec
 		names := []string{"udp-blocked", "tcp-blocked"}
-		if p.carriers = []string{p.carriers[0], "tls"}; p.carriers[0] == "tls" {
+		p.carriers = []string{p.carriers[0], "tls"}
+		if p.carriers[0] == "tls" {
 			p.carriers[1] = "quic"
 			slices.Reverse(names)
 		}

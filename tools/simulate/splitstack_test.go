@@ -50,7 +50,8 @@ func (s splitStack) run(ctx context.Context, traffic <-chan struct{}) {
 	step := func() (open bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if resume(); s.closed.Load() {
+		resume()
+		if s.closed.Load() {
 			return false
 		}
 		resume = s.tcp.PauseTCP()
@@ -58,7 +59,8 @@ func (s splitStack) run(ctx context.Context, traffic <-chan struct{}) {
 	}
 	for stopping, poll := ctx.Done(), (<-chan time.Time)(nil); step(); {
 		// A segment for a socket that is in use right now reaches a worker only after that call.
-		if time.Sleep(time.Nanosecond); !step() {
+		time.Sleep(time.Nanosecond)
+		if !step() {
 			return
 		}
 		select {

@@ -154,7 +154,8 @@ func (w *world) inflict(f *fault) {
 	began := w.now()
 	w.locked(func() {
 		w.measureLocked()
-		if w.active = append(w.active, f); !f.mild {
+		w.active = append(w.active, f)
+		if !f.mild {
 			w.calm = w.now()
 		}
 	})
@@ -202,7 +203,8 @@ func (w *world) measureLocked() {
 			if caller := w.sites[0].uplink; s.number == 1 && (!w.plan.bothCall || caller.outer != caller.inner) {
 				most += w.plan.idle
 			}
-			if w.waited = max(w.waited, waited); waited > most {
+			w.waited = max(w.waited, waited)
+			if waited > most {
 				w.findLocked(standstill, "%v from the %s, for more than %v", tunnel.Class(class), s.name, most)
 			}
 		}

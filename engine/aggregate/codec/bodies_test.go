@@ -45,11 +45,13 @@ func TestChooseBody(t *testing.T) {
 	}
 	c.similarity = ByNothing
 	s := Span{template: n, known: true, Body: []byte("third")}
-	if c.chooseBody(g, &s); s.depth != -1 || !s.literal {
+	c.chooseBody(g, &s)
+	if s.depth != -1 || !s.literal {
 		t.Errorf("compared with nothing: body %d, literal %t", s.depth, s.literal)
 	}
 	s.Body = []byte("first")
-	if c.chooseBody(g, &s); s.depth != 1 || s.literal {
+	c.chooseBody(g, &s)
+	if s.depth != 1 || s.literal {
 		t.Errorf("compared with nothing, a copy: body %d, literal %t", s.depth, s.literal)
 	}
 }
@@ -133,7 +135,8 @@ func TestEditBudget(t *testing.T) {
 	changed := append(slices.Clone(base[:900]), []byte(strings.Repeat("0", 100))...)
 	var plan model.Plan
 	want := 100 + plan.Make(base, changed, len(changed))
-	if body(changed); c.editBytes != want || want < 200 {
+	body(changed)
+	if c.editBytes != want || want < 200 {
 		t.Errorf("the effort is %d after 100 bytes and an edit, expected %d", c.editBytes, want)
 	}
 }

@@ -32,13 +32,15 @@ func TestResolve(t *testing.T) {
 		{0, 0xffff, 0x5678, sumOther},
 	} {
 		f := Fields{sum: tt.sum, sumMode: unresolved}
-		if f.resolve(tt.right, tt.partial); f.sumMode != tt.mode || f.sum != tt.sum {
+		f.resolve(tt.right, tt.partial)
+		if f.sumMode != tt.mode || f.sum != tt.sum {
 			t.Errorf("%04x where %04x is right: mode %d, expected %d; %04x", tt.sum, tt.right, f.sumMode, tt.mode, f.sum)
 		}
 		if tt.mode != sumExplicit {
 			f.sum = 0x9999
 		}
-		if f.resolve(tt.right, tt.partial); f.sum != tt.sum || f.sumMode != tt.mode {
+		f.resolve(tt.right, tt.partial)
+		if f.sum != tt.sum || f.sumMode != tt.mode {
 			t.Errorf("mode %d where %04x is right: %04x, expected %04x", tt.mode, tt.right, f.sum, tt.sum)
 		}
 	}
@@ -48,18 +50,22 @@ func TestResolve(t *testing.T) {
 // correct checksum is recomputed.
 func TestResolveIP(t *testing.T) {
 	f := Fields{ipSum: 7, sumMode: unresolved, ipSumMode: ipSumSame}
-	if f.resolveIP(7); f.ipSumMode != ipSumCorrect {
+	f.resolveIP(7)
+	if f.ipSumMode != ipSumCorrect {
 		t.Errorf("a right one has mode %d", f.ipSumMode)
 	}
-	if f.resolveIP(8); f.ipSumMode != ipSumExplicit || f.ipSum != 7 {
+	f.resolveIP(8)
+	if f.ipSumMode != ipSumExplicit || f.ipSum != 7 {
 		t.Errorf("a wrong one has mode %d, and is %d", f.ipSumMode, f.ipSum)
 	}
 	f = Fields{ipSum: 7, sumMode: sumCorrect, ipSumMode: ipSumCorrect}
-	if f.resolveIP(9); f.ipSum != 9 {
+	f.resolveIP(9)
+	if f.ipSum != 9 {
 		t.Errorf("it is %d where 9 is right", f.ipSum)
 	}
 	f.ipSumMode = ipSumSame
-	if f.resolveIP(8); f.ipSum != 9 || f.ipSumMode != ipSumSame {
+	f.resolveIP(8)
+	if f.ipSum != 9 || f.ipSumMode != ipSumSame {
 		t.Errorf("it became %d, with mode %d", f.ipSum, f.ipSumMode)
 	}
 }
@@ -102,7 +108,8 @@ func TestCodeSums(t *testing.T) {
 		p.both(func(s *state) {
 			for i, f := range s.contexts {
 				f.ipSum = uint16(40000 + i)
-				if f.sums = uint8(numSumModes)*uint8(tt.ip) + uint8(tt.mode); tt.otherwas {
+				f.sums = uint8(numSumModes)*uint8(tt.ip) + uint8(tt.mode)
+				if tt.otherwas {
 					f.sums = 0
 				}
 			}
@@ -207,7 +214,8 @@ func TestAnyChecksumsComeThrough(t *testing.T) {
 			if v := sums.Draw(rt, "transport"); v >= 0 && at >= 0 {
 				binary.BigEndian.PutUint16(b[at:], uint16(v))
 			}
-			if x.add(0, b); rapid.Bool().Draw(rt, "flush") {
+			x.add(0, b)
+			if rapid.Bool().Draw(rt, "flush") {
 				x.flush(0)
 			}
 		}

@@ -52,7 +52,8 @@ func (e *Encoder) chooseContexts(g *Group) {
 	for i := range g.Members {
 		mb := &g.Members[i]
 		mb.cid = mb.Flow.cid
-		if mb.fresh = mb.cid.none(); mb.fresh {
+		mb.fresh = mb.cid.none()
+		if mb.fresh {
 			e.fresh++
 		} else {
 			mb.context = e.contexts[mb.cid.index()]

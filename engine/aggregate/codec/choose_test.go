@@ -142,7 +142,8 @@ func TestChooseSourceOfFew(t *testing.T) {
 		for i := range n {
 			c.expect(i + 1)
 		}
-		if c.chooseMembers(g); g.source != want {
+		c.chooseMembers(g)
+		if g.source != want {
 			t.Errorf("%d candidates for 2 members: source %d", n, g.source)
 		}
 	}
@@ -224,7 +225,8 @@ func TestOrderOfMembers(t *testing.T) {
 				want = append(want, m)
 			}
 		}
-		if c.chooseMembers(g); g.source != sourceSet {
+		c.chooseMembers(g)
+		if g.source != sourceSet {
 			continue
 		}
 		listed++
@@ -375,11 +377,13 @@ func TestChooseShuffled(t *testing.T) {
 			}
 			mb.tsval = c.clock + mb.context.offset + uint32(v)
 		}
-		if c.chooseShuffled(g); g.shuffled != tt.want {
+		c.chooseShuffled(g)
+		if g.shuffled != tt.want {
 			t.Errorf("%s: shuffled %t", tt.name, g.shuffled)
 		}
 		g.Kind = IP4
-		if c.chooseShuffled(g); g.shuffled {
+		c.chooseShuffled(g)
+		if g.shuffled {
 			t.Errorf("%s: shuffled, though not TCP", tt.name)
 		}
 	}

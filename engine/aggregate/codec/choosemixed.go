@@ -82,7 +82,8 @@ func (g *Group) offset(s *Span) int {
 		return s.At
 	}
 	at := int(f.streamed)
-	if f.streamed = 0; len(s.Body) >= fullSegment {
+	f.streamed = 0
+	if len(s.Body) >= fullSegment {
 		f.streamed = uint16(min(at+len(s.Body), bulkAfter))
 	}
 	return at

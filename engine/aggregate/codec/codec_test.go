@@ -30,7 +30,8 @@ func TestCodeHead(t *testing.T) {
 		var got head
 		p.both(func(s *state) { s.ahead = 9 })
 		bits := p.part(func(x *codec) {
-			if got = want; x.coder.Reading() {
+			got = want
+			if x.coder.Reading() {
 				got = head{}
 			}
 			x.codeHead(&got)
@@ -49,7 +50,8 @@ func TestCodeHead(t *testing.T) {
 	}
 	var got head
 	p.part(func(x *codec) {
-		if got = (head{acked: p.w.acked, clock: p.w.clock - 1000}); x.coder.Reading() {
+		got = (head{acked: p.w.acked, clock: p.w.clock - 1000})
+		if x.coder.Reading() {
 			got = head{}
 		}
 		x.codeHead(&got)
@@ -80,7 +82,8 @@ func TestCodeShape(t *testing.T) {
 		bits := 0.0
 		for range 60 {
 			bits = p.part(func(x *codec) {
-				if got = tt.g; x.coder.Reading() {
+				got = tt.g
+				if x.coder.Reading() {
 					got = Group{}
 				}
 				if err := x.codeShape(&got); err != nil {

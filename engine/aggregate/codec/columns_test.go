@@ -231,7 +231,8 @@ func TestSelector(t *testing.T) {
 		},
 	}
 	for v, want := range map[uint32]int{5: 3, 7: 1, 0: 3} {
-		if field = v; w.selector(0) != want {
+		field = v
+		if w.selector(0) != want {
 			t.Errorf("%d has selector %d, expected %d", v, w.selector(0), want)
 		}
 	}

@@ -106,7 +106,8 @@ func (x *codec) stores(s *Span) bool {
 }
 
 func (x *codec) storeBody(s *Span) {
-	if x.copyPlan.store = x.stores(s); x.copyPlan.store {
+	x.copyPlan.store = x.stores(s)
+	if x.copyPlan.store {
 		x.history.Store(&x.coder, s.Body, x.copyPlan.target)
 	}
 	x.afterLong = x.copyPlan.store && len(s.Body) >= minStored

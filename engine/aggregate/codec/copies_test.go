@@ -8,7 +8,8 @@ import (
 func TestDenseSearchIsLimited(t *testing.T) {
 	var c copySearch
 	begin := func(n int) { c.beginFrame([]Group{{Spans: []Span{{Body: make([]byte, n)}}}}) }
-	if begin(maxDenseFrame + 1); c.admit(0, 1) {
+	begin(maxDenseFrame + 1)
+	if c.admit(0, 1) {
 		t.Error("a large frame is searched")
 	}
 	begin(maxDenseFrame)

@@ -39,7 +39,8 @@ type cpuBudget struct {
 
 // beginFrame sets the frame's slack and credits the time since the previous frame.
 func (b *cpuBudget) beginFrame(elapsed, slack time.Duration) {
-	if elapsed = max(elapsed, 0); !b.measured {
+	elapsed = max(elapsed, 0)
+	if !b.measured {
 		b.backlog = max(b.backlog+peerSlowdown*b.frame-elapsed, 0)
 		slack -= b.backlog
 	}
@@ -62,7 +63,8 @@ func (b *cpuBudget) spend(decisions int) {
 // Encoder assumes a server's core at both ends.
 func (e *Encoder) Took(d time.Duration) {
 	b := &e.cpu
-	if b.measured = true; b.frame > 0 {
+	b.measured = true
+	if b.frame > 0 {
 		was := decisionTime + b.slower
 		each := min(max(d/time.Duration(e.coder.Work), decisionTime), maxSurprise*was, maxSlowdown*decisionTime)
 		weight := b.frame * each / was

@@ -37,10 +37,12 @@ func TestModelsShareOfACore(t *testing.T) {
 func TestShortDelayCostsNoBytes(t *testing.T) {
 	b := cpuBudget{measured: true}
 	b.beginFrame(0, -time.Second)
-	if b.spend(int(cpuBurst / decisionTime)); !b.allows() {
+	b.spend(int(cpuBurst / decisionTime))
+	if !b.allows() {
 		t.Error("the model stopped within its burst")
 	}
-	if b.spend(1); b.allows() {
+	b.spend(1)
+	if b.allows() {
 		t.Error("the model continued after its burst")
 	}
 }

@@ -144,7 +144,8 @@ func (d *Decoder) decodeSpans(g *Group) error {
 		if len(s.Body)+len(s.Holes) == 0 {
 			return invalid("empty span")
 		}
-		if p.left -= len(s.Body); p.number > 1 {
+		p.left -= len(s.Body)
+		if p.number > 1 {
 			d.keepBody(s)
 		}
 		if err := d.checkBounds(); err != nil {
@@ -190,7 +191,8 @@ func (d *Decoder) build(g *Group) error {
 	for i := range g.Members {
 		mb := &g.Members[i]
 		if i == 0 || g.holes > 0 {
-			if filled = d.fill(g, i); len(filled) > maxFilled {
+			filled = d.fill(g, i)
+			if len(filled) > maxFilled {
 				return invalid("packet too long")
 			}
 		}

@@ -38,7 +38,8 @@ func TestEncoderDissect(t *testing.T) {
 	if k, ok := e.Dissect(seg); !ok || k != IP4 {
 		t.Errorf("a fragment of TCP: kind %d, %v", k, ok)
 	}
-	if seg = decode(t, codectest.SYN()); true {
+	seg = decode(t, codectest.SYN())
+	if true {
 		seg.Key.SrcPort, seg.Key.DstPort = 0, 0
 	}
 	if _, ok := e.Dissect(seg); ok {

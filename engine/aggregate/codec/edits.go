@@ -80,7 +80,8 @@ func (e *Encoder) rejectEdit(g *Group, s *Span) bool {
 		return true
 	}
 	if f := g.singleton(); f != nil && f.futile >= futileAfter && !similar(base, body) {
-		if f.futile++; f.futile <= futileAfter+futileFor {
+		f.futile++
+		if f.futile <= futileAfter+futileFor {
 			return true
 		}
 		f.futile = futileAfter - 1 // The flow gets one more attempt.

@@ -298,7 +298,8 @@ func (e *Encoder) Member(f *Flow, seg *parsers.Segment, flags uint8) *Member {
 	if string(e.rebuiltHeader) != string(seg.Packet[:len(h)]) {
 		return nil
 	}
-	if mb.sack = nil; f.layout.sack != 0 {
+	mb.sack = nil
+	if f.layout.sack != 0 {
 		mb.sack = e.holdSack(0)
 		*mb.sack = e.blocks
 	}

@@ -132,7 +132,8 @@ func step(rt *rapid.T, x *exchange, connections []*connection, round int) {
 		for i, k := range connections {
 			b := k.next(rt, d, round)
 			k.sent[d] = append(k.sent[d], b)
-			if x.add(d, b); i%7 == 6 {
+			x.add(d, b)
+			if i%7 == 6 {
 				x.flush(d)
 			}
 		}

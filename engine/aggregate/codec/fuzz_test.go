@@ -93,7 +93,8 @@ func hostile(t tester, x *exchange, frames ...[2][]byte) {
 		if err != nil && (!errors.Is(err, ErrFrame) || len(got.Packets)+len(got.Ends) > 0) {
 			t.Fatalf("%d packets, %v", len(got.Ends), err)
 		}
-		if bounded(t, d); err != nil {
+		bounded(t, d)
+		if err != nil {
 			return
 		}
 		for n := range e.Learned(d) {

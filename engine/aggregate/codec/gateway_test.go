@@ -85,7 +85,8 @@ func (g *gateway) admit(packet []byte, spans []parsers.Span, registry *parsers.R
 	made := Group{Kind: k, Flags: flags}
 	payload := seg.Payload()
 	if g.seal != nil && k.TCP() {
-		if made.Secrets = g.seal.secretsFor(seg); len(payload) > 0 && g.seal.opens(&seg.Key) {
+		made.Secrets = g.seal.secretsFor(seg)
+		if len(payload) > 0 && g.seal.opens(&seg.Key) {
 			made.Opened, mb.Sealed = true, len(payload)
 			payload = g.seal.open(&seg.Key, payload)
 		}

@@ -230,7 +230,8 @@ func TestLayoutSame(t *testing.T) {
 		"protocol": func(l *layout) { l.proto++ },
 	} {
 		other := l
-		if change(&other); l.same(&other) {
+		change(&other)
+		if l.same(&other) {
 			t.Errorf("the same with other %s", name)
 		}
 	}

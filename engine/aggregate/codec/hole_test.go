@@ -107,7 +107,8 @@ func TestSpanMask(t *testing.T) {
 	} {
 		s := Span{Holes: []Hole{tt.h}}
 		b := make([]byte, 8)
-		if s.mask(b, key); !bytes.Equal(b, tt.want) {
+		s.mask(b, key)
+		if !bytes.Equal(b, tt.want) {
 			t.Errorf("%s: % x, expected % x", tt.name, b, tt.want)
 		}
 	}

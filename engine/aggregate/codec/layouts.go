@@ -127,8 +127,11 @@ func (x *codec) codeLayout(mb *Member, first bool) error {
 		}
 		mb.layout = t.enter(shape, x.group)
 		shape.number = mb.layout.number
-	} else if mb.layout = t.at(layoutAt(x.coder.Index(hint.index(), uint32(len(t.table))))); mb.layout == nil {
-		return invalid("layout unknown")
+	} else {
+		mb.layout = t.at(layoutAt(x.coder.Index(hint.index(), uint32(len(t.table)))))
+		if mb.layout == nil {
+			return invalid("layout unknown")
+		}
 	}
 	t.last = mb.layout
 	*guess = mb.layout.number

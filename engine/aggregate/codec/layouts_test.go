@@ -16,7 +16,8 @@ import (
 func TestLayoutsInit(t *testing.T) {
 	for templates, want := range map[uint32]int{1: 1, 255: 255, 256: 256, 257: 256, 4096: 256} {
 		var l layouts
-		if l.init(&wire.Limits{Templates: templates}); l.max != want || cap(l.table) != 0 {
+		l.init(&wire.Limits{Templates: templates})
+		if l.max != want || cap(l.table) != 0 {
 			t.Errorf("%d places for %d templates, expected %d", l.max, templates, want)
 		}
 	}

@@ -49,7 +49,8 @@ func (j *matcher) give(g *Group, like Span, body string) Span {
 	s := j.ask(g, like, body)
 	j.enterTemplate(&s, &payloadCoding{})
 	j.noteTemplate(&s)
-	if s.depth = j.templates.at(s.template).find(s.Body); s.depth < 0 {
+	s.depth = j.templates.at(s.template).find(s.Body)
+	if s.depth < 0 {
 		j.learnBody(&s)
 	}
 	return s

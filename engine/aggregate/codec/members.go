@@ -70,7 +70,8 @@ func (x *codec) codeMember(g *Group, i int) error {
 	md := &x.models
 	mb := g.member(i)
 	last := x.context(x.lastMember[g.payload])
-	if mb.fresh = x.coder.Bool(&md.fresh[g.payload], mb.fresh); mb.fresh {
+	mb.fresh = x.coder.Bool(&md.fresh[g.payload], mb.fresh)
+	if mb.fresh {
 		if err := x.codeContext(g.Kind, mb); err != nil {
 			return err
 		}

@@ -159,7 +159,8 @@ func TestAddressesAsTheyAre(t *testing.T) {
 			d := newTestEncoder(t, 0)
 			d.coder.Read(c.coder.Finish())
 			got := make([]byte, tt.len)
-			if d.codeAddress(which, old, got); string(got) != want {
+			d.codeAddress(which, old, got)
+			if string(got) != want {
 				t.Errorf("%d of %d bytes are others: %x was read as %x", tt.others, tt.len, want, got)
 			}
 		}
@@ -181,7 +182,8 @@ func TestCodeKey(t *testing.T) {
 	for _, key := range all {
 		k := key
 		w.codeKey(KindOf(&key), &k)
-		if w.newest = k; k != key {
+		w.newest = k
+		if k != key {
 			t.Errorf("%v was written as %v", key, k)
 		}
 	}
@@ -189,7 +191,8 @@ func TestCodeKey(t *testing.T) {
 	for _, key := range all {
 		var k parsers.FlowKey
 		r.codeKey(KindOf(&key), &k)
-		if r.newest = k; k != key {
+		r.newest = k
+		if k != key {
 			t.Errorf("%v was read as %v", key, k)
 		}
 	}

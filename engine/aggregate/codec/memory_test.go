@@ -33,7 +33,8 @@ func TestSetsCauseEviction(t *testing.T) {
 			fan.Send(func(int) []byte { return codectest.Publish(string(topic), "x", 0) }, x.run)
 		}
 		x.settle()
-		if bounded(t, x.decoder(1)); x.decoder(1).templates.bytes != want*each {
+		bounded(t, x.decoder(1))
+		if x.decoder(1).templates.bytes != want*each {
 			t.Errorf("%d bytes within %d, expected %d templates", x.decoder(1).templates.bytes, bodies, want)
 		}
 	}
@@ -57,7 +58,8 @@ func TestExtrasAreEvicted(t *testing.T) {
 		send(39)
 		d.extras = maxExtras(&d.limits) + excess
 		x.encoder(0).extras = d.extras
-		if send(39); (d.contexts[1].rare == nil) != (excess == 1) {
+		send(39)
+		if (d.contexts[1].rare == nil) != (excess == 1) {
 			t.Errorf("%d past the bound: %v", excess, d.contexts[1].rare)
 		}
 	}

@@ -60,8 +60,10 @@ func (x *codec) codeMixedTemplate(s *Span, p *payloadCoding, which int) error {
 	}
 	// Templates are coded as their index plus one, and 0 stands for a new template.
 	v := x.mixer().Number(&x.coder, mix.ForTemplate, &contexts, guess.index()+1, (s.template.index()+1)*uint32(b2i(s.known)))
-	if s.known = v != 0; s.known {
-		if s.template = templateAt(v - 1); !x.templates.holds(s.template) {
+	s.known = v != 0
+	if s.known {
+		s.template = templateAt(v - 1)
+		if !x.templates.holds(s.template) {
 			return invalid("template unknown")
 		}
 		return nil
@@ -71,7 +73,8 @@ func (x *codec) codeMixedTemplate(s *Span, p *payloadCoding, which int) error {
 	if i := slices.Index(named[:], s.base); i >= 0 {
 		v = uint32(i)
 	}
-	if v = x.mixer().Number(&x.coder, mix.ForBase, &contexts, basePrevious, v); v < baseByIndex {
+	v = x.mixer().Number(&x.coder, mix.ForBase, &contexts, basePrevious, v)
+	if v < baseByIndex {
 		s.base = named[v]
 	} else {
 		s.base = templateAt(v - baseByIndex)

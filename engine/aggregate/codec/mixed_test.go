@@ -157,7 +157,8 @@ func TestModelGrowsOnlyIfBothEndsHaveMemoryToSpare(t *testing.T) {
 		if got := run(512); got > tt.want || got <= small && tt.want > small {
 			t.Errorf("%s: the model has %d bytes, want %d", name, got, tt.want)
 		}
-		if x.encoder(1).SetSpare(0); tt.want > small && run(2048) > small {
+		x.encoder(1).SetSpare(0)
+		if tt.want > small && run(2048) > small {
 			t.Errorf("%s: the model does not shrink", name)
 		}
 	}

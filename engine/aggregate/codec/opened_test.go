@@ -140,7 +140,8 @@ func TestSecretsAreSentOnce(t *testing.T) {
 		t.Error("the last group's secrets are another's")
 	}
 	clear(s.received)
-	if sealedFanout(x, s, 4, 1); len(s.received) > 0 {
+	sealedFanout(x, s, 4, 1)
+	if len(s.received) > 0 {
 		t.Error("secrets are sent again")
 	}
 }
@@ -175,7 +176,8 @@ func TestSealerRefuses(t *testing.T) {
 		s := newFakeSealer()
 		x := newExchange(t, Config{Sealer: s})
 		x.late = true
-		if s.secret[40001] = secrets; secrets == 0 {
+		s.secret[40001] = secrets
+		if secrets == 0 {
 			delete(s.secret, 40001)
 		}
 		payload := s.sealed(40001, codectest.Publish("a", "b", 0))

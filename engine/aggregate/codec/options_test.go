@@ -62,7 +62,8 @@ func TestRuns(t *testing.T) {
 		if again := appendRuns(nil, h, tt.ip, tt.tcp); !slices.Equal(again, tt.want) {
 			t.Errorf("%s: %v once they are cut out", tt.name, again)
 		}
-		if paste(h, b[1:], tt.want); !slices.Equal(h, tt.h) {
+		paste(h, b[1:], tt.want)
+		if !slices.Equal(h, tt.h) {
 			t.Errorf("%s: % x came back as % x", tt.name, tt.h, h)
 		}
 	}

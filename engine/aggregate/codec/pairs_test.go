@@ -96,7 +96,8 @@ func TestPairOfANewFlow(t *testing.T) {
 	}
 	e := newUnpaired(2, 2)
 	e.views.table[1].own = cidAt(0)
-	if e.Unpaired(newFlowOf(1)); len(e.unpaired) != 0 {
+	e.Unpaired(newFlowOf(1))
+	if len(e.unpaired) != 0 {
 		t.Error("a flow is unpaired that the peer knows the other direction of")
 	}
 }

@@ -60,7 +60,8 @@ func TestTemplatesStayInTheirDomain(t *testing.T) {
 			body := fmt.Sprint("a body of domain ", g.Domain)
 			s := j.ask(g, like, body)
 			for _, at := range []templateNumber{s.template, s.base} {
-				if found += b2i(!at.none()); !at.none() && string(j.templates.at(at).body(0)) != body {
+				found += b2i(!at.none())
+				if !at.none() && string(j.templates.at(at).body(0)) != body {
 					t.Fatalf("%q meets %q", body, j.templates.at(at).body(0))
 				}
 			}

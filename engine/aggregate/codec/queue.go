@@ -24,7 +24,8 @@ func (q *queue[T]) first(n int) []T { return q.all[q.head : q.head+n] }
 // pop drops the oldest n values.
 func (q *queue[T]) pop(n int) {
 	clear(q.all[q.head : q.head+n])
-	if q.head += n; q.head == len(q.all) {
+	q.head += n
+	if q.head == len(q.all) {
 		q.all, q.head = q.all[:0], 0
 	}
 }

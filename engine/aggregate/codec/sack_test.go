@@ -23,13 +23,15 @@ func TestTakeAndPut(t *testing.T) {
 	b := codectest.SACKOption([2]uint32{1, 2}, [2]uint32{3, 1<<32 - 1})[4:]
 	was := bytes.Clone(b)
 	s := sack{n: 4, blocks: [maxBlocks]block{3: {9, 9}}}
-	if s.take(b, 2); s != (sack{n: 2, blocks: [maxBlocks]block{{1, 2}, {3, 1<<32 - 1}}}) {
+	s.take(b, 2)
+	if s != (sack{n: 2, blocks: [maxBlocks]block{{1, 2}, {3, 1<<32 - 1}}}) {
 		t.Errorf("took %+v", s)
 	}
 	if !bytes.Equal(b, make([]byte, 16)) {
 		t.Errorf("left % x", b)
 	}
-	if s.put(b); !bytes.Equal(b, was) {
+	s.put(b)
+	if !bytes.Equal(b, was) {
 		t.Errorf("put % x", b)
 	}
 }
@@ -182,7 +184,8 @@ func TestCodeSacks(t *testing.T) {
 		var read *Group
 		bits, first := 0.0, 0.0
 		for n := range 60 {
-			if _, read, bits = p.codeShared(fill, share, (*codec).codeSacks); n == 0 {
+			_, read, bits = p.codeShared(fill, share, (*codec).codeSacks)
+			if n == 0 {
 				first = bits
 			}
 		}

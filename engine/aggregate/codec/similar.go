@@ -157,13 +157,15 @@ func (e *Encoder) chooseTemplate(g *Group, s *Span) {
 	s.noise = model.Noise(s.Body[min(s.Split, len(s.Body)):])
 	if s.Protocol != parsers.Opaque && e.similarity&(ByEvent|ByName|ByLength) != 0 {
 		s.key = e.key(s)
-		if s.template = e.templateOf(s.domain, s.key); !s.template.none() {
+		s.template = e.templateOf(s.domain, s.key)
+		if !s.template.none() {
 			s.known, s.Hit = true, e.similarity.hit()
 			return
 		}
 	} else {
 		e.matchContent(g, s)
-		if s.template = e.templateOf(s.domain, s.key); !s.template.none() {
+		s.template = e.templateOf(s.domain, s.key)
+		if !s.template.none() {
 			s.known = true
 			if s.Hit == NoHit {
 				s.Hit = Unasked

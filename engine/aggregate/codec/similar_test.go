@@ -139,7 +139,8 @@ func TestTemplateKeys(t *testing.T) {
 	if e.key(a) == e.key(b) {
 		t.Error("two parts of a message, by event, have the same key")
 	}
-	if e.similarity = ByName; e.key(a) != e.key(b) {
+	e.similarity = ByName
+	if e.key(a) != e.key(b) {
 		t.Error("two parts of a message, by name, have not the same key")
 	}
 }
@@ -166,14 +167,17 @@ func TestBaseKeys(t *testing.T) {
 		}
 	}
 	noisy := span
-	if noisy.noise = true; has(ByAll, &noisy) == "" {
+	noisy.noise = true
+	if has(ByAll, &noisy) == "" {
 		t.Error("random bytes of a protocol have no keys")
 	}
-	if noisy.Protocol = parsers.Opaque; has(ByAll, &noisy) != "" {
+	noisy.Protocol = parsers.Opaque
+	if has(ByAll, &noisy) != "" {
 		t.Error("random bytes of no protocol have keys")
 	}
 	encrypted := span
-	if encrypted.Encrypted = true; has(ByAll, &encrypted) != "" {
+	encrypted.Encrypted = true
+	if has(ByAll, &encrypted) != "" {
 		t.Error("encrypted bytes have keys")
 	}
 	e := &Encoder{similarity: ByAll}

@@ -74,7 +74,8 @@ func (x *codec) codeTemplate(g *Group, p *payloadCoding, i int) error {
 	if i > 0 {
 		which = 2
 	}
-	if p.last = i == p.number-1; x.mixes() {
+	p.last = i == p.number-1
+	if x.mixes() {
 		return x.codeMixedTemplate(s, p, which)
 	}
 	if p.before != nil && x.templates.holds(*p.before) &&
@@ -147,7 +148,8 @@ func (x *codec) base(s *Span) []byte {
 // costs about two bits. A literal body is stored outside the control field.
 func (x *codec) codeBody(s *Span, p *payloadCoding) error {
 	t := x.templates.at(s.template)
-	if x.codeMethod(s, t, p); s.depth >= 0 {
+	x.codeMethod(s, t, p)
+	if s.depth >= 0 {
 		if s.depth >= t.count || len(t.body(s.depth)) > p.left {
 			return invalid("body unknown")
 		}

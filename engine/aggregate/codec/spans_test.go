@@ -57,7 +57,8 @@ func TestLearnSpans(t *testing.T) {
 	} {
 		var x codec
 		x.lastTemplate = templateAt(9)
-		if x.learnSpans(&tt.g); x.lastTemplate != tt.want {
+		x.learnSpans(&tt.g)
+		if x.lastTemplate != tt.want {
 			t.Errorf("%s: the last template is %v, expected %v", tt.name, x.lastTemplate, tt.want)
 		}
 	}
@@ -89,7 +90,8 @@ func TestEnterTemplate(t *testing.T) {
 	if got := string(c.base(&s)); got != "a" {
 		t.Errorf("its body is written against %q", got)
 	}
-	if c.scratch[0] = 'x'; string(c.templates.at(a).body(0)) != "a" {
+	c.scratch[0] = 'x'
+	if string(c.templates.at(a).body(0)) != "a" {
 		t.Error("what it is written against is no copy of the base's body")
 	}
 	s.base = templateNumber{}
@@ -120,7 +122,8 @@ func TestEnterTemplate(t *testing.T) {
 	c.templates.touch(b)
 	p = payloadCoding{before: &c.templates.at(n).next}
 	s = Span{}
-	if c.enterTemplate(&s, &p); s.template != n || c.templates.at(n).next != n {
+	c.enterTemplate(&s, &p)
+	if s.template != n || c.templates.at(n).next != n {
 		t.Errorf("the new one is %v; behind the one that was evicted comes %v", s.template, c.templates.at(n).next)
 	}
 }
@@ -206,7 +209,8 @@ func TestLearnBody(t *testing.T) {
 		t.Errorf("%d bodies, a copy: %t", at.count, at.exact)
 	}
 	m := x.templates.take(2)
-	if x.learnBody(&Span{template: m, Body: []byte("x"), depth: 0}); x.templates.at(m).exact {
+	x.learnBody(&Span{template: m, Body: []byte("x"), depth: 0})
+	if x.templates.at(m).exact {
 		t.Error("a template without bodies had a copy")
 	}
 }
@@ -403,7 +407,8 @@ func TestMaskHolesOfFrames(t *testing.T) {
 	s := Span{Body: []byte("head, body"), Holes: []Hole{mask(withKey)}}
 	s.Holes[0].at = len(s.Body)
 	b := append([]byte("head, body"), 1, 2, 3, 4)
-	if s.mask(b, 0x01020304); string(b) != "head, body\x01\x02\x03\x04" {
+	s.mask(b, 0x01020304)
+	if string(b) != "head, body\x01\x02\x03\x04" {
 		t.Errorf("a mask of nothing: %q", b)
 	}
 }

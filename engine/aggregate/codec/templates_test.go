@@ -20,7 +20,8 @@ func (t *templates) used(tt testing.TB) (bodies string) {
 	for n := t.newest; !n.none(); n = t.at(n).older {
 		back = append(back, n)
 	}
-	if slices.Reverse(back); !slices.Equal(forth, back) {
+	slices.Reverse(back)
+	if !slices.Equal(forth, back) {
 		tt.Errorf("from the oldest %v, from the newest %v", forth, back)
 	}
 	return bodies
@@ -118,7 +119,8 @@ func TestTemplatesAreEvictedByNumber(t *testing.T) {
 	if d != templateAt(1) {
 		t.Errorf("the new one has the place %d, not that of b", d.index())
 	}
-	if s.touch(d); s.used(t) != "cad" {
+	s.touch(d)
+	if s.used(t) != "cad" {
 		t.Errorf("the newest used again changed the order to %q", s.used(t))
 	}
 }

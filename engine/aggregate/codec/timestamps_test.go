@@ -73,7 +73,8 @@ func TestCodeTSvalShuffled(t *testing.T) {
 	}
 	// A group of two is never shuffled.
 	p = clocked(t, setMinimum-1)
-	if _, read, _ = p.code(func(g *Group) { tsvals(3, 9)(g); g.shuffled = true }, (*codec).codeTSval); read.shuffled {
+	_, read, _ = p.code(func(g *Group) { tsvals(3, 9)(g); g.shuffled = true }, (*codec).codeTSval)
+	if read.shuffled {
 		t.Error("two members are shuffled")
 	}
 }

@@ -85,7 +85,8 @@ func MostWork(header int, spans []parsers.Span, first bool) int {
 	for i := range spans {
 		s := &spans[i]
 		for k := range s.NumHoles {
-			if n += valueWork; s.Holes[k].Kind == parsers.HoleText {
+			n += valueWork
+			if s.Holes[k].Kind == parsers.HoleText {
 				n += textWork * s.Holes[k].Len
 			}
 		}

@@ -28,7 +28,8 @@ func (p *Peer) Bodies(n int) {
 		for i := range 8 {
 			spans = append(spans, span(key, bytes.Repeat([]byte{byte(i)}, []int{16000, 1}[i/4])))
 		}
-		if p.group(spans...); key%4 == 3 {
+		p.group(spans...)
+		if key%4 == 3 {
 			p.flush()
 		}
 	}
@@ -159,7 +160,8 @@ func (p *Peer) Echoes(n int) {
 		codectest.FixIP(b)
 		copy(b[20:], []byte{8, 0, 0, 0})
 		binary.BigEndian.PutUint16(b[22:], ^codectest.Sum(b[20:]))
-		if p.group(span(0, b)); i%64 == 63 {
+		p.group(span(0, b))
+		if i%64 == 63 {
 			p.flush()
 		}
 	}
@@ -204,7 +206,8 @@ func (p *Peer) Records(n, length int) {
 		g := p.group(span(0, append(slices.Clone(takeKeys), 2, 23, byte(length>>8), byte(length), 0)))
 		g.Opened, g.Secrets = true, secrets
 		p.member(i, p.segment(i))
-		if g.Members[0].Sealed = 6; i%64 == 63 {
+		g.Members[0].Sealed = 6
+		if i%64 == 63 {
 			p.flush()
 		}
 	}

@@ -94,7 +94,8 @@ func (p *Peer) anyGroup(s *Script, most int) *codec.Group {
 	for n, first := s.Choose(most+1), s.Choose(256); n > 0; n-- {
 		values := make([]uint64, len(holes))
 		for i, h := range holes {
-			if values[i] = uint64(s.Choose(256)); h.Kind == parsers.HoleText {
+			values[i] = uint64(s.Choose(256))
+			if h.Kind == parsers.HoleText {
 				values[i] = p.encoder.Text(bytes.Repeat([]byte{byte(values[i])}, 1+int(values[i])%parsers.MaxHoleText))
 			}
 		}
@@ -114,7 +115,8 @@ func (p *Peer) anyGroup(s *Script, most int) *codec.Group {
 func open(s *Script, g *codec.Group) {
 	var items []byte
 	if len(g.Members) == 1 && !s.rarely(3) {
-		if g.Secrets, items = secrets, slices.Clone(takeKeys); s.rarely(8) {
+		g.Secrets, items = secrets, slices.Clone(takeKeys)
+		if s.rarely(8) {
 			g.Secrets = s.corrupt(secrets)
 		}
 	}

@@ -28,7 +28,8 @@ func Reply(packet []byte) []byte {
 	}
 	copy(b[12:], packet[16:20])
 	copy(b[16:], packet[12:16])
-	if codectest.FixIP(b); b[9] == 6 {
+	codectest.FixIP(b)
+	if b[9] == 6 {
 		codectest.FixSum(b)
 	}
 	return b

@@ -79,7 +79,8 @@ func (x *editCoder) code(dst []byte, e *Edit) ([]byte, error) {
 		x.out, x.start = e.Body[:0], 0
 	}
 	begin, split := 0.0, 0
-	if e.SplitCost = 0; !c.reading && e.Split > 0 {
+	e.SplitCost = 0
+	if !c.reading && e.Split > 0 {
 		begin, split = c.Cost(), e.Split
 	}
 	for {

@@ -272,7 +272,8 @@ func FuzzBody(f *testing.F) {
 		*w, *r = Body{}, Body{}
 		roundTrip(t, w, r, planned(base, body, elapsed))
 		control := roundTrip(t, w, r, planned(body, base, -elapsed))
-		if *r = (Body{}); len(base) > 0 {
+		*r = (Body{})
+		if len(base) > 0 {
 			// The limit holds even if the reader's models do not match.
 			var c Coder
 			c.Read(control)

@@ -132,7 +132,8 @@ func (c *Coder) split(p uint32, v int) int {
 	if v != 0 {
 		lo, hi = c.lo, mid
 	}
-	if c.lo, c.hi = lo, hi; (lo^hi)>>56 == 0 {
+	c.lo, c.hi = lo, hi
+	if (lo^hi)>>56 == 0 {
 		c.shift()
 	}
 	return v

@@ -67,7 +67,8 @@ func TestFinishMinimal(t *testing.T) {
 			}
 			i := n - 1
 			for ; i >= 0; i-- {
-				if short[i]++; short[i] != 0 {
+				short[i]++
+				if short[i] != 0 {
 					break
 				}
 			}

@@ -70,7 +70,8 @@ func TestIntSign(t *testing.T) {
 	} {
 		var m Int
 		c.Write(nil)
-		if m.Int(&c, tt.v); m.sign != tt.sign {
+		m.Int(&c, tt.v)
+		if m.sign != tt.sign {
 			t.Errorf("%d: %v, want %v", tt.v, m.sign, tt.sign)
 		}
 	}

@@ -189,7 +189,8 @@ const (
 func (s *planner) resync() (a, b int) {
 	for sum := 1; sum <= 2*resyncReach; sum++ {
 		for a := max(0, sum-resyncReach); a <= min(sum, resyncReach); a++ {
-			if s.budget--; s.budget < 0 {
+			s.budget--
+			if s.budget < 0 {
 				return -1, 0
 			}
 			i, j := s.i+a, s.j+sum-a

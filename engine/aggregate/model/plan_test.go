@@ -159,7 +159,8 @@ func TestPlanAgain(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := new(Plan)
-			if p.Make(old, tt.first, tt.limit); p.Made() != tt.made {
+			p.Make(old, tt.first, tt.limit)
+			if p.Made() != tt.made {
 				t.Fatalf("made: %v", p.Made())
 			}
 			p.Make(old, new1, len(new1))

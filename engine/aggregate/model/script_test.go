@@ -311,7 +311,8 @@ var genOp = rapid.Custom(func(t *rapid.T) op {
 		}
 	case "members":
 		o.model = rapid.Uint64Range(0, 2).Draw(t, "model")
-		if o.present = rapid.SliceOfN(rapid.Bool(), 0, 20).Draw(t, "present"); rapid.Bool().Draw(t, "all") {
+		o.present = rapid.SliceOfN(rapid.Bool(), 0, 20).Draw(t, "present")
+		if rapid.Bool().Draw(t, "all") {
 			for i := range o.present {
 				o.present[i] = true
 			}

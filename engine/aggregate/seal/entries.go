@@ -153,7 +153,8 @@ func (c *Conn) take(r *reader, last *Suite) {
 	} else {
 		r.check(flags&entrySuite == 0)
 	}
-	if r.check(flags&^byte(entryFlags) == 0 && c.table.supports(suite)); r.bad {
+	r.check(flags&^byte(entryFlags) == 0 && c.table.supports(suite))
+	if r.bad {
 		return
 	}
 	c.suite = suite

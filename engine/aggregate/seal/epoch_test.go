@@ -51,7 +51,8 @@ func epochs(t tester, choose sealtest.Choose) int {
 		default:
 			if len(streams[client]) > 0 {
 				l.send(uint16(client), streams[client][0])
-				if streams[client] = streams[client][1:]; len(streams[client]) == 0 {
+				streams[client] = streams[client][1:]
+				if len(streams[client]) == 0 {
 					left--
 				}
 			}

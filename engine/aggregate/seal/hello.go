@@ -61,7 +61,8 @@ func (c *Conn) AppendHello(dst, payload []byte, at, end int) (b []byte, prefix i
 	t := &c.table.scratch.texts
 	w := writer{b: dst}
 	message, _, marked := helloIn(payload, typeClientHello)
-	if marked = marked && c.fromClient && len(message) <= maxText && !t.taken(message); marked {
+	marked = marked && c.fromClient && len(message) <= maxText && !t.taken(message)
+	if marked {
 		t.send(message)
 		w.item(itemClient)
 	}
@@ -139,7 +140,8 @@ func (s *Sealer) answer(dst []byte, r *reader) []byte {
 	record := r.bytes(HeadLen + int(binary.BigEndian.Uint16(r.b[3:])))
 	_, empty, ok := helloIn(record, typeServerHello)
 	session, client := sessionOf(t.bytes)
-	if r.check(ok && client && t.bytes[0] == typeClientHello && len(empty) == 0); r.bad {
+	r.check(ok && client && t.bytes[0] == typeClientHello && len(empty) == 0)
+	if r.bad {
 		return dst
 	}
 	from := len(dst)

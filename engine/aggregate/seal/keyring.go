@@ -173,7 +173,8 @@ func (c *candidate) find(record []byte, passed uint64, counted bool) (uint64, bo
 			return n, true
 		}
 	}
-	if c.tries++; c.hinted && (c.tries <= searchEager || c.tries%searchLazy == 0) {
+	c.tries++
+	if c.hinted && (c.tries <= searchEager || c.tries%searchLazy == 0) {
 		if n, ok := try(c.near-min(c.near, searchBehind), c.near+searchAhead); ok {
 			return n, true
 		}

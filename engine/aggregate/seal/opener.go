@@ -153,7 +153,8 @@ func (o *Opener) Open(dst []byte, pieces []Piece, seq seqnum.Value, payload []by
 		o.next = end
 		o.advance(&w, seq, payload)
 	}
-	if o.conn.updateUsage(); o.opened {
+	o.conn.updateUsage()
+	if o.opened {
 		return w.b, w.pieces, true
 	}
 	o.messages.stop() // The segment bypasses the peer's Sealer, so the peer's transcript is incomplete.
@@ -198,7 +199,8 @@ func (o *Opener) begins(p []byte) bool {
 		return true
 	}
 	if o.counted {
-		if o.early++; o.early > maxEarly {
+		o.early++
+		if o.early > maxEarly {
 			o.counted = false
 		}
 		return false
@@ -293,7 +295,8 @@ func (o *Opener) plain(w *writer, p []byte, start bool) int {
 	o.rest -= n
 	w.plain(n, n == len(p))
 	w.bytes(p[:n], Piece{Type: o.kind, Plain: true, Protected: o.protected(o.kind), Start: start})
-	if o.gather = o.gather && !w.passThrough; o.gather {
+	o.gather = o.gather && !w.passThrough
+	if o.gather {
 		o.part.inner = append(o.part.inner, p[:n]...)
 	}
 	if o.rest > 0 {

@@ -221,7 +221,8 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 		r.b = nil
 	}
 	kind := m & itemKind
-	if content = s.follow(r, kind, content, verify); !s.once {
+	content = s.follow(r, kind, content, verify)
+	if !s.once {
 		s.learn(kind, content)
 		s.noteData(kind, len(content), len(r.b))
 	}
@@ -230,7 +231,8 @@ func (s *Sealer) whole(dst []byte, r *reader, m byte) []byte {
 		s.scratch.inner = appendInner(s.scratch.inner[:0], content, kind, padding)
 		inner, kind = s.scratch.inner, applicationData
 	}
-	if r.check(len(inner) <= maxInner); r.bad {
+	r.check(len(inner) <= maxInner)
+	if r.bad {
 		return dst
 	}
 	from := len(dst)
@@ -278,7 +280,8 @@ func (s *Sealer) begin(dst []byte, r *reader, m byte) []byte {
 	kind := r.byte()
 	n := r.uint16()
 	nonce := s.explicit(r, m)
-	if r.check(s.keys != nil && !s.inside && n <= maxInner); r.bad {
+	r.check(s.keys != nil && !s.inside && n <= maxInner)
+	if r.bad {
 		return dst
 	}
 	s.part.begin(recordHead(kind), nonce, n)
@@ -297,7 +300,8 @@ func (s *Sealer) begin(dst []byte, r *reader, m byte) []byte {
 
 // more re-encrypts the next bytes of a record that started in an earlier segment.
 func (s *Sealer) more(dst []byte, r *reader, m byte) []byte {
-	if r.check(s.inside && m&flagNonce == 0); r.bad {
+	r.check(s.inside && m&flagNonce == 0)
+	if r.bad {
 		return dst
 	}
 	return s.piece(dst, r, m)
@@ -312,7 +316,8 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 		tagged = int(r.byte())
 	}
 	var wrong []byte
-	if r.check(tagged >= p.tagged && tagged <= s.keys.tagLen); !r.bad && m&flagWrong != 0 {
+	r.check(tagged >= p.tagged && tagged <= s.keys.tagLen)
+	if !r.bad && m&flagWrong != 0 {
 		wrong = r.bytes(tagged - p.tagged)
 	}
 	if r.bad {
@@ -344,7 +349,8 @@ func (s *Sealer) piece(dst []byte, r *reader, m byte) []byte {
 		dst = append(dst, p.tag[p.tagged:tagged]...)
 	}
 	p.wrong = p.wrong || wrong != nil
-	if p.tagged = tagged; tagged == s.keys.tagLen {
+	p.tagged = tagged
+	if tagged == s.keys.tagLen {
 		if s.keys.suite.tls13 && !p.wrong {
 			s.learn(content(p.inner))
 		}

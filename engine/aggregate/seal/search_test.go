@@ -22,7 +22,8 @@ func TestNumberIsFoundBehindAGap(t *testing.T) {
 		all, seen, opened := c.Segments(true, false), 0, false
 		for _, s := range all {
 			if s.Side == sealtest.Server && len(s.Payload) < 60 {
-				if seen++; seen > 3 && seen < lost {
+				seen++
+				if seen > 3 && seen < lost {
 					continue
 				}
 			}

@@ -213,7 +213,8 @@ func (t *Table) Tell(key *parsers.FlowKey, secrets []byte) error {
 		c.take(&r, &suite)
 		r.check(entries <= maxEntries)
 	}
-	if c.updateUsage(); r.bad {
+	c.updateUsage()
+	if r.bad {
 		return fmt.Errorf("%w: secrets", ErrOpened)
 	}
 	return t.checkBound()
@@ -239,7 +240,8 @@ func (t *Table) Seal(dst []byte, key *parsers.FlowKey, opened []byte) ([]byte, e
 	if !t.roomForOptional() {
 		c.In.shrink()
 	}
-	if c.updateUsage(); err != nil {
+	c.updateUsage()
+	if err != nil {
 		return nil, err
 	}
 	return dst, t.checkBound()
@@ -332,7 +334,8 @@ func (c *Conn) Begin(seq uint32) {
 // carried the RST, because any segments that were in flight arrive before that acknowledgement.
 func (c *Conn) End(reset bool) {
 	c.end()
-	if c.wipe(); reset && !c.inClosed {
+	c.wipe()
+	if reset && !c.inClosed {
 		c.table.resets = append(c.table.resets, sentReset{conn: c})
 	}
 }

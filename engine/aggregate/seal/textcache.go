@@ -162,7 +162,8 @@ func ticketsIn(b []byte, use func(ticket []byte)) {
 			at += int(message[fixed])
 			if len(message) >= at+2 {
 				size := int(binary.BigEndian.Uint16(message[at:]))
-				if at += 2; size >= minText && size <= maxText && size <= len(message)-at {
+				at += 2
+				if size >= minText && size <= maxText && size <= len(message)-at {
 					use(message[at : at+size])
 				}
 			}

@@ -117,7 +117,8 @@ func (s *Sealer) follow(r *reader, kind byte, content []byte, omitted bool) []by
 	}
 	n := t.hash.Size()
 	at := len(content) - messageHead
-	if r.check(at >= 0 && binary.BigEndian.Uint32(content[max(at, 0):]) == typeFinished<<24|uint32(n)); r.bad {
+	r.check(at >= 0 && binary.BigEndian.Uint32(content[max(at, 0):]) == typeFinished<<24|uint32(n))
+	if r.bad {
 		return content
 	}
 	t.hash.Write(content[:at])

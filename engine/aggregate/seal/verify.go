@@ -67,7 +67,8 @@ func (c *Conn) lookUp() {
 	if c.complete || c.table.cfg.Secrets == nil || !c.hasRandom || !c.table.supports(c.suite) || !c.mayDecrypt() || !c.roomForKeys() {
 		return
 	}
-	if c.lookups++; c.lookups > eagerLookups && c.lookups%lazyLookups != 0 {
+	c.lookups++
+	if c.lookups > eagerLookups && c.lookups%lazyLookups != 0 {
 		return
 	}
 	logged := c.fetch()

@@ -184,7 +184,8 @@ func TestResumedFinishedIsNotPredicted(t *testing.T) {
 	choices := 0
 	l, c := newHandshake(t, func(n int) int {
 		if n == 3 {
-			if choices++; choices == 2 { // The second three-way choice decides on resumption.
+			choices++
+			if choices == 2 { // The second three-way choice decides on resumption.
 				return 2
 			}
 		}

@@ -148,7 +148,8 @@ func (c *viewCache) view(params url.Values) (view, error) {
 	v, summaries := c.load(params.Get("peer"), eitherOr)
 	switch {
 	case eitherOr && len(v.Peers) > 0:
-		if v.Fleet = (&fleet{Peers: len(summaries)}); len(summaries) > 1 {
+		v.Fleet = (&fleet{Peers: len(summaries)})
+		if len(summaries) > 1 {
 			v.History = nil // It covers all peers.
 		}
 	case q.Limit > 0:
@@ -160,7 +161,8 @@ func (c *viewCache) view(params url.Values) (view, error) {
 			v.Up[summaries[i].Name] = summaries[i].State == status.ConditionUp
 		}
 	}
-	if v.Guests = nil; len(v.Peers) == 0 {
+	v.Guests = nil
+	if len(v.Peers) == 0 {
 		v.Peers = []status.Peer{}
 	} else {
 		v.showPeer(v.Peers[0], eitherOr)

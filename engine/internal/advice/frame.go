@@ -41,7 +41,8 @@ const applicationData = 23
 
 // Add adds a packet of the messages lane to f. The spans describe the payload.
 func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
-	if f.parsed = true; seg.Key.Proto != ip.TCP {
+	f.parsed = true
+	if seg.Key.Proto != ip.TCP {
 		f.kind = stream.Request // It stays in packet mode.
 		return
 	}
@@ -54,7 +55,8 @@ func (r *Rules) Add(f *Frame, seg *parsers.Segment, payload []byte, spans []pars
 		s := &spans[i]
 		switch {
 		case s.Encrypted && s.Protocol == r.tls && s.Name == applicationData:
-			if f.encrypted += s.Len; s.At == 0 {
+			f.encrypted += s.Len
+			if s.At == 0 {
 				f.records++
 			}
 			fallthrough

@@ -48,13 +48,15 @@ func (m *model) add(now time.Duration, d tunnel.Direction, size int, kind stream
 	waits := kind == stream.OneWay && window > 0
 	if now < m.batchEnd[d] && m.batchSize[d]+size <= fullBatch {
 		m.bytes += int64(max(size-framing, 0))
-		if m.batchSize[d] += max(size-framing, 0); waits {
+		m.batchSize[d] += max(size-framing, 0)
+		if waits {
 			return
 		}
 		m.batchEnd[d] = 0 // The batch, which has been counted, leaves with this frame.
 	} else {
 		m.bytes += int64(size + overhead)
-		if m.batchEnd[d] = 0; waits {
+		m.batchEnd[d] = 0
+		if waits {
 			m.batchEnd[d], m.batchSize[d] = now+window, size
 		}
 	}

@@ -50,7 +50,8 @@ func TestBudgetWarnsOnce(t *testing.T) {
 	}
 	for _, c := range [][2]int{{799, 0}, {800, 1}, {999, 1}, {1000, 2}, {2000, 2}} {
 		bytes = uint64(c[0])
-		if m.Update(peers); strings.Count(log.String(), "budget threshold") != c[1] {
+		m.Update(peers)
+		if strings.Count(log.String(), "budget threshold") != c[1] {
 			t.Errorf("at %d bytes:\n%s", bytes, &log)
 		}
 	}

@@ -106,7 +106,8 @@ func TestWritesAreRare(t *testing.T) {
 	}
 	h.pass(maxWriteGap)
 	writes = 0
-	if h.pass(oneDay); writes > 0 {
+	h.pass(oneDay)
+	if writes > 0 {
 		t.Error("an idle hub writes")
 	}
 	h.send("a", 1)
@@ -160,7 +161,8 @@ func TestDamagedFileIsSetAside(t *testing.T) {
 		h.resume()
 		h.pass(minWriteGap)
 		aside := h.path + ".damaged" + strings.TrimPrefix(fmt.Sprint(i+1), "1")
-		if h.wantFault(aside); string(read(t, aside)) != text || !strings.Contains(h.logged.String(), aside) {
+		h.wantFault(aside)
+		if string(read(t, aside)) != text || !strings.Contains(h.logged.String(), aside) {
 			t.Errorf("%q was not kept and reported:\n%s", text, &h.logged)
 		}
 		h.wantOnDisk("5")
@@ -227,7 +229,8 @@ func TestUnwritableStorage(t *testing.T) {
 		if changed {
 			must(t, os.WriteFile(h.path, append(read(t, h.path), '\n'), 0o600))
 		}
-		if h.pass(retryGap); changed {
+		h.pass(retryGap)
+		if changed {
 			h.wantFault("has changed")
 			h.wantOnDisk("100")
 		} else {
@@ -248,7 +251,8 @@ func TestReloadMovesTheFile(t *testing.T) {
 	h.Configure(h.day, first, h.wall) // An existing file is neither replaced nor counted twice.
 	h.send("a", 1)
 	h.Close()
-	if h.wantOnDisk("106"); onDisk(first) != "100" {
+	h.wantOnDisk("106")
+	if onDisk(first) != "100" {
 		t.Errorf("the first file has %s", onDisk(first))
 	}
 }

@@ -325,7 +325,8 @@ func TestBillsFollowTheirSites(t *testing.T) {
 
 	h.remove("b")
 	for month, want := range []int{1, 1, 0} {
-		if h.setClock(fmt.Sprintf("2030-%02d-01", 7+month)); len(h.Removed()) != want {
+		h.setClock(fmt.Sprintf("2030-%02d-01", 7+month))
+		if len(h.Removed()) != want {
 			t.Errorf("on %v: %+v", h.wall, h.Removed())
 		}
 	}
@@ -390,7 +391,8 @@ func TestWarnings(t *testing.T) {
 			h.put(name, name, bill.Tariff{Budget: 1})
 			h.send(name, 2)
 		}
-		if want(0, maxWarnings); strings.Contains(h.logged.String(), "peers=1\n") != (n > maxWarnings) {
+		want(0, maxWarnings)
+		if strings.Contains(h.logged.String(), "peers=1\n") != (n > maxWarnings) {
 			t.Errorf("%d peers:\n%s", n, &h.logged)
 		}
 	}

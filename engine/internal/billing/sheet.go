@@ -88,7 +88,8 @@ func (s *sheet) advance(day bill.Day, now time.Time, elapsed time.Duration) bool
 	case now.Before(m.Start):
 		// Either the clock is wrong now, as on a host without a battery, or it was wrong when the
 		// month began. The reading that has lasted longer wins.
-		if s.Behind += elapsed; s.Behind < min(m.Running, maxDoubt) {
+		s.Behind += elapsed
+		if s.Behind < min(m.Running, maxDoubt) {
 			return false
 		}
 		s.realign(day, now)
@@ -110,7 +111,8 @@ func (s *sheet) label(day bill.Day, now, since time.Time) {
 	if since.After(now) {
 		since = now
 	}
-	if m.Since = since.UTC().Truncate(time.Second); since.Before(m.Start) {
+	m.Since = since.UTC().Truncate(time.Second)
+	if since.Before(m.Start) {
 		m.Since = m.Start
 	}
 }

@@ -66,7 +66,8 @@ func TestReplaceKeyYieldsToTheOperator(t *testing.T) {
 		dir := t.TempDir()
 		path, p := writePeer(t, dir, plainPeer)
 		durable.Sync = func(*os.File) error { // The operator acts while the new text is being written.
-			if durable.Sync = sync; want == "" {
+			durable.Sync = sync
+			if want == "" {
 				return os.Remove(path)
 			}
 			return os.WriteFile(path, []byte(want), 0o640)

@@ -184,7 +184,8 @@ func withoutPort(text string, i int) (string, bool) {
 	rest := strings.Join(lines[last:], "") + text[to:]
 	before := text[:from]
 	if strings.HasSuffix(before, "\n\n") { // Keep one blank line between tables and none at the end.
-		if rest = strings.TrimPrefix(rest, "\n"); rest == "" {
+		rest = strings.TrimPrefix(rest, "\n")
+		if rest == "" {
 			before = before[:len(before)-1]
 		}
 	}

@@ -68,7 +68,8 @@ func TestSaveRoute(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if b, _ = os.ReadFile(path); string(b) != text {
+	b, _ = os.ReadFile(path)
+	if string(b) != text {
 		t.Errorf("written:\n%s\nexpected:\n%s", b, text)
 	}
 	if err := RemoveRoute(path, status.Route{Prefix: netip.MustParsePrefix("10.1.0.0/16"), Peer: "plant-7"}); err != nil {

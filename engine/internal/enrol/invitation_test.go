@@ -76,7 +76,8 @@ func TestBadInvitationAffectsNoOther(t *testing.T) {
 	} {
 		must(t, os.WriteFile(store.path(bad.ID(), invitationFile), []byte(text), 0o600))
 		all, err := store.List()
-		if wantError(t, err, want); len(all) != 1 {
+		wantError(t, err, want)
+		if len(all) != 1 {
 			t.Errorf("got %v", all)
 		}
 		h.wantRefusal(bad, 2, "see its log")

@@ -121,7 +121,8 @@ func (o *JoinOptions) ask(ctx context.Context, key tunnel.Key) (*Grant, error) {
 			last = cmp.Or(last, err)
 			break
 		}
-		if last = err; o.Retrying != nil {
+		last = err
+		if o.Retrying != nil {
 			o.Retrying(err)
 		}
 		select {

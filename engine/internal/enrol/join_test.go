@@ -46,7 +46,8 @@ func TestJoinCanBeRepeated(t *testing.T) {
 		return reply
 	})
 	_, _, err := Join(first, o)
-	if resume(); !errors.Is(err, ErrUnreachable) {
+	resume()
+	if !errors.Is(err, ErrUnreachable) {
 		t.Fatalf("without a reply: %v", err)
 	}
 	o.Attached = prefixes("10.2.0.7/24")
@@ -101,7 +102,8 @@ func TestOnlyThePinnedKeyCanRefuse(t *testing.T) {
 		ctx, giveUp := context.WithCancel(t.Context())
 		o.Retrying = func(error) { giveUp() }
 		_, _, err := Join(ctx, o)
-		if wantError(t, err, want); !errors.Is(err, ErrUnreachable) {
+		wantError(t, err, want)
+		if !errors.Is(err, ErrUnreachable) {
 			t.Errorf("this is final: %v", err)
 		}
 	}
@@ -130,7 +132,8 @@ func TestHostWithoutIPv6(t *testing.T) {
 		return h, o, err
 	}
 	h, _, err := join("fd99::/64")
-	if wantError(t, err, "needs IPv6"); len(h.peers) > 0 {
+	wantError(t, err, "needs IPv6")
+	if len(h.peers) > 0 {
 		t.Error("the token was used")
 	}
 	_, o, err := join("10.99.0.0/16 fd99::/64")
@@ -200,7 +203,8 @@ func TestReplyIsUntrusted(t *testing.T) {
 		wantError(t, err, want)
 	}
 	_, err = parseReply([]byte(`{"refusal":{"reason":"a\nb` + strings.Repeat("c", 2*maxReason) + `"}}`))
-	if wantError(t, err, `"a\nb`); len(err.Error()) > maxReason+30 {
+	wantError(t, err, `"a\nb`)
+	if len(err.Error()) > maxReason+30 {
 		t.Errorf("the error has %d bytes", len(err.Error()))
 	}
 }

@@ -78,7 +78,8 @@ func (c *siteConfig) load(o *JoinOptions, keyPath string) (err error) {
 	if c.cfg.Key != keyName && c.cfg.Key != keyPath {
 		return fmt.Errorf("it does not use the key %s", keyPath)
 	}
-	if c.hub = o.findHub(c.cfg.Peers); c.hub < 0 && o.findHub(currentHubs(o.Config)) >= 0 {
+	c.hub = o.findHub(c.cfg.Peers)
+	if c.hub < 0 && o.findHub(currentHubs(o.Config)) >= 0 {
 		c.hub = slices.IndexFunc(c.cfg.Peers, func(p config.Peer) bool { return p.Name == c.cfg.SettingsFrom })
 	}
 	if c.hub < 0 {
@@ -229,7 +230,8 @@ func (e *siteEdit) add(in configedit.Table, key string, values []string) {
 }
 
 func (e *siteEdit) record(text string, found bool, key, change string) {
-	if e.text = text; !found {
+	e.text = text
+	if !found {
 		e.err = fmt.Errorf("its key %s is not where join wrote it", key)
 	} else if !slices.Contains(e.changes, change) {
 		e.changes = append(e.changes, change)

@@ -30,12 +30,14 @@ func (s *testSite) join() (changes string) {
 	s.t.Helper()
 	before, _ := os.ReadFile(s.Config)
 	s.Updated = func(previous string, all []string) {
-		if changes = fmt.Sprint(all); readText(s.t, previous) != string(before) {
+		changes = fmt.Sprint(all)
+		if readText(s.t, previous) != string(before) {
 			s.t.Errorf("%s is not the previous file", previous)
 		}
 	}
 	_, created, err := Join(s.t.Context(), s.JoinOptions)
-	if must(s.t, err); created != (before == nil) {
+	must(s.t, err)
+	if created != (before == nil) {
 		s.t.Errorf("created is %v", created)
 	}
 	return changes
@@ -68,7 +70,8 @@ func TestRejoinKeepsEdits(t *testing.T) {
 	}
 	s.Token = first
 	_, _, err := Join(t.Context(), s.JoinOptions)
-	if wantError(t, err, "already belongs to the peer plant"); readText(t, s.Config) != want {
+	wantError(t, err, "already belongs to the peer plant")
+	if readText(t, s.Config) != want {
 		t.Errorf("the site has:\n%s\nwant:\n%s", readText(t, s.Config), want)
 	}
 }
@@ -82,7 +85,8 @@ func TestRejoinWithANewKey(t *testing.T) {
 		t.Errorf("the changes are %s", changes)
 	}
 	key, err := tunnel.LoadKey(path)
-	if must(t, err); s.NameOf(key.Fingerprint()) != "plant" {
+	must(t, err)
+	if s.NameOf(key.Fingerprint()) != "plant" {
 		t.Errorf("the hub has %v", s.peers)
 	}
 }
@@ -115,7 +119,8 @@ func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
 	text := readText(t, s.Config)
 	s.Token = s.invite(terms("other", 1, "", ""))
 	_, _, err := Join(t.Context(), s.JoinOptions)
-	if wantError(t, err, "already belongs to the peer plant"); readText(t, s.Config) != text {
+	wantError(t, err, "already belongs to the peer plant")
+	if readText(t, s.Config) != text {
 		t.Error("a refused join has changed the file")
 	}
 	s.peers = nil
@@ -129,7 +134,8 @@ func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
 		must(t, os.WriteFile(s.Config, []byte(text), 0o644))
 		edited := s.edit(pairs...)
 		_, _, err := Join(t.Context(), s.JoinOptions)
-		if wantError(t, err, want); readText(t, s.Config) != edited || len(s.peers) > 0 {
+		wantError(t, err, want)
+		if readText(t, s.Config) != edited || len(s.peers) > 0 {
 			t.Errorf("%s: the file or the hub has changed", want)
 		}
 	}
@@ -149,7 +155,8 @@ func TestJoinAtAnotherEndpoint(t *testing.T) {
 		t.Errorf("the changes are %s", changes)
 	}
 	cfg, err := config.Load(s.Config)
-	if must(t, err); cfg.Peers[0].Endpoint != s.Endpoint {
+	must(t, err)
+	if cfg.Peers[0].Endpoint != s.Endpoint {
 		t.Errorf("the site dials %s", cfg.Peers[0].Endpoint)
 	}
 }

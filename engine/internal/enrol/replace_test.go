@@ -90,7 +90,8 @@ func TestWhatCannotBeReplaced(t *testing.T) {
 	for name, allowed := range map[string]string{"lan": `"10.1.0.0/16"`, "exit": `["10.99.0.7", "0.0.0.0/0"]`, "table": `"10.99.0.8"`} {
 		p, err := config.ParsePeer(name, fmt.Appendf(nil, "fingerprint = %q\nallowed = %s", keyOf(name[0]), allowed))
 		must(t, err)
-		if h.peers = append(h.peers, *p); name == "table" {
+		h.peers = append(h.peers, *p)
+		if name == "table" {
 			h.cfg.Peers = []config.Peer{*p}
 		}
 	}

@@ -71,7 +71,8 @@ func NewServer(roster Roster, log *slog.Logger) *Server {
 func (s *Server) Configure(cfg *config.Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cfg = cfg; cfg.Enrol == nil {
+	s.cfg = cfg
+	if cfg.Enrol == nil {
 		return
 	}
 	if l := s.ledger; l != nil && (l.store != s.store() || l.peersDir != cfg.PeersDir) {
@@ -113,7 +114,8 @@ func (s *Server) Watch(ctx context.Context) {
 			// The gateway applies a removal within a second, so a change is looked at twice.
 			if changed || time.Since(updated) >= ledgerSweep {
 				_ = s.updateLedger() // It has logged the error.
-				if seen, updated = info, time.Now(); changed {
+				seen, updated = info, time.Now()
+				if changed {
 					updated = time.Time{}
 				}
 			}

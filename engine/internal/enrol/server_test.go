@@ -148,7 +148,8 @@ func (h *testHub) wantRefusal(token Token, site byte, text string) {
 	h.t.Helper()
 	before := len(h.peers)
 	_, err := h.request(token, site, "")
-	if wantError(h.t, err, text); len(h.peers) != before {
+	wantError(h.t, err, text)
+	if len(h.peers) != before {
 		h.t.Error("a refused site became a peer")
 	}
 }

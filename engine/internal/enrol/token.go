@@ -91,7 +91,8 @@ func ParseToken(text string) (Token, error) {
 
 // normalise undoes what terminals, mail programs and retyping do to a character of a token.
 func normalise(r rune) rune {
-	switch r = unicode.ToLower(r); {
+	r = unicode.ToLower(r)
+	switch {
 	case r == '`' || unicode.In(r, unicode.White_Space, unicode.Cf, unicode.Quotation_Mark):
 		return -1
 	case r == 'o':

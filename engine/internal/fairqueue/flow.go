@@ -28,7 +28,8 @@ func (f *flow) push(p *Packet) {
 
 func (f *flow) pop() *Packet {
 	p := f.head
-	if f.head, p.next = p.next, nil; f.head == nil {
+	f.head, p.next = p.next, nil
+	if f.head == nil {
 		f.tail = nil
 	}
 	f.bytes -= len(p.Data)

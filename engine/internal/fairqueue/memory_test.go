@@ -12,13 +12,16 @@ func TestFreeListsAreCountedAndReleased(t *testing.T) {
 	}
 	full := q.Memory()
 	q.Recycle(q.Take(nil, 0, 1<<30, false))
-	if q.Trim(); full < (maxFree+1)*1024 || q.Memory() != full-1024-packetBytes {
+	q.Trim()
+	if full < (maxFree+1)*1024 || q.Memory() != full-1024-packetBytes {
 		t.Errorf("%d bytes while full and %d when empty", full, q.Memory())
 	}
-	if q.Trim(); q.Memory() == 0 || q.Memory() > 20<<10 {
+	q.Trim()
+	if q.Memory() == 0 || q.Memory() > 20<<10 {
 		t.Errorf("%d bytes after an idle period", q.Memory())
 	}
-	if q.Release(); q.Memory() != 0 {
+	q.Release()
+	if q.Memory() != 0 {
 		t.Errorf("%d bytes are left", q.Memory())
 	}
 }

@@ -25,7 +25,8 @@ type Packet struct {
 func (p *Packet) classify(seed maphash.Seed) {
 	var h ip.Header
 	_ = h.Parse(p.Data) // A malformed packet is classified by the fields that could be read.
-	if p.hash, p.tcp = 0, nil; h.Version == 0 {
+	p.hash, p.tcp = 0, nil
+	if h.Version == 0 {
 		return
 	}
 	key := struct {

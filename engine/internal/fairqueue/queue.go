@@ -217,7 +217,8 @@ func (q *Queue) flowOf(p *Packet) *flow {
 	key := uint16(p.hash)
 	f := q.flows[key]
 	if f == nil {
-		if f = q.freeFlows.back; f == nil {
+		f = q.freeFlows.back
+		if f == nil {
 			f = new(flow)
 			q.memory.Add(flowBytes)
 		}

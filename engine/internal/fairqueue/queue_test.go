@@ -174,7 +174,8 @@ func TestOrderAndAccounting(t *testing.T) {
 		for range 50 {
 			for _, flow := range rapid.SliceOf(rapid.ByteRange('a', 'd')).Draw(t, "flows") {
 				in++
-				if q.Put(0, segment(flow, in, rapid.IntRange(40, 3000).Draw(t, "size"))); q.Bytes() > limit {
+				q.Put(0, segment(flow, in, rapid.IntRange(40, 3000).Draw(t, "size")))
+				if q.Bytes() > limit {
 					t.Fatalf("%d bytes are queued", q.Bytes())
 				}
 			}

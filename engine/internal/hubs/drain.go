@@ -127,7 +127,8 @@ func (d *Drainer) Ready() error {
 func (d *Drainer) Report(s *status.Gateway) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if s.Draining = d.draining; d.unhealthy != nil {
+	s.Draining = d.draining
+	if d.unhealthy != nil {
 		s.Unhealthy = d.unhealthy.Error()
 	}
 }

@@ -115,7 +115,8 @@ func (f *Failover) follow(p *peers.Peer) (changed bool) {
 		deadline = now.Add(bypassDelay) // An unstable lane becomes healthy without an event.
 	}
 	b.timer = f.changes.Reschedule(b.timer, p, deadline)
-	switch changed = s.Tunnelled.Swap(tunnelled) != tunnelled; {
+	changed = s.Tunnelled.Swap(tunnelled) != tunnelled
+	switch {
 	case !changed || s.Spare.Load():
 	case tunnelled:
 		f.log.Info("traffic now uses the tunnel", "peer", p.Name)
@@ -142,7 +143,8 @@ func (h *holdDown) update(now time.Time, up bool) (held bool, deadline time.Time
 	if h.wasUp {
 		h.until = now.Add(bypassDelay)
 	}
-	if h.wasUp = up; !up && now.Before(h.until) {
+	h.wasUp = up
+	if !up && now.Before(h.until) {
 		return true, h.until
 	}
 	return up, time.Time{}

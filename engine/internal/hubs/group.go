@@ -38,7 +38,8 @@ func (f *Failover) Configure(tables []config.Peer) {
 	members, listed := map[string][]*peers.Peer{}, map[*peers.Peer]bool{}
 	for i := range tables {
 		p, name := f.peers.ByName(tables[i].Name), tables[i].Group
-		if listed[p] = true; name != "" {
+		listed[p] = true
+		if name != "" {
 			members[name] = append(members[name], p)
 		} else if p.Role.Group.Swap(nil) != nil {
 			p.Role.Spare.Store(false)

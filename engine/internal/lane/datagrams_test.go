@@ -23,7 +23,8 @@ type thinEnd struct {
 }
 
 func (e *thinEnd) Send(d tunnel.Datagram) error {
-	if e.sent.Add(1); !e.lossy.Load() {
+	e.sent.Add(1)
+	if !e.lossy.Load() {
 		time.AfterFunc(e.out.delay, func() { e.to <- d })
 	}
 	return nil

@@ -178,7 +178,8 @@ func TestMissingHelloIsAMismatchOnlyIfItPersists(t *testing.T) {
 				}
 				open, left := l.Open, closed
 				l.Log, l.Open = log.Logger(), func(ctx context.Context) (Stream, error) {
-					if left--; left < 0 {
+					left--
+					if left < 0 {
 						return open(ctx)
 					}
 					w := wirePair(0, 1<<16)

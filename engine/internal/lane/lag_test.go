@@ -91,16 +91,19 @@ func TestPeerIsLateOnlyByItsOwnReport(t *testing.T) {
 		return l.late(now)
 	}
 	l.encoded(0, 1)
-	if l.acknowledged(due, 0, rtt); late(due+time.Second, false) != 0 {
+	l.acknowledged(due, 0, rtt)
+	if late(due+time.Second, false) != 0 {
 		t.Error("the peer is late within its margin, or by its silence")
 	}
-	if l.acknowledged(due+time.Second, 0, rtt); late(due+time.Second, false) != time.Second {
+	l.acknowledged(due+time.Second, 0, rtt)
+	if late(due+time.Second, false) != time.Second {
 		t.Error("the peer's delay is not seen")
 	}
 	if late(due+time.Second, true) != -rtt {
 		t.Error("the peer is late while the link is full")
 	}
-	if l.acknowledged(2*due, 1, rtt); late(2*due, false) != 0 {
+	l.acknowledged(2*due, 1, rtt)
+	if late(2*due, false) != 0 {
 		t.Error("the peer is late after it has caught up")
 	}
 }

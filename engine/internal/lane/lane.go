@@ -70,7 +70,8 @@ func (l *Lane) Admit(now time.Duration, h *ip.Header) (enqueue, unreachable bool
 
 // WakeIfDown asks the tunnel to look for the peer if the lane is down, and reports whether it is.
 func (l *Lane) WakeIfDown() (down bool) {
-	if down = l.health.isDown(); down && l.Wake != nil {
+	down = l.health.isDown()
+	if down && l.Wake != nil {
 		l.Wake()
 	}
 	return down

@@ -146,7 +146,8 @@ func TestSilenceIsAnswered(t *testing.T) {
 		b.send(0, "unanswered")
 		time.Sleep(1250 * time.Millisecond)
 		half.setCut(false)
-		if sent = b.ends[0].Snapshot(nil).Sent; sent.Frames != 3 {
+		sent = b.ends[0].Snapshot(nil).Sent
+		if sent.Frames != 3 {
 			t.Errorf("%d frames; after that with the packet one without", sent.Frames-1)
 		}
 		b.send(1, "found you")

@@ -74,7 +74,8 @@ func TestEpochEndsForMemory(t *testing.T) {
 			b.next[i] <- w
 		}
 		b.send(1, "again")
-		if time.Sleep(time.Second); len(b.received(0)) != 1 {
+		time.Sleep(time.Second)
+		if len(b.received(0)) != 1 {
 			t.Error("the lane does not go on")
 		}
 	})

@@ -205,7 +205,8 @@ func TestDatagramsResumeAfterOutages(t *testing.T) {
 		for i := range 10 {
 			before := ends[0].sent.Load()
 			b.send(0, "packet")
-			if time.Sleep(100 * time.Millisecond); ends[0].sent.Load() == before {
+			time.Sleep(100 * time.Millisecond)
+			if ends[0].sent.Load() == before {
 				t.Fatalf("no datagram after %d outages", i)
 			}
 			ends[0].setPath(tunnel.Path{Silent: true})

@@ -106,7 +106,8 @@ func (w *wireEnd) Read(p []byte) (int, error) {
 			wait := time.Until(c.at)
 			if wait <= 0 {
 				n := copy(p, c.data)
-				if c.data = c.data[n:]; len(c.data) == 0 {
+				c.data = c.data[n:]
+				if len(c.data) == 0 {
 					h.chunks = h.chunks[1:]
 				}
 				h.bytes -= n

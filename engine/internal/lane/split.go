@@ -45,7 +45,8 @@ func (e *epoch) takeOffer(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	switch e.split.awaited = false; {
+	e.split.awaited = false
+	switch {
 	case !e.split.offered:
 	case n == 0:
 		e.lane.Split.Decline(wire.SplitVersion)

@@ -80,7 +80,8 @@ func (t *stallTimer) due(floor time.Duration, p tunnel.Path) time.Duration {
 
 // check records an interval without progress, and reports whether the peer has stalled.
 func (t *stallTimer) check(now time.Duration, p tunnel.Path) bool {
-	switch t.checked = now; {
+	t.checked = now
+	switch {
 	case p.Silent:
 		t.score = 0
 	case p.InFlight > 0:

@@ -22,7 +22,8 @@ func TestWaitPercentiles(t *testing.T) {
 		for range c.packets {
 			a.add(time.Second)
 		}
-		if a.leave(time.Second+c.wait*us, &w); w.percentile(50) != c.p50*us || w.percentile(99) != c.p99*us {
+		a.leave(time.Second+c.wait*us, &w)
+		if w.percentile(50) != c.p50*us || w.percentile(99) != c.p99*us {
 			t.Errorf("%d: %v, %v", c, w.percentile(50), w.percentile(99))
 		}
 	}

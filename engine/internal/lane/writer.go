@@ -107,7 +107,8 @@ func (w *writer) encode() (err error) {
 	// Segments ride on any frame that costs a datagram anyway. They do not ride on the report for a
 	// stream frame, because that would be answered by the next report, and so on.
 	at, _, ok := w.frameDeadline()
-	if w.splitBlocked = false; ok && at <= now || min(w.answerAt(), w.splitDeadline()) <= now {
+	w.splitBlocked = false
+	if ok && at <= now || min(w.answerAt(), w.splitDeadline()) <= now {
 		w.splitBlocked = w.takeSegments(now, grant)
 	}
 	if at, reason, ok := w.frameDeadline(); ok && at <= now {
@@ -173,7 +174,8 @@ func (w *writer) dequeue(now time.Duration, grant grant) {
 	// Stopping after what is queued now lets the readers have mu under any load.
 	for left := queue.Bytes(); left >= 0 && len(w.out.Stream) < grant.bytes; {
 		taken := w.take(now, w.contentLimit(grant, len(w.out.Stream)), grant.sparseOnly)
-		if left -= taken; taken == 0 {
+		left -= taken
+		if taken == 0 {
 			break
 		}
 	}
@@ -268,7 +270,8 @@ func (w *writer) send() error {
 			return fmt.Errorf("write: %w", err)
 		}
 		n, err := w.stream.Write(rest)
-		if rest = rest[n:]; n > 0 && !first { // The peer has made room.
+		rest = rest[n:]
+		if n > 0 && !first { // The peer has made room.
 			stall.restart(w.lane.Clock())
 			w.postponeStall()
 		}
@@ -278,7 +281,8 @@ func (w *writer) send() error {
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("write: %w", err)
 		}
-		if w.observe(); stall.check(w.lane.Clock(), w.path) {
+		w.observe()
+		if stall.check(w.lane.Clock(), w.path) {
 			return fmt.Errorf("write: %w", stallError(stallTime(w.lane.Stall, w.path)))
 		}
 	}

@@ -12,7 +12,8 @@ func TestNewcomersDisturbNobody(t *testing.T) {
 	var sites []*Budget
 	for i := range 12 {
 		b := l.NewBudget()
-		if sites = append(sites, b); b.Admit() != (i < 11) {
+		sites = append(sites, b)
+		if b.Admit() != (i < 11) {
 			t.Fatalf("wrong verdict on site %d", i)
 		}
 	}
@@ -21,14 +22,17 @@ func TestNewcomersDisturbNobody(t *testing.T) {
 		b.Hold(0, aggregate.Memory{Sent: reservedBytes - transportBytes})
 	}
 	leaver, newcomer := sites[0], sites[11]
-	if leaver.Finish(0, aggregate.Memory{}); !leaver.Admit() {
+	leaver.Finish(0, aggregate.Memory{})
+	if !leaver.Admit() {
 		t.Error("a site cannot reconnect")
 	}
 	l.Expire(0)
-	if l.Expire(reservationTime - 1); newcomer.Admit() {
+	l.Expire(reservationTime - 1)
+	if newcomer.Admit() {
 		t.Error("the reservation ended early")
 	}
-	if l.Expire(reservationTime); !newcomer.Admit() || leaver.Admit() {
+	l.Expire(reservationTime)
+	if !newcomer.Admit() || leaver.Admit() {
 		t.Error("the newcomer did not get the only free place")
 	}
 	if !(&Ledger{limit: 1}).NewBudget().Admit() {
@@ -53,7 +57,8 @@ func TestSheddingConverges(t *testing.T) {
 		b.Begin(0, func(error) { waiting = append(waiting, b) })
 		b.Hold(0, aggregate.Memory{Sent: int(limits.Model + limits.History + limits.Bodies)})
 	}
-	if l.SetLimit(1 << 30); sites[0].Limits(tunnel.ClassMessages) != Limits(0, tunnel.ClassMessages) {
+	l.SetLimit(1 << 30)
+	if sites[0].Limits(tunnel.ClassMessages) != Limits(0, tunnel.ClassMessages) {
 		t.Error("the tables stay small although there is room")
 	}
 }

@@ -21,7 +21,8 @@ func TestProvokedRepliesFitTheDefaultBudget(t *testing.T) {
 	for class := range tunnel.NumClasses {
 		total += peakWithReplies(t, Limits(0, class))
 	}
-	if t.Logf("%.1f MiB", float64(total)/(1<<20)); total > DefaultBudget {
+	t.Logf("%.1f MiB", float64(total)/(1<<20))
+	if total > DefaultBudget {
 		t.Errorf("%d bytes exceed the budget of %d", total, DefaultBudget)
 	}
 }

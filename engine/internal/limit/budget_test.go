@@ -19,17 +19,20 @@ func runningPeer(l *Ledger) (*Budget, *[tunnel.NumClasses]error) {
 func TestBudgetIsOfBothLanes(t *testing.T) {
 	b, why := runningPeer(&Ledger{})
 	b.Hold(0, aggregate.Memory{Received: DefaultBudget - 1, Sent: 99})
-	if b.Hold(1, aggregate.Memory{Received: 1}); why[0] != nil || why[1] != nil {
+	b.Hold(1, aggregate.Memory{Received: 1})
+	if why[0] != nil || why[1] != nil {
 		t.Errorf("at the budget: %v", why)
 	}
-	if b.Hold(1, aggregate.Memory{Received: 2}); why[0] != errBudget || why[1] != errBudget || b.sum().Ended != 2 {
+	b.Hold(1, aggregate.Memory{Received: 2})
+	if why[0] != errBudget || why[1] != errBudget || b.sum().Ended != 2 {
 		t.Errorf("past it: %v, %+v", why, b.sum())
 	}
 }
 
 func TestAnotherBudgetBeginsNewEpochs(t *testing.T) {
 	b, why := runningPeer(&Ledger{})
-	if b.SetSize(DefaultBudget, Sizes{}); why[0] != nil {
+	b.SetSize(DefaultBudget, Sizes{})
+	if why[0] != nil {
 		t.Errorf("the same: %v", why)
 	}
 	b.SetSize(112<<20, Sizes{})
@@ -48,7 +51,8 @@ func TestLargestPeerEndsFirst(t *testing.T) {
 	large.Hold(0, aggregate.Memory{Received: 80})
 	large.Hold(1, aggregate.Memory{Sent: 80})
 	middle.Hold(0, aggregate.Memory{Received: 100})
-	if small.Hold(0, aggregate.Memory{Received: 40}); whyLarge[0] != nil {
+	small.Hold(0, aggregate.Memory{Received: 40})
+	if whyLarge[0] != nil {
 		t.Errorf("at the limit: %v", whyLarge)
 	}
 	small.Hold(0, aggregate.Memory{Received: 41})

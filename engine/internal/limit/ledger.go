@@ -59,11 +59,13 @@ func (l *Ledger) update(b *Budget) {
 	if l.running == nil {
 		l.running, l.idle = map[*Budget]int64{}, map[*Budget]time.Duration{}
 	}
-	if l.running[b] = held; held == 0 {
+	l.running[b] = held
+	if held == 0 {
 		delete(l.running, b)
 	}
 	l.committed, l.lent = l.committed-b.committed, l.lent-b.loan()
-	if b.committed = held; b.admitted {
+	b.committed = held
+	if b.admitted {
 		b.committed = max(held+transportBytes, reservedBytes)
 	}
 	l.committed, l.lent = l.committed+b.committed, l.lent+b.loan()

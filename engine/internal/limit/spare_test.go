@@ -58,10 +58,12 @@ func TestOnePeerCannotEmptyThePool(t *testing.T) {
 	if light.Spare() != defaultModel || heavy.Spare() != defaultModel {
 		t.Errorf("the light peer may have %d bytes and the heavy one %d", light.Spare(), heavy.Spare())
 	}
-	if l.SetLimit(2*l.committed - 2); light.Spare() != 0 {
+	l.SetLimit(2*l.committed - 2)
+	if light.Spare() != 0 {
 		t.Error("memory is to spare although half of it is in use")
 	}
-	if heavy.Finish(0, aggregate.Memory{}); l.lent != 0 {
+	heavy.Finish(0, aggregate.Memory{})
+	if l.lent != 0 {
 		t.Errorf("%d bytes are still lent", l.lent)
 	}
 }

@@ -32,7 +32,8 @@ func (h *Heaviest[K, V]) Charge(key K, weight uint64, limit int) (value *V, admi
 		h.slots = append(h.slots, slot[K, V]{})
 	} else {
 		i = (h.hand + 1) % len(h.slots)
-		if h.hand = i; h.slots[i].credit >= weight {
+		h.hand = i
+		if h.slots[i].credit >= weight {
 			h.slots[i].credit -= weight
 			return nil, false
 		}

@@ -146,7 +146,8 @@ func (d *Dir) scan(final bool) Change {
 	}
 	previous := d.info
 	var present map[string]fs.FileInfo
-	if d.info, d.err = statDirectory(d.path); d.err == nil {
+	d.info, d.err = statDirectory(d.path)
+	if d.err == nil {
 		present, d.err = config.ListFiles(d.path, maxFiles)
 	}
 	// A second change within the resolution of the directory's timestamp would go unnoticed.

@@ -228,7 +228,8 @@ func TestReportIsBounded(t *testing.T) {
 	var r Report
 	var faults []error
 	for i := range maxListed + 1 {
-		if r.Set(faults, slog.New(slog.DiscardHandler)); len(r.List()) != i {
+		r.Set(faults, slog.New(slog.DiscardHandler))
+		if len(r.List()) != i {
 			t.Fatalf("%d faults give %d lines", i, len(r.List()))
 		}
 		faults = append(faults, fmt.Errorf("%03d", i))

@@ -55,7 +55,8 @@ func (f *file) read(info fs.FileInfo) (changed bool) {
 }
 
 func (f *file) setError(err error) {
-	if f.err = err; err != nil {
+	f.err = err
+	if err != nil {
 		f.err = fmt.Errorf("%s: %w", f.path, err)
 	}
 }

@@ -70,7 +70,8 @@ func (d *Dir) replace(files ...*file) (fitting []*file) {
 		d.index.Remove(f.active.peer)
 	}
 	for _, f := range files {
-		if f.setError(d.index.Add(f.latest.peer)); f.err == nil {
+		f.setError(d.index.Add(f.latest.peer))
+		if f.err == nil {
 			fitting = append(fitting, f)
 		}
 	}

@@ -15,7 +15,8 @@ func TestLinkBytes(t *testing.T) {
 		{Frames: 91}:                            {Frames: 90, Headers: 0, Handshakes: 1, Keepalives: 2, Acknowledgements: 3, Retransmissions: 4}, // one never left
 	} {
 		var got status.Traffic
-		if setLinkBytes(&got, v, lanes); got.Link != want {
+		setLinkBytes(&got, v, lanes)
+		if got.Link != want {
 			t.Errorf("%+v: %+v", lanes, got.Link)
 		}
 	}

@@ -149,7 +149,8 @@ func rewrite(t *table, h *ip.Header, f field) {
 	case h.Proto != ip.UDP && h.Proto != udpLite:
 		adjust(sum, before, after)
 	case binary.BigEndian.Uint16(sum) != 0: // Zero means that there is no checksum (RFC 768).
-		if adjust(sum, before, after); binary.BigEndian.Uint16(sum) == 0 {
+		adjust(sum, before, after)
+		if binary.BigEndian.Uint16(sum) == 0 {
 			checksum.Put(sum, 0xFFFF)
 		}
 	}

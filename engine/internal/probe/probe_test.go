@@ -19,7 +19,8 @@ func TestProbeTriesAnotherPort(t *testing.T) {
 			if !p.IsSource(source) || p.IsSource(netip.AddrPortFrom(own.Next(), source.Port())) {
 				t.Errorf("%v is not the only source", source)
 			}
-			if sources = append(sources, source); len(sources) <= taken {
+			sources = append(sources, source)
+			if len(sources) <= taken {
 				return system.EADDRINUSE
 			}
 			return system.ECONNREFUSED

@@ -156,7 +156,8 @@ func (l *Link) Receive(n wire.Note) error {
 		l.inbox.hash = ID(n.Body)
 		l.wakeSite()
 	case n.Kind == wire.NoteSettings:
-		if l.inbox.document = newDocument(bytes.Clone(n.Body)); l.inbox.document.id == l.own.id {
+		l.inbox.document = newDocument(bytes.Clone(n.Body))
+		if l.inbox.document.id == l.own.id {
 			l.ownWritten = false // The hub waits for a report, although nothing changes.
 			call(l.wakeWriter)
 		}
@@ -196,7 +197,8 @@ func (l *Link) End() {
 func (l *Link) follow(wake func(), r report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.wakeSite = wake; r != l.own {
+	l.wakeSite = wake
+	if r != l.own {
 		l.own, l.ownWritten = r, false
 	}
 	if !l.ownWritten {

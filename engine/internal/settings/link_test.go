@@ -73,14 +73,16 @@ func TestLink(t *testing.T) {
 	carry(t, &hub, &site)
 	new(Rollout).Offer(&hub, d)
 	wantState(t, &hub, status.SettingsBehind)
-	if carry(t, &hub, &site); site.take().document.ID() != d.ID() {
+	carry(t, &hub, &site)
+	if site.take().document.ID() != d.ID() {
 		t.Error("the site is left with the reverted change")
 	}
 	carry(t, &site, &hub)
 	wantState(t, &hub, status.SettingsCurrent)
 
 	site.follow(wake, report{}) // The site has forgotten them.
-	if carry(t, &site, &hub); carry(t, &hub, &site) == 0 {
+	carry(t, &site, &hub)
+	if carry(t, &hub, &site) == 0 {
 		t.Error("the document was not sent again")
 	}
 }
@@ -105,7 +107,8 @@ func TestRolloutSpacesOnlyConnectedSites(t *testing.T) {
 					got = append(got, i)
 				}
 			}
-			if time.Sleep(rolloutInterval); !slices.Equal(got, want) {
+			time.Sleep(rolloutInterval)
+			if !slices.Equal(got, want) {
 				t.Errorf("the sites %v get notes, want %v", got, want)
 			}
 		}
@@ -116,13 +119,16 @@ func TestOnlyANewEpochConfirms(t *testing.T) {
 	var l Link
 	l.Begin(wire.Version, func() {})
 	l.reconnect(func() {})
-	if l.Introduced(); l.isAccepted() {
+	l.Introduced()
+	if l.isAccepted() {
 		t.Error("the old connection counts")
 	}
-	if l.Begin(wire.Version, func() {}); l.isAccepted() {
+	l.Begin(wire.Version, func() {})
+	if l.isAccepted() {
 		t.Error("a Hello counts")
 	}
-	if l.Introduced(); !l.isAccepted() {
+	l.Introduced()
+	if !l.isAccepted() {
 		t.Error("the new connection does not count")
 	}
 }

@@ -111,7 +111,8 @@ func (m *machine) step(now time.Time, o observation) {
 	if m.up || o.up {
 		m.lastUp, m.searches = now, 0
 	}
-	if m.up = o.up; o.up && o.rtt > 0 {
+	m.up = o.up
+	if o.up && o.rtt > 0 {
 		m.rtt = o.rtt
 	}
 	switch age := now.Sub(m.since); {

@@ -70,7 +70,8 @@ func TestPausesBetweenTrials(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("with the previous settings working: %v, the pauses are %v", up, got)
 		}
-		if r.untilChange(observation{up: true}); r.phase != phaseCurrent || r.next != nil || r.good.ID() != serial(1, "").ID() {
+		r.untilChange(observation{up: true})
+		if r.phase != phaseCurrent || r.next != nil || r.good.ID() != serial(1, "").ID() {
 			t.Errorf("the settings were not confirmed: %+v", r.machine)
 		}
 	}
@@ -103,10 +104,12 @@ func TestOnlyTheSourceOrAHigherSerialChangesSettings(t *testing.T) {
 func TestRevertEndsAFailure(t *testing.T) {
 	r := newTrial(time.Second)
 	r.untilChange(observation{failure: "why"})
-	if r.offer(r.now, "a", serial(1, "")); r.phase != phaseFellBack {
+	r.offer(r.now, "a", serial(1, ""))
+	if r.phase != phaseFellBack {
 		t.Error("the same settings are tried again at once")
 	}
-	if r.offer(r.now, "a", serial(0, "")); r.phase != phaseCurrent || r.next != nil || r.why != "" {
+	r.offer(r.now, "a", serial(0, ""))
+	if r.phase != phaseCurrent || r.next != nil || r.why != "" {
 		t.Errorf("%+v", r.machine)
 	}
 }

@@ -189,7 +189,8 @@ func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer, host 
 		for _, own := range p.Allowed {
 			// A map needs its prefixes in allowed.
 			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !m.replaces("routes")) {
-				if allowed = append(allowed, own); len(listed) > 0 {
+				allowed = append(allowed, own)
+				if len(listed) > 0 {
 					m.kept |= keyRoutes
 				}
 			}

@@ -96,7 +96,8 @@ func (s *Site) Start(g Gateway) {
 func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
 	before, machine := s.local, s.machine
 	d := s.applied
-	if s.local = local; hashLocalHubs(local) != hashLocalHubs(before) {
+	s.local = local
+	if hashLocalHubs(local) != hashLocalHubs(before) {
 		s.forgetHubs()
 		d = s.machine.good
 	}
@@ -140,7 +141,8 @@ func (s *Site) Run(ctx context.Context, lock sync.Locker) {
 	for {
 		var poll <-chan time.Time
 		lock.Lock()
-		if s.step(time.Now()); s.machine.next != nil {
+		s.step(time.Now())
+		if s.machine.next != nil {
 			poll = time.After(pollInterval)
 		}
 		lock.Unlock()
@@ -198,7 +200,8 @@ func (s *Site) apply(now time.Time) {
 		if err == nil || errors.Is(err, tunnel.ErrClosed) {
 			return
 		}
-		if m.refuse(now, err); m.good.ID() == s.applied.ID() {
+		m.refuse(now, err)
+		if m.good.ID() == s.applied.ID() {
 			return
 		}
 	}
@@ -341,7 +344,8 @@ func (s *Site) publish() {
 	if own == s.logged || own.id == (ID{}) {
 		return
 	}
-	switch s.logged = own; own.phase {
+	s.logged = own
+	switch own.phase {
 	case phaseCurrent:
 		s.log.Info("using the hub's settings", "id", own.id, "kept_local", strings.Join(own.kept.names(), ","))
 	case phaseTrying:

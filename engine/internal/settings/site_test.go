@@ -30,7 +30,8 @@ type hublessGateway struct {
 func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer) { return nil, nil }
 
 func (g *hublessGateway) Apply(c *config.Config) error {
-	if g.windows = append(g.windows, c.Times().Window); c.Times().Window == g.rejects {
+	g.windows = append(g.windows, c.Times().Window)
+	if c.Times().Window == g.rejects {
 		return errors.New("it failed halfway")
 	}
 	return nil

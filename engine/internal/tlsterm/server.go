@@ -44,7 +44,8 @@ func openServer(t *config.TLS, remote netip.AddrPort, g Gateway) (s *server, err
 		return nil, err
 	}
 	cfg := config.TLSCredentials(t)
-	if cfg.Changed = s.logReload; !s.atSite() { // At the site, no record enters the tunnel, and no client is a peer's.
+	cfg.Changed = s.logReload
+	if !s.atSite() { // At the site, no record enters the tunnel, and no client is a peer's.
 		cfg.KeyLog, cfg.Owner = g.KeyLog(), g.Owner
 	}
 	if s.credentials, err = credentials.Open(cfg); err != nil {

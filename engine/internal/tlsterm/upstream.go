@@ -61,7 +61,8 @@ func (u *upstream) count(err error) {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.state.Failing = err != nil; err == nil {
+	u.state.Failing = err != nil
+	if err == nil {
 		u.state.Answered++
 		return
 	}

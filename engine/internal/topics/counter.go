@@ -84,7 +84,8 @@ func (c *Counter) add(span *parsers.Span, in int, out float64) {
 }
 
 func (c *Counter) touch(r *row, bytes float64) {
-	if r.recent += bytes; !r.listed {
+	r.recent += bytes
+	if !r.listed {
 		r.listed, c.touched = true, append(c.touched, r)
 	}
 }
@@ -104,7 +105,8 @@ func (c *Counter) find(span *parsers.Span, weight uint64) *row {
 		c.evict(*slot)
 	}
 	r := *slot
-	if r.kind = k; len(r.topic) == 0 && len(span.Event) > 0 {
+	r.kind = k
+	if len(r.topic) == 0 && len(span.Event) > 0 {
 		topic := span.Event[:min(len(span.Event), parsers.MaxKeyEvent)]
 		if size := (len(topic) + 31) &^ 31; size > cap(r.topic) {
 			c.held.Add(int64(size - cap(r.topic)))

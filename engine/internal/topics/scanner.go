@@ -117,7 +117,8 @@ func (s *Scanner) scan(a *codec.Arrival) {
 		}
 		return
 	}
-	if s.flowsUse, f.held = s.flowsUse+held-f.held, held; s.flowsUse > maxFlowBytes-roomForFlow {
+	s.flowsUse, f.held = s.flowsUse+held-f.held, held
+	if s.flowsUse > maxFlowBytes-roomForFlow {
 		s.forget(a.Flow)
 	}
 }

@@ -139,7 +139,8 @@ func TestReceiverAgreesWithSender(t *testing.T) {
 			var burst [][]byte
 			all := codectest.Load(t, name, 600)
 			for k, c := range all {
-				if burst = append(burst, c.Data); k == len(all)-1 || all[k+1].Way != c.Way {
+				burst = append(burst, c.Data)
+				if k == len(all)-1 || all[k+1].Way != c.Way {
 					ends[c.Way].send(t, ends[1-c.Way], burst...)
 					burst = nil
 				}
@@ -294,7 +295,8 @@ func TestClosedFlowIsForgotten(t *testing.T) {
 	site.send(t, hub, a.write(connect5), b.write(connect5))
 	open := hub.scanner.flowsUse
 	a.Flags, b.Flags = parsers.FlagACK|parsers.FlagFIN, parsers.FlagACK|parsers.FlagFIN
-	if site.send(t, hub, a.write(), b.write()); open == 0 || hub.scanner.flowsUse != 0 {
+	site.send(t, hub, a.write(), b.write())
+	if open == 0 || hub.scanner.flowsUse != 0 {
 		t.Errorf("%d bytes while open, %d afterwards", open, hub.scanner.flowsUse)
 	}
 }

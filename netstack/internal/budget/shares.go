@@ -31,7 +31,8 @@ func (s *Shares) Take(owner string, free int64) bool {
 func (s *Shares) Release(owner string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held[owner]--; s.held[owner] <= 0 {
+	s.held[owner]--
+	if s.held[owner] <= 0 {
 		delete(s.held, owner)
 	}
 }

@@ -35,7 +35,8 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 func alternateFamilies(addrs []netip.Addr) (out []netip.Addr) {
 	var preferred, other []netip.Addr
 	for _, a := range addrs {
-		if a = a.Unmap(); a.Is4() == addrs[0].Unmap().Is4() {
+		a = a.Unmap()
+		if a.Is4() == addrs[0].Unmap().Is4() {
 			preferred = append(preferred, a)
 		} else {
 			other = append(other, a)

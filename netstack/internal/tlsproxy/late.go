@@ -33,13 +33,16 @@ func (b *LateBackend) Accept(ctx context.Context, s *Server, client relay.Stream
 	endGreeting := sync.OnceFunc(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.spoke = true; timer.Stop() {
+		b.spoke = true
+		if timer.Stop() {
 			close(b.greeted)
 		}
 	})
 	session, err := Accept(ctx, s, watchedStream{client, endGreeting}, from, to)
-	if endGreeting(); err != nil {
-		if b.opening.Do(func() { b.openErr = err }); b.openErr == nil {
+	endGreeting()
+	if err != nil {
+		b.opening.Do(func() { b.openErr = err })
+		if b.openErr == nil {
 			b.Reset()
 			<-b.greeted
 			b.Close()

@@ -45,7 +45,8 @@ func isPartialInfo(b []byte) bool {
 func readInfo(b []byte, r io.Reader) ([]byte, error) {
 	for buf := make([]byte, 512); isPartialInfo(b); {
 		n, err := r.Read(buf)
-		if b = append(b, buf[:n]...); err != nil {
+		b = append(b, buf[:n]...)
+		if err != nil {
 			return b, err
 		}
 	}
@@ -130,7 +131,8 @@ func (e *infoEnd) Receive(memory *budget.Budget) (*budget.Chunk, int, error) {
 		e.unread = e.unread[n:]
 		return c, n, nil
 	}
-	if e.unread = nil; e.err != nil {
+	e.unread = nil
+	if e.err != nil {
 		return nil, 0, e.err
 	}
 	return e.End.Receive(memory)

@@ -24,7 +24,8 @@ type Session struct {
 // block, because a new connection always has room for it.
 func (s *Session) SendProxyHeader(backend relay.Sender) error {
 	header := s.proxyHeader
-	if s.proxyHeader = nil; header == nil {
+	s.proxyHeader = nil
+	if header == nil {
 		return nil
 	}
 	return backend.Send(header)

@@ -110,7 +110,8 @@ func (b bypass) setRules(exemptions []Exemption) (first error) {
 		if r.Table != int(b.table) || wanted[selectorOf(&r)] {
 			continue
 		}
-		if first = cmp.Or(first, b.handle.RuleDel(&r)); r.IPProto == 0 {
+		first = cmp.Or(first, b.handle.RuleDel(&r))
+		if r.IPProto == 0 {
 			first = errNoPortRules
 		}
 	}

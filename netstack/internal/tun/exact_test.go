@@ -82,7 +82,8 @@ func TestTUNWriteExact(t *testing.T) {
 		add(segments(4, 1000, func(i int, s *nettest.Segment) { s.Seq = uint32(9000 - 1000*i) })...)
 		add(segments(4, 1000, func(i int, s *nettest.Segment) { s.Window += uint16(i) })...)
 		add(segments(3, 700, func(i int, s *nettest.Segment) {
-			if s.Payload = s.Payload[:700-300*i]; i == 2 {
+			s.Payload = s.Payload[:700-300*i]
+			if i == 2 {
 				s.Flags |= header.TCPFlagPsh
 			}
 		})...)

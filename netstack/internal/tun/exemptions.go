@@ -113,7 +113,8 @@ func (x *exemptions) add(e Exemption, covered bool) (changed bool) {
 		if slices.Contains(same, e) {
 			break
 		}
-		if x.dormantCount++; x.dormantCount > maxDormant {
+		x.dormantCount++
+		if x.dormantCount > maxDormant {
 			x.dormant, x.dormantCount, same = new(bart.Table[[]Exemption]), 1, nil
 		}
 		x.dormant.Insert(host, append(same, e))
@@ -153,7 +154,8 @@ func (t *Interface) updateBypass() {
 		return
 	}
 	x.inUse.Store(true)
-	if x.err = t.bypass.apply(needed, t.isHostRoute); x.err != nil {
+	x.err = t.bypass.apply(needed, t.isHostRoute)
+	if x.err != nil {
 		x.err = fmt.Errorf("cannot route the tunnel's own packets around %s: %w", t.name, x.err)
 	}
 	x.inUse.Store(len(needed) > 0 || x.err != nil)

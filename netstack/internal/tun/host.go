@@ -77,7 +77,8 @@ func (h *Host) Watch(changed func(HostNetworks)) {
 			began := time.Now()
 			n, err := h.Networks()
 			rest := time.Second
-			if again = err != nil; !again {
+			again = err != nil
+			if !again {
 				changed(n)
 				rest = 9 * time.Since(began)
 			}

@@ -84,7 +84,8 @@ func (h *hostRoutes) findCurrent(p netip.Prefix, matches func(route) bool) (r ro
 	if err := h.update(); err != nil {
 		return r, false, err
 	}
-	if r, found = h.find(p, matches); found && h.changes > 0 {
+	r, found = h.find(p, matches)
+	if found && h.changes > 0 {
 		if _, err := h.reload(); err != nil {
 			return r, false, err
 		}

@@ -48,7 +48,8 @@ func (s *splitter) load(read []byte) bool {
 		s.rest = p
 		return true
 	}
-	if s.size = field(4); s.size == 0 || s.ip.Parse(p) != nil {
+	s.size = field(4)
+	if s.size == 0 || s.ip.Parse(p) != nil {
 		return false
 	}
 	n := transportHeader(kind, &s.ip) // The header's hdr_len is only a hint.

@@ -40,7 +40,8 @@ func TestSplitTCP(t *testing.T) {
 			got, _ := split(offloaded(kind, size, 0, 0, s.Bytes()))
 			var want [][]byte
 			for s.Payload = range slices.Chunk(s.Payload, size) {
-				if s.Flags = last; (len(want)+1)*size < length {
+				s.Flags = last
+				if (len(want)+1)*size < length {
 					s.Flags = header.TCPFlagAck
 				}
 				want = append(want, s.Bytes())
@@ -57,7 +58,8 @@ func TestSplitTCP(t *testing.T) {
 func TestFinishZeroChecksum(t *testing.T) {
 	for at, want := range map[int]uint16{udpChecksumAt: 0xFFFF, header.TCPChecksumOffset: 0} {
 		segment := append(make([]byte, minTCP), 0xFF, 0xFF)
-		if finishChecksum(segment, at); binary.BigEndian.Uint16(segment[at:]) != want {
+		finishChecksum(segment, at)
+		if binary.BigEndian.Uint16(segment[at:]) != want {
 			t.Errorf("at %d: % x", at, segment)
 		}
 	}

@@ -85,7 +85,8 @@ func (c *client) persist(ctx context.Context, subscriber bool, first chan<- erro
 					return err
 				}
 			}
-			if up = true; first != nil {
+			up = true
+			if first != nil {
 				first <- nil
 				first = nil
 			}

@@ -89,7 +89,8 @@ func (s *FlowStream) advance() {
 		return
 	}
 	s.ack = false
-	if s.flow++; s.flow < s.n {
+	s.flow++
+	if s.flow < s.n {
 		return
 	}
 	s.flow = 0

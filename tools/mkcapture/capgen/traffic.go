@@ -50,7 +50,8 @@ func (s *sim) fanOut(conns []*conn, start time.Duration) time.Duration {
 			s.onBroker(copyLow, copyHigh, func() { conns[i].deliver(alarmTopic, qos, message) })
 		}
 		next += period
-		if remaining--; remaining > 0 {
+		remaining--
+		if remaining > 0 {
 			s.at(next+s.between(0, 300*time.Microsecond), tick)
 		}
 	}
@@ -69,7 +70,8 @@ func (s *sim) periodically(conns []*conn, start time.Duration, f func(i int)) ti
 		tick = func() {
 			f(i)
 			next += period
-			if remaining--; remaining > 0 {
+			remaining--
+			if remaining > 0 {
 				s.at(next+s.between(0, 500*time.Microsecond), tick)
 			}
 		}
@@ -154,7 +156,8 @@ func mixed(s *sim) {
 			for _, c := range ch.subscribers {
 				s.onBroker(copyLow, copyHigh, func() { c.deliver(ch.topic, s.cfg.qos(), body) })
 			}
-			if remaining--; remaining == 0 {
+			remaining--
+			if remaining == 0 {
 				s.closeAll(conns, s.now+s.quiet())
 			}
 			s.after(ch.period+s.between(0, ch.period/64), tick)

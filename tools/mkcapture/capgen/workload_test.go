@@ -295,7 +295,8 @@ func TestGenerateEndsWithEmitsError(t *testing.T) {
 	for _, w := range Workloads() {
 		n := 0
 		err := Generate(w, Config{}, func(time.Duration, []byte) error {
-			if n++; n == 30 {
+			n++
+			if n == 30 {
 				return stop
 			}
 			return nil

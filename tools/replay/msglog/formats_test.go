@@ -148,7 +148,8 @@ func TestTimes(t *testing.T) {
 		{"1767600000", "-1", "error: line 3: bad time..."},
 	} {
 		got := describe(NewReader(strings.NewReader("time;topic;payload\n"+c.first+";a;1\n"+c.second+";a;1"), 0))
-		if got = strings.ReplaceAll(got, " a 1", ""); !matches(got, "0 | "+c.want) {
+		got = strings.ReplaceAll(got, " a 1", "")
+		if !matches(got, "0 | "+c.want) {
 			t.Errorf("%s and %s: got %s, want %s", c.first, c.second, got, c.want)
 		}
 	}

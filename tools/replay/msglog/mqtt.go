@@ -15,7 +15,8 @@ func appendConnack(dst []byte) []byte { return append(dst, 0x20, 2, 0, 0) }
 func appendPublish(dst []byte, m Message, packetID uint16) []byte {
 	qos := min(m.QoS, 1)
 	dst = appendFixedHeader(dst, 0x30|qos<<1, 2+len(m.Topic)+2*int(qos)+len(m.Payload))
-	if dst = appendString(dst, m.Topic); qos > 0 {
+	dst = appendString(dst, m.Topic)
+	if qos > 0 {
 		dst = binary.BigEndian.AppendUint16(dst, packetID)
 	}
 	return append(dst, m.Payload...)

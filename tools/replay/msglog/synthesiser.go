@@ -65,7 +65,8 @@ func (s *Synthesiser) Next() (pcap.Packet, error) {
 			return pcap.Packet{}, s.err
 		}
 		var m Message
-		if m, s.err = s.read(); s.err == nil {
+		m, s.err = s.read()
+		if s.err == nil {
 			s.publish(m)
 		} else {
 			s.advance(s.now.Add(2 * delayedAck))

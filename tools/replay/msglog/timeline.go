@@ -48,7 +48,8 @@ func (t *timeline) chooseReading(records []logformat.Record) {
 		first, last := int64(math.MaxInt64), int64(0)
 		for _, rec := range records {
 			at := rec.Stamp.Readings[i]
-			if ambiguity = max(ambiguity, rec.Stamp.Ambiguity); at == logformat.NoReading {
+			ambiguity = max(ambiguity, rec.Stamp.Ambiguity)
+			if at == logformat.NoReading {
 				break
 			}
 			valid[i], first, last = valid[i]+1, min(first, at), max(last, at)
@@ -69,7 +70,8 @@ func (t *timeline) chooseReading(records []logformat.Record) {
 // advance returns the time of the next record in sorted order.
 func (t *timeline) advance(rec logformat.Record) (time.Time, error) {
 	at := t.of(rec)
-	if t.count++; t.count == 1 {
+	t.count++
+	if t.count == 1 {
 		t.first, t.latest, t.burst = at, at, map[string]bool{}
 		if rec.Stamp.Unitless && at < firstEpoch.Microseconds() {
 			t.assumption = `the times were read as seconds; for another unit, use a name such as "time_ms"`

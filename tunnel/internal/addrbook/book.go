@@ -106,7 +106,8 @@ func (b *Book) Put(peer string, e Entry) {
 	if b.entries[peer] == e {
 		return
 	}
-	if b.entries[peer], b.dirty = e, true; e == (Entry{}) {
+	b.entries[peer], b.dirty = e, true
+	if e == (Entry{}) {
 		delete(b.entries, peer)
 	}
 	select {

@@ -48,7 +48,8 @@ func TestUnwritableFileOnlyWarns(t *testing.T) {
 	if err := os.Symlink("missing/directory", dir); err != nil {
 		t.Fatal(err)
 	}
-	if rewrite(filepath.Join(dir, "state"), slog.New(slog.NewTextHandler(&log, nil))); log.Count("cannot write") != 1 {
+	rewrite(filepath.Join(dir, "state"), slog.New(slog.NewTextHandler(&log, nil)))
+	if log.Count("cannot write") != 1 {
 		t.Errorf("log: %s", log.String())
 	}
 }
@@ -89,7 +90,8 @@ func TestFleetThatConnectsTogetherIsSavedWhole(t *testing.T) {
 			}
 			time.Sleep(gap)
 		}
-		if time.Sleep(writeDelay); saved() != 1000 {
+		time.Sleep(writeDelay)
+		if saved() != 1000 {
 			t.Errorf("%d sites are saved", saved())
 		}
 	})
@@ -127,10 +129,12 @@ func TestEndpointKeepsTheLastAddress(t *testing.T) {
 			t.Errorf("%d records: added %v, known %v, error %v", c.records, added, known, err)
 		}
 	}
-	if e.Demote(last.Remote); e.Addresses()[1] != last.Remote {
+	e.Demote(last.Remote)
+	if e.Addresses()[1] != last.Remote {
 		t.Errorf("after Demote: %v", e.Addresses())
 	}
-	if e.Promote(last.Remote); e.Addresses()[0] != last.Remote {
+	e.Promote(last.Remote)
+	if e.Addresses()[0] != last.Remote {
 		t.Errorf("after Promote: %v", e.Addresses())
 	}
 }

@@ -45,7 +45,8 @@ func NewEndpoint(hostPort string, last Entry) *Endpoint {
 // address returns the address from which a listener at ip replies. As in package net, the
 // unspecified address stands for the local host.
 func (e *Endpoint) address(ip netip.Addr) netip.AddrPort {
-	switch ip = ip.Unmap(); ip {
+	ip = ip.Unmap()
+	switch ip {
 	case netip.IPv4Unspecified():
 		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	case netip.IPv6Unspecified():
@@ -85,7 +86,8 @@ func (e *Endpoint) Resolve(ctx context.Context, r Resolver) (added []netip.AddrP
 	addrs := slices.Clone(e.addrs[:min(len(e.addrs), 1)])
 	for _, ip := range ips[:min(len(ips), maxAddresses)] {
 		if a := e.address(ip); !slices.Contains(addrs, a) {
-			if addrs = append(addrs, a); !slices.Contains(e.addrs, a) {
+			addrs = append(addrs, a)
+			if !slices.Contains(e.addrs, a) {
 				added = append(added, a)
 			}
 		}

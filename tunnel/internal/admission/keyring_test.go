@@ -33,7 +33,8 @@ func TestOnlyTokensWithoutHintAreSearchedFor(t *testing.T) {
 		}
 		ring.Replace(nil, site)
 		for _, want := range []bool{true, false} {
-			if ring.Replace(site, nil); found(NewToken(site[0], hub)) != want {
+			ring.Replace(site, nil)
+			if found(NewToken(site[0], hub)) != want {
 				t.Errorf("after removing a copy of the key, found is not %v", want)
 			}
 		}

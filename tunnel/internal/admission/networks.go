@@ -50,7 +50,8 @@ func (n *Networks) remove(peer string) []netip.Prefix {
 	list := n.byPeer[peer]
 	delete(n.byPeer, peer)
 	for _, network := range list {
-		if n.peers[network]--; n.peers[network] == 0 {
+		n.peers[network]--
+		if n.peers[network] == 0 {
 			delete(n.peers, network)
 		}
 	}

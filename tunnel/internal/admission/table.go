@@ -180,10 +180,14 @@ func (t *Table) Enter(e *Entry) error {
 func (t *Table) place(e *Entry) {
 	all, sameSource := t.rivals(e)
 	evicted := func(o *Entry) bool { return o.evicted }
-	if sameSource = slices.DeleteFunc(sameSource, evicted); len(sameSource) >= t.share(e) {
+	sameSource = slices.DeleteFunc(sameSource, evicted)
+	if len(sameSource) >= t.share(e) {
 		t.evict(sameSource[rand.N(len(sameSource))])
-	} else if all = slices.DeleteFunc(all, evicted); len(all) >= t.places(e) {
-		t.evict(all[rand.N(len(all))])
+	} else {
+		all = slices.DeleteFunc(all, evicted)
+		if len(all) >= t.places(e) {
+			t.evict(all[rand.N(len(all))])
+		}
 	}
 	t.pools[e.pool] = append(t.pools[e.pool], e)
 }

@@ -56,7 +56,8 @@ func TestHalfOpenBounds(t *testing.T) {
 			if step := rapid.IntRange(0, 5).Draw(t, "step"); step < 3 || calls == nil {
 				c := entryFrom(unknownNetwork+pool(step%2), rapid.IntRange(0, 9).Draw(t, "source"))
 				c.end = nil
-				if entered++; h.Enter(c) == nil {
+				entered++
+				if h.Enter(c) == nil {
 					calls = append(calls, c)
 				}
 			} else if c := calls[rapid.IntRange(0, len(calls)-1).Draw(t, "call")]; step == 3 {
@@ -177,7 +178,8 @@ func TestKnownNetworks(t *testing.T) {
 		t.Error("the second peer's /64 is not what is known")
 	}
 	n.Remove("a")
-	if n.Remove("b"); len(n.peers)+len(n.byPeer) != 0 {
+	n.Remove("b")
+	if len(n.peers)+len(n.byPeer) != 0 {
 		t.Errorf("removed peers left %v", n.peers)
 	}
 }

@@ -63,7 +63,8 @@ func TestDatagramsAreTakenOnce(t *testing.T) {
 		}
 	}
 	for n := uint64(3 << phaseBits); n < 3<<phaseBits+2*Window; n++ {
-		if b.Expect(n); !b.accepts(sealed(t, a, n)) {
+		b.Expect(n)
+		if !b.accepts(sealed(t, a, n)) {
 			t.Fatalf("%d is not taken", n)
 		}
 	}

@@ -38,7 +38,8 @@ func TestRoundTripAndLoss(t *testing.T) {
 		t.Errorf("%+v, awaiting since %v", p, x.Awaiting())
 	}
 	x.now = x.now.Add(time.Minute)
-	if x.round(3*time.Second, 100); x.Path().RTT != 2*time.Second {
+	x.round(3*time.Second, 100)
+	if x.Path().RTT != 2*time.Second {
 		t.Errorf("a stale estimate became %v", x.Path().RTT)
 	}
 }
@@ -47,7 +48,8 @@ func TestBlackHole(t *testing.T) {
 	var x exchange
 	for range 2 {
 		for n := 1; n <= blackHoleRounds; n++ {
-			if x.round(time.Second, 1228, 1100); x.BlackHole() != (n == blackHoleRounds) {
+			x.round(time.Second, 1228, 1100)
+			if x.BlackHole() != (n == blackHoleRounds) {
 				t.Fatalf("wrong verdict after %d rounds", n)
 			}
 		}

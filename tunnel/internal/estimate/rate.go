@@ -37,7 +37,8 @@ func (f *rateFilter) estimate(minRTT time.Duration) int {
 			bySize = append(bySize, float64(s.size)/max(s.rtt-minRTT, time.Millisecond).Seconds())
 		}
 	}
-	if slices.Sort(bySize); len(bySize) > 0 {
+	slices.Sort(bySize)
+	if len(bySize) > 0 {
 		rate = max(rate, bySize[(len(bySize)-1)/2])
 	}
 	return int(min(rate, math.MaxInt32))

@@ -212,7 +212,8 @@ func (w *window) afterLoss(r round) float64 {
 	}
 	if r.lost > max(r.bytes/heavyLoss, 2*fullPacket) {
 		delivered := float64(r.bytes) / float64(r.bytes+r.lost)
-		if scale = min(scale, 0.85*delivered); w.gentle > 0 { // A burst overflows a buffer sooner.
+		scale = min(scale, 0.85*delivered)
+		if w.gentle > 0 { // A burst overflows a buffer sooner.
 			w.ceiling = int(0.95 * delivered * float64(r.peak))
 		}
 	}
@@ -229,7 +230,8 @@ func (w *window) pacedGrowth(r round, used float64) float64 {
 	if queued && used > initialWindow/2 { // QUIC sends less as one burst.
 		w.gentle = max(w.gentle, hintRounds+1)
 	}
-	if w.gentle = max(w.gentle-1, 0); nearCeiling {
+	w.gentle = max(w.gentle-1, 0)
+	if nearCeiling {
 		w.gentle = gentleRounds
 	}
 	switch {

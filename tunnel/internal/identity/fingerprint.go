@@ -61,7 +61,8 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 		if v < 0 {
 			return Fingerprint{}, fmt.Errorf("%w: %q at position %d is not used in fingerprints", ErrFingerprint, r, i+1)
 		}
-		if chars++; chars > textChars {
+		chars++
+		if chars > textChars {
 			continue
 		}
 		bits, n = bits<<5|uint(v), n+5
@@ -87,7 +88,8 @@ func crc24(b []byte) uint32 {
 	for _, c := range b {
 		crc ^= uint32(c) << 16
 		for range 8 {
-			if crc <<= 1; crc&0x1000000 != 0 {
+			crc <<= 1
+			if crc&0x1000000 != 0 {
 				crc ^= 0x864cfb | 0x1000000
 			}
 		}

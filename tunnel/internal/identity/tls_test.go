@@ -62,7 +62,8 @@ func TestResumptionSavesNothing(t *testing.T) {
 		return written.Load()
 	}
 	full, resumed := secondHandshake(false), secondHandshake(true)
-	if t.Logf("a full handshake takes %d bytes and a resumed one %d", full, resumed); resumed < full*97/100 {
+	t.Logf("a full handshake takes %d bytes and a resumed one %d", full, resumed)
+	if resumed < full*97/100 {
 		t.Error("resumption saves more than 3 %")
 	}
 }

@@ -13,7 +13,8 @@ func TestSitesReturnThroughoutTheWindow(t *testing.T) {
 			s.SetReconnectWindow(10 * sec)
 			s.run(10 * sec)
 			s.Disconnected(s.clock, cause)
-			if s.seen.Wanted = true; cause == Gone {
+			s.seen.Wanted = true
+			if cause == Gone {
 				s.run(20 * sec) // The window starts only when the hub is back.
 				s.Notified(s.clock, udp)
 			}

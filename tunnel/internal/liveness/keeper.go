@@ -82,7 +82,8 @@ func (k *keeper) tested(ok bool) {
 	case k.phase == warming:
 		k.rest()
 	case ok:
-		if *k.interval, k.doubted = k.trial, false; k.trial < k.idleLimit() {
+		*k.interval, k.doubted = k.trial, false
+		if k.trial < k.idleLimit() {
 			k.test(growing, min(k.trial+k.trial/k.divisor, k.idleLimit()))
 		} else {
 			k.rest()

@@ -198,7 +198,8 @@ func (m *Machine) SetReconnectWindow(window time.Duration) { m.dialer.window = w
 
 // Disconnected reports that the last connection has ended.
 func (m *Machine) Disconnected(now time.Time, cause Cause) {
-	if m.now = now; m.conn != nil {
+	m.now = now
+	if m.conn != nil {
 		m.dialer.disconnected(m.conn, cause)
 		m.conn = nil
 	}
@@ -233,7 +234,8 @@ func (m *Machine) Deferred(now time.Time, retryAfter time.Duration) {
 
 // Notified reports an unauthenticated request from the peer to check or make a connection.
 func (m *Machine) Notified(now time.Time, t Transport) {
-	if m.now = now; m.conn != nil {
+	m.now = now
+	if m.conn != nil {
 		m.conn.pathChanged(true)
 	} else {
 		m.dialer.notified(t)
@@ -242,7 +244,8 @@ func (m *Machine) Notified(now time.Time, t Transport) {
 
 // BindingTested reports whether the echo for the last TestBinding arrived.
 func (m *Machine) BindingTested(now time.Time, ok bool) {
-	if m.now = now; m.conn != nil && m.conn.keeper != nil {
+	m.now = now
+	if m.conn != nil && m.conn.keeper != nil {
 		m.conn.keeper.tested(ok)
 	}
 }
@@ -263,7 +266,8 @@ func (m *Machine) Wake(now time.Time) bool {
 
 // RouteChanged reports that the host has a new route or source address towards the peer.
 func (m *Machine) RouteChanged(now time.Time) {
-	if m.now = now; m.conn != nil {
+	m.now = now
+	if m.conn != nil {
 		m.conn.pathChanged(false)
 	}
 	m.dialer.routeChanged()
@@ -286,7 +290,8 @@ func (m *Machine) Search(now time.Time) {
 
 // Recheck reports a hint that a silent connection may work again.
 func (m *Machine) Recheck(now time.Time) {
-	if m.now = now; m.conn != nil {
+	m.now = now
+	if m.conn != nil {
 		m.conn.prompt()
 	}
 }

@@ -60,7 +60,8 @@ func (s *script) run(d time.Duration) *script {
 	for end := s.clock.Add(d); ; {
 		actions, deadline := s.Step(s.clock, s.seen)
 		for _, a := range actions {
-			if s.log = append(s.log, timedAction{a, s.clock}); s.react != nil {
+			s.log = append(s.log, timedAction{a, s.clock})
+			if s.react != nil {
 				s.react(a)
 			}
 		}
@@ -109,7 +110,8 @@ func (s *script) wantState(want State) {
 func TestNothingIsDialedUnlessWanted(t *testing.T) {
 	s := newScript(t)
 	s.seen.Wanted = false
-	if s.run(time.Hour); len(s.log) > 0 {
+	s.run(time.Hour)
+	if len(s.log) > 0 {
 		t.Errorf("actions %v", s.log)
 	}
 }
@@ -121,7 +123,8 @@ func TestProgressingHandshakeIsLeftAlone(t *testing.T) {
 		s.Progress(s.clock, udp)
 		s.Reached(s.clock, udp, s.clock.Add(-10*sec))
 		s.Reached(s.clock, tcp, s.clock.Add(-10*sec))
-		if s.run(maxStall - ms).wantState(Connecting); len(s.log) > 0 {
+		s.run(maxStall - ms).wantState(Connecting)
+		if len(s.log) > 0 {
 			t.Fatalf("actions %v", s.log)
 		}
 	}
@@ -287,7 +290,8 @@ func TestKeepaliveFitsTheBinding(t *testing.T) {
 				s.BindingTested(s.clock, a.Delay < lifetime)
 			}
 		}
-		if s.run(2 * time.Hour); s.interval >= lifetime || s.interval > s.idleLimit() || s.interval < min(lifetime*4/5, s.idleLimit()) {
+		s.run(2 * time.Hour)
+		if s.interval >= lifetime || s.interval > s.idleLimit() || s.interval < min(lifetime*4/5, s.idleLimit()) {
 			t.Errorf("the interval is %v for a binding that lasts %v", s.interval, lifetime)
 		}
 	}

@@ -215,7 +215,8 @@ func (m *Monitor) sent(now time.Time, e *qlog.PacketSent) Events {
 	}
 	p := estimate.Packet{Space: spaceOf(e.Header), Number: int64(e.Header.PacketNumber), Size: e.Raw.Length + m.headers}
 	needed := e.DatagramPayloadChecksum == 0 || slices.ContainsFunc(e.Frames, isFrame[qlog.AckFrame])
-	if p.Withheld = m.gate.withholds(now, m.estimator.Path(), p.Size, needed); p.Withheld {
+	p.Withheld = m.gate.withholds(now, m.estimator.Path(), p.Size, needed)
+	if p.Withheld {
 		m.socket.Divert(e.DatagramPayloadChecksum, &m.held)
 	} else {
 		m.Counter.Sent(e)

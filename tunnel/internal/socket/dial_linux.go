@@ -41,7 +41,8 @@ func dialHost(ctx context.Context, address string, mss int) (net.Conn, error) {
 			Received: {Packets: info.Received, Bytes: info.Received * (ip + tcpHeader)}, // These are resets.
 		})
 	}
-	if held = nil; err != nil {
+	held = nil
+	if err != nil {
 		return nil, failed
 	}
 	return conn, nil

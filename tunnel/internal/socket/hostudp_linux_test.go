@@ -124,7 +124,8 @@ func TestHostUDPSplitsJoinedPackets(t *testing.T) {
 			must(t, err)
 			for _, m := range ms[:n] {
 				want := payload[:min(len(payload), MaxPayload)]
-				if payload = payload[len(want):]; !bytes.Equal(m.Buffers[0][:m.N], want) || AddrPort(m.Addr) != AddrPort(self) {
+				payload = payload[len(want):]
+				if !bytes.Equal(m.Buffers[0][:m.N], want) || AddrPort(m.Addr) != AddrPort(self) {
 					t.Fatalf("write of %d bytes: got %d other bytes from %v, with %d left", size, m.N, m.Addr, len(payload))
 				}
 			}
@@ -148,7 +149,8 @@ func TestHostUDPYieldsDuringBacklog(t *testing.T) {
 		}
 		n, err := c.ReadBatch(ms, 0)
 		must(t, err)
-		if got += n; got == n {
+		got += n
+		if got == n {
 			go ran.Store(true)
 		}
 	}

@@ -48,7 +48,8 @@ func TestSegmentSizeAppliesBothWays(t *testing.T) {
 		must(t, err)
 		var mss int
 		raw.Control(func(fd uintptr) { mss, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) })
-		if must(t, err); mss > MaxSegment || mss < MaxSegment-tcpTimestamps {
+		must(t, err)
+		if mss > MaxSegment || mss < MaxSegment-tcpTimestamps {
 			t.Errorf("segments have %d bytes, want %d", mss, MaxSegment)
 		}
 	}

@@ -132,7 +132,8 @@ func (c *TCP) Close() error {
 	l := c.ledger
 	l.mu.Lock()
 	if !c.closed {
-		if c.settle(); !c.counted.Closed {
+		c.settle()
+		if !c.counted.Closed {
 			l.charge(&c.account.usage, Sent, Volume{Packets: 1, Bytes: c.header()}.as(Handshakes))
 		}
 		c.closed = true

@@ -77,7 +77,8 @@ func (r *udpReader) receive(fd uintptr) bool {
 	for i := range readBatch {
 		setMessage(&b.headers[i].Msghdr, &b.names[i], &b.vectors[i], b.payloads[i][:], b.controls[i][:])
 	}
-	if r.count, r.err = rawcall.Syscall(unix.SYS_RECVMMSG, fd, unsafe.Pointer(&b.headers), readBatch); r.err != nil {
+	r.count, r.err = rawcall.Syscall(unix.SYS_RECVMMSG, fd, unsafe.Pointer(&b.headers), readBatch)
+	if r.err != nil {
 		udpBatches.Put(b)
 		if r.err == unix.EAGAIN {
 			r.streak = 0
@@ -108,11 +109,13 @@ func (r *udpReader) take(ms []ipv4.Message) (n int) {
 		oob, packet := b.controls[r.next][:h.Controllen], b.payloads[r.next][r.offset:h.size]
 		packet = packet[:min(len(packet), cmp.Or(joinedSize(oob), len(packet)))]
 		m.N, m.NN, m.Addr = copy(m.Buffers[0], packet), copy(m.OOB, oob), b.senders[r.next]
-		if r.offset += len(packet); r.offset == int(h.size) {
+		r.offset += len(packet)
+		if r.offset == int(h.size) {
 			r.next, r.offset = r.next+1, 0
 		}
 	}
-	if r.streak += n; r.next == r.count {
+	r.streak += n
+	if r.next == r.count {
 		udpBatches.Put(b)
 		r.batch = nil
 	}

@@ -49,7 +49,8 @@ func TestKindsOfQUIC(t *testing.T) {
 		for _, f := range c.frames {
 			frames = append(frames, qlog.Frame{Frame: f})
 		}
-		if trace.packet(c.d, c.size, frames); trace.usage[c.d].Kinds != c.want {
+		trace.packet(c.d, c.size, frames)
+		if trace.usage[c.d].Kinds != c.want {
 			t.Errorf("%s: %v, want %v", c.name, trace.usage[c.d].Kinds, c.want)
 		}
 	}
@@ -80,7 +81,8 @@ func TestKindsOfTCP(t *testing.T) {
 		"losing":            {now: TCPInfo{Sent: 3, DataSent: 3, BytesSent: 300, Resent: 1, BytesResent: 100}, want: Volume{3, 420, kinds{Retransmissions: 140}}},
 	} {
 		conn := TCP{TCPConn: fakeTCP{info: c.now}, ledger: NewLedger(), account: new(Account), ip: 20, counted: c.was, established: true}
-		if conn.settle(); conn.account.usage[Sent] != c.want {
+		conn.settle()
+		if conn.account.usage[Sent] != c.want {
 			t.Errorf("%s: %+v, want %+v", name, conn.account.usage[Sent], c.want)
 		}
 	}

@@ -64,7 +64,8 @@ func TestReceiverBounds(t *testing.T) {
 	if !r.addChunk(time.Time{}, minCredit-1, []byte{0}) || r.addChunk(time.Time{}, minCredit, []byte{0}) {
 		t.Error("chunks do not end at the credit")
 	}
-	if r = (receiver{}); placed(&r, minCredit-1) != nil || placed(&r, minCredit) != ErrProtocol {
+	r = (receiver{})
+	if placed(&r, minCredit-1) != nil || placed(&r, minCredit) != ErrProtocol {
 		t.Error("records do not end at the credit")
 	}
 	r = receiver{}
@@ -137,7 +138,8 @@ func FuzzReceipt(f *testing.F) {
 		p, _ := path.Estimates()
 		s.receive(now.Add(time.Second), r, p)
 		s.abandon(now)
-		if p, _ = path.Estimates(); p.InFlight != 0 {
+		p, _ = path.Estimates()
+		if p.InFlight != 0 {
 			t.Errorf("%d bytes remain in flight", p.InFlight)
 		}
 	})

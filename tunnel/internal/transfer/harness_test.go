@@ -101,7 +101,8 @@ func (e *end) send(datagrams []byte, k Kind) {
 	defer e.mu.Unlock()
 	for packet := range slices.Chunk(bytes.Clone(datagrams), socket.MaxPayload) {
 		size, delays := len(packet)+testHeaders, []time.Duration{0}
-		if e.sent[k] += size; e.fault != nil {
+		e.sent[k] += size
+		if e.fault != nil {
 			delays = e.fault(packet)
 		}
 		trip, err := e.datagrams.Send(e.link, size, func() {
@@ -173,7 +174,8 @@ func (e *end) writeFrames(b []byte) error {
 			continue
 		}
 		n, err := e.Write(b[:min(len(b), max(min(p.Window-p.InFlight, p.Window*int(25*ms)/int(p.RTT)), 1500))])
-		if b = b[n:]; err != nil {
+		b = b[n:]
+		if err != nil {
 			return err
 		}
 	}
@@ -192,7 +194,8 @@ func (q quicModel) Write(p []byte) (int, error) {
 // TryWriteAll has the flow control of a small window.
 func (q quicModel) TryWriteAll(p []byte) error {
 	var unread int
-	if q.peer.locked(func() { unread = len(q.peer.unread) }); unread > 64<<10 {
+	q.peer.locked(func() { unread = len(q.peer.unread) })
+	if unread > 64<<10 {
 		return quic.ErrWouldBlock
 	}
 	_, err := q.Write(p)

@@ -53,7 +53,8 @@ func (r *reader) Read(p []byte) (int, error) {
 		r.mu.Unlock()
 		n, err := r.cfg.Stream.Read(p)
 		r.mu.Lock()
-		if r.blocked = false; r.interrupted {
+		r.blocked = false
+		if r.interrupted {
 			r.interrupted = false
 			_ = r.cfg.Stream.SetReadDeadline(r.deadline)
 			if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -74,7 +75,8 @@ func (r *reader) Read(p []byte) (int, error) {
 func (r *reader) SetReadDeadline(t time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.deadline = t; r.interrupted {
+	r.deadline = t
+	if r.interrupted {
 		return nil
 	}
 	return r.cfg.Stream.SetReadDeadline(t)
@@ -101,7 +103,8 @@ func (r *reader) schedule() {
 	}
 	path, _ := r.cfg.Path.Estimates()
 	wait := max(time.Until(r.answered.Add(path.ReceiptInterval())), 0)
-	if r.scheduled = true; r.timer == nil {
+	r.scheduled = true
+	if r.timer == nil {
 		r.timer = time.AfterFunc(wait, r.answer)
 	} else {
 		r.timer.Reset(wait)
@@ -126,7 +129,8 @@ func (r *reader) answer() {
 func (r *reader) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.stopped = true; r.timer != nil {
+	r.stopped = true
+	if r.timer != nil {
 		r.timer.Stop()
 	}
 	r.in.held = nil

@@ -76,7 +76,8 @@ func (r *receiver) addRecords(b []byte) error {
 			if n == 0 {
 				return err
 			}
-			if r.record, r.header, b = next, r.header[:0], b[n-had:]; !next.repair {
+			r.record, r.header, b = next, r.header[:0], b[n-had:]
+			if !next.repair {
 				r.cursor = next.to
 			}
 		}
@@ -109,7 +110,8 @@ func (r *receiver) take(p []byte) int {
 	}
 	n := len(r.data.appendSpan(p[:0], span{r.read, min(r.held[0].to, r.read+int64(len(p)))}))
 	r.read += int64(n)
-	if r.held[0].from = r.read; r.held[0].len() == 0 {
+	r.held[0].from = r.read
+	if r.held[0].len() == 0 {
 		r.held = slices.Delete(r.held, 0, 1)
 	}
 	r.data.release(r.read, len(r.held) == 0)

@@ -89,7 +89,8 @@ func (s *sender) addRecord(b []byte, ask bool) {
 	}
 	r := record{span{s.written, s.written + int64(len(b))}, ask}
 	s.records = append(appendRecord(s.records, r, s.cursor), b...)
-	if s.written = r.to; !ask {
+	s.written = r.to
+	if !ask {
 		s.cursor = r.to
 	}
 }
@@ -100,7 +101,8 @@ func (s *sender) wrote(n int) {
 		s.records = s.records[n:]
 		return
 	}
-	if s.records = s.records[:0]; s.large != nil || cap(s.records) > 2*smallRecord {
+	s.records = s.records[:0]
+	if s.large != nil || cap(s.records) > 2*smallRecord {
 		s.records = nil
 	}
 	if s.large != nil {
@@ -226,7 +228,8 @@ func (s *sender) expire(now time.Time) {
 	if !s.probed.IsZero() && !s.path.AckedSince(s.probed) {
 		return
 	}
-	if s.probes++; s.probes > maxProbes {
+	s.probes++
+	if s.probes > maxProbes {
 		s.pause = min(max(2*s.pause, minPause), maxPause)
 		s.paused, s.probes = now.Add(s.pause), 0
 		s.repair(now, len(s.chunks))
@@ -249,7 +252,8 @@ func (s *sender) repair(now time.Time, n int) {
 			s.settle(c)
 		}
 	}
-	if s.trim(); len(s.chunks) == 0 {
+	s.trim()
+	if len(s.chunks) == 0 {
 		s.probed = time.Time{}
 	}
 	s.path.Settle(now, d)

@@ -35,7 +35,8 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 		}
 		s.probeSent = now.Add(time.Second)
 		p, _ := path.Estimates()
-		if s.receive(now.Add(2*time.Second), r.receipt(now, 0), p); s.waiting != wantLost {
+		s.receive(now.Add(2*time.Second), r.receipt(now, 0), p)
+		if s.waiting != wantLost {
 			t.Errorf("with %d spans, %d chunks count as lost, want %d", spans, s.waiting, wantLost)
 		}
 	}

@@ -102,7 +102,8 @@ func (s *Stream) Receive(packet []byte) Kind {
 		return Invalid
 	}
 	r, ok := parseReceipt(s.plain, s.held)
-	if s.held, s.lastReceipt = r.held, number; !ok {
+	s.held, s.lastReceipt = r.held, number
+	if !ok {
 		return Invalid
 	}
 	s.writer.receive(r)

@@ -91,7 +91,8 @@ func TestStreamIsReliable(t *testing.T) {
 					for rest := data; len(rest) > 0; {
 						_ = e.SetWriteDeadline(time.Now().Add(time.Duration(1+random.IntN(100)) * ms))
 						n, err := e.Write(rest[:min(len(rest), 1+random.IntN(1<<random.IntN(17)))])
-						if rest = rest[n:]; err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+						rest = rest[n:]
+						if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 							t.Errorf("seed %d: %v", seed, err)
 							return
 						}
@@ -246,7 +247,8 @@ func TestStallsAreNotAQueue(t *testing.T) {
 			total += transfer(t, a, b, 3e6)
 		})
 	}
-	if t.Logf("mean time %v", total/runs); total/runs > 8300*ms {
+	t.Logf("mean time %v", total/runs)
+	if total/runs > 8300*ms {
 		t.Error("want at most 8.3 s; the link alone takes 6.3 s")
 	}
 }

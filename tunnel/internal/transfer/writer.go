@@ -208,7 +208,8 @@ func (w *writer) send() {
 		w.cfg.Send(datagrams, kind)
 		w.mu.Lock()
 	}
-	if w.schedule(); w.out.waiting == 0 {
+	w.schedule()
+	if w.out.waiting == 0 {
 		w.wake()
 	}
 }
@@ -229,7 +230,8 @@ func (w *writer) seal(dst []byte, now time.Time, path estimate.Path) ([]byte, Ki
 			w.fail(err)
 			return nil, Invalid
 		}
-		if dst = sealed; again {
+		dst = sealed
+		if again {
 			return dst, Repeated // Lost chunks precede new ones, so it is the first.
 		}
 	}

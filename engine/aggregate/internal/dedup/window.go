@@ -82,7 +82,8 @@ func (w *window) matchForward(b []byte, pos uint64) (n int) {
 	for w.contains(pos, n+1) {
 		tail := w.tail(pos + uint64(n))
 		k := commonPrefix(b[n:], tail)
-		if n += k; k < len(tail) {
+		n += k
+		if k < len(tail) {
 			break
 		}
 	}

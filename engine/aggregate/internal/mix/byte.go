@@ -209,7 +209,8 @@ func (m *Model) mixNibble(coder *model.Coder, p *prediction, x *byteMix, t *tree
 		topic, field, match := int32(votes[fromTopic][node]), int32(votes[fromField][node]), int32(votes[fromMatch][node])
 		logit := (topic**biases[fromTopic] + field**biases[fromField] + match**biases[fromMatch]) >> 8
 		slope := int32(0)
-		if width >>= 1; x.top != 0 {
+		width >>= 1
+		if x.top != 0 {
 			middle = x.below(first + width)
 			slope = min(max(log2(uint64(upper-middle)|1)-log2(uint64(middle-lower)|1), -maxSlope), maxSlope)
 			logit += slope * (*curveWeight >> 4) >> 12

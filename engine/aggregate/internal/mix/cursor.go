@@ -226,7 +226,8 @@ func (c *cursor) isName(b byte) bool {
 // endToken starts the next field and finds its previous values.
 func (c *cursor) endToken(w *window, b, old byte) {
 	named := c.isName(b)
-	if c.ordinal++; named {
+	c.ordinal++
+	if named {
 		c.name, c.path, c.ordinal = c.token, hash(c.name, c.token), 0
 	} else if c.diverged {
 		c.previous = c.token

@@ -46,7 +46,8 @@ var runClass = func() (t [256]uint8) {
 // gate returns the gate of a key, and whether it is new.
 func (m *Model) gate(key uint32) (g *gate, isNew bool) {
 	g = &m.gates[key&uint32(len(m.gates)-1)]
-	if isNew = g.check != uint8(key>>24); isNew {
+	isNew = g.check != uint8(key>>24)
+	if isNew {
 		*g = gate{check: uint8(key >> 24)}
 	}
 	return g, isNew
@@ -90,7 +91,8 @@ func (m *Model) codeBinary(coder *model.Coder, c *cursor, b []byte) error {
 		if v := m.codeByte(coder, c, b[0]); coder.Reading() {
 			b[0] = v
 		}
-		if b = b[1:]; len(b) >= minNoise && c.mayStartNoise() {
+		b = b[1:]
+		if len(b) >= minNoise && c.mayStartNoise() {
 			n, err := m.codeNoise(coder, c, b)
 			if err != nil {
 				return err

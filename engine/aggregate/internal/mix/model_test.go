@@ -55,7 +55,8 @@ type step struct {
 
 func (e *end) code(s step) ([]byte, error) {
 	s.Topic, s.Base, s.Elapsed, s.Suspend = &e.topics[s.topic], e.bases[s.topic], sampleInterval, true
-	if s.Target = cmp.Or(s.Target, e.model.limit); e.coder.Reading() {
+	s.Target = cmp.Or(s.Target, e.model.limit)
+	if e.coder.Reading() {
 		s.Bytes, s.Header, s.Format, s.Target = nil, 0, 0, 0
 	}
 	b, err := e.model.Code(&e.coder, e.buf, &s.Message)

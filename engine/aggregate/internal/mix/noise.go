@@ -24,7 +24,8 @@ func (m *Model) codeNoise(coder *model.Coder, c *cursor, b []byte) (n int, err e
 	}
 	place := hash(c.field, c.offset)
 	contexts := Contexts{0, place, hash(place, c.topic), c.topic, c.offset, uint32(len(b))}
-	if n = int(m.Number(coder, forNoise, &contexts, 0, uint32(n))); n == 0 {
+	n = int(m.Number(coder, forNoise, &contexts, 0, uint32(n)))
+	if n == 0 {
 		return 0, nil
 	}
 	if n < minNoise || n > len(b) {

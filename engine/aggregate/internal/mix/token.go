@@ -43,7 +43,8 @@ func (m *Model) skipToken(c *cursor, token []byte) {
 	w, n := &m.window, uint32(len(token))
 	for i := range c.sources {
 		s := &c.sources[i]
-		if s.hits <<= n; w.holds(s.at, token) {
+		s.hits <<= n
+		if w.holds(s.at, token) {
 			s.hits |= 1<<n - 1
 		}
 		s.at += n

@@ -46,7 +46,8 @@ func (w *window) matchLength(position, limit uint32) uint32 {
 	n, mask := uint32(0), uint32(len(w.bytes)-1)
 	if a, b := position&mask, w.end&mask; a >= 8 && b >= 8 { // Most matches end within one word.
 		differ := binary.LittleEndian.Uint64(w.bytes[a-8:]) ^ binary.LittleEndian.Uint64(w.bytes[b-8:])
-		if n = min(uint32(bits.LeadingZeros64(differ))/8, limit); differ != 0 {
+		n = min(uint32(bits.LeadingZeros64(differ))/8, limit)
+		if differ != 0 {
 			return n
 		}
 	}

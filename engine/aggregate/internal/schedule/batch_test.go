@@ -74,7 +74,8 @@ func TestWhatEndsABatch(t *testing.T) {
 func TestResponsesToBatchesRequestNoAcknowledgement(t *testing.T) {
 	for window, want := range map[time.Duration]bool{burstWindow: true, burstWindow + 1: false} {
 		s := configured(t, Config{Window: window})
-		if s.steady(ackMessage, ms, 5); s.NeedsAck() != want {
+		s.steady(ackMessage, ms, 5)
+		if s.NeedsAck() != want {
 			t.Errorf("window %v: asks is %v", window, s.NeedsAck())
 		}
 	}

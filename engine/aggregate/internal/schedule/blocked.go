@@ -128,7 +128,8 @@ func (d *blockDetector) tick(now time.Duration) {
 func (d *blockDetector) add(now time.Duration, s *sender, messages int) {
 	switch e := &s.exemption; {
 	case s.exempt(now):
-		if e.count(now, messages); e.backlog() {
+		e.count(now, messages)
+		if e.backlog() {
 			s.backoff, s.retry = 0, 0
 		}
 	case now < e.expires && (now-s.last-e.pause).Abs() <= timerJitter && d.responses > s.responses+1:

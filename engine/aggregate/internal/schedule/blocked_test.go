@@ -30,7 +30,8 @@ func TestLongWindowDoesNotCapRate(t *testing.T) {
 						n.start(client{from: from, interval: 30 * ms, poisson: true})
 					}
 				}
-				if n.run(15 * window); longest() > 4*window {
+				n.run(15 * window)
+				if longest() > 4*window {
 					t.Errorf("%s, window %v, feeds %02b: a message waited %v", name, window, feeds, longest())
 				}
 			}
@@ -47,7 +48,8 @@ func TestBacklogStaysBounded(t *testing.T) {
 	} {
 		n := newNetwork(t, window, 40*ms)
 		longest := n.start(c)
-		if n.run(500 * window); longest() > (maxBackoff+2)*window {
+		n.run(500 * window)
+		if longest() > (maxBackoff+2)*window {
 			t.Errorf("%s: a message waited %v", name, longest())
 		}
 	}
@@ -87,7 +89,8 @@ func TestExemptionExpires(t *testing.T) {
 	pauses := 0
 	for range 2 * maxExemption * 2 { // Each step is half a window.
 		before := n.ends[0].frames
-		if n.run(window / 2); n.ends[0].frames == before {
+		n.run(window / 2)
+		if n.ends[0].frames == before {
 			pauses++
 		}
 	}

@@ -192,7 +192,8 @@ func (s *Scheduler) acknowledgement(now time.Duration, busy bool, f *Flow) rule 
 		}
 		f.ackAt, f.ackGap = now, gap
 	}
-	if f.acks++; busy || f.acks >= busyAcks {
+	f.acks++
+	if busy || f.acks >= busyAcks {
 		return rule{class: parsers.ClassData}
 	}
 	return rule{class: parsers.ClassAck, limit: max(f.ackLimit, s.cfg.AckWait/thinDivisor)}

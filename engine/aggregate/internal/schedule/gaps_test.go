@@ -65,7 +65,8 @@ func TestMeteredOrBusyLaneWaits(t *testing.T) {
 			s.flushed(now)
 			now += gap
 		}
-		if s.message(now, &f[0], 0); busy {
+		s.message(now, &f[0], 0)
+		if busy {
 			s.due(now+5*ms, ReasonWindow)
 		} else {
 			s.due(now, ReasonAlone)

@@ -94,7 +94,8 @@ func (n *network) run(d time.Duration) {
 				due, next = g, at
 			}
 		}
-		switch n.now = max(n.now, next); {
+		n.now = max(n.now, next)
+		switch {
 		case due != nil:
 			n.flush(due)
 		case next < end:
@@ -235,7 +236,8 @@ func (n *network) start(c client) (longest func() time.Duration) {
 		for ; written < len(created) && (c.inFlight == 0 || written-answered < c.inFlight); written++ {
 			near.write(message{parsers.ClassData, max(c.size, 40), func() {
 				worst = max(worst, n.now-created[arrived])
-				if arrived++; c.service > 0 {
+				arrived++
+				if c.service > 0 {
 					n.after(c.service, func() { respond(0) })
 				} else {
 					respond(0)

@@ -67,7 +67,8 @@ func (c *Conn) Handshake() {
 	if c.choose.chance(6) { // NATS sends a greeting before TLS starts.
 		c.write(Server, []byte("INFO {\"tls_required\":true}\r\n"))
 	}
-	if c.session = c.bytes(32); c.choose.chance(4) {
+	c.session = c.bytes(32)
+	if c.choose.chance(4) {
 		c.session = nil // Clients without middlebox compatibility send no session ID.
 	}
 	share := 200

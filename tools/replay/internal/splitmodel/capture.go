@@ -107,7 +107,8 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 	if (w.fin || w.rst) && len(w.data) == 0 {
 		w.after = conn.ways[1-from].written
 	}
-	if way.ended = way.ended || w.fin; w.rst || way.ended && conn.ways[1-from].ended {
+	way.ended = way.ended || w.fin
+	if w.rst || way.ended && conn.ways[1-from].ended {
 		delete(c.conns, key)
 	}
 	return w, true

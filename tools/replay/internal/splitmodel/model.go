@@ -134,7 +134,8 @@ func (m *Model) Add(at time.Duration, w Write) error {
 			}
 		}
 		w.data = bytes.Clone(w.data)
-		if m.queued += len(w.data); m.queued > maxQueued {
+		m.queued += len(w.data)
+		if m.queued > maxQueued {
 			w.after = 0
 		}
 		c.hosts[w.from].queue = append(c.hosts[w.from].queue, w)
@@ -203,7 +204,8 @@ func (m *Model) followMQTT(c *conn) {
 }
 
 func (m *Model) countMQTT(change int) {
-	if m.mqtt += change; m.mqtt > 0 {
+	m.mqtt += change
+	if m.mqtt > 0 {
 		m.sessions[Site].SetHeartbeat(keepalive.Heartbeat(keepalive.Client, m.cfg.Heartbeat))
 	} else {
 		m.sessions[Site].SetHeartbeat(0)
@@ -224,7 +226,8 @@ func (m *Model) runHosts() {
 		m.runHost(&c.hosts[Site])
 		m.runHost(&c.hosts[Hub])
 		if c.hosts[Site].done && c.hosts[Hub].done && m.conns[c.captured] == c {
-			if delete(m.conns, c.captured); c.mqtt {
+			delete(m.conns, c.captured)
+			if c.mqtt {
 				m.countMQTT(-1)
 			}
 		}
@@ -250,7 +253,8 @@ func (m *Model) runHost(h *host) {
 			h.keepalive.FromHost(m.now, w.data)
 			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, &h.keepalive)
 		}
-		if h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]; len(h.rest) > 0 && !broken && !h.done {
+		h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]
+		if len(h.rest) > 0 && !broken && !h.done {
 			return
 		}
 		h.rest, m.queued = nil, m.queued-len(w.data)
@@ -313,7 +317,8 @@ func (m *Model) drain() error {
 		if err := m.land(0); err != nil {
 			return err
 		}
-		if m.runHosts(); !m.sessions[Site].Unsent() && !m.sessions[Hub].Unsent() {
+		m.runHosts()
+		if !m.sessions[Site].Unsent() && !m.sessions[Hub].Unsent() {
 			return nil
 		}
 		if m.sessions[e].Unsent() {
@@ -347,7 +352,8 @@ func (m *Model) write(e End) error {
 	answer, report := m.due(e)
 	if due, _, ok := merger.Deadline(); report > m.now || m.draining || ok && due <= m.now || min(answer, m.sessions[e].Deadline()) <= m.now {
 		for {
-			if m.segment = m.sessions[e].Next(m.segment[:0], m.now, merger.Stats().Frames+1, false); len(m.segment) == 0 {
+			m.segment = m.sessions[e].Next(m.segment[:0], m.now, merger.Stats().Frames+1, false)
+			if len(m.segment) == 0 {
 				break
 			}
 			m.segments[e]++
@@ -356,7 +362,8 @@ func (m *Model) write(e End) error {
 			}
 		}
 	}
-	if answer, report = m.due(e); merger.Pending() == 0 && min(answer, report) > m.now {
+	answer, report = m.due(e)
+	if merger.Pending() == 0 && min(answer, report) > m.now {
 		return nil
 	}
 	return m.flush(e)
@@ -380,7 +387,8 @@ func (m *Model) flush(e End) error {
 	f.data = merger.Report(nil, m.now)
 	answer, _ := m.due(e)
 	f.asks = m.sessions[e].Flushed(m.now, merger.Stats().Frames, len(f.data), answer != stream.Never) || f.packets > m.segments[e] && merger.Asks()
-	if m.segments[e] = 0; e == Hub {
+	m.segments[e] = 0
+	if e == Hub {
 		return m.receive(Hub, f)
 	}
 	m.inFlight = append(m.inFlight, f)

@@ -71,7 +71,8 @@ func Shorten(s string, n int) string {
 func prefix(s string, n int) string {
 	at := 0
 	for g := uniseg.NewGraphemes(s); g.Next(); {
-		if n -= g.Width(); n < 0 {
+		n -= g.Width()
+		if n < 0 {
 			break
 		}
 		_, at = g.Positions()

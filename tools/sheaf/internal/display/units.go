@@ -31,7 +31,8 @@ func Size(n float64) string {
 		return fmt.Sprintf("%.0f B", n)
 	}
 	for i, unit := range units {
-		if n /= 1000; n < 999.95 || i == len(units)-1 {
+		n /= 1000
+		if n < 999.95 || i == len(units)-1 {
 			return fmt.Sprintf("%.1f %s", n, unit)
 		}
 	}

@@ -96,7 +96,8 @@ func (d *doctor) serviceProperties(ctx context.Context) map[string]string {
 func lookUpUser(name, group string, more []string) (u privilege.User, err error) {
 	found, err := user.Lookup(name)
 	if err != nil {
-		if found, _ = user.LookupId(name); found == nil {
+		found, _ = user.LookupId(name)
+		if found == nil {
 			return u, err
 		}
 	}

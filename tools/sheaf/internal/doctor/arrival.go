@@ -63,7 +63,8 @@ func (a arrival) walk(c *chain, all []*chain, known map[*chain]fates) (possible 
 			if m == never {
 				continue
 			}
-			if possible |= f; m == certainly && !continues {
+			possible |= f
+			if m == certainly && !continues {
 				return possible
 			}
 		}

@@ -38,7 +38,8 @@ func TestLocalBrokers(t *testing.T) {
 			TLS:   []engine.TLS{{Servers: []string{"10.99.0.1:8883"}, Certificate: "broker.crt"}},
 		}}
 		d.checkLocalBrokers()
-		if clitest.WantWords(t, out.String(), wants...); strings.Contains(out.String(), "8883") || strings.Contains(out.String(), "4222") {
+		clitest.WantWords(t, out.String(), wants...)
+		if strings.Contains(out.String(), "8883") || strings.Contains(out.String(), "4222") {
 			t.Errorf("a server that is not local was checked:\n%s", &out)
 		}
 	}

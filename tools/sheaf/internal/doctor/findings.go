@@ -33,7 +33,8 @@ func (d *doctor) report(severity, about, fix, format string, args ...any) {
 	if at < 0 {
 		at, d.kinds = len(d.kinds), append(d.kinds, findingKind{key, severity, about, what, 0})
 	}
-	if d.kinds[at].n++; d.all || d.kinds[at].n <= maxSimilar {
+	d.kinds[at].n++
+	if d.all || d.kinds[at].n <= maxSimilar {
 		d.printFinding(severity, about, what, fix)
 	}
 }

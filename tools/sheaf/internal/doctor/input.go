@@ -22,7 +22,8 @@ func (d *doctor) checkInput(ctx context.Context) {
 	}
 	n := d.net
 	if n == nil {
-		if n, _ = d.host.network(); n == nil {
+		n, _ = d.host.network()
+		if n == nil {
 			n = new(network) // The rules are then read for an unknown interface.
 		}
 	}

@@ -95,7 +95,8 @@ func FuzzInputChain(f *testing.F) {
 		a := arrival{protocol: "udp", port: 4747}
 		for _, c := range all {
 			a.isDroppedBy(c, all)
-			if c.lines = append([]string{"ct state new accept"}, c.lines...); a.isDroppedBy(c, all) {
+			c.lines = append([]string{"ct state new accept"}, c.lines...)
+			if a.isDroppedBy(c, all) {
 				t.Errorf("chain %s drops the packet", c.name)
 			}
 		}

@@ -94,7 +94,8 @@ func TestDoctorKeyLog(t *testing.T) {
 				t.Fatalf("%d times %q in\n%s", fixes, test.fix, out)
 			}
 			for i, want := range test.lines {
-				if want = strings.ReplaceAll(want, "PATH", path); !strings.HasPrefix(said[i], want) {
+				want = strings.ReplaceAll(want, "PATH", path)
+				if !strings.HasPrefix(said[i], want) {
 					t.Errorf("%q, expected %q", said[i], want)
 				}
 			}

@@ -73,7 +73,8 @@ func (h *host) networkdFiles() (files []string) {
 func manageForeignRoutes(text string) (value, found bool) {
 	section := ""
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
+		line = strings.TrimSpace(line)
+		if strings.HasPrefix(line, "[") {
 			section = line
 		}
 		key, word, _ := strings.Cut(line, "=")

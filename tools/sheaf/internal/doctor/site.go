@@ -30,9 +30,11 @@ func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 	// The hub has just answered, so a failed attempt most likely means a lost packet.
 	d := &doctor{host: localHost(), path: s.Config, timeout: s.Timeout, redials: 4, out: out}
 	outdated := false
-	if d.checkConfig(ctx); d.cfg != nil {
+	d.checkConfig(ctx)
+	if d.cfg != nil {
 		d.checkKey()
-		if outdated = s.Outdated && d.answers(ctx); outdated {
+		outdated = s.Outdated && d.answers(ctx)
+		if outdated {
 			d.warn("peer", `restart the gateway, then run "sheaf doctor"`, "not tested: the gateway is still running with the previous settings")
 		} else {
 			d.awaitHub(ctx, s.Started)
@@ -44,7 +46,8 @@ func CheckSite(ctx context.Context, s Site, out io.Writer) error {
 	if d.failures == 0 && d.isRunning() {
 		d.checkBrokers(ctx, s.Brokers)
 	}
-	if d.reportOmitted(); d.failures > 0 {
+	d.reportOmitted()
+	if d.failures > 0 {
 		return cli.ExitCode(cli.ExitFailing)
 	}
 	return d.err

@@ -80,7 +80,8 @@ func prompt(in io.Reader, out io.Writer) func(question string) bool {
 	lines := bufio.NewScanner(in)
 	return func(question string) bool {
 		for {
-			if fmt.Fprint(out, question, " [Y/n] "); !lines.Scan() {
+			fmt.Fprint(out, question, " [Y/n] ")
+			if !lines.Scan() {
 				return false
 			}
 			switch strings.ToLower(strings.TrimSpace(lines.Text())) {

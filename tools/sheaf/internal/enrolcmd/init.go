@@ -134,7 +134,8 @@ func (c *initCommand) parseAddresses(o *engine.InitOptions, g *hostsetup.Gateway
 	if a, _ := netip.ParseAddr(local); !a.IsUnspecified() {
 		public = cmp.Or(public, local)
 	}
-	if public = cmp.Or(public, guessAddress(c.host.Attached, slices.Concat(g.LANs, o.Pool))); public == "" {
+	public = cmp.Or(public, guessAddress(c.host.Attached, slices.Concat(g.LANs, o.Pool)))
+	if public == "" {
 		return errors.New("cannot tell at which address sites reach this host: add --endpoint HOST")
 	}
 	o.Listen, o.Endpoint, g.Listen = joinAddress(local, port), joinAddress(public, cmp.Or(publicPort, port)), port

@@ -52,7 +52,8 @@ func (h *Host) needs(g Gateway) needs {
 			}
 		}
 		slices.Sort(devices)
-		if devices = slices.Compact(devices); len(devices) > 1 {
+		devices = slices.Compact(devices)
+		if len(devices) > 1 {
 			devices = devices[1:]
 		}
 		for _, device := range devices {
@@ -132,7 +133,8 @@ func (c *commands) addFirewalld(n needs, zoneOf func(device string) string) {
 		}
 		zones = append(zones, cmp.Or(zone, "ANY"))
 	}
-	if slices.Sort(zones); slices.Contains(zones, "ANY") { // firewalld allows no other zone beside it.
+	slices.Sort(zones)
+	if slices.Contains(zones, "ANY") { // firewalld allows no other zone beside it.
 		zones = []string{"ANY"}
 	}
 	for _, p := range []struct{ name, tunnel, lan, address string }{{"sheaf-in", "ingress", "egress", "destination"}, {"sheaf-out", "egress", "ingress", "source"}} {

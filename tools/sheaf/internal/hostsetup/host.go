@@ -145,7 +145,8 @@ func (h *Host) Prepare(ctx context.Context, g Gateway, agree func(question strin
 	propose := func(o offer) bool {
 		if o.apply != nil && agree(o.question) {
 			report, failure := o.apply()
-			if err = errors.Join(err, failure); failure == nil {
+			err = errors.Join(err, failure)
+			if failure == nil {
 				fmt.Fprintln(w, report)
 				return true
 			}

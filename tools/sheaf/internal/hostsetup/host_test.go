@@ -27,7 +27,8 @@ func newFakeHost(t *testing.T, contents map[string]string) *fakeHost {
 		}
 	}
 	h.Run = func(_ context.Context, command string) (string, error) {
-		if h.ran += command + "\n"; contents[command] == "fails" {
+		h.ran += command + "\n"
+		if contents[command] == "fails" {
 			return "", errors.New("it failed")
 		}
 		return contents[command], nil

@@ -124,7 +124,8 @@ func (r *runner) price(p *replay.Report) {
 	if c.MonthPath() == "" {
 		return
 	}
-	if p.Price(c.Tariff()); r.opts.path == "" {
+	p.Price(c.Tariff())
+	if r.opts.path == "" {
 		return
 	}
 	if m, err := bill.Read(c.MonthPath(), time.Now()); err == nil {

@@ -30,21 +30,25 @@ func TestProgress(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			out := &posing{as: f}
 			bar, line := newProgress(out, "monday.pcap", 1000), newLiveCounter(out)
-			if bar.at(100); out.Len() > 0 || line.due() {
+			bar.at(100)
+			if out.Len() > 0 || line.due() {
 				t.Errorf("%s: progress at once: %q", path, out)
 			}
 			for _, offset := range []int64{400, 500} {
 				time.Sleep(progressAfter)
 				bar.at(offset)
 			}
-			if bar.end(); strings.Contains(out.String(), "50%") != terminal || line.due() != terminal {
+			bar.end()
+			if strings.Contains(out.String(), "50%") != terminal || line.due() != terminal {
 				t.Errorf("%s: %q", path, out)
 			}
-			if time.Sleep(time.Minute); line.due() {
+			time.Sleep(time.Minute)
+			if line.due() {
 				line.show(replay.Counts{Packets: 20, BytesIn: 3000, Carried: replay.Carried{BytesWire: 100}}, 7)
 			}
 			clitest.WantWords(t, out.String(), "1 min 1 s: 20 packets, 7 dropped, 3.0 kB without sheaf, 100 B with sheaf, 30x less")
-			if line.ClearLine(); strings.ContainsAny(out.String(), "\r\x1b") != terminal {
+			line.ClearLine()
+			if strings.ContainsAny(out.String(), "\r\x1b") != terminal {
 				t.Errorf("%s: %q", path, out)
 			}
 		})

@@ -72,7 +72,8 @@ func TestTestdata(t *testing.T) {
 			t.Errorf("window %s: exit code %d, %d objects of %d: %s", window, got.Code, len(objects), len(files), got.Stderr)
 		}
 		for i, o := range objects {
-			if exact(t, o); o["file"] != files[i] || o["identical"] == 0.0 {
+			exact(t, o)
+			if o["file"] != files[i] || o["identical"] == 0.0 {
 				t.Errorf("window %s: object %d is on %v of %v packets, want %s", window, i, o["file"], o["identical"], files[i])
 			}
 		}

@@ -37,7 +37,8 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 		return cfg, nil
 	}
 	var own replay.SplitWindows
-	if own.Window, own.ConfirmWindow = o.gateway.SplitWindows(); !slices.Contains(cfg.Windows, own) {
+	own.Window, own.ConfirmWindow = o.gateway.SplitWindows()
+	if !slices.Contains(cfg.Windows, own) {
 		cfg.Windows = append(cfg.Windows, own)
 	}
 	var err error

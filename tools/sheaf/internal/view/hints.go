@@ -64,7 +64,8 @@ func writeAdvice(w io.Writer, peers []engine.PeerStatus, limit int) (tls bool) {
 	n := 0
 	for i := range peers {
 		for _, a := range peers[i].Advice {
-			if n++; n > limit {
+			n++
+			if n > limit {
 				continue
 			}
 			tls = tls || a.Setting == "tls"

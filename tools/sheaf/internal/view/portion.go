@@ -38,7 +38,8 @@ func Top(all []Portion, limit int) (out []Portion) {
 		more, uncounted = more+1, uncounted || s.Name == ""
 		rest.Add(s)
 	}
-	if rest.Name = OthersLabel(more, uncounted); more > 0 {
+	rest.Name = OthersLabel(more, uncounted)
+	if more > 0 {
 		out = append(out, rest)
 	}
 	return out

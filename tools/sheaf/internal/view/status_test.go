@@ -17,7 +17,8 @@ import (
 func TestPeersClock(t *testing.T) {
 	for offset, want := range map[time.Duration]string{time.Second: "agrees", -time.Second: "agrees", time.Second + 1: "ahead", -time.Second - 1: "behind"} {
 		var b strings.Builder
-		if WriteAbout(&b, &engine.About{ClockOffset: offset}); !strings.Contains(b.String(), want) {
+		WriteAbout(&b, &engine.About{ClockOffset: offset})
+		if !strings.Contains(b.String(), want) {
 			t.Errorf("%v: %s", offset, &b)
 		}
 	}

@@ -126,7 +126,8 @@ func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadshe
 		firstEpoch                 = 1e8
 	)
 	micros := func(n float64, unit time.Duration) int64 {
-		if n *= float64(unit) / 1e3; n >= 0 && n <= MaxSeconds*1e6 {
+		n *= float64(unit) / 1e3
+		if n >= 0 && n <= MaxSeconds*1e6 {
 			return int64(math.Round(n))
 		}
 		return NoReading
@@ -149,7 +150,8 @@ func (c *clock) fromNumber(text string, n float64, unit time.Duration, spreadshe
 	s := exactly(micros(n, time.Second))
 	s.Unitless = true
 	if spreadsheet && n < firstEpoch {
-		if s.Ambiguity, s.Readings[0] = DaysOrSeconds, NoReading; n >= firstDay && n < lastDay {
+		s.Ambiguity, s.Readings[0] = DaysOrSeconds, NoReading
+		if n >= firstDay && n < lastDay {
 			s.Readings[0] = micros(math.Round((n-unixDay)*86400e3), time.Millisecond)
 		}
 	}
@@ -189,7 +191,8 @@ func (c *clock) fromCalendar(text string) (Stamp, error) {
 		return Stamp{}, errTime
 	}
 	if m[5] != "" {
-		if hour %= 12; strings.EqualFold(m[5], "p") {
+		hour %= 12
+		if strings.EqualFold(m[5], "p") {
 			hour += 12
 		}
 	}

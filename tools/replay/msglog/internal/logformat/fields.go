@@ -80,7 +80,8 @@ func parseColumn(name string) column {
 	var all, essential string
 	for _, w := range word.FindAllString(name, -1) {
 		w = strings.ToLower(w)
-		if all += w; units[w] != 0 {
+		all += w
+		if units[w] != 0 {
 			c.unit = units[w]
 		} else if !slices.Contains(fillers, w) {
 			essential += w

@@ -122,7 +122,8 @@ func (j *jsonFormat) object(afterContainer bool) (*fields, error) {
 			return nil, err
 		}
 		if c == '}' {
-			if j.leave(); afterContainer {
+			j.leave()
+			if afterContainer {
 				return nil, nil
 			}
 			return j.decode(&raw)
@@ -199,7 +200,8 @@ var firstTopic = regexp.MustCompile(`(?i)^\[\s*\{[^\]]*"(topic|subject)"\s*:`)
 
 // isContainer reports whether the array that comes next holds messages, and is not a payload.
 func (j *jsonFormat) isContainer(key string) bool {
-	if key = strings.ToLower(key); key == "messages" || !slices.Contains(containers, key) {
+	key = strings.ToLower(key)
+	if key == "messages" || !slices.Contains(containers, key) {
 		return key == "messages"
 	}
 	ahead, _ := j.in.Peek(4 << 10)
@@ -237,7 +239,8 @@ func (j *jsonFormat) value() (string, error) {
 			j.in.UnreadByte()
 			break
 		}
-		if j.size++; j.size > MaxRecord {
+		j.size++
+		if j.size > MaxRecord {
 			return "", errTooLong
 		}
 		b = append(b, c)
@@ -321,8 +324,10 @@ func (j *jsonFormat) decodePayload(f *fields, raw string) {
 			v.text = string(buffer.Data)
 		}
 	}
-	if j.embedded = j.embedded || stated; stated && length != len(v.text) {
-		if v.text = j.restore(v.text); length != len(v.text) {
+	j.embedded = j.embedded || stated
+	if stated && length != len(v.text) {
+		v.text = j.restore(v.text)
+		if length != len(v.text) {
 			f.values[roleLength] = value{}
 			j.reformatted++
 		}

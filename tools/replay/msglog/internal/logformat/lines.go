@@ -62,7 +62,8 @@ func detectLines(t *text, lines []string) (best *linesFormat, likely bool) {
 	}
 	// Short runs of digits are more likely to be numbers.
 	const leastHex = 16
-	if best.hex = bestFit.hex == bestFit.lines && bestFit.hexLetters && bestFit.payloadBytes >= leastHex; best.hex {
+	best.hex = bestFit.hex == bestFit.lines && bestFit.hexLetters && bestFit.payloadBytes >= leastHex
+	if best.hex {
 		t.notes.add("the payloads were read as hexadecimal; if they are text, " + recordJSON)
 	}
 	return best, best.time != timeAbsent || 2*bestFit.paths > len(lines)

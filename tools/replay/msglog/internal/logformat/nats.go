@@ -69,7 +69,8 @@ func (n *natsFormat) next() (*fields, error) {
 		subject, body = s[1], s[2]+"\n"
 	} else if s := natsJetStream.FindStringSubmatch(m[3]); s != nil {
 		// For a stored message, --delta-time prints its age instead of its time.
-		if subject = s[1]; !strings.Contains(at, ":") {
+		subject = s[1]
+		if !strings.Contains(at, ":") {
 			at = s[2]
 		}
 	} else {
@@ -78,7 +79,8 @@ func (n *natsFormat) next() (*fields, error) {
 	if body == "" {
 		return nil, errors.New("the message has no payload line; record without --subjects-only")
 	}
-	if body = strings.TrimRight(body, "\n"); strings.Contains(body, "\n\n") && natsHeaders.MatchString(body) {
+	body = strings.TrimRight(body, "\n")
+	if strings.Contains(body, "\n\n") && natsHeaders.MatchString(body) {
 		n.notes.add("NATS headers were counted as part of the payload")
 		body = strings.TrimSuffix(body, "\nnil body")
 	} else if body == "nil body" {

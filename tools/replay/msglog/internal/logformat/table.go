@@ -38,7 +38,8 @@ func detectTable(t *text, lines []string) (*table, error) {
 			var found fields
 			for _, name := range names {
 				c := parseColumn(strings.TrimSpace(name))
-				if tb.columns = append(tb.columns, c); c.role != roleNone {
+				tb.columns = append(tb.columns, c)
+				if c.role != roleNone {
 					found.set(c, name)
 					tb.needed = len(tb.columns)
 				}
@@ -106,7 +107,8 @@ func splitRow(line, separator string, rest int, more func() (string, error)) (ce
 			line = strings.TrimLeft(line, " ")
 		}
 		var quoted bool
-		if line, quoted = strings.CutPrefix(line, `"`); !quoted {
+		line, quoted = strings.CutPrefix(line, `"`)
+		if !quoted {
 			var cell string
 			if cell, after, ok := strings.Cut(line, separator); ok && len(cells) == rest && after != "" {
 				return append(cells, cell+separator+after), nil
@@ -120,22 +122,29 @@ func splitRow(line, separator string, rest int, more func() (string, error)) (ce
 			part, after, closed := strings.Cut(line, `"`)
 			cell.WriteString(part)
 			if !closed {
-				if line, err = more(); err == io.EOF {
+				line, err = more()
+				if err == io.EOF {
 					return nil, errors.New("a quote is never closed; the file may be cut off")
-				} else if err != nil {
+				}
+				if err != nil {
 					return nil, err
-				} else if size += len(line) + 1; size > MaxRecord {
+				}
+				size += len(line) + 1
+				if size > MaxRecord {
 					return nil, errTooLong
 				}
 				cell.WriteByte('\n')
-			} else if line, quoted = strings.CutPrefix(after, `"`); quoted {
-				cell.WriteByte('"')
-			} else {
+				continue
+			}
+			line, quoted = strings.CutPrefix(after, `"`)
+			if !quoted {
 				break
 			}
+			cell.WriteByte('"')
 		}
 		var junk string
-		if junk, line, found = strings.Cut(line, separator); strings.TrimSpace(junk) != "" {
+		junk, line, found = strings.Cut(line, separator)
+		if strings.TrimSpace(junk) != "" {
 			return nil, fmt.Errorf("found %.40q after a closing quote; write a quote inside a cell as two quotes", junk)
 		}
 		cells = append(cells, cell.String())
