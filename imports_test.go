@@ -20,9 +20,12 @@ var layers = map[string]string{
 	"e2e/order": "std",
 
 	"internal/durable":  "std",
+	"internal/linksize": "std",
 	"internal/quantity": "std",
 	"internal/rawcall":  "std",
 	"internal/usertext": "std",
+
+	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
 
 	"internal/testbed/netem":      "std",
 	"internal/testbed/mqttclient": "",
@@ -162,9 +165,9 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "internal/durable internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
-	core   = "internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
+	core   = "internal/estimate internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
 )
 

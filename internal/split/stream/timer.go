@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/internal/linksize"
 )
 
 // Never is later than any reading of the clock.
@@ -32,9 +34,6 @@ const (
 )
 
 const (
-	// fullBatch is the estimated size of a frame that ends a batch. It leaves room for error below
-	// the largest datagram. A longer frame takes several packets, so more delay would save little.
-	fullBatch = 1050
 	// minReveal is how long the loss of one-way bytes may stay unnoticed. For bytes that may wait
 	// more than half of it, the limit is twice their wait.
 	minReveal = 10 * time.Second
@@ -107,7 +106,7 @@ func (t *frameTimer) add(now time.Duration, size int, d Delivery) {
 		t.longest = max(t.longest, d.Wait)
 	}
 	// The overhead of a few small frames does not mean that a batch would grow in the codec.
-	if int64(t.bytes)*min(t.coded, t.content) > fullBatch*t.content {
+	if int64(t.bytes)*min(t.coded, t.content) > linksize.FullBatch*t.content {
 		t.due = min(t.due, now+t.burst)
 	}
 }

@@ -3,6 +3,8 @@ package stream
 import (
 	"testing"
 	"time"
+
+	"sheaf/internal/linksize"
 )
 
 // run lets time pass, and sends frames when they are due or asked for. It returns the datagrams of
@@ -55,7 +57,7 @@ func TestFullDatagramEndsTheWait(t *testing.T) {
 	p.settle()
 	p.read(server)
 	p.settle()
-	if client.Write(p.now, make([]byte, 10*fullBatch-100), long); p.site.Deadline() != p.now+time.Minute {
+	if client.Write(p.now, make([]byte, 10*linksize.FullBatch-100), long); p.site.Deadline() != p.now+time.Minute {
 		t.Error("less than a datagram does not wait")
 	}
 	if client.Write(p.now, make([]byte, 200), long); p.site.Deadline() != p.now+5*ms {

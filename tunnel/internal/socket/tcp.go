@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+
+	"sheaf/internal/linksize"
 )
 
 // These header sizes, in bytes, are not in the kernel's counters.
@@ -17,10 +19,8 @@ const (
 	tcpSYN        = 40 // A SYN's header with the options that Linux sends.
 )
 
-// MaxSegment is the largest TCP payload that the tunnel sends. It fits a path MTU of 1,200
-// over IPv6, which is too small for QUIC. The kernel detects MTU black holes only if
-// tcp_mtu_probing is on, and full-size segments would save just 1 % of a bulk transfer.
-const MaxSegment = 1200 - 40 - tcpHeader
+// MaxSegment is the largest TCP payload that the tunnel sends.
+const MaxSegment = linksize.TCPSegment
 
 // A TCP is a counted connection. It reads the kernel's counters on demand and on Close.
 // Options that vary and duplicate payload that arrives are estimated or left out, which

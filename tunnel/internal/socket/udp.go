@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"golang.org/x/net/ipv4"
+
+	"sheaf/internal/linksize"
 )
 
 const (
-	// MaxPayload is the largest UDP payload that the tunnel sends: the smallest limit that
-	// QUIC allows (RFC 9000 section 14). It passes through IPv6 tunnels and other VPNs.
-	MaxPayload = 1200
+	// MaxPayload is the largest UDP payload that the tunnel sends.
+	MaxPayload = linksize.UDPPayload
 
 	// Every QUIC packet has one of these bits set in its first byte (RFC 9000 section 17).
 	longHeader, fixedBit = 0x80, 0x40

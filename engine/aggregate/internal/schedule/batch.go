@@ -1,6 +1,10 @@
 package schedule
 
-import "time"
+import (
+	"time"
+
+	"sheaf/internal/linksize"
+)
 
 const (
 	// burstWindow is the longest window that the ordinary rules use. It is shorter than
@@ -11,10 +15,6 @@ const (
 	maxBurstGap = 2
 	// gapMargin is the inverse of the share by which the next burst may be later than the mean.
 	gapMargin = 8
-	// fullBatch is the estimated size of a frame that ends a batch. It leaves room for error below
-	// the largest datagram. A longer frame would take several packets of the stream, and their
-	// acknowledgements, so further delay would save nothing.
-	fullBatch = 1050
 )
 
 // A batcher applies a window that is longer than burstWindow, by joining several bursts of
@@ -74,7 +74,7 @@ func (b *batcher) addAck(now time.Duration) {
 
 // fill ends the batch if its content is expected to fill a packet. It still lasts for one burst.
 func (b *batcher) fill(now time.Duration, content int) {
-	if b.due.set && b.limit.set && int64(content)*b.coded > fullBatch*b.content {
+	if b.due.set && b.limit.set && int64(content)*b.coded > linksize.FullBatch*b.content {
 		b.due.by(max(now, b.limit.at-b.window+burstWindow))
 	}
 }
