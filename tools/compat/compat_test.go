@@ -25,12 +25,16 @@ type release struct {
 	coreOnly bool
 	// enrols marks a release with enrolment, peer files and a state file.
 	enrols bool
+	// wire7 marks a release with split mode, transfers and site settings. It also stores bills,
+	// budgets, replacement invitations, the record of addresses and the refused subnets.
+	wire7 bool
 }
 
 var releases = []release{
 	{commit: "5566e05", basic: true},
 	{commit: "c6558af", version: "0.1.0"},
 	{commit: "789a015", version: "0.1.0", enrols: true},
+	{commit: "7a216be", version: "0.2.0", enrols: true, wire7: true},
 }
 
 // A package manager upgrades only to a higher version.
@@ -57,7 +61,27 @@ type check struct {
 var checks = []check{
 	{"api", checkAPI}, {"fields", checkFields}, {"commands", checkCommands}, {"config", checkConfig},
 	{"outputs", checkOutputs}, {"files", checkFiles}, {"fleet", checkFleet}, {"traffic", checkTraffic}, {"tls", checkTLS},
+	{"bills", checkBills}, {"addresses", checkAddresses}, {"subnets", checkSubnets},
+	{"settings", checkSettings}, {"split", checkSplit}, {"transfers", checkTransfers},
 }
+
+// A report collects the result of a check.
+type report []string
+
+// add records a break unless err is nil.
+func (r *report) add(what string, err error) {
+	if err != nil {
+		*r = append(*r, what+detail+err.Error())
+	}
+}
+
+// A mix is a pair of gateways of which one runs the old release.
+type mix struct {
+	name      string
+	hub, site *build
+}
+
+func mixes(old, next *build) []mix { return []mix{{"old hub", old, next}, {"old site", next, old}} }
 
 // A set holds facts about a build, each of which users may rely on.
 type set map[string]bool

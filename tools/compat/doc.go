@@ -13,10 +13,19 @@
 //	traffic   mixed pairs of gateways, in both roles and over every transport
 //	tls       the same pairs with decrypted TLS, for each source of session keys
 //
-// A separate test checks that a gateway with a [split] table uses packet mode with an older release.
+// These checks apply to releases from 0.2.0:
+//
+//	bills      the bills file and a peer file with a budget, across an upgrade
+//	addresses  the record of addresses and a replacement invitation, across an upgrade
+//	subnets    the refused subnets, across an upgrade (this needs user namespaces and /dev/net/tun)
+//	settings   site settings in both roles, and their file across an upgrade and a rollback
+//	split      mixed pairs in split mode
+//	transfers  mixed pairs that send chunks over a path with loss
+//
+// Separate tests check that split mode and site settings do not disturb a release that has neither.
 //
 // A deliberate break is listed in testdata/COMMIT.accepted, below the heading of the section of
 // docs/upgrading.md that explains it. A new release is added to the releases table.
 //
-// The API is compared for the host's GOOS only. Gateways run in userspace mode on loopback.
+// The API is compared for the host's GOOS only. Gateways with traffic run in userspace mode on loopback.
 package compat

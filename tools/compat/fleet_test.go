@@ -33,21 +33,17 @@ type fleet struct {
 
 // checkFleet upgrades a hub and requires it to use everything that the old release has stored.
 // Each build also joins the other's hub, with a token from the old release.
-func checkFleet(t *testing.T, old, next *build) (breaks []string) {
+func checkFleet(t *testing.T, old, next *build) []string {
 	if !old.enrols {
 		return nil
 	}
-	check := func(what string, err error) {
-		if err != nil {
-			breaks = append(breaks, what+detail+err.Error())
-		}
-	}
+	var breaks report
 	f := newFleet(t, old, next)
 	joinOld, joinNext := f.joiner(t, old), f.joiner(t, next)
 	hub := f.start(t, old, "hub")
 	site, err := f.connect(t, old)
 	must(t, err)
-	check("joining an old hub", joinNext("first"))
+	breaks.add("joining an old hub", joinNext("first"))
 	before := f.inventory(t, old)
 	hub.stop()
 	site.stop()
@@ -59,18 +55,18 @@ func checkFleet(t *testing.T, old, next *build) (breaks []string) {
 	f.start(t, next, "hub")
 	lastAddress.SetDeadline(time.Now().Add(hangGuard))
 	_, _, err = lastAddress.ReadFrom(make([]byte, 1500))
-	check("notifying the site in the state file", err)
+	breaks.add("notifying the site in the state file", err)
 	if diff := cmp.Diff(before, f.inventory(t, next)); diff != "" {
 		return append(breaks, "peers, ports and invitations"+detail+diff)
 	}
 	_, err = f.connect(t, old)
-	check("traffic of a peer file", err)
+	breaks.add("traffic of a peer file", err)
 
-	check("repeating a join", joinNext("first"))
-	check("joining a new hub", joinOld("second"))
-	check("repeating an old join", joinNext("second"))
+	breaks.add("repeating a join", joinNext("first"))
+	breaks.add("joining a new hub", joinOld("second"))
+	breaks.add("repeating an old join", joinNext("second"))
 	if after := f.inventory(t, next); len(after.Peers) != len(before.Peers)+1 || after.Invitation.Used != 2 {
-		check("the last use of an invitation", fmt.Errorf("the hub has %+v", after))
+		breaks.add("the last use of an invitation", fmt.Errorf("the hub has %+v", after))
 	}
 
 	// The old release reads a new peer file, unless it has a newer key. It then asks for an upgrade.
@@ -80,8 +76,8 @@ func checkFleet(t *testing.T, old, next *build) (breaks []string) {
 		_, err := next.sheaf(append(add, flags...)...)
 		must(t, err)
 		out, _ := run(t.Context(), "", "sh", "-c", `"$0" up --check -c "$1" 2>&1 | grep -F "$2"`, old.program, f.path("hub.toml"), name+".toml")
-		if flags == nil && out != "" || flags != nil && !strings.Contains(out, "upgrade sheaf") {
-			check("a new peer file at an old hub", fmt.Errorf("with %q: %q", flags, out))
+		if known := flags == nil || old.wire7; known && out != "" || !known && !strings.Contains(out, "upgrade sheaf") {
+			breaks.add("a new peer file at an old hub", fmt.Errorf("with %q: %q", flags, out))
 		}
 	}
 	return breaks

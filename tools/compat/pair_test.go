@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,9 +32,12 @@ import (
 type pair struct {
 	dir           string
 	entry         string // entry is where clients connect to the site.
+	server        string // server is where the hub passes them on to.
 	metrics, page string // The hub serves these addresses.
 
 	listen, siteFingerprint string
+	// launcher, if it is set, is a command that runs the gateways.
+	launcher []string
 }
 
 const siteConfig = `key = "site.key"
@@ -69,19 +73,33 @@ tls = [
 func newPair(t *testing.T, old, next *build, transport string) *pair {
 	p := &pair{dir: t.TempDir(), entry: porttest.Free(t), metrics: porttest.Free(t), page: porttest.Free(t), listen: porttest.Free(t)}
 	p.siteFingerprint = next.keygen(t, p.path("site.key"))
-	server := echoServer(t, nil)
+	p.server = echoServer(t, nil)
 	writeFile(t, p.dir, "site.toml", fmt.Sprintf(siteConfig, transport, old.keygen(t, p.path("hub.key")), p.listen, p.entry))
-	hub := fmt.Sprintf(hubConfig, transport, p.siteFingerprint, p.listen, p.metrics, server)
+	hub := fmt.Sprintf(hubConfig, transport, p.siteFingerprint, p.listen, p.metrics, p.server)
 	if !old.basic && !old.coreOnly && transport != "plain" {
 		writeCredentials(t, p.dir)
 		writeFile(t, p.dir, "keylog", "")
-		hub += fmt.Sprintf(hubFeatures, p.page, server)
+		hub += fmt.Sprintf(hubFeatures, p.page, p.server)
 	}
 	writeFile(t, p.dir, "hub.toml", hub)
 	return p
 }
 
 func (p *pair) path(name string) string { return filepath.Join(p.dir, name) }
+
+// edit replaces text in the configuration of the "hub" or the "site".
+func (p *pair) edit(t *testing.T, role, from, to string) {
+	text := readFile(t, p.path(role+".toml"))
+	if !strings.Contains(text, from) {
+		t.Fatalf("the configuration of the %s does not contain %q", role, from)
+	}
+	writeFile(t, p.dir, role+".toml", strings.Replace(text, from, to, 1))
+}
+
+// extend appends text to the configuration of the "hub" or the "site".
+func (p *pair) extend(t *testing.T, role, text string) {
+	writeFile(t, p.dir, role+".toml", readFile(t, p.path(role+".toml"))+text)
+}
 
 // A gateway is a running "sheaf up".
 type gateway struct {
@@ -99,12 +117,16 @@ type status struct {
 		Error string
 		Lanes []struct{ TLS struct{ Records uint64 } }
 		Split struct {
-			Active bool
-			Why    string
-			Opened uint64
+			Active        bool
+			Why           string
+			Opened        uint64
+			PingsAnswered uint64 `json:"pings_answered"`
 		}
+		Allowed  []string
+		Settings settings
 	}
-	Month struct {
+	Settings settings
+	Month    struct {
 		Bytes    uint64
 		Previous struct{ Bytes uint64 }
 	}
@@ -118,12 +140,15 @@ type status struct {
 	}
 }
 
+type settings struct{ State, ID, Why string }
+
 // start runs the "hub" or the "site" and waits until it answers on its control socket.
 func (p *pair) start(t *testing.T, b *build, role string) *gateway {
 	g := &gateway{build: b, control: p.path(role + ".sock"), exited: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	g.stop = func() { cancel(); <-g.exited }
-	cmd := exec.CommandContext(ctx, b.program, "up", "--config", p.path(role+".toml"))
+	command := slices.Concat(p.launcher, []string{b.program, "up", "--config", p.path(role + ".toml")})
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stderr, cmd.WaitDelay = &g.log, hangGuard
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	must(t, cmd.Start())
@@ -175,6 +200,11 @@ var mismatch = regexp.MustCompile(`version|protocol`)
 
 // echoServer returns the address of a server that sends back what it gets. secured may be nil.
 func echoServer(t *testing.T, secured *tls.Config) string {
+	return server(t, secured, func(c net.Conn) { io.Copy(c, c) })
+}
+
+// server returns the address of a server that calls serve for each connection. secured may be nil.
+func server(t *testing.T, secured *tls.Config, serve func(net.Conn)) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	if secured != nil {
@@ -187,11 +217,14 @@ func echoServer(t *testing.T, secured *tls.Config) string {
 			if err != nil {
 				return
 			}
-			go func() { io.Copy(c, c); c.Close() }()
+			go func() { serve(c); c.Close() }()
 		}
 	}()
 	return l.Addr().String()
 }
+
+// exchangeConnections is the number of connections that exchange opens.
+const exchangeConnections = 12
 
 // exchange sends MQTT messages to the echo server and checks that they return unchanged. They
 // are first sparse, then similar on many connections at once, and finally large and random.
@@ -206,7 +239,7 @@ func exchange(address string) error {
 		return err
 	}
 	var clients errgroup.Group
-	for range 10 {
+	for range exchangeConnections - 2 {
 		clients.Go(func() error { return publish(address, readings...) })
 	}
 	return errors.Join(clients.Wait(), publish(address, large))

@@ -5,18 +5,17 @@ import (
 )
 
 // checkTraffic connects the two builds in both roles and over every transport.
-func checkTraffic(t *testing.T, old, next *build) (breaks []string) {
+func checkTraffic(t *testing.T, old, next *build) []string {
 	if old.basic { // Wire version 1 is no longer supported.
 		return nil
 	}
+	var breaks report
 	for _, transport := range []string{"quic", "tls", "plain"} {
-		for role, builds := range map[string][2]*build{"hub": {old, next}, "site": {next, old}} {
+		for _, m := range mixes(old, next) {
 			p := newPair(t, old, next, transport)
-			hub := p.start(t, builds[0], "hub")
-			site, err := p.connect(t, builds[1])
-			if err != nil {
-				breaks = append(breaks, "old "+role+" over "+transport+detail+err.Error())
-			}
+			hub := p.start(t, m.hub, "hub")
+			site, err := p.connect(t, m.site)
+			breaks.add(m.name+" over "+transport, err)
 			site.stop()
 			hub.stop()
 		}
