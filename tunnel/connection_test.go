@@ -33,7 +33,7 @@ func TestChosenCallLasts(t *testing.T) {
 			eventually(t, "the other end has heard of all", func() bool {
 				p.toA.mu.Lock()
 				defer p.toA.mu.Unlock()
-				return len(p.toA.waiting) == 3
+				return len(p.toA.gate.waiting) == 3
 			})
 			if p.toA.Status().Connected {
 				t.Error("connected before there was a lane")
@@ -52,7 +52,7 @@ func TestChosenCallLasts(t *testing.T) {
 			eventually(t, "the others are forgotten", func() bool {
 				p.toA.mu.Lock()
 				defer p.toA.mu.Unlock()
-				return len(p.toA.waiting) == 0
+				return len(p.toA.gate.waiting) == 0
 			})
 			say(t, b, a, "still")
 			if got := p.toA.Status(); got.Carrier != c.info().carrier {
@@ -72,8 +72,8 @@ func TestLateLaneIsRefused(t *testing.T) {
 	defer cancel()
 	old := dial(t, p.toB, QUIC)
 	p.toB.mu.Lock()
-	p.toB.epoch++
-	late := header{class: ClassBulk, instance: p.a.instance, epoch: p.toB.epoch}
+	p.toB.lanes.epoch++
+	late := header{class: ClassBulk, instance: p.a.instance, epoch: p.toB.lanes.epoch}
 	p.toB.mu.Unlock()
 	a, b := p.lanes(t, ClassMessages) // over another one
 	if _, err := old.open(ctx, late); err != nil {
@@ -101,7 +101,7 @@ func TestWaitingIsBounded(t *testing.T) {
 		eventually(t, "the other end knows", func() bool {
 			p.toA.mu.Lock()
 			defer p.toA.mu.Unlock()
-			return len(p.toA.waiting) == min(i+1, maxWaiting)
+			return len(p.toA.gate.waiting) == min(i+1, maxWaiting)
 		})
 	}
 	for i, c := range all {
@@ -226,7 +226,7 @@ func TestResumedPeerKeepsConnection(t *testing.T) {
 	go copyConn(peer, fallback)
 	go copyConn(fallback, peer)
 
-	eventually(t, "the peer answers", func() bool { return !a.silent.Load() })
+	eventually(t, "the peer answers", func() bool { return !a.supervisor.silent.Load() })
 	if got := a.Status().Carrier; got != QUIC {
 		t.Errorf("the connection moved to %v", got)
 	}

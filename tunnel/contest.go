@@ -60,18 +60,3 @@ func (c *contest) rival(now time.Time) net.Addr {
 	}
 	return c.waiting
 }
-
-// checkInbound returns the reason why a connection that the peer dialed may not carry the lane
-// with header h. The caller holds mu, and installs the lane if the result is nil.
-func (p *Peer) checkInbound(c connection, h header) error {
-	if err := p.check(c, h); err != nil {
-		return err
-	}
-	now, current := time.Now(), p.conns.first()
-	err := p.contest.enter(now, h, c.RemoteAddr(), current != nil && !current.info().dialed && !p.silent.Load())
-	if err != nil {
-		p.machine.Recheck(now) // If the holder has gone unnoticed, the next attempt succeeds.
-		p.activity.wake()
-	}
-	return err
-}

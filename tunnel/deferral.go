@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,30 +91,6 @@ func readRefusal(r io.Reader, why Reason) error {
 // connected over TCP sees a reset, dials again, and learns the reason from that refusal.
 func (p *Peer) Dismiss(d Deferral) {
 	p.event(p.ctx, func(time.Time) {
-		for _, c := range slices.Concat(p.conns.all(), p.waiting) {
-			p.disconnect(c, &ResetError{Reason: d.Reason, Err: &d})
-		}
+		p.conns.disconnectAll(ResetError{Reason: d.Reason, Err: &d})
 	})
-}
-
-// admit returns the deferral that Config.Admit has for the peer, or nil. The caller must not
-// hold mu.
-func (p *Peer) admit() error {
-	if p.t.cfg.Admit == nil {
-		return nil
-	}
-	d := p.t.cfg.Admit(p)
-	if d == nil {
-		return nil
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.journal.lastErr = &PeerError{p.name, "connection not accepted", d}
-	return d
-}
-
-// deferredBy records a deferral from the peer. The caller holds mu.
-func (p *Peer) deferredBy(now time.Time, d *Deferral) {
-	p.journal.deferred = d.Reason
-	p.machine.Deferred(now, d.RetryAfter)
 }

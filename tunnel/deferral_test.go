@@ -58,9 +58,9 @@ func TestLateLaneKeepsTheReasonForClosing(t *testing.T) {
 	c, draining := slowClose{lane.conn, make(chan error, 2)}, &Deferral{ReasonDraining, time.Second}
 
 	p.toA.mu.Lock()
-	p.toA.disconnect(c, &ResetError{Reason: draining.Reason, Err: draining})
-	refusal := p.toA.check(c, header{class: ClassMessages, epoch: lane.epoch + 1})
-	p.toA.disconnect(c, &ResetError{Reason: ReasonSuperseded})
+	p.toA.conns.disconnect(c, &ResetError{Reason: draining.Reason, Err: draining})
+	refusal := p.toA.gate.check(c, header{class: ClassMessages, epoch: lane.epoch + 1})
+	p.toA.conns.disconnect(c, &ResetError{Reason: ReasonSuperseded})
 	p.toA.mu.Unlock()
 	p.b.Close()
 

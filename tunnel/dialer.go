@@ -88,6 +88,27 @@ func (d *dialer) connected(c connection) {
 	} else {
 		d.setHome(nil)
 	}
+	d.remember(c)
+}
+
+// remember records the address at which the peer has authenticated.
+func (d *dialer) remember(c connection) {
+	p := d.peer
+	e := addrbook.Entry{Remote: socket.AddrPort(c.RemoteAddr())}
+	p.t.networks.Add(p.name, e.Remote.Addr())
+	switch endpoint := p.cfg.Load().Endpoint; {
+	case c.info().dialed:
+		e.Endpoint = endpoint
+	case endpoint != "":
+		return // The address to dial is worth more than the one that the peer came from.
+	case c.info().carrier == QUIC:
+		e.Local = socket.IP(c.LocalAddr())
+	default:
+		e = addrbook.Entry{} // The kernel resets a TCP connection when this process dies.
+	}
+	if _, err := netip.ParseAddrPort(e.Endpoint); err != nil { // An IP endpoint needs no entry.
+		p.t.book.Put(p.name, e)
+	}
 }
 
 // sourceChanged reports whether the host has a new source address towards the peer.
@@ -247,7 +268,7 @@ func (d *dialer) probe(a liveness.Action, to netip.AddrPort) {
 
 // signal sends a signal from a new port and waits for the listener's notification.
 func (d *dialer) signal(ctx context.Context, to netip.AddrPort, op liveness.Op) error {
-	udp, err := d.peer.openUDP(to, nil)
+	udp, err := d.openUDP(to, nil)
 	if err != nil {
 		return err
 	}
@@ -265,7 +286,7 @@ func (d *dialer) handshake(carrier Carrier) {
 	p, e, to, transport := d.peer, d.endpoint, d.best(), d.peer.t.cfg.transport(carrier)
 	attempt, cancel := context.WithCancel(d.ctx)
 	d.handshakes[carrier] = runningHandshake{to, cancel}
-	class, _ := p.wanted()
+	class, _ := p.lanes.wanted()
 	progress := func() { p.event(attempt, func(now time.Time) { p.machine.Progress(now, transport) }) }
 	p.t.spawn(func() {
 		defer cancel()
@@ -287,7 +308,7 @@ func (d *dialer) handshake(carrier Carrier) {
 			err = dialError(err, p.t.Fingerprint())
 			p.event(attempt, func(now time.Time) {
 				if deferral, ok := errors.AsType[*Deferral](err); ok {
-					p.deferredBy(now, deferral)
+					p.supervisor.deferredBy(now, deferral)
 				} else {
 					p.journal.deferred = ReasonUnknown
 					p.machine.Failed(now, transport, isRefusal(err))
@@ -343,7 +364,7 @@ func (d *dialer) awaitSilent(ctx context.Context, wait time.Duration) {
 	p.mu.Lock()
 	old := p.conns.first()
 	p.mu.Unlock()
-	if old == nil || !old.info().multiplexed() || !p.silent.Load() {
+	if old == nil || !old.info().multiplexed() || !p.supervisor.silent.Load() {
 		return
 	}
 	old.act(liveness.Action{Op: liveness.Ping})
@@ -358,7 +379,7 @@ func (d *dialer) awaitSilent(ctx context.Context, wait time.Duration) {
 func (d *dialer) take(ctx context.Context, c connection, class Class) error {
 	p := d.peer
 	p.mu.Lock()
-	h, err := p.nextHeader(class), ctx.Err()
+	h, err := p.lanes.nextHeader(class), ctx.Err()
 	var l *Lane
 	if err == nil && !c.info().multiplexed() {
 		p.conns.opening = true
@@ -367,7 +388,7 @@ func (d *dialer) take(ctx context.Context, c connection, class Class) error {
 		p.mu.Lock()
 	}
 	if err == nil {
-		err = p.install(c, h, l)
+		err = p.conns.install(c, h, l)
 	}
 	p.mu.Unlock()
 	if err != nil {

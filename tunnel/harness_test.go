@@ -174,7 +174,7 @@ func converge(t testing.TB, pa, pb *Peer) {
 		pb.mu.Lock()
 		defer pb.mu.Unlock()
 		for class := range NumClasses {
-			a, b := pa.classes[class].active, pb.classes[class].active
+			a, b := pa.lanes.classes[class].active, pb.lanes.classes[class].active
 			if a == nil || b == nil || a.epoch != b.epoch || a.conn.info().dialed == b.conn.info().dialed {
 				return false
 			}
@@ -328,7 +328,7 @@ func dial(t *testing.T, p *Peer, carrier Carrier) connection {
 func (p *Peer) open() (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, s := range p.classes {
+	for _, s := range p.lanes.classes {
 		if s.active != nil {
 			n++
 		}

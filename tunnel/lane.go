@@ -118,7 +118,7 @@ func (l *Lane) close(why Reason) error {
 // there is a new connection.
 func (l *Lane) Decline(reason error) error {
 	l.peer.mu.Lock()
-	l.peer.classes[l.class].pace.decline()
+	l.peer.lanes.classes[l.class].pace.decline()
 	l.peer.mu.Unlock()
 	why := reasonOf(reason)
 	if why == ReasonUnknown {
@@ -141,7 +141,7 @@ func (l *Lane) Path() Path { return l.peer.pathOf(l.conn) }
 
 // PathChanged receives a token when Path.Silent changes and, over QUIC, when an
 // acknowledgement arrives. The lanes of a class share the channel.
-func (l *Lane) PathChanged() <-chan struct{} { return l.peer.pathChanged[l.class] }
+func (l *Lane) PathChanged() <-chan struct{} { return l.peer.lanes.pathChanged[l.class] }
 
 // Narrowed reports whether the host knows that the path MTU is too small for the lane's
 // QUIC packets.
@@ -155,7 +155,7 @@ func (l *Lane) Narrowed() bool {
 // is optional, because the tunnel detects such paths by itself.
 func (l *Lane) Suspect() {
 	if l.Narrowed() {
-		l.peer.drop(l.conn, &ResetError{Reason: ReasonPath})
+		l.peer.conns.drop(l.conn, &ResetError{Reason: ReasonPath})
 	}
 }
 
@@ -195,7 +195,7 @@ const (
 func (l *Lane) end(code Reason, err error) {
 	l.peer.mu.Lock()
 	defer l.peer.mu.Unlock()
-	l.peer.endLane(l, code, err)
+	l.peer.lanes.end(l, code, err)
 }
 
 // failed turns a stream's error into the lane's.

@@ -113,7 +113,7 @@ func (in *incoming) answer(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		in.identity, in.hinted = expectedBy(token, in.identity)
 		if p := in.t.peerByToken(token); p != nil {
 			name = p.name
-			if p.inbound.Tokens() < 1 {
+			if p.gate.inbound.Tokens() < 1 {
 				return nil, in.refuse(admission.ErrBusy)
 			}
 		}

@@ -143,11 +143,11 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		return
 	}
 	c := newQUICConn(connInfo{peer: p, carrier: QUIC, keys: keys{in.identity.Fingerprint, key}}, conn, l.socket)
-	if err := p.expect(c); err != nil {
+	if err := p.gate.expect(c); err != nil {
 		c.close(reasonOf(err))
 		return
 	}
-	if err := p.admit(); err != nil { // It follows expect, so that Dismiss misses no connection.
+	if err := p.gate.admit(); err != nil { // It follows expect, so that Dismiss misses no connection.
 		l.t.ledger.Claim(&p.account, socket.AddrPort(c.RemoteAddr()))
 		c.close(err)
 		c.ended()
@@ -158,7 +158,7 @@ func (l *udpListener) serve(conn *quic.Conn) {
 		c.report(events)
 		if events&quicmon.Moved != 0 {
 			l.index(record)
-			p.remember(c)
+			p.dialer.remember(c)
 			c.signal(socket.Notify) // Behind a NAT the peer cannot see that its binding is new.
 		}
 	})
@@ -241,7 +241,7 @@ func (l *udpListener) answerSignals() {
 // wouldAdmit reports whether the sender of a key query could connect now.
 func (l *udpListener) wouldAdmit(token admission.Token) bool {
 	p := l.t.peerByToken(token)
-	return p != nil && p.admit() == nil
+	return p != nil && p.gate.admit() == nil
 }
 
 // scheduleEcho replaces a connection's pending echo reply.

@@ -2,7 +2,6 @@ package tunnel
 
 import (
 	"errors"
-	"slices"
 	"time"
 )
 
@@ -34,12 +33,8 @@ func (p *Peer) SetMode(mode Mode) {
 	p.mode = mode
 	switch {
 	case mode == ModeStandby:
-		for _, c := range slices.Concat(p.conns.all(), p.waiting) {
-			p.disconnect(c, &ResetError{Reason: ReasonStandby})
-		}
-		for class := range p.classes {
-			p.classes[class].retired = true
-		}
+		p.conns.disconnectAll(ResetError{Reason: ReasonStandby})
+		p.lanes.retire()
 		p.dialer.stop()
 		p.dialer.setHome(nil)
 		p.journal.attempts, p.journal.deferred = 0, ReasonUnknown
@@ -47,15 +42,13 @@ func (p *Peer) SetMode(mode Mode) {
 	case old == ModeStandby:
 		p.machine.Search(time.Now())
 	}
-	p.broadcast()
+	p.lanes.broadcast()
 }
 
 // Reconnect ends the peer's connections, so that the next lane needs a new one.
 func (p *Peer) Reconnect() {
 	p.event(p.ctx, func(time.Time) {
-		for _, c := range slices.Concat(p.conns.all(), p.waiting) {
-			p.disconnect(c, &ResetError{Reason: ReasonClosed})
-		}
+		p.conns.disconnectAll(ResetError{Reason: ReasonClosed})
 		p.dialer.stop()
 		p.dialer.setHome(nil)
 		p.machine.Reconfigured(time.Now())
@@ -74,17 +67,3 @@ func (t *Tunnel) SetMetered(metered bool) {
 
 // Recheck pings a connected peer at once, unless an earlier such ping may still be answered.
 func (p *Peer) Recheck() { p.event(p.ctx, func(now time.Time) { p.machine.Recheck(now) }) }
-
-// A phase holds the parts of a peer's status whose changes Config.OnChange reports.
-type phase struct {
-	state    State
-	answered bool
-}
-
-// phase returns the current phase. The caller holds mu.
-func (p *Peer) phase() phase {
-	if p.mode == ModeStandby {
-		return phase{state: StateStandby}
-	}
-	return phase{states[p.machine.State()], p.machine.Answered()}
-}

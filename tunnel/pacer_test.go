@@ -37,7 +37,7 @@ func TestListenerPacesEpochs(t *testing.T) {
 		p := newPair(t, c, nil)
 		p.lanes(t, ClassMessages)
 		p.toA.mu.Lock()
-		p.toA.classes[ClassMessages].pace.full = time.Now().Add(time.Hour)
+		p.toA.lanes.classes[ClassMessages].pace.full = time.Now().Add(time.Hour)
 		p.toA.mu.Unlock()
 		if _, err := p.toB.Lane(t.Context(), ClassMessages); err != nil {
 			t.Fatal(err)
@@ -64,10 +64,10 @@ func TestListenerPacesConnections(t *testing.T) {
 		for _, want := range []int{inboundBurst, 10} {
 			taken := 0
 			for range 2 * inboundBurst {
-				if p.expect(c) == nil {
+				if p.gate.expect(c) == nil {
 					taken++
 				}
-				p.event(p.ctx, func(time.Time) { p.forget(c, nil) })
+				p.event(p.ctx, func(time.Time) { p.conns.forget(c, nil) })
 			}
 			if taken != want {
 				t.Errorf("%d taken, want %d", taken, want)

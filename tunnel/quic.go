@@ -82,18 +82,18 @@ func newQUICConn(info connInfo, conn *quic.Conn, s *socket.UDP) *quicConn {
 // report passes the monitor's events on to the supervisor and the lanes.
 func (c *quicConn) report(events quicmon.Events) {
 	p := c.peer
-	if p.silent.Load() {
+	if p.supervisor.silent.Load() {
 		p.activity.wake()
 	} else {
 		p.activity.traffic()
 	}
 	if events&quicmon.Acked != 0 {
-		p.notifyLanes()
+		p.lanes.notifyPath()
 	}
 }
 
 // ended removes the connection, which has ended, from its peer.
-func (c *quicConn) ended() { c.peer.drop(c, resetOf(context.Cause(c.Context()))) }
+func (c *quicConn) ended() { c.peer.conns.drop(c, resetOf(context.Cause(c.Context()))) }
 
 func (c *quicConn) close(why error) {
 	c.CloseWithError(quic.ApplicationErrorCode(reasonOf(why)), closePhrase(why))
@@ -131,7 +131,7 @@ func (c *quicConn) ping() {
 	switch {
 	case c.monitor.Ping():
 		_ = c.SendDatagram(pingPayload[:]) // It fails only if the connection has ended.
-	case !c.peer.silent.Load(): // quic-go is still retransmitting.
+	case !c.peer.supervisor.silent.Load(): // quic-go is still retransmitting.
 	case c.dialed:
 		c.signal(socket.AppendEcho(nil, socket.EchoRequest, socket.Echo{Token: c.echoToken})...)
 		c.signal(socket.Keepalive)
@@ -158,7 +158,7 @@ func (c *quicConn) openBinding() {
 		b.close()
 	}
 	b.ctx, b.close = context.WithCancel(c.Context())
-	udp, err := c.peer.openUDP(socket.AddrPort(c.RemoteAddr()), nil)
+	udp, err := c.peer.dialer.openUDP(socket.AddrPort(c.RemoteAddr()), nil)
 	b.udp = udp
 	if err == nil {
 		context.AfterFunc(b.ctx, func() { udp.Close() })
@@ -213,11 +213,11 @@ func (c *quicConn) acceptLane(s *quicStream) {
 	}
 	if err == nil {
 		p.mu.Lock()
-		if err = p.checkInbound(c, h); err == nil {
-			err = p.install(c, h, c.newLane(s, h))
+		if err = p.gate.checkInbound(c, h); err == nil {
+			err = p.conns.install(c, h, c.newLane(s, h))
 		}
 		if err != nil && !p.conns.has(c) {
-			p.disconnect(c, &ResetError{Reason: reasonOf(err), Err: err})
+			p.conns.disconnect(c, &ResetError{Reason: reasonOf(err), Err: err})
 		}
 		p.mu.Unlock()
 	}

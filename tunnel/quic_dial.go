@@ -20,9 +20,9 @@ import (
 )
 
 // openUDP opens a socket whose bytes count for the peer.
-func (p *Peer) openUDP(to netip.AddrPort, receive func(b, oob []byte, from netip.AddrPort)) (*socket.UDP, error) {
-	t := p.t
-	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{Ledger: t.ledger, Account: &p.account, Repeat: t.cfg.Repeat, Receive: receive})
+func (d *dialer) openUDP(to netip.AddrPort, receive func(b, oob []byte, from netip.AddrPort)) (*socket.UDP, error) {
+	t := d.peer.t
+	return socket.OpenUDP(t.cfg.Network, to, socket.UDPConfig{Ledger: t.ledger, Account: &d.peer.account, Repeat: t.cfg.Repeat, Receive: receive})
 }
 
 // A quicSocket is the socket of a connection that this end dials. Each handshake gets its own,
@@ -56,7 +56,7 @@ func (s *quicSocket) receive(b, _ []byte, from netip.AddrPort) {
 // dialQUIC returns a connection once the listener has accepted this end's key.
 func dialQUIC(ctx context.Context, p *Peer, to netip.AddrPort, progress func()) (_ connection, err error) {
 	s := &quicSocket{peer: p, to: to}
-	if s.UDP, err = p.openUDP(to, s.receive); err != nil {
+	if s.UDP, err = p.dialer.openUDP(to, s.receive); err != nil {
 		return nil, err
 	}
 	transport := &quic.Transport{Conn: s.UDP, ConnectionIDGenerator: &connectionIDs{first: uint16(rand.Uint32())}}

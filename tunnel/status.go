@@ -66,12 +66,12 @@ func (p *Peer) Status() PeerStatus {
 	s := PeerStatus{
 		Fingerprint: cfg.Fingerprints[0], Endpoint: cfg.Endpoint,
 		Connected: j.connected, Since: j.since, Attempts: j.attempts, LastError: j.lastErr,
-		State: p.phase().state, Answered: p.phase().answered, NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
+		State: p.supervisor.phase().state, Answered: p.supervisor.phase().answered, NextAttempt: p.machine.NextAttempt(), Deferred: j.deferred,
 	}
 	if c := p.conns.first(); c != nil {
 		i := c.info()
 		s.Fingerprint, s.Carrier, s.Remote, s.Dialed = i.keys.peer, i.carrier, c.RemoteAddr(), i.dialed
-		s.Path, s.Rival = p.pathOf(c), p.contest.rival(time.Now())
+		s.Path, s.Rival = p.pathOf(c), p.gate.contest.rival(time.Now())
 		s.RTT, s.NotPreferred = s.Path.RTT, j.notPreferred(i, p.t.cfg.Carriers[0])
 	}
 	return s
@@ -86,7 +86,7 @@ func (p *Peer) LatestRTT() time.Duration { return p.Path().LatestRTT }
 
 func (p *Peer) pathOf(c connection) Path {
 	path := c.path()
-	path.Silent = p.silent.Load()
+	path.Silent = p.supervisor.silent.Load()
 	return path
 }
 

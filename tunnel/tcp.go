@@ -146,7 +146,7 @@ func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
 		return admission.ErrBusy
 	}
 	c.start(conn, c.peer)
-	if err := c.peer.expect(c); err != nil {
+	if err := c.peer.gate.expect(c); err != nil {
 		return err
 	}
 	var window byte
@@ -154,7 +154,7 @@ func serveTCP(in *incoming, carrier Carrier, conn *socket.TCP) error {
 		window = encodeWindow(in.t.connected.len())
 	}
 	if err := c.acceptLane(window); err != nil {
-		c.peer.event(c.peer.ctx, func(time.Time) { c.peer.forget(c, err) })
+		c.peer.event(c.peer.ctx, func(time.Time) { c.peer.conns.forget(c, err) })
 		if reasonOf(err) == ReasonUnknown {
 			return err
 		}
@@ -222,19 +222,19 @@ func (c *tcpConn) acceptLane(window byte) error {
 	if err != nil {
 		return err
 	}
-	if err := p.admit(); err != nil {
+	if err := p.gate.admit(); err != nil {
 		return err
 	}
 	c.SetDeadline(time.Time{})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.checkInbound(c, h); err != nil {
+	if err := p.gate.checkInbound(c, h); err != nil {
 		return err
 	}
 	l := c.newLane(h)
 	_, _ = l.stream.Write(c.answer(window)) // It fits the empty buffer, so it neither blocks nor fails.
-	if err := p.install(c, h, l); err != nil {
-		p.disconnect(c, &ResetError{Reason: reasonOf(err)})
+	if err := p.conns.install(c, h, l); err != nil {
+		p.conns.disconnect(c, &ResetError{Reason: reasonOf(err)})
 	}
 	return nil
 }

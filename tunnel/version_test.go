@@ -280,7 +280,7 @@ func TestDecline(t *testing.T) {
 			a.Decline(why)
 		}
 		p.toB.mu.Lock()
-		pace := &p.toB.classes[ClassMessages].pace
+		pace := &p.toB.lanes.classes[ClassMessages].pace
 		if pace.pause < declineMin {
 			t.Errorf("the next lane waits for %v", pace.pause)
 		}

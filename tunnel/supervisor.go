@@ -1,7 +1,6 @@
 package tunnel
 
 import (
-	"context"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -61,32 +60,31 @@ func notify(c chan<- struct{}) {
 	}
 }
 
-// AfterActive runs f in its own goroutine as soon as the peer has an endpoint, a remembered
-// address or its first connection. Until then the peer has no goroutine or timer, and the caller
-// need not wait for its lanes either.
-func (p *Peer) AfterActive(f func()) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.onActive = append(p.onActive, f)
-	if p.active {
-		p.activate()
-	}
+// A supervisor is the goroutine that runs a peer's state machine. It passes on what the connections
+// observe, and carries out the actions. The peer's mutex guards the fields.
+type supervisor struct {
+	peer     *Peer
+	active   bool // The goroutine has been started.
+	onActive []func()
+	reported phase       // It is what Config.OnChange was last called for.
+	silent   atomic.Bool // The connected peer does not answer. Reading it needs no lock.
 }
 
 // activate starts the supervisor once, and runs the waiting callbacks. The caller holds mu.
-func (p *Peer) activate() {
-	if !p.active {
-		p.active = true
-		p.t.spawn(p.supervise)
+func (s *supervisor) activate() {
+	if !s.active {
+		s.active = true
+		s.peer.t.spawn(s.run)
 	}
-	for _, f := range p.onActive {
+	for _, f := range s.onActive {
 		go f()
 	}
-	p.onActive = nil
+	s.onActive = nil
 }
 
-// supervise runs the peer's state machine until the peer is closed.
-func (p *Peer) supervise() {
+// run runs the peer's state machine until the peer is closed.
+func (s *supervisor) run() {
+	p := s.peer
 	select {
 	case <-p.t.started:
 	case <-p.ctx.Done():
@@ -103,7 +101,7 @@ func (p *Peer) supervise() {
 		case <-p.activity.poll.C:
 			p.activity.busy.Store(false)
 		}
-		if deadline := p.step(); deadline.IsZero() {
+		if deadline := s.step(); deadline.IsZero() {
 			timer.Stop()
 		} else {
 			timer.Reset(time.Until(deadline))
@@ -112,18 +110,19 @@ func (p *Peer) supervise() {
 }
 
 // step gives the state machine an observation and carries out its actions.
-func (p *Peer) step() (deadline time.Time) {
+func (s *supervisor) step() (deadline time.Time) {
+	p := s.peer
 	p.mu.Lock()
 	o := p.conns.observe()
 	o.CanDial, o.Data = p.dialer.endpoint != nil, p.activity.start.Add(time.Duration(p.activity.data.Load()))
-	_, o.Wanted = p.wanted()
+	_, o.Wanted = p.lanes.wanted()
 	actions, deadline := p.machine.Step(time.Now(), o)
-	p.setSilent(p.machine.State() == liveness.Silent)
+	s.setSilent(p.machine.State() == liveness.Silent)
 	p.activity.eager.Store(p.machine.State() != liveness.Up)
 	actions = slices.DeleteFunc(actions, p.dialer.act)
 	conns := p.conns.all()
-	changed := p.phase() != p.reported
-	p.reported = p.phase()
+	changed := s.phase() != s.reported
+	s.reported = s.phase()
 	p.mu.Unlock()
 
 	if changed && p.t.cfg.OnChange != nil {
@@ -136,9 +135,9 @@ func (p *Peer) step() (deadline time.Time) {
 		for _, c := range conns {
 			switch a.Op {
 			case liveness.Abandon:
-				p.drop(c, &ResetError{Reason: ReasonLost})
+				p.conns.drop(c, &ResetError{Reason: ReasonLost})
 			case liveness.LeavePath:
-				p.drop(c, &ResetError{Reason: ReasonPath})
+				p.conns.drop(c, &ResetError{Reason: ReasonPath})
 			default:
 				c.act(a)
 			}
@@ -147,24 +146,10 @@ func (p *Peer) step() (deadline time.Time) {
 	return deadline
 }
 
-// wanted returns a class that is waiting for a connection. The caller holds mu.
-func (p *Peer) wanted() (Class, bool) {
-	if p.mode != ModeActive && p.conns.first() == nil {
-		return ClassMessages, false
-	}
-	for class, s := range p.classes {
-		// Over TCP each lane is a connection, so the pacing of lanes applies to dialing.
-		paced := p.dialer.worked != QUIC && time.Now().Before(s.pace.ready())
-		if s.waiters > 0 && p.conns.byClass[class] == nil && !paced {
-			return Class(class), true
-		}
-	}
-	return ClassMessages, false
-}
-
 // setSilent records whether the connected peer has stopped answering. The caller holds mu.
-func (p *Peer) setSilent(silent bool) {
-	if p.silent.Swap(silent) == silent {
+func (s *supervisor) setSilent(silent bool) {
+	p := s.peer
+	if s.silent.Swap(silent) == silent {
 		return
 	}
 	if silent {
@@ -174,39 +159,29 @@ func (p *Peer) setSilent(silent bool) {
 		p.t.cfg.Logger.Info("peer is answering again", "peer", p.name, "silent_for", time.Since(p.journal.since).Round(time.Millisecond))
 		p.journal.up(p.conns.first().info().carrier)
 	}
-	p.notifyLanes()
+	p.lanes.notifyPath()
 }
 
-func (p *Peer) notifyLanes() {
-	for _, c := range p.pathChanged {
-		notify(c)
+// deferredBy records a deferral from the peer. The caller holds mu.
+func (s *supervisor) deferredBy(now time.Time, d *Deferral) {
+	p := s.peer
+	p.journal.deferred = d.Reason
+	p.machine.Deferred(now, d.RetryAfter)
+}
+
+// A phase holds the parts of a peer's status whose changes Config.OnChange reports.
+type phase struct {
+	state    State
+	answered bool
+}
+
+// phase returns the current phase. The caller holds mu.
+func (s *supervisor) phase() phase {
+	p := s.peer
+	if p.mode == ModeStandby {
+		return phase{state: StateStandby}
 	}
-}
-
-// event runs f under mu and then has the state machine stepped. It does nothing once ctx has
-// ended, so the results of cancelled work are discarded.
-func (p *Peer) event(ctx context.Context, f func(now time.Time)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if ctx.Err() == nil {
-		f(time.Now())
-		p.activity.wake()
-	}
-}
-
-// drop ends a connection.
-func (p *Peer) drop(c connection, why *ResetError) {
-	p.event(p.ctx, func(time.Time) { p.disconnect(c, why) })
-}
-
-// Wake reports that hosts have traffic for a peer that is silent or down. The peer is probed
-// at once, within a rate limit. Wake is cheap enough to be called for each packet.
-func (p *Peer) Wake() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.machine.Wake(time.Now()) {
-		p.activity.wake()
-	}
+	return phase{states[p.machine.State()], p.machine.Answered()}
 }
 
 // NetworkChanged reports that the host's addresses or routes may have changed. A peer with an

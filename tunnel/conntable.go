@@ -1,0 +1,129 @@
+package tunnel
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+)
+
+// A connTable installs and ends a peer's connections, and reports each change to the peer's other
+// parts. The peer's mutex guards it, and the caller of each method but drop holds that.
+type connTable struct {
+	connSet
+	peer *Peer
+}
+
+// withWaiting returns the connections in use and those that wait for their first lane.
+func (ct *connTable) withWaiting() []connection { return slices.Concat(ct.all(), ct.peer.gate.waiting) }
+
+// install makes c the connection for the class in h, and offers its lane l unless that is
+// nil.
+func (ct *connTable) install(c connection, h header, l *Lane) error {
+	p := ct.peer
+	if err := p.gate.check(c, h); err != nil {
+		return err
+	}
+	if !ct.has(c) {
+		ct.replaceRivals(c, h.class)
+		ct.connected(c)
+	}
+	ct.add(c, h)
+	p.lanes.offer(h.class, l)
+	return nil
+}
+
+// replaceRivals ends the connections that c replaces. If the peer is silent, that is all.
+func (ct *connTable) replaceRivals(c connection, class Class) {
+	p := ct.peer
+	rivals := ct.rivals(c, class)
+	if p.supervisor.silent.Load() {
+		rivals = ct.all()
+	}
+	for _, rival := range rivals {
+		why := ReasonSuperseded
+		if p.t.cfg.transport(c.info().carrier) < p.t.cfg.transport(rival.info().carrier) {
+			why = ReasonMoved
+		}
+		ct.remove(rival)
+		ct.disconnect(rival, &ResetError{Reason: why})
+	}
+}
+
+// connected records a new connection.
+func (ct *connTable) connected(c connection) {
+	p := ct.peer
+	i, remote := c.info(), c.RemoteAddr()
+	i.since = time.Now()
+	p.gate.release(c)
+	if i.multiplexed() {
+		p.lanes.hurry()
+	}
+	if ct.first() == nil {
+		p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer connected", "peer", p.name, "carrier", i.carrier.String(),
+			"remote", remote.String(), "dialed", i.dialed, "failed_attempts", p.journal.attempts)
+	}
+	p.supervisor.silent.Store(false)
+	p.supervisor.activate()
+	p.t.connected.set(p, true)
+	p.journal.up(i.carrier)
+	p.machine.Connected(i.since, p.t.cfg.transport(i.carrier), i.dialed)
+	p.machine.SetReconnectWindow(i.window)
+	p.dialer.connected(c)
+}
+
+// drop ends a connection.
+func (ct *connTable) drop(c connection, why *ResetError) {
+	p := ct.peer
+	p.event(p.ctx, func(time.Time) { ct.disconnect(c, why) })
+}
+
+// disconnectAll ends all connections.
+func (ct *connTable) disconnectAll(why ResetError) {
+	for _, c := range ct.withWaiting() {
+		ct.disconnect(c, new(why))
+	}
+}
+
+// disconnect ends a connection and its lanes.
+func (ct *connTable) disconnect(c connection, why *ResetError) {
+	p := ct.peer
+	ct.forget(c, why)
+	p.lanes.endOn(c, why)
+	if i := c.info(); i.dropped == nil { // Otherwise a later reason could overtake the first.
+		i.dropped = why
+		p.t.spawn(func() { c.close(why) })
+	}
+}
+
+// forget removes a connection from the peer's tables.
+func (ct *connTable) forget(c connection, err error) {
+	p := ct.peer
+	p.gate.release(c)
+	if !ct.has(c) {
+		return
+	}
+	ct.remove(c)
+	if ct.first() == nil {
+		p.supervisor.silent.Store(false)
+		p.t.connected.set(p, false)
+		p.journal.down(err)
+		p.machine.Disconnected(time.Now(), causeOf(err))
+		if d, ok := errors.AsType[*Deferral](err); ok && resetOf(err).Remote {
+			p.supervisor.deferredBy(time.Now(), d)
+		}
+		if !p.closed {
+			p.t.cfg.Logger.Log(p.ctx, ct.logLevel(), "peer disconnected", "peer", p.name, "err", err)
+		}
+	}
+	p.lanes.broadcast()
+}
+
+// logLevel keeps the log quiet while the two ends decline each other's lanes. Connections
+// then come and go until one end is upgraded, and the cause has already been logged.
+func (ct *connTable) logLevel() slog.Level {
+	if ct.peer.lanes.declining() {
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
+}

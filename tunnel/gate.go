@@ -1,0 +1,113 @@
+package tunnel
+
+import (
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// maxWaiting is how many of a peer's connections per transport may wait for their first lane.
+// One more evicts the oldest. Released versions run this many handshakes at a time.
+const maxWaiting = 12
+
+// A gate decides which authenticated connections may carry a peer's lanes, and holds those that the
+// peer has dialed until they do. The peer's mutex guards it.
+type gate struct {
+	peer    *Peer
+	inbound *rate.Limiter // It limits the connections that the peer dials, and needs no lock.
+	waiting []connection  // The peer has dialed these and not yet opened a lane on them.
+	contest contest
+}
+
+func (g *gate) init(p *Peer) {
+	g.peer, g.inbound = p, rate.NewLimiter(rate.Every(inboundEvery), inboundBurst)
+}
+
+// expect registers a connection that the peer dialed, until it gets a lane or ends.
+func (g *gate) expect(c connection) error {
+	p := g.peer
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := g.checkKeys(c); err != nil {
+		return err
+	}
+	if !g.inbound.Allow() {
+		return ReasonLimit
+	}
+	same := slices.DeleteFunc(slices.Clone(g.waiting), func(o connection) bool { return o.info().carrier != c.info().carrier })
+	if len(same) == maxWaiting {
+		p.conns.disconnect(same[0], &ResetError{Reason: ReasonSuperseded})
+	}
+	g.waiting = append(g.waiting, c)
+	return nil
+}
+
+// release removes a connection from those that wait. The caller holds mu.
+func (g *gate) release(c connection) {
+	g.waiting = slices.DeleteFunc(g.waiting, func(o connection) bool { return o == c })
+}
+
+// admit returns the deferral that Config.Admit has for the peer, or nil. The caller must not
+// hold mu.
+func (g *gate) admit() error {
+	p := g.peer
+	if p.t.cfg.Admit == nil {
+		return nil
+	}
+	d := p.t.cfg.Admit(p)
+	if d == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.journal.lastErr = &PeerError{p.name, "connection not accepted", d}
+	return d
+}
+
+// checkKeys returns the reason why c cannot be this peer's connection, or nil. The caller
+// holds mu, so a connection with a revoked key is either refused or seen by reconfigure.
+func (g *gate) checkKeys(c connection) error {
+	p := g.peer
+	if p.closed {
+		return ReasonShutdown
+	}
+	if p.mode == ModeStandby {
+		return ReasonStandby
+	}
+	if k := c.info().keys; !p.t.identity.Load().Has(k.own) || !slices.Contains(p.cfg.Load().Fingerprints, k.peer) {
+		return ReasonKey
+	}
+	return nil
+}
+
+// check returns the reason why c may not carry the lane with header h. The caller holds mu.
+func (g *gate) check(c connection, h header) error {
+	p := g.peer
+	if err := g.checkKeys(c); err != nil {
+		return err
+	}
+	if why := c.info().dropped; why != nil {
+		return why
+	}
+	if !c.info().dialed && !p.conns.has(c) && !slices.Contains(g.waiting, c) {
+		return ReasonSuperseded
+	}
+	return p.conns.check(c, h)
+}
+
+// checkInbound returns the reason why a connection that the peer dialed may not carry the lane
+// with header h. The caller holds mu, and installs the lane if the result is nil.
+func (g *gate) checkInbound(c connection, h header) error {
+	p := g.peer
+	if err := g.check(c, h); err != nil {
+		return err
+	}
+	now, current := time.Now(), p.conns.first()
+	err := g.contest.enter(now, h, c.RemoteAddr(), current != nil && !current.info().dialed && !p.supervisor.silent.Load())
+	if err != nil {
+		p.machine.Recheck(now) // If the holder has gone unnoticed, the next attempt succeeds.
+		p.activity.wake()
+	}
+	return err
+}
