@@ -5,12 +5,12 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/control"
-	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/lane"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/vm"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
+	"sheaf/internal/configedit"
 	"sheaf/tunnel"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/roster"
+	"sheaf/internal/configedit"
 	"sheaf/tunnel"
 )
 

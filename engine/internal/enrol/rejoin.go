@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/settings"
+	"sheaf/internal/configedit"
 	"sheaf/internal/durable"
 	"sheaf/internal/usertext"
 	"sheaf/tunnel"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/configedit"
+	"sheaf/internal/configedit"
 	"sheaf/internal/durable"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/configedit"
+	"sheaf/internal/configedit"
 	"sheaf/internal/durable/durabletest"
 )
 

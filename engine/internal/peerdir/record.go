@@ -3,7 +3,7 @@ package peerdir
 import (
 	"encoding/json"
 
-	"sheaf/engine/internal/configedit"
+	"sheaf/internal/configedit"
 	"sheaf/netstack/boundedfile"
 )
 

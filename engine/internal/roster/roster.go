@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"sheaf/engine/config"
-	"sheaf/engine/internal/configedit"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/peerdir"
 	"sheaf/engine/internal/peers"
 	"sheaf/engine/internal/routes"
+	"sheaf/internal/configedit"
 	"sheaf/tunnel"
 )
 
