@@ -1,8 +1,9 @@
-// Package configedit adds peers, routes and VM ports to configuration files and removes them. It
-// preserves comments, layout, ownership and permissions, and replaces files atomically.
+// Package configedit changes values, peers, routes and VM ports in configuration files. It preserves
+// comments, layout, ownership and permissions, and replaces files atomically.
 package configedit
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"io/fs"
@@ -10,12 +11,25 @@ import (
 	"path/filepath"
 
 	"sheaf/internal/durable"
+	"sheaf/netstack/boundedfile"
 	"sheaf/netstack/system"
 )
 
 // Replace replaces the contents of a file. It preserves the owner, group, mode and access
 // control list, and any symbolic link to the file.
-func Replace(path string, b []byte) error {
+func Replace(path string, b []byte) error { return replaceIf(path, b, func() error { return nil }) }
+
+// Swap is like [Replace], but returns [ErrChanged] unless the file still has the contents from.
+func Swap(path string, from, to []byte) error {
+	return replaceIf(path, to, func() error {
+		if now, err := boundedfile.Read(path, int64(len(from))); err != nil || !bytes.Equal(now, from) {
+			return fmt.Errorf("%s: %w", path, ErrChanged)
+		}
+		return nil
+	})
+}
+
+func replaceIf(path string, b []byte, check func() error) error {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err
@@ -24,9 +38,9 @@ func Replace(path string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	return durable.Replace(path, b, func(f *os.File) error {
+	return durable.ReplaceIf(path, b, func(f *os.File) error {
 		return cmp.Or(copyOwner(f, path, info), copyPermissions(f, path, info))
-	})
+	}, check)
 }
 
 // copyOwner gives f the owner and group of the file at path.

@@ -81,3 +81,16 @@ func must(t *testing.T, errs ...error) {
 		t.Fatal(err)
 	}
 }
+
+func TestSwapKeepsAnotherEdit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "sheaf.toml")
+	for have, want := range map[string]string{"old": "new", "odd": "odd", "older": "older"} {
+		if err := os.WriteFile(path, []byte(have), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err := Swap(path, []byte("old"), []byte("new"))
+		if got, _ := os.ReadFile(path); string(got) != want || errors.Is(err, ErrChanged) != (have == want) {
+			t.Errorf("%q becomes %q: %v", have, got, err)
+		}
+	}
+}
