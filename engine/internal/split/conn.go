@@ -82,7 +82,8 @@ func (c *conn) unlock() {
 	p := c.peer
 	now := p.now()
 	if local := c.mqtt.Local() && !c.aborted; local != c.local {
-		if c.local = local; local {
+		c.local = local
+		if local {
 			p.local[c.side]++
 		} else {
 			p.local[c.side]--
@@ -125,7 +126,8 @@ func (c *conn) TryRead(b []byte) (int, error) {
 		return 0, netstack.ErrWouldBlock
 	case len(c.connect) > 0:
 		n := copy(b, c.connect)
-		if c.connect = c.connect[n:]; len(c.connect) == 0 {
+		c.connect = c.connect[n:]
+		if len(c.connect) == 0 {
 			c.connect = nil
 		}
 		c.deliveredAt = now
@@ -150,7 +152,8 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	c.flow.Received(now)
 	c.meter.data(&p.counts, now, received)
 	c.deliveredAt, p.received = now, p.received+uint64(n)
-	if c.identify(now); c.awaitsPredecessor(now) {
+	c.identify(now)
+	if c.awaitsPredecessor(now) {
 		c.connect = bytes.Clone(b[:n])
 		return 0, netstack.ErrWouldBlock
 	}
@@ -172,7 +175,8 @@ func (c *conn) Send(b []byte) error {
 	for len(b) > 0 {
 		var cross []byte
 		resent, before := c.mqtt.Resent(), len(b)
-		if cross, b = c.mqtt.FromHost(now, b); len(cross)+len(b) < before || c.mqtt.LeftQuietly() {
+		cross, b = c.mqtt.FromHost(now, b)
+		if len(cross)+len(b) < before || c.mqtt.LeftQuietly() {
 			signal(c.readable)
 		}
 		p.counts.Resent += uint64(c.mqtt.Resent() - resent)
@@ -195,7 +199,8 @@ func (c *conn) Send(b []byte) error {
 			case p.draining > 0:
 				delivery.Wait = 0
 			}
-			if cross = cross[c.stream.Write(now, cross, delivery):]; len(cross) == 0 {
+			cross = cross[c.stream.Write(now, cross, delivery):]
+			if len(cross) == 0 {
 				break
 			}
 			now = c.block()
@@ -262,7 +267,8 @@ func (c *conn) Close() {
 func (c *conn) fail(cause error) {
 	now := c.lock()
 	defer c.unlock()
-	if c.peer.counts.Failed++; errors.Is(cause, netstack.ErrFull) {
+	c.peer.counts.Failed++
+	if errors.Is(cause, netstack.ErrFull) {
 		c.stream.Refuse(now)
 	}
 	c.close(now)

@@ -315,7 +315,8 @@ func TestDrainGivesUp(t *testing.T) {
 	bubble(t, func(t *testing.T, l *link) {
 		l.connect(connect) // Its hosts never close.
 		began := l.now()
-		if l.site.Drain(); l.now()-began != minDrain+drainTrips*2*delay {
+		l.site.Drain()
+		if l.now()-began != minDrain+drainTrips*2*delay {
 			t.Errorf("it took %v", l.now()-began)
 		}
 	})

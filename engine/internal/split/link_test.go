@@ -115,7 +115,8 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 		now := l.now()
 		for ; len(arriving) > 0 && !time.Now().Before(arriving[0].at); arriving = arriving[1:] {
 			f := arriving[0]
-			if decoded++; f.asks {
+			decoded++
+			if f.asks {
 				answerAt = min(answerAt, now+250*ms)
 			}
 			p.Heard(now, f.acked, 2*delay)

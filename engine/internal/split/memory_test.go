@@ -58,7 +58,8 @@ func idleMemory(b *testing.B, gateways bool) (heap, stacks float64) {
 	hosts := make(chan netstack.Stream, 2*connections)
 	_, err := servers.Listen(netstack.ListenConfig{Prefixes: []netip.Prefix{netip.PrefixFrom(broker.Addr(), 32)}, Serve: func(r netstack.Request) {
 		s, err := r.Accept()
-		if check(b, err); err == nil {
+		check(b, err)
+		if err == nil {
 			check(b, errors.Join(receive(s), s.Send([]byte(connack))))
 			hosts <- s
 		}
@@ -72,7 +73,8 @@ func idleMemory(b *testing.B, gateways bool) (heap, stacks float64) {
 		for i := first; i < first+batch; i++ {
 			all.Go(func() {
 				s, err := clients.Dial(b.Context(), netip.AddrPortFrom(netip.MustParseAddr("10.1.0.7"), uint16(1024+i)), broker)
-				if check(b, err); err == nil {
+				check(b, err)
+				if err == nil {
 					connect := "\x10\x0e\x00\x04MQTT\x04\x02\x00\x3c\x00\x02" + string([]byte{'0' + byte(i/64), '0' + byte(i%64)})
 					check(b, errors.Join(s.Send([]byte(connect)), receive(s)))
 					hosts <- s

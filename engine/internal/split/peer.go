@@ -156,7 +156,8 @@ func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	defer p.mu.Unlock()
 	wasAlive := p.alive(now)
 	p.rtt = rtt
-	if p.session.Heard(now, frames, rtt); !wasAlive {
+	p.session.Heard(now, frames, rtt)
+	if !wasAlive {
 		p.revive(now)
 	}
 }
@@ -168,7 +169,8 @@ func (p *Peer) End() {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.wakeWriter, p.endEpoch = nil, nil; p.expiry != nil || !p.agreed {
+	p.wakeWriter, p.endEpoch = nil, nil
+	if p.expiry != nil || !p.agreed {
 		return
 	}
 	var timer *time.Timer

@@ -17,7 +17,8 @@ func (c *conn) schedule(now time.Duration) {
 	if c.aborted || at >= c.timerAt {
 		return
 	}
-	if c.timerAt = at; c.timer == nil {
+	c.timerAt = at
+	if c.timer == nil {
 		c.timer = time.AfterFunc(at-now, c.tick)
 	} else {
 		c.timer.Reset(at - now)
@@ -78,7 +79,8 @@ func (c *conn) identify(now time.Duration) {
 	if id == "" || c.client.id != "" {
 		return
 	}
-	if c.client = (clientKey{c.stream.Key().Remote, id}); c.side == keepalive.Broker {
+	c.client = (clientKey{c.stream.Key().Remote, id})
+	if c.side == keepalive.Broker {
 		c.client.broker = c.stream.Key().Local
 	}
 	c.predecessor, c.deadline = p.clients[c.client], now+predecessorTimeout

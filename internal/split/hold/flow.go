@@ -63,7 +63,8 @@ func (f *Flow) Delivery(now time.Duration, b []byte, mqtt *keepalive.Conn) strea
 	if all.Kind == stream.Request && mqtt.AtLimit() {
 		all.Wait = min(all.Wait, p.settings.Burst)
 	}
-	if clear(f.spans); cap(f.spans) > maxIdleSpans {
+	clear(f.spans)
+	if cap(f.spans) > maxIdleSpans {
 		f.spans = nil
 	}
 	return all
@@ -78,7 +79,8 @@ func (f *Flow) pace(now time.Duration, d stream.Delivery) stream.Delivery {
 	if d.Kind != stream.Request {
 		return d
 	}
-	if f.awaiting = true; f.answered > 0 && now-f.answered < blockedGap {
+	f.awaiting = true
+	if f.answered > 0 && now-f.answered < blockedGap {
 		d.Wait = min(d.Wait, f.policy.settings.Burst)
 	}
 	return d

@@ -142,10 +142,12 @@ func hasReplyTo(b []byte) bool {
 	line, _, _ := bytes.Cut(b, []byte("\n"))
 	words, without := 0, 0
 	for word := range bytes.FieldsSeq(line) {
-		if words++; words > 1 {
+		words++
+		if words > 1 {
 			continue
 		}
-		if without = 3; len(word) > len("PUB") {
+		without = 3
+		if len(word) > len("PUB") {
 			without++
 		}
 		if last := word[len(word)-1]; last == 'G' || last == 'g' {

@@ -137,7 +137,8 @@ func (c *Conn) FromHost(now time.Duration, b []byte) (cross, rest []byte) {
 		ping = pingResponse
 	}
 	if c.withheld && len(b) > 0 {
-		if c.withheld = false; b[0] == 0 {
+		c.withheld = false
+		if b[0] == 0 {
 			c.intercept()
 			return nil, b[1:]
 		}
@@ -183,7 +184,8 @@ func (c *Conn) intercept() {
 func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
 	c.fed = now
 	for n < len(b) && c.state != ignored {
-		if n += c.follow(now, 1-c.host, b[n:]); c.owed > 0 && c.received.atBoundary() {
+		n += c.follow(now, 1-c.host, b[n:])
+		if c.owed > 0 && c.received.atBoundary() {
 			return n
 		}
 	}
@@ -196,7 +198,8 @@ func (c *Conn) Insert(now time.Duration, alive bool) []byte {
 	if c.owed == 0 || c.state != accepted || !c.received.atBoundary() || !alive && c.host == Client {
 		return nil
 	}
-	if c.owed--; c.host == Client {
+	c.owed--
+	if c.host == Client {
 		return pingResponse
 	}
 	c.fed, c.pinged = now, now

@@ -116,7 +116,8 @@ func TestAnswerGoesBetweenPackets(t *testing.T) {
 	site, _ := handshake(connect, connack)
 	got := deliver(site, 0, true, publish0[:4])
 	send(site, 0, ping)
-	if got += deliver(site, 0, true, publish0[4:]+publish0); got != publish0+pong+publish0 {
+	got += deliver(site, 0, true, publish0[4:]+publish0)
+	if got != publish0+pong+publish0 {
 		t.Errorf("the client got %q", got)
 	}
 }
@@ -150,10 +151,12 @@ func TestHubPingsTheBroker(t *testing.T) {
 	_, hub := handshake(connect, connack)
 	deliver(hub, 40*time.Second, true, publish0) // The broker has still been silent for as long.
 	at := keepalive60 * 3 / 4
-	if hub.Tick(at-1, true); deliver(hub, at-1, true, "") != "" {
+	hub.Tick(at-1, true)
+	if deliver(hub, at-1, true, "") != "" {
 		t.Error("the ping came early")
 	}
-	if hub.Tick(at, true); deliver(hub, at, true, "") != ping {
+	hub.Tick(at, true)
+	if deliver(hub, at, true, "") != ping {
 		t.Error("no ping")
 	}
 	if crossed := send(hub, at, publish0+pong+pong); crossed != publish0+pong {
@@ -184,7 +187,8 @@ func TestBrokerIsNotBlamedForAPingThatWaits(t *testing.T) {
 	_, hub := handshake(connect, connack)
 	var at time.Duration
 	for i := range len(publish0) - 1 {
-		if at += keepalive60; deliver(hub, at, true, publish0[i:i+1]) != publish0[i:i+1] || hub.Tick(at, true) {
+		at += keepalive60
+		if deliver(hub, at, true, publish0[i:i+1]) != publish0[i:i+1] || hub.Tick(at, true) {
 			t.Fatalf("the connection ended or changed at byte %d", i)
 		}
 	}
@@ -200,7 +204,8 @@ func TestSilentClientExpires(t *testing.T) {
 	if site.Tick(100*time.Second-1, true) || !site.Tick(100*time.Second, false) {
 		t.Error("the client does not expire 1.5 keepalives after its last bytes")
 	}
-	if site.Excuse(time.Hour); site.Tick(time.Hour, true) {
+	site.Excuse(time.Hour)
+	if site.Tick(time.Hour, true) {
 		t.Error("a client that was held back has expired")
 	}
 }
@@ -211,16 +216,20 @@ func TestInFlightLimit(t *testing.T) {
 		2:            {packet(0x10, v5+"\x02\x00\x3c\x03\x21\x00\x01"+clientID), "\x20\x06\x00\x00\x03\x21\x00\x02"},
 	} {
 		site, hub := handshake(packets[0], packets[1])
-		if send(site, 0, publish0+strings.Repeat(publish1, want-1)); site.AtLimit() {
+		send(site, 0, publish0+strings.Repeat(publish1, want-1))
+		if site.AtLimit() {
 			t.Errorf("at the limit of %d too early", want)
 		}
-		if send(site, 0, publish1); !site.AtLimit() {
+		send(site, 0, publish1)
+		if !site.AtLimit() {
 			t.Errorf("not at the limit of %d", want)
 		}
-		if deliver(site, 0, true, puback); site.AtLimit() {
+		deliver(site, 0, true, puback)
+		if site.AtLimit() {
 			t.Error("a PUBACK makes no room")
 		}
-		if send(hub, 0, publish1); hub.AtLimit() != (want == 2) {
+		send(hub, 0, publish1)
+		if hub.AtLimit() != (want == 2) {
 			t.Error("the broker is not held to the client's Receive Maximum")
 		}
 	}
@@ -228,10 +237,12 @@ func TestInFlightLimit(t *testing.T) {
 
 func TestResentCountsOnlyImpatience(t *testing.T) {
 	site, _ := handshake(connect, connack)
-	if send(site, 0, duplicate+duplicate); site.Resent() != 0 {
+	send(site, 0, duplicate+duplicate)
+	if site.Resent() != 0 {
 		t.Error("the messages of an earlier connection count")
 	}
-	if send(site, 0, publish1+duplicate); site.Resent() != 1 {
+	send(site, 0, publish1+duplicate)
+	if site.Resent() != 1 {
 		t.Errorf("%d resent", site.Resent())
 	}
 }

@@ -30,7 +30,8 @@ func (f *framer) name() mqtt.Name { return mqtt.Name(f.first >> 4) }
 // packet is complete if the framer is then at a boundary. It fails if the bytes cannot be followed.
 func (f *framer) advance(b []byte) (n int, ok bool) {
 	for ; n < len(b) && !f.inBody; n++ {
-		switch f.header++; {
+		f.header++
+		switch {
 		case f.header == 1:
 			f.first = b[n]
 		case f.header > 1+maxLengthBytes:
@@ -45,7 +46,8 @@ func (f *framer) advance(b []byte) (n int, ok bool) {
 	}
 	if f.inBody {
 		body := min(f.remaining, len(b)-n)
-		if n, f.remaining = n+body, f.remaining-body; f.remaining == 0 {
+		n, f.remaining = n+body, f.remaining-body
+		if f.remaining == 0 {
 			f.header, f.inBody = 0, false
 		}
 	}

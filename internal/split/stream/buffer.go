@@ -27,10 +27,12 @@ func (b *buffer) write(p []byte) {
 
 // discard removes the first n bytes.
 func (b *buffer) discard(n int) {
-	if b.start += n; b.len() > 0 {
+	b.start += n
+	if b.len() > 0 {
 		return
 	}
-	if b.array, b.start = b.array[:0], 0; !b.small() {
+	b.array, b.start = b.array[:0], 0
+	if !b.small() {
 		b.array = nil
 	}
 }

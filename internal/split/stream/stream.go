@@ -283,7 +283,8 @@ func (s *Stream) nextSegment(size int) Segment {
 		g.flags |= flagFIN
 		out.next++
 	case out.next < out.end():
-		if g.flags |= flagRST; out.refused {
+		g.flags |= flagRST
+		if out.refused {
 			g.flags |= flagPSH
 		}
 		out.next++

@@ -161,7 +161,8 @@ func TestFullSendBufferAsksForAnAcknowledgement(t *testing.T) {
 	if !p.pass(p.site).asks || p.hub.Deadline() != p.now {
 		t.Fatal("the peer need not answer at once")
 	}
-	if p.pass(p.hub); client.Room() != minSendBuffer {
+	p.pass(p.hub)
+	if client.Room() != minSendBuffer {
 		t.Errorf("room for %d bytes", client.Room())
 	}
 }
@@ -387,7 +388,8 @@ func TestEveryByteArrivesOnce(t *testing.T) {
 				if err == ErrReset {
 					t.Fatalf("seed %d: %v", seed, err)
 				}
-				if h.done = err == io.EOF && len(h.unsent) == 0; h.done {
+				h.done = err == io.EOF && len(h.unsent) == 0
+				if h.done {
 					s.Close(p.now, prompt)
 				}
 			}
@@ -436,7 +438,8 @@ func TestSegmentsRoundTrip(t *testing.T) {
 		if g.Parse(b[:len(b)-len("data")-1]) {
 			t.Error("a short packet is a segment")
 		}
-		if b[hopLimit] = 1; g.Parse(b) {
+		b[hopLimit] = 1
+		if g.Parse(b) {
 			t.Error("a host's packet is a segment")
 		}
 	}
@@ -489,7 +492,8 @@ func FuzzSession(f *testing.F) {
 				}
 			}
 			p.send(p.hub, n%3, false)
-			if input = input[1+n:]; p.hub.budget.Used() > 3*Cost {
+			input = input[1+n:]
+			if p.hub.budget.Used() > 3*Cost {
 				t.Fatal("the budget is exceeded")
 			}
 		}

@@ -40,11 +40,13 @@ func TestFrameIsDueAtTheEarliestWait(t *testing.T) {
 		t.Errorf("due after %v", at-start)
 	}
 	p.now += 2 * time.Second
-	if urgent.Write(p.now, []byte("alarm"), Delivery{Kind: Request}); p.site.Deadline() != p.now {
+	urgent.Write(p.now, []byte("alarm"), Delivery{Kind: Request})
+	if p.site.Deadline() != p.now {
 		t.Error("an urgent message waits")
 	}
 	p.pass(p.site)
-	if p.wantRead(slowServer, "onetwo", nil); p.site.Deadline() != Never {
+	p.wantRead(slowServer, "onetwo", nil)
+	if p.site.Deadline() != Never {
 		t.Error("another frame is due")
 	}
 }
@@ -57,10 +59,12 @@ func TestFullDatagramEndsTheWait(t *testing.T) {
 	p.settle()
 	p.read(server)
 	p.settle()
-	if client.Write(p.now, make([]byte, 10*linksize.FullBatch-100), long); p.site.Deadline() != p.now+time.Minute {
+	client.Write(p.now, make([]byte, 10*linksize.FullBatch-100), long)
+	if p.site.Deadline() != p.now+time.Minute {
 		t.Error("less than a datagram does not wait")
 	}
-	if client.Write(p.now, make([]byte, 200), long); p.site.Deadline() != p.now+5*ms {
+	client.Write(p.now, make([]byte, 200), long)
+	if p.site.Deadline() != p.now+5*ms {
 		t.Error("more than a datagram waits")
 	}
 }
@@ -84,12 +88,14 @@ func TestDatagramsPerMessage(t *testing.T) {
 		p.site.SetHeartbeat(test.heartbeat)
 		datagrams := 0
 		for i := range 240 {
-			if client.Write(p.now, []byte("m"), test.delivery); test.answered {
+			client.Write(p.now, []byte("m"), test.delivery)
+			if test.answered {
 				p.pass(p.site)
 				server.Write(p.now, []byte("a"), prompt)
 				datagrams++
 			}
-			if datagrams += p.run(test.every - 1); i == 119 {
+			datagrams += p.run(test.every - 1)
+			if i == 119 {
 				datagrams = 0 // The first half is for learning the gap.
 			}
 			p.now++
@@ -120,7 +126,8 @@ func TestLateReplyAsks(t *testing.T) {
 	client, server := p.connect(1)
 	client.Write(p.now, []byte("m"), Delivery{0, Request})
 	p.run(time.Second)
-	if server.Write(p.now, []byte("a"), prompt); !p.pass(p.hub).asks {
+	server.Write(p.now, []byte("a"), prompt)
+	if !p.pass(p.hub).asks {
 		t.Error("nobody would notice the loss of the reply")
 	}
 }
@@ -149,7 +156,8 @@ func TestFlushFetchesThePeersBatch(t *testing.T) {
 		t.Fatal("the peer keeps its batch")
 	}
 	p.pass(p.site)
-	if p.wantRead(server, "held", nil); !p.hub.Settled() {
+	p.wantRead(server, "held", nil)
+	if !p.hub.Settled() {
 		t.Error("not settled after the answer")
 	}
 }

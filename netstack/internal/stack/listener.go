@@ -136,7 +136,8 @@ func (l *Listener) removePending(f flow) {
 	l.shares.Release(l.pending[f].owner)
 	delete(l.pending, f)
 	client := f.remote.Addr()
-	if l.perClient[client]--; l.perClient[client] <= 0 {
+	l.perClient[client]--
+	if l.perClient[client] <= 0 {
 		delete(l.perClient, client)
 	}
 }

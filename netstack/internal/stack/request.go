@@ -40,7 +40,8 @@ func (r *Request) Reserve() (ready func(), ok bool) {
 func (r *Request) Accept() (relay.Stream, error) {
 	s := r.listener.stack
 	if r.account == nil {
-		if r.account = s.accounts.open(); r.account == nil {
+		r.account = s.accounts.open()
+		if r.account == nil {
 			r.Refuse(system.ECONNREFUSED)
 			return nil, budget.ErrFull
 		}
