@@ -30,7 +30,7 @@ type Hello struct {
 // datagrams (section 11).
 const (
 	MinVersion  = 4
-	Version     = 7
+	Version     = 8
 	ThinVersion = 5
 )
 
