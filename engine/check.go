@@ -27,6 +27,10 @@ import (
 // What a running gateway with the same control socket holds counts as free. A missing permission is
 // only a warning, because the gateway may run as another user.
 func Check(ctx context.Context, cfg *Config) (warnings []string, err error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	cfg = config.Normalize(cfg)
 	c := &rehearsal{cfg: cfg}
 	c.peers, _ = InspectPeers(cfg) // A bad file does not stop a gateway.
 	c.warnings = config.RoutingWarnings(cfg, c.peers)

@@ -98,14 +98,14 @@ func Init(o InitOptions) (created bool, err error) { return enrol.Init(o) }
 // networks that are attached to the hub. The gateway need not be running.
 func Invite(cfg *Config, attached []netip.Prefix, inv Invitation) (Token, error) {
 	peers, _ := InspectPeers(cfg) // A bad peer file does not stand in the way of other sites.
-	return enrol.Invite(cfg, peers, attached, inv)
+	return enrol.Invite(config.Normalize(cfg), peers, attached, inv)
 }
 
 // InviteReplacement returns a token with which new hardware takes over a peer of the peer
 // directory. Using the token revokes the peer's keys, and changes nothing else in its file.
 func InviteReplacement(cfg *Config, name string, expires time.Time) (Token, error) {
 	peers, _ := InspectPeers(cfg)
-	return enrol.InviteReplacement(cfg, peers, name, expires)
+	return enrol.InviteReplacement(config.Normalize(cfg), peers, name, expires)
 }
 
 // Invitations returns the store of a hub's invitations.

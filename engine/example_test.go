@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -15,7 +16,7 @@ import (
 )
 
 // This example embeds two gateways and connects them over loopback. They run in userspace mode, so
-// they need no privileges. A program usually runs one, and gets its configuration from
+// they need no privileges. A program usually runs one, and may also get its configuration from
 // [engine.LoadConfig].
 func Example() {
 	dir, err := os.MkdirTemp("", "sheaf")
@@ -26,30 +27,37 @@ func Example() {
 	hubKey, siteKey, socket := filepath.Join(dir, "hub.key"), filepath.Join(dir, "site.key"), filepath.Join(dir, "control")
 	hubFingerprint, siteFingerprint := createKey(hubKey), createKey(siteKey)
 
-	// The hub passes connections for 10.2.0.10 on to the broker.
-	hub := newGateway(fmt.Sprintf(`
-		key = %q
-		listen = "127.0.0.1:0"
-		control = %q
-		terminate = { prefixes = ["10.2.0.10/32"], map = { "10.2.0.10:1883" = "127.0.0.1:1883" } }
-
-		[[peer]]
-		name = "site"
-		fingerprint = %q
-		allowed = ["10.99.0.2/32"]`, hubKey, socket, siteFingerprint))
+	// The hub passes connections for 10.2.0.10:1883 on to a broker on its own host.
+	hub := newGateway(&engine.Config{
+		Key:     hubKey,
+		Listen:  "127.0.0.1:0",
+		Control: socket,
+		Terminate: &engine.Terminate{
+			Prefixes: prefixes("10.2.0.10/32"),
+			Map:      map[string]string{"10.2.0.10:1883": "127.0.0.1:1883"},
+		},
+		Peers: []engine.Peer{{
+			Name:        "site",
+			Fingerprint: engine.Fingerprints{siteFingerprint.String()},
+			Allowed:     prefixes("10.99.0.2/32"),
+		}},
+	})
 	defer hub.Close()
 
-	// The site passes connections from the broker's network on to a local server.
-	site := newGateway(fmt.Sprintf(`
-		key = %q
-		control = "off"
-		terminate = { prefixes = ["10.99.0.2/32"], map = { "10.99.0.2:8080" = "127.0.0.1:8080" } }
-
-		[[peer]]
-		name = "hub"
-		fingerprint = %q
-		endpoint = %q
-		allowed = ["10.2.0.0/24"]`, siteKey, hubFingerprint, hub.Addr()))
+	// The site forwards a local port to that broker. Port 0 picks a free one.
+	site := newGateway(&engine.Config{
+		Key:     siteKey,
+		Control: "off",
+		Address: prefixes("10.99.0.2/32"),
+		Forward: []engine.Forward{{From: "tcp:127.0.0.1:0", To: "10.2.0.10:1883"}},
+		Window:  engine.Duration{Duration: 20 * time.Millisecond},
+		Peers: []engine.Peer{{
+			Name:        "hub",
+			Fingerprint: engine.Fingerprints{hubFingerprint.String()},
+			Endpoint:    hub.Addr().String(),
+			Allowed:     prefixes("10.2.0.0/24"),
+		}},
+	})
 	defer site.Close()
 
 	ctx, stop := context.WithCancel(context.Background())
@@ -90,11 +98,11 @@ func createKey(path string) tunnel.Fingerprint {
 	return key.Fingerprint()
 }
 
-func newGateway(toml string) *engine.Gateway {
-	cfg, err := engine.ParseConfig([]byte(toml))
-	if err != nil {
-		log.Fatal(err)
-	}
+func prefixes(text string) engine.Prefixes {
+	return engine.Prefixes{{Prefix: netip.MustParsePrefix(text)}}
+}
+
+func newGateway(cfg *engine.Config) *engine.Gateway {
 	g, err := engine.New(cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		log.Fatal(err)

@@ -93,6 +93,7 @@ func (g *Gateway) ReleaseSubnet(p netip.Prefix) error { return g.guard.Release(p
 // [Gateway.RefusedSubnets]. It does nothing unless the configuration has a [tun] table whose
 // fallback is "refuse".
 func Refuse(cfg *Config) ([]netip.Prefix, error) {
+	cfg = config.Normalize(cfg)
 	if cfg.TUN == nil || !config.Refuses(cfg.TUN) {
 		return nil, nil
 	}
@@ -124,5 +125,5 @@ func Down(cfg *Config) ([]netip.Prefix, error) {
 		return nil, err
 	}
 	dropped, err := netstack.DropFallbacks(FallbackMetric(key.Fingerprint()), nil)
-	return dropped, errors.Join(err, refusal.Delete(subnetsPath(cfg, key.Fingerprint())))
+	return dropped, errors.Join(err, refusal.Delete(subnetsPath(config.Normalize(cfg), key.Fingerprint())))
 }

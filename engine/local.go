@@ -85,6 +85,8 @@ func (l *localSide) open(servers tlsterm.Servers, own tunnel.Fingerprint) error 
 		return l.openUserspace(servers)
 	case l.cfg.TUN != nil:
 		return l.openTUN(servers, own)
+	case l.cfg.VM == nil:
+		return fmt.Errorf("%w: no source of traffic: set TUN, Forward, Terminate or VM, or pass a port to NewOn", ErrConfig)
 	}
 	return l.openGuests(vm.Host{Log: l.log})
 }

@@ -112,5 +112,5 @@ func inspectPeerDir(cfg *Config) (*peerdir.Dir, error) {
 	if key, err := tunnel.LoadKey(cfg.Key); err == nil {
 		own = key.Fingerprint()
 	}
-	return roster.OpenDir(cfg, own)
+	return roster.OpenDir(config.Normalize(cfg), own)
 }

@@ -23,7 +23,7 @@ func WithHubSettings(cfg *Config) (*Config, error) {
 	if cfg.SettingsFrom == "" {
 		return cfg, nil
 	}
-	site, err := settings.Open(cfg, describeHost(cfg.TUN != nil), slog.New(slog.DiscardHandler))
+	site, err := settings.Open(config.Normalize(cfg), describeHost(cfg.TUN != nil), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return cfg, err
 	}

@@ -143,6 +143,7 @@ func (c *Config) checkGeneral() error {
 // Inspect reads the key, token and certificates as a starting gateway would, without changing
 // anything. [Locate] adds the line number to its error.
 func (c *Config) Inspect() error {
+	c = Normalize(c)
 	key, err := tunnel.LoadKey(c.Key)
 	if err != nil {
 		return fmt.Errorf("key: %w", err)

@@ -13,7 +13,8 @@ import (
 func (c *Config) Warnings() []string { return c.warnings }
 
 // migrate replaces values that an earlier release accepted with their current equivalents, and
-// warns about each. Deprecated spellings of keys and tables are handled by [walker].
+// warns about each. Deprecated spellings of keys and tables are handled by [walker]. It copies a
+// list or table before it changes it, because c may share them with a caller's Config.
 func (c *Config) migrate(doc *document) {
 	if c.Stall.Set && c.Stall.Duration == 0 {
 		doc.warnf("stall = 0 is deprecated and selects the default: remove the key")
@@ -29,6 +30,7 @@ func (c *Config) migrate(doc *document) {
 			c.Similarity = []string{"none"}
 		}
 	}
+	c.Forward = slices.Clone(c.Forward)
 	for i := range c.Forward {
 		f := &c.Forward[i]
 		if host, _, ok := splitHostPort(f.From); ok && !slices.Contains([]string{"tcp", "udp", "unix", "vsock"}, host) {
@@ -36,7 +38,10 @@ func (c *Config) migrate(doc *document) {
 			f.From = "tcp:" + f.From
 		}
 	}
-	if t := c.Terminate; t != nil {
+	if c.Terminate != nil {
+		t := new(*c.Terminate)
+		t.Map = maps.Clone(t.Map)
+		c.Terminate = t
 		for _, from := range slices.Sorted(maps.Keys(t.Map)) {
 			if a, err := netip.ParseAddrPort(from); err == nil && !t.Prefixes.contains(a.Addr()) {
 				doc.warnf("[terminate]: map: %q has no effect: add %v to prefixes", from, a.Addr())

@@ -1,6 +1,6 @@
 // Package config parses and validates a gateway's TOML configuration. [Config] has a field for
-// each key, and docs/configuration.md describes their values. Get one from [Load] or [Parse], because
-// package engine expects a validated Config.
+// each key, and docs/configuration.md describes their values. Get one from [Load] or [Parse], or write
+// it as a struct literal, which may use the same spellings as a file.
 //
 // A file passes through four steps:
 //

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -77,7 +78,7 @@ func parse(b []byte) (*Config, *document, error) {
 		return nil, nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	c.migrate(doc)
-	if err := c.check(); err != nil {
+	if err := cmp.Or(c.check(), c.checkSource()); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", ErrConfig, doc.locate(err))
 	}
 	c.warnings = doc.warnings

@@ -17,6 +17,7 @@ type Need struct {
 
 // Needs lists the needs of a configuration that was read from path.
 func (c *Config) Needs(path string) (all []Need) {
+	c = Normalize(c)
 	const create = system.Write | system.Search
 	add := func(what string, access uint32, paths ...string) {
 		for _, p := range paths {

@@ -35,7 +35,7 @@ type document struct {
 // maxWarnings keeps a file with many peers from flooding the log. Further warnings are dropped.
 const maxWarnings = 20
 
-// warnAt adds a warning about a line.
+// warnAt adds a warning about a line, which is 0 if the configuration is not from a file.
 func (d *document) warnAt(line int, format string, args ...any) {
 	if len(d.warnings) < maxWarnings {
 		d.warnings = append(d.warnings, atLine(line, fmt.Errorf(format, args...)).Error())
@@ -98,7 +98,12 @@ func Locate(path string, err error) error {
 	return fmt.Errorf("%s: %w: %w", path, ErrConfig, o.locate(err))
 }
 
-func atLine(line int, err error) error { return fmt.Errorf("line %d: %w", line, printable{err}) }
+func atLine(line int, err error) error {
+	if line == 0 {
+		return printable{err}
+	}
+	return fmt.Errorf("line %d: %w", line, printable{err})
+}
 
 // maxMessage is the length in bytes beyond which the middle of a message is left out.
 const maxMessage = 1000

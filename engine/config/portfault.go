@@ -39,6 +39,7 @@ func InspectPorts(cfg *Config) (all []VMPort, faults []*PortFault) {
 	if cfg.VM == nil {
 		return nil, nil
 	}
+	cfg = Normalize(cfg)
 	taken := NewPortSet(cfg)
 	for i := range cfg.VM.Ports {
 		_ = taken.Add(&cfg.VM.Ports[i]) // This was validated earlier.

@@ -11,9 +11,10 @@ import (
 
 // A field describes one key of a table.
 type field struct {
-	key  string
-	typ  reflect.Type // typ is the Go type of the value, without pointers.
-	form form
+	key   string
+	typ   reflect.Type // typ is the Go type of the value, without pointers.
+	form  form
+	index []int // index selects the field in its struct.
 }
 
 // schemas caches the result of fieldsOf by type, since a file may hold thousands of equal tables.
@@ -32,7 +33,7 @@ func fieldsOf(t reflect.Type) (all []field) {
 			f.Type = f.Type.Elem()
 		}
 		if key := f.Tag.Get("toml"); key != "" && key != "-" {
-			all = append(all, field{key, f.Type, form(f.Tag.Get("input"))})
+			all = append(all, field{key, f.Type, form(f.Tag.Get("input")), f.Index})
 		}
 	}
 	schemas.Store(t, all)
@@ -53,7 +54,7 @@ func keysOf(t reflect.Type) iter.Seq2[string, reflect.Type] {
 // lookupKey finds a table's key in any letter case. The field's type is nil if the key is unknown.
 func (o *outline) lookupKey(key string) field {
 	if o.typ.Kind() == reflect.Map {
-		return field{key, o.typ.Elem(), o.form}
+		return field{key: key, typ: o.typ.Elem(), form: o.form}
 	}
 	lower := strings.ToLower(key)
 	for _, f := range fieldsOf(o.typ) {

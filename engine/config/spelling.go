@@ -24,7 +24,6 @@ const (
 
 // literal returns the TOML that replaces a string, or "" if the string needs no change.
 func (f form) literal(s string) (string, error) {
-	standard := s
 	switch f {
 	case formSize:
 		n, err := quantity.ParseSize(s)
@@ -32,20 +31,26 @@ func (f form) literal(s string) (string, error) {
 	case formRate:
 		n, err := quantity.ParseByteRate(s)
 		return strconv.FormatInt(n, 10), err
-	case formKeyword:
-		standard = usertext.Keyword(s)
-	case formScheme:
-		standard = usertext.Scheme(s)
-	case formOff:
-		if usertext.Keyword(s) == off {
-			standard = off
-		}
 	}
+	standard := f.standard(s)
 	// Go and TOML quote printable text alike. Other text is left for validation to report.
 	if standard == s || strings.ContainsFunc(standard, func(r rune) bool { return !strconv.IsPrint(r) }) {
 		return "", nil
 	}
 	return strconv.Quote(standard), nil
+}
+
+// standard returns the standard spelling of a value that stays a string.
+func (f form) standard(s string) string {
+	switch {
+	case f == formKeyword:
+		return usertext.Keyword(s)
+	case f == formScheme:
+		return usertext.Scheme(s)
+	case f == formOff && usertext.Keyword(s) == off:
+		return off
+	}
+	return s
 }
 
 // An edit replaces the bytes of a file from start to end.

@@ -13,9 +13,9 @@ import (
 // Forward is a [[forward]] table: a local listener whose connections go through the tunnel. It
 // needs neither a TUN interface nor root.
 type Forward struct {
-	From  string `toml:"from" input:"scheme"`
-	To    string `toml:"to"`
-	Proxy bool   `toml:"proxy"` // Proxy enables PROXY protocol v2.
+	From  string `toml:"from" input:"scheme"` // From is tcp:HOST:PORT, unix:PATH or vsock:PORT.
+	To    string `toml:"to"`                  // To is the server's ADDR:PORT.
+	Proxy bool   `toml:"proxy"`               // Proxy enables PROXY protocol v2.
 }
 
 // Terminate is the [terminate] table. Connections from the tunnel to its prefixes end in the
@@ -28,12 +28,16 @@ type Terminate struct {
 
 const vsockScheme = "vsock:"
 
-// checkUserspace checks that the gateway has a source of traffic, and validates [[forward]] and
-// [terminate].
-func (c *Config) checkUserspace() error {
+// checkSource checks that a file gives the gateway a source of traffic.
+func (c *Config) checkSource() error {
 	if c.TUN == nil && len(c.Forward) == 0 && c.Terminate == nil && c.VM == nil {
 		return errors.New("no source of traffic: add [tun] or, to run without root, [[forward]], [terminate] or [vm]")
 	}
+	return nil
+}
+
+// checkUserspace validates [[forward]] and [terminate].
+func (c *Config) checkUserspace() error {
 	if len(c.Forward) > 0 && len(c.Address) == 0 {
 		return errors.New("[[forward]] needs the top-level key address as its source address, for example 10.99.0.1")
 	}

@@ -14,7 +14,8 @@ import (
 	"sheaf/internal/quantity"
 )
 
-// Duration is written like "5ms". Set distinguishes an explicit zero from an absent key.
+// Duration is written like "5ms". Set distinguishes an explicit zero from an absent key. A struct literal
+// needs it only for that zero.
 type Duration struct {
 	time.Duration
 	Set bool
@@ -23,13 +24,18 @@ type Duration struct {
 // UnmarshalText parses a duration of up to one hour.
 func (d *Duration) UnmarshalText(b []byte) error {
 	v, err := quantity.ParseDuration(string(b))
-	switch {
-	case err != nil:
+	if err := cmp.Or(err, checkDuration(v, string(b))); err != nil {
 		return err
-	case v < 0 || v > time.Hour:
-		return fmt.Errorf("%q is not between 0 and 1h", b)
 	}
 	d.Duration, d.Set = v, true
+	return nil
+}
+
+// checkDuration checks the range of a duration that was written as text.
+func checkDuration(d time.Duration, text string) error {
+	if d < 0 || d > time.Hour {
+		return fmt.Errorf("%q is not between 0 and 1h", text)
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -173,14 +174,27 @@ func (r *Resolvers) UnmarshalTOML(b []byte) error {
 		return err
 	}
 	for _, s := range list {
-		a, err := netip.ParseAddrPort(s)
-		if addr, bare := netip.ParseAddr(s); bare == nil {
-			a, err = netip.AddrPortFrom(addr, portDNS), nil
+		a, _ := netip.ParseAddrPort(s) // After an error, the check refuses the zero value.
+		if addr, err := netip.ParseAddr(s); err == nil {
+			a = netip.AddrPortFrom(addr, portDNS)
 		}
-		if err != nil || a.Port() == 0 || a.Addr().IsUnspecified() {
-			return fmt.Errorf("%q is not a resolver address like 192.0.2.53 or 192.0.2.53:5353", s)
+		if err := checkResolver(a, s); err != nil {
+			return err
 		}
-		*r = append(*r, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
+		*r = append(*r, standardResolver(a))
 	}
 	return nil
+}
+
+// checkResolver validates a resolver's address that was written as text.
+func checkResolver(a netip.AddrPort, text string) error {
+	if !a.IsValid() || a.Port() == 0 || a.Addr().IsUnspecified() {
+		return fmt.Errorf("%q is not a resolver address like 192.0.2.53 or 192.0.2.53:5353", text)
+	}
+	return nil
+}
+
+// standardResolver writes an IPv4 address as such, and adds the default port if there is none.
+func standardResolver(a netip.AddrPort) netip.AddrPort {
+	return netip.AddrPortFrom(a.Addr().Unmap(), cmp.Or(a.Port(), portDNS))
 }
