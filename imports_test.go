@@ -87,6 +87,7 @@ var layers = map[string]string{
 	"engine/internal/prefixmap":         "parsers/ip",
 	"engine/internal/packet":            "parsers/ip",
 	"engine/internal/packet/packettest": "parsers/ip",
+	"engine/internal/tabledir":          "std",
 
 	"engine/bill":          "std",
 	"engine/credentials":   "std engine/internal/fairshare",
@@ -153,6 +154,8 @@ var layers = map[string]string{
 
 	"internal/secretfile":          "std netstack/system",
 	"internal/durable/durabletest": "std",
+	"internal/dial":                "std",
+	"internal/natsinfo":            "std",
 
 	"parsers":            "parsers/ip",
 	"parsers/":           "parsers parsers/ip",
@@ -165,7 +168,7 @@ var layers = map[string]string{
 
 const (
 	// anyLayer lists the leaf packages that need not be named in layers.
-	anyLayer = "internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
+	anyLayer = "engine/internal/tabledir internal/dial internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
 	core   = "internal/estimate internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"

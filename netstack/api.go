@@ -1,8 +1,6 @@
 package netstack
 
 import (
-	"context"
-	"net"
 	"net/netip"
 
 	"sheaf/netstack/internal/budget"
@@ -25,6 +23,8 @@ type (
 	// A Fault is a difference between a [TUN] and its configuration.
 	Fault = tun.Fault
 	// A Detour describes packets that a policy rule keeps away from the tunnel.
+	//
+	// Deprecated: Only sheaf itself needs this.
 	Detour = tun.Detour
 	// A Repair reports what a [TUN] has restored.
 	Repair = tun.Repair
@@ -64,9 +64,6 @@ type (
 	Upstream = tlsproxy.Upstream
 	// An UpstreamClient describes the client on whose behalf an [Upstream] is contacted.
 	UpstreamClient = tlsproxy.UpstreamClient
-	// A NATSConn wraps the connection beneath a TLS client, as an [Upstream] does. It hides the INFO
-	// line that a NATS server may send before the handshake.
-	NATSConn = tlsproxy.NATSConn
 )
 
 // ErrFull means that a stack has no memory for another connection.
@@ -80,12 +77,6 @@ var (
 	ErrUpstreamExpectsTLS = tlsproxy.ErrUpstreamExpectsTLS
 	ErrUpstreamClosed     = tlsproxy.ErrUpstreamClosed
 )
-
-// DialUpstream opens a TCP connection to HOST:PORT as an [Upstream] does. It tries the host's
-// addresses in parallel, 250 ms apart.
-func DialUpstream(ctx context.Context, address string) (net.Conn, error) {
-	return tlsproxy.Dial(ctx, address)
-}
 
 // NewTLSFront returns a TLS server for TerminateConfig.TLS.
 func NewTLSFront(cfg TLSFrontConfig) *TLSFront { return tlsproxy.NewServer(cfg) }
@@ -116,6 +107,8 @@ func OpenTUN(cfg TUNConfig) (*TUN, error) { return tun.Open(cfg) }
 
 // FindDetours asks the kernel how it would route clients' packets to the prefixes, and reports those
 // that would miss the named interface. untested is true if that cannot be known for some prefix.
+//
+// Deprecated: Only sheaf itself needs this.
 func FindDetours(name string, prefixes []netip.Prefix) (found []Detour, untested bool, err error) {
 	return tun.FindDetours(name, prefixes)
 }

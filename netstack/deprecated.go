@@ -1,5 +1,13 @@
 package netstack
 
+import (
+	"context"
+	"net"
+
+	"sheaf/internal/dial"
+	"sheaf/internal/natsinfo"
+)
+
 // A Port is a source and sink of IP packets, such as a [TUN] or a [Stack].
 //
 // Deprecated: Use sheaf/engine.Port.
@@ -8,4 +16,18 @@ type Port interface {
 	Write(packets [][]byte) error
 	BatchSize() int
 	Close() error
+}
+
+// A NATSConn wraps the connection beneath a TLS client, as an [Upstream] does. It hides the INFO
+// line that a NATS server may send before the handshake.
+//
+// Deprecated: Only sheaf itself needs this.
+type NATSConn = natsinfo.Conn
+
+// DialUpstream opens a TCP connection to HOST:PORT as an [Upstream] does. It tries the host's
+// addresses in parallel, 250 ms apart.
+//
+// Deprecated: Use [net.Dialer].
+func DialUpstream(ctx context.Context, address string) (net.Conn, error) {
+	return dial.TCP(ctx, address)
 }

@@ -8,15 +8,23 @@ import (
 )
 
 // A Socket is a connection of the host, as one end of a relay. Its Reset method may be called at any time.
+//
+// Deprecated: Only sheaf itself needs this.
 type Socket = relay.Socket
 
 // NewSocket returns the end for c, which it owns from now on.
+//
+// Deprecated: Only sheaf itself needs this.
 func NewSocket(c net.Conn) *Socket { return relay.NewSocket(c) }
 
 // A SocketRelay relays the host's sockets without a [Stack], so the slim build has it too.
+//
+// Deprecated: Only sheaf itself needs this.
 type SocketRelay struct{ memory *budget.Budget }
 
 // NewSocketRelay returns a relay whose connections may use this many bytes together.
+//
+// Deprecated: Only sheaf itself needs this.
 func NewSocketRelay(memory int64) *SocketRelay { return &SocketRelay{budget.New(memory, memory)} }
 
 // Admit reserves the memory of one connection until Release, and reports whether there was room.

@@ -21,6 +21,8 @@ import (
 )
 
 // HasStack reports whether this build has a [Stack]. The slim build does not.
+//
+// Deprecated: Only sheaf itself needs this.
 const HasStack = true
 
 const (

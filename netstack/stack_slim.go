@@ -10,6 +10,8 @@ import (
 )
 
 // HasStack reports whether this build has a [Stack].
+//
+// Deprecated: Only sheaf itself needs this.
 const HasStack = false
 
 // A Stack is not available in the slim build. The type exists so that its users still compile.

@@ -11,6 +11,7 @@
 //
 // A new key needs a tagged field, its validation and a row in docs/configuration.md.
 //
-// Programs that embed a gateway need only the types and their methods. The other functions derive
-// the settings of the gateway's parts.
+// Programs that embed a gateway need only the types, their methods, and the functions that load them.
+// The functions that derive the settings of the gateway's parts are deprecated for other programs,
+// but keep working.
 package config

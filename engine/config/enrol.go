@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -32,6 +33,8 @@ type EnrolHub struct {
 }
 
 // These limits keep the hub's reply within [tunnel.MaxEnrolMessage].
+//
+// Deprecated: Only sheaf itself needs them.
 const (
 	MaxEnrolPrefixes = 32 // This applies to each list.
 	MaxEnrolHubs     = 12
@@ -89,18 +92,20 @@ func (e *Enrol) check() error {
 		return fmt.Errorf("reach: expected at most %d entries", MaxEnrolPrefixes)
 	}
 	_, err := ParseReach(e.Reach)
-	return cmp.Or(err, CheckPeerName(e.HubName()), CheckPublicEndpoint(e.Endpoint),
+	return cmp.Or(err, tabledir.CheckName(e.HubName()), CheckPublicEndpoint(e.Endpoint),
 		CheckEnrolPrefixes("pool", List(e.Pool)), CheckEnrolPrefixes("routes", List(e.Routes)))
 }
 
 // Check validates the description of a hub.
 func (h EnrolHub) Check() error {
 	_, err := h.Fingerprint.Parse()
-	return cmp.Or(CheckPeerName(h.Name), err, CheckPublicEndpoint(h.Endpoint))
+	return cmp.Or(tabledir.CheckName(h.Name), err, CheckPublicEndpoint(h.Endpoint))
 }
 
 // CheckEnrolPrefixes validates a list of prefixes that a hub passes to sites. The error starts
 // with key.
+//
+// Deprecated: Only sheaf itself needs this.
 func CheckEnrolPrefixes(key string, all []netip.Prefix) error {
 	if len(all) > MaxEnrolPrefixes {
 		return fmt.Errorf("%s: expected at most %d prefixes", key, MaxEnrolPrefixes)
@@ -119,6 +124,8 @@ func CheckEnrolPrefixes(key string, all []netip.Prefix) error {
 }
 
 // CheckPublicEndpoint validates an endpoint that must mean the same on other hosts.
+//
+// Deprecated: Only sheaf itself needs this.
 func CheckPublicEndpoint(endpoint string) error {
 	host, port, _ := net.SplitHostPort(endpoint)
 	valid := host != "" && strings.Trim(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") == ""

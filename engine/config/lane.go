@@ -11,6 +11,8 @@ import (
 )
 
 // Lane returns the encoder settings of a lane.
+//
+// Deprecated: Only sheaf itself needs this.
 func Lane(c *Config, reg *parsers.Registry) (aggregate.Config, error) {
 	t := c.Times()
 	a := aggregate.Config{
@@ -47,6 +49,8 @@ func compression(v any) (int, error) {
 }
 
 // Registry returns the built-in protocols with the configured port bindings.
+//
+// Deprecated: Only sheaf itself needs this.
 func Registry(c *Config) (*parsers.Registry, error) {
 	reg := builtin.Registry()
 	for _, s := range c.Protocols {

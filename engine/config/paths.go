@@ -15,10 +15,14 @@ import (
 // These paths are used unless the configuration names others.
 const (
 	DefaultControl   = "/run/sheaf/control"
-	FallbackControl  = "/var/run/sheaf/control"
 	DefaultMonthFile = systemStateDir + "/month"
 	systemStateDir   = "/var/lib/sheaf"
 )
+
+// FallbackControl is the default control socket on a system without /run.
+//
+// Deprecated: Use [DefaultControlPath].
+const FallbackControl = "/var/run/sheaf/control"
 
 // MaxSocketPath is the length of the longest Unix socket path in bytes. See sun_path in unix(7).
 const MaxSocketPath = 107
@@ -72,6 +76,8 @@ func stateDirFor(dir string) string {
 
 // StatePath returns the file in which the gateway remembers its peers' addresses, or "" for none.
 // The default name contains the gateway's own fingerprint, so that gateways can share a directory.
+//
+// Deprecated: Only sheaf itself needs this.
 func StatePath(c *Config, own tunnel.Fingerprint) string {
 	dir := c.stateDir
 	if c.MonthFile != "" {
@@ -90,6 +96,8 @@ func StatePath(c *Config, own tunnel.Fingerprint) string {
 // BillsPath returns the file that keeps the peers' bills, or "" for none. It lies beside the state
 // file or the month file. It is named after the configuration file, so that gateways can share a
 // directory and the bills outlast a change of key.
+//
+// Deprecated: Only sheaf itself needs this.
 func BillsPath(c *Config) string {
 	beside := cmp.Or(StatePath(c, tunnel.Fingerprint{}), c.MonthPath())
 	// A site has nobody to bill unless it is told to, and its storage may be flash memory.
@@ -102,6 +110,8 @@ func BillsPath(c *Config) string {
 }
 
 // ControlPath returns the path of the control socket, or "" if it is turned off.
+//
+// Deprecated: Only sheaf itself needs this.
 func ControlPath(c *Config) string {
 	if c.Control == off {
 		return ""

@@ -4,31 +4,33 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"reflect"
 	"strconv"
-	"strings"
-	"unicode"
 
 	"github.com/pelletier/go-toml/v2"
 
+	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/usertext"
 )
 
 const (
 	// PeerFileVersion is the format of peer files that every release reads, and that of a file
 	// without a version key.
+	//
+	// Deprecated: Only sheaf itself needs this.
 	PeerFileVersion = 1
 	// newestPeerFile is the latest format. Its keys are accepted whatever version a file states,
 	// because users add them to files that "sheaf join" wrote.
 	newestPeerFile = 2
 	// MaxPeerFileSize is the size limit of a peer file in bytes.
+	//
+	// Deprecated: Only sheaf itself needs this.
 	MaxPeerFileSize = 64 << 10
-
-	maxPeerName = 200 // This leaves room for the suffix within a file name of 255 bytes.
 )
 
 // ErrEmptyPeerFile reports that a peer file has no keys, for example because all are commented out.
+//
+// Deprecated: Only sheaf itself needs this.
 var ErrEmptyPeerFile = errors.New("the file defines no peer: add fingerprint and allowed, or delete it")
 
 // peerFile holds the keys of one [[peer]] table, without the header.
@@ -37,27 +39,16 @@ type peerFile struct {
 	Peer
 }
 
-// CheckPeerName returns an error unless name is safe as the name of a peer file.
-func CheckPeerName(name string) error {
-	valid := name != "" && len(name) <= maxPeerName && filepath.IsLocal(name)
-	for i, r := range name {
-		valid = valid && (unicode.IsLetter(r) || unicode.IsDigit(r) || i > 0 && (unicode.IsMark(r) || strings.ContainsRune("._-", r)))
-	}
-	if !valid {
-		return fmt.Errorf(`name %q: expected a letter or digit, followed by letters, digits, ".", "_" and "-", in at most %d bytes`, name, maxPeerName)
-	}
-	return nil
-}
-
-// PeerPath returns the path of a peer's file in a directory. The name must be valid.
-func PeerPath(directory, name string) string { return filepath.Join(directory, name+FileSuffix) }
-
 // ReadPeerFile returns the text of a peer file, unless other users can write to it.
+//
+// Deprecated: Only sheaf itself needs this.
 func ReadPeerFile(path string) ([]byte, error) { return readTrusted(path, MaxPeerFileSize) }
 
 // ParsePeer parses and validates the file of the named peer.
+//
+// Deprecated: Only sheaf itself needs this.
 func ParsePeer(name string, text []byte) (*Peer, error) {
-	if err := CheckPeerName(name); err != nil {
+	if err := tabledir.CheckName(name); err != nil {
 		return nil, err
 	}
 	text = usertext.Decode(text)
@@ -79,7 +70,7 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 	case f.Version < 1:
 		err = fmt.Errorf("version = %d: expected %d to %d", f.Version, PeerFileVersion, newestPeerFile)
 	case f.Name != "" && f.Name != name:
-		err = fmt.Errorf("name = %q: remove the key, or rename the file to %s", f.Name, f.Name+FileSuffix)
+		err = fmt.Errorf("name = %q: remove the key, or rename the file to %s", f.Name, f.Name+tabledir.Suffix)
 	default:
 		f.Name = name
 		err = f.check()
@@ -92,8 +83,10 @@ func ParsePeer(name string, text []byte) (*Peer, error) {
 
 // MarshalPeer validates a peer and returns the text of its file. The fingerprint comes last, so a
 // truncated file is invalid. Otherwise it could lose reach or a limit, and grant more.
+//
+// Deprecated: Only sheaf itself needs this.
 func MarshalPeer(p *Peer) ([]byte, error) {
-	if err := CheckPeerName(p.Name); err != nil {
+	if err := tabledir.CheckName(p.Name); err != nil {
 		return nil, err
 	}
 	if err := p.check(); err != nil {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"sheaf/engine/internal/tabledir"
 	"sheaf/netstack/system"
 )
 
@@ -59,7 +60,7 @@ func InspectPorts(cfg *Config) (all []VMPort, faults []*PortFault) {
 				}
 			}
 			if err != nil {
-				faults = append(faults, &PortFault{Port: name[:len(name)-len(FileSuffix)], Err: err, Mend: "correct the file; the gateway reloads it automatically", Tolerated: true})
+				faults = append(faults, &PortFault{Port: name[:len(name)-len(tabledir.Suffix)], Err: err, Mend: "correct the file; the gateway reloads it automatically", Tolerated: true})
 				continue
 			}
 			all = append(all, p)

@@ -5,14 +5,18 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+
+	"sheaf/engine/internal/tabledir"
 )
 
 // maxPortFiles limits the port directory. A directory with more files is refused.
 const maxPortFiles = 1 << 12
 
 // ListPortFiles returns the port files in a directory by name.
+//
+// Deprecated: Only sheaf itself needs this.
 func ListPortFiles(directory string) (map[string]fs.FileInfo, error) {
-	return ListFiles(directory, maxPortFiles)
+	return tabledir.List(directory, maxPortFiles)
 }
 
 // LoadPort reads and validates a port file, which holds the keys of [[vm.port]] without the
@@ -26,9 +30,9 @@ func LoadPort(path string) (p VMPort, err error) {
 	if err != nil {
 		return p, fmt.Errorf("%s: %w", path, err)
 	}
-	name := strings.TrimSuffix(filepath.Base(path), FileSuffix)
+	name := strings.TrimSuffix(filepath.Base(path), tabledir.Suffix)
 	if p.Name != "" && p.Name != name {
-		return p, fmt.Errorf("%s: %w", path, o.locate(fmt.Errorf("name = %q: remove the key, or rename the file to %s", p.Name, p.Name+FileSuffix)))
+		return p, fmt.Errorf("%s: %w", path, o.locate(fmt.Errorf("name = %q: remove the key, or rename the file to %s", p.Name, p.Name+tabledir.Suffix)))
 	}
 	p.Name = name
 	p.resolve(filepath.Dir(path))

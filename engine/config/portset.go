@@ -8,6 +8,8 @@ import (
 )
 
 // PortSet detects conflicts between ports.
+//
+// Deprecated: Only sheaf itself needs this.
 type PortSet struct {
 	vm        *VM
 	stack     bool // stack is set if the gateway has a userspace stack.
@@ -20,6 +22,8 @@ type PortSet struct {
 }
 
 // NewPortSet returns an empty set for a configuration that has a [vm] table.
+//
+// Deprecated: Only sheaf itself needs this.
 func NewPortSet(c *Config) *PortSet {
 	t := &PortSet{
 		vm: c.VM, stack: len(c.Forward) > 0 || c.Terminate != nil, own: make(map[netip.Addr]bool), names: make(map[string]bool),

@@ -10,6 +10,8 @@ import (
 
 // NeedRestart returns the top-level keys that differ between a and b and that a reload cannot
 // apply.
+//
+// Deprecated: Only sheaf itself needs this.
 func NeedRestart(a, b *Config) (keys []string) {
 	fixed := func(c Config) reflect.Value {
 		c.KeyOriginal = nil
@@ -39,6 +41,8 @@ func NeedRestart(a, b *Config) (keys []string) {
 var errStaleCredential = errors.New("the old key stays in use: the key file has changed, but systemd passes it to the gateway only at start-up; run: systemctl restart sheaf")
 
 // CheckCredential returns an error if the key file has changed since systemd copied it.
+//
+// Deprecated: Only sheaf itself needs this.
 func CheckCredential(start, now *Config) error {
 	a, b := start.KeyOriginal, now.KeyOriginal
 	if a == nil || b == nil || os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) {

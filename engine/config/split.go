@@ -59,6 +59,8 @@ func (c *Config) SplitWindows() (window, confirmWindow time.Duration) {
 func (c *Config) SplitHeartbeat() time.Duration { return c.Split.Heartbeat.or(defaultHeartbeat) }
 
 // SplitServers parses the server key.
+//
+// Deprecated: Only sheaf itself needs this.
 func SplitServers(s *Split) (servers []netip.AddrPort, err error) {
 	for _, text := range s.Servers {
 		server, err := netip.ParseAddrPort(strings.TrimSpace(text))

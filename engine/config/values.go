@@ -91,6 +91,8 @@ func (p Prefixes) contains(a netip.Addr) bool {
 }
 
 // List converts prefixes to their standard type.
+//
+// Deprecated: Only sheaf itself needs this.
 func List(p Prefixes) []netip.Prefix {
 	out := make([]netip.Prefix, len(p))
 	for i := range p {
@@ -100,6 +102,8 @@ func List(p Prefixes) []netip.Prefix {
 }
 
 // JoinPrefixes formats prefixes with a separator between them.
+//
+// Deprecated: Only sheaf itself needs this.
 func JoinPrefixes(all []netip.Prefix, separator string) string {
 	var text []string
 	for _, p := range all {

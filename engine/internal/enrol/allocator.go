@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 )
 
 // quarantine is how long a released prefix is kept from other sites. Until then, brokers may still
@@ -94,7 +95,7 @@ func (al allocator) name(e *Entry, suffix string) (string, error) {
 			name = fmt.Sprintf("%s-%d", e.Name, n)
 		}
 	}
-	if config.CheckPeerName(name) != nil {
+	if tabledir.CheckName(name) != nil {
 		return "", refusef("the site's name is too long, or has characters other than letters, digits, '.', '_' and '-'")
 	}
 	if al.roster.HasName(name) {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/internal/usertext"
 	"sheaf/tunnel"
 )
@@ -39,17 +40,17 @@ func readHoldings(directory string, previous map[string]holding) (map[string]hol
 	}
 	all := make(map[string]holding, len(entries))
 	for _, entry := range entries {
-		name, isPeer := strings.CutSuffix(entry.Name(), config.FileSuffix)
+		name, isPeer := strings.CutSuffix(entry.Name(), tabledir.Suffix)
 		if !isPeer || strings.HasPrefix(entry.Name(), ".") {
 			continue
 		}
-		path := config.PeerPath(directory, name)
+		path := tabledir.Path(directory, name)
 		switch info, err := os.Stat(path); {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ELOOP), err == nil && !info.Mode().IsRegular():
 			all[name] = holding{guessed: true} // A broken link or a directory still takes the name.
 		case err != nil:
 			all[name] = holding{guessed: true, err: err}
-		case config.Unchanged(previous[name].info, info):
+		case tabledir.Unchanged(previous[name].info, info):
 			all[name] = previous[name]
 		default:
 			all[name] = readHolding(path, name, info)

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/netstack/boundedfile"
 )
 
@@ -104,7 +105,7 @@ const splitTable = `
 
 // render returns the text of a valid configuration.
 func (o *InitOptions) render() ([]byte, error) {
-	if err := cmp.Or(config.CheckPeerName(o.Name), config.CheckPublicEndpoint(o.Endpoint),
+	if err := cmp.Or(tabledir.CheckName(o.Name), config.CheckPublicEndpoint(o.Endpoint),
 		config.CheckEnrolPrefixes("--pool", o.Pool), config.CheckEnrolPrefixes("--subnet", o.Subnets)); err != nil {
 		return nil, err
 	}

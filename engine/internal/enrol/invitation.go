@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -47,7 +48,7 @@ func (inv *Invitation) check() error {
 	if err == nil && inv.isReplacement() {
 		_, err = inv.Replaces.Parse()
 	}
-	err = cmp.Or(err, config.CheckPeerName(inv.Name), config.CheckEnrolPrefixes("--subnet", inv.Subnets), config.CheckEnrolPrefixes("--map", inv.Map))
+	err = cmp.Or(err, tabledir.CheckName(inv.Name), config.CheckEnrolPrefixes("--subnet", inv.Subnets), config.CheckEnrolPrefixes("--map", inv.Map))
 	switch {
 	case err != nil:
 		return err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -23,7 +24,7 @@ func factoryTerms() Invitation { return terms("pump", 9, "192.168.1.0/24", "10.1
 // writeFile puts a file into the peer directory without applying it.
 func (h *testHub) writeFile(name, text string) {
 	h.t.Helper()
-	must(h.t, os.WriteFile(config.PeerPath(h.cfg.PeersDir, name), []byte(text), 0o644))
+	must(h.t, os.WriteFile(tabledir.Path(h.cfg.PeersDir, name), []byte(text), 0o644))
 }
 
 func peerText(key byte, allowed string) string {
@@ -66,7 +67,7 @@ func TestEveryPeerFileKeepsWhatItNames(t *testing.T) {
 
 func TestNothingInThePeerDirectoryBlocksJoins(t *testing.T) {
 	h := newHub(t)
-	path := func(name string) string { return config.PeerPath(h.cfg.PeersDir, name) }
+	path := func(name string) string { return tabledir.Path(h.cfg.PeersDir, name) }
 	h.writeFile("pump-1", "")
 	must(t, errors.Join(os.Mkdir(path("pump-2"), 0o755), os.Symlink("missing", path("pump-3")), os.Symlink("pump-4.toml", path("pump-4"))))
 	h.writeFile("exit", peerText(8, `"0.0.0.0/0", "10.98.0.0/15"`))
@@ -108,7 +109,7 @@ func TestFullPoolIsReusedAfterADay(t *testing.T) {
 		token := h.invite(inv)
 		h.wantRefusal(token, 1, "no tunnel address is left")
 		synctest.Wait()
-		must(t, os.Remove(config.PeerPath(h.cfg.PeersDir, "by-hand")))
+		must(t, os.Remove(tabledir.Path(h.cfg.PeersDir, "by-hand")))
 		must(t, os.Chtimes(h.cfg.PeersDir, time.Now(), time.Now()))
 		time.Sleep(ledgerPoll + quarantine - 1)
 		h.wantRefusal(token, 1, "a day after its removal")
@@ -147,7 +148,7 @@ func TestUnreadableStateRefusesForNow(t *testing.T) {
 			return h.cfg.PeersDir
 		},
 		"peer file": func(h *testHub) string { // Not even root can follow this link.
-			path := config.PeerPath(h.cfg.PeersDir, "a")
+			path := tabledir.Path(h.cfg.PeersDir, "a")
 			must(t, os.Symlink(strings.Repeat("x", 300), path))
 			return path
 		},

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 )
 
 // Requests and replies are JSON. Unknown fields are ignored, and an incompatible change needs a
@@ -154,7 +155,7 @@ func (g *Grant) check() error {
 			return err
 		}
 	}
-	return cmp.Or(config.CheckPeerName(g.Name), config.CheckPeerName(g.Hub),
+	return cmp.Or(tabledir.CheckName(g.Name), tabledir.CheckName(g.Hub),
 		config.CheckEnrolPrefixes("address", hostPrefixes(g.Addresses)), config.CheckEnrolPrefixes("route", g.Routes),
 		config.CheckEnrolPrefixes("subnet", g.Subnets), config.CheckEnrolPrefixes("map", g.Mapped))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -25,12 +26,12 @@ func InviteReplacement(cfg *config.Config, peers []config.Peer, name string, exp
 	if cfg.Enrol == nil {
 		return Token{}, ErrNotConfigured
 	}
-	if err := config.CheckPeerName(name); err != nil {
+	if err := tabledir.CheckName(name); err != nil {
 		return Token{}, err
 	}
 	named := func(p config.Peer) bool { return p.Name == name }
-	i, path := slices.IndexFunc(peers, named), config.PeerPath(cfg.PeersDir, name)
-	switch info, _ := config.StatFile(path); {
+	i, path := slices.IndexFunc(peers, named), tabledir.Path(cfg.PeersDir, name)
+	switch info, _ := tabledir.Stat(path); {
 	case slices.ContainsFunc(cfg.Peers, named):
 		return Token{}, fmt.Errorf(`%s is a [[peer]] table, which the gateway cannot edit: move its keys to %s and run "sheaf reload", or change its fingerprint by hand`, name, path)
 	case i < 0 && info != nil:

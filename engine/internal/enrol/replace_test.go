@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -95,7 +96,7 @@ func TestWhatCannotBeReplaced(t *testing.T) {
 			h.cfg.Peers = []config.Peer{*p}
 		}
 	}
-	must(t, os.WriteFile(config.PeerPath(h.cfg.PeersDir, "broken"), []byte("allowed ="), 0o644))
+	must(t, os.WriteFile(tabledir.Path(h.cfg.PeersDir, "broken"), []byte("allowed ="), 0o644))
 	for name, want := range map[string]string{
 		"lan": "add a free address of 10.99.0.0/16", "exit": "by hand: subnet 0.0.0.0/0", "table": "[[peer]] table",
 		"broken": "not in effect", "absent": "without --replace", "../lan": "expected a letter",

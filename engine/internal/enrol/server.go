@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -110,7 +111,7 @@ func (s *Server) Watch(ctx context.Context) {
 		enabled := s.cfg.Enrol != nil
 		if enabled {
 			info, _ := os.Stat(s.cfg.PeersDir) // The update reports the error.
-			changed := (info != nil || seen != nil) && !config.Unchanged(seen, info)
+			changed := (info != nil || seen != nil) && !tabledir.Unchanged(seen, info)
 			// The gateway applies a removal within a second, so a change is looked at twice.
 			if changed || time.Since(updated) >= ledgerSweep {
 				_ = s.updateLedger() // It has logged the error.

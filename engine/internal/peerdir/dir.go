@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/netstack/system"
 )
 
@@ -72,7 +73,7 @@ func Open(path, recordPath string, index *config.PeerIndex) *Dir {
 func (d *Dir) Poll() (c Change, scanned bool) {
 	info, _ := os.Stat(d.path) // The scan reports the error.
 	sweep := max(minSweep, time.Duration(len(d.files))*sweepPerFile)
-	if !d.unsettled && config.Unchanged(d.info, info) && time.Since(d.scanned) < sweep {
+	if !d.unsettled && tabledir.Unchanged(d.info, info) && time.Since(d.scanned) < sweep {
 		return Change{}, false
 	}
 	return d.scan(false), true
@@ -94,13 +95,13 @@ func (d *Dir) Reload(index *config.PeerIndex) {
 // Sync reads the file of one peer without delay. The error says why the file is not in effect. A
 // missing file is not an error, and removes the peer.
 func (d *Dir) Sync(name string) (Change, error) {
-	if err := config.CheckPeerName(name); err != nil {
+	if err := tabledir.CheckName(name); err != nil {
 		return Change{}, err
 	}
 	if _, err := statDirectory(d.path); err != nil {
 		return Change{}, err
 	}
-	info, err := config.StatFile(config.PeerPath(d.path, name))
+	info, err := tabledir.Stat(tabledir.Path(d.path, name))
 	if err != nil {
 		return Change{}, err
 	}
@@ -148,18 +149,18 @@ func (d *Dir) scan(final bool) Change {
 	var present map[string]fs.FileInfo
 	d.info, d.err = statDirectory(d.path)
 	if d.err == nil {
-		present, d.err = config.ListFiles(d.path, maxFiles)
+		present, d.err = tabledir.List(d.path, maxFiles)
 	}
 	// A second change within the resolution of the directory's timestamp would go unnoticed.
-	d.scanned, d.unsettled = time.Now(), !config.Unchanged(previous, d.info)
+	d.scanned, d.unsettled = time.Now(), !tabledir.Unchanged(previous, d.info)
 	if d.err != nil {
 		return d.resolve()
 	}
 	for name := range present {
-		d.file(strings.TrimSuffix(name, config.FileSuffix))
+		d.file(strings.TrimSuffix(name, tabledir.Suffix))
 	}
 	for name, f := range d.files {
-		if info := present[name+config.FileSuffix]; !f.settled || !config.Unchanged(f.info, info) {
+		if info := present[name+tabledir.Suffix]; !f.settled || !tabledir.Unchanged(f.info, info) {
 			d.read(f, info, final)
 		}
 	}
@@ -171,7 +172,7 @@ func (d *Dir) scan(final bool) Change {
 // file returns the state of the named peer's file, which it creates if necessary.
 func (d *Dir) file(name string) *file {
 	if d.files[name] == nil {
-		d.files[name] = &file{name: name, path: config.PeerPath(d.path, name)}
+		d.files[name] = &file{name: name, path: tabledir.Path(d.path, name)}
 	}
 	return d.files[name]
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 	"sheaf/tunnel"
 )
 
@@ -55,7 +56,7 @@ func (f *fixture) open() {
 // write replaces a file atomically.
 func (f *fixture) write(name, text string) {
 	temporary := filepath.Join(f.path, ".new")
-	f.must(os.WriteFile(temporary, []byte(text), 0o644), os.Rename(temporary, config.PeerPath(f.path, name)))
+	f.must(os.WriteFile(temporary, []byte(text), 0o644), os.Rename(temporary, tabledir.Path(f.path, name)))
 }
 
 // expect polls in virtual time until every file has been checked. It compares the changes, which
@@ -97,12 +98,12 @@ func TestChangesTouchOnlyTheirPeers(t *testing.T) {
 		f.write("c", peerText(3, 3))
 		f.write("a", peerText(1, 1))
 		f.expect("+c", "a=1 b=2 c=3")
-		f.must(os.WriteFile(config.PeerPath(f.path, "a"), []byte(peerText(1, 11)), 0o644)) // This edit is in place.
+		f.must(os.WriteFile(tabledir.Path(f.path, "a"), []byte(peerText(1, 11)), 0o644)) // This edit is in place.
 		f.expect("+a", "a=11 b=2 c=3")
 		f.write("b", peerText(2, 3))
 		f.write("c", peerText(3, 2))
 		f.expect("+b +c", "a=11 b=3 c=2")
-		f.must(os.Remove(config.PeerPath(f.path, "a")))
+		f.must(os.Remove(tabledir.Path(f.path, "a")))
 		f.write("b", "# "+strings.ReplaceAll(peerText(2, 3), "\n", "\n# "))
 		f.expect("-a -b", "c=2")
 	})
@@ -140,7 +141,7 @@ func TestBadFileAffectsNoOtherPeer(t *testing.T) {
 func TestFileMayBeMissingForOnePoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, map[string]string{"a": peerText(1, 1)})
-		f.must(os.Remove(config.PeerPath(f.path, "a")))
+		f.must(os.Remove(tabledir.Path(f.path, "a")))
 		if c, scanned := f.Poll(); !scanned || len(c.Remove) > 0 {
 			t.Fatalf("scanned: %v, change: %+v", scanned, c)
 		}
@@ -172,7 +173,7 @@ func TestConfigMapUpdate(t *testing.T) {
 		publish := func(generation string, files map[string]string) {
 			f.must(os.Mkdir(in(generation), 0o755))
 			for name, text := range files {
-				f.must(os.WriteFile(config.PeerPath(in(generation), name), []byte(text), 0o644))
+				f.must(os.WriteFile(tabledir.Path(in(generation), name), []byte(text), 0o644))
 				if err := os.Symlink("..data/"+name+".toml", in(name+".toml")); !errors.Is(err, fs.ErrExist) {
 					f.must(err)
 				}
@@ -192,7 +193,7 @@ func TestRefusedFileIsRefusedAgainAfterRestart(t *testing.T) {
 		f := newFixture(t, map[string]string{"owner": peerText(1, 1)})
 		f.write("intruder", peerText(2, 1))
 		f.expect("", "owner=1")
-		f.must(f.SaveRecord(), os.Chtimes(config.PeerPath(f.path, "intruder"), time.Time{}, time.Unix(1, 0)))
+		f.must(f.SaveRecord(), os.Chtimes(tabledir.Path(f.path, "intruder"), time.Time{}, time.Unix(1, 0)))
 		f.open()
 		f.expect("", "owner=1")
 		f.must(os.Remove(f.record))

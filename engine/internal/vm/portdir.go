@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/engine/config"
+	"sheaf/engine/internal/tabledir"
 )
 
 // scanInterval is how often the port directory is scanned. A scan costs one stat call per file.
@@ -62,7 +63,7 @@ func (d *portDir) scan() {
 		missing := present[name] == nil
 		if missing && file.missing {
 			delete(d.files, name)
-			_ = d.ports.remove(strings.TrimSuffix(name, config.FileSuffix), fromDirectory) // An invalid file has no port.
+			_ = d.ports.remove(strings.TrimSuffix(name, tabledir.Suffix), fromDirectory) // An invalid file has no port.
 		}
 		file.missing = missing
 	}
@@ -70,7 +71,7 @@ func (d *portDir) scan() {
 		if d.files[name] == nil {
 			d.files[name] = &portFile{}
 		}
-		if file := d.files[name]; file.fault != "" || !config.Unchanged(file.info, present[name]) {
+		if file := d.files[name]; file.fault != "" || !tabledir.Unchanged(file.info, present[name]) {
 			file.info = present[name]
 			d.apply(file, filepath.Join(d.path, name))
 		}

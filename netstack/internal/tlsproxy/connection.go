@@ -3,9 +3,12 @@ package tlsproxy
 import (
 	"cmp"
 	"context"
+	"net"
 	"sync"
 	"time"
 
+	"sheaf/internal/dial"
+	"sheaf/internal/natsinfo"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -25,7 +28,7 @@ const (
 type Connection struct {
 	upstream *Upstream
 	timeout  time.Duration
-	dial     dialFunc
+	dial     func(ctx context.Context, address string) (net.Conn, error)
 
 	socket *relay.Socket
 	opened time.Time
@@ -37,7 +40,7 @@ type Connection struct {
 
 // Connect opens a connection to an upstream. The timeout applies to each dial and to the handshake.
 func Connect(ctx context.Context, u *Upstream, timeout time.Duration) (*Connection, error) {
-	c := &Connection{upstream: u, timeout: timeout, dial: Dial}
+	c := &Connection{upstream: u, timeout: timeout, dial: dial.TCP}
 	if err := c.open(ctx, u.Address); err != nil {
 		u.report(err)
 		return nil, err
@@ -100,23 +103,23 @@ func (c *Connection) greet(ctx context.Context, client relay.Stream) {
 	}
 	if info != nil && ctx.Err() == nil {
 		c.greeted, c.pinned = true, info["nonce"] != nil
-		_ = client.Send(info.withoutURLs().line(true)) // The handshake notices a broken stream.
+		_ = client.Send(info.WithoutURLs().Line(true)) // The handshake notices a broken stream.
 	}
 }
 
 // readInfo waits for the server's INFO line until ctx ends. It returns nil if there is none.
-func (c *Connection) readInfo(ctx context.Context) natsInfo {
+func (c *Connection) readInfo(ctx context.Context) natsinfo.Info {
 	conn, interrupted := c.socket.Conn, make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		conn.SetReadDeadline(time.Now())
 		close(interrupted)
 	})
-	c.unread, _ = readInfo(c.unread, conn) // A later read finds the connection broken too.
+	c.unread, _ = natsinfo.Read(c.unread, conn) // A later read finds the connection broken too.
 	if !stop() {
 		<-interrupted
 		conn.SetReadDeadline(time.Time{})
 	}
-	info, _ := cutInfo(c.unread)
+	info, _ := natsinfo.Cut(c.unread)
 	return info
 }
 
@@ -170,14 +173,14 @@ func (c *Connection) establish(ctx context.Context, session *Session) (relay.End
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	raw := &NATSConn{Conn: c.socket.Conn, unread: c.unread}
+	raw := natsinfo.NewConn(c.socket.Conn, c.unread)
 	secured := newTLSSocketEnd(c.socket, raw, cfg)
 	if err := secured.conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
 	server.End = secured
-	if raw.info != nil {
-		end.unread, raw.info = raw.info.withoutURLs().line(end.clientTLS), nil
+	if info := natsinfo.TakeInfo(raw); info != nil {
+		end.unread = info.WithoutURLs().Line(end.clientTLS)
 	}
 	return end, nil
 }

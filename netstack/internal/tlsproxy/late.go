@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"sheaf/internal/natsinfo"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 )
@@ -75,9 +76,9 @@ func (b *LateBackend) greet(client relay.Stream) {
 	b.readStart(b.Memory)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if info, _ := cutInfo(b.unread); info != nil && !b.spoke {
+	if info, _ := natsinfo.Cut(b.unread); info != nil && !b.spoke {
 		b.drop = true
-		_ = client.Send(info.withoutURLs().line(true)) // The handshake notices a broken stream.
+		_ = client.Send(info.WithoutURLs().Line(true)) // The handshake notices a broken stream.
 	}
 }
 

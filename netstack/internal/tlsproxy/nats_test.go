@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"sheaf/internal/natsinfo"
 	"sheaf/netstack/internal/relay"
 )
 
@@ -36,8 +37,8 @@ func TestInfoIsCorrected(t *testing.T) {
 	}{
 		{plain + "PING\r\n", true, secure + "PING\r\n"},
 		{`INFO {"server_id":"a", "tls_required": true, "tls_verify":true,"tls_available":true} ` + "\r\n" + secure, false, plain + secure},
-		{paddedInfo(maxInfo), false, plain},
-		{paddedInfo(maxInfo + 1), false, ""},
+		{paddedInfo(natsinfo.MaxLen), false, plain},
+		{paddedInfo(natsinfo.MaxLen + 1), false, ""},
 		{`INFO {"level":3}` + "\n", true, ""},
 		{`INFO {"server_id":"a"`, true, ""},
 		{"\x20\x02\x00\x00" + plain, true, ""},
@@ -45,7 +46,7 @@ func TestInfoIsCorrected(t *testing.T) {
 		if test.want == "" {
 			test.want = test.server
 		}
-		for at := len(infoPrefix); at <= len(test.server); at += 1 + at/8 {
+		for at := len(natsinfo.Prefix); at <= len(test.server); at += 1 + at/8 {
 			if got := receiveAll(&infoEnd{End: relay.NewSocket(splitAt(test.server, at)), clientTLS: test.clientTLS}); got != test.want {
 				t.Fatalf("%.80q split at %d became %.80q", test.server, at, got)
 			}
@@ -53,22 +54,22 @@ func TestInfoIsCorrected(t *testing.T) {
 	}
 }
 
-// A NATSConn removes nothing but a first line that offers TLS, wherever the stream is split.
+// A natsinfo.Conn removes nothing but a first line that offers TLS, wherever the stream is split.
 func FuzzNATSConn(f *testing.F) {
 	f.Add(paddedInfo(50)+"\x16\x03\x03", uint(3))
 	f.Add(`INFO {"server_id":"a"}`+"\r\n-ERR", uint(30))
 	f.Add("\x16\x03\x03", uint(0))
 	f.Fuzz(func(t *testing.T, stream string, at uint) {
 		want := stream
-		if info, rest := cutInfo([]byte(stream)); info.offersTLS() {
+		if info, rest := natsinfo.Cut([]byte(stream)); info.OffersTLS() {
 			want = string(rest)
-			if again, _ := cutInfo(info.line(false)); again.offersTLS() {
+			if again, _ := natsinfo.Cut(info.Line(false)); again.OffersTLS() {
 				t.Errorf("the corrected line offers TLS")
 			}
-		} else if isPartialInfo([]byte(stream)) {
+		} else if natsinfo.IsPartial([]byte(stream)) {
 			want = ""
 		}
-		got, _ := io.ReadAll(&NATSConn{Conn: splitAt(stream, int(at%uint(len(stream)+1)))})
+		got, _ := io.ReadAll(&natsinfo.Conn{Conn: splitAt(stream, int(at%uint(len(stream)+1)))})
 		if string(got) != want {
 			t.Errorf("got %q, want %q", got, want)
 		}

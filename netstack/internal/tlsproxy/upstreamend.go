@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sheaf/internal/natsinfo"
 	"sheaf/netstack/internal/budget"
 	"sheaf/netstack/internal/relay"
 	"sheaf/netstack/system"
@@ -70,8 +71,8 @@ func (e *upstreamEnd) Reset() {
 
 // expectsTLS reports whether a server's first bytes show that it does not accept unencrypted clients.
 func expectsTLS(b []byte) bool {
-	info, _ := cutInfo(b)
-	return info.requiresTLS() || isAlertRecord(b)
+	info, _ := natsinfo.Cut(b)
+	return info.RequiresTLS() || isAlertRecord(b)
 }
 
 // isAlertRecord reports whether b is one unencrypted TLS alert (RFC 8446 section 6).

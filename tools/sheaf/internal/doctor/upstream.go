@@ -14,7 +14,8 @@ import (
 
 	"sheaf/engine"
 	"sheaf/engine/credentials"
-	"sheaf/netstack"
+	"sheaf/internal/dial"
+	"sheaf/internal/natsinfo"
 )
 
 // upstreamTimeout is how long the gateway itself waits for a connection, and for a handshake.
@@ -98,7 +99,7 @@ func altNameRemedy(host string) string {
 func dialUpstream(ctx context.Context, address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return netstack.DialUpstream(ctx, address)
+	return dial.TCP(ctx, address)
 }
 
 // tryHandshake starts TLS on c. Even after an error, verified reports whether the server's
@@ -116,7 +117,7 @@ func tryHandshake(ctx context.Context, c net.Conn, settings credentials.ClientCo
 		verified = true
 		return nil
 	}
-	secured := tls.Client(&netstack.NATSConn{Conn: c}, cfg)
+	secured := tls.Client(&natsinfo.Conn{Conn: c}, cfg)
 	defer secured.Close()
 	c.SetDeadline(time.Now().Add(upstreamTimeout))
 	if err := secured.HandshakeContext(ctx); err != nil {
@@ -135,7 +136,7 @@ func tryHandshake(ctx context.Context, c net.Conn, settings credentials.ClientCo
 func requiresTLS(ctx context.Context, c net.Conn, address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	c.SetDeadline(time.Now().Add(replyWait))
-	raw := &netstack.NATSConn{Conn: c}
+	raw := &natsinfo.Conn{Conn: c}
 	err := tls.Client(raw, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
 	op, _ := errors.AsType[*net.OpError](err)
 	return !raw.TLSOptional() && (errors.As(err, new(*tls.CertificateVerificationError)) || op != nil && op.Op == "remote error")

@@ -1,4 +1,4 @@
-package tlsproxy
+package dial
 
 import (
 	"context"

@@ -1,4 +1,6 @@
-package tlsproxy
+// Package dial connects to a host that may have several addresses, without waiting for dead ones
+// (RFC 8305).
+package dial
 
 import (
 	"cmp"
@@ -13,9 +15,9 @@ const attemptDelay = 250 * time.Millisecond
 
 type dialFunc func(ctx context.Context, address string) (net.Conn, error)
 
-// Dial opens a TCP connection to HOST:PORT. It tries the host's addresses in parallel, each
+// TCP opens a TCP connection to HOST:PORT. It tries the host's addresses in parallel, each
 // attemptDelay after the last. net.Dialer would wait for a dead address for up to half its timeout.
-func Dial(ctx context.Context, address string) (net.Conn, error) {
+func TCP(ctx context.Context, address string) (net.Conn, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
