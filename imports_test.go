@@ -23,6 +23,7 @@ var layers = map[string]string{
 	"internal/linksize": "std",
 	"internal/quantity": "std",
 	"internal/rawcall":  "std",
+	"internal/record":   "std",
 	"internal/usertext": "std",
 
 	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
@@ -96,9 +97,9 @@ var layers = map[string]string{
 	"engine/logs/logtest":  "std",
 	"engine/page":          "std engine/page/uplot",
 	"engine/page/uplot":    "std",
-	"engine/thin":          "engine/wire",
+	"engine/thin":          "engine/wire internal/record",
 	"engine/version":       "std",
-	"engine/wire":          "std",
+	"engine/wire":          "std internal/record",
 	"engine/wire/wiretest": "std",
 
 	"engine/aggregate":                   "engine/aggregate/ engine/wire parsers parsers/ip parsers/tls",

@@ -1,6 +1,10 @@
 package thin
 
-import "time"
+import (
+	"time"
+
+	"sheaf/internal/record"
+)
 
 const (
 	// Hold is how long a requested acknowledgement waits for a frame that can carry it. It
@@ -81,6 +85,6 @@ func (e *End) Repair(out *Output, now time.Duration) {
 		e.missed = e.rebuilt + 1
 	}
 	if overtaken || lost { // The lost datagram may have been the answer, so the peer must know.
-		out.Stream = appendMark(out.Stream, markLack, e.rebuilt+1)
+		out.Stream = appendMark(out.Stream, record.Lack, e.rebuilt+1)
 	}
 }

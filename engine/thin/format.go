@@ -49,13 +49,7 @@ func appendFrame(dst []byte, d Datagram) []byte {
 	return append(dst, d.Payload...)
 }
 
-// Marks stand between the frames of a stream: a byte that begins no frame, and a varint
-// (SPEC.md 11.2).
-const (
-	markSkip = 1 // markSkip gives the number of frames that were sent as datagrams.
-	markLack = 2 // markLack names the first frame that its sender is missing.
-)
-
+// appendMark appends a record.Skip or record.Lack with its value (SPEC.md 11.2).
 func appendMark(dst []byte, mark byte, v uint64) []byte {
 	return binary.AppendUvarint(append(dst, mark), v)
 }

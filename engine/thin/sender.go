@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"time"
+
+	"sheaf/internal/record"
 )
 
 const (
@@ -112,7 +114,7 @@ func (e *End) repeat(out *Output) {
 // skipTo appends the mark that makes the given frame the next one on the stream.
 func (s *sender) skipTo(stream []byte, number uint64) []byte {
 	if skipped := number - s.streamed - 1; skipped > 0 {
-		stream = appendMark(stream, markSkip, skipped)
+		stream = appendMark(stream, record.Skip, skipped)
 	}
 	s.streamed = number
 	return stream

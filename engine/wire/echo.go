@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"sheaf/internal/record"
 )
 
 // An Echo stands between the frames of a stream: a request for an answer, or the reply, in
@@ -25,16 +27,15 @@ const (
 	// MaxProgram is the most bytes of an Echo's Program.
 	MaxProgram = 64
 
-	markRequest, markReply = 3, 4 // no frame is that short
-	requestLen, replyLen   = 1 + 4, 1 + 4 + 8 + 2 + 1
+	requestLen, replyLen = 1 + 4, 1 + 4 + 8 + 2 + 1
 )
 
 // AppendEcho appends e to dst.
 func AppendEcho(dst []byte, e Echo) []byte {
 	if !e.Reply {
-		return binary.BigEndian.AppendUint32(append(dst, markRequest), e.ID)
+		return binary.BigEndian.AppendUint32(append(dst, record.EchoRequest), e.ID)
 	}
-	dst = binary.BigEndian.AppendUint32(append(dst, markReply), e.ID)
+	dst = binary.BigEndian.AppendUint32(append(dst, record.EchoReply), e.ID)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(e.Clock))
 	dst = binary.BigEndian.AppendUint16(dst, e.MTU)
 	n := min(len(e.Program), MaxProgram)
@@ -46,9 +47,9 @@ func AppendEcho(dst []byte, e Echo) []byte {
 // "?". The error is ErrShort, or matches ErrFrame.
 func ParseEcho(b []byte) (e Echo, n int, err error) {
 	switch {
-	case len(b) == 0 || b[0] != markRequest && b[0] != markReply:
+	case len(b) == 0 || b[0] != record.EchoRequest && b[0] != record.EchoReply:
 		return Echo{}, 0, nil
-	case b[0] == markRequest && len(b) >= requestLen:
+	case b[0] == record.EchoRequest && len(b) >= requestLen:
 		return Echo{ID: binary.BigEndian.Uint32(b[1:])}, requestLen, nil
 	case len(b) < replyLen:
 		return Echo{}, 0, ErrShort

@@ -2,6 +2,8 @@ package wire
 
 import (
 	"encoding/binary"
+
+	"sheaf/internal/record"
 )
 
 // A Note stands between the frames of the messages lane, and concerns the settings that a hub gives
@@ -26,13 +28,12 @@ const (
 	// MaxNote is the size of the largest body in bytes.
 	MaxNote = 1<<16 - 1
 
-	markNote   = 6 // No frame is that short.
 	noteHeader = 1 + 1 + 2
 )
 
 // AppendNote appends n to dst. The body must not exceed MaxNote.
 func AppendNote(dst []byte, n Note) []byte {
-	dst = binary.BigEndian.AppendUint16(append(dst, markNote, byte(n.Kind)), uint16(len(n.Body)))
+	dst = binary.BigEndian.AppendUint16(append(dst, record.Note, byte(n.Kind)), uint16(len(n.Body)))
 	return append(dst, n.Body...)
 }
 
@@ -40,7 +41,7 @@ func AppendNote(dst []byte, n Note) []byte {
 // something else. The only error is ErrShort.
 func ParseNote(b []byte) (note Note, n int, err error) {
 	switch {
-	case len(b) > 0 && b[0] != markNote:
+	case len(b) > 0 && b[0] != record.Note:
 		return Note{}, 0, nil
 	case len(b) < noteHeader:
 		return Note{}, 0, ErrShort

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"time"
+
+	"sheaf/internal/record"
 )
 
 // An Offer says that a gateway carries connections in split mode. It is the first thing after the
@@ -19,13 +21,12 @@ const (
 	// SplitVersion is the first version that has split mode.
 	SplitVersion = 7
 
-	markOffer = 5 // No frame is that short.
-	offerLen  = 1 + 8 + 2
+	offerLen = 1 + 8 + 2
 )
 
 // AppendOffer appends o to dst.
 func AppendOffer(dst []byte, o Offer) []byte {
-	dst = append(append(dst, markOffer), o.Session[:]...)
+	dst = append(append(dst, record.Offer), o.Session[:]...)
 	return binary.BigEndian.AppendUint16(dst, uint16(o.Heartbeat/time.Second))
 }
 
@@ -33,7 +34,7 @@ func AppendOffer(dst []byte, o Offer) []byte {
 // something else. The error is ErrShort or matches ErrFrame.
 func ParseOffer(b []byte) (o Offer, n int, err error) {
 	switch {
-	case len(b) > 0 && b[0] != markOffer:
+	case len(b) > 0 && b[0] != record.Offer:
 		return Offer{}, 0, nil
 	case len(b) < offerLen:
 		return Offer{}, 0, ErrShort
