@@ -27,6 +27,7 @@ var layers = map[string]string{
 	"internal/usertext": "std",
 
 	"internal/estimate": "engine/thin internal/split/stream parsers/ip tunnel",
+	"internal/lanecore": "engine/aggregate engine/thin engine/wire tunnel",
 
 	"internal/testbed/netem":      "std",
 	"internal/testbed/mqttclient": "",
@@ -71,7 +72,7 @@ var layers = map[string]string{
 	"engine/internal/peerdir":           "engine/config internal/configedit netstack/system",
 	"internal/configedit":               "engine/config engine/status netstack/system tunnel",
 	"engine/config":                     "internal/split/hold engine/internal/limit engine/internal/prefixmap engine/aggregate engine/bill engine/credentials engine/page engine/wire netstack netstack/system netstack/vsock parsers parsers/builtin tunnel",
-	"engine/internal/lane":              "engine/internal/settings engine/internal/advice engine/internal/topics engine/aggregate/codec engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
+	"engine/internal/lane":              "internal/lanecore internal/record engine/internal/settings engine/internal/advice engine/internal/topics engine/aggregate/codec engine/internal/split engine/internal/fairqueue engine/internal/limit engine/status engine/aggregate engine/aggregate/seal engine/thin engine/wire netstack netstack/system parsers parsers/ip tunnel",
 	"engine/internal/advice":            "engine/status internal/split/ parsers parsers/ip tunnel",
 	"engine/internal/topics":            "engine/internal/monitor engine/aggregate engine/aggregate/codec engine/aggregate/seal parsers parsers/ip",
 	"engine/internal/limit":             "engine/status engine/aggregate engine/wire tunnel",
@@ -171,7 +172,7 @@ const (
 	// anyLayer lists the leaf packages that need not be named in layers.
 	anyLayer = "engine/internal/tabledir internal/dial internal/natsinfo internal/durable internal/linksize internal/quantity internal/rawcall internal/usertext netstack/boundedfile internal/secretfile"
 	// core lists the deterministic packages, and impure what they must not import.
-	core   = "internal/estimate internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
+	core   = "internal/estimate internal/lanecore internal/split/ parsers parsers/ engine/wire engine/thin engine/aggregate engine/aggregate/ tunnel/internal/estimate tunnel/internal/liveness"
 	impure = "net os log log/slog sync runtime context io/fs os/signal syscall sheaf/netstack/boundedfile"
 )
 

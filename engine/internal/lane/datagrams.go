@@ -2,7 +2,6 @@ package lane
 
 import (
 	"context"
-	"time"
 
 	"sheaf/engine/thin"
 	"sheaf/tunnel"
@@ -34,7 +33,7 @@ func (e *epoch) readDatagrams(ctx context.Context) error {
 		case d := <-e.datagrams.Received():
 			e.expanding <- struct{}{}
 			e.mu.Lock()
-			e.thin.Receive(e.lane.Clock(), thin.Datagram(d))
+			e.core.Receive(e.lane.Clock(), thin.Datagram(d))
 			e.mu.Unlock()
 			err := e.expandDatagrams(ctx)
 			<-e.expanding
@@ -62,45 +61,14 @@ func (e *epoch) expandDatagrams(ctx context.Context) error {
 // nextDatagram returns the next frame in sequence if it has arrived in a datagram. Otherwise
 // it wakes the writer if its deadline has moved forward.
 func (e *epoch) nextDatagram() ([]byte, error) {
-	if e.thin == nil {
+	if e.datagrams == nil {
 		return nil, nil
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	frame, err := e.thin.Next()
-	if frame == nil && e.datagramDeadline() < e.wakeAt {
+	frame, err := e.core.Next()
+	if frame == nil && e.core.DatagramsDue() < e.wakeAt {
 		e.wake()
 	}
 	return frame, err
-}
-
-// useDatagrams enables thin datagrams before the epoch runs.
-func (e *epoch) useDatagrams(d datagrams, padded bool) {
-	e.datagrams = d
-	e.thin = thin.New(thin.Config{
-		RTT:    func() time.Duration { return e.path.RTT },
-		Margin: func(bytes int) time.Duration { return repairMargin(e.path, bytes) },
-		Padded: padded, Off: e.lane.StreamOnly,
-	})
-}
-
-// answerAt returns when the peer's datagrams must be acknowledged, or never. A short stall
-// time brings that forward, since the peer is probably configured alike. The caller holds mu.
-func (e *epoch) answerAt() time.Duration {
-	if e.thin != nil {
-		if at, ok := e.thin.AnswerAt(); ok {
-			return at - max(thin.Hold-reportDelay(e.lane.Stall, e.path), 0)
-		}
-	}
-	return never
-}
-
-// datagramDeadline returns when datagrams next need the writer, or never. The caller holds mu.
-func (e *epoch) datagramDeadline() time.Duration {
-	if e.thin != nil {
-		if at, ok := e.thin.RepairAt(); ok {
-			return min(at, e.answerAt())
-		}
-	}
-	return e.answerAt()
 }

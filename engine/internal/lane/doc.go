@@ -3,8 +3,12 @@
 // A [Lane] runs a sequence of epochs. An epoch begins with an exchange of Hellos on a
 // new stream, and lasts as long as both ends hold the same compression state.
 //
-//	outbound  Batch -> fairqueue -> Merger -> stream or thin datagram
-//	inbound   stream or thin datagram -> Expander -> Config.Deliver
+// Package lanecore decides what an epoch sends and when. This package gives that core its
+// goroutines, lock, timer and connection, and handles the records that are not frames.
+//
+//	outbound  Batch -> fairqueue -> core -> writer -> stream or thin datagram
+//	inbound   stream or thin datagram -> reader -> Expander -> Config.Deliver
+//	                                            -> takeRecord: offers, echoes, notes and marks
 //
 // All times of type time.Duration that name an instant are readings of Config.Clock.
 package lane

@@ -48,38 +48,34 @@ type echoes struct {
 
 // appendEchoes appends the echoes that are due. A clock step is only announced while the
 // lane is busy, so that an idle link stays idle. The caller holds mu.
-func (e *epoch) appendEchoes(dst []byte, now time.Duration, busy bool) []byte {
+func (e *epoch) appendEchoes(dst []byte, now time.Duration) []byte {
 	s, self := e.echoes, &e.lane.Self
-	if s == nil {
-		return dst
-	}
-	if s.requested != s.wanted && !e.path.Silent {
+	if s.requested != s.wanted && !e.core.Path().Silent {
 		s.requested = s.wanted
 		dst = wire.AppendEcho(dst, wire.Echo{ID: s.wanted})
 	}
-	if !s.owed && !(busy && self.Announce) {
+	watchesClock := self.Announce && e.lane.Queue.Bytes() > 0
+	if !s.owed && !watchesClock {
 		return dst
 	}
 	wall := self.Wall().Round(0)
-	if origin := wall.Add(-now); s.owed || origin.Sub(s.origin).Abs() > clockStep {
+	origin := wall.Add(-now)
+	stepped := origin.Sub(s.origin).Abs() > clockStep
+	if s.owed || stepped {
 		s.owed, s.origin = false, origin
 		dst = wire.AppendEcho(dst, wire.Echo{Reply: true, ID: s.theirs, Clock: wall.UnixMilli(), MTU: uint16(self.MTU), Program: self.Program})
 	}
 	return dst
 }
 
-// takeEcho handles an echo at the start of b and returns its length, or 0 if there is none.
-// The caller holds mu.
+// takeEcho handles the echo at the start of b and returns its length. The caller holds mu.
 func (e *epoch) takeEcho(now time.Duration, b []byte) (int, error) {
 	s := e.echoes
-	if s == nil {
-		return 0, nil
-	}
 	echo, n, err := wire.ParseEcho(b)
 	switch {
-	case n == 0:
+	case err != nil:
 	case echo.Reply:
-		e.lane.reply.Store(&reply{echo, now - e.path.RTT/2})
+		e.lane.reply.Store(&reply{echo, now - e.core.Path().RTT/2})
 		e.lane.Settings.Introduced()
 		if echo.ID > s.answered && echo.ID <= s.requested {
 			close(s.changed)
@@ -119,7 +115,7 @@ func (l *Lane) Ping(ctx context.Context) (time.Duration, error) {
 	e.mu.Lock()
 	s.wanted++
 	e.wake()
-	for id := s.wanted; s.answered < id; e.mu.Lock() {
+	for id := s.wanted; s.answered < id; {
 		changed := s.changed
 		e.mu.Unlock()
 		select {
@@ -127,6 +123,7 @@ func (l *Lane) Ping(ctx context.Context) (time.Duration, error) {
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}
+		e.mu.Lock()
 	}
 	e.mu.Unlock()
 	return l.Clock() - began, nil

@@ -9,6 +9,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/lanecore"
 	"sheaf/parsers/builtin"
 	"sheaf/tunnel"
 )
@@ -99,7 +100,7 @@ func TestTotalsKeepMessages(t *testing.T) {
 	for range 2 {
 		stats := lane.Merger.Stats()
 		stats.Packets, stats.Messages = 3, map[aggregate.EventKey]*aggregate.EventStats{{Event: "plant/4"}: {Messages: 5}}
-		e := &epoch{lane: l, codec: lane, received: Received{Packets: 7}}
+		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), received: Received{Packets: 7}}
 		l.retire(e)
 	}
 	all := l.Snapshot(nil)

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/wire"
+	"sheaf/internal/lanecore"
 	"sheaf/tunnel"
 )
 
@@ -17,7 +19,7 @@ var ErrSilent = fmt.Errorf("timed out waiting for the peer's Hello: %w", tunnel.
 // Handshake checks that the program at the other end of a new lane is compatible. Unlike a
 // running Lane, it does not wait for an outage to end.
 func Handshake(l *tunnel.Lane) error {
-	timeout := time.AfterFunc(stallTime(minHelloTimeout, l.Path()), func() { l.Reset(ErrSilent) })
+	timeout := time.AfterFunc(helloTimeout(l.Path()), func() { l.Reset(ErrSilent) })
 	_, _, err := handshake(l, NewHello([8]byte{}, false))
 	if !timeout.Stop() {
 		return ErrSilent
@@ -34,18 +36,15 @@ func NewHello(instance [8]byte, ends bool) wire.Hello {
 // handshake exchanges Hellos and returns the peer's, with the agreed limits. An error wraps
 // the [tunnel.Reason] to send to the peer.
 func handshake(s Stream, own wire.Hello) (theirs wire.Hello, limits wire.Limits, err error) {
-	_ = s.SetWriteDeadline(time.Now().Add(stallTime(minHelloTimeout, s.Path())))
+	_ = s.SetWriteDeadline(time.Now().Add(helloTimeout(s.Path())))
 	_, unsent := s.Write(wire.AppendHello(nil, own))
 	// The write fails if the peer has already declined the lane. Its Hello then shows why.
 	theirs, err = readHello(s)
-	if err != nil && unsent != nil && !errors.Is(err, wire.ErrHello) {
-		return theirs, limits, noHello(own, unsent)
-	}
 	if errors.Is(err, wire.ErrHello) {
 		return theirs, limits, fmt.Errorf("%w: %w: %w", ErrPeer, tunnel.ReasonProtocol, err)
 	}
 	if err != nil {
-		return theirs, limits, noHello(own, err)
+		return theirs, limits, noHello(own, cmp.Or(unsent, err))
 	}
 	_, limits, err = wire.Negotiate(own, theirs)
 	if e, ok := errors.AsType[*wire.VersionError](err); ok {
@@ -65,16 +64,16 @@ func handshake(s Stream, own wire.Hello) (theirs wire.Hello, limits wire.Limits,
 // shorter. It rejects anything else at the first wrong byte.
 func readHello(s Stream) (wire.Hello, error) {
 	var buf [wire.HelloLen]byte
-	var stall stallTimer
+	var stall lanecore.StallTimer
 	for n := 0; ; {
 		h, _, err := wire.ParseHello(buf[:n])
 		if err == nil || !errors.Is(err, wire.ErrShort) {
 			return h, err
 		}
-		_ = s.SetReadDeadline(time.Now().Add(stallTime(minHelloTimeout, s.Path()) / stallChecks))
+		_ = s.SetReadDeadline(time.Now().Add(lanecore.StallCheckInterval(minHelloTimeout, s.Path())))
 		got, err := s.Read(buf[n:])
 		n += got
-		if errors.Is(err, os.ErrDeadlineExceeded) && !stall.check(0, s.Path()) {
+		if errors.Is(err, os.ErrDeadlineExceeded) && !stall.Check(0, s.Path()) {
 			continue
 		}
 		if got == 0 && err != nil {

@@ -14,13 +14,14 @@ import (
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/topics"
 	"sheaf/engine/wire"
+	"sheaf/internal/lanecore"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
 
 var (
 	// ErrStall ends an epoch in which the peer stopped making progress.
-	ErrStall = fmt.Errorf("no progress: %w", tunnel.ReasonStalled)
+	ErrStall = lanecore.ErrStall
 	// ErrPath ends an epoch whose packets exceed the path MTU.
 	ErrPath = fmt.Errorf("no progress: %w", tunnel.ReasonPath)
 	// ErrPeer matches the errors that the peer caused.
@@ -87,8 +88,8 @@ func (l *Lane) Fault(now time.Duration) error {
 
 // observe adapts the lane to the path of its current epoch.
 func (l *Lane) observe(p tunnel.Path) {
-	l.Queue.SetMaxAge(exchangeTime(p))
-	l.grace.Store(int64(stallTime(l.Stall, p)))
+	l.Queue.SetMaxAge(lanecore.ExchangeTime(p))
+	l.grace.Store(int64(lanecore.StallTime(l.Stall, p)))
 	if l.health.setSilent(l.Clock(), p.Silent) && l.OnUp != nil {
 		l.OnUp()
 	}
@@ -219,16 +220,12 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		cfg.TLS = l.TLS
 	}
 	cfg.SendHistory = limit.SendHistory(cfg.Limits)
-	observer := newObserver(l, &cfg)
-	cfg.Observer = observer
-	codec, err := aggregate.NewLane(cfg)
+	if version < wire.ThinVersion {
+		datagrams = nil
+	}
+	e, err := newEpoch(l, s, datagrams, cfg)
 	if err != nil {
 		return nil, err
-	}
-	e := newEpoch(l, s, codec)
-	e.observer = observer
-	if datagrams != nil && version >= wire.ThinVersion {
-		e.useDatagrams(datagrams, cfg.Pad != 0)
 	}
 	if t, ok := s.(*tunnel.Lane); ok && version >= wire.TransferVersion {
 		t.EnableTransfers(l.StreamOnly)
@@ -248,7 +245,7 @@ func (l *Lane) begin(e *epoch) {
 	l.current = e
 	l.mu.Unlock()
 	l.epochs.Add(1)
-	l.health.begin(l.Clock(), steadyTime(l.Stall, e.path))
+	l.health.begin(l.Clock(), steadyTime(l.Stall, e.core.Path()))
 	if l.OnUp != nil {
 		l.OnUp()
 	}

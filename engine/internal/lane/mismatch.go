@@ -11,7 +11,8 @@ import (
 // incompatible. A missing Hello does so only if it persists. It is how wire version 1 declines
 // over TCP, but a restart or a reset on the path looks the same.
 func isMismatch(why error, repeats int) bool {
-	return errors.Is(why, wire.ErrHello) || errors.Is(why, ErrNoHello) && repeats >= flaps
+	staysSilent := errors.Is(why, ErrNoHello) && repeats >= flaps
+	return errors.Is(why, wire.ErrHello) || staysSilent
 }
 
 // A Mismatch remembers why a peer is incompatible, so that its lanes log the reason only
@@ -26,8 +27,11 @@ type Mismatch struct {
 func (m *Mismatch) record(err error) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cause != nil && (m.cause.Error() == err.Error() || errors.Is(err, ErrNoHello)) {
-		return false
+	if m.cause != nil {
+		isRepeat, isVaguer := m.cause.Error() == err.Error(), errors.Is(err, ErrNoHello)
+		if isRepeat || isVaguer {
+			return false
+		}
 	}
 	m.cause = err
 	return true

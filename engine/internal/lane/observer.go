@@ -7,6 +7,7 @@ import (
 	"sheaf/engine/aggregate/codec"
 	"sheaf/engine/internal/advice"
 	"sheaf/engine/internal/topics"
+	"sheaf/internal/lanecore"
 	"sheaf/parsers"
 	"sheaf/tunnel"
 )
@@ -48,10 +49,11 @@ func (e *epoch) endFrame(now time.Duration, d tunnel.Direction, n, packets int) 
 		e.lane.topics.EndFrame()
 	}
 	if o.advisor != nil {
+		path := e.core.Path()
 		o.frames[d].Size, o.frames[d].IsReport = n, packets == 0
 		o.advisor.Add(now, d, o.frames[d], advice.Link{
-			Overhead: e.overhead, RTT: e.path.RTT, ReportDelay: reportDelay(e.lane.Stall, e.path),
-			Thin: e.thin != nil && !e.lane.StreamOnly, Split: e.split.agreed,
+			Overhead: e.overhead, RTT: path.RTT, ReportDelay: lanecore.ReportDelay(e.lane.Stall, path),
+			Thin: e.datagrams != nil && !e.lane.StreamOnly, Split: e.split.agreed,
 		})
 		o.frames[d] = advice.Frame{}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/internal/lanecore"
 	"sheaf/parsers/ip"
 	"sheaf/tunnel"
 )
@@ -70,7 +71,7 @@ func TestStallTimeRemembersTheSlowestPath(t *testing.T) {
 		w[0].setPath(tunnel.Path{RTT: 40 * time.Millisecond})
 		w[1].out.setCut(true)
 		b.send(0, "unanswered")
-		time.Sleep(stallTime(0, slow) - time.Millisecond)
+		time.Sleep(lanecore.StallTime(0, slow) - time.Millisecond)
 		if ended := b.ends[0].Snapshot(nil).Status.Ended; ended != "" {
 			t.Errorf("the epoch ended early: %s", ended)
 		}
@@ -114,15 +115,6 @@ func TestReportsIgnoreAFullWindow(t *testing.T) {
 				t.Errorf("round trip %v: %d reports", rtt, n)
 			}
 		})
-	}
-}
-
-func TestBusyTransportOnlyPostponesAStall(t *testing.T) {
-	var timer stallTimer
-	for i := 1; i <= stallChecks*busyDiscount; i++ {
-		if timer.check(0, tunnel.Path{InFlight: 1}) != (i == stallChecks*busyDiscount) {
-			t.Errorf("check %d", i)
-		}
 	}
 }
 
@@ -174,29 +166,6 @@ func TestFanOutMergesOnASlowLink(t *testing.T) {
 	})
 }
 
-func TestPacerGrants(t *testing.T) {
-	const window, frame, sparseWindow = 40_000, 10_000, 2 * (40_000 + minFrameLimit)
-	for _, test := range []struct {
-		class    tunnel.Class
-		inFlight int
-		waited   time.Duration
-		want     grant
-	}{
-		{tunnel.ClassBulk, 0, 0, grant{frame, frame, false}},
-		{tunnel.ClassBulk, window - 1, 0, grant{frame, 1, false}},
-		{tunnel.ClassBulk, window, 0, grant{frame, frame, true}},
-		{tunnel.ClassMessages, window, 0, grant{frame, window / 8, false}},
-		{tunnel.ClassBulk, sparseWindow - 1, 0, grant{frame, frame, true}},
-		{tunnel.ClassBulk, sparseWindow, time.Second, grant{}},
-		{tunnel.ClassBulk, sparseWindow, 2 * time.Second, grant{frame, 1, false}},
-	} {
-		pc := pacer{class: test.class}
-		if got := pc.grant(test.waited, tunnel.Path{RTT: 4 * frameTime, Window: window, InFlight: test.inFlight}); got != test.want {
-			t.Errorf("%+v: got %+v", test, got)
-		}
-	}
-}
-
 // However often the link flaps, the next message after an outage is a datagram again.
 func TestDatagramsResumeAfterOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -220,6 +189,7 @@ func TestLargeFrameOfATransferDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, func(_ int, l *Lane) { l.Codec.Metered = true }, wirePair(0, 1<<20))
 		defer b.stop()
+		const largeFrame = 48 << 10
 		noise := random(3 * largeFrame)
 		// arrives reports whether so many bytes of noise arrive without any delay.
 		arrives := func(size int) bool {
@@ -238,13 +208,4 @@ func TestLargeFrameOfATransferDoesNotWait(t *testing.T) {
 			t.Errorf("a frame left at once below the size: %v, and at it: %v", below, at)
 		}
 	})
-}
-
-func TestAckSpacingFollowsTheQueue(t *testing.T) {
-	const ms = time.Millisecond
-	for rtt, want := range map[time.Duration]time.Duration{290 * ms: 0, 300 * ms: 0, 340 * ms: 40 * ms, 2000 * ms: 100 * ms} {
-		if got := ackSpacing(tunnel.Path{RTT: rtt, MinRTT: 300 * ms}); got != want {
-			t.Errorf("with a round trip of %v the spacing is %v, want %v", rtt, got, want)
-		}
-	}
 }

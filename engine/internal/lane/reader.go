@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/wire"
+	"sheaf/internal/lanecore"
 	"sheaf/internal/rawcall"
 	"sheaf/tunnel"
 )
@@ -46,10 +47,13 @@ func (e *epoch) readStream(ctx context.Context) error {
 			}
 			rest = rest[used:]
 		}
-		if now := e.lane.Clock(); len(rest) <= n {
+		now := e.lane.Clock()
+		beganInThisRead := len(rest) <= n
+		arrivesSlowly := n > 0 && now-since > e.lane.Stall/4
+		if beganInThisRead {
 			since = now
-		} else if n > 0 && now-since > e.lane.Stall/4 {
-			e.postponeStall() // The acknowledgement may be behind this slow frame.
+		} else if arrivesSlowly {
+			e.postponeStall() // The acknowledgement may be behind this frame.
 		}
 		held = held[:copy(held, rest)]
 		if err != nil {
@@ -71,7 +75,7 @@ func (e *epoch) throttle(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// expand decodes the frame at the start of b, delivers its packets and returns its length.
+// expand decodes the record or frame at the start of b, delivers its packets and returns its length.
 // The caller holds the expanding lock.
 func (e *epoch) expand(ctx context.Context, b []byte, streamed bool) (int, error) {
 	if err := e.throttle(ctx); err != nil {
@@ -99,8 +103,7 @@ func blame(err error) error {
 	return fmt.Errorf("%w: %w: %w", ErrPeer, reason, err)
 }
 
-// decode decodes and counts the frame at the start of b. The packets are borrowed until the
-// next call.
+// decode handles the record or frame at the start of b. A frame's packets are borrowed until the next call.
 func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -108,15 +111,7 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	rawcall.Worked(time.Duration(len(b)) * worstByteTime) // A long frame must be preemptible from its start.
 	began := e.lane.Clock()
 	if streamed {
-		if n, err = e.takeOffer(b); n == 0 && err == nil {
-			n, err = e.takeEcho(began, b)
-		}
-		if n == 0 && err == nil {
-			n, err = e.takeNote(b)
-		}
-		if n == 0 && err == nil && e.thin != nil {
-			n, err = e.thin.Skip(began, b)
-		}
+		n, err = e.takeRecord(began, b)
 		if n > 0 || err != nil {
 			e.lane.Meter.ChargeCPU(began, e.lane.Clock())
 			return nil, n, err
@@ -130,27 +125,13 @@ func (e *epoch) decode(b []byte, streamed bool) (packets [][]byte, n int, err er
 	if err != nil {
 		return packets, n, err
 	}
-	e.countFrame(tunnel.Received, n, len(packets) > 0, !streamed)
-	e.endFrame(now, tunnel.Received, n, len(packets))
-	e.received.Frames++
-	e.received.BytesFrames += uint64(n)
-	e.received.Packets += uint64(len(packets))
-	before := e.received.Bytes
-	for _, p := range packets {
-		e.received.Bytes += uint64(len(p))
-	}
-	e.lane.packetBytes.Add(e.received.Bytes - before)
-	e.lane.lastHeard.Store(int64(now))
-	if streamed && len(packets) > 0 && e.reportAt == never {
-		e.reportAt = now + reportDelay(e.lane.Stall, e.path)
+	frame := lanecore.Frame{Size: n, Packets: len(packets), Datagram: !streamed}
+	e.countReceived(now, frame, packets)
+	if reportDue := e.core.Decoded(now, frame); reportDue {
 		e.wake()
 	}
-	e.acknowledge(now, e.codec.Merger.Stats().Frames-e.codec.Outstanding())
-	if e.split.agreed {
-		e.lane.Split.Heard(now, e.acked, e.path.RTT)
-	}
-	if e.thin != nil {
-		e.datagrams.Expect(e.thin.Rebuilt(now, len(packets) > 0, e.acked))
+	if e.datagrams != nil {
+		e.datagrams.Expect(e.core.Expected())
 	}
 	return packets, n, nil
 }

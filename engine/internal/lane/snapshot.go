@@ -1,10 +1,13 @@
 package lane
 
 import (
+	"time"
+
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/topics"
 	"sheaf/engine/status"
 	"sheaf/engine/thin"
+	"sheaf/internal/lanecore"
 	"sheaf/tunnel"
 )
 
@@ -114,22 +117,45 @@ func (e *epoch) recount(timeout <-chan struct{}) {
 func (e *epoch) totals() *Totals {
 	t := &Totals{Received: e.received, Link: e.link}
 	t.Sent.Accumulate(e.codec.Merger.Stats())
-	if e.thin != nil {
-		s := e.thin.Stats()
-		t.Link.Datagrams = status.Datagrams{Sent: s.Datagrams, Repeated: s.Repeated, Losses: s.Losses}
-		t.Link.Bytes[tunnel.Sent].Repeated, t.Link.Bytes[tunnel.Received].Repeated = s.BytesRepeated, s.BytesTwice
-	}
+	s := e.core.DatagramStats()
+	t.Link.Datagrams = status.Datagrams{Sent: s.Datagrams, Repeated: s.Repeated, Losses: s.Losses}
+	t.Link.Bytes[tunnel.Sent].Repeated, t.Link.Bytes[tunnel.Received].Repeated = s.BytesRepeated, s.BytesTwice
 	return t
 }
 
-// countFrame counts a frame of n bytes. The caller holds mu.
-func (e *epoch) countFrame(d tunnel.Direction, n int, hasPackets, inDatagram bool) {
-	if hasPackets {
-		e.link.Bytes[d].Frames += uint64(n)
+// countSent counts a frame that the core has sent. The caller holds mu.
+func (e *epoch) countSent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
+	e.countFrame(tunnel.Sent, f)
+	e.endFrame(now, tunnel.Sent, f.Size, f.Packets)
+	for _, a := range arrivals {
+		e.lane.waits.add(now-a.At, a.Packets)
+	}
+}
+
+// countReceived counts a frame that has been decoded. The caller holds mu.
+func (e *epoch) countReceived(now time.Duration, f lanecore.Frame, packets [][]byte) {
+	e.countFrame(tunnel.Received, f)
+	e.endFrame(now, tunnel.Received, f.Size, f.Packets)
+	var bytes uint64
+	for _, p := range packets {
+		bytes += uint64(len(p))
+	}
+	e.received.Frames++
+	e.received.BytesFrames += uint64(f.Size)
+	e.received.Packets += uint64(f.Packets)
+	e.received.Bytes += bytes
+	e.lane.packetBytes.Add(bytes)
+	e.lane.lastHeard.Store(int64(now))
+}
+
+// countFrame counts a frame's bytes by their purpose. The caller holds mu.
+func (e *epoch) countFrame(d tunnel.Direction, f lanecore.Frame) {
+	if f.Packets > 0 {
+		e.link.Bytes[d].Frames += uint64(f.Size)
 		return
 	}
-	n += e.overhead
-	if inDatagram {
+	n := f.Size + e.overhead
+	if f.Datagram {
 		n -= tunnel.QUIC.Overhead() - thin.Overhead + 1 // A datagram omits the length byte.
 	}
 	e.link.Bytes[d].Reports += uint64(n)

@@ -31,28 +31,3 @@ func (w *waits) percentile(p uint64) time.Duration {
 	shift := max(i/waitSteps-1, 0)
 	return time.Duration((i-shift*waitSteps)<<shift+1<<shift/2) * time.Microsecond
 }
-
-// arrivals records when the packets of the next frame arrived. Those of one read share an
-// entry.
-type arrivals []arrival
-
-type arrival struct {
-	at      time.Duration
-	packets int
-}
-
-func (a *arrivals) add(at time.Duration) {
-	if n := len(*a); n > 0 && (*a)[n-1].at == at {
-		(*a)[n-1].packets++
-		return
-	}
-	*a = append(*a, arrival{at, 1})
-}
-
-// leave adds the waits that end now to w, and empties the list.
-func (a *arrivals) leave(now time.Duration, w *waits) {
-	for _, r := range *a {
-		w.add(now-r.at, r.packets)
-	}
-	*a = (*a)[:0]
-}

@@ -17,12 +17,8 @@ func TestWaitPercentiles(t *testing.T) {
 	}
 	const us = time.Microsecond
 	var w waits
-	var a arrivals
 	for _, c := range []struct{ packets, wait, p50, p99 time.Duration }{{0, 0, 0, 0}, {99, 2, 2, 2}, {1, 9, 2, 2}, {1, 9, 2, 9}, {97, 5, 2, 9}, {1, 5, 5, 9}} {
-		for range c.packets {
-			a.add(time.Second)
-		}
-		a.leave(time.Second+c.wait*us, &w)
+		w.add(c.wait*us, int(c.packets))
 		if w.percentile(50) != c.p50*us || w.percentile(99) != c.p99*us {
 			t.Errorf("%d: %v, %v", c, w.percentile(50), w.percentile(99))
 		}

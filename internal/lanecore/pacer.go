@@ -1,4 +1,4 @@
-package lane
+package lanecore
 
 import (
 	"time"
@@ -13,9 +13,6 @@ const (
 	// minFrameLimit leaves room for the copies of one full-sized packet, so that a fan-out
 	// merges even on the slowest link.
 	minFrameLimit = 2000
-	// largeFrame is a size at which neither a frame nor the ACKs for it gain anything by waiting.
-	// The hosts' TCP would only have to keep more in flight.
-	largeFrame = 48 << 10
 )
 
 // A grant says what may move from the queue to the transport now.
@@ -24,6 +21,9 @@ type grant struct {
 	bytes      int // bytes is the room on the path. The last frame may exceed it.
 	sparseOnly bool
 }
+
+// admitsBacklog reports whether flows that are not sparse may send.
+func (g grant) admitsBacklog() bool { return g.bytes > 0 && !g.sparseOnly }
 
 // A pacer keeps the backlog in the fair queue, where sparse flows can overtake it, and out
 // of the buffers of the transport and the link, where they cannot.
@@ -41,7 +41,7 @@ func (pc *pacer) acknowledged() { pc.inFlight = 0 }
 
 // retryAt returns when a lane may send a frame even though the window is full. Both lanes
 // share the window, and neither may starve the other.
-func (pc *pacer) retryAt(p tunnel.Path) time.Duration { return pc.opened + stallTime(time.Second, p) }
+func (pc *pacer) retryAt(p tunnel.Path) time.Duration { return pc.opened + StallTime(time.Second, p) }
 
 func (pc *pacer) grant(now time.Duration, p tunnel.Path) grant {
 	window, inFlight := p.Window, max(pc.inFlight, p.InFlight)
@@ -62,11 +62,6 @@ func (pc *pacer) grant(now time.Duration, p tunnel.Path) grant {
 	}
 	return grant{}
 }
-
-// ackSpacing returns the least time between two frames that only acknowledge a transfer. The
-// hosts' ACKs can fill a thin return path, and a frame costs about the same for one ACK as for
-// twenty. The frames therefore wait about as long as they would in the link's queue.
-func ackSpacing(p tunnel.Path) time.Duration { return min(max(p.RTT-p.MinRTT, 0), p.ReceiptInterval()) }
 
 // frameLimit returns how many bytes the path carries in frameTime.
 func frameLimit(p tunnel.Path) int {

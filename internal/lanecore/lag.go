@@ -1,4 +1,4 @@
-package lane
+package lanecore
 
 import "time"
 
@@ -9,7 +9,7 @@ const peerMargin = 50 * time.Millisecond
 // encoder then codes fewer messages with the body model. Waiting for the link does not count,
 // because larger frames would make that worse.
 type lag struct {
-	// A turn is one pass of the writer over the packets that wait.
+	// A turn is one pass over the packets that wait.
 	turn         time.Duration // turn is when the current one began.
 	since        time.Duration // since is when its oldest packet may have arrived.
 	began, ended time.Duration // These are the bounds of the last turn that encoded a frame.
@@ -28,7 +28,7 @@ func (l *lag) beginTurn(now time.Duration, held bool, rtt time.Duration) {
 		l.linkBusy = now + rtt
 	}
 	// Arrival times cannot show a backlog, because a busy thread does not read packets either. The
-	// packets of a writer that is rarely idle have waited for its previous turn.
+	// packets of a lane that is rarely idle have waited for its previous turn.
 	l.turn, l.since = now, now
 	if took := l.ended - l.began; now-l.ended < 2*took {
 		l.since -= took

@@ -1,0 +1,65 @@
+package lane
+
+import (
+	"time"
+
+	"sheaf/engine/wire"
+	"sheaf/internal/record"
+)
+
+// Between its frames, a stream carries the records that package record lists. A new kind of record needs
+// a line in appendRecords and a case in takeRecord.
+
+// appendRecords appends the records that are due. The offer must come first. The notes precede the
+// first echo, which tells the peer that there are no more. The caller holds mu.
+func (e *epoch) appendRecords(dst []byte, now time.Duration) []byte {
+	dst = e.appendOffer(dst)
+	if e.notes {
+		dst = e.lane.Settings.AppendNotes(dst)
+	}
+	if e.echoes != nil {
+		dst = e.appendEchoes(dst, now)
+	}
+	return dst
+}
+
+// takeRecord hands the record at the start of b to its owner, and returns its length. It returns 0 if b
+// begins with the next frame. A record that the epoch does not allow is taken for a frame, which the
+// decoder then rejects. b must not be empty. The caller holds mu.
+func (e *epoch) takeRecord(now time.Duration, b []byte) (int, error) {
+	if e.split.awaited && b[0] != record.Offer {
+		e.missOffer()
+	}
+	switch b[0] {
+	case record.Offer:
+		if e.split.awaited {
+			return e.takeOffer(b)
+		}
+	case record.EchoRequest, record.EchoReply:
+		if e.echoes != nil {
+			return e.takeEcho(now, b)
+		}
+	case record.Note:
+		if e.notes {
+			return e.takeNote(b)
+		}
+	}
+	return e.core.Skip(now, b) // This takes record.Skip, record.Lack and frames that came as datagrams first.
+}
+
+// beginNotes lets an epoch of the given wire version exchange notes, before it runs.
+func (e *epoch) beginNotes(version uint8) {
+	if link := e.lane.Settings; link != nil {
+		e.notes = version >= wire.NoteVersion
+		link.Begin(version, e.wake)
+	}
+}
+
+// takeNote handles the note at the start of b and returns its length.
+func (e *epoch) takeNote(b []byte) (int, error) {
+	note, n, err := wire.ParseNote(b)
+	if err != nil {
+		return 0, err
+	}
+	return n, e.lane.Settings.Receive(note)
+}

@@ -1,0 +1,29 @@
+// Package lanecore decides what one end of a lane sends, and when.
+//
+// An [End] has no goroutine, clock, lock or I/O. Its driver passes in the time, the state of the path
+// and the peer's frames, and gets back the bytes to send and the next deadline. Package
+// engine/internal/lane drives it on a connection, and replay drives it on a capture.
+//
+//	Queue ----.                                            .--> thin datagrams
+//	          +--> pacer --> framer --> Merger --> channel +
+//	Streams --'                                            '--> the stream
+//
+// Each part makes one decision:
+//
+//   - The pacer decides how much may leave the queue, so that the backlog stays where sparse flows
+//     can overtake it.
+//   - The framer decides when the packets that it has collected become a frame.
+//   - The channel decides when the peer is owed an acknowledgement, and whether the peer has stalled.
+//     It lets package thin choose between a datagram and the stream.
+//   - The lag decides how much CPU time the codec may spend on a frame.
+//
+// Every frame acknowledges the peer's frames that have been decoded. A frame that has no packets and
+// only does that is called a report. All instants are readings of the driver's monotonic clock.
+//
+// # Limitations
+//
+//   - The records that are not frames, such as echoes, belong to the driver. An End only puts them
+//     ahead of a turn's frames.
+//   - The driver decodes the peer's frames itself, because it must meter and deliver them.
+//   - The package imports tunnel only for its plain data types, such as [tunnel.Path].
+package lanecore

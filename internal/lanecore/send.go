@@ -1,0 +1,191 @@
+package lanecore
+
+import (
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/thin"
+)
+
+// maxSegmentBytes bounds the segments of one turn, so that the driver can read under any load.
+const maxSegmentBytes = 4 << 20
+
+// Turn returns everything that must be sent now, which is borrowed until the next Turn or Flush. The
+// records, which are borrowed for the call, go first on the stream. The only error is a stall.
+//
+// A turn has these steps:
+//
+//  1. Check for a stall, and repeat the datagrams that were lost.
+//  2. Take as many packets from the queue as the pacer allows. Full frames leave at once.
+//  3. Take the segments of split mode, if a frame is going to leave.
+//  4. Send the frame that is due.
+//  5. Send a report, if the peer is still owed an acknowledgement.
+//
+// A turn does a bounded amount of work. The driver takes another if it has written to the stream.
+func (e *End) Turn(now time.Duration, records []byte) (*thin.Output, error) {
+	if err := e.channel.checkStall(now); err != nil {
+		return nil, err
+	}
+	e.beginOutput(records)
+	e.channel.repair(&e.out, now)
+
+	g := e.pacer.grant(now, e.path)
+	e.lag.beginTurn(now, e.blocked(), e.path.RTT)
+	e.packetsBlocked = e.takePackets(now, g)
+	e.segmentsBlocked = false
+	if e.wantsSegments(now) {
+		e.segmentsBlocked = e.takeSegments(now, g)
+	}
+
+	if at, why := e.FrameDue(); at <= now {
+		e.flush(now, why)
+	} else if e.framer.segments > 0 {
+		e.flush(now, aggregate.FlushWindow)
+	}
+	if e.AckDue() <= now {
+		e.flush(now, aggregate.FlushAck)
+	}
+	e.pacer.wrote(e.path, len(e.out.Stream))
+	return &e.out, nil
+}
+
+// Add puts a packet, which is borrowed for the call, into the next frame. It serves drivers that have
+// no Queue. Once [End.FrameDue] gives the reason FlushFull, they must call Flush before anything else.
+// The only error is [aggregate.ErrLength].
+func (e *End) Add(now time.Duration, packet []byte) error { return e.framer.add(now, packet) }
+
+// Flush returns one frame, whether it is due or not. That is a report if no packet has been added.
+// The result is borrowed until the next Turn or Flush.
+func (e *End) Flush(now time.Duration, why aggregate.Reason) *thin.Output {
+	e.beginOutput(nil)
+	e.flush(now, why)
+	return &e.out
+}
+
+func (e *End) beginOutput(records []byte) {
+	e.out.Datagrams = e.out.Datagrams[:0]
+	e.out.Stream = append(e.out.Stream[:0], records...)
+}
+
+// takePackets moves packets from the queue into frames. It reports whether some had to stay behind
+// until the path has room.
+func (e *End) takePackets(now time.Duration, g grant) (blocked bool) {
+	queue := e.cfg.Queue
+	if queue == nil {
+		return false
+	}
+	if e.framer.incompressible && g.admitsBacklog() && queue.Bytes() > g.frame {
+		// A frame is decoded when its last byte has arrived, so sparse flows go ahead of a transfer's frame.
+		if e.take(now, g.frame, true) > 0 && e.framer.hasPromptPackets() {
+			e.flush(now, aggregate.FlushFull)
+		}
+	}
+	// Stopping after what is queued now lets the driver read under any load.
+	for left := queue.Bytes(); left >= 0 && len(e.out.Stream) < g.bytes; {
+		taken := e.take(now, e.framer.limit(g, len(e.out.Stream)), g.sparseOnly)
+		if taken == 0 {
+			break
+		}
+		left -= taken
+	}
+	return !g.admitsBacklog() && queue.Bytes() > 0
+}
+
+// take adds queued packets until the frame's content reaches a limit, and returns their size. Copies of
+// a payload hardly count as content, so a fan-out stays together.
+func (e *End) take(now time.Duration, limit int, sparseOnly bool) (taken int) {
+	budget := max(limit-e.framer.merger.Content(), 1)
+	for _, p := range e.cfg.Queue.Take(now, budget, sparseOnly) {
+		taken += len(p.Data)
+		e.fill(now, p, limit)
+	}
+	e.cfg.Queue.Recycle()
+	return taken
+}
+
+// wantsSegments reports whether this turn takes segments. They ride on any frame that costs a datagram
+// anyway. They do not ride on the report for a stream frame, because that would be answered by the next
+// report, and so on.
+func (e *End) wantsSegments(now time.Duration) bool {
+	if e.streams == nil {
+		return false
+	}
+	frameAt, _ := e.FrameDue()
+	return min(frameAt, e.channel.answerAt()) <= now || e.streams.Deadline() <= now
+}
+
+// takeSegments moves the segments that wait into frames. It reports whether some had to stay behind
+// until the path has room.
+func (e *End) takeSegments(now time.Duration, g grant) (blocked bool) {
+	start := len(e.out.Stream)
+	for used, taken := 0, 0; used < g.bytes && taken < maxSegmentBytes; used = len(e.out.Stream) - start {
+		e.segment = e.streams.Next(e.segment[:0], now, e.framer.frames()+1, g.sparseOnly)
+		if len(e.segment) == 0 {
+			return g.sparseOnly
+		}
+		if e.offerFirst {
+			e.offerFirst = false
+			e.channel.useStream()
+		}
+		taken += len(e.segment)
+		e.framer.segments++
+		e.fill(now, Packet{now, e.segment}, e.framer.limit(g, used))
+	}
+	return g.bytes == 0
+}
+
+// fill adds a packet to the frame, and sends that if it is full or its content has reached the limit.
+func (e *End) fill(now time.Duration, p Packet, limit int) {
+	_ = e.framer.add(p.At, p.Data) // The codec counts the packets that it refuses.
+	if e.framer.full(limit) {
+		e.flush(now, aggregate.FlushFull)
+	}
+}
+
+// flush adds a frame with the collected packets to the output, or a report if there are none.
+func (e *End) flush(now time.Duration, why aggregate.Reason) {
+	f := Frame{Packets: e.framer.merger.Pending()}
+	data := e.encode(now, why)
+	f.Size = len(data)
+	f.Datagram = e.channel.send(&e.out, now, outgoing{data, e.framer.frames(), f.Packets, e.request(now, f)})
+	if e.cfg.OnFrame != nil {
+		e.cfg.OnFrame(now, f, e.framer.arrivals)
+	}
+	e.framer.sent(now)
+}
+
+// encode builds the next frame. If the driver can measure CPU time, the codec learns how far behind it is.
+func (e *End) encode(now time.Duration, why aggregate.Reason) []byte {
+	m, stopwatch := e.framer.merger, e.cfg.Stopwatch
+	if stopwatch == nil || m.Pending() == 0 {
+		return e.framer.encode(now, why)
+	}
+	start := stopwatch()
+	m.SetLate(e.lag.late(start))
+	data := e.framer.encode(now, why)
+	end := stopwatch()
+	m.Took(end - start)
+	e.lag.encoded(end, e.framer.frames())
+	return data
+}
+
+// request returns whether the frame that was just encoded asks for an acknowledgement. The codec decides
+// that for packets, and the streams decide it for segments.
+func (e *End) request(now time.Duration, f Frame) thin.Request {
+	isReport, hasHostPackets := f.Packets == 0, f.Packets > e.framer.segments
+	request := thin.AskIfOverdue
+	if (isReport || hasHostPackets) && e.framer.merger.Asks() {
+		request = thin.Ask
+	}
+	if e.streams == nil {
+		return request
+	}
+	answers := e.channel.answerAt() != Never
+	switch {
+	case e.streams.Flushed(now, e.framer.frames(), f.Size, answers):
+		return thin.Ask
+	case !hasHostPackets:
+		return thin.NoAsk // The streams have their own timers for losses.
+	}
+	return request
+}
