@@ -5,19 +5,12 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
-	"net"
 	"net/netip"
-	"sync"
-	"time"
 
 	"github.com/quic-go/quic-go"
 
-	"sheaf/tunnel/internal/addrbook"
-	"sheaf/tunnel/internal/admission"
 	"sheaf/tunnel/internal/identity"
-	"sheaf/tunnel/internal/quicmon"
 	"sheaf/tunnel/internal/socket"
 )
 
@@ -53,129 +46,37 @@ func (e Enrolment) Exchange(ctx context.Context, request []byte) (EnrolReply, er
 	if err != nil {
 		return EnrolReply{}, err
 	}
-	resolver, ok := cfg.Network.(addrbook.Resolver)
-	if !ok {
-		resolver = net.DefaultResolver
-	}
-	endpoint := addrbook.NewEndpoint(e.Endpoint, addrbook.Entry{})
-	if _, err := endpoint.Resolve(ctx, resolver); err != nil {
-		return EnrolReply{}, err
-	}
 	listener := PeerConfig{Fingerprints: []Fingerprint{e.Listener}}
-	d := enrolDialer{cfg, enrolTLS(id, listener.checkKey), socket.NewLedger(), request}
-	return d.race(ctx, endpoint.Addresses())
+	x := exchange{
+		cfg: cfg, tls: enrolTLS(id, listener.checkKey), ledger: socket.NewLedger(), account: new(socket.Account),
+		dialogue: enrolRequest(request),
+	}
+	return x.run(ctx, e.Endpoint)
 }
 
-// An enrolDialer holds what the attempts of one exchange share.
-type enrolDialer struct {
-	cfg     Config
-	tls     *tls.Config
-	ledger  *socket.Ledger
-	request []byte // It is borrowed until the exchange ends.
-}
+// An enrolRequest is the dialogue of an enrolment. It is borrowed until the exchange ends.
+type enrolRequest []byte
 
-// race starts the attempts one after the other, and stops them all at the first reply.
-func (d *enrolDialer) race(ctx context.Context, addresses []netip.AddrPort) (EnrolReply, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var attempts sync.WaitGroup
-	errs := make([]error, len(addresses)*len(d.cfg.Carriers))
-	replies := make(chan EnrolReply, len(errs))
-	for i := 0; i < len(errs) && ctx.Err() == nil; i++ {
-		to, carrier := addresses[i/len(d.cfg.Carriers)], d.cfg.Carriers[i%len(d.cfg.Carriers)]
-		next, ended := time.NewTimer(d.cfg.FallbackDelay), make(chan struct{})
-		attempts.Go(func() {
-			defer close(ended)
-			// An attempt that makes progress keeps a slow link to itself.
-			message, err := d.attempt(ctx, carrier, to, func() { next.Reset(d.cfg.DialTimeout) })
-			if err != nil {
-				errs[i] = fmt.Errorf("%v to %v: %w", carrier, to, err)
-				return
-			}
-			replies <- EnrolReply{message, carrier, to}
-			cancel()
-		})
-		select {
-		case <-next.C:
-		case <-ended:
-		}
-	}
-	attempts.Wait()
-	if len(replies) == 0 {
-		return EnrolReply{}, cmp.Or(errors.Join(errs...), ctx.Err())
-	}
-	return <-replies, nil
-}
-
-// attempt makes the exchange over one transport. It calls progress when the listener is heard.
-func (d *enrolDialer) attempt(ctx context.Context, carrier Carrier, to netip.AddrPort, progress func()) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, admission.HandshakeTimeout)
-	defer cancel()
-	silence := time.AfterFunc(d.cfg.DialTimeout, cancel)
-	defer silence.Stop()
-	exchange := d.overTLS
-	if carrier == QUIC {
-		exchange = d.overQUIC
-	}
-	reply, err := exchange(ctx, to, func() {
-		// After repeated losses a transport backs off so far that a new attempt is faster. This
-		// leaves time for the largest reply and a retransmission on the worst supported link.
-		silence.Reset(3 * d.cfg.DialTimeout)
-		progress()
-	})
-	switch {
-	case err == nil:
-		return reply, nil
-	case ctx.Err() != nil:
-		return nil, errNoAnswer
-	case errors.Is(dialError(err, d.cfg.Key.Fingerprint()), ReasonVersion):
-		return nil, ErrNoEnrolment
-	}
-	return nil, err
-}
-
-func (d *enrolDialer) overQUIC(ctx context.Context, to netip.AddrPort, progress func()) ([]byte, error) {
-	udp, err := socket.OpenUDP(d.cfg.Network, to, socket.UDPConfig{Ledger: d.ledger, Account: new(socket.Account)})
-	if err != nil {
-		return nil, err
-	}
-	defer udp.Close()
-	transport := &quic.Transport{Conn: udp}
-	defer transport.Close()
-	monitor := quicmon.New(udp, to)
-	monitor.Report(func(events quicmon.Events) {
-		if events&quicmon.Advanced != 0 {
-			progress()
-		}
-	})
-	conn, err := transport.Dial(ctx, net.UDPAddrFromAddrPort(to), d.tls, quicConfig(monitor))
-	if err != nil {
-		return nil, err
-	}
-	disconnect := func() { conn.CloseWithError(quic.ApplicationErrorCode(ReasonClosed), "") }
-	defer disconnect()
-	defer context.AfterFunc(ctx, disconnect)()
+func (r enrolRequest) overQUIC(_ context.Context, conn *quic.Conn) ([]byte, error) {
 	stream, err := conn.OpenStream()
 	if err != nil {
 		return nil, err
 	}
-	return d.ask(stream)
+	return r.ask(stream)
 }
 
-func (d *enrolDialer) overTLS(ctx context.Context, to netip.AddrPort, progress func()) ([]byte, error) {
-	conn, err := d.ledger.DialTCP(ctx, d.cfg.Network, to, new(socket.Account))
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, conn.Reset)()
-	progress()
-	return d.ask(tls.Client(&progressConn{conn, progress}, d.tls))
-}
+func (r enrolRequest) overTLS(conn *tls.Conn) ([]byte, error) { return r.ask(conn) }
 
-func (d *enrolDialer) ask(stream io.ReadWriter) ([]byte, error) {
-	if err := writeEnrolMessage(stream, d.request); err != nil {
+func (r enrolRequest) ask(stream io.ReadWriter) ([]byte, error) {
+	if err := writeEnrolMessage(stream, r); err != nil {
 		return nil, err
 	}
 	return readEnrolMessage(stream)
+}
+
+func (enrolRequest) explain(err error, own Fingerprint) error {
+	if errors.Is(dialError(err, own), ReasonVersion) {
+		return ErrNoEnrolment
+	}
+	return err
 }

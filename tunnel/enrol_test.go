@@ -95,7 +95,7 @@ func TestEnrolmentGetsNoLane(t *testing.T) {
 	for _, carrier := range DefaultCarriers {
 		p, open := enrollingPair(t, carrier)
 		stream := open()
-		if _, err := new(enrolDialer).ask(stream); err != nil {
+		if _, err := enrolRequest(nil).ask(stream); err != nil {
 			t.Fatal(err)
 		}
 		stream.Write(appendHeader(nil, header{epoch: 1}))
@@ -109,7 +109,7 @@ func TestEnrolmentsAreBounded(t *testing.T) {
 	for _, carrier := range DefaultCarriers {
 		p, open := enrollingPair(t, carrier)
 		for i := 1; i <= enrolLimits.PerSource+1; i++ {
-			if _, err := new(enrolDialer).ask(open()); err != nil {
+			if _, err := enrolRequest(nil).ask(open()); err != nil {
 				t.Fatal(err)
 			}
 			if got, want := p.b.enrolments.Stats().HalfOpen, min(i, enrolLimits.PerSource); got != want {
