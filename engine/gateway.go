@@ -130,7 +130,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 	parts.Go(func() { g.sample(running) })
 	parts.Go(func() { g.admin.Serve(running, controller{g}) })
 	parts.Go(func() { g.tlsServers.Watch(running) })
-	parts.Go(func() { g.host.watch(running, g.tunnel) })
+	parts.Go(func() { g.host.watch(running, g.tunnel, g.site) })
 	parts.Go(func() { g.local.maintain(running) })
 	parts.Go(func() { g.failover.Run(running) })
 	parts.Go(func() { g.drainer.Watch(running) })

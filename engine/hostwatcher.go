@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"sheaf/engine/internal/routes"
+	"sheaf/engine/internal/settings"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -43,8 +44,8 @@ func newHostWatcher(cfg *Config, tun *netstack.TUN, r *routes.Router, tunnelOnHo
 	return w, nil
 }
 
-// watch informs the router and the tunnel of each change, until ctx ends.
-func (w *hostWatcher) watch(ctx context.Context, t *tunnel.Tunnel) {
+// watch informs the router, the tunnel and the site of each change, until ctx ends. The site may be nil.
+func (w *hostWatcher) watch(ctx context.Context, t *tunnel.Tunnel, site *settings.Site) {
 	if w.host == nil {
 		return
 	}
@@ -54,6 +55,7 @@ func (w *hostWatcher) watch(ctx context.Context, t *tunnel.Tunnel) {
 		if w.required {
 			w.router.SetLocal(w.cfg, networks, w.hasTUN)
 		}
+		site.HostChanged()
 		t.NetworkChanged()
 		if !slices.Equal(own, networks.Own) {
 			own = slices.Clone(networks.Own)

@@ -13,6 +13,8 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/settings"
+	"sheaf/engine/internal/underlay"
+	"sheaf/engine/status"
 	"sheaf/netstack"
 	"sheaf/tunnel"
 )
@@ -30,7 +32,7 @@ func WithHubSettings(cfg *Config) (*Config, error) {
 	return site.Config(), nil
 }
 
-// describeHost returns a function that describes this machine. Its addresses matter only if the gateway
+// describeHost returns a function that describes this machine. Its networks matter only if the gateway
 // installs routes.
 func describeHost(routes bool) func() settings.Host {
 	return func() settings.Host {
@@ -38,6 +40,7 @@ func describeHost(routes bool) func() settings.Host {
 		if !routes {
 			return host
 		}
+		host.LANs, host.Routers = underlay.LANs()
 		all, _ := net.InterfaceAddrs() // Adding a route checks for the worst conflicts again.
 		for _, a := range all {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -108,7 +111,7 @@ func (g *Gateway) reloadPeers(cfg *Config, key tunnel.Key) (applied bool, err er
 	return applied, err
 }
 
-// siteGateway implements [settings.Gateway]. The caller holds reloadMu.
+// siteGateway implements [settings.Gateway]. The caller holds reloadMu, except for Verify.
 type siteGateway struct{ *Gateway }
 
 func (g siteGateway) Hub(name string) (*settings.Link, *tunnel.Peer) {
@@ -116,6 +119,21 @@ func (g siteGateway) Hub(name string) (*settings.Link, *tunnel.Peer) {
 		return &p.Settings, p.Tunnel
 	}
 	return nil, nil
+}
+
+func (g siteGateway) Verify(ctx context.Context, hub *config.Peer) error {
+	return g.tunnel.Verify(ctx, config.TunnelPeer(hub))
+}
+
+func (g siteGateway) Release(matches func(netip.Prefix) bool) {
+	for _, s := range g.guard.List() {
+		if s.Reason != status.RefusedRemoved || !matches(s.Prefix) {
+			continue
+		}
+		if err := g.guard.Release(s.Prefix); err != nil {
+			g.log.Warn("cannot release a removed subnet that is part of a LAN", "err", err)
+		}
+	}
 }
 
 func (g siteGateway) Apply(cfg *Config) (err error) {

@@ -184,13 +184,22 @@ func TestSettingsFallBack(t *testing.T) {
 	for name, mistake := range map[string]func(*managed) string{
 		"endpoint":          func(c *managed) string { return strings.Replace(c.list(0), ":4747", ":4748", 1) },
 		"fingerprint":       func(c *managed) string { return strings.Replace(c.list(1), "192.0.2.3", "192.0.2.2", 1) },
+		"one of two hubs":   func(c *managed) string { return strings.Replace(c.list(0, 1), ":4747", ":4748", 1) },
+		"drained hub":       func(c *managed) string { must(c.hubs[1].SetDraining(true)); return c.list(1) },
 		"site is not known": func(c *managed) string { c.hubs[1].reload("listen = ':4747'"); return c.list(1) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runManaged(t, consent, func(c *managed) {
 				c.send("[sites]\nroutes = '10.3.0.0/24'", 0)
 				c.send("[sites]\nroutes = '10.4.0.0/24'\n"+mistake(c), 0)
-				time.Sleep(30 * sec)
+				for range 6 {
+					if took := c.latency(); took < 0 || took > 2*c.delay {
+						t.Errorf("a message took %v", took)
+					}
+				}
+				if n := c.site.Status().Peers[0].Lanes[0].Epochs; n != 1 {
+					t.Errorf("the lane has had %d epochs", n)
+				}
 				why := c.want(0, status.SettingsFellBack).Why
 				if !strings.Contains(why, "192.0.2.") {
 					t.Errorf("the reason is %q", why)
@@ -305,6 +314,93 @@ func TestSettingsRotateTheKeyOfAnAbsentSite(t *testing.T) {
 		if c.site.Status().Peers[0].Fingerprint != next.key.String() {
 			t.Error("the site uses the old key")
 		}
+	})
+}
+
+// rotate gives the first hub a new key, and retires the old one once the site has learned that.
+func (c *managed) rotate() {
+	hub, next := c.hubs[0], c.newMember(2)
+	old, err := os.ReadFile(hub.keyFile)
+	must(err)
+	key, err := os.ReadFile(next.keyFile)
+	must(err)
+	hub.key = next.key
+	for _, text := range [][]byte{slices.Concat(key, old), key} {
+		must(os.WriteFile(hub.keyFile, text, 0o600))
+		c.send("[sites]\nroutes = '10.3.0.0/24'\n"+c.list(0), 0)
+		c.want(0, status.SettingsCurrent)
+	}
+}
+
+func TestSettingsKeepTheNewKeyWhenTheEndpointIsEdited(t *testing.T) {
+	for name, apply := range map[string]func(*member, string){"reload": (*member).reload, "restart": (*member).restart} {
+		t.Run(name, func(t *testing.T) {
+			runManaged(t, consent, func(c *managed) {
+				file := c.siteText(consent, 0)
+				c.rotate()
+				old, moved := c.hubs[0], c.hubs[1]
+				old.wanDown.Store(true)
+				moved.wanDown.Store(true)
+				moved.key, moved.keyFile = old.key, old.keyFile
+				moved.restart(c.hubText(strings.Replace(c.list(1), "hub-1", "hub-0", 1)))
+				apply(c.site, strings.Replace(file, old.addr.String(), moved.addr.String(), 1))
+				time.Sleep(sec)
+				if s := c.site.Status().Settings; s.State != status.SettingsBehind {
+					t.Errorf("before it has reached the hub, the site says %+v", s)
+				}
+				moved.wanDown.Store(false)
+				time.Sleep(minute)
+				c.want(1, status.SettingsCurrent)
+			})
+		})
+	}
+}
+
+// A thief has used the hub's key to take the site, and the operator gives the site the hub's new key.
+func TestSettingsOfAThiefEndWithAnEditedKey(t *testing.T) {
+	runManaged(t, consent, func(c *managed) {
+		c.send("[sites]\nserial = 4294967295\nroutes = '10.6.0.0/24'\n"+strings.Replace(c.list(1, 2), "hub-1", "hub-0", 1), 0, 1, 2)
+		hub, next := c.hubs[0], c.newMember(2)
+		hub.key, hub.keyFile = next.key, next.keyFile
+		c.send("", 0)
+		c.site.reload(c.siteText(consent, 0))
+		time.Sleep(minute)
+		if peers := c.site.Status().Peers; len(peers) != 1 || !peers[0].Up || peers[0].Fingerprint != next.key.String() {
+			t.Errorf("the site has the peers %+v", peers)
+		}
+		c.wantRoutes("10.1.0.0/16")
+	})
+}
+
+func TestSettingsAreWithdrawnWithTheirTable(t *testing.T) {
+	runManaged(t, consent, func(c *managed) {
+		file := c.siteText(consent, 0)
+		c.rotate()
+		c.site.wanDown.Store(true)
+		c.send("", 0)
+		if s := c.hubs[0].Status().Peers[0].Settings; s == nil || s.State != status.SettingsBehind {
+			t.Errorf("the absent site has %+v", s)
+		}
+		c.hubs[0].restart(c.hubText(""))
+		c.site.wanDown.Store(false)
+		for range 2 {
+			time.Sleep(2 * minute)
+			c.wantRoutes("10.1.0.0/16")
+			if p := c.hubs[0].Status().Peers[0]; !p.Up || p.Settings != nil {
+				t.Errorf("the site is %s with the settings %+v", p.Condition(), p.Settings)
+			}
+			c.site.restart(file)
+		}
+	})
+}
+
+func TestSettingsAreNotWithdrawnByAnotherHub(t *testing.T) {
+	runManaged(t, consent, func(c *managed) {
+		c.send("[sites]\nroutes = '10.3.0.0/24'\n"+c.list(0, 1), 0)
+		must(c.hubs[0].SetDraining(true))
+		time.Sleep(10 * sec)
+		c.want(1, status.SettingsOtherHub)
+		c.wantRoutes("10.1.0.0/16 10.3.0.0/24")
 	})
 }
 

@@ -202,10 +202,23 @@ func (o *JoinOptions) update(g *Grant, key tunnel.Key) error {
 	if err := configedit.Replace(o.Config, []byte(e.text)); err != nil {
 		return err
 	}
+	if err := o.forgetOtherKeys(); err != nil {
+		return err
+	}
 	if o.Updated != nil {
 		o.Updated(previous, e.changes)
 	}
 	return nil
+}
+
+// forgetOtherKeys deletes the site's stored settings if they replace the key that the token has just
+// proven. That happens when a hub is restored from a backup that was made before a rotation.
+func (o *JoinOptions) forgetOtherKeys() error {
+	cfg, err := config.Load(o.Config)
+	if err != nil || cfg.SettingsFrom == "" || slices.ContainsFunc(currentHubs(o.Config), func(p config.Peer) bool { return pins(&p, o.Token) }) {
+		return err
+	}
+	return settings.Forget(cfg)
 }
 
 // A siteEdit collects changes to the text of a configuration. It stops at the first error.

@@ -114,6 +114,20 @@ func TestRejoinAHubThatHasMovedTheSite(t *testing.T) {
 	}
 }
 
+func TestRejoinAHubThatWasRestoredToItsOldKey(t *testing.T) {
+	s := newSite(t)
+	local := sha256.Sum256(fmt.Appendf(nil, "hub %s %v", s.Token.Endpoint, s.Token.Hub))
+	rotated := fmt.Sprintf(`{"version":1,"hubs":[{"name":"hub","fingerprint":[%q],"endpoint":%q}]}`, keyOf(7), s.Token.Endpoint)
+	record := fmt.Appendf(nil, `{"version":1,"local":"%x","good":%q}`, local[:8], rotated)
+	must(t, os.WriteFile(filepath.Join(filepath.Dir(s.Config), "site-10.99.0.2.settings"), record, 0o644))
+	s.Token, s.Attached = s.replacement(), prefixes("10.99.0.2/32")
+	must(t, os.Remove(filepath.Join(filepath.Dir(s.Config), keyName)))
+	s.join()
+	if hubs := currentHubs(s.Config); !pins(&hubs[0], s.Token) {
+		t.Errorf("the site expects %v", hubs[0].Fingerprint)
+	}
+}
+
 func TestRejoinLeavesOtherFilesAlone(t *testing.T) {
 	s := newSite(t)
 	text := readText(t, s.Config)

@@ -50,6 +50,9 @@ func (d *Document) ID() ID {
 // because it could not claim to have applied them.
 const documentVersion = 1
 
+// withdrawal is the document that sets nothing. A hub without settings sends it to a site that has some.
+var withdrawal = Encode(new(config.Sites), nil)
+
 // fields is the JSON form of a document. None of its fields can name a file, a command or a transport.
 type fields struct {
 	Version  int               `json:"version"`

@@ -77,19 +77,32 @@ func (l *Link) release(d *Document) {
 	}
 }
 
-// Status says what has become of the offered settings. It returns nil if there are none.
+// wanted returns the document that the site should have, or nil if neither end has any settings.
+func (l *Link) wanted() *Document {
+	siteHasSome := l.silence == "" && l.heard.id != ID{} || l.sent != ID{}
+	if l.offered == nil && siteHasSome {
+		return withdrawal
+	}
+	return l.offered
+}
+
+// Status says what has become of the offered settings. It returns nil if there are none, unless the
+// site still has earlier ones.
 func (l *Link) Status() *status.Settings {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := status.Settings{State: l.silence, ID: l.offered.ID().String()}
+	d := l.wanted()
+	s := status.Settings{State: l.silence, ID: d.ID().String()}
 	switch {
-	case l.offered == nil:
+	case d == nil:
 		return nil
 	case !l.seen:
 		s.State = status.SettingsUnknown
 	case l.silence != "":
-	case l.heard.id != l.offered.id, l.sent != ID{}:
+	case l.heard.id != d.id, l.sent != ID{}:
 		s.State = status.SettingsBehind
+	case l.offered == nil && l.heard.phase == phaseCurrent:
+		return nil
 	default:
 		return l.heard.status()
 	}
@@ -122,12 +135,12 @@ func (l *Link) AppendNotes(dst []byte) []byte {
 		l.ownWritten = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteReport, Body: appendReport(nil, l.own)})
 	}
-	switch d := l.offered; {
+	switch d := l.wanted(); {
 	case d == nil, l.waiting:
 	case l.reported && l.sent != d.id && (l.heard.id != d.id || l.sent != ID{}): // One in flight must be undone too.
 		l.sent, l.hashed = d.id, true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteSettings, Body: d.text})
-	case !l.hashed:
+	case !l.hashed && l.offered != nil:
 		l.hashed = true
 		dst = wire.AppendNote(dst, wire.Note{Kind: wire.NoteHash, Body: d.id[:]})
 	}
@@ -156,6 +169,7 @@ func (l *Link) Receive(n wire.Note) error {
 		l.inbox.hash = ID(n.Body)
 		l.wakeSite()
 	case n.Kind == wire.NoteSettings:
+		l.accepted = l.running // The document answers a report, and may overtake the echo reply.
 		l.inbox.document = newDocument(bytes.Clone(n.Body))
 		if l.inbox.document.id == l.own.id {
 			l.ownWritten = false // The hub waits for a report, although nothing changes.

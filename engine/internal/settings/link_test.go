@@ -87,6 +87,28 @@ func TestLink(t *testing.T) {
 	}
 }
 
+func TestHubWithoutSettingsWithdrawsThem(t *testing.T) {
+	var hub, site Link
+	wake := func() {}
+	site.follow(wake, report{id: serial(1, "").ID()})
+	hub.Begin(wire.Version, wake)
+	site.Begin(wire.Version, wake)
+	carry(t, &site, &hub)
+	wantState(t, &hub, status.SettingsBehind)
+	carry(t, &hub, &site)
+	if got := site.take(); got.document.ID() != withdrawal.ID() || got.hash != (ID{}) {
+		t.Errorf("the site got %+v", got)
+	}
+	site.follow(wake, report{id: withdrawal.ID(), phase: phaseHeld})
+	carry(t, &site, &hub)
+	wantState(t, &hub, status.SettingsOtherHub)
+	site.follow(wake, report{id: withdrawal.ID()})
+	carry(t, &site, &hub)
+	if n := carry(t, &hub, &site); n != 0 || hub.Status() != nil {
+		t.Errorf("afterwards the hub sends %d bytes, and reports %+v", n, hub.Status())
+	}
+}
+
 func TestRolloutSpacesOnlyConnectedSites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Rollout

@@ -33,7 +33,8 @@ const (
 //	           offer              a hub is reached
 //	current ----------> trying ---------------------> current
 //	                     |  ^
-//	  timeout or refuse  v  | pause
+//	 no proof, timeout,  |  | pause
+//	          or refuse  v  |
 //	            fell back, refused
 type machine struct {
 	// good holds the last settings with which a hub was reached. next holds newer ones, and is nil in
@@ -41,6 +42,8 @@ type machine struct {
 	good, next *Document
 	phase      phase
 	why        string
+	// proving is set at the start of a trial, while its hubs are tested beside the connection in use.
+	proving bool
 	// source is the endpoint of the last hub that was seen to have the newest settings.
 	source string
 
@@ -62,7 +65,7 @@ type observation struct {
 
 // inUse returns the settings that the gateway must have.
 func (m *machine) inUse() *Document {
-	if m.phase == phaseTrying {
+	if m.phase == phaseTrying && !m.proving {
 		return m.next
 	}
 	return m.good
@@ -88,7 +91,7 @@ func (m *machine) seen(endpoint string, id ID) {
 func (m *machine) offer(now time.Time, endpoint string, d *Document) bool {
 	switch {
 	case d.ID() == m.newest().ID():
-	case m.source != "" && m.source != endpoint && d.header().Serial <= m.newest().header().Serial:
+	case m.belongsToAnother(endpoint) && d.header().Serial <= m.newest().header().Serial:
 		return false
 	case d.ID() == m.good.ID():
 		m.next = nil
@@ -101,10 +104,18 @@ func (m *machine) offer(now time.Time, endpoint string, d *Document) bool {
 	return true
 }
 
+// belongsToAnother reports whether the newest settings are those of a hub at another endpoint. Withdrawn
+// settings belong to no hub.
+func (m *machine) belongsToAnother(endpoint string) bool {
+	return m.source != "" && m.source != endpoint && m.newest().ID() != withdrawal.ID()
+}
+
 // refuse ends a trial whose settings cannot be applied or stored.
 func (m *machine) refuse(now time.Time, why error) { m.enter(now, phaseRefused, why.Error()) }
 
-func (m *machine) enter(now time.Time, p phase, why string) { m.phase, m.since, m.why = p, now, why }
+func (m *machine) enter(now time.Time, p phase, why string) {
+	m.phase, m.since, m.why, m.proving = p, now, why, false
+}
 
 // step advances the machine. The gateway must have had the settings in use when it was observed.
 func (m *machine) step(now time.Time, o observation) {
@@ -116,7 +127,7 @@ func (m *machine) step(now time.Time, o observation) {
 		m.rtt = o.rtt
 	}
 	switch age := now.Sub(m.since); {
-	case m.phase == phaseCurrent:
+	case m.phase == phaseCurrent, m.proving:
 	case m.phase == phaseTrying && o.up:
 		m.good, m.next = m.next, nil
 		m.enter(now, phaseCurrent, "")

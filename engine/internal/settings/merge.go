@@ -3,19 +3,13 @@ package settings
 import (
 	"cmp"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 
 	"sheaf/engine/config"
+	"sheaf/tunnel"
 )
-
-// A Host describes the machine of a site.
-type Host struct {
-	// Addresses lists the addresses of its interfaces, if the gateway installs routes on it.
-	Addresses []netip.Addr
-	// HasStack is false in the slim build, whose split mode needs a local firewall rule.
-	HasStack bool
-}
 
 // A keySet holds the keys for which a site has kept its own value. Bit i stands for keyNames[i].
 type keySet uint8
@@ -48,23 +42,30 @@ type merged struct {
 	// hubs holds the tables of the peers that may send settings.
 	hubs []config.Peer
 	kept keySet
+	host Host
 }
 
 // merge adds a hub's valid settings to a site's configuration, which it does not modify.
 func merge(local *config.Config, s *config.Sites, host Host) merged {
-	m := merged{Config: new(*local)}
+	m := merged{Config: new(*local), host: host}
 	m.Profile = pick(&m.kept, keyProfile, local.Profile, s.Profile)
 	m.Window = pick(&m.kept, keyWindow, local.Window, s.Window)
 	m.Quiet = pick(&m.kept, keyQuiet, local.Quiet, s.Quiet)
 	m.AckWait = pick(&m.kept, keyAckWait, local.AckWait, s.AckWait)
 	m.PingWait = pick(&m.kept, keyPingWait, local.PingWait, s.PingWait)
-	m.mergeSplit(s.Split, host)
+	m.mergeSplit(s.Split)
 
 	own, others := localHubs(local)
 	m.mergeHubs(own, s.Hubs)
-	m.mergeRoutes(s.Routes, others, host)
+	m.mergeRoutes(s.Routes, others)
 	m.Peers = slices.Concat(m.hubs, others)
 	return m
+}
+
+// check reports whether the peers fit together.
+func (m *merged) check() error {
+	_, err := config.NewPeerIndex(m.Config, tunnel.Fingerprint{})
+	return err
 }
 
 // pick returns the local value if it is set, and otherwise the hub's.
@@ -83,16 +84,15 @@ func pickList(kept *keySet, key keySet, local, hub config.Strings) config.String
 	return firstList(local, hub)
 }
 
-func (m *merged) mergeSplit(hub *config.SiteSplit, host Host) {
+func (m *merged) mergeSplit(hub *config.SiteSplit) {
 	// A [split] table can change where a [[tls]] table decrypts, so only the site may add one beside it.
 	terminatesTLS := slices.ContainsFunc(m.TLS, func(t config.TLS) bool { return t.Certificate != "" })
 	switch {
 	case hub == nil:
-	case !*hub.Enabled:
-		if m.Split != nil {
-			m.kept |= keySplit
-		}
-	case m.Split == nil && terminatesTLS, !host.HasStack && (m.Split == nil || m.Split.Redirect == 0):
+	case !*hub.Enabled && m.Split == nil:
+	case !*hub.Enabled && reflect.ValueOf(*m.Split).IsZero() && !terminatesTLS:
+		m.Split = nil // Join writes a table without keys, which is no choice of the site's operator.
+	case !*hub.Enabled, m.Split == nil && terminatesTLS, !m.host.HasStack && (m.Split == nil || m.Split.Redirect == 0):
 		m.kept |= keySplit
 	default:
 		t := new(*cmp.Or(m.Split, new(config.Split)))
@@ -100,7 +100,7 @@ func (m *merged) mergeSplit(hub *config.SiteSplit, host Host) {
 		t.ConfirmWindow = pick(&m.kept, keySplit, t.ConfirmWindow, hub.ConfirmWindow)
 		t.Heartbeat = pick(&m.kept, keySplit, t.Heartbeat, hub.Heartbeat)
 		t.Urgent = pickList(&m.kept, keySplit, t.Urgent, hub.Urgent)
-		if host.HasStack {
+		if m.host.HasStack {
 			t.Servers = pickList(&m.kept, keySplit, t.Servers, hub.Servers)
 		} else if hub.Servers != nil && !slices.Equal(t.Servers, hub.Servers) {
 			m.kept |= keySplit // The slim build lets its peer reach these servers past the firewall.
@@ -132,9 +132,9 @@ func byName(peers []config.Peer, name string) *config.Peer {
 	return nil
 }
 
-// replaces reports whether the site lets the hub's list of hubs or routes replace its own.
-func (m *merged) replaces(list string) bool {
-	return slices.Contains(firstList(m.SettingsReplace, []string{"hubs"}), list)
+// replaces reports whether a site lets the hub's list of hubs or routes replace its own.
+func replaces(site *config.Config, list string) bool {
+	return slices.Contains(firstList(site.SettingsReplace, []string{"hubs"}), list)
 }
 
 // mergeHubs gives each listed hub a table. The other keys, such as reach, come from the local table of
@@ -148,7 +148,7 @@ func (m *merged) mergeHubs(own []config.Peer, listed []config.EnrolHub) {
 		}
 		m.hubs = append(m.hubs, p)
 	}
-	if len(listed) > 0 && m.replaces("hubs") {
+	if len(listed) > 0 && replaces(m.Config, "hubs") {
 		return
 	}
 	if len(listed) > 0 && !slices.Equal(addressesOf(m.hubs), addressesOf(own)) {
@@ -172,13 +172,13 @@ func addressesOf(hubs []config.Peer) (all []string) {
 
 // mergeRoutes gives the hubs the listed routes. It leaves out those that would take something away from
 // this site, so that one such conflict does not keep the other settings from it.
-func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer, host Host) {
-	hasIPv6 := len(host.Addresses) == 0 || slices.ContainsFunc(host.Addresses, netip.Addr.Is6)
+func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer) {
+	hasIPv6 := len(m.host.Addresses) == 0 || slices.ContainsFunc(m.host.Addresses, netip.Addr.Is6)
 	var usable config.Prefixes
 	for _, route := range listed {
 		switch {
 		case route.Addr().Is6() && !hasIPv6:
-		case !hasRoute(m.hubs, route) && m.conflicts(route.Prefix, others, host):
+		case !hasRoute(m.hubs, route) && m.conflicts(route.Prefix, others):
 			m.kept |= keyRoutes
 		default:
 			usable = append(usable, route)
@@ -188,7 +188,7 @@ func (m *merged) mergeRoutes(listed config.Prefixes, others []config.Peer, host 
 		p, allowed := &m.hubs[i], slices.Clone(usable)
 		for _, own := range p.Allowed {
 			// A map needs its prefixes in allowed.
-			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !m.replaces("routes")) {
+			if !slices.Contains(usable, own) && (len(usable) == 0 || len(p.Map) > 0 || !replaces(m.Config, "routes")) {
 				allowed = append(allowed, own)
 				if len(listed) > 0 {
 					m.kept |= keyRoutes
@@ -203,10 +203,10 @@ func hasRoute(peers []config.Peer, route config.Prefix) bool {
 	return slices.ContainsFunc(peers, func(p config.Peer) bool { return slices.Contains(p.Allowed, route) })
 }
 
-// conflicts reports whether a route contains an address of the host or a hub's endpoint, or overlaps a
-// prefix of this end or of another peer.
-func (m *merged) conflicts(route netip.Prefix, others []config.Peer, host Host) bool {
-	addresses := slices.Clone(host.Addresses)
+// conflicts reports whether a route contains an address of the host, a router or a hub's endpoint, lies in
+// a LAN, or overlaps a prefix of this end or of another peer.
+func (m *merged) conflicts(route netip.Prefix, others []config.Peer) bool {
+	addresses := slices.Concat(m.host.Addresses, m.host.Routers)
 	if m.TUN != nil { // The tunnel's own network may be a route.
 		addresses = slices.DeleteFunc(addresses, func(a netip.Addr) bool {
 			return slices.ContainsFunc(m.TUN.Address, func(p config.Prefix) bool { return p.Addr() == a })
@@ -227,5 +227,5 @@ func (m *merged) conflicts(route netip.Prefix, others []config.Peer, host Host) 
 	for _, p := range others {
 		taken = append(taken, config.List(p.Allowed)...)
 	}
-	return slices.ContainsFunc(addresses, route.Contains) || slices.ContainsFunc(taken, route.Overlaps)
+	return m.host.isLocal(route) || slices.ContainsFunc(addresses, route.Contains) || slices.ContainsFunc(taken, route.Overlaps)
 }

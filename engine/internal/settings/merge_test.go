@@ -48,6 +48,8 @@ func TestMerge(t *testing.T) {
 	const own, replace = "; hub/ 192.0.2.1:1 [10.2.0.0/24] []", "settings_replace = ['routes']"
 	other := fmt.Sprintf("[[peer]]\nname = 'x'\nendpoint = 'x:1'\nallowed = '10.5.0.0/16'\nfingerprint = %q", tunnel.Fingerprint{9})
 	host := Host{Addresses: []netip.Addr{netip.MustParseAddr("10.1.0.1"), netip.MustParseAddr("10.99.0.2")}, HasStack: true}
+	host.LANs = []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("10.6.0.0/16")}
+	host.Routers = []netip.Addr{netip.MustParseAddr("100.64.0.1")}
 	for _, test := range []struct{ keys, text, hub, want string }{
 		{"", "", "", "[] 5ms" + own},
 		{"", "", "profile = 'metered'", "[] 20ms" + own},
@@ -58,6 +60,8 @@ func TestMerge(t *testing.T) {
 		{"", "", "routes = '10.3.0.0/24'", "[routes] 5ms; hub/ 192.0.2.1:1 [10.3.0.0/24 10.2.0.0/24] []"},
 		{replace, "", "routes = ['10.3.0.0/24', '10.99.0.0/16', 'fd00::/64']", "[] 5ms; hub/ 192.0.2.1:1 [10.3.0.0/24 10.99.0.0/16] []"},
 		{replace, "", "routes = ['10.1.0.0/16', '192.0.2.0/24']", "[routes] 5ms" + own},
+		{replace, "", "routes = ['10.1.0.2/31', '10.6.0.0/16', '10.6.1.0/24', '100.64.0.1', '100.64.0.0/24']", "[routes] 5ms" + own},
+		{replace, "", "routes = '10.6.0.0/15'", "[] 5ms; hub/ 192.0.2.1:1 [10.6.0.0/15] []"},
 		{replace, other, "routes = ['10.2.0.0/24', '10.5.1.0/24']", "[routes] 5ms" + own + "; x/ x:1 [10.5.0.0/16] []"},
 
 		{"", "reach = ['gateway']", hubTable("b", 2) + hubTable("hub", 3), "[] 5ms; b/hub gw:2 [10.2.0.0/24] [gateway]; hub/hub gw:3 [10.2.0.0/24] [gateway]"},
@@ -65,7 +69,8 @@ func TestMerge(t *testing.T) {
 
 		{"", "", "split.window = '9s'", "[] 5ms split 9s 200ms []" + own},
 		{"split.window = '1s'", "", "split = { window = '9s', confirm_window = '2s', urgent = 'a/#' }", "[split] 5ms split 1s 2s [a/#]" + own},
-		{"", "[split]", "split.enabled = false", "[split] 5ms split 5ms 5ms []" + own},
+		{"", "[split]", "split.enabled = false", "[] 5ms" + own},
+		{"", "[split]\nheartbeat = '9s'", "split.enabled = false", "[split] 5ms split 5ms 5ms []" + own},
 		{"", "[[tls]]\nserver = ['10.1.0.9:8883']\ncertificate = 'c'\nprivate_key = 'k'\nto = '10.1.0.9:1883'", "[sites.split]", "[split] 5ms" + own},
 	} {
 		local := siteConfig(test.keys, test.text)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"sheaf/engine/config"
@@ -26,9 +27,12 @@ const (
 type record struct {
 	Version int `json:"version"`
 	// Local is the hash of the hubs in the site's own file when the record was written.
-	Local  string `json:"local"`
-	Source string `json:"source,omitempty"`
-	Good   string `json:"good,omitempty"`
+	Local string `json:"local"`
+	// File lists those hubs, and Learned what the site knows better. Release 0.2.0 has neither.
+	File    hubList `json:"file,omitempty"`
+	Learned hubList `json:"learned,omitempty"`
+	Source  string  `json:"source,omitempty"`
+	Good    string  `json:"good,omitempty"`
 	// Next holds settings that have not been confirmed. Why is empty while they are tried.
 	Next string `json:"next,omitempty"`
 	Why  string `json:"why,omitempty"`
@@ -80,8 +84,46 @@ func parseRecord(b []byte) (r record, err error) {
 	} else if err != nil {
 		return record{}, err
 	}
-	_, err = documentOf(r.Good).decode()
-	return r, err
+	good, err := documentOf(r.Good).decode()
+	if err != nil {
+		return record{}, err
+	}
+	if len(good.Hubs) > 0 {
+		r.Learned = good.Hubs
+	}
+	for _, hub := range r.Learned {
+		if _, err := hub.Fingerprint.Parse(); err != nil {
+			return record{}, err
+		}
+	}
+	return r, nil
+}
+
+// fileHubs returns the hubs that the site's file had when the record was written, or nil if that is
+// unknown. The list now has those of today. The hash alone can show that only endpoints have changed.
+func (r *record) fileHubs(now hubList) hubList {
+	if r.File != nil {
+		return r.File
+	}
+	guess := slices.Clone(now)
+	for i := range guess {
+		if learned := r.Learned.find(guess[i]); learned != nil {
+			guess[i].Endpoint = learned.Endpoint
+		}
+	}
+	if guess.hash() != r.Local {
+		return nil
+	}
+	return guess
+}
+
+// Forget deletes the settings that a site has stored, so that its next start uses the hubs of its file.
+func Forget(c *config.Config) error {
+	path := recordPath(c)
+	if err := durable.Remove(path); path != "" && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 func (r record) save(path string) error {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -26,10 +28,14 @@ type Gateway interface {
 	Apply(*config.Config) error
 	// Hub returns the link and the tunnel of a peer, or nil and nil.
 	Hub(name string) (*Link, *tunnel.Peer)
+	// Verify tests a hub's endpoint and keys, and disturbs no connection. It is called without the lock.
+	Verify(context.Context, *config.Peer) error
+	// Release stops refusing the removed subnets that match.
+	Release(matches func(netip.Prefix) bool)
 }
 
 // A Site applies the settings of its hubs to a gateway. The lock that is given to Run must be held for
-// every other method but Status.
+// every other method but Status and HostChanged.
 type Site struct {
 	host    func() Host
 	log     *slog.Logger
@@ -37,9 +43,14 @@ type Site struct {
 	gateway Gateway
 	woken   chan struct{}
 	status  atomic.Pointer[status.Settings]
+	// hostChanged is set if the host's networks may differ from those in effect.
+	hostChanged atomic.Bool
 
 	local   *config.Config
 	machine machine
+	// learned is the last list of hubs with which one was reached, with the later edits of the site's file.
+	learned hubList
+	prover  prover
 	saved   record
 	// applied is the document that the gateway has, and effect its result.
 	applied *Document
@@ -58,17 +69,22 @@ func Open(local *config.Config, host func() Host, log *slog.Logger) (*Site, erro
 	if r.Next != "" { // Whatever ended the last run may have been caused by these settings.
 		s.machine.enter(time.Now(), phaseFellBack, cmp.Or(r.Why, "the site restarted while it was trying them"))
 	}
-	if r.Version != 0 && r.Local != hashLocalHubs(local) {
-		s.forgetHubs()
+	s.learned = r.Learned
+	if now := fileHubs(local); r.Version != 0 && r.Local != now.hash() {
+		s.followEdit(r.fileHubs(now))
 	}
 	s.saved = r
 	if r.Version == 0 {
 		s.saved = s.record() // There is nothing to write yet.
 	}
 	s.applied, s.effect = s.machine.good, s.mergeValid(local, s.machine.good)
-	if _, unfit := config.NewPeerIndex(s.effect.Config, tunnel.Fingerprint{}); unfit != nil {
+	if unfit := s.effect.check(); unfit != nil {
 		err = fmt.Errorf("%s does not fit the configuration: %w", s.path, unfit)
 		s.machine, s.applied, s.effect = machine{}, nil, s.mergeValid(local, nil)
+		if s.effect.check() != nil { // The learned hubs go last, because the file may have a retired key.
+			s.learned = nil
+			s.effect = s.mergeValid(local, nil)
+		}
 	}
 	s.status.Store(s.ownStatus())
 	return s, err
@@ -88,22 +104,23 @@ func (s *Site) Status() *status.Settings {
 // Start connects the site to a gateway that has its Config, before the gateway's lanes run.
 func (s *Site) Start(g Gateway) {
 	s.gateway = g
+	s.HostChanged() // The host was not watched when Open described it.
 	s.publish()
 }
 
 // Reload replaces the site's own configuration. The function reload gets it with the hub's settings, and
 // reports whether it has applied them.
 func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
-	before, machine := s.local, s.machine
+	before, machine, learned := s.local, s.machine, s.learned
 	d := s.applied
 	s.local = local
-	if hashLocalHubs(local) != hashLocalHubs(before) {
-		s.forgetHubs()
+	if old := fileHubs(before); fileHubs(local).hash() != old.hash() {
+		s.followEdit(old)
 		d = s.machine.good
 	}
 	m := s.mergeValid(local, d)
 	if !reload(m.Config) {
-		s.local, s.machine = before, machine
+		s.local, s.machine, s.learned = before, machine, learned
 		return
 	}
 	s.adopt(d, m)
@@ -113,31 +130,46 @@ func (s *Site) Reload(local *config.Config, reload func(*config.Config) bool) {
 	s.wake()
 }
 
-func hashLocalHubs(c *config.Config) string {
-	hubs, _ := localHubs(c)
-	return newDocument([]byte(strings.Join(addressesOf(hubs), "\n"))).id.String()
-}
-
-// forgetHubs returns to the hubs of the site's own file, because somebody has edited them. That is how
-// an operator recovers a site that has missed a move. The next hub that it reaches becomes the source.
-func (s *Site) forgetHubs() {
-	var good *Document
-	if s.machine.good != nil {
-		table, _ := s.machine.good.decode()
-		table.Hubs, table.Serial = nil, 0
-		good = Encode(table, nil)
+// followEdit gives way to an edit of the hubs in the site's own file, which listed before until now.
+// That is how an operator recovers a site that has missed a change. The next hub that the site reaches
+// becomes the source.
+func (s *Site) followEdit(before hubList) {
+	var other hubList
+	s.learned, other = s.learned.edited(before, fileHubs(s.local))
+	good := s.machine.good
+	s.machine = machine{rtt: s.machine.rtt}
+	if good == nil {
+		return
 	}
-	s.machine = machine{good: good, rtt: s.machine.rtt}
+	table, _ := good.decode()
+	table.Hubs, table.Serial = nil, 0
+	s.machine.good = Encode(table, nil)
+	if other != nil {
+		table.Hubs = other
+		s.machine.offer(time.Now(), "", Encode(table, nil))
+	}
 }
 
 // mergeValid merges a document that has been validated.
 func (s *Site) mergeValid(local *config.Config, d *Document) merged {
 	table, _ := d.decode()
+	if len(table.Hubs) == 0 && replaces(local, "hubs") {
+		table.Hubs = s.learned.standingFor(fileHubs(local))
+	}
 	return merge(local, table, s.host())
+}
+
+// HostChanged makes the site compare the hub's routes with the host's networks again. The site may be nil.
+func (s *Site) HostChanged() {
+	if s != nil {
+		s.hostChanged.Store(true)
+		s.wake()
+	}
 }
 
 // Run follows the hubs until ctx ends. It holds lock while it works.
 func (s *Site) Run(ctx context.Context, lock sync.Locker) {
+	defer s.prover.close()
 	for {
 		var poll <-chan time.Time
 		lock.Lock()
@@ -166,11 +198,13 @@ func (s *Site) wake() {
 // decisions.
 func (s *Site) step(now time.Time) {
 	m := &s.machine
-	if m.phase != phaseTrying { // A trial needs the round trip of the connection that it may end.
-		m.step(now, s.observe())
+	inboxes := map[string]inbox{}
+	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) { inboxes[hub.Name] = link.take() })
+	if m.inUse().ID() == s.applied.ID() { // Settings that have brought newer ones are confirmed first.
+		s.advance(now)
 	}
-	s.eachHub(func(hub *config.Peer, link *Link, _ *tunnel.Peer) {
-		in := link.take()
+	s.eachHub(func(hub *config.Peer, _ *Link, _ *tunnel.Peer) {
+		in := inboxes[hub.Name]
 		if in.hash != (ID{}) && in.hash != s.held[hub.Name] || in.document != nil {
 			delete(s.held, hub.Name)
 		}
@@ -181,44 +215,97 @@ func (s *Site) step(now time.Time) {
 		}
 	})
 	s.apply(now)
-	m.step(now, s.observe())
+	s.advance(now)
 	s.apply(now)
+	s.followHost()
 	if err := s.save(); err != nil && m.phase != phaseRefused {
 		s.log.Warn("cannot store the hub's settings", "err", err)
 	}
 	s.publish()
 }
 
+// advance steps the machine, and remembers the hubs of the settings that it confirms.
+func (s *Site) advance(now time.Time) {
+	before := s.machine.good
+	s.machine.step(now, s.observe())
+	if s.machine.good == before {
+		return
+	}
+	if table, _ := s.machine.good.decode(); len(table.Hubs) > 0 {
+		s.learned = table.Hubs
+	}
+}
+
 // apply gives the gateway the settings that the machine has chosen.
 func (s *Site) apply(now time.Time) {
 	m := &s.machine
+	if m.phase == phaseTrying && m.next.ID() != s.applied.ID() {
+		err := s.beginTrial(now)
+		if errors.Is(err, tunnel.ErrClosed) {
+			return
+		}
+		if err != nil {
+			m.refuse(now, err)
+		}
+	}
+	if !m.proving {
+		s.prover.stop()
+	}
 	if m.inUse().ID() == s.applied.ID() {
 		return
-	}
-	if m.phase == phaseTrying {
-		err := s.try()
-		if err == nil || errors.Is(err, tunnel.ErrClosed) {
-			return
-		}
-		m.refuse(now, err)
-		if m.good.ID() == s.applied.ID() {
-			return
-		}
 	}
 	if err := s.put(m.good); err != nil && !errors.Is(err, tunnel.ErrClosed) {
 		s.log.Error("cannot restore all of the previous settings", "err", err)
 	}
 }
 
-// try applies new settings, once they are known to be valid and are on the disk.
-func (s *Site) try() error {
-	if _, err := s.machine.next.decode(); err != nil {
+// beginTrial applies the new settings once their hubs are proven. The error says why they are refused.
+func (s *Site) beginTrial(now time.Time) error {
+	m := &s.machine
+	if _, err := m.next.decode(); err != nil {
 		return err
 	}
+	if !m.proving {
+		claim := newClaim(s.effect.hubs, s.mergeValid(s.local, m.next).hubs, s.isUp)
+		if len(claim.hubs) == 0 {
+			return s.try()
+		}
+		m.proving = true
+		s.prover.start(claim, s.gateway.Verify, s.wake)
+	}
+	select {
+	case err := <-s.prover.result:
+		if err != nil {
+			m.enter(now, phaseFellBack, noHubReached+oneLine(err))
+			return nil
+		}
+		m.enter(now, phaseTrying, "")
+		return s.try()
+	default:
+		return nil
+	}
+}
+
+// try applies valid new settings, once they are on the disk.
+func (s *Site) try() error {
 	if err := s.save(); err != nil {
 		return fmt.Errorf("cannot store them: %w", err)
 	}
 	return s.put(s.machine.next)
+}
+
+// followHost keeps the hub's routes out of networks that the host has gained. It also releases what was
+// routed inside those, because an unreachable route would cut their hosts off just the same.
+func (s *Site) followHost() {
+	if s.hostChanged.Swap(false) {
+		m := s.mergeValid(s.local, s.applied)
+		if reflect.DeepEqual(m.Peers, s.effect.Peers) {
+			s.effect = m
+		} else if err := s.put(s.applied); err != nil && !errors.Is(err, tunnel.ErrClosed) {
+			s.log.Error("cannot adapt the hub's routes to the host's networks", "err", err)
+		}
+	}
+	s.gateway.Release(s.effect.host.isLocal)
 }
 
 // put applies a valid document.
@@ -243,6 +330,9 @@ func (s *Site) adopt(d *Document, m merged) {
 	s.eachHub(func(hub *config.Peer, link *Link, peer *tunnel.Peer) {
 		if old := byName(before, hub.Name); old != nil && addressOf(old) != addressOf(hub) {
 			link.reconnect(peer.Reconnect)
+			if s.machine.source == old.Endpoint && shareKey(old.Fingerprint, hub.Fingerprint) {
+				s.machine.source = hub.Endpoint // The same hub may go on changing the settings.
+			}
 			delete(s.held, hub.Name)
 		}
 	})
@@ -267,27 +357,43 @@ func (s *Site) eachHub(visit func(*config.Peer, *Link, *tunnel.Peer)) {
 	}
 }
 
+// noHubReached starts the reason for which settings are abandoned.
+const noHubReached = "no hub was reached: "
+
+func oneLine(err error) string {
+	return strings.NewReplacer("tunnel: ", "", "\n", "; ").Replace(err.Error())
+}
+
+// isUp reports whether a hub has accepted the site's connection.
+func (s *Site) isUp(name string) bool {
+	link, peer := s.gateway.Hub(name)
+	return link != nil && peer.Status().Connected && link.isAccepted()
+}
+
 func (s *Site) observe() (o observation) {
 	var failures []string
-	s.eachHub(func(hub *config.Peer, link *Link, peer *tunnel.Peer) {
+	s.eachHub(func(hub *config.Peer, _ *Link, peer *tunnel.Peer) {
 		t := peer.Status()
-		if t.Connected && link.isAccepted() {
+		if s.isUp(hub.Name) {
 			o.up, o.rtt = true, t.RTT
 		}
 		o.answered = o.answered || t.Answered || t.Connected
 		why := hub.Endpoint + ": no answer"
 		if t.Attempts > 0 && t.LastError != nil {
-			why = strings.ReplaceAll(strings.TrimPrefix(t.LastError.Error(), "tunnel: "), "\n", "; ")
+			why = oneLine(t.LastError)
 		}
 		failures = append(failures, why)
 	})
-	o.failure = "no hub was reached: " + strings.Join(failures, "; ")
+	o.failure = noHubReached + strings.Join(failures, "; ")
 	return o
 }
 
 func (s *Site) record() record {
-	m := &s.machine
-	r := record{Version: recordVersion, Local: hashLocalHubs(s.local), Source: m.source, Good: textOf(m.good)}
+	m, file := &s.machine, fileHubs(s.local)
+	r := record{Version: recordVersion, Local: file.hash(), Source: m.source, Good: textOf(m.good)}
+	if s.learned != nil {
+		r.File, r.Learned = file, s.learned
+	}
 	if m.phase != phaseRefused { // The hub sends refused settings again after a restart.
 		r.Next, r.Why = textOf(m.next), m.why
 	}
@@ -300,7 +406,7 @@ func (s *Site) record() record {
 // save writes the record if it has changed.
 func (s *Site) save() error {
 	r := s.record()
-	if r == s.saved {
+	if reflect.DeepEqual(r, s.saved) {
 		return nil
 	}
 	if err := r.save(s.path); err != nil {
@@ -326,6 +432,8 @@ func (s *Site) ownStatus() *status.Settings {
 	own := s.report().status()
 	if p := s.machine.phase; p == phaseFellBack || p == phaseRefused {
 		own.Retry = s.machine.retryAt()
+	} else if s.machine.source == "" && own.ID != withdrawal.id.String() { // No hub has been heard since the site's file was edited.
+		own.State = status.SettingsBehind
 	}
 	return own
 }

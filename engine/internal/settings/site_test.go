@@ -1,9 +1,11 @@
 package settings
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,7 +29,9 @@ type hublessGateway struct {
 	rejects time.Duration
 }
 
-func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer) { return nil, nil }
+func (g *hublessGateway) Hub(string) (*Link, *tunnel.Peer)           { return nil, nil }
+func (g *hublessGateway) Verify(context.Context, *config.Peer) error { return nil }
+func (g *hublessGateway) Release(func(netip.Prefix) bool)            {}
 
 func (g *hublessGateway) Apply(c *config.Config) error {
 	g.windows = append(g.windows, c.Times().Window)
@@ -95,6 +99,19 @@ func TestStoredRecords(t *testing.T) {
 		if got := fmt.Sprint(s.Config().Times().Window, " ", s.machine.why, " ", err); strings.Replace(got, path, "PATH", 1) != want {
 			t.Errorf("%s: got %s", text, got)
 		}
+	}
+}
+
+// Release 0.2.0 stored only a hash of the file's hubs, and the file may be edited during the upgrade.
+func TestEditBesideARecordOfRelease020(t *testing.T) {
+	dir, rotated := t.TempDir(), tunnel.Fingerprint{2}.String()
+	good := hubDocument(fmt.Sprintf("[[sites.hub]]\nname = 'hub'\nendpoint = '192.0.2.1:1'\nfingerprint = %q", rotated))
+	must(0, os.WriteFile(filepath.Join(dir, "state.settings"), fmt.Appendf(nil, `{"version":1,"local":"cdd5e4074d71e5c5","good":%q}`, good.text), 0o600))
+	local := siteConfig(fmt.Sprintf("state_file = %q", filepath.Join(dir, "state")), "")
+	local.Peers[0].Endpoint = "192.0.2.9:1"
+	s := must(Open(local, func() Host { return Host{} }, slog.New(slog.DiscardHandler)))
+	if got := addressOf(&s.Config().Peers[0]); got != "hub 192.0.2.9:1 "+rotated {
+		t.Errorf("the site uses %s", got)
 	}
 }
 
