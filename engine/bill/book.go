@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// A book is written when the month has grown by a saveShare-th, or after saveEvery if it has
-// changed at all. That is what a kill can lose, for about 4,000 writes of a block a month
-// whatever the traffic.
+// A book is written when the month has grown by one part in saveShare, or after saveEvery if it has
+// changed at all. That bounds what a crash loses, and takes about 4,000 block writes a month at any
+// rate of traffic.
 const (
 	saveShare = 100
 	saveEvery = 15 * time.Minute
@@ -26,13 +26,12 @@ type Book struct {
 
 	mu     sync.Mutex
 	record record
-	total  uint64    // of the last Count
-	at     time.Time // likewise
+	total  uint64    // total is the running total of the last Count.
+	at     time.Time // at is the time of the last Count.
 }
 
-// Open returns the book that is kept at path, or a new one. Where the file is damaged it is
-// put aside, with ".damaged" behind its name: there is a new book then, and an error that
-// matches [ErrDamaged].
+// Open returns the book that is stored at path, or a new one. A damaged file is renamed with the
+// suffix ".damaged". Open then returns both a new book and an error that matches [ErrDamaged].
 func Open(path string, now time.Time) (*Book, error) {
 	f, err := openFile(path)
 	if err != nil {
@@ -83,21 +82,21 @@ func (b *Book) Attach(opened *Book) {
 }
 
 // Count takes a running total of bytes, which was 0 when the process began, and returns the
-// month so far and the last one before it. While the clock is set back the month stays.
+// current month and the previous one. The month does not change while the clock is briefly set back.
 func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	total = max(total, b.total) // of two callers either may come first
+	total = max(total, b.total) // Concurrent callers may arrive out of order.
 	b.record.turn(b.record.Day.MonthOf(now), max(now.Sub(b.at), 0))
 	b.record.Current.Bytes += total - b.total
 	b.total, b.at = total, now
 	return b.record.Current, b.record.Previous
 }
 
-// Save writes what was counted, if that is due. After an error it still is.
+// Save writes the count if a write is due. After an error, the write remains due.
 func (b *Book) Save() error { return b.save(false) }
 
-// Close writes what was counted, and closes the file.
+// Close writes the count and closes the file.
 func (b *Book) Close() error { return errors.Join(b.save(true), b.file.Close()) }
 
 func (b *Book) save(last bool) error {
@@ -110,7 +109,7 @@ func (b *Book) save(last bool) error {
 	r.Serial = b.saved.Serial
 	is, was := r.Current, b.saved.Current
 	due := last || is.Name != was.Name || is.Bytes-was.Bytes > is.Bytes/saveShare || now.Sub(b.savedAt) >= saveEvery
-	for due && r != b.saved || r.Serial < 2 { // a new file gets both of its blocks
+	for due && r != b.saved || r.Serial < 2 { // A new file gets both of its blocks.
 		r.Serial++
 		if err := store(b.file, r); err != nil {
 			return err

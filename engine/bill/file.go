@@ -15,13 +15,13 @@ import (
 	"sheaf/netstack/boundedfile"
 )
 
-// A book's file is two lines of slotSize bytes, written by turns and in place:
+// A book's file is two lines of slotSize bytes, which are overwritten in turn:
 //
 //	CRC-32 of the record in 8 hexadecimal digits, a space, the record as JSON, spaces, \n
 //
-// A write that is cut short spoils one, and the other counts. Unlike a rename this takes no
-// room on the disk and no right to the folder, once the file is open.
-const slotSize = 4096 // a block of most file systems, so that the two share none
+// An interrupted write damages only one line, and the other is then used. Unlike a rename, this needs
+// neither free space nor access to the directory once the file is open.
+const slotSize = 4096 // This is the block size of most file systems, so the lines share no block.
 
 // formatVersion is written into every record. A record without a version has the same fields as
 // version 1, and readers that predate versions ignore the field. A later format must keep the
@@ -32,7 +32,7 @@ const formatVersion = 1
 // Such a file is refused instead of being renamed as damaged.
 const maxFileSize = 64 << 10
 
-// ErrDamaged tells that a file has no record that is whole.
+// ErrDamaged reports that a file has no intact record.
 var ErrDamaged = errors.New("damaged")
 
 func formatSlot(r record) []byte {
@@ -61,7 +61,7 @@ func parseSlot(b []byte) (record, error) {
 	return r, nil
 }
 
-// load returns the later record of a file, or the zero one of an empty file.
+// load returns the newer record of a file, or the zero record if the file is empty.
 func load(f *os.File) (latest record, err error) {
 	if info, err := f.Stat(); err == nil && info.Size() > maxFileSize {
 		return latest, &os.PathError{Op: "read", Path: f.Name(), Err: &boundedfile.TooLargeError{Limit: maxFileSize}}
@@ -86,7 +86,7 @@ func load(f *os.File) (latest record, err error) {
 	return latest, nil
 }
 
-// store writes a record over the one before the last, and waits for the disk.
+// store overwrites the older record, and waits for the disk.
 func store(f *os.File, r record) error {
 	if _, err := f.WriteAt(formatSlot(r), int64(r.Serial%2)*slotSize); err != nil {
 		return err
@@ -94,7 +94,7 @@ func store(f *os.File, r record) error {
 	return durable.Sync(f)
 }
 
-// openFile opens a book's file for this process alone, and makes it and its folder if need be.
+// openFile opens a book's file exclusively. It creates the file and its directory if necessary.
 func openFile(path string) (*os.File, error) {
 	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func openFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Read returns the month so far, as a book last wrote it to its file.
+// Read returns the current month as it was last written to a file.
 func Read(path string, now time.Time) (Month, error) {
 	r, err := readRecord(path)
 	if err != nil {

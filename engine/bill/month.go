@@ -2,35 +2,35 @@ package bill
 
 import "time"
 
-// A Month is the bytes of one so far.
+// A Month holds the bytes that were counted in one billing month.
 type Month struct {
-	Name  string `json:"month"` // such as 2026-12, which sorts as time does
+	Name  string `json:"month"` // Name is as in [Day.MonthOf], such as 2026-12.
 	Bytes uint64 `json:"bytes"`
 }
 
 const (
-	// firstYear and firstMonth are the earliest that a clock can show which was ever set.
+	// firstYear and firstMonth are the earliest date that a clock shows once it has been set.
 	firstYear, firstMonth = 2026, "2026-01"
-	// believeAfter is for how long a clock has to show an earlier month until it is taken to be
-	// right, and to have been wrong before. Hosts without a battery start in the past.
+	// believeAfter is how long a clock must show an earlier month before the book follows
+	// it. Hosts without a battery start in the past.
 	believeAfter = 24 * time.Hour
 )
 
-// MonthOf returns the name of the month that a time is in.
+// MonthOf returns the name of the calendar month that contains t, in UTC.
 func MonthOf(t time.Time) string { return t.UTC().Format("2006-01") }
 
-// A record is what a Book keeps. Whatever the clock does, every byte is in one of its months
-// until that is two months ago.
+// A record is the content of a Book. No change of the clock removes bytes from it, until
+// two further months have begun.
 type record struct {
-	Serial   uint64        `json:"serial"` // of the write
+	Serial   uint64        `json:"serial"` // Serial numbers the writes.
 	Current  Month         `json:"current"`
 	Previous Month         `json:"previous,omitzero"`
-	Behind   time.Duration `json:"behind_ns,omitempty"` // for how long the clock has shown a month before Current
+	Behind   time.Duration `json:"behind_ns,omitempty"` // Behind is how long the clock has shown a month before Current.
 	Savings  Savings       `json:"savings,omitzero"`
 	Day      Day           `json:"billing_day,omitempty"`
 }
 
-// turn takes the record to the month that the clock shows, so long after the last look.
+// turn moves the record to the month that the clock shows. passed is the time since the last call.
 func (r *record) turn(month string, passed time.Duration) {
 	switch {
 	case r.Current.Name < firstMonth:

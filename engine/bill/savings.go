@@ -2,24 +2,24 @@ package bill
 
 import "time"
 
-// A Period is what was carried in a day or a month, both ways.
+// A Period holds the bytes of one day or month, in both directions.
 type Period struct {
-	Name  string    `json:"name"`        // such as 2026-12-24 or 2026-12, in UTC
-	Since time.Time `json:"since"`       // when counting began
-	Plain uint64    `json:"bytes_plain"` // of the packets, which the link would have carried
-	Link  uint64    `json:"bytes_link"`  // that it did carry
+	Name  string    `json:"name"`        // Name is a UTC date such as 2026-12-24, or a month such as 2026-12.
+	Since time.Time `json:"since"`       // Since is when counting began.
+	Plain uint64    `json:"bytes_plain"` // Plain is what the link would have carried without the tunnel.
+	Link  uint64    `json:"bytes_link"`  // Link is what it did carry.
 }
 
-// Saved returns the bytes that did not have to cross the link, below zero where more did.
+// Saved returns the bytes that did not have to cross the link. It is negative if the tunnel added bytes.
 func (p Period) Saved() float64 { return float64(p.Plain) - float64(p.Link) }
 
-// Savings are the periods that run.
+// Savings holds the counts of the current day and month.
 type Savings struct {
 	Today Period `json:"today"`
 	Month Period `json:"month"`
 }
 
-// Turn begins each period anew that now is not in.
+// Turn restarts each period that does not contain now.
 func (s *Savings) Turn(now time.Time) {
 	now = now.UTC().Truncate(time.Second)
 	if day := now.Format(time.DateOnly); day != s.Today.Name {
@@ -38,14 +38,14 @@ func (s *Savings) Add(plain, link uint64) {
 	}
 }
 
-// Savings returns those of the last Keep, also of an earlier run.
+// Savings returns the value that was last given to Keep, which may be from an earlier run.
 func (b *Book) Savings() Savings {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.record.Savings
 }
 
-// Keep has s written whenever the month is.
+// Keep stores s in the book. It is written to the file together with the month.
 func (b *Book) Keep(s Savings) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -1,11 +1,10 @@
-// Package bill says what a metered link costs: a [Tariff] turns bytes into money, and a
-// [Book] keeps the bytes of the month over restarts.
+// Package bill calculates the cost of a metered link. A [Tariff] converts bytes to money, and a
+// [Book] stores the month's byte count across restarts.
 //
 // This package is kept public for compatibility. Package sheaf lists those meant for other programs.
 //
-// Bytes are IP's, of both directions together, and months begin on a [Day] in UTC. What
-// an operator rounds up, includes or charges beside them is not known here. Nothing is ever
-// refused for what it costs.
+// All counts are IP bytes in both directions, and a month begins on a [Day] in UTC. The package does
+// not model an operator's rounding, included volume or fees. It never limits traffic.
 package bill
 
 import (
@@ -20,7 +19,7 @@ import (
 	"sheaf/internal/quantity"
 )
 
-// maxBytes is the most that a price or a budget names: a float64 still has each of them.
+// maxBytes is the largest volume in a price or a budget. A float64 represents it exactly.
 const maxBytes = 1e15
 
 // maxCurrency is the length of the longest currency name, in characters.
@@ -38,7 +37,7 @@ func parseVolume(s string) (int64, error) {
 	return n, err
 }
 
-// A Price is written like "4 EUR/GB", "$0.09/GB" or "4,50 €/500 MB". The zero value is none.
+// A Price is written like "4 EUR/GB", "$0.09/GB" or "4,50 €/500 MB". The zero value means no price.
 type Price struct {
 	Currency string  // Currency is as written, except that a three-letter code is in upper case.
 	PerGB    float64 // PerGB is the price of 1,000,000,000 bytes.
@@ -92,7 +91,7 @@ func splitMoney(s string) (number, currency string) {
 	return number, currency
 }
 
-// A Budget is the bytes of a month, written like "500 MB" or "500 MB/month". The zero value is none.
+// A Budget is a monthly volume, written like "500 MB" or "500 MB/month". The zero value means no budget.
 type Budget struct{ Bytes uint64 }
 
 // UnmarshalText parses a budget.
@@ -124,22 +123,22 @@ func (u Budget) MarshalText() ([]byte, error) {
 
 // A Tariff is a price and a budget, either of which may be missing.
 type Tariff struct {
-	Currency string  `json:"currency,omitempty"` // empty without a price
+	Currency string  `json:"currency,omitempty"` // Currency is empty without a price.
 	PerGB    float64 `json:"price_per_gb,omitempty"`
-	Budget   uint64  `json:"budget_bytes,omitempty"` // of a month
+	Budget   uint64  `json:"budget_bytes,omitempty"` // Budget is in bytes per month.
 }
 
-// NewTariff returns the two together.
+// NewTariff combines a price and a budget.
 func NewTariff(p Price, b Budget) Tariff { return Tariff{p.Currency, p.PerGB, b.Bytes} }
 
-// IsZero reports whether both are missing.
+// IsZero reports whether the tariff has neither a price nor a budget.
 func (t Tariff) IsZero() bool { return t == Tariff{} }
 
-// A Cost is bytes under a tariff.
+// A Cost is a number of bytes and their price under a tariff.
 type Cost struct {
 	Bytes uint64  `json:"bytes"`
-	Money float64 `json:"money"` // in the tariff's currency; 0 without a price
+	Money float64 `json:"money"` // Money is in the tariff's currency. It is 0 without a price.
 }
 
-// Of returns the cost of so many bytes.
+// Of returns the cost of a number of bytes.
 func (t Tariff) Of(bytes uint64) Cost { return Cost{bytes, t.PerGB * float64(bytes) / 1e9} }
