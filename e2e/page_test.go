@@ -159,7 +159,7 @@ func pageNavigates(b *browser, hub *gateway) {
 	b.shows("B/s with sheaf") // The chart has rates, which come from the history that the gateway keeps.
 	pageLooks(b, "fleet")
 	pageIsRead(b, "RootWebArea:sheaf: 1 of 2 peers up", "searchbox:Search", "combobox:State", "table:Peers", "link:gw3", "region:Down or failing",
-		"heading:Saved", "progressbar:Budget used")
+		"progressbar:Budget used")
 	for hash, want := range map[string][]string{
 		"#gw3":               {"gw3 is down", "Last heard never", "Waiting for the peer to connect."},
 		"#?over_budget=true": {"Version gw1 up over budget", "1 to 1 of 1"},
@@ -195,9 +195,9 @@ func pageNumbers(g *gateway) (fleet, site []string) {
 	copies(`without sheaf # with sheaf # ratio (\S+ less) tunnel set-up #`, "Savings ratio $3 Without sheaf $1", "With sheaf $2 plus $4")
 	totals := slices.Clone(want)
 	if s.Saved.Today.Saved() > 0 { // or it has just been midnight
-		copies(`saved today: #, #; this month: #, #`, "Today $1 $2", "This month $3 $4")
+		copies(`saved today: #, #; this month: #, #`, "Saved today $1 $2", "Saved $3 $4")
 	}
-	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "Spent this month $1 $2 $3")
+	copies(`month \d+-\d+ #, #, (\d+% of the budget of #)`, "So far $1 $2 $3")
 	fleet, want = want, append(totals, p.Remote, fmt.Sprintf("Round trip %.1f ms", float64(p.RTT)/1e6))
 	for _, topic := range []string{uplinkTopic, "plant/7/temperature"} {
 		copies(`PUBLISH (`+topic+`) (\S+) # # # (\S+ (?:less|more))`, "$1 mqtt PUBLISH $2 $3 $4 $6")

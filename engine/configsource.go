@@ -51,12 +51,12 @@ func (g *Gateway) Reread() (ReloadResult, error) {
 		g.log.Info("reloaded", "peers", r.Peers, "routes", r.Routes)
 	}
 	r.Unapplied = append(r.Unapplied, g.roster.Faults()...)
-	bills := g.peers.Bills.Bills()
-	if m := g.account.Month(&bills.Current); m != nil && m.Fault != "" {
+	ledger := g.peers.Bills.Report()
+	if m := ledger.Month; m != nil && m.Fault != "" {
 		r.Warnings = append(r.Warnings, "monthly usage: "+m.Fault)
 	}
-	if bills.Fault != "" {
-		r.Warnings = append(r.Warnings, "the peers' bills: "+bills.Fault)
+	if fault := ledger.Bills.Fault; fault != "" {
+		r.Warnings = append(r.Warnings, "the peers' bills: "+fault)
 	}
 	return r, nil
 }

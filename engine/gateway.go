@@ -15,7 +15,6 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/admin"
-	"sheaf/engine/internal/billing"
 	"sheaf/engine/internal/enrol"
 	"sheaf/engine/internal/hubs"
 	"sheaf/engine/internal/limit"
@@ -67,7 +66,6 @@ type Gateway struct {
 	tlsKeys    *tlskeys.Keys
 	tlsServers tlsterm.Servers
 	memory     limit.Ledger
-	account    *billing.Account
 	history    monitor.History
 	admin      *admin.Server
 	enrolment  *enrol.Server

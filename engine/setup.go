@@ -170,12 +170,11 @@ func (g *Gateway) openTunnel(network tunnel.Network) (err error) {
 }
 
 func (g *Gateway) openAccount() error {
-	g.account = billing.New(g.log, g.tunnel.Total)
 	g.closers.push(func() error {
-		g.account.Savings(time.Now(), g.peers.Totals().Plain)
+		g.countLink()
 		g.peers.PollHeard()
 		g.peers.Bills.Close()
-		return g.account.Close()
+		return nil
 	})
 	return g.configureBilling(g.cfg)
 }
@@ -186,6 +185,5 @@ func (g *Gateway) configureBilling(cfg *Config) error {
 	if cfg.BillingDay != nil {
 		day = *cfg.BillingDay
 	}
-	g.peers.Bills.Configure(day, config.BillsPath(cfg), time.Now())
-	return g.account.Configure(cfg.Tariff(), day, cfg.MonthPath())
+	return g.peers.Bills.Configure(billing.Config{Day: day, Tariff: cfg.Tariff(), BillsFile: config.BillsPath(cfg), MonthFile: cfg.MonthPath()}, time.Now())
 }

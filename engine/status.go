@@ -8,6 +8,7 @@ import (
 
 	"sheaf/engine/config"
 	"sheaf/engine/internal/billing"
+	"sheaf/engine/status"
 )
 
 // Status returns a snapshot of the gateway. A lane that stays busy contributes earlier counters.
@@ -19,17 +20,16 @@ func (g *Gateway) Status() Status {
 
 // overview returns a snapshot without peers.
 func (g *Gateway) overview() Status {
-	totals := g.peers.Totals()
-	bills := g.peers.Bills.Bills()
+	_, link := g.countLink()
+	ledger := g.peers.Bills.Report()
 	s := Status{
 		Fingerprint: g.tunnel.Fingerprint().String(), Since: g.clock.Start, Uptime: g.clock.Now(),
 		Strangers: g.tunnel.Refused(), Calls: g.tunnel.Calls(),
 		Secrets: g.tlsKeys.Status(), TLSServers: g.tlsServers.Status(), Upstreams: g.tlsServers.UpstreamStatus(),
-		Saved: g.account.Savings(time.Now(), totals.Plain), Month: g.account.Month(&bills.Current), Bills: bills,
+		Saved: ledger.Saved, Month: ledger.Month, Bills: ledger.Bills,
 		Estimated: g.split.HasStarted(), Settings: g.site.Status(),
-		Link: LinkTotal{Setup: totals.Setup}, Memory: g.Memory(), Faults: g.routes.Faults(), PeerFaults: g.roster.Faults(),
+		Link: link, Memory: g.Memory(), Faults: g.routes.Faults(), PeerFaults: g.roster.Faults(),
 	}
-	s.Link.Sent, s.Link.Received = g.tunnel.Total()
 	g.local.report(&s)
 	g.outbound.report(&s)
 	g.drainer.Report(&s)
@@ -40,6 +40,15 @@ func (g *Gateway) overview() Status {
 		s.RefusedCall = c
 	}
 	return s
+}
+
+// countLink brings the ledger up to date. It returns the totals of the peers and of the whole link.
+func (g *Gateway) countLink() (status.Totals, LinkTotal) {
+	totals := g.peers.Totals()
+	link := LinkTotal{Setup: totals.Setup}
+	link.Sent, link.Received = g.tunnel.Total()
+	g.peers.Bills.CountLink(link.Sent + link.Received)
+	return totals, link
 }
 
 // maxDescribedPeers is the largest number of peers that [Gateway.Describe] names.
@@ -77,12 +86,10 @@ func plural(n int, noun string) string {
 // sample updates the figures that depend on time, until ctx ends.
 func (g *Gateway) sample(ctx context.Context) {
 	for tick := time.Tick(billing.Interval); ; {
-		totals := g.peers.Totals()
+		totals, _ := g.countLink()
 		g.history.Add(g.clock.Now(), totals)
-		g.account.Savings(time.Now(), totals.Plain)
 		g.peers.PollHeard()
 		g.peers.Bills.Update(time.Now(), g.clock.Now())
-		g.account.Update(&g.peers.Bills.Bills().Current)
 		g.reclaimMemory()
 		select {
 		case <-tick:

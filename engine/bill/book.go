@@ -3,29 +3,26 @@ package bill
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"os"
 	"sync"
 	"time"
+
+	"sheaf/engine/internal/calendar"
+	"sheaf/engine/internal/monthfile"
 )
 
-// A book is written when the month has grown by one part in saveShare, or after saveEvery if it has
-// changed at all. That bounds what a crash loses, and takes about 4,000 block writes a month at any
-// rate of traffic.
-const (
-	saveShare = 100
-	saveEvery = 15 * time.Minute
-)
+// ErrDamaged reports that a file has no intact record.
+var ErrDamaged = monthfile.ErrDamaged
 
 // A Book counts bytes by the month, and keeps them in a file. One goroutine at a time may
 // call Attach, Save or Close; Count never waits for those.
+//
+// A gateway does not use a Book, but it keeps the same file and ends its months by the same rules.
 type Book struct {
-	file    *os.File // file is nil while the book is kept in memory only.
-	saved   record
-	savedAt time.Time
+	file *monthfile.File  // file is nil while the book is kept in memory only.
+	read monthfile.Record // read is what the file held when the book was opened.
 
 	mu     sync.Mutex
-	record record
+	record monthfile.Totals
 	total  uint64    // total is the running total of the last Count.
 	at     time.Time // at is the time of the last Count.
 }
@@ -33,35 +30,34 @@ type Book struct {
 // Open returns the book that is stored at path, or a new one. A damaged file is renamed with the
 // suffix ".damaged". Open then returns both a new book and an error that matches [ErrDamaged].
 func Open(path string, now time.Time) (*Book, error) {
-	f, err := openFile(path)
-	if err != nil {
+	f, err := monthfile.Open(path, now)
+	if f == nil {
 		return nil, err
 	}
-	r, damage := load(f)
-	if damage != nil {
-		f.Close()
-		if !errors.Is(damage, ErrDamaged) {
-			return nil, damage
-		}
-		if err := os.Rename(path, path+".damaged"); err != nil {
-			return nil, fmt.Errorf("%v, and cannot be renamed: %w", damage, err)
-		}
-		if f, err = openFile(path); err != nil {
-			return nil, err
-		}
-	}
-	b := &Book{file: f, saved: r, savedAt: now, record: r, at: now}
+	return newBook(f, f.Saved(), now), err
+}
+
+func newBook(f *monthfile.File, r monthfile.Record, now time.Time) *Book {
+	b := &Book{file: f, read: r, record: r.Totals, at: now}
 	b.Count(now, 0)
-	return b, damage
+	return b
 }
 
 // OpenReadOnly returns a book that counts in memory until [Book.Attach] gives it a file. It starts
 // from the file at path if that can be read, and otherwise from zero.
 func OpenReadOnly(path string, now time.Time) *Book {
-	r, _ := readRecord(path)
-	b := &Book{saved: r, record: r, at: now}
-	b.Count(now, 0)
-	return b
+	r, _ := monthfile.Read(path)
+	return newBook(nil, r, now)
+}
+
+// Read returns the current month as it was last written to a file.
+func Read(path string, now time.Time) (Month, error) {
+	r, err := monthfile.Read(path)
+	if err != nil {
+		return Month{}, err
+	}
+	r.Advance(r.Day, now, 0)
+	return Month(r.Current), nil
 }
 
 // Attach moves the file of a newly opened book to one from [OpenReadOnly]. The bytes that were
@@ -69,16 +65,16 @@ func OpenReadOnly(path string, now time.Time) *Book {
 func (b *Book) Attach(opened *Book) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if opened.saved.Serial != b.saved.Serial || opened.saved.Current != b.saved.Current {
+	if opened.read.Serial != b.read.Serial || opened.read.Current != b.read.Current {
 		// The count did not start from this file, so this month's growth is added to the file's.
 		growth := b.record.Current.Bytes
-		if b.saved.Current.Name == b.record.Current.Name && opened.saved.Serial > 0 {
-			growth -= min(growth, b.saved.Current.Bytes)
+		if b.read.Current.Name == b.record.Current.Name && opened.read.Serial > 0 {
+			growth -= min(growth, b.read.Current.Bytes)
 		}
 		b.record.Current, b.record.Previous = opened.record.Current, cmp.Or(opened.record.Previous, b.record.Previous)
 		b.record.Current.Bytes += growth
 	}
-	b.file, b.saved, b.savedAt = opened.file, opened.saved, opened.savedAt
+	b.file, b.read = opened.file, opened.read
 }
 
 // Count takes a running total of bytes, which was 0 when the process began, and returns the
@@ -87,34 +83,38 @@ func (b *Book) Count(now time.Time, total uint64) (current, previous Month) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	total = max(total, b.total) // Concurrent callers may arrive out of order.
-	b.record.turn(b.record.Day.MonthOf(now), max(now.Sub(b.at), 0))
+	b.record.Advance(b.record.Day, now, max(now.Sub(b.at), 0))
 	b.record.Current.Bytes += total - b.total
 	b.total, b.at = total, now
-	return b.record.Current, b.record.Previous
+	return Month(b.record.Current), Month(b.record.Previous)
+}
+
+// SetDay changes the billing day. The bytes of a month cannot be divided afterwards, so a count
+// that began before the new month's start becomes the previous month. Later counts are kept.
+func (b *Book) SetDay(day Day, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.record.Advance(calendar.Day(day), now, 0)
 }
 
 // Save writes the count if a write is due. After an error, the write remains due.
 func (b *Book) Save() error { return b.save(false) }
 
 // Close writes the count and closes the file.
-func (b *Book) Close() error { return errors.Join(b.save(true), b.file.Close()) }
+func (b *Book) Close() error { return b.save(true) }
 
 func (b *Book) save(last bool) error {
 	if b.file == nil {
 		return errors.New("the month file is not open for writing")
 	}
 	b.mu.Lock()
-	r, now := b.record, b.at
+	totals, now := b.record, b.at
 	b.mu.Unlock()
-	r.Serial = b.saved.Serial
-	is, was := r.Current, b.saved.Current
-	due := last || is.Name != was.Name || is.Bytes-was.Bytes > is.Bytes/saveShare || now.Sub(b.savedAt) >= saveEvery
-	for due && r != b.saved || r.Serial < 2 { // A new file gets both of its blocks.
-		r.Serial++
-		if err := store(b.file, r); err != nil {
-			return err
-		}
-		b.saved, b.savedAt = r, now
+	switch {
+	case last:
+		return errors.Join(b.file.Write(totals, nil, now), b.file.Close())
+	case b.file.IsDue(totals, now):
+		return b.file.Write(totals, nil, now)
 	}
 	return nil
 }

@@ -8,6 +8,10 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"sheaf/engine/internal/calendar"
+	"sheaf/engine/internal/monthfile"
+	"sheaf/internal/durable"
 )
 
 var may = time.Date(2030, 5, 1, 0, 0, 0, 0, time.UTC)
@@ -19,8 +23,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// newBook returns one that has saved 1,000 bytes.
-func newBook(t *testing.T) (*Book, string) {
+// savedBook returns a book that has saved 1,000 bytes.
+func savedBook(t *testing.T) (*Book, string) {
 	path := filepath.Join(t.TempDir(), "new", "month")
 	b, err := Open(path, may)
 	must(t, err)
@@ -39,27 +43,28 @@ func wantKept(t *testing.T, path string, want uint64) {
 }
 
 func TestWhenItIsWritten(t *testing.T) {
-	b, path := newBook(t)
+	const quarter = 15 * time.Minute
+	b, path := savedBook(t)
 	for _, c := range []struct {
 		after               time.Duration
 		total, kept, writes uint64
 	}{
 		{0, 1010, 1000, 2}, {0, 1011, 1011, 3},
-		{saveEvery - 1, 1012, 1011, 3}, {saveEvery, 1012, 1012, 4},
-		{9 * saveEvery, 1012, 1012, 4}, {9 * saveEvery, 5, 1012, 4},
+		{quarter - 1, 1012, 1011, 3}, {quarter, 1012, 1012, 4},
+		{9 * quarter, 1012, 1012, 4}, {9 * quarter, 5, 1012, 4},
 		{31 * 24 * time.Hour, 1012, 0, 5},
 	} {
 		b.Count(may.Add(c.after), c.total)
 		must(t, b.Save())
 		wantKept(t, path, c.kept)
-		if b.saved.Serial != c.writes {
-			t.Errorf("%+v: %d writes", c, b.saved.Serial)
+		if b.file.Saved().Serial != c.writes {
+			t.Errorf("%+v: %d writes", c, b.file.Saved().Serial)
 		}
 	}
 }
 
 func TestRestart(t *testing.T) {
-	b, path := newBook(t)
+	b, path := savedBook(t)
 	if _, err := Open(path, may); err == nil {
 		t.Error("two have the file")
 	}
@@ -77,7 +82,7 @@ func TestRestart(t *testing.T) {
 
 func TestClock(t *testing.T) {
 	for name, c := range map[string]struct {
-		months  []string // a byte in each, half of believeAfter apart
+		months  []string // One byte is counted in each, half a day apart.
 		is, was Month
 	}{
 		"year's turn":        {[]string{"2030-12", "2030-12", "2031-01"}, Month{"2031-01", 1}, Month{"2030-12", 2}},
@@ -87,22 +92,25 @@ func TestClock(t *testing.T) {
 		"unset at the start": {[]string{"1970-01", "2030-05"}, Month{"2030-05", 2}, Month{}},
 		"unset for long":     {[]string{"2030-05", "1970-01", "1970-01", "1970-01"}, Month{"2030-05", 4}, Month{}},
 	} {
-		var r record
+		var r monthfile.Totals
 		for _, m := range c.months {
-			r.turn(m, believeAfter/2)
+			r.Advance(1, date(m+"-01"), calendar.MaxDoubt/2)
 			r.Current.Bytes++
 		}
-		if r.Current != c.is || r.Previous != c.was {
+		if Month(r.Current) != c.is || Month(r.Previous) != c.was {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
 }
 
 func TestWriteCutShort(t *testing.T) {
-	b, path := newBook(t)
-	next := formatSlot(record{Serial: 3, Current: Month{"2030-05", 2345}})
+	_, path := savedBook(t)
+	next := slotOf(`{"serial":3,"current":{"month":"2030-05","bytes":2345}}`)
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	defer f.Close()
 	for n := range 100 {
-		_, err := b.file.WriteAt(next[:n], slotSize)
+		_, err := f.WriteAt([]byte(next[:n]), int64(len(next)))
 		must(t, err)
 		if m, err := Read(path, may); err != nil || m.Bytes != 1000 && m.Bytes != 2345 {
 			t.Fatalf("after %d bytes: %v, %v", n, m, err)
@@ -112,7 +120,7 @@ func TestWriteCutShort(t *testing.T) {
 }
 
 func TestDamaged(t *testing.T) {
-	for _, content := range [][]byte{[]byte("something else\n"), make([]byte, maxFileSize)} {
+	for _, content := range [][]byte{[]byte("something else\n"), make([]byte, 64<<10)} {
 		path := filepath.Join(t.TempDir(), "month")
 		must(t, os.WriteFile(path, content, 0o600))
 		b, err := Open(path, may)
@@ -136,20 +144,17 @@ func TestNoFile(t *testing.T) {
 }
 
 func TestFullDisk(t *testing.T) {
-	b, path := newBook(t)
-	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
-	if err != nil {
-		t.Skipf("needs /dev/full: %v", err)
-	}
-	defer full.Close()
-	disk := b.file
-	b.file = full
+	b, path := savedBook(t)
+	sync := durable.Sync
+	defer func() { durable.Sync = sync }()
+	durable.Sync = func(*os.File) error { return syscall.ENOSPC }
 	b.Count(may, 2000)
-	if err := b.Save(); !errors.Is(err, syscall.ENOSPC) {
-		t.Error(err)
+	for range 2 { // The write remains due.
+		if err := b.Save(); !errors.Is(err, syscall.ENOSPC) {
+			t.Error(err)
+		}
 	}
-	wantKept(t, path, 1000)
-	b.file = disk
+	durable.Sync = sync
 	must(t, b.Save())
 	wantKept(t, path, 2000)
 }

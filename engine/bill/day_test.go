@@ -70,7 +70,7 @@ func TestSetDay(t *testing.T) {
 }
 
 func TestMonthEndsOnTheBillingDay(t *testing.T) {
-	b, _ := newBook(t)
+	b, _ := savedBook(t)
 	b.SetDay(31, may)
 	b.Count(date("2030-05-31").Add(-1), 1005)
 	if is, was := b.Count(date("2030-05-31"), 1012); is != (Month{"2030-05-31", 7}) || was != (Month{"2030-04-30", 1005}) {

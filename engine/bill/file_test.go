@@ -34,7 +34,7 @@ func TestUnversionedFileKeepsEveryField(t *testing.T) {
 func TestForeignFileIsLeftAlone(t *testing.T) {
 	for want, content := range map[string]string{
 		"format version 2": slotOf(`{"serial":2,`+recordFields) + slotOf(`{"version":2,"current":[]}`),
-		"limit of 64 KiB":  strings.Repeat("x", maxFileSize+1),
+		"limit of 64 KiB":  strings.Repeat("x", 64<<10+1),
 	} {
 		path := filepath.Join(t.TempDir(), "month")
 		must(t, os.WriteFile(path, []byte(content), 0o600))

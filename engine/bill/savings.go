@@ -1,6 +1,10 @@
 package bill
 
-import "time"
+import (
+	"time"
+
+	"sheaf/engine/internal/monthfile"
+)
 
 // A Period holds the bytes of one day or month, in both directions.
 type Period struct {
@@ -42,12 +46,12 @@ func (s *Savings) Add(plain, link uint64) {
 func (b *Book) Savings() Savings {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.record.Savings
+	return Savings{Today: Period(b.record.Savings.Today), Month: Period(b.record.Savings.Month)}
 }
 
 // Keep stores s in the book. It is written to the file together with the month.
 func (b *Book) Keep(s Savings) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.record.Savings = s
+	b.record.Savings = monthfile.Savings{Today: monthfile.Period(s.Today), Month: monthfile.Period(s.Month)}
 }

@@ -4,48 +4,66 @@ const requestTimeout = 60000; // The page may be viewed over the slow link itsel
 
 // These sections serve both views. s is the gateway's status.
 
-function showSaved({ saved, month }) {
-  const tariff = month?.tariff ?? {}, budget = tariff.budget_bytes;
-  for (const [id, { name, since, bytes_plain: plain, bytes_link: link }] of Object.entries(saved ?? {})) {
-    const partly = Date.parse(since) - Date.parse(name) > 60e3 ? "\ncounted since " + date(since) : "";
-    put({ [id]: [size(plain - link), money(plain - link, tariff)], [id + "-note"]: `${size(link)} including set-up, instead of ${size(plain)}${partly}` });
-    $(id).classList.toggle("gain", plain > link);
-  }
-  $("bill").hidden = !month;
-  $("budget").hidden = !budget;
-  put({ "month-fault": month?.fault });
-  if (!month) return;
-  put({
-    spent: [size(month.bytes), money(month.bytes, tariff)],
-    "spent-note": budget && `${share(month.bytes, budget)} of the budget of ${[size(budget), money(budget, tariff)].filter(Boolean).join(", ")}` +
-      `\nwithout sheaf it would be ${share(month.bytes + saved.month.bytes_plain - saved.month.bytes_link, budget)}`,
-  });
-  $("budget").value = budget ? month.bytes / budget : 0;
-  $("budget").classList.toggle("high", $("budget").value >= 0.8);
+// costsOf formats one field of a bill's costs. A sum of bills has a cost for each currency.
+const costsOf = (bill, key) => (bill.costs ?? [bill]).map(c => amount(c[key], c.currency)).filter(Boolean).join(" + ");
+
+// linkBill returns the month of the whole link, in the form of a peer's bill. It is the sum of the
+// peers' bills and the rest. only is the bill of the gateway's only peer, if it has just one.
+function linkBill({ saved: { month: total }, month, bills: { current: peers } }, only) {
+  const tariff = { ...only?.currency ? only : month?.tariff, budget_bytes: month?.tariff.budget_bytes ?? only?.budget_bytes };
+  const forecast = total.bytes_link + peers.forecast_bytes - peers.bytes_link, price = (tariff.price_per_gb ?? 0) / 1e9;
+  return {
+    ...tariff, month: total.name, since: total.since, bytes_link: total.bytes_link, bytes_plain: total.bytes_plain,
+    bytes_saved: total.bytes_plain - total.bytes_link, forecast_bytes: forecast, forecast_early: peers.forecast_early,
+    cost: price * total.bytes_link, forecast_cost: price * forecast, costs: tariff.currency ? undefined : peers.costs,
+    over_budget: forecast > tariff.budget_bytes,
+  };
 }
 
-// showBill shows the billing month of one peer, or with costs the sum of all.
-function showBill(bill, { current, fault } = {}) {
+// restOf names the parts of the link's month, unless all of it is on the peers' bills at one price.
+function restOf(peers, total) {
+  const { bytes_unidentified: unidentified, bytes_carried_over: carried } = peers, cost = costsOf(peers, "cost");
+  if (!unidentified && !carried && cost === costsOf(total, "cost")) return "";
+  return [
+    `On the peers' bills: ${[size(peers.bytes_link), cost].filter(Boolean).join(", ")}.`,
+    unidentified && `Failed handshakes and unauthenticated clients: ${size(unidentified)}.`,
+    carried && `Carried over from before the bills began: ${size(carried)}.`,
+  ].filter(Boolean).join(" ");
+}
+
+// showMonth shows the billing month: that of one site of a fleet, or else that of the whole link.
+function showMonth(s, p, ofSite) {
+  const bill = ofSite ? p.bill : linkBill(s, p?.bill), { current, fault } = s.bills, { today } = s.saved;
   $("billing").hidden = !bill?.month;
   if (!bill?.month) return;
-  const costs = key => (bill.costs ?? [bill]).map(c => amount(c[key], c.currency)).filter(Boolean).join(" + ");
   const budget = bill.budget_bytes, day = time => new Date(time).toISOString().slice(0, 10);
-  const partly = Date.parse(current?.since) - Date.parse(current?.start) > 60e3 && "counted since " + date(current.since);
+  const countedSince = (since, start) => Date.parse(since) - Date.parse(start) > 60e3 && "counted since " + date(since);
+  const lines = (...all) => all.filter(Boolean).join("\n");
   put({
-    "bill-month": current?.start ? `${day(current.start)} to ${day(Date.parse(current.end) - 1)}` : bill.month,
-    "bill-link": [size(bill.bytes_link), costs("cost")],
-    "bill-link-note": [budget && `${share(bill.bytes_link, budget)} of the budget of ${size(budget)}`, partly].filter(Boolean).join("\n"),
-    "bill-forecast": [size(bill.forecast_bytes), costs("forecast_cost")],
-    "bill-forecast-note": [budget && `${share(bill.forecast_bytes, budget)} of the budget`, bill.forecast_early && "a low estimate, from less than a day of traffic"].filter(Boolean).join("\n"),
+    "bill-month": current.start ? `${day(current.start)} to ${day(Date.parse(current.end) - 1)}` : bill.month,
+    "bill-link": [size(bill.bytes_link), costsOf(bill, "cost")],
+    "bill-link-note": lines(budget && `${share(bill.bytes_link, budget)} of the budget of ${size(budget)}`, countedSince(bill.since ?? current.since, current.start)),
+    "bill-forecast": [size(bill.forecast_bytes), costsOf(bill, "forecast_cost")],
+    "bill-forecast-note": lines(budget && `${share(bill.forecast_bytes, budget)} of the budget`, bill.forecast_early && "an early estimate, from less than a day of traffic"),
     "bill-saved": [size(bill.bytes_saved), money(bill.bytes_saved, bill)],
     "bill-saved-note": `without sheaf it would be ${size(bill.bytes_plain)}`,
-    "bill-warning": budget && bill.over_budget && (bill.bytes_link > budget ? `Over budget: this peer has used ${size(bill.bytes_link)} of ${size(budget)}.` :
-      `Over budget: the forecast of ${size(bill.forecast_bytes)} exceeds the budget of ${size(budget)}.`),
-    "bill-fault": fault,
+    today: [size(today.bytes_plain - today.bytes_link), money(today.bytes_plain - today.bytes_link, bill)],
+    "today-note": lines(`${size(today.bytes_link)} including set-up, instead of ${size(today.bytes_plain)}`, countedSince(today.since, today.name)),
+    "bill-rest": !ofSite && restOf(current, bill),
+    "bill-warning": lines(budgetWarning(bill), !ofSite && p?.bill?.budget_bytes !== budget && budgetWarning(p?.bill)),
+    "bill-fault": lines(...new Set([fault, s.month?.fault])),
   });
+  $("today-row").hidden = ofSite;
+  $("today").classList.toggle("gain", today.bytes_plain > today.bytes_link);
   $("bill-saved").classList.toggle("gain", bill.bytes_saved > 0);
   Object.assign($("bill-budget"), { hidden: !budget, value: budget ? bill.bytes_link / budget : 0 });
-  $("bill-budget").classList.toggle("high", !!bill.over_budget);
+  $("bill-budget").classList.toggle("high", !!bill.over_budget || $("bill-budget").value >= 0.8);
+}
+
+function budgetWarning({ over_budget: over, budget_bytes: budget, bytes_link: used, forecast_bytes: forecast } = {}) {
+  if (!over) return "";
+  return used > budget ? `Over budget: ${size(used)} of ${size(budget)} have been used.` :
+    `Over budget: the forecast of ${size(forecast)} exceeds the budget of ${size(budget)}.`;
 }
 
 function showTotals({ plain = 0, link = 0, setup = 0 }, estimated, whose, s) {
@@ -115,13 +133,10 @@ function show(s, asked) {
     faults: s.faults?.join("\n"),
     footer: `Days and months are in UTC. Other figures count from the gateway's start, ${lasting(s.uptime_ns / 1e6)} ago.`,
   });
-  // The gateway's own month includes what belongs to no peer, such as refused connections.
-  $("saved").hidden = view === "site" || view === "fleet" && !s.month;
-  showBill(view === "fleet" ? s.bills?.current : view === "site" || p?.bill?.budget_bytes ? p.bill : null, s.bills);
+  showMonth(s, p, view === "site");
   if (view === "site") {
     showTotals(totalsOf(p), p.split?.opened > 0, "this peer", s);
   } else {
-    showSaved(s);
     showHistory(s);
   }
   if (view === "fleet") showFleet(s, now);

@@ -35,7 +35,7 @@ type Usage struct {
 	// Forecast is what Link is expected to be at the end of the month. It equals Link for a month
 	// that has ended, and for a peer that has been removed.
 	Forecast uint64 `json:"forecast_bytes"`
-	// Early is true while Forecast rests on less than a day of traffic. It is then a low estimate.
+	// Early is true while Forecast rests on less than a day of traffic. It is then a rough estimate.
 	// For a sum, this must hold for more than a tenth of the bytes.
 	Early bool `json:"forecast_early,omitempty"`
 }
@@ -58,6 +58,11 @@ type FleetBill struct {
 	// Since is when counting began. It is later than Start if the bills cover only a part of the month.
 	Since time.Time `json:"since,omitzero"`
 	Usage
+	// Unidentified and CarriedOver are the link bytes on no peer's bill. With Link, they add up to the
+	// gateway's total. Unidentified counts failed handshakes and unauthenticated clients. CarriedOver
+	// is known only from an earlier total, as when the month file is older than the bills.
+	Unidentified uint64 `json:"bytes_unidentified,omitempty"`
+	CarriedOver  uint64 `json:"bytes_carried_over,omitempty"`
 	// Costs has one entry for each currency, in alphabetical order. It omits peers without a price.
 	Costs []FleetCost `json:"costs,omitempty"`
 	// OverBudget counts the peers whose forecast exceeds their budget.

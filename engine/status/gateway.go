@@ -44,7 +44,7 @@ type Gateway struct {
 	Month *Month `json:"month,omitempty"`
 	// Bills sums the peers' monthly bills. It is nil only in the report of an older gateway.
 	Bills *Bills `json:"bills,omitempty"`
-	// Saved survives restarts if Month is not nil.
+	// Saved has the totals of the day and the month. It survives restarts if Month is not nil.
 	Saved bill.Savings `json:"saved,omitzero"`
 	// Estimated is true with a [split] table. The bytes without sheaf are then partly an estimate.
 	Estimated bool `json:"estimated,omitempty"`
@@ -100,7 +100,8 @@ type Memory struct {
 	Peers int64 `json:"peers"`
 }
 
-// Month reports the cost of all transports in both directions, across restarts.
+// Month reports the cost of all transports in both directions, across restarts. Its bytes are the sum of
+// the peers' bills and the rest that [FleetBill] names.
 type Month struct {
 	Tariff bill.Tariff `json:"tariff"`
 	MonthCost

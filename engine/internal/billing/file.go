@@ -113,9 +113,7 @@ func (l *Ledger) load() error {
 	f.borrowed = &digest
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changed = stored.advance(l.day, l.now, 0) || len(l.sheet.Peers) > 0
-	l.sheet.restore(stored)
-	l.indexFormerKeys()
+	l.continueFrom(stored)
 	return nil
 }
 

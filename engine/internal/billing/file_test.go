@@ -50,7 +50,7 @@ func onDisk(path string) string {
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprint(s.linkBytes())
+	return fmt.Sprint(s.total(current).Link)
 }
 
 func (h *hub) wantOnDisk(want string) {
@@ -248,7 +248,7 @@ func TestReloadMovesTheFile(t *testing.T) {
 	h.reload()
 	h.pass(minWriteGap)
 	h.wantOnDisk("105")
-	h.Configure(h.day, first, h.wall) // An existing file is neither replaced nor counted twice.
+	must(t, h.Configure(Config{BillsFile: first}, h.wall)) // An existing file is neither replaced nor counted twice.
 	h.send("a", 1)
 	h.Close()
 	h.wantOnDisk("106")
@@ -271,9 +271,10 @@ func FuzzBillsFile(f *testing.F) {
 			e.present = true
 		}
 		now := at("2030-06-01")
-		before := s.linkBytes()
-		if !s.advance(bill.Day(15), now, oneDay) && s.sum(current, now).Link != before {
-			t.Errorf("%d bytes became %d", before, s.linkBytes())
+		s.sum(current, now)
+		before := s.total(current).Link
+		if !s.advance(bill.Day(15), now, oneDay) && s.total(current).Link != before {
+			t.Errorf("%d bytes became %d", before, s.total(current).Link)
 		}
 	})
 }

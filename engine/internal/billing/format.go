@@ -48,8 +48,13 @@ func parseSheet(text []byte) (*sheet, error) {
 	case file.Version < 1 || file.CRC32 != crc32.ChecksumIEEE(file.Bills):
 		return nil, fmt.Errorf("%w: the version or the checksum is wrong", errDamaged)
 	}
+	return decodeSheet(file.Bills)
+}
+
+// decodeSheet decodes and validates the JSON of a sheet.
+func decodeSheet(text []byte) (*sheet, error) {
 	s := new(sheet)
-	if err := json.Unmarshal(file.Bills, s); err != nil {
+	if err := json.Unmarshal(text, s); err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	if s.Peers == nil {

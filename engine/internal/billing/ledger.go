@@ -7,11 +7,15 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/internal/monthfile"
 	"sheaf/engine/status"
 )
 
-// A Ledger keeps a monthly bill for each peer, and when the peer was last heard. It is safe for
-// concurrent use, and only Configure, Update and Close wait for the disk.
+// Interval is how often the owner of a [Ledger] should update it.
+const Interval = 5 * time.Second
+
+// A Ledger keeps the link's bytes by month and peer, and when each peer was last heard. It is safe
+// for concurrent use, and only Configure, Update and Close wait for the disk.
 //
 // A bill belongs to a name, so it outlasts a change of key or hardware. It moves to a new name that
 // takes over the key of a removed peer.
@@ -22,11 +26,23 @@ type Ledger struct {
 	fileMu   sync.Mutex
 	file     ledgerFile
 	schedule writeSchedule
+	// monthFile is nil and monthPath is empty until a month file is open.
+	monthFile *monthfile.File
+	monthPath string
+	alarms    linkAlarms
 
 	// mu guards the fields below, and all meters.
 	mu    sync.Mutex
 	sheet sheet
 	day   bill.Day
+	// today is the total of the current day in UTC.
+	today bill.Period
+	// restored and todayRestored are true once sheet and today continue those of a file.
+	restored, todayRestored bool
+	// billed counts the link bytes that this process has entered.
+	billed uint64
+	// tariff is that of the whole link.
+	tariff bill.Tariff
 	// formerKeys maps the keys of removed peers to their names. It may hold stale keys until the next update.
 	formerKeys map[string]string
 	// now and uptime are the wall clock and the monotonic clock of the last update.
@@ -35,9 +51,12 @@ type Ledger struct {
 	// changed is true if the file is out of date, and unsaved counts the link bytes that it lacks.
 	changed bool
 	unsaved uint64
-	// stored is true if a file is configured, and fault says what is wrong with it.
+	// stored is true if a bills file is configured, and fault says what is wrong with it.
 	stored bool
 	fault  string
+	// hasMonth and monthFault are the same for the month file.
+	hasMonth   bool
+	monthFault string
 }
 
 // NewLedger returns a ledger that counts in memory until it is configured with a file.
@@ -45,17 +64,42 @@ func NewLedger(log *slog.Logger) *Ledger {
 	return &Ledger{log: log, sheet: sheet{Peers: map[string]*entry{}}, formerKeys: map[string]string{}}
 }
 
-// Configure sets the billing day and opens the file, unless path is empty. A file that cannot be
-// used is left alone and reported as a fault, and the ledger counts in memory.
-func (l *Ledger) Configure(day bill.Day, path string, now time.Time) {
+// Config holds the settings of a Ledger.
+type Config struct {
+	Day bill.Day
+	// Tariff is the price and the budget of the whole link.
+	Tariff bill.Tariff
+	// BillsFile and MonthFile are the paths of the two files. Either may be empty.
+	BillsFile, MonthFile string
+}
+
+// Configure applies the settings and opens the files. A file that cannot be used is left alone and
+// reported as a fault, and the ledger counts in memory. The only error is an attempt to exchange an
+// open month file for another.
+func (l *Ledger) Configure(cfg Config, now time.Time) error {
 	l.fileMu.Lock()
 	defer l.fileMu.Unlock()
 	l.mu.Lock()
-	l.day, l.now, l.stored = day, now, l.stored || path != ""
-	l.changed = l.sheet.advance(day, now, 0) || l.changed
+	l.day, l.tariff, l.now = cfg.Day, cfg.Tariff, now
+	l.stored = l.stored || cfg.BillsFile != ""
+	l.changed = l.sheet.advance(cfg.Day, now, 0) || l.changed
+	l.turnDay()
 	l.mu.Unlock()
-	if path != "" {
-		l.report(l.open(path))
+	if cfg.BillsFile != "" {
+		l.report(l.open(cfg.BillsFile))
+	}
+	return l.openMonthFile(cfg.MonthFile)
+}
+
+// believesClock reports whether the clock shows the current month. The caller holds mu.
+func (l *Ledger) believesClock() bool { return l.sheet.Months[current].Contains(l.now) }
+
+// turnDay starts a new day if that is due. The caller holds mu.
+func (l *Ledger) turnDay() {
+	now := l.now.UTC().Truncate(time.Second)
+	name := now.Format(time.DateOnly)
+	if name != l.today.Name && (l.believesClock() || l.sheet.Months[current].Name == "") {
+		l.today = bill.Period{Name: name, Since: now}
 	}
 }
 
@@ -138,7 +182,7 @@ func (l *Ledger) Remove(name string) {
 	}
 }
 
-// Update ends the month if that is due, warns of exceeded budgets, and writes the file if that is
+// Update ends the month if that is due, warns of exceeded budgets, and writes the files if that is
 // due. The uptime comes from the monotonic clock. The peers must have been registered.
 func (l *Ledger) Update(now time.Time, uptime time.Duration) {
 	l.fileMu.Lock()
@@ -149,19 +193,23 @@ func (l *Ledger) Update(now time.Time, uptime time.Duration) {
 	dropped := l.sheet.prune(maxRemoved)
 	l.indexFormerKeys()
 	warnings := l.sheet.raiseAlarms(now)
-	due := l.changed && l.schedule.isDue(uptime, turned || l.unsaved > l.sheet.linkBytes()/urgentShare)
+	due := l.changed && l.schedule.isDue(uptime, turned || l.unsaved > l.sheet.total(current).Link/urgentShare)
+	month := l.month(l.sheet.sum(current, now))
+	l.turnDay()
 	l.mu.Unlock()
 
 	if dropped > 0 {
-		l.log.Warn("too many removed peers; the smallest of their bills were dropped", "peers", dropped)
+		l.log.Warn("too many removed peers; the smallest of their bills now count only in the total", "peers", dropped)
 	}
 	l.logWarnings(warnings)
+	l.alarms.raise(l.log, month)
+	l.saveMonthFile(false)
 	if due && l.file.isWanted() {
 		l.schedule.record(uptime, l.save())
 	}
 }
 
-// Close writes and releases the file. A failed write is logged.
+// Close writes and releases the files. A failed write is logged.
 func (l *Ledger) Close() {
 	l.fileMu.Lock()
 	defer l.fileMu.Unlock()
@@ -172,30 +220,67 @@ func (l *Ledger) Close() {
 		_ = l.save() // It reports the error.
 	}
 	l.file.close()
+	l.saveMonthFile(true)
+	if l.monthFile != nil {
+		_ = l.monthFile.Close() // Each write has waited for the disk.
+		l.monthFile = nil
+	}
 }
 
 // A Meter feeds one peer's running totals to its bill. The zero value holds the totals back until
 // it is registered.
 type Meter struct {
 	entry *entry
-	// plain and link are the totals that have been billed, and heard is the latest time reported.
-	plain, link uint64
-	heard       time.Time
+	// billed holds the totals that have been entered, and heard is the latest time reported.
+	billed status.Totals
+	heard  time.Time
 }
 
-// Count takes the bytes of a peer's packets and of its link since the meter was created.
-func (l *Ledger) Count(m *Meter, plain, link uint64) {
+// Count takes a peer's totals since its meter was created.
+func (l *Ledger) Count(m *Meter, t status.Totals) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	plain, link = max(plain, m.plain), max(link, m.link) // Concurrent callers may arrive out of order.
-	growth := count{Plain: plain - m.plain, Link: link - m.link}
-	if m.entry == nil || growth == (count{}) {
+	was := m.billed
+	// Concurrent callers may arrive out of order.
+	t = status.Totals{Plain: max(t.Plain, was.Plain), Link: max(t.Link, was.Link), Setup: max(t.Setup, was.Setup)}
+	if m.entry == nil || t == was {
 		return
 	}
-	m.plain, m.link = plain, link
+	m.billed = t
+	growth := volume{Plain: t.Plain - was.Plain, Link: t.Link - was.Link}
 	m.entry.Counts[current].add(growth)
-	m.entry.Rate.Days[0] += growth.Link
-	l.changed, l.unsaved = true, l.unsaved+growth.Link
+	m.entry.Rate.add(growth.Link, t.Setup-was.Setup)
+	l.enter(growth)
+}
+
+// enter records bytes that have been added to the current month. The caller holds mu.
+func (l *Ledger) enter(v volume) {
+	l.sheet.Rest[current].fresh.add(v)
+	l.today.Plain += v.Plain
+	l.today.Link += v.Link
+	l.billed += v.Link
+	l.unsaved += v.Link
+	l.changed = true
+}
+
+// CountLink takes all bytes of the link since the process started, and enters what no peer has been
+// billed for in the rest. The peers must have been counted just before.
+func (l *Ledger) CountLink(total uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := &l.sheet.Rest[current]
+	if total > l.billed {
+		growth := total - l.billed
+		r.Unidentified += growth
+		l.enter(volume{Link: growth})
+		return
+	}
+	// The bytes of a handshake move to the peer's bill once it is authenticated.
+	claimed := min(l.billed-total, r.Unidentified, r.fresh.Link)
+	r.Unidentified -= claimed
+	r.fresh.Link -= claimed
+	l.today.Link -= min(claimed, l.today.Link)
+	l.billed -= claimed
 }
 
 // Hear takes the time at which a peer was last heard in this process, which may be zero. It returns

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/internal/calendar"
 	"sheaf/engine/status"
 )
 
@@ -17,7 +18,9 @@ import (
 type hub struct {
 	*Ledger
 	t      testing.TB
-	path   string
+	path   string // path is the bills file, and month the month file.
+	month  string
+	tariff bill.Tariff
 	day    bill.Day
 	wall   time.Time
 	up     time.Duration
@@ -49,7 +52,10 @@ func (h *hub) start() {
 	h.reload()
 }
 
-func (h *hub) reload()  { h.Configure(h.day, h.path, h.wall) }
+func (h *hub) reload() {
+	must(h.t, h.Configure(Config{Day: h.day, Tariff: h.tariff, BillsFile: h.path, MonthFile: h.month}, h.wall))
+}
+
 func (h *hub) restart() { h.Close(); h.start() }
 func (h *hub) crash()   { h.file.close(); h.start() }
 
@@ -72,7 +78,7 @@ func (h *hub) remove(name string) {
 // send counts link bytes that carry three times as many bytes of packets.
 func (h *hub) send(name string, link uint64) {
 	m := h.meters[name]
-	h.Count(m, m.plain+3*link, m.link+link)
+	h.Count(m, status.Totals{Plain: m.billed.Plain + 3*link, Link: m.billed.Link + link, Setup: m.billed.Setup})
 }
 
 func (h *hub) pass(d time.Duration) {
@@ -109,7 +115,7 @@ func (h *hub) want(name, want string) {
 
 func (h *hub) wantFault(want string) {
 	h.t.Helper()
-	if got := h.Bills().Fault; !strings.Contains(got, want) || want == "" && got != "" {
+	if got := h.Report().Bills.Fault; !strings.Contains(got, want) || want == "" && got != "" {
 		h.t.Errorf("the fault is %q, want %q", got, want)
 	}
 }
@@ -137,8 +143,8 @@ func TestBillsAndTheirSum(t *testing.T) {
 	h.put("b", "2", dollar)
 	h.put("idle", "3", free)
 	h.send("a", 100)
-	h.Count(h.meters["b"], 4, 10)
-	h.Count(h.meters["b"], 3, 9) // This caller is late.
+	h.Count(h.meters["b"], status.Totals{Plain: 4, Link: 10})
+	h.Count(h.meters["b"], status.Totals{Plain: 3, Link: 9}) // This caller is late.
 	h.pass(oneDay)
 	a := status.Bill{
 		Month: "2030-06", Usage: status.Usage{Link: 100, Plain: 300, Saved: 200, Forecast: 200},
@@ -147,7 +153,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 	if b := h.bill("b"); h.bill("a") != a || b.Saved != -6 || b.Forecast != 20 || b.OverBudget {
 		t.Errorf("%+v\n%+v", h.bill("a"), b)
 	}
-	sum := h.Bills().Current
+	sum := h.Report().Bills.Current
 	if got := fmt.Sprint(sum.Usage, sum.Costs, sum.OverBudget); got != "{110 304 194 220 false} [{EUR 200 400} {USD 10 20}] 1" ||
 		sum.Since != at("2030-06-29") || sum.Start != at("2030-06-01") || sum.End != at("2030-07-01") {
 		t.Errorf("%+v", sum)
@@ -157,7 +163,7 @@ func TestBillsAndTheirSum(t *testing.T) {
 	h.pass(oneDay)
 	h.put("a", "1", dollar)
 	a.Forecast, a.ForecastCost, a.OverBudget = 100, 200, false
-	if is, was := h.BillsOf(h.meters["a"]); was != a || is.Link != 0 || is.Tariff != dollar || h.bill("b").Tariff != dollar || h.Bills().Previous.Link != 110 {
+	if is, was := h.BillsOf(h.meters["a"]); was != a || is.Link != 0 || is.Tariff != dollar || h.bill("b").Tariff != dollar || h.Report().Bills.Previous.Link != 110 {
 		t.Errorf("%+v after %+v", is, was)
 	}
 }
@@ -168,13 +174,13 @@ func TestForecast(t *testing.T) {
 	h.pass(10 * oneDay)
 	h.wantForecast("a", 0, false)
 
-	// The site joins with 20 days to go. Its handshake is not multiplied by the seconds of the month.
+	// The site joins with 20 days to go. Its first bytes are not multiplied by the seconds of the month.
 	h.send("a", 100)
 	h.pass(0)
 	h.wantForecast("a", 100+20*100, true)
 	h.pass(time.Hour)
 	h.steady("a", 22, 100)
-	h.wantForecast("a", 2300+43796, true)
+	h.wantForecast("a", 20*2400, true)
 	h.steady("a", 1, 100)
 	h.wantForecast("a", 20*2400, false)
 	h.steady("a", 9*24+5, 100)
@@ -193,6 +199,25 @@ func TestForecast(t *testing.T) {
 	h.wantForecast("a", 7*24000, false)
 	h.steady("a", 24, 10)
 	h.wantForecast("a", 7*24000+14*240, false)
+}
+
+// The site sends 250 kB an hour, which is 180 MB in June.
+func TestFirstDayContinuesTheRateWithoutSetUp(t *testing.T) {
+	const setup, perMinute = 8000, 4167
+	h := newHub(t, "2030-06-01", false)
+	h.put("a", "1", free)
+	h.Count(h.meters["a"], status.Totals{Link: setup, Setup: setup})
+	h.send("a", 10*perMinute)
+	h.pass(minBasis - 1)
+	h.wantForecast("a", 1_299_481, true)
+	h.pass(1)
+	h.wantForecast("a", setup+30*24*60*perMinute, true)
+
+	// A site that does nothing but reconnect has a forecast after its first day.
+	h.put("b", "2", free)
+	h.Count(h.meters["b"], status.Totals{Link: 1440, Setup: 1440})
+	h.pass(oneDay)
+	h.wantForecast("b", 30*1440-10, false)
 }
 
 func TestHubOutageDoesNotLowerTheRate(t *testing.T) {
@@ -253,11 +278,11 @@ func TestClockJumps(t *testing.T) {
 	t.Run("behind", func(t *testing.T) {
 		h := setUp(t)
 		h.setClock("2030-05-02")
-		h.pass(maxDoubt - 1)
+		h.pass(calendar.MaxDoubt - 1)
 		h.want("a", "2030-06 10, 2030-05 100")
 		h.setClock("2030-06-04")
 		h.setClock("2030-05-02")
-		h.pass(maxDoubt - 1)
+		h.pass(calendar.MaxDoubt - 1)
 		h.want("a", "2030-06 10, 2030-05 100")
 		h.pass(1)
 		h.want("a", "2030-05 110")
@@ -280,7 +305,7 @@ func TestBillingDay(t *testing.T) {
 	h.send("a", 10)
 	setDay(15)
 	h.want("a", "2030-02-15 0, 2030-02 10")
-	if since := h.Bills().Current.Since; since != h.wall {
+	if since := h.Report().Bills.Current.Since; since != h.wall {
 		t.Errorf("counted since %v", since)
 	}
 	h.send("a", 1)
@@ -307,7 +332,7 @@ func TestBillsFollowTheirSites(t *testing.T) {
 
 	h.remove("a")
 	h.pass(time.Second)
-	if rows, sum := h.Removed(), h.Bills().Current; len(rows) != 1 || rows[0].Bill.Forecast != 100 || sum.Link != 107 || sum.OverBudget != 0 {
+	if rows, sum := h.Removed(), h.Report().Bills.Current; len(rows) != 1 || rows[0].Bill.Forecast != 100 || sum.Link != 107 || sum.OverBudget != 0 {
 		t.Errorf("%+v\n%+v", rows, sum)
 	}
 	h.put("a", "3", free)
@@ -335,12 +360,12 @@ func TestBillsFollowTheirSites(t *testing.T) {
 func TestRemovedPeersAreBounded(t *testing.T) {
 	s := sheet{Peers: map[string]*entry{"present": {present: true}}}
 	for n := range uint64(4) {
-		s.Peers[fmt.Sprint(n)] = &entry{Counts: [keptMonths]count{{Link: n}}}
+		s.Peers[fmt.Sprint(n)] = &entry{Counts: [keptMonths]count{{volume: volume{Link: n}}}}
 	}
 	if dropped := s.prune(3); dropped != 0 || len(s.Peers) != 4 {
 		t.Errorf("at the limit: dropped %d, kept %v", dropped, s.Peers)
 	}
-	if dropped := s.prune(2); dropped != 1 || len(s.Peers) != 3 || s.Peers["1"] != nil {
+	if dropped := s.prune(2); dropped != 1 || len(s.Peers) != 3 || s.Peers["1"] != nil || s.total(current).Link != 6 {
 		t.Errorf("past the limit: dropped %d, kept %v", dropped, s.Peers)
 	}
 }
@@ -428,7 +453,7 @@ func BenchmarkLedger(b *testing.B) {
 		})
 	}
 	run("update", func() { traffic(1); h.pass(0) })
-	run("sum", func() { h.Bills() })
+	run("sum", func() { h.Report() })
 	run("list", func() {
 		rows := make([]status.PeerSummary, len(terms))
 		for i := range terms {

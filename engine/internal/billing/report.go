@@ -19,7 +19,7 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 	u := status.Usage{Link: c.Link, Plain: c.Plain, Saved: int64(c.Plain - c.Link), Forecast: c.Link}
 	switch {
 	case index == previous || !e.present:
-	case m.contains(now):
+	case m.Contains(now):
 		more, early := e.Rate.over(m.End.Sub(now))
 		u.Forecast, u.Early = u.Link+more, early
 	default: // The clock is wrong, so the rest of the month is unknown.
@@ -34,8 +34,11 @@ func (s *sheet) billOf(e *entry, index int, now time.Time) status.Bill {
 
 // sum adds up the bills of the current or the previous month.
 func (s *sheet) sum(index int, now time.Time) status.FleetBill {
-	m := &s.Months[index]
-	f := status.FleetBill{Month: m.Name, Start: m.Start, End: m.End, Since: m.Since}
+	m, r := &s.Months[index], &s.Rest[index]
+	f := status.FleetBill{
+		Month: m.Name, Start: m.Start, End: m.End, Since: cmp.Or(r.PeersSince, m.Since),
+		Unidentified: r.Unidentified, CarriedOver: r.CarriedOver.Link,
+	}
 	var early uint64
 	costs := map[string]*status.FleetCost{}
 	for _, e := range s.Peers {
@@ -65,20 +68,54 @@ func (s *sheet) sum(index int, now time.Time) status.FleetBill {
 	return f
 }
 
-// Bills returns the sums over all present and removed peers.
-func (l *Ledger) Bills() *status.Bills {
+// A Report holds the views of a ledger at one moment. They agree with each other.
+type Report struct {
+	// Bills has the sums over all present and removed peers, and the rest.
+	Bills *status.Bills
+	// Month has the cost of the total. It is nil without a month file.
+	Month *status.Month
+	// Saved has the totals of the day and the month.
+	Saved bill.Savings
+}
+
+// Report returns the ledger's sums and totals.
+func (l *Ledger) Report() Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := &status.Bills{Current: l.sheet.sum(current, l.now), Previous: l.sheet.sum(previous, l.now)}
-	switch {
-	case l.fault != "" || !l.stored: // Where nobody has asked for bills, the clock does not matter.
-		b.Fault = l.fault
-	case !bill.ClockIsSet(l.now):
-		b.Fault = "the clock is not set, so there is no forecast"
-	case !l.sheet.Months[current].contains(l.now):
-		b.Fault = "the clock was set back to " + l.now.UTC().Format(time.DateOnly) + ", so there is no forecast"
+	if l.stored { // Where nobody has asked for bills, the clock does not matter.
+		b.Fault = cmp.Or(l.fault, l.clockFault())
 	}
-	return b
+	return Report{Bills: b, Month: l.month(b.Current), Saved: bill.Savings{Today: l.today, Month: l.thisMonth()}}
+}
+
+// month returns the cost of the total, or nil without a month file. The caller holds mu.
+func (l *Ledger) month(peers status.FleetBill) *status.Month {
+	if !l.hasMonth {
+		return nil
+	}
+	t := l.totals()
+	m := &status.Month{
+		Tariff:    l.tariff,
+		MonthCost: status.MonthCost{Name: t.Current.Name, Cost: l.tariff.Of(t.Current.Bytes)},
+		Previous:  status.MonthCost{Name: t.Previous.Name, Cost: l.tariff.Of(t.Previous.Bytes)},
+		Fault:     cmp.Or(l.monthFault, l.clockFault()),
+	}
+	if l.believesClock() {
+		m.Forecast = l.tariff.Of(m.Bytes + peers.Forecast - peers.Link)
+	}
+	return m
+}
+
+// clockFault explains why the clock is not believed, or returns "". The caller holds mu.
+func (l *Ledger) clockFault() string {
+	switch {
+	case !bill.ClockIsSet(l.now):
+		return "the clock is not set, so there is no forecast"
+	case !l.believesClock():
+		return "the clock was set back to " + l.now.UTC().Format(time.DateOnly) + ", so there is no forecast"
+	}
+	return ""
 }
 
 // Removed returns a row for each former peer whose bills are still kept.
@@ -94,55 +131,4 @@ func (l *Ledger) Removed() (rows []status.PeerSummary) {
 		}
 	}
 	return rows
-}
-
-// An alarm says how far a peer is over its budget.
-type alarm uint8
-
-const (
-	noAlarm alarm = iota
-	forecastAlarm
-	usedUpAlarm
-)
-
-// maxWarnings is the number of peers that one update names in the log. Another line counts the rest.
-const maxWarnings = 10
-
-type warning struct {
-	peer string
-	bill status.Bill
-}
-
-// raiseAlarms returns the peers whose alarm is higher than before in this month.
-func (s *sheet) raiseAlarms(now time.Time) (all []warning) {
-	for name, e := range s.Peers {
-		if e.Counts[current].Budget == 0 || e.warned == usedUpAlarm {
-			continue
-		}
-		b, level := s.billOf(e, current, now), forecastAlarm
-		if b.Link > b.Budget {
-			level = usedUpAlarm
-		}
-		if b.OverBudget && level > e.warned {
-			all, e.warned = append(all, warning{name, b}), level
-		}
-	}
-	return all
-}
-
-// logWarnings names the peers that exceed their budgets by the most bytes.
-func (l *Ledger) logWarnings(all []warning) {
-	slices.SortFunc(all, func(a, b warning) int {
-		return cmp.Compare(b.bill.Forecast-b.bill.Budget, a.bill.Forecast-a.bill.Budget)
-	})
-	for _, w := range all[:min(len(all), maxWarnings)] {
-		message := "a peer's forecast exceeds its monthly budget; traffic is not limited"
-		if w.bill.Link > w.bill.Budget {
-			message = "a peer has used up its monthly budget; traffic is not limited"
-		}
-		l.log.Warn(message, "peer", w.peer, "bytes", w.bill.Link, "forecast", w.bill.Forecast, "budget", w.bill.Budget)
-	}
-	if more := len(all) - maxWarnings; more > 0 {
-		l.log.Warn("more peers are over their monthly budgets; run: sheaf peer list --over-budget", "peers", more)
-	}
 }

@@ -6,39 +6,54 @@ import (
 	"time"
 
 	"sheaf/engine/bill"
+	"sheaf/engine/internal/calendar"
 )
 
 const (
-	// These are the indexes of a sheet's months. The third month is never shown. It becomes the
-	// previous one again if a wrong clock or a wrong billing day has ended a month too soon.
-	current, previous, keptMonths = 0, 1, 3
-	// maxDoubt is the longest time for which a clock that shows an earlier month is disbelieved.
-	maxDoubt = oneDay
+	current, previous, keptMonths = calendar.Current, calendar.Previous, calendar.Kept
 	// maxRemoved bounds the bills of removed peers. It equals the limit of the peer directory, so
 	// that no bill is dropped while the directory is unreadable.
 	maxRemoved = 250_000
 )
 
-// A sheet holds the counts of all peers by month. It has no clock, lock or I/O.
+// A sheet holds all bytes of the link by month: those of each peer, and the rest. It has no clock,
+// lock or I/O.
 type sheet struct {
-	Months [keptMonths]month `json:"months"`
-	// Behind is how long the clock has shown a time before the current month.
-	Behind time.Duration     `json:"behind_ns,omitempty"`
-	Peers  map[string]*entry `json:"peers"`
+	calendar.Calendar
+	Peers map[string]*entry `json:"peers"`
+	// Rest was added to the format later. Older releases ignore it.
+	Rest [keptMonths]rest `json:"rest,omitzero"`
 }
 
-// A month is one billing month. It has no name while the clock has never been set.
-type month struct {
-	Name  string    `json:"name,omitempty"`
-	Start time.Time `json:"start,omitzero"`
-	End   time.Time `json:"end,omitzero"`
-	// Since is when counting began, which is never before Start.
-	Since time.Time `json:"since,omitzero"`
-	// Running is how long the gateway has run with its clock in this month.
-	Running time.Duration `json:"running_ns,omitempty"`
+// A volume is what the link has carried, and what it would have carried without sheaf.
+type volume struct {
+	Link  uint64 `json:"link,omitempty"`
+	Plain uint64 `json:"plain,omitempty"`
 }
 
-func (m *month) contains(t time.Time) bool { return !t.Before(m.Start) && t.Before(m.End) }
+func (v *volume) add(other volume) {
+	v.Link += other.Link
+	v.Plain += other.Plain
+}
+
+// A rest is the part of one month that is on no peer's bill.
+type rest struct {
+	// Unidentified counts the bytes of failed handshakes and unauthenticated clients.
+	Unidentified uint64 `json:"unidentified,omitempty"`
+	// CarriedOver is known only as a part of an earlier run's total.
+	CarriedOver volume `json:"carried_over,omitzero"`
+	// PeersSince is when the peers' bills began, if that differs from the start of the total.
+	PeersSince time.Time `json:"peers_since,omitzero"`
+
+	// fresh is the part of the month's total that this process has counted.
+	fresh volume
+}
+
+func (r *rest) add(other rest) {
+	r.Unidentified += other.Unidentified
+	r.CarriedOver.add(other.CarriedOver)
+	r.fresh.add(other.fresh)
+}
 
 // An entry is what a sheet holds for one peer.
 type entry struct {
@@ -54,12 +69,9 @@ type entry struct {
 
 // A count is one peer's part of one month. It keeps the tariff that applied when the month ended.
 type count struct {
-	Link  uint64 `json:"link,omitempty"`
-	Plain uint64 `json:"plain,omitempty"`
+	volume
 	bill.Tariff
 }
-
-func (c *count) add(other count) { c.Link, c.Plain = c.Link+other.Link, c.Plain+other.Plain }
 
 // hasBytes reports whether any of the kept months has traffic.
 func (e *entry) hasBytes() bool {
@@ -74,97 +86,41 @@ func (s *sheet) advance(day bill.Day, now time.Time, elapsed time.Duration) bool
 			e.Rate.advance(elapsed)
 		}
 	}
-	m := &s.Months[current]
-	start, end := day.Bounds(now)
-	switch {
-	case !bill.ClockIsSet(now):
-		return false
-	case m.Name == "":
-		s.label(day, now, now)
-	case !now.Before(m.End):
-		since := m.End
-		s.endMonth()
-		s.label(day, now, since)
-	case now.Before(m.Start):
-		// Either the clock is wrong now, as on a host without a battery, or it was wrong when the
-		// month began. The reading that has lasted longer wins.
-		s.Behind += elapsed
-		if s.Behind < min(m.Running, maxDoubt) {
-			return false
-		}
-		s.realign(day, now)
-	case !start.Equal(m.Start) || !end.Equal(m.End): // The billing day has changed.
-		s.realign(day, now)
-	default:
-		m.Running, s.Behind = m.Running+elapsed, 0
-		return false
-	}
-	s.Behind = 0
-	return true
+	return s.Advance(calendar.Day(day), now, elapsed, s)
 }
 
-// label makes the current month the one that contains now.
-func (s *sheet) label(day bill.Day, now, since time.Time) {
-	m := &s.Months[current]
-	m.Name = day.MonthOf(now)
-	m.Start, m.End = day.Bounds(now)
-	if since.After(now) {
-		since = now
-	}
-	m.Since = since.UTC().Truncate(time.Second)
-	if since.Before(m.Start) {
-		m.Since = m.Start
-	}
-}
-
-// realign moves the sheet to a month that does not follow the current one. The new month takes all
-// counts that began within or after it. A count that began earlier cannot be divided, so it ends.
-func (s *sheet) realign(day bill.Day, now time.Time) {
-	start, _ := day.Bounds(now)
-	for s.Months[previous].Name != "" && !s.Months[previous].Since.Before(start) {
-		s.reopenMonth()
-	}
-	since := s.Months[current].Since
-	if since.Before(start) {
-		since = now
-		s.Months[current].End = now.UTC().Truncate(time.Second)
-		s.endMonth()
-	}
-	s.label(day, now, since)
-}
-
-// endMonth makes the current month the previous one, and forgets the oldest.
-func (s *sheet) endMonth() {
-	copy(s.Months[previous:], s.Months[:])
-	s.Months[current] = month{}
+// EndMonth implements [calendar.Counts].
+func (s *sheet) EndMonth() {
+	calendar.Shift(&s.Rest)
 	for _, e := range s.Peers {
-		copy(e.Counts[previous:], e.Counts[:])
-		e.Counts[current], e.warned = count{Tariff: e.Counts[previous].Tariff}, noAlarm
+		calendar.Shift(&e.Counts)
+		e.Counts[current].Tariff, e.warned = e.Counts[previous].Tariff, noAlarm
 	}
 }
 
-// reopenMonth undoes endMonth, and keeps the bytes of both months.
-func (s *sheet) reopenMonth() {
-	s.Months[previous].Running += s.Months[current].Running
-	copy(s.Months[:], s.Months[previous:])
-	s.Months[keptMonths-1] = month{}
+// ReopenMonth implements [calendar.Counts].
+func (s *sheet) ReopenMonth() {
+	s.Rest[current].add(s.Rest[previous])
+	s.Rest[current].PeersSince = s.Rest[previous].PeersSince
+	calendar.Unshift(&s.Rest)
 	for _, e := range s.Peers {
-		e.Counts[current].add(e.Counts[previous])
-		copy(e.Counts[previous:], e.Counts[previous+1:])
-		e.Counts[keptMonths-1] = count{}
+		e.Counts[current].add(e.Counts[previous].volume)
+		calendar.Unshift(&e.Counts)
 	}
 }
 
-// linkBytes returns the current month's link bytes of all peers.
-func (s *sheet) linkBytes() (sum uint64) {
+// total returns a month's bytes, which are the peers' sum plus the rest.
+func (s *sheet) total(index int) volume {
+	sum := s.Rest[index].CarriedOver
+	sum.Link += s.Rest[index].Unidentified
 	for _, e := range s.Peers {
-		sum += e.Counts[current].Link
+		sum.add(e.Counts[index].volume)
 	}
 	return sum
 }
 
 // prune forgets the removed peers that have no bytes left. If more than limit remain, it also
-// forgets those with the smallest bills, and returns their number.
+// moves the smallest bills to the rest, and returns their number.
 func (s *sheet) prune(limit int) (dropped int) {
 	var removed []string
 	for name, e := range s.Peers {
@@ -184,33 +140,17 @@ func (s *sheet) prune(limit int) (dropped int) {
 	}
 	slices.SortFunc(removed, func(a, b string) int { return cmp.Compare(size(b), size(a)) })
 	for _, name := range removed[limit:] {
+		for i, c := range s.Peers[name].Counts {
+			s.Rest[i].CarriedOver.add(c.volume)
+		}
 		delete(s.Peers, name)
 	}
 	return len(removed) - limit
 }
 
-// restore continues a stored sheet, and adds what s has counted without it. The entries of s stay
-// in place, because meters point to them.
-func (s *sheet) restore(stored *sheet) {
-	for name, e := range s.Peers {
-		old := cmp.Or(stored.Peers[name], new(entry))
-		for i, m := range s.Months {
-			same := slices.IndexFunc(stored.Months[:], func(other month) bool { return m.Name != "" && other.Name == m.Name })
-			old.Counts[max(same, current)].add(e.Counts[i])
-		}
-		old.Counts[current].Tariff = e.Counts[current].Tariff
-		e.Counts, e.Heard = old.Counts, cmp.Or(e.Heard, old.Heard)
-		if old.Rate.Age > e.Rate.Age {
-			e.Rate = old.Rate
-		}
-		stored.Peers[name] = e
-	}
-	*s = *stored
-}
-
 // snapshot returns an independent copy, without the peers that have never had traffic.
 func (s *sheet) snapshot() *sheet {
-	c := &sheet{Months: s.Months, Behind: s.Behind, Peers: make(map[string]*entry, len(s.Peers))}
+	c := &sheet{Calendar: s.Calendar, Rest: s.Rest, Peers: make(map[string]*entry, len(s.Peers))}
 	for name, e := range s.Peers {
 		if e.hasBytes() || !e.Heard.IsZero() {
 			c.Peers[name] = new(*e)

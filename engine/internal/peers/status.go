@@ -154,7 +154,7 @@ func (p *Peer) addTotals(t *status.Totals) {
 		t.Link += volume.Bytes
 		t.Setup += volume.Kinds[tunnel.Handshakes]
 	}
-	p.bills.Count(&p.billMeter, t.Plain-before.Plain, t.Link-before.Link)
+	p.bills.Count(&p.billMeter, status.Totals{Plain: t.Plain - before.Plain, Link: t.Link - before.Link, Setup: t.Setup - before.Setup})
 }
 
 func addLane(s *status.Peer, l *lane.Snapshot) {

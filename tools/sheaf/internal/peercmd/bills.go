@@ -34,7 +34,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 			forecast = display.Size(float64(b.Forecast))
 		}
 		if b.Early {
-			forecast, early = forecast+"+", true
+			forecast, early = forecast+"*", true
 		}
 		if b.Budget > 0 {
 			budget = display.Size(float64(b.Budget))
@@ -47,7 +47,7 @@ func writeBills(w io.Writer, list *engine.PeerList, q *engine.PeerQuery) {
 	writeTable(w, t, list)
 	view.WriteFleetBill(w, total, q.Previous)
 	if early {
-		fmt.Fprintln(w, "  + marks a low estimate from less than a day of traffic")
+		fmt.Fprintln(w, "  * marks an early estimate from less than a day of traffic")
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"sheaf/engine"
@@ -20,10 +22,10 @@ func SignedSize(n int64) string {
 	return display.Size(float64(n))
 }
 
-// atLeast qualifies a forecast that is a low estimate.
-func atLeast(early bool) string {
+// earlyMark qualifies a forecast that rests on less than a day of traffic.
+func earlyMark(early bool) string {
 	if early {
-		return "at least "
+		return " (early estimate)"
 	}
 	return ""
 }
@@ -45,12 +47,62 @@ func WriteFleetBill(w io.Writer, f *engine.FleetBill, ended bool) {
 	}
 	fmt.Fprintf(w, "  month %s, all peers: %s; saved %s%s", display.Escape(cmp.Or(f.Month, "unknown")), used, SignedSize(f.Saved), countedSince(f))
 	if !ended && !f.End.IsZero() {
-		fmt.Fprintf(w, "\n  forecast until %s: %s%s", f.End.UTC().Format(time.DateOnly), atLeast(f.Early), forecast)
+		fmt.Fprintf(w, "\n  forecast until %s: %s%s", f.End.UTC().Format(time.DateOnly), forecast, earlyMark(f.Early))
 	}
 	if f.OverBudget > 0 {
 		fmt.Fprintf(w, "; %s over budget", display.Count(uint64(f.OverBudget), "peer"))
 	}
 	fmt.Fprintln(w)
+	writeRest(w, f)
+}
+
+// writeRest writes how a month's total divides into the peers' bills and the rest, if there is a rest.
+func writeRest(w io.Writer, f *engine.FleetBill) {
+	if f.Unidentified+f.CarriedOver == 0 {
+		return
+	}
+	fmt.Fprintf(w, "  the total of %s is %s on the peers' bills", display.Size(float64(f.Link+f.Unidentified+f.CarriedOver)), display.Size(float64(f.Link)))
+	if f.Unidentified > 0 {
+		fmt.Fprintf(w, ", %s of failed handshakes and unauthenticated clients", display.Size(float64(f.Unidentified)))
+	}
+	if f.CarriedOver > 0 {
+		fmt.Fprintf(w, ", %s carried over from before the bills began", display.Size(float64(f.CarriedOver)))
+	}
+	fmt.Fprintln(w)
+}
+
+// writeMonthField writes the summary's line about the month. It covers the whole link unless the
+// user has named peers.
+func writeMonthField(w io.Writer, s *engine.Status, peers []engine.PeerStatus, named bool) {
+	switch {
+	case !named && s.Month != nil:
+		writeField(w, "month "+display.Escape(s.Month.Name), Monthly(s.Month.Bytes, s.Month.Tariff))
+	case !named, len(peers) == 0, peers[0].Bill.Month == "":
+	case len(peers) == 1:
+		if b := &peers[0].Bill; s.Month != nil || !b.Tariff.IsZero() {
+			writeField(w, "month "+display.Escape(b.Month), Monthly(b.Link, b.Tariff))
+		}
+	case s.Month != nil:
+		writeField(w, "month "+display.Escape(peers[0].Bill.Month), sumBills(peers))
+	}
+}
+
+// sumBills formats the sum of some peers' bills, with a cost for each currency.
+func sumBills(peers []engine.PeerStatus) string {
+	var bytes uint64
+	costs := map[string]float64{}
+	for i := range peers {
+		b := &peers[i].Bill
+		bytes += b.Link
+		if b.Currency != "" {
+			costs[b.Currency] += b.Cost
+		}
+	}
+	text := display.Size(float64(bytes))
+	for _, currency := range slices.Sorted(maps.Keys(costs)) {
+		text += ", " + Money(costs[currency], bill.Tariff{Currency: currency})
+	}
+	return text
 }
 
 // writeBill writes a peer's bills for this month and the previous one.
@@ -60,7 +112,7 @@ func writeBill(w io.Writer, s *engine.Status, p *engine.PeerStatus) {
 	}
 	if b := &p.Bill; b.Link > 0 && b.Month != "" {
 		fmt.Fprintf(w, "  bill for %s: %s%s; forecast %s%s\n",
-			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current), atLeast(b.Early), Priced(b.Forecast, b.Tariff))
+			display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Current), Priced(b.Forecast, b.Tariff), earlyMark(b.Early))
 	}
 	if b := &p.PreviousBill; b.Link > 0 {
 		fmt.Fprintf(w, "  bill for %s: %s%s\n", display.Escape(b.Month), Monthly(b.Link, b.Tariff), countedSince(&s.Bills.Previous))

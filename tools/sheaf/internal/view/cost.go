@@ -68,10 +68,13 @@ func writeMonth(w io.Writer, s *engine.Status, allPeers bool) {
 	if m == nil {
 		return
 	}
-	if allPeers {
-		fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
-	} else {
+	if !allPeers {
 		fmt.Fprintf(w, "  since start-up, including set-up, for all peers: %s\n", Priced(link, m.Tariff))
+		return
+	}
+	fmt.Fprintf(w, "  since start-up, including set-up: %s; without sheaf %s\n", Priced(link, m.Tariff), Priced(peers.Bytes, m.Tariff))
+	if s.Bills != nil {
+		writeRest(w, &s.Bills.Current)
 	}
 	if was := m.Previous; was.Name != "" {
 		fmt.Fprintf(w, "  month %s: %s\n", display.Escape(was.Name), Monthly(was.Bytes, m.Tariff))

@@ -56,7 +56,9 @@ func writeDetails(w io.Writer, s *engine.Status, peers []engine.PeerStatus, rate
 func writeGateway(w io.Writer, s *engine.Status, v *Options) {
 	fmt.Fprintf(w, "\ngateway started %s\n  fingerprint %s\n", s.Since.Format(time.DateTime), display.Escape(s.Fingerprint))
 	writeMonth(w, s, len(v.Peers) == 0)
-	writeSaved(w, s)
+	if len(v.Peers) == 0 {
+		writeSaved(w, s)
+	}
 	if s.Unroutable > 0 {
 		fmt.Fprintf(w, "  %s had no route to a peer\n", display.Count(s.Unroutable, "packet"))
 	}

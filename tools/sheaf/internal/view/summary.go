@@ -32,7 +32,9 @@ func WriteStatus(w io.Writer, s, before *engine.Status, v *Options) {
 		writePeers(w, s, peers, max(v.Top, len(v.Peers)))
 	}
 	writeSettings(w, "hub settings", s.Settings)
-	writeTotals(w, s, all, rates)
+	writeTotals(w, all, rates)
+	writeMonthField(w, s, peers, len(v.Peers) > 0)
+	writeGuestsField(w, s)
 	writeWarnings(w, s, peers, v.Top)
 	writeHints(w, all, writeAdvice(w, peers, v.Top))
 	if v.Verbose {
@@ -109,8 +111,8 @@ func writePeers(w io.Writer, s *engine.Status, peers []engine.PeerStatus, limit 
 	writeField(w, "peers", fmt.Sprintf("%d of %d up", up, len(peers)))
 }
 
-// writeTotals writes the savings of the selected peers, whose sum is all, and the gateway's totals.
-func writeTotals(w io.Writer, s *engine.Status, all *engine.PeerStatus, rates *interval) {
+// writeTotals writes the savings of the selected peers, whose sum is all.
+func writeTotals(w io.Writer, all *engine.PeerStatus, rates *interval) {
 	both := bothWays(all)
 	if all.Split != nil {
 		writeField(w, "split mode", describeSplit(all.Split))
@@ -126,9 +128,10 @@ func writeTotals(w io.Writer, s *engine.Status, all *engine.PeerStatus, rates *i
 	if before := rates.earlier(all); before != nil {
 		writeField(w, "now", rates.describe(both, bothWays(before)))
 	}
-	if m := s.Month; m != nil {
-		writeField(w, "month "+display.Escape(m.Name), Monthly(m.Bytes, m.Tariff))
-	}
+}
+
+// writeGuestsField writes how many guests are up, if the gateway has any.
+func writeGuestsField(w io.Writer, s *engine.Status) {
 	if g := s.Guests; g != nil {
 		up := 0
 		for i := range g.Ports {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"sheaf/engine"
+	"sheaf/engine/bill"
+	"sheaf/engine/status"
 	"sheaf/tools/sheaf/internal/clitest"
 	"sheaf/tools/sheaf/internal/display"
 )
@@ -15,6 +17,28 @@ func summary(peers ...engine.PeerStatus) string {
 	s := &engine.Status{Since: sampleStatus(0).Since, Uptime: 7320 * time.Second, Peers: peers}
 	WriteStatus(&out, s, nil, &Options{Top: 10})
 	return out.String()
+}
+
+func TestNamedPeersShowTheirOwnMonth(t *testing.T) {
+	euro := bill.Tariff{Currency: "EUR", PerGB: 4}
+	peer := func(name string, bytes uint64) engine.PeerStatus {
+		return engine.PeerStatus{Name: name, Bill: status.Bill{Month: "2026-03", Usage: status.Usage{Link: bytes}, Tariff: euro, Cost: euro.Of(bytes).Money}}
+	}
+	s := &engine.Status{
+		Peers: []engine.PeerStatus{peer("idle", 0), peer("a", 1e9), peer("b", 2e9), peer("c", 4e9)},
+		Month: &engine.MonthStatus{Tariff: euro, MonthCost: engine.MonthCost{Name: "2026-03", Cost: bill.Cost{Bytes: 8e9}}},
+		Bills: &status.Bills{Current: status.FleetBill{Usage: status.Usage{Link: 7e9}, Unidentified: 1e9}},
+		Saved: bill.Savings{Month: bill.Period{Plain: 9e9, Link: 8e9}},
+	}
+	for names, want := range map[string]string{"": "8.0 GB, 32.00 EUR", "idle": "0 B, 0.00 EUR", "a b": "3.0 GB, 12.00 EUR"} {
+		var out strings.Builder
+		WriteStatus(&out, s, nil, &Options{Sort: "in", Verbose: true, Peers: strings.Fields(names)})
+		text := out.String()
+		hasRest := strings.Contains(text, "total of 8.0 GB is 7.0 GB on the peers' bills, 1.0 GB of failed handshakes")
+		if !strings.Contains(text, "month 2026-03  "+want+"\n") || hasRest != (names == "") || strings.Contains(text, "saved today") != (names == "") {
+			t.Errorf("status %s:\n%s", names, text)
+		}
+	}
 }
 
 func TestSummaryExcludesSetupFromRatio(t *testing.T) {

@@ -1,4 +1,4 @@
-package bill
+package monthfile
 
 import (
 	"bytes"
@@ -8,20 +8,20 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"path/filepath"
-	"time"
 
-	"sheaf/internal/durable"
 	"sheaf/netstack/boundedfile"
 )
 
-// A book's file is two lines of slotSize bytes, which are overwritten in turn:
+// A month file is two lines of slotSize bytes, which are overwritten in turn:
 //
 //	CRC-32 of the record in 8 hexadecimal digits, a space, the record as JSON, spaces, \n
 //
 // An interrupted write damages only one line, and the other is then used. Unlike a rename, this needs
 // neither free space nor access to the directory once the file is open.
 const slotSize = 4096 // This is the block size of most file systems, so the lines share no block.
+
+// maxText is the room for the record, between the checksum and the end of the line.
+const maxText = slotSize - len("01234567 \n")
 
 // formatVersion is written into every record. A record without a version has the same fields as
 // version 1, and readers that predate versions ignore the field. A later format must keep the
@@ -35,34 +35,39 @@ const maxFileSize = 64 << 10
 // ErrDamaged reports that a file has no intact record.
 var ErrDamaged = errors.New("damaged")
 
-func formatSlot(r record) []byte {
-	text, _ := json.Marshal(struct { // Numbers and strings always encode.
+// formatSlot encodes a record. It leaves out the bills if they do not fit.
+func formatSlot(r Record) []byte {
+	text, err := json.Marshal(struct {
 		Version int `json:"version"`
-		record
+		Record
 	}{formatVersion, r})
-	return fmt.Appendf(nil, "%08x %-*s\n", crc32.ChecksumIEEE(text), slotSize-10, text)
+	if r.Bills != nil && (err != nil || len(text) > maxText) {
+		r.Bills = nil
+		return formatSlot(r)
+	}
+	return fmt.Appendf(nil, "%08x %-*s\n", crc32.ChecksumIEEE(text), maxText, text)
 }
 
 // parseSlot decodes one slot. It returns the zero record if the slot is damaged, and an error if
 // it is intact but has a newer format.
-func parseSlot(b []byte) (record, error) {
+func parseSlot(b []byte) (Record, error) {
 	sum, text, _ := bytes.Cut(bytes.TrimSpace(b), []byte(" "))
 	var header struct{ Version int }
 	if string(sum) != fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) || json.Unmarshal(text, &header) != nil {
-		return record{}, nil
+		return Record{}, nil
 	}
 	if header.Version > formatVersion {
-		return record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d", header.Version, formatVersion)
+		return Record{}, fmt.Errorf("format version %d needs a newer sheaf; this one reads up to version %d", header.Version, formatVersion)
 	}
-	var r record
+	var r Record
 	if json.Unmarshal(text, &r) != nil {
-		return record{}, nil
+		return Record{}, nil
 	}
 	return r, nil
 }
 
 // load returns the newer record of a file, or the zero record if the file is empty.
-func load(f *os.File) (latest record, err error) {
+func load(f *os.File) (latest Record, err error) {
 	if info, err := f.Stat(); err == nil && info.Size() > maxFileSize {
 		return latest, &os.PathError{Op: "read", Path: f.Name(), Err: &boundedfile.TooLargeError{Limit: maxFileSize}}
 	}
@@ -74,7 +79,7 @@ func load(f *os.File) (latest record, err error) {
 	for _, slot := range [][]byte{b[:min(n, slotSize)], b[slotSize:max(n, slotSize)]} {
 		r, err := parseSlot(slot)
 		if err != nil {
-			return record{}, fmt.Errorf("%s: %w", f.Name(), err)
+			return Record{}, fmt.Errorf("%s: %w", f.Name(), err)
 		}
 		if r.Serial > latest.Serial {
 			latest = r
@@ -84,47 +89,4 @@ func load(f *os.File) (latest record, err error) {
 		return latest, fmt.Errorf("%s: %w", f.Name(), ErrDamaged)
 	}
 	return latest, nil
-}
-
-// store overwrites the older record, and waits for the disk.
-func store(f *os.File, r record) error {
-	if _, err := f.WriteAt(formatSlot(r), int64(r.Serial%2)*slotSize); err != nil {
-		return err
-	}
-	return durable.Sync(f)
-}
-
-// openFile opens a book's file exclusively. It creates the file and its directory if necessary.
-func openFile(path string) (*os.File, error) {
-	if err := durable.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, err
-	}
-	f, err := durable.OpenAlone(path)
-	if err != nil {
-		return nil, err
-	}
-	if err := durable.SyncParent(path); err != nil {
-		f.Close()
-		return nil, err
-	}
-	return f, nil
-}
-
-// Read returns the current month as it was last written to a file.
-func Read(path string, now time.Time) (Month, error) {
-	r, err := readRecord(path)
-	if err != nil {
-		return Month{}, err
-	}
-	r.turn(r.Day.MonthOf(now), 0)
-	return r.Current, nil
-}
-
-func readRecord(path string) (record, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return record{}, err
-	}
-	defer f.Close()
-	return load(f)
 }
