@@ -38,8 +38,8 @@ var layers = map[string]string{
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
-	"tools/replay":                     "tools/replay/internal/splitmodel internal/split/hold engine/ tunnel parsers parsers/ pcap",
-	"tools/replay/internal/splitmodel": "internal/split/ engine/aggregate parsers parsers/mqtt",
+	"tools/replay":                     "tools/replay/internal/splitmodel internal/lanecore internal/split/hold engine/ tunnel parsers parsers/ pcap",
+	"tools/replay/internal/splitmodel": "internal/lanecore internal/split/ engine/aggregate engine/thin parsers parsers/mqtt",
 
 	"tools/replay/msglog/internal/logformat": "",
 

@@ -73,8 +73,8 @@ func (a *acker) came(now time.Duration) bool {
 	return a.quick > 0 && !a.answers
 }
 
-func newCarrier(cfg *Config) carrier {
-	c := carrier{payload: CarrierPayload, overhead: cfg.Overhead, ackAt: [2]time.Duration{never, never}}
+func newCarrier(cfg *Config) *carrier {
+	c := &carrier{payload: CarrierPayload, overhead: cfg.Overhead, ackAt: [2]time.Duration{never, never}}
 	if cfg.Link == nil {
 		return c
 	}
@@ -98,6 +98,31 @@ func (c *carrier) count(d Direction, n, size int) uint64 {
 	c.ways[d].CarrierPackets += uint64(n)
 	c.ways[d].BytesWire += uint64(n * size)
 	return uint64(n * size)
+}
+
+// A burst is what one end of a lane sends at one moment.
+type burst struct {
+	*thin.Output
+	// extra is added to its size. It stands for packets that the capture lacks.
+	extra int
+	// isReport is set if its frames have no packets.
+	isReport bool
+}
+
+// carry counts a burst, and returns the cost of the packets that carry it.
+func (c *carrier) carry(d Direction, now time.Duration, b burst) (bytes int) {
+	c.advance(now)
+	for _, datagram := range b.Datagrams {
+		bytes += c.datagram(d, now, len(datagram.Payload)+b.extra)
+		b.extra = 0
+	}
+	if len(b.Stream) > 0 {
+		bytes += c.stream(d, now, len(b.Stream)+b.extra)
+	}
+	if b.isReport {
+		c.ways[d].BytesAcks += uint64(bytes)
+	}
+	return bytes
 }
 
 // datagram counts a thin one, and returns what it costs.

@@ -44,11 +44,17 @@ func (r *Replay) holds(f *flow) bool {
 
 // deadline returns when a direction's frame is due. Hosts cannot acknowledge a batch before it
 // has crossed, so their responses are not due until then.
-func (r *Replay) deadline(d Direction) (at time.Duration, why aggregate.Reason, ok bool) {
-	m, other := &r.ends[d].Merger, &r.ends[1-d].Merger
-	at, why, ok = m.Deadline()
-	early := why != aggregate.FlushFull && m.OnlyResponses() && other.Batching() && !other.OnlyResponses()
-	return at, why, ok && !early
+func (r *Replay) deadline(d Direction) (time.Duration, aggregate.Reason) {
+	at, why := r.cores[d].FrameDue()
+	own, other := &r.ends[d].Merger, &r.ends[1-d].Merger
+	batchWaits := other.Batching() && !other.OnlyResponses()
+	if batchWaits && own.OnlyResponses() && why != aggregate.FlushFull {
+		at = never
+	}
+	if ack := r.cores[d].AckDue(); ack < at {
+		return ack, aggregate.FlushAck
+	}
+	return max(at, r.last), why
 }
 
 // hold reports whether it keeps a packet for later.
@@ -116,7 +122,7 @@ func (r *Replay) release() (err error) {
 		}
 		c := x.held[0]
 		r.now = max(r.now, r.last)
-		if _, why, ok := r.ends[c.flow.dir].Merger.Deadline(); ok && why == aggregate.FlushFull {
+		if at, why := r.cores[c.flow.dir].FrameDue(); at != never && why == aggregate.FlushFull {
 			err = r.flush(c.flow.dir, why)
 			continue
 		}

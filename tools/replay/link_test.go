@@ -14,40 +14,69 @@ func usualLink() *Link {
 	return &Link{Carrier: tunnel.QUIC, RTT: 20 * time.Millisecond, Keepalive: 25 * time.Second, Stall: 2 * time.Second, Datagrams: true}
 }
 
-// What one frame costs, with the silence behind it, and when the other end has to say something.
-func TestLink(t *testing.T) {
-	same, report := func(*Link) {}, 500*time.Millisecond
+// TestCarrier checks what one frame costs, together with the silence after it.
+func TestCarrier(t *testing.T) {
+	same := func(*Link) {}
+	datagram := func(n int) thin.Output { return thin.Output{Datagrams: []thin.Datagram{{Payload: make([]byte, n)}}} }
+	stream := func(n int) thin.Output { return thin.Output{Stream: make([]byte, n)} }
 	for name, c := range map[string]struct {
 		change   func(*Link)
-		size     int
+		out      thin.Output
 		silence  time.Duration
 		up, down Carried
-		due      time.Duration
 	}{
-		"thin":      {same, 10, 25*time.Second - 1, Carried{1, 55, 0, 0}, Carried{}, thin.Hold},
-		"keepalive": {same, 10, 25 * time.Second, Carried{2, 84, 0, 29}, Carried{}, thin.Hold},
-		"question":  {same, 10, 200 * time.Second, Carried{10, 363, 0, 308}, Carried{1, quicAck, 0, quicAck}, thin.Hold},
-		"largest":   {same, 1 + thin.MaxPayload, time.Second, Carried{1, 1228, 0, 0}, Carried{}, thin.Hold},
-		"too large": {same, 2 + thin.MaxPayload, time.Second, Carried{1, 1244, 0, 0}, Carried{1, quicAck, quicAck, 0}, report},
-		"three":     {same, 3000, time.Second, Carried{3, 3180, 0, 0}, Carried{2, 2 * quicAck, 2 * quicAck, 0}, report},
-		"stream":    {func(l *Link) { l.Datagrams = false }, 10, quicAckDelay - 1, Carried{1, 70, 0, 0}, Carried{}, report},
-		"twice":     {func(l *Link) { l.Repeat, l.IPv6 = true, true }, 10, 0, Carried{2, 150, 0, 0}, Carried{}, thin.Hold},
-		"tls":       {func(l *Link) { l.Carrier = tunnel.TLS }, 10, 26 * time.Second, Carried{3, 188, 0, 104}, Carried{3, 156, 52, 104}, report},
+		"thin":      {same, datagram(9), 25*time.Second - 1, Carried{1, 55, 0, 0}, Carried{}},
+		"keepalive": {same, datagram(9), 25 * time.Second, Carried{2, 84, 0, 29}, Carried{}},
+		"probe":     {same, datagram(9), 200 * time.Second, Carried{10, 363, 0, 308}, Carried{1, quicAck, 0, quicAck}},
+		"largest":   {same, datagram(thin.MaxPayload), time.Second, Carried{1, 1228, 0, 0}, Carried{}},
+		"too large": {same, stream(2 + thin.MaxPayload), time.Second, Carried{1, 1244, 0, 0}, Carried{1, quicAck, quicAck, 0}},
+		"three":     {same, stream(3000), time.Second, Carried{3, 3180, 0, 0}, Carried{2, 2 * quicAck, 2 * quicAck, 0}},
+		"stream":    {same, stream(10), quicAckDelay - 1, Carried{1, 70, 0, 0}, Carried{}},
+		"twice":     {func(l *Link) { l.Repeat, l.IPv6 = true, true }, datagram(9), 0, Carried{2, 150, 0, 0}, Carried{}},
+		"tls":       {func(l *Link) { l.Carrier = tunnel.TLS }, stream(10), 26 * time.Second, Carried{3, 188, 0, 104}, Carried{3, 156, 52, 104}},
 	} {
 		cfg := Config{Link: usualLink()}
 		c.change(cfg.Link)
-		l := newLink(&cfg)
-		l.send(Up, 0, cargo{size: c.size, length: 1, packets: 1, asks: true})
+		l := newCarrier(&cfg)
+		l.carry(Up, 0, burst{Output: &c.out})
 		l.advance(c.silence)
-		if l.ways != [2]Carried{c.up, c.down} || l.dueAt(Down) != c.due {
-			t.Errorf("%s: %+v, due at %v", name, l.ways, l.dueAt(Down))
+		if l.ways != [2]Carried{c.up, c.down} {
+			t.Errorf("%s: %+v", name, l.ways)
 		}
 	}
 }
 
+// TestAcknowledgementIsDue checks that the lane core gets the link's parameters.
+func TestAcknowledgementIsDue(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*Link)
+		want   time.Duration
+	}{
+		"a datagram":        {func(*Link) {}, thin.Hold},
+		"without datagrams": {func(l *Link) { l.Datagrams = false }, 500 * time.Millisecond},
+		"over TLS":          {func(l *Link) { l.Carrier = tunnel.TLS }, 500 * time.Millisecond},
+		"a long round trip": {func(l *Link) { l.Datagrams, l.RTT = false, 3*time.Second }, 3 * time.Second},
+	} {
+		cfg := config(-1)
+		cfg.Link = usualLink()
+		c.change(cfg.Link)
+		r, err := New(cfg)
+		if err == nil {
+			err = r.Add(0, question)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if at, _ := r.deadline(Down); at != c.want {
+			t.Errorf("%s: due at %v, want %v", name, at, c.want)
+		}
+	}
+}
+
+var question = []byte{0x45, 0, 0, 29, 0, 0, 0, 0, 64, 17, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10, 0x90, 0, 0x20, 0, 0, 9, 0, 0, '?'}
+
 // Each turn of an exchange is a frame, however long packets may wait; past maxExchange they share.
 func TestAnswerWaitsForQuestion(t *testing.T) {
-	question := []byte{0x45, 0, 0, 29, 0, 0, 0, 0, 64, 17, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10, 0x90, 0, 0x20, 0, 0, 9, 0, 0, '?'}
 	answer := slices.Concat(question[:12], question[16:20], question[12:16], question[22:24], question[20:22], question[24:])
 	for packets, want := range map[int]int{3: 3, maxExchange: maxExchange, maxExchange + 1: 2} {
 		cfg := config(20 * time.Millisecond)

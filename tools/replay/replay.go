@@ -2,7 +2,6 @@ package replay
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/aggregate/seal"
 	"sheaf/engine/wire"
+	"sheaf/internal/lanecore"
 	"sheaf/parsers"
 )
 
@@ -97,11 +97,12 @@ func (e *FaultError) Unwrap() error { return e.Err }
 type Replay struct {
 	cfg    Config
 	ends   [2]*aggregate.Lane // Up: beside the clients; Down: beside the broker
+	cores  [2]*lanecore.End   // cores decide what the ends send, and when.
 	tables [2]*seal.Table     // of the ends; nil where no TLS is opened
 	seg    parsers.Segment
 	parse  parsers.Decoder
 	ways   [2]way
-	link   *link
+	link   *carrier
 	rivals []*rival
 	bridge *bridge      // bridge is nil without Config.Compare.
 	survey *survey      // nil where none is asked for
@@ -126,7 +127,6 @@ type Replay struct {
 // A way is one direction of a Replay.
 type way struct {
 	Counts   // without Carried, which the link has
-	frame    []byte
 	ledger   ledger
 	batchEnd time.Duration // batchEnd is when the latest batch was sent.
 }
@@ -154,7 +154,7 @@ func New(cfg Config) (*Replay, error) {
 	if _, cfg.Lane.Limits, err = wire.Negotiate(hello, peer); err != nil {
 		return nil, fmt.Errorf("starting a lane: %w", err)
 	}
-	r := &Replay{cfg: cfg, link: newLink(&cfg), skips: make(map[string]uint64)}
+	r := &Replay{cfg: cfg, link: newCarrier(&cfg), skips: make(map[string]uint64)}
 	r.sides = newSides(cfg.Lane.Registry, cfg.Broker)
 	r.sides.guests = newGuests(cfg.Names)
 	for i := range r.ends {
@@ -166,6 +166,7 @@ func New(cfg Config) (*Replay, error) {
 		if r.ends[i], err = newLane(lane); err != nil {
 			return nil, fmt.Errorf("starting a lane: %w", err)
 		}
+		r.cores[i] = lanecore.New(cfg.core(r.ends[i]))
 	}
 	if cfg.Compare {
 		if r.rivals, err = newRivals(&cfg); err != nil {
@@ -238,7 +239,7 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 		return err
 	}
 	start := time.Now()
-	err := r.ends[f.dir].Merger.Add(at, packet)
+	err := r.cores[f.dir].Add(at, packet)
 	r.Encode += time.Since(start)
 	if err != nil {
 		return fmt.Errorf("packet %d: %w", c.number, err)
@@ -286,16 +287,20 @@ func (r *Replay) Finish() error {
 }
 
 // drain sends all that waits or is held, whether it is due or not.
-func (r *Replay) drain(at time.Duration) (err error) {
+func (r *Replay) drain(at time.Duration) error {
 	r.now = max(r.now, at)
-	for d := Up; err == nil && !(r.ways[Up].ledger.empty() && r.ways[Down].ledger.empty()); d = 1 - d {
-		if !r.ways[d].ledger.empty() {
-			if err = r.flush(d, aggregate.FlushEnd); err == nil {
-				err = r.release()
-			}
+	for d := Up; !r.ways[Up].ledger.empty() || !r.ways[Down].ledger.empty(); d = 1 - d {
+		if r.ways[d].ledger.empty() {
+			continue
+		}
+		if err := r.flush(d, aggregate.FlushEnd); err != nil {
+			return err
+		}
+		if err := r.release(); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // advance moves the clock, flushing what is due on the way: before at, or at it
@@ -306,59 +311,45 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 		if r.fault != nil {
 			break
 		}
-		next, dir, why := at, -1, aggregate.FlushEnd
-		for d := range r.ends {
-			due, reason, ok := r.deadline(Direction(d))
-			if report := r.link.dueAt(Direction(d)); report != never && (!ok || report < due) {
-				due, reason, ok = report, aggregate.FlushAck, true
-			}
-			if ok && (due < next || inclusive && due <= next && dir < 0) {
-				next, dir, why = due, d, reason
-			}
+		dir := Up
+		due, why := r.deadline(Up)
+		if down, reason := r.deadline(Down); down < due {
+			dir, due, why = Down, down, reason
 		}
-		if dir < 0 {
+		if due > at || due == at && !inclusive {
 			return nil
 		}
-		r.now = max(r.now, next)
-		if err := r.flush(Direction(dir), why); err != nil {
-			r.fault = err
-		}
+		r.now = max(r.now, due)
+		r.fault = r.flush(dir, why)
 	}
 	return r.fault
 }
 
 // flush sends a frame, without packets where none wait, and checks what becomes of it.
 func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
-	w := &r.ways[dir]
-	start := time.Now()
-	m := &r.ends[dir].Merger
+	w, m := &r.ways[dir], &r.ends[dir].Merger
 	if m.Batching() {
 		w.batchEnd = r.now
 	}
-	if m.Pending() > 0 {
-		w.frame = m.Flush(w.frame[:0], r.now, why)
-	} else {
-		w.frame = m.Report(w.frame[:0], r.now)
-	}
+	before, start := m.Stats().BytesFrames, time.Now()
+	out := r.cores[dir].Flush(r.now, why)
 	middle := time.Now()
-	packets, n, err := r.ends[1-dir].Expander.Expand(w.frame)
+	var packets [][]byte
+	err := r.cores[1-dir].Deliver(r.now, out, func(decoded [][]byte) error {
+		packets = decoded // They stay valid, because no other frame follows.
+		return nil
+	})
 	r.Decode += time.Since(middle)
 	r.Encode += middle.Sub(start)
-	f := cargo{size: len(w.frame), packets: len(w.ledger.entries), asks: m.Asks()}
-	if r.cfg.Lane.Pad == 0 {
-		_, f.length = binary.Uvarint(w.frame)
-	}
-	f.size += r.resend(r.crossed(dir))
-	onLink := r.link.send(dir, r.now, f)
+
+	size := m.Stats().BytesFrames - before
+	onLink := r.link.carry(dir, r.now, burst{Output: out, extra: r.resend(r.crossed(dir)), isReport: w.ledger.empty()})
 	w.Frames++
-	w.BytesFrames += uint64(len(w.frame))
-	r.sides.guests.count(&w.ledger, len(w.frame), onLink)
+	w.BytesFrames += size
+	r.sides.guests.count(&w.ledger, int(size), onLink)
 	if r.survey != nil {
 		r.survey.devices.count(&w.ledger, onLink)
 		r.survey.timeline.carry(r.now, r.Total().Carried)
-	}
-	if err == nil && n != len(w.frame) {
-		err = fmt.Errorf("%d of its %d bytes were left over", len(w.frame)-n, len(w.frame))
 	}
 	if err != nil {
 		for d := range r.ways {
@@ -367,7 +358,7 @@ func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 		return &FaultError{Direction: dir, Frame: w.Frames, Err: err}
 	}
 	for _, v := range r.rivals {
-		if err := v.frame(dir, r.now, &w.ledger, f.asks); err != nil {
+		if err := v.frame(dir, r.now, &w.ledger, m.Asks()); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ type Rival struct {
 type rival struct {
 	name   string
 	coders [2]coder // by Direction
-	link   *link
+	link   *rivalLink
 	bytes  uint64
 }
 
@@ -41,9 +41,9 @@ type coder interface {
 }
 
 func newRivals(cfg *Config) ([]*rival, error) {
-	rivals := []*rival{{name: "header-compression", coders: [2]coder{headers{newHeaderModel()}, headers{newHeaderModel()}}, link: newLink(cfg)}}
+	rivals := []*rival{{name: "header-compression", coders: [2]coder{headers{newHeaderModel()}, headers{newHeaderModel()}}, link: newRivalLink(cfg)}}
 	for _, level := range []int{3, 19} {
-		v := &rival{name: fmt.Sprintf("zstd-%d", level), link: newLink(cfg)}
+		v := &rival{name: fmt.Sprintf("zstd-%d", level), link: newRivalLink(cfg)}
 		for d := range v.coders {
 			var err error
 			if v.coders[d], err = newZstdStream(level); err != nil {
@@ -57,11 +57,11 @@ func newRivals(cfg *Config) ([]*rival, error) {
 
 // frame sends the packets of one. For a frame without any it only answers datagrams that ask.
 func (v *rival) frame(d Direction, now time.Duration, l *ledger, asks bool) (err error) {
-	f := cargo{packets: len(l.entries), asks: asks}
+	f := rivalFrame{packets: len(l.entries), asks: asks}
 	if f.packets > 0 {
 		f.size, err = v.coders[d].size(l)
 	}
-	if f.packets > 0 || v.link.answerAt(d) != never {
+	if f.packets > 0 || v.link.owesAnswer(d) {
 		v.bytes += uint64(f.size)
 		v.link.send(d, now, f)
 	}

@@ -2,13 +2,13 @@ package replay
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
 	"sheaf/engine/aggregate/seal"
+	"sheaf/engine/thin"
 	"sheaf/internal/split/hold"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
@@ -69,16 +69,18 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 	}
 	for _, w := range cfg.Windows {
 		site := hold.NewPolicy(hold.Settings{Window: w.Window, ConfirmWindow: w.ConfirmWindow, Burst: window, Urgent: urgent}, registry)
-		link := splitLink{newLink(&r.cfg), r.cfg.Lane.Pad != 0}
-		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), RTT: link.RTT, Link: link}
-		for i := range model.Lanes {
+		link := splitLink{newCarrier(&r.cfg)}
+		model := splitmodel.Config{Policies: [2]*hold.Policy{site, hub}, Heartbeat: cmp.Or(cfg.Heartbeat, time.Minute), Link: link}
+		for i := range model.Cores {
 			lane := r.cfg.Lane
 			if r.cfg.Secrets != nil {
 				lane.TLS = shared.table(Direction(i))
 			}
-			if model.Lanes[i], err = newLane(lane); err != nil {
+			codec, err := newLane(lane)
+			if err != nil {
 				return nil, fmt.Errorf("starting a lane: %w", err)
 			}
+			model.Cores[i] = r.cfg.core(codec)
 		}
 		t.models, t.links = append(t.models, splitmodel.New(model)), append(t.links, link)
 	}
@@ -152,20 +154,9 @@ func (t *splitTrials) report(p *Report) {
 	}
 }
 
-// A splitLink is a link as a [splitmodel.Link].
-type splitLink struct {
-	*link
-	padded bool
-}
+// A splitLink is a carrier as a [splitmodel.Link].
+type splitLink struct{ *carrier }
 
-func (l splitLink) Send(from splitmodel.End, now time.Duration, frame []byte, packets int, asks bool) {
-	f := cargo{size: len(frame), packets: packets, asks: asks, split: true}
-	if !l.padded {
-		_, f.length = binary.Uvarint(frame)
-	}
-	l.send(Direction(from), now, f)
-}
-
-func (l splitLink) Due(e splitmodel.End) (answer, report time.Duration) {
-	return l.answerAt(Direction(e)), l.reportAt[e]
+func (l splitLink) Carry(from splitmodel.End, now time.Duration, out *thin.Output, isReport bool) {
+	l.carry(Direction(from), now, burst{Output: out, isReport: isReport})
 }

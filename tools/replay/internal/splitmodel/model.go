@@ -1,7 +1,7 @@
 // Package splitmodel predicts what a capture would cost in split mode.
 //
 // A [Capture] reassembles what the hosts wrote. A [Model] gives that to the gateways' own streams,
-// windows and codec, and its link counts the frames.
+// windows, lane core and codec, and its link counts the frames.
 //
 // The site's frames take the whole round trip, and the hub's arrive at once. A capture at the site has
 // the broker's replies one round trip after their requests, so they are known when they are needed.
@@ -13,11 +13,12 @@ package splitmodel
 
 import (
 	"bytes"
-	"fmt"
 	"net/netip"
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/thin"
+	"sheaf/internal/lanecore"
 	"sheaf/internal/split/hold"
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
@@ -32,23 +33,19 @@ const Site, Hub End = 0, 1
 // maxQueued bounds the bytes of reactions that wait for their cause. Beyond it, hosts do not wait.
 const maxQueued = 16 << 20
 
-// maxInFlight bounds the frames on their way to the hub. Beyond it, the oldest arrives early.
-const maxInFlight = 1024
-
-// A Link carries frames and says when the transport wants one.
+// A Link counts what the gateways send.
 type Link interface {
-	// Send takes a frame with so many packets, which is borrowed for the call.
-	Send(from End, now time.Duration, frame []byte, packets int, asks bool)
-	// Due returns when an end must answer a request, and when it must report on stream frames.
-	Due(End) (answer, report time.Duration)
+	// Carry takes the output of one turn, which is borrowed for the call. It is a report if its frames
+	// have no packets.
+	Carry(from End, now time.Duration, out *thin.Output, isReport bool)
 }
 
 // Config describes the two gateways. Each array is indexed by End.
 type Config struct {
-	Lanes     [2]*aggregate.Lane
+	// Cores configures the lane cores, apart from OnFrame. The site's path gives the round trip.
+	Cores     [2]lanecore.Config
 	Policies  [2]*hold.Policy
 	Heartbeat time.Duration
-	RTT       time.Duration
 	Link      Link
 }
 
@@ -56,25 +53,16 @@ type Config struct {
 type Model struct {
 	cfg      Config
 	sessions [2]*stream.Session
-	segments [2]int // segments counts those in each Merger.
+	cores    [2]*lanecore.End
+	packets  int // packets counts those in the frames of the current turn.
 	conns    map[*captured]*conn
 	byKey    map[stream.Key]*conn // byKey has the connections whose SYN has not arrived, by the opener's key.
-	inFlight []frame              // inFlight has the site's frames that have not reached the hub.
+	inFlight []transmission       // inFlight has what the site has sent and the hub has not received.
 	ready    []*conn              // ready has the connections whose hosts may be able to act.
 	mqtt     int                  // mqtt counts the open connections of that protocol.
 	queued   int
 	draining bool
 	now      time.Duration
-
-	segment []byte
-}
-
-// A frame is on its way to the other end.
-type frame struct {
-	data    []byte // data is owned.
-	packets int
-	asks    bool
-	arrives time.Duration
 }
 
 // A conn is one connection, with a host at each end.
@@ -101,6 +89,7 @@ func New(cfg Config) *Model {
 	m := &Model{cfg: cfg, conns: make(map[*captured]*conn), byKey: make(map[stream.Key]*conn)}
 	for e := range m.sessions {
 		m.sessions[e] = stream.NewSession(nil, cfg.Policies[e].Settings().Burst)
+		m.cores[e] = m.newCore(End(e))
 	}
 	return m
 }
@@ -110,7 +99,14 @@ func (m *Model) AddPacket(at time.Duration, from End, packet []byte) error {
 	if err := m.Advance(at); err != nil {
 		return err
 	}
-	return m.add(from, packet)
+	core := m.cores[from]
+	if err := core.Add(m.now, packet); err != nil {
+		return err
+	}
+	if _, why := core.FrameDue(); why == aggregate.FlushFull {
+		return m.send(from, core.Flush(m.now, why))
+	}
+	return nil
 }
 
 // Add carries what a host has written. Time must not run backwards.
@@ -266,167 +262,4 @@ func (m *Model) runHost(h *host) {
 		h.done = h.done || w.fin || w.rst
 	}
 	h.done = h.done || broken
-}
-
-// Advance sends the frames that are due up to the given time.
-func (m *Model) Advance(to time.Duration) error {
-	for {
-		m.runHosts()
-		next, at := Site, m.deadline(Site)
-		if hub := m.deadline(Hub); hub < at {
-			next, at = Hub, hub
-		}
-		if len(m.inFlight) > 0 && m.inFlight[0].arrives <= at && m.inFlight[0].arrives < to {
-			m.now = max(m.now, m.inFlight[0].arrives)
-			if err := m.land(len(m.inFlight) - 1); err != nil {
-				return err
-			}
-			continue
-		}
-		if at >= to {
-			m.now = max(m.now, to)
-			return nil
-		}
-		m.now = max(m.now, at)
-		if err := m.write(next); err != nil {
-			return err
-		}
-	}
-}
-
-// Finish sends what still waits at the given time, and the reactions to it.
-func (m *Model) Finish(at time.Duration) error {
-	if err := m.Advance(at); err != nil {
-		return err
-	}
-	m.sessions[Site].SetHeartbeat(0)
-	if err := m.drain(); err != nil {
-		return err
-	}
-	if m.queued > 0 {
-		return fmt.Errorf("%d bytes were not delivered", m.queued)
-	}
-	return m.Advance(m.now + m.cfg.RTT + time.Second) // The last frames are acknowledged.
-}
-
-// drain sends frames without waiting, until the hosts have nothing more to say.
-func (m *Model) drain() error {
-	m.draining = true
-	defer func() { m.draining = false }()
-	for e := Site; ; e = 1 - e {
-		if err := m.land(0); err != nil {
-			return err
-		}
-		m.runHosts()
-		if !m.sessions[Site].Unsent() && !m.sessions[Hub].Unsent() {
-			return nil
-		}
-		if m.sessions[e].Unsent() {
-			if err := m.write(e); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-// due is Link.Due. The link learns of a frame when it arrives, so a frame in flight may have answered already.
-func (m *Model) due(e End) (answer, report time.Duration) {
-	if e == Site && len(m.inFlight) > 0 {
-		return stream.Never, stream.Never
-	}
-	return m.cfg.Link.Due(e)
-}
-
-func (m *Model) deadline(e End) time.Duration {
-	answer, report := m.due(e)
-	at := min(answer, report, m.sessions[e].Deadline())
-	if due, _, ok := m.cfg.Lanes[e].Merger.Deadline(); ok {
-		at = min(at, due)
-	}
-	return at
-}
-
-// write sends an end's frame, as a lane's writer does.
-func (m *Model) write(e End) error {
-	merger := &m.cfg.Lanes[e].Merger
-	answer, report := m.due(e)
-	if due, _, ok := merger.Deadline(); report > m.now || m.draining || ok && due <= m.now || min(answer, m.sessions[e].Deadline()) <= m.now {
-		for {
-			m.segment = m.sessions[e].Next(m.segment[:0], m.now, merger.Stats().Frames+1, false)
-			if len(m.segment) == 0 {
-				break
-			}
-			m.segments[e]++
-			if err := m.add(e, m.segment); err != nil {
-				return err
-			}
-		}
-	}
-	answer, report = m.due(e)
-	if merger.Pending() == 0 && min(answer, report) > m.now {
-		return nil
-	}
-	return m.flush(e)
-}
-
-func (m *Model) add(e End, packet []byte) error {
-	merger := &m.cfg.Lanes[e].Merger
-	if err := merger.Add(m.now, packet); err != nil {
-		return err
-	}
-	if _, reason, _ := merger.Deadline(); reason == aggregate.FlushFull {
-		return m.flush(e)
-	}
-	return nil
-}
-
-// flush sends a frame.
-func (m *Model) flush(e End) error {
-	merger := &m.cfg.Lanes[e].Merger
-	f := frame{packets: merger.Pending(), arrives: m.now + m.cfg.RTT}
-	f.data = merger.Report(nil, m.now)
-	answer, _ := m.due(e)
-	f.asks = m.sessions[e].Flushed(m.now, merger.Stats().Frames, len(f.data), answer != stream.Never) || f.packets > m.segments[e] && merger.Asks()
-	m.segments[e] = 0
-	if e == Hub {
-		return m.receive(Hub, f)
-	}
-	m.inFlight = append(m.inFlight, f)
-	return m.land(maxInFlight)
-}
-
-// land delivers the site's oldest frames until no more than keep are in flight.
-func (m *Model) land(keep int) error {
-	for ; len(m.inFlight) > keep; m.inFlight = m.inFlight[1:] {
-		if err := m.receive(Site, m.inFlight[0]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// receive counts a frame that an end has sent, and gives its segments to the other end.
-func (m *Model) receive(from End, f frame) error {
-	far, peer := m.cfg.Lanes[1-from], m.sessions[1-from]
-	m.cfg.Link.Send(from, m.now, f.data, f.packets, f.asks)
-	packets, _, err := far.Expander.Expand(f.data)
-	if err != nil {
-		return fmt.Errorf("a frame could not be decoded: %w", err)
-	}
-	peer.Heard(m.now, far.Merger.Stats().Frames-far.Outstanding(), m.cfg.RTT)
-	var g stream.Segment
-	for _, b := range packets {
-		if !g.Parse(b) {
-			continue
-		}
-		s, err := peer.Receive(m.now, &g, true)
-		if err != nil {
-			return err
-		}
-		if key := reverse(g.Key); s != nil && m.byKey[key] != nil {
-			m.attach(m.byKey[key], 1-from, s)
-			delete(m.byKey, key)
-		}
-	}
-	return nil
 }
