@@ -39,7 +39,7 @@ func TestOpenWrt(t *testing.T) {
 		t.Error("another MTU does not restart the gateway")
 	}
 	good := read(t, toml)
-	contains(t, good, "mtu = 1400", `price = "4 EUR/GB"`, "billing_day = 15", `month_file = "a\"b\\c"`)
+	contains(t, good, "mtu = 1400", `price = "4 EUR/GB"`, `billing_day = "15"`, `month_file = "a\"b\\c"`)
 
 	write(t, uci, config+"list allowed 'nowhere'\n")
 	if out, err := exec.Command("busybox", rc...).CombinedOutput(); err == nil || !strings.Contains(string(out), "nowhere") || read(t, toml) != good {

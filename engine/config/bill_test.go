@@ -59,7 +59,8 @@ func TestBillsPath(t *testing.T) {
 
 func TestBillingDayRange(t *testing.T) {
 	for day, want := range map[string]string{
-		"1": "<nil>", "31": "<nil>", "0": "line 3: billing_day = 0: expected a day", "32": "from 1 to 31", "'15th'": "expected a whole number",
+		"1": "<nil>", "31": "<nil>", "0": "line 3: billing_day = 0: expected a day", "32": "from 1 to 31",
+		"'15'": "<nil>", "'15th'": "<nil>", "'32nd'": "from 1 to 31", "'mid'": "not a day of the month", "1.5": "expected a day of the month",
 	} {
 		if _, err := Parse([]byte("key = 'k'\nlisten = ':1'\nbilling_day = " + day + "\n[tun]\naddress = '10.0.0.1/24'")); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", day, err, want)

@@ -60,7 +60,7 @@ type Config struct {
 	MonthFile string      `toml:"month_file"`
 
 	PeerBudget bill.Budget `toml:"peer_budget"` // PeerBudget applies to each peer without a budget of its own.
-	BillingDay *bill.Day   `toml:"billing_day"`
+	BillingDay *bill.Day   `toml:"billing_day" input:"day"`
 
 	StateFile string `toml:"state_file" input:"off"` // StateFile stores the peers' last addresses.
 	PeersDir  string `toml:"peers_dir"`              // PeersDir holds further peers, one in each file.

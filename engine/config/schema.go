@@ -82,6 +82,8 @@ func (o *outline) expected() string {
 		return `a duration like "5ms" or "2s"`
 	case o.form == formSize, o.form == formRate:
 		return `a whole number of bytes, or a size in quotes like "64 MiB"`
+	case o.form == formDay:
+		return `a day of the month, like 15 or "15th"`
 	case zero.Kind() == reflect.Bool:
 		return "true or false, without quotes"
 	case zero.CanInt():

@@ -17,6 +17,7 @@ type form string
 const (
 	formSize    form = "size"    // An integer may be written like "128 MiB".
 	formRate    form = "rate"    // An integer may be written like "10 MB/s".
+	formDay     form = "day"     // An integer may be written like "15th".
 	formKeyword form = "keyword" // A string, or each string of a list, may have any letter case.
 	formScheme  form = "scheme"  // The part before the first colon is a keyword.
 	formOff     form = "off"     // The string is the keyword "off", or else is kept as it is.
@@ -28,6 +29,9 @@ func (f form) literal(s string) (string, error) {
 	case formSize:
 		n, err := quantity.ParseSize(s)
 		return strconv.FormatInt(n, 10), err
+	case formDay:
+		n, err := quantity.ParseDay(s)
+		return strconv.Itoa(n), err
 	case formRate:
 		n, err := quantity.ParseByteRate(s)
 		return strconv.FormatInt(n, 10), err

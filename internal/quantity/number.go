@@ -16,9 +16,8 @@ import (
 const maxNumber = 40
 
 var (
-	// ambiguous matches a number whose comma could be a decimal mark or a thousands separator. A
-	// single point is always a decimal mark, as in TOML.
-	ambiguous = regexp.MustCompile(`^[1-9]\d{0,2},\d{3}$`)
+	// ambiguous matches a number whose comma or point could mark decimals or thousands.
+	ambiguous = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 	// Each of numberForms captures the whole part and the fraction.
 	numberForms = []*regexp.Regexp{
 		regexp.MustCompile(`^(\d*)(?:[.,](\d+))?$`),
@@ -28,9 +27,14 @@ var (
 	}
 )
 
-// ParseNumber parses a non-negative decimal number such as 4.5, 4,50 or 1,500.25.
+// ParseNumber parses a non-negative decimal number such as 4.5, 4,50 or 1,500.25. It accepts the
+// shortest form of every number, such as 1.125, because programs write prices that way. It refuses 1.500.
 func ParseNumber(s string) (float64, error) {
-	n, err := parseExact(strings.TrimSpace(s))
+	s = strings.TrimSpace(s)
+	if ambiguous.MatchString(s) && strings.Contains(s, ".") && !strings.HasSuffix(s, "0") {
+		s += "0"
+	}
+	n, err := parseExact(s)
 	if err != nil {
 		return 0, err
 	}
@@ -44,7 +48,14 @@ func parseExact(s string) (*big.Rat, error) {
 	}
 	if ambiguous.MatchString(s) {
 		decimal := strings.TrimSuffix(strings.TrimRight(strings.Replace(s, ",", ".", 1), "0"), ".")
-		return nil, fmt.Errorf("%s is ambiguous, because a comma can mark thousands or decimals: write %s or %s", s, digits(s), decimal)
+		if ambiguous.MatchString(decimal) {
+			decimal += "0"
+		}
+		mark := "comma"
+		if strings.Contains(s, ".") {
+			mark = "point"
+		}
+		return nil, fmt.Errorf("%s is ambiguous, because a %s can mark thousands or decimals: write %s or %s", s, mark, digits(s), decimal)
 	}
 	for _, form := range numberForms {
 		if m := form.FindStringSubmatch(s); m != nil {
