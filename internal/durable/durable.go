@@ -1,7 +1,8 @@
 // Package durable changes files so that the change survives a power failure.
 //
 // When a function returns nil, its change is on the disk. A crash before that leaves either the old
-// state or the new one, and at most a hidden temporary file. Readers never see a partly written file.
+// state or the new one, and at most a hidden temporary file, which [Sweep] and later writes delete. Readers
+// never see a partly written file.
 //
 // Package durabletest simulates the power failure.
 package durable
@@ -122,11 +123,13 @@ func SyncDir(dir Dir) error {
 
 // write syncs the content under a temporary name before rename gives it the final one.
 func write(dir Dir, name string, b []byte, permit Permit, rename func(from, to string) error) error {
-	temporary := ".sheaf-" + rand.Text()
+	sweepOnce(dir)
+	temporary := temporaryPrefix + rand.Text()
 	f, err := dir.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return pathError("create", dir, name, err)
 	}
+	defer hold(f)()
 	if _, err = f.Write(b); err == nil && permit != nil {
 		err = permit(f)
 	}

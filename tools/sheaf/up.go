@@ -10,12 +10,16 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"sheaf/engine"
+	"sheaf/engine/config"
 	"sheaf/engine/logs"
+	"sheaf/internal/durable"
 	"sheaf/netstack"
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
@@ -149,6 +153,7 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	if display.Raw(stderr) == os.Stderr { // where libraries write too: in the same format, and limited
 		slog.SetDefault(slog.New(logs.NewLimiter(log.Handler())))
 	}
+	sweepDirectories(path, cfg)
 	g, err := engine.New(cfg, log)
 	if err != nil {
 		return upTrouble(err, cfg)
@@ -180,6 +185,24 @@ func up(ctx context.Context, path string, ready func(*engine.Config, string, *sl
 	}()
 	go supervised(ctx, g.Probe, log)
 	return errors.Join(g.Run(ctx), g.Close())
+}
+
+// sweepDirectories deletes the temporary files that a killed gateway or command has left. A directory
+// in which nothing is written again would keep them otherwise.
+func sweepDirectories(path string, cfg *engine.Config) {
+	directories := []string{cfg.PeersDir}
+	if cfg.Enrol != nil {
+		directories = append(directories, cfg.Enrol.Directory)
+	}
+	for _, file := range []string{path, cfg.Key, config.StatePath(cfg, tunnel.Fingerprint{}), cfg.MonthPath()} {
+		if file != "" {
+			directories = append(directories, filepath.Dir(file))
+		}
+	}
+	slices.Sort(directories)
+	for _, directory := range slices.Compact(directories) {
+		durable.Sweep(directory)
+	}
 }
 
 // inspectConfig is loadConfig that also tries the key and the certificates.

@@ -206,6 +206,17 @@ func TestUpRefusesRoutes(t *testing.T) {
 	}
 }
 
+func TestUpDeletesWhatAKillHasLeft(t *testing.T) {
+	p := clitest.NewPair(t, "127.0.0.1:1")
+	peers := t.TempDir()
+	left := filepath.Join(peers, ".sheaf-ABCDEFGHIJKLMNOPQRSTUVWXYZ")
+	clitest.WriteText(t, left, "fingerpr")
+	started(t, clitest.Edited(t, p.Broker, "control =", fmt.Sprintf("peers_dir = %q\ncontrol =", peers)))
+	if _, err := os.Stat(left); err == nil {
+		t.Errorf("%s is still there", left)
+	}
+}
+
 func TestUpCheck(t *testing.T) {
 	p := clitest.NewPair(t, "127.0.0.1:1")
 	got := sheaf(t, nil, "up", "--check", "-c", p.Clients)
