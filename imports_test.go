@@ -49,7 +49,7 @@ var layers = map[string]string{
 	"tools/sheaf/internal/privilege": "engine netstack/system netstack/vsock",
 	"tools/sheaf/internal/cli":       "tools/sheaf/internal/display engine engine/logs",
 	"tools/sheaf/internal/clitest":   "tools/sheaf/internal/cli engine engine/logs/logtest netstack/ pcap/pcaptest tunnel",
-	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine",
+	"tools/sheaf/internal/enrolcmd":  "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/doctor tools/sheaf/internal/hostsetup engine tunnel",
 	"tools/sheaf/internal/peercmd":   "tools/sheaf/internal/cli tools/sheaf/internal/display tools/sheaf/internal/view engine",
 	"tools/sheaf/internal/hostsetup": "tools/sheaf/internal/display",
 	"tools/sheaf/internal/display":   "",

@@ -38,7 +38,7 @@ type Invitation = enrol.Invitation
 
 // InvitationStore is the path of a hub's directory of invitations. Its methods are:
 //
-//	List() (entries, error) // Each entry is an Invitation with its ID, Used and State.
+//	List() (entries, error) // Each entry is an Invitation with its ID, Used, Hub, State and StateFor.
 //	Revoke(nameOrID string) (ids []string, err error)
 type InvitationStore = enrol.Store
 

@@ -13,8 +13,9 @@ import (
 // Key is a gateway's Ed25519 private key. The zero Key is not usable. Its methods are:
 //
 //	Fingerprint() Fingerprint
-//	Save(path string) error // It writes a new file that only its owner can read.
-//	String() string         // Like GoString, it shows only the fingerprint.
+//	Previous() []Fingerprint // It lists the further keys in the file, which a rotation leaves there.
+//	Save(path string) error  // It writes a new file that only its owner can read.
+//	String() string          // Like GoString, it shows only the fingerprint.
 type Key = identity.Key
 
 // Fingerprint is the SHA-256 of a gateway's public key, as a [32]byte. It identifies the gateway.

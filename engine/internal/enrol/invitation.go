@@ -142,12 +142,12 @@ func (inv *Invitation) issue(cfg *config.Config) (Token, error) {
 		return Token{}, err
 	}
 	store := Store(cfg.Enrol.Directory)
-	if err := inv.checkOthers(store.sweep(time.Now())); err != nil {
+	if err := inv.checkOthers(store.sweep(time.Now(), key.Fingerprint())); err != nil {
 		return Token{}, err
 	}
 	t := Token{Hub: key.Fingerprint(), Endpoint: cfg.Enrol.Endpoint}
 	rand.Read(t.secret[:])
-	if err := store.add(t.secret, *inv); err != nil {
+	if err := store.add(t, *inv); err != nil {
 		return Token{}, fmt.Errorf("saving the invitation: %w", err)
 	}
 	return t, nil

@@ -3,14 +3,38 @@ package enrol
 import (
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"sheaf/netstack/system"
+	"sheaf/tunnel"
 )
+
+func TestInvitationsDoNotOutlastTheKey(t *testing.T) {
+	for _, released := range []bool{false, true} {
+		h := newHub(t)
+		token, store := h.invite(terms("plant", 1, "10.1.0.0/16", "")), Store(h.cfg.Enrol.Directory)
+		if released { // Release 0.2.0 did not record the key.
+			must(t, os.Remove(store.path(token.ID(), hubFile)))
+		}
+		old := readText(t, h.cfg.Key)
+		next, err := tunnel.GenerateKey()
+		must(t, errors.Join(err, os.Remove(h.cfg.Key), next.Save(h.cfg.Key)))
+		must(t, os.WriteFile(h.cfg.Key, []byte(readText(t, h.cfg.Key)+old), 0o600))
+		h.restart()
+		all, err := store.List()
+		must(t, err)
+		if before, after := all[0].StateFor(time.Now(), token.Hub), all[0].StateFor(time.Now(), next.Fingerprint()); before != stateOpen || after != stateOldKey {
+			t.Errorf("released %v: it is %s with the old key, and %s with the new one", released, before, after)
+		}
+		h.invite(terms("plant", 1, "10.1.0.0/16", "")) // The dead token holds neither its name nor its subnet.
+	}
+}
 
 func TestInviteChecksTerms(t *testing.T) {
 	h := newHub(t)

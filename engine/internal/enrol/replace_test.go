@@ -129,7 +129,7 @@ func TestRacingReplacements(t *testing.T) {
 	// Two commands that run at the same time both pass that check.
 	inv, err := h.server.store().find(tokens[0].secret)
 	must(t, err)
-	must(t, h.server.store().add(tokens[1].secret, inv))
+	must(t, h.server.store().add(tokens[1], inv))
 
 	errs := make([]error, len(tokens))
 	var sites sync.WaitGroup

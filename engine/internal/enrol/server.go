@@ -90,6 +90,22 @@ func (s *Server) Configure(cfg *config.Config) {
 	if err != nil {
 		s.log.Warn("some invitations cannot be used", "err", err)
 	}
+	s.pinOldInvitations(all)
+}
+
+// pinOldInvitations gives the oldest key to the invitations whose key is unknown, so that they are not
+// listed as open after a rotation. The caller holds mu.
+func (s *Server) pinOldInvitations(all []Entry) {
+	key, err := tunnel.LoadKey(s.cfg.Key)
+	if err != nil { // The gateway reports that.
+		return
+	}
+	keys := append([]tunnel.Fingerprint{key.Fingerprint()}, key.Previous()...)
+	for _, e := range all {
+		if e.Hub == "" {
+			_ = s.store().pin(e.ID, keys[len(keys)-1]) // The next reload tries again.
+		}
+	}
 }
 
 func (s *Server) store() Store { return Store(s.cfg.Enrol.Directory) }

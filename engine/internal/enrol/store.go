@@ -24,10 +24,11 @@ import (
 //
 //	assigned                the ledger of every name and prefix that a peer has had
 //	ID/invitation           the terms, and the hash of the secret
+//	ID/hub                  the fingerprint that the token pins
 //	ID/FINGERPRINT.pending  a site's assignment, written before its peer file
 //	ID/FINGERPRINT.joined   the same file, renamed once the peer file exists
 //
-// Commands write only invitations, the gateway writes only the other files, and no file is
+// Commands write only new invitations, the gateway only adds to existing ones, and no file is
 // modified in place. They therefore need no lock between them.
 type Store string
 
@@ -39,6 +40,7 @@ const (
 
 	maxRecordSize  = 64 << 10
 	invitationFile = "invitation"
+	hubFile        = "hub"
 )
 
 // A claimState says how far a site's enrolment has come. It is the suffix of the site's file.
@@ -115,13 +117,21 @@ func (s Store) change(id string, apply func(*os.Root) error) error {
 	return durable.SyncDir(dir)
 }
 
-func (s Store) add(secret secret, inv Invitation) error {
-	dir, err := ensureDir(s.path(secret.id(), ""), 0o700)
+func (s Store) add(t Token, inv Invitation) error {
+	dir, err := ensureDir(s.path(t.ID(), ""), 0o700)
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	return writeRecord(dir, invitationFile, storedInvitation{secret.hash(), inv})
+	if err := writeRecord(dir, hubFile, t.Hub.String()); err != nil {
+		return err
+	}
+	return writeRecord(dir, invitationFile, storedInvitation{t.secret.hash(), inv})
+}
+
+// pin records the key of an invitation from release 0.2.0 or earlier, which did not.
+func (s Store) pin(id string, hub tunnel.Fingerprint) error {
+	return s.change(id, func(dir *os.Root) error { return writeRecord(dir, hubFile, hub.String()) })
 }
 
 func (s Store) read(id string) (storedInvitation, error) {
@@ -150,6 +160,8 @@ type Entry struct {
 	ID string `json:"id"`
 	Invitation
 	Used int `json:"used"`
+	// Hub is the fingerprint that the token pins. It is empty if that is unknown.
+	Hub string `json:"hub,omitempty"`
 
 	pending []tunnel.Fingerprint
 }
@@ -161,6 +173,7 @@ const (
 	stateOpen    State = "open"
 	stateUsed    State = "used"
 	stateExpired State = "expired"
+	stateOldKey  State = "old-key"
 )
 
 // State returns "open", "used" or "expired".
@@ -174,9 +187,20 @@ func (e *Entry) State(now time.Time) State {
 	return stateOpen
 }
 
+// StateFor is like State for a hub with the given key. It returns "old-key" in place of "open" if the
+// token pins another, because a site then takes the hub for an impostor.
+func (e *Entry) StateFor(now time.Time, hub tunnel.Fingerprint) State {
+	state := e.State(now)
+	if state == stateOpen && e.Hub != "" && e.Hub != hub.String() {
+		return stateOldKey
+	}
+	return state
+}
+
 // entry counts the uses of an invitation. An unfinished enrolment counts as a use.
 func (s Store) entry(id string, inv Invitation) (Entry, error) {
 	e := Entry{ID: id, Invitation: inv}
+	e.Hub, _ = readRecord[string](s.path(id, hubFile), maxRecordSize) // The token works without this file.
 	files, err := os.ReadDir(s.path(id, ""))
 	for _, f := range files {
 		switch claimState(filepath.Ext(f.Name())) {
@@ -224,13 +248,13 @@ func (s Store) List() (all []Entry, err error) {
 }
 
 // sweep deletes the invitations whose retention has ended, and returns those that still admit
-// new sites. It leaves unreadable ones alone.
-func (s Store) sweep(now time.Time) (open []Entry) {
+// new sites at a hub with the given key. It leaves unreadable ones alone.
+func (s Store) sweep(now time.Time, hub tunnel.Fingerprint) (open []Entry) {
 	all, _ := s.List()
 	for _, e := range all {
 		if now.Sub(e.Expires) > retention {
 			_ = s.remove(e.ID) // The next sweep tries again.
-		} else if e.State(now) == stateOpen {
+		} else if e.StateFor(now, hub) == stateOpen {
 			open = append(open, e)
 		}
 	}

@@ -127,6 +127,14 @@ func (k Key) Fingerprint() Fingerprint {
 	return fingerprintOf(k.private.Public().(ed25519.PublicKey))
 }
 
+// Previous returns the fingerprints of the further keys in its file, in their order.
+func (k Key) Previous() (all []Fingerprint) {
+	for _, previous := range k.previous {
+		all = append(all, previous.Fingerprint())
+	}
+	return all
+}
+
 // String returns the fingerprint: the private half is never printed.
 func (k Key) String() string { return "key with fingerprint " + k.Fingerprint().String() }
 

@@ -15,6 +15,7 @@ import (
 	"sheaf/tools/sheaf/internal/cli"
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/hostsetup"
+	"sheaf/tunnel"
 )
 
 const timeLayout = "2006-01-02 15:04 MST"
@@ -84,7 +85,7 @@ func (c *inviteCommand) run(cmd *cobra.Command, args []string) error {
 	switch {
 	case err != nil:
 	case c.list:
-		err = c.writeList(cmd.OutOrStdout(), store)
+		err = c.writeList(cmd.OutOrStdout(), cfg, store)
 	case c.revoke:
 		var ids []string
 		ids, err = store.Revoke(args[0])
@@ -142,7 +143,11 @@ func (c *inviteCommand) hubLANs(e *engine.Enrol) (lans []netip.Prefix) {
 	return lans
 }
 
-func (c *inviteCommand) writeList(w io.Writer, store engine.InvitationStore) error {
+func (c *inviteCommand) writeList(w io.Writer, cfg *engine.Config, store engine.InvitationStore) error {
+	key, err := tunnel.LoadKey(cfg.Key)
+	if err != nil {
+		return err
+	}
 	all, err := store.List()
 	switch {
 	case c.json:
@@ -158,7 +163,7 @@ func (c *inviteCommand) writeList(w io.Writer, store engine.InvitationStore) err
 			if len(e.Replaces) > 0 {
 				kind = "replacement"
 			}
-			t.Add(e.Name, e.ID, string(e.State(time.Now())), fmt.Sprintf("%d of %d", e.Used, e.Uses),
+			t.Add(e.Name, e.ID, string(e.StateFor(time.Now(), key.Fingerprint())), fmt.Sprintf("%d of %d", e.Used, e.Uses),
 				e.Expires.Local().Format(timeLayout), display.OrDash(display.List(e.Subnets)), display.OrDash(display.List(e.Map)), kind)
 		}
 		t.Write(w)
