@@ -38,7 +38,7 @@ var layers = map[string]string{
 	"tools/mkcapture":  "tools/mkcapture/",
 	"tools/mkcapture/": "internal/testbed/ pcap",
 
-	"tools/replay":                     "tools/replay/internal/splitmodel internal/lanecore internal/split/hold engine/ tunnel parsers parsers/ pcap",
+	"tools/replay":                     "tools/replay/internal/splitmodel internal/estimate internal/lanecore internal/split/hold engine/ tunnel parsers parsers/ pcap",
 	"tools/replay/internal/splitmodel": "internal/lanecore internal/split/ engine/aggregate engine/thin parsers parsers/mqtt",
 
 	"tools/replay/msglog/internal/logformat": "",

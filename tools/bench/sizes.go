@@ -12,6 +12,7 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/keylog"
+	"sheaf/internal/linksize"
 	"sheaf/parsers"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
@@ -311,7 +312,7 @@ func publishes(r *replay.Report, delivered bool) int {
 func sizeTable(of string, all []Size) *table {
 	t := &table{
 		title: fmt.Sprintf("sizes of %s: bytes on the wire for a message, window %v, transport overhead %d B per packet of up to %d B",
-			of, window, carrierOverhead, replay.CarrierPayload),
+			of, window, carrierOverhead, linksize.UDPPayload),
 		heading: []string{
 			"capture", "plain", "zstd -3", "zstd -19", "sheaf", "set-up excluded",
 			"messages", "headers", "zstd -19 / sheaf", "opaque", "kept", "must", "aim", "",

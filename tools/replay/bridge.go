@@ -11,6 +11,7 @@ import (
 
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 
+	"sheaf/internal/estimate"
 	"sheaf/parsers"
 	"sheaf/parsers/ip"
 )
@@ -78,9 +79,9 @@ type bridgeStream struct {
 }
 
 func newBridge(cfg *Config, window time.Duration) (*bridge, error) {
-	b := &bridge{registry: cfg.Lane.Registry, window: window, headers: tcpAck, fanOuts: make(map[uint64]fanOut), seed: maphash.MakeSeed()}
+	b := &bridge{registry: cfg.Lane.Registry, window: window, headers: estimate.TCPHeaders, fanOuts: make(map[uint64]fanOut), seed: maphash.MakeSeed()}
 	if cfg.Link != nil && cfg.Link.IPv6 {
-		b.headers += 20
+		b.headers += estimate.IPv6Extra
 	}
 	for d := range b.ways {
 		z, err := newZstdStream(19)

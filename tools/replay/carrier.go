@@ -3,23 +3,24 @@ package replay
 import (
 	"time"
 
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
 	"sheaf/engine/thin"
+	"sheaf/internal/estimate"
+	"sheaf/internal/linksize"
 	"sheaf/tunnel"
 )
 
-// CarrierPayload is how many bytes of a frame a carrier packet takes, but over TCP.
+// CarrierPayload was the number of a frame's bytes that replay counted for each packet of the transport.
+//
+// Deprecated: The transports' packets are smaller, and replay no longer uses this value.
 const CarrierPayload = 1350
 
-// Bytes of packets over IPv4, and times, as measured between live gateways: e2e's TestCounters
-// holds the two together.
 const (
-	quicAck, quicAckDelay = 54, 25 * time.Millisecond
-	tcpAck, tcpAckDelay   = 52, 40 * time.Millisecond
-	tcpPayload            = 1196
-	quicKeepalive         = 29
-	// quicQuestion asks for a sign of life, after livenessKeepalives times the keepalive without one.
-	quicQuestion, livenessKeepalives = 76, 8
-	maxRepeated                      = 28 + 600
+	// probeKeepalives is how many keepalive intervals a QUIC peer may be silent before it is probed.
+	probeKeepalives = 8
+	// maxRepeated is the size of the largest packet that Link.Repeat sends twice.
+	maxRepeated = header.IPv4MinimumSize + header.UDPMinimumSize + linksize.UDPPayload/2
 )
 
 // Carried is what crossed the link.
@@ -42,10 +43,8 @@ func (c *Carried) add(o *Carried) {
 // keepalives. Without a Link there are only the first.
 type carrier struct {
 	Link
-	payload, overhead int // of a packet of the stream
-	ack               int // a bare one
-	ackDelay          time.Duration
-	tcp               bool
+	estimate.Transport
+	tcp bool
 
 	ways   [2]Carried
 	ackAt  [2]time.Duration // when an acknowledgement is due in a direction, or never
@@ -74,16 +73,14 @@ func (a *acker) came(now time.Duration) bool {
 }
 
 func newCarrier(cfg *Config) *carrier {
-	c := &carrier{payload: CarrierPayload, overhead: cfg.Overhead, ackAt: [2]time.Duration{never, never}}
+	c := &carrier{ackAt: [2]time.Duration{never, never}}
 	if cfg.Link == nil {
+		c.Transport = estimate.Transport{Overhead: cfg.Overhead, Payload: linksize.UDPPayload}
 		return c
 	}
-	c.Link, c.overhead = *cfg.Link, cfg.Link.Carrier.Overhead()
-	c.ack, c.ackDelay = quicAck, quicAckDelay
+	c.Link, c.Transport = *cfg.Link, estimate.TransportOf(cfg.Link.Carrier)
 	c.tcp = c.Carrier != tunnel.QUIC
-	if c.tcp {
-		c.ack, c.ackDelay, c.payload, c.Repeat = tcpAck, tcpAckDelay, tcpPayload, false
-	}
+	c.Repeat = c.Repeat && !c.tcp
 	return c
 }
 
@@ -93,7 +90,7 @@ func (c *carrier) count(d Direction, n, size int) uint64 {
 		n *= 2
 	}
 	if c.IPv6 {
-		size += 20
+		size += estimate.IPv6Extra
 	}
 	c.ways[d].CarrierPackets += uint64(n)
 	c.ways[d].BytesWire += uint64(n * size)
@@ -128,28 +125,28 @@ func (c *carrier) carry(d Direction, now time.Duration, b burst) (bytes int) {
 // datagram counts a thin one, and returns what it costs.
 func (c *carrier) datagram(d Direction, now time.Duration, payload int) int {
 	c.sentAt[d] = now
-	return int(c.count(d, 1, thin.Overhead+payload))
+	return int(c.count(d, 1, estimate.Datagram(payload)))
 }
 
 // stream counts a write to the stream, and returns what its own packets cost.
 func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 	c.sentAt[d], c.ackAt[d] = now, never
-	if a := &c.acker[d]; now-a.cameAt < c.ackDelay {
+	if a := &c.acker[d]; now-a.cameAt < c.AckDelay {
 		a.answers = true
 	}
-	for ; n > 0; n -= c.payload {
-		bytes += int(c.count(d, 1, c.overhead+min(n, c.payload)))
+	for ; n > 0; n -= c.Payload {
+		bytes += int(c.count(d, 1, c.Overhead+min(n, c.Payload)))
 		if c.tcp && c.acker[1-d].came(now) || c.ackAt[1-d] != never {
 			c.acknowledge(1-d, now) // each second packet at once
-		} else if c.ack > 0 {
-			c.ackAt[1-d] = now + c.ackDelay
+		} else if c.Ack > 0 {
+			c.ackAt[1-d] = now + c.AckDelay
 		}
 	}
 	return bytes
 }
 
 func (c *carrier) acknowledge(d Direction, at time.Duration) {
-	c.ways[d].BytesAcks += c.count(d, 1, c.ack)
+	c.ways[d].BytesAcks += c.count(d, 1, c.Ack)
 	c.sentAt[d], c.ackAt[d] = max(c.sentAt[d], at), never
 }
 
@@ -172,12 +169,12 @@ func (c *carrier) advance(now time.Duration) {
 	keep := func(d Direction, n, size int) { c.ways[d].BytesKeepalives += c.count(d, n, size) }
 	if c.tcp { // each lane is a connection
 		n := periods(&c.sentAt[Down], c.Keepalive) + periods(&c.bulkAt, c.Keepalive)
-		keep(Up, n, c.ack)
-		keep(Down, n, c.ack)
+		keep(Up, n, c.Ack)
+		keep(Down, n, c.Ack)
 		return
 	}
-	questions := periods(&c.sentAt[Down], livenessKeepalives*c.Keepalive)
-	keep(Up, periods(&c.sentAt[Up], c.Keepalive), quicKeepalive)
-	keep(Up, questions, quicQuestion)
-	keep(Down, questions, c.ack)
+	probes := periods(&c.sentAt[Down], probeKeepalives*c.Keepalive)
+	keep(Up, periods(&c.sentAt[Up], c.Keepalive), estimate.QUICKeepalive)
+	keep(Up, probes, estimate.QUICProbe)
+	keep(Down, probes, c.Ack)
 }

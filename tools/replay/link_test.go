@@ -16,6 +16,7 @@ func usualLink() *Link {
 
 // TestCarrier checks what one frame costs, together with the silence after it.
 func TestCarrier(t *testing.T) {
+	const quicAck, quicAckDelay = 54, 25 * time.Millisecond
 	same := func(*Link) {}
 	datagram := func(n int) thin.Output { return thin.Output{Datagrams: []thin.Datagram{{Payload: make([]byte, n)}}} }
 	stream := func(n int) thin.Output { return thin.Output{Stream: make([]byte, n)} }
@@ -25,15 +26,16 @@ func TestCarrier(t *testing.T) {
 		silence  time.Duration
 		up, down Carried
 	}{
-		"thin":      {same, datagram(9), 25*time.Second - 1, Carried{1, 55, 0, 0}, Carried{}},
-		"keepalive": {same, datagram(9), 25 * time.Second, Carried{2, 84, 0, 29}, Carried{}},
-		"probe":     {same, datagram(9), 200 * time.Second, Carried{10, 363, 0, 308}, Carried{1, quicAck, 0, quicAck}},
-		"largest":   {same, datagram(thin.MaxPayload), time.Second, Carried{1, 1228, 0, 0}, Carried{}},
-		"too large": {same, stream(2 + thin.MaxPayload), time.Second, Carried{1, 1244, 0, 0}, Carried{1, quicAck, quicAck, 0}},
-		"three":     {same, stream(3000), time.Second, Carried{3, 3180, 0, 0}, Carried{2, 2 * quicAck, 2 * quicAck, 0}},
-		"stream":    {same, stream(10), quicAckDelay - 1, Carried{1, 70, 0, 0}, Carried{}},
-		"twice":     {func(l *Link) { l.Repeat, l.IPv6 = true, true }, datagram(9), 0, Carried{2, 150, 0, 0}, Carried{}},
-		"tls":       {func(l *Link) { l.Carrier = tunnel.TLS }, stream(10), 26 * time.Second, Carried{3, 188, 0, 104}, Carried{3, 156, 52, 104}},
+		"thin":       {same, datagram(9), 25*time.Second - 1, Carried{1, 55, 0, 0}, Carried{}},
+		"keepalive":  {same, datagram(9), 25 * time.Second, Carried{2, 84, 0, 29}, Carried{}},
+		"probe":      {same, datagram(9), 200 * time.Second, Carried{10, 363, 0, 308}, Carried{1, quicAck, 0, quicAck}},
+		"largest":    {same, datagram(thin.MaxPayload), time.Second, Carried{1, 1228, 0, 0}, Carried{}},
+		"one packet": {same, stream(1168), time.Second, Carried{1, 1228, 0, 0}, Carried{1, quicAck, quicAck, 0}},
+		"two":        {same, stream(1169), time.Second, Carried{2, 1289, 0, 0}, Carried{1, quicAck, quicAck, 0}},
+		"three":      {same, stream(3000), time.Second, Carried{3, 3180, 0, 0}, Carried{2, 2 * quicAck, 2 * quicAck, 0}},
+		"stream":     {same, stream(10), quicAckDelay - 1, Carried{1, 70, 0, 0}, Carried{}},
+		"twice":      {func(l *Link) { l.Repeat, l.IPv6 = true, true }, datagram(9), 0, Carried{2, 150, 0, 0}, Carried{}},
+		"tls":        {func(l *Link) { l.Carrier = tunnel.TLS }, stream(10), 26 * time.Second, Carried{3, 188, 0, 104}, Carried{3, 156, 52, 104}},
 	} {
 		cfg := Config{Link: usualLink()}
 		c.change(cfg.Link)

@@ -118,9 +118,9 @@ func bytesOf(packets []capturedPacket) [][]byte {
 	return out
 }
 
-// TestCarriersCarry holds what CarrierPayload means.
+// TestCarriersCarry checks how many packets a frame takes without a Link.
 func TestCarriersCarry(t *testing.T) {
-	for n, want := range map[int]int{0: 0, 1: 1, 1350: 1, 1351: 2, 2700: 2, 2701: 3} {
+	for n, want := range map[int]int{0: 0, 1: 1, 1200: 1, 1201: 2, 2400: 2, 2401: 3} {
 		c := newCarrier(&Config{})
 		c.stream(Up, 0, n)
 		if got := int(c.ways[Up].CarrierPackets); got != want {

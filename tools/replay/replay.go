@@ -20,7 +20,7 @@ type Config struct {
 	// they are known when their packets come. Config.Lane.TLS is not used.
 	Secrets seal.Source
 	// Link is what carries frames. Where it is nil a frame costs its bytes and, for each
-	// CarrierPayload of them begun, Overhead more; nothing else is sent, and no answer is held.
+	// 1,200 of them begun, Overhead more; nothing else is sent, and no answer is held.
 	Link     *Link
 	Overhead int
 	// Broker, where valid, is which end of a conversation is the broker's.
@@ -270,9 +270,9 @@ func (r *Replay) foresee(dir Direction, packet []byte) error {
 func (r *Replay) Finish() error {
 	err := r.advance(1<<62, true)
 	r.now = max(r.now, r.end)
-	r.link.advance(r.now + r.link.ackDelay)
+	r.link.advance(r.now + r.link.AckDelay)
 	for _, v := range r.rivals {
-		v.link.advance(r.now + v.link.ackDelay)
+		v.link.advance(r.now + v.link.AckDelay)
 	}
 	if r.bridge != nil && err == nil {
 		err = r.bridge.flush(never)

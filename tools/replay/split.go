@@ -127,7 +127,7 @@ func (t *splitTrials) covers(f *flow) bool {
 func (t *splitTrials) finish(end time.Duration) error {
 	err := t.try(func(m *splitmodel.Model) error { return m.Finish(end) })
 	for _, l := range t.links {
-		l.advance(end + l.ackDelay)
+		l.advance(end + l.AckDelay)
 	}
 	return err
 }

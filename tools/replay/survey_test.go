@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sheaf/engine/aggregate"
+	"sheaf/internal/estimate"
 	"sheaf/parsers/builtin"
 	"sheaf/pcap"
 	"sheaf/tunnel"
@@ -80,7 +81,7 @@ func TestSilenceCounts(t *testing.T) {
 	_, _, err = r.Run(new(quietHour(stream(40000, 1883, "\xc0\x00"))))
 	p := r.Report("", err)
 	wantSums(t, p)
-	if month, _ := p.Monthly(1); month != 720 || p.BytesKeepalives < 140*quicKeepalive {
+	if month, _ := p.Monthly(1); month != 720 || p.BytesKeepalives < 140*estimate.QUICKeepalive {
 		t.Errorf("a month is %d times as much; %d bytes of keepalives", month, p.BytesKeepalives)
 	}
 	for _, w := range p.Survey.Windows {

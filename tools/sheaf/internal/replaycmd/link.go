@@ -43,7 +43,7 @@ func (o *linkOptions) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.ipv6, "ipv6", false, "assume that the transport runs over IPv6")
 	f.Var(cli.Duration(&o.rtt, 20*time.Millisecond), "rtt", "round-trip time of the link; a longer one allows fewer thin datagrams")
 	f.Var(cli.Duration(&o.keepalive, tunnel.DefaultKeepAlive), "keepalive", "keepalive interval of an idle transport; 0 disables keepalives")
-	f.Var(cli.Size(&o.overhead, 0), "carrier-overhead", "replace the transport model with a fixed overhead of `BYTES` per packet of up to 1350 frame bytes")
+	f.Var(cli.Size(&o.overhead, 0), "carrier-overhead", "replace the transport model with a fixed overhead of `BYTES` per packet of up to 1200 frame bytes")
 	for _, other := range []string{"carrier", "ipv6", "rtt", "keepalive"} {
 		cmd.MarkFlagsMutuallyExclusive("carrier-overhead", other)
 	}
