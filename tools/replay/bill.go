@@ -7,14 +7,15 @@ type Bill struct {
 	Tariff bill.Tariff `json:"tariff"`
 	Link   bill.Cost   `json:"link"`
 	Plain  bill.Cost   `json:"plain"`
-	// Month and MonthPlain are 30 days of the same; zero where the capture is shorter than a second.
+	// Month and MonthPlain project the capture to 30 days. They are zero if it is shorter than a
+	// second.
 	Month      bill.Cost `json:"month,omitzero"`
 	MonthPlain bill.Cost `json:"month_plain,omitzero"`
-	// SoFar is what a live gateway has counted in this month, where the caller knows of one.
+	// SoFar is what a live gateway has counted in this month. The caller sets it if it knows of one.
 	SoFar *bill.Cost `json:"month_so_far,omitempty"`
 }
 
-// Price gives the report its Bill.
+// Price sets the report's Bill.
 func (p *Report) Price(t bill.Tariff) {
 	p.Bill = &Bill{Tariff: t, Link: t.Of(p.BytesWire), Plain: t.Of(p.BytesIn)}
 	link, _ := p.Monthly(float64(p.BytesWire))
@@ -22,8 +23,8 @@ func (p *Report) Price(t bill.Tariff) {
 	p.Bill.Month, p.Bill.MonthPlain = t.Of(link), t.Of(plain)
 }
 
-// Monthly returns what bytes of the capture come to in 30 days of the same. It is 0 and false
-// where the capture is shorter than a second.
+// Monthly projects a number of bytes from the duration of the capture to 30 days. It reports false if
+// the capture is shorter than a second.
 func (p *Report) Monthly(bytes float64) (uint64, bool) {
 	if p.Seconds < 1 {
 		return 0, false

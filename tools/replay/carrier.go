@@ -23,12 +23,16 @@ const (
 	maxRepeated = header.IPv4MinimumSize + header.UDPMinimumSize + linksize.UDPPayload/2
 )
 
-// Carried is what crossed the link.
+// Carried counts what crossed the link.
 type Carried struct {
-	CarrierPackets  uint64 `json:"carrier_packets"`
-	BytesWire       uint64 `json:"bytes_wire"`             // of those, from the IP header on
-	BytesAcks       uint64 `json:"bytes_acknowledgements"` // of BytesWire: the carrier's own, and frames without packets
-	BytesKeepalives uint64 `json:"bytes_keepalives"`       // of BytesWire
+	CarrierPackets uint64 `json:"carrier_packets"`
+	// BytesWire is the size of those packets, from the IP header on.
+	BytesWire uint64 `json:"bytes_wire"`
+	// BytesAcks is the part of BytesWire for the transport's acknowledgements and for frames without
+	// packets.
+	BytesAcks uint64 `json:"bytes_acknowledgements"`
+	// BytesKeepalives is the part of BytesWire for keepalives and probes.
+	BytesKeepalives uint64 `json:"bytes_keepalives"`
 }
 
 func (c *Carried) add(o *Carried) {
@@ -38,30 +42,31 @@ func (c *Carried) add(o *Carried) {
 	c.BytesKeepalives += o.BytesKeepalives
 }
 
-// A carrier counts the packets that a Link would take: those with frames, acknowledgements of
-// the stream that find none to ride in (RFC 9000 section 13.2.2, RFC 9293 section 3.8.6.3), and
-// keepalives. Without a Link there are only the first.
+// A carrier models the transport of a Link. It counts the packets with frames, the acknowledgements
+// that find no such packet to ride on (RFC 9000 section 13.2.2, RFC 9293 section 3.8.6.3), and
+// keepalives. Without a Link, it counts only the first kind. Its arrays are indexed by Direction.
 type carrier struct {
 	Link
 	estimate.Transport
 	tcp bool
 
 	ways   [2]Carried
-	ackAt  [2]time.Duration // when an acknowledgement is due in a direction, or never
-	sentAt [2]time.Duration // of the last packet
-	bulkAt time.Duration    // of the last keepalive of the other lane, over TCP
+	ackAt  [2]time.Duration // ackAt is when an acknowledgement is due, or never.
+	sentAt [2]time.Duration // sentAt is when the last packet was sent.
+	bulkAt time.Duration    // bulkAt is when the bulk lane's TCP connection sent its last keepalive.
 	acker  [2]acker
 }
 
-// An acker is what Linux's TCP goes by: after a pause it acknowledges some segments at once,
-// unless it has lately answered with data in time to spare that (tcp(7), TCP_QUICKACK).
+// An acker models when Linux's TCP delays an ACK. After a pause, it acknowledges several segments at
+// once, unless it has recently answered with data soon enough to save an ACK (see TCP_QUICKACK in
+// tcp(7)).
 type acker struct {
-	cameAt  time.Duration // the last data
-	quick   int           // so many more at once
+	cameAt  time.Duration // cameAt is when the last data arrived.
+	quick   int           // quick is how many more segments are acknowledged at once.
 	answers bool
 }
 
-// came notes a segment, and reports whether it is acknowledged at once.
+// came records the arrival of a segment, and reports whether it is acknowledged at once.
 func (a *acker) came(now time.Duration) bool {
 	const pause, quickAcks = 200 * time.Millisecond, 16
 	a.quick--
@@ -84,7 +89,7 @@ func newCarrier(cfg *Config) *carrier {
 	return c
 }
 
-// count counts n packets, each of size bytes over IPv4, and returns what they cost.
+// count counts n packets that each have size bytes over IPv4, and returns their cost.
 func (c *carrier) count(d Direction, n, size int) uint64 {
 	if c.Repeat && size <= maxRepeated {
 		n *= 2
@@ -122,13 +127,13 @@ func (c *carrier) carry(d Direction, now time.Duration, b burst) (bytes int) {
 	return bytes
 }
 
-// datagram counts a thin one, and returns what it costs.
+// datagram counts a thin datagram, and returns its cost.
 func (c *carrier) datagram(d Direction, now time.Duration, payload int) int {
 	c.sentAt[d] = now
 	return int(c.count(d, 1, estimate.Datagram(payload)))
 }
 
-// stream counts a write to the stream, and returns what its own packets cost.
+// stream counts a write of n bytes to the stream. It returns their cost without the acknowledgements.
 func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 	c.sentAt[d], c.ackAt[d] = now, never
 	if a := &c.acker[d]; now-a.cameAt < c.AckDelay {
@@ -137,7 +142,7 @@ func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 	for ; n > 0; n -= c.Payload {
 		bytes += int(c.count(d, 1, c.Overhead+min(n, c.Payload)))
 		if c.tcp && c.acker[1-d].came(now) || c.ackAt[1-d] != never {
-			c.acknowledge(1-d, now) // each second packet at once
+			c.acknowledge(1-d, now)
 		} else if c.Ack > 0 {
 			c.ackAt[1-d] = now + c.AckDelay
 		}
@@ -150,7 +155,7 @@ func (c *carrier) acknowledge(d Direction, at time.Duration) {
 	c.sentAt[d], c.ackAt[d] = max(c.sentAt[d], at), never
 }
 
-// advance counts what the carrier sends by itself until now.
+// advance counts the acknowledgements and keepalives that the transport sends up to now.
 func (c *carrier) advance(now time.Duration) {
 	for d, at := range c.ackAt {
 		if at <= now {
@@ -167,7 +172,7 @@ func (c *carrier) advance(now time.Duration) {
 		return int(n)
 	}
 	keep := func(d Direction, n, size int) { c.ways[d].BytesKeepalives += c.count(d, n, size) }
-	if c.tcp { // each lane is a connection
+	if c.tcp { // Each lane has a connection of its own.
 		n := periods(&c.sentAt[Down], c.Keepalive) + periods(&c.bulkAt, c.Keepalive)
 		keep(Up, n, c.Ack)
 		keep(Down, n, c.Ack)

@@ -10,37 +10,37 @@ import (
 	"sheaf/pcap"
 )
 
-// copied is the reason of a packet that is not replayed since it was before.
+// copied is the reason for skipping a packet that has already been replayed.
 const copied = "copy of a packet captured twice"
 
 const (
-	// copyWithin is how long after a packet its copy comes at another interface: it
-	// has been through a bridge, a router or address translation, and their queues.
+	// copyWithin is how long after a packet its copy may appear on another interface. The copy has
+	// passed through a bridge, a router or NAT, and their queues.
 	copyWithin = 50 * time.Millisecond
-	// twiceWithin is how long after a packet its copy comes where the capture does
-	// not tell interfaces apart. No host sends anything again so soon.
+	// twiceWithin is the same for a capture that does not distinguish interfaces. No host retransmits
+	// that soon.
 	twiceWithin = time.Millisecond
 
-	maxSightings  = 1 << 16 // packets that are remembered
-	maxTranslated = 1 << 17 // flows of the other side of address translation
+	maxSightings  = 1 << 16 // maxSightings bounds the remembered packets.
+	maxTranslated = 1 << 17 // maxTranslated bounds the flows that are known to be translated copies.
 )
 
-// copies finds the packets that a capture has more than once: of all interfaces of
-// a host that routes, bridges or translates (tcpdump -i any beside containers), or
-// of a port mirror. A packet is the same when all but what routers and address
-// translation change is. One at another interface is a copy; in a cooked capture v1,
-// which does not tell interfaces apart, so is a TCP segment that comes again at once
-// with the same IPv4 identification, which hosts do not use twice.
+// copies finds the packets that a capture contains more than once. That happens with a mirror port, and
+// with "tcpdump -i any" on a host that routes, bridges or translates for containers. Two packets are
+// the same if they differ only in fields that routers and NAT change. The second is a copy if it
+// appears on another interface. A cooked capture of version 1 does not name interfaces. There, a TCP
+// segment is a copy if it reappears at once with the same IPv4 identification, which a host does not
+// reuse.
 //
-// Of a connection whose addresses are translated, one side is kept in both
-// directions: what came first decides. The zero value is ready.
+// For a connection that passes through NAT, the addresses that appear first are kept in both
+// directions. The zero value is ready to use.
 type copies struct {
 	recent     map[uint64]sighting
-	ring       []uint64 // the fingerprints in recent, oldest at next
+	ring       []uint64 // ring holds the keys of recent. The oldest is at the index next.
 	next       int
 	translated map[parsers.FlowKey]bool
 	hash       *xxhash.Digest
-	twice      uint64 // packets that may be copies, and were not counted as such
+	twice      uint64 // twice counts the packets that may be copies, but were replayed.
 }
 
 // A sighting is when and where a packet was seen.
@@ -48,17 +48,16 @@ type sighting struct {
 	at  time.Duration
 	tap tap
 	key parsers.FlowKey
-	id  int // in the ring, of its fingerprint
+	id  int // id is the index of the packet's fingerprint in the ring.
 }
 
-// A tap is where a packet was captured, as far as the capture tells.
+// A tap is where a packet was captured, as far as the capture records that.
 type tap struct {
 	iface  int
 	detail [24]byte
 }
 
-// seen reports whether the packet, captured at the time given, is a copy of one
-// before it.
+// seen reports whether a packet is a copy of an earlier one.
 func (c *copies) seen(at time.Duration, p *pcap.Packet) bool {
 	key := flowOf(p.Data)
 	if c.translated[key] {
@@ -77,14 +76,14 @@ func (c *copies) seen(at time.Duration, p *pcap.Packet) bool {
 	case !f.tcp || was.key != key || at-was.at > twiceWithin:
 	case p.Blurred && f.id != 0:
 		return true
-	case f.body: // an acknowledgement may well come twice
+	case f.body: // Hosts do send duplicate ACKs, so only payload is suspicious.
 		c.twice++
 	}
 	c.note(f.sum, sighting{at: at, tap: t, key: key})
 	return false
 }
 
-// translate notes that a flow is another side of one that is replayed.
+// translate records that a flow is a translated copy of one that is replayed.
 func (c *copies) translate(key parsers.FlowKey) {
 	if c.translated == nil || len(c.translated) >= maxTranslated {
 		c.translated = make(map[parsers.FlowKey]bool)
@@ -109,17 +108,16 @@ func (c *copies) note(sum uint64, s sighting) {
 	c.next = (c.next + 1) % maxSightings
 }
 
-// A fingerprint is what a packet is told by.
+// A fingerprint identifies a packet on any interface.
 type fingerprint struct {
-	sum  uint64 // over what stays the same on its way
-	id   uint16 // the IPv4 identification, 0 where there is none
-	tcp  bool   // it is a TCP segment, of which addresses and ports do not count
-	body bool   // with a payload
+	sum  uint64 // sum is the hash of the fields that do not change on the way.
+	id   uint16 // id is the IPv4 identification, or 0.
+	tcp  bool   // tcp is set for a TCP segment, whose addresses and ports are not hashed.
+	body bool   // body is set if that segment has a payload.
 }
 
-// fingerprint hashes what stays the same on a packet's way: of TCP all but the
-// addresses, ports and checksums, of others all but the time to live and the
-// checksum of the IP header.
+// fingerprint hashes the fields that do not change on a packet's way. It leaves out the time to live
+// and the IP checksum. For TCP, it also leaves out the addresses, the ports and the TCP checksum.
 func (c *copies) fingerprint(p []byte) (f fingerprint) {
 	if c.hash == nil {
 		c.hash = xxhash.New()
@@ -148,4 +146,4 @@ func (c *copies) fingerprint(p []byte) (f fingerprint) {
 	return f
 }
 
-func (c *copies) write(b []byte) { _, _ = c.hash.Write(b) } // which never fails
+func (c *copies) write(b []byte) { _, _ = c.hash.Write(b) } // A hash never fails.

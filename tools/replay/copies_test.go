@@ -11,7 +11,7 @@ import (
 	"sheaf/pcap"
 )
 
-// segment returns a TCP segment with a body, of an IPv4 identification.
+// segment returns a TCP segment with the given IPv4 identification and payload.
 func segment(src, dst uint16, fromBroker bool, id uint16, seq uint32, body string) []byte {
 	p := append(tcp(src, dst, 0x18, fromBroker), body...)
 	binary.BigEndian.PutUint16(p[2:], uint16(len(p)))
@@ -21,7 +21,7 @@ func segment(src, dst uint16, fromBroker bool, id uint16, seq uint32, body strin
 	return p
 }
 
-// edited returns a copy of b with v from off on.
+// edited returns a copy of b in which v replaces the bytes from off on.
 func edited(b []byte, off int, v ...byte) []byte {
 	b = bytes.Clone(b)
 	copy(b[off:], v)
@@ -31,9 +31,9 @@ func edited(b []byte, off int, v ...byte) []byte {
 func TestCopies(t *testing.T) {
 	const ms = time.Millisecond
 	first := segment(40000, 1883, false, 7, 1000, "hello")
-	routed := edited(first, 8, 63, 6, 0xbe, 0xef)                             // time to live, checksum
-	translated := edited(routed, 12, 10, 9, 9, 9)                             // another source
-	answer := edited(segment(1883, 40000, true, 9, 5, "ok"), 16, 10, 9, 9, 9) // to that
+	routed := edited(first, 8, 63, 6, 0xbe, 0xef)                             // The TTL and the checksum change.
+	translated := edited(routed, 12, 10, 9, 9, 9)                             // The source address changes.
+	answer := edited(segment(1883, 40000, true, 9, 5, "ok"), 16, 10, 9, 9, 9) // The answer goes to that address.
 	noID := edited(first, 4, 0, 0)
 	udp := append([]byte{0x45, 0, 0, 29, 0, 0, 0x40, 0, 64, 17, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10, 1, 2, 3, 4, 0, 9, 0, 0}, 'x')
 	ip6 := append([]byte{0x60, 0, 0, 0, 0, 21, 6, 64}, make([]byte, 32)...)
@@ -86,8 +86,8 @@ func TestCopies(t *testing.T) {
 	}
 }
 
-// TestCopiesAreBounded holds that a packet is forgotten when so many others came,
-// and not before, and that nothing grows beyond that.
+// TestCopiesAreBounded checks that a packet is forgotten after exactly maxSightings others, and that
+// the tables do not grow beyond that.
 func TestCopiesAreBounded(t *testing.T) {
 	var c copies
 	see := func(tap byte, n uint32) bool {
@@ -128,16 +128,16 @@ func cooked2(frames ...[]byte) []byte {
 	return b
 }
 
-// at2 returns a packet as it is in a cooked capture v2 of an interface.
+// at2 returns a packet with the header of Linux cooked v2 for an interface.
 func at2(iface byte, p []byte) []byte {
 	head := make([]byte, 20)
 	head[0], head[7], head[9] = 8, iface, 1
 	return append(head, p...)
 }
 
-// TestAnyInterface replays what tcpdump -i any sees beside a container whose port is
-// published: each packet at the network card, and translated at the bridge and at
-// the container's end.
+// TestAnyInterface replays what "tcpdump -i any" sees beside a container with a published port. Each
+// packet appears on the network card, and with translated addresses on the bridge and on the
+// container's interface.
 func TestAnyInterface(t *testing.T) {
 	var any, one [][]byte
 	for i := range 50 {

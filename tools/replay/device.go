@@ -7,18 +7,19 @@ import (
 	"slices"
 )
 
-// MaxDevices is how many a Survey lists.
+// MaxDevices is how many devices a Survey lists.
 const MaxDevices = 1000
 
-// countedDevices bounds those counted apart. At it the half with fewer bytes gives way, and one
-// of these that comes back is counted anew.
+// countedDevices bounds the devices that are counted separately. At the bound, the half with fewer
+// bytes is evicted. An evicted device that returns starts again from zero.
 const countedDevices = 1 << 14
 
-// A DeviceReport is what an address at the clients' end sent and got. The bytes of a frame are
-// shared out among its packets by their sizes, and the link's own in proportion to that.
+// A DeviceReport counts what one address at the clients' end has sent and received. The bytes of a
+// frame are divided among its packets by their sizes. The link's other bytes are divided in the same
+// proportion.
 type DeviceReport struct {
-	Address netip.Addr `json:"address,omitzero"` // zero for all those that are not listed
-	Name    string     `json:"name,omitempty"`   // in Config.Names
+	Address netip.Addr `json:"address,omitzero"` // Address is zero in the sum of the unlisted devices.
+	Name    string     `json:"name,omitempty"`   // Name is from Config.Names.
 	Packets uint64     `json:"packets"`
 	Share
 }
@@ -29,14 +30,14 @@ func (d *DeviceReport) add(o *DeviceReport) {
 	d.BytesWire += o.BytesWire
 }
 
-// devices counts by device. The zero value is ready.
+// devices counts the traffic of each device. The zero value is ready to use.
 type devices struct {
 	apart map[netip.Addr]*DeviceReport
 	rest  DeviceReport
-	wire  float64 // bytes that were shared out
+	wire  float64 // wire is the sum of the bytes that have been divided.
 }
 
-// count counts the packets of a frame of so many bytes on the link.
+// count counts the packets of a frame that cost wire bytes on the link.
 func (d *devices) count(l *ledger, wire int) {
 	for _, e := range l.entries {
 		client := e.flow.key.SrcAddr()
@@ -49,7 +50,7 @@ func (d *devices) count(l *ledger, wire int) {
 	}
 }
 
-// of returns where a device is counted.
+// of returns the counters of a device.
 func (d *devices) of(a netip.Addr) *DeviceReport {
 	switch known := d.apart[a]; {
 	case known != nil:
@@ -68,14 +69,14 @@ func (d *devices) of(a netip.Addr) *DeviceReport {
 	return d.apart[a]
 }
 
-// sorted returns those counted apart, most bytes first.
+// sorted returns the devices that are counted separately, with the most bytes first.
 func (d *devices) sorted() []*DeviceReport {
 	return slices.SortedFunc(maps.Values(d.apart), func(a, b *DeviceReport) int {
 		return cmp.Or(cmp.Compare(b.BytesIn, a.BytesIn), a.Address.Compare(b.Address))
 	})
 }
 
-// report returns a Survey's Devices, which have so many bytes on the link together.
+// report returns a Survey's Devices, scaled so that their bytes on the link add up to wire.
 func (d *devices) report(wire uint64, names map[netip.Addr]string) (out []DeviceReport) {
 	rest := d.rest
 	for _, device := range d.sorted() {

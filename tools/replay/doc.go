@@ -1,41 +1,32 @@
-// Package replay runs captures through two gateways in memory, compares what
-// comes out with what went in, and counts what would have crossed the link.
+// Package replay runs a capture through two gateways in memory. It compares what comes out with
+// what went in, and counts what would have crossed the link.
 //
-// How it flows:
+//	pcap.Reader -> Replay.Add     finds the packet's direction: up to the broker, or down
+//	            -> lane core      builds a frame when it is due, by the capture's clock
+//	            -> carrier        counts the transport's packets
+//	            -> lane core      decodes the frame at the other end
+//	            -> ledger         compares each flow's packets, in order and byte for byte
+//	            -> Report         has the totals, the protocols and the topics
 //
-//	pcap.Reader -> Replay.Add -> direction of the flow   up to the broker, or down
-//	            -> Merger.Add, Flush when it is due      the clock is the capture's
-//	            -> frame, counted as carrier packets
-//	            -> Expander.Expand at the other end
-//	            -> ledger: per flow, in order, byte for byte
-//	            -> Report: counters, protocols and events, where the bytes went
+// Replay drives the same lane core and codec as a live gateway. They have no clock, so the same capture
+// and Config always give the same frames. Only the transport is a model: each frame is sent at once, in
+// packets of its own, and [Link] determines the acknowledgements and keepalives.
 //
-// The core has no clock, so the same capture and the same Config give the same
-// frames, byte for byte, every time. Only the times spent differ.
+// These fields of [Config] add to the Report:
 //
-// A frame goes at once, and shares no carrier packet with another. Whether that is a
-// thin datagram, package thin decides as it does live; the carrier's acknowledgements and
-// keepalives are modelled: see Link.
-//
-// With Config.Secrets the records of TLS connections are opened whose ClientHello comes
-// by after their secrets are known. The gateway beside the broker has the secrets and
-// tells the other, within frames, as live gateways do.
-//
-// With Config.Compare the same packets also go, at the same moments, through
-// what one might use instead; see Rival. With Config.Survey they go through gateways
-// with other windows too, and are counted by device and over time; see Survey.
-//
-// With Config.Split they also go through a model of split mode, for several windows.
+//   - Secrets decrypts the TLS connections whose keys are known when their ClientHello arrives. The
+//     gateway beside the broker has the keys, and sends them to the other inside frames.
+//   - Compare sends the same packets through the alternatives that [Rival] lists.
+//   - Survey tries other windows, and counts the bytes by device and over time.
+//   - Split predicts split mode for several windows.
 //
 // # Limits
 //
-//   - Frames arrive at once, in order: the link has no delay and loses nothing,
-//     as the lanes make sure of. In sparse conversations an answer waits for its
-//     question, and what hosts would send again meanwhile is estimated. Else they do
-//     not react to the time that a packet waited: the capture says what they sent, and when.
-//   - Every flow goes through one lane; gateways may give classes of traffic
-//     lanes of their own.
-//   - The order of packets of different flows is not compared.
-//   - Which end of a conversation is the client is a guess where neither the
-//     ports, nor a SYN, nor Config.Broker tells.
+//   - The link has no delay, loss or limit on its rate.
+//   - In a sparse conversation, a reply waits for its request, and the hosts' retransmissions are
+//     estimated. Otherwise the hosts do not react to delay: the capture says what they send, and when.
+//   - All flows share one lane, whereas gateways have a second lane for bulk traffic.
+//   - The order of packets from different flows is not compared.
+//   - If neither the ports, a SYN nor Config.Broker shows which end of a conversation is the client,
+//     replay guesses.
 package replay

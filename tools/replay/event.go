@@ -11,35 +11,38 @@ import (
 	"sheaf/parsers"
 )
 
-// MaxEvents is how many events of a protocol a ProtocolReport lists.
+// MaxEvents is how many topics a ProtocolReport lists.
 const MaxEvents = 1000
 
-// maxEventText is how many bytes of an event a Report gives.
+// maxEventText is how many bytes of a topic a Report shows.
 const maxEventText = 1024
 
-// A ProtocolReport is what went through in messages of one protocol.
+// A ProtocolReport counts the messages of one protocol.
 type ProtocolReport struct {
 	MessageCounts
-	// Encrypted says that the protocol hides what it carries: headers and
-	// acknowledgements were all that could be merged.
+	// Encrypted is set if the protocol hides its messages, so that only headers and acknowledgements
+	// could be compressed.
 	Encrypted bool `json:"encrypted,omitempty"`
 
-	Names  map[string]*MessageCounts `json:"names"`  // by kind
-	Events map[string]*MessageCounts `json:"events"` // by event, "" for messages without one; those with most bytes
-	Other  OtherEvents               `json:"other"`  // the rest
+	// Names is keyed by the type of message.
+	Names map[string]*MessageCounts `json:"names"`
+	// Events has the topics with the most bytes. The key "" stands for messages without a topic.
+	Events map[string]*MessageCounts `json:"events"`
+	// Other sums the remaining topics.
+	Other OtherEvents `json:"other"`
 }
 
-// OtherEvents are the events of a protocol that are not listed. Past some thousands
-// the lightest events are no longer counted apart: their messages are in here, and
-// they are not among Events.
+// OtherEvents sums the topics of a protocol that are not listed. Beyond a few thousand, the topics with
+// the fewest bytes are no longer counted separately. Their messages are included here, but Events does
+// not count those topics.
 type OtherEvents struct {
 	Events int `json:"events"`
 	MessageCounts
 }
 
-// MessageCounts count messages. A packet's bytes are shared out among the
-// messages in it, a frame's among its packets, and the carrier's overhead among
-// the events of a direction by the bytes that they have in frames.
+// MessageCounts counts messages. The bytes of a packet are divided among its messages, and those of a
+// frame among its packets. The transport's overhead is divided among the topics of a direction, in
+// proportion to their bytes in frames.
 type MessageCounts struct {
 	Messages     uint64  `json:"messages"`
 	MessagesUp   uint64  `json:"messages_up"`
@@ -61,23 +64,23 @@ func (c *MessageCounts) add(r *Row) {
 	c.BytesWire = round(c.BytesWire+r.BytesWire, 2)
 }
 
-// A Row is what went one way in messages of one kind and event.
+// A Row counts the messages of one direction, type and topic.
 type Row struct {
 	Direction   Direction
 	Protocol    string
-	Name        string // empty where the protocol is not known
-	Event       string // as it is on the wire: any bytes
-	Rest        bool   // of the events of this kind that were not counted apart
+	Name        string // Name is the type of message. It is empty for an unknown protocol.
+	Event       string // Event is the topic, which may contain any bytes.
+	Rest        bool   // Rest marks the sum of the topics that were not counted separately.
 	Messages    uint64
 	BytesIn     uint64
 	BytesFrames float64
 	BytesWire   float64
 	opaque      bool
 	encrypted   bool
-	content     bool // of a kind that carries content, whether or not an event can be told
+	content     bool // content is set if this type carries content, even without a topic.
 }
 
-// rows returns what both mergers counted, most bytes first.
+// rows returns what both encoders have counted, with the most bytes first.
 func (r *Replay) rows() []Row {
 	var rows []Row
 	reg := r.registry()
@@ -101,7 +104,7 @@ func (r *Replay) rows() []Row {
 	return rows
 }
 
-// sortRows puts those with most bytes first, and leaves nothing to chance.
+// sortRows puts the rows with the most bytes first, and breaks ties deterministically.
 func sortRows(rows []Row) {
 	slices.SortFunc(rows, func(a, b Row) int {
 		return cmp.Or(
@@ -111,7 +114,7 @@ func sortRows(rows []Row) {
 	})
 }
 
-// Add adds the numbers of another row.
+// Add adds the counters of another row.
 func (r *Row) Add(o *Row) {
 	r.Messages += o.Messages
 	r.BytesIn += o.BytesIn
@@ -119,8 +122,8 @@ func (r *Row) Add(o *Row) {
 	r.BytesWire += o.BytesWire
 }
 
-// SumRows sums up the rows that are of the same direction, protocol, name and
-// event once change was called on them. The heaviest come first.
+// SumRows calls change on a copy of each row, and then sums the rows that have the same direction,
+// protocol, name and topic. Those with the most bytes come first.
 func SumRows(rows []Row, change func(*Row)) []Row {
 	type kind struct {
 		direction             Direction
@@ -142,7 +145,7 @@ func SumRows(rows []Row, change func(*Row)) []Row {
 	return out
 }
 
-// protocols sums rows up, of which those with most bytes come first.
+// protocols sums the rows by protocol. The rows must be sorted, with the most bytes first.
 func protocols(rows []Row) map[string]*ProtocolReport {
 	out := make(map[string]*ProtocolReport)
 	others := make(map[[2]string]bool)
@@ -179,13 +182,12 @@ func protocols(rows []Row) map[string]*ProtocolReport {
 	return out
 }
 
-// EventText returns an event as text of bounded length: bytes that are not UTF-8
-// are written \xNN.
+// EventText returns a topic as text of bounded length. It writes bytes that are not UTF-8 as \xNN.
 func EventText(event string) string {
 	cut := len(event) > maxEventText
 	if cut {
 		event = event[:maxEventText]
-		for i := 1; i < utf8.UTFMax; i++ { // leave no half of a character
+		for i := 1; i < utf8.UTFMax; i++ { // The cut must not divide a character.
 			if tail := len(event) - i; utf8.RuneStart(event[tail]) {
 				if !utf8.FullRuneInString(event[tail:]) {
 					event = event[:tail]

@@ -26,8 +26,8 @@ func TestEventText(t *testing.T) {
 	}
 }
 
-// TestEventsAreBounded holds that a report stays small whatever the number of
-// events, and that nothing is lost in it.
+// TestEventsAreBounded checks that a report stays small for any number of topics, and still counts
+// every message.
 func TestEventsAreBounded(t *testing.T) {
 	var rows []Row
 	for i := range 3000 {

@@ -8,31 +8,31 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// In a capture an answer stands a moment behind its question. Behind gateways it comes only when
-// the question has crossed, so a ping, its answer and the acknowledgement of that are three frames
-// however long each may wait. Where traffic is sparse that is most of its cost.
+// In a capture, a reply follows its request almost at once. Behind gateways, the reply exists only once
+// the request has crossed the link. A ping, its response and the ACK for that therefore need three
+// frames, however long each may wait. For sparse traffic, that is most of the cost.
 //
-// An exchange is the first maxExchange packets of a conversation after a pause of minPause. In it,
-// a packet is held while payload of the other direction waits for its frame. In busy
-// conversations what answers what cannot be told, and nothing is held.
+// An exchange is the first maxExchange packets of a conversation after a pause of minPause. Replay
+// holds such a packet back while payload in the other direction waits for its frame. In a busy
+// conversation, replies cannot be matched with requests, so nothing is held.
 type exchange struct {
-	last    time.Duration // of the last packet
+	last    time.Duration // last is the time of the last packet.
 	packets int
 	held    []captured
 
-	// By Direction:
-	asking  [2]bool          // payload waits
-	since   [2]time.Duration // when the first packet came that waits
+	// These arrays are indexed by Direction.
+	asking  [2]bool          // asking is set while payload waits for its frame.
+	since   [2]time.Duration // since is when the oldest waiting packet arrived.
 	senders [2]tcpSender
 }
 
 const maxExchange, minPause = 8, 250 * time.Millisecond
 
-// A captured is a packet of the capture.
+// A captured is one packet of the capture.
 type captured struct {
 	flow   *flow
 	number int
-	packet []byte // borrowed, or where it is held owned
+	packet []byte // packet is owned while it is held, and borrowed otherwise.
 }
 
 // holds reports whether a flow's packets must wait for the other direction. Responses to a batch
@@ -57,7 +57,7 @@ func (r *Replay) deadline(d Direction) (time.Duration, aggregate.Reason) {
 	return max(at, r.last), why
 }
 
-// hold reports whether it keeps a packet for later.
+// hold keeps a copy of a packet that must wait for the other direction, and reports whether it has.
 func (r *Replay) hold(at time.Duration, c captured) bool {
 	x := &c.flow.of.exchange
 	if at-x.last >= minPause && len(x.held) == 0 {
@@ -70,11 +70,11 @@ func (r *Replay) hold(at time.Duration, c captured) bool {
 	}
 	c.packet = bytes.Clone(c.packet)
 	x.held = append(x.held, c)
-	r.ready = append(r.ready, x) // it may have become too long
+	r.ready = append(r.ready, x) // The exchange may now exceed maxExchange.
 	return true
 }
 
-// ask notes that a packet is about to wait for its frame.
+// ask records that a packet begins to wait for its frame.
 func (r *Replay) ask(at time.Duration, c captured) {
 	x, d := &c.flow.of.exchange, c.flow.dir
 	if c.flow.first == 0 {
@@ -89,9 +89,9 @@ func (r *Replay) ask(at time.Duration, c captured) {
 	x.asking[d], x.senders[d].seq = true, r.seg.Seq
 }
 
-// crossed notes that the packets in a direction's ledger have, and returns how many copies hosts
-// would have sent while they waited for these, and whether it is one acknowledgement that could
-// not wait long.
+// crossed records that the packets in a direction's ledger have crossed the link. It returns how many
+// retransmissions the hosts would have sent while they waited for them. It also reports whether the
+// frame is a lone acknowledgement that has not waited long.
 func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
 	for i, e := range r.ways[d].ledger.entries {
 		x := &e.flow.of.exchange
@@ -112,7 +112,7 @@ func (r *Replay) crossed(d Direction) (copies uint64, lone bool) {
 	return copies, lone
 }
 
-// release gives the gateways what need not be held any longer.
+// release gives the gateways the packets that no longer need to be held.
 func (r *Replay) release() (err error) {
 	for len(r.ready) > 0 && err == nil {
 		x := r.ready[0]

@@ -8,26 +8,26 @@ import (
 	"sheaf/parsers"
 )
 
-// A GuestReport is what one guest sent and got: a host that Config.Names has, by one or
-// more addresses. The bytes of a frame are shared out among its packets by their sizes,
-// so that what is said of one guest depends on whom its packets were merged with.
+// A GuestReport counts what one guest has sent and received. A guest is a host with one or more
+// addresses in Config.Names. The bytes of a frame are divided among its packets by their sizes, so a
+// guest's figures depend on the guests with which it shares frames.
 type GuestReport struct {
 	Name        string  `json:"name"`
 	Packets     uint64  `json:"packets"`
-	Together    uint64  `json:"together"` // of these, in frames with packets of other guests
-	BytesIn     uint64  `json:"bytes_in"` // of IP packets
+	Together    uint64  `json:"together"` // Together counts those that shared a frame with another guest.
+	BytesIn     uint64  `json:"bytes_in"` // BytesIn is the size of the IP packets.
 	BytesFrames float64 `json:"bytes_frames"`
-	BytesWire   float64 `json:"bytes_wire"` // with the carrier's overhead
+	BytesWire   float64 `json:"bytes_wire"` // BytesWire includes the transport's overhead.
 }
 
-// guests counts by guest. It is nil where none has a name.
+// guests counts the traffic of each guest. A nil *guests counts nothing.
 type guests struct {
 	names map[netip.Addr]string
-	at    map[string]int // in all
+	at    map[string]int // at gives each name's index in all.
 	all   []GuestReport
 }
 
-// newGuests returns what counts the guests with these names, nil where there are none.
+// newGuests returns the counters for the named guests, or nil if there are none.
 func newGuests(names map[netip.Addr]string) *guests {
 	if len(names) == 0 {
 		return nil
@@ -35,7 +35,7 @@ func newGuests(names map[netip.Addr]string) *guests {
 	return &guests{names: names, at: make(map[string]int)}
 }
 
-// of returns the guests that are the ends of a flow: none, one or two.
+// of returns the indexes of the guests at the ends of a flow. There are at most two.
 func (g *guests) of(key *parsers.FlowKey) (ends []int) {
 	if g == nil {
 		return nil
@@ -58,7 +58,7 @@ func (g *guests) of(key *parsers.FlowKey) (ends []int) {
 	return ends
 }
 
-// count counts the packets of a frame of so many bytes, and so many on the link.
+// count counts the packets of a frame, given its own size and its cost on the link.
 func (g *guests) count(l *ledger, frame, wire int) {
 	if g == nil || len(l.bytes) == 0 {
 		return
@@ -88,7 +88,7 @@ func (g *guests) count(l *ledger, frame, wire int) {
 	}
 }
 
-// report returns what was counted, most bytes first.
+// report returns the guests, with the most bytes first.
 func (g *guests) report() []GuestReport {
 	if g == nil {
 		return nil

@@ -8,25 +8,23 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// A headerModel works out what header compression in the manner of ROHC (RFC
-// 6846 for TCP, RFC 5225 for UDP) makes of packets. It is a model and not an
-// implementation, and errs on the side of the compression: it is never
-// interrupted, never refreshed and finds every field that can be foreseen.
+// A headerModel estimates the size of packets with header compression in the manner of ROHC (RFC 6846
+// for TCP, RFC 5225 for UDP). The model is optimistic: it never loses or refreshes a context, and it
+// predicts every field that can be predicted.
 //
-//   - The first packet of a flow, one whose header changed its layout, fragments,
-//     and what is neither TCP nor UDP go whole, with 1 byte of packet type and
-//     the number of the context.
-//   - Any other takes the number of the context (1 byte below 128, else 2), and
-//     2 bytes of packet type, sequence number and CRC, in which PSH is included.
-//   - The transport checksum travels, 2 bytes; that of UDP not if it is zero.
-//   - Of the fields, those travel that are not as foreseen: TOS, TTL, TCP flags
-//     and IP flags 1 byte each; IPv4 identification, unless the same or one more,
-//     window and urgent pointer 2 each; IPv6 traffic class and flow label
-//     together 3.
-//   - TCP sequence number, unless it is where the last segment ended,
-//     acknowledgement and timestamps take a byte for each 7 bits of change.
-//   - Other TCP options that changed travel whole, with 1 byte.
-//   - Payloads travel as they are.
+//   - Some packets are sent whole, with 1 byte of packet type and the number of the context. They are a
+//     flow's first packet, one whose header has a new layout, fragments, and protocols other than TCP
+//     and UDP.
+//   - Any other packet has the number of the context, which takes 1 byte below 128 and otherwise 2. It
+//     also has 2 bytes for the packet type, sequence number, CRC and PSH flag.
+//   - The transport checksum takes 2 bytes, unless it is a UDP checksum of zero.
+//   - A field is sent only if it differs from its prediction. TOS, TTL, TCP flags and IP flags take 1
+//     byte each. The window, the urgent pointer and an IPv4 identification that has grown by more than
+//     one take 2 each. The IPv6 traffic class and flow label take 3 together.
+//   - TCP's sequence number, acknowledgement number and timestamps take a byte for each 7 bits of
+//     change. The sequence number is compared with the end of the last segment.
+//   - Other TCP options that have changed are sent whole, with 1 more byte.
+//   - Payloads are not compressed.
 type headerModel struct {
 	decoder  parsers.Decoder
 	seg      parsers.Segment
@@ -37,12 +35,12 @@ type headerModel struct {
 type headerContext struct {
 	number  int
 	header  []byte
-	ip      int    // bytes of IP header in it
-	nextSeq uint32 // TCP: where the segment ended
+	ip      int    // ip is the length of its IP header.
+	nextSeq uint32 // nextSeq is the sequence number after the last TCP segment.
 }
 
-// maxContexts bounds the contexts, as a number of 16 bits does. Packets of
-// further flows go whole.
+// maxContexts is how many contexts a number of 16 bits can name. The packets of further flows are sent
+// whole.
 const maxContexts = 1 << 16
 
 func newHeaderModel() *headerModel {
@@ -83,8 +81,8 @@ func (m *headerModel) cost(packet []byte) int {
 	return cost
 }
 
-// changes returns the bytes of fields that are not as foreseen. It reports false
-// where the layout is another one.
+// changes returns the size of the fields that differ from their predictions. It reports false if the
+// header has a new layout.
 func (c *headerContext) changes(s *parsers.Segment, h []byte) (n int, ok bool) {
 	if len(c.header) != len(h) || c.ip != s.HeaderLen {
 		return 0, false
@@ -117,7 +115,7 @@ func (c *headerContext) changes(s *parsers.Segment, h []byte) (n int, ok bool) {
 		}
 		return n, true
 	}
-	n += 2 // the checksum
+	n += 2 // This is the checksum.
 	t, was := h[c.ip:], old[c.ip:]
 	n += change(c.nextSeq, s.Seq)
 	n += change(binary.BigEndian.Uint32(was[8:]), s.Ack)
@@ -133,8 +131,7 @@ const (
 	flagPSH = 0x08
 )
 
-// optionChanges returns what the TCP options take, of which was and now have the
-// same length.
+// optionChanges returns the cost of the TCP options. The old and new options have the same length.
 func optionChanges(was, now []byte) int {
 	if bytes.Equal(was, now) {
 		return 0
@@ -153,8 +150,8 @@ func optionChanges(was, now []byte) int {
 	return n
 }
 
-// timestamps returns where the values of the timestamps option are, -1 where
-// there is none (RFC 7323 section 3.2).
+// timestamps returns the offset of the values in the timestamps option (RFC 7323 section 3.2), or -1 if
+// there is none.
 func timestamps(options []byte) int {
 	for i := 0; i < len(options); {
 		switch kind := options[i]; {
@@ -173,8 +170,7 @@ func timestamps(options []byte) int {
 	return -1
 }
 
-// change returns what the difference of two numbers takes, nothing if there is
-// none.
+// change returns the size of the difference between two numbers, which is 0 if they are equal.
 func change(was, now uint32) int {
 	d := int32(now - was)
 	if d == 0 {

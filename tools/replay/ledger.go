@@ -2,24 +2,24 @@ package replay
 
 import "fmt"
 
-// A ledger holds the packets of one direction that wait for their frame, to
-// compare them with what comes out: per flow, in the order in which they were
-// sent. Every operation costs the same whatever the number of flows.
+// A ledger holds the packets of one direction that wait for their frame, so that they can be compared
+// with what the other gateway decodes. It compares each flow's packets in the order in which they were
+// sent. The cost of an operation does not depend on the number of flows.
 type ledger struct {
 	bytes   []byte
 	entries []entry
 	taken   int
 }
 
-// An entry is a packet sent.
+// An entry describes a packet that was sent.
 type entry struct {
 	flow     *flow
-	from, to int // in bytes
-	number   int // of the packet in the capture
-	next     int // the flow's next entry, plus one
+	from, to int // from and to are its bounds in ledger.bytes.
+	number   int // number is its position in the capture.
+	next     int // next is the index of the flow's next entry plus one, or 0.
 }
 
-// send notes a packet, which it copies.
+// send records a copy of a packet.
 func (l *ledger) send(f *flow, number int, packet []byte) {
 	from := len(l.bytes)
 	l.bytes = append(l.bytes, packet...)
@@ -32,8 +32,8 @@ func (l *ledger) send(f *flow, number int, packet []byte) {
 	}
 }
 
-// take returns what was sent where p came out. It reports false where nothing of
-// the flow is left.
+// take returns the packet that the decoded packet p should equal. It reports false if no packet of p's
+// flow is left.
 func (l *ledger) take(s *sides, dir Direction, p []byte) (sent []byte, number int, ok bool) {
 	f := s.flows[flowOf(p)]
 	if f == nil || f.dir != dir || f.first == 0 {
@@ -52,7 +52,7 @@ func (l *ledger) size() uint64 { return uint64(len(l.entries)) }
 
 func (l *ledger) empty() bool { return len(l.entries) == 0 }
 
-// pending returns how many of them were not taken.
+// pending returns how many of those have not been taken.
 func (l *ledger) pending() uint64 { return uint64(len(l.entries) - l.taken) }
 
 // lost returns the number in the capture of a packet that was not taken.

@@ -8,7 +8,7 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// udp returns a packet of a flow to a port of the broker.
+// udp returns a UDP packet to a port of the broker.
 func udp(port byte, body string) []byte {
 	p := make([]byte, 28, 28+len(body))
 	p[0], p[3], p[8], p[9] = 0x45, byte(28+len(body)), 64, ip.UDP
@@ -44,7 +44,7 @@ func TestLedger(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for round := range 2 { // the second begins with what the first left
+			for round := range 2 { // The second round starts from the state that the first has left.
 				w := &r.ways[Up]
 				w.Counts = Counts{}
 				for i, p := range test.sent {
@@ -64,8 +64,7 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-// TestExactness replays every capture in the repository with windows from none
-// to a second.
+// TestExactness replays every capture in the repository with windows from zero to a second.
 func TestExactness(t *testing.T) {
 	for _, name := range captures(t) {
 		for _, window := range []time.Duration{0, 100 * time.Microsecond, 5 * time.Millisecond, 50 * time.Millisecond, time.Second} {

@@ -8,16 +8,19 @@ import (
 	"sheaf/tunnel"
 )
 
-// A Link is what two gateways are connected over, from before the capture began. It loses
-// nothing. The gateway beside the clients has called.
+// A Link describes the connection between the two gateways. It was established before the capture
+// began, by the gateway beside the clients, and it loses nothing.
 type Link struct {
-	Carrier   tunnel.Carrier
-	IPv6      bool
-	RTT       time.Duration // which says how much may go in thin datagrams, and delays nothing
-	Keepalive time.Duration // as configured, where a path allows no more; 0 for none
+	Carrier tunnel.Carrier
+	IPv6    bool
+	// RTT limits the rate of thin datagrams and can postpone reports. It delays frames only in the
+	// model of split mode.
+	RTT time.Duration
+	// Keepalive is the fixed interval of keepalives, or 0 for none.
+	Keepalive time.Duration
 	Stall     time.Duration
-	Datagrams bool // thin ones, over QUIC
-	Repeat    bool // QUIC's small packets go twice
+	Datagrams bool // Datagrams enables thin datagrams over QUIC.
+	Repeat    bool // Repeat sends QUIC's small packets twice.
 }
 
 // never is later than any time.

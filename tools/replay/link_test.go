@@ -77,7 +77,8 @@ func TestAcknowledgementIsDue(t *testing.T) {
 
 var question = []byte{0x45, 0, 0, 29, 0, 0, 0, 0, 64, 17, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10, 0x90, 0, 0x20, 0, 0, 9, 0, 0, '?'}
 
-// Each turn of an exchange is a frame, however long packets may wait; past maxExchange they share.
+// Each turn of an exchange needs a frame, however long packets may wait. Beyond maxExchange, packets
+// share frames.
 func TestAnswerWaitsForQuestion(t *testing.T) {
 	answer := slices.Concat(question[:12], question[16:20], question[12:16], question[22:24], question[20:22], question[24:])
 	for packets, want := range map[int]int{3: 3, maxExchange: maxExchange, maxExchange + 1: 2} {
@@ -96,7 +97,7 @@ func TestAnswerWaitsForQuestion(t *testing.T) {
 	}
 }
 
-// Where their packets fit thin datagrams, rivals pay no more for the carrier than frames do.
+// If their data fits in thin datagrams, the rivals pay no more for the transport than sheaf does.
 func TestRivalsHaveTheSameLink(t *testing.T) {
 	cfg := config(0)
 	cfg.Compare, cfg.Link = true, usualLink()

@@ -10,13 +10,13 @@ import (
 	"sheaf/pcap/pcaptest"
 )
 
-// TestWithoutParsers holds that the comparison by content keeps at least half of
-// what is saved beyond zstd when the messages cannot be told apart.
+// TestWithoutParsers checks that the codec keeps at least half of its advantage over zstd when it
+// cannot find the boundaries of messages.
 func TestWithoutParsers(t *testing.T) {
 	withoutParsers(t, captures(t))
 }
 
-// TestWithoutParsersLive holds the same of captures of real brokers.
+// TestWithoutParsersLive checks the same with captures of real brokers.
 func TestWithoutParsersLive(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short: make test-full")
@@ -29,15 +29,15 @@ func TestWithoutParsersLive(t *testing.T) {
 func withoutParsers(t *testing.T, names []string) {
 	for _, name := range names {
 		switch filepath.Base(name) {
-		case "odd.pcap": // no messages
+		case "odd.pcap": // This has no messages.
 			continue
-		case "telemetry-40-ws.pcap.gz": // masked: whoever does not know the key sees noise
+		case "telemetry-40-ws.pcap.gz": // Without a parser, masked data looks like noise.
 			continue
 		}
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			t.Parallel()
 			cfg := config(5 * time.Millisecond)
-			cfg.Lane.Quiet, cfg.Lane.AckWait = 0, 0 // their defaults
+			cfg.Lane.Quiet, cfg.Lane.AckWait = 0, 0 // Zero selects the defaults.
 			cfg.Overhead = 45
 			cfg.Compare = true
 			with := replayFile(t, name, cfg)
@@ -62,8 +62,8 @@ func withoutParsers(t *testing.T, names []string) {
 	}
 }
 
-// TestLoopback holds that packets whose checksums a host left to a network card
-// that it has not got are merged and their messages counted.
+// TestLoopback checks that packets with unfinished, offloaded checksums are compressed, and that their
+// messages are counted.
 func TestLoopback(t *testing.T) {
 	for name, messages := range map[string]uint64{"nats-spicy-simple.pcap": 4, "redis-zeek-django-cache.pcap": 316} {
 		t.Run(name, func(t *testing.T) {

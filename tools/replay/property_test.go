@@ -12,21 +12,21 @@ import (
 	"sheaf/parsers/builtin"
 )
 
-// A mishap is what happens to a packet on its way to a gateway.
+// A mishap is something that can happen to a packet on its way to a gateway.
 type mishap int
 
 const (
 	none mishap = iota
 	dropped
 	doubled
-	delayed   // behind packets of any flow, also its own
-	overtaken // by later packets of other flows only
+	delayed   // The packet falls behind those of any flow, including its own.
+	overtaken // Only later packets of other flows overtake it.
 	damaged
 	cut
 )
 
-// TestMishaps holds that whatever happens to the packets of a capture before they
-// reach the gateways, they leave identical, and in order per flow.
+// TestMishaps checks that packets leave the gateways unchanged and in order within each flow, whatever
+// has happened to them before.
 func TestMishaps(t *testing.T) {
 	var all [][]capturedPacket
 	for _, name := range captures(t) {
@@ -71,7 +71,7 @@ func TestMishaps(t *testing.T) {
 	})
 }
 
-// disturb returns what becomes of packets. Times do not go back.
+// disturb applies mishaps to packets. The resulting times never decrease.
 func disturb(t *rapid.T, packets []capturedPacket, rate int) []capturedPacket {
 	mishaps := []mishap{none, dropped, doubled, delayed, overtaken, damaged, cut}
 	sent := bytesOf(packets)
@@ -129,8 +129,7 @@ func TestCarriersCarry(t *testing.T) {
 	}
 }
 
-// TestInterleaved holds that captures of different traffic replayed into one lane
-// do not disturb one another.
+// TestInterleaved checks that two different captures in one lane do not disturb each other.
 func TestInterleaved(t *testing.T) {
 	a := load(t, filepath.Join("..", "..", "testdata", "control-50.pcap.gz"))
 	b := load(t, filepath.Join("..", "..", "testdata", "odd.pcap"))

@@ -13,34 +13,34 @@ import (
 	"sheaf/parsers"
 )
 
-// Config says how to replay.
+// Config describes a replay.
 type Config struct {
-	Lane aggregate.Config // its Registry is required
-	// Secrets, where not nil, are those of TLS connections, which are opened as far as
-	// they are known when their packets come. Config.Lane.TLS is not used.
+	// Lane configures the codec. Its Registry is required.
+	Lane aggregate.Config
+	// Secrets, if set, supplies TLS session keys. A connection is decrypted if its keys are known when
+	// its packets arrive. Lane.TLS is not used.
 	Secrets seal.Source
-	// Link is what carries frames. Where it is nil a frame costs its bytes and, for each
-	// 1,200 of them begun, Overhead more; nothing else is sent, and no answer is held.
+	// Link carries the frames. If it is nil, a frame costs its own bytes plus Overhead for each packet
+	// of up to 1,200 bytes. Nothing else is then sent, and no reply is held back.
 	Link     *Link
 	Overhead int
-	// Broker, where valid, is which end of a conversation is the broker's.
+	// Broker, if valid, identifies the broker's end of a conversation.
 	Broker Endpoint
-	// Names are those of guests by their addresses, of which the Report tells by name.
+	// Names maps addresses to the names of guests, which the Report then lists.
 	Names map[netip.Addr]string
-	// Compare asks for Rivals in the Report.
+	// Compare adds the Rivals to the Report.
 	Compare bool
-	// Survey asks for one in the Report, at eight or nine times the time and the memory.
+	// Survey adds a Survey to the Report. That takes eight or nine times the time and memory.
 	Survey bool
 	// Split, if not nil, asks for a prediction of split mode in the Report.
 	Split *SplitConfig
-	// MaxFlows bounds the flows whose direction is remembered; 1,048,576 where it is 0. At
-	// it, what waits is sent and all are forgotten.
+	// MaxFlows bounds the flows whose direction is remembered. Zero means 1,048,576. At the bound, all
+	// waiting packets are sent and all flows are forgotten.
 	MaxFlows int
-	// Rebuilt, where not nil, gets every rebuilt packet, borrowed for the call,
-	// and when it left the gateway by the clock of the capture; zero where the
-	// capture has no times.
+	// Rebuilt, if set, receives every decoded packet, which is borrowed for the call. The time is when
+	// the packet left the gateway by the capture's clock, or zero if the capture has no times.
 	Rebuilt func(at time.Time, packet []byte) error
-	// Progress, where not nil, is called now and then.
+	// Progress, if set, is called every few thousand records.
 	Progress func()
 }
 
@@ -48,19 +48,19 @@ type Config struct {
 type Direction int
 
 const (
-	Up   Direction = iota // from the clients to the broker
-	Down                  // back
+	Up   Direction = iota // Up is from the clients to the broker.
+	Down                  // Down is from the broker to the clients.
 )
 
 func (d Direction) String() string { return [...]string{"up", "down"}[d] }
 
-// Counts are what went through a lane in one direction or in both.
+// Counts holds the counters of one direction of the lane, or of both.
 type Counts struct {
 	Packets     uint64 `json:"packets"`
 	Rebuilt     uint64 `json:"rebuilt"`
 	Identical   uint64 `json:"identical"`
-	Mismatched  uint64 `json:"mismatched"` // different, missing, or never sent
-	BytesIn     uint64 `json:"bytes_in"`   // of IP packets
+	Mismatched  uint64 `json:"mismatched"` // Mismatched counts changed, missing and invented packets.
+	BytesIn     uint64 `json:"bytes_in"`   // BytesIn is the size of the IP packets.
 	Frames      uint64 `json:"frames"`
 	BytesFrames uint64 `json:"bytes_frames"`
 	Carried
@@ -77,15 +77,15 @@ func (c *Counts) add(o *Counts) {
 	c.Carried.add(&o.Carried)
 }
 
-// A FaultError tells that a frame could not be taken apart, which ends a lane's
-// epoch: the codec is at fault, not the capture.
+// A FaultError reports that a frame could not be decoded, which would end the lane's epoch. It shows a
+// fault in the codec, and not in the capture.
 type FaultError struct {
 	Direction Direction
-	Frame     uint64 // from 1, in its direction
+	Frame     uint64 // Frame is numbered from 1 in its direction.
 	Err       error
 }
 
-// Error returns which frame it was and what was wrong with it.
+// Error names the frame and its fault.
 func (e *FaultError) Error() string {
 	return fmt.Sprintf("frame %d %s could not be decoded: %v", e.Frame, e.Direction, e.Err)
 }
@@ -93,32 +93,32 @@ func (e *FaultError) Error() string {
 // Unwrap returns the cause.
 func (e *FaultError) Unwrap() error { return e.Err }
 
-// A Replay is two gateways joined in memory. Make one with New for each capture.
+// A Replay is two gateways that are joined in memory. Each capture needs a new one from New.
 type Replay struct {
 	cfg    Config
-	ends   [2]*aggregate.Lane // Up: beside the clients; Down: beside the broker
+	ends   [2]*aggregate.Lane // ends holds the codecs, indexed by the Direction in which they send.
 	cores  [2]*lanecore.End   // cores decide what the ends send, and when.
-	tables [2]*seal.Table     // of the ends; nil where no TLS is opened
+	tables [2]*seal.Table     // tables holds their TLS connections. They are nil without Config.Secrets.
 	seg    parsers.Segment
 	parse  parsers.Decoder
 	ways   [2]way
 	link   *carrier
 	rivals []*rival
 	bridge *bridge      // bridge is nil without Config.Compare.
-	survey *survey      // nil where none is asked for
+	survey *survey      // survey is nil without Config.Survey.
 	split  *splitTrials // split is nil without Config.Split.
-	ready  []*exchange  // whose held packets are to be looked at
+	ready  []*exchange  // ready has the exchanges whose held packets may be free to go.
 	sides  *sides
-	now    time.Duration // of the last frame
-	last   time.Duration // of the last packet
-	end    time.Duration // when listening ended; 0 for a file
-	first  time.Time     // when the capture began; zero if it does not say
-	number int           // of the last packet in its capture
+	now    time.Duration // now is the time of the last frame.
+	last   time.Duration // last is the time of the last packet.
+	end    time.Duration // end is when a live capture ended, or 0 for a file.
+	first  time.Time     // first is when the capture began, or zero if it has no times.
+	number int           // number is the last packet's position in the capture.
 	skips  map[string]uint64
 	copies copies
 	resent resent
 	fault  error
-	// Encode and Decode are the time spent in mergers and in expanders.
+	// Encode and Decode are the time spent in encoding and in decoding frames.
 	Encode, Decode time.Duration
 	// Worst describes the first packet that came out different, if there is one.
 	Worst string
@@ -126,7 +126,7 @@ type Replay struct {
 
 // A way is one direction of a Replay.
 type way struct {
-	Counts   // without Carried, which the link has
+	Counts   // Counts excludes Carried, which the link counts.
 	ledger   ledger
 	batchEnd time.Duration // batchEnd is when the latest batch was sent.
 }
@@ -140,8 +140,7 @@ func newLane(cfg aggregate.Config) (*aggregate.Lane, error) {
 	return l, err
 }
 
-// New returns a Replay at the start of a lane's life. The gateways agree on a
-// version and on limits as live ones do.
+// New returns a Replay at the start of an epoch. The gateways negotiate their limits as live ones do.
 func New(cfg Config) (*Replay, error) {
 	hello := wire.Hello{Min: wire.Version, Max: wire.Version, Limits: cfg.Lane.Limits}
 	if hello.Limits == (wire.Limits{}) {
@@ -189,8 +188,8 @@ func New(cfg Config) (*Replay, error) {
 	return r, nil
 }
 
-// Add takes the next packet of the capture, borrowed for the call. Time must not
-// run backwards.
+// Add takes the next packet of the capture, which is borrowed for the call. Time must not run
+// backwards.
 func (r *Replay) Add(at time.Duration, packet []byte) error {
 	if err := r.advance(at, false); err != nil {
 		return err
@@ -250,10 +249,10 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 	return nil
 }
 
-// foresee has the two ends know of a TLS handshake what they would. A capture is of one
-// place: an answer stands in it a moment behind its question, which a lane brings later and
-// a live gateway has had all the same. So the far end gets to know a hello before it comes
-// out of the lane, and this end what the far one is about to tell of the secrets.
+// foresee gives both ends what live gateways would know about a TLS handshake. A capture is taken at
+// one place, so a reply can appear in it before the request has crossed the lane. The far end therefore
+// sees a hello before it is decoded. The near end receives the session keys that the far end is about
+// to send.
 func (r *Replay) foresee(dir Direction, packet []byte) error {
 	near, far := r.tables[dir], r.tables[1-dir]
 	if near == nil || r.parse.Decode(packet, &r.seg) != nil || r.seg.TransportLen == 0 || len(r.seg.Payload()) == 0 {
@@ -266,7 +265,7 @@ func (r *Replay) foresee(dir Direction, packet []byte) error {
 	return nil
 }
 
-// Finish sends what still waits.
+// Finish sends the packets that still wait.
 func (r *Replay) Finish() error {
 	err := r.advance(1<<62, true)
 	r.now = max(r.now, r.end)
@@ -286,7 +285,7 @@ func (r *Replay) Finish() error {
 	return err
 }
 
-// drain sends all that waits or is held, whether it is due or not.
+// drain sends all packets that wait or are held, whether they are due or not.
 func (r *Replay) drain(at time.Duration) error {
 	r.now = max(r.now, at)
 	for d := Up; !r.ways[Up].ledger.empty() || !r.ways[Down].ledger.empty(); d = 1 - d {
@@ -303,8 +302,8 @@ func (r *Replay) drain(at time.Duration) error {
 	return nil
 }
 
-// advance moves the clock, flushing what is due on the way: before at, or at it
-// too. What is due first goes first.
+// advance sends the frames that are due before the given time, the earliest first. With inclusive, it
+// also sends those that are due at that time.
 func (r *Replay) advance(at time.Duration, inclusive bool) error {
 	for r.fault == nil {
 		r.fault = r.release()
@@ -325,7 +324,7 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 	return r.fault
 }
 
-// flush sends a frame, without packets where none wait, and checks what becomes of it.
+// flush sends a frame, which is a report if no packet waits, and checks what the other end decodes.
 func (r *Replay) flush(dir Direction, why aggregate.Reason) error {
 	w, m := &r.ways[dir], &r.ends[dir].Merger
 	if m.Batching() {
@@ -394,7 +393,7 @@ func (r *Replay) check(dir Direction, packets [][]byte) error {
 	return nil
 }
 
-// wall returns the time of the last frame by the clock of the capture.
+// wall returns the time of the last frame by the capture's clock.
 func (r *Replay) wall() time.Time {
 	if r.first.IsZero() {
 		return r.first
@@ -402,24 +401,24 @@ func (r *Replay) wall() time.Time {
 	return r.first.Add(r.now)
 }
 
-// note keeps the first difference.
+// note records a difference, unless there has been an earlier one.
 func (r *Replay) note(format string, args ...any) {
 	if r.Worst == "" {
 		r.Worst = fmt.Sprintf(format, args...)
 	}
 }
 
-// Way returns what was counted in a direction.
+// Way returns the counters of one direction.
 func (r *Replay) Way(d Direction) Counts {
 	c := r.ways[d].Counts
 	c.Carried = r.link.ways[d]
 	return c
 }
 
-// Stats returns what the merger of a direction counted, valid until the next call.
+// Stats returns the counters of a direction's encoder. They are valid until the next call.
 func (r *Replay) Stats(d Direction) *aggregate.Stats { return r.ends[d].Merger.Stats() }
 
-// Total returns what was counted in both directions.
+// Total returns the sum of both directions.
 func (r *Replay) Total() Counts {
 	c := r.Way(Up)
 	c.add(new(r.Way(Down)))

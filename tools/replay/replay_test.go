@@ -26,7 +26,7 @@ func captures(t testing.TB) []string {
 	return names
 }
 
-// a capturedPacket is a packet of a capture, owned.
+// A capturedPacket is a packet of a capture. Its data is owned.
 type capturedPacket struct {
 	at   time.Duration
 	data []byte
@@ -42,7 +42,7 @@ func load(t testing.TB, name string) (out []capturedPacket) {
 	return out
 }
 
-// config returns a Config in which everything waits for w; 0 is not at all.
+// config returns a Config in which every kind of packet waits for w. With 0, nothing waits.
 func config(w time.Duration) Config {
 	if w == 0 {
 		w = -1
@@ -99,7 +99,7 @@ func TestSumsAgree(t *testing.T) {
 			if in != p.BytesIn || flushes != p.Frames {
 				t.Errorf("parts hold %d bytes of %d, reasons %d frames of %d", in, p.BytesIn, flushes, p.Frames)
 			}
-			// Of each frame, a few bits are nobody's.
+			// A few bits of each frame belong to no part.
 			if missing := float64(p.BytesWire) - wire; missing < -float64(p.Frames)-10 || missing > float64(p.Frames)+10 {
 				t.Errorf("parts took %.0f bytes of %d", wire, p.BytesWire)
 			}
@@ -116,7 +116,7 @@ func TestSumsAgree(t *testing.T) {
 	}
 }
 
-// TestDeterministic holds that two replays differ in nothing but the time spent.
+// TestDeterministic checks that two replays differ only in the time spent.
 func TestDeterministic(t *testing.T) {
 	name := filepath.Join("..", "..", "testdata", "odd.pcap")
 	cfg := config(time.Millisecond)
@@ -171,8 +171,8 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// TestFault holds that a frame which cannot be expanded ends the replay, and that
-// no packet is counted as having come out.
+// TestFault checks that a frame which cannot be decoded ends the replay, and that none of its packets
+// counts as identical.
 func TestFault(t *testing.T) {
 	r, err := New(config(time.Hour))
 	if err != nil {

@@ -11,39 +11,44 @@ import (
 	"sheaf/pcap"
 )
 
-// A Report is what a replay found out. Its JSON form is what `sheaf replay
-// --json` prints.
+// A Report holds the results of a replay. `sheaf replay --json` prints it.
 type Report struct {
 	File       string  `json:"file"`
-	Error      string  `json:"error,omitempty"`      // why the capture was not replayed, or not to its end
-	Damage     string  `json:"damage,omitempty"`     // where the capture ends early: all before it was replayed
-	Fault      string  `json:"fault,omitempty"`      // why the lane broke down
-	Difference string  `json:"difference,omitempty"` // the first packet that came out different
-	Seconds    float64 `json:"seconds"`              // from the first packet to the last, or of listening
-	// Counts are those of both directions. Its Packets are all records of the
-	// capture, of which Skipped hold no packet to replay.
+	Error      string  `json:"error,omitempty"`      // Error says why the capture was not replayed to its end.
+	Damage     string  `json:"damage,omitempty"`     // Damage says where the file is damaged. All before that was replayed.
+	Fault      string  `json:"fault,omitempty"`      // Fault says why the lane failed.
+	Difference string  `json:"difference,omitempty"` // Difference describes the first packet that changed.
+	Seconds    float64 `json:"seconds"`              // Seconds is the duration of the capture.
+	// Counts sums both directions. Its Packets counts all records of the capture, including the Skipped
+	// ones, which hold no packet to replay.
 	Counts
 	Skipped      uint64                     `json:"skipped"`
 	SkipReasons  map[string]uint64          `json:"skip_reasons"`
 	Directions   Directions                 `json:"directions"`
 	Protocols    map[string]*ProtocolReport `json:"protocols"`
 	FlushReasons map[string]uint64          `json:"flush_reasons"`
-	Similarity   map[string]uint64          `json:"similarity"` // by what spans found something to be compared with
+	Similarity   map[string]uint64          `json:"similarity"` // Similarity counts spans by how their prediction was found.
 	Where        map[string]Share           `json:"where"`
-	Guests       []GuestReport              `json:"guests,omitempty"`  // most bytes first, where some have names
-	Secrets      *SecretsReport             `json:"secrets,omitempty"` // of TLS, where there were any
-	Contexts     uint64                     `json:"contexts"`          // announced
-	Verbatim     uint64                     `json:"verbatim"`          // packets carried as they are
+	Guests       []GuestReport              `json:"guests,omitempty"`  // Guests has the most bytes first.
+	Secrets      *SecretsReport             `json:"secrets,omitempty"` // Secrets describes the TLS session keys, if any.
+	Contexts     uint64                     `json:"contexts"`          // Contexts counts the flows that were announced.
+	Verbatim     uint64                     `json:"verbatim"`          // Verbatim counts the packets with uncompressed headers.
 	EncodeNs     float64                    `json:"encode_ns_per_packet"`
 	DecodeNs     float64                    `json:"decode_ns_per_packet"`
 	Compare      []Rival                    `json:"compare,omitempty"`
-	Bill         *Bill                      `json:"bill,omitempty"` // see Price
+	Bill         *Bill                      `json:"bill,omitempty"` // Bill is set by Price.
 	Survey       *Survey                    `json:"survey,omitempty"`
-	Live         *pcap.LiveStats            `json:"live,omitempty"` // of an interface, for whoever listened to fill in
-	Resent       uint64                     `json:"resent"`         // segments that hosts would send again for waiting, estimated; in BytesWire
-	Copies       uint64                     `json:"copies"`         // of Skipped, packets that were seen at another interface before
-	Twice        uint64                     `json:"twice"`          // packets replayed that may be such copies, which the capture does not tell
-	Truncated    uint64                     `json:"truncated"`      // of Skipped, packets of which fewer bytes were captured than they have
+	Live         *pcap.LiveStats            `json:"live,omitempty"` // The caller sets Live for a live capture.
+	// Resent estimates the retransmissions that the gateways' delay would cause. BytesWire includes
+	// them.
+	Resent uint64 `json:"resent"`
+	// Copies counts the Skipped packets that had appeared on another interface.
+	Copies uint64 `json:"copies"`
+	// Twice counts the replayed packets that may be such copies, in a capture that does not name
+	// interfaces.
+	Twice uint64 `json:"twice"`
+	// Truncated counts the Skipped packets that were only partly captured.
+	Truncated uint64 `json:"truncated"`
 
 	// Split predicts split mode for each setting of Config.Split. It is empty if split mode would cover no
 	// connection, or if SplitOmitted says that the capture had more than SplitConfig.MaxPackets.
@@ -55,12 +60,12 @@ type Report struct {
 	// LogNotes say what was assumed about that log, and what makes it unreliable.
 	LogNotes []string `json:"log_notes,omitempty"`
 
-	Rows      []Row     `json:"-"` // what Protocols sums up, most bytes first
-	OddPorts  []OddPort `json:"-"` // most bytes first
-	Known     []string  `json:"-"` // the protocols that are known
-	NoBroker  bool      `json:"-"` // Config.Broker had no part in the capture
-	Opaque    uint64    `json:"-"` // messages' bytes of no known protocol
-	WithNames uint64    `json:"-"` // messages' bytes of known ones
+	Rows      []Row     `json:"-"` // Rows has the details of Protocols, with the most bytes first.
+	OddPorts  []OddPort `json:"-"` // OddPorts has the most bytes first.
+	Known     []string  `json:"-"` // Known lists the protocols that have a parser.
+	NoBroker  bool      `json:"-"` // NoBroker is set if Config.Broker does not appear in the capture.
+	Opaque    uint64    `json:"-"` // Opaque is the size of the traffic of unknown protocols.
+	WithNames uint64    `json:"-"` // WithNames is the size of the traffic of known protocols.
 }
 
 // Synthesised describes the message log behind a replay.
@@ -71,25 +76,25 @@ type Synthesised struct {
 	Retained uint64 `json:"retained,omitempty"`
 }
 
-// Exact tells whether every packet came out as it went in. Where an Error broke
-// the replay off, it is about those that came out.
+// Exact reports whether every packet came out as it went in. If an Error ended the replay early, it
+// covers only the packets that came out.
 func (r *Report) Exact() bool {
 	replayed := r.Directions.Up.Packets + r.Directions.Down.Packets
 	return r.Fault == "" && r.Mismatched == 0 && (r.Identical == replayed || r.Error != "")
 }
 
-// Directions are the two ways through a lane.
+// Directions holds the reports for the two directions of the lane.
 type Directions struct {
 	Up   DirectionReport `json:"up"`
 	Down DirectionReport `json:"down"`
 }
 
-// A DirectionReport is what went one way.
+// A DirectionReport describes the traffic of one direction.
 type DirectionReport struct {
 	Counts
-	Messages uint64 `json:"messages"` // of known protocols
-	// EventMessages are those among them of kinds that are about an event, or that
-	// carry content where no event can be told, as acknowledgements and pings do not.
+	Messages uint64 `json:"messages"` // Messages counts those of known protocols.
+	// EventMessages counts the Messages whose type has a topic or carries content. That excludes
+	// acknowledgements and pings.
 	EventMessages uint64            `json:"event_messages"`
 	FlushReasons  map[string]uint64 `json:"flush_reasons"`
 	Where         map[string]Share  `json:"where"`
@@ -98,14 +103,14 @@ type DirectionReport struct {
 
 // A Share is a part of the traffic.
 type Share struct {
-	BytesIn   uint64  `json:"bytes_in"`   // of IP packets
-	BytesWire float64 `json:"bytes_wire"` // in frames; those of the part "carrier" in its overhead
+	BytesIn   uint64  `json:"bytes_in"`   // BytesIn is its size in IP packets.
+	BytesWire float64 `json:"bytes_wire"` // BytesWire is its size in frames, or the overhead for PartCarrier.
 }
 
-// PartCarrier is the part of a Report's Where that no frame has.
+// PartCarrier is the key in Report.Where for the transport's overhead.
 const PartCarrier = "carrier"
 
-// Parts returns the parts of a Report's Where, in order.
+// Parts returns the keys of Report.Where in the order in which they are shown.
 func Parts() []string {
 	parts := []string{
 		aggregate.PartHeaders.String(), aggregate.PartAcks.String(), aggregate.PartTopics.String(),
@@ -115,14 +120,14 @@ func Parts() []string {
 	return append(parts, PartCarrier)
 }
 
-// An OddPort is a port on which a service was found that no protocol is known of.
+// An OddPort is a server's port with traffic of an unknown protocol.
 type OddPort struct {
-	Proto uint8 // of IP
+	Proto uint8 // Proto is the IP protocol number.
 	Port  uint16
-	Bytes uint64 // of IP packets, both ways, of conversations in which none was recognised
+	Bytes uint64 // Bytes is the size of the unrecognised conversations' IP packets.
 }
 
-// NewReport returns the Report on a capture of which nothing was replayed.
+// NewReport returns an empty Report for a capture.
 func NewReport(file string) *Report {
 	direction := func() DirectionReport {
 		return DirectionReport{FlushReasons: make(map[string]uint64), Where: make(map[string]Share)}
@@ -138,7 +143,7 @@ func NewReport(file string) *Report {
 	}
 }
 
-// Report sums up a replay. err is what Run returned.
+// Report returns the results of the replay. err is the error that Run returned.
 func (r *Replay) Report(file string, err error) *Report {
 	p := NewReport(file)
 	p.Counts = r.Total()
@@ -149,7 +154,7 @@ func (r *Replay) Report(file string, err error) *Report {
 	p.NoBroker = r.cfg.Broker.Addr.IsValid() && !r.sides.met
 	p.OddPorts = r.sides.oddPorts()
 	p.Guests = r.sides.guests.report()
-	p.Known = r.registry().Names()[1:] // without opaque
+	p.Known = r.registry().Names()[1:] // The first name is that of opaque data.
 	for reason, n := range r.skips {
 		p.Skipped += n
 		p.SkipReasons[reason] = n
@@ -181,7 +186,7 @@ func (r *Replay) Report(file string, err error) *Report {
 // countMessages counts the messages of each direction.
 func (p *Report) countMessages() {
 	type kind struct{ protocol, name string }
-	about := make(map[kind]bool) // an event
+	about := make(map[kind]bool) // about has the types that have topics or content.
 	for i := range p.Rows {
 		if row := &p.Rows[i]; row.Event != "" || row.Rest || row.content {
 			about[kind{row.Protocol, row.Name}] = true
@@ -205,7 +210,7 @@ func (p *Report) countMessages() {
 	}
 }
 
-// blame says whose fault err is.
+// blame stores err as a fault of the codec, damage to the capture, or another error.
 func (p *Report) blame(err error) {
 	var fault *FaultError
 	var damage *pcap.FileError
@@ -220,7 +225,7 @@ func (p *Report) blame(err error) {
 	}
 }
 
-// direction fills out and adds to p what both directions have in common.
+// direction fills in the report for one direction, and adds its counters to the totals in p.
 func (r *Replay) direction(d Direction, p *Report, out *DirectionReport) {
 	s := r.Stats(d)
 	out.Counts = r.Way(d)
@@ -248,8 +253,8 @@ func (r *Replay) direction(d Direction, p *Report, out *DirectionReport) {
 	p.Verbatim += s.Verbatim
 }
 
-// oddPorts returns the ports of services that no protocol is known of, neither by
-// the port nor by what went through it.
+// oddPorts returns the servers' ports whose protocol is known neither by the port number nor by the
+// content.
 func (s *sides) oddPorts() []OddPort {
 	s.settle()
 	var out []OddPort
@@ -266,7 +271,7 @@ func (s *sides) oddPorts() []OddPort {
 
 const maxOddPorts = 3
 
-// perPacket returns nanoseconds.
+// perPacket returns the mean time per packet in nanoseconds.
 func perPacket(d time.Duration, packets uint64) float64 {
 	return round(float64(d)/float64(max(packets, 1)), 1)
 }

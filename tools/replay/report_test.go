@@ -32,8 +32,7 @@ func run(t *testing.T, packets ...[]byte) *Report {
 	return p
 }
 
-// stream cuts payloads of a connection to a broker's port into segments, each
-// acknowledged.
+// stream returns a segment to a broker's port for each payload, each followed by its ACK.
 func stream(client, port uint16, payloads ...string) (out [][]byte) {
 	seq := uint32(1)
 	for i, p := range payloads {
@@ -46,13 +45,13 @@ func stream(client, port uint16, payloads ...string) (out [][]byte) {
 	return out
 }
 
-// TestOddPorts holds that the ports without a known protocol are those, and not
-// ports of which the content said what it was.
+// TestOddPorts checks that a port is listed only if neither its number nor its content shows the
+// protocol.
 func TestOddPorts(t *testing.T) {
 	record := "\x17\x03\x03\x00\x10" + "0123456789abcdef"
 	zmtp := "\xff\x00\x00\x00\x00\x00\x00\x00\x01\x7f\x03\x00NULL" + string(make([]byte, 48))
-	packets := stream(40000, 443, record, record, record)                    // TLS, which says so
-	packets = append(packets, stream(40001, 5556, zmtp, "\x00\x05hello")...) // ZMTP
+	packets := stream(40000, 443, record, record, record)                    // TLS is recognised by its content.
+	packets = append(packets, stream(40001, 5556, zmtp, "\x00\x05hello")...) // ZMTP has no parser.
 	packets = append(packets, stream(40002, 7777, "no known protocol", "nor here")...)
 	packets = append(packets, stream(40003, 443, "not TLS on its port")...)
 	p := run(t, packets...)
@@ -62,7 +61,7 @@ func TestOddPorts(t *testing.T) {
 	}
 }
 
-// TestOddPortsAfterForgetting holds that what is said of ports outlives the flows.
+// TestOddPortsAfterForgetting checks that the counters of ports outlive their flows.
 func TestOddPortsAfterForgetting(t *testing.T) {
 	s := newSides(builtin.Registry(), Endpoint{})
 	for _, p := range stream(40002, 7777, "no known protocol") {
@@ -77,8 +76,8 @@ func TestOddPortsAfterForgetting(t *testing.T) {
 	}
 }
 
-// TestEventMessages holds that "a message" divides by what carries content, also
-// where no event can be told.
+// TestEventMessages checks that the figures per message count all messages with content, even those
+// without a topic.
 func TestEventMessages(t *testing.T) {
 	greeting := "\xff\x00\x00\x00\x00\x00\x00\x00\x01\x7f\x03\x00NULL" + string(make([]byte, 48))
 	ready := "\x04\x19\x05READY\x0bSocket-Type\x00\x00\x00\x03PUB"
@@ -92,7 +91,7 @@ func TestEventMessages(t *testing.T) {
 	for range 7 {
 		socket = append(socket, "\x81\x85\x00\x00\x00\x00hello")
 	}
-	socket = append(socket, "\x89\x80\x00\x00\x00\x00") // a ping
+	socket = append(socket, "\x89\x80\x00\x00\x00\x00") // This is a ping.
 	redis := []string{"*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n", "*1\r\n$4\r\nPING\r\n", "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1\r\nx\r\n", "*1\r\n$4\r\nQUIT\r\n"}
 	for _, tt := range []struct {
 		protocol        string
@@ -110,8 +109,8 @@ func TestEventMessages(t *testing.T) {
 	}
 }
 
-// TestManyTopics holds that of more topics than are counted apart the heaviest are
-// listed, whenever they began, and that nothing is lost of the others.
+// TestManyTopics checks a capture with more topics than are counted separately. The largest must be
+// listed whenever they began, and the others must still be counted.
 func TestManyTopics(t *testing.T) {
 	const light, heavy, each = 20_000, 10, 100
 	publish := func(topic, body string) string {
@@ -144,7 +143,7 @@ func TestManyTopics(t *testing.T) {
 	}
 }
 
-// TestStatsAreBounded holds that counts of counts are bounded likewise, and add up.
+// TestStatsAreBounded checks that sums of counters have the same bound, and add up.
 func TestStatsAreBounded(t *testing.T) {
 	var all aggregate.Stats
 	for i := range 100 {

@@ -2,35 +2,37 @@ package replay
 
 import "time"
 
-// A host sends a segment again that gateways hold for longer than its retransmission timeout, as
-// they do with a ping_wait of a second. A capture of a plain link has no such copies, so those of
-// exchanges are estimated: as bytes on the link, not as packets.
+// A host retransmits a segment that the gateways hold for longer than its retransmission timeout. A
+// capture of a link without the tunnel has no such copies. Replay therefore estimates them for
+// exchanges, and adds their cost to the link without making packets for them.
 
-// A copy and the D-SACK that answers it take resentBytes in frames that go anyway, and a frame with
-// any resentFrameBytes more. Fitted to 100 and 1,000 idle MQTT clients on Linux, metered.
+// A retransmission and the D-SACK that answers it add resentBytes to frames that are sent anyway. A
+// frame with any of them grows by a further resentFrameBytes. Both were fitted to 100 and 1,000 idle
+// MQTT clients on Linux with the metered profile.
 const resentBytes, resentFrameBytes = 3, 13
 
-// resentPacket is a thin datagram with either of the two alone.
+// resentPacket is the size of a thin datagram with only a retransmission or only its D-SACK.
 const resentPacket = 55
 
-// minTimeout is what Linux's retransmission timeout is at least, beyond the round trip.
+// minTimeout is the least by which Linux's retransmission timeout exceeds the round trip.
 const minTimeout = 200 * time.Millisecond
 
-// A tcpSender is a host's, as far as the delay of gateways concerns it.
+// A tcpSender models how a host's TCP reacts to the gateways' delay.
 type tcpSender struct {
-	seq             uint32        // of its last payload
-	awaits          bool          // that has crossed, and nothing has come back
-	waited          time.Duration // for its frame
-	smooth, scatter time.Duration // SRTT and RTTVAR of RFC 6298
+	seq             uint32        // seq is the sequence number of its last payload.
+	awaits          bool          // awaits is set if that has crossed the link, and nothing has come back.
+	waited          time.Duration // waited is how long it waited for its frame.
+	smooth, scatter time.Duration // These are SRTT and RTTVAR of RFC 6298.
 }
 
-// answered returns how many copies were sent until an answer came that has waited so long itself.
+// answered records an answer that has waited for the given time. It returns how many retransmissions
+// the host has sent meanwhile.
 func (s *tcpSender) answered(waited time.Duration) (copies uint64) {
 	if !s.awaits {
 		return 0
 	}
 	delay := s.waited + waited
-	// The first is a tail loss probe (RFC 8985), behind which the timeout begins anew.
+	// The first is a tail loss probe (RFC 8985), after which the timeout starts again.
 	timeout := s.smooth + max(minTimeout, 4*s.scatter)
 	for at := min(2*s.smooth+minTimeout, timeout); at < delay; at, timeout = at+timeout, 2*timeout {
 		copies++
@@ -41,11 +43,11 @@ func (s *tcpSender) answered(waited time.Duration) (copies uint64) {
 	return copies
 }
 
-// resent counts copies.
+// resent counts the retransmissions that were estimated, found in the capture, and added to the link.
 type resent struct{ estimated, captured, charged uint64 }
 
-// charges reports whether copies that were estimated count. They do not where the capture has a
-// quarter as many itself: it was made behind gateways.
+// charges reports whether estimated retransmissions are added to the link. They are not if the capture
+// itself has a quarter as many, because it was then taken behind gateways.
 func (r *resent) charges(copies uint64) bool {
 	r.estimated += copies
 	if copies == 0 || 4*r.captured >= r.estimated {
@@ -55,8 +57,9 @@ func (r *resent) charges(copies uint64) bool {
 	return true
 }
 
-// resend counts the copies that were sent for want of a frame, and returns by how many bytes that
-// grows for them. Behind a lone acknowledgement they find no company either, and go by themselves.
+// resend counts the retransmissions that the wait for a frame has caused, and returns by how many bytes
+// they enlarge that frame. If the frame is a lone acknowledgement, they find no frame to ride on
+// either, and need datagrams of their own.
 func (r *Replay) resend(copies uint64, lone bool) int {
 	switch {
 	case !r.resent.charges(copies):

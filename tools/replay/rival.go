@@ -7,35 +7,36 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A Rival is what the same packets would have cost otherwise.
+// A Rival is what the same packets would have cost with an alternative to sheaf. These are the names:
 //
-//   - "plain": as they are, without a tunnel;
-//   - "header-compression": see headerModel;
-//   - "zstd-3", "zstd-19": one zstd stream a direction, flushed at every frame.
-//     The levels are klauspost/compress's "default" and "best". Its "ultra" is nearer to
-//     the reference's 19: up to 27 % fewer bytes of the recorded captures, in minutes.
-//   - "compressing-bridge": see bridge. It is absent if most messages cannot be read.
+//   - "plain" is the packets without a tunnel.
+//   - "header-compression" is an optimistic model of ROHC.
+//   - "zstd-3" and "zstd-19" use one zstd stream per direction, which is flushed with every frame. The
+//     levels are "default" and "best" of klauspost/compress. Its "ultra" is closer to level 19 of the
+//     reference encoder, and needs up to 27 % fewer bytes for the recorded captures, but takes minutes.
+//   - "compressing-bridge" is a second broker at the site. It is absent if most messages cannot be
+//     read.
 //
-// All but the first and the last go at the same moments over the same kind of link, in thin datagrams
-// too, and pay nothing for the digest and the acknowledgement that a frame has.
+// Header compression and zstd send at the same moments as sheaf, over the same kind of link, and also
+// use thin datagrams. They do not pay for the digest and the acknowledgement that a frame has.
 type Rival struct {
 	Name           string `json:"name"`
-	Bytes          uint64 `json:"bytes"` // without the carrier's
+	Bytes          uint64 `json:"bytes"` // Bytes excludes the transport's overhead.
 	CarrierPackets uint64 `json:"carrier_packets"`
 	BytesWire      uint64 `json:"bytes_wire"`
 	BytesUp        uint64 `json:"bytes_wire_up"`
 	BytesDown      uint64 `json:"bytes_wire_down"`
 }
 
-// A rival is another coder at both ends of a link of its own.
+// A rival is another compressor at both ends of a link of its own.
 type rival struct {
 	name   string
-	coders [2]coder // by Direction
+	coders [2]coder // coders is indexed by Direction.
 	link   *rivalLink
 	bytes  uint64
 }
 
-// A coder tells how many bytes it makes of the packets of a frame, which are borrowed.
+// A coder returns the compressed size of a frame's packets, which are borrowed for the call.
 type coder interface {
 	size(l *ledger) (int, error)
 }
@@ -55,7 +56,7 @@ func newRivals(cfg *Config) ([]*rival, error) {
 	return rivals, nil
 }
 
-// frame sends the packets of one. For a frame without any it only answers datagrams that ask.
+// frame sends the packets of one of sheaf's frames. For a report, it sends only an answer that is owed.
 func (v *rival) frame(d Direction, now time.Duration, l *ledger, asks bool) (err error) {
 	f := rivalFrame{packets: len(l.entries), asks: asks}
 	if f.packets > 0 {
@@ -68,7 +69,7 @@ func (v *rival) frame(d Direction, now time.Duration, l *ledger, asks bool) (err
 	return err
 }
 
-// compared returns what the rivals cost, behind no tunnel at all.
+// compared returns the cost of the packets without a tunnel, followed by that of each rival.
 func (r *Replay) compared() []Rival {
 	up, down := r.ways[Up].BytesIn, r.ways[Down].BytesIn
 	out := []Rival{{Name: "plain", Bytes: up + down, BytesWire: up + down, BytesUp: up, BytesDown: down}}
@@ -85,8 +86,7 @@ func (r *Replay) compared() []Rival {
 	return out
 }
 
-// headers is header compression alone. Each packet of a frame has its length
-// before it.
+// headers is header compression alone. Each packet of a frame is preceded by its length.
 type headers struct{ model *headerModel }
 
 func (h headers) size(l *ledger) (int, error) {
@@ -98,8 +98,7 @@ func (h headers) size(l *ledger) (int, error) {
 	return n, nil
 }
 
-// A zstdStream compresses the packets one after the other; their own length
-// fields tell where one ends.
+// A zstdStream compresses one packet after another. Their own length fields delimit them.
 type zstdStream struct {
 	enc *zstd.Encoder
 	out counter
@@ -107,7 +106,7 @@ type zstdStream struct {
 
 type counter int
 
-// Write counts.
+// Write adds the length of p to the counter.
 func (c *counter) Write(p []byte) (int, error) {
 	*c += counter(len(p))
 	return len(p), nil

@@ -8,18 +8,19 @@ import (
 	"sheaf/pcap"
 )
 
-// progressEvery is after how many records Progress is called.
+// progressEvery is the number of records between two calls of Config.Progress.
 const progressEvery = 4096
 
-// A Source is a capture: a *pcap.Reader, or a *pcap.Live. One that has the latter's method Span
-// lasts as long as that says, with the silence at both ends; others from packet to packet.
+// A Source is a capture, such as a *pcap.Reader or a *pcap.Live. If it has the method Span of
+// pcap.Live, that gives its duration, including the silence at both ends. Otherwise it lasts from its
+// first packet to its last.
 type Source interface {
 	Next() (pcap.Packet, error)
 }
 
-// Run replays a capture to its end. Of a damaged capture it replays what is
-// before the damage and returns the *pcap.FileError. A *FaultError says that the
-// lane broke down. Of the records read, those skipped held no packet to replay.
+// Run replays a capture to its end, and returns how many records it has read and how many of those held
+// no packet to replay. If the capture is damaged, Run replays the part before the damage and returns
+// the *pcap.FileError. A *FaultError means that the lane has failed.
 func (r *Replay) Run(in Source) (records, skipped uint64, err error) {
 	var clock pcap.Clock
 	live, _ := in.(interface{ Span() (from, to time.Time) })
@@ -59,10 +60,10 @@ func (r *Replay) Run(in Source) (records, skipped uint64, err error) {
 	}
 }
 
-// maxReasons bounds the reasons, of which there may be one for each link type.
+// maxReasons bounds the reasons for skipping records, because each link type can add one.
 const maxReasons = 32
 
-// admit returns when a record is replayed, or else why it is not.
+// admit returns the time at which a record is replayed, or the reason for skipping it.
 func (r *Replay) admit(clock *pcap.Clock, p *pcap.Packet) (at time.Duration, why string) {
 	if p.Skip == pcap.SkipNone {
 		at = clock.At(p.Time)

@@ -10,14 +10,13 @@ import (
 	"sheaf/parsers/ip"
 )
 
-// An Endpoint is where a broker is. Port 0 is any.
+// An Endpoint is the address of a broker. Port 0 matches any port.
 type Endpoint struct {
 	Addr netip.Addr
 	Port uint16
 }
 
-// ParseEndpoint parses ADDR or ADDR:PORT; IPv6 addresses before a port stand in
-// brackets.
+// ParseEndpoint parses ADDR or ADDR:PORT. An IPv6 address needs brackets if a port follows.
 func ParseEndpoint(s string) (Endpoint, error) {
 	addr, err := netip.ParseAddr(s)
 	port := uint16(0)
@@ -42,43 +41,44 @@ func (e Endpoint) String() string {
 	return netip.AddrPortFrom(e.Addr, e.Port).String()
 }
 
-// is tells whether a packet's end is the broker.
+// is reports whether an address and port are the broker's.
 func (e Endpoint) is(addr netip.Addr, port uint16) bool {
 	return addr == e.Addr && (e.Port == 0 || e.Port == port)
 }
 
-// sides tells which way a packet goes: who in a conversation is the client.
+// sides decides the direction of each packet, by finding out which end of its conversation is the
+// client.
 type sides struct {
-	known   map[uint16]bool // ports of brokers
+	known   map[uint16]bool // known has the usual ports of brokers.
 	broker  Endpoint
-	met     bool // the broker was
+	met     bool // met is set once the broker has appeared in a packet.
 	flows   map[parsers.FlowKey]*flow
-	servers map[netip.AddrPort]bool       // of the flows over TCP, where the broker is
-	hosts   map[parsers.FlowKey]Direction // by addresses alone: what a flow without ports goes by
-	unknown map[service]uint64            // bytes of conversations that were forgotten, of no known protocol
-	guests  *guests                       // nil where none has a name
+	servers map[netip.AddrPort]bool       // servers has the broker's end of each TCP flow.
+	hosts   map[parsers.FlowKey]Direction // hosts is keyed by addresses alone, for flows without ports.
+	unknown map[service]uint64            // unknown counts the bytes of forgotten, unrecognised conversations.
+	guests  *guests                       // guests is nil without Config.Names.
 }
 
-// A service is a port of a conversation's broker side.
+// A service is the port at the broker's end of a conversation.
 type service struct {
 	proto uint8
 	port  uint16
 }
 
-// A conversation is both flows of one.
+// A conversation is a flow together with its reverse.
 type conversation struct {
 	service    service
-	bytes      uint64 // of IP packets, until they were counted as of the service
-	recognised bool   // a protocol was, in one of the flows
-	guests     []int  // which of the guests are its ends
+	bytes      uint64 // bytes is the size of its IP packets that settle has not yet counted.
+	recognised bool   // recognised is set once a parser has recognised either flow.
+	guests     []int  // guests has the indexes of the guests at its ends.
 	exchange   exchange
 }
 
-// A flow is what is remembered of one.
+// A flow holds the state of one direction of a conversation.
 type flow struct {
 	key         parsers.FlowKey
 	dir         Direction
-	first, last int // its entries in the ledger, plus one; 0 if it has none
+	first, last int // These are the indexes of its ledger entries plus one, or 0.
 	of          *conversation
 	bridged     *bridgeFlow // bridged is nil until the bridge model sees the flow.
 }
@@ -102,7 +102,7 @@ func (s *sides) forget() {
 	s.hosts = make(map[parsers.FlowKey]Direction)
 }
 
-// settle counts what the services had of no known protocol.
+// settle adds the bytes of the unrecognised conversations to their services.
 func (s *sides) settle() {
 	for _, f := range s.flows {
 		if c := f.of; !c.recognised && c.bytes > 0 {
@@ -123,7 +123,7 @@ func (s *sides) flow(packet []byte) *flow {
 	return f
 }
 
-// meet makes a flow and its reverse.
+// meet creates a flow and its reverse.
 func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	reverse := key.Reverse()
 	hosts := parsers.FlowKey{Src: key.Src, Dst: key.Dst, Version: key.Version}
@@ -143,13 +143,13 @@ func (s *sides) meet(packet []byte, key parsers.FlowKey) *flow {
 	c := &conversation{service: service{key.Proto, server.Port()}, guests: s.guests.of(&key)}
 	f := &flow{key: key, dir: dir, of: c}
 	s.flows[key] = f
-	if reverse != key { // as that of a host that talks to itself
+	if reverse != key { // The two are equal if a host talks to itself.
 		s.flows[reverse] = &flow{key: reverse, dir: 1 - dir, of: c}
 	}
 	return f
 }
 
-// judge returns which way a new flow goes, and whether more than chance says so.
+// judge returns the direction of a new flow, and whether there is evidence for it.
 func (s *sides) judge(packet []byte, key parsers.FlowKey) (dir Direction, sure bool) {
 	if s.broker.Addr.IsValid() {
 		switch {
@@ -169,12 +169,12 @@ func (s *sides) judge(packet []byte, key parsers.FlowKey) (dir Direction, sure b
 	}
 	switch segment := tcpOf(packet); {
 	case len(segment) == 0:
-	case segment[13]&flagsSYN == parsers.FlagSYN: // it comes from the client
+	case segment[13]&flagsSYN == parsers.FlagSYN: // A SYN comes from the client.
 		return Up, true
 	case segment[13]&flagsSYN == flagsSYN:
 		return Down, true
 	}
-	switch { // the lower port is the service's
+	switch { // The lower port is probably the server's.
 	case key.DstPort < key.SrcPort:
 		return Up, true
 	case key.DstPort > key.SrcPort:
@@ -186,12 +186,12 @@ func (s *sides) judge(packet []byte, key parsers.FlowKey) (dir Direction, sure b
 }
 
 const (
-	flagsSYN = 0x12 // SYN and ACK
+	flagsSYN = 0x12 // flagsSYN has the flags SYN and ACK.
 
 	minTCP = 20
 )
 
-// tcpOf returns the TCP segment in a packet, none where it is not whole.
+// tcpOf returns the TCP segment in a packet, or nil if there is no complete one.
 func tcpOf(p []byte) []byte {
 	var h ip.Header
 	if h.ParseShallow(p) != nil || h.Proto != ip.TCP || h.Fragment != ip.Whole || len(h.Payload()) < minTCP {
@@ -200,9 +200,9 @@ func tcpOf(p []byte) []byte {
 	return h.Payload()
 }
 
-// flowOf returns the key of a packet's flow, as well as it can be told: it has to
-// be the same for packets whose order matters to the codec, which looks no further
-// either. Fragments make flows without ports, malformed packets such of addresses.
+// flowOf returns the key of a packet's flow. Packets that the codec must keep in order get the same
+// key. The key of a fragment has no ports, and that of a malformed packet has only the fields that
+// could be read.
 func flowOf(p []byte) parsers.FlowKey {
 	var h ip.Header
 	_ = h.ParseShallow(p)

@@ -53,7 +53,7 @@ func tcp(src, dst uint16, flags byte, fromBroker bool) []byte {
 
 func TestSides(t *testing.T) {
 	fragment := tcp(0, 0, 0, true)
-	fragment[7] = 8 // an offset
+	fragment[7] = 8 // This sets a fragment offset.
 	for _, test := range []struct {
 		name    string
 		broker  string
@@ -95,8 +95,8 @@ func TestSides(t *testing.T) {
 	}
 }
 
-// TestFlowOf holds that the order of packets that a codec may not exchange is
-// compared, and that nothing odd is read beyond its end.
+// TestFlowOf checks that packets which the codec must keep in order get the same key, and that a
+// malformed packet is not read beyond its end.
 func TestFlowOf(t *testing.T) {
 	v6 := func(s string) []byte {
 		b, err := hex.DecodeString("60000000" + "0000" + s[:2] + "40" +

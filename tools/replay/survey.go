@@ -10,20 +10,22 @@ import (
 	"sheaf/engine/aggregate/seal"
 )
 
-// A Survey is what a Report tells with Config.Survey.
+// A Survey is the part of a Report that Config.Survey adds.
 type Survey struct {
-	Windows []WindowReport `json:"windows"` // shortest first
-	// Devices are the MaxDevices with most bytes, in that order, and last the others as one.
+	Windows []WindowReport `json:"windows"` // Windows has the shortest first.
+	// Devices lists up to MaxDevices devices, with the most bytes first, and then the sum of the
+	// others.
 	Devices  []DeviceReport `json:"devices"`
 	Timeline Timeline       `json:"timeline"`
 }
 
-// A WindowReport is what a replay with one window came to, all else being the same.
+// A WindowReport is the result of a replay that differs only in its window.
 type WindowReport struct {
 	Window    time.Duration `json:"window_ns"`
-	Chosen    bool          `json:"chosen,omitempty"` // it is that of the Config
+	Chosen    bool          `json:"chosen,omitempty"` // Chosen marks the window of the Config.
 	BytesWire uint64        `json:"bytes_wire"`
-	// Of a packet for its frame; acknowledgements and pings, which have waits of their own, count too.
+	// These are the waits of packets for their frames. They include acknowledgements and pings, which
+	// have delays of their own.
 	MeanWait    time.Duration `json:"mean_wait_ns"`
 	LongestWait time.Duration `json:"longest_wait_ns"`
 }
@@ -31,9 +33,9 @@ type WindowReport struct {
 // surveyMillis are the windows that are tried.
 var surveyMillis = [...]time.Duration{0, 1, 2, 5, 10, 20, 50, 100}
 
-// A survey gathers a Survey in one pass, so that pipes and interfaces can have one.
+// A survey gathers a Survey in one pass, so that it also works on pipes and interfaces.
 type survey struct {
-	trials   []*Replay // of the other windows, which get the same packets
+	trials   []*Replay // trials replays the same packets with the other windows.
 	devices  devices
 	timeline Timeline
 }
@@ -43,7 +45,7 @@ func newSurvey(cfg Config) (*survey, error) {
 	chosen := cfg.window()
 	cfg.Survey, cfg.Compare, cfg.Split, cfg.Names, cfg.Rebuilt = false, false, nil, nil, nil
 	if cfg.Secrets != nil {
-		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // no Forgetter: the others may still ask
+		cfg.Secrets = struct{ seal.Source }{cfg.Secrets} // This hides Forget, because other trials still need the keys.
 	}
 	for _, ms := range surveyMillis {
 		cfg.Lane.Window = cmp.Or(ms*time.Millisecond, -1)
@@ -59,12 +61,12 @@ func newSurvey(cfg Config) (*survey, error) {
 	return s, nil
 }
 
-// window returns the one in force; 0 is none.
+// window returns the batching window that applies, or 0 if there is none.
 func (c *Config) window() time.Duration {
 	return max(cmp.Or(c.Lane.Window, aggregate.Defaults().Window), 0)
 }
 
-// add takes a packet, borrowed, that has so many records before it.
+// add takes a packet, which is borrowed for the call, and the number of records before it.
 func (s *survey) add(at time.Duration, records int, packet []byte) error {
 	s.timeline.at(at).BytesIn += uint64(len(packet))
 	return s.try(func(t *Replay) error {
@@ -73,7 +75,7 @@ func (s *survey) add(at time.Duration, records int, packet []byte) error {
 	})
 }
 
-// finish ends the survey where r has ended.
+// finish ends the survey at the time at which r has ended.
 func (s *survey) finish(r *Replay) error {
 	s.timeline.Start = r.first
 	s.timeline.carry(r.now, r.Total().Carried)
@@ -93,7 +95,7 @@ func (s *survey) try(step func(*Replay) error) error {
 	return nil
 }
 
-// report gives p, which is about r, its Survey. What came out different in a trial is its Fault.
+// report adds the Survey to r's report p. A packet that changed in a trial becomes the report's Fault.
 func (s *survey) report(r *Replay, p *Report) {
 	p.Survey = &Survey{Devices: s.devices.report(p.BytesWire, r.cfg.Names), Timeline: s.timeline}
 	for _, t := range append([]*Replay{r}, s.trials...) {

@@ -22,7 +22,7 @@ func surveyed(window time.Duration) Config {
 	}
 }
 
-// wantSums holds that the devices, and the timeline, have all bytes.
+// wantSums checks that the devices add up to all bytes, and that the timeline does too.
 func wantSums(t *testing.T, p *Report) {
 	t.Helper()
 	var devices, steps DeviceReport
@@ -39,7 +39,7 @@ func wantSums(t *testing.T, p *Report) {
 	}
 }
 
-// Each point of the curve is what a replay with that window alone comes to.
+// Each point of the curve equals the result of a separate replay with that window.
 func TestSurvey(t *testing.T) {
 	const name, chosen = "../../testdata/telemetry-40.pcap.gz", 7 * time.Millisecond
 	p := replayFile(t, name, surveyed(chosen))
@@ -60,7 +60,7 @@ func TestSurvey(t *testing.T) {
 	}
 }
 
-// quietHour is an interface at which packets come in the middle of an hour.
+// quietHour is a live capture of one hour, whose packets arrive in the middle.
 type quietHour [][]byte
 
 func (*quietHour) Span() (from, to time.Time) { return time.Unix(0, 0), time.Unix(3600, 0) }
@@ -134,7 +134,7 @@ func TestDevicesAreBounded(t *testing.T) {
 	}
 }
 
-// The bound holds also where some packet always waits.
+// The bound also holds if some packet is always waiting.
 func TestFlowsAreBounded(t *testing.T) {
 	packets := load(t, "../../testdata/fanout-20-qos1.pcap.gz")
 	for _, most := range []int{2, 4, 8} {

@@ -2,20 +2,20 @@ package replay
 
 import "time"
 
-// A Timeline has at most maxSteps: where it would have more, each two become one.
+// A Timeline has at most maxSteps steps. At that bound, neighbouring steps are joined in pairs.
 const maxSteps, minStep = 128, time.Second / 64
 
 // A Timeline is the traffic of both directions in steps of equal length.
 type Timeline struct {
-	Start time.Time     `json:"start,omitzero"` // zero where the capture does not say
+	Start time.Time     `json:"start,omitzero"` // Start is zero if the capture has no times.
 	Step  time.Duration `json:"step_ns"`
 	Steps []Share       `json:"steps"`
 
-	noted   time.Duration // when carried was
+	noted   time.Duration // noted is when carried was last updated.
 	carried Carried
 }
 
-// at returns the step of a time, valid until the next call.
+// at returns the step that contains a time. The result is valid until the next call.
 func (t *Timeline) at(now time.Duration) *Share {
 	for ; now/t.Step >= maxSteps; t.Step *= 2 {
 		halved := make([]Share, (len(t.Steps)+1)/2)
@@ -31,8 +31,8 @@ func (t *Timeline) at(now time.Duration) *Share {
 	return &t.Steps[now/t.Step]
 }
 
-// carry notes what has crossed the link in all by now. Keepalives, which the link counts at the
-// end of a pause, are spread over it.
+// carry records the total that has crossed the link by now. The link counts keepalives at the end of a
+// pause, so carry spreads them over that pause.
 func (t *Timeline) carry(now time.Duration, all Carried) {
 	kept := all.BytesKeepalives - t.carried.BytesKeepalives
 	t.at(now).BytesWire += float64(all.BytesWire - t.carried.BytesWire - kept)

@@ -7,9 +7,9 @@ import (
 	"sheaf/engine/keylog"
 )
 
-// table returns what an end knows of TLS connections. Live, it is the gateway beside the
-// broker that has secrets, and the other is told by it; so it is here. Which end of a
-// connection is the server is judged as for all conversations.
+// table returns an end's table of TLS connections. As with live gateways, only the end beside the
+// broker has the session keys, and it sends them to the other end. The server of a connection is
+// identified as for any other conversation.
 func (r *Replay) table(end Direction) *seal.Table {
 	cfg := seal.Config{Served: r.sides.serves}
 	if end == Down {
@@ -18,29 +18,29 @@ func (r *Replay) table(end Direction) *seal.Table {
 	return seal.NewTable(cfg, keylog.DefaultConnections)
 }
 
-// serves tells whether the broker of a conversation is at an address.
+// serves reports whether an address is the broker's end of a conversation.
 func (s *sides) serves(server netip.AddrPort) bool { return s.servers[server] }
 
-// A TLSReport is what was opened of TLS, and what was carried as it is.
+// A TLSReport counts the TLS records that were decrypted, and those that were carried unchanged.
 type TLSReport struct {
-	Connections uint64            `json:"connections"`      // of which a record was opened
-	Records     uint64            `json:"records"`          // that were opened
-	Bytes       uint64            `json:"bytes"`            // of their content
-	Carried     map[string]uint64 `json:"carried"`          // protected records that were not, by reason
-	Suites      map[string]uint64 `json:"suites,omitempty"` // connections whose cipher suite cannot be opened
+	Connections uint64            `json:"connections"`      // Connections counts those with a decrypted record.
+	Records     uint64            `json:"records"`          // Records counts the decrypted ones.
+	Bytes       uint64            `json:"bytes"`            // Bytes is the size of their plaintext.
+	Carried     map[string]uint64 `json:"carried"`          // Carried counts the other encrypted records, by reason.
+	Suites      map[string]uint64 `json:"suites,omitempty"` // Suites counts the connections with unsupported cipher suites.
 }
 
-// A SecretsReport is what secrets there were of TLS connections, for whoever gave them.
+// A SecretsReport describes the TLS session keys that were supplied. The caller fills it in.
 type SecretsReport struct {
-	Connections uint64 `json:"connections"` // that there were secrets of
-	Met         uint64 `json:"met"`         // of these, those whose ClientHello is in the capture
-	Evicted     uint64 `json:"evicted"`     // of these, those that gave way to others
-	BadLines    uint64 `json:"bad_lines"`   // of key logs, that could not be read
+	Connections uint64 `json:"connections"` // Connections counts those whose keys were supplied.
+	Met         uint64 `json:"met"`         // Met counts those whose ClientHello is in the capture.
+	Evicted     uint64 `json:"evicted"`     // Evicted counts those whose keys were dropped to make room.
+	BadLines    uint64 `json:"bad_lines"`   // BadLines counts the unreadable lines of key logs.
 	// FirstBadLine gives the file, the number and the fault of the first of them.
 	FirstBadLine string `json:"first_bad_line,omitempty"`
 }
 
-// tlsReport returns what was counted of TLS in a direction.
+// tlsReport returns the TLS counters of a direction.
 func (r *Replay) tlsReport(d Direction) TLSReport {
 	out := TLSReport{Carried: make(map[string]uint64)}
 	s := &r.Stats(d).TLS

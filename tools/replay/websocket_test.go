@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// TestWebSocket holds that MQTT is seen through WebSocket, masks included: the same
-// messages and topics as without, for a few bytes more each, the keys.
+// TestWebSocket checks that MQTT is parsed inside masked WebSocket frames. It must yield the same
+// messages and topics, and each may cost only a few more bytes for its masking key.
 func TestWebSocket(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		events   int
 		messages uint64
-		more     float64 // bytes that a message costs more, at the most
-		acksMore float64 // and its acknowledgement
+		more     float64 // more is the most that WebSocket may add to a message, in bytes.
+		acksMore float64 // acksMore is the same for its acknowledgement.
 	}{
 		{"telemetry-40", 40, 320, 6, 1},
 		{"fanout-20-qos1", 1, 800, 1, 6},
