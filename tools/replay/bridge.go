@@ -106,7 +106,10 @@ func (b *bridge) add(at time.Duration, f *flow, packet []byte) error {
 		span := &b.spans[i]
 		record := b.recordOf(span, payload[:span.Len])
 		payload = payload[span.Len:]
-		if len(record) == 0 || f.dir == Down && b.isCopy(at, f.bridged, record) {
+		if len(record) == 0 {
+			continue
+		}
+		if f.dir == Down && b.isCopy(at, f.bridged, record) {
 			continue
 		}
 		way.due = min(way.due, at+b.window)
@@ -127,11 +130,13 @@ func (b *bridge) scan(f *flow, packet []byte) []byte {
 		return nil
 	}
 	tcp, seq := seg.Key.Proto == ip.TCP, seqnum.Value(seg.Seq)
-	if f.bridged == nil || tcp && seg.Flags&parsers.FlagSYN != 0 {
+	isSYN := tcp && seg.Flags&parsers.FlagSYN != 0
+	if f.bridged == nil || isSYN {
 		f.bridged = &bridgeFlow{next: seq}
 	}
 	end := seq.Add(seqnum.Size(len(seg.Payload())))
-	if tcp && seq.LessThan(f.bridged.next) && end.LessThanEq(f.bridged.next) {
+	isOld := seq.LessThan(f.bridged.next) && end.LessThanEq(f.bridged.next)
+	if tcp && isOld {
 		return nil
 	}
 	f.bridged.next = end
@@ -148,7 +153,7 @@ func (b *bridge) recordOf(span *parsers.Span, data []byte) []byte {
 	case span.Protocol == parsers.Opaque, b.registry.Encrypted(span.Protocol), masked:
 		b.unreadable += uint64(len(data))
 		return data
-	case span.Body == span.Len, span.At == 0 && span.Event == nil && !slices.Contains(b.registry.Protocol(span.Protocol).Content, span.Name):
+	case span.Body == span.Len, !b.hasContent(span):
 		return nil
 	}
 	b.readable += uint64(len(data))
@@ -159,6 +164,11 @@ func (b *bridge) recordOf(span *parsers.Span, data []byte) []byte {
 	b.record = append(binary.AppendUvarint(b.record[:0], uint64(len(span.Event))), span.Event...)
 	b.record = append(binary.AppendUvarint(b.record, uint64(len(body))), body...)
 	return b.record
+}
+
+// hasContent reports whether a span continues a message, has a topic, or is of a type that carries content.
+func (b *bridge) hasContent(span *parsers.Span) bool {
+	return span.At > 0 || span.Event != nil || slices.Contains(b.registry.Protocol(span.Protocol).Content, span.Name)
 }
 
 // isCopy reports whether the record has just been sent for another client.

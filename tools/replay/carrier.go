@@ -141,7 +141,9 @@ func (c *carrier) stream(d Direction, now time.Duration, n int) (bytes int) {
 	}
 	for ; n > 0; n -= c.Payload {
 		bytes += int(c.count(d, 1, c.Overhead+min(n, c.Payload)))
-		if c.tcp && c.acker[1-d].came(now) || c.ackAt[1-d] != never {
+		quickAck := c.tcp && c.acker[1-d].came(now)
+		secondPacket := c.ackAt[1-d] != never
+		if quickAck || secondPacket {
 			c.acknowledge(1-d, now)
 		} else if c.Ack > 0 {
 			c.ackAt[1-d] = now + c.AckDelay

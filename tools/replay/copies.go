@@ -66,14 +66,16 @@ func (c *copies) seen(at time.Duration, p *pcap.Packet) bool {
 	t := tap{p.Interface, p.Tap}
 	f := c.fingerprint(p.Data)
 	was, before := c.recent[f.sum]
+	recent, sameFlow := before && at-was.at <= copyWithin, was.key == key
+	repeatsAtOnce := f.tcp && sameFlow && at-was.at <= twiceWithin
 	switch {
-	case !before || at-was.at > copyWithin || !f.tcp && was.key != key:
-	case was.tap != t && was.key == key:
+	case !recent, !f.tcp && !sameFlow:
+	case was.tap != t && sameFlow:
 		return true
 	case was.tap != t:
 		c.translate(key)
 		return true
-	case !f.tcp || was.key != key || at-was.at > twiceWithin:
+	case !repeatsAtOnce:
 	case p.Blurred && f.id != 0:
 		return true
 	case f.body: // Hosts do send duplicate ACKs, so only payload is suspicious.

@@ -80,7 +80,8 @@ func (r *Replay) ask(at time.Duration, c captured) {
 	if c.flow.first == 0 {
 		x.since[d] = at
 	}
-	if r.cfg.Link == nil || x.packets > maxExchange || r.parse.Decode(c.packet, &r.seg) != nil || len(r.seg.Payload()) == 0 {
+	inExchange := r.cfg.Link != nil && x.packets <= maxExchange
+	if !inExchange || !r.parsePayload(c.packet) {
 		return
 	}
 	if r.seg.Key.Proto == ip.TCP && r.seg.Seq == x.senders[d].seq {

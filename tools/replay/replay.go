@@ -255,14 +255,20 @@ func (r *Replay) merge(at time.Duration, c captured) error {
 // to send.
 func (r *Replay) foresee(dir Direction, packet []byte) error {
 	near, far := r.tables[dir], r.tables[1-dir]
-	if near == nil || r.parse.Decode(packet, &r.seg) != nil || r.seg.TransportLen == 0 || len(r.seg.Payload()) == 0 {
+	if near == nil || !r.parsePayload(packet) || r.seg.TransportLen == 0 {
 		return nil
 	}
 	far.Passed(&r.seg.Key, 0, r.seg.Payload())
-	if !near.Knows(&r.seg.Key) && far.Knows(&r.seg.Key) && r.ends[1-dir].Merger.Pending() > 0 {
+	onlyFarHasKeys := !near.Knows(&r.seg.Key) && far.Knows(&r.seg.Key)
+	if onlyFarHasKeys && r.ends[1-dir].Merger.Pending() > 0 {
 		return r.flush(1-dir, aggregate.FlushUrgent)
 	}
 	return nil
+}
+
+// parsePayload parses a packet into r.seg, and reports whether it has a payload.
+func (r *Replay) parsePayload(packet []byte) bool {
+	return r.parse.Decode(packet, &r.seg) == nil && len(r.seg.Payload()) > 0
 }
 
 // Finish sends the packets that still wait.
@@ -315,7 +321,7 @@ func (r *Replay) advance(at time.Duration, inclusive bool) error {
 		if down, reason := r.deadline(Down); down < due {
 			dir, due, why = Down, down, reason
 		}
-		if due > at || due == at && !inclusive {
+		if isDue := due < at || inclusive && due == at; !isDue {
 			return nil
 		}
 		r.now = max(r.now, due)

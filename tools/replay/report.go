@@ -80,7 +80,8 @@ type Synthesised struct {
 // covers only the packets that came out.
 func (r *Report) Exact() bool {
 	replayed := r.Directions.Up.Packets + r.Directions.Down.Packets
-	return r.Fault == "" && r.Mismatched == 0 && (r.Identical == replayed || r.Error != "")
+	complete := r.Identical == replayed || r.Error != ""
+	return r.Fault == "" && r.Mismatched == 0 && complete
 }
 
 // Directions holds the reports for the two directions of the lane.

@@ -194,7 +194,8 @@ const (
 // tcpOf returns the TCP segment in a packet, or nil if there is no complete one.
 func tcpOf(p []byte) []byte {
 	var h ip.Header
-	if h.ParseShallow(p) != nil || h.Proto != ip.TCP || h.Fragment != ip.Whole || len(h.Payload()) < minTCP {
+	isTCP := h.ParseShallow(p) == nil && h.Proto == ip.TCP
+	if !isTCP || h.Fragment != ip.Whole || len(h.Payload()) < minTCP {
 		return nil
 	}
 	return h.Payload()

@@ -68,7 +68,8 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 		key.Local, key.Remote = key.Remote, key.Local
 	}
 	conn, syn, payload := c.conns[key], seg.Flags&parsers.FlagSYN != 0, seg.Payload()
-	if conn != nil && syn && from == Site && conn.isn != seg.Seq {
+	clientSYN := syn && from == Site
+	if conn != nil && clientSYN && conn.isn != seg.Seq {
 		conn = nil // The client uses the same ports again.
 	}
 	if conn == nil {
@@ -104,11 +105,11 @@ func (c *Capture) Add(from End, seg *parsers.Segment) (Write, bool) {
 		c.scan(&w, &seg.Key, payload)
 	}
 	w.fin, w.rst = seg.Flags&parsers.FlagFIN != 0 && !way.ended, seg.Flags&parsers.FlagRST != 0
-	if (w.fin || w.rst) && len(w.data) == 0 {
+	if closes := w.fin || w.rst; closes && len(w.data) == 0 {
 		w.after = conn.ways[1-from].written
 	}
 	way.ended = way.ended || w.fin
-	if w.rst || way.ended && conn.ways[1-from].ended {
+	if bothEnded := way.ended && conn.ways[1-from].ended; w.rst || bothEnded {
 		delete(c.conns, key)
 	}
 	return w, true
@@ -126,11 +127,13 @@ func (c *Capture) scan(w *Write, key *parsers.FlowKey, payload []byte) {
 		span := &c.spans[i]
 		b := payload[:span.Len]
 		payload, w.mqtt = payload[span.Len:], w.mqtt || span.Protocol == c.mqtt
-		if name := mqtt.Name(span.Name); span.Protocol == c.mqtt && (name == mqtt.PINGREQ || name == mqtt.PINGRESP) {
+		name := mqtt.Name(span.Name)
+		if isPing := name == mqtt.PINGREQ || name == mqtt.PINGRESP; span.Protocol == c.mqtt && isPing {
 			continue
 		}
 		message := span.Class == parsers.ClassData && (span.Event != nil || span.At > 0)
-		if len(c.data) == 0 && span.Class != parsers.ClassPing && !(message && way.messages) {
+		spontaneous := span.Class == parsers.ClassPing || message && way.messages
+		if len(c.data) == 0 && !spontaneous {
 			w.after = w.conn.ways[1-w.from].written
 		}
 		c.data, way.messages = append(c.data, b...), way.messages || message
