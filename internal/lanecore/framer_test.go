@@ -1,0 +1,53 @@
+package lanecore
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"sheaf/engine/aggregate"
+	"sheaf/tunnel"
+)
+
+// bareAck returns a TCP segment without payload from a host at the given end.
+func bareAck(end int) []byte {
+	ip := header.IPv4(udpPacket(end, 0, string(make([]byte, header.TCPMinimumSize-header.UDPMinimumSize))))
+	ip[9] = uint8(header.TCPProtocolNumber)
+	ip.SetChecksum(0)
+	ip.SetChecksum(^ip.CalculateChecksum())
+	tcp := header.TCP(ip.Payload())
+	tcp.Encode(&header.TCPFields{SrcPort: 4000, DstPort: 4001, SeqNum: 1, AckNum: 1, DataOffset: header.TCPMinimumSize, Flags: header.TCPFlagAck, WindowSize: 1000})
+	pseudo := header.PseudoHeaderChecksum(header.TCPProtocolNumber, ip.SourceAddress(), ip.DestinationAddress(), header.TCPMinimumSize)
+	tcp.SetChecksum(^checksum.Checksum(tcp, pseudo))
+	return ip
+}
+
+func TestAcksOfATransfer(t *testing.T) {
+	const ackWait, queueing = 20 * ms, 80 * ms
+	for received, want := range map[int]time.Duration{smallFrame - 1: ackWait, smallFrame: queueing, largeFrame - 1: queueing, largeFrame: 0} {
+		e := newScript(t, func(c *Config) { c.Datagrams, c.Path = false, tunnel.Path{RTT: 300*ms + queueing, MinRTT: 300 * ms} }).ends[a]
+		e.Retime(&aggregate.Config{AckWait: 4 * ackWait, Metered: true}) // A lone ACK waits for a quarter of that.
+		e.Decoded(0, Frame{Size: received, Packets: 1})
+		if err := e.Add(0, bareAck(a)); err != nil {
+			t.Fatal(err)
+		}
+		if at, _ := e.FrameDue(); at != want {
+			t.Errorf("after %d bytes, the ACK is due at %v, want %v", received, at, want)
+		}
+	}
+}
+
+// A frame is decoded only when all of it has arrived, so a small packet must not share one with a transfer.
+func TestSparsePacketPrecedesATransfersFrame(t *testing.T) {
+	s := newScript(t, func(c *Config) { c.Datagrams, c.Path, c.Stall = false, slowPath, 0 })
+	s.send(a, 1400, 1400)
+	s.send(a, 1400, 1400, 1400)
+	s.queues[a].packets = append(s.queues[a].packets, Packet{s.now, s.packet(a, 10)})
+	s.setPath(a, slowPath, true)
+	if want := []string{"0s a: 2 by stream", "0s a: 1 by stream", "0s a: 2 by stream"}; !slices.Equal(s.log, want) {
+		t.Errorf("the frames are %q, want %q", s.log, want)
+	}
+}
