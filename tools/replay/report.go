@@ -54,6 +54,8 @@ type Report struct {
 	// connection, or if SplitOmitted says that the capture had more than SplitConfig.MaxPackets.
 	Split        []SplitReport `json:"split,omitempty"`
 	SplitOmitted bool          `json:"split_omitted,omitempty"`
+	// Unsplit is the busiest TCP port that split mode would leave to packet mode, or zero.
+	Unsplit OddPort `json:"-"`
 
 	// Synthesised is set by the caller if the packets were made from a message log.
 	Synthesised *Synthesised `json:"synthesised,omitempty"`

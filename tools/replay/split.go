@@ -3,6 +3,7 @@ package replay
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -48,6 +49,7 @@ type splitTrials struct {
 	models  []*splitmodel.Model
 	links   []splitLink
 	ports   []uint16
+	unsplit map[uint16]uint64 // unsplit counts the TCP bytes that stay in packet mode, by server port.
 	packets int
 	covered bool // covered is set once a packet has been split.
 	decoder parsers.Decoder
@@ -60,7 +62,7 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 	if err != nil {
 		return nil, fmt.Errorf("urgent topic %w", err)
 	}
-	t := &splitTrials{cfg: cfg, capture: splitmodel.NewCapture(registry), ports: registry.ServerPorts()}
+	t := &splitTrials{cfg: cfg, capture: splitmodel.NewCapture(registry), ports: registry.ServerPorts(), unsplit: make(map[uint16]uint64)}
 	hub := hold.NewPolicy(hold.Settings{Window: window, ConfirmWindow: min(window, hold.DefaultConfirmWindow), Burst: window}, registry)
 	// The main replay may still need the secrets of a connection that a trial has finished with.
 	shared := Replay{cfg: r.cfg, sides: r.sides}
@@ -90,6 +92,9 @@ func (r *Replay) newSplitTrials() (*splitTrials, error) {
 // add takes a packet of the given flow, which is borrowed for the call.
 func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 	t.packets++
+	if f.key.Proto == ip.TCP && !t.covers(f) {
+		t.unsplit[serverOf(f).Port()] += uint64(len(packet))
+	}
 	if t.abandoned() {
 		t.models, t.links, t.capture = nil, nil, nil
 		return nil
@@ -111,12 +116,16 @@ func (t *splitTrials) add(at time.Duration, f *flow, packet []byte) error {
 
 func (t *splitTrials) abandoned() bool { return t.cfg.MaxPackets > 0 && t.packets > t.cfg.MaxPackets }
 
+func serverOf(f *flow) netip.AddrPort {
+	if f.dir == Down {
+		return netip.AddrPortFrom(f.key.SrcAddr(), f.key.SrcPort)
+	}
+	return netip.AddrPortFrom(f.key.DstAddr(), f.key.DstPort)
+}
+
 // covers reports whether a gateway would split the connection of a flow.
 func (t *splitTrials) covers(f *flow) bool {
-	server := netip.AddrPortFrom(f.key.DstAddr(), f.key.DstPort)
-	if f.dir == Down {
-		server = netip.AddrPortFrom(f.key.SrcAddr(), f.key.SrcPort)
-	}
+	server := serverOf(f)
 	if len(t.cfg.Servers) > 0 {
 		return f.key.Proto == ip.TCP && slices.Contains(t.cfg.Servers, server)
 	}
@@ -143,6 +152,11 @@ func (t *splitTrials) try(step func(*splitmodel.Model) error) error {
 
 // report adds the results to p, unless split mode would cover nothing.
 func (t *splitTrials) report(p *Report) {
+	for _, port := range slices.Sorted(maps.Keys(t.unsplit)) {
+		if bytes := t.unsplit[port]; bytes > p.Unsplit.Bytes {
+			p.Unsplit = OddPort{Proto: ip.TCP, Port: port, Bytes: bytes}
+		}
+	}
 	p.SplitOmitted = t.covered && t.abandoned()
 	if !t.covered {
 		return

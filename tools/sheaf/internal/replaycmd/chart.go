@@ -13,7 +13,7 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 )
 
-// These are the dimensions of a chart's plot area, in the SVG units of report.html.
+// These are the dimensions of a chart's plot area, in the units of its viewBox.
 const chartWidth, chartHeight = 380, 150
 
 // A chart is a line of points, or bars. Its origin is where the axes meet, so that Y is 0 or less.

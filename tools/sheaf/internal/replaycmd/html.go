@@ -3,12 +3,9 @@
 package replaycmd
 
 import (
-	"bytes"
 	"cmp"
-	_ "embed"
 	"errors"
 	"fmt"
-	"html/template"
 	"io/fs"
 	"math"
 	"os"
@@ -21,9 +18,6 @@ import (
 	"sheaf/tools/sheaf/internal/display"
 	"sheaf/tools/sheaf/internal/view"
 )
-
-//go:embed report.html
-var reportTemplate string
 
 // checkHTML checks that the report can be written to path, so that a long live capture is not
 // wasted. It leaves the file unchanged.
@@ -50,20 +44,19 @@ func checkHTML(path string) error {
 
 // writeHTML writes the HTML report. The report must include a Survey.
 func (r *runner) writeHTML(p *replay.Report) error {
-	var b bytes.Buffer
-	if err := template.Must(template.New("").Parse(reportTemplate)).Execute(&b, newReportPage(p, r.opts)); err != nil {
-		return err
-	}
-	return os.WriteFile(r.opts.html, b.Bytes(), 0o666)
+	var d document
+	d.page(newReportPage(p, r.opts))
+	return os.WriteFile(r.opts.html, d.Bytes(), 0o666)
 }
 
-// A reportPage is the data for report.html. Its strings are plain text, which the template
-// escapes.
+// A reportPage is the content of the HTML report. Its strings are plain text, which a [document] escapes.
 type reportPage struct {
 	Name, Answer, Settings string
 	Verdict, Hints         []string
 	Trouble, Empty         bool
 	Figures                []figure
+	Modes                  []modeRow
+	ModesNote              string
 	Comparisons            []comparison
 	Rest                   comparison
 	Windows                []windowRow
@@ -86,6 +79,12 @@ type comparison struct {
 type comparedRow struct {
 	Name, Detail, Count, Before, After, Ratio, Share, Month string
 	BeforeBar, AfterBar                                     float64
+}
+
+// A modeRow holds the result for packet mode, or for one setting of split mode.
+type modeRow struct {
+	Mode, Window, ConfirmWindow, After, Ratio, Month string
+	Bar                                              float64 // Bar is a percentage of the most expensive row.
 }
 
 // A windowRow holds the result for one batching window.
@@ -123,6 +122,7 @@ func newReportPage(p *replay.Report, o *options) *reportPage {
 			page.Figures = figuresOf(p, w)
 		}
 	}
+	page.Modes, page.ModesNote = modeRowsOf(p), splitNote(p, o)
 	page.Comparisons, page.Rest = comparisonsOf(p, o.events), breakdownOf(p)
 	page.Curves, page.Timelines = windowCharts(p.Survey.Windows), timelineCharts(&p.Survey.Timeline)
 	return page
@@ -136,12 +136,47 @@ func headline(p *replay.Report) string {
 		return "Some packets were rebuilt incorrectly: do not rely on these figures."
 	case in == 0:
 		return "There was nothing to replay."
-	case link > in:
-		return fmt.Sprintf("No: the link would carry %.1f%% more bytes.", 100*(link/in-1))
-	case link > 0.9*in:
-		return fmt.Sprintf("Hardly: the link would carry %.1f%% fewer bytes.", 100*(1-link/in))
 	}
-	return fmt.Sprintf("Yes: the link would carry %.1f%% fewer bytes.", math.Floor(1000*(1-link/in))/10)
+	least, text := link, change(in, link)
+	if len(p.Split) > 0 {
+		cheapest := float64(cheapestSplit(p).BytesWire)
+		least, text = min(link, cheapest), text+" in packet mode, and at best "+change(in, cheapest)+" in split mode"
+	}
+	answer := "Yes"
+	if least > in {
+		answer = "No"
+	} else if least > 0.9*in {
+		answer = "Hardly"
+	}
+	return answer + ": the link would carry " + text + "."
+}
+
+// change says how the bytes with sheaf compare with those without. It never rounds a saving up.
+func change(in, link float64) string {
+	if link > in {
+		return fmt.Sprintf("%.1f%% more bytes", 100*(link/in-1))
+	}
+	return fmt.Sprintf("%.1f%% fewer bytes", math.Floor(1000*(1-link/in))/10)
+}
+
+// cheapestSplit returns the setting of split mode with the fewest bytes. The report must have one.
+func cheapestSplit(p *replay.Report) replay.SplitReport {
+	return slices.MinFunc(p.Split, func(a, b replay.SplitReport) int { return cmp.Compare(a.BytesWire, b.BytesWire) })
+}
+
+func modeRowsOf(p *replay.Report) (rows []modeRow) {
+	modes, most := modesOf(p), 0.0
+	for _, m := range modes {
+		most = max(most, float64(m.BytesWire))
+	}
+	for _, m := range modes {
+		link := float64(m.BytesWire)
+		rows = append(rows, modeRow{
+			Mode: m.name, Window: m.window, ConfirmWindow: m.confirmWindow, After: display.Size(link),
+			Ratio: display.Ratio(float64(p.BytesIn), link), Month: monthOf(p, link), Bar: scaled(link, most, 100),
+		})
+	}
+	return rows
 }
 
 // monthOf projects bytes of the capture to 30 days, and formats them as money if a price is set.
@@ -170,12 +205,27 @@ func figuresOf(p *replay.Report, chosen replay.WindowReport) []figure {
 			month.Note += fmt.Sprintf("; %d%% of the budget of %s", 100*b.Month.Bytes/uint64(b.Tariff.Budget), display.Size(float64(b.Tariff.Budget)))
 		}
 	}
-	return []figure{
+	all := []figure{
 		{"Without sheaf", display.Size(in), display.Count(p.Packets-p.Skipped, "packet")},
 		{"With sheaf", display.Size(link), display.Ratio(in, link) + ", in " + display.Count(p.CarrierPackets, "packet")},
 		month,
 		{"Added delay", display.Milliseconds(chosen.MeanWait), "on average; at most " + display.Milliseconds(chosen.LongestWait)},
 	}
+	if len(p.Split) == 0 {
+		return all
+	}
+	for i := range all[1:] {
+		all[1+i].Note = "packet mode, " + all[1+i].Note
+	}
+	split := func(title string, s replay.SplitReport) figure {
+		link := float64(s.BytesWire)
+		return figure{title, display.Size(link), fmt.Sprintf("%s, with a window of %v", display.Ratio(in, link), s.Window)}
+	}
+	all = append(all, split("In split mode", p.Split[0]))
+	if best := cheapestSplit(p); best != p.Split[0] {
+		all = append(all, split("In split mode at best", best))
+	}
+	return all
 }
 
 // comparisonsOf returns the comparison tables, with at most limit topics and devices.

@@ -30,7 +30,7 @@ func replayHTML(t *testing.T, args ...string) (string, object) {
 	if err != nil || got.Code != cli.ExitOK || got.Stderr != "" {
 		t.Fatalf("%v, %+v", err, got)
 	}
-	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|ZgotmplZ|[\x1b\x{202e}]`).Find(page); bad != nil {
+	if bad := regexp.MustCompile(`<script|<img|<link|href=|src=|url\(|@import|NaN|Inf|%s|[\x1b\x{202e}]`).Find(page); bad != nil {
 		t.Errorf("the page has %q", bad)
 	}
 	return html.UnescapeString(string(regexp.MustCompile(`(<[^>]*>|\s)+`).ReplaceAll(page, []byte(" ")))), reports[0]
@@ -43,6 +43,46 @@ func TestHTML(t *testing.T) {
 		fmt.Sprintf("%.2f EUR instead of %.2f EUR", month("bytes_wire"), month("bytes_in")),
 		"up to the broker 1,780", "month mqtt 1,", "plant/4/alarms mqtt PUBLISH, down 800", "(17 more)",
 		"current 20 ms: "+link, "20 ms, current setting "+link, " 0 ms: ", " 100 ms: ", "transport overhead transport headers", "at 0 seconds: ")
+}
+
+// The report has the terminal's table of modes, and its headline covers the best of them.
+func TestHTMLShowsSplitMode(t *testing.T) {
+	var log []byte
+	for i := range 300 {
+		log = fmt.Appendf(log, `{"t":%d,"topic":"plc","payload":"%d"}`+"\n", 1790000000+i, i)
+	}
+	text, o := replayHTML(t, clitest.TempFile(t, "site.log", log))
+	in := o["bytes_in"].(float64)
+	var link float64
+	for _, s := range o["split"].([]any) {
+		link = s.(object)["bytes_wire"].(float64)
+		window := time.Duration(s.(object)["window_ns"].(float64))
+		clitest.WantWords(t, text, fmt.Sprintf("split %v %[1]v %s %s", window, display.Size(link), display.Ratio(in, link)))
+	}
+	clitest.WantWords(t, text, "in packet mode, and at best "+change(in, link)+" in split mode.", "In split mode at best "+display.Size(link))
+}
+
+func TestOtherPortExplainsTheMissingSplitMode(t *testing.T) {
+	publish := clitest.MQTTPublish("plant/7")
+	packet := func(port uint16) []byte {
+		return append([]byte{0x45, 0, 0, byte(40 + len(publish)), 0, 0, 0, 0, 64, 6, 0, 0, 10, 1, 1, 1, 10, 2, 0, 10,
+			0x90, 0, byte(port >> 8), byte(port), 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x18, 1, 0, 0, 0, 0, 0}, publish...)
+	}
+	other := clitest.TempFile(t, "other.pcap", classic(101, packet(1999)))
+	both := clitest.TempFile(t, "both.pcap", classic(101, packet(1883), packet(1999)))
+	for want, args := range map[string][]string{
+		"is not predicted, because no TCP connection goes to the port of a known protocol. If a broker listens on port 1999, add --protocol mqtt@1999,": {other},
+		"leaves the traffic of port 1999 to packet mode. If a broker listens on port 1999, add --protocol mqtt@1999,":                                   {both},
+		"confirm_window": {"--protocol", "mqtt@1999", other},
+	} {
+		page, _ := replayHTML(t, args...)
+		for _, text := range []string{page, sheaf(t, nil, append([]string{"replay"}, args...)...).Stdout} {
+			clitest.WantWords(t, text, want)
+			if len(args) > 1 && strings.Contains(text, "If a broker listens") {
+				t.Errorf("%v gives the hint: %s", args, text)
+			}
+		}
+	}
 }
 
 // All windows have the secrets that a capture brings.

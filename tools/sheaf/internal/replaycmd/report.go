@@ -12,21 +12,21 @@ import (
 	"sheaf/tools/sheaf/internal/view"
 )
 
-// writeReport writes the text report, with at most events rows of topics.
-func writeReport(w io.Writer, p *replay.Report, events int) {
+// writeReport writes the text report.
+func writeReport(w io.Writer, p *replay.Report, o *options) {
 	writeVerdict(w, p)
 	if p.Packets == p.Skipped {
 		return
 	}
 	writeDirections(w, p)
-	writeModes(w, p)
+	writeModes(w, p, splitNote(p, o))
 	writeBill(w, p)
 	writeBreakdown(w, p)
 	up, down := p.Directions.Up.TLS, p.Directions.Down.TLS
 	view.WriteTLS(w, down.Suites, view.TLSRow{Name: "up", TLSReport: up}, view.TLSRow{Name: "down", TLSReport: down}) // Both directions see every hello.
 	writeKinds(w, p)
-	writeTopics(w, p, events)
-	writeReplayedGuests(w, p, events)
+	writeTopics(w, p, o.events)
+	writeReplayedGuests(w, p, o.events)
 	if len(p.Compare) > 0 {
 		writeAlternatives(w, p)
 	}

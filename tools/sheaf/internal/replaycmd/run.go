@@ -93,7 +93,7 @@ func (r *runner) run(files []string) error {
 			if i > 0 {
 				out.WriteByte('\n')
 			}
-			writeReport(out, report, r.opts.events)
+			writeReport(out, report, r.opts)
 		}
 		if _, err := out.WriteTo(r.stdout); err != nil {
 			return fmt.Errorf("writing the report on %s: %w", display.Escape(name), err)

@@ -1,6 +1,7 @@
 package replaycmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -47,27 +48,81 @@ func (o *options) splitConfig() (*replay.SplitConfig, error) {
 	return cfg, err
 }
 
-// writeModes writes packet mode beside split mode.
-func writeModes(w io.Writer, p *replay.Report) {
-	if p.SplitOmitted {
-		fmt.Fprintln(w, "\n  This capture is large, so split mode is predicted only with --split.")
-	}
+// A mode is packet mode, or split mode with one setting.
+type mode struct {
+	name, window, confirmWindow string
+	replay.Carried
+}
+
+// modesOf returns packet mode and the settings of split mode, or nil if that was not predicted.
+func modesOf(p *replay.Report) []mode {
 	if len(p.Split) == 0 {
-		return
+		return nil
 	}
+	modes := []mode{{"packet", "-", "-", p.Carried}}
+	for _, s := range p.Split {
+		modes = append(modes, mode{"split", s.Window.String(), s.ConfirmWindow.String(), s.Carried})
+	}
+	return modes
+}
+
+// minUncovered is the share of a capture from which a port is mentioned that split mode does not cover.
+const minUncovered = 0.1
+
+// splitNote explains why split mode was not predicted, or only for a part of the traffic. It may be empty.
+func splitNote(p *replay.Report, o *options) string {
+	if p.SplitOmitted {
+		return "This capture is large, so split mode is predicted only with --split."
+	}
+	if table := o.gateway.Split; table != nil && len(table.Servers) > 0 {
+		if len(p.Split) > 0 {
+			return ""
+		}
+		return "Split mode is not predicted, because no connection goes to a server that the [split] table lists."
+	}
+	note := ""
+	if len(p.Split) == 0 {
+		note = "Split mode is not predicted, because no TCP connection goes to the port of a known protocol."
+	}
+	port, share := p.Unsplit.Port, float64(p.Unsplit.Bytes)/float64(max(p.BytesIn, 1))
+	if share < minUncovered {
+		return note
+	}
+	note = cmp.Or(note, fmt.Sprintf("Split mode leaves the traffic of port %d to packet mode.", port))
+	return fmt.Sprintf("%s\n  If a broker listens on port %d, add --protocol %s@%[2]d, and the same to the gateways' protocols.", note, port, likelyProtocol(p))
+}
+
+// likelyProtocol returns the capture's only recognised protocol, or else a placeholder.
+func likelyProtocol(p *replay.Report) string {
+	name := ""
+	for _, r := range p.Rows {
+		if !slices.Contains(p.Known, r.Protocol) {
+			continue
+		}
+		if name != "" && name != r.Protocol {
+			return "NAME"
+		}
+		name = r.Protocol
+	}
+	return cmp.Or(name, "NAME")
+}
+
+// writeModes writes packet mode beside split mode, followed by the result of splitNote.
+func writeModes(w io.Writer, p *replay.Report, note string) {
 	messages := p.Directions.Up.EventMessages + p.Directions.Down.EventMessages
 	t := display.NewTable("mode", "\twindow", "\tconfirm_window", "\tlink packets", "\twith sheaf", "\tper message", "\tin 30 days", "\tratio")
-	row := func(mode, window, confirmWindow string, c replay.Carried) {
-		month := "-"
-		if bytes, ok := p.Monthly(float64(c.BytesWire)); ok {
+	for _, m := range modesOf(p) {
+		link, month := float64(m.BytesWire), "-"
+		if bytes, ok := p.Monthly(link); ok {
 			month = display.Size(float64(bytes))
 		}
-		t.Add(mode, window, confirmWindow, display.Number(c.CarrierPackets), display.Size(float64(c.BytesWire)),
-			display.Average(float64(c.BytesWire), messages), month, display.Ratio(float64(p.BytesIn), float64(c.BytesWire)))
+		t.Add(m.name, m.window, m.confirmWindow, display.Number(m.CarrierPackets), display.Size(link),
+			display.Average(link, messages), month, display.Ratio(float64(p.BytesIn), link))
 	}
-	row("packet", "-", "-", p.Carried)
-	for _, s := range p.Split {
-		row("split", s.Window.String(), s.ConfirmWindow.String(), s.Carried)
+	if len(t.Rows) > 0 {
+		t.Write(w)
 	}
-	t.Write(w)
+	if note != "" {
+		fmt.Fprintf(w, "\n  %s\n", note)
+	}
 }
