@@ -2,8 +2,10 @@ package hold
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -16,15 +18,66 @@ type Filter struct {
 }
 
 // ParseFilters parses a list of filters. An error begins with the quoted text that is wrong.
+//
+// One text may list several filters, separated by commas, semicolons or spaces. A topic may contain
+// those characters too, so the result has every valid reading. One too many only sends a message early.
 func ParseFilters(texts []string) ([]Filter, error) {
-	filters := make([]Filter, len(texts))
-	for i, text := range texts {
-		var err error
-		if filters[i], err = parseFilter(text); err != nil {
-			return nil, fmt.Errorf("%q: %w", text, err)
+	var filters []Filter
+	for _, text := range texts {
+		whole, err := parseFilter(text)
+		listed, listErr := parseList(text)
+		if err != nil && len(listed) == 0 {
+			return nil, fmt.Errorf("%q: %w", text, cmp.Or(listErr, err))
 		}
+		if err == nil && !slices.ContainsFunc(listed, whole.equal) {
+			filters = append(filters, whole)
+		}
+		filters = append(filters, listed...)
 	}
 	return filters, nil
+}
+
+// parseList reads a text as a list of filters. It returns none if one of them is wrong.
+func parseList(text string) ([]Filter, error) {
+	var filters []Filter
+	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ';' }) {
+		item = strings.TrimSpace(item)
+		if item == "" {
+			continue
+		}
+		f, err := parseFilter(item)
+		words := parseWords(item)
+		if err != nil && words == nil {
+			return nil, err
+		}
+		if err == nil {
+			filters = append(filters, f)
+		}
+		filters = append(filters, words...)
+	}
+	return filters, nil
+}
+
+// parseWords reads a text as several filters with spaces between them, or returns nil. A wildcard
+// that stands alone, as in "alarm/ #", is taken for a mistake, because it would select every topic.
+func parseWords(text string) []Filter {
+	words := strings.Fields(text)
+	if len(words) < 2 {
+		return nil
+	}
+	filters := make([]Filter, len(words))
+	for i, word := range words {
+		f, err := parseFilter(word)
+		if err != nil || strings.Trim(word, "+#*>") == "" {
+			return nil
+		}
+		filters[i] = f
+	}
+	return filters
+}
+
+func (f Filter) equal(other Filter) bool {
+	return f.separator == other.separator && slices.Equal(f.levels, other.levels)
 }
 
 func parseFilter(text string) (Filter, error) {
