@@ -63,7 +63,7 @@ const (
 func Protocol() parsers.Protocol {
 	return parsers.Protocol{
 		Name:         "nats",
-		Ports:        []uint16{4222},
+		Ports:        []uint16{4222, 7422}, // The second is for leaf nodes.
 		MessageNames: names[:],
 		Probe:        Probe,
 		New:          func(id parsers.ProtocolID) parsers.Scanner { return NewScanner(id) },
