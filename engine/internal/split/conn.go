@@ -149,7 +149,7 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	}
 	n := copy(b, data[:c.mqtt.ToHost(now, data[:min(len(data), len(b))])])
 	c.stream.Consume(now, n)
-	c.flow.Received(now)
+	c.flow.Received(now, b[:n])
 	c.meter.data(&p.counts, now, received)
 	c.deliveredAt, p.received = now, p.received+uint64(n)
 	c.identify(now)
@@ -186,7 +186,7 @@ func (c *conn) Send(b []byte) error {
 		c.meter.data(&p.counts, now, sent)
 		c.meter.join(&p.counts, c.stream.Unsent() > 0)
 		c.flow.SetPolicy(c.peer.proxy.policy())
-		delivery := c.flow.Delivery(now, cross, &c.mqtt)
+		delivery := c.flow.Delivery(now, cross, c.stream.Unsent(), &c.mqtt)
 		for c.identify(now); c.side == keepalive.Client && c.awaitsPredecessor(now); {
 			now = c.block()
 		}

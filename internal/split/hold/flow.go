@@ -21,6 +21,9 @@ type Flow struct {
 	spans   []parsers.Span
 	current stream.Delivery // current is the delivery of the newest message.
 
+	// requests is nil unless the host speaks NATS.
+	requests *natsRequests
+
 	awaiting bool          // awaiting is set from a confirmed message until the host receives something.
 	answered time.Duration // answered is when that last happened, or 0.
 }
@@ -33,20 +36,28 @@ func (p *Policy) NewFlow(key stream.Key) Flow {
 // SetPolicy applies another policy for the same registry to the host's next bytes.
 func (f *Flow) SetPolicy(p *Policy) { f.policy = p }
 
-// Received records that the host has been given bytes from the link.
-func (f *Flow) Received(now time.Duration) {
+// Received records that the host has been given b from the link. The bytes are borrowed for the call.
+func (f *Flow) Received(now time.Duration, b []byte) {
+	if f.requests != nil {
+		f.requests.scan(now, f.policy, b)
+	}
 	if f.awaiting {
 		f.awaiting, f.answered = false, now
 	}
 }
 
 // Delivery scans the host's next bytes, which mqtt has already seen, and returns how they must be
-// delivered. Of several messages, the most pressing one decides.
-func (f *Flow) Delivery(now time.Duration, b []byte, mqtt *keepalive.Conn) stream.Delivery {
+// delivered. Of several messages, the most pressing one decides. The last unsent of the host's earlier
+// bytes are still waiting for a frame.
+func (f *Flow) Delivery(now time.Duration, b []byte, unsent int, mqtt *keepalive.Conn) stream.Delivery {
 	p, all := f.policy, stream.Delivery{Wait: stream.Never}
 	f.spans = f.scanner.ScanInner(p.registry, &f.key, b, f.spans[:0])
 	for i := range f.spans {
 		span := &f.spans[i]
+		isNATS := span.Protocol == p.nats && span.Protocol != parsers.Opaque
+		if isNATS && f.requests == nil {
+			f.requests = newNATSRequests(f.key)
+		}
 		switch {
 		case span.Protocol == parsers.Opaque:
 			f.current = p.Prompt()
@@ -56,6 +67,13 @@ func (f *Flow) Delivery(now time.Duration, b []byte, mqtt *keepalive.Conn) strea
 			f.current = stream.Delivery{Wait: max(p.settings.ConfirmWindow, p.settings.Burst), Kind: stream.OneWay}
 		case span.Front.Identifies(span.At):
 			f.current = f.pace(now, p.message(span, b[:span.Len], f.current))
+			if isNATS && f.requests.isReply(now, span, b[:span.Len]) {
+				f.current = stream.Delivery{Wait: min(f.current.Wait, p.settings.Burst), Kind: stream.Reply}
+			}
+		}
+		// The other host waits for the rest of a message that has begun to cross, and no ping fits in.
+		if i == 0 && span.At > unsent {
+			all.Wait = p.settings.Burst
 		}
 		all.Wait, all.Kind = min(all.Wait, f.current.Wait), max(all.Kind, f.current.Kind)
 		b = b[span.Len:]

@@ -36,6 +36,8 @@ type client struct {
 	flow Flow
 	mqtt keepalive.Conn
 	now  time.Duration
+	// unsent counts the bytes that wait for a frame. A test sends one by setting it to 0.
+	unsent int
 }
 
 func newClient(t testing.TB, port uint16) *client {
@@ -50,12 +52,14 @@ func newClient(t testing.TB, port uint16) *client {
 
 func (c *client) send(text string) stream.Delivery {
 	c.mqtt.FromHost(c.now, []byte(text))
-	return c.flow.Delivery(c.now, []byte(text), &c.mqtt)
+	d := c.flow.Delivery(c.now, []byte(text), c.unsent, &c.mqtt)
+	c.unsent += len(text)
+	return d
 }
 
 func (c *client) receive(text string) {
 	c.mqtt.ToHost(c.now, []byte(text))
-	c.flow.Received(c.now)
+	c.flow.Received(c.now, []byte(text))
 }
 
 func newMQTTClient(t testing.TB) *client {

@@ -1,12 +1,14 @@
 // Package hold decides how long the bytes of a split connection may wait for a frame.
 //
 //	what the host sends                               how long it waits
-//	a message on an urgent topic                      not at all
+//	a message on an urgent topic, or on an unknown    not at all
+//	  one if there are urgent topics
 //	a message that its sender does not wait for       Window
 //	a message that awaits a reply, or may do so       ConfirmWindow
 //	  if its sender cannot send another meanwhile     a burst
 //	anything else: connects, subscriptions, replies,  a burst
 //	  other protocols' pings, unrecognised bytes
+//	the rest of a message that has begun to cross     a burst
 //	a SYN without data                                25 ms
 //	the DISCONNECT and close of an MQTT client that   30 s
 //	  has no will and receives no messages
@@ -16,7 +18,6 @@
 package hold
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
@@ -71,18 +72,25 @@ var roles = map[string]map[string]role{
 
 // A Policy applies Settings to the protocols of a registry. It is immutable.
 type Policy struct {
-	settings Settings
-	registry *parsers.Registry
-	roles    [][]role // roles is indexed by protocol and name.
+	settings  Settings
+	registry  *parsers.Registry
+	roles     [][]role // roles is indexed by protocol and name.
+	nats      parsers.ProtocolID
+	mqttPorts []uint16
 }
 
 // NewPolicy returns the policy for the given settings.
 func NewPolicy(s Settings, registry *parsers.Registry) *Policy {
 	s.Burst = min(s.Burst, maxBurst)
 	p := &Policy{settings: s, registry: registry}
+	p.nats, _ = registry.Lookup("nats")
 	for id, protocol := range registry.Names() {
+		description := registry.Protocol(parsers.ProtocolID(id))
+		if protocol == "mqtt" || protocol == "mqtt-ws" {
+			p.mqttPorts = slices.Concat(p.mqttPorts, description.Ports, description.SecurePorts)
+		}
 		var list []role
-		for _, name := range registry.Protocol(parsers.ProtocolID(id)).MessageNames {
+		for _, name := range description.MessageNames {
 			list = append(list, roles[protocol][name])
 		}
 		p.roles = append(p.roles, list)
@@ -118,11 +126,11 @@ func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery)
 		return previous
 	case r == other, span.Class != parsers.ClassData:
 		return p.Prompt()
-	case slices.ContainsFunc(p.settings.Urgent, func(f Filter) bool { return f.Match(span.Event) }):
+	case p.mayBeUrgent(span.Event):
 		return stream.Delivery{Kind: stream.Request}
-	case r == byReplyTo && isNATSReply(span.Event):
+	case r == byReplyTo && isSystemSubject(span.Event):
 		return p.Prompt()
-	case r == oneWay, span.At == 0 && (r == byQoS && b[0]&maskQoS == 0 || r == byReplyTo && !hasReplyTo(b)):
+	case r == oneWay, span.At == 0 && (r == byQoS && b[0]&maskQoS == 0 || r == byReplyTo && replySubject(b) == nil):
 		return stream.Delivery{Wait: p.settings.Window, Kind: stream.OneWay}
 	}
 	return stream.Delivery{Wait: p.settings.ConfirmWindow, Kind: stream.Request}
@@ -131,28 +139,17 @@ func (p *Policy) message(span *parsers.Span, b []byte, previous stream.Delivery)
 // maskQoS selects the QoS in the first byte of an MQTT PUBLISH (MQTT 5.0 section 3.3.1.2).
 const maskQoS = 0x06
 
-// isNATSReply reports whether a subject is a requester's inbox or a part of the server's own API.
-func isNATSReply(subject []byte) bool {
-	return bytes.HasPrefix(subject, []byte("_INBOX")) || bytes.HasPrefix(subject, []byte("$"))
+// mayBeUrgent reports whether a topic is urgent. A scanner gives no topic for an alias that it does
+// not remember, and may cut off a long one. Such a message may be an alarm too.
+func (p *Policy) mayBeUrgent(topic []byte) bool {
+	if len(topic) == 0 || len(topic) >= parsers.MaxKeyEvent {
+		return len(p.settings.Urgent) > 0
+	}
+	return slices.ContainsFunc(p.settings.Urgent, func(f Filter) bool { return f.Match(topic) })
 }
 
-// hasReplyTo reports whether the NATS message at the start of b has a reply subject. That is one
-// word more than "PUB subject size". MSG adds a subscription, and the H forms add a header size.
-func hasReplyTo(b []byte) bool {
-	line, _, _ := bytes.Cut(b, []byte("\n"))
-	words, without := 0, 0
-	for word := range bytes.FieldsSeq(line) {
-		words++
-		if words > 1 {
-			continue
-		}
-		without = 3
-		if len(word) > len("PUB") {
-			without++
-		}
-		if last := word[len(word)-1]; last == 'G' || last == 'g' {
-			without++
-		}
-	}
-	return words > without
-}
+// IsMQTTPort reports whether MQTT brokers usually listen on a port, with or without TLS or WebSocket.
+func (p *Policy) IsMQTTPort(port uint16) bool { return slices.Contains(p.mqttPorts, port) }
+
+// Holds reports whether a window can delay a message for long enough that the connection looks idle.
+func (p *Policy) Holds() bool { return max(p.settings.Window, p.settings.ConfirmWindow) > time.Second }

@@ -238,8 +238,8 @@ func (m *Model) runHost(h *host) {
 	}
 	if b, _ := h.stream.Peek(); len(b) > 0 {
 		h.keepalive.ToHost(m.now, b)
+		h.flow.Received(m.now, b)
 		h.stream.Consume(m.now, len(b))
-		h.flow.Received(m.now)
 		h.received += int64(len(b))
 	}
 	broken := h.stream.Err() != nil
@@ -247,7 +247,7 @@ func (m *Model) runHost(h *host) {
 		w := &h.queue[0]
 		if h.rest == nil && len(w.data) > 0 {
 			h.keepalive.FromHost(m.now, w.data)
-			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, &h.keepalive)
+			h.rest, h.delivery = w.data, h.flow.Delivery(m.now, w.data, h.stream.Unsent(), &h.keepalive)
 		}
 		h.rest = h.rest[h.stream.Write(m.now, h.rest, h.delivery):]
 		if len(h.rest) > 0 && !broken && !h.done {
