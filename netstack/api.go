@@ -69,6 +69,9 @@ type (
 // ErrFull means that a stack has no memory for another connection.
 var ErrFull = budget.ErrFull
 
+// ErrNoAnswer makes a [Request]'s Refuse send nothing, so that the client repeats its SYN.
+var ErrNoAnswer = relay.ErrNoAnswer
+
 // ErrWouldBlock is returned by a [Stream]'s TryRead when no bytes have arrived.
 var ErrWouldBlock = relay.ErrWouldBlock
 

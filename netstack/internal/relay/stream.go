@@ -48,9 +48,12 @@ type Request interface {
 	Accept() (Stream, error)
 
 	// Refuse turns the client away. If the reason wraps ECONNREFUSED, the client should see a
-	// refusal, and otherwise an unreachable host.
+	// refusal. If it wraps ErrNoAnswer, the client should see nothing, and otherwise an unreachable host.
 	Refuse(reason error)
 }
+
+// ErrNoAnswer is the reason for leaving a client's SYN unanswered, so that the client repeats it.
+var ErrNoAnswer = errors.New("the server has not answered")
 
 // ErrWouldBlock is returned by TryRead when no bytes have arrived. It is a temporary net.Error,
 // which crypto/tls lets its caller retry.

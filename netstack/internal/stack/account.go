@@ -202,6 +202,15 @@ func (a *account) settle() (unacked int64) {
 	return unacked
 }
 
+// unacknowledged returns the number of unacknowledged bytes.
+func (a *account) unacknowledged() int {
+	a.ep.LockUser()
+	defer a.ep.UnlockUser()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return int(a.settle())
+}
+
 // scheduleReview starts the timer for review if the account has memory left to release. The caller holds mu.
 func (a *account) scheduleReview() {
 	after := reviewEvery

@@ -2,12 +2,15 @@ package stack
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -35,6 +38,8 @@ type conn struct {
 
 	reader bytes.Reader  // Send reuses reader to avoid an allocation.
 	broken chan struct{} // Reset closes broken.
+
+	onWriteError atomic.Pointer[func()]
 
 	ending  sync.Mutex // ending guards aborted and closed.
 	aborted bool
@@ -136,7 +141,7 @@ func (c *conn) Send(b []byte) error {
 	n, err := c.ep.Write(&c.reader, tcpip.WriteOptions{})
 	c.reader.Reset(nil) // Otherwise an idle connection would keep its last chunk in memory.
 	if err != nil {
-		return stackError(err)
+		return c.writeError(err)
 	}
 	if n > 0 {
 		c.account.wrote(n)
@@ -146,6 +151,34 @@ func (c *conn) Send(b []byte) error {
 
 func (c *conn) CloseWrite() error {
 	if err := c.ep.Shutdown(tcpip.ShutdownWrite); err != nil {
+		return c.writeError(err)
+	}
+	return nil
+}
+
+// OnWriteError sets a function that Send and CloseWrite call before they report that the other side
+// has broken the connection. While it blocks, the bytes that arrived earlier can still be read.
+func (c *conn) OnWriteError(f func()) { c.onWriteError.Store(&f) }
+
+func (c *conn) writeError(err tcpip.Error) error {
+	if f := c.onWriteError.Load(); f != nil {
+		(*f)()
+	}
+	return stackError(err)
+}
+
+// Unacknowledged returns how many of the bytes that Send has taken the other side has not acknowledged.
+func (c *conn) Unacknowledged() int { return c.account.unacknowledged() }
+
+// SetKeepAliveConfig is like that of [net.TCPConn], but all fields must be set.
+func (c *conn) SetKeepAliveConfig(config net.KeepAliveConfig) error {
+	c.ep.SocketOptions().SetKeepAlive(config.Enable)
+	err := cmp.Or(
+		c.ep.SetSockOptInt(tcpip.KeepaliveCountOption, config.Count),
+		c.ep.SetSockOpt(new(tcpip.KeepaliveIntervalOption(config.Interval))),
+		c.ep.SetSockOpt(new(tcpip.KeepaliveIdleOption(config.Idle))),
+	)
+	if err != nil {
 		return stackError(err)
 	}
 	return nil

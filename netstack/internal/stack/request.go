@@ -64,13 +64,13 @@ func (r *Request) Accept() (relay.Stream, error) {
 	return newConn(ep, queue, r.account), nil
 }
 
-// Refuse implements relay.Request. It sends a reset, or an ICMP host unreachable as a router would.
+// Refuse implements relay.Request. It sends a reset, nothing, or an ICMP host unreachable as a router would.
 func (r *Request) Refuse(reason error) {
 	if r.account != nil {
 		r.account.close()
 	}
 	refused := errors.Is(reason, system.ECONNREFUSED)
-	if l := r.listener; !refused {
+	if l := r.listener; !refused && !errors.Is(reason, relay.ErrNoAnswer) {
 		l.mu.Lock()
 		quote := l.pending[r.flow].quote
 		l.mu.Unlock()
