@@ -269,7 +269,7 @@ func (c *conn) fail(cause error) {
 	defer c.unlock()
 	c.peer.counts.Failed++
 	if errors.Is(cause, netstack.ErrFull) {
-		c.stream.Refuse(now)
+		c.stream.Refuse(now, stream.NoRoom)
 	}
 	c.close(now)
 }

@@ -34,6 +34,7 @@ type end struct {
 	asked            bool    // asked is set until the peer's request has been answered.
 	inbox            []frame // inbox holds the frames that are on their way to this end.
 	accepted         []*Stream
+	lostKeys         []Key // lostKeys has the connections that the peer has reported as lost.
 	forbid           bool
 }
 
@@ -49,6 +50,7 @@ func newPair(t testing.TB) *pair {
 	for _, e := range []*end{p.site, p.hub} {
 		e.budget.SetLimit(1 << 40)
 		e.Session = NewSession(&e.budget, 5*ms)
+		e.SetExtended(true)
 	}
 	p.newEpoch()
 	return p
@@ -100,6 +102,9 @@ func (p *pair) receive(e *end) bool {
 		var g Segment
 		if !g.Parse(b) {
 			p.t.Fatalf("not a segment: %x", b)
+		}
+		if g.IsLost() {
+			e.lostKeys = append(e.lostKeys, g.Key)
 		}
 		s, err := e.Receive(p.now, &g, !e.forbid)
 		if err != nil {

@@ -13,9 +13,16 @@ const (
 	flagACK = header.TCPFlagAck
 	flagFIN = header.TCPFlagFin
 	flagRST = header.TCPFlagRst
-	// flagPSH marks a reset that refuses a stream for lack of memory, and a heartbeat that asks
-	// for everything that its receiver holds.
+	// flagPSH marks a SYN whose opener waits for the outcome, a heartbeat that asks for everything
+	// that its receiver holds, and in version 7 a reset that refuses a stream for lack of memory.
 	flagPSH = header.TCPFlagPsh
+	// flagURG marks a segment that has a hint in place of the credit.
+	flagURG = header.TCPFlagUrg
+
+	// flagsRefusal are those of the only segment of a refused stream. It has the outcome in place of the credit.
+	flagsRefusal = flagSYN | flagACK | flagRST
+	// flagsLost are those of a segment that names a connection of an earlier session.
+	flagsLost = flagFIN | flagRST
 
 	// hopLimit6 is the offset of the hop limit in an IPv6 header (RFC 8200 section 3).
 	hopLimit6 = 7
@@ -43,7 +50,11 @@ type Segment struct {
 func (g *Segment) IsHeartbeat() bool { return g.Key == heartbeatKey }
 
 // opens reports whether the segment is the first of a stream.
-func (g *Segment) opens() bool { return g.flags == flagSYN }
+func (g *Segment) opens() bool { return g.flags&^flagPSH == flagSYN }
+
+// IsLost reports whether the segment names a connection that ended with an earlier session, and
+// whose host at this end may not know that yet. It belongs to no stream.
+func (g *Segment) IsLost() bool { return g.flags == flagsLost }
 
 // IsSegment reports whether a valid IP packet has the hop limit of a segment.
 func IsSegment(packet []byte) bool {

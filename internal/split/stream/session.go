@@ -49,8 +49,11 @@ type Session struct {
 	// inFlight is ordered by the streams' last frames.
 	inFlight queue
 
-	rtt   time.Duration
-	timer frameTimer
+	lost lostReport
+
+	extended bool
+	rtt      time.Duration
+	timer    frameTimer
 }
 
 // NewSession returns a session without streams. The budget may be nil. Bytes that fill a datagram
@@ -62,8 +65,31 @@ func NewSession(budget *Budget, burst time.Duration) *Session {
 // SetBurst changes the burst that NewSession was given.
 func (s *Session) SetBurst(burst time.Duration) { s.timer.burst = burst }
 
+// SetExtended says whether the peer understands the segments of wire version 8: outcomes, hints and
+// lost connections. The answer must not change while the session has streams.
+func (ss *Session) SetExtended(extended bool) {
+	ss.extended = extended
+	if !extended {
+		ss.lost = lostReport{}
+	}
+}
+
+// Extended returns what SetExtended was given.
+func (ss *Session) Extended() bool { return ss.extended }
+
 // Len returns the number of streams, including those that only wait for an acknowledgement.
 func (ss *Session) Len() int { return len(ss.streams) }
+
+// Lookup returns the stream between the given ports, or nil.
+func (ss *Session) Lookup(key Key) *Stream { return ss.streams[key] }
+
+// Backlog returns how many bytes of all streams the peer is not known to have.
+func (ss *Session) Backlog() (bytes int) {
+	for _, s := range ss.streams {
+		bytes += s.Unacknowledged()
+	}
+	return bytes
+}
 
 // Settled reports whether the peer has acknowledged everything.
 func (ss *Session) Settled() bool {
@@ -74,7 +100,9 @@ func (ss *Session) Settled() bool {
 func (ss *Session) Unsent() bool { return ss.timer.due != Never }
 
 // idle reports whether no stream has anything to send.
-func (ss *Session) idle() bool { return ss.fresh.first() == nil && ss.backlogged.first() == nil }
+func (ss *Session) idle() bool {
+	return ss.fresh.first() == nil && ss.backlogged.first() == nil && !ss.lost.pending()
+}
 
 // Open starts a stream, which can be written to at once.
 func (ss *Session) Open(now time.Duration, key Key, d Delivery) (*Stream, error) {
@@ -84,17 +112,33 @@ func (ss *Session) Open(now time.Duration, key Key, d Delivery) (*Stream, error)
 	if !ss.budget.admit(Cost) {
 		return nil, ErrFull // Another session has just taken the room.
 	}
+	if old := ss.streams[key]; old != nil {
+		old.detach() // The new SYN ends it at the peer.
+	}
 	s := ss.add(key, Cost)
 	s.opener = true
 	ss.submit(now, s, 0, d)
 	return s, nil
 }
 
-// CanOpen returns ErrInUse or ErrFull if Open would. After ErrInUse, the earlier stream's end is
-// sent without further delay, so that a later attempt succeeds.
+// Ask is like Open, but the peer reports the stream's [Outcome] as soon as it has one, instead of
+// with the server's first bytes. The session must be extended.
+func (ss *Session) Ask(now time.Duration, key Key) (*Stream, error) {
+	s, err := ss.Open(now, key, Delivery{Wait: ss.timer.burst, Kind: Request})
+	if err == nil {
+		s.asked = true
+	}
+	return s, err
+}
+
+// CanOpen returns ErrInUse or ErrFull if Open would. An earlier stream between the same ports is in
+// the way until it is closed and the peer has all of it. If only the acknowledgement of its end is
+// missing, CanOpen asks for that, so that a later attempt succeeds.
 func (ss *Session) CanOpen(now time.Duration, key Key) error {
-	if ss.streams[key] != nil {
-		ss.timer.flush(now)
+	if old := ss.streams[key]; old != nil && !old.finished() {
+		if old.closed && ss.timer.answered() {
+			ss.timer.flush(now)
+		}
 		return ErrInUse
 	}
 	if now < ss.fullUntil || len(ss.streams)-ss.accepted >= MaxStreams || !ss.budget.admit(Cost) {
@@ -130,6 +174,9 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 		}
 		return nil, nil
 	}
+	if g.IsLost() {
+		return nil, nil
+	}
 	if serial := g.seq * isnInverse; g.opens() && int32(serial-ss.priorSerial) > 0 {
 		if int32(serial-ss.peerSerial) > 0 {
 			ss.peerSerial = serial
@@ -146,7 +193,7 @@ func (ss *Session) Receive(now time.Duration, g *Segment, permitted bool) (*Stre
 	if !s.receive(g) {
 		s.Reset(now, Delivery{Kind: Reply})
 	}
-	if s.detached && g.flags&(flagRST|flagPSH) == flagRST|flagPSH {
+	if s.opener && s.outcome == NoRoom {
 		ss.fullUntil = now + refusalPause
 	}
 	s.settle()
@@ -164,12 +211,15 @@ func (ss *Session) accept(now time.Duration, g *Segment, permitted bool) (*Strea
 	ss.accepted++
 	s := ss.add(g.Key, 0)
 	s.peerISN, s.in.next = g.seq, 1
+	s.serial, s.asked = g.seq*isnInverse, g.flags&flagPSH != 0
 	if permitted && ss.budget.admit(Cost) {
 		s.reserved = Cost
 		return s, nil
 	}
 	if permitted {
-		s.Refuse(now)
+		s.Refuse(now, NoRoom)
+	} else {
+		s.Refuse(now, Refused)
 	}
 	s.Close(now, Delivery{Kind: Reply})
 	return nil, nil
@@ -201,6 +251,10 @@ func (ss *Session) unblock(now time.Duration, s *Stream) {
 // Next appends the next segment to dst, or returns dst unchanged if there is none. The caller puts
 // it into the frame with the given number. With sparseOnly, streams that have a backlog wait.
 func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly bool) []byte {
+	if key, ok := ss.lost.next(frame); ok {
+		ss.timer.took(0)
+		return appendSegment(dst, &Segment{Key: key, flags: flagsLost})
+	}
 	for {
 		s := ss.fresh.first()
 		if s == nil && !sparseOnly {
@@ -216,10 +270,14 @@ func (ss *Session) Next(dst []byte, now time.Duration, frame uint64, sparseOnly 
 			return dst
 		case !s.pending():
 			s.waiting.remove()
-		case sparseOnly && s.out.next > 0 && s.Unsent() > maxSparse:
+		case sparseOnly && s.ahead().isBacklog():
 			ss.backlogged.push(&s.waiting)
 		default:
-			return ss.send(dst, s, frame)
+			ahead := s.ahead()
+			if ahead != s && ahead.isBacklog() {
+				ss.backlogged.push(&s.waiting) // Otherwise the backlog would get the priority of a new stream.
+			}
+			return ss.send(dst, ahead, frame)
 		}
 	}
 }
@@ -256,6 +314,7 @@ func (ss *Session) Flushed(now time.Duration, frame uint64, size int, answers bo
 func (ss *Session) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	ss.rtt, ss.priorSerial = rtt, ss.peerSerial
 	ss.timer.heard(now, frames)
+	ss.lost.heard(frames)
 	for s := ss.inFlight.first(); s != nil && s.frame <= frames; s = ss.inFlight.first() {
 		s.inFlight.remove()
 		s.acknowledge(s.out.next)
@@ -280,6 +339,7 @@ func (ss *Session) Resume(now time.Duration) {
 	for _, q := range [...]*queue{&ss.inFlight, &ss.backlogged, &ss.fresh} {
 		for s := q.first(); s != nil; s = q.first() {
 			s.in.owed = s.in.owed || s.inFlight.queue != nil && !s.PeerClosed()
+			s.hint.owed = s.hint.owed || s.inFlight.queue != nil && s.hint.used
 			s.out.next = s.out.acked
 			s.inFlight.remove()
 			s.waiting.remove()
@@ -291,7 +351,8 @@ func (ss *Session) Resume(now time.Duration) {
 	for _, s := range again {
 		ss.fresh.push(&s.waiting)
 	}
-	ss.timer.resume(now, len(again) > 0)
+	ss.lost.resume()
+	ss.timer.resume(now, len(again) > 0 || ss.lost.pending())
 }
 
 // synOrder sorts established streams first, then those whose SYN was sent, and then the new ones.
@@ -305,9 +366,14 @@ func (ss *Session) synOrder(s *Stream) int64 {
 	return int64(int32(s.serial - ss.serial))
 }
 
-// Reset ends all streams, because the peer has lost its session or will be told of a new one.
+// Reset ends all streams, because the peer has lost its session or will be told of a new one. The
+// next extended session reports the connections that were still open at the peer.
 func (ss *Session) Reset() {
+	ss.lost.resume()
 	for _, s := range slices.Collect(maps.Values(ss.streams)) {
+		if s.openAtPeer() {
+			ss.lost.add(s.key)
+		}
 		s.abandon()
 	}
 	ss.serial, ss.peerSerial, ss.priorSerial, ss.fullUntil = 0, 0, 0, 0

@@ -33,17 +33,27 @@ type Stream struct {
 	// Notify, if set, is called when Peek, Room or Err may give a new result. It must not change
 	// the stream or the session.
 	Notify func()
+	// Forgotten, if set, is called once nothing more will be sent or received, even after Close.
+	// It must not change the stream or the session.
+	Forgotten func()
 
 	session *Session
 	key     Key
 	opener  bool
-	serial  uint32 // serial numbers an opener's streams in the order of their first SYN, from 1.
+	asked   bool    // asked is set if the opener waits for the outcome.
+	outcome Outcome // outcome is what this end has reported or been sent.
+	serial  uint32  // serial numbers an opener's streams in the order of their first SYN, from 1.
 	// isn and peerISN are the sequence numbers of position 0. That of the acceptor is 0.
 	isn, peerISN uint32
 	reserved     int64 // reserved is what the stream holds of the budget.
 
-	out sendHalf
-	in  receiveHalf
+	out  sendHalf
+	in   receiveHalf
+	hint hintState
+
+	// The stream's bytes follow the positions of leader that are before leaderEnd.
+	leader    *Stream
+	leaderEnd int64
 
 	waiting  link   // waiting is the place among the streams that have something to send.
 	inFlight link   // inFlight is the place among those whose last frame is unacknowledged.
@@ -58,7 +68,7 @@ type sendHalf struct {
 	data     buffer // data holds the unacknowledged bytes.
 	written  int64  // written counts all bytes.
 	fin, rst bool
-	refused  bool // refused marks the reset as a refusal for lack of memory.
+	refusal  bool // refusal is set if position 0 is a refusal, and so the only one.
 
 	// These are positions: the first that is unacknowledged, the next to send, and the first
 	// that was never sent.
@@ -70,6 +80,9 @@ type sendHalf struct {
 
 // end returns the position after the last one that is to be sent.
 func (h *sendHalf) end() int64 {
+	if h.refusal {
+		return 1
+	}
 	end := 1 + h.written
 	if h.fin {
 		end++
@@ -117,6 +130,15 @@ func (s *Stream) Unsent() int {
 	return int(max(s.out.written+1-max(s.out.next, 1), 0))
 }
 
+// Unacknowledged returns how many written bytes the peer is not known to have.
+func (s *Stream) Unacknowledged() int { return s.out.data.len() }
+
+// Written returns how many bytes Write has accepted in total.
+func (s *Stream) Written() int64 { return s.out.written }
+
+// Detached reports whether nothing more will be sent or received.
+func (s *Stream) Detached() bool { return s.detached }
+
 // Write copies as much of b as there is room for, and returns that number. If it is short of len(b),
 // everything is sent at once, because only an answer from the peer makes more room.
 func (s *Stream) Write(now time.Duration, b []byte, d Delivery) int {
@@ -150,17 +172,15 @@ func (s *Stream) CloseWrite(now time.Duration, d Delivery) {
 // Reset discards what has been received, and resets the peer's end after all written bytes.
 func (s *Stream) Reset(now time.Duration, d Delivery) {
 	s.in.data, s.in.rst, s.in.owed = buffer{}, true, false
+	s.setRefusal(Refused)
+	if s.opener && s.serial == 0 && s.out.written == 0 {
+		s.detach() // The peer has not heard of the stream, and would get nothing from it.
+	}
 	if h := &s.out; !s.detached && !h.rst {
 		h.rst = true
 		s.session.submit(now, s, 0, d)
 	}
 	s.notify()
-}
-
-// Refuse resets an accepted stream for lack of memory. The peer then opens no streams for a while.
-func (s *Stream) Refuse(now time.Duration) {
-	s.out.refused = !s.out.rst
-	s.Reset(now, Delivery{Kind: Reply})
 }
 
 // Close says that the caller has finished with the stream. What has been written is still delivered.
@@ -258,12 +278,23 @@ func (s *Stream) notify() {
 }
 
 // pending reports whether the stream has a segment to send.
-func (s *Stream) pending() bool { return s.out.next < s.out.end() || s.in.owed }
+func (s *Stream) pending() bool { return s.out.next < s.out.end() || s.in.owed || s.owesHint() }
+
+// isBacklog reports whether the stream has more to send than may enter a full link.
+func (s *Stream) isBacklog() bool { return s.out.next > 0 && s.Unsent() > maxSparse }
+
+// finished reports whether the caller has closed the stream and the peer has all of it.
+func (s *Stream) finished() bool { return s.closed && s.out.acked == s.out.end() }
 
 // nextSegment returns the next segment, with at most size bytes of payload.
 func (s *Stream) nextSegment(size int) Segment {
 	out, in := &s.out, &s.in
 	g := Segment{Key: s.key, flags: flagACK, seq: s.isn + uint32(out.next), ack: s.peerISN + uint32(in.next)}
+	if out.next > 0 && s.owesHint() {
+		g.flags, g.credit = flagACK|flagURG, s.hint.own
+		s.hint.owed = false
+		return g
+	}
 	if in.owed {
 		in.limit, in.owed = max(in.limit, (in.consumed+in.window)/creditUnit*creditUnit), false
 	}
@@ -271,6 +302,12 @@ func (s *Stream) nextSegment(size int) Segment {
 	switch {
 	case out.next == 0 && s.opener:
 		g.flags, g.ack = flagSYN, 0
+		if s.asked {
+			g.flags |= flagPSH
+		}
+		out.next++
+	case out.next == 0 && out.refusal:
+		g.flags, g.credit = flagsRefusal, uint16(s.outcome)
 		out.next++
 	case out.next == 0:
 		g.flags |= flagSYN
@@ -284,7 +321,7 @@ func (s *Stream) nextSegment(size int) Segment {
 		out.next++
 	case out.next < out.end():
 		g.flags |= flagRST
-		if out.refused {
+		if s.outcome == NoRoom {
 			g.flags |= flagPSH
 		}
 		out.next++
@@ -316,14 +353,22 @@ func (s *Stream) receive(g *Segment) bool {
 	out, in := &s.out, &s.in
 	position := unwrap(g.seq-s.peerISN, in.next)
 	acked := unwrap(g.ack-s.isn, out.acked)
-	if s.opener && in.next == 0 && (g.flags != flagSYN|flagACK || position != 0 || acked < 1 || acked > out.unsent) {
-		return true // The segment belongs to an earlier stream between the same ports.
+	if s.opener && in.next == 0 {
+		answersSYN := g.flags&^flagRST == flagSYN|flagACK && position == 0 && acked >= 1 && acked <= out.unsent
+		if !answersSYN {
+			return true // The segment belongs to an earlier stream between the same ports.
+		}
+		s.outcome = g.outcome()
 	}
 	if position < 0 || position > in.next || acked > out.unsent || g.flags&flagSYN != 0 && (position != 0 || len(g.payload) > 0) {
 		return false
 	}
 	s.acknowledge(acked)
-	out.limit += int64(max(int16(g.credit-uint16(out.limit/creditUnit)), 0)) * creditUnit
+	if g.flags&flagURG != 0 {
+		s.hint.peer = g.credit
+	} else {
+		out.limit += int64(max(int16(g.credit-uint16(out.limit/creditUnit)), 0)) * creditUnit
+	}
 	if old := in.next - position; old < int64(len(g.payload)) {
 		if in.fin || s.closed && !in.rst || position-1+int64(len(g.payload)) > in.limit {
 			return false
@@ -336,6 +381,9 @@ func (s *Stream) receive(g *Segment) bool {
 	switch {
 	case position+int64(len(g.payload)) != in.next: // The flags are those of a duplicate.
 	case g.flags&flagRST != 0:
+		if s.opener && g.flags&flagPSH != 0 {
+			s.outcome = NoRoom
+		}
 		in.rst = true
 		s.detach()
 	case g.flags&flagSYN != 0:
@@ -374,8 +422,11 @@ func (s *Stream) detach() {
 	if s.detached {
 		return
 	}
-	s.detached, s.out.data = true, buffer{}
+	s.detached, s.out.data, s.leader = true, buffer{}, nil
 	s.waiting.remove()
 	s.inFlight.remove()
 	s.session.forget(s)
+	if s.Forgotten != nil {
+		s.Forgotten()
+	}
 }

@@ -317,6 +317,7 @@ func TestSessionResetEndsAllStreams(t *testing.T) {
 	client.Close(p.now, prompt)
 	server.Close(p.now, prompt)
 	p.newEpoch()
+	p.settle()
 	p.wantNothingHeld()
 	p.connect(1)
 }

@@ -1,0 +1,33 @@
+package stream
+
+import "time"
+
+// A hintState holds the number that each end of a stream may pass to the other beside the bytes.
+// Only the newest value counts, and it starts as 0.
+type hintState struct {
+	own, peer uint16
+	used      bool // used is set once own has been changed.
+	owed      bool // owed is set while own has not been sent.
+}
+
+// SetHint changes this end's hint, which rides on the next frame. It does nothing unless the
+// session is extended.
+func (s *Stream) SetHint(hint uint16) {
+	if hint == s.hint.own || s.detached || !s.session.extended {
+		return
+	}
+	s.hint.own, s.hint.used, s.hint.owed = hint, true, true
+	s.session.enqueue(s)
+}
+
+// Hasten makes a frame due for a hint that has not been sent.
+func (s *Stream) Hasten(now time.Duration, d Delivery) {
+	if s.owesHint() {
+		s.session.submit(now, s, 0, d)
+	}
+}
+
+// Hint returns the other end's hint.
+func (s *Stream) Hint() uint16 { return s.hint.peer }
+
+func (s *Stream) owesHint() bool { return s.hint.owed && !s.out.rst && !s.detached }

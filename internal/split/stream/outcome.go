@@ -1,0 +1,64 @@
+package stream
+
+import "time"
+
+// An Outcome is the result of the accepting end's attempt to connect to a stream's server. The
+// values from Refused on appear on the wire.
+type Outcome uint8
+
+const (
+	// Pending means that there is no result yet.
+	Pending Outcome = iota
+	// Connected means that the server has accepted. A peer that is not extended also reports it
+	// ahead of the reset that follows a failure.
+	Connected
+	// Refused means that the server has answered with a reset, or that the peer's policy forbids it.
+	Refused
+	// Unreachable means that a router has reported an error.
+	Unreachable
+	// TimedOut means that the server has not answered.
+	TimedOut
+	// NoRoom means that the peer lacks the memory. The opener then opens no streams for a while.
+	NoRoom
+)
+
+// outcome returns what the first segment of an accepting end reports.
+func (g *Segment) outcome() Outcome {
+	switch {
+	case g.flags != flagsRefusal:
+		return Connected
+	case g.credit < uint16(Refused) || g.credit > uint16(NoRoom):
+		return Refused
+	}
+	return Outcome(g.credit)
+}
+
+// Outcome returns what is known of the connection to the server.
+func (s *Stream) Outcome() Outcome { return s.outcome }
+
+// Connect records that the server of an accepted stream has accepted too. If the opener waits for
+// that, it is delivered as d says. Otherwise it rides on the next frame.
+func (s *Stream) Connect(now time.Duration, d Delivery) {
+	if s.detached || s.out.rst {
+		return
+	}
+	s.outcome = Connected
+	if s.asked {
+		s.session.submit(now, s, 0, d)
+	} else {
+		s.session.enqueue(s)
+	}
+}
+
+// Refuse resets an accepted stream that has no connection to its server, and reports why.
+func (s *Stream) Refuse(now time.Duration, why Outcome) {
+	s.setRefusal(why)
+	s.Reset(now, Delivery{Kind: Reply})
+}
+
+// setRefusal gives an accepted stream its outcome, unless it has one or has sent something.
+func (s *Stream) setRefusal(why Outcome) {
+	if !s.opener && s.outcome == Pending && s.out.unsent == 0 && s.out.end() == 1 {
+		s.outcome, s.out.refusal = why, s.session.extended
+	}
+}
