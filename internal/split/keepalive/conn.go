@@ -6,7 +6,9 @@
 // Each gateway follows both directions of the connection with a [Conn]. Once the broker has accepted
 // the client, the gateway beside the client answers its pings, and the one beside the broker pings in
 // its place. Both do so only while the other is known to be alive, and each closes the connection if
-// its own host falls silent. The gateways see the same handshake, so they agree without a message.
+// its own host falls silent. The gateways see the same handshake, so they agree on that without a message.
+// Two hints cross beside the bytes (hint.go): that the client sends more often than its keepalive
+// suggests, and that the broker does not answer.
 //
 // MQTT 3.1, 3.1.1 and 5 are followed if the connection begins with a CONNECT. Everything else passes
 // unchanged. The package has no goroutine, clock or I/O. Sections are those of MQTT 5.0.
@@ -72,11 +74,20 @@ type Conn struct {
 	interval   time.Duration // interval is the keepalive, or 0 if there is none.
 	will       bool
 	subscribed bool
+	pipelined  bool // pipelined is set if the client has sent more before it had the CONNACK.
 
-	heard, fed time.Duration // These are the times of the last bytes from and to the host.
-	owed       int           // owed counts the pings or answers that the host has yet to get.
-	awaited    int           // awaited counts the answers that the broker owes to this gateway.
-	pinged     time.Duration // pinged is when the last ping became due or was inserted.
+	heard, fed   time.Duration // These are the times of the last bytes from and to the host.
+	owed         int           // owed counts the pings or answers that the host has yet to get.
+	awaited      int           // awaited counts the answers that the broker owes to this gateway.
+	awaitedSince time.Duration // awaitedSince is when it began to owe them.
+	pinged       time.Duration // pinged is when the last ping became due or was inserted.
+
+	acceptedAt time.Duration
+	longest    time.Duration // longest is the client's longest silence so far.
+	hasPinged  bool          // hasPinged is set once the client's gateway has taken a ping.
+	settled    bool          // settled is set once the client's gateway has had time to report the pace.
+	pace       time.Duration // pace is the longest silence as that gateway has reported it, or 0.
+	stalled    bool          // stalled is set while the broker is reported as not answering.
 
 	inFlight, limit int  // These count the host's publishes that await PUBACK or PUBREC.
 	published       bool // published is set once it has sent one that is not marked as a duplicate.
@@ -111,6 +122,18 @@ func (c *Conn) from(h Host) *framer {
 // Local reports whether the connection's pings stay off the link.
 func (c *Conn) Local() bool { return c.state == accepted }
 
+// Identified reports whether the CONNECT is complete, or the connection has begun with something else.
+func (c *Conn) Identified() bool { return c.state != awaitingConnect }
+
+// IsMQTT reports whether the connection has begun with a CONNECT, and is still followed.
+func (c *Conn) IsMQTT() bool { return c.state != awaitingConnect && c.state != ignored }
+
+// OnlyConnect reports whether the client has sent a CONNECT and nothing else.
+func (c *Conn) OnlyConnect() bool { return c.state == awaitingConnack && !c.pipelined }
+
+// Interval returns the client's keepalive, or 0 if it has none or the connection is not followed.
+func (c *Conn) Interval() time.Duration { return c.interval }
+
 // ClientID returns the client identifier, or "" until the CONNECT is complete.
 func (c *Conn) ClientID() string { return c.clientID }
 
@@ -124,6 +147,9 @@ func (c *Conn) AtLimit() bool { return c.state != ignored && c.inFlight >= c.lim
 // reply. Those that it repeats after reconnecting do not count.
 func (c *Conn) Resent() int { return c.resent }
 
+// Left reports whether the client has sent DISCONNECT.
+func (c *Conn) Left() bool { return c.state == leaving }
+
 // LeftQuietly reports whether the client has sent DISCONNECT, and nobody is affected if the broker
 // learns of that late: the client has no will, and receives no messages.
 func (c *Conn) LeftQuietly() bool { return c.state == leaving && !c.will && !c.subscribed }
@@ -131,10 +157,13 @@ func (c *Conn) LeftQuietly() bool { return c.state == leaving && !c.will && !c.s
 // FromHost takes bytes that the host has sent. It returns those that must cross the link next, and
 // the rest, for which it must be called again. Both borrow from b.
 func (c *Conn) FromHost(now time.Duration, b []byte) (cross, rest []byte) {
+	if c.state == accepted {
+		c.longest = max(c.longest, now-c.heard)
+	}
 	c.heard = now
 	ping := pingRequest
 	if c.host == Broker {
-		ping = pingResponse
+		ping, c.stalled = pingResponse, false
 	}
 	if c.withheld && len(b) > 0 {
 		c.withheld = false
@@ -174,6 +203,7 @@ func (c *Conn) intercepts() bool {
 func (c *Conn) intercept() {
 	if c.host == Client {
 		c.owed++
+		c.hasPinged = true
 	} else {
 		c.awaited--
 	}
@@ -193,14 +223,19 @@ func (c *Conn) ToHost(now time.Duration, b []byte) (n int) {
 }
 
 // Insert returns a ping or an answer that the host must get now, or nil. The result is immutable.
-// While the other gateway is not known to be alive, answers wait, as they would on a broken link.
+// Answers wait while the other gateway is not known to be alive or the broker does not answer it, as
+// they would without the gateways.
 func (c *Conn) Insert(now time.Duration, alive bool) []byte {
-	if c.owed == 0 || c.state != accepted || !c.received.atBoundary() || !alive && c.host == Client {
+	withholds := c.host == Client && (!alive || c.stalled)
+	if c.owed == 0 || c.state != accepted || !c.received.atBoundary() || withholds {
 		return nil
 	}
 	c.owed--
 	if c.host == Client {
 		return pingResponse
+	}
+	if c.awaited == 0 {
+		c.awaitedSince = now
 	}
 	c.fed, c.pinged = now, now
 	c.awaited++
@@ -209,15 +244,20 @@ func (c *Conn) Insert(now time.Duration, alive bool) []byte {
 
 // Deadline returns when Tick must be called, or Never. It also changes when alive does.
 func (c *Conn) Deadline(alive bool) time.Duration {
-	if c.state != accepted || c.interval == 0 {
+	if c.state != accepted {
 		return Never
 	}
-	return min(c.expiresAt(), c.pingAt(alive))
+	at := min(c.expiresAt(), c.pingAt(alive))
+	if !c.stalled {
+		at = min(at, c.stallsAt())
+	}
+	return at
 }
 
 // expiresAt returns when the host has been silent for too long.
 func (c *Conn) expiresAt() time.Duration {
 	switch {
+	case c.interval == 0:
 	case c.host == Client:
 		return c.heard + c.interval*3/2 // [MQTT-3.1.2-22]
 	case c.owed > 0: // The ping waits for the end of a packet, which may be long on a slow link.
@@ -233,9 +273,9 @@ func (c *Conn) pingAt(alive bool) time.Duration {
 	switch {
 	case c.host == Client, !alive, c.owed > 0:
 	case c.awaited == 0:
-		return min(c.fed, c.heard) + c.interval*3/4
+		return min(c.fed, c.heard) + c.period()
 	case c.heard > c.pinged: // The answer waits behind messages, but the broker's keepalive runs on.
-		return c.fed + c.interval*3/4
+		return c.fed + c.period()
 	}
 	return Never
 }
@@ -243,13 +283,18 @@ func (c *Conn) pingAt(alive bool) time.Duration {
 // Tick runs the timers. It reports whether the host has been silent for too long. The caller then
 // closes the connection without a DISCONNECT, so that the broker publishes the client's will.
 func (c *Conn) Tick(now time.Duration, alive bool) (expired bool) {
-	if now < c.Deadline(alive) {
+	if c.state != accepted {
 		return false
 	}
 	if now >= c.expiresAt() {
 		return true
 	}
-	c.owed, c.pinged = 1, now
+	if now >= c.stallsAt() {
+		c.stalled = true
+	}
+	if now >= c.pingAt(alive) {
+		c.owed, c.pinged = 1, now
+	}
 	return false
 }
 
@@ -267,6 +312,8 @@ func (c *Conn) follow(now time.Duration, sender Host, b []byte) int {
 			return len(b)
 		case c.state == awaitingConnack && sender == Broker:
 			f.keep = name == mqtt.CONNACK // AUTH packets may come first (section 4.12).
+		case c.state == awaitingConnack:
+			c.pipelined = true
 		}
 	}
 	n, ok := f.advance(b)
@@ -337,5 +384,6 @@ func (c *Conn) handshake(now time.Duration, sender Host, packet []byte) {
 		c.state, c.version = awaitingConnack, m.Version
 		return
 	}
-	c.state, c.heard, c.fed = accepted, now, now
+	c.state, c.acceptedAt = accepted, now
+	c.heard, c.fed = now, now
 }

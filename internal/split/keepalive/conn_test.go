@@ -149,6 +149,7 @@ func TestEarlyPingCrossesWithItsAnswer(t *testing.T) {
 
 func TestHubPingsTheBroker(t *testing.T) {
 	_, hub := handshake(connect, connack)
+	hub.PeerHeard(Never)                         // The site has reported no pace.
 	deliver(hub, 40*time.Second, true, publish0) // The broker has still been silent for as long.
 	at := keepalive60 * 3 / 4
 	hub.Tick(at-1, true)

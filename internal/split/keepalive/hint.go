@@ -1,0 +1,111 @@
+package keepalive
+
+import "time"
+
+// The broker must not see longer silences than it would without the gateways, because a balancer in
+// front of it may close idle connections. The broker's gateway therefore pings at the client's own
+// pace. That is the client's longest silence, which its gateway reports only if it is unusually short.
+
+const (
+	// minPeriod and maxPeriod bound the time between the pings to a broker. The upper bound also
+	// applies without a keepalive, so that a dead broker is noticed within a minute.
+	minPeriod, maxPeriod = time.Second, 45 * time.Second
+	// earlyPeriod applies until the client's gateway has had time to report a pace. That lets the
+	// report wait for a frame that is sent anyway.
+	earlyPeriod = 10 * time.Second
+	// paceUnit is the unit of the client's hint.
+	paceUnit = 100 * time.Millisecond
+
+	// stallTime is how long a broker may leave a ping unanswered before the client's pings go
+	// unanswered too. Its gateway then sends hintStalled, and 0 once it has heard the broker again.
+	stallTime   = 5 * time.Second
+	hintStalled = 1
+)
+
+// usualPeriod returns the time between pings that the keepalive alone suggests.
+func (c *Conn) usualPeriod() time.Duration {
+	if c.interval == 0 {
+		return maxPeriod
+	}
+	return min(c.interval*3/4, maxPeriod)
+}
+
+// period returns how long the broker's gateway lets either direction be silent before it pings.
+func (c *Conn) period() time.Duration {
+	switch {
+	case c.pace > 0:
+		return min(max(c.pace, minPeriod), c.usualPeriod())
+	case !c.settled:
+		return min(earlyPeriod, c.usualPeriod())
+	}
+	return c.usualPeriod()
+}
+
+// PeerHeard tells the broker's gateway when the other one was last heard. A client with a short pace
+// has sent something between one and two usual periods after its CONNACK, and that caused a report.
+func (c *Conn) PeerHeard(at time.Duration) {
+	if c.state == accepted && at >= c.acceptedAt+2*c.usualPeriod() {
+		c.settled = true
+	}
+}
+
+// Hint returns the hint for the other gateway, and whether a new one must leave at once. It is
+// called after FromHost and Tick. If holds is set, the client's messages may wait for long.
+func (c *Conn) Hint(holds bool) (hint uint16, urgent bool) {
+	if c.host == Broker {
+		if c.stalled {
+			return hintStalled, true
+		}
+		return 0, true
+	}
+	if c.state == accepted && (c.hasPinged || holds) {
+		urgent = c.updatePace()
+	}
+	return uint16(c.pace / paceUnit), urgent
+}
+
+// updatePace changes the reported pace if it is far from the truth. It reports whether the broker's
+// gateway would otherwise miss a ping. The longest silence never falls, so a connection has few reports.
+func (c *Conn) updatePace() (urgent bool) {
+	usual := c.usualPeriod()
+	pace := min(max(c.longest, minPeriod), usual)
+	isShorter := func(period time.Duration) bool { return pace < period-period/8 }
+	switch {
+	case c.pace > 0:
+		if pace >= 2*c.pace {
+			c.pace = pace
+		}
+	case c.hasPinged && isShorter(min(earlyPeriod, usual)):
+		c.pace, urgent = pace, true
+	case c.heard-c.acceptedAt >= usual && isShorter(usual):
+		c.pace = pace
+		urgent = c.heard-c.acceptedAt >= 2*usual // The early pings may have ended.
+	}
+	return urgent
+}
+
+// SetHint takes the other gateway's hint.
+func (c *Conn) SetHint(hint uint16) {
+	if c.host == Client {
+		c.stalled = hint == hintStalled
+	} else {
+		c.pace = time.Duration(hint) * paceUnit
+	}
+}
+
+// stallsAt returns when the broker has left a ping unanswered for too long, or Never.
+func (c *Conn) stallsAt() time.Duration {
+	if c.host == Client || c.awaited == 0 {
+		return Never
+	}
+	return max(c.awaitedSince, c.heard) + stallTime
+}
+
+// Unanswered returns how many bytes of pings the broker has not answered, if it is stalled and has
+// been sent nothing else since. Otherwise it returns 0.
+func (c *Conn) Unanswered() (bytes int, since time.Duration) {
+	if c.host == Client || !c.stalled || c.fed > c.pinged {
+		return 0, 0
+	}
+	return c.awaited * len(pingRequest), max(c.awaitedSince, c.heard)
+}
