@@ -48,7 +48,8 @@ func (f *peerFactory) newPeer(name string, link *tunnel.Peer) *peers.Peer {
 	p := &peers.Peer{Name: name, Clock: f.clock, Tunnel: link, Budget: f.memory.NewBudget()}
 	if f.split != nil {
 		wake := func() { p.Lanes[tunnel.ClassMessages].WakeIfDown() }
-		p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake})
+		isDown := func() bool { return p.Lanes[tunnel.ClassMessages].IsDown() }
+		p.Split = f.split.NewPeer(split.PeerConfig{Name: name, PrefixMap: p.PrefixMap.Load, Wake: wake, IsDown: isDown})
 	}
 	for i := range p.Lanes {
 		p.Lanes[i] = f.newLane(p, tunnel.Class(i))

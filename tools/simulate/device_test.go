@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
@@ -43,7 +44,8 @@ type device struct {
 	noise        int  // noise is the bytes of each message that cannot be compressed.
 	v6           bool
 	server       netip.AddrPort // server replaces the broker's own address, if it is set.
-	refused      bool           // refused means that a gateway must reset its connections.
+	refused      bool           // refused means that a gateway must refuse its connections.
+	refusals     int            // refusals counts those that were refused.
 	noWill       bool
 	slow         bool // slow makes it the victim of the fault slow-reader.
 	keepalive    time.Duration
@@ -177,6 +179,9 @@ func (w *world) runDevice(d *device) {
 		ctx, cancel := context.WithTimeout(w.ctx, 10*sec)
 		conn, err := w.sites[1-w.plan.broker].hosts.dial(ctx, server, 0)
 		cancel()
+		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) {
+			w.locked(func() { d.refusals++ })
+		}
 		if err != nil || w.runConnection(d, conn) != nil {
 			time.Sleep(sec)
 		}

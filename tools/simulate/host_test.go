@@ -182,6 +182,8 @@ func errno(text string) error {
 		return os.ErrDeadlineExceeded
 	case new(tcpip.ErrConnectionRefused).String():
 		return syscall.ECONNREFUSED
+	case new(tcpip.ErrHostUnreachable).String():
+		return syscall.EHOSTUNREACH
 	case new(tcpip.ErrConnectionReset).String():
 		return syscall.ECONNRESET
 	case new(tcpip.ErrClosedForSend).String():

@@ -3,11 +3,9 @@
 package simulate
 
 import (
-	"errors"
 	"io"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"sheaf/engine/config"
@@ -108,9 +106,7 @@ func (p *splitPlan) judgeLocked(w *world, opened int) {
 	}
 	for _, c := range p.connections {
 		if c.refused {
-			if c.acceptedAt != 0 || !errors.Is(c.failure, syscall.ECONNRESET) || c.endedAt > c.began+p.slack {
-				w.findLocked(admitted, "%v: accepted at %v, and the client saw %v at %v", c, c.acceptedAt, c.failure, c.endedAt)
-			}
+			w.findLocked(admitted, "%v: accepted at %v, and the client saw %v at %v", c, c.acceptedAt, c.failure, c.endedAt)
 			continue
 		}
 		i := slices.IndexFunc(p.past, func(f fault) bool { return p.breaks(f, c) })
@@ -124,7 +120,10 @@ func (p *splitPlan) judgeLocked(w *world, opened int) {
 		if slices.ContainsFunc(p.past, func(f fault) bool { return !f.mild && f.end()+2*d.keepalive > d.until }) {
 			continue // The device may have had no time to recover.
 		}
-		if all := p.of(d.name); len(all) == 0 || !d.refused && !slices.ContainsFunc(all, func(c *connection) bool { return c.failure == nil }) {
+		if d.refused && d.refusals == 0 {
+			w.findLocked(admitted, "no connection of %s was refused", d.name)
+		}
+		if all := p.of(d.name); !d.refused && !slices.ContainsFunc(all, func(c *connection) bool { return c.failure == nil }) {
 			w.findLocked(broken, "none of the %d connections of %s worked", len(all), d.name)
 		}
 	}

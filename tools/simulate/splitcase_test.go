@@ -241,7 +241,10 @@ func TestSplitObeysPeerSettings(t *testing.T) {
 			}
 			newSimulator(t).check(t, p.build())
 			for server, source := range test.sources {
-				if c := p.of(server)[0]; source != "" && c.from.Addr().String() != source {
+				if source == "" {
+					continue
+				}
+				if c := p.of(server)[0]; c.from.Addr().String() != source {
 					t.Errorf("the broker sees %v from %v, want %s", c, c.from, source)
 				}
 			}

@@ -69,9 +69,12 @@ func (l *Lane) Admit(now time.Duration, h *ip.Header) (enqueue, unreachable bool
 	return !unreachable || fairqueue.Retains(h), unreachable
 }
 
+// IsDown reports whether the lane has no epoch, or its peer has stopped responding.
+func (l *Lane) IsDown() bool { return l.health.isDown() }
+
 // WakeIfDown asks the tunnel to look for the peer if the lane is down, and reports whether it is.
 func (l *Lane) WakeIfDown() (down bool) {
-	down = l.health.isDown()
+	down = l.IsDown()
 	if down && l.Wake != nil {
 		l.Wake()
 	}

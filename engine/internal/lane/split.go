@@ -10,6 +10,7 @@ import (
 
 // splitState is an epoch's part in the negotiation of split mode (SPEC.md 16.1).
 type splitState struct {
+	version uint8  // version is the epoch's wire version.
 	offer   []byte // offer is this end's offer, until the writer has taken it.
 	offered bool   // offered is set if this end makes an offer.
 	awaited bool   // awaited is set until the start of the peer's stream has been read.
@@ -19,6 +20,7 @@ type splitState struct {
 // offerSplit prepares an epoch of the given wire version for split mode, before it runs.
 func (e *epoch) offerSplit(version uint8) {
 	l := e.lane
+	e.split.version = version
 	e.split.awaited = version >= wire.SplitVersion && l.Class == tunnel.ClassMessages
 	switch {
 	case !l.Split.Enabled():
@@ -49,7 +51,7 @@ func (e *epoch) takeOffer(b []byte) (int, error) {
 	if l := e.lane; e.split.offered {
 		e.split.agreed = true
 		e.core.BeginSplit(countedStreams{l.Split, l.OnSegment}, true)
-		l.Split.Begin(offer, e.wake, e.stream.Reset)
+		l.Split.Begin(offer, e.split.version, e.wake, e.stream.Reset)
 	}
 	return n, nil
 }

@@ -1,8 +1,6 @@
 package split
 
 import (
-	"bytes"
-	"errors"
 	"io"
 	"net"
 	"time"
@@ -11,15 +9,6 @@ import (
 	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 	"sheaf/netstack"
-)
-
-const (
-	// After the peer's reset, the host gets the bytes that preceded it. The host's connection is
-	// reset resetLinger after the last of them, which lets them leave the stack. A host that does
-	// not read is reset after resetTimeout.
-	resetLinger, resetTimeout = 250 * time.Millisecond, 30 * time.Second
-	// predecessorTimeout is how long a CONNECT waits for the end of its client's previous connection.
-	predecessorTimeout = 5 * time.Second
 )
 
 // A conn is the link's side of one split connection, as a [netstack.Stream]. It joins a stream, the
@@ -31,32 +20,36 @@ type conn struct {
 	flow   hold.Flow
 	mqtt   keepalive.Conn
 	meter  meter
-	host   resetter // host is nil until the connection is relayed.
+	host   hostConn // host is nil until the connection is relayed.
+	order  order
+	ending ending
 
 	readable, writable chan struct{}
 	timer              *time.Timer
 	timerAt            time.Duration
+	cancelDial         func() // cancelDial is set while the server's end connects.
 
-	local    bool // local is set while the connection counts in Peer.local.
-	blocked  bool // blocked is set while Send waits.
-	hostEOF  bool
-	sentEOF  bool // sentEOF is set once TryRead has returned io.EOF.
-	aborted  bool
-	stopping bool // stopping is set once the gateway closes the connection on its own account.
+	local        bool // local is set while the connection counts in Peer.local.
+	blocked      bool // blocked is set while Send waits.
+	hostFIN      bool // hostFIN is set once the host has sent a FIN, even if bytes before it are unread.
+	hostRST      bool // hostRST is the same for a reset.
+	hostEOF      bool
+	sentEOF      bool // sentEOF is set once TryRead has returned io.EOF.
+	aborted      bool
+	stopping     bool   // stopping is set once the gateway closes the connection on its own account.
+	answered     bool   // answered is set once the client's end has noted the stream's outcome.
+	serverClosed bool   // serverClosed is set once it has noted the server's close.
+	hint         uint16 // hint is the peer's, as mqtt knows it.
 
+	// followed counts the bytes at the front of the stream that mqtt has seen ahead of TryRead.
+	followed int
+	// delivering is set from a TryRead that returned bytes until the next, while the relay writes them.
+	delivering  bool
+	delivered   int64         // delivered counts those bytes.
 	deliveredAt time.Duration // deliveredAt is when the host last got bytes from the link.
-	resetAt     time.Duration // resetAt is when the peer's reset arrived, or 0.
-
-	// An MQTT client's CONNECT waits for predecessor until the deadline. At the broker's end, connect
-	// holds its bytes meanwhile.
-	client      clientKey
-	predecessor *conn
-	deadline    time.Duration
-	connect     []byte
+	sentAt      time.Duration // sentAt is when the host last sent some.
+	unblockedAt time.Duration // unblockedAt is when Send last stopped waiting.
 }
-
-// A resetter is the host's side of a connection, in the stack or a socket.
-type resetter interface{ Reset() }
 
 // newConn registers a connection. The caller holds mu.
 func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
@@ -65,7 +58,7 @@ func (p *Peer) newConn(s *stream.Stream, side keepalive.Host) *conn {
 		readable: make(chan struct{}, 1), writable: make(chan struct{}, 1), timerAt: stream.Never,
 	}
 	s.Notify = c.streamChanged
-	p.conns[c] = struct{}{}
+	p.conns[s] = c
 	p.counts.Opened++
 	c.meter.open(&p.counts, side)
 	return c
@@ -101,17 +94,31 @@ func (c *conn) streamChanged() {
 	if c.blocked {
 		signal(c.writable)
 	}
-	if c.resetAt == 0 && c.stream.Err() != nil {
-		c.resetAt = max(c.peer.now(), 1)
-		c.schedule(c.resetAt)
+	now := c.peer.now()
+	if hint := c.stream.Hint(); hint != c.hint {
+		c.hint = hint
+		c.mqtt.SetHint(hint)
+		c.schedule(now)
+		signal(c.readable)
+	}
+	if c.side == keepalive.Client {
+		c.noteServer(now)
+	} else {
+		c.noteArrival()
+	}
+	if c.stream.Err() != nil {
+		c.beginReset(now)
 	}
 }
 
-// attach names the host's connection, which is then reset together with c.
-func (c *conn) attach(host resetter) {
-	c.lock()
-	defer c.unlock()
-	c.host = host
+// sendHint passes the keepalive's hint to the peer, if it has changed.
+func (c *conn) sendHint(now time.Duration) {
+	policy := c.peer.proxy.policy()
+	hint, urgent := c.mqtt.Hint(policy.Holds())
+	c.stream.SetHint(hint)
+	if urgent {
+		c.stream.Hasten(now, policy.Prompt())
+	}
 }
 
 // TryRead implements [netstack.Stream]. It returns the peer's bytes, with pings or answers between them.
@@ -119,44 +126,42 @@ func (c *conn) TryRead(b []byte) (int, error) {
 	now := c.lock()
 	defer c.unlock()
 	p := c.peer
+	c.delivering = false
 	switch {
 	case c.aborted:
 		return 0, net.ErrClosed
-	case c.awaitsPredecessor(now):
+	case c.side == keepalive.Broker && c.awaitsPredecessor(now):
 		return 0, netstack.ErrWouldBlock
-	case len(c.connect) > 0:
-		n := copy(b, c.connect)
-		c.connect = c.connect[n:]
-		if len(c.connect) == 0 {
-			c.connect = nil
-		}
-		c.deliveredAt = now
-		return n, nil
 	}
-	if ping := c.mqtt.Insert(now, p.alive(now)); ping != nil {
-		c.meter.ping(&p.counts, c.side)
-		return copy(b, ping), nil
+	if c.followed == 0 {
+		if ping := c.mqtt.Insert(now, p.alive(now)); ping != nil {
+			c.meter.ping(&p.counts, c.side)
+			return copy(b, ping), nil
+		}
 	}
 	data, err := c.stream.Peek()
+	// A client that has left gets its end of file here, because its DISCONNECT may wait for long.
+	hasLeft := c.side == keepalive.Client && c.mqtt.LeftQuietly() && c.mqtt.InFlight() == 0
 	switch {
 	case len(data) > 0:
-	case err == io.EOF, err == nil && (c.stopping || c.side == keepalive.Client && c.mqtt.LeftQuietly() && c.mqtt.InFlight() == 0):
-		// A client that has left gets its end of file here, because its DISCONNECT may wait for long.
+	case err == io.EOF, err == nil && (c.stopping || hasLeft):
 		c.sentEOF = true
 		return 0, io.EOF
 	default: // The timer passes a reset on.
 		return 0, netstack.ErrWouldBlock
 	}
-	n := copy(b, data[:c.mqtt.ToHost(now, data[:min(len(data), len(b))])])
+	data = data[:min(len(data), len(b))]
+	if c.followed == 0 {
+		c.followed = c.mqtt.ToHost(now, data)
+	}
+	n := copy(b, data[:min(len(data), c.followed)])
+	c.followed -= n
 	c.stream.Consume(now, n)
 	c.flow.Received(now, b[:n])
 	c.meter.data(&p.counts, now, received)
-	c.deliveredAt, p.received = now, p.received+uint64(n)
-	c.identify(now)
-	if c.awaitsPredecessor(now) {
-		c.connect = bytes.Clone(b[:n])
-		return 0, netstack.ErrWouldBlock
-	}
+	c.delivering, c.deliveredAt = true, now
+	c.delivered += int64(n)
+	p.received += uint64(n)
 	return n, nil
 }
 
@@ -172,6 +177,7 @@ func (c *conn) Send(b []byte) error {
 	p.cfg.Wake()
 	now := c.lock()
 	defer c.unlock()
+	c.sentAt = now
 	for len(b) > 0 {
 		var cross []byte
 		resent, before := c.mqtt.Resent(), len(b)
@@ -180,6 +186,7 @@ func (c *conn) Send(b []byte) error {
 			signal(c.readable)
 		}
 		p.counts.Resent += uint64(c.mqtt.Resent() - resent)
+		c.sendHint(now)
 		if len(cross) == 0 {
 			continue
 		}
@@ -187,14 +194,20 @@ func (c *conn) Send(b []byte) error {
 		c.meter.join(&p.counts, c.stream.Unsent() > 0)
 		c.flow.SetPolicy(c.peer.proxy.policy())
 		delivery := c.flow.Delivery(now, cross, c.stream.Unsent(), &c.mqtt)
-		for c.identify(now); c.side == keepalive.Client && c.awaitsPredecessor(now); {
-			now = c.block()
+		if c.side == keepalive.Client {
+			c.identify(now)
+			if c.hostIsClosing() {
+				c.noteClosed()
+			}
+			for !c.aborted && c.awaitsPredecessor(now) {
+				now = c.block()
+			}
 		}
 		for {
 			switch {
 			case c.aborted:
 				return net.ErrClosed
-			case c.resetAt != 0, c.stopping: // An error would cut off the bytes that the host has yet to get.
+			case c.ending.resetAt != 0: // An error would cut off the bytes that the host has yet to get.
 				return nil
 			case p.draining > 0:
 				delivery.Wait = 0
@@ -215,7 +228,7 @@ func (c *conn) block() time.Duration {
 	c.unlock()
 	<-c.writable
 	now := c.lock()
-	c.blocked = false
+	c.blocked, c.unblockedAt = false, now
 	c.mqtt.Excuse(now)
 	return now
 }
@@ -225,7 +238,10 @@ func (c *conn) CloseWrite() error {
 	now := c.lock()
 	defer c.unlock()
 	c.hostEnded()
-	c.stream.CloseWrite(now, c.flow.Close(&c.mqtt))
+	// After a failed write, a reset reads like an end of file. The relay passes it on next.
+	if !c.ending.hostBroken || c.hostFIN {
+		c.stream.CloseWrite(now, c.flow.Close(&c.mqtt))
+	}
 	return nil
 }
 
@@ -236,6 +252,10 @@ func (c *conn) hostEnded() {
 		c.peer.counts.Abandoned++
 	}
 	c.hostEOF = true
+	if c.side == keepalive.Client {
+		c.noteClosed()
+	}
+	signal(c.readable)
 }
 
 // Reset implements [netstack.Stream].
@@ -252,6 +272,9 @@ func (c *conn) Reset() {
 // abort makes the relay's calls fail.
 func (c *conn) abort() {
 	c.aborted = true
+	if c.cancelDial != nil {
+		c.cancelDial()
+	}
 	signal(c.readable)
 	signal(c.writable)
 }
@@ -263,29 +286,21 @@ func (c *conn) Close() {
 	c.close(now)
 }
 
-// fail ends a connection whose server could not be reached.
-func (c *conn) fail(cause error) {
-	now := c.lock()
-	defer c.unlock()
-	c.peer.counts.Failed++
-	if errors.Is(cause, netstack.ErrFull) {
-		c.stream.Refuse(now, stream.NoRoom)
-	}
-	c.close(now)
-}
-
 func (c *conn) close(now time.Duration) {
 	p := c.peer
-	c.stream.Close(now, c.flow.Close(&c.mqtt))
 	c.abort()
-	c.host, c.predecessor = nil, nil
-	delete(p.conns, c)
-	if p.clients[c.client] == c {
-		delete(p.clients, c.client)
+	c.stream.Close(now, c.flow.Close(&c.mqtt))
+	c.host = nil
+	delete(p.conns, c.stream)
+	if c.side == keepalive.Client && !c.stream.Detached() {
+		c.stream.Forgotten = c.unregister // A successor must still follow the bytes that are on their way.
+	} else {
+		c.unregister()
 	}
 	if c.timer != nil {
 		c.timer.Stop()
 	}
+	p.wakeClients()
 }
 
 // shutDown closes both directions on the gateway's own account, after the bytes that it has. To a
@@ -293,16 +308,13 @@ func (c *conn) close(now time.Duration) {
 func (c *conn) shutDown(now time.Duration) {
 	c.stopping = true
 	c.stream.CloseWrite(now, c.peer.proxy.policy().Prompt())
-	if c.resetAt == 0 {
-		c.resetAt = max(now, 1)
-	}
+	c.beginReset(now)
 	signal(c.readable)
 	signal(c.writable)
-	c.schedule(now)
 }
 
 // hasUndelivered reports whether bytes from the peer wait for the host.
 func (c *conn) hasUndelivered() bool {
 	b, _ := c.stream.Peek()
-	return !c.sentEOF && len(b)+len(c.connect) > 0
+	return !c.sentEOF && len(b) > 0
 }

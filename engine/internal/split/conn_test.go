@@ -42,7 +42,7 @@ func TestIdleClientsShareOneHeartbeat(t *testing.T) {
 			}
 		})
 		site, hub := l.site.Status(), l.hub.Status()
-		if frames != 2*9 || site.PingsAnswered != 63 || site.LocalKeepalives != 3 || hub.PingsSent != 3*28 || hub.Expired != 0 {
+		if frames != 2*9 || site.PingsAnswered != 63 || site.LocalKeepalives != 3 || hub.PingsSent != 3*31 || hub.Expired != 0 {
 			t.Errorf("%d frames in ten minutes; site %+v, hub %+v", frames, site, hub)
 		}
 		servers[0].want("", nil)
@@ -104,10 +104,15 @@ func TestSilentBrokerEndsTheConnection(t *testing.T) {
 		server.mu.Lock()
 		server.answer = false
 		server.mu.Unlock()
-		time.Sleep(30 * sec)
+		time.Sleep(14 * sec) // The hub's first ping has been unanswered for 4 s.
 		client.send(ping)
-		time.Sleep(23 * sec)
-		client.want(pong, io.EOF)
+		client.want(pong, nil)
+		time.Sleep(9 * sec)
+		client.send(ping)
+		time.Sleep(16 * sec)
+		client.want("", nil)
+		time.Sleep(2 * sec)
+		client.want("", io.EOF)
 	})
 }
 
@@ -194,6 +199,7 @@ func TestResetFollowsTheData(t *testing.T) {
 func TestRefusalArrivesAsAReset(t *testing.T) {
 	for cause, next := range map[error]Verdict{io.ErrUnexpectedEOF: Open, netstack.ErrFull: Pass} {
 		bubble(t, func(t *testing.T, l *link) {
+			l.hub.dialsSlowly = true
 			client := l.open()
 			(<-l.hub.accepted).fail(cause)
 			time.Sleep(burst + delay)
@@ -244,25 +250,6 @@ func TestQuietDisconnectRidesOnTheNextConnect(t *testing.T) {
 		if site, hub := l.site.Status(), l.hub.Status(); site.Connections != 1 || hub.Connections != 1 || site.Reserved != stream.Cost {
 			t.Errorf("site %+v, hub %+v", site, hub)
 		}
-	})
-}
-
-func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
-	bubble(t, func(t *testing.T, l *link) {
-		first := l.open()
-		go first.Send([]byte(connect + strings.Repeat(publish0, stream.InitialWindow)))
-		firstServer := <-l.hub.accepted
-		firstServer.TryRead(make([]byte, 100)) // The broker reads no more.
-		began := l.now()
-		l.open().send(connect)
-		if took := l.now() - began; took != predecessorTimeout {
-			t.Errorf("the site held the CONNECT for %v", took)
-		}
-		second := l.newHost(<-l.hub.accepted, true)
-		time.Sleep(predecessorTimeout)
-		second.want("", nil)
-		time.Sleep(sec)
-		second.want(connect, nil)
 	})
 }
 

@@ -2,9 +2,12 @@
 //
 //		host --TCP-- stack -- conn -- stream ~~ lane ~~ stream -- conn -- stack --TCP-- server
 //
-//	 1. [Proxy.Divert] takes a client's SYN out of the outbound path, and the proxy's stack answers it.
-//	 2. The connection is spliced to a conn, which opens a stream to the server's [Peer].
-//	 3. The peer's proxy connects to the server from the client's own address and port.
+//	 1. [Proxy.Divert] takes a client's SYN out of the outbound path, and gives it to the proxy's stack.
+//	 2. A conn opens a stream to the server's [Peer] (client.go). The SYN is answered with the outcome
+//	    of that, or at once if the server is trusted to accept (servers.go).
+//	 3. The peer's proxy connects to the server from the client's own address and port (server.go).
+//	 4. Each end splices its host's connection to its conn. The first bytes wait for the end of the
+//	    client's previous connection (order.go), and a reset waits for the bytes before it (ending.go).
 //
 // The stack exchanges packets with the gateway's local ports, so a host can be behind any of them.
 // The slim build has no stack, and uses the host's sockets instead (sockets.go).

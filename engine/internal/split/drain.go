@@ -5,54 +5,107 @@ import (
 	"time"
 )
 
-// Drain waits for at most minDrain plus drainTrips round trips, and never longer than maxDrain.
 const (
+	// Drain waits for minDrain plus drainTrips round trips. While a backlog moves, it waits for
+	// drainPatience after each step. It never takes longer than maxDrain.
 	minDrain, maxDrain = 1500 * time.Millisecond, 30 * time.Second
 	drainTrips         = 8
+	drainPatience      = 5 * time.Second
+	// slowWrite is how long the relay must have waited for a host before that counts as a backlog.
+	slowWrite = 100 * time.Millisecond
 )
+
+// A drain is one call of [Peer.Drain]. Its methods are called with the peer's lock held.
+type drain struct {
+	peer            *Peer
+	deadline, limit time.Duration // The deadline can move up to the limit.
+	closing         bool          // closing is set once the connections have been shut down.
+	// These are the previous readings of the session's backlog, and of each backlogged connection's progress.
+	unacknowledged int
+	progress       map[*conn]int64
+}
 
 // Drain ends the peer's connections in good order, because the gateway stops or sends the peer away.
 // Both gateways send the messages that they hold, and then the connections are closed. Drain returns
-// when the peer has acknowledged that, or when it has taken too long.
+// when the peer and the hosts have acknowledged that, or when it has taken too long.
 func (p *Peer) Drain() {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.session.Len() == 0 {
+	if p.session.Len() == 0 && len(p.conns) == 0 {
 		return
 	}
 	p.draining++
 	defer func() { p.draining-- }()
+	p.wakeClients()
 	timeout := min(minDrain+drainTrips*p.rtt, maxDrain)
-	deadline := p.now() + timeout
+	d := drain{peer: p, deadline: p.now() + timeout, limit: p.now() + maxDrain, progress: make(map[*conn]int64)}
 	// The peer's batch may take several frames. It has all arrived once a flush brings nothing.
-	for before := p.received; p.flush(deadline-timeout/3, p.delivered) && p.received != before; {
+	for before := p.received; d.flush(timeout/3, d.relayed) && p.received != before; {
 		before = p.received
 	}
+	d.closing = true
 	for _, c := range p.allConns() {
 		c.shutDown(p.now())
 	}
-	p.flush(deadline, func() bool { return len(p.conns) == 0 })
+	d.flush(0, func() bool { return len(p.conns) == 0 })
 }
 
-// delivered reports whether the hosts have been given all that has arrived. The caller holds mu.
-func (p *Peer) delivered() bool {
-	return !slices.ContainsFunc(p.allConns(), (*conn).hasUndelivered)
+// relayed reports whether the hosts have been given all that has arrived, and none is held back.
+func (d *drain) relayed() bool {
+	return !slices.ContainsFunc(d.peer.allConns(), func(c *conn) bool { return c.hasUndelivered() || c.blocked })
 }
 
 // flush sends what waits at both ends, and reports whether that was acknowledged and done became
-// true before the deadline. The caller holds mu, which is released meanwhile.
-func (p *Peer) flush(deadline time.Duration, done func() bool) bool {
+// true at least reserve before the deadline. The peer's lock is released meanwhile.
+func (d *drain) flush(reserve time.Duration, done func() bool) bool {
+	p := d.peer
 	p.session.Flush(p.now())
-	for p.update(p.now()); p.wakeWriter != nil && p.now() < deadline; {
+	p.update(p.now())
+	for {
 		if p.session.Settled() && done() {
 			return true
+		}
+		if !p.session.Settled() && !p.session.Flushing() { // Later frames need not have asked for an acknowledgement.
+			p.session.Flush(p.now())
+			p.update(p.now())
+		}
+		d.followBacklog(p.now())
+		// Without a lane, only the hosts can still get something.
+		isFutile := p.wakeWriter == nil && !slices.ContainsFunc(p.allConns(), func(c *conn) bool { return !c.hostHasAll() })
+		if p.now() >= d.deadline-reserve || isFutile {
+			return false
 		}
 		p.mu.Unlock()
 		time.Sleep(pollInterval)
 		p.mu.Lock()
 	}
-	return false
+}
+
+// followBacklog postpones the deadline if a backlog has moved. Bytes that are merely on their way
+// count only once no new ones follow, so that steady traffic does not delay a stop.
+func (d *drain) followBacklog(now time.Duration) {
+	p, moved := d.peer, false
+	if p.wakeWriter != nil && d.closing {
+		bytes := p.session.Backlog()
+		moved = bytes > 0 && bytes < d.unacknowledged
+		d.unacknowledged = bytes
+	}
+	for _, c := range p.conns {
+		waitsForHost := c.delivering && now-c.deliveredAt >= slowWrite ||
+			d.closing && now >= c.lingerEnd() && c.hostBacklog() > 0
+		waitsForLink := c.blocked && p.wakeWriter != nil
+		if !waitsForHost && !waitsForLink {
+			continue
+		}
+		before, known := d.progress[c]
+		d.progress[c] = c.progress()
+		// A slow reader opens its window in large steps, so it gets time for the first one too.
+		moved = moved || known && d.progress[c] != before || !known && waitsForHost
+	}
+	if moved {
+		d.deadline = min(max(d.deadline, now+drainPatience), d.limit)
+	}
 }

@@ -1,17 +1,22 @@
 package split
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/netip"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"sheaf/engine/internal/prefixmap"
+	"sheaf/engine/wire"
 	"sheaf/internal/split/hold"
 	"sheaf/netstack"
 	"sheaf/parsers/builtin"
@@ -29,6 +34,8 @@ var broker = netip.MustParseAddrPort("10.2.0.10:1883")
 type gateway struct {
 	*Peer
 	accepted chan *conn
+	// dialsSlowly leaves it to the test to connect or fail the accepted conns.
+	dialsSlowly bool
 }
 
 // A link joins two gateways with a lane that loses nothing until its epoch ends.
@@ -38,15 +45,18 @@ type link struct {
 	site, hub *gateway
 	stop      func()
 	port      uint16
+	version   uint8
 
 	mu     sync.Mutex
 	frames int
+	// gap is the least time between the site's frames, which then have one segment each.
+	gap time.Duration
 }
 
 // bubble runs a test in virtual time. The site's windows are 10 s, and the hub has the defaults.
 func bubble(t *testing.T, test func(*testing.T, *link)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &link{t: t, start: time.Now().Add(-sec)}
+		l := &link{t: t, start: time.Now().Add(-sec), version: wire.Version}
 		l.site, l.hub = l.newGateway(10*sec), l.newGateway(burst)
 		l.up()
 		defer func() {
@@ -68,8 +78,13 @@ func (l *link) newGateway(window time.Duration) *gateway {
 	x.enabled.Store(true)
 	close(x.started)
 	g := &gateway{accepted: make(chan *conn, 100)}
-	x.connect = func(c *conn, _, _ netip.AddrPort) { g.accepted <- c }
-	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}})
+	x.connect = func(c *conn, _, _ netip.AddrPort) {
+		if !g.dialsSlowly {
+			c.connected()
+		}
+		g.accepted <- c
+	}
+	g.Peer = x.NewPeer(PeerConfig{PrefixMap: func() *prefixmap.Map { return nil }, Wake: func() {}, IsDown: func() bool { return false }})
 	g.SetMemory(1 << 30)
 	return g
 }
@@ -89,8 +104,8 @@ func (l *link) up() {
 	toSite, toHub := make(chan frame, 1000), make(chan frame, 1000)
 	siteWake, hubWake := make(chan struct{}, 1), make(chan struct{}, 1)
 	siteOffer, hubOffer := l.site.Offer(), l.hub.Offer()
-	l.site.Begin(hubOffer, func() { signal(siteWake) }, func(error) { cancel() })
-	l.hub.Begin(siteOffer, func() { signal(hubWake) }, func(error) { cancel() })
+	l.site.Begin(hubOffer, l.version, func() { signal(siteWake) }, func(error) { cancel() })
+	l.hub.Begin(siteOffer, l.version, func() { signal(hubWake) }, func(error) { cancel() })
 	site, hub := l.site.Peer, l.hub.Peer
 	ends.Go(func() { l.run(ctx, site, siteWake, toSite, toHub) })
 	ends.Go(func() { l.run(ctx, hub, hubWake, toHub, toSite) })
@@ -110,6 +125,7 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 	const never = 1000 * time.Hour
 	var written, decoded uint64
 	var arriving []frame
+	var freeAt time.Duration
 	answerAt := never
 	for {
 		now := l.now()
@@ -122,11 +138,20 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 			p.Heard(now, f.acked, 2*delay)
 			p.Receive(now, f.segments, func([]byte) bool { return true })
 		}
-		if min(answerAt, p.Deadline()) <= now {
+		l.mu.Lock()
+		gap := l.gap
+		l.mu.Unlock()
+		if max(min(answerAt, p.Deadline()), freeAt) <= now {
 			f := frame{at: time.Now().Add(delay), acked: decoded}
 			for b := p.Next(nil, now, written+1, false); b != nil; b = p.Next(nil, now, written+1, false) {
 				f.segments = append(f.segments, b)
+				if gap > 0 && p == l.site.Peer {
+					freeAt = now + gap
+					break
+				}
 			}
+			// The codec keeps the order of each connection's segments, but not that between connections.
+			slices.SortStableFunc(f.segments, func(a, b []byte) int { return bytes.Compare(b[20:24], a[20:24]) })
 			if len(f.segments) > 0 || answerAt <= now {
 				written++
 				f.asks, answerAt = p.Flushed(now, written, 10, answerAt != never), never
@@ -136,7 +161,7 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 				l.mu.Unlock()
 			}
 		}
-		sleep := min(answerAt, p.Deadline()) - now
+		sleep := max(min(answerAt, p.Deadline()), freeAt) - now
 		if len(arriving) > 0 {
 			sleep = min(sleep, time.Until(arriving[0].at))
 		}
@@ -149,6 +174,13 @@ func (l *link) run(ctx context.Context, p *Peer, wake <-chan struct{}, in <-chan
 		case <-time.After(sleep):
 		}
 	}
+}
+
+// slowDown lets the site send only one segment in each gap.
+func (l *link) slowDown(gap time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.gap = gap
 }
 
 // framesDuring returns how many frames cross while f runs.
@@ -246,8 +278,35 @@ func (h *host) hangUp() {
 
 // open returns a new client.
 func (l *link) open() *host {
+	return l.newHost(l.site.open(l.nextClient(), broker), false)
+}
+
+// nextClient returns an address with a port that has not been used.
+func (l *link) nextClient() netip.AddrPort {
 	l.port++
-	return l.newHost(l.site.open(netip.AddrPortFrom(netip.MustParseAddr("10.1.0.7"), l.port), broker), false)
+	return netip.AddrPortFrom(netip.MustParseAddr("10.1.0.7"), l.port)
+}
+
+// A fakeSocket is a hostConn whose state the test sets.
+type fakeSocket struct {
+	backlog atomic.Int64
+	reset   atomic.Bool
+	probes  atomic.Pointer[net.KeepAliveConfig]
+}
+
+func attachSocket(c *conn) *fakeSocket {
+	s := new(fakeSocket)
+	c.attach(s)
+	return s
+}
+
+func (s *fakeSocket) Reset()              { s.reset.Store(true) }
+func (s *fakeSocket) Unacknowledged() int { return int(s.backlog.Load()) }
+func (s *fakeSocket) OnWriteError(func()) {}
+
+func (s *fakeSocket) SetKeepAliveConfig(config net.KeepAliveConfig) error {
+	s.probes.Store(&config)
+	return nil
 }
 
 // connect returns a client and a broker that have exchanged a CONNECT and a CONNACK.

@@ -20,6 +20,9 @@ import (
 // retention is how long streams wait for a new epoch. It is about as long as TCP retransmits.
 const retention = 15 * time.Minute
 
+// outcomeVersion is the first wire version whose streams have outcomes and hints, and that reports lost connections.
+const outcomeVersion = 8
+
 // PeerConfig connects a Peer to the rest of the gateway.
 type PeerConfig struct {
 	Name string
@@ -27,6 +30,8 @@ type PeerConfig struct {
 	PrefixMap func() *prefixmap.Map
 	// Wake is called, without a lock, when a host sends. It may hasten the end of an outage.
 	Wake func()
+	// IsDown reports whether the peer has stopped responding. It must not block.
+	IsDown func() bool
 }
 
 // A Peer holds the split connections to one other gateway, across the epochs of its messages lane.
@@ -39,13 +44,19 @@ type Peer struct {
 
 	mu       sync.Mutex // mu guards the fields below, and all conns. It is taken after the epoch's lock.
 	session  *stream.Session
-	conns    map[*conn]struct{}
-	clients  map[clientKey]*conn // clients has the newest connection of each MQTT client.
-	local    [2]int              // local counts the connections whose pings stay local, by keepalive.Host.
+	conns    map[*stream.Stream]*conn
+	clients  map[clientKey]*conn // clients has the connection that each client's next one must follow.
+	arrivals []*conn             // arrivals has the accepted connections that the current frame has begun or closed.
+	servers  servers
+	news     chan struct{} // news is closed when a waiting client may be able to go on. It is nil if none waits.
+	lost     []stream.Key  // lost has the connections that the peer has reported, until their hosts have been probed.
+	probing  bool          // probing is set while a goroutine does that.
+	local    [2]int        // local counts the connections whose pings stay local, by keepalive.Host.
 	counts   status.SplitCounters
 	received uint64 // received counts the bytes that hosts have been given.
 
 	token, peerToken [8]byte
+	version          uint8 // version is the wire version of the last epoch that had split mode.
 	// declined says why the last epoch had no split mode. If it is empty and agreed is not set, the
 	// peer has not been heard yet.
 	declined  string
@@ -61,15 +72,9 @@ type Peer struct {
 	expiry     *time.Timer   // expiry runs between epochs.
 }
 
-// A clientKey identifies an MQTT client at a broker.
-type clientKey struct {
-	broker netip.AddrPort
-	id     string
-}
-
 // NewPeer returns the state for one peer. It allocates little until the peer connects.
 func (x *Proxy) NewPeer(cfg PeerConfig) *Peer {
-	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*conn]struct{}), clients: make(map[clientKey]*conn)}
+	p := &Peer{proxy: x, cfg: cfg, conns: make(map[*stream.Stream]*conn), clients: make(map[clientKey]*conn)}
 	p.budget.Parent = &x.budget
 	p.session = stream.NewSession(&p.budget, 0) // Begin sets the burst.
 	rand.Read(p.token[:])
@@ -104,20 +109,23 @@ func (p *Peer) Decline(version uint8) {
 		p.proxy.cfg.Log.Info("using packet mode instead of split mode", "peer", p.cfg.Name, "why", why)
 	}
 	p.reset()
+	p.session.SetExtended(false)
 	p.agreed, p.declined = false, why
 }
 
-// Begin starts split mode in an epoch. The function wake makes the lane's writer ask for the
-// Deadline again, and end ends the epoch. Neither may block.
-func (p *Peer) Begin(theirs wire.Offer, wake func(), end func(error)) {
+// Begin starts split mode in an epoch of the given wire version. The function wake makes the lane's
+// writer ask for the Deadline again, and end ends the epoch. Neither may block.
+func (p *Peer) Begin(theirs wire.Offer, version uint8, wake func(), end func(error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if theirs.Session != p.peerToken {
 		if n := len(p.conns); n > 0 {
 			p.proxy.cfg.Log.Info("peer restarted, resetting its split connections", "peer", p.cfg.Name, "connections", n)
 		}
-		p.session.Reset()
+		p.endSession()
 	}
+	p.version = version
+	p.session.SetExtended(version >= outcomeVersion)
 	now, o := p.now(), p.proxy.options.Load()
 	p.session.SetBurst(o.Policy.Settings().Burst)
 	p.peerToken, p.agreed, p.declined = theirs.Session, true, ""
@@ -160,6 +168,9 @@ func (p *Peer) Heard(now time.Duration, frames uint64, rtt time.Duration) {
 	if !wasAlive {
 		p.revive(now)
 	}
+	if p.servers.awaitingPorts > 0 {
+		p.wakeClients()
+	}
 }
 
 // End records the end of an epoch or of its handshake. The streams wait for the next one.
@@ -200,8 +211,16 @@ func (p *Peer) reset() {
 		p.expiry.Stop()
 	}
 	p.expiry, p.agreed = nil, false
-	p.session.Reset()
+	p.endSession()
 	rand.Read(p.token[:])
+}
+
+// endSession resets all streams, and forgets what they have shown about the peer's servers. The caller holds mu.
+func (p *Peer) endSession() {
+	p.session.Reset()
+	clear(p.servers.trusted)
+	p.orderArrivals(p.now())
+	p.wakeClients()
 }
 
 // Receive consumes the segments among the packets of one frame. It returns the other packets,
@@ -220,7 +239,11 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 			continue
 		}
 		bytes += len(b)
-		s, err := p.session.Receive(now, &g, g.IsHeartbeat() || permit(b))
+		permitted := g.IsHeartbeat() || permit(b)
+		if g.IsLost() && permitted {
+			p.noteLost(g.Key)
+		}
+		s, err := p.session.Receive(now, &g, permitted)
 		if err != nil {
 			p.endEpoch(fmt.Errorf("%w: %w", tunnel.ReasonLimit, err))
 			p.reset()
@@ -231,58 +254,19 @@ func (p *Peer) Receive(now time.Duration, packets [][]byte, permit func(segment 
 			p.accept(now, s)
 		}
 	}
+	p.orderArrivals(now)
 	p.update(now)
 	return others, bytes
 }
 
-// accept serves a stream that the peer has opened. The caller holds mu.
-func (p *Peer) accept(now time.Duration, s *stream.Stream) {
-	key := s.Key()
-	client := netip.AddrPortFrom(p.cfg.PrefixMap().Local(key.Remote.Addr()), key.Remote.Port())
-	if c := p.newConn(s, keepalive.Broker); !p.proxy.serveStream(c, client, key.Local) {
-		c.close(now)
-	}
+// keyOf returns the key of the stream between a host at this end and one behind the peer.
+func (p *Peer) keyOf(local, remote netip.AddrPort) stream.Key {
+	return stream.Key{Local: local, Remote: netip.AddrPortFrom(p.cfg.PrefixMap().Remote(remote.Addr()), remote.Port())}
 }
 
-// keyOf returns the key of a stream that this end opens.
-func (p *Peer) keyOf(client, server netip.AddrPort) stream.Key {
-	return stream.Key{Local: client, Remote: netip.AddrPortFrom(p.cfg.PrefixMap().Remote(server.Addr()), server.Port())}
-}
-
-// admit decides on the SYN of a client whose server is covered by split mode. Until the peer has
-// been heard, the client waits, or its connection would stay in packet mode for its whole life.
-func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	defer p.update(now)
-	if p.declined != "" {
-		return Pass
-	}
-	switch err := p.session.CanOpen(now, p.keyOf(client, server)); {
-	case !p.agreed, p.draining > 0, err == stream.ErrInUse:
-		return Wait
-	case err != nil:
-		p.counts.Overflowed++
-		p.proxy.cfg.Log.Warn("no memory for another split connection, using packet mode; raise memory.connections or memory.peer at both gateways", "peer", p.cfg.Name)
-		return Pass
-	}
-	return Open
-}
-
-// open returns a new connection to a server behind the peer, or nil.
-func (p *Peer) open(client, server netip.AddrPort) *conn {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.agreed {
-		return nil
-	}
-	now := p.now()
-	defer p.update(now)
-	s, err := p.session.Open(now, p.keyOf(client, server), p.proxy.policy().Open())
-	if err != nil {
-		return nil
-	}
-	return p.newConn(s, keepalive.Client)
+// remoteOf returns the address under which this end's hosts know the other host of a stream.
+func (p *Peer) remoteOf(key stream.Key) netip.AddrPort {
+	return netip.AddrPortFrom(p.cfg.PrefixMap().Local(key.Remote.Addr()), key.Remote.Port())
 }
 
 // alive reports whether the peer is known to be alive. The caller holds mu.
@@ -292,7 +276,7 @@ func (p *Peer) alive(now time.Duration) bool {
 
 // revive lets the connections resume their pings and answers. The caller holds mu.
 func (p *Peer) revive(now time.Duration) {
-	for c := range p.conns {
+	for _, c := range p.conns {
 		if c.mqtt.Local() {
 			c.schedule(now)
 			signal(c.readable)
@@ -348,7 +332,7 @@ func (p *Peer) Counters() status.SplitCounters {
 }
 
 // allConns returns a copy of the connections. The caller holds mu.
-func (p *Peer) allConns() []*conn { return slices.Collect(maps.Keys(p.conns)) }
+func (p *Peer) allConns() []*conn { return slices.Collect(maps.Values(p.conns)) }
 
 func signal(c chan struct{}) {
 	select {

@@ -3,7 +3,6 @@ package split
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -23,11 +22,10 @@ import (
 const (
 	// minMTU is the minimum for IPv6 (RFC 8200 section 5). Segments respect a host's smaller MSS.
 	minMTU = 1280
-	// timeWait is how long the stack remembers a connection that it closed first. Its packets stay on
-	// the local network, and the next connection between the same ports must wait that long.
-	timeWait = 500 * time.Millisecond
-	// dialTimeout is how long a server may take to answer.
-	dialTimeout = 10 * time.Second
+	// timeWait is how long the stack remembers a connection that it closed first. It is all but zero,
+	// because the stack would ignore a new SYN between the same ports meanwhile. Old packets cannot
+	// linger on the local network, and the other host answers a repeated FIN with a reset.
+	timeWait = time.Millisecond
 	// pollInterval paces the rare waits for another connection's end.
 	pollInterval = 10 * time.Millisecond
 	// streamShare is the inverse of the part of the memory that is for streams. It is a little less
@@ -78,6 +76,7 @@ type Proxy struct {
 
 	cfg    Config
 	budget stream.Budget
+	probes chan struct{} // probes is a semaphore for the probes of lost connections.
 	// connect relays a stream that the peer has opened to its server, or fails it.
 	connect func(c *conn, client, server netip.AddrPort)
 
@@ -117,7 +116,7 @@ func (x *Proxy) openStack(memory int64) (err error) {
 }
 
 func newProxy(cfg Config, streamMemory int64) *Proxy {
-	x := &Proxy{cfg: cfg, started: make(chan struct{})}
+	x := &Proxy{cfg: cfg, started: make(chan struct{}), probes: make(chan struct{}, maxProbes)}
 	x.budget.SetLimit(streamMemory)
 	x.ctx, x.cancel = context.WithCancel(context.Background())
 	return x
@@ -166,6 +165,7 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 	case new(stream.Segment).Parse(h.Packet):
 		return Forged
 	case x.Stack != nil && x.HasConnection(server, client):
+		x.noteFlags(h, p, client, server)
 		x.Input([][]byte{h.Packet})
 		return Taken
 	case !x.enabled.Load(), h.Proto != ip.TCP || packet.TCPFlags(h)&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn:
@@ -184,6 +184,20 @@ func (x *Proxy) Divert(now time.Duration, h *ip.Header, p *Peer) Verdict {
 		return x.passUnredirected(client, server)
 	}
 	return p.admit(now, client, server)
+}
+
+// noteFlags records a host's FIN or reset, which the relay sees only after all bytes before it.
+func (x *Proxy) noteFlags(h *ip.Header, p *Peer, from, to netip.AddrPort) {
+	flags := packet.TCPFlags(h)
+	if !flags.Intersects(header.TCPFlagFin | header.TCPFlagRst) {
+		return
+	}
+	if t, ok := x.cfg.TLS[to]; ok {
+		to, p = t.To, x.cfg.Route(t.To.Addr())
+	}
+	if p != nil {
+		p.hostCloses(from, to, flags.Contains(header.TCPFlagRst))
+	}
 }
 
 // connectionOf returns the source and destination of a TCP segment. For an ICMP error about a
@@ -212,49 +226,6 @@ func (x *Proxy) covers(server netip.AddrPort) bool {
 	return slices.Contains(x.cfg.Ports, server.Port())
 }
 
-// serveClient completes a client's connection without asking the server, and relays it.
-func (x *Proxy) serveClient(r netstack.Request) {
-	client, server := r.Addrs()
-	if t, ok := x.cfg.TLS[server]; ok {
-		x.ServeTLS(x.ctx, r, t.Front, func(host netstack.Stream) (netstack.Stream, error) {
-			c := x.open(client, t.To)
-			if c == nil {
-				return nil, errNoStream
-			}
-			c.attach(host)
-			return c, nil
-		})
-		return
-	}
-	host, err := r.Accept()
-	if err != nil {
-		return
-	}
-	c := x.open(client, server)
-	if c == nil {
-		host.Reset()
-		host.Close()
-		return
-	}
-	x.relay(c, host)
-}
-
-var errNoStream = errors.New("split mode cannot carry another connection")
-
-// open returns a new connection to a server behind a peer, or nil.
-func (x *Proxy) open(client, server netip.AddrPort) *conn {
-	if p := x.cfg.Route(server.Addr()); p != nil {
-		return p.open(client, server)
-	}
-	return nil
-}
-
-// serveStream connects a stream that the peer has opened to its server, in a goroutine of its own.
-// It reports false if the proxy is closed.
-func (x *Proxy) serveStream(c *conn, client, server netip.AddrPort) bool {
-	return x.start(func() { x.connect(c, client, server) })
-}
-
 // start runs a relay in a goroutine for which Close waits. It reports false if the proxy is closed.
 func (x *Proxy) start(relay func()) bool {
 	x.mu.Lock()
@@ -266,31 +237,8 @@ func (x *Proxy) start(relay func()) bool {
 	return true
 }
 
-func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
-	host, err := x.dial(client, server)
-	if err != nil {
-		x.cfg.Log.Debug("split connection failed", "peer", c.peer.cfg.Name, "from", client, "to", server, "err", err)
-		c.fail(err)
-		return
-	}
-	x.relay(c, host)
-}
-
-func (x *Proxy) dial(client, server netip.AddrPort) (netstack.Stream, error) {
-	ctx, cancel := context.WithTimeout(x.ctx, dialTimeout)
-	defer cancel()
-	for x.HasConnection(client, server) { // The previous connection between these ports is closing.
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return x.Dial(ctx, client, server)
-}
-
 func (x *Proxy) relay(c *conn, host netstack.Stream) {
-	c.attach(host)
+	c.attach(host.(hostConn))
 	defer context.AfterFunc(x.ctx, c.Reset)()
 	x.Splice(host, c)
 }

@@ -46,7 +46,7 @@ func (x *Proxy) AcceptRedirected() {
 			x.pause()
 			continue
 		}
-		host := netstack.NewSocket(c)
+		host := newSocket(c)
 		started := x.start(func() {
 			if err := x.serveRedirected(c, host); err != nil {
 				x.cfg.Log.Warn("redirected connection failed", "from", c.RemoteAddr(), "err", err)
@@ -68,7 +68,7 @@ func (x *Proxy) pause() {
 
 // serveRedirected relays a client as a stream if it can, and otherwise through a second socket, whose
 // packets the host routes like any others.
-func (x *Proxy) serveRedirected(c *net.TCPConn, host *netstack.Socket) error {
+func (x *Proxy) serveRedirected(c *net.TCPConn, host *socket) error {
 	if !x.sockets.Admit() {
 		return netstack.ErrFull
 	}
@@ -91,12 +91,12 @@ func (x *Proxy) serveRedirected(c *net.TCPConn, host *netstack.Socket) error {
 	if x.cfg.IsOwn(client.Addr()) {
 		return errOwnClient
 	}
-	far, err := x.dialSocket(server)
+	far, err := x.dialSocket(x.ctx, server)
 	if err != nil {
 		return err
 	}
 	defer context.AfterFunc(x.ctx, far.Reset)()
-	x.sockets.SpliceSockets(host, far)
+	x.sockets.SpliceSockets(host.end, far.end)
 	return nil
 }
 
@@ -111,24 +111,24 @@ func (x *Proxy) awaitStream(client, server netip.AddrPort) *conn {
 		switch verdict := p.admit(x.cfg.Clock(), client, server); {
 		case verdict == Pass:
 			return nil
-		case verdict == Open && p.inEpoch():
+		case verdict == Open && p.canOpenNow(client, server):
 			return p.open(client, server)
 		}
 	}
 	return nil
 }
 
-// inEpoch reports whether the lane carries streams now.
-func (p *Peer) inEpoch() bool {
+// canOpenNow reports whether the lane carries streams now, and no earlier stream has the ports.
+func (p *Peer) canOpenNow(client, server netip.AddrPort) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.endEpoch != nil
+	return p.endEpoch != nil && p.session.CanOpen(p.now(), p.keyOf(client, server)) == nil
 }
 
 // connectSocket is connectServer without a stack. A connection from the host itself bypasses the
 // firewall rules for the tunnel, so the peer gets one only to a server that split mode covers.
 func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
-	var host *netstack.Socket
+	var host *socket
 	var err error
 	switch a := server.Addr(); {
 	case !x.covers(server) || !a.IsGlobalUnicast() || a.Is4In6():
@@ -137,7 +137,9 @@ func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 		err = netstack.ErrFull
 	default:
 		defer x.sockets.Release()
-		host, err = x.dialSocket(server)
+		ctx, cancel := c.dialContext(x.ctx)
+		host, err = x.dialSocket(ctx, server)
+		cancel()
 	}
 	if err != nil {
 		x.cfg.Log.Warn("split connection failed", "peer", c.peer.cfg.Name, "from", client, "to", server, "err", err)
@@ -145,22 +147,23 @@ func (x *Proxy) connectSocket(c *conn, client, server netip.AddrPort) {
 		return
 	}
 	defer context.AfterFunc(x.ctx, host.Reset)()
+	c.connected()
 	x.relaySocket(c, host)
 }
 
-func (x *Proxy) dialSocket(server netip.AddrPort) (*netstack.Socket, error) {
+func (x *Proxy) dialSocket(ctx context.Context, server netip.AddrPort) (*socket, error) {
 	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: -1} // TCP keepalives could cross a metered link.
-	c, err := dialer.DialContext(x.ctx, "tcp", server.String())
+	c, err := dialer.DialContext(ctx, "tcp", server.String())
 	if err != nil {
 		return nil, err
 	}
-	return netstack.NewSocket(c), nil
+	return newSocket(c.(*net.TCPConn)), nil
 }
 
-func (x *Proxy) relaySocket(c *conn, host *netstack.Socket) {
+func (x *Proxy) relaySocket(c *conn, host *socket) {
 	c.attach(host)
 	defer context.AfterFunc(x.ctx, c.Reset)()
-	x.sockets.Splice(host, c)
+	x.sockets.Splice(host.end, c)
 }
 
 // passUnredirected leaves a client's SYN to packet mode, and reports the first that a rule has missed.

@@ -3,15 +3,14 @@ package split
 import (
 	"time"
 
-	"sheaf/internal/split/keepalive"
 	"sheaf/internal/split/stream"
 )
 
 // schedule makes the connection's timer fire no later than its next deadline. A deadline that has
 // moved away is noticed only then, so that traffic does not keep resetting the timer.
 func (c *conn) schedule(now time.Duration) {
-	at := min(c.keepaliveAt(now), c.abortAt())
-	if c.predecessor != nil {
+	at := min(c.keepaliveAt(now), c.endingAt(now))
+	if c.order.predecessor != nil {
 		at = min(at, now+pollInterval)
 	}
 	if c.aborted || at >= c.timerAt {
@@ -27,42 +26,26 @@ func (c *conn) schedule(now time.Duration) {
 
 // keepaliveAt returns when the MQTT keepalive needs attention.
 func (c *conn) keepaliveAt(now time.Duration) time.Duration {
-	if c.resetAt != 0 {
+	if c.ending.resetAt != 0 {
 		return stream.Never
 	}
-	return c.mqtt.Deadline(c.peer.alive(now))
-}
-
-// abortAt returns when the host's connection is reset because the stream has ended.
-func (c *conn) abortAt() time.Duration {
-	switch {
-	case c.resetAt == 0:
-		return stream.Never
-	case c.hasUndelivered():
-		return c.resetAt + resetTimeout
-	case c.stopping:
-		return max(c.resetAt, c.deliveredAt) + resetLinger
-	case c.deliveredAt == 0:
-		return c.resetAt
+	at := c.mqtt.Deadline(c.peer.alive(now))
+	if bytes, since := c.mqtt.Unanswered(); bytes > 0 && now < since+deadHostTime {
+		at = min(at, since+deadHostTime)
 	}
-	return c.deliveredAt + resetLinger
+	return at
 }
 
 func (c *conn) tick() {
 	now := c.lock()
 	c.timerAt = stream.Never
-	if c.blocked {
-		c.mqtt.Excuse(now)
+	if !c.aborted && c.ending.resetAt == 0 {
+		c.tickKeepalive(now)
 	}
-	if now >= c.keepaliveAt(now) && !c.aborted && c.mqtt.Tick(now, c.peer.alive(now)) {
-		c.peer.counts.Expired++
-		c.shutDown(now)
-	}
-	host := c.host
-	if now >= c.abortAt() {
+	var host hostConn
+	if !c.aborted && c.isResetDue(now) {
+		host = c.host
 		c.abort()
-	} else {
-		host = nil
 	}
 	c.awaitsPredecessor(now)
 	signal(c.readable)
@@ -73,37 +56,38 @@ func (c *conn) tick() {
 	}
 }
 
-// identify registers an MQTT client once its CONNECT is complete, and finds its previous connection.
-func (c *conn) identify(now time.Duration) {
-	id, p := c.mqtt.ClientID(), c.peer
-	if id == "" || c.client.id != "" {
+func (c *conn) tickKeepalive(now time.Duration) {
+	p := c.peer
+	if c.blocked {
+		c.mqtt.Excuse(now)
+	}
+	c.mqtt.PeerHeard(p.session.LastHeard())
+	if c.mqtt.Tick(now, p.alive(now)) || c.isBrokerHostDead(now) {
+		p.counts.Expired++
+		c.ending.expired = true
+		c.shutDown(now)
 		return
 	}
-	c.client = (clientKey{c.stream.Key().Remote, id})
-	if c.side == keepalive.Broker {
-		c.client.broker = c.stream.Key().Local
-	}
-	c.predecessor, c.deadline = p.clients[c.client], now+predecessorTimeout
-	p.clients[c.client] = c
-	if c.side == keepalive.Client && c.awaitsPredecessor(now) {
-		p.session.Flush(now)
-	}
+	c.sendHint(now)
 }
 
-// awaitsPredecessor reports whether the CONNECT must wait. The broker has to see the data and the
-// close of a client's previous connection first. Otherwise it would take the session over, drop
-// those messages, and publish a will that a DISCONNECT had cancelled.
-func (c *conn) awaitsPredecessor(now time.Duration) bool {
-	if old := c.predecessor; old != nil && (now >= c.deadline || old.settled()) {
-		c.predecessor = nil
-	}
-	return c.predecessor != nil
+// isBrokerHostDead reports whether this gateway's pings have not even been acknowledged by TCP. They
+// suspend the TCP keepalive, which would otherwise have ended the connection by now.
+func (c *conn) isBrokerHostDead(now time.Duration) bool {
+	bytes, since := c.mqtt.Unanswered()
+	return bytes > 0 && now >= since+deadHostTime && c.hostBacklog() == bytes
 }
 
-// settled reports whether the client's next CONNECT can no longer overtake anything of this connection.
-func (c *conn) settled() bool {
-	if c.side == keepalive.Client {
-		return !c.blocked && c.stream.Unsent() <= stream.MaxSegment // One turn sends the rest.
+// A stall measures how long a counter has not changed. Its zero value starts with the first reading.
+type stall struct {
+	count int64
+	since time.Duration
+}
+
+// lasted takes a reading, and returns how long the counter has had that value.
+func (s *stall) lasted(now time.Duration, count int64) time.Duration {
+	if s.since == 0 || count != s.count {
+		s.count, s.since = count, now
 	}
-	return c.aborted || c.hostEOF || c.mqtt.Local() && !c.stream.PeerClosed() && !c.hasUndelivered()
+	return now - s.since
 }

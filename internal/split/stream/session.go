@@ -332,6 +332,9 @@ func (ss *Session) SetHeartbeat(interval time.Duration) { ss.timer.interval = in
 // Flush sends everything at once, and asks the peer to do the same.
 func (ss *Session) Flush(now time.Duration) { ss.timer.flush(now) }
 
+// Flushing reports whether the peer has yet to acknowledge a Flush.
+func (ss *Session) Flushing() bool { return !ss.timer.answered() }
+
 // Resume begins a new epoch with the same session at the peer. Everything that is unacknowledged is
 // sent again, and so is the credit.
 func (ss *Session) Resume(now time.Duration) {

@@ -11,3 +11,6 @@ import (
 func originalDestination(*net.TCPConn, bool) (netip.AddrPort, error) {
 	return netip.AddrPort{}, errors.ErrUnsupported
 }
+
+// Unacknowledged implements hostConn. Only Linux reports the number.
+func (s *socket) Unacknowledged() int { return 0 }

@@ -33,3 +33,12 @@ func originalDestination(c *net.TCPConn, is4 bool) (server netip.AddrPort, err e
 	})
 	return server, errors.Join(closed, err)
 }
+
+// Unacknowledged implements hostConn.
+func (s *socket) Unacknowledged() (bytes int) {
+	if raw, err := s.SyscallConn(); err == nil {
+		// Both calls fail only if the socket is closed, and then nothing is left to wait for.
+		_ = raw.Control(func(fd uintptr) { bytes, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) })
+	}
+	return bytes
+}

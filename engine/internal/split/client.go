@@ -1,0 +1,213 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/stream"
+	"sheaf/netstack"
+	"sheaf/netstack/system"
+)
+
+// This file has the opening of a connection at the client's end.
+//
+// A client must see a refusal or a timeout where it would without the gateways, or it never tries its
+// next address. Its SYN therefore waits until the peer has connected to the server. That costs a round
+// trip and two datagrams, so the SYN is answered at once while the server is trusted to accept.
+
+const (
+	// maxAsking bounds the streams to one server that wait for their outcome. Further clients wait
+	// for one of those, so that an outage leaves few attempts behind that their clients have given up.
+	maxAsking = 64
+	// askTimeout is how long a stream waits for its outcome. Linux gives up a SYN after about as long.
+	askTimeout = 2 * time.Minute
+	// queueTimeout is how long a SYN waits without a stream. A client that still cares then repeats it.
+	queueTimeout = 10 * time.Second
+)
+
+var errNoStream = errors.New("split mode cannot carry another connection")
+
+// admit decides on the SYN of a client whose server is covered by split mode. Until the peer has
+// been heard, the client waits, or its connection would stay in packet mode for its whole life.
+func (p *Peer) admit(now time.Duration, client, server netip.AddrPort) Verdict {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.update(now)
+	if p.declined != "" {
+		return Pass
+	}
+	switch err := p.session.CanOpen(now, p.keyOf(client, server)); {
+	case !p.agreed, p.draining > 0:
+		return Wait
+	case err == stream.ErrFull:
+		p.counts.Overflowed++
+		p.proxy.cfg.Log.Warn("no memory for another split connection, using packet mode; raise memory.connections or memory.peer at both gateways", "peer", p.cfg.Name)
+		return Pass
+	}
+	return Open
+}
+
+// serveClient answers a client's SYN as its server would, and relays the connection.
+func (x *Proxy) serveClient(r netstack.Request) {
+	client, server := r.Addrs()
+	termination, terminates := x.cfg.TLS[server]
+	if terminates {
+		server = termination.To
+	}
+	p := x.cfg.Route(server.Addr())
+	if p == nil {
+		r.Refuse(system.EHOSTUNREACH)
+		return
+	}
+	asked, err := p.consult(x.ctx, client, server)
+	if err != nil {
+		r.Refuse(err)
+		return
+	}
+	// The stream of a trusted server is opened only after the client's handshake.
+	open := func() (c *conn) {
+		c, asked = asked, nil
+		if c == nil {
+			c = p.open(client, server)
+		}
+		return c
+	}
+	if terminates {
+		x.terminateClient(r, termination.Front, open)
+	} else {
+		x.relayClient(r, open)
+	}
+	if asked != nil { // The client has given up, or has failed its TLS handshake.
+		asked.Close()
+	}
+}
+
+func (x *Proxy) relayClient(r netstack.Request, open func() *conn) {
+	host, err := r.Accept()
+	if err != nil {
+		return
+	}
+	c := open()
+	if c == nil {
+		host.Reset()
+		host.Close()
+		return
+	}
+	x.relay(c, host)
+}
+
+func (x *Proxy) terminateClient(r netstack.Request, front *netstack.TLSFront, open func() *conn) {
+	x.ServeTLS(x.ctx, r, front, func(host netstack.Stream) (netstack.Stream, error) {
+		c := open()
+		if c == nil {
+			return nil, errNoStream
+		}
+		c.attach(host.(hostConn))
+		return c, nil
+	})
+}
+
+// consult waits until it is known how to answer a client's SYN. The error is the reason to refuse it.
+// If the server had to be asked, the result is the connection that it has accepted, and otherwise nil.
+func (p *Peer) consult(ctx context.Context, client, server netip.AddrPort) (*conn, error) {
+	queueing, cancel := context.WithTimeout(ctx, queueTimeout)
+	defer cancel()
+	key := p.keyOf(client, server)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for queueing.Err() == nil {
+		now := p.now()
+		err := p.session.CanOpen(now, key)
+		p.update(now)
+		switch {
+		case !p.agreed, p.draining > 0, err == stream.ErrFull:
+			return nil, netstack.ErrNoAnswer // admit decides on the next SYN.
+		case err == stream.ErrInUse:
+			p.servers.awaitingPorts++
+			p.awaitNews(queueing)
+			p.servers.awaitingPorts--
+		case !p.session.Extended(), p.trusts(now, key.Remote):
+			return nil, nil
+		case p.servers.asking[key.Remote] < maxAsking:
+			return p.ask(ctx, key)
+		default:
+			p.awaitNews(queueing)
+		}
+	}
+	return nil, netstack.ErrNoAnswer
+}
+
+// ask opens a stream and waits for its outcome. The caller holds mu, which is released meanwhile.
+func (p *Peer) ask(ctx context.Context, key stream.Key) (*conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	s, err := p.session.Ask(p.now(), key)
+	if err != nil {
+		return nil, netstack.ErrNoAnswer
+	}
+	c := p.newConn(s, keepalive.Client)
+	p.servers.countAsking(key.Remote, 1)
+	defer p.servers.countAsking(key.Remote, -1)
+	defer p.wakeClients()
+	p.update(p.now())
+	for s.Outcome() == stream.Pending && s.Err() == nil && !c.stopping && ctx.Err() == nil {
+		p.await(ctx, c.readable)
+	}
+	if s.Outcome() == stream.Connected {
+		return c, nil
+	}
+	c.close(p.now())
+	p.update(p.now())
+	switch s.Outcome() {
+	case stream.Refused:
+		return nil, system.ECONNREFUSED
+	case stream.Unreachable:
+		return nil, system.EHOSTUNREACH
+	}
+	return nil, netstack.ErrNoAnswer
+}
+
+// open returns a new connection to a server behind the peer, or nil. It does not wait for the outcome.
+func (p *Peer) open(client, server netip.AddrPort) *conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.agreed {
+		return nil
+	}
+	now, key := p.now(), p.keyOf(client, server)
+	defer p.update(now)
+	s, err := p.session.Open(now, key, p.proxy.policy().Open())
+	if err != nil {
+		return nil
+	}
+	p.servers.expect(now, key.Remote)
+	return p.newConn(s, keepalive.Client)
+}
+
+// awaitNews waits for wakeClients or the end of ctx. The caller holds mu, which is released meanwhile.
+func (p *Peer) awaitNews(ctx context.Context) {
+	if p.news == nil {
+		p.news = make(chan struct{})
+	}
+	p.await(ctx, p.news)
+}
+
+func (p *Peer) await(ctx context.Context, event <-chan struct{}) {
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	select {
+	case <-event:
+	case <-ctx.Done():
+	}
+}
+
+// wakeClients makes the clients that wait in consult look again. The caller holds mu.
+func (p *Peer) wakeClients() {
+	if p.news != nil {
+		close(p.news)
+		p.news = nil
+	}
+}

@@ -1,0 +1,186 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/engine/wire"
+	"sheaf/netstack"
+	"sheaf/netstack/system"
+)
+
+// An answer is what a client's SYN gets.
+type answer struct {
+	conn *conn
+	err  error
+	took time.Duration
+}
+
+// syn starts a client's attempt to connect.
+func (l *link) syn(client netip.AddrPort) <-chan answer {
+	result, began := make(chan answer, 1), l.now()
+	go func() {
+		c, err := l.site.consult(context.Background(), client, broker)
+		result <- answer{c, err, l.now() - began}
+	}()
+	return result
+}
+
+// trusts reports whether the site would answer a SYN at once.
+func (l *link) trusts() bool {
+	synctest.Wait()
+	l.site.mu.Lock()
+	defer l.site.mu.Unlock()
+	return l.site.trusts(l.now(), broker)
+}
+
+func TestClientSeesWhatItsServerDid(t *testing.T) {
+	for cause, want := range map[error]error{
+		nil:                      nil,
+		system.ECONNREFUSED:      system.ECONNREFUSED,
+		system.EHOSTUNREACH:      system.EHOSTUNREACH,
+		context.DeadlineExceeded: netstack.ErrNoAnswer,
+		netstack.ErrFull:         netstack.ErrNoAnswer,
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			l.hub.dialsSlowly = true
+			result := l.syn(l.nextClient())
+			server := <-l.hub.accepted
+			if cause == nil {
+				server.connected()
+			} else {
+				server.fail(cause)
+			}
+			a := <-result
+			if !errors.Is(a.err, want) || (a.conn != nil) != (want == nil) || a.took > 2*(delay+burst) {
+				t.Errorf("after %v: %+v", cause, a)
+			}
+			if l.trusts() != (cause == nil) {
+				t.Errorf("after %v, the server is trusted: %v", cause, l.trusts())
+			}
+		})
+	}
+}
+
+func TestServerLosesItsTrust(t *testing.T) {
+	for name, test := range map[string]struct {
+		event func(l *link, client, server *host)
+		want  bool
+	}{
+		"nothing happens":  {func(*link, *host, *host) {}, true},
+		"the link is idle": {func(*link, *host, *host) { time.Sleep(40 * sec) }, true},
+		"the client leaves": {func(_ *link, client, server *host) {
+			client.send(disconnect)
+			server.hangUp()
+		}, true},
+		"the client is taken over": {func(l *link, _, server *host) {
+			l.connect(connect)
+			server.hangUp()
+		}, true},
+		"the broker closes": {func(_ *link, _, server *host) { server.hangUp() }, false},
+		"the broker resets": {func(_ *link, _, server *host) { server.Reset() }, false},
+		"the epoch ends":    {func(l *link, _, _ *host) { l.down() }, false},
+		"the peer has not been heard for long": {func(_ *link, client, server *host) {
+			client.hangUp()
+			time.Sleep(sec)
+			server.hangUp()
+			time.Sleep(sec)
+			client.hangUp()
+			time.Sleep(trustTime)
+		}, false},
+		"a connection is not answered": {func(l *link, _, _ *host) {
+			l.hub.dialsSlowly = true
+			l.open().send("hello")
+		}, false},
+		"a connection is refused": {func(l *link, _, _ *host) {
+			l.hub.dialsSlowly = true
+			l.open()
+			(<-l.hub.accepted).fail(system.ECONNREFUSED)
+		}, false},
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(connect)
+			test.event(l, client, server)
+			time.Sleep(sec)
+			if l.trusts() != test.want {
+				t.Errorf("%s: the server is trusted: %v", name, !test.want)
+			}
+		})
+	}
+}
+
+func TestTrustedServersAreBounded(t *testing.T) {
+	var s servers
+	for port := range uint16(maxTrusted) {
+		s.trust(netip.AddrPortFrom(broker.Addr(), port))
+	}
+	s.trust(netip.AddrPortFrom(broker.Addr(), 0))
+	if len(s.trusted) != maxTrusted {
+		t.Errorf("%d trusted servers at the bound", len(s.trusted))
+	}
+	s.trust(broker)
+	if _, ok := s.trusted[broker]; !ok || len(s.trusted) > maxTrusted {
+		t.Errorf("%d trusted servers past the bound, the newest among them: %v", len(s.trusted), ok)
+	}
+}
+
+func TestOlderPeerIsNotAsked(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.down()
+		l.version = wire.SplitVersion
+		l.up()
+		if a := <-l.syn(l.nextClient()); a != (answer{}) {
+			t.Errorf("%+v", a)
+		}
+	})
+}
+
+func TestOutageLeavesFewAttemptsBehind(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.down()
+		for range maxAsking {
+			l.syn(l.nextClient())
+		}
+		synctest.Wait()
+		if a := <-l.syn(l.nextClient()); !errors.Is(a.err, netstack.ErrNoAnswer) || a.took != queueTimeout {
+			t.Errorf("past the bound: %+v", a)
+		}
+		queued := l.syn(l.nextClient())
+		time.Sleep(sec)
+		l.up()
+		if a := <-queued; a.err != nil || a.conn != nil || len(l.hub.accepted) != maxAsking {
+			t.Errorf("%+v, and the hub has %d connections", a, len(l.hub.accepted))
+		}
+	})
+}
+
+func TestAttemptThatTimesOutNeverCrosses(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.down()
+		if a := <-l.syn(l.nextClient()); !errors.Is(a.err, netstack.ErrNoAnswer) || a.took != askTimeout {
+			t.Errorf("%+v", a)
+		}
+		l.up()
+		time.Sleep(sec)
+		if len(l.hub.accepted) != 0 || l.site.Status().Reserved != 0 {
+			t.Errorf("the hub has %d connections; site %+v", len(l.hub.accepted), l.site.Status())
+		}
+	})
+}
+
+func TestReusedPortWaitsOneRoundTrip(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(connect)
+		client.send(publish0 + disconnect)
+		client.hangUp()
+		if a := <-l.syn(client.stream.Key().Local); a.err != nil || a.took != 2*delay {
+			t.Errorf("%+v", a)
+		}
+		server.want(publish0+disconnect, io.EOF)
+	})
+}

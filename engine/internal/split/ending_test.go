@@ -1,0 +1,172 @@
+package split
+
+import (
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/internal/split/stream"
+)
+
+// acknowledgeSlowly lets a host acknowledge one byte of its backlog after each pause.
+func acknowledgeSlowly(t *testing.T, s *fakeSocket, pause time.Duration) {
+	t.Helper()
+	for s.backlog.Load() > 0 {
+		time.Sleep(pause)
+		if s.reset.Load() {
+			t.Fatalf("the host was reset before it had the last %d bytes", s.backlog.Load())
+		}
+		s.backlog.Add(-1)
+	}
+}
+
+func TestResetWaitsForTheHostsACK(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(tlsRecord)
+		socket := attachSocket(client.conn)
+		socket.backlog.Store(3)
+		server.send("bye")
+		server.Reset()
+		acknowledgeSlowly(t, socket, resetPatience-sec)
+		time.Sleep(endingPoll)
+		client.want("bye", net.ErrClosed)
+	})
+}
+
+func TestHostThatNeverReadsIsReset(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(tlsRecord)
+		socket := attachSocket(client.conn)
+		socket.backlog.Store(3)
+		server.Reset()
+		time.Sleep(resetPatience + sec)
+		if !socket.reset.Load() {
+			t.Error("the connection is still there")
+		}
+	})
+}
+
+func TestDrainWaitsForTheHostsACK(t *testing.T) {
+	for backlog, want := range map[int64]time.Duration{3: 12 * sec, 100: maxDrain} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(tlsRecord)
+			socket := attachSocket(client.conn)
+			socket.backlog.Store(backlog)
+			go func() {
+				for socket.backlog.Load() > 0 {
+					time.Sleep(4 * sec)
+					socket.backlog.Add(-1)
+				}
+				client.Close()
+				server.Close()
+			}()
+			began := l.now()
+			l.site.Drain()
+			if took := l.now() - began; took < want || took > want+sec {
+				t.Errorf("with a backlog of %d, it took %v", backlog, took)
+			}
+		})
+	}
+}
+
+func TestDrainWaitsForASlowLink(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		client, server := l.connect(tlsRecord)
+		backlog := strings.Repeat("x", 2*stream.InitialWindow) // It takes 12 s.
+		l.slowDown(500 * ms)
+		go client.Send([]byte(backlog))
+		synctest.Wait()
+		l.site.Drain()
+		server.want(backlog, io.EOF)
+	})
+}
+
+// The host has reset its connection while the stack still held bytes that it had acknowledged.
+func TestFailedWriteWaitsForTheHostsLastBytes(t *testing.T) {
+	for fin, want := range map[bool]error{false: nil, true: io.EOF} {
+		bubble(t, func(t *testing.T, l *link) {
+			client := l.site.open(l.nextClient(), broker)
+			server := l.newHost(<-l.hub.accepted, false)
+			l.site.hostCloses(client.stream.Key().Local, broker, !fin)
+			failed := make(chan struct{})
+			go func() {
+				client.awaitHostEOF()
+				close(failed)
+			}()
+			backlog := strings.Repeat("x", 4*stream.InitialWindow)
+			l.slowDown(10 * sec)
+			if err := client.Send([]byte(backlog)); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case <-failed:
+				t.Fatal("the write has failed before the last bytes were read")
+			default:
+			}
+			_ = client.CloseWrite()
+			<-failed
+			time.Sleep(10 * time.Minute)
+			server.want(backlog, want)
+		})
+	}
+}
+
+func TestTCPKeepaliveSparesSleepingMQTTClients(t *testing.T) {
+	patience := func(s *fakeSocket) time.Duration {
+		config := s.probes.Load()
+		return config.Idle + time.Duration(config.Count)*config.Interval
+	}
+	for text, sleep := range map[string]time.Duration{
+		strings.Replace(connect, "\x00\x1e", "\x00\x00", 1): 0,
+		strings.Replace(connect, "\x00\x1e", "\xff\xff", 1): 0xffff * sec * 3 / 2,
+		tlsRecord: time.Hour,
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			client := l.open()
+			atSite := attachSocket(client.conn)
+			client.send(text)
+			atHub := attachSocket(<-l.hub.accepted)
+			if got := patience(atSite); got < sleep || sleep == 0 && got > time.Minute || patience(atHub) > time.Minute {
+				t.Errorf("%q: the client may be silent for %v, and the server for %v", text, got, patience(atHub))
+			}
+		})
+	}
+}
+
+// Without a keepalive, a broker may pause for any time. Only a host that is gone ends the connection.
+func TestPingThatTCPDoesNotAcknowledgeEndsTheConnection(t *testing.T) {
+	for backlog, want := range map[int]error{0: nil, len(ping): io.EOF} {
+		bubble(t, func(t *testing.T, l *link) {
+			client, server := l.connect(strings.Replace(connect, "\x1e", "\x00", 1))
+			attachSocket(server.conn).backlog.Store(int64(backlog))
+			server.mu.Lock()
+			server.answer = false
+			server.mu.Unlock()
+			time.Sleep(20 * sec)
+			client.send(ping)
+			time.Sleep(deadHostTime)
+			client.want("", want)
+		})
+	}
+}
+
+func TestSmallerHeartbeatAppliesAtBothEnds(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.down()
+		options := *l.hub.proxy.options.Load()
+		options.Heartbeat = 10 * sec
+		l.hub.proxy.options.Store(&options)
+		l.up()
+		client, _ := l.connect(connect)
+		l.down()
+		time.Sleep(15 * sec)
+		client.send(ping)
+		client.want("", nil)
+		if site, hub := l.site.Status().Heartbeat, l.hub.Status().Heartbeat; site != 10*sec || hub != 10*sec {
+			t.Errorf("the site's heartbeat is %v, and the hub's %v", site, hub)
+		}
+	})
+}

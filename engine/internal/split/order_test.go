@@ -1,0 +1,180 @@
+package split
+
+import (
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sheaf/internal/split/stream"
+)
+
+const (
+	anonymous = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x1e\x00\x00"
+	tlsRecord = "\x16\x03\x03\x00\x01x"
+)
+
+// acceptAll returns the hub's next n connections, in the order in which the site opened them.
+func (l *link) acceptAll(n int) []*conn {
+	var conns []*conn
+	for range n {
+		conns = append(conns, <-l.hub.accepted)
+	}
+	slices.SortFunc(conns, func(a, b *conn) int { return a.stream.Key().Remote.Compare(b.stream.Key().Remote) })
+	return conns
+}
+
+func TestReconnectFollowsABacklogOnASlowLink(t *testing.T) {
+	backlog := strings.Repeat(publish0, 10000) // It takes 22 s.
+	for name, test := range map[string]struct {
+		first, second string
+		waits         bool
+	}{
+		"the same client":     {connect, connect, true},
+		"inside TLS":          {tlsRecord, tlsRecord, true},
+		"another client":      {connect, strings.Replace(connect, "id", "ID", 1), false},
+		"without identifiers": {anonymous, anonymous, false},
+	} {
+		bubble(t, func(t *testing.T, l *link) {
+			first, firstServer := l.connect(test.first)
+			l.slowDown(500 * ms)
+			go func() {
+				_ = first.Send([]byte(backlog))
+				_ = first.CloseWrite()
+			}()
+			time.Sleep(sec)
+			l.site.hostCloses(first.stream.Key().Local, broker, false)
+			go l.open().Send([]byte(test.second))
+			second := l.newHost(<-l.hub.accepted, true)
+			for len(locked(second, &second.got)) == 0 {
+				time.Sleep(100 * ms)
+			}
+			if waited := locked(firstServer, &firstServer.err) == io.EOF; waited != test.waits {
+				t.Errorf("%s: the new connection began after %d of %d bytes", name, len(locked(firstServer, &firstServer.got)), len(backlog))
+			}
+		})
+	}
+}
+
+func TestStuckPredecessorDelaysAConnectOnlyBriefly(t *testing.T) {
+	const patience = predecessorPatience + 4*delay
+	bubble(t, func(t *testing.T, l *link) {
+		first := l.open()
+		go first.Send([]byte(connect + strings.Repeat(publish0, stream.InitialWindow)))
+		firstServer := <-l.hub.accepted
+		firstServer.TryRead(make([]byte, 100)) // The broker reads no more.
+		time.Sleep(sec)
+		began := l.now()
+		l.open().send(connect)
+		if took := l.now() - began; took != patience {
+			t.Errorf("the site held the CONNECT for %v", took)
+		}
+		second := l.newHost(<-l.hub.accepted, true)
+		time.Sleep(patience)
+		second.want("", nil)
+		time.Sleep(sec)
+		second.want(connect, nil)
+	})
+}
+
+func TestPredecessorThatNeverStopsIsOvertaken(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		first, firstServer := l.connect(connect)
+		l.slowDown(10 * ms)
+		go first.Send([]byte(strings.Repeat("\x30\xff\x7f\x00\x01t"+strings.Repeat("x", 16380), 2*maxLeadOfClient/16384)))
+		synctest.Wait()
+		l.open().send(connect)
+		if n := len(locked(firstServer, &firstServer.got)); n < maxLeadOfClient/2 || n > maxLeadOfClient*3/2 {
+			t.Errorf("the CONNECT left after %d bytes of the old connection", n)
+		}
+		first.Reset()
+	})
+}
+
+// The attempts share one frame, in which the link reverses them, and the newest is connected first.
+func TestAttemptsReachTheBrokerInOrder(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.down()
+		l.hub.dialsSlowly = true
+		for _, text := range []string{connectWill + publish0, connectWill, connectWill} {
+			client := l.open()
+			client.send(text)
+			client.hangUp()
+		}
+		l.open().send(connectWill)
+		l.up()
+		conns := l.acceptAll(4)
+		servers := make([]*host, len(conns))
+		for i, c := range slices.Backward(conns) {
+			time.Sleep(2 * predecessorPatience)
+			if i < 3 {
+				servers[3].want("", nil)
+			}
+			c.connected()
+			servers[i] = l.newHost(c, true)
+		}
+		servers[0].want(connectWill+publish0, io.EOF) // It has published without waiting.
+		servers[1].want("", net.ErrClosed)
+		servers[2].want("", net.ErrClosed)
+		servers[3].want("", nil)
+		servers[0].hangUp()
+		time.Sleep(pollInterval)
+		servers[3].want(connectWill, nil)
+	})
+}
+
+func TestAttemptWithLaterBytesIsNotDropped(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		l.hub.dialsSlowly = true
+		first := l.open()
+		first.send(connect)
+		time.Sleep(sec)
+		first.send(publish0)
+		first.hangUp()
+		l.open().send(connect)
+		c := l.acceptAll(2)[0]
+		time.Sleep(sec)
+		l.newHost(c, true).want(connect+publish0, io.EOF)
+	})
+}
+
+func TestCONNECTInPiecesKeepsItsPlace(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		first, firstServer := l.connect(connect)
+		first.hangUp()
+		second := l.open()
+		second.send(connect[:5])
+		server := l.newHost(<-l.hub.accepted, true)
+		time.Sleep(sec)
+		second.send(connect[5:])
+		time.Sleep(sec)
+		server.want(connect[:5], nil)
+		firstServer.hangUp()
+		time.Sleep(pollInterval)
+		server.want(connect[5:], nil)
+	})
+}
+
+func TestClientsAreForgotten(t *testing.T) {
+	bubble(t, func(t *testing.T, l *link) {
+		for _, text := range []string{connect, anonymous, tlsRecord, connect} {
+			client, server := l.connect(text)
+			client.hangUp()
+			time.Sleep(sec)
+			server.hangUp()
+			time.Sleep(sec)
+			client.Close()
+		}
+		time.Sleep(sec)
+		for _, g := range []*gateway{l.site, l.hub} {
+			g.mu.Lock()
+			if len(g.clients) != 0 || len(g.conns) != 0 {
+				t.Errorf("%d clients and %d connections are left", len(g.clients), len(g.conns))
+			}
+			g.mu.Unlock()
+		}
+	})
+}

@@ -1,0 +1,96 @@
+package split
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"time"
+
+	"sheaf/internal/split/keepalive"
+	"sheaf/internal/split/stream"
+	"sheaf/netstack"
+	"sheaf/netstack/system"
+)
+
+// This file has the opening of a connection at the server's end.
+
+// dialTimeout is how long a server may take to answer. It allows for five repeated SYNs.
+const dialTimeout = 35 * time.Second
+
+// accept connects a stream that the peer has opened to its server, in a goroutine of its own. The
+// caller holds mu.
+func (p *Peer) accept(now time.Duration, s *stream.Stream) {
+	x, key := p.proxy, s.Key()
+	c, client := p.newConn(s, keepalive.Broker), p.remoteOf(key)
+	if p.draining > 0 || !x.start(func() { x.connect(c, client, key.Local) }) {
+		s.Refuse(now, stream.TimedOut) // The client repeats its SYN, and may then find a gateway that runs.
+		c.close(now)
+	}
+}
+
+func (x *Proxy) connectServer(c *conn, client, server netip.AddrPort) {
+	ctx, cancel := c.dialContext(x.ctx)
+	host, err := x.dial(ctx, client, server)
+	cancel()
+	if err != nil {
+		x.cfg.Log.Debug("split connection failed", "peer", c.peer.cfg.Name, "from", client, "to", server, "err", err)
+		c.fail(err)
+		return
+	}
+	c.connected()
+	x.relay(c, host)
+}
+
+func (x *Proxy) dial(ctx context.Context, client, server netip.AddrPort) (netstack.Stream, error) {
+	for x.HasConnection(client, server) { // The previous connection between these ports is closing.
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return x.Dial(ctx, client, server)
+}
+
+// dialContext returns the context for connecting to the server. It also ends if c is aborted.
+func (c *conn) dialContext(parent context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(parent, dialTimeout)
+	c.lock()
+	defer c.unlock()
+	c.cancelDial = cancel
+	if c.aborted {
+		cancel()
+	}
+	return ctx, cancel
+}
+
+// connected reports to the peer that the server has accepted.
+func (c *conn) connected() {
+	now := c.lock()
+	defer c.unlock()
+	c.cancelDial = nil
+	c.stream.Connect(now, c.peer.proxy.policy().Prompt())
+}
+
+// fail ends a connection whose server could not be reached, and reports the cause to the peer.
+func (c *conn) fail(cause error) {
+	now := c.lock()
+	defer c.unlock()
+	if !c.aborted {
+		c.peer.counts.Failed++
+		c.stream.Refuse(now, outcomeOf(cause))
+	}
+	c.close(now)
+}
+
+func outcomeOf(cause error) stream.Outcome {
+	switch {
+	case errors.Is(cause, netstack.ErrFull):
+		return stream.NoRoom
+	case errors.Is(cause, context.DeadlineExceeded), errors.Is(cause, system.ETIMEDOUT):
+		return stream.TimedOut
+	case errors.Is(cause, system.EHOSTUNREACH), errors.Is(cause, system.ENETUNREACH):
+		return stream.Unreachable
+	}
+	return stream.Refused
+}
