@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sheaf/internal/durable/durabletest"
@@ -87,6 +88,23 @@ func TestFileSurvivesPowerFailure(t *testing.T) {
 		t.Errorf("the old file remains with %s", got)
 	}
 	disk.Check(func() error { return Delete(filepath.Join(dir, "state", "second")) }, read("second"))
+}
+
+func TestIdleSiteDoesNotPoll(t *testing.T) {
+	inBubble(t, func(t *testing.T, path string) {
+		g := start(t, path, "", "")
+		time.Sleep(5 * pollInterval)
+		must(t, os.Remove(path))
+		g.markUnsaved() // This wakes nobody, so only a poll would notice it.
+		time.Sleep(sweepInterval / 2)
+		if _, err := os.Stat(path); err == nil {
+			t.Error("the guard has woken up without a cause")
+		}
+		g.Add(prefix("10.1.0.0/24"), "a")
+		time.Sleep(pollInterval)
+		synctest.Wait()
+		start(t, path, "", "").want("10.1.0.0/24")
+	})
 }
 
 func TestFailedWriteIsRepeated(t *testing.T) {

@@ -52,6 +52,8 @@ type Guard struct {
 	log *slog.Logger
 	// limit is maxUnused, except in tests.
 	limit int
+	// changed wakes Run.
+	changed chan struct{}
 
 	// fileMu serialises writes to the file. It is taken before mu.
 	fileMu sync.Mutex
@@ -89,7 +91,7 @@ func (s *subnet) inUse() bool { return s.routed || s.pool }
 // that were in use count as removed until they are added again. If the file cannot be read, the
 // Guard starts empty and Open also returns the reason.
 func Open(path string, log *slog.Logger) (*Guard, error) {
-	g := &Guard{log: log, limit: maxUnused, path: path}
+	g := &Guard{log: log, limit: maxUnused, path: path, changed: make(chan struct{}, 1)}
 	err := g.load()
 	if errors.Is(err, errNewer) {
 		g.path = "" // The later release must find its file again.
@@ -127,6 +129,7 @@ func (g *Guard) Add(p netip.Prefix, peer string) {
 	s := g.entry(p)
 	s.routed, s.peer, g.unsaved = true, peer, true
 	g.applyWithin(p)
+	g.wake()
 }
 
 // Remove refuses a prefix that is about to lose its route. It must be called first, so that no
@@ -146,6 +149,7 @@ func (g *Guard) Remove(p netip.Prefix) {
 		g.subnets.Delete(p)
 	}
 	g.applyWithin(p)
+	g.wake()
 	if s.refused {
 		g.log.Info(`packets for a removed subnet are refused, so that they do not leave unencrypted; see "sheaf route refused"`, "prefix", p, "peer", s.peer)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// pollInterval is how often changes are saved and new invitations are looked for. A removal that
-	// is lost in a crash does no harm, because the file then still lists the subnet as in use.
+	// pollInterval is how soon changes are saved, and how often a hub looks for new invitations. A removal
+	// that is lost in a crash does no harm, because the file then still lists the subnet as in use.
 	pollInterval = time.Second
 	// sweepInterval is how often subnets expire, and how often a failed write is repeated.
 	sweepInterval = time.Minute
@@ -52,11 +52,15 @@ func (g *Guard) Configure(table *config.Enrol) {
 		g.apply(s)
 	}
 	g.pollInvitations()
+	g.wake()
 }
 
 // pollInvitations refuses the ranges of new invitations. The caller holds mu.
 func (g *Guard) pollInvitations() {
 	inv := &g.invitations
+	if inv.directory == "" {
+		return
+	}
 	info, err := os.Stat(inv.directory)
 	if err != nil {
 		inv.ranges, inv.modified = nil, time.Time{}
@@ -90,9 +94,10 @@ func (g *Guard) Run(ctx context.Context, faulty func() bool) {
 	}
 	var nextSweep time.Time
 	var failed error
-	for tick := time.Tick(pollInterval); ; {
+	for ctx.Err() == nil {
 		g.mu.Lock()
 		g.pollInvitations()
+		enrols := g.invitations.directory != ""
 		g.mu.Unlock()
 		sweep := !time.Now().Before(nextSweep)
 		if sweep {
@@ -106,11 +111,31 @@ func (g *Guard) Run(ctx context.Context, faulty func() bool) {
 			}
 			failed = err
 		}
+		g.rest(ctx, nextSweep, enrols)
+	}
+	_ = g.Save() // A lasting failure has been logged above.
+}
+
+// rest waits until Run has work. Only a hub that enrols polls, because a site may run on a battery.
+func (g *Guard) rest(ctx context.Context, nextSweep time.Time, enrols bool) {
+	if !enrols {
 		select {
-		case <-tick:
-		case <-ctx.Done():
-			_ = g.Save() // A lasting failure has been logged above.
+		case <-g.changed:
+		case <-time.After(time.Until(nextSweep)):
 			return
+		case <-ctx.Done():
 		}
+	}
+	select { // A burst of changes is saved at once.
+	case <-time.After(pollInterval):
+	case <-ctx.Done():
+	}
+}
+
+// wake tells Run about a change.
+func (g *Guard) wake() {
+	select {
+	case g.changed <- struct{}{}:
+	default:
 	}
 }

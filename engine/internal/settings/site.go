@@ -19,8 +19,8 @@ import (
 	"sheaf/tunnel"
 )
 
-// pollInterval is how often the connections are observed while there are unconfirmed settings.
-const pollInterval = time.Second
+// The connections are observed this often during a trial, and while failed settings wait for the next.
+const trialPoll, retryPoll = time.Second, 15 * time.Second
 
 // A Gateway is what a Site controls.
 type Gateway interface {
@@ -174,8 +174,10 @@ func (s *Site) Run(ctx context.Context, lock sync.Locker) {
 		var poll <-chan time.Time
 		lock.Lock()
 		s.step(time.Now())
-		if s.machine.next != nil {
-			poll = time.After(pollInterval)
+		if m := &s.machine; m.phase == phaseTrying {
+			poll = time.After(trialPoll)
+		} else if m.next != nil {
+			poll = time.After(min(retryPoll, max(trialPoll, time.Until(m.retryAt()))))
 		}
 		lock.Unlock()
 		select {
