@@ -50,14 +50,27 @@ func TestAlerts(t *testing.T) {
 }
 
 // Each query of the dashboard finds something among the series of a running gateway, with the
-// labels that its legend names.
+// labels that its legend names. With summary metrics, that holds for all but the folded panels.
 func TestDashboard(t *testing.T) {
+	for _, detail := range []string{"peers", "summary"} {
+		t.Run(detail, func(t *testing.T) { testDashboard(t, detail) })
+	}
+}
+
+// A panel is a part of a Grafana dashboard. A folded row has further panels.
+type panel struct {
+	Targets []struct{ Expr, LegendFormat string }
+	Panels  []panel
+}
+
+func testDashboard(t *testing.T, detail string) {
 	sideBySide(t)
 	l := newLab(t, 2)
 	l.broker().mosquitto()
 	gateways := l.configure(tunnelOptions{})
 	g := gateways[0]
-	const top = "metrics = \"127.0.0.1:9747\"\nprice = \"4 EUR/GB\"\nbudget = \"1 GB/month\"\nmonth_file = \"month\"\n"
+	top := "metrics = \"127.0.0.1:9747\"\nprice = \"4 EUR/GB\"\nbudget = \"1 GB/month\"\nmonth_file = \"month\"\n" +
+		fmt.Sprintf("peer_budget = '1 GB'\nmetrics_detail = %q\n", detail)
 	if err := os.WriteFile(g.config, []byte(top+watchingText(t, g.config)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -68,24 +81,25 @@ func TestDashboard(t *testing.T) {
 	var metrics string
 	eventually(t, seconds(30, 30), func() string {
 		metrics = g.site.gw.run("bash", "-c", `exec 3<>/dev/tcp/127.0.0.1/9747; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3`)
-		return missingUnless(strings.Contains(metrics, "PUBLISH") && strings.Contains(metrics, "sheaf_peer_clock_offset_seconds{"), metrics)
+		last := map[string]string{"peers": "sheaf_peer_clock_offset_seconds{", "summary": "sheaf_site_bill_bytes{"}[detail]
+		return missingUnless(strings.Contains(metrics, "PUBLISH") && strings.Contains(metrics, last), metrics)
 	})
 
 	test := []byte("tests:\n- interval: 1m\n  input_series:\n")
 	for _, m := range regexp.MustCompile(`(?m)^(\w+)(?:\{(.*)\})? \S+$`).FindAllStringSubmatch(metrics, -1) {
 		test = fmt.Appendf(test, "  - {series: %q, values: 1+1x5}\n", m[1]+`{instance="g",`+m[2]+"}")
 	}
-	var dashboard struct {
-		Panels []struct {
-			Targets []struct{ Expr, LegendFormat string }
-		}
-	}
+	var dashboard panel
 	variables := strings.NewReplacer("$gateway", "g", "$peer", ".+", "$__rate_interval", "5m", "$__range", "5m")
 	if err := json.Unmarshal([]byte(variables.Replace(watchingText(t, watching("dashboard.json")))), &dashboard); err != nil || dashboard.Panels == nil {
 		t.Fatalf("no panels: %v", err)
 	}
 	test = append(test, "  promql_expr_test:\n"...)
-	for _, p := range dashboard.Panels {
+	panels := dashboard.Panels
+	if detail == "peers" {
+		panels = append(panels, panels[len(panels)-1].Panels...)
+	}
+	for _, p := range panels {
 		for _, q := range p.Targets {
 			for _, label := range regexp.MustCompile(`\{\{(\w+)\}\}`).FindAllStringSubmatch(q.LegendFormat, -1) {
 				q.Expr = fmt.Sprintf("(%s) unless on (%s) vector(1)", q.Expr, label[1]) // those that have it

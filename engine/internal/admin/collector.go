@@ -5,6 +5,7 @@ package admin
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -50,6 +51,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	var peers []status.Peer
 	if c.summary {
 		peers = []status.Peer{c.source.PeerSum()}
+		out.siteBills(rows)
 	} else {
 		peers, _ = c.source.Peers(status.Selection{}) // Only an unknown name is an error.
 	}
@@ -189,6 +191,34 @@ func (out scrape) bills(peers []status.PeerSummary, all *status.Bills, summary b
 		out.usage("", &all.Current.Usage)
 		for _, c := range all.Current.Costs {
 			out.gauge(billCost, c.Cost, "", c.Currency)
+		}
+	}
+}
+
+// maxSiteBills limits the peers whose bills are reported in summary mode, so that a scrape of a large
+// fleet stays small.
+const maxSiteBills = 500
+
+// siteBills reports the bills with the highest forecasts. It leaves out peers without traffic.
+func (out scrape) siteBills(peers []status.PeerSummary) {
+	var billed []*status.PeerSummary
+	for i := range peers {
+		if peers[i].Bill.Link > 0 {
+			billed = append(billed, &peers[i])
+		}
+	}
+	slices.SortFunc(billed, func(a, b *status.PeerSummary) int {
+		return cmp.Or(cmp.Compare(b.Bill.Forecast, a.Bill.Forecast), cmp.Compare(a.Name, b.Name))
+	})
+	for _, p := range billed[:min(len(billed), maxSiteBills)] {
+		b := &p.Bill
+		out.gauge(siteBytes, float64(b.Link), p.Name)
+		out.gauge(siteForecast, float64(b.Forecast), p.Name)
+		if b.Budget > 0 {
+			out.gauge(siteBudget, float64(b.Budget), p.Name)
+		}
+		if b.Currency != "" {
+			out.gauge(siteCost, b.Cost, p.Name, b.Currency)
 		}
 	}
 }

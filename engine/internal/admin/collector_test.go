@@ -85,3 +85,21 @@ func TestSummaryKeepsOnlyTheStateOfEachPeer(t *testing.T) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))
 	}
 }
+
+func TestSummaryHasTheBillsOfTheMostExpensivePeers(t *testing.T) {
+	for _, n := range []int{maxSiteBills, maxSiteBills + 1} {
+		source := new(fixedReporter)
+		for i := range n {
+			usage := status.Usage{Link: 1, Forecast: uint64(i)}
+			source.status.Peers = append(source.status.Peers, status.Peer{Name: fmt.Sprint("p", i), Bill: status.Bill{Usage: usage}})
+		}
+		text := get(metricsHandler(source, true))
+		count, hasCheapest := strings.Count(text, "\nsheaf_site_bill_bytes{"), strings.Contains(text, `sheaf_site_bill_forecast_bytes{peer="p0"} 0`)
+		if count != maxSiteBills || hasCheapest != (n == maxSiteBills) {
+			t.Errorf("of %d peers, %d have a bill; the cheapest is among them: %v", n, count, hasCheapest)
+		}
+		if strings.Contains(get(metricsHandler(source, false)), "sheaf_site_bill") {
+			t.Error("the detailed metrics have each bill twice")
+		}
+	}
+}

@@ -40,6 +40,15 @@ var (
 	billOverBudget = metric("bill_over_budget", "1 while the peer's forecast exceeds its budget, also in summary mode.", "peer")
 )
 
+// These metrics repeat the bills of single peers in summary mode. They have their own names, so that a
+// sum over the metrics above counts no byte twice.
+var (
+	siteBytes    = metric("site_bill_bytes", "In summary mode, bill_bytes of one of the most expensive peers.", "peer")
+	siteForecast = metric("site_bill_forecast_bytes", "In summary mode, bill_forecast_bytes of such a peer.", "peer")
+	siteBudget   = metric("site_bill_budget_bytes", "In summary mode, bill_budget_bytes of such a peer.", "peer")
+	siteCost     = metric("site_bill_cost", "In summary mode, bill_cost of such a peer.", "peer", "currency")
+)
+
 // These metrics describe a peer and the link to it.
 var (
 	peerUp           = metric("peer_up", "1 if the peer is connected and all its lanes are up.", "peer")
