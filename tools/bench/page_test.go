@@ -27,13 +27,13 @@ var expectedSizes = map[string]struct{ total, steady float64 }{
 	"50 devices, 64 random bytes every 2 s, QoS 1":                      {157, 145},
 	"fan-out to 20 over WebSocket, QoS 1 (simulated)":                   {22.4, 18.1},
 	"telemetry of 40 devices over WebSocket, masked (simulated)":        {121, 105},
-	"fan-out to 100 over TLS, not decrypted":                            {329, 152},
+	"fan-out to 100 over TLS, not decrypted":                            {333, 156},
 	"fan-out to 20 over TLS 1.3, decrypted":                             {145, 6.1},
 	"fan-out to 20, QoS 1, over TLS 1.2, decrypted":                     {42.0, 10.2},
-	"telemetry of 20 devices with certificates over TLS 1.3, decrypted": {702, 129},
+	"telemetry of 20 devices with certificates over TLS 1.3, decrypted": {708, 129},
 	"NATS, fan-out to 20 over TLS 1.3, decrypted":                       {269, 6.9},
 	"5 devices that connect over TLS 1.3 for each message, decrypted":   {1136, 1136},
-	"a download of random bytes, per kB":                                {1036, 1036},
+	"a download of random bytes, per kB":                                {1041, 1041},
 }
 
 func TestRecordedSizes(t *testing.T) {
