@@ -6,6 +6,7 @@ import (
 	"sheaf/engine/config"
 	"sheaf/engine/control"
 	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/internal/limit"
 	"sheaf/engine/internal/vm"
 	"sheaf/engine/status"
@@ -229,7 +230,7 @@ const (
 const Recent = status.Recent
 
 // Received counts what a lane has decoded, in the uint64 fields Packets, Bytes, Frames and BytesFrames.
-type Received = lane.Received
+type Received = lanestatus.Received
 
 // These errors explain why an epoch ended or did not begin.
 var (

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"sheaf/engine/aggregate"
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/internal/lanecore"
 	"sheaf/tunnel"
 )
@@ -26,7 +27,7 @@ type epoch struct {
 	expanding chan struct{} // expanding is a lock that a reader holds until it has delivered.
 	woken     chan struct{} // woken makes the writer take a turn.
 
-	counted  atomic.Pointer[Totals] // counted serves snapshots that cannot wait for mu.
+	counted  atomic.Pointer[lanestatus.Totals] // counted serves snapshots that cannot wait for mu.
 	counting singleflight.Group
 	buffered atomic.Int64 // buffered is the size of the stream reader's buffers.
 
@@ -39,14 +40,13 @@ type epoch struct {
 	wakeAt   time.Duration    // wakeAt is when the writer's timer fires.
 	memory   aggregate.Memory // memory is what the budget was last told.
 	spareAt  time.Duration    // spareAt is when the budget is next asked for spare memory.
-	received Received
-	link     LinkUsage
+	tally    lanestatus.Tally
 }
 
 // newEpoch returns an epoch that runs a codec over a stream, and over datagrams unless they are nil.
 func newEpoch(l *Lane, s Stream, d datagrams, cfg aggregate.Config) (*epoch, error) {
 	e := &epoch{
-		lane: l, stream: s, datagrams: d, overhead: s.Overhead(), observer: newObserver(l, &cfg),
+		lane: l, stream: s, datagrams: d, overhead: s.Overhead(), observer: newObserver(l, &cfg), tally: l.counters.NewTally(s.Overhead()),
 		woken: make(chan struct{}, 1), expanding: make(chan struct{}, 1),
 	}
 	cfg.Observer = e.observer
@@ -67,6 +67,23 @@ func (e *epoch) wake() {
 	case e.woken <- struct{}{}:
 	default:
 	}
+}
+
+// countSent counts a frame that the core has sent. The caller holds mu.
+func (e *epoch) countSent(now time.Duration, f lanecore.Frame, arrivals []lanecore.Arrival) {
+	e.tally.Sent(now, f, arrivals)
+	e.endFrame(now, tunnel.Sent, f.Size, f.Packets)
+}
+
+// countReceived counts a frame that has been decoded. The caller holds mu.
+func (e *epoch) countReceived(now time.Duration, f lanecore.Frame, packets [][]byte) {
+	var bytes uint64
+	for _, p := range packets {
+		bytes += uint64(len(p))
+	}
+	e.lane.packetBytes.Add(bytes)
+	e.tally.Received(now, f, bytes)
+	e.endFrame(now, tunnel.Received, f.Size, f.Packets)
 }
 
 // postponeStall restarts the wait for an acknowledgement that has a reason to be late.

@@ -56,7 +56,7 @@ func TestImpossibleLengths(t *testing.T) {
 		if sent := b.ends[0].Snapshot(nil).Sent; sent.Refused != 2 || sent.Packets != 2 {
 			t.Errorf("%d packets sent, %d refused", sent.Packets, sent.Refused)
 		}
-		if got := b.ends[0].epochs.Load(); got != 1 {
+		if got := b.ends[0].health.Epochs(); got != 1 {
 			t.Errorf("%d epochs", got)
 		}
 	})
@@ -76,7 +76,7 @@ func TestOwnFaultEndsTheEpoch(t *testing.T) {
 		e.mu.Unlock()
 		b.send(0, "queued")
 		time.Sleep(5 * time.Second)
-		why := b.ends[0].health.lastError()
+		why := b.ends[0].health.LastError()
 		if !errors.Is(why, ErrOwn) {
 			t.Errorf("the epoch ended for %v", why)
 		}
@@ -100,7 +100,8 @@ func TestTotalsKeepMessages(t *testing.T) {
 	for range 2 {
 		stats := lane.Merger.Stats()
 		stats.Packets, stats.Messages = 3, map[aggregate.EventKey]*aggregate.EventStats{{Event: "plant/4"}: {Messages: 5}}
-		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), received: Received{Packets: 7}}
+		e := &epoch{lane: l, codec: lane, core: lanecore.New(lanecore.Config{Codec: lane}), tally: l.counters.NewTally(0)}
+		e.tally.Received(0, lanecore.Frame{Packets: 7}, 0)
 		l.retire(e)
 	}
 	all := l.Snapshot(nil)

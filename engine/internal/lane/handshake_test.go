@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/logs/logtest"
 	"sheaf/engine/status"
 	"sheaf/engine/wire"
@@ -153,8 +154,8 @@ func TestVersionMismatch(t *testing.T) {
 			if logs[i].Count("level=WARN") != 1 || logs[i].Count(want) != 1 || logs[i].Count("") != 1 {
 				t.Errorf("end %d says\n%s", i, &logs[i])
 			}
-			if fault := l.health.fault(now); fault == nil || !strings.Contains(fault.Error(), want) || l.epochs.Load() != 0 || l.health.downtime(now) != now {
-				t.Errorf("end %d: fault %v, %d epochs, away %v", i, fault, l.epochs.Load(), l.health.downtime(now))
+			if fault := l.health.Fault(now); fault == nil || !strings.Contains(fault.Error(), want) || l.health.Epochs() != 0 || l.health.Downtime(now) != now {
+				t.Errorf("end %d: fault %v, %d epochs, away %v", i, fault, l.health.Epochs(), l.health.Downtime(now))
 			}
 			for k, w := range wires {
 				w[i].out.mu.Lock()
@@ -169,7 +170,7 @@ func TestVersionMismatch(t *testing.T) {
 }
 
 func TestMissingHelloIsAMismatchOnlyIfItPersists(t *testing.T) {
-	for closed, warnings := range map[int]int{flaps - 1: 0, flaps: 1} {
+	for closed, warnings := range map[int]int{lanestatus.Flaps - 1: 0, lanestatus.Flaps: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var log logtest.Buffer
 			b := newBenchWith(t, func(i int, l *Lane) {
@@ -188,7 +189,7 @@ func TestMissingHelloIsAMismatchOnlyIfItPersists(t *testing.T) {
 			}, wirePair(0, 1<<16))
 			defer b.stop()
 			time.Sleep(time.Second)
-			if log.Count("level=WARN") != warnings || log.Count("is incompatible") != warnings || b.ends[0].epochs.Load() != 1 {
+			if log.Count("level=WARN") != warnings || log.Count("is incompatible") != warnings || b.ends[0].health.Epochs() != 1 {
 				t.Errorf("after %d lanes without a Hello, the log is\n%s", closed, &log)
 			}
 		})
@@ -217,7 +218,7 @@ func TestAgreementAfterAll(t *testing.T) {
 		if got := fmt.Sprint(b.received(1)); got != "[after]" || log.Count("compatible again") != 1 {
 			t.Errorf("arrived: %s; log\n%s", got, &log)
 		}
-		if fault := b.ends[0].health.fault(time.Since(b.begin)); fault != nil {
+		if fault := b.ends[0].health.Fault(time.Since(b.begin)); fault != nil {
 			t.Error(fault)
 		}
 	})

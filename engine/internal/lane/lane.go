@@ -11,8 +11,8 @@ import (
 
 	"sheaf/engine/aggregate"
 	"sheaf/engine/internal/fairqueue"
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/internal/limit"
-	"sheaf/engine/internal/topics"
 	"sheaf/engine/wire"
 	"sheaf/internal/lanecore"
 	"sheaf/parsers/ip"
@@ -28,6 +28,8 @@ var (
 	ErrPeer = errors.New("invalid data from the peer")
 	// ErrOwn matches internal errors. They end the epoch but not the gateway.
 	ErrOwn = errors.New("internal error")
+
+	errPeerSilent = errors.New("the peer is not responding")
 )
 
 // A Lane holds the state that outlives epochs. Its methods are safe for concurrent use.
@@ -37,19 +39,16 @@ type Lane struct {
 	flows  peerFlows // flows belongs to Run.
 	staged [][]byte  // staged belongs to the Batch that holds the lane.
 
-	health      health
-	waits       waits
-	topics      topics.Counter
+	health      lanestatus.Health
+	counters    lanestatus.Counters
 	reply       atomic.Pointer[reply]
-	epochs      atomic.Uint64
 	packetBytes atomic.Uint64
-	lastHeard   atomic.Int64
 	grace       atomic.Int64 // grace is the stall time of the path as last observed.
 
-	mu      sync.Mutex // mu is taken after epoch.mu.
-	totals  Totals     // totals covers the epochs that have ended.
-	current *epoch     // current is nil between epochs.
-	stream  Stream     // stream is that of the current epoch or of its handshake, or nil.
+	mu      sync.Mutex        // mu is taken after epoch.mu.
+	totals  lanestatus.Totals // totals covers the epochs that have ended.
+	current *epoch            // current is nil between epochs.
+	stream  Stream            // stream is that of the current epoch or of its handshake, or nil.
 }
 
 // New returns a lane that queues packets until Run is called.
@@ -65,12 +64,12 @@ func (l *Lane) Admit(now time.Duration, h *ip.Header) (enqueue, unreachable bool
 	if !l.WakeIfDown() {
 		return true, false
 	}
-	unreachable = l.health.downtime(now) > max(l.Stall, time.Duration(l.grace.Load()))
+	unreachable = l.health.Downtime(now) > max(l.Stall, time.Duration(l.grace.Load()))
 	return !unreachable || fairqueue.Retains(h), unreachable
 }
 
 // IsDown reports whether the lane has no epoch, or its peer has stopped responding.
-func (l *Lane) IsDown() bool { return l.health.isDown() }
+func (l *Lane) IsDown() bool { return l.health.IsDown() }
 
 // WakeIfDown asks the tunnel to look for the peer if the lane is down, and reports whether it is.
 func (l *Lane) WakeIfDown() (down bool) {
@@ -86,14 +85,14 @@ func (l *Lane) Fault(now time.Duration) error {
 	if e := l.currentEpoch(); e != nil && e.stream.Path().Silent {
 		return errPeerSilent
 	}
-	return l.health.fault(now)
+	return l.health.Fault(now)
 }
 
 // observe adapts the lane to the path of its current epoch.
 func (l *Lane) observe(p tunnel.Path) {
 	l.Queue.SetMaxAge(lanecore.ExchangeTime(p))
 	l.grace.Store(int64(lanecore.StallTime(l.Stall, p)))
-	if l.health.setSilent(l.Clock(), p.Silent) && l.OnUp != nil {
+	if l.health.SetSilent(l.Clock(), p.Silent) && l.OnUp != nil {
 		l.OnUp()
 	}
 }
@@ -102,7 +101,7 @@ func (l *Lane) observe(p tunnel.Path) {
 func (l *Lane) PacketBytes() uint64 { return l.packetBytes.Load() }
 
 // LastHeard returns when the last frame arrived, or 0 if none has.
-func (l *Lane) LastHeard() time.Duration { return time.Duration(l.lastHeard.Load()) }
+func (l *Lane) LastHeard() time.Duration { return l.counters.LastHeard() }
 
 // Probe takes and releases each lock on a packet's path. It blocks while the lane is
 // stuck, which lets a watchdog notice.
@@ -147,7 +146,7 @@ func (l *Lane) Run(ctx context.Context) {
 			<-ctx.Done() // The peer is being removed.
 		}
 		if errors.Is(err, tunnel.ErrStandby) { // For the hosts, a move to another hub is like a restart.
-			l.health.peerRestarted()
+			l.health.PeerRestarted()
 			l.resetFlows(l.flows.begin(wire.Hello{}))
 			l.releaseMemory(err)
 			l.Split.Reset()
@@ -159,7 +158,7 @@ func (l *Lane) Run(ctx context.Context) {
 		l.Split.End()
 		l.Settings.End()
 		l.releaseMemory(err)
-		repeats := l.health.end(l.Clock(), err)
+		repeats := l.health.End(l.Clock(), err)
 		if isMismatch(err, repeats) {
 			_ = s.Decline(err)
 		} else {
@@ -209,7 +208,7 @@ func (l *Lane) negotiate(s Stream) (*epoch, error) {
 		l.OnHello(theirs.Instance)
 	}
 	if theirs.Instance != l.flows.instance {
-		l.health.peerRestarted()
+		l.health.PeerRestarted()
 		l.Advisor.Restart()
 	}
 	l.resetFlows(l.flows.begin(theirs))
@@ -247,8 +246,7 @@ func (l *Lane) begin(e *epoch) {
 	l.mu.Lock()
 	l.current = e
 	l.mu.Unlock()
-	l.epochs.Add(1)
-	l.health.begin(l.Clock(), steadyTime(l.Stall, e.core.Path()))
+	l.health.Begin(l.Clock(), steadyTime(l.Stall, e.core.Path()))
 	if l.OnUp != nil {
 		l.OnUp()
 	}
@@ -263,7 +261,7 @@ func (l *Lane) retire(e *epoch) {
 	defer e.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.totals.add(e.totals())
+	l.totals.Add(e.totals())
 	l.flows.keep(e.codec.Expander.Streams)
 	l.current = nil
 }
@@ -278,9 +276,9 @@ func (l *Lane) logEnd(cause error, repeats int) {
 		if l.Mismatch.record(cause) {
 			level = slog.LevelWarn
 		}
-	case repeats == flaps:
+	case repeats == lanestatus.Flaps:
 		level, message = slog.LevelWarn, "lane is unstable"
-	case repeats > flaps:
+	case repeats > lanestatus.Flaps:
 		level = slog.LevelDebug
 	}
 	l.Log.Log(context.Background(), level, message, "peer", l.Peer, "lane", l.Class, "why", cause)
@@ -316,6 +314,6 @@ func (l *Lane) releaseMemory(cause error) {
 		l.TLS.End()
 		retained.Received, retained.Sent = l.TLS.Held()
 	}
-	retained.Received += l.flows.held() + l.topics.Held()
+	retained.Received += l.flows.held() + l.counters.Topics.Held()
 	l.Budget.Finish(l.Class, retained)
 }

@@ -51,7 +51,7 @@ func TestOneWayIsNoStall(t *testing.T) {
 		if got := len(b.received(1)); got != 200 {
 			t.Errorf("%d of 200 arrived", got)
 		}
-		if got := b.ends[0].epochs.Load(); got != 1 {
+		if got := b.ends[0].health.Epochs(); got != 1 {
 			t.Errorf("%d epochs", got)
 		}
 		if sent := b.ends[1].Snapshot(nil).Sent; sent.Frames < 20 || sent.Frames > 60 {
@@ -73,7 +73,7 @@ func TestStallEndsTheEpoch(t *testing.T) {
 		}
 		cut := time.Now()
 		b.send(0, "lost")
-		for b.ends[0].epochs.Load() < 2 {
+		for b.ends[0].health.Epochs() < 2 {
 			time.Sleep(10 * time.Millisecond)
 			if time.Since(cut) > 10*time.Second {
 				t.Fatal("no new epoch")
@@ -82,7 +82,7 @@ func TestStallEndsTheEpoch(t *testing.T) {
 		if took := time.Since(cut); took < 2*time.Second || took > 3*time.Second {
 			t.Errorf("the epoch ended after %v", took)
 		}
-		why := b.ends[0].health.lastError()
+		why := b.ends[0].health.LastError()
 		if !errors.Is(why, ErrStall) {
 			t.Errorf("it ended for %v", why)
 		}
@@ -113,7 +113,7 @@ func TestStandingStillIsNoStall(t *testing.T) {
 		if got := fmt.Sprint(b.received(1)); got != "[before after]" {
 			t.Errorf("arrived: %s", got)
 		}
-		if got := b.ends[0].epochs.Load(); got != 1 {
+		if got := b.ends[0].health.Epochs(); got != 1 {
 			t.Errorf("%d epochs", got)
 		}
 		half := w[1].out
@@ -122,7 +122,7 @@ func TestStandingStillIsNoStall(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		b.ahead[0].Add(int64(10 * time.Second))
 		time.Sleep(5 * time.Second)
-		if got := b.ends[0].epochs.Load(); got != 2 {
+		if got := b.ends[0].health.Epochs(); got != 2 {
 			t.Errorf("%d epochs where nothing came after it either", got)
 		}
 	})
@@ -152,7 +152,7 @@ func TestSilenceIsAnswered(t *testing.T) {
 		}
 		b.send(1, "found you")
 		time.Sleep(10 * time.Second)
-		if got := b.ends[0].epochs.Load(); got != 1 {
+		if got := b.ends[0].health.Epochs(); got != 1 {
 			t.Errorf("%d epochs", got)
 		}
 		if got := fmt.Sprint(b.received(0), b.received(1)); got != "[found you] [before unanswered]" {

@@ -66,8 +66,8 @@ func TestEpochEndsForMemory(t *testing.T) {
 			defer other.Finish(0, aggregate.Memory{})
 		}
 		time.Sleep(time.Second)
-		if s := l.Budget.Status(); !errors.Is(l.health.lastError(), limit.ErrMemory) || s.Ended != 1 || s.Received+s.Sent != 0 {
-			t.Fatalf("%+v, %v", s, l.health.lastError())
+		if s := l.Budget.Status(); !errors.Is(l.health.LastError(), limit.ErrMemory) || s.Ended != 1 || s.Received+s.Sent != 0 {
+			t.Fatalf("%+v, %v", s, l.health.LastError())
 		}
 		all.SetLimit(0)
 		for i, w := range wirePair(time.Millisecond, 1<<16) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/wire"
 )
 
@@ -11,7 +12,7 @@ import (
 // incompatible. A missing Hello does so only if it persists. It is how wire version 1 declines
 // over TCP, but a restart or a reset on the path looks the same.
 func isMismatch(why error, repeats int) bool {
-	staysSilent := errors.Is(why, ErrNoHello) && repeats >= flaps
+	staysSilent := errors.Is(why, ErrNoHello) && repeats >= lanestatus.Flaps
 	return errors.Is(why, wire.ErrHello) || staysSilent
 }
 

@@ -20,7 +20,7 @@ type observer struct {
 }
 
 func newObserver(l *Lane, cfg *aggregate.Config) *observer {
-	o := &observer{scanner: topics.NewScanner(&l.topics, cfg.Registry, cfg.TLS), advisor: l.Advisor}
+	o := &observer{scanner: topics.NewScanner(&l.counters.Topics, cfg.Registry, cfg.TLS), advisor: l.Advisor}
 	if o.advisor != nil {
 		o.scanner.OnSpans = func(seg *parsers.Segment, payload []byte, spans []parsers.Span, decrypted bool) {
 			o.advisor.Rules().Add(&o.frames[tunnel.Received], seg, payload, spans, decrypted)
@@ -46,7 +46,7 @@ func (o *observer) held() int { return o.scanner.Held() }
 func (e *epoch) endFrame(now time.Duration, d tunnel.Direction, n, packets int) {
 	o := e.observer
 	if d == tunnel.Received {
-		e.lane.topics.EndFrame()
+		e.lane.counters.Topics.EndFrame()
 	}
 	if o.advisor != nil {
 		path := e.core.Path()

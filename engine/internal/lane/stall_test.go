@@ -29,11 +29,11 @@ func TestStallGrowsWithTheRoundTrip(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			time.Sleep(8*w[0].Path().Timeout() - 100*time.Millisecond)
-			if why := b.ends[0].health.lastError(); why != nil {
+			if why := b.ends[0].health.LastError(); why != nil {
 				t.Errorf("window %d: too early: %v", window, why)
 			}
 			time.Sleep(trip)
-			if why := b.ends[0].health.lastError(); !errors.Is(why, ErrStall) {
+			if why := b.ends[0].health.LastError(); !errors.Is(why, ErrStall) {
 				t.Errorf("window %d: no stall, but %v", window, why)
 			}
 		})
@@ -82,7 +82,7 @@ func TestSlowFrameIsNoStall(t *testing.T) {
 		b.send(1, "meanwhile")
 		time.Sleep(time.Minute)
 		for i, l := range b.ends {
-			if why := l.health.lastError(); why != nil || len(b.received(i)) != 1 {
+			if why := l.health.LastError(); why != nil || len(b.received(i)) != 1 {
 				t.Errorf("end %d got %d packets: %v", i, len(b.received(i)), why)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"sheaf/engine/aggregate"
 	"sheaf/engine/config"
 	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -46,7 +47,7 @@ func (p *Peer) Summary(allowed []netip.Prefix) status.PeerSummary {
 func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 	s.Refusals, s.Throttled, s.Memory = p.Refused.Load(), p.Meter.Throttled(), p.Budget.Status()
 	s.Refused = s.Refusals.Source + s.Refusals.Reach + s.Refusals.Rate
-	var lanes [tunnel.NumClasses]*lane.Snapshot
+	var lanes [tunnel.NumClasses]*lanestatus.Snapshot
 	for class, l := range p.Lanes {
 		lanes[class] = l.Snapshot(timeout)
 	}
@@ -58,7 +59,7 @@ func (p *Peer) ReportCounters(s *status.Peer, timeout <-chan struct{}) {
 
 // chargeTopics divides the overhead of the frames among the topics, by their shares of the link's
 // packets. A small message that travels alone costs far more than its bytes.
-func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot) {
+func chargeTopics(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot) {
 	var perPacket [2]float64
 	for d, link := range [...]status.LinkBytes{tunnel.Sent: s.Sent.Link, tunnel.Received: s.Received.Link} {
 		overhead, packets := float64(link.Frames+link.Headers+link.Retransmissions), 0.0
@@ -85,8 +86,8 @@ func (p *Peer) LinkBytes() (n uint64) {
 }
 
 // reportTraffic adds the counters of the lanes and the transport to s.
-func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lane.Snapshot, usage tunnel.Usage) {
-	var frames lane.LinkUsage
+func reportTraffic(s *status.Peer, lanes [tunnel.NumClasses]*lanestatus.Snapshot, usage tunnel.Usage) {
+	var frames lanestatus.LinkUsage
 	for _, l := range lanes {
 		addLane(s, l)
 		frames.Add(l.Link)
@@ -157,7 +158,7 @@ func (p *Peer) addTotals(t *status.Totals) {
 	p.bills.Count(&p.billMeter, status.Totals{Plain: t.Plain - before.Plain, Link: t.Link - before.Link, Setup: t.Setup - before.Setup})
 }
 
-func addLane(s *status.Peer, l *lane.Snapshot) {
+func addLane(s *status.Peer, l *lanestatus.Snapshot) {
 	s.Lanes = append(s.Lanes, l.Status)
 	s.Unsaved.Encrypted += l.Sent.Encrypted
 	s.Unsaved.Verbatim += l.Sent.In[aggregate.PartVerbatim]
@@ -173,7 +174,7 @@ func addLane(s *status.Peer, l *lane.Snapshot) {
 }
 
 // setLinkBytes combines what the transport and the lanes have counted in one direction.
-func setLinkBytes(t *status.Traffic, transport tunnel.Volume, lanes lane.FrameBytes) {
+func setLinkBytes(t *status.Traffic, transport tunnel.Volume, lanes lanestatus.FrameBytes) {
 	t.BytesWire, t.CarrierPackets = transport.Bytes, transport.Packets
 	rest := transport.Bytes
 	take := func(n uint64) uint64 {

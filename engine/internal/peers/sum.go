@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"sheaf/engine/internal/lane"
+	"sheaf/engine/internal/lanestatus"
 	"sheaf/engine/status"
 	"sheaf/tunnel"
 )
@@ -14,7 +14,7 @@ type Sum struct {
 	// own holds the fields that belong to neither the transport nor the lanes.
 	own   status.Peer
 	usage tunnel.Usage
-	lanes [tunnel.NumClasses]lane.Sum
+	lanes [tunnel.NumClasses]lanestatus.Sum
 }
 
 // Add adds the present values of the given peers.
@@ -34,7 +34,7 @@ func (s *Sum) Add(peers []*Peer) {
 		s.addSplit(p.Split.Status())
 		s.usage.Add(new(p.Tunnel.Usage()))
 		for class, l := range p.Lanes {
-			s.lanes[class].Add(l, ctx.Done())
+			l.AddTo(&s.lanes[class], ctx.Done())
 		}
 	}
 }
@@ -66,7 +66,7 @@ func (s *Sum) Counters() *Sum {
 
 // Status presents the sum as a peer without a name.
 func (s *Sum) Status() status.Peer {
-	var lanes [tunnel.NumClasses]*lane.Snapshot
+	var lanes [tunnel.NumClasses]*lanestatus.Snapshot
 	for class := range lanes {
 		lanes[class] = s.lanes[class].Snapshot(tunnel.Class(class))
 	}

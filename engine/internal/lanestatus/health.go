@@ -1,4 +1,4 @@
-package lane
+package lanestatus
 
 import (
 	"cmp"
@@ -12,23 +12,21 @@ import (
 )
 
 const (
-	// flaps is how many short epochs in a row, with one run of the peer, make a lane unstable.
-	flaps = 3
+	// Flaps is how many short epochs in a row, with one run of the peer, make a lane unstable.
+	Flaps = 3
 	// maxEnds is how many ended epochs a lane remembers.
 	maxEnds = 8
-	// up is the value of health.downSince while the lane can carry packets.
+	// up is the value of Health.downSince while the lane can carry packets.
 	up = -1
 )
 
-var (
-	errNoEpoch    = errors.New("not connected yet")
-	errPeerSilent = errors.New("the peer is not responding")
-)
+var errNoEpoch = errors.New("not connected yet")
 
-// health tracks whether a lane works. A connection alone does not show that: the peer may
+// Health tracks whether a lane works. A connection alone does not show that: the peer may
 // be incompatible or silent, or every epoch may stall. The zero value has had no epoch.
-type health struct {
+type Health struct {
 	downSince atomic.Int64 // downSince is read for every packet, so it needs no lock.
+	epochs    atomic.Uint64
 
 	mu       sync.Mutex
 	running  bool
@@ -40,32 +38,37 @@ type health struct {
 	ends     []status.EpochEnd // ends is newest first. It is replaced and never modified.
 }
 
-func (h *health) begin(now, steady time.Duration) {
+// Begin records the start of an epoch, which counts as healthy once it has lasted for steady.
+func (h *Health) Begin(now, steady time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.running, h.began, h.steady, h.failures = true, now, steady, 0
+	h.epochs.Add(1)
 	h.downSince.Store(up)
 }
 
-// setSilent records whether the peer of the running epoch has stopped responding. It
+// Epochs returns how many epochs have begun.
+func (h *Health) Epochs() uint64 { return h.epochs.Load() }
+
+// SetSilent records whether the peer of the running epoch has stopped responding. It
 // reports whether the peer has just come back.
-func (h *health) setSilent(now time.Duration, silent bool) (recovered bool) {
+func (h *Health) SetSilent(now time.Duration, silent bool) (recovered bool) {
 	if silent {
 		h.downSince.CompareAndSwap(up, int64(now))
 		return false
 	}
-	return h.isDown() && h.downSince.Swap(up) != up
+	return h.IsDown() && h.downSince.Swap(up) != up
 }
 
-// peerRestarted discounts the earlier epochs, whose ends say nothing about the lane.
-func (h *health) peerRestarted() {
+// PeerRestarted discounts the earlier epochs, whose ends say nothing about the lane.
+func (h *Health) PeerRestarted() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.short = 0
 }
 
-// end records why an epoch or handshake ended, and returns how many have failed in a row.
-func (h *health) end(now time.Duration, cause error) (repeats int) {
+// End records why an epoch or handshake ended, and returns how many have failed in a row.
+func (h *Health) End(now time.Duration, cause error) (repeats int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ended = cause
@@ -84,37 +87,39 @@ func (h *health) end(now time.Duration, cause error) (repeats int) {
 	return h.short
 }
 
-func (h *health) isDown() bool { return h.downSince.Load() != up }
+// IsDown reports whether the lane has no epoch, or a silent peer.
+func (h *Health) IsDown() bool { return h.downSince.Load() != up }
 
-// downtime returns how long the lane has had no epoch, or a silent peer.
-func (h *health) downtime(now time.Duration) time.Duration {
+// Downtime returns how long the lane has had no epoch, or a silent peer.
+func (h *Health) Downtime(now time.Duration) time.Duration {
 	if since := h.downSince.Load(); since != up {
 		return now - time.Duration(since)
 	}
 	return 0
 }
 
-// fault returns what is wrong with the lane's epochs, or nil.
-func (h *health) fault(now time.Duration) error {
+// Fault returns what is wrong with the lane's epochs, or nil.
+func (h *Health) Fault(now time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
 	case !h.running:
 		return cmp.Or(h.ended, errNoEpoch)
-	case h.short >= flaps && now-h.began < h.steady:
+	case h.short >= Flaps && now-h.began < h.steady:
 		return fmt.Errorf("%d epochs in a row lasted less than %v: %w", h.short, h.steady.Round(time.Second), h.ended)
 	}
 	return nil
 }
 
-func (h *health) lastError() error {
+// LastError returns why the last epoch or handshake ended, or nil.
+func (h *Health) LastError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ended
 }
 
 // history returns how the last epochs ended. The caller must not modify the result.
-func (h *health) history() []status.EpochEnd {
+func (h *Health) history() []status.EpochEnd {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.ends

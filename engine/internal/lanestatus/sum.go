@@ -1,4 +1,4 @@
-package lane
+package lanestatus
 
 import (
 	"maps"
@@ -15,26 +15,26 @@ type Sum struct {
 	messages        map[status.MessageKind]uint64
 }
 
-// Add adds the counters of a lane. It waits for a busy lane as [Lane.Snapshot] does.
-func (s *Sum) Add(l *Lane, timeout <-chan struct{}) {
+// Add adds the counters of a lane.
+func (s *Sum) Add(l Source) {
 	if s.messages == nil {
 		s.messages = map[status.MessageKind]uint64{}
 	}
-	l.visitTotals(timeout, func(t Totals) {
+	l.Totals(func(t Totals) {
 		for key, e := range t.Sent.Messages {
 			s.messages[l.messageKind(key)] += e.Messages
 		}
 		t.Sent.Messages = nil
-		s.totals.add(&t)
+		s.totals.Add(&t)
 	})
-	dropped, _ := l.Queue.Drops()
-	s.epochs, s.dropped = s.epochs+l.epochs.Load(), s.dropped+dropped
+	s.epochs += l.Health.Epochs()
+	s.dropped += l.Dropped
 }
 
 // Clone returns an independent copy.
 func (s *Sum) Clone() Sum {
 	c := Sum{epochs: s.epochs, dropped: s.dropped, messages: maps.Clone(s.messages)}
-	c.totals.add(&s.totals)
+	c.totals.Add(&s.totals)
 	return c
 }
 

@@ -1,4 +1,4 @@
-package lane
+package lanestatus
 
 import (
 	"math/bits"

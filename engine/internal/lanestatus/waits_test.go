@@ -1,8 +1,6 @@
-package lane
+package lanestatus
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 )
@@ -21,18 +19,6 @@ func TestWaitPercentiles(t *testing.T) {
 		w.add(c.wait*us, int(c.packets))
 		if w.percentile(50) != c.p50*us || w.percentile(99) != c.p99*us {
 			t.Errorf("%d: %v, %v", c, w.percentile(50), w.percentile(99))
-		}
-	}
-}
-
-func TestEpochEnds(t *testing.T) {
-	var h health
-	for i := range maxEnds + 2 {
-		h.begin(1, minSteadyTime)
-		h.end(3, fmt.Errorf("%-400d", i))
-		h.end(4, errNoEpoch) // none began
-		if e := h.history(); len(e) != min(i+1, maxEnds) || e[0].Lasted != 2 || e[0].Why != fmt.Sprint(i, strings.Repeat(" ", 299)) {
-			t.Fatal(e)
 		}
 	}
 }

@@ -1,0 +1,66 @@
+package lanestatus
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+const steady = 10 * time.Second
+
+// A lane is what its epochs are, one after the other.
+func TestHealth(t *testing.T) {
+	var h Health
+	why := errors.New("why")
+	at := func(now time.Duration, away time.Duration, fault string) {
+		t.Helper()
+		if got := h.Downtime(now); got != away {
+			t.Errorf("at %v: away %v, want %v", now, got, away)
+		}
+		if got := fmt.Sprint(h.Fault(now)); got != fault {
+			t.Errorf("at %v: fault %q, want %q", now, got, fault)
+		}
+	}
+	at(0, 0, errNoEpoch.Error())
+	at(3*time.Second, 3*time.Second, errNoEpoch.Error())
+	for i := range Flaps + 2 {
+		if again := h.End(4*time.Second, why); again != i+1 { // handshakes that fail
+			t.Errorf("%d in a row", again)
+		}
+	}
+	at(5*time.Second, 5*time.Second, "why")
+
+	h.Begin(6*time.Second, steady) // they are forgotten
+	at(6*time.Second, 0, "<nil>")
+	h.End(16*time.Second, why) // it lasted
+	at(16*time.Second, 0, "why")
+	at(17*time.Second, time.Second, "why")
+	for i := range Flaps - 1 {
+		h.Begin(time.Duration(20+i)*time.Second, steady)
+		at(time.Duration(20+i)*time.Second, 0, "<nil>")
+		if again := h.End(time.Duration(20+i)*time.Second+999*time.Millisecond, why); again != 2+i {
+			t.Errorf("%d in a row", again)
+		}
+	}
+	h.Begin(30*time.Second, steady)
+	at(30*time.Second, 0, "3 epochs in a row lasted less than 10s: why")
+	at(40*time.Second-1, 0, "3 epochs in a row lasted less than 10s: why")
+	at(40*time.Second, 0, "<nil>")
+	if again := h.End(40*time.Second, why); again != 1 {
+		t.Errorf("%d in a row", again)
+	}
+}
+
+func TestEpochEnds(t *testing.T) {
+	var h Health
+	for i := range maxEnds + 2 {
+		h.Begin(1, steady)
+		h.End(3, fmt.Errorf("%-400d", i))
+		h.End(4, errNoEpoch) // none began
+		if e := h.history(); len(e) != min(i+1, maxEnds) || e[0].Lasted != 2 || e[0].Why != fmt.Sprint(i, strings.Repeat(" ", 299)) {
+			t.Fatal(e)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package lanestatus
+
+import (
+	"testing"
+	"time"
+
+	"sheaf/engine/aggregate"
+	"sheaf/engine/thin"
+	"sheaf/internal/lanecore"
+	"sheaf/tunnel"
+)
+
+func TestTallyDividesBytesByPurpose(t *testing.T) {
+	var lane Counters
+	overhead := tunnel.QUIC.Overhead()
+	tally := lane.NewTally(overhead)
+	tally.Sent(0, lanecore.Frame{Size: 100, Packets: 2}, nil)
+	tally.Sent(0, lanecore.Frame{Size: 6}, nil)
+	tally.Received(time.Second, lanecore.Frame{Size: 30, Packets: 3, Datagram: true}, 300)
+	tally.Received(2*time.Second, lanecore.Frame{Size: 6, Datagram: true}, 0)
+
+	got := tally.Totals(new(aggregate.Stats), thin.Stats{BytesRepeated: 7, BytesTwice: 8})
+	var want [2]FrameBytes
+	want[tunnel.Sent] = FrameBytes{Frames: 100, Reports: uint64(6 + overhead), Repeated: 7}
+	want[tunnel.Received] = FrameBytes{Frames: 30, Reports: 5 + thin.Overhead, Repeated: 8}
+	if got.Link.Bytes != want {
+		t.Errorf("the link's bytes are %+v, want %+v", got.Link.Bytes, want)
+	}
+	if got.Received != (Received{Packets: 3, Bytes: 300, Frames: 2, BytesFrames: 36}) || lane.LastHeard() != 2*time.Second {
+		t.Errorf("received %+v, last at %v", got.Received, lane.LastHeard())
+	}
+}

@@ -1,0 +1,56 @@
+package lanestatus
+
+import (
+	"sheaf/engine/aggregate"
+	"sheaf/engine/status"
+)
+
+// Totals are counters summed over epochs.
+type Totals struct {
+	Sent     aggregate.Stats
+	Received Received
+	Link     LinkUsage
+}
+
+// Received counts what a lane has decoded.
+type Received struct {
+	Packets     uint64
+	Bytes       uint64 // Bytes is the size of the packets.
+	Frames      uint64
+	BytesFrames uint64 // BytesFrames excludes the transport's overhead.
+}
+
+// LinkUsage breaks down the bytes that all look the same to the transport.
+type LinkUsage struct {
+	Bytes     [2]FrameBytes // Bytes is indexed by tunnel.Direction.
+	Datagrams status.Datagrams
+}
+
+// FrameBytes counts the frames of one direction by purpose.
+type FrameBytes struct {
+	Frames   uint64 // Frames counts those that carry packets.
+	Reports  uint64 // Reports counts those without packets, including transport overhead.
+	Repeated uint64 // Repeated counts those sent on the stream after a datagram.
+}
+
+// Add adds o to u.
+func (u *LinkUsage) Add(o LinkUsage) {
+	for d, b := range o.Bytes {
+		u.Bytes[d].Frames += b.Frames
+		u.Bytes[d].Reports += b.Reports
+		u.Bytes[d].Repeated += b.Repeated
+	}
+	u.Datagrams.Sent += o.Datagrams.Sent
+	u.Datagrams.Repeated += o.Datagrams.Repeated
+	u.Datagrams.Losses += o.Datagrams.Losses
+}
+
+// Add adds o to t.
+func (t *Totals) Add(o *Totals) {
+	t.Link.Add(o.Link)
+	t.Sent.Accumulate(&o.Sent)
+	t.Received.Packets += o.Received.Packets
+	t.Received.Bytes += o.Received.Bytes
+	t.Received.Frames += o.Received.Frames
+	t.Received.BytesFrames += o.Received.BytesFrames
+}
