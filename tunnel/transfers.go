@@ -13,7 +13,7 @@ import (
 // EnableTransfers lets large writes travel in datagrams beside the lane's QUIC stream, which is
 // faster on lossy and asymmetric links (SPEC.md section 18). With streamOnly, only the peer's do.
 // It changes the format of the stream, so both ends must call it after the same bytes in each
-// direction, once, and not during a Read or Write. It does nothing over TCP.
+// direction, and not during a Read or Write. It does nothing over TCP, or if it has been called before.
 func (l *Lane) EnableTransfers(streamOnly bool) {
 	s, ok := l.stream.(*quicStream)
 	if !ok {
@@ -34,8 +34,8 @@ func (l *Lane) EnableTransfers(streamOnly bool) {
 	})
 	l.peer.mu.Lock()
 	defer l.peer.mu.Unlock()
-	s.transfer.Store(t)
-	if l.ended.Load() == nil {
+	// A second stream would start at offset 0 with the same keys, and so repeat nonces.
+	if s.transfer.CompareAndSwap(nil, t) && l.ended.Load() == nil {
 		c.transfers[l.class].Store(t)
 	}
 }

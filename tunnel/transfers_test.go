@@ -58,3 +58,17 @@ func TestInvalidRecordResetsTheLane(t *testing.T) {
 		}
 	}
 }
+
+func TestEnableTransfersAgainChangesNothing(t *testing.T) {
+	a, b := newPair(t, []Carrier{QUIC}, nil).lanes(t, ClassBulk)
+	say(t, a, b, "hello")
+	a.EnableTransfers(false)
+	b.EnableTransfers(false)
+	say(t, a, b, "first")
+	first := a.stream.(*quicStream).transfer.Load()
+	a.EnableTransfers(false)
+	if a.stream.(*quicStream).transfer.Load() != first || a.conn.(*quicConn).transfers[ClassBulk].Load() != first {
+		t.Error("the offsets, which are the nonces, start again")
+	}
+	say(t, a, b, "second")
+}
