@@ -69,6 +69,9 @@ const (
 	receiptLabel = "EXPORTER-sheaf-receipt"
 	// A key seals 256 MiB of chunks, or 65,536 receipts (RFC 9001 section 6.6).
 	chunkPhaseBits, receiptPhaseBits = 28, 16
+	// maxReceiptStep is how far a receipt's number may be ahead of the last. It keeps the numbers within
+	// the two keys that a cipher holds, so that forged ones cannot make it derive others.
+	maxReceiptStep = 1 << receiptPhaseBits
 )
 
 // New takes over a QUIC stream at the point from which both directions consist of records.
@@ -98,7 +101,8 @@ func (s *Stream) Receive(packet []byte) Kind {
 		return s.reader.addChunk(offset, s.plain)
 	}
 	number := parseNumber(packet, s.lastReceipt)
-	if number <= s.lastReceipt || !s.open(s.receipt, packet, number) {
+	expected := number > s.lastReceipt && number <= s.lastReceipt+maxReceiptStep
+	if !expected || !s.open(s.receipt, packet, number) {
 		return Invalid
 	}
 	r, ok := parseReceipt(s.plain, s.held)

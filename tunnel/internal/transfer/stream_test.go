@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sheaf/internal/testbed/netem"
+	"sheaf/tunnel/internal/datagram"
 )
 
 var broadband = netem.Link{Delay: 50 * ms, Rate: 4e6, Queue: 1e6}
@@ -250,5 +251,39 @@ func TestStallsAreNotAQueue(t *testing.T) {
 	t.Logf("mean time %v", total/runs)
 	if total/runs > 8300*ms {
 		t.Error("want at most 8.3 s; the link alone takes 6.3 s")
+	}
+}
+
+// A forged receipt can name any of 128 keys. Deriving one is slow, and evicts a key that is in use.
+func TestForgedNumbersDeriveNoFurtherKeys(t *testing.T) {
+	var derived int
+	s := New(Config{Session: datagram.Session{Export: func(_ string, _ []byte, n int) ([]byte, error) {
+		derived++
+		return make([]byte, n), nil
+	}}})
+	s.lastReceipt = 5<<receiptPhaseBits - 1
+	s.offset.Store(1 << chunkPhaseBits)
+	for number := int64(0); number < 1<<24; number += 1 << 12 {
+		for _, typ := range []byte{firstType, firstType | receiptBit} {
+			s.Receive(append(appendHeader(nil, typ, number), make([]byte, overhead)...))
+		}
+	}
+	if derived > 4 {
+		t.Errorf("%d keys were derived, want two each for chunks and receipts", derived)
+	}
+}
+
+func TestReceiptsMaySkipOneKeyPhase(t *testing.T) {
+	for skip, want := range map[int64]Kind{maxReceiptStep: Receipt, maxReceiptStep + 1: Invalid} {
+		synctest.Test(t, func(t *testing.T) {
+			a, b := newPair(t, broadband, broadband, 1)
+			var got Kind
+			b.reader.cfg.Send = func(packet []byte, _ Kind) { got = a.Receive(packet) }
+			b.receipts = skip - 1
+			b.answer()
+			if got != want {
+				t.Errorf("receipt %d is of kind %v, want %v", skip, got, want)
+			}
+		})
 	}
 }
