@@ -13,10 +13,18 @@ type Flight struct {
 func (f Flight) Sent() time.Time { return f.sent }
 
 // A Tally counts flights.
-type Tally struct{ packets, bytes int }
+type Tally struct {
+	packets, bytes int
+	last           time.Time // last is when the latest of them was sent.
+}
 
 // Add counts a flight.
-func (t *Tally) Add(f Flight) { t.packets, t.bytes = t.packets+1, t.bytes+f.size }
+func (t *Tally) Add(f Flight) {
+	t.packets, t.bytes = t.packets+1, t.bytes+f.size
+	if f.sent.After(t.last) {
+		t.last = f.sent
+	}
+}
 
 // A Delivery reports the fate of flights.
 type Delivery struct {
@@ -40,16 +48,23 @@ func (e *Estimator) Launch(now time.Time, size int) Flight {
 func (e *Estimator) Settle(now time.Time, d Delivery) {
 	e.path.InFlight -= d.Arrived.bytes + d.Lost.bytes + d.Abandoned.bytes
 	e.delivered += int64(d.Arrived.bytes)
-	e.window.round.bytes += d.Arrived.bytes
-	if d.RTT == 0 {
-		d.Lost = Tally{} // Nothing sent after them has arrived, which suggests an outage.
+	if !d.Arrived.last.Before(e.moved) {
+		e.window.round.bytes += d.Arrived.bytes
 	}
-	e.window.round.lost += d.Lost.bytes
+	// If nothing that was sent after them has arrived, the losses suggest an outage.
+	if d.RTT == 0 || d.Lost.last.Before(e.moved) {
+		d.Lost = Tally{}
+	}
+	e.window.lose(d.Lost.bytes, e.forward(now, d.RTT))
+	if !d.Abandoned.last.Before(e.moved) {
+		// A timeout counts as one loss. A very small window has no other way to notice one.
+		e.window.lose(min(d.Abandoned.bytes, fullPacket), 0)
+	}
 	packets := d.Arrived.packets + d.Lost.packets
 	for range min(packets, lossWindow) {
 		e.judge(float64(d.Lost.packets) / float64(packets))
 	}
-	if f := d.Newest; d.RTT > 0 {
+	if f := d.Newest; d.RTT > 0 && !f.sent.Before(e.moved) {
 		e.sample(now, d.RTT)
 		e.returnQueue, e.returnAt = d.ReturnQueue, now
 		r, rtt := &e.window.round, e.forward(now, d.RTT)

@@ -42,9 +42,10 @@ type Ack struct {
 type record struct {
 	Packet
 	sent      time.Time
-	delivered int64 // The estimator's count of delivered bytes when the packet was sent.
-	ahead     int   // The bytes that were in flight when it was sent.
-	overtaken bool  // A later packet was acknowledged, so this one is lost or reordered.
+	delivered int64     // The estimator's count of delivered bytes when the packet was sent.
+	ahead     int       // The bytes that were in flight when it was sent.
+	missed    time.Time // When the window counted the packet as lost, or zero.
+	overtaken bool      // A later packet was acknowledged, so this one is lost or reordered.
 }
 
 // An Estimator follows one direction of one connection. The zero value is ready for use.
@@ -55,6 +56,7 @@ type Estimator struct {
 	sampled   time.Time
 	confirmed time.Time
 	outageEnd time.Time
+	moved     time.Time // Packets that were sent before this time took another path.
 	delivered int64
 	rate      rateFilter
 	window    window
@@ -86,6 +88,14 @@ func (e *Estimator) BlackHole() bool { return e.stuckRounds >= blackHoleRounds }
 
 // Outage excludes the packets sent up to now from the loss statistics.
 func (e *Estimator) Outage(now time.Time) { e.outageEnd = now }
+
+// Moved reports that packets take another path from now on. The window starts again, and ignores
+// the packets that were sent before. The other estimates follow the new samples.
+func (e *Estimator) Moved(now time.Time) {
+	e.moved, e.outageEnd = now, now
+	e.window.restart(now)
+	e.publishWindow()
+}
 
 // Sent records a packet.
 func (e *Estimator) Sent(now time.Time, p Packet) {
@@ -121,6 +131,8 @@ func (e *Estimator) Acked(now time.Time, ack Ack) (progress bool) {
 				continue
 			case fresh:
 				largestMissing = max(largestMissing, r.Size)
+				e.window.lose(r.Size, 0)
+				r.missed = now
 			case now.Sub(r.sent) > 2*e.path.Timeout():
 				e.judge(1)
 				continue
@@ -171,9 +183,14 @@ func (e *Estimator) land(r *record) bool {
 func (e *Estimator) arrived(now time.Time, r record, ack Ack) {
 	e.judge(0)
 	e.delivered += int64(r.Size)
-	e.window.round.bytes += r.Size
 	e.confirmed = r.sent
-	e.window.arrived(now, r, e.forward(now, max(now.Sub(r.sent)-min(ack.Delay, maxAckDelay), time.Microsecond)))
+	if !r.missed.IsZero() && !r.missed.Before(e.window.round.start) {
+		e.window.round.lost -= r.Size // It was only reordered.
+	}
+	if !r.sent.Before(e.moved) {
+		e.window.round.bytes += r.Size
+		e.window.arrived(now, r, e.forward(now, max(now.Sub(r.sent)-min(ack.Delay, maxAckDelay), time.Microsecond)))
+	}
 	if r.Number != ack.Largest {
 		return
 	}

@@ -10,6 +10,13 @@ const (
 	fullPacket = 1248
 	// initialWindow is quic-go's. It is the most that an untested window allows.
 	initialWindow = 32 * fullPacket
+	// restartWindow is the most that is sent into a new path at once (RFC 9002 section 7.2).
+	restartWindow = 10 * fullPacket
+	// queuedWindow is the least to which loss reduces the window at a queue, as in TCP.
+	queuedWindow = 2 * fullPacket
+	// minWindow is less than a packet, since one packet per round trip can exceed a policer's rate.
+	// Only the pace can keep to such a window.
+	minWindow = fullPacket / 8
 	// maxWindow is as much as the history can hold.
 	maxWindow = maxPackets * fullPacket
 	// targetDelay is how long a standing queue at the bottleneck may be. It keeps the link
@@ -26,10 +33,12 @@ const (
 	drainRounds = 2
 	// gentleRounds is how many round trips without a queue let a transfer double its rate again.
 	gentleRounds = 12
+	// searchRounds is the same after bursts were lost.
+	searchRounds = 3 * gentleRounds
 	// hintRounds is the same after a queue that did not last, which a busy host can also cause.
 	hintRounds = 8
-	// Loss is heavy above one byte in heavyLoss.
-	heavyLoss = 16
+	// codelTarget is the queue that CoDel allows, unless one packet takes longer (RFC 8289 section 4.4).
+	codelTarget = 5 * time.Millisecond
 )
 
 // A window finds how many bytes in flight fill the path without building a queue. It only
@@ -38,16 +47,17 @@ const (
 // Once per round trip the size is scaled by the ratio of the desired to the measured delay,
 // as in FAST TCP. Delay from other traffic or a longer route would starve such a sender. So
 // when throughput falls, the window closes for a moment to measure the delay that remains,
-// as in BBR's ProbeRTT.
+// as in BBR's ProbeRTT. A [backoff] adds the reaction to loss.
 type window struct {
-	size    int
-	tested  bool
-	base    time.Duration // base is the round trip without a queue of our own.
-	caution int           // caution slows growth after a queue was seen.
-	gentle  int           // gentle is for how many more rounds a transfer counts as close to the link's rate.
-	ceiling int           // ceiling is a little below the size that last caused heavy loss. Growth is slow around it.
-	shrunk  bool          // shrunk is set if the last round's losses reduced the size.
-	round   round
+	size     int
+	tested   bool
+	base     time.Duration // base is the round trip without a queue of our own.
+	caution  int           // caution slows growth after a queue was seen.
+	gentle   int           // gentle is for how many more rounds a transfer counts as close to the link's rate.
+	shortest time.Duration // shortest is the least round trip of the path.
+	backoff  backoff
+	shrunk   bool // shrunk is set if the last round's losses reduced the size.
+	round    round
 
 	jitter   time.Duration    // jitter is the mean difference between unloaded round trips.
 	unloaded [2]time.Duration // unloaded is the latest of them, for small and large packets.
@@ -63,13 +73,20 @@ type window struct {
 type round struct {
 	start          time.Time
 	samples, bytes int
-	lost           int           // lost counts the bytes of datagrams beside QUIC, which reacts to its own losses.
-	paced          bool          // paced is set if such datagrams were acknowledged.
+	lost           int           // lost counts the bytes that were lost, outages excluded.
+	lostInQueue    bool          // lostInQueue is set if the path had a queue at one of those losses.
+	paced          bool          // paced is set if datagrams beside QUIC were acknowledged.
 	most           time.Duration // most is the longest of their round trips.
 	excess         time.Duration // excess is by how much that exceeds the shortest of the path.
 	wait           time.Duration // wait is how long their acknowledgements were held and queued.
 	least, sum     time.Duration
 	peak           int // peak is the most bytes in flight.
+}
+
+// delivered returns the fraction of the round's bytes that arrived. It leaves out one lost packet,
+// which would be most of a small round.
+func (r round) delivered() float64 {
+	return float64(r.bytes) / float64(max(r.bytes+max(r.lost-fullPacket, 0), 1))
 }
 
 // limit returns the value of Path.Window. Until traffic has filled the window, its size
@@ -101,8 +118,12 @@ func (w *window) pace(p Path) int {
 func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	r := &w.round
 	if w.size == 0 {
-		w.size, w.base = initialWindow, rtt
+		w.size = initialWindow
 	}
+	if w.base == 0 {
+		w.base, w.shortest = rtt, rtt
+	}
+	w.shortest = min(w.shortest, rtt)
 	if p.ahead <= smallPacket {
 		w.rebase(rtt, p.Size)
 	}
@@ -111,7 +132,7 @@ func (w *window) arrived(now time.Time, p record, rtt time.Duration) {
 	}
 	r.samples, r.sum, r.peak = r.samples+1, r.sum+rtt, max(r.peak, p.ahead+p.Size)
 	if !p.sent.Before(r.start) {
-		w.adjust(*r, now.Sub(r.start))
+		w.adjust(now, *r)
 		*r = round{start: now}
 	}
 }
@@ -133,7 +154,7 @@ func (w *window) rebase(rtt time.Duration, size int) {
 }
 
 // adjust resizes the window at the end of a round.
-func (w *window) adjust(r round, length time.Duration) {
+func (w *window) adjust(now time.Time, r round) {
 	mean := r.sum / time.Duration(r.samples)
 	if mean+w.noise() < w.base/2 {
 		// The route has changed. That is not jitter, and the base must be measured again.
@@ -150,11 +171,13 @@ func (w *window) adjust(r round, length time.Duration) {
 		w.base, w.draining = r.least, false
 		return
 	}
-	if w.draining || r.peak < w.size/2 || !w.tested && r.peak < w.size {
+	unused := r.peak < w.size/2 || !w.tested && r.peak < w.size
+	transferLost := r.paced && r.lost > 0
+	if w.draining || unused && !transferLost {
 		return // A window that was not used has not been tested (RFC 7661).
 	}
 	used := float64(min(w.size, r.peak))
-	rate := float64(r.bytes) / max(length, mean).Seconds()
+	rate := float64(r.bytes) / max(now.Sub(r.start), mean).Seconds()
 	capacity := max(rate, w.lastRate)
 	w.rate, w.lastRate = w.rate+(rate-w.rate)/4, rate
 	w.tested, w.bestRate = true, max(w.bestRate, w.rate)
@@ -163,10 +186,16 @@ func (w *window) adjust(r round, length time.Duration) {
 		w.shrunk = false
 		return
 	}
-	if scale := w.afterLoss(r); scale < 1 {
-		w.size = max(int(used*max(scale, 0.5)), fullPacket)
-		w.caution, w.gentle, w.shrunk = cautionRounds, gentleRounds, true
+	if w.backoff.congested(now, r, used) {
+		w.shrink(now, r, used)
 		return
+	}
+	ceiling := int(w.backoff.ceiling(now, float64(w.size)))
+	if w.selfClocked(r) {
+		ceiling = max(ceiling, queuedWindow)
+	}
+	if ceiling < 2*w.size {
+		w.gentle = gentleRounds
 	}
 	delay := mean
 	if w.caution == 0 || w.sinceDrain < drainInterval/2 || r.paced {
@@ -181,7 +210,7 @@ func (w *window) adjust(r round, length time.Duration) {
 			// The time that a burst took to drain shows how much the path can hold.
 			grown = min(grown, float64(r.peak)/2*float64(w.base+target)/float64(queued))
 		}
-		w.size = min(max(w.size, int(grown)), maxWindow)
+		w.size = min(max(w.size, int(grown)), ceiling)
 		return
 	}
 	w.caution = cautionRounds
@@ -195,49 +224,61 @@ func (w *window) adjust(r round, length time.Duration) {
 		// excess is still removed at once.
 		size = used * min((1+scale)/2, 1.25*scale)
 	}
-	w.size = min(max(int(size)+fullPacket/4, fullPacket), maxWindow)
+	w.size = min(max(int(size)+fullPacket/4, fullPacket), ceiling)
 	starved := w.rate < w.bestRate*3/4 && delay > w.base+target
 	if starved && w.sinceDrain >= drainInterval || w.sinceDrain >= maxDrainInterval {
 		w.bestRate, w.draining, w.sinceDrain = w.bestRate/2, true, 0
 	}
 }
 
-// afterLoss returns the factor by which a round's losses shrink the window. Light loss without a
-// queue is taken for noise on the link. With a queue, the buffer may be shorter than targetDelay, so
-// the queue is removed. Heavy loss is congestion in any case, as at a policer.
-func (w *window) afterLoss(r round) float64 {
-	scale := 1.0
-	if r.lost > 0 && r.least > w.base+w.noise()+targetDelay/4 {
-		scale = float64(w.base) / float64(r.least)
+// shrink reduces the window after congestion.
+func (w *window) shrink(now time.Time, r round, used float64) {
+	least := minWindow
+	if w.selfClocked(r) {
+		least = min(w.size, queuedWindow)
 	}
-	if r.lost > max(r.bytes/heavyLoss, 2*fullPacket) {
-		delivered := float64(r.bytes) / float64(r.bytes+r.lost)
-		scale = min(scale, 0.85*delivered)
-		if w.gentle > 0 { // A burst overflows a buffer sooner.
-			w.ceiling = int(0.95 * delivered * float64(r.peak))
-		}
+	w.size = max(int(w.backoff.reduce(now, r, used)), least)
+	bursty := r.paced && w.gentle == 0
+	w.caution, w.gentle, w.shrunk = cautionRounds, gentleRounds, true
+	if bursty { // A burst overflows a buffer sooner, so the search for the link's rate goes on at an even pace.
+		w.backoff, w.gentle = backoff{}, searchRounds
 	}
-	return scale
+}
+
+// selfClocked reports whether packets wait at the bottleneck, whoever fills it. The round trip then
+// slows down even the smallest window, which it does not at a policer.
+func (w *window) selfClocked(r round) bool { return r.least > w.shortest*5/4 }
+
+// queued reports whether a round trip shows a queue at which CoDel would drop packets.
+func (w *window) queued(rtt time.Duration) bool {
+	target := max(codelTarget, Path{Rate: int(w.bestRate)}.TransmitTime(fullPacket))
+	return rtt > w.base+w.noise()+target
+}
+
+// lose adds lost bytes to the round. The round trip is that of a packet which arrived after them, or zero.
+func (w *window) lose(bytes int, rtt time.Duration) {
+	if bytes > 0 {
+		w.round.lost += bytes
+		w.round.lostInQueue = w.round.lostInQueue || w.queued(rtt)
+	}
+}
+
+// restart forgets what was learnt about a path that is no longer used (RFC 9000 section 9.4).
+func (w *window) restart(now time.Time) {
+	*w = window{size: min(w.size, restartWindow), tested: w.tested, jitter: w.jitter, round: round{start: now}}
 }
 
 // pacedGrowth returns the largest size after a round of a transfer without a standing queue. The
 // first sign of a queue suspends the doubling, as in HyStart++ (RFC 9406), because a step shows only
 // in the round after next.
 func (w *window) pacedGrowth(r round, used float64) float64 {
-	nearCeiling := w.size < w.ceiling*9/8
 	idle := w.base + w.noise()
 	queued := r.most > idle+targetDelay/2 && r.sum/time.Duration(r.samples) > idle+targetDelay/4
 	if queued && used > initialWindow/2 { // QUIC sends less as one burst.
 		w.gentle = max(w.gentle, hintRounds+1)
 	}
 	w.gentle = max(w.gentle-1, 0)
-	if nearCeiling {
-		w.gentle = gentleRounds
-	}
-	switch {
-	case nearCeiling:
-		return max(float64(w.ceiling), used+max(used/64, fullPacket/2))
-	case w.gentle > 0:
+	if w.gentle > 0 {
 		return used * 5 / 4
 	}
 	return 2 * used

@@ -196,6 +196,7 @@ func (m *Monitor) RecordEvent(event qlogwriter.Event) {
 	case qlog.TupleAssigned:
 		if e.TupleID == "" { // Other tuples are paths that are still being validated.
 			events = Moved
+			m.estimator.Moved(time.Now())
 		}
 	}
 	report := m.report
@@ -234,6 +235,10 @@ func (m *Monitor) received(now time.Time, e *qlog.PacketReceived) Events {
 	if m.gate.suspended {
 		m.estimator.Outage(now)
 	}
+	// The end that has moved may not know it, as behind a router, until its peer validates the new path.
+	if slices.ContainsFunc(e.Frames, isFrame[qlog.PathChallengeFrame]) {
+		m.estimator.Moved(now)
+	}
 	for _, f := range e.Frames {
 		if ack, ok := f.Frame.(*qlog.AckFrame); ok {
 			covers := func(n int64) bool { return ack.AcksPacket(qlog.PacketNumber(n)) }
@@ -260,7 +265,7 @@ func spaceOf(h qlog.PacketHeader) int {
 	return 2
 }
 
-func isFrame[F qlog.AckFrame | qlog.DatagramFrame](f qlog.Frame) bool {
+func isFrame[F qlog.AckFrame | qlog.DatagramFrame | qlog.PathChallengeFrame](f qlog.Frame) bool {
 	_, ok := f.Frame.(*F)
 	return ok
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go/qlog"
+	"github.com/quic-go/quic-go/qlogwriter"
 
 	"sheaf/tunnel/internal/socket"
 )
@@ -127,4 +128,24 @@ func TestFullWindowIsReleased(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 	})
+}
+
+// The listener sees a move by the new address, and the initiator by the listener's challenge.
+func TestWindowStartsAgainOnANewPath(t *testing.T) {
+	for _, event := range []qlogwriter.Event{
+		qlog.TupleAssigned{},
+		qlog.PacketReceived{Header: qlog.PacketHeader{PacketType: qlog.PacketType1RTT}, Frames: []qlog.Frame{{Frame: &qlog.PathChallengeFrame{}}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSender()
+			s.send(100)
+			time.Sleep(100 * time.Millisecond)
+			s.acknowledgeLast()
+			before := s.Snapshot().Path.Window
+			s.RecordEvent(event)
+			if after := s.Snapshot().Path.Window; after == 0 || after > before/3 {
+				t.Errorf("%s changed the window from %d to %d", event.Name(), before, after)
+			}
+		})
+	}
 }

@@ -19,5 +19,6 @@
 // # Limitations
 //
 //   - Each direction buffers at most 4 MiB, which limits the rate to that much per round trip.
-//   - The window reacts to delay and to heavy loss. It ignores light loss on a path without a queue.
+//   - The window ignores light loss on a path without a queue. It takes more than 10 % for congestion, even
+//     if that loss is random, and is then no faster than TCP.
 package transfer

@@ -27,7 +27,7 @@ const (
 )
 
 // An end is a Stream with a model of its QUIC connection and of the link towards its peer. The
-// model of QUIC takes the link's delay, and neither loses nor queues anything.
+// model of QUIC takes the link's delay, and loses or queues packets only at a shared bottleneck.
 type end struct {
 	*Stream
 	peer  *end
@@ -39,10 +39,18 @@ type end struct {
 	stream    *netem.Line
 	// fault, if set, returns the extra delay of each copy of a datagram.
 	fault     func(packet []byte) []time.Duration
+	shared    bottleneck // shared, if set, lies before the link.
 	estimator estimate.Estimator
+	dropped   map[int64]bool // dropped holds the numbers of QUIC packets that the bottleneck dropped.
+	reno      float64        // reno is QUIC's congestion window in packets. It applies only with shared.
+	halved    int64          // halved is the number of the last packet before it was reduced.
+	unacked   int
+	unsent    []*streamPacket
+	inOrder   []*streamPacket // inOrder holds the QUIC packets that the peer's stream has not yet taken.
 	packets   int64
 	sent      [Receipt + 1]int // sent counts the IP bytes of each kind.
 	streamed  int              // streamed counts the bytes written to the QUIC stream.
+	overflows int              // overflows counts the datagrams for which the link's queue had no room.
 	waits     []time.Duration  // waits has the time of each chunk in the link's queue.
 
 	unread   []byte
@@ -61,7 +69,7 @@ func newPair(t *testing.T, forward, back netem.Link, seed uint64) (a, b *end) {
 	newEnd := func(link netem.Link, initiator bool) *end {
 		seed++
 		e := &end{
-			link: link, acked: make(chan struct{}, 1), readable: make(chan struct{}, 1),
+			link: link, reno: 32, dropped: map[int64]bool{}, acked: make(chan struct{}, 1), readable: make(chan struct{}, 1),
 			datagrams: netem.NewLine(ctx, rand.New(rand.NewPCG(seed, 0)), 1<<13),
 			stream:    netem.NewLine(ctx, rand.New(rand.NewPCG(seed, 1)), 1<<13),
 		}
@@ -105,7 +113,11 @@ func (e *end) send(datagrams []byte, k Kind) {
 		if e.fault != nil {
 			delays = e.fault(packet)
 		}
-		trip, err := e.datagrams.Send(e.link, size, func() {
+		link, ok := e.pass(size)
+		if !ok {
+			continue
+		}
+		trip, err := e.datagrams.Send(link, size, func() {
 			for _, d := range delays {
 				if d == 0 {
 					e.peer.Receive(packet)
@@ -114,27 +126,93 @@ func (e *end) send(datagrams []byte, k Kind) {
 				}
 			}
 		})
+		if err == netem.ErrFull {
+			e.overflows++
+		}
 		if err == nil && k != Receipt {
 			e.waits = append(e.waits, trip-e.link.Delay-e.link.TransmissionTime(size))
 		}
 	}
 }
 
+// pass returns the link with the delay of the shared bottleneck, and reports whether a packet gets through.
+func (e *end) pass(size int) (link netem.Link, ok bool) {
+	if e.shared == nil {
+		return e.link, true
+	}
+	wait, ok := e.shared(size)
+	link = e.link
+	link.Delay += wait
+	return link, ok
+}
+
+// A streamPacket is a QUIC packet's content. Its function runs at the peer, after those of all earlier packets.
+type streamPacket struct {
+	size    int
+	arrive  func()
+	arrived bool
+}
+
 // carry sends a QUIC packet, which is acknowledged when it has arrived.
 func (e *end) carry(size int, arrive func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	p := &streamPacket{size: size, arrive: arrive}
+	e.inOrder, e.unsent = append(e.inOrder, p), append(e.unsent, p)
+	e.flush()
+}
+
+// flush sends as many QUIC packets as NewReno allows. The caller holds mu.
+func (e *end) flush() {
+	for len(e.unsent) > 0 && (e.shared == nil || e.unacked < int(e.reno)) {
+		e.unacked++
+		e.transmit(e.unsent[0])
+		e.unsent = e.unsent[1:]
+	}
+}
+
+// deliver passes on the packets that are complete once p has arrived.
+func (e *end) deliver(p *streamPacket) {
+	var ready []*streamPacket
+	e.locked(func() {
+		p.arrived = true
+		for len(e.inOrder) > 0 && e.inOrder[0].arrived {
+			ready, e.inOrder = append(ready, e.inOrder[0]), e.inOrder[1:]
+		}
+	})
+	for _, p := range ready {
+		e.peer.locked(p.arrive)
+	}
+	notify(e.peer.readable)
+}
+
+// transmit sends p, and repeats it after a timeout if it is dropped. The caller holds mu.
+func (e *end) transmit(p *streamPacket) {
+	size := p.size
 	e.packets++
 	number := e.packets
 	e.streamed += size
 	e.estimator.Sent(time.Now(), estimate.Packet{Number: number, Size: size + 60})
-	_, _ = e.stream.Send(netem.Link{Delay: e.link.Delay}, size, func() {
-		e.peer.locked(arrive)
-		notify(e.peer.readable)
+	link, ok := e.pass(size + 60)
+	if !ok {
+		e.dropped[number] = true
+		if number > e.halved {
+			e.reno, e.halved = max(min(e.reno, float64(e.unacked))/2, 2), e.packets+int64(e.unacked)
+		}
+		time.AfterFunc(e.estimator.Path().Timeout(), func() { e.locked(func() { e.transmit(p) }) })
+		return
+	}
+	_, _ = e.stream.Send(netem.Link{Delay: link.Delay}, size, func() {
+		e.deliver(p)
 		e.peer.locked(func() {
 			_, _ = e.peer.stream.Send(netem.Link{Delay: e.peer.link.Delay + e.peer.link.TransmissionTime(55)}, 0, func() {
 				e.locked(func() {
-					e.estimator.Acked(time.Now(), estimate.Ack{Largest: number, Covers: func(int64) bool { return true }})
+					e.estimator.Acked(time.Now(), estimate.Ack{Largest: number, Covers: func(n int64) bool { return !e.dropped[n] }})
+					e.unacked--
+					if e.shared != nil && e.unacked >= int(e.reno)-1 {
+						e.reno += 1 / e.reno
+					}
+					e.flush()
 				})
 				notify(e.acked)
 			})
@@ -143,8 +221,8 @@ func (e *end) carry(size int, arrive func()) {
 }
 
 func (e *end) Estimates() (p estimate.Path, quicWindow int) {
-	e.locked(func() { p = e.estimator.Path() })
-	return p, 32 * socket.MaxPayload
+	e.locked(func() { p, quicWindow = e.estimator.Path(), int(e.reno)*socket.MaxPayload })
+	return p, quicWindow
 }
 
 func (e *end) AckedSince(t time.Time) (acked bool) {
@@ -169,7 +247,9 @@ func (e *end) close() { e.Close(func() { e.carry(0, func() { e.peer.finished = t
 func (e *end) writeFrames(b []byte) error {
 	for len(b) > 0 {
 		p, _ := e.Estimates()
-		if p.InFlight >= p.Window {
+		var backlog bool
+		e.locked(func() { backlog = len(e.unsent) > 0 })
+		if p.InFlight >= p.Window || backlog {
 			<-e.acked
 			continue
 		}

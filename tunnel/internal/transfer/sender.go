@@ -56,6 +56,7 @@ type sender struct {
 	data    buffer  // data holds their bytes.
 	waiting int     // waiting counts the chunks in that state, and none is before chunks[next].
 	next    int
+	flying  int       // flying counts the bytes of the chunks in that state.
 	paced   time.Time // paced is when the next chunk may leave.
 
 	records []byte        // records is what waits for the QUIC stream. It is owned.
@@ -124,13 +125,22 @@ func (s *sender) addChunks(now time.Time, b []byte) {
 	}
 }
 
-// launch returns the next chunk that is due, and counts it as sent. The pace is in bytes per second.
-func (s *sender) launch(now time.Time, pace int) (_ span, again, ok bool) {
-	if s.waiting == 0 || !s.probed.IsZero() || s.paced.After(now.Add(burstTime)) {
-		return span{}, false, false
+// ready reports whether a chunk waits only for the pace. The lane keeps new bytes within the window,
+// but the window may have shrunk far below what has to be repeated.
+func (s *sender) ready(p estimate.Path) bool {
+	if s.waiting == 0 || !s.probed.IsZero() {
+		return false
 	}
 	for s.chunks[s.next].state != waiting {
 		s.next++
+	}
+	return s.chunks[s.next].flight.Sent().IsZero() || s.flying <= p.Window*3/2
+}
+
+// launch returns the next chunk that is due, and counts it as sent.
+func (s *sender) launch(now time.Time, p estimate.Path) (_ span, again, ok bool) {
+	if !s.ready(p) || s.paced.After(now.Add(burstTime)) {
+		return span{}, false, false
 	}
 	c := &s.chunks[s.next]
 	size := s.headers + overhead + c.len()
@@ -140,10 +150,11 @@ func (s *sender) launch(now time.Time, pace int) (_ span, again, ok bool) {
 	if now.After(s.paced) {
 		s.paced = now
 	}
-	s.paced = s.paced.Add(time.Duration(size) * time.Second / time.Duration(pace))
+	s.paced = s.paced.Add(time.Duration(size) * time.Second / time.Duration(p.Pace))
 	again = !c.flight.Sent().IsZero()
 	c.state, c.flight = flying, s.path.Launch(now, size)
 	s.waiting--
+	s.flying += c.len()
 	return c.span, again, true
 }
 
@@ -191,6 +202,7 @@ func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
 		}
 		if c.state == flying && c.flight.Sent().Before(overtaken) {
 			d.Lost.Add(c.flight)
+			s.flying -= c.len()
 			c.state, s.waiting, s.next = waiting, s.waiting+1, min(s.next, i)
 		}
 	}
@@ -199,8 +211,11 @@ func (s *sender) receive(now time.Time, r receipt, p estimate.Path) {
 }
 
 func (s *sender) settle(c *chunk) {
-	if c.state == waiting {
+	switch c.state {
+	case waiting:
 		s.waiting--
+	case flying:
+		s.flying -= c.len()
 	}
 	c.state = settled
 }
@@ -267,7 +282,7 @@ func (s *sender) abandon(now time.Time) {
 			d.Abandoned.Add(c.flight)
 		}
 	}
-	s.chunks, s.waiting, s.records = nil, 0, nil
+	s.chunks, s.waiting, s.flying, s.records = nil, 0, 0, nil
 	s.trim()
 	s.path.Settle(now, d)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"sheaf/tunnel/internal/estimate"
 )
 
 func TestSenderBoundsItsChunks(t *testing.T) {
@@ -28,7 +30,7 @@ func TestFullReceiptLeavesLaterChunksInFlight(t *testing.T) {
 		for i := range int64(chunks) {
 			now = now.Add(time.Second)
 			s.addChunks(now, []byte{0})
-			s.launch(now, 1e6)
+			s.launch(now, estimate.Path{Pace: 1e6})
 			if i%2 == 1 && i < 2*spans {
 				r.addChunk(now, i, []byte{0})
 			}

@@ -85,8 +85,11 @@ func (w *writer) Write(p []byte) (n int, err error) {
 func (w *writer) accept(now time.Time, p []byte, starved *time.Time) int {
 	path, quicWindow := w.cfg.Path.Estimates()
 	asRecord, asChunks := w.out.room()
-	transfer := !w.cfg.StreamOnly && path.Pace > 0 && !now.Before(w.out.paused) &&
-		(len(p) > smallWrite || len(w.out.chunks) > 0) && path.InFlight+len(p) > min(quicWindow, transferFlight)
+	usable := !w.cfg.StreamOnly && path.Pace > 0 && !now.Before(w.out.paused)
+	bulky := len(p) > smallWrite || len(w.out.chunks) > 0
+	// QUIC sends at least two packets in a round trip, so only chunks can keep to a smaller window.
+	exceedsQUIC := path.InFlight+len(p) > min(quicWindow, transferFlight) || path.Window < socket.MaxPayload
+	transfer := usable && bulky && exceedsQUIC
 	if transfer && asChunks > 0 {
 		n := int(min(int64(len(p)), asChunks))
 		w.out.addChunks(now, p[:n])
@@ -218,7 +221,7 @@ func (w *writer) send() {
 // chunk goes alone. The caller holds mu.
 func (w *writer) seal(dst []byte, now time.Time, path estimate.Path) ([]byte, Kind) {
 	for len(dst) < cap(dst) && len(dst)%socket.MaxPayload == 0 {
-		chunk, again, ok := w.out.launch(now, path.Pace)
+		chunk, again, ok := w.out.launch(now, path)
 		if !ok {
 			break
 		}
@@ -242,7 +245,7 @@ func (w *writer) seal(dst []byte, now time.Time, path estimate.Path) ([]byte, Ki
 func (w *writer) schedule() {
 	var wait time.Duration
 	switch path, _ := w.cfg.Path.Estimates(); {
-	case w.out.waiting > 0 && w.out.probed.IsZero():
+	case w.out.ready(path):
 		wait = time.Until(w.out.paced) - burstTime/2
 	case len(w.out.chunks) > 0:
 		wait = time.Until(w.out.expiry(path))

@@ -1,0 +1,73 @@
+package estimate
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// Loss is heavy once more than one byte in heavyLoss has been lost, by a margin of lossMargin bytes.
+	heavyLoss  = 10
+	lossMargin = 3 * fullPacket
+	// policerMemory is for how long after heavy loss a policer is assumed.
+	policerMemory = time.Minute
+	// policedGrowth limits the growth in each round during that time.
+	policedGrowth = 1.07
+
+	// These are CUBIC's constants, in packets and seconds (RFC 9438 sections 4.3, 4.6 and 5.1).
+	cubicBeta  = 0.7
+	cubicAlpha = 3 * (1 - cubicBeta) / (1 + cubicBeta)
+	cubicC     = 0.4
+)
+
+// A backoff tells congestion from random loss, and makes a window answer congestion as CUBIC does
+// (RFC 9438), so that TCP flows beside the tunnel keep their share.
+//
+// A loss counts as congestion if it comes with a queue, however short, because CoDel drops before
+// one grows. A policer has no queue, and shows only by heavy loss. For a while after that, every loss
+// counts, until the window has left most of the link to others. Any other loss is taken for noise on
+// the link.
+type backoff struct {
+	excess int // excess is by how many bytes the recent losses exceed one in heavyLoss.
+
+	policedUntil time.Time
+	policedShare float64 // policedShare is a third of the window that got through the policer.
+
+	reduced    time.Time // reduced is when the last congestion ended a round, or zero.
+	peak, from float64   // The window was reduced from peak, and grows again starting at from.
+	reno       float64   // reno is the window that NewReno would have reached.
+}
+
+// congested reports whether the losses of a round mean congestion. The round had used bytes in flight.
+func (b *backoff) congested(now time.Time, r round, used float64) bool {
+	b.excess = max(b.excess+r.lost-r.bytes/heavyLoss, 0)
+	if b.excess > lossMargin {
+		b.excess, b.policedUntil, b.policedShare = 0, now.Add(policerMemory), used*r.delivered()/3
+		return true
+	}
+	policed := now.Before(b.policedUntil) && used > b.policedShare
+	return r.lost > 0 && (r.lostInQueue || policed)
+}
+
+// reduce returns the window after congestion at the given one.
+func (b *backoff) reduce(now time.Time, r round, used float64) float64 {
+	b.reduced, b.peak = now, used*max(r.delivered(), 0.5)
+	b.from = max(b.peak*cubicBeta, used/2)
+	b.reno = b.from
+	return b.from
+}
+
+// ceiling returns the largest window after a round of the given size without congestion.
+func (b *backoff) ceiling(now time.Time, size float64) float64 {
+	if b.reduced.IsZero() {
+		return maxWindow
+	}
+	b.reno += cubicAlpha * fullPacket
+	t := now.Sub(b.reduced).Seconds() - math.Cbrt((b.peak-b.from)/fullPacket/cubicC)
+	ceiling := max(b.peak+cubicC*t*t*t*fullPacket, b.reno)
+	if now.Before(b.policedUntil) {
+		// A TCP flow of a few packets waits for a timeout after most losses, and cannot grow as fast.
+		ceiling = min(ceiling, size*policedGrowth)
+	}
+	return min(ceiling, maxWindow)
+}
